@@ -2,6 +2,7 @@
 /* Tests of the right to write over iscsi, against a real target (tgtd):
  * registering, fencing and being fenced. */
 #include "tests/unit/iscsi_fencing.h"
+#include "tests/unit/moved_clock.h"
 
 /* ---- the right to write ------------------------------------------------- */
 
@@ -191,7 +192,7 @@ test_refused_resets_are_not_asked_for_all_the_time(void **state)
     san_heal();
     for (uint64_t until_ms = soon(); refusals == 0; usleep(1000))
         assert_true(clock_ms() < until_ms);
-    usleep(1200000);
+    time_passes(1200);
     n = refusals;
     assert_in_range(n, 1, 4);
     assert_true(status_of(&a).orphans > 0);

@@ -2,7 +2,6 @@
 /* The monitor against a device made of variables: what it sends, when it
  * judges, whom it tells. */
 #include <errno.h>
-#include <poll.h>
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,17 +10,14 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <unistd.h>
 #include <cmocka.h>
 
 #include "common/clock.h"
 #include "health/paths/monitor.h"
 #include "health/paths/prober.h"
-
-/* Far more than any step needs, far less than a person's patience. */
-#define PATIENCE_MS 10000
 #include "tests/unit/eventually.h"
+#include "tests/unit/lockstep.h"
 
 /* ---- the device ---------------------------------------------------------- */
 
@@ -32,7 +28,6 @@ static struct {
     struct lun_status st;
     bool hang;
     int error; /* of probes answered */
-    int fd;
     struct lun_io *done[HELD_MAX], *held[HELD_MAX];
     unsigned ndone, nheld;
     unsigned sent, answered, allocated, looks;
@@ -95,7 +90,6 @@ __wrap_lun_queue_interrupt(struct lun_queue *q)
     (void)q;
     pthread_mutex_lock(&dev.lock);
     dev.interrupted = true;
-    eventfd_write(dev.fd, 1);
     pthread_mutex_unlock(&dev.lock);
 }
 
@@ -126,7 +120,6 @@ finish_locked(struct lun_io *io)
 {
     io->error = dev.error;
     dev.done[dev.ndone++] = io;
-    eventfd_write(dev.fd, 1);
 }
 
 void
@@ -148,23 +141,17 @@ __wrap_lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
                 uint64_t deadline_ms)
 {
     bool over = false;
-    eventfd_t value;
     size_t n = 0;
 
     (void)q;
     while (!over) {
-        struct pollfd p = {.fd = dev.fd, .events = POLLIN};
-
         if (deadline_ms != 0)
-            poll(&p, 1, clock_left_ms(deadline_ms, clock_ms()));
+            lockstep_rest();
         pthread_mutex_lock(&dev.lock);
-        eventfd_read(dev.fd, &value);
         while (n < max && dev.ndone > 0) {
             ios[n++] = dev.done[--dev.ndone];
             dev.answered++;
         }
-        if (dev.ndone > 0)
-            eventfd_write(dev.fd, 1);
         over = n > 0 || dev.interrupted || clock_ms() >= deadline_ms;
         dev.interrupted = false;
         pthread_mutex_unlock(&dev.lock);
@@ -182,8 +169,8 @@ __wrap_lun_check_registration(struct lun *l, uint64_t deadline_ms)
     dev.checks++;
     hang = dev.check_hangs_ms;
     pthread_mutex_unlock(&dev.lock);
-    if (hang < 0)
-        poll(NULL, 0, clock_left_ms(deadline_ms, clock_ms()));
+    while (hang < 0 && clock_ms() < deadline_ms)
+        lockstep_rest();
     return hang < 0 ? -ETIMEDOUT : 0;
 }
 
@@ -284,8 +271,10 @@ start(unsigned interval_ms, unsigned probe_timeout_ms, unsigned io_timeout_ms)
         .opaque = &own,
     };
 
+    lockstep_expect(2); /* watch and check */
     own.m = monitor_start(the_lun, &opt);
     assert_non_null(own.m);
+    time_passes(0);
 }
 
 static enum verdict_state
@@ -310,7 +299,6 @@ setup(void **state)
     dev.hang = false;
     dev.error = dev.check_hangs_ms = 0;
     dev.sent = dev.answered = dev.allocated = dev.checks = dev.told = 0;
-    dev.fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     memset(&own, 0, sizeof own);
     return 0;
 }
@@ -321,7 +309,6 @@ teardown(void **state)
     (void)state;
     monitor_stop(own.m);
     own.m = NULL;
-    close(dev.fd);
     return 0;
 }
 
@@ -389,7 +376,6 @@ static void
 test_monitor_leaves_two_hung_probes_and_sends_no_third(void **state)
 {
     struct monitor_status st;
-    uint64_t until;
 
     (void)state;
     dev.hang = true;
@@ -397,8 +383,7 @@ test_monitor_leaves_two_hung_probes_and_sends_no_third(void **state)
     eventually((monitor_get(own.m, &st), st.probes_stuck == 2));
     assert_int_equal(st.verdict.state, VERDICT_LOST);
     /* many intervals on, there are still two */
-    for (until = clock_ms() + 100; clock_ms() < until;)
-        poll(NULL, 0, 5);
+    time_passes(100);
     assert_int_equal(counted(&dev.sent), 2);
     /* one comes back: a new one goes out, and hangs as well */
     let_go(1);
@@ -422,9 +407,9 @@ test_monitor_hung_device_is_lost_in_time(void **state)
     dead = clock_ms();
     eventually(verdict_now() == VERDICT_LOST);
     monitor_get(own.m, &st);
-    /* one interval until the next probe, its timeout, and the machine's */
+    /* one interval until the next probe, and its timeout */
     assert_true(st.verdict.since_ms >= dead + 150 - 1);
-    assert_true(st.verdict.since_ms <= dead + 50 + 150 + 500);
+    assert_true(st.verdict.since_ms <= dead + 50 + 150);
 }
 
 static void
@@ -485,7 +470,7 @@ test_monitor_kick_judges_at_once(void **state)
     monitor_kick(own.m);
     eventually(verdict_now() == VERDICT_LOST);
     monitor_get(own.m, &st);
-    assert_true(st.verdict.since_ms - kicked < 500);
+    assert_true(st.verdict.since_ms - kicked <= 1);
     assert_string_equal(st.verdict.reason, "no path left (2 known)");
 
     /* and back: a kick while it is lost brings the next probe forward */
@@ -537,7 +522,7 @@ test_monitor_kicks_in_crowds_are_no_crowd_of_probes(void **state)
     eventually(verdict_now() == VERDICT_LOST);
     sent = counted(&dev.sent);
     began = clock_ms();
-    while (clock_ms() < began + 200)
+    for (; clock_ms() < began + 200; time_passes(1))
         monitor_kick(own.m);
     assert_true(counted(&dev.sent) - sent <= (clock_ms() - began) / 10 + 1);
 }
@@ -649,7 +634,7 @@ test_monitor_checks_at_once_when_paths_come_back(void **state)
     SET(st.paths_good, 2);
     back = clock_ms();
     eventually(counted(&dev.checks) > checks);
-    assert_true(clock_ms() - back < 900);
+    assert_true(clock_ms() - back < 50);
 }
 
 static void
@@ -702,7 +687,7 @@ verdict_of_slow_device(unsigned ms, enum verdict_state wanted)
 
     SET(hang, true);
     while (verdict_now() != wanted && clock_ms() < give_up) {
-        poll(NULL, 0, (int)ms);
+        time_passes(ms);
         let_go(PROBER_MAX);
     }
     SET(hang, false);
@@ -740,7 +725,7 @@ test_monitor_quick_requests_are_asked_for(void **state)
     sent = counted(&dev.answered);
     SET(hang, true);
     while (counted(&dev.answered) < sent + 6) {
-        poll(NULL, 0, 100);
+        time_passes(100);
         let_go(PROBER_MAX);
         assert_int_not_equal(verdict_now(), VERDICT_SLOW);
     }
@@ -763,7 +748,7 @@ test_monitor_lost_device_is_not_slow_afterwards(void **state)
     eventually(verdict_now() != VERDICT_LOST);
     for (uint64_t until = clock_ms() + 4 * 100; clock_ms() < until;) {
         assert_int_not_equal(verdict_now(), VERDICT_SLOW);
-        poll(NULL, 0, 1);
+        time_passes(1);
     }
 }
 
