@@ -2,5 +2,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # /dev/detour/NAME by the kernel's ublk driver: what tests/lab/device.sh shows of
 # the nbd driver, but for growth, in a guest whose kernel has it.
-export LAB_KERNEL=6.12 LAB_SCENARIOS="ublk ublk-resent"
-exec bash "$(dirname "$0")/../lab/one-guest.sh"
+export LAB_KERNEL=6.12 LAB_DRIVER=ublk
+exec bash "$(dirname "$0")/../lab/device.sh"

@@ -11,19 +11,15 @@
 # shellcheck source=tests/lab/inside/guest.sh
 . "$(dirname "$0")/guest.sh"
 lab_enter "$@"
-DRIVER=${DRIVER:-nbd} # or ublk, in ublk.sh
-load_modules "$DRIVER"
-MNT=$LAB_DIR/mnt
-DEVICE=/dev/detour/vmstore
+# shellcheck source=tests/lab/inside/disk.sh
+. "$(dirname "$0")/disk.sh"
 mkdir -p "$MNT"
 
 # What goes wrong on the way out must not hold the next scenario up.
 leave_device() {
     heal_everything
     touch "$LAB_DIR/stop"
-    "$BUILD/detour-device" --end vmstore >/dev/null 2>&1
-    umount "$MNT" 2>/dev/null
-    lab_leave
+    device_leave
 }
 
 # files_write - one file after the other, synced, its checksum noted, until the
@@ -52,20 +48,6 @@ expect_files() {
     check "files go on being written: $1" within 20000 written_more
 }
 
-device_is() {
-    [[ $(readlink -f "$1") == /dev/"$DRIVER"* ]]
-}
-
-device_start() {
-    lab_start "device-$1" a "$BUILD/detour-device" --driver "$DRIVER" \
-        --socket "$2" "$1"
-}
-
-# What the paths say while they are cut is not about the device.
-errors() {
-    dmesg | grep -E 'I/O error.*(nbd|ublk)|EXT4-fs (error|warning)|WARNING:|BUG:'
-}
-
 # sectors_are N - of $small; without a process, for it is asked often.
 sectors_are() {
     local n
@@ -87,14 +69,12 @@ expect_growth() {
     lab_kill device-small TERM
 }
 
-cp /lab/udev/*.rules /lib/udev/rules.d/ && udevadm control --reload
 lab_up
 trap leave_device EXIT
 start_hosts
 : >"$LAB_DIR/sums" && : >"$LAB_DIR/written"
 dmesg -c >/dev/null
-device_start vmstore "$(socket a)"
-check "$DEVICE is there" within 10000 device_is $DEVICE
+device_up
 node=$(basename "$(readlink -f $DEVICE)")
 is "the kernel looks for a dead plugin each second" \
     "$(cat "/sys/block/$node/queue/io_timeout")" 1000
@@ -139,8 +119,8 @@ check "mounted again" mount -t ext4 $DEVICE "$MNT"
 is "every file holds what was written" "$?" 0
 check "unmounted at the end" umount "$MNT"
 check "fsck finds nothing" e2fsck -fn $DEVICE
-is "no error in the kernel's log" "$(errors)" ""
+is "no error in the kernel's log" "$(trouble $DEVICE)" ""
 lab_kill device-vmstore TERM
 check "not in use it goes" within 5000 test ! -e $DEVICE
-[[ $DRIVER != nbd ]] || expect_growth
+[[ $LAB_DRIVER != nbd ]] || expect_growth
 lab_end

@@ -74,7 +74,7 @@ resent() {
     GHOST_GOT=$(dd if=/run/lab/disk bs=1 skip="$GHOST_AT" count=1 2>/dev/null)
 }
 
-DRIVER=${DRIVER:-nbd} # or ublk, in ublk-resent.sh
+DRIVER=${LAB_DRIVER:-nbd}
 load_modules nbd
 load_modules "$DRIVER"
 cp /lab/udev/60-detour.rules /lib/udev/rules.d/ && udevadm control --reload
