@@ -3,58 +3,172 @@
  * under way when the command began. */
 #include "health/ctl/ctl_settled.h"
 
+#include <errno.h>
+#include <fnmatch.h>
+#include <glob.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "health/ctl/sweep.h"
+#include "health/judge/fields.h"
 #include "health/judge/settled.h"
 
 /* Without --wait: most of what is under way is answered by then. */
 #define PATIENCE_S 3
 #define LOOK_S     1
 
-/* By its name, which is that of the plugin's unit: a LUN's or a client's. */
-static bool
-is_device(const json_t *name)
-{
-    char path[300];
+struct question {
+    uint64_t began_ms;
+    struct sweep *devices; /* those that it is about */
+    size_t ndevices;
+};
 
-    snprintf(path, sizeof path, "/dev/detour/%s",
-             json_is_string(name) ? json_string_value(name) : "");
-    return json_is_string(name) && access(path, F_OK) == 0;
+/* ---- which devices ------------------------------------------------------- */
+
+/* A device has the name of its plugin's unit: a LUN's or a client's. */
+static bool
+serves(const json_t *answer, const char *device)
+{
+    const char *name = ctl_base_name(device);
+
+    return field_is(answer, "lun", name) || field_is(answer, "client", name);
+}
+
+/* One whose plugin does not run may be of any LUN, unless it has another one's
+ * name. */
+static bool
+is_asked_about(const struct ctl *c, const char *device)
+{
+    const char *name = ctl_base_name(device);
+    char of_lun[300], of_client[300];
+
+    for (size_t i = 0; i < c->n; i++)
+        if (serves(c->calls[i].reply, device))
+            return true;
+    if (c->client)
+        return strcmp(name, c->client) == 0 ||
+               (c->lun && strcmp(name, c->lun) == 0);
+    if (!c->lun || strcmp(name, c->lun) == 0)
+        return true;
+    snprintf(of_lun, sizeof of_lun, "*/plugin-%s-*", c->lun);
+    snprintf(of_client, sizeof of_client, "*/plugin-*-%s.sock", name);
+    for (char **socket = c->sockets; *socket; socket++)
+        if (fnmatch(of_client, *socket, 0) == 0)
+            return fnmatch(of_lun, *socket, 0) == 0;
+    return !c->config || !config_lun(c->config, name);
+}
+
+static bool
+is_whole_disk(const char *device)
+{
+    char path[64];
+    struct stat st;
+
+    if (stat(device, &st) < 0)
+        return errno != ENOENT;
+    snprintf(path, sizeof path, "/sys/dev/block/%u:%u/partition",
+             major(st.st_rdev), minor(st.st_rdev));
+    return access(path, F_OK) < 0;
+}
+
+/* false: no memory, or plugins cannot be found, which was told. */
+static bool
+find_devices(struct ctl *c, struct question *q)
+{
+    glob_t all;
+    int found = glob(SWEEP_FOLDER "*", 0, NULL, &all);
+
+    if (found != 0)
+        return found == GLOB_NOMATCH;
+    if (ctl_gather(c, true, false) == 0)
+        q->devices = calloc(all.gl_pathc, sizeof *q->devices);
+    for (char **path = all.gl_pathv; q->devices && *path; path++)
+        if (is_whole_disk(*path) && is_asked_about(c, *path))
+            strcpy(q->devices[q->ndevices++].path, *path);
+    globfree(&all);
+    return q->devices != NULL;
+}
+
+/* ---- a look -------------------------------------------------------------- */
+
+static json_t *
+line_of(const char *process, bool is, const char *why)
+{
+    return json_pack("{s:s, s:b, s:s*}", "process", process, "settled", (int)is,
+                     "reason", is ? NULL : why);
+}
+
+/* All that a plugin was sent until its device was swept may be older than the
+ * question; and one that began later may not have been sent everything. */
+static json_t *
+judge_plugin(struct question *q, const struct ctl_call *call, uint64_t asked_ms)
+{
+    const char *process = ctl_base_name(call->socket_path);
+    double up_ms = field_number(call->reply, "uptime_s", 0) * 1000;
+    uint64_t old_ms = q->began_ms;
+    char why[sizeof call->error] = "";
+    bool device = false;
+
+    if (call->status != 200)
+        return line_of(process, false, call->error);
+    for (size_t i = 0; i < q->ndevices; i++) {
+        struct sweep *s = &q->devices[i];
+
+        if (!serves(call->reply, s->path))
+            continue;
+        device = true;
+        if (up_ms < (double)(clock_ms() - s->began_ms))
+            sweep_cancel(s);
+        if (s->ended_ms > old_ms)
+            old_ms = s->ended_ms;
+    }
+    return line_of(process,
+                   settled(call->reply, (double)(asked_ms - old_ms), device,
+                           why, sizeof why),
+                   why);
+}
+
+static json_t *
+judge_device(const struct sweep *s)
+{
+    char why[200] = "the kernel may still hold requests: do its plugin and "
+                    "detour-device run?";
+
+    if (s->error == -EOPNOTSUPP)
+        strcpy(why, "its I/O scheduler may hold writes back: set it to none");
+    else if (s->error)
+        snprintf(why, sizeof why, "it cannot be read: %s", strerror(-s->error));
+    return line_of(s->path, s->ended_ms != 0, why);
 }
 
 /* Asks all anew; NULL: no memory, or they cannot be found, which was told. */
 static json_t *
-look(struct ctl *c, uint64_t began_ms)
+look(struct ctl *c, struct question *q)
 {
-    double after_ms = (double)(clock_ms() - began_ms);
+    uint64_t asked_ms;
     json_t *lines;
 
+    for (size_t i = 0; i < q->ndevices; i++)
+        sweep_step(&q->devices[i]);
+    asked_ms = clock_ms();
     ctl_forget(c);
     if (ctl_gather(c, true, false) < 0)
         return NULL;
     lines = json_array();
-    for (size_t i = 0; lines && i < c->n; i++) {
-        const struct ctl_call *call = &c->calls[i];
-        char why[sizeof call->error] = "";
-        bool is = false;
-
-        if (call->status != 200)
-            snprintf(why, sizeof why, "%s", call->error);
-        else
-            is = settled(call->reply, after_ms,
-                         is_device(json_object_get(call->reply, "lun")) ||
-                             is_device(json_object_get(call->reply, "client")),
-                         why, sizeof why);
-        json_array_append_new(lines, json_pack("{s:s, s:b, s:s*}", "process",
-                                               ctl_base_name(call->socket_path),
-                                               "settled", (int)is, "reason",
-                                               is ? NULL : why));
-    }
+    for (size_t i = 0; i < c->n; i++)
+        json_array_append_new(lines, judge_plugin(q, &c->calls[i], asked_ms));
+    for (size_t i = 0; c->n > 0 && i < q->ndevices; i++)
+        json_array_append_new(lines, judge_device(&q->devices[i]));
     return lines;
 }
+
+/* ---- the answer ---------------------------------------------------------- */
 
 /* Nobody there is no yes: what a plugin that ended had under way is unknown. */
 static bool
@@ -95,19 +209,26 @@ tell(const struct ctl *c, json_t *lines)
 int
 ctl_settled(struct ctl *c)
 {
-    uint64_t began_ms = clock_ms();
-    uint64_t end_ms =
-        began_ms + (c->wait_s ? c->wait_s : PATIENCE_S) * (uint64_t)1000;
+    struct question q = {.began_ms = clock_ms()};
+    uint64_t wait_s = c->wait_s ? c->wait_s : PATIENCE_S;
     json_t *lines = NULL;
     sigset_t ends;
     int result;
 
     ctl_hold_signals(&ends);
+    if (!find_devices(c, &q))
+        return CTL_CANNOT;
+    if (q.ndevices > 0 && !c->wait_s)
+        wait_s += SWEEP_PAUSE_S + LOOK_S;
     do {
         json_decref(lines);
-        lines = look(c, began_ms);
-    } while (lines && !all_settled(lines) && clock_ms() < end_ms &&
+        lines = look(c, &q);
+    } while (lines && !all_settled(lines) &&
+             clock_ms() < q.began_ms + wait_s * 1000 &&
              ctl_pause(&ends, LOOK_S));
+    for (size_t i = 0; i < q.ndevices; i++)
+        sweep_cancel(&q.devices[i]);
+    free(q.devices);
     if (!lines)
         return CTL_CANNOT;
     result = all_settled(lines) ? CTL_AS_WANTED : CTL_NOT_AS_WANTED;

@@ -4,10 +4,6 @@
 
 #include "health/judge/fields.h"
 
-/* A plugin that follows another one has been sent by then what that one had not
- * answered; the kernel notices within 1 s (DRIVER_NOTICE_MS). */
-#define SENT_AGAIN_MS 5000
-
 /* Who may still hold writes, as "h2, h3". */
 static void
 print_suspects(const json_t *suspects, char *why, size_t room)
@@ -26,29 +22,6 @@ print_suspects(const json_t *suspects, char *why, size_t room)
     field_print(why, room, "writes may still come through %s", names);
 }
 
-/* What a device's users wrote, and left to the kernel; false: nothing. */
-static bool
-kernel_waits(const json_t *answer, double after_ms, char *why, size_t room)
-{
-    double held_ms = field_number(json_object_get(answer, "queue"),
-                                  "oldest_held_ms", after_ms + 1);
-    double up_ms = field_number(answer, "uptime_s", 0) * 1000;
-
-    if (held_ms > after_ms)
-        field_print(why, room,
-                    "a request to the block device has waited for %.1f s, and "
-                    "will be sent",
-                    held_ms / 1000);
-    else if (up_ms < after_ms + SENT_AGAIN_MS)
-        field_print(why, room,
-                    "the plugin has just begun, and may still be sent what the "
-                    "last one left: ask again in %d s",
-                    SENT_AGAIN_MS / 1000);
-    else
-        return false;
-    return true;
-}
-
 bool
 settled(const json_t *answer, double after_ms, bool device, char *why,
         size_t room)
@@ -58,6 +31,7 @@ settled(const json_t *answer, double after_ms, bool device, char *why,
     const json_t *suspects =
         json_object_get(json_object_get(answer, "route"), "suspects");
     double oldest_ms = field_number(queue, "oldest_inflight_ms", -1);
+    double held_ms = field_number(queue, "oldest_held_ms", after_ms + 1);
     double orphans = field_number(queue, "orphans", -1);
 
     if (!json_is_boolean(given_up) || !json_is_array(suspects) ||
@@ -70,7 +44,12 @@ settled(const json_t *answer, double after_ms, bool device, char *why,
         print_suspects(suspects, why, room);
     else if (json_is_true(given_up) || orphans > 0)
         field_print(why, room, "writes were given up and may still come");
+    else if (device && held_ms > after_ms)
+        field_print(why, room,
+                    "a request to the block device has waited for %.1f s, and "
+                    "will be sent",
+                    held_ms / 1000);
     else
-        return !device || !kernel_waits(answer, after_ms, why, room);
+        return true;
     return false;
 }

@@ -17,7 +17,8 @@
  *
  * answer:   a plugin's /status
  * device:   it is served as a block device, too
- * after_ms: how long after the question the answer was asked for
+ * after_ms: how long after the question the answer was asked for; with a
+ *           device: after the kernel had passed on all that it held then
  * why:      what is left, for people; unchanged when it is settled
  */
 bool settled(const json_t *answer, double after_ms, bool device, char *why,

@@ -18,8 +18,8 @@
     "'oldest_inflight_ms': " inflight ", 'orphans': " orphans                  \
     ", 'given_up': " given_up "}}"
 
-#define WAITS(held, uptime)                                                    \
-    "{'uptime_s': " uptime ", 'route': {'suspects': []}, 'queue': {"           \
+#define WAITS(held)                                                            \
+    "{'route': {'suspects': []}, 'queue': {"                                   \
     "'oldest_inflight_ms': 0, 'oldest_held_ms': " held                         \
     ", 'orphans': 0, 'given_up': false}}"
 
@@ -89,22 +89,10 @@ static void
 test_what_waits_for_a_device_comes(void **state)
 {
     (void)state;
-    assert_true(says(WAITS("60000", "100")));
-    assert_false(asked(WAITS("60000", "100"), true));
+    assert_true(says(WAITS("60000")));
+    assert_false(asked(WAITS("60000"), true));
     assert_non_null(strstr(why, "has waited for 60.0 s"));
-    assert_true(asked(WAITS("2000", "100"), true));
-}
-
-/* The kernel sends again what a plugin has not answered, and to the next one it
- * is new: who began after the question, or just before it, cannot know. */
-static void
-test_a_new_plugin_does_not_know_a_device(void **state)
-{
-    (void)state;
-    assert_true(says(WAITS("0", "1")));
-    assert_false(asked(WAITS("0", "6.9"), true));
-    assert_non_null(strstr(why, "ask again"));
-    assert_true(asked(WAITS("0", "7"), true));
+    assert_true(asked(WAITS("2000"), true));
     assert_false(asked(ANSWER("", "0", "0", "false"), true));
 }
 
@@ -129,7 +117,6 @@ main(void)
         cmocka_unit_test(test_suspects_are_named),
         cmocka_unit_test(test_what_was_given_up_may_come),
         cmocka_unit_test(test_what_waits_for_a_device_comes),
-        cmocka_unit_test(test_a_new_plugin_does_not_know_a_device),
         cmocka_unit_test(test_no_word_is_no_yes),
     };
 

@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# detourctl settled, of writes that only the kernel knows.
+# shellcheck shell=bash
+#
+# Goal: no yes while a write to /dev/detour/NAME waits where no plugin sees it; and
+# a yes, without a second question, once it is on the LUN.
+#
+# Timeline: detour-device and the plugin die, a write follows, and only the plugin
+# comes back; later detour-device does.  Then a second plugin of the LUN, with a
+# device of its own, is stopped.
+
+# shellcheck source=tests/lab/inside/guest.sh
+. "$(dirname "$0")/guest.sh"
+lab_enter "$@"
+# shellcheck source=tests/lab/inside/disk.sh
+. "$(dirname "$0")/disk.sh"
+LAB_LUN=vmstore
+
+# settled [OPTION...] - its words, and its exit status.
+settled() {
+    "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" "$@" settled vmstore 2>&1 |
+        sed -n 's/: not settled.*//p' | tr '\n' ' '
+    echo "${PIPESTATUS[0]}"
+}
+
+# write DEVICE CHAR - nobody waits.
+write() {
+    printf %s "$2" | dd "of=$1" bs=4k seek=1 conv=sync,fsync 2>/dev/null &
+}
+
+on_lun() {
+    dd if=/dev/vda bs=4k skip=1 count=1 iflag=direct 2>/dev/null | head -c 1
+}
+
+leave() {
+    "$DEVICE_PROGRAM" --end vm7 >/dev/null 2>&1
+    device_leave
+}
+
+own_disk
+trap leave EXIT
+device_up
+scheduler=/sys/block/$(basename "$(readlink -f $DEVICE)")/queue/scheduler
+check "the device has no scheduler" within 5000 grep -F '[none]' "$scheduler"
+is "all is quiet: yes" "$(settled)" 0
+echo mq-deadline >"$scheduler"
+is "with a scheduler nobody can tell: no" "$(settled)" "$DEVICE 1"
+echo none >"$scheduler"
+
+lab_kill device-vmstore KILL
+kill_plugin a
+write $DEVICE A
+start_plugin a
+is "the plugin is back, without the device: no" "$(settled)" "$DEVICE 1"
+is "however long it has run" "$(settled)" "$DEVICE 1"
+check "the write is still to come" test "$(on_lun)" != A
+kill_plugin a
+start_plugin a
+device_start vmstore "$(socket a)"
+is "a plugin that has just begun is waited for" "$(settled --wait 30s)" 0
+is "the write has come by then" "$(on_lun)" A
+
+start_plugin a vm7
+device_start vm7 "$(socket a vm7)"
+check "a second device" within 20000 device_is /dev/detour/vm7
+lab_kill plugin-a-vm7 TERM
+rm -f "$LAB_RUN"/a/plugin-vmstore-vm7.sock # nothing tells of it any more
+write /dev/detour/vm7 B
+is "its plugin is stopped: no" "$(settled)" "/dev/detour/vm7 1"
+is "which is nothing to another client" "$(settled --client vm)" 0
+start_plugin a vm7
+is "it runs again: yes" "$(settled --wait 30s)" 0
+is "its write has come by then" "$(on_lun)" B
+lab_end
