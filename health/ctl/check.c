@@ -186,6 +186,7 @@ check_run(const char *file, const char *sysroot, bool json, FILE *f)
         check_networks(&k);
         check_devices(&k);
         check_processes(&k);
+        check_disks(&k);
         check_peers(&k);
     }
     if (err == 0 && !k.findings)

@@ -66,6 +66,10 @@ bool check_first_line(const char *path, char *line, size_t room);
  * array?  (Otherwise it is a file, or an iSCSI target of our own.) */
 bool check_kernel_device(const struct config_lun *l);
 
+/* check_find_disk - the folder in /sys of /dev/detour/NAME; false: none. */
+bool check_find_disk(const struct check *k, const char *name, char *disk,
+                     size_t len);
+
 /* ---- the parts, in the order they are called; config is not NULL --------- */
 
 /* check_timers - times of the configuration against a guest's patience. */
@@ -88,6 +92,8 @@ void check_networks(struct check *k);
 void check_devices(struct check *k);
 /* check_processes - what runs here; learns identities of iscsi LUNs. */
 void check_processes(struct check *k);
+/* check_disks - size and scheduler of each /dev/detour/LUN. */
+void check_disks(struct check *k);
 /* check_peers - each peer, over each network, for each LUN; and its clock. */
 void check_peers(struct check *k);
 

@@ -32,8 +32,12 @@ read_filter(FILE *f, char *filter)
         }
         if (!within)
             continue;
-        for (; *at && *at != ']' && n < FILTER_MAX - 1; at++)
+        for (bool quoted = false; *at && n < FILTER_MAX - 1; at++) {
+            if (!quoted && (*at == ']' || *at == '#'))
+                break;
+            quoted ^= *at == '"';
             filter[n++] = *at;
+        }
         filter[n] = '\0';
         within = *at != ']';
     }
@@ -104,48 +108,6 @@ is_volume(const struct check *k, const char *dev)
     return found;
 }
 
-/* The file below sysroot, one that pattern names, whose first line is want. */
-static bool
-find_file(const struct check *k, const char *pattern, const char *want,
-          char *path, size_t len)
-{
-    char line[128];
-    glob_t files = {0};
-    bool found = false;
-
-    snprintf(path, len, "%s%s", k->sysroot, pattern);
-    if (glob(path, 0, NULL, &files) != 0)
-        return false;
-    for (size_t i = 0; i < files.gl_pathc && !found; i++) {
-        check_first_line(files.gl_pathv[i], line, sizeof line);
-        found = strcmp(line, want) == 0;
-        snprintf(path, len, "%s", files.gl_pathv[i]);
-    }
-    globfree(&files);
-    return found;
-}
-
-/* The folder in /sys of the disk that detour-device made of what a plugin of
- * this name serves: its nbd driver keeps the name, of ublk's disks a file
- * tells.
- */
-static bool
-find_disk(const struct check *k, const char *name, char *disk, size_t len)
-{
-    char want[128], path[400];
-
-    snprintf(want, sizeof want, "detour/%s", name);
-    if (find_file(k, "/sys/block/nbd*/backend", want, disk, len)) {
-        *strrchr(disk, '/') = '\0';
-        return true;
-    }
-    snprintf(want, sizeof want, "DETOUR_DEVICE=detour/%s", name);
-    if (!find_file(k, "/run/detour/ublkb*", want, path, sizeof path))
-        return false;
-    snprintf(disk, len, "%s/sys/block%s", k->sysroot, strrchr(path, '/'));
-    return true;
-}
-
 /* Is there one on that disk, or a partition of it? */
 static bool
 has_volume(const struct check *k, const char *name)
@@ -154,7 +116,7 @@ has_volume(const struct check *k, const char *name)
     glob_t parts = {0};
     bool found = false;
 
-    if (!find_disk(k, name, disk, sizeof disk))
+    if (!check_find_disk(k, name, disk, sizeof disk))
         return false;
     snprintf(pattern, sizeof pattern, "%s{,/nbd*,/ublkb*}/dev", disk);
     if (glob(pattern, GLOB_BRACE, NULL, &parts) != 0)

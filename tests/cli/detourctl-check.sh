@@ -183,7 +183,7 @@ a_device LVM2_member <<<'devices {
 }'
 finds "a filter that takes it first" 'vmstore: LVM finds .* on /dev/mapper/vmst'
 a_device LVM2_member <<<'devices {
-    global_filter = [ "a|^/dev/sda|",
+    global_filter = [ "a|^/dev/sd[ab]$|", # not "a|.*|"
         "r|^/dev/mapper/vmstore|" ]
 }'
 look
@@ -194,6 +194,26 @@ a_device ext4 <<<''
 look
 is "nor without a volume group" "$(tail -1 <<<"$said")" \
     "check: 0 problems, 0 warnings"
+good
+
+# ---- /dev/detour/NAME --------------------------------------------------------
+
+# a_disk SECTORS [SCHEDULERS] - by ublk
+a_disk() {
+    mkdir -p "$ROOT"/{run/detour,sys/block/ublkb2/queue}
+    echo "${2-[none] mq-deadline}" >"$ROOT/sys/block/ublkb2/queue/scheduler"
+    echo "DETOUR_DEVICE=detour/$LAB_LUN" >"$ROOT/run/detour/ublkb2"
+    echo "$1" >"$ROOT/sys/block/ublkb2/size"
+}
+sectors=$(($(stat -c %s "$LAB_DIR/lun1") / 512))
+a_disk $((sectors - 8))
+finds "a device that has not grown with its LUN" \
+    "$LAB_LUN: the LUN has grown to $((sectors * 512)) bytes, and /dev/detour/"
+a_disk $sectors 'none [mq-deadline]'
+finds "one with a scheduler" "$LAB_LUN: /dev/detour/.* has an I/O scheduler"
+a_disk $sectors
+look
+is "not one as it should be" "$(tail -1 <<<"$said")" "check: 0 problems, 0 warnings"
 good
 
 # ---- the host ----------------------------------------------------------------
