@@ -204,6 +204,14 @@ $(BUILD)/tests/tools/guestload: tests/tools/guestload.c
 	@mkdir -p $(@D)
 	$(CC) -D_GNU_SOURCE -std=gnu11 -O2 -g $(WARNINGS) -pthread -o $@ $<
 
+# Is a guest, of a PC.
+SMALL_VM  := $(if $(filter x86_64,$(shell uname -m)),$(BUILD)/tests/lab/small-vm)
+$(BUILD)/tests/lab/small-vm: tests/lab/machine/small-vm.c
+	@mkdir -p $(@D)
+	$(CC) -std=gnu11 -O2 $(WARNINGS) -m32 -mgeneral-regs-only -ffreestanding \
+	  -fno-pie -fno-stack-protector -nostdlib -static \
+	  -Wl,-Ttext-segment=0x100000 -o $@ $<
+
 $(BUILD)/tests/bench/nbdkit-%-plugin.so: $(BUILD)/tests/bench/%-plugin.o \
 	  $(BUILD)/liblun.a $(BUILD)/libcommon.a
 	$(LINK) -shared -Wl,-Bsymbolic -o $@ $^ \
@@ -233,7 +241,7 @@ LONG      = $(if $(T),,tests/fault/vm-restart.sh tests/fault/vm-partitions.sh \
 	      tests/fault/random.sh tests/fault/many-luns.sh \
 	      tests/fault/suspended.sh tests/fault/one-way.sh \
 	      tests/fault/plugin-deaths.sh tests/fault/ublk.sh \
-	      tests/fault/big-packets.sh)
+	      tests/fault/ublk-deaths.sh tests/fault/big-packets.sh)
 SCRIPTS   = $(sort $(wildcard tests/cli/*.sh tests/fault/*.sh tests/lab/*.sh \
 	      tests/model/*.sh))
 CHECKED   = $(foreach t,$(UNIT) $(filter-out %/lib.sh $(LONG),$(SCRIPTS)),\
@@ -242,7 +250,7 @@ CHECKED   = $(foreach t,$(UNIT) $(filter-out %/lib.sh $(LONG),$(SCRIPTS)),\
 GHOSTS    := $(wildcard tests/fault/ghost-*.sh)
 SEAMED    := $(GHOSTS) tests/fault/drain-limit.sh tests/fault/restart-points.sh \
 	     tests/fault/plugin-deaths.sh tests/fault/ublk.sh \
-	     $(wildcard tests/lab/*.sh)
+	     tests/fault/ublk-deaths.sh $(wildcard tests/lab/*.sh)
 .PHONY: rules ghosts
 rules:
 	$(MAKE) BUILD=$(BUILD)/rules RULES=1 all
@@ -271,9 +279,12 @@ fault: all $(TOOLS) $(if $(filter $(SEAMED),$(FAULTS)),rules)
 
 # A SAN and three hosts with the kernel's multipath, in guests; T="NAME..." runs
 # these scenarios, LATE= how many late writes, LAB_SLOW= for a busy machine.
+# Those on /dev/detour/NAME run once for each LAB_DRIVER=.
 .PHONY: lab
-lab: all rules $(TOOLS)
-	BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) LAB_DOCS=1 tests/lab/lab $(T)
+lab: all rules $(TOOLS) $(SMALL_VM)
+	status=0; for driver in $(or $(LAB_DRIVER),nbd ublk); do \
+	  BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) LAB_DOCS=1 \
+	  LAB_DRIVER=$$driver tests/lab/lab $(T) || status=1; done; exit $$status
 
 .PHONY: model model-large
 model:
@@ -296,7 +307,7 @@ random soak: all $(TOOLS)
 
 # B="NAME..." runs those whose name holds one of the words.
 .PHONY: bench
-bench: all $(TOOLS) $(BENCH)
+bench: all rules $(TOOLS) $(BENCH)
 	BUILD=$(abspath $(BUILD)) tests/bench/bench $(B)
 
 .PHONY: asan tsan check-valgrind

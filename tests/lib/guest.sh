@@ -11,7 +11,9 @@
 # linux-image-6.12-amd64.  Debian 12's first is 6.1; 6.12 has the ublk driver.
 
 GUEST_TOP=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
-GUEST_CACHE=${GUEST_CACHE:-$GUEST_TOP/build/guest}${LAB_KERNEL:+/$LAB_KERNEL}
+GUEST_CACHE=${GUEST_CACHE:-$GUEST_TOP/build/guest}
+# also where this is read twice
+[[ ! ${LAB_KERNEL-} ]] || GUEST_CACHE=${GUEST_CACHE%/"$LAB_KERNEL"}/$LAB_KERNEL
 # after guest_kernel:
 # shellcheck disable=SC2034 # for scripts
 GUEST_VMLINUX=$GUEST_CACHE/vmlinux   # uncompressed: QEMU boots it faster

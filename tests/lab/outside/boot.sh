@@ -27,8 +27,9 @@ BOOT_CPU=max,la57=off,-erms,-fsrm
 
 # The guest's clock counts its instructions, 4 ns each, and jumps over the time
 # in which it has nothing to do.  However busy this machine is, nothing in there
-# comes too late, and waiting for a second costs next to nothing.
-BOOT_CLOCK="-icount shift=2,sleep=off"
+# comes too late, and waiting for a second costs next to nothing.  Empty: the
+# guest has this machine's time.
+BOOT_CLOCK=${BOOT_CLOCK--icount shift=2,sleep=off}
 
 # boot_start DIR INITRD - switch it on; nobody waits.  It has a disk that takes
 # none of its memory: DIR/disk, empty.

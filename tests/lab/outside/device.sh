@@ -22,8 +22,9 @@ plugin_door() {
 device_up() {
     machine_sh "$1" "cp /lab/udev/*.rules /lib/udev/rules.d/ &&
         udevadm control --reload"
-    lab_start "device-$1" "$1" "$BUILD/detour-device" "$LAB_LUN"
-    must "$1: $DEVICE is there" within 20000 machine_sh "$1" "test -b $DEVICE"
+    lab_start "device-$1" "$1" "$BUILD/detour-device" --driver "$LAB_DRIVER" "$LAB_LUN"
+    must "$1: $DEVICE is there, by the $LAB_DRIVER driver" \
+        within 20000 machine_sh "$1" "readlink $DEVICE | grep $LAB_DRIVER"
 }
 
 # device_down HOST - a check: nobody uses it, so it goes with its detour-device.
@@ -47,7 +48,7 @@ device_leave() {
 
 # device_errors HOST - what the kernel says of it, but that requests wait.
 device_errors() {
-    machine_sh "$1" "dmesg | grep -E 'nbd.*rror|rror.*nbd|WARNING:|BUG:'"
+    machine_sh "$1" "dmesg | grep -E '$LAB_DRIVER.*rror|rror.*$LAB_DRIVER|WARNING:|BUG:'"
 }
 
 # plugin_upgrade HOST - ended, and started from another file.
@@ -56,11 +57,30 @@ plugin_upgrade() {
     BUILD=$BUILD/rules start_plugin "$1"
 }
 
+# plugin_dies HOST - killed, and started again.
+plugin_dies() {
+    kill_plugin "$1"
+    start_plugin "$1"
+}
+
+# half_of N COMMAND - to a, N / 2 times; between two it writes a whole file.
+half_of() {
+    local i
+    "$2" a
+    for ((i = 1; i < $1 / 2; i++)); do
+        within 60000 written_more a $(($(written a) + 2)) ||
+            lab_failed "a writes no more after $2, time $i"
+        "$2" a
+    done
+    diag "$2: $i times"
+}
+
 # troubles LOOK - one after the other; after each "LOOK WHEN" has its checks.
+#
+#   LAB_KILLS, LAB_UPGRADES   of the plugin, half of them on a detour
 troubles() {
-    local look=$1 peer other
-    kill_plugin a
-    start_plugin a
+    local look=$1 peer other kills=${LAB_KILLS:-2} upgrades=${LAB_UPGRADES:-2}
+    half_of "$kills" plugin_dies
     "$look" "the plugin was killed"
 
     black_hole a
@@ -73,11 +93,10 @@ troubles() {
     expect_route a "redirected $other" 15000
     "$look" "the peer was killed"
     start_proxy "$peer"
-    kill_plugin a
-    start_plugin a
+    half_of "$kills" plugin_dies
     expect_route a "redirected *" 15000
     "$look" "the plugin was killed on its detour"
-    plugin_upgrade a
+    half_of "$upgrades" plugin_upgrade
     expect_route a "redirected *" 15000
     "$look" "it was upgraded on its detour"
 
@@ -85,7 +104,7 @@ troubles() {
     heal_path a 2
     expect_route a local 60000
     "$look" "a is home"
-    plugin_upgrade a
+    half_of "$upgrades" plugin_upgrade
     "$look" "the plugin was upgraded"
 }
 

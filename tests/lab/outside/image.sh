@@ -27,7 +27,7 @@ IMAGE_PACKAGES=(multipath-tools udev libkmod2 nbd-client libnl-genl-3-200
 IMAGE_MODULES=(virtio_pci virtio_console crc32c_intel sd_mod sg dm_multipath
     dm_round_robin dm_service_time scsi_dh_alua target_core_mod
     target_core_file tcm_loop loop nbd:nbd nbd:ext4 nbd:dm_snapshot
-    disk:virtio_blk nvme:nvme_tcp nvme:nvmet_tcp
+    disk:virtio_blk bench:brd nvme:nvme_tcp nvme:nvmet_tcp
     array:nbd array:target_core_iblock array:iscsi_target_mod array:iscsi_tcp)
 # Those that not every kernel has (LAB_KERNEL).
 IMAGE_MODULES_IF_THERE=(ublk:ublk_drv ublk:ext4)
@@ -46,10 +46,11 @@ IMAGE_SOURCES=()
 # What is taken from this machine, and must be there.
 IMAGE_PROGRAMS=(bash nbdkit losetup qemu-io sg_persist sg_reset sg_turs)
 IMAGE_PLUGINS=(file) # of nbdkit
+IMAGE_FILES=()       # each to the place that it has here
 
 # Of what was built.
 IMAGE_OURS=(nbdkit-detour-plugin.so detour-proxy detour-device detourctl
-    tests/tools/{ask,witness,blockcheck,vmio,guestload,holdwrites.so}
+    tests/tools/{ask,witness,blockcheck,vmio,guestload,reads,holdwrites.so}
     rules/{nbdkit-detour-plugin.so,detour-proxy})
 
 # image_possible - or why not, on standard output.
@@ -189,6 +190,9 @@ image_make() {
     for program in "${IMAGE_PLUGINS[@]}"; do
         program=$(nbdkit --dump-config | sed -n 's/^plugindir=//p')/nbdkit-$program-plugin.so
         image_add "$root" "$program" "$program"
+    done
+    for program in "${IMAGE_FILES[@]}"; do
+        image_add "$root" "$program" "$program" || return 1
     done
     mkdir -p "$root/lab/tests"
     for program in "${IMAGE_OURS[@]}"; do

@@ -9,7 +9,7 @@ IMAGE_CACHE=$GUEST_CACHE/machine
 IMAGE_INSIDE=$IMAGE_TOP/tests/lab/machine
 IMAGE_SOURCES=("${BASH_SOURCE[0]}")
 IMAGE_PACKAGES+=(ocfs2-tools libcmap4 libcorosync-common4
-    libdlm3 libqb100 sanlock libsanlock1)
+    libdlm3 libqb100 sanlock libsanlock1 libsanlock-client1 lvm2-lockd)
 
 # In every machine; then by what it is, or needs.
 IMAGE_MODULES=(virtio_pci virtio_console virtio_net crc32c_intel
@@ -20,14 +20,22 @@ IMAGE_MODULES=(virtio_pci virtio_console virtio_net crc32c_intel
     host:dm_service_time host:scsi_dh_alua host:iscsi_tcp host:nbd
     ocfs2:ocfs2 ocfs2:ocfs2_stack_o2cb ocfs2:ocfs2_dlmfs
     ext4:ext4)
+IMAGE_MODULES_IF_THERE=(host:ublk_drv)
 IMAGE_TOOLS=(sbin/multipathd sbin/multipath bin/udevadm lib/udev/scsi_id
-    bin/udevadm:lib/systemd/systemd-udevd sbin/dmsetup sbin/nbd-client
+    bin/udevadm:lib/systemd/systemd-udevd sbin/dmsetup
     sbin/iscsid sbin/iscsiadm sbin/mkfs.ocfs2 sbin/mount.ocfs2
     sbin/fsck.ocfs2 sbin/ocfs2_hb_ctl usr/sbin/sanlock
-    sbin/lvm sbin/mke2fs:sbin/mkfs.ext4 sbin/e2fsck)
+    sbin/lvm sbin/lvmlockd sbin/mke2fs:sbin/mkfs.ext4 sbin/e2fsck)
 # qemu-nbd: what a host without detour would serve its VMs with.
 IMAGE_PROGRAMS=(nbdkit qemu-nbd sg_persist nft)
+# For VMs inside of the hosts.
+IMAGE_FILES=("$(command -v "$GUEST_QEMU")" /usr/share/seabios/bios-256k.bin
+    /usr/share/qemu/{kvmvapic,multiboot_dma}.bin)
+# Some releases have the translator as a module.
+for file in /usr/lib/*/qemu/accel-tcg-x86_64.so; do
+    [[ ! -e $file ]] || IMAGE_FILES+=("$file")
+done
 IMAGE_PLUGINS=()
 # rules: with them left out, to show that a scenario finds what it looks for.
 IMAGE_OURS=({,rules/}{nbdkit-detour-plugin.so,detour-proxy} detour-device
-    tests/tools/ask)
+    tests/tools/ask tests/lab/small-vm)

@@ -18,8 +18,8 @@
 
 SAN_CLOUD=10.77.30 # of the vms network
 SAN_NETS=(san1 san2 net1 net2 vms)
-SAN_MEMORY=${SAN_MEMORY:-448}  # MiB, of each machine
-SAN_LUN_MIB=256
+SAN_MEMORY=${SAN_MEMORY:-640}  # MiB, of each machine
+SAN_LUN_MIB=512
 SAN_BOOT=${SAN_BOOT:-180000}   # ms
 SAN_DEVICE=/dev/mapper/360014055a5a00010000000000000000
 SAN_PORTALS="10.77.1.1:3260 10.77.2.1:3260"

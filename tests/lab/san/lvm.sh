@@ -9,33 +9,11 @@
 
 # shellcheck source=tests/lab/outside/device.sh
 . "$LAB_TOP/tests/lab/outside/device.sh"
-
-# lvm_config HOST - the filter is docs/devices.md's.
-lvm_config() {
-    machine_sh "$1" "mkdir -p /etc/lvm"
-    cat >"$LAB_DIR/lvm.conf" <<END
-devices { global_filter = [ "r|^${SAN_DEVICE}0|" ] }
-activation { monitoring = 0 }
-END
-    machine_put "$1" "$LAB_DIR/lvm.conf" /etc/lvm/lvm.conf
-}
-
-# both NAME COMMAND - a check on each node.
-both() {
-    local h
-    for h in "${NODES[@]}"; do
-        check "$h: $1" machine_sh "$h" "${2//@/$h}"
-    done
-}
+# shellcheck source=tests/lab/outside/lvm.sh
+. "$LAB_TOP/tests/lab/outside/lvm.sh"
 
 physical_volume() {
     machine_sh "$1" "readlink -f \$(lvm pvs --noheadings -o pv_name 2>/dev/null)"
-}
-
-# volumes GROUP - each node makes a file system on its own, and mounts it.
-volumes() {
-    both "a file system on its volume" "mkfs.ext4 -q -F /dev/$1/@ &&
-        mkdir -p $MNT/@ && mount -t ext4 /dev/$1/@ $MNT/@"
 }
 
 leave() {
@@ -46,10 +24,7 @@ story_up
 trap leave EXIT
 start_hosts
 for h in "${NODES[@]}"; do
-    device_up "$h"
-    must "$h: modules" machine_sh "$h" "for m in \$(cat /modules/order.ext4); do
-        insmod /modules/\$m 2>/dev/null; done; mkdir -p /run/lvm; dmesg -c >/dev/null"
-    must "$h: lvm.conf" lvm_config "$h"
+    lvm_up "$h"
 done
 
 must "a makes a volume group" machine_sh a "lvm pvcreate -y $DEVICE &&
