@@ -140,6 +140,16 @@ def thread_goals(goals, bench, table):
                                       "cpu_us_op")) for r in deep), 0.3, False)
 
 
+def driver_goals(goals: Goals, bench: Bench) -> None:
+    for what, field, limit, least in (("IOPS", "iops", 5, True),
+                                      ("CPU per operation", "cpu_us_op", 0.2,
+                                       False)):
+        ratios = bench.ratios("4k-read-qd16", "ublk", "nbd", field)
+        goals.add(f"ublk, 4 KiB reads at depth 16: {what}, of nbd's",
+                  median(ratios), limit, least,
+                  note=f"from {min(ratios):.2f} to {max(ratios):.2f}")
+
+
 def tls_goals(goals, rows):
     bench = Bench(rows, "tls")
     alone = {job: [r for r in rows if r["bench"] == "tls" and
@@ -231,6 +241,18 @@ def bench_text(bench, ours, table, others):
     return lines
 
 
+def drivers_text(bench: Bench) -> list[str]:
+    lines = ["", "### drivers", "", "IOPS, and CPU µs/op of the whole guest.", "",
+             "| job | " + " | ".join(bench.servers) + " |",
+             "|---" * (len(bench.servers) + 1) + "|"]
+    for job in bench.jobs:
+        lines.append(f"| {job} | " + " | ".join(
+            f"{bench.median(job, s, 'iops') / 1000:.1f} k, "
+            f"{bench.median(job, s, 'cpu_us_op'):.0f}"
+            for s in bench.servers) + " |")
+    return lines
+
+
 def machine():
     def version(*command):
         try:
@@ -268,6 +290,8 @@ def page_text(result, benches, tables, goals, switches):
                   "the page cache, not compared.", ""]
         lines += bench_text(result["benches"][name], ours, tables[name],
                             others)
+    if drivers := Bench(result["rows"], "drivers"):
+        lines += drivers_text(drivers)
     if switches:
         lines += ["", "### switch", "",
                   "| event | in flight | times | median ms | longest ms |",
@@ -319,6 +343,8 @@ def main():
         speed_goals(goals, "local", tables["local"], 1.2, 0.85)
     if "thread" in tables:
         thread_goals(goals, benches["thread"], tables["thread"])
+    if drivers := Bench(rows, "drivers"):
+        driver_goals(goals, drivers)
     if "bare" in tables:
         goals.add("local, against lun/ alone: throughput, geometric mean",
                   geomean(r["ratio"] for r in tables["bare"]), 0.97, True)

@@ -1,0 +1,32 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# For make bench: a disk in memory, and /dev/detour/NAME on it by both drivers.
+# shellcheck shell=bash
+#
+# Each in turn, five times; what is measured is a line "# measured JSON".
+
+# shellcheck source=tests/lab/inside/guest.sh
+. "$(dirname "$0")/guest.sh"
+lab_enter "$@"
+# shellcheck source=tests/lab/inside/disk.sh
+. "$(dirname "$0")/disk.sh"
+declare -A DISK=([device]=/dev/ram0 [nbd]=$DEVICE [ublk]=/dev/detour/ublk)
+
+insmod /modules/brd.ko rd_nr=1 rd_size=65536
+check "a disk with data" dd if=/dev/zero of=/dev/ram0 bs=1M count=64 conv=fsync
+own_disk /dev/ram0
+device_up
+load_modules ublk
+LAB_DRIVER=ublk device_start ublk "$(socket a)"
+check "a device by ublk beside it" within 20000 test -b "${DISK[ublk]}"
+
+for depth in 1 16; do
+    for round in 1 2 3 4 5; do
+        for server in ublk nbd device; do
+            result=$(reads "${DISK[$server]}" $depth 1000) || lab_failed "$server"
+            printf '# measured {"bench": "drivers", "job": "4k-read-qd%s", ' $depth
+            printf '"server": "%s", "round": %s, "iops": %s, "cpu_us_op": %s}\n' \
+                $server $round "${result% *}" "${result#* }"
+        done
+    done
+done
+lab_end
