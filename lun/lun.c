@@ -288,6 +288,12 @@ lun_queue_wake_fd(struct lun_queue *q)
 
 /* ---- requests ---------------------------------------------------- */
 
+int
+lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room)
+{
+    return buffers_reserve(&q->buffers, n, room) ? 0 : -ENOMEM;
+}
+
 struct lun_io *
 lun_io_get(struct lun_queue *q, size_t room)
 {

@@ -231,6 +231,13 @@ struct lun_queue *lun_queue_create(struct lun *l);
  * submitted nor put back must not exist any more. */
 void lun_queue_destroy(struct lun_queue *q);
 
+/* lun_queue_reserve - memory for the data of n requests of up to room bytes,
+ * now, for an owner who writes when there is none; before the first lun_io_get.
+ * A request that is abandoned takes its share along.
+ *
+ * errors:  -ENOMEM */
+int lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room);
+
 /* lun_io_get - a request with room for a payload of room bytes; all else is
  * zero: a read, of nothing yet, at the beginning of the LUN.
  *

@@ -60,6 +60,12 @@ loop_create(struct router *r, unsigned limit_ms)
     return l;
 }
 
+int
+loop_reserve(struct loop *l, unsigned n, size_t size)
+{
+    return lun_queue_reserve(l->queue, n, size);
+}
+
 void
 loop_destroy(struct loop *l)
 {

@@ -40,6 +40,9 @@ struct loop *loop_create(struct router *r, unsigned limit_ms);
 /* loop_destroy - nothing may be under way any more; NULL is fine. */
 void loop_destroy(struct loop *l);
 
+/* loop_reserve - as lun_queue_reserve, before the first request. */
+int loop_reserve(struct loop *l, unsigned n, size_t size);
+
 /* loop_submit - carry r->request out.
  *
  * owns:    r and its data must stay where they are until r->done is called */

@@ -128,6 +128,14 @@ end_device(void)
 
 /* ---- the rest of the plugin ---------------------------------------------- */
 
+int __wrap_lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room);
+
+int
+__wrap_lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room)
+{
+    return q && n > 0 && room > 0 ? 0 : -EINVAL;
+}
+
 struct flush_client *__wrap_clients_join(int64_t pid);
 void __wrap_clients_leave(struct flush_client *c);
 void __wrap_clients_save(void);
