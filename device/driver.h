@@ -45,7 +45,8 @@ struct driver {
 
     /* resize - tell the users of device n that it has size bytes now.
      *
-     * Only while it is served: newer kernels wait for what is under way.
+     * Only while it is served and the LUN answers: newer kernels wait for what
+     * is under way, and take no other server meanwhile.
      *
      * errors:  -EOPNOTSUPP users hear of it when the device is made anew */
     int (*resize)(int n, const char *mark, uint64_t size);

@@ -158,6 +158,18 @@ look_for_growth(struct device *d)
     served_close(&now);
 }
 
+/* Waits for that, as long as the plugin lives and nobody asks us to stop. */
+static bool
+lun_answers(const struct device *d)
+{
+    struct served now;
+    char why[300];
+    int e = served_open(&d->by, "", true, &now, why, sizeof why);
+
+    served_close(&now);
+    return e == 0;
+}
+
 /* The kernel may see the end of its socket later than we do, or have one of
  * which we do not know; it does not tell.  So ours is offered again and again,
  * and what comes of the size waits for the second time: resize in driver.h. */
@@ -166,8 +178,9 @@ tend(struct device *d)
 {
     int e = d->driver->renew(d->number, d->mark, &d->served);
 
-    if (e < 0 || !d->knows ||
-        same_size(driver_size(d->driver, d->number), d->served.size))
+    if (e < 0 || !d->knows || d->told ||
+        same_size(driver_size(d->driver, d->number), d->served.size) ||
+        !lun_answers(d))
         return e;
     e = d->driver->resize(d->number, d->mark, d->served.size);
     if (e == 0)
@@ -175,11 +188,9 @@ tend(struct device *d)
                  (unsigned long long)d->served.size);
     if (e != -EOPNOTSUPP)
         return e;
-    if (!d->told)
-        log_warning("/dev/%s: the LUN has %llu bytes now, of which this "
-                    "kernel's %s driver cannot tell its users",
-                    d->mark, (unsigned long long)d->served.size,
-                    d->driver->name);
+    log_warning("/dev/%s: the LUN has %llu bytes now, of which this "
+                "kernel's %s driver cannot tell its users",
+                d->mark, (unsigned long long)d->served.size, d->driver->name);
     d->told = true;
     return 0;
 }
