@@ -29,6 +29,7 @@ device_up() {
 
 # device_down HOST - a check: nobody uses it, so it goes with its detour-device.
 device_down() {
+    machine_sh "$1" "udevadm settle" # it reads what its last user has closed
     stop "device-$1"
     check "$1: $DEVICE is not in use, and goes" \
         within 10000 machine_sh "$1" "test ! -e $DEVICE"

@@ -20,9 +20,10 @@ within() {
     return 0
 }
 
-# story_leave - whatever happened: paths up, nothing of ours runs.
+# story_leave - whatever happened: paths up, nothing of ours runs.  In a trap on
+# EXIT, and without an exit of its own: so the scenario's status stays.
 story_leave() {
-    local h name rc=$?
+    local h name
     trap - EXIT
     for name in "${!LAB_PID[@]}"; do
         lab_kill "$name" KILL
@@ -36,7 +37,6 @@ story_leave() {
     done
     heal_everything >/dev/null
     rm -f "$LAB_DIR"/load-* "$LAB_DIR"/blockcheck-*
-    exit "$rc"
 }
 trap story_leave EXIT
 # Ended from outside everything ends with the namespaces: nothing to leave tidy.

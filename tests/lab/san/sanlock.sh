@@ -18,11 +18,6 @@
 LOCK_MAP=${SAN_DEVICE}1
 LOCK_LEASE=$((1 << 20)) # offset of the resource; the lockspace is before it
 
-locks_up() {
-    lab_start "sanlock-$1" "$1" sanlock daemon -D -w 0 -o 2 -U root -G root &&
-        within 20000 machine_sh "$1" "sanlock client status"
-}
-
 # locks_init - both lockspaces, each with one resource.
 locks_init() {
     machine_sh a "sanlock client init -s device:0:$DEVICE:0 -o 2 &&
@@ -69,7 +64,8 @@ trap leave EXIT
 start_hosts
 for h in "${NODES[@]}"; do
     device_up "$h"
-    must "$h: sanlock runs" locks_up "$h"
+    lab_start "sanlock-$h" "$h" sanlock daemon -D -w 0 -o 2 -U root -G root
+    must "$h: sanlock runs" within 20000 machine_sh "$h" "sanlock client status"
 done
 must "lockspaces and resources" locks_init
 for h in "${NODES[@]}"; do
