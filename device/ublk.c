@@ -229,6 +229,8 @@ start(int n, const char *mark, const struct ublk_info *info, struct served *s)
         e = order(UBLK_START, n, (uint64_t)s->pid, NULL, 0);
     if (e == 0)
         e = driver_write(&driver_ublk, n, "queue/io_timeout", DRIVER_NOTICE_MS);
+    if (e == 0) /* 60-detour.rules waits for that */
+        e = driver_write(&driver_ublk, n, "uevent", "change");
     return e;
 }
 

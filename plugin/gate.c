@@ -503,14 +503,18 @@ gate_answered_ms(struct gate *g)
 void
 gate_get_stats(struct gate *g, struct gate_stats *st)
 {
-    uint64_t now = clock_ms(), in, out;
+    const struct gate_request *first;
+    uint64_t now, in, out;
 
     SCOPED_LOCK(&g->lock);
+    now = clock_ms();
+    first = TAILQ_FIRST(&g->requests);
     in = oldest_locked(g, true);
     out = oldest_locked(g, false);
     *st = (struct gate_stats){
         .inside = g->inside,
         .held = g->held,
+        .oldest_ms = first ? now - first->begun_ms : 0,
         .oldest_inside_ms = in ? now - in : 0,
         .oldest_held_ms = out ? now - out : 0,
         .longest_wait_ms = out && now - out > g->longest_wait_ms

@@ -225,6 +225,7 @@ uint64_t gate_answered_ms(struct gate *g);
 struct gate_stats {
     unsigned inside, held;
     uint64_t oldest_inside_ms, oldest_held_ms; /* ages; 0: nobody */
+    uint64_t oldest_ms; /* of either kind, since it came */
     uint64_t longest_wait_ms;
     unsigned long answered;
     unsigned orphans; /* ranges that writes wait for */

@@ -58,13 +58,12 @@ check_disks(struct check *k)
         if (!check_find_disk(k, l->config->name, disk, sizeof disk))
             continue;
         if (!sweep_is_in_order(disk))
-            check_add(
-                k, CHECK_WARNING, l->config->name,
-                "write none to its queue/scheduler, and find the udev rule "
-                "or tuned profile that has changed it",
-                "/dev/detour/%s has an I/O scheduler: detourctl settled "
-                "cannot say yes",
-                l->config->name);
+            check_add(k, CHECK_WARNING, l->config->name,
+                      "write mq-deadline to its queue/scheduler, and find the "
+                      "udev rule or tuned profile that has changed it",
+                      "/dev/detour/%s has an I/O scheduler with which "
+                      "detourctl settled cannot say yes",
+                      l->config->name);
         snprintf(path, sizeof path, "%s/size", disk);
         check_first_line(path, line, sizeof line);
         sectors = strtoull(line, NULL, 10);

@@ -27,6 +27,7 @@ struct question {
     uint64_t began_ms;
     struct sweep *devices; /* those that it is about */
     size_t ndevices;
+    size_t nplugins; /* at the last look */
 };
 
 /* ---- which devices ------------------------------------------------------- */
@@ -40,6 +41,15 @@ serves(const json_t *answer, const char *device)
     return field_is(answer, "lun", name) || field_is(answer, "client", name);
 }
 
+static bool
+is_served(const struct ctl *c, const char *device)
+{
+    for (size_t i = 0; i < c->n; i++)
+        if (serves(c->calls[i].reply, device))
+            return true;
+    return false;
+}
+
 /* One whose plugin does not run may be of any LUN, unless it has another one's
  * name. */
 static bool
@@ -48,9 +58,8 @@ is_asked_about(const struct ctl *c, const char *device)
     const char *name = ctl_base_name(device);
     char of_lun[300], of_client[300];
 
-    for (size_t i = 0; i < c->n; i++)
-        if (serves(c->calls[i].reply, device))
-            return true;
+    if (is_served(c, device))
+        return true;
     if (c->client)
         return strcmp(name, c->client) == 0 ||
                (c->lun && strcmp(name, c->lun) == 0);
@@ -104,13 +113,24 @@ line_of(const char *process, bool is, const char *why)
                      "reason", is ? NULL : why);
 }
 
+static bool
+one_began_after(const struct ctl *c, uint64_t then_ms)
+{
+    double ago_s = (double)(clock_ms() - then_ms) / 1000;
+
+    for (size_t i = 0; i < c->n; i++)
+        if (field_number(c->calls[i].reply, "uptime_s", ago_s) < ago_s)
+            return true;
+    return false;
+}
+
 /* All that a plugin was sent until its device was swept may be older than the
- * question; and one that began later may not have been sent everything. */
+ * question.  A device that has nobody's name may be anybody's. */
 static json_t *
-judge_plugin(struct question *q, const struct ctl_call *call, uint64_t asked_ms)
+judge_plugin(const struct ctl *c, const struct question *q,
+             const struct ctl_call *call, uint64_t asked_ms)
 {
     const char *process = ctl_base_name(call->socket_path);
-    double up_ms = field_number(call->reply, "uptime_s", 0) * 1000;
     uint64_t old_ms = q->began_ms;
     char why[sizeof call->error] = "";
     bool device = false;
@@ -118,13 +138,11 @@ judge_plugin(struct question *q, const struct ctl_call *call, uint64_t asked_ms)
     if (call->status != 200)
         return line_of(process, false, call->error);
     for (size_t i = 0; i < q->ndevices; i++) {
-        struct sweep *s = &q->devices[i];
+        const struct sweep *s = &q->devices[i];
 
-        if (!serves(call->reply, s->path))
+        if (!serves(call->reply, s->path) && is_served(c, s->path))
             continue;
         device = true;
-        if (up_ms < (double)(clock_ms() - s->began_ms))
-            sweep_cancel(s);
         if (s->ended_ms > old_ms)
             old_ms = s->ended_ms;
     }
@@ -141,7 +159,7 @@ judge_device(const struct sweep *s)
                     "detour-device run?";
 
     if (s->error == -EOPNOTSUPP)
-        strcpy(why, "its I/O scheduler may hold writes back: set it to none");
+        strcpy(why, "its I/O scheduler may hold writes back: take mq-deadline");
     else if (s->error)
         snprintf(why, sizeof why, "it cannot be read: %s", strerror(-s->error));
     return line_of(s->path, s->ended_ms != 0, why);
@@ -160,9 +178,15 @@ look(struct ctl *c, struct question *q)
     ctl_forget(c);
     if (ctl_gather(c, true, false) < 0)
         return NULL;
+    /* A plugin that ends leaves its requests to the kernel again. */
+    for (size_t i = 0; i < q->ndevices; i++)
+        if (c->n < q->nplugins || one_began_after(c, q->devices[i].began_ms))
+            sweep_cancel(&q->devices[i]);
+    q->nplugins = c->n;
     lines = json_array();
     for (size_t i = 0; i < c->n; i++)
-        json_array_append_new(lines, judge_plugin(q, &c->calls[i], asked_ms));
+        json_array_append_new(lines,
+                              judge_plugin(c, q, &c->calls[i], asked_ms));
     for (size_t i = 0; c->n > 0 && i < q->ndevices; i++)
         json_array_append_new(lines, judge_device(&q->devices[i]));
     return lines;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Two reads of a block device, by a child that nobody has to wait for. */
+/* Reads of a block device, by a child that nobody has to wait for. */
 #include "health/ctl/sweep.h"
 
 #include <errno.h>
@@ -23,7 +23,8 @@ sweep_is_in_order(const char *disk)
 
     snprintf(path, sizeof path, "%s/queue/scheduler", disk);
     check_first_line(path, line, sizeof line);
-    return !strchr(line, '[') || strstr(line, "[none]");
+    return !strchr(line, '[') || strstr(line, "[none]") ||
+           strstr(line, "[mq-deadline]");
 }
 
 /* The LUN's own error is an answer, too. */
@@ -36,7 +37,7 @@ read_a_block(int fd)
 }
 
 static int
-read_twice(const char *path)
+read_behind_all(const char *path)
 {
     char disk[64];
     struct stat st;
@@ -52,7 +53,9 @@ read_twice(const char *path)
     if (e < 0)
         return e;
     sleep(SWEEP_PAUSE_S);
-    return read_a_block(fd);
+    for (unsigned i = 0; e == 0 && i < SWEEP_READS; i++)
+        e = read_a_block(fd);
+    return e;
 }
 
 void
@@ -71,7 +74,7 @@ sweep_step(struct sweep *s)
     s->began_ms = clock_ms();
     s->reader = fork();
     if (s->reader == 0)
-        _exit(-read_twice(s->path));
+        _exit(-read_behind_all(s->path));
     if (s->reader < 0) {
         s->reader = 0;
         s->error = -errno;

@@ -2,20 +2,21 @@
 /* Has the kernel given a plugin all that it held for /dev/detour/NAME?
  *
  * It holds requests while no plugin serves the device, and behind those that a
- * plugin takes at a time, and does not tell of them.  So the device is read,
- * twice:
+ * plugin takes at a time, and does not tell of them.  So the device is read:
  *
  *   - The first answer shows that a plugin serves it.
- *   - What an earlier plugin left unanswered is queued again within
- *     SWEEP_PAUSE_S of that: the nbd driver looks each DRIVER_NOTICE_MS, on a
- *     timer that may be 1.5 s late.
- *   - The second read queues behind all of it, since the device has no
- *     scheduler (60-detour.rules).
+ *   - SWEEP_PAUSE_S later what an earlier plugin left unanswered is queued
+ *     again (the nbd driver looks each DRIVER_NOTICE_MS, on a timer that may be
+ *     1.5 s late), and mq-deadline takes the oldest write first (write_expire).
+ *   - Then a write has its turn after two reads at the latest (writes_starved;
+ *     sooner without a scheduler), and the queue holds 256 (nr_requests).  So
+ *     SWEEP_READS follow, one after the other.
  *
- * This holds if it was the same plugin all the time.
+ * This holds if it was the same plugin all the time, with the defaults of
+ * those settings, and for writes whose I/O class is not below ours.
  *
  * source: Linux 6.12, nbd_xmit_timeout in drivers/block/nbd.c, blk_add_timer in
- *         block/blk-timeout.c */
+ *         block/blk-timeout.c, __dd_dispatch_request in block/mq-deadline.c */
 #ifndef DETOUR_HEALTH_SWEEP_H
 #define DETOUR_HEALTH_SWEEP_H
 
@@ -25,7 +26,8 @@
 #include <sys/types.h>
 
 #define SWEEP_FOLDER  "/dev/detour/"
-#define SWEEP_PAUSE_S 3
+#define SWEEP_PAUSE_S 5
+#define SWEEP_READS   512
 
 /* Begins as zeroes, with a path. */
 struct sweep {
@@ -36,8 +38,8 @@ struct sweep {
     pid_t reader;      /* 0: none */
 };
 
-/* sweep_is_in_order - has this disk, a folder in /sys, no scheduler that lets
- * reads go first?  If it has one, a sweep's error is -EOPNOTSUPP. */
+/* sweep_is_in_order - has this disk, a folder in /sys, mq-deadline or no
+ * scheduler?  With another one a sweep's error is -EOPNOTSUPP. */
 bool sweep_is_in_order(const char *disk);
 
 /* sweep_step - begin it, also after an error, or see whether it has ended.

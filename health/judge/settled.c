@@ -31,11 +31,11 @@ settled(const json_t *answer, double after_ms, bool device, char *why,
     const json_t *suspects =
         json_object_get(json_object_get(answer, "route"), "suspects");
     double oldest_ms = field_number(queue, "oldest_inflight_ms", -1);
-    double held_ms = field_number(queue, "oldest_held_ms", after_ms + 1);
+    double came_ms = device ? field_number(queue, "oldest_ms", -1) : 0;
     double orphans = field_number(queue, "orphans", -1);
 
     if (!json_is_boolean(given_up) || !json_is_array(suspects) ||
-        oldest_ms < 0 || orphans < 0)
+        oldest_ms < 0 || came_ms < 0 || orphans < 0)
         field_print(why, room, "it does not tell; it is of another release");
     else if (oldest_ms > after_ms)
         field_print(why, room, "a request has been under way for %.1f s",
@@ -44,11 +44,11 @@ settled(const json_t *answer, double after_ms, bool device, char *why,
         print_suspects(suspects, why, room);
     else if (json_is_true(given_up) || orphans > 0)
         field_print(why, room, "writes were given up and may still come");
-    else if (device && held_ms > after_ms)
+    else if (came_ms > after_ms)
         field_print(why, room,
                     "a request to the block device has waited for %.1f s, and "
-                    "will be sent",
-                    held_ms / 1000);
+                    "will be carried out",
+                    came_ms / 1000);
     else
         return true;
     return false;

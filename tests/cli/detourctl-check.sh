@@ -209,8 +209,8 @@ sectors=$(($(stat -c %s "$LAB_DIR/lun1") / 512))
 a_disk $((sectors - 8))
 finds "a device that has not grown with its LUN" \
     "$LAB_LUN: the LUN has grown to $((sectors * 512)) bytes, and /dev/detour/"
-a_disk $sectors 'none [mq-deadline]'
-finds "one with a scheduler" "$LAB_LUN: /dev/detour/.* has an I/O scheduler"
+a_disk $sectors 'none mq-deadline [bfq]'
+finds "one with another scheduler" "$LAB_LUN: /dev/detour/.* has an I/O scheduler"
 a_disk $sectors
 look
 is "not one as it should be" "$(tail -1 <<<"$said")" "check: 0 problems, 0 warnings"

@@ -2,5 +2,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # /dev/detour/NAME, a block device of the kernel's that outlives the plugin: in a
 # guest, where tests/lab/inside/device.sh tells the story.
-export LAB_SCENARIOS=${LAB_SCENARIOS:-device resent left-to-kernel}
+export LAB_SCENARIOS=${LAB_SCENARIOS:-resent device left-to-kernel}
 exec bash "$(dirname "$0")/one-guest.sh"

@@ -92,10 +92,13 @@ int
 __wrap_driver_write(const struct driver *d, int n, const char *file,
                     const char *line)
 {
+    static bool again;
+
     assert_ptr_equal(d, &driver_ublk);
     assert_int_equal(n, 5);
-    assert_string_equal(file, "queue/io_timeout");
-    assert_string_equal(line, "1000");
+    assert_string_equal(file, again ? "uevent" : "queue/io_timeout");
+    assert_string_equal(line, again ? "change" : "1000");
+    again = !again;
     return 0;
 }
 

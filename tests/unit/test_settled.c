@@ -20,7 +20,7 @@
 
 #define WAITS(held)                                                            \
     "{'route': {'suspects': []}, 'queue': {"                                   \
-    "'oldest_inflight_ms': 0, 'oldest_held_ms': " held                         \
+    "'oldest_inflight_ms': 0, 'oldest_ms': " held                              \
     ", 'orphans': 0, 'given_up': false}}"
 
 static char why[200];

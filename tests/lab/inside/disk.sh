@@ -36,11 +36,11 @@ device_leave() {
     lab_leave
 }
 
-# own_disk [DISK] - a's LUN is the guest's own disk: faster, where no path is to fail.
+# own_disk DISK - a's LUN is one of the guest's own: faster, where no path is to fail.
 own_disk() {
     LAB_HOSTS=(a)
     LAB_FENCE=drain
-    LAB_DEVICE[a]=${1-/dev/vda}
+    LAB_DEVICE[a]=$1
     load_modules disk
     host_config a
     start_plugin a

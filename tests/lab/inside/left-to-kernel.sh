@@ -29,7 +29,7 @@ write() {
 }
 
 on_lun() {
-    dd if=/dev/vda bs=4k skip=1 count=1 iflag=direct 2>/dev/null | head -c 1
+    dd if=/dev/vda bs=4k skip=1 count=1 iflag=direct 2>/dev/null | head -c 1 | tr "\0" .
 }
 
 leave() {
@@ -37,22 +37,22 @@ leave() {
     device_leave
 }
 
-own_disk
+own_disk /dev/vda
 trap leave EXIT
 device_up
 scheduler=/sys/block/$(basename "$(readlink -f $DEVICE)")/queue/scheduler
-check "the device has no scheduler" within 5000 grep -F '[none]' "$scheduler"
+[[ $LAB_DRIVER == nbd ]] && usual=mq-deadline || usual=none
+check "its scheduler is $usual" within 5000 grep -F "[$usual]" "$scheduler"
 is "all is quiet: yes" "$(settled)" 0
-echo mq-deadline >"$scheduler"
-is "with a scheduler nobody can tell: no" "$(settled)" "$DEVICE 1"
-echo none >"$scheduler"
+echo bfq >"$scheduler"
+is "with another one nobody can tell: no" "$(settled)" "$DEVICE 1"
+echo $usual >"$scheduler"
 
 lab_kill device-vmstore KILL
 kill_plugin a
 write $DEVICE A
 start_plugin a
 is "the plugin is back, without the device: no" "$(settled)" "$DEVICE 1"
-is "however long it has run" "$(settled)" "$DEVICE 1"
 check "the write is still to come" test "$(on_lun)" != A
 kill_plugin a
 start_plugin a
@@ -60,12 +60,35 @@ device_start vmstore "$(socket a)"
 is "a plugin that has just begun is waited for" "$(settled --wait 30s)" 0
 is "the write has come by then" "$(on_lun)" A
 
+# The plugin dies with a write when the question is 2 s old, and detour-device too.
+settled --wait 10s >"$LAB_DIR/answer" &
+question=$!
+nap 2000
+lab_kill device-vmstore KILL
+kill -STOP "${LAB_PID[plugin-a-vm]}"
+write $DEVICE C
+check "a write is with the plugin" within 5000 grep ' 1$' "${scheduler%/queue/*}/inflight"
+kill_plugin a
+start_plugin a
+wait $question
+is "a first answer of the device is not enough" "$(<"$LAB_DIR/answer")" "$DEVICE 1"
+device_start vmstore "$(socket a)"
+is "what the kernel sends again is waited for" "$(settled --wait 30s; on_lun)" $'0\nC'
+
 start_plugin a vm7
 device_start vm7 "$(socket a vm7)"
 check "a second device" within 20000 device_is /dev/detour/vm7
+# While the first plugin keeps the question open, the second one goes without a trace.
+kill -STOP "${LAB_PID[plugin-a-vm]}"
+settled --wait 20s >"$LAB_DIR/answer" &
+question=$!
+nap 10000
 lab_kill plugin-a-vm7 TERM
-rm -f "$LAB_RUN"/a/plugin-vmstore-vm7.sock # nothing tells of it any more
+rm -f "$LAB_RUN"/a/plugin-vmstore-vm7.sock
 write /dev/detour/vm7 B
+kill -CONT "${LAB_PID[plugin-a-vm]}"
+wait $question
+is "a device's yes ends with its plugin" "$(<"$LAB_DIR/answer")" "/dev/detour/vm7 1"
 is "its plugin is stopped: no" "$(settled)" "/dev/detour/vm7 1"
 is "which is nothing to another client" "$(settled --client vm)" 0
 start_plugin a vm7

@@ -90,7 +90,7 @@ trap leave_memory EXIT
 dd if=/dev/urandom of=/run/lab/piece bs=1M count=4 2>/dev/null ||
     lab_failed "nothing to write"
 ulimit -l unlimited # as in the unit
-own_disk
+own_disk /dev/vda
 device_up
 mounted "$DEVICE"
 check "the plugin never waits for memory that only it can free" \

@@ -27,7 +27,7 @@ IMAGE_PACKAGES=(multipath-tools udev libkmod2 nbd-client libnl-genl-3-200
 IMAGE_MODULES=(virtio_pci virtio_console crc32c_intel sd_mod sg dm_multipath
     dm_round_robin dm_service_time scsi_dh_alua target_core_mod
     target_core_file tcm_loop loop nbd:nbd nbd:ext4 nbd:dm_snapshot
-    disk:virtio_blk bench:brd nvme:nvme_tcp nvme:nvmet_tcp
+    disk:virtio_blk disk:bfq bench:brd nvme:nvme_tcp nvme:nvmet_tcp
     array:nbd array:target_core_iblock array:iscsi_target_mod array:iscsi_tcp)
 # Those that not every kernel has (LAB_KERNEL).
 IMAGE_MODULES_IF_THERE=(ublk:ublk_drv ublk:ext4)
