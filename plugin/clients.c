@@ -123,7 +123,8 @@ clients_fini(void)
     forget_locked();
 }
 
-/* Its old connection may not have ended yet. */
+/* Its old connection may not have ended yet.  That one stays owed too, since it
+ * may be another disk's: rather told twice than never. */
 static bool
 is_owed_locked(int64_t pid)
 {

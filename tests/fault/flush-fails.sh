@@ -18,12 +18,22 @@ LAB_HOSTS=(a b c) LAB_FENCE=drain
 
 # say STATEMENT... - what two clients of a's plugin, x and y, are told of each.
 say() {
-    nbd_python '
-import errno, sys, nbd
+    PLUGIN=${LAB_PID[plugin-a-vm]} nbd_python '
+import errno, os, sys, time, nbd
 def client():
     h = nbd.NBD()
     h.connect_uri(sys.argv[1])
     return h
+def threads():
+    return set(os.listdir("/proc/%s/task" % os.environ["PLUGIN"]))
+# nbdkit closes the socket before it tells the plugin: wait for the end of the
+# thread of that connection, and of its workers.
+def y_leaves():
+    before = threads()
+    y.shutdown()
+    until = time.monotonic() + 9
+    while len(before - threads()) < 1 + 16 and time.monotonic() < until:
+        time.sleep(0.01)
 x, y, fua = client(), client(), nbd.CMD_FLAG_FUA
 y.pwrite(b"y" * 4096, 4096)
 said = []
@@ -91,7 +101,7 @@ is_connected_anew() {
     at_home
     hang spoil >/dev/null
     is "who is connected anew is told as well, once" \
-        "$(say "x.flush()" "x.flush()" "y.shutdown()" "y = client()" \
+        "$(say "x.flush()" "x.flush()" "y_leaves()" "y = client()" \
             "y.flush()" "y.flush()" "client().flush()")" \
         "EIO ok ok ok EIO ok ok"
 }
