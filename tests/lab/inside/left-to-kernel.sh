@@ -46,7 +46,7 @@ check "its scheduler is $usual" within 5000 grep -F "[$usual]" "$scheduler"
 is "all is quiet: yes" "$(settled)" 0
 echo bfq >"$scheduler"
 is "with another one nobody can tell: no" "$(settled)" "$DEVICE 1"
-echo $usual >"$scheduler"
+echo "$usual" >"$scheduler"
 
 lab_kill device-vmstore KILL
 kill_plugin a
