@@ -64,15 +64,15 @@ read_first_block(struct nbd_handle *h, int stop)
 {
     static char block[64 * 1024];
     int64_t size = nbd_get_block_size(h, LIBNBD_SIZE_MINIMUM), cookie;
-    int e = 0;
+    int e = 0, done = -1;
 
     if (size < 512 || size > (int64_t)sizeof block)
         size = 512;
     cookie = nbd_aio_pread(h, block, (size_t)size, 0, NBD_NULL_COMPLETION, 0);
     while (e == 0 && cookie > 0 &&
-           nbd_aio_command_completed(h, (uint64_t)cookie) == 0)
+           (done = nbd_aio_command_completed(h, (uint64_t)cookie)) == 0)
         e = step(h, stop);
-    return cookie > 0 ? e : -EIO;
+    return done < 0 ? -EIO : e; /* may be the word of a plugin without a way */
 }
 
 /* The export's transmission flags (doc/proto.md of NBD), of those that the
