@@ -370,9 +370,10 @@ join_locked(void)
     int e = -ENOMEM;
 
     u.loop = loop_create(u.router, u.limit_ms);
+    if (u.loop && loop_reserve(u.loop, u.device.depth, u.device.max_io) < 0)
+        log_warning("/dev/ublkb%u: no memory to keep for its writes",
+                    u.device.number);
     if (u.loop)
-        e = loop_reserve(u.loop, u.device.depth, u.device.max_io);
-    if (e == 0)
         e = io_uring_register_eventfd(&u.ring, loop_wake_fd(u.loop));
     if (e < 0) {
         log_error("/dev/ublkb%u is not served: %s", u.device.number,
