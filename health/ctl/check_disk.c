@@ -59,7 +59,8 @@ check_disks(struct check *k)
             continue;
         if (!sweep_is_in_order(disk))
             check_add(k, CHECK_WARNING, l->config->name,
-                      "write mq-deadline to its queue/scheduler, and find the "
+                      "write mq-deadline (ublk: none) to its "
+                      "queue/scheduler, and find the "
                       "udev rule or tuned profile that has changed it",
                       "/dev/detour/%s has an I/O scheduler with which "
                       "detourctl settled cannot say yes",

@@ -4,7 +4,6 @@
 #include "health/ctl/ctl_settled.h"
 
 #include <errno.h>
-#include <fnmatch.h>
 #include <glob.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -50,27 +49,32 @@ is_served(const struct ctl *c, const char *device)
     return false;
 }
 
-/* One whose plugin does not run may be of any LUN, unless it has another one's
- * name. */
+static bool
+differs(const char *asked_for, const char *name)
+{
+    return asked_for && strcmp(asked_for, name) != 0;
+}
+
+/* Each is, unless it has the name of a LUN or plugin that is not. */
 static bool
 is_asked_about(const struct ctl *c, const char *device)
 {
     const char *name = ctl_base_name(device);
-    char of_lun[300], of_client[300];
+    char socket[PATH_MAX];
 
-    if (is_served(c, device))
+    if (!c->config || is_served(c, device))
         return true;
-    if (c->client)
-        return strcmp(name, c->client) == 0 ||
-               (c->lun && strcmp(name, c->lun) == 0);
-    if (!c->lun || strcmp(name, c->lun) == 0)
-        return true;
-    snprintf(of_lun, sizeof of_lun, "*/plugin-%s-*", c->lun);
-    snprintf(of_client, sizeof of_client, "*/plugin-*-%s.sock", name);
-    for (char **socket = c->sockets; *socket; socket++)
-        if (fnmatch(of_client, *socket, 0) == 0)
-            return fnmatch(of_lun, *socket, 0) == 0;
-    return !c->config || !config_lun(c->config, name);
+    if (config_lun(c->config, name))
+        return !differs(c->lun, name);
+    for (size_t i = 0; i < c->config->nluns; i++) {
+        const char *lun = c->config->luns[i].name;
+
+        snprintf(socket, sizeof socket, "%s/plugin-%s-%s.sock", c->rundir, lun,
+                 name);
+        if (access(socket, F_OK) == 0)
+            return !differs(c->lun, lun) && !differs(c->client, name);
+    }
+    return true;
 }
 
 static bool
@@ -159,9 +163,13 @@ judge_device(const struct sweep *s)
                     "detour-device run?";
 
     if (s->error == -EOPNOTSUPP)
-        strcpy(why, "its I/O scheduler may hold writes back: take mq-deadline");
+        strcpy(why,
+               "its I/O scheduler may hold writes back: see detourctl check");
     else if (s->error)
         snprintf(why, sizeof why, "it cannot be read: %s", strerror(-s->error));
+    else if (clock_ms() - s->began_ms < (SWEEP_PAUSE_S + LOOK_S) * 1000ul)
+        snprintf(why, sizeof why, "to ask the kernel takes %d s: wait longer",
+                 SWEEP_PAUSE_S + LOOK_S);
     return line_of(s->path, s->ended_ms != 0, why);
 }
 

@@ -46,7 +46,7 @@ read_behind_all(const char *path)
     closefrom(0); /* who reads detourctl's output waits for its last writer */
     fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &st) < 0)
-        return -errno;
+        return errno == ENOENT ? 0 : -errno; /* gone, with its requests */
     snprintf(disk, sizeof disk, "/sys/dev/block/%u:%u", major(st.st_rdev),
              minor(st.st_rdev));
     e = sweep_is_in_order(disk) ? read_a_block(fd) : -EOPNOTSUPP;

@@ -90,7 +90,10 @@ kill -CONT "${LAB_PID[plugin-a-vm]}"
 wait $question
 is "a device's yes ends with its plugin" "$(<"$LAB_DIR/answer")" "/dev/detour/vm7 1"
 is "its plugin is stopped: no" "$(settled)" "/dev/detour/vm7 1"
-is "which is nothing to another client" "$(settled --client vm)" 0
+is "it may be any client's" "$(settled --client vm)" "/dev/detour/vm7 1"
+: >"$LAB_RUN"/a/plugin-vmstore-vm7.sock
+is "until it is known as another one's" "$(settled --client vm)" 0
+rm "$LAB_RUN"/a/plugin-vmstore-vm7.sock
 start_plugin a vm7
 is "it runs again: yes" "$(settled --wait 30s)" 0
 is "its write has come by then" "$(on_lun)" B
