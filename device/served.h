@@ -32,7 +32,7 @@ struct served {
 
 /* served_open - connect, and ask for export; "": what is there.
  *
- * reads: wait until the server answers a read, too
+ * reads: wait until the server answers a read, too; its error is ours
  *
  * Takes as long as the server does, which may know the LUN's size only when it
  * has found a way to it; or until by->stop can be read.

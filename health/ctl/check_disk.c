@@ -59,9 +59,9 @@ check_disks(struct check *k)
             continue;
         if (!sweep_is_in_order(disk))
             check_add(k, CHECK_WARNING, l->config->name,
-                      "write mq-deadline (ublk: none) to its "
-                      "queue/scheduler, and find the "
-                      "udev rule or tuned profile that has changed it",
+                      "write mq-deadline (ublk: none) to its queue/scheduler, "
+                      "and find the udev rule or tuned profile that has "
+                      "changed it",
                       "/dev/detour/%s has an I/O scheduler with which "
                       "detourctl settled cannot say yes",
                       l->config->name);

@@ -9,12 +9,12 @@
  *     again (the nbd driver looks each DRIVER_NOTICE_MS, on a timer that may be
  *     1.5 s late), and mq-deadline takes the oldest write first (write_expire).
  *   - Then a write has its turn after two batches of reads at the latest
- * (writes_starved; sooner without a scheduler), and the queue holds 256
- * (nr_requests).  So SWEEP_READS follow, one after the other.
+ *     (writes_starved; sooner without a scheduler), and the queue holds 256
+ *     (nr_requests).  So SWEEP_READS follow, one after the other.
  *
  * This holds if it was the same connection all the time (nbd takes another one
- * when the LUN has grown), with the defaults of
- * those settings, and for writes whose I/O class is not below ours.
+ * when the LUN has grown), with the defaults of those settings, and for writes
+ * whose I/O class is not below ours.
  *
  * source: Linux 6.12, nbd_xmit_timeout in drivers/block/nbd.c, blk_add_timer in
  *         block/blk-timeout.c, __dd_dispatch_request in block/mq-deadline.c */
