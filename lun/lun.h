@@ -284,7 +284,8 @@ size_t lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
  * For poll(); never read from it.  Valid until the queue is destroyed. */
 int lun_queue_fd(struct lun_queue *q);
 
-/* lun_queue_interrupt - make a lun_reap that waits return now.
+/* lun_queue_interrupt - make a lun_reap that waits return now.  One that
+ * returns requests may have used it up.
  *
  * threads: any, as long as q is not destroyed meanwhile
  */

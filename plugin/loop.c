@@ -305,7 +305,8 @@ loop_turn(struct loop *l, uint64_t deadline_ms)
         TAILQ_REMOVE(&l->local, r, entry);
         hear(l, r, &ev);
     }
-    if (n == 0) /* interrupted, or it is time to look */
+    /* The interrupt of a cut may have come with those answers. */
+    if (n == 0 || gate_is_cut(l->gate))
         give_up_hung(l);
     hear_peers(l);
     retry_held(l);

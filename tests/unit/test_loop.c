@@ -341,6 +341,23 @@ test_loop_peer_answers_from_a_thread_of_its_own(void **state)
     assert_int_equal(t.nios, 1);
 }
 
+/* One lun_reap may take both, and tells of the answer only. */
+static void
+test_loop_cut_that_comes_with_an_answer_is_seen(void **state)
+{
+    (void)state;
+    ROUTES(GATE_LOCAL);
+    ANSWERS({.error = HANGS});
+    start(0, LUN_WRITE, 0);
+    start(1, LUN_WRITE, 4096);
+    gate_cut(&t.gate);
+    assert_int_equal(loop_turn(loop, CLOCK_NEVER), 1);
+    assert_int_equal(t.abandoned, 1);
+    gate_open_peer(&t.gate, 0, the_session);
+    turn();
+    assert_int_equal(sent[0].answer, 0);
+}
+
 static void
 test_loop_limit_ends_the_wait(void **state)
 {
@@ -509,6 +526,7 @@ main(void)
         LOOP(test_loop_cut_gives_up_all_that_hang),
         LOOP(test_loop_orphans_hold_their_range),
         LOOP(test_loop_peer_answers_from_a_thread_of_its_own),
+        LOOP(test_loop_cut_that_comes_with_an_answer_is_seen),
         LOOP(test_loop_limit_ends_the_wait),
         LOOP(test_loop_flush_waits_for_a_doubt_without_holding_up_others),
         LOOP(test_loop_sealed_answers_no_error),
