@@ -236,8 +236,10 @@ no_level() {
     check "h4 is cut off, and lives: its VM runs elsewhere" \
         within 60000 vm_on vm4 h1 h2 h3 h5
     check "since its power is off" power_is off h4
-    check "fence_detour was asked to do that, and refused" \
-        logged_there 'it does not switch h4 off, and h4 has no fencing level'
+    # Pacemaker may have taken the power switch first: so ask for ourselves.
+    check_fails "fence_detour refuses to do that" \
+        'it does not switch h4 off, and h4 has no fencing level' \
+        on_node h1 fence_detour -o off -n h4
     levels "$(level 1 power,gone)"
 }
 
