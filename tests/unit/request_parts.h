@@ -74,7 +74,7 @@ static struct {
     bool by_range;
     struct lun_io left; /* the last that was abandoned */
     bool peer_is_slow;  /* session_start: call is answered by the test */
-    struct link_call *call;
+    struct link_call *_Atomic call;
     struct flushes flushes;
     struct flush_client client; /* whose requests run() makes */
 } t;
@@ -428,8 +428,9 @@ __wrap_session_start(struct session *s, struct link_call *c)
     bool sent;
     int e = __wrap_session_run(s, &c->command, &sent);
 
-    t.call = c;
-    if (!t.peer_is_slow)
+    if (t.peer_is_slow)
+        t.call = c;
+    else
         c->done(c, e, sent);
 }
 

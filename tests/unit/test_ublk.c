@@ -8,6 +8,7 @@
 #include <sys/mman.h>
 #include <sys/socket.h>
 
+#include "common/scoped.h"
 #include "plugin/clients.h"
 #include "plugin/door.h"
 #include "plugin/ending.h"
@@ -21,6 +22,7 @@
 
 static struct {
     struct ublk_request *asked; /* a page; NULL: nobody has the device */
+    atomic_uint *tail;          /* of the ring's completions */
     int ours[DEPTH], theirs[DEPTH];
     char *data[DEPTH];
     atomic_int result[DEPTH];
@@ -95,8 +97,10 @@ __wrap_io_uring_submit(struct io_uring *ring)
         else
             fetched++;
     }
-    if (fetched)
+    if (fetched) {
         driver.fetched_at_once = fetched;
+        driver.tail = (atomic_uint *)ring->cq.ktail;
+    }
     return __real_io_uring_submit(ring);
 }
 
@@ -106,6 +110,8 @@ ask(unsigned tag, uint32_t op, uint64_t offset, uint32_t bytes)
     driver.asked[tag] = (struct ublk_request){
         .op = op, .sectors = bytes / 512, .first_sector = offset / 512};
     atomic_store(&driver.result[tag], NOT_YET);
+    /* The kernel's release, which the thread sanitizer does not see. */
+    atomic_fetch_add(driver.tail, 0);
     assert_int_equal(write(driver.ours[tag], "", 1), 1);
 }
 
@@ -313,7 +319,8 @@ test_ublk_lun_is_not_left_under_a_request(void **state)
     gate_hold(&t.gate);
     assert_int_equal(ublk_serve(&device), 0);
     ask(1, UBLK_WRITE, 0, KiB);
-    eventually(!gate_still(&t.gate, 0) || t.gate.held == 1);
+    eventually(!gate_still(&t.gate, 0) ||
+               LOCKED(&t.gate.lock, t.gate.held) == 1);
     assert_false(ublk_leave_lun(20));
     gate_open_local(&t.gate, 1);
     eventually(atomic_load(&driver.result[1]) == KiB);
@@ -353,7 +360,7 @@ test_ublk_held_is_dropped_with_the_device(void **state)
     gate_hold(&t.gate);
     assert_int_equal(ublk_serve(&device), 0);
     ask(1, UBLK_WRITE, 0, KiB);
-    eventually(t.gate.held == 1);
+    eventually(LOCKED(&t.gate.lock, t.gate.held) == 1);
     assert_int_equal(ublk_serve(&none), 0);
     usleep(20000);
     gate_open_local(&t.gate, 1);
@@ -374,7 +381,7 @@ test_ublk_zeroes_end_with_the_device(void **state)
     gate_open_peer(&t.gate, 1, the_session);
     assert_int_equal(ublk_serve(&device), 0);
     ask(1, UBLK_ZERO, 0, 40 * KiB);
-    eventually(!gate_drain(&t.gate, 0));
+    eventually(t.call);
     assert_int_equal(t.call->command.op, LINK_WRITE);
     assert_int_equal(ublk_serve(&none), 0);
     usleep(20000);
