@@ -4,7 +4,7 @@
 
 Usage: report.py FOLDER PAGE
 
-Reads FOLDER/*.jsonl, writes FOLDER/results.json and the part of PAGE between
+Reads FOLDER/*.jsonl, writes FOLDER/results.json and the parts of PAGE between
 its markers, and says which goals hold; the last line is the sum of it.
 """
 import datetime
@@ -17,7 +17,7 @@ import statistics
 import subprocess
 import sys
 
-BEGIN, END = "<!-- begin: make bench -->", "<!-- end: make bench -->"
+OF_DEVICE = ("thread", "drivers")  # have a part of the page to themselves
 STACKS = ["nbdkit-tls", "qemu-tls", "stunnel"]
 DIRECT = ["qemu-native", "qemu-uring", "storage-daemon"]
 
@@ -310,20 +310,18 @@ def page_text(result, benches, tables, goals, switches):
     return lines
 
 
-def write_page(page, lines):
-    text = f"# Speed\n\n{BEGIN}\n{END}\n"
-    if os.path.exists(page):
-        with open(page) as f:
-            text = f.read()
-    head, rest = text.split(BEGIN, 1)
-    tail = rest.split(END, 1)[1]
+def write_page(page, part, lines):
+    begin, end = f"<!-- begin: {part} -->", f"<!-- end: {part} -->"
+    with open(page) as f:
+        text = f.read()
+    head, rest = text.split(begin, 1)
+    tail = rest.split(end, 1)[1]
     with open(page, "w") as f:
-        f.write(head + BEGIN + "\n" + "\n".join(lines) + "\n" + END + tail)
+        f.write(head + begin + "\n" + "\n".join(lines) + "\n" + end + tail)
 
 
-def main():
-    folder, page = sys.argv[1:]
-    rows = load(folder)
+def judge(rows):
+    """What comes of these rows: the result, and its text."""
     goals = Goals()
     plan = [("local", "detour", DIRECT,
              DIRECT + ["nbd-server", "nbdkit-file", "device"]),
@@ -357,16 +355,26 @@ def main():
 
     result = {"machine": machine(), "goals": goals.rows, "tables": tables,
               "switch": switches, "rows": rows}
+    return result, page_text({**result, "benches": benches}, shown, tables,
+                             goals, switches)
+
+
+def main():
+    folder, page = sys.argv[1:]
+    rows = load(folder)
+    for part, device in ("make bench", False), ("make bench, device", True):
+        if some := [r for r in rows if (r["bench"] in OF_DEVICE) == device]:
+            write_page(page, part, judge(some)[1])
+    result = judge(rows)[0]
     with open(os.path.join(folder, "results.json"), "w") as f:
         json.dump(result, f, indent=1)
-    result["benches"] = benches
-    write_page(page, page_text(result, shown, tables, goals, switches))
-    for g in goals.rows:
+    goals = result["goals"]
+    for g in goals:
         print(f"bench: {'holds' if g['holds'] else 'FAILS'}: {g['goal']}: "
               f"{g['text']} ({g['limit']})"
               f"{'; ' + g['note'] if g['note'] else ''}")
-    held = sum(g["holds"] for g in goals.rows)
-    print(f"bench: {held} of {len(goals.rows)} goals hold")
+    held = sum(g["holds"] for g in goals)
+    print(f"bench: {held} of {len(goals)} goals hold")
 
 
 main()
