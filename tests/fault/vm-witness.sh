@@ -28,17 +28,29 @@ vm_start 1 a
 vm_expect_io 1 5000
 check "nothing is found while nothing is wrong" vm_log_clean 1
 
+stand_still() {
+    kill -STOP "${LAB_PID[server]}"
+    nap 9000
+    kill -CONT "${LAB_PID[server]}"
+}
+
+hung() {
+    grep -q 'blocked for more than' "$console"
+}
+
 vm_mark 1 still
-kill -STOP "${LAB_PID[server]}"
-nap 9000
-kill -CONT "${LAB_PID[server]}"
+stand_still
 vm_expect_io 1 20000
 vm_mark 1 other-data
 stall=$(vm_stall 1 still)
 check "a standstill of 9 s is measured ($stall ms)" test "$stall" -ge 8000
 at_most "and not exaggerated" "$stall" 12000
-check "a task that hangs is told" within 10000 \
-    grep -q 'blocked for more than' "$console"
+# Who waits for direct I/O or a flush wakes in time not to be called hung
+# (blk_io_schedule, submit_bio_wait), and a standstill may have caught no other.
+for _ in 1 2 3 4; do
+    within 2000 hung || stand_still
+done
+check "a task that hangs is told" within 2000 hung
 
 dd if=/dev/urandom of="$LAB_DIR/image" bs=1M seek=16 count=32 conv=notrunc \
     status=none
