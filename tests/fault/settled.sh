@@ -61,6 +61,7 @@ finds "the old write lands on top: no was right" O
 check "a cannot know: still no" settled 1 'not settled' --wait 1s
 heal_network a 1 && heal_network a 2 && heal_paths a
 check "it is settled when a is whole again" settled 0 ': settled$' --wait 20s
+within 20000 route_is a local || lab_failed "a does not come home"
 within 10000 peers_serve a || lab_failed "a has no peers"
 
 hangs O || lab_failed "$GHOST_WHY"
