@@ -10,8 +10,10 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 #include "lun/identity.h"
 #include "lun/quirk.h"
+#include "lun/reset.h"
 #include "lun/sg.h"
 
 /* What a job is given and gives back; the device is a reference, let go of
@@ -21,10 +23,14 @@ struct args {
     int (*send)(int fd, struct args *a);
     char path[SYSFS_NAME_MAX]; /* below the device; "": the device itself */
     uint64_t own, victim;
-    bool dry;
+    bool patient; /* a path that does not answer is not left for the next */
     struct block_slaves slaves;
     struct pr_block_state state;
     char statedir[PATH_MAX]; /* for who asks what was proven */
+
+    /* for a reset's turn */
+    char rundir[PATH_MAX], lun[NAME_MAX];
+    uint64_t deadline_ms;
 };
 
 static void
@@ -97,7 +103,7 @@ try_paths(struct block *b, struct args *a, struct block_slaves *paths,
         uint64_t now_ms = clock_ms(), until_ms = deadline_ms;
         int this;
 
-        if (i + 1 < paths->n && now_ms < deadline_ms)
+        if (!a->patient && i + 1 < paths->n && now_ms < deadline_ms)
             until_ms = now_ms + (deadline_ms - now_ms) / 2;
         strcpy(a->path, paths->names[i]);
         this = run(b->jobs, send_down, a, until_ms);
@@ -105,6 +111,8 @@ try_paths(struct block *b, struct args *a, struct block_slaves *paths,
             LOCKED(&b->lock, strcpy(b->answered, a->path));
             return 0;
         }
+        if (a->patient && this == -ETIMEDOUT)
+            return this;
         err = worse(err, this);
     }
     return err;
@@ -329,16 +337,42 @@ block_pr_preempt(struct block *b, uint64_t own, uint64_t victim,
     return send_once(b, &a, deadline_ms);
 }
 
+/* ---- resetting --------------------------------------------------- */
+
 static int
-reset(int fd, struct args *a)
+can_reset(int fd, struct args *a)
 {
-    return sg_reset_lun(fd, a->dry);
+    (void)a;
+    return sg_reset_lun(fd, true);
 }
 
 int
-block_pr_reset(struct block *b, bool dry, uint64_t deadline_ms)
+block_pr_can_reset(struct block *b, uint64_t deadline_ms)
 {
-    struct args a = {.send = reset, .dry = dry};
+    struct args a = {.send = can_reset};
 
     return send_once(b, &a, deadline_ms);
+}
+
+static int
+reset(int fd, struct args *a)
+{
+    return reset_in_turn(fd, a->rundir, a->lun, a->deadline_ms);
+}
+
+int
+block_pr_reset(struct block *b, uint64_t deadline_ms)
+{
+    struct args a = {
+        .send = reset, .patient = true, .deadline_ms = deadline_ms};
+    int err;
+
+    snprintf(a.rundir, sizeof a.rundir, "%s", b->opt->rundir);
+    snprintf(a.lun, sizeof a.lun, "%s", b->opt->name);
+    err = send_once(b, &a, deadline_ms);
+    if (err == -ETIMEDOUT)
+        log_warning("lun %s: no answer to a LUN RESET: the target may be "
+                    "waiting for a host that is silent (docs/multipath.md)",
+                    b->name);
+    return err;
 }

@@ -45,9 +45,12 @@ int block_pr_preempt_abort(struct block *b, uint64_t own, uint64_t victim,
 int block_pr_preempt(struct block *b, uint64_t own, uint64_t victim,
                      uint64_t deadline_ms);
 
-/* block_pr_reset - LUN RESET over any path, which ends the commands of all
- * (SAM-5 7.7); dry: only ask whether it can be done.  -EOPNOTSUPP: it cannot.
- */
-int block_pr_reset(struct block *b, bool dry, uint64_t deadline_ms);
+/* block_pr_reset - LUN RESET over one path, which ends the commands of all
+ * (SAM-5 7.7).  The next is tried when it fails, not when it is silent
+ * (lun/reset.h).  block_pr_can_reset - only ask whether it can be done.
+ *
+ * errors:  -EOPNOTSUPP: it cannot */
+int block_pr_reset(struct block *b, uint64_t deadline_ms);
+int block_pr_can_reset(struct block *b, uint64_t deadline_ms);
 
 #endif

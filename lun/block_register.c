@@ -28,6 +28,9 @@
  *   came back that is not registered           stale for the others, who
  *                                              drain and come here as well
  *
+ * The last goes for RESERVE, PREEMPT and CLEAR too: after a new login the key
+ * may be that of sessions which are gone, and no write may have shown it.
+ *
  * A late path is not simply registered with the present key: a fence may
  * have taken that key away meanwhile, and the REGISTER would give it back to
  * what the fence was for. */
@@ -80,6 +83,15 @@ wait_for_orphans(struct block *b, uint64_t deadline_ms)
     return b->orphans == 0 ? 0 : -ETIMEDOUT;
 }
 
+/* Tell the host's other processes that the key is to be replaced. */
+static int
+call_off(struct block *b, uint64_t key, const struct pr_block_state *s)
+{
+    if (!has_key(s, key))
+        return 0; /* they see that for themselves */
+    return epoch_next(b->opt->statedir, b->opt->name) ? 0 : -errno;
+}
+
 /* The key is ours, and a reservation makes it count. */
 static int
 provide_reservation(struct block *b, const struct pr_block_state *s,
@@ -93,8 +105,10 @@ provide_reservation(struct block *b, const struct pr_block_state *s,
     err = block_pr_reserve(b, key, deadline_ms);
     if (err != -EBADE)
         return err;
-    /* another host was quicker */
+    /* another host was quicker, or none of our paths has the key */
     err = block_pr_look(b, &now, deadline_ms);
+    if (!err && !now.reserved)
+        err = call_off(b, key, &now);
     if (err)
         return err;
     return !now.reserved ? -EAGAIN : now.usable_type ? 0 : -EBUSY;
@@ -138,15 +152,6 @@ register_anew(struct block *b, uint64_t deadline_ms)
     b->tried = tried;
     b->tried_key = key_of(b, b->opt->host_number, epoch);
     return 0;
-}
-
-/* Tell the host's other processes that the key is to be replaced. */
-static int
-call_off(struct block *b, uint64_t key, const struct pr_block_state *s)
-{
-    if (!has_key(s, key))
-        return 0; /* they see that for themselves */
-    return epoch_next(b->opt->statedir, b->opt->name) ? 0 : -errno;
 }
 
 static void
@@ -334,6 +339,7 @@ block_check_registration(void *opaque, uint64_t deadline_ms)
 struct campaign {
     unsigned host;
     uint64_t own, no;  /* our key, and the registration it is of */
+    uint64_t refused;  /* a key whose PREEMPT met a conflict */
     bool looked;       /* at the keys, once */
     bool reset_due;    /* a key went away without an abort of ours */
     uint32_t expected; /* PRGENERATION, if nobody else has changed the keys */
@@ -360,7 +366,7 @@ preempt(struct block *b, struct campaign *c, uint64_t victim,
     if (err != -EOPNOTSUPP)
         return err;
     /* Not before it is sure that the reset can follow. */
-    err = block_pr_reset(b, true, deadline_ms);
+    err = block_pr_can_reset(b, deadline_ms);
     if (err)
         return err;
     if (!atomic_exchange(&b->warned_reset, true))
@@ -404,8 +410,10 @@ preempt_all(struct block *b, struct campaign *c, const struct pr_block_state *s,
         *any = true;
         err = preempt(b, c, s->keys[i], deadline_ms);
         c->expected += err == 0;
-        /* a conflict: somebody took the victim's key away, or ours */
-        if (err && err != -EBADE)
+        /* somebody took the victim's key away, or our paths have none */
+        if (err == -EBADE)
+            c->refused = s->keys[i];
+        else if (err)
             return err;
     }
     return 0;
@@ -428,7 +436,7 @@ static int
 end_commands(struct block *b, struct campaign *c, uint32_t generation,
              uint64_t deadline_ms)
 {
-    int err = block_pr_reset(b, false, deadline_ms);
+    int err = block_pr_reset(b, deadline_ms);
 
     if (err == -EOPNOTSUPP)
         err = ask_for_abort(b, c, deadline_ms);
@@ -453,7 +461,7 @@ fence_round(struct block *b, struct campaign *c, uint64_t deadline_ms)
 
     if (err)
         return err;
-    if (!has_key(&s, c->own)) {
+    if (!has_key(&s, c->own) || has_key(&s, c->refused)) {
         block_fenced(b, c->no);
         return -EBADE;
     }
@@ -482,9 +490,8 @@ fence_round(struct block *b, struct campaign *c, uint64_t deadline_ms)
     return err == -EAGAIN ? 0 : err;
 }
 
-/* Three rounds are the most that it takes.  Whoever needs more waits for
- * something: a path that is registered, a target that keeps a key though it
- * says otherwise. */
+/* Three rounds are the most that it takes, but for a target that keeps a key
+ * though it says otherwise. */
 static void
 pause_fence(struct block *b, unsigned round, uint64_t deadline_ms)
 {
@@ -531,13 +538,14 @@ block_look(void *opaque, bool *reserved, uint64_t deadline_ms)
     return err;
 }
 
-int
-block_clear(void *opaque, uint64_t deadline_ms)
+/* errors:  1 our key is there, and none of our paths has it */
+static int
+clear(struct block *b, uint64_t deadline_ms)
 {
-    struct block *b = opaque;
     struct pr_block_state s;
     uint64_t own =
         LOCKED(&b->lock, b->registration == LUN_REGISTERED ? b->key : 0);
+    bool refused;
     int err;
 
     if (!own)
@@ -547,8 +555,26 @@ block_clear(void *opaque, uint64_t deadline_ms)
     if (err)
         return err == -ETIMEDOUT ? -EINPROGRESS : err;
     err = block_pr_clear(b, own, deadline_ms);
+    refused = err == -EBADE;
     /* one that was lost on its way back has taken our key as well */
-    if (!err || err == -EBADE)
+    if (!err || refused)
         err = block_pr_look(b, &s, deadline_ms);
+    if (!err && refused && has_key(&s, own)) {
+        err = call_off(b, own, &s);
+        return err ? err : 1;
+    }
     return !err && (s.nkeys > 0 || s.reserved) ? -EBUSY : err;
+}
+
+int
+block_clear(void *opaque, uint64_t deadline_ms)
+{
+    int err = clear(opaque, deadline_ms);
+
+    if (err <= 0)
+        return err;
+    err = block_register(opaque, deadline_ms);
+    if (!err)
+        err = clear(opaque, deadline_ms);
+    return err > 0 ? -EBUSY : err;
 }

@@ -44,7 +44,8 @@ static struct {
     bool stranger;       /* or is a target that nobody knows */
     int reset_error;     /* 0: it works */
     unsigned attentions; /* UNIT ATTENTIONs to come */
-    bool hold_registers;
+    bool hold_registers, hold_resets;
+    unsigned dropped; /* this nexus has lost its session */
 
     unsigned crowd;   /* registrations of others, before those of keys */
     bool cuts_length; /* an old LIO: tells of no more keys than it sends */
@@ -61,7 +62,7 @@ static struct {
                             carried out */
     unsigned silent;     /* this one's path does not answer */
     unsigned registers, preempts, aborts, resets, waiting, reserve_ins;
-    unsigned preempts_in_vain;
+    unsigned preempts_in_vain, resets_sent;
 } fake = {.lock = PTHREAD_MUTEX_INITIALIZER, .moved = PTHREAD_COND_INITIALIZER};
 
 static inline void
@@ -303,6 +304,15 @@ fake_read_locked(unsigned number, void *arg)
 static inline int
 fake_answer_locked(unsigned nexus, unsigned long request, void *arg)
 {
+    if (request == SG_SCSI_RESET && *(int *)arg != SG_SCSI_RESET_NOTHING) {
+        fake.resets_sent++;
+        while (fake.hold_resets)
+            pthread_cond_wait(&fake.moved, &fake.lock);
+    }
+    if (fake.dropped == nexus) {
+        errno = EIO;
+        return -1;
+    }
     if (request == SG_IO)
         return fake_sg_locked(arg);
     if (request == SG_SCSI_RESET) {

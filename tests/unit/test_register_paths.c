@@ -5,9 +5,12 @@
 
 #include "tests/unit/fake_sysfs.h"
 
+#include "common/scoped.h"
 #include "lun/device.h"
 #include "lun/key.h"
+#include "lun/reset.h"
 #include "tests/unit/fake_pr.h"
+#include "tests/unit/moved_clock.h"
 
 #define MIB (1u << 20)
 
@@ -391,6 +394,148 @@ test_renamed_linux_target_gets_a_reset(void **state)
     lun_destroy(l, soon());
 }
 
+/* ---- a reset that the target keeps waiting ------------------------ */
+
+/* One waits on sda, for longer than its caller did. */
+static struct lun *
+with_waiting_reset(void)
+{
+    struct lun *l = beside_another_host();
+
+    LOCKED(&fake.lock, fake.lio = fake.hold_resets = true);
+    do
+        assert_int_equal(lun_fence(l, 2, clock_ms() + 100), -ETIMEDOUT);
+    while (LOCKED(&fake.lock, fake.resets_sent) == 0);
+    return l;
+}
+
+/* dropped: the nexus whose session has been given up for it; 0: none. */
+static void
+end_reset(unsigned dropped)
+{
+    SCOPED_LOCK(&fake.lock);
+    fake.hold_resets = false;
+    fake.dropped = dropped;
+    pthread_cond_broadcast(&fake.moved);
+}
+
+static void
+expect_no_second_reset(struct lun *l)
+{
+    assert_int_equal(lun_fence(l, 2, clock_ms() + 100), -ETIMEDOUT);
+    assert_int_equal(LOCKED(&fake.lock, fake.resets_sent), 1);
+}
+
+static void
+test_no_process_spends_another_path_on_a_reset(void **state)
+{
+    struct lun *l = with_waiting_reset(), *other;
+    struct lun_options opt = fixture_options(fixture_path("map"));
+
+    (void)state;
+    opt.fence = LUN_FENCE_PR;
+    opt.multipathd = "nobody-listens-here";
+    opt.process = "other";
+    other = fixture_lun(&opt);
+    assert_int_equal(lun_register(other, soon()), 0);
+    expect_no_second_reset(l);
+    expect_no_second_reset(other);
+    end_reset(0);
+    assert_int_equal(lun_fence(other, 2, soon()), 0);
+    /* the first may be older than the PREEMPT, and proves nothing */
+    assert_true(LOCKED(&fake.lock, fake.resets) >= 2);
+    lun_destroy(other, soon());
+    lun_destroy(l, soon());
+}
+
+static struct lun *
+with_path_lost_to_a_reset(void)
+{
+    struct lun *l = with_waiting_reset();
+
+    moved_ms += RESET_SLOW_MS + 1;
+    end_reset(1);
+    expect_no_second_reset(l);
+    return l;
+}
+
+static void
+test_next_reset_waits_for_the_path_that_the_last_one_cost(void **state)
+{
+    struct lun *l = with_path_lost_to_a_reset();
+
+    (void)state;
+    end_reset(0);
+    time_passes(500);
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_path_that_stays_lost_holds_no_reset_up_for_ever(void **state)
+{
+    struct lun *l = with_path_lost_to_a_reset();
+    int err = -ETIMEDOUT;
+
+    (void)state;
+    for (int i = 0; err && i < 100; i++) { /* whenever its wait has begun */
+        moved_ms += RESET_LOST_MS;
+        err = lun_fence(l, 2, clock_ms() + 500);
+    }
+    assert_int_equal(err, 0);
+    lun_destroy(l, soon());
+}
+
+/* ---- a key that sessions of an earlier login have left ------------ */
+
+static struct lun *
+logged_in_anew(void)
+{
+    struct lun *l = beside_another_host();
+
+    fake.keys[4] = fake.keys[1];
+    fake.keys[1] = fake.keys[2] = 0;
+    return l;
+}
+
+static void
+test_host_that_cannot_fence_registers_anew(void **state)
+{
+    struct lun *l = logged_in_anew();
+
+    (void)state;
+    assert_int_equal(lun_fence(l, 2, soon()), -EBADE);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.keys[3], 0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_host_that_cannot_reserve_registers_anew(void **state)
+{
+    struct lun *l = logged_in_anew();
+
+    (void)state;
+    fake.type = 0;
+    assert_int_equal(lun_register(l, soon()), -EAGAIN);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.holder, fake.keys[1]);
+    lun_destroy(l, soon());
+}
+
+static void
+test_host_that_cannot_clear_registers_anew(void **state)
+{
+    struct lun *l = logged_in_anew();
+
+    (void)state;
+    assert_int_equal(lun_clear(l, soon()), 0);
+    assert_int_equal(fake.keys[4], 0);
+    assert_int_equal(fake.type, 0);
+    lun_destroy(l, soon());
+}
+
 #define test(f) cmocka_unit_test_setup_teardown(f, setup, fixture_teardown)
 
 int
@@ -414,6 +559,12 @@ main(void)
         test(test_path_that_dies_in_a_fence_leaves_a_reset_due),
         test(test_silent_path_is_passed_over),
         test(test_renamed_linux_target_gets_a_reset),
+        test(test_no_process_spends_another_path_on_a_reset),
+        test(test_next_reset_waits_for_the_path_that_the_last_one_cost),
+        test(test_path_that_stays_lost_holds_no_reset_up_for_ever),
+        test(test_host_that_cannot_fence_registers_anew),
+        test(test_host_that_cannot_reserve_registers_anew),
+        test(test_host_that_cannot_clear_registers_anew),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* LUN RESETs over a kernel's disks, at the price of one path at most. */
+#include "lun/reset.h"
+
+#include <errno.h>
+#include <poll.h>
+
+#include "common/clock.h"
+#include "lun/hostlock.h"
+#include "lun/sg.h"
+
+#define ASK_EVERY_MS 500
+
+/* By a command: sysfs calls a disk running for a moment after its session has
+ * been dropped. */
+static void
+wait_for_path(int fd)
+{
+    const uint8_t inquiry[6] = {0x12, [4] = 36}; /* SPC-4 6.6 */
+    uint64_t until_ms = clock_ms() + RESET_LOST_MS;
+    uint8_t data[36];
+
+    while (sg_read(fd, inquiry, sizeof inquiry, data, sizeof data) < 0 &&
+           clock_ms() < until_ms)
+        poll(NULL, 0, ASK_EVERY_MS);
+}
+
+int
+reset_in_turn(int fd, const char *rundir, const char *lun, uint64_t deadline_ms)
+{
+    struct hostlock turn;
+    int err;
+
+    /* no process has an @ in its name */
+    if (hostlock_open(&turn, rundir, NULL, lun, "@reset") < 0)
+        return sg_reset_lun(fd, false);
+    err = hostlock_exclusive(&turn, deadline_ms);
+    if (err != -ETIMEDOUT) {
+        uint64_t sent_ms = clock_ms();
+
+        err = sg_reset_lun(fd, false);
+        if (err && clock_ms() - sent_ms > RESET_SLOW_MS)
+            wait_for_path(fd);
+    }
+    hostlock_drop(&turn);
+    hostlock_close(&turn);
+    return err;
+}
