@@ -28,6 +28,8 @@
 #include "common/log.h"
 #include "common/thread.h"
 #include "lun/iscsi_impl.h"
+#include "lun/kept.h"
+#include "lun/quirk.h"
 
 /* ---- from other threads ------------------------------------------------- */
 
@@ -341,6 +343,8 @@ set_state_locked(struct iscsi_path *p, enum lun_path_state state,
 static void
 learn_locked(struct iscsi_lun *l, const struct iscsi_info *info)
 {
+    struct lun_array a = kept_names(info->inquiry, sizeof(info->inquiry));
+
     if (l->known) {
         l->info.size = info->size;
         memcpy(l->info.inquiry, info->inquiry, sizeof(info->inquiry));
@@ -349,6 +353,9 @@ learn_locked(struct iscsi_lun *l, const struct iscsi_info *info)
     l->info = *info;
     l->known = true;
     l->wrong_id = false;
+    if (l->opt->fence == LUN_FENCE_PR && quirk_is_lio(a.vendor, info->id))
+        log_warning("lun %s: " QUIRK_LIO_UNFIT ": " QUIRK_LIO_ADVICE,
+                    l->opt->name);
 }
 
 static bool

@@ -27,12 +27,19 @@ is_proven_partial(const uint8_t *inquiry, size_t len, const char *statedir)
 }
 
 bool
-quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
-                    const char *statedir)
+quirk_is_lio(const char *vendor, const char *id)
 {
     static const char lio[] = "naa.6001405";
 
     return strncmp(id, lio, sizeof lio - 1) == 0 ||
+           strcmp(vendor, "LIO-ORG") == 0;
+}
+
+bool
+quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
+                    const char *statedir)
+{
+    return quirk_is_lio("", id) ||
            is_named(inquiry, len, "LIO-ORG ", VENDOR_LEN) ||
            is_named(inquiry, len, "SUN     COMSTAR         ", NAME_LEN) ||
            (statedir && is_proven_partial(inquiry, len, statedir));

@@ -37,6 +37,25 @@
 bool quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
                          const char *statedir);
 
+/* quirk_is_lio - is it Linux's target, by the signs above?
+ *
+ * That is unfit for LUN_FENCE_PR over iscsi://.  It has a key for each session,
+ * but the right to write for each initiator name: any REGISTER gives it to all
+ * sessions of that name, and any key that goes takes it from all.  Of the name
+ * that holds the reservation, only the session that does may write.
+ *
+ * shapes:  vendor as kept_names has it
+ * source:  DEF_PR_REG_ACTIVE and isid_mismatch in target_core_pr.c, Linux 6.12
+ */
+bool quirk_is_lio(const char *vendor, const char *id);
+
+/* What is told of that, and what to do. */
+#define QUIRK_LIO_UNFIT                                                        \
+    "over iscsi://, fence = pr does not work on LIO, which cannot cut off "    \
+    "one "                                                                     \
+    "session of a host"
+#define QUIRK_LIO_ADVICE "log in with open-iscsi, and name the multipath map"
+
 /* quirk_plain_only - do reservations guard plain WRITEs only?
  *
  * With LUN_FENCE_PR such a target gets no UNMAP and no WRITE SAME, since those

@@ -13,6 +13,7 @@
 
 #include "common/clock.h"
 #include "lun/kept.h"
+#include "lun/quirk.h"
 #include "lun/key.h"
 
 /* 16 bits magic, so that another proof knows what a killed one has left, and
@@ -489,6 +490,12 @@ run(struct trial *t, char why[PROVE_TEXT])
     t->opt->met(t->opt->opaque, &t->array);
     if (t->array.size < TRIAL_AREA + TRIAL_CHUNK) {
         snprintf(why, PROVE_TEXT, "it is too small: 32 MiB are needed");
+        return PROVE_REFUSED;
+    }
+    /* Our keys could not be taken off it again. */
+    if (nexus_renews(w->nexus) &&
+        quirk_is_lio(t->array.names.vendor, t->array.id)) {
+        snprintf(why, PROVE_TEXT, QUIRK_LIO_UNFIT ": " QUIRK_LIO_ADVICE);
         return PROVE_REFUSED;
     }
     if (refuse_any(t, w, why) < 0)

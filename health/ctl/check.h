@@ -58,6 +58,9 @@ void check_add_first(struct check *k, enum check_level level, const char *about,
 void check_proof(struct check *k, const struct config_lun *l,
                  const struct lun_array *a);
 
+/* check_lio - the iSCSI sessions below a device ("dm-3") of Linux's target. */
+void check_lio(struct check *k, const char *lun, const char *device);
+
 /* check_first_line - of a file, without its end; false, and "": there is none.
  */
 bool check_first_line(const char *path, char *line, size_t room);

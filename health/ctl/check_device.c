@@ -283,6 +283,8 @@ judge_fence(struct check *k, const struct config_lun *l, const struct found *d)
     else
         judge_reservation(k, l, d);
     judge_resets(k, l, d);
+    if (quirk_is_lio(d->array.vendor, d->id))
+        check_lio(k, l->name, d->name);
     check_proof(k, l, &d->array);
 }
 

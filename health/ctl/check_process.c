@@ -10,6 +10,7 @@
 #include "health/judge/judge.h"
 #include "health/judge/outlook.h"
 #include "lun/identity.h"
+#include "lun/quirk.h"
 
 /* Of whom a finding is, and of which LUN. */
 struct speaker {
@@ -65,7 +66,11 @@ judge_array(const struct speaker *s, const struct check_lun *l,
                 field_text(array, "product"));
     field_print(a.revision, sizeof a.revision, "%s",
                 field_text(array, "revision"));
-    check_proof(s->k, l->config, &a);
+    if (quirk_is_lio(a.vendor, l->id))
+        check_add(s->k, CHECK_PROBLEM, s->lun, QUIRK_LIO_ADVICE,
+                  QUIRK_LIO_UNFIT);
+    else
+        check_proof(s->k, l->config, &a);
 }
 
 static const struct check_lun *

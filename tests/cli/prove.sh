@@ -184,6 +184,10 @@ check_fails "a LUN that holds data is refused" 'it holds data; --overwrite' \
 is "and is as it was" "$(tail -c 1 "$DIR/used.1")" x
 check "unless it may be overwritten" prove --overwrite "$device"
 
+array_up lio "set vendor LIO-ORG"
+check_fails "LIO is not tried over iscsi://" 'does not work on LIO.*open-iscsi' \
+    prove "$device"
+
 array_up mixed "rule port=3 volume=2"
 printf x | dd of="$DIR/mixed.2" bs=1 seek=8388608 conv=notrunc status=none
 cp "$DIR/mixed.2" "$DIR/before"

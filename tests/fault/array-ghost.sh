@@ -28,6 +28,9 @@ start_proxy a
 start_plugin a
 check "a is local" within 10000 route_is a local
 check "b stands by for a" within 10000 peer_serves a b
+check "a warns of LIO over iscsi://" logged plugin-a-vm 'does not work on LIO'
+check_fails "and so does detourctl" '^problem: .* does not work on LIO' \
+    in_host a "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" check
 
 array rule name=stuck op=write initiator="*:a" lba=0 hold=before count=1 \
     >/dev/null
