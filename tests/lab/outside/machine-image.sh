@@ -27,7 +27,7 @@ IMAGE_TOOLS=(sbin/multipathd sbin/multipath bin/udevadm lib/udev/scsi_id
     sbin/fsck.ocfs2 sbin/ocfs2_hb_ctl usr/sbin/sanlock
     sbin/lvm sbin/lvmlockd sbin/mke2fs:sbin/mkfs.ext4 sbin/e2fsck)
 # qemu-nbd: what a host without detour would serve its VMs with.
-IMAGE_PROGRAMS=(nbdkit qemu-nbd sg_persist nft)
+IMAGE_PROGRAMS=(nbdkit qemu-nbd sg_persist sg_reset nft)
 # For VMs inside of the hosts.
 IMAGE_FILES=("$(command -v "$GUEST_QEMU")" /usr/share/seabios/bios-256k.bin
     /usr/share/qemu/{kvmvapic,multiboot_dma}.bin)
@@ -38,4 +38,4 @@ done
 IMAGE_PLUGINS=()
 # rules: with them left out, to show that a scenario finds what it looks for.
 IMAGE_OURS=({,rules/}{nbdkit-detour-plugin.so,detour-proxy} detour-device
-    tests/tools/ask tests/lab/small-vm)
+    detourctl tests/tools/ask tests/lab/small-vm)

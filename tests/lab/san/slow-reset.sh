@@ -1,0 +1,117 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# A host falls silent in the middle of a write, for which the LUN RESET of its
+# fence has to wait at the array.
+# shellcheck shell=bash disable=SC2034 # what the lab reads
+#
+# Goal: the other hosts' VMs go on, for as long as open-iscsi waits for the reset.
+# With the settings of docs/multipath.md it takes seconds, long writes of healthy
+# hosts hold no reset up, and `detourctl check' is content.  Hosts can fence
+# although their keys are of sessions before their last login.
+#
+# Timeline, with the settings that LIO and Debian come with, and with those of
+# docs/multipath.md: b and c are under load; a writes 64 KiB, of which the array
+# gets the beginning and then nothing more; a is fenced and its write answered;
+# a is healed.  Last, b resets a LUN again and again while b and c write to it.
+
+PAUSE=2000 # ms, of a healthy host; LAB_SLACK is the machine's
+PATIENCE=25000 # ms; less than Debian's lu_reset_timeout
+RESETS=60
+rows=()
+
+# settle WHICH - these settings, at the array and on all hosts.
+settle() {
+    local h
+    machine_sh san "array settings $1" || return 1
+    for h in "${LAB_HOSTS[@]}"; do
+        machine_sh "$h" "paths timers $1 $SAN_PORTALS" &&
+            within 60000 paths_active "$h" 2 || return 1
+    done
+}
+
+calm() {
+    local h
+    for h in "${LAB_HOSTS[@]}"; do
+        within 60000 paths_active "$h" 2 && within 60000 route_is "$h" local &&
+            within 60000 proxy_is "$h" serving || return 1
+    done
+    within 60000 peers_serve a
+}
+
+# complaints - the settings that detourctl names on a.
+complaints() {
+    in_host a detourctl --config "$LAB_DIR/a/detour.conf" check |
+        sed -n 's/^warning: .* \(.*\) of a session with LIO.*/\1/p' | xargs
+}
+
+# block HOST VERB - 64 KiB of "H", at a place of this round's own.
+block() {
+    timeout 200 qemu-io -f raw -c "$2 -P 72 $((64 + ${#rows[@]}))M 64k" \
+        "$(uri "$1")"
+}
+
+# torn_write SETTINGS LEAST-MS MOST-MS COMPLAINTS
+torn_write() {
+    local h t0 waited
+    must "$1: all log in" settle "$1"
+    start_hosts
+    must "$1: all serve" calm
+    is "$1: what detourctl check names" "$(complaints)" "$4"
+    for h in b c; do
+        load_start "$h" --rate 20 --depth 4
+        load_mark "$h" torn
+    done
+    machine_sh san "array tear $(address a san1)"
+    t0=$(now_ms)
+    lab_start torn - block a write
+    within $PATIENCE gone torn
+    for h in b c; do
+        load_mark "$h" late
+        at_most "$1: the slowest request of $h meanwhile" \
+            "$(load_value "$h" torn slowest_ms)" $((PAUSE * ${LAB_SLACK:-4}))
+    done
+    wait "${LAB_PID[torn]}"
+    is "$1: the write of a is answered" $? 0
+    waited=$(($(now_ms) - t0))
+    check "$1: the array has kept it waiting" test "$waited" -ge "$2"
+    at_most "$1: its wait" "$waited" "$3"
+    heal_everything
+    check "$1: all is as before" calm
+    check "$1: c reads what a wrote" block c read
+    expect_no_error b
+    expect_no_error c
+    rows+=("$1 $waited $(load_value b total slowest_ms) \
+        $(load_value c total slowest_ms)")
+    story_stop
+}
+
+# resets - of LUN 1, down a path of b; fails with the first one that does.
+resets() {
+    machine_sh b "(set -e /sys/class/scsi_disk/*:1/device/block/*;
+        for i in \$(seq $RESETS); do
+            sg_reset --device --no-escalate /dev/\${1##*/}; sleep 0.1; done)"
+}
+
+story_up
+torn_write default 25000 90000 "immediate_data fast_abort"
+torn_write recommended 2000 15000 ""
+
+for h in b c; do
+    lab_start "writer-$h" "$h" sh -c "trap exit TERM; while :; do \
+        dd if=/dev/zero of=${SAN_DEVICE}1 bs=1M count=8 oflag=direct; done"
+done
+check "$RESETS resets amid long writes are answered" resets
+for h in b c; do
+    check "$h did write" logged "writer-$h" '^8.0 records out'
+    lab_kill "writer-$h" TERM
+done
+
+print_rows() {
+    echo "| settings | slowest request on the silent host, s | on the others, s |"
+    echo "|---|---|---|"
+    printf '%s\n' "${rows[@]}" | awk '{
+        printf "| %s | %.1f | %.1f |\n", $1, $2 / 1000, ($3 > $4 ? $3 : $4) / 1000
+    }'
+}
+print_rows | sed 's/^/# /'
+story_table slow-reset print_rows
+story_end
