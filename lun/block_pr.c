@@ -357,7 +357,9 @@ block_pr_can_reset(struct block *b, uint64_t deadline_ms)
 static int
 reset(int fd, struct args *a)
 {
-    return reset_in_turn(fd, a->rundir, a->lun, a->deadline_ms);
+    bool may_wait = aborts_partly(fd, NULL) > 0; /* LIO, COMSTAR */
+
+    return reset_in_turn(fd, a->rundir, a->lun, may_wait, a->deadline_ms);
 }
 
 int

@@ -28,7 +28,7 @@
  *   came back that is not registered           stale for the others, who
  *                                              drain and come here as well
  *
- * The last goes for RESERVE, PREEMPT and CLEAR too: after a new login the key
+ * The last goes for RESERVE and PREEMPT too: after a new login the key
  * may be that of sessions which are gone, and no write may have shown it.
  *
  * A late path is not simply registered with the present key: a fence may
@@ -87,31 +87,37 @@ wait_for_orphans(struct block *b, uint64_t deadline_ms)
 static int
 call_off(struct block *b, uint64_t key, const struct pr_block_state *s)
 {
-    if (!has_key(s, key))
-        return 0; /* they see that for themselves */
+    uint64_t agreed;
+    int err = host_key(b, &agreed);
+
+    if (err || key != agreed || !has_key(s, key))
+        return err; /* they see that for themselves */
     return epoch_next(b->opt->statedir, b->opt->name) ? 0 : -errno;
 }
 
-/* The key is ours, and a reservation makes it count. */
+/* The key is ours, and a reservation makes it count.
+ * errors:  -EAGAIN, -EIO: perhaps with another key; this one is called off */
 static int
 provide_reservation(struct block *b, const struct pr_block_state *s,
                     uint64_t key, uint64_t deadline_ms)
 {
     struct pr_block_state now;
-    int err;
+    int refusal, err;
 
     if (s->reserved)
         return s->usable_type ? 0 : -EBUSY;
-    err = block_pr_reserve(b, key, deadline_ms);
-    if (err != -EBADE)
-        return err;
-    /* another host was quicker, or none of our paths has the key */
+    refusal = block_pr_reserve(b, key, deadline_ms);
+    /* Another host was quicker, or none of our paths has the key, which to LIO
+     * is no conflict but a failure: core_scsi3_pro_reserve(). */
+    if (refusal != -EBADE && refusal != -EIO)
+        return refusal;
     err = block_pr_look(b, &now, deadline_ms);
-    if (!err && !now.reserved)
-        err = call_off(b, key, &now);
     if (err)
         return err;
-    return !now.reserved ? -EAGAIN : now.usable_type ? 0 : -EBUSY;
+    if (now.reserved)
+        return now.usable_type ? 0 : -EBUSY;
+    err = call_off(b, key, &now);
+    return err ? err : refusal == -EBADE ? -EAGAIN : refusal;
 }
 
 /* May the key on the LUN be kept?  Not the one that met a conflict. */
@@ -338,11 +344,12 @@ block_check_registration(void *opaque, uint64_t deadline_ms)
 
 struct campaign {
     unsigned host;
-    uint64_t own, no;  /* our key, and the registration it is of */
-    uint64_t refused;  /* a key whose PREEMPT met a conflict */
-    bool looked;       /* at the keys, once */
-    bool reset_due;    /* a key went away without an abort of ours */
-    uint32_t expected; /* PRGENERATION, if nobody else has changed the keys */
+    uint64_t own, no;    /* our key, and the registration it is of */
+    uint64_t refused;    /* a key whose PREEMPT met a conflict, */
+    uint32_t refused_at; /* and PRGENERATION before that */
+    bool looked;         /* at the keys, once */
+    bool reset_due;      /* a key went away without an abort of ours */
+    uint32_t expected;   /* PRGENERATION, if nobody else has changed the keys */
 };
 
 static void
@@ -411,10 +418,12 @@ preempt_all(struct block *b, struct campaign *c, const struct pr_block_state *s,
         err = preempt(b, c, s->keys[i], deadline_ms);
         c->expected += err == 0;
         /* somebody took the victim's key away, or our paths have none */
-        if (err == -EBADE)
+        if (err == -EBADE) {
             c->refused = s->keys[i];
-        else if (err)
+            c->refused_at = s->generation;
+        } else if (err) {
             return err;
+        }
     }
     return 0;
 }
@@ -461,7 +470,8 @@ fence_round(struct block *b, struct campaign *c, uint64_t deadline_ms)
 
     if (err)
         return err;
-    if (!has_key(&s, c->own) || has_key(&s, c->refused)) {
+    if (!has_key(&s, c->own) ||
+        (has_key(&s, c->refused) && s.generation == c->refused_at)) {
         block_fenced(b, c->no);
         return -EBADE;
     }
@@ -469,8 +479,9 @@ fence_round(struct block *b, struct campaign *c, uint64_t deadline_ms)
         c->expected = s.generation;
     /* first: without a reservation a host needs no key */
     err = provide_reservation(b, &s, c->own, deadline_ms);
-    if (!err)
-        err = preempt_all(b, c, &s, deadline_ms, &any);
+    if (err)
+        return err;
+    err = preempt_all(b, c, &s, deadline_ms, &any);
     if (!err && !any) {
         if (!c->looked)
             c->reset_due =
@@ -538,14 +549,13 @@ block_look(void *opaque, bool *reserved, uint64_t deadline_ms)
     return err;
 }
 
-/* errors:  1 our key is there, and none of our paths has it */
-static int
-clear(struct block *b, uint64_t deadline_ms)
+int
+block_clear(void *opaque, uint64_t deadline_ms)
 {
+    struct block *b = opaque;
     struct pr_block_state s;
     uint64_t own =
         LOCKED(&b->lock, b->registration == LUN_REGISTERED ? b->key : 0);
-    bool refused;
     int err;
 
     if (!own)
@@ -555,26 +565,8 @@ clear(struct block *b, uint64_t deadline_ms)
     if (err)
         return err == -ETIMEDOUT ? -EINPROGRESS : err;
     err = block_pr_clear(b, own, deadline_ms);
-    refused = err == -EBADE;
     /* one that was lost on its way back has taken our key as well */
-    if (!err || refused)
+    if (!err || err == -EBADE)
         err = block_pr_look(b, &s, deadline_ms);
-    if (!err && refused && has_key(&s, own)) {
-        err = call_off(b, own, &s);
-        return err ? err : 1;
-    }
     return !err && (s.nkeys > 0 || s.reserved) ? -EBUSY : err;
-}
-
-int
-block_clear(void *opaque, uint64_t deadline_ms)
-{
-    int err = clear(opaque, deadline_ms);
-
-    if (err <= 0)
-        return err;
-    err = block_register(opaque, deadline_ms);
-    if (!err)
-        err = clear(opaque, deadline_ms);
-    return err > 0 ? -EBUSY : err;
 }

@@ -424,7 +424,7 @@ bool lun_get_keys(struct lun *l, struct lun_keys *k);
  * RESET (NVMe) but PREEMPT AND ABORT.
  *
  * errors:  -EBADE we are not registered ourselves; -EOPNOTSUPP with
- *          LUN_FENCE_DRAIN; path errors and -ETIMEDOUT: assume nothing.
+ *          LUN_FENCE_DRAIN; path errors, -EAGAIN, -ETIMEDOUT: assume nothing.
  *          -ENOLINK comes at once when no path is left (iscsi)
  * threads: any
  */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* LUN RESETs over a kernel's disks, at the price of one path at most. */
+/* LUN RESETs over a kernel's disks, one for each LUN at a time. */
 #include "lun/reset.h"
 
 #include <errno.h>
@@ -26,20 +26,21 @@ wait_for_path(int fd)
 }
 
 int
-reset_in_turn(int fd, const char *rundir, const char *lun, uint64_t deadline_ms)
+reset_in_turn(int fd, const char *rundir, const char *lun, bool may_wait,
+              uint64_t deadline_ms)
 {
     struct hostlock turn;
-    int err;
+    int err = -ETIMEDOUT;
 
     /* no process has an @ in its name */
     if (hostlock_open(&turn, rundir, NULL, lun, "@reset") < 0)
         return sg_reset_lun(fd, false);
-    err = hostlock_exclusive(&turn, deadline_ms);
-    if (err != -ETIMEDOUT) {
+    (void)hostlock_exclusive(&turn, deadline_ms);
+    if (clock_ms() < deadline_ms) {
         uint64_t sent_ms = clock_ms();
 
         err = sg_reset_lun(fd, false);
-        if (err && clock_ms() - sent_ms > RESET_SLOW_MS)
+        if (err && may_wait && clock_ms() - sent_ms > RESET_SLOW_MS)
             wait_for_path(fd);
     }
     hostlock_drop(&turn);

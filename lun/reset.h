@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* LUN RESETs over a kernel's disks, at the price of one path at most.
+/* LUN RESETs over a kernel's disks, one for each LUN at a time.
  *
  * A target may keep a reset waiting for a host that has fallen silent
  * (docs/multipath.md, "LIO").  Meanwhile Linux sends nothing else over that
@@ -9,6 +9,7 @@
 #ifndef DETOUR_LUN_RESET_H
 #define DETOUR_LUN_RESET_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* A reset that fails later than this has been waiting at the target. */
@@ -19,14 +20,15 @@
 
 /* reset_in_turn - sg_reset_lun, when no other of this host is open for the LUN.
  *
- * One that failed slowly stays open until its path answers again.  The call
- * blocks for all that time: deadline_ms only ends the wait for its turn.
- * Where no lock can be made in rundir, it is sent at once.
+ * may_wait: the target is known to keep resets waiting, so that one which
+ * failed slowly stays open until its path answers again.  The call blocks for
+ * all that time: deadline_ms only ends the wait for its turn. Where no lock can
+ * be made in rundir, it is sent at once.
  *
  * errors:  -ETIMEDOUT nothing was sent; those of sg_reset_lun
  * threads: any, of any process
  */
-int reset_in_turn(int fd, const char *rundir, const char *lun,
+int reset_in_turn(int fd, const char *rundir, const char *lun, bool may_wait,
                   uint64_t deadline_ms);
 
 #endif

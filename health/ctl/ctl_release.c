@@ -20,6 +20,7 @@
 #include "health/ctl/ctl_cluster.h"
 #include "health/judge/fields.h"
 #include "health/judge/release.h"
+#include "lun/epoch.h"
 #include "lun/lun.h"
 
 /* A process that has just ended is told as running for so long: picture.h. */
@@ -149,6 +150,9 @@ clear(const struct leave *l, struct lun *lun, struct lun_keys *keys)
         return err;
     if (release_foreign(keys, l->ctl->config->cluster_number))
         return -EEXIST;
+    /* A new key: the last one may be of sessions that are gone. */
+    if (!epoch_next(l->ctl->config->statedir, l->lun->name))
+        return -errno;
     err = lun_register(lun, end_ms);
     if (err)
         return err;

@@ -132,6 +132,8 @@ fake_register_locked(unsigned nexus, const struct pr_registration *r)
 static inline int
 fake_reserve_locked(unsigned nexus, const struct pr_reservation *r)
 {
+    if (fake.lio && fake.keys[nexus] == 0)
+        return FAKE_CHECK;
     if (fake.keys[nexus] != r->key || (fake.type && fake.holder != r->key))
         return fake_conflict();
     fake.holder = r->key;

@@ -398,11 +398,12 @@ test_renamed_linux_target_gets_a_reset(void **state)
 
 /* One waits on sda, for longer than its caller did. */
 static struct lun *
-with_waiting_reset(void)
+with_waiting_reset(bool lio)
 {
     struct lun *l = beside_another_host();
 
-    LOCKED(&fake.lock, fake.lio = fake.hold_resets = true);
+    fake.lio = lio;
+    fake.refuses_abort = fake.hold_resets = true;
     do
         assert_int_equal(lun_fence(l, 2, clock_ms() + 100), -ETIMEDOUT);
     while (LOCKED(&fake.lock, fake.resets_sent) == 0);
@@ -429,7 +430,7 @@ expect_no_second_reset(struct lun *l)
 static void
 test_no_process_spends_another_path_on_a_reset(void **state)
 {
-    struct lun *l = with_waiting_reset(), *other;
+    struct lun *l = with_waiting_reset(true), *other;
     struct lun_options opt = fixture_options(fixture_path("map"));
 
     (void)state;
@@ -451,7 +452,7 @@ test_no_process_spends_another_path_on_a_reset(void **state)
 static struct lun *
 with_path_lost_to_a_reset(void)
 {
-    struct lun *l = with_waiting_reset();
+    struct lun *l = with_waiting_reset(true);
 
     moved_ms += RESET_SLOW_MS + 1;
     end_reset(1);
@@ -486,6 +487,18 @@ test_path_that_stays_lost_holds_no_reset_up_for_ever(void **state)
     lun_destroy(l, soon());
 }
 
+static void
+test_lost_path_of_another_array_is_not_waited_for(void **state)
+{
+    struct lun *l = with_waiting_reset(false);
+
+    (void)state;
+    moved_ms += RESET_SLOW_MS + 1;
+    end_reset(1);
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    lun_destroy(l, soon());
+}
+
 /* ---- a key that sessions of an earlier login have left ------------ */
 
 static struct lun *
@@ -514,25 +527,33 @@ test_host_that_cannot_fence_registers_anew(void **state)
 static void
 test_host_that_cannot_reserve_registers_anew(void **state)
 {
-    struct lun *l = logged_in_anew();
-
     (void)state;
-    fake.type = 0;
-    assert_int_equal(lun_register(l, soon()), -EAGAIN);
-    assert_int_equal(lun_register(l, soon()), 0);
-    assert_int_equal(fake.holder, fake.keys[1]);
-    lun_destroy(l, soon());
+    for (int lio = 0; lio < 2; lio++) {
+        struct lun *l = logged_in_anew();
+
+        fake.lio = lio;
+        fake.type = 0;
+        assert_int_equal(lun_register(l, soon()), lio ? -EIO : -EAGAIN);
+        assert_int_equal(lun_register(l, soon()), 0);
+        assert_int_equal(fake.holder, fake.keys[1]);
+        lun_destroy(l, soon());
+    }
 }
 
+/* Were it to go on when another host reserves, it would owe a LUN RESET. */
 static void
-test_host_that_cannot_clear_registers_anew(void **state)
+test_fence_that_cannot_reserve_ends(void **state)
 {
     struct lun *l = logged_in_anew();
 
     (void)state;
-    assert_int_equal(lun_clear(l, soon()), 0);
-    assert_int_equal(fake.keys[4], 0);
-    assert_int_equal(fake.type, 0);
+    fake.type = 0;
+    fake.keys[3] = 0;
+    assert_int_equal(lun_fence(l, 2, soon()), -EAGAIN);
+    assert_int_equal(lun_check_registration(l, soon()), -EBADE);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.resets, 1);
     lun_destroy(l, soon());
 }
 
@@ -562,9 +583,10 @@ main(void)
         test(test_no_process_spends_another_path_on_a_reset),
         test(test_next_reset_waits_for_the_path_that_the_last_one_cost),
         test(test_path_that_stays_lost_holds_no_reset_up_for_ever),
+        test(test_lost_path_of_another_array_is_not_waited_for),
         test(test_host_that_cannot_fence_registers_anew),
         test(test_host_that_cannot_reserve_registers_anew),
-        test(test_host_that_cannot_clear_registers_anew),
+        test(test_fence_that_cannot_reserve_ends),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

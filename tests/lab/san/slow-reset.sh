@@ -5,8 +5,8 @@
 #
 # Goal: the other hosts' VMs go on, for as long as open-iscsi waits for the reset.
 # With the settings of docs/multipath.md it takes seconds, long writes of healthy
-# hosts hold no reset up, and `detourctl check' is content.  Hosts can fence
-# although their keys are of sessions before their last login.
+# hosts hold no reset up, and `detourctl check' is content.  Hosts can fence, and
+# release the LUN, although their keys are of sessions before their last login.
 #
 # Timeline, with the settings that LIO and Debian come with, and with those of
 # docs/multipath.md: b and c are under load; a writes 64 KiB, of which the array
@@ -49,7 +49,7 @@ block() {
         "$(uri "$1")"
 }
 
-# torn_write SETTINGS LEAST-MS MOST-MS COMPLAINTS
+# torn_write SETTINGS WHAT-LIO-LOGS MOST-MS COMPLAINTS
 torn_write() {
     local h t0 waited
     must "$1: all log in" settle "$1"
@@ -60,7 +60,7 @@ torn_write() {
         load_start "$h" --rate 20 --depth 4
         load_mark "$h" torn
     done
-    machine_sh san "array tear $(address a san1)"
+    machine_sh san "dmesg -c >/dev/null; array tear $(address a san1)"
     t0=$(now_ms)
     lab_start torn - block a write
     within $PATIENCE gone torn
@@ -72,7 +72,7 @@ torn_write() {
     wait "${LAB_PID[torn]}"
     is "$1: the write of a is answered" $? 0
     waited=$(($(now_ms) - t0))
-    check "$1: the array has kept it waiting" test "$waited" -ge "$2"
+    check "$1: only after LIO has given the session up" machine_sh san "dmesg | grep '$2'"
     at_most "$1: its wait" "$waited" "$3"
     heal_everything
     check "$1: all is as before" calm
@@ -92,8 +92,8 @@ resets() {
 }
 
 story_up
-torn_write default 25000 90000 "immediate_data fast_abort"
-torn_write recommended 2000 15000 ""
+torn_write default NOPIN 90000 "immediate_data fast_abort"
+torn_write recommended "DataOut timeout\|NOPIN" 15000 ""
 
 for h in b c; do
     lab_start "writer-$h" "$h" sh -c "trap exit TERM; while :; do \
@@ -104,6 +104,11 @@ for h in b c; do
     check "$h did write" logged "writer-$h" '^8.0 records out'
     lab_kill "writer-$h" TERM
 done
+
+must "all log in anew" settle recommended
+check "a releases the LUN" \
+    in_host a detourctl --config "$LAB_DIR/a/detour.conf" release disk b c
+is "no key is left" "$(machine_sh san "array keys")" ""
 
 print_rows() {
     echo "| settings | slowest request on the silent host, s | on the others, s |"
