@@ -357,7 +357,7 @@ block_pr_can_reset(struct block *b, uint64_t deadline_ms)
 static int
 reset(int fd, struct args *a)
 {
-    bool may_wait = aborts_partly(fd, NULL) > 0; /* LIO, COMSTAR */
+    bool may_wait = aborts_partly(fd, NULL) != 0; /* or it does not say */
 
     return reset_in_turn(fd, a->rundir, a->lun, may_wait, a->deadline_ms);
 }

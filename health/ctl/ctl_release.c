@@ -21,6 +21,7 @@
 #include "health/judge/fields.h"
 #include "health/judge/release.h"
 #include "lun/epoch.h"
+#include "lun/hostlock.h"
 #include "lun/lun.h"
 
 /* A process that has just ended is told as running for so long: picture.h. */
@@ -124,6 +125,22 @@ look(struct lun *lun, bool *reserved, struct lun_keys *keys, uint64_t end_ms)
     return err;
 }
 
+/* With a new key: the last one may be of sessions that are gone. */
+static int
+register_anew(const struct leave *l, struct lun *lun, uint64_t end_ms)
+{
+    const char *name = l->lun->name;
+    bool held = false;
+    int err;
+
+    if (!epoch_next(l->ctl->config->statedir, name))
+        return -errno;
+    err = lun_register(lun, end_ms);
+    if (err == -ETIMEDOUT)
+        hostlock_held(l->ctl->config->rundir, &name, 1, &held);
+    return held ? -EINPROGRESS : err;
+}
+
 static int
 fence_others(const struct leave *l, struct lun *lun, const struct lun_keys *k,
              uint64_t end_ms)
@@ -150,10 +167,7 @@ clear(const struct leave *l, struct lun *lun, struct lun_keys *keys)
         return err;
     if (release_foreign(keys, l->ctl->config->cluster_number))
         return -EEXIST;
-    /* A new key: the last one may be of sessions that are gone. */
-    if (!epoch_next(l->ctl->config->statedir, l->lun->name))
-        return -errno;
-    err = lun_register(lun, end_ms);
+    err = register_anew(l, lun, end_ms);
     if (err)
         return err;
     err = fence_others(l, lun, keys, end_ms);

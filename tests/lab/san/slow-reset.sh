@@ -108,7 +108,7 @@ done
 must "all log in anew" settle recommended
 check "a releases the LUN" \
     in_host a detourctl --config "$LAB_DIR/a/detour.conf" release disk b c
-is "no key is left" "$(machine_sh san "array keys")" ""
+is "no key is left" "$(machine_sh san "array keys && echo none")" none
 
 print_rows() {
     echo "| settings | slowest request on the silent host, s | on the others, s |"
