@@ -36,7 +36,7 @@ story_leave() {
             >/dev/null 2>&1
     done
     heal_everything >/dev/null
-    rm -f "$LAB_DIR"/load-* "$LAB_DIR"/blockcheck-*
+    rm -f "$LAB_DIR"/load-* "$LAB_DIR"/blockcheck-* "$LAB_DIR"/log/vm-*
 }
 trap story_leave EXIT
 # Ended from outside everything ends with the namespaces: nothing to leave tidy.
