@@ -30,8 +30,9 @@ struct gather {
     pthread_t processes, hosts;
     bool has_processes, has_hosts; /* the threads run */
 
-    /* ask_processes' only: the configuration's file, when it was last read */
-    struct stat file;
+    /* ask_processes' only */
+    struct stat file;  /* the configuration's, when it was last read */
+    uint64_t certs_ms; /* when they are read next */
 
     /* ask_hosts' only: which of its addresses a host is asked at */
     size_t *address;
@@ -185,22 +186,26 @@ read_certs(struct gather *g)
     g->picture.ncerts = n;
 }
 
+static void
+look_around(struct gather *g)
+{
+    if (clock_ms() >= g->certs_ms) {
+        read_certs(g);
+        g->certs_ms = clock_ms() + CERTS_INTERVAL_MS;
+    }
+    locks_round(g); /* first: who takes one has a socket by then */
+    read_file(g);
+    processes_round(g);
+    units_round(g);
+}
+
 static void *
 ask_processes(void *arg)
 {
     struct gather *g = arg;
-    uint64_t certs_ms = 0;
 
-    do {
-        if (clock_ms() >= certs_ms) {
-            read_certs(g);
-            certs_ms = clock_ms() + CERTS_INTERVAL_MS;
-        }
-        locks_round(g); /* first: who takes one has a socket by then */
-        read_file(g);
-        processes_round(g);
-        units_round(g);
-    } while (pause_until(g, clock_ms() + PICTURE_ASK_INTERVAL_MS));
+    while (pause_until(g, clock_ms() + PICTURE_ASK_INTERVAL_MS))
+        look_around(g);
     return NULL;
 }
 
@@ -305,7 +310,11 @@ init(struct gather *g, const struct config *c)
     g->address = calloc(c->nhosts + 1, sizeof *g->address);
     if (picture_init(&g->picture, c, clock_ms()) < 0 || !g->address)
         return -ENOMEM;
-    return curl_global_init(CURL_GLOBAL_DEFAULT) ? -ENOMEM : start_threads(g);
+    if (curl_global_init(CURL_GLOBAL_DEFAULT))
+        return -ENOMEM;
+    /* Before anybody is answered: an empty picture says that nothing runs. */
+    look_around(g);
+    return start_threads(g);
 }
 
 struct gather *

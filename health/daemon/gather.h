@@ -11,6 +11,7 @@ struct gather;
  *
  * Two threads: one for processes, one for hosts, so that a network that hangs
  * makes no process look silent.  When is told in health/judge/picture.h.
+ * Returns when the processes have been asked once.
  *
  * errors:  NULL and errno
  * owns:    c must live until gather_stop

@@ -78,7 +78,7 @@ for h in "${LAB_HOSTS[@]}"; do
     lab_start "health-$h" "$h" "$BUILD/detour-health" \
         --config "$LAB_DIR/$h/detour.conf"
 done
-for h in b c; do
+for h in a b c; do
     check "the detour-health of $h answers" within 5000 hears a "$h"
 done
 { vm_open a && vm_open b; } || lab_failed "no VM: $GHOST_WHY"
@@ -157,6 +157,11 @@ kill -STOP "${LAB_PID[proxy-c]}"
 check "a proxy that hangs is no proof" says 1 \
     'peer c, lun disk: not clear: its proxy (does not answer|.s answer is older)' \
     a b
+stop health-c
+lab_start health-c c "$BUILD/detour-health" --config "$LAB_DIR/c/detour.conf"
+within 10000 hears a c || lab_failed "no detour-health on c"
+is "a detour-health knows of it from its first answer on" \
+    "$(hears a c | jq 'any(.processes[]; .name == "proxy")')" true
 kill -CONT "${LAB_PID[proxy-c]}"
 power_off c
 check "nor is a host that does not answer" says 1 \
