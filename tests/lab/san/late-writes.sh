@@ -209,6 +209,8 @@ away
 expect_new peer pr
 back
 programs_end
+must "the LUN is released, as a change to fence = drain takes" \
+    in_host a detourctl --config "$LAB_DIR/a/detour.conf" release disk b c
 programs drain
 expect_new paths drain
 programs_end
