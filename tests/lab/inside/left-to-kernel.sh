@@ -43,7 +43,7 @@ device_up
 scheduler=/sys/block/$(basename "$(readlink -f $DEVICE)")/queue/scheduler
 [[ $LAB_DRIVER == nbd ]] && usual=mq-deadline || usual=none
 check "its scheduler is $usual" within 5000 grep -F "[$usual]" "$scheduler"
-is "all is quiet: yes" "$(settled)" 0
+is "all is quiet: yes" "$(settled --wait 30s)" 0
 echo bfq >"$scheduler"
 is "with another one nobody can tell: no" "$(settled)" "$DEVICE 1"
 echo "$usual" >"$scheduler"
@@ -92,7 +92,7 @@ is "a device's yes ends with its plugin" "$(<"$LAB_DIR/answer")" "/dev/detour/vm
 is "its plugin is stopped: no" "$(settled)" "/dev/detour/vm7 1"
 is "it may be any client's" "$(settled --client vm)" "/dev/detour/vm7 1"
 : >"$LAB_RUN"/a/plugin-vmstore-vm7.sock
-is "until it is known as another one's" "$(settled --client vm)" 0
+is "until it is known as another one's" "$(settled --client vm --wait 30s)" 0
 rm "$LAB_RUN"/a/plugin-vmstore-vm7.sock
 start_plugin a vm7
 is "it runs again: yes" "$(settled --wait 30s)" 0
