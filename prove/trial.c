@@ -13,8 +13,8 @@
 
 #include "common/clock.h"
 #include "lun/kept.h"
-#include "lun/quirk.h"
 #include "lun/key.h"
+#include "lun/quirk.h"
 
 /* 16 bits magic, so that another proof knows what a killed one has left, and
  * none of detour's own (lun/key.h); 32 of chance; 16 to count. */
@@ -493,7 +493,7 @@ run(struct trial *t, char why[PROVE_TEXT])
         return PROVE_REFUSED;
     }
     /* Our keys could not be taken off it again. */
-    if (nexus_renews(w->nexus) &&
+    if (strncmp(t->opt->lun.device, "iscsi://", 8) == 0 &&
         quirk_is_lio(t->array.names.vendor, t->array.id)) {
         snprintf(why, PROVE_TEXT, QUIRK_LIO_UNFIT ": " QUIRK_LIO_ADVICE);
         return PROVE_REFUSED;
