@@ -286,10 +286,9 @@ block_pr_clear(struct block *b, uint64_t own, uint64_t deadline_ms)
 static int
 aborts_partly(int fd, const char *statedir)
 {
-    const uint8_t inquiry[6] = {0x12, [4] = 36}; /* SPC-4 6.6, standard data */
     char id[LUN_ID_MAX] = "";
-    uint8_t data[36];
-    int n = sg_read(fd, inquiry, sizeof inquiry, data, sizeof data), err;
+    uint8_t data[SG_INQUIRY_LEN];
+    int n = sg_inquire(fd, data), err;
 
     /* a SCSI disk that may not be asked who it is, is trusted with nothing */
     if (n == -ENOTTY || n == -EOPNOTSUPP)

@@ -52,8 +52,7 @@ bool quirk_is_lio(const char *vendor, const char *id);
 /* What is told of that, and what to do. */
 #define QUIRK_LIO_UNFIT                                                        \
     "over iscsi://, fence = pr does not work on LIO, which cannot cut off "    \
-    "one "                                                                     \
-    "session of a host"
+    "one session of a host"
 #define QUIRK_LIO_ADVICE "log in with open-iscsi, and name the multipath map"
 
 /* quirk_plain_only - do reservations guard plain WRITEs only?

@@ -16,12 +16,10 @@
 static void
 wait_for_path(int fd)
 {
-    const uint8_t inquiry[6] = {0x12, [4] = 36}; /* SPC-4 6.6 */
     uint64_t until_ms = clock_ms() + RESET_LOST_MS;
-    uint8_t data[36];
+    uint8_t data[SG_INQUIRY_LEN];
 
-    while (sg_read(fd, inquiry, sizeof inquiry, data, sizeof data) < 0 &&
-           clock_ms() < until_ms)
+    while (sg_inquire(fd, data) < 0 && clock_ms() < until_ms)
         poll(NULL, 0, ASK_EVERY_MS);
 }
 

@@ -81,6 +81,14 @@ sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf, unsigned len)
 }
 
 int
+sg_inquire(int fd, uint8_t data[SG_INQUIRY_LEN])
+{
+    const uint8_t cdb[6] = {0x12, [4] = SG_INQUIRY_LEN};
+
+    return sg_read(fd, cdb, sizeof cdb, data, SG_INQUIRY_LEN);
+}
+
+int
 sg_reset_lun(int fd, bool dry)
 {
     int what = dry ? SG_SCSI_RESET_NOTHING

@@ -20,6 +20,10 @@
 int sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
             unsigned len);
 
+/* sg_inquire - standard INQUIRY data (SPC-4 6.6.2); errors as sg_read. */
+#define SG_INQUIRY_LEN 36
+int sg_inquire(int fd, uint8_t data[SG_INQUIRY_LEN]);
+
 /* sg_reset_lun - LOGICAL UNIT RESET and nothing larger; blocks.
  *
  * dry: send nothing, only ask whether the driver knows resets.

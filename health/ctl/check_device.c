@@ -94,10 +94,9 @@ look_at_reservation(struct found *d, int fd, unsigned cluster)
 static void
 look_at_resets(struct found *d, int fd, const char *statedir)
 {
-    const uint8_t inquiry[6] = {0x12, [4] = 36};
     const uint8_t sense[6] = {0x1a, 0x08, 0x0a, [4] = 255}; /* no descriptors */
     uint8_t data[255];
-    int n = sg_read(fd, inquiry, sizeof inquiry, data, 36);
+    int n = sg_inquire(fd, data);
 
     d->array = kept_names(data, n > 0 ? (size_t)n : 0);
     d->resets = n > 0 && quirk_partial_abort(data, (size_t)n, d->id, statedir);
