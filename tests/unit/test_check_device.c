@@ -17,6 +17,7 @@
 #include "lun/kept.h"
 #include "lun/key.h"
 #include "lun/pr_block.h"
+#include "lun/sg.h"
 
 /* What the device is like; the child process that looks at it has a copy. */
 static struct device device;
@@ -32,6 +33,7 @@ int __wrap_pr_block_read_keys(int fd, struct pr_block_state *s);
 int __wrap_pr_block_read_reservation(int fd, struct pr_block_state *s);
 size_t __wrap_sysfs_slaves(const char *name, char slaves[][SYSFS_NAME_MAX],
                            size_t max);
+int __wrap_sg_inquire(int fd, uint8_t data[SG_INQUIRY_LEN]);
 int __wrap_sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
                    unsigned len);
 
@@ -64,6 +66,15 @@ __wrap_pr_block_read_reservation(int fd, struct pr_block_state *s)
 }
 
 int
+__wrap_sg_inquire(int fd, uint8_t data[SG_INQUIRY_LEN])
+{
+    (void)fd;
+    memset(data, 0, SG_INQUIRY_LEN);
+    memcpy(data + 8, lio ? "LIO-ORG " : "OTHER   ", 8);
+    return SG_INQUIRY_LEN;
+}
+
+int
 __wrap_sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
                unsigned len)
 {
@@ -72,10 +83,6 @@ __wrap_sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
     (void)fd;
     assert_int_equal(cdb_len, 6);
     memset(buf, 0, len);
-    if (cdb[0] == 0x12) {
-        memcpy(data + 8, lio ? "LIO-ORG " : "OTHER   ", 8);
-        return 36;
-    }
     assert_int_equal(cdb[0], 0x1a);
     data[4] = 0x0a;
     data[5] = 10;
