@@ -79,6 +79,16 @@ plug_path() {
     machine_qmp "$1" set_link "{\"name\": \"san$2\", \"up\": true}" >/dev/null
 }
 
+# san_settings WHICH - these settings, at the array and on all hosts.
+san_settings() {
+    local h
+    machine_sh san "array settings $1" || return 1
+    for h in "${LAB_HOSTS[@]}"; do
+        machine_sh "$h" "paths timers $1 $SAN_PORTALS" &&
+            within 60000 paths_active "$h" 2 || return 1
+    done
+}
+
 # reset_paths HOST - the array answers both with TCP resets from now on.
 reset_paths() {
     machine_sh san "array reset $(address "$1" san1)" &&

@@ -101,8 +101,8 @@ story_end() {
 lab_logs_clean() {
     local h
     for h in "${LAB_HOSTS[@]}"; do
-        ! machine_sh "$h" "grep -EH '[Aa]ssertion|runtime error:' \
-            $LAB_DIR/log/*; dmesg |
+        ! machine_sh "$h" "grep -rEH '[Aa]ssertion|runtime error:' \
+            $LAB_DIR/log; dmesg |
             grep -E 'segfault|traps:|general protection'" | grep . || return 1
     done
 }

@@ -18,16 +18,6 @@ PATIENCE=25000 # ms; less than Debian's lu_reset_timeout
 RESETS=60
 rows=()
 
-# settle WHICH - these settings, at the array and on all hosts.
-settle() {
-    local h
-    machine_sh san "array settings $1" || return 1
-    for h in "${LAB_HOSTS[@]}"; do
-        machine_sh "$h" "paths timers $1 $SAN_PORTALS" &&
-            within 60000 paths_active "$h" 2 || return 1
-    done
-}
-
 calm() {
     local h
     for h in "${LAB_HOSTS[@]}"; do
@@ -52,7 +42,7 @@ block() {
 # torn_write SETTINGS WHAT-LIO-LOGS MOST-MS COMPLAINTS
 torn_write() {
     local h t0 waited
-    must "$1: all log in" settle "$1"
+    must "$1: all log in" san_settings "$1"
     start_hosts
     must "$1: all serve" calm
     is "$1: what detourctl check names" "$(complaints)" "$4"
@@ -105,7 +95,7 @@ for h in b c; do
     lab_kill "writer-$h" TERM
 done
 
-must "all log in anew" settle recommended
+must "all log in anew" san_settings recommended
 check "a releases the LUN" \
     in_host a detourctl --config "$LAB_DIR/a/detour.conf" release disk b c
 is "no key is left" "$(machine_sh san "array keys && echo none")" none
