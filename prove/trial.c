@@ -362,16 +362,18 @@ meet(struct trial *t, char why[PROVE_TEXT])
 
     for (size_t i = 0; i < t->array.paths && !trial_over(t); i++) {
         struct way *w = &t->paths[i];
-        int n;
+        int n, err;
 
         if (way_open(t, w) < 0 || found)
             continue;
         n = scsi_inquire(t, w, 0, t->inquiry, sizeof(t->inquiry));
-        if (n >= 36 && scsi_capacity(t, w, &t->array.size, &t->block) == 0) {
-            t->inquiry_len = (size_t)n;
-            (void)trial_identify(t, w, t->array.id);
+        if (n < 36 || scsi_capacity(t, w, &t->array.size, &t->block) != 0)
+            continue;
+        t->inquiry_len = (size_t)n;
+        /* that it has no identity is an answer, and told by a rule */
+        err = trial_identify(t, w, t->array.id);
+        if (err != -ENOLINK && err != -ETIMEDOUT)
             found = w;
-        }
     }
     if (!found) {
         snprintf(why, PROVE_TEXT, "%s: %s", t->names[0],

@@ -188,6 +188,11 @@ array_up lio "set vendor LIO-ORG"
 check_fails "LIO is not tried over iscsi://" 'does not work on LIO.*open-iscsi' \
     prove "$device"
 
+array_up renamed "set id 1 60014055a5a000100000000000000000" \
+    "rule op=inquiry port=1 skip=1 count=1 hold=before"
+check_fails "nor under another name, when a path is silent about its identity" \
+    'does not work on LIO' prove "$device"
+
 array_up mixed "rule port=3 volume=2"
 printf x | dd of="$DIR/mixed.2" bs=1 seek=8388608 conv=notrunc status=none
 cp "$DIR/mixed.2" "$DIR/before"
