@@ -173,7 +173,7 @@ clear(const struct leave *l, struct lun *lun, struct lun_keys *keys)
     err = fence_others(l, lun, keys, end_ms);
     if (!err)
         err = lun_clear(lun, end_ms);
-    return err == -EBUSY ? -EAGAIN : err;
+    return err == -EBUSY ? -ENOTEMPTY : err;
 }
 
 static int
@@ -190,7 +190,7 @@ give_back(const struct leave *l, struct lun *lun)
         ctl_pause(&ends, AGAIN_S);
         err = look(lun, &reserved, keys, clock_ms() + LUN_MS);
         if (!err && (keys->n > 0 || reserved))
-            err = -EAGAIN;
+            err = -ENOTEMPTY;
     }
     if (err == -EEXIST)
         err =
@@ -201,6 +201,8 @@ give_back(const struct leave *l, struct lun *lun)
     else if (err == -EBUSY)
         err = failed("%s: somebody else has reserved it", name);
     else if (err == -EAGAIN)
+        err = failed("%s: it did not let this host in: try again", name);
+    else if (err == -ENOTEMPTY)
         err = failed("%s: a key came back: host %u uses it again", name,
                      release_next_host(keys, 0));
     else if (err == -EINPROGRESS)
