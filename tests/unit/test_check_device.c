@@ -161,6 +161,7 @@ setup(void **state)
         .reserved = true,
         .usable_type = true,
     };
+    sysfs_root = statedir; /* this machine may have an sdb of its own */
     pr_error = 0;
     hangs = below_map = lio = false;
     tas = true;
