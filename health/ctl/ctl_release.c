@@ -201,7 +201,7 @@ give_back(const struct leave *l, struct lun *lun)
     else if (err == -EBUSY)
         err = failed("%s: somebody else has reserved it", name);
     else if (err == -EAGAIN)
-        err = failed("%s: it did not let this host in: try again", name);
+        err = failed("%s: cannot register or fence just now: try again", name);
     else if (err == -ENOTEMPTY)
         err = failed("%s: a key came back: host %u uses it again", name,
                      release_next_host(keys, 0));
