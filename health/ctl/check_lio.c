@@ -102,7 +102,6 @@ check_lio(struct check *k, const char *lun, const char *device)
         check_add(k, CHECK_WARNING, lun,
                   "give each path a portal group of its own at the target "
                   "(docs/multipath.md, LIO)",
-                  "two paths end in one portal group of LIO: when this host "
-                  "comes back from a fence over one, a late write may land "
-                  "over the other");
+                  "two paths share a portal group of LIO: after a fence, "
+                  "registering one lets old writes through on the other");
 }

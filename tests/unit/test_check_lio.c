@@ -99,12 +99,27 @@ test_paths_of_one_name_in_one_portal_group(void **state)
 {
     (void)state;
     set(2, "tpgt", "1");
-    assert_warning("dm-3", "one portal group");
+    assert_warning("dm-3", "share a portal group");
     set(2, "initiatorname", "iqn.x:host-2");
     assert_warning("dm-3", NULL);
     set(2, "initiatorname", "iqn.x:host");
     set(2, "targetname", "iqn.x:array-2");
     assert_warning("dm-3", NULL);
+}
+
+/* Whatever their order, one of the pairs is not side by side. */
+static void
+test_any_two_of_three_paths_may_share(void **state)
+{
+    (void)state;
+    attach("sdc", 3);
+    set(3, "initiatorname", "iqn.x:host");
+    set(3, "targetname", "iqn.x:array");
+    for (unsigned alone = 1; alone <= 3; alone++) {
+        for (unsigned n = 1; n <= 3; n++)
+            set(n, "tpgt", n == alone ? "2" : "1");
+        assert_warning("dm-3", "share a portal group");
+    }
 }
 
 static void
@@ -134,6 +149,7 @@ main(void)
         test(test_plain_disk_has_its_own_session_only),
         test(test_reset_needs_ten_seconds),
         test(test_paths_of_one_name_in_one_portal_group),
+        test(test_any_two_of_three_paths_may_share),
         test(test_two_disks_of_one_session_are_one_path),
         test(test_disks_of_other_transports_are_left_alone),
     };

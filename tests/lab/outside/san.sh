@@ -89,6 +89,16 @@ san_settings() {
     done
 }
 
+# san_calm - all hosts have both paths, use them, and would serve.
+san_calm() {
+    local h
+    for h in "${LAB_HOSTS[@]}"; do
+        within 60000 paths_active "$h" 2 && within 60000 route_is "$h" local &&
+            within 60000 proxy_is "$h" serving || return 1
+    done
+    within 60000 peers_serve a
+}
+
 # reset_paths HOST - the array answers both with TCP resets from now on.
 reset_paths() {
     machine_sh san "array reset $(address "$1" san1)" &&

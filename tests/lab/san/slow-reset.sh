@@ -18,15 +18,6 @@ PATIENCE=25000 # ms; less than Debian's lu_reset_timeout
 RESETS=60
 rows=()
 
-calm() {
-    local h
-    for h in "${LAB_HOSTS[@]}"; do
-        within 60000 paths_active "$h" 2 && within 60000 route_is "$h" local &&
-            within 60000 proxy_is "$h" serving || return 1
-    done
-    within 60000 peers_serve a
-}
-
 # complaints - the settings that detourctl names on a.
 complaints() {
     in_host a detourctl --config "$LAB_DIR/a/detour.conf" check |
@@ -44,7 +35,7 @@ torn_write() {
     local h t0 waited
     must "$1: all log in" san_settings "$1"
     start_hosts
-    must "$1: all serve" calm
+    must "$1: all serve" san_calm
     is "$1: what detourctl check names" "$(complaints)" "$4"
     for h in b c; do
         load_start "$h" --rate 20 --depth 4
@@ -65,7 +56,7 @@ torn_write() {
     check "$1: only after LIO has given the session up" machine_sh san "dmesg | grep '$2'"
     at_most "$1: its wait" "$waited" "$3"
     heal_everything
-    check "$1: all is as before" calm
+    check "$1: all is as before" san_calm
     check "$1: c reads what a wrote" block c read
     expect_no_error b
     expect_no_error c
