@@ -97,12 +97,27 @@ attempt_prepare(struct attempt *a)
     return true;
 }
 
-/* The piece's part of the VM's buffer, or NULL. */
+static enum lun_op
+piece_op(const struct course *c)
+{
+    return c->writes_zeroes ? LUN_WRITE : c->op;
+}
+
+static unsigned
+piece_flags(const struct course *c)
+{
+    return c->writes_zeroes ? c->flags & LUN_FUA : c->flags;
+}
+
+/* The piece's part of the VM's buffer, zeroes, or NULL. */
 static char *
 data_of(const struct attempt *a)
 {
+    static char zeroes[COURSE_ZEROES_MAX]; /* never written to */
     const struct request *q = a->q;
 
+    if (a->course.state == COURSE_SEND && a->course.writes_zeroes)
+        return zeroes;
     if (a->course.state != COURSE_SEND ||
         (q->op != LUN_READ && q->op != LUN_WRITE))
         return NULL;
@@ -121,14 +136,14 @@ attempt_io(const struct attempt *a, struct lun_queue *queue)
 
     if (!io)
         return NULL;
-    io->op = looks ? LUN_READ : c->op;
-    io->flags = looks ? 0 : c->flags;
+    io->op = looks ? LUN_READ : piece_op(c);
+    io->flags = looks ? 0 : piece_flags(c);
     io->offset = looks ? 0 : c->piece_offset;
     io->count = looks ? LUN_BUFFER_ALIGN : c->piece_count;
     io->registration_no =
         a->rq.writes && !looks ? a->rq.route.registration_no : 0;
     io->tally = a->rq.orphan && !looks ? a->rq.orphan->tally : NULL;
-    if (data && c->op == LUN_WRITE)
+    if (data && io->op == LUN_WRITE)
         memcpy(io->data, data, io->count);
     return io;
 }
@@ -171,9 +186,9 @@ attempt_command(const struct attempt *a)
     if (c->state == COURSE_LOOK)
         return (struct link_command){.op = LINK_FLUSH};
     return (struct link_command){
-        .op = ops[c->op],
+        .op = ops[piece_op(c)],
         .flags = ((c->flags & LUN_FUA) ? LINK_FUA : 0) |
-                 ((c->flags & LUN_NO_HOLE) ? LINK_NO_HOLE : 0),
+                 ((piece_flags(c) & LUN_NO_HOLE) ? LINK_NO_HOLE : 0),
         .offset = c->piece_offset,
         .count = c->piece_count,
         .data = data_of(a),
@@ -207,6 +222,15 @@ attempt_step(struct attempt *a, const struct course_event *ev)
         leave(a, &s);
     if (s.reports)
         router_report_error(a->router, s.report, a->rq.route.serial, s.error);
+    /* Writing zeroes may take minutes.  By then a VM that was killed may run on
+     * another host. */
+    if (a->course.state == COURSE_SEND && a->course.writes_zeroes &&
+        a->q->client_gone && a->q->client_gone()) {
+        const struct course_event gone = {.kind = COURSE_REFUSED,
+                                          .error = -ECANCELED};
+
+        course_next(&a->course, &gone);
+    }
 }
 
 bool

@@ -9,6 +9,7 @@
  *   SEND    STOPPED                                      yes        ENTER
  *   SEND    GIVEN_UP                                     dirty (1)  ENTER
  *   SEND    CAME, without an error, not the last piece              SEND
+ *   SEND    CAME, a zero is not supported: write zeroes             SEND
  *   SEND    CAME, an error that may be a flush's                    LOOK
  *   SEND, LOOK  CAME, else: whose error is it?
  *             none, or the LUN's, or the request is wrong           DONE
@@ -83,6 +84,10 @@ send_from(struct course *c, uint64_t offset)
     uint64_t left = c->offset + c->count - offset, most = c->route.max_io;
     bool splits = c->route.local || c->op == LUN_READ || c->op == LUN_WRITE;
 
+    if (c->writes_zeroes) {
+        splits = true;
+        most = most != 0 && most < COURSE_ZEROES_MAX ? most : COURSE_ZEROES_MAX;
+    }
     c->piece_offset = offset;
     c->piece_count = splits && most != 0 && left > most ? most : left;
     c->state = COURSE_SEND;
@@ -92,8 +97,8 @@ static void
 enter(struct course *c, const struct course_route *route)
 {
     c->route = *route;
-    if (!route->local && ((c->op == LUN_TRIM && !route->can_trim) ||
-                          (c->op == LUN_ZERO && !route->can_zero)))
+    c->writes_zeroes = c->op == LUN_ZERO && !route->local && !route->can_zero;
+    if (c->op == LUN_TRIM && !route->local && !route->can_trim)
         answer(c, -EOPNOTSUPP);
     else
         send_from(c, c->offset);
@@ -220,6 +225,11 @@ hear(struct course *c, struct course_step *s, const struct course_event *ev)
 {
     uint64_t next = c->piece_offset + c->piece_count;
 
+    if (c->op == LUN_ZERO && ev->error == -EOPNOTSUPP && !c->writes_zeroes) {
+        c->writes_zeroes = true;
+        send_from(c, c->piece_offset);
+        return;
+    }
     if (ev->error == 0 && next < c->offset + c->count)
         send_from(c, next);
     else if (!c->route.local)

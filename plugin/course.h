@@ -12,6 +12,9 @@
 #include "lun/lun.h"
 #include "plugin/route.h"
 
+/* Bytes in one write, where a route cannot zero a range. */
+#define COURSE_ZEROES_MAX (128u << 10)
+
 enum course_state {
     COURSE_ENTER, /* wait at the gate for a route */
     COURSE_SEND,  /* the next piece: send it, and wait for what comes */
@@ -34,6 +37,7 @@ struct course {
     uint64_t offset, count;
     /* COURSE_SEND: what is to be sent */
     uint64_t piece_offset, piece_count;
+    bool writes_zeroes; /* a LUN_ZERO whose pieces are writes of zeroes */
     /* COURSE_DONE: 0 or -errno */
     int answer;
     bool lost; /* that is of a flush, and the LUN's own fault */

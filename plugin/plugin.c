@@ -113,8 +113,8 @@ start_control(void)
     return 0;
 }
 
-/* Was nbdkit started with this option?  It tells plugins nothing of its own, and
- * takes them shortened, too: those asked for here down to two letters. */
+/* Was nbdkit started with this option?  It tells plugins nothing of its own,
+ * and takes them shortened, too: those asked for here down to two letters. */
 static bool
 has_option(const char *option)
 {
@@ -426,10 +426,14 @@ op_name(enum lun_op op)
     return names[op];
 }
 
-/* nbdkit would make EINVAL of errors that NBD has no word for. */
+/* nbdkit would make EINVAL of errors that NBD has no word for.  EOPNOTSUPP
+ * would start its own zeroing, which in 1.32 to 1.42 leaves old data beyond 64
+ * MiB and reports success: plugin_zero() in its server/plugins.c. */
 static int
 wire_errno(int e)
 {
+    if (e == EOPNOTSUPP)
+        return EIO;
     return lun_error_class(-e) == LUN_CLASS_LUN && e != ENOSPC && e != EDQUOT
                ? EIO
                : e;
@@ -498,10 +502,6 @@ run(struct request *q)
     door_leave();
     if (e == 0)
         return 0;
-    if (e == -EOPNOTSUPP && q->op == LUN_ZERO) { /* nbdkit writes zeroes */
-        nbdkit_set_error(EOPNOTSUPP);
-        return -1;
-    }
     complain(q, e);
     if (e == -ECANCELED)
         drop_apart();

@@ -52,9 +52,6 @@ struct slot {
     struct loop_request r; /* the first: loop.h hands it back */
     uint16_t tag;
     char *data;
-    /* of a range that is to be zeroed: its end, while we write the zeroes
-     * because nobody else can; else 0 */
-    uint64_t zeroes_to;
     bool owed; /* its flush may be the one that tells of a failure */
 };
 
@@ -211,12 +208,6 @@ take_device(void)
 
 /* ---- requests ------------------------------------------------------------ */
 
-static uint64_t
-least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* What the LUN said, as the block layer understands it: see
  * errno_to_blk_status() in block/blk-core.c. */
 static int
@@ -227,36 +218,12 @@ result_of(const struct request *q, int answer)
     return answer == -ENOSPC || answer == -EOPNOTSUPP ? answer : -EIO;
 }
 
-/* returns: true: there is more to do for it */
-static bool
-writes_zeroes(struct slot *s, int answer)
-{
-    struct request *q = &s->r.request;
-
-    if (q->op == LUN_ZERO && answer == -EOPNOTSUPP) {
-        s->zeroes_to = q->offset + q->count;
-        q->op = LUN_WRITE;
-        q->flags &= LUN_FUA;
-        q->count = 0;
-        memset(s->data, 0, u.device.max_io);
-    } else if (answer < 0 || s->zeroes_to == 0) {
-        return false;
-    }
-    q->offset += q->count;
-    q->count = least(s->zeroes_to - q->offset, u.device.max_io);
-    return q->count > 0;
-}
-
 static void
 answered(struct loop_request *r, int answer)
 {
     struct slot *s = (struct slot *)r;
     struct request *q = &r->request;
 
-    if (!has_left() && writes_zeroes(s, answer)) {
-        loop_submit(u.loop, r);
-        return;
-    }
     u.under_way--;
     if (s->owed || (answer < 0 && (q->op == LUN_FLUSH || q->flags & LUN_FUA)))
         clients_save();
@@ -280,7 +247,6 @@ begin(struct slot *s)
         return;
     }
     s->r.done = answered;
-    s->zeroes_to = 0;
     s->owed = q->op == LUN_FLUSH && flushes_owed(u.flushes, u.client);
     u.under_way++;
     loop_submit(u.loop, &s->r);

@@ -283,16 +283,52 @@ test_request_trim_is_cut_to_whole_blocks(void **state)
     assert_int_equal(t.nios, 1);
 }
 
-/* nbdkit writes zeroes then. */
 static void
-test_request_zero_is_not(void **state)
+assert_zeroes(size_t begin, size_t end)
+{
+    memset(t.disk, 'x', sizeof t.disk);
+    assert_int_equal(
+        run_flags(LUN_ZERO, LUN_FUA | LUN_NO_HOLE, begin, end - begin), 0);
+    for (size_t i = 0; i < sizeof t.disk; i++)
+        assert_int_equal(t.disk[i], i >= begin && i < end ? 0 : 'x');
+    assert_int_equal(t.nreports, 0);
+}
+
+static void
+test_request_zeroes_are_written_where_a_peer_offers_no_zero(void **state)
 {
     (void)state;
     t.limits.can_zero = false;
     ROUTES(GATE_PEER);
-    assert_int_equal(run(LUN_ZERO, 0, 512), -EOPNOTSUPP);
-    assert_int_equal(t.ncommands, 0);
-    assert_int_equal(t.nreports, 0);
+    assert_zeroes(4 * KiB, 200 * KiB);
+    assert_int_equal(t.ncommands, 2);
+    assert_int_equal(t.commands[1].flags, LINK_FUA);
+}
+
+static void
+test_request_zeroes_are_written_where_a_zero_is_refused(void **state)
+{
+    (void)state;
+    t.max_io = 16 * KiB;
+    ROUTES(GATE_LOCAL, GATE_PEER);
+    ANSWERS({.error = -EOPNOTSUPP});
+    assert_zeroes(4 * KiB, 200 * KiB);
+    assert_int_equal(t.ios[1].flags, LUN_FUA);
+    assert_int_equal(t.ios[1].registration_no, 41);
+
+    gate_hold(&t.gate);
+    open_next();
+    t.next_answer = 0;
+    assert_zeroes(8 * KiB, 240 * KiB);
+}
+
+static void
+test_request_zeroes_that_cannot_be_written_fail(void **state)
+{
+    (void)state;
+    ROUTES(GATE_LOCAL);
+    ANSWERS({.error = -EOPNOTSUPP}, {.error = 0}, {.error = -ENOSPC});
+    assert_int_equal(run(LUN_ZERO, 0, 200 * KiB), -ENOSPC);
 }
 
 /* ---- block status ------------------------------------------------------- */
@@ -366,7 +402,9 @@ main(void)
         TEST(test_request_stops_at_the_first_piece_that_fails),
         TEST(test_request_trim_is_advice),
         TEST(test_request_trim_is_cut_to_whole_blocks),
-        TEST(test_request_zero_is_not),
+        TEST(test_request_zeroes_are_written_where_a_peer_offers_no_zero),
+        TEST(test_request_zeroes_are_written_where_a_zero_is_refused),
+        TEST(test_request_zeroes_that_cannot_be_written_fail),
         TEST(test_request_extents_do_not_wait_for_a_route),
         TEST(test_request_extents_of_own_paths_are_asked_outside),
         TEST(test_request_extents_through_a_peer),

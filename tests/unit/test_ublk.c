@@ -267,7 +267,7 @@ test_ublk_errors_are_the_block_layers(void **state)
 static void
 test_ublk_writes_zeroes_where_the_lun_cannot(void **state)
 {
-    const size_t begin = 4096, end = 45056; /* three pieces */
+    const size_t begin = 4096, end = 300 * 512; /* two pieces */
 
     (void)state;
     ANSWERS({.error = -EOPNOTSUPP});
@@ -275,7 +275,7 @@ test_ublk_writes_zeroes_where_the_lun_cannot(void **state)
     memset(t.disk, 'x', sizeof t.disk);
     assert_int_equal(answer_to(0, UBLK_ZERO, begin, (uint32_t)(end - begin)),
                      0);
-    assert_int_equal(t.nios, 4);
+    assert_int_equal(t.nios, 3);
     assert_int_equal(t.disk[begin - 1], 'x');
     for (size_t i = begin; i < end; i++)
         assert_int_equal(t.disk[i], 0);
@@ -380,7 +380,7 @@ test_ublk_zeroes_end_with_the_device(void **state)
     t.limits.can_zero = false;
     gate_open_peer(&t.gate, 1, the_session);
     assert_int_equal(ublk_serve(&device), 0);
-    ask(1, UBLK_ZERO, 0, 40 * KiB);
+    ask(1, UBLK_ZERO, 0, 200 * KiB);
     eventually(t.call);
     assert_int_equal(t.call->command.op, LINK_WRITE);
     assert_int_equal(ublk_serve(&none), 0);
