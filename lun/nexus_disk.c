@@ -62,29 +62,87 @@ open_unused(const char *device, struct stat *st, char why[200])
     return -EINVAL;
 }
 
+/* SG_IO addresses the whole LUN, whichever part of it a device exposes.  So a
+ * partition, a logical volume or an md array must never be accepted.
+ *
+ * returns: what name is, or NULL for a whole disk with nothing below it */
+static const char *
+layered_kind(const char *name)
+{
+    char text[160];
+
+    if (sysfs_read(name, "partition", text, sizeof(text)) == 0)
+        return "a partition";
+    if (sysfs_read(name, "dm/uuid", text, sizeof(text)) == 0)
+        return strncmp(text, "LVM-", 4) == 0   ? "a logical volume"
+               : strncmp(text, "part", 4) == 0 ? "a partition"
+                                               : "a device-mapper device";
+    if (sysfs_read(name, "loop/backing_file", text, sizeof(text)) == 0)
+        return "a loop device";
+    return sysfs_slaves(name, NULL, 0) > 0 ? "built on other devices" : NULL;
+}
+
+static bool
+is_multipath(const char *name)
+{
+    char uuid[160];
+
+    return sysfs_read(name, "dm/uuid", uuid, sizeof(uuid)) == 0 &&
+           strncmp(uuid, "mpath-", 6) == 0;
+}
+
+/* returns: the number of paths, or -EINVAL and the reason in why */
+static int
+list_multipath(const char *device, const char *map,
+               char disks[NEXUS_MAX][SYSFS_NAME_MAX], char why[200])
+{
+    size_t n = sysfs_slaves(map, disks, NEXUS_MAX);
+
+    if (n == 0 || n > NEXUS_MAX) {
+        snprintf(why, 200, "%.120s: has %zu paths; 1 to %d are supported",
+                 device, n, NEXUS_MAX);
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < n; i++) {
+        const char *kind = layered_kind(disks[i]);
+
+        if (!kind && sysfs_read_number(disks[i], "size") >
+                         sysfs_read_number(map, "size"))
+            kind = "larger than the multipath device";
+        if (kind) {
+            snprintf(why, 200, "%.100s: not a whole disk: its path %.32s is %s",
+                     device, disks[i], kind);
+            return -EINVAL;
+        }
+    }
+    return (int)n;
+}
+
 static int
 list(const char *device, dev_t number, char names[NEXUS_MAX][LUN_ID_MAX],
      char why[200])
 {
     char disks[NEXUS_MAX][SYSFS_NAME_MAX];
-    char whole[SYSFS_NAME_MAX];
-    size_t n;
+    char name[SYSFS_NAME_MAX];
+    const char *kind = "missing from /sys";
+    int n = 1;
 
-    if (sysfs_name(number, disks[0]) < 0 || sysfs_whole_disk(disks[0], whole)) {
-        snprintf(why, 200, "%.120s: not a whole disk", device);
+    if (sysfs_name(number, name) == 0)
+        kind = is_multipath(name) ? NULL : layered_kind(name);
+    if (kind) {
+        snprintf(why, 200,
+                 "%.90s: not a whole disk: it is %s; use a spare LUN or its "
+                 "multipath device",
+                 device, kind);
         return -EINVAL;
     }
-    snprintf(whole, sizeof(whole), "%s", disks[0]);
-    n = sysfs_slaves(whole, disks, NEXUS_MAX);
-    if (n > NEXUS_MAX) {
-        snprintf(why, 200, "%.120s: more than %d paths", device, NEXUS_MAX);
-        return -EINVAL;
-    }
-    for (size_t i = 0; i < n; i++)
+    if (is_multipath(name))
+        n = list_multipath(device, name, disks, why);
+    else
+        memcpy(disks[0], name, sizeof(name));
+    for (int i = 0; i < n; i++)
         snprintf(names[i], LUN_ID_MAX, "/dev/%.100s", disks[i]);
-    if (n == 0)
-        snprintf(names[0], LUN_ID_MAX, "/dev/%.100s", whole);
-    return n == 0 ? 1 : (int)n;
+    return n;
 }
 
 static int

@@ -19,7 +19,7 @@
 #include "common/clock.h"
 #include "lun/nexus.h"
 #include "lun/sg.h"
-#include "lun/sysfs.h"
+#include "tests/unit/fake_sysfs.h"
 
 /* The disk that SG_IO reaches: a map with two paths. */
 static atomic_bool hangs;
@@ -30,10 +30,6 @@ int __wrap_open(const char *path, int flags, ...);
 int __real_open(const char *path, int flags, ...);
 int __wrap_fstat(int fd, struct stat *st);
 int __wrap_stat(const char *path, struct stat *st);
-int __wrap_sysfs_name(dev_t dev, char name[SYSFS_NAME_MAX]);
-size_t __wrap_sysfs_slaves(const char *name, char slaves[][SYSFS_NAME_MAX],
-                           size_t max);
-bool __wrap_sysfs_whole_disk(const char *name, char disk[SYSFS_NAME_MAX]);
 bool __wrap_sg_is_scsi(int fd);
 int __wrap_ioctl(int fd, unsigned long request, ...);
 
@@ -65,32 +61,6 @@ __wrap_stat(const char *path, struct stat *st)
 {
     (void)path;
     return __wrap_fstat(-1, st);
-}
-
-int
-__wrap_sysfs_name(dev_t dev, char name[SYSFS_NAME_MAX])
-{
-    (void)dev;
-    strcpy(name, "dm-1");
-    return 0;
-}
-
-size_t
-__wrap_sysfs_slaves(const char *name, char slaves[][SYSFS_NAME_MAX], size_t max)
-{
-    assert_string_equal(name, "dm-1");
-    assert_true(max >= 2);
-    strcpy(slaves[0], "sda");
-    strcpy(slaves[1], "sdb");
-    return 2;
-}
-
-bool
-__wrap_sysfs_whole_disk(const char *name, char disk[SYSFS_NAME_MAX])
-{
-    (void)name;
-    (void)disk;
-    return false;
 }
 
 bool
@@ -129,6 +99,31 @@ __wrap_ioctl(int fd, unsigned long request, ...)
 
 static const struct lun_options options = {.device = "/dev/mapper/scratch"};
 
+/* Device 0:1 is the multipath device dm-1, with the paths sda and sdb. */
+static int
+setup(void **state)
+{
+    fixture_setup(state);
+    fake_sysfs_use();
+    fake_sysfs_device("dm-1", "0:1");
+    fake_sysfs_put("class/block/dm-1/dm/uuid", "mpath-36001");
+    fake_sysfs_path("dm-1", "sda", "8:0", "running");
+    fake_sysfs_path("dm-1", "sdb", "8:16", "running");
+    return 0;
+}
+
+static void
+assert_refused(void)
+{
+    char names[NEXUS_MAX][LUN_ID_MAX];
+    char why[200] = "";
+    int claim;
+
+    assert_int_equal(nexus_paths(options.device, names, &claim, why), -EINVAL);
+    assert_int_equal(claim, -1);
+    assert_null(nexus_open(&options, 0, clock_ms() + 1000, why));
+}
+
 static struct nexus *
 open_path(size_t path)
 {
@@ -160,8 +155,80 @@ test_paths_are_those_of_the_map(void **state)
 
     (void)state;
     assert_int_equal(nexus_paths("/dev/mapper/scratch", names, &claim, why), 2);
-    assert_string_equal(names[1], "/dev/sdb");
+    assert_string_equal(names[strcmp(names[0], "/dev/sda") == 0], "/dev/sdb");
     close(claim);
+}
+
+static void
+test_plain_disk_is_its_own_path(void **state)
+{
+    char names[NEXUS_MAX][LUN_ID_MAX];
+    char why[200] = "";
+    int claim;
+
+    (void)state;
+    fake_sysfs_device("sda", "0:1");
+    assert_int_equal(nexus_paths("/dev/sda", names, &claim, why), 1);
+    assert_string_equal(names[0], "/dev/sda");
+    close(claim);
+}
+
+static void
+test_other_device_mapper_devices_are_refused(void **state)
+{
+    static const char *const uuids[] = {"LVM-abc", "part1-mpath-36001",
+                                        "CRYPT-LUKS2-abc", ""};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(uuids) / sizeof(*uuids); i++) {
+        fake_sysfs_put("class/block/dm-1/dm/uuid", uuids[i]);
+        assert_refused();
+    }
+}
+
+static void
+test_md_array_is_refused(void **state)
+{
+    (void)state;
+    fake_sysfs_device("md0", "0:1");
+    fake_sysfs_path("md0", "sda", "8:0", "running");
+    assert_refused();
+}
+
+static void
+test_partition_and_loop_device_are_refused(void **state)
+{
+    (void)state;
+    fake_sysfs_device("sda1", "0:1");
+    fake_sysfs_put("class/block/sda1/partition", "1");
+    assert_refused();
+    fake_sysfs_device("loop0", "0:1");
+    fake_sysfs_put("class/block/loop0/loop/backing_file", "/dev/sda");
+    assert_refused();
+}
+
+static void
+test_multipath_device_on_part_of_a_lun_is_refused(void **state)
+{
+    (void)state;
+    fake_sysfs_put("class/block/sdb/partition", "1");
+    assert_refused();
+    fake_sysfs_remove("class/block/sdb/partition");
+    fake_sysfs_put("class/block/sdb/dm/uuid", "LVM-abc");
+    assert_refused();
+    fake_sysfs_remove("class/block/sdb/dm/uuid");
+    fake_sysfs_put("class/block/dm-1/size", "2048");
+    fake_sysfs_put("class/block/sdb/size", "65536");
+    assert_refused();
+}
+
+static void
+test_multipath_device_without_paths_is_refused(void **state)
+{
+    (void)state;
+    fake_sysfs_remove("class/block/dm-1/slaves/sda");
+    fake_sysfs_remove("class/block/dm-1/slaves/sdb");
+    assert_refused();
 }
 
 /* Also by us, who can send commands all the same. */
@@ -228,14 +295,22 @@ test_command_that_hangs_is_left_behind(void **state)
     assert_int_equal(data[0], 0);
 }
 
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, fixture_teardown)
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_paths_are_those_of_the_map),
-        cmocka_unit_test(test_map_is_kept_from_others),
-        cmocka_unit_test(test_answers_with_data_and_with_sense),
-        cmocka_unit_test(test_command_that_hangs_is_left_behind),
+        TEST(test_paths_are_those_of_the_map),
+        TEST(test_plain_disk_is_its_own_path),
+        TEST(test_other_device_mapper_devices_are_refused),
+        TEST(test_md_array_is_refused),
+        TEST(test_partition_and_loop_device_are_refused),
+        TEST(test_multipath_device_on_part_of_a_lun_is_refused),
+        TEST(test_multipath_device_without_paths_is_refused),
+        TEST(test_map_is_kept_from_others),
+        TEST(test_answers_with_data_and_with_sense),
+        TEST(test_command_that_hangs_is_left_behind),
     };
 
     sem_init(&let_go, 0, 0);

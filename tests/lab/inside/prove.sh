@@ -18,6 +18,16 @@ proved() {
         paste -sd ' ')"
 }
 
+# A logical volume is a part of its LUN, and raw commands address the whole LUN.
+dmsetup create vg-scratch --uuid LVM-scratch --table "0 65536 linear $(host_device a) 262144"
+within 5000 test -b /dev/mapper/vg-scratch || lab_failed "no logical volume"
+echo "other data" | dd of="$(host_device a)" bs=4k seek=1024 conv=sync oflag=direct status=none
+is "a logical volume is refused" "$(proved /dev/mapper/vg-scratch)" "2 "
+is "data outside the volume are unchanged" \
+    "$(dd if="$(host_device a)" bs=4k skip=1024 count=1 iflag=direct status=none | tr -d '\0')" \
+    "other data"
+within 5000 dmsetup remove vg-scratch
+
 is "LIO passes over a map" "$(proved "$(host_device a)")" \
     "0 skip path-returns note abort-holder note abort-other skip detour"
 is "no key is left" "$(keys)" ""
