@@ -61,6 +61,11 @@ void check_proof(struct check *k, const struct config_lun *l,
 /* check_lio - the iSCSI sessions below a device ("dm-3") of Linux's target. */
 void check_lio(struct check *k, const char *lun, const char *device);
 
+/* check_partition_filter - report a plugin, given by its /status, that runs
+ * behind a partition filter which would miscount the LUN's sectors. */
+void check_partition_filter(struct check *k, const char *process,
+                            const json_t *status);
+
 /* check_first_line - of a file, without its end; false, and "": there is none.
  */
 bool check_first_line(const char *path, char *line, size_t room);

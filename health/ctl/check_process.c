@@ -144,6 +144,7 @@ look_at(struct check *k, const char *process, const json_t *answer)
         l = look_at_lun(&plugin, json_object_get(answer, "lun_status"));
         if (l)
             judge_peers(&plugin, l, json_object_get(answer, "peers"));
+        check_partition_filter(k, process, answer);
     }
     json_array_foreach(json_object_get(answer, "luns"), i, one) {
         const struct speaker s = {k, process, field_text(one, "lun")};

@@ -57,9 +57,8 @@ check "and leaves no control socket" \
     within 3000 test ! -e "$LAB_RUN/a/plugin-$LAB_LUN-other.sock"
 stop_plugin a
 
-# as the manual page has it
-page=$(dirname "$0")/../../plugin/nbdkit-detour-plugin.1.pod
-filters=$(grep -A1 -e --filter=partition "$page" | grep -o -e '--filter=[a-z]*')
+# as the manual page of 0.2.0 had it
+filters="--filter=partition --filter=noextents --filter=blocksize"
 printf 'label: gpt\nstart=2048,size=2048\n' | sfdisk -q "$(lun_device 1)"
 # shellcheck disable=SC2086 # words
 lab_start part a nbdkit -f -U "$(socket a part)" $filters \
