@@ -36,10 +36,10 @@ write py <<'END'
 def late(block):
     return block * 512
 END
-printf '%s\n' early.{c,sh,py} >>.ci/unlinted
+printf '%s\n' lun/early.{c,sh,py} plugin/late.{c,sh,py} >>.ci/unlinted
 lint >log 2>&1
 is "each finding fails it" "$?" 1
-is "in the new files, not in those that are listed or built" \
+is "in the new files, namesakes of listed ones too, not in listed or built ones" \
     "$(grep -Eo '\b[a-z]+/[a-z]+\.(c|py|sh)\b' log | sort -u)" \
     $'lun/late.c\nlun/late.py\nlun/late.sh'
 
