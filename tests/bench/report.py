@@ -2,10 +2,10 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """Makes tables and verdicts of what the benchmarks measured.
 
-Usage: report.py FOLDER PAGE
+Usage: report.py FOLDER
 
-Reads FOLDER/*.jsonl, writes FOLDER/results.json and the parts of PAGE between
-its markers, and says which goals hold; the last line is the sum of it.
+Reads FOLDER/*.jsonl, writes FOLDER/results.json and the tables in
+FOLDER/results.md, and says which goals hold; the last line is the sum of it.
 """
 import datetime
 import json
@@ -17,7 +17,6 @@ import statistics
 import subprocess
 import sys
 
-OF_DEVICE = ("thread", "drivers")  # have a part of the page to themselves
 STACKS = ["nbdkit-tls", "qemu-tls", "stunnel"]
 DIRECT = ["qemu-native", "qemu-uring", "storage-daemon"]
 
@@ -310,16 +309,6 @@ def page_text(result, benches, tables, goals, switches):
     return lines
 
 
-def write_page(page, part, lines):
-    begin, end = f"<!-- begin: {part} -->", f"<!-- end: {part} -->"
-    with open(page) as f:
-        text = f.read()
-    head, rest = text.split(begin, 1)
-    tail = rest.split(end, 1)[1]
-    with open(page, "w") as f:
-        f.write(head + begin + "\n" + "\n".join(lines) + "\n" + end + tail)
-
-
 def judge(rows):
     """What comes of these rows: the result, and its text."""
     goals = Goals()
@@ -328,7 +317,6 @@ def judge(rows):
             ("loop", "detour", DIRECT, DIRECT + ["device"]),
             ("zram", "detour", DIRECT, DIRECT + ["device"]),
             ("thread", "thread", ["device-uring"], ["device-uring", "detour"]),
-            ("bare", "detour", ["bare"], ["bare"]),
             ("redirected", "detour-peer", STACKS, STACKS + ["detour"])]
     benches, tables, shown = {}, {}, []
     for name, ours, peers, others in plan:
@@ -343,9 +331,6 @@ def judge(rows):
         thread_goals(goals, benches["thread"], tables["thread"])
     if drivers := Bench(rows, "drivers"):
         driver_goals(goals, drivers)
-    if "bare" in tables:
-        goals.add("local, against lun/ alone: throughput, geometric mean",
-                  geomean(r["ratio"] for r in tables["bare"]), 0.97, True)
     if "redirected" in tables:
         speed_goals(goals, "redirected", tables["redirected"], 1.5, 0.6)
     tls_goals(goals, rows)
@@ -360,12 +345,11 @@ def judge(rows):
 
 
 def main():
-    folder, page = sys.argv[1:]
+    (folder,) = sys.argv[1:]
     rows = load(folder)
-    for part, device in ("make bench", False), ("make bench, device", True):
-        if some := [r for r in rows if (r["bench"] in OF_DEVICE) == device]:
-            write_page(page, part, judge(some)[1])
-    result = judge(rows)[0]
+    result, text = judge(rows)
+    with open(os.path.join(folder, "results.md"), "w") as f:
+        print(*text, sep="\n", file=f)
     with open(os.path.join(folder, "results.json"), "w") as f:
         json.dump(result, f, indent=1)
     goals = result["goals"]

@@ -105,12 +105,6 @@ up_detour_peer() {
     URI[detour-peer]=$(uri c vm)
 }
 
-up_bare() {
-    serve bare nbdkit -f -U "$LAB_RUN/bare.nbd" \
-        "$BUILD/tests/bench/nbdkit-bare-plugin.so" "device=$DEVICE"
-    URI[bare]=$(unix bare)
-}
-
 up_qemu() { # NAME AIO
     serve "$1" qemu-nbd --persistent --shared=32 --format=raw --cache=none \
         --aio="$2" --socket="$LAB_RUN/$1.nbd" "$DEVICE"
