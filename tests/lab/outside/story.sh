@@ -67,10 +67,9 @@ story_stop() {
     done
 }
 
-# story_table NAME COMMAND... - what it prints goes between the markers of that
-# name in docs/multipath.md, when make lab asks for it and nothing has failed.
+# story_table NAME COMMAND... - what it prints is kept as $BUILD/lab/NAME.md.
 story_table() {
-    local name=$1 docs=$LAB_TOP/docs/multipath.md out=$BUILD/lab/$1.md
+    local name=$1 out=$BUILD/lab/$1.md
     shift
     mkdir -p "$BUILD/lab"
     {
@@ -79,14 +78,6 @@ story_table() {
         printf 'time slowed %s times.\n\n' "$LAB_SLOW"
         "$@"
     } >"$out"
-    [[ ${LAB_DOCS-} && $TAP_FAILED == 0 ]] || return 0
-    awk -v begin="<!-- begin: make lab, $name -->" \
-        -v end="<!-- end: make lab, $name -->" -v table="$out" '
-        $0 == begin { print; while ((getline line <table) > 0) print line
-                      inside = 1 }
-        $0 == end { inside = 0 }
-        !inside && $0 != begin { print }' "$docs" >"$docs.new" &&
-        cat "$docs.new" >"$docs" && rm "$docs.new"
 }
 
 # story_end - the last command of a scenario: as lab_end.

@@ -1,0 +1,34 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Installs and packages what was built; the Makefile includes it.
+
+PLUGINDIR = $(DESTDIR)$(shell pkg-config --variable=plugindir nbdkit)
+SHARE     = $(DESTDIR)$(PREFIX)/share
+.PHONY: install uninstall
+install: all
+	install -D -m 755 $(PLUGIN) $(PLUGINDIR)/nbdkit-detour-plugin.so
+	install -D -m 755 -t $(DESTDIR)$(PREFIX)/sbin \
+	  $(PROXY) $(DEVICE) $(HEALTH) $(CTL) deploy/detour-pki
+	install -D -m 644 -t $(SHARE)/bash-completion/completions \
+	  deploy/completion/detourctl
+	install -D -m 644 -t $(SHARE)/zsh/site-functions deploy/completion/_detourctl
+	install -D -m 644 -t $(SHARE)/fish/vendor_completions.d \
+	  deploy/completion/detourctl.fish
+	for page in $(PAGES); do install -D -m 644 $$page \
+	  $(SHARE)/man/man$${page##*.}/$${page##*/}; done
+	install -D -m 644 -t $(SHARE)/doc/detour LICENSE NEWS.md README.md
+	install -D -m 644 -t $(SHARE)/doc/detour/docs $(wildcard docs/*.md)
+	install -D -m 644 -t $(SHARE)/doc/detour/docs/pictures docs/pictures/*
+	deploy/install-units "$(DESTDIR)" "$(PREFIX)"
+
+# What install would put there now; configuration and state stay.
+uninstall: all
+	rm -rf $(BUILD)/installed
+	$(MAKE) --silent install DESTDIR=$(abspath $(BUILD))/installed
+	cd $(BUILD)/installed && find . -type f -printf '$(DESTDIR)/%P\n' | xargs rm -fv
+	cd $(BUILD)/installed && find . -depth -type d -path '*/detour*' \
+	  -printf '$(DESTDIR)/%P\n' | while read -r folder; do \
+	  [ ! -d "$$folder" ] || rmdir --ignore-fail-on-non-empty "$$folder"; done
+
+.PHONY: deb rpm
+deb rpm:
+	deploy/make-$@ "$(BUILD)"

@@ -1,0 +1,175 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Builds and runs the tests; the Makefile includes it.  Each test_*.c below
+# tests/unit becomes a program in $(BUILD)/tests/unit, so their names differ.
+
+UNIT_SRC  := $(call below,tests/unit,test_*.c)
+unit      = $(BUILD)/tests/unit/$(basename $(notdir $(1)))
+UNIT      := $(foreach c,$(UNIT_SRC),$(call unit,$(c)))
+LOADED    := tests/tools/liar.c tests/tools/holdwrites.c \
+             tests/tools/slowclock.c tests/tools/steppedclock.c
+TOOLS     := $(patsubst %.c,$(BUILD)/%,$(filter-out $(LOADED),\
+             $(wildcard tests/tools/*.c))) $(patsubst %.c,$(BUILD)/%.so,$(LOADED))
+BENCH     := $(BUILD)/tests/bench/tls-stream $(BUILD)/tests/bench/requests
+
+# The parts of large tools, apart from their options, for unit tests too.
+TOOL_LIBS := $(BUILD)/libblockcheck.a $(BUILD)/libarray.a
+$(BUILD)/libblockcheck.a: $(call obj,$(call src,tests/blockcheck))
+$(BUILD)/libarray.a: $(call obj,$(call src,tests/array))
+$(TOOL_LIBS):
+	@rm -f $@
+	$(call step,AR) ar rcs $@ $^
+
+# A test names the functions it replaces as __wrap_NAME, itself or in a header
+# that it has of tests/unit; the linker learns them from the source (only for
+# calls across object files).
+fixtures = $(shell sed -n 's|^\#include "\(tests/unit/.*\.h\)"|\1|p' $(1))
+wraps = $(patsubst __wrap_%,-Wl$(comma)--wrap=%,$(sort \
+	  $(shell grep -oh '__wrap_[A-Za-z0-9_]*' $(1) $(call fixtures,$(1)))))
+comma := ,
+
+$(foreach c,$(UNIT_SRC),$(eval $(call unit,$(c)): $(call obj,$(c))))
+$(UNIT): $(LIBS) $(TOOL_LIBS)
+	$(call step,LD) $(LINK) $(call wraps,$(filter %/$(@F).c,$(UNIT_SRC))) \
+	  -o $@ $(filter %.o,$^) \
+	  -Wl,--start-group $(LIBS) $(TOOL_LIBS) -Wl,--end-group \
+	  $(call pkg_libs,$(filter-out nbdkit,$(DEPS_all)) $(DEPS_tests))
+
+$(BUILD)/tests/tools/%: $(BUILD)/tests/tools/%.o $(LIBS) $(TOOL_LIBS)
+	$(call step,LD) $(LINK) -o $@ $< \
+	  -Wl,--start-group $(LIBS) $(TOOL_LIBS) -Wl,--end-group \
+	  $(call pkg_libs,$(filter-out nbdkit,$(DEPS_all)))
+
+$(BUILD)/tests/tools/%.so: $(BUILD)/tests/tools/%.o
+	$(call step,LD) $(LINK) -shared -o $@ $<
+
+# Into programs that are not ours, or before a sanitizer of theirs: without one.
+$(BUILD)/tests/tools/holdwrites.so $(BUILD)/tests/tools/slowclock.so \
+$(BUILD)/tests/tools/steppedclock.so: \
+	  $(BUILD)/tests/tools/%.so: tests/tools/%.c
+	@mkdir -p $(@D)
+	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread -shared \
+	  -o $@ $< -ldl
+
+# Runs in a guest, so without a sanitizer.
+$(BUILD)/tests/tools/guestload: tests/tools/guestload.c
+	@mkdir -p $(@D)
+	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu11 -O2 -g $(WARNINGS) -pthread -o $@ $<
+
+# Is a guest, of a PC.
+SMALL_VM  := $(if $(filter x86_64,$(shell uname -m)),$(BUILD)/tests/lab/small-vm)
+$(BUILD)/tests/lab/small-vm: tests/lab/machine/small-vm.c
+	@mkdir -p $(@D)
+	$(call step,CC) $(CC) -std=gnu11 -O2 $(WARNINGS) -m32 -mgeneral-regs-only -ffreestanding \
+	  -fno-pie -fno-stack-protector -nostdlib -static \
+	  -Wl,-Ttext-segment=0x100000 -o $@ $<
+
+$(BUILD)/tests/bench/requests: $(BUILD)/tests/bench/requests.o $(LIBS)
+	$(call step,LD) $(LINK) -o $@ $< -Wl,--start-group $(LIBS) -Wl,--end-group \
+	  $(call pkg_libs,$(filter-out nbdkit,$(DEPS_all)))
+
+$(BUILD)/tests/bench/%: $(BUILD)/tests/bench/%.o $(BUILD)/libcommon.a
+	$(call step,LD) $(LINK) -o $@ $^ $(call pkg_libs,openssl $(DEPS_common))
+
+.PHONY: tests
+tests: all $(UNIT) $(TOOLS)
+
+# TAP everywhere.  T=PATTERN runs the tests whose file name holds it.
+# The longest, and some that have a near relative: only in make fault, or by name.
+LONG      = $(if $(T),,tests/fault/vm-restart.sh tests/fault/vm-partitions.sh \
+	      tests/fault/many.sh tests/fault/cluster-deaths.sh \
+	      tests/fault/certificates-in-time.sh tests/fault/slow-paths.sh \
+	      tests/fault/random.sh tests/fault/many-luns.sh \
+	      tests/fault/suspended.sh tests/fault/one-way.sh \
+	      tests/fault/plugin-deaths.sh tests/fault/ublk.sh \
+	      tests/fault/ublk-deaths.sh tests/fault/big-packets.sh \
+	      $(shell grep -l '^\# make fault only' tests/fault/*.sh))
+SCRIPTS   = $(sort $(wildcard tests/cli/*.sh tests/fault/*.sh tests/lab/*.sh \
+	      tests/model/*.sh))
+CHECKED   = $(foreach t,$(UNIT) $(filter-out %/lib.sh $(LONG),$(SCRIPTS)),\
+	      $(if $(T),$(if $(findstring $(T),$(t)),$(t)),$(t)))
+# The ghost tests show first that they find a ghost: without the rule.
+GHOSTS    := $(wildcard tests/fault/ghost-*.sh)
+SEAMED    := $(GHOSTS) tests/fault/drain-limit.sh tests/fault/restart-points.sh \
+	     tests/fault/plugin-deaths.sh tests/fault/ublk.sh \
+	     tests/fault/ublk-deaths.sh $(wildcard tests/lab/*.sh)
+.PHONY: rules ghosts
+rules:
+	@$(MAKE) BUILD=$(BUILD)/rules RULES=1 all
+ghosts: all rules $(TOOLS)
+	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) TEST_TIMEOUT=7200 \
+	  GHOST_ROUNDS=$(or $(GHOST_ROUNDS),50) \
+	  prove --exec tests/run-one --timer $(PROVE_FLAGS) \
+	  $(foreach t,$(GHOSTS),$(if $(T),$(if $(findstring $(T),$(t)),$(t)),$(t)))
+
+.PHONY: check
+check: all $(TOOLS) $(filter $(UNIT),$(CHECKED)) \
+       $(if $(filter $(SEAMED),$(CHECKED)),rules)
+	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
+	  HARNESS_RULESFILE=tests/rules.yml \
+	  prove --jobs=3 --exec tests/run-one --timer $(PROVE_FLAGS) $(CHECKED)
+
+# Every fault scenario, in full, and a table; T= as for check.
+FAULTS    = $(foreach t,$(sort $(wildcard tests/fault/*.sh)),\
+	      $(if $(T),$(if $(findstring $(T),$(t)),$(t)),$(t)))
+.PHONY: fault
+fault: all $(TOOLS) $(if $(filter $(SEAMED),$(FAULTS)),rules)
+	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) FAULT_ALL=1 \
+	  TEST_TIMEOUT=3600 \
+	  tests/run-faults $(FAULTS)
+
+# A SAN and three hosts with the kernel's multipath, in guests; T="NAME..." runs
+# these scenarios, LATE= how many late writes, LAB_SLOW= for a busy machine.
+# Those on /dev/detour/NAME run once for each LAB_DRIVER=.
+.PHONY: lab
+lab: all rules $(TOOLS) $(SMALL_VM)
+	@status=0; for driver in $(or $(LAB_DRIVER),nbd ublk); do \
+	  BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
+	  LAB_DRIVER=$$driver tests/lab/lab $(T) || status=1; done; exit $$status
+
+.PHONY: model model-large
+model:
+	MODEL_FAULTS=3 bash tests/model/check.sh
+model-large:
+	bash tests/model/check.sh large
+
+.PHONY: demo
+demo: all $(TOOLS)
+	@BUILD=$(abspath $(BUILD)) tests/demo/demo
+
+# Faults at random; SEED= repeats a choice, RANDOM_SECONDS= is how long.
+# soak is the same by another name: T= is how long, in seconds.
+.PHONY: random soak
+soak: RANDOM_SECONDS = $(or $(T),600)
+random soak: all $(TOOLS)
+	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
+	  RANDOM_SECONDS=$(or $(RANDOM_SECONDS),600) TEST_TIMEOUT=86400 \
+	  prove --exec tests/run-one --timer --verbose tests/fault/random.sh
+
+# B="NAME..." runs those whose name holds one of the words.
+.PHONY: bench
+bench: all rules $(TOOLS) $(BENCH)
+	@BUILD=$(abspath $(BUILD)) tests/bench/bench $(B)
+
+.PHONY: asan tsan check-valgrind
+asan:
+	$(MAKE) BUILD=$(BUILD)/asan SANITIZE=address,undefined check
+tsan:
+	TSAN_OPTIONS="suppressions=$(CURDIR)/tests/lib/tsan.supp $(TSAN_OPTIONS)" \
+	  $(MAKE) BUILD=$(BUILD)/tsan SANITIZE=thread check
+check-valgrind: tests
+	@BUILD=$(abspath $(BUILD)) VALGRIND=1 \
+	  prove --exec tests/run-one --timer $(PROVE_FLAGS) $(UNIT)
+
+.PHONY: format lint shellcheck
+# What came after the first release; clang-tidy wants to see what the compiler does.
+lint:
+	@BUILD=$(BUILD) .ci/lint $(DEFINES) -std=gnu11
+format:
+	clang-format -i $(foreach d,$(PARTS) tests,$(call below,$(d),*.[ch]))
+shellcheck:
+	shellcheck $(wildcard tests/*/*.sh tests/lab/*/*.sh) tests/run-one \
+	  tests/lab/lab $(addprefix tests/lab/machine/,init obey start files array paths ocfs2) \
+	  tests/run-faults tests/lib/vm-init tests/demo/demo \
+	  tests/bench/bench deploy/install-deps deploy/install-units \
+	  deploy/detour-pki deploy/check_detour deploy/completion/detourctl \
+	  $(wildcard deploy/ha/*) tests/lib/node tests/lib/fence_lab .ci/run
