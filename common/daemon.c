@@ -2,10 +2,28 @@
 /* The daemons' options. */
 #include "common/daemon.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
+
+void
+daemon_open_stdio(void)
+{
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
+        if (fcntl(fd, F_GETFD) >= 0 || errno != EBADF)
+            continue;
+        /* open() returns the lowest free number, which is fd.  Child processes
+         * need it too, so it is not O_CLOEXEC. */
+        if (open("/dev/null", O_RDWR) != fd) {
+            perror("cannot open /dev/null for a closed standard descriptor");
+            exit(EXIT_FAILURE);
+        }
+    }
+}
 
 int
 daemon_options(int argc, char **argv, const char *name, const char *usage,
@@ -21,6 +39,7 @@ daemon_options(int argc, char **argv, const char *name, const char *usage,
     };
     int opt;
 
+    daemon_open_stdio();
     while ((opt = getopt_long(argc, argv, "", longs, NULL)) != -1) {
         switch (opt) {
         case 'c':

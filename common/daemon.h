@@ -10,7 +10,17 @@ struct daemon_options {
     bool debug, check;
 };
 
+/* daemon_open_stdio - open /dev/null on each of the descriptors 0 to 2 that is
+ * closed.  Otherwise the next file, socket or LUN that the program opens gets
+ * that number, and receives the program's output and log.
+ *
+ * errors:  exits with status 1 if /dev/null cannot be opened
+ * threads: call it first in main(), before any file or thread is created
+ */
+void daemon_open_stdio(void);
+
 /* daemon_options - read --config FILE, --debug, --check, --version, --help.
+ * Calls daemon_open_stdio first.
  *
  * name:  of the program, for its messages
  * usage: printed for --help

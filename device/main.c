@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/daemon.h"
 #include "common/log.h"
 #include "common/memory.h"
 #include "device/driver.h"
@@ -441,6 +442,7 @@ main(int argc, char **argv)
     bool ends = false;
     int c;
 
+    daemon_open_stdio();
     while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
         switch (c) {
         case 'd':

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/daemon.h"
 #include "common/config.h"
 #include "common/span.h"
 #include "health/ctl/check.h"
@@ -342,8 +343,10 @@ int
 main(int argc, char **argv)
 {
     struct ctl c = {.config_file = CONFIG_DEFAULT_FILE};
-    int result = run(&c, argc, argv);
+    int result;
 
+    daemon_open_stdio();
+    result = run(&c, argc, argv);
     ctl_forget(&c);
     free(c.rundir);
     config_destroy(c.config);
