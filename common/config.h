@@ -20,6 +20,13 @@ enum config_fence {
     CONFIG_FENCE_DRAIN, /* no reservations: wait for what is under way */
 };
 
+/* The kernel driver that provides /dev/detour/NAME. */
+enum config_driver {
+    CONFIG_DRIVER_NBD,
+    CONFIG_DRIVER_UBLK,
+    CONFIG_DRIVER_AUTO, /* ublk where it can do all that nbd does, else nbd */
+};
+
 struct config_host {
     char *name;
     unsigned number;
@@ -50,6 +57,7 @@ struct config_lun {
     char *device; /* as written */
     char *wwid;   /* identity the operator expects, or NULL */
     enum config_fence fence;
+    enum config_driver driver;
     bool readonly;
     char *chap_user;        /* iscsi only, or NULL */
     char *chap_secret_file; /* iscsi only, or NULL */
@@ -135,6 +143,13 @@ void config_destroy(struct config *c);
  */
 const struct config_lun *config_lun(const struct config *c, const char *name);
 const struct config_host *config_host(const struct config *c, const char *name);
+
+/* config_driver_name - "nbd", "ublk" or "auto". */
+const char *config_driver_name(enum config_driver driver);
+
+/* config_driver_parse - the reverse, in any case of letters; false: no such
+ * name. */
+bool config_driver_parse(const char *name, enum config_driver *driver);
 
 /* config_lun_has - is h one of the hosts of l? */
 bool config_lun_has(const struct config_lun *l, const struct config_host *h);

@@ -81,6 +81,7 @@ static const struct config_key lun_keys[] = {
     {.name = "hosts", .read = config_value_hosts},
     LUN_KEY(wwid, config_value_word),
     LUN_KEY(fence, config_value_fence),
+    LUN_KEY(driver, config_value_driver),
     LUN_KEY(readonly, config_value_bool),
     LUN_KEY(chap_user, config_value_word),
     LUN_KEY(chap_secret_file, config_value_path),
@@ -107,6 +108,7 @@ static const struct config_key lun_keys[] = {
 
 static const struct config_lun lun_defaults = {
     .fence = CONFIG_FENCE_PR,
+    .driver = CONFIG_DRIVER_NBD,
     .timers =
         {
             .probe_interval = TIMERS_PROBE_INTERVAL_MS,

@@ -69,6 +69,9 @@ put_value(FILE *f, const struct config_key *k, const void *object)
                        *(const enum config_fence *)field == CONFIG_FENCE_PR
                            ? "pr"
                            : "drain");
+    if (k->read == config_value_driver)
+        return fprintf(f, "%s",
+                       config_driver_name(*(const enum config_driver *)field));
     if (k->read == config_value_self)
         return fprintf(f, "%s", ((const struct config *)object)->self->name);
     if (k->read == config_value_addresses)
@@ -99,6 +102,13 @@ show_source(const struct shower *s, const struct config_section *section,
         fputs("default\n", s->f);
 }
 
+/* Only detour-device reads the driver, so a change needs no reload. */
+static bool
+is_in_digest(const struct config_key *k)
+{
+    return k->read != config_value_driver;
+}
+
 static void
 show_section(const struct shower *s, const char *kind, size_t n,
              const char *name, const void *object)
@@ -118,7 +128,7 @@ show_section(const struct shower *s, const char *kind, size_t n,
 
         if (!f || fclose(f) == EOF || any < 0)
             fprintf(s->f, "# %s: out of memory\n", keys[i].name);
-        else if (any > 0) {
+        else if (any > 0 && (s->text || is_in_digest(&keys[i]))) {
             int column = fprintf(s->f, "%s = %s", keys[i].name, value);
 
             if (s->text)

@@ -194,6 +194,36 @@ config_value_fence(const struct config_reading *r)
         MISTAKE(r, "'%s' is neither pr nor drain", r->e->value);
 }
 
+static const char *const driver_names[] = {
+    [CONFIG_DRIVER_NBD] = "nbd",
+    [CONFIG_DRIVER_UBLK] = "ublk",
+    [CONFIG_DRIVER_AUTO] = "auto",
+};
+
+const char *
+config_driver_name(enum config_driver driver)
+{
+    return driver_names[driver];
+}
+
+bool
+config_driver_parse(const char *name, enum config_driver *driver)
+{
+    for (size_t i = 0; i < sizeof driver_names / sizeof *driver_names; i++)
+        if (strcasecmp(name, driver_names[i]) == 0) {
+            *driver = (enum config_driver)i;
+            return true;
+        }
+    return false;
+}
+
+void
+config_value_driver(const struct config_reading *r)
+{
+    if (!config_driver_parse(r->e->value, field(r)))
+        MISTAKE(r, "'%s' is not auto, nbd or ublk", r->e->value);
+}
+
 /* ---- hosts -----------------------------------------------------------------
  */
 

@@ -23,6 +23,7 @@ test_config_short_file_has_the_defaults(void **state)
     assert_non_null(l);
     assert_null(config_lun(c, "vm2"));
     assert_int_equal(l->fence, CONFIG_FENCE_PR);
+    assert_int_equal(l->driver, CONFIG_DRIVER_NBD);
     assert_false(l->readonly);
     assert_null(l->wwid);
     assert_null(l->initiator);
@@ -68,6 +69,7 @@ test_config_lun_takes_every_key(void **state)
         load(HEAD "[lun vm-1.x_y]\n"
                   "device = iscsi://10.0.0.9:3260,10.0.1.9/iqn.2001-04.x:y/1\n"
                   "wwid = naa.6001405\nfence = drain\nreadonly = yes\n"
+                  "driver = Auto\n"
                   "hosts = b\nchap_user = u\nchap_secret_file = $/key\n"
                   "initiator = iqn.2001-04.com.example:me\n"
                   "probe_interval = 100ms\nprobe_timeout = 300ms\n"
@@ -85,6 +87,7 @@ test_config_lun_takes_every_key(void **state)
         fail_msg("%s", told);
     l = config_lun(c, "vm-1.x_y");
     assert_int_equal(l->fence, CONFIG_FENCE_DRAIN);
+    assert_int_equal(l->driver, CONFIG_DRIVER_AUTO);
     assert_true(l->readonly);
     assert_string_equal(l->wwid, "naa.6001405");
     assert_string_equal(l->chap_user, "u");
@@ -241,7 +244,8 @@ test_config_every_mistake_is_told_with_its_line(void **state)
     assert_non_null(strstr(told, "conf:8: [self]: cert is missing"));
     assert_non_null(strstr(told, "conf:8: [self]: key is missing"));
     assert_non_null(strstr(told, "conf:11: device: 'disk'"));
-    assert_non_null(strstr(told, "conf:12: probe_interval: 5 of what? 5ms, 5s or 5m"));
+    assert_non_null(
+        strstr(told, "conf:12: probe_interval: 5 of what? 5ms, 5s or 5m"));
     assert_int_equal(lines_told(), 11);
 }
 
