@@ -96,10 +96,14 @@ static size_t
 tidy(char *text, size_t len)
 {
     static const char mark[] = "\xEF\xBB\xBF", no_break[] = "\xC2\xA0";
-    size_t n = 0, i = len >= 3 && memcmp(text, mark, 3) == 0 ? 3 : 0;
+    size_t n = 0;
 
-    for (; i < len; i++) {
-        if (text[i] == '\r') {
+    for (size_t i = 0; i < len; i++) {
+        /* Concatenated files have a mark at the start of later lines too. */
+        if ((n == 0 || text[n - 1] == '\n') && i + 2 < len &&
+            memcmp(text + i, mark, 3) == 0) {
+            i += 2;
+        } else if (text[i] == '\r') {
             text[n++] = '\n';
             i += i + 1 < len && text[i + 1] == '\n';
         } else if (i + 1 < len && memcmp(text + i, no_break, 2) == 0) {
@@ -109,7 +113,7 @@ tidy(char *text, size_t len)
             text[n++] = text[i];
         }
     }
-    text[n] = '\0';
+    explicit_bzero(text + n, len - n + 1);
     return n;
 }
 
@@ -125,6 +129,7 @@ config_text_read(FILE *stream, char **text, size_t *len)
         char *wide = malloc(GROWTH(*len) + 1);
 
         r = wide ? from_utf16(bytes, *len, high, wide) : -ENOMEM;
+        explicit_bzero(bytes, *len); /* it may be a secret */
         free(bytes);
         bytes = (uint8_t *)wide;
         *len = r < 0 ? 0 : (size_t)r;
@@ -136,4 +141,28 @@ config_text_read(FILE *stream, char **text, size_t *len)
     *text = (char *)bytes;
     *len = tidy(*text, *len);
     return 0;
+}
+
+int
+config_text_load(const char *path, char **text, size_t *len)
+{
+    FILE *stream = fopen(path, "re");
+    int r;
+
+    *text = NULL;
+    if (!stream)
+        return errno ? -errno : -EIO;
+    r = config_text_read(stream, text, len);
+    fclose(stream);
+    return r;
+}
+
+size_t
+config_text_control(const char *text)
+{
+    const uint8_t *c = (const uint8_t *)text;
+
+    if (c[0] == 0xC2 && c[1] >= 0x80 && c[1] <= 0x9F)
+        return 2;
+    return (c[0] != 0 && c[0] < ' ' && c[0] != '\t') || c[0] == 0x7F;
 }

@@ -22,4 +22,11 @@
  */
 int config_text_read(FILE *stream, char **text, size_t *len);
 
+/* config_text_load - config_text_read for the file at path. */
+int config_text_load(const char *path, char **text, size_t *len);
+
+/* config_text_control - the length in bytes of the control character (C0 except
+ * tab, DEL, or C1 in UTF-8) at the start of text; 0 if there is none. */
+size_t config_text_control(const char *text);
+
 #endif

@@ -19,6 +19,8 @@ struct kept_proof {
     enum kept_state state;
     bool partial_abort; /* PREEMPT AND ABORT was seen to leave writes under way:
                            with this revision or, with KEPT_CHANGED, another */
+    int error;          /* errno if the file exists but cannot be read, or 0 */
+    unsigned bad_line;  /* the first line that was not understood, or 0 */
 };
 
 /* kept_write - what a proof of the array found, in place of an older one with
@@ -31,8 +33,9 @@ int kept_write(const char *statedir, const struct lun_array *a, bool fit,
 
 /* kept_read - by vendor, product and revision.
  *
- * A file that cannot be read, and lines that are no proofs, say nothing: they
- * are logged.
+ * The file may have any form that config_text_read accepts, with tabs or
+ * spaces. A file that cannot be read, and lines that are no proofs, say
+ * nothing: they are logged.
  */
 struct kept_proof kept_read(const char *statedir, const struct lun_array *a);
 

@@ -246,11 +246,21 @@ check_proof(struct check *k, const struct config_lun *l,
     static const char advice[] =
         "have it prove itself, on a LUN that nobody uses: detourctl prove; if "
         "another host has, copy the file \"" KEPT_FILE "\" from its statedir";
+    static const char copy[] = "copy the file again, or run detourctl prove";
+    struct kept_proof proof;
     enum kept_state state;
 
     if (a->vendor[0] == '\0')
         return;
-    state = kept_read(k->config->statedir, a).state;
+    proof = kept_read(k->config->statedir, a);
+    state = proof.state;
+    if (proof.error && proof.error != EACCES)
+        check_add(k, CHECK_WARNING, l->name, copy, "%s/" KEPT_FILE ": %s",
+                  k->config->statedir, strerror(proof.error));
+    if (proof.bad_line)
+        check_add(k, CHECK_WARNING, l->name, copy,
+                  "%s/" KEPT_FILE ":%u: not a result of detourctl prove",
+                  k->config->statedir, proof.bad_line);
     if (state == KEPT_FIT)
         return;
     if (state == KEPT_UNFIT)

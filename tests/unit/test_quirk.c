@@ -194,7 +194,7 @@ test_damaged_file_adds_and_takes_nothing(void **state)
         "ACME\tLIAR\t1.0\tfit+reset\t",
         "ACME\tLIAR\t1.0\tfit+res\t2026-12-01\n",
         "ACME\tLIAR\n",
-        "ACME LIAR 1.0 fit+reset 2026-12-01\n",
+        "ACME;LIAR;1.0;fit+reset;2026-12-01\n",
         "\t\t\t\t\t\t\n",
         "\x7f"
         "ELF\x02\x01\x01",
@@ -208,6 +208,55 @@ test_damaged_file_adds_and_takes_nothing(void **state)
     }
     put("rubbish\nACME\tLIAR\t1.0\tfit+reset\t2026-12-01\r\n");
     assert_true(known(LIAR));
+}
+
+static void
+test_copied_file_reads_like_the_original(void **state)
+{
+    static const char *const forms[] = {
+        "ACME    LIAR    1.0     fit+reset       2026-12-01\n",
+        "  # results\r\n\t ACME\tLIAR \t1.0\tfit+reset\t2026-12-01 \r\n",
+        "\xEF\xBB\xBF"
+        "ACME\tLIAR\t1.0\tfit+reset\t2026-12-01",
+        "# one\n\xEF\xBB\xBF"
+        "ACME\tLIAR\t1.0\tfit+reset\t2026-12-01\n",
+        "# old Mac\rACME\xC2\xA0LIAR 1.0 fit+reset 2026-12-01\r",
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
+        put(forms[i]);
+        assert_true(known(LIAR));
+        prove(HONEST, false); /* rewrites the file */
+        assert_true(known(LIAR));
+        assert_false(known(HONEST));
+    }
+}
+
+static void
+test_utf16_file_with_spaces_in_names(void **state)
+{
+    static const char array[] = "........A B     BIG  BOX        1   ";
+    FILE *f = fopen(file(), "we");
+
+    (void)state;
+    assert_non_null(f);
+    fputs("\xFF\xFE", f);
+    for (const char *c = "A B   BIG  BOX  1  fit+reset 2026-12-01\r\n"; *c; c++)
+        fprintf(f, "%c%c", *c, 0);
+    fclose(f);
+    assert_true(known(array));
+    assert_false(known("........A B     BIG             1   "));
+}
+
+static void
+test_bad_line_is_named(void **state)
+{
+    struct lun_array a = kept_names((const uint8_t *)LIAR, 36);
+
+    (void)state;
+    put("# results\n\nACME,LIAR,1.0,fit+reset,2026-12-01\n");
+    assert_int_equal(kept_read(statedir, &a).bad_line, 3);
 }
 
 static void
@@ -237,6 +286,10 @@ main(void)
         cmocka_unit_test_teardown(test_proof_takes_nothing_away, forget),
         cmocka_unit_test_teardown(test_damaged_file_adds_and_takes_nothing,
                                   forget),
+        cmocka_unit_test_teardown(test_copied_file_reads_like_the_original,
+                                  forget),
+        cmocka_unit_test_teardown(test_utf16_file_with_spaces_in_names, forget),
+        cmocka_unit_test_teardown(test_bad_line_is_named, forget),
         cmocka_unit_test_teardown(test_file_that_cannot_be_read, forget),
     };
     int failed;
