@@ -8,12 +8,14 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#define CONFIG_DEFAULT_FILE "/etc/detour/detour.conf"
-#define CONFIG_DEFAULT_PORT 10810
-#define CONFIG_HEALTH_PORT  10811
-#define CONFIG_CLUSTER_MAX  4095
-#define CONFIG_HOST_MAX     4095 /* host numbers are 1 to this */
-#define CONFIG_NAME_MAX     63   /* of a cluster, host or LUN */
+#define CONFIG_DEFAULT_FILE  "/etc/detour/detour.conf"
+#define CONFIG_DEFAULT_PORT  10810
+#define CONFIG_HEALTH_PORT   10811
+#define CONFIG_CLUSTER_MAX   4095
+#define CONFIG_HOST_MAX      4095 /* host numbers are 1 to this */
+#define CONFIG_HOSTS_MAX     256  /* [host] sections in a file */
+#define CONFIG_ADDRESSES_MAX 32   /* of one host */
+#define CONFIG_NAME_MAX      63   /* of a cluster, host or LUN */
 
 enum config_fence {
     CONFIG_FENCE_PR,    /* persistent reservations arbitrate */

@@ -6,13 +6,12 @@
 #include <unistd.h>
 
 #include "common/config_parts.h"
+#include "common/config_secret.h"
 #include "common/config_value.h"
 #include "common/export.h"
+#include "common/iscsi_url.h"
 
 /* ---- files --------------------------------------------------------------- */
-
-/* What libiscsi keeps of a secret: MAX_STRING_SIZE in its iscsi.h. */
-#define SECRET_MAX 255
 
 /* A secret may be read by a group that was made for it, never by others.
  * Returns whether all is well. */
@@ -45,27 +44,16 @@ check_secret(struct config_draft *d, const struct config_section *s,
              const char *path)
 {
     static const char key[] = "chap_secret_file";
-    char text[SECRET_MAX + 2] = "";
-    const char *wrong = NULL;
-    size_t len;
-    FILE *f;
+    char text[CONFIG_SECRET_MAX + 1];
+    const char *wrong;
 
     if (!path || !check_file(d, s, key, path, true))
         return;
-    f = fopen(path, "re");
-    if (!f || (!fgets(text, sizeof(text), f) && ferror(f)))
-        wrong = strerror(errno);
-    len = strcspn(text, "\r\n");
-    if (!wrong && len == 0)
-        wrong = "the secret is the first line, and the first line is empty";
-    else if (!wrong && len > SECRET_MAX)
-        wrong = "the secret, its first line, is longer than 255 characters";
+    wrong = config_secret_read(path, text);
     if (wrong)
         config_file_mistake(d->f, config_file_line(s, key), "%s: %s: %s", key,
                             path, wrong);
     explicit_bzero(text, sizeof(text));
-    if (f)
-        fclose(f);
 }
 
 /* ---- hosts -----------------------------------------------------------------
@@ -88,10 +76,11 @@ check_hosts(struct config_draft *d)
 {
     const struct config *c = d->c;
 
-    for (size_t i = 0; i < c->nhosts; i++)
+    for (size_t i = 0; i < c->nhosts; i++) {
+        const struct config_section *s = config_section(d->f, "host", i);
+
         for (size_t j = 0; j < i; j++) {
             const struct config_host *a = &c->hosts[j], *b = &c->hosts[i];
-            const struct config_section *s = config_section(d->f, "host", i);
 
             if (b->number && a->number == b->number)
                 config_file_mistake(d->f, config_file_line(s, "number"),
@@ -103,6 +92,7 @@ check_hosts(struct config_draft *d)
                                     "already",
                                     a->name);
         }
+    }
 }
 
 /* ---- timers ----------------------------------------------------------------
@@ -172,6 +162,13 @@ check_device(struct config_draft *d, const struct config_section *s,
                                 other->name);
 }
 
+/* Also true if the value was refused: that has been reported already. */
+static bool
+is_set(const struct config_section *s, const char *key)
+{
+    return config_file_line(s, key) != s->line;
+}
+
 static void
 check_iscsi(struct config_draft *d, const struct config_section *s,
             const struct config_lun *l)
@@ -179,15 +176,15 @@ check_iscsi(struct config_draft *d, const struct config_section *s,
     static const char *const only_iscsi[] = {"chap_user", "chap_secret_file",
                                              "initiator"};
 
-    if (!l->chap_user != !l->chap_secret_file)
+    if (is_set(s, "chap_user") != is_set(s, "chap_secret_file"))
         config_file_mistake(d->f, s->line,
                             "[lun %s]: chap_user and chap_secret_file need "
                             "each other",
                             l->name);
-    if (l->device && l->device[0] != '/')
+    if (!l->device || iscsi_url_is(l->device))
         return;
     for (size_t i = 0; i < sizeof(only_iscsi) / sizeof(*only_iscsi); i++)
-        if (config_file_line(s, only_iscsi[i]) != s->line)
+        if (is_set(s, only_iscsi[i]))
             config_file_mistake(d->f, config_file_line(s, only_iscsi[i]),
                                 "%s: only an iscsi:// device takes it",
                                 only_iscsi[i]);
@@ -214,10 +211,10 @@ check_health(struct config_draft *d, const struct config_section *s)
 {
     const struct config_health *h = &d->c->health;
 
-    if (!h->cert != !h->key)
+    if (is_set(s, "cert") != is_set(s, "key"))
         config_file_mistake(d->f, s->line,
                             "[health]: cert and key need each other");
-    if (h->client_certificates && !h->cert)
+    if (h->client_certificates && !is_set(s, "cert"))
         config_file_mistake(d->f, config_file_line(s, "client_certificates"),
                             "client_certificates: only with cert and key");
     if (d->files != CONFIG_FILES_HEALTH)

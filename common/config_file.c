@@ -14,6 +14,7 @@
 /* What is read; the rest of a file with more is not looked at. */
 #define MISTAKES_MAX 20
 #define SECTIONS_MAX 5000
+#define LIST_MAX     32768 /* bytes of a value that spans lines */
 
 struct reader {
     struct config_file *f;
@@ -23,14 +24,32 @@ struct reader {
     bool open_list; /* the last value ended in a comma */
 };
 
+/* Messages quote the file, which must not be able to control a terminal. */
+static void
+put_escaped(FILE *to, const char *text)
+{
+    while (*text) {
+        size_t n = config_text_control(text);
+
+        if (n == 0)
+            fputc(*text++, to);
+        for (; n > 0; n--)
+            fprintf(to, "\\x%02x", (unsigned char)*text++);
+    }
+}
+
 static void
 say(struct config_file *f, unsigned line, const char *fmt, va_list ap)
 {
+    char text[2048];
+
+    if (vsnprintf(text, sizeof(text), fmt, ap) >= (int)sizeof(text))
+        memcpy(text + sizeof(text) - 4, "...", 4);
     if (line)
         fprintf(f->errors, "%s:%u: ", f->path, line);
     else
         fprintf(f->errors, "%s: ", f->path);
-    vfprintf(f->errors, fmt, ap);
+    put_escaped(f->errors, text);
     fputc('\n', f->errors);
 }
 
@@ -211,19 +230,37 @@ add_entry(struct reader *r, const char *key, const char *value,
 }
 
 static void
-lengthen_entry(struct reader *r, const char *more)
+append(struct reader *r, char **text, const char *more)
 {
-    struct config_section *s = r->section;
-    struct config_entry *e = &s->entries[s->nentries - 1];
-    size_t len = strlen(e->value);
-    char *grown = realloc(e->value, len + strlen(more) + 1);
+    size_t len = strlen(*text), added = strlen(more);
+    char *grown;
 
+    if (len + added > LIST_MAX) {
+        config_file_mistake(r->f, r->line, "the list is longer than %d KiB",
+                            LIST_MAX / 1024);
+        r->f->error = -EINVAL;
+        return;
+    }
+    grown = realloc(*text, len + added + 1);
     if (!grown) {
         r->f->error = -ENOMEM;
         return;
     }
-    strcpy(grown + len, more);
-    e->value = grown;
+    memcpy(grown + len, more, added + 1);
+    *text = grown;
+}
+
+/* The entry keeps the comment that follows the end of its value. */
+static void
+lengthen_entry(struct reader *r, const char *more, const char *comment)
+{
+    struct config_section *s = r->section;
+    struct config_entry *e = &s->entries[s->nentries - 1];
+
+    append(r, &e->value, more);
+    e->comment[0] = '\0';
+    if (comment && !r->f->error)
+        append(r, &e->comment, comment);
 }
 
 /* text is "key = value" or "key: value", or was meant to be. */
@@ -266,7 +303,7 @@ take_line(struct reader *r, char *line)
         return;
     r->open_list = false;
     if (goes_on) { /* perhaps with the '[' of an IPv6 address */
-        lengthen_entry(r, text);
+        lengthen_entry(r, text, comment);
         r->open_list = text[strlen(text) - 1] == ',';
     } else if (*text == '[') {
         begin_section(r, text);

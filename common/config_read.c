@@ -7,7 +7,9 @@
 #include <string.h>
 
 #include "common/config_parts.h"
+#include "common/config_text.h"
 #include "common/config_value.h"
+#include "common/iscsi_url.h"
 #include "common/timers.h"
 
 #define COUNT(array) (sizeof(array) / sizeof(*(array)))
@@ -142,6 +144,14 @@ find_key(const struct config_key *keys, size_t nkeys, const char *name)
     return NULL;
 }
 
+static bool
+has_control(const char *text)
+{
+    while (*text && !config_text_control(text))
+        text++;
+    return *text != '\0';
+}
+
 static void
 read_entry(struct config_draft *d, const struct config_section *s,
            const struct config_entry *e, const struct config_key *k,
@@ -156,6 +166,10 @@ read_entry(struct config_draft *d, const struct config_section *s,
         config_file_mistake(d->f, e->line,
                             "%s: set a second time, first in line %u", e->key,
                             first);
+    else if (has_control(e->value))
+        config_file_mistake(d->f, e->line,
+                            "%s: '%s' contains a control character", e->key,
+                            e->value);
     else
         k->read(&(struct config_reading){d, e, k, object});
 }
@@ -250,8 +264,8 @@ count_sections(const struct config_file *f, const char *kind)
 {
     size_t n = 0;
 
-    while (config_section(f, kind, n))
-        n++;
+    for (size_t i = 0; i < f->nsections; i++)
+        n += strcmp(f->sections[i].kind, kind) == 0;
     return n;
 }
 
@@ -339,7 +353,7 @@ read_lun(struct config_draft *d, const struct config_section *s,
         l->standby_peers = 1;
     if (config_file_line(s, "hosts") == s->line)
         default_hosts(d, l);
-    if (!l->initiator && l->device && strncmp(l->device, "iscsi:", 6) == 0)
+    if (!l->initiator && l->device && iscsi_url_is(l->device))
         default_initiator(d, l);
 }
 
@@ -360,7 +374,13 @@ void
 config_read(struct config_draft *d)
 {
     struct config *c = d->c;
+    size_t nhosts = count_sections(d->f, "host");
 
+    if (nhosts > CONFIG_HOSTS_MAX) {
+        config_file_mistake(d->f, 0, "%zu hosts; the limit is %d", nhosts,
+                            CONFIG_HOSTS_MAX);
+        d->f->error = -EINVAL;
+    }
     c->rundir = config_need(d, strdup("/run/detour"));
     c->statedir = config_need(d, strdup("/var/lib/detour"));
     for (size_t i = 0; i < d->f->nsections && !d->f->error; i++)

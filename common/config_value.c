@@ -54,6 +54,30 @@ keep(const struct config_reading *r)
     *kept = config_need(r->d, strdup(r->e->value));
 }
 
+static const char blanks[] = " \t";
+
+/* "10.0.1.1 ; 10.0.2.1": who wrote that meant two.  A real comment may follow
+ * them. */
+static void
+warn_of_comment(const struct config_reading *r,
+                bool (*fits)(const struct config *c, const char *word),
+                const char *advice)
+{
+    char *copy = strdup(r->e->comment), *save;
+    char *word = copy ? strtok_r(copy, " \t,;", &save) : NULL;
+    bool all = word != NULL && *word != '#';
+
+    for (; word && all && *word != '#'; word = strtok_r(NULL, " \t,;", &save))
+        all = fits(r->d->c, config_file_unquote(word));
+    if (all)
+        config_file_warning(
+            r->d->f, r->e->line, "%s: '%s' is a comment, and not used: %s",
+            r->e->key, r->e->comment + strspn(r->e->comment, blanks), advice);
+    free(copy);
+}
+
+#define USE_COMMA "what belongs to the list follows a comma"
+
 /* ---- text ---------------------------------------------------------------- */
 
 void
@@ -76,6 +100,24 @@ config_value_path(const struct config_reading *r)
         MISTAKE(r, "'%s' must be a full path, from '/' on", r->e->value);
 }
 
+/* A URL, one of its portals, or the last portal with the rest of the URL. */
+static bool
+is_url_part(const struct config *c, const char *word)
+{
+    char portal[ISCSI_URL_PORTAL_MAX];
+
+    (void)c;
+    return iscsi_url_is(word) ||
+           iscsi_url_portal(word, strcspn(word, "/"), portal) == 0;
+}
+
+static bool
+is_device_node(const struct config *c, const char *word)
+{
+    (void)c;
+    return strncmp(word, "/dev/", 5) == 0;
+}
+
 void
 config_value_device(const struct config_reading *r)
 {
@@ -83,7 +125,7 @@ config_value_device(const struct config_reading *r)
     struct iscsi_url_parts parts;
     char why[256];
 
-    if (v[0] != '/' && strncmp(v, "iscsi://", 8) != 0)
+    if (v[0] != '/' && !iscsi_url_is(v))
         MISTAKE(r,
                 "'%s' is neither /dev/..., /path/to/file nor "
                 "iscsi://PORTAL[,PORTAL...]/IQN/LUN",
@@ -97,6 +139,11 @@ config_value_device(const struct config_reading *r)
         MISTAKE(r, "%s", why);
     else
         keep(r);
+    if (iscsi_url_is(v))
+        warn_of_comment(r, is_url_part, USE_COMMA);
+    else if (strncmp(v, "/dev/sd", 7) == 0)
+        warn_of_comment(r, is_device_node,
+                        "to use several paths, name their multipath device");
 }
 
 void
@@ -251,8 +298,6 @@ config_value_self(const struct config_reading *r)
     r->d->c->self = known_host(r, r->e->value);
 }
 
-static const char blanks[] = " \t";
-
 /* Call fn for each of the words, between commas or blanks. */
 static void
 for_each_word(const struct config_reading *r,
@@ -270,26 +315,6 @@ for_each_word(const struct config_reading *r,
         for (; word; word = strtok_r(NULL, blanks, &save))
             fn(r, config_file_unquote(word));
     }
-    free(copy);
-}
-
-/* "10.0.1.1 ; 10.0.2.1": who wrote that meant two. */
-static void
-warn_of_comment(const struct config_reading *r,
-                bool (*fits)(const struct config *c, const char *word))
-{
-    char *copy = strdup(r->e->comment), *save;
-    char *word = copy ? strtok_r(copy, " \t,;", &save) : NULL;
-    bool all = word != NULL;
-
-    for (; word && all; word = strtok_r(NULL, " \t,;", &save))
-        all = fits(r->d->c, word);
-    if (all)
-        config_file_warning(r->d->f, r->e->line,
-                            "%s: '%s' is a comment, and not used: what belongs "
-                            "to the list follows a comma",
-                            r->e->key,
-                            r->e->comment + strspn(r->e->comment, blanks));
     free(copy);
 }
 
@@ -336,6 +361,11 @@ add_address(const struct config_reading *r, const char *word)
             MISTAKE(r, "names %s a second time", text);
             return;
         }
+    if (h->naddresses == CONFIG_ADDRESSES_MAX) {
+        MISTAKE(r, "more than %d addresses", CONFIG_ADDRESSES_MAX);
+        r->d->f->error = -EINVAL;
+        return;
+    }
     grown = reallocarray(h->addresses, h->naddresses + 1, sizeof(*grown));
     if (grown)
         h->addresses = grown;
@@ -349,7 +379,7 @@ void
 config_value_addresses(const struct config_reading *r)
 {
     for_each_word(r, add_address);
-    warn_of_comment(r, is_address);
+    warn_of_comment(r, is_address, USE_COMMA);
 }
 
 static void
@@ -377,5 +407,5 @@ void
 config_value_hosts(const struct config_reading *r)
 {
     for_each_word(r, add_host);
-    warn_of_comment(r, is_host);
+    warn_of_comment(r, is_host, USE_COMMA);
 }

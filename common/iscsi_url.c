@@ -170,13 +170,19 @@ parse_url(const char *s, size_t len, struct iscsi_url_parts *parts, char *err,
     return 0;
 }
 
+bool
+iscsi_url_is(const char *device)
+{
+    return strncmp(device, SCHEME, strlen(SCHEME)) == 0;
+}
+
 int
 iscsi_url_parse(const char *text, struct iscsi_url_parts *parts, char *err,
                 size_t errlen)
 {
     int r = 0;
 
-    if (strncmp(text, SCHEME, strlen(SCHEME)) != 0)
+    if (!iscsi_url_is(text))
         return fail(err, errlen, "does not begin with " SCHEME);
     parts->nportals = 0;
     while (text && r == 0) {

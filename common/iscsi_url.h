@@ -4,6 +4,7 @@
 #ifndef DETOUR_COMMON_ISCSI_URL_H
 #define DETOUR_COMMON_ISCSI_URL_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -21,6 +22,10 @@ struct iscsi_url_parts {
     uint16_t luns[ISCSI_URL_PORTALS_MAX]; /* 0 to 16383 (flat addressing,
                                              SAM-5 4.7.7.4) */
 };
+
+/* iscsi_url_is - does device have the iscsi:// scheme?  The rest of it is not
+ * checked. */
+bool iscsi_url_is(const char *device);
 
 /* iscsi_url_parse - take text apart; a pure function.
  *

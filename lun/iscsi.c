@@ -5,12 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/config_secret.h"
 #include "common/log.h"
 #include "common/thread.h"
 #include "lun/iscsi_impl.h"
 #include "lun/kept.h"
-
-#define SECRET_MAX 255
 
 /* GET LBA STATUS, SBC-4 5.15: a header, then descriptors of 16 bytes */
 #define STATUS_HEADER 8
@@ -20,42 +19,40 @@
 
 /* ---- opening ------------------------------------------------------------ */
 
-/* An empty line would log in without proof of who we are, one that was cut
- * short never. */
+static char *
+read_secret(const struct lun_options *opt, const char **wrong)
+{
+    char text[CONFIG_SECRET_MAX + 1];
+    char *secret;
+
+    *wrong = config_secret_read(opt->chap_secret_file, text);
+    secret = *wrong ? NULL : strdup(text);
+    explicit_bzero(text, sizeof(text));
+    return secret;
+}
+
 char *
 iscsi_secret(const struct lun_options *opt)
 {
-    FILE *f = fopen(opt->chap_secret_file, "re");
-    char line[SECRET_MAX + 2]; /* with the first byte behind it */
-    char *secret = NULL;
+    const char *wrong;
 
-    if (f && fgets(line, sizeof(line), f)) {
-        size_t len = strcspn(line, "\r\n");
-
-        line[len] = '\0';
-        if (len > 0 && len <= SECRET_MAX)
-            secret = strdup(line);
-    }
-    explicit_bzero(line, sizeof(line));
-    if (f)
-        fclose(f);
-    return secret;
+    return read_secret(opt, &wrong);
 }
 
 static int
 first_secret(struct iscsi_lun *l)
 {
     const struct lun_options *opt = l->opt;
+    const char *wrong;
 
     if (!opt->chap_secret_file) {
         log_error("lun %s: chap_user without chap_secret_file", opt->name);
         return -EINVAL;
     }
-    l->secret = iscsi_secret(opt);
+    l->secret = read_secret(opt, &wrong);
     if (!l->secret) {
-        log_error("lun %s: no secret of 1 to %d characters in the first line "
-                  "of %s",
-                  opt->name, SECRET_MAX, opt->chap_secret_file);
+        log_error("lun %s: no secret in %s: %s", opt->name,
+                  opt->chap_secret_file, wrong ? wrong : strerror(ENOMEM));
         return -EINVAL;
     }
     return 0;

@@ -5,11 +5,12 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/iscsi_url.h"
 
 static const struct nexus_kind *
 kind_of(const char *device)
 {
-    return strncmp(device, "iscsi:", 6) == 0 ? &nexus_iscsi : &nexus_disk;
+    return iscsi_url_is(device) ? &nexus_iscsi : &nexus_disk;
 }
 
 int

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/iscsi_url.h"
 #include "lun/kept.h"
 #include "lun/key.h"
 #include "lun/quirk.h"
@@ -495,7 +496,7 @@ run(struct trial *t, char why[PROVE_TEXT])
         return PROVE_REFUSED;
     }
     /* Our keys could not be taken off it again. */
-    if (strncmp(t->opt->lun.device, "iscsi://", 8) == 0 &&
+    if (iscsi_url_is(t->opt->lun.device) &&
         quirk_is_lio(t->array.names.vendor, t->array.id)) {
         snprintf(why, PROVE_TEXT, QUIRK_LIO_UNFIT ": " QUIRK_LIO_ADVICE);
         return PROVE_REFUSED;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The configuration as people type it, and as their editors save it. */
+#include "common/config_secret.h"
 #include "common/config_show.h"
 #include "common/config_text.h"
 #include "common/span.h"
@@ -192,6 +193,106 @@ test_config_dropped_address_is_told(void **state)
 }
 
 static void
+assert_warning(const char *text, const char *words)
+{
+    struct config *c = load(text);
+
+    assert_non_null(c);
+    config_destroy(c);
+    assert_int_equal(lines_told(), 1);
+    assert_non_null(strstr(told, words));
+}
+
+#define DEVICE(value) HEAD "[lun v]\ndevice = " value "\n"
+#define URL(n)        "iscsi://127.0.0." #n "/iqn.x/1"
+
+static void
+test_config_dropped_controller_is_reported(void **state)
+{
+    (void)state;
+    assert_warning(DEVICE(URL(2) " ; " URL(3)), URL(3));
+    assert_warning(DEVICE(URL(2) " ; " URL(3) " # controller B"), URL(3));
+    assert_warning(DEVICE(URL(2) ",\n  " URL(3) " ; " URL(4)), URL(4));
+    assert_warning(DEVICE(URL(2) " ; 127.0.0.3:3260"), "127.0.0.3");
+    assert_warning(DEVICE("/dev/sdb ; /dev/sdc"), "/dev/sdc");
+    assert_warning(HOST_WITH("10.0.1.1,\n 10.0.2.1 ; 10.0.3.1"), "10.0.3.1");
+    assert_good(DEVICE(URL(2) " ; controller A"));
+}
+
+static void
+test_config_one_error_gives_one_message(void **state)
+{
+    (void)state;
+    assert_mistake(
+        DEVICE("iscsi://san/iqn.x/1") "chap_user = u\n"
+                                      "chap_secret_file = $/secret\n",
+        18, "device: ");
+    assert_mistake(DEVICE(URL(2)) "chap_user = u\nchap_secret_file = secret\n",
+                   20, "full path");
+}
+
+static void
+test_config_control_characters_are_escaped(void **state)
+{
+    (void)state;
+    assert_mistake(GOOD "\x1b[2J = 1\n", 19, "\\x1b[2j");
+    assert_mistake(DEVICE("/dev/\x1b[2J"), 18, "/dev/\\x1b[2J");
+    assert_mistake(GOOD "wwid = x\xC2\x9By\n", 19, "x\\xc2\\x9by");
+}
+
+static void
+test_config_too_many_hosts_is_one_message(void **state)
+{
+    char *text;
+    size_t len;
+    FILE *f = open_memstream(&text, &len);
+
+    (void)state;
+    fputs(GOOD, f);
+    for (unsigned i = 3; i <= 4000; i++)
+        fprintf(f, "[host h%u]\nnumber = %u\naddress = ::%u\n", i, i, i);
+    fclose(f);
+    assert_mistake(text, 0, "4000 hosts; the limit is 256");
+    free(text);
+}
+
+static void
+test_secret_is_read_as_saved_or_refused(void **state)
+{
+#define FORM(bytes, secret)                                                    \
+    {                                                                          \
+        bytes, sizeof(bytes) - 1, secret                                       \
+    }
+    static const struct {
+        const char *bytes;
+        size_t len;
+        const char *secret; /* NULL: refused */
+    } forms[] = {
+        FORM("x y", "x y"),
+        FORM("\xEF\xBB\xBFxy\r\nmore\r\n", "xy"),
+        FORM("\xFF\xFEx\0y\0\r\0\n\0", "xy"),
+        FORM("\"xy\"\n", "\"xy\""),
+        FORM("\"xy \"\n", "xy "),
+        FORM("xy \n", NULL),
+        FORM("\txy\n", NULL),
+        FORM("xy\0z\n", NULL),
+    };
+    char secret[CONFIG_SECRET_MAX + 1];
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(forms) / sizeof(*forms); i++) {
+        const char *wrong;
+
+        put_file("nul", forms[i].bytes, forms[i].len, 0600);
+        wrong = config_secret_read(path_in_dir("nul"), secret);
+        assert_int_equal(wrong == NULL, forms[i].secret != NULL);
+        if (forms[i].secret)
+            assert_string_equal(secret, forms[i].secret);
+    }
+    unlink(path_in_dir("nul"));
+}
+
+static void
 test_config_host_in_other_letters_is_named(void **state)
 {
     (void)state;
@@ -345,6 +446,11 @@ main(void)
         cmocka_unit_test(test_config_typed_sections_mean_the_same),
         cmocka_unit_test(test_config_lists_need_no_commas),
         cmocka_unit_test(test_config_dropped_address_is_told),
+        cmocka_unit_test(test_config_dropped_controller_is_reported),
+        cmocka_unit_test(test_config_one_error_gives_one_message),
+        cmocka_unit_test(test_config_control_characters_are_escaped),
+        cmocka_unit_test(test_config_too_many_hosts_is_one_message),
+        cmocka_unit_test(test_secret_is_read_as_saved_or_refused),
         cmocka_unit_test(test_config_host_in_other_letters_is_named),
         cmocka_unit_test(test_config_long_line_is_one_line),
         cmocka_unit_test(test_span_is_read_as_typed),
