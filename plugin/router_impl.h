@@ -24,6 +24,7 @@
 #include "common/limit.h"
 #include "common/scoped.h"
 #include "health/paths/monitor.h"
+#include "health/paths/recorded.h"
 #include "plugin/peers.h"
 #include "plugin/router.h"
 #include "plugin/state.h"
@@ -118,6 +119,7 @@ struct router {
     struct link_call last_flush;
     atomic_bool parted; /* last_flush has ended, and is ours again */
     struct state state;
+    struct recorded recorded;
     int save_error; /* of the last try to put state on disk; 0: none */
     struct drain drain;
     struct limit tries; /* lines about tries to open a route */

@@ -17,6 +17,7 @@ router_learn(struct router *r, const struct lun_status *st)
     struct peers_lun want;
     bool news = false;
 
+    recorded_update(&r->recorded, st);
     pthread_mutex_lock(&r->lock);
     if (st->known && !st->wrong_id)
         r->want.readonly = r->opt.lun->readonly || st->readonly;

@@ -14,6 +14,7 @@
 #include "common/thread.h"
 #include "common/timers.h"
 #include "health/paths/configured.h"
+#include "lun/slots.h"
 #include "plugin/router_impl.h"
 
 #define RETRY_MS   500 /* between two rounds of asking everybody */
@@ -71,10 +72,7 @@ start_lun(struct router *r)
 
     opt.notify = lun_news;
     opt.opaque = r;
-    /* Writes of a predecessor may be under way: only the LUN they went to. */
-    if (!opt.expected_id && r->state.id[0] &&
-        (r->state.local || r->state.npeers > 0))
-        opt.expected_id = r->state.id;
+    opt.expected_id = recorded_expected(&r->recorded);
     return lun_create(&opt);
 }
 
@@ -91,6 +89,28 @@ start_monitor(struct router *r)
     return monitor_start(r->lun, &opt);
 }
 
+/* What the state file says about another LUN than the expected one is void. */
+static void
+inherit_identity(struct router *r)
+{
+    struct state *s = &r->state;
+    const struct recorded_client client = {
+        .name = r->opt.client,
+        .id = s->id,
+        .in_flight = s->local || s->npeers > 0,
+        .device_changed =
+            s->device && s->device != slots_sum(r->opt.lun->device),
+    };
+
+    recorded_init(&r->recorded, r->opt.cfg, r->opt.lun, &client);
+    snprintf(r->want.id, sizeof r->want.id, "%s",
+             r->recorded.id[0] ? r->recorded.id : s->id);
+    if (s->id[0] && strcmp(s->id, r->want.id) != 0) {
+        s->size = s->own_key = 0;
+        s->nproofs = 0;
+    }
+}
+
 /* What the predecessor left: generation, suspects, the LUN's looks. */
 static void
 inherit(struct router *r)
@@ -99,10 +119,8 @@ inherit(struct router *r)
     r->route.generation =
         rule_kept(RULE_DISK_GENERATION) ? r->state.generation : 0;
     router_inherit_suspects(r);
+    inherit_identity(r);
     peers_recall(r->peers, &r->state);
-    snprintf(r->want.id, sizeof r->want.id, "%s",
-             r->state.id[0] ? r->state.id
-                            : (r->opt.lun->wwid ? r->opt.lun->wwid : ""));
     r->want.size = r->state.size;
     r->want.readonly = r->opt.lun->readonly;
     r->want.block_size = r->state.block_size;

@@ -99,6 +99,8 @@ open_parts(struct share *s)
 {
     struct lun_options opt = configured_lun(s->hosts, s->config, "proxy");
 
+    recorded_init(&s->recorded, s->hosts, s->config, NULL);
+    opt.expected_id = recorded_expected(&s->recorded);
     opt.notify = lun_news;
     opt.opaque = s;
     s->lun = lun_create(&opt);
@@ -175,6 +177,7 @@ look_locked(struct share *s, struct monitor_status *seen,
     monitor_get(s->monitor, seen);
     /* fresher than the monitor's copy: a registration of a moment ago */
     lun_get_status(s->lun, &st);
+    recorded_update(&s->recorded, &st);
     pthread_mutex_lock(&s->lock);
     n = session_sweep(&s->sessions);
     s->slow = seen->verdict.state == VERDICT_SLOW;

@@ -7,6 +7,7 @@
 
 #include "common/scoped.h"
 #include "common/thread.h"
+#include "health/paths/recorded.h"
 #include "proxy/share.h"
 
 struct share {
@@ -23,6 +24,7 @@ struct share {
     /* the keeper only */
     unsigned late; /* times in a row that registering had too little time */
     uint64_t open_again_ms;
+    struct recorded recorded;
 
     /* Taken in this order; neither is held while the device is touched. */
     pthread_mutex_t monitor_lock;

@@ -126,7 +126,8 @@ speaks_for_lost(struct verdict *v, const struct verdict_options *opt,
     bool io_late = overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms);
 
     if (s->wrong_id)
-        say(v, "it is not the LUN that was expected");
+        say(v, "it is not the LUN that was expected: check the array's LUN "
+               "mapping, or set wwid to accept the new LUN");
     else if (s->paths_known > 0 && s->paths_good == 0)
         say(v, "no path left (%u known)", s->paths_known);
     else if (is_failure(s))
