@@ -22,6 +22,13 @@ enum config_fence {
     CONFIG_FENCE_DRAIN, /* no reservations: wait for what is under way */
 };
 
+/* When a LUN with fence = pr gets its first reservation. */
+enum config_reserve {
+    CONFIG_RESERVE_AUTO,   /* when all of its hosts have registered */
+    CONFIG_RESERVE_MANUAL, /* on detourctl reserve */
+    CONFIG_RESERVE_NEVER,  /* and a lost one is not restored either */
+};
+
 /* The kernel driver that provides /dev/detour/NAME. */
 enum config_driver {
     CONFIG_DRIVER_NBD,
@@ -59,6 +66,7 @@ struct config_lun {
     char *device; /* as written */
     char *wwid;   /* identity the operator expects, or NULL */
     enum config_fence fence;
+    enum config_reserve reserve;
     enum config_driver driver;
     bool readonly;
     char *chap_user;        /* iscsi only, or NULL */
@@ -145,6 +153,9 @@ void config_destroy(struct config *c);
  */
 const struct config_lun *config_lun(const struct config *c, const char *name);
 const struct config_host *config_host(const struct config *c, const char *name);
+
+/* config_reserve_name - "auto", "manual" or "never". */
+const char *config_reserve_name(enum config_reserve reserve);
 
 /* config_driver_name - "nbd", "ublk" or "auto". */
 const char *config_driver_name(enum config_driver driver);

@@ -83,6 +83,7 @@ static const struct config_key lun_keys[] = {
     {.name = "hosts", .read = config_value_hosts},
     LUN_KEY(wwid, config_value_word),
     LUN_KEY(fence, config_value_fence),
+    LUN_KEY(reserve, config_value_reserve),
     LUN_KEY(driver, config_value_driver),
     LUN_KEY(readonly, config_value_bool),
     LUN_KEY(chap_user, config_value_word),

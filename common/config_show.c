@@ -69,6 +69,9 @@ put_value(FILE *f, const struct config_key *k, const void *object)
                        *(const enum config_fence *)field == CONFIG_FENCE_PR
                            ? "pr"
                            : "drain");
+    if (k->read == config_value_reserve)
+        return fprintf(
+            f, "%s", config_reserve_name(*(const enum config_reserve *)field));
     if (k->read == config_value_driver)
         return fprintf(f, "%s",
                        config_driver_name(*(const enum config_driver *)field));
@@ -102,10 +105,13 @@ show_source(const struct shower *s, const struct config_section *section,
         fputs("default\n", s->f);
 }
 
-/* Only detour-device reads the driver, so a change needs no reload. */
+/* Only detour-device reads the driver, so a change needs no reload.  The
+ * default of reserve is left out to keep the digest of older versions. */
 static bool
-is_in_digest(const struct config_key *k)
+is_in_digest(const struct config_key *k, const char *value)
 {
+    if (k->read == config_value_reserve)
+        return strcmp(value, config_reserve_name(CONFIG_RESERVE_AUTO)) != 0;
     return k->read != config_value_driver;
 }
 
@@ -128,7 +134,7 @@ show_section(const struct shower *s, const char *kind, size_t n,
 
         if (!f || fclose(f) == EOF || any < 0)
             fprintf(s->f, "# %s: out of memory\n", keys[i].name);
-        else if (any > 0 && (s->text || is_in_digest(&keys[i]))) {
+        else if (any > 0 && (s->text || is_in_digest(&keys[i], value))) {
             int column = fprintf(s->f, "%s = %s", keys[i].name, value);
 
             if (s->text)

@@ -241,6 +241,29 @@ config_value_fence(const struct config_reading *r)
         MISTAKE(r, "'%s' is neither pr nor drain", r->e->value);
 }
 
+const char *
+config_reserve_name(enum config_reserve reserve)
+{
+    return reserve == CONFIG_RESERVE_AUTO     ? "auto"
+           : reserve == CONFIG_RESERVE_MANUAL ? "manual"
+                                              : "never";
+}
+
+void
+config_value_reserve(const struct config_reading *r)
+{
+    enum config_reserve *reserve = field(r);
+
+    if (strcasecmp(r->e->value, "auto") == 0)
+        *reserve = CONFIG_RESERVE_AUTO;
+    else if (strcasecmp(r->e->value, "manual") == 0)
+        *reserve = CONFIG_RESERVE_MANUAL;
+    else if (strcasecmp(r->e->value, "never") == 0)
+        *reserve = CONFIG_RESERVE_NEVER;
+    else
+        MISTAKE(r, "'%s' is not auto, manual or never", r->e->value);
+}
+
 static const char *const driver_names[] = {
     [CONFIG_DRIVER_NBD] = "nbd",
     [CONFIG_DRIVER_UBLK] = "ublk",

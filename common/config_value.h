@@ -39,6 +39,7 @@ config_value config_value_port;      /* uint16_t */
 config_value config_value_time;      /* unsigned, ms */
 config_value config_value_bool;      /* bool */
 config_value config_value_fence;     /* enum config_fence */
+config_value config_value_reserve;   /* enum config_reserve */
 config_value config_value_driver;    /* enum config_driver */
 config_value config_value_self;      /* object is a struct config */
 config_value config_value_addresses; /* object is a struct config_host */

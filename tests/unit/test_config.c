@@ -23,6 +23,7 @@ test_config_short_file_has_the_defaults(void **state)
     assert_non_null(l);
     assert_null(config_lun(c, "vm2"));
     assert_int_equal(l->fence, CONFIG_FENCE_PR);
+    assert_int_equal(l->reserve, CONFIG_RESERVE_AUTO);
     assert_int_equal(l->driver, CONFIG_DRIVER_NBD);
     assert_false(l->readonly);
     assert_null(l->wwid);
@@ -69,7 +70,7 @@ test_config_lun_takes_every_key(void **state)
         load(HEAD "[lun vm-1.x_y]\n"
                   "device = iscsi://10.0.0.9:3260,10.0.1.9/iqn.2001-04.x:y/1\n"
                   "wwid = naa.6001405\nfence = drain\nreadonly = yes\n"
-                  "driver = Auto\n"
+                  "driver = Auto\nreserve = Manual\n"
                   "hosts = b\nchap_user = u\nchap_secret_file = $/key\n"
                   "initiator = iqn.2001-04.com.example:me\n"
                   "probe_interval = 100ms\nprobe_timeout = 300ms\n"
@@ -87,6 +88,7 @@ test_config_lun_takes_every_key(void **state)
         fail_msg("%s", told);
     l = config_lun(c, "vm-1.x_y");
     assert_int_equal(l->fence, CONFIG_FENCE_DRAIN);
+    assert_int_equal(l->reserve, CONFIG_RESERVE_MANUAL);
     assert_int_equal(l->driver, CONFIG_DRIVER_AUTO);
     assert_true(l->readonly);
     assert_string_equal(l->wwid, "naa.6001405");

@@ -50,6 +50,8 @@ test_config_change_applies(void **state)
     expect("7\n", "7 # of the rack\n", CONFIG_SAME, "");
     expect("[lun his]", "[lun hers]", CONFIG_SAME, "");
     expect("/srv/1\n", "/srv/1\ndriver = auto\n", CONFIG_SAME, "");
+    expect("/srv/1\n", "/srv/1\nreserve = auto\n", CONFIG_SAME, "");
+    expect("/srv/1\n", "/srv/1\nreserve = never\n", CONFIG_APPLIES, "");
     expect("10.0.0.2", "10.0.0.9", CONFIG_APPLIES, "");
     expect(NULL, "[lun new]\ndevice = /srv/3\n", CONFIG_APPLIES, "");
     expect("/srv/1\n", "/srv/1\nio_timeout = 2s\n", CONFIG_APPLIES, "");

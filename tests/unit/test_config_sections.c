@@ -89,6 +89,7 @@ test_config_text_looks_at_no_files(void **state)
     assert_good(CLOSED);
     assert_good(NO_KEY);
     assert_good(NO_SECRET);
+    assert_mistake(GOOD "reserve = yes\n", 19, "not auto, manual or never");
     assert_mistake(GOOD "driver = loop\n", 19, "not auto, nbd or ublk");
     assert_mistake(GOOD "fence = none\n", 19, "neither pr nor drain");
     loader = config_load;
