@@ -377,6 +377,16 @@ over(struct worker *w, uint64_t now_ns)
     return now_ns > w->drain_ns;
 }
 
+/* Until the rate allows the next request, or the end may have been asked for.
+ */
+static unsigned
+idle_ms(const struct worker *w, uint64_t now_ns)
+{
+    uint64_t ms = w->due_ns > now_ns ? (w->due_ns - now_ns) / 1000000 : 0;
+
+    return ms < 2 ? 2 : ms < 20 ? (unsigned)ms : 20;
+}
+
 static void
 work(struct worker *w)
 {
@@ -397,9 +407,10 @@ work(struct worker *w)
             return;
         begin_some(w, now_ns);
         if (w->inflight > 0)
-            nbd_poll(w->nbd, waits ? 2 : 100); /* -1: conn_lost tells */
+            nbd_poll(w->nbd, /* -1: conn_lost tells */
+                     waits ? (int)idle_ms(w, now_ns) : 100);
         else
-            conn_nap(2);
+            conn_nap(idle_ms(w, now_ns));
     }
 }
 
