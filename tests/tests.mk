@@ -9,6 +9,7 @@ LOADED    := tests/tools/liar.c tests/tools/holdwrites.c \
              tests/tools/slowclock.c tests/tools/steppedclock.c
 TOOLS     := $(patsubst %.c,$(BUILD)/%,$(filter-out $(LOADED),\
              $(wildcard tests/tools/*.c))) $(patsubst %.c,$(BUILD)/%.so,$(LOADED))
+TOOLS     += $(BUILD)/tests/harm/nbdkit-plain-plugin.so
 BENCH     := $(BUILD)/tests/bench/tls-stream $(BUILD)/tests/bench/requests
 
 # The parts of large tools, apart from their options, for unit tests too.
@@ -49,6 +50,12 @@ $(BUILD)/tests/tools/steppedclock.so: \
 	@mkdir -p $(@D)
 	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread -shared \
 	  -o $@ $< -ldl
+
+# The control of make harm runs in a plain nbdkit, so without a sanitizer.
+$(BUILD)/tests/harm/nbdkit-plain-plugin.so: tests/harm/plain.c
+	@mkdir -p $(@D)
+	$(call step,CC) $(CC) $(DEFINES) -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread \
+	  -shared -Wl,-z,nodelete -o $@ $< $(call pkg_libs,libiscsi)
 
 # Runs in a guest, so without a sanitizer.
 $(BUILD)/tests/tools/guestload: tests/tools/guestload.c
@@ -144,6 +151,13 @@ random soak: all $(TOOLS)
 	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
 	  RANDOM_SECONDS=$(or $(RANDOM_SECONDS),600) TEST_TIMEOUT=86400 \
 	  prove --exec tests/run-one --timer --verbose tests/fault/random.sh
+
+# Random overlapping faults beside a plain initiator: SEEDS= seeds from SEED= on.
+.PHONY: harm
+harm: all $(TOOLS)
+	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
+	  HARM_KEEP=$(abspath $(BUILD))/harm tests/harm/harm $$(seq $(or $(SEED),1) \
+	  $$(($(or $(SEED),1) + $(or $(SEEDS),12) - 1)))
 
 # B="NAME..." runs those whose name holds one of the words.
 .PHONY: bench
