@@ -113,8 +113,8 @@ check "the authority signs, and no authority below it" \
 check "issue" pki issue a 127.0.0.1 fd00::1 10.1.2.3
 check "a host's key is private" mode_is 600 "$dir/hosts/a-key.pem"
 check "the certificate may be read" mode_is 644 "$dir/hosts/a-cert.pem"
-check "the name is the host's" says "CN = a" \
-    openssl x509 -in "$dir/hosts/a-cert.pem" -noout -subject
+check "the name is the host's" says "CN=a" \
+    openssl x509 -in "$dir/hosts/a-cert.pem" -noout -subject -nameopt RFC2253
 check "the key is on P-256" says "prime256v1" \
     openssl x509 -in "$dir/hosts/a-cert.pem" -noout -text
 check "good for a server" verify a -purpose sslserver
@@ -186,6 +186,45 @@ check "the renewed ones and the first" \
     [ "$(grep -c '^R.*/CN=a$' "$dir/ca-index.txt")" = 3 ]
 check "revoke again is told" fails 1 "no certificate to revoke" pki revoke b
 check "revoke of nobody is told" fails 1 "no certificate" pki revoke nobody
+
+is "the CRL lasts as long as the CA" \
+    "$(openssl crl -in "$dir/ca-crl.pem" -noout -nextupdate | cut -d= -f2)" \
+    "$(openssl x509 -in "$dir/ca-cert.pem" -noout -enddate | cut -d= -f2)"
+check "a host certificate lasts five years" openssl x509 -noout \
+    -in "$dir/hosts/a-cert.pem" -checkend $((1825 * 86400))
+
+# ---- a key that stays on its host ----
+
+key=${dir%/ca}/c-key.pem csr=${dir%/ca}/c.csr
+request() { bash deploy/detour-pki -d /nonexistent request "$key" "$1" >"$csr"; }
+piped() { sed 's/$/\r/' "$csr" | pki sign - "$@"; }
+check "request needs no CA" request impostor
+check "its key is private" mode_is 600 "$key"
+check "sign" says "valid until" pki sign "$csr" c 127.0.0.3 fd00::3
+check "the name is the one given to sign" verify c -verify_hostname c
+check "not the one in the request" says_not impostor \
+    openssl x509 -in "$dir/hosts/c-cert.pem" -noout -text
+is "the certificate is for that key" \
+    "$(openssl x509 -in "$dir/hosts/c-cert.pem" -noout -pubkey)" \
+    "$(openssl pkey -in "$key" -pubout)"
+request c
+check "a second run changes nothing" says unchanged piped c fd00:0::3 127.0.0.3
+check "another address is signed" says "valid until" piped c 127.0.0.4 fd00::3
+check "--renew keeps the addresses" \
+    pki sign --renew --not-before '-9 days' --days 1 "$csr" c
+check "a certificate that is due is renewed" says "valid until" \
+    piped c 127.0.0.4 fd00::3
+check "issue does not replace it" fails 1 "--renew" pki issue c 127.0.0.3
+check "a key is not a request" fails 1 "not a readable certificate request" \
+    pki sign "$key" c 127.0.0.3
+pki revoke c >/dev/null
+check "a revoked key is not signed again" fails 1 "was revoked" \
+    pki sign --renew "$csr" c 127.0.0.3
+rm "$key"
+request c
+check "a new key needs --renew" fails 1 "another key" piped c 127.0.0.3
+check "and is signed with it" pki sign --renew "$csr" c
+check "the new certificate is good" verify c -verify_ip 127.0.0.4
 
 check "show lists what is valid" says "short                valid" pki show
 check "show lists what is revoked" says "b                    revoked" pki show
