@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "health/ctl/ctl_stopped.h"
 #include "health/ctl/sweep.h"
 #include "health/judge/fields.h"
 #include "health/judge/settled.h"
@@ -21,6 +22,8 @@
 /* Without --wait: most of what is under way is answered by then. */
 #define PATIENCE_S 3
 #define LOOK_S     1
+
+#define DEFAULT_STATEDIR "/var/lib/detour"
 
 struct question {
     uint64_t began_ms;
@@ -173,6 +176,30 @@ judge_device(const struct sweep *s)
     return line_of(s->path, s->ended_ms != 0, why);
 }
 
+/* With --rundir no configuration was read, but the plugins know. */
+static const char *
+find_statedir(const struct ctl *c)
+{
+    if (c->config)
+        return c->config->statedir;
+    for (size_t i = 0; i < c->n; i++) {
+        const json_t *o = json_object_get(c->calls[i].reply, "configuration");
+
+        if (*field_text(o, "statedir"))
+            return field_text(o, "statedir");
+    }
+    return DEFAULT_STATEDIR;
+}
+
+static json_t *
+stopped_plugins(const struct ctl *c)
+{
+    struct timespec up = {0};
+
+    clock_gettime(CLOCK_BOOTTIME, &up);
+    return ctl_stopped(c, find_statedir(c), time(NULL) - up.tv_sec - 1);
+}
+
 /* Asks all anew; NULL: no memory, or they cannot be found, which was told. */
 static json_t *
 look(struct ctl *c, struct question *q)
@@ -191,7 +218,7 @@ look(struct ctl *c, struct question *q)
         if (c->n < q->nplugins || one_began_after(c, q->devices[i].began_ms))
             sweep_cancel(&q->devices[i]);
     q->nplugins = c->n;
-    lines = json_array();
+    lines = stopped_plugins(c);
     for (size_t i = 0; i < c->n; i++)
         json_array_append_new(lines,
                               judge_plugin(c, q, &c->calls[i], asked_ms));
@@ -264,7 +291,7 @@ ctl_settled(struct ctl *c)
     if (!lines)
         return CTL_CANNOT;
     result = all_settled(lines) ? CTL_AS_WANTED : CTL_NOT_AS_WANTED;
-    if (c->n == 0 && !c->json)
+    if (json_array_size(lines) == 0 && !c->json)
         ctl_none_found(c, "plugin");
     else if (tell(c, lines) < 0)
         result = CTL_CANNOT;

@@ -178,5 +178,6 @@ report_configuration(const struct config *c, const struct config_lun *l)
     char digest[17];
 
     snprintf(digest, sizeof digest, "%016" PRIx64, config_digest(c, l));
-    return json_pack("{s:s}", "digest", digest);
+    return json_pack("{s:s, s:o}", "digest", digest, "statedir",
+                     report_text(c->statedir ? c->statedir : ""));
 }

@@ -72,6 +72,31 @@ release old
 settle
 finds "and finds that" L
 
+# ---- a stopped plugin beside a running one -----------------------------------
+
+start_plugin a other
+within 20000 route_is a local other || lab_failed "no second plugin"
+stop_plugin a >/dev/null
+check "a plugin that stopped with nothing in flight does not count" \
+    settled 0 'other.sock: settled$'
+start_plugin a
+within 20000 route_is a local || lab_failed "the plugin does not start"
+hangs O || lab_failed "$GHOST_WHY"
+isolate a && black_hole a
+vm_close a
+{ within 20000 logged plugin-a-vm 'its client is gone' &&
+    within 20000 route_is a queueing; } || lab_failed "the write is not abandoned"
+stop_plugin a >/dev/null
+check "the stopped plugin has removed its socket" \
+    test ! -e "$LAB_RUN/a/plugin-disk-vm.sock"
+check "one that left a write in flight does" settled 1 \
+    '/disk.vm: not settled' --wait 1s
+check "but not for another" settled 0 ': settled$' --client other
+heal_network a 1 && heal_network a 2 && heal_paths a
+start_plugin a
+check "it is settled once it has run again" settled 0 'vm.sock: settled$' --wait 30s
+release old
+
 kill_plugin a
 check "a plugin that was killed is no yes" settled 1 \
     'not settled: nobody listens' --wait 1s
