@@ -179,6 +179,10 @@ parse_part(struct span part, struct export_name *e, char *err, size_t errlen)
     } else if (span_is(key, "pad")) {
         twice = e->pad;
         wrong = parse_pad(value, e);
+    } else if (span_is(key, "ask")) {
+        twice = e->ask_writes;
+        e->ask_writes = true;
+        wrong = span_is(value, "writes") ? NULL : "is not known";
     } else {
         return refuse(err, errlen, "export name: unknown part %.*s",
                       (int)(key.len < 32 ? key.len : 32), key.at);
@@ -305,6 +309,10 @@ export_name_format(const struct export_name *e, char *buf)
         else
             put(&w, ",");
         put_word(&w, e->fence[i]);
+        sep = "&";
+    }
+    if (e->ask_writes) {
+        put(&w, "%sask=writes", sep);
         sep = "&";
     }
     put_pad(&w, sep, e->pad);

@@ -38,6 +38,9 @@ struct export_name {
     char fence[EXPORT_FENCE_MAX][EXPORT_WORD_MAX];
     size_t nfence;
     unsigned pad; /* characters of filler; 0: none */
+    /* "ask=writes", for NBD_OPT_INFO only: the description is to be the JSON
+     * of status_writes() in proxy/status.h. */
+    bool ask_writes;
 };
 
 /* export_name_parse - take apart a name of len bytes (not NUL-terminated).

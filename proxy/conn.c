@@ -28,6 +28,7 @@
 #include "common/log.h"
 #include "common/point.h"
 #include "proxy/nbd.h"
+#include "proxy/status.h"
 #include "proxy/transmit.h"
 
 #define STACK_SIZE (512 * 1024)
@@ -278,6 +279,8 @@ find_share(struct conn *c, struct export_name *name, struct share **share,
     if (export_name_parse((const char *)c->negotiate.name,
                           c->negotiate.name_len, name, err, sizeof err))
         return deny(why, NBD_REP_ERR_INVALID, err);
+    if (name->ask_writes)
+        return deny(why, NBD_REP_ERR_INVALID, "ask is only for NBD_OPT_INFO");
     *share = server_share(c->server, name->lun);
     if (!*share)
         return deny(why, NBD_REP_ERR_UNKNOWN, "no such LUN here");
@@ -327,6 +330,31 @@ describe(struct conn *c, struct share *s, const char *id, unsigned pad,
     if (!rc && export_info_format(&info, text, len))
         text[0] = '\0';
     return rc;
+}
+
+/* Any host of the cluster may ask, in any state of the LUN: a refusal tells
+ * the peer that this release lacks the query.  false: it is not that query. */
+static bool
+answer_writes(struct conn *c)
+{
+    char text[EXPORT_NAME_MAX + 1];
+    struct export_name name;
+    const struct negotiate_export export = {
+        .flags = NBD_FLAG_HAS_FLAGS | NBD_FLAG_READ_ONLY,
+        .block_min = 512,
+        .block_preferred = 512,
+        .block_max = 512,
+        .name = name.lun,
+        .description = text,
+    };
+
+    if (export_name_parse((const char *)c->negotiate.name,
+                          c->negotiate.name_len, &name, text, sizeof text) ||
+        !name.ask_writes)
+        return false;
+    status_writes(c->server, name.lun, text);
+    negotiate_grant(&c->negotiate, &c->out, &export);
+    return true;
 }
 
 static enum end
@@ -507,7 +535,7 @@ option(struct conn *c, enum negotiate_event event)
         list(c);
         return END_GO_ON;
     case NEGOTIATE_INFO:
-        return info(c);
+        return answer_writes(c) ? END_GO_ON : info(c);
     case NEGOTIATE_META:
         return meta(c);
     case NEGOTIATE_GO:

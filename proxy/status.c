@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What the proxy answers on its control socket.
  *
- * Enters from the control socket's thread; takes the shares' locks, never
- * while the device is touched.
+ * Enters from the control socket's and the connections' threads; takes the
+ * shares' locks, never while the device is touched.
  */
 #include "proxy/status.h"
 
@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/export.h"
 #include "common/log.h"
 #include "health/paths/report.h"
 
@@ -101,6 +102,78 @@ status(struct server *s, json_t **reply)
                   (json_int_t)atomic_load(&s->tls_errors), "luns", luns,
                   "configuration", report_configuration(s->config, NULL));
     return 200;
+}
+
+static bool
+add_to(json_t *o, const char *key, json_int_t n)
+{
+    json_t *sum = json_object_get(o, key);
+
+    return json_integer_set(sum, json_integer_value(sum) + n) == 0;
+}
+
+/* *opaque is an array, or NULL once a session could not be added to it. */
+static void
+sum_session(void *opaque, const struct session *x)
+{
+    json_t **hosts = opaque, *sum = NULL, *one;
+    json_int_t connections = 0;
+    size_t i;
+
+    json_array_foreach(*hosts, i, one)
+        if (strcmp(json_string_value(json_object_get(one, "host")), x->host) ==
+            0)
+            sum = one;
+    if (!sum) {
+        sum = json_pack("{s:s, s:i, s:i}", "host", x->host, "unfinished_writes",
+                        0, "connections", 0);
+        if (json_array_append_new(*hosts, sum) < 0)
+            sum = NULL;
+    }
+    for (const struct session_member *m = x->members; m; m = m->next)
+        connections++;
+    if (!add_to(sum, "connections", connections) ||
+        !add_to(sum, "unfinished_writes", lun_tally_count(x->tally))) {
+        json_decref(*hosts);
+        *hosts = NULL;
+    }
+}
+
+/* Orphans are counted after sessions, since that is the way a write moves. */
+static json_t *
+share_writes(struct share *s)
+{
+    json_t *hosts = json_array();
+    struct lun_status lun = {0};
+    struct share_status st;
+
+    share_get_status(s, &st);
+    share_each_session(s, sum_session, &hosts);
+    if (st.open)
+        lun_get_status(share_lun(s), &lun);
+    return json_pack(
+        "{s:s, s:s, s:o, s:b, s:o, s:o*}", "lun", share_config(s)->name,
+        "state", serve_state_name(st.serve.state), "reason",
+        report_text(st.serve.reason), "settled", (int)st.serve.settled,
+        "lun_status",
+        st.open ? json_pack("{s:I}", "orphans", (json_int_t)lun.orphans)
+                : json_null(),
+        "sessions", hosts);
+}
+
+void
+status_writes(struct server *s, const char *lun, char *text)
+{
+    struct share *found = server_share(s, lun);
+    json_t *one = found ? share_writes(found) : NULL;
+    json_t *all =
+        json_pack("{s:s, s:[o*]}", "host", s->config->self->name, "luns", one);
+    size_t len = json_dumpb(all, text, EXPORT_NAME_MAX, JSON_COMPACT);
+
+    if (len > EXPORT_NAME_MAX && json_object_del(one, "sessions") == 0)
+        len = json_dumpb(all, text, EXPORT_NAME_MAX, JSON_COMPACT);
+    text[len <= EXPORT_NAME_MAX ? len : 0] = '\0';
+    json_decref(all);
 }
 
 static unsigned

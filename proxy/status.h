@@ -30,4 +30,22 @@
 unsigned status_handle(void *opaque, const char *method, const char *path,
                        const json_t *body, json_t **reply);
 
+/* status_writes - the part of /status that says which writes a LUN may still
+ * hold, for a peer that asks over TLS (detourctl gone):
+ *
+ *   {"host", "luns": [{"lun", "state", "reason", "settled",
+ *                      "lun_status": {"orphans"} or null,
+ *                      "sessions": [{"host", "unfinished_writes",
+ *                                    "connections": a count}]}]}
+ *
+ * Sessions are summed by host.  luns is empty if the LUN is not served here.
+ * If the text does not fit, sessions is missing, which no reader takes for
+ * none.
+ *
+ * shapes:  text has room for EXPORT_NAME_MAX + 1 bytes; it is left empty if
+ *          memory runs out
+ * threads: any
+ */
+void status_writes(struct server *s, const char *lun, char *text);
+
 #endif

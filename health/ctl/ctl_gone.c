@@ -6,6 +6,7 @@
 #include "health/ctl/ctl_gone.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,7 @@
 #include "health/ctl/ctl_cluster.h"
 #include "health/ctl/ctl_off.h"
 #include "health/ctl/ctl_print.h"
+#include "health/ctl/ctl_proxies.h"
 #include "health/judge/fields.h"
 #include "health/judge/gone.h"
 #include "health/judge/picture.h"
@@ -83,10 +85,17 @@ is_alive(const struct inquiry *q, const struct config_host *h)
     return q->alive[h - q->gone.config->hosts];
 }
 
-/* Ask those that are said to be off, or all but the silent ones of them; ended
- * with round_fini in any case. */
+static bool
+is_asked(const struct inquiry *q, const struct config_host *h)
+{
+    return gone_asks(&q->gone, h, is_alive(q, h));
+}
+
+/* Asks the detour-health of the hosts whose words need it or, without words,
+ * of those that are said to be off; ended with round_fini in any case. */
 static int
-round_ask(struct round *r, const struct inquiry *q, bool dead)
+round_ask(struct round *r, const struct inquiry *q,
+          const struct gone_word *words)
 {
     const struct config *c = q->gone.config;
     size_t most = c->health.at.naddresses;
@@ -102,8 +111,8 @@ round_ask(struct round *r, const struct inquiry *q, bool dead)
     if (!r->hosts || !r->origins || !r->calls)
         return -ENOMEM;
     for (size_t i = 0; i < c->nhosts; i++)
-        if (gone_is(&q->gone, &c->hosts[i]) == dead ||
-            (!dead && is_alive(q, &c->hosts[i])))
+        if (words ? is_asked(q, &c->hosts[i]) && gone_needs_health(&words[i])
+                  : gone_is(&q->gone, &c->hosts[i]))
             add_calls(r, &c->hosts[i]);
     return ctl_ask(r->calls, r->n);
 }
@@ -142,8 +151,8 @@ ask_power(struct inquiry *q, struct gone_word *words)
     size_t n = 0;
 
     for (size_t i = 0; silent && off && i < c->nhosts; i++)
-        if (!words[i].status && !q->off[i] && &c->hosts[i] != c->self &&
-            gone_asks(&q->gone, &c->hosts[i], q->alive[i]))
+        if (!words[i].proxy && !words[i].status && !q->off[i] &&
+            &c->hosts[i] != c->self && is_asked(q, &c->hosts[i]))
             silent[n++] = &c->hosts[i];
     if (n > 0)
         ctl_off_ask(q->ctl->off_if, silent, n, off);
@@ -156,31 +165,107 @@ ask_power(struct inquiry *q, struct gone_word *words)
     return silent && off ? 0 : -ENOMEM;
 }
 
+/* The control socket needs no certificate, and every release answers there. */
+static int
+ask_own_proxy(const struct config *c, struct ctl_proxy *own)
+{
+    char path[PATH_MAX];
+    struct ctl_call call = {
+        .socket_path = path,
+        .method = "GET",
+        .path = "/status",
+    };
+    int err;
+
+    snprintf(path, sizeof path, "%s/proxy.sock", c->rundir);
+    err = ctl_ask(&call, 1);
+    if (call.status == 200 && field_is(call.reply, "host", c->self->name))
+        own->answer = json_incref(call.reply);
+    field_print(own->error, sizeof own->error, "%s",
+                call.status == 200 ? "it has another host name" : call.error);
+    ctl_call_fini(&call);
+    return err;
+}
+
+/* proxies has room for all hosts; *n becomes the number in use. */
+static int
+ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies, size_t *n)
+{
+    const struct config *c = q->gone.config;
+    const char **luns = calloc(c->nluns + 1, sizeof *luns);
+    size_t nluns = 0;
+    int err;
+
+    if (!luns)
+        return -ENOMEM;
+    for (size_t i = 0; i < c->nluns; i++)
+        if (gone_concerns(&q->gone, &c->luns[i]))
+            luns[nluns++] = c->luns[i].name;
+    for (size_t i = 0; i < c->nhosts; i++)
+        if (&c->hosts[i] != c->self && !q->off[i] && is_asked(q, &c->hosts[i]))
+            proxies[(*n)++].host = &c->hosts[i];
+    err = ctl_proxies_ask(c, luns, nluns, proxies, *n);
+    free(luns);
+    if (err < 0 || !is_asked(q, c->self))
+        return err;
+    proxies[*n].host = c->self;
+    return ask_own_proxy(c, &proxies[(*n)++]);
+}
+
+/* NULL: no memory. */
+static json_t *
+judge_answers(struct inquiry *q, struct gone_word *words)
+{
+    const struct config *c = q->gone.config;
+    double after_s = (double)(clock_ms() - q->began_ms) / 1000;
+    json_t *lines = NULL;
+    struct round r;
+    int err = round_ask(&r, q, words);
+
+    for (size_t i = 0; err == 0 && i < c->nhosts; i++) {
+        struct gone_word health = word_of(&r, &c->hosts[i], after_s);
+
+        words[i].status = health.status;
+        words[i].error = health.error;
+        words[i].after_s = after_s;
+    }
+    if (err == 0 && q->ctl->off_if &&
+        (!q->power_ms || clock_ms() - q->power_ms >= POWER_INTERVAL_MS))
+        err = ask_power(q, words);
+    for (size_t i = 0; i < c->nhosts; i++)
+        words[i].off = q->off[i];
+    if (err == 0)
+        lines = gone_lines(&q->gone, words, c->nhosts);
+    round_fini(&r);
+    return lines;
+}
+
 /* NULL: no memory. */
 static json_t *
 ask_others(struct inquiry *q)
 {
     const struct config *c = q->gone.config;
     struct gone_word *words = calloc(c->nhosts + 1, sizeof *words);
-    double after_s = (double)(clock_ms() - q->began_ms) / 1000;
+    struct ctl_proxy *proxies = calloc(c->nhosts + 1, sizeof *proxies);
     json_t *lines = NULL;
-    struct round r;
-    int err = round_ask(&r, q, false);
+    size_t n = 0;
 
-    if (err == 0 && words) {
-        for (size_t i = 0; i < c->nhosts; i++) {
-            words[i] = word_of(&r, &c->hosts[i], after_s);
-            words[i].alive = q->alive[i];
-        }
-        if (q->ctl->off_if &&
-            (!q->power_ms || clock_ms() - q->power_ms >= POWER_INTERVAL_MS))
-            err = ask_power(q, words);
+    if (words && proxies && ask_proxies(q, proxies, &n) == 0) {
         for (size_t i = 0; i < c->nhosts; i++)
-            words[i].off = q->off[i];
-        if (err == 0)
-            lines = gone_lines(&q->gone, words, c->nhosts);
+            words[i] = (struct gone_word){.peer = &c->hosts[i],
+                                          .plain = !c->health.cert,
+                                          .alive = q->alive[i]};
+        for (size_t i = 0; i < n; i++) {
+            struct gone_word *w = &words[proxies[i].host - c->hosts];
+
+            w->proxy = proxies[i].answer;
+            w->proxy_error = proxies[i].error;
+        }
+        lines = judge_answers(q, words);
     }
-    round_fini(&r);
+    for (size_t i = 0; i < n; i++)
+        json_decref(proxies[i].answer);
+    free(proxies);
     free(words);
     return lines;
 }
@@ -196,7 +281,7 @@ hear_living(const struct inquiry *q)
     const struct gone *g = &q->gone;
     bool news = false;
     struct round r;
-    int err = round_ask(&r, q, true);
+    int err = round_ask(&r, q, NULL);
 
     for (size_t i = 0; err == 0 && i < g->nhosts; i++) {
         const struct config_host *h = g->hosts[i];
@@ -246,6 +331,9 @@ print_lines(const json_t *lines)
                field_text(line, "lun"));
         if (json_is_true(json_object_get(line, "off")))
             puts("clear: its power was off");
+        else if (field_has(line, "unverified"))
+            puts("clear, according to plain HTTP: upgrade that host to have "
+                 "its answer authenticated");
         else if (json_is_true(json_object_get(line, "clear")))
             puts("clear");
         else

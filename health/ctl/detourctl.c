@@ -20,6 +20,7 @@
 #include "health/ctl/ctl_release.h"
 #include "health/ctl/ctl_settled.h"
 #include "health/ctl/ctl_show.h"
+#include "health/ctl/ctl_unreachable.h"
 
 #define DEFAULT_RUNDIR "/run/detour"
 #define HOSTS_MAX      255 /* named at once */
@@ -83,6 +84,7 @@ static const struct command {
     {"undrain", ctl_order_undrain, 0, 1, PROCESSES, false},
     {"confirm-dead", ctl_order_confirm_dead, 1, 2, PLUGINS, true},
     {"gone", ctl_gone, 1, HOSTS_MAX, JSON | FOLLOW | WAIT | OFF_IF | LUN, true},
+    {"unreachable", ctl_unreachable, 0, 0, 0, false},
     {"settled", ctl_settled, 0, 1, PLUGINS | WAIT, false},
     {"release", ctl_release, 1, HOSTS_MAX, 0, false},
     {"prove", ctl_prove, 1, 1, JSON | OVERWRITE | LUN, false},
@@ -128,6 +130,7 @@ static const char usage[] =
     "                       the host is powered off: wait for it no more\n"
     "  gone HOST...         may what ran on these hosts, which are off, be\n"
     "                       started elsewhere?\n"
+    "  unreachable          list the hosts to ask gone about\n"
     "  settled [LUN]        has what this host's VMs had under way ended?\n"
     "  release LUN [HOST...]\n"
     "                       take detour's keys and reservation off the LUN; "

@@ -39,7 +39,7 @@
 #define REASON_MAX 512
 
 struct finding {
-    bool clear, stale, off;
+    bool clear, stale, off, unverified;
     char reason[REASON_MAX]; /* why not */
     const char *advice;
 };
@@ -117,9 +117,9 @@ is_of_dead(const struct gone *g, const json_t *session)
 static struct finding
 judge_sessions(const struct gone *g, const json_t *sessions)
 {
-    size_t connections = 0, n = 0, i;
+    size_t n = 0, i;
     const char *host = NULL;
-    double writes = 0;
+    double connections = 0, writes = 0;
     const json_t *s;
 
     json_array_foreach(sessions, i, s) {
@@ -130,14 +130,17 @@ judge_sessions(const struct gone *g, const json_t *sessions)
             continue;
         n++;
         host = field_text(s, "host");
-        connections += json_array_size(json_object_get(s, "connections"));
+        /* a list in /status, a count in the direct answer */
+        connections +=
+            (double)json_array_size(json_object_get(s, "connections")) +
+            field_number(s, "connections", 0);
         writes += field_number(s, "unfinished_writes", 0);
     }
     if (n == 0)
         return (struct finding){.clear = true};
     if (connections > 0)
         return not_clear(WAIT_OR_OFF,
-                         "a session of %s is open (%zu connections, %.0f "
+                         "a session of %s is open (%.0f connections, %.0f "
                          "writes under way)",
                          host, connections, writes);
     return not_clear(WAIT_OR_OFF, "%.0f writes of %s have not come back",
@@ -185,12 +188,36 @@ judge_share(const struct gone *g, const json_t *share)
 }
 
 static struct finding
+judge_luns(const struct gone *g, const json_t *answer, const char *lun)
+{
+    const json_t *share =
+        field_find(json_object_get(answer, "luns"), "lun", lun);
+
+    return share ? judge_share(g, share)
+                 : not_clear(COMPARE, "its proxy does not know the LUN");
+}
+
+/* An older proxy reports only whether it offers the LUN and to how many
+ * sessions.  That exposes an old answer that is sent again. */
+static bool
+legacy_agrees(const json_t *legacy, const json_t *answer, const char *lun)
+{
+    const json_t *share =
+        field_find(json_object_get(answer, "luns"), "lun", lun);
+    const json_t *own = field_find(json_object_get(legacy, "luns"), "lun", lun);
+
+    if (!field_has(own, "sessions"))
+        return !field_is(share, "state", "serving");
+    return field_number(own, "sessions", 0) <=
+           (double)json_array_size(json_object_get(share, "sessions"));
+}
+
+static struct finding
 judge_proxy(const struct gone *g, const struct gone_word *w,
             const json_t *process, const char *lun)
 {
     const json_t *answer = json_object_get(process, "answer");
     double asked_s = field_number(process, "asked_s", -1);
-    const json_t *share;
     struct finding f;
 
     if (!json_is_true(json_object_get(process, "answers")))
@@ -208,9 +235,22 @@ judge_proxy(const struct gone *g, const struct gone_word *w,
         f.stale = true;
         return f;
     }
-    share = field_find(json_object_get(answer, "luns"), "lun", lun);
-    return share ? judge_share(g, share)
-                 : not_clear(COMPARE, "its proxy does not know the LUN");
+    f = judge_luns(g, answer, lun);
+    f.unverified = f.clear && w->plain;
+    if (f.unverified && !legacy_agrees(w->proxy, answer, lun)) {
+        f = not_clear("ask again, and check what listens on the port of its "
+                      "detour-health",
+                      "its proxy contradicts its detour-health");
+        f.stale = true;
+    }
+    return f;
+}
+
+bool
+gone_needs_health(const struct gone_word *w)
+{
+    return w->proxy ? json_is_true(json_object_get(w->proxy, "legacy"))
+                    : !w->plain;
 }
 
 static struct finding
@@ -220,7 +260,12 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
 
     if (w && w->off)
         return (struct finding){.clear = true, .off = true};
-    if (!w || !w->status)
+    if (w && w->proxy && !gone_needs_health(w))
+        return judge_luns(g, w->proxy, lun);
+    if (w && !w->proxy && w->proxy_error && (w->plain || !w->status))
+        return not_clear("start its proxy, or power it off and name it too",
+                         "its proxy does not answer: %s", w->proxy_error);
+    if (!w || !w->status || !gone_needs_health(w))
         return not_clear("start its detour-health, or power it off and name "
                          "it too",
                          "its detour-health does not answer: %s",
@@ -266,11 +311,12 @@ add_line(json_t *lines, const char *peer, const char *lun,
          const struct finding *f)
 {
     return json_array_append_new(
-        lines, json_pack("{s:s, s:s, s:b, s:b, s:b, s:o, s:o}", "peer", peer,
-                         "lun", lun, "clear", (int)f->clear, "off", (int)f->off,
-                         "stale", (int)f->stale, "reason",
+        lines, json_pack("{s:s, s:s, s:b, s:b, s:b, s:o, s:o, s:o*}", "peer",
+                         peer, "lun", lun, "clear", (int)f->clear, "off",
+                         (int)f->off, "stale", (int)f->stale, "reason",
                          text_or_null(f->clear ? NULL : f->reason), "advice",
-                         text_or_null(f->advice)));
+                         text_or_null(f->advice), "unverified",
+                         f->unverified ? json_true() : NULL));
 }
 
 json_t *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* May what ran on a dead host be started elsewhere?  Judged from what the other
- * hosts' detour-health say; no I/O, no clock. */
+ * hosts say; no I/O, no clock. */
 #ifndef DETOUR_HEALTH_GONE_H
 #define DETOUR_HEALTH_GONE_H
 
@@ -21,6 +21,11 @@ struct gone {
 /* What one of the others said. */
 struct gone_word {
     const struct config_host *peer;
+    /* Its proxy's own answer, authenticated and made since the beginning
+     * (ctl_proxies.h); NULL: none.  Unless it is "legacy", it alone counts. */
+    const json_t *proxy;
+    const char *proxy_error; /* why there is none */
+    bool plain; /* detour-health speaks plain HTTP: anybody may have answered */
     const json_t *status; /* its detour-health's /status; NULL: none */
     const char *error;    /* why there is none; else not looked at */
     double after_s;       /* how long after the beginning it was asked for */
@@ -38,6 +43,9 @@ bool gone_concerns(const struct gone *g, const struct config_lun *l);
  * those that are off, it was heard all the same. */
 bool gone_asks(const struct gone *g, const struct config_host *h, bool alive);
 
+/* gone_needs_health - does the answer of this peer's detour-health matter? */
+bool gone_needs_health(const struct gone_word *w);
+
 /* gone_lines - one for each LUN and each other member of it, also those that
  * are alive, since they may hold what the other dead ones wrote:
  *
@@ -48,6 +56,10 @@ bool gone_asks(const struct gone *g, const struct config_host *h, bool alive);
  * has waited for what a killed predecessor left; or when it is off, and what it
  * held with it.  stale: its word is older than the beginning and counts for
  * nothing, ask again.  reason and advice are null when it is clear.
+ *
+ * An answer over plain HTTP counts only for a peer whose proxy has shown that
+ * it lacks the direct query, and only if it agrees with what that proxy does
+ * report.  Such a line has "unverified": true.
  *
  * shapes:  words holds one for each other host of the configuration, in any
  *          order; one that is missing has not answered

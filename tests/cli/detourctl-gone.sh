@@ -72,8 +72,8 @@ done
 
 # ---- nobody answers ----------------------------------------------------------
 
-ends "no detour-health" 1 'peer h1, lun vm1: not clear: its detour-health does
-* not answer: .*; start its detour-health, or power it off' '^$' h2
+ends "no proxy" 1 'peer h1, lun vm1: not clear: its proxy does
+* not answer: .*; start its proxy, or power it off' '^$' h2
 ends "only its LUNs" 0 \
     '^all clear: no other host has anything left of h2 on lun vm2$' \
     '^$' h2 --lun vm2
@@ -84,7 +84,7 @@ is "it waits" "$status" 1
 check "for so long ($took ms)" test "$took" -ge 3000 -a "$took" -lt 9000
 start_health h1
 within 5000 get h1 /status || fail "detour-health answers"
-ends "no proxy" 1 'peer h1, lun vm1: not clear: no proxy runs there' '^$' h2
+ends "detour-health does not replace it" 1 'its proxy does not answer' '^$' h2
 
 # ---- what the proxy has ------------------------------------------------------
 
@@ -181,7 +181,7 @@ three() {
 }
 has
 known 0
-check_fails "it may hold anything" 'peer h3, lun vm1: not clear: its detour-h' \
+check_fails "it may hold anything" 'peer h3, lun vm1: not clear: its proxy' \
     three
 check_fails "also when nobody can say whether it is off" \
     'peer h3, lun vm1: not clear' three --off-if false
@@ -216,7 +216,16 @@ ends "a host that is not off is warned of" 0 'all clear' \
 gone h2 --json
 check "in JSON as well" jq -e '.alive == ["h2"]' "$dir/out"
 check_fails "and may hold what another dead one wrote" \
-    'peer h2, lun vm1: not clear: no proxy runs there' three h3
+    'peer h2, lun vm1: not clear: its proxy does not answer' three h3
+proxy h2
+start h2 proxy
+in_time "h2 reports a proxy that holds nothing of h3" 5000 h2 /status \
+    '.processes[0].answers'
+h2_about_h3() {
+    "$BUILD/detourctl" --config "$dir/three.conf" gone h3 --json |
+        jq -e ".lines[] | select(.peer == \"h2\" and .lun == \"vm1\") | $1"
+}
+check "plain HTTP alone is not believed" h2_about_h3 '.clear == false'
 stop h1 health
 stop h2 health
 tls="cert = $dir/pki/hosts/HOST-cert.pem
@@ -231,6 +240,14 @@ tls_answers() {
 }
 check "TLS" within 5000 tls_answers
 ends "over TLS, with a certificate" 0 'peer h1, lun vm1: clear' '^$' h2
+host h2 "${tls//HOST/h2}"
+start_health h2
+sed "s/^\[self\]/[host h3]\nnumber = 3\naddress = $net.3\n&/" \
+    "$dir/h1/detour.conf" >"$dir/three.conf"
+check "a peer's detour-health is believed over TLS" within 10000 \
+    h2_about_h3 .clear
+stop h2 health
+stop h2 proxy
 stop h1 health
 stop h1 proxy
 

@@ -26,9 +26,7 @@ mkdir "$dir/bin"
 cat >"$dir/bin/detourctl" <<'END'
 #!/bin/sh
 case $* in
-config) echo 'host = h1' ;;
-*cluster) echo '{"hosts": [{"host": "h1", "answers": true},
-                           {"host": "h2", "answers": false}]}' ;;
+unreachable) echo h2 ;;
 *gone*) echo 'not clear: h2 has left writes' && exit 1 ;;
 esac
 END
@@ -119,9 +117,9 @@ for host in a b; do
     on $host define "$dir/vm.xml"
 done
 check "a VM does not start while h2 may have left writes" refused a
-sed -i 's/"answers": false/"answers": true/' "$dir/bin/detourctl"
+sed -i 's/) echo h2/) : h2/' "$dir/bin/detourctl"
 check "it does when nobody is silent" on a start vm7
-sed -i 's/\("h2", "answers": \)true/\1false/' "$dir/bin/detourctl"
+sed -i 's/) : h2/) echo h2/' "$dir/bin/detourctl"
 check "h2 is silent: it migrates all the same" on a migrate vm7 --live \
     --desturi "$(uri b)" --migrateuri "unix://$dir/migration"
 is "and runs there" "$(on b domstate vm7)" running

@@ -55,17 +55,20 @@ has() {
 
 host h1 ''
 host h2 ''
-proxmox "without detour-health nobody knows" 1 'nobody knows which hosts are silent'
-libvirt "nor here" 1 'nobody knows which hosts are silent'
+proxmox "nothing answers: no start" 1 'its proxy does not answer'
+libvirt "nothing answers: no start" 1 'its proxy does not answer'
+mv "$dir/h1/detour.conf"{,.away}
+proxmox "no configuration: no start" 1 'cannot list the unreachable hosts'
+mv "$dir/h1/detour.conf"{.away,}
 has 2
 start h1 proxy
 start_health h1
 start_health h2
 in_time "both hosts answer" 5000 h1 /cluster '[.hosts[].answers] == [true, true]'
-proxmox "a VM starts" 0 '^$'
-libvirt "a VM starts" 0 '^$'
+proxmox "TLS works with no host: a VM starts" 0 'h2 .* not authenticated'
+libvirt "TLS works with no host: a VM starts" 0 'h2 .* not authenticated'
 stop h1 health
-proxmox "only this host's detour-health is missing: a VM starts" 0 'cannot connect'
+proxmox "only this host's detour-health is missing: a VM starts" 0 ''
 start_health h1
 in_time "it is back" 5000 h1 /cluster '[.hosts[].answers] == [true, true]'
 

@@ -49,6 +49,10 @@ hears() {
     in_host "$1" curl -sf --max-time 2 "http://$(address "$2" net1):10811/status"
 }
 
+unreachable() {
+    in_host a "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" unreachable
+}
+
 # landed CHAR - how often such a block has reached the medium.
 landed() {
     grep -c "^landed write $GHOST_AT 4096 $(printf '%02x' "'$1")" \
@@ -91,6 +95,7 @@ check "but it is not off, which is told" grep -q \
     'warning: the detour-health of b answers' "$LAB_DIR/said"
 check "each other host has a line" test \
     "$(grep -c 'peer [ac], lun disk: clear$' "$LAB_DIR/said")" = 2
+is "no host is unreachable" "$(unreachable)" ''
 check "b is redirected to c" redirect b c
 check "c has a session of b" says 1 \
     'peer c, lun disk: not clear: a session of b is open' a b
@@ -100,6 +105,17 @@ check "b's proxy is not off either" says 1 'warning: the proxy of b answers' a b
 
 # ---- b dies ----------------------------------------------------------------------
 
+in_host a curl -sf "http://$(address c net1):10811/status" |
+    jq '.processes[].answer.luns[]?.sessions = []' >"$LAB_DIR/status"
+stop health-c
+lab_start old-answer c python3 -m http.server --directory "$LAB_DIR" \
+    --bind "$(address c net1)" 10811
+within 10000 hears a c || lab_failed "the old answer is not served"
+check "another program on the port of c's detour-health changes nothing" \
+    says 1 'peer c, lun disk: not clear: a session of b is open' a b
+lab_kill old-answer TERM
+lab_start health-c c "$BUILD/detour-health" --config "$LAB_DIR/c/detour.conf"
+
 hold_write old medium '' max=1
 vm b write old 0 O
 check "a write of b is held in the target" caught old
@@ -108,6 +124,7 @@ kill_proxy b
 check "b is gone, its write is not" says 1 \
     'peer c, lun disk: not clear: (a session of b is open .*, 1 writes|1 writes of b have not)' \
     a b
+is "b is unreachable" "$(unreachable)" b
 check "nobody answers there" silent_of warning
 check "what is not to be done is told" grep -qx \
     'not clear: start nothing elsewhere that ran on b' "$LAB_DIR/said"
@@ -165,7 +182,7 @@ is "a detour-health knows of it from its first answer on" \
 kill -CONT "${LAB_PID[proxy-c]}"
 power_off c
 check "nor is a host that does not answer" says 1 \
-    'peer c, lun disk: not clear: its detour-health does not answer' a b
+    'peer c, lun disk: not clear: its proxy does not answer' a b
 # c had lost its paths and went through a, which must notice its death.
 check "one that is off as well is named" says 0 'left of b, c$' a b c --wait 1m
 stop health-a # a failure is told

@@ -98,6 +98,65 @@ line_of(const char *text, double after_s)
     return line;
 }
 
+/* The line on c's vm1 with plain HTTP; proxy and health may be NULL. */
+static void
+assert_plain(const char *proxy, const char *health, bool clear, bool unverified)
+{
+    const struct gone g = {&config, dead, 1, "vm1"};
+    json_t *direct = proxy ? parse(proxy) : NULL;
+    json_t *status = health ? parse(health) : NULL;
+    const struct gone_word w = {.peer = &hosts[2],
+                                .proxy = direct,
+                                .proxy_error = "refused",
+                                .plain = true,
+                                .status = status,
+                                .error = "refused",
+                                .after_s = AFTER_S};
+    json_t *lines = gone_lines(&g, &w, 1), *line = json_array_get(lines, 0);
+
+    assert_int_equal(json_is_true(json_object_get(line, "clear")), clear);
+    assert_int_equal(field_has(line, "unverified"), unverified);
+    json_decref(lines);
+    json_decref(status);
+    json_decref(direct);
+}
+
+#define DIRECT(fields) "{'legacy': false, 'luns': [" SHARE(fields) "]}"
+#define LEGACY(fields) "{'legacy': true, 'luns': [{'lun': 'vm1'" fields "}]}"
+
+static void
+test_gone_plain_http_alone_is_not_believed(void **state)
+{
+    (void)state;
+    assert_plain(NULL, SAYS(SERVING ", " QUIET), false, false);
+}
+
+static void
+test_gone_direct_answer_overrules_plain_http(void **state)
+{
+    (void)state;
+    assert_plain(DIRECT(SERVING ", " QUIET), NULL, true, false);
+    assert_plain(DIRECT(SERVING ", " OF_B("1", "")), SAYS(SERVING ", " QUIET),
+                 false, false);
+    assert_plain(DIRECT(SERVING ", 'lun_status': {'orphans': 0}"),
+                 SAYS(SERVING ", " QUIET), false, false);
+}
+
+static void
+test_gone_older_proxy_must_agree_with_plain_http(void **state)
+{
+    (void)state;
+    assert_plain(LEGACY(", 'sessions': 0"), SAYS(SERVING ", " QUIET), true,
+                 true);
+    assert_plain(LEGACY(", 'sessions': 1"), SAYS(SERVING ", " QUIET), false,
+                 false);
+    assert_plain(LEGACY(""), SAYS(SERVING ", " QUIET), false, false);
+    assert_plain(LEGACY(""),
+                 SAYS("'state': 'drained', 'settled': true, " QUIET), true,
+                 true);
+    assert_plain(LEGACY(", 'sessions': 0"), NULL, false, false);
+}
+
 static void
 assert_clear(const char *text)
 {
@@ -401,8 +460,7 @@ test_gone_asks_every_member_but_the_dead_about_its_luns(void **state)
 
     (void)state;
     assert_int_equal(json_array_size(lines), 3);
-    json_array_foreach(lines, i, line)
-    {
+    json_array_foreach(lines, i, line) {
         assert_string_equal(field_text(line, "peer"), want[i][0]);
         assert_string_equal(field_text(line, "lun"), want[i][1]);
     }
@@ -527,6 +585,9 @@ main(void)
         T(test_gone_host_that_was_not_asked),
         T(test_gone_answer_of_another_cluster_or_host),
         T(test_gone_no_proxy),
+        T(test_gone_plain_http_alone_is_not_believed),
+        T(test_gone_direct_answer_overrules_plain_http),
+        T(test_gone_older_proxy_must_agree_with_plain_http),
         T(test_gone_proxy_that_is_silent_counts_for_nothing_it_said),
         T(test_gone_proxy_of_another_host),
         T(test_gone_lun_that_is_missing_at_the_peer),

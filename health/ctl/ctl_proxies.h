@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Asks other hosts' proxies, over mutual TLS, which writes they hold. */
+#ifndef DETOUR_HEALTH_CTL_PROXIES_H
+#define DETOUR_HEALTH_CTL_PROXIES_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "common/config.h"
+
+/* For the connection with its handshake, and for each answer. */
+#define CTL_PROXY_TIMEOUT_MS 3000
+
+struct ctl_proxy {
+    /* set by the caller */
+    const struct config_host *host;
+
+    /* The answer, or NULL; the caller releases it.  It has the form of the
+     * proxy's /status, with the fields of status_writes() in proxy/status.h.
+     * A release that lacks that query gives
+     *
+     *   {"legacy": true, "luns": [{"lun", "sessions"}]}
+     *
+     * where sessions is a count, and is missing if the LUN is not offered. */
+    json_t *answer;
+    char error[300]; /* why there is no answer */
+};
+
+/* ctl_proxies_ask - ask n proxies at once, each at all its addresses.
+ *
+ * Every answer was made during the call, by the holder of a certificate of the
+ * cluster's CA for that address.  With nluns = 0 only the handshake is made.
+ *
+ * errors:  -ENOMEM; all other errors are reported per proxy
+ */
+int ctl_proxies_ask(const struct config *c, const char *const *luns,
+                    size_t nluns, struct ctl_proxy *proxies, size_t n);
+
+#endif
