@@ -2,7 +2,8 @@
 /* The control of make harm: an nbdkit plugin that treats a LUN as open-iscsi,
  * the SCSI disk driver and dm-multipath with queue_if_no_path do by default.
  *
- *   nbdkit nbdkit-plain-plugin.so target=IQN lun=N portal=A:3260 portal=B:3260
+ *   nbdkit nbdkit-plain-plugin.so target=IQN lun=N size=BYTES \
+ *     portal=A:3260 portal=B:3260
  *
  * It shares no code with detour.  One thread per path logs in, runs the path
  * checker and polls the socket; nbdkit's threads submit.  One lock guards all.
@@ -122,7 +123,7 @@ outcome_of(int status, const struct scsi_task *task)
     if (status == SCSI_STATUS_BUSY || status == SCSI_STATUS_TASK_SET_FULL ||
         status == SCSI_STATUS_TASK_ABORTED)
         return RETRY_BUSY;
-    if (status != SCSI_STATUS_CHECK_CONDITION)
+    if (status != SCSI_STATUS_CHECK_CONDITION || !task)
         return PATH_FAILED;
     switch (task->sense.key) {
     case SCSI_SENSE_NOT_READY:
@@ -277,7 +278,7 @@ send_locked(struct path *p, const struct request *r)
     while (!c.done)
         pthread_cond_wait(&changed, &lock);
     outcome = outcome_of(c.status, task);
-    if (outcome == DONE && r->buf && !r->write)
+    if (outcome == DONE && task && r->buf && !r->write)
         memcpy(r->buf, task->datain.data, (size_t)task->datain.size);
     scsi_free_scsi_task(task);
     return outcome;
@@ -309,14 +310,14 @@ try_path_locked(struct path *p, const struct request *r)
 static int
 run(const struct request *r)
 {
-    const unsigned all = (1u << npaths) - 1;
+    const unsigned all = (1u << PATHS) - 1;
     enum outcome outcome = PATH_FAILED;
     unsigned spent = 0;
 
     pthread_mutex_lock(&lock);
     while (outcome != DONE && outcome != TARGET_FAILED && spent != all) {
         unsigned usable = 0;
-        unsigned i = turn++ % npaths;
+        unsigned i = turn++ % PATHS;
 
         for (unsigned k = 0; k < npaths; k++)
             usable |= (unsigned)paths[k].active << k;
@@ -369,7 +370,7 @@ plain_after_fork(void)
         if (pthread_create(&thread, NULL, path_main, &paths[i]) != 0)
             return -1;
     }
-    return npaths > 0 && target ? 0 : -1;
+    return npaths == PATHS && target ? 0 : -1;
 }
 
 static void *
