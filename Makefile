@@ -197,6 +197,7 @@ help:
 	@echo 'make random     ten minutes of random faults (SEED=N, RANDOM_SECONDS=N)'
 	@echo 'make soak       the same: T=SECONDS, SEED=N'
 	@echo 'make harm       random faults beside a plain initiator (SEEDS=N, SEED=N)'
+	@echo 'make fuzz       libFuzzer on our parsers (T=SECONDS, F="NAME...")'
 	@echo 'make model      the fencing rules, searched by Spin; model-large: more'
 	@echo 'make ghosts     old writes that come out late, 50 rounds of each case'
 	@echo 'make asan tsan  the same under the sanitizers'

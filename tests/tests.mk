@@ -35,6 +35,15 @@ $(UNIT): $(LIBS) $(TOOL_LIBS)
 	  -Wl,--start-group $(LIBS) $(TOOL_LIBS) -Wl,--end-group \
 	  $(call pkg_libs,$(filter-out nbdkit,$(DEPS_all)) $(DEPS_tests))
 
+# A fuzz target is linked with libFuzzer, and with a test that replays its seeds.
+FUZZED    := $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
+$(FUZZED:%=$(BUILD)/tests/unit/test_fuzz_%): \
+	  $(BUILD)/tests/unit/test_fuzz_%: $(BUILD)/tests/fuzz/fuzz_%.o
+$(BUILD)/tests/fuzz/fuzz_%: $(BUILD)/tests/fuzz/fuzz_%.o $(LIBS)
+	$(call step,LD) $(LINK) -fsanitize=fuzzer -o $@ $< \
+	  -Wl,--start-group $(LIBS) -Wl,--end-group \
+	  $(call pkg_libs,$(filter-out nbdkit,$(DEPS_all)))
+
 $(BUILD)/tests/tools/%: $(BUILD)/tests/tools/%.o $(LIBS) $(TOOL_LIBS)
 	$(call step,LD) $(LINK) -o $@ $< \
 	  -Wl,--start-group $(LIBS) $(TOOL_LIBS) -Wl,--end-group \
@@ -158,6 +167,13 @@ harm: all $(TOOLS)
 	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
 	  HARM_KEEP=$(abspath $(BUILD))/harm tests/harm/harm $$(seq $(or $(SEED),1) \
 	  $$(($(or $(SEED),1) + $(or $(SEEDS),12) - 1)))
+
+# Each target for T= seconds, all side by side; F="NAME..." runs only those.
+.PHONY: fuzz
+fuzz:
+	@$(MAKE) BUILD=$(BUILD)/fuzz CC=clang SANITIZE=fuzzer-no-link,address,undefined \
+	  $(patsubst %,$(BUILD)/fuzz/tests/fuzz/fuzz_%,$(or $(F),$(FUZZED)))
+	@tests/fuzz/run $(BUILD)/fuzz $(or $(T),60) $(or $(F),$(FUZZED))
 
 # B="NAME..." runs those whose name holds one of the words.
 .PHONY: bench

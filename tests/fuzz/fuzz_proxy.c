@@ -2,13 +2,7 @@
 /* Fuzz entry for all that the proxy parses from peers: options before and
  * inside TLS, requests, export names and descriptions.
  *
- *   clang -g -O1 -fsanitize=fuzzer,address,undefined -I. -D_GNU_SOURCE \
- *     tests/fuzz/fuzz_proxy.c proxy/negotiate.c proxy/request.c \
- *     proxy/buffer.c common/export.c -o /tmp/fuzz_proxy
- *   /tmp/fuzz_proxy -max_len=20000 tests/fuzz/proxy
- *
- * The first byte of an input chooses the parser.  A wrong answer aborts, so
- * that the corpus is a test as well: tests/unit/test_fuzz_proxy.c.
+ * The first byte of an input chooses the parser.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -17,15 +11,7 @@
 #include "proxy/nbd.h"
 #include "proxy/negotiate.h"
 #include "proxy/request.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len);
-
-static void
-must(bool ok)
-{
-    if (!ok)
-        abort();
-}
+#include "tests/fuzz/fuzz.h"
 
 /* Whole replies and nothing else. */
 static void

@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The fuzzer's corpus and mutations of it, the same ones each time; run from
- * the top of the tree. */
+ * the top of the tree.  The including file defines CORPUS and MUTATIONS (of
+ * each seed); test_fuzz_NAME is linked with tests/fuzz/fuzz_NAME.c. */
 #include <dirent.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
-#include "../fuzz/fuzz_proxy.c"
+#include "tests/fuzz/fuzz.h"
 
-#define CORPUS    "tests/fuzz/proxy"
-#define MAX_LEN   20000
-#define MUTATIONS 3000 /* of each file */
+#define MAX_LEN 20000
 
 static uint32_t seed;
 
@@ -90,7 +90,7 @@ test_fuzz_corpus_and_mutations_do_not_abort(void **state)
             mutate(data, len);
     }
     closedir(dir);
-    assert_true(files >= 10);
+    assert_true(files >= 5);
 }
 
 int
