@@ -49,6 +49,7 @@ block_put(struct block *b)
         close(b->reaper_wake);
     if (b->watch_wake >= 0)
         close(b->watch_wake);
+    block_async_fini(b);
     pthread_cond_destroy(&b->worker_wanted);
     pthread_mutex_destroy(&b->worker_lock);
     pthread_cond_destroy(&b->moved);
@@ -342,8 +343,8 @@ prepare(struct block *b, const struct lun_options *opt)
     pthread_mutex_init(&b->worker_lock, NULL);
     wait_cond_init(&b->moved);
     wait_cond_init(&b->worker_wanted);
+    wait_cond_init(&b->submitter_wanted);
     b->refs = 1;
-    b->waiting_end = &b->waiting;
     b->lock_of_host = b->lock_of_process = (struct hostlock){{-1, -1}};
     b->reaper_epoll = b->reaper_wake = -1;
     b->watch_wake = -1;

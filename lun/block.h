@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The block backend's insides, shared by block*.c only.
  *
- * Threads.  Owners submit and reap on their queues.  Four kinds of threads
+ * Threads.  Owners submit and reap on their queues.  Five kinds of threads
  * belong to the backend; each may be stuck in the kernel for ever, so that
  * all are detached and hold a reference on struct block, which lun_destroy
  * leaves to them when they do not end in time:
@@ -10,6 +10,7 @@
  *   reaper   takes abandoned requests out of rings (block_reaper.c)
  *   workers  carry out what io_uring could only do in a kernel thread
  *            (block_worker.c)
+ *   submitter  starts reads and writes with Linux AIO (block_async.c)
  * Locks, in the order they are taken: queue, worker, block.
  *
  * Why workers.  A request that io_uring cannot start without waiting (flush,
@@ -19,7 +20,9 @@
  * io_uring/io-wq.c.  A caller's thread would be lost to a hung device.  So
  * reads and writes carry RWF_NOWAIT, and what comes back with -EAGAIN, like
  * all the others, is done by a thread of ours.  Where io_uring is forbidden,
- * all is. */
+ * all is.  The exception is an event loop's reads and writes on a device that
+ * refuses RWF_NOWAIT: block_async.c.  Nobody waits for such a thread to exit.
+ */
 #ifndef DETOUR_LUN_BLOCK_H
 #define DETOUR_LUN_BLOCK_H
 
@@ -45,6 +48,12 @@ struct block_slaves {
     char names[LUN_PATH_MAX][SYSFS_NAME_MAX];
 };
 
+/* Requests in order of arrival, linked by io.next; zeroed when empty. */
+struct block_list {
+    struct lun_io *first, *last;
+    unsigned n;
+};
+
 struct block {
     /* fixed after block_create */
     const struct lun_options *opt; /* not after block_destroy */
@@ -66,6 +75,8 @@ struct block {
     atomic_uint refs;
     atomic_uint inflight;
     atomic_uint generation; /* of device */
+    atomic_ulong aio;       /* the submitter's AIO context; 0: none */
+    atomic_uint aio_order;  /* orders submitter and reaper; value unused */
     /* written under lock, block_same.c */
     atomic_bool unsure; /* it may be another volume: nothing is to be sent */
     atomic_bool other;  /* it is another volume */
@@ -106,17 +117,20 @@ struct block {
     struct cut_off cut_off;          /* nexus is 0 */
 
     pthread_mutex_t worker_lock;
-    pthread_cond_t worker_wanted;
+    pthread_cond_t worker_wanted, submitter_wanted;
     /* guarded by worker_lock */
-    struct lun_io *waiting, **waiting_end;
-    unsigned nwaiting, workers, workers_idle;
+    struct block_list waiting; /* for a worker */
+    unsigned workers, workers_idle;
     bool worker_stop;
+    struct block_list capped; /* for the submitter */
+    unsigned shares;          /* of the cap, in use */
+    bool has_submitter;
 };
 
 enum block_where {
     BLOCK_OWNER,  /* not submitted, or reaped */
     BLOCK_RING,   /* in io_uring */
-    BLOCK_WORKER, /* with a worker, or waiting for one */
+    BLOCK_WORKER, /* with a worker or the submitter, or waiting for one */
     BLOCK_DONE,   /* in the queue's done list */
 };
 
@@ -125,6 +139,7 @@ struct block_request {
     struct block_queue *q;
     uint64_t done;          /* bytes read or written so far */
     struct device *device;  /* while with a worker */
+    unsigned shares;        /* of the cap, while it is in the kernel */
     enum block_where where; /* guarded by q->lock */
     atomic_bool abandoned;  /* written under q->lock */
 };
@@ -136,9 +151,12 @@ struct block_queue {
     atomic_bool dead; /* destroyed; written under lock */
     bool has_ring;    /* fixed; false: io_uring is forbidden here */
 
+    bool as_multipath; /* fixed: never use RWF_NOWAIT */
+
     /* owner only */
     unsigned unsent; /* requests in the ring that the kernel was not told of */
     int poll_fd;     /* -1: nobody asked for it */
+    bool limited;    /* the number of its kernel threads was set */
     bool lent;       /* others write to wake_fd, too */
 
     pthread_mutex_t lock;
@@ -146,6 +164,8 @@ struct block_queue {
     struct io_uring ring;
     struct device *device; /* registered in ring's slot 1; or NULL */
     unsigned generation;
+    bool slot_empty;         /* device is not registered yet */
+    unsigned in_async;       /* of in_ring: with IOSQE_ASYNC */
     bool woken;              /* wake_fd is readable */
     bool interrupted;        /* and no reap has ended for it yet */
     bool poll_armed;         /* a poll of wake_fd is in the ring */
@@ -163,6 +183,28 @@ static inline struct block_request *
 block_request(struct lun_io *io)
 {
     return (struct block_request *)io;
+}
+
+static inline void
+block_list_add(struct block_list *l, struct block_request *r)
+{
+    r->io.next = NULL;
+    *(l->first ? &l->last->next : &l->first) = &r->io;
+    l->last = &r->io;
+    l->n++;
+}
+
+/* block_list_take - remove the oldest request; NULL: there is none. */
+static inline struct block_request *
+block_list_take(struct block_list *l)
+{
+    struct lun_io *io = l->first;
+
+    if (io) {
+        l->first = io->next;
+        l->n--;
+    }
+    return block_request(io);
 }
 
 /* ---- block.c ----------------------------------------------------- */
@@ -226,7 +268,7 @@ uint64_t block_queue_drain_locked(struct block_queue *q,
 void block_queue_settle(struct block *b, struct lun_io *orphans,
                         uint64_t conflict);
 
-/* block_queue_returned - a worker is done with r; takes its reference. */
+/* block_queue_returned - a worker is done with r; takes its references. */
 void block_queue_returned(struct block_request *r, int error);
 void block_queue_put(struct block_queue *q);
 void block_queue_wake_locked(struct block_queue *q);
@@ -240,7 +282,7 @@ void block_queue_wake_locked(struct block_queue *q);
  */
 int block_worker_give(struct block *b, struct block_request *r);
 
-/* block_worker_take_back - all that wait for a worker, of queue q, or just r
+/* block_worker_take_back - all that wait for a thread, of queue q, or just r
  * when it is not NULL; linked by io.next. */
 struct lun_io *block_worker_take_back(struct block *b, struct block_queue *q,
                                       struct block_request *r);
@@ -248,6 +290,21 @@ struct lun_io *block_worker_take_back(struct block *b, struct block_queue *q,
 void block_worker_resume(struct block *b);
 /* block_worker_stop - idle workers end. */
 void block_worker_stop(struct block *b);
+
+/* ---- block_async.c ----------------------------------------------- */
+
+/* block_async_admit - may r go to the device now, without passing requests that
+ * wait at the cap?  With charge it then counts until block_async_release. */
+bool block_async_admit(struct block *b, struct block_request *r, bool charge);
+void block_async_release(struct block *b, struct block_request *r);
+
+/* block_async_give - as block_worker_give, for a read or write that starts when
+ * the cap allows it. */
+int block_async_give(struct block *b, struct block_request *r);
+
+/* block_async_collect - return what AIO has completed; reaper only. */
+void block_async_collect(struct block *b);
+void block_async_fini(struct block *b);
 
 /* ---- block_reaper.c ---------------------------------------------- */
 

@@ -29,6 +29,10 @@
 #define SLOTS        5
 #define DATA_WAKE    0 /* user_data of the poll on wake_fd */
 
+/* Kernel threads that submit for an owner.  One takes a whole batch for one
+ * wake-up; by default the kernel would start up to four for each CPU. */
+#define ASYNC_THREADS 1
+
 /* ---- life -------------------------------------------------------- */
 
 /* liburing maps and unmaps behind the thread sanitizer's back: to it, a ring
@@ -78,7 +82,7 @@ make_ring(struct block_queue *q)
 }
 
 /* Many systems forbid io_uring (kernel.io_uring_disabled, a container's system
- * call filter), or are too old: then the workers do it all, for more CPU time.
+ * call filter), or are too old: then our threads do it all, for more CPU time.
  * errors:  -errno: why not even they can */
 static int
 do_without_ring(struct block_queue *q, int why)
@@ -111,6 +115,7 @@ block_queue_create(void *opaque)
 {
     struct block *b = opaque;
     struct block_queue *q = calloc(1, sizeof *q);
+    const char *nowait = getenv(LUN_NOWAIT_VARIABLE);
     int err;
 
     if (!q)
@@ -118,6 +123,7 @@ block_queue_create(void *opaque)
     q->b = b;
     q->refs = 1;
     q->poll_fd = -1;
+    q->as_multipath = nowait && strcmp(nowait, "0") == 0;
     q->done_end = &q->done;
     err = make_waiting(q);
     if (err) {
@@ -167,6 +173,15 @@ free_list(struct lun_io *io)
         free_request(block_request(io));
         io = next;
     }
+}
+
+/* What cannot be sent now (out of memory in the kernel) is tried again each
+ * time the owner comes by. */
+static void
+send_unsent(struct block_queue *q)
+{
+    if (q->unsent > 0 && io_uring_submit(&q->ring) >= 0)
+        q->unsent = 0;
 }
 
 /* ---- telling the owner ------------------------------------------- */
@@ -227,6 +242,7 @@ block_queue_fd(void *opaque)
     struct block_queue *q = opaque;
     int fd;
 
+    send_unsent(q);
     if (q->poll_fd >= 0)
         return q->poll_fd;
     fd = epoll_create1(EPOLL_CLOEXEC);
@@ -287,7 +303,8 @@ done_locked(struct block_request *r, int error)
 }
 
 static int
-give_to_worker_locked(struct block_request *r)
+give_locked(struct block_request *r,
+            int (*give)(struct block *b, struct block_request *r))
 {
     struct block_queue *q = r->q;
     int err;
@@ -297,7 +314,7 @@ give_to_worker_locked(struct block_request *r)
     r->device = device_get(q->device);
     r->where = BLOCK_WORKER;
     q->refs++;
-    err = block_worker_give(q->b, r);
+    err = give(q->b, r);
     if (err) {
         q->refs--; /* not the last: the owner has one */
         device_put(r->device);
@@ -315,7 +332,9 @@ answer_locked(struct block_request *r, int res)
     bool again = false;
     int err = res;
 
-    if (res == -EAGAIN || res == -EINTR || res == -ECANCELED) {
+    /* -EBADF: the slot was emptied before a kernel thread came to the request
+     */
+    if (res == -EAGAIN || res == -EINTR || res == -ECANCELED || res == -EBADF) {
         again = true;
     } else if (res == -EOPNOTSUPP) {
         again = true;
@@ -332,7 +351,7 @@ answer_locked(struct block_request *r, int res)
         err = r->io.op == LUN_READ ? -EIO : -ENOSPC;
     }
     if (again) {
-        err = give_to_worker_locked(r);
+        err = give_locked(r, block_worker_give);
         if (!err)
             return 0;
     }
@@ -356,6 +375,8 @@ block_queue_drain_locked(struct block_queue *q, struct lun_io **orphans)
             continue;
         }
         q->in_ring--;
+        q->in_async -= r->shares > 0;
+        block_async_release(q->b, r);
         if (r->abandoned || q->dead) {
             if (r->abandoned)
                 q->given_up--;
@@ -391,6 +412,8 @@ block_queue_returned(struct block_request *r, int error)
     uint64_t conflict = 0;
     bool orphan;
 
+    device_put(r->device);
+    r->device = NULL;
     pthread_mutex_lock(&q->lock);
     orphan = r->abandoned || q->dead;
     if (!orphan) { /* the owner's from here on */
@@ -407,15 +430,6 @@ block_queue_returned(struct block_request *r, int error)
 
 /* ---- submitting -------------------------------------------------- */
 
-/* What cannot be sent now (out of memory in the kernel) is tried again each
- * time the owner comes by. */
-static void
-send_unsent(struct block_queue *q)
-{
-    if (q->unsent > 0 && io_uring_submit(&q->ring) >= 0)
-        q->unsent = 0;
-}
-
 static struct io_uring_sqe *
 get_sqe(struct block_queue *q)
 {
@@ -427,30 +441,37 @@ get_sqe(struct block_queue *q)
     return io_uring_get_sqe(&q->ring);
 }
 
-/* Make the ring's device the present one; errors: -ENOLINK. */
+/* Make the queue's device the present one; errors: -ENOLINK. */
 static int
 follow_device_locked(struct block_queue *q)
 {
     unsigned generation = q->b->generation;
-    struct device *d;
-    int fd;
+    int none = -1;
 
     if (q->device && q->generation == generation)
         return 0;
     /* what was meant for the old one must not reach the slot's new one
      * before it is known to be the same LUN */
     send_unsent(q);
-    d = block_device(q->b);
-    fd = d ? d->fd : -1;
-    if (q->has_ring &&
-        io_uring_register_files_update(&q->ring, SLOT_DEVICE, &fd, 1) < 0) {
-        device_put(d);
+    if (q->has_ring && !q->slot_empty &&
+        io_uring_register_files_update(&q->ring, SLOT_DEVICE, &none, 1) < 0)
         return -ENOLINK;
-    }
+    q->slot_empty = true;
     device_put(q->device);
-    q->device = d;
+    q->device = block_device(q->b);
     q->generation = generation;
-    return d ? 0 : -ENOLINK;
+    return q->device ? 0 : -ENOLINK;
+}
+
+/* A request with IOSQE_ASYNC looks the slot up only when a kernel thread comes
+ * to it.  So the slot stays empty while there is one for an earlier device. */
+static bool
+ring_is_ready_locked(struct block_queue *q)
+{
+    if (q->has_ring && q->slot_empty && q->in_async == 0)
+        q->slot_empty = io_uring_register_files_update(&q->ring, SLOT_DEVICE,
+                                                       &q->device->fd, 1) < 0;
+    return q->has_ring && !q->slot_empty;
 }
 
 static bool
@@ -467,15 +488,44 @@ put_in_ring_locked(struct block_queue *q, struct block_request *r)
     else
         io_uring_prep_write(sqe, SLOT_DEVICE, io->data, (unsigned)io->count,
                             io->offset);
-    sqe->flags |= IOSQE_FIXED_FILE;
-    sqe->rw_flags = RWF_NOWAIT;
+    sqe->flags |= IOSQE_FIXED_FILE | (r->shares ? IOSQE_ASYNC : 0);
+    sqe->rw_flags = r->shares ? 0 : RWF_NOWAIT;
     if (io->op == LUN_WRITE && (io->flags & LUN_FUA))
         sqe->rw_flags |= RWF_DSYNC;
     io_uring_sqe_set_data(sqe, r);
     r->where = BLOCK_RING;
     q->in_ring++;
+    q->in_async += r->shares > 0;
     q->unsent++;
     return true;
+}
+
+static void
+limit_kernel_threads(struct block_queue *q)
+{
+    unsigned most[2] = {ASYNC_THREADS, 0};
+
+    if (!q->limited) /* fails before Linux 5.15, which costs only CPU time */
+        io_uring_register_iowq_max_workers(&q->ring, most);
+    q->limited = true;
+}
+
+/* A read or write on a device that refuses RWF_NOWAIT. */
+static int
+start_capped_locked(struct block_queue *q, struct block_request *r)
+{
+    bool event_loop = q->lent || q->poll_fd >= 0;
+
+    if (!event_loop && block_async_admit(q->b, r, false))
+        return give_locked(r, block_worker_give);
+    if (event_loop && ring_is_ready_locked(q) &&
+        block_async_admit(q->b, r, true)) {
+        limit_kernel_threads(q);
+        if (put_in_ring_locked(q, r))
+            return 0;
+        block_async_release(q->b, r);
+    }
+    return give_locked(r, block_async_give);
 }
 
 static int
@@ -483,13 +533,20 @@ start_locked(struct block_queue *q, struct block_request *r)
 {
     bool moves = r->io.op == LUN_READ || r->io.op == LUN_WRITE;
     int err = follow_device_locked(q);
+    const struct device *d = q->device;
 
     if (err)
         return err;
-    if (moves && q->has_ring && !q->device->no_nowait && !q->b->unsure &&
-        put_in_ring_locked(q, r))
+    if (!moves || q->b->unsure)
+        return give_locked(r, block_worker_give);
+    /* File systems that refuse it (FUSE, tmpfs) complete no I/O in the
+     * background: they need a thread for each request. */
+    if (q->as_multipath || d->multipath ||
+        (!d->file && (d->no_nowait || !q->has_ring)))
+        return start_capped_locked(q, r);
+    if (!d->no_nowait && ring_is_ready_locked(q) && put_in_ring_locked(q, r))
         return 0;
-    return give_to_worker_locked(r);
+    return give_locked(r, block_worker_give);
 }
 
 void
@@ -497,6 +554,7 @@ block_submit(void *opaque, struct lun_io *io)
 {
     struct block_queue *q = opaque;
     struct block_request *r = block_request(io);
+    bool alone;
     int err;
 
     r->q = q;
@@ -510,10 +568,11 @@ block_submit(void *opaque, struct lun_io *io)
         done_locked(r, err);
         block_queue_wake_locked(q);
     }
+    alone = q->in_ring == 1;
     pthread_mutex_unlock(&q->lock);
     /* An owner that does not poll comes to block_reap next, which sends and
-     * waits in one system call. */
-    if (q->poll_fd >= 0)
+     * waits in one system call.  An idle device does not wait for a batch. */
+    if (q->poll_fd >= 0 && alone)
         send_unsent(q);
 }
 

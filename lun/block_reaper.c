@@ -92,6 +92,7 @@ take_over(struct block *b)
     bool lost;
 
     eventfd_read(b->reaper_wake, &n);
+    block_async_collect(b);
     for (q = EXCHANGED(&b->lock, b->handed_over, NULL); q; q = next) {
         next = q->next;
         pthread_mutex_lock(&q->lock);

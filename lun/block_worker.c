@@ -17,10 +17,10 @@
  * at once lately, BLOCK_WORKERS_MAX at most; when so many are stuck, further
  * requests wait, and are taken back unsent when they are abandoned.
  *
- * All I/O of a dm-multipath map comes here, since its target takes no
- * RWF_NOWAIT (no DM_TARGET_NOWAIT in drivers/md/dm-mpath.c).  A probe waits
- * with the others, and must: were it let past them while one path holds all
- * workers, the paths would look good, and the VMs would wait for the kernel
+ * On a dm-multipath map the reads and writes of owners that wait for one
+ * request at a time come here too (block_async.c has the others).  A probe
+ * waits with the others, and must: were it let past them while one path holds
+ * all workers, the paths would look good, and the VMs would wait for the kernel
  * instead of going on through a peer. */
 
 #define IDLE_MS 10000 /* then a worker ends */
@@ -179,44 +179,30 @@ carry_out(struct block_request *r)
 
 /* ---- the workers ------------------------------------------------- */
 
-static struct lun_io *
+static struct block_request *
 next_locked(struct block *b)
 {
     uint64_t deadline_ms = clock_ms() + IDLE_MS;
-    struct lun_io *io;
     bool more = true;
 
     b->workers_idle++;
-    while (!b->worker_stop && (b->unsure || (!b->waiting && more)))
+    while (!b->worker_stop && (b->unsure || (!b->waiting.first && more)))
         more = wait_cond(&b->worker_wanted, &b->worker_lock,
                          b->unsure ? CLOCK_NEVER : deadline_ms);
     b->workers_idle--;
-    io = b->waiting;
-    if (io) {
-        b->waiting = io->next;
-        b->nwaiting--;
-        if (!b->waiting)
-            b->waiting_end = &b->waiting;
-    }
-    return io;
+    return block_list_take(&b->waiting);
 }
 
 static void *
 work(void *opaque)
 {
     struct block *b = opaque;
-    struct lun_io *io;
+    struct block_request *r;
 
     pthread_mutex_lock(&b->worker_lock);
-    while ((io = next_locked(b))) {
-        struct block_request *r = block_request(io);
-        int err;
-
+    while ((r = next_locked(b))) {
         pthread_mutex_unlock(&b->worker_lock);
-        err = b->other ? -ENOLINK : carry_out(r);
-        device_put(r->device);
-        r->device = NULL;
-        block_queue_returned(r, err);
+        block_queue_returned(r, b->other ? -ENOLINK : carry_out(r));
         pthread_mutex_lock(&b->worker_lock);
     }
     b->workers--;
@@ -229,7 +215,7 @@ work(void *opaque)
 static bool
 provide_worker_locked(struct block *b)
 {
-    if (b->workers_idle > b->nwaiting) { /* not all of them spoken for */
+    if (b->workers_idle > b->waiting.n) { /* not all of them spoken for */
         pthread_cond_signal(&b->worker_wanted);
         return true;
     }
@@ -241,41 +227,37 @@ provide_worker_locked(struct block *b)
 int
 block_worker_give(struct block *b, struct block_request *r)
 {
-    int err = 0;
-
-    r->io.next = NULL;
     SCOPED_LOCK(&b->worker_lock);
-    if (provide_worker_locked(b)) {
-        *b->waiting_end = &r->io;
-        b->waiting_end = &r->io.next;
-        b->nwaiting++;
-    } else {
-        err = -EAGAIN;
-    }
-    return err;
+    if (!provide_worker_locked(b))
+        return -EAGAIN;
+    block_list_add(&b->waiting, r);
+    return 0;
+}
+
+static void
+take_back_from(struct block_list *list, const struct block_queue *q,
+               const struct block_request *r, struct block_list *taken)
+{
+    struct block_list kept = {0};
+    struct block_request *each;
+
+    while ((each = block_list_take(list)))
+        block_list_add(each->q == q && (!r || each == r) ? taken : &kept, each);
+    *list = kept;
 }
 
 struct lun_io *
 block_worker_take_back(struct block *b, struct block_queue *q,
                        struct block_request *r)
 {
-    struct lun_io *taken = NULL, **p = &b->waiting;
+    struct block_list taken = {0};
 
     SCOPED_LOCK(&b->worker_lock);
-    while (*p) {
-        struct lun_io *io = *p;
-
-        if (block_request(io)->q != q || (r && io != &r->io)) {
-            p = &io->next;
-            continue;
-        }
-        *p = io->next;
-        b->nwaiting--;
-        io->next = taken;
-        taken = io;
-    }
-    b->waiting_end = p;
-    return taken;
+    take_back_from(&b->waiting, q, r, &taken);
+    take_back_from(&b->capped, q, r, &taken);
+    if (b->capped.first) /* a smaller request may be the first now */
+        pthread_cond_signal(&b->submitter_wanted);
+    return taken.first;
 }
 
 void
@@ -290,5 +272,6 @@ block_worker_stop(struct block *b)
 {
     SCOPED_LOCK(&b->worker_lock);
     b->worker_stop = true;
+    pthread_cond_signal(&b->submitter_wanted);
     pthread_cond_broadcast(&b->worker_wanted);
 }

@@ -190,6 +190,10 @@ enum lun_op {
 #define LUN_FUA     1u /* on the medium before it is answered */
 #define LUN_NO_HOLE 2u /* LUN_ZERO must leave the range allocated */
 
+/* For benchmarks and tests: with this environment variable set to 0, files and
+ * disks are accessed in the same way as a multipath device. */
+#define LUN_NOWAIT_VARIABLE "DETOUR_NOWAIT"
+
 /* Buffers are aligned to this, enough for any O_DIRECT device. */
 #define LUN_BUFFER_ALIGN 4096
 
@@ -251,8 +255,8 @@ void lun_io_put(struct lun_io *io);
 
 /* lun_submit - start a request.
  *
- * It may leave with others at the owner's next lun_reap, as long as nobody
- * has asked for lun_queue_fd.
+ * It may leave with others at the owner's next lun_reap: so that comes before
+ * a poll of lun_queue_fd.
  *
  * Always takes the request: what is wrong with it (-EINVAL misaligned or too
  * large, -ENOSPC write past the end, -EROFS, -EBADE registration gone,
@@ -281,7 +285,10 @@ size_t lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
 
 /* lun_queue_fd - readable when lun_reap would find something.
  *
- * For poll(); never read from it.  Valid until the queue is destroyed. */
+ * For poll(); never read from it.  Valid until the queue is destroyed.
+ *
+ * This call and lun_queue_wake_fd mark the owner as an event loop.  A hung
+ * multipath device may keep its thread from exiting: never wait for that. */
 int lun_queue_fd(struct lun_queue *q);
 
 /* lun_queue_interrupt - make a lun_reap that waits return now.  One that

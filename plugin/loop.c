@@ -47,6 +47,7 @@ loop_create(struct router *r, unsigned limit_ms)
         free(l);
         return NULL;
     }
+    (void)lun_queue_wake_fd(l->queue); /* marks the queue as an event loop's */
     l->router = r;
     l->gate = router_gate(r);
     l->limit_ms = limit_ms;

@@ -41,6 +41,8 @@
 
 /* -D detour.log=1: debug lines too */
 NBDKIT_DLL_PUBLIC int detour_debug_log;
+/* -D detour.nowait=0: access a file or disk as if it were a multipath device */
+NBDKIT_DLL_PUBLIC int detour_debug_nowait = 1;
 
 /* fixed after config_complete, but for what reload() changes behind the door */
 static struct parameters parameters;
@@ -158,6 +160,8 @@ detour_get_ready(void)
 {
     log_init("nbdkit: detour",
              detour_debug_log ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO);
+    if (!detour_debug_nowait)
+        setenv(LUN_NOWAIT_VARIABLE, "0", 1);
     /* a command to run */
     return has_option("--run") ? try_to_start() : 0;
 }

@@ -64,7 +64,6 @@ static struct {
     bool serves, ended; /* there is a thread; it has nothing more to do */
     int begun;          /* how it began: 0, -errno; 1: not yet */
     int wake_fd;        /* the loop's; -1: it has none */
-    pthread_t thread;
     struct ublk_device device;
     atomic_int wish;
     /* the thread's own */
@@ -509,7 +508,6 @@ join_ended_locked(void)
 {
     if (!u.serves || !u.ended)
         return;
-    pthread_join(u.thread, NULL);
     free_slots();
     u.serves = false;
 }
@@ -527,7 +525,7 @@ start_locked(const struct ublk_device *d)
     u.lost = 0;
     u.ended = false;
     u.begun = 1;
-    e = thread_start(&u.thread, serve, NULL);
+    e = thread_start(NULL, serve, NULL); /* see lun_queue_fd */
     if (e < 0) {
         free_slots();
         return e;

@@ -612,7 +612,7 @@ serve(void *arg)
     join = server_leave(c->server, c, &before);
     conn_free(c, false);
     if (join)
-        pthread_join(before, NULL);
+        server_join(before);
     return NULL;
 }
 

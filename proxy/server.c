@@ -248,6 +248,17 @@ server_leave(struct server *s, struct conn *c, pthread_t *before)
 }
 
 void
+server_join(pthread_t thread)
+{
+    struct timespec until;
+
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_sec++;
+    if (pthread_timedjoin_np(thread, NULL, &until) != 0)
+        pthread_detach(thread);
+}
+
+void
 server_refused(struct server *s, const struct conn *c, const char *why)
 {
     unsigned withheld = 0;
@@ -347,6 +358,6 @@ server_stop(struct server *s, uint64_t deadline_ms)
     ended = s->nconns == 0;
     pthread_mutex_unlock(&s->lock);
     if (ended && s->any_last)
-        pthread_join(s->last, NULL);
+        server_join(s->last);
     return ended;
 }

@@ -118,6 +118,10 @@ void server_remove(struct server *s, struct conn *c);
  */
 bool server_leave(struct server *s, struct conn *c, pthread_t *before);
 
+/* server_join - wait a second at most for such a thread, which a hung device
+ * may keep from exiting (lun_queue_fd). */
+void server_join(pthread_t thread);
+
 /* server_refused - log why somebody was not let in, but not too often. */
 void server_refused(struct server *s, const struct conn *c, const char *why);
 

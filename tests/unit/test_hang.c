@@ -3,6 +3,7 @@
  * (requests go to workers) and below a loop device (they go to io_uring). */
 #include "tests/unit/lun_fixture.h"
 
+#include <dirent.h>
 #include <pthread.h>
 #include <sys/file.h>
 #include <sys/mount.h>
@@ -24,6 +25,23 @@ __tsan_default_options(void)
     return "die_after_fork=0";
 }
 #endif
+
+/* The device is accessed as a multipath device is, and by event loops. */
+static bool as_multipath;
+static unsigned writes_to_kill = 1;
+
+struct lun_queue *__real_lun_queue_create(struct lun *l);
+struct lun_queue *__wrap_lun_queue_create(struct lun *l);
+
+struct lun_queue *
+__wrap_lun_queue_create(struct lun *l)
+{
+    struct lun_queue *q = __real_lun_queue_create(l);
+
+    if (q && as_multipath)
+        lun_queue_fd(q);
+    return q;
+}
 
 /* ---- nobody is held up ------------------------------------------- */
 
@@ -272,6 +290,120 @@ test_unsent_writes_are_never_sent(void **state)
     assert_int_equal(lun_destroy(l, soon()), 0);
 }
 
+static unsigned
+count_threads(void)
+{
+    DIR *dir = opendir("/proc/self/task");
+    unsigned n = 0;
+
+    while (readdir(dir))
+        n++;
+    closedir(dir);
+    return n;
+}
+
+#define CAP  128
+#define MANY 400
+
+/* Every other block, so that the kernel merges none of them. */
+static void
+submit_many(struct lun_queue *q, struct lun_tally *t)
+{
+    for (unsigned i = 0; i < MANY; i++) {
+        struct lun_io *io = request(q, LUN_WRITE, i * 8192, 4096, 0x77);
+
+        io->tally = t;
+        lun_submit(q, io);
+    }
+}
+
+static unsigned
+count_written(void)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < MANY; i++)
+        n += byte_at(i * 8192) == 0x77;
+    return n;
+}
+
+static void
+test_many_requests_take_no_thread_each(void **state)
+{
+    struct lun *l = fixture_lun_on(device(true));
+    struct lun_queue *q = lun_queue_create(l);
+    unsigned before = count_threads();
+    struct lun_io *io;
+
+    (void)state;
+    tell("hold\n");
+    submit_many(q, NULL);
+    assert_int_equal(lun_reap(q, &io, 1, clock_ms() + 50), 0);
+    eventually(tell("held\n") > 0);
+    assert_true(count_threads() <= before + 3);
+    tell("go\n");
+    for (unsigned i = 0; i < MANY; i++) {
+        assert_int_equal(lun_reap(q, &io, 1, soon()), 1);
+        assert_int_equal(io->error, 0);
+        lun_io_put(io);
+    }
+    assert_true(count_threads() <= before + 3);
+    assert_int_equal(count_written(), MANY);
+    lun_queue_destroy(q);
+    assert_int_equal(lun_destroy(l, soon()), 0);
+}
+
+/* Nor is the request of another queue, which a probe is, let past them. */
+static void
+test_writes_over_the_cap_are_never_sent(void **state)
+{
+    struct lun *l = fixture_lun_on(device(true));
+    struct lun_queue *q = lun_queue_create(l);
+    struct lun_queue *other = __real_lun_queue_create(l);
+    struct lun_tally *t = lun_tally_create();
+    struct lun_io *io;
+    unsigned sent;
+
+    (void)state;
+    tell("hold\n");
+    submit_many(q, t);
+    assert_int_equal(lun_reap(q, &io, 1, clock_ms() + 50), 0);
+    eventually(tell("held\n") > 0);
+    assert_false(
+        lun_run(other, request(other, LUN_READ, 0, 4096, 0), clock_ms() + 50));
+    assert_int_equal(status_of(l).orphan_reads, 0);
+    lun_queue_destroy(q);
+    sent = status_of(l).orphans;
+    assert_in_range(sent, 1, CAP);
+    assert_int_equal(lun_tally_count(t), sent);
+    tell("go\n");
+    assert_true(lun_tally_wait(t, soon()));
+    assert_int_equal(count_written(), sent);
+    assert_int_equal(carry_out(other, LUN_READ, 0, 4096, 0), 0);
+    lun_queue_destroy(other);
+    lun_tally_put(t);
+    assert_int_equal(lun_destroy(l, soon()), 0);
+}
+
+static void
+test_error_of_the_device_reaches_the_owner(void **state)
+{
+    struct lun *l = fixture_lun_on(device(true));
+    struct lun_queue *q = lun_queue_create(l);
+    struct lun_io *io;
+
+    (void)state;
+    tell("hold\n");
+    lun_submit(q, request(q, LUN_WRITE, 0, 4096, 1));
+    eventually(lun_reap(q, &io, 1, clock_ms() + 1) == 0 && tell("held\n") == 1);
+    tell("fail 5\n");
+    assert_int_equal(lun_reap(q, &io, 1, soon()), 1);
+    assert_int_equal(io->error, -EIO);
+    lun_io_put(io);
+    lun_queue_destroy(q);
+    assert_int_equal(lun_destroy(l, soon()), 0);
+}
+
 static void
 test_zeroes_stop_when_abandoned(void **state)
 {
@@ -489,12 +621,8 @@ write_and_wait(const char *path, int told, int said)
     say(said);
     hear(told);
     q = lun_queue_create(l);
-    io = lun_io_get(q, 4096);
-    io->op = LUN_WRITE;
-    io->offset = 8192;
-    io->count = 4096;
-    memset(io->data, 0xAB, 4096);
-    lun_submit(q, io);
+    for (unsigned i = 0; i < writes_to_kill; i++)
+        lun_submit(q, request(q, LUN_WRITE, 8192 + i * 8192, 4096, 0xAB));
     say(said);
     for (;;)
         lun_reap(q, &io, 1, clock_ms() + 50);
@@ -583,6 +711,16 @@ test_lock_outlives_a_killed_process_loop(void **state)
     lock_outlives_a_killed_process(true);
 }
 
+/* With io_uring it also exits at once: kill_writer waits for that. */
+static void
+test_lock_outlives_a_process_killed_at_the_cap(void **state)
+{
+    (void)state;
+    writes_to_kill = CAP;
+    lock_outlives_a_killed_process(true);
+    writes_to_kill = 1;
+}
+
 /* As somebody may do with /run/detour. */
 static void
 empty_rundir(void)
@@ -648,9 +786,23 @@ test_successor_waits_for_its_predecessor_loop(void **state)
 static int
 setup(void **state)
 {
+    as_multipath = false;
+    unsetenv(LUN_NOWAIT_VARIABLE);
     no_ring_setup(state);
     return hang_setup(state);
 }
+
+static int
+setup_multipath(void **state)
+{
+    int err = setup(state);
+
+    as_multipath = true;
+    setenv(LUN_NOWAIT_VARIABLE, "0", 1);
+    return err;
+}
+
+#define multipath(f) no_ring_tests(f, setup_multipath, hang_teardown)
 
 #define test(f) no_ring_tests(f, setup, hang_teardown)
 
@@ -682,6 +834,16 @@ main(void)
         test(test_successor_waits_for_its_predecessor_file),
         test(test_successor_waits_though_the_locks_were_removed),
         test(test_successor_waits_for_its_predecessor_loop),
+        multipath(test_many_requests_take_no_thread_each),
+        multipath(test_writes_over_the_cap_are_never_sent),
+        multipath(test_error_of_the_device_reaches_the_owner),
+        multipath(test_abandoned_write_keeps_its_data_loop),
+        multipath(test_orphan_ends_while_its_owner_sleeps_loop),
+        multipath(test_owner_gets_what_it_did_not_abandon_loop),
+        multipath(test_lun_is_destroyed_in_time_loop),
+        multipath(test_thread_can_exit_loop),
+        multipath(test_lock_outlives_a_process_killed_at_the_cap),
+        multipath(test_successor_waits_for_its_predecessor_loop),
     };
 
     signal(SIGPIPE, SIG_IGN);

@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Reads and writes without a thread each, on devices that refuse RWF_NOWAIT.
+ *
+ * dm-multipath is such a device (no DM_TARGET_NOWAIT in drivers/md/dm-mpath.c).
+ * Submitting to it blocks while it has no free tag, so no owner of a queue may
+ * submit itself.  An event loop has a kernel thread do it (IOSQE_ASYNC,
+ * block_queue.c).  A process cannot exit while that thread is blocked, so the
+ * requests in the kernel are capped for each LUN, below the usual nr_requests
+ * of 256.
+ *
+ * Requests over the cap, and all of an event loop's where io_uring is disabled,
+ * wait here in order of arrival, and can still be taken back.  One thread
+ * submits them with Linux AIO, and the reaper collects them.  A process with
+ * AIO in flight keeps its descriptors, and so its locks, until that completes:
+ * exit_aio() comes before exit_files() in do_exit(), kernel/exit.c.
+ *
+ * Probes wait behind the other requests.  Otherwise the paths would look good
+ * while one hung path holds all that the cap allows. */
+#include <errno.h>
+#include <linux/aio_abi.h>
+#include <linux/fs.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "common/thread.h"
+#include "lun/block.h"
+
+#define SHARES     128U         /* in the kernel at once, for a LUN */
+#define SHARE_SIZE (256U << 10) /* the kernel may split what is larger */
+#define BATCH      32
+
+static unsigned
+shares_of(const struct lun_io *io)
+{
+    return (unsigned)((io->count + SHARE_SIZE - 1) / SHARE_SIZE);
+}
+
+static bool
+fits_locked(const struct block *b, const struct lun_io *io)
+{
+    return b->shares == 0 || b->shares + shares_of(io) <= SHARES;
+}
+
+static void
+charge_locked(struct block *b, struct block_request *r)
+{
+    r->shares = shares_of(&r->io);
+    b->shares += r->shares;
+}
+
+bool
+block_async_admit(struct block *b, struct block_request *r, bool charge)
+{
+    SCOPED_LOCK(&b->worker_lock);
+    if (b->capped.first || !fits_locked(b, &r->io))
+        return false;
+    if (charge)
+        charge_locked(b, r);
+    return true;
+}
+
+void
+block_async_release(struct block *b, struct block_request *r)
+{
+    if (r->shares == 0)
+        return;
+    SCOPED_LOCK(&b->worker_lock);
+    b->shares -= r->shares;
+    r->shares = 0;
+    if (b->capped.first)
+        pthread_cond_signal(&b->submitter_wanted);
+}
+
+/* A worker repeats the whole request, and finds out what is wrong with it. */
+static void
+pass_to_worker(struct block *b, struct block_request *r)
+{
+    int err;
+
+    block_async_release(b, r);
+    err = block_worker_give(b, r);
+    if (err)
+        block_queue_returned(r, err);
+}
+
+static struct iocb
+describe(const struct block *b, struct block_request *r)
+{
+    const struct lun_io *io = &r->io;
+    bool writes = io->op == LUN_WRITE;
+
+    return (struct iocb){
+        .aio_data = (uintptr_t)r,
+        .aio_lio_opcode = writes ? IOCB_CMD_PWRITE : IOCB_CMD_PREAD,
+        .aio_rw_flags = writes && (io->flags & LUN_FUA) ? RWF_DSYNC : 0,
+        .aio_fildes = (uint32_t)r->device->fd,
+        .aio_buf = (uintptr_t)io->data,
+        .aio_nbytes = io->count,
+        .aio_offset = (int64_t)io->offset,
+        .aio_flags = IOCB_FLAG_RESFD,
+        .aio_resfd = (uint32_t)b->reaper_wake,
+    };
+}
+
+/* Workers hold requests back while the device may be another volume. */
+static void
+submit(struct block *b, struct block_request **batch, long n)
+{
+    struct iocb blocks[BATCH], *list[BATCH];
+    long sent = 0;
+
+    for (long i = 0; i < n; i++) {
+        blocks[i] = describe(b, batch[i]);
+        list[i] = &blocks[i];
+    }
+    b->aio_order++;
+    if (b->aio && !b->unsure && !b->other)
+        sent = syscall(SYS_io_submit, (aio_context_t)b->aio, n, list);
+    for (long i = sent < 0 ? 0 : sent; i < n; i++)
+        pass_to_worker(b, batch[i]);
+}
+
+/* returns: 0 when the backend stops */
+static long
+take_batch(struct block *b, struct block_request **batch)
+{
+    long n = 0;
+
+    SCOPED_LOCK(&b->worker_lock);
+    for (;;) {
+        while (n < BATCH && b->capped.first &&
+               fits_locked(b, b->capped.first)) {
+            batch[n] = block_list_take(&b->capped);
+            charge_locked(b, batch[n++]);
+        }
+        if (n > 0 || b->worker_stop)
+            return n;
+        pthread_cond_wait(&b->submitter_wanted, &b->worker_lock);
+    }
+}
+
+static void *
+run_submitter(void *opaque)
+{
+    struct block *b = opaque;
+    struct block_request *batch[BATCH];
+    aio_context_t context = 0;
+    long n;
+
+    if (syscall(SYS_io_setup, SHARES, &context) == 0)
+        b->aio = context;
+    while ((n = take_batch(b, batch)) > 0)
+        submit(b, batch, n);
+    block_thread_end(b);
+    return NULL;
+}
+
+int
+block_async_give(struct block *b, struct block_request *r)
+{
+    SCOPED_LOCK(&b->worker_lock);
+    if (!b->has_submitter && block_thread(b, run_submitter) < 0)
+        return -EAGAIN;
+    b->has_submitter = true;
+    block_list_add(&b->capped, r);
+    pthread_cond_signal(&b->submitter_wanted);
+    return 0;
+}
+
+static void
+complete(struct block *b, const struct io_event *ev)
+{
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel's interface */
+    struct block_request *r = (struct block_request *)(uintptr_t)ev->data;
+    bool whole = ev->res == (int64_t)r->io.count;
+
+    if (!whole && (ev->res >= 0 || ev->res == -EAGAIN || ev->res == -EINTR)) {
+        pass_to_worker(b, r);
+        return;
+    }
+    block_async_release(b, r);
+    block_queue_returned(r, whole ? 0 : (int)ev->res);
+}
+
+void
+block_async_collect(struct block *b)
+{
+    struct io_event events[SHARES];
+    struct timespec now = {0};
+    long n = b->aio ? syscall(SYS_io_getevents, (aio_context_t)b->aio, 0L,
+                              (long)SHARES, events, &now)
+                    : 0;
+
+    /* The thread sanitizer does not see the order that the kernel ensures. */
+    if (n > 0)
+        b->aio_order++;
+    for (long i = 0; i < n; i++)
+        complete(b, &events[i]);
+}
+
+void
+block_async_fini(struct block *b)
+{
+    if (b->aio)
+        syscall(SYS_io_destroy, (aio_context_t)b->aio);
+    pthread_cond_destroy(&b->submitter_wanted);
+}
