@@ -62,6 +62,11 @@ void lun_changed(struct lun *l);
 void lun_keys_read(struct lun *l, const uint64_t *keys, size_t n,
                    uint64_t asked_ms);
 
+/* lun_unreaped - io has completed with io->error, and its owner has abandoned
+ * it.  If the LUN failed its flush, the failure is kept: the flush that was
+ * sent in its place may succeed.  Any thread, with or without a lock. */
+void lun_unreaped(struct lun *l, const struct lun_io *io);
+
 /* lun_op_writes - may the operation change what is on the LUN? */
 static inline bool
 lun_op_writes(enum lun_op op)

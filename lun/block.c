@@ -572,6 +572,8 @@ block_orphan_end(struct block *b, struct block_request *r)
 
     lun_tally_end(&r->io);
     pthread_mutex_lock(&b->lock);
+    if (b->lun)
+        lun_unreaped(b->lun, &r->io);
     if (lun_op_writes(r->io.op))
         b->orphans--;
     else

@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "lun/flushes.h"
 #include "lun/identity.h"
 #include "lun/quirk.h"
 #include "lun/reset.h"
@@ -23,7 +24,8 @@ struct args {
     int (*send)(int fd, struct args *a);
     char path[SYSFS_NAME_MAX]; /* below the device; "": the device itself */
     uint64_t own, victim;
-    bool patient; /* a path that does not answer is not left for the next */
+    bool patient;    /* a path that does not answer is not left for the next */
+    bool lost_write; /* sg_take_lost_write */
     struct block_slaves slaves;
     struct pr_block_state state;
     char statedir[PATH_MAX]; /* for who asks what was proven */
@@ -62,6 +64,7 @@ send_down(void *arg)
 
     if (a->path[0] && fd >= 0)
         close(fd);
+    a->lost_write |= sg_take_lost_write();
     return err;
 }
 
@@ -134,6 +137,8 @@ send_once(struct block *b, struct args *a, uint64_t deadline_ms)
               ? try_paths(b, a, &paths, deadline_ms)
               : run(b->jobs, send_down, a, deadline_ms);
     device_put(a->device);
+    if (a->lost_write)
+        flushes_lose(lun_flushes(b->lun), -EREMOTEIO);
     return err;
 }
 

@@ -420,6 +420,7 @@ block_queue_returned(struct block_request *r, int error)
         conflict = done_locked(r, error);
         block_queue_wake_locked(q);
     } else {
+        r->io.error = error;
         r->io.next = NULL;
         conflict = conflict_of(r, error);
     }
@@ -726,6 +727,7 @@ block_abandon(void *opaque, struct lun_io *io)
     pthread_mutex_lock(&q->lock);
     if (r->where == BLOCK_DONE) {
         forget_done_locked(q, io);
+        lun_unreaped(q->b->lun, io);
         io->next = NULL;
         mine = io;
     } else if (r->where == BLOCK_WORKER) {

@@ -30,7 +30,7 @@ flushes_join(struct flushes *f, struct flush_client *c)
     SCOPED_LOCK(&f->lock);
     if (c->connections++ == 0) {
         if (!c->owed)
-            c->heard = f->failures;
+            c->heard = f->failures - f->unheard;
         c->told = c->heard;
         c->owed = false;
     }
@@ -97,6 +97,35 @@ flushes_judge(struct flushes *f, int error)
         pthread_cond_broadcast(&f->judged);
 }
 
+void
+flushes_lose(struct flushes *f, int error)
+{
+    void (*notify)(void);
+    unsigned withheld;
+    bool say;
+
+    pthread_mutex_lock(&f->lock);
+    f->failures++;
+    f->error = error;
+    f->unheard = true;
+    notify = f->notify;
+    say = limit_allow(&f->lines, clock_ms(), &withheld);
+    pthread_mutex_unlock(&f->lock);
+    if (notify)
+        notify();
+    if (say)
+        log_error("lun %s: the array reports that an acknowledged write was "
+                  "lost; the next flush fails for every client",
+                  f->lun);
+}
+
+void
+flushes_watch(struct flushes *f, void (*notify)(void))
+{
+    SCOPED_LOCK(&f->lock);
+    f->notify = notify;
+}
+
 bool
 flushes_in_doubt(struct flushes *f)
 {
@@ -121,5 +150,6 @@ flushes_hear(struct flushes *f, struct flush_client *c, unsigned begun)
     if (c->told != f->failures || begun != f->failures)
         error = f->error;
     c->told = f->failures;
+    f->unheard &= error == 0;
     return error;
 }

@@ -23,9 +23,11 @@ struct flushes {
     pthread_mutex_t lock;
     pthread_cond_t judged;
     /* guarded by lock */
-    unsigned doubts;    /* failures that are not judged yet */
-    unsigned failures;  /* of the LUN's own, ever */
-    int error;          /* of the last one */
+    unsigned doubts;   /* failures that are not judged yet */
+    unsigned failures; /* of the LUN's own, ever */
+    int error;         /* of the last one */
+    bool unheard;      /* the last one has failed no client's flush yet */
+    void (*notify)(void);
     struct limit lines; /* in the log: a VM may flush again and again */
 };
 
@@ -45,9 +47,9 @@ void flushes_fini(struct flushes *f);
 
 /* flushes_join, flushes_leave - a connection of c begins, and ends.
  *
- * A newcomer hears of no failure that was before him; who comes back does, of
- * those that were before he left, and once more if he may not have got the
- * answer. */
+ * A newcomer hears of an earlier failure only if no client has yet; who comes
+ * back does, of those that were before he left, and once more if he may not
+ * have got the answer. */
 void flushes_join(struct flushes *f, struct flush_client *c);
 void flushes_leave(struct flushes *f, struct flush_client *c);
 
@@ -69,6 +71,18 @@ void flushes_doubt(struct flushes *f);
 /* flushes_judge - ends a flushes_doubt; error: the LUN's, which is logged, or
  * 0: the path's. */
 void flushes_judge(struct flushes *f, int error);
+
+/* flushes_lose - the LUN has reported lost writes, and not to a client's flush:
+ * by a deferred error, or to a flush that was abandoned.  Every client's next
+ * flush fails with error (-errno), on any route.
+ *
+ * threads: any
+ */
+void flushes_lose(struct flushes *f, int error);
+
+/* flushes_watch - have notify called after each flushes_lose, in its thread and
+ * without the lock of f.  It must not call into the LUN. */
+void flushes_watch(struct flushes *f, void (*notify)(void));
 
 /* flushes_in_doubt - must who has flushed well ask again before it says so? */
 bool flushes_in_doubt(struct flushes *f);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/log.h"
+#include "lun/flushes.h"
 #include "lun/iscsi_impl.h"
 
 #define CDB_FUA   0x08 /* byte 1 of READ and WRITE */
@@ -135,26 +136,19 @@ static void
 take_news(struct iscsi_path *p, const struct sense_verdict *v)
 {
     struct iscsi_lun *l = p->lun;
-    bool lost = v->news & SENSE_LOST;
-    unsigned withheld;
-    bool first;
 
     log_debug("lun %s: path %s: %s", l->opt->name, p->portal, v->text);
     if (v->news & SENSE_RESET)
         iscsi_path_doubt(p);
     if (v->news & SENSE_UNSURE)
         iscsi_same_doubt(p);
-    if (!(v->news & (SENSE_KEYS | SENSE_LOST)))
-        return;
-    pthread_mutex_lock(&l->lock);
-    first = lost && l->losses == l->losses_told;
-    l->losses += lost;
-    l->check_keys |= (v->news & SENSE_KEYS) != 0;
-    pthread_cond_broadcast(&l->changed);
-    pthread_mutex_unlock(&l->lock);
-    if (first && limit_allow(&p->complaints, clock_ms(), &withheld))
-        log_error("lun %s: path %s: %s; the next flush fails", l->opt->name,
-                  p->portal, v->text);
+    if (v->news & SENSE_LOST) {
+        l->losses++;
+        flushes_lose(lun_flushes(l->owner), -EREMOTEIO);
+    }
+    if (v->news & SENSE_KEYS)
+        LOCKED(&l->lock, l->check_keys = true;
+               pthread_cond_broadcast(&l->changed));
 }
 
 /* RFC 7143 11.4.7.2: a length of two bytes leads the sense data.  libiscsi's
@@ -203,7 +197,7 @@ needs_sync(const struct iscsi_lun *l, const struct iscsi_request *r)
 
 /* The cache was flushed.  If the target has lost acknowledged writes meanwhile,
  * a request that is to be durable begins anew, since it may be one of them;
- * what a LUN_FLUSH makes of it: iscsi_queue.c. */
+ * a LUN_FLUSH learns of it from flushes.h. */
 static void
 synced(struct iscsi_path *p, struct iscsi_request *r)
 {

@@ -348,7 +348,6 @@ struct iscsi_lun {
     bool check_keys;       /* for the keeper */
     unsigned strangers;    /* how often a path came to show another LUN */
     struct limit refusals; /* of registrations: they are tried for ever */
-    unsigned losses_told;  /* those before were an error for a flush */
     struct cut_off cut_off;
     bool no_abort; /* PREEMPT AND ABORT is of no use, and we said so */
     bool no_reset; /* the last LUN RESET was refused, and we said so */

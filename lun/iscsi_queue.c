@@ -102,20 +102,6 @@ iscsi_queue_submit(void *opaque, struct lun_io *io)
     }
 }
 
-/* A flush that went well says so only if the target has not lost before what it
- * had acknowledged.  One flush tells of it: the one that somebody takes. */
-static void
-tell_losses_locked(struct iscsi_lun *l, struct lun_io *io)
-{
-    unsigned losses = l->losses;
-
-    if (io->op != LUN_FLUSH || io->error != 0 || l->losses_told == losses)
-        return;
-    l->losses_told = losses;
-    io->error = -EREMOTEIO;
-    io->flush_failed = true;
-}
-
 /* Takes what is done; false: there was nothing and no interrupt. */
 static bool
 collect_locked(struct iscsi_queue *q, struct lun_io **ios, size_t max,
@@ -129,7 +115,6 @@ collect_locked(struct iscsi_queue *q, struct lun_io **ios, size_t max,
         TAILQ_REMOVE(&q->done, r, link);
         r->place = ISCSI_FREE;
         q->lun->inflight--;
-        tell_losses_locked(q->lun, &r->io);
         ios[(*n)++] = &r->io;
     }
     q->interrupted = false;
@@ -180,6 +165,8 @@ abandon_locked(struct iscsi_queue *q, struct iscsi_request *r)
         TAILQ_REMOVE(&l->held, r, link);
     if (r->place != ISCSI_DONE)
         lun_tally_end(&r->io);
+    else
+        lun_unreaped(l->owner, &r->io);
     l->inflight--;
     iscsi_queue_free(r);
 }

@@ -98,6 +98,7 @@ iscsi_route_finish_locked(struct iscsi_lun *l, struct iscsi_request *r,
     r->ghost = NULL;
     r->io.error = error;
     if (!q) {
+        lun_unreaped(l->owner, &r->io);
         if (lun_op_writes(r->io.op))
             l->abandoned_writes--;
         else

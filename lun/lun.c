@@ -15,6 +15,7 @@
 #include "lun/backend.h"
 #include "lun/buffers.h"
 #include "lun/key.h"
+#include "lun/error.h"
 #include "lun/flushes.h"
 #include "lun/identity.h"
 
@@ -140,6 +141,7 @@ struct lun *
 lun_create(const struct lun_options *opt)
 {
     struct lun *l = calloc(1, sizeof *l);
+    bool copied;
     void *b;
 
     if (!l)
@@ -149,10 +151,13 @@ lun_create(const struct lun_options *opt)
     l->backend = strncmp(opt->device, "iscsi://", 8) == 0 ? &lun_backend_iscsi
                                                           : &lun_backend_block;
     errno = ENOMEM;
-    b = copy_options(&l->opt, opt) ? l->backend->create(l, &l->opt) : NULL;
+    copied = copy_options(&l->opt, opt);
+    flushes_init(&l->flushes, l->opt.name);
+    b = copied ? l->backend->create(l, &l->opt) : NULL;
     if (!b) {
         int saved = errno;
 
+        flushes_fini(&l->flushes);
         free_options(&l->opt);
         pthread_mutex_destroy(&l->keys_lock);
         pthread_mutex_destroy(&l->lock);
@@ -160,7 +165,6 @@ lun_create(const struct lun_options *opt)
         errno = saved;
         return NULL;
     }
-    flushes_init(&l->flushes, l->opt.name);
     SCOPED_LOCK(&l->lock);
     l->b = b;
     renew_locked(l);
@@ -408,6 +412,13 @@ struct flushes *
 lun_flushes(struct lun *l)
 {
     return &l->flushes;
+}
+
+void
+lun_unreaped(struct lun *l, const struct lun_io *io)
+{
+    if (io->flush_failed && lun_error_class(io->error) == LUN_CLASS_LUN)
+        flushes_lose(&l->flushes, io->error);
 }
 
 int

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/ioctl.h>
 
+#include "lun/sense.h"
+
 /* Of <scsi/scsi.h>, which is missing the ones after 2004. */
 #define STATUS_CHECK_CONDITION      0x02
 #define STATUS_RESERVATION_CONFLICT 0x18
@@ -20,6 +22,8 @@
 
 #define COMMAND_TIMEOUT_MS 30000 /* the kernel's own for SCSI disks */
 #define UNIT_ATTENTIONS    5     /* one for each event; they come once each */
+
+static _Thread_local bool lost_write;
 
 /* Key of fixed (0x70, 0x71) or descriptor (0x72, 0x73) sense data: SPC-4 4.5.
  */
@@ -74,10 +78,21 @@ sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf, unsigned len)
         err = judge(&h, &key);
         if (!err)
             return (int)len - h.resid;
-        if (key != SENSE_UNIT_ATTENTION)
+        if (sense_judge_data(sense, h.sb_len_wr).news & SENSE_LOST)
+            lost_write = true; /* and this command was not carried out */
+        else if (key != SENSE_UNIT_ATTENTION)
             break;
     }
     return err;
+}
+
+bool
+sg_take_lost_write(void)
+{
+    bool lost = lost_write;
+
+    lost_write = false;
+    return lost;
 }
 
 int

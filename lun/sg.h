@@ -20,6 +20,11 @@
 int sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
             unsigned len);
 
+/* sg_take_lost_write - has a command of this thread met a deferred error since
+ * the last call?  It says that an acknowledged write was lost, and the array
+ * reports it once. */
+bool sg_take_lost_write(void);
+
 /* sg_inquire - standard INQUIRY data (SPC-4 6.6.2); errors as sg_read. */
 #define SG_INQUIRY_LEN 36
 int sg_inquire(int fd, uint8_t data[SG_INQUIRY_LEN]);

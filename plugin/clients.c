@@ -49,6 +49,18 @@ add_locked(int64_t pid)
     return c;
 }
 
+/* No request may follow a loss before the process ends, so it is saved now.
+ * During a reload it is a loss of the LUN that is being closed. */
+static void
+note_loss(void)
+{
+    pthread_mutex_lock(&lock);
+    for (struct client *c = first; c && !flushes; c = c->next)
+        c->owed = true;
+    pthread_mutex_unlock(&lock);
+    clients_save();
+}
+
 void
 clients_init(struct flushes *f, const char *file)
 {
@@ -58,6 +70,7 @@ clients_init(struct flushes *f, const char *file)
     pthread_mutex_lock(&lock);
     flushes = f;
     path = file;
+    flushes_watch(f, note_loss);
     while (in && fscanf(in, "%" SCNd64, &pid) == 1) {
         struct client *c = is_alive(pid) ? add_locked(pid) : NULL;
 
@@ -104,6 +117,7 @@ clients_join_lun(struct flushes *f)
 {
     SCOPED_LOCK(&lock);
     flushes = f;
+    flushes_watch(f, note_loss);
     /* The failure first, or it would be news to those who join before it. */
     for (struct client *c = first; c; c = c->next) {
         c->flushes = (struct flush_client){0};
@@ -119,6 +133,8 @@ void
 clients_fini(void)
 {
     SCOPED_LOCK(&lock);
+    if (flushes)
+        flushes_watch(flushes, NULL);
     flushes = NULL;
     forget_locked();
 }
@@ -187,7 +203,7 @@ write_locked(const char *file, unsigned *n)
     bool good = out != NULL;
 
     for (struct client *c = first; c && out; c = c->next)
-        if (flushes_owed(flushes, &c->flushes)) {
+        if (flushes ? flushes_owed(flushes, &c->flushes) : c->owed) {
             good = fprintf(out, "%" PRId64 "\n", c->pid) > 0 && good;
             ++*n;
         }

@@ -32,18 +32,19 @@ static struct {
     bool none;        /* knows no reservations at all */
     bool passes_read; /* the kernel has IOC_PR_READ_* */
     bool refuses_abort, refuses_reset;
-    bool nvme;           /* "register" is for hosts without a key, "replace" for
-                            the others; the old key tells which it is.  As in
-                            Linux's own target the only holder takes nobody's
-                            key away, and is told that it did */
-    bool by_hba;         /* disk1 and disk2 are ways from one port of ours, and
-                            the array has one key for that */
-    bool keeps_keys;     /* the same, of whatever type the reservation is */
-    bool lio;            /* says in INQUIRY that it is Linux's target */
-    bool lio_renamed;    /* that has another vendor's name */
-    bool stranger;       /* or is a target that nobody knows */
-    int reset_error;     /* 0: it works */
-    unsigned attentions; /* UNIT ATTENTIONs to come */
+    bool nvme;        /* "register" is for hosts without a key, "replace" for
+                         the others; the old key tells which it is.  As in
+                         Linux's own target the only holder takes nobody's
+                         key away, and is told that it did */
+    bool by_hba;      /* disk1 and disk2 are ways from one port of ours, and
+                         the array has one key for that */
+    bool keeps_keys;  /* the same, of whatever type the reservation is */
+    bool lio;         /* says in INQUIRY that it is Linux's target */
+    bool lio_renamed; /* that has another vendor's name */
+    bool stranger;    /* or is a target that nobody knows */
+    int reset_error;  /* 0: it works */
+    unsigned deferred_errors; /* to come, to PERSISTENT RESERVE IN */
+    unsigned attentions;      /* UNIT ATTENTIONs to come */
     bool hold_registers, hold_resets;
     unsigned dropped; /* this nexus has lost its session */
 
@@ -261,6 +262,14 @@ fake_sg_locked(struct sg_io_hdr *h)
         h->sb_len_wr = 18;
         h->sbp[0] = 0x70;
         h->sbp[2] = attention ? 6 : 5;
+        return 0;
+    }
+    if (fake.deferred_errors > 0) {
+        fake.deferred_errors--;
+        h->status = FAKE_CHECK;
+        h->sb_len_wr = 18;
+        h->sbp[0] = 0x71;
+        h->sbp[2] = 3;
         return 0;
     }
     fake.reserve_ins++;

@@ -3,6 +3,8 @@
  * with: judged by what is on the LUN. */
 #include "tests/unit/array_san.h"
 
+#include "lun/flushes.h"
+
 #include <stdatomic.h>
 
 #include "common/log.h"
@@ -130,10 +132,21 @@ test_zeroes_are_there_when_they_are_told(void **state)
 
 /* ---- what a flush makes durable ----------------------------------------- */
 
+/* As plugin and proxy answer a client's flush. */
 static int
 flush(struct host *h)
 {
-    return run_io(h, make_io(h, LUN_FLUSH, 0, 0));
+    struct flushes *f = lun_flushes(h->lun);
+    struct flush_client client = {0};
+    unsigned begun;
+    int err, heard;
+
+    flushes_join(f, &client);
+    begun = flushes_begin(f, &client);
+    err = run_io(h, make_io(h, LUN_FLUSH, 0, 0));
+    heard = flushes_hear(f, &client, begun);
+    flushes_leave(f, &client);
+    return err ? err : heard;
 }
 
 /* What the array answers to the first of two, which writes nothing.  "Flushed"
@@ -201,6 +214,27 @@ test_write_lost_from_the_cache_fails_the_next_flush(void **state)
     assert_int_equal(host_down(&h), 0);
 }
 
+/* The flush that is sent in its place succeeds. */
+static void
+test_failure_of_an_abandoned_flush_is_kept(void **state)
+{
+    struct host h;
+    struct lun_io *io;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    array_do("rule name=slow op=flush count=1 hold=after sense=3/0c/00");
+    io = make_io(&h, LUN_FLUSH, 0, 0);
+    lun_submit(h.q, io);
+    array_await_held("slow", 1);
+    lun_abandon(io);
+    array_do("release");
+    await(&h, st.inflight == 0);
+    assert_int_equal(flush(&h), -ENODATA);
+    assert_int_equal(flush(&h), 0);
+    assert_int_equal(host_down(&h), 0);
+}
+
 /* A VM may write and flush as often as it likes. */
 static void
 test_lost_writes_do_not_fill_the_log(void **state)
@@ -263,6 +297,7 @@ main(int argc, char **argv)
         array_test(test_flush_is_believed_only_when_it_was_done),
         array_test(test_flush_that_failed_once_is_an_error),
         array_test(test_write_lost_from_the_cache_fails_the_next_flush),
+        array_test(test_failure_of_an_abandoned_flush_is_kept),
         array_test(test_lost_writes_do_not_fill_the_log),
         array_test(test_partial_abort_leaves_no_ghost),
     };

@@ -8,6 +8,7 @@
 #include <sys/file.h>
 
 #include "lun/epoch.h"
+#include "lun/flushes.h"
 #include "lun/kept.h"
 #include "lun/key.h"
 #include "tests/unit/fake_pr.h"
@@ -245,6 +246,20 @@ test_unit_attentions_are_passed_over(void **state)
     assert_int_equal(lun_register(l, soon()), 0);
     fake.attentions = 3;
     assert_int_equal(lun_check_registration(l, soon()), 0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_deferred_error_to_read_keys_fails_the_next_flush(void **state)
+{
+    struct lun *l = registered(1);
+    struct flush_client client = {0};
+
+    (void)state;
+    flushes_join(lun_flushes(l), &client);
+    fake.deferred_errors = 1;
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    assert_true(flushes_owed(lun_flushes(l), &client));
     lun_destroy(l, soon());
 }
 
@@ -826,8 +841,8 @@ static void
 test_successor_keeps_the_lock_that_it_took(void **state)
 {
     struct lun_options opt = fixture_options(fixture_file("disk1", MIB));
-    int fd = open(fixture_path("vm1@test.lock"), O_RDWR | O_CREAT | O_CLOEXEC,
-                  0600);
+    int fd =
+        open(fixture_path("vm1@test.lock"), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     struct lun *l;
 
     (void)state;
@@ -976,6 +991,7 @@ main(void)
         test(test_foreign_reservation_is_busy),
         test(test_target_without_reservations),
         test(test_unit_attentions_are_passed_over),
+        test(test_deferred_error_to_read_keys_fails_the_next_flush),
         test(test_lost_reservation_is_made_again),
         test(test_unit_attentions_of_old_kernels_are_passed_over),
         test(test_register_given_up_is_an_orphan),
