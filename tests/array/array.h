@@ -79,6 +79,7 @@ struct talk {
     struct login login;
     struct nexus *nexus; /* NULL until the login, and in discovery */
     uint32_t expected_sn, status_sn;
+    uint64_t mute_ms; /* nothing is sent before */
 };
 
 struct reply {
@@ -92,9 +93,11 @@ struct reply {
 };
 
 enum stage {
-    STAGE_DATA,  /* not all that it writes is here */
-    STAGE_HELD,  /* before it is carried out */
-    STAGE_KNOWN, /* carried out, and not told */
+    STAGE_DATA,   /* not all that it writes is here */
+    STAGE_HELD,   /* before it is carried out */
+    STAGE_KNOWN,  /* carried out, and not told */
+    STAGE_QUEUED, /* not looked at: the LUN is being reset */
+    STAGE_TASK,   /* a task management function whose response is held */
 };
 
 struct command {
@@ -134,6 +137,7 @@ struct array {
     uint32_t by_hba;  /* one key for each initiator name */
     uint32_t by_port; /* one for each initiator port, on all target ports */
     uint32_t readonly;
+    uint64_t reset_ms[ARRAY_LUNS]; /* when a slow reset ends */
     struct rules rules;
     TAILQ_HEAD(nexus_list, nexus) nexuses;
     TAILQ_HEAD(talk_list, talk) talks;
@@ -173,6 +177,8 @@ void bytes_drop(struct bytes *b, size_t len);
 void talk_take(struct array *a, struct talk *t);
 /* talk_answer - tell the initiator how its command ended. */
 void talk_answer(const struct command *c);
+/* talk_answer_task - send the response of a task management function. */
+void talk_answer_task(struct talk *t, uint32_t tag, uint8_t response);
 /* talk_gone - the connection has ended: nobody waits for answers. */
 void talk_gone(struct array *a, struct talk *t);
 
@@ -189,8 +195,8 @@ unsigned command_release(struct array *a, const char *rule);
  * returns: when it was due, or the next one is
  */
 uint64_t command_release_due(struct array *a);
-/* command_task - a task management function; its response code. */
-uint8_t command_task(struct array *a, struct talk *t, const uint8_t *header);
+/* command_task - carry out a task management function and respond. */
+void command_task(struct array *a, struct talk *t, const uint8_t *header);
 
 /* Whose commands an abort is about, and what comes of them. */
 struct command_abort {

@@ -104,7 +104,7 @@ command_attention(struct array *a, struct nexus *n, unsigned lun, uint16_t code)
         attend(n, lun, code);
     else
         TAILQ_FOREACH(each, &a->nexuses, link)
-    attend(each, lun, code);
+            attend(each, lun, code);
 }
 
 /* SPC-4 5.14: these are answered, and clear nothing. */
@@ -142,8 +142,7 @@ command_who(const struct array *a, const struct nexus *n)
 
     if (!a->by_hba && !a->by_port)
         return n->id;
-    TAILQ_FOREACH(first, &a->nexuses, link)
-    {
+    TAILQ_FOREACH(first, &a->nexuses, link) {
         if (strcmp(first->initiator, n->initiator) == 0 &&
             (a->by_hba || memcmp(first->isid, n->isid, sizeof(n->isid)) == 0))
             break;
@@ -219,6 +218,12 @@ command_ready(struct array *a, struct command *c)
     const struct volume *v;
     const struct rule *rule;
 
+    if (c->lun < ARRAY_LUNS && a->reset_ms[c->lun] > clock_ms()) {
+        c->stage = STAGE_QUEUED;
+        c->due_ms = a->reset_ms[c->lun];
+        return;
+    }
+    c->due_ms = CLOCK_NEVER;
     enter(a, c);
     if (!ignores_attention(c->cdb) && take_attention(c)) {
         tell(a, c);
@@ -248,10 +253,17 @@ static void
 let_go(struct array *a, struct command *c)
 {
     c->answer.hold = RULE_HOLD_NOT;
-    if (c->stage == STAGE_HELD)
+    if (c->stage == STAGE_QUEUED) {
+        command_ready(a, c);
+    } else if (c->stage == STAGE_HELD) {
         carry_out(a, c);
-    else
+    } else if (c->stage == STAGE_KNOWN) {
         tell(a, c);
+    } else {
+        if (c->talk)
+            talk_answer_task(c->talk, c->tag, c->reply.status);
+        command_free(a, c);
+    }
 }
 
 /* The next one that is held for its time; NULL: none. */
@@ -263,10 +275,10 @@ next_due(struct array *a, uint64_t *due_ms)
 
     *due_ms = CLOCK_NEVER;
     TAILQ_FOREACH(c, &a->commands, link)
-    if (c->stage != STAGE_DATA && c->due_ms < *due_ms) {
-        next = c;
-        *due_ms = c->due_ms;
-    }
+        if (c->stage != STAGE_DATA && c->due_ms < *due_ms) {
+            next = c;
+            *due_ms = c->due_ms;
+        }
     return next;
 }
 
@@ -305,7 +317,8 @@ command_release(struct array *a, const char *rule)
 static bool
 is_meant(const struct command *c, const struct command_abort *what)
 {
-    return c->lun == what->lun && (!what->of || c->nexus == what->of) &&
+    return c->stage != STAGE_TASK && c->lun == what->lun &&
+           (!what->of || c->nexus == what->of) &&
            (!what->tag || c->tag == *what->tag);
 }
 
@@ -325,7 +338,8 @@ abort_one(struct array *a, struct command *c, const struct command_abort *what)
         rule_answer_init(&told.answer);
         talk_answer(&told);
     }
-    note(a, c, "aborted");
+    if (c->stage != STAGE_QUEUED)
+        note(a, c, "aborted");
     if (what->how == RULE_ABORT_LATE)
         c->talk = NULL; /* and lands when it is released */
     else
@@ -346,8 +360,29 @@ command_abort(struct array *a, const struct command_abort *what)
     }
 }
 
+/* Sends the response of a task management function, or holds it. */
+static void
+respond(struct array *a, struct talk *t, const uint8_t *header,
+        const struct rule *rule, uint8_t response)
+{
+    uint32_t tag = scsi_get_uint32(&header[16]);
+    struct command *c =
+        rule && rule_holds_by_op(rule) ? command_create(a, t, 0) : NULL;
+
+    if (!c) {
+        talk_answer_task(t, tag, response);
+        return;
+    }
+    c->stage = STAGE_TASK;
+    c->tag = tag;
+    c->reply.status = response;
+    memcpy(c->rule, rule->name, sizeof(c->rule));
+    if (rule->answer.hold_ms > 0)
+        c->due_ms = clock_ms() + (uint64_t)rule->answer.hold_ms;
+}
+
 /* RFC 7143, 11.5.1 and 11.6.1. */
-uint8_t
+void
 command_task(struct array *a, struct talk *t, const uint8_t *header)
 {
     enum {
@@ -382,17 +417,22 @@ command_task(struct array *a, struct talk *t, const uint8_t *header)
     if (rule && rule->answer.response >= 0)
         response = (uint8_t)rule->answer.response;
     enter(a, &noted);
-    note(a, &noted, response == COMPLETE ? "task done" : "task refused");
-    if (response != COMPLETE || (rule && rule->answer.carry_out == 0))
-        return response;
+    if (function == ABORT_TASK || function == ABORT_TASK_SET) {
+        what.of = t->nexus;
+        note(a, &noted, response == COMPLETE ? "abort done" : "abort refused");
+    } else {
+        note(a, &noted, response == COMPLETE ? "task done" : "task refused");
+    }
     if (rule)
         what.how = (enum rule_abort)rule->answer.abort;
     if (function == ABORT_TASK)
         what.tag = &tag;
-    if (function == ABORT_TASK || function == ABORT_TASK_SET)
-        what.of = t->nexus;
-    command_abort(a, &what);
-    if (function == RESET)
-        command_attention(a, NULL, e.lun, RESET_OCCURRED);
-    return COMPLETE;
+    if (response == COMPLETE && !(rule && rule->answer.carry_out == 0)) {
+        command_abort(a, &what);
+        if (function == RESET)
+            command_attention(a, NULL, e.lun, RESET_OCCURRED);
+        if (function == RESET && rule && rule_holds_by_op(rule))
+            a->reset_ms[e.lun] = clock_ms() + (uint64_t)rule->answer.hold_ms;
+    }
+    respond(a, t, header, rule, response);
 }

@@ -30,6 +30,7 @@ static const struct {
     {"pr-out", {0x5F, NO_OP, NO_OP, NO_OP}},
     {"reserve", {0x16, NO_OP, NO_OP, NO_OP}},
     {"reset", {RULE_OP_TASK + 5, NO_OP, NO_OP, NO_OP}},
+    {"abort", {RULE_OP_TASK + 1, RULE_OP_TASK + 2, NO_OP, NO_OP}},
     {"login", {RULE_OP_LOGIN, NO_OP, NO_OP, NO_OP}},
 };
 
@@ -328,6 +329,12 @@ rules_match(struct rules *rules, const struct rule_event *e)
         return r;
     }
     return NULL;
+}
+
+bool
+rule_holds_by_op(const struct rule *r)
+{
+    return r->ops[0] != NO_OP && r->answer.hold != RULE_HOLD_NOT;
 }
 
 void

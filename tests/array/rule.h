@@ -6,7 +6,8 @@
  *
  *   op=NAME           read, write, flush, same, unmap, pr-in, pr-out, ...: see
  *                     rule.c; or an opcode, such as 8a; reset is the task
- *                     management function LOGICAL UNIT RESET; login is a login
+ *                     management function LOGICAL UNIT RESET, abort are ABORT
+ *                     TASK and ABORT TASK SET; login is a login
  *   sa=N              service action, hexadecimal
  *   lba=FIRST[-LAST]  touches one of these blocks
  *   initiator=GLOB    the initiator's name
@@ -33,6 +34,9 @@
  * to: with initiator=, a host that sees another one hold=before|after it stays
  * in the array until it is released: before it is carried out, or before that
  * is told for=MS            with hold: it is released by itself after so long
+ *                     With op=login, op=reset or op=abort the response is held;
+ *                     a login needs for=.  While a reset is held with for=, all
+ *                     commands of the LUN wait.
  *   abort=HOW         what an abort among its effects does: all; none; holder:
  *                     only commands of the reservation's holder; late: they are
  *                     told as aborted, and land when they are released
@@ -128,6 +132,10 @@ unsigned rules_forget(struct rules *rules, const char *name);
 
 /* rules_match - the first rule that fits, which is counted; NULL: none. */
 const struct rule *rules_match(struct rules *rules, const struct rule_event *e);
+
+/* rule_holds_by_op - does it hold, and name an op?  Only such a rule holds a
+ * login or a task management function. */
+bool rule_holds_by_op(const struct rule *r);
 
 /* rule_patch - put the bytes where they belong, as far as len allows. */
 void rule_patch(const struct rule_patch *p, uint8_t *buf, size_t len);

@@ -280,7 +280,7 @@ transmit(struct talk *t)
 
 /* Listeners first, then the connections in their order. */
 static nfds_t
-gather(const struct array *a, struct pollfd *fds)
+gather(const struct array *a, struct pollfd *fds, uint64_t *due_ms)
 {
     const struct talk *t;
     nfds_t n = 0;
@@ -288,14 +288,17 @@ gather(const struct array *a, struct pollfd *fds)
     fds[n++] = (struct pollfd){a->control_fd, POLLIN, 0};
     for (unsigned i = 0; i < a->nports; i++)
         fds[n++] = (struct pollfd){a->ports[i].fd, POLLIN, 0};
-    TAILQ_FOREACH(t, &a->talks, link)
-    {
+    TAILQ_FOREACH(t, &a->talks, link) {
         bool full = t->out.len > BACKLOG || t->phase == PHASE_CLOSING;
+        bool mute = t->mute_ms > clock_ms();
 
+        if (mute && t->mute_ms < *due_ms)
+            *due_ms = t->mute_ms;
         if (n < ARRAY_PORTS + TALKS)
             fds[n++] = (struct pollfd){
                 t->fd,
-                (short)((full ? 0 : POLLIN) | (t->out.len > 0 ? POLLOUT : 0)),
+                (short)((full ? 0 : POLLIN) |
+                        (t->out.len > 0 && !mute ? POLLOUT : 0)),
                 0};
     }
     return n;
@@ -316,7 +319,8 @@ serve_talks(struct array *a, const struct pollfd *fds, nfds_t n)
     while (t) {
         struct talk *next = TAILQ_NEXT(t, link);
 
-        if (t->out.len > 0 && t->phase != PHASE_DEAD)
+        if (t->out.len > 0 && t->phase != PHASE_DEAD &&
+            t->mute_ms <= clock_ms())
             transmit(t);
         if (is_over(t))
             end_talk(a, t);
@@ -335,8 +339,8 @@ array_run(struct array *a, const volatile int *stop)
         nfds_t listeners = 1 + a->nports;
 
         uint64_t due_ms = command_release_due(a);
+        nfds_t n = gather(a, fds, &due_ms);
         int left_ms = clock_left_ms(due_ms, clock_ms());
-        nfds_t n = gather(a, fds);
         struct timespec left = {left_ms / 1000, left_ms % 1000 * 1000000L};
 
         if (ppoll(fds, n, left_ms < 0 ? NULL : &left, &unblocked) < 0) {

@@ -8,6 +8,7 @@
 #include <iscsi/iscsi.h>
 #include <iscsi/scsi-lowlevel.h>
 
+#include "common/clock.h"
 #include "tests/array/array.h"
 
 #define WINDOW 256u /* commands that an initiator may have under way */
@@ -195,8 +196,8 @@ take_data_out(struct array *a, struct talk *t, const struct pdu *p)
     struct command *c;
 
     TAILQ_FOREACH(c, &a->commands, link)
-    if (c->talk == t && c->tag == tag && c->stage == STAGE_DATA)
-        return take_data(a, c, p, scsi_get_uint32(&p->header[40]));
+        if (c->talk == t && c->tag == tag && c->stage == STAGE_DATA)
+            return take_data(a, c, p, scsi_get_uint32(&p->header[40]));
     return true; /* of a command that was aborted */
 }
 
@@ -219,12 +220,10 @@ take_nop(struct talk *t, const struct pdu *p)
         memcpy(h + PDU_HEADER, p->data, p->len);
 }
 
-static void
-take_task(struct array *a, struct talk *t, const struct pdu *p)
+void
+talk_answer_task(struct talk *t, uint32_t tag, uint8_t response)
 {
-    uint8_t response = command_task(a, t, p->header);
-    uint8_t *h =
-        put_pdu(t, PDU_TASK_RESPONSE, scsi_get_uint32(&p->header[16]), 0);
+    uint8_t *h = put_pdu(t, PDU_TASK_RESPONSE, tag, 0);
 
     if (!h)
         return;
@@ -306,9 +305,9 @@ find_nexus(struct array *a, struct talk *t, const uint8_t *isid)
     struct nexus *n;
 
     TAILQ_FOREACH(n, &a->nexuses, link)
-    if (n->port == t->port && memcmp(n->isid, isid, 6) == 0 &&
-        strcmp(n->initiator, t->login.initiator) == 0)
-        break;
+        if (n->port == t->port && memcmp(n->isid, isid, 6) == 0 &&
+            strcmp(n->initiator, t->login.initiator) == 0)
+            break;
     if (n) {
         if (n->talk)
             n->talk->phase = PHASE_DEAD;
@@ -355,6 +354,8 @@ judge_login(struct array *a, struct talk *t, struct pdu_text *answers)
     if (strcmp(t->login.target, port->target) != 0)
         return NOT_FOUND;
     rule = rules_match(&a->rules, &e);
+    if (rule && rule_holds_by_op(rule))
+        t->mute_ms = clock_ms() + (uint64_t)rule->answer.hold_ms;
     if (!rule || rule->answer.response < 0)
         return SUCCESS;
     if (rule->answer.address[0] != '\0')
@@ -435,7 +436,7 @@ take(struct array *a, struct talk *t, const struct pdu *p)
         return true;
     case PDU_TASK:
         if (t->nexus)
-            take_task(a, t, p);
+            command_task(a, t, p->header);
         return t->nexus;
     case PDU_TEXT:
         take_text(a, t, p);
