@@ -21,6 +21,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/extent.h"
+
 struct lun;
 struct lun_queue;
 struct lun_tally;
@@ -344,11 +346,6 @@ bool lun_tally_wait(struct lun_tally *t, uint64_t deadline_ms);
 unsigned lun_tally_count(struct lun_tally *t);
 
 /* ---- block status ------------------------------------------------------ */
-
-struct lun_extent {
-    uint64_t count; /* bytes */
-    bool hole;      /* not allocated; always reads as zeroes as well */
-};
 
 /* lun_extents - which parts of a range are allocated.
  *

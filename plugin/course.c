@@ -48,12 +48,6 @@ course_begin(struct course *c, enum lun_op op, unsigned flags, uint64_t offset,
         .op = op, .flags = flags, .offset = offset, .count = count};
 }
 
-bool
-course_flush_lost(int e)
-{
-    return e < 0 && e != -ENOTCONN && e != -ESHUTDOWN && e != -ENOMEM;
-}
-
 static void
 leave(struct course *c, struct course_step *s, bool dirty)
 {
@@ -214,7 +208,7 @@ hear_peer(struct course *c, struct course_step *s,
         c->state = COURSE_LOOK;
         return;
     }
-    c->lost = c->op == LUN_FLUSH && course_flush_lost(ev->error);
+    c->lost = c->op == LUN_FLUSH && route_flush_lost(ev->error);
     judge_peer(c, s, ev->error, ev->sent);
 }
 
@@ -249,7 +243,7 @@ looked(struct course *c, struct course_step *s, int found)
         judge_flush(c, s, c->doubted, found);
         return;
     }
-    c->lost = course_flush_lost(found);
+    c->lost = route_flush_lost(found);
     judge_peer(c, s, c->doubted, true);
 }
 

@@ -91,8 +91,4 @@ void course_begin(struct course *c, enum lun_op op, unsigned flags,
 /* course_next - what ev means for c, whose state is the next one then. */
 struct course_step course_next(struct course *c, const struct course_event *ev);
 
-/* course_flush_lost - what a peer's session answered a flush: has the LUN
- * failed it? */
-bool course_flush_lost(int e);
-
 #endif

@@ -24,7 +24,6 @@
 #include "common/point.h"
 #include "common/thread.h"
 #include "lun/flushes.h"
-#include "plugin/course.h"
 #include "plugin/router_impl.h"
 
 #define CLOSING_MS 1000 /* for what is under way, once we are told to end */
@@ -56,7 +55,7 @@ hear_last_flush(struct link_call *c, int e, bool sent)
         (struct router *)((char *)c - offsetof(struct router, last_flush));
 
     (void)sent;
-    flushes_judge(lun_flushes(r->lun), course_flush_lost(e) ? e : 0);
+    flushes_judge(lun_flushes(r->lun), route_flush_lost(e) ? e : 0);
     atomic_store(&r->parted, true);
     router_poke(r);
 }

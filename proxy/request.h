@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lun/lun.h"
+#include "common/extent.h"
 
 /* A write with more payload than this ends the connection. */
 #define REQUEST_PAYLOAD_MAX (64u << 20)
@@ -29,10 +29,6 @@ struct request_export {
     uint16_t flags; /* NBD_FLAG_*, as told to the client */
     bool structured, base_allocation;
 };
-
-/* request_export_init - what can be granted of a LUN; no structured replies
- * and no contexts yet. */
-void request_export_init(struct request_export *x, const struct lun_status *st);
 
 /* request_parse - NBD_REQUEST_SIZE bytes at p.
  *

@@ -12,12 +12,12 @@
 
 #include "common/clock.h"
 #include "common/export.h"
-#include "health/ctl/check.h"
-#include "health/control/ctl_client.h"
-#include "health/ctl/ctl_cluster.h"
-#include "health/judge/fields.h"
 #include "common/link.h"
 #include "common/tlsdir.h"
+#include "health/control/ctl_client.h"
+#include "health/control/origin.h"
+#include "health/ctl/check.h"
+#include "health/judge/fields.h"
 
 #define CONNECT_MS 5000
 /* Seconds; the second is how far a new certificate is dated back. */

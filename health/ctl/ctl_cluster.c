@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "health/control/ctl_client.h"
+#include "health/control/origin.h"
 #include "health/ctl/ctl_colour.h"
 #include "health/ctl/ctl_print.h"
 #include "health/judge/fields.h"
@@ -12,30 +13,6 @@
 #define WIDTH_MAX 64
 
 /* ---- asking -------------------------------------------------------------- */
-
-/* Who listens on all addresses is asked at one that a certificate names. */
-static const char *
-reachable(const struct config *c, const char *address)
-{
-    bool v6 = strcmp(address, "::") == 0;
-
-    if (!v6 && strcmp(address, "0.0.0.0") != 0)
-        return address;
-    for (size_t i = 0; i < c->self->naddresses; i++)
-        if (!strchr(c->self->addresses[i], ':') == !v6)
-            return c->self->addresses[i];
-    return v6 ? "::1" : "127.0.0.1";
-}
-
-void
-ctl_origin(const struct config *c, const char *address, char *to, size_t room)
-{
-    const char *at = reachable(c, address);
-    bool v6 = strchr(at, ':');
-
-    snprintf(to, room, "%s://%s%s%s:%u", c->health.cert ? "https" : "http",
-             v6 ? "[" : "", at, v6 ? "]" : "", c->health.at.port);
-}
 
 static json_t *
 ask_at(const struct config *c, const char *host, const char *address,

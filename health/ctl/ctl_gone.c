@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "health/ctl/ctl_cluster.h"
+#include "health/control/origin.h"
 #include "health/ctl/ctl_off.h"
 #include "health/ctl/ctl_print.h"
 #include "health/ctl/ctl_proxies.h"

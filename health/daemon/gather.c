@@ -18,7 +18,7 @@
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "health/control/ctl_client.h"
-#include "health/ctl/ctl_cluster.h"
+#include "health/control/origin.h"
 #include "health/judge/fields.h"
 #include "lun/hostlock.h"
 

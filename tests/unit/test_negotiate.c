@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "lun/nbd_export.h"
 #include "proxy/nbd.h"
 #include "proxy/negotiate.h"
 #include "proxy/request.h"
