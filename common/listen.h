@@ -8,7 +8,7 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 /* listen_open - one socket for each address of h, on its port.
  *

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/config_secret.h"
+#include "common/config/config_secret.h"
 #include "common/log.h"
 #include "common/thread.h"
 #include "lun/iscsi_impl.h"

@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/config_text.h"
+#include "common/config/config_text.h"
 #include "common/log.h"
 
 #define HEAD "# What detourctl prove found; the other hosts want a copy.\n"

@@ -2,8 +2,8 @@
 /* What an NBD server can offer of a LUN. */
 #include "lun/nbd_export.h"
 
-#include "common/export.h"
-#include "proxy/nbd.h"
+#include "common/link/export.h"
+#include "common/nbd/nbd.h"
 
 void
 request_export_init(struct request_export *x, const struct lun_status *st)

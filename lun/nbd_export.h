@@ -3,7 +3,7 @@
 #ifndef DETOUR_LUN_NBD_EXPORT_H
 #define DETOUR_LUN_NBD_EXPORT_H
 
-#include "proxy/request.h"
+#include "common/nbd/request.h"
 #include "lun/lun.h"
 
 /* request_export_init - what can be granted of a LUN; no structured replies

@@ -7,7 +7,7 @@
 #ifndef DETOUR_PLUGIN_ATTEMPT_H
 #define DETOUR_PLUGIN_ATTEMPT_H
 
-#include "common/link.h"
+#include "common/link/link.h"
 #include "plugin/course.h"
 #include "plugin/request.h"
 

@@ -7,7 +7,7 @@
 #ifndef DETOUR_PLUGIN_PARAMETERS_H
 #define DETOUR_PLUGIN_PARAMETERS_H
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 struct parameters {
     char *lun_name, *file, *client; /* as given; NULL: not */

@@ -9,9 +9,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/config.h"
-#include "common/export.h"
-#include "common/link.h"
+#include "common/config/config.h"
+#include "common/link/export.h"
+#include "common/link/link.h"
 #include "lun/lun.h"
 #include "plugin/route.h"
 #include "plugin/state.h"

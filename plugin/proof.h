@@ -10,7 +10,7 @@
  *          among them, and was on the peer's LUN afterwards: PROOF_MISSES
  * times, each time after the peer had looked again
  *
- * The peer tells two keys (common/export.h): one of its own, which we look for,
+ * The peer tells two keys (common/link/export.h): one of its own, which we look for,
  * and one of ours, which it has found.  With the second one the proof does
  * without our paths: our key stays on the LUN when they are lost.  What could
  * mislead:

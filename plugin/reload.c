@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/config_change.h"
+#include "common/config/config_change.h"
 #include "common/log.h"
 #include "plugin/clients.h"
 #include "plugin/door.h"

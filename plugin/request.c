@@ -13,7 +13,7 @@
 #include <sys/queue.h>
 
 #include "common/clock.h"
-#include "common/link.h"
+#include "common/link/link.h"
 #include "common/scoped.h"
 #include "plugin/attempt.h"
 #include "plugin/peers.h"

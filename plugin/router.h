@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "lun/lun.h"
 #include "plugin/gate.h"
 #include "plugin/latency.h"

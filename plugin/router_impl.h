@@ -28,7 +28,7 @@
 #include "plugin/peers.h"
 #include "plugin/router.h"
 #include "plugin/state.h"
-#include "common/tlsdir.h"
+#include "common/link/tlsdir.h"
 
 /* the first try to register or fence; a stop waits for it */
 #define REGISTER_MS 1000

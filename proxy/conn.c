@@ -26,9 +26,9 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/nbd/nbd.h"
 #include "common/point.h"
 #include "lun/nbd_export.h"
-#include "proxy/nbd.h"
 #include "proxy/status.h"
 #include "proxy/transmit.h"
 

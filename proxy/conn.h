@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
-#include "proxy/negotiate.h"
+#include "common/nbd/negotiate.h"
 #include "proxy/server.h"
 #include "proxy/session.h"
 #include "proxy/stream.h"

@@ -7,8 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/nbd/request.h"
 #include "lun/lun.h"
-#include "proxy/request.h"
 
 struct extents;
 

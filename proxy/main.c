@@ -16,8 +16,8 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/config.h"
-#include "common/config_change.h"
+#include "common/config/config.h"
+#include "common/config/config_change.h"
 #include "common/daemon.h"
 #include "common/listen.h"
 #include "common/log.h"

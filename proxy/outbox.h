@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "proxy/request.h"
+#include "common/nbd/request.h"
 #include "proxy/stream.h"
 
 #define OUTBOX_SIZE 65536

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "common/limit.h"
 #include "proxy/share.h"
 #include "proxy/tls.h"

@@ -7,8 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/config.h"
-#include "common/export.h"
+#include "common/config/config.h"
+#include "common/link/export.h"
 #include "health/paths/monitor.h"
 #include "lun/lun.h"
 #include "proxy/extents.h"

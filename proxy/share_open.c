@@ -15,10 +15,10 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/nbd/nbd.h"
 #include "common/point.h"
 #include "common/rules.h"
 #include "lun/key.h"
-#include "proxy/nbd.h"
 #include "proxy/share_impl.h"
 
 static int __attribute__((format(printf, 3, 4)))

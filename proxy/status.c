@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/export.h"
+#include "common/link/export.h"
 #include "common/log.h"
 #include "health/paths/report.h"
 

@@ -9,7 +9,7 @@
 
 #include <openssl/ssl.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 struct tls;
 

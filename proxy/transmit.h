@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/nbd/request.h"
 #include "proxy/extents.h"
-#include "proxy/request.h"
 #include "proxy/session.h"
 #include "proxy/stream.h"
 

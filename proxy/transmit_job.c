@@ -2,7 +2,7 @@
 /* The jobs of one connection: one for each request that it may have open. */
 #include <stdlib.h>
 
-#include "proxy/nbd.h"
+#include "common/nbd/nbd.h"
 #include "proxy/transmit_impl.h"
 
 uint32_t

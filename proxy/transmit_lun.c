@@ -12,9 +12,9 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/nbd/nbd.h"
 #include "common/point.h"
 #include "lun/error.h"
-#include "proxy/nbd.h"
 #include "proxy/transmit_impl.h"
 
 static void

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "proxy/nbd.h"
+#include "common/nbd/nbd.h"
 #include "proxy/transmit_impl.h"
 
 /* Payloads of one connection, besides one request more. */

@@ -6,7 +6,7 @@
 #include <jansson.h>
 #include <stddef.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 /* A process that has not answered by then is reported as not answering. */
 #define CTL_TIMEOUT_MS 2000

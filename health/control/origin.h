@@ -5,7 +5,7 @@
 
 #include <stddef.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 /* Room for "https://[address]:port". */
 #define CTL_ORIGIN_MAX 96

@@ -8,7 +8,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "lun/lun.h"
 
 /* What a Linux guest's SCSI disk forgives, then it gives up; Windows: 60 s. */

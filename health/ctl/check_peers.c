@@ -11,9 +11,9 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/export.h"
-#include "common/link.h"
-#include "common/tlsdir.h"
+#include "common/link/export.h"
+#include "common/link/link.h"
+#include "common/link/tlsdir.h"
 #include "health/control/ctl_client.h"
 #include "health/control/origin.h"
 #include "health/ctl/check.h"

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "health/control/ctl_client.h"
 
 /* exit status: detourctl(8) */

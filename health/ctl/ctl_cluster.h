@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 /* ctl_cluster_ask - /cluster of this host's detour-health, or else of the
  * first member that has one; why others have none is told on errors.

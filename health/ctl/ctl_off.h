@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 /* A command that has not said by then whether a host is off has not said it. */
 #define CTL_OFF_MS 10000

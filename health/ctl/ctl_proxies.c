@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Asks other hosts' proxies, over mutual TLS, which writes they hold.
  *
- * The query is NBD_OPT_INFO for "LUN?ask=writes" (common/export.h), and the
+ * The query is NBD_OPT_INFO for "LUN?ask=writes" (common/link/export.h), and the
  * answer is the export's description.  Each address has a thread and one
  * connection for all LUNs; a host's threads stop when one has the answer. */
 #include "health/ctl/ctl_proxies.h"
@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/export.h"
-#include "common/tlsdir.h"
+#include "common/link/export.h"
+#include "common/link/tlsdir.h"
 #include "health/judge/fields.h"
 
 #define POLL_MS 50

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 /* For the connection with its handshake, and for each answer. */
 #define CTL_PROXY_TIMEOUT_MS 3000

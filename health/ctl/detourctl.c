@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "common/daemon.h"
-#include "common/config.h"
+#include "common/config/config.h"
 #include "common/span.h"
 #include "health/ctl/check.h"
 #include "health/ctl/ctl.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "common/daemon.h"
 #include "common/log.h"
 #include "health/daemon/endpoint.h"

@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <time.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "health/judge/level.h"
 
 #define CERTS_MAX 6

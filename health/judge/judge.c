@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/config_show.h"
+#include "common/config/config_show.h"
 #include "health/judge/fields.h"
 
 /* Where checks are being written to. */

@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <time.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "health/judge/certs.h"
 #include "health/judge/history.h"
 #include "health/judge/units.h"

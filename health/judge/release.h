@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "lun/lun.h"
 
 /* release_users - which of the other members use the LUN, or may?

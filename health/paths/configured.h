@@ -3,7 +3,7 @@
 #ifndef DETOUR_HEALTH_CONFIGURED_H
 #define DETOUR_HEALTH_CONFIGURED_H
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "health/paths/monitor.h"
 #include "lun/lun.h"
 

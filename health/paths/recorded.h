@@ -12,7 +12,7 @@
 #include <limits.h>
 #include <stdbool.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "lun/lun.h"
 
 struct recorded {

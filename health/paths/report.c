@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "common/config_show.h"
+#include "common/config/config_show.h"
 
 static const char *
 path_state_name(enum lun_path_state s)

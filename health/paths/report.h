@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "health/paths/monitor.h"
 
 /* report_lun - what is known of a LUN's own paths, as a JSON object:

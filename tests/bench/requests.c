@@ -12,7 +12,7 @@
 #include <sys/resource.h>
 
 #include "common/clock.h"
-#include "common/config.h"
+#include "common/config/config.h"
 #include "common/log.h"
 #include "plugin/loop.h"
 

@@ -2,7 +2,7 @@
 /* Fuzz target for detour.conf.  A refusal gives a message without control
  * characters, and what `detourctl config` prints of a good file is a good file.
  */
-#include "common/config.h"
+#include "common/config/config.h"
 #include "tests/fuzz/fuzz.h"
 
 struct text {

@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/export.h"
-#include "proxy/nbd.h"
-#include "proxy/negotiate.h"
-#include "proxy/request.h"
+#include "common/link/export.h"
+#include "common/nbd/nbd.h"
+#include "common/nbd/negotiate.h"
+#include "common/nbd/request.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Whole replies and nothing else. */

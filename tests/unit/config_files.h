@@ -17,7 +17,7 @@
 
 #include <cmocka.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "common/timers.h"
 
 static char dir[64];

@@ -27,7 +27,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 
-#include "common/link.h"
+#include "common/link/link.h"
 #include "tests/unit/eventually.h"
 
 #define UNUSED __attribute__((unused))

@@ -20,10 +20,10 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "common/tlsdir.h"
+#include "common/link/tlsdir.h"
 #include "health/paths/monitor.h"
 #include "health/paths/report.h"
-#include "common/link.h"
+#include "common/link/link.h"
 #include "lun/backend.h"
 #include "lun/flushes.h"
 #include "plugin/peers.h"

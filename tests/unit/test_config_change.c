@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What a running process can take over, and what it refuses. */
-#include "common/config_change.h"
+#include "common/config/config_change.h"
 #include "tests/unit/config_files.h"
 
 static const char before[] =

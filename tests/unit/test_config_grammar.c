@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The configuration as people type it, and as their editors save it. */
-#include "common/config_secret.h"
-#include "common/config_show.h"
-#include "common/config_text.h"
+#include "common/config/config_secret.h"
+#include "common/config/config_show.h"
+#include "common/config/config_text.h"
 #include "common/span.h"
 #include "tests/unit/config_files.h"
 

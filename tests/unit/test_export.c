@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "common/export.h"
+#include "common/link/export.h"
 
 /* Parse from memory of exactly len bytes, so that valgrind and the address
  * sanitizer see a byte too far. */

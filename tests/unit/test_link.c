@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Links without TLS: their states until they are LIVE, and their commands,
  * against a small server of our own (link_peer.h). */
-#include "common/link_impl.h"
+#include "common/link/link_impl.h"
 #include "tests/unit/link_fixture.h"
 
 static int

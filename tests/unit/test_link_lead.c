@@ -2,7 +2,7 @@
 /* Tests of who polls a LIVE link's socket: its thread or a worker. */
 #include <dirent.h>
 
-#include "common/link_impl.h"
+#include "common/link/link_impl.h"
 #include "tests/unit/link_fixture.h"
 
 static enum link_leader

@@ -3,7 +3,7 @@
 #include <sched.h>
 #include <sys/ioctl.h>
 
-#include "common/link_impl.h"
+#include "common/link/link_impl.h"
 #include "tests/unit/link_fixture.h"
 
 static int

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Commands that nobody waits for: each is answered once, however it ends, and
  * beside others that are waited for. */
-#include "common/link_impl.h"
+#include "common/link/link_impl.h"
 #include "tests/unit/link_fixture.h"
 
 #define CALLS 64

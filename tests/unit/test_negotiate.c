@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
+#include "common/nbd/nbd.h"
+#include "common/nbd/negotiate.h"
+#include "common/nbd/request.h"
 #include "lun/nbd_export.h"
-#include "proxy/nbd.h"
-#include "proxy/negotiate.h"
-#include "proxy/request.h"
 
 #define NAME "vm1"
 

@@ -13,10 +13,10 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
+#include "common/nbd/nbd.h"
 #include "common/thread.h"
 #include "lun/backend.h"
 #include "lun/key.h"
-#include "proxy/nbd.h"
 #include "proxy/share.h"
 
 #define PATIENCE_MS 5000

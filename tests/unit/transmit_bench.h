@@ -22,7 +22,7 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "proxy/nbd.h"
+#include "common/nbd/nbd.h"
 #include "proxy/transmit.h"
 
 #define SIZE     (1u << 20)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A configuration file as lines of UTF-8, however it was saved. */
-#include "common/config_text.h"
+#include "common/config/config_text.h"
 
 #include <errno.h>
 #include <stdbool.h>

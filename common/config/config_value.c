@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Parses each kind of value that a configuration file holds. */
-#include "common/config_value.h"
+#include "common/config/config_value.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The file that holds a CHAP secret. */
-#include "common/config_secret.h"
+#include "common/config/config_secret.h"
 
 #include <ctype.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/config_text.h"
+#include "common/config/config_text.h"
 
 static bool
 is_padded(const char *text, size_t len)

@@ -5,11 +5,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/config_parts.h"
-#include "common/config_secret.h"
-#include "common/config_value.h"
-#include "common/export.h"
+#include "common/config/config_parts.h"
+#include "common/config/config_secret.h"
+#include "common/config/config_value.h"
 #include "common/iscsi_url.h"
+#include "common/link/export.h"
 
 /* ---- files --------------------------------------------------------------- */
 

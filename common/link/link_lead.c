@@ -24,7 +24,7 @@
 #include <stdlib.h>
 #include <sys/eventfd.h>
 
-#include "common/link_impl.h"
+#include "common/link/link_impl.h"
 
 void
 link_lead_begin_locked(struct link *k, struct link_wait *w)

@@ -35,7 +35,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/point.h"
-#include "common/link_impl.h"
+#include "common/link/link_impl.h"
 #include "common/thread.h"
 
 #define BACKOFF_FIRST_MS 100

@@ -3,7 +3,7 @@
 #ifndef DETOUR_CONFIG_VALUE_H
 #define DETOUR_CONFIG_VALUE_H
 
-#include "common/config_parts.h"
+#include "common/config/config_parts.h"
 
 /* One value on its way: e, into what k describes. */
 struct config_reading {

@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "common/config_parts.h"
+#include "common/config/config_parts.h"
 
 /* config_show - write every value of c, defaults too, as a configuration file.
  *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Takes an INI file apart, keeping the lines it came from. */
-#include "common/config_file.h"
+#include "common/config/config_file.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/config_text.h"
+#include "common/config/config_text.h"
 
 /* What is read; the rest of a file with more is not looked at. */
 #define MISTAKES_MAX 20

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* May a running process go on with another configuration? */
-#include "common/config_change.h"
+#include "common/config/config_change.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "common/config_show.h"
+#include "common/config/config_show.h"
 
 #define EVERYWHERE                                                             \
     "end all of detour's processes on all hosts, give the LUNs back "          \

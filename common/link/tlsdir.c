@@ -17,7 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/tlsdir.h"
+#include "common/link/tlsdir.h"
 
 #define PREFIX "tls."
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A configuration as text again: every key, whoever set it. */
-#include "common/config_show.h"
+#include "common/config/config_show.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/config_value.h"
+#include "common/config/config_value.h"
 
 #define SOURCE_COLUMN 44 /* where "# line 12" stands */
 

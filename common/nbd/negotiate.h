@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/export.h"
-#include "proxy/buffer.h"
+#include "common/link/export.h"
+#include "common/nbd/buffer.h"
 
 /* A longer option ends the connection: name, its length, and some queries. */
 #define NEGOTIATE_OPTION_MAX 16384

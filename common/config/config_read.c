@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/config_parts.h"
-#include "common/config_text.h"
-#include "common/config_value.h"
+#include "common/config/config_parts.h"
+#include "common/config/config_text.h"
+#include "common/config/config_value.h"
 #include "common/iscsi_url.h"
 #include "common/timers.h"
 

@@ -5,8 +5,8 @@
 
 #include <errno.h>
 
-#include "common/config.h"
-#include "common/config_file.h"
+#include "common/config/config.h"
+#include "common/config/config_file.h"
 
 /* Whose files must be there, and readable. */
 enum config_files {

@@ -3,7 +3,7 @@
 #ifndef DETOUR_CONFIG_CHANGE_H
 #define DETOUR_CONFIG_CHANGE_H
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 enum config_change {
     CONFIG_SAME,    /* for this host's LUNs */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Bytes on their way out. */
-#include "proxy/buffer.h"
+#include "common/nbd/buffer.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -20,7 +20,7 @@
 
 #include "common/clock.h"
 #include "common/point.h"
-#include "common/link_impl.h"
+#include "common/link/link_impl.h"
 
 /* Nobody waits for w: whoever is the last to use it says that it has ended. */
 static void

@@ -23,7 +23,7 @@
 
 #include <libnbd.h>
 
-#include "common/link.h"
+#include "common/link/link.h"
 #include "common/scoped.h"
 
 #define LINK_TEXT_MAX sizeof(((struct link_status *)0)->error)

@@ -5,9 +5,9 @@
  * answered NBD_REP_ERR_TLS_REQD, and EXPORT_NAME, which knows no error
  * reply, ends the connection (proto.md, "FORCEDTLS mode").
  */
-#include "proxy/negotiate.h"
+#include "common/nbd/negotiate.h"
 
-#include "proxy/nbd.h"
+#include "common/nbd/nbd.h"
 
 #define CONTEXT    "base:allocation"
 #define CONTEXT_ID 1u

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* One NBD request and its reply on the wire. */
-#include "proxy/request.h"
+#include "common/nbd/request.h"
 
 #include <errno.h>
 
-#include "proxy/nbd.h"
+#include "common/nbd/nbd.h"
 
 #define CONTEXT_ID 1u /* the one that negotiate.c gave out */
 

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Loads, looks up and frees a configuration. */
-#include "common/config.h"
+#include "common/config/config.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/config_parts.h"
-#include "common/config_show.h"
-#include "common/config_text.h"
+#include "common/config/config_parts.h"
+#include "common/config/config_show.h"
+#include "common/config/config_text.h"
 
 /* From an open file to a configuration; -errno, -EINVAL for mistakes. */
 static int

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Parses and writes export names and export descriptions. */
-#include "common/export.h"
+#include "common/link/export.h"
 
 #include <errno.h>
 #include <inttypes.h>
