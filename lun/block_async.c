@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 #include "common/thread.h"
-#include "lun/block.h"
+#include "lun/block/block.h"
 
 #define SHARES     128U         /* in the kernel at once, for a LUN */
 #define SHARE_SIZE (256U << 10) /* the kernel may split what is larger */

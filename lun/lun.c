@@ -14,10 +14,10 @@
 #include "common/scoped.h"
 #include "lun/backend.h"
 #include "lun/buffers.h"
-#include "lun/key.h"
 #include "lun/error.h"
+#include "lun/keys/key.h"
 #include "lun/flushes.h"
-#include "lun/identity.h"
+#include "lun/disk/identity.h"
 
 /* Any thread enters here.  A request is checked against copies of the
  * status, which lun_changed renews and lun_get_status with it, so that

@@ -172,7 +172,7 @@ bool lun_get_map(struct lun *l, struct lun_map *map);
  *
  * While they are given up, a multipath map that queues I/O without a path is
  * made to fail it, so that what was abandoned there comes back and shutting
- * down does not hang.  It stays so when fail ends: lun/queueing.h.  Returns
+ * down does not hang.  It stays so when fail ends: lun/block/queueing.h.  Returns
  * at once.
  *
  * threads: any
@@ -420,7 +420,7 @@ bool lun_get_keys(struct lun *l, struct lun_keys *k);
  * Preempts-and-aborts every key of that host in this cluster, and reads the
  * keys again until none is left, so that a nexus it registers meanwhile is
  * caught as well.  Where the target refuses PREEMPT AND ABORT, or
- * is known to abort a part only (lun/quirk.h): PREEMPT and then LUN RESET,
+ * is known to abort a part only (lun/disk/quirk.h): PREEMPT and then LUN RESET,
  * with one warning for each LUN.  No key from the start: a LUN
  * RESET, since another host may have taken the key and not yet, or never,
  * ended what was under way.  Block does without where it cut the host off

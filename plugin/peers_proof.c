@@ -6,8 +6,8 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/scoped.h"
-#include "lun/key.h"
-#include "lun/slots.h"
+#include "lun/keys/key.h"
+#include "lun/keys/slots.h"
 #include "plugin/peers_impl.h"
 
 /* What the peer told last, over whichever connection, and of which LUN; false:

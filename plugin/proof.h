@@ -2,7 +2,7 @@
 /* Has a peer the same LUN as we?  Two arrays may call theirs by one name.
  *
  * With reservations each registration puts a key on the LUN that is put on no
- * other one, and never again (lun/epoch.h).  So whoever sees one key has one
+ * other one, and never again (lun/keys/epoch.h).  So whoever sees one key has one
  * LUN before him:
  *
  *   SAME   a key that the peer saw on its LUN is on ours

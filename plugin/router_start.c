@@ -14,7 +14,7 @@
 #include "common/thread.h"
 #include "common/timers.h"
 #include "health/paths/configured.h"
-#include "lun/slots.h"
+#include "lun/keys/slots.h"
 #include "plugin/router_impl.h"
 
 #define RETRY_MS   500 /* between two rounds of asking everybody */

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "lun/quirk.h"
+#include "lun/disk/quirk.h"
 #include "prove/trial.h"
 
 #define WRITES TRIAL_WRITES
@@ -125,7 +125,7 @@ count_silent(const struct nexus_command *c)
 
 /* a leaves its session, as it was: with it the array might drop what it should
  * have ended.  The kernel has one only, which must not get another key before
- * all is back: lun/block_register.c. */
+ * all is back: lun/block/block_register.c. */
 static int
 leave(struct trial *t, struct storm *s, const struct nexus_command *writes,
       unsigned round, int err)

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "lun/quirk.h"
+#include "lun/disk/quirk.h"
 #include "prove/trial.h"
 
 #define OLD 0x11 /* what stands on the LUN before somebody writes */

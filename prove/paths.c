@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "lun/identity.h"
+#include "lun/disk/identity.h"
 #include "prove/trial.h"
 
 #define IDENTIFICATION 0x83 /* VPD pages */

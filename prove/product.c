@@ -11,7 +11,7 @@
 
 #include "common/clock.h"
 #include "common/timers.h"
-#include "lun/kept.h"
+#include "lun/disk/kept.h"
 #include "prove/trial.h"
 
 #define STEP_MS 10000

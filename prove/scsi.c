@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "lun/sense.h"
+#include "lun/disk/sense.h"
 #include "prove/trial.h"
 
 #define CHECK_CONDITION 0x02

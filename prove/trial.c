@@ -13,12 +13,12 @@
 
 #include "common/clock.h"
 #include "common/iscsi_url.h"
-#include "lun/kept.h"
-#include "lun/key.h"
-#include "lun/quirk.h"
+#include "lun/disk/kept.h"
+#include "lun/disk/quirk.h"
+#include "lun/keys/key.h"
 
 /* 16 bits magic, so that another proof knows what a killed one has left, and
- * none of detour's own (lun/key.h); 32 of chance; 16 to count. */
+ * none of detour's own (lun/keys/key.h); 32 of chance; 16 to count. */
 #define MAGIC 0xDE71u
 
 #define AREA_CHUNKS (TRIAL_AREA / TRIAL_CHUNK)
@@ -154,7 +154,7 @@ trial_register(struct trial *t, struct way *w)
 
     t->touched = true;
     err = pr_out(t, w, PR_REGISTER_IGNORE, 0, key);
-    if (err == -EINVAL && !t->no_power) { /* as lun/iscsi_reserve.c does */
+    if (err == -EINVAL && !t->no_power) { /* as lun/iscsi/iscsi_reserve.c does */
         t->no_power = true;
         err = pr_out(t, w, PR_REGISTER_IGNORE, 0, key);
     }

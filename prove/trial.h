@@ -3,12 +3,12 @@
  *
  * Two hosts, a and b, are two nexuses with a key each.  A rule begins from a
  * known state (trial_begin), has them do something, and says what it found
- * (trial_say).  Commands are judged as lun/sense.c judges them for VMs.
+ * (trial_say).  Commands are judged as lun/disk/sense.c judges them for VMs.
  */
 #ifndef DETOUR_PROVE_TRIAL_H
 #define DETOUR_PROVE_TRIAL_H
 
-#include "lun/nexus.h"
+#include "lun/nexus/nexus.h"
 #include "prove/prove.h"
 
 /* ---- the time there is: PROVE_MAX_MS ------------------------------------ */
@@ -108,7 +108,7 @@ bool trial_over(const struct trial *t);
 
 /* scsi_run - send c again for as long as its answers ask for that.
  *
- * errors:  as lun/sense.h; -ETIMEDOUT, -ENOLINK: w is closed
+ * errors:  as lun/disk/sense.h; -ETIMEDOUT, -ENOLINK: w is closed
  */
 int scsi_run(struct trial *t, struct way *w, struct nexus_command *c);
 

@@ -17,7 +17,7 @@
 #include "common/rules.h"
 #include "common/thread.h"
 #include "health/paths/configured.h"
-#include "lun/key.h"
+#include "lun/keys/key.h"
 #include "proxy/share_impl.h"
 
 /* The first call of lun_register.  Short, so that the process can end in time;

@@ -18,7 +18,7 @@
 #include "common/nbd/nbd.h"
 #include "common/point.h"
 #include "common/rules.h"
-#include "lun/key.h"
+#include "lun/keys/key.h"
 #include "proxy/share_impl.h"
 
 static int __attribute__((format(printf, 3, 4)))

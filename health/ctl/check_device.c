@@ -13,15 +13,15 @@
 #include <unistd.h>
 
 #include "health/ctl/check.h"
-#include "lun/device.h"
-#include "lun/dm.h"
-#include "lun/identity.h"
-#include "lun/kept.h"
-#include "lun/key.h"
-#include "lun/pr_block.h"
-#include "lun/quirk.h"
-#include "lun/sg.h"
-#include "lun/sysfs.h"
+#include "lun/disk/device.h"
+#include "lun/disk/dm.h"
+#include "lun/disk/identity.h"
+#include "lun/disk/kept.h"
+#include "lun/disk/pr_block.h"
+#include "lun/disk/quirk.h"
+#include "lun/disk/sg.h"
+#include "lun/disk/sysfs.h"
+#include "lun/keys/key.h"
 
 #define DEVICE_TIMEOUT_MS 5000
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "health/ctl/check.h"
-#include "lun/sysfs.h"
+#include "lun/disk/sysfs.h"
 
 /* From a disk, by way of its SCSI device and target. */
 #define SESSIONS  "device/../../iscsi_session"

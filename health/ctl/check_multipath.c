@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "health/ctl/check.h"
-#include "lun/identity.h"
+#include "lun/disk/identity.h"
 
 #define TOKEN_MAX 256
 #define FAIL_ADVICE                                                            \

@@ -9,8 +9,8 @@
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/outlook.h"
-#include "lun/identity.h"
-#include "lun/quirk.h"
+#include "lun/disk/identity.h"
+#include "lun/disk/quirk.h"
 
 /* Of whom a finding is, and of which LUN. */
 struct speaker {

@@ -14,7 +14,7 @@
 
 #include "common/log.h"
 #include "health/ctl/ctl_colour.h"
-#include "lun/kept.h"
+#include "lun/disk/kept.h"
 #include "prove/prove.h"
 
 #define INITIATOR "iqn.2026-11.detour:prove"

@@ -20,8 +20,8 @@
 #include "health/ctl/ctl_cluster.h"
 #include "health/judge/fields.h"
 #include "health/judge/release.h"
-#include "lun/epoch.h"
-#include "lun/hostlock.h"
+#include "lun/keys/epoch.h"
+#include "lun/keys/hostlock.h"
 #include "lun/lun.h"
 
 /* A process that has just ended is told as running for so long: picture.h. */

@@ -16,7 +16,7 @@
 
 #include "health/judge/fields.h"
 #include "health/paths/report.h"
-#include "lun/slots.h"
+#include "lun/keys/slots.h"
 
 #define REASON_MAX 500
 

@@ -20,7 +20,7 @@
 #include "health/control/ctl_client.h"
 #include "health/control/origin.h"
 #include "health/judge/fields.h"
-#include "lun/hostlock.h"
+#include "lun/keys/hostlock.h"
 
 #define CERTS_INTERVAL_MS 60000
 

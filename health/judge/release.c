@@ -9,7 +9,7 @@
 #include "health/ctl/ctl_print.h"
 #include "health/judge/fields.h"
 #include "health/paths/report.h"
-#include "lun/key.h"
+#include "lun/keys/key.h"
 
 #define SILENT_ADVICE                                                          \
     "start detour-health there; or power the host off and name it behind the " \

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The record is JSON in a slots file (lun/slots.h) that is replaced as a whole,
+/* The record is JSON in a slots file (lun/keys/slots.h) that is replaced as a whole,
  * so the processes of a host share it without a lock. */
 #include "health/paths/recorded.h"
 
@@ -14,8 +14,8 @@
 
 #include "common/iscsi_url.h"
 #include "common/log.h"
-#include "lun/identity.h"
-#include "lun/slots.h"
+#include "lun/disk/identity.h"
+#include "lun/keys/slots.h"
 
 static const struct slots_kind kind = {"detour-wwid", 4096};
 

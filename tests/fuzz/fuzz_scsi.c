@@ -3,9 +3,9 @@
  * replies.  The first byte of an input chooses the parser. */
 #include <string.h>
 
-#include "lun/identity.h"
-#include "lun/kept.h"
-#include "lun/sense.h"
+#include "lun/disk/identity.h"
+#include "lun/disk/kept.h"
+#include "lun/disk/sense.h"
 #include "tests/fuzz/fuzz.h"
 
 static void

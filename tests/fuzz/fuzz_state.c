@@ -4,10 +4,10 @@
  */
 #include <string.h>
 
-#include "lun/epoch.h"
-#include "lun/kept.h"
-#include "lun/key.h"
-#include "lun/slots.h"
+#include "lun/disk/kept.h"
+#include "lun/keys/epoch.h"
+#include "lun/keys/key.h"
+#include "lun/keys/slots.h"
 #include "plugin/state.h"
 #include "tests/fuzz/fuzz.h"
 

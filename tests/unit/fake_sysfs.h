@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* A /sys made of files in the test's folder, which lun/sysfs.c reads. */
+/* A /sys made of files in the test's folder, which lun/disk/sysfs.c reads. */
 #ifndef DETOUR_TESTS_FAKE_SYSFS_H
 #define DETOUR_TESTS_FAKE_SYSFS_H
 
-#include "lun/sysfs.h"
+#include "lun/disk/sysfs.h"
 #include "tests/unit/lun_fixture.h"
 
 static inline void

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/eventfd.h>
 
-#include "lun/uevent.h"
+#include "lun/disk/uevent.h"
 #include "tests/unit/lun_fixture.h"
 
 #define EVENTS_MAX 16

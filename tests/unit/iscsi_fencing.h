@@ -8,9 +8,9 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "lun/epoch.h"
-#include "lun/iscsi_impl.h"
-#include "lun/sense.h"
+#include "lun/disk/sense.h"
+#include "lun/iscsi/iscsi_impl.h"
+#include "lun/keys/epoch.h"
 #include "tests/unit/iscsi_host.h"
 
 /* ---- reaching in -------------------------------------------------------- */

@@ -15,7 +15,7 @@
 #include <limits.h>
 
 #include "common/log.h"
-#include "lun/key.h"
+#include "lun/keys/key.h"
 #include "lun/lun.h"
 #include "tests/unit/iscsi_san.h"
 #include "tests/unit/lun_run.h"

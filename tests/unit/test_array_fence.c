@@ -3,7 +3,7 @@
  * off may write, and nothing of that host's may land afterwards. */
 #include <pthread.h>
 
-#include "lun/kept.h"
+#include "lun/disk/kept.h"
 #include "tests/unit/array_san.h"
 
 /* Host 1 has a write in the array when host 2 fences it, while the array

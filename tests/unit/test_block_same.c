@@ -8,8 +8,8 @@
 
 #include <stdatomic.h>
 
-#include "lun/device.h"
-#include "lun/identity.h"
+#include "lun/disk/device.h"
+#include "lun/disk/identity.h"
 
 #define MIB   (1u << 20)
 #define OURS  "naa.60000000000000000000000000000001"

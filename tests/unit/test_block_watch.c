@@ -15,9 +15,9 @@
 #include <stdatomic.h>
 #include <sys/sysmacros.h>
 
-#include "lun/device.h"
-#include "lun/dm.h"
-#include "lun/uevent.h"
+#include "lun/disk/device.h"
+#include "lun/disk/dm.h"
+#include "lun/disk/uevent.h"
 
 /* ---- device mapper ----------------------------------------------- */
 

@@ -13,11 +13,11 @@
 #include "health/ctl/check.h"
 #include "health/ctl/ctl.h"
 #include "health/judge/fields.h"
-#include "lun/device.h"
-#include "lun/kept.h"
-#include "lun/key.h"
-#include "lun/pr_block.h"
-#include "lun/sg.h"
+#include "lun/disk/device.h"
+#include "lun/disk/kept.h"
+#include "lun/disk/pr_block.h"
+#include "lun/disk/sg.h"
+#include "lun/keys/key.h"
 
 /* What the device is like; the child process that looks at it has a copy. */
 static struct device device;

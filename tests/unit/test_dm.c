@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "lun/dm.h"
+#include "lun/disk/dm.h"
 
 /* ---- device mapper, made of variables ---------------------------- */
 

@@ -18,8 +18,8 @@
 
 #include <cmocka.h>
 
-#include "lun/epoch.h"
-#include "lun/key.h"
+#include "lun/keys/epoch.h"
+#include "lun/keys/key.h"
 
 static char dir[64];
 

@@ -5,8 +5,8 @@
 
 #include <stdatomic.h>
 
-#include "lun/device.h"
-#include "lun/dm.h"
+#include "lun/disk/device.h"
+#include "lun/disk/dm.h"
 
 #define PROMPT_MS 2000
 

@@ -5,8 +5,8 @@
 
 #include <sys/sysmacros.h>
 
-#include "lun/dm.h"
-#include "lun/identity.h"
+#include "lun/disk/dm.h"
+#include "lun/disk/identity.h"
 
 #define NAA6 "\x60\x01\x40\x50\x12\x34\x56\x78\x9a\xbc\xde\xf0\x01\x02\x03\x04"
 

@@ -7,7 +7,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "lun/sense.h"
+#include "lun/disk/sense.h"
 #include "tests/unit/iscsi_host.h"
 #include "tests/unit/moved_clock.h"
 

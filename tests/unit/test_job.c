@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "lun/job.h"
+#include "lun/block/job.h"
 
 #define SOON (clock_ms() + 10000)
 

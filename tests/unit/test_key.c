@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "lun/key.h"
+#include "lun/keys/key.h"
 
 static void
 test_key_has_its_place_for_each_part(void **state)

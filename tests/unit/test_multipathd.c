@@ -2,7 +2,7 @@
 /* multipathd's socket: answering, absent, hanging, restarted half way. */
 #include "tests/unit/fake_multipathd.h"
 
-#include "lun/multipathd.h"
+#include "lun/disk/multipathd.h"
 
 static struct multipathd m;
 

@@ -17,8 +17,8 @@
 #include <scsi/sg.h>
 
 #include "common/clock.h"
-#include "lun/nexus.h"
-#include "lun/sg.h"
+#include "lun/disk/sg.h"
+#include "lun/nexus/nexus.h"
 #include "tests/unit/fake_sysfs.h"
 
 /* The disk that SG_IO reaches: a map with two paths. */

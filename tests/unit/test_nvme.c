@@ -2,7 +2,7 @@
 /* NVMe native multipath as sysfs shows it. */
 #include "tests/unit/fake_sysfs.h"
 
-#include "lun/nvme.h"
+#include "lun/disk/nvme.h"
 
 static int
 setup(void **state)

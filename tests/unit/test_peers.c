@@ -2,7 +2,7 @@
 /* To which peers connections are kept, which of them may serve, and what a
  * session is made of.  The links are played: their status is what the test
  * says. */
-#include "lun/slots.h"
+#include "lun/keys/slots.h"
 #include "plugin/proof.h"
 #include "tests/unit/peers_parts.h"
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "lun/queueing.h"
+#include "lun/block/queueing.h"
 
 static struct queueing q;
 

@@ -12,8 +12,8 @@
 
 #include <cmocka.h>
 
-#include "lun/kept.h"
-#include "lun/quirk.h"
+#include "lun/disk/kept.h"
+#include "lun/disk/quirk.h"
 
 static bool
 partial(const char *vendor, size_t len)

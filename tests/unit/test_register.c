@@ -7,13 +7,13 @@
 #include <stdatomic.h>
 #include <sys/file.h>
 
-#include "lun/epoch.h"
+#include "lun/disk/kept.h"
 #include "lun/flushes.h"
-#include "lun/kept.h"
-#include "lun/key.h"
+#include "lun/keys/epoch.h"
+#include "lun/keys/key.h"
 #include "tests/unit/fake_pr.h"
 
-#include "lun/pr_block.h"
+#include "lun/disk/pr_block.h"
 
 #define MIB (1u << 20)
 

@@ -6,9 +6,9 @@
 #include "tests/unit/fake_sysfs.h"
 
 #include "common/scoped.h"
-#include "lun/device.h"
-#include "lun/key.h"
-#include "lun/reset.h"
+#include "lun/block/reset.h"
+#include "lun/disk/device.h"
+#include "lun/keys/key.h"
 #include "tests/unit/fake_pr.h"
 #include "tests/unit/moved_clock.h"
 

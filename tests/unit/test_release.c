@@ -10,7 +10,7 @@
 
 #include "health/judge/fields.h"
 #include "health/judge/release.h"
-#include "lun/key.h"
+#include "lun/keys/key.h"
 
 static const struct config_host hosts[] = {
     {.name = "a", .number = 1},

@@ -9,8 +9,8 @@
 #include <errno.h>
 #include <stdbool.h>
 
+#include "lun/disk/sense.h"
 #include "lun/error.h"
-#include "lun/sense.h"
 
 static void
 check(uint8_t key, uint8_t asc, uint8_t ascq, enum sense_action action,

@@ -16,7 +16,7 @@
 #include "common/nbd/nbd.h"
 #include "common/thread.h"
 #include "lun/backend.h"
-#include "lun/key.h"
+#include "lun/keys/key.h"
 #include "proxy/share.h"
 
 #define PATIENCE_MS 5000

@@ -22,7 +22,7 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "lun/slots.h"
+#include "lun/keys/slots.h"
 #include "plugin/state.h"
 
 #define SLOT 4096

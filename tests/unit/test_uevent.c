@@ -4,7 +4,7 @@
 
 #include <poll.h>
 
-#include "lun/uevent.h"
+#include "lun/disk/uevent.h"
 
 /* ---- properties -------------------------------------------------- */
 

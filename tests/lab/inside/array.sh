@@ -13,7 +13,7 @@
 #   nbdkit, with tests/tools/holdwrites.c     what makes a write late
 #     |
 #   /dev/nbd1, iblock     LIO under another maker's name, so that it is trusted
-#     |                   (lun/quirk.h); over iSCSI, since its PREEMPT AND ABORT
+#     |                   (lun/disk/quirk.h); over iSCSI, since its PREEMPT AND ABORT
 #     |                   waits for itself when tcm_loop is below (fence.sh)
 #   two portals on lo: a has the LUN as number 0, b as 1
 #
@@ -154,7 +154,7 @@ array_ready() {
 
 # a_holds - a condition: the reservation is a's, else it is taken from b.  LIO aborts
 # a command only if the key that is preempted held the reservation when the command
-# came (lun/quirk.h).  Other arrays abort whatever came with that key, and it is one
+# came (lun/disk/quirk.h).  Other arrays abort whatever came with that key, and it is one
 # of these that a is to meet.
 a_holds() {
     local disk key

@@ -1,0 +1,384 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Reservation commands on a device, each a job with a deadline. */
+#include "lun/block/block_pr.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "lun/block/reset.h"
+#include "lun/disk/identity.h"
+#include "lun/disk/quirk.h"
+#include "lun/disk/sg.h"
+#include "lun/flushes.h"
+
+/* What a job is given and gives back; the device is a reference, let go of
+ * when the command has come back, however late. */
+struct args {
+    struct device *device;
+    int (*send)(int fd, struct args *a);
+    char path[SYSFS_NAME_MAX]; /* below the device; "": the device itself */
+    uint64_t own, victim;
+    bool patient;    /* a path that does not answer is not left for the next */
+    bool lost_write; /* sg_take_lost_write */
+    struct block_slaves slaves;
+    struct pr_block_state state;
+    char statedir[PATH_MAX]; /* for who asks what was proven */
+
+    /* for a reset's turn */
+    char rundir[PATH_MAX], lun[NAME_MAX];
+    uint64_t deadline_ms;
+};
+
+static void
+end(void *arg)
+{
+    struct args *a = arg;
+
+    device_put(a->device);
+}
+
+static int
+run(struct job_group *group, int (*work)(void *), struct args *a,
+    uint64_t deadline_ms)
+{
+    struct job j = {work, end, a, sizeof *a};
+
+    device_get(a->device);
+    return job_run(group, &j, deadline_ms);
+}
+
+/* ---- one path after the other ------------------------------------ */
+
+static int
+send_down(void *arg)
+{
+    struct args *a = arg;
+    int fd = a->path[0] ? block_open_disk(a->path) : a->device->fd;
+    int err = fd < 0 ? fd : a->send(fd, a);
+
+    if (a->path[0] && fd >= 0)
+        close(fd);
+    a->lost_write |= sg_take_lost_write();
+    return err;
+}
+
+/* The path that answered last goes first, so that one that is silent costs its
+ * time once. */
+static void
+order_paths(struct block *b, struct block_slaves *paths)
+{
+    char swap[SYSFS_NAME_MAX];
+
+    SCOPED_LOCK(&b->lock);
+    for (size_t i = 1; i < paths->n; i++)
+        if (strcmp(paths->names[i], b->answered) == 0) {
+            strcpy(swap, paths->names[0]);
+            strcpy(paths->names[0], paths->names[i]);
+            strcpy(paths->names[i], swap);
+        }
+}
+
+/* Of what two paths said, that which matters: a refusal has another way to
+ * follow, a conflict a look at the keys. */
+static int
+worse(int a, int b)
+{
+    if (a == -EOPNOTSUPP || b == -EOPNOTSUPP)
+        return -EOPNOTSUPP;
+    return a == -EBADE || b == -EBADE ? -EBADE : b;
+}
+
+/* Each path but the last gets half of the time that is left. */
+static int
+try_paths(struct block *b, struct args *a, struct block_slaves *paths,
+          uint64_t deadline_ms)
+{
+    int err = -ENOLINK;
+
+    order_paths(b, paths);
+    for (size_t i = 0; i < paths->n; i++) {
+        uint64_t now_ms = clock_ms(), until_ms = deadline_ms;
+        int this;
+
+        if (!a->patient && i + 1 < paths->n && now_ms < deadline_ms)
+            until_ms = now_ms + (deadline_ms - now_ms) / 2;
+        strcpy(a->path, paths->names[i]);
+        this = run(b->jobs, send_down, a, until_ms);
+        if (this == 0) {
+            LOCKED(&b->lock, strcpy(b->answered, a->path));
+            return 0;
+        }
+        if (a->patient && this == -ETIMEDOUT)
+            return this;
+        err = worse(err, this);
+    }
+    return err;
+}
+
+/* Sends it where it is to be carried out once, by whichever path. */
+static int
+send_once(struct block *b, struct args *a, uint64_t deadline_ms)
+{
+    struct block_slaves paths;
+    int err = block_same_wait(b, deadline_ms);
+
+    if (err)
+        return err;
+    a->device = block_device(b);
+    if (!a->device)
+        return -ENOLINK;
+    err = block_good_disks(a->device, &paths)
+              ? try_paths(b, a, &paths, deadline_ms)
+              : run(b->jobs, send_down, a, deadline_ms);
+    device_put(a->device);
+    if (a->lost_write)
+        flushes_lose(lun_flushes(b->lun), -EREMOTEIO);
+    return err;
+}
+
+/* ---- looking ----------------------------------------------------- */
+
+static int
+look(int fd, struct args *a)
+{
+    int err = pr_block_read_keys(fd, &a->state);
+
+    return err ? err : pr_block_read_reservation(fd, &a->state);
+}
+
+int
+block_pr_look(struct block *b, struct pr_block_state *s, uint64_t deadline_ms)
+{
+    struct args a = {.send = look};
+    uint64_t asked_ms = clock_ms();
+    int err = send_once(b, &a, deadline_ms);
+
+    if (err)
+        return err;
+    *s = a.state;
+    /* a caller of lun.h is inside, so the LUN is there */
+    lun_keys_read(b->lun, s->keys, s->nkeys, asked_ms);
+    return 0;
+}
+
+/* ---- registering ------------------------------------------------- */
+
+/* One that fails as a path is left out, and conflicts when it is back. */
+static int
+register_paths(struct args *a, const struct block_slaves *good)
+{
+    int first = -ENOLINK;
+    bool any = false;
+
+    for (size_t i = 0; i < good->n; i++) {
+        int fd = block_open_disk(good->names[i]);
+        int err = fd < 0 ? fd : pr_block_register(fd, a->own);
+
+        if (fd >= 0)
+            close(fd);
+        if (!err)
+            any = true;
+        else
+            first = err;
+        if (err == -EBADE || err == -EOPNOTSUPP)
+            return err;
+        /* one that broke meanwhile is to be news when it is back */
+        if (!err || block_path_good(good->names[i]))
+            strcpy(a->slaves.names[a->slaves.n++], good->names[i]);
+    }
+    return any ? 0 : first;
+}
+
+static void
+look_for_lost_map(const char *name, void *lost)
+{
+    char uuid[160];
+
+    if (sysfs_slaves(name, NULL, 0) > 0)
+        sysfs_each(name, "slaves", look_for_lost_map, lost);
+    else if (sysfs_read(name, "dm/uuid", uuid, sizeof uuid) == 0)
+        *(bool *)lost = true;
+}
+
+/* A volume on several LUNs would be cut off from the one that was asked.  Those
+ * without paths count as well: they will be back. */
+static bool
+one_lun(const struct device *d)
+{
+    char disks[LUN_PATH_MAX][SYSFS_NAME_MAX], first[256] = "", other[256];
+    size_t n = sysfs_disks(d->name, disks, LUN_PATH_MAX), known = 0;
+    bool lost = false;
+
+    sysfs_each(d->name, "slaves", look_for_lost_map, &lost);
+    if (lost && n > 0)
+        return false; /* some disks are below another map */
+    for (size_t i = 0; i < n && i < LUN_PATH_MAX; i++) {
+        if (sysfs_read(disks[i], "device/wwid", other, sizeof other) &&
+            sysfs_read(disks[i], "wwid", other, sizeof other) && /* NVMe */
+            !block_path_good(disks[i]))
+            continue; /* on its way out */
+        if (known++ == 0)
+            strcpy(first, other);
+        else if (strcmp(first, other) != 0)
+            return false;
+    }
+    return true;
+}
+
+static int
+send_register(void *arg)
+{
+    struct args *a = arg;
+    struct block_slaves good;
+
+    if (!block_good_disks(a->device, &good))
+        return pr_block_register(a->device->fd, a->own);
+    return one_lun(a->device) ? register_paths(a, &good) : -EOPNOTSUPP;
+}
+
+int
+block_pr_register(struct block *b, uint64_t key, struct block_slaves *tried,
+                  uint64_t deadline_ms)
+{
+    int err = block_same_wait(b, deadline_ms);
+    struct args a = {.device = err ? NULL : block_device(b), .own = key};
+
+    if (!err)
+        err = a.device ? run(b->registers, send_register, &a, deadline_ms)
+                       : -ENOLINK;
+    device_put(a.device);
+    *tried = a.slaves;
+    return err;
+}
+
+static int
+reserve(int fd, struct args *a)
+{
+    return pr_block_reserve(fd, a->own);
+}
+
+int
+block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms)
+{
+    struct args a = {.send = reserve, .own = key};
+
+    return send_once(b, &a, deadline_ms);
+}
+
+static int
+clear(int fd, struct args *a)
+{
+    return pr_block_clear(fd, a->own);
+}
+
+int
+block_pr_clear(struct block *b, uint64_t own, uint64_t deadline_ms)
+{
+    struct args a = {.send = clear, .own = own};
+
+    return send_once(b, &a, deadline_ms);
+}
+
+/* ---- preempting -------------------------------------------------- */
+
+/* errors:  1 yes; 0 no, or no SCSI; -errno */
+static int
+aborts_partly(int fd, const char *statedir)
+{
+    char id[LUN_ID_MAX] = "";
+    uint8_t data[SG_INQUIRY_LEN];
+    int n = sg_inquire(fd, data), err;
+
+    /* a SCSI disk that may not be asked who it is, is trusted with nothing */
+    if (n == -ENOTTY || n == -EOPNOTSUPP)
+        return sg_is_scsi(fd);
+    if (n < 0)
+        return n;
+    err = identity_of_disk(fd, id);
+    if (err && err != -EOPNOTSUPP && err != -EINVAL && err != -ENOENT)
+        return err; /* and not: it is nobody's that is known */
+    return quirk_partial_abort(data, (size_t)n, id, statedir);
+}
+
+static int
+preempt_abort(int fd, struct args *a)
+{
+    int partly = aborts_partly(fd, a->statedir);
+
+    if (partly)
+        return partly < 0 ? partly : -EOPNOTSUPP;
+    return pr_block_preempt(fd, a->own, a->victim, true);
+}
+
+static int
+preempt(int fd, struct args *a)
+{
+    return pr_block_preempt(fd, a->own, a->victim, false);
+}
+
+int
+block_pr_preempt_abort(struct block *b, uint64_t own, uint64_t victim,
+                       uint64_t deadline_ms)
+{
+    struct args a = {.send = preempt_abort, .own = own, .victim = victim};
+
+    snprintf(a.statedir, sizeof a.statedir, "%s", b->opt->statedir);
+    return send_once(b, &a, deadline_ms);
+}
+
+int
+block_pr_preempt(struct block *b, uint64_t own, uint64_t victim,
+                 uint64_t deadline_ms)
+{
+    struct args a = {.send = preempt, .own = own, .victim = victim};
+
+    return send_once(b, &a, deadline_ms);
+}
+
+/* ---- resetting --------------------------------------------------- */
+
+static int
+can_reset(int fd, struct args *a)
+{
+    (void)a;
+    return sg_reset_lun(fd, true);
+}
+
+int
+block_pr_can_reset(struct block *b, uint64_t deadline_ms)
+{
+    struct args a = {.send = can_reset};
+
+    return send_once(b, &a, deadline_ms);
+}
+
+static int
+reset(int fd, struct args *a)
+{
+    bool may_wait = aborts_partly(fd, NULL) != 0; /* or it does not say */
+
+    return reset_in_turn(fd, a->rundir, a->lun, may_wait, a->deadline_ms);
+}
+
+int
+block_pr_reset(struct block *b, uint64_t deadline_ms)
+{
+    struct args a = {
+        .send = reset, .patient = true, .deadline_ms = deadline_ms};
+    int err;
+
+    snprintf(a.rundir, sizeof a.rundir, "%s", b->opt->rundir);
+    snprintf(a.lun, sizeof a.lun, "%s", b->opt->name);
+    err = send_once(b, &a, deadline_ms);
+    if (err == -ETIMEDOUT)
+        log_warning("lun %s: no answer to a LUN RESET: the target may be "
+                    "waiting for a host that is silent (docs/multipath.md)",
+                    b->name);
+    return err;
+}

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Reservation commands on a device, each a job with a deadline.
+ *
+ * None goes through a map.  Since Linux 6.1 dm sends PREEMPT AND ABORT on as
+ * PREEMPT and says that it was carried out (dm_pr_preempt() in drivers/md/dm.c,
+ * also in 6.12); a REGISTER that fails on one path it takes back from all; what
+ * comes by SG_IO it sends down one path and tries no other.  So each is sent to
+ * the disks below, of which one after the other is tried until one has done it.
+ */
+#ifndef DETOUR_LUN_BLOCK_PR_H
+#define DETOUR_LUN_BLOCK_PR_H
+
+#include "lun/block/block.h"
+#include "lun/disk/pr_block.h"
+
+/* All return 0 or -errno: those of pr_block.h, -ENOLINK without a device or a
+ * path, -ETIMEDOUT when the last job was left behind.
+ *
+ * Where a path was lost in the middle, what it had been sent may have happened:
+ * the next one's -EBADE, for a key that is gone, proves nothing about an abort.
+ * An error is therefore never one path's alone: -EBADE says that each path that
+ * answered met a conflict. */
+
+/* block_pr_look - the keys and the reservation. */
+int block_pr_look(struct block *b, struct pr_block_state *s,
+                  uint64_t deadline_ms);
+
+/* block_pr_register - REGISTER on the device, or on each good path below it;
+ * *tried tells on which.  One left behind counts as stuck in b->registers. */
+int block_pr_register(struct block *b, uint64_t key, struct block_slaves *tried,
+                      uint64_t deadline_ms);
+
+int block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms);
+
+/* block_pr_clear - no key and no reservation is left. */
+int block_pr_clear(struct block *b, uint64_t own, uint64_t deadline_ms);
+
+/* block_pr_preempt - a key; block_pr_preempt_abort - and what is under way with
+ * it.
+ *
+ * errors:  -EOPNOTSUPP: the target refuses PREEMPT AND ABORT, or is known to
+ *          abort not all (quirk_partial_abort); no abort can be counted on */
+int block_pr_preempt_abort(struct block *b, uint64_t own, uint64_t victim,
+                           uint64_t deadline_ms);
+int block_pr_preempt(struct block *b, uint64_t own, uint64_t victim,
+                     uint64_t deadline_ms);
+
+/* block_pr_reset - LUN RESET over one path, which ends the commands of all
+ * (SAM-5 7.7).  The next is tried when it fails, not when it is silent
+ * (lun/block/reset.h).  block_pr_can_reset - only ask whether it can be done.
+ *
+ * errors:  -EOPNOTSUPP: it cannot */
+int block_pr_reset(struct block *b, uint64_t deadline_ms);
+int block_pr_can_reset(struct block *b, uint64_t deadline_ms);
+
+#endif

@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A line for each array and revision: vendor, product, revision, verdict, and
+ * the day, with tabs between them.  Other lines stay as they are. */
+#include "lun/disk/kept.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/config/config_text.h"
+#include "common/log.h"
+
+#define HEAD "# What detourctl prove found; the other hosts want a copy.\n"
+
+/* By fit and partial_abort.  One word: a line that was cut short has no day,
+ * and is no proof. */
+static const char *const verdicts[2][2] = {{"unfit", "unfit+reset"},
+                                           {"fit", "fit+reset"}};
+
+static void
+copy_text(char *to, const uint8_t *from, size_t len)
+{
+    while (len > 0 && (from[len - 1] == ' ' || from[len - 1] == '\0'))
+        len--;
+    for (size_t i = 0; i < len; i++)
+        to[i] = from[i] < ' ' || from[i] > '~' ? '?' : (char)from[i];
+    to[len] = '\0';
+}
+
+struct lun_array
+kept_names(const uint8_t *inquiry, size_t len)
+{
+    struct lun_array a = {.vendor = ""};
+
+    if (len < 36)
+        return a;
+    copy_text(a.vendor, &inquiry[8], 8);
+    copy_text(a.product, &inquiry[16], 16);
+    copy_text(a.revision, &inquiry[32], 4);
+    return a;
+}
+
+/* ---- one line ------------------------------------------------------------ */
+
+#define LINE_LEN 200
+
+enum line_kind {
+    LINE_BAD,
+    LINE_UNRELATED, /* empty, a comment, or another array */
+    LINE_OTHER_REVISION,
+    LINE_SAME_REVISION,
+};
+
+/* Copy text with one space after each word and no other white space.  Pasting
+ * turns tabs into spaces and names contain spaces, so lines are compared in
+ * this form.  Returns false if text is too long or not printable ASCII. */
+static bool
+squeeze(char to[LINE_LEN], const char *text, size_t len)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i <= len; i++) {
+        unsigned char c = i < len ? (unsigned char)text[i] : ' ';
+
+        if (isspace(c) && (n == 0 || to[n - 1] == ' '))
+            continue;
+        if (n == LINE_LEN - 1 || c > '~' || (c < ' ' && !isspace(c)))
+            return false;
+        to[n++] = (char)(isspace(c) ? ' ' : c);
+    }
+    to[n] = '\0';
+    return true;
+}
+
+/* Is word a verdict, with the day after it? */
+static bool
+parse_verdict(const char *word, struct kept_proof *p)
+{
+    size_t len = strcspn(word, " ");
+
+    for (int fit = 0; fit < 2; fit++)
+        for (int partial = 0; partial < 2; partial++)
+            if (len == strlen(verdicts[fit][partial]) &&
+                strncasecmp(word, verdicts[fit][partial], len) == 0) {
+                p->state = fit ? KEPT_FIT : KEPT_UNFIT;
+                p->partial_abort = partial;
+                return isdigit((unsigned char)word[len + 1]);
+            }
+    return false;
+}
+
+/* names is squeezed: vendor, product and revision. */
+static enum line_kind
+compare_names(const char *names, const struct lun_array *a)
+{
+    char text[LINE_LEN], model[LINE_LEN], revision[LINE_LEN];
+    size_t len;
+
+    snprintf(text, sizeof(text), "%s %s", a->vendor, a->product);
+    if (!squeeze(model, text, strlen(text)) ||
+        !squeeze(revision, a->revision, strlen(a->revision)))
+        return LINE_UNRELATED;
+    len = strlen(model);
+    if (strncasecmp(names, model, len) != 0 ||
+        strlen(names + len) > sizeof(a->revision))
+        return LINE_UNRELATED;
+    return strcmp(names + len, revision) == 0 ? LINE_SAME_REVISION
+                                              : LINE_OTHER_REVISION;
+}
+
+/* What a line of len bytes says about the array a; the verdict goes to *p. */
+static enum line_kind
+parse(const char *line, size_t len, const struct lun_array *a,
+      struct kept_proof *p)
+{
+    size_t indent = strspn(line, " \t");
+    char words[LINE_LEN] = "";
+
+    if (indent == len || line[indent] == '#')
+        return LINE_UNRELATED;
+    if (!squeeze(words, line, len) || strchr(words, '"'))
+        return LINE_BAD;
+    for (char *word = words; *word; word += strcspn(word, " ") + 1)
+        if (parse_verdict(word, p)) {
+            *word = '\0';
+            return compare_names(words, a);
+        }
+    return LINE_BAD;
+}
+
+static size_t
+line_length(const char *line, const char *end)
+{
+    const char *newline = memchr(line, '\n', (size_t)(end - line));
+
+    return (size_t)((newline ? newline : end) - line);
+}
+
+static bool
+is_proven(const struct kept_proof *p)
+{
+    return p->state == KEPT_FIT || p->state == KEPT_UNFIT;
+}
+
+/* Add what a line says about the array to *found. */
+static void
+learn(enum line_kind kind, const struct kept_proof *p, struct kept_proof *found)
+{
+    if (kind == LINE_SAME_REVISION) {
+        found->partial_abort =
+            p->partial_abort || (is_proven(found) && found->partial_abort);
+        found->state = p->state;
+    } else if (kind == LINE_OTHER_REVISION && !is_proven(found)) {
+        /* so far it is as bad as the worst one */
+        found->partial_abort |= p->partial_abort;
+        found->state = KEPT_CHANGED;
+    }
+}
+
+/* ---- the file ------------------------------------------------------------ */
+
+/* Read the file at path.  If others is not NULL, all lines except those of the
+ * array with this revision are copied to it. */
+static struct kept_proof
+scan(const char *path, const struct lun_array *a, FILE *others)
+{
+    struct kept_proof found = {.state = KEPT_NEVER};
+    unsigned number = 0;
+    size_t size = 0, len;
+    char *text;
+    int r = config_text_load(path, &text, &size);
+
+    if (r == -ENOENT && others)
+        fputs(HEAD, others);
+    if (r < 0) {
+        found.error = r == -ENOENT ? 0 : -r;
+        return found;
+    }
+    for (size_t at = 0; at < size; at += len + 1) {
+        struct kept_proof p = {.state = KEPT_NEVER};
+        enum line_kind kind;
+
+        len = line_length(text + at, text + size);
+        kind = parse(text + at, len, a, &p);
+        number++;
+        if (kind == LINE_BAD && !found.bad_line)
+            found.bad_line = number;
+        learn(kind, &p, &found);
+        if (others && kind != LINE_SAME_REVISION)
+            fprintf(others, "%.*s\n", (int)len, text + at);
+    }
+    free(text);
+    return found;
+}
+
+struct kept_proof
+kept_read(const char *statedir, const struct lun_array *a)
+{
+    struct kept_proof found;
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof(path), "%s/" KEPT_FILE, statedir);
+    found = scan(path, a, NULL);
+    if (found.error)
+        log_warning("%s: what arrays have proven cannot be read: %s", path,
+                    strerror(found.error));
+    if (found.bad_line)
+        log_warning("%s:%u: not a result of detourctl prove; the line is "
+                    "ignored",
+                    path, found.bad_line);
+    return found;
+}
+
+int
+kept_write(const char *statedir, const struct lun_array *a, bool fit,
+           bool partial_abort)
+{
+    struct kept_proof old;
+    bool partial;
+    char path[PATH_MAX];
+    char draft[PATH_MAX + 8];
+    time_t now = time(NULL);
+    char day[16] = "";
+    struct tm tm;
+    FILE *f;
+    int err = 0;
+
+    snprintf(path, sizeof(path), "%s/" KEPT_FILE, statedir);
+    snprintf(draft, sizeof(draft), "%s.new", path);
+    f = fopen(draft, "we");
+    if (!f)
+        return -errno;
+    if (gmtime_r(&now, &tm))
+        strftime(day, sizeof(day), "%Y-%m-%d", &tm);
+    (void)fchmod(fileno(f), 0644); /* a plugin may have a user of its own */
+    old = scan(path, a, f);
+    err = -old.error;
+    partial = partial_abort || (is_proven(&old) && old.partial_abort);
+    fprintf(f, "%s\t%s\t%s\t%s\t%s\n", a->vendor, a->product, a->revision,
+            verdicts[fit][partial], day);
+    if (fflush(f) != 0 || fsync(fileno(f)) < 0)
+        err = -errno;
+    if (fclose(f) != 0 && !err)
+        err = -errno;
+    if (!err && rename(draft, path) < 0)
+        err = -errno;
+    if (err)
+        unlink(draft);
+    return err;
+}

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* What targets are known to do otherwise than the standard says. */
+#include "lun/disk/quirk.h"
+
+#include <string.h>
+
+#include "lun/disk/kept.h"
+
+#define VENDOR_AT  8
+#define VENDOR_LEN 8
+#define NAME_LEN   24 /* vendor and product */
+
+/* name is that of the vendor, or with the product's behind it. */
+static bool
+is_named(const uint8_t *inquiry, size_t len, const char *name, size_t name_len)
+{
+    return len >= VENDOR_AT + name_len &&
+           memcmp(inquiry + VENDOR_AT, name, name_len) == 0;
+}
+
+static bool
+is_proven_partial(const uint8_t *inquiry, size_t len, const char *statedir)
+{
+    struct lun_array a = kept_names(inquiry, len);
+
+    return kept_read(statedir, &a).partial_abort;
+}
+
+bool
+quirk_is_lio(const char *vendor, const char *id)
+{
+    static const char lio[] = "naa.6001405";
+
+    return strncmp(id, lio, sizeof lio - 1) == 0 ||
+           strcmp(vendor, "LIO-ORG") == 0;
+}
+
+bool
+quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
+                    const char *statedir)
+{
+    return quirk_is_lio("", id) ||
+           is_named(inquiry, len, "LIO-ORG ", VENDOR_LEN) ||
+           is_named(inquiry, len, "SUN     COMSTAR         ", NAME_LEN) ||
+           (statedir && is_proven_partial(inquiry, len, statedir));
+}
+
+bool
+quirk_plain_only(const uint8_t *inquiry, size_t len)
+{
+    return is_named(inquiry, len, "IET     VIRTUAL-DISK    ", NAME_LEN);
+}

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* What targets are known to do otherwise than the standard says. */
+#ifndef DETOUR_LUN_QUIRK_H
+#define DETOUR_LUN_QUIRK_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* quirk_partial_abort - may PREEMPT AND ABORT leave commands under way?
+ *
+ * Yes for the two below, whatever was proven, and for an array of which a proof
+ * in statedir has shown it (lun/disk/kept.h).
+ *
+ * Linux's target, LIO, ends only commands that came while the preempted key
+ * held the reservation: target_check_cdb_and_preempt() in target_core_tmr.c
+ * compares that key with the holder's, which
+ * target_scsi3_pr_reservation_check() in target_core_pr.c has noted for each
+ * command.  So it is in Linux 6.18, although it looks for commands of all
+ * preempted nexuses since 6.1 ("Abort all preempted regs if requested");
+ * before, it did for the holder's alone.  None is trusted.
+ *
+ * Vendor, product and revision are settings of a LIO, and its users have their
+ * own; its identities have LIO's company id, 001405h, unless that was set as
+ * well (spc_gen_naa_6h_vendor_specific() in target_core_spc.c).
+ *
+ * illumos' COMSTAR queues the aborts and answers at once (sbd_pgr_out_preempt()
+ * in sbd_pgr.c, stmf_task_lu_killall() in stmf.c); its LUN RESET is answered
+ * when no other command is left (stmf_lun_reset_poll()).
+ *
+ * shapes:  standard INQUIRY data, len bytes, not to be trusted; id as
+ *          identity_from_vpd83 makes it, "" when there is none; statedir NULL:
+ *          without proofs
+ * source:  SPC-4 6.6.2 (vendor: bytes 8 to 15); SPC-4 5.13.11.2.6 (the
+ *          commands of every preempted nexus are to be aborted)
+ */
+bool quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
+                         const char *statedir);
+
+/* quirk_is_lio - is it Linux's target, by the signs above?
+ *
+ * That is unfit for LUN_FENCE_PR over iscsi://.  It has a key for each session,
+ * but the right to write for each initiator name: any REGISTER gives it to all
+ * sessions of that name, and any key that goes takes it from all.  Of the name
+ * that holds the reservation, only the session that does may write.
+ *
+ * shapes:  vendor as kept_names has it
+ * source:  DEF_PR_REG_ACTIVE and isid_mismatch in target_core_pr.c, Linux 6.12
+ */
+bool quirk_is_lio(const char *vendor, const char *id);
+
+/* What is told of that, and what to do. */
+#define QUIRK_LIO_UNFIT                                                        \
+    "over iscsi://, fence = pr does not work on LIO, which cannot cut off "    \
+    "one session of a host"
+#define QUIRK_LIO_ADVICE "log in with open-iscsi, and name the multipath map"
+
+/* quirk_plain_only - do reservations guard plain WRITEs only?
+ *
+ * With LUN_FENCE_PR such a target gets no UNMAP and no WRITE SAME, since those
+ * of a fenced host would still land.  tgt 1.0.85, usr/sbc.c: only the READ and
+ * WRITE entries of its command table carry PR_ flags that spc_access_check()
+ * honours.
+ *
+ * shapes:  as above
+ */
+bool quirk_plain_only(const uint8_t *inquiry, size_t len);
+
+#endif

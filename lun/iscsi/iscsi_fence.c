@@ -1,0 +1,409 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Cutting off: other hosts, and our own nexuses that died.
+ *
+ * A nexus is cut off when its key is gone and everything that the target had
+ * under way through it has ended.  PREEMPT AND ABORT does both.  A target
+ * that refuses it gets PREEMPT, which lets nothing new in, and afterwards a
+ * LUN RESET, which is answered when everything older has ended (tgt).
+ *
+ * A key that is found gone already was removed by somebody else, whose abort
+ * or LUN RESET may still be on its way.  Then only a LUN RESET of our own
+ * proves that what came in before has ended.
+ *
+ * All this holds while the reservation stands, so it is seen to first.
+ *
+ * Without reservations (LUN_FENCE_DRAIN) a LUN RESET is all there is: it ends
+ * what is in the target, while the RST of the dead session has thrown away
+ * what was still queued on our side.
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/log.h"
+#include "common/rules.h"
+#include "common/thread.h"
+#include "lun/iscsi/iscsi_impl.h"
+#include "lun/keys/key.h"
+
+/* Graves buried in one go. */
+#define GRAVES_MAX 64
+/* until another path may be there */
+#define RETRY_MS      20
+#define RETRY_MOST_MS 200
+
+/* ---- our own dead ------------------------------------------------------- */
+
+struct grave {
+    struct iscsi_nexus *nexus; /* stays: only whose turn it is frees graves */
+    uint64_t key;
+    bool dirty, answered, present;
+};
+
+static bool
+due_locked(const struct iscsi_nexus *n)
+{
+    return !n->missed || iscsi_route_dirty_locked(n) ||
+           clock_ms() - n->died_ms > ISCSI_STRAY_MS;
+}
+
+bool
+iscsi_fence_graves_due_locked(const struct iscsi_lun *l)
+{
+    const struct iscsi_nexus *n;
+
+    TAILQ_FOREACH(n, &l->graves, link)
+        if (due_locked(n))
+            return true;
+    return false;
+}
+
+static size_t
+gather_locked(struct iscsi_lun *l, struct grave *graves)
+{
+    struct iscsi_nexus *n;
+    size_t count = 0;
+
+    TAILQ_FOREACH(n, &l->graves, link) {
+        if (count == GRAVES_MAX || !due_locked(n))
+            continue;
+        graves[count++] = (struct grave){
+            .nexus = n,
+            .key = n->key,
+            .dirty = iscsi_route_dirty_locked(n) || n->inherited,
+            .answered = n->answered,
+        };
+    }
+    return count;
+}
+
+/* Removes the keys; *reset: a LUN RESET has to follow. */
+static int
+preempt_graves(const struct iscsi_via *via, struct grave *graves, size_t n,
+               bool *reset)
+{
+    struct iscsi_keys keys;
+    int err = iscsi_reserve_read_keys(via, &keys);
+
+    if (err)
+        return err;
+    if (!iscsi_reserve_has(&keys, via->key))
+        return -EBADE;
+    for (size_t i = 0; i < n; i++) {
+        struct grave *g = &graves[i];
+
+        g->present = iscsi_reserve_has(&keys, g->key);
+        if (g->present && !g->dirty)
+            err = iscsi_reserve_preempt(via, g->key);
+        else if (g->present)
+            err = iscsi_reserve_preempt_abort(via, g->key);
+        else
+            err = g->dirty;
+        if (err < 0)
+            return err == -EBADE ? -EAGAIN : err;
+        *reset |= err > 0;
+    }
+    return 0;
+}
+
+static int
+check_gone(const struct iscsi_via *via, const struct grave *graves, size_t n)
+{
+    struct iscsi_keys keys;
+    int err = iscsi_reserve_read_keys(via, &keys);
+
+    if (err)
+        return err;
+    for (size_t i = 0; i < n; i++)
+        if (iscsi_reserve_has(&keys, graves[i].key))
+            return -EAGAIN;
+    return iscsi_reserve_has(&keys, via->key) ? 0 : -EBADE;
+}
+
+static void
+settle(struct iscsi_lun *l, const struct grave *graves, size_t n)
+{
+    SCOPED_LOCK(&l->lock);
+    for (size_t i = 0; i < n; i++) {
+        const struct grave *g = &graves[i];
+        uint64_t age_ms = clock_ms() - g->nexus->died_ms;
+
+        /* A REGISTER that was never answered may still land. */
+        if (!g->answered && !g->present && g->key != 0 &&
+            age_ms < ISCSI_STRAY_MS)
+            g->nexus->missed = true;
+        else
+            iscsi_route_settle_locked(l, g->nexus);
+    }
+    iscsi_route_held_locked(l);
+    pthread_cond_broadcast(&l->changed);
+}
+
+int
+iscsi_fence_graves(struct iscsi_lun *l, const struct iscsi_via *via)
+{
+    bool pr = l->opt->fence == LUN_FENCE_PR;
+    struct grave graves[GRAVES_MAX];
+    size_t n = LOCKED(&l->lock, gather_locked(l, graves));
+    bool reset = !pr;
+    int err = 0;
+
+    if (n == 0)
+        return 0;
+    if (!rule_kept(RULE_GRAVES)) {
+        settle(l, graves, n);
+        return 0;
+    }
+    if (pr)
+        err = preempt_graves(via, graves, n, &reset);
+    if (!err && pr && reset)
+        err = iscsi_reserve_ensure(via);
+    if (!err && reset && rule_kept(RULE_ABORT))
+        err = iscsi_reserve_lun_reset(via);
+    if (!err && pr)
+        err = check_gone(via, graves, n);
+    if (err)
+        return err;
+    settle(l, graves, n);
+    log_debug("lun %s: path %s: %zu dead sessions fenced%s", l->opt->name,
+              via->path->portal, n, reset ? " with a LUN RESET" : "");
+    return 0;
+}
+
+/* ---- other hosts -------------------------------------------------------- */
+
+struct campaign {
+    unsigned cluster, host;
+    bool looked;       /* READ KEYS was answered once */
+    bool reset_due;    /* a key went away without an abort of ours */
+    uint64_t nexus;    /* that did so far what was done */
+    uint32_t expected; /* PRGENERATION, if nobody else has changed the keys */
+};
+
+/* The keys of the host but for own, moved to the front of keys. */
+static void
+keep_victims(struct iscsi_keys *keys, const struct campaign *c, uint64_t own)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < keys->n; i++) {
+        struct key k;
+
+        if (key_unpack(keys->keys[i], &k) && k.cluster == c->cluster &&
+            k.host == c->host && keys->keys[i] != own)
+            keys->keys[n++] = keys->keys[i];
+    }
+    if (!rule_kept(RULE_EVERY_KEY) && n > 0) {
+        keys->keys[0] = keys->keys[n - 1];
+        n = !c->looked;
+    }
+    keys->n = n;
+}
+
+static int
+preempt_victims(const struct iscsi_via *via, struct campaign *c,
+                const struct iscsi_keys *victims)
+{
+    for (size_t i = 0; i < victims->n; i++) {
+        bool before = c->reset_due;
+        int err;
+
+        c->reset_due = true; /* unless the answer says that it was aborted */
+        err = iscsi_reserve_preempt_abort(via, victims->keys[i]);
+        c->expected += err >= 0;
+        if (err == 0)
+            c->reset_due = before;
+        else if (err < 0 && err != -EBADE) /* EBADE: gone meanwhile */
+            return err;
+    }
+    return 0;
+}
+
+/* Our own key is gone: this nexus may not fence, and perhaps none of ours. */
+static int
+cast_out(const struct iscsi_via *via)
+{
+    struct iscsi_lun *l = via->path->lun;
+
+    SCOPED_LOCK(&l->lock);
+    if (via->path->nexus && via->path->nexus->id == via->nexus)
+        iscsi_path_drop_locked(via->path, ISCSI_RENEW, "its key was removed");
+    l->check_keys = true;
+    pthread_cond_broadcast(&l->changed);
+    return -ENOLINK;
+}
+
+/* One round.  1: the host is cut off; 0: look again. */
+static int
+fence_round(const struct iscsi_via *via, struct campaign *c)
+{
+    struct iscsi_lun *l = via->path->lun;
+    struct iscsi_keys keys;
+    int err = iscsi_reserve_read_keys(via, &keys);
+
+    if (err)
+        return err;
+    if (!iscsi_reserve_has(&keys, via->key))
+        return cast_out(via);
+    /* A nexus that is gone may have been cutting off the host from another LUN:
+     * its last answers were not followed by one that proves which
+     * (iscsi_setup.c).
+     */
+    c->reset_due |= c->looked && c->nexus != via->nexus;
+    c->nexus = via->nexus;
+    keep_victims(&keys, c, via->key);
+    if (!c->looked) {
+        c->expected = keys.generation;
+        c->reset_due |=
+            keys.n == 0 &&
+            !LOCKED(&l->lock, cut_off_stands(&l->cut_off, c->host, via->nexus,
+                                             keys.generation));
+    }
+    c->looked = true;
+    if (keys.n == 0 && !c->reset_due) {
+        /* else it may have registered again, and lost that key to another */
+        if (keys.generation == c->expected)
+            LOCKED(&l->lock, cut_off_note(&l->cut_off, c->host, via->nexus,
+                                          keys.generation));
+        return 1;
+    }
+    /* first: what is sent while there is none needs no key */
+    err = iscsi_reserve_ensure(via);
+    if (!err)
+        err = preempt_victims(via, c, &keys);
+    c->reset_due &= rule_kept(RULE_ABORT);
+    if (!err && c->reset_due) {
+        err = iscsi_reserve_lun_reset(via);
+        c->reset_due = err != 0;
+    }
+    return err == -EBADE ? 0 : err;
+}
+
+/* Rounds that led to something follow at once: three are the most that it
+ * takes.  Who needs more has a target that keeps a key though it says
+ * otherwise, and may have sent a LUN RESET in each.
+ *
+ * returns: go on? */
+static bool
+pause_fence(struct iscsi_lun *l, unsigned round, int err, uint64_t deadline_ms)
+{
+    uint64_t until_ms = clock_ms();
+
+    if (err)
+        until_ms += RETRY_MS;
+    else if (round >= 2)
+        until_ms += clock_patience_ms(RETRY_MS, round - 2, RETRY_MOST_MS);
+    SCOPED_LOCK(&l->lock);
+    while (!l->stopping &&
+           wait_cond(&l->changed, &l->lock,
+                     until_ms < deadline_ms ? until_ms : deadline_ms) &&
+           !err)
+        ;
+    return clock_ms() < deadline_ms && !l->stopping;
+}
+
+/* Another path may do where one failed.  With none left it is given up: they
+ * may be long in coming, and who asked knows other hosts to ask. */
+static int
+fence_until(struct iscsi_lun *l, struct campaign *c, uint64_t deadline_ms)
+{
+    int err = -ENOLINK;
+    unsigned round = 0;
+
+    do {
+        struct iscsi_via via;
+        bool registered;
+        bool found;
+        bool cut_off;
+
+        pthread_mutex_lock(&l->lock);
+        registered = l->registration == LUN_REGISTERED;
+        found = registered &&
+                iscsi_pr_via_locked(l, ISCSI_MEMBER, deadline_ms, &via);
+        cut_off = iscsi_route_good_locked(l) == 0;
+        pthread_mutex_unlock(&l->lock);
+        if (!registered || cut_off)
+            return registered ? -ENOLINK : -EBADE;
+        err = found ? fence_round(&via, c) : -ENOLINK;
+        if (err > 0)
+            return 0;
+        if (err != 0 && err != -ENOLINK && err != -ETIMEDOUT)
+            return err;
+    } while (pause_fence(l, round++, err, deadline_ms));
+    return err == 0 ? -ETIMEDOUT : err;
+}
+
+int
+iscsi_fence(void *b, unsigned host_number, uint64_t deadline_ms)
+{
+    struct iscsi_lun *l = b;
+    struct campaign c = {.cluster = l->opt->cluster_number,
+                         .host = host_number};
+
+    return fence_until(l, &c, deadline_ms);
+}
+
+/* ---- the last day -------------------------------------------------------- */
+
+int
+iscsi_look(void *b, bool *reserved, uint64_t deadline_ms)
+{
+    struct iscsi_lun *l = b;
+    struct iscsi_keys keys;
+    struct iscsi_via via;
+    bool found =
+        LOCKED(&l->lock, iscsi_pr_via_locked(l, ISCSI_ANY, deadline_ms, &via));
+
+    *reserved = false;
+    return found ? iscsi_reserve_look(&via, &keys, reserved) : -ENOLINK;
+}
+
+/* Our host's other processes, of which one may have ended with a write in the
+ * target: CLEAR aborts nothing. */
+static int
+fence_own(struct iscsi_lun *l, const struct iscsi_via *via)
+{
+    struct campaign c = {.cluster = l->opt->cluster_number,
+                         .host = l->opt->host_number,
+                         .looked = true,
+                         .nexus = via->nexus};
+    unsigned round = 0;
+    int err;
+
+    do
+        err = fence_round(via, &c);
+    while (err == 0 && pause_fence(l, round++, err, via->deadline_ms));
+    return err > 0 ? 0 : err == 0 ? -ETIMEDOUT : err;
+}
+
+/* In one's turn: a path that joins at this moment would leave its key. */
+int
+iscsi_clear(void *b, uint64_t deadline_ms)
+{
+    struct iscsi_lun *l = b;
+    struct iscsi_keys keys;
+    struct iscsi_via via;
+    bool found, reserved;
+    int err = -EBADE;
+
+    pthread_mutex_lock(&l->lock);
+    if (!iscsi_pr_turn_locked(l, deadline_ms)) {
+        pthread_mutex_unlock(&l->lock);
+        return -ETIMEDOUT;
+    }
+    found = l->registration == LUN_REGISTERED &&
+            iscsi_pr_via_locked(l, ISCSI_MEMBER, deadline_ms, &via);
+    if (found)
+        l->registration = LUN_UNREGISTERED; /* nobody joins it any more */
+    pthread_mutex_unlock(&l->lock);
+    if (found)
+        err = fence_own(l, &via);
+    if (!err)
+        err = iscsi_reserve_clear(&via);
+    if (!err)
+        err = iscsi_reserve_look(&via, &keys, &reserved);
+    if (!err && (keys.n > 0 || reserved))
+        err = -EBUSY;
+    SCOPED_LOCK(&l->lock);
+    iscsi_pr_turn_over_locked(l);
+    return err;
+}
