@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-#include "plugin/router.h"
+#include "plugin/route/router.h"
 
 /* door_enter - the router, and the configuration that it runs with, stay until
  * door_leave.  threads: nbdkit's; not twice at once */

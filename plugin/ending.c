@@ -22,7 +22,7 @@
 
 #include "common/log.h"
 #include "plugin/clients.h"
-#include "plugin/request.h"
+#include "plugin/io/request.h"
 #include "plugin/ublk.h"
 
 #define NOTICE_MS 200 /* for nbdkit to notice that a client has gone */

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 #include "health/control/control.h"
-#include "plugin/router.h"
+#include "plugin/route/router.h"
 
 struct ending_options {
     struct router *router;

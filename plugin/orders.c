@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "health/control/control.h"
-#include "plugin/router.h"
+#include "plugin/route/router.h"
 
 static unsigned
 reply_error(json_t **reply, unsigned status, const char *text)

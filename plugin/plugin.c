@@ -31,12 +31,12 @@
 #include "plugin/clients.h"
 #include "plugin/door.h"
 #include "plugin/ending.h"
+#include "plugin/io/request.h"
 #include "plugin/orders.h"
 #include "plugin/parameters.h"
 #include "plugin/reload.h"
-#include "plugin/request.h"
-#include "plugin/router.h"
-#include "plugin/state.h"
+#include "plugin/route/router.h"
+#include "plugin/route/state.h"
 #include "plugin/ublk.h"
 
 /* -D detour.log=1: debug lines too */

@@ -15,7 +15,7 @@
 #include "plugin/clients.h"
 #include "plugin/door.h"
 #include "plugin/ending.h"
-#include "plugin/request.h"
+#include "plugin/io/request.h"
 #include "plugin/ublk.h"
 
 /* Requests that work take far less.  A guest's SCSI disk forgives 30 s. */

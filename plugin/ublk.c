@@ -30,7 +30,7 @@
 #include "plugin/clients.h"
 #include "plugin/door.h"
 #include "plugin/ending.h"
-#include "plugin/loop.h"
+#include "plugin/io/loop.h"
 
 #define DEPTH_MAX 4096        /* the driver's */
 #define IO_MAX    (32u << 20) /* ours: lun_io_get */

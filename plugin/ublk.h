@@ -12,7 +12,7 @@
 #include <stdbool.h>
 
 #include "common/ublk.h"
-#include "plugin/request.h"
+#include "plugin/io/request.h"
 
 struct ublk_device {
     unsigned number; /* of /dev/ublkcN */

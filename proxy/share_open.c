@@ -74,7 +74,7 @@ round_age(uint64_t ms)
     return rounded;
 }
 
-/* By these keys the peer sees whether its LUN is this one: plugin/proof.h. */
+/* By these keys the peer sees whether its LUN is this one: plugin/route/proof.h. */
 static void
 name_keys_locked(struct share *s, const struct config_host *peer,
                  struct export_info *info)

@@ -123,7 +123,7 @@ error_number(int error)
     }
 }
 
-/* plugin/request.c doubts the same ones of its own paths: one that it doubts
+/* plugin/io/request.c doubts the same ones of its own paths: one that it doubts
  * and we never answer would go round for ever. */
 static uint8_t *
 chunk(const struct request *r, uint16_t type, size_t len, uint8_t *p)

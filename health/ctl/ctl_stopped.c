@@ -2,7 +2,7 @@
 /* Writes that stopped plugins left in flight, from their state files.
  *
  * A plugin that exits removes its socket, so only STATEDIR/LUN.CLIENT
- * (plugin/state.h) still names the hosts that may hold its writes.  The files
+ * (plugin/route/state.h) still names the hosts that may hold its writes.  The files
  * are read without their lock, which a starting plugin needs. */
 #include "health/ctl/ctl_stopped.h"
 

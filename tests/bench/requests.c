@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Requests from memory to the event loop (plugin/loop.h), as a front end
+/* Requests from memory to the event loop (plugin/io/loop.h), as a front end
  * without a socket would bring them: what the plugin itself costs.
  *
  *   requests CONFIG LUN randread|randwrite BYTES DEPTH MILLISECONDS
@@ -14,7 +14,7 @@
 #include "common/clock.h"
 #include "common/config/config.h"
 #include "common/log.h"
-#include "plugin/loop.h"
+#include "plugin/io/loop.h"
 
 #define DEPTH_MAX 1024
 #define TIMES_MAX (1u << 20)

@@ -94,7 +94,7 @@ missing() {
     }' {common,device,health/*,lun,plugin,proxy}/*.[ch] "$1"
 }
 
-echo "\`plugin/route.c\`, \`plugin/no.c\`: \`route_step()\`, \`no()\`" >"$dir/no.md"
+echo "\`plugin/route/route.c\`, \`plugin/no.c\`: \`route_step()\`, \`no()\`" >"$dir/no.md"
 is "a name that is none would be found" "$(missing "$dir/no.md" | paste -sd,)" \
     "plugin/no.c,no()"
 is "docs/code.md names only what there is" "$(missing docs/code.md)" ""

@@ -17,8 +17,8 @@
 
 #include "common/clock.h"
 #include "lun/backend.h"
-#include "plugin/gate.h"
-#include "plugin/route.h"
+#include "plugin/route/gate.h"
+#include "plugin/route/route.h"
 
 #define PATIENCE_MS 10000
 

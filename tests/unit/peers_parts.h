@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "plugin/peers.h"
+#include "plugin/route/peers.h"
 
 #define HOSTS 4 /* we are the first; peer 0 is host b, half way round */
 #define PEERS (HOSTS - 1)

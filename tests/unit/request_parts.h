@@ -24,8 +24,8 @@
 
 #include "common/clock.h"
 #include "lun/backend.h"
-#include "plugin/peers.h"
-#include "plugin/request.h"
+#include "plugin/io/request.h"
+#include "plugin/route/peers.h"
 
 #define KiB  1024u
 #define DISK (256 * KiB)

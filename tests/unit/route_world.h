@@ -12,7 +12,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "plugin/route.h"
+#include "plugin/route/route.h"
 
 #define PEERS 3
 #define SELF  ROUTE_SELF

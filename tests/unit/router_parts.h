@@ -26,9 +26,9 @@
 #include "common/link/link.h"
 #include "lun/backend.h"
 #include "lun/flushes.h"
-#include "plugin/peers.h"
-#include "plugin/router.h"
-#include "plugin/state.h"
+#include "plugin/route/peers.h"
+#include "plugin/route/router.h"
+#include "plugin/route/state.h"
 #define PATIENCE_MS 10000
 #include "tests/unit/eventually.h"
 

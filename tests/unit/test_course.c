@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "plugin/course.h"
+#include "plugin/io/course.h"
 
 static const struct course_route own = {.local = true, .max_io = 4096};
 static const struct course_route peer = {.max_io = 4096, .can_trim = true};

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "health/ctl/ctl_stopped.h"
-#include "plugin/state.h"
+#include "plugin/route/state.h"
 
 static char dir[32], path[PATH_MAX];
 

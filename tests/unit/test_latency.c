@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "health/judge/fields.h"
-#include "plugin/latency.h"
+#include "plugin/route/latency.h"
 
 static struct latency l;
 

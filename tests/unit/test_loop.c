@@ -3,7 +3,7 @@
  * and none of them holds up another, or overtakes it. */
 #include "tests/unit/request_parts.h"
 
-#include "plugin/loop.h"
+#include "plugin/io/loop.h"
 
 #define NOT_YET 99
 

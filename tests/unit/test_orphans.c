@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "lun/backend.h"
-#include "plugin/orphans.h"
-#include "plugin/route.h"
+#include "plugin/route/orphans.h"
+#include "plugin/route/route.h"
 
 #define KiB 1024u
 

@@ -3,7 +3,7 @@
  * session is made of.  The links are played: their status is what the test
  * says. */
 #include "lun/keys/slots.h"
-#include "plugin/proof.h"
+#include "plugin/route/proof.h"
 #include "tests/unit/peers_parts.h"
 
 /* ---- standby ------------------------------------------------------------ */

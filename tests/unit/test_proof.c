@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "plugin/proof.h"
+#include "plugin/route/proof.h"
 
 #define OURS   UINT64_C(0xDE70001001000001)
 #define THEIRS UINT64_C(0xDE70001002000001)

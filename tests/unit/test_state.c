@@ -23,7 +23,7 @@
 
 #include "common/clock.h"
 #include "lun/keys/slots.h"
-#include "plugin/state.h"
+#include "plugin/route/state.h"
 
 #define SLOT 4096
 

@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The steps of a request that need no waiting. */
+#include "plugin/io/attempt.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/rules.h"
+#include "plugin/route/peers.h"
+
+static int
+check(struct router *r, struct request *q)
+{
+    uint32_t block_size = router_block_size(r);
+
+    /* nothing known yet: the LUN will tell */
+    if (q->op == LUN_FLUSH || block_size == 0)
+        return 0;
+    if (q->op == LUN_TRIM)
+        lun_fit_trim(block_size, &q->offset, &q->count);
+    if (q->offset % block_size || q->count % block_size)
+        return -EINVAL;
+    return 0;
+}
+
+static struct flushes *
+flushes_of(const struct attempt *a)
+{
+    return lun_flushes(router_own_lun(a->router));
+}
+
+void
+attempt_begin(struct attempt *a)
+{
+    struct request *q = a->q;
+    int e = check(a->router, q);
+
+    a->begun_us = clock_us();
+    course_begin(&a->course, q->op, q->flags, q->offset, q->count);
+    if (e < 0 || (q->op == LUN_TRIM && q->count == 0)) {
+        const struct course_event no = {.kind = COURSE_REFUSED, .error = e};
+
+        course_next(&a->course, &no);
+        return;
+    }
+    if (q->op == LUN_FLUSH)
+        a->begun = flushes_begin(flushes_of(a), q->client);
+    a->rq.writes = course_writes(q->op);
+    a->rq.offset = q->offset;
+    a->rq.count = q->count;
+}
+
+static struct course_route
+describe(const struct attempt *a)
+{
+    const struct session_limits *most;
+
+    if (a->rq.route.where == GATE_LOCAL)
+        return (struct course_route){
+            .local = true, .max_io = lun_max_io(router_own_lun(a->router))};
+    most = session_limits(a->rq.route.session);
+    return (struct course_route){.max_io = most->max_io,
+                                 .can_trim = most->can_trim,
+                                 .can_zero = most->can_zero};
+}
+
+/* It may run on another host by now: what it has written there is newer than
+ * what was held here. */
+bool
+attempt_vanished(const struct attempt *a)
+{
+    return a->rq.waited && a->q->client_gone && rule_kept(RULE_VANISHED) &&
+           a->q->client_gone();
+}
+
+struct course_event
+attempt_entered(struct attempt *a, int e)
+{
+    if (e == 0 && attempt_vanished(a))
+        e = -ECANCELED;
+    a->entered = e == 0;
+    if (e < 0)
+        return (struct course_event){.kind = COURSE_REFUSED, .error = e};
+    return (struct course_event){.kind = COURSE_ENTERED, .route = describe(a)};
+}
+
+/* Without reservations: what becomes of a write that is not answered is made
+ * while it can still fail. */
+bool
+attempt_prepare(struct attempt *a)
+{
+    if (a->rq.writes && !a->rq.orphan && router_by_range(a->router)) {
+        a->rq.orphan = orphan_create();
+        return a->rq.orphan != NULL;
+    }
+    return true;
+}
+
+static enum lun_op
+piece_op(const struct course *c)
+{
+    return c->writes_zeroes ? LUN_WRITE : c->op;
+}
+
+static unsigned
+piece_flags(const struct course *c)
+{
+    return c->writes_zeroes ? c->flags & LUN_FUA : c->flags;
+}
+
+/* The piece's part of the VM's buffer, zeroes, or NULL. */
+static char *
+data_of(const struct attempt *a)
+{
+    static char zeroes[COURSE_ZEROES_MAX]; /* never written to */
+    const struct request *q = a->q;
+
+    if (a->course.state == COURSE_SEND && a->course.writes_zeroes)
+        return zeroes;
+    if (a->course.state != COURSE_SEND ||
+        (q->op != LUN_READ && q->op != LUN_WRITE))
+        return NULL;
+    return q->data + (a->course.piece_offset - q->offset);
+}
+
+struct lun_io *
+attempt_io(const struct attempt *a, struct lun_queue *queue)
+{
+    const struct course *c = &a->course;
+    bool looks = c->state == COURSE_LOOK;
+    const char *data = data_of(a);
+    struct lun_io *io = lun_io_get(queue, looks  ? LUN_BUFFER_ALIGN
+                                          : data ? c->piece_count
+                                                 : 0);
+
+    if (!io)
+        return NULL;
+    io->op = looks ? LUN_READ : piece_op(c);
+    io->flags = looks ? 0 : piece_flags(c);
+    io->offset = looks ? 0 : c->piece_offset;
+    io->count = looks ? LUN_BUFFER_ALIGN : c->piece_count;
+    io->registration_no =
+        a->rq.writes && !looks ? a->rq.route.registration_no : 0;
+    io->tally = a->rq.orphan && !looks ? a->rq.orphan->tally : NULL;
+    if (data && io->op == LUN_WRITE)
+        memcpy(io->data, data, io->count);
+    return io;
+}
+
+/* A look is taken also while the route is being left in good order: who drains
+ * it waits for us. */
+bool
+attempt_may_start(struct attempt *a, struct lun_queue *queue)
+{
+    struct gate *g = router_gate(a->router);
+
+    return a->course.state == COURSE_LOOK ? !gate_is_cut(g)
+                                          : gate_wait_on(g, &a->rq, queue);
+}
+
+struct course_event
+attempt_came(const struct attempt *a, struct lun_io *io)
+{
+    struct course_event ev = {.kind = COURSE_CAME,
+                              .error = io->error,
+                              .flush_failed = io->flush_failed};
+    char *data = data_of(a);
+
+    if (data && a->course.op == LUN_READ && io->error == 0)
+        memcpy(data, io->data, io->count);
+    lun_io_put(io);
+    return ev;
+}
+
+struct link_command
+attempt_command(const struct attempt *a)
+{
+    static const enum link_op ops[] = {
+        [LUN_READ] = LINK_READ,   [LUN_WRITE] = LINK_WRITE,
+        [LUN_FLUSH] = LINK_FLUSH, [LUN_TRIM] = LINK_TRIM,
+        [LUN_ZERO] = LINK_ZERO,
+    };
+    const struct course *c = &a->course;
+
+    if (c->state == COURSE_LOOK)
+        return (struct link_command){.op = LINK_FLUSH};
+    return (struct link_command){
+        .op = ops[piece_op(c)],
+        .flags = ((c->flags & LUN_FUA) ? LINK_FUA : 0) |
+                 ((piece_flags(c) & LUN_NO_HOLE) ? LINK_NO_HOLE : 0),
+        .offset = c->piece_offset,
+        .count = c->piece_count,
+        .data = data_of(a),
+    };
+}
+
+static void
+leave(struct attempt *a, const struct course_step *s)
+{
+    struct orphan *unused = s->came_back ? a->rq.orphan : NULL;
+
+    if (unused)
+        a->rq.orphan = NULL;
+    gate_leave(router_gate(a->router), &a->rq, s->dirty);
+    if (unused)
+        a->rq.orphan = unused;
+}
+
+void
+attempt_step(struct attempt *a, const struct course_event *ev)
+{
+    struct course_step s = course_next(&a->course, ev);
+
+    if (s.doubts)
+        flushes_doubt(flushes_of(a));
+    if (s.judges)
+        flushes_judge(flushes_of(a), s.flush_error);
+    if (s.notes)
+        gate_note_answer(router_gate(a->router), &a->rq);
+    if (s.leaves) /* else gate_finish does */
+        leave(a, &s);
+    if (s.reports)
+        router_report_error(a->router, s.report, a->rq.route.serial, s.error);
+    /* Writing zeroes may take minutes.  By then a VM that was killed may run on
+     * another host. */
+    if (a->course.state == COURSE_SEND && a->course.writes_zeroes &&
+        a->q->client_gone && a->q->client_gone()) {
+        const struct course_event gone = {.kind = COURSE_REFUSED,
+                                          .error = -ECANCELED};
+
+        course_next(&a->course, &gone);
+    }
+}
+
+bool
+attempt_must_settle(const struct attempt *a)
+{
+    return a->course.op == LUN_FLUSH && a->course.answer == 0;
+}
+
+/* A flush covers what others have written as well, and so do its failures. */
+static void
+hear_of_flushes(struct attempt *a)
+{
+    struct course *c = &a->course;
+    int e;
+
+    if (c->op != LUN_FLUSH || (c->answer < 0 && !c->lost))
+        return;
+    e = flushes_hear(flushes_of(a), a->q->client, a->begun);
+    c->lost = e < 0;
+    if (c->answer == 0)
+        c->answer = e;
+}
+
+int
+attempt_end(struct attempt *a)
+{
+    const struct course *c = &a->course;
+
+    orphan_destroy(a->rq.orphan); /* it did not become one */
+    hear_of_flushes(a);
+    if (a->entered)
+        latency_note(router_latency(a->router), a->rq.route.where == GATE_PEER,
+                     c->op, clock_us() - a->begun_us,
+                     c->answer < 0 ? 0 : c->count);
+    /* A trim is advice: that a route cannot do it changes nothing. */
+    return c->op == LUN_TRIM && c->answer == -EOPNOTSUPP ? 0 : c->answer;
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* One request of a VM on its way: what is the same whether a thread waits for
+ * it (request.c) or one thread carries many (loop.c).
+ *
+ * course.c decides, the functions here do it, and who drives them waits: for
+ * the gate, the LUN, or a peer. */
+#ifndef DETOUR_PLUGIN_ATTEMPT_H
+#define DETOUR_PLUGIN_ATTEMPT_H
+
+#include "common/link/link.h"
+#include "plugin/io/course.h"
+#include "plugin/io/request.h"
+
+struct attempt {
+    /* set by the driver before attempt_begin; the rest zeroed */
+    struct router *router;
+    struct request *q; /* its own copy */
+    unsigned limit_ms; /* as request_run's */
+    /* what the driver reads, and hands to the gate */
+    struct course course;
+    struct gate_request rq;
+    /* its own */
+    bool entered;   /* the last time that it asked the gate */
+    unsigned begun; /* of a flush: flushes_begin */
+    uint64_t begun_us;
+};
+
+/* attempt_begin - a->q has come.  It may be in COURSE_DONE at once. */
+void attempt_begin(struct attempt *a);
+
+/* attempt_vanished - it was held, and the VM that wants it has been killed. */
+bool attempt_vanished(const struct attempt *a);
+
+/* attempt_entered - what the gate said, e, as an event; it does not go on for a
+ * VM that has vanished. */
+struct course_event attempt_entered(struct attempt *a, int e);
+
+/* attempt_prepare - before COURSE_SEND and COURSE_LOOK; false: no memory. */
+bool attempt_prepare(struct attempt *a);
+
+/* attempt_io - what COURSE_SEND, or COURSE_LOOK, asks of our own paths.
+ *
+ * errors:  NULL, no memory */
+struct lun_io *attempt_io(const struct attempt *a, struct lun_queue *queue);
+
+/* attempt_may_start - it is going to wait on queue for what attempt_io made;
+ * false: not on this route, which is being left. */
+bool attempt_may_start(struct attempt *a, struct lun_queue *queue);
+
+/* attempt_came - io has come back: its data are where they belong, and it is
+ * put back. */
+struct course_event attempt_came(const struct attempt *a, struct lun_io *io);
+
+/* attempt_command - what COURSE_SEND, or COURSE_LOOK, asks of a peer. */
+struct link_command attempt_command(const struct attempt *a);
+
+/* attempt_step - carry out what ev means, up to the next wait. */
+void attempt_step(struct attempt *a, const struct course_event *ev);
+
+/* attempt_must_settle - COURSE_DONE: flushes_settle comes before attempt_end.
+ */
+bool attempt_must_settle(const struct attempt *a);
+
+/* attempt_end - COURSE_DONE, and gate_finish was called.
+ *
+ * returns: what the VM is told; where that is an error and not a->course.lost,
+ *          nothing if the gate is sealed */
+int attempt_end(struct attempt *a);
+
+#endif

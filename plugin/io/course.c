@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The steps of a request.
+ *
+ *   in      event                                        leaves     then
+ *   --      -----                                        ------     ----
+ *   ENTER   REFUSED                                                 DONE
+ *   ENTER   ENTERED                                                 SEND
+ *   ENTER, SEND  NO_ROOM                                 yes        ENTER
+ *   SEND    STOPPED                                      yes        ENTER
+ *   SEND    GIVEN_UP                                     dirty (1)  ENTER
+ *   SEND    CAME, without an error, not the last piece              SEND
+ *   SEND    CAME, a zero is not supported: write zeroes             SEND
+ *   SEND    CAME, an error that may be a flush's                    LOOK
+ *   SEND, LOOK  CAME, else: whose error is it?
+ *             none, or the LUN's, or the request is wrong           DONE
+ *             we were fenced                             yes        ENTER
+ *             the path's, or the peer's                  dirty (1)  ENTER
+ *             doubtful, again and again                  dirty (1)  DONE
+ *
+ *   (1) if it writes, and was sent.  Leaving the route for an error is told to
+ *       the router, but for a peer's doubtful one: that peer is asked again.
+ */
+#include "plugin/io/course.h"
+
+#include <errno.h>
+
+#include "lun/error.h"
+
+/* An EIO may be the LUN's word or that of paths that die.  A peer's counts for
+ * more, since its proxy reads the LUN's first block before it says so: it is
+ * believed the second time, or after one of our own paths.  Without a peer our
+ * own paths are believed after this many tries, each of them on a route that
+ * was opened anew, which a probe that succeeded goes before. */
+#define DOUBTS_MAX      5
+#define DOUBTS_MAX_PEER 2
+
+bool
+course_writes(enum lun_op op)
+{
+    return op != LUN_READ && op != LUN_FLUSH;
+}
+
+void
+course_begin(struct course *c, enum lun_op op, unsigned flags, uint64_t offset,
+             uint64_t count)
+{
+    *c = (struct course){
+        .op = op, .flags = flags, .offset = offset, .count = count};
+}
+
+static void
+leave(struct course *c, struct course_step *s, bool dirty)
+{
+    s->leaves = true;
+    s->dirty = dirty && course_writes(c->op);
+    c->state = COURSE_ENTER;
+}
+
+static void
+report(struct course_step *s, enum route_event_kind kind, int error)
+{
+    s->reports = true;
+    s->report = kind;
+    s->error = error;
+}
+
+static void
+answer(struct course *c, int e)
+{
+    c->answer = e;
+    c->state = COURSE_DONE;
+}
+
+/* A peer splits what has no data by itself. */
+static void
+send_from(struct course *c, uint64_t offset)
+{
+    uint64_t left = c->offset + c->count - offset, most = c->route.max_io;
+    bool splits = c->route.local || c->op == LUN_READ || c->op == LUN_WRITE;
+
+    if (c->writes_zeroes) {
+        splits = true;
+        most = most != 0 && most < COURSE_ZEROES_MAX ? most : COURSE_ZEROES_MAX;
+    }
+    c->piece_offset = offset;
+    c->piece_count = splits && most != 0 && left > most ? most : left;
+    c->state = COURSE_SEND;
+}
+
+static void
+enter(struct course *c, const struct course_route *route)
+{
+    c->route = *route;
+    c->writes_zeroes = c->op == LUN_ZERO && !route->local && !route->can_zero;
+    if (c->op == LUN_TRIM && !route->local && !route->can_trim)
+        answer(c, -EOPNOTSUPP);
+    else
+        send_from(c, c->offset);
+}
+
+/* The LUN's word for an error that might have been the path's. */
+static int
+said(int e)
+{
+    return lun_error_class(e) == LUN_CLASS_PATH ? -EIO : e;
+}
+
+/* ---- on our own paths -------------------------------------------------- */
+
+static void
+judge_local(struct course *c, struct course_step *s, int e)
+{
+    if (c->lost && !course_writes(c->op)) {
+        s->notes = true;
+        answer(c, said(e));
+        return;
+    }
+    switch (lun_error_class(e)) {
+    case LUN_CLASS_OK:
+    case LUN_CLASS_LUN:
+        s->notes = true;
+        answer(c, e);
+        return;
+    case LUN_CLASS_REQUEST: /* perhaps the library's own word */
+        answer(c, e);
+        return;
+    case LUN_CLASS_FENCED:
+        /* Refused by the target, or before it left: not carried out. */
+        leave(c, s, false);
+        report(s, ROUTE_EV_FENCED, e);
+        return;
+    case LUN_CLASS_PATH:
+        break;
+    }
+    /* The route is left in any case: what failed may still take effect. */
+    leave(c, s, true);
+    report(s, ROUTE_EV_LOCAL_ERROR, e);
+    if (c->lost || (lun_error_doubtful(e) && ++c->doubts == DOUBTS_MAX))
+        answer(c, -EIO);
+}
+
+/* A flush has failed.  Asked again it would go well, since the device has given
+ * up by then what it could not keep: so no other route is asked before it is
+ * known that it was not the LUN.
+ *
+ * first_block: as lun_error_judge */
+static void
+judge_flush(struct course *c, struct course_step *s, int e, int first_block)
+{
+    enum lun_verdict v = lun_error_judge(e, first_block);
+
+    s->doubts = first_block == LUN_NOT_READ;
+    if (v == LUN_LOOK) {
+        c->doubted = e;
+        c->state = COURSE_LOOK;
+        return;
+    }
+    c->lost = v == LUN_ANSWER;
+    s->judges = true;
+    s->flush_error = c->lost ? said(e) : 0;
+    judge_local(c, s, e);
+}
+
+/* ---- through a peer ---------------------------------------------------- */
+
+static void
+judge_peer(struct course *c, struct course_step *s, int e, bool sent)
+{
+    if (c->lost) {
+        s->doubts = s->judges = true;
+        s->flush_error = e;
+    }
+    if (e == -EIO) {
+        /* It came back to the proxy: no range to wait for, but a carrier to be
+         * fenced before another one takes over, as after an error of our own
+         * paths. */
+        leave(c, s, true);
+        s->came_back = true;
+        if (c->lost || ++c->doubts >= DOUBTS_MAX_PEER)
+            answer(c, e);
+        return;
+    }
+    leave(c, s, e == -ENOTCONN && sent);
+    switch (e) {
+    case -ENOTCONN:
+        report(s, ROUTE_EV_PEER_LOST, e);
+        return;
+    case -ESHUTDOWN:
+        report(s, ROUTE_EV_PEER_DRAINS, e);
+        return;
+    case -ENOMEM:
+        report(s, ROUTE_EV_PEER_ERROR, e);
+        return;
+    default: /* done, or an error that leaves nothing open */
+        answer(c, e);
+    }
+}
+
+/* Has a flush failed at the peer, and by the LUN's fault?  Of a request with
+ * LUN_FUA it does not say what has failed; but a proxy tells at the next flush.
+ */
+static void
+hear_peer(struct course *c, struct course_step *s,
+          const struct course_event *ev)
+{
+    if (c->op != LUN_FLUSH && (c->flags & LUN_FUA) && ev->error == -EIO) {
+        c->doubted = ev->error;
+        c->state = COURSE_LOOK;
+        return;
+    }
+    c->lost = c->op == LUN_FLUSH && route_flush_lost(ev->error);
+    judge_peer(c, s, ev->error, ev->sent);
+}
+
+/* ---- all of it --------------------------------------------------------- */
+
+static void
+hear(struct course *c, struct course_step *s, const struct course_event *ev)
+{
+    uint64_t next = c->piece_offset + c->piece_count;
+
+    if (c->op == LUN_ZERO && ev->error == -EOPNOTSUPP && !c->writes_zeroes) {
+        c->writes_zeroes = true;
+        send_from(c, c->piece_offset);
+        return;
+    }
+    if (ev->error == 0 && next < c->offset + c->count)
+        send_from(c, next);
+    else if (!c->route.local)
+        hear_peer(c, s, ev);
+    else if (ev->error < 0 && ev->flush_failed)
+        judge_flush(c, s, ev->error, LUN_NOT_READ);
+    else
+        judge_local(c, s, ev->error);
+}
+
+/* found: what reading the first block gave, or the peer's flush; where nothing
+ * came, an error that is no word of the LUN's */
+static void
+looked(struct course *c, struct course_step *s, int found)
+{
+    if (c->route.local) {
+        judge_flush(c, s, c->doubted, found);
+        return;
+    }
+    c->lost = route_flush_lost(found);
+    judge_peer(c, s, c->doubted, true);
+}
+
+struct course_step
+course_next(struct course *c, const struct course_event *ev)
+{
+    struct course_step s = {0};
+
+    if (c->state == COURSE_LOOK) {
+        looked(c, &s, ev->kind == COURSE_CAME ? ev->error : -ENOTCONN);
+        return s;
+    }
+    switch (ev->kind) {
+    case COURSE_REFUSED:
+        answer(c, ev->error);
+        break;
+    case COURSE_ENTERED:
+        enter(c, &ev->route);
+        break;
+    case COURSE_NO_ROOM: /* the LUN has said nothing: another may do better */
+        leave(c, &s, false);
+        report(&s, c->route.local ? ROUTE_EV_LOCAL_ERROR : ROUTE_EV_PEER_ERROR,
+               -ENOMEM);
+        break;
+    case COURSE_STOPPED:
+        leave(c, &s, false);
+        break;
+    case COURSE_GIVEN_UP:
+        leave(c, &s, true);
+        break;
+    case COURSE_CAME:
+        hear(c, &s, ev);
+        break;
+    }
+    return s;
+}

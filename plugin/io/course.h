@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The course of a VM's request: what is done next, given what came of the last
+ * step, and whose fault an error is.  No I/O, no lock and no clock, so that
+ * whoever carries requests out, one in a thread or many in one, does it by the
+ * same rules (docs/design.md sections 5 and 8). */
+#ifndef DETOUR_PLUGIN_COURSE_H
+#define DETOUR_PLUGIN_COURSE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lun/lun.h"
+#include "plugin/route/route.h"
+
+/* Bytes in one write, where a route cannot zero a range. */
+#define COURSE_ZEROES_MAX (128u << 10)
+
+enum course_state {
+    COURSE_ENTER, /* wait at the gate for a route */
+    COURSE_SEND,  /* the next piece: send it, and wait for what comes */
+    COURSE_LOOK,  /* has the LUN failed a flush?  Over our own paths its first
+                     block is read, a peer is asked to flush */
+    COURSE_DONE,  /* the VM gets its answer */
+};
+
+/* What a request meets where it goes. */
+struct course_route {
+    bool local;              /* our own paths; else a peer */
+    uint64_t max_io;         /* bytes in one piece; 0: no limit is known */
+    bool can_trim, can_zero; /* of a peer */
+};
+
+struct course {
+    /* fixed after course_begin */
+    enum lun_op op;
+    unsigned flags; /* LUN_FUA, LUN_NO_HOLE */
+    uint64_t offset, count;
+    /* COURSE_SEND: what is to be sent */
+    uint64_t piece_offset, piece_count;
+    bool writes_zeroes; /* a LUN_ZERO whose pieces are writes of zeroes */
+    /* COURSE_DONE: 0 or -errno */
+    int answer;
+    bool lost; /* that is of a flush, and the LUN's own fault */
+    /* its own */
+    enum course_state state;
+    struct course_route route;
+    int doubted;     /* COURSE_LOOK: the error that it is about */
+    unsigned doubts; /* how often a route said EIO, or the like */
+};
+
+enum course_event_kind {
+    COURSE_REFUSED,  /* ENTER: not let in, for error */
+    COURSE_ENTERED,  /* ENTER: it is inside route */
+    COURSE_NO_ROOM,  /* it is inside; there is no memory to send it */
+    COURSE_STOPPED,  /* it was not sent, since the route is being left */
+    COURSE_GIVEN_UP, /* the same, but it was sent, and may take effect */
+    COURSE_CAME,     /* error: 0 or -errno */
+};
+
+struct course_event {
+    enum course_event_kind kind;
+    int error;
+    bool flush_failed; /* CAME over our own paths: as lun_io's */
+    bool sent;         /* CAME by way of a peer: as link_run's */
+    struct course_route route;
+};
+
+/* What is to be done before course.state's turn, in this order. */
+struct course_step {
+    bool doubts;        /* flushes_doubt */
+    bool judges;        /* flushes_judge, with */
+    int flush_error;    /* the LUN's, or 0 */
+    bool notes;         /* gate_note_answer */
+    bool leaves, dirty; /* gate_leave */
+    bool came_back;     /* dirty, but no range to wait for: its carrier has
+                           an answer */
+    bool reports;       /* router_report_error, with */
+    enum route_event_kind report;
+    int error;
+};
+
+/* course_writes - does it change the LUN? */
+bool course_writes(enum lun_op op);
+
+/* course_begin - a request has come; it is in COURSE_ENTER.
+ *
+ * shapes:  offset, count as they are to be sent; count may be 0 */
+void course_begin(struct course *c, enum lun_op op, unsigned flags,
+                  uint64_t offset, uint64_t count);
+
+/* course_next - what ev means for c, whose state is the next one then. */
+struct course_step course_next(struct course *c, const struct course_event *ev);
+
+#endif

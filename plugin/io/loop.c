@@ -1,0 +1,333 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The event loop: each request is in one list, by what it waits for.
+ *
+ *   held      the gate's leave to go inside: COURSE_ENTER
+ *   local     our own LUN
+ *   (none)    a peer, whose link keeps it, and tells from a thread of its own
+ *   settling  a flush that went well: until no other one's failure is in doubt
+ *   done      loop_turn's end, where it is answered: never earlier, so that the
+ *             caller may submit the next one from there
+ */
+#include "plugin/io/loop.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/scoped.h"
+#include "plugin/route/peers.h"
+
+#define REAP_MAX 64 /* at once */
+
+#define LIMIT_LOOK_MS 100 /* has one been held, or hung, for too long? */
+#define SETTLE_MS     5   /* has a doubt ended? */
+
+TAILQ_HEAD(requests, loop_request);
+
+struct loop {
+    struct router *router;
+    struct gate *gate;
+    unsigned limit_ms;
+    struct lun_queue *queue;
+    struct requests held, local, settling, done;
+    pthread_mutex_t lock;
+    struct requests heard; /* peers have answered; guarded by lock */
+};
+
+struct loop *
+loop_create(struct router *r, unsigned limit_ms)
+{
+    struct loop *l = calloc(1, sizeof *l);
+
+    if (!l)
+        return NULL;
+    l->queue = lun_queue_create(router_own_lun(r));
+    if (!l->queue) {
+        free(l);
+        return NULL;
+    }
+    (void)lun_queue_wake_fd(l->queue); /* marks the queue as an event loop's */
+    l->router = r;
+    l->gate = router_gate(r);
+    l->limit_ms = limit_ms;
+    TAILQ_INIT(&l->held);
+    TAILQ_INIT(&l->local);
+    TAILQ_INIT(&l->settling);
+    TAILQ_INIT(&l->done);
+    TAILQ_INIT(&l->heard);
+    pthread_mutex_init(&l->lock, NULL);
+    gate_wake(l->gate, l->queue);
+    return l;
+}
+
+int
+loop_reserve(struct loop *l, unsigned n, size_t size)
+{
+    return lun_queue_reserve(l->queue, n, size);
+}
+
+void
+loop_destroy(struct loop *l)
+{
+    if (!l)
+        return;
+    gate_wake(l->gate, NULL);
+    lun_queue_destroy(l->queue);
+    pthread_mutex_destroy(&l->lock);
+    free(l);
+}
+
+/* ---- one request: on to the next wait ----------------------------------- */
+
+/* From a thread of the link's, or our own. */
+static void
+peer_answered(struct link_call *call, int error, bool sent)
+{
+    struct loop_request *r =
+        (struct loop_request *)((char *)call -
+                                offsetof(struct loop_request, call));
+    struct loop *l = r->loop;
+
+    SCOPED_LOCK(&l->lock);
+    r->heard = (struct course_event){
+        .kind = COURSE_CAME, .error = error, .sent = sent};
+    TAILQ_INSERT_TAIL(&l->heard, r, entry);
+    lun_queue_interrupt(l->queue);
+}
+
+/* The next three: false: r waits; true: ev tells what came of it at once. */
+static bool
+ask_gate(struct loop *l, struct loop_request *r, struct course_event *ev)
+{
+    int e = gate_try(l->gate, &r->attempt.rq, l->limit_ms);
+
+    if (e == -EAGAIN)
+        return false;
+    *ev = attempt_entered(&r->attempt, e);
+    return true;
+}
+
+static bool
+ask_peer(struct loop_request *r)
+{
+    r->call = (struct link_call){.command = attempt_command(&r->attempt),
+                                 .done = peer_answered};
+    session_start(r->attempt.rq.route.session, &r->call);
+    return false;
+}
+
+static bool
+ask_lun(struct loop *l, struct loop_request *r, struct course_event *ev)
+{
+    struct attempt *a = &r->attempt;
+
+    r->io = attempt_io(a, l->queue);
+    if (!r->io) {
+        *ev = (struct course_event){.kind = COURSE_NO_ROOM};
+        return true;
+    }
+    if (!attempt_may_start(a, l->queue)) {
+        lun_io_put(r->io);
+        *ev = (struct course_event){.kind = COURSE_STOPPED};
+        return true;
+    }
+    r->io->opaque = r;
+    TAILQ_INSERT_TAIL(&l->local, r, entry);
+    lun_submit(l->queue, r->io);
+    return false;
+}
+
+static bool
+go_on(struct loop *l, struct loop_request *r, struct course_event *ev)
+{
+    struct attempt *a = &r->attempt;
+
+    if (a->course.state == COURSE_ENTER) {
+        if (ask_gate(l, r, ev))
+            return true;
+        TAILQ_INSERT_TAIL(&l->held, r, entry);
+        return false;
+    }
+    if (!attempt_prepare(a)) {
+        *ev = (struct course_event){.kind = COURSE_NO_ROOM};
+        return true;
+    }
+    return a->course.route.local ? ask_lun(l, r, ev) : ask_peer(r);
+}
+
+static void
+advance(struct loop *l, struct loop_request *r)
+{
+    struct attempt *a = &r->attempt;
+    struct course_event ev;
+
+    while (a->course.state != COURSE_DONE) {
+        if (!go_on(l, r, &ev))
+            return;
+        attempt_step(a, &ev);
+    }
+    gate_finish(l->gate, &a->rq);
+    TAILQ_INSERT_TAIL(attempt_must_settle(a) ? &l->settling : &l->done, r,
+                      entry);
+}
+
+/* What r waited for has come to ev. */
+static void
+hear(struct loop *l, struct loop_request *r, const struct course_event *ev)
+{
+    attempt_step(&r->attempt, ev);
+    advance(l, r);
+}
+
+void
+loop_submit(struct loop *l, struct loop_request *r)
+{
+    r->loop = l;
+    r->attempt = (struct attempt){
+        .router = l->router, .q = &r->request, .limit_ms = l->limit_ms};
+    attempt_begin(&r->attempt);
+    advance(l, r);
+}
+
+/* ---- all of them -------------------------------------------------------- */
+
+/* A request that goes on may come back into the list that it was in: so each
+ * list is taken away before it is gone through. */
+
+static struct loop_request *
+take_first(struct requests *list)
+{
+    struct loop_request *r = TAILQ_FIRST(list);
+
+    if (r)
+        TAILQ_REMOVE(list, r, entry);
+    return r;
+}
+
+static void
+retry_held(struct loop *l)
+{
+    struct requests held = TAILQ_HEAD_INITIALIZER(held);
+    struct loop_request *r;
+
+    TAILQ_CONCAT(&held, &l->held, entry);
+    while ((r = take_first(&held)))
+        advance(l, r);
+}
+
+/* The route is being cut, or there is none, and the limit has passed. */
+static void
+give_up_hung(struct loop *l)
+{
+    const struct course_event given_up = {.kind = COURSE_GIVEN_UP};
+    struct requests local = TAILQ_HEAD_INITIALIZER(local);
+    bool cut = gate_is_cut(l->gate);
+    struct loop_request *r;
+
+    if (!cut && l->limit_ms == 0)
+        return;
+    TAILQ_CONCAT(&local, &l->local, entry);
+    while ((r = take_first(&local))) {
+        if (cut || gate_limit_passed(l->gate, &r->attempt.rq, l->limit_ms)) {
+            lun_abandon(r->io);
+            hear(l, r, &given_up);
+        } else {
+            TAILQ_INSERT_TAIL(&l->local, r, entry);
+        }
+    }
+}
+
+static void
+hear_peers(struct loop *l)
+{
+    struct requests heard = TAILQ_HEAD_INITIALIZER(heard);
+    struct loop_request *r;
+
+    pthread_mutex_lock(&l->lock);
+    TAILQ_CONCAT(&heard, &l->heard, entry);
+    pthread_mutex_unlock(&l->lock);
+    while ((r = take_first(&heard)))
+        hear(l, r, &r->heard);
+}
+
+static void
+settle(struct loop *l)
+{
+    if (!TAILQ_EMPTY(&l->settling) &&
+        !flushes_in_doubt(lun_flushes(router_own_lun(l->router))))
+        TAILQ_CONCAT(&l->done, &l->settling, entry);
+}
+
+static unsigned
+answer(struct loop *l)
+{
+    struct requests done = TAILQ_HEAD_INITIALIZER(done);
+    struct loop_request *r;
+    unsigned n = 0;
+
+    TAILQ_CONCAT(&done, &l->done, entry);
+    while ((r = take_first(&done))) {
+        int e = attempt_end(&r->attempt);
+
+        /* The last words of a process that ends are not the LUN's. */
+        if (e < 0 && !r->attempt.course.lost && gate_is_sealed(l->gate))
+            continue;
+        r->done(r, e);
+        n++;
+    }
+    return n;
+}
+
+static uint64_t
+next_look(const struct loop *l, uint64_t deadline_ms)
+{
+    uint64_t look = CLOCK_NEVER;
+
+    if (!TAILQ_EMPTY(&l->done))
+        return 0;
+    if (!TAILQ_EMPTY(&l->settling))
+        look = clock_ms() + SETTLE_MS;
+    else if (l->limit_ms && !(TAILQ_EMPTY(&l->held) && TAILQ_EMPTY(&l->local)))
+        look = clock_ms() + LIMIT_LOOK_MS;
+    return look < deadline_ms ? look : deadline_ms;
+}
+
+unsigned
+loop_turn(struct loop *l, uint64_t deadline_ms)
+{
+    struct lun_io *ios[REAP_MAX];
+    size_t n = lun_reap(l->queue, ios, REAP_MAX, next_look(l, deadline_ms));
+
+    for (size_t i = 0; i < n; i++) {
+        struct loop_request *r = ios[i]->opaque;
+        struct course_event ev = attempt_came(&r->attempt, ios[i]);
+
+        TAILQ_REMOVE(&l->local, r, entry);
+        hear(l, r, &ev);
+    }
+    /* The interrupt of a cut may have come with those answers. */
+    if (n == 0 || gate_is_cut(l->gate))
+        give_up_hung(l);
+    hear_peers(l);
+    retry_held(l);
+    settle(l);
+    return answer(l);
+}
+
+unsigned
+loop_held(const struct loop *l)
+{
+    const struct loop_request *r;
+    unsigned n = 0;
+
+    TAILQ_FOREACH(r, &l->held, entry)
+        n++;
+    return n;
+}
+
+int
+loop_wake_fd(struct loop *l)
+{
+    return lun_queue_wake_fd(l->queue);
+}

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* VMs' requests, many of them in one thread: what request_run does for each, by
+ * the same rules, without a thread that waits for it.
+ *
+ * A request is in its place at the gate from the moment it comes, so that no
+ * younger one that overlaps it can overtake it, however long it is held. */
+#ifndef DETOUR_PLUGIN_LOOP_H
+#define DETOUR_PLUGIN_LOOP_H
+
+#include <sys/queue.h>
+
+#include "plugin/io/attempt.h"
+
+struct loop;
+
+struct loop_request {
+    struct request request; /* set by the caller, each time */
+    /* Called once, from loop_turn; answer: as of request_run.  r is the
+     * caller's again, and may be given to loop_submit at once.  Never called
+     * for what request_run would not return from (router_hand_over). */
+    void (*done)(struct loop_request *r, int answer);
+    /* the loop's own */
+    struct loop *loop;
+    struct attempt attempt;
+    struct lun_io *io;         /* on our own paths */
+    struct link_call call;     /* at a peer */
+    struct course_event heard; /* what came of it there */
+    TAILQ_ENTRY(loop_request) entry;
+};
+
+/* loop_create - there is one for a router, and it ends before that.
+ *
+ * limit_ms: as request_run's, for each request
+ *
+ * errors:  NULL, errno
+ * owns:    ended with loop_destroy
+ * threads: the calls below are made by one thread at a time */
+struct loop *loop_create(struct router *r, unsigned limit_ms);
+
+/* loop_destroy - nothing may be under way any more; NULL is fine. */
+void loop_destroy(struct loop *l);
+
+/* loop_reserve - as lun_queue_reserve, before the first request. */
+int loop_reserve(struct loop *l, unsigned n, size_t size);
+
+/* loop_submit - carry r->request out.
+ *
+ * owns:    r and its data must stay where they are until r->done is called */
+void loop_submit(struct loop *l, struct loop_request *r);
+
+/* loop_turn - send what was submitted, take what has come, and answer it.
+ *
+ * Waits until something has come, be it for a request that is not answered yet,
+ * deadline_ms (0: do not wait), or a word in loop_wake_fd.
+ *
+ * returns: how many were answered */
+unsigned loop_turn(struct loop *l, uint64_t deadline_ms);
+
+/* loop_held - how many requests wait for the gate. */
+unsigned loop_held(const struct loop *l);
+
+/* loop_wake_fd - as lun_queue_wake_fd: writing to it ends a loop_turn. */
+int loop_wake_fd(struct loop *l);
+
+#endif

@@ -1,0 +1,527 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The gate: one lock, two lists in order of age, no I/O.
+ *
+ * Threads: nbdkit's workers enter, leave and finish; the router opens, holds,
+ * cuts and drains; the monitor asks for the oldest.
+ */
+#include "plugin/route/gate.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/scoped.h"
+#include "common/thread.h"
+#include "plugin/route/route.h"
+
+void
+gate_init(struct gate *g)
+{
+    memset(g, 0, sizeof *g);
+    TAILQ_INIT(&g->requests);
+    TAILQ_INIT(&g->writes);
+    pthread_mutex_init(&g->lock, NULL);
+    wait_cond_init(&g->moved);
+    wait_cond_init(&g->drained);
+}
+
+void
+gate_fini(struct gate *g)
+{
+    orphans_fini(&g->orphans);
+    pthread_cond_destroy(&g->drained);
+    pthread_cond_destroy(&g->moved);
+    pthread_mutex_destroy(&g->lock);
+}
+
+static void
+list_locked(struct gate *g, struct gate_request *rq)
+{
+    rq->listed = true;
+    TAILQ_INSERT_TAIL(&g->requests, rq, entry);
+    if (rq->writes)
+        TAILQ_INSERT_TAIL(&g->writes, rq, write);
+}
+
+static void
+unlist_locked(struct gate *g, struct gate_request *rq)
+{
+    rq->listed = false;
+    TAILQ_REMOVE(&g->requests, rq, entry);
+    if (rq->writes)
+        TAILQ_REMOVE(&g->writes, rq, write);
+}
+
+/* An older write, or an orphan, that overlaps rq and may still change what it
+ * writes? */
+static bool
+overlapped_locked(const struct gate *g, const struct gate_request *rq)
+{
+    const struct gate_request *o = rq;
+
+    if (!rq->writes)
+        return false;
+    if (orphans_overlap(&g->orphans, rq->offset, rq->count))
+        return true;
+    while ((o = TAILQ_PREV(o, gate_requests, write))) {
+        if (o->offset < rq->offset + rq->count &&
+            rq->offset < o->offset + o->count)
+            return true;
+    }
+    return false;
+}
+
+/* Who is held may look again. */
+static void
+moved_locked(struct gate *g)
+{
+    pthread_cond_broadcast(&g->moved);
+    if (g->sleeper)
+        lun_queue_interrupt(g->sleeper);
+}
+
+static void
+stay_if_sealed_locked(struct gate *g)
+{
+    while (g->sealed)
+        pthread_cond_wait(&g->moved, &g->lock);
+}
+
+/* Was it open? */
+static bool
+hold_locked(struct gate *g)
+{
+    if (g->route.where == GATE_HELD || g->route.where == GATE_CLOSED)
+        return false;
+    g->route.where = GATE_HELD;
+    g->held_ms = clock_ms();
+    return true;
+}
+
+/* What rq has waited for while there was a route does not count, nor does the
+ * wait for an older write that is on its way; for an orphan it does. */
+static uint64_t
+limit_locked(const struct gate *g, const struct gate_request *rq,
+             unsigned limit_ms)
+{
+    if (limit_ms == 0 || (g->route.where != GATE_HELD &&
+                          !orphans_overlap(&g->orphans, rq->offset, rq->count)))
+        return CLOCK_NEVER;
+    return (rq->begun_ms > g->held_ms ? rq->begun_ms : g->held_ms) + limit_ms;
+}
+
+/* 0: it may go inside; -EAGAIN: not before the gate moves; -ESHUTDOWN */
+static int
+ask_locked(const struct gate *g, const struct gate_request *rq)
+{
+    if (g->route.where == GATE_CLOSED)
+        return -ESHUTDOWN;
+    return g->route.where == GATE_HELD || overlapped_locked(g, rq) ? -EAGAIN
+                                                                   : 0;
+}
+
+static int
+wait_for_route_locked(struct gate *g, struct gate_request *rq,
+                      unsigned limit_ms)
+{
+    uint64_t look = rq->look_ms ? clock_ms() + rq->look_ms : CLOCK_NEVER;
+
+    for (;;) {
+        uint64_t limit = limit_locked(g, rq, limit_ms);
+        int r;
+
+        stay_if_sealed_locked(g);
+        r = ask_locked(g, rq);
+        if (r != -EAGAIN)
+            return r;
+        rq->waited = true;
+        if (!wait_cond(&g->moved, &g->lock, look < limit ? look : limit))
+            return look < limit ? -EAGAIN : -EIO;
+    }
+}
+
+static void
+arrive_locked(struct gate *g, struct gate_request *rq)
+{
+    rq->waited = rq->listed;
+    if (!rq->listed) {
+        rq->begun_ms = clock_ms();
+        list_locked(g, rq);
+    }
+    rq->held = true;
+    g->held++;
+    if (g->sealed)
+        pthread_cond_broadcast(&g->drained);
+}
+
+/* It waits no longer; r: 0 if it goes inside. */
+static int
+end_wait_locked(struct gate *g, struct gate_request *rq, int r)
+{
+    rq->held = false;
+    g->held--;
+    if (r == 0) {
+        g->inside++;
+        rq->inside = true;
+        rq->entered_ms = clock_ms();
+        rq->route = g->route;
+    }
+    return r;
+}
+
+int
+gate_enter(struct gate *g, struct gate_request *rq, unsigned limit_ms)
+{
+    SCOPED_LOCK(&g->lock);
+    arrive_locked(g, rq);
+    return end_wait_locked(g, rq, wait_for_route_locked(g, rq, limit_ms));
+}
+
+int
+gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms)
+{
+    int r = -EAGAIN;
+
+    SCOPED_LOCK(&g->lock);
+    if (!rq->held)
+        arrive_locked(g, rq);
+    if (!g->sealed) {
+        uint64_t limit = limit_locked(g, rq, limit_ms);
+
+        r = ask_locked(g, rq);
+        if (r == -EAGAIN && limit != CLOCK_NEVER && clock_ms() >= limit)
+            r = -EIO;
+    }
+    if (r != -EAGAIN)
+        return end_wait_locked(g, rq, r);
+    rq->waited = true;
+    return r;
+}
+
+void
+gate_wake(struct gate *g, struct lun_queue *q)
+{
+    SCOPED_LOCK(&g->lock);
+    g->sleeper = q;
+}
+
+bool
+gate_wait_on(struct gate *g, struct gate_request *rq, struct lun_queue *q)
+{
+    SCOPED_LOCK(&g->lock);
+    rq->queue = q;
+    return g->route.where == rq->route.where;
+}
+
+static void
+keep_orphan_locked(struct gate *g, struct gate_request *rq)
+{
+    struct orphan *o = rq->orphan;
+
+    if (rq->route.peer == ROUTE_SELF && lun_tally_count(o->tally) == 0)
+        return; /* it came back, though with a path error */
+    rq->orphan = NULL;
+    o->offset = rq->offset;
+    o->count = rq->count;
+    o->carrier = rq->route.peer;
+    o->serial = rq->route.serial;
+    orphans_add(&g->orphans, o);
+}
+
+static void
+leave_locked(struct gate *g, struct gate_request *rq, bool dirty)
+{
+    rq->inside = false;
+    rq->queue = NULL;
+    if (dirty)
+        g->dirty = true;
+    if (dirty && rq->orphan)
+        keep_orphan_locked(g, rq);
+    if (--g->inside > 0)
+        return;
+    pthread_cond_broadcast(&g->drained);
+    if (g->emptied && g->route.where == GATE_HELD)
+        g->emptied(g->opaque);
+}
+
+void
+gate_leave(struct gate *g, struct gate_request *rq, bool dirty)
+{
+    SCOPED_LOCK(&g->lock);
+    leave_locked(g, rq, dirty);
+}
+
+void
+gate_finish(struct gate *g, struct gate_request *rq)
+{
+    uint64_t waited;
+
+    SCOPED_LOCK(&g->lock);
+    if (rq->inside)
+        leave_locked(g, rq, false);
+    if (rq->held) /* given up */
+        end_wait_locked(g, rq, -ECANCELED);
+    if (rq->listed) {
+        unlist_locked(g, rq);
+        waited = clock_ms() - rq->begun_ms;
+        if (waited > g->longest_wait_ms)
+            g->longest_wait_ms = waited;
+        g->answered++;
+        if (rq->writes && g->held > 0)
+            moved_locked(g);
+        if (g->sealed)
+            pthread_cond_broadcast(&g->drained);
+    }
+}
+
+static void
+open_to(struct gate *g, const struct gate_route *to)
+{
+    SCOPED_LOCK(&g->lock);
+    if (g->route.where != GATE_CLOSED && !g->sealed) {
+        uint64_t serial = g->route.serial + 1;
+
+        g->route = *to;
+        g->route.serial = serial;
+        g->dirty = g->cut = false;
+        moved_locked(g);
+    }
+}
+
+void
+gate_open_local(struct gate *g, uint64_t registration_no)
+{
+    open_to(g, &(struct gate_route){.where = GATE_LOCAL,
+                                    .registration_no = registration_no,
+                                    .peer = ROUTE_SELF});
+}
+
+void
+gate_open_peer(struct gate *g, int peer, struct session *session)
+{
+    open_to(g, &(struct gate_route){
+                   .where = GATE_PEER, .session = session, .peer = peer});
+}
+
+uint64_t
+gate_serial(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    return g->route.serial;
+}
+
+unsigned
+gate_settle(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    if (orphans_settle(&g->orphans) > 0)
+        moved_locked(g);
+    return orphans_count(&g->orphans, ROUTE_SELF);
+}
+
+unsigned
+gate_clear(struct gate *g, int peer, uint64_t serial)
+{
+    SCOPED_LOCK(&g->lock);
+    if (orphans_clear(&g->orphans, peer, serial) > 0)
+        moved_locked(g);
+    return orphans_count(&g->orphans, peer);
+}
+
+void
+gate_hold(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    hold_locked(g);
+}
+
+bool
+gate_hold_serial(struct gate *g, uint64_t serial)
+{
+    SCOPED_LOCK(&g->lock);
+    return g->route.serial == serial && hold_locked(g);
+}
+
+bool
+gate_drain(struct gate *g, uint64_t deadline_ms)
+{
+    SCOPED_LOCK(&g->lock);
+    while (g->inside > 0 && wait_cond(&g->drained, &g->lock, deadline_ms))
+        ;
+    return g->inside == 0;
+}
+
+void
+gate_cut(struct gate *g)
+{
+    struct gate_request *rq;
+
+    SCOPED_LOCK(&g->lock);
+    hold_locked(g);
+    g->cut = true;
+    TAILQ_FOREACH(rq, &g->requests, entry)
+        if (rq->inside && rq->queue)
+            lun_queue_interrupt(rq->queue);
+}
+
+bool
+gate_is_cut(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    return g->cut;
+}
+
+bool
+gate_is_held(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    return g->route.where == GATE_HELD;
+}
+
+bool
+gate_limit_passed(struct gate *g, const struct gate_request *rq,
+                  unsigned limit_ms)
+{
+    SCOPED_LOCK(&g->lock);
+    return g->route.where == GATE_HELD &&
+           clock_ms() >= limit_locked(g, rq, limit_ms);
+}
+
+bool
+gate_dirty(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    return g->dirty;
+}
+
+void
+gate_close(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    if (!g->sealed)
+        g->route.where = GATE_CLOSED;
+    moved_locked(g);
+}
+
+void
+gate_seal(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    g->sealed = true;
+    hold_locked(g);
+    moved_locked(g);
+}
+
+static bool
+is_still_locked(const struct gate *g)
+{
+    const struct gate_request *rq;
+    unsigned listed = 0;
+
+    TAILQ_FOREACH(rq, &g->requests, entry)
+        listed++;
+    return listed == g->held;
+}
+
+bool
+gate_still(struct gate *g, uint64_t deadline_ms)
+{
+    SCOPED_LOCK(&g->lock);
+    while (!is_still_locked(g) && wait_cond(&g->drained, &g->lock, deadline_ms))
+        ;
+    return is_still_locked(g);
+}
+
+void
+gate_stay_if_sealed(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    stay_if_sealed_locked(g);
+}
+
+bool
+gate_is_sealed(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    return g->sealed;
+}
+
+/* When the oldest request inside (or outside) began to wait there; 0: none. */
+static uint64_t
+oldest_locked(const struct gate *g, bool inside)
+{
+    const struct gate_request *rq;
+    uint64_t oldest = 0;
+
+    TAILQ_FOREACH(rq, &g->requests, entry) {
+        uint64_t t = inside ? rq->entered_ms : rq->begun_ms;
+
+        if (rq->inside == inside && (oldest == 0 || t < oldest))
+            oldest = t;
+    }
+    return oldest;
+}
+
+uint64_t
+gate_oldest_ms(struct gate *g)
+{
+    const struct gate_request *rq;
+    uint64_t oldest = 0;
+
+    SCOPED_LOCK(&g->lock);
+    TAILQ_FOREACH(rq, &g->requests, entry)
+        if (rq->inside && rq->route.where == GATE_LOCAL &&
+            (oldest == 0 || rq->entered_ms < oldest))
+            oldest = rq->entered_ms;
+    return oldest;
+}
+
+void
+gate_note_answer(struct gate *g, const struct gate_request *rq)
+{
+    uint64_t now = clock_ms();
+
+    atomic_store_explicit(&g->local_answer_ms, now, memory_order_relaxed);
+    atomic_fetch_add_explicit(&g->local_took[slow_bucket(now - rq->entered_ms)],
+                              1, memory_order_relaxed);
+}
+
+void
+gate_durations(struct gate *g, uint64_t *counts)
+{
+    for (unsigned i = 0; i < SLOW_BUCKETS; i++)
+        counts[i] =
+            atomic_load_explicit(&g->local_took[i], memory_order_relaxed);
+}
+
+uint64_t
+gate_answered_ms(struct gate *g)
+{
+    return atomic_load_explicit(&g->local_answer_ms, memory_order_relaxed);
+}
+
+void
+gate_get_stats(struct gate *g, struct gate_stats *st)
+{
+    const struct gate_request *first;
+    uint64_t now, in, out;
+
+    SCOPED_LOCK(&g->lock);
+    now = clock_ms();
+    first = TAILQ_FIRST(&g->requests);
+    in = oldest_locked(g, true);
+    out = oldest_locked(g, false);
+    *st = (struct gate_stats){
+        .inside = g->inside,
+        .held = g->held,
+        .oldest_ms = first ? now - first->begun_ms : 0,
+        .oldest_inside_ms = in ? now - in : 0,
+        .oldest_held_ms = out ? now - out : 0,
+        .longest_wait_ms = out && now - out > g->longest_wait_ms
+                               ? now - out
+                               : g->longest_wait_ms,
+        .answered = g->answered,
+        .orphans = g->orphans.n,
+        .dirty = g->dirty,
+    };
+}

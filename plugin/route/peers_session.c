@@ -1,0 +1,365 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Sessions: connections that stood by and have GO now. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/scoped.h"
+#include "plugin/route/peers_impl.h"
+
+/* NBD proto.md, "Transmission flags" */
+#define NBD_SEND_TRIM   0x0020u
+#define NBD_SEND_ZEROES 0x0040u
+
+/* What an NBD server takes that does not tell: proto.md, "Block size
+ * constraints". */
+#define MAX_IO_UNTOLD (32u << 20)
+
+static int
+format_go(const struct peers *p, const struct peers_request *rq, bool fence,
+          char *buf)
+{
+    struct export_name name = {.generation = rq->generation};
+
+    snprintf(name.lun, sizeof name.lun, "%s", p->lun->name);
+    snprintf(name.client, sizeof name.client, "%s", p->client);
+    snprintf(name.id, sizeof name.id, "%s", rq->id);
+    for (size_t i = 0; fence && i < rq->nfence; i++)
+        snprintf(name.fence[name.nfence++], EXPORT_WORD_MAX, "%u:%s",
+                 rq->fence[i]->number, rq->fence[i]->name);
+    return export_name_format(&name, buf);
+}
+
+/* The connection that was asked has failed, or said no. */
+static void
+note_answer(struct session *s, struct link *k, int e)
+{
+    struct link_status st;
+
+    link_get_status(k, &st);
+    s->answer = e;
+    if (e == -EACCES && st.refusal[0])
+        snprintf(s->why, sizeof s->why, "refused: %s", st.refusal);
+    else
+        snprintf(s->why, sizeof s->why, "%s",
+                 st.error[0] ? st.error : strerror(-e));
+}
+
+static struct session_limits
+limits_of(const struct link_status *st)
+{
+    uint32_t most = st->block_max;
+
+    return (struct session_limits){
+        .size = st->size,
+        .max_io = most != 0 && most < MAX_IO_UNTOLD ? most : MAX_IO_UNTOLD,
+        .can_trim = st->flags & NBD_SEND_TRIM,
+        .can_zero = st->flags & NBD_SEND_ZEROES,
+    };
+}
+
+/* Can a connection that joins do all that was told of s? */
+static bool
+fits(const struct session *s, const struct link_status *st)
+{
+    struct session_limits its = limits_of(st);
+
+    return st->state == LINK_LIVE && its.size >= s->limits.size &&
+           its.max_io >= s->limits.max_io &&
+           its.can_trim >= s->limits.can_trim &&
+           its.can_zero >= s->limits.can_zero;
+}
+
+void
+session_grow(struct session *s)
+{
+    size_t left = 0;
+
+    for (size_t i = 0; i < s->njoining; i++) {
+        struct link *k = s->joining[i];
+        struct link_status st;
+
+        if (link_go_result(k) == -EINPROGRESS) {
+            s->joining[left++] = k;
+            continue;
+        }
+        link_get_status(k, &st);
+        if (fits(s, &st)) {
+            s->links[s->nlinks] = k;
+            s->nlinks++; /* from here on others use it */
+        } else {
+            log_info("lun %s: another connection to %s does not join: %s",
+                     s->peers->lun->name, s->peer->host->name,
+                     st.error[0]     ? st.error
+                     : st.refusal[0] ? st.refusal
+                                     : "it serves something else");
+            peers_see_off(s->peers, k);
+        }
+    }
+    s->njoining = left;
+}
+
+/* Set s->at to the next connection that is there and ready, and have nobody
+ * else ask it. */
+static bool
+find_ready(struct session *s)
+{
+    struct peer *peer = s->peer;
+    bool found = false;
+
+    SCOPED_LOCK(&s->peers->lock);
+    for (; s->at < LINKS_MAX; s->at++) {
+        struct link *k = peer->links[s->at];
+        struct export_info info;
+        struct link_status st;
+
+        if (!k || (peer->asked >> s->at & 1))
+            continue;
+        link_get_status(k, &st);
+        found = !peers_link_problem(peer, &st, &s->want, &info, clock_ms());
+        if (found)
+            break;
+    }
+    if (found)
+        peer->asked |= UINT32_C(1) << s->at;
+    return found;
+}
+
+/* The connection that was asked is the session's from now on, or (take false)
+ * one of those that stand by again. */
+static struct link *
+end_asking(struct session *s, bool take)
+{
+    struct peer *peer = s->peer;
+    struct link *k = peer->links[s->at];
+
+    SCOPED_LOCK(&s->peers->lock);
+    peer->asked &= ~(UINT32_C(1) << s->at);
+    if (take)
+        peer->links[s->at] = NULL;
+    return k;
+}
+
+static void
+ask_next(struct session *s)
+{
+    while (find_ready(s)) {
+        struct link *k = s->peer->links[s->at];
+        int e = link_go_begin(k, s->fencing, s->deadline_ms);
+
+        s->answer = -EINPROGRESS;
+        if (e == 0)
+            return;
+        note_answer(s, k, e);
+        end_asking(s, false);
+        s->at++;
+    }
+}
+
+struct session *
+peers_ask(struct peers *p, const struct peers_request *rq)
+{
+    struct session *s = calloc(1, sizeof *s);
+
+    if (!s)
+        return NULL;
+    s->peers = p;
+    s->peer = &p->peers[rq->peer];
+    s->want = (struct peers_lun){.size = rq->size, .readonly = true};
+    snprintf(s->want.id, sizeof s->want.id, "%s", rq->id);
+    s->deadline_ms = rq->deadline_ms;
+    s->aside = rq->aside;
+    s->answer = -EAGAIN;
+    snprintf(s->why, sizeof s->why, "no connection is ready");
+    if (format_go(p, rq, true, s->fencing) < 0 ||
+        format_go(p, rq, false, s->name) < 0) {
+        free(s);
+        errno = ENAMETOOLONG;
+        return NULL;
+    }
+    ask_next(s);
+    return s;
+}
+
+/* The first connection has said yes; as many as there shall be are asked now.
+ */
+static void
+begin(struct session *s)
+{
+    size_t most = s->aside ? 1 : s->peers->lun->connections;
+    struct link_status st;
+
+    s->links[0] = end_asking(s, true);
+    link_get_status(s->links[0], &st);
+    s->limits = limits_of(&st);
+    s->nlinks = 1;
+    LOCKED(&s->peers->lock, s->peer->serves++);
+    while (s->nlinks + s->njoining < most && find_ready(s)) {
+        if (link_go_begin(s->peer->links[s->at], s->name, s->deadline_ms) == 0)
+            s->joining[s->njoining++] = end_asking(s, true);
+        else
+            end_asking(s, false);
+        s->at++;
+    }
+}
+
+static void
+note_refusal(struct session *s, const char *why)
+{
+    SCOPED_LOCK(&s->peers->lock);
+    snprintf(s->peer->refusal, sizeof s->peer->refusal, "%.199s", why);
+    s->peer->refused_ms = clock_ms();
+}
+
+int
+session_answer(struct session *s, char *why, size_t whylen)
+{
+    while (s->answer == -EINPROGRESS) {
+        struct link *k = s->peer->links[s->at];
+        int e = link_go_result(k);
+        struct link_status st;
+
+        if (e == -EINPROGRESS)
+            return e;
+        link_get_status(k, &st);
+        if (e == 0 && st.size < s->want.size) { /* smaller than ours now */
+            link_break(k);
+            e = -ESTALE;
+        }
+        note_answer(s, k, e);
+        if (e == 0) {
+            begin(s);
+            break;
+        }
+        end_asking(s, false);
+        s->at++;
+        if (e != -EACCES) /* else its other connections say no as well */
+            ask_next(s);
+    }
+    if (!s->aside)
+        note_refusal(s, s->answer == 0 ? "" : s->why);
+    snprintf(why, whylen, "%s", s->why);
+    return s->answer;
+}
+
+bool
+peers_answers(struct peers *p, int peer)
+{
+    uint64_t now = clock_ms();
+
+    SCOPED_LOCK(&p->lock);
+    for (size_t i = 0; i < LINKS_MAX; i++) {
+        struct link_status st;
+
+        if (!p->peers[peer].links[i])
+            continue;
+        link_get_status(p->peers[peer].links[i], &st);
+        if (st.state == LINK_PARKED && st.info_ms != 0 &&
+            (!st.info_sent_ms || now <= st.info_sent_ms + FRESH_MS))
+            return true;
+    }
+    return p->peers[peer].serves > 0;
+}
+
+const struct session_limits *
+session_limits(const struct session *s)
+{
+    return &s->limits;
+}
+
+static struct link *
+next_link(struct session *s)
+{
+    unsigned turn =
+        atomic_fetch_add_explicit(&s->turn, 1, memory_order_relaxed);
+
+    return s->links[turn % s->nlinks];
+}
+
+int
+session_run(struct session *s, struct link_command *c, bool *sent)
+{
+    return link_run(next_link(s), c, sent);
+}
+
+void
+session_start(struct session *s, struct link_call *c)
+{
+    link_start(next_link(s), c);
+}
+
+/* A peer that is slow, or drains, still answers NBD_OPT_INFO on the connections
+ * that stand by.  Where none of those to the same address is answered, the
+ * network, the host or its proxy is lost, whatever TCP makes of it. */
+static bool
+is_silent(struct session *s, struct link *k)
+{
+    uint64_t oldest_ms = link_oldest_ms(k);
+    size_t silent = 0, all = 0;
+
+    if (!oldest_ms ||
+        clock_ms() <= oldest_ms + s->peers->lun->timers.link_timeout)
+        return false;
+    SCOPED_LOCK(&s->peers->lock);
+    for (size_t i = 0; i < LINKS_MAX; i++) {
+        struct link *other = s->peer->links[i];
+        struct link_status st;
+
+        if (!other || strcmp(link_address(other), link_address(k)) != 0)
+            continue;
+        link_get_status(other, &st);
+        silent += st.silent;
+        all++;
+    }
+    return all > 0 && silent == all;
+}
+
+bool
+session_broken(struct session *s, char *why, size_t whylen)
+{
+    /* taken on the word of an identity, and that has been proven wrong? */
+    if (LOCKED(&s->peers->lock, s->peer->proof.state == PROOF_OTHER)) {
+        snprintf(why, whylen, "%s has another LUN than we",
+                 s->peer->host->name);
+        return true;
+    }
+    for (size_t i = 0; i < s->nlinks; i++) {
+        struct link *k = s->links[i];
+        struct link_status st;
+
+        link_get_status(k, &st);
+        if (st.state == LINK_LIVE && !is_silent(s, k))
+            continue;
+        snprintf(why, whylen, "connection to %s lost: %s", s->peer->host->name,
+                 st.state == LINK_LIVE ? "nothing is answered at its address"
+                 : st.error[0]         ? st.error
+                                       : "closed");
+        return true;
+    }
+    return false;
+}
+
+void
+session_break(struct session *s)
+{
+    for (size_t i = 0; i < s->nlinks; i++)
+        link_break(s->links[i]);
+}
+
+void
+session_close(struct session *s)
+{
+    if (!s)
+        return;
+    if (s->answer == -EINPROGRESS) /* whatever it is about to answer */
+        link_break(end_asking(s, false));
+    LOCKED(&s->peers->lock, s->peer->serves -= s->nlinks > 0);
+    for (size_t i = 0; i < s->nlinks; i++)
+        peers_see_off(s->peers, s->links[i]);
+    for (size_t i = 0; i < s->njoining; i++)
+        peers_see_off(s->peers, s->joining[i]);
+    free(s);
+}

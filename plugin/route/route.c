@@ -1,0 +1,724 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The route's decisions: no I/O, no clock, no thread.
+ *
+ *  phase       event                guard             next
+ *  ----------  -------------------  ----------------  ------------------------
+ *  QUEUEING    tick, any order      next_route()      OPENING, RETURNING
+ *  OPENING     opened                                 REDIRECTED
+ *              refused              next_route()      OPENING (another peer),
+ *                                                     RETURNING, QUEUEING
+ *  REDIRECTED  peer lost            next_route()      as refused, the same
+ *                                                     peer first
+ *              peer drains, failed  next_route()      as refused, the same
+ *                                                     peer in the next round
+ *              tick                 may_return()      RETURNING
+ *              tick, order is over  may_go_home(),
+ *                                   latch is open     RETURNING
+ *              order to redirect    another is ready  OPENING
+ *              order to return      may_go_home()     RETURNING
+ *  RETURNING   home                                   LOCAL
+ *              home failed          next_route()      as refused
+ *  these two   refused, failed      still_served()    another peer, or the
+ *                                                     route as it was
+ *  LOCAL       path error           next_route()      as refused, home in the
+ *                                                     next round
+ *              tick                 paths are lost    the same
+ *              tick, fenced         fenced            RETURNING
+ *              tick                 slow, for long    as refused, home in the
+ *                                   enough at home,   same round, and only by
+ *                                   a better peer     peers that are not slow
+ *              order to redirect    a peer is ready   OPENING
+ *
+ * OPENING has the action ROUTE_DO_OPEN, RETURNING ROUTE_DO_HOME.  On a clean
+ * move the route that is left may serve until the next one is ready.
+ * Whatever is not listed changes nothing: results of actions cannot come in
+ * other phases, and reports about a route that was left are late.
+ */
+#include "plugin/route/route.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "common/rules.h"
+
+/* All that a step looks at beside the route itself. */
+struct scene {
+    const struct route_options *opt;
+    const struct route_view *view;
+    const struct route_event *ev;
+    uint64_t now_ms;
+};
+
+static const char *const phase_names[] = {
+    [ROUTE_QUEUEING] = "queueing",     [ROUTE_OPENING] = "opening",
+    [ROUTE_REDIRECTED] = "redirected", [ROUTE_RETURNING] = "returning",
+    [ROUTE_LOCAL] = "local",
+};
+
+static const char *const event_names[ROUTE_EVENTS] = {
+    [ROUTE_EV_TICK] = "paths",
+    [ROUTE_EV_LOCAL_ERROR] = "local_error",
+    [ROUTE_EV_FENCED] = "fenced",
+    [ROUTE_EV_PEER_LOST] = "peer_lost",
+    [ROUTE_EV_PEER_ERROR] = "peer_error",
+    [ROUTE_EV_PEER_DRAINS] = "peer_drains",
+    [ROUTE_EV_OPENED] = "opened",
+    [ROUTE_EV_REFUSED] = "refused",
+    [ROUTE_EV_HOME] = "home",
+    [ROUTE_EV_HOME_FAILED] = "home_failed",
+    [ROUTE_EV_REDIRECT] = "ordered_redirect",
+    [ROUTE_EV_RETURN] = "ordered_return",
+};
+
+bool
+route_may_enter(enum route_phase p, enum route_event_kind k)
+{
+#define EV(name) (1u << ROUTE_EV_##name)
+    const unsigned peer = EV(PEER_LOST) | EV(PEER_ERROR) | EV(PEER_DRAINS);
+    const unsigned order = EV(REDIRECT) | EV(RETURN);
+    const unsigned causes[ROUTE_PHASES] = {
+        [ROUTE_QUEUEING] =
+            EV(TICK) | EV(LOCAL_ERROR) | peer | EV(REFUSED) | EV(HOME_FAILED),
+        [ROUTE_OPENING] =
+            EV(TICK) | EV(LOCAL_ERROR) | peer | order | EV(HOME_FAILED),
+        [ROUTE_REDIRECTED] = EV(OPENED) | EV(REFUSED) | EV(HOME_FAILED),
+        [ROUTE_RETURNING] = EV(TICK) | EV(FENCED) | peer | order | EV(REFUSED),
+        [ROUTE_LOCAL] = EV(HOME) | EV(HOME_FAILED) | EV(REFUSED),
+    };
+#undef EV
+
+    return causes[p] >> k & 1;
+}
+
+const char *
+route_event_name(enum route_event_kind k)
+{
+    return event_names[k];
+}
+
+const char *
+route_phase_name(enum route_phase p)
+{
+    return phase_names[p];
+}
+
+bool
+route_holds(enum route_phase p)
+{
+    return p != ROUTE_LOCAL && p != ROUTE_REDIRECTED;
+}
+
+static uint64_t
+bit(int peer)
+{
+    return peer < 0 ? 0 : UINT64_C(1) << peer;
+}
+
+void
+route_init(struct route *r, const struct route_options *opt, uint64_t now_ms)
+{
+    memset(r, 0, sizeof *r);
+    r->phase = ROUTE_QUEUEING;
+    r->since_ms = r->started_ms = now_ms;
+    r->peer = r->served_by = r->wanted = ROUTE_SELF;
+    r->left = true;
+    r->hold_down_ms = opt->failback_after_ms;
+    snprintf(r->reason, sizeof r->reason, "starting");
+}
+
+uint64_t
+route_hold_down_ms(const struct route *r, const struct route_options *opt)
+{
+    return r->hold_down_ms + opt->failback_jitter_ms;
+}
+
+/* The one place that changes the phase. */
+static enum route_do
+enter(struct route *r, const struct scene *s, enum route_phase phase,
+      const char *why, enum route_do act)
+{
+    if (!route_holds(r->phase)) {
+        r->stayed_since_ms = r->since_ms;
+        r->stayed_redirected_ms = r->redirected_ms;
+    }
+    if (phase != r->phase) {
+        if (r->phase == ROUTE_REDIRECTED)
+            r->redirected_ms += s->now_ms - r->since_ms;
+        r->since_ms = s->now_ms;
+        r->changes++;
+    }
+    if (why)
+        snprintf(r->reason, sizeof r->reason, "%s", why);
+    r->phase = phase;
+    return act;
+}
+
+static enum route_do
+open_peer(struct route *r, const struct scene *s, int peer, const char *why)
+{
+    r->peer = peer;
+    r->tried |= bit(peer);
+    r->generation++;
+    return enter(r, s, ROUTE_OPENING, why, ROUTE_DO_OPEN);
+}
+
+static enum route_do
+go_home(struct route *r, const struct scene *s, const char *why)
+{
+    r->tried_home = true;
+    r->quiet = r->phase == ROUTE_REDIRECTED;
+    /* To our own paths from our own paths: they work again, so that what is
+     * still under way there may finish. */
+    if (r->served_by == ROUTE_SELF)
+        r->leave_clean = true;
+    return enter(r, s, ROUTE_RETURNING, why, ROUTE_DO_HOME);
+}
+
+/* Without reservations nobody can be fenced.  Writes whose ranges are known
+ * are waited for by the gate; for those of a predecessor the route waits here:
+ * until they have come back (ours), or for the very proxy that may hold them.
+ * Home goes nobody while our own paths still hold a write: it was perhaps
+ * they that hung.  peer ROUTE_SELF: going home. */
+static bool
+suspects_allow(const struct route *r, const struct scene *s, int peer)
+{
+    if (r->stray)
+        return false;
+    if (s->opt->reservations)
+        return true;
+    if (s->view->local_orphans > 0 &&
+        (r->unknown_self || (r->suspect_self && peer == ROUTE_SELF)))
+        return false;
+    return (r->unknown_peers & ~bit(peer)) == 0;
+}
+
+bool
+route_still_right(const struct route *r, const struct route_options *opt,
+                  const struct route_view *view)
+{
+    const struct scene s = {.opt = opt, .view = view};
+
+    return suspects_allow(r, &s,
+                          r->phase == ROUTE_OPENING ? r->peer : ROUTE_SELF);
+}
+
+static bool
+may_open(const struct route *r, const struct scene *s, int peer)
+{
+    return s->view->peers[peer].ready && !(r->tried & bit(peer)) &&
+           !(r->pace && s->view->peers[peer].slow) &&
+           suspects_allow(r, s, peer);
+}
+
+/* The peer to ask next, or ROUTE_SELF: the one that was ordered; one that
+ * may hold orphans of ours, since opening there fences nobody; the least
+ * loaded. */
+static int
+choose_peer(const struct route *r, const struct scene *s)
+{
+    int best = ROUTE_SELF;
+
+    if (r->wanted != ROUTE_SELF && may_open(r, s, r->wanted))
+        return r->wanted;
+    for (int i = 0; i < (int)s->opt->npeers; i++) {
+        if (!may_open(r, s, i))
+            continue;
+        if ((r->suspect_peers & bit(i)) || i == r->served_by)
+            return i;
+        if (best == ROUTE_SELF ||
+            s->view->peers[i].load < s->view->peers[best].load)
+            best = i;
+    }
+    return best;
+}
+
+static bool
+home_possible(const struct route *r, const struct scene *s)
+{
+    if (r->tried_home || !s->view->local_usable)
+        return false;
+    return suspects_allow(r, s, ROUTE_SELF);
+}
+
+static void
+begin_round(struct route *r)
+{
+    r->tried = 0;
+    r->tried_home = r->pace = false;
+}
+
+/* Requests wait: find them somewhere to go.  prefer_home: our own paths are
+ * as good a place as a peer. */
+static enum route_do
+next_route(struct route *r, const struct scene *s, const char *why,
+           bool prefer_home)
+{
+    int peer;
+
+    if (!home_possible(r, s))
+        r->pace = false; /* slow is better than nobody */
+    peer = choose_peer(r, s);
+    if (prefer_home && home_possible(r, s) &&
+        (peer == ROUTE_SELF || !(r->suspect_peers & bit(peer))))
+        return go_home(r, s, why);
+    if (peer != ROUTE_SELF)
+        return open_peer(r, s, peer, why);
+    if (home_possible(r, s))
+        return go_home(r, s, why);
+    /* Not with each tick: under a stream of news the next round would never
+     * begin. */
+    if (r->phase != ROUTE_QUEUEING || s->now_ms >= r->retry_at_ms)
+        r->retry_at_ms = s->now_ms + s->opt->retry_ms;
+    r->peer = ROUTE_SELF;
+    /* The first reason is the one to tell, not that of the last refusal. */
+    return enter(r, s, ROUTE_QUEUEING, r->phase == ROUTE_QUEUEING ? NULL : why,
+                 ROUTE_DO_NOTHING);
+}
+
+static void
+slow_down(struct route *r, const struct scene *s)
+{
+    if (r->hold_down_ms * 2 < s->opt->failback_max_ms)
+        r->hold_down_ms *= 2;
+    else
+        r->hold_down_ms = s->opt->failback_max_ms;
+}
+
+/* Our own paths failed: if soon after a return, be slower to return again. */
+static void
+damp(struct route *r, const struct scene *s)
+{
+    if (r->home_ms == 0)
+        return;
+    if (s->now_ms - r->home_ms >= s->opt->failback_max_ms)
+        r->hold_down_ms = s->opt->failback_after_ms;
+    else
+        slow_down(r, s);
+}
+
+static enum route_do
+leave_local(struct route *r, const struct scene *s)
+{
+    damp(r, s);
+    begin_round(r);
+    /* That our paths work is older news than this error. */
+    r->tried_home = s->view->local_usable;
+    r->leave_clean = false;
+    return next_route(r, s, s->ev->why, false);
+}
+
+/* Our own paths are slow.  They still serve: what is under way may finish, and
+ * they are as good as before when nobody who is better serves us.  Not before
+ * they have had their hold-down at home, or two slow hosts would throw the I/O
+ * to and fro. */
+static enum route_do
+leave_slow(struct route *r, const struct scene *s)
+{
+    int peer;
+
+    if (s->now_ms < r->home_ms + route_hold_down_ms(r, s->opt))
+        return ROUTE_DO_NOTHING;
+    begin_round(r);
+    r->pace = true;
+    peer = choose_peer(r, s);
+    if (peer == ROUTE_SELF)
+        return ROUTE_DO_NOTHING;
+    damp(r, s);
+    r->leave_clean = true;
+    return open_peer(r, s, peer, s->ev->why);
+}
+
+static enum route_do
+leave_peer(struct route *r, const struct scene *s, bool clean)
+{
+    begin_round(r);
+    r->leave_clean = clean;
+    if (clean) /* it told us to go: ask it last */
+        r->tried |= bit(r->peer);
+    return next_route(r, s, s->ev->why, false);
+}
+
+/* An order to redirect holds from now on, in place of the one before. */
+static void
+hold_order(struct route *r, const struct scene *s)
+{
+    r->manual = true;
+    r->manual_until_ms = s->ev->for_ms ? s->now_ms + s->ev->for_ms : 0;
+}
+
+static void
+drop_order(struct route *r)
+{
+    r->manual = false;
+    r->manual_until_ms = 0;
+    r->wanted = ROUTE_SELF;
+}
+
+static bool
+order_is_over(const struct route *r, const struct scene *s)
+{
+    return r->manual && r->manual_until_ms != 0 &&
+           s->now_ms >= r->manual_until_ms;
+}
+
+static enum route_do
+order_redirect(struct route *r, const struct scene *s)
+{
+    bool there = r->phase == ROUTE_REDIRECTED;
+    int peer;
+
+    r->wanted = s->ev->peer;
+    if (there)
+        hold_order(r, s);
+    if (there && (s->ev->peer == ROUTE_SELF || s->ev->peer == r->peer))
+        return ROUTE_DO_NOTHING;
+    begin_round(r);
+    peer = choose_peer(r, s);
+    if (peer == ROUTE_SELF || (there && peer == r->peer))
+        return ROUTE_DO_NOTHING;
+    hold_order(r, s);
+    r->leave_clean = true;
+    return open_peer(r, s, peer, s->ev->why);
+}
+
+/* Would a return be short?  VMs wait while it is under way. */
+static bool
+may_go_home(const struct scene *s)
+{
+    return s->view->local_usable && s->view->local_orphans == 0;
+}
+
+/* From a peer that serves well. */
+static enum route_do
+come_home(struct route *r, const struct scene *s, const char *why)
+{
+    begin_round(r);
+    r->leave_clean = true;
+    return go_home(r, s, why);
+}
+
+static enum route_do
+order_return(struct route *r, const struct scene *s)
+{
+    drop_order(r);
+    latch_open(&r->latch);
+    if (!may_go_home(s))
+        return ROUTE_DO_NOTHING;
+    return come_home(r, s, s->ev->why);
+}
+
+/* The earliest moment of a return without an order. */
+static uint64_t
+return_ms(const struct route *r, const struct scene *s)
+{
+    uint64_t from = s->view->local_good_ms;
+
+    if (r->home_failed_ms > from)
+        from = r->home_failed_ms;
+    return from + route_hold_down_ms(r, s->opt);
+}
+
+static bool
+may_return(const struct route *r, const struct scene *s)
+{
+    return !r->manual && !r->latch.shut && may_go_home(s) &&
+           s->view->local_registered && s->view->local_good_ms != 0 &&
+           s->now_ms >= return_ms(r, s);
+}
+
+/* Fenced while our paths work: register anew, with nothing under way. */
+static enum route_do
+recover(struct route *r, const struct scene *s)
+{
+    begin_round(r);
+    r->leave_clean = true; /* conflicts come back by themselves */
+    return go_home(r, s, "fenced by another host");
+}
+
+static enum route_do
+step_local(struct route *r, const struct scene *s)
+{
+    switch (s->ev->kind) {
+    case ROUTE_EV_LOCAL_ERROR:
+        return leave_local(r, s);
+    case ROUTE_EV_REDIRECT:
+        return order_redirect(r, s);
+    case ROUTE_EV_TICK:
+        if (s->view->local_lost)
+            return leave_local(r, s);
+        if (s->view->local_fenced)
+            return recover(r, s);
+        if (s->view->local_slow)
+            return leave_slow(r, s);
+        return ROUTE_DO_NOTHING;
+    case ROUTE_EV_FENCED:
+        return recover(r, s);
+    case ROUTE_EV_RETURN: /* we are there: trust our own paths again */
+        latch_open(&r->latch);
+        return ROUTE_DO_NOTHING;
+    default:
+        return ROUTE_DO_NOTHING;
+    }
+}
+
+static enum route_do
+tick_redirected(struct route *r, const struct scene *s)
+{
+    latch_tick(&r->latch, s->view->local_good_ms, s->now_ms);
+    if (order_is_over(r, s)) {
+        drop_order(r);
+        r->ordered = true;
+        if (!r->latch.shut && may_go_home(s))
+            return come_home(r, s, "the time of the order is over");
+    }
+    if (may_return(r, s))
+        return come_home(r, s, "own paths are good again");
+    return ROUTE_DO_NOTHING;
+}
+
+static enum route_do
+step_redirected(struct route *r, const struct scene *s)
+{
+    switch (s->ev->kind) {
+    case ROUTE_EV_PEER_LOST:
+        return leave_peer(r, s, false);
+    case ROUTE_EV_PEER_ERROR:
+    case ROUTE_EV_PEER_DRAINS:
+        return leave_peer(r, s, true);
+    case ROUTE_EV_REDIRECT:
+        return order_redirect(r, s);
+    case ROUTE_EV_RETURN:
+        return order_return(r, s);
+    case ROUTE_EV_TICK:
+        return tick_redirected(r, s);
+    default:
+        return ROUTE_DO_NOTHING;
+    }
+}
+
+/* At start our own paths get a little time before a peer is asked, unless a
+ * predecessor left orphans at one. */
+static bool
+still_settling(const struct route *r, const struct scene *s)
+{
+    return r->home_ms == 0 && r->changes == 0 && !s->view->local_usable &&
+           !s->view->local_lost && r->suspect_peers == 0 &&
+           s->now_ms - r->started_ms < s->opt->settle_ms;
+}
+
+static enum route_do
+step_queueing(struct route *r, const struct scene *s)
+{
+    if (s->ev->kind == ROUTE_EV_REDIRECT)
+        hold_order(r, s), r->wanted = s->ev->peer;
+    else if (s->ev->kind == ROUTE_EV_RETURN)
+        drop_order(r), latch_open(&r->latch);
+    else if (s->ev->kind != ROUTE_EV_TICK)
+        return ROUTE_DO_NOTHING;
+    if (order_is_over(r, s))
+        drop_order(r);
+    if (still_settling(r, s))
+        return ROUTE_DO_NOTHING;
+    if (s->now_ms >= r->retry_at_ms)
+        begin_round(r);
+    return next_route(r, s, r->changes == 0 ? NULL : "a way was found again",
+                      !r->manual && !r->latch.shut);
+}
+
+void
+route_cleared(struct route *r, int peer)
+{
+    if (peer == ROUTE_SELF)
+        r->suspect_self = r->unknown_self = false;
+    r->suspect_peers &= ~bit(peer);
+    r->unknown_peers &= ~bit(peer);
+}
+
+/* A fence ends every suspicion.  Without it the new route's own carrier was
+ * waited for; what the others hold is the gate's to know. */
+static void
+arrived(struct route *r, const struct scene *s, int carrier)
+{
+    r->left = false;
+    begin_round(r);
+    route_cleared(r, carrier);
+    if (s->opt->reservations)
+        r->suspect_peers = r->unknown_peers = 0;
+    if (s->opt->reservations || s->view->local_orphans == 0)
+        route_cleared(r, ROUTE_SELF);
+}
+
+/* Did the move fail while it was made ready, so that the I/O still flows?  On
+ * own paths that were lost meanwhile it does not, and nothing is to finish. */
+static bool
+still_served(struct route *r, const struct scene *s)
+{
+    if (r->left || !r->leave_clean)
+        return false;
+    r->leave_clean = r->served_by != ROUTE_SELF || !s->view->local_lost;
+    return r->leave_clean;
+}
+
+/* The move has never been.  An order for it is over, unless the route is about
+ * to be left for another reason. */
+static enum route_do
+stay(struct route *r, const struct scene *s)
+{
+    bool home = r->served_by == ROUTE_SELF;
+    enum route_do act;
+
+    r->peer = r->served_by;
+    if (home && !s->view->held)
+        drop_order(r);
+    if (home && r->pace) /* slow, and not tried again at once */
+        r->home_ms = s->now_ms;
+    act = enter(r, s, home ? ROUTE_LOCAL : ROUTE_REDIRECTED, s->ev->why,
+                ROUTE_DO_NOTHING);
+    r->since_ms = r->stayed_since_ms;
+    r->redirected_ms = r->stayed_redirected_ms;
+    return act;
+}
+
+/* From home, another peer will do as well. */
+static enum route_do
+stay_or_open(struct route *r, const struct scene *s)
+{
+    int peer = ROUTE_SELF;
+
+    if (r->served_by == ROUTE_SELF && !s->view->held)
+        peer = choose_peer(r, s);
+    if (peer == ROUTE_SELF)
+        return stay(r, s);
+    return open_peer(r, s, peer, s->ev->why);
+}
+
+static enum route_do
+step_opening(struct route *r, const struct scene *s)
+{
+    switch (s->ev->kind) {
+    case ROUTE_EV_OPENED:
+        arrived(r, s, r->peer);
+        /* not from a start, before which nothing is known */
+        if (r->served_by == ROUTE_SELF && r->home_ms != 0 && !r->ordered)
+            latch_switched(&r->latch, s->opt->switch_limit, true, s->now_ms);
+        r->served_by = r->peer;
+        return enter(r, s, ROUTE_REDIRECTED, NULL, ROUTE_DO_NOTHING);
+    case ROUTE_EV_REFUSED:
+        if (still_served(r, s))
+            return stay_or_open(r, s);
+        return next_route(r, s, s->ev->why, false);
+    default:
+        return ROUTE_DO_NOTHING;
+    }
+}
+
+static enum route_do
+step_returning(struct route *r, const struct scene *s)
+{
+    switch (s->ev->kind) {
+    case ROUTE_EV_HOME:
+        arrived(r, s, ROUTE_SELF);
+        drop_order(r); /* perhaps no peer would serve: VMs go before orders */
+        if (r->served_by != ROUTE_SELF && !r->ordered)
+            latch_switched(&r->latch, s->opt->switch_limit, false, s->now_ms);
+        latch_home(&r->latch);
+        r->peer = r->served_by = ROUTE_SELF;
+        r->home_ms = s->now_ms;
+        return enter(r, s, ROUTE_LOCAL, NULL, ROUTE_DO_NOTHING);
+    case ROUTE_EV_HOME_FAILED:
+        if (r->quiet) { /* the VMs were well where they were */
+            slow_down(r, s);
+            r->home_failed_ms = s->now_ms;
+        }
+        if (still_served(r, s))
+            return stay(r, s);
+        return next_route(r, s, s->ev->why, false);
+    default:
+        return ROUTE_DO_NOTHING;
+    }
+}
+
+static enum route_do
+step(struct route *r, const struct scene *s)
+{
+    switch (r->phase) {
+    case ROUTE_LOCAL:
+        return step_local(r, s);
+    case ROUTE_REDIRECTED:
+        return step_redirected(r, s);
+    case ROUTE_OPENING:
+        return step_opening(r, s);
+    case ROUTE_RETURNING:
+        return step_returning(r, s);
+    case ROUTE_QUEUEING:
+        return step_queueing(r, s);
+    }
+    return ROUTE_DO_NOTHING;
+}
+
+enum route_do
+route_step(struct route *r, const struct route_options *opt,
+           const struct route_view *view, const struct route_event *ev,
+           uint64_t now_ms)
+{
+    const struct scene s = {opt, view, ev, now_ms};
+    enum route_phase before = r->phase;
+    enum route_do act;
+
+    if (before != ROUTE_OPENING && before != ROUTE_RETURNING)
+        r->ordered =
+            ev->kind == ROUTE_EV_REDIRECT || ev->kind == ROUTE_EV_RETURN;
+    act = step(r, &s);
+    if (r->phase != before)
+        r->entered[r->phase][ev->kind]++;
+    return act;
+}
+
+void
+route_left(struct route *r, bool dirty)
+{
+    r->left = true;
+    if (!dirty)
+        return;
+    if (r->served_by == ROUTE_SELF)
+        r->suspect_self = rule_kept(RULE_SUSPECT_SELF);
+    else if (rule_kept(RULE_SUSPECT_PEER))
+        r->suspect_peers |= bit(r->served_by);
+}
+
+/* A time that has passed was waited for with something else, which is looked
+ * at as often as everything that is tried again. */
+static uint64_t
+after(const struct scene *s, uint64_t then_ms)
+{
+    return then_ms > s->now_ms ? then_ms : s->now_ms + s->opt->retry_ms;
+}
+
+uint64_t
+route_next_ms(const struct route *r, const struct route_options *opt,
+              const struct route_view *view, uint64_t now_ms)
+{
+    const struct scene s = {opt, view, NULL, now_ms};
+
+    switch (r->phase) {
+    case ROUTE_LOCAL:
+        if (!view->local_slow)
+            return UINT64_MAX;
+        return after(&s, r->home_ms + route_hold_down_ms(r, opt));
+    case ROUTE_QUEUEING:
+        if (still_settling(r, &s))
+            return r->started_ms + opt->settle_ms;
+        return after(&s, r->retry_at_ms);
+    case ROUTE_REDIRECTED:
+        if (r->manual)
+            return r->manual_until_ms ? after(&s, r->manual_until_ms)
+                                      : UINT64_MAX;
+        if (view->local_good_ms == 0)
+            return UINT64_MAX;
+        if (r->latch.shut)
+            return after(&s, view->local_good_ms + LATCH_WINDOW_MS);
+        return after(&s, return_ms(r, &s)); /* or orphans keep us, or no key */
+    default:
+        return UINT64_MAX;
+    }
+}

@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Steps the route: what happened, what follows, who is told.
+ *
+ * Threads.  The router's own thread is the only one that steps the route, opens
+ * and closes sessions and moves the gate forward.  It waits for news: peers, the
+ * LUN and the gate tell it when what it has asked for is there; and for the
+ * host's own disk, which must know before anybody acts on it (router_save).
+ * Workers and the status socket post events and read the copies under lock.
+ */
+#include "plugin/route/router_impl.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/point.h"
+#include "common/thread.h"
+
+#define REST_MS 5000 /* between two looks without news, when all is well */
+
+/* ---- small helpers ----------------------------------------------------- */
+
+struct gate *
+router_gate(struct router *r)
+{
+    return &r->gate;
+}
+
+struct latency *
+router_latency(struct router *r)
+{
+    return &r->latency;
+}
+
+bool
+router_by_range(const struct router *r)
+{
+    return !r->route_opt.reservations;
+}
+
+struct lun *
+router_own_lun(struct router *r)
+{
+    return r->lun;
+}
+
+void
+router_post(struct router *r, const struct news *n)
+{
+    size_t i = 0;
+
+    SCOPED_LOCK(&r->lock);
+    while (i < r->nevents && r->events[i].serial != n->serial)
+        i++;
+    if (i < EVENTS_MAX)
+        r->events[i] = *n;
+    if (i == r->nevents && i < EVENTS_MAX)
+        r->nevents++;
+    r->changed = true;
+    pthread_cond_signal(&r->wake);
+}
+
+void
+router_poke(void *opaque)
+{
+    struct router *r = opaque;
+
+    SCOPED_LOCK(&r->lock);
+    r->changed = true;
+    pthread_cond_signal(&r->wake);
+}
+
+void
+router_report_error(struct router *r, enum route_event_kind kind,
+                    uint64_t serial, int error)
+{
+    struct news n = {.ev = {.kind = kind, .peer = ROUTE_SELF},
+                     .serial = serial};
+
+    if (kind == ROUTE_EV_LOCAL_ERROR)
+        monitor_path_error(r->monitor, error);
+    if (!gate_hold_serial(&r->gate, serial))
+        return;
+    switch (kind) {
+    case ROUTE_EV_LOCAL_ERROR:
+        atomic_store(&r->failed_serial, serial);
+        snprintf(n.why, sizeof n.why, "path error: %s", strerror(-error));
+        break;
+    case ROUTE_EV_FENCED:
+        snprintf(n.why, sizeof n.why, "reservation conflict");
+        break;
+    case ROUTE_EV_PEER_DRAINS:
+        snprintf(n.why, sizeof n.why, "the peer is draining");
+        break;
+    case ROUTE_EV_PEER_ERROR:
+        snprintf(n.why, sizeof n.why, "the peer met: %s", strerror(-error));
+        break;
+    default:
+        snprintf(n.why, sizeof n.why, "connection to the peer lost");
+        break;
+    }
+    router_post(r, &n);
+}
+
+bool
+router_is_closing(struct router *r)
+{
+    SCOPED_LOCK(&r->lock);
+    return r->closing;
+}
+
+/* ---- the router's thread ----------------------------------------------- */
+
+/* Since when our own paths are good, and not slow; 0: they are not. */
+static uint64_t
+quick_ms(const struct verdict *v)
+{
+    if (v->state == VERDICT_SLOW || v->good_ms == 0)
+        return 0;
+    return v->slow_ms > v->good_ms ? v->slow_ms : v->good_ms;
+}
+
+static void
+look(struct router *r, struct route_view *view, struct route_peer *peers,
+     struct monitor_status *m)
+{
+    struct peers_lun want;
+    struct lun_keys keys;
+    bool slow;
+
+    monitor_get(r->monitor, m);
+    router_learn(r, &m->lun);
+    router_want(r, m, &keys, &want);
+    tlsdir_mend(r->tls_dir); /* else a new connection says what is wrong */
+    peers_tend(r->peers, &want, router_peers_to_keep(r));
+    peers_view(r->peers, &want, peers);
+    slow = r->opt.lun->redirect_when_slow;
+    *view = (struct route_view){
+        .local_usable =
+            verdict_usable(&m->verdict) && m->lun.known && !m->lun.wrong_id,
+        .local_lost = m->verdict.state == VERDICT_LOST,
+        .local_fenced = m->lun.registration == LUN_FENCED,
+        .local_slow = slow && m->verdict.state == VERDICT_SLOW,
+        .local_good_ms = slow ? quick_ms(&m->verdict) : m->verdict.good_ms,
+        .local_orphans = m->lun.orphans,
+        .local_registered = m->lun.registration == LUN_REGISTERED,
+        .held = gate_is_held(&r->gate),
+        .peers = peers,
+    };
+}
+
+static bool
+serves(enum route_phase p)
+{
+    return p == ROUTE_LOCAL || p == ROUTE_REDIRECTED;
+}
+
+/* What serves, or did, is always told; tries may go on for days. */
+static void
+tell(struct router *r, enum route_phase before)
+{
+    const struct route *t = &r->route;
+    const char *peer =
+        t->peer == ROUTE_SELF ? "" : peers_host(r->peers, t->peer)->name;
+    unsigned withheld;
+
+    if (t->phase != before && (serves(before) || serves(t->phase) ||
+                               limit_allow(&r->tries, clock_ms(), &withheld)))
+        log_info("lun %s: route %s -> %s%s%s (%s), generation %llu",
+                 router_lun_name(r), route_phase_name(before),
+                 route_phase_name(t->phase), peer[0] ? " via " : "", peer,
+                 t->reason, (unsigned long long)t->generation);
+}
+
+static void
+tell_latch(struct router *r, bool was_shut)
+{
+    const struct latch *l = &r->route.latch;
+
+    if (l->shut && !was_shut)
+        log_warning("lun %s: %u switches within an hour: the route stays where "
+                    "it is, until its own paths were good for an hour or "
+                    "detourctl return is given",
+                    router_lun_name(r), latch_count(l, clock_ms()));
+    else if (!l->shut && was_shut)
+        log_info("lun %s: the route may come home again", router_lun_name(r));
+}
+
+static void
+publish(struct router *r, const struct route_view *view)
+{
+    SCOPED_LOCK(&r->lock);
+    r->shown = r->route;
+    memcpy(r->shown_peers, view->peers,
+           peers_count(r->peers) * sizeof *view->peers);
+    pthread_cond_broadcast(&r->known);
+}
+
+/* One event; what is to be done about it begins. */
+static void
+handle(struct router *r, const struct route_event *ev,
+       const struct route_view *view)
+{
+    enum route_phase before = r->route.phase;
+    bool was_shut = r->route.latch.shut;
+    enum route_do act =
+        route_step(&r->route, &r->route_opt, view, ev, clock_ms());
+
+    tell(r, before);
+    tell_latch(r, was_shut);
+    if (before == ROUTE_LOCAL && r->route.phase != before)
+        point_pass(POINT_LOST);
+    router_begin_move(r, act);
+    publish(r, view);
+    if (route_holds(before) && !route_holds(r->route.phase))
+        router_settled(r);
+}
+
+/* What the router's thread sees for itself. */
+static bool
+noticed(struct router *r, struct news *n)
+{
+    if (r->route.phase != ROUTE_REDIRECTED)
+        return false;
+    session_grow(r->session);
+    n->ev = (struct route_event){.kind = ROUTE_EV_PEER_LOST, .why = n->why};
+    return session_broken(r->session, n->why, sizeof n->why);
+}
+
+/* An order, or a report about the route that we are still on. */
+static bool
+next_posted(struct router *r, struct news *n)
+{
+    uint64_t serial = r->route.left ? 0 : gate_serial(&r->gate);
+    bool found = false;
+
+    SCOPED_LOCK(&r->lock);
+    while (r->nevents > 0 && !found) {
+        *n = r->events[0];
+        n->ev.why = n->why;
+        memmove(r->events, r->events + 1, --r->nevents * sizeof *n);
+        found = n->serial == 0 || n->serial == serial;
+    }
+    return found;
+}
+
+/* Sleep until something is posted or changed, or next_ms; false: stop. */
+static bool
+wait_for_news(struct router *r, uint64_t next_ms)
+{
+    SCOPED_LOCK(&r->lock);
+    while (!r->changed && !r->closing && wait_cond(&r->wake, &r->lock, next_ms))
+        ;
+    r->changed = false;
+    return !r->closing;
+}
+
+/* At home, and nobody has to be waited for: what happens then is told. */
+static bool
+is_at_rest(struct router *r, const struct route_view *view)
+{
+    unsigned ready = 0, most = (unsigned)peers_count(r->peers);
+
+    for (unsigned i = 0; i < most; i++)
+        ready += view->peers[i].ready;
+    if (most > r->opt.lun->standby_peers)
+        most = r->opt.lun->standby_peers;
+    return r->route.phase == ROUTE_LOCAL && view->local_usable && ready >= most;
+}
+
+/* When to look again without any news. */
+static uint64_t
+next_look(struct router *r, const struct route_view *view)
+{
+    uint64_t now = clock_ms();
+    uint64_t next = route_next_ms(&r->route, &r->route_opt, view, now);
+    bool soon = r->route.phase == ROUTE_REDIRECTED || router_has_suspects(r) ||
+                r->move.act != ROUTE_DO_NOTHING || r->parting;
+    uint64_t idle = now + (soon ? 100 : is_at_rest(r, view) ? REST_MS : 1000);
+
+    if (next < now + 1)
+        next = now + 1;
+    return next < idle ? next : idle;
+}
+
+/* The next event: how a move ended, what was noticed or posted, and at last
+ * that time has passed.  false: nothing more can be done now. */
+static bool
+next_event(struct router *r, const struct monitor_status *m, bool *ticked,
+           struct news *n)
+{
+    if (r->move.act != ROUTE_DO_NOTHING)
+        return router_move(r, n);
+    if (*ticked)
+        return false;
+    if (noticed(r, n) || next_posted(r, n))
+        return true;
+    *ticked = true;
+    n->ev = (struct route_event){.kind = ROUTE_EV_TICK};
+    if (m->verdict.state == VERDICT_LOST || m->verdict.state == VERDICT_SLOW)
+        n->ev.why = m->verdict.reason;
+    return true;
+}
+
+void *
+router_thread(void *opaque)
+{
+    struct router *r = opaque;
+    struct route_peer peers[ROUTE_PEERS_MAX];
+    struct route_view view;
+    struct monitor_status m;
+    struct news n;
+
+    do {
+        bool moved = r->move.act != ROUTE_DO_NOTHING, ticked = false;
+
+        if (!moved) {
+            look(r, &view, peers, &m);
+            router_tend_suspects(r);
+            router_tend_asides(r, &view);
+        }
+        while (!router_is_closing(r) && next_event(r, &m, &ticked, &n)) {
+            if (moved)
+                look(r, &view, peers, &m);
+            handle(r, &n.ev, &view);
+            moved = r->move.act != ROUTE_DO_NOTHING;
+        }
+        if (r->move.act != ROUTE_DO_NOTHING)
+            continue;
+        router_keep_proofs(r);
+        router_ask_suspects(r, &view);
+    } while (wait_for_news(r, next_look(r, &view)));
+    router_end_moves(r);
+    return NULL;
+}

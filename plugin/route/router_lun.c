@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* What the router knows of its LUN's looks: from our own paths, from peers, or
+ * from a predecessor. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/thread.h"
+#include "plugin/route/router_impl.h"
+
+#define MAX_IO (32u << 20) /* in one request; request.c takes it apart */
+
+void
+router_learn(struct router *r, const struct lun_status *st)
+{
+    struct peers_lun want;
+    bool news = false;
+
+    recorded_update(&r->recorded, st);
+    pthread_mutex_lock(&r->lock);
+    if (st->known && !st->wrong_id)
+        r->want.readonly = r->opt.lun->readonly || st->readonly;
+    if (st->known && !st->wrong_id &&
+        (strcmp(st->id, r->want.id) != 0 || st->size != r->want.size)) {
+        snprintf(r->want.id, sizeof r->want.id, "%s", st->id);
+        r->want.size = st->size;
+        r->want.block_size = st->block_size;
+        news = true;
+    }
+    want = r->want;
+    pthread_mutex_unlock(&r->lock);
+    if (want.id[0] && want.size == 0 &&
+        peers_learn(r->peers, &want, &want.size, &want.block_size)) {
+        pthread_mutex_lock(&r->lock);
+        r->want.size = want.size;
+        r->want.block_size = want.block_size ? want.block_size : 512;
+        pthread_mutex_unlock(&r->lock);
+        news = true;
+    }
+    if (!news)
+        return;
+    snprintf(r->state.id, sizeof r->state.id, "%s", r->want.id);
+    r->state.size = r->want.size;
+    r->state.block_size = r->want.block_size;
+    SCOPED_LOCK(&r->lock);
+    pthread_cond_broadcast(&r->known);
+}
+
+void
+router_want(struct router *r, const struct monitor_status *m,
+            struct lun_keys *keys, struct peers_lun *want)
+{
+    LOCKED(&r->lock, *want = r->want);
+    if (lun_get_keys(r->lun, keys))
+        want->keys = keys;
+    want->keys_soon =
+        verdict_usable(&m->verdict) && m->lun.registration == LUN_REGISTERED;
+}
+
+/* One that is lost is found again, or the identity decides: nothing waits for
+ * it.  What router_save could not write may be incomplete, and goes first. */
+void
+router_keep_proofs(struct router *r)
+{
+    if (peers_note(r->peers, &r->state) && r->save_error == 0)
+        state_save(r->state_file, &r->state);
+}
+
+static void
+fill_lun(struct router *r, struct router_lun *l)
+{
+    struct lun_status st;
+
+    lun_get_status(r->lun, &st);
+    l->readonly = r->opt.lun->readonly || (st.known && st.readonly);
+    l->size = r->want.size < r->session_size ? r->want.size : r->session_size;
+    l->block_size = r->want.block_size ? r->want.block_size : 512;
+    l->preferred = export_preferred_size(
+        st.known && st.preferred ? st.preferred : 4096, l->block_size, MAX_IO);
+    l->max_io = MAX_IO;
+}
+
+/* Size and identity may be known from the predecessor; whether the LUN is
+ * read-only now is not, before our own paths or a peer have been heard. */
+static bool
+unsettled_locked(const struct router *r)
+{
+    return r->want.size == 0 ||
+           (r->shown.phase == ROUTE_QUEUEING && r->shown.changes == 0);
+}
+
+int
+router_get_lun(struct router *r, struct router_lun *l, unsigned limit_ms)
+{
+    uint64_t limit = limit_ms ? clock_ms() + limit_ms : CLOCK_NEVER;
+
+    SCOPED_LOCK(&r->lock);
+    while (unsettled_locked(r) && !r->closing)
+        if (!wait_cond(&r->known, &r->lock, limit))
+            return -EIO;
+    if (r->closing)
+        return -ESHUTDOWN;
+    fill_lun(r, l);
+    r->block_size = l->block_size;
+    return 0;
+}
+
+uint32_t
+router_block_size(struct router *r)
+{
+    return r->block_size;
+}

@@ -1,0 +1,538 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A move of the route: leaves one, opens the next; the router's thread only.
+ *
+ *  step     to a peer                        home
+ *  -------  -------------------------------  ---------------------------------
+ *  PREPARE  it says yes to GO                we are registered here
+ *  LEAVE    nobody is inside the old route any more
+ *  ARRIVE   it says yes to GO, and has       we are registered here, and have
+ *           fenced the suspects              fenced the suspects
+ *
+ * Each step waits for news, and the router's thread does not: router_move is
+ * called again.  Only a planned move, which has nobody to fence, is prepared:
+ * both routes on disk, and GO granted, or our right to write here.  Requests
+ * are then held for the drain alone.  Any other move begins with the leaving,
+ * since only that tells who has to be fenced. */
+#include <errno.h>
+#include <pthread.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/point.h"
+#include "common/thread.h"
+#include "lun/flushes.h"
+#include "plugin/route/router_impl.h"
+
+#define CLOSING_MS 1000 /* for what is under way, once we are told to end */
+#define PARTING_MS 500  /* for the last flush at a peer */
+
+/* ---- leaving a route --------------------------------------------------- */
+
+/* Did own paths fail while requests are still under way there, which may hang?
+ * What a peer's broken connection carried has come back. */
+static bool
+is_lost(struct router *r)
+{
+    struct monitor_status m;
+
+    if (r->session || r->route.left)
+        return false;
+    monitor_get(r->monitor, &m);
+    return m.verdict.state == VERDICT_LOST ||
+           atomic_load(&r->failed_serial) == gate_serial(&r->gate);
+}
+
+/* A peer's proxy may know of a failed flush that we are still to hear of
+ * (lun/flushes.h).  Our VMs' next flushes go elsewhere, and wait for this one.
+ */
+static void
+hear_last_flush(struct link_call *c, int e, bool sent)
+{
+    struct router *r =
+        (struct router *)((char *)c - offsetof(struct router, last_flush));
+
+    (void)sent;
+    flushes_judge(lun_flushes(r->lun), route_flush_lost(e) ? e : 0);
+    atomic_store(&r->parted, true);
+    router_poke(r);
+}
+
+/* See whether the last flush was answered, up to by_ms, and let the peer go. */
+static void
+end_parting(struct router *r, uint64_t by_ms)
+{
+    static const struct timespec moment = {.tv_nsec = 2000000};
+
+    if (!r->parting)
+        return;
+    while (!atomic_load(&r->parted)) {
+        if (clock_ms() >= r->parting_ms)
+            session_break(r->parting); /* it ends soon */
+        else if (clock_ms() >= by_ms)
+            return;
+        nanosleep(&moment, NULL);
+    }
+    session_close(r->parting);
+    r->parting = NULL;
+}
+
+static void
+begin_parting(struct router *r, struct session *s)
+{
+    end_parting(r, r->parting_ms);
+    flushes_doubt(lun_flushes(r->lun));
+    r->parting = s;
+    r->parting_ms = clock_ms() + PARTING_MS;
+    atomic_store(&r->parted, false);
+    r->last_flush = (struct link_call){.command = {.op = LINK_FLUSH},
+                                       .done = hear_last_flush};
+    session_start(s, &r->last_flush);
+}
+
+/* At once: what is under way is given up. */
+static void
+leave_now(struct router *r)
+{
+    struct session *s = r->session;
+    bool clean, out;
+
+    if (r->route.left)
+        return;
+    gate_hold(&r->gate);
+    clean = out = r->route.leave_clean && gate_drain(&r->gate, 0);
+    while (!out) {
+        gate_cut(&r->gate);
+        if (s)
+            session_break(s);
+        out = gate_drain(&r->gate, clock_ms() + 20);
+    }
+    route_left(&r->route, gate_dirty(&r->gate));
+    r->session = NULL;
+    if (!s)
+        lun_release(r->lun);
+    else if (clean && !router_is_closing(r))
+        begin_parting(r, s);
+    else
+        session_close(s);
+    SCOPED_LOCK(&r->lock);
+    r->session_size = UINT64_MAX;
+    r->shown = r->route; /* its suspects: the next peer may take seconds */
+}
+
+/* ---- what a step waits for ---------------------------------------------- */
+
+uint64_t
+router_peers_to_keep(struct router *r)
+{
+    uint64_t keep = r->route.suspect_peers;
+
+    if (r->route.wanted != ROUTE_SELF)
+        keep |= UINT64_C(1) << r->route.wanted;
+    SCOPED_LOCK(&r->lock);
+    if (r->asked_peer != ROUTE_SELF && clock_ms() < r->asked_ms + ASKED_MS)
+        keep |= UINT64_C(1) << r->asked_peer;
+    return keep;
+}
+
+/* May the route that act leads to be made ready while the present one serves?
+ * Only for a clean move, which leaves nothing behind that has to be fenced
+ * first. To the peer that serves now it may not: GO there closes the session it
+ * has. */
+static bool
+may_prepare(struct router *r, enum route_do act)
+{
+    if (r->route.left || !r->route.leave_clean || gate_is_held(&r->gate))
+        return false;
+    if (act == ROUTE_DO_HOME)
+        return r->session != NULL; /* nothing of ours is under way here */
+    return act == ROUTE_DO_OPEN && !router_has_suspects(r) &&
+           !gate_dirty(&r->gate) && r->route.served_by != r->route.peer;
+}
+
+static bool failed(struct news *n, enum route_event_kind kind, const char *fmt,
+                   ...) __attribute__((format(printf, 3, 4)));
+
+/* The move is over. */
+static bool
+failed(struct news *n, enum route_event_kind kind, const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(n->why, sizeof n->why, fmt, ap);
+    va_end(ap);
+    n->ev =
+        (struct route_event){.kind = kind, .peer = ROUTE_SELF, .why = n->why};
+    return true;
+}
+
+/* Put on disk whom we are about to use (to), and whom we use still. */
+static int
+save_move(struct router *r, int to)
+{
+    int from = r->route.left ? to : r->route.served_by;
+    bool local = to == ROUTE_SELF || from == ROUTE_SELF;
+
+    return router_save(r, local, router_bit(to) | router_bit(from));
+}
+
+/* GO for route.peer, with the suspects of this moment. */
+static int
+ask(struct router *r)
+{
+    struct peers_request rq = {
+        .peer = r->route.peer,
+        .generation = r->route.generation,
+        .id = r->want.id, /* these are written by this thread only */
+        .size = r->want.size,
+        .deadline_ms = clock_ms() + r->opt.lun->timers.open_timeout,
+    };
+    int e = router_add_fences(r, &rq);
+
+    point_pass(POINT_SAVE);
+    if (e == 0)
+        e = save_move(r, rq.peer);
+    point_pass(POINT_SAVED);
+    if (e < 0)
+        return e;
+    r->move.asked = peers_ask(r->peers, &rq);
+    return r->move.asked ? 0 : -errno;
+}
+
+static void
+stop_asking(struct router *r)
+{
+    session_close(r->move.asked);
+    r->move.asked = NULL;
+}
+
+static const char *
+asked_host(struct router *r)
+{
+    return peers_host(r->peers, r->route.peer)->name;
+}
+
+/* 0: it serves us; -EINPROGRESS; or -errno and *n. */
+static int
+hear_peer(struct router *r, struct news *n)
+{
+    char why[256] = "";
+    uint64_t newest;
+    int e = 0;
+
+    if (!r->move.asked)
+        e = ask(r);
+    if (e == 0)
+        e = session_answer(r->move.asked, why, sizeof why);
+    if (e == 0 || e == -EINPROGRESS)
+        return e;
+    stop_asking(r);
+    newest = e == -EACCES ? export_newest_generation(why) : 0;
+    /* Our state was lost, and the clock was late when we began anew. */
+    if (newest >= r->route.generation && !r->move.renumbered) {
+        log_info("lun %s: %s knows generation %llu of us: going on from there",
+                 router_lun_name(r), asked_host(r), (unsigned long long)newest);
+        r->route.generation = newest + 1;
+        r->move.renumbered = true;
+        return hear_peer(r, n);
+    }
+    if (e != -EACCES)
+        /* GO may have been granted and the answer lost: harmless, since
+         * no write follows under this generation. */
+        log_debug("lun %s: GO: %s", router_lun_name(r), strerror(-e));
+    if (e == -EAGAIN) /* it has not said no */
+        r->route.tried &= ~router_bit(r->route.peer);
+    failed(n, ROUTE_EV_REFUSED, "peer %s: %s", asked_host(r),
+           why[0] ? why : strerror(-e));
+    log_warning("lun %s: route to %s refused (generation %llu): %s",
+                router_lun_name(r), asked_host(r),
+                (unsigned long long)r->route.generation, n->why);
+    return e;
+}
+
+static void *
+run_errand(void *opaque)
+{
+    struct router *r = opaque;
+    struct errand *x = &r->errand;
+    unsigned ms = clock_patience_ms(REGISTER_MS, x->late_registers,
+                                    r->opt.lun->timers.open_timeout);
+
+    x->error = router_is_closing(r) ? -ESHUTDOWN
+                                    : lun_register(r->lun, clock_ms() + ms);
+    x->late_registers = x->error == -ETIMEDOUT ? x->late_registers + 1 : 0;
+    if (x->error == 0 && x->fences) {
+        point_pass(POINT_HOME_REGISTERED);
+        x->error = router_fence_suspects(r, &x->at);
+    }
+    atomic_store(&x->done, true);
+    router_poke(r);
+    return NULL;
+}
+
+static int
+send_errand(struct router *r, bool fences)
+{
+    struct errand *x = &r->errand;
+    int e;
+
+    x->fences = fences;
+    x->at = NULL;
+    atomic_store(&x->done, false);
+    e = thread_start(&x->thread, run_errand, r);
+    x->sent = e == 0;
+    return e;
+}
+
+/* How it ended, or -EINPROGRESS; 0 also when none was sent. */
+static int
+hear_errand(struct router *r)
+{
+    if (!r->errand.sent)
+        return 0;
+    if (!atomic_load(&r->errand.done))
+        return -EINPROGRESS;
+    pthread_join(r->errand.thread, NULL);
+    r->errand.sent = false;
+    return r->errand.error;
+}
+
+/* We are registered, and have fenced, by an errand of this step; errors as
+ * hear_peer. */
+static int
+hear_lun(struct router *r, bool fences, struct news *n)
+{
+    int e = hear_errand(r);
+
+    if (e != -EINPROGRESS && !r->move.sent) { /* of another one, if any */
+        r->move.sent = true;
+        e = send_errand(r, fences);
+        e = e < 0 ? e : -EINPROGRESS;
+    }
+    if (e == 0 || e == -EINPROGRESS)
+        return e;
+    if (r->errand.at)
+        failed(n, ROUTE_EV_HOME_FAILED, "cannot fence host %s: %s",
+               r->errand.at->name, strerror(-e));
+    else
+        failed(n, ROUTE_EV_HOME_FAILED, "cannot register on the LUN: %s",
+               e == -EOPNOTSUPP ? "it has no reservations: set fence = drain "
+                                  "on all hosts"
+                                : strerror(-e));
+    return e;
+}
+
+/* 0, or -errno and *n. */
+static int
+save_home(struct router *r, struct news *n)
+{
+    int e = save_move(r, ROUTE_SELF);
+
+    if (e < 0)
+        failed(n, ROUTE_EV_HOME_FAILED, "cannot save state: %s", strerror(-e));
+    return e;
+}
+
+/* ---- the steps: true when the move is over, and *n tells how --------------
+ */
+
+static void
+go_on(struct router *r, enum move_step next)
+{
+    r->move.step = next;
+    r->move.sent = false;
+}
+
+static bool
+prepare(struct router *r, struct news *n)
+{
+    int e;
+
+    if (r->move.act == ROUTE_DO_HOME) {
+        e = hear_lun(r, false, n);
+        if (e == 0)
+            e = save_home(r, n);
+    } else if (gate_is_held(&r->gate) || is_lost(r)) {
+        /* The route that serves meanwhile is in trouble: whatever the peer is
+         * about to answer, it would have to be asked again. */
+        stop_asking(r);
+        r->route.tried &= ~router_bit(r->route.peer);
+        return failed(n, ROUTE_EV_REFUSED, "peer %s: no longer asked",
+                      asked_host(r));
+    } else {
+        e = hear_peer(r, n);
+        if (e == 0) /* others stand by, should it have to be asked again */
+            peers_tend(r->peers, &r->want, router_peers_to_keep(r));
+    }
+    if (e == 0)
+        go_on(r, MOVE_LEAVE);
+    return e < 0 && e != -EINPROGRESS;
+}
+
+static bool
+leave(struct router *r, struct news *n)
+{
+    bool home = r->move.act == ROUTE_DO_HOME;
+    struct route_view view = {0};
+    struct lun_status st;
+
+    if (!r->route.left && r->route.leave_clean) {
+        gate_hold(&r->gate);
+        if (!r->move.drain_ms)
+            r->move.drain_ms = clock_ms() + r->opt.lun->timers.io_timeout;
+        if (!gate_drain(&r->gate, 0) && clock_ms() < r->move.drain_ms &&
+            !is_lost(r))
+            return false;
+    }
+    leave_now(r);
+    lun_get_status(r->lun, &st);
+    view.local_orphans = st.orphans; /* leaving has perhaps made some */
+    if (!route_still_right(&r->route, &r->route_opt, &view)) {
+        stop_asking(r);
+        return failed(
+            n, home ? ROUTE_EV_HOME_FAILED : ROUTE_EV_REFUSED,
+            "writes over our own paths, or a predecessor's, are under "
+            "way and there is no fence");
+    }
+    point_pass(home ? POINT_HOME_LEFT : POINT_LEFT);
+    /* A GO that fenced nobody is good only if nobody has to be fenced. */
+    if (r->move.asked && router_has_suspects(r)) {
+        log_info("lun %s: writes were left behind: asking %s once more",
+                 router_lun_name(r), asked_host(r));
+        stop_asking(r);
+        r->route.generation++;
+    }
+    go_on(r, MOVE_ARRIVE);
+    return false;
+}
+
+static bool
+arrive_at_peer(struct router *r, struct news *n)
+{
+    struct session *s;
+    int e = hear_peer(r, n);
+
+    if (e < 0)
+        return e != -EINPROGRESS;
+    s = r->session = r->move.asked;
+    r->move.asked = NULL;
+    LOCKED(&r->lock, r->session_size = session_limits(s)->size);
+    /* Its proxy has waited for what an older session had left there. */
+    gate_clear(&r->gate, r->route.peer, gate_serial(&r->gate));
+    gate_open_peer(&r->gate, r->route.peer, s);
+    point_pass(POINT_OPENED);
+    *n = (struct news){.ev = {.kind = ROUTE_EV_OPENED}};
+    return true;
+}
+
+static bool
+arrive_home(struct router *r, struct news *n)
+{
+    bool fences = router_must_fence(r);
+    struct lun_status st;
+    int e = 0;
+
+    lun_get_status(r->lun, &st);
+    /* A registration that is still ours is as good as a new one. */
+    if (fences || r->move.sent || !r->move.prepared ||
+        st.registration != LUN_REGISTERED)
+        e = hear_lun(r, fences, n);
+    if (e < 0)
+        return e != -EINPROGRESS;
+    if (!fences)
+        point_pass(POINT_HOME_REGISTERED);
+    point_pass(POINT_HOME_FENCED);
+    lun_get_status(r->lun, &st);
+    if (st.registration != LUN_REGISTERED)
+        return failed(n, ROUTE_EV_HOME_FAILED,
+                      "fenced again while coming home");
+    if (!r->move.prepared && save_home(r, n) < 0)
+        return true;
+    point_pass(POINT_HOME_SAVED);
+    gate_open_local(&r->gate, st.registration_no);
+    point_pass(POINT_HOME_OPENED);
+    *n = (struct news){.ev = {.kind = ROUTE_EV_HOME}};
+    return true;
+}
+
+void
+router_begin_move(struct router *r, enum route_do act)
+{
+    bool prepared = may_prepare(r, act) && !is_lost(r);
+
+    r->move = (struct move){
+        .act = act,
+        .step = prepared ? MOVE_PREPARE : MOVE_LEAVE,
+        .prepared = prepared,
+    };
+    if (route_holds(r->route.phase) && !prepared)
+        gate_hold(&r->gate);
+    /* Nowhere to go: the route that was lost is left as soon as that can cost
+     * nothing, for only then is it known, and told, who may still hold writes.
+     * Its peer answers nothing any more; our own paths may. */
+    if (r->route.phase == ROUTE_QUEUEING &&
+        ((r->session && !r->route.leave_clean) || gate_drain(&r->gate, 0)))
+        leave_now(r);
+}
+
+bool
+router_move(struct router *r, struct news *n)
+{
+    enum move_step before;
+    bool over;
+
+    do {
+        before = r->move.step;
+        over = before == MOVE_PREPARE         ? prepare(r, n)
+               : before == MOVE_LEAVE         ? leave(r, n)
+               : r->move.act == ROUTE_DO_HOME ? arrive_home(r, n)
+                                              : arrive_at_peer(r, n);
+    } while (!over && r->move.step != before);
+    if (over)
+        r->move.act = ROUTE_DO_NOTHING;
+    return over;
+}
+
+void
+router_tend_asides(struct router *r, const struct route_view *view)
+{
+    /* not later: at home a registration must not be made anew beneath writes */
+    bool wanted = r->route.phase == ROUTE_REDIRECTED && view->local_usable &&
+                  (!view->local_registered || view->local_orphans > 0);
+    bool sent = r->errand.sent;
+    int e = hear_errand(r);
+
+    end_parting(r, 0);
+    if (!sent && wanted && clock_ms() >= r->register_next_ms)
+        send_errand(r, false);
+    if (!sent || e == -EINPROGRESS)
+        return;
+    if (e == 0)
+        point_pass(POINT_ASIDE);
+    if (e != r->register_error)
+        log_info("lun %s: registering while redirected: %s", router_lun_name(r),
+                 e ? strerror(-e) : "done");
+    r->register_error = e;
+    r->register_next_ms = clock_ms() + (e < 0 ? REGISTER_MS : 0);
+}
+
+void
+router_end_moves(struct router *r)
+{
+    uint64_t now = clock_ms(), until = r->closing_ms + CLOSING_MS;
+
+    stop_asking(r);
+    gate_hold(&r->gate);
+    while (now < until && !is_lost(r) &&
+           !gate_drain(&r->gate, until < now + 100 ? until : now + 100))
+        now = clock_ms();
+    r->route.leave_clean = true;
+    leave_now(r);
+    end_parting(r, r->parting_ms);
+    session_close(r->drain.asked);
+    if (r->errand.sent)
+        pthread_join(r->errand.thread, NULL);
+}
