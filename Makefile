@@ -110,13 +110,13 @@ obj       = $(patsubst %.c,$(BUILD)/%.o,$(1))
 # Programs are one file of their folder; the rest of the folder is a library,
 # so that unit tests link the very same objects.
 MAINS     := plugin/plugin.c proxy/main.c device/main.c \
-             health/ctl/detourctl.c health/daemon/detour-health.c
+             ctl/detourctl.c health/daemon/detour-health.c
 # RULES=1: programs for tests only, which leave rules out (common/rules.h) and
 # die where they are told to (common/point.h).
 SEAM      := $(if $(RULES),,common/rules.c common/point.c)
 lib_src   = $(filter-out $(MAINS) $(SEAM),$(call src,$(1)))
 
-PARTS     := common lun prove health plugin proxy device
+PARTS     := common lun health ctl plugin proxy device
 LIBS      := $(PARTS:%=$(BUILD)/lib%.a)
 PLUGIN    := $(BUILD)/nbdkit-detour-plugin.so
 PROXY     := $(BUILD)/detour-proxy
@@ -153,8 +153,8 @@ $(PROXY): $(BUILD)/proxy/main.o $(BUILD)/libproxy.a $(BUILD)/libhealth.a \
 	$(call step,LD) $(LINK) -o $@ $^ \
 	  $(call pkg_libs,$(DEPS_proxy) gnutls libmicrohttpd $(DEPS_lun) $(DEPS_common))
 
-$(CTL): $(BUILD)/health/ctl/detourctl.o $(BUILD)/libhealth.a \
-	$(BUILD)/libprove.a $(BUILD)/liblun.a $(BUILD)/libcommon.a
+$(CTL): $(BUILD)/ctl/detourctl.o $(BUILD)/libctl.a \
+	$(BUILD)/libhealth.a $(BUILD)/liblun.a $(BUILD)/libcommon.a
 	$(call step,LD) $(LINK) -o $@ $^ \
 	  $(call pkg_libs,$(DEPS_health) $(DEPS_lun) $(DEPS_common))
 

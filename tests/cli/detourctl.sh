@@ -166,14 +166,14 @@ ask --help
 words() { grep -oE -- '--[a-z]+' "$1" | sort -u; }
 same_options() {
     diff <(words "$dir/out") \
-        <(sed -n '/^=head1 OPTIONS/,/^=head1 EXIT/p' health/ctl/detourctl.8.pod |
+        <(sed -n '/^=head1 OPTIONS/,/^=head1 EXIT/p' ctl/detourctl.8.pod |
             grep '^=item' | grep -oE -- '--[a-z]+' | sort -u)
 }
 ok "manual page and help have the same options" same_options
 same_commands() {
     diff <(sed -n 's/^  \([a-z][a-z-]*\) .*/\1/p' "$dir/out" | sort -u) \
         <(sed -n '/^=head1 DESCRIPTION/,/^=head1 EXAMPLES/p' \
-            health/ctl/detourctl.8.pod | sed -n 's/^=item B<\([a-z-]*\)>.*/\1/p' |
+            ctl/detourctl.8.pod | sed -n 's/^=item B<\([a-z-]*\)>.*/\1/p' |
             sort -u)
 }
 ok "manual page and help have the same commands" same_commands

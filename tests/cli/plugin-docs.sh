@@ -51,7 +51,7 @@ is "its sections come in the house's order" \
 DIAGNOSTICS,SECURITY,BUGS,VERSION,SEE ALSO"
 
 # in_source WORDS: do the plugin's parts say them, with strings joined?
-sources=$(cat plugin/*.c lun/*.c common/*.c | tr -d '\n' | sed 's/" *"//g')
+sources=$(cat {plugin,lun,common}/{,*/}*.c | tr -d '\n' | sed 's/" *"//g')
 in_source() {
     [[ $sources == *"$1"* ]]
 }
@@ -91,7 +91,7 @@ missing() {
             if (!found)
                 print name[i]
         }
-    }' {common,device,health/*,lun,plugin,proxy}/*.[ch] "$1"
+    }' {common,ctl,lun,plugin}/{,*/}*.[ch] {device,health/*,proxy}/*.[ch] "$1"
 }
 
 echo "\`plugin/route/route.c\`, \`plugin/no.c\`: \`route_step()\`, \`no()\`" >"$dir/no.md"

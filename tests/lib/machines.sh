@@ -11,8 +11,8 @@ MACHINE_ALSO=() # packages of Debian that a script's machines will install too
 # machine_packages - make deb, unless they are newer than all that they are made of.
 machine_packages() {
     local newer
-    newer=$(cd "$LAB_TOP" && find Makefile NEWS.md README.md common debian deploy \
-        device docs health lun plugin prove proxy \
+    newer=$(cd "$LAB_TOP" && find Makefile NEWS.md README.md common ctl debian deploy \
+        device docs health lun plugin proxy \
         -newer "$(echo "$BUILD"/deb/detour-tools_*)" 2>&1)
     [[ ! $newer ]] || "$LAB_TOP/deploy/make-deb" "$BUILD" >&2
 }

@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "health/ctl/check.h"
-#include "health/ctl/ctl.h"
+#include "ctl/check/check.h"
+#include "ctl/ctl.h"
 #include "health/judge/fields.h"
 #include "lun/disk/device.h"
 #include "lun/disk/kept.h"

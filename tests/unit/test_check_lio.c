@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What detourctl check says of a host's iSCSI sessions with LIO. */
-#include "health/ctl/check.h"
+#include "ctl/check/check.h"
 #include "health/judge/fields.h"
 #include "tests/unit/fake_sysfs.h"
 

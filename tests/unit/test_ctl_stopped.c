@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "health/ctl/ctl_stopped.h"
+#include "ctl/ha/ctl_stopped.h"
 #include "plugin/route/state.h"
 
 static char dir[32], path[PATH_MAX];

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ctl/ha/gone.h"
 #include "health/judge/fields.h"
-#include "health/judge/gone.h"
 
 /* b is dead, a asks; c and d are the others, and d is no member of vm2. */
 static struct config_host hosts[] = {

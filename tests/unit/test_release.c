@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
+#include "ctl/release.h"
 #include "health/judge/fields.h"
-#include "health/judge/release.h"
 #include "lun/keys/key.h"
 
 static const struct config_host hosts[] = {

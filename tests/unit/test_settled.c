@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "health/judge/settled.h"
+#include "ctl/ha/settled.h"
 
 #define AFTER_MS 2000
 

@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Two ways that are one: addresses that the routes lead to over the same
+ * network interface although the host has another one there. */
+#include <glob.h>
+#include <string.h>
+
+#include "common/interfaces.h"
+#include "common/iscsi_url.h"
+#include "ctl/check/check.h"
+
+/* How many of them are in one network with several interfaces of ours, which
+ * *near names, and the first of them, *first. */
+static size_t
+together(const char *const *addresses, size_t n, struct interfaces *near,
+         const char **first)
+{
+    struct interfaces other;
+    size_t count = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        interfaces_near(addresses[i], &other);
+        if (other.n < 2 ||
+            (count > 0 && strcmp(other.names[0], near->names[0]) != 0))
+            continue;
+        if (count++ == 0) {
+            *near = other;
+            *first = addresses[i];
+        }
+    }
+    return count;
+}
+
+/* ---- iscsi:// ------------------------------------------------------------ */
+
+static void
+check_portals(struct check *k, const struct config_lun *l)
+{
+    const char *portals[ISCSI_URL_PORTALS_MAX], *first, *lack;
+    struct iscsi_url_parts url;
+    struct interfaces near;
+    char err[200], advice[300];
+
+    if (iscsi_url_parse(l->device, &url, err, sizeof err) < 0)
+        return;
+    for (size_t i = 0; i < url.nportals; i++)
+        portals[i] = url.portals[i];
+    if (together(portals, url.nportals, &near, &first) < 2)
+        return;
+    lack = interfaces_lack(k->sysroot, first, &near);
+    if (!lack)
+        return; /* each path has an interface of its own */
+    snprintf(advice, sizeof advice,
+             "sysctl -w %s, and in /etc/sysctl.d; then restart detour: each "
+             "path takes an interface of its own",
+             lack);
+    check_add(k, CHECK_WARNING, l->name, advice,
+              "%s and %s are in the same network as its portals: all paths "
+              "lead over one of them, and fail with its cable",
+              near.names[0], near.names[1]);
+}
+
+/* ---- the kernel's own sessions ------------------------------------------- */
+
+/* Of a connection's folder, ".../connection3:0": its session is bound to no
+ * interface, and there are several. */
+static bool
+left_to_routes(const struct check *k, const char *connection,
+               struct interfaces *near)
+{
+    char path[4096], word[64];
+    unsigned session;
+
+    if (sscanf(strrchr(connection, '/'), "/connection%u:", &session) != 1)
+        return false;
+    snprintf(path, sizeof path,
+             "%s/sys/class/iscsi_session/session%u/ifacename", k->sysroot,
+             session);
+    if (!check_first_line(path, word, sizeof word) ||
+        strcmp(word, "default") != 0)
+        return false;
+    snprintf(path, sizeof path, "%s/address", connection);
+    if (!check_first_line(path, word, sizeof word))
+        return false;
+    interfaces_near(word, near);
+    return near->n >= 2;
+}
+
+static void
+check_sessions(struct check *k)
+{
+    char pattern[4096];
+    struct interfaces near;
+    glob_t found;
+
+    snprintf(pattern, sizeof pattern, "%s/sys/class/iscsi_connection/*",
+             k->sysroot);
+    if (glob(pattern, 0, NULL, &found) != 0)
+        return;
+    for (size_t i = 0; i < found.gl_pathc; i++)
+        if (left_to_routes(k, found.gl_pathv[i], &near))
+            check_add(k, CHECK_WARNING, "transport",
+                      "make an iface for each with iscsiadm -m iface, and log "
+                      "in through them",
+                      "%s and %s are in the same network, and iSCSI sessions "
+                      "there are bound to neither: all lead over one of them, "
+                      "and fail with its cable",
+                      near.names[0], near.names[1]);
+    globfree(&found);
+}
+
+/* ---- between hosts ------------------------------------------------------- */
+
+static void
+check_host_addresses(struct check *k, const struct config_host *h)
+{
+    struct interfaces near;
+    const char *first;
+
+    if (together((const char *const *)h->addresses, h->naddresses, &near,
+                 &first) >= 2)
+        check_add(k, CHECK_WARNING, h->name,
+                  "put its addresses in networks of their own, or make one "
+                  "bond of the interfaces",
+                  "%s and %s are in the same network as its addresses: all "
+                  "connections lead over one of them, and fail with its cable",
+                  near.names[0], near.names[1]);
+}
+
+void
+check_networks(struct check *k)
+{
+    const struct config *c = k->config;
+    bool kernel = false;
+
+    for (size_t i = 0; i < k->nluns; i++) {
+        kernel |= check_kernel_device(k->luns[i].config);
+        check_portals(k, k->luns[i].config);
+    }
+    if (kernel)
+        check_sessions(k);
+    for (size_t i = 0; i < c->nhosts; i++)
+        if (&c->hosts[i] != c->self)
+            check_host_addresses(k, &c->hosts[i]);
+}

@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The processes of detour on this host: what they say of themselves. */
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ctl/check/check.h"
+#include "ctl/ctl.h"
+#include "health/judge/fields.h"
+#include "health/judge/judge.h"
+#include "health/judge/outlook.h"
+#include "lun/disk/identity.h"
+#include "lun/disk/quirk.h"
+
+/* Of whom a finding is, and of which LUN. */
+struct speaker {
+    struct check *k;
+    const char *process, *lun;
+};
+
+static const struct check_lun *
+learn(struct check *k, const char *name, const json_t *st)
+{
+    for (size_t i = 0; i < k->nluns; i++) {
+        struct check_lun *l = &k->luns[i];
+
+        if (strcmp(l->config->name, name) != 0)
+            continue;
+        if (!l->id[0] && *field_text(st, "id")) {
+            field_print(l->id, sizeof l->id, "%s", field_text(st, "id"));
+            l->size = (uint64_t)field_number(st, "size", 0);
+        }
+        return l;
+    }
+    return NULL;
+}
+
+static void
+judge_identity(const struct speaker *s, const struct check_lun *l,
+               const json_t *st)
+{
+    const char *id = field_text(st, "id");
+
+    if (*id && strcmp(id, l->id) != 0)
+        check_add(s->k, CHECK_PROBLEM, s->lun,
+                  "what was the LUN when it started is another one now: "
+                  "restart it, and find out why",
+                  "%s uses %s, and the device is %s", s->process, id, l->id);
+    else if (*id && l->config->wwid && !identity_is(l->config->wwid, id))
+        check_add(s->k, CHECK_PROBLEM, s->lun, "correct device or wwid",
+                  "%s has found %s, and wwid wants %s", s->process, id,
+                  l->config->wwid);
+}
+
+/* Over iscsi:// only: check_devices asks a kernel device itself. */
+static void
+judge_array(const struct speaker *s, const struct check_lun *l,
+            const json_t *array)
+{
+    struct lun_array a;
+
+    if (l->config->device[0] == '/' || l->config->fence != CONFIG_FENCE_PR)
+        return;
+    field_print(a.vendor, sizeof a.vendor, "%s", field_text(array, "vendor"));
+    field_print(a.product, sizeof a.product, "%s",
+                field_text(array, "product"));
+    field_print(a.revision, sizeof a.revision, "%s",
+                field_text(array, "revision"));
+    if (quirk_is_lio(a.vendor, l->id))
+        check_add(s->k, CHECK_PROBLEM, s->lun, QUIRK_LIO_ADVICE,
+                  QUIRK_LIO_UNFIT);
+    else
+        check_proof(s->k, l->config, &a);
+}
+
+static const struct check_lun *
+look_at_lun(const struct speaker *s, const json_t *st)
+{
+    const struct check_lun *l = learn(s->k, s->lun, st);
+
+    if (l) {
+        judge_identity(s, l, st);
+        judge_array(s, l, json_object_get(st, "array"));
+    } else {
+        check_add(s->k, CHECK_WARNING, s->lun,
+                  "restart it, or put the LUN back",
+                  "%s serves it, and the configuration has no such LUN of "
+                  "this host",
+                  s->process);
+    }
+    return l;
+}
+
+/* One finding for each LUN, however many peers and plugins it has. */
+static void
+judge_peers(const struct speaker *s, const struct check_lun *l,
+            const json_t *peers)
+{
+    bool drain = l->config->fence == CONFIG_FENCE_DRAIN;
+    json_t *peer;
+    size_t i;
+
+    json_array_foreach(peers, i, peer) {
+        if (field_is(peer, "same_lun", "unproven") &&
+            field_is(peer, "state", "ready"))
+            check_add(s->k, CHECK_NOTE, s->lun,
+                      drain ? "see that no other LUN that a host reaches has "
+                              "this identity, such as an array's default"
+                            : "bring all hosts to one version; a host that has "
+                              "its paths for a moment finds out by itself",
+                      "only its identity, %s, says that the peers have the "
+                      "same LUN",
+                      l->id);
+    }
+}
+
+/* Only who has just begun knows what is installed. */
+static void
+judge_version(struct check *k, const char *process, const json_t *answer)
+{
+    const char *version = field_text(answer, "version");
+
+    if (strcmp(version, DETOUR_VERSION) != 0)
+        check_add(k, CHECK_WARNING, process,
+                  "restart it; a plugin's VMs need reconnect-delay for that",
+                  "runs version %s, and %s is installed", version,
+                  DETOUR_VERSION);
+    if (!field_is(answer, "host", k->config->self->name))
+        check_add(k, CHECK_PROBLEM, process, "restart it",
+                  "was started as host %s, and this host is %s",
+                  field_text(answer, "host"), k->config->self->name);
+}
+
+static void
+look_at(struct check *k, const char *process, const json_t *answer)
+{
+    const struct speaker plugin = {k, process, field_text(answer, "lun")};
+    const struct check_lun *l;
+    json_t *one;
+    size_t i;
+
+    judge_version(k, process, answer);
+    if (field_is(answer, "process", "plugin")) {
+        l = look_at_lun(&plugin, json_object_get(answer, "lun_status"));
+        if (l)
+            judge_peers(&plugin, l, json_object_get(answer, "peers"));
+        check_partition_filter(k, process, answer);
+    }
+    json_array_foreach(json_object_get(answer, "luns"), i, one) {
+        const struct speaker s = {k, process, field_text(one, "lun")};
+
+        look_at_lun(&s, json_object_get(one, "lun_status"));
+    }
+}
+
+/* ---- what everybody else is told too ------------------------------------- */
+
+/* What VMs feel comes first, in a sentence; returns false when there is none.
+ */
+static bool
+tell_outlook(struct check *k, const char *process, const json_t *answer,
+             const json_t *checks)
+{
+    char text[OUTLOOK_MAX];
+
+    if (!field_is(answer, "process", "plugin") ||
+        !outlook(answer, text, sizeof text))
+        return false;
+    check_add_first(k,
+                    judge_vms(checks, process) == LEVEL_FAIL ? CHECK_PROBLEM
+                                                             : CHECK_WARNING,
+                    field_text(answer, "lun"), text);
+    return true;
+}
+
+/* source: NULL: of nobody who was asked; felt: what VMs feel, too. */
+static void
+tell(struct check *k, const json_t *checks, const char *source, bool felt)
+{
+    json_t *c;
+    size_t i;
+
+    json_array_foreach(checks, i, c) {
+        const char *of = field_text(c, "source"), *lun = field_text(c, "lun");
+        bool absent = field_is(c, "value", "absent");
+
+        if (field_is(c, "status", "pass") || (!felt && judge_is_felt(c)) ||
+            (source ? strcmp(of, source) != 0 || absent : !absent))
+            continue;
+        check_add(k,
+                  field_is(c, "status", "fail") ? CHECK_PROBLEM : CHECK_WARNING,
+                  *lun ? lun : of, field_text(c, "advice"), "%s%s%s%s%s",
+                  *lun ? of : "", *lun ? ": " : "",
+                  *lun ? field_text(c, "aspect") : "", *lun ? ": " : "",
+                  field_text(c, "reason"));
+    }
+}
+
+void
+check_processes(struct check *k)
+{
+    struct ctl c = {.rundir = k->config->rundir, .sysroot = k->sysroot};
+    json_t *checks = NULL;
+
+    /* that it is missing was told by check_layout */
+    if (access(c.rundir, F_OK) == 0 && ctl_gather(&c, true, true) == 0)
+        checks = ctl_judge(&c, k->config);
+    for (size_t i = 0; checks && i < c.n; i++) {
+        const json_t *answer = c.calls[i].reply;
+        char *name = picture_name(c.calls[i].socket_path);
+
+        if (name) {
+            tell(k, checks, name, !tell_outlook(k, name, answer, checks));
+            if (c.calls[i].status == 200)
+                look_at(k, name, answer);
+        }
+        free(name);
+    }
+    tell(k, checks, NULL, true);
+    json_decref(checks);
+    ctl_forget(&c);
+}

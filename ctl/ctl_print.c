@@ -1,0 +1,366 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Status answers as text for people. */
+#include "ctl/ctl_print.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "ctl/ctl_colour.h"
+#include "health/judge/fields.h"
+
+/* Replaces control characters, C1 (0xC2 0x80 to 0x9F in UTF-8) included, in
+ * every string of j: a peer's words must not move the reader's cursor. */
+static void
+scrub(json_t *j)
+{
+    const char *key;
+    char *copy;
+    size_t i;
+    json_t *v;
+
+    json_object_foreach(j, key, v)
+        scrub(v);
+    json_array_foreach(j, i, v)
+        scrub(v);
+    if (!json_is_string(j))
+        return;
+    copy = strdup(json_string_value(j));
+    for (unsigned char *p = (unsigned char *)copy; p && *p; p++) {
+        if (*p < 0x20 || *p == 0x7f)
+            *p = '?';
+        else if (p[0] == 0xc2 && p[1] >= 0x80 && p[1] <= 0x9f)
+            p[0] = p[1] = '?';
+    }
+    /* without memory nothing is better than the raw string */
+    if (!copy || json_string_set(j, copy))
+        json_string_set(j, "");
+    free(copy);
+}
+
+/* ---- fields -------------------------------------------------------------- */
+
+/* "0.4s", "12s", "3m05s", "2h05m", "4d03h" */
+static void
+print_span(FILE *f, double s)
+{
+    unsigned long n = s >= 0 && s <= 1e9 ? (unsigned long)s : 0;
+
+    if (s < 0 || s > 1e9)
+        fprintf(f, "-");
+    else if (n < 10)
+        fprintf(f, "%.1fs", s);
+    else if (n < 60)
+        fprintf(f, "%lus", n);
+    else if (n < 3600)
+        fprintf(f, "%lum%02lus", n / 60, n % 60);
+    else if (n < 86400)
+        fprintf(f, "%luh%02lum", n / 3600, n / 60 % 60);
+    else
+        fprintf(f, "%lud%02luh", n / 86400, n / 3600 % 24);
+}
+
+static void
+print_colour(FILE *f, const char *word)
+{
+    char room[256];
+
+    fprintf(f, "%s", ctl_colour(*word ? word : "-", room, sizeof room));
+}
+
+/* "*state" is a word in the colour of what it means; "-": there is none. */
+static void
+print_field(FILE *f, const json_t *o, const char *key)
+{
+    const json_t *v = json_object_get(o, key);
+
+    if (*key == '*')
+        print_colour(f, field_text(o, key + 1));
+    else if (field_is_time(o, key))
+        print_span(f, json_number_value(v));
+    else if (json_is_integer(v))
+        fprintf(f, "%" JSON_INTEGER_FORMAT, json_integer_value(v));
+    else if (json_is_real(v))
+        fprintf(f, "%.1f", json_real_value(v));
+    else if (json_is_boolean(v))
+        fprintf(f, "%s", json_is_true(v) ? "yes" : "no");
+    else
+        fprintf(f, "%s", *field_text(o, key) ? field_text(o, key) : "-");
+}
+
+static void
+print(FILE *f, const json_t *o, const char *text)
+{
+    field_fill(f, o, text, print_field);
+}
+
+/* ---- the parts of an answer ---------------------------------------------- */
+
+static void
+print_label(FILE *f, const char *label, const char *name)
+{
+    int n = fprintf(f, "    %s%s%s", label, *name ? " " : "", name);
+
+    fprintf(f, "%*s", n < 18 ? 18 - n : 1, "");
+}
+
+/* ": text", unless there is none. */
+static void
+print_reason(FILE *f, const json_t *o, const char *key)
+{
+    const char *text = field_text(o, key);
+
+    fprintf(f, "%s%s\n", *text ? ": " : "", text);
+}
+
+static void
+print_path(FILE *f, const json_t *p)
+{
+    print_label(f, "path", field_text(p, "name"));
+    print(f, p, "{*state} for {since_s}");
+    if (json_is_string(json_object_get(p, "detail")))
+        print(f, p, " ({detail})");
+    print_reason(f, p, "error");
+}
+
+/* A multipath map, if that is what the paths are of. */
+static void
+print_map(FILE *f, const json_t *map)
+{
+    const json_t *queueing = json_object_get(map, "queueing");
+
+    if (!json_is_object(map))
+        return;
+    print_label(f, "map", field_text(map, "name"));
+    if (!json_is_boolean(queueing))
+        print(f, map, "not read");
+    else if (json_is_true(queueing))
+        print(f, map, "queues I/O without a path, read {age_s} ago");
+    else
+        print(f, map, "fails I/O without a path, read {age_s} ago");
+    print(f, map, "; multipathd {multipathd}\n");
+}
+
+static void
+print_lun(FILE *f, const json_t *lun)
+{
+    const json_t *verdict = json_object_get(lun, "verdict");
+    const json_t *probe = json_object_get(lun, "probe");
+
+    print_label(f, "verdict", "");
+    print(f, verdict, "{*state} for {since_s}");
+    print_reason(f, verdict, "reason");
+    print_map(f, json_object_get(lun, "map"));
+    field_each(f, json_object_get(lun, "paths"), print_path);
+    print_label(f, "probe", "");
+    print(f, probe, "answered {age_s} ago, took {us} us, {stuck} stuck");
+    if (json_is_integer(json_object_get(probe, "usual_us")))
+        print(f, probe, ", lately {recent_us} us, usually {usual_us} us");
+    fprintf(f, "\n");
+    print_label(f, "registration", "");
+    print(f, json_object_get(lun, "registration"),
+          "{*state}, number {number}, key {key}\n");
+    print_label(f, "device", "");
+    print(f, lun,
+          "id {id}, {size} bytes, under way {inflight}, orphans {orphans}, "
+          "orphan reads {orphan_reads}\n");
+}
+
+static void
+print_process(FILE *f, const json_t *s)
+{
+    print_label(f, "process", "");
+    print(f, s, "pid {pid} on {host}, version {version}, up {uptime_s}\n");
+}
+
+/* ---- a plugin ------------------------------------------------------------ */
+
+static void
+print_route(FILE *f, const json_t *route)
+{
+    const json_t *suspects = json_object_get(route, "suspects");
+    json_t *name;
+    size_t i;
+
+    print(f, route, "{*phase}");
+    if (!field_is(route, "phase", "local"))
+        print(f, route, ", peer {peer}, generation {generation}");
+    if (json_is_true(json_object_get(route, "manual")))
+        print(f, route, ", by hand");
+    if (json_is_number(json_object_get(route, "manual_left_s")))
+        print(f, route, " for another {manual_left_s}");
+    if (json_is_true(json_object_get(route, "latched")))
+        print(f, route,
+              ", stays until return ({hour_switches} switches within an hour)");
+    print(f, route, ", for {since_s}");
+    print_reason(f, route, "reason");
+    if (json_array_size(suspects) == 0)
+        return;
+    print_label(f, "suspects", "");
+    json_array_foreach(suspects, i, name) {
+        const char *text = json_string_value(name);
+
+        fprintf(f, "%s%s", i ? ", " : "", text ? text : "-");
+    }
+    fprintf(f, "\n");
+}
+
+static void
+print_link(FILE *f, const json_t *k)
+{
+    print_label(f, "  link", field_text(k, "address"));
+    print(f, k, "{state}, round trip {rtt_us} us");
+    print_reason(f, k, "error");
+}
+
+/* Nothing when nothing has failed. */
+static void
+print_failed(FILE *f, const json_t *failed)
+{
+    const char *reason, *mark = "";
+    json_t *n;
+
+    json_object_foreach((json_t *)failed, reason, n) {
+        if (json_integer_value(n) <= 0)
+            continue;
+        if (!*mark)
+            print_label(f, "  failed", "");
+        fprintf(f, "%s%s %" JSON_INTEGER_FORMAT, mark, reason,
+                json_integer_value(n));
+        mark = ", ";
+    }
+    if (*mark)
+        fprintf(f, "\n");
+}
+
+static void
+print_peer(FILE *f, const json_t *p)
+{
+    print_label(f, "peer", field_text(p, "host"));
+    print(f, p, "{*state}, load {load}");
+    print_reason(f, p, "reason");
+    field_each(f, json_object_get(p, "links"), print_link);
+    print_failed(f, json_object_get(p, "failed"));
+}
+
+static void
+print_plugin(FILE *f, const json_t *s)
+{
+    print(f, s, "plugin lun {lun} client {client}: ");
+    print_route(f, json_object_get(s, "route"));
+    print_label(f, "queue", "");
+    print(f, json_object_get(s, "queue"),
+          "held {held} (oldest {oldest_held_ms} ms), under way {inflight} "
+          "(oldest {oldest_inflight_ms} ms), longest stall "
+          "{longest_stall_ms} ms\n");
+    print_lun(f, json_object_get(s, "lun_status"));
+    field_each(f, json_object_get(s, "peers"), print_peer);
+    print_process(f, s);
+}
+
+/* ---- a proxy ------------------------------------------------------------- */
+
+static void
+print_connection(FILE *f, const json_t *k)
+{
+    print_label(f, "  from", field_text(k, "address"));
+    print(f, k, "{requests} requests, under way {inflight}, for {age_s}\n");
+}
+
+static void
+print_session(FILE *f, const json_t *s)
+{
+    print_label(f, "session", field_text(s, "host"));
+    print(f, s,
+          "client {client}, generation {generation}, for {age_s}, "
+          "unfinished writes {unfinished_writes}\n");
+    field_each(f, json_object_get(s, "connections"), print_connection);
+}
+
+static bool
+is_asked_for(const json_t *o, const char *lun)
+{
+    return !lun || field_is(o, "lun", lun);
+}
+
+static void
+print_proxy(FILE *f, const json_t *s, const char *lun)
+{
+    json_t *one;
+    size_t i;
+
+    fprintf(f, "proxy: ");
+    print_colour(f, json_is_true(json_object_get(s, "draining"))
+                        ? "draining"
+                        : "open to peers");
+    fprintf(f, "\n");
+    print_process(f, s);
+    json_array_foreach(json_object_get(s, "luns"), i, one) {
+        if (!is_asked_for(one, lun))
+            continue;
+        print(f, one, "proxy lun {lun}: {*state}");
+        print_reason(f, one, "reason");
+        print_lun(f, json_object_get(one, "lun_status"));
+        field_each(f, json_object_get(one, "sessions"), print_session);
+    }
+}
+
+/* A heading of its own for each LUN, since names of paths say little. */
+static void
+print_part(FILE *f, const json_t *s, const json_t *lun, enum ctl_part part)
+{
+    const json_t *own = json_object_get(lun, "lun_status");
+
+    print(f, s, "{process} lun ");
+    print(f, lun, "{lun}");
+    if (field_is(s, "process", "plugin"))
+        print(f, s, " client {client}");
+    fprintf(f, ":\n");
+    if (part == CTL_PATHS) {
+        print_map(f, json_object_get(own, "map"));
+        field_each(f, json_object_get(own, "paths"), print_path);
+    } else {
+        field_each(f, json_object_get(s, "peers"), print_peer);
+    }
+}
+
+void
+ctl_print_part(FILE *f, json_t *status, const char *lun, enum ctl_part part)
+{
+    json_t *one;
+    size_t i;
+
+    scrub(status);
+    if (!field_is(status, "process", "proxy")) {
+        print_part(f, status, status, part);
+        return;
+    }
+    json_array_foreach(json_object_get(status, "luns"), i, one)
+        if (is_asked_for(one, lun))
+            print_part(f, status, one, part);
+}
+
+void
+ctl_scrub(json_t *j)
+{
+    scrub(j);
+}
+
+void
+ctl_print_status(FILE *f, json_t *status, const char *lun)
+{
+    scrub(status);
+    if (field_is(status, "process", "proxy"))
+        print_proxy(f, status, lun);
+    else
+        print_plugin(f, status);
+}
+
+bool
+ctl_serves(const json_t *status, const char *lun, const char *client)
+{
+    if (!field_is(status, "process", "proxy"))
+        return is_asked_for(status, lun) &&
+               (!client || field_is(status, "client", client));
+    return !client &&
+           (!lun || field_find(json_object_get(status, "luns"), "lun", lun));
+}

@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* detourctl release: gives a LUN back, so that it can be written to without
+ * detour.
+ *
+ * The keys stay on the LUN when detour's processes end, and with them the
+ * reservation: whatever is still under way of a host must find that its key is
+ * gone.  So each host that has one is fenced first, and then all is cleared.
+ */
+#include "ctl/ctl_release.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "health/paths/configured.h"
+#include "ctl/ctl_cluster.h"
+#include "health/judge/fields.h"
+#include "ctl/release.h"
+#include "lun/keys/epoch.h"
+#include "lun/keys/hostlock.h"
+#include "lun/lun.h"
+
+/* A process that has just ended is told as running for so long: picture.h. */
+#define USERS_S 10
+/* Logging in, and waiting for what a killed process has left. */
+#define LUN_MS 30000
+/* Somebody who was not seen registers anew at once. */
+#define AGAIN_S 3
+
+struct leave {
+    struct ctl *ctl;
+    const struct config_lun *lun;
+    bool *off; /* as the configuration's hosts */
+};
+
+static int __attribute__((format(printf, 1, 2))) failed(const char *fmt, ...)
+{
+    va_list ap;
+
+    fputs("detourctl: release: ", stderr);
+    va_start(ap, fmt);
+    vfprintf(stderr, fmt, ap);
+    va_end(ap);
+    fputs("\n", stderr);
+    return CTL_CANNOT;
+}
+
+/* ---- who uses it --------------------------------------------------------- */
+
+/* This host's are asked themselves: its detour-health may be off as well. */
+static int
+own_users(struct leave *l)
+{
+    struct ctl *c = l->ctl;
+
+    ctl_forget(c);
+    if (ctl_gather(c, true, true) < 0)
+        return -1;
+    for (size_t i = 0; i < c->n; i++)
+        printf("%s: %s runs here: end it, and keep it from being started "
+               "again\n",
+               c->config->self->name, ctl_base_name(c->calls[i].socket_path));
+    return (int)c->n;
+}
+
+static json_t *
+other_users(const struct leave *l, FILE *errors)
+{
+    const struct config *c = l->ctl->config;
+    json_t *cluster = ctl_cluster_ask(c, errors);
+    json_t *users = release_users(c, l->lun, cluster, l->off);
+
+    json_decref(cluster);
+    return users;
+}
+
+/* Returns whether there is nobody. */
+static bool
+is_unused(struct leave *l)
+{
+    FILE *errors = fopen("/dev/null", "we"); /* told once for each host */
+    json_t *users = NULL, *user;
+    unsigned left = USERS_S;
+    sigset_t ends;
+    bool unused;
+    size_t i;
+    int own = own_users(l);
+
+    ctl_hold_signals(&ends);
+    while (errors && own == 0) {
+        json_decref(users);
+        users = other_users(l, errors);
+        if (!users || json_array_size(users) == 0 || left-- == 0 ||
+            !ctl_pause(&ends, 1))
+            break;
+    }
+    json_array_foreach(users, i, user)
+        printf("%s: %s: %s\n", field_text(user, "host"),
+               field_text(user, "reason"), field_text(user, "advice"));
+    unused = own == 0 && users && json_array_size(users) == 0;
+    json_decref(users);
+    if (errors)
+        fclose(errors);
+    return unused;
+}
+
+/* ---- the LUN ------------------------------------------------------------- */
+
+/* Until there is a path. */
+static int
+look(struct lun *lun, bool *reserved, struct lun_keys *keys, uint64_t end_ms)
+{
+    static const struct timespec moment = {.tv_nsec = 50000000};
+    int err;
+
+    while ((err = lun_look(lun, reserved, end_ms)) == -ENOLINK &&
+           clock_ms() < end_ms)
+        nanosleep(&moment, NULL);
+    if (!err)
+        lun_get_keys(lun, keys);
+    return err;
+}
+
+/* With a new key: the last one may be of sessions that are gone. */
+static int
+register_anew(const struct leave *l, struct lun *lun, uint64_t end_ms)
+{
+    const char *name = l->lun->name;
+    bool held = false;
+    int err;
+
+    if (!epoch_next(l->ctl->config->statedir, name))
+        return -errno;
+    err = lun_register(lun, end_ms);
+    if (err == -ETIMEDOUT)
+        hostlock_held(l->ctl->config->rundir, &name, 1, &held);
+    return held ? -EINPROGRESS : err;
+}
+
+static int
+fence_others(const struct leave *l, struct lun *lun, const struct lun_keys *k,
+             uint64_t end_ms)
+{
+    unsigned own = l->ctl->config->self->number, host = 0;
+    int err = 0;
+
+    while (!err && (host = release_next_host(k, host)))
+        if (host != own)
+            err = lun_fence(lun, host, end_ms);
+    return err;
+}
+
+static int
+clear(const struct leave *l, struct lun *lun, struct lun_keys *keys)
+{
+    uint64_t end_ms = clock_ms() + LUN_MS;
+    bool reserved;
+    int err = look(lun, &reserved, keys, end_ms);
+
+    if (err == -EOPNOTSUPP) /* no device for reservations: there is none */
+        return 0;
+    if (err || (keys->n == 0 && !reserved))
+        return err;
+    if (release_foreign(keys, l->ctl->config->cluster_number))
+        return -EEXIST;
+    err = register_anew(l, lun, end_ms);
+    if (err)
+        return err;
+    err = fence_others(l, lun, keys, end_ms);
+    if (!err)
+        err = lun_clear(lun, end_ms);
+    return err == -EBUSY ? -ENOTEMPTY : err;
+}
+
+static int
+give_back(const struct leave *l, struct lun *lun)
+{
+    const char *name = l->lun->name;
+    struct lun_keys *keys = calloc(1, sizeof *keys);
+    int err = keys ? clear(l, lun, keys) : -ENOMEM;
+    bool reserved = false;
+    sigset_t ends;
+
+    if (!err && keys->n > 0) {
+        ctl_hold_signals(&ends);
+        ctl_pause(&ends, AGAIN_S);
+        err = look(lun, &reserved, keys, clock_ms() + LUN_MS);
+        if (!err && (keys->n > 0 || reserved))
+            err = -ENOTEMPTY;
+    }
+    if (err == -EEXIST)
+        err =
+            failed("%s: the key %016" PRIx64
+                   " is there, which is not of this cluster: who set it uses "
+                   "the LUN as well, and would lose it",
+                   name, release_foreign(keys, l->ctl->config->cluster_number));
+    else if (err == -EBUSY)
+        err = failed("%s: somebody else has reserved it", name);
+    else if (err == -EAGAIN)
+        err = failed("%s: cannot register or fence just now: try again", name);
+    else if (err == -ENOTEMPTY)
+        err = failed("%s: a key came back: host %u uses it again", name,
+                     release_next_host(keys, 0));
+    else if (err == -EINPROGRESS)
+        err = failed("%s: a process of this host has ended, but not what it "
+                     "had sent: try again when the paths are back",
+                     name);
+    else if (err)
+        err = failed("%s: %s", name, strerror(-err));
+    else
+        printf("%s: no key and no reservation is on it: it can be written to "
+               "without detour\n",
+               name);
+    free(keys);
+    return err > 0 ? err : CTL_AS_WANTED;
+}
+
+static int
+leave(struct leave *l)
+{
+    struct lun_options opt = configured_lun(l->ctl->config, l->lun, "release");
+    struct lun *lun;
+    int result;
+
+    if (!is_unused(l)) {
+        printf("%s: not given back\n", l->lun->name);
+        return CTL_NOT_AS_WANTED;
+    }
+    opt.fence = LUN_FENCE_PR; /* there may be keys of an earlier time */
+    lun = lun_create(&opt);
+    if (!lun)
+        return failed("%s: %s", l->lun->name, strerror(errno));
+    result = give_back(l, lun);
+    lun_destroy(lun, clock_ms() + 1000);
+    return result;
+}
+
+/* ---- the command --------------------------------------------------------- */
+
+int
+ctl_release(struct ctl *c)
+{
+    struct leave l = {.ctl = c};
+    int result = CTL_CANNOT;
+
+    log_init("detourctl", LOG_LEVEL_ERROR);
+    c->config = config_load(c->config_file, stderr);
+    if (!c->config)
+        return CTL_CANNOT;
+    c->lun = c->args[0];
+    c->rundir = strdup(c->config->rundir);
+    l.lun = config_lun(c->config, c->lun);
+    l.off = calloc(c->config->nhosts + 1, sizeof *l.off);
+    if (!l.lun || !config_lun_has(l.lun, c->config->self)) {
+        result = failed("%s: no LUN of this host", c->lun);
+        goto out;
+    }
+    for (int i = 1; l.off && i < c->nargs; i++) {
+        const struct config_host *h = config_host(c->config, c->args[i]);
+
+        if (!h || h == c->config->self) {
+            result =
+                failed("%s: no other host of the configuration", c->args[i]);
+            goto out;
+        }
+        l.off[h - c->config->hosts] = true;
+    }
+    if (l.off && c->rundir)
+        result = leave(&l);
+out:
+    free(l.off);
+    return result;
+}

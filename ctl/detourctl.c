@@ -1,0 +1,361 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* detourctl: shows and commands the processes of detour on this host. */
+#include <errno.h>
+#include <getopt.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/daemon.h"
+#include "common/config/config.h"
+#include "common/span.h"
+#include "ctl/check/check.h"
+#include "ctl/ctl.h"
+#include "ctl/ctl_colour.h"
+#include "ctl/ha/ctl_gone.h"
+#include "ctl/ctl_order.h"
+#include "ctl/prove/ctl_prove.h"
+#include "ctl/ctl_release.h"
+#include "ctl/ha/ctl_settled.h"
+#include "ctl/ctl_show.h"
+#include "ctl/ha/ctl_unreachable.h"
+
+#define DEFAULT_RUNDIR "/run/detour"
+#define HOSTS_MAX      255 /* named at once */
+
+/* ---- commands ------------------------------------------------------------ */
+
+static int
+run_check(struct ctl *c)
+{
+    int found = check_run(c->config_file, c->sysroot ? c->sysroot : "", c->json,
+                          stdout);
+
+    if (found < 0)
+        fprintf(stderr, "detourctl: check: %s\n", strerror(-found));
+    return found < 0 ? CTL_CANNOT : found ? CTL_NOT_AS_WANTED : CTL_AS_WANTED;
+}
+
+static int
+run_config(struct ctl *c)
+{
+    return config_print(c->config_file, stdout, stderr) ? CTL_AS_WANTED
+                                                        : CTL_CANNOT;
+}
+
+/* Options, also as sets of those that a command takes; all take --config. */
+enum {
+    CONFIG = 1 << 8, /* above all characters */
+    CLIENT = 1 << 9,
+    FOR = 1 << 10,
+    JSON = 1 << 11,
+    SYSROOT = 1 << 12,
+    RUNDIR = 1 << 13, /* else the command begins with the configuration */
+    FOLLOW = 1 << 14,
+    WAIT = 1 << 15,
+    OFF_IF = 1 << 16,
+    OVERWRITE = 1 << 17,
+    LUN = 1 << 18,
+    PROCESSES = RUNDIR | JSON,
+    PLUGINS = PROCESSES | CLIENT,
+};
+
+static const struct command {
+    const char *name;
+    int (*run)(struct ctl *c);
+    int min_args, max_args;
+    unsigned takes;
+    bool host_first; /* HOST [LUN], or HOST...; not LUN [HOST] */
+} commands[] = {
+    {"status", ctl_show_status, 0, 1, PLUGINS, false},
+    {"cluster", ctl_show_cluster, 0, 0, JSON, false},
+    {"watch", ctl_show_watch, 0, 1, PLUGINS, false},
+    {"paths", ctl_show_paths, 0, 1, PLUGINS, false},
+    {"peers", ctl_show_peers, 0, 1, PLUGINS, false},
+    {"events", ctl_show_events, 0, 1, PLUGINS | FOLLOW, false},
+    {"check", run_check, 0, 0, JSON | SYSROOT, false},
+    {"config", run_config, 0, 0, 0, false},
+    {"redirect", ctl_order_redirect, 1, 2, PLUGINS | FOR, false},
+    {"return", ctl_order_return, 1, 1, PLUGINS, false},
+    {"reload", ctl_order_reload, 0, 1, PLUGINS, false},
+    {"drain", ctl_order_drain, 0, 1, PROCESSES, false},
+    {"undrain", ctl_order_undrain, 0, 1, PROCESSES, false},
+    {"confirm-dead", ctl_order_confirm_dead, 1, 2, PLUGINS, true},
+    {"gone", ctl_gone, 1, HOSTS_MAX, JSON | FOLLOW | WAIT | OFF_IF | LUN, true},
+    {"unreachable", ctl_unreachable, 0, 0, 0, false},
+    {"settled", ctl_settled, 0, 1, PLUGINS | WAIT, false},
+    {"release", ctl_release, 1, HOSTS_MAX, 0, false},
+    {"prove", ctl_prove, 1, 1, JSON | OVERWRITE | LUN, false},
+};
+
+static const struct option options[] = {
+    {"config", required_argument, NULL, CONFIG},
+    {"client", required_argument, NULL, CLIENT},
+    {"for", required_argument, NULL, FOR},
+    {"json", no_argument, NULL, JSON},
+    {"sysroot", required_argument, NULL, SYSROOT},
+    {"rundir", required_argument, NULL, RUNDIR},
+    {"follow", no_argument, NULL, FOLLOW},
+    {"wait", required_argument, NULL, WAIT},
+    {"off-if", required_argument, NULL, OFF_IF},
+    {"overwrite", no_argument, NULL, OVERWRITE},
+    {"lun", required_argument, NULL, LUN},
+    {"help", no_argument, NULL, 'h'},
+    {"version", no_argument, NULL, 'V'},
+    {NULL, 0, NULL, 0},
+};
+
+/* ---- the command line ---------------------------------------------------- */
+
+static const char usage[] =
+    "usage: detourctl [OPTIONS] COMMAND\n"
+    "\n"
+    "commands:\n"
+    "  status [LUN]         show the processes of this host\n"
+    "  cluster              show all hosts and their LUNs\n"
+    "  watch [LUN]          status again and again\n"
+    "  paths [LUN]          only this host's paths\n"
+    "  peers [LUN]          only who would serve this host\n"
+    "  events [LUN]         what changed, when and why\n"
+    "  check                what will hurt one day, and what to do about it\n"
+    "  config               the configuration, with all defaults\n"
+    "  redirect LUN [PEER]  send the LUN's I/O through a peer, until return\n"
+    "  return LUN           back to the host's own paths\n"
+    "  reload [LUN]         plugins take a changed configuration over\n"
+    "  drain [LUN]          serve no more peers (of that LUN)\n"
+    "  undrain [LUN]        serve them again\n"
+    "  confirm-dead HOST [LUN]\n"
+    "                       the host is powered off: wait for it no more\n"
+    "  gone HOST...         may what ran on these hosts, which are off, be\n"
+    "                       started elsewhere?\n"
+    "  unreachable          list the hosts to ask gone about\n"
+    "  settled [LUN]        has what this host's VMs had under way ended?\n"
+    "  release LUN [HOST...]\n"
+    "                       take detour's keys and reservation off the LUN; "
+    "the\n"
+    "                       hosts are off\n"
+    "  prove DEVICE         is its array fit for fence = pr?  Tried on a LUN\n"
+    "                       that nobody uses\n"
+    "\n"
+    "options:\n"
+    "  --config FILE        configuration (" CONFIG_DEFAULT_FILE ")\n"
+    "  --rundir DIR         where the processes' sockets are\n"
+    "  --client NAME        only the plugin process of this client\n"
+    "  --json               answers as JSON\n"
+    "  --for TIME           redirect: only for so long (30s, 10m, 2h)\n"
+    "  --follow             events: go on with what changes from now on;\n"
+    "                       gone: tell what it waits for, when that changes\n"
+    "  --lun NAME           gone: only this LUN; prove: log in as for this "
+    "one\n"
+    "  --wait TIME          gone, settled: ask for so long, until it is so "
+    "(30s,\n"
+    "                       10m, 2h)\n"
+    "  --off-if COMMAND     gone: a silent host is off if COMMAND HOST "
+    "succeeds\n"
+    "  --overwrite          prove: what is on the LUN may go\n"
+    "  --sysroot DIR        check: DIR/etc, DIR/proc, DIR/sys instead of /\n"
+    "  --help, --version    (-h, -V)\n";
+
+static int
+misused(const char *text, const char *what)
+{
+    fprintf(stderr, "detourctl: %s%s; try detourctl --help\n", text, what);
+    return CTL_CANNOT;
+}
+
+#define WANTS_SPAN " wants a time such as 30s, 10m or 2h, at most 24h, not "
+
+/* In whole seconds, up to a day; 0: it is no such time. */
+static unsigned
+parse_span(const char *text)
+{
+    uint32_t ms;
+
+    if (span_parse(text, 1000, &ms) < 0 || ms > 86400000)
+        return 0;
+    return (ms + 999) / 1000;
+}
+
+/* Returns -1 to go on, or the exit status; *given: all that there were. */
+static int
+parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
+{
+    int o;
+
+    while ((o = getopt_long(argc, argv, "hV", options, NULL)) != -1) {
+        *given |= (unsigned)o;
+        switch (o) {
+        case CONFIG:
+            c->config_file = optarg;
+            c->config_named = true;
+            break;
+        case RUNDIR:
+            free(c->rundir);
+            c->rundir = strdup(optarg);
+            break;
+        case CLIENT:
+            c->client = optarg;
+            break;
+        case JSON:
+            c->json = true;
+            break;
+        case FOR:
+            c->for_s = parse_span(optarg);
+            if (c->for_s == 0)
+                return misused("--for" WANTS_SPAN, optarg);
+            break;
+        case FOLLOW:
+            c->follow = true;
+            break;
+        case LUN:
+            c->lun = optarg;
+            break;
+        case WAIT:
+            c->wait_s = parse_span(optarg);
+            if (c->wait_s == 0)
+                return misused("--wait" WANTS_SPAN, optarg);
+            break;
+        case OFF_IF:
+            c->off_if = optarg;
+            break;
+        case OVERWRITE:
+            c->overwrite = true;
+            break;
+        case SYSROOT:
+            c->sysroot = optarg;
+            break;
+        case 'h':
+            fputs(usage, stdout);
+            return CTL_AS_WANTED;
+        case 'V':
+            puts("detourctl " DETOUR_VERSION);
+            return CTL_AS_WANTED;
+        default:
+            fputs("try detourctl --help\n", stderr);
+            return CTL_CANNOT;
+        }
+    }
+    return -1;
+}
+
+static const struct command *
+find_command(const char *name)
+{
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
+        if (strcmp(commands[i].name, name) == 0)
+            return &commands[i];
+    return NULL;
+}
+
+/* A host in trouble must be seen into, so that a missing default file is no
+ * reason to stop; one that was named, or has mistakes, is.  Keys and secrets
+ * are nothing to us: who may ask the sockets need not be able to read them. */
+static bool
+choose_rundir(struct ctl *c)
+{
+    struct config *config;
+
+    if (c->rundir)
+        return true;
+    if (!c->config_named && access(c->config_file, F_OK) < 0 &&
+        errno == ENOENT) {
+        c->rundir = strdup(DEFAULT_RUNDIR);
+        return c->rundir != NULL;
+    }
+    config = config_load_text(c->config_file, stderr);
+    if (!config) {
+        fputs("detourctl: the configuration cannot be used; --rundir DIR "
+              "does without it\n",
+              stderr);
+        return false;
+    }
+    c->rundir = strdup(config->rundir);
+    c->config = config;
+    return c->rundir != NULL;
+}
+
+/* The first of those given that the command does not take; NULL: none. */
+static const char *
+wrong_option(unsigned given, const struct command *command)
+{
+    for (const struct option *o = options + 1; o->name; o++)
+        if (given & ~command->takes & (unsigned)o->val)
+            return o->name;
+    return NULL;
+}
+
+/* Which of them is the LUN, and which the host; gone and release take many
+ * hosts. */
+static void
+take_args(struct ctl *c, const struct command *command, char **args, int nargs)
+{
+    c->args = args;
+    c->nargs = nargs;
+    if (command->run == ctl_gone || command->run == ctl_release ||
+        command->run == ctl_prove)
+        return;
+    if (nargs > command->host_first)
+        c->lun = args[command->host_first];
+    if (nargs > !command->host_first)
+        c->host = args[!command->host_first];
+}
+
+static int
+run(struct ctl *c, int argc, char **argv)
+{
+    const struct command *command;
+    unsigned given = 0;
+    int result = parse_options(c, argc, argv, &given), nargs;
+    char wrong[64];
+
+    if (result >= 0)
+        return result;
+    if (optind == argc)
+        return misused("a command is missing", "");
+    c->command = argv[optind];
+    if (strcmp(c->command, "help") == 0) {
+        fputs(usage, stdout);
+        return CTL_AS_WANTED;
+    }
+    command = find_command(c->command);
+    if (!command)
+        return misused("there is no command ", c->command);
+    nargs = argc - optind - 1;
+    if (nargs < command->min_args)
+        return misused(command->run == ctl_prove ? "a device must be named for "
+                       : command->host_first     ? "a host must be named for "
+                                                 : "a LUN must be named for ",
+                       c->command);
+    if (nargs > command->max_args)
+        return misused("too many arguments for ", c->command);
+    if (wrong_option(given, command)) {
+        snprintf(wrong, sizeof wrong, "--%s means nothing to ",
+                 wrong_option(given, command));
+        return misused(wrong, c->command);
+    }
+    take_args(c, command, argv + optind + 1, nargs);
+    if ((command->takes & RUNDIR) && !choose_rundir(c))
+        return CTL_CANNOT;
+    ctl_colour_choose(stdout);
+    return command->run(c);
+}
+
+int
+main(int argc, char **argv)
+{
+    struct ctl c = {.config_file = CONFIG_DEFAULT_FILE};
+    int result;
+
+    daemon_open_stdio();
+    result = run(&c, argc, argv);
+    ctl_forget(&c);
+    free(c.rundir);
+    config_destroy(c.config);
+    if (fflush(stdout) != 0 || ferror(stdout)) {
+        perror("detourctl: standard output");
+        return CTL_CANNOT;
+    }
+    return result;
+}

@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Is a host that says nothing off?  Its proxy's port tells that it is not; that
+ * it is, only a command that knows its power switch. */
+#include "ctl/ha/ctl_off.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/listen.h"
+
+/* A host that is off answers no connect; one that is there does it at once. */
+#define CONNECT_MS 500
+
+/* ---- its proxy's port ---------------------------------------------------- */
+
+/* Returns a socket that connects, or -1. */
+static int
+begin_connect(const char *address, uint16_t port)
+{
+    struct sockaddr_storage a;
+    socklen_t len = listen_address(address, port, &a);
+    int fd = socket(a.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+
+    if (fd < 0)
+        return -1;
+    if (connect(fd, (struct sockaddr *)&a, len) == 0 || errno == EINPROGRESS)
+        return fd;
+    close(fd);
+    return -1;
+}
+
+static bool
+is_connected(int fd)
+{
+    socklen_t len = sizeof(int);
+    int err = 0;
+
+    return getsockopt(fd, SOL_SOCKET, SO_ERROR, &err, &len) == 0 && err == 0;
+}
+
+/* Looks at those that are ready and closes them; counts the others. */
+static size_t
+look_at(struct pollfd *fds, size_t n, bool *connected)
+{
+    size_t left = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        if (fds[i].fd < 0)
+            continue;
+        if (!fds[i].revents) {
+            left++;
+            continue;
+        }
+        *connected |= is_connected(fds[i].fd);
+        close(fds[i].fd);
+        fds[i].fd = -1;
+    }
+    return left;
+}
+
+bool
+ctl_off_listens(const struct config_host *h)
+{
+    struct pollfd *fds = calloc(h->naddresses + 1, sizeof *fds);
+    uint64_t end_ms = clock_ms() + CONNECT_MS, now_ms;
+    bool listens = false;
+
+    if (!fds)
+        return false;
+    for (size_t i = 0; i < h->naddresses; i++)
+        fds[i] = (struct pollfd){
+            .fd = begin_connect(h->addresses[i], h->port),
+            .events = POLLOUT,
+        };
+    while (look_at(fds, h->naddresses, &listens) > 0 && !listens &&
+           (now_ms = clock_ms()) < end_ms)
+        poll(fds, h->naddresses, (int)(end_ms - now_ms));
+    for (size_t i = 0; i < h->naddresses; i++)
+        if (fds[i].fd >= 0)
+            close(fds[i].fd);
+    free(fds);
+    return listens;
+}
+
+/* ---- a command ----------------------------------------------------------- */
+
+/* With a process group of its own, so that all of it can be ended; 0 or less:
+ * it does not run. */
+static pid_t
+start(const char *line, const char *host)
+{
+    pid_t pid = fork();
+    sigset_t none;
+    int null;
+
+    if (pid != 0)
+        return pid;
+    setpgid(0, 0);
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    null = open("/dev/null", O_RDONLY);
+    if (null >= 0)
+        dup2(null, STDIN_FILENO);
+    dup2(STDERR_FILENO, STDOUT_FILENO);
+    execl("/bin/sh", "sh", "-c", line, "sh", host, (char *)NULL);
+    _exit(127);
+}
+
+/* Looks at those that have ended; counts the others. */
+static size_t
+reap(pid_t *pids, size_t n, bool *off)
+{
+    size_t left = 0;
+    int status;
+
+    for (size_t i = 0; i < n; i++) {
+        if (pids[i] <= 0)
+            continue;
+        if (waitpid(pids[i], &status, WNOHANG) == 0) {
+            left++;
+            continue;
+        }
+        off[i] |= WIFEXITED(status) && WEXITSTATUS(status) == 0;
+        pids[i] = 0;
+    }
+    return left;
+}
+
+static void
+wait_for_all(pid_t *pids, size_t n, bool *off)
+{
+    uint64_t end_ms = clock_ms() + CTL_OFF_MS, now_ms;
+    sigset_t ended;
+
+    sigemptyset(&ended);
+    sigaddset(&ended, SIGCHLD);
+    while (reap(pids, n, off) > 0 && (now_ms = clock_ms()) < end_ms) {
+        struct timespec left = clock_timespec(end_ms - now_ms);
+
+        sigtimedwait(&ended, NULL, &left);
+    }
+    for (size_t i = 0; i < n; i++)
+        if (pids[i] > 0)
+            kill(-pids[i], SIGKILL);
+}
+
+void
+ctl_off_ask(const char *command, const struct config_host *const *hosts,
+            size_t n, bool *off)
+{
+    pid_t *pids = calloc(n + 1, sizeof *pids);
+    sigset_t ended, before;
+    char *line = NULL;
+
+    /* held, so that none is missed between looking and waiting */
+    sigemptyset(&ended);
+    sigaddset(&ended, SIGCHLD);
+    sigprocmask(SIG_BLOCK, &ended, &before);
+    if (pids && asprintf(&line, "%s \"$1\"", command) >= 0) {
+        for (size_t i = 0; i < n; i++)
+            pids[i] = start(line, hosts[i]->name);
+        wait_for_all(pids, n, off);
+        free(line);
+    }
+    sigprocmask(SIG_SETMASK, &before, NULL);
+    free(pids);
+}

@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Writes that stopped plugins left in flight, from their state files.
+ *
+ * A plugin that exits removes its socket, so only STATEDIR/LUN.CLIENT
+ * (plugin/route/state.h) still names the hosts that may hold its writes.  The files
+ * are read without their lock, which a starting plugin needs. */
+#include "ctl/ha/ctl_stopped.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "health/judge/fields.h"
+#include "health/paths/report.h"
+#include "lun/keys/slots.h"
+
+#define REASON_MAX 500
+
+static const struct slots_kind state_kind = {"detour-state", 4096};
+
+static bool
+has_prefix(const char *name, const char *lun)
+{
+    return strncmp(name, lun, strlen(lun)) == 0 && name[strlen(lun)] == '.';
+}
+
+static bool
+has_suffix(const char *name, const char *client)
+{
+    size_t len = strlen(name), tail = strlen(client);
+
+    return len > tail && name[len - tail - 1] == '.' &&
+           strcmp(name + len - tail, client) == 0;
+}
+
+/* LUN and client names may contain dots; an ambiguous name counts. */
+static bool
+is_selected(const struct ctl *c, const char *name)
+{
+    return name[0] != '.' && strchr(name, '.') &&
+           (!c->lun || has_prefix(name, c->lun)) &&
+           (!c->client || has_suffix(name, c->client));
+}
+
+static bool
+has_answered(const struct ctl *c, const char *name)
+{
+    char file[NAME_MAX + 1];
+
+    for (size_t i = 0; i < c->n; i++) {
+        field_print(file, sizeof file, "%s.%s",
+                    field_text(c->calls[i].reply, "lun"),
+                    field_text(c->calls[i].reply, "client"));
+        if (c->calls[i].status == 200 && strcmp(file, name) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Tells a damaged state file from the other files of the directory. */
+static bool
+has_state_header(int fd)
+{
+    char head[32];
+    ssize_t len = (ssize_t)strlen(state_kind.name);
+
+    for (off_t slot = 0; slot < 2; slot++)
+        if (pread(fd, head, (size_t)len, slot * (off_t)state_kind.size) ==
+                len &&
+            memcmp(head, state_kind.name, (size_t)len) == 0)
+            return true;
+    return false;
+}
+
+static void
+describe(const json_t *state, bool this_boot, char *why)
+{
+    char hosts[300] = "";
+    const json_t *peer;
+    size_t i;
+
+    if (this_boot && json_is_true(json_object_get(state, "local")))
+        field_print(hosts, sizeof hosts, "this host");
+    json_array_foreach(json_object_get(state, "peers"), i, peer) {
+        size_t n = strlen(hosts);
+
+        field_print(hosts + n, sizeof hosts - n, "%s%s", n ? ", " : "",
+                    json_is_string(peer) ? json_string_value(peer) : "?");
+    }
+    if (hosts[0])
+        field_print(why, REASON_MAX,
+                    "the plugin is not running, and its writes may still come "
+                    "through %s; start the plugin, which fences them",
+                    hosts);
+}
+
+/* Leaves why empty if the file stands for no write. */
+static void
+examine(const char *path, time_t booted, char *why)
+{
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    json_t *state = NULL;
+    uint64_t sequence;
+    struct stat st;
+
+    if (fd < 0 || fstat(fd, &st) < 0) {
+        if (errno != ENOENT)
+            field_print(why, REASON_MAX, "cannot read the state file: %s",
+                        strerror(errno));
+    } else if (S_ISREG(st.st_mode)) {
+        char *text = slots_load(fd, &state_kind, &sequence);
+        bool unreadable = !text && errno != EUCLEAN;
+
+        state = text ? json_loads(text, 0, NULL) : NULL;
+        if (json_is_array(json_object_get(state, "peers")))
+            describe(state, st.st_mtime >= booted, why);
+        else if (unreadable || has_state_header(fd))
+            field_print(why, REASON_MAX,
+                        "the plugin is not running, and its state file is "
+                        "damaged, so its writes are unknown");
+        free(text);
+    }
+    json_decref(state);
+    if (fd >= 0)
+        close(fd);
+}
+
+static int
+add_line(json_t *lines, const char *path, const char *why)
+{
+    return json_array_append_new(
+        lines, json_pack("{s:o, s:b, s:o}", "process", report_text(path),
+                         "settled", 0, "reason", report_text(why)));
+}
+
+json_t *
+ctl_stopped(const struct ctl *c, const char *statedir, time_t booted)
+{
+    json_t *lines = json_array();
+    char path[PATH_MAX], why[REASON_MAX];
+    struct dirent **files = NULL;
+    int n = scandir(statedir, &files, NULL, versionsort), err = 0;
+
+    if (n < 0 && errno != ENOENT) {
+        field_print(why, sizeof why, "cannot list the state files: %s",
+                    strerror(errno));
+        err = add_line(lines, statedir, why);
+    }
+    for (int i = 0; i < n; i++) {
+        const char *name = files[i]->d_name;
+
+        why[0] = '\0';
+        field_print(path, sizeof path, "%s/%s", statedir, name);
+        if (is_selected(c, name) && !has_answered(c, name))
+            examine(path, booted, why);
+        if (why[0])
+            err |= add_line(lines, path, why);
+        free(files[i]);
+    }
+    free(files);
+    if (err == 0)
+        return lines;
+    json_decref(lines);
+    return NULL;
+}

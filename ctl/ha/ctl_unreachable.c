@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* detourctl unreachable: lists the hosts that may have died.
+ *
+ * A VM starts without further checks when the list is empty, so each host has
+ * to answer for itself: no detour-health reports on its behalf. */
+#include "ctl/ha/ctl_unreachable.h"
+
+#include <stdlib.h>
+
+#include "ctl/ha/ctl_off.h"
+#include "ctl/ha/ctl_proxies.h"
+
+static bool
+has_lun(const struct config *c, const struct config_host *h)
+{
+    for (size_t i = 0; i < c->nluns; i++)
+        if (config_lun_has(&c->luns[i], h))
+            return true;
+    return false;
+}
+
+static bool
+accepts_connections(const struct config *c, const struct config_host *h)
+{
+    struct config_host health = *h;
+
+    health.port = c->health.at.port;
+    return ctl_off_listens(h) || ctl_off_listens(&health);
+}
+
+/* An expired certificate or CRL disables failover.  It must not also keep VMs
+ * from starting in a cluster whose hosts are all up. */
+static void
+print_hosts(const struct config *c, const struct ctl_proxy *proxies, size_t n)
+{
+    bool tls_works = false;
+
+    for (size_t i = 0; i < n; i++)
+        tls_works |= proxies[i].answer != NULL;
+    for (size_t i = 0; i < n; i++) {
+        const struct config_host *h = proxies[i].host;
+
+        if (proxies[i].answer)
+            continue;
+        if (tls_works || !accepts_connections(c, h))
+            puts(h->name);
+        else
+            fprintf(stderr,
+                    "detourctl: warning: %s accepts connections but is not "
+                    "authenticated: %s\n",
+                    h->name, proxies[i].error);
+    }
+}
+
+int
+ctl_unreachable(struct ctl *c)
+{
+    struct ctl_proxy *proxies;
+    size_t n = 0;
+    bool asked;
+
+    c->config = config_load_text(c->config_file, stderr);
+    if (!c->config)
+        return CTL_CANNOT;
+    proxies = calloc(c->config->nhosts, sizeof *proxies);
+    for (size_t i = 0; proxies && i < c->config->nhosts; i++) {
+        const struct config_host *h = &c->config->hosts[i];
+
+        if (h != c->config->self && has_lun(c->config, h))
+            proxies[n++].host = h;
+    }
+    asked = proxies && ctl_proxies_ask(c->config, NULL, 0, proxies, n) == 0;
+    if (asked)
+        print_hosts(c->config, proxies, n);
+    else
+        fputs("detourctl: out of memory\n", stderr);
+    for (size_t i = 0; i < n; i++)
+        json_decref(proxies[i].answer);
+    free(proxies);
+    return asked ? CTL_AS_WANTED : CTL_CANNOT;
+}

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Has what a plugin's VMs had under way come to an end? */
+#include "ctl/ha/settled.h"
+
+#include "health/judge/fields.h"
+
+/* Who may still hold writes, as "h2, h3". */
+static void
+print_suspects(const json_t *suspects, char *why, size_t room)
+{
+    char names[200] = "";
+    const json_t *s;
+    size_t i;
+
+    json_array_foreach(suspects, i, s) {
+        const char *name = json_string_value(s);
+        size_t n = strlen(names);
+
+        field_print(names + n, sizeof names - n, "%s%s", i ? ", " : "",
+                    name ? name : "?");
+    }
+    field_print(why, room, "writes may still come through %s", names);
+}
+
+bool
+settled(const json_t *answer, double after_ms, bool device, char *why,
+        size_t room)
+{
+    const json_t *queue = json_object_get(answer, "queue");
+    const json_t *given_up = json_object_get(queue, "given_up");
+    const json_t *suspects =
+        json_object_get(json_object_get(answer, "route"), "suspects");
+    double oldest_ms = field_number(queue, "oldest_inflight_ms", -1);
+    double came_ms = device ? field_number(queue, "oldest_ms", -1) : 0;
+    double orphans = field_number(queue, "orphans", -1);
+
+    if (!json_is_boolean(given_up) || !json_is_array(suspects) ||
+        oldest_ms < 0 || came_ms < 0 || orphans < 0)
+        field_print(why, room, "it does not tell; it is of another release");
+    else if (oldest_ms > after_ms)
+        field_print(why, room, "a request has been under way for %.1f s",
+                    oldest_ms / 1000);
+    else if (json_array_size(suspects) > 0)
+        print_suspects(suspects, why, room);
+    else if (json_is_true(given_up) || orphans > 0)
+        field_print(why, room, "writes were given up and may still come");
+    else if (came_ms > after_ms)
+        field_print(why, room,
+                    "a request to the block device has waited for %.1f s, and "
+                    "will be carried out",
+                    came_ms / 1000);
+    else
+        return true;
+    return false;
+}

@@ -1,0 +1,366 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Rules about writes that are under way when their host is cut off.
+ *
+ * Host a writes many blocks at once.  In the middle of it b cuts a off and,
+ * with the answer, writes to the end of whatever of a's has not been answered.
+ * These blocks are b's now; any that is a's once more, at the end, was written
+ * late.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "ctl/prove/trial.h"
+#include "lun/disk/quirk.h"
+
+#define WRITES TRIAL_WRITES
+#define ROUND  ((uint64_t)WRITES * TRIAL_CHUNK)
+#define LATE   0xAA
+#define NEWER  0xBB
+/* So long a's writes have to get into the array, unless one is done before. */
+#define HEAD_START_MS 5
+
+struct storm {
+    bool reset;         /* by PREEMPT and LUN RESET, else PREEMPT AND ABORT */
+    struct way *holder; /* who has the reservation */
+    unsigned open;      /* of a's writes, before a was cut off; all rounds */
+    unsigned silent;    /* of these: never answered */
+    unsigned late;      /* blocks of b's that were a's again */
+    struct round {
+        struct nexus_command writes[WRITES], over[WRITES];
+        bool mine[WRITES]; /* b's in the end */
+    } rounds[TRIAL_ROUNDS];
+    uint8_t old_data[TRIAL_CHUNK], new_data[4096];
+};
+
+static uint64_t
+end_of(const struct trial *t, unsigned round, unsigned i)
+{
+    return round * ROUND + (i + 1) * (uint64_t)TRIAL_CHUNK - t->block;
+}
+
+static unsigned
+count_open(const struct nexus_command *c)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < WRITES; i++)
+        n += !c[i].done;
+    return n;
+}
+
+static void
+wait_until(struct trial *t, const struct nexus_command *c, uint64_t until_ms)
+{
+    while (count_open(c) > 0 && clock_ms() < until_ms && !trial_over(t))
+        trial_poll(t, until_ms);
+}
+
+static int
+cut_off(struct trial *t, const struct storm *s)
+{
+    int err;
+
+    if (!s->reset)
+        return pr_out(t, &t->b, PR_PREEMPT_ABORT, t->b.key, t->a.key);
+    err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
+    return err ? err : lun_reset(t, &t->b);
+}
+
+/* b writes where a's writes were open. */
+static int
+overwrite(struct trial *t, struct storm *s, unsigned round)
+{
+    struct round *r = &s->rounds[round];
+    int err = way_open(t, &t->b);
+
+    if (err)
+        return err;
+    for (unsigned i = 0; i < WRITES; i++) {
+        struct nexus_command *c = &r->over[i];
+
+        scsi_prepare(t, c, SCSI_WRITE, end_of(t, round, i), s->new_data,
+                     t->block);
+        c->done = !r->mine[i];
+        if (r->mine[i])
+            nexus_send(t->b.nexus, c);
+    }
+    wait_until(t, r->over, clock_ms() + TRIAL_COMMAND_MS);
+    if (count_open(r->over) > 0) {
+        way_close(&t->b);
+        return -ETIMEDOUT;
+    }
+    for (unsigned i = 0; i < WRITES && !err; i++) /* "busy", a unit attention */
+        if (r->mine[i] && (r->over[i].error || r->over[i].status))
+            err = scsi_run(t, &t->b, &r->over[i]);
+    return err;
+}
+
+/* A new session for a, and the reservation with whom it belongs.  The LUN must
+ * be reserved all the time: what the old sessions have still to send would
+ * pass.
+ */
+static int
+begin_again(struct trial *t, const struct storm *s)
+{
+    int err = trial_register(t, &t->a);
+
+    if (err || s->holder == &t->b)
+        return err;
+    err = pr_out(t, &t->a, PR_PREEMPT, t->a.key, t->b.key);
+    return err ? err : trial_register(t, &t->b);
+}
+
+/* How many were never answered, but given up by the kernel or by us. */
+static unsigned
+count_silent(const struct nexus_command *c)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < WRITES; i++)
+        n += !c[i].done || c[i].error;
+    return n;
+}
+
+/* a leaves its session, as it was: with it the array might drop what it should
+ * have ended.  The kernel has one only, which must not get another key before
+ * all is back: lun/block/block_register.c. */
+static int
+leave(struct trial *t, struct storm *s, const struct nexus_command *writes,
+      unsigned round, int err)
+{
+    if (!t->a.nexus)
+        return err ? err : -ENOLINK;
+    if (nexus_renews(t->a.nexus)) {
+        t->parked[round] = t->a;
+        t->a.nexus = NULL;
+        return err;
+    }
+    wait_until(t, writes, clock_ms() + TRIAL_COMMAND_MS);
+    s->silent += count_silent(writes);
+    if (count_open(writes) == 0)
+        return err;
+    way_close(&t->a);
+    return err ? err : -ETIMEDOUT;
+}
+
+/* returns: 0; 1: it could not begin, and that was told; -errno */
+static int
+run_round(struct trial *t, struct storm *s, unsigned round)
+{
+    struct nexus_command *writes = s->rounds[round].writes;
+    uint64_t until_ms;
+    int err = round == 0 ? trial_begin(t, s->holder) : begin_again(t, s);
+
+    if (err)
+        return round == 0 ? 1 : err;
+    until_ms = clock_ms() + HEAD_START_MS;
+    for (unsigned i = 0; i < WRITES; i++) {
+        scsi_prepare(t, &writes[i], SCSI_WRITE,
+                     round * ROUND + i * (uint64_t)TRIAL_CHUNK, s->old_data,
+                     TRIAL_CHUNK);
+        nexus_send(t->a.nexus, &writes[i]);
+    }
+    while (count_open(writes) == WRITES && clock_ms() < until_ms &&
+           !trial_over(t))
+        trial_poll(t, until_ms);
+    for (unsigned i = 0; i < WRITES; i++)
+        s->rounds[round].mine[i] = !writes[i].done;
+    s->open += count_open(writes);
+    err = cut_off(t, s);
+    if (!err)
+        err = overwrite(t, s, round);
+    return leave(t, s, writes, round, err);
+}
+
+static int
+count_late(struct trial *t, struct storm *s)
+{
+    for (unsigned round = 0; round < TRIAL_ROUNDS; round++)
+        for (unsigned i = 0; i < WRITES; i++) {
+            int kept = s->rounds[round].mine[i]
+                           ? scsi_sees(t, &t->b, end_of(t, round, i), NEWER)
+                           : 1;
+
+            if (kept < 0)
+                return kept;
+            s->late += !kept;
+        }
+    return 0;
+}
+
+static int
+run_storm(struct trial *t, struct storm *s)
+{
+    uint64_t until_ms;
+    int err = 0;
+
+    memset(s->old_data, LATE, sizeof(s->old_data));
+    memset(s->new_data, NEWER, sizeof(s->new_data));
+    for (unsigned round = 0; round < TRIAL_ROUNDS && !err; round++)
+        err = run_round(t, s, round);
+    until_ms = clock_ms() + TRIAL_LINGER_MS;
+    while (!err && s->open > 0 && clock_ms() < until_ms && !trial_over(t))
+        trial_poll(t, until_ms);
+    for (unsigned round = 0; round < TRIAL_ROUNDS; round++) {
+        if (t->parked[round].nexus)
+            s->silent += count_silent(s->rounds[round].writes);
+        way_close(&t->parked[round]);
+    }
+    return err ? err : count_late(t, s);
+}
+
+/* ---- the rules ----------------------------------------------------------- */
+
+#define ASK_MAKER                                                              \
+    "ask its maker: an abort is to be answered when what it ends can change "  \
+    "nothing any more, as SPC-4 wants it"
+
+static const struct advice none = {NULL, NULL};
+static const struct advice resets = {
+    "sends a LUN RESET behind each PREEMPT: every host sends again what it had "
+    "under way",
+    NULL};
+static const struct advice broken = {
+    "nothing: an old write may land on newer data", ASK_MAKER};
+static const struct advice known_now = {
+    "sends a LUN RESET behind each PREEMPT, on hosts that have what this proof "
+    "found: every host sends again what it had under way",
+    ASK_MAKER};
+
+static const struct advice broken_reset = {
+    "makes them anew; until then everybody may write",
+    "persistent reservations that outlive a LUN RESET"};
+
+static bool
+resets_anyway(const struct trial *t)
+{
+    return quirk_partial_abort(t->inquiry, t->inquiry_len, t->array.id, NULL);
+}
+
+static void
+say_storm(struct trial *t, const struct storm *s, const char *what)
+{
+    t->partial_abort |= s->late > 0 && !s->reset;
+    if (s->late > 0) /* after an abort a LUN RESET can still help */
+        trial_say(t, s->reset ? PROVE_FAIL : PROVE_NOTE,
+                  s->reset ? broken : known_now,
+                  "after %s %u of %u writes under way took effect late", what,
+                  s->late, s->open);
+    else if (s->open == 0)
+        trial_say(t, PROVE_NOTE, none,
+                  "not shown: each write was done before %s came", what);
+    else
+        trial_say(t, PROVE_PASS, none, "%s ends what is under way (%u writes)",
+                  what, s->open);
+}
+
+static void
+try_abort(struct trial *t, struct way *holder)
+{
+    struct storm *s;
+    int err;
+
+    if (resets_anyway(t)) { /* over tcm_loop it would also wait for itself */
+        trial_say(t, PROVE_NOTE, resets,
+                  "not tried: this target is known to answer it before all has "
+                  "ended");
+        return;
+    }
+    s = calloc(1, sizeof(*s));
+    if (!s)
+        return;
+    s->holder = holder;
+    err = run_storm(t, s);
+    if (err == -EOPNOTSUPP || err == -EINVAL)
+        trial_say(t, PROVE_NOTE, resets, "PREEMPT AND ABORT is refused");
+    else if (err < 0)
+        trial_error(t, "PREEMPT AND ABORT with writes under way", err);
+    else if (err == 0)
+        say_storm(t, s, "PREEMPT AND ABORT");
+    free(s);
+}
+
+void
+rule_abort_holder(struct trial *t)
+{
+    try_abort(t, &t->a);
+}
+
+/* Linux's target ends only what came while the key held the reservation. */
+void
+rule_abort_other(struct trial *t)
+{
+    try_abort(t, &t->b);
+}
+
+void
+rule_reset(struct trial *t)
+{
+    struct storm *s = calloc(1, sizeof(*s));
+    int err;
+
+    if (!s)
+        return;
+    s->holder = &t->b;
+    s->reset = true;
+    err = run_storm(t, s);
+    if (err < 0)
+        trial_error(t, "LUN RESET with writes under way", err);
+    else if (err == 0)
+        say_storm(t, s, "LUN RESET");
+    if (err == 0) {
+        t->reset_open = s->open;
+        t->reset_silent = s->silent;
+    }
+    free(s);
+}
+
+void
+rule_reset_keys(struct trial *t)
+{
+    struct keys k;
+    unsigned type = 0;
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    err = lun_reset(t, &t->b);
+    if (!err)
+        err = pr_keys(t, &t->b, &k);
+    if (!err)
+        err = pr_type(t, &t->b, &type);
+    if (err)
+        trial_error(t, "LUN RESET", err);
+    else if (!pr_has(&k, t->a.key) || !pr_has(&k, t->b.key) ||
+             type != TYPE_REGISTRANTS)
+        trial_say(t, PROVE_FAIL, broken_reset,
+                  "a LUN RESET takes keys or the reservation away");
+    else
+        trial_say(t, PROVE_PASS, none, "keys outlive a LUN RESET");
+}
+
+/* What rule_reset has seen. */
+void
+rule_reset_told(struct trial *t)
+{
+    static const struct advice silent = {
+        "iscsi:// sends again after 5 s; the kernel's devices when the "
+        "command's "
+        "time is over, 30 s for a disk, when guests give up",
+        "have it answer commands that others abort: TAS = 1 in the Control "
+        "mode "
+        "page (sdparm --set TAS=1), or a host setting of the array"};
+
+    if (t->reset_silent > 0)
+        trial_say(t, PROVE_NOTE, silent,
+                  "%u of %u writes of another host that a LUN RESET ended were "
+                  "never answered",
+                  t->reset_silent, t->reset_open);
+    else if (t->reset_open == 0)
+        trial_say(t, PROVE_SKIP, none, "not shown: no write was under way");
+    else
+        trial_say(t, PROVE_PASS, none,
+                  "what a LUN RESET ends is answered, to other hosts too");
+}

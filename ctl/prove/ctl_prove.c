@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* detourctl prove: has an array prove itself, and prints what it found. */
+#include "ctl/prove/ctl_prove.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+#include <jansson.h>
+
+#include "common/log.h"
+#include "ctl/ctl_colour.h"
+#include "ctl/prove/prove.h"
+#include "lun/disk/kept.h"
+
+#define INITIATOR "iqn.2026-11.detour:prove"
+
+static const char *const outcomes[] = {"pass", "note", "fail", "skip"};
+
+struct report {
+    bool json;
+    struct lun_array met;
+    json_t *array, *rules;
+    bool partial_abort;
+    unsigned count[sizeof(outcomes) / sizeof(outcomes[0])];
+};
+
+static void
+met(void *opaque, const struct prove_array *a)
+{
+    const struct lun_array *names = &a->names;
+    struct report *r = opaque;
+
+    r->met = *names;
+    if (!r->json)
+        printf("%s %s, revision %s; %" PRIu64 " MiB, %zu path%s\n",
+               names->vendor, names->product, names->revision, a->size >> 20,
+               a->paths, a->paths == 1 ? "" : "s");
+    json_decref(r->array);
+    r->array =
+        json_pack("{s:s, s:s, s:s, s:I, s:I}", "vendor", names->vendor,
+                  "product", names->product, "revision", names->revision,
+                  "size", (json_int_t)a->size, "paths", (json_int_t)a->paths);
+}
+
+static void
+found(void *opaque, const struct prove_finding *f)
+{
+    struct report *r = opaque;
+
+    r->count[f->outcome]++;
+    r->partial_abort = f->partial_abort;
+    if (r->json) {
+        json_array_append_new(
+            r->rules, json_pack("{s:s, s:s, s:s, s:s?, s:s?}", "rule", f->rule,
+                                "result", outcomes[f->outcome], "text", f->text,
+                                "detour", f->detour, "array", f->array));
+        return;
+    }
+    printf("%s: %s: %s\n", outcomes[f->outcome], f->rule, f->text);
+    if (f->detour)
+        printf("    detour: %s\n", f->detour);
+    if (f->array)
+        printf("    array: %s\n", f->array);
+    fflush(stdout);
+}
+
+/* ---- the end ------------------------------------------------------------- */
+
+static const char *
+verdict(const struct report *r, enum prove_end end)
+{
+    if (r->count[PROVE_FAIL] > 0)
+        return "unfit";
+    return end == PROVE_DONE ? "fit" : "unknown";
+}
+
+static int
+print_end(struct report *r, enum prove_end end, const char *why)
+{
+    const char *word = verdict(r, end);
+    json_t *all;
+
+    if (r->json) {
+        all = json_pack("{s:s, s:s?, s:O?, s:O}", "verdict", word, "reason",
+                        end == PROVE_DONE ? NULL : why, "array", r->array,
+                        "rules", r->rules);
+        json_dumpf(all, stdout, JSON_INDENT(2));
+        putchar('\n');
+        json_decref(all);
+    } else {
+        if (end != PROVE_DONE)
+            printf("prove: %s\n", why);
+        printf("prove: %s: %u failed, %u notes, %u passed\n", word,
+               r->count[PROVE_FAIL], r->count[PROVE_NOTE],
+               r->count[PROVE_PASS]);
+    }
+    if (end != PROVE_DONE)
+        return CTL_CANNOT;
+    return r->count[PROVE_FAIL] > 0 ? CTL_NOT_AS_WANTED : CTL_AS_WANTED;
+}
+
+/* For this host, and those that have a copy. */
+static void
+keep(const struct ctl *c, const struct report *r)
+{
+    const char *dir = c->config ? c->config->statedir : NULL;
+    int err = dir ? kept_write(dir, &r->met, r->count[PROVE_FAIL] == 0,
+                               r->partial_abort)
+                  : 0;
+
+    if (err)
+        fprintf(stderr, "detourctl: prove: %s/" KEPT_FILE ": %s\n", dir,
+                strerror(-err));
+    else if (dir && !r->json)
+        printf(
+            "prove: kept in %s/" KEPT_FILE ": copy it to the other hosts%s\n",
+            dir,
+            r->partial_abort ? " before they use this array, or they send no "
+                               "LUN RESETs"
+                             : "");
+    if (r->partial_abort && (err || !dir))
+        fputs(
+            "detourctl: prove: not kept, so no host sends the LUN RESETs that "
+            "this array needs: prove it as root, where detour.conf is\n",
+            stderr);
+}
+
+/* ---- the command --------------------------------------------------------- */
+
+/* An array knows its hosts by name: ours is as the configuration has it. */
+static bool
+log_in_as(struct ctl *c, struct lun_options *opt)
+{
+    const struct config_lun *l = NULL;
+
+    if (c->config_named || c->lun || access(c->config_file, F_OK) == 0) {
+        c->config = config_load_text(c->config_file, stderr);
+        if (!c->config)
+            return false;
+    }
+    for (size_t i = 0; c->config && i < c->config->nluns; i++)
+        if (c->lun ? strcmp(c->config->luns[i].name, c->lun) == 0
+                   : !l && c->config->luns[i].initiator)
+            l = &c->config->luns[i];
+    if (c->lun && !l) {
+        fprintf(stderr, "detourctl: prove: %s has no LUN %s\n", c->config_file,
+                c->lun);
+        return false;
+    }
+    if (l) {
+        opt->initiator = l->initiator;
+        opt->chap_user = l->chap_user;
+        opt->chap_secret_file = l->chap_secret_file;
+    }
+    if (!opt->initiator)
+        opt->initiator = INITIATOR;
+    return true;
+}
+
+int
+ctl_prove(struct ctl *c)
+{
+    struct report r = {.json = c->json, .rules = json_array()};
+    struct prove_options opt = {.lun = {.name = "prove", .device = c->args[0]},
+                                .overwrite = c->overwrite,
+                                .met = met,
+                                .found = found,
+                                .opaque = &r};
+    char why[PROVE_TEXT] = "";
+    enum prove_end end;
+    sigset_t ends;
+    int result = CTL_CANNOT;
+
+    log_init("detourctl", LOG_LEVEL_ERROR);
+    if (!log_in_as(c, &opt.lun))
+        goto out;
+    ctl_hold_signals(&ends);
+    opt.stop_fd = signalfd(-1, &ends, SFD_CLOEXEC | SFD_NONBLOCK);
+    end = prove_run(&opt, why);
+    if (end == PROVE_DONE)
+        keep(c, &r);
+    result = print_end(&r, end, why);
+    if (opt.stop_fd >= 0)
+        close(opt.stop_fd);
+out:
+    json_decref(r.array);
+    json_decref(r.rules);
+    return result;
+}

@@ -1,0 +1,387 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Rules about keys and the reservation: who is registered may write. */
+#include <errno.h>
+#include <string.h>
+
+#include "ctl/prove/trial.h"
+#include "lun/disk/quirk.h"
+
+#define OLD 0x11 /* what stands on the LUN before somebody writes */
+#define NEW 0x22
+
+static const struct advice none = {NULL, NULL};
+static const struct advice unfit = {
+    "nothing: it would be fooled. Use fence = drain",
+    "ask its maker for persistent reservations as SPC-4 has them"};
+
+void
+rule_reserve(struct trial *t)
+{
+    unsigned type = 0;
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    err = pr_type(t, &t->b, &type);
+    if (err)
+        trial_error(t, "READ RESERVATION", err);
+    else if (type != TYPE_REGISTRANTS)
+        trial_say(t, PROVE_FAIL, unfit,
+                  "a reservation was made, and it tells of type %u", type);
+    else
+        trial_say(t, PROVE_PASS, none,
+                  "it can be reserved for those who are registered");
+}
+
+void
+rule_key_each(struct trial *t)
+{
+    static const struct advice one = {
+        "cannot use it over iscsi://, where each session needs a key",
+        "a registration for each session (I_T nexus); or use the LUN through "
+        "the kernel's devices"};
+    static const struct advice alone = {
+        "registers all of a device's paths with the same key",
+        "if it speaks iSCSI, prove it over iscsi://, where each session is a "
+        "host"};
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    t->alone = t->one_key && !nexus_renews(t->b.nexus);
+    if (t->alone)
+        trial_say(t, PROVE_NOTE, alone,
+                  "%s: this host cannot play two, and what takes two is not "
+                  "tried",
+                  t->array.paths == 1 ? "there is one path"
+                                      : "its paths have one key together");
+    else if (t->one_key)
+        trial_say(t, PROVE_FAIL, one,
+                  "a second session of this host replaces the first one's key");
+    else
+        trial_say(t, PROVE_PASS, none, "each session has a key of its own");
+}
+
+void
+rule_registered(struct trial *t)
+{
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
+    if (!err)
+        err = scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW);
+    if (err) {
+        trial_error(t, "a write of a registered host", err);
+        return;
+    }
+    err = scsi_sees(t, &t->a, TRIAL_MARK_AT, NEW);
+    if (err < 0)
+        trial_error(t, "READ", err);
+    else if (!err)
+        trial_say(t, PROVE_FAIL, none,
+                  "what one host has written is not what the other one reads");
+    else
+        trial_say(t, PROVE_PASS, none, "who is registered may write");
+}
+
+/* After a's block was OLD, and somebody without a key wrote NEW. */
+static void
+judge_stranger(struct trial *t, const char *who, int written,
+               struct way *reader)
+{
+    int kept = scsi_sees(t, reader, TRIAL_MARK_AT, OLD);
+
+    if (kept < 0)
+        trial_error(t, "READ", kept);
+    else if (written == -EBADE && kept)
+        trial_say(t, PROVE_PASS, none, "%s cannot write", who);
+    else if (!kept)
+        trial_say(t, PROVE_FAIL, unfit, "%s can write", who);
+    else if (written == 0)
+        trial_say(t, PROVE_FAIL, unfit,
+                  "%s is told that its write was done, and it was not", who);
+    else
+        trial_error(t, "a write without a key", written);
+}
+
+void
+rule_strangers(struct trial *t)
+{
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
+    if (!err)
+        err = pr_out(t, &t->b, PR_REGISTER, t->b.key, 0);
+    if (err)
+        trial_error(t, "taking a key away", err);
+    else
+        judge_stranger(t, "who is not registered",
+                       scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW), &t->a);
+}
+
+void
+rule_cut_off(struct trial *t)
+{
+    struct keys k;
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    err = scsi_mark(t, &t->b, TRIAL_MARK_AT, OLD);
+    if (!err)
+        err = pr_out(t, &t->a, PR_PREEMPT, t->a.key, t->b.key);
+    if (!err)
+        err = pr_keys(t, &t->a, &k);
+    if (err)
+        trial_error(t, "PREEMPT", err);
+    else if (pr_has(&k, t->b.key))
+        trial_say(t, PROVE_FAIL, unfit, "PREEMPT leaves the key where it was");
+    else
+        judge_stranger(t, "who was preempted",
+                       scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW), &t->a);
+}
+
+void
+rule_power_loss(struct trial *t)
+{
+    static const struct advice lost = {"makes the reservation anew when the "
+                                       "array is back; until the first host "
+                                       "has, everybody may write",
+                                       "keys that persist through power loss "
+                                       "(APTPL), if it has such a setting"};
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    if (t->no_power)
+        trial_say(t, PROVE_NOTE, lost,
+                  "keys do not outlive a power loss of the array");
+    else
+        trial_say(t, PROVE_PASS, none,
+                  "it says that keys outlive a power loss");
+}
+
+void
+rule_keys_everywhere(struct trial *t)
+{
+    static const struct advice apart = {
+        "refuses a peer whose keys it does not see: nobody could fence it",
+        "one set of registrations for all ports and controllers"};
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    for (size_t i = 0; i < t->array.paths; i++) {
+        struct keys k;
+        int err = pr_keys(t, &t->paths[i], &k);
+
+        if (err) {
+            trial_error(t, "READ KEYS", err);
+            return;
+        }
+        if (!pr_has(&k, t->a.key) || !pr_has(&k, t->b.key)) {
+            trial_say(t, PROVE_FAIL, apart,
+                      "%s does not show each key that is on the LUN",
+                      t->names[i]);
+            return;
+        }
+    }
+    trial_say(t, PROVE_PASS, none, "each path shows the same keys");
+}
+
+void
+rule_generation(struct trial *t)
+{
+    static const struct advice still = {
+        "could believe on kernel devices that a host is still cut off",
+        "a PRGENERATION that counts each REGISTER and PREEMPT (SPC-4 6.15.2)"};
+    struct keys before;
+    struct keys between;
+    struct keys after;
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    err = pr_keys(t, &t->a, &before);
+    if (!err)
+        err = trial_register(t, &t->b);
+    if (!err)
+        err = pr_keys(t, &t->a, &between);
+    if (!err)
+        err = pr_out(t, &t->a, PR_PREEMPT, t->a.key, t->b.key);
+    if (!err)
+        err = pr_keys(t, &t->a, &after);
+    if (err)
+        trial_error(t, "REGISTER, PREEMPT, and READ KEYS after each", err);
+    else if (before.generation == between.generation ||
+             between.generation == after.generation)
+        trial_say(t, PROVE_FAIL, still,
+                  "the keys changed, and PRGENERATION did not");
+    else
+        trial_say(t, PROVE_PASS, none, "each change of the keys is counted");
+}
+
+/* UNMAP and WRITE SAME, which write as well. */
+void
+rule_strangers_zero(struct trial *t)
+{
+    static const struct advice spared = {
+        "knows this target, and sends it neither: VMs' trims do nothing", NULL};
+    bool known = quirk_plain_only(t->inquiry, t->inquiry_len);
+    int err;
+    int kept;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
+    if (!err)
+        err = pr_out(t, &t->b, PR_REGISTER, t->b.key, 0);
+    if (err) {
+        trial_error(t, "taking a key away", err);
+        return;
+    }
+    (void)scsi_same(t, &t->b, TRIAL_MARK_AT, NEW);
+    (void)scsi_unmap(t, &t->b, TRIAL_MARK_AT);
+    kept = scsi_sees(t, &t->a, TRIAL_MARK_AT, OLD);
+    if (kept < 0)
+        trial_error(t, "READ", kept);
+    else if (!kept)
+        trial_say(t, known ? PROVE_NOTE : PROVE_FAIL, known ? spared : unfit,
+                  "who is not registered can write with UNMAP or WRITE SAME");
+    else
+        trial_say(t, PROVE_PASS, none,
+                  "nor with UNMAP and WRITE SAME, if it has them");
+}
+
+void
+rule_reservation_stays(struct trial *t)
+{
+    unsigned type = 0;
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
+    if (!err)
+        err = pr_type(t, &t->b, &type);
+    if (err)
+        trial_error(t, "PREEMPT of the reservation's holder", err);
+    else if (type != TYPE_REGISTRANTS)
+        trial_say(t, PROVE_FAIL, unfit,
+                  "the reservation goes when its holder is preempted: then "
+                  "everybody may write");
+    else
+        trial_say(t, PROVE_PASS, none,
+                  "the reservation stays when its holder is preempted");
+}
+
+void
+rule_fenced_fences(struct trial *t)
+{
+    struct keys k;
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
+    if (!err) {
+        (void)pr_out(t, &t->a, PR_PREEMPT, t->a.key, t->b.key);
+        err = pr_keys(t, &t->b, &k);
+    }
+    if (err)
+        trial_error(t, "PREEMPT", err);
+    else if (!pr_has(&k, t->b.key))
+        trial_say(t, PROVE_FAIL, unfit,
+                  "who was cut off can cut others off, without a key");
+    else
+        trial_say(t, PROVE_PASS, none, "who was cut off can cut off nobody");
+}
+
+void
+rule_late_preempt(struct trial *t)
+{
+    uint64_t old;
+    struct keys k;
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    old = t->b.key;
+    err = trial_register(t, &t->b);
+    if (!err) {
+        (void)pr_out(t, &t->a, PR_PREEMPT, t->a.key, old);
+        err = pr_keys(t, &t->a, &k);
+    }
+    if (err)
+        trial_error(t, "REGISTER under another key", err);
+    else if (!pr_has(&k, t->b.key) || !pr_has(&k, t->a.key))
+        trial_say(t, PROVE_FAIL, unfit,
+                  "a PREEMPT of a key that is no more takes others away");
+    else
+        trial_say(t, PROVE_PASS, none,
+                  "a PREEMPT that comes late takes no newer key away");
+}
+
+void
+rule_attention(struct trial *t)
+{
+    static const struct advice asks = {
+        "looks for its key each second, or learns it from its next write",
+        NULL};
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
+    if (!err)
+        err = scsi_data(t, &t->a, 0, TRIAL_MARK_AT, t->block);
+    if (err)
+        trial_error(t, "a read after the key was taken away", err);
+    else if (t->a.attentions == 0)
+        trial_say(t, PROVE_NOTE, asks,
+                  "nobody is told that his key was taken away");
+    else
+        trial_say(t, PROVE_PASS, none,
+                  "who loses his key is told (unit attention %02X/%02X)",
+                  t->a.attention >> 8, t->a.attention & 0xFF);
+}
+
+/* A path that is lost and comes back. */
+void
+rule_return(struct trial *t)
+{
+    static const struct advice gone = {
+        "registers each session anew; but with the holder's the reservation "
+        "may go, and then everybody may write",
+        "registrations that outlive their session"};
+    uint64_t old;
+    struct keys k;
+    unsigned type = 0;
+    int err;
+
+    if (trial_begin(t, &t->a) < 0)
+        return;
+    if (!nexus_renews(t->a.nexus)) {
+        trial_say(t, PROVE_SKIP, none, "not tried: the kernel has the session");
+        return;
+    }
+    old = t->a.key;
+    err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
+    way_close(&t->a);
+    if (!err)
+        err = pr_keys(t, &t->b, &k);
+    if (!err)
+        err = pr_type(t, &t->b, &type);
+    if (err) {
+        trial_error(t, "READ KEYS after a session has ended", err);
+        return;
+    }
+    if (!pr_has(&k, old) || type != TYPE_REGISTRANTS) {
+        trial_say(t, PROVE_FAIL, gone, "with the holder's session its %s goes",
+                  type == TYPE_REGISTRANTS ? "key" : "reservation");
+        return;
+    }
+    judge_stranger(t, "a session that comes back without a key",
+                   scsi_mark(t, &t->a, TRIAL_MARK_AT, NEW), &t->b);
+}

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Rules about paths: do all lead to the same LUN, and how well? */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "ctl/prove/trial.h"
+#include "lun/disk/identity.h"
+
+#define IDENTIFICATION 0x83 /* VPD pages */
+#define READS          15   /* over each path, for its latency */
+/* A path is told as slow when it takes so many times as long as the best. */
+#define SLOW_TIMES 5
+#define SLOW_US    2000
+
+static const struct advice none = {NULL, NULL};
+static const struct advice other_lun = {
+    "uses the paths that lead to the LUN which was seen first",
+    "map the same volume to each port"};
+
+void
+rule_paths(struct trial *t)
+{
+    static const struct advice lost = {"goes on over the others",
+                                       "see why this port does not let us in"};
+
+    for (size_t i = 0; i < t->array.paths; i++)
+        if (way_open(t, &t->paths[i]) < 0) {
+            trial_say(t, PROVE_FAIL, lost, "%s: %s", t->names[i],
+                      t->paths[i].why);
+            return;
+        }
+    if (t->array.paths == 1)
+        trial_say(t, PROVE_NOTE,
+                  (struct advice){NULL, "name a port of each controller"},
+                  "there is one path only: nothing is shown about others");
+    else
+        trial_say(t, PROVE_PASS, none, "%zu paths answer", t->array.paths);
+}
+
+int
+trial_identify(struct trial *t, struct way *w, char id[LUN_ID_MAX])
+{
+    uint8_t page[252];
+    int n = scsi_inquire(t, w, IDENTIFICATION, page, sizeof(page));
+
+    return n < 0 ? n : identity_from_vpd83(page, (size_t)n, id);
+}
+
+void
+rule_identity(struct trial *t)
+{
+    static const struct advice nameless = {
+        "does not use it: hosts could not tell that it is the same LUN",
+        "have it tell a Device Identification (VPD page 83h) of type NAA"};
+    char id[LUN_ID_MAX];
+
+    for (size_t i = 0; i < t->array.paths; i++) {
+        int err = trial_identify(t, &t->paths[i], id);
+
+        if (err) {
+            trial_say(t, PROVE_FAIL, nameless, "%s: no identity: %s",
+                      t->names[i], strerror(-err));
+            return;
+        }
+        if (strcmp(id, t->array.id) != 0) {
+            trial_say(t, PROVE_FAIL, other_lun, "%s shows %s, another one %s",
+                      t->names[i], id, t->array.id);
+            return;
+        }
+    }
+    trial_say(t, PROVE_PASS, none, "%s over each path", t->array.id);
+}
+
+void
+rule_size(struct trial *t)
+{
+    for (size_t i = 0; i < t->array.paths; i++) {
+        uint64_t size = 0;
+        uint32_t block;
+        int err = scsi_capacity(t, &t->paths[i], &size, &block);
+
+        if (err) {
+            trial_error(t, "READ CAPACITY (16)", err);
+            return;
+        }
+        if (size != t->array.size || block != t->block) {
+            trial_say(t, PROVE_FAIL, other_lun,
+                      "%s shows %" PRIu64 " bytes, another one %" PRIu64,
+                      t->names[i], size, t->array.size);
+            return;
+        }
+    }
+    trial_say(t, PROVE_PASS, none, "the same over each path");
+}
+
+/* Whatever identity and size say. */
+void
+rule_same_data(struct trial *t)
+{
+    static const struct advice apart = {
+        "nothing: hosts would read old data",
+        "map the same volume to each port; controllers must not cache for "
+        "themselves"};
+
+    for (size_t i = 0; i < t->array.paths; i++) {
+        size_t next = (i + 1) % t->array.paths;
+        uint8_t byte = (uint8_t)(0x40 + i);
+        int seen = scsi_mark(t, &t->paths[i], TRIAL_MARK_AT, byte);
+
+        if (!seen)
+            seen = scsi_sees(t, &t->paths[next], TRIAL_MARK_AT, byte);
+        if (seen < 0) {
+            trial_error(t, "WRITE, and READ over another path", seen);
+            return;
+        }
+        if (!seen) {
+            trial_say(t, PROVE_FAIL, apart,
+                      "what was written over %s is not what %s reads",
+                      t->names[i], t->names[next]);
+            return;
+        }
+    }
+    trial_say(t, PROVE_PASS, none,
+              "what is written over one path is read over the next");
+}
+
+void
+rule_flush(struct trial *t)
+{
+    static const struct advice lost = {
+        "passes the error on: a VM's file system goes read-only",
+        "SYNCHRONIZE CACHE is to succeed, also where there is nothing to do"};
+    int err = scsi_flush(t, &t->paths[0]);
+
+    if (err)
+        trial_say(t, PROVE_FAIL, lost, "SYNCHRONIZE CACHE: %s", strerror(-err));
+    else
+        trial_say(t, PROVE_PASS, none, "SYNCHRONIZE CACHE is carried out");
+}
+
+void
+rule_fua(struct trial *t)
+{
+    static const struct advice flushes = {
+        "sends a SYNCHRONIZE CACHE behind each write that has to be safe",
+        NULL};
+    bool known = false;
+    int err = scsi_knows_fua(t, &t->paths[0], &known);
+
+    if (!err && known)
+        err = scsi_data(t, &t->paths[0], SCSI_WRITE | SCSI_FUA, TRIAL_MARK_AT,
+                        t->block);
+    if (err && known)
+        trial_error(t, "a write with FUA, which it says it knows", err);
+    else if (!known)
+        trial_say(t, PROVE_NOTE, flushes,
+                  "it does not know writes with FUA (DPOFUA is 0)");
+    else
+        trial_say(t, PROVE_PASS, none, "writes with FUA are carried out");
+}
+
+/* ---- latency ------------------------------------------------------------- */
+
+static int
+by_size(const void *a, const void *b)
+{
+    const uint64_t *x = a;
+    const uint64_t *y = b;
+
+    return *x < *y ? -1 : *x > *y;
+}
+
+static int
+measure(struct trial *t, struct way *w, uint64_t *median_us)
+{
+    uint64_t us[READS];
+
+    for (size_t i = 0; i < READS; i++) {
+        uint64_t began_us = clock_us();
+        int err = scsi_data(t, w, 0, i * TRIAL_CHUNK, 4096);
+
+        if (err)
+            return err;
+        us[i] = clock_us() - began_us;
+    }
+    qsort(us, READS, sizeof(us[0]), by_size);
+    *median_us = us[READS / 2];
+    return 0;
+}
+
+void
+rule_latency(struct trial *t)
+{
+    static const struct advice slow = {
+        "uses ports first that the array calls optimized, else all alike",
+        "see whether this port is of the controller that owns the LUN, and "
+        "whether ALUA is on"};
+    uint64_t best_us = UINT64_MAX;
+    uint64_t worst_us = 0;
+    size_t worst = 0;
+
+    for (size_t i = 0; i < t->array.paths; i++) {
+        uint64_t us = 0;
+        int err = measure(t, &t->paths[i], &us);
+
+        if (err) {
+            trial_error(t, "READ", err);
+            return;
+        }
+        if (us < best_us)
+            best_us = us;
+        if (us > worst_us) {
+            worst_us = us;
+            worst = i;
+        }
+    }
+    if (worst_us > best_us * SLOW_TIMES && worst_us > SLOW_US)
+        trial_say(t, PROVE_NOTE, slow,
+                  "a read takes %.2f ms over %s, %.2f ms over the best path",
+                  (double)worst_us / 1000, t->names[worst],
+                  (double)best_us / 1000);
+    else
+        trial_say(t, PROVE_PASS, none, "a read takes %.2f to %.2f ms",
+                  (double)best_us / 1000, (double)worst_us / 1000);
+}

@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The last rule: detour itself, with all that it knows of the array, cuts a
+ * host off.  Two hosts of a cluster that nobody has use the LUN through
+ * lun/lun.h, as plugin and proxy do. */
+#include <dirent.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/timers.h"
+#include "ctl/prove/trial.h"
+#include "lun/disk/kept.h"
+
+#define STEP_MS 10000
+#define NAP_US  20000
+#define LATE    0xCC
+#define NEWER   0xDD
+
+struct side {
+    struct lun *lun;
+    struct lun_queue *queue;
+    struct lun_status status;
+};
+
+static uint64_t
+soon(const struct trial *t)
+{
+    uint64_t end_ms = clock_ms() + STEP_MS;
+
+    return end_ms < t->end_ms ? end_ms : t->end_ms;
+}
+
+static int
+begin(struct trial *t, struct side *s, unsigned host, const char *dir)
+{
+    struct lun_options opt = t->opt->lun;
+    uint64_t end_ms = soon(t);
+    int err = -ENOLINK;
+
+    opt.process = host == TRIAL_HOST_A ? "a" : "b";
+    opt.rundir = opt.statedir = dir;
+    opt.cluster_number = TRIAL_CLUSTER;
+    opt.host_number = host;
+    opt.probe_interval_ms = TIMERS_PROBE_INTERVAL_MS;
+    opt.probe_timeout_ms = TIMERS_PROBE_TIMEOUT_MS;
+    s->lun = lun_create(&opt);
+    s->queue = s->lun ? lun_queue_create(s->lun) : NULL;
+    if (!s->queue)
+        return -ENOMEM;
+    while (err == -ENOLINK && clock_ms() < end_ms) { /* it logs in */
+        err = lun_register(s->lun, end_ms);
+        if (err == -ENOLINK)
+            usleep(NAP_US);
+    }
+    lun_get_status(s->lun, &s->status);
+    return err;
+}
+
+static void
+end(struct side *s)
+{
+    lun_queue_destroy(s->queue);
+    if (s->lun)
+        lun_destroy(s->lun, clock_ms() + 1000);
+}
+
+static struct lun_io *
+write_of(const struct side *s, uint64_t offset, uint8_t byte, uint32_t count)
+{
+    struct lun_io *io = lun_io_get(s->queue, count);
+
+    if (!io)
+        return NULL;
+    io->op = LUN_WRITE;
+    io->offset = offset;
+    io->count = count;
+    io->registration_no = s->status.registration_no;
+    memset(io->data, byte, count);
+    return io;
+}
+
+static uint64_t
+end_of(const struct trial *t, unsigned i)
+{
+    return TRIAL_LUN_AT + (i + 1) * (uint64_t)TRIAL_CHUNK - t->block;
+}
+
+/* All at once: before anything of a's can come late. */
+static int
+overwrite(const struct trial *t, const struct side *b)
+{
+    struct lun_io *ios[TRIAL_WRITES];
+    uint64_t end_ms = soon(t);
+    size_t open = 0;
+    int err = 0;
+
+    for (; open < TRIAL_WRITES; open++) {
+        struct lun_io *io =
+            write_of(b, end_of(t, (unsigned)open), NEWER, t->block);
+
+        if (!io)
+            return -ENOMEM;
+        lun_submit(b->queue, io);
+    }
+    while (open > 0 && clock_ms() < end_ms) {
+        size_t n = lun_reap(b->queue, ios, TRIAL_WRITES, end_ms);
+
+        open -= n;
+        while (n-- > 0) {
+            err = err ? err : ios[n]->error;
+            lun_io_put(ios[n]);
+        }
+    }
+    return open > 0 ? -ETIMEDOUT : err;
+}
+
+/* a writes, b cuts a off and writes after it. */
+static int
+fence(const struct trial *t, const struct side *a, const struct side *b,
+      uint64_t *took_ms)
+{
+    uint64_t began_ms;
+    int err;
+
+    for (unsigned i = 0; i < TRIAL_WRITES; i++) {
+        struct lun_io *io = write_of(
+            a, TRIAL_LUN_AT + i * (uint64_t)TRIAL_CHUNK, LATE, TRIAL_CHUNK);
+
+        if (!io)
+            return -ENOMEM;
+        lun_submit(a->queue, io);
+    }
+    (void)lun_queue_fd(a->queue); /* they leave now */
+    usleep(1000);
+    began_ms = clock_ms();
+    err = lun_fence(b->lun, TRIAL_HOST_A, soon(t));
+    *took_ms = clock_ms() - began_ms;
+    return err ? err : overwrite(t, b);
+}
+
+static int
+count_late(struct trial *t)
+{
+    int late = 0;
+
+    for (unsigned i = 0; i < TRIAL_WRITES; i++) {
+        int kept = scsi_sees(t, &t->b, end_of(t, i), NEWER);
+
+        if (kept < 0)
+            return kept;
+        late += !kept;
+    }
+    return late;
+}
+
+static void
+remove_folder(const char *dir)
+{
+    DIR *d = opendir(dir);
+    const struct dirent *e;
+
+    while (d && (e = readdir(d)) != NULL)
+        (void)unlinkat(dirfd(d), e->d_name, 0);
+    if (d)
+        closedir(d);
+    (void)rmdir(dir);
+}
+
+static void
+say(struct trial *t, int late, uint64_t took_ms)
+{
+    static const struct advice ghosts = {"nothing: set fence = drain",
+                                         "see what failed above"};
+
+    if (late > 0)
+        trial_say(t, PROVE_FAIL, ghosts,
+                  "detour cut a host off, and %d of its writes landed later",
+                  late);
+    else
+        trial_say(t, PROVE_PASS, (struct advice){NULL, NULL},
+                  "detour cuts a host off within %llu ms, and nothing of it "
+                  "comes late",
+                  (unsigned long long)took_ms);
+}
+
+void
+rule_detour(struct trial *t)
+{
+    const char *tmp = getenv("TMPDIR");
+    struct side a = {.lun = NULL};
+    struct side b = {.lun = NULL};
+    uint64_t took_ms = 0;
+    char dir[200];
+    int err;
+
+    if (trial_begin(t, &t->b) < 0)
+        return;
+    if (!nexus_renews(t->b.nexus)) {
+        trial_say(t, PROVE_SKIP, (struct advice){NULL, NULL},
+                  "not tried: the kernel's paths are those of one host");
+        return;
+    }
+    snprintf(dir, sizeof(dir), "%.150s/detour-prove.XXXXXX",
+             tmp ? tmp : "/tmp");
+    if (!mkdtemp(dir)) {
+        trial_error(t, dir, -errno);
+        return;
+    }
+    err = kept_write(dir, &t->array.names, true, t->partial_abort);
+    if (!err)
+        err = begin(t, &a, TRIAL_HOST_A, dir);
+    if (!err)
+        err = begin(t, &b, TRIAL_HOST_B, dir);
+    if (!err)
+        err = fence(t, &a, &b, &took_ms);
+    if (!err) { /* a's session stays for as long: it is given a chance */
+        trial_pause(t, TRIAL_LINGER_MS);
+        err = count_late(t);
+    }
+    end(&a);
+    end(&b);
+    remove_folder(dir);
+    if (err < 0)
+        trial_error(t, "detour's own way to cut a host off", err);
+    else
+        say(t, err, took_ms);
+}

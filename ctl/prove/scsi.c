@@ -1,0 +1,447 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Commands of a proof: SPC-4, SBC-3. */
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "ctl/prove/trial.h"
+#include "lun/disk/sense.h"
+
+#define CHECK_CONDITION 0x02
+#define PAUSE_MS        10
+#define RETRIES         5
+#define ATTENTIONS      16 /* one for each event; more never end */
+
+#define READ_16      0x88
+#define WRITE_16     0x8A
+#define SYNC_16      0x91
+#define SYNC_10      0x35
+#define SAME_16      0x93
+#define UNMAP        0x42
+#define MODE_SENSE_6 0x1A
+#define INQUIRY      0x12
+#define CAPACITY_16  0x9E
+#define RESERVE_IN   0x5E
+#define RESERVE_OUT  0x5F
+#define FUA          0x08
+#define KEYS_HEADER  8
+#define OUT_LEN      24
+#define CAPACITY_LEN 32
+
+/* ---- big endian ---------------------------------------------------------- */
+
+static void
+put(uint8_t *to, uint64_t value, unsigned bytes)
+{
+    while (bytes-- > 0) {
+        to[bytes] = (uint8_t)value;
+        value >>= 8;
+    }
+}
+
+static uint64_t
+get(const uint8_t *from, unsigned bytes)
+{
+    uint64_t value = 0;
+
+    while (bytes-- > 0)
+        value = value << 8 | *from++;
+    return value;
+}
+
+/* ---- ways ---------------------------------------------------------------- */
+
+int
+way_open(struct trial *t, struct way *w)
+{
+    uint64_t until_ms = clock_ms() + TRIAL_LOGIN_MS;
+
+    if (w->nexus)
+        return 0;
+    if (trial_over(t))
+        return -ETIMEDOUT;
+    if (t->paths[w->path].shut)
+        return -ENOLINK;
+    w->nexus = nexus_open(&t->opt->lun, w->path,
+                          until_ms < t->end_ms ? until_ms : t->end_ms, w->why);
+    return w->nexus ? 0 : -ENOLINK;
+}
+
+void
+way_close(struct way *w)
+{
+    nexus_close(w->nexus);
+    w->nexus = NULL;
+}
+
+bool
+trial_over(const struct trial *t)
+{
+    return t->stopped || t->silences >= TRIAL_SILENCES ||
+           clock_ms() >= t->end_ms;
+}
+
+void
+trial_poll(struct trial *t, uint64_t until_ms)
+{
+    struct nexus *all[NEXUS_MAX + 2 + TRIAL_ROUNDS];
+    struct pollfd stop = {.fd = t->cleaning ? -1 : t->opt->stop_fd,
+                          .events = POLLIN};
+    size_t n = 0;
+
+    if (until_ms > t->end_ms)
+        until_ms = t->end_ms;
+    for (size_t i = 0; i < t->array.paths; i++)
+        if (t->paths[i].nexus)
+            all[n++] = t->paths[i].nexus;
+    for (size_t i = 0; i < TRIAL_ROUNDS; i++)
+        if (t->parked[i].nexus)
+            all[n++] = t->parked[i].nexus;
+    if (t->a.nexus)
+        all[n++] = t->a.nexus;
+    if (t->b.nexus)
+        all[n++] = t->b.nexus;
+    nexus_poll(all, n, stop.fd, until_ms);
+    if (poll(&stop, 1, 0) > 0)
+        t->stopped = true;
+}
+
+/* ---- one command, as often as it takes ----------------------------------- */
+
+static int
+run_once(struct trial *t, struct way *w, struct nexus_command *c,
+         uint64_t until_ms)
+{
+    int err;
+
+    nexus_send(w->nexus, c);
+    while (!c->done && clock_ms() < until_ms && !trial_over(t))
+        trial_poll(t, until_ms);
+    if (c->done && (!c->error || c->error == -EOPNOTSUPP))
+        return c->error;
+    if (!c->done && !t->stopped)
+        t->silences++;
+    err = c->done ? c->error : -ETIMEDOUT;
+    way_close(w); /* now it is done */
+    return err;
+}
+
+static struct sense_verdict
+judge(const struct nexus_command *c)
+{
+    if (c->cdb_len == 0)
+        return sense_judge_status(0);
+    return c->status == CHECK_CONDITION
+               ? sense_judge(c->key, (uint8_t)(c->code >> 8), (uint8_t)c->code)
+               : sense_judge_status(c->status);
+}
+
+void
+trial_pause(struct trial *t, unsigned ms)
+{
+    uint64_t until_ms = clock_ms() + ms;
+
+    while (clock_ms() < until_ms && !trial_over(t))
+        trial_poll(t, until_ms);
+}
+
+int
+scsi_run(struct trial *t, struct way *w, struct nexus_command *c)
+{
+    uint64_t until_ms = clock_ms() + TRIAL_COMMAND_MS;
+    unsigned tries = 0;
+    int err = way_open(t, w);
+
+    w->attentions = 0;
+    while (!err) {
+        struct sense_verdict v;
+
+        err = run_once(t, w, c, until_ms);
+        if (err)
+            break;
+        v = judge(c);
+        if (v.action == SENSE_DONE)
+            return 0;
+        if (v.action == SENSE_FAIL || v.action == SENSE_PATH)
+            return v.error;
+        if (v.action == SENSE_RETRY && ++tries > RETRIES)
+            return v.error;
+        if (v.action == SENSE_AGAIN) {
+            w->attention = c->code;
+            if (++w->attentions > ATTENTIONS)
+                return -EPROTO;
+        }
+        if (v.action == SENSE_LATER)
+            trial_pause(t, PAUSE_MS);
+        if (clock_ms() >= until_ms || trial_over(t))
+            return -ETIMEDOUT;
+    }
+    return err;
+}
+
+/* ---- data ---------------------------------------------------------------- */
+
+void
+scsi_prepare(const struct trial *t, struct nexus_command *c, unsigned flags,
+             uint64_t offset, void *data, uint32_t count)
+{
+    *c = (struct nexus_command){
+        .cdb = {flags & SCSI_WRITE ? WRITE_16 : READ_16,
+                flags & SCSI_FUA ? FUA : 0},
+        .cdb_len = 16,
+        .data = data,
+        .len = count,
+        .writes = flags & SCSI_WRITE,
+    };
+    put(&c->cdb[2], offset / t->block, 8);
+    put(&c->cdb[10], count / t->block, 4);
+}
+
+int
+scsi_data(struct trial *t, struct way *w, unsigned flags, uint64_t offset,
+          uint32_t count)
+{
+    struct nexus_command c;
+
+    int err;
+
+    scsi_prepare(t, &c, flags, offset, t->buf, count);
+    err = scsi_run(t, w, &c);
+    return !err && c.got < count ? -EIO : err;
+}
+
+int
+scsi_mark(struct trial *t, struct way *w, uint64_t offset, uint8_t byte)
+{
+    memset(t->buf, byte, t->block);
+    return scsi_data(t, w, SCSI_WRITE, offset, t->block);
+}
+
+int
+scsi_sees(struct trial *t, struct way *w, uint64_t offset, uint8_t byte)
+{
+    int err;
+
+    memset(t->buf, ~byte, t->block);
+    err = scsi_data(t, w, 0, offset, t->block);
+    return err ? err
+               : t->buf[0] == byte &&
+                     memcmp(t->buf, t->buf + 1, t->block - 1) == 0;
+}
+
+/* Several at once: an array may be slow, and need not be waited for in turn. */
+int
+scsi_chunks(struct trial *t, struct way *w, unsigned flags, const uint64_t *at,
+            size_t n, uint8_t *data)
+{
+    struct nexus_command c[SCSI_CHUNKS];
+    uint64_t until_ms = clock_ms() + TRIAL_COMMAND_MS;
+    int err = way_open(t, w);
+    bool open = !err;
+
+    for (size_t i = 0; i < n && !err; i++) {
+        scsi_prepare(t, &c[i], flags, at[i], data + i * TRIAL_CHUNK,
+                     TRIAL_CHUNK);
+        nexus_send(w->nexus, &c[i]);
+    }
+    while (open && clock_ms() < until_ms && !trial_over(t)) {
+        open = false;
+        for (size_t i = 0; i < n; i++)
+            open |= !c[i].done;
+        if (open)
+            trial_poll(t, until_ms);
+    }
+    if (open)
+        way_close(w);
+    for (size_t i = 0; i < n && !err; i++) /* "busy", a unit attention */
+        if (c[i].error || c[i].status || c[i].got < TRIAL_CHUNK)
+            err = open ? -ETIMEDOUT : scsi_run(t, w, &c[i]);
+    return err;
+}
+
+/* ---- who are you --------------------------------------------------------- */
+
+int
+scsi_inquire(struct trial *t, struct way *w, uint8_t page, uint8_t *buf,
+             uint8_t len)
+{
+    struct nexus_command c = {
+        .cdb = {INQUIRY, page != 0, page, 0, len},
+        .cdb_len = 6,
+        .data = buf,
+        .len = len,
+    };
+    int err;
+
+    memset(buf, 0, len);
+    err = scsi_run(t, w, &c);
+    return err ? err : (int)c.got;
+}
+
+int
+scsi_capacity(struct trial *t, struct way *w, uint64_t *size, uint32_t *block)
+{
+    uint8_t answer[CAPACITY_LEN] = {0};
+    struct nexus_command c = {
+        .cdb = {CAPACITY_16, 0x10, [13] = CAPACITY_LEN},
+        .cdb_len = 16,
+        .data = answer,
+        .len = CAPACITY_LEN,
+    };
+    int err = scsi_run(t, w, &c);
+    uint64_t last = get(&answer[0], 8);
+
+    *block = (uint32_t)get(&answer[8], 4);
+    if (err)
+        return err;
+    if (*block < 512 || *block > 4096 || (*block & (*block - 1)) ||
+        last >= INT64_MAX / *block)
+        return -EPROTO;
+    *size = (last + 1) * *block;
+    return 0;
+}
+
+/* ---- caches, and what writes without data ---------------------------------
+ */
+
+int
+scsi_flush(struct trial *t, struct way *w)
+{
+    struct nexus_command c = {.cdb = {SYNC_16}, .cdb_len = 16};
+    int err = scsi_run(t, w, &c);
+
+    if (err != -EOPNOTSUPP)
+        return err;
+    c = (struct nexus_command){.cdb = {SYNC_10}, .cdb_len = 10};
+    return scsi_run(t, w, &c);
+}
+
+int
+scsi_knows_fua(struct trial *t, struct way *w, bool *known)
+{
+    uint8_t header[4] = {0};
+    struct nexus_command c = {
+        .cdb = {MODE_SENSE_6, 0x08, 0x3F, 0, sizeof(header)},
+        .cdb_len = 6,
+        .data = header,
+        .len = sizeof(header),
+    };
+    int err = scsi_run(t, w, &c);
+
+    *known = !err && c.got > 2 && header[2] & 0x10;
+    return err;
+}
+
+int
+scsi_same(struct trial *t, struct way *w, uint64_t offset, uint8_t byte)
+{
+    struct nexus_command c;
+
+    memset(t->buf, byte, t->block);
+    scsi_prepare(t, &c, SCSI_WRITE, offset, t->buf, t->block);
+    c.cdb[0] = SAME_16;
+    return scsi_run(t, w, &c);
+}
+
+int
+scsi_unmap(struct trial *t, struct way *w, uint64_t offset)
+{
+    uint8_t list[24] = {[1] = sizeof(list) - 2, [3] = 16};
+    struct nexus_command c = {
+        .cdb = {UNMAP, [8] = sizeof(list)},
+        .cdb_len = 10,
+        .data = list,
+        .len = sizeof(list),
+        .writes = true,
+    };
+
+    put(&list[8], offset / t->block, 8);
+    put(&list[16], 1, 4);
+    return scsi_run(t, w, &c);
+}
+
+/* ---- reservations -------------------------------------------------------- */
+
+static int
+reserve_in(struct trial *t, struct way *w, uint8_t action, uint8_t *answer,
+           uint16_t max)
+{
+    struct nexus_command c = {
+        .cdb = {RESERVE_IN, action},
+        .cdb_len = 10,
+        .data = answer,
+        .len = max,
+    };
+    int err;
+
+    memset(answer, 0, max);
+    put(&c.cdb[7], max, 2);
+    err = scsi_run(t, w, &c);
+    return !err && c.got < KEYS_HEADER ? -EPROTO : err;
+}
+
+int
+pr_keys(struct trial *t, struct way *w, struct keys *k)
+{
+    uint8_t answer[KEYS_HEADER + 8 * TRIAL_KEYS];
+    int err = reserve_in(t, w, 0, answer, sizeof(answer));
+
+    k->generation = (uint32_t)get(answer, 4);
+    k->n = get(&answer[4], 4) / 8;
+    if (!err && k->n > TRIAL_KEYS)
+        err = -EOVERFLOW;
+    if (err)
+        k->n = 0;
+    for (size_t i = 0; i < k->n; i++)
+        k->keys[i] = get(&answer[KEYS_HEADER + 8 * i], 8);
+    return err;
+}
+
+bool
+pr_has(const struct keys *k, uint64_t key)
+{
+    for (size_t i = 0; i < k->n; i++)
+        if (k->keys[i] == key)
+            return true;
+    return false;
+}
+
+int
+pr_type(struct trial *t, struct way *w, unsigned *type)
+{
+    uint8_t answer[24];
+    int err = reserve_in(t, w, 1, answer, sizeof(answer));
+
+    *type = get(&answer[4], 4) >= 16 ? answer[21] & 0xFu : 0;
+    return err;
+}
+
+int
+pr_out(struct trial *t, struct way *w, uint8_t action, uint64_t key,
+       uint64_t other)
+{
+    uint8_t out[OUT_LEN] = {0};
+    struct nexus_command c = {
+        .cdb = {RESERVE_OUT, action, TYPE_REGISTRANTS, [8] = OUT_LEN},
+        .cdb_len = 10,
+        .data = out,
+        .len = OUT_LEN,
+        .writes = true,
+    };
+    bool registers = action == PR_REGISTER || action == PR_REGISTER_IGNORE;
+
+    put(&out[0], key, 8);
+    put(&out[8], other, 8);
+    out[20] = registers && !t->no_power; /* APTPL */
+    return scsi_run(t, w, &c);
+}
+
+int
+lun_reset(struct trial *t, struct way *w)
+{
+    struct nexus_command c = {.cdb_len = 0};
+
+    return scsi_run(t, w, &c);
+}

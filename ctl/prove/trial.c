@@ -1,0 +1,555 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A proof from start to end: is the LUN free, the rules, and cleaning up. */
+#include "ctl/prove/trial.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/iscsi_url.h"
+#include "lun/disk/kept.h"
+#include "lun/disk/quirk.h"
+#include "lun/keys/key.h"
+
+/* 16 bits magic, so that another proof knows what a killed one has left, and
+ * none of detour's own (lun/keys/key.h); 32 of chance; 16 to count. */
+#define MAGIC 0xDE71u
+
+#define AREA_CHUNKS (TRIAL_AREA / TRIAL_CHUNK)
+#define SAMPLES     64 /* chunks that are looked at behind the area */
+/* Where whoever begins to use a disk writes first. */
+#define HEAD_CHUNKS ((size_t)16)
+
+static const struct rule rules[] = {
+    {"paths", rule_paths, false},
+    {"identity", rule_identity, false},
+    {"size", rule_size, false},
+    {"same-data", rule_same_data, false},
+    {"flush", rule_flush, false},
+    {"fua", rule_fua, false},
+    {"latency", rule_latency, false},
+    {"key-each", rule_key_each, false},
+    {"reserve", rule_reserve, false},
+    {"power-loss", rule_power_loss, false},
+    {"registered", rule_registered, false},
+    {"keys-everywhere", rule_keys_everywhere, true},
+    {"generation", rule_generation, true},
+    {"strangers", rule_strangers, true},
+    {"strangers-trim", rule_strangers_zero, true},
+    {"cut-off", rule_cut_off, true},
+    {"holder-cut-off", rule_reservation_stays, true},
+    {"cut-off-harmless", rule_fenced_fences, true},
+    {"late-preempt", rule_late_preempt, true},
+    {"attention", rule_attention, true},
+    {"path-returns", rule_return, true},
+    {"abort-holder", rule_abort_holder, true},
+    {"abort-other", rule_abort_other, true},
+    {"reset", rule_reset, true},
+    {"reset-keys", rule_reset_keys, true},
+    {"reset-told", rule_reset_told, true},
+    {"detour", rule_detour, true},
+};
+
+/* ---- saying -------------------------------------------------------------- */
+
+static const char *running; /* the rule */
+
+static void
+tell(const struct trial *t, const struct prove_finding *f)
+{
+    t->opt->found(t->opt->opaque, f);
+}
+
+void
+trial_say(struct trial *t, enum prove_outcome outcome, struct advice a,
+          const char *fmt, ...)
+{
+    struct prove_finding f = {.rule = running,
+                              .outcome = outcome,
+                              .detour = a.detour,
+                              .array = a.array,
+                              .partial_abort = t->partial_abort};
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(f.text, sizeof(f.text), fmt, ap);
+    va_end(ap);
+    tell(t, &f);
+}
+
+void
+trial_error(struct trial *t, const char *what, int err)
+{
+    struct advice none = {NULL, NULL};
+    enum prove_outcome outcome = t->stopped ? PROVE_SKIP : PROVE_FAIL;
+
+    if (err == -ETIMEDOUT)
+        trial_say(t, outcome, none, "%s: no answer", what);
+    else if (err == -ENOLINK)
+        trial_say(t, outcome, none, "%s: the path is lost", what);
+    else if (err == -EBADE)
+        trial_say(t, outcome, none, "%s: reservation conflict", what);
+    else if (err == -EPROTO)
+        trial_say(t, outcome, none, "%s: an answer that makes no sense", what);
+    else
+        trial_say(t, outcome, none, "%s: %s", what, strerror(-err));
+}
+
+/* ---- keys ---------------------------------------------------------------- */
+
+static uint64_t
+new_key(struct trial *t)
+{
+    if (t->last_key == 0) {
+        uint32_t chance = 1;
+
+        (void)!getrandom(&chance, sizeof(chance), GRND_NONBLOCK);
+        t->last_key = (uint64_t)MAGIC << 48 | (uint64_t)chance << 16;
+    }
+    return ++t->last_key;
+}
+
+static bool
+is_ours(uint64_t key)
+{
+    return key >> 48 == MAGIC;
+}
+
+/* Of the hosts that rule_detour makes up; a cluster may have such numbers. */
+static bool
+is_made_up(uint64_t raw)
+{
+    struct key key;
+
+    return key_unpack(raw, &key) && key.cluster == TRIAL_CLUSTER &&
+           (key.host == TRIAL_HOST_A || key.host == TRIAL_HOST_B);
+}
+
+/* Somebody else uses the LUN: then nothing more is done to it. */
+static int
+look_for_others(struct trial *t, struct way *w, struct keys *k)
+{
+    int err = pr_keys(t, w, k);
+    bool ours = false;
+
+    for (size_t i = 0; !err && i < k->n; i++)
+        ours |= is_ours(k->keys[i]);
+    for (size_t i = 0; !err && i < k->n; i++)
+        if (!is_ours(k->keys[i]) && !(ours && is_made_up(k->keys[i])))
+            t->foreign = k->keys[i];
+    return err ? err : t->foreign ? -EEXIST : 0;
+}
+
+int
+trial_register(struct trial *t, struct way *w)
+{
+    uint64_t key = new_key(t);
+    int err;
+
+    t->touched = true;
+    err = pr_out(t, w, PR_REGISTER_IGNORE, 0, key);
+    if (err == -EINVAL && !t->no_power) { /* as lun/iscsi/iscsi_reserve.c does */
+        t->no_power = true;
+        err = pr_out(t, w, PR_REGISTER_IGNORE, 0, key);
+    }
+    w->key = err ? 0 : key;
+    return err;
+}
+
+/* Through a nexus that has a key now, whatever it had. */
+static int
+clear(struct trial *t, struct way *w)
+{
+    struct keys k;
+    int err = look_for_others(t, w, &k);
+    unsigned type = 0;
+
+    if (!err)
+        err = pr_type(t, w, &type);
+    if (err || (k.n == 0 && type == 0))
+        return err;
+    err = trial_register(t, w);
+    if (!err)
+        err = pr_out(t, w, PR_CLEAR, w->key, 0);
+    w->key = 0;
+    return err;
+}
+
+int
+trial_begin(struct trial *t, struct way *holder)
+{
+    const char *what = "taking all keys off the LUN";
+    struct keys k;
+    int err = clear(t, &t->b);
+
+    if (!err) {
+        what = "REGISTER";
+        err = trial_register(t, &t->a);
+    }
+    if (!err)
+        err = trial_register(t, &t->b);
+    if (!err)
+        err = pr_keys(t, &t->b, &k);
+    t->one_key = !err && !pr_has(&k, t->a.key) && pr_has(&k, t->b.key);
+    if (t->one_key)
+        t->a.key = t->b.key;
+    if (!err) {
+        what = "RESERVE";
+        err = pr_out(t, holder, PR_RESERVE, holder->key, 0);
+    }
+    if (err)
+        trial_error(t, what, err);
+    return err;
+}
+
+/* ---- is it free? --------------------------------------------------------- */
+
+static bool
+is_empty(const struct trial *t, size_t chunks)
+{
+    return t->buf[0] == 0 &&
+           memcmp(t->buf, t->buf + 1, chunks * TRIAL_CHUNK - 1) == 0;
+}
+
+/* All that will be written to, and samples of the rest, the end among them: a
+ * number that tells them from others, and whether there is anything. */
+static int
+look_at_data(struct trial *t, struct way *w, uint64_t *sum, bool *empty)
+{
+    uint64_t rest = t->array.size - TRIAL_CHUNK - TRIAL_AREA;
+    int err = 0;
+
+    *sum = 0;
+    *empty = true;
+    for (size_t i = 0; !err && i <= AREA_CHUNKS + SAMPLES;) {
+        uint64_t at[SCSI_CHUNKS];
+        size_t n = 0;
+
+        for (; n < SCSI_CHUNKS && i <= AREA_CHUNKS + SAMPLES; i++, n++)
+            at[n] = (i < AREA_CHUNKS
+                         ? i * TRIAL_CHUNK
+                         : TRIAL_AREA + rest / SAMPLES * (i - AREA_CHUNKS)) &
+                    ~(uint64_t)4095;
+        err = scsi_chunks(t, w, 0, at, n, t->buf);
+        *empty &= is_empty(t, n);
+        for (size_t k = 0; k < n * TRIAL_CHUNK; k++) /* FNV-1a */
+            *sum = (*sum ^ t->buf[k]) * UINT64_C(0x100000001b3);
+    }
+    return err;
+}
+
+static int
+cannot_read(int err, char why[PROVE_TEXT])
+{
+    if (err == -EOPNOTSUPP)
+        snprintf(why, PROVE_TEXT,
+                 "it knows no persistent reservations: only "
+                 "fence = drain is possible");
+    else if (err)
+        snprintf(why, PROVE_TEXT, "cannot read it: %s", strerror(-err));
+    return err;
+}
+
+/* data: what is on it, as one number. */
+static int
+refuse_used(struct trial *t, struct way *w, uint64_t *data,
+            char why[PROVE_TEXT])
+{
+    struct keys k;
+    int err = look_for_others(t, w, &k);
+    unsigned type = 0;
+    bool empty = false;
+
+    if (err == -EEXIST) {
+        snprintf(why, PROVE_TEXT,
+                 "the key %016" PRIx64 " is on it: who set it uses the LUN",
+                 t->foreign);
+        return err;
+    }
+    if (!err && k.n == 0)
+        err = pr_type(t, w, &type);
+    if (type != 0) {
+        snprintf(why, PROVE_TEXT, "somebody has reserved it");
+        return -EEXIST;
+    }
+    if (!err)
+        err = look_at_data(t, w, data, &empty);
+    /* with keys: a proof was killed, and the data are its own, too */
+    if (err || empty || k.n > 0 || t->opt->overwrite)
+        return cannot_read(err, why);
+    snprintf(why, PROVE_TEXT,
+             "it holds data; --overwrite if all of them may go");
+    return -ENOTEMPTY;
+}
+
+/* Does w lead to the LUN that is free, and has those data?  By mistake it may
+ * be another one, of the same identity even, which somebody uses. */
+static int
+refuse_other(struct trial *t, struct way *w, uint64_t data,
+             char why[PROVE_TEXT])
+{
+    char id[LUN_ID_MAX] = "";
+    uint64_t its = 0;
+    int err = trial_identify(t, w, id);
+
+    if (err != -ENOLINK && err != -ETIMEDOUT)
+        err = refuse_used(t, w, &its, why);
+    if (err && err != -EEXIST && err != -ENOTEMPTY)
+        return cannot_read(err, why);
+    if (!err && its == data && strcmp(id, t->array.id) == 0)
+        return 0;
+    snprintf(why, PROVE_TEXT,
+             "%s leads to another LUN than the other paths, or somebody writes "
+             "to it: map the same volume to each port",
+             t->names[w->path]);
+    return -EEXIST;
+}
+
+/* Nothing is sent over a path of which it is not known where it leads. */
+static int
+refuse_any(struct trial *t, struct way *first, char why[PROVE_TEXT])
+{
+    uint64_t data = 0;
+    int err = refuse_used(t, first, &data, why);
+
+    for (size_t i = 0; !err && i < t->array.paths; i++) {
+        struct way *w = &t->paths[i];
+
+        if (w == first)
+            continue;
+        if (w->nexus)
+            err = refuse_other(t, w, data, why);
+        w->shut = err || !w->nexus;
+        if (!err || err == -EEXIST)
+            continue;
+        way_close(w);
+        snprintf(w->why, sizeof(w->why), "%.190s", why);
+        err = 0;
+    }
+    return err;
+}
+
+/* Has somebody begun to use it, without a key of his own?  Then there is a
+ * label, or a file system's first blocks; ours are all of one byte each. */
+static bool
+look_for_newcomer(struct trial *t, struct way *w)
+{
+    uint64_t at[HEAD_CHUNKS];
+    int err;
+
+    for (size_t i = 0; i < HEAD_CHUNKS; i++)
+        at[i] = i * TRIAL_CHUNK;
+    err = scsi_chunks(t, w, 0, at, HEAD_CHUNKS, t->buf);
+    if (err == -ETIMEDOUT && !trial_over(t))
+        t->silences++;
+    for (size_t i = 0; !err && i < HEAD_CHUNKS * TRIAL_CHUNK; i += 512)
+        t->newcomer |= memcmp(&t->buf[i], &t->buf[i + 1], 511) != 0;
+    return t->newcomer;
+}
+
+/* ---- beginning and ending ------------------------------------------------ */
+
+/* Over the first path that answers, which is returned. */
+static struct way *
+meet(struct trial *t, char why[PROVE_TEXT])
+{
+    struct way *found = NULL;
+
+    for (size_t i = 0; i < t->array.paths && !trial_over(t); i++) {
+        struct way *w = &t->paths[i];
+        int n, err;
+
+        if (way_open(t, w) < 0 || found)
+            continue;
+        n = scsi_inquire(t, w, 0, t->inquiry, sizeof(t->inquiry));
+        if (n < 36 || scsi_capacity(t, w, &t->array.size, &t->block) != 0)
+            continue;
+        t->inquiry_len = (size_t)n;
+        /* that it has no identity is an answer, and told by a rule */
+        err = trial_identify(t, w, t->array.id);
+        if (err != -ENOLINK && err != -ETIMEDOUT)
+            found = w;
+    }
+    if (!found) {
+        snprintf(why, PROVE_TEXT, "%s: %s", t->names[0],
+                 t->paths[0].why[0] ? t->paths[0].why : "it does not answer");
+        return NULL;
+    }
+    t->array.names = kept_names(t->inquiry, t->inquiry_len);
+    return found;
+}
+
+static int
+wipe(struct trial *t, struct way *w)
+{
+    int err = 0;
+
+    memset(t->buf, 0, (size_t)SCSI_CHUNKS * TRIAL_CHUNK);
+    for (size_t i = 0; !err && i < AREA_CHUNKS;) {
+        uint64_t at[SCSI_CHUNKS];
+        size_t n = 0;
+
+        for (; n < SCSI_CHUNKS && i < AREA_CHUNKS; i++, n++)
+            at[n] = i * TRIAL_CHUNK;
+        err = scsi_chunks(t, w, SCSI_WRITE, at, n, t->buf);
+    }
+    return err;
+}
+
+/* It stays reserved until the data are gone: a newcomer's would go as well. */
+static int
+clean_over(struct trial *t, struct way *w)
+{
+    struct keys k;
+    int err = look_for_others(t, w, &k);
+    int left = 0;
+
+    if (err)
+        return err;
+    if (k.n > 0)
+        (void)trial_register(t, w);
+    if (!look_for_newcomer(t, w))
+        left = wipe(t, w);
+    err = clear(t, w);
+    return !err && left ? wipe(t, w) : err;
+}
+
+int
+trial_clean(struct trial *t, char why[PROVE_TEXT])
+{
+    int err = -ENOLINK;
+
+    if (!t->touched || t->foreign)
+        return 0;
+    way_close(&t->a); /* what it had under way goes with it */
+    for (size_t i = 0; err && i < t->array.paths && !trial_over(t); i++)
+        err = clean_over(t, &t->paths[i]);
+    if (!err && t->newcomer) {
+        snprintf(why, PROVE_TEXT,
+                 "somebody has begun to use it: have him format it anew, since "
+                 "data of this proof are in its first %u MiB",
+                 (unsigned)(TRIAL_AREA >> 20) + 1);
+        return -EEXIST;
+    }
+    if (err == -ETIMEDOUT || err == -ENOLINK)
+        snprintf(why, PROVE_TEXT,
+                 "it does not answer: keys, a reservation and data of this "
+                 "proof may be on it; prove it again to have them taken off");
+    else if (err)
+        snprintf(why, PROVE_TEXT, "cannot be cleaned up: %s", strerror(-err));
+    return err;
+}
+
+static void
+run_rules(struct trial *t, struct way *w)
+{
+    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+        if (trial_over(t) || t->foreign || look_for_newcomer(t, w))
+            break;
+        running = rules[i].name;
+        if (!rules[i].two_keys || !t->one_key)
+            rules[i].run(t);
+        else
+            trial_say(t, PROVE_SKIP, (struct advice){NULL, NULL},
+                      "not tried: it takes two hosts, each with its key");
+    }
+}
+
+static enum prove_end
+judge_end(const struct trial *t, char why[PROVE_TEXT])
+{
+    if (t->foreign)
+        snprintf(why, PROVE_TEXT,
+                 "somebody else has registered meanwhile, with the key "
+                 "%016" PRIx64 ": nothing more was done",
+                 t->foreign);
+    else if (t->stopped)
+        snprintf(why, PROVE_TEXT, "stopped");
+    else if (t->silences >= TRIAL_SILENCES)
+        snprintf(why, PROVE_TEXT, "it has left %u commands without an answer",
+                 t->silences);
+    else if (t->alone)
+        snprintf(why, PROVE_TEXT, "what takes two hosts was not tried");
+    else
+        snprintf(why, PROVE_TEXT, "it is too slow: the time is over");
+    return PROVE_STOPPED;
+}
+
+static enum prove_end
+run(struct trial *t, char why[PROVE_TEXT])
+{
+    struct way *w = meet(t, why);
+    enum prove_end end = PROVE_DONE;
+    int err;
+
+    if (!w)
+        return t->stopped ? judge_end(t, why) : PROVE_REFUSED;
+    t->opt->met(t->opt->opaque, &t->array);
+    if (t->array.size < TRIAL_AREA + TRIAL_CHUNK) {
+        snprintf(why, PROVE_TEXT, "it is too small: 32 MiB are needed");
+        return PROVE_REFUSED;
+    }
+    /* Our keys could not be taken off it again. */
+    if (iscsi_url_is(t->opt->lun.device) &&
+        quirk_is_lio(t->array.names.vendor, t->array.id)) {
+        snprintf(why, PROVE_TEXT, QUIRK_LIO_UNFIT ": " QUIRK_LIO_ADVICE);
+        return PROVE_REFUSED;
+    }
+    if (refuse_any(t, w, why) < 0)
+        return t->stopped ? judge_end(t, why) : PROVE_REFUSED;
+    t->touched = true;
+    (void)clear(t, w); /* what is wrong with keys is told by a rule */
+    err = t->opt->overwrite ? wipe(t, w) : 0;
+    if (err) {
+        snprintf(why, PROVE_TEXT, "cannot write to it: %s", strerror(-err));
+        return t->stopped ? judge_end(t, why) : PROVE_REFUSED;
+    }
+    run_rules(t, w);
+    if (trial_over(t) || t->foreign || t->alone)
+        end = judge_end(t, why);
+    t->cleaning = true; /* it has its own time */
+    t->stopped = false;
+    t->silences = 0;
+    t->end_ms = clock_ms() + TRIAL_CLEAN_MS;
+    return trial_clean(t, why) ? PROVE_LEFT : end;
+}
+
+enum prove_end
+prove_run(const struct prove_options *opt, char why[PROVE_TEXT])
+{
+    struct trial *t = calloc(1, sizeof(*t));
+    enum prove_end end = PROVE_REFUSED;
+    int n = -ENOMEM;
+    int claim = -1;
+
+    snprintf(why, PROVE_TEXT, "out of memory");
+    if (t)
+        t->buf = malloc((size_t)SCSI_CHUNKS * TRIAL_CHUNK);
+    if (t && t->buf)
+        n = nexus_paths(opt->lun.device, t->names, &claim, why);
+    if (n > 0) {
+        t->opt = opt;
+        t->array.paths = (size_t)n;
+        for (size_t i = 0; i < t->array.paths; i++)
+            t->paths[i].path = i;
+        t->b.path = 1 % t->array.paths;
+        t->end_ms = clock_ms() + TRIAL_RULES_MS;
+        end = run(t, why);
+        way_close(&t->a);
+        way_close(&t->b);
+        for (size_t i = 0; i < t->array.paths; i++)
+            way_close(&t->paths[i]);
+    }
+    if (claim >= 0)
+        close(claim);
+    if (t)
+        free(t->buf);
+    free(t);
+    return end;
+}

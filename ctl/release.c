@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* May a LUN be given back? */
+#include "ctl/release.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "ctl/ctl_print.h"
+#include "health/judge/fields.h"
+#include "health/paths/report.h"
+#include "lun/keys/key.h"
+
+#define SILENT_ADVICE                                                          \
+    "start detour-health there; or power the host off and name it behind the " \
+    "LUN"
+#define BLIND_ADVICE "let it read that folder"
+#define LEFT_ADVICE                                                            \
+    "bring its paths back; or power the host off and name it behind the LUN"
+#define USES_ADVICE                                                            \
+    "end it there, and keep it from being started again: systemctl disable "   \
+    "--now"
+
+static int __attribute__((format(printf, 4, 5)))
+add_user(json_t *users, const char *host, const char *advice, const char *fmt,
+         ...)
+{
+    char text[400];
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(text, sizeof text, fmt, ap);
+    va_end(ap);
+    return json_array_append_new(
+        users, json_pack("{s:s, s:o, s:s}", "host", host, "reason",
+                         report_text(text), "advice", advice));
+}
+
+/* Of one that does not answer only the name is known. */
+static bool
+may_use(const json_t *process, const char *lun)
+{
+    const char *name = field_text(process, "name");
+
+    if (json_is_true(json_object_get(process, "answers")))
+        return ctl_serves(json_object_get(process, "answer"), lun, NULL);
+    return strcmp(name, "proxy") == 0 ||
+           (strncmp(name, "plugin-", 7) == 0 &&
+            strncmp(name + 7, lun, strlen(lun)) == 0);
+}
+
+/* Of what a host's detour-health has seen itself, and not well; lun NULL: of
+ * the host.  NULL: nothing. */
+static const char *
+complaint(const json_t *status, const char *aspect, const char *lun)
+{
+    const json_t *check;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "checks"), i, check) {
+        if (field_is(check, "aspect", aspect) &&
+            !field_is(check, "status", "pass") &&
+            (!lun || (field_is(check, "lun", lun) &&
+                      field_is(check, "source", "detour-health"))))
+            return field_text(check, "reason");
+    }
+    return NULL;
+}
+
+static int
+judge_host(json_t *users, const char *host, const char *lun, const json_t *word,
+           bool off)
+{
+    const json_t *status = json_object_get(word, "answer");
+    const char *blind = complaint(status, "sockets", NULL);
+    const char *left = complaint(status, "orphans", lun);
+    const json_t *process;
+    size_t i;
+
+    if (!json_is_true(json_object_get(word, "answers")))
+        return off ? 0
+                   : add_user(users, host, SILENT_ADVICE,
+                              "its detour-health does not answer%s%s",
+                              field_has(word, "error") ? ": " : "",
+                              field_text(word, "error"));
+    if (blind && add_user(users, host, BLIND_ADVICE,
+                          "its detour-health does not see what runs there: %s",
+                          blind) < 0)
+        return -1;
+    if (left && add_user(users, host, LEFT_ADVICE, "%s", left) < 0)
+        return -1;
+    json_array_foreach(json_object_get(status, "processes"), i, process) {
+        if (may_use(process, lun) &&
+            add_user(users, host, USES_ADVICE, "%s runs there%s",
+                     field_text(process, "name"),
+                     json_is_true(json_object_get(process, "answers"))
+                         ? ""
+                         : ", or was killed") < 0)
+            return -1;
+    }
+    return 0;
+}
+
+json_t *
+release_users(const struct config *c, const struct config_lun *l,
+              const json_t *cluster, const bool *off)
+{
+    const json_t *hosts = json_object_get(cluster, "hosts");
+    json_t *users = json_array();
+
+    for (size_t i = 0; users && i < c->nhosts; i++) {
+        const struct config_host *h = &c->hosts[i];
+
+        if (h == c->self || !config_lun_has(l, h))
+            continue;
+        if (judge_host(users, h->name, l->name,
+                       field_find(hosts, "host", h->name), off[i]) < 0) {
+            json_decref(users);
+            users = NULL;
+        }
+    }
+    return users;
+}
+
+/* ---- keys ---------------------------------------------------------------- */
+
+uint64_t
+release_foreign(const struct lun_keys *k, unsigned cluster_number)
+{
+    for (size_t i = 0; i < k->n; i++) {
+        struct key key;
+
+        if (!key_unpack(k->keys[i], &key) || key.cluster != cluster_number)
+            return k->keys[i];
+    }
+    return 0;
+}
+
+unsigned
+release_next_host(const struct lun_keys *k, unsigned after)
+{
+    unsigned next = 0;
+
+    for (size_t i = 0; i < k->n; i++) {
+        struct key key;
+
+        if (key_unpack(k->keys[i], &key) && key.host > after &&
+            (next == 0 || key.host < next))
+            next = key.host;
+    }
+    return next;
+}
