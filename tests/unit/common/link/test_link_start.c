@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Commands that nobody waits for: each is answered once, however it ends, and
+ * beside others that are waited for. */
+#include "common/link/link_impl.h"
+#include "tests/unit/common/link/link_fixture.h"
+
+#define CALLS 64
+
+static struct {
+    struct link_call call;
+    atomic_uint answers;
+    int error;
+    bool sent;
+    char data[512];
+} calls[CALLS];
+
+static void
+done(struct link_call *c, int error, bool sent)
+{
+    size_t i = (size_t)((char *)c - (char *)calls) / sizeof *calls;
+
+    calls[i].error = error;
+    calls[i].sent = sent;
+    atomic_fetch_add(&calls[i].answers, 1);
+}
+
+static void
+start(struct link *k, size_t i, enum link_op op)
+{
+    atomic_store(&calls[i].answers, 0);
+    calls[i].call = (struct link_call){
+        .command = {.op = op,
+                    .offset = i * 512,
+                    .count = op == LINK_FLUSH ? 0 : 512,
+                    .data = op == LINK_FLUSH ? NULL : calls[i].data},
+        .done = done};
+    link_start(k, &calls[i].call);
+}
+
+static void
+start_all(struct link *k, enum link_op op)
+{
+    for (size_t i = 0; i < CALLS; i++)
+        start(k, i, op);
+}
+
+static void
+expect_all(int error, bool sent)
+{
+    for (size_t i = 0; i < CALLS; i++) {
+        eventually(atomic_load(&calls[i].answers) > 0);
+        assert_int_equal(calls[i].answers, 1);
+        assert_int_equal(calls[i].error, error);
+        assert_int_equal(calls[i].sent, sent);
+    }
+}
+
+static void
+test_link_start_carries_data(void **state)
+{
+    struct fixture *f = *state;
+
+    f->link = live_link(&f->opt);
+    for (size_t i = 0; i < CALLS; i++)
+        memset(calls[i].data, (int)i + 1, sizeof calls[i].data);
+    start_all(f->link, LINK_WRITE);
+    expect_all(0, true);
+    memset(calls[5].data, 0, sizeof calls[5].data);
+    start_all(f->link, LINK_READ);
+    expect_all(0, true);
+    for (size_t i = 0; i < CALLS; i++)
+        assert_int_equal(calls[i].data[511], i + 1);
+    assert_int_equal(f->link->unanswered, 0);
+    assert_int_equal(link_oldest_ms(f->link), 0);
+}
+
+static void
+test_link_start_before_live_is_not_sent(void **state)
+{
+    struct fixture *f = *state;
+
+    f->link = link_create(&f->opt);
+    start_all(f->link, LINK_FLUSH);
+    expect_all(-ENOTCONN, false);
+}
+
+static void
+test_link_start_ends_with_the_connection(void **state)
+{
+    struct fixture *f = *state;
+
+    f->peer->on_command = PEER_SILENT;
+    for (int how = 0; how < 3; how++) {
+        f->link = live_link(&f->opt);
+        start_all(f->link, LINK_WRITE);
+        if (how == 0)
+            link_break(f->link);
+        if (how == 1)
+            shutdown(f->peer->fd, SHUT_RDWR);
+        if (how == 2)
+            destroy_in_time(f);
+        expect_all(-ENOTCONN, true);
+        link_destroy(f->link);
+        f->link = NULL;
+    }
+}
+
+static void *
+run_until_broken(void *opaque)
+{
+    struct job *j = opaque;
+    char block[512];
+
+    do {
+        struct link_command c = {
+            .op = LINK_READ, .count = sizeof block, .data = block};
+
+        j->result = link_run(j->link, &c, &j->sent);
+    } while (j->result == 0);
+    return NULL;
+}
+
+/* The lead changes hands between their threads and the link's, and ends there
+ * when they go. */
+static void
+test_link_start_beside_those_who_wait(void **state)
+{
+    struct fixture *f = *state;
+
+    for (int round = 0; round < 20; round++) {
+        struct job j[2];
+
+        f->link = live_link(&f->opt);
+        for (int i = 0; i < 2; i++) {
+            j[i].link = f->link;
+            pthread_create(&j[i].thread, NULL, run_until_broken, &j[i]);
+        }
+        for (int i = 0; i < 10; i++) {
+            start_all(f->link, i % 2 ? LINK_READ : LINK_FLUSH);
+            expect_all(0, true);
+        }
+        start_all(f->link, LINK_READ);
+        link_break(f->link);
+        for (int i = 0; i < 2; i++) {
+            pthread_join(j[i].thread, NULL);
+            assert_int_equal(j[i].result, -ENOTCONN);
+        }
+        for (size_t i = 0; i < CALLS; i++)
+            eventually(atomic_load(&calls[i].answers) == 1);
+        link_destroy(f->link);
+        f->link = NULL;
+    }
+}
+
+int
+main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_link_start_carries_data, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_link_start_before_live_is_not_sent,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_link_start_ends_with_the_connection, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_link_start_beside_those_who_wait,
+                                        setup, teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

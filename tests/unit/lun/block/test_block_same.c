@@ -1,0 +1,332 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A kernel device that may be another volume, or is one.
+ *
+ * The device is a file that is said to be map dm-3 of the disks sdb, 3:0:0:1,
+ * and sdc, 4:0:0:1; who they are is a variable. */
+#include "tests/unit/lun/disk/fake_sysfs.h"
+#include "tests/unit/lun/disk/fake_uevents.h"
+
+#include <stdatomic.h>
+
+#include "lun/disk/device.h"
+#include "lun/disk/identity.h"
+
+#define MIB   (1u << 20)
+#define OURS  "naa.60000000000000000000000000000001"
+#define OTHER "naa.60000000000000000000000000000002"
+
+static struct {
+    pthread_mutex_t lock;
+    /* guarded by lock */
+    const char *id[2]; /* of sdb, of sdc; NULL: no answer; "": no LUN there */
+    unsigned asked[2];
+} disks = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+static atomic_bool gone; /* once */
+
+struct device *__real_device_open(const char *path, bool readonly,
+                                  unsigned host);
+struct device *__wrap_device_open(const char *path, bool readonly,
+                                  unsigned host);
+int __wrap_device_refresh(struct device *d, const char *path, bool *grown);
+int __real_open(const char *path, int flags, ...);
+int __wrap_open(const char *path, int flags, ...);
+int __wrap_identity_of_disk(int fd, char id[LUN_ID_MAX]);
+
+struct device *
+__wrap_device_open(const char *path, bool readonly, unsigned host)
+{
+    struct device *d = __real_device_open(path, readonly, host);
+
+    assert_non_null(d);
+    d->file = false;
+    d->multipath = true;
+    strcpy(d->name, "dm-3");
+    return d;
+}
+
+int
+__wrap_device_refresh(struct device *d, const char *path, bool *grown)
+{
+    (void)d;
+    (void)path;
+    *grown = false;
+    return atomic_exchange(&gone, false) ? -ENODEV : 0;
+}
+
+int
+__wrap_open(const char *path, int flags, ...)
+{
+    if (strcmp(path, "/dev/sdb") == 0)
+        path = fixture_path("sdb");
+    else if (strcmp(path, "/dev/sdc") == 0)
+        path = fixture_path("sdc");
+    return __real_open(path, flags, 0600);
+}
+
+int
+__wrap_identity_of_disk(int fd, char id[LUN_ID_MAX])
+{
+    char link[64], path[256] = "";
+    const char *told;
+    unsigned which;
+
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    assert_true(readlink(link, path, sizeof path - 1) > 0);
+    which = path[strlen(path) - 1] == 'c';
+    pthread_mutex_lock(&disks.lock);
+    disks.asked[which]++;
+    told = disks.id[which];
+    pthread_mutex_unlock(&disks.lock);
+    if (!told)
+        return -ENOLINK;
+    if (!*told)
+        return -EOPNOTSUPP;
+    strcpy(id, told);
+    return 0;
+}
+
+static void
+set_id(unsigned which, const char *id)
+{
+    pthread_mutex_lock(&disks.lock);
+    disks.id[which] = id;
+    pthread_mutex_unlock(&disks.lock);
+}
+
+static unsigned
+asked(unsigned which)
+{
+    unsigned n;
+
+    pthread_mutex_lock(&disks.lock);
+    n = disks.asked[which];
+    pthread_mutex_unlock(&disks.lock);
+    return n;
+}
+
+/* What the kernel read when it found the disk: VPD page 83h. */
+static void
+put_page(const char *disk)
+{
+    static const uint8_t page[24] = {0,    0x83, 0, 20, 1, 3, 0, 16,
+                                     0x60, 0,    0, 0,  0, 0, 0, 0,
+                                     0,    0,    0, 0,  0, 0, 0, 1};
+    char path[256];
+    FILE *f;
+
+    snprintf(path, sizeof path, "%s/class/block/%s/device/vpd_pg83", sysfs_root,
+             disk);
+    f = fopen(path, "we");
+    assert_non_null(f);
+    assert_int_equal(fwrite(page, 1, sizeof page, f), sizeof page);
+    assert_int_equal(fclose(f), 0);
+}
+
+static struct lun *l;
+static struct lun_queue *q;
+
+static int
+setup(void **state)
+{
+    struct lun_options opt;
+
+    if (fixture_setup(state) != 0)
+        return -1;
+    fake_sysfs_use();
+    fake_sysfs_path("dm-3", "sdb", "8:16", "running");
+    fake_sysfs_path("dm-3", "sdc", "8:32", "running");
+    fake_sysfs_put("class/block/sdb/device/scsi_device/3:0:0:1/x", "");
+    fake_sysfs_put("class/block/sdc/device/scsi_device/4:0:0:1/x", "");
+    put_page("sdb");
+    put_page("sdc");
+    fixture_file("sdb", MIB);
+    fixture_file("sdc", MIB);
+    disks.asked[0] = disks.asked[1] = 0;
+    disks.id[0] = disks.id[1] = OURS;
+    fake_uevents_start();
+    opt = fixture_options(fixture_file("disk", MIB));
+    opt.multipathd = "nobody-listens-here";
+    l = fixture_lun(&opt);
+    q = lun_queue_create(l);
+    assert_non_null(q);
+    return 0;
+}
+
+static int
+teardown(void **state)
+{
+    lun_queue_destroy(q);
+    lun_destroy(l, soon());
+    close(heard.fd);
+    return fixture_teardown(state);
+}
+
+static int
+write_block(void)
+{
+    return carry_out(q, LUN_WRITE, 0, 4096, 'x');
+}
+
+/* The first byte of the volume. */
+static int
+content(void)
+{
+    int fd = open(fixture_path("disk"), O_RDONLY | O_CLOEXEC), got;
+    char c = 0;
+
+    got = (int)read(fd, &c, 1);
+    close(fd);
+    return got == 1 ? c : -1;
+}
+
+/* ---- tests ------------------------------------------------------- */
+
+static void
+test_reset_of_the_same_volume_is_no_trouble(void **state)
+{
+    (void)state;
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) == 1);
+    assert_int_equal(write_block(), 0);
+    assert_int_equal(content(), 'x');
+    assert_int_equal(asked(1), 0);
+    assert_true(status_of(l).known);
+}
+
+static void
+test_nothing_is_sent_until_the_disk_has_said_who_it_is(void **state)
+{
+    struct lun_io *io = request(q, LUN_WRITE, 0, 4096, 'x'), *done;
+
+    (void)state;
+    set_id(0, NULL);
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) > 0);
+    lun_submit(q, io);
+    assert_int_equal(lun_reap(q, &done, 1, clock_ms() + 300), 0);
+    assert_int_equal(content(), 0);
+    set_id(0, OURS);
+    assert_int_equal(lun_reap(q, &done, 1, soon()), 1);
+    assert_int_equal(done->error, 0);
+    assert_int_equal(content(), 'x');
+    lun_io_put(done);
+}
+
+static void
+test_another_volume_is_not_used_until_the_lun_is_back(void **state)
+{
+    (void)state;
+    set_id(0, OTHER);
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(status_of(l).wrong_id);
+    assert_int_equal(write_block(), -ESTALE);
+    assert_int_equal(lun_register(l, soon()), -ESTALE);
+    assert_int_equal(content(), 0);
+    set_id(0, OURS);
+    eventually(!status_of(l).wrong_id);
+    assert_int_equal(write_block(), 0);
+    assert_int_equal(content(), 'x');
+}
+
+/* One disk is told about, but all that the target has may have changed. */
+static void
+test_new_mapping_concerns_all_of_a_target(void **state)
+{
+    (void)state;
+    set_id(1, OTHER);
+    tell(UEVENT_VOLUME, "5:0:0:", "");
+    tell(UEVENT_VOLUME, "4:0:0:11", "");
+    tell(UEVENT_VOLUME, "4:0:0:", "");
+    eventually(status_of(l).wrong_id);
+    assert_int_equal(asked(0), 0);
+}
+
+/* multipathd takes the disk out, and the map has the LUN alone again. */
+static void
+test_disk_that_is_taken_away_is_no_trouble_any_more(void **state)
+{
+    (void)state;
+    set_id(1, OTHER);
+    tell(UEVENT_VOLUME, "4:0:0:1", "");
+    eventually(status_of(l).wrong_id);
+    fake_sysfs_remove("class/block/dm-3/slaves/sdc");
+    eventually(!status_of(l).wrong_id);
+    assert_int_equal(write_block(), 0);
+}
+
+/* The other disk still has it. */
+static void
+test_disk_without_a_lun_is_no_other_volume(void **state)
+{
+    (void)state;
+    set_id(0, "");
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) > 0);
+    assert_int_equal(write_block(), 0);
+    set_id(0, OTHER);
+    eventually(status_of(l).wrong_id);
+}
+
+/* The map goes while its disk is asked, and comes back as it was. */
+static void
+test_device_that_comes_in_its_place_is_asked(void **state)
+{
+    (void)state;
+    set_id(0, OTHER);
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(status_of(l).wrong_id);
+    gone = true;
+    eventually(!gone);
+    assert_int_equal(write_block(), -ESTALE);
+    assert_int_equal(content(), 0);
+    set_id(0, OURS);
+    eventually(!status_of(l).wrong_id);
+    assert_int_equal(write_block(), 0);
+}
+
+static void
+test_disk_that_died_meanwhile_holds_nobody_up(void **state)
+{
+    (void)state;
+    set_id(0, NULL);
+    fake_sysfs_put("class/block/sdb/device/state", "transport-offline");
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) > 0);
+    assert_int_equal(write_block(), 0);
+    set_id(0, OTHER);
+    eventually(status_of(l).wrong_id);
+}
+
+/* A SAN that fails loses events: all are asked, and nobody waits for it. */
+static void
+test_lost_events_may_have_told_of_it(void **state)
+{
+    (void)state;
+    set_id(0, NULL);
+    lose_events();
+    eventually(asked(0) > 0 && asked(1) > 0);
+    assert_int_equal(write_block(), 0);
+    set_id(0, OTHER);
+    eventually(status_of(l).wrong_id);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
+int
+main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_reset_of_the_same_volume_is_no_trouble),
+        TEST(test_nothing_is_sent_until_the_disk_has_said_who_it_is),
+        TEST(test_another_volume_is_not_used_until_the_lun_is_back),
+        TEST(test_new_mapping_concerns_all_of_a_target),
+        TEST(test_disk_that_is_taken_away_is_no_trouble_any_more),
+        TEST(test_disk_without_a_lun_is_no_other_volume),
+        TEST(test_device_that_comes_in_its_place_is_asked),
+        TEST(test_disk_that_died_meanwhile_holds_nobody_up),
+        TEST(test_lost_events_may_have_told_of_it),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,593 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Reservations of a multipath map, path by path, while they break and come
+ * back. */
+#include <stdatomic.h>
+
+#include "tests/unit/lun/disk/fake_sysfs.h"
+
+#include "common/scoped.h"
+#include "lun/block/reset.h"
+#include "lun/disk/device.h"
+#include "lun/keys/key.h"
+#include "tests/unit/lun/block/fake_pr.h"
+#include "tests/unit/moved_clock.h"
+
+#define MIB (1u << 20)
+
+/* ---- a map of sda and sdb, which are the nexuses 1 and 2 ---------- */
+
+/* sdb breaks when a REGISTER is to go over it. */
+static bool sdb_breaks;
+static atomic_int no_lock; /* why the state folder takes none; 0: it does */
+static const char *name_of_map = "dm-0";
+static const char *broken_state; /* what sysfs says of it then */
+
+struct device *__real_device_open(const char *path, bool readonly,
+                                  unsigned host);
+struct device *__wrap_device_open(const char *path, bool readonly,
+                                  unsigned host);
+int __real_open(const char *path, int flags, ...);
+int __wrap_open(const char *path, int flags, ...);
+
+struct device *
+__wrap_device_open(const char *path, bool readonly, unsigned host)
+{
+    struct device *d = __real_device_open(path, readonly, host);
+
+    assert_non_null(d);
+    d->multipath = strcmp(name_of_map, "dm-0") == 0;
+    strcpy(d->name, name_of_map);
+    return d;
+}
+
+int
+__wrap_open(const char *path, int flags, ...)
+{
+    if (no_lock && strstr(path, ".held")) {
+        errno = no_lock;
+        return -1;
+    }
+    if (strcmp(path, "/dev/sda") == 0)
+        return __real_open(fixture_path("disk1"), flags);
+    if (strcmp(path, "/dev/sdb") != 0)
+        return __real_open(path, flags, 0600);
+    if (!sdb_breaks)
+        return __real_open(fixture_path("disk2"), flags);
+    fake_sysfs_put("class/block/sdb/device/state", broken_state);
+    errno = ENXIO;
+    return -1;
+}
+
+static int
+setup(void **state)
+{
+    fake_reset();
+    if (fixture_setup(state) != 0)
+        return -1;
+    fake_sysfs_use();
+    fake_sysfs_path("dm-0", "sda", "8:0", "running");
+    fake_sysfs_path("dm-0", "sdb", "8:16", "running");
+    fixture_file("disk1", MIB);
+    fixture_file("disk2", MIB);
+    return 0;
+}
+
+static struct lun *
+map(void)
+{
+    struct lun_options opt = fixture_options(fixture_file("map", MIB));
+
+    opt.fence = LUN_FENCE_PR;
+    opt.multipathd = "nobody-listens-here";
+    return fixture_lun(&opt);
+}
+
+/* Registered, over sda alone. */
+static struct lun *
+registered_without_sdb(const char *state)
+{
+    struct lun *l = map();
+
+    sdb_breaks = true;
+    broken_state = state;
+    assert_int_equal(lun_register(l, soon()), 0);
+    sdb_breaks = false;
+    assert_int_equal(fake.keys[1], status_of(l).key);
+    assert_int_equal(fake.keys[2], 0);
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    return l;
+}
+
+/* ---- tests ------------------------------------------------------- */
+
+/* Before a write goes over it, and meets a conflict. */
+static void
+test_path_that_broke_is_registered_when_it_is_back(void **state)
+{
+    struct lun *l = registered_without_sdb("transport-offline");
+
+    (void)state;
+    fake_sysfs_put("class/block/sdb/device/state", "running");
+    assert_int_equal(lun_check_registration(l, soon()), -EBADE);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.keys[1], status_of(l).key);
+    assert_int_equal(fake.keys[2], status_of(l).key);
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_full_disk_keeps_nobody_from_serving(void **state)
+{
+    struct lun *l;
+
+    (void)state;
+    no_lock = ENOSPC;
+    l = map();
+    no_lock = 0;
+    assert_int_equal(lun_register(l, soon()), 0);
+    lun_destroy(l, soon());
+}
+
+/* -EPERM is -1, as a descriptor that is left out. */
+static void
+test_nobody_serves_without_a_lock_that_is_forbidden(void **state)
+{
+    struct lun_options opt = fixture_options(fixture_file("map", MIB));
+
+    (void)state;
+    no_lock = EPERM;
+    assert_null(lun_create(&opt));
+    assert_int_equal(errno, EPERM);
+    no_lock = 0;
+}
+
+/* One that looks good and takes no REGISTER would have us do it for ever. */
+static void
+test_path_that_refuses_is_left_alone(void **state)
+{
+    struct lun *l = registered_without_sdb("running");
+
+    (void)state;
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    lun_destroy(l, soon());
+}
+
+/* The host's other process registers in our place: where our own REGISTER did
+ * not go says nothing of its key. */
+static void
+test_other_process_registers_the_path(void **state)
+{
+    struct lun *a = registered_without_sdb("transport-offline"), *b;
+    struct lun_options opt = fixture_options(fixture_path("map"));
+
+    (void)state;
+    opt.fence = LUN_FENCE_PR;
+    opt.multipathd = "nobody-listens-here";
+    opt.process = "other";
+    b = fixture_lun(&opt);
+    assert_int_equal(lun_register(b, soon()), 0);
+    fake_sysfs_put("class/block/sdb/device/state", "running");
+    assert_int_equal(lun_check_registration(a, soon()), -EBADE);
+    assert_int_equal(lun_register(a, clock_ms() + 100), -ETIMEDOUT);
+    assert_int_equal(lun_check_registration(b, soon()), -EBADE);
+    assert_int_equal(lun_register(b, soon()), 0);
+    assert_int_equal(lun_register(a, soon()), 0);
+    assert_int_equal(lun_check_registration(a, soon()), 0);
+    assert_int_equal(lun_check_registration(b, soon()), 0);
+    lun_destroy(a, soon());
+    lun_destroy(b, soon());
+}
+
+/* ---- fencing ----------------------------------------------------- */
+
+/* Registered on both paths; host 2 is there as well, on a path of its own. */
+static struct lun *
+beside_another_host(void)
+{
+    struct lun *l = map();
+
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.keys[1], fake.keys[2]);
+    fake.keys[3] = key_pack((struct key){7, 2, 1});
+    return l;
+}
+
+/* A map turns PREEMPT AND ABORT into PREEMPT, and says that it was done. */
+static void
+test_fence_goes_down_a_path(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.keys[3], 0);
+    assert_int_equal(fake.aborts, 1);
+    assert_int_equal(fake.preempts, 0);
+    assert_int_equal(fake.resets, 0);
+    lun_destroy(l, soon());
+}
+
+/* The same below a partition, or a volume, on the map. */
+static void
+test_fence_goes_below_a_map_on_a_map(void **state)
+{
+    struct lun *l;
+
+    (void)state;
+    fake_sysfs_put("class/block/dm-1/slaves/dm-0", "");
+    name_of_map = "dm-1";
+    l = beside_another_host();
+    name_of_map = "dm-0";
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.aborts, 1);
+    assert_int_equal(fake.preempts, 0);
+    lun_destroy(l, soon());
+}
+
+/* Nor when the lower one has no path: one may be back before the PREEMPT. */
+static void
+test_no_fence_goes_through_a_map_without_paths(void **state)
+{
+    struct lun *l;
+
+    (void)state;
+    fake_sysfs_put("class/block/dm-1/slaves/dm-0", "");
+    fake_sysfs_put("class/block/dm-1/dm/uuid", "LVM-1");
+    fake_sysfs_put("class/block/dm-0/dm/uuid", "mpath-1");
+    name_of_map = "dm-1";
+    l = beside_another_host();
+    name_of_map = "dm-0";
+    fake_sysfs_remove("class/block/dm-0/slaves/sda");
+    fake_sysfs_remove("class/block/dm-0/slaves/sdb");
+    assert_int_equal(lun_fence(l, 2, soon()), -ENOLINK);
+    assert_int_equal(fake.preempts, 0);
+    lun_destroy(l, soon());
+}
+
+static void
+volume_on_two_luns(const char *first, const char *second)
+{
+    struct lun *l;
+
+    fake_sysfs_put(first, "naa.6000000000000001");
+    fake_sysfs_put(second, "naa.6000000000000002");
+    l = map();
+    assert_int_equal(lun_register(l, soon()), -EOPNOTSUPP);
+    assert_int_equal(fake.registers, 0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_volume_on_two_luns_is_not_registered(void **state)
+{
+    (void)state;
+    volume_on_two_luns("class/block/sda/device/wwid",
+                       "class/block/sdb/device/wwid");
+}
+
+static void
+test_volume_on_two_nvme_namespaces_is_not_registered(void **state)
+{
+    (void)state;
+    volume_on_two_luns("class/block/sda/wwid", "class/block/sdb/wwid");
+}
+
+/* When it is back its reservations are not known there. */
+static void
+test_volume_is_on_two_luns_though_one_has_lost_its_path(void **state)
+{
+    (void)state;
+    fake_sysfs_put("class/block/sdb/device/state", "offline");
+    volume_on_two_luns("class/block/sda/device/wwid",
+                       "class/block/sdb/device/wwid");
+}
+
+static void
+test_volume_is_on_two_luns_though_one_has_no_path(void **state)
+{
+    struct lun *l;
+
+    (void)state;
+    fake_sysfs_put("class/block/dm-2/slaves/dm-0", "");
+    fake_sysfs_put("class/block/dm-2/slaves/dm-1", "");
+    fake_sysfs_put("class/block/dm-1/dm/uuid", "mpath-2");
+    name_of_map = "dm-2";
+    l = map();
+    name_of_map = "dm-0";
+    assert_int_equal(lun_register(l, soon()), -EOPNOTSUPP);
+    assert_int_equal(fake.registers, 0);
+    lun_destroy(l, soon());
+}
+
+/* 3PAR, CLARiiON: all ports of the array have one key for each of ours, so that
+ * a REGISTER over one path replaces that of another. */
+static void
+test_array_with_a_key_for_each_hba(void **state)
+{
+    struct lun *l;
+
+    (void)state;
+    fake.by_hba = true;
+    l = map();
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.keys[1], status_of(l).key);
+    assert_int_equal(fake.keys[2], 0);
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    fake.keys[3] = key_pack((struct key){7, 2, 1});
+    fake_sysfs_put("class/block/sda/device/state", "offline");
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.keys[3], 0);
+    assert_int_equal(fake.aborts, 1);
+    fake_sysfs_put("class/block/sda/device/state", "running");
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    fake.keys[1] = 0; /* one PREEMPT cuts all paths off */
+    assert_int_equal(lun_check_registration(l, soon()), -EBADE);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.keys[1], status_of(l).key);
+    lun_destroy(l, soon());
+}
+
+/* It answers with a conflict, which is not that the victim is gone. */
+static void
+test_fence_passes_over_an_unregistered_path(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    fake.keys[1] = 0;
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.keys[3], 0);
+    assert_int_equal(fake.aborts, 1);
+    assert_int_equal(fake.resets, 0);
+    lun_destroy(l, soon());
+}
+
+/* The key has gone by then, but nobody has said that the abort has ended. */
+static void
+test_path_that_dies_in_a_fence_leaves_a_reset_due(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    fake.dying = 1;
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.aborts, 1);
+    assert_int_equal(fake.resets, 1);
+    lun_destroy(l, soon());
+}
+
+static void
+silence(unsigned nexus)
+{
+    pthread_mutex_lock(&fake.lock);
+    fake.silent = nexus;
+    pthread_cond_broadcast(&fake.moved);
+    pthread_mutex_unlock(&fake.lock);
+}
+
+static void
+test_silent_path_is_passed_over(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    silence(1);
+    assert_int_equal(lun_fence(l, 2, clock_ms() + 2000), 0);
+    assert_int_equal(fake.keys[3], 0);
+    assert_int_equal(fake.aborts, 1);
+    silence(0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_renamed_linux_target_gets_a_reset(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    fake.lio_renamed = true;
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.aborts, 0);
+    assert_int_equal(fake.preempts, 1);
+    assert_int_equal(fake.resets, 1);
+    lun_destroy(l, soon());
+}
+
+/* ---- a reset that the target keeps waiting ------------------------ */
+
+/* One waits on sda, for longer than its caller did. */
+static struct lun *
+with_waiting_reset(bool lio)
+{
+    struct lun *l = beside_another_host();
+
+    fake.lio = lio;
+    fake.refuses_abort = fake.hold_resets = true;
+    do
+        assert_int_equal(lun_fence(l, 2, clock_ms() + 100), -ETIMEDOUT);
+    while (LOCKED(&fake.lock, fake.resets_sent) == 0);
+    return l;
+}
+
+/* dropped: the nexus whose session has been given up for it; 0: none. */
+static void
+end_reset(unsigned dropped)
+{
+    SCOPED_LOCK(&fake.lock);
+    fake.hold_resets = false;
+    fake.dropped = dropped;
+    pthread_cond_broadcast(&fake.moved);
+}
+
+static void
+expect_no_second_reset(struct lun *l)
+{
+    assert_int_equal(lun_fence(l, 2, clock_ms() + 100), -ETIMEDOUT);
+    assert_int_equal(LOCKED(&fake.lock, fake.resets_sent), 1);
+}
+
+static void
+test_no_process_spends_another_path_on_a_reset(void **state)
+{
+    struct lun *l = with_waiting_reset(true), *other;
+    struct lun_options opt = fixture_options(fixture_path("map"));
+
+    (void)state;
+    opt.fence = LUN_FENCE_PR;
+    opt.multipathd = "nobody-listens-here";
+    opt.process = "other";
+    other = fixture_lun(&opt);
+    assert_int_equal(lun_register(other, soon()), 0);
+    expect_no_second_reset(l);
+    expect_no_second_reset(other);
+    end_reset(0);
+    assert_int_equal(lun_fence(other, 2, soon()), 0);
+    /* the first may be older than the PREEMPT, and proves nothing */
+    assert_true(LOCKED(&fake.lock, fake.resets) >= 2);
+    lun_destroy(other, soon());
+    lun_destroy(l, soon());
+}
+
+static struct lun *
+with_path_lost_to_a_reset(void)
+{
+    struct lun *l = with_waiting_reset(true);
+
+    moved_ms += RESET_SLOW_MS + 1;
+    end_reset(1);
+    expect_no_second_reset(l);
+    return l;
+}
+
+static void
+test_next_reset_waits_for_the_path_that_the_last_one_cost(void **state)
+{
+    struct lun *l = with_path_lost_to_a_reset();
+
+    (void)state;
+    end_reset(0);
+    time_passes(500);
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_path_that_stays_lost_holds_no_reset_up_for_ever(void **state)
+{
+    struct lun *l = with_path_lost_to_a_reset();
+    int err = -ETIMEDOUT;
+
+    (void)state;
+    for (int i = 0; err && i < 100; i++) { /* whenever its wait has begun */
+        moved_ms += RESET_LOST_MS;
+        err = lun_fence(l, 2, clock_ms() + 500);
+    }
+    assert_int_equal(err, 0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_lost_path_of_another_array_is_not_waited_for(void **state)
+{
+    struct lun *l = with_waiting_reset(false);
+
+    (void)state;
+    moved_ms += RESET_SLOW_MS + 1;
+    end_reset(1);
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    lun_destroy(l, soon());
+}
+
+/* ---- a key that sessions of an earlier login have left ------------ */
+
+static struct lun *
+logged_in_anew(void)
+{
+    struct lun *l = beside_another_host();
+
+    fake.keys[4] = fake.keys[1];
+    fake.keys[1] = fake.keys[2] = 0;
+    return l;
+}
+
+static void
+test_host_that_cannot_fence_registers_anew(void **state)
+{
+    struct lun *l = logged_in_anew();
+
+    (void)state;
+    assert_int_equal(lun_fence(l, 2, soon()), -EBADE);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.keys[3], 0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_host_that_cannot_reserve_registers_anew(void **state)
+{
+    (void)state;
+    for (int lio = 0; lio < 2; lio++) {
+        struct lun *l = logged_in_anew();
+
+        fake.lio = lio;
+        fake.type = 0;
+        assert_int_equal(lun_register(l, soon()), lio ? -EIO : -EAGAIN);
+        assert_int_equal(lun_register(l, soon()), 0);
+        assert_int_equal(fake.holder, fake.keys[1]);
+        lun_destroy(l, soon());
+    }
+}
+
+/* Were it to go on when another host reserves, it would owe a LUN RESET. */
+static void
+test_fence_that_cannot_reserve_ends(void **state)
+{
+    struct lun *l = logged_in_anew();
+
+    (void)state;
+    fake.type = 0;
+    fake.keys[3] = 0;
+    assert_int_equal(lun_fence(l, 2, soon()), -EAGAIN);
+    assert_int_equal(lun_check_registration(l, soon()), -EBADE);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.resets, 1);
+    lun_destroy(l, soon());
+}
+
+#define test(f) cmocka_unit_test_setup_teardown(f, setup, fixture_teardown)
+
+int
+main(void)
+{
+    const struct CMUnitTest tests[] = {
+        test(test_path_that_broke_is_registered_when_it_is_back),
+        test(test_full_disk_keeps_nobody_from_serving),
+        test(test_nobody_serves_without_a_lock_that_is_forbidden),
+        test(test_path_that_refuses_is_left_alone),
+        test(test_other_process_registers_the_path),
+        test(test_fence_goes_down_a_path),
+        test(test_fence_goes_below_a_map_on_a_map),
+        test(test_volume_on_two_luns_is_not_registered),
+        test(test_volume_on_two_nvme_namespaces_is_not_registered),
+        test(test_volume_is_on_two_luns_though_one_has_lost_its_path),
+        test(test_volume_is_on_two_luns_though_one_has_no_path),
+        test(test_array_with_a_key_for_each_hba),
+        test(test_no_fence_goes_through_a_map_without_paths),
+        test(test_fence_passes_over_an_unregistered_path),
+        test(test_path_that_dies_in_a_fence_leaves_a_reset_due),
+        test(test_silent_path_is_passed_over),
+        test(test_renamed_linux_target_gets_a_reset),
+        test(test_no_process_spends_another_path_on_a_reset),
+        test(test_next_reset_waits_for_the_path_that_the_last_one_cost),
+        test(test_path_that_stays_lost_holds_no_reset_up_for_ever),
+        test(test_lost_path_of_another_array_is_not_waited_for),
+        test(test_host_that_cannot_fence_registers_anew),
+        test(test_host_that_cannot_reserve_registers_anew),
+        test(test_fence_that_cannot_reserve_ends),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,308 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The iscsi backend and what arrays answer that are not the one it was written
+ * with: judged by what is on the LUN. */
+#include "tests/unit/lun/iscsi/array_san.h"
+
+#include "lun/flushes.h"
+
+#include <stdatomic.h>
+
+#include "common/log.h"
+
+static atomic_uint told; /* errors, in the log */
+
+void __wrap_log_error(const char *fmt, ...)
+    __attribute__((format(printf, 1, 2)));
+
+void
+__wrap_log_error(const char *fmt, ...)
+{
+    (void)fmt;
+    told++;
+}
+
+/* ---- what was not carried out never counts as done ---------------------- */
+
+/* A write of 2 over a 1 that is answered as told, once; what it came to, and
+ * what stands on the LUN then. */
+static int
+write_answered(struct host *h, const char *answer)
+{
+    int err;
+
+    assert_int_equal(write_byte(h, 0, 1), 0);
+    array_do("rule op=write count=1 do=no %s", answer);
+    err = write_byte(h, 0, 2);
+    if (!err && array_byte(1, 0) != 2)
+        fail_msg("%s: acknowledged, and not on the LUN", answer);
+    return err;
+}
+
+/* SPC-4 4.5.5: such sense data is about an earlier command, and the one that it
+ * comes with was not carried out. */
+static void
+test_write_with_a_deferred_error_is_sent_again(void **state)
+{
+    static const char *const answers[] = {
+        "sense=1/17/01 format=71", "sense=1/17/01 format=73",
+        "sense=3/0c/00 format=71", "sense=3/0c/00 format=73",
+        "sense=4/44/00 format=71"};
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    for (size_t i = 0; i < sizeof(answers) / sizeof(answers[0]); i++)
+        if (write_answered(&h, answers[i]) != 0)
+            fail_msg("%s: not sent again", answers[i]);
+    assert_int_equal(host_down(&h), 0);
+}
+
+static void
+test_read_with_a_deferred_error_has_its_own_data(void **state)
+{
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    assert_int_equal(write_byte(&h, 0, 1), 0);
+    assert_int_equal(write_byte(&h, BLOCK, 2), 0);
+    for (unsigned i = 0; i < 8; i++) {
+        array_do("rule op=read count=1 sense=1/17/01 format=71 residual=0");
+        assert_int_equal(read_byte(&h, (uint64_t)(i % 2) * BLOCK),
+                         (int)(1 + i % 2));
+    }
+    assert_int_equal(host_down(&h), 0);
+}
+
+static void
+test_write_without_sense_is_not_acknowledged(void **state)
+{
+    static const char *const answers[] = {"sense=none", "sense=0/00/00",
+                                          "sense=0/00/00 format=72"};
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    for (size_t i = 0; i < sizeof(answers) / sizeof(answers[0]); i++)
+        write_answered(&h, answers[i]);
+    assert_int_equal(host_down(&h), 0);
+}
+
+static void
+test_short_write_is_sent_again(void **state)
+{
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    assert_int_equal(write_byte(&h, 0, 1), 0);
+    array_do("rule op=write count=1 residual=512");
+    assert_int_equal(write_byte(&h, 0, 2), 0);
+    assert_int_equal(array_byte(1, BLOCK - 1), 2);
+    array_do("rule op=write residual=512");
+    assert_int_not_equal(write_byte(&h, 0, 3), 0);
+    host_down(&h);
+}
+
+/* WRITE SAME, or plain writes: the array takes both. */
+static void
+test_zeroes_are_there_when_they_are_told(void **state)
+{
+    static const char *const answers[] = {
+        "sense=1/17/01 format=71", "sense=0/00/00", "sense=none",
+        "status=good residual=512", "sense=b/44/00"};
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    for (size_t i = 0; i < sizeof(answers) / sizeof(answers[0]); i++) {
+        int err;
+
+        assert_int_equal(write_byte(&h, 0, 1), 0);
+        array_do("rule name=same op=same count=1 do=no %s", answers[i]);
+        array_do("rule name=same op=write count=1 do=no %s", answers[i]);
+        err = run_io(&h, make_io(&h, LUN_ZERO, 0, BLOCK));
+        array_do("forget same");
+        if (err || array_byte(1, 0) != 0)
+            fail_msg("%s: error %d, and %d is there", answers[i], err,
+                     array_byte(1, 0));
+    }
+    assert_int_equal(host_down(&h), 0);
+}
+
+/* ---- what a flush makes durable ----------------------------------------- */
+
+/* As plugin and proxy answer a client's flush. */
+static int
+flush(struct host *h)
+{
+    struct flushes *f = lun_flushes(h->lun);
+    struct flush_client client = {0};
+    unsigned begun;
+    int err, heard;
+
+    flushes_join(f, &client);
+    begun = flushes_begin(f, &client);
+    err = run_io(h, make_io(h, LUN_FLUSH, 0, 0));
+    heard = flushes_hear(f, &client, begun);
+    flushes_leave(f, &client);
+    return err ? err : heard;
+}
+
+/* What the array answers to the first of two, which writes nothing.  "Flushed"
+ * has to be true, whichever of them says it. */
+static void
+test_flush_is_believed_only_when_it_was_done(void **state)
+{
+    static const char *const answers[] = {"sense=1/17/01 format=71",
+                                          "sense=0/00/00 format=73",
+                                          "sense=none", "sense=0/00/00"};
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    for (size_t i = 0; i < sizeof(answers) / sizeof(answers[0]); i++) {
+        assert_int_equal(write_byte(&h, 0, 1), 0);
+        assert_int_equal(flush(&h), 0);
+        assert_int_equal(write_byte(&h, 0, 2), 0);
+        array_do("rule op=flush count=1 do=no %s", answers[i]);
+        if (flush(&h) != 0)
+            continue;
+        array_do("lose cache");
+        if (array_byte(1, 0) != 2)
+            fail_msg("%s: flushed, and not on the LUN", answers[i]);
+    }
+    assert_int_equal(host_down(&h), 0);
+}
+
+/* The array has given the data up: to ask again would hide that. */
+static void
+test_flush_that_failed_once_is_an_error(void **state)
+{
+    static const char *const answers[] = {"sense=3/0c/00", "sense=4/44/00",
+                                          "sense=3/0c/00 format=71",
+                                          "sense=4/44/00 format=73"};
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    for (size_t i = 0; i < sizeof(answers) / sizeof(answers[0]); i++) {
+        array_do("rule op=flush count=1 do=no %s", answers[i]);
+        if (flush(&h) == 0)
+            fail_msg("%s: said to be flushed", answers[i]);
+        if (flush(&h) != 0)
+            fail_msg("%s: told twice", answers[i]);
+    }
+    assert_int_equal(host_down(&h), 0);
+}
+
+/* A deferred error with another command's answer: the write that was
+ * acknowledged before never gets to the medium. */
+static void
+test_write_lost_from_the_cache_fails_the_next_flush(void **state)
+{
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    assert_int_equal(write_byte(&h, 0, 1), 0);
+    array_do("lose cache");
+    array_do("rule op=read count=1 sense=3/0c/00 format=71");
+    assert_int_equal(read_byte(&h, BLOCK), 0);
+    assert_int_not_equal(flush(&h), 0);
+    assert_int_equal(flush(&h), 0);
+    assert_int_equal(host_down(&h), 0);
+}
+
+/* The flush that is sent in its place succeeds. */
+static void
+test_failure_of_an_abandoned_flush_is_kept(void **state)
+{
+    struct host h;
+    struct lun_io *io;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    array_do("rule name=slow op=flush count=1 hold=after sense=3/0c/00");
+    io = make_io(&h, LUN_FLUSH, 0, 0);
+    lun_submit(h.q, io);
+    array_await_held("slow", 1);
+    lun_abandon(io);
+    array_do("release");
+    await(&h, st.inflight == 0);
+    assert_int_equal(flush(&h), -ENODATA);
+    assert_int_equal(flush(&h), 0);
+    assert_int_equal(host_down(&h), 0);
+}
+
+/* A VM may write and flush as often as it likes. */
+static void
+test_lost_writes_do_not_fill_the_log(void **state)
+{
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    told = 0;
+    for (unsigned i = 0; i < 100; i++) {
+        array_do("forget all");
+        array_do("rule op=read count=1 sense=3/0c/00 format=71");
+        assert_int_equal(read_byte(&h, BLOCK), 0);
+        assert_int_not_equal(flush(&h), 0);
+    }
+    assert_in_range(told, 1, 40);
+    assert_int_equal(host_down(&h), 0);
+}
+
+/* ---- an abort that is none ---------------------------------------------- */
+
+/* A LIO under its user's own vendor name, of before Linux 6.1: PREEMPT AND
+ * ABORT ends the commands of the reservation's holder only. */
+static void
+test_partial_abort_leaves_no_ghost(void **state)
+{
+    struct host a;
+    struct host b;
+    struct lun_io *io;
+
+    (void)state;
+    array_do("set vendor ACME");
+    array_do("set id 1 60014050000000000000000000000001");
+    host_up(&b, 2, 2); /* makes the reservation */
+    host_up(&a, 1, 2);
+    array_do("rule op=pr-out sa=5 abort=holder");
+    array_do("rule name=stuck op=write hold=before count=1");
+    io = make_io(&a, LUN_WRITE, 0, BLOCK);
+    memset(io->data, 1, BLOCK);
+    lun_submit(a.q, io);
+    array_await_held("stuck", 1);
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_int_equal(write_byte(&b, 0, 2), 0);
+    array_do("release");
+    assert_int_equal(array_byte(1, 0), 2);
+    assert_int_equal(lun_register(a.lun, soon()), 0);
+    assert_int_equal(host_down(&a), 0);
+    assert_int_equal(host_down(&b), 0);
+}
+
+int
+main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        array_test(test_write_with_a_deferred_error_is_sent_again),
+        array_test(test_read_with_a_deferred_error_has_its_own_data),
+        array_test(test_write_without_sense_is_not_acknowledged),
+        array_test(test_short_write_is_sent_again),
+        array_test(test_zeroes_are_there_when_they_are_told),
+        array_test(test_flush_is_believed_only_when_it_was_done),
+        array_test(test_flush_that_failed_once_is_an_error),
+        array_test(test_write_lost_from_the_cache_fails_the_next_flush),
+        array_test(test_failure_of_an_abandoned_flush_is_kept),
+        array_test(test_lost_writes_do_not_fill_the_log),
+        array_test(test_partial_abort_leaves_no_ghost),
+    };
+
+    (void)argc;
+    return array_tests("array_answers", argv[0], tests,
+                       sizeof(tests) / sizeof(tests[0]));
+}

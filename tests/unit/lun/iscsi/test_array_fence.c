@@ -1,0 +1,303 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Fencing, when the array answers strangely: whoever is told that a host is cut
+ * off may write, and nothing of that host's may land afterwards. */
+#include <pthread.h>
+
+#include "lun/disk/kept.h"
+#include "tests/unit/lun/iscsi/array_san.h"
+
+/* Host 1 has a write in the array when host 2 fences it, while the array
+ * answers as told.  Host 2 may fail; then it says so. */
+static void
+fence_answered(const char *rule)
+{
+    struct host a;
+    struct host b;
+    struct lun_io *io;
+    int err;
+
+    host_up(&b, 2, 2); /* makes the reservation */
+    host_up(&a, 1, 2);
+    array_do("rule name=stuck op=write hold=before count=1");
+    io = make_io(&a, LUN_WRITE, 0, BLOCK);
+    memset(io->data, 1, BLOCK);
+    lun_submit(a.q, io);
+    array_await_held("stuck", 1);
+    array_do("rule name=strange %s", rule);
+    err = lun_fence(b.lun, 1, clock_ms() + SLACK_MS);
+    array_do("forget strange");
+    if (!err) {
+        assert_int_equal(write_byte(&b, 0, 2), 0);
+        array_do("release stuck");
+        if (array_byte(1, 0) != 2)
+            fail_msg("%s: said to be fenced, and is not", rule);
+    }
+    array_do("release stuck");
+    assert_int_equal(lun_register(a.lun, soon()), 0);
+    host_down(&a);
+    host_down(&b);
+}
+
+static void
+test_fence_is_believed_only_when_it_was_done(void **state)
+{
+    static const char *const rules[] = {
+        /* the keys are taken, but nothing is aborted */
+        "op=pr-out sa=5 count=1 do=yes abort=none sense=0/00/00",
+        "op=pr-out sa=5 count=1 do=yes abort=none sense=1/17/01 format=71",
+        "op=pr-out sa=5 count=1 do=yes abort=none sense=none",
+        "op=pr-out sa=5 count=1 do=yes abort=none sense=b/44/00",
+        /* nothing was done */
+        "op=pr-out sa=5 count=1 do=no sense=1/17/01 format=71",
+        "op=pr-out sa=5 do=no sense=3/0c/00 format=73",
+        "op=pr-out sa=5 do=no status=good",
+        "op=pr-out sa=5 sense=5/24/00",
+        /* there are other keys than it shows */
+        "op=pr-in sa=0 count=1 do=no sense=0/00/00",
+        "op=pr-in sa=0 count=1 residual=16",
+        "op=pr-in sa=0 do=no status=good",
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++)
+        fence_answered(rules[i]);
+}
+
+/* How many lines of its log have this. */
+static unsigned
+count_commands(const char *text)
+{
+    static char log[1u << 20];
+    unsigned n = 0;
+
+    assert_int_equal(array_control("log", log, sizeof log), 0);
+    for (const char *at = log; (at = strstr(at, text)) != NULL; at++)
+        n++;
+    return n;
+}
+
+/* Each try may cost a LUN RESET, which all hosts feel. */
+static void
+test_key_that_stays_is_not_preempted_without_end(void **state)
+{
+    struct host a, b;
+
+    (void)state;
+    host_up(&b, 2, 2);
+    host_up(&a, 1, 2);
+    array_do("rule name=keeps op=pr-out sa=5 do=no status=good");
+    assert_int_equal(lun_fence(b.lun, 1, clock_ms() + 1000), -ETIMEDOUT);
+    assert_in_range(count_commands(" 5f05"), 2, 40);
+    array_do("forget keeps");
+    host_down(&a);
+    host_down(&b);
+}
+
+/* How many LUN RESETs it takes for h to cut off host 1. */
+static unsigned
+resets_to_fence(struct host *h)
+{
+    unsigned before = count_commands("task done");
+
+    assert_int_equal(lun_fence(h->lun, 1, soon()), 0);
+    return count_commands("task done") - before;
+}
+
+/* Each plugin of a host has it fenced when its paths are lost: the first one
+ * finds its keys, and the others none. */
+static void
+test_host_that_is_cut_off_costs_no_more_resets(void **state)
+{
+    struct host a, b, c;
+    struct lun_options opt =
+        host_options(&a, 1, "iscsi://127.0.0.2/" SAN_IQN "/1");
+    uint64_t end_ms = soon();
+
+    (void)state;
+    host_up(&b, 2, 2);
+    host_up(&c, 3, 2);
+    host_open(&a, &opt); /* with one path, so that none joins meanwhile */
+    await(&a, st.paths_good == 1);
+    assert_int_equal(lun_register(a.lun, soon()), 0);
+    while (keys_over(2, 2) + keys_over(2, 3) < 4) /* all paths join */
+        assert_true(clock_ms() < end_ms);
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(resets_to_fence(&b), 0);
+    /* others do not know whether it was aborted */
+    assert_int_equal(resets_to_fence(&c), 1);
+    assert_int_equal(resets_to_fence(&c), 0);
+    /* nor does b when it had a key since */
+    assert_int_equal(lun_check_registration(a.lun, soon()), -EBADE);
+    assert_int_equal(lun_register(a.lun, soon()), 0);
+    assert_int_equal(resets_to_fence(&c), 0);
+    assert_int_equal(resets_to_fence(&b), 1);
+    host_down(&a);
+    host_down(&b);
+    host_down(&c);
+}
+
+/* b cuts a off, which has a write of 1 in the array, and writes 2 there;
+ * returns what stands on the LUN when the array is done. */
+static int
+fence_under_a_write(struct host *a, struct host *b, unsigned *resets)
+{
+    struct lun_io *io = make_io(a, LUN_WRITE, 0, BLOCK);
+
+    array_do("rule name=stuck op=write hold=before count=1");
+    memset(io->data, 1, BLOCK);
+    lun_submit(a->q, io);
+    array_await_held("stuck", 1);
+    *resets = resets_to_fence(b);
+    assert_int_equal(write_byte(b, 0, 2), 0);
+    array_do("release stuck");
+    return array_byte(1, 0);
+}
+
+/* The proof may be made, or copied, while the hosts use the LUN. */
+static void
+test_array_that_lies_is_reset_once_it_was_proven(void **state)
+{
+    struct lun_array array;
+    struct host a;
+    struct host b;
+    unsigned resets;
+
+    (void)state;
+    array_do("rule op=pr-out sa=5 abort=none");
+    host_up(&b, 2, 2);
+    host_up(&a, 1, 2);
+    assert_int_equal(fence_under_a_write(&a, &b, &resets), 1);
+    assert_int_equal(resets, 0);
+    assert_int_equal(lun_register(a.lun, soon()), 0);
+
+    array = status_of(&b).array;
+    assert_string_equal(array.vendor, "DETOUR");
+    assert_int_equal(kept_write(b.state, &array, true, true), 0);
+    assert_int_equal(fence_under_a_write(&a, &b, &resets), 2);
+    assert_in_range(resets, 1, 2); /* a path may join meanwhile */
+    assert_int_equal(lun_register(a.lun, soon()), 0); /* it has seen its end */
+    host_down(&a);
+    host_down(&b);
+}
+
+static void *
+release_late(void *unused)
+{
+    (void)unused;
+    usleep(300000);
+    array_do("release late");
+    return NULL;
+}
+
+/* The second path joins at this very moment. */
+static void
+test_clear_leaves_no_key(void **state)
+{
+    struct host h;
+    pthread_t releaser;
+    bool reserved = true;
+
+    (void)state;
+    array_do("rule name=late op=pr-out sa=0 skip=1 count=1 hold=before");
+    host_up(&h, 1, 2);
+    array_await_held("late", 1);
+    assert_int_equal(pthread_create(&releaser, NULL, release_late, NULL), 0);
+    assert_int_equal(lun_clear(h.lun, soon()), 0);
+    pthread_join(releaser, NULL);
+    usleep(100000);
+    assert_int_equal(keys_over(2, 1), 0);
+    assert_int_equal(lun_look(h.lun, &reserved, soon()), 0);
+    assert_false(reserved);
+    host_down(&h);
+}
+
+/* On the last day: a process of this host was killed, or ended without it. */
+static void
+test_clearing_ends_what_this_host_has_in_the_array(void **state)
+{
+    struct lun_options opt;
+    struct host a, b;
+    struct lun_io *io;
+
+    (void)state;
+    host_up(&a, 1, 2);
+    opt = host_options(&b, 1, "iscsi://127.0.0.2,127.0.0.3/" SAN_IQN "/1");
+    opt.process = "release";
+    host_open(&b, &opt);
+    await(&b, st.paths_good == 2);
+    assert_int_equal(lun_register(b.lun, soon()), 0);
+    array_do("rule name=stuck op=write hold=before count=1");
+    io = make_io(&a, LUN_WRITE, 0, BLOCK);
+    memset(io->data, 1, BLOCK);
+    lun_submit(a.q, io);
+    array_await_held("stuck", 1);
+    assert_int_equal(lun_clear(b.lun, soon()), 0);
+    array_do("release stuck");
+    usleep(100000);
+    assert_int_equal(array_byte(1, 0), 0);
+    host_down(&b);
+    lun_queue_destroy(a.q);
+    lun_destroy(a.lun, clock_ms()); /* its write never comes back */
+}
+
+/* Not that it knows no reservations, which "fence = drain" would be for. */
+static void
+test_register_says_that_the_array_is_full(void **state)
+{
+    char device[] = "iscsi://127.0.0.2/" SAN_IQN "/1";
+    struct host h;
+    struct lun_options opt = host_options(&h, 1, device);
+
+    (void)state;
+    host_open(&h, &opt);
+    await(&h, st.paths_good == 1);
+    array_do("rule name=full op=pr-out sa=0 sense=5/55/04");
+    assert_int_equal(lun_register(h.lun, soon()), -ENOSPC);
+    array_do("forget full");
+    assert_int_equal(lun_register(h.lun, soon()), 0);
+    host_down(&h);
+}
+
+/* It was asked in vain the first time; what is written meets the reservation,
+ * and then it is registered anew. */
+static void
+test_drain_sees_the_reservation_later(void **state)
+{
+    struct host a, b;
+    struct lun_options opt =
+        host_options(&b, 2, "iscsi://127.0.0.2/" SAN_IQN "/1");
+
+    (void)state;
+    host_up(&a, 1, 2);
+    assert_int_equal(lun_check_registration(a.lun, soon()), 0);
+    opt.fence = LUN_FENCE_DRAIN;
+    host_open(&b, &opt);
+    await(&b, st.paths_good == 1);
+    array_do("rule name=mute op=pr-in hold=before");
+    assert_int_equal(lun_register(b.lun, soon()), 0);
+    array_do("forget mute");
+    array_do("release");
+    assert_int_equal(write_byte(&b, 0, 1), -EBADE);
+    assert_int_equal(lun_register(b.lun, soon()), -EBUSY);
+    host_down(&b);
+    host_down(&a);
+}
+
+int
+main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        array_test(test_fence_is_believed_only_when_it_was_done),
+        array_test(test_key_that_stays_is_not_preempted_without_end),
+        array_test(test_host_that_is_cut_off_costs_no_more_resets),
+        array_test(test_array_that_lies_is_reset_once_it_was_proven),
+        array_test(test_clearing_ends_what_this_host_has_in_the_array),
+        array_test(test_clear_leaves_no_key),
+        array_test(test_register_says_that_the_array_is_full),
+        array_test(test_drain_sees_the_reservation_later),
+    };
+
+    (void)argc;
+    return array_tests("array_fence", argv[0], tests,
+                       sizeof(tests) / sizeof(tests[0]));
+}

@@ -1,0 +1,415 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The kernel's requests, by way of a driver that is played here: the ring is a
+ * real one, whose commands are reads of a socket for each slot. */
+#include "tests/unit/plugin/io/request_parts.h"
+
+#include <fcntl.h>
+#include <liburing.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+
+#include "common/scoped.h"
+#include "plugin/clients.h"
+#include "plugin/door.h"
+#include "plugin/ending.h"
+#include "plugin/ublk.h"
+
+#define PATIENCE_MS 10000
+#include "tests/unit/eventually.h"
+
+#define DEPTH   4
+#define NOT_YET 1000000
+
+static struct {
+    struct ublk_request *asked; /* a page; NULL: nobody has the device */
+    atomic_uint *tail;          /* of the ring's completions */
+    int ours[DEPTH], theirs[DEPTH];
+    char *data[DEPTH];
+    atomic_int result[DEPTH];
+    unsigned fetched_at_once;
+    atomic_bool refuses; /* each fetch, with EBADF */
+} driver;
+
+static atomic_int connections, saved;
+
+static const struct ublk_device device = {3, DEPTH, 16 * KiB};
+
+/* ---- the driver ---------------------------------------------------------- */
+
+int __real_open(const char *path, int flags, ...);
+int __wrap_open(const char *path, int flags, ...);
+void *__real_mmap(void *addr, size_t len, int prot, int flags, int fd,
+                  off_t offset);
+void *__wrap_mmap(void *addr, size_t len, int prot, int flags, int fd,
+                  off_t offset);
+int __real_io_uring_submit(struct io_uring *ring);
+int __wrap_io_uring_submit(struct io_uring *ring);
+
+int
+__wrap_open(const char *path, int flags, ...)
+{
+    if (strcmp(path, "/dev/ublkc3") != 0)
+        return __real_open(path, flags, 0);
+    return __real_open("/dev/zero", O_RDWR | O_CLOEXEC);
+}
+
+void *
+__wrap_mmap(void *addr, size_t len, int prot, int flags, int fd, off_t offset)
+{
+    void *map;
+
+    if (fd < 0)
+        return __real_mmap(addr, len, prot, flags, fd, offset);
+    map = __real_mmap(NULL, len, PROT_READ | PROT_WRITE,
+                      MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    driver.asked = map;
+    return map;
+}
+
+/* A fetch waits until the test has a request for its slot. */
+static void
+wait_for_request(struct io_uring_sqe *sqe, const struct ublk_command *c)
+{
+    static char byte;
+
+    io_uring_prep_read(sqe, driver.refuses ? -1 : driver.theirs[c->tag], &byte,
+                       1, 0);
+    io_uring_sqe_set_data64(sqe, c->tag);
+}
+
+int
+__wrap_io_uring_submit(struct io_uring *ring)
+{
+    unsigned fetched = 0;
+
+    for (unsigned i = *ring->sq.khead; i != ring->sq.sqe_tail; i++) {
+        struct io_uring_sqe *sqe = &ring->sq.sqes[i & ring->sq.ring_mask];
+        struct ublk_command c;
+        bool answers = sqe->cmd_op == UBLK_ANSWER;
+
+        assert_int_equal(sqe->opcode, IORING_OP_URING_CMD);
+        memcpy(&c, sqe->cmd, sizeof c);
+        assert_in_range(c.tag, 0, DEPTH - 1);
+        wait_for_request(sqe, &c);
+        driver.data[c.tag] = (char *)(uintptr_t)c.addr;
+        if (answers)
+            atomic_store(&driver.result[c.tag], c.result);
+        else
+            fetched++;
+    }
+    if (fetched) {
+        driver.fetched_at_once = fetched;
+        driver.tail = (atomic_uint *)ring->cq.ktail;
+    }
+    return __real_io_uring_submit(ring);
+}
+
+static void
+ask(unsigned tag, uint32_t op, uint64_t offset, uint32_t bytes)
+{
+    driver.asked[tag] = (struct ublk_request){
+        .op = op, .sectors = bytes / 512, .first_sector = offset / 512};
+    atomic_store(&driver.result[tag], NOT_YET);
+    /* The kernel's release, which the thread sanitizer does not see. */
+    atomic_fetch_add(driver.tail, 0);
+    assert_int_equal(write(driver.ours[tag], "", 1), 1);
+}
+
+static int
+answer_to(unsigned tag, uint32_t op, uint64_t offset, uint32_t bytes)
+{
+    ask(tag, op, offset, bytes);
+    eventually(atomic_load(&driver.result[tag]) != NOT_YET);
+    return atomic_load(&driver.result[tag]);
+}
+
+/* Each slot has one last request. */
+static void
+end_device(void)
+{
+    driver.refuses = true;
+    for (unsigned i = 0; i < DEPTH; i++)
+        assert_int_equal(answer_to(i, UBLK_FLUSH, 0, 0), 0);
+}
+
+/* ---- the rest of the plugin ---------------------------------------------- */
+
+int __wrap_lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room);
+
+int
+__wrap_lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room)
+{
+    return q && n > 0 && room > 0 ? 0 : -EINVAL;
+}
+
+struct flush_client *__wrap_clients_join(int64_t pid);
+void __wrap_clients_leave(struct flush_client *c);
+void __wrap_clients_save(void);
+void __wrap_ending_connected(void);
+void __wrap_ending_disconnected(void);
+
+struct flush_client *
+__wrap_clients_join(int64_t pid)
+{
+    assert_int_equal(pid, 1);
+    return &t.client;
+}
+
+void
+__wrap_clients_leave(struct flush_client *c)
+{
+    assert_ptr_equal(c, &t.client);
+}
+
+void
+__wrap_clients_save(void)
+{
+    atomic_fetch_add(&saved, 1);
+}
+
+void
+__wrap_ending_connected(void)
+{
+    atomic_fetch_add(&connections, 1);
+}
+
+void
+__wrap_ending_disconnected(void)
+{
+    atomic_fetch_sub(&connections, 1);
+}
+
+static int
+setup_device(void **state)
+{
+    int e = setup(state);
+
+    memset(&driver, 0, sizeof driver);
+    atomic_store(&saved, 0);
+    for (unsigned i = 0; i < DEPTH; i++) {
+        int pair[2];
+
+        assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, pair), 0);
+        driver.ours[i] = pair[0];
+        driver.theirs[i] = pair[1];
+    }
+    ROUTES(GATE_LOCAL);
+    ublk_join_lun(router, 0);
+    return e;
+}
+
+static int
+teardown_device(void **state)
+{
+    ublk_end();
+    assert_int_equal(atomic_load(&connections), 0);
+    for (unsigned i = 0; i < DEPTH; i++) {
+        close(driver.ours[i]);
+        close(driver.theirs[i]);
+    }
+    return teardown(state);
+}
+
+/* ---- tests --------------------------------------------------------------- */
+
+static void
+test_ublk_name_of_export_is_strict(void **state)
+{
+    struct ublk_device d;
+
+    (void)state;
+    assert_true(ublk_parse("ublk/3/64/262144", &d));
+    assert_int_equal(d.number, 3);
+    assert_int_equal(d.depth, 64);
+    assert_int_equal(d.max_io, 262144);
+    assert_false(ublk_parse("", &d));
+    assert_false(ublk_parse("disk", &d));
+    assert_false(ublk_parse("ublk/3/64", &d));
+    assert_false(ublk_parse("ublk/3/64/262144/", &d));
+    assert_false(ublk_parse("ublk/-3/64/262144", &d));
+    assert_false(ublk_parse("ublk/3/64/4294967295", &d));
+    assert_false(ublk_parse("ublk/3/4097/512", &d));
+}
+
+static void
+test_ublk_serves_what_the_kernel_asks(void **state)
+{
+    (void)state;
+    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(driver.fetched_at_once, DEPTH);
+    assert_int_equal(atomic_load(&connections), 1);
+    memset(driver.data[1], 'x', KiB);
+    assert_int_equal(answer_to(1, UBLK_WRITE | UBLK_OP_FUA, 4096, KiB), KiB);
+    assert_int_equal(t.ios[0].flags, LUN_FUA);
+    assert_int_equal(answer_to(2, UBLK_READ, 4096, KiB), KiB);
+    assert_memory_equal(driver.data[1], driver.data[2], KiB);
+    assert_int_equal(answer_to(3, UBLK_FLUSH, 0, 0), 0);
+    assert_int_equal(answer_to(0, UBLK_DISCARD, 8192, KiB), 0);
+    assert_int_equal(t.ios[3].op, LUN_TRIM);
+    assert_int_equal(answer_to(0, 99, 0, 0), -EOPNOTSUPP);
+    assert_int_equal(ublk_serve(&device), 0); /* it is, already */
+}
+
+static void
+test_ublk_errors_are_the_block_layers(void **state)
+{
+    (void)state;
+    ANSWERS({.error = -ENODATA}, {.error = -ENOSPC}, {.error = -ENOSPC});
+    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), -EIO);
+    assert_int_equal(answer_to(0, UBLK_WRITE, 0, KiB), -ENOSPC);
+    assert_int_equal(atomic_load(&saved), 0);
+    assert_int_equal(answer_to(0, UBLK_FLUSH, 0, 0), -ENOSPC);
+    assert_int_equal(atomic_load(&saved), 1);
+}
+
+/* The block layer would not try anything else. */
+static void
+test_ublk_writes_zeroes_where_the_lun_cannot(void **state)
+{
+    const size_t begin = 4096, end = 300 * 512; /* two pieces */
+
+    (void)state;
+    ANSWERS({.error = -EOPNOTSUPP});
+    assert_int_equal(ublk_serve(&device), 0);
+    memset(t.disk, 'x', sizeof t.disk);
+    assert_int_equal(answer_to(0, UBLK_ZERO, begin, (uint32_t)(end - begin)),
+                     0);
+    assert_int_equal(t.nios, 3);
+    assert_int_equal(t.disk[begin - 1], 'x');
+    for (size_t i = begin; i < end; i++)
+        assert_int_equal(t.disk[i], 0);
+    assert_int_equal(t.disk[end], 'x');
+}
+
+/* As for a configuration that has changed. */
+static void
+test_ublk_requests_wait_while_the_lun_is_left(void **state)
+{
+    (void)state;
+    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), KiB);
+    assert_true(ublk_leave_lun(PATIENCE_MS));
+    assert_int_equal(t.queues_made, t.queues_gone);
+    ask(1, UBLK_READ, 0, KiB);
+    usleep(20000);
+    assert_int_equal(atomic_load(&driver.result[1]), NOT_YET);
+    ublk_join_lun(router, 0);
+    eventually(atomic_load(&driver.result[1]) == KiB);
+}
+
+/* Its router may be gone, and the next one is not there yet. */
+static void
+test_ublk_device_that_comes_meanwhile_waits_too(void **state)
+{
+    (void)state;
+    assert_true(ublk_leave_lun(PATIENCE_MS));
+    assert_int_equal(ublk_serve(&device), 0);
+    ask(1, UBLK_READ, 0, KiB);
+    usleep(20000);
+    assert_int_equal(t.queues_made, 0);
+    ublk_join_lun(router, 0);
+    eventually(atomic_load(&driver.result[1]) == KiB);
+}
+
+static void
+test_ublk_lun_is_not_left_under_a_request(void **state)
+{
+    (void)state;
+    gate_hold(&t.gate);
+    assert_int_equal(ublk_serve(&device), 0);
+    ask(1, UBLK_WRITE, 0, KiB);
+    eventually(!gate_still(&t.gate, 0) ||
+               LOCKED(&t.gate.lock, t.gate.held) == 1);
+    assert_false(ublk_leave_lun(20));
+    gate_open_local(&t.gate, 1);
+    eventually(atomic_load(&driver.result[1]) == KiB);
+}
+
+static void
+test_ublk_device_that_ends_lets_another_one_come(void **state)
+{
+    struct ublk_device other = {4, DEPTH, 4096};
+
+    (void)state;
+    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(ublk_serve(&other), -EBUSY);
+    end_device();
+    eventually(atomic_load(&connections) == 0);
+}
+
+static void
+test_ublk_driver_that_refuses_is_left(void **state)
+{
+    (void)state;
+    driver.refuses = true;
+    assert_int_equal(ublk_serve(&device), -EBADF);
+    driver.refuses = false;
+    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), KiB);
+}
+
+/* It is taken away while nobody reaches the LUN: what is held is not sent when
+ * somebody does, since its user has had an error by then. */
+static void
+test_ublk_held_is_dropped_with_the_device(void **state)
+{
+    struct ublk_device none = {3, 0, 0};
+
+    (void)state;
+    gate_hold(&t.gate);
+    assert_int_equal(ublk_serve(&device), 0);
+    ask(1, UBLK_WRITE, 0, KiB);
+    eventually(LOCKED(&t.gate.lock, t.gate.held) == 1);
+    assert_int_equal(ublk_serve(&none), 0);
+    usleep(20000);
+    gate_open_local(&t.gate, 1);
+    eventually(atomic_load(&connections) == 0);
+    assert_int_equal(t.nios, 0);
+    assert_int_equal(atomic_load(&driver.result[1]), NOT_YET);
+}
+
+/* They are written piece by piece, and its user has had an error by then. */
+static void
+test_ublk_zeroes_end_with_the_device(void **state)
+{
+    struct ublk_device none = {3, 0, 0};
+
+    (void)state;
+    t.peer_is_slow = true;
+    t.limits.can_zero = false;
+    gate_open_peer(&t.gate, 1, the_session);
+    assert_int_equal(ublk_serve(&device), 0);
+    ask(1, UBLK_ZERO, 0, 200 * KiB);
+    eventually(t.call);
+    assert_int_equal(t.call->command.op, LINK_WRITE);
+    assert_int_equal(ublk_serve(&none), 0);
+    usleep(20000);
+    t.peer_is_slow = false;
+    t.call->done(t.call, 0, true);
+    eventually(atomic_load(&connections) == 0);
+    assert_int_equal(t.ncommands, 1);
+}
+
+#define UBLK(name)                                                             \
+    cmocka_unit_test_setup_teardown(name, setup_device, teardown_device)
+
+int
+main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_ublk_name_of_export_is_strict),
+        UBLK(test_ublk_serves_what_the_kernel_asks),
+        UBLK(test_ublk_errors_are_the_block_layers),
+        UBLK(test_ublk_writes_zeroes_where_the_lun_cannot),
+        UBLK(test_ublk_requests_wait_while_the_lun_is_left),
+        UBLK(test_ublk_device_that_comes_meanwhile_waits_too),
+        UBLK(test_ublk_lun_is_not_left_under_a_request),
+        UBLK(test_ublk_device_that_ends_lets_another_one_come),
+        UBLK(test_ublk_driver_that_refuses_is_left),
+        UBLK(test_ublk_held_is_dropped_with_the_device),
+        UBLK(test_ublk_zeroes_end_with_the_device),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
