@@ -1,0 +1,70 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# The directories are the architecture: no include runs against the table below,
+# and no directory of the product has more than 40 files.
+set -u
+
+cd "$(dirname "$0")/../.." || exit 1
+. tests/lib/tap.sh
+
+# A directory, and what its files may include besides their own directory and
+# common/.  "lun/" stands for that directory and those below it, "lun" for its
+# own files only.
+layers='
+common/
+lun/disk        lun/lun.h
+lun/keys        lun/lun.h
+lun             lun/disk lun/keys
+lun/block       lun lun/disk lun/keys
+lun/iscsi       lun lun/disk lun/keys
+lun/nexus       lun/
+health/paths    lun/
+health/control  lun/
+health/judge    lun/ health/paths health/control
+health/daemon   lun/ health/
+plugin/route    lun/ health/paths
+plugin/io       lun/ health/paths plugin/route
+plugin          lun/ health/paths health/control plugin/
+proxy           lun/ health/paths health/control health/judge
+device
+ctl/            lun/ health/ ctl/
+'
+
+# violations - of the lines FILE:#include "HEADER" on standard input
+violations() {
+    awk -F'[:"]' -v layers="$layers" '
+        function directory(path) { sub(/\/[^\/]*$/, "", path); return path }
+        function within(path, part) {
+            return path == part || directory(path) == part ||
+                   (part ~ /\/$/ && index(path, part) == 1)
+        }
+        BEGIN { n = split(layers, rows, "\n") }
+        {
+            allowed = within($3, "common/") || within($3, directory($1))
+            known = 0
+            for (i = 1; i <= n; i++) {
+                if (!(m = split(rows[i], parts, " ")) || !within($1, parts[1]))
+                    continue
+                known = 1
+                for (j = 2; j <= m; j++)
+                    allowed = allowed || within($3, parts[j])
+            }
+            if (!known || !allowed)
+                print $1 " includes " $3
+        }'
+}
+
+product=(common ctl device health lun plugin proxy)
+is "a backend that includes the other one is found" \
+    "$(violations <<<'lun/block/a.c:#include "lun/iscsi/b.h"')" \
+    "lun/block/a.c includes lun/iscsi/b.h"
+is "so is a directory that the table lacks" \
+    "$(violations <<<'lun/new/a.c:#include "common/log.h"')" \
+    "lun/new/a.c includes common/log.h"
+is "no include runs against the layers" \
+    "$(grep -r --include='*.[ch]' '^#include "' "${product[@]}" | violations)" ""
+is "no directory has more than 40 files" \
+    "$(find "${product[@]}" -type f -printf '%h\n' | sort | uniq -c |
+        awk '$1 > 40')" ""
+
+tap_end
