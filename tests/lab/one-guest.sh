@@ -14,9 +14,8 @@
 # machine makes it slow, not late, so that no limit in a scenario is forgiving.
 #
 #   LAB_SCENARIOS="paths fence"   only these
-#   LAB_KERNEL=6.12               on that kernel, not on the release's first one
-#                                 (tests/lib/guest.sh); `load_modules ublk` in a
-#                                 scenario loads its ublk driver
+#   LAB_KERNEL=6.12               on that kernel: 6.1, 6.12, any other X.Y of
+#                                 Debian's, or newest (tests/lib/guest.sh)
 #   LAB_DRIVER=ublk               /dev/detour/NAME by that driver, not by nbd
 
 # shellcheck source=tests/lib/lab.sh

@@ -7,8 +7,14 @@
 # used without asking anybody.  Without apt-get there are no guests: call
 # guest_possible first, and skip for the reason it gives.
 #
-# LAB_KERNEL=6.12: not the release's first kernel but that one, where apt has a
-# linux-image-6.12-amd64.  Debian 12's first is 6.1; 6.12 has the ublk driver.
+# LAB_KERNEL selects the kernel:
+#
+#   unset    that of this machine's release
+#   X.Y      the latest X.Y of Debian 12, Debian 13 or its backports, such as 6.1,
+#            6.12 (the first with the ublk driver) or 6.17
+#   newest   the newest of Debian 13's backports when the cache was filled
+#
+# DEBIAN_MIRROR replaces http://deb.debian.org/debian.
 
 GUEST_TOP=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 GUEST_CACHE=${GUEST_CACHE:-$GUEST_TOP/build/guest}
@@ -55,27 +61,65 @@ guest_kernel() {
     ) 9>"$GUEST_CACHE/lock" >"$GUEST_CACHE/log" 2>&1
 }
 
-# The name holds the version, which changes: linux-image-6.1.0-56-amd64.
-guest_download() {
-    local image
-    image=$(apt-cache depends --important \
-        "linux-image-${LAB_KERNEL:+$LAB_KERNEL-}amd64" |
-        awk '$1 == "Depends:" { print $2; exit }')
-    [[ -n $image ]] || return 1
-    apt-get --quiet --option APT::Sandbox::User="$(id -un)" download \
-        "$image" busybox-static
+# guest_apt PROGRAM ARGUMENT... - apt-get or apt-cache, with the options in
+# GUEST_APT.
+GUEST_APT=()
+guest_apt() {
+    "$1" --quiet --option APT::Sandbox::User="$(id -un)" "${GUEST_APT[@]}" "${@:2}"
 }
 
-guest_unpack() {
-    local folder exclude=()
-    for folder in "${GUEST_WITHOUT[@]}"; do
-        exclude+=(--exclude "./lib/modules/*/kernel/$folder")
+# guest_use_suite SUITE - from now on guest_apt knows only this suite of Debian.
+# Its lists are in the current directory; the machine's own stay as they are.
+guest_use_suite() {
+    local apt=$PWD/apt-$1
+    mkdir -p "$apt/lists/partial" || return 1
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]" \
+        "${DEBIAN_MIRROR:-http://deb.debian.org/debian} $1 main" >"$apt/sources.list"
+    GUEST_APT=(--option "Dir::Etc::SourceList=$apt/sources.list"
+        --option Dir::Etc::SourceParts=- --option "Dir::State::Lists=$apt/lists"
+        --option "Dir::Cache=$apt" --option Dir::State::Status=/dev/null)
+    guest_apt apt-get update
+}
+
+# guest_image_package - the kernel that LAB_KERNEL asks for, if guest_apt knows
+# one.  The name holds the version: linux-image-6.1.0-56-amd64.
+guest_image_package() {
+    if [[ ${LAB_KERNEL:-newest} == newest ]]; then
+        guest_apt apt-cache depends --important linux-image-amd64
+    else
+        guest_apt apt-cache pkgnames "linux-image-$LAB_KERNEL."
+    fi | grep -oE 'linux-image-[0-9.]+(-[0-9]+|\+deb[0-9.+]+)-amd64$' |
+        sort --version-sort | tail -n 1 | grep .
+}
+
+guest_download() {
+    local image= suite suites=(trixie-backports trixie bookworm) parts
+    guest_apt apt-get download busybox-static || return 1
+    [[ ${LAB_KERNEL-} == newest ]] || image=$(guest_image_package)
+    for suite in "${suites[@]}"; do
+        [[ ! $image && ${LAB_KERNEL-} ]] || break
+        guest_use_suite "$suite" || return 1
+        image=$(guest_image_package)
     done
-    dpkg-deb --fsys-tarfile busybox-static_*.deb | tar x ./bin/busybox &&
-        mv bin/busybox . &&
-        dpkg-deb --fsys-tarfile linux-image-*.deb |
-        tar x --wildcards "${exclude[@]}" ./boot './lib/modules/*' &&
-        guest_vmlinux boot/vmlinuz-* >vmlinux &&
+    [[ $image ]] || { echo "Debian has no kernel ${LAB_KERNEL-}" && return 1; }
+    # Newer kernels come in parts, which the image package only depends on.
+    mapfile -t parts < <(guest_apt apt-cache depends --important "$image" |
+        grep -oE 'linux-(base|binary|modules)-[0-9].*')
+    guest_apt apt-get download "$image" "${parts[@]}"
+}
+
+# Newer packages have in /usr what older ones have in /.
+guest_unpack() {
+    local folder package exclude=()
+    for folder in "${GUEST_WITHOUT[@]}"; do
+        exclude+=(--exclude "*/lib/modules/*/kernel/$folder")
+    done
+    for package in *.deb; do
+        dpkg-deb --fsys-tarfile "$package" | tar x "${exclude[@]}" \
+            --transform 's|^\./usr/|./|' || return 1
+    done
+    mv bin/busybox . &&
+        guest_vmlinux "$(find . -type f -name 'vmlinuz*' -print -quit)" >vmlinux &&
         find lib/modules -name '*.ko.xz' -exec xz --decompress {} + &&
         ./busybox depmod -b . "$(ls lib/modules)" &&
         mv lib/modules/* modules && [[ -s modules/modules.dep ]]
@@ -136,7 +180,9 @@ guest_add_module() {
     local root=$1 order=order name=${2##*:} files file module
     [[ $2 != *:* ]] || order=order.${2%%:*}
     mapfile -t files < <(guest_needed "$name")
-    ((${#files[@]})) || grep -q "/$name.ko" "$GUEST_MODULES/modules.builtin" ||
+    # Since Linux 6.14 CRC32C is library code, and these modules are gone.
+    ((${#files[@]})) || [[ $name == crc32c_* ]] ||
+        grep -q "/${name//_/[-_]}.ko" "$GUEST_MODULES/modules.builtin" ||
         { echo "the kernel has no module $name" >&2 && return 1; }
     for file in "${files[@]}"; do
         module=${file##*/}

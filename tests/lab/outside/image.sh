@@ -78,15 +78,10 @@ image_tools() {
     (
         flock 9 || exit 1 # another run
         [[ $(cat "$IMAGE_CACHE/complete" 2>/dev/null) != "$want" ]] || exit 0
-        set -e
-        cd "$IMAGE_CACHE"
-        rm -rf complete packages
-        mkdir packages
-        image_download
-        image_base
-        image_tools_archive
-        rm -rf packages
-        echo "$want" >complete
+        # not set -e, which a caller's || would switch off
+        cd "$IMAGE_CACHE" && rm -rf complete packages && mkdir packages &&
+            image_download && image_base && image_tools_archive &&
+            rm -rf packages && echo "$want" >complete
     ) 9>"$IMAGE_CACHE/lock" >"$IMAGE_CACHE/log" 2>&1
 }
 
