@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Writes and reads the state files of the block devices. */
+#include "common/device_record.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define RECORD_PATH "%s/device-%s.json"
+#define RECORD_MAX  4096 /* bytes */
+
+static json_t *
+to_json(const struct device_record *r)
+{
+    /* The reason may quote a path that is not UTF-8. */
+    json_t *reason = json_string(r->reason);
+
+    return json_pack("{ss ss ss ss so}", "name", r->name, "driver", r->driver,
+                     "disk", r->disk, "state", r->state, "reason",
+                     reason ? reason : json_string("see detour-device's log"));
+}
+
+int
+device_record_write(const char *rundir, const struct device_record *r,
+                    int *held)
+{
+    /* A process lock: a child that hangs in the kernel does not inherit it. */
+    struct flock lock = {.l_type = F_WRLCK};
+    char path[PATH_MAX], next[PATH_MAX + sizeof ".new"];
+    json_t *record = to_json(r);
+    int e = 0, fd;
+
+    if (!record)
+        return -ENOMEM;
+    snprintf(path, sizeof path, RECORD_PATH, rundir, r->name);
+    snprintf(next, sizeof next, "%s.new", path);
+    fd =
+        open(next, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
+    if (fd < 0 || fchmod(fd, 0644) < 0 || fcntl(fd, F_SETLK, &lock) < 0 ||
+        json_dumpfd(record, fd, 0) < 0 || rename(next, path) < 0)
+        e = -errno;
+    json_decref(record);
+    if (e == 0) {
+        int old = *held;
+
+        *held = fd;
+        fd = old;
+    }
+    if (fd >= 0)
+        close(fd);
+    return e;
+}
+
+void
+device_record_remove(const char *rundir, const char *name)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, RECORD_PATH, rundir, name);
+    unlink(path);
+}
+
+/* The nbd driver stores the device's name; for ublk it is in udev's file. */
+static bool
+still_exists(const char *sysroot, const struct device_record *r)
+{
+    char path[PATH_MAX], line[128] = "";
+    const char *slash;
+    FILE *f;
+
+    snprintf(path, sizeof path, "%s/sys/block/%s", sysroot, r->disk);
+    if (!r->disk[0] || access(path, F_OK) < 0)
+        return false;
+    if (strcmp(r->driver, "nbd") == 0)
+        snprintf(path, sizeof path, "%s/sys/block/%s/backend", sysroot,
+                 r->disk);
+    else
+        snprintf(path, sizeof path, "%s/run/detour/%s", sysroot, r->disk);
+    f = fopen(path, "re");
+    if (f && !fgets(line, sizeof line, f))
+        line[0] = '\0';
+    if (f)
+        fclose(f);
+    line[strcspn(line, "\n")] = '\0';
+    slash = strrchr(line, '/');
+    return slash && strcmp(slash + 1, r->name) == 0;
+}
+
+/* The writer unlocks a file only after it has replaced it. */
+static bool
+has_writer(int fd)
+{
+    struct flock lock = {.l_type = F_RDLCK};
+    struct stat st;
+
+    return fcntl(fd, F_GETLK, &lock) < 0 || lock.l_type != F_UNLCK ||
+           fstat(fd, &st) < 0 || st.st_nlink == 0;
+}
+
+static json_t *
+read_record(int fd, const char *sysroot)
+{
+    char text[RECORD_MAX], advice[200];
+    ssize_t n = read(fd, text, sizeof text);
+    json_t *file = n > 0 ? json_loadb(text, (size_t)n, 0, NULL) : NULL;
+    json_t *record = NULL;
+    struct device_record r;
+
+    if (json_unpack(file, "{ss ss ss ss ss}", "name", &r.name, "driver",
+                    &r.driver, "disk", &r.disk, "state", &r.state, "reason",
+                    &r.reason) < 0)
+        goto out;
+    if (!has_writer(fd)) {
+        if (!still_exists(sysroot, &r))
+            goto out;
+        snprintf(advice, sizeof advice,
+                 "detour-device is not running, so I/O will block when the "
+                 "plugin restarts. Start detour-device@%s.",
+                 r.name);
+        if (strcmp(r.state, DEVICE_DISCONNECTED) != 0) {
+            r.state = DEVICE_UNATTENDED;
+            r.reason = advice;
+        }
+    }
+    record = to_json(&r);
+out:
+    json_decref(file);
+    return record;
+}
+
+static int
+is_record(const struct dirent *entry)
+{
+    return fnmatch("device-?*.json", entry->d_name, 0) == 0;
+}
+
+json_t *
+device_record_list(const char *rundir, const char *sysroot)
+{
+    json_t *list = json_array();
+    struct dirent **entries = NULL;
+    int n = list ? scandir(rundir, &entries, is_record, alphasort) : 0;
+
+    for (int i = 0; i < n; i++) {
+        char path[PATH_MAX];
+        int fd;
+
+        snprintf(path, sizeof path, "%s/%s", rundir, entries[i]->d_name);
+        free(entries[i]);
+        fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+        if (fd < 0)
+            continue;
+        json_array_append_new(list, read_record(fd, sysroot)); /* not NULL */
+        close(fd);
+    }
+    free(entries);
+    return list;
+}
