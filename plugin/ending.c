@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The plugin's end: nbdkit quits, or a signal asks for it.
  *
- * Threads: one waits for nbdkit to quit, one for a signal; nbdkit's call
+ * Threads: one waits for a signal or for nbdkit to quit; nbdkit's call
  * ending_stop and tell of connections.
  */
 #include "plugin/ending.h"
@@ -20,18 +20,20 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/log.h"
 #include "plugin/clients.h"
 #include "plugin/io/request.h"
 #include "plugin/ublk.h"
 
 #define NOTICE_MS 200 /* for nbdkit to notice that a client has gone */
+#define LOOK_MS   500 /* between two checks whether nbdkit quits */
 #define QUIT_S    1   /* nbdkit may take so long when it is told to quit */
 #define END_S     2 /* then we go, however the route is left: as when killed */
 
 /* fixed after ending_start */
 static struct ending_options own;
-static pthread_t quit_watcher, end_watcher;
+static pthread_t end_watcher;
 static bool started;
 static pthread_mutex_t end_lock = PTHREAD_MUTEX_INITIALIZER;
 static bool ending; /* guarded by end_lock, and so is own.router */
@@ -52,20 +54,27 @@ let_go(void)
     pthread_mutex_unlock(&end_lock);
 }
 
-/* nbdkit has no callback for "we are shutting down", but nbdkit_nanosleep ends
- * early then, with a word that looks like an error.  So this thread is ended
- * before we tell nbdkit ourselves. */
-static void *
-watch_quit(void *opaque)
+/* Waits for a signal or for ending_stop.
+ *
+ * nbdkit also quits for reasons of its own, such as SIGQUIT or a filter, and
+ * has no callback for that.  nbdkit_nanosleep fails from then on.  No thread
+ * sleeps in that function, because it logs an error at every shutdown and can
+ * be woken in no other way. */
+static void
+wait_until_asked(void)
 {
-    int state;
+    bool quits = false;
 
-    (void)opaque;
-    while (nbdkit_nanosleep(3600, 0) == 0)
-        ;
-    pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &state);
-    let_go();
-    return NULL;
+    for (;;) {
+        struct timespec next = clock_timespec(clock_ms() + LOOK_MS);
+
+        if (sem_clockwait(&end_asked, CLOCK_MONOTONIC, &next) == 0)
+            return;
+        if (!quits && nbdkit_nanosleep(0, 0) < 0) {
+            quits = true;
+            let_go();
+        }
+    }
 }
 
 static void
@@ -153,8 +162,7 @@ end_when_asked(void *opaque)
     unsigned n;
 
     (void)opaque;
-    while (sem_wait(&end_asked) < 0)
-        ;
+    wait_until_asked();
     if (atomic_load(&cleaning))
         return NULL;
     n = count_connections();
@@ -164,7 +172,6 @@ end_when_asked(void *opaque)
                  own.lun, n, n == 1 ? "" : "s");
         hand_over();
     }
-    pthread_cancel(quit_watcher);
     nbdkit_shutdown();
     let_go();
     /* it waits also for a client that has only begun to talk */
@@ -204,10 +211,6 @@ int
 ending_start(const struct ending_options *opt)
 {
     own = *opt;
-    if (pthread_create(&quit_watcher, NULL, watch_quit, NULL) != 0) {
-        nbdkit_error("cannot start a thread");
-        return -1;
-    }
     started = start_end_watcher() == 0;
     return started ? 0 : -1;
 }
@@ -218,7 +221,7 @@ ending_stop(void)
     if (!started)
         return;
     stop_end_watcher();
-    pthread_join(quit_watcher, NULL);
+    let_go();
     started = false;
 }
 

@@ -26,8 +26,8 @@ struct ending_options {
  */
 int ending_start(const struct ending_options *opt);
 
-/* ending_stop - give the signals back to nbdkit and end the threads; nothing
- * when they were not started.  nbdkit_shutdown was called before. */
+/* ending_stop - give the signals back to nbdkit, stop the thread and close the
+ * router; nothing without ending_start. */
 void ending_stop(void);
 
 /* ending_hold - whoever asks for the end waits until ending_go_on, which tells
