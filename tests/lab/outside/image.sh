@@ -86,9 +86,9 @@ image_tools() {
 }
 
 image_download() (
-    cd packages
+    cd packages || exit 1
     apt-get --quiet --option APT::Sandbox::User="$(id -un)" download \
-        "${IMAGE_PACKAGES[@]}"
+        "${IMAGE_PACKAGES[@]}" || exit 1
     for package in *.deb; do
         dpkg-deb --extract "$package" .
     done
