@@ -26,6 +26,7 @@ struct ctl {
     struct config *config; /* NULL: without one, as with --rundir */
     const char *client;    /* or NULL */
     bool json, follow;
+    bool force;                       /* reserve's */
     bool overwrite;                   /* prove's */
     unsigned for_s;                   /* redirect's; 0: until return */
     unsigned wait_s;                  /* gone's; 0: do not */

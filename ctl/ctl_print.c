@@ -141,6 +141,23 @@ print_map(FILE *f, const json_t *map)
 }
 
 static void
+print_reservation(FILE *f, const json_t *reservation)
+{
+    json_t *host;
+    size_t i;
+
+    if (!field_is(reservation, "state", "pending") &&
+        !field_is(reservation, "state", "disabled"))
+        return;
+    print_label(f, "reservation", "");
+    print(f, reservation, "{*state}, failover cannot fence");
+    json_array_foreach(json_object_get(reservation, "missing"), i, host)
+        fprintf(f, "%s%s", i ? ", " : "; hosts that have not registered: ",
+                json_is_string(host) ? json_string_value(host) : "?");
+    fprintf(f, "\n");
+}
+
+static void
 print_lun(FILE *f, const json_t *lun)
 {
     const json_t *verdict = json_object_get(lun, "verdict");
@@ -159,6 +176,7 @@ print_lun(FILE *f, const json_t *lun)
     print_label(f, "registration", "");
     print(f, json_object_get(lun, "registration"),
           "{*state}, number {number}, key {key}\n");
+    print_reservation(f, json_object_get(lun, "reservation"));
     print_label(f, "device", "");
     print(f, lun,
           "id {id}, {size} bytes, under way {inflight}, orphans {orphans}, "

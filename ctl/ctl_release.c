@@ -18,10 +18,12 @@
 #include "common/log.h"
 #include "health/paths/configured.h"
 #include "ctl/ctl_cluster.h"
+#include "ctl/ctl_reserve.h"
 #include "health/judge/fields.h"
 #include "ctl/release.h"
 #include "lun/keys/epoch.h"
 #include "lun/keys/hostlock.h"
+#include "lun/keys/reserve_file.h"
 #include "lun/lun.h"
 
 /* A process that has just ended is told as running for so long: picture.h. */
@@ -110,21 +112,6 @@ is_unused(struct leave *l)
 
 /* ---- the LUN ------------------------------------------------------------- */
 
-/* Until there is a path. */
-static int
-look(struct lun *lun, bool *reserved, struct lun_keys *keys, uint64_t end_ms)
-{
-    static const struct timespec moment = {.tv_nsec = 50000000};
-    int err;
-
-    while ((err = lun_look(lun, reserved, end_ms)) == -ENOLINK &&
-           clock_ms() < end_ms)
-        nanosleep(&moment, NULL);
-    if (!err)
-        lun_get_keys(lun, keys);
-    return err;
-}
-
 /* With a new key: the last one may be of sessions that are gone. */
 static int
 register_anew(const struct leave *l, struct lun *lun, uint64_t end_ms)
@@ -159,7 +146,7 @@ clear(const struct leave *l, struct lun *lun, struct lun_keys *keys)
 {
     uint64_t end_ms = clock_ms() + LUN_MS;
     bool reserved;
-    int err = look(lun, &reserved, keys, end_ms);
+    int err = ctl_reserve_look(lun, &reserved, keys, end_ms);
 
     if (err == -EOPNOTSUPP) /* no device for reservations: there is none */
         return 0;
@@ -170,7 +157,7 @@ clear(const struct leave *l, struct lun *lun, struct lun_keys *keys)
     err = register_anew(l, lun, end_ms);
     if (err)
         return err;
-    err = fence_others(l, lun, keys, end_ms);
+    err = reserved ? fence_others(l, lun, keys, end_ms) : 0;
     if (!err)
         err = lun_clear(lun, end_ms);
     return err == -EBUSY ? -ENOTEMPTY : err;
@@ -188,7 +175,7 @@ give_back(const struct leave *l, struct lun *lun)
     if (!err && keys->n > 0) {
         ctl_hold_signals(&ends);
         ctl_pause(&ends, AGAIN_S);
-        err = look(lun, &reserved, keys, clock_ms() + LUN_MS);
+        err = ctl_reserve_look(lun, &reserved, keys, clock_ms() + LUN_MS);
         if (!err && (keys->n > 0 || reserved))
             err = -ENOTEMPTY;
     }
@@ -231,11 +218,16 @@ leave(struct leave *l)
         return CTL_NOT_AS_WANTED;
     }
     opt.fence = LUN_FENCE_PR; /* there may be keys of an earlier time */
+    /* Others may write to a LUN that is not reserved: it must stay so. */
+    opt.reserve = LUN_RESERVE_MANUAL;
+    (void)reserve_file_remove(opt.statedir, opt.name);
     lun = lun_create(&opt);
     if (!lun)
         return failed("%s: %s", l->lun->name, strerror(errno));
     result = give_back(l, lun);
     lun_destroy(lun, clock_ms() + 1000);
+    if (result == CTL_AS_WANTED)
+        (void)reserve_file_remove(opt.statedir, opt.name);
     return result;
 }
 

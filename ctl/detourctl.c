@@ -18,6 +18,7 @@
 #include "ctl/ctl_order.h"
 #include "ctl/prove/ctl_prove.h"
 #include "ctl/ctl_release.h"
+#include "ctl/ctl_reserve.h"
 #include "ctl/ha/ctl_settled.h"
 #include "ctl/ctl_show.h"
 #include "ctl/ha/ctl_unreachable.h"
@@ -58,6 +59,7 @@ enum {
     OFF_IF = 1 << 16,
     OVERWRITE = 1 << 17,
     LUN = 1 << 18,
+    FORCE = 1 << 24,
     PROCESSES = RUNDIR | JSON,
     PLUGINS = PROCESSES | CLIENT,
 };
@@ -86,6 +88,8 @@ static const struct command {
     {"gone", ctl_gone, 1, HOSTS_MAX, JSON | FOLLOW | WAIT | OFF_IF | LUN, true},
     {"unreachable", ctl_unreachable, 0, 0, 0, false},
     {"settled", ctl_settled, 0, 1, PLUGINS | WAIT, false},
+    {"reserve", ctl_reserve, 1, 1, FORCE, false},
+    {"unreserve", ctl_unreserve, 1, 1, 0, false},
     {"release", ctl_release, 1, HOSTS_MAX, 0, false},
     {"prove", ctl_prove, 1, 1, JSON | OVERWRITE | LUN, false},
 };
@@ -100,6 +104,7 @@ static const struct option options[] = {
     {"follow", no_argument, NULL, FOLLOW},
     {"wait", required_argument, NULL, WAIT},
     {"off-if", required_argument, NULL, OFF_IF},
+    {"force", no_argument, NULL, FORCE},
     {"overwrite", no_argument, NULL, OVERWRITE},
     {"lun", required_argument, NULL, LUN},
     {"help", no_argument, NULL, 'h'},
@@ -132,6 +137,8 @@ static const char usage[] =
     "                       started elsewhere?\n"
     "  unreachable          list the hosts to ask gone about\n"
     "  settled [LUN]        has what this host's VMs had under way ended?\n"
+    "  reserve LUN          make the LUN's first reservation\n"
+    "  unreserve LUN        remove its reservation while detour runs\n"
     "  release LUN [HOST...]\n"
     "                       take detour's keys and reservation off the LUN; "
     "the\n"
@@ -154,6 +161,7 @@ static const char usage[] =
     "                       10m, 2h)\n"
     "  --off-if COMMAND     gone: a silent host is off if COMMAND HOST "
     "succeeds\n"
+    "  --force              reserve: also if hosts have not registered\n"
     "  --overwrite          prove: what is on the LUN may go\n"
     "  --sysroot DIR        check: DIR/etc, DIR/proc, DIR/sys instead of /\n"
     "  --help, --version    (-h, -V)\n";
@@ -219,6 +227,9 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
             break;
         case OFF_IF:
             c->off_if = optarg;
+            break;
+        case FORCE:
+            c->force = true;
             break;
         case OVERWRITE:
             c->overwrite = true;

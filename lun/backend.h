@@ -60,7 +60,16 @@ void lun_changed(struct lun *l);
 /* lun_keys_read - a backend has read the LUN's keys, all of them, with a
  * command that left at asked_ms; any thread, holding no lock of its own. */
 void lun_keys_read(struct lun *l, const uint64_t *keys, size_t n,
-                   uint64_t asked_ms);
+                   uint32_t generation, uint64_t asked_ms);
+
+/* lun_reservation_due - a registered backend has found no reservation and has
+ * just read the keys: is it to reserve the LUN?  If not, it goes on without.
+ * lun_reservation_seen - it has found or made a reservation of a usable type.
+ *
+ * threads: any, holding no lock of its own; both may write to statedir
+ */
+bool lun_reservation_due(struct lun *l);
+void lun_reservation_seen(struct lun *l);
 
 /* lun_unreaped - io has completed with io->error, and its owner has abandoned
  * it.  If the LUN failed its flush, the failure is kept: the flush that was

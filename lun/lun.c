@@ -5,10 +5,12 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/iscsi_url.h"
 #include "common/log.h"
 #include "common/rules.h"
 #include "common/scoped.h"
@@ -18,6 +20,7 @@
 #include "lun/keys/key.h"
 #include "lun/flushes.h"
 #include "lun/disk/identity.h"
+#include "lun/keys/reserve_file.h"
 
 /* Any thread enters here.  A request is checked against copies of the
  * status, which lun_changed renews and lun_get_status with it, so that
@@ -34,8 +37,11 @@ struct lun {
     void *b;            /* NULL while the backend is being created */
     bool drain_ok;      /* LUN_FENCE_DRAIN: lun_register succeeded */
     bool told_reserved; /* of lun_register */
-    bool unreserved;    /* and that one has seen that it is not */
     uint64_t drain_no;  /* and how often that was news */
+    enum lun_reservation reservation;
+    uint32_t missing;
+    bool reserve_due;             /* it was due once, and stays so */
+    struct reserve_memory memory; /* of an earlier process */
 
     /* copies; known is written last and read first */
     atomic_bool known, wrong_id, readonly, can_trim, can_zero;
@@ -117,6 +123,8 @@ look_locked(struct lun *l, struct lun_status *st)
         st->registration_no = l->drain_no;
         st->key = 0;
     }
+    st->reservation = l->reservation;
+    st->missing = l->missing;
     l->block_size = st->block_size;
     l->max_io = st->max_io;
     l->size = st->size;
@@ -137,6 +145,38 @@ renew_locked(struct lun *l)
     look_locked(l, &st);
 }
 
+/* Only services remember a reservation; commands leave that to them. */
+static bool
+remembers(const struct lun *l)
+{
+    return l->opt.statedir && (l->opt.reserve == LUN_RESERVE_AUTO ||
+                               l->opt.reserve == LUN_RESERVE_MANUAL);
+}
+
+static void
+recall_reservation(struct lun *l)
+{
+    bool pr = l->opt.fence == LUN_FENCE_PR;
+
+    if (pr && l->opt.reserve == LUN_RESERVE_NEVER)
+        l->reservation = LUN_RESERVATION_DISABLED;
+    if (pr && remembers(l))
+        l->memory = reserve_file_load(l->opt.statedir, l->opt.name);
+    else if (l->reservation == LUN_RESERVATION_DISABLED && l->opt.statedir)
+        (void)reserve_file_remove(l->opt.statedir, l->opt.name);
+}
+
+static int
+remember_reservation(struct lun *l)
+{
+    struct reserve_memory memory;
+    struct lun_status st;
+
+    lun_get_status(l, &st);
+    LOCKED(&l->keys_lock, memory = reserve_rule_remember(st.id, &l->keys));
+    return reserve_file_save(l->opt.statedir, l->opt.name, &memory);
+}
+
 struct lun *
 lun_create(const struct lun_options *opt)
 {
@@ -148,8 +188,8 @@ lun_create(const struct lun_options *opt)
         return NULL;
     pthread_mutex_init(&l->lock, NULL);
     pthread_mutex_init(&l->keys_lock, NULL);
-    l->backend = strncmp(opt->device, "iscsi://", 8) == 0 ? &lun_backend_iscsi
-                                                          : &lun_backend_block;
+    l->backend =
+        iscsi_url_is(opt->device) ? &lun_backend_iscsi : &lun_backend_block;
     errno = ENOMEM;
     copied = copy_options(&l->opt, opt);
     flushes_init(&l->flushes, l->opt.name);
@@ -165,6 +205,7 @@ lun_create(const struct lun_options *opt)
         errno = saved;
         return NULL;
     }
+    recall_reservation(l);
     SCOPED_LOCK(&l->lock);
     l->b = b;
     renew_locked(l);
@@ -174,6 +215,9 @@ lun_create(const struct lun_options *opt)
 unsigned
 lun_close(struct lun *l, uint64_t deadline_ms)
 {
+    if (remembers(l) &&
+        LOCKED(&l->lock, l->reservation == LUN_RESERVATION_MADE))
+        (void)remember_reservation(l);
     return l->backend->destroy(l->b, deadline_ms);
 }
 
@@ -214,6 +258,12 @@ lun_get_status(struct lun *l, struct lun_status *st)
 {
     SCOPED_LOCK(&l->lock);
     look_locked(l, st);
+}
+
+const char *
+lun_member_name(struct lun *l, size_t i)
+{
+    return l->opt.members[i].name;
 }
 
 uint32_t
@@ -458,17 +508,17 @@ see_unreserved(struct lun *l, uint64_t deadline_ms)
 {
     bool reserved = false, news;
 
-    if (!l->opt.readonly &&
-        l->backend->look(l->b, &reserved, deadline_ms) == 0) {
+    if (!l->opt.readonly && l->backend->look(l->b, &reserved, deadline_ms) == 0)
         reserved = reserved && has_key_of_detour(l);
-        l->unreserved = !reserved;
-    }
     news = reserved && !l->told_reserved;
     l->told_reserved = reserved;
     if (news)
         log_error("lun %s: fence = drain, but the LUN is reserved since it was "
-                  "pr: end detour on all hosts, and detourctl release %s",
+                  "pr: end detour on all hosts, and detourctl release %s; or "
+                  "set fence = pr here and restart this process",
                   l->opt.name, l->opt.name);
+    if (reserved) /* this host's processes with fence = pr need the lock */
+        lun_release(l);
     return reserved ? -EBUSY : 0;
 }
 
@@ -481,7 +531,7 @@ lun_register(struct lun *l, uint64_t deadline_ms)
      * here on, before there is a new one. */
     LOCKED(&l->lock, renew_locked(l));
     err = l->backend->do_register(l->b, deadline_ms);
-    if (!err && l->opt.fence == LUN_FENCE_DRAIN && !l->unreserved)
+    if (!err && l->opt.fence == LUN_FENCE_DRAIN)
         err = see_unreserved(l, deadline_ms);
     SCOPED_LOCK(&l->lock);
     if (l->opt.fence == LUN_FENCE_DRAIN && !err && !l->drain_ok) {
@@ -510,13 +560,15 @@ lun_check_registration(struct lun *l, uint64_t deadline_ms)
 }
 
 void
-lun_keys_read(struct lun *l, const uint64_t *keys, size_t n, uint64_t asked_ms)
+lun_keys_read(struct lun *l, const uint64_t *keys, size_t n,
+              uint32_t generation, uint64_t asked_ms)
 {
     if (n > LUN_KEYS_MAX)
         return;
     SCOPED_LOCK(&l->keys_lock);
     l->keys.asked_ms = asked_ms;
     l->keys.answered_ms = clock_ms();
+    l->keys.generation = generation;
     l->keys.n = n;
     memcpy(l->keys.keys, keys, n * sizeof *keys);
 }
@@ -527,10 +579,105 @@ lun_get_keys(struct lun *l, struct lun_keys *k)
     SCOPED_LOCK(&l->keys_lock);
     k->asked_ms = l->keys.asked_ms;
     k->answered_ms = l->keys.answered_ms;
+    k->generation = l->keys.generation;
     k->n = l->keys.n;
     memcpy(k->keys, l->keys.keys, k->n * sizeof *k->keys);
     return k->answered_ms != 0;
 }
+
+/* ---- the reservation --------------------------------------------- */
+
+/* returns: whether it is news */
+static bool
+note_reservation(struct lun *l, enum lun_reservation now, uint32_t missing)
+{
+    SCOPED_LOCK(&l->lock);
+    if (l->reservation == LUN_RESERVATION_MADE ||
+        l->reservation == LUN_RESERVATION_DISABLED ||
+        (l->reservation == now && l->missing == missing))
+        return false;
+    l->reservation = now;
+    l->missing = missing;
+    return true;
+}
+
+static void
+log_pending(const struct lun *l, uint32_t missing)
+{
+    char names[512] = "";
+
+    for (size_t i = 0, n = 0; i < l->opt.nmembers && n < sizeof names; i++)
+        if (missing >> i & 1)
+            n += (size_t)snprintf(names + n, sizeof names - n, " %s",
+                                  l->opt.members[i].name);
+    log_info("lun %s: not reserved yet, so failover cannot fence: waiting for "
+             "%s%s",
+             l->opt.name,
+             missing ? "these hosts to register:" : "detourctl reserve", names);
+}
+
+bool
+lun_reservation_due(struct lun *l)
+{
+    struct lun_status st;
+    struct lun_keys keys;
+    uint32_t missing;
+    bool due;
+    bool released;
+
+    lun_get_status(l, &st);
+    lun_get_keys(l, &keys);
+    missing = reserve_rule_missing(&l->opt, &keys);
+    pthread_mutex_lock(&l->lock);
+    due = reserve_rule_due(
+        l->opt.reserve,
+        l->reserve_due || reserve_rule_lost(&l->memory, st.id, &keys), missing);
+    l->reserve_due |= due;
+    released = !due && l->memory.id[0];
+    l->memory.id[0] = '\0';
+    pthread_mutex_unlock(&l->lock);
+    if (released) /* else a later power loss would look like a lost one */
+        (void)reserve_file_remove(l->opt.statedir, l->opt.name);
+    if (!due && note_reservation(l, LUN_RESERVATION_PENDING, missing)) {
+        log_pending(l, missing);
+        lun_changed(l);
+    }
+    return due;
+}
+
+void
+lun_reservation_seen(struct lun *l)
+{
+    bool waited = LOCKED(&l->lock, l->reservation == LUN_RESERVATION_PENDING);
+    int err;
+
+    LOCKED(&l->lock, l->reserve_due = true);
+    if (!note_reservation(l, LUN_RESERVATION_MADE, 0))
+        return;
+    if (waited)
+        log_info("lun %s: reserved: failover can fence now", l->opt.name);
+    lun_changed(l);
+    err = remembers(l) ? remember_reservation(l) : 0;
+    if (err)
+        log_warning("lun %s: cannot record the reservation in %s: %s; if the "
+                    "array loses it while detour is stopped, it is made again "
+                    "like the first one",
+                    l->opt.name, l->opt.statedir, strerror(-err));
+}
+
+/* Another host may have reserved the LUN since the last look. */
+static bool
+lacks_reservation(struct lun *l, uint64_t deadline_ms)
+{
+    struct lun_status st;
+
+    if (LOCKED(&l->lock, l->reservation == LUN_RESERVATION_PENDING))
+        (void)l->backend->check_registration(l->b, deadline_ms);
+    lun_get_status(l, &st);
+    return lun_lacks_reservation(&st);
+}
+
+/* ---- fencing and clearing ---------------------------------------- */
 
 int
 lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
@@ -545,10 +692,13 @@ lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
     if (host_number == 0 || host_number > KEY_HOST_MAX ||
         host_number == l->opt.host_number)
         return -EINVAL;
-    err = l->backend->fence(l->b, host_number, deadline_ms);
+    err = lacks_reservation(l, deadline_ms)
+              ? -EPERM
+              : l->backend->fence(l->b, host_number, deadline_ms);
     if (err)
         log_warning("lun %s: host %u could not be fenced: %s", l->opt.name,
-                    host_number, strerror(-err));
+                    host_number,
+                    err == -EPERM ? "the LUN is not reserved" : strerror(-err));
     else
         log_info("lun %s: host %u is fenced, in %llu ms", l->opt.name,
                  host_number, (unsigned long long)(clock_ms() - begin_ms));

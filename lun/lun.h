@@ -35,6 +35,22 @@ enum lun_fence {
     LUN_FENCE_DRAIN
 };
 
+/* When a LUN without a reservation is reserved: lun/keys/reserve_rule.h. */
+enum lun_reserve {
+    LUN_RESERVE_NOW,    /* with our registration; for commands */
+    LUN_RESERVE_AUTO,   /* when all members have registered, or it was lost */
+    LUN_RESERVE_MANUAL, /* only when it was lost */
+    LUN_RESERVE_NEVER,
+};
+
+#define LUN_MEMBERS_MAX 32
+
+/* A host that is configured to use the LUN. */
+struct lun_member {
+    unsigned number;
+    char name[64];
+};
+
 #define LUN_ID_MAX   128 /* with the final NUL */
 #define LUN_PATH_MAX 32  /* a kernel device with more is not used */
 
@@ -49,6 +65,9 @@ struct lun_options {
     unsigned cluster_number;
     unsigned host_number;
     enum lun_fence fence;
+    enum lun_reserve reserve;
+    struct lun_member members[LUN_MEMBERS_MAX]; /* this host included */
+    size_t nmembers;
     bool readonly;
     const char *expected_id; /* or NULL; another identity: never usable */
     const char *initiator;   /* iscsi: our IQN */
@@ -124,6 +143,14 @@ enum lun_registration {
     LUN_FENCED, /* our key is gone: drain, then lun_register */
 };
 
+/* With LUN_FENCE_PR: does a reservation make fences effective? */
+enum lun_reservation {
+    LUN_RESERVATION_UNKNOWN,  /* not read yet, or LUN_FENCE_DRAIN */
+    LUN_RESERVATION_PENDING,  /* none yet, and it is not due */
+    LUN_RESERVATION_MADE,     /* seen once; restored when lost; final */
+    LUN_RESERVATION_DISABLED, /* LUN_RESERVE_NEVER; final */
+};
+
 /* Whose LUN it is, as its INQUIRY data have it; empty strings: not known. */
 struct lun_array {
     char vendor[9], product[17], revision[5];
@@ -149,6 +176,8 @@ struct lun_status {
     enum lun_registration registration;
     uint64_t registration_no; /* of the present or last one; 0: never */
     uint64_t key;             /* newest key of ours; 0: none */
+    enum lun_reservation reservation;
+    uint32_t missing;         /* while pending, bit i: members[i] has no key */
     unsigned inflight;        /* requests submitted and not come back */
     unsigned orphans;         /* of these: abandoned writes, trims, zeroes,
                                  and REGISTERs given up; and one as long as
@@ -158,6 +187,17 @@ struct lun_status {
 
 /* lun_get_status - what is known now; never blocks on the device. */
 void lun_get_status(struct lun *l, struct lun_status *st);
+
+/* lun_lacks_reservation - is it known that a fence would have no effect? */
+static inline bool
+lun_lacks_reservation(const struct lun_status *st)
+{
+    return st->reservation == LUN_RESERVATION_PENDING ||
+           st->reservation == LUN_RESERVATION_DISABLED;
+}
+
+/* lun_member_name - of options.members[i]; lent until lun_destroy. */
+const char *lun_member_name(struct lun *l, size_t i);
 
 /* lun_max_io - status.max_io alone, without a lock; 0: nothing is known yet. */
 uint32_t lun_max_io(struct lun *l);
@@ -368,9 +408,9 @@ int lun_extents(struct lun *l, uint64_t offset, uint64_t count,
  * has nothing under way.  The library waits until its orphans, REGISTERs
  * included, have come back (block) or their nexus is fenced (iscsi), takes
  * the host's lock as docs/design.md section 5 says, registers under a new
- * epoch, makes the reservation if there is none, and waits for the answers.
- * If the present registration still stands it is kept, number and all.  With
- * LUN_FENCE_DRAIN it waits for the orphans and does nothing else.
+ * epoch, makes the reservation if it is due (options.reserve), and waits for
+ * the answers. If the present registration still stands it is kept, number and
+ * all.  With LUN_FENCE_DRAIN it waits for the orphans and does nothing else.
  *
  * errors:  -ETIMEDOUT  deadline_ms came first; what is under way goes on
  *          -ENOLINK    no path
@@ -392,7 +432,7 @@ void lun_release(struct lun *l);
 /* lun_check_registration - look for our key and the reservation on the LUN.
  *
  * For the monitor's tick.  A lost key ends the registration (LUN_FENCED,
- * notify); a lost reservation is made again.
+ * notify); a reservation that is lost or has become due is made.
  *
  * errors:  -EBADE fenced; path errors as lun_register
  */
@@ -403,6 +443,7 @@ int lun_check_registration(struct lun *l, uint64_t deadline_ms);
 /* The keys that stood on the LUN at some moment between the two times. */
 struct lun_keys {
     uint64_t asked_ms, answered_ms;
+    uint32_t generation; /* PRGENERATION */
     size_t n;
     uint64_t keys[LUN_KEYS_MAX];
 };
@@ -428,7 +469,8 @@ bool lun_get_keys(struct lun *l, struct lun_keys *k);
  * RESET (NVMe) but PREEMPT AND ABORT.
  *
  * errors:  -EBADE we are not registered ourselves; -EOPNOTSUPP with
- *          LUN_FENCE_DRAIN; path errors, -EAGAIN, -ETIMEDOUT: assume nothing.
+ *          LUN_FENCE_DRAIN; -EPERM the reservation is pending or disabled;
+ *          path errors, -EAGAIN, -ETIMEDOUT: assume nothing.
  *          -ENOLINK comes at once when no path is left (iscsi)
  * threads: any
  */
@@ -447,7 +489,8 @@ int lun_look(struct lun *l, bool *reserved, uint64_t deadline_ms);
 /* lun_clear - take every key and the reservation off the LUN, of whomever.
  *
  * Ends nothing that is under way: the other hosts have been fenced.  Our
- * registration ends with it, for good: what may follow is lun_destroy.
+ * registration ends with it, for good: what may follow is lun_destroy.  With
+ * LUN_RESERVE_NEVER this host's other processes may go on running.
  *
  * errors:  -EBADE we are not registered; -EBUSY something is there again;
  *          -EINPROGRESS another process of this host, perhaps one that has

@@ -104,6 +104,7 @@ share_info(struct share *s, const struct config_host *peer, const char *id,
     info->load = n.inflight;
     info->sessions = n.sessions;
     info->slow = s->slow;
+    info->unreserved = lun_lacks_reservation(st);
     snprintf(info->id, sizeof info->id, "%s", st->id);
     snprintf(info->state, sizeof info->state, "%s",
              serve_state_name(s->serve.state));
@@ -242,7 +243,9 @@ fence_hosts(struct share *s, const struct share_request *r, struct refusal *why)
             log_warning("lun %s: cannot fence %s for %s: %s", s->config->name,
                         host, r->peer->name, strerror(-rc));
             return refuse(why, NBD_REP_ERR_UNKNOWN, "%s: cannot fence %s: %s",
-                          s->config->name, host, strerror(-rc));
+                          s->config->name, host,
+                          rc == -EPERM ? "the LUN is not reserved"
+                                       : strerror(-rc));
         }
         log_info("lun %s: fenced %s for %s", s->config->name, host,
                  r->peer->name);

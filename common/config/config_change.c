@@ -67,14 +67,13 @@ lun_stands(const struct config_lun *now, const struct config *next, char *why,
                  "word that their writes have ended: end its plugins on all "
                  "hosts, and restart this process",
                  now->name);
-    else if (l && l->fence != now->fence)
+    else if (l && l->fence != now->fence && now->fence == CONFIG_FENCE_PR)
         snprintf(
             why, len,
-            "lun %s: fence was %s, and must be the same everywhere: end "
+            "lun %s: fence was pr, and must be the same everywhere: end "
             "detour on all hosts, give the LUN back (detourctl release %s, "
             "with the old file), and start anew",
-            now->name, now->fence == CONFIG_FENCE_PR ? "pr" : "drain",
-            now->name);
+            now->name, now->name);
     else if (l && !same(l->device, now->device))
         snprintf(why, len,
                  "lun %s: device was %s: end its plugins here, and restart "

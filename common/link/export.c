@@ -364,6 +364,10 @@ parse_fact(struct span word, struct export_info *i)
         wrong = digits_parse(value.at, value.len, 1, &n);
         i->slow = n == 1;
     }
+    if (span_is(key, "unreserved")) {
+        wrong = digits_parse(value.at, value.len, 1, &n);
+        i->unreserved = n == 1;
+    }
     if (span_is(key, "key")) {
         i->tells_keys = true;
         i->key = registration_key(value);
@@ -412,6 +416,8 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
     if (i->tells_keys)
         put(&w, " key=%016" PRIx64 " held=%" PRIu64 " yours=%016" PRIx64,
             i->key, i->held_ms, i->yours);
+    if (i->unreserved)
+        put(&w, " unreserved=1");
     put_pad(&w, " ", i->pad);
     return w.full ? -ENAMETOOLONG : 0;
 }

@@ -59,7 +59,8 @@ int export_name_parse(const char *name, size_t len, struct export_name *e,
 int export_name_format(const struct export_name *e, char *buf);
 
 /* "detour 1 id=<wwid> state=<word> load=<n> sessions=<n>", perhaps " slow=1",
- * with reservations " key=<hex> held=<ms> yours=<hex>", and " pad=<filler>": as
+ * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
+ * " unreserved=1", and " pad=<filler>": as
  * much filler as the name that asked had, at the end, so that whoever has no
  * room for it cuts nothing else off */
 struct export_info {
@@ -73,6 +74,8 @@ struct export_info {
      * of its own, there for at least held_ms, and one of the host that asks.
      * 0: none. */
     uint64_t key, held_ms, yours;
+    bool
+        unreserved; /* with tells_keys: it cannot fence without a reservation */
     unsigned pad; /* characters of filler; not parsed */
 };
 

@@ -187,6 +187,47 @@ check_registration(struct bench *b, const char *lun, const json_t *status)
 }
 
 static void
+check_reservation(struct bench *b, const char *lun, const json_t *status)
+{
+    const json_t *r = json_object_get(status, "reservation");
+    const json_t *missing = json_object_get(r, "missing");
+    const struct config_lun *l = config_lun(b->p->config, lun);
+    char text[2560] = "the LUN is not reserved yet, so failover cannot fence";
+    struct check c = {
+        .lun = lun,
+        .aspect = "reservation",
+        .level = LEVEL_WARN,
+        .reason = text,
+        .advice = "when no other initiator writes to the LUN, run detourctl "
+                  "reserve LUN",
+        .since_s = -1,
+        .later = true,
+    };
+    json_t *host;
+    size_t i;
+
+    if (field_is(r, "state", "disabled")) {
+        c.reason = "reserve = never, so failover cannot fence";
+        c.advice = "set reserve = auto or manual, unless detour is being "
+                   "removed";
+    } else if (!field_is(r, "state", "pending")) {
+        return;
+    }
+    json_array_foreach(missing, i, host)
+        field_print(text + strlen(text), sizeof text - strlen(text), "%s%s",
+                    i ? ", " : "; hosts that have not registered: ",
+                    json_is_string(host) ? json_string_value(host) : "?");
+    if (json_array_size(missing) > 0)
+        c.advice = l && l->reserve == CONFIG_RESERVE_MANUAL
+                       ? "start detour on these hosts, then run detourctl "
+                         "reserve LUN"
+                       : "start detour on these hosts; if they are down, run "
+                         "detourctl reserve LUN --force";
+    c.value = field_value(r, "state");
+    add(b, &c);
+}
+
+static void
 check_orphans(struct bench *b, const char *lun, const json_t *status)
 {
     struct check c = {
@@ -212,6 +253,7 @@ check_lun_status(struct bench *b, const char *lun, const json_t *status)
     check_queueing(b, lun, status);
     check_probe(b, lun, status);
     check_registration(b, lun, status);
+    check_reservation(b, lun, status);
     check_orphans(b, lun, status);
 }
 

@@ -2,11 +2,24 @@
 /* From the configuration to options, alike in plugin and proxy. */
 #include "health/paths/configured.h"
 
+#include <stdio.h>
+
+#include "common/link/export.h"
+
+_Static_assert(EXPORT_FENCE_MAX <= LUN_MEMBERS_MAX,
+               "the configuration limits a LUN to EXPORT_FENCE_MAX hosts");
+
+static const enum lun_reserve reserve_modes[] = {
+    [CONFIG_RESERVE_AUTO] = LUN_RESERVE_AUTO,
+    [CONFIG_RESERVE_MANUAL] = LUN_RESERVE_MANUAL,
+    [CONFIG_RESERVE_NEVER] = LUN_RESERVE_NEVER,
+};
+
 struct lun_options
 configured_lun(const struct config *cfg, const struct config_lun *l,
                const char *process)
 {
-    return (struct lun_options){
+    struct lun_options opt = {
         .name = l->name,
         .device = l->device,
         .process = process,
@@ -15,6 +28,8 @@ configured_lun(const struct config *cfg, const struct config_lun *l,
         .cluster_number = cfg->cluster_number,
         .host_number = cfg->self->number,
         .fence = l->fence == CONFIG_FENCE_PR ? LUN_FENCE_PR : LUN_FENCE_DRAIN,
+        .reserve = reserve_modes[l->reserve],
+        .nmembers = l->nhosts,
         .readonly = l->readonly,
         .expected_id = l->wwid,
         .initiator = l->initiator,
@@ -23,6 +38,13 @@ configured_lun(const struct config *cfg, const struct config_lun *l,
         .probe_interval_ms = l->timers.probe_interval,
         .probe_timeout_ms = l->timers.probe_timeout,
     };
+
+    for (size_t i = 0; i < l->nhosts; i++) {
+        opt.members[i].number = l->hosts[i]->number;
+        snprintf(opt.members[i].name, sizeof opt.members[i].name, "%s",
+                 l->hosts[i]->name);
+    }
+    return opt;
 }
 
 struct monitor_options

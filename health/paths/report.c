@@ -144,6 +144,27 @@ report_registration(const struct lun_status *st)
 }
 
 static json_t *
+report_reservation(struct lun *l, const struct lun_status *st)
+{
+    static const char *const names[] = {
+        [LUN_RESERVATION_PENDING] = "pending",
+        [LUN_RESERVATION_MADE] = "reserved",
+        [LUN_RESERVATION_DISABLED] = "disabled",
+    };
+    json_t *missing = json_array();
+
+    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
+        if ((st->missing >> i & 1) &&
+            json_array_append_new(missing,
+                                  json_string(lun_member_name(l, i)))) {
+            json_decref(missing);
+            return NULL;
+        }
+    return json_pack("{s:s?, s:o}", "state", names[st->reservation], "missing",
+                     missing);
+}
+
+static json_t *
 report_array(const struct lun_array *a)
 {
     return a->vendor[0]
@@ -159,17 +180,17 @@ report_lun(struct lun *l, const struct monitor_status *st)
     uint64_t now_ms = clock_ms();
 
     return json_pack(
-        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:I, s:I, s:I}", "id",
-        lun->id[0] ? report_text(lun->id) : json_null(), "array",
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:I, s:I, s:I}",
+        "id", lun->id[0] ? report_text(lun->id) : json_null(), "array",
         report_array(&lun->array), "size",
         lun->known ? json_integer((json_int_t)lun->size) : json_null(),
         "block_size", lun->known ? json_integer(lun->block_size) : json_null(),
         "verdict", report_verdict(&st->verdict, now_ms), "paths",
         report_paths(l, now_ms), "map", report_map(l, now_ms), "probe",
         report_probe(st, now_ms), "registration", report_registration(lun),
-        "inflight", (json_int_t)lun->inflight, "orphans",
-        (json_int_t)lun->orphans, "orphan_reads",
-        (json_int_t)lun->orphan_reads);
+        "reservation", report_reservation(l, lun), "inflight",
+        (json_int_t)lun->inflight, "orphans", (json_int_t)lun->orphans,
+        "orphan_reads", (json_int_t)lun->orphan_reads);
 }
 
 json_t *

@@ -163,7 +163,7 @@ block_pr_look(struct block *b, struct pr_block_state *s, uint64_t deadline_ms)
         return err;
     *s = a.state;
     /* a caller of lun.h is inside, so the LUN is there */
-    lun_keys_read(b->lun, s->keys, s->nkeys, asked_ms);
+    lun_keys_read(b->lun, s->keys, s->nkeys, s->generation, asked_ms);
     return 0;
 }
 

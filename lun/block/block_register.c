@@ -95,7 +95,16 @@ call_off(struct block *b, uint64_t key, const struct pr_block_state *s)
     return epoch_next(b->opt->statedir, b->opt->name) ? 0 : -errno;
 }
 
-/* The key is ours, and a reservation makes it count.
+static int
+accept_reservation(struct block *b, const struct pr_block_state *s)
+{
+    if (!s->usable_type)
+        return -EBUSY;
+    lun_reservation_seen(b->lun);
+    return 0;
+}
+
+/* The key is ours, and a reservation makes it count, once that is due.
  * errors:  -EAGAIN, -EIO: perhaps with another key; this one is called off */
 static int
 provide_reservation(struct block *b, const struct pr_block_state *s,
@@ -105,8 +114,12 @@ provide_reservation(struct block *b, const struct pr_block_state *s,
     int refusal, err;
 
     if (s->reserved)
-        return s->usable_type ? 0 : -EBUSY;
+        return accept_reservation(b, s);
+    if (!lun_reservation_due(b->lun))
+        return 0;
     refusal = block_pr_reserve(b, key, deadline_ms);
+    if (!refusal)
+        lun_reservation_seen(b->lun);
     /* Another host was quicker, or none of our paths has the key, which to LIO
      * is no conflict but a failure: core_scsi3_pro_reserve(). */
     if (refusal != -EBADE && refusal != -EIO)
@@ -115,7 +128,7 @@ provide_reservation(struct block *b, const struct pr_block_state *s,
     if (err)
         return err;
     if (now.reserved)
-        return now.usable_type ? 0 : -EBUSY;
+        return accept_reservation(b, &now);
     err = call_off(b, key, &now);
     return err ? err : refusal == -EBADE ? -EAGAIN : refusal;
 }
@@ -561,7 +574,9 @@ block_clear(void *opaque, uint64_t deadline_ms)
     if (!own)
         return -EBADE;
     /* what this host's other processes left in the kernel would need no key */
-    err = hostlock_exclusive(&b->lock_of_host, deadline_ms);
+    err = b->opt->reserve == LUN_RESERVE_NEVER
+              ? 0
+              : hostlock_exclusive(&b->lock_of_host, deadline_ms);
     if (err)
         return err == -ETIMEDOUT ? -EINPROGRESS : err;
     err = block_pr_clear(b, own, deadline_ms);

@@ -396,7 +396,7 @@ iscsi_clear(void *b, uint64_t deadline_ms)
         l->registration = LUN_UNREGISTERED; /* nobody joins it any more */
     pthread_mutex_unlock(&l->lock);
     if (found)
-        err = fence_own(l, &via);
+        err = l->opt->reserve == LUN_RESERVE_NEVER ? 0 : fence_own(l, &via);
     if (!err)
         err = iscsi_reserve_clear(&via);
     if (!err)

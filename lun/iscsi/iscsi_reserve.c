@@ -69,7 +69,8 @@ iscsi_reserve_read_keys(const struct iscsi_via *via, struct iscsi_keys *keys)
         keys->n = len / 8;
         for (size_t i = 0; i < keys->n; i++)
             keys->keys[i] = scsi_get_uint64(&c->in[KEYS_HEADER + 8 * i]);
-        lun_keys_read(via->path->lun->owner, keys->keys, keys->n, asked_ms);
+        lun_keys_read(via->path->lun->owner, keys->keys, keys->n,
+                      keys->generation, asked_ms);
     }
     iscsi_control_put(via->path->lun, c);
     return err;
@@ -160,7 +161,8 @@ iscsi_reserve_unregister(const struct iscsi_via *via)
     unsigned type;
     int err = read_reservation(via, &type, &holder);
 
-    if (!err && (type != TYPE_WERO || holder == via->key))
+    /* a key left on an unreserved LUN would count as a host that is there */
+    if (!err && type != 0 && (type != TYPE_WERO || holder == via->key))
         err = -EBUSY;
     return err ? err : iscsi_reserve_register(via, 0);
 }
@@ -168,6 +170,8 @@ iscsi_reserve_unregister(const struct iscsi_via *via)
 int
 iscsi_reserve_ensure(const struct iscsi_via *via)
 {
+    struct lun *owner = via->path->lun->owner;
+    struct iscsi_keys keys;
     uint64_t holder;
     bool refused;
     unsigned type;
@@ -177,10 +181,15 @@ iscsi_reserve_ensure(const struct iscsi_via *via)
         err = read_reservation(via, &type, &holder);
         if (err)
             return err;
-        if (type == TYPE_WERO || type == TYPE_WEAR)
+        if (type == TYPE_WERO || type == TYPE_WEAR) {
+            lun_reservation_seen(owner);
             return 0;
+        }
         if (type != 0)
             return -EBUSY;
+        err = iscsi_reserve_read_keys(via, &keys);
+        if (err || !lun_reservation_due(owner))
+            return err;
         err = reserve_out(via, "RESERVE", SCSI_PERSISTENT_RESERVE_RESERVE,
                           via->key, 0, &refused);
         if (refused)

@@ -278,6 +278,10 @@ peers_view(struct peers *p, const struct peers_lun *want,
             look_locked(p, &p->peers[i], want, &info, problem, sizeof problem);
         out[i].load = info.load;
         out[i].slow = info.slow;
+        out[i].reservation = !out[i].ready      ? ROUTE_RESERVATION_UNKNOWN
+                             : !info.tells_keys ? ROUTE_RESERVATION_NO_KEYS
+                             : info.unreserved  ? ROUTE_RESERVATION_LACKING
+                                                : ROUTE_RESERVATION_MADE;
     }
 }
 

@@ -36,11 +36,20 @@ struct route_options {
     unsigned switch_limit; /* latch.h */
 };
 
+/* What a peer that is ready says about the LUN's reservation. */
+enum route_reservation {
+    ROUTE_RESERVATION_UNKNOWN,
+    ROUTE_RESERVATION_MADE,
+    ROUTE_RESERVATION_LACKING,
+    ROUTE_RESERVATION_NO_KEYS, /* fence = drain, or version 0.1 */
+};
+
 /* What is known of a peer now. */
 struct route_peer {
     bool ready;    /* a fresh parked connection, and it would serve */
     bool slow;     /* its own paths are */
     uint64_t load; /* requests it carries for others */
+    enum route_reservation reservation;
 };
 
 /* What is known of the world now. */

@@ -38,7 +38,7 @@ router_latency(struct router *r)
 bool
 router_by_range(const struct router *r)
 {
-    return !r->route_opt.reservations;
+    return !atomic_load(&r->always_fences);
 }
 
 struct lun *
@@ -319,6 +319,7 @@ router_thread(void *opaque)
 
         if (!moved) {
             look(r, &view, peers, &m);
+            router_choose_fencing(r, &view);
             router_tend_suspects(r);
             router_tend_asides(r, &view);
         }

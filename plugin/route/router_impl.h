@@ -122,8 +122,13 @@ struct router {
     struct recorded recorded;
     int save_error; /* of the last try to put state on disk; 0: none */
     struct drain drain;
+    bool reserved;    /* we or a peer have seen the LUN's reservation */
+    uint64_t keyless; /* bit i: peer i writes, or wrote for us, without a key */
+    bool keyless_inherited; /* the same for a predecessor's suspects */
     struct limit tries; /* lines about tries to open a route */
 
+    /* route_opt.reservations is set for good: writes need not be tracked */
+    atomic_bool always_fences;
     _Atomic uint32_t block_size; /* of the LUN; 0: nobody was told yet */
     /* of the gate's opening that own paths failed in last */
     _Atomic uint64_t failed_serial;
@@ -219,10 +224,27 @@ void router_want(struct router *r, const struct monitor_status *m,
  * router's thread only, while it has time. */
 void router_keep_proofs(struct router *r);
 
+/* ---- router_fencing.c; the router's thread only ------------------------- */
+
+/* router_choose_fencing - with fence = pr, set route_opt.reservations: can
+ * suspects be fenced now, or must they be waited for?  Between two moves. */
+void router_choose_fencing(struct router *r, const struct route_view *view);
+
+/* router_is_keyless - may a write that was sent without a key be in flight at a
+ * suspect or one of peers? */
+bool router_is_keyless(const struct router *r, uint64_t peers);
+
+/* router_forget_fenced - a route is about to open; if that took fencing all
+ * suspects, no write has to wait for their ranges. */
+void router_forget_fenced(struct router *r);
+
 /* ---- router_suspects.c; the router's thread only, or before it is ------- */
 
 /* router_inherit_suspects - from r->state, what a predecessor left. */
 void router_inherit_suspects(struct router *r);
+
+/* router_judge_strays - set route.stray anew for route_opt.reservations. */
+void router_judge_strays(struct router *r);
 
 /* router_has_suspects - is there anybody to wait for? */
 bool router_has_suspects(const struct router *r);

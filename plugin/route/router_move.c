@@ -422,6 +422,7 @@ arrive_at_peer(struct router *r, struct news *n)
     LOCKED(&r->lock, r->session_size = session_limits(s)->size);
     /* Its proxy has waited for what an older session had left there. */
     gate_clear(&r->gate, r->route.peer, gate_serial(&r->gate));
+    router_forget_fenced(r);
     gate_open_peer(&r->gate, r->route.peer, s);
     point_pass(POINT_OPENED);
     *n = (struct news){.ev = {.kind = ROUTE_EV_OPENED}};
@@ -452,6 +453,7 @@ arrive_home(struct router *r, struct news *n)
     if (!r->move.prepared && save_home(r, n) < 0)
         return true;
     point_pass(POINT_HOME_SAVED);
+    router_forget_fenced(r);
     gate_open_local(&r->gate, st.registration_no);
     point_pass(POINT_HOME_OPENED);
     *n = (struct news){.ev = {.kind = ROUTE_EV_HOME}};
@@ -499,8 +501,14 @@ router_move(struct router *r, struct news *n)
 void
 router_tend_asides(struct router *r, const struct route_view *view)
 {
+    /* Over iscsi:// only registering ends the orphans that such a route waits
+     * for. */
+    bool waits = r->route.phase == ROUTE_QUEUEING && r->route.left &&
+                 r->opt.lun->fence == CONFIG_FENCE_PR &&
+                 !r->route_opt.reservations && view->local_orphans > 0;
     /* not later: at home a registration must not be made anew beneath writes */
-    bool wanted = r->route.phase == ROUTE_REDIRECTED && view->local_usable &&
+    bool wanted = (r->route.phase == ROUTE_REDIRECTED || waits) &&
+                  view->local_usable &&
                   (!view->local_registered || view->local_orphans > 0);
     bool sent = r->errand.sent;
     int e = hear_errand(r);

@@ -45,6 +45,7 @@ router_save(struct router *r, bool local, uint64_t peers)
 
     s->generation = r->route.generation;
     s->local = local || r->route.suspect_self;
+    s->keyless = router_is_keyless(r, peers);
     s->npeers = 0;
     for (int i = 0; e == 0 && i < (int)peers_count(r->peers); i++) {
         if ((peers & router_bit(i)) || suspected(r, i))
@@ -88,8 +89,8 @@ router_settled(struct router *r)
 /* ---- hosts that are no peers any more ----------------------------------- */
 
 /* Does one of them keep us from opening any route?  Says so as the reason. */
-static void
-judge_strays(struct router *r)
+void
+router_judge_strays(struct router *r)
 {
     r->route.stray = false;
     for (size_t i = 0; i < r->nstrays; i++) {
@@ -141,7 +142,8 @@ router_inherit_suspects(struct router *r)
             add_stray(r, s->peers[i]);
     }
     r->route.unknown_peers = r->route.suspect_peers;
-    judge_strays(r);
+    r->keyless_inherited = s->keyless;
+    router_judge_strays(r);
 }
 
 /* ---- with reservations: fence ------------------------------------------- */
@@ -302,7 +304,7 @@ forget_stray(struct router *r, const char *name)
     if (r->route.stray)
         snprintf(r->route.reason, sizeof r->route.reason,
                  "host %.64s was confirmed dead", name);
-    judge_strays(r);
+    router_judge_strays(r);
     save_now(r);
 }
 

@@ -36,6 +36,7 @@ struct state {
     struct state_proof proofs[STATE_PROOFS_MAX];
     size_t nproofs;
     uint64_t own_key; /* of our host on the LUN; 0: none known */
+    bool keyless; /* local or peers may have sent those writes without a key */
     uint32_t device;  /* slots_sum of the device that they are about */
 };
 

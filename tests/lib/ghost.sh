@@ -255,12 +255,17 @@ lose_resets() {
 
 ghost_start() {
     local h
+    for h in "${LAB_HOSTS[@]}"; do # one that never registers
+        [[ $LAB_FENCE == drain || " ${GHOST_PROXIES[*]} ${GHOST_PLUGINS[*]} " == *" $h "* ]] ||
+            BUILD=$GHOST_REAL reserve_lun "$h"
+    done
     for h in "${GHOST_PROXIES[@]}"; do
         start_proxy "$h"
     done
     for h in "${GHOST_PLUGINS[@]}"; do
         start_plugin "$h"
     done
+    within 3000 none_pending || true
 }
 
 ghost_ready() {

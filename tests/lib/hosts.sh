@@ -307,6 +307,22 @@ logged() {
     grep -Eq -- "$2" "$LAB_DIR/log/$1"
 }
 
+# reserve_lun HOST - for a test that needs fences and starts only some hosts.
+reserve_lun() {
+    in_host "$1" "$BUILD/detourctl" --config "$LAB_DIR/$1/detour.conf" \
+        reserve "$LAB_LUN" --force >>"$LAB_DIR/log/reserve" 2>&1 ||
+        lab_failed "$1 cannot reserve the LUN"
+}
+
+# none_pending - a condition: no process waits for the LUN's first reservation.
+none_pending() {
+    local name
+    for name in "${!LAB_PID[@]}"; do
+        [[ $name == plugin-* || $name == proxy-* ]] || continue
+        [[ ! $(status "$name") =~ \"state\":\ ?\"pending\" ]] || return 1
+    done
+}
+
 # start_hosts - a proxy and a plugin on every host, all of them local, serving,
 # and known as such to all others: whoever loses its paths now, or is ordered to
 # redirect, has somebody to go to.
@@ -325,4 +341,6 @@ start_hosts() {
         within 10000 peers_serve "$h" ||
             lab_failed "not all peers of $h stand by"
     done
+    # The last host to register reserves the LUN, unless the script prevents it.
+    within 3000 none_pending || true
 }

@@ -51,6 +51,17 @@ __wrap_clock_gettime(clockid_t id, struct timespec *ts)
     return 0;
 }
 
+const char *__wrap_lun_member_name(struct lun *l, size_t i);
+
+const char *
+__wrap_lun_member_name(struct lun *l, size_t i)
+{
+    static const char *const names[] = {"h0", "h1", "h2"};
+
+    (void)l;
+    return names[i];
+}
+
 static void *
 failing_malloc(size_t size)
 {
@@ -81,6 +92,8 @@ full_status(void)
                 .block_size = 512,
                 .registration = LUN_REGISTERED,
                 .registration_no = 3,
+                .reservation = LUN_RESERVATION_PENDING,
+                .missing = 1 | 4,
                 .key = 0xDE70001000000003,
                 .inflight = 7,
                 .orphans = 1,
@@ -157,6 +170,7 @@ test_report_tells_what_is_known(void **state)
                 "         'orders': 4, 'multipathd': 'answers'},"
                 " 'probe': {'age_s': 0.1, 'us': 312, 'stuck': 1,"
                 "           'recent_us': 300, 'usual_us': 280},"
+                " 'reservation': {'state': 'pending', 'missing': ['h0', 'h2']},"
                 " 'registration': {'state': 'registered', 'number': 3,"
                 "  'key': 'de70001000000003'},"
                 " 'inflight': 7, 'orphans': 1, 'orphan_reads': 2}");
@@ -176,6 +190,7 @@ test_report_is_null_where_nothing_is_known(void **state)
                 " 'paths': [], 'map': null,"
                 " 'probe': {'age_s': null, 'us': null, 'stuck': 0,"
                 "           'recent_us': null, 'usual_us': null},"
+                " 'reservation': {'state': null, 'missing': []},"
                 " 'registration': {'state': 'unregistered', 'number': null,"
                 "  'key': null},"
                 " 'inflight': 0, 'orphans': 0, 'orphan_reads': 0}");
@@ -245,7 +260,7 @@ test_report_without_memory_is_null_or_whole(void **state)
         if (allocations < n)
             break;
         nulls += j == NULL;
-        assert_true(!j || json_object_size(j) == 12);
+        assert_true(!j || json_object_size(j) == 13);
         json_decref(j);
     }
     fail_at = 0;

@@ -1,0 +1,187 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* detourctl reserve and unreserve.  Both talk to the LUN directly; the
+ * processes of all hosts see the result within a second. */
+#include "ctl/ctl_reserve.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "health/paths/configured.h"
+#include "ctl/release.h"
+#include "lun/keys/reserve_rule.h"
+
+/* For logging in, registering and reserving. */
+#define LUN_MS 30000
+/* A host without reserve = never restores the reservation within this time. */
+#define RESTORED_S 3
+
+struct task {
+    struct ctl *ctl;
+    struct lun_options opt;
+    struct lun *lun;
+    struct lun_keys keys;
+    bool reserved;
+    uint64_t end_ms;
+};
+
+int
+ctl_reserve_look(struct lun *lun, bool *reserved, struct lun_keys *keys,
+                 uint64_t end_ms)
+{
+    static const struct timespec moment = {.tv_nsec = 50000000};
+    int err = lun_look(lun, reserved, end_ms);
+
+    while (err == -ENOLINK && clock_ms() < end_ms) {
+        nanosleep(&moment, NULL);
+        err = lun_look(lun, reserved, end_ms);
+    }
+    if (!err)
+        lun_get_keys(lun, keys);
+    return err;
+}
+
+static int
+refuse(const struct ctl *c, int result, const char *why)
+{
+    fprintf(stderr, "detourctl: %s: %s: %s\n", c->command, c->lun, why);
+    return result;
+}
+
+static int
+fail(const struct ctl *c, int err)
+{
+    const char *why = strerror(-err);
+
+    if (err == -EOPNOTSUPP)
+        why = "the device does not support persistent reservations";
+    else if (err == -EBUSY)
+        why = "it has a reservation of a type that detour cannot use";
+    else if (err == -ENOLINK)
+        why = "this host has no path to it; run the command on another host";
+    return refuse(c, CTL_CANNOT, why);
+}
+
+static void
+print_hosts(const struct lun_options *opt, uint32_t set)
+{
+    const char *separator = "";
+
+    for (size_t i = 0; i < opt->nmembers; i++)
+        if (set >> i & 1) {
+            printf("%s%s", separator, opt->members[i].name);
+            separator = ", ";
+        }
+    printf("\n");
+}
+
+static int
+reserve(struct task *t)
+{
+    const char *name = t->opt.name;
+    uint32_t missing = reserve_rule_missing(&t->opt, &t->keys);
+    int err;
+
+    if (t->reserved && !release_foreign(&t->keys, t->opt.cluster_number)) {
+        printf("%s: already reserved\n", name);
+        return CTL_AS_WANTED;
+    }
+    if (missing && !t->ctl->force) {
+        printf("%s: not reserved: these hosts have not registered: ", name);
+        print_hosts(&t->opt, missing);
+        printf("Start detour there. If they are down, or no longer write to "
+               "the LUN, use --force.\n");
+        return CTL_NOT_AS_WANTED;
+    }
+    err = lun_register(t->lun, t->end_ms);
+    if (err)
+        return fail(t->ctl, err);
+    printf("%s: reserved\n", name);
+    if (missing) {
+        printf("These hosts cannot write to it until detour runs there: ");
+        print_hosts(&t->opt, missing);
+    }
+    return CTL_AS_WANTED;
+}
+
+/* CLEAR removes the keys as well; running processes register again. */
+static int
+unreserve(struct task *t)
+{
+    sigset_t ends;
+    int err = 0;
+
+    if (t->reserved && release_foreign(&t->keys, t->opt.cluster_number))
+        return refuse(t->ctl, CTL_CANNOT,
+                      "it has a key of another cluster or program, which "
+                      "would be removed as well");
+    if (t->reserved) {
+        err = lun_register(t->lun, t->end_ms);
+        if (err)
+            return fail(t->ctl, err);
+        err = lun_clear(t->lun, t->end_ms);
+        if (err && err != -EBUSY)
+            return fail(t->ctl, err);
+        ctl_hold_signals(&ends);
+        ctl_pause(&ends, RESTORED_S);
+        err = ctl_reserve_look(t->lun, &t->reserved, &t->keys,
+                               clock_ms() + LUN_MS);
+    }
+    if (err)
+        return fail(t->ctl, err);
+    if (t->reserved)
+        return refuse(t->ctl, CTL_NOT_AS_WANTED,
+                      "a process has reserved it again: set reserve = never "
+                      "on all hosts, and reload their plugins and proxies");
+    printf("%s: not reserved: every initiator can write to it\n", t->opt.name);
+    return CTL_AS_WANTED;
+}
+
+static int
+run(struct ctl *c, enum lun_reserve mode, int (*act)(struct task *t))
+{
+    struct task t = {.ctl = c, .end_ms = clock_ms() + LUN_MS};
+    const struct config_lun *l;
+    int result;
+
+    log_init("detourctl", LOG_LEVEL_ERROR);
+    c->config = config_load(c->config_file, stderr);
+    if (!c->config)
+        return CTL_CANNOT;
+    l = config_lun(c->config, c->lun);
+    if (!l || !config_lun_has(l, c->config->self))
+        return refuse(c, CTL_CANNOT, "this host has no such LUN");
+    if (l->fence != CONFIG_FENCE_PR)
+        return refuse(c, CTL_CANNOT, "this command needs fence = pr");
+    if (mode == LUN_RESERVE_NOW && l->reserve == CONFIG_RESERVE_NEVER)
+        return refuse(c, CTL_CANNOT,
+                      "it has reserve = never; set auto or manual first");
+    if (mode == LUN_RESERVE_NEVER && l->reserve != CONFIG_RESERVE_NEVER)
+        return refuse(c, CTL_NOT_AS_WANTED,
+                      "first set reserve = never on all hosts, and reload "
+                      "their plugins and proxies");
+    /* No client's name has an '@'. */
+    t.opt = configured_lun(c->config, l, "@reserve");
+    t.opt.reserve = mode;
+    t.lun = lun_create(&t.opt);
+    if (!t.lun)
+        return fail(c, -errno);
+    result = ctl_reserve_look(t.lun, &t.reserved, &t.keys, t.end_ms);
+    result = result ? fail(c, result) : act(&t);
+    lun_destroy(t.lun, clock_ms() + 1000);
+    return result;
+}
+
+int
+ctl_reserve(struct ctl *c)
+{
+    return run(c, LUN_RESERVE_NOW, reserve);
+}
+
+int
+ctl_unreserve(struct ctl *c)
+{
+    return run(c, LUN_RESERVE_NEVER, unreserve);
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Stores a struct reserve_memory as "GENERATION KEYS ID" (slots.h). */
+#include "lun/keys/reserve_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "lun/keys/slots.h"
+
+static const struct slots_kind kind = {"detour-reserved", 4096};
+
+/* No client's state file has an '@' in its name. */
+static int
+path_of(char path[PATH_MAX], const char *statedir, const char *lun)
+{
+    int n = snprintf(path, PATH_MAX, "%s/%s@.reserved", statedir, lun);
+
+    return n < 0 || n >= PATH_MAX ? -ENAMETOOLONG : 0;
+}
+
+struct reserve_memory
+reserve_file_load(const char *statedir, const char *lun)
+{
+    struct reserve_memory memory = {.id = ""};
+    char path[PATH_MAX];
+    uint64_t sequence = 0;
+    char *text;
+    char *at;
+    int fd =
+        path_of(path, statedir, lun) ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+
+    if (fd < 0)
+        return memory;
+    text = slots_load(fd, &kind, &sequence);
+    close(fd);
+    if (!text)
+        return memory;
+    memory.generation = (uint32_t)strtoul(text, &at, 10);
+    memory.keys = (uint32_t)strtoul(at, &at, 10);
+    if (*at == ' ')
+        snprintf(memory.id, sizeof(memory.id), "%s", at + 1);
+    free(text);
+    return memory;
+}
+
+int
+reserve_file_save(const char *statedir, const char *lun,
+                  const struct reserve_memory *memory)
+{
+    char path[PATH_MAX];
+    char text[LUN_ID_MAX + 32];
+    int err = path_of(path, statedir, lun);
+
+    snprintf(text, sizeof(text), "%" PRIu32 " %" PRIu32 " %s",
+             memory->generation, memory->keys, memory->id);
+    return err ? err : slots_make(path, statedir, &kind, text, true);
+}
+
+int
+reserve_file_remove(const char *statedir, const char *lun)
+{
+    char path[PATH_MAX];
+    int err = path_of(path, statedir, lun);
+
+    if (err)
+        return err;
+    if (unlink(path) < 0)
+        return errno == ENOENT ? 0 : -errno;
+    return slots_sync_folder(statedir);
+}

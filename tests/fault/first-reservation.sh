@@ -1,0 +1,172 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# detour is installed on a running cluster, host by host, and removed again.
+#
+# Goal: a host without detour can write until every host has registered, or an
+# administrator reserves the LUN.  Failover works meanwhile, without a stale
+# write.  A reservation that the array loses is restored at once.
+# Timeline: none; every process looks at the LUN's keys once a second.
+
+# shellcheck source=tests/lib/lab.sh
+. "$(dirname "$0")/../lib/lab.sh"
+lab_enter "$@"
+# shellcheck source=tests/array/san.sh
+. "$(dirname "$0")/../array/san.sh"
+command -v qemu-io >/dev/null || skip_all "no qemu-io"
+lab_up
+
+# A VM on c that does not use detour.
+direct_write() {
+    in_host c timeout 20 qemu-io -f raw -c 'write -P 5 255M 4k' \
+        "iscsi://$(address san san1):3260/$LAB_IQN/1" 2>&1 | grep -q ^wrote
+}
+
+reserved() { array keys | grep -q holds; }
+unreserved() { ! reserved; }
+reserves() { array log | grep -Ec ' 5f ?01'; }
+
+# says NAME JSON - a condition: what the process reports of the reservation.
+says() {
+    [[ $(field "$1" '(.lun_status // .luns[0].lun_status).reservation |
+        [.state] + .missing | join(" ")') == "$2" ]]
+}
+
+# exits HOST STATUS ARGUMENTS... - detourctl with the host's configuration.
+exits() {
+    in_host "$1" "$BUILD/detourctl" --config "$LAB_DIR/$1/detour.conf" \
+        "${@:3}" >"$LAB_DIR/said" 2>&1
+    (($? == $2)) || { cat "$LAB_DIR/said" && return 1; }
+}
+
+start_host() {
+    start_proxy "$1"
+    start_plugin "$1"
+    { within 10000 route_is "$1" local && within 10000 proxy_is "$1" serving; } ||
+        lab_failed "$1 does not become ready"
+}
+
+stop_hosts() {
+    local h
+    for h; do
+        stop_plugin "$h"
+        stop_proxy "$h"
+    done
+}
+
+# configure HOST FENCE RESERVE
+configure() {
+    LAB_FENCE=$2 LAB_LUN_CONFIG+=$'\n'"reserve = $3" host_config "$1"
+}
+
+reload_host() {
+    kill -HUP "${LAB_PID[proxy-$1]}" && exits "$1" 0 reload
+}
+
+# ---- reserve = auto ------------------------------------------------------------
+
+start_host a
+start_host b
+check "the plugin names the missing host" within 5000 says plugin-a-vm "pending c"
+check "so does the proxy" within 5000 says proxy-a "pending c"
+ctl a status >"$LAB_DIR/said"
+check "and status" grep -q 'not registered: c' "$LAB_DIR/said"
+exits a 1 check >/dev/null
+check "and check" grep -q 'not registered: c' "$LAB_DIR/said"
+check "reserve refuses while a host is missing" exits a 1 reserve disk
+check "a host without detour writes" direct_write
+
+within 10000 peer_serves a b || lab_failed "b does not stand by"
+array rule name=stuck op=write initiator="*:a" lba=0 hold=before count=1 >/dev/null
+vm "$(writes 1 0)" "$(writes 2 0)" >"$LAB_DIR/first" &
+writer=$!
+within 15000 array_holds stuck 1 || lab_failed "no write is held"
+black_hole a
+expect_route a "redirected b" 8000
+is "other blocks are written through the peer" "$(vm "$(writes 3 9)")" ok
+is "the held write's block waits" "$(cat "$LAB_DIR/first")" ""
+is "nothing has reserved the LUN" "$(reserves)" 0
+
+start_proxy c
+check "the last host's registration reserves it" within 5000 reserved
+wait "$writer"
+is "then the held write is fenced, and its block is written" \
+    "$(paste -sd ' ' "$LAB_DIR/first")" "ok ok"
+array release stuck >/dev/null
+is "no stale write lands" "$(on_lun 0)" 2
+check_fails "only registered hosts write now" '' direct_write
+heal_paths a
+expect_route a local 15000
+
+# ---- the array loses its keys ----------------------------------------------------
+
+stop_proxy c
+array lose keys
+check "a lost reservation is restored without the missing host" within 5000 reserved
+within 10000 route_is a local
+stop_hosts b a
+array lose keys
+start_proxy a
+check "also by a process that starts afterwards" within 5000 reserved
+stop_proxy a
+
+check "the LUN is released" exits a 0 release disk b c
+start_host b
+check "another host does not take that for a loss" says proxy-b "pending a c"
+check "so a host without detour writes again" direct_write
+stop_hosts b
+is "a stopped host leaves no key on an unreserved LUN" "$(array keys)" ""
+
+# ---- from drain to pr, host by host ----------------------------------------------
+
+for h in a b c; do
+    configure "$h" drain auto
+    start_host "$h"
+done
+load_start a
+for h in a b c; do
+    check "before $h has fence = pr, the LUN is not reserved" unreserved
+    configure "$h" pr auto
+    check "$h reloads" reload_host "$h"
+done
+check "then it is" within 10000 says plugin-a-vm reserved
+within 10000 none_pending
+
+# ---- and back ---------------------------------------------------------------------
+
+check "unreserve needs reserve = never" exits a 1 unreserve disk
+for h in a b c; do
+    configure "$h" pr never
+    within 10000 route_is "$h" local
+    reload_host "$h" || lab_failed "$h does not reload"
+    within 10000 says "proxy-$h" disabled || lab_failed "$h's proxy does not reload"
+done
+check "unreserve removes the reservation while detour runs" exits a 0 unreserve disk
+check "a host writes without detour" direct_write
+
+# ---- reserve = manual ---------------------------------------------------------------
+
+for h in a b c; do
+    configure "$h" pr manual
+    within 10000 route_is "$h" local
+    reload_host "$h" || lab_failed "$h does not reload"
+done
+check "with manual, all hosts register" within 10000 says proxy-c pending
+check "and the LUN stays unreserved" direct_write
+check "reserve reserves it" exits b 0 reserve disk
+check "the processes notice" within 5000 says plugin-a-vm reserved
+check "a second reserve changes nothing" exits b 0 reserve disk
+expect_no_error a
+
+stop_hosts a b c
+exits a 0 release disk b c || lab_failed "the LUN is not released"
+start_proxy a
+within 10000 proxy_is a serving
+kill_proxy a
+rm "$(control_socket proxy-a)"
+before=$(reserves)
+check "an unreserved LUN with keys is released" exits a 0 release disk b c
+is "without being reserved meanwhile" "$(reserves)" "$before"
+check "--force reserves it although hosts are missing" exits a 0 reserve disk --force
+check "which the array confirms" reserved
+check "and its log as well" test "$(reserves)" -gt "$before"
+lab_end

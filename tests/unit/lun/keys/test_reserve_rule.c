@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* When a LUN without a reservation is reserved, and what a host remembers. */
+#include "lun/keys/key.h"
+#include "lun/keys/reserve_file.h"
+#include "tests/unit/lun/lun_fixture.h"
+
+static uint64_t
+key_of(unsigned cluster, unsigned host)
+{
+    return key_pack((struct key){cluster, host, 9});
+}
+
+static void
+test_only_keys_of_this_cluster_count(void **state)
+{
+    const struct lun_options opt = {.cluster_number = 7,
+                                    .members = {{5, "a"}, {2, "b"}, {9, "c"}},
+                                    .nmembers = 3};
+    const struct lun_keys keys = {
+        .n = 4, .keys = {key_of(7, 2), key_of(8, 5), 9, key_of(7, 4)}};
+
+    (void)state;
+    assert_int_equal(reserve_rule_missing(&opt, &keys), 1 | 4);
+}
+
+static void
+test_first_reservation_waits_and_lost_one_does_not(void **state)
+{
+    (void)state;
+    assert_false(reserve_rule_due(LUN_RESERVE_AUTO, false, 4));
+    assert_true(reserve_rule_due(LUN_RESERVE_AUTO, false, 0));
+    assert_true(reserve_rule_due(LUN_RESERVE_AUTO, true, 4));
+    assert_false(reserve_rule_due(LUN_RESERVE_MANUAL, false, 0));
+    assert_true(reserve_rule_due(LUN_RESERVE_MANUAL, true, 4));
+    assert_false(reserve_rule_due(LUN_RESERVE_NEVER, true, 0));
+    assert_true(reserve_rule_due(LUN_RESERVE_NOW, false, 4));
+}
+
+/* Two hosts had two paths each at generation 40; one path is registered now. */
+static bool
+lost_at(const char *id, uint32_t generation)
+{
+    const struct lun_keys before = {
+        .generation = 40, .n = 4, .keys = {11, 22, 11, 22}};
+    const struct reserve_memory memory =
+        reserve_rule_remember("naa.1", &before);
+    const struct lun_keys now = {.generation = generation, .n = 1};
+
+    return reserve_rule_lost(&memory, id, &now);
+}
+
+static void
+test_loss_is_told_from_release(void **state)
+{
+    (void)state;
+    assert_true(lost_at("naa.1", 1));   /* a power loss */
+    assert_true(lost_at("naa.1", 41));  /* the array went on counting */
+    assert_true(lost_at("naa.1", 42));  /* and one host had unregistered */
+    assert_false(lost_at("naa.1", 44)); /* REGISTER, PREEMPT and CLEAR */
+    assert_false(lost_at("naa.1", 4));  /* the same after a power loss */
+    assert_false(lost_at("naa.2", 1));  /* another LUN */
+}
+
+static void
+test_memory_outlives_the_process(void **state)
+{
+    const struct reserve_memory saved = {"t10.A_b", UINT32_MAX, 6};
+    struct reserve_memory got;
+
+    (void)state;
+    assert_string_equal(reserve_file_load(fixture_dir, "vm").id, "");
+    assert_int_equal(reserve_file_save(fixture_dir, "vm", &saved), 0);
+    got = reserve_file_load(fixture_dir, "vm");
+    assert_memory_equal(&got, &saved, sizeof(got));
+    assert_string_equal(reserve_file_load(fixture_dir, "vm2").id, "");
+    assert_int_equal(reserve_file_remove(fixture_dir, "vm"), 0);
+    assert_int_equal(reserve_file_remove(fixture_dir, "vm"), 0);
+    assert_string_equal(reserve_file_load(fixture_dir, "vm").id, "");
+}
+
+static void
+test_damaged_file_is_no_memory(void **state)
+{
+    (void)state;
+    fixture_file("vm@.reserved", 8192);
+    assert_string_equal(reserve_file_load(fixture_dir, "vm").id, "");
+}
+
+int
+main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_only_keys_of_this_cluster_count),
+        cmocka_unit_test(test_first_reservation_waits_and_lost_one_does_not),
+        cmocka_unit_test(test_loss_is_told_from_release),
+        cmocka_unit_test(test_memory_outlives_the_process),
+        cmocka_unit_test(test_damaged_file_is_no_memory),
+    };
+
+    return cmocka_run_group_tests_name("reserve_rule", tests, fixture_setup,
+                                       fixture_teardown);
+}
