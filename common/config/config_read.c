@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/utsname.h>
 
 #include "common/config/config_parts.h"
 #include "common/config/config_text.h"
@@ -38,7 +39,7 @@ static const struct config_key host_keys[] = {
 };
 
 static const struct config_key self_keys[] = {
-    {"host", config_value_self, .required = true},
+    {.name = "host", .read = config_value_self},
     {NAMED(struct config, rundir), .read = config_value_path},
     {NAMED(struct config, statedir), .read = config_value_path},
     /* these three are needed where there is another host: config_check.c */
@@ -317,6 +318,45 @@ read_hosts(struct config_draft *d)
     }
 }
 
+/* 2: the same name.  1: the same, but only one of the two has a domain. */
+static int
+likeness(const char *a, const char *b)
+{
+    size_t len = strcspn(a, ".");
+
+    if (strcasecmp(a, b) == 0)
+        return 2;
+    return len == strcspn(b, ".") && strncasecmp(a, b, len) == 0 &&
+           (!a[len] || !b[len]);
+}
+
+/* Without "host", this host is the one that has the machine's host name. */
+static void
+default_self(struct config_draft *d)
+{
+    const struct config_section *s = config_section(d->f, "self", 0);
+    const struct config_host *found = NULL;
+    struct utsname machine;
+    int best = 0;
+
+    if (!s || config_file_line(s, "host") != s->line || uname(&machine) < 0)
+        return;
+    for (size_t i = 0; i < d->c->nhosts; i++) {
+        int like = likeness(d->c->hosts[i].name, machine.nodename);
+
+        if (like > 0 && like >= best) {
+            found = like > best ? &d->c->hosts[i] : NULL;
+            best = like;
+        }
+    }
+    d->c->self = found;
+    if (!found)
+        config_file_mistake(d->f, s->line,
+                            "[self]: host is missing, and the host name '%s' "
+                            "matches %s [host NAME] section",
+                            machine.nodename, best ? "more than one" : "no");
+}
+
 static void
 default_hosts(struct config_draft *d, struct config_lun *l)
 {
@@ -392,6 +432,8 @@ config_read(struct config_draft *d)
         read_hosts(d);
     if (!d->f->error)
         read_single(d, "self", self_keys, COUNT(self_keys));
+    if (!d->f->error)
+        default_self(d);
     if (!d->f->error)
         read_health(d);
     if (!d->f->error)

@@ -1,6 +1,62 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The configuration: what each section takes and refuses. */
+#include <sys/utsname.h>
+
 #include "tests/unit/common/config/config_files.h"
+
+/* ---- [self] -------------------------------------------------------------- */
+
+static const char *host_name = "";
+
+int __wrap_uname(struct utsname *machine);
+
+int
+__wrap_uname(struct utsname *machine)
+{
+    snprintf(machine->nodename, sizeof machine->nodename, "%s", host_name);
+    return 0;
+}
+
+#define NAMELESS                                                               \
+    "[self]\nca = $/ca\ncert = $/cert\nkey = $/key\n" CLUSTER HOST_A LUN       \
+    "[host b.east]\nnumber = 2\naddress = 10.0.0.2\n"                          \
+    "[host b.west]\nnumber = 3\naddress = 10.0.0.3\n"                          \
+    "[host c.east]\nnumber = 4\naddress = 10.0.0.4\n"
+
+static void
+assert_self(const char *name, const char *text, unsigned number)
+{
+    struct config *c;
+
+    host_name = name;
+    c = load(text);
+    assert_non_null(c);
+    assert_int_equal(c->self->number, number);
+    config_destroy(c);
+}
+
+static void
+test_config_self_defaults_to_the_host_name(void **state)
+{
+    (void)state;
+    assert_self("a", NAMELESS, 1);
+    assert_self("A.example.org", NAMELESS, 1);
+    assert_self("b.west", NAMELESS, 3);
+    assert_self("c", NAMELESS, 4);
+    assert_self("b", GOOD, 1);
+}
+
+static void
+test_config_self_is_never_guessed(void **state)
+{
+    (void)state;
+    host_name = "b";
+    assert_mistake(NAMELESS, 1, "matches more than one");
+    host_name = "c.west";
+    assert_mistake(NAMELESS, 1, "'c.west' matches no");
+    host_name = "ab";
+    assert_mistake(NAMELESS, 1, "'ab' matches no");
+}
 
 /* ---- [health] ------------------------------------------------------------ */
 
@@ -261,6 +317,8 @@ int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_config_self_defaults_to_the_host_name),
+        cmocka_unit_test(test_config_self_is_never_guessed),
         cmocka_unit_test(test_config_health_need_not_be_there),
         cmocka_unit_test(test_config_health_takes_every_key),
         cmocka_unit_test(test_config_mistakes_of_health),
