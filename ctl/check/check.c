@@ -181,11 +181,12 @@ check_run(const char *file, const char *sysroot, bool json, FILE *f)
         check_timers(&k);
         check_certs(&k);
         check_multipath(&k);
-        check_lvm(&k);
         check_host(&k);
         check_networks(&k);
         check_devices(&k);
         check_processes(&k);
+        check_lvm(&k);
+        check_users(&k);
         check_disks(&k);
         check_peers(&k);
     }

@@ -14,6 +14,9 @@
 /* What a Linux guest's SCSI disk forgives, then it gives up; Windows: 60 s. */
 #define CHECK_GUEST_MS 30000
 
+/* VMs or volumes that one finding names; the rest are counted. */
+#define CHECK_NAMED_MAX 8
+
 enum check_level {
     CHECK_NOTE,    /* good to know; counts for nothing */
     CHECK_WARNING, /* it works, but an outage may become worse by it */
@@ -74,9 +77,10 @@ bool check_first_line(const char *path, char *line, size_t room);
  * array?  (Otherwise it is a file, or an iSCSI target of our own.) */
 bool check_kernel_device(const struct config_lun *l);
 
-/* check_find_disk - the folder in /sys of /dev/detour/NAME; false: none. */
-bool check_find_disk(const struct check *k, const char *name, char *disk,
-                     size_t len);
+/* check_proxmox - Proxmox VE's storages and guests on l, which holds the volume
+ * groups in the list groups. */
+void check_proxmox(struct check *k, const struct check_lun *l,
+                   const json_t *groups);
 
 /* ---- the parts, in the order they are called; config is not NULL --------- */
 
@@ -88,10 +92,8 @@ void check_layout(struct check *k);
 void check_reader(struct check *k, const char *file);
 /* check_certs - certificates, the key and the revocation list. */
 void check_certs(struct check *k);
-/* check_multipath - multipath.conf. */
+/* check_multipath - the settings of each LUN's multipath device. */
 void check_multipath(struct check *k);
-/* check_lvm - lvm.conf, where a LUN is a block device of detour's as well. */
-void check_lvm(struct check *k);
 /* check_host - sysctls, transports, nbdkit. */
 void check_host(struct check *k);
 /* check_networks - several ways that lead over one network interface. */
@@ -100,6 +102,10 @@ void check_networks(struct check *k);
 void check_devices(struct check *k);
 /* check_processes - what runs here; learns identities of iscsi LUNs. */
 void check_processes(struct check *k);
+/* check_lvm - the device on which LVM finds each LUN's volumes. */
+void check_lvm(struct check *k);
+/* check_users - what uses a LUN without detour. */
+void check_users(struct check *k);
 /* check_disks - size and scheduler of each /dev/detour/LUN. */
 void check_disks(struct check *k);
 /* check_peers - each peer, over each network, for each LUN; and its clock. */

@@ -56,20 +56,16 @@ look_at_map(struct found *d, const char *path)
         d->queues = map.queues;
 }
 
-/* What takes a path of a map for the LUN: "dm-3". */
+/* Notes a holder of the device if that is a multipath device. */
 static void
-look_for_map(struct found *d)
+look_at_holder(const char *holder, void *opaque)
 {
-    char maps[64][SYSFS_NAME_MAX], slaves[LUN_PATH_MAX][SYSFS_NAME_MAX];
-    size_t n = 0;
+    struct found *d = opaque;
+    char uuid[sizeof "mpath-"];
 
-    for (unsigned i = 0; i < 64; i++) {
-        snprintf(maps[i], sizeof maps[i], "dm-%u", i);
-        n = sysfs_slaves(maps[i], slaves, LUN_PATH_MAX);
-        for (size_t j = 0; j < n && j < LUN_PATH_MAX; j++)
-            if (strcmp(slaves[j], d->name) == 0)
-                memcpy(d->holder, maps[i], sizeof d->holder);
-    }
+    if (sysfs_read(holder, "dm/uuid", uuid, sizeof uuid) == 0 &&
+        strcmp(uuid, "mpath-") == 0)
+        strcpy(d->holder, holder);
 }
 
 static void
@@ -124,7 +120,7 @@ look(int to, const struct config_lun *l, const struct config *c)
         memcpy(d.name, device->name, sizeof d.name);
         memcpy(d.id, device->id, sizeof d.id);
         if (!d.file && !d.multipath)
-            look_for_map(&d);
+            sysfs_each(d.name, "holders", look_at_holder, &d);
         if (!d.file && l->fence == CONFIG_FENCE_PR) {
             look_at_reservation(&d, device->fd, c->cluster_number);
             look_at_resets(&d, device->fd, c->statedir);

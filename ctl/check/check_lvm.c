@@ -1,155 +1,139 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* A volume group that LVM finds twice: on the LUN's own device, and on the one
- * that detour makes of it. */
-#include <glob.h>
-#include <regex.h>
-#include <stdio.h>
-#include <string.h>
+/* Does LVM use /dev/detour/LUN, and ignore the device below it? */
+#include <errno.h>
+#include <sys/stat.h>
 
 #include "ctl/check/check.h"
+#include "ctl/system/disk.h"
+#include "ctl/system/lvm.h"
+#include "ctl/system/text.h"
+#include "health/judge/fields.h"
 
-#define FILTER_MAX 4096
+#define INIT_ADVICE "Run detourctl init, and then the commands that it prints."
 
-/* ---- lvm.conf ------------------------------------------------------------ */
+/* A LUN may hold a guest's own volume group, which the host must not see. */
+static bool
+is_hidden_on_purpose(const struct lvm *lvm)
+{
+    json_auto_t *patterns = lvm_filter(lvm, "global_filter");
+    json_auto_t *more = lvm_filter(lvm, "filter");
 
-/* What stands between the brackets of its last global_filter; "" if none does.
- * lvm.conf(5): # begins a comment. */
+    json_array_extend(patterns, more);
+    TEXT_EACH(pattern, patterns)
+        if (pattern[0] == 'r' && strstr(pattern, "/dev/detour"))
+            return true;
+    return lvm->devices != NULL;
+}
+
+/* Returns whether LVM is set up as it should be. */
+static bool
+judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
+             const struct lvm_volume *v)
+{
+    bool direct = lvm_uses(lvm, &v->direct), detour = lvm_uses(lvm, &v->detour);
+    const char *by = lvm->devices ? "devices file" : "filter";
+
+    if (direct)
+        check_add(k, CHECK_WARNING, lun, INIT_ADVICE,
+                  "LVM finds the physical volume of %s on %s%s. Volumes that "
+                  "are activated there have no failover.",
+                  v->detour.path, v->direct.path, detour ? " too" : " only");
+    else if (!detour)
+        check_add(k, is_hidden_on_purpose(lvm) ? CHECK_NOTE : CHECK_WARNING,
+                  lun,
+                  lvm->devices
+                      ? "Unless it belongs to a guest, add it with lvmdevices "
+                        "--adddev."
+                      : "Put \"a|^/dev/detour/|\" first in the filter. If the "
+                        "volume group belongs to a guest, reject this device "
+                        "by its name in /dev/detour instead.",
+                  "LVM finds no volume group on %s: its %s excludes both that "
+                  "device and %s.",
+                  v->detour.path, by, v->direct.path);
+    else if (lvm->devices && field_is(lvm->all, "search_for_devnames", "all"))
+        check_add(k, CHECK_WARNING, lun, INIT_ADVICE,
+                  "LVM has search_for_devnames = \"all\". An LVM command that "
+                  "runs while detour's device is missing moves the entry in "
+                  "the devices file back to the LUN's own device.");
+    return detour && !direct;
+}
+
+/* Debian's initramfs has a copy of /etc/lvm, and activates volumes by it. */
 static void
-read_filter(FILE *f, char *filter)
+judge_initramfs(struct check *k)
 {
-    char line[1024], *at;
-    bool within = false;
-    size_t n = 0;
+    TEXT *release = text_line("%s/proc/sys/kernel/osrelease", k->sysroot);
+    TEXT *image = text_format("%s/boot/initrd.img-%s", k->sysroot, release);
+    json_auto_t *hook =
+        text_glob(k->sysroot, "/usr/share/initramfs-tools/hooks/lvm2");
+    json_auto_t *files = text_glob(k->sysroot, "/etc/lvm/lvm*.conf");
+    struct stat made, changed;
 
-    filter[0] = '\0';
-    while (fgets(line, sizeof line, f)) {
-        at = line + strspn(line, " \t");
-        if (*at == '#')
-            continue;
-        if (strncmp(at, "global_filter", 13) == 0) {
-            within = true;
-            n = 0;
-        }
-        if (!within)
-            continue;
-        for (bool quoted = false; *at && n < FILTER_MAX - 1; at++) {
-            if (!quoted && (*at == ']' || *at == '#'))
-                break;
-            quoted ^= *at == '"';
-            filter[n++] = *at;
-        }
-        filter[n] = '\0';
-        within = *at != ']';
+    if (json_array_size(hook) == 0 || stat(image, &made) < 0)
+        return;
+    TEXT_EACH(file, files) {
+        TEXT *path = text_format("%s%s", k->sysroot, file);
+
+        if (stat(path, &changed) == 0 && changed.st_mtime > made.st_mtime)
+            check_add(k, CHECK_WARNING, "lvm",
+                      "Run update-initramfs -u -k all.",
+                      "%s is newer than the initramfs. At boot, LVM may use "
+                      "the old filter and bypass detour.",
+                      file);
     }
 }
 
-/* A pattern as "r|^/dev/sda|": a or r, any sign, what it is about, the same
- * sign. Leaves it in pattern and returns a or r; 0: there are no more. */
-static char
-next_pattern(char **filter, char **pattern)
+static void
+add_groups(json_t *groups, const struct lvm *lvm, const struct lvm_side *s)
 {
-    char *at = strchr(*filter, '"'), *end, verdict;
-
-    if (!at || !at[1] || !at[2])
-        return 0;
-    verdict = at[1];
-    *pattern = at + 3;
-    end = strchr(*pattern, at[2]);
-    if (!end)
-        return 0;
-    *end = '\0';
-    *filter = strchr(end + 1, '"');
-    if (!*filter)
-        *filter = end;
-    else
-        ++*filter;
-    return verdict;
+    TEXT_EACH(group, s->active)
+        text_add(groups, "%s", group);
+    if (s->name && *field_text(lvm->scan, s->name))
+        text_add(groups, "%s", field_text(lvm->scan, s->name));
 }
 
-/* The first pattern that fits decides; what none fits is taken. */
-static bool
-refuses(char *filter, const char *device)
+/* Returns 1, or -errno. */
+static int
+ask_lvm(struct check *k, struct lvm *lvm)
 {
-    char *pattern, verdict;
-    regex_t r;
+    TEXT *dir = text_format("%s/etc/lvm", k->sysroot);
+    TEXT *why = NULL;
+    int err = lvm_init(lvm, dir, &why);
+    struct stat st;
 
-    while ((verdict = next_pattern(&filter, &pattern))) {
-        bool fits;
-
-        if (regcomp(&r, pattern, REG_EXTENDED | REG_NOSUB) != 0)
-            continue;
-        fits = regexec(&r, device, 0, NULL, 0) == 0;
-        regfree(&r);
-        if (fits)
-            return verdict == 'r';
-    }
-    return false;
-}
-
-/* ---- devices ---------------------------------------------------------------
- */
-
-/* Has udev found a physical volume there?  dev: a file that holds its number.
- */
-static bool
-is_volume(const struct check *k, const char *dev)
-{
-    char number[32], path[400], line[512];
-    bool found = false;
-    FILE *f;
-
-    check_first_line(dev, number, sizeof number);
-    snprintf(path, sizeof path, "%s/run/udev/data/b%s", k->sysroot, number);
-    f = fopen(path, "re");
-    while (f && !found && fgets(line, sizeof line, f))
-        found = strcmp(line, "E:ID_FS_TYPE=LVM2_member\n") == 0;
-    if (f)
-        fclose(f);
-    return found;
-}
-
-/* Is there one on that disk, or a partition of it? */
-static bool
-has_volume(const struct check *k, const char *name)
-{
-    char disk[400], pattern[440];
-    glob_t parts = {0};
-    bool found = false;
-
-    if (!check_find_disk(k, name, disk, sizeof disk))
-        return false;
-    snprintf(pattern, sizeof pattern, "%s{,/nbd*,/ublkb*}/dev", disk);
-    if (glob(pattern, GLOB_BRACE, NULL, &parts) != 0)
-        return false;
-    for (size_t i = 0; i < parts.gl_pathc && !found; i++)
-        found = is_volume(k, parts.gl_pathv[i]);
-    globfree(&parts);
-    return found;
+    if (err == 0 && !*k->sysroot)
+        lvm_scan(lvm);
+    if (err < 0 && (err != -ENOENT || (*k->sysroot && stat(dir, &st) == 0)))
+        check_add(k, CHECK_WARNING, "lvm", "Check that lvm config works.",
+                  "The LVM settings were not checked: %s", why);
+    return err < 0 ? err : 1;
 }
 
 void
 check_lvm(struct check *k)
 {
-    char path[300], filter[FILTER_MAX], copy[FILTER_MAX];
-    FILE *f;
+    json_auto_t *links = disk_links(k->sysroot);
+    struct lvm lvm = {NULL};
+    bool in_use = false;
+    int asked = 0;
 
-    snprintf(path, sizeof path, "%s/etc/lvm/lvm.conf", k->sysroot);
-    f = fopen(path, "re");
-    if (!f)
-        return; /* no LVM here */
-    read_filter(f, filter);
-    fclose(f);
     for (size_t i = 0; i < k->nluns; i++) {
         const struct config_lun *l = k->luns[i].config;
+        json_auto_t *groups = text_need(json_array());
+        struct lvm_volumes v;
 
-        memcpy(copy, filter, sizeof copy);
-        if (check_kernel_device(l) && has_volume(k, l->name) &&
-            !refuses(copy, l->device))
-            check_add(
-                k, CHECK_WARNING, l->name,
-                "refuse it in global_filter of lvm.conf: docs/devices.md",
-                "LVM finds the volumes of /dev/detour/%s on %s too, and may "
-                "use those, which fail without paths",
-                l->name, l->device);
+        lvm_volumes_init(&v, k->sysroot, links, l);
+        if (v.n > 0 && asked == 0)
+            asked = ask_lvm(k, &lvm);
+        for (size_t j = 0; j < v.n && asked > 0; j++) {
+            in_use |= judge_volume(k, l->name, &lvm, &v.at[j]);
+            add_groups(groups, &lvm, &v.at[j].direct);
+            add_groups(groups, &lvm, &v.at[j].detour);
+        }
+        check_proxmox(k, &k->luns[i], groups);
+        lvm_volumes_fini(&v);
     }
+    if (in_use)
+        judge_initramfs(k);
+    lvm_fini(&lvm);
 }

@@ -1,286 +1,128 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* multipath.conf: what makes the kernel queue I/O, or touch reservations. */
-#include <ctype.h>
-#include <glob.h>
-#include <stdlib.h>
-#include <string.h>
-
+/* Multipath settings that make the kernel queue I/O or touch reservations. */
 #include "ctl/check/check.h"
-#include "lun/disk/identity.h"
+#include "ctl/system/multipath.h"
+#include "ctl/system/text.h"
 
-#define TOKEN_MAX 256
-#define FAIL_ADVICE                                                            \
-    "no_path_retry fail in this LUN's own multipath { } section, then "        \
-    "multipathd reconfigure"
+#define QUEUE_ADVICE                                                           \
+    "Set no_path_retry fail in this LUN's multipath section (detourctl init "  \
+    "does), then run multipathd reconfigure."
 
-/* Which section decides, the strongest last: multipath.conf(5). */
-enum scope {
-    DEFAULTS,
-    DEVICES,
-    OVERRIDES,
-    MULTIPATHS,
-    NSCOPES
+/* One LUN under the files' configuration, or under the running one. */
+struct subject {
+    struct check *k;
+    const char *lun;
+    const struct multipath_device *device;
+    const json_t *config;
+    const char *source;
+    const char *advice; /* replaces that of each finding, or NULL */
 };
 
-static const char *const scopes[NSCOPES] = {"defaults", "devices", "overrides",
-                                            "multipaths"};
-
-/* What the files say of one LUN; "" where nothing. */
-struct settings {
-    char retry[NSCOPES][TOKEN_MAX], features[NSCOPES][TOKEN_MAX];
-    char fast_io_fail[NSCOPES][TOKEN_MAX], key[NSCOPES][TOKEN_MAX];
-};
-
-struct reader {
-    FILE *f;
-    const struct check_lun *lun;
-    struct settings *all;
-    struct settings own; /* of the multipath { } being read */
-    bool applies;        /* and it is lun's */
-    int scope;           /* -1: none that we know */
-};
-
-/* ---- words --------------------------------------------------------------- */
-
 static void
-skip_blanks(FILE *f)
+report(const struct subject *s, enum check_level level, const char *advice,
+       const char *key, struct multipath_setting setting, const char *effect)
 {
-    int c;
-
-    while ((c = getc(f)) != EOF) {
-        if (c == '#' || c == '!')
-            while ((c = getc(f)) != EOF && c != '\n')
-                ;
-        else if (!isspace(c)) {
-            ungetc(c, f);
-            return;
-        }
-    }
+    check_add(s->k, level, s->lun, s->advice ? s->advice : advice,
+              "%s: %s %s in %s. %s", s->source, key, setting.value,
+              setting.section, effect);
 }
 
-/* A word, what is between quotes, "{" or "}"; false: the end. */
-static bool
-next_token(FILE *f, char *to)
+static struct multipath_setting
+get(const struct subject *s, const char *key)
 {
-    size_t n = 0;
-    bool quoted;
-    int c;
-
-    skip_blanks(f);
-    c = getc(f);
-    if (c == EOF)
-        return false;
-    quoted = c == '"';
-    if (!quoted)
-        to[n++] = (char)c;
-    if (c != '{' && c != '}') {
-        while ((c = getc(f)) != EOF) {
-            if (quoted ? c == '"' : isspace(c) || c == '{' || c == '}')
-                break;
-            if (n < TOKEN_MAX - 1)
-                to[n++] = (char)c;
-        }
-        if (!quoted && c != EOF)
-            ungetc(c, f);
-    }
-    to[n] = '\0';
-    return true;
-}
-
-/* ---- sections ------------------------------------------------------------ */
-
-static void
-set(struct settings *s, int scope, const char *key, const char *value)
-{
-    const struct {
-        const char *key;
-        char *to;
-    } known[] = {
-        {"no_path_retry", s->retry[scope]},
-        {"features", s->features[scope]},
-        {"fast_io_fail_tmo", s->fast_io_fail[scope]},
-        {"reservation_key", s->key[scope]},
-    };
-
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
-        if (strcmp(known[i].key, key) == 0)
-            snprintf(known[i].to, TOKEN_MAX, "%s", value);
+    return multipath_get(s->config, s->device, key);
 }
 
 static void
-merge(struct settings *to, const struct settings *from)
+judge_queueing(const struct subject *s)
 {
-    set(to, MULTIPATHS, "no_path_retry", from->retry[MULTIPATHS]);
-    set(to, MULTIPATHS, "features", from->features[MULTIPATHS]);
-    set(to, MULTIPATHS, "fast_io_fail_tmo", from->fast_io_fail[MULTIPATHS]);
-    set(to, MULTIPATHS, "reservation_key", from->key[MULTIPATHS]);
-}
+    static const char queues[] = "With all paths down, I/O is queued in the "
+                                 "kernel, which delays a failover.";
+    struct multipath_setting retry = get(s, "no_path_retry");
+    struct multipath_setting features = get(s, "features");
 
-static bool
-is_lun(const struct check_lun *l, const char *key, const char *value)
-{
-    char id[LUN_ID_MAX];
-
-    if (strcmp(key, "alias") == 0) {
-        const char *slash = strrchr(l->config->device, '/');
-
-        return slash && strcmp(slash + 1, value) == 0;
-    }
-    identity_from_typed(value, id);
-    return strcmp(key, "wwid") == 0 && l->config->wwid &&
-           identity_is(l->config->wwid, id);
-}
-
-static void
-begin_section(struct reader *r, unsigned depth, const char *name)
-{
-    if (depth == 0) {
-        r->scope = -1;
-        for (int i = 0; i < NSCOPES; i++)
-            if (strcmp(scopes[i], name) == 0)
-                r->scope = i;
-    }
-    memset(&r->own, 0, sizeof r->own);
-    r->applies = false;
+    if (strcmp(retry.value, "queue") == 0)
+        report(s, CHECK_PROBLEM, QUEUE_ADVICE, "no_path_retry", retry, queues);
+    else if (!*retry.value && strstr(features.value, "queue_if_no_path"))
+        report(s, CHECK_PROBLEM, QUEUE_ADVICE, "features", features, queues);
+    else if (strtol(retry.value, NULL, 10) > 0)
+        report(s, CHECK_WARNING, QUEUE_ADVICE, "no_path_retry", retry, queues);
+    else if (!s->device->vendor && strcmp(retry.section, "defaults") == 0)
+        check_add(s->k, CHECK_WARNING, s->lun,
+                  s->advice ? s->advice : QUEUE_ADVICE,
+                  "%s: neither overrides nor this LUN's section sets "
+                  "no_path_retry. A built-in entry for the array may turn "
+                  "queueing on.",
+                  s->source);
 }
 
 static void
-take(struct reader *r, const char *key, const char *value)
+judge(const struct subject *s)
 {
-    if (r->scope == MULTIPATHS) {
-        r->applies |= is_lun(r->lun, key, value);
-        set(&r->own, MULTIPATHS, key, value);
-    } else if (r->scope >= 0)
-        set(r->all, r->scope, key, value);
+    struct multipath_setting key = get(s, "reservation_key");
+    struct multipath_setting tmo = get(s, "fast_io_fail_tmo");
+
+    judge_queueing(s);
+    if (*key.value)
+        report(s, CHECK_PROBLEM,
+               "Remove reservation_key, or set it only in the multipath "
+               "sections of other LUNs. Then run multipathd reconfigure.",
+               "reservation_key", key,
+               "multipathd registers its key on each path that returns, so a "
+               "fenced host can write again.");
+    if (strcmp(tmo.value, "off") == 0 ||
+        strtol(tmo.value, NULL, 10) > CHECK_GUEST_MS / 1000)
+        report(s, CHECK_WARNING, "Set fast_io_fail_tmo to 5 or less.",
+               "fast_io_fail_tmo", tmo,
+               "I/O on a dead path outlasts the 30 s timeout of a Linux "
+               "guest.");
 }
 
-static void
-read_file(struct reader *r)
+static unsigned
+count(const struct check *k)
 {
-    char word[TOKEN_MAX] = "", token[TOKEN_MAX];
-    unsigned depth = 0;
-
-    r->scope = -1;
-    while (next_token(r->f, token)) {
-        if (strcmp(token, "{") == 0) {
-            begin_section(r, depth++, word);
-            word[0] = '\0';
-        } else if (strcmp(token, "}") == 0) {
-            if (r->scope == MULTIPATHS && r->applies)
-                merge(r->all, &r->own);
-            r->applies = false;
-            depth -= depth > 0;
-            word[0] = '\0';
-        } else if (word[0]) {
-            take(r, word, token);
-            word[0] = '\0';
-        } else
-            strcpy(word, token);
-    }
-}
-
-/* ---- judging ------------------------------------------------------------- */
-
-static const char *
-strongest(char values[NSCOPES][TOKEN_MAX], int *scope)
-{
-    for (*scope = NSCOPES - 1; *scope > 0; --*scope)
-        if (values[*scope][0])
-            break;
-    return values[*scope];
-}
-
-static void
-judge_queueing(struct check *k, const char *lun, struct settings *s)
-{
-    int scope, fscope;
-    const char *retry = strongest(s->retry, &scope);
-    const char *features = strongest(s->features, &fscope);
-
-    if (strcmp(retry, "queue") == 0)
-        check_add(k, CHECK_PROBLEM, lun, FAIL_ADVICE,
-                  "multipath.conf: no_path_retry queue in %s: without paths "
-                  "I/O waits in the kernel until detour has it failed",
-                  scopes[scope]);
-    else if (!retry[0] && strstr(features, "queue_if_no_path"))
-        check_add(k, CHECK_PROBLEM, lun, FAIL_ADVICE,
-                  "multipath.conf: features \"%s\" in %s: without paths I/O "
-                  "waits in the kernel until detour has it failed",
-                  features, scopes[fscope]);
-    else if (atoi(retry) > 0)
-        check_add(k, CHECK_WARNING, lun, FAIL_ADVICE,
-                  "multipath.conf: no_path_retry %s in %s: so many polling "
-                  "intervals long I/O waits in the kernel",
-                  retry, scopes[scope]);
-    else if (scope < OVERRIDES)
-        check_add(k, CHECK_WARNING, lun, FAIL_ADVICE,
-                  "multipath.conf: neither overrides nor this LUN's own "
-                  "section set no_path_retry: a built-in entry for the array "
-                  "may make it queue");
-}
-
-static void
-judge(struct check *k, const char *lun, struct settings *s)
-{
-    int scope;
-    const char *key = strongest(s->key, &scope), *tmo;
-
-    judge_queueing(k, lun, s);
-    if (key[0])
-        check_add(k, CHECK_PROBLEM, lun, "take reservation_key out",
-                  "multipath.conf: reservation_key in %s: multipathd puts its "
-                  "key back on each path that returns, beside detour's: a "
-                  "host that was fenced can write again",
-                  scopes[scope]);
-    tmo = strongest(s->fast_io_fail, &scope);
-    if (strcmp(tmo, "off") == 0 || atoi(tmo) * 1000L > CHECK_GUEST_MS)
-        check_add(k, CHECK_WARNING, lun, "set fast_io_fail_tmo to 5 or less",
-                  "multipath.conf: fast_io_fail_tmo %s in %s: I/O on a path "
-                  "that is gone is not failed while a Linux guest waits",
-                  tmo, scopes[scope]);
-}
-
-static bool
-read_matching(struct reader *r, const char *sysroot, const char *pattern)
-{
-    char path[4096];
-    bool found = false;
-    glob_t g;
-
-    snprintf(path, sizeof path, "%s%s", sysroot, pattern);
-    if (glob(path, 0, NULL, &g) != 0)
-        return false;
-    for (size_t i = 0; i < g.gl_pathc; i++) {
-        r->f = fopen(g.gl_pathv[i], "re");
-        if (!r->f)
-            continue;
-        found = true;
-        read_file(r);
-        fclose(r->f);
-    }
-    globfree(&g);
-    return found;
+    return k->problems + k->warnings;
 }
 
 void
 check_multipath(struct check *k)
 {
-    for (size_t i = 0; i < k->nluns; i++) {
-        const struct check_lun *l = &k->luns[i];
-        struct settings s = {.retry = {""}};
-        struct reader r = {.lun = l, .all = &s};
+    json_auto_t *files = NULL, *running = NULL;
+    TEXT *why = NULL;
+    TEXT *why_not_running = NULL;
 
-        /* other block devices have no map, or it is found by its table */
-        if (strncmp(l->config->device, "/dev/mapper/", 12) != 0)
+    for (size_t i = 0; i < k->nluns; i++) {
+        const struct config_lun *l = k->luns[i].config;
+        struct multipath_device d;
+        struct subject s = {k, l->name, &d, .source = "multipath.conf"};
+        unsigned before = count(k);
+
+        if (!multipath_device_init(&d, k->sysroot, l))
             continue;
-        if (!read_matching(&r, k->sysroot, "/etc/multipath.conf"))
-            check_add(k, CHECK_WARNING, l->config->name,
-                      "install the example that comes with detour",
-                      "there is no /etc/multipath.conf: a built-in entry for "
-                      "the array may make it queue");
-        else {
-            read_matching(&r, k->sysroot, "/etc/multipath/conf.d/*.conf");
-            judge(k, l->config->name, &s);
+        if (!files && !why) {
+            files = multipath_files(k->sysroot, &why);
+            if (files && !*k->sysroot)
+                running = multipath_daemon(&why_not_running);
         }
+        s.config = files;
+        if (files)
+            judge(&s);
+        /* The files may have been corrected since multipathd read them. */
+        if (running && count(k) == before)
+            judge(&(struct subject){k, l->name, &d, running, "multipathd",
+                                    "The files are correct. Run multipathd "
+                                    "reconfigure."});
+        multipath_device_fini(&d);
     }
+    if (why)
+        check_add(k, CHECK_WARNING, "multipath",
+                  "Run this as root, with multipath-tools installed, and check "
+                  "that multipath -t works.",
+                  "The multipath settings were not checked: %s", why);
+    if (why_not_running)
+        check_add(k, CHECK_WARNING, "multipath",
+                  "Check systemctl status multipathd. Without it, failed paths "
+                  "do not come back.",
+                  "The running multipath settings were not checked: %s",
+                  why_not_running);
 }

@@ -3,7 +3,8 @@
      reconnect: QEMU waits 60 s for a plugin that is started anew, instead of
      failing the guest's I/O (libvirt 9.2 or newer).
      stop: should I/O fail after all, the VM is paused and can be resumed, which
-     a guest's file system survives and an error does not. -->
+     a guest's file system survives and an error does not.  Proxmox VE calls
+     this werror=stop. -->
 <disk type='network' device='disk'>
   <driver name='qemu' type='raw' cache='none' discard='unmap'
           error_policy='stop' rerror_policy='stop'/>

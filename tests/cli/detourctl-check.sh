@@ -15,6 +15,10 @@ if [[ -z ${CHECK_INSIDE-} ]]; then
     CHECK_INSIDE=1 exec unshare --mount --net bash "$0" "$@"
 fi
 ip link set lo up || exit 1
+PATH=$PATH:/usr/sbin:/sbin command -v multipath >/dev/null || {
+    echo "1..0 # SKIP multipath-tools is not installed"
+    exit 0
+}
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
@@ -127,74 +131,6 @@ is "nothing is found on a good host" "$rc: $said" \
 look --json
 is "as JSON" "$rc $(jq -c . <<<"$said")" \
     '0 {"findings":[],"problems":0,"warnings":0}'
-
-# ---- multipath.conf ----------------------------------------------------------
-
-conf=$ROOT/etc/multipath.conf
-sed -i 's/no_path_retry fail/no_path_retry queue/' "$conf"
-finds "no_path_retry queue" 'vmstore: .*no_path_retry queue in multipaths'
-printf 'defaults {\n features "1 queue_if_no_path"\n}\n' >"$conf"
-finds "queue_if_no_path" 'vmstore: .*queue_if_no_path" in defaults'
-echo 'overrides { no_path_retry 12 }' >"$conf"
-finds "queueing for a time" 'vmstore: .*no_path_retry 12'
-echo 'defaults { no_path_retry fail }' >"$conf"
-finds "a built-in entry may queue" 'vmstore: .*neither overrides'
-rm "$conf"
-finds "no multipath.conf" 'vmstore: there is no /etc/multipath.conf'
-sed -i 's/no_path_retry fail/&\n reservation_key 0x1/' "$conf"
-finds "reservation_key" 'vmstore: .*reservation_key in multipaths'
-echo 'overrides { no_path_retry fail }' >"$conf"
-echo 'multipaths { multipath { alias vmstore
- no_path_retry queue } }' >"$ROOT/etc/multipath/conf.d/x.conf"
-finds "a LUN's own section is the stronger, in conf.d" \
-    'vmstore: .*no_path_retry queue in multipaths'
-sed -i 's/fast_io_fail_tmo 2/fast_io_fail_tmo off/' "$conf"
-finds "fast_io_fail_tmo off" 'vmstore: .*fast_io_fail_tmo off'
-
-# What does not concern us is not told.
-echo 'multipaths { multipath { alias other # no_path_retry queue
- no_path_retry queue
- reservation_key 0x1 } }
-overrides { no_path_retry queue }' >"$ROOT/etc/multipath/conf.d/x.conf"
-look
-is "another LUN may queue, and so may the rest of the host" \
-    "$(tail -1 <<<"$said")" "check: 0 problems, 0 warnings"
-good
-
-# ---- lvm.conf ----------------------------------------------------------------
-
-# a_device TYPE - the LUN is /dev/detour/vmstore too, and has TYPE on a partition;
-# what lvm.conf says is read from standard input.
-a_device() {
-    mkdir -p "$ROOT"/{etc/lvm,run/udev/data,sys/block/nbd3/nbd3p1}
-    echo detour/vmstore >"$ROOT/sys/block/nbd3/backend"
-    echo 43:96 >"$ROOT/sys/block/nbd3/dev"
-    echo 43:97 >"$ROOT/sys/block/nbd3/nbd3p1/dev"
-    echo "E:ID_FS_TYPE=$1" >"$ROOT/run/udev/data/b43:97"
-    cat >"$ROOT/etc/lvm/lvm.conf"
-}
-a_device LVM2_member <<<'devices {
-    # global_filter = [ "r|.*|" ]
-}'
-finds "LVM sees the LUN twice" 'vmstore: LVM finds .* on /dev/mapper/vmstore too'
-a_device LVM2_member <<<'devices {
-    global_filter = [ "a|^/dev/mapper/vm|",
-        "r|.*|" ]
-}'
-finds "a filter that takes it first" 'vmstore: LVM finds .* on /dev/mapper/vmst'
-a_device LVM2_member <<<'devices {
-    global_filter = [ "a|^/dev/sd[ab]$|", # not "a|.*|"
-        "r|^/dev/mapper/vmstore|" ]
-}'
-look
-is "not when a filter refuses it" "$(tail -1 <<<"$said")" \
-    "check: 0 problems, 0 warnings"
-good
-a_device ext4 <<<''
-look
-is "nor without a volume group" "$(tail -1 <<<"$said")" \
-    "check: 0 problems, 0 warnings"
-good
 
 # ---- /dev/detour/NAME --------------------------------------------------------
 

@@ -23,8 +23,9 @@
 static struct device device;
 static struct pr_block_state pr;
 static int pr_error;
-static bool hangs, below_map;
-static size_t paths; /* below the device */
+static bool hangs;
+static const char *holder_uuid; /* of the device above it; NULL: none */
+static size_t paths;            /* below the device */
 static bool lio, tas;
 
 struct device *__wrap_device_open(const char *path, bool readonly,
@@ -33,6 +34,11 @@ int __wrap_pr_block_read_keys(int fd, struct pr_block_state *s);
 int __wrap_pr_block_read_reservation(int fd, struct pr_block_state *s);
 size_t __wrap_sysfs_slaves(const char *name, char slaves[][SYSFS_NAME_MAX],
                            size_t max);
+void __wrap_sysfs_each(const char *name, const char *folder,
+                       void (*visit)(const char *entry, void *opaque),
+                       void *opaque);
+int __wrap_sysfs_read(const char *name, const char *attribute, char *buf,
+                      size_t len);
 int __wrap_sg_inquire(int fd, uint8_t data[SG_INQUIRY_LEN]);
 int __wrap_sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
                    unsigned len);
@@ -93,13 +99,29 @@ __wrap_sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
 size_t
 __wrap_sysfs_slaves(const char *name, char slaves[][SYSFS_NAME_MAX], size_t max)
 {
-    if (strcmp(name, device.name) == 0)
-        return paths;
-    if (!below_map || max < 2 || strcmp(name, "dm-3") != 0)
-        return 0;
-    strcpy(slaves[0], "sdx");
-    strcpy(slaves[1], "sdb");
-    return 2;
+    (void)slaves;
+    (void)max;
+    return strcmp(name, device.name) == 0 ? paths : 0;
+}
+
+void
+__wrap_sysfs_each(const char *name, const char *folder,
+                  void (*visit)(const char *entry, void *opaque), void *opaque)
+{
+    if (holder_uuid && strcmp(name, device.name) == 0 &&
+        strcmp(folder, "holders") == 0)
+        visit("dm-700", opaque);
+}
+
+int
+__wrap_sysfs_read(const char *name, const char *attribute, char *buf,
+                  size_t len)
+{
+    bool known =
+        strcmp(name, "dm-700") == 0 && strcmp(attribute, "dm/uuid") == 0;
+
+    snprintf(buf, len, "%s", known ? holder_uuid : "");
+    return known ? 0 : -ENOENT;
 }
 
 /* ---- a proxy that is logged in ------------------------------------------- */
@@ -163,7 +185,8 @@ setup(void **state)
     };
     sysfs_root = statedir; /* this machine may have an sdb of its own */
     pr_error = 0;
-    hangs = below_map = lio = false;
+    hangs = lio = false;
+    holder_uuid = NULL;
     tas = true;
     paths = 0;
     lun = (struct config_lun){
@@ -368,15 +391,24 @@ static void
 test_path_of_a_map(void **state)
 {
     (void)state;
-    below_map = true;
-    assert_problem("only one path of the multipath map dm-3");
+    holder_uuid = "mpath-36001";
+    assert_problem("only one path of the multipath map dm-700");
+}
+
+static void
+test_disk_below_a_volume_is_no_path(void **state)
+{
+    (void)state;
+    holder_uuid = "LVM-abc";
+    check_devices(&k);
+    assert_int_equal(json_array_size(k.findings), 0);
 }
 
 static void
 test_map_itself_is_not_looked_for(void **state)
 {
     (void)state;
-    below_map = true;
+    holder_uuid = "mpath-36001";
     device.multipath = true;
     check_devices(&k);
     assert_int_equal(json_array_size(k.findings), 0);
@@ -428,6 +460,7 @@ main(void)
         T(test_key_of_somebody_else),
         T(test_key_of_another_cluster),
         T(test_path_of_a_map),
+        T(test_disk_below_a_volume_is_no_path),
         T(test_map_itself_is_not_looked_for),
         T(test_map_of_as_many_paths_as_can_be_used),
         T(test_map_of_too_many_paths),

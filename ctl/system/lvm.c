@@ -1,0 +1,292 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Which devices LVM uses, according to LVM's own tools. */
+#include "ctl/system/lvm.h"
+
+#include <errno.h>
+
+#include "ctl/system/disk.h"
+#include "ctl/system/text.h"
+#include "ctl/system/tool.h"
+#include "health/judge/fields.h"
+
+/* ---- the configuration --------------------------------------------------- */
+
+/* "lvm config" prints a setting as KEY=VALUE on one line, and quotes strings
+ * and lists as JSON does. */
+static int
+ask(json_t *settings, const struct tool *t, char **why)
+{
+    int err = tool_run(t, why);
+    char *rest = *why, *line;
+    bool inside = false;
+
+    if (err < 0)
+        return err;
+    while ((line = strsep(&rest, "\n"))) {
+        const char *key;
+
+        if (*line != '\t')
+            inside = strcmp(line, "devices {") == 0;
+        key = strsep(&line, "=");
+        if (inside && line)
+            json_object_set_new_nocheck(
+                settings, key + strspn(key, "\t"),
+                json_loads(line, JSON_DECODE_ANY, NULL));
+    }
+    free(*why);
+    *why = NULL;
+    return 0;
+}
+
+int
+lvm_init(struct lvm *l, const char *dir, char **why)
+{
+    const struct tool set = {TOOL_ARGV("lvm", "config", "--mergedconfig"),
+                             .lvm_dir = dir};
+    const struct tool all = {
+        TOOL_ARGV("lvm", "config", "--typeconfig", "full", "devices"),
+        .lvm_dir = dir};
+    int err;
+
+    *l = (struct lvm){.settings = text_need(json_object()),
+                      .all = text_need(json_object())};
+    if ((err = ask(l->settings, &set, why)) < 0 ||
+        (err = ask(l->all, &all, why)) < 0)
+        return err;
+    /* lvmdevices(8): LVM falls back to the filters while the file is missing */
+    if (field_number(l->all, "use_devicesfile", 0) != 0 &&
+        *field_text(l->all, "devicesfile"))
+        l->devices =
+            text_read("%s/devices/%s", dir, field_text(l->all, "devicesfile"));
+    return 0;
+}
+
+void
+lvm_fini(struct lvm *l)
+{
+    json_decref(l->settings);
+    json_decref(l->all);
+    json_decref(l->scan);
+    free(l->devices);
+}
+
+json_t *
+lvm_filter(const struct lvm *l, const char *key)
+{
+    json_t *value = json_object_get(l->settings, key);
+    json_t *list = text_need(json_array());
+
+    if (json_is_string(value))
+        json_array_append(list, value);
+    else
+        json_array_extend(list, value);
+    return list;
+}
+
+/* 'a', 'r', or 0 when no pattern matches. */
+static char
+first_match(const json_t *patterns, const char *path)
+{
+    TEXT_EACH(pattern, patterns) {
+        int len = (int)strlen(pattern) - 3;
+        TEXT *regex = len > 0 ? text_format("%.*s", len, pattern + 2) : NULL;
+
+        if (regex && text_matches(regex, path))
+            return pattern[0];
+    }
+    return 0;
+}
+
+bool
+lvm_passes(const json_t *patterns, const json_t *paths)
+{
+    bool rejected = false;
+
+    TEXT_EACH(path, paths) {
+        char verdict = first_match(patterns, path);
+
+        if (verdict == 'a')
+            return true;
+        rejected |= verdict == 'r';
+    }
+    return !rejected;
+}
+
+/* An entry names its device by IDNAME; DEVNAME is where LVM last saw it. */
+static bool
+is_listed(const char *devices, const struct lvm_side *s)
+{
+    TEXT *copy = text_format("%s", devices);
+    char *lines = copy, *line, *word;
+
+    while ((line = strsep(&lines, "\n")))
+        while (line && *line != '#' && (word = strsep(&line, " \t\r"))) {
+            const char *key = strsep(&word, "=");
+
+            if (word && *word && text_matches("^(ID|DEV)NAME$", key) &&
+                (text_has(s->paths, word) || strcmp(s->id, word) == 0))
+                return true;
+        }
+    return false;
+}
+
+/* ---- the devices --------------------------------------------------------- */
+
+/* With search_for_devnames = "all" the scan itself could move an entry of the
+ * devices file to a multipath device.  --all includes duplicates. */
+void
+lvm_scan(struct lvm *l)
+{
+    const struct tool pvs = {
+        .argv = TOOL_ARGV("lvm", "pvs", "--all", "--nolocking", "--foreign",
+                          "--shared", "--reportformat", "json", "--config",
+                          "devices { search_for_devnames = \"auto\" }",
+                          "--options", "pv_name,pv_uuid,vg_name")};
+    TEXT *text = NULL;
+    json_auto_t *all =
+        tool_run(&pvs, &text) == 0 ? json_loads(text, 0, NULL) : NULL;
+    json_t *volumes, *pv;
+    size_t i;
+
+    if (json_unpack(all, "{s[{so}]}", "report", "pv", &volumes) < 0)
+        return;
+    l->scan = text_need(json_object());
+    json_array_foreach(volumes, i, pv) {
+        TEXT *name = disk_name("", field_text(pv, "pv_name"));
+
+        if (name && *field_text(pv, "pv_uuid"))
+            json_object_set(l->scan, name, json_object_get(pv, "vg_name"));
+    }
+}
+
+bool
+lvm_uses(const struct lvm *l, const struct lvm_side *s)
+{
+    json_auto_t *global = lvm_filter(l, "global_filter");
+    json_auto_t *filter = lvm_filter(l, "filter");
+
+    if (l->scan && s->name && json_object_get(l->scan, s->name))
+        return true;
+    /* A device without paths is missing from the scan, and used again later. */
+    if (l->scan && text_starts(s->path, "/dev/detour/"))
+        return false;
+    if (l->devices)
+        return is_listed(l->devices, s);
+    return lvm_passes(global, s->paths) && lvm_passes(filter, s->paths);
+}
+
+/* ---- physical volumes ---------------------------------------------------- */
+
+/* A volume's device-mapper name is GROUP-VOLUME, with their dashes doubled. */
+static void
+add_group(json_t *groups, const char *root, const char *holder)
+{
+    TEXT *uuid = disk_attribute(root, holder, "dm/uuid");
+    TEXT *name = disk_attribute(root, holder, "dm/name");
+    size_t len = 0;
+
+    if (!text_starts(uuid, "LVM-"))
+        return;
+    for (const char *c = name; *c && (*c != '-' || *++c == '-'); c++)
+        name[len++] = *c;
+    text_add(groups, "%.*s", (int)len, name);
+}
+
+/* Takes s->name and s->path as they are, and fills in the rest. */
+static void
+describe(struct lvm_side *s, const char *root, const json_t *links)
+{
+    json_auto_t *holders = s->name ? disk_holders(root, s->name) : NULL;
+
+    s->paths = text_need(json_array());
+    s->active = text_need(json_array());
+    s->id = disk_attribute(root, s->name ? s->name : "", "dm/uuid");
+    text_add(s->paths, "%s", s->path);
+    if (!s->name)
+        return;
+    text_add(s->paths, "/dev/%s", s->name);
+    TEXT_EACH(path, json_object_get(links, s->name))
+        text_add(s->paths, "%s", path);
+    TEXT_EACH(holder, holders)
+        add_group(s->active, root, holder);
+}
+
+/* The partition of the LUN's own device; failing that, the whole of it. */
+static struct lvm_side
+direct_side(const char *root, const char *device, unsigned partition)
+{
+    char *whole = disk_name(root, device);
+    json_auto_t *parts = whole && partition ? disk_parts(root, whole) : NULL;
+
+    TEXT_EACH(part, parts) {
+        TEXT *mapped = disk_attribute(root, part, "dm/name");
+
+        if (disk_partition(root, part) != partition)
+            continue;
+        free(whole);
+        return (struct lvm_side){
+            .name = text_format("%s", part),
+            .path = *mapped ? text_format("/dev/mapper/%s", mapped)
+                            : text_format("/dev/%s", part)};
+    }
+    return (struct lvm_side){.name = whole, .path = text_format("%s", device)};
+}
+
+static bool
+is_physical_volume(const char *root, const char *directory)
+{
+    TEXT *number = text_line("%s%s/dev", root, directory);
+    TEXT *record = text_read("%s/run/udev/data/b%s", root, number);
+
+    return record && strstr(record, "E:ID_FS_TYPE=LVM2_member\n");
+}
+
+void
+lvm_volumes_init(struct lvm_volumes *v, const char *root, const json_t *links,
+                 const struct config_lun *lun)
+{
+    TEXT *disk = text_starts(lun->device, "/dev/")
+                     ? disk_of_detour(root, lun->name)
+                     : NULL;
+    json_auto_t *directories =
+        disk ? text_glob(root, "/sys/block/%s{,/%sp*}", disk, disk) : NULL;
+
+    v->n = 0;
+    v->at = text_need(calloc(json_array_size(directories) + 1, sizeof *v->at));
+    TEXT_EACH(directory, directories) {
+        const char *name = strrchr(directory, '/') + 1;
+        const char *number = strchr(name, 'p') ? strchr(name, 'p') + 1 : "";
+        struct lvm_volume *pv = &v->at[v->n];
+
+        if (!is_physical_volume(root, directory))
+            continue;
+        v->n++;
+        pv->detour.name = text_format("%s", name);
+        pv->detour.path = text_format("/dev/detour/%s%s%s", lun->name,
+                                      *number ? "-part" : "", number);
+        pv->direct =
+            direct_side(root, lun->device, (unsigned)strtoul(number, NULL, 10));
+        describe(&pv->detour, root, links);
+        describe(&pv->direct, root, links);
+    }
+}
+
+static void
+side_fini(struct lvm_side *s)
+{
+    free(s->name);
+    free(s->path);
+    free(s->id);
+    json_decref(s->paths);
+    json_decref(s->active);
+}
+
+void
+lvm_volumes_fini(struct lvm_volumes *v)
+{
+    for (size_t i = 0; i < v->n; i++) {
+        side_fini(&v->at[i].direct);
+        side_fini(&v->at[i].detour);
+    }
+    free(v->at);
+}

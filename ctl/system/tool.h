@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Runs one of the system's tools and collects its output. */
+#ifndef DETOUR_CTL_SYSTEM_TOOL_H
+#define DETOUR_CTL_SYSTEM_TOOL_H
+
+#define TOOL_TIMEOUT_MS 10000
+
+#define TOOL_ARGV(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+struct tool {
+    const char *const *argv; /* argv[0] is searched in PATH and the sbins */
+    const char *lvm_dir;     /* LVM_SYSTEM_DIR, or NULL */
+    const char *etc;         /* shown to it, read-only, as /etc; or NULL */
+    int also_good;           /* an exit status that counts as success, like 0 */
+};
+
+/* tool_run - run t without input, in the C locale, for TOOL_TIMEOUT_MS at most.
+ *
+ * A tool that hangs in the kernel is killed and not waited for.
+ *
+ * returns: 0, and *text is its standard output
+ * errors:  -ENOENT it is not installed; -ETIMEDOUT; -EIO it failed.  *text is
+ *          then one line that names the tool and the cause
+ * owns:    the caller frees *text in any case
+ */
+int tool_run(const struct tool *t, char **text);
+
+#endif

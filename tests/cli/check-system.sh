@@ -1,0 +1,200 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# detourctl check on the host's other software: multipath and LVM as their own
+# tools read them, what bypasses detour, and Proxmox VE.
+set -u
+
+# shellcheck source=tests/lib/sysroot.sh
+. "$(dirname "$0")/../lib/sysroot.sh"
+sysroot_enter "$@"
+
+new() {
+    sysroot_new
+    device=/dev/mapper/vmstore
+}
+
+# expect NAME REGEX - the findings about $topic, as "LEVEL: TEXT" lines, match;
+# "" means that there are none.  The host is then as new.
+expect() {
+    local found
+    printf '%s\n' '[cluster]' name=c number=1 '[host h1]' number=1 \
+        address=127.0.0.1 '[self]' "rundir=$DIR" "statedir=$DIR" \
+        '[lun vmstore]' "device=$device" >"$DIR/conf"
+    found=$("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check |
+        jq -r --arg topic "$topic" \
+            '.findings[] | select(.text | test($topic)) | .level + ": " + .text')
+    if [[ $2 && $found =~ $2 || ! $2$found ]]; then
+        pass "$1"
+    else
+        fail "$1" "found: $found"
+    fi
+    new
+}
+new
+
+# ---- multipath ---------------------------------------------------------------
+
+topic='^multipath|multipath settings'
+own() { printf 'multipaths {\n multipath {\n  wwid %s\n  %s\n }\n}\n' "$WWID" "$1"; }
+good=$(own 'no_path_retry fail') key='defaults {\n reservation_key file\n}'
+
+put /etc/multipath.conf "$good\noverrides {\n no_path_retry queue\n}"
+expect "the LUN's section beats overrides" ""
+put /etc/multipath.conf "$(own 'no_path_retry queue# for now')"
+expect "no_path_retry queue" '^problem: .*no_path_retry queue in multipaths'
+put /etc/multipath.conf 'defaults {\n features "1 queue_if_no_path"\n}'
+expect "queue_if_no_path" '^problem: .*queue_if_no_path in defaults'
+put /etc/multipath.conf 'defaults {\n no_path_retry fail\n}'
+put /sys/class/block/sdb/device/vendor "LIO-ORG "
+put /sys/class/block/sdb/device/model "disk1"
+expect "the array's built-in entry beats defaults" 'no_path_retry .* in devices'
+put /etc/multipath.conf 'defaults {\n no_path_retry fail\n}'
+expect "an array without such an entry" ""
+rm -r "$ROOT/sys/class/block/sdb/device"
+expect "an unknown array may have one" '^warning: .*built-in entry'
+put /etc/multipath.conf "devices {\n device {\n vendor OTHER\n product X
+ fast_io_fail_tmo off\n }\n}\n$good"
+expect "another array's entry" ""
+put /etc/multipath.conf "overrides {\n fast_io_fail_tmo off\n}\n$good"
+expect "fast_io_fail_tmo off" '^warning: .*fast_io_fail_tmo off in overrides'
+put /etc/multipath/conf.d/pr.conf "$key"
+expect "reservation_key in a drop-in alone" '^problem: .*reservation_key'
+put /etc/multipath.conf "defaults {\r\n path_selector service-time 0\r
+ reservation_key file\r\n}\r"
+expect "after a value of two words, with CRLF" '^problem: .*reservation_key'
+put /etc/multipath.conf "$(own 'reservation_key 0x1234')"
+put /etc/multipath/conf.d/detour.conf "$good"
+device=/dev/disk/by-id/dm-uuid-mpath-$WWID
+expect "in a second section of the LUN" 'reservation_key 0x1234 in multipaths'
+put /etc/multipath.conf "$key"
+mapped dm-4 vg-lv LVM-x dm-3
+device=/dev/mapper/vg-lv
+expect "below a LUN that is a logical volume" '^problem: .*reservation_key'
+put /etc/multipath.conf "$good\n$(WWID=3600b own 'reservation_key 0x1234')"
+expect "not in another LUN's section" ""
+mkdir "$DIR/bin"
+printf '#!/bin/sh\necho broken >&2\nexit 3\n' >"$DIR/bin/multipath"
+chmod +x "$DIR/bin/multipath"
+PATH=$DIR/bin:$PATH expect "a tool that fails" '^warning: .*status 3: broken'
+
+# ---- LVM ---------------------------------------------------------------------
+
+topic='LVM'
+map='"r|^/dev/mapper/vmstore|"'
+# lvm_has SETTINGS [DEVICE [PARTITION]]
+lvm_has() {
+    detour_device "${2-nbd1000}" "${3-}"
+    put /etc/lvm/lvm.conf "devices { $1 }"
+}
+listed() { put /etc/lvm/devices/system.devices "VERSION=1.1.1\n$1 PVID=."; }
+
+lvm_has "global_filter = [ $map ]"
+expect "a filter that rejects the multipath device" ""
+lvm_has "filter = [ 'r|^/dev/mapper/vmstore|' ]" ublkb0
+expect "the other filter, in single quotes, with ublk" ""
+lvm_has ""
+expect "no filter" '^warning: .* on /dev/mapper/vmstore too'
+lvm_has "global_filter = [ $map, \"a|.*|\" ]"
+expect "accepted under another name" '^warning: .* on /dev/mapper/vmstore too'
+lvm_has "global_filter = [ \"r|/dev/nbd.*|\", $map ]"
+expect "Proxmox VE's filter hides both" '^warning: LVM finds no volume group'
+lvm_has "global_filter = [ \"a|^/dev/detour/|\", \"r|/dev/nbd.*|\", $map ]"
+expect "unless detour's device is accepted first" ""
+lvm_has "global_filter = [ \"r|^/dev/detour/vmstore|\", $map ]"
+expect "a guest's volume group, hidden by name" '^note: '
+lvm_has "global_filter = [ $map ]"
+put /etc/lvm/lvmlocal.conf 'devices { global_filter = [ "r|/dev/zd.*|" ] }'
+expect "lvmlocal.conf replaces the filter" '^warning: .*vmstore too'
+lvm_has 'global_filter = [ "r|^/dev/mapper/vmstore$|" ]' nbd1000 2
+mapped dm-4 vmstore-part2 "part2-mpath-$WWID" dm-3
+expect "a partition that the filter misses" 'on /dev/mapper/vmstore-part2 too'
+lvm_has ""
+put /run/udev/data/b43:96 E:ID_FS_TYPE=ext4
+expect "no physical volume" ""
+lvm_has "global_filter = [ $map ]"
+put /etc/lvm/lvmlocal.conf 'devices { use_devicesfile = 1 }'
+listed "IDTYPE=mpath_uuid IDNAME=mpath-$WWID DEVNAME=/dev/mapper/mpatha"
+expect "a devices file overrules the filter" '^warning: .*vmstore only'
+lvm_has 'use_devicesfile = 1 search_for_devnames = "auto"'
+listed "IDTYPE=devname IDNAME=/dev/nbd1000 DEVNAME=/dev/nbd1000"
+expect "a devices file with detour's device" ""
+lvm_has 'use_devicesfile = 1 search_for_devnames = "all"'
+listed "IDTYPE=devname IDNAME=/dev/nbd1000 DEVNAME=/dev/nbd1000"
+expect "search_for_devnames = all" '^warning: .*search_for_devnames'
+lvm_has "global_filter = [ $map"
+expect "a file that LVM cannot read" '^warning: .*not checked'
+for age in '-1 hour' '+1 hour'; do
+    lvm_has "global_filter = [ $map ]"
+    put /usr/share/initramfs-tools/hooks/lvm2 ""
+    put /proc/sys/kernel/osrelease 6.1.0
+    put /boot/initrd.img-6.1.0 ""
+    touch -d "$age" "$ROOT/boot/initrd.img-6.1.0"
+    expect "an initramfs of $age" "$([[ $age == +* ]] || echo 'newer than the initramfs')"
+done
+
+# ---- what bypasses detour ----------------------------------------------------
+
+topic='without detour'
+# process PID FILE WORD... - it has FILE open.
+process() {
+    mkdir -p "$ROOT/proc/$1/fd"
+    ln -s "$2" "$ROOT/proc/$1/fd/9"
+    printf '%s\0' "${@:3}" >"$ROOT/proc/$1/cmdline"
+}
+process 10 /dev/dm-3 nbdkit --foreground detour lun=vmstore
+process 11 /dev/dm-3 /usr/sbin/detour-proxy
+process 12 /dev/dm-30 /usr/bin/kvm -name other
+mapped dm-4 vmstore-part1 "part1-mpath-$WWID" dm-3
+expect "detour itself, another disk and an unused partition" ""
+process 12 /dev/dm-4 /usr/bin/qemu-system-x86_64 -name guest=web1,debug-threads=on
+mapped dm-4 vmstore-part1 "part1-mpath-$WWID" dm-3
+expect "a VM on a partition" '^warning: .*VM web1 \(PID 12\)'
+mapped dm-70 vg-db LVM-x dm-3
+expect "an active volume" '^warning: .*volume vg-db'
+put /proc/mounts '/dev/mapper/vmstore /vms ocfs2 rw 0 0'
+expect "a file system" '^warning: .*file system /vms'
+for lun in 1 12; do
+    process 12 /dev/null qemu-system-x86_64 -name guest=web1 -blockdev \
+        '{"driver":"iscsi","target":"iqn.2026-11.test:san","lun":'$lun'}'
+    device=iscsi://127.0.0.1/iqn.2026-11.test:san/1
+    expect "QEMU's own session to LUN $lun" "$( ((lun > 1)) || echo 'VM web1')"
+done
+
+# A real /proc, whose links tell readers from writers.
+truncate -s 1M "$DIR/lun"
+for mode in '<' '<>'; do
+    eval "sleep 60 9$mode\"\$DIR/lun\" &"
+    until [[ $(<"/proc/$!/comm") == sleep ]]; do :; done
+    ln -s /proc "$ROOT/proc"
+    device=$DIR/lun
+    expect "a process that has it open with $mode" \
+        "$([[ $mode == '<' ]] || echo "sleep \\(PID $!\\)")"
+    kill $!
+done
+
+# ---- Proxmox VE --------------------------------------------------------------
+
+topic='Proxmox'
+# proxmox [LINE] - the storage san on the LUN, with one more line.
+proxmox() {
+    lvm_has "global_filter = [ $map ]"
+    mapped dm-9 my--vg-vm--100--disk--0 LVM-x nbd1000
+    put /etc/pve/storage.cfg "lvm: other\n\tvgname my\n\tbase nas:0.0.0.scsi-3600b
+\nlvm: san\n\tvgname my-vg\n\t${1-shared 1}\n\ndir: local\n\tpath /var/lib/vz"
+}
+hook='hookscript: local:snippets/detour-vm-hook'
+proxmox
+put /etc/pve/qemu-server/100.conf "$hook\nscsi0: san:vm-100-disk-0,werror=stop"
+put /etc/pve/qemu-server/101.conf 'scsi0: other:vm-101-disk-0\n[old]\nscsi0: san:x'
+expect "a good host" ""
+proxmox "base nas:0.0.1.scsi-$WWID"
+expect "a base volume" '^warning: .*storage san has a base volume'
+proxmox
+put /etc/pve/qemu-server/100.conf "virtio0: san:vm-100-disk-0,werror=stop\n[old]\n$hook"
+put /etc/pve/lxc/200.conf 'rootfs: san:vm-200-disk-0,size=8G'
+expect "guests without the hook" "^warning: .*hook script: 100, 200\\.[^:]*\$"
+proxmox
+put /etc/pve/qemu-server/100.conf "$hook\nscsi0: /dev/detour/vmstore-part1,size=8G"
+expect "a disk that passes errors on" '^warning: .*werror=stop: 100\.'
+
+tap_end
