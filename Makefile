@@ -61,9 +61,10 @@ DEPS_lun     := liburing libiscsi blkid libudev
 DEPS_health  := libmicrohttpd gnutls jansson libcurl
 DEPS_plugin  := nbdkit
 DEPS_proxy   := openssl
+DEPS_device  := libnl-genl-3.0 liburing
 DEPS_tests   := cmocka
 DEPS_all     := $(sort $(DEPS_common) $(DEPS_lun) $(DEPS_health) \
-                $(DEPS_plugin) $(DEPS_proxy))
+                $(DEPS_plugin) $(DEPS_proxy) $(DEPS_device))
 
 WITHOUT_DEPS := clean help format shellcheck deps deb rpm
 # What builds unit tests needs their library too; a host that runs detour should
@@ -165,7 +166,7 @@ $(HEALTH): $(BUILD)/health/daemon/detour-health.o $(BUILD)/libhealth.a \
 	  $(call pkg_libs,$(DEPS_health) $(DEPS_common))
 
 $(DEVICE): $(BUILD)/device/main.o $(BUILD)/libdevice.a $(BUILD)/libcommon.a
-	$(call step,LD) $(LINK) -o $@ $^ $(call pkg_libs,libnbd liburing)
+	$(call step,LD) $(LINK) -o $@ $^ $(call pkg_libs,$(DEPS_device) $(DEPS_common))
 
 # The status page becomes part of it.
 $(BUILD)/health/daemon/page.o: health/daemon/page.html

@@ -25,6 +25,7 @@ struct ublk_order {
 
 #define UBLK_GET_INFO       _IOR('u', 0x02, struct ublk_order)
 #define UBLK_ADD            _IOWR('u', 0x04, struct ublk_order)
+#define UBLK_DELETE_WAIT    _IOWR('u', 0x05, struct ublk_order)
 #define UBLK_START          _IOWR('u', 0x06, struct ublk_order)
 #define UBLK_STOP           _IOWR('u', 0x07, struct ublk_order)
 #define UBLK_SET_PARAMS     _IOWR('u', 0x08, struct ublk_order)
@@ -37,6 +38,9 @@ struct ublk_order {
 /* Requests wait for the next server, and those that have no answer are sent
  * again. */
 #define UBLK_RECOVERS (UINT64_C(1) << 3 | UINT64_C(1) << 4)
+
+/* Of UBLK_GET_FEATURES: the driver knows UBLK_UPDATE_SIZE. */
+#define UBLK_RESIZES (UINT64_C(1) << 10)
 
 enum ublk_state {
     UBLK_DEAD, /* not started, or stopped */

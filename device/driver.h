@@ -27,7 +27,11 @@ struct driver {
      * errors:  -ENOENT there is none */
     int (*find)(const char *mark);
 
-    /* attach - make a device of s; the driver chooses its number.
+    /* lingers - does a program still have device n open, for which renew has
+     * returned -ENODEV? */
+    bool (*lingers)(int n, const char *mark);
+
+    /* attach - make a device of s, with a free number.
      *
      * When s ends, requests wait for a renew, and those that it has not
      * answered are sent again then.
@@ -40,7 +44,9 @@ struct driver {
     int (*attach)(const char *mark, struct served *s);
 
     /* renew - go on with s, if the server before has ended; if not, nothing
-     * happens.  s as in attach. */
+     * happens.  s as in attach.
+     *
+     * errors:  -ENODEV the device was disconnected, and cannot be revived */
     int (*renew)(int n, const char *mark, struct served *s);
 
     /* resize - tell the users of device n that it has size bytes now.
@@ -63,6 +69,11 @@ struct driver {
 };
 
 extern const struct driver driver_nbd, driver_ublk;
+
+/* driver_ublk_is_complete - can this kernel's ublk driver do all that its nbd
+ * driver does for us: keep requests for the next plugin, and grow a device?
+ * false, too, if the module is not loaded or io_uring is disabled. */
+bool driver_ublk_is_complete(void);
 
 /* driver_size - what the users of d's device n see, in bytes; 0: not known. */
 uint64_t driver_size(const struct driver *d, int n);

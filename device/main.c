@@ -9,6 +9,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
+#include <libgen.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -21,7 +23,9 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/config.h"
 #include "common/daemon.h"
+#include "common/device_record.h"
 #include "common/log.h"
 #include "common/memory.h"
 #include "device/driver.h"
@@ -38,24 +42,26 @@
 #define NAME_MAX_LEN 63
 
 static const char usage[] =
-    "Usage: detour-device [--driver nbd|ublk] [--socket PATH] NAME\n"
+    "Usage: detour-device [--config FILE] [--driver DRIVER] [--socket PATH] "
+    "NAME\n"
     "       detour-device --end NAME\n"
     "       detour-device --version | --help\n"
     "\n"
-    "Makes the block device /dev/detour/NAME of what a plugin serves at\n"
-    "/run/detour/NAME.nbd, and keeps it while plugins come and go.\n"
+    "Provides the plugin's export at /run/detour/NAME.nbd as the block device\n"
+    "/dev/detour/NAME, and reconnects the device when the plugin restarts.\n"
     "\n"
-    "  --driver NAME  the kernel's driver that makes it: nbd, or ublk; a "
-    "device\n"
-    "                 that is there keeps the one that it has\n"
-    "  --socket PATH  the plugin's NBD socket, if it is another one\n"
-    "  --end          take the device away from whoever uses it, then exit\n"
-    "  --version      print the version, then exit\n"
-    "  --help         print this, then exit\n";
+    "  --config FILE    default " CONFIG_DEFAULT_FILE "\n"
+    "  --driver DRIVER  auto, nbd or ublk; overrides the key in [lun NAME].\n"
+    "                   An existing device keeps its driver.\n"
+    "  --socket PATH    the plugin's NBD socket\n"
+    "  --end            remove the device even if it is in use, then exit\n"
+    "  --version        print the version, then exit\n"
+    "  --help           print this help, then exit\n";
 
 struct device {
     const char *name;
     struct served_by by;
+    enum config_driver wanted; /* for a new device */
     const struct driver *driver;
     char mark[80]; /* the driver's; udev makes its link of it */
     int number;    /* the driver's; -1: there is none yet */
@@ -64,6 +70,14 @@ struct device {
      * device, until that socket has ended */
     bool knows;
     struct served served;
+    /* A device that was disconnected and is still open somewhere. */
+    const struct driver *dead_driver; /* NULL: there is none */
+    int dead_number;
+    /* The state file: common/device_record.h. */
+    char rundir[PATH_MAX];
+    int record_fd;
+    char recorded[600]; /* its content, to notice changes */
+    bool record_failed;
 };
 
 static bool
@@ -74,8 +88,84 @@ asked_to_stop(const struct device *d, int within_ms)
     return poll(&stop, 1, within_ms) > 0;
 }
 
+/* ---- the state, for detourctl and detour-health -------------------------- */
+
+/* waiting: why the device is not served; NULL: it is. */
+static void
+publish(struct device *d, const char *waiting)
+{
+    char disk[32] = "", advice[300], all[sizeof d->recorded];
+    struct device_record r = {d->name, d->driver->name, disk,
+                              waiting ? DEVICE_WAITING : DEVICE_SERVING,
+                              waiting ? waiting : ""};
+    int e;
+
+    if (d->number >= 0)
+        snprintf(disk, sizeof disk, "%s%d", d->driver->disk, d->number);
+    if (d->dead_driver && !d->dead_driver->lingers(d->dead_number, d->mark))
+        d->dead_driver = NULL;
+    if (d->dead_driver) {
+        snprintf(advice, sizeof advice,
+                 "/dev/%s%d was disconnected while in use, so its users get "
+                 "I/O errors. Stop the VMs, mounts and volume groups on it. "
+                 "The device is then available again.",
+                 d->dead_driver->disk, d->dead_number);
+        r.state = DEVICE_DISCONNECTED;
+        r.reason = advice;
+    }
+    snprintf(all, sizeof all, "%s %s %s %s", r.driver, disk, r.state, r.reason);
+    if (strcmp(all, d->recorded) == 0)
+        return;
+    e = device_record_write(d->rundir, &r, &d->record_fd);
+    if (e == 0)
+        memcpy(d->recorded, all, sizeof all);
+    else if (!d->record_failed)
+        log_warning("%s: cannot write the device's state to %s: %s", d->name,
+                    d->rundir, strerror(-e));
+    d->record_failed = e < 0;
+}
+
 /* ---- attached, and again --------------------------------------------------
  */
+
+static int
+renew(struct device *d)
+{
+    int e = d->driver->renew(d->number, d->mark, &d->served);
+
+    if (e == -ENODEV && d->driver->lingers(d->number, d->mark)) {
+        if (!d->dead_driver)
+            log_error("/dev/%s: /dev/%s%d was disconnected while in use. Its "
+                      "users get I/O errors until they close it.",
+                      d->mark, d->driver->disk, d->number);
+        d->dead_driver = d->driver;
+        d->dead_number = d->number;
+    }
+    return e;
+}
+
+/* Returns the new device's number, or -errno. */
+static int
+create(struct device *d)
+{
+    bool automatic = d->wanted == CONFIG_DRIVER_AUTO;
+    int n;
+
+    if (automatic ? driver_ublk_is_complete()
+                  : d->wanted == CONFIG_DRIVER_UBLK) {
+        d->driver = &driver_ublk;
+        n = d->driver->attach(d->mark, &d->served);
+        /* A server that is still there has refused, as one with a filter does.
+         * One that has exited says nothing about its successor. */
+        if (n >= 0 || n == -EINTR || !automatic || !served_is_alive(&d->served))
+            return n;
+        log_info("%s: cannot use the ublk driver with this plugin: %s. Using "
+                 "nbd.",
+                 d->name, strerror(-n));
+    }
+    d->driver = &driver_nbd;
+    return d->driver->attach(d->mark, &d->served);
+}
 
 /* Give our socket to the kernel: to the device that is there, or a new one. */
 static int
@@ -83,18 +173,47 @@ hand_over(struct device *d)
 {
     int n = d->driver->find(d->mark);
 
-    if (n >= 0) {
-        d->number = n;
-        return d->driver->renew(n, d->mark, &d->served);
-    }
-    n = d->driver->attach(d->mark, &d->served);
+    d->number = n < 0 ? -1 : n;
+    if (n >= 0)
+        return renew(d);
+    n = create(d);
     if (n < 0)
         return n;
+    if (d->dead_driver == d->driver && d->dead_number == n)
+        d->dead_driver = NULL;
     d->number = n;
     d->knows = true;
+    d->told = false;
     log_info("/dev/%s is /dev/%s%d, %llu bytes", d->mark, d->driver->disk, n,
              (unsigned long long)d->served.size);
     return 0;
+}
+
+/* One attempt; false, and the reason in why. */
+static bool
+try_to_attach(struct device *d, bool *serves, char *why, size_t len)
+{
+    char error[300] = "";
+    int e = served_open(&d->by, "", false, &d->served, error, sizeof error);
+
+    *serves = e == 0;
+    if (!*serves) {
+        snprintf(why, len, "waiting for %.120s: %s", d->by.path, error);
+        return false;
+    }
+    e = hand_over(d);
+    if (e == 0)
+        return true;
+    served_close(&d->served);
+    if (e == -ENOENT)
+        snprintf(why, len,
+                 "waiting for the kernel's %s driver, which is not loaded: "
+                 "run modprobe %s",
+                 d->driver->name, d->driver->module);
+    else
+        snprintf(why, len, "waiting for the kernel's %s driver: %s",
+                 d->driver->name, strerror(-e));
+    return false;
 }
 
 /* Until the plugin serves and the device is there; false: asked to stop. */
@@ -105,27 +224,21 @@ attach(struct device *d)
     bool told = false;
 
     while (!asked_to_stop(d, 0)) {
-        char why[300] = "";
-        int e = served_open(&d->by, "", false, &d->served, why, sizeof why);
-        bool serves = e == 0;
+        char why[450];
+        bool serves;
 
-        if (serves) {
-            e = hand_over(d);
-            snprintf(why, sizeof why, "the kernel's %s driver: %s%s",
-                     d->driver->name,
-                     e == -ENOENT ? "not there: modprobe " : strerror(-e),
-                     e == -ENOENT ? d->driver->module : "");
-        }
-        if (e == 0) {
+        if (try_to_attach(d, &serves, why, sizeof why)) {
             if (told)
-                log_info("%s: served again", d->name);
+                log_info("%s: the device is connected", d->name);
+            publish(d, NULL);
             return true;
         }
-        served_close(&d->served);
         if (!told && clock_ms() - begun_ms > TELL_MS) {
-            log_warning("%s: waiting for %s: %s", d->name, d->by.path, why);
+            log_warning("%s: %s", d->name, why);
             told = true;
         }
+        if (told || d->dead_driver)
+            publish(d, why);
         /* Each try may be a line in the plugin's log. */
         if (asked_to_stop(d, told && serves ? TELL_MS : RETRY_MS))
             break;
@@ -177,7 +290,7 @@ lun_answers(const struct device *d)
 static int
 tend(struct device *d)
 {
-    int e = d->driver->renew(d->number, d->mark, &d->served);
+    int e = renew(d);
 
     if (e < 0 || !d->knows || d->told ||
         same_size(driver_size(d->driver, d->number), d->served.size) ||
@@ -185,12 +298,13 @@ tend(struct device *d)
         return e;
     e = d->driver->resize(d->number, d->mark, d->served.size);
     if (e == 0)
-        log_info("/dev/%s has %llu bytes now", d->mark,
+        log_info("/dev/%s was resized to %llu bytes", d->mark,
                  (unsigned long long)d->served.size);
     if (e != -EOPNOTSUPP)
         return e;
-    log_warning("/dev/%s: the LUN has %llu bytes now, of which this "
-                "kernel's %s driver cannot tell its users",
+    log_warning("/dev/%s: the LUN has grown to %llu bytes, but this kernel's "
+                "%s driver cannot resize a device. Restart detour-device when "
+                "the device is not in use.",
                 d->mark, (unsigned long long)d->served.size, d->driver->name);
     d->told = true;
     return 0;
@@ -212,6 +326,7 @@ stay(struct device *d)
             return false;
         if (fds[1].revents || tend(d) < 0)
             break;
+        publish(d, NULL);
         if (d->knows && clock_ms() - looked_ms >= LOOK_MS) {
             look_for_growth(d);
             looked_ms = clock_ms();
@@ -297,16 +412,19 @@ leave(struct device *d)
         return;
     e = d->driver->leave(d->number, d->mark, &d->by);
     if (e == -EBUSY)
-        log_warning("%s: /dev/%s stays: detour-device --end %s takes it away",
-                    d->name, d->mark, d->name);
+        log_warning(
+            "%s: /dev/%s is in use and was not removed. Remove it later "
+            "with detour-device --end %s.",
+            d->name, d->mark, d->name);
     else if (e < 0)
-        log_error("%s: /dev/%s stays: %s", d->name, d->mark, strerror(-e));
+        log_error("%s: cannot remove /dev/%s: %s", d->name, d->mark,
+                  strerror(-e));
     else if (try_for(LEAVE_MS, open_and_close, d) != -ETIMEDOUT &&
              d->driver->find(d->mark) < 0)
-        log_info("%s: /dev/%s is gone", d->name, d->mark);
+        log_info("%s: /dev/%s was removed", d->name, d->mark);
     else
-        log_warning("%s: /dev/%s is in use: it goes when its last user has "
-                    "closed it",
+        log_warning("%s: /dev/%s is in use. It will be removed when its last "
+                    "user closes it.",
                     d->name, d->mark);
 }
 
@@ -326,10 +444,12 @@ take(struct device *d, int answer)
         shutdown(d->served.fd, SHUT_RDWR);
     e = try_for(END_MS, end_device, d);
     if (e < 0)
-        log_error("%s: /dev/%s stays: %s", d->name, d->mark,
-                  e == -ETIMEDOUT ? "its plugin must end first" : strerror(-e));
+        log_error("%s: cannot remove /dev/%s: %s", d->name, d->mark,
+                  e == -ETIMEDOUT ? "stop its plugin first" : strerror(-e));
     else
-        log_warning("%s: /dev/%s was taken from its users", d->name, d->mark);
+        log_warning(
+            "%s: /dev/%s was removed by force. Its users get I/O errors.",
+            d->name, d->mark);
     return e < 0 ? 1 : 0;
 }
 
@@ -360,6 +480,7 @@ run(struct device *d)
 {
     struct signalfd_siginfo why;
     sigset_t set;
+    int number;
 
     memory_keep();
     signal(SIGPIPE, SIG_IGN);
@@ -373,12 +494,17 @@ run(struct device *d)
         log_error("signalfd: %s", strerror(errno));
         return 1;
     }
+    number = d->driver->find(d->mark);
+    d->number = number < 0 ? -1 : number;
+    publish(d, number < 0 ? "waiting for the plugin to serve the LUN" : NULL);
     while (attach(d) && stay(d))
         served_close(&d->served);
     if (read(d->by.stop, &why, sizeof why) == sizeof why &&
         why.ssi_signo == SIGUSR1)
         go_down(d);
     leave(d);
+    if (d->driver->find(d->mark) < 0)
+        device_record_remove(d->rundir, d->name);
     return 0;
 }
 
@@ -401,32 +527,51 @@ is_plain(const char *name)
                              "ABCDEFGHIJKLMNOPQRSTUVWXYZ")] == '\0';
 }
 
-static const struct driver *const drivers[] = {&driver_nbd, &driver_ublk, NULL};
-
-static const struct driver *
-driver_called(const char *name)
+/* A mistake in the configuration must not keep an existing device from being
+ * reconnected, so it is only logged.  Without a usable file the state goes next
+ * to the socket, where the plugin's units have their run directory.
+ *
+ * file: NULL: the default, which need not exist */
+static void
+configure(struct device *d, const char *file, bool has_driver)
 {
-    const struct driver *const *d = drivers;
+    const struct config_lun *lun = NULL;
+    struct config *c = NULL;
+    char socket[PATH_MAX];
 
-    while (*d && strcmp((*d)->name, name) != 0)
-        d++;
-    return *d;
+    if (file || access(CONFIG_DEFAULT_FILE, F_OK) == 0) {
+        c = config_load_text(file ? file : CONFIG_DEFAULT_FILE, stderr);
+        if (!c && !has_driver)
+            log_warning("%s: the configuration has errors. A new device will "
+                        "use the nbd driver.",
+                        d->name);
+    }
+    if (c)
+        lun = config_lun(c, d->name);
+    if (lun && !has_driver)
+        d->wanted = lun->driver;
+    snprintf(socket, sizeof socket, "%s", d->by.path);
+    snprintf(d->rundir, sizeof d->rundir, "%s",
+             c ? c->rundir : dirname(socket));
+    config_destroy(c);
 }
 
-/* The one that has a device with this mark, or else wanted. */
+/* The driver of the existing device, or else the one to try first. */
 static const struct driver *
-driver_of(const char *mark, const struct driver *wanted)
+driver_of(const struct device *d)
 {
-    for (const struct driver *const *d = drivers; *d; d++)
-        if ((*d)->find(mark) >= 0)
-            return *d;
-    return wanted;
+    if (driver_nbd.find(d->mark) >= 0)
+        return &driver_nbd;
+    return driver_ublk.find(d->mark) >= 0 || d->wanted == CONFIG_DRIVER_UBLK
+               ? &driver_ublk
+               : &driver_nbd;
 }
 
 int
 main(int argc, char **argv)
 {
     static const struct option options[] = {
+        {"config", required_argument, NULL, 'c'},
         {"driver", required_argument, NULL, 'd'},
         {"socket", required_argument, NULL, 's'},
         {"end", no_argument, NULL, 'e'},
@@ -434,21 +579,26 @@ main(int argc, char **argv)
         {"help", no_argument, NULL, 'h'},
         {NULL, 0, NULL, 0},
     };
-    struct device d = {.driver = &driver_nbd,
+    struct device d = {.wanted = CONFIG_DRIVER_NBD,
                        .number = -1,
+                       .record_fd = -1,
                        .by.stop = -1,
                        .served = {.fd = -1}};
     char socket[128];
-    bool ends = false;
+    const char *config = NULL;
+    bool ends = false, has_driver = false;
     int c;
 
     daemon_open_stdio();
     while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
         switch (c) {
+        case 'c':
+            config = optarg;
+            break;
         case 'd':
-            d.driver = driver_called(optarg);
-            if (!d.driver)
-                return misused("--driver: nbd or ublk");
+            has_driver = config_driver_parse(optarg, &d.wanted);
+            if (!has_driver)
+                return misused("--driver: auto, nbd or ublk");
             break;
         case 's':
             d.by.path = optarg;
@@ -476,6 +626,8 @@ main(int argc, char **argv)
     snprintf(socket, sizeof socket, "/run/detour/%s.nbd", d.name);
     if (!d.by.path)
         d.by.path = socket;
-    d.driver = driver_of(d.mark, d.driver);
+    if (!ends)
+        configure(&d, config, has_driver);
+    d.driver = driver_of(&d);
     return ends ? end(&d) : run(&d);
 }

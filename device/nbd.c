@@ -4,15 +4,18 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <linux/genetlink.h>
+#include <limits.h>
 #include <linux/nbd-netlink.h>
-#include <linux/netlink.h>
+#include <netlink/genl/ctrl.h>
+#include <netlink/genl/genl.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+#include "common/log.h"
 
 /* Of linux/nbd.h, whose other words are libnbd's too. */
 #define CFLAG_DISCONNECT_ON_CLOSE (1 << 1)
@@ -25,228 +28,155 @@
  * socket, and without NBD_ATTR_TIMEOUT: with either a slow server is given up.
  */
 
-/* One message to the kernel: netlink(7).  Names are short (main.c), so that all
- * of it has room. */
-struct message {
-    _Alignas(struct nlmsghdr) char data[512];
-    size_t len;
+/* Scripts assume that /dev/nbd0 to /dev/nbd15 are theirs, and many disconnect
+ * one before they use it.  The driver creates a device that is asked for by
+ * number; with the largest max_part the last number is 4095. */
+#define FIRST_NUMBER 1000
+#define LAST_NUMBER  4095
+
+/* A netlink command for one device. */
+struct command {
+    uint8_t what;                 /* NBD_CMD_* */
+    int number;                   /* of the device */
+    const char *mark;             /* or NULL */
+    const struct served *export;  /* its properties are sent; or NULL */
+    const struct served *socket;  /* its descriptor is sent; or NULL */
+    const uint64_t *size;         /* bytes; or NULL */
+    const uint64_t *client_flags; /* CFLAG_*; or NULL */
 };
 
-/* What begins in a message does so at the next multiple of 4. */
-static size_t
-padded(size_t len)
+static bool
+put_socket(struct nl_msg *m, int fd)
 {
-    return (len + 3) & ~(size_t)3;
+    struct nlattr *all = nla_nest_start(m, NBD_ATTR_SOCKETS);
+    struct nlattr *one = all ? nla_nest_start(m, NBD_SOCK_ITEM) : NULL;
+
+    return one && nla_put_u32(m, NBD_SOCK_FD, (uint32_t)fd) == 0 &&
+           nla_nest_end(m, one) == 0 && nla_nest_end(m, all) == 0;
 }
 
-#define ATTR_HEADER sizeof(struct nlattr)
-#define ANSWER      (sizeof(struct nlmsghdr) + sizeof(struct genlmsghdr))
-
-static void
-begin(struct message *m, int family, uint8_t command)
+static bool
+put_export(struct nl_msg *m, const struct served *s)
 {
-    struct nlmsghdr *h = (struct nlmsghdr *)m->data;
-
-    memset(m, 0, sizeof *m);
-    h->nlmsg_type = (uint16_t)family;
-    h->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK;
-    *(struct genlmsghdr *)(h + 1) =
-        (struct genlmsghdr){.cmd = command, .version = NBD_GENL_VERSION};
-    m->len = ANSWER;
+    return nla_put_u64(m, NBD_ATTR_BLOCK_SIZE_BYTES, s->block_size) == 0 &&
+           nla_put_u64(m, NBD_ATTR_SERVER_FLAGS, s->flags) == 0 &&
+           nla_put_u64(m, NBD_ATTR_DEAD_CONN_TIMEOUT, DEAD_CONN_S) == 0;
 }
 
-static struct nlattr *
-put(struct message *m, uint16_t type, const void *data, size_t len)
+static struct nl_msg *
+encode(int family, const struct command *c)
 {
-    struct nlattr *a = (struct nlattr *)(m->data + m->len);
+    struct nl_msg *m = nlmsg_alloc();
 
-    a->nla_type = type;
-    a->nla_len = (uint16_t)(ATTR_HEADER + len);
-    if (len > 0)
-        memcpy(a + 1, data, len);
-    m->len += padded(a->nla_len);
-    return a;
+    if (m &&
+        genlmsg_put(m, NL_AUTO_PORT, NL_AUTO_SEQ, family, 0, 0, c->what,
+                    NBD_GENL_VERSION) &&
+        nla_put_u32(m, NBD_ATTR_INDEX, (uint32_t)c->number) == 0 &&
+        (!c->mark ||
+         nla_put_string(m, NBD_ATTR_BACKEND_IDENTIFIER, c->mark) == 0) &&
+        (!c->size || nla_put_u64(m, NBD_ATTR_SIZE_BYTES, *c->size) == 0) &&
+        (!c->client_flags ||
+         nla_put_u64(m, NBD_ATTR_CLIENT_FLAGS, *c->client_flags) == 0) &&
+        (!c->export || put_export(m, c->export)) &&
+        (!c->socket || put_socket(m, c->socket->fd)))
+        return m;
+    nlmsg_free(m);
+    return NULL;
 }
 
-static void
-put_u32(struct message *m, uint16_t type, uint32_t value)
-{
-    put(m, type, &value, sizeof value);
-}
-
-static void
-put_u64(struct message *m, uint16_t type, uint64_t value)
-{
-    put(m, type, &value, sizeof value);
-}
-
-static void
-put_text(struct message *m, uint16_t type, const char *text)
-{
-    put(m, type, text, strlen(text) + 1);
-}
-
-static void
-put_socket(struct message *m, int fd)
-{
-    struct nlattr *all = put(m, NBD_ATTR_SOCKETS | NLA_F_NESTED, NULL, 0);
-    struct nlattr *one = put(m, NBD_SOCK_ITEM | NLA_F_NESTED, NULL, 0);
-
-    put_u32(m, NBD_SOCK_FD, (uint32_t)fd);
-    all->nla_len = (uint16_t)(m->data + m->len - (char *)all);
-    one->nla_len = (uint16_t)(m->data + m->len - (char *)one);
-}
-
-/* What an answer of len bytes says of type: a number of size bytes, or -1. */
+/* libnl's own error codes merge errors that mean different things here. */
 static int
-take(const char *answer, size_t len, uint16_t type, size_t size)
+keep_errno(struct sockaddr_nl *from, struct nlmsgerr *answer, void *error)
 {
-    struct nlattr a;
+    (void)from;
+    *(int *)error = answer->error;
+    return NL_STOP;
+}
 
-    for (size_t at = ANSWER; at + ATTR_HEADER <= len; at += padded(a.nla_len)) {
-        memcpy(&a, answer + at, sizeof a);
-        if (a.nla_len < ATTR_HEADER || a.nla_len > len - at)
-            break;
-        if ((a.nla_type & NLA_TYPE_MASK) == type &&
-            a.nla_len == ATTR_HEADER + size) {
-            uint16_t small;
-            uint32_t large;
+/* Sends the command and waits for the answer; 0 or -errno. */
+static int
+run(const struct command *c)
+{
+    struct nl_sock *sock = nl_socket_alloc();
+    struct nl_msg *m;
+    int family, e = -EPROTO;
 
-            memcpy(&small, answer + at + ATTR_HEADER, sizeof small);
-            if (size == sizeof small)
-                return small;
-            memcpy(&large, answer + at + ATTR_HEADER, sizeof large);
-            return (int)large;
-        }
+    if (!sock)
+        return -ENOMEM;
+    if (genl_connect(sock) < 0)
+        goto out;
+    family = genl_ctrl_resolve(sock, NBD_GENL_FAMILY_NAME);
+    if (family < 0) {
+        e = family == -NLE_OBJ_NOTFOUND ? -ENOENT : -EPROTO;
+        goto out;
     }
-    return -1;
-}
-
-/* Send m and wait for the kernel's word; 0 or -errno.  What it answers beside
- * is a number of type and size, or -1, in *number. */
-static int
-talk(int sock, struct message *m, uint16_t type, size_t size, int *number)
-{
-    char in[4096];
-
-    ((struct nlmsghdr *)m->data)->nlmsg_len = (uint32_t)m->len;
-    if (send(sock, m->data, m->len, 0) < 0)
-        return -errno;
-    for (;;) {
-        ssize_t n = recv(sock, in, sizeof in, 0);
-        struct nlmsghdr h;
-        size_t left;
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            return -errno;
-        left = (size_t)n;
-        for (const char *at = in; left >= sizeof h;) {
-            int verdict; /* the first of struct nlmsgerr */
-
-            memcpy(&h, at, sizeof h);
-            if (h.nlmsg_len < sizeof h || h.nlmsg_len > left)
-                return -EPROTO;
-            if (h.nlmsg_type == NLMSG_ERROR) {
-                memcpy(&verdict, at + sizeof h, sizeof verdict);
-                return verdict;
-            }
-            if (number)
-                *number = take(at, h.nlmsg_len, type, size);
-            if (padded(h.nlmsg_len) >= left)
-                break;
-            at += padded(h.nlmsg_len);
-            left -= padded(h.nlmsg_len);
-        }
-    }
-}
-
-/* A socket, and the driver's number there, which begins as -1; or -errno. */
-static int
-open_driver(int *family)
-{
-    struct message m;
-    int sock = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_GENERIC);
-    int e;
-
-    if (sock < 0)
-        return -errno;
-    begin(&m, GENL_ID_CTRL, CTRL_CMD_GETFAMILY);
-    put_text(&m, CTRL_ATTR_FAMILY_NAME, NBD_GENL_FAMILY_NAME);
-    e = talk(sock, &m, CTRL_ATTR_FAMILY_ID, sizeof(uint16_t), family);
-    if (e == 0 && *family < 0)
-        e = -ENOENT;
-    if (e == 0)
-        return sock;
-    close(sock);
+    nl_socket_modify_err_cb(sock, NL_CB_CUSTOM, keep_errno, &e);
+    m = encode(family, c);
+    if (!m)
+        e = -ENOMEM;
+    else if (nl_send_sync(sock, m) >= 0) /* frees m */
+        e = 0;
+out:
+    nl_socket_free(sock);
     return e;
 }
 
-/* An order about device n; fill puts what it says beside. */
-static int
-change(int n, const char *mark, void (*fill)(struct message *m, uint64_t value),
-       uint64_t value)
-{
-    struct message m;
-    int family = -1, e, sock = open_driver(&family);
-
-    if (sock < 0)
-        return sock;
-    begin(&m, family, mark ? NBD_CMD_RECONFIGURE : NBD_CMD_DISCONNECT);
-    put_u32(&m, NBD_ATTR_INDEX, (uint32_t)n);
-    if (mark)
-        put_text(&m, NBD_ATTR_BACKEND_IDENTIFIER, mark);
-    if (fill)
-        fill(&m, value);
-    e = talk(sock, &m, 0, 0, NULL);
-    close(sock);
-    return e;
-}
-
+/* The driver sends a request in the thread of the program that issued it.  If
+ * the socket buffer is full, a signal or an io_uring completion interrupts the
+ * send halfway.  Linux 6.12 then drops the connection.  Since 6.14 the request
+ * fails with EIO if the plugin dies at that moment (nbd_pending_cmd_work).
+ *
+ * So the buffer must never be full.  Its size is only a limit: what it holds is
+ * bounded by the device's 128 requests of at most 256 KiB (60-detour.rules). */
 static void
-fill_renew(struct message *m, uint64_t fd)
+unlimit_buffer(int fd)
 {
-    put_u64(m, NBD_ATTR_CLIENT_FLAGS, 0);
-    put_socket(m, (int)fd);
+    static bool warned;
+    const int most = INT_MAX / 2;
+
+    if (setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &most, sizeof most) == 0)
+        return;
+    if (!warned)
+        log_warning("cannot enlarge the socket buffer: %s. Large writes may "
+                    "stall or fail. Give detour-device CAP_NET_ADMIN.",
+                    strerror(errno));
+    warned = true;
+    /* up to net.core.wmem_max */
+    setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &most, sizeof most);
 }
 
 static int
 renew(int n, const char *mark, struct served *s)
 {
-    return change(n, mark, fill_renew, (uint64_t)s->fd);
-}
+    int e;
 
-static void
-fill_resize(struct message *m, uint64_t size)
-{
-    put_u64(m, NBD_ATTR_SIZE_BYTES, size);
+    unlimit_buffer(s->fd);
+    e = run(&(struct command){NBD_CMD_RECONFIGURE, n, mark, .socket = s,
+                              .client_flags = &(uint64_t){0}});
+    return e == -EINVAL ? -ENODEV : e; /* "not configured" */
 }
 
 static int
 resize(int n, const char *mark, uint64_t size)
 {
-    return change(n, mark, fill_resize, size);
-}
-
-static void
-fill_leave(struct message *m, uint64_t flags)
-{
-    put_u64(m, NBD_ATTR_CLIENT_FLAGS, flags);
+    return run(&(struct command){NBD_CMD_RECONFIGURE, n, mark, .size = &size});
 }
 
 static int
 leave(int n, const char *mark, const struct served_by *by)
 {
+    const uint64_t flags = CFLAG_DISCONNECT_ON_CLOSE;
+
     (void)by;
-    return change(n, mark, fill_leave, CFLAG_DISCONNECT_ON_CLOSE);
+    return run(&(struct command){NBD_CMD_RECONFIGURE, n, mark,
+                                 .client_flags = &flags});
 }
 
 static int
 end(int n, const struct served_by *by)
 {
     (void)by;
-    return change(n, NULL, NULL, 0);
+    return run(&(struct command){.what = NBD_CMD_DISCONNECT, .number = n});
 }
 
 /* ---- what sysfs tells ---------------------------------------------------- */
@@ -287,33 +217,55 @@ find(const char *mark)
     return found;
 }
 
+/* The driver keeps the mark until the last user has closed the device. */
+static bool
+lingers(int n, const char *mark)
+{
+    return find(mark) == n;
+}
+
+static bool
+is_connected(int n)
+{
+    char disk[16], line[32];
+
+    snprintf(disk, sizeof disk, "nbd%d", n);
+    return read_line(disk, "pid", line, sizeof line);
+}
+
+/* Returns the number, or -errno. */
+static int
+connect_first_free(const char *mark, const struct served *s)
+{
+    for (int n = FIRST_NUMBER; n <= LAST_NUMBER; n++) {
+        int e;
+
+        if (is_connected(n)) /* the driver would log an error */
+            continue;
+        e = run(&(struct command){NBD_CMD_CONNECT, n, mark, .export = s,
+                                  .socket = s, .size = &s->size});
+        if (e != -EBUSY && e != -EEXIST)
+            return e < 0 ? e : n;
+    }
+    return -EBUSY;
+}
+
 static int
 attach(const char *mark, struct served *s)
 {
-    struct message m;
-    int family = -1, n = -1, e, sock = open_driver(&family);
+    int n, e;
 
-    if (sock < 0)
-        return sock;
-    begin(&m, family, NBD_CMD_CONNECT);
-    put_u64(&m, NBD_ATTR_SIZE_BYTES, s->size);
-    put_u64(&m, NBD_ATTR_BLOCK_SIZE_BYTES, s->block_size);
-    put_u64(&m, NBD_ATTR_SERVER_FLAGS, s->flags);
-    put_u64(&m, NBD_ATTR_DEAD_CONN_TIMEOUT, DEAD_CONN_S);
-    put_text(&m, NBD_ATTR_BACKEND_IDENTIFIER, mark);
-    put_socket(&m, s->fd);
-    e = talk(sock, &m, NBD_ATTR_INDEX, sizeof(uint32_t), &n);
-    close(sock);
-    if (e == 0 && n < 0)
-        e = -EPROTO;
+    unlimit_buffer(s->fd);
+    n = connect_first_free(mark, s);
+    e = n < 0 ? n : 0;
     if (e == 0 && find(mark) != n) {
         end(n, &s->by); /* nobody would find it again */
         e = -EOPNOTSUPP;
     }
     if (e == 0)
         e = driver_write(&driver_nbd, n, "queue/io_timeout", DRIVER_NOTICE_MS);
-    /* It was added when the driver was loaded, empty; for LVM's rules only now
-     * is it a disk that may hold a volume group. */
+    /* It was empty when it was added; for LVM's rules only now is it a disk
+     * that may hold a volume group. */
     if (e == 0)
         e = driver_write(&driver_nbd, n, "uevent", "add");
     return e < 0 ? e : n;
@@ -325,6 +277,7 @@ const struct driver driver_nbd = {
     .disk = "nbd",
     .over_socket = true,
     .find = find,
+    .lingers = lingers,
     .attach = attach,
     .renew = renew,
     .resize = resize,

@@ -8,7 +8,9 @@
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 /* The kernel's driver knows simple replies only. */
@@ -44,16 +46,80 @@ step(struct nbd_handle *h, int stop)
     return nbd_aio_notify_write(h) == -1 ? -EIO : 0;
 }
 
+/* Waits for the server's greeting and returns who sent it, without consuming
+ * it.  SO_PEERCRED names the process that began to listen instead: the parent
+ * of an nbdkit that forks, or systemd.  The ublk driver refuses any pid but
+ * that of the serving process. */
 static int
-negotiate(struct nbd_handle *h, const struct served_by *by, const char *export)
+identify_server(int fd, int stop, struct ucred *server)
 {
-    int e = 0;
+    struct pollfd fds[2] = {{.fd = stop, .events = POLLIN},
+                            {.fd = fd, .events = POLLIN}};
+    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof *server)];
+    char byte;
+    struct msghdr m = {.msg_iov = &(struct iovec){&byte, 1},
+                       .msg_iovlen = 1,
+                       .msg_control = control,
+                       .msg_controllen = sizeof control};
+    const struct cmsghdr *c;
+    ssize_t n;
 
-    if (keep_it_simple(h) == -1 || nbd_set_export_name(h, export) == -1 ||
-        nbd_aio_connect_unix(h, by->path) == -1)
+    while (poll(fds, 2, -1) < 0)
+        if (errno != EINTR)
+            return -errno;
+    if (fds[0].revents)
+        return -EINTR;
+    n = recvmsg(fd, &m, MSG_PEEK | MSG_CMSG_CLOEXEC);
+    if (n <= 0)
+        return n < 0 ? -errno : -ECONNRESET;
+    c = CMSG_FIRSTHDR(&m);
+    if (!c || c->cmsg_type != SCM_CREDENTIALS)
+        return -EPROTO;
+    memcpy(server, CMSG_DATA(c), sizeof *server);
+    return 0;
+}
+
+static int
+pass_credentials(int fd, int on)
+{
+    return setsockopt(fd, SOL_SOCKET, SO_PASSCRED, &on, sizeof on);
+}
+
+/* Sets s->fd, s->pid and s->uid. */
+static int
+connect_to_server(struct served *s)
+{
+    struct sockaddr_un to = {.sun_family = AF_UNIX};
+    struct ucred server = {0};
+    int e;
+
+    if (strlen(s->by.path) >= sizeof to.sun_path)
+        return -ENAMETOOLONG;
+    memcpy(to.sun_path, s->by.path, strlen(s->by.path));
+    s->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (s->fd < 0 || pass_credentials(s->fd, 1) < 0 ||
+        connect(s->fd, (const struct sockaddr *)&to, sizeof to) < 0)
+        return -errno;
+    e = identify_server(s->fd, s->by.stop, &server);
+    s->pid = server.pid;
+    s->uid = server.uid;
+    return e == 0 && pass_credentials(s->fd, 0) < 0 ? -errno : e;
+}
+
+static int
+negotiate(struct nbd_handle *h, const struct served *s, const char *export)
+{
+    int e = 0, fd;
+
+    if (keep_it_simple(h) == -1 || nbd_set_export_name(h, export) == -1)
+        return -EIO;
+    fd = fcntl(s->fd, F_DUPFD_CLOEXEC, 0); /* libnbd closes it */
+    if (fd < 0)
+        return -errno;
+    if (nbd_aio_connect_socket(h, fd) == -1)
         return -EIO;
     while (e == 0 && nbd_aio_is_connecting(h) == 1)
-        e = step(h, by->stop);
+        e = step(h, s->by.stop);
     if (e == 0 && nbd_aio_is_ready(h) != 1)
         e = -EIO;
     return e;
@@ -86,6 +152,7 @@ flags_of(struct nbd_handle *h)
     flags |= nbd_can_flush(h) == 1 ? SERVED_CAN_FLUSH : 0;
     flags |= nbd_can_fua(h) == 1 ? SERVED_CAN_FUA : 0;
     flags |= nbd_can_trim(h) == 1 ? SERVED_CAN_TRIM : 0;
+    flags |= nbd_can_zero(h) == 1 ? SERVED_CAN_ZERO : 0;
     return flags;
 }
 
@@ -94,20 +161,13 @@ fill(struct served *s, struct nbd_handle *h)
 {
     int64_t size = nbd_get_size(h);
     int64_t block = nbd_get_block_size(h, LIBNBD_SIZE_MINIMUM);
-    struct ucred server;
-    socklen_t len = sizeof server;
 
-    if (size < 0 || block < 0 ||
-        getsockopt(nbd_aio_get_fd(h), SOL_SOCKET, SO_PEERCRED, &server, &len) <
-            0)
+    if (size < 0 || block < 0)
         return -EIO;
     s->size = (uint64_t)size;
     s->block_size = block < 512 ? 512 : (uint32_t)block;
     s->flags = flags_of(h);
-    s->pid = server.pid;
-    s->uid = server.uid;
-    s->fd = fcntl(nbd_aio_get_fd(h), F_DUPFD_CLOEXEC, 0);
-    return s->fd < 0 ? -errno : 0;
+    return 0;
 }
 
 int
@@ -115,18 +175,31 @@ served_open(const struct served_by *by, const char *export, bool reads,
             struct served *s, char *why, unsigned len)
 {
     struct nbd_handle *h = nbd_create();
-    int e = h ? negotiate(h, by, export) : -ENOMEM;
+    int e;
 
     *s = (struct served){.fd = -1, .by = *by};
+    e = h ? connect_to_server(s) : -ENOMEM;
+    if (e == 0)
+        e = negotiate(h, s, export);
     if (e == 0 && reads)
         e = read_first_block(h, by->stop);
     if (e == 0)
         e = fill(s, h);
-    if (e < 0)
+    if (e < 0) {
         snprintf(why, len, "%s",
-                 nbd_get_error() ? nbd_get_error() : "no memory");
+                 e == -EIO && nbd_get_error() ? nbd_get_error() : strerror(-e));
+        served_close(s);
+    }
     nbd_close(h); /* its descriptor; it says nothing to the server */
     return e;
+}
+
+bool
+served_is_alive(const struct served *s)
+{
+    struct pollfd fd = {.fd = s->fd, .events = POLLRDHUP};
+
+    return s->fd >= 0 && poll(&fd, 1, 0) == 0;
 }
 
 void

@@ -13,6 +13,7 @@
 #define SERVED_CAN_FLUSH (UINT64_C(1) << 2)
 #define SERVED_CAN_FUA   (UINT64_C(1) << 3)
 #define SERVED_CAN_TRIM  (UINT64_C(1) << 5)
+#define SERVED_CAN_ZERO  (UINT64_C(1) << 6) /* Linux 6.12 and later */
 
 /* Where to connect to. */
 struct served_by {
@@ -23,7 +24,7 @@ struct served_by {
 struct served {
     int fd; /* negotiated, and silent since; -1: none */
     struct served_by by;
-    pid_t pid; /* of the server, as it began to listen */
+    pid_t pid; /* of the process that serves this connection */
     uid_t uid;
     uint64_t size;
     uint32_t block_size; /* bytes; the smallest request */
@@ -42,6 +43,9 @@ struct served {
  */
 int served_open(const struct served_by *by, const char *export, bool reads,
                 struct served *s, char *why, unsigned len);
+
+/* served_is_alive - is the connection still open at the server's end? */
+bool served_is_alive(const struct served *s);
 
 /* served_close - let go of it; nothing if there is none.  A kernel that has it
  * goes on with it. */

@@ -31,6 +31,11 @@
 
 #define LET_GO_S 2 /* for a server to do so */
 
+#define DELETE_S 1 /* for UBLK_DELETE_WAIT */
+
+/* What older drivers return for a command that they do not know. */
+#define KERNEL_ENOTSUPP 524
+
 #define LEAVE_MS    100 /* between two looks for users */
 #define LEAVE_TRIES 10
 
@@ -40,9 +45,13 @@
 
 /* ---- orders -------------------------------------------------------------- */
 
+/* UBLK_DELETE_WAIT removes the device at once, but returns only when its last
+ * user has closed it.  Closing the ring interrupts that wait. */
 static int
 talk(int fd, uint32_t what, const struct ublk_order *o)
 {
+    struct __kernel_timespec limit = {.tv_sec = DELETE_S};
+    bool limited = what == UBLK_DELETE_WAIT;
     struct io_uring ring;
     struct io_uring_cqe *cqe;
     struct io_uring_sqe *sqe;
@@ -55,14 +64,16 @@ talk(int fd, uint32_t what, const struct ublk_order *o)
     sqe->cmd_op = what;
     memcpy(sqe->cmd, o, sizeof *o);
     do
-        e = io_uring_submit_and_wait(&ring, 1);
+        e = io_uring_submit_and_wait(&ring, limited ? 0 : 1);
     while (e == -EINTR);
     if (e >= 0)
-        e = io_uring_wait_cqe(&ring, &cqe);
+        e = io_uring_wait_cqe_timeout(&ring, &cqe, limited ? &limit : NULL);
     if (e == 0)
         e = cqe->res;
     io_uring_queue_exit(&ring);
-    return e;
+    if (limited && e == -ETIME)
+        return 0;
+    return e == -KERNEL_ENOTSUPP ? -EOPNOTSUPP : e;
 }
 
 /* what, about device n; addr has len bytes. */
@@ -89,6 +100,25 @@ static int
 get_info(int n, struct ublk_info *info)
 {
     return order(UBLK_GET_INFO, n, 0, info, sizeof *info);
+}
+
+bool
+driver_ublk_is_complete(void)
+{
+    const uint64_t needed = UBLK_RECOVERS | UBLK_RESIZES;
+    uint64_t features = 0;
+
+    return order(UBLK_GET_FEATURES, -1, 0, &features, sizeof features) == 0 &&
+           (features & needed) == needed;
+}
+
+/* UBLK_DELETE is missing or broken before Linux 6.11. */
+static int
+delete_device(int n)
+{
+    int e = order(UBLK_DELETE, n, 0, NULL, 0);
+
+    return e == 0 || e == -ENODEV ? e : order(UBLK_DELETE_WAIT, n, 0, NULL, 0);
 }
 
 /* ---- marks --------------------------------------------------------------- */
@@ -122,6 +152,16 @@ find(const char *mark)
     if (all)
         closedir(all);
     return found;
+}
+
+/* The number of a deleted device stays in use until its last user is gone. */
+static bool
+lingers(int n, const char *mark)
+{
+    struct ublk_info info = {0};
+
+    return get_info(n, &info) == 0 && info.mark == number_of(mark) &&
+           info.state == UBLK_DEAD;
 }
 
 static int
@@ -263,7 +303,7 @@ end(int n, const struct served_by *by)
     e = order(UBLK_STOP, n, 0, NULL, 0);
 
     if (e == 0)
-        e = order(UBLK_DELETE, n, 0, NULL, 0);
+        e = delete_device(n);
     snprintf(path, sizeof path, NAMES "/ublkb%d", n);
     unlink(path);
     return e;
@@ -357,6 +397,7 @@ const struct driver driver_ublk = {
     .module = "ublk_drv",
     .disk = "ublkb",
     .find = find,
+    .lingers = lingers,
     .attach = attach,
     .renew = renew,
     .resize = resize,

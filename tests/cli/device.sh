@@ -29,17 +29,22 @@ is "a name is needed" "$(run | sed -n '1p;$p')" \
     $'detour-device: one NAME is needed\n2'
 is "of which a file can be made" "$(run ../vm7 | sed -n '1p;$p')" \
     $'detour-device: NAME: up to 63 letters, digits, \'_\' and \'-\'\n2'
+is "an unknown driver is refused" "$(run --driver loop vm7 | sed -n '$p')" 2
 is "--end without a device is no mistake" "$(run --end nobody-has-this)" 0
 
 # It waits for its plugin, and ends when it is asked to.
-"$program" --socket "$dir/nobody.nbd" nobody-has-this 2>"$dir/log" &
+echo "[lun" >"$dir/broken.conf"
+"$program" --config "$dir/broken.conf" --socket "$dir/nobody.nbd" nobody-has-this 2>"$dir/log" &
 pid=$!
 for ((i = 0; i < 100; i++)); do
-    grep -q waiting "$dir/log" && break
+    grep -qs "waiting for $dir" "$dir/device-nobody-has-this.json" && break
     sleep 0.1
 done
 is "it says what it waits for" "$(grep -c "waiting for $dir/nobody.nbd" "$dir/log")" 1
+is "despite a broken configuration, and records it" \
+    "$(jq -r .state "$dir/device-nobody-has-this.json")" waiting
 kill -TERM $pid
 wait $pid
 is "SIGTERM ends it meanwhile" "$?" 0
+check "and its record is removed" test ! -e "$dir/device-nobody-has-this.json"
 tap_end

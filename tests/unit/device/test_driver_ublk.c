@@ -17,12 +17,16 @@
 #include "common/ublk.h"
 #include "device/driver.h"
 
+#define KERNEL_ENOTSUPP 524
+
 static struct {
     char told[256]; /* the orders' names, and what the server was asked */
     uint64_t pid;   /* of the last order that names one */
     struct ublk_info info;
     struct ublk_params params;
-    int recovery_error, served_error;
+    uint64_t features;
+    int recovery_error, served_error, delete_error;
+    bool in_use; /* UBLK_DELETE_WAIT does not return */
     bool server_knows;
 } kernel;
 
@@ -127,7 +131,13 @@ obey(uint32_t what, const struct ublk_order *o)
         memcpy(data, &kernel.info, o->len);
         return 0;
     }
+    if (what == UBLK_GET_FEATURES) {
+        memcpy(data, &kernel.features, o->len);
+        return 0;
+    }
     assert_int_equal(o->device, 5);
+    if (what == UBLK_UPDATE_SIZE)
+        return -KERNEL_ENOTSUPP;
     if (what == UBLK_GET_INFO) {
         memcpy(data, &kernel.info, o->len);
         return 0;
@@ -140,9 +150,12 @@ obey(uint32_t what, const struct ublk_order *o)
          : what == UBLK_START          ? "start"
          : what == UBLK_STOP           ? "stop"
          : what == UBLK_DELETE         ? "delete"
+         : what == UBLK_DELETE_WAIT    ? "delete-wait"
          : what == UBLK_START_RECOVERY ? "recover"
          : what == UBLK_END_RECOVERY   ? "recovered"
                                        : "?");
+    if (what == UBLK_DELETE)
+        return kernel.delete_error;
     return what == UBLK_START_RECOVERY ? kernel.recovery_error : 0;
 }
 
@@ -158,8 +171,12 @@ __wrap_io_uring_submit_and_wait(struct io_uring *ring, unsigned n)
 
     assert_int_equal(sqe->opcode, IORING_OP_URING_CMD);
     memcpy(&o, sqe->cmd, sizeof o);
+    if (what == UBLK_DELETE_WAIT && kernel.in_use) {
+        assert_int_equal(n, 0);
+        return obey(what, &o);
+    }
     io_uring_prep_nop(sqe);
-    e = __real_io_uring_submit_and_wait(ring, n);
+    e = __real_io_uring_submit_and_wait(ring, 1);
     assert_int_equal(io_uring_peek_cqe(ring, &cqe), 0);
     cqe->res = obey(what, &o);
     return e;
@@ -257,6 +274,32 @@ test_ublk_server_without_a_recovery_lets_go(void **state)
     assert_string_equal(kernel.told, "recover ublk/5/0/0");
 }
 
+/* Linux before 6.11; the command returns when the last user has gone. */
+static void
+test_ublk_is_deleted_without_the_asynchronous_command(void **state)
+{
+    (void)state;
+    kernel.delete_error = -KERNEL_ENOTSUPP;
+    for (int in_use = 0; in_use <= 1; in_use++) {
+        kernel.in_use = in_use;
+        kernel.told[0] = '\0';
+        assert_int_equal(driver_ublk.end(5, &served.by), 0);
+        assert_string_equal(kernel.told, "ublk/5/0/0 stop delete delete-wait");
+    }
+}
+
+static void
+test_ublk_that_cannot_resize_is_not_complete(void **state)
+{
+    (void)state;
+    kernel.features = UBLK_RECOVERS;
+    assert_false(driver_ublk_is_complete());
+    assert_int_equal(driver_ublk.resize(5, "detour/vmstore", 4096),
+                     -EOPNOTSUPP);
+    kernel.features |= UBLK_RESIZES;
+    assert_true(driver_ublk_is_complete());
+}
+
 int
 main(void)
 {
@@ -270,6 +313,10 @@ main(void)
         cmocka_unit_test_setup(test_ublk_recovery_that_was_begun_goes_on,
                                begin),
         cmocka_unit_test_setup(test_ublk_server_without_a_recovery_lets_go,
+                               begin),
+        cmocka_unit_test_setup(
+            test_ublk_is_deleted_without_the_asynchronous_command, begin),
+        cmocka_unit_test_setup(test_ublk_that_cannot_resize_is_not_complete,
                                begin),
     };
 
