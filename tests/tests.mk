@@ -87,7 +87,7 @@ $(BUILD)/tests/bench/%: $(BUILD)/tests/bench/%.o $(BUILD)/libcommon.a
 	$(call step,LD) $(LINK) -o $@ $^ $(call pkg_libs,openssl $(DEPS_common))
 
 .PHONY: tests
-tests: all $(UNIT) $(TOOLS)
+tests: all $(UNIT) $(TOOLS) $(SMALL_VM)
 
 # TAP everywhere.  T=PATTERN runs the tests whose file name holds it.
 # The longest, and some that have a near relative: only in make fault, or by name.
@@ -107,7 +107,8 @@ CHECKED   = $(foreach t,$(UNIT) $(filter-out %/lib.sh $(LONG),$(SCRIPTS)),\
 GHOSTS    := $(wildcard tests/fault/ghost-*.sh)
 SEAMED    := $(GHOSTS) tests/fault/drain-limit.sh tests/fault/restart-points.sh \
 	     tests/fault/plugin-deaths.sh tests/fault/ublk.sh \
-	     tests/fault/ublk-deaths.sh $(wildcard tests/lab/*.sh)
+	     tests/fault/ublk-deaths.sh tests/fault/libvirt-device.sh \
+	     $(wildcard tests/lab/*.sh tests/fault/kernel-*.sh)
 .PHONY: rules ghosts
 rules:
 	@$(MAKE) BUILD=$(BUILD)/rules RULES=1 all
@@ -118,7 +119,7 @@ ghosts: all rules $(TOOLS)
 	  $(foreach t,$(GHOSTS),$(if $(T),$(if $(findstring $(T),$(t)),$(t)),$(t)))
 
 .PHONY: check
-check: all $(TOOLS) $(filter $(UNIT),$(CHECKED)) \
+check: all $(TOOLS) $(SMALL_VM) $(filter $(UNIT),$(CHECKED)) \
        $(if $(filter $(SEAMED),$(CHECKED)),rules)
 	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
 	  HARNESS_RULESFILE=tests/rules.yml \
@@ -128,7 +129,7 @@ check: all $(TOOLS) $(filter $(UNIT),$(CHECKED)) \
 FAULTS    = $(foreach t,$(sort $(wildcard tests/fault/*.sh)),\
 	      $(if $(T),$(if $(findstring $(T),$(t)),$(t)),$(t)))
 .PHONY: fault
-fault: all $(TOOLS) $(if $(filter $(SEAMED),$(FAULTS)),rules)
+fault: all $(TOOLS) $(SMALL_VM) $(if $(filter $(SEAMED),$(FAULTS)),rules)
 	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) FAULT_ALL=1 \
 	  TEST_TIMEOUT=3600 \
 	  tests/run-faults $(FAULTS)

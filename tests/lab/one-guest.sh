@@ -17,6 +17,7 @@
 #   LAB_KERNEL=6.12               on that kernel: 6.1, 6.12, any other X.Y of
 #                                 Debian's, or newest (tests/lib/guest.sh)
 #   LAB_DRIVER=ublk               /dev/detour/NAME by that driver, not by nbd
+#   LAB_PROGRAMS, LAB_FILES, LAB_OURS   more for the IMAGE_ lists of outside/image.sh
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
@@ -31,8 +32,10 @@ LAB_MODE=guest # the addresses in the certificates
 BOOT_LIMIT=300000
 # A scenario that hangs is ended in there; the guest itself is given up when it
 # does not answer for an hour of this machine's time, or by tests/run-one.
-SCENARIO_SECONDS=200
+SCENARIO_SECONDS=${SCENARIO_SECONDS:-200}
 SCENARIO_LIMIT=3600000
+# shellcheck disable=SC2206 # words
+IMAGE_PROGRAMS+=(${LAB_PROGRAMS-}) IMAGE_FILES+=(${LAB_FILES-}) IMAGE_OURS+=(${LAB_OURS-})
 
 # The shell that has a guest, by its number, until its end was seen; all that
 # it says is in a file.

@@ -8,6 +8,13 @@ DEVICE_PROGRAM=$BUILD/detour-device # whatever build the plugin is of
 MNT=$LAB_DIR/mnt
 LAB_DRIVER=${LAB_DRIVER:-nbd} # the kernel's, that makes the device
 
+# kernel_is_at_least X.Y
+kernel_is_at_least() {
+    local major minor
+    IFS=. read -r major minor _ </proc/sys/kernel/osrelease
+    ((major * 1000 + minor >= ${1%.*} * 1000 + ${1#*.}))
+}
+
 device_is() {
     [[ $(readlink -f "$1") == "/dev/$LAB_DRIVER"* ]]
 }

@@ -14,11 +14,11 @@
  *         and 5.2 */
 #include <stdint.h>
 
-#define BLOCKS 32
-#define WORDS  1024 /* of a block */
-#define DEPTH  8
-#define QUEUE  32 /* as QEMU's queue-size=, */
-#define SLOT   4  /* and addr= */
+#define BLOCKS    32
+#define WORDS     1024 /* of a block */
+#define DEPTH     8
+#define QUEUE_MAX 1024 /* entries; QEMU chooses how many there are */
+#define PAGE      4096
 
 enum {
     PORT_CONSOLE = 0xe9,
@@ -28,6 +28,7 @@ enum {
 enum {
     FEATURES = 4,
     QUEUE_PAGE = 8,
+    QUEUE_SIZE = 12,
     NOTIFY = 16,
     STATUS = 18
 };
@@ -52,11 +53,16 @@ struct part {
     uint16_t flags, next;
 };
 
-static volatile struct {
-    struct part parts[QUEUE];
-    uint16_t flags, offered, offers[QUEUE];
-    _Alignas(4096) uint16_t used_flags;
-    uint16_t used;
+struct ring {
+    uint16_t flags, count, entries[];
+};
+
+/* The descriptors, the offered ring, and from the next page on the used one. */
+static _Alignas(PAGE) volatile uint8_t queue_memory[QUEUE_MAX * 32];
+static struct {
+    volatile struct part *parts;
+    volatile struct ring *offered, *used;
+    uint16_t size;
 } queue;
 
 static volatile struct request {
@@ -87,6 +93,9 @@ void tick(void);
 /* As wide as the value's type. */
 #define OUT(port, value)                                                       \
     __asm__ volatile("out %0, %1" : : "a"(value), "d"((uint16_t)(port)))
+
+#define IN(port, variable)                                                     \
+    __asm__ volatile("in %1, %0" : "=a"(variable) : "d"((uint16_t)(port)))
 
 /* The firmware leaves the timer running, as interrupt 8; all others are masked.
  */
@@ -137,18 +146,45 @@ give_up(const char *word, uint32_t block)
 
 /* ---- the disk ------------------------------------------------------------ */
 
+static uint32_t
+pci_config(uint32_t slot, uint32_t offset)
+{
+    uint32_t value;
+
+    OUT(PORT_PCI_ADDRESS, 0x80000000u | slot << 11 | offset);
+    IN(PORT_PCI_DATA, value);
+    return value;
+}
+
+static void
+lay_out_queue(void)
+{
+    uintptr_t end;
+
+    IN(disk + QUEUE_SIZE, queue.size);
+    if (queue.size > QUEUE_MAX || queue.size < 3 * DEPTH)
+        give_up("error: queue of ", queue.size);
+    queue.parts = (volatile struct part *)queue_memory;
+    queue.offered = (volatile struct ring *)&queue.parts[queue.size];
+    end = (uintptr_t)&queue.offered->entries[queue.size + 1];
+    queue.used = (volatile struct ring *)((end + PAGE - 1) / PAGE * PAGE);
+}
+
 static void
 find_disk(void)
 {
-    uint32_t bar;
+    const uint32_t virtio_blk = 0x10011af4; /* device and vendor */
+    uint32_t slot = 0;
 
-    OUT(PORT_PCI_ADDRESS, 0x80000010u | SLOT << 11);
-    __asm__ volatile("in %1, %0" : "=a"(bar) : "d"((uint16_t)PORT_PCI_DATA));
-    disk = bar & 0xfffc;
+    while (pci_config(slot, 0) != virtio_blk)
+        if (++slot == 32)
+            give_up("error: no disk in slots below ", slot);
+    disk = pci_config(slot, 0x10) & 0xfffc;
     OUT(disk + STATUS, (uint8_t)0);
     OUT(disk + STATUS, (uint8_t)FOUND);
     OUT(disk + FEATURES, (uint32_t)CAN_FLUSH);
-    OUT(disk + QUEUE_PAGE, (uint32_t)((uintptr_t)&queue / 4096));
+    lay_out_queue();
+    OUT(disk + QUEUE_PAGE, (uint32_t)((uintptr_t)queue_memory / PAGE));
     OUT(disk + STATUS, (uint8_t)DRIVEN);
 }
 
@@ -169,18 +205,19 @@ ask(enum op op, uint32_t first, unsigned n)
         r->head.op = op;
         r->head.sector = (first + i) * (sizeof r->data / 512);
         r->status = UINT8_MAX;
-        queue.offers[queue.offered % QUEUE] = (uint16_t)part;
+        queue.offered->entries[queue.offered->count % queue.size] =
+            (uint16_t)part;
         describe(part++, &r->head, sizeof r->head, HAS_NEXT);
         if (op != FLUSH)
             describe(part++, r->data, sizeof r->data,
                      op == READ ? HAS_NEXT | DEVICE_WRITES : HAS_NEXT);
         describe(part++, &r->status, 1, DEVICE_WRITES);
-        queue.offered++;
+        queue.offered->count++;
     }
     OUT(disk + NOTIFY, (uint16_t)0);
     do
         rest();
-    while (queue.used != queue.offered);
+    while (queue.used->count != queue.offered->count);
     for (unsigned i = 0; i < n; i++)
         if (requests[i].status != 0)
             give_up("error ", first + i);

@@ -47,7 +47,8 @@ IMAGE_SOURCES=()
 # What is taken from this machine, and must be there.
 IMAGE_PROGRAMS=(bash nbdkit losetup qemu-io sg_persist sg_reset sg_turs)
 IMAGE_PLUGINS=(file) # of nbdkit
-IMAGE_FILES=()       # each to the place that it has here
+IMAGE_FILTERS=(noextents)
+IMAGE_FILES=()       # FILE[:PATH in the guest]
 
 # Of what was built.
 IMAGE_OURS=(nbdkit-detour-plugin.so detour-proxy detour-device detourctl
@@ -187,8 +188,12 @@ image_make() {
         program=$(nbdkit --dump-config | sed -n 's/^plugindir=//p')/nbdkit-$program-plugin.so
         image_add "$root" "$program" "$program"
     done
+    for program in "${IMAGE_FILTERS[@]}"; do
+        program=$(nbdkit --dump-config | sed -n 's/^filterdir=//p')/nbdkit-$program-filter.so
+        image_add "$root" "$program" "$program"
+    done
     for program in "${IMAGE_FILES[@]}"; do
-        image_add "$root" "$program" "$program" || return 1
+        image_add "$root" "${program%%:*}" "${program#*:}" || return 1
     done
     mkdir -p "$root/lab/tests"
     for program in "${IMAGE_OURS[@]}"; do
