@@ -9,7 +9,9 @@
 #include <time.h>
 
 #include "common/clock.h"
+#include "common/device_record.h"
 #include "ctl/ctl_print.h"
+#include "health/judge/causes.h"
 #include "health/judge/judge.h"
 
 /* ---- waiting ------------------------------------------------------------- */
@@ -55,17 +57,21 @@ is_proxy_socket(const char *path)
 }
 
 /* Of a process that does not say only the file's name is known, and both
- * parts of plugin-LUN-CLIENT.sock may hold a '-': rather one too many. */
+ * parts of plugin-LUN-CLIENT.sock may hold a '-': rather one too many, unless
+ * it is the name of another LUN. */
 static bool
 may_serve(const struct ctl *c, const struct ctl_call *call)
 {
     const char *name = ctl_base_name(call->socket_path);
+    const char *by_name = c->config ? judge_lun_by_name(c->config, name) : NULL;
     char prefix[256], suffix[256];
 
     if (call->status == 200)
         return ctl_serves(call->reply, c->lun, c->client);
     if (is_proxy_socket(call->socket_path))
         return !c->client;
+    if (c->lun && by_name && strlen(by_name) > strlen(c->lun))
+        return false;
     snprintf(prefix, sizeof prefix, "plugin-%s-", c->lun ? c->lun : "");
     snprintf(suffix, sizeof suffix, "-%s.sock", c->client ? c->client : "");
     return (!c->lun || strncmp(name, prefix, strlen(prefix)) == 0) &&
@@ -176,23 +182,36 @@ paint(struct picture *p, const struct ctl *c, uint64_t now_ms)
     return err;
 }
 
+static json_t *
+diagnose(const struct picture *p, const char *lun, const struct moment *now)
+{
+    json_t *checks = judge(p, now);
+    json_t *grouped = checks ? causes(p, checks, lun, now) : NULL;
+    json_t *all = json_pack("{s:o, s:o, s:O}", "checks", checks, "causes",
+                            grouped, "devices", p->devices);
+
+    ctl_scrub(all);
+    return all;
+}
+
 json_t *
-ctl_judge(const struct ctl *c, const struct config *config)
+ctl_diagnose(const struct ctl *c, const struct config *config)
 {
     const struct config unknown = {.rundir = c->rundir};
     const struct moment now = {clock_ms(), time(NULL)};
     struct picture p;
-    json_t *checks = NULL;
+    json_t *all = NULL;
     int err = picture_init(&p, config ? config : &unknown, now.ms);
 
     if (err == 0)
         err = paint(&p, c, now.ms);
     if (err == 0 && config)
         err = look_for_units(&p, c, now.ms);
+    p.devices = device_record_list(c->rundir, c->sysroot ? c->sysroot : "");
     if (err == 0)
-        checks = judge(&p, &now);
+        all = diagnose(&p, c->lun, &now);
     picture_fini(&p);
-    return checks;
+    return all;
 }
 
 /* ---- printing ------------------------------------------------------------ */
@@ -211,7 +230,8 @@ as_json(const struct ctl *c)
                            "error", call->error[0] ? call->error : NULL,
                            "answer", call->reply));
     }
-    return json_pack("{s:o}", "processes", all);
+    return json_pack("{s:o, s:o}", "processes", all, "devices",
+                     device_record_list(c->rundir, ""));
 }
 
 int
@@ -267,12 +287,12 @@ ctl_none_found(const struct ctl *c, const char *what)
     if (c->json)
         ctl_print_json(c);
     if (is_unknown_lun(c)) {
-        fprintf(stderr, "detourctl: %s: no lun %s there, and none is served\n",
-                c->config_file, c->lun);
+        fprintf(stderr, "detourctl: %s has no LUN %s\n", c->config_file,
+                c->lun);
         return CTL_NOT_AS_WANTED;
     }
     fprintf(stderr, "detourctl: %s: no %s%s%s%s%s is running\n", c->rundir,
-            what, c->lun ? " of lun " : "", c->lun ? c->lun : "",
-            c->client ? " for client " : "", c->client ? c->client : "");
+            what, c->lun ? " for LUN " : "", c->lun ? c->lun : "",
+            c->client ? " with client " : "", c->client ? c->client : "");
     return CTL_NOT_AS_WANTED;
 }

@@ -27,6 +27,7 @@ struct ctl {
     const char *client;    /* or NULL */
     bool json, follow;
     bool force;                       /* reserve's */
+    bool brief, full;                 /* --brief, --long */
     bool overwrite;                   /* prove's */
     unsigned for_s;                   /* redirect's; 0: until return */
     unsigned wait_s;                  /* gone's; 0: do not */
@@ -56,14 +57,16 @@ bool ctl_pause(const sigset_t *ends, unsigned seconds);
 int ctl_gather(struct ctl *c, bool plugins, bool proxies);
 void ctl_forget(struct ctl *c);
 
-/* ctl_judge - what is wrong with those that were gathered, and which plugins
- * systemd should run and does not.
+/* ctl_diagnose - what is wrong with those that were gathered and with the block
+ * devices, and which plugins systemd should run and does not.
  *
  * config may be NULL: then nothing is held against it.
  *
- * returns: as judge(); NULL without memory
+ * returns: {"checks": as judge(), "causes": as causes(), "devices": as
+ *          device_record_list()}, without control characters; NULL without
+ *          memory
  */
-json_t *ctl_judge(const struct ctl *c, const struct config *config);
+json_t *ctl_diagnose(const struct ctl *c, const struct config *config);
 
 /* ctl_drop - forget one of those that were gathered. */
 void ctl_drop(struct ctl *c, size_t i);

@@ -30,7 +30,8 @@ static const struct {
     {"warning", YELLOW},      {"fail", RED},         {"failed", RED},
     {"fenced", RED},          {"lost", RED},         {"not ready", RED},
     {"problem", RED},         {"queueing", RED},     {"silent", RED},
-    {"unknown", RED},
+    {"unknown", RED},         {"reserved", GREEN},   {"pending", YELLOW},
+    {"none", YELLOW},
 };
 
 void

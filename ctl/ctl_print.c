@@ -7,6 +7,7 @@
 
 #include "ctl/ctl_colour.h"
 #include "health/judge/fields.h"
+#include "health/judge/names.h"
 
 /* Replaces control characters, C1 (0xC2 0x80 to 0x9F in UTF-8) included, in
  * every string of j: a peer's words must not move the reader's cursor. */
@@ -169,9 +170,9 @@ print_lun(FILE *f, const json_t *lun)
     print_map(f, json_object_get(lun, "map"));
     field_each(f, json_object_get(lun, "paths"), print_path);
     print_label(f, "probe", "");
-    print(f, probe, "answered {age_s} ago, took {us} us, {stuck} stuck");
+    print(f, probe, "completed {age_s} ago, took {us} us, {stuck} stuck");
     if (json_is_integer(json_object_get(probe, "usual_us")))
-        print(f, probe, ", lately {recent_us} us, usually {usual_us} us");
+        print(f, probe, ", recently {recent_us} us, usually {usual_us} us");
     fprintf(f, "\n");
     print_label(f, "registration", "");
     print(f, json_object_get(lun, "registration"),
@@ -179,7 +180,7 @@ print_lun(FILE *f, const json_t *lun)
     print_reservation(f, json_object_get(lun, "reservation"));
     print_label(f, "device", "");
     print(f, lun,
-          "id {id}, {size} bytes, under way {inflight}, orphans {orphans}, "
+          "id {id}, {size} bytes, in flight {inflight}, orphans {orphans}, "
           "orphan reads {orphan_reads}\n");
 }
 
@@ -203,14 +204,19 @@ print_route(FILE *f, const json_t *route)
     if (!field_is(route, "phase", "local"))
         print(f, route, ", peer {peer}, generation {generation}");
     if (json_is_true(json_object_get(route, "manual")))
-        print(f, route, ", by hand");
+        print(f, route, ", manual");
     if (json_is_number(json_object_get(route, "manual_left_s")))
         print(f, route, " for another {manual_left_s}");
     if (json_is_true(json_object_get(route, "latched")))
         print(f, route,
-              ", stays until return ({hour_switches} switches within an hour)");
+              ", flap damping ({hour_switches} route changes within an hour)");
     print(f, route, ", for {since_s}");
-    print_reason(f, route, "reason");
+    /* The first route keeps the reason it had while the plugin started. */
+    if (field_is(route, "phase", "local") &&
+        field_is(route, "reason", "starting"))
+        fputc('\n', f);
+    else
+        print_reason(f, route, "reason");
     if (json_array_size(suspects) == 0)
         return;
     print_label(f, "suspects", "");
@@ -247,7 +253,7 @@ print_failed(FILE *f, const json_t *failed)
         mark = ", ";
     }
     if (*mark)
-        fprintf(f, "\n");
+        fprintf(f, " (attempts since the plugin started)\n");
 }
 
 static void
@@ -257,7 +263,17 @@ print_peer(FILE *f, const json_t *p)
     print(f, p, "{*state}, load {load}");
     print_reason(f, p, "reason");
     field_each(f, json_object_get(p, "links"), print_link);
-    print_failed(f, json_object_get(p, "failed"));
+    /* Counted since the start: beside a ready peer they are only history. */
+    if (!field_is(p, "state", "ready"))
+        print_failed(f, json_object_get(p, "failed"));
+}
+
+static void
+print_peer_with_history(FILE *f, const json_t *p)
+{
+    print_peer(f, p);
+    if (field_is(p, "state", "ready"))
+        print_failed(f, json_object_get(p, "failed"));
 }
 
 static void
@@ -267,7 +283,7 @@ print_plugin(FILE *f, const json_t *s)
     print_route(f, json_object_get(s, "route"));
     print_label(f, "queue", "");
     print(f, json_object_get(s, "queue"),
-          "held {held} (oldest {oldest_held_ms} ms), under way {inflight} "
+          "queued {held} (oldest {oldest_held_ms} ms), in flight {inflight} "
           "(oldest {oldest_inflight_ms} ms), longest stall "
           "{longest_stall_ms} ms\n");
     print_lun(f, json_object_get(s, "lun_status"));
@@ -281,7 +297,7 @@ static void
 print_connection(FILE *f, const json_t *k)
 {
     print_label(f, "  from", field_text(k, "address"));
-    print(f, k, "{requests} requests, under way {inflight}, for {age_s}\n");
+    print(f, k, "{requests} requests, in flight {inflight}, for {age_s}\n");
 }
 
 static void
@@ -337,7 +353,7 @@ print_part(FILE *f, const json_t *s, const json_t *lun, enum ctl_part part)
         print_map(f, json_object_get(own, "map"));
         field_each(f, json_object_get(own, "paths"), print_path);
     } else {
-        field_each(f, json_object_get(s, "peers"), print_peer);
+        field_each(f, json_object_get(s, "peers"), print_peer_with_history);
     }
 }
 
@@ -355,6 +371,24 @@ ctl_print_part(FILE *f, json_t *status, const char *lun, enum ctl_part part)
     json_array_foreach(json_object_get(status, "luns"), i, one)
         if (is_asked_for(one, lun))
             print_part(f, status, one, part);
+}
+
+void
+ctl_print_causes(FILE *f, const json_t *causes)
+{
+    char names[NAMES_TEXT_MAX];
+    const json_t *cause;
+    size_t i;
+
+    json_array_foreach(causes, i, cause) {
+        const json_t *about = json_object_get(cause, "about");
+
+        print(f, cause, "{*status}: {text}\n");
+        if (json_array_size(about) > 1)
+            fprintf(f, "    Affected: %s\n", names_print(about, names));
+        if (*field_text(cause, "advice"))
+            print(f, cause, "    {advice}\n");
+    }
 }
 
 void

@@ -15,6 +15,9 @@
  */
 void ctl_print_status(FILE *f, json_t *status, const char *lun);
 
+/* ctl_print_causes - each of causes() with its LUNs and its advice. */
+void ctl_print_causes(FILE *f, const json_t *causes);
+
 enum ctl_part {
     CTL_PATHS,
     CTL_PEERS

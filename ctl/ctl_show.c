@@ -8,98 +8,120 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/listen.h"
+#include "ctl/ctl_brief.h"
 #include "ctl/ctl_cluster.h"
 #include "ctl/ctl_events.h"
 #include "ctl/ctl_print.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
-#include "health/judge/outlook.h"
 
 #define WATCH_INTERVAL_S 1
-
-/* Of what should be there and is not, nothing stands below. */
-static bool
-print_missing(const struct ctl *c, const json_t *checks)
-{
-    bool any = false;
-    json_t *k;
-    size_t i;
-
-    json_array_foreach(checks, i, k) {
-        if (!field_is(k, "value", "absent") ||
-            json_is_true(json_object_get(k, "later")) ||
-            (c->lun && field_has(k, "lun") && !field_is(k, "lun", c->lun)))
-            continue;
-        printf("%s: %s: %s\n", field_text(k, "source"), field_text(k, "reason"),
-               field_text(k, "advice"));
-        any = true;
-    }
-    return any;
-}
+#define SAMPLE_MS        500
 
 /* A detour.conf that was copied, with the other host's line. */
-static bool
+static void
 print_mistaken(const struct config *config)
 {
     if (!config)
-        return false;
+        return;
     for (size_t i = 0; i < config->self->naddresses; i++)
         if (listen_is_ours(config->self->addresses[i]))
-            return false;
+            return;
     printf("This host has no address of %s: is host in [self] right?\n",
            config->self->name);
-    return true;
 }
 
-/* What matters stands first. */
 static void
-print_outlook(const struct ctl *c, const json_t *checks)
+print_devices(const struct ctl *c, const json_t *devices)
 {
-    char text[OUTLOOK_MAX];
-    bool any = print_mistaken(c->config);
+    const json_t *d;
+    size_t i;
 
-    if (print_missing(c, checks))
-        any = true;
-    for (size_t i = 0; i < c->n; i++) {
-        if (c->calls[i].status != 200 ||
-            !field_is(c->calls[i].reply, "process", "plugin"))
-            continue;
-        ctl_scrub(c->calls[i].reply);
-        if (outlook(c->calls[i].reply, text, sizeof text)) {
-            puts(text);
-            any = true;
-        }
-    }
-    if (any)
-        puts("");
+    json_array_foreach(devices, i, d)
+        if ((!c->lun && !c->client) ||
+            field_is(d, "name", c->client ? c->client : c->lun))
+            printf("/dev/detour/%s: %s, %s driver (/dev/%s)\n",
+                   field_text(d, "name"), field_text(d, "state"),
+                   field_text(d, "driver"),
+                   *field_text(d, "disk") ? field_text(d, "disk") : "-");
 }
 
-int
-ctl_show_status(struct ctl *c)
+static void
+print_long(const struct ctl *c, const json_t *diagnosis)
 {
-    json_t *checks;
-    int result;
+    const json_t *causes = json_object_get(diagnosis, "causes");
 
-    if (ctl_gather(c, true, true) < 0)
-        return CTL_CANNOT;
-    if (c->n == 0)
-        return ctl_none_found(c, "process of detour");
-    checks = ctl_judge(c, c->config);
-    result = checks && judge_as_wanted(checks, c->lun) ? CTL_AS_WANTED
-                                                       : CTL_NOT_AS_WANTED;
-    if (c->json) {
-        json_decref(checks);
-        return ctl_print_json(c) < 0 ? CTL_CANNOT : result;
-    }
-    print_outlook(c, checks);
-    json_decref(checks);
+    ctl_print_causes(stdout, causes);
+    if (json_array_size(causes) > 0)
+        puts("");
     for (size_t i = 0; i < c->n; i++) {
         if (c->calls[i].status == 200)
             ctl_print_status(stdout, c->calls[i].reply, c->lun);
         else
             ctl_print_failure(&c->calls[i]);
     }
+    print_devices(c, json_object_get(diagnosis, "devices"));
+}
+
+static bool
+is_brief(const struct ctl *c)
+{
+    return !c->json && (c->brief || (!c->full && isatty(STDOUT_FILENO)));
+}
+
+/* Prints what was gathered; before is an earlier ctl_brief_sample, or NULL. */
+static int
+show(struct ctl *c, const json_t *before)
+{
+    json_t *diagnosis;
+    int result, err = 0;
+
+    if (c->n == 0)
+        return ctl_none_found(c, "process of detour");
+    if (!c->json) {
+        print_mistaken(c->config);
+        for (size_t i = 0; i < c->n; i++)
+            ctl_scrub(c->calls[i].reply);
+    }
+    diagnosis = ctl_diagnose(c, c->config);
+    if (!diagnosis) {
+        fputs("detourctl: out of memory\n", stderr);
+        return CTL_CANNOT;
+    }
+    result = judge_as_wanted(json_object_get(diagnosis, "checks"), c->lun)
+                 ? CTL_AS_WANTED
+                 : CTL_NOT_AS_WANTED;
+    if (c->json)
+        err = ctl_print_json(c);
+    else if (is_brief(c))
+        err = ctl_brief_print(stdout, c, diagnosis, before);
+    else
+        print_long(c, diagnosis);
+    json_decref(diagnosis);
+    return err < 0 ? CTL_CANNOT : result;
+}
+
+/* Rates take a second sample.  It is left out if the first was slow, so that
+ * nobody waits twice for a hung process. */
+int
+ctl_show_status(struct ctl *c)
+{
+    const struct timespec pause = clock_timespec(SAMPLE_MS);
+    uint64_t began_ms = clock_ms();
+    json_t *before = NULL;
+    int err = ctl_gather(c, true, true), result;
+
+    if (err == 0 && c->n > 0 && is_brief(c) &&
+        clock_ms() - began_ms < CTL_TIMEOUT_MS) {
+        before = ctl_brief_sample(c);
+        ctl_forget(c);
+        nanosleep(&pause, NULL);
+        err = ctl_gather(c, true, true);
+    }
+    result = err < 0 ? CTL_CANNOT : show(c, before);
+    json_decref(before);
     return result;
 }
 
@@ -149,16 +171,20 @@ ctl_show_watch(struct ctl *c)
 
     ctl_hold_signals(&ends);
     do {
+        json_t *before = ctl_brief_sample(c);
         time_t now = time(NULL);
+        int err;
 
         ctl_forget(c);
+        err = ctl_gather(c, true, true);
         if (screen)
             fputs("\033[H\033[J", stdout);
         if (!c->json && localtime_r(&now, &tm)) {
             strftime(text, sizeof text, "%F %T", &tm);
             printf("%s\n", text);
         }
-        result = ctl_show_status(c);
+        result = err < 0 ? CTL_CANNOT : show(c, before);
+        json_decref(before);
         if (!screen && !c->json)
             puts("");
         fflush(stdout);

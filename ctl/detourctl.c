@@ -60,6 +60,8 @@ enum {
     OVERWRITE = 1 << 17,
     LUN = 1 << 18,
     FORCE = 1 << 24,
+    BRIEF = 1 << 28,
+    LONG = 1 << 29,
     PROCESSES = RUNDIR | JSON,
     PLUGINS = PROCESSES | CLIENT,
 };
@@ -71,9 +73,9 @@ static const struct command {
     unsigned takes;
     bool host_first; /* HOST [LUN], or HOST...; not LUN [HOST] */
 } commands[] = {
-    {"status", ctl_show_status, 0, 1, PLUGINS, false},
+    {"status", ctl_show_status, 0, 1, PLUGINS | BRIEF | LONG, false},
     {"cluster", ctl_show_cluster, 0, 0, JSON, false},
-    {"watch", ctl_show_watch, 0, 1, PLUGINS, false},
+    {"watch", ctl_show_watch, 0, 1, PLUGINS | BRIEF | LONG, false},
     {"paths", ctl_show_paths, 0, 1, PLUGINS, false},
     {"peers", ctl_show_peers, 0, 1, PLUGINS, false},
     {"events", ctl_show_events, 0, 1, PLUGINS | FOLLOW, false},
@@ -99,6 +101,8 @@ static const struct option options[] = {
     {"client", required_argument, NULL, CLIENT},
     {"for", required_argument, NULL, FOR},
     {"json", no_argument, NULL, JSON},
+    {"brief", no_argument, NULL, BRIEF},
+    {"long", no_argument, NULL, LONG},
     {"sysroot", required_argument, NULL, SYSROOT},
     {"rundir", required_argument, NULL, RUNDIR},
     {"follow", no_argument, NULL, FOLLOW},
@@ -151,6 +155,9 @@ static const char usage[] =
     "  --rundir DIR         where the processes' sockets are\n"
     "  --client NAME        only the plugin process of this client\n"
     "  --json               answers as JSON\n"
+    "  --brief              status, watch: one row per LUN (default on a "
+    "terminal)\n"
+    "  --long               status, watch: all details (default in a pipe)\n"
     "  --for TIME           redirect: only for so long (30s, 10m, 2h)\n"
     "  --follow             events: go on with what changes from now on;\n"
     "                       gone: tell what it waits for, when that changes\n"
@@ -208,6 +215,11 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
             break;
         case JSON:
             c->json = true;
+            break;
+        case BRIEF:
+        case LONG:
+            c->brief = o == BRIEF;
+            c->full = o == LONG;
             break;
         case FOR:
             c->for_s = parse_span(optarg);

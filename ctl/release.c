@@ -8,6 +8,7 @@
 
 #include "ctl/ctl_print.h"
 #include "health/judge/fields.h"
+#include "health/judge/judge.h"
 #include "health/paths/report.h"
 #include "lun/keys/key.h"
 
@@ -36,17 +37,18 @@ add_user(json_t *users, const char *host, const char *advice, const char *fmt,
                          report_text(text), "advice", advice));
 }
 
-/* Of one that does not answer only the name is known. */
+/* A process that never answered is known only by its name. */
 static bool
-may_use(const json_t *process, const char *lun)
+may_use(const struct config *c, const json_t *process, const char *lun)
 {
+    const json_t *answer = json_object_get(process, "answer");
     const char *name = field_text(process, "name");
+    const char *by_name = judge_lun_by_name(c, name);
 
-    if (json_is_true(json_object_get(process, "answers")))
-        return ctl_serves(json_object_get(process, "answer"), lun, NULL);
-    return strcmp(name, "proxy") == 0 ||
-           (strncmp(name, "plugin-", 7) == 0 &&
-            strncmp(name + 7, lun, strlen(lun)) == 0);
+    if (json_is_true(json_object_get(process, "answers")) ||
+        *field_text(answer, "lun"))
+        return ctl_serves(answer, lun, NULL);
+    return strcmp(name, "proxy") == 0 || (by_name && strcmp(by_name, lun) == 0);
 }
 
 /* Of what a host's detour-health has seen itself, and not well; lun NULL: of
@@ -68,8 +70,8 @@ complaint(const json_t *status, const char *aspect, const char *lun)
 }
 
 static int
-judge_host(json_t *users, const char *host, const char *lun, const json_t *word,
-           bool off)
+judge_host(const struct config *c, json_t *users, const char *host,
+           const char *lun, const json_t *word, bool off)
 {
     const json_t *status = json_object_get(word, "answer");
     const char *blind = complaint(status, "sockets", NULL);
@@ -90,7 +92,7 @@ judge_host(json_t *users, const char *host, const char *lun, const json_t *word,
     if (left && add_user(users, host, LEFT_ADVICE, "%s", left) < 0)
         return -1;
     json_array_foreach(json_object_get(status, "processes"), i, process) {
-        if (may_use(process, lun) &&
+        if (may_use(c, process, lun) &&
             add_user(users, host, USES_ADVICE, "%s runs there%s",
                      field_text(process, "name"),
                      json_is_true(json_object_get(process, "answers"))
@@ -113,7 +115,7 @@ release_users(const struct config *c, const struct config_lun *l,
 
         if (h == c->self || !config_lun_has(l, h))
             continue;
-        if (judge_host(users, h->name, l->name,
+        if (judge_host(c, users, h->name, l->name,
                        field_find(hosts, "host", h->name), off[i]) < 0) {
             json_decref(users);
             users = NULL;

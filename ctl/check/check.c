@@ -9,7 +9,6 @@
 
 #include "common/log.h"
 #include "ctl/ctl.h"
-#include "ctl/ctl_colour.h"
 #include "ctl/ctl_print.h"
 #include "health/judge/fields.h"
 
@@ -50,36 +49,14 @@ check_add(struct check *k, enum check_level level, const char *about,
 }
 
 void
-check_add_first(struct check *k, enum check_level level, const char *about,
-                const char *text)
+check_move_first(struct check *k, size_t from)
 {
-    size_t n = json_array_size(k->findings);
-    json_t *last;
+    for (size_t i = from; i < json_array_size(k->findings); i++) {
+        json_t *finding = json_incref(json_array_get(k->findings, i));
 
-    check_add(k, level, about, "", "%s", text);
-    if (json_array_size(k->findings) == n)
-        return;
-    last = json_incref(json_array_get(k->findings, n));
-    json_array_remove(k->findings, n);
-    json_array_insert_new(k->findings, 0, last);
-}
-
-static int
-print_text(const struct check *k, FILE *f)
-{
-    char coloured[64];
-    json_t *o;
-    size_t i;
-
-    json_array_foreach(k->findings, i, o) {
-        fprintf(f, "%s: %s: %s\n",
-                ctl_colour(field_text(o, "level"), coloured, sizeof coloured),
-                field_text(o, "about"), field_text(o, "text"));
-        if (*field_text(o, "advice"))
-            fprintf(f, "    %s\n", field_text(o, "advice"));
+        json_array_remove(k->findings, i);
+        json_array_insert_new(k->findings, i - from, finding);
     }
-    fprintf(f, "check: %u problems, %u warnings\n", k->problems, k->warnings);
-    return 0;
 }
 
 static int
@@ -193,7 +170,7 @@ check_run(const char *file, const char *sysroot, bool json, FILE *f)
     if (err == 0 && !k.findings)
         err = -ENOMEM;
     if (err == 0)
-        err = json ? print_json(&k, f) : print_text(&k, f);
+        err = json ? print_json(&k, f) : check_report(&k, f);
     free(k.luns);
     json_decref(k.findings);
     config_destroy(c);

@@ -53,9 +53,15 @@ void check_add(struct check *k, enum check_level level, const char *about,
                const char *advice, const char *fmt, ...)
     __attribute__((format(printf, 5, 6)));
 
-/* check_add_first - the same for what matters before all else; no advice. */
-void check_add_first(struct check *k, enum check_level level, const char *about,
-                     const char *text);
+/* check_move_first - put the findings from this index on before all others. */
+void check_move_first(struct check *k, size_t from);
+
+/* check_report - print the findings as text.  Those that differ only in what
+ * they are about, or in a duration, become one entry and count as one.
+ *
+ * errors:  -ENOMEM
+ */
+int check_report(const struct check *k, FILE *f);
 
 /* check_proof - was the LUN's array proven to be fit for fence = pr? */
 void check_proof(struct check *k, const struct config_lun *l,

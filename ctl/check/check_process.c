@@ -7,8 +7,7 @@
 #include "ctl/check/check.h"
 #include "ctl/ctl.h"
 #include "health/judge/fields.h"
-#include "health/judge/judge.h"
-#include "health/judge/outlook.h"
+#include "health/judge/picture.h"
 #include "lun/disk/identity.h"
 #include "lun/disk/quirk.h"
 
@@ -155,68 +154,41 @@ look_at(struct check *k, const char *process, const json_t *answer)
 
 /* ---- what everybody else is told too ------------------------------------- */
 
-/* What VMs feel comes first, in a sentence; returns false when there is none.
- */
-static bool
-tell_outlook(struct check *k, const char *process, const json_t *answer,
-             const json_t *checks)
-{
-    char text[OUTLOOK_MAX];
-
-    if (!field_is(answer, "process", "plugin") ||
-        !outlook(answer, text, sizeof text))
-        return false;
-    check_add_first(k,
-                    judge_vms(checks, process) == LEVEL_FAIL ? CHECK_PROBLEM
-                                                             : CHECK_WARNING,
-                    field_text(answer, "lun"), text);
-    return true;
-}
-
-/* source: NULL: of nobody who was asked; felt: what VMs feel, too. */
+/* One finding for each LUN, so that programs can select by name; check_report
+ * joins them again. */
 static void
-tell(struct check *k, const json_t *checks, const char *source, bool felt)
+add_causes(struct check *k, const json_t *causes)
 {
-    json_t *c;
-    size_t i;
+    size_t first = json_array_size(k->findings), i, j;
+    const json_t *cause, *name;
 
-    json_array_foreach(checks, i, c) {
-        const char *of = field_text(c, "source"), *lun = field_text(c, "lun");
-        bool absent = field_is(c, "value", "absent");
-
-        if (field_is(c, "status", "pass") || (!felt && judge_is_felt(c)) ||
-            (source ? strcmp(of, source) != 0 || absent : !absent))
-            continue;
-        check_add(k,
-                  field_is(c, "status", "fail") ? CHECK_PROBLEM : CHECK_WARNING,
-                  *lun ? lun : of, field_text(c, "advice"), "%s%s%s%s%s",
-                  *lun ? of : "", *lun ? ": " : "",
-                  *lun ? field_text(c, "aspect") : "", *lun ? ": " : "",
-                  field_text(c, "reason"));
-    }
+    json_array_foreach(causes, i, cause)
+        json_array_foreach(json_object_get(cause, "about"), j, name)
+            check_add(k,
+                      field_is(cause, "status", "fail") ? CHECK_PROBLEM
+                                                        : CHECK_WARNING,
+                      json_string_value(name), field_text(cause, "advice"),
+                      "%s", field_text(cause, "text"));
+    check_move_first(k, first);
 }
 
 void
 check_processes(struct check *k)
 {
     struct ctl c = {.rundir = k->config->rundir, .sysroot = k->sysroot};
-    json_t *checks = NULL;
+    json_t *diagnosis = NULL;
 
     /* that it is missing was told by check_layout */
     if (access(c.rundir, F_OK) == 0 && ctl_gather(&c, true, true) == 0)
-        checks = ctl_judge(&c, k->config);
-    for (size_t i = 0; checks && i < c.n; i++) {
-        const json_t *answer = c.calls[i].reply;
+        diagnosis = ctl_diagnose(&c, k->config);
+    add_causes(k, json_object_get(diagnosis, "causes"));
+    for (size_t i = 0; diagnosis && i < c.n; i++) {
         char *name = picture_name(c.calls[i].socket_path);
 
-        if (name) {
-            tell(k, checks, name, !tell_outlook(k, name, answer, checks));
-            if (c.calls[i].status == 200)
-                look_at(k, name, answer);
-        }
+        if (name && c.calls[i].status == 200)
+            look_at(k, name, c.calls[i].reply);
         free(name);
     }
-    tell(k, checks, NULL, true);
-    json_decref(checks);
+    json_decref(diagnosis);
     ctl_forget(&c);
 }

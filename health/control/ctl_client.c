@@ -141,7 +141,7 @@ explain_failure(struct ctl_call *c, const struct exchange *x, CURLcode code)
     else if (!c->origin && code == CURLE_COULDNT_CONNECT &&
              os_error == ECONNREFUSED)
         snprintf(c->error, sizeof c->error,
-                 "nobody listens: the process has ended");
+                 "connection refused: the process has exited");
     else if (code == CURLE_COULDNT_CONNECT && os_error != 0)
         snprintf(c->error, sizeof c->error, "cannot connect: %s",
                  strerror((int)os_error));
@@ -177,7 +177,7 @@ read_answer(struct ctl_call *c, struct exchange *x)
         c->reply = NULL;
         c->status = 0;
         snprintf(c->error, sizeof c->error,
-                 "answered with something that is not detour's");
+                 "the response is not valid detour JSON");
         return;
     }
     c->error[0] = '\0';
@@ -297,7 +297,7 @@ int
 ctl_find(const char *rundir, char ***paths)
 {
     struct dirent **entries;
-    int n = scandir(rundir, &entries, is_control_socket, alphasort);
+    int n = scandir(rundir, &entries, is_control_socket, versionsort);
     char **found;
 
     if (n < 0)

@@ -38,7 +38,7 @@ int ctl_ask(struct ctl_call *calls, size_t n);
 /* ctl_call_fini - free the answer. */
 void ctl_call_fini(struct ctl_call *c);
 
-/* ctl_find - the paths of the control sockets in a folder, sorted.
+/* ctl_find - the paths of the control sockets in a folder, in natural order.
  *
  * returns: how many, or -errno
  * owns:    the caller frees each and the array; on errors there is nothing

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "health/control/origin.h"
+#include "health/judge/causes.h"
 #include "health/judge/fields.h"
 #include "health/judge/outlook.h"
 
@@ -122,12 +123,14 @@ documents_status(const struct picture *p, const struct moment *now)
         return NULL;
     }
     return json_pack(
-        "{s:s, s:s, s:s, s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:f}", "cluster",
-        p->config->cluster_name, "host", p->config->self->name, "version",
-        DETOUR_VERSION, "time", time_text(now->wall), "status",
-        level_name(judge_worst(checks, NULL)), "outlook",
-        outlooks(p, checks, now), "luns", luns, "checks", checks, "processes",
-        processes(p, now), "certificates", certificates(p), "redirect_alarm_s",
+        "{s:s, s:s, s:s, s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:f}",
+        "cluster", p->config->cluster_name, "host", p->config->self->name,
+        "version", DETOUR_VERSION, "time", time_text(now->wall), "status",
+        level_name(judge_worst(checks, NULL)), "causes",
+        causes(p, checks, NULL, now), "outlook", outlooks(p, checks, now),
+        "luns", luns, "checks", checks, "processes", processes(p, now),
+        "devices", p->devices ? json_incref(p->devices) : json_array(),
+        "certificates", certificates(p), "redirect_alarm_s",
         p->config->health.redirect_alarm / 1000.0);
 }
 

@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "common/device_record.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
@@ -176,6 +177,16 @@ locks_round(struct gather *g)
 }
 
 static void
+read_devices(struct gather *g)
+{
+    json_t *devices = device_record_list(g->config->rundir, "");
+
+    SCOPED_LOCK(&g->lock);
+    json_decref(g->picture.devices);
+    g->picture.devices = devices;
+}
+
+static void
 read_certs(struct gather *g)
 {
     struct cert certs[CERTS_MAX];
@@ -197,6 +208,7 @@ look_around(struct gather *g)
     read_file(g);
     processes_round(g);
     units_round(g);
+    read_devices(g);
 }
 
 static void *

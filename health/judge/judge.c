@@ -3,11 +3,13 @@
 #include "health/judge/judge.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/config/config_show.h"
+#include "common/device_record.h"
 #include "health/judge/fields.h"
 
 /* Where checks are being written to. */
@@ -75,6 +77,16 @@ count_paths(const json_t *paths, const char *state)
     return n;
 }
 
+static const char *
+advice_on_paths(const json_t *verdict)
+{
+    if (field_is(verdict, "state", "lost"))
+        return "Check this host's HBAs, cables and zoning: detourctl paths";
+    if (field_is(verdict, "state", "slow"))
+        return "Check the load on the array and the SAN: detourctl paths";
+    return "Restore the failed path before another one fails: detourctl paths";
+}
+
 static void
 check_paths(struct bench *b, const char *lun, const json_t *status)
 {
@@ -86,8 +98,7 @@ check_paths(struct bench *b, const char *lun, const json_t *status)
         .level = field_is(verdict, "state", "good") ? LEVEL_PASS : LEVEL_WARN,
         .unit = "good paths",
         .reason = field_text(verdict, "reason"),
-        .advice = "detourctl paths tells which; repair it before the next one "
-                  "goes",
+        .advice = advice_on_paths(verdict),
         .since_s = field_number(verdict, "since_s", -1),
     };
 
@@ -115,9 +126,8 @@ check_queueing(struct bench *b, const char *lun, const json_t *status)
     if (json_is_true(c.value)) {
         c.level = LEVEL_WARN;
         c.later = true;
-        c.advice = "docs/multipath.md tells why";
-        c.reason = "the multipath map queues I/O while it has no path: set "
-                   "no_path_retry fail";
+        c.advice = "Set no_path_retry fail in multipath.conf.";
+        c.reason = "the multipath device queues I/O when all paths are down";
     }
     add(b, &c);
 }
@@ -134,7 +144,7 @@ check_probe(struct bench *b, const char *lun, const json_t *status)
         .aspect = "probe",
         .value = field_value(probe, "us"),
         .unit = "us",
-        .advice = "detourctl paths tells what is known of the LUN's paths",
+        .advice = "Check the paths and the array: detourctl paths",
         .since_s = age,
     };
 
@@ -144,10 +154,10 @@ check_probe(struct bench *b, const char *lun, const json_t *status)
     }
     if (age < 0 || age > JUDGE_PROBE_WARN_S) {
         c.level = LEVEL_WARN;
-        c.reason = "no probe was answered lately";
+        c.reason = "no probe has completed recently";
     } else if (stuck > 0) {
         c.level = LEVEL_WARN;
-        c.reason = "a probe is overdue";
+        c.reason = "a probe has timed out";
     }
     add(b, &c);
 }
@@ -176,12 +186,13 @@ check_registration(struct bench *b, const char *lun, const json_t *status)
 
     if (field_is(r, "state", "fenced")) {
         c.level = LEVEL_WARN;
-        c.reason = "this host was fenced and recovers";
+        c.reason = "this host was fenced";
+        c.advice = "It registers again when its paths work: detourctl paths";
     } else if (!field_is(r, "state", "registered") && needs_key(b->p, lun)) {
         c.level = LEVEL_WARN;
-        c.reason = "fence = pr, and our key is not on the LUN";
-        c.advice = "the process' log tells why the target refuses; without "
-                   "reservations set fence = drain on all hosts";
+        c.reason = "fence = pr, but this host's key is not on the LUN";
+        c.advice = "The process logs why the array refuses the key. If the "
+                   "array has no reservations, set fence = drain on all hosts.";
     }
     add(b, &c);
 }
@@ -240,8 +251,9 @@ check_orphans(struct bench *b, const char *lun, const json_t *status)
 
     if (field_number(status, "orphans", 0) > 0) {
         c.level = LEVEL_WARN;
-        c.reason = "writes were given up that may still take effect";
-        c.advice = "docs/fencing.md tells when they are proven gone";
+        c.reason = "timed-out writes may still reach the LUN";
+        c.advice =
+            "Restore the paths, so that the writes complete or are fenced.";
     }
     add(b, &c);
 }
@@ -258,6 +270,17 @@ check_lun_status(struct bench *b, const char *lun, const json_t *status)
 }
 
 /* ---- a plugin ---------------------------------------------------------- */
+
+bool
+judge_is_stuck(const json_t *plugin)
+{
+    const json_t *verdict =
+        json_object_get(json_object_get(plugin, "lun_status"), "verdict");
+
+    return field_is(json_object_get(plugin, "route"), "phase", "local") &&
+           field_is(verdict, "state", "lost") &&
+           field_number(verdict, "since_s", 0) * 1000 >= JUDGE_HELD_WARN_MS;
+}
 
 static enum level
 judge_route(const struct bench *b, const json_t *route)
@@ -276,8 +299,9 @@ judge_route(const struct bench *b, const json_t *route)
 }
 
 static void
-check_route(struct bench *b, const char *lun, const json_t *route)
+check_route(struct bench *b, const char *lun, const json_t *plugin)
 {
+    const json_t *route = json_object_get(plugin, "route");
     const char *peer = field_text(route, "peer");
     const char *reason = field_text(route, "reason");
     char text[512], how[80] = "";
@@ -291,12 +315,16 @@ check_route(struct bench *b, const char *lun, const json_t *route)
     };
 
     if (!*field_text(route, "phase"))
-        reason = "it does not tell its route";
+        reason = "the plugin reports no route";
+    if (judge_is_stuck(plugin)) {
+        c.level = LEVEL_FAIL;
+        reason = "local paths complete no I/O, and no peer is better off";
+    }
     if (json_is_true(json_object_get(route, "manual")))
-        field_print(how, sizeof how, ", by hand");
+        field_print(how, sizeof how, ", manually");
     else if (json_is_true(json_object_get(route, "latched")))
         field_print(how, sizeof how,
-                    ", stays until return after %.0f switches in an hour",
+                    ", flap damping after %.0f route changes in an hour",
                     field_number(route, "hour_switches", 0));
     if (*peer)
         field_print(text, sizeof text, "through %s%s: %s", peer, how, reason);
@@ -320,10 +348,10 @@ check_queue(struct bench *b, const char *lun, const json_t *q)
 
     if (held_ms >= JUDGE_HELD_WARN_MS) {
         c.level = held_ms >= JUDGE_HELD_FAIL_MS ? LEVEL_FAIL : LEVEL_WARN;
-        c.reason = "VMs wait for a route";
+        c.reason = "requests are queued until a route is available";
     } else if (inflight_ms >= JUDGE_SLOW_WARN_MS) {
         c.level = LEVEL_WARN;
-        c.reason = "a request is not answered";
+        c.reason = "a request has not completed";
         c.since_s = inflight_ms / 1000;
     }
     add(b, &c);
@@ -336,13 +364,14 @@ check_peers(struct bench *b, const char *lun, const json_t *peers)
     size_t i, ready = 0;
     char text[512];
     json_t *peer;
-    struct check c = {.lun = lun,
-                      .aspect = "peers",
-                      .unit = "ready peers",
-                      .reason = "no other host could serve it",
-                      .advice = "detourctl peers tells why",
-                      .later = true,
-                      .since_s = -1};
+    struct check c = {
+        .lun = lun,
+        .aspect = "peers",
+        .unit = "ready peers",
+        .reason = "no peer is ready for a failover",
+        .advice = "Check the peers' proxies and the network: detourctl peers",
+        .later = true,
+        .since_s = -1};
 
     if (json_array_size(peers) == 0)
         return; /* it has no other host */
@@ -358,7 +387,7 @@ check_peers(struct bench *b, const char *lun, const json_t *peers)
                     stranger);
     if (stranger) {
         c.reason = text;
-        c.advice = "correct device on one of the two hosts";
+        c.advice = "Correct device in detour.conf on one of the two hosts.";
     } else if (ready > 0)
         c.reason = NULL;
     if (c.reason)
@@ -372,7 +401,7 @@ check_plugin(struct bench *b, const json_t *answer)
 {
     const char *lun = field_text(answer, "lun");
 
-    check_route(b, lun, json_object_get(answer, "route"));
+    check_route(b, lun, answer);
     check_queue(b, lun, json_object_get(answer, "queue"));
     check_lun_status(b, lun, json_object_get(answer, "lun_status"));
     check_peers(b, lun, json_object_get(answer, "peers"));
@@ -396,12 +425,15 @@ check_proxy(struct bench *b, const json_t *answer)
             .level = serving ? LEVEL_PASS : LEVEL_WARN,
             .value = field_value(one, "state"),
             .reason = field_text(one, "reason"),
-            .advice = "when it is drained: detourctl undrain",
+            .advice = draining || json_is_true(json_object_get(one, "draining"))
+                          ? "To serve peers again: detourctl undrain"
+                          : "See the proxy's log: journalctl -u detour-proxy",
             .since_s = field_number(one, "since_s", -1),
         };
 
-        if (!serving && !*c.reason)
-            c.reason = "it serves no peer";
+        if (!serving && (!*c.reason || field_is(one, "state", "serving")))
+            c.reason =
+                draining ? "the proxy is draining" : "no reason is given";
         add(b, &c);
         check_lun_status(b, lun, json_object_get(one, "lun_status"));
     }
@@ -418,20 +450,25 @@ is_proxy(const struct picture_source *s)
 const char *
 judge_lun_of(const struct picture *p, const struct picture_source *s)
 {
-    const char *best = NULL, *said = field_text(s->answer, "lun");
+    const char *said = field_text(s->answer, "lun");
 
     if (is_proxy(s))
         return NULL;
-    if (*said)
-        return said;
-    /* plugin-LUN-CLIENT, and both may hold a '-': the longest that fits */
-    if (strncmp(s->name, "plugin-", 7) != 0)
+    return *said ? said : judge_lun_by_name(p->config, s->name);
+}
+
+const char *
+judge_lun_by_name(const struct config *c, const char *process)
+{
+    const char *best = NULL;
+
+    if (strncmp(process, "plugin-", 7) != 0)
         return NULL;
-    for (size_t i = 0; i < p->config->nluns; i++) {
-        const char *name = p->config->luns[i].name;
+    for (size_t i = 0; i < c->nluns; i++) {
+        const char *name = c->luns[i].name;
         size_t len = strlen(name);
 
-        if (strncmp(s->name + 7, name, len) == 0 && s->name[7 + len] == '-' &&
+        if (strncmp(process + 7, name, len) == 0 && process[7 + len] == '-' &&
             (!best || len > strlen(best)))
             best = name;
     }
@@ -457,7 +494,8 @@ check_configuration(struct bench *b, const char *lun, const json_t *answer)
     struct check c = {
         .lun = lun,
         .aspect = "configuration",
-        .advice = "systemctl reload it; its log tells what cannot be applied",
+        .advice = "Reload the service with systemctl reload. It logs any "
+                  "change that needs a restart.",
         .later = true,
         .since_s = -1,
     };
@@ -466,7 +504,7 @@ check_configuration(struct bench *b, const char *lun, const json_t *answer)
         return;
     snprintf(digest, sizeof digest, "%016" PRIx64, config_digest(file, l));
     if ((lun && !l) || !field_is(then, "digest", digest)) {
-        field_print(text, sizeof text, "runs with an older %s", file->file);
+        field_print(text, sizeof text, "started with an older %s", file->file);
         c.level = LEVEL_WARN;
         c.reason = text;
     }
@@ -484,19 +522,20 @@ check_process(struct bench *b, const struct picture_source *s)
         .aspect = "process",
         .level = silent ? LEVEL_FAIL : LEVEL_PASS,
         .value = json_string(silent ? "silent" : "answers"),
-        .advice = "see DIAGNOSTICS in detourctl(8)",
+        .advice =
+            "Check the service and its log. See DIAGNOSTICS in detourctl(8).",
         .since_s = -1,
     };
 
     b->source = s->name;
     b->age_s = heard_s;
     if (silent) {
-        const char *why = s->error[0] ? s->error : "was not asked";
+        const char *why = s->error[0] ? s->error : "not polled";
 
         if (heard_s < 0)
             field_print(text, sizeof text, "%s", why);
         else
-            field_print(text, sizeof text, "last answer %.1f s ago: %s",
+            field_print(text, sizeof text, "last response %.1f s ago: %s",
                         heard_s, why);
         c.reason = text;
         c.since_s = heard_s;
@@ -519,9 +558,8 @@ check_proxy_runs(struct bench *b)
         .aspect = "process",
         .level = LEVEL_WARN,
         .value = json_string("absent"),
-        .reason = "it does not run: no peer can take a detour through this "
-                  "host",
-        .advice = "start detour-proxy",
+        .reason = "not running, so no peer can fail over through this host",
+        .advice = "Start it: systemctl start detour-proxy",
         .later = true,
         .since_s = -1,
     };
@@ -550,7 +588,7 @@ check_units(struct bench *b)
             .aspect = "process",
             .level = LEVEL_FAIL,
             .value = json_string("absent"),
-            .reason = "it is enabled, and does not run",
+            .reason = "enabled but not running",
             .advice = advice,
             .since_s = age_s(u->missing_ms, b->now->ms),
         };
@@ -562,7 +600,8 @@ check_units(struct bench *b)
         }
         snprintf(source, sizeof source, "detour-plugin@%s", u->name);
         snprintf(advice, sizeof advice,
-                 "journalctl -u %s tells why; or disable it", source);
+                 "Start or disable the unit. Its log: journalctl -u %s",
+                 source);
         b->source = source;
         b->age_s = -1;
         add(b, &c);
@@ -589,8 +628,7 @@ check_left(struct bench *b, const char *lun)
         .lun = lun,
         .aspect = "orphans",
         .level = LEVEL_WARN,
-        .reason = "a process has ended, and not what it had sent: it may still "
-                  "take effect",
+        .reason = "a process has exited, and its writes are still in flight",
         .since_s = -1,
     };
 
@@ -600,6 +638,67 @@ check_left(struct bench *b, const char *lun)
     b->source = "detour-health";
     b->age_s = age_s(b->p->looked_ms, b->now->ms);
     add(b, &c);
+}
+
+static void
+check_device(struct bench *b, const json_t *device)
+{
+    const char *name = field_text(device, "name");
+    char source[PATH_MAX];
+
+    field_print(source, sizeof source, "/dev/detour/%s", name);
+    b->source = source;
+    b->age_s = -1;
+    add(b, &(struct check){
+               .lun = config_lun(b->p->config, name) ? name : NULL,
+               .aspect = "device",
+               .level = field_is(device, "state", DEVICE_SERVING) ? LEVEL_PASS
+                        : field_is(device, "state", DEVICE_DISCONNECTED)
+                            ? LEVEL_FAIL
+                            : LEVEL_WARN,
+               .value = field_value(device, "state"),
+               .reason = field_text(device, "reason"),
+               .later = field_is(device, "state", DEVICE_UNATTENDED),
+               .since_s = -1,
+           });
+    b->source = NULL;
+}
+
+bool
+judge_too_large(const struct config *c, size_t plugins, char *why, size_t room)
+{
+    size_t pairs = 0;
+
+    for (size_t i = 0; i < c->nluns; i++)
+        pairs += c->luns[i].nhosts;
+    if (pairs <= JUDGE_SIZE_MAX && plugins * c->nhosts <= JUDGE_SIZE_MAX)
+        return false;
+    field_print(why, room,
+                "the cluster has %zu hosts and %zu %s; the limit is %d hosts "
+                "with %d LUNs or plugins each",
+                c->nhosts, pairs > JUDGE_SIZE_MAX ? c->nluns : plugins,
+                pairs > JUDGE_SIZE_MAX ? "LUNs" : "plugins on this host",
+                JUDGE_HOSTS_MAX, JUDGE_LUNS_MAX);
+    return true;
+}
+
+static void
+check_size(struct bench *b)
+{
+    const struct picture *p = b->p;
+    size_t plugins = p->nprocesses - (picture_find(p, "proxy") != NULL);
+    char text[200];
+
+    if (!judge_too_large(p->config, plugins, text, sizeof text))
+        return;
+    b->source = "detour.conf";
+    b->age_s = -1;
+    add(b, &(struct check){.aspect = "size",
+                           .level = LEVEL_WARN,
+                           .reason = text,
+                           .advice = "Split it into several clusters.",
+                           .later = true,
+                           .since_s = -1});
 }
 
 /* Without a look at their folder nobody knows which processes there are. */
@@ -620,7 +719,7 @@ check_sockets(struct bench *b)
     if (p->error[0] || p->looked_ms + PICTURE_SILENT_MS < b->now->ms) {
         c.level = LEVEL_FAIL;
         field_print(text, sizeof text, "%s: %s", p->config->rundir,
-                    p->error[0] ? p->error : "was not looked at lately");
+                    p->error[0] ? p->error : "not listed recently");
         c.reason = text;
     }
     add(b, &c);
@@ -661,6 +760,9 @@ judge(const struct picture *p, const struct moment *now)
         check_process(&b, &p->processes[i]);
     check_proxy_runs(&b);
     check_units(&b);
+    check_size(&b);
+    for (size_t i = 0; i < json_array_size(p->devices); i++)
+        check_device(&b, json_array_get(p->devices, i));
     for (size_t i = 0; i < p->config->nluns; i++)
         if (p->held[i])
             check_left(&b, p->config->luns[i].name);

@@ -19,6 +19,11 @@
 /* A verdict whose probe is older than this says little. */
 #define JUDGE_PROBE_WARN_S 5
 
+/* The supported size.  Fewer hosts may have more LUNs, and the reverse. */
+#define JUDGE_HOSTS_MAX 32
+#define JUDGE_LUNS_MAX  256
+#define JUDGE_SIZE_MAX  ((size_t)JUDGE_HOSTS_MAX * JUDGE_LUNS_MAX)
+
 /* judge - hold every fact against what it should be.
  *
  * returns: an array of
@@ -64,5 +69,19 @@ json_t *judge_luns(const struct picture *p, const json_t *checks,
  * said so; NULL when that cannot be told, and for a proxy. */
 const char *judge_lun_of(const struct picture *p,
                          const struct picture_source *s);
+
+/* judge_lun_by_name - the LUN of a process "plugin-LUN-CLIENT", or NULL.  Both
+ * parts may contain '-', so it is the longest configured name that fits. */
+const char *judge_lun_by_name(const struct config *c, const char *process);
+
+/* judge_is_stuck - does this plugin's route stay on local paths that are lost?
+ * It does when no peer is better off.  A failover that is about to begin does
+ * not count. */
+bool judge_is_stuck(const json_t *plugin);
+
+/* judge_too_large - does the cluster, with so many plugins on this host, exceed
+ * the supported size?  If so, why names the size and the limit. */
+bool judge_too_large(const struct config *c, size_t plugins, char *why,
+                     size_t room);
 
 #endif

@@ -1,79 +1,131 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* What matters first: what VMs feel, why, and what to do about it. */
+/* The effect of a fault on a plugin's VMs, its cause and the next step. */
 #include "health/judge/outlook.h"
 
 #include <string.h>
 
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
+#include "health/judge/names.h"
 
-/* "19 s", "3 min"; in b */
-static const char *
-span(double s, char b[32])
+#define CHECK_PATHS "Check this host's HBAs, cables and zoning: detourctl paths"
+
+/* Fields in braces are those of facts(). */
+static const struct {
+    const char *name, *text, *advice;
+} messages[] = {
+    [OUTLOOK_ARRAY_DOWN] =
+        {"array_down",
+         "All paths down for {what} on every host. I/O is stalled{stall}.",
+         "Check the array and the SAN switches."},
+    [OUTLOOK_NO_ROUTE] =
+        {"no_route",
+         "All paths down for {what}, and no peer has taken over ({obstacle}). "
+         "I/O is stalled{stall}.",
+         "Restore this host's paths (detourctl paths) or a peer (detourctl "
+         "peers)."},
+    [OUTLOOK_NEVER_OPENED] =
+        {"never_opened",
+         "Cannot open {what} ({path_error}). I/O is stalled{stall}.",
+         "Correct device in detour.conf, or bring the device online."},
+    [OUTLOOK_HUNG] = {"hung", "I/O to {what} does not complete{stall}.",
+                      "Check the array and the SAN switches."},
+    [OUTLOOK_QUEUED] =
+        {"queued",
+         "I/O to {what} is stalled{stall} although local paths work: {reason}.",
+         "Look for hosts that must be fenced first: detourctl status --long"},
+    [OUTLOOK_PATHS_DOWN] =
+        {"paths_down",
+         "All paths down for {what} ({since}). I/O is redirected through "
+         "{peers}.",
+         CHECK_PATHS},
+    [OUTLOOK_PATHS_SLOW] =
+        {"paths_slow",
+         "Slow paths to {what}. I/O is redirected through {peers} ({since}).",
+         CHECK_PATHS},
+    [OUTLOOK_DAMPED] =
+        {"damped",
+         "Flap damping prevents failback of {what}. I/O is redirected through "
+         "{peers} ({since}).",
+         "Fix the unstable paths, then fail back: detourctl return {lun}"},
+    [OUTLOOK_MANUAL] =
+        {"manual",
+         "I/O to {what} is redirected manually through {peers} ({since}).",
+         "To fail back: detourctl return {lun}"},
+    [OUTLOOK_FAILBACK_DUE] =
+        {"failback_due",
+         "I/O to {what} is redirected through {peers} ({since}), and local "
+         "paths work.",
+         "Failback is automatic once the paths have been stable for "
+         "{hold_down}."},
+    [OUTLOOK_NO_FAILOVER] =
+        {"no_failover",
+         "No failover for {what}: no peer is ready ({obstacle}). I/O stalls if "
+         "the local paths fail.",
+         "Check the peers' proxies and the network: detourctl peers"},
+    [OUTLOOK_FINE] = {"fine", "", ""},
+};
+
+const char *
+outlook_name(enum outlook_kind kind)
 {
-    if (s < 10)
-        snprintf(b, 32, "%.1f s", s);
-    else if (s < 120)
-        snprintf(b, 32, "%.0f s", s);
-    else if (s < 7200)
-        snprintf(b, 32, "%.0f min", s / 60);
-    else
-        snprintf(b, 32, "%.0f h", s / 3600);
-    return b;
+    return messages[kind].name;
+}
+
+/* ---- classifying --------------------------------------------------------- */
+
+struct peers {
+    size_t n, ready;
+    size_t down;           /* reachable, and without a working path too */
+    const json_t *blocked; /* the first of the rest */
+};
+
+/* The peer's reason quotes its path state: health/paths/verdict.c. */
+static bool
+reports_paths_down(const json_t *peer)
+{
+    const char *reason = field_text(peer, "reason");
+
+    return strstr(reason, "no path") || strstr(reason, "no command") ||
+           strstr(reason, "probe");
+}
+
+static struct peers
+count_peers(const json_t *plugin)
+{
+    struct peers o = {0};
+    json_t *peer;
+    size_t i;
+
+    json_array_foreach(json_object_get(plugin, "peers"), i, peer) {
+        o.n++;
+        if (field_is(peer, "state", "ready"))
+            o.ready++;
+        else if (reports_paths_down(peer))
+            o.down++;
+        else if (!o.blocked)
+            o.blocked = peer;
+    }
+    return o;
+}
+
+static const json_t *
+verdict_of(const json_t *plugin)
+{
+    return json_object_get(json_object_get(plugin, "lun_status"), "verdict");
 }
 
 static bool
 has_paths(const json_t *plugin)
 {
-    const json_t *verdict =
-        json_object_get(json_object_get(plugin, "lun_status"), "verdict");
+    const json_t *verdict = verdict_of(plugin);
 
     return field_is(verdict, "state", "good") ||
-           field_is(verdict, "state", "degraded");
+           field_is(verdict, "state", "degraded") ||
+           field_is(verdict, "state", "slow");
 }
 
-/* The others that could serve the LUN. */
-struct others {
-    size_t n, ready;
-    size_t blind;           /* reached, and have no path either */
-    const json_t *hindered; /* the first of the rest */
-};
-
-static struct others
-look_at(const json_t *peers)
-{
-    struct others o = {0};
-    json_t *peer;
-    size_t i;
-
-    json_array_foreach(peers, i, peer) {
-        o.n++;
-        if (field_is(peer, "state", "ready"))
-            o.ready++;
-        else if (strstr(field_text(peer, "reason"), "no path"))
-            o.blind++;
-        else if (!o.hindered)
-            o.hindered = peer;
-    }
-    return o;
-}
-
-/* Why nobody else serves it: a clause that follows a comma. */
-static void
-say_others(const struct others *o, char *text, size_t len)
-{
-    if (o->n == 0)
-        field_print(text, len, "and no other host shares it");
-    else if (o->hindered)
-        field_print(text, len, "and %s cannot serve it: %s",
-                    field_text(o->hindered, "host"),
-                    field_text(o->hindered, "reason"));
-    else
-        field_print(text, len, "and a peer is being asked");
-}
-
-/* Why a LUN was not reached since it was configured: no repair of paths, and no
- * other host, helps against a wrong name.  NULL: it was, or who knows. */
+/* The path that says why a LUN was never reached; NULL: it was, or unknown. */
 static const json_t *
 never_reached(const json_t *plugin)
 {
@@ -83,100 +135,176 @@ never_reached(const json_t *plugin)
     return !field_has(lun, "id") && field_has(path, "error") ? path : NULL;
 }
 
-static void
-say_wait(const json_t *plugin, double wait_s, char *text, size_t len)
+static enum outlook_kind
+kind_of_stall(const json_t *plugin)
 {
-    const json_t *wrong = never_reached(plugin);
-    const struct others o = look_at(json_object_get(plugin, "peers"));
-    const char *lun = field_text(plugin, "lun");
-    char others[300], waits[80] = "VMs wait as soon as they use it", b[32];
+    const struct peers o = count_peers(plugin);
 
-    if (wait_s > 0)
-        field_print(waits, sizeof waits, "VMs have waited for %s",
-                    span(wait_s, b));
-    say_others(&o, others, sizeof others);
     if (has_paths(plugin))
-        field_print(text, len, "%s: %s: %s.", lun, waits,
-                    field_text(json_object_get(plugin, "route"), "reason"));
-    else if (wrong)
-        field_print(
-            text, len, "%s: %s: %s: %s. Correct its device, or bring it up.",
-            lun, waits, field_text(wrong, "name"), field_text(wrong, "error"));
-    else if (o.n > 0 && o.blind == o.n)
-        field_print(text, len,
-                    "No host reaches %s: %s. Look at the array or the SAN's "
-                    "switches.",
-                    lun, waits);
-    else
-        field_print(text, len,
-                    "This host has no path to %s, %s: %s. Repair the paths "
-                    "(detourctl paths) or that host.",
-                    lun, others, waits);
+        return OUTLOOK_QUEUED;
+    if (never_reached(plugin))
+        return OUTLOOK_NEVER_OPENED;
+    return o.n > 0 && o.down == o.n ? OUTLOOK_ARRAY_DOWN : OUTLOOK_NO_ROUTE;
+}
+
+static enum outlook_kind
+kind_of_redirect(const json_t *plugin, const json_t *route)
+{
+    if (!has_paths(plugin))
+        return OUTLOOK_PATHS_DOWN;
+    if (json_is_true(json_object_get(route, "manual")))
+        return OUTLOOK_MANUAL;
+    if (json_is_true(json_object_get(route, "latched")))
+        return OUTLOOK_DAMPED;
+    return field_is(verdict_of(plugin), "state", "slow") ? OUTLOOK_PATHS_SLOW
+                                                         : OUTLOOK_FAILBACK_DUE;
+}
+
+enum outlook_kind
+outlook_kind(const json_t *plugin)
+{
+    const json_t *route = json_object_get(plugin, "route");
+    const json_t *queue = json_object_get(plugin, "queue");
+    const struct peers o = count_peers(plugin);
+
+    if (field_number(queue, "oldest_held_ms", 0) >= JUDGE_HELD_WARN_MS ||
+        field_is(route, "phase", "queueing") || judge_is_stuck(plugin))
+        return kind_of_stall(plugin);
+    if (field_number(queue, "oldest_inflight_ms", 0) >= JUDGE_SLOW_WARN_MS)
+        return OUTLOOK_HUNG;
+    if (field_is(route, "phase", "redirected"))
+        return kind_of_redirect(plugin, route);
+    return field_is(route, "phase", "local") && o.n > 0 && o.ready == 0
+               ? OUTLOOK_NO_FAILOVER
+               : OUTLOOK_FINE;
+}
+
+/* ---- describing ---------------------------------------------------------- */
+
+static json_t *
+span(double s, const char *before, const char *after)
+{
+    if (s < 10)
+        return json_sprintf("%s%.1f s%s", before, s, after);
+    if (s < 120)
+        return json_sprintf("%s%.0f s%s", before, s, after);
+    if (s < 7200)
+        return json_sprintf("%s%.0f min%s", before, s / 60, after);
+    return json_sprintf("%s%.0f h%s", before, s / 3600, after);
+}
+
+static double
+largest(const json_t *plugins, const char *part, const char *key, double least)
+{
+    const json_t *plugin;
+    size_t i;
+
+    json_array_foreach(plugins, i, plugin)
+        if (field_number(json_object_get(plugin, part), key, 0) > least)
+            least = field_number(json_object_get(plugin, part), key, 0);
+    return least;
+}
+
+static json_t *
+serving_peers(const json_t *plugins)
+{
+    char text[NAMES_TEXT_MAX];
+    json_t *names = json_array(), *plugin;
+    size_t i;
+
+    json_array_foreach(plugins, i, plugin)
+        names_add(names, field_text(json_object_get(plugin, "route"), "peer"));
+    names_print(names, text);
+    json_decref(names);
+    return json_string(text);
+}
+
+/* Why no peer serves this plugin. */
+static json_t *
+obstacle(const json_t *plugin)
+{
+    const struct peers o = count_peers(plugin);
+
+    if (o.n == 0)
+        return json_string("no other host is configured");
+    if (o.blocked)
+        return json_sprintf("%s: %s", field_text(o.blocked, "host"),
+                            field_text(o.blocked, "reason"));
+    return json_string(field_text(json_object_get(plugin, "route"), "reason"));
+}
+
+/* Durations are the longest of the group; reasons are those of its first. */
+static json_t *
+facts(const json_t *plugins, const json_t *luns)
+{
+    const json_t *first = json_array_get(plugins, 0);
+    const json_t *path = never_reached(first);
+    double stall_ms =
+        largest(plugins, "queue", "oldest_held_ms",
+                largest(plugins, "queue", "oldest_inflight_ms", 0));
+    char what[NAMES_TEXT_MAX];
+
+    names_count(luns, "LUNs", what);
+    return json_pack(
+        "{s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o}", "what", what, "lun",
+        json_array_size(luns) == 1 ? what : "LUN", "reason",
+        field_text(json_object_get(first, "route"), "reason"), "since",
+        span(largest(plugins, "route", "since_s", 0), "", ""), "hold_down",
+        span(largest(plugins, "route", "hold_down_s", 0), "", ""), "stall",
+        stall_ms > 0 ? span(stall_ms / 1000, " (", ")") : json_string(""),
+        "peers", serving_peers(plugins), "obstacle", obstacle(first),
+        "path_error",
+        json_sprintf("%s: %s", field_text(path, "name"),
+                     field_text(path, "error")));
 }
 
 static void
-say_detour(const json_t *plugin, char *text, size_t len)
+put_fact(FILE *f, const json_t *o, const char *key)
 {
-    const json_t *route = json_object_get(plugin, "route");
-    const char *lun = field_text(plugin, "lun");
-    const char *peer = field_text(route, "peer");
-    char b[32];
+    char text[200];
 
-    span(field_number(route, "since_s", 0), b);
-    if (json_is_true(json_object_get(route, "manual")))
-        field_print(
-            text, len,
-            "VMs reach %s through %s, by hand, for %s: detourctl return "
-            "%s ends it.",
-            lun, peer, b, lun);
-    else if (json_is_true(json_object_get(route, "latched")))
-        field_print(text, len,
-                    "VMs reach %s through %s, for %s, and stay there after too "
-                    "many switches: detourctl return %s ends it.",
-                    lun, peer, b, lun);
-    else if (has_paths(plugin))
-        field_print(text, len,
-                    "VMs reach %s through %s, for %s: %s. They come home by "
-                    "themselves.",
-                    lun, peer, b, field_text(route, "reason"));
-    else
-        field_print(text, len,
-                    "VMs reach %s through %s, for %s, since this host has no "
-                    "path to it: repair the paths (detourctl paths).",
-                    lun, peer, b);
+    field_print(text, sizeof text, "%s", field_text(o, key));
+    fputs(text, f);
+}
+
+static void
+fill(char *to, size_t room, const json_t *o, const char *message)
+{
+    FILE *f = fmemopen(to, room, "w");
+
+    to[0] = '\0';
+    if (!f)
+        return;
+    field_fill(f, o, message, put_fact);
+    fclose(f);
+}
+
+void
+outlook_describe(enum outlook_kind kind, const json_t *plugins,
+                 const json_t *luns, struct outlook_words *w)
+{
+    json_t *o = facts(plugins, luns);
+
+    fill(w->text, sizeof w->text, o, messages[kind].text);
+    fill(w->advice, sizeof w->advice, o, messages[kind].advice);
+    json_decref(o);
 }
 
 bool
 outlook(const json_t *plugin, char *text, size_t len)
 {
-    const json_t *route = json_object_get(plugin, "route");
-    const json_t *queue = json_object_get(plugin, "queue");
-    const struct others o = look_at(json_object_get(plugin, "peers"));
-    double held_ms = field_number(queue, "oldest_held_ms", 0);
-    char others[300], b[32];
+    enum outlook_kind kind = outlook_kind(plugin);
+    struct outlook_words w;
+    json_t *plugins, *luns;
 
     *text = '\0';
-    if (held_ms >= JUDGE_HELD_WARN_MS || field_is(route, "phase", "queueing")) {
-        say_wait(plugin, held_ms / 1000, text, len);
-        return true;
-    }
-    if (field_number(queue, "oldest_inflight_ms", 0) >= JUDGE_SLOW_WARN_MS) {
-        field_print(
-            text, len, "%s has not answered a VM for %s: look at the array.",
-            field_text(plugin, "lun"),
-            span(field_number(queue, "oldest_inflight_ms", 0) / 1000, b));
-        return true;
-    }
-    if (field_is(route, "phase", "redirected")) {
-        say_detour(plugin, text, len);
-        return true;
-    }
-    if (!field_is(route, "phase", "local") || o.ready > 0 || o.n == 0)
+    if (kind == OUTLOOK_FINE)
         return false;
-    say_others(&o, others, sizeof others);
-    field_print(text, len,
-                "VMs use %s on this host's own paths, %s: if these fail, VMs "
-                "wait.",
-                field_text(plugin, "lun"), others);
+    plugins = json_pack("[O]", plugin);
+    luns = json_pack("[s]", field_text(plugin, "lun"));
+    outlook_describe(kind, plugins, luns, &w);
+    field_print(text, len, "%s %s", w.text, w.advice);
+    json_decref(plugins);
+    json_decref(luns);
     return true;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* What matters first: one sentence on how the VMs of a plugin fare. */
+/* The effect of a fault on a plugin's VMs, its cause and the next step. */
 #ifndef DETOUR_HEALTH_OUTLOOK_H
 #define DETOUR_HEALTH_OUTLOOK_H
 
@@ -7,13 +7,44 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define OUTLOOK_MAX 500
+#define OUTLOOK_MAX 1100
 
-/* outlook - what VMs feel, why, and what to do, from a plugin's answer.
+/* The worst first. */
+enum outlook_kind {
+    OUTLOOK_ARRAY_DOWN,   /* stalled: no host has a path */
+    OUTLOOK_NO_ROUTE,     /* stalled: no path, and no peer takes over */
+    OUTLOOK_NEVER_OPENED, /* stalled: the device was never reached */
+    OUTLOOK_HUNG,         /* stalled: requests were sent and do not complete */
+    OUTLOOK_QUEUED,       /* stalled although local paths work */
+    OUTLOOK_PATHS_DOWN,   /* redirected, since all paths are down */
+    OUTLOOK_PATHS_SLOW,   /* redirected, since the paths are slow */
+    OUTLOOK_DAMPED,       /* redirected; flap damping prevents failback */
+    OUTLOOK_MANUAL,       /* redirected by a command */
+    OUTLOOK_FAILBACK_DUE, /* redirected; local paths work again */
+    OUTLOOK_NO_FAILOVER,  /* local, and no peer is ready */
+    OUTLOOK_FINE,
+};
+
+/* For people; programs have the fields. */
+struct outlook_words {
+    char text[800];   /* what happened, to what */
+    char advice[290]; /* what to do */
+};
+
+/* outlook_kind - classify a plugin's /status. */
+enum outlook_kind outlook_kind(const json_t *plugin);
+
+/* outlook_name - a lower-case identifier, for JSON. */
+const char *outlook_name(enum outlook_kind kind);
+
+/* outlook_describe - one message for plugins, an array of /status answers that
+ * are all of this kind; luns are the names of the LUNs that it covers. */
+void outlook_describe(enum outlook_kind kind, const json_t *plugins,
+                      const json_t *luns, struct outlook_words *w);
+
+/* outlook - text and advice for one plugin; judge_vms() gives the severity.
  *
- * For people; programs have the fields.  How bad it is, judge_vms() tells.
- *
- * returns: false: nothing needs to be said, text is ""
+ * returns: false: there is nothing to report, and text is ""
  */
 bool outlook(const json_t *plugin, char *text, size_t len);
 

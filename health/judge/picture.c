@@ -28,7 +28,7 @@ int
 picture_init(struct picture *p, const struct config *c, uint64_t now_ms)
 {
     *p = (struct picture){.config = c};
-    snprintf(p->error, sizeof p->error, "not looked at yet");
+    snprintf(p->error, sizeof p->error, "not listed yet");
     p->hosts = calloc(c->nhosts + 1, sizeof *p->hosts);
     p->held = calloc(c->nluns + 1, sizeof *p->held);
     if (!p->hosts || !p->held)
@@ -42,7 +42,7 @@ picture_init(struct picture *p, const struct config *c, uint64_t now_ms)
         if (!s->name)
             return -ENOMEM;
         s->since_ms = now_ms;
-        snprintf(s->error, sizeof s->error, "not asked yet");
+        snprintf(s->error, sizeof s->error, "not polled yet");
         p->nhosts++;
     }
     return 0;
@@ -53,6 +53,7 @@ picture_fini(struct picture *p)
 {
     free_sources(p->processes, p->nprocesses);
     free_sources(p->hosts, p->nhosts);
+    json_decref(p->devices);
     free(p->units);
     free(p->held);
     config_destroy(p->newest);
@@ -154,7 +155,7 @@ picture_processes(struct picture *p, char *const *paths, size_t n,
             continue;
         }
         next[i].since_ms = now_ms;
-        snprintf(next[i].error, sizeof next[i].error, "not asked yet");
+        snprintf(next[i].error, sizeof next[i].error, "not polled yet");
     }
     free_sources(p->processes, p->nprocesses);
     p->looked_ms = now_ms;

@@ -328,35 +328,35 @@ good
 made_up '.luns[0].lun_status.registration.state = "unregistered"'
 sed -i 's/^fence = drain/fence = pr/' "$TRY"
 finds "reservations that the target refuses" \
-    'vmstore: proxy: registration: fence = pr, and our key is not on'
+    'vmstore: No registration on vmstore: fence = pr'
 unmake
 made_up '.luns[0].lun_status.verdict = {state: "degraded", reason: "one"}'
-finds "a path that is missing" "vmstore: proxy: paths: one"
+finds "a path that is missing" "vmstore: Path fault on vmstore: one"
 unmake
 made_up '.luns[0].lun_status.id = "naa.6"'
 finds "a process that uses another LUN" 'vmstore: proxy uses naa.6'
 unmake
 made_up '.luns[0].lun_status.orphans = 2'
-finds "writes that were given up" 'vmstore: proxy: orphans: writes were given up'
+finds "writes that were given up" 'vmstore: Abandoned writes on vmstore'
 unmake
 made_up '.version = "0.0"'
 finds "a process of another version" 'proxy: runs version 0.0'
 unmake
 made_up '.configuration = {digest: "0123456789abcdef"}'
-finds "a process that began with another file" 'proxy: runs with an older '
+finds "a process that began with another file" 'proxy: .*started with an older '
 unmake
 made_up .
 kill -STOP "${LAB_PID[fake-proxy]}"
-finds "a process that hangs" 'proxy: no answer within 2 s'
+finds "a process that hangs" 'proxy: .*no answer within 2 s'
 kill -CONT "${LAB_PID[fake-proxy]}"
 unmake
 mkdir -p "$LAB_RUN/fake"
 sed -i "s,^rundir = .*,rundir = $LAB_RUN/fake," "$TRY"
-finds "no proxy" 'proxy: it does not run'
+finds "no proxy" 'proxy: not running'
 wants=$ROOT/etc/systemd/system/multi-user.target.wants
 mkdir -p "$wants" && touch "$wants/detour-plugin@vmstore.service"
 finds "a plugin that systemd should run" \
-    'vmstore: detour-plugin@vmstore: process: it is enabled, and does not run'
+    'detour-plugin@vmstore: enabled but not running'
 
 # peer_has WORD - a plugin beside the proxy, and what it knows of b's LUN
 peer_has() {
@@ -372,7 +372,7 @@ peer_has() {
 }
 peer_has another
 finds "a peer whose keys are not on our LUN" \
-    'vmstore: plugin-vmstore-vm: peers: b has another LUN'
+    'vmstore: Peer fault on vmstore: b has another LUN'
 lab_kill fake-plugin TERM
 unmake
 good

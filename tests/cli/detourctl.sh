@@ -138,7 +138,7 @@ mkdir -p "$dir/empty"
 "$ctl" --config "$dir/typo.conf" status dsik >"$dir/out" 2>"$dir/err"
 status=$?
 ok "a LUN that is mistyped" exits 1
-ok "is told" complains 'no lun dsik there'
+ok "is told" complains 'has no LUN dsik'
 ask dance
 ok "an unknown command is misuse" exits 2
 ask redirect
@@ -198,7 +198,7 @@ ok "and the map they are of" \
 ok "peers are shown" says 'peer h2 +ready, load 0$'
 ok "their links are shown" says 'link 10.0.0.2 +parked, round trip 250 us$'
 ok "suspects are shown" says 'suspects +h3$'
-ok "what is missing is a dash" says 'held 0 \(oldest - ms\)'
+ok "what is missing is a dash" says 'queued 0 \(oldest - ms\)'
 ok "what is unknown is passed over" silent_on 'surprise'
 
 plugin vm1 a redirected good
@@ -229,7 +229,7 @@ ok "plugin and proxy are as wanted" exits 0
 ok "sessions are shown" says \
     'session h2 +client a, generation 4, for 1m00s, unfinished writes 0$'
 ok "their connections are shown" says \
-    'from 10.0.0.2 +77 requests, under way 2, for 59s$'
+    'from 10.0.0.2 +77 requests, in flight 2, for 59s$'
 ask status vm2
 ok "one LUN: others are left out" silent_on 'vm1'
 ok "one LUN: it is shown" says '^proxy lun vm2: serving$'
@@ -278,7 +278,7 @@ ok "return with a client" logged plugin-vm1-b-c '/return -'
 ok "reaches no other client's" logged plugin-vm1-a ''
 ask return vm9
 ok "return of a LUN that nobody has" exits 1
-ok "says so" complains 'no plugin of lun vm9 is running'
+ok "says so" complains 'no plugin for LUN vm9 is running'
 printf 'h2 refuses\033' >"$dir/plugin-vm1-a/refuse"
 ask redirect vm1 h2
 ok "a refusal is not as wanted" exits 1
@@ -320,7 +320,7 @@ ok "a plugin that does not tell is not settled" exits 1
 ok "which is told" says '^plugin-vm1-a.sock: not settled: it does not tell'
 ask --client b settled vm1 --wait 1s
 ok "nor is one that is not there" exits 1
-ok "which is told as well" complains 'no plugin of lun vm1 for client b is running'
+ok "which is told as well" complains 'no plugin for LUN vm1 with client b is running'
 jq '.route.suspects = [] | .queue += {given_up: false, orphans: 0,
     oldest_inflight_ms: 900}' "$dir/plugin-vm1-a/status.json" >"$dir/new"
 mv "$dir/new" "$dir/plugin-vm1-a/status.json"
@@ -412,12 +412,14 @@ sys.exit(os.waitstatus_to_exitcode(status))' \
         "$ctl" --rundir "$run" "$@" >"$dir/out" 2>"$dir/err" </dev/null
     status=$?
 }
-TERM=xterm on_terminal status vm1
+TERM=xterm on_terminal --long status vm1
 ok "a terminal gets colour" says "path sdc +$escape\[31mfailed$escape\[0m for"
 ok "and green for what is good" says "a: $escape\[32mlocal$escape\[0m, for"
-TERM=xterm NO_COLOR=1 on_terminal status vm1
+TERM=xterm on_terminal status vm1
+ok "a terminal gets the table" says "^vm1 +$escape\[32mlocal"
+TERM=xterm NO_COLOR=1 on_terminal --long status vm1
 ok "NO_COLOR is heeded" silent_on "$escape\[3"
-TERM=dumb on_terminal status vm1
+TERM=dumb on_terminal --long status vm1
 ok "so is a terminal without colour" silent_on "$escape\[3"
 TERM=xterm ask status vm1
 ok "a file gets none" silent_on "$escape"
@@ -507,7 +509,7 @@ kill -KILL "$plugin_pid"
 wait "$plugin_pid" 2>/dev/null
 ask status
 ok "a dead process is not as wanted" exits 1
-ok "and is told" says '^plugin-vm1-a.sock: nobody listens: the process has ended$'
+ok "and is told" says '^plugin-vm1-a.sock: connection refused: the process has exited$'
 ask return vm1
 ok "nor can it be commanded" exits 1
 ok "a dead process' place is taken" start plugin-vm1-a

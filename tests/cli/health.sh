@@ -213,7 +213,7 @@ in_time "all is well again" 2000 h1 /health '.status == "pass"'
 kill_it h1 plugin-vm1-a
 in_time "a process that was killed is told" 3000 h1 /health '.status == "fail"'
 check "as that" holds '.checks["vm1:process"][0].output |
-    test("last answer [0-9.]+ s ago: nobody listens: the process has ended")'
+    test("last response [0-9.]+ s ago: connection refused: the process has exited")'
 check "nothing it said before is" holds '.checks | has("vm1:route") | not'
 get h1 /status
 check "its LUN is unknown" holds '.luns[0].state == "unknown" and

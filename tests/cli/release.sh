@@ -45,7 +45,7 @@ check "while another one does" release 1 "^b: proxy runs there: end it" disk
 lab_start holder b flock --no-fork "$LAB_RUN/b/disk.lock" sleep 1000
 stop_proxy b
 check "while one's kernel holds writes of an ended process" \
-    release 1 "^b: a process has ended, and not what it had sent" disk
+    release 1 "^b: a process has exited, and its writes" disk
 lab_kill holder KILL
 stop health-c
 check "while one is silent" release 1 "^c: its detour-health does not answer" disk

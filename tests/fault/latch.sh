@@ -47,7 +47,7 @@ heal_paths a
 check "its own paths are good for longer than the hold-down" \
     within 20000 has_been_good
 check "it stays" route_is a "redirected *"
-check "people are told" grep -q 'stays until return (3 switches' \
+check "people are told" grep -q 'flap damping (3 route changes' \
     <(ctl a status "$LAB_LUN")
 expect_io a 2000
 

@@ -25,7 +25,7 @@ check "an order for 3 s" ctl a --for 3s redirect "$LAB_LUN" b
 expect_route a "redirected b" 1000
 check "the time left is told" \
     jq -en "$(left_s) > 0 and $(left_s) <= 3"
-check "to people, too" grep -Eq 'by hand for another [0-2]\.[0-9]s' \
+check "to people, too" grep -Eq 'manual for another [0-2]\.[0-9]s' \
     <(ctl a status "$LAB_LUN")
 expect_route a local 5000
 check "it was not ended too early" test $(($(now_ms) - begin)) -ge 3000

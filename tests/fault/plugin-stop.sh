@@ -54,7 +54,7 @@ check "a VM writes" within 5000 grep -q "one ok" "$LAB_DIR/vm"
 stops "under a VM that asks nothing"
 check "its connection ends" within 2000 grep -q lost "$LAB_DIR/vm"
 vm_over
-check_fails "its VM has no disk now, and that is told" "the process has ended" \
+check_fails "its VM has no disk now, and that is told" "the process has exited" \
     ctl a status
 start_plugin a
 check "until there is a successor" within 5000 ctl a status

@@ -99,5 +99,5 @@ release old
 
 kill_plugin a
 check "a plugin that was killed is no yes" settled 1 \
-    'not settled: nobody listens' --wait 1s
+    'not settled: connection refused' --wait 1s
 lab_end

@@ -20,8 +20,12 @@ static const struct config_host hosts[] = {
 static const struct config_host *const members[] = {&hosts[0], &hosts[1]};
 static const struct config_lun lun = {
     .name = "disk", .hosts = (const struct config_host **)members, .nhosts = 2};
-static const struct config config = {
-    .hosts = (struct config_host *)hosts, .nhosts = 3, .self = &hosts[0]};
+static struct config_lun luns[] = {{.name = "disk"}, {.name = "disk-2"}};
+static const struct config config = {.hosts = (struct config_host *)hosts,
+                                     .nhosts = 3,
+                                     .self = &hosts[0],
+                                     .luns = luns,
+                                     .nluns = 2};
 
 /* What is said of the only user, or that there is none (NULL). */
 static void
@@ -101,6 +105,14 @@ test_release_processes(void **state)
            "proxy runs there, or was killed");
     expect(B_HAS("{\"name\": \"plugin-disk-vm\", \"answers\": false}"), false,
            "plugin-disk-vm runs there, or was killed");
+    expect(B_HAS("{\"name\": \"plugin-disk2-vm\", \"answers\": false}"), false,
+           NULL);
+    expect(B_HAS("{\"name\": \"plugin-disk-2-vm\", \"answers\": false}"), false,
+           NULL);
+    /* its last answer outweighs its name */
+    expect(B_HAS("{\"name\": \"plugin-disk-2-vm\", \"answers\": false, "
+                 "\"answer\": {\"process\": \"plugin\", \"lun\": \"disk\"}}"),
+           false, "plugin-disk-2-vm runs there, or was killed");
     expect(B_HAS("{\"name\": \"proxy\", \"answers\": true, \"answer\": "
                  "{\"process\": \"proxy\", \"luns\": [{\"lun\": \"x\"}]}}"),
            false, NULL);

@@ -122,7 +122,7 @@ test_documents_health_tells_the_worst_first(void **state)
     picture_heard(picture_find(&picture, "proxy"), NULL, "dead", NOW_MS);
     h = health_now();
     assert_true(
-        field_is(h, "output", "proxy:process: last answer 0.5 s ago: dead"));
+        field_is(h, "output", "proxy:process: last response 0.5 s ago: dead"));
     assert_int_equal(documents_http_status(h), 503);
     json_decref(h);
 }
@@ -179,7 +179,7 @@ static void
 test_documents_cluster_of_stale_words_is_unknown(void **state)
 {
     (void)state;
-    expect_h2("unknown", "not asked yet", "unknown");
+    expect_h2("unknown", "not polled yet", "unknown");
     h2_says(H2, PICTURE_HOST_SILENT_MS + 1);
     expect_h2("unknown", "its word is old", "unknown");
     h2_says(H2, 0);

@@ -81,11 +81,11 @@ test_judge_route(void **state)
          "warn", "through h2: cut"},
         {"{'phase': 'redirected', 'peer': 'h2', 'reason': 'asked',"
          " 'since_s': 1, 'manual': true}",
-         "warn", "through h2, by hand: asked"},
+         "warn", "through h2, manually: asked"},
         {"{'phase': 'redirected', 'peer': 'h2', 'reason': 'cut',"
          " 'since_s': 1, 'latched': true, 'hour_switches': 11}",
          "warn",
-         "through h2, stays until return after 11 switches in an hour: cut"},
+         "through h2, flap damping after 11 route changes in an hour: cut"},
         {"{'phase': 'redirected', 'peer': 'h2', 'reason': 'cut',"
          " 'since_s': 60.1}",
          "fail", "through h2: cut"},
@@ -94,8 +94,8 @@ test_judge_route(void **state)
         {"{'phase': 'queueing', 'reason': 'none', 'since_s': 0}", "fail",
          "none"},
         {"{'phase': 'flying', 'reason': 'new'}", "fail", "new"},
-        {"{}", "fail", "does not tell its route"},
-        {"'text'", "fail", "does not tell its route"},
+        {"{}", "fail", "reports no route"},
+        {"'text'", "fail", "reports no route"},
     };
 
     (void)state;
@@ -160,9 +160,9 @@ test_judge_lun_status(void **state)
                     " 'probe': {'age_s': 5.1, 'stuck': 2},"
                     " 'registration': {'state': 'fenced'}, 'orphans': 1}"));
     expect("plugin-vm1-a", "paths", "warn", "all cut");
-    expect("plugin-vm1-a", "probe", "warn", "no probe was answered");
+    expect("plugin-vm1-a", "probe", "warn", "no probe has completed");
     expect("plugin-vm1-a", "registration", "warn", "was fenced");
-    expect("plugin-vm1-a", "orphans", "warn", "given up");
+    expect("plugin-vm1-a", "orphans", "warn", "timed-out writes");
 }
 
 static void
@@ -177,7 +177,7 @@ test_judge_writes_of_a_process_that_has_ended(void **state)
     assert_int_equal(judge_worst(checks, "vm1"), LEVEL_PASS);
     assert_int_equal(judge_worst(checks, "vm1-a"), LEVEL_WARN);
     json_decref(checks);
-    expect("detour-health", "orphans", "warn", "a process has ended");
+    expect("detour-health", "orphans", "warn", "a process has exited");
 }
 
 static void
@@ -188,7 +188,7 @@ test_judge_map_that_queues_is_a_warning(void **state)
     (void)state;
     heard("plugin-vm1-a", 100,
           PLUGIN_OF(LOCAL, QUIET, "{'map': {'queueing': true}}"));
-    expect("plugin-vm1-a", "queueing", "warn", "no_path_retry fail");
+    expect("plugin-vm1-a", "queueing", "warn", "queues I/O");
     heard("plugin-vm1-a", 100,
           PLUGIN_OF(LOCAL, QUIET, "{'map': {'queueing': false}}"));
     expect("plugin-vm1-a", "queueing", "pass", "");
@@ -241,7 +241,7 @@ test_judge_no_peer_is_a_warning_unless_there_is_no_other_host(void **state)
     heard("plugin-vm1-a", 100,
           "{'process': 'plugin', 'lun': 'vm1',"
           " 'peers': [{'host': 'h2', 'state': 'not ready'}]}");
-    expect("plugin-vm1-a", "peers", "warn", "no other host");
+    expect("plugin-vm1-a", "peers", "warn", "no peer is ready");
     picture_teardown(NULL);
     picture_setup(NULL);
     heard("plugin-vm1-a", 100,
@@ -263,7 +263,7 @@ test_judge_silent_process_has_one_check_and_it_fails(void **state)
     s = heard("plugin-vm1-a", 100, PLUGIN);
     picture_heard(s, NULL, "nobody listens", NOW_MS);
     expect("plugin-vm1-a", "process", "fail",
-           "last answer 0.1 s ago: nobody listens");
+           "last response 0.1 s ago: nobody listens");
     checks = judge(&picture, &now);
     assert_null(find(checks, "plugin-vm1-a", "route"));
     json_decref(checks);
@@ -278,7 +278,7 @@ test_judge_old_answer_is_silence(void **state)
     picture_teardown(NULL);
     picture_setup(NULL);
     heard("plugin-vm1-a", PICTURE_SILENT_MS + 1, PLUGIN);
-    expect("plugin-vm1-a", "process", "fail", "was not asked");
+    expect("plugin-vm1-a", "process", "fail", "not polled");
 }
 
 static void
@@ -288,7 +288,7 @@ test_judge_never_answered_fails(void **state)
 
     (void)state;
     picture_processes(&picture, &path, 1, NOW_MS);
-    expect("plugin-vm1-a", "process", "fail", "not asked yet");
+    expect("plugin-vm1-a", "process", "fail", "not polled yet");
 }
 
 static void
@@ -300,7 +300,7 @@ test_judge_without_a_look_at_the_sockets_fails(void **state)
     picture.error[0] = '\0';
     expect("detour-health", "sockets", "pass", "");
     picture.looked_ms = NOW_MS - PICTURE_SILENT_MS - 1;
-    expect("detour-health", "sockets", "fail", "not looked at lately");
+    expect("detour-health", "sockets", "fail", "not listed recently");
 }
 
 static void
@@ -324,7 +324,7 @@ static void
 test_judge_proxy(void **state)
 {
     (void)state;
-    expect("proxy", "process", "warn", "no peer can take");
+    expect("proxy", "process", "warn", "no peer can fail over");
     heard("proxy", 100, PROXY_OF("drained"));
     expect("proxy", "process", "pass", "");
     expect("proxy", "proxy", "warn", "so");
@@ -340,7 +340,7 @@ test_judge_plugin_that_should_run(void **state)
     heard("plugin-vm1-a", 100, "{'process': 'plugin', 'lun': 'vm1'}");
     picture_units(&picture, names, 2, NOW_MS - JUDGE_UNIT_MISSING_MS);
     picture_units(&picture, names, 2, NOW_MS - 1);
-    expect("detour-plugin@vm7", "process", "fail", "does not run");
+    expect("detour-plugin@vm7", "process", "fail", "not running");
     picture_units(&picture, names, 1, NOW_MS);
     expect("detour-plugin@vm7", "process", NULL, NULL);
     expect("detour-plugin@vm1", "process", NULL, NULL);

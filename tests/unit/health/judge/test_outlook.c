@@ -41,23 +41,25 @@ test_outlook_of_vms_that_wait(void **state)
     (void)state;
     expect("'route': {'phase': 'opening'}, 'queue': {'oldest_held_ms': 19600}, "
            "'peers': [" BLIND "], " LOST,
-           "No host reaches vmstore: VMs have waited for 20 s. Look at the "
-           "array or the SAN's switches.");
+           "All paths down for vmstore on every host. I/O is stalled (20 s). "
+           "Check the array and the SAN switches.");
     expect("'route': {'phase': 'queueing'}, 'queue': {'oldest_held_ms': 1500}, "
            "'peers': [" BLIND ", " GONE "], " LOST,
-           "This host has no path to vmstore, and c cannot serve it: not "
-           "connected: VMs have waited for 1.5 s. Repair the paths (detourctl "
-           "paths) or that host.");
+           "All paths down for vmstore, and no peer has taken over (c: not "
+           "connected). I/O is stalled (1.5 s). Restore this host's paths "
+           "(detourctl paths) or a peer (detourctl peers).");
     expect("'route': {'phase': 'queueing'}, 'peers': [" GONE "], 'lun_status': "
            "{'id': null, 'paths': [{'name': '/dev/x', 'error': 'No such "
            "file'}]}",
-           "vmstore: VMs wait as soon as they use it: /dev/x: No such file. "
-           "Correct its device, or bring it up.");
+           "Cannot open vmstore (/dev/x: No such file). I/O is stalled. "
+           "Correct device in detour.conf, or bring the device online.");
     expect("'route': {'phase': 'queueing', 'reason': 'starting'}, " GOOD,
-           "vmstore: VMs wait as soon as they use it: starting.");
+           "I/O to vmstore is stalled although local paths work: starting. "
+           "Look for hosts that must be fenced first: detourctl status --long");
     expect("'route': {'phase': 'local'}, 'queue': {'oldest_inflight_ms': "
            "35000}, " READY ", " GOOD,
-           "vmstore has not answered a VM for 35 s: look at the array.");
+           "I/O to vmstore does not complete (35 s). Check the array and the "
+           "SAN switches.");
 }
 
 static void
@@ -67,17 +69,22 @@ test_outlook_of_vms_that_run(void **state)
     expect("'route': {'phase': 'local'}, " READY ", " GOOD, "");
     expect("'route': {'phase': 'local'}, 'peers': [], " GOOD, "");
     expect("'route': {'phase': 'local'}, 'peers': [" GONE "], " GOOD,
-           "VMs use vmstore on this host's own paths, and c cannot serve it: "
-           "not connected: if these fail, VMs wait.");
+           "No failover for vmstore: no peer is ready (c: not connected). I/O "
+           "stalls if the local paths fail. Check the peers' proxies and the "
+           "network: detourctl peers");
     expect(
         "'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 190}, " READY
         ", " LOST,
-        "VMs reach vmstore through b, for 3 min, since this host has no path "
-        "to it: repair the paths (detourctl paths).");
+        "All paths down for vmstore (3 min). I/O is redirected through b. "
+        "Check this host's HBAs, cables and zoning: detourctl paths");
     expect("'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5, "
            "'manual': true}, " READY ", " GOOD,
-           "VMs reach vmstore through b, by hand, for 5.0 s: detourctl return "
-           "vmstore ends it.");
+           "I/O to vmstore is redirected manually through b (5.0 s). To fail "
+           "back: detourctl return vmstore");
+    expect("'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5}, " READY
+           ", 'lun_status': {'verdict': {'state': 'slow'}}",
+           "Slow paths to vmstore. I/O is redirected through b (5.0 s). Check "
+           "this host's HBAs, cables and zoning: detourctl paths");
 }
 
 static void

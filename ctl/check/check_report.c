@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The findings as text: one entry for each cause, with all that it affects. */
+#include <errno.h>
+
+#include "ctl/check/check.h"
+#include "ctl/ctl_colour.h"
+#include "health/judge/fields.h"
+#include "health/judge/names.h"
+
+#define KEY_MAX 2400
+
+static void
+whole_text(const json_t *finding, char *text)
+{
+    field_print(text, KEY_MAX, "%s\n%s\n%s", field_text(finding, "level"),
+                field_text(finding, "text"), field_text(finding, "advice"));
+}
+
+/* Whole text: true if several findings have it. */
+static json_t *
+find_repeats(const json_t *findings)
+{
+    json_t *seen = json_object(), *finding;
+    char text[KEY_MAX];
+    size_t i;
+
+    json_array_foreach(findings, i, finding) {
+        whole_text(finding, text);
+        json_object_set_new(seen, text,
+                            json_boolean(json_object_get(seen, text)));
+    }
+    return seen;
+}
+
+/* groups: key: {"finding": the first, "name", "about": names}, in order of
+ * arrival.  A text that is repeated word for word has no name to mask. */
+static int
+add_to_group(json_t *groups, const json_t *repeats, json_t *finding)
+{
+    const char *about = field_text(finding, "about"), *name = about;
+    char text[KEY_MAX], key[KEY_MAX];
+
+    whole_text(finding, text);
+    if (json_is_true(json_object_get(repeats, text)))
+        name = "";
+    names_key(text, name, key, sizeof key);
+    if (!json_object_get(groups, key) &&
+        json_object_set_new(groups, key,
+                            json_pack("{s:O, s:s, s:[]}", "finding", finding,
+                                      "name", name, "about")) < 0)
+        return -1;
+    return names_add(json_object_get(json_object_get(groups, key), "about"),
+                     about);
+}
+
+static void
+print_group(const struct check *k, FILE *f, const json_t *group)
+{
+    const json_t *finding = json_object_get(group, "finding");
+    const json_t *about = json_object_get(group, "about");
+    const char *name =
+        json_array_size(about) > 1 ? field_text(group, "name") : "";
+    const char *mask =
+        k->config && config_lun(k->config, name) ? "LUN" : "NAME";
+    char coloured[64], names[NAMES_TEXT_MAX], text[KEY_MAX];
+    size_t len = strlen(names_print(about, names));
+
+    names_mask(field_text(finding, "text"), name, mask, text, sizeof text);
+    fprintf(
+        f, "%s: ",
+        ctl_colour(field_text(finding, "level"), coloured, sizeof coloured));
+    if (strncmp(text, names, len) != 0 || text[len] != ':')
+        fprintf(f, "%s: ", names);
+    fprintf(f, "%s\n", text);
+    names_mask(field_text(finding, "advice"), name, mask, text, sizeof text);
+    if (*text)
+        fprintf(f, "    %s\n", text);
+}
+
+int
+check_report(const struct check *k, FILE *f)
+{
+    json_t *groups = json_object(), *repeats = find_repeats(k->findings), *one;
+    int err = 0;
+    unsigned problems = 0, warnings = 0;
+    const char *key;
+    size_t i;
+
+    json_array_foreach(k->findings, i, one)
+        err |= add_to_group(groups, repeats, one);
+    json_decref(repeats);
+    if (err) {
+        json_decref(groups);
+        return -ENOMEM;
+    }
+    json_object_foreach(groups, key, one) {
+        const json_t *finding = json_object_get(one, "finding");
+
+        print_group(k, f, one);
+        problems += field_is(finding, "level", "problem");
+        warnings += field_is(finding, "level", "warning");
+    }
+    fprintf(f, "check: %u problems, %u warnings\n", problems, warnings);
+    json_decref(groups);
+    return 0;
+}

@@ -1,0 +1,348 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* detourctl status --brief: a summary line, the causes, and a row per LUN. */
+#include "ctl/ctl_brief.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "ctl/ctl_colour.h"
+#include "ctl/ctl_print.h"
+#include "health/judge/fields.h"
+#include "health/judge/names.h"
+
+enum column {
+    LUN,
+    ROUTE,
+    PATHS,
+    PEERS,
+    PROTECTION,
+    LATENCY,
+    IOPS,
+    COLUMNS
+};
+
+#define CELL_MAX 160
+
+/* All processes of one LUN. */
+struct row {
+    const char *lun;
+    const json_t *worst; /* the plugin with the worst route, or NULL */
+    const json_t *share; /* the proxy's part, or NULL */
+    size_t plugins, as_bad, silent;
+    double ready, peers; /* of the plugin with the fewest ready peers */
+    bool measured;
+    double requests, sum_us, iops;
+    char cells[COLUMNS][CELL_MAX];
+};
+
+json_t *
+ctl_brief_sample(const struct ctl *c)
+{
+    json_t *sample = json_object();
+
+    for (size_t i = 0; i < c->n; i++)
+        if (c->calls[i].status == 200)
+            json_object_set(sample, ctl_base_name(c->calls[i].socket_path),
+                            c->calls[i].reply);
+    return sample;
+}
+
+/* ---- rows ---------------------------------------------------------------- */
+
+static const char *
+phase_of(const json_t *plugin)
+{
+    const char *phase = field_text(json_object_get(plugin, "route"), "phase");
+
+    return *phase ? phase : "unknown";
+}
+
+/* The worst last. */
+static const char *const phases[] = {"local",   "returning", "redirected",
+                                     "opening", "queueing",  "unknown"};
+#define PHASES (sizeof phases / sizeof phases[0])
+
+static size_t
+rank(const json_t *plugin)
+{
+    size_t i = 0;
+
+    while (i < PHASES - 1 && strcmp(phases[i], phase_of(plugin)) != 0)
+        i++;
+    return i;
+}
+
+static double
+count(const json_t *list, const char *state)
+{
+    const json_t *one;
+    double n = 0;
+    size_t i;
+
+    json_array_foreach(list, i, one)
+        n += field_is(one, "state", state);
+    return n;
+}
+
+static double
+total(const json_t *plugin, const char *key)
+{
+    const json_t *histogram;
+    double sum = 0;
+    size_t i;
+
+    json_array_foreach(json_object_get(plugin, "latency"), i, histogram)
+        sum += field_number(histogram, key, 0);
+    return sum;
+}
+
+static void
+add_rates(struct row *r, const json_t *now, const json_t *before)
+{
+    double s =
+        field_number(now, "uptime_s", 0) - field_number(before, "uptime_s", 0);
+    double requests = total(now, "count") - total(before, "count");
+
+    if (!before || s <= 0 || requests < 0)
+        return;
+    r->measured = true;
+    r->requests += requests;
+    r->sum_us += total(now, "sum_us") - total(before, "sum_us");
+    r->iops += requests / s;
+}
+
+static void
+add_plugin(struct row *r, const json_t *plugin, const json_t *before)
+{
+    const json_t *peers = json_object_get(plugin, "peers");
+
+    if (!r->worst || count(peers, "ready") < r->ready) {
+        r->ready = count(peers, "ready");
+        r->peers = (double)json_array_size(peers);
+    }
+    if (!r->worst || rank(plugin) > rank(r->worst)) {
+        r->worst = plugin;
+        r->as_bad = 0;
+    }
+    r->as_bad += rank(plugin) == rank(r->worst);
+    r->plugins++;
+    add_rates(r, plugin, before);
+}
+
+static void
+collect(struct row *r, const struct ctl *c, const json_t *silent,
+        const json_t *before)
+{
+    for (size_t i = 0; i < c->n; i++) {
+        const json_t *a = c->calls[i].status == 200 ? c->calls[i].reply : NULL;
+
+        if (field_is(a, "process", "proxy"))
+            r->share = field_find(json_object_get(a, "luns"), "lun", r->lun);
+        else if (field_is(a, "lun", r->lun))
+            add_plugin(r, a,
+                       json_object_get(before,
+                                       ctl_base_name(c->calls[i].socket_path)));
+    }
+    r->silent = (size_t)field_number(silent, r->lun, 0);
+}
+
+/* ---- cells --------------------------------------------------------------- */
+
+static void
+fill_route(struct row *r)
+{
+    const char *peer = field_text(json_object_get(r->worst, "route"), "peer");
+    size_t all = r->plugins + r->silent;
+    size_t some = r->silent ? r->silent : r->as_bad;
+    char part[60] = "";
+
+    if (some < all)
+        snprintf(part, sizeof part, " (%zu of %zu)", some, all);
+    if (r->silent)
+        field_print(r->cells[ROUTE], CELL_MAX, "unknown%s", part);
+    else if (!r->worst)
+        field_print(r->cells[ROUTE], CELL_MAX, "no plugin");
+    else if (*peer && rank(r->worst) > 0)
+        field_print(r->cells[ROUTE], CELL_MAX, "%s via %s%s",
+                    phase_of(r->worst), peer, part);
+    else
+        field_print(r->cells[ROUTE], CELL_MAX, "%s%s", phase_of(r->worst),
+                    part);
+}
+
+/* What keeps stale writes off the LUN. */
+static const char *
+protection(const json_t *lun)
+{
+    const json_t *r = json_object_get(lun, "registration");
+    const json_t *reservation = json_object_get(lun, "reservation");
+
+    if (field_is(reservation, "state", "pending"))
+        return "pending";
+    if (field_is(reservation, "state", "disabled"))
+        return "none";
+    if (!field_is(r, "state", "registered"))
+        return field_text(r, "state");
+    return field_has(r, "key") ? "reserved" : "drain";
+}
+
+static void
+fill_cells(struct row *r)
+{
+    const json_t *lun =
+        json_object_get(r->worst ? r->worst : r->share, "lun_status");
+    const json_t *paths = json_object_get(lun, "paths");
+    const char *state = field_text(json_object_get(lun, "verdict"), "state");
+
+    field_print(r->cells[LUN], CELL_MAX, "%s", r->lun);
+    fill_route(r);
+    if (json_array_size(paths) > 0)
+        field_print(r->cells[PATHS], CELL_MAX, "%s %.0f/%zu", state,
+                    count(paths, "good"), json_array_size(paths));
+    else
+        field_print(r->cells[PATHS], CELL_MAX, "%s", state);
+    if (r->worst)
+        field_print(r->cells[PEERS], CELL_MAX, "%.0f/%.0f", r->ready, r->peers);
+    field_print(r->cells[PROTECTION], CELL_MAX, "%s", protection(lun));
+    if (r->requests > 0)
+        field_print(r->cells[LATENCY], CELL_MAX, "%.2f ms",
+                    r->sum_us / r->requests / 1000);
+    if (r->measured)
+        field_print(r->cells[IOPS], CELL_MAX, "%.0f", r->iops);
+}
+
+/* ---- printing ------------------------------------------------------------ */
+
+/* Numbers are aligned right; the first word of a state has its colour. */
+static void
+print_cell(FILE *f, enum column column, const char *cell, int width)
+{
+    const char *text = *cell ? cell : "-";
+    int len = (int)strcspn(text, " ");
+    char word[CELL_MAX], coloured[CELL_MAX + 16];
+
+    snprintf(word, sizeof word, "%.*s", len, text);
+    if (column == LUN)
+        fprintf(f, "%-*s", width, text);
+    else if (column >= LATENCY)
+        fprintf(f, "  %*s", width, text);
+    else
+        fprintf(f, "  %s%-*s", ctl_colour(word, coloured, sizeof coloured),
+                width - len, text + len);
+}
+
+static void
+print_table(FILE *f, const struct row *rows, size_t n)
+{
+    static const char *const heads[COLUMNS] = {
+        "LUN", "ROUTE", "PATHS", "PEERS", "PROTECTION", "LATENCY", "IOPS"};
+    int widths[COLUMNS];
+
+    for (enum column k = 0; k < COLUMNS; k++) {
+        widths[k] = (int)strlen(heads[k]);
+        for (size_t i = 0; i < n; i++)
+            if ((int)strlen(rows[i].cells[k]) > widths[k])
+                widths[k] = (int)strlen(rows[i].cells[k]);
+        print_cell(f, k, heads[k], widths[k]);
+    }
+    fputc('\n', f);
+    for (size_t i = 0; i < n; i++) {
+        for (enum column k = 0; k < COLUMNS; k++)
+            print_cell(f, k, rows[i].cells[k], widths[k]);
+        fputc('\n', f);
+    }
+}
+
+static const char *
+host_name(const struct ctl *c)
+{
+    for (size_t i = 0; i < c->n; i++)
+        if (*field_text(c->calls[i].reply, "host"))
+            return field_text(c->calls[i].reply, "host");
+    return c->config ? c->config->self->name : "this host";
+}
+
+static void
+print_summary(FILE *f, const struct ctl *c, const json_t *causes,
+              const struct row *rows, size_t n)
+{
+    const char *status = field_text(json_array_get(causes, 0), "status");
+    size_t routes[PHASES] = {0}, unused = 0, offered = 0;
+    char coloured[32];
+
+    for (size_t i = 0; i < n; i++) {
+        if (rows[i].silent || rows[i].worst)
+            routes[rank(rows[i].silent ? NULL : rows[i].worst)]++;
+        else
+            unused++;
+        offered += field_is(rows[i].share, "state", "serving");
+    }
+    fprintf(f, "%s: %s. %zu LUN%s", host_name(c),
+            ctl_colour(*status ? status : "pass", coloured, sizeof coloured), n,
+            n == 1 ? "" : "s");
+    for (size_t k = PHASES; k-- > 0;)
+        if (routes[k] > 0)
+            fprintf(f, ", %zu %s", routes[k], phases[k]);
+    if (unused > 0)
+        fprintf(f, ", %zu without a plugin", unused);
+    if (!c->client)
+        fprintf(f, "; %zu offered to peers", offered);
+    fputs(".\n", f);
+}
+
+static int
+add_name(json_t *names, const struct ctl *c, const char *lun)
+{
+    return *lun && (!c->lun || strcmp(lun, c->lun) == 0) ? names_add(names, lun)
+                                                         : 0;
+}
+
+/* Every LUN that a check is about; silent counts its unresponsive plugins. */
+static int
+list_luns(const struct ctl *c, const json_t *checks, json_t *names,
+          json_t *silent)
+{
+    const json_t *check;
+    int err = 0;
+    size_t i;
+
+    json_array_foreach(checks, i, check) {
+        const char *lun = field_text(check, "lun");
+
+        if (field_is(check, "aspect", "process") ||
+            field_is(check, "aspect", "proxy"))
+            err |= add_name(names, c, lun);
+        if (field_is(check, "value", "silent"))
+            err |= json_object_set_new(
+                silent, lun, json_real(field_number(silent, lun, 0) + 1));
+    }
+    return err;
+}
+
+int
+ctl_brief_print(FILE *f, const struct ctl *c, const json_t *diagnosis,
+                const json_t *before)
+{
+    const json_t *causes = json_object_get(diagnosis, "causes");
+    json_t *names = json_array(), *silent = json_object();
+    int err = list_luns(c, json_object_get(diagnosis, "checks"), names, silent);
+    size_t n = json_array_size(names);
+    struct row *rows = err == 0 ? calloc(n + 1, sizeof *rows) : NULL;
+
+    for (size_t i = 0; rows && i < n; i++) {
+        rows[i].lun = json_string_value(json_array_get(names, i));
+        collect(&rows[i], c, silent, before);
+        fill_cells(&rows[i]);
+    }
+    if (rows) {
+        print_summary(f, c, causes, rows, n);
+        ctl_print_causes(f, causes);
+        fputc('\n', f);
+        print_table(f, rows, n);
+    }
+    err = rows ? 0 : -ENOMEM;
+    free(rows);
+    json_decref(names);
+    json_decref(silent);
+    return err;
+}

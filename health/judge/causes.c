@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* What is wrong on this host, as one message for each cause. */
+#include "health/judge/causes.h"
+
+#include "health/judge/fields.h"
+#include "health/judge/judge.h"
+#include "health/judge/names.h"
+#include "health/judge/outlook.h"
+
+/* The plugins of one outlook_kind. */
+struct effect {
+    json_t *plugins, *luns;
+    enum level level;
+};
+
+struct grouping {
+    const char *only; /* a LUN, or NULL */
+    struct effect effects[OUTLOOK_FINE];
+    json_t *kinds;  /* process name: its outlook_kind, unless that is fine */
+    json_t *down;   /* LUN with all paths down: true if an effect reports it */
+    json_t *groups; /* key: {"check": the first, "about": names} */
+    bool failed;    /* out of memory */
+};
+
+static void
+note(struct grouping *g, int result)
+{
+    g->failed |= result < 0;
+}
+
+static bool
+is_selected(const struct grouping *g, const json_t *o)
+{
+    return !g->only || !field_has(o, "lun") || field_is(o, "lun", g->only);
+}
+
+/* ---- effects on VMs ------------------------------------------------------ */
+
+/* Of a plugin's answer, or of one LUN of the proxy's. */
+static bool
+is_down(const json_t *o)
+{
+    return field_is(
+        json_object_get(json_object_get(o, "lun_status"), "verdict"), "state",
+        "lost");
+}
+
+static void
+add_plugin(struct grouping *g, const struct picture_source *s)
+{
+    enum outlook_kind kind = outlook_kind(s->answer);
+    const char *lun = field_text(s->answer, "lun");
+
+    if (kind == OUTLOOK_FINE || !is_selected(g, s->answer))
+        return;
+    note(g, json_array_append(g->effects[kind].plugins, s->answer));
+    note(g, names_add(g->effects[kind].luns, lun));
+    note(g, json_object_set_new(g->kinds, s->name, json_integer(kind)));
+    if (is_down(s->answer))
+        note(g, json_object_set_new(g->down, lun, json_true()));
+}
+
+/* A failed HBA also affects the LUNs that no VM of this host uses. */
+static void
+add_proxy(struct grouping *g, const json_t *answer)
+{
+    struct effect *e = &g->effects[OUTLOOK_PATHS_DOWN];
+    bool join = json_array_size(e->plugins) > 0;
+    json_t *share;
+    size_t i;
+
+    json_array_foreach(json_object_get(answer, "luns"), i, share) {
+        const char *lun = field_text(share, "lun");
+
+        if (!is_down(share) || !is_selected(g, share) ||
+            json_object_get(g->down, lun))
+            continue;
+        note(g, json_object_set_new(g->down, lun, json_boolean(join)));
+        if (join)
+            note(g, names_add(e->luns, lun));
+    }
+}
+
+/* ---- other checks -------------------------------------------------------- */
+
+static bool
+follows_from_paths(const struct grouping *g, const json_t *check)
+{
+    const json_t *down = json_object_get(g->down, field_text(check, "lun"));
+
+    if (!down)
+        return false;
+    if (field_is(check, "aspect", "paths"))
+        return json_is_true(down);
+    if (field_is(check, "aspect", "proxy"))
+        return strncmp(field_text(check, "value"), "drain", 5) != 0;
+    return field_is(check, "aspect", "probe") ||
+           field_is(check, "aspect", "registration") ||
+           field_is(check, "aspect", "orphans");
+}
+
+/* Returns whether the check is reported by its plugin's effect. */
+static bool
+joins_effect(struct grouping *g, const json_t *check)
+{
+    const json_t *kind = json_object_get(g->kinds, field_text(check, "source"));
+    json_int_t k = json_integer_value(kind);
+
+    if (!kind || !judge_is_felt(check))
+        return false;
+    /* The messages about redirected I/O say nothing of the other peers. */
+    if (field_is(check, "aspect", "peers") && k >= OUTLOOK_PATHS_DOWN &&
+        k != OUTLOOK_NO_FAILOVER)
+        return false;
+    if (field_is(check, "status", "fail"))
+        g->effects[k].level = LEVEL_FAIL;
+    return true;
+}
+
+static bool
+is_about_lun(const json_t *check)
+{
+    return field_has(check, "lun") && !field_is(check, "aspect", "process") &&
+           !field_is(check, "aspect", "device");
+}
+
+static const char *
+subject(const json_t *check)
+{
+    return field_text(check, is_about_lun(check) ? "lun" : "source");
+}
+
+static void
+add_check(struct grouping *g, json_t *check)
+{
+    char reason[600], key[700];
+    json_t *group;
+
+    names_key(field_text(check, "reason"), subject(check), reason,
+              sizeof reason);
+    field_print(key, sizeof key, "%s %s %d %s", field_text(check, "status"),
+                field_text(check, "aspect"), is_about_lun(check), reason);
+    if (!json_object_get(g->groups, key))
+        note(g, json_object_set_new(
+                    g->groups, key,
+                    json_pack("{s:O, s:[]}", "check", check, "about")));
+    group = json_object_get(g->groups, key);
+    note(g, names_add(json_object_get(group, "about"), subject(check)));
+}
+
+/* ---- messages ------------------------------------------------------------ */
+
+static const char *
+title(const json_t *check)
+{
+    static const char *const titles[][2] = {
+        {"route", "Route change for "},
+        {"queue", "Slow I/O on "},
+        {"paths", "Path fault on "},
+        {"probe", "Slow probes on "},
+        {"queueing", "Multipath queueing on "},
+        {"registration", "No registration on "},
+        {"reservation", "No reservation on "},
+        {"orphans", "Abandoned writes on "},
+        {"peers", "Peer fault on "},
+        {"proxy", "The proxy does not serve "},
+        {"configuration", "Outdated configuration for "},
+        {"certificate", "TLS file "},
+    };
+
+    if (field_is(check, "value", "silent"))
+        return "No response from ";
+    for (size_t i = 0; i < sizeof titles / sizeof titles[0]; i++)
+        if (field_is(check, "aspect", titles[i][0]))
+            return titles[i][1];
+    return "";
+}
+
+static json_t *
+message(const char *status, const char *cause, json_t *about,
+        const struct outlook_words *w)
+{
+    return json_pack("{s:s, s:s, s:O, s:s, s:s}", "status", status, "cause",
+                     cause, "about", about, "text", w->text, "advice",
+                     w->advice);
+}
+
+static json_t *
+effect_message(enum outlook_kind kind, const struct effect *e)
+{
+    struct outlook_words w;
+
+    outlook_describe(kind, e->plugins, e->luns, &w);
+    return message(level_name(e->level), outlook_name(kind), e->luns, &w);
+}
+
+static json_t *
+group_message(const json_t *group)
+{
+    const json_t *check = json_object_get(group, "check");
+    json_t *about = json_object_get(group, "about");
+    const char *name = json_array_size(about) > 1 ? subject(check) : "";
+    const char *mask = is_about_lun(check) ? "LUN" : "NAME";
+    char what[NAMES_TEXT_MAX], reason[400];
+    struct outlook_words w;
+
+    if (field_is(check, "aspect", "certificate") ||
+        field_is(check, "aspect", "device"))
+        names_print(about, what);
+    else
+        names_count(about, is_about_lun(check) ? "LUNs" : "processes", what);
+    names_mask(field_text(check, "reason"), name, mask, reason, sizeof reason);
+    names_mask(field_text(check, "advice"), name, mask, w.advice,
+               sizeof w.advice);
+    field_print(w.text, sizeof w.text, "%s%s: %s%s", title(check), what, reason,
+                *reason && reason[strlen(reason) - 1] == '.' ? "" : ".");
+    return message(field_text(check, "status"), field_text(check, "aspect"),
+                   about, &w);
+}
+
+static void
+add_messages(struct grouping *g, enum level level, json_t *all)
+{
+    const char *key;
+    json_t *group;
+
+    for (enum outlook_kind k = 0; k < OUTLOOK_FINE; k++)
+        if (json_array_size(g->effects[k].plugins) > 0 &&
+            g->effects[k].level == level)
+            note(g,
+                 json_array_append_new(all, effect_message(k, &g->effects[k])));
+    json_object_foreach(g->groups, key, group)
+        if (field_is(json_object_get(group, "check"), "status",
+                     level_name(level)))
+            note(g, json_array_append_new(all, group_message(group)));
+}
+
+static void
+group_all(struct grouping *g, const struct picture *p, const json_t *checks,
+          const struct moment *now)
+{
+    const json_t *proxy = NULL;
+    json_t *check;
+    size_t i;
+
+    for (i = 0; i < p->nprocesses; i++) {
+        const struct picture_source *s = &p->processes[i];
+
+        if (picture_silent(s, PICTURE_SILENT_MS, now->ms))
+            continue;
+        if (field_is(s->answer, "process", "plugin"))
+            add_plugin(g, s);
+        else
+            proxy = s->answer;
+    }
+    add_proxy(g, proxy);
+    json_array_foreach(checks, i, check)
+        if (!field_is(check, "status", "pass") && is_selected(g, check) &&
+            !joins_effect(g, check) && !follows_from_paths(g, check))
+            add_check(g, check);
+}
+
+json_t *
+causes(const struct picture *p, const json_t *checks, const char *lun,
+       const struct moment *now)
+{
+    struct grouping g = {.only = lun,
+                         .kinds = json_object(),
+                         .down = json_object(),
+                         .groups = json_object()};
+    json_t *all = json_array();
+
+    for (size_t k = 0; k < OUTLOOK_FINE; k++)
+        g.effects[k] = (struct effect){json_array(), json_array(), LEVEL_WARN};
+    group_all(&g, p, checks, now);
+    add_messages(&g, LEVEL_FAIL, all);
+    add_messages(&g, LEVEL_WARN, all);
+    for (size_t k = 0; k < OUTLOOK_FINE; k++) {
+        json_decref(g.effects[k].plugins);
+        json_decref(g.effects[k].luns);
+    }
+    json_decref(g.kinds);
+    json_decref(g.down);
+    json_decref(g.groups);
+    if (!g.failed)
+        return all;
+    json_decref(all);
+    return NULL;
+}
