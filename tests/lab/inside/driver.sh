@@ -58,7 +58,7 @@ stop_device
 check "a removed device has no record" test ! -e "$RECORD"
 
 configured "driver = auto"
-check "driver = auto selects $best" within 20000 serves_by $best
+check "driver = auto selects $best" within 20000 serves_by "$best"
 stop_device
 [[ -e /dev/ublk-control ]] || { lab_end; exit; }
 
