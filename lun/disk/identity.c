@@ -104,7 +104,7 @@ rank(const uint8_t *d, size_t len)
     case TYPE_EUI64:
         return len == 16 ? 52 : len == 12 ? 51 : len == 8 ? 50 : 0;
     case TYPE_NAME:
-        return len >= 4 ? 40 : 0;
+        return len >= 4 && d[4] != '\0' ? 40 : 0;
     case TYPE_T10:
         return 30;
     default:
