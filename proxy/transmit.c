@@ -201,8 +201,8 @@ init(struct transmit *t, const struct transmit_options *opt)
     outbox_init(&t->outbox, opt->stream, transmit_job_gone, t);
     t->readable = true;
     if (opt->early_len > 0)
-        memcpy(t->in, opt->early, opt->early_len);
-    t->in_stop = opt->early_len;
+        memcpy(t->inbox.bytes, opt->early, opt->early_len);
+    t->inbox.stop = opt->early_len;
     t->jobs = calloc(opt->max_requests, sizeof *t->jobs);
     for (unsigned i = 0; t->jobs && i < opt->max_requests; i++) {
         t->jobs[i].next = t->free;

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/nbd/request.h"
+#include "common/nbd/inbox.h"
 #include "proxy/extents.h"
 #include "proxy/session.h"
 #include "proxy/stream.h"
@@ -36,7 +36,7 @@ struct transmit_options {
     void *opaque;
 };
 
-#define TRANSMIT_EARLY_MAX 32768
+#define TRANSMIT_EARLY_MAX INBOX_SIZE
 
 enum transmit_end {
     TRANSMIT_DISC,     /* the client took its leave; all is answered */

@@ -16,6 +16,7 @@
 #include <pthread.h>
 #include <sys/queue.h>
 
+#include "common/nbd/inbox.h"
 #include "lun/lun.h"
 #include "proxy/outbox.h"
 #include "proxy/transmit.h"
@@ -23,7 +24,7 @@
 #define TRANSMIT_REAP_AT_ONCE 64
 
 struct job {
-    struct request r;
+    struct nbd_request r;
     struct outbox_reply reply; /* in the outbox */
     struct lun_io *io;         /* ours unless running; or NULL */
     struct lun_io *doubted;    /* ours: its error is doubted, io reads the
@@ -57,17 +58,13 @@ struct transmit {
     bool quitting;        /* DISC came: answer what is left, then go */
     uint64_t drain_ms;    /* since when we drain; 0: we do not */
     uint64_t received_ms; /* last request */
-    struct job *writing;  /* takes its payload */
-    size_t writing_got;
-    struct job *skipping; /* will be answered with skip_error ... */
-    int skip_error;
-    uint64_t skip; /* ... after so many bytes of payload */
+    struct job *writing;  /* takes its payload, or discards it ... */
+    int refusal;          /* ... and is then answered with this; or 0 */
 
     pthread_mutex_t status_lock;
     struct job *answered; /* guarded by status_lock */
 
-    size_t in_start, in_stop;
-    uint8_t in[TRANSMIT_EARLY_MAX];
+    struct inbox inbox;
     struct outbox outbox;
 };
 
@@ -78,14 +75,14 @@ void transmit_stop(struct transmit *t, enum transmit_end how, const char *fmt,
 /* ---- transmit_job.c ---------------------------------------------------- */
 
 /* transmit_payload - how many bytes a request brings or asks for. */
-uint32_t transmit_payload(const struct request *r);
+uint32_t transmit_payload(const struct nbd_request *r);
 
 /* transmit_job_take - the job of a request.
  *
  * shapes:  t->free is not NULL
  * owns:    t; it is free again when its answer has gone to the stream
  */
-struct job *transmit_job_take(struct transmit *t, const struct request *r);
+struct job *transmit_job_take(struct transmit *t, const struct nbd_request *r);
 
 /* transmit_job_charge - j's payload counts as its host's from now on.
  *

@@ -6,13 +6,13 @@
 #include "proxy/transmit_impl.h"
 
 uint32_t
-transmit_payload(const struct request *r)
+transmit_payload(const struct nbd_request *r)
 {
     return r->type == NBD_CMD_READ || r->type == NBD_CMD_WRITE ? r->count : 0;
 }
 
 struct job *
-transmit_job_take(struct transmit *t, const struct request *r)
+transmit_job_take(struct transmit *t, const struct nbd_request *r)
 {
     struct job *j = t->free;
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* From the stream to jobs: requests and their payloads. */
 #include <errno.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "common/nbd/nbd.h"
@@ -23,17 +22,16 @@
 static void
 refuse(struct transmit *t, struct job *j, int error)
 {
-    t->skip = request_payload(&j->r);
-    if (t->skip == 0) {
+    if (request_payload(&j->r) == 0) {
         transmit_job_answer(t, j, error);
         return;
     }
-    t->skipping = j;
-    t->skip_error = error;
+    t->writing = j;
+    t->refusal = error;
 }
 
 static unsigned
-lun_flags(const struct request *r)
+lun_flags(const struct nbd_request *r)
 {
     unsigned flags = 0;
 
@@ -46,7 +44,7 @@ lun_flags(const struct request *r)
 
 /* false: nothing is left of it */
 static bool
-fit_trim(const struct transmit *t, struct request *r)
+fit_trim(const struct transmit *t, struct nbd_request *r)
 {
     uint64_t count = r->count;
 
@@ -87,7 +85,7 @@ begin_io(struct transmit *t, struct job *j)
     io->opaque = j;
     if (io->op == LUN_WRITE) {
         t->writing = j;
-        t->writing_got = 0;
+        t->refusal = 0;
     } else if (io->op == LUN_TRIM || io->op == LUN_ZERO) {
         transmit_lun_next_part(t, j);
     } else {
@@ -100,7 +98,7 @@ begin_io(struct transmit *t, struct job *j)
 /* In a drain nothing new is begun.  But who is to hear of a failed flush is
  * told now: he asks once more before he leaves. */
 static int
-refusal(const struct transmit *t, const struct request *r)
+refusal(const struct transmit *t, const struct nbd_request *r)
 {
     struct flushes *f = lun_flushes(t->opt->lun);
     int heard = 0;
@@ -114,7 +112,7 @@ refusal(const struct transmit *t, const struct request *r)
 }
 
 static void
-begin(struct transmit *t, const struct request *r)
+begin(struct transmit *t, const struct nbd_request *r)
 {
     struct job *j;
     int error;
@@ -123,10 +121,6 @@ begin(struct transmit *t, const struct request *r)
     t->received_ms = t->drain_ms ? clock_ms() : 0;
     if (r->type == NBD_CMD_DISC) {
         t->quitting = true;
-        return;
-    }
-    if (request_payload(r) > REQUEST_PAYLOAD_MAX) {
-        transmit_stop(t, TRANSMIT_BROKEN, "write of %u bytes", r->count);
         return;
     }
     j = transmit_job_take(t, r);
@@ -146,26 +140,17 @@ begin(struct transmit *t, const struct request *r)
 /* ---- the stream -------------------------------------------------------- */
 
 static void
-payload_came(struct transmit *t, size_t n)
+payload_came(struct transmit *t)
 {
     struct job *j = t->writing;
 
-    t->writing_got += n;
-    if (t->writing_got < j->r.count)
-        return;
     t->writing = NULL;
+    if (t->refusal) {
+        transmit_job_answer(t, j, t->refusal);
+        return;
+    }
     atomic_fetch_add(&t->opt->member->bytes_written, j->r.count);
     transmit_lun_run(t, j);
-}
-
-static void
-skip(struct transmit *t, size_t n)
-{
-    t->skip -= n;
-    if (t->skip > 0)
-        return;
-    transmit_job_answer(t, t->skipping, t->skip_error);
-    t->skipping = NULL;
 }
 
 /* May another request be taken on?  That its host holds much stops only who
@@ -180,8 +165,7 @@ has_room(const struct transmit *t)
 bool
 transmit_wants_more(const struct transmit *t)
 {
-    return !t->ended && !t->quitting &&
-           (t->writing || t->skipping || has_room(t));
+    return !t->ended && !t->quitting && (t->writing || has_room(t));
 }
 
 /* Use up what is in the buffer; stops where more is needed, or no more may
@@ -189,41 +173,33 @@ transmit_wants_more(const struct transmit *t)
 static void
 parse(struct transmit *t)
 {
-    while (transmit_wants_more(t) && t->in_start < t->in_stop) {
-        const uint8_t *p = t->in + t->in_start;
-        size_t n = t->in_stop - t->in_start, want;
-        struct request r;
+    while (transmit_can_parse(t)) {
+        struct nbd_request r;
 
-        if (t->skipping) {
-            want = t->skip < n ? (size_t)t->skip : n;
-            t->in_start += want;
-            skip(t, want);
-        } else if (t->writing) {
-            want = t->writing->r.count - t->writing_got;
-            want = want < n ? want : n;
-            memcpy(t->writing->io->data + t->writing_got, p, want);
-            t->in_start += want;
-            payload_came(t, want);
-        } else if (n < NBD_REQUEST_SIZE) {
-            break;
-        } else if (request_parse(p, &r) < 0) {
-            transmit_stop(t, TRANSMIT_BROKEN, "bad request magic");
-        } else {
-            t->in_start += NBD_REQUEST_SIZE;
+        switch (inbox_next(&t->inbox, &r)) {
+        case INBOX_MORE:
+            return;
+        case INBOX_REQUEST:
             begin(t, &r);
+            inbox_take(&t->inbox, &r,
+                       t->writing && !t->refusal ? t->writing->io->data : NULL);
+            break;
+        case INBOX_PAYLOAD:
+            payload_came(t);
+            break;
+        case INBOX_BROKEN:
+            transmit_stop(t, TRANSMIT_BROKEN,
+                          "bad request magic, or a write of more than %u MiB",
+                          REQUEST_PAYLOAD_MAX >> 20);
+            break;
         }
     }
-    if (t->in_start == t->in_stop)
-        t->in_start = t->in_stop = 0;
 }
 
 bool
 transmit_can_parse(const struct transmit *t)
 {
-    size_t n = t->in_stop - t->in_start;
-
-    return transmit_wants_more(t) && n > 0 &&
-           (t->skipping || t->writing || n >= NBD_REQUEST_SIZE);
+    return transmit_wants_more(t) && inbox_ready(&t->inbox);
 }
 
 static void
@@ -240,22 +216,10 @@ read_failed(struct transmit *t, ssize_t n)
 static void
 read_some(struct transmit *t)
 {
-    bool direct = t->writing && t->in_start == t->in_stop;
     uint8_t *to;
-    size_t room;
-    ssize_t n;
+    size_t room = inbox_room(&t->inbox, &to);
+    ssize_t n = stream_read(t->opt->stream, to, room);
 
-    if (direct) {
-        to = (uint8_t *)t->writing->io->data + t->writing_got;
-        room = t->writing->r.count - t->writing_got;
-    } else {
-        memmove(t->in, t->in + t->in_start, t->in_stop - t->in_start);
-        t->in_stop -= t->in_start;
-        t->in_start = 0;
-        to = t->in + t->in_stop;
-        room = sizeof t->in - t->in_stop;
-    }
-    n = stream_read(t->opt->stream, to, room);
     if (n <= 0) {
         read_failed(t, n);
         return;
@@ -263,10 +227,7 @@ read_some(struct transmit *t)
     /* A short read of an empty stream needs no second one to know. */
     if ((size_t)n < room && !stream_pending(t->opt->stream))
         t->readable = false;
-    if (direct)
-        payload_came(t, (size_t)n);
-    else
-        t->in_stop += (size_t)n;
+    inbox_filled(&t->inbox, (size_t)n);
 }
 
 void

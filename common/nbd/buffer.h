@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Bytes on their way out: a buffer that grows and remembers its failure. */
-#ifndef DETOUR_PROXY_BUFFER_H
-#define DETOUR_PROXY_BUFFER_H
+#ifndef DETOUR_COMMON_NBD_BUFFER_H
+#define DETOUR_COMMON_NBD_BUFFER_H
 
 #include <stdbool.h>
 #include <stddef.h>

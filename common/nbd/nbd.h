@@ -3,8 +3,8 @@
  *
  * source: NetworkBlockDevice/nbd, doc/proto.md
  */
-#ifndef DETOUR_PROXY_NBD_H
-#define DETOUR_PROXY_NBD_H
+#ifndef DETOUR_COMMON_NBD_NBD_H
+#define DETOUR_COMMON_NBD_NBD_H
 
 #include <endian.h>
 #include <stdint.h>
@@ -58,6 +58,7 @@
 #define NBD_FLAG_SEND_DF           (1u << 7)
 #define NBD_FLAG_CAN_MULTI_CONN    (1u << 8)
 #define NBD_FLAG_SEND_CACHE        (1u << 10)
+#define NBD_FLAG_SEND_FAST_ZERO    (1u << 11)
 
 #define NBD_REQUEST_MAGIC    0x25609513u
 #define NBD_SIMPLE_MAGIC     0x67446698u
@@ -73,10 +74,11 @@
 #define NBD_CMD_WRITE_ZEROES 6u
 #define NBD_CMD_BLOCK_STATUS 7u
 
-#define NBD_CMD_FLAG_FUA     (1u << 0)
-#define NBD_CMD_FLAG_NO_HOLE (1u << 1)
-#define NBD_CMD_FLAG_DF      (1u << 2)
-#define NBD_CMD_FLAG_REQ_ONE (1u << 3)
+#define NBD_CMD_FLAG_FUA       (1u << 0)
+#define NBD_CMD_FLAG_NO_HOLE   (1u << 1)
+#define NBD_CMD_FLAG_DF        (1u << 2)
+#define NBD_CMD_FLAG_REQ_ONE   (1u << 3)
+#define NBD_CMD_FLAG_FAST_ZERO (1u << 4)
 
 #define NBD_REPLY_FLAG_DONE         1u
 #define NBD_REPLY_TYPE_OFFSET_DATA  1u

@@ -200,6 +200,8 @@ secure_option(struct negotiate *n, const uint8_t *data, size_t len,
 {
     switch (n->option) {
     case NBD_OPT_STARTTLS:
+        if (n->local)
+            return refused(n, out, NBD_REP_ERR_POLICY, "TLS is not offered");
         return refused(n, out, NBD_REP_ERR_INVALID, "TLS is in use already");
     case NBD_OPT_ABORT:
         reply(n, out, NBD_REP_ACK, NULL, 0);
@@ -235,7 +237,7 @@ secure_option(struct negotiate *n, const uint8_t *data, size_t len,
 static bool
 too_many(struct negotiate *n, uint64_t now_ms)
 {
-    if (!n->tls)
+    if (!n->tls && !n->local)
         return ++n->options > NEGOTIATE_PLAIN_OPTIONS;
     if (now_ms - n->minute_ms >= 60000) {
         n->minute_ms = now_ms;
@@ -266,7 +268,7 @@ negotiate_step(struct negotiate *n, const uint8_t *in, size_t len, size_t *used,
     if (too_many(n, now_ms))
         return broken(n, "too many options");
     n->option = nbd_get32(in + 8);
-    if (!n->tls)
+    if (!n->tls && !n->local)
         return plain_option(n, option_len, out);
     return secure_option(n, in + NBD_OPTION_HEADER, option_len, out);
 }

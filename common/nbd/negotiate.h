@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* NBD option negotiation, both sides of STARTTLS, as a pure parser: bytes in,
  * events and reply bytes out.  Everything parsed here came from a peer. */
-#ifndef DETOUR_PROXY_NEGOTIATE_H
-#define DETOUR_PROXY_NEGOTIATE_H
+#ifndef DETOUR_COMMON_NBD_NEGOTIATE_H
+#define DETOUR_COMMON_NBD_NEGOTIATE_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -34,6 +34,7 @@ enum negotiate_event {
 };
 
 struct negotiate {
+    bool local;     /* set by the caller: a Unix socket, without TLS */
     bool tls;       /* inside TLS now */
     bool greeted;   /* the client's flags have been read */
     bool no_zeroes; /* the client does without padding */

@@ -9,7 +9,7 @@
 #define CONTEXT_ID 1u /* the one that negotiate.c gave out */
 
 int
-request_parse(const uint8_t *p, struct request *r)
+request_parse(const uint8_t *p, struct nbd_request *r)
 {
     if (nbd_get32(p) != NBD_REQUEST_MAGIC)
         return -EPROTO;
@@ -22,7 +22,8 @@ request_parse(const uint8_t *p, struct request *r)
 }
 
 static int
-check_range(const struct request *r, const struct request_export *x, int beyond)
+check_range(const struct nbd_request *r, const struct request_export *x,
+            int beyond)
 {
     bool fits = r->offset % x->block_size == 0 && r->count % x->block_size == 0;
 
@@ -34,7 +35,7 @@ check_range(const struct request *r, const struct request_export *x, int beyond)
 }
 
 static int
-check_change(const struct request *r, const struct request_export *x,
+check_change(const struct nbd_request *r, const struct request_export *x,
              unsigned flag, unsigned granted)
 {
     if (r->flags & ~flag)
@@ -47,7 +48,7 @@ check_change(const struct request *r, const struct request_export *x,
 }
 
 static int
-check_read(const struct request *r, const struct request_export *x)
+check_read(const struct nbd_request *r, const struct request_export *x)
 {
     unsigned flags = NBD_CMD_FLAG_FUA | (x->structured ? NBD_CMD_FLAG_DF : 0);
 
@@ -57,7 +58,7 @@ check_read(const struct request *r, const struct request_export *x)
 }
 
 int
-request_check(const struct request *r, const struct request_export *x)
+request_check(const struct nbd_request *r, const struct request_export *x)
 {
     const unsigned fua = NBD_CMD_FLAG_FUA;
 
@@ -74,6 +75,10 @@ request_check(const struct request *r, const struct request_export *x)
     case NBD_CMD_TRIM:
         return check_change(r, x, fua, NBD_FLAG_SEND_TRIM);
     case NBD_CMD_WRITE_ZEROES:
+        /* Nobody knows whether a LUN zeroes faster than it writes. */
+        if (r->flags & NBD_CMD_FLAG_FAST_ZERO &&
+            x->flags & NBD_FLAG_SEND_FAST_ZERO)
+            return -EOPNOTSUPP;
         return check_change(r, x, fua | NBD_CMD_FLAG_NO_HOLE,
                             NBD_FLAG_SEND_WRITE_ZEROES);
     case NBD_CMD_CACHE:
@@ -88,7 +93,7 @@ request_check(const struct request *r, const struct request_export *x)
 }
 
 uint32_t
-request_payload(const struct request *r)
+request_payload(const struct nbd_request *r)
 {
     return r->type == NBD_CMD_WRITE ? r->count : 0;
 }
@@ -126,7 +131,7 @@ error_number(int error)
 /* plugin/io/request.c doubts the same ones of its own paths: one that it doubts
  * and we never answer would go round for ever. */
 static uint8_t *
-chunk(const struct request *r, uint16_t type, size_t len, uint8_t *p)
+chunk(const struct nbd_request *r, uint16_t type, size_t len, uint8_t *p)
 {
     p = nbd_put32(p, NBD_STRUCTURED_MAGIC);
     p = nbd_put16(p, NBD_REPLY_FLAG_DONE);
@@ -136,7 +141,7 @@ chunk(const struct request *r, uint16_t type, size_t len, uint8_t *p)
 }
 
 size_t
-request_reply(const struct request *r, const struct request_export *x,
+request_reply(const struct nbd_request *r, const struct request_export *x,
               int error, uint8_t *out)
 {
     uint8_t *p = out;
@@ -159,7 +164,7 @@ request_reply(const struct request *r, const struct request_export *x,
 }
 
 size_t
-request_status(const struct request *r, const struct lun_extent *extents,
+request_status(const struct nbd_request *r, const struct lun_extent *extents,
                size_t n, uint8_t *out)
 {
     uint64_t left = r->count;

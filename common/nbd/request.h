@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* One NBD request and its reply on the wire: parsing, checking, encoding.
  * Pure functions; everything parsed here came from a peer. */
-#ifndef DETOUR_PROXY_REQUEST_H
-#define DETOUR_PROXY_REQUEST_H
+#ifndef DETOUR_COMMON_NBD_REQUEST_H
+#define DETOUR_COMMON_NBD_REQUEST_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@
 #define REQUEST_EXTENTS     512 /* in one answer to BLOCK_STATUS */
 #define REQUEST_STATUS_MAX  (24 + 8 * REQUEST_EXTENTS)
 
-struct request {
+struct nbd_request {
     uint16_t flags, type;
     uint64_t cookie, offset;
     uint32_t count;
@@ -34,17 +34,18 @@ struct request_export {
  *
  * errors:  -EPROTO bad magic: the stream is lost
  */
-int request_parse(const uint8_t *p, struct request *r);
+int request_parse(const uint8_t *p, struct nbd_request *r);
 
 /* request_check - may r be carried out?
  *
  * errors:  -EINVAL unknown, not granted, misaligned, out of range, too large
  *          -EPERM  a change of a read-only LUN; -ENOSPC a write past the end
+ *          -EOPNOTSUPP a zero that must be fast
  */
-int request_check(const struct request *r, const struct request_export *x);
+int request_check(const struct nbd_request *r, const struct request_export *x);
 
 /* request_payload - bytes that follow r on the wire. */
-uint32_t request_payload(const struct request *r);
+uint32_t request_payload(const struct nbd_request *r);
 
 /* request_reply - the reply to r when nothing but error is to be said, or
  * with error 0 for READ, the header that goes before the data.
@@ -52,15 +53,15 @@ uint32_t request_payload(const struct request *r);
  * shapes:  out holds REQUEST_REPLY_MAX bytes
  * returns: how many of them were used
  */
-size_t request_reply(const struct request *r, const struct request_export *x,
-                     int error, uint8_t *out);
+size_t request_reply(const struct nbd_request *r,
+                     const struct request_export *x, int error, uint8_t *out);
 
 /* request_status - the reply to BLOCK_STATUS, cut to the request's range.
  *
  * shapes:  n >= 1 extents from r->offset on; out holds REQUEST_STATUS_MAX
  * returns: how many bytes were used
  */
-size_t request_status(const struct request *r, const struct lun_extent *extents,
-                      size_t n, uint8_t *out);
+size_t request_status(const struct nbd_request *r,
+                      const struct lun_extent *extents, size_t n, uint8_t *out);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Fuzz entry for all that the proxy parses from peers: options before and
- * inside TLS, requests, export names and descriptions.
+/* Fuzz entry for all that the NBD servers parse: options before TLS, inside TLS
+ * and on the plugin's socket, requests, export names and descriptions.
  *
  * The first byte of an input chooses the parser.
  */
@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/link/export.h"
+#include "common/nbd/inbox.h"
 #include "common/nbd/nbd.h"
 #include "common/nbd/negotiate.h"
 #include "common/nbd/request.h"
@@ -33,7 +34,8 @@ answer(struct negotiate *n, enum negotiate_event event, struct buffer *out)
     static const struct negotiate_export export = {
         .size = 1 << 20, .block_min = 512, .name = "x", .description = "y"};
 
-    must(event < NEGOTIATE_LIST || n->tls);
+    must(event < NEGOTIATE_LIST || n->tls || n->local);
+    must(event != NEGOTIATE_STARTTLS || !n->local);
     switch (event) {
     case NEGOTIATE_LIST:
         negotiate_list(n, out, "x");
@@ -60,9 +62,9 @@ answer(struct negotiate *n, enum negotiate_event event, struct buffer *out)
 }
 
 static void
-options(const uint8_t *data, size_t len, bool tls)
+options(const uint8_t *data, size_t len, bool tls, bool local)
 {
-    struct negotiate n = {0};
+    struct negotiate n = {.local = local};
     struct buffer out = {0};
     enum negotiate_event event = NEGOTIATE_ANSWERED;
 
@@ -98,7 +100,7 @@ requests(const uint8_t *data, size_t len)
 
     for (; len >= NBD_REQUEST_SIZE; data += NBD_REQUEST_SIZE) {
         uint8_t head[REQUEST_REPLY_MAX];
-        struct request r;
+        struct nbd_request r;
         int error;
 
         len -= NBD_REQUEST_SIZE;
@@ -116,6 +118,45 @@ requests(const uint8_t *data, size_t len)
         must(r.offset < x.size && r.count <= x.size - r.offset);
         must(r.type > NBD_CMD_WRITE || r.count <= x.max_io);
     }
+}
+
+/* However the bytes arrive, each request and payload is what the stream holds
+ * at its place.  Each byte also says how many arrive with it. */
+static void
+stream(const uint8_t *data, size_t len)
+{
+    static struct inbox in;
+    size_t fed = 0, parsed = 0;
+    uint8_t *payload = NULL, *to;
+    struct nbd_request r = {0};
+    enum inbox_event event;
+
+    memset(&in, 0, offsetof(struct inbox, bytes));
+    while ((event = inbox_next(&in, &r)) != INBOX_BROKEN) {
+        if (event == INBOX_MORE) {
+            size_t n = inbox_room(&in, &to);
+
+            must(n > 0 && !inbox_ready(&in));
+            if (fed == len)
+                break;
+            n = n < len - fed ? n : len - fed;
+            n = n < data[fed] + 1u ? n : data[fed] + 1u;
+            memcpy(to, data + fed, n);
+            inbox_filled(&in, n);
+            fed += n;
+        } else if (event == INBOX_REQUEST) {
+            must(r.cookie == nbd_get64(data + parsed + 8));
+            parsed += NBD_REQUEST_SIZE;
+            free(payload);
+            payload = r.cookie % 2 && r.count <= len ? malloc(r.count) : NULL;
+            inbox_take(&in, &r, payload);
+        } else {
+            must(!payload || memcmp(payload, data + parsed, r.count) == 0);
+            parsed += r.count;
+        }
+        must(parsed <= fed);
+    }
+    free(payload);
 }
 
 /* What was parsed is written and parsed again as the same. */
@@ -157,10 +198,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
         return 0;
     switch (data[0]) {
     case '0':
-        options(data + 1, len - 1, false);
+        options(data + 1, len - 1, false, false);
         break;
     case '1':
-        options(data + 1, len - 1, true);
+        options(data + 1, len - 1, true, false);
         break;
     case '2':
         requests(data + 1, len - 1);
@@ -170,6 +211,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
         break;
     case '4':
         description(data + 1, len - 1);
+        break;
+    case '5':
+        options(data + 1, len - 1, false, true);
+        break;
+    case '6':
+        stream(data + 1, len - 1);
         break;
     default:
         break;

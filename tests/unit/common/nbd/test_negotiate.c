@@ -724,7 +724,7 @@ test_grant_suits_every_client(void **state)
                                   .preferred = 98304,
                                   .max_io = 1 << 25,
                                   .can_zero = true};
-    struct request r = {.type = NBD_CMD_READ, .count = 1 << 25};
+    struct nbd_request r = {.type = NBD_CMD_READ, .count = 1 << 25};
     struct request_export x;
 
     (void)state;
