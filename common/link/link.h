@@ -9,6 +9,7 @@
 #define DETOUR_COMMON_LINK_H
 
 #include <stdatomic.h>
+#include <poll.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -179,6 +180,9 @@ int link_run(struct link *k, struct link_command *c, bool *sent);
 /* A command that nobody waits for. */
 struct link_call {
     struct link_command command; /* not LINK_EXTENTS */
+    /* The caller is an event loop.  It calls link_push before it waits, and
+     * waits between link_poll_begin and link_poll_end, until done is called. */
+    bool polled;
     /* Called once, with what link_run would have returned, from any thread: the
      * one in link_start too, before that returns.  It must not block, and make
      * no call on a link. */
@@ -191,6 +195,20 @@ struct link_call {
  *          c->done is called
  * threads: many at once */
 void link_start(struct link *k, struct link_call *c);
+
+/* link_push - send the polled commands that were held back to share packets.
+ *
+ * returns: was any polled command started since the last call? */
+bool link_push(struct link *k);
+
+#define LINK_FDS 2
+
+/* link_poll_begin - fill in what to poll for replies; descriptors of -1 if none
+ * is awaited or another thread waits for them.
+ *
+ * link_poll_end - must follow the poll at once: reads the replies. */
+void link_poll_begin(struct link *k, struct pollfd fds[LINK_FDS]);
+void link_poll_end(struct link *k, const struct pollfd fds[LINK_FDS]);
 
 /* link_oldest_ms - when the oldest unanswered command left; 0: none.
  * threads: any */

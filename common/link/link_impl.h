@@ -33,6 +33,7 @@ struct link_wait {
     TAILQ_ENTRY(link_wait) entry;
     struct link *link;
     struct link_call *call; /* nobody waits for it: link_start; or NULL */
+    bool polled;            /* as in call */
     uint64_t since_ms;
     struct link_command *command;
     uint64_t seen;      /* bytes of a READ that have come, in order */
@@ -49,8 +50,8 @@ struct link_wait {
 /* Who polls the socket and lets libnbd act; see link_lead.c. */
 enum link_leader {
     LINK_LED_BY_THREAD,
-    LINK_LED_BY_NOBODY, /* LIVE, nothing unanswered */
-    LINK_LED_BY_WORKER, /* LIVE, the one whose link_wait.leads */
+    LINK_LED_BY_NOBODY, /* LIVE, nothing unanswered but polled calls */
+    LINK_LED_BY_WORKER, /* LIVE, the one whose link_wait.leads; or a loop */
 };
 
 /* The files that decide whom we trust, as they were when they were read. */
@@ -115,6 +116,7 @@ struct link {
      * while a worker leads. */
     int fd;
     enum link_leader leader;
+    bool batching, corked; /* polled calls since link_push; TCP_CORK is set */
     char reason[LINK_TEXT_MAX]; /* what libnbd said to a worker that led */
     bool stop, breaking;
     char *go_name; /* of the last GO that was asked for, ours; or NULL */

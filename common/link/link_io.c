@@ -14,6 +14,8 @@
  * any order: the second one frees it.
  */
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -157,6 +159,36 @@ wake_if_needed(struct link *k)
         link_wake_leader(k);
 }
 
+static void
+cork_locked(struct link *k, int on)
+{
+    if (k->corked != on && k->fd >= 0)
+        setsockopt(k->fd, IPPROTO_TCP, TCP_CORK, &on, sizeof on);
+    k->corked = on;
+}
+
+/* libnbd makes a TLS record and a system call of each header and each payload.
+ * Most of the cost is in the packets, which the kernel can merge. */
+static void
+batch_locked(struct link *k, const struct link_wait *w)
+{
+    if (k->batching || w->command->op == LINK_WRITE)
+        cork_locked(k, 1);
+    k->batching = true;
+}
+
+bool
+link_push(struct link *k)
+{
+    bool any;
+
+    SCOPED_LOCK(&k->lock);
+    any = k->batching;
+    k->batching = false;
+    cork_locked(k, 0);
+    return any;
+}
+
 static bool
 begin(struct link *k, struct link_wait *w)
 {
@@ -167,6 +199,8 @@ begin(struct link *k, struct link_wait *w)
     if (live) {
         TAILQ_INSERT_TAIL(&k->waits, w, entry);
         link_lead_begin_locked(k, w);
+        if (w->polled)
+            batch_locked(k, w);
     }
     return live;
 }
@@ -260,6 +294,7 @@ link_start(struct link *k, struct link_call *call)
     }
     w->link = k;
     w->call = call;
+    w->polled = call->polled;
     w->command = &call->command;
     w->since_ms = clock_ms();
     if (!begin(k, w)) {

@@ -14,8 +14,13 @@
  *   a worker     its command has ended, nothing unanswered nobody
  *   a worker     its command has ended, others have not    the thread, woken
  *   a worker     the socket tells of an end, libnbd fails  the thread, woken
+ *   nobody       a polled command begins                   nobody
+ *   nobody       an event loop polls, something unanswered the loop
+ *   a loop       its poll has ended, all are polled        nobody
+ *   a loop       its poll has ended, some are not          the thread, woken
  *
- * So there is a leader whenever something is unanswered.  The thread always
+ * So there is a leader whenever something is unanswered, or an event loop on
+ * its way to be one.  The thread always
  * sees the end of the connection, and acts on it, whoever leads: the worker
  * leaves that, and its reason, to the thread.
  */
@@ -36,7 +41,7 @@ link_lead_begin_locked(struct link *k, struct link_wait *w)
     if (w->leads) {
         w->thread = pthread_self();
         k->leader = LINK_LED_BY_WORKER;
-    } else if (nobody) {
+    } else if (nobody && !w->polled) {
         k->leader = LINK_LED_BY_THREAD;
         link_wake(k);
     }
@@ -46,7 +51,8 @@ link_lead_begin_locked(struct link *k, struct link_wait *w)
 static void
 hand_on_locked(struct link *k, struct link_wait *w, enum link_leader next)
 {
-    w->leads = false;
+    if (w)
+        w->leads = false;
     k->leader = next;
     if (next == LINK_LED_BY_THREAD)
         link_wake(k);
@@ -90,22 +96,23 @@ link_lead_ended(struct link_wait *w)
         eventfd_write(k->lead_fd, 1);
 }
 
-/* One round; false when the connection is, or may be, at its end. */
-static bool
-lead_once(struct link *k)
+static void
+watch(struct link *k, struct pollfd fds[LINK_FDS])
 {
-    struct pollfd fds[2] = {{.fd = k->fd},
-                            {.fd = k->lead_fd, .events = POLLIN}};
-    unsigned direction = nbd_aio_get_direction(k->nbd);
-    uint64_t dummy;
-    int n, r = 0;
-
-    fds[0].events = link_conn_events(direction);
+    fds[0] = (struct pollfd){
+        .fd = k->fd, .events = link_conn_events(nbd_aio_get_direction(k->nbd))};
+    fds[1] = (struct pollfd){.fd = k->lead_fd, .events = POLLIN};
     atomic_store(&k->watching, (unsigned)fds[0].events);
-    n = poll(fds, 2, -1);
+}
+
+/* After the poll; false when the connection is, or may be, at its end. */
+static bool
+act(struct link *k, const struct pollfd fds[LINK_FDS])
+{
+    uint64_t dummy;
+    int r = 0;
+
     atomic_store(&k->watching, 0);
-    if (n <= 0)
-        return true; /* EINTR: look again */
     if (fds[1].revents)
         eventfd_read(k->lead_fd, &dummy);
     if (fds[0].revents & ~(POLLIN | POLLOUT))
@@ -120,10 +127,46 @@ lead_once(struct link *k)
 }
 
 void
+link_poll_begin(struct link *k, struct pollfd fds[LINK_FDS])
+{
+    bool leads;
+
+    pthread_mutex_lock(&k->lock);
+    leads = k->leader == LINK_LED_BY_NOBODY && k->status.state == LINK_LIVE &&
+            atomic_load(&k->unanswered) > 0;
+    if (leads)
+        k->leader = LINK_LED_BY_WORKER;
+    pthread_mutex_unlock(&k->lock);
+    fds[0] = fds[1] = (struct pollfd){.fd = -1};
+    if (leads)
+        watch(k, fds);
+}
+
+void
+link_poll_end(struct link *k, const struct pollfd fds[LINK_FDS])
+{
+    const struct link_wait *w;
+    bool loop_suffices;
+
+    if (fds[1].fd < 0)
+        return;
+    loop_suffices = act(k, fds);
+    SCOPED_LOCK(&k->lock);
+    TAILQ_FOREACH(w, &k->waits, entry)
+        loop_suffices &= w->polled || atomic_load(&w->ended);
+    hand_on_locked(k, NULL,
+                   loop_suffices ? LINK_LED_BY_NOBODY : LINK_LED_BY_THREAD);
+}
+
+void
 link_lead_wait(struct link *k, struct link_wait *w)
 {
     while (w->leads && !atomic_load(&w->ended)) {
-        if (lead_once(k))
+        struct pollfd fds[LINK_FDS];
+
+        watch(k, fds);
+        poll(fds, LINK_FDS, -1);
+        if (act(k, fds))
             continue;
         LOCKED(&k->lock, hand_on_locked(k, w, LINK_LED_BY_THREAD));
     }

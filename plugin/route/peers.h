@@ -145,6 +145,16 @@ int session_run(struct session *s, struct link_command *c, bool *sent);
 /* session_start - the same with link_start. */
 void session_start(struct session *s, struct link_call *c);
 
+#define SESSION_FDS 32
+
+/* session_push, session_poll_begin, session_poll_end - as link_push and the
+ * others, on all of the session's connections.
+ *
+ * shapes:  fds has room for SESSION_FDS entries; n is what begin returned */
+void session_push(struct session *s);
+size_t session_poll_begin(struct session *s, struct pollfd *fds);
+void session_poll_end(struct session *s, const struct pollfd *fds, size_t n);
+
 /* session_broken - did a connection of it break, or its network fall silent?
  * why: which and how. */
 bool session_broken(struct session *s, char *why, size_t whylen);

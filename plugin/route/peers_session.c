@@ -288,7 +288,36 @@ session_run(struct session *s, struct link_command *c, bool *sent)
 void
 session_start(struct session *s, struct link_call *c)
 {
-    link_start(next_link(s), c);
+    /* A batch stays together; session_push chooses the link for the next. */
+    link_start(c->polled ? s->links[s->turn % s->nlinks] : next_link(s), c);
+}
+
+void
+session_push(struct session *s)
+{
+    bool pushed = false;
+
+    for (size_t i = 0; i < s->nlinks; i++)
+        pushed |= link_push(s->links[i]);
+    s->turn += pushed;
+}
+
+size_t
+session_poll_begin(struct session *s, struct pollfd *fds)
+{
+    size_t n = s->nlinks;
+
+    _Static_assert(SESSION_FDS == LINKS_MAX * LINK_FDS, "room for all links");
+    for (size_t i = 0; i < n; i++)
+        link_poll_begin(s->links[i], fds + i * LINK_FDS);
+    return n * LINK_FDS;
+}
+
+void
+session_poll_end(struct session *s, const struct pollfd *fds, size_t n)
+{
+    for (size_t i = 0; i < n / LINK_FDS; i++)
+        link_poll_end(s->links[i], fds + i * LINK_FDS);
 }
 
 /* A peer that is slow, or drains, still answers NBD_OPT_INFO on the connections

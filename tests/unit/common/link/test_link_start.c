@@ -14,11 +14,15 @@ static struct {
     char data[512];
 } calls[CALLS];
 
+static bool polled; /* the test plays an event loop */
+static _Thread_local unsigned answered_here;
+
 static void
 done(struct link_call *c, int error, bool sent)
 {
     size_t i = (size_t)((char *)c - (char *)calls) / sizeof *calls;
 
+    answered_here++;
     calls[i].error = error;
     calls[i].sent = sent;
     atomic_fetch_add(&calls[i].answers, 1);
@@ -33,6 +37,7 @@ start(struct link *k, size_t i, enum link_op op)
                     .offset = i * 512,
                     .count = op == LINK_FLUSH ? 0 : 512,
                     .data = op == LINK_FLUSH ? NULL : calls[i].data},
+        .polled = polled,
         .done = done};
     link_start(k, &calls[i].call);
 }
@@ -152,6 +157,79 @@ test_link_start_beside_those_who_wait(void **state)
     }
 }
 
+/* One turn of an event loop. */
+static bool
+poll_once(struct link *k)
+{
+    struct pollfd fds[LINK_FDS];
+
+    link_push(k);
+    link_poll_begin(k, fds);
+    poll(fds, LINK_FDS, 1);
+    link_poll_end(k, fds);
+    return atomic_load(&k->unanswered) == 0;
+}
+
+static struct link *
+idle_link(struct fixture *f)
+{
+    f->link = live_link(&f->opt);
+    eventually(LOCKED(&f->link->lock, f->link->leader) == LINK_LED_BY_NOBODY);
+    return f->link;
+}
+
+static void
+start_polled(struct link *k, enum link_op op)
+{
+    polled = true;
+    start_all(k, op);
+    polled = false;
+}
+
+static void
+test_link_polled_replies_cross_no_thread(void **state)
+{
+    struct link *k = idle_link(*state);
+
+    answered_here = 0;
+    start_polled(k, LINK_WRITE);
+    assert_true(k->corked);
+    eventually(poll_once(k));
+    assert_false(k->corked);
+    expect_all(0, true);
+    assert_int_equal(answered_here, CALLS);
+}
+
+/* The loop does not come back for a command that is not its own. */
+static void
+test_link_loop_hands_other_commands_to_the_thread(void **state)
+{
+    struct link *k = idle_link(*state);
+    struct pollfd fds[LINK_FDS];
+
+    polled = true;
+    start(k, 0, LINK_READ);
+    polled = false;
+    link_push(k);
+    link_poll_begin(k, fds);
+    assert_true(fds[0].fd >= 0);
+    start(k, 1, LINK_READ);
+    link_poll_end(k, fds);
+    eventually(atomic_load(&calls[1].answers) == 1);
+    eventually(poll_once(k));
+}
+
+static void
+test_link_polled_calls_end_without_the_loop_when_broken(void **state)
+{
+    struct link *k = idle_link(*state);
+
+    start_polled(k, LINK_READ);
+    link_break(k);
+    for (size_t i = 0; i < CALLS; i++)
+        eventually(atomic_load(&calls[i].answers) == 1);
+}
+
 int
 main(void)
 {
@@ -164,6 +242,13 @@ main(void)
             test_link_start_ends_with_the_connection, setup, teardown),
         cmocka_unit_test_setup_teardown(test_link_start_beside_those_who_wait,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_link_polled_replies_cross_no_thread, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_link_loop_hands_other_commands_to_the_thread, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_link_polled_calls_end_without_the_loop_when_broken, setup,
+            teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
