@@ -23,8 +23,8 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "plugin/clients.h"
+#include "plugin/front.h"
 #include "plugin/io/request.h"
-#include "plugin/ublk.h"
 
 #define NOTICE_MS 200 /* for nbdkit to notice that a client has gone */
 #define LOOK_MS   500 /* between two checks whether nbdkit quits */
@@ -116,7 +116,7 @@ hand_over(void)
     else
         control_stop(own.control);
     request_hand_over();
-    ublk_hand_over();
+    fronts_hand_over();
     router_hand_over(own.router);
     clients_save(); /* a flush may have failed whose VM gets no answer */
     _exit(EXIT_SUCCESS);

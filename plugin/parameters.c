@@ -32,9 +32,10 @@ parameters_set(struct parameters *p, const char *key, const char *value)
         return set_once(&p->lun_name, key, value);
     if (strcmp(key, "client") == 0)
         return set_once(&p->client, key, value);
-    if (strcmp(key, "config") == 0) {
+    if (strcmp(key, "config") == 0 || strcmp(key, "socket") == 0) {
+        char **to = strcmp(key, "config") == 0 ? &p->file : &p->socket;
         char *path = nbdkit_absolute_path(value);
-        int r = path ? set_once(&p->file, key, path) : -1;
+        int r = path ? set_once(to, key, path) : -1;
 
         free(path);
         return r;
@@ -137,5 +138,6 @@ parameters_fini(struct parameters *p)
     config_destroy(p->config);
     free(p->lun_name);
     free(p->file);
+    free(p->socket);
     free(p->client);
 }

@@ -11,6 +11,7 @@
 
 struct parameters {
     char *lun_name, *file, *client; /* as given; NULL: not */
+    char *socket;                   /* absolute; NULL: not given */
     /* after parameters_complete; client is set then as well */
     struct config *config;
     const struct config_lun *lun; /* of config */

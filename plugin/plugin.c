@@ -22,7 +22,6 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/limit.h"
 #include "common/log.h"
 #include "common/memory.h"
 #include "common/scoped.h"
@@ -31,12 +30,14 @@
 #include "plugin/clients.h"
 #include "plugin/door.h"
 #include "plugin/ending.h"
+#include "plugin/front.h"
 #include "plugin/io/request.h"
 #include "plugin/orders.h"
 #include "plugin/parameters.h"
 #include "plugin/reload.h"
 #include "plugin/route/router.h"
 #include "plugin/route/state.h"
+#include "plugin/socket.h"
 #include "plugin/ublk.h"
 
 /* -D detour.log=1: debug lines too */
@@ -70,7 +71,8 @@ detour_config_complete(void)
     "lun=NAME      (required) a [lun NAME] section of the configuration\n"     \
     "config=FILE   the configuration; default " CONFIG_DEFAULT_FILE "\n"       \
     "client=NAME   tells plugins that serve one LUN on one host apart;\n"      \
-    "              default 'main'"
+    "              default 'main'\n"                                           \
+    "socket=PATH   also serve NBD on this Unix socket, from an event loop"
 
 static void
 detour_dump_plugin(void)
@@ -115,10 +117,18 @@ start_control(void)
     return 0;
 }
 
+/* Does arg hold this letter among nbdkit's short options without a value? */
+static bool
+has_letter(const char *arg, char letter)
+{
+    return letter && arg[0] == '-' &&
+           memchr(arg + 1, letter, strspn(arg + 1, "46fnorsv"));
+}
+
 /* Was nbdkit started with this option?  It tells plugins nothing of its own,
  * and takes them shortened, too: those asked for here down to two letters. */
 static bool
-has_option(const char *option)
+has_option(const char *option, char letter)
 {
     FILE *f = fopen("/proc/self/cmdline", "re");
     char *arg = NULL;
@@ -128,7 +138,8 @@ has_option(const char *option)
     while (f && !found && getdelim(&arg, &room, '\0', f) > 0) {
         size_t len = strcspn(arg, "=");
 
-        found = len >= strlen("--xx") && strncmp(arg, option, len) == 0;
+        found = has_letter(arg, letter) ||
+                (len >= strlen("--xx") && strncmp(arg, option, len) == 0);
     }
     free(arg);
     if (f)
@@ -155,6 +166,40 @@ try_to_start(void)
     return 0;
 }
 
+/* nbdkit enforces its options only on its own socket. */
+static int
+check_socket(void)
+{
+    if (has_option("--filter", 0))
+        nbdkit_error(
+            "socket= cannot be used with --filter, because its clients "
+            "would bypass the filter: remove one of the two");
+    else if (has_option("--readonly", 'r') || has_option("--read-only", 0))
+        nbdkit_error("socket= cannot be used with --readonly, because its "
+                     "clients could still write: set readonly in detour.conf");
+    else
+        return 0;
+    return -1;
+}
+
+static int
+socket_failed(int e)
+{
+    nbdkit_error("socket=%s: %s", parameters.socket,
+                 e == -EADDRINUSE ? "another server listens there"
+                 : e == -EEXIST   ? "the file exists and is not a socket"
+                                  : strerror(-e));
+    return -1;
+}
+
+static int
+listen_on_socket(void)
+{
+    int e = parameters.socket ? socket_listen(parameters.socket) : 0;
+
+    return e < 0 ? socket_failed(e) : 0;
+}
+
 static int
 detour_get_ready(void)
 {
@@ -162,8 +207,15 @@ detour_get_ready(void)
              detour_debug_log ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO);
     if (!detour_debug_nowait)
         setenv(LUN_NOWAIT_VARIABLE, "0", 1);
-    /* a command to run */
-    return has_option("--run") ? try_to_start() : 0;
+    if (parameters.socket && check_socket() < 0)
+        return -1;
+    if (has_option("--run", 0)) /* a command to run */
+        return try_to_start() < 0 ? -1 : listen_on_socket();
+    /* The socket is there before nbdkit's, unless a killed predecessor is stuck
+     * with it.  Then after_fork waits for that one, and listens afterwards. */
+    if (parameters.socket && socket_listen(parameters.socket) == -EADDRINUSE)
+        return 0;
+    return listen_on_socket();
 }
 
 static void
@@ -206,6 +258,14 @@ start_ending(void)
 }
 
 static int
+start_socket(void)
+{
+    int e = parameters.socket ? socket_start() : 0;
+
+    return e < 0 ? socket_failed(e) : 0;
+}
+
+static int
 detour_after_fork(void)
 {
     struct router_options opt = {parameters.config, parameters.lun,
@@ -226,12 +286,12 @@ detour_after_fork(void)
         return -1;
     }
     set_router(router);
-    ublk_join_lun(router, parameters.lun->timers.queue_limit);
-    if (start_clients() < 0 || start_control() < 0)
+    fronts_join_lun(router, parameters.lun);
+    if (listen_on_socket() < 0 || start_clients() < 0 || start_control() < 0)
         return stop_router();
     /* the last one, since nbdkit exits when it cannot be had */
     if (start_ending() == 0)
-        return 0;
+        return start_socket();
     control_stop(control);
     return stop_router();
 }
@@ -244,6 +304,7 @@ detour_cleanup(void)
     nbdkit_shutdown();
     ending_stop();
     control_stop(control);
+    socket_stop();
     ublk_end();
     if (door_router())
         request_thread_fini();
@@ -283,7 +344,7 @@ serve_device(const struct ublk_device *d)
 {
     if (nbdkit_peer_uid() != 0 && nbdkit_peer_uid() != geteuid())
         return -EPERM;
-    return has_option("--filter") ? -EOPNOTSUPP : ublk_serve(d);
+    return has_option("--filter", 0) ? -EOPNOTSUPP : ublk_serve(d);
 }
 
 /* detour-device asks for it in the name of the export: common/ublk.h. */
@@ -419,17 +480,6 @@ cache_nothing(void *handle)
 
 /* ---- requests ---------------------------------------------------------- */
 
-static const char *
-op_name(enum lun_op op)
-{
-    static const char *const names[] = {
-        [LUN_READ] = "read", [LUN_WRITE] = "write", [LUN_FLUSH] = "flush",
-        [LUN_TRIM] = "trim", [LUN_ZERO] = "zero",
-    };
-
-    return names[op];
-}
-
 /* nbdkit would make EINVAL of errors that NBD has no word for.  EOPNOTSUPP
  * would start its own zeroing, which in 1.32 to 1.42 leaves old data beyond 64
  * MiB and reports success: plugin_zero() in its server/plugins.c. */
@@ -447,8 +497,9 @@ wire_errno(int e)
  * sleep ends early then, with a word in the log (nbdkit_nanosleep in nbdkit's
  * server/public.c). */
 static bool
-client_gone(void)
+client_gone(const struct request *q)
 {
+    (void)q;
     return nbdkit_nanosleep(0, 0) < 0;
 }
 
@@ -467,35 +518,13 @@ drop_apart(void)
     nanosleep(&apart, NULL);
 }
 
-/* A VM may cause thousands of them a second. */
-static void
-complain(const struct request *q, int e)
-{
-    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-    static struct limit lines = {.burst = 20, .every_ms = 1000};
-    unsigned withheld = 0;
-    char more[64] = "";
-
-    if (!LOCKED(&lock, limit_allow(&lines, clock_ms(), &withheld)))
-        return;
-    if (withheld > 0)
-        snprintf(more, sizeof more, "; %u others that failed were not told",
-                 withheld);
-    nbdkit_error("lun %s: %s of %llu bytes at %llu: %s%s", parameters.lun_name,
-                 op_name(q->op), (unsigned long long)q->count,
-                 (unsigned long long)q->offset,
-                 e == -ECANCELED
-                     ? "not sent: it was held, and its client is gone"
-                     : strerror(-e),
-                 more);
-}
-
 static int
 run(struct request *q)
 {
     struct router *r = door_enter();
     struct flushes *f = lun_flushes(router_own_lun(r));
     bool owed = q->client && flushes_owed(f, q->client);
+    char text[REQUEST_COMPLAINT_MAX];
     int e;
 
     q->client_gone = client_gone;
@@ -506,7 +535,8 @@ run(struct request *q)
     door_leave();
     if (e == 0)
         return 0;
-    complain(q, e);
+    if (request_complaint(parameters.lun_name, q, e, text))
+        nbdkit_error("%s", text);
     if (e == -ECANCELED)
         drop_apart();
     nbdkit_set_error(e == -ECANCELED ? ESHUTDOWN : wire_errno(-e));

@@ -15,8 +15,8 @@
 #include "plugin/clients.h"
 #include "plugin/door.h"
 #include "plugin/ending.h"
+#include "plugin/front.h"
 #include "plugin/io/request.h"
-#include "plugin/ublk.h"
 
 /* Requests that work take far less.  A guest's SCSI disk forgives 30 s. */
 #define LEAVE_MS 1000
@@ -148,7 +148,7 @@ change(struct parameters *p, struct config **next)
         return why;
     if (!ending_hold())
         return "the plugin ends";
-    if (ublk_leave_lun(LEAVE_MS) && door_shut(LEAVE_MS)) {
+    if (fronts_leave_lun(LEAVE_MS) && door_shut(LEAVE_MS)) {
         why = router_must_stay(r); /* its route may have moved meanwhile */
         if (!why) {
             log_info("lun %s: %s has changed: beginning anew", p->lun_name,
@@ -160,7 +160,7 @@ change(struct parameters *p, struct config **next)
         why = "requests wait for an answer or a route: reload again when they "
               "have one";
     }
-    ublk_join_lun(r, p->lun->timers.queue_limit);
+    fronts_join_lun(r, p->lun);
     ending_go_on(r);
     return why;
 }

@@ -18,7 +18,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -30,7 +29,7 @@
 #include "plugin/clients.h"
 #include "plugin/door.h"
 #include "plugin/ending.h"
-#include "plugin/io/loop.h"
+#include "plugin/front.h"
 
 #define DEPTH_MAX 4096        /* the driver's */
 #define IO_MAX    (32u << 20) /* ours: lun_io_get */
@@ -38,34 +37,20 @@
 /* Who asks lives as long as the host does, and so does process 1. */
 #define HOST_PID 1
 
-#define STILL_MS 100 /* for an idle thread to leave the LUN alone */
-
-/* What others want of the thread. */
-enum wish {
-    GO_ON,
-    PAUSE,       /* take nothing new; leave the router when all is answered */
-    STAND_STILL, /* the same, but what is held stays where it is, for ever */
-    LEAVE,       /* let go of the device */
-};
-
 struct slot {
-    struct loop_request r; /* the first: loop.h hands it back */
+    struct front_request r; /* the first: front.h hands it back */
     uint16_t tag;
     char *data;
-    bool owed; /* its flush may be the one that tells of a failure */
 };
 
 static struct {
     pthread_mutex_t lock;
     pthread_cond_t moved;
     /* guarded by lock */
-    struct router *router; /* NULL: none now */
-    unsigned limit_ms;
     bool serves, ended; /* there is a thread; it has nothing more to do */
     int begun;          /* how it began: 0, -errno; 1: not yet */
-    int wake_fd;        /* the loop's; -1: it has none */
     struct ublk_device device;
-    atomic_int wish;
+    struct front front;
     /* the thread's own */
     struct flush_client *client;
     struct io_uring ring;
@@ -73,13 +58,9 @@ static struct {
     const struct ublk_request *asked;
     char *data;
     struct slot *slots;
-    struct loop *loop;
-    struct flushes *flushes; /* of the loop's LUN */
-    unsigned lost;           /* slots that the driver has taken back */
-    unsigned under_way;      /* in the loop */
+    unsigned lost; /* slots that the driver has taken back */
 } u = {.lock = PTHREAD_MUTEX_INITIALIZER,
        .moved = PTHREAD_COND_INITIALIZER,
-       .wake_fd = -1,
        .fd = -1};
 
 /* ---- words --------------------------------------------------------------- */
@@ -218,37 +199,33 @@ result_of(const struct request *q, int answer)
 }
 
 static void
-answered(struct loop_request *r, int answer)
+answered(struct front_request *r, int answer)
 {
-    struct slot *s = (struct slot *)r;
-    struct request *q = &r->request;
-
-    u.under_way--;
-    if (s->owed || (answer < 0 && (q->op == LUN_FLUSH || q->flags & LUN_FUA)))
-        clients_save();
     /* These are the plugin's words, not the LUN's: its successor answers. */
-    if (has_left() || answer == -ESHUTDOWN || answer == -ECANCELED)
-        return;
-    tell(s, UBLK_ANSWER, result_of(q, answer));
+    if (!has_left() && answer != -ESHUTDOWN && answer != -ECANCELED)
+        tell((struct slot *)r, UBLK_ANSWER, result_of(&r->r.request, answer));
+}
+
+static bool
+client_gone(const struct request *q)
+{
+    (void)q;
+    return has_left();
 }
 
 static void
 begin(struct slot *s)
 {
-    struct request *q = &s->r.request;
+    struct request *q = &s->r.r.request;
     int e;
 
     *q = (struct request){
-        .data = s->data, .client = u.client, .client_gone = has_left};
+        .data = s->data, .client = u.client, .client_gone = client_gone};
     e = ublk_translate(&u.asked[s->tag], q);
-    if (e < 0) {
+    if (e < 0)
         tell(s, UBLK_ANSWER, e);
-        return;
-    }
-    s->r.done = answered;
-    s->owed = q->op == LUN_FLUSH && flushes_owed(u.flushes, u.client);
-    u.under_way++;
-    loop_submit(u.loop, &s->r);
+    else
+        front_submit(&u.front, &s->r);
 }
 
 static void
@@ -270,100 +247,60 @@ take_requests(void)
 
 /* ---- the thread ---------------------------------------------------------- */
 
-/* Nothing new is taken. */
 static void
-finish(void)
+send_answers(void)
 {
-    if (!has_left())
+    if (!has_left() && io_uring_sq_ready(&u.ring) > 0)
         io_uring_submit(&u.ring);
-    loop_turn(u.loop, CLOCK_NEVER);
 }
 
 /* What the driver brings, it brings while this thread is in the kernel: so none
  * of it is missed between the look and the sleep. */
 static void
-turn(void)
+turn(enum front_order order)
 {
-    take_requests();
-    if (u.lost == u.device.depth) {
-        atomic_store(&u.wish, LEAVE);
+    if (order == FRONT_STOP)
+        let_go();
+    if (order != FRONT_SERVE) { /* nothing new is taken */
+        loop_turn(u.front.loop, CLOCK_NEVER);
+        send_answers();
         return;
     }
-    if (io_uring_sq_ready(&u.ring) > 0)
-        io_uring_submit(&u.ring);
-    io_uring_cq_eventfd_toggle(&u.ring, true);
-    loop_turn(u.loop, io_uring_cq_ready(&u.ring) > 0 ? 0 : CLOCK_NEVER);
-    io_uring_cq_eventfd_toggle(&u.ring, false);
-}
-
-/* With a router, until it is to be left, or the device has gone. */
-static void
-serve_router(void)
-{
-    enum wish wish;
-
-    while ((wish = atomic_load(&u.wish)) == GO_ON || u.under_way > 0) {
-        if (wish == LEAVE)
-            let_go();
-        if (wish == STAND_STILL && u.under_way == loop_held(u.loop))
-            break;
-        if (wish == GO_ON)
-            turn();
-        else
-            finish();
+    take_requests();
+    if (u.lost == u.device.depth) {
+        front_stop(&u.front);
+        return;
     }
-    if (!has_left())
-        io_uring_submit(&u.ring); /* the last answers */
-}
-
-/* false: it is to end. */
-static bool
-wait_for_router_locked(void)
-{
-    enum wish wish;
-
-    while ((wish = atomic_load(&u.wish)) != LEAVE &&
-           (wish != GO_ON || !u.router))
-        pthread_cond_wait(&u.moved, &u.lock);
-    return wish != LEAVE;
+    send_answers(); /* to requests that were refused */
+    io_uring_cq_eventfd_toggle(&u.ring, true);
+    loop_turn(u.front.loop, io_uring_cq_ready(&u.ring) > 0 ? 0 : CLOCK_NEVER);
+    io_uring_cq_eventfd_toggle(&u.ring, false);
+    send_answers();
 }
 
 /* false: let another process, or thread, have the device. */
 static bool
-join_locked(void)
+join(void)
 {
-    int e = -ENOMEM;
+    int e;
 
-    u.loop = loop_create(u.router, u.limit_ms);
-    if (u.loop && loop_reserve(u.loop, u.device.depth, u.device.max_io) < 0)
+    if (loop_reserve(u.front.loop, u.device.depth, u.device.max_io) < 0)
         log_warning("/dev/ublkb%u: no memory to keep for its writes",
                     u.device.number);
-    if (u.loop)
-        e = io_uring_register_eventfd(&u.ring, loop_wake_fd(u.loop));
-    if (e < 0) {
+    e = io_uring_register_eventfd(&u.ring, loop_wake_fd(u.front.loop));
+    if (e < 0)
         log_error("/dev/ublkb%u is not served: %s", u.device.number,
                   strerror(-e));
-        loop_destroy(u.loop);
-        u.loop = NULL;
-        return false;
-    }
-    io_uring_cq_eventfd_toggle(&u.ring, false);
-    u.flushes = lun_flushes(router_own_lun(u.router));
-    u.wake_fd = loop_wake_fd(u.loop);
-    return true;
+    else
+        io_uring_cq_eventfd_toggle(&u.ring, false);
+    return e == 0;
 }
 
 static void
-leave_locked(void)
+leave(void)
 {
-    u.wake_fd = -1;
-    pthread_cond_broadcast(&u.moved);
-    while (atomic_load(&u.wish) == STAND_STILL) /* until the process ends */
-        pthread_cond_wait(&u.moved, &u.lock);
     if (!has_left())
         io_uring_unregister_eventfd(&u.ring);
-    loop_destroy(u.loop);
-    u.loop = NULL;
 }
 
 /* A device counts as a connection of a client's, which lasts as long as it is
@@ -402,13 +339,9 @@ serve(void *unused)
     pthread_mutex_lock(&u.lock);
     u.begun = e;
     pthread_cond_broadcast(&u.moved);
-    while (e == 0 && wait_for_router_locked() && join_locked()) {
-        pthread_mutex_unlock(&u.lock);
-        serve_router();
-        pthread_mutex_lock(&u.lock);
-        leave_locked();
-    }
     pthread_mutex_unlock(&u.lock);
+    if (e == 0)
+        front_run(&u.front);
     let_go();
     if (e == 0)
         part();
@@ -420,59 +353,6 @@ serve(void *unused)
 }
 
 /* ---- others -------------------------------------------------------------- */
-
-static void
-wish_locked(enum wish wish)
-{
-    if (atomic_load(&u.wish) != LEAVE)
-        atomic_store(&u.wish, wish);
-    pthread_cond_broadcast(&u.moved);
-    if (u.wake_fd >= 0)
-        eventfd_write(u.wake_fd, 1);
-}
-
-void
-ublk_join_lun(struct router *r, unsigned limit_ms)
-{
-    SCOPED_LOCK(&u.lock);
-    u.router = r;
-    u.limit_ms = limit_ms;
-    wish_locked(GO_ON);
-}
-
-static bool
-wait_until_left_locked(unsigned wait_ms)
-{
-    struct timespec until = clock_timespec(clock_ms() + wait_ms);
-
-    while (u.wake_fd >= 0 &&
-           pthread_cond_clockwait(&u.moved, &u.lock, CLOCK_MONOTONIC, &until) ==
-               0)
-        ;
-    return u.wake_fd < 0;
-}
-
-bool
-ublk_leave_lun(unsigned wait_ms)
-{
-    SCOPED_LOCK(&u.lock);
-    wish_locked(PAUSE);
-    if (!wait_until_left_locked(wait_ms)) {
-        wish_locked(GO_ON);
-        return false;
-    }
-    u.router = NULL; /* for a device that comes meanwhile, too */
-    return true;
-}
-
-void
-ublk_hand_over(void)
-{
-    SCOPED_LOCK(&u.lock);
-    u.router = NULL;
-    wish_locked(STAND_STILL);
-    wait_until_left_locked(STILL_MS);
-}
 
 /* Touched now, since there may be no memory when it is written to. */
 static int
@@ -521,7 +401,8 @@ start_locked(const struct ublk_device *d)
     e = make_slots();
     if (e < 0)
         return e;
-    atomic_store(&u.wish, GO_ON);
+    u.front = (struct front){
+        .join = join, .leave = leave, .turn = turn, .completed = answered};
     u.lost = 0;
     u.ended = false;
     u.begun = 1;
@@ -544,13 +425,11 @@ ublk_serve(const struct ublk_device *d)
     join_ended_locked();
     if (d->depth == 0) {
         if (u.serves && u.device.number == d->number)
-            wish_locked(LEAVE);
+            front_stop(&u.front);
         return 0;
     }
     if (u.serves)
-        return u.device.number == d->number && atomic_load(&u.wish) != LEAVE
-                   ? 0
-                   : -EBUSY;
+        return u.device.number == d->number && !u.front.stops ? 0 : -EBUSY;
     return start_locked(d);
 }
 
@@ -558,7 +437,7 @@ void
 ublk_end(void)
 {
     SCOPED_LOCK(&u.lock);
-    wish_locked(LEAVE);
+    front_stop(&u.front);
     while (u.serves && !u.ended)
         pthread_cond_wait(&u.moved, &u.lock);
     join_ended_locked();

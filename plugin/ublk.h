@@ -29,14 +29,6 @@ bool ublk_parse(const char *name, struct ublk_device *d);
  * errors:  -EOPNOTSUPP */
 int ublk_translate(const struct ublk_request *r, struct request *q);
 
-/* ublk_join_lun - from now on requests go to r; limit_ms as request_run's.
- *
- * ublk_leave_lun - nothing is under way to that router any more, and nothing
- * goes there until ublk_join_lun.  false: something still was after wait_ms,
- * and goes on. */
-void ublk_join_lun(struct router *r, unsigned limit_ms);
-bool ublk_leave_lun(unsigned wait_ms);
-
 /* ublk_serve - serve d; 0, too, if it is served here already.
  *
  * With a depth of 0: serve it no more; what is not answered is dropped here.
@@ -44,10 +36,6 @@ bool ublk_leave_lun(unsigned wait_ms);
  * errors:  -EBUSY another one is served here, or whoever served d before has
  * not let go of it; others, as the kernel tells them */
 int ublk_serve(const struct ublk_device *d);
-
-/* ublk_hand_over - before router_hand_over: nothing more is taken, and what is
- * under way has the time that all have. */
-void ublk_hand_over(void);
 
 /* ublk_end - serve nothing any more; the router is closed. */
 void ublk_end(void);

@@ -71,7 +71,7 @@ bool
 attempt_vanished(const struct attempt *a)
 {
     return a->rq.waited && a->q->client_gone && rule_kept(RULE_VANISHED) &&
-           a->q->client_gone();
+           a->q->client_gone(a->q);
 }
 
 struct course_event
@@ -129,13 +129,17 @@ attempt_io(const struct attempt *a, struct lun_queue *queue)
 {
     const struct course *c = &a->course;
     bool looks = c->state == COURSE_LOOK;
-    const char *data = data_of(a);
-    struct lun_io *io = lun_io_get(queue, looks  ? LUN_BUFFER_ALIGN
-                                          : data ? c->piece_count
-                                                 : 0);
+    char *data = data_of(a);
+    size_t room = looks ? LUN_BUFFER_ALIGN : data ? c->piece_count : 0;
+    bool lent = a->q->lends && data == a->q->data && room == a->q->count;
+    struct lun_io *io = lun_io_get(queue, lent ? 0 : room);
 
     if (!io)
         return NULL;
+    if (lent) {
+        io->data = data;
+        io->room = room;
+    }
     io->op = looks ? LUN_READ : piece_op(c);
     io->flags = looks ? 0 : piece_flags(c);
     io->offset = looks ? 0 : c->piece_offset;
@@ -143,7 +147,7 @@ attempt_io(const struct attempt *a, struct lun_queue *queue)
     io->registration_no =
         a->rq.writes && !looks ? a->rq.route.registration_no : 0;
     io->tally = a->rq.orphan && !looks ? a->rq.orphan->tally : NULL;
-    if (data && io->op == LUN_WRITE)
+    if (data && !lent && io->op == LUN_WRITE)
         memcpy(io->data, data, io->count);
     return io;
 }
@@ -159,6 +163,14 @@ attempt_may_start(struct attempt *a, struct lun_queue *queue)
                                           : gate_wait_on(g, &a->rq, queue);
 }
 
+void
+attempt_put(const struct attempt *a, struct lun_io *io)
+{
+    if (io->data == a->q->data) /* it was lent */
+        io->data = NULL;
+    lun_io_put(io);
+}
+
 struct course_event
 attempt_came(const struct attempt *a, struct lun_io *io)
 {
@@ -167,9 +179,9 @@ attempt_came(const struct attempt *a, struct lun_io *io)
                               .flush_failed = io->flush_failed};
     char *data = data_of(a);
 
-    if (data && a->course.op == LUN_READ && io->error == 0)
+    if (data && a->course.op == LUN_READ && io->error == 0 && data != io->data)
         memcpy(data, io->data, io->count);
-    lun_io_put(io);
+    attempt_put(a, io);
     return ev;
 }
 
@@ -225,7 +237,7 @@ attempt_step(struct attempt *a, const struct course_event *ev)
     /* Writing zeroes may take minutes.  By then a VM that was killed may run on
      * another host. */
     if (a->course.state == COURSE_SEND && a->course.writes_zeroes &&
-        a->q->client_gone && a->q->client_gone()) {
+        a->q->client_gone && a->q->client_gone(a->q)) {
         const struct course_event gone = {.kind = COURSE_REFUSED,
                                           .error = -ECANCELED};
 

@@ -47,6 +47,9 @@ struct lun_io *attempt_io(const struct attempt *a, struct lun_queue *queue);
  * false: not on this route, which is being left. */
 bool attempt_may_start(struct attempt *a, struct lun_queue *queue);
 
+/* attempt_put - lun_io_put for what attempt_io made. */
+void attempt_put(const struct attempt *a, struct lun_io *io);
+
 /* attempt_came - io has come back: its data are where they belong, and it is
  * put back. */
 struct course_event attempt_came(const struct attempt *a, struct lun_io *io);

@@ -3,7 +3,7 @@
  *
  *   held      the gate's leave to go inside: COURSE_ENTER
  *   local     our own LUN
- *   (none)    a peer, whose link keeps it, and tells from a thread of its own
+ *   (none)    a peer, whose link keeps it, and tells from loop_poll or a thread
  *   settling  a flush that went well: until no other one's failure is in doubt
  *   done      loop_turn's end, where it is answered: never earlier, so that the
  *             caller may submit the next one from there
@@ -13,15 +13,20 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/clock.h"
 #include "common/scoped.h"
+#include "lun/buffers.h"
 #include "plugin/route/peers.h"
 
 #define REAP_MAX 64 /* at once */
 
 #define LIMIT_LOOK_MS 100 /* has one been held, or hung, for too long? */
 #define SETTLE_MS     5   /* has a doubt ended? */
+
+/* Larger requests are left to the links' threads, which share the TLS work. */
+#define POLLED_MAX (64u << 10)
 
 TAILQ_HEAD(requests, loop_request);
 
@@ -30,10 +35,18 @@ struct loop {
     struct gate *gate;
     unsigned limit_ms;
     struct lun_queue *queue;
+    struct gate_sleeper sleeper;
     struct requests held, local, settling, done;
+    int queue_fd;            /* for loop_poll; -1: that is not used */
+    bool unsent;             /* something was submitted since lun_reap */
+    unsigned at_peer;        /* requests; they keep session open */
+    struct session *session; /* valid while at_peer is not 0 */
     pthread_mutex_t lock;
     struct requests heard; /* peers have answered; guarded by lock */
 };
+
+/* The loop whose links this thread is reading now; it needs no wake-up. */
+static _Thread_local const struct loop *reading;
 
 struct loop *
 loop_create(struct router *r, unsigned limit_ms)
@@ -57,7 +70,9 @@ loop_create(struct router *r, unsigned limit_ms)
     TAILQ_INIT(&l->done);
     TAILQ_INIT(&l->heard);
     pthread_mutex_init(&l->lock, NULL);
-    gate_wake(l->gate, l->queue);
+    l->queue_fd = -1;
+    l->sleeper.queue = l->queue;
+    gate_wake(l->gate, &l->sleeper);
     return l;
 }
 
@@ -72,7 +87,7 @@ loop_destroy(struct loop *l)
 {
     if (!l)
         return;
-    gate_wake(l->gate, NULL);
+    gate_forget(l->gate, &l->sleeper);
     lun_queue_destroy(l->queue);
     pthread_mutex_destroy(&l->lock);
     free(l);
@@ -93,7 +108,8 @@ peer_answered(struct link_call *call, int error, bool sent)
     r->heard = (struct course_event){
         .kind = COURSE_CAME, .error = error, .sent = sent};
     TAILQ_INSERT_TAIL(&l->heard, r, entry);
-    lun_queue_interrupt(l->queue);
+    if (reading != l)
+        lun_queue_interrupt(l->queue);
 }
 
 /* The next three: false: r waits; true: ev tells what came of it at once. */
@@ -102,18 +118,21 @@ ask_gate(struct loop *l, struct loop_request *r, struct course_event *ev)
 {
     int e = gate_try(l->gate, &r->attempt.rq, l->limit_ms);
 
-    if (e == -EAGAIN)
+    if (e == -EAGAIN && !attempt_vanished(&r->attempt))
         return false;
-    *ev = attempt_entered(&r->attempt, e);
+    *ev = attempt_entered(&r->attempt, e == -EAGAIN ? -ECANCELED : e);
     return true;
 }
 
 static bool
-ask_peer(struct loop_request *r)
+ask_peer(struct loop *l, struct loop_request *r)
 {
     r->call = (struct link_call){.command = attempt_command(&r->attempt),
                                  .done = peer_answered};
-    session_start(r->attempt.rq.route.session, &r->call);
+    r->call.polled = l->queue_fd >= 0 && r->call.command.count <= POLLED_MAX;
+    l->at_peer++;
+    l->session = r->attempt.rq.route.session;
+    session_start(l->session, &r->call);
     return false;
 }
 
@@ -128,13 +147,14 @@ ask_lun(struct loop *l, struct loop_request *r, struct course_event *ev)
         return true;
     }
     if (!attempt_may_start(a, l->queue)) {
-        lun_io_put(r->io);
+        attempt_put(a, r->io);
         *ev = (struct course_event){.kind = COURSE_STOPPED};
         return true;
     }
     r->io->opaque = r;
     TAILQ_INSERT_TAIL(&l->local, r, entry);
     lun_submit(l->queue, r->io);
+    l->unsent = true;
     return false;
 }
 
@@ -153,7 +173,7 @@ go_on(struct loop *l, struct loop_request *r, struct course_event *ev)
         *ev = (struct course_event){.kind = COURSE_NO_ROOM};
         return true;
     }
-    return a->course.route.local ? ask_lun(l, r, ev) : ask_peer(r);
+    return a->course.route.local ? ask_lun(l, r, ev) : ask_peer(l, r);
 }
 
 static void
@@ -216,11 +236,35 @@ retry_held(struct loop *l)
         advance(l, r);
 }
 
+/* The device keeps a buffer that was lent to it, so the request gets a new one.
+ */
+static void
+abandon(struct loop *l, struct loop_request *r)
+{
+    const struct course_event given_up = {.kind = COURSE_GIVEN_UP},
+                              no_memory = {.kind = COURSE_REFUSED,
+                                           .error = -ENOMEM};
+    struct request *q = &r->request;
+    bool lent = q->data && q->data == r->io->data;
+
+    if (lent) {
+        struct buffers none = {0};
+
+        q->data = buffers_get(&none, q->count);
+        if (q->data && q->op == LUN_WRITE)
+            memcpy(q->data, r->io->data, q->count);
+    }
+    lun_abandon(r->io);
+    attempt_step(&r->attempt, &given_up);
+    if (lent && !q->data)
+        attempt_step(&r->attempt, &no_memory);
+    advance(l, r);
+}
+
 /* The route is being cut, or there is none, and the limit has passed. */
 static void
 give_up_hung(struct loop *l)
 {
-    const struct course_event given_up = {.kind = COURSE_GIVEN_UP};
     struct requests local = TAILQ_HEAD_INITIALIZER(local);
     bool cut = gate_is_cut(l->gate);
     struct loop_request *r;
@@ -229,12 +273,10 @@ give_up_hung(struct loop *l)
         return;
     TAILQ_CONCAT(&local, &l->local, entry);
     while ((r = take_first(&local))) {
-        if (cut || gate_limit_passed(l->gate, &r->attempt.rq, l->limit_ms)) {
-            lun_abandon(r->io);
-            hear(l, r, &given_up);
-        } else {
+        if (cut || gate_limit_passed(l->gate, &r->attempt.rq, l->limit_ms))
+            abandon(l, r);
+        else
             TAILQ_INSERT_TAIL(&l->local, r, entry);
-        }
     }
 }
 
@@ -247,8 +289,10 @@ hear_peers(struct loop *l)
     pthread_mutex_lock(&l->lock);
     TAILQ_CONCAT(&heard, &l->heard, entry);
     pthread_mutex_unlock(&l->lock);
-    while ((r = take_first(&heard)))
+    while ((r = take_first(&heard))) {
+        l->at_peer--;
         hear(l, r, &r->heard);
+    }
 }
 
 static void
@@ -293,12 +337,50 @@ next_look(const struct loop *l, uint64_t deadline_ms)
     return look < deadline_ms ? look : deadline_ms;
 }
 
+static void
+push_to_peer(struct loop *l)
+{
+    if (l->at_peer > 0 && l->queue_fd >= 0)
+        session_push(l->session);
+}
+
+void
+loop_poll(struct loop *l, struct pollfd *fds, size_t n, uint64_t deadline_ms)
+{
+    uint64_t until_ms = l->unsent ? 0 : next_look(l, deadline_ms);
+    struct pollfd *links = fds + n + 1;
+    size_t nlinks = 0;
+
+    if (l->queue_fd < 0)
+        l->queue_fd = lun_queue_fd(l->queue);
+    if (l->queue_fd < 0 && until_ms > 0) /* out of descriptors */
+        until_ms = clock_ms() + 1;
+    fds[n] = (struct pollfd){.fd = l->queue_fd, .events = POLLIN};
+    push_to_peer(l);
+    if (l->at_peer > 0)
+        nlinks = session_poll_begin(l->session, links);
+    for (size_t i = 0; i < n; i++)
+        fds[i].revents = 0;
+    poll(fds, n + 1 + nlinks, clock_left_ms(until_ms, clock_ms()));
+    reading = l;
+    if (nlinks > 0)
+        session_poll_end(l->session, links, nlinks);
+    reading = NULL;
+}
+
+void
+loop_interrupt(struct loop *l)
+{
+    lun_queue_interrupt(l->queue);
+}
+
 unsigned
 loop_turn(struct loop *l, uint64_t deadline_ms)
 {
     struct lun_io *ios[REAP_MAX];
     size_t n = lun_reap(l->queue, ios, REAP_MAX, next_look(l, deadline_ms));
 
+    l->unsent = false;
     for (size_t i = 0; i < n; i++) {
         struct loop_request *r = ios[i]->opaque;
         struct course_event ev = attempt_came(&r->attempt, ios[i]);
@@ -309,6 +391,7 @@ loop_turn(struct loop *l, uint64_t deadline_ms)
     /* The interrupt of a cut may have come with those answers. */
     if (n == 0 || gate_is_cut(l->gate))
         give_up_hung(l);
+    push_to_peer(l); /* while the session is certain to be open */
     hear_peers(l);
     retry_held(l);
     settle(l);

@@ -7,9 +7,11 @@
 #ifndef DETOUR_PLUGIN_LOOP_H
 #define DETOUR_PLUGIN_LOOP_H
 
+#include <poll.h>
 #include <sys/queue.h>
 
 #include "plugin/io/attempt.h"
+#include "plugin/route/peers.h"
 
 struct loop;
 
@@ -28,7 +30,7 @@ struct loop_request {
     TAILQ_ENTRY(loop_request) entry;
 };
 
-/* loop_create - there is one for a router, and it ends before that.
+/* loop_create - a loop for a router, which it must not outlive.
  *
  * limit_ms: as request_run's, for each request
  *
@@ -55,6 +57,23 @@ void loop_submit(struct loop *l, struct loop_request *r);
  *
  * returns: how many were answered */
 unsigned loop_turn(struct loop *l, uint64_t deadline_ms);
+
+/* Entries that loop_poll needs for itself. */
+#define LOOP_FDS (1 + SESSION_FDS)
+
+/* loop_poll - wait as loop_turn would, or until one of the caller's descriptors
+ * is ready.  Then loop_turn is called with deadline 0.
+ *
+ * The loop polls the connections to a peer here as well, so that replies cross
+ * no thread.  So a caller that has begun with this must go on with it, and must
+ * not block elsewhere while requests are in flight.
+ *
+ * shapes:  fds has room for n + LOOP_FDS entries */
+void loop_poll(struct loop *l, struct pollfd *fds, size_t n,
+               uint64_t deadline_ms);
+
+/* loop_interrupt - end the present or next wait.  threads: any */
+void loop_interrupt(struct loop *l);
 
 /* loop_held - how many requests wait for the gate. */
 unsigned loop_held(const struct loop *l);

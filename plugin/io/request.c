@@ -9,10 +9,13 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/queue.h>
 
 #include "common/clock.h"
+#include "common/limit.h"
 #include "common/link/link.h"
 #include "common/scoped.h"
 #include "plugin/io/attempt.h"
@@ -242,6 +245,34 @@ request_run(struct router *r, const struct request *asked, unsigned limit_ms)
     if (answer < 0 && !a.course.lost)
         gate_stay_if_sealed(g);
     return answer;
+}
+
+/* A VM may cause thousands of them a second. */
+bool
+request_complaint(const char *lun, const struct request *q, int e,
+                  char text[REQUEST_COMPLAINT_MAX])
+{
+    static const char *const names[] = {
+        [LUN_READ] = "read", [LUN_WRITE] = "write", [LUN_FLUSH] = "flush",
+        [LUN_TRIM] = "trim", [LUN_ZERO] = "zero",
+    };
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    static struct limit lines = {.burst = 20, .every_ms = 1000};
+    unsigned withheld = 0;
+    char more[64] = "";
+
+    if (!LOCKED(&lock, limit_allow(&lines, clock_ms(), &withheld)))
+        return false;
+    if (withheld > 0)
+        snprintf(more, sizeof more, "; %u others that failed were not told",
+                 withheld);
+    snprintf(text, REQUEST_COMPLAINT_MAX,
+             "lun %s: %s of %llu bytes at %llu: %s%s", lun, names[q->op],
+             (unsigned long long)q->count, (unsigned long long)q->offset,
+             e == -ECANCELED ? "not sent: it was held, and its client is gone"
+                             : strerror(-e),
+             more);
+    return true;
 }
 
 static int

@@ -16,9 +16,13 @@ struct request {
     uint64_t offset; /* bytes */
     uint64_t count;  /* bytes; 0 for LUN_FLUSH */
     char *data;      /* READ: filled; WRITE: read only; the VM's buffer */
+    /* Event loop only: data is from buffers_get, and goes to the device without
+     * a copy.  An abandoned request keeps it, and data is then replaced by
+     * another such buffer; or by NULL, and the request fails with -ENOMEM. */
+    bool lends;
     /* has the client gone that asked for it?  Called by the thread that runs
      * the request; NULL: nobody can tell */
-    bool (*client_gone)(void);
+    bool (*client_gone)(const struct request *q);
     struct flush_client *client; /* who asked; LUN_FLUSH only */
 };
 
@@ -38,6 +42,15 @@ struct request {
  * threads: many at once; the calling thread keeps a queue of its own
  */
 int request_run(struct router *r, const struct request *q, unsigned limit_ms);
+
+#define REQUEST_COMPLAINT_MAX 256
+
+/* request_complaint - the log line for a request that failed with -errno e.
+ *
+ * returns: false: too many have been logged lately
+ * threads: any */
+bool request_complaint(const char *lun, const struct request *q, int e,
+                       char text[REQUEST_COMPLAINT_MAX]);
 
 /* request_extents - as lun_extents, on whatever route there is.
  *

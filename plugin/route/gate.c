@@ -75,9 +75,11 @@ overlapped_locked(const struct gate *g, const struct gate_request *rq)
 static void
 moved_locked(struct gate *g)
 {
+    struct gate_sleeper *s;
+
     pthread_cond_broadcast(&g->moved);
-    if (g->sleeper)
-        lun_queue_interrupt(g->sleeper);
+    LIST_FOREACH(s, &g->sleepers, entry)
+    lun_queue_interrupt(s->queue);
 }
 
 static void
@@ -199,10 +201,17 @@ gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms)
 }
 
 void
-gate_wake(struct gate *g, struct lun_queue *q)
+gate_wake(struct gate *g, struct gate_sleeper *s)
 {
     SCOPED_LOCK(&g->lock);
-    g->sleeper = q;
+    LIST_INSERT_HEAD(&g->sleepers, s, entry);
+}
+
+void
+gate_forget(struct gate *g, struct gate_sleeper *s)
+{
+    SCOPED_LOCK(&g->lock);
+    LIST_REMOVE(s, entry);
 }
 
 bool

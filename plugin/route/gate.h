@@ -65,6 +65,12 @@ struct gate_request {
 
 TAILQ_HEAD(gate_requests, gate_request);
 
+/* An event loop's queue, for gate_wake. */
+struct gate_sleeper {
+    struct lun_queue *queue;
+    LIST_ENTRY(gate_sleeper) entry;
+};
+
 struct gate {
     pthread_mutex_t lock;
     pthread_cond_t moved;   /* opened, closed, or a write was answered */
@@ -73,7 +79,7 @@ struct gate {
     void (*emptied)(void *opaque);
     void *opaque;
     /* guarded by lock */
-    struct lun_queue *sleeper; /* gate_wake's, or NULL */
+    LIST_HEAD(, gate_sleeper) sleepers;
     struct gate_route route;
     uint64_t held_ms; /* when it was last held while it was open; 0: never */
     struct gate_requests requests; /* every one of a VM, oldest first */
@@ -119,9 +125,10 @@ int gate_enter(struct gate *g, struct gate_request *rq, unsigned limit_ms);
  *          -EIO, -ESHUTDOWN  as gate_enter */
 int gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms);
 
-/* gate_wake - interrupt q whenever gate_try may have a new answer; NULL: no
- * longer.  There is one at most. */
-void gate_wake(struct gate *g, struct lun_queue *q);
+/* gate_wake - interrupt s->queue whenever gate_try may have a new answer, until
+ * gate_forget. */
+void gate_wake(struct gate *g, struct gate_sleeper *s);
+void gate_forget(struct gate *g, struct gate_sleeper *s);
 
 /* gate_wait_on - rq is going to wait on q inside the route, or (NULL) no
  * longer.  Between the two calls q may be interrupted.

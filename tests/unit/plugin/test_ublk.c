@@ -12,6 +12,7 @@
 #include "plugin/clients.h"
 #include "plugin/door.h"
 #include "plugin/ending.h"
+#include "plugin/front.h"
 #include "plugin/ublk.h"
 
 #define PATIENCE_MS 10000
@@ -31,6 +32,9 @@ static struct {
 } driver;
 
 static atomic_int connections, saved;
+
+static char lun_name[] = "disk";
+static const struct config_lun section = {.name = lun_name};
 
 static const struct ublk_device device = {3, DEPTH, 16 * KiB};
 
@@ -194,7 +198,7 @@ setup_device(void **state)
         driver.theirs[i] = pair[1];
     }
     ROUTES(GATE_LOCAL);
-    ublk_join_lun(router, 0);
+    fronts_join_lun(router, &section);
     return e;
 }
 
@@ -289,12 +293,12 @@ test_ublk_requests_wait_while_the_lun_is_left(void **state)
     (void)state;
     assert_int_equal(ublk_serve(&device), 0);
     assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), KiB);
-    assert_true(ublk_leave_lun(PATIENCE_MS));
+    assert_true(fronts_leave_lun(PATIENCE_MS));
     assert_int_equal(t.queues_made, t.queues_gone);
     ask(1, UBLK_READ, 0, KiB);
     usleep(20000);
     assert_int_equal(atomic_load(&driver.result[1]), NOT_YET);
-    ublk_join_lun(router, 0);
+    fronts_join_lun(router, &section);
     eventually(atomic_load(&driver.result[1]) == KiB);
 }
 
@@ -303,12 +307,12 @@ static void
 test_ublk_device_that_comes_meanwhile_waits_too(void **state)
 {
     (void)state;
-    assert_true(ublk_leave_lun(PATIENCE_MS));
+    assert_true(fronts_leave_lun(PATIENCE_MS));
     assert_int_equal(ublk_serve(&device), 0);
     ask(1, UBLK_READ, 0, KiB);
     usleep(20000);
     assert_int_equal(t.queues_made, 0);
-    ublk_join_lun(router, 0);
+    fronts_join_lun(router, &section);
     eventually(atomic_load(&driver.result[1]) == KiB);
 }
 
@@ -321,7 +325,7 @@ test_ublk_lun_is_not_left_under_a_request(void **state)
     ask(1, UBLK_WRITE, 0, KiB);
     eventually(!gate_still(&t.gate, 0) ||
                LOCKED(&t.gate.lock, t.gate.held) == 1);
-    assert_false(ublk_leave_lun(20));
+    assert_false(fronts_leave_lun(20));
     gate_open_local(&t.gate, 1);
     eventually(atomic_load(&driver.result[1]) == KiB);
 }

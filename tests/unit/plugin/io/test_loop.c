@@ -48,7 +48,7 @@ turn(void)
 static void
 let_come(uint64_t offset)
 {
-    struct lun_io *io = t.gate.sleeper->first;
+    struct lun_io *io = LIST_FIRST(&t.gate.sleepers)->queue->first;
 
     while (io->offset != offset || io->error != HANGS)
         io = io->next;
@@ -515,6 +515,53 @@ test_loop_nobody_is_lost_while_routes_change(void **state)
 #define LOOP(name)                                                             \
     cmocka_unit_test_setup_teardown(name, setup_loop, teardown_loop)
 
+/* The device may still read the buffer of the abandoned write. */
+static void
+test_loop_abandoned_write_goes_on_with_a_new_buffer(void **state)
+{
+    struct request *q = &sent[0].r.request;
+    char *lent = malloc(KiB);
+
+    (void)state;
+    memset(lent, 'w', KiB);
+    ROUTES(GATE_LOCAL, GATE_PEER);
+    ANSWERS({.error = HANGS});
+    sent[0].answer = NOT_YET;
+    sent[0].r = (struct loop_request){.done = answered};
+    *q = (struct request){
+        .op = LUN_WRITE, .count = KiB, .data = lent, .lends = true};
+    loop_submit(loop, &sent[0].r);
+    assert_ptr_equal(t.ios[0].data, lent);
+    gate_cut(&t.gate);
+    turn();
+    assert_int_equal(t.abandoned, 1);
+    assert_ptr_not_equal(q->data, t.left.data);
+    open_next();
+    turn();
+    assert_int_equal(sent[0].answer, 0);
+    assert_int_equal(t.disk[KiB - 1], 'w');
+    free(q->data);
+}
+
+static bool
+always_gone(const struct request *q)
+{
+    return q != NULL;
+}
+
+static void
+test_loop_queued_request_ends_when_its_client_has_gone(void **state)
+{
+    (void)state;
+    start(0, LUN_WRITE, 0);
+    turn();
+    assert_int_equal(sent[0].answer, NOT_YET);
+    sent[0].r.request.client_gone = always_gone;
+    turn();
+    assert_int_equal(sent[0].answer, -ECANCELED);
+    assert_int_equal(t.nios, 0);
+}
+
 int
 main(void)
 {
@@ -532,6 +579,12 @@ main(void)
         LOOP(test_loop_sealed_answers_no_error),
         LOOP(test_loop_request_may_be_submitted_from_its_answer),
         LOOP(test_loop_nobody_is_lost_while_routes_change),
+        cmocka_unit_test_setup_teardown(
+            test_loop_abandoned_write_goes_on_with_a_new_buffer, setup_loop,
+            teardown_loop),
+        cmocka_unit_test_setup_teardown(
+            test_loop_queued_request_ends_when_its_client_has_gone, setup_loop,
+            teardown_loop),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -149,15 +149,17 @@ test_request_flags_reach_the_peer(void **state)
 static unsigned looks;
 
 static bool
-is_gone(void)
+is_gone(const struct request *q)
 {
+    (void)q;
     looks++;
     return true;
 }
 
 static bool
-is_there(void)
+is_there(const struct request *q)
 {
+    (void)q;
     looks++;
     return false;
 }

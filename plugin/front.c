@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The life of a front end's thread, and the orders that other threads give. */
+#include "plugin/front.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <string.h>
+
+#include "common/log.h"
+#include "common/scoped.h"
+#include "common/thread.h"
+#include "plugin/clients.h"
+
+#define HAND_OVER_MS 100 /* for idle threads to leave the LUN alone */
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t moved = PTHREAD_COND_INITIALIZER;
+/* guarded by lock */
+static struct router *router; /* NULL: none now */
+static const struct config_lun *lun;
+static LIST_HEAD(, front) joined;      /* those that use the router */
+static _Atomic enum front_order order; /* read without it */
+
+static void
+completed(struct loop_request *done, int answer)
+{
+    struct front_request *r = (struct front_request *)done;
+    const struct request *q = &done->request;
+    struct front *f = r->front;
+    char text[REQUEST_COMPLAINT_MAX];
+
+    f->in_flight--;
+    if (r->owed || (answer < 0 && (q->op == LUN_FLUSH || q->flags & LUN_FUA)))
+        clients_save();
+    if (answer < 0 && request_complaint(f->lun->name, q, answer, text))
+        log_error("%s", text);
+    f->completed(r, answer);
+}
+
+void
+front_submit(struct front *f, struct front_request *r)
+{
+    const struct request *q = &r->r.request;
+
+    r->front = f;
+    r->r.done = completed;
+    r->owed = q->op == LUN_FLUSH &&
+              flushes_owed(lun_flushes(router_own_lun(f->router)), q->client);
+    f->in_flight++;
+    loop_submit(f->loop, &r->r);
+}
+
+/* returns: false: the front end is to stop */
+static bool
+join_router(struct front *f)
+{
+    SCOPED_LOCK(&lock);
+    while (!f->stops && (order != FRONT_SERVE || !router))
+        pthread_cond_wait(&moved, &lock);
+    if (f->stops)
+        return false;
+    f->router = router;
+    f->lun = lun;
+    f->loop = loop_create(router, lun->timers.queue_limit);
+    if (!f->loop)
+        log_error("lun %s: cannot create an event loop: %s", lun->name,
+                  strerror(errno));
+    if (!f->loop || (f->join && !f->join())) {
+        loop_destroy(f->loop);
+        return false;
+    }
+    LIST_INSERT_HEAD(&joined, f, entry);
+    return true;
+}
+
+static void
+leave_router(struct front *f)
+{
+    SCOPED_LOCK(&lock);
+    LIST_REMOVE(f, entry);
+    pthread_cond_broadcast(&moved);
+    while (order == FRONT_HAND_OVER) /* until the process exits */
+        pthread_cond_wait(&moved, &lock);
+    if (f->leave)
+        f->leave();
+    loop_destroy(f->loop);
+}
+
+static void
+serve_router(struct front *f)
+{
+    for (;;) {
+        enum front_order now = f->stops ? FRONT_STOP : order;
+
+        if (now != FRONT_SERVE &&
+            f->in_flight == (now == FRONT_HAND_OVER ? loop_held(f->loop) : 0))
+            return;
+        f->turn(now);
+    }
+}
+
+void
+front_run(struct front *f)
+{
+    while (join_router(f)) {
+        serve_router(f);
+        leave_router(f);
+    }
+}
+
+static void
+wake_all_locked(void)
+{
+    struct front *f;
+
+    pthread_cond_broadcast(&moved);
+    LIST_FOREACH(f, &joined, entry)
+    loop_interrupt(f->loop);
+}
+
+void
+front_stop(struct front *f)
+{
+    SCOPED_LOCK(&lock);
+    f->stops = true;
+    wake_all_locked();
+}
+
+void
+fronts_join_lun(struct router *r, const struct config_lun *l)
+{
+    SCOPED_LOCK(&lock);
+    router = r;
+    lun = l;
+    order = FRONT_SERVE;
+    wake_all_locked();
+}
+
+/* returns: have all front ends left the router within wait_ms? */
+static bool
+order_out_locked(enum front_order how, unsigned wait_ms)
+{
+    struct timespec until = clock_timespec(clock_ms() + wait_ms);
+
+    order = how;
+    wake_all_locked();
+    while (!LIST_EMPTY(&joined) &&
+           pthread_cond_clockwait(&moved, &lock, CLOCK_MONOTONIC, &until) == 0)
+        ;
+    return LIST_EMPTY(&joined);
+}
+
+bool
+fronts_leave_lun(unsigned wait_ms)
+{
+    SCOPED_LOCK(&lock);
+    if (order_out_locked(FRONT_PAUSE, wait_ms))
+        return true;
+    order = FRONT_SERVE;
+    wake_all_locked();
+    return false;
+}
+
+void
+fronts_hand_over(void)
+{
+    SCOPED_LOCK(&lock);
+    order_out_locked(FRONT_HAND_OVER, HAND_OVER_MS);
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A front end: a thread that takes clients' requests and runs them on an event
+ * loop (plugin/io/loop.h).  The rules for reload, shutdown and failed flushes
+ * are here, so that they are the same for ublk and for the NBD socket. */
+#ifndef DETOUR_PLUGIN_FRONT_H
+#define DETOUR_PLUGIN_FRONT_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <sys/queue.h>
+
+#include "plugin/io/loop.h"
+
+enum front_order {
+    FRONT_SERVE,
+    FRONT_PAUSE,     /* take nothing new; leave the router when all completed */
+    FRONT_HAND_OVER, /* the same, but queued requests stay queued for ever */
+    FRONT_STOP,      /* disconnect the clients */
+};
+
+struct front_request {
+    struct loop_request r; /* the caller sets r.request */
+    struct front *front;
+    bool owed; /* a flush that may report an earlier failure */
+};
+
+struct front {
+    /* Set by the owner, and called in its thread. */
+    bool (*join)(void);  /* there is a new loop; false: stop.  May be NULL */
+    void (*leave)(void); /* the loop is about to be destroyed.  May be NULL */
+    void (*turn)(enum front_order order); /* runs loop_turn once */
+    void (*completed)(struct front_request *r, int answer);
+
+    /* Valid during those calls. */
+    struct router *router;
+    const struct config_lun *lun;
+    struct loop *loop;
+    unsigned in_flight; /* the router is not left before this is 0 */
+
+    atomic_bool stops; /* front_stop was called; cleared by the owner */
+    LIST_ENTRY(front) entry;
+};
+
+/* front_run - serve with one router after the other, until front_stop.
+ *
+ * threads: the front end's, which nobody may join (lun_queue_fd) */
+void front_run(struct front *f);
+
+/* front_stop - make front_run return when nothing is in flight.  threads: any
+ */
+void front_stop(struct front *f);
+
+/* front_submit - as loop_submit; f->completed is called with the result. */
+void front_submit(struct front *f, struct front_request *r);
+
+/* fronts_join_lun - from now on all front ends send their requests to r.
+ *
+ * owns: r and lun must stay until fronts_leave_lun has succeeded */
+void fronts_join_lun(struct router *r, const struct config_lun *lun);
+
+/* fronts_leave_lun - nothing is in flight to that router any more, and nothing
+ * is sent there until fronts_join_lun.
+ *
+ * returns: false: something was still in flight after wait_ms; all go on */
+bool fronts_leave_lun(unsigned wait_ms);
+
+/* fronts_hand_over - before router_hand_over: no new request is taken. */
+void fronts_hand_over(void);
+
+#endif

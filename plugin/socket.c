@@ -1,0 +1,463 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The plugin's NBD socket: listening, negotiation, and the thread's turn.
+ *
+ * A connection whose client has closed it is closed before anything more is
+ * read from it.  What is still in its socket may have waited there for a long
+ * time, and the VM may run on another host by now. */
+#include "plugin/socket.h"
+
+#include <errno.h>
+#include <malloc.h>
+#include <semaphore.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "common/nbd/nbd.h"
+#include "common/thread.h"
+#include "lun/buffers.h"
+#include "plugin/clients.h"
+#include "plugin/ending.h"
+#include "plugin/socket_impl.h"
+#include "plugin/ublk.h"
+
+#define CONNECTIONS_MAX 256
+#define READS_IN_A_ROW  8         /* of one connection, before the next one */
+#define RETRY_MS        100       /* for what no descriptor announces */
+#define SEND_BUFFER     (4 << 20) /* the kernel limits it to wmem_max */
+
+static struct {
+    const char *path;
+    int listener; /* -1: none */
+    bool started;
+    sem_t stopped;
+    /* the thread's own */
+    struct front front;
+    TAILQ_HEAD(, connection) connections;
+    unsigned nconnections;
+    uint64_t accept_ms; /* do not accept before */
+    bool refuses;       /* that was logged */
+    bool retries;       /* the next turn is due in RETRY_MS */
+    bool short_of_memory;
+} s = {.listener = -1, .connections = TAILQ_HEAD_INITIALIZER(s.connections)};
+
+/* ---- negotiation --------------------------------------------------------- */
+
+/* These replies are small.  Only a client that reads none fills the socket. */
+static void
+send_options(struct connection *c, struct buffer *out)
+{
+    if (out->failed ||
+        send(c->fd, out->data, out->len, MSG_NOSIGNAL) != (ssize_t)out->len)
+        socket_close(c, NULL);
+    buffer_fini(out);
+}
+
+static void
+refuse(struct connection *c, struct buffer *out, const char *why)
+{
+    if (!negotiate_refuse(&c->negotiate, out, NBD_REP_ERR_UNKNOWN, why))
+        socket_close(c, why);
+}
+
+static void
+grant(struct connection *c, struct buffer *out, const struct router_lun *l)
+{
+    const unsigned writable = NBD_FLAG_SEND_FUA | NBD_FLAG_SEND_TRIM |
+                              NBD_FLAG_SEND_WRITE_ZEROES |
+                              NBD_FLAG_SEND_FAST_ZERO;
+    const struct negotiate_export x = {
+        .size = l->size,
+        .flags = (uint16_t)(NBD_FLAG_HAS_FLAGS | NBD_FLAG_SEND_FLUSH |
+                            NBD_FLAG_CAN_MULTI_CONN |
+                            (l->readonly ? NBD_FLAG_READ_ONLY : writable)),
+        .block_min = l->block_size,
+        .block_preferred = l->preferred,
+        .block_max = l->max_io,
+        .name = s.front.lun->name,
+        .description = "",
+    };
+
+    negotiate_grant(&c->negotiate, out, &x);
+    c->export = (struct request_export){
+        .size = x.size,
+        .block_size = x.block_min,
+        .max_io = x.block_max,
+        .flags = x.flags,
+        .structured = c->negotiate.structured,
+        .base_allocation = c->negotiate.base_allocation,
+    };
+}
+
+static void
+begin_requests(struct connection *c)
+{
+    struct ucred peer = {0};
+    socklen_t len = sizeof peer;
+
+    getsockopt(c->fd, SOL_SOCKET, SO_PEERCRED, &peer, &len);
+    c->client = clients_join(peer.pid);
+    if (!c->client) {
+        socket_close(c, strerror(ENOMEM));
+        return;
+    }
+    ending_connected();
+    c->phase = CONNECTION_REQUESTS;
+}
+
+static bool
+asks_for_ublk(const struct negotiate *n)
+{
+    char name[64] = "";
+    struct ublk_device d;
+
+    if (n->name_len < sizeof name)
+        memcpy(name, n->name, n->name_len);
+    return ublk_parse(name, &d);
+}
+
+/* Any other export name means the LUN, as on nbdkit's socket.
+ * returns: false: the LUN's size is not known yet; ask again */
+static bool
+describe_lun(struct connection *c, struct buffer *out, bool go)
+{
+    unsigned limit_ms = s.front.lun->timers.queue_limit;
+    struct router_lun l;
+    int e = router_get_lun(s.front.router, &l, 1);
+
+    if (!c->asked_ms)
+        c->asked_ms = clock_ms();
+    if (e == -EIO && (limit_ms == 0 || clock_ms() < c->asked_ms + limit_ms))
+        return false;
+    c->asked_ms = 0;
+    if (asks_for_ublk(&c->negotiate)) {
+        refuse(c, out, "ask for a ublk device on nbdkit's socket");
+    } else if (e < 0) {
+        refuse(c, out,
+               e == -EIO ? "the size of the LUN is unknown: no path and no peer"
+                         : "the plugin is stopping");
+    } else {
+        grant(c, out, &l);
+        if (go)
+            begin_requests(c);
+    }
+    return true;
+}
+
+/* returns: false: no further option can be answered now */
+static bool
+answer_option(struct connection *c)
+{
+    struct inbox *in = &c->inbox;
+    struct buffer out = {0};
+    size_t used;
+    enum negotiate_event event =
+        negotiate_step(&c->negotiate, in->bytes + in->start,
+                       in->stop - in->start, &used, &out, clock_ms());
+
+    switch (event) {
+    case NEGOTIATE_MORE:
+        return false;
+    case NEGOTIATE_INFO:
+    case NEGOTIATE_GO:
+        if (!describe_lun(c, &out, event == NEGOTIATE_GO))
+            return false;
+        break;
+    case NEGOTIATE_LIST:
+        negotiate_list(&c->negotiate, &out, "");
+        negotiate_ack(&c->negotiate, &out);
+        break;
+    case NEGOTIATE_META:
+        negotiate_meta(&c->negotiate, &out);
+        break;
+    case NEGOTIATE_BROKEN:
+        socket_close(c, c->negotiate.reason);
+        break;
+    default:
+        break;
+    }
+    in->start += used;
+    send_options(c, &out);
+    if (event == NEGOTIATE_ABORT)
+        socket_close(c, NULL);
+    return true;
+}
+
+/* ---- connections --------------------------------------------------------- */
+
+static void
+accept_one(void)
+{
+    const int size = SEND_BUFFER;
+    int fd = accept4(s.listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    bool full = s.nconnections == CONNECTIONS_MAX;
+    struct connection *c = fd >= 0 && !full ? calloc(1, sizeof *c) : NULL;
+    struct buffer out = {0};
+
+    if (!c) {
+        if (!s.refuses)
+            log_warning("%s: cannot accept a client: %s", s.path,
+                        full ? "too many connections" : strerror(errno));
+        s.refuses = true;
+        if (fd >= 0)
+            close(fd);
+        else
+            s.accept_ms = clock_ms() + RETRY_MS;
+        return;
+    }
+    s.refuses = false;
+    setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
+    c->front = &s.front;
+    c->fd = fd;
+    c->negotiate.local = true;
+    STAILQ_INIT(&c->replies);
+    TAILQ_INSERT_TAIL(&s.connections, c, entry);
+    s.nconnections++;
+    negotiate_greet(&out);
+    send_options(c, &out);
+}
+
+static void
+free_finished(void)
+{
+    struct connection *c = TAILQ_FIRST(&s.connections), *next;
+
+    for (; c; c = next) {
+        next = TAILQ_NEXT(c, entry);
+        if (c->phase < CONNECTION_LEAVING || c->bytes > 0)
+            continue;
+        socket_close(c, NULL);
+        if (c->client) {
+            clients_leave(c->client);
+            ending_disconnected();
+        }
+        TAILQ_REMOVE(&s.connections, c, entry);
+        s.nconnections--;
+        free(c);
+    }
+}
+
+static void
+close_all(void)
+{
+    struct connection *c;
+
+    TAILQ_FOREACH(c, &s.connections, entry)
+        socket_close(c, NULL);
+}
+
+static bool
+wants_input(const struct connection *c)
+{
+    if (c->phase == CONNECTION_OPTIONS)
+        return c->asked_ms == 0;
+    return c->phase == CONNECTION_REQUESTS && !inbox_ready(&c->inbox);
+}
+
+static void
+parse(struct connection *c)
+{
+    while (c->phase == CONNECTION_OPTIONS && answer_option(c))
+        ;
+    socket_parse(c);
+}
+
+static void
+receive(struct connection *c)
+{
+    for (unsigned i = 0; i < READS_IN_A_ROW && wants_input(c); i++) {
+        uint8_t *to;
+        size_t room = inbox_room(&c->inbox, &to);
+        ssize_t n = recv(c->fd, to, room, 0);
+
+        if (n < 0 && (errno == EAGAIN || errno == EINTR))
+            return;
+        if (n == 0 && !c->job)
+            c->phase = CONNECTION_LEAVING;
+        else if (n <= 0)
+            socket_close(c, NULL);
+        if (n <= 0)
+            return;
+        inbox_filled(&c->inbox, (size_t)n);
+        parse(c);
+        if ((size_t)n < room)
+            return;
+    }
+}
+
+/* ---- the thread ---------------------------------------------------------- */
+
+/* Waits, and then takes in what clients have sent, if they are served. */
+static void
+poll_clients(bool serves)
+{
+    static struct pollfd fds[1 + CONNECTIONS_MAX + LOOP_FDS];
+    bool accepts = s.accept_ms == 0 || clock_ms() >= s.accept_ms;
+    struct connection *c;
+    size_t n = 1;
+
+    fds[0] = (struct pollfd){.fd = serves && accepts ? s.listener : -1,
+                             .events = POLLIN};
+    TAILQ_FOREACH(c, &s.connections, entry)
+        fds[n++] = (struct pollfd){
+            .fd = c->fd,
+            .events = (short)((serves && wants_input(c) ? POLLIN : 0) |
+                              (STAILQ_EMPTY(&c->replies) ? 0 : POLLOUT))};
+    loop_poll(s.front.loop, fds, n,
+              s.retries || !accepts ? clock_ms() + RETRY_MS : CLOCK_NEVER);
+    n = 1;
+    TAILQ_FOREACH(c, &s.connections, entry) {
+        short events = fds[n++].revents;
+
+        if (events & (POLLHUP | POLLERR))
+            socket_close(c, NULL);
+        else if (events & POLLIN)
+            receive(c);
+    }
+    if (fds[0].revents)
+        accept_one();
+}
+
+/* Requests that had to wait in an inbox; replies may have freed memory. */
+static void
+resume_clients(void)
+{
+    struct connection *c;
+
+    TAILQ_FOREACH(c, &s.connections, entry) {
+        if (s.short_of_memory)
+            socket_close_if_stalled(c);
+        if (!wants_input(c))
+            parse(c);
+        s.retries |= c->asked_ms != 0;
+    }
+    s.short_of_memory = socket_share_memory();
+    s.retries |= s.short_of_memory;
+}
+
+static void
+turn(enum front_order order)
+{
+    struct connection *c;
+
+    if (order == FRONT_STOP)
+        close_all();
+    poll_clients(order == FRONT_SERVE);
+    loop_turn(s.front.loop, 0);
+    socket_collect_extents();
+    TAILQ_FOREACH(c, &s.connections, entry)
+        socket_send(c);
+    s.retries = order != FRONT_SERVE;
+    if (order == FRONT_SERVE)
+        resume_clients();
+    free_finished();
+}
+
+/* Requests may have stayed in an inbox during a reload. */
+static bool
+join(void)
+{
+    s.retries = true;
+    return true;
+}
+
+static void *
+serve(void *unused)
+{
+    front_run(&s.front);
+    if (!s.front.stops) { /* clients would wait for ever */
+        log_error("%s cannot be served: exiting, to be restarted", s.path);
+        _exit(EXIT_FAILURE);
+    }
+    close_all();
+    free_finished();
+    sem_post(&s.stopped);
+    return unused;
+}
+
+/* ---- start and stop ------------------------------------------------------ */
+
+static int
+remove_stale(const struct sockaddr_un *address)
+{
+    struct stat st;
+    int fd, e;
+
+    if (lstat(address->sun_path, &st) < 0)
+        return 0;
+    if (!S_ISSOCK(st.st_mode))
+        return -EEXIST;
+    fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return -errno;
+    e = connect(fd, (const struct sockaddr *)address, sizeof *address) < 0
+            ? errno
+            : 0;
+    close(fd);
+    if (e != ECONNREFUSED)
+        return -EADDRINUSE;
+    return unlink(address->sun_path) < 0 ? -errno : 0;
+}
+
+int
+socket_listen(const char *path)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    int fd, e;
+
+    if (s.listener >= 0)
+        return 0;
+    if (strlen(path) >= sizeof address.sun_path)
+        return -ENAMETOOLONG;
+    memcpy(address.sun_path, path, strlen(path));
+    e = remove_stale(&address);
+    if (e < 0)
+        return e;
+    fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return -errno;
+    if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0 ||
+        chmod(path, 0660) < 0 || listen(fd, SOMAXCONN) < 0) {
+        e = -errno;
+        close(fd);
+        return e;
+    }
+    s.listener = fd;
+    s.path = path;
+    return 0;
+}
+
+int
+socket_start(void)
+{
+    int e;
+
+    /* Again after a fork: clients learn our process ID from the last listen. */
+    if (listen(s.listener, SOMAXCONN) < 0 || sem_init(&s.stopped, 0, 0) < 0)
+        return -errno;
+    /* Large buffers that are freed must go back to the kernel, or the memory
+     * budget would not bound the size of the process. */
+    mallopt(M_MMAP_THRESHOLD, 2 * BUFFERS_SMALL);
+    s.front = (struct front){
+        .join = join, .turn = turn, .completed = socket_completed};
+    e = thread_start(NULL, serve, NULL);
+    s.started = e == 0;
+    return e;
+}
+
+void
+socket_stop(void)
+{
+    if (s.listener < 0)
+        return;
+    unlink(s.path);
+    front_stop(&s.front);
+    while (s.started && sem_wait(&s.stopped) < 0)
+        ;
+    close(s.listener);
+    s.listener = -1;
+    s.started = false;
+}

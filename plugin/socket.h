@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* socket=PATH: the plugin's own NBD server on a Unix socket.  One thread serves
+ * all connections from an event loop (front.h).  One for the process. */
+#ifndef DETOUR_PLUGIN_SOCKET_H
+#define DETOUR_PLUGIN_SOCKET_H
+
+/* socket_listen - create the socket, with mode 0660; a second call does
+ * nothing.  A socket file on which nobody listens is replaced.
+ *
+ * errors:  -EADDRINUSE another process listens there; -EEXIST path is not a
+ *          socket; others as bind(2)
+ * owns:    path must stay until socket_stop */
+int socket_listen(const char *path);
+
+/* socket_start - serve it, with the router of fronts_join_lun.
+ *
+ * errors:  -errno
+ * threads: starts its own, so call it after a fork */
+int socket_start(void);
+
+/* socket_stop - disconnect the clients and remove the socket, if there is one.
+ * The router must be closed, so that no request waits. */
+void socket_stop(void);
+
+#endif

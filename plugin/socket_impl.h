@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A connection to the plugin's NBD socket, for socket*.c only.  socket.c
+ * accepts and negotiates, socket_requests.c serves requests.  All of it belongs
+ * to the socket's thread. */
+#ifndef DETOUR_PLUGIN_SOCKET_IMPL_H
+#define DETOUR_PLUGIN_SOCKET_IMPL_H
+
+#include "common/nbd/inbox.h"
+#include "common/nbd/negotiate.h"
+#include "plugin/front.h"
+
+enum connection_phase {
+    CONNECTION_OPTIONS,
+    CONNECTION_REQUESTS,
+    CONNECTION_LEAVING, /* sends no more requests, but awaits its replies */
+    CONNECTION_CLOSED,  /* freed when its last request has completed */
+};
+
+struct connection {
+    TAILQ_ENTRY(connection) entry;
+    struct front *front;
+    enum connection_phase phase;
+    int fd;
+    struct flush_client *client; /* NULL during CONNECTION_OPTIONS */
+    struct negotiate negotiate;
+    uint64_t asked_ms; /* since when an option waits for the LUN; 0: none */
+    struct request_export export;
+
+    size_t bytes;      /* of the memory budget; 0: it has no request */
+    struct job *job;   /* the request whose payload is being read, or NULL */
+    bool asks_extents; /* one block status request runs at a time */
+    bool queued;       /* it waits for memory that others hold */
+    TAILQ_ENTRY(connection) in_queue;
+    STAILQ_HEAD(, job) replies;
+    uint64_t turn_ms; /* since when the client owes a read or a payload */
+    struct inbox inbox;
+};
+
+/* socket_parse - start the requests in c->inbox, as far as memory allows. */
+void socket_parse(struct connection *c);
+
+/* socket_send - send as many replies as the socket takes now. */
+void socket_send(struct connection *c);
+
+/* socket_close - close c, and drop its replies and the requests that it has not
+ * started.  why: logged as a warning, or NULL.  A second call does nothing. */
+void socket_close(struct connection *c, const char *why);
+
+/* socket_completed - for struct front. */
+void socket_completed(struct front_request *r, int answer);
+
+/* socket_collect_extents - queue the replies to block status requests. */
+void socket_collect_extents(void);
+
+/* socket_share_memory - let connections go on that waited for memory.
+ *
+ * returns: true if one still waits */
+bool socket_share_memory(void);
+
+/* socket_close_if_stalled - while others wait for memory: close c if it has
+ * held some for too long without reading its replies or sending its payload. */
+void socket_close_if_stalled(struct connection *c);
+
+#endif

@@ -1,0 +1,408 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Requests on the plugin's NBD socket, from the inbox to the reply.
+ *
+ * Memory is bounded whatever clients send.  A request stays in the inbox until
+ * its payload fits both its connection's budget and that of all.  Connections
+ * get the common budget in order of arrival.
+ *
+ * Threads: the socket's, and one for each block status request, which blocks.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "common/limit.h"
+#include "common/log.h"
+#include "common/nbd/nbd.h"
+#include "common/scoped.h"
+#include "common/thread.h"
+#include "lun/buffers.h"
+#include "plugin/socket_impl.h"
+
+/* A connection may exceed its budget with a single request.  The largest one
+ * fits beside the budget of a client that is stalled. */
+#define CONNECTION_BYTES (8U << 20)
+#define ALL_BYTES        (BUFFERS_MAX + CONNECTION_BYTES)
+#define STALLED_MS       10000
+
+#define EXTENTS_MAX     64
+#define REPLIES_AT_ONCE 64
+
+struct job {
+    struct front_request r; /* the first: front.h hands it back */
+    struct connection *c;
+    struct nbd_request asked;
+    size_t bytes; /* of the budgets */
+    int error;    /* it was refused */
+    uint8_t head[REQUEST_REPLY_MAX];
+    struct iovec reply[2];
+    STAILQ_ENTRY(job) entry; /* in c->replies, or in extents_found */
+};
+
+static struct buffers buffers;
+static size_t all_bytes;
+static TAILQ_HEAD(, connection) queue = TAILQ_HEAD_INITIALIZER(queue);
+
+static pthread_mutex_t extents_lock = PTHREAD_MUTEX_INITIALIZER;
+static STAILQ_HEAD(,
+                   job) extents_found = STAILQ_HEAD_INITIALIZER(extents_found);
+
+/* ---- memory -------------------------------------------------------------- */
+
+/* Bytes of the buffer for a request that is valid. */
+static size_t
+room_for(const struct nbd_request *r)
+{
+    if (r->type == NBD_CMD_BLOCK_STATUS)
+        return REQUEST_STATUS_MAX;
+    return r->type == NBD_CMD_READ || r->type == NBD_CMD_WRITE ? r->count : 0;
+}
+
+/* Small buffers count four times: malloc may keep their memory for good. */
+static size_t
+charge_for(size_t room)
+{
+    size_t bytes = LUN_BUFFER_ALIGN;
+
+    while (bytes < room) /* as buffers_get rounds */
+        bytes *= 2;
+    return bytes <= BUFFERS_SMALL ? 4 * bytes : bytes;
+}
+
+static void
+leave_queue(struct connection *c)
+{
+    if (c->queued)
+        TAILQ_REMOVE(&queue, c, in_queue);
+    c->queued = false;
+}
+
+static bool
+admit(struct connection *c, size_t bytes)
+{
+    const struct connection *first = TAILQ_FIRST(&queue);
+
+    if (c->bytes > 0 && c->bytes + bytes > CONNECTION_BYTES)
+        return false;
+    if ((first && first != c) || all_bytes + bytes > ALL_BYTES) {
+        if (!c->queued)
+            TAILQ_INSERT_TAIL(&queue, c, in_queue);
+        c->queued = true;
+        return false;
+    }
+    leave_queue(c);
+    return true;
+}
+
+static void
+free_job(struct job *j)
+{
+    buffers_put(&buffers, j->r.r.request.data, room_for(&j->asked));
+    j->c->bytes -= j->bytes;
+    all_bytes -= j->bytes;
+    free(j);
+}
+
+bool
+socket_share_memory(void)
+{
+    struct connection *c;
+
+    while ((c = TAILQ_FIRST(&queue))) {
+        size_t before = c->bytes;
+
+        socket_parse(c);
+        if (c == TAILQ_FIRST(&queue) && c->bytes == before)
+            return true;
+    }
+    return false;
+}
+
+static bool
+is_clients_turn(const struct connection *c)
+{
+    return c->job || !STAILQ_EMPTY(&c->replies);
+}
+
+void
+socket_close_if_stalled(struct connection *c)
+{
+    if (is_clients_turn(c) && clock_ms() > c->turn_ms + STALLED_MS)
+        socket_close(c, "it is stalled, and other clients need its memory");
+}
+
+void
+socket_close(struct connection *c, const char *why)
+{
+    static struct limit lines = {.burst = 20, .every_ms = 1000};
+    unsigned withheld;
+    struct job *j;
+
+    if (c->phase == CONNECTION_CLOSED)
+        return;
+    if (why && limit_allow(&lines, clock_ms(), &withheld))
+        log_warning("lun %s: disconnected an NBD client: %s",
+                    c->front->lun->name, why);
+    c->phase = CONNECTION_CLOSED;
+    close(c->fd);
+    c->fd = -1;
+    leave_queue(c);
+    if (c->job)
+        free_job(c->job);
+    c->job = NULL;
+    while ((j = STAILQ_FIRST(&c->replies))) {
+        STAILQ_REMOVE_HEAD(&c->replies, entry);
+        free_job(j);
+    }
+}
+
+/* ---- replies ------------------------------------------------------------- */
+
+static void
+queue_reply(struct job *j)
+{
+    struct connection *c = j->c;
+
+    if (c->phase == CONNECTION_CLOSED) {
+        free_job(j);
+        return;
+    }
+    if (!is_clients_turn(c))
+        c->turn_ms = clock_ms();
+    STAILQ_INSERT_TAIL(&c->replies, j, entry);
+}
+
+static void
+reply(struct job *j, int error)
+{
+    j->reply[0] = (struct iovec){
+        j->head, request_reply(&j->asked, &j->c->export, error, j->head)};
+    if (error == 0 && j->asked.type == NBD_CMD_READ)
+        j->reply[1] = (struct iovec){j->r.r.request.data, j->asked.count};
+    queue_reply(j);
+}
+
+/* A failure of the plugin itself is not reported as one of the LUN.  A client
+ * that reconnects sends the request again. */
+void
+socket_completed(struct front_request *r, int answer)
+{
+    struct job *j = (struct job *)r;
+
+    if (answer == -ESHUTDOWN || answer == -ENOMEM)
+        socket_close(j->c, strerror(-answer));
+    reply(j, answer == -ECANCELED ? -ESHUTDOWN : answer);
+}
+
+/* Removes n bytes from the front of the replies. */
+static void
+mark_sent(struct connection *c, size_t n)
+{
+    struct job *j;
+
+    while ((j = STAILQ_FIRST(&c->replies))) {
+        for (struct iovec *v = j->reply; v < j->reply + 2; v++) {
+            size_t part = n < v->iov_len ? n : v->iov_len;
+
+            if (part > 0)
+                *v = (struct iovec){(char *)v->iov_base + part,
+                                    v->iov_len - part};
+            n -= part;
+            if (v->iov_len > 0)
+                return;
+        }
+        STAILQ_REMOVE_HEAD(&c->replies, entry);
+        free_job(j);
+        c->turn_ms = clock_ms();
+    }
+}
+
+void
+socket_send(struct connection *c)
+{
+    struct iovec parts[2 * REPLIES_AT_ONCE];
+    struct msghdr message = {.msg_iov = parts};
+    const struct job *j = STAILQ_FIRST(&c->replies);
+    ssize_t n;
+
+    for (; j && message.msg_iovlen / 2 < REPLIES_AT_ONCE;
+         j = STAILQ_NEXT(j, entry)) {
+        parts[message.msg_iovlen++] = j->reply[0];
+        parts[message.msg_iovlen++] = j->reply[1];
+    }
+    if (message.msg_iovlen == 0)
+        return;
+    n = sendmsg(c->fd, &message, MSG_NOSIGNAL);
+    if (n >= 0)
+        mark_sent(c, (size_t)n);
+    else if (errno != EAGAIN && errno != EINTR)
+        socket_close(c, NULL);
+}
+
+/* ---- block status -------------------------------------------------------- */
+
+static void
+describe_extents(struct job *j, const struct lun_extent *extents, int n)
+{
+    const struct lun_extent allocated = {.count = j->asked.count};
+    uint8_t *out = (uint8_t *)j->r.r.request.data;
+
+    j->reply[0] = (struct iovec){
+        out, n > 0 ? request_status(&j->asked, extents, (size_t)n, out)
+                   : request_status(&j->asked, &allocated, 1, out)};
+}
+
+/* The request counts as in flight, so the router and the loop stay. */
+static void *
+find_extents(void *opaque)
+{
+    struct job *j = opaque;
+    struct front *f = j->c->front;
+    struct lun_extent extents[EXTENTS_MAX];
+    size_t max = j->asked.flags & NBD_CMD_FLAG_REQ_ONE ? 1 : EXTENTS_MAX;
+
+    describe_extents(j, extents,
+                     request_extents(f->router, j->asked.offset, j->asked.count,
+                                     extents, max));
+    pthread_mutex_lock(&extents_lock);
+    STAILQ_INSERT_TAIL(&extents_found, j, entry);
+    loop_interrupt(f->loop);
+    pthread_mutex_unlock(&extents_lock);
+    return NULL;
+}
+
+static void
+ask_extents(struct job *j)
+{
+    if (thread_start(NULL, find_extents, j) < 0) {
+        describe_extents(j, NULL, 0);
+        queue_reply(j);
+        return;
+    }
+    j->c->asks_extents = true;
+    j->c->front->in_flight++;
+}
+
+void
+socket_collect_extents(void)
+{
+    struct job *j;
+
+    SCOPED_LOCK(&extents_lock);
+    while ((j = STAILQ_FIRST(&extents_found))) {
+        STAILQ_REMOVE_HEAD(&extents_found, entry);
+        j->c->asks_extents = false;
+        j->c->front->in_flight--;
+        queue_reply(j);
+    }
+}
+
+/* ---- requests ------------------------------------------------------------ */
+
+/* As on nbdkit's socket, a client that has announced its leave counts as gone.
+ * The kernel is asked each time: the last poll may be long ago. */
+static bool
+client_gone(const struct request *q)
+{
+    const struct job *j = (const struct job *)q;
+    struct pollfd fd = {.fd = j->c->fd, .events = POLLRDHUP};
+
+    _Static_assert(offsetof(struct job, r.r.request) == 0, "q is its job");
+    return j->c->phase != CONNECTION_REQUESTS || poll(&fd, 1, 0) > 0;
+}
+
+static void
+start(struct job *j)
+{
+    static const enum lun_op ops[] = {
+        [NBD_CMD_READ] = LUN_READ,         [NBD_CMD_WRITE] = LUN_WRITE,
+        [NBD_CMD_FLUSH] = LUN_FLUSH,       [NBD_CMD_TRIM] = LUN_TRIM,
+        [NBD_CMD_WRITE_ZEROES] = LUN_ZERO,
+    };
+    const struct nbd_request *r = &j->asked;
+    struct request *q = &j->r.r.request;
+
+    if (j->error || r->type == NBD_CMD_CACHE) { /* there is no cache to fill */
+        reply(j, j->error);
+        return;
+    }
+    if (r->type == NBD_CMD_BLOCK_STATUS) {
+        ask_extents(j);
+        return;
+    }
+    q->op = ops[r->type];
+    if (course_writes(q->op))
+        q->flags = (r->flags & NBD_CMD_FLAG_FUA ? LUN_FUA : 0) |
+                   (r->flags & NBD_CMD_FLAG_NO_HOLE ? LUN_NO_HOLE : 0);
+    q->offset = q->op == LUN_FLUSH ? 0 : r->offset;
+    q->count = q->op == LUN_FLUSH ? 0 : r->count;
+    q->lends = q->data != NULL;
+    q->client = j->c->client;
+    q->client_gone = client_gone;
+    front_submit(j->c->front, &j->r);
+}
+
+/* returns: false: r has to wait, or the connection was closed */
+static bool
+take(struct connection *c, const struct nbd_request *r)
+{
+    int error = request_check(r, &c->export);
+    size_t room = error ? 0 : room_for(r), bytes = charge_for(room);
+    struct job *j;
+    char *data;
+
+    if ((r->type == NBD_CMD_BLOCK_STATUS && c->asks_extents) ||
+        !admit(c, bytes))
+        return false;
+    j = calloc(1, sizeof *j);
+    data = j && room > 0 ? buffers_get(&buffers, room) : NULL;
+    if (!j || (room > 0 && !data)) {
+        free(j);
+        socket_close(c, strerror(ENOMEM));
+        return false;
+    }
+    j->c = c;
+    j->asked = *r;
+    j->error = error;
+    j->bytes = bytes;
+    j->r.r.request.data = data;
+    c->bytes += bytes;
+    all_bytes += bytes;
+    inbox_take(&c->inbox, r, data);
+    if (!c->inbox.in_payload) {
+        start(j);
+        return true;
+    }
+    if (!is_clients_turn(c))
+        c->turn_ms = clock_ms();
+    c->job = j;
+    return true;
+}
+
+void
+socket_parse(struct connection *c)
+{
+    while (c->phase == CONNECTION_REQUESTS) {
+        struct job *j = c->job;
+        struct nbd_request r;
+
+        switch (inbox_next(&c->inbox, &r)) {
+        case INBOX_MORE:
+            return;
+        case INBOX_REQUEST:
+            if (r.type == NBD_CMD_DISC)
+                c->phase = CONNECTION_LEAVING;
+            else if (!take(c, &r))
+                return;
+            break;
+        case INBOX_PAYLOAD:
+            c->job = NULL;
+            start(j);
+            break;
+        case INBOX_BROKEN:
+            socket_close(c, "it sent a malformed or oversized request");
+            break;
+        }
+    }
+}
