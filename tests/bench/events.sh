@@ -17,13 +17,13 @@ note() {
 # The jobs whose cost TLS bounds, each beside what TLS alone takes.
 measure_tls() {
     local key=$LAB_DIR/pki/hosts/b round
-    server_up detour
-    server_up detour-peer
+    server_up socket
+    server_up socket-peer
     for ((round = 1; round <= ROUNDS; round++)); do
-        cell tls 1m-read-4x8 read:1m:8:4 detour-peer "$round"
+        cell tls 1m-read-4x8 read:1m:8:4 socket-peer "$round"
         note tls "$(tls_alone stream "$round" 4 0 65536)"
-        cell tls 4k-read-qd1 randread:4k:1:1 detour-peer "$round"
-        cell tls 4k-read-qd1 randread:4k:1:1 detour "$round"
+        cell tls 4k-read-qd1 randread:4k:1:1 socket-peer "$round"
+        cell tls 4k-read-qd1 randread:4k:1:1 socket "$round"
         note tls "$(tls_alone ping "$round" 1 28 4128)"
     done
     servers_down
@@ -182,13 +182,13 @@ measure_cost() {
 
 memory_when_busy() {
     local proxy plugin idle busy=0 now conns pid
-    server_up detour-peer
+    server_up socket-peer
     proxy=${LAB_PID[proxy-b]}
     plugin=${LAB_PID[plugin-c-vm]}
     idle=$(pss_kib "$proxy")
     note cost "$(printf '{"what": "plugin idle", "kib": %d}' "$(pss_kib "$plugin")")"
     note cost "$(printf '{"what": "proxy idle", "kib": %d}' "$idle")"
-    RUN_MS=3000 run_fio detour-peer randrw:4k:32:8 &
+    RUN_MS=3000 run_fio socket-peer randrw:4k:32:8 &
     pid=$!
     while kill -0 "$pid" 2>/dev/null; do
         now=$(pss_kib "$proxy")

@@ -25,6 +25,10 @@ THREAD_JOBS=(
     4k-read-qd1=randread:4k:1:1 4k-read-qd8=randread:4k:8:1
     4k-read-qd32=randread:4k:32:1 4k-write-qd32=randwrite:4k:32:1
 )
+QEMU_JOBS=(
+    4k-read-qd1=randread:4k:1:1 4k-read-qd32=randread:4k:32:1
+    4k-write-qd32=randwrite:4k:32:1 128k-read-qd8=read:128k:8:1
+)
 RUN_MS=${BENCH_MS:-400}
 
 # cpu_ms PID... - CPU time that these and their children have used, ms.
@@ -60,8 +64,6 @@ run_fio() {
         return
     elif [[ $1 == device ]]; then
         target=(--ioengine=libaio --direct=1 "--filename=$DEVICE")
-    elif [[ $1 == device-uring ]]; then
-        target=(--ioengine=io_uring --direct=1 "--filename=$DEVICE")
     else
         target=(--ioengine=nbd "--uri=${URI[$1]}")
     fi
@@ -73,11 +75,31 @@ run_fio() {
         >>"$LAB_DIR/log/fio" 2>&1
 }
 
+# run_qemu SERVER RW:BS:DEPTH:1 - the same with QEMU's block layer as the client.
+# It runs a number of requests, not for a time, and tells no percentiles.
+run_qemu() {
+    local rw bs depth bytes count step target=("${URI[$1]-}") write=()
+    IFS=: read -r rw bs depth _ <<<"$2"
+    bytes=$((${bs%k} * 1024)) step=$((${bs%k} * 1024))
+    count=$((RUN_MS * (depth == 1 || bytes > 4096 ? 10 : 50)))
+    [[ $rw != rand* ]] || step=$((7919 * bytes))
+    [[ $rw != *write ]] || write=(-w)
+    [[ $1 != device ]] || target=(-t none -i native "$DEVICE")
+    qemu-img bench -f raw -c $count -d "$depth" -s $bytes -S $step \
+        "${write[@]}" "${target[@]}" 2>>"$LAB_DIR/log/qemu-img" |
+        sed -n 's/^Run completed in \([0-9.]*\) .*/\1/p' |
+        jq -e --argjson n $count --argjson bytes $bytes --argjson depth "$depth" '
+        {jobs: [{error: 0, write: {total_ios: 0, lat_ns: {mean: 0}},
+                 read: {total_ios: $n, iops: ($n / .), bw_bytes: ($n * $bytes / .),
+                        lat_ns: {mean: (. * 1e9 * $depth / $n)}}}]}' \
+            >"$LAB_DIR/fio.json"
+}
+
 # cell BENCH JOB SPEC SERVER ROUND - run it and write what came of it.
 cell() {
     local before after pids=${PIDS[$4]-}
     before=$(cpu_ms $pids)
-    run_fio "$4" "$3" || lab_failed "fio fails: $2 at $4"
+    "${CLIENT-run_fio}" "$4" "$3" || lab_failed "the client fails: $2 at $4"
     after=$(cpu_ms $pids)
     # what lies in the page cache must not go out while another one is measured
     [[ -z ${BUFFERED[$4]-} || $2 == *-read-* ]] || sync "$LAB_DIR/buffered"

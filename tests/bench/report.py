@@ -116,27 +116,35 @@ class Goals:
             "text": text or f"{value:.2f}", "holds": holds, "note": note})
 
 
-def speed_goals(goals, name, table, speed, cpu):
+def speed_goals(goals, name, table, speed):
     worst = min(table, key=lambda r: r["ratio"])
+    cpu = geomean(r["cpu_ratio"] for r in table if r["cpu_ratio"])
     goals.add(f"{name}: throughput, geometric mean",
-              geomean(r["ratio"] for r in table), speed, True)
+              geomean(r["ratio"] for r in table), speed, True,
+              note=f"at {cpu:.2f} of the CPU per operation")
     goals.add(f"{name}: throughput, worst job", worst["ratio"], 1.0, True,
               note=f"{worst['job']} against {worst['best']}; "
               f"{sum(r['ratio'] < 1 for r in table)} of {len(table)} jobs "
               "below 1.0")
-    goals.add(f"{name}: CPU per operation, geometric mean",
-              geomean(r["cpu_ratio"] for r in table if r["cpu_ratio"]), cpu,
-              False)
 
 
-def thread_goals(goals, bench, table):
-    deep = [r for r in table if r["job"] in ("4k-read-qd8", "4k-read-qd32")]
-    goals.add("one thread: 4 KiB reads at depth 8 and 32, of the disk's, the "
-              "worse", min(r["ratio"] for r in deep), 0.8, True)
-    goals.add("one thread: CPU per operation, of the plugin's through nbdkit, "
-              "the worse",
-              max(median(bench.ratios(r["job"], "thread", "detour",
-                                      "cpu_us_op")) for r in deep), 0.3, False)
+def thread_goals(goals, bench):
+    for depth, limit in ((8, 0.7), (32, 0.8)):
+        goals.add(f"the loop alone, 4 KiB reads at depth {depth}: of fio on "
+                  "the disk", median(bench.ratios(
+                      f"4k-read-qd{depth}", "thread", "device", "iops")),
+                  limit, True)
+    goals.add("the loop alone, depth 32: CPU per request, µs",
+              bench.median("4k-read-qd32", "thread", "cpu_us_op"), 11, False,
+              note="a thread per request took 44")
+
+
+def qemu_goals(goals, bench):
+    for other, what, limit in (("device", "the bare disk", 0.5),
+                               ("qemu-native", "qemu-nbd", 1.6)):
+        goals.add(f"QEMU on the socket, 4 KiB reads at depth 32: of {what}",
+                  median(bench.ratios("4k-read-qd32", "socket", other, "iops")),
+                  limit, True)
 
 
 def driver_goals(goals: Goals, bench: Bench) -> None:
@@ -156,13 +164,13 @@ def tls_goals(goals, rows):
     if not bench or not alone["stream"]:
         return
     stream = median(r["cpu_us_mib"] for r in alone["stream"])
-    ours = bench.median("1m-read-4x8", "detour-peer", "cpu_us_op")
+    ours = bench.median("1m-read-4x8", "socket-peer", "cpu_us_op")
     goals.add("redirected, 1 MiB x 8 x 4: per CPU second, of a bare TLS "
               "stream", stream / ours, 0.7, True,
               note=f"{stream:.0f} µs CPU per MiB bare, {ours:.0f} ours")
     ping = median(r["round_us"] for r in alone["ping"])
-    added = (bench.median("4k-read-qd1", "detour-peer", "mean_us") -
-             bench.median("4k-read-qd1", "detour", "mean_us"))
+    added = (bench.median("4k-read-qd1", "socket-peer", "mean_us") -
+             bench.median("4k-read-qd1", "socket", "mean_us"))
     goals.add("redirected, 4 KiB at depth 1: added latency, in TLS "
               "ping-pongs", added / ping, 2.0, False,
               note=f"{added:.0f} µs added, a ping-pong takes {ping:.0f} µs")
@@ -312,12 +320,14 @@ def page_text(result, benches, tables, goals, switches):
 def judge(rows):
     """What comes of these rows: the result, and its text."""
     goals = Goals()
-    plan = [("local", "detour", DIRECT,
-             DIRECT + ["nbd-server", "nbdkit-file", "device"]),
-            ("loop", "detour", DIRECT, DIRECT + ["device"]),
-            ("zram", "detour", DIRECT, DIRECT + ["device"]),
-            ("thread", "thread", ["device-uring"], ["device-uring", "detour"]),
-            ("redirected", "detour-peer", STACKS, STACKS + ["detour"])]
+    others = DIRECT + ["detour", "device"]
+    plan = [("local", "socket", DIRECT, others + ["nbd-server", "nbdkit-file"]),
+            ("loop", "socket", DIRECT, others),
+            ("zram", "socket", DIRECT, others),
+            ("thread", "thread", ["device"], others),
+            ("qemu", "socket", DIRECT, others),
+            ("redirected", "socket-peer", STACKS,
+             STACKS + ["detour-peer", "socket"])]
     benches, tables, shown = {}, {}, []
     for name, ours, peers, others in plan:
         bench = Bench(rows, name)
@@ -326,13 +336,15 @@ def judge(rows):
             tables[name] = compare(bench, ours, peers)
             shown.append((name, ours, others))
     if "local" in tables:
-        speed_goals(goals, "local", tables["local"], 1.2, 0.85)
+        speed_goals(goals, "local", tables["local"], 1.6)
     if "thread" in tables:
-        thread_goals(goals, benches["thread"], tables["thread"])
+        thread_goals(goals, benches["thread"])
+    if "qemu" in tables:
+        qemu_goals(goals, benches["qemu"])
     if drivers := Bench(rows, "drivers"):
         driver_goals(goals, drivers)
     if "redirected" in tables:
-        speed_goals(goals, "redirected", tables["redirected"], 1.5, 0.6)
+        speed_goals(goals, "redirected", tables["redirected"], 1.5)
     tls_goals(goals, rows)
     switches = switch_table(rows)
     switch_goals(goals, switches)

@@ -86,23 +86,30 @@ unix() {
     echo "nbd+unix:///${2-}?socket=$LAB_RUN/$1.nbd"
 }
 
-up_detour() {
-    start_plugin a vm
+# The names "detour" and "socket" stand for nbdkit's socket and the plugin's own.
+up_plugin() { # NAME HOST
+    [[ ${LAB_PID[plugin-$2-vm]-} ]] || LAB_SOCKET=loop start_plugin "$2" vm
+    PIDS[$1]=${LAB_PID[plugin-$2-vm]}
+    URI[$1]=$(uri "$2" vm)
+    [[ $1 == socket* ]] || URI[$1]+=.nbdkit
+}
+
+up_local() { # NAME
+    up_plugin "$1" a
     within 5000 route_is a local || lab_failed "the plugin is not local"
-    PIDS[detour]=${LAB_PID[plugin-a-vm]}
-    URI[detour]=$(uri a vm)
 }
 
 # Another host's plugin, so that both may be up.
-up_detour_peer() {
-    start_proxy b
-    start_plugin c vm
+up_redirected() { # NAME
+    [[ ${LAB_PID[proxy-b]-} ]] || start_proxy b
+    up_plugin "$1" c
     within 5000 proxy_is b serving || lab_failed "the proxy does not serve"
-    within 5000 peer_serves c b || lab_failed "the peer is not ready"
-    post plugin-c-vm /redirect '{"peer": "b"}' >/dev/null
+    if ! route_is c "redirected b"; then
+        within 5000 peer_serves c b || lab_failed "the peer is not ready"
+        post plugin-c-vm /redirect '{"peer": "b"}' >/dev/null
+    fi
     within 5000 route_is c "redirected b" || lab_failed "not redirected"
-    PIDS[detour-peer]="${LAB_PID[plugin-c-vm]} ${LAB_PID[proxy-b]}"
-    URI[detour-peer]=$(uri c vm)
+    PIDS[$1]+=" ${LAB_PID[proxy-b]}"
 }
 
 up_qemu() { # NAME AIO
@@ -222,7 +229,9 @@ END
 server_up() {
     PIDS[$1]=
     case $1 in
-    device | device-uring | thread) return ;; # fio itself, or in its place
+    device | thread) return ;; # fio itself, or in its place
+    detour | socket) up_local "$1" ;;
+    detour-peer | socket-peer) up_redirected "$1" ;;
     qemu-native) up_qemu "$1" native ;;
     qemu-uring) up_qemu "$1" io_uring ;;
     *) "up_${1//-/_}" ;;
