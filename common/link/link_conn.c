@@ -20,11 +20,12 @@
 
 #include "common/clock.h"
 #include "common/link/link_impl.h"
+#include "common/link/link_refusal.h"
 
 /* How long the peer may take to close after NBD_CMD_DISC. */
 #define FAREWELL_MS 200
 
-/* libnbd passes the peer's words beside a refusal only to its debug
+/* An old libnbd passes the peer's words beside a refusal only to its debug
  * messages (libnbd 1.14, generator/states-newstyle.c, handle_reply_error). */
 #define PEER_SAYS "handshake: server error message: "
 
@@ -387,17 +388,23 @@ option_answered(void *opaque, int *error)
 
     k->answered = true;
     k->answer_error = *error;
-    if (*error != 0 && k->peer_text[0] == '\0')
-        link_text(k->peer_text, nbd_reason());
+    if (*error != 0 && k->peer_text[0] == '\0') {
+        const char *text = nbd_get_error();
+        char reason[LINK_TEXT_MAX];
+
+        link_refusal(reason, sizeof reason, text ? text : "refused",
+                     nbd_get_errno());
+        link_text(k->peer_text, reason);
+    }
     return 0;
 }
 
-/* What the peer says beside an error libnbd tells in its debug messages only,
- * and those are a quarter of the work of an INFO. */
+/* What the peer says beside an error an old libnbd tells in its debug messages
+ * only, and those are a quarter of the work of an INFO. */
 static int
 listen_to_peer(struct link *k, bool on)
 {
-    if (!on)
+    if (!on || link_refusal_in_error(nbd_get_version(k->nbd)))
         return nbd_set_debug(k->nbd, false);
     if (nbd_set_debug_callback(
             k->nbd,
