@@ -8,6 +8,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 void
@@ -40,6 +41,8 @@ daemon_options(int argc, char **argv, const char *name, const char *usage,
     int opt;
 
     daemon_open_stdio();
+    /* After daemon_again the kernel has named the process "exe". */
+    prctl(PR_SET_NAME, name);
     while ((opt = getopt_long(argc, argv, "", longs, NULL)) != -1) {
         switch (opt) {
         case 'c':
