@@ -9,6 +9,7 @@
  */
 #include "common/link/link_refusal.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -42,6 +43,24 @@ end_of(const char *text, int error)
     return end;
 }
 
+/* libnbd writes a byte that is not printable as \xNN, where link_text has '?'.
+ */
+static void
+copy_reason(char *to, size_t size, const char *from, const char *end)
+{
+    size_t n = 0;
+
+    while (from < end && n + 1 < size) {
+        bool escape = end - from >= 4 && strncmp(from, "\\x", 2) == 0 &&
+                      isxdigit((unsigned char)from[2]) &&
+                      isxdigit((unsigned char)from[3]);
+
+        to[n++] = (char)(escape ? '?' : *from);
+        from += escape ? 4 : 1;
+    }
+    to[n] = '\0';
+}
+
 void
 link_refusal(char *to, size_t size, const char *text, int error)
 {
@@ -52,7 +71,7 @@ link_refusal(char *to, size_t size, const char *text, int error)
     const char *reason = strstr(quote ? quote : at, ": ");
 
     if (reason && reason < end)
-        snprintf(to, size, "%.*s", (int)(end - reason - 2), reason + 2);
+        copy_reason(to, size, reason + 2, end);
     else if (quote)
         snprintf(to, size, "the peer does not offer this LUN");
     else
