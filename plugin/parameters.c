@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/config/config_last.h"
 #include "common/log.h"
 #include "plugin/parameters.h"
 
@@ -71,7 +72,7 @@ load_config(struct parameters *p)
         nbdkit_error("open_memstream: %m");
         return -1;
     }
-    p->config = config_load(file, errors);
+    p->config = config_last_serve(file, p->lun_name, errors);
     fclose(errors);
     tell_lines(text, p->config != NULL);
     if (!p->config)

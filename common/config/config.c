@@ -25,13 +25,20 @@ load(struct config_draft *d, FILE *stream)
     return d->f->mistakes ? -EINVAL : 0;
 }
 
-/* shown: where all that is found is written; or NULL */
+struct how {
+    enum config_files files;
+    const char *lun; /* with CONFIG_FILES_LUN */
+    FILE *shown;     /* where all that is found is written; or NULL */
+    bool *faulty;    /* if not NULL, a file with mistakes is returned too */
+};
+
 static struct config *
-load_file(const char *file, FILE *errors, enum config_files files, FILE *shown)
+load_file(const char *file, FILE *errors, struct how how)
 {
     struct config_file text = {.path = file, .errors = errors};
     struct config *c = calloc(1, sizeof(*c));
-    struct config_draft d = {.c = c, .f = &text, .files = files};
+    struct config_draft d = {
+        .c = c, .f = &text, .files = how.files, .lun = how.lun};
     FILE *stream = NULL;
     int r = -ENOMEM;
 
@@ -39,8 +46,12 @@ load_file(const char *file, FILE *errors, enum config_files files, FILE *shown)
         goto out;
     stream = fopen(file, "re");
     r = stream ? load(&d, stream) : -errno;
-    if (r == 0 && shown)
-        config_show(c, &text, shown);
+    if (r == 0 && how.shown)
+        config_show(c, &text, how.shown);
+    if (how.faulty && text.mistakes && !text.error) {
+        *how.faulty = true;
+        r = 0;
+    }
 out:
     if (stream)
         fclose(stream);
@@ -60,25 +71,52 @@ out:
 struct config *
 config_load(const char *file, FILE *errors)
 {
-    return load_file(file, errors, CONFIG_FILES_OWN, NULL);
+    return load_file(file, errors, (struct how){.files = CONFIG_FILES_OWN});
 }
 
 struct config *
 config_load_health(const char *file, FILE *errors)
 {
-    return load_file(file, errors, CONFIG_FILES_HEALTH, NULL);
+    return load_file(file, errors, (struct how){.files = CONFIG_FILES_HEALTH});
 }
 
 struct config *
 config_load_text(const char *file, FILE *errors)
 {
-    return load_file(file, errors, CONFIG_FILES_NONE, NULL);
+    return load_file(file, errors, (struct how){.files = CONFIG_FILES_NONE});
+}
+
+struct config *
+config_load_lun(const char *file, const char *lun, FILE *errors)
+{
+    return load_file(file, errors,
+                     (struct how){.files = CONFIG_FILES_LUN, .lun = lun});
+}
+
+struct config *
+config_load_draft(const char *file, bool *faulty)
+{
+    /* A stream without functions discards what is written to it. */
+    FILE *errors = fopencookie(NULL, "w", (cookie_io_functions_t){0});
+    struct config *c;
+    int error;
+
+    *faulty = false;
+    if (!errors)
+        return NULL;
+    c = load_file(file, errors,
+                  (struct how){.files = CONFIG_FILES_NONE, .faulty = faulty});
+    error = errno;
+    fclose(errors);
+    errno = error;
+    return c;
 }
 
 bool
 config_print(const char *file, FILE *f, FILE *errors)
 {
-    struct config *c = load_file(file, errors, CONFIG_FILES_NONE, f);
+    struct config *c = load_file(
+        file, errors, (struct how){.files = CONFIG_FILES_NONE, .shown = f});
 
     config_destroy(c);
     return c != NULL;

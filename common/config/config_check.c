@@ -20,21 +20,28 @@ check_file(struct config_draft *d, const struct config_section *s,
            const char *key, const char *path, bool secret)
 {
     unsigned line = config_file_line(s, key);
-    unsigned before = d->f->mistakes;
+    /* Local paths need none of the TLS files. */
+    bool needed = d->files != CONFIG_FILES_LUN || strcmp(s->kind, "self") != 0;
+    const char *wrong, *colon = "";
     struct stat st;
 
     if (!path)
         return true;
-    if (stat(path, &st) < 0 || access(path, R_OK) < 0)
-        config_file_mistake(d->f, line, "%s: %s: %s", key, path,
-                            strerror(errno));
-    else if (!S_ISREG(st.st_mode))
-        config_file_mistake(d->f, line, "%s: %s is not a file", key, path);
-    else if (secret && (st.st_mode & (S_IRWXO | S_IWGRP)))
-        config_file_mistake(d->f, line,
-                            "%s: %s is open to others: chmod 0600 or 0640", key,
-                            path);
-    return d->f->mistakes == before;
+    if (stat(path, &st) < 0 || access(path, R_OK) < 0) {
+        colon = ":";
+        wrong = strerror(errno);
+    } else if (!S_ISREG(st.st_mode)) {
+        wrong = "is not a file";
+    } else if (secret && (st.st_mode & (S_IRWXO | S_IWGRP))) {
+        wrong = "is open to others: chmod 0600 or 0640";
+    } else {
+        return true;
+    }
+    if (needed)
+        config_file_mistake(d->f, line, "%s: %s%s %s", key, path, colon, wrong);
+    else
+        config_file_warning(d->f, line, "%s: %s%s %s", key, path, colon, wrong);
+    return false;
 }
 
 /* What is not refused here would be refused by the target, with no word of
@@ -201,8 +208,9 @@ check_lun(struct config_draft *d, const struct config_section *s,
         config_file_mistake(d->f, config_file_line(s, "hosts"),
                             "[lun %s]: %zu hosts, at most %d can share one",
                             l->name, l->nhosts, EXPORT_FENCE_MAX);
-    if (d->files == CONFIG_FILES_OWN && d->c->self &&
-        config_lun_has(l, d->c->self))
+    if ((d->files == CONFIG_FILES_OWN ||
+         (d->files == CONFIG_FILES_LUN && strcmp(l->name, d->lun) == 0)) &&
+        d->c->self && config_lun_has(l, d->c->self))
         check_secret(d, s, l->chap_secret_file);
 }
 
@@ -254,7 +262,8 @@ config_check(struct config_draft *d)
                             "'_' and '-', at most %d",
                             c->cluster_name, CONFIG_NAME_MAX);
     check_certificates(d, self);
-    if (self && d->files == CONFIG_FILES_OWN) {
+    if (self &&
+        (d->files == CONFIG_FILES_OWN || d->files == CONFIG_FILES_LUN)) {
         check_file(d, self, "ca", c->ca, false);
         check_file(d, self, "cert", c->cert, false);
         check_file(d, self, "key", c->key, true);

@@ -12,6 +12,7 @@
 enum config_files {
     CONFIG_FILES_OWN,    /* [self]'s and the LUNs' */
     CONFIG_FILES_HEALTH, /* [health]'s */
+    CONFIG_FILES_LUN,    /* one LUN's; errors in those of [self] are warnings */
     CONFIG_FILES_NONE,
 };
 
@@ -20,6 +21,7 @@ struct config_draft {
     struct config *c;
     struct config_file *f; /* its text; f->error is set without memory */
     enum config_files files;
+    const char *lun; /* with CONFIG_FILES_LUN */
 };
 
 /* config_need - p; without it there is no memory, and d is of no use. */
@@ -43,5 +45,17 @@ void config_check(struct config_draft *d);
 /* config_section - the nth (from 0) section of a kind, or NULL. */
 const struct config_section *config_section(const struct config_file *f,
                                             const char *kind, size_t n);
+
+/* config_load_lun - config_load with CONFIG_FILES_LUN. */
+struct config *config_load_lun(const char *file, const char *lun, FILE *errors);
+
+/* config_load_draft - what can be read of file, without any message.
+ *
+ * If *faulty is set, the file has errors and any field but file, rundir and
+ * statedir may be NULL, 0 or its default.
+ *
+ * errors:  NULL and errno: the file cannot be read, or is far from valid
+ */
+struct config *config_load_draft(const char *file, bool *faulty);
 
 #endif

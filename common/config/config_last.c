@@ -1,0 +1,228 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The last configuration without errors, so that a typo does not stop I/O. */
+#include "common/config/config_last.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/config/config_parts.h"
+#include "common/config/config_show.h"
+#include "common/config/config_text.h"
+
+/* ---- saving -------------------------------------------------------------- */
+
+static bool
+holds(const char *path, const char *text, size_t len)
+{
+    char *old;
+    size_t old_len;
+    bool same = config_text_load(path, &old, &old_len) == 0 && old_len == len &&
+                memcmp(old, text, len) == 0;
+
+    free(old);
+    return same;
+}
+
+/* The file may have been edited since c was read from it. */
+static bool
+is_good(const char *path, const struct config *c)
+{
+    bool faulty;
+    struct config *copy = config_load_draft(path, &faulty);
+    bool good =
+        copy && !faulty && config_digest(copy, NULL) == config_digest(c, NULL);
+
+    config_destroy(copy);
+    return good;
+}
+
+static void
+save_in(const char *dir, const struct config *c, const char *text, size_t len)
+{
+    char path[PATH_MAX], draft[PATH_MAX + 8];
+    struct stat st;
+    int fd;
+
+    snprintf(path, sizeof path, "%s/" CONFIG_LAST_FILE, dir);
+    snprintf(draft, sizeof draft, "%s-XXXXXX", path);
+    if (holds(path, text, len) || stat(c->file, &st) < 0)
+        return;
+    fd = mkostemp(draft, O_CLOEXEC);
+    if (fd < 0)
+        return;
+    /* It may be read by whoever may read the original. */
+    if (fchown(fd, (uid_t)-1, st.st_gid) == 0)
+        (void)fchmod(fd, st.st_mode & 0644);
+    if (write(fd, text, len) != (ssize_t)len || fsync(fd) < 0 ||
+        !is_good(draft, c) || rename(draft, path) < 0)
+        unlink(draft);
+    close(fd);
+}
+
+void
+config_last_save(const struct config *c)
+{
+    char *text;
+    size_t len;
+
+    if (config_text_load(c->file, &text, &len) < 0)
+        return;
+    save_in(c->statedir, c, text, len);
+    save_in(c->rundir, c, text, len);
+    free(text);
+}
+
+/* ---- does a file with errors still mean the same? ------------------------ */
+
+static bool
+same(const char *a, const char *b)
+{
+    return a && b ? strcmp(a, b) == 0 : a == b;
+}
+
+static bool
+lun_agrees(const struct config_lun *last, const struct config *draft)
+{
+    const struct config_lun *l = config_lun(draft, last->name);
+
+    if (!l || !same(l->device, last->device) || !same(l->wwid, last->wwid) ||
+        l->fence != last->fence || l->reserve != last->reserve ||
+        l->readonly != last->readonly || l->nhosts != last->nhosts)
+        return false;
+    for (size_t i = 0; i < l->nhosts; i++) {
+        const struct config_host *h = config_host(draft, last->hosts[i]->name);
+
+        if (!h || h->number != last->hosts[i]->number || !config_lun_has(l, h))
+            return false;
+    }
+    return true;
+}
+
+/* If the error is in the line of statedir, the default directory may still hold
+ * the copy and the state of an earlier time. */
+static bool
+names_other_directory(const char *file, const struct config *last)
+{
+    char *text, *line, *save;
+    size_t len;
+    bool found = false;
+
+    if (config_text_load(file, &text, &len) < 0)
+        return true;
+    for (line = strtok_r(text, "\n", &save); line && !found;
+         line = strtok_r(NULL, "\n", &save)) {
+        char *path = line + strcspn(line, "/#;");
+        struct stat st;
+
+        if (*path != '/')
+            continue;
+        path[strcspn(path, " \t\"'")] = '\0';
+        found = stat(path, &st) == 0 && S_ISDIR(st.st_mode) &&
+                !same(path, last->statedir) && !same(path, last->rundir);
+    }
+    free(text);
+    return found;
+}
+
+static bool
+agrees(const struct config *last, const struct config *draft, const char *lun)
+{
+    if (!draft->self || !same(draft->self->name, last->self->name) ||
+        draft->cluster_number != last->cluster_number ||
+        !same(draft->rundir, last->rundir) ||
+        !same(draft->statedir, last->statedir) ||
+        (lun && !config_lun(last, lun)))
+        return false;
+    for (size_t i = 0; i < last->nluns; i++)
+        if ((!lun || same(last->luns[i].name, lun)) &&
+            !lun_agrees(&last->luns[i], draft))
+            return false;
+    return !names_other_directory(draft->file, last);
+}
+
+/* ---- loading ------------------------------------------------------------- */
+
+/* After file was refused: what can be read of it, and in path the copy.  NULL
+ * if there is no copy, or if the errors are not in the text of file. */
+static struct config *
+find_copy(const char *file, char path[PATH_MAX])
+{
+    bool faulty = false;
+    struct config *draft =
+        errno == EINVAL ? config_load_draft(file, &faulty) : NULL;
+
+    for (int i = 0; draft && faulty && i < 2; i++) {
+        snprintf(path, PATH_MAX, "%s/" CONFIG_LAST_FILE,
+                 i == 0 ? draft->statedir : draft->rundir);
+        if (access(path, R_OK) == 0)
+            return draft;
+    }
+    if (draft)
+        errno = EINVAL;
+    config_destroy(draft);
+    return NULL;
+}
+
+/* Ends draft.  last stands for the original file, which a reload reads. */
+static struct config *
+substitute(struct config *last, struct config *draft, FILE *errors)
+{
+    if (last) {
+        char *copy = last->file;
+
+        fprintf(errors,
+                "%s has errors; using the last good configuration, %s\n",
+                draft->file, copy);
+        last->file = draft->file;
+        draft->file = copy;
+    }
+    config_destroy(draft);
+    errno = EINVAL;
+    return last;
+}
+
+static struct config *
+load_for(const char *file, const char *lun, FILE *errors)
+{
+    return lun ? config_load_lun(file, lun, errors) : config_load(file, errors);
+}
+
+struct config *
+config_last_serve(const char *file, const char *lun, FILE *errors)
+{
+    struct config *c = load_for(file, lun, errors), *draft;
+    char path[PATH_MAX];
+
+    if (c) {
+        config_last_save(c);
+        return c;
+    }
+    draft = find_copy(file, path);
+    if (!draft)
+        return NULL;
+    c = load_for(path, lun, errors);
+    if (c && !agrees(c, draft, lun)) {
+        fprintf(errors,
+                "%s: not used, because the LUN, its hosts or [self] differ\n",
+                path);
+        config_destroy(c);
+        c = NULL;
+    }
+    return substitute(c, draft, errors);
+}
+
+struct config *
+config_last_observe(struct config *(*load)(const char *, FILE *),
+                    const char *file, FILE *errors)
+{
+    struct config *c = load(file, errors);
+    char path[PATH_MAX];
+    struct config *draft = c ? NULL : find_copy(file, path);
+
+    return draft ? substitute(load(path, errors), draft, errors) : c;
+}
