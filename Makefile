@@ -56,7 +56,7 @@ HARDEN   := -fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined
 endif
 
 # Libraries by what uses them; pkg-config finds them.
-DEPS_common  := jansson libnbd
+DEPS_common  := jansson libnbd gnutls
 DEPS_lun     := liburing libiscsi blkid libudev
 DEPS_health  := libmicrohttpd gnutls jansson libcurl
 DEPS_plugin  := nbdkit

@@ -17,18 +17,24 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/log.h"
 #include "common/link/tlsdir.h"
+#include "common/link/tlsdir_copy.h"
 
 #define PREFIX "tls."
+#define DRAFT  "new"
 
+/* In the order of enum tlsdir_file. */
 static const char *const names[] = {"ca-cert.pem", "client-cert.pem",
                                     "client-key.pem", "ca-crl.pem"};
 #define NNAMES (sizeof names / sizeof names[0])
 
 struct tlsdir {
     char *path;
-    char *targets[NNAMES]; /* of the links, absolute; NULL: there is none */
-    int fd;                /* holds the lock */
+    struct tlsdir_copy files[NNAMES]; /* with absolute names */
+    bool linked[NNAMES]; /* the link leads to the copy, not to the file */
+    int fd;              /* holds the lock */
+    char told[512];      /* what was wrong at the last look */
 };
 
 static char *
@@ -46,13 +52,62 @@ absolute(const char *file)
 }
 
 static int
-link_files(const struct tlsdir *d)
+link_files(struct tlsdir *d)
 {
-    for (size_t i = 0; i < NNAMES; i++)
-        if (d->targets[i] && symlinkat(d->targets[i], d->fd, names[i]) == -1 &&
+    for (size_t i = 0; i < NNAMES; i++) {
+        const struct tlsdir_copy *c = &d->files[i];
+        bool first = !d->linked[i] && c->fd >= 0 && access(c->path, R_OK) == 0;
+
+        /* In one step: without ca-crl.pem, libnbd would check no CRL. */
+        if (first) {
+            unlinkat(d->fd, DRAFT, 0);
+            d->linked[i] = symlinkat(c->path, d->fd, DRAFT) == 0 &&
+                           renameat(d->fd, DRAFT, d->fd, names[i]) == 0;
+        }
+        if (c->source &&
+            symlinkat(d->linked[i] ? c->path : c->source, d->fd, names[i]) ==
+                -1 &&
             errno != EEXIST)
             return -1;
+    }
     return 0;
+}
+
+static void
+refresh(struct tlsdir *d)
+{
+    char why[sizeof d->told] = "";
+
+    if (!tlsdir_copy_refresh(d->files, why, sizeof why) &&
+        strcmp(why, d->told) != 0)
+        log_error("%s; failover needs a good version of it, and uses the last "
+                  "one that this process has read, if any",
+                  why);
+    memcpy(d->told, why, sizeof why);
+}
+
+static int
+init_files(struct tlsdir *d, const struct tlsdir_files *f)
+{
+    const char *sources[NNAMES] = {f->ca, f->cert, f->key, f->crl};
+    int r = 0;
+
+    for (size_t i = 0; i < NNAMES; i++) {
+        d->files[i].fd = -1;
+        if (sources[i] && !(d->files[i].source = absolute(sources[i])))
+            r = -1;
+    }
+    return r;
+}
+
+static void
+fini_files(struct tlsdir *d)
+{
+    for (size_t i = 0; i < NNAMES; i++) {
+        if (d->files[i].fd >= 0)
+            close(d->files[i].fd);
+        free(d->files[i].source);
+    }
 }
 
 static void
@@ -60,6 +115,7 @@ empty_dir(int fd)
 {
     for (size_t i = 0; i < NNAMES; i++)
         unlinkat(fd, names[i], 0);
+    unlinkat(fd, DRAFT, 0);
 }
 
 /* Ours, locked and not just taken away by a cleaner? */
@@ -129,19 +185,21 @@ clean(const char *rundir)
 static int
 fill(struct tlsdir *d, const char *rundir, const struct tlsdir_files *f)
 {
-    const char *targets[NNAMES] = {f->ca, f->cert, f->key, f->crl};
+    char why[sizeof d->told];
     int r;
 
+    if (init_files(d, f) == -1)
+        return -1;
     do
         r = try_dir(d, rundir);
     while (r == 0);
     if (r == -1)
         return -1;
-    for (size_t i = 0; i < NNAMES; i++) {
-        d->targets[i] = targets[i] ? absolute(targets[i]) : NULL;
-        if (targets[i] && !d->targets[i])
-            return -1;
-    }
+    /* The first tlsdir_mend logs what is wrong; detourctl check has its own
+     * words for it. */
+    if (!tlsdir_copy_refresh(d->files, why, sizeof why))
+        for (size_t i = 0; i < NNAMES; i++)
+            d->files[i].judged = false;
     return link_files(d);
 }
 
@@ -163,6 +221,7 @@ tlsdir_mend(struct tlsdir *d)
         close(d->fd);
         d->fd = fd;
     }
+    refresh(d);
     return link_files(d) == 0;
 }
 
@@ -184,6 +243,18 @@ tlsdir_create(const char *rundir, const struct tlsdir_files *f)
     return NULL;
 }
 
+bool
+tlsdir_check(const struct tlsdir_files *f, char *why, size_t len)
+{
+    struct tlsdir d = {.fd = -1};
+    bool good;
+
+    snprintf(why, len, "%s", strerror(ENOMEM));
+    good = init_files(&d, f) == 0 && tlsdir_copy_refresh(d.files, why, len);
+    fini_files(&d);
+    return good;
+}
+
 const char *
 tlsdir_path(const struct tlsdir *d)
 {
@@ -200,8 +271,7 @@ tlsdir_destroy(struct tlsdir *d)
         rmdir(d->path);
         close(d->fd);
     }
-    for (size_t i = 0; i < NNAMES; i++)
-        free(d->targets[i]);
+    fini_files(d);
     free(d->path);
     free(d);
 }

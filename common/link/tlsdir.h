@@ -5,6 +5,7 @@
 #define DETOUR_COMMON_TLSDIR_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct tlsdir;
 
@@ -16,9 +17,10 @@ struct tlsdir_files {
 /* tlsdir_create - make <rundir>/tls.XXXXXX with symbolic links to the files.
  *
  * The links are called ca-cert.pem, client-cert.pem, client-key.pem and
- * ca-crl.pem (nbd_set_tls_certificates(3)).  Being links, they follow files
- * that are replaced later.  Directories that killed processes left in rundir
- * are removed; a running process holds a lock on its own.
+ * ca-crl.pem (nbd_set_tls_certificates(3)).  Each leads to this process's copy
+ * of the last good version of its file, or to the file itself until there has
+ * been one; connections fail in that case.  Directories that killed processes
+ * left in rundir are removed; a running process holds a lock on its own.
  *
  * shapes:  relative names of files are taken from the current directory
  * errors:  NULL and errno
@@ -27,11 +29,15 @@ struct tlsdir_files {
  */
 struct tlsdir *tlsdir_create(const char *rundir, const struct tlsdir_files *f);
 
+/* tlsdir_check - can libnbd load these files?  If not, why says which. */
+bool tlsdir_check(const struct tlsdir_files *f, char *why, size_t len);
+
 /* tlsdir_path - lent until tlsdir_destroy. */
 const char *tlsdir_path(const struct tlsdir *d);
 
 /* tlsdir_mend - make it anew under its name if somebody has removed it, or a
- * link in it.
+ * link in it, and take over files that have changed.  A file that is missing or
+ * damaged is logged, and its last good version stays.
  *
  * returns: false: it is not whole; errno
  */

@@ -51,19 +51,19 @@ static const char make_certificates[] =
 static char work[] = "/tmp/test_link_tls.XXXXXX";
 static struct tlsdir *tls; /* ours: CA, CRL and the client's certificate */
 
-static int
-group_setup(void **state)
-{
-    static const struct tlsdir_files files = {.ca = "ours/cert.pem",
+static const struct tlsdir_files all_files = {.ca = "ours/cert.pem",
                                               .cert = "client/cert.pem",
                                               .key = "client/key.pem",
                                               .crl = "crl.pem"};
 
+static int
+group_setup(void **state)
+{
     (void)state;
     if (mkdtemp(work) == NULL || chdir(work) == -1 ||
         mkdir("run", 0700) == -1 || system(make_certificates) != 0)
         return -1;
-    tls = tlsdir_create("run", &files);
+    tls = tlsdir_create("run", &all_files);
     return tls ? 0 : -1;
 }
 
@@ -292,6 +292,10 @@ missing_file_is_refused(struct fixture *f, const char *name,
     /* libnbd alone would trust anybody, or forget the CRL */
     snprintf(away, sizeof away, "%s.away", name);
     assert_int_equal(rename(name, away), 0);
+    tlsdir_destroy(tls); /* it has copies of the files */
+    tls = tlsdir_create("run", &all_files);
+    assert_non_null(tls);
+    f->opt.tls_dir = tlsdir_path(tls);
     serve(f, certificates, NULL);
     f->link = link_at(&f->opt);
     snprintf(text, sizeof text, ".pem: No such file or directory");
@@ -299,6 +303,27 @@ missing_file_is_refused(struct fixture *f, const char *name,
     assert_int_equal(state_of(f->link), LINK_CONNECTING);
     assert_true(failed_only_as(f, LINK_FAIL_FILES));
     assert_int_equal(rename(away, name), 0);
+}
+
+static void
+test_link_tls_last_good_crl_stays_in_force(void **state)
+{
+    struct tlsdir_files files = all_files;
+    struct fixture *f = *state;
+    struct tlsdir *d;
+
+    assert_int_equal(system("cp crl.pem copied.pem"), 0);
+    files.crl = "copied.pem";
+    d = tlsdir_create("run", &files);
+    assert_int_equal(truncate("copied.pem", 100), 0);
+    assert_true(tlsdir_mend(d));
+    f->opt.tls_dir = tlsdir_path(d);
+    serve(f, "revoked", NULL);
+    f->link = link_at(&f->opt);
+    eventually(strstr(status_of(f->link).error, "certificate verification"));
+    link_destroy(f->link);
+    f->link = NULL;
+    tlsdir_destroy(d);
 }
 
 static void
@@ -588,6 +613,7 @@ main(void)
         CASE(test_link_tls_revoked_while_parked_is_let_go),
         CASE(test_link_tls_revoked_while_parked_is_not_asked_to_serve),
         CASE(test_link_tls_server_without_tls_is_refused),
+        CASE(test_link_tls_last_good_crl_stays_in_force),
         CASE(test_link_tls_missing_ca_trusts_nobody),
         CASE(test_link_tls_missing_crl_trusts_nobody),
         CASE(test_link_tls_missing_key_is_said),

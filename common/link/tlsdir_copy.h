@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Copies of the TLS files in memory, which change only to a usable version. */
+#ifndef DETOUR_COMMON_TLSDIR_COPY_H
+#define DETOUR_COMMON_TLSDIR_COPY_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <sys/stat.h>
+
+enum tlsdir_file {
+    TLSDIR_CA,
+    TLSDIR_CERT,
+    TLSDIR_KEY,
+    TLSDIR_CRL
+};
+#define TLSDIR_FILES 4
+
+struct tlsdir_copy {
+    char *source;     /* the configured file; NULL: there is none */
+    int fd;           /* a memfd with its last good content, or -1 */
+    char path[32];    /* leads to fd, whose number never changes */
+    struct stat seen; /* of source when it was last judged; zero: missing */
+    bool judged;
+};
+
+/* tlsdir_copy_refresh - copy the files that have changed, if they are usable.
+ *
+ * Certificate and key change together, once they match.  A file that has not
+ * changed costs one stat().
+ *
+ * returns: false: a changed file is not usable, and why names it.  Each version
+ *          of a file is reported once.
+ */
+bool tlsdir_copy_refresh(struct tlsdir_copy all[TLSDIR_FILES], char *why,
+                         size_t len);
+
+#endif
