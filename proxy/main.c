@@ -18,6 +18,7 @@
 #include "common/clock.h"
 #include "common/config/config.h"
 #include "common/config/config_change.h"
+#include "common/config/config_last.h"
 #include "common/daemon.h"
 #include "common/listen.h"
 #include "common/log.h"
@@ -160,6 +161,48 @@ any_hangs(const struct server *s, char *why, size_t len)
     return false;
 }
 
+/* Would both ends of a connection accept this host's certificate?  Plugins
+ * verify it with GnuTLS and proxies with OpenSSL.  Logs why not. */
+static bool
+is_accepted(const struct config *c, struct tls *t)
+{
+    char err[512];
+
+    if (!certs_log(c) || !t)
+        return false;
+    if (tls_check_own(t, err, sizeof err) == 0)
+        return true;
+    log_error("%s", err);
+    return false;
+}
+
+/* Could a new process start with next, and would peers accept it?  The old
+ * certificate may be bad already; that does not block other changes. */
+static bool
+would_start(const struct config *now, const struct config *next, char *why,
+            size_t len)
+{
+    struct tls *t = tls_create(next, why, len);
+    bool good = t != NULL;
+    int *listeners;
+
+    if (good &&
+        (strcmp(now->cert, next->cert) != 0 || strcmp(now->ca, next->ca) != 0 ||
+         strcmp(now->crl ? now->crl : "", next->crl ? next->crl : "") != 0) &&
+        !is_accepted(next, t)) {
+        snprintf(why, len, "peers would refuse this host's certificate");
+        good = false;
+    }
+    tls_destroy(t);
+    if (!good || next->self->port == now->self->port)
+        return good;
+    listeners = listen_open(next->self);
+    good = listeners != NULL;
+    listen_close(listeners, next->self->naddresses);
+    snprintf(why, len, "cannot listen on port %u", next->self->port);
+    return good;
+}
+
 /* Returns false when the process is to begin anew: of that VMs notice next to
  * nothing, so that no part needs to know how to change under way. */
 static bool
@@ -172,6 +215,9 @@ reload(struct server *s)
     notify("RELOADING=1");
     if (next)
         change = config_change(s->config, next, why, sizeof why);
+    if (change == CONFIG_APPLIES &&
+        !would_start(s->config, next, why, sizeof why))
+        change = CONFIG_REFUSED;
     config_destroy(next);
     if (change == CONFIG_APPLIES && any_hangs(s, why, sizeof why))
         change = CONFIG_REFUSED;
@@ -323,7 +369,7 @@ check(const struct config *c)
 
     if (!t)
         log_error("%s", err);
-    if (!certs_log(c) || !t) {
+    if (!is_accepted(c, t)) {
         tls_destroy(t);
         return 1;
     }
@@ -343,7 +389,8 @@ main(int argc, char **argv)
         return status;
     arguments = argv;
     log_init("detour-proxy", o.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO);
-    c = config_load(o.config, stderr);
+    c = o.check ? config_load(o.config, stderr)
+                : config_last_serve(o.config, NULL, stderr);
     if (!c)
         return 1;
     if (!c->ca || !c->cert || !c->key) {

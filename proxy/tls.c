@@ -143,6 +143,10 @@ make_context(const struct config *c, char *err, size_t errlen)
 {
     SSL_CTX *ctx;
 
+    if (!c->ca || !c->cert || !c->key) {
+        snprintf(err, errlen, "ca, cert and key are needed to serve peers");
+        return NULL;
+    }
     ERR_clear_error();
     ctx = SSL_CTX_new(TLS_server_method());
     if (!ctx) {
@@ -282,19 +286,21 @@ tls_peer(const struct config *c, SSL *ssl, char *err, size_t errlen)
     return found;
 }
 
-int
-tls_check_again(struct tls *t, X509 *cert, STACK_OF(X509) * chain, char *err,
-                size_t errlen)
+/* As the handshake verifies a client. */
+static int
+verify(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) * chain, unsigned long flags,
+       char *err, size_t errlen)
 {
     X509_STORE_CTX *check = X509_STORE_CTX_new();
-    SSL_CTX *ctx = tls_context(t);
     int rc = -EACCES;
 
     snprintf(err, errlen, "no memory to verify the certificate");
     if (check &&
         X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx), cert, chain)) {
         X509_STORE_CTX_set_default(check, "ssl_client");
-        X509_STORE_CTX_set_flags(check, X509_V_FLAG_NO_CHECK_TIME);
+        X509_STORE_CTX_set_flags(check, flags);
+        X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(check),
+                                         SSL_CTX_get_security_level(ctx));
         if (X509_verify_cert(check) == 1)
             rc = 0;
         else
@@ -303,7 +309,35 @@ tls_check_again(struct tls *t, X509 *cert, STACK_OF(X509) * chain, char *err,
                 X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)));
     }
     X509_STORE_CTX_free(check);
-    SSL_CTX_free(ctx);
     ERR_clear_error();
+    return rc;
+}
+
+int
+tls_check_again(struct tls *t, X509 *cert, STACK_OF(X509) * chain, char *err,
+                size_t errlen)
+{
+    SSL_CTX *ctx = tls_context(t);
+    int rc = verify(ctx, cert, chain, X509_V_FLAG_NO_CHECK_TIME, err, errlen);
+
+    SSL_CTX_free(ctx);
+    return rc;
+}
+
+int
+tls_check_own(struct tls *t, char *err, size_t errlen)
+{
+    SSL_CTX *ctx = tls_context(t);
+    STACK_OF(X509) *chain = NULL;
+    char why[200];
+    int rc;
+
+    SSL_CTX_get0_chain_certs(ctx, &chain);
+    rc = verify(ctx, SSL_CTX_get0_certificate(ctx), chain, 0, why, sizeof why);
+    if (rc < 0)
+        snprintf(err, errlen,
+                 "%s: peers' proxies refuse it with this CA and CRL: %s",
+                 t->config->cert, why);
+    SSL_CTX_free(ctx);
     return rc;
 }

@@ -64,4 +64,11 @@ const struct config_host *tls_peer(const struct config *c, SSL *ssl, char *err,
 int tls_check_again(struct tls *t, X509 *cert, STACK_OF(X509) * chain,
                     char *err, size_t errlen);
 
+/* tls_check_own - would a proxy with our CA and CRL accept our certificate from
+ * a client now?
+ *
+ * errors:  -EACCES, with the reason in err
+ */
+int tls_check_own(struct tls *t, char *err, size_t errlen);
+
 #endif

@@ -14,6 +14,21 @@ level_of(const struct cert *c, enum level l)
     return l == LEVEL_FAIL ? CHECK_PROBLEM : CHECK_WARNING;
 }
 
+/* openssl crl shows only the first entry of a bundle, so an administrator does
+ * not see that another one is short-lived. */
+static void
+note_bundle(struct check *k, const struct cert *c, time_t now)
+{
+    char text[sizeof c->error];
+
+    if (c->entries < 2 || c->not_after - now >= (time_t)CERTS_WARN_DAYS * 86400)
+        return;
+    certs_ends_in(c, c->not_after - now, text, sizeof text);
+    check_add(k, CHECK_NOTE, c->name,
+              "make sure that every CRL of the file is renewed",
+              "one of the %u CRLs in %s", c->entries, text);
+}
+
 void
 check_certs(struct check *k)
 {
@@ -29,6 +44,8 @@ check_certs(struct check *k)
         if (l != LEVEL_PASS)
             check_add(k, level_of(&certs[i], l), certs[i].name, certs[i].advice,
                       "%s", text);
+        else
+            note_bundle(k, &certs[i], now);
     }
     if (!k->config->crl)
         check_add(k, CHECK_NOTE, "crl", "name a list as crl in [self]",

@@ -120,6 +120,45 @@ free_crls(struct crls *l)
 
 /* ---- ends ---------------------------------------------------------------- */
 
+/* Note one entry of c's file, and keep the one that is due first. */
+static void
+watch(struct cert *c, time_t start, time_t end)
+{
+    time_t margin = (time_t)CERTS_WARN_DAYS * DAY_S;
+
+    if (start <= end && (end - start) / 3 < margin)
+        margin = (end - start) / 3;
+    if (!c->due || end - margin < c->due) {
+        c->due = end - margin;
+        c->due_end = end;
+    }
+}
+
+static void
+watch_crt(struct cert *c, gnutls_x509_crt_t crt)
+{
+    watch(c, gnutls_x509_crt_get_activation_time(crt),
+          gnutls_x509_crt_get_expiration_time(crt));
+}
+
+/* Other hosts may have certificates of any CA of the file, except for one that
+ * has expired or has been issued again. */
+static void
+watch_cas(struct cert *c, const struct crts *l)
+{
+    for (unsigned i = 0; i < l->n; i++) {
+        time_t end = gnutls_x509_crt_get_expiration_time(l->crt[i]);
+        bool replaced = end <= time(NULL);
+
+        for (unsigned j = 0; j < l->n; j++)
+            replaced |= gnutls_x509_crt_get_expiration_time(l->crt[j]) > end &&
+                        gnutls_x509_crt_check_issuer(l->crt[i], l->crt[i]) &&
+                        gnutls_x509_crt_check_issuer(l->crt[i], l->crt[j]);
+        if (!replaced)
+            watch_crt(c, l->crt[i]);
+    }
+}
+
 /* Of several authorities one is enough: an old one stays beside its successor
  * until every host has a new certificate. */
 static time_t
@@ -158,18 +197,20 @@ has_successor(const struct crls *l, unsigned of)
 }
 
 /* A list that ends takes its authority's hosts with it; some never do. */
-static time_t
-first_update(const struct crls *l)
+static void
+watch_crls(struct cert *c, const struct crls *l)
 {
-    time_t end = l->n > 0 ? GNUTLS_X509_NO_WELL_DEFINED_EXPIRATION : 0;
-
+    c->entries = l->n;
+    c->not_after = l->n > 0 ? GNUTLS_X509_NO_WELL_DEFINED_EXPIRATION : 0;
     for (unsigned i = 0; i < l->n; i++) {
-        time_t t = gnutls_x509_crl_get_next_update(l->crl[i]);
+        time_t end = gnutls_x509_crl_get_next_update(l->crl[i]);
 
-        if (t != (time_t)-1 && t < end && !has_successor(l, i))
-            end = t;
+        if (end == (time_t)-1 || has_successor(l, i))
+            continue;
+        watch(c, gnutls_x509_crl_get_this_update(l->crl[i]), end);
+        if (end < c->not_after)
+            c->not_after = end;
     }
-    return end;
 }
 
 /* ---- who signed ---------------------------------------------------------- */
@@ -206,18 +247,30 @@ follow(const struct crts *certs, const struct crts *cas)
     return c;
 }
 
-static time_t
-first_end(const struct chain *c)
+static void
+watch_chain(struct cert *cert, const struct chain *c)
 {
-    time_t end = gnutls_x509_crt_get_expiration_time(c->crt[0]);
+    for (unsigned i = 0; i < c->n; i++) {
+        time_t end = gnutls_x509_crt_get_expiration_time(c->crt[i]);
 
-    for (unsigned i = 1; i < c->n; i++) {
-        time_t t = gnutls_x509_crt_get_expiration_time(c->crt[i]);
-
-        if (t < end)
-            end = t;
+        watch_crt(cert, c->crt[i]);
+        if (i == 0 || end < cert->not_after)
+            cert->not_after = end;
     }
-    return end;
+}
+
+/* Any other reason for which GnuTLS refuses a chain. */
+static void
+wrong_status(struct cert *cert, unsigned status)
+{
+    gnutls_datum_t text = {NULL, 0};
+
+    gnutls_certificate_verification_status_print(status, GNUTLS_CRT_X509, &text,
+                                                 0);
+    wrong(cert, "have a certificate issued that the CA's constraints allow",
+          "%s is refused by peers: %s", cert->path,
+          text.data ? (const char *)text.data : "verification failed");
+    gnutls_free(text.data);
 }
 
 static void
@@ -250,8 +303,17 @@ judge_chain(struct cert *cert, struct cert *ca, struct cert *crl,
                                  GNUTLS_CERT_SIGNATURE_FAILURE)))
         wrong(cert, "install ca and cert of the same authority",
               "%s is not of the authority %s", cert->path, ca->path);
-    for (unsigned i = 0; i < crls->n; i++)
-        listed |= gnutls_x509_crl_check_issuer(crls->crl[i], issuer) != 0;
+    else if (status != 0)
+        wrong_status(cert, status);
+    for (unsigned i = 0; i < crls->n; i++) {
+        if (!gnutls_x509_crl_check_issuer(crls->crl[i], issuer))
+            continue;
+        listed = true;
+        if (gnutls_x509_crl_get_this_update(crls->crl[i]) > time(NULL))
+            wrong(crl, "compare the clocks of this host and the CA",
+                  "%s is dated in the future: peers are refused until then",
+                  crl->path);
+    }
     if (!listed)
         wrong(crl, "add the list of the authority that signs the hosts'",
               "%s has no list of the authority that signed %s: peers refuse us",
@@ -311,7 +373,13 @@ judge_use(struct cert *c, gnutls_x509_crt_t cert)
         const char *oid, *name;
     } uses[] = {{GNUTLS_KP_TLS_WWW_CLIENT, "clients"},
                 {GNUTLS_KP_TLS_WWW_SERVER, "servers"}};
+    unsigned usage;
 
+    /* TLS 1.3 uses a certificate's key only to sign: RFC 8446, 4.4.2.2. */
+    if (gnutls_x509_crt_get_key_usage(cert, &usage, NULL) >= 0 &&
+        !(usage & GNUTLS_KEY_DIGITAL_SIGNATURE))
+        wrong(c, "have one issued with the key usage digitalSignature",
+              "%s does not allow its key to sign, which TLS needs", c->path);
     for (size_t i = 0; i < sizeof uses / sizeof uses[0]; i++)
         if (!gnutls_x509_crt_check_key_purpose(cert, uses[i].oid, 0))
             wrong(c, "have one made for both, clientAuth and serverAuth",
@@ -350,7 +418,7 @@ judge_own(struct cert *cert, struct cert *ca, struct cert *crl,
 {
     struct chain c = follow(certs, cas);
 
-    cert->not_after = first_end(&c);
+    watch_chain(cert, &c);
     for (unsigned i = 0; i < c.n; i++)
         if (gnutls_x509_crt_get_activation_time(c.crt[i]) > time(NULL))
             wrong(cert, "is the clock of this host right?",
@@ -370,7 +438,8 @@ read_own(const struct config *cfg, struct cert *ca, struct cert *cert,
     struct crls crls = read_crls(crl);
 
     ca->not_after = last_end(&cas);
-    crl->not_after = first_update(&crls);
+    watch_cas(ca, &cas);
+    watch_crls(crl, &crls);
     if (certs.n > 0)
         judge_own(cert, ca, crl, &certs, &cas, &crls, cfg);
     free_crts(&cas);
@@ -387,9 +456,10 @@ read_health(struct cert *ca, struct cert *cert)
 
     ca->minor = cert->minor = true;
     ca->not_after = last_end(&cas);
+    watch_cas(ca, &cas);
     if (certs.n > 0) {
         c = follow(&certs, &cas);
-        cert->not_after = first_end(&c);
+        watch_chain(cert, &c);
     }
     free_crts(&cas);
     free_crts(&certs);
@@ -481,10 +551,36 @@ is_key(const struct cert *c)
     return strcmp(c->name, "key") == 0;
 }
 
+void
+certs_ends_in(const struct cert *c, time_t left_s, char *text, size_t len)
+{
+    long left = (long)left_s, days = (left + DAY_S / 2) / DAY_S;
+
+    if (left <= DAY_S)
+        snprintf(text, len, "%s ends in 0 days, %ld h %ld min", c->path,
+                 left / 3600, left % 3600 / 60);
+    else
+        snprintf(text, len, "%s ends in %ld day%s", c->path, days,
+                 days == 1 ? "" : "s");
+}
+
+static const char *
+renewal_advice(const struct cert *c)
+{
+    if (is_list(c))
+        return "detour-pki crl issues a new one; copy it to every host";
+    if (strcmp(c->name, "ca") == 0)
+        return "add a new CA to the file on every host and renew the hosts' "
+               "certificates with it; then remove the old CA";
+    return RENEW_CERT;
+}
+
 enum level
 certs_judge(struct cert *c, time_t now, char *text, size_t len)
 {
-    long days = (long)((c->not_after - now + DAY_S / 2) / DAY_S);
+    time_t due =
+        c->due ? c->due : c->not_after - (time_t)CERTS_WARN_DAYS * DAY_S;
+    time_t end = c->due && c->due_end > now ? c->due_end : c->not_after;
 
     *text = '\0';
     if (c->minor && c->not_after && c->not_after <= now) { /* there is worse */
@@ -492,16 +588,13 @@ certs_judge(struct cert *c, time_t now, char *text, size_t len)
         c->error[0] = '\0';
     }
     if (!c->error[0] && !is_key(c)) {
-        c->advice = is_list(c) ? "detour-pki crl makes a new one; have it made "
-                                 "each week"
-                               : RENEW_CERT;
+        c->advice = renewal_advice(c);
         if (c->not_after <= now)
             wrong(c, c->advice, "%s ended %ld days ago%s", c->path,
                   (long)((now - c->not_after) / DAY_S),
                   is_list(c) ? ": nobody is served any more" : "");
-        else if (c->not_after - now < CERTS_WARN_DAYS * DAY_S)
-            snprintf(text, len, "%s ends in %ld day%s", c->path, days,
-                     days == 1 ? "" : "s");
+        else if (now > due)
+            certs_ends_in(c, end - now, text, len);
     }
     if (!c->error[0])
         return *text ? LEVEL_WARN : LEVEL_PASS;

@@ -16,14 +16,18 @@
 
 #define CERTS_MAX 6
 
-/* Certificates are for a month at least, lists are renewed each week. */
+/* A warning starts this long before an entry expires, or when a third of its
+ * lifetime is left, whichever is later. */
 #define CERTS_WARN_DAYS 14
 
 struct cert {
     const char *name; /* "ca", "cert", "crl", "health-ca", "health-cert" */
     const char *path; /* the configuration's */
     time_t not_after; /* the first end of what is needed of it; 0: not known */
-    char error[256];  /* what is wrong, with the path; "": nothing */
+    time_t due;     /* when the first entry is due for renewal; 0: not known */
+    time_t due_end; /* when that entry expires */
+    unsigned entries;   /* in a CRL file */
+    char error[256];    /* what is wrong, with the path; "": nothing */
     const char *advice; /* against that */
     bool closed;        /* we may not read it, and others may */
     bool minor;         /* what is wrong keeps no host from believing it */
@@ -46,6 +50,9 @@ bool certs_read_key(const struct config *c, struct cert *key);
  * text tells what is wrong, "": nothing; c's advice what to do.
  */
 enum level certs_judge(struct cert *c, time_t now, char *text, size_t len);
+
+/* certs_ends_in - write "PATH ends in ..." for the time that is left. */
+void certs_ends_in(const struct cert *c, time_t left_s, char *text, size_t len);
 
 /* certs_log - tell what is wrong with this host's own, key too, as errors.
  *

@@ -42,6 +42,21 @@ list() {
     )
 }
 
+zulu() { date -u -d "$1" +%Y%m%d%H%M%SZ; }
+
+# aged NAME BY EXTENSION... - like signed, but 30 days old, with 3 days left
+aged() {
+    signed "$1" "$2" 3
+    openssl ca -batch -notext -md sha256 -in "$made/$1.csr" -out "$made/$1.pem" \
+        -cert "$made/$2.pem" -keyfile "$made/$2.key" -outdir "$made" \
+        -startdate "$(zulu '-30 days')" -days 3 -extfile "$(
+            printf '%s\n' "${@:3}" >"$made/$1.ext" && echo "$made/$1.ext"
+        )" -config <(
+            printf '[ca]\ndefault_ca=x\n[x]\ndatabase=%s\n' "$made/$2.index"
+            printf 'rand_serial=yes\npolicy=p\n[p]\ncommonName=supplied\n'
+        )
+}
+
 names() { # HOST
     echo "subjectAltName=DNS:$1,IP:$(address "$1" net1),IP:$(address "$1" net2)"
 }
@@ -55,7 +70,7 @@ names() { # HOST
     done
     list issuing -crldays 30
     list root -crldays 30
-    list old -crldays 2
+    list old -crldays 2 -crl_lastupdate "$(zulu '-28 days')"
 } >"$LAB_DIR/log/openssl" 2>&1
 cat "$made/old.pem" "$made/root.pem" >"$made/both.pem"
 cat "$made/issuing.crl" "$made/root.crl" >"$made/lists.crl"
@@ -101,11 +116,24 @@ accepted "the issuing authority alone" issuing
 configure a both a old-lists
 check "the end of the last of three lists" warned 'lists.crl ends in [12] day'
 {
-    signed short root 3 "${ca[@]}" && signed late short 200 "$(names a)"
+    aged short root "${ca[@]}" && signed late short 200 "$(names a)"
     cat "$made/short.pem" >>"$made/late.pem"
 } >>"$LAB_DIR/log/openssl" 2>&1
 configure a both late root
 check "the end of an authority between" warned 'late.pem ends in [23] day'
+cat "$made/root.pem" "$made/short.pem" >"$made/two-cas.pem"
+configure a two-cas a lists
+check "the end of a CA that only other hosts may use" \
+    warned 'two-cas.pem ends in [23] day'
+{
+    signed brief old 1 "$(names a)"
+    list old -crlhours 4
+} >>"$LAB_DIR/log/openssl" 2>&1
+configure a old brief old
+is "a new 1-day certificate and 4-hour CRL are not due" "$(found '.*')" ""
+list old -crlhours 1 -crl_lastupdate "$(zulu '-3 hours')" \
+    >>"$LAB_DIR/log/openssl" 2>&1
+check "the CRL is due in the last third of its life" warned 'old.crl ends in'
 
 # ---- what TLS refuses --------------------------------------------------------
 
@@ -130,6 +158,29 @@ refused "a list that has ended" a "issuing.crl ended .* nobody is served" \
     both a issuing
 refused "the list of another authority" a "has no list of the authority that" \
     both a old
+{
+    signed cipher root 200 "$(names a)" keyUsage=critical,keyAgreement
+    signed bound root 200 "${ca[@]}" \
+        'nameConstraints=critical,permitted;DNS:corp.test'
+    signed outside bound 200 "$(names a)"
+    cat "$made/bound.pem" >>"$made/outside.pem"
+    list bound -crldays 30
+    list old -crldays 30 -crl_lastupdate "$(zulu '1 hour')"
+    signed plain root 200 "$(names a)"
+    openssl ca -gencrl -crldays 30 -crlexts e -cert "$made/root.pem" -md sha256 \
+        -keyfile "$made/root.key" -out "$made/scoped.crl" -config <(
+        printf '[ca]\ndefault_ca=x\n[x]\ndatabase=%s\n' "$made/root.index"
+        printf '[e]\nissuingDistributionPoint=critical,@p\n'
+        printf '[p]\nfullname=URI:http://ca.test/crl\n'
+    )
+} >>"$LAB_DIR/log/openssl" 2>&1
+refused "a key that may not sign" a "does not allow its key to sign" \
+    both cipher lists
+refused "a name outside the CA's constraints" a "refuse.*(constraint|subtree)" \
+    both outside bound
+refused "a CRL from the future" a "dated in the future" old brief old
+refused "a CRL for another distribution point" a "proxies refuse.*scope" \
+    both plain scoped
 openssl pkey -aes128 -passout pass:x -in "$made/a.key" -out "$made/locked.key"
 chmod 600 "$made/locked.key"
 cp "$made/a.pem" "$made/locked.pem"

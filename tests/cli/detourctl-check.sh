@@ -254,7 +254,7 @@ spoil() {
 }
 addresses=("$(address a net1)" "$(address a net2)")
 
-spoil issue --renew --days 5 a "${addresses[@]}"
+spoil issue --renew --not-before '-30 days' --days 5 a "${addresses[@]}"
 finds "a certificate that expires" 'cert: .* ends in [45] days'
 spoil issue --renew --not-before '-9 days' --not-after '-2 days' \
     a "${addresses[@]}"
@@ -266,7 +266,10 @@ check "one of two addresses is enough for a proxy" \
     "$BUILD/detour-proxy" --config "$TRY" --check
 finds "one without an address" \
     "cert: .* does not carry the address ${addresses[1]}"
-spoil crl --days 3
+spoil crl
+(cd "$LAB_DIR/spoilt" && openssl ca -config ca.cnf -gencrl -crldays 3 \
+    -crl_lastupdate "$(date -u -d '-27 days' +%Y%m%d%H%M%SZ)" -out ca-crl.pem) \
+    >>"$LAB_DIR/log/pki" 2>&1
 finds "a revocation list that runs out" 'crl: .* ends in [23] days'
 spoil revoke a
 finds "a revoked certificate" 'cert: .* stands in the revocation list'

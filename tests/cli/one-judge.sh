@@ -119,7 +119,7 @@ files() {
     start_health h1
     within 5000 get h1 /health
 }
-files issue --renew --days 5 h1 "$net.1"
+files issue --renew --not-before '-30 days' --days 5 h1 "$net.1"
 state "a certificate ends soon" warn 0 0
 files issue --renew --not-before '-9 days' --not-after '-2 days' h1 "$net.1"
 state "it has ended" fail 0 1

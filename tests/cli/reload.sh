@@ -37,6 +37,7 @@ reloaded proxy-b "\$a [lun second]\\ndevice = $LAB_DIR/second\\nfence = drain"
 check "a new LUN is served" within 9000 serves second
 check "by the same process" running proxy-b
 is "whose number has not changed" "$(field proxy-b .pid)" "$pid"
+is "nor its name" "$(<"/proc/$pid/comm")" detour-proxy
 check "b stands by for a again" within 15000 peer_serves a b
 cp "$conf" "$LAB_DIR/first"
 
@@ -49,6 +50,10 @@ check "another cluster number" refused "number was 77.*on all hosts" \
 check "a host that is missing" refused "host a. is missing.*detourctl gone a" \
     "/^\[host a\]/,/^port/d"
 check "mistakes" refused "it has mistakes" "s/^fence/fenze/"
+check "a key that does not match the certificate" refused "key .*a-key.pem" \
+    "s/b-key.pem/a-key.pem/"
+check "another host's certificate" refused "peers would refuse" \
+    "s/b-key.pem/a-key.pem/; s/b-cert.pem/a-cert.pem/"
 
 cp "$LAB_DIR/first" "$conf"
 lab_start health-b b "$BUILD/detour-health" --config "$conf"
