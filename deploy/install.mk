@@ -24,7 +24,7 @@ install: all
 uninstall: all
 	rm -rf $(BUILD)/installed
 	$(MAKE) --silent install DESTDIR=$(abspath $(BUILD))/installed
-	cd $(BUILD)/installed && find . -type f -printf '$(DESTDIR)/%P\n' | xargs rm -fv
+	cd $(BUILD)/installed && find . ! -type d -printf '$(DESTDIR)/%P\n' | xargs rm -fv
 	cd $(BUILD)/installed && find . -depth -type d -path '*/detour*' \
 	  -printf '$(DESTDIR)/%P\n' | while read -r folder; do \
 	  [ ! -d "$$folder" ] || rmdir --ignore-fail-on-non-empty "$$folder"; done

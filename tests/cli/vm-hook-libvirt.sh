@@ -9,7 +9,7 @@ TOP=$(realpath "$(dirname "$0")/../..")
 # shellcheck source=tests/lib/tap.sh
 . "$TOP/tests/lib/tap.sh"
 ((EUID == 0)) || skip_all "libvirt's system daemon needs root"
-for program in libvirtd virsh qemu-system-x86_64 jq; do
+for program in libvirtd virsh qemu-system-x86_64 nbdkit; do
     command -v $program >/dev/null || skip_all "$program is not installed"
 done
 
@@ -37,9 +37,20 @@ cat >"$dir/vm.xml" <<'END'
   <uuid>5f6d1c9e-7c52-4d0c-9a3e-0f6a2b1c7d07</uuid>
   <memory unit='MiB'>32</memory>
   <os><type arch='x86_64' machine='q35'>hvm</type></os>
-  <devices><emulator>/usr/bin/qemu-system-x86_64</emulator></devices>
+  <devices>
+    <emulator>/usr/bin/qemu-system-x86_64</emulator>
+    <disk type='network' device='disk'>
+      <driver name='qemu' type='raw' cache='none'/>
+      <source protocol='nbd'><host transport='unix' socket='SOCKET'/></source>
+      <target dev='vda' bus='virtio'/>
+    </disk>
+  </devices>
 </domain>
 END
+sed -i "s|SOCKET|$dir/lun.nbd|" "$dir/vm.xml"
+sed '/<disk/,/<\/disk>/d; /<uuid>/d; s/vm7/other/' "$dir/vm.xml" >"$dir/other.xml"
+nbdkit --foreground --unix "$dir/lun.nbd" memory 1M &
+pids+=($!)
 
 # daemon HOST - libvirtd with folders of its own; only $dir is everybody's.
 daemon() {
@@ -48,7 +59,9 @@ daemon() {
         --mount --pid --net --uts --ipc --fork --mount-proc --kill-child=KILL \
         bash >"$dir/$1/log" 2>&1 <<'END' &
 set -e
-cp "$HOOK" "$DIR/$HOST/hook" # the worktree may lie in what is covered now
+# The worktree may lie in what is covered now.
+sed 's/patience=.*/patience=1s/' "$HOOK" >"$DIR/$HOST/hook"
+chmod +x "$DIR/$HOST/hook"
 mount -t tmpfs etc /mnt
 mkdir /mnt/new /mnt/work
 mount -t overlay etc -o lowerdir=/etc,upperdir=/mnt/new,workdir=/mnt/work /etc
@@ -117,6 +130,8 @@ for host in a b; do
     on $host define "$dir/vm.xml"
 done
 check "a VM does not start while h2 may have left writes" refused a
+check "a VM that does not use detour starts" on a create "$dir/other.xml"
+on a destroy other
 sed -i 's/) echo h2/) : h2/' "$dir/bin/detourctl"
 check "it does when nobody is silent" on a start vm7
 sed -i 's/) : h2/) echo h2/' "$dir/bin/detourctl"

@@ -20,13 +20,14 @@ END
 chmod +x "$dir/bin/detourctl"
 # The same hook, with folders of ours and less patience.
 sed "s|/etc/detour|$dir/etc|g; s|/run/detour|$dir/var/detour|
+    s|/dev/detour|$dir/dev|
     s/patience=.*/patience=1s/" "$TOP/deploy/ha/vm-hook" >"$dir/hook"
 chmod +x "$dir/hook"
 
 # ends NAME STATUS REGEX ARGUMENTS... - a check: the hook ends so, and says that.
 ends() {
     local status
-    PATH=$dir/bin:$PATH "$dir/hook" "${@:4}" </dev/null >"$dir/out" 2>"$dir/err"
+    PATH=$dir/bin:$PATH "$dir/hook" "${@:4}" <<<"${XML-}" >"$dir/out" 2>"$dir/err"
     status=$?
     if ((status == $2)) && [[ $(<"$dir/err") =~ $3 && ! -s $dir/out ]]; then
         pass "$1"
@@ -78,6 +79,37 @@ proxmox "its writes may still come: no start" 1 \
     '2 writes of h2 have not come back.*VM 100 is not started'
 libvirt "its writes may still come: no start" 1 \
     '2 writes of h2 have not come back.*VM vm7 is not started'
+# with NAME STATUS DEVICES - libvirt starts a VM with these devices.
+with() {
+    XML="<domain type='kvm'>
+  <name>vm7</name>
+  <devices>
+    $3
+    <serial type='unix'><source mode='bind' path='/x'/></serial>
+  </devices>
+</domain>" libvirt "$1" "$2" ''
+}
+: >"$dir/local disk"
+local_disk="<disk type='file'><source file='$dir/local disk'/></disk>"
+with "a VM without disks starts" 0 ''
+with "a VM on a local file starts" 0 "$local_disk"
+with "a VM on Ceph starts" 0 \
+    "<disk type='network'><source protocol='rbd' name='p/i'/></disk>"
+with "a VM with a second disk on a socket does not" 1 "$local_disk
+    <disk type='network'><source protocol=\"nbd\">
+    <host transport='unix' socket='/run/vm7.sock'/></source></disk>"
+with "nor one on a volume that is not active" 1 \
+    "<disk type='block'><source dev='$dir/vg/lv'/></disk>"
+# Stand-ins for the kernel's view of a file system on LVM.
+mkdir "$dir/dev"
+: >"$dir/dev/vm1"
+printf '#!/bin/sh\necho /dev/mapper/vg-lv\n' >"$dir/bin/findmnt"
+printf '#!/bin/sh\necho dm-3; cat %s\n' "$dir/below" >"$dir/bin/lsblk"
+chmod +x "$dir/bin/findmnt" "$dir/bin/lsblk"
+echo sda2 >"$dir/below"
+with "a file on a local volume: the VM starts" 0 "$local_disk"
+echo nbd127 >"$dir/below"
+with "a file on a volume on detour: it does not" 1 "$local_disk"
 PVE_MIGRATED_FROM=h3 proxmox "a live migration is let through" 0 '^$'
 for phase in post-start pre-stop post-stop; do
     proxmox "$phase is let through" 0 '^$' $phase
@@ -114,4 +146,21 @@ proxmox "both are off, says their power switch: a VM starts" 0 'all clear'
 check "which was asked" grep -qx h3 "$dir/asked"
 stop h1 health
 stop h1 proxy
+
+# ---- at boot, h2 is unreachable only until the network is up -----------------
+
+cat >"$dir/bin/detourctl" <<END
+#!/bin/sh
+[ "\$1" = unreachable ] || exit 1
+[ -e "$dir/network" ] || echo h2
+touch "$dir/network"
+END
+sed -i 's/patience=1s/patience=60s/' "$dir/hook"
+libvirt "the hook looks again, and the VM starts" 0 '^$'
+
+deploy=$dir/installed
+"$TOP/deploy/install-units" "$deploy" /usr/local
+is "the documented link leads to where AppArmor lets libvirtd run programs" \
+    "$(realpath "$deploy/usr/local/share/detour/vm-hook")" \
+    "$(realpath "$deploy")/usr/sbin/detour-vm-hook"
 tap_end
