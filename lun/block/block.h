@@ -346,8 +346,11 @@ bool block_path_good(const char *name);
  */
 bool block_good_disks(const struct device *d, struct block_slaves *good);
 
-/* block_open_disk - a disk that dm may hold; a descriptor or -errno. */
-int block_open_disk(const char *name);
+/* block_open_disk - a disk that dm may hold; a descriptor or -errno.
+ *
+ * mode: O_RDONLY wherever that will do.  Closing a disk that was open for
+ * writing makes udev run its rules, and a write-protected one refuses it. */
+int block_open_disk(const char *name, int mode);
 
 /* ---- block_same.c ------------------------------------------------ */
 

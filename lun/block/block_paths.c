@@ -62,14 +62,14 @@ block_good_disks(const struct device *d, struct block_slaves *good)
 }
 
 int
-block_open_disk(const char *name)
+block_open_disk(const char *name, int mode)
 {
     char path[SYSFS_NAME_MAX + 8];
     int fd;
 
     /* Without O_EXCL a path may be opened although dm holds it. */
     snprintf(path, sizeof path, "/dev/%s", name);
-    fd = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC);
+    fd = open(path, mode | O_NONBLOCK | O_CLOEXEC, 0);
     return fd < 0 ? -errno : fd;
 }
 

@@ -56,14 +56,32 @@ run(struct job_group *group, int (*work)(void *), struct args *a,
 /* ---- one path after the other ------------------------------------ */
 
 static int
+send_as(const char *disk, int mode, struct args *a)
+{
+    int fd = block_open_disk(disk, mode);
+    int err = fd < 0 ? fd : a->send(fd, a);
+
+    if (fd >= 0)
+        close(fd);
+    return err;
+}
+
+/* Without CAP_SYS_ADMIN the ioctls need a descriptor that is open for writing:
+ * blkdev_pr_allowed() in block/ioctl.c, since Linux 6.5. */
+static int
+send_to(const char *disk, struct args *a)
+{
+    int err = send_as(disk, O_RDONLY, a);
+
+    return err == -EPERM ? send_as(disk, O_RDWR, a) : err;
+}
+
+static int
 send_down(void *arg)
 {
     struct args *a = arg;
-    int fd = a->path[0] ? block_open_disk(a->path) : a->device->fd;
-    int err = fd < 0 ? fd : a->send(fd, a);
+    int err = a->path[0] ? send_to(a->path, a) : a->send(a->device->fd, a);
 
-    if (a->path[0] && fd >= 0)
-        close(fd);
     a->lost_write |= sg_take_lost_write();
     return err;
 }
@@ -169,6 +187,12 @@ block_pr_look(struct block *b, struct pr_block_state *s, uint64_t deadline_ms)
 
 /* ---- registering ------------------------------------------------- */
 
+static int
+register_key(int fd, struct args *a)
+{
+    return pr_block_register(fd, a->own);
+}
+
 /* One that fails as a path is left out, and conflicts when it is back. */
 static int
 register_paths(struct args *a, const struct block_slaves *good)
@@ -177,11 +201,8 @@ register_paths(struct args *a, const struct block_slaves *good)
     bool any = false;
 
     for (size_t i = 0; i < good->n; i++) {
-        int fd = block_open_disk(good->names[i]);
-        int err = fd < 0 ? fd : pr_block_register(fd, a->own);
+        int err = send_to(good->names[i], a);
 
-        if (fd >= 0)
-            close(fd);
         if (!err)
             any = true;
         else
@@ -238,7 +259,7 @@ send_register(void *arg)
     struct block_slaves good;
 
     if (!block_good_disks(a->device, &good))
-        return pr_block_register(a->device->fd, a->own);
+        return register_key(a->device->fd, a);
     return one_lun(a->device) ? register_paths(a, &good) : -EOPNOTSUPP;
 }
 
@@ -247,7 +268,9 @@ block_pr_register(struct block *b, uint64_t key, struct block_slaves *tried,
                   uint64_t deadline_ms)
 {
     int err = block_same_wait(b, deadline_ms);
-    struct args a = {.device = err ? NULL : block_device(b), .own = key};
+    struct args a = {.device = err ? NULL : block_device(b),
+                     .send = register_key,
+                     .own = key};
 
     if (!err)
         err = a.device ? run(b->registers, send_register, &a, deadline_ms)

@@ -15,6 +15,7 @@
  * Only the disk that met the unit attention is asked, for it has just answered.
  * One that has died since holds nobody up, and is asked when it is back. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -137,7 +138,7 @@ ask(void *arg)
 {
     struct question *q = arg;
     bool itself = strcmp(q->disk, q->device->name) == 0;
-    int fd = itself ? q->device->fd : block_open_disk(q->disk);
+    int fd = itself ? q->device->fd : block_open_disk(q->disk, O_RDONLY);
     int err = fd < 0 ? fd : identity_of_disk(fd, q->id);
 
     if (!itself && fd >= 0)

@@ -18,6 +18,7 @@
 
 /* sdb breaks when a REGISTER is to go over it. */
 static bool sdb_breaks;
+static atomic_uint opened_for_writing; /* paths */
 static atomic_int no_lock; /* why the state folder takes none; 0: it does */
 static const char *name_of_map = "dm-0";
 static const char *broken_state; /* what sysfs says of it then */
@@ -47,6 +48,8 @@ __wrap_open(const char *path, int flags, ...)
         errno = no_lock;
         return -1;
     }
+    if (strncmp(path, "/dev/sd", 7) == 0 && (flags & O_ACCMODE) != O_RDONLY)
+        opened_for_writing++;
     if (strcmp(path, "/dev/sda") == 0)
         return __real_open(fixture_path("disk1"), flags);
     if (strcmp(path, "/dev/sdb") != 0)
@@ -113,6 +116,19 @@ test_path_that_broke_is_registered_when_it_is_back(void **state)
     assert_int_equal(fake.keys[1], status_of(l).key);
     assert_int_equal(fake.keys[2], status_of(l).key);
     assert_int_equal(lun_check_registration(l, soon()), 0);
+    lun_destroy(l, soon());
+}
+
+/* udev runs its rules whenever such a descriptor is closed. */
+static void
+test_paths_are_not_opened_for_writing(void **state)
+{
+    struct lun *l = map();
+
+    (void)state;
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    assert_int_equal(opened_for_writing, 0);
     lun_destroy(l, soon());
 }
 
@@ -564,6 +580,7 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         test(test_path_that_broke_is_registered_when_it_is_back),
+        test(test_paths_are_not_opened_for_writing),
         test(test_full_disk_keeps_nobody_from_serving),
         test(test_nobody_serves_without_a_lock_that_is_forbidden),
         test(test_path_that_refuses_is_left_alone),
