@@ -14,6 +14,7 @@
 #include "common/log.h"
 #include "common/rules.h"
 #include "common/scoped.h"
+#include "common/thread.h"
 #include "lun/backend.h"
 #include "lun/buffers.h"
 #include "lun/error.h"
@@ -42,6 +43,8 @@ struct lun {
     uint32_t missing;
     bool reserve_due;             /* it was due once, and stays so */
     struct reserve_memory memory; /* of an earlier process */
+    bool fencing[KEY_HOST_MAX + 1]; /* a fence of that host is running */
+    pthread_cond_t fenced;          /* one has ended */
 
     /* copies; known is written last and read first */
     atomic_bool known, wrong_id, readonly, can_trim, can_zero;
@@ -188,6 +191,7 @@ lun_create(const struct lun_options *opt)
         return NULL;
     pthread_mutex_init(&l->lock, NULL);
     pthread_mutex_init(&l->keys_lock, NULL);
+    wait_cond_init(&l->fenced);
     l->backend =
         iscsi_url_is(opt->device) ? &lun_backend_iscsi : &lun_backend_block;
     errno = ENOMEM;
@@ -199,6 +203,7 @@ lun_create(const struct lun_options *opt)
 
         flushes_fini(&l->flushes);
         free_options(&l->opt);
+        pthread_cond_destroy(&l->fenced);
         pthread_mutex_destroy(&l->keys_lock);
         pthread_mutex_destroy(&l->lock);
         free(l);
@@ -231,6 +236,7 @@ lun_destroy(struct lun *l, uint64_t deadline_ms)
     lost = lun_close(l, deadline_ms);
     flushes_fini(&l->flushes);
     free_options(&l->opt);
+    pthread_cond_destroy(&l->fenced);
     pthread_mutex_destroy(&l->keys_lock);
     pthread_mutex_destroy(&l->lock);
     free(l);
@@ -679,6 +685,29 @@ lacks_reservation(struct lun *l, uint64_t deadline_ms)
 
 /* ---- fencing and clearing ---------------------------------------- */
 
+/* All plugins of a host ask for its fence at the same moment.  Side by side,
+ * each fence would see the key vanish and reset the LUN.  In turn, the later
+ * ones find the host fenced (lun/keys/cut_off.h). */
+static int
+fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
+{
+    bool busy;
+    int err;
+
+    pthread_mutex_lock(&l->lock);
+    while (l->fencing[host] && wait_cond(&l->fenced, &l->lock, deadline_ms))
+        ;
+    busy = l->fencing[host];
+    l->fencing[host] = true;
+    pthread_mutex_unlock(&l->lock);
+    if (busy)
+        return -ETIMEDOUT;
+    err = l->backend->fence(l->b, host, deadline_ms);
+    LOCKED(&l->lock, l->fencing[host] = false;
+           pthread_cond_broadcast(&l->fenced));
+    return err;
+}
+
 int
 lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
 {
@@ -694,7 +723,7 @@ lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
         return -EINVAL;
     err = lacks_reservation(l, deadline_ms)
               ? -EPERM
-              : l->backend->fence(l->b, host_number, deadline_ms);
+              : fence_in_turn(l, host_number, deadline_ms);
     if (err)
         log_warning("lun %s: host %u could not be fenced: %s", l->opt.name,
                     host_number,

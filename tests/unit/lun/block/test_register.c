@@ -473,6 +473,34 @@ test_fencing_spares_everybody_else(void **state)
     lun_destroy(c, soon());
 }
 
+static void *
+fence_host_2(void *l)
+{
+    return lun_fence(l, 2, soon()) == 0 ? l : NULL;
+}
+
+/* As for a host with a plugin for each VM. */
+static void
+test_simultaneous_fences_of_a_host_cost_one_abort(void **state)
+{
+    struct lun *a = registered(1), *b = registered(2);
+    pthread_t threads[4];
+    void *result;
+
+    (void)state;
+    fake.read_ms = 20;
+    for (size_t i = 0; i < 4; i++)
+        assert_int_equal(pthread_create(&threads[i], NULL, fence_host_2, a), 0);
+    for (size_t i = 0; i < 4; i++) {
+        pthread_join(threads[i], &result);
+        assert_non_null(result);
+    }
+    assert_int_equal(fake.aborts, 1);
+    assert_int_equal(fake.resets, 0);
+    lun_destroy(a, soon());
+    lun_destroy(b, soon());
+}
+
 static void
 test_fencing_needs_a_registration(void **state)
 {
@@ -1001,6 +1029,7 @@ main(void)
         test(test_key_that_is_called_off_is_given_up),
         test(test_unreadable_epoch_does_not_end_the_registration),
         test(test_fencing_spares_everybody_else),
+        test(test_simultaneous_fences_of_a_host_cost_one_abort),
         test(test_fencing_needs_a_registration),
         test(test_refused_abort_becomes_a_reset),
         test(test_partial_abort_is_not_relied_on),
