@@ -47,7 +47,7 @@ setup(void **state)
 
 /* A process of a host; hosts have a state folder and a lock of their own. */
 static struct lun *
-process(unsigned host)
+process_with(unsigned host, enum lun_reserve reserve)
 {
     static unsigned number;
     char folder[192], disk[16], name[16];
@@ -62,8 +62,17 @@ process(unsigned host)
     opt.process = name;
     opt.host_number = host;
     opt.fence = LUN_FENCE_PR;
+    opt.reserve = reserve;
+    opt.members[opt.nmembers++].number = 1;
+    opt.members[opt.nmembers++].number = 2;
     opt.notify = notify;
     return fixture_lun(&opt);
+}
+
+static struct lun *
+process(unsigned host)
+{
+    return process_with(host, LUN_RESERVE_NOW);
 }
 
 static struct lun *
@@ -209,6 +218,67 @@ test_hosts_share_a_reservation(void **state)
     assert_int_equal(lun_check_registration(b, soon()), 0);
     lun_destroy(a, soon());
     lun_destroy(b, soon());
+}
+
+static void
+test_first_reservation_waits_for_all_hosts(void **state)
+{
+    struct lun *a = process_with(1, LUN_RESERVE_AUTO), *b;
+
+    (void)state;
+    assert_int_equal(lun_register(a, soon()), 0);
+    assert_int_equal(write_under(a, 1), 0);
+    assert_int_equal(lun_check_registration(a, soon()), 0);
+    assert_int_equal(lun_fence(a, 2, soon()), -EPERM);
+    assert_int_equal(fake.type, 0);
+    assert_int_equal(status_of(a).reservation, LUN_RESERVATION_PENDING);
+    assert_int_equal(status_of(a).missing, 2);
+    b = process_with(2, LUN_RESERVE_AUTO);
+    assert_int_equal(lun_register(b, soon()), 0);
+    assert_int_equal(fake.type, PR_WRITE_EXCLUSIVE_REG_ONLY);
+    assert_int_equal(lun_fence(a, 2, soon()), 0);
+    assert_int_equal(status_of(a).reservation, LUN_RESERVATION_MADE);
+    lun_destroy(a, soon());
+    lun_destroy(b, soon());
+}
+
+static void
+test_successor_restores_a_reservation_lost_with_power(void **state)
+{
+    struct lun *a = process_with(1, LUN_RESERVE_MANUAL), *b;
+
+    (void)state;
+    fake.keys[2] = key_pack((struct key){7, 2, 1});
+    assert_int_equal(lun_register(a, soon()), 0);
+    assert_int_equal(fake.type, 0);
+    b = registered(2);
+    assert_int_equal(lun_check_registration(a, soon()), 0);
+    lun_destroy(a, soon());
+    lun_destroy(b, soon());
+    fake_reset();
+    a = process_with(1, LUN_RESERVE_MANUAL);
+    assert_int_equal(lun_register(a, soon()), 0);
+    assert_int_equal(fake.type, PR_WRITE_EXCLUSIVE_REG_ONLY);
+    lun_destroy(a, soon());
+}
+
+static void
+test_reservation_is_cleared_beside_running_processes(void **state)
+{
+    struct lun *other = registered(2);
+    struct lun *a = process_with(1, LUN_RESERVE_NEVER);
+    struct lun *command = process_with(1, LUN_RESERVE_NEVER);
+
+    (void)state;
+    assert_int_equal(lun_register(a, soon()), 0);
+    assert_int_equal(lun_register(command, soon()), 0);
+    assert_int_equal(lun_clear(command, soon()), 0);
+    lun_destroy(command, soon());
+    assert_int_equal(lun_check_registration(a, soon()), -EBADE);
+    assert_int_equal(lun_register(a, soon()), 0);
+    assert_int_equal(fake.type, 0);
+    lun_destroy(a, soon());
+    lun_destroy(other, soon());
 }
 
 static void
@@ -1016,6 +1086,9 @@ main(void)
         test(test_nvme_host_with_another_key_replaces_it),
         test(test_processes_share_a_key),
         test(test_hosts_share_a_reservation),
+        test(test_first_reservation_waits_for_all_hosts),
+        test(test_successor_restores_a_reservation_lost_with_power),
+        test(test_reservation_is_cleared_beside_running_processes),
         test(test_foreign_reservation_is_busy),
         test(test_target_without_reservations),
         test(test_unit_attentions_are_passed_over),
