@@ -417,6 +417,7 @@ int lun_extents(struct lun *l, uint64_t offset, uint64_t count,
  *          -EBUSY      the LUN carries a reservation that is not ours in type,
  *                      or with LUN_FENCE_DRAIN one of detour's
  *          -EOPNOTSUPP the target knows no persistent reservations
+ *          -EEXIST     another section has registered on the same LUN (block)
  *          -ESTALE     it is not the LUN that was expected
  * threads: one at a time for a LUN
  */

@@ -43,6 +43,8 @@ block_put(struct block *b)
      * a ring's files. */
     hostlock_drop(&b->lock_of_process);
     hostlock_close(&b->lock_of_process);
+    if (b->claim >= 0)
+        close(b->claim);
     if (b->reaper_epoll >= 0)
         close(b->reaper_epoll);
     if (b->reaper_wake >= 0)
@@ -347,7 +349,7 @@ prepare(struct block *b, const struct lun_options *opt)
     b->refs = 1;
     b->lock_of_host = b->lock_of_process = (struct hostlock){{-1, -1}};
     b->reaper_epoll = b->reaper_wake = -1;
-    b->watch_wake = -1;
+    b->watch_wake = b->claim = -1;
     b->want_readonly = opt->readonly;
     b->host_number = opt->host_number;
     b->name = strdup(opt->name);

@@ -63,6 +63,9 @@ struct block {
     /* none without rundir */
     struct hostlock lock_of_host;    /* shared by the host's processes */
     struct hostlock lock_of_process; /* of those with our name */
+    /* lun_register's own: claim.h; -1: none yet */
+    int claim;
+    bool told_claimed;
     struct job_group *jobs, *registers;
     struct job_group *map_jobs, *order_jobs; /* one may be stuck in each */
     struct job_group *identity_jobs;

@@ -8,6 +8,7 @@
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "lun/block/block_pr.h"
+#include "lun/keys/claim.h"
 #include "lun/keys/epoch.h"
 #include "lun/keys/key.h"
 
@@ -234,6 +235,28 @@ check_device(struct block *b)
     return b->device ? 0 : -ENOLINK;
 }
 
+/* Only a known conflict stops the registration: a run directory that is full
+ * must not. */
+static int
+claim_lun(struct block *b)
+{
+    char wwid[256], owner[CLAIM_NAME_MAX];
+    struct device *d = b->claim < 0 ? block_device(b) : NULL;
+    bool named = d && d->name[0] && sysfs_lun_of(d->name, wwid, sizeof wwid);
+    int fd = named ? claim_take(b->opt->rundir, wwid, b->name, owner) : 0;
+
+    device_put(d);
+    if (named && fd >= 0)
+        b->claim = fd;
+    if (fd == -EEXIST && !b->told_claimed)
+        log_error("lun %s: not used: %s is on the same LUN as [lun %s], and a "
+                  "host has only one reservation key on a LUN: configure the "
+                  "whole LUN as one [lun], or set fence = drain for both",
+                  b->name, b->path, owner);
+    b->told_claimed = fd == -EEXIST;
+    return fd == -EEXIST || fd == -EAGAIN ? fd : 0;
+}
+
 static int
 register_pr(struct block *b, uint64_t deadline_ms)
 {
@@ -264,6 +287,8 @@ block_register(void *opaque, uint64_t deadline_ms)
     struct block *b = opaque;
     int err = check_device(b);
 
+    if (!err && b->opt->fence == LUN_FENCE_PR)
+        err = claim_lun(b);
     if (!err)
         err = wait_for_orphans(b, deadline_ms);
     if (err)

@@ -176,3 +176,22 @@ sysfs_disks(const char *name, char disks[][SYSFS_NAME_MAX], size_t max)
     sysfs_each(name, "slaves", descend, &found);
     return found.n;
 }
+
+bool
+sysfs_lun_of(const char *name, char *wwid, size_t len)
+{
+    char disks[32][SYSFS_NAME_MAX];
+    size_t n = sysfs_disks(name, disks, 32);
+
+    if (n == 0) {
+        if (!sysfs_whole_disk(name, disks[0]))
+            snprintf(disks[0], sizeof disks[0], "%s", name);
+        n = 1;
+    }
+    for (size_t i = 0; i < n && i < 32; i++)
+        if ((sysfs_read(disks[i], "device/wwid", wwid, len) == 0 ||
+             sysfs_read(disks[i], "wwid", wwid, len) == 0) &&
+            wwid[0])
+            return true;
+    return false;
+}

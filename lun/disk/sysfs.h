@@ -56,6 +56,12 @@ bool sysfs_whole_disk(const char *name, char disk[SYSFS_NAME_MAX]);
  */
 size_t sysfs_disks(const char *name, char disks[][SYSFS_NAME_MAX], size_t max);
 
+/* sysfs_lun_of - the kernel's WWID of the LUN that name is, or is a part of.
+ *
+ * returns: false: no disk at the bottom has one
+ */
+bool sysfs_lun_of(const char *name, char *wwid, size_t len);
+
 /* sysfs_each - call visit with the name of each thing in a folder of a device
  * ("device" of "nvme0n1"); shorter than SYSFS_NAME_MAX, in no order. */
 void sysfs_each(const char *name, const char *folder,

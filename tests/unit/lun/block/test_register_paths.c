@@ -316,6 +316,34 @@ test_volume_is_on_two_luns_though_one_has_no_path(void **state)
     lun_destroy(l, soon());
 }
 
+/* Sections for two volumes on the multipath device. */
+static void
+test_second_section_on_one_lun_is_refused(void **state)
+{
+    struct lun_options opt = fixture_options(fixture_file("map", MIB));
+    struct lun *first, *sibling, *second;
+
+    (void)state;
+    fake_sysfs_put("class/block/sda/device/wwid", "t10.A/B  1");
+    fake_sysfs_put("class/block/sdb/device/wwid", "t10.A/B  1");
+    first = map();
+    opt.fence = LUN_FENCE_PR;
+    opt.multipathd = "nobody-listens-here";
+    opt.process = "other";
+    sibling = fixture_lun(&opt);
+    opt.name = "second";
+    second = fixture_lun(&opt);
+    assert_int_equal(lun_register(first, soon()), 0);
+    assert_int_equal(lun_register(sibling, soon()), 0);
+    assert_int_equal(lun_register(second, soon()), -EEXIST);
+    assert_int_equal(lun_check_registration(first, soon()), 0);
+    lun_destroy(first, soon());
+    assert_int_equal(lun_register(second, soon()), -EEXIST);
+    lun_destroy(sibling, soon());
+    eventually(lun_register(second, soon()) == 0);
+    lun_destroy(second, soon());
+}
+
 /* 3PAR, CLARiiON: all ports of the array have one key for each of ours, so that
  * a REGISTER over one path replaces that of another. */
 static void
@@ -591,6 +619,7 @@ main(void)
         test(test_volume_on_two_nvme_namespaces_is_not_registered),
         test(test_volume_is_on_two_luns_though_one_has_lost_its_path),
         test(test_volume_is_on_two_luns_though_one_has_no_path),
+        test(test_second_section_on_one_lun_is_refused),
         test(test_array_with_a_key_for_each_hba),
         test(test_no_fence_goes_through_a_map_without_paths),
         test(test_fence_passes_over_an_unregistered_path),
