@@ -18,6 +18,11 @@
  *  DRAINED      drain taken back               WAITING
  *               held, nothing pending          DRAINED      release
  *  CLOSING      no connection left             WAITING
+ *               SERVE_GRACE_MS are over        CLOSING      cut
+ *
+ * On a kernel device with usable paths, a lost registration first winds the
+ * sessions down.  A client whose requests were all answered suspects nobody, so
+ * a path that returns without its key does not get a healthy host fenced.
  *
  * A session lives and dies with one registration: the only way back to
  * SERVING with another one leads over CLOSING, where all of them are gone.
@@ -91,6 +96,17 @@ must_close(const struct serve *s, const struct serve_sample *w)
 }
 
 static unsigned
+begin_closing(struct serve *s, const struct serve_sample *w, const char *why,
+              uint64_t now_ms)
+{
+    bool gentle = w->gentle && w->usable && w->members > 0;
+
+    s->cut_ms = gentle ? now_ms + SERVE_GRACE_MS : 0;
+    return enter(s, SERVE_CLOSING, why, now_ms,
+                 gentle ? SERVE_WIND_DOWN : SERVE_CUT);
+}
+
+static unsigned
 waiting(struct serve *s, const struct serve_sample *w, uint64_t now_ms)
 {
     if (w->drain)
@@ -151,7 +167,7 @@ serve_step(struct serve *s, const struct serve_sample *w, uint64_t now_ms)
     case SERVE_DRAINING:
         why = must_close(s, w);
         if (why)
-            return enter(s, SERVE_CLOSING, why, now_ms, SERVE_CUT);
+            return begin_closing(s, w, why, now_ms);
         if (s->state == SERVE_DRAINING)
             return draining(s, w, now_ms);
         if (w->drain)
@@ -163,6 +179,10 @@ serve_step(struct serve *s, const struct serve_sample *w, uint64_t now_ms)
             return enter(s, SERVE_WAITING, "drain taken back", now_ms, 0);
         return release_when_idle(s, w);
     case SERVE_CLOSING:
+        if (w->members > 0 && s->cut_ms && now_ms >= s->cut_ms) {
+            s->cut_ms = 0;
+            return SERVE_CUT;
+        }
         if (w->members > 0 && rule_kept(RULE_CLOSE))
             return 0;
         return enter(s, SERVE_WAITING, s->reason, now_ms, 0);

@@ -21,12 +21,17 @@ enum serve_state {
 /* After a register that failed. */
 #define SERVE_RETRY_MS 250
 
+/* Sessions get this long to end without leaving a request unanswered.  The
+ * host's own VMs wait meanwhile, because it cannot register before. */
+#define SERVE_GRACE_MS 250
+
 /* What the world looks like. */
 struct serve_sample {
     bool usable;     /* the monitor's verdict */
     const char *why; /* its reason */
     bool drain;      /* somebody asked for it */
     bool arbiter;    /* LUN_FENCE_PR: a registration is needed */
+    bool gentle; /* without a registration, requests complete or are refused */
     enum lun_registration registration;
     uint64_t registration_no;
     unsigned members;   /* open connections */
@@ -52,6 +57,7 @@ struct serve {
     bool held;         /* lun_register succeeded and no lun_release since */
     bool settled;      /* it succeeded once, and so has waited for, or fenced,
                           what a killed predecessor left under way */
+    uint64_t cut_ms;   /* CLOSING: when to cut what is left; 0: it was cut */
     uint64_t retry_ms; /* no register before */
     char reason[200];  /* for people; never empty */
 };

@@ -121,7 +121,11 @@ judge(struct transmit *t, struct job *j, int first_block)
         break;
     case LUN_ELSEWHERE:
         end_doubt(t, j, 0);
-        device_failed(t, j, error);
+        /* Left unanswered, it would make the client fence this host. */
+        if (error == -EBADE && j->io->conflict_is_final)
+            answer(t, j, -ESHUTDOWN);
+        else
+            device_failed(t, j, error);
         break;
     }
 }

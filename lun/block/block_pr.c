@@ -281,6 +281,27 @@ block_pr_register(struct block *b, uint64_t key, struct block_slaves *tried,
 }
 
 static int
+confirm(int fd, struct args *a)
+{
+    return pr_block_confirm(fd, a->own);
+}
+
+int
+block_pr_confirm(struct block *b, const char *path, uint64_t key,
+                 uint64_t deadline_ms)
+{
+    struct args a = {.device = block_device(b), .send = confirm, .own = key};
+    int err;
+
+    if (!a.device)
+        return -ENOLINK;
+    snprintf(a.path, sizeof a.path, "%s", path);
+    err = run(b->jobs, send_down, &a, deadline_ms);
+    device_put(a.device);
+    return err;
+}
+
+static int
 reserve(int fd, struct args *a)
 {
     return pr_block_reserve(fd, a->own);

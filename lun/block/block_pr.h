@@ -30,6 +30,10 @@ int block_pr_look(struct block *b, struct pr_block_state *s,
 int block_pr_register(struct block *b, uint64_t key, struct block_slaves *tried,
                       uint64_t deadline_ms);
 
+/* block_pr_confirm - pr_block_confirm on one path below the device. */
+int block_pr_confirm(struct block *b, const char *path, uint64_t key,
+                     uint64_t deadline_ms);
+
 int block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms);
 
 /* block_pr_clear - no key and no reservation is left. */

@@ -34,7 +34,7 @@
  *
  * A late path is not simply registered with the present key: a fence may
  * have taken that key away meanwhile, and the REGISTER would give it back to
- * what the fence was for. */
+ * what the fence was for (NO_RULE_LATE_PATH in tests/model/). */
 
 #define LOOK_AGAIN_MS      100
 #define LOOK_AGAIN_MOST_MS 10000
@@ -328,21 +328,41 @@ tried_locked(const struct block *b, const char *name)
     return false;
 }
 
-/* Is there a path that was not good when we registered? */
+/* returns: false if there is no room for it */
 static bool
-path_came_back(struct block *b)
+note_tried(struct block *b, const char *name)
+{
+    SCOPED_LOCK(&b->lock);
+    if (b->tried.n == LUN_PATH_MAX)
+        return false;
+    strcpy(b->tried.names[b->tried.n++], name);
+    return true;
+}
+
+/* Does a path lack the key?  Only those are asked that were not good when we
+ * registered.  One that has merely got another name, as after dev_loss_tmo, is
+ * the same nexus and still has it.  One that does not answer is asked again. */
+static bool
+path_lacks_key(struct block *b, uint64_t key, uint64_t deadline_ms)
 {
     struct device *d = block_device(b);
     struct block_slaves good = {0};
-    bool news = false;
 
     if (d)
         block_good_disks(d, &good);
     device_put(d);
-    SCOPED_LOCK(&b->lock);
-    for (size_t i = 0; b->tried_key == b->key && i < good.n && !news; i++)
-        news = !tried_locked(b, good.names[i]);
-    return news;
+    for (size_t i = 0; i < good.n; i++) {
+        int err;
+
+        if (LOCKED(&b->lock,
+                   b->tried_key != key || tried_locked(b, good.names[i])))
+            continue;
+        err = block_pr_confirm(b, good.names[i], key, deadline_ms);
+        if (err == -EBADE || err == -EIO ||
+            (!err && !note_tried(b, good.names[i])))
+            return true;
+    }
+    return false;
 }
 
 int
@@ -366,7 +386,7 @@ block_check_registration(void *opaque, uint64_t deadline_ms)
         err = -EBADE;
     if (!err)
         err = host_key(b, &agreed);
-    if (!err && (key != agreed || path_came_back(b)))
+    if (!err && (key != agreed || path_lacks_key(b, key, deadline_ms)))
         err = -EBADE;
     if (err == -EBADE)
         block_fenced(b, no);

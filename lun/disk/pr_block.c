@@ -215,6 +215,14 @@ pr_block_register(int fd, uint64_t key)
     return pr_ioctl(fd, IOC_PR_REGISTER, &out);
 }
 
+int
+pr_block_confirm(int fd, uint64_t key)
+{
+    struct pr_registration out = {.old_key = key, .new_key = key};
+
+    return pr_ioctl(fd, IOC_PR_REGISTER, &out);
+}
+
 /* Both types let write who is registered.  Where one host holds the reservation
  * and preempts another's key, Linux's own NVMe target says that it was done and
  * keeps the key: nvmet_pr_preempt() in drivers/nvme/target/pr.c, before "nvmet:

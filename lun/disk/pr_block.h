@@ -37,6 +37,13 @@ int pr_block_read_reservation(int fd, struct pr_block_state *s);
 /* pr_block_register - REGISTER AND IGNORE EXISTING KEY. */
 int pr_block_register(int fd, uint64_t key);
 
+/* pr_block_confirm - is this nexus registered with key?  Replaces key by
+ * itself, which never makes a registration, however late it arrives.
+ *
+ * errors:  -EBADE it is not; else as the others
+ */
+int pr_block_confirm(int fd, uint64_t key);
+
 /* pr_block_reserve - RESERVE, write exclusive, registrants only; on NVMe all of
  * them hold it. */
 int pr_block_reserve(int fd, uint64_t key);

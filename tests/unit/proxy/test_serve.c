@@ -68,6 +68,26 @@ test_serve_steady_state_does_nothing(void **state)
 }
 
 static void
+test_serve_kernel_device_winds_sessions_down_before_it_cuts(void **state)
+{
+    struct serve_sample w = good();
+    struct serve s;
+
+    (void)state;
+    serving(&s);
+    w.gentle = true;
+    w.registration = LUN_FENCED;
+    assert_int_equal(serve_step(&s, &w, 10), SERVE_WIND_DOWN | SERVE_CHANGED);
+    assert_int_equal(serve_step(&s, &w, 9 + SERVE_GRACE_MS), 0);
+    assert_int_equal(serve_step(&s, &w, 10 + SERVE_GRACE_MS), SERVE_CUT);
+    assert_int_equal(serve_step(&s, &w, 11 + SERVE_GRACE_MS), 0);
+    assert_int_equal(s.state, SERVE_CLOSING);
+    w.members = 0;
+    serve_step(&s, &w, 12 + SERVE_GRACE_MS);
+    assert_int_equal(s.state, SERVE_WAITING);
+}
+
+static void
 test_serve_failed_register_is_tried_again_later(void **state)
 {
     struct serve_sample w = good();
@@ -289,6 +309,8 @@ main(void)
         cmocka_unit_test(test_serve_failed_register_is_tried_again_later),
         cmocka_unit_test(test_serve_register_under_way_is_waited_for),
         cmocka_unit_test(test_serve_fenced_cuts_sessions),
+        cmocka_unit_test(
+            test_serve_kernel_device_winds_sessions_down_before_it_cuts),
         cmocka_unit_test(test_serve_another_registration_cuts_sessions),
         cmocka_unit_test(test_serve_lost_paths_cut_sessions),
         cmocka_unit_test(

@@ -122,7 +122,7 @@ fake_register_locked(unsigned nexus, const struct pr_registration *r)
     while (fake.hold_registers)
         pthread_cond_wait(&fake.moved, &fake.lock);
     fake.waiting--;
-    if (!(r->flags & PR_FL_IGNORE_KEY) ||
+    if ((!(r->flags & PR_FL_IGNORE_KEY) && r->old_key != fake.keys[nexus]) ||
         (fake.nvme && (r->old_key != 0) != (fake.keys[nexus] != 0)))
         return fake_conflict();
     fake.keys[nexus] = r->new_key;

@@ -119,6 +119,24 @@ test_path_that_broke_is_registered_when_it_is_back(void **state)
     lun_destroy(l, soon());
 }
 
+/* The array knows the nexus, whatever the kernel calls it now. */
+static void
+test_path_that_still_has_the_key_ends_no_registration(void **state)
+{
+    struct lun *l = registered_without_sdb("transport-offline");
+    unsigned sent;
+
+    (void)state;
+    fake.keys[2] = fake.keys[1];
+    fake_sysfs_put("class/block/sdb/device/state", "running");
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    sent = fake.registers;
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    assert_int_equal(fake.registers, sent);
+    assert_int_equal(status_of(l).registration_no, 1);
+    lun_destroy(l, soon());
+}
+
 /* udev runs its rules whenever such a descriptor is closed. */
 static void
 test_paths_are_not_opened_for_writing(void **state)
@@ -608,6 +626,7 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         test(test_path_that_broke_is_registered_when_it_is_back),
+        test(test_path_that_still_has_the_key_ends_no_registration),
         test(test_paths_are_not_opened_for_writing),
         test(test_full_disk_keeps_nobody_from_serving),
         test(test_nobody_serves_without_a_lock_that_is_forbidden),
