@@ -247,6 +247,27 @@ lose_device(struct block *b, struct device *d)
     block_changed(b);
 }
 
+/* The descriptor may be one that cannot write.  Paths and registration stay. */
+static void
+open_again(struct block *b, struct device *old)
+{
+    struct device *d = device_open(b->path, false, b->host_number);
+
+    if (!d || d->dev != old->dev || strcmp(d->id, old->id) != 0) {
+        device_put(d);
+        return;
+    }
+    pthread_mutex_lock(&b->lock);
+    b->device = d;
+    b->generation++;
+    b->readonly = d->readonly;
+    pthread_mutex_unlock(&b->lock);
+    log_info("lun %s: %s is %s now", b->name, b->path,
+             d->readonly ? "write-protected" : "writable");
+    device_put(old);
+    block_changed(b);
+}
+
 static void
 look_at_device(struct block *b, struct device *d)
 {
@@ -268,6 +289,8 @@ look_at_device(struct block *b, struct device *d)
                  (unsigned long long)d->size);
     if (news)
         block_changed(b);
+    if (!b->want_readonly && device_protection_changed(d))
+        open_again(b, d);
 }
 
 /* One thread at a time: a try in vain lets go of both files, and so of what

@@ -120,7 +120,7 @@ measure_disk(struct device *d, const struct stat *st)
     (void)ioctl(d->fd, BLKIOMIN, &minimum);
     (void)ioctl(d->fd, BLKIOOPT, &optimal);
     if (ioctl(d->fd, BLKROGET, &readonly) == 0 && readonly)
-        d->readonly = true;
+        d->readonly = d->write_protected = true;
     d->block_size = (uint32_t)logical;
     d->preferred = 4096;
     if (physical > d->preferred)
@@ -234,6 +234,15 @@ device_refresh(struct device *d, const char *path, bool *grown)
         *grown = true;
     }
     return 0;
+}
+
+bool
+device_protection_changed(const struct device *d)
+{
+    int now = 0;
+
+    return !d->file && ioctl(d->fd, BLKROGET, &now) == 0 &&
+           (now != 0) != d->write_protected;
 }
 
 size_t

@@ -17,6 +17,7 @@ struct device {
     /* fixed after device_open */
     int fd; /* O_DIRECT */
     bool file, readonly;
+    bool write_protected; /* the kernel said so */
     bool multipath; /* a dm-multipath map */
     bool nvme;      /* an NVMe namespace with paths below it */
     bool fua;       /* a write with RWF_DSYNC ends without a flush */
@@ -54,6 +55,10 @@ void device_put(struct device *d);
  * errors:  -ENODEV it is gone, or path leads to another one
  */
 int device_refresh(struct device *d, const char *path, bool *grown);
+
+/* device_protection_changed - has the kernel set or lifted write protection
+ * since device_open?  It learns that from the LUN at each rescan. */
+bool device_protection_changed(const struct device *d);
 
 /* device_pad - a file may end within its last block: the rest of that reads as
  * zeroes.  done bytes of a read of count into data have come.

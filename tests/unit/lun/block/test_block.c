@@ -2,6 +2,7 @@
 /* The block backend on files and loop devices that answer. */
 #include "tests/unit/lun/lun_fixture.h"
 
+#include <sys/mount.h>
 #include <poll.h>
 #include <pthread.h>
 #include <sys/eventfd.h>
@@ -561,6 +562,33 @@ test_file_keeps_what_was_written(void **state)
     assert_int_equal(lun_destroy(l, soon()), 0);
 }
 
+/* As after a rescan of a LUN whose write protection the array has changed. */
+static void
+test_write_protection_is_read_again(void **state)
+{
+    struct loop loop = loop_attach(fixture_file("disk", MODEL_SIZE), true);
+    struct lun_options opt = fixture_options(loop.path);
+    bool at_first, lifted;
+    int on = 1, off = 0;
+    struct lun *l;
+
+    (void)state;
+    if (loop.fd < 0 || ioctl(loop.fd, BLKROSET, &on) < 0) {
+        print_message("# no loop device: %s\n", strerror(errno));
+        loop_detach(&loop);
+        skip();
+    }
+    l = fixture_lun(&opt);
+    at_first = status_of(l).readonly;
+    /* before any assertion: the flag would outlive this test */
+    lifted = ioctl(loop.fd, BLKROSET, &off) == 0;
+    assert_true(at_first && lifted);
+    eventually(!status_of(l).readonly);
+    run_model(l, 20);
+    assert_int_equal(lun_destroy(l, soon()), 0);
+    loop_detach(&loop);
+}
+
 static void
 test_loop_device_keeps_what_was_written(void **state)
 {
@@ -728,6 +756,7 @@ main(void)
         test(test_reap_of_nothing_waits_until_the_deadline),
         test(test_destroyed_queue_forgets_what_was_done),
         test(test_file_keeps_what_was_written),
+        test(test_write_protection_is_read_again),
         test(test_loop_device_keeps_what_was_written),
         test(test_write_is_in_the_file_when_it_is_done),
         test(test_extents_tell_holes_from_data),
