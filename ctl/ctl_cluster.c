@@ -9,8 +9,12 @@
 #include "health/control/ctl_client.h"
 #include "health/control/origin.h"
 #include "health/judge/fields.h"
+#include "health/judge/judge.h"
+#include "health/judge/names.h"
 
 #define WIDTH_MAX 64
+/* At the supported size the answer has some 5 MB. */
+#define CLUSTER_TIMEOUT_MS 4000
 
 /* ---- asking -------------------------------------------------------------- */
 
@@ -24,6 +28,8 @@ ask_at(const struct config *c, const char *host, const char *address,
         .config = c,
         .method = "GET",
         .path = "/cluster",
+        .timeout_ms = CLUSTER_TIMEOUT_MS,
+        .max_bytes = CTL_LARGE_REPLY_MAX,
     };
     json_t *answer;
 
@@ -54,9 +60,14 @@ ask_host(const struct config *c, const struct config_host *at, const char *name,
 json_t *
 ctl_cluster_ask(const struct config *c, FILE *errors)
 {
-    json_t *answer =
-        ask_host(c, ctl_health_of(c, c->self), c->self->name, errors);
+    json_t *answer;
+    char why[200];
 
+    if (judge_too_large(c, 0, why, sizeof why)) {
+        fprintf(stderr, "detourctl: %s: %s\n", c->file, why);
+        return NULL;
+    }
+    answer = ask_host(c, ctl_health_of(c, c->self), c->self->name, errors);
     for (size_t i = 0; !answer && i < c->nhosts; i++)
         if (&c->hosts[i] != c->self)
             answer = ask_host(c, &c->hosts[i], c->hosts[i].name, errors);
@@ -136,24 +147,51 @@ print_matrix(FILE *f, const json_t *hosts, const json_t *rows)
     fprintf(f, "\n");
 }
 
+/* groups: key: {"host", "cell": the first, "luns": names} */
 static void
-print_trouble(FILE *f, const json_t *rows)
+add_trouble(json_t *groups, const char *lun, const char *host, json_t *cell)
 {
-    const char *host;
-    json_t *row, *cell;
-    size_t i;
+    char reason[600], key[900];
 
-    json_array_foreach(rows, i, row) {
-        json_object_foreach(json_object_get(row, "hosts"), host, cell) {
-            const char *peer = field_text(cell, "peer");
+    names_key(field_text(cell, "reason"), lun, reason, sizeof reason);
+    field_print(key, sizeof key, "%s %s %s %s", host, field_text(cell, "state"),
+                field_text(cell, "peer"), reason);
+    if (!json_object_get(groups, key))
+        json_object_set_new(
+            groups, key,
+            json_pack("{s:s, s:O, s:[]}", "host", host, "cell", cell, "luns"));
+    names_add(json_object_get(json_object_get(groups, key), "luns"), lun);
+}
 
-            if (field_is(cell, "status", "pass"))
-                continue;
-            fprintf(f, "lun %s on %s: %s%s%s: %s\n", field_text(row, "lun"),
-                    host, field_text(cell, "state"), *peer ? ", peer " : "",
-                    peer, field_text(cell, "reason"));
+/* One line for each host and cause. */
+static void
+print_trouble(FILE *f, const json_t *hosts, const json_t *rows)
+{
+    json_t *groups = json_object(), *host, *row, *group;
+    char names[NAMES_TEXT_MAX];
+    const char *key;
+    size_t i, j;
+
+    json_array_foreach(hosts, i, host) {
+        const char *name = field_text(host, "host");
+
+        json_array_foreach(rows, j, row) {
+            json_t *cell = json_object_get(json_object_get(row, "hosts"), name);
+
+            if (cell && !field_is(cell, "status", "pass"))
+                add_trouble(groups, field_text(row, "lun"), name, cell);
         }
     }
+    json_object_foreach(groups, key, group) {
+        const json_t *cell = json_object_get(group, "cell");
+        const char *peer = field_text(cell, "peer");
+
+        fprintf(f, "lun %s on %s: %s%s%s: %s\n",
+                names_print(json_object_get(group, "luns"), names),
+                field_text(group, "host"), field_text(cell, "state"),
+                *peer ? ", peer " : "", peer, field_text(cell, "reason"));
+    }
+    json_decref(groups);
 }
 
 void
@@ -165,15 +203,16 @@ ctl_cluster_print(FILE *f, json_t *cluster)
     size_t i;
 
     ctl_scrub(cluster);
-    fprintf(f, "cluster %s, told by %s at %s\n", field_text(cluster, "cluster"),
-            field_text(cluster, "host"), field_text(cluster, "time"));
+    fprintf(f, "cluster %s, reported by %s at %s\n",
+            field_text(cluster, "cluster"), field_text(cluster, "host"),
+            field_text(cluster, "time"));
     print_matrix(f, hosts, rows);
     json_array_foreach(hosts, i, host)
         if (!json_is_true(json_object_get(host, "answers")))
             fprintf(f, "host %s: %s\n", field_text(host, "host"),
                     field_has(host, "error") ? field_text(host, "error")
-                                             : "its word is old");
-    print_trouble(f, rows);
+                                             : "no recent response");
+    print_trouble(f, hosts, rows);
 }
 
 bool

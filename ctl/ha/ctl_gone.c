@@ -75,6 +75,7 @@ add_calls(struct round *r, const struct config_host *h)
             .method = "GET",
             .path = "/status",
             .timeout_ms = PICTURE_HOST_TIMEOUT_MS,
+            .max_bytes = CTL_LARGE_REPLY_MAX,
         };
     }
 }

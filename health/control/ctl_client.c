@@ -15,10 +15,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define REPLY_MAX (4u << 20) /* no process of ours says that much */
-/* Nor has so many values: jansson takes some 230 bytes for the two of "{},",
- * and who answers at a host's address need not be that host. */
-#define VALUES_MAX (256u << 10)
+/* Limits the number of values too: jansson takes some 230 bytes for the two of
+ * "{},", and who answers at a host's address need not be that host. */
+#define BYTES_PER_VALUE 16
 
 struct exchange {
     CURL *curl;
@@ -26,7 +25,7 @@ struct exchange {
     char *body;
     FILE *answer; /* memory stream into text */
     char *text;
-    size_t len;
+    size_t len, max_bytes;
     char curl_error[CURL_ERROR_SIZE];
     int socket; /* O_PATH of one whose path is too long; or -1 */
 };
@@ -39,7 +38,7 @@ take_answer(char *data, size_t size, size_t n, void *opaque)
     struct exchange *x = opaque;
 
     (void)size; /* is always 1 */
-    if (ftello(x->answer) + (off_t)n > REPLY_MAX)
+    if ((size_t)ftello(x->answer) + n > x->max_bytes)
         return 0;
     return fwrite(data, 1, n, x->answer);
 }
@@ -122,6 +121,7 @@ set_options(struct exchange *x, const struct ctl_call *c)
 static bool
 exchange_init(struct exchange *x, const struct ctl_call *c)
 {
+    x->max_bytes = c->max_bytes ? c->max_bytes : CTL_REPLY_MAX;
     x->curl = curl_easy_init();
     x->headers = curl_slist_append(NULL, "Content-Type: application/json");
     x->body = c->body ? json_dumps(c->body, JSON_COMPACT) : strdup("");
@@ -138,6 +138,9 @@ explain_failure(struct ctl_call *c, const struct exchange *x, CURLcode code)
     if (code == CURLE_OPERATION_TIMEDOUT)
         snprintf(c->error, sizeof c->error, "no answer within %.3g s",
                  (double)timeout_ms(c) / 1000);
+    else if (code == CURLE_WRITE_ERROR)
+        snprintf(c->error, sizeof c->error, "the response exceeds %zu MiB",
+                 x->max_bytes >> 20);
     else if (!c->origin && code == CURLE_COULDNT_CONNECT &&
              os_error == ECONNREFUSED)
         snprintf(c->error, sizeof c->error,
@@ -152,13 +155,14 @@ explain_failure(struct ctl_call *c, const struct exchange *x, CURLcode code)
 
 /* Reckoned from what separates them, within texts too. */
 static bool
-has_too_many_values(const char *text, size_t len)
+has_too_many_values(const struct exchange *x)
 {
+    const char *text = x->text;
     size_t n = 0;
 
-    for (size_t i = 0; i < len; i++)
+    for (size_t i = 0; i < x->len; i++)
         n += text[i] == ',' || text[i] == '{' || text[i] == '[';
-    return n > VALUES_MAX;
+    return n > x->max_bytes / BYTES_PER_VALUE;
 }
 
 static void
@@ -170,7 +174,7 @@ read_answer(struct ctl_call *c, struct exchange *x)
     curl_easy_getinfo(x->curl, CURLINFO_RESPONSE_CODE, &status);
     c->status = (unsigned)status;
     fflush(x->answer);
-    if (!has_too_many_values(x->text, x->len))
+    if (!has_too_many_values(x))
         c->reply = json_loadb(x->text, x->len, 0, NULL);
     if (!json_is_object(c->reply)) {
         json_decref(c->reply);
@@ -181,6 +185,8 @@ read_answer(struct ctl_call *c, struct exchange *x)
         return;
     }
     c->error[0] = '\0';
+    if (status == 200 && c->parsed)
+        c->parsed(c, x->len);
     if (status == 200)
         return;
     error = json_string_value(json_object_get(c->reply, "error"));

@@ -10,6 +10,10 @@
 
 /* A process that has not answered by then is reported as not answering. */
 #define CTL_TIMEOUT_MS 2000
+/* Enough for any process, and for a host's /status?summary. */
+#define CTL_REPLY_MAX (4u << 20)
+/* Enough for /cluster and a whole /status at the supported size. */
+#define CTL_LARGE_REPLY_MAX (16u << 20)
 
 struct ctl_call {
     /* set by the caller, whose they stay */
@@ -22,6 +26,11 @@ struct ctl_call {
     const char *method;          /* "GET" or "POST" */
     const char *path;
     const json_t *body; /* or NULL */
+    size_t max_bytes;   /* of the answer; 0: CTL_REPLY_MAX */
+    /* Called with an answer of status 200 and its size before the next one is
+     * parsed, to keep memory low; it may replace c->reply.  Or NULL. */
+    void (*parsed)(struct ctl_call *c, size_t bytes);
+    void *opaque;
 
     /* the answer */
     unsigned status; /* HTTP's; 0: there was no answer */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* detour-health: tells over HTTP how detour fares on this host. */
 #include <errno.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -17,7 +18,7 @@ static const char usage[] =
     "       detour-health --version | --help\n"
     "\n"
     "Serves the state of this host and its cluster: /health, /metrics,\n"
-    "/status, /cluster, and a page for people at /.\n"
+    "/status, /cluster, and a status page at /.\n"
     "\n"
     "  --config FILE  configuration (default " CONFIG_DEFAULT_FILE ")\n"
     "  --debug        log more\n"
@@ -25,43 +26,139 @@ static const char usage[] =
     "  --version      print the version, then exit\n"
     "  --help         print this, then exit\n";
 
-/* Returns the signal that ended it; 0: it cannot be started. */
-static int
-run(const struct config *c, const sigset_t *ends)
-{
-    struct gather *g = gather_start(c);
-    struct endpoint *e = NULL;
-    int sig = 0;
+#define RENEW_INTERVAL_S 2
+#define WHY_MAX          600
 
-    if (!g) {
-        log_error("cannot start: %s", strerror(errno));
-        return 0;
-    }
-    e = endpoint_start(c, g);
-    if (e) {
-        log_info("serving the state of %s (version %s)", c->self->name,
-                 DETOUR_VERSION);
-        sigwait(ends, &sig);
-        log_info(sig == SIGHUP ? "beginning anew" : "stopping");
-    }
-    endpoint_stop(e);
-    gather_stop(g);
-    return sig;
+/* A configuration, its TLS files as they were read, and what runs with them. */
+struct service {
+    struct config *config;
+    struct credentials tls;
+    struct gather *gather;
+    struct endpoint *endpoint;
+    char refused[WHY_MAX]; /* why newer TLS files are not used; "": none */
+};
+
+static void
+stop(struct service *s)
+{
+    endpoint_stop(s->endpoint);
+    gather_stop(s->gather);
+    s->endpoint = NULL;
+    s->gather = NULL;
 }
 
-/* Nothing is lost by it, so that all of the configuration applies; not one with
- * mistakes. */
-static struct config *
-reload(struct config *c)
+static void
+service_fini(struct service *s)
 {
-    struct config *next = config_load_health(c->file, stderr);
+    stop(s);
+    credentials_fini(&s->tls);
+    config_destroy(s->config);
+}
 
-    if (!next) {
-        log_error("%s has mistakes: the old one stays", c->file);
-        return c;
+/* Errors are logged; s is ended with service_fini in any case. */
+static bool
+load(struct service *s, const char *file)
+{
+    char why[WHY_MAX];
+
+    *s = (struct service){.config = config_load_health(file, stderr)};
+    if (!s->config)
+        return false;
+    if (credentials_read(&s->tls, s->config, why, sizeof why) &&
+        credentials_usable(&s->tls, s->config, why, sizeof why))
+        return true;
+    log_error("%s", why);
+    return false;
+}
+
+static bool
+start(struct service *s)
+{
+    s->gather = gather_start(s->config);
+    if (!s->gather) {
+        log_error("cannot start: %s", strerror(errno));
+        return false;
     }
-    config_destroy(c);
-    return next;
+    s->endpoint = endpoint_start(s->config, &s->tls, s->gather);
+    if (s->endpoint)
+        log_info("serving the state of %s (version %s)", s->config->self->name,
+                 DETOUR_VERSION);
+    return s->endpoint != NULL;
+}
+
+/* Only a start shows whether the new addresses can be bound, so the old
+ * configuration is kept until then.  false: neither can be started. */
+static bool
+reload(struct service *s)
+{
+    struct service next;
+
+    log_info("reloading %s", s->config->file);
+    if (load(&next, s->config->file)) {
+        stop(s);
+        if (start(&next)) {
+            service_fini(s);
+            *s = next;
+            return true;
+        }
+    }
+    service_fini(&next);
+    log_error("reload of %s failed; the old configuration stays in use",
+              s->config->file);
+    return s->endpoint || start(s);
+}
+
+/* Serves with replaced TLS files once they are usable; a certificate and its
+ * key are rarely replaced at the same instant.  false: nothing is served. */
+static bool
+renew(struct service *s)
+{
+    struct credentials tls;
+    char why[WHY_MAX] = "";
+
+    if (credentials_read(&tls, s->config, why, sizeof why) &&
+        !credentials_equal(&tls, &s->tls) &&
+        credentials_usable(&tls, s->config, why, sizeof why)) {
+        log_info("the TLS files of [health] have changed; using the new ones");
+        endpoint_stop(s->endpoint);
+        credentials_fini(&s->tls);
+        s->tls = tls;
+        s->endpoint = endpoint_start(s->config, &s->tls, s->gather);
+    } else {
+        credentials_fini(&tls);
+    }
+    if (why[0] && strcmp(why, s->refused) != 0)
+        log_warning("%s; the old certificate stays in use", why);
+    memcpy(s->refused, why, sizeof why);
+    return s->endpoint != NULL;
+}
+
+/* Returns whether a signal stopped it, and not an error. */
+static bool
+serve(struct service *s)
+{
+    const struct timespec interval = {.tv_sec = RENEW_INTERVAL_S};
+    sigset_t signals;
+    bool running;
+
+    signal(SIGPIPE, SIG_IGN);
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGHUP);
+    sigprocmask(SIG_BLOCK, &signals, NULL);
+    if (geteuid() == 0)
+        log_warning("running as root, which is not needed");
+    for (running = start(s); running;) {
+        int sig = sigtimedwait(&signals, NULL, &interval);
+
+        if (sig == SIGTERM || sig == SIGINT) {
+            log_info("stopping");
+            break;
+        }
+        running = sig == SIGHUP ? reload(s) : renew(s);
+    }
+    return running;
 }
 
 int
@@ -69,30 +166,20 @@ main(int argc, char **argv)
 {
     struct daemon_options o = {.config = CONFIG_DEFAULT_FILE};
     int status = daemon_options(argc, argv, "detour-health", usage, &o);
-    struct config *c;
-    sigset_t ends;
+    struct service s;
+    bool good;
 
     if (status >= 0)
         return status;
     log_init("detour-health", o.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO);
-    c = config_load_health(o.config, stderr);
-    if (!c)
-        return 1;
-    if (o.check) {
-        printf("%s: good\n", c->file);
-        config_destroy(c);
-        return 0;
-    }
-    signal(SIGPIPE, SIG_IGN);
-    sigemptyset(&ends);
-    sigaddset(&ends, SIGTERM);
-    sigaddset(&ends, SIGINT);
-    sigaddset(&ends, SIGHUP);
-    sigprocmask(SIG_BLOCK, &ends, NULL);
-    if (geteuid() == 0)
-        log_warning("running as root, which is not needed");
-    while ((status = run(c, &ends)) == SIGHUP)
-        c = reload(c);
-    config_destroy(c);
-    return status ? 0 : 1;
+    /* Left to adapt, glibc keeps freed bodies of many MB in each thread's heap.
+     */
+    mallopt(M_MMAP_THRESHOLD, 128 * 1024);
+    good = load(&s, o.config);
+    if (good && o.check)
+        printf("%s: good\n", s.config->file);
+    else if (good)
+        good = serve(&s);
+    service_fini(&s);
+    return good ? 0 : 1;
 }

@@ -168,15 +168,20 @@ health_check(const json_t *check, const struct moment *now)
         "reason", reason, "since_s", json_object_get(check, "since_s"));
 }
 
-/* What VMs feel that wait; else the worst check in words. */
+/* A cause that affects many; else what VMs feel that wait; else the worst check
+ * in words. */
 static json_t *
 output_of(const json_t *all, const char *status)
 {
+    const json_t *cause = json_array_get(json_object_get(all, "causes"), 0);
     const json_t *first = json_array_get(json_object_get(all, "outlook"), 0);
     const json_t *c =
         field_find(json_object_get(all, "checks"), "status", status);
     char text[700], key[160];
 
+    if (field_is(cause, "status", status) &&
+        json_array_size(json_object_get(cause, "about")) > 1)
+        return json_incref(json_object_get(cause, "text"));
     if (strcmp(status, "fail") == 0 && field_is(first, "status", status))
         return json_incref(json_object_get(first, "text"));
     if (!c)
@@ -252,7 +257,7 @@ cell(const json_t *answer, const char *lun)
     const json_t *l = field_find(json_object_get(answer, "luns"), "lun", lun);
 
     if (!*field_text(l, "state"))
-        return unknown_cell("the host says nothing of it");
+        return unknown_cell("the host does not report this LUN");
     return json_pack(
         "{s:O, s:s, s:O?, s:O?, s:O?}", "state", json_object_get(l, "state"),
         "status", field_text(l, "status"), "reason",
@@ -272,7 +277,7 @@ host_cell(const struct picture *p, const json_t *status, const char *host,
         if (strcmp(s->name, host) != 0)
             continue;
         if (picture_silent(s, PICTURE_HOST_SILENT_MS, now->ms))
-            return unknown_cell(s->error[0] ? s->error : "its word is old");
+            return unknown_cell(s->error[0] ? s->error : "no recent response");
         return cell(s->answer, lun);
     }
     return unknown_cell("not in the configuration");
@@ -362,10 +367,15 @@ json_t *
 documents_cluster(const struct picture *p, const json_t *status,
                   const struct moment *now)
 {
+    char why[200];
+    bool alone = judge_too_large(p->config, 0, why, sizeof why);
+
     return json_pack("{s:s, s:s, s:o, s:o, s:o}", "cluster",
                      p->config->cluster_name, "host", p->config->self->name,
                      "time", time_text(now->wall), "hosts",
-                     members(p, status, now), "luns", matrix(p, status, now));
+                     alone ? json_pack("[o]", own_member(p, status))
+                           : members(p, status, now),
+                     "luns", alone ? json_array() : matrix(p, status, now));
 }
 
 json_t *

@@ -26,7 +26,8 @@ unsigned documents_http_status(const json_t *health);
 /* documents_cluster - /cluster: every member's /status, and who is where.
  *
  * status is this host's own.  A member that is silent, or says what cannot be
- * understood, is "unknown" for each of its LUNs, whatever it last said.
+ * understood, is "unknown" for each of its LUNs, whatever it last said.  A
+ * cluster that is judge_too_large has only this host, and no matrix.
  */
 json_t *documents_cluster(const struct picture *p, const json_t *status,
                           const struct moment *now);

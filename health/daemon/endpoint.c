@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,13 +19,20 @@
 #include "health/control/http.h"
 #include "health/daemon/metrics.h"
 #include "health/daemon/page.h"
+#include "health/daemon/summary.h"
 
 #define CLIENTS        64u /* at once, for each address */
 #define CLIENTS_PER_IP 16u /* or one machine could keep all others waiting */
 #define CLIENT_MS      10000
 #define CLIENT_MEMORY  (32 * 1024)
 #define JSON_AS_SERVED (JSON_COMPACT | JSON_REAL_PRECISION(12))
-#define PAGES          5
+#define PAGES          6
+/* Every host polls the summary, and none needs it fresher than this. */
+#define SUMMARY_SHARED_MS 500
+/* Slow clients keep old bodies alive.  Beyond this many bytes, large pages are
+ * refused, so that the process stays within its unit's memory. */
+#define BODIES_MAX (48u << 20)
+#define BODY_LARGE (512u << 10)
 
 struct answer {
     unsigned status;
@@ -33,19 +41,69 @@ struct answer {
     size_t len;
 };
 
+/* An answer that all connections which send it share. */
+struct body {
+    atomic_uint refs;
+    unsigned status;
+    const char *type;
+    size_t len;
+    char text[];
+};
+
+static atomic_size_t bodies_bytes;
+
 struct endpoint {
     struct gather *gather;
     struct {
-        struct answer answer; /* without a body: none was made */
+        struct body *body; /* NULL: none was made */
         uint64_t made_ms;
     } last[PAGES]; /* with the picture's lock */
     bool client_certificates;
     char *policy;
-    gnutls_datum_t cert, key, ca; /* PEM, ending in NUL */
-    struct http **servers;        /* NULL ends them */
+    const struct credentials *tls;
+    struct http **servers; /* NULL ends them */
 };
 
 /* ---- bodies ------------------------------------------------------------ */
+
+/* Frees a->body; NULL without memory, also if a has no body. */
+static struct body *
+body_take(const struct answer *a)
+{
+    struct body *b = a->body ? malloc(sizeof *b + a->len) : NULL;
+
+    if (b) {
+        *b = (struct body){
+            .refs = 1, .status = a->status, .type = a->type, .len = a->len};
+        memcpy(b->text, a->body, a->len);
+        bodies_bytes += a->len;
+    }
+    free(a->body);
+    return b;
+}
+
+static void
+body_put(struct body *b)
+{
+    if (!b || --b->refs > 0)
+        return;
+    bodies_bytes -= b->len;
+    free(b);
+}
+
+static void
+body_sent(void *text)
+{
+    body_put(
+        (struct body *)(void *)((char *)text - offsetof(struct body, text)));
+}
+
+static struct body *
+plain_text(unsigned status, const char *text)
+{
+    return body_take(&(struct answer){status, "text/plain; charset=utf-8",
+                                      strdup(text), strlen(text)});
+}
 
 /* Takes j. */
 static void
@@ -75,9 +133,24 @@ make_health(struct answer *a, const struct picture *p, const struct moment *now)
 }
 
 static json_t *
-cluster(const struct picture *p, const struct moment *now)
+status_for_hosts(const struct picture *p, const struct moment *now)
 {
     json_t *status = documents_status(p, now);
+
+    return summary_needed(p) ? summary_of(status) : status;
+}
+
+static void
+make_summary(struct answer *a, const struct picture *p,
+             const struct moment *now)
+{
+    json_body(a, status_for_hosts(p, now), "application/json");
+}
+
+/* Takes status. */
+static json_t *
+cluster(const struct picture *p, json_t *status, const struct moment *now)
+{
     json_t *all = status ? documents_cluster(p, status, now) : NULL;
 
     json_decref(status);
@@ -88,7 +161,15 @@ static void
 make_cluster(struct answer *a, const struct picture *p,
              const struct moment *now)
 {
-    json_body(a, cluster(p, now), "application/json");
+    char why[200];
+
+    if (judge_too_large(p->config, 0, why, sizeof why)) {
+        a->status = MHD_HTTP_SERVICE_UNAVAILABLE;
+        json_body(a, json_pack("{s:s}", "error", why), "application/json");
+    } else {
+        json_body(a, cluster(p, status_for_hosts(p, now), now),
+                  "application/json");
+    }
 }
 
 static void
@@ -109,7 +190,8 @@ make_metrics(struct answer *a, const struct picture *p,
 static void
 make_page(struct answer *a, const struct picture *p, const struct moment *now)
 {
-    json_t *all = cluster(p, now), *history = documents_history(p, now);
+    json_t *all = cluster(p, documents_status(p, now), now);
+    json_t *history = documents_history(p, now);
     FILE *f = all && history ? open_memstream(&a->body, &a->len) : NULL;
 
     a->type = "text/html; charset=utf-8";
@@ -125,46 +207,54 @@ static const struct {
     const char *path;
     void (*make)(struct answer *a, const struct picture *p,
                  const struct moment *now);
+    bool summary; /* only with "?summary" */
 } pages[PAGES] = {
-    {"/health", make_health}, {"/metrics", make_metrics},
-    {"/status", make_status}, {"/cluster", make_cluster},
-    {"/", make_page},
+    {"/health", make_health, false},   {"/metrics", make_metrics, false},
+    {"/status", make_summary, true},   {"/status", make_status, false},
+    {"/cluster", make_cluster, false}, {"/", make_page, false},
 };
 
-/* The page as it is now, or was a moment ago; without a body: no memory. */
-static struct answer
+/* The page as it is now, or was a moment ago, with a reference for the caller;
+ * NULL: no memory. */
+static struct body *
 get_page(struct endpoint *e, size_t i, const struct moment *now)
 {
     const struct picture *p = gather_lock(e->gather);
-    struct answer *last = &e->last[i].answer, a;
+    unsigned shared_ms =
+        pages[i].summary ? SUMMARY_SHARED_MS : ENDPOINT_SHARED_MS;
+    struct body *b = e->last[i].body;
 
-    if (!last->body || now->ms >= e->last[i].made_ms + ENDPOINT_SHARED_MS) {
-        free(last->body);
-        *last = (struct answer){.status = MHD_HTTP_OK};
-        pages[i].make(last, p, now);
+    if (!b || now->ms >= e->last[i].made_ms + shared_ms) {
+        struct answer a = {.status = MHD_HTTP_OK};
+
+        if (b && b->len > BODY_LARGE && bodies_bytes > BODIES_MAX) {
+            gather_unlock(e->gather);
+            return plain_text(MHD_HTTP_SERVICE_UNAVAILABLE,
+                              "too many slow clients; try again\n");
+        }
+        body_put(b);
+        pages[i].make(&a, p, now);
+        b = e->last[i].body = body_take(&a);
         e->last[i].made_ms = now->ms;
     }
-    a = *last;
-    a.body = last->body ? malloc(last->len + 1) : NULL;
-    if (a.body)
-        memcpy(a.body, last->body, last->len);
+    if (b)
+        b->refs++;
     gather_unlock(e->gather);
-    return a;
+    return b;
 }
 
 /* ---- answering --------------------------------------------------------- */
 
-/* Takes a->body. */
+/* Takes the caller's reference. */
 static enum MHD_Result
-send_answer(struct endpoint *e, struct MHD_Connection *conn,
-            const struct answer *a)
+send_body(struct endpoint *e, struct MHD_Connection *conn, struct body *a)
 {
-    struct MHD_Response *r =
-        MHD_create_response_from_buffer(a->len, a->body, MHD_RESPMEM_MUST_FREE);
+    struct MHD_Response *r = MHD_create_response_from_buffer_with_free_callback(
+        a->len, a->text, body_sent);
     enum MHD_Result result = MHD_NO;
 
     if (!r) {
-        free(a->body);
+        body_put(a);
         return MHD_NO;
     }
     if (MHD_add_response_header(r, "Content-Type", a->type) &&
@@ -183,13 +273,9 @@ static enum MHD_Result
 refuse(struct endpoint *e, struct MHD_Connection *conn, unsigned status,
        const char *why)
 {
-    struct answer a = {.status = status, .type = "text/plain; charset=utf-8"};
+    struct body *b = plain_text(status, why);
 
-    a.body = strdup(why);
-    if (!a.body)
-        return MHD_NO;
-    a.len = strlen(a.body);
-    return send_answer(e, conn, &a);
+    return b ? send_body(e, conn, b) : MHD_NO;
 }
 
 static bool
@@ -216,7 +302,9 @@ on_request(void *cls, struct MHD_Connection *conn, const char *url,
 {
     struct moment now = {clock_ms(), time(NULL)};
     struct endpoint *e = cls;
-    struct answer a;
+    bool summary =
+        MHD_lookup_connection_value_n(conn, MHD_GET_ARGUMENT_KIND, "summary",
+                                      strlen("summary"), NULL, NULL) == MHD_YES;
 
     (void)version;
     (void)data;
@@ -224,61 +312,45 @@ on_request(void *cls, struct MHD_Connection *conn, const char *url,
     (void)slot;
     if (e->client_certificates && !shows_certificate(conn))
         return refuse(e, conn, MHD_HTTP_FORBIDDEN,
-                      "a certificate of the cluster is needed\n");
+                      "a client certificate of the cluster's CA is required\n");
     /* OPTIONS is how HAProxy asks unless told otherwise ("option httpchk") */
     if (strcmp(method, "GET") && strcmp(method, "HEAD") &&
         strcmp(method, "OPTIONS"))
         return refuse(e, conn, MHD_HTTP_METHOD_NOT_ALLOWED,
                       "only GET, HEAD and OPTIONS\n");
     for (size_t i = 0; i < PAGES; i++) {
-        if (strcmp(url, pages[i].path))
+        struct body *b;
+
+        if (strcmp(url, pages[i].path) || (pages[i].summary && !summary))
             continue;
-        a = get_page(e, i, &now);
-        return a.body ? send_answer(e, conn, &a)
-                      : refuse(e, conn, MHD_HTTP_INTERNAL_SERVER_ERROR,
-                               "out of memory\n");
+        b = get_page(e, i, &now);
+        return b ? send_body(e, conn, b)
+                 : refuse(e, conn, MHD_HTTP_INTERNAL_SERVER_ERROR,
+                          "out of memory\n");
     }
     return refuse(e, conn, MHD_HTTP_NOT_FOUND,
-                  "there are /, /health, /metrics, /status and /cluster\n");
+                  "not found; the paths are /, /health, /metrics, /status and "
+                  "/cluster\n");
 }
 
 /* ---- start and stop ---------------------------------------------------- */
-
-static bool
-load_pem(const char *path, gnutls_datum_t *to)
-{
-    int r = gnutls_load_file(path, to);
-
-    if (r < 0)
-        log_error("%s: %s", path, gnutls_strerror(r));
-    return r >= 0;
-}
-
-static bool
-load_tls(struct endpoint *e, const struct config *c)
-{
-    const struct config_health *h = &c->health;
-
-    return !h->cert ||
-           (load_pem(h->cert, &e->cert) && load_pem(h->key, &e->key) &&
-            load_pem(h->ca ? h->ca : c->ca, &e->ca));
-}
 
 /* fds are taken one by one; those that are not are left to close. */
 static bool
 start_servers(struct endpoint *e, int *fds, size_t n)
 {
     const struct http_tls tls = {
-        .cert = (const char *)e->cert.data,
-        .key = (const char *)e->key.data,
-        .client_ca = e->client_certificates ? (const char *)e->ca.data : NULL,
+        .cert = (const char *)e->tls->cert.data,
+        .key = (const char *)e->tls->key.data,
+        .client_ca =
+            e->client_certificates ? (const char *)e->tls->ca.data : NULL,
     };
     const struct http_options opt = {
         .clients = CLIENTS,
         .per_ip = CLIENTS_PER_IP,
         .client_ms = CLIENT_MS,
         .memory = CLIENT_MEMORY,
-        .tls = e->cert.data ? &tls : NULL,
+        .tls = e->tls->cert.data ? &tls : NULL,
         .handle = on_request,
         .opaque = e,
     };
@@ -314,8 +386,6 @@ start(struct endpoint *e, const struct config *c)
         log_error("cannot hash the page: %s", strerror(errno));
         return false;
     }
-    if (!load_tls(e, c))
-        return false;
     fds = listen_open(&at);
     if (!fds)
         return false;
@@ -325,7 +395,8 @@ start(struct endpoint *e, const struct config *c)
 }
 
 struct endpoint *
-endpoint_start(const struct config *c, struct gather *g)
+endpoint_start(const struct config *c, const struct credentials *tls,
+               struct gather *g)
 {
     struct endpoint *e = calloc(1, sizeof *e);
 
@@ -334,6 +405,7 @@ endpoint_start(const struct config *c, struct gather *g)
         return NULL;
     }
     e->gather = g;
+    e->tls = tls;
     e->client_certificates = c->health.client_certificates;
     if (start(e, c))
         return e;
@@ -350,10 +422,7 @@ endpoint_stop(struct endpoint *e)
         http_stop(e->servers[i]);
     free(e->servers);
     for (size_t i = 0; i < PAGES; i++)
-        free(e->last[i].answer.body);
-    gnutls_free(e->cert.data);
-    gnutls_free(e->key.data);
-    gnutls_free(e->ca.data);
+        body_put(e->last[i].body);
     free(e->policy);
     free(e);
 }

@@ -3,6 +3,7 @@
 #ifndef DETOUR_HEALTH_ENDPOINT_H
 #define DETOUR_HEALTH_ENDPOINT_H
 
+#include "health/daemon/credentials.h"
 #include "health/daemon/gather.h"
 
 /* An answer serves all who ask within this time: with 64 LUNs it takes some
@@ -14,12 +15,15 @@ struct endpoint;
 /* endpoint_start - answer on the addresses of c->health, or on this host's.
  *
  * GET and HEAD of /, /health, /metrics, /status and /cluster; nothing can be
- * changed.  Each connection carries one request and is cut after ten seconds.
+ * changed.  /status?summary is summary_of(/status) in a large cluster.
+ * Each connection carries one request and is cut after ten seconds.
  *
  * errors:  NULL, said with log_error
- * owns:    c and g must live until endpoint_stop
+ * owns:    c, tls and g must live until endpoint_stop
  */
-struct endpoint *endpoint_start(const struct config *c, struct gather *g);
+struct endpoint *endpoint_start(const struct config *c,
+                                const struct credentials *tls,
+                                struct gather *g);
 
 /* endpoint_stop - NULL is fine. */
 void endpoint_stop(struct endpoint *e);

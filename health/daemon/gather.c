@@ -20,7 +20,9 @@
 #include "common/thread.h"
 #include "health/control/ctl_client.h"
 #include "health/control/origin.h"
+#include "health/daemon/summary.h"
 #include "health/judge/fields.h"
+#include "health/judge/judge.h"
 #include "lun/keys/hostlock.h"
 
 #define CERTS_INTERVAL_MS 60000
@@ -80,6 +82,23 @@ take_answers(struct gather *g, char *const *paths, size_t n,
     }
 }
 
+/* Frees a known process's last answer at once: with 256 plugins, two rounds of
+ * answers would take 100 MB. */
+static void
+replace_answer(struct ctl_call *c, size_t bytes)
+{
+    char *name = picture_name(c->socket_path);
+    struct gather *g = c->opaque;
+    struct picture_source *s;
+
+    (void)bytes;
+    SCOPED_LOCK(&g->lock);
+    s = name ? picture_find(&g->picture, name) : NULL;
+    if (s)
+        picture_heard(s, json_incref(c->reply), "", clock_ms());
+    free(name);
+}
+
 static void
 tell_blind(struct gather *g, int err)
 {
@@ -121,6 +140,8 @@ processes_round(struct gather *g)
             .method = "GET",
             .path = "/status",
             .timeout_ms = PICTURE_ASK_TIMEOUT_MS,
+            .parsed = replace_answer,
+            .opaque = g,
         };
     asked_ms = clock_ms();
     if (calls && ctl_ask(calls, (size_t)n) == 0)
@@ -244,6 +265,14 @@ not_its_word(const struct gather *g, const char *host, const struct ctl_call *c)
     return field_is(c->reply, "host", host) ? NULL : "answered as another host";
 }
 
+/* An older release ignores the request for a summary. */
+static void
+shorten(struct ctl_call *c, size_t bytes)
+{
+    if (bytes > SUMMARY_CLUSTER_BYTES / c->config->nhosts)
+        c->reply = summary_of(c->reply);
+}
+
 static void
 hosts_round(struct gather *g, struct ctl_call *calls,
             char (*origins)[CTL_ORIGIN_MAX])
@@ -257,8 +286,9 @@ hosts_round(struct gather *g, struct ctl_call *calls,
             .origin = origins[i],
             .config = g->config,
             .method = "GET",
-            .path = "/status",
+            .path = "/status?summary",
             .timeout_ms = PICTURE_HOST_TIMEOUT_MS,
+            .parsed = shorten,
         };
     }
     if (ctl_ask(calls, n) < 0)
@@ -286,7 +316,7 @@ ask_hosts(void *arg)
     char(*origins)[CTL_ORIGIN_MAX] = calloc(n + 1, sizeof *origins);
 
     if (!calls || !origins)
-        log_error("out of memory: other hosts are not asked");
+        log_error("out of memory: other hosts are not polled");
     else
         do {
             hosts_round(g, calls, origins);
@@ -304,9 +334,12 @@ static int
 start_threads(struct gather *g)
 {
     int err = thread_start(&g->processes, ask_processes, g);
+    char why[200];
 
     g->has_processes = err == 0;
-    if (err == 0 && g->picture.nhosts > 0) {
+    if (judge_too_large(g->config, 0, why, sizeof why)) {
+        log_error("%s. Only this host is monitored.", why);
+    } else if (err == 0 && g->picture.nhosts > 0) {
         err = thread_start(&g->hosts, ask_hosts, g);
         g->has_hosts = err == 0;
     }

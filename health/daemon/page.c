@@ -6,7 +6,9 @@
 #include <gnutls/crypto.h>
 #include <stdlib.h>
 
+#include "health/daemon/overview.h"
 #include "health/judge/fields.h"
+#include "health/judge/names.h"
 
 /* page.html lies in the program; the assembler puts it there. */
 __asm__(".pushsection .rodata\n"
@@ -18,6 +20,10 @@ __asm__(".pushsection .rodata\n"
 extern const char detour_page_begin[] __attribute__((visibility("hidden")));
 
 #define MARK "@CONTENT@"
+/* More would push the matrix off the first screen. */
+#define CAUSES_SHOWN 3
+/* Of more peers, only those that are not ready are listed. */
+#define PEERS_SHOWN 6
 
 /* ---- words ------------------------------------------------------------- */
 
@@ -151,39 +157,74 @@ because(FILE *f, const json_t *o, const char *key)
 /* ---- the matrix -------------------------------------------------------- */
 
 static void
-write_cell(FILE *f, const char *host, const json_t *cell)
+write_names(FILE *f, const json_t *o, const char *key)
 {
-    const char *state = field_text(cell, "state");
-    const char *class = strcmp(state, "unknown") ? level(cell) : "unknown";
+    char names[NAMES_TEXT_MAX];
 
-    if (!cell || strcmp(state, "off") == 0) {
-        html(f, "<td class=\"quiet\" data-host=\"%s\">%s</td>", host,
-             cell ? "nothing runs" : "not a member");
+    text(f, names_print(json_object_get(o, key), names));
+}
+
+/* A cell that stands for one LUN on one host also has its age and reason. */
+static void
+write_cell(FILE *f, const json_t *column, const json_t *cell)
+{
+    const json_t *first = json_object_get(cell, "first");
+    const char *class =
+        field_is(first, "state", "unknown") ? "unknown" : level(cell);
+    bool single = field_number(cell, "count", 0) == 1;
+    char states[NAMES_TEXT_MAX];
+
+    names_print(json_object_get(cell, "states"), states);
+    html(f, "<td data-host=\"");
+    write_names(f, column, "names");
+    if (!*states ||
+        (strcmp(states, "off") == 0 && field_is(cell, "status", "pass"))) {
+        html(f, "\" class=\"quiet\">%s</td>",
+             *states ? "not running" : "not a member");
         return;
     }
-    html(f, "<td data-host=\"%s\">", host);
-    mark(f, class, state);
-    if (field_has(cell, "since_s"))
-        tell(f, cell, "<br><small>for {since_s}</small>");
-    if (strcmp(class, "pass") && *field_text(cell, "reason"))
+    html(f, "\">");
+    mark(f, class, states);
+    if (single && field_has(first, "since_s"))
+        tell(f, first, " <small>for {since_s}</small>");
+    if (single && strcmp(class, "pass") && *field_text(first, "reason")) {
         html(f, "<br><small class=\"text\">%s</small>",
-             field_text(cell, "reason"));
+             field_text(first, "reason"));
+    } else if (json_array_size(json_object_get(cell, "peers")) > 0) {
+        html(f, " <small>through ");
+        write_names(f, cell, "peers");
+        html(f, "</small>");
+    }
     html(f, "</td>");
 }
 
 static void
-write_host_head(FILE *f, const json_t *host)
+write_count(FILE *f, const json_t *group, const char *plural)
 {
-    const char *name = field_text(host, "host");
+    size_t n = json_array_size(json_object_get(group, "names"));
+
+    if (n > 1)
+        fprintf(f, " <small>%zu&nbsp;%s</small>", n, plural);
+}
+
+static void
+write_host_head(FILE *f, const json_t *column)
+{
+    const json_t *hosts = json_object_get(column, "members");
+    const json_t *host = json_array_get(hosts, 0);
+    bool single = json_array_size(hosts) == 1;
 
     html(f, "<th scope=\"col\">");
-    if (field_has(host, "url"))
-        html(f, "<a href=\"%s\">%s</a><br>", field_text(host, "url"), name);
+    if (single && field_has(host, "url"))
+        html(f, "<a href=\"%s\">%s</a>", field_text(host, "url"),
+             field_text(host, "host"));
     else
-        html(f, "%s<br>", name);
+        write_names(f, column, "names");
+    write_count(f, column, "hosts");
+    html(f, " ");
     mark(f, level(host), level(host));
-    if (!json_is_true(json_object_get(host, "answers"))) {
-        html(f, "<br><small class=\"text\">last word ");
+    if (single && !json_is_true(json_object_get(host, "answers"))) {
+        html(f, "<br><small class=\"text\">last response ");
         tell(f, host, field_has(host, "age_s") ? "{age_s} ago" : "never");
         because(f, host, "error");
         html(f, "</small>");
@@ -194,75 +235,80 @@ write_host_head(FILE *f, const json_t *host)
 static void
 write_matrix(FILE *f, const json_t *cluster)
 {
-    const json_t *hosts = json_object_get(cluster, "hosts");
-    json_t *h, *row;
+    json_t *matrix = overview_matrix(cluster), *row, *cell;
+    const json_t *columns = json_object_get(matrix, "columns");
     size_t i, j;
 
     html(f, "<h2>LUNs and hosts</h2>\n<div class=\"scroll\">"
             "<table class=\"matrix\">\n<tr><th scope=\"col\">LUN</th>");
-    json_array_foreach(hosts, i, h)
-        write_host_head(f, h);
+    field_each(f, columns, write_host_head);
     html(f, "</tr>\n");
-    json_array_foreach(json_object_get(cluster, "luns"), i, row) {
-        html(f, "<tr><th scope=\"row\">%s</th>", field_text(row, "lun"));
-        json_array_foreach(hosts, j, h) {
-            const char *host = field_text(h, "host");
-
-            write_cell(f, host,
-                       json_object_get(json_object_get(row, "hosts"), host));
-        }
+    json_array_foreach(json_object_get(matrix, "rows"), i, row) {
+        html(f, "<tr><th scope=\"row\">");
+        write_names(f, row, "names");
+        write_count(f, row, "LUNs");
+        html(f, "</th>");
+        json_array_foreach(json_object_get(row, "cells"), j, cell)
+            write_cell(f, json_array_get(columns, j), cell);
         html(f, "</tr>\n");
     }
     html(f, "</table></div>\n");
+    json_decref(matrix);
 }
 
 /* ---- what is wrong ----------------------------------------------------- */
 
+/* Advice ends in a command if it has one. */
 static void
-write_problem(FILE *f, const json_t *check)
+write_advice(FILE *f, const char *advice)
 {
-    const char *lun = field_text(check, "lun");
-    const char *unit = field_text(check, "unit");
-    const char *reason = field_text(check, "reason");
+    const char *command = strstr(advice, ": detourctl ");
+    char before[400];
 
-    html(f, "<li>");
-    mark(f, level(check), level(check));
-    html(f, " %s%s", lun, *lun ? ", " : "");
-    tell(f, check, "{aspect}: {value}");
-    html(f, "%s%s%s%s <small>%s</small></li>\n", *unit ? " " : "", unit,
-         *reason ? ", " : "", reason, field_text(check, "source"));
-}
-
-/* What VMs feel, in whole sentences. */
-static void
-write_outlook(FILE *f, const json_t *o)
-{
-    html(f, "<p class=\"outlook %s\">%s %s</p>\n", level(o), sign(level(o)),
-         field_text(o, "text"));
+    field_print(before, sizeof before, "%.*s",
+                command ? (int)(command - advice) + 1 : (int)sizeof before,
+                advice);
+    html(f, "<p><strong>Next step:</strong> %s", before);
+    if (command)
+        html(f, " <code>%s</code>", command + 2);
+    html(f, "</p>");
 }
 
 static void
-write_problems(FILE *f, const json_t *checks)
+write_cause(FILE *f, const json_t *group)
 {
-    static const char *const order[] = {"fail", "warn"};
-    bool any = false;
-    json_t *c;
-    size_t i;
+    const json_t *cause = json_object_get(group, "cause");
 
-    for (size_t k = 0; k < 2; k++) {
-        json_array_foreach(checks, i, c) {
-            if (!field_is(c, "status", order[k]))
-                continue;
-            if (!any)
-                fputs("<h2>What is not as it should be on this host</h2>"
-                      "\n<ul>\n",
-                      f);
-            any = true;
-            write_problem(f, c);
-        }
+    html(f, "<section class=\"outlook %s\"><h2>%s ", level(cause),
+         sign(level(cause)));
+    write_names(f, group, "hosts");
+    html(f, ": %s</h2>", field_text(cause, "text"));
+    if (*field_text(cause, "advice"))
+        write_advice(f, field_text(cause, "advice"));
+    if (json_array_size(json_object_get(cause, "about")) > 1 &&
+        json_array_size(json_object_get(group, "hosts")) == 1) {
+        html(f, "<p>Affected: ");
+        write_names(f, cause, "about");
+        html(f, "</p>");
     }
-    if (any)
-        fputs("</ul>\n", f);
+    html(f, "</section>\n");
+}
+
+static void
+write_causes(FILE *f, const json_t *cluster)
+{
+    json_t *causes = overview_causes(cluster), *one;
+    size_t n = json_array_size(causes), i;
+
+    json_array_foreach(causes, i, one) {
+        if (i == CAUSES_SHOWN)
+            fprintf(f, "<details id=\"causes\"><summary>%zu more</summary>\n",
+                    n - i);
+        write_cause(f, one);
+    }
+    if (n > CAUSES_SHOWN)
+        html(f, "</details>\n");
+    json_decref(causes);
 }
 
 /* ---- curves ------------------------------------------------------------ */
@@ -366,7 +412,7 @@ write_paths(FILE *f, const json_t *lun)
     const json_t *verdict = json_object_get(lun, "verdict");
 
     tell(f, verdict,
-         "<tr><th scope=\"row\">own paths </th><td>{state} for {since_s}");
+         "<tr><th scope=\"row\">local paths </th><td>{state} for {since_s}");
     because(f, verdict, "reason");
     html(f, "</td></tr>\n");
     field_each(f, json_object_get(lun, "paths"), write_path);
@@ -379,7 +425,7 @@ write_device(FILE *f, const json_t *lun)
          "<tr><th scope=\"row\">registration </th><td>{state}, key {key}</td>"
          "</tr>\n");
     tell(f, lun,
-         "<tr><th scope=\"row\">orphans </th><td>{orphans} writes, "
+         "<tr><th scope=\"row\">abandoned </th><td>{orphans} writes, "
          "{orphan_reads} reads</td></tr>\n");
 }
 
@@ -392,6 +438,25 @@ write_peer(FILE *f, const json_t *p)
     tell(f, p, " load {load}");
     because(f, p, "reason");
     html(f, "</td></tr>\n");
+}
+
+static void
+write_peers(FILE *f, const json_t *peers)
+{
+    size_t n = json_array_size(peers), hidden = 0, listed = 0, i;
+    const json_t *peer;
+
+    json_array_foreach(peers, i, peer) {
+        if (n > PEERS_SHOWN && field_is(peer, "state", "ready"))
+            hidden++;
+        else if (listed++ < PEERS_SHOWN)
+            write_peer(f, peer);
+    }
+    if (n > PEERS_SHOWN)
+        fprintf(
+            f,
+            "<tr><th scope=\"row\">peers </th><td>%zu of %zu ready</td></tr>\n",
+            hidden, n);
 }
 
 static const json_t *
@@ -421,17 +486,19 @@ write_plugin(FILE *f, const json_t *process, const json_t *checks,
          field_text(route, "phase"));
     if (*field_text(route, "peer"))
         tell(f, route, " <small>through {peer}</small>");
-    tell(f, route, "</h3>\n<p class=\"text\">for {since_s}");
-    because(f, route, "reason");
+    tell(f, route, "</summary>\n<p class=\"text\">for {since_s}");
+    if (!field_is(route, "phase", "local") ||
+        !field_is(route, "reason", "starting"))
+        because(f, route, "reason");
     html(f, "</p>\n<table>\n");
     tell(f, json_object_get(answer, "queue"),
-         "<tr><th scope=\"row\">requests </th><td>{held} wait (oldest "
-         "{oldest_held_ms} ms), {inflight} under way (oldest "
-         "{oldest_inflight_ms} ms), longest stall ever {longest_stall_ms} ms"
+         "<tr><th scope=\"row\">requests </th><td>{held} queued (oldest "
+         "{oldest_held_ms} ms), {inflight} in flight (oldest "
+         "{oldest_inflight_ms} ms), longest stall {longest_stall_ms} ms"
          "</td></tr>\n");
     write_paths(f, lun);
     write_device(f, lun);
-    field_each(f, json_object_get(answer, "peers"), write_peer);
+    write_peers(f, json_object_get(answer, "peers"));
     html(f, "</table>\n");
     write_curves(f, json_object_get(history, name));
 }
@@ -461,9 +528,9 @@ write_proxy(FILE *f, const json_t *process, const json_t *checks)
     json_t *share;
     size_t i;
 
-    mark(f, draining ? "warn" : "pass", draining ? "draining" : "answers");
+    mark(f, draining ? "warn" : "pass", draining ? "draining" : "running");
     tell(f, answer,
-         "</h3>\n<p>serves this host's LUNs to its peers; connections: "
+         "</summary>\n<p>serves this host's LUNs to its peers; connections: "
          "{connections}</p>\n<table>\n");
     json_array_foreach(json_object_get(answer, "luns"), i, share)
         write_share(f, share, checks);
@@ -476,11 +543,11 @@ write_process(FILE *f, const json_t *process, const json_t *checks,
 {
     const char *name = field_text(process, "name");
 
-    html(f, "<article><h3>%s", name);
+    html(f, "<article><details id=\"process-%s\"><summary>%s ", name, name);
     if (!json_is_true(json_object_get(process, "answers"))) {
         /* nothing of what it said before: that may be wrong by now */
         mark(f, "unknown", "unknown");
-        html(f, "</h3>\n<p class=\"text\">%s</p>\n",
+        html(f, "</summary>\n<p class=\"text\">%s</p>\n",
              field_text(find_check(checks, name, "process", NULL), "reason"));
     } else if (field_is(json_object_get(process, "answer"), "process",
                         "proxy")) {
@@ -488,7 +555,7 @@ write_process(FILE *f, const json_t *process, const json_t *checks,
     } else {
         write_plugin(f, process, checks, history);
     }
-    html(f, "</article>\n");
+    html(f, "</details></article>\n");
 }
 
 static void
@@ -498,10 +565,13 @@ write_processes(FILE *f, const json_t *status, const json_t *history)
     json_t *p;
     size_t i;
 
-    html(f, "<h2>Processes of this host</h2>\n<div class=\"cards\">\n");
+    fprintf(f,
+            "<details id=\"processes\"><summary>Processes on this host "
+            "(%zu)</summary>\n<div class=\"cards\">\n",
+            json_array_size(json_object_get(status, "processes")));
     json_array_foreach(json_object_get(status, "processes"), i, p)
         write_process(f, p, checks, history);
-    html(f, "</div>\n");
+    html(f, "</div></details>\n");
 }
 
 /* ---- the page ---------------------------------------------------------- */
@@ -518,9 +588,9 @@ write_content(FILE *f, const json_t *cluster, const json_t *history)
     html(f, "<small>cluster %s, detour %s, as of %s</small></header>\n",
          field_text(cluster, "cluster"), field_text(status, "version"),
          field_text(cluster, "time"));
-    field_each(f, json_object_get(status, "outlook"), write_outlook);
-    write_matrix(f, cluster);
-    write_problems(f, json_object_get(status, "checks"));
+    write_causes(f, cluster);
+    if (json_array_size(json_object_get(cluster, "luns")) > 0)
+        write_matrix(f, cluster);
     write_processes(f, status, history);
 }
 

@@ -58,7 +58,7 @@ answers "the version is the Makefile's" 3 \
     "^check_detour $(sed -n 's/^VERSION *:= *//p' "$TOP/Makefile")\$" --version
 answers "no host" 3 'UNKNOWN - no host' -p 1
 answers "an unknown option" 3 'unknown option: --nonsense' --nonsense
-answers "an option without its value" 3 '-p wants a value' -H x -p
+answers "an option without its value" 3 '-p needs a value' -H x -p
 answers "a host that is a URL" 3 'not a host' -H 'x/y?@z'
 answers "a port that is none" 3 'not a port' -H x -p 1x
 answers "a threshold that is none" 3 'not a number: -w 1s' -H x -w 1s
@@ -106,9 +106,9 @@ soon "so is to queue" 2 '^DETOUR CRITICAL - h1: vm1:' "${at[@]}"
 plugin h1 vm1 a local 1 900
 soon "a request that waits for less than a second is none" 0 "wait'=0.9s" \
     "${at[@]}"
-answers "-w" 1 "WARNING - .*vm1: a request waits for 0.9 s .*=0.9s;0.5;2;0" \
+answers "-w" 1 "WARNING - .*vm1: a request has waited for 0.9 s .*=0.9s;0.5;2;0" \
     "${at[@]}" -w 0.5 -c 2
-answers "-c" 2 'CRITICAL - .*vm1: a request waits' "${at[@]}" -w .2 -c .5
+answers "-c" 2 'CRITICAL - .*vm1: a request has waited' "${at[@]}" -w .2 -c .5
 answers "neither" 0 'OK - ' "${at[@]}" -w 1 -c 2
 
 evil="a|b=1\\n<b>'x\\u202e"
@@ -185,7 +185,7 @@ garbage "JSON of somebody else" 3 "$no" "$http"'{"status": "pass"}'
 garbage "half an answer" 3 "$no" "$http"'{"status": "pass", "host": "h1", "lu'
 good='{"status": "pass", "host": "h1", "luns": [], "checks": [],
     "processes": []}'
-garbage "the least that is one" 0 '^DETOUR OK - h1: 0 LUNs are well$' \
+garbage "the least that is one" 0 '^DETOUR OK - h1: 0 LUNs are healthy$' \
     "$http$good"
 garbage "two of them" 3 "$no" "$http$good$good"
 garbage "a status that is none" 3 "$no" "$http${good/pass/great}"

@@ -74,7 +74,7 @@ check "the page opens" browse open "$(url h1 /)"
 check "it says so" browse wait 1000 "$(marked header pass pass)"
 shows "local" 1000 "$(marked '.matrix td' pass local)"
 check "no word of trouble" browse wait 1000 \
-    '!document.body.innerText.includes("not as it should be")'
+    '!document.querySelector(".outlook")'
 # whoever reloads the page loses this
 browse value 'window.unchanged = true' >/dev/null
 pictures local
@@ -92,6 +92,11 @@ pictures redirected
 
 plugin h1 vm1 a queueing 9 8000 'no peer can serve'
 shows "queueing" 5000 "$(marked '.matrix td' fail queueing)"
+check "details are folded" browse wait 100 '!document.querySelector("details[open]")'
+browse value 'document.querySelectorAll("details").forEach(e => e.open = true) ||
+    (document.getElementById("content").dataset.old = 1)' >/dev/null
+shows "and stay open once opened" 5000 '!document.getElementById("content").dataset.old &&
+    !document.querySelector("details:not([open])")'
 shows "curves are drawn" 1000 \
     'document.querySelectorAll("polyline").length == 2'
 pictures queueing
@@ -121,7 +126,7 @@ is "nothing comes from elsewhere" "$answer" 'ok 0'
 kill -STOP "${PIDS[h1/health]}"
 shows "an old page says that it is old" 9000 \
     'document.body.classList.contains("stale") &&
-     document.getElementById("note").innerText.includes("No answer")'
+     document.getElementById("note").innerText.includes("No response")'
 browse shot "$shots/stale.png" >/dev/null
 kill -CONT "${PIDS[h1/health]}"
 shows "until it is not" 9000 '!document.body.classList.contains("stale")'

@@ -390,6 +390,33 @@ plain() { curl --silent --max-time 5 --output /dev/null "http://$net.1:$port/"; 
 check_fails "nor without TLS" '' plain
 check "hosts know each other" within 6000 tls_get h1 /cluster \
     '[.hosts[].answers] == [true, true]'
+
+# ---- renewal and reload ------------------------------------------------------
+
+serial() { openssl x509 -noout -serial; }
+serves() { # SERIAL
+    [[ $(openssl s_client -connect "$net.2:$port" </dev/null 2>/dev/null |
+        serial) == "$1" ]]
+}
+cert=$dir/pki/hosts/h2-cert.pem
+"$TOP/deploy/detour-pki" -d "$dir/pki" issue --renew h2 >>"$dir/pki.log" 2>&1
+[[ $GROUP ]] && chown nobody "$dir/pki/hosts/h2-key.pem"
+renewed=$(serial <"$cert")
+check "a renewed certificate is served without a reload" within 10000 \
+    serves "$renewed"
+cp "$cert" "$dir/good.pem"
+cat "$dir/pki/hosts/h1-cert.pem" >"$cert"
+kill -HUP "${PIDS[h2/health]}"
+failed_reloads() { [[ $(grep -c 'reload of .* failed' "$dir/h2/log") == "$1" ]]; }
+check "a reload with a certificate of another key fails" within 10000 \
+    failed_reloads 1
+check "and the old certificate is served" within 5000 serves "$renewed"
+cat "$dir/good.pem" >"$cert"
+host h2 "${tls//HOST/h2}
+address = $net.1"
+kill -HUP "${PIDS[h2/health]}"
+check "so does one with an address that is in use" within 10000 failed_reloads 2
+check "and the old address is served" within 10000 serves "$renewed"
 stop h1 health
 stop h2 health
 

@@ -181,7 +181,7 @@ test_documents_cluster_of_stale_words_is_unknown(void **state)
     (void)state;
     expect_h2("unknown", "not polled yet", "unknown");
     h2_says(H2, PICTURE_HOST_SILENT_MS + 1);
-    expect_h2("unknown", "its word is old", "unknown");
+    expect_h2("unknown", "no recent response", "unknown");
     h2_says(H2, 0);
     picture_heard(&picture.hosts[0], NULL, "cannot connect", NOW_MS);
     expect_h2("unknown", "cannot connect", "unknown");
@@ -192,9 +192,9 @@ test_documents_cluster_of_odd_words_is_unknown(void **state)
 {
     (void)state;
     h2_says("{\"luns\": 7, \"status\": [\"pass\"]}", 0);
-    expect_h2("unknown", "the host says nothing of it", "unknown");
+    expect_h2("unknown", "the host does not report this LUN", "unknown");
     h2_says("{\"status\": \"pass\", \"luns\": [7, {\"lun\": \"vm1\"}]}", 0);
-    expect_h2("unknown", "the host says nothing of it", "pass");
+    expect_h2("unknown", "the host does not report this LUN", "pass");
 }
 
 static void

@@ -7,7 +7,9 @@
 #include <cmocka.h>
 
 #include "health/daemon/metrics.h"
+#include "health/daemon/overview.h"
 #include "health/daemon/page.h"
+#include "health/judge/names.h"
 #include "tests/unit/health/judge/health_picture.h"
 
 #define EVIL "<b>&\\\"\\n\\u0007\\u202e\\u2069x"
@@ -114,6 +116,53 @@ test_page_curves_have_gaps(void **state)
     /* three of the one, one of the other */
     expect(page, "<polyline", 4);
     free(page);
+}
+
+/* 10 hosts with 20 LUNs; h7 has lost all of them and h3 one. */
+static void
+test_page_matrix_is_folded_with_faults_first(void **state)
+{
+    json_t *members = json_array(), *rows = json_array(), *cluster, *matrix;
+    char name[16], text[NAMES_TEXT_MAX];
+    const json_t *columns, *folded;
+
+    (void)state;
+    for (int h = 1; h <= 10; h++)
+        json_array_append_new(members, json_pack("{s:o, s:s}", "host",
+                                                 json_sprintf("h%d", h),
+                                                 "status", "pass"));
+    for (int l = 1; l <= 20; l++) {
+        json_t *cells = json_object();
+
+        for (int h = 1; h <= 10; h++) {
+            bool fault = h == 7 || (h == 3 && l == 12);
+
+            snprintf(name, sizeof name, "h%d", h);
+            json_object_set_new(cells, name,
+                                json_pack("{s:s, s:s}", "status",
+                                          fault ? "warn" : "pass", "state",
+                                          fault   ? "redirected"
+                                          : h % 2 ? "local"
+                                                  : "serving"));
+        }
+        json_array_append_new(rows, json_pack("{s:o, s:o}", "lun",
+                                              json_sprintf("v%d", l), "hosts",
+                                              cells));
+    }
+    cluster = json_pack("{s:o, s:o}", "hosts", members, "luns", rows);
+    matrix = overview_matrix(cluster);
+    columns = json_object_get(matrix, "columns");
+    folded = json_object_get(matrix, "rows");
+    assert_int_equal(json_array_size(columns), 3);
+    assert_int_equal(json_array_size(folded), 2);
+    assert_string_equal(
+        names_print(json_object_get(json_array_get(columns, 2), "names"), text),
+        "h1, h2, h4 to h6 and h8 to h10");
+    assert_string_equal(
+        names_print(json_object_get(json_array_get(folded, 1), "names"), text),
+        "v12");
+    json_decref(matrix);
+    json_decref(cluster);
 }
 
 static void
@@ -251,6 +300,7 @@ main(void)
         TEST(test_page_texts_are_escaped),
         TEST(test_page_says_nothing_of_a_silent_process),
         TEST(test_page_curves_have_gaps),
+        TEST(test_page_matrix_is_folded_with_faults_first),
         TEST(test_page_policy_names_hashes),
         TEST(test_metrics_samples),
         TEST(test_metrics_of_a_silent_process_are_a_gap),

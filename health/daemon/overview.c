@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The cluster on one screen: the causes of all hosts, and a folded matrix. */
+#include "health/daemon/overview.h"
+
+#include <stdlib.h>
+
+#include "health/judge/fields.h"
+#include "health/judge/names.h"
+
+#define HOST_CAUSES_MAX 50
+
+/* ---- causes -------------------------------------------------------------- */
+
+static void
+add_cause(json_t *groups, json_t *cause, const char *host)
+{
+    char key[1000];
+
+    names_key(field_text(cause, "text"), "", key, sizeof key);
+    if (!json_object_get(groups, key))
+        json_object_set_new(groups, key,
+                            json_pack("{s:O, s:[]}", "cause", cause, "hosts"));
+    names_add(json_object_get(json_object_get(groups, key), "hosts"), host);
+}
+
+static void
+add_host(json_t *groups, const json_t *host)
+{
+    const json_t *causes =
+        json_object_get(json_object_get(host, "answer"), "causes");
+    const char *name = field_text(host, "host");
+    json_t *silent;
+
+    if (json_is_true(json_object_get(host, "answers"))) {
+        for (size_t i = 0; i < json_array_size(causes) && i < HOST_CAUSES_MAX;
+             i++)
+            add_cause(groups, json_array_get(causes, i), name);
+        return;
+    }
+    silent = json_pack("{s:s, s:s, s:s}", "status", "unknown", "text",
+                       "No response from detour-health.", "advice",
+                       "Check the host, the network and the service.");
+    add_cause(groups, silent, name);
+    json_decref(silent);
+}
+
+json_t *
+overview_causes(const json_t *cluster)
+{
+    const json_t *hosts = json_object_get(cluster, "hosts");
+    json_t *groups = json_object(), *all = json_array(), *one;
+    size_t failures = 0, i;
+    const char *key;
+
+    add_host(groups, field_find(hosts, "host", field_text(cluster, "host")));
+    json_array_foreach(hosts, i, one)
+        add_host(groups, one);
+    json_object_foreach(groups, key, one) {
+        if (field_is(json_object_get(one, "cause"), "status", "fail"))
+            json_array_insert(all, failures++, one);
+        else
+            json_array_append(all, one);
+    }
+    json_decref(groups);
+    return all;
+}
+
+/* ---- the matrix ---------------------------------------------------------- */
+
+static json_t *
+cell_at(const json_t *lun, const json_t *host)
+{
+    return json_object_get(json_object_get(lun, "hosts"),
+                           field_text(host, "host"));
+}
+
+static bool
+is_fault(const json_t *cell)
+{
+    return cell && !field_is(cell, "status", "pass");
+}
+
+/* Text that is equal for two rows, or two columns, with the same faults, and
+ * empty without any.  The caller frees it. */
+static char *
+faults_of(const json_t *one, const json_t *across)
+{
+    bool is_host = field_has(one, "host");
+    const json_t *other;
+    char *text = NULL;
+    size_t len, i;
+    FILE *f = open_memstream(&text, &len);
+
+    if (!f)
+        return NULL;
+    if (is_host && is_fault(one))
+        fprintf(f, "%s,", field_text(one, "status"));
+    json_array_foreach(across, i, other) {
+        const json_t *cell =
+            is_host ? cell_at(other, one) : cell_at(one, other);
+
+        if (is_fault(cell))
+            fprintf(f, "%zu %s %s,", i, field_text(cell, "status"),
+                    field_text(cell, "state"));
+    }
+    fclose(f);
+    return text;
+}
+
+/* Groups list, whose entries have their names in field. */
+static json_t *
+fold(const json_t *list, const char *field, const json_t *across, size_t most)
+{
+    json_t *groups = json_object(), *all = json_array(), *one, *group;
+    bool folds = json_array_size(list) > most;
+    const char *key;
+    size_t i;
+
+    json_array_foreach(list, i, one) {
+        char *faults = folds ? faults_of(one, across) : NULL;
+
+        key = faults ? faults : field_text(one, field);
+        if (!json_object_get(groups, key))
+            json_object_set_new(groups, key,
+                                json_pack("{s:[], s:[]}", "names", "members"));
+        group = json_object_get(groups, key);
+        names_add(json_object_get(group, "names"), field_text(one, field));
+        json_array_append(json_object_get(group, "members"), one);
+        free(faults);
+    }
+    json_object_foreach(groups, key, group)
+        if (*key)
+            json_array_append(all, group);
+    if (json_object_get(groups, ""))
+        json_array_append(all, json_object_get(groups, ""));
+    json_decref(groups);
+    return all;
+}
+
+static json_t *
+joined_cell(const json_t *luns, const json_t *hosts)
+{
+    json_t *states = json_array(), *peers = json_array(), *first = NULL;
+    const json_t *lun, *host;
+    size_t count = 0, i, j;
+
+    json_array_foreach(luns, i, lun) {
+        json_array_foreach(hosts, j, host) {
+            json_t *cell = cell_at(lun, host);
+
+            if (!cell)
+                continue;
+            if (count++ == 0)
+                first = cell;
+            names_add(states, field_text(cell, "state"));
+            if (*field_text(cell, "peer"))
+                names_add(peers, field_text(cell, "peer"));
+        }
+    }
+    return json_pack("{s:s, s:o, s:o, s:O?, s:I}", "status",
+                     field_text(first, "status"), "states", states, "peers",
+                     peers, "first", first, "count", (json_int_t)count);
+}
+
+json_t *
+overview_matrix(const json_t *cluster)
+{
+    const json_t *hosts = json_object_get(cluster, "hosts");
+    const json_t *luns = json_object_get(cluster, "luns");
+    json_t *columns = fold(hosts, "host", luns, OVERVIEW_COLUMNS);
+    json_t *rows = fold(luns, "lun", hosts, OVERVIEW_ROWS), *row, *column;
+    size_t i, j;
+
+    json_array_foreach(rows, i, row) {
+        json_t *cells = json_array();
+
+        json_array_foreach(columns, j, column)
+            json_array_append_new(
+                cells, joined_cell(json_object_get(row, "members"),
+                                   json_object_get(column, "members")));
+        json_object_set_new(row, "cells", cells);
+    }
+    return json_pack("{s:o, s:o}", "columns", columns, "rows", rows);
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The cluster on one screen: the causes of all hosts, and a folded matrix.
+ *
+ * Both functions take a documents_cluster, in which any value may be of any
+ * type.  They return a new reference; without memory, parts are missing. */
+#ifndef DETOUR_HEALTH_OVERVIEW_H
+#define DETOUR_HEALTH_OVERVIEW_H
+
+#include <jansson.h>
+
+/* Up to so many, each LUN has its own row and each host its own column. */
+#define OVERVIEW_ROWS    8
+#define OVERVIEW_COLUMNS 6
+
+/* overview_causes - [{"cause": one of causes(), "hosts": names}], failures
+ * first, then this host's first.  A cause that several hosts report appears
+ * once, and so do the hosts that do not answer. */
+json_t *overview_causes(const json_t *cluster);
+
+/* overview_matrix - LUNs by hosts:
+ *
+ *   {"columns": [{"names", "members": entries of hosts}],
+ *    "rows": [{"names", "members": entries of luns, "cells": one per column}]}
+ *
+ * A cell is {"status", "states": names, "peers": names, "first": the first of
+ * the cells that it stands for, "count": their number}.  In a larger cluster,
+ * LUNs with the same faults share a row and hosts with the same faults share a
+ * column, and those with faults come first.
+ */
+json_t *overview_matrix(const json_t *cluster);
+
+#endif

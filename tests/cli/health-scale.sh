@@ -1,0 +1,126 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# detour-health and detourctl at the supported size: 32 hosts with 256 plugins
+# each.  One detour-health is real.  Its plugins are made up and have 31 peers
+# each; the other hosts repeat what it says.
+set -u
+
+TOP=$(realpath "$(dirname "$0")/../..")
+# shellcheck source=tests/lib/health.sh
+. "$TOP/tests/lib/health.sh"
+
+cp "$BUILD/detour-health" "$dir"
+pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+conf=$dir/h1/detour.conf
+host h1 ''
+sed -i '/^\[lun /,$d' "$conf"
+for i in {3..32}; do
+    printf '[host h%s]\nnumber = %s\naddress = %s\n' "$i" "$i" "$net.$i"
+done >>"$conf"
+for i in {1..256}; do
+    printf '[lun vm%s]\ndevice = /dev/mapper/vm%s\n' "$i" "$i"
+done >>"$conf"
+VERDICT=lost plugin h1 vm1 a redirected 11 0 'no path left' '"h2"'
+proxy h1
+
+python3 - "$dir" "$net" "$port" >"$dir/ready" <<'END' &
+import asyncio
+import json
+import pathlib
+import sys
+
+top, net, port = pathlib.Path(sys.argv[1]), sys.argv[2], int(sys.argv[3])
+plugin = json.loads((top / "h1/plugin-vm1-a/status.json").read_text())
+proxy = json.loads((top / "h1/proxy/status.json").read_text())
+peer, latency = plugin["peers"][0], plugin["latency"][0]
+plugin["peers"] = [{**peer, "host": f"h{i}", "links": peer["links"] * 2,
+                    "same_lun": "proven", "slow": False} for i in range(2, 33)]
+plugin["latency"] = [{**latency, "operation": f"op{i}",
+                      "buckets": [[b, b] for b in range(16)]} for i in range(6)]
+proxy["luns"] = [{**proxy["luns"][0], "lun": f"vm{i}"} for i in range(1, 257)]
+
+
+def answers(body):
+    async def answer(reader, writer):
+        try:
+            await reader.readuntil(b"\r\n\r\n")
+            writer.write(b"HTTP/1.0 200 OK\r\n\r\n" + body())
+            await writer.drain()
+        except (OSError, EOFError):
+            pass
+        writer.close()
+    return answer
+
+
+def fixed(document):
+    text = json.dumps(document).encode()
+    return answers(lambda: text)
+
+
+def as_host(name):
+    return answers(lambda: (top / "summary").read_bytes().replace(b'"h1"', name))
+
+
+async def main():
+    await asyncio.start_unix_server(fixed(proxy), top / "h1/run/proxy.sock")
+    for i in range(1, 257):
+        await asyncio.start_unix_server(fixed({**plugin, "lun": f"vm{i}"}),
+                                        top / f"h1/run/plugin-vm{i}-a.sock")
+    for i in range(2, 33):
+        await asyncio.start_server(as_host(b'"h%d"' % i), f"{net}.{i}", port)
+    print("ready", flush=True)
+    await asyncio.Event().wait()
+
+asyncio.run(main())
+END
+PIDS[others]=$!
+within 20000 test -s "$dir/ready" || fail "the made-up processes listen"
+start_health h1
+
+ctl() {
+    "$BUILD/detourctl" --config "$conf" "$@" >"$dir/body" 2>"$dir/err"
+    rc=$?
+}
+
+in_time "the summary has one cause for all LUNs" 30000 h1 '/status?summary' \
+    '.summary and [.causes[] | [.cause, (.about | length)]] == [["paths_down", 256]]'
+cp "$dir/body" "$dir/summary"
+in_time "all hosts are heard" 30000 h1 /cluster 'all(.hosts[]; .answers)'
+ctl cluster
+is "detourctl cluster has a row for each LUN" "$rc $(grep -c '^vm' "$dir/body")" \
+    '1 256'
+ctl --brief status
+is "so has status" "$rc $(grep -c '^vm' "$dir/body")" '1 256'
+# On a busy machine the made-up processes miss a poll now and then.
+served() { get h1 "$1" && [[ $status == 200 ]]; }
+for path in /status /health /metrics; do
+    check "$path is served" within 30000 served $path
+done
+folded() {
+    served / && (($(grep -o -e '<section' -e '<td data-host' "$dir/body" | wc -l) == 2))
+}
+check "the page has one cause, and one row and column" within 30000 folded
+
+limit_kb=$(($(sed -n 's/^MemoryMax=\(.*\)M$/\1/p' \
+    "$TOP"/deploy/systemd/detour-health.service*) * 1024))
+if [[ ${SANITIZE-} ]]; then
+    pass "memory # SKIP with a sanitizer"
+else
+    at_most "memory stays within the unit's limit" \
+        "$(awk '/^VmHWM/ { print $2 }' "/proc/${PIDS[h1/health]}/status")" \
+        "$limit_kb" kB
+fi
+
+# ---- one LUN too many --------------------------------------------------------
+
+printf '[lun more]\ndevice = /dev/mapper/more\n' >>"$conf"
+ctl cluster
+is "a larger cluster is refused" "$rc $(grep -c '32 hosts with 256' "$dir/err")" \
+    '2 1'
+kill -HUP "${PIDS[h1/health]}"
+in_time "also by /cluster" 30000 h1 /cluster '.error | test("257 LUNs")'
+is "with HTTP status" "$status" 503
+in_time "this host is still monitored" 30000 h1 /health '.checks["vm1:route"]'
+stop h1 health
+
+tap_end
