@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/config_last.h"
 #include "common/listen.h"
 #include "ctl/ctl_brief.h"
 #include "ctl/ctl_cluster.h"
@@ -200,7 +201,7 @@ ctl_show_cluster(struct ctl *c)
     int result;
 
     /* nobody special may ask: the host's key and devices are not looked at */
-    c->config = config_load_health(c->config_file, stderr);
+    c->config = config_last_observe(config_load_health, c->config_file, stderr);
     cluster = c->config ? ctl_cluster_ask(c->config, stderr) : NULL;
 
     if (!cluster)

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/config/config_last.h"
 #include "ctl/ctl_print.h"
 #include "ctl/ha/ctl_off.h"
 #include "ctl/ha/ctl_proxies.h"
@@ -491,7 +492,7 @@ ctl_gone(struct ctl *c)
         calloc((size_t)c->nargs, sizeof(const struct config_host *));
     int result = CTL_CANNOT;
 
-    c->config = config_load_health(c->config_file, stderr);
+    c->config = config_last_observe(config_load_health, c->config_file, stderr);
     if (c->config) {
         q.off = calloc(c->config->nhosts, sizeof *q.off);
         q.alive = calloc(c->config->nhosts, sizeof *q.alive);

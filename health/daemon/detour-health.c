@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/config/config.h"
+#include "common/config/config_last.h"
 #include "common/daemon.h"
 #include "common/log.h"
 #include "health/daemon/endpoint.h"
@@ -55,13 +56,14 @@ service_fini(struct service *s)
     config_destroy(s->config);
 }
 
-/* Errors are logged; s is ended with service_fini in any case. */
+/* Takes config, which may be NULL.  Errors are logged; s is ended with
+ * service_fini in any case. */
 static bool
-load(struct service *s, const char *file)
+load(struct service *s, struct config *config)
 {
     char why[WHY_MAX];
 
-    *s = (struct service){.config = config_load_health(file, stderr)};
+    *s = (struct service){.config = config};
     if (!s->config)
         return false;
     if (credentials_read(&s->tls, s->config, why, sizeof why) &&
@@ -94,7 +96,7 @@ reload(struct service *s)
     struct service next;
 
     log_info("reloading %s", s->config->file);
-    if (load(&next, s->config->file)) {
+    if (load(&next, config_load_health(s->config->file, stderr))) {
         stop(s);
         if (start(&next)) {
             service_fini(s);
@@ -175,7 +177,9 @@ main(int argc, char **argv)
     /* Left to adapt, glibc keeps freed bodies of many MB in each thread's heap.
      */
     mallopt(M_MMAP_THRESHOLD, 128 * 1024);
-    good = load(&s, o.config);
+    good = load(&s, o.check ? config_load_health(o.config, stderr)
+                            : config_last_observe(config_load_health, o.config,
+                                                  stderr));
     if (good && o.check)
         printf("%s: good\n", s.config->file);
     else if (good)
