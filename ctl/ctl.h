@@ -33,6 +33,8 @@ struct ctl {
     unsigned wait_s;                  /* gone's; 0: do not */
     const char *off_if;               /* gone's; or NULL */
     const char *command, *lun, *host; /* the latter two or NULL */
+    bool yes, dry_run, undo;          /* init's */
+    const char *cluster;              /* init's; or NULL */
     char **args;                      /* all that followed the command */
     int nargs;
 

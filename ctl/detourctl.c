@@ -16,6 +16,7 @@
 #include "ctl/ctl_colour.h"
 #include "ctl/ha/ctl_gone.h"
 #include "ctl/ctl_order.h"
+#include "ctl/init/init.h"
 #include "ctl/prove/ctl_prove.h"
 #include "ctl/ctl_release.h"
 #include "ctl/ctl_reserve.h"
@@ -60,6 +61,10 @@ enum {
     OVERWRITE = 1 << 17,
     LUN = 1 << 18,
     FORCE = 1 << 24,
+    YES = 1 << 25,
+    DRY_RUN = 1 << 26,
+    UNDO = 1 << 27,
+    CLUSTER = 1 << 23,
     BRIEF = 1 << 28,
     LONG = 1 << 29,
     PROCESSES = RUNDIR | JSON,
@@ -90,6 +95,8 @@ static const struct command {
     {"gone", ctl_gone, 1, HOSTS_MAX, JSON | FOLLOW | WAIT | OFF_IF | LUN, true},
     {"unreachable", ctl_unreachable, 0, 0, 0, false},
     {"settled", ctl_settled, 0, 1, PLUGINS | WAIT, false},
+    {"init", ctl_init, 0, INIT_ARGUMENTS_MAX,
+     JSON | SYSROOT | YES | DRY_RUN | UNDO | CLUSTER, false},
     {"reserve", ctl_reserve, 1, 1, FORCE, false},
     {"unreserve", ctl_unreserve, 1, 1, 0, false},
     {"release", ctl_release, 1, HOSTS_MAX, 0, false},
@@ -108,6 +115,10 @@ static const struct option options[] = {
     {"follow", no_argument, NULL, FOLLOW},
     {"wait", required_argument, NULL, WAIT},
     {"off-if", required_argument, NULL, OFF_IF},
+    {"yes", no_argument, NULL, YES},
+    {"dry-run", no_argument, NULL, DRY_RUN},
+    {"undo", no_argument, NULL, UNDO},
+    {"cluster", required_argument, NULL, CLUSTER},
     {"force", no_argument, NULL, FORCE},
     {"overwrite", no_argument, NULL, OVERWRITE},
     {"lun", required_argument, NULL, LUN},
@@ -141,6 +152,8 @@ static const char usage[] =
     "                       started elsewhere?\n"
     "  unreachable          list the hosts to ask gone about\n"
     "  settled [LUN]        has what this host's VMs had under way ended?\n"
+    "  init [HOST[=ADDRESS,...]]... [[NAME=]DEVICE]...\n"
+    "                       configure detour, multipath and LVM on this host\n"
     "  reserve LUN          make the LUN's first reservation\n"
     "  unreserve LUN        remove its reservation while detour runs\n"
     "  release LUN [HOST...]\n"
@@ -170,7 +183,11 @@ static const char usage[] =
     "succeeds\n"
     "  --force              reserve: also if hosts have not registered\n"
     "  --overwrite          prove: what is on the LUN may go\n"
-    "  --sysroot DIR        check: DIR/etc, DIR/proc, DIR/sys instead of /\n"
+    "  --yes                init: apply the changes without asking\n"
+    "  --dry-run            init: only show the changes\n"
+    "  --undo               init: remove the multipath and LVM settings\n"
+    "  --cluster NAME       init: the name of a new cluster\n"
+    "  --sysroot DIR        check, init: use DIR in place of /\n"
     "  --help, --version    (-h, -V)\n";
 
 static int
@@ -245,6 +262,18 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
             break;
         case OVERWRITE:
             c->overwrite = true;
+            break;
+        case YES:
+            c->yes = true;
+            break;
+        case DRY_RUN:
+            c->dry_run = true;
+            break;
+        case UNDO:
+            c->undo = true;
+            break;
+        case CLUSTER:
+            c->cluster = optarg;
             break;
         case SYSROOT:
             c->sysroot = optarg;

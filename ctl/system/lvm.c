@@ -9,6 +9,9 @@
 #include "ctl/system/tool.h"
 #include "health/judge/fields.h"
 
+/* The command fails if nothing at all is set. */
+#define LVM_CONFIG "lvm", "config", "--config", "log { verbose = 0 }"
+
 /* ---- the configuration --------------------------------------------------- */
 
 /* "lvm config" prints a setting as KEY=VALUE on one line, and quotes strings
@@ -41,10 +44,10 @@ ask(json_t *settings, const struct tool *t, char **why)
 int
 lvm_init(struct lvm *l, const char *dir, char **why)
 {
-    const struct tool set = {TOOL_ARGV("lvm", "config", "--mergedconfig"),
+    const struct tool set = {TOOL_ARGV(LVM_CONFIG, "--mergedconfig"),
                              .lvm_dir = dir};
     const struct tool all = {
-        TOOL_ARGV("lvm", "config", "--typeconfig", "full", "devices"),
+        TOOL_ARGV(LVM_CONFIG, "--typeconfig", "full", "devices"),
         .lvm_dir = dir};
     int err;
 

@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* detourctl init: plans all changes, shows them, asks, and applies them. */
+#include "ctl/init/init.h"
+
+#include <errno.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/iscsi_url.h"
+#include "ctl/system/disk.h"
+
+/* With --undo the arguments name LUNs, and none means all. */
+static struct config *
+load_for_undo(struct plan *p, const struct ctl *c, const char *file,
+              json_t *undone)
+{
+    struct config *config = config_load_text(file, stderr);
+
+    if (!config) {
+        plan_fail(p, "--undo needs a valid %s", file);
+        return NULL;
+    }
+    for (int i = 0; i < c->nargs; i++) {
+        if (!config_lun(config, c->args[i]))
+            plan_fail(p, "%s has no [lun %s]", file, c->args[i]);
+        text_add(undone, "%s", c->args[i]);
+    }
+    for (size_t i = 0; c->nargs == 0 && i < config->nluns; i++)
+        text_add(undone, "%s", config->luns[i].name);
+    return config;
+}
+
+/* Settings that were derived without a LUN's device would leave it out. */
+static void
+need_devices(struct plan *p, const struct config *config, const json_t *undone)
+{
+    for (size_t i = 0; i < config->nluns; i++) {
+        const struct config_lun *l = &config->luns[i];
+        TEXT *name = disk_name(p->root, l->device);
+
+        if (!name && !iscsi_url_is(l->device) &&
+            config_lun_has(l, config->self) && !text_has(undone, l->name))
+            plan_fail(p, "LUN %s: %s does not exist on this host", l->name,
+                      l->device);
+    }
+}
+
+static void
+note_certificate(struct plan *p, const struct config *config)
+{
+    TEXT *path = text_format("%s%s", p->root, config->cert ? config->cert : "");
+
+    if (config->cert && access(path, F_OK) < 0)
+        text_add(p->notes,
+                 "%s is missing. Create this host's certificate with "
+                 "detour-pki(8) before you start detour.",
+                 config->cert);
+}
+
+static void
+make_plan(struct plan *p, const struct ctl *c)
+{
+    TEXT *file =
+        text_format("%s%s", c->config_named ? "" : p->root, c->config_file);
+    json_auto_t *undone = text_need(json_array());
+    struct config *config =
+        c->undo ? load_for_undo(p, c, file, undone) : init_config(p, c, file);
+
+    if (!config)
+        return;
+    need_devices(p, config, undone);
+    if (!p->error)
+        init_multipath(p, config, undone);
+    if (!p->error)
+        init_lvm(p, config, undone);
+    if (!c->undo)
+        note_certificate(p, config);
+    config_destroy(config);
+}
+
+static bool
+confirm(const struct ctl *c)
+{
+    char answer[16];
+
+    if (c->yes)
+        return true;
+    if (c->json || !isatty(STDIN_FILENO)) {
+        fputs("detourctl: init: nothing was changed; add --yes to apply\n",
+              stderr);
+        return false;
+    }
+    fputs("Apply these changes? [y/N] ", stdout);
+    fflush(stdout);
+    return fgets(answer, sizeof answer, stdin) &&
+           text_matches("^ *[Yy]([Ee][Ss])?[ \r]*\n$", answer);
+}
+
+static int
+print_json(struct plan *p, bool applied)
+{
+    json_t *file;
+    size_t i;
+
+    json_array_foreach(p->files, i, file)
+        json_object_del(file, "text");
+    return ctl_dump(stdout,
+                    json_pack("{sb sb sO sO sO sO}", "changes", plan_changes(p),
+                              "applied", applied, "files", p->files, "commands",
+                              p->commands, "next", p->next, "notes", p->notes),
+                    JSON_INDENT(2));
+}
+
+static int
+carry_out(struct plan *p, const struct ctl *c)
+{
+    bool wanted = plan_changes(p) && !c->dry_run, applied;
+
+    if (!c->json)
+        plan_show(p, stdout);
+    fflush(stdout);
+    applied = wanted && confirm(c) && plan_apply(p);
+    if (p->error || (c->json && print_json(p, applied) < 0))
+        return CTL_CANNOT;
+    if (wanted && !applied)
+        return CTL_NOT_AS_WANTED;
+    if (!c->json) {
+        puts(applied           ? "The changes were applied."
+             : plan_changes(p) ? "Dry run: nothing was changed."
+                               : "Nothing to change.");
+        plan_show_rest(p, stdout);
+    }
+    return CTL_AS_WANTED;
+}
+
+int
+ctl_init(struct ctl *c)
+{
+    int result = CTL_CANNOT;
+    struct plan p;
+
+    if (plan_init(&p, c->sysroot ? c->sysroot : "")) {
+        if (c->yes && c->dry_run)
+            plan_fail(&p, "--yes and --dry-run exclude each other");
+        else if (*p.root && access(p.root, X_OK) < 0)
+            plan_fail(&p, "--sysroot %s: %s", p.root, strerror(errno));
+        else
+            make_plan(&p, c);
+    }
+    if (!p.error)
+        result = carry_out(&p, c);
+    if (p.error)
+        fprintf(stderr, "detourctl: init: %s\n", p.error);
+    plan_fini(&p);
+    return result;
+}

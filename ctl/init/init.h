@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* detourctl init: writes a host's configuration for detour, multipath and LVM.
+ */
+#ifndef DETOUR_CTL_INIT_INIT_H
+#define DETOUR_CTL_INIT_INIT_H
+
+#include "common/config/config.h"
+#include "ctl/ctl.h"
+#include "ctl/init/plan.h"
+
+#define INIT_ARGUMENTS_MAX 4096
+
+/* ctl_init - the command; returns its exit status. */
+int ctl_init(struct ctl *c);
+
+/* init_config - plan file, with sections for those hosts and devices among the
+ * arguments of c that it lacks.  What it has is never changed.
+ *
+ * returns: the configuration as it will be, which the caller destroys
+ * errors:  NULL after plan_fail
+ */
+struct config *init_config(struct plan *p, const struct ctl *c,
+                           const char *file);
+
+/* init_addresses - the list of a host's addresses, found by its name.
+ *
+ * peer is another host's list, or NULL.  If the name is this host's and leads
+ * to loopback only, as on Debian, the routes to the peer give the addresses.
+ *
+ * returns: a new list; empty when none was found
+ */
+json_t *init_addresses(const char *host, const json_t *peer);
+
+/* init_multipath, init_lvm - plan the settings for the LUNs of this host, and
+ * the removal of those for the LUNs named in the list undone. */
+void init_multipath(struct plan *p, const struct config *c,
+                    const json_t *undone);
+void init_lvm(struct plan *p, const struct config *c, const json_t *undone);
+
+#endif

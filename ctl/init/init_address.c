@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Finds the addresses at which the other hosts reach a host. */
+#include <netdb.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "common/listen.h"
+#include "ctl/init/init.h"
+
+/* Loopback and link-local addresses mean something else on every host. */
+static void
+add_address(json_t *list, const struct sockaddr *a, socklen_t len)
+{
+    char text[NI_MAXHOST];
+    size_t at = 0;
+
+    if (getnameinfo(a, len, text, sizeof text, NULL, 0, NI_NUMERICHOST) != 0 ||
+        text_matches("^(127\\.|169\\.254\\.|::1$|fe80:)", text) ||
+        text_has(list, text))
+        return;
+    /* Sorted, since name servers rotate their answers. */
+    while (text_at(list, at) && strverscmp(text_at(list, at), text) < 0)
+        at++;
+    json_array_insert_new(list, at, json_string(text));
+}
+
+/* Connecting a UDP socket chooses its source address and sends nothing. */
+static void
+add_source(json_t *list, const char *destination)
+{
+    struct sockaddr_storage to, from;
+    socklen_t len = listen_address(destination, CONFIG_DEFAULT_PORT, &to);
+    int fd = socket(to.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+    if (fd < 0)
+        return;
+    if (connect(fd, (struct sockaddr *)&to, len) == 0 &&
+        getsockname(fd, (struct sockaddr *)&from, &len) == 0)
+        add_address(list, (struct sockaddr *)&from, len);
+    close(fd);
+}
+
+static bool
+is_this_host(const char *host)
+{
+    char name[256] = "";
+    size_t len = strcspn(host, ".");
+
+    gethostname(name, sizeof name - 1);
+    return len == strcspn(name, ".") && strncasecmp(host, name, len) == 0;
+}
+
+json_t *
+init_addresses(const char *host, const json_t *peer)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    json_t *list = text_need(json_array());
+    struct addrinfo *found;
+
+    if (getaddrinfo(host, NULL, &hints, &found) == 0) {
+        for (const struct addrinfo *a = found; a; a = a->ai_next)
+            add_address(list, a->ai_addr, a->ai_addrlen);
+        freeaddrinfo(found);
+    }
+    if (json_array_size(list) == 0 && is_this_host(host))
+        TEXT_EACH(address, peer)
+            add_source(list, address);
+    return list;
+}

@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Points LVM from a LUN's own device to /dev/detour/LUN, and back.
+ *
+ * That happens only once detour's device exists, so that the volume group is
+ * never invisible, and only for physical volumes that LVM uses now.  Others
+ * belong to guests, and must stay hidden from the host. */
+#include <ctype.h>
+
+#include "ctl/init/init.h"
+#include "ctl/init/lvm_edit.h"
+#include "ctl/system/disk.h"
+#include "ctl/system/tool.h"
+
+struct move {
+    struct plan *p;
+    struct lvm_edit edit; /* begins without the lines of an earlier run */
+    json_t *patterns;     /* for the filter */
+    json_t *wanted;       /* the paths of each device that must pass it */
+    json_t *unwanted;     /* and of each that must not */
+    bool both;            /* an earlier run needed both filters */
+    bool listed;          /* the devices file names a device of detour */
+};
+
+/* ---- filters ------------------------------------------------------------- */
+
+/* A pattern for a path and its partitions' links.  "." stands for whatever
+ * could be special to LVM's regular expressions or strings. */
+static char *
+pattern_for(char verdict, const char *directory, const char *name)
+{
+    TEXT *safe = text_format("%s", name);
+
+    for (char *c = safe; *c; c++)
+        if (!isalnum((unsigned char)*c) && !strchr("/_:-", *c))
+            *c = '.';
+    return text_format("%c|^%s%s$|", verdict, directory, safe);
+}
+
+static char *
+pattern_with_partitions(char verdict, const char *directory, const char *name)
+{
+    TEXT *whole = pattern_for(verdict, directory, name);
+
+    return text_format("%.*s(-part[0-9]+)?$|", (int)strlen(whole) - 2, whole);
+}
+
+static void
+add_patterns(struct move *m, const struct config_lun *l, const char *accept)
+{
+    TEXT *disk = disk_name(m->p->root, l->device);
+    TEXT *wwid = disk ? disk_wwid(m->p->root, disk) : NULL;
+    TEXT *by_path = pattern_with_partitions('r', "", l->device);
+    TEXT *by_wwid =
+        wwid ? pattern_for('r', "/dev/disk/by-id/dm-uuid-(part[0-9]+-)?mpath-",
+                           wwid)
+             : NULL;
+
+    text_add(m->patterns, "%s", accept);
+    if (!wwid || !strstr(l->device, "/dm-uuid-mpath-"))
+        text_add(m->patterns, "%s", by_path);
+    if (wwid)
+        text_add(m->patterns, "%s", by_wwid);
+}
+
+/* The first device of a list for which the filters do not say pass; or NULL. */
+static const char *
+first_wrong(const struct lvm *lvm, const json_t *devices, bool pass)
+{
+    json_auto_t *global = lvm_filter(lvm, "global_filter");
+    json_auto_t *filter = lvm_filter(lvm, "filter");
+    const json_t *paths;
+    size_t i;
+
+    json_array_foreach(devices, i, paths)
+        if ((lvm_passes(global, paths) && lvm_passes(filter, paths)) != pass)
+            return text_at(paths, 0);
+    return NULL;
+}
+
+static const char *
+misjudged(const struct move *m)
+{
+    const char *path = first_wrong(&m->edit.lvm, m->wanted, true);
+
+    return path ? path : first_wrong(&m->edit.lvm, m->unwanted, false);
+}
+
+/* A device must pass both filters.  A pattern such as "a|.*|" accepts it by any
+ * of its other names, and then only the other filter can reject it. */
+static void
+write_filters(struct move *m)
+{
+    if (!lvm_edit_prepend(&m->edit, "global_filter", m->patterns) ||
+        ((m->both || misjudged(m)) &&
+         !lvm_edit_prepend(&m->edit, "filter", m->patterns)))
+        return;
+    if (misjudged(m))
+        plan_fail(m->p,
+                  "LVM's filter and global_filter both accept %s under another "
+                  "name: remove the pattern that does, such as \"a|.*|\", from "
+                  "one of them",
+                  misjudged(m));
+}
+
+/* ---- one physical volume ------------------------------------------------- */
+
+static void
+swap_entry(struct move *m, const struct lvm_side *from,
+           const struct lvm_side *to)
+{
+    if (lvm_uses(&m->edit.lvm, from))
+        plan_command(m->p->commands,
+                     TOOL_ARGV("lvmdevices", "--yes", "--deldev", from->path));
+    if (!lvm_uses(&m->edit.lvm, to))
+        plan_command(m->p->commands,
+                     TOOL_ARGV("lvmdevices", "--yes", "--adddev", to->path));
+}
+
+static bool
+is_the_hosts(const struct move *m, const struct lvm_volume *v)
+{
+    const struct lvm *lvm = &m->edit.lvm;
+
+    /* A filter accepts /dev/nbd* by default, so that alone proves nothing. */
+    return lvm_uses(lvm, &v->direct) ||
+           (lvm->devices && lvm_uses(lvm, &v->detour)) ||
+           json_array_size(v->direct.active) > 0 ||
+           json_array_size(v->detour.active) > 0;
+}
+
+/* A refresh reloads the active volumes' tables, which moves them while they are
+ * in use. */
+static void
+adopt(struct move *m, const struct lvm_volume *v)
+{
+    if (m->edit.lvm.devices) {
+        swap_entry(m, &v->direct, &v->detour);
+        m->listed = true;
+    }
+    json_array_append(m->wanted, v->detour.paths);
+    json_array_append(m->unwanted, v->direct.paths);
+    TEXT_EACH(group, v->direct.active)
+        plan_command(m->p->next, TOOL_ARGV("vgchange", "--refresh", group));
+}
+
+/* Of two duplicates LVM keeps the one in use, so the refresh must not see it.
+ */
+static void
+give_back(struct move *m, const struct lvm_volume *v, const char *reject)
+{
+    TEXT *hide = text_format("devices { filter = [ %s ] }", reject);
+
+    if (m->edit.lvm.devices)
+        swap_entry(m, &v->detour, &v->direct);
+    TEXT_EACH(group, v->detour.active)
+        plan_command(m->p->next, m->edit.lvm.devices
+                                     ? TOOL_ARGV("vgchange", "--refresh", group)
+                                     : TOOL_ARGV("vgchange", "--refresh",
+                                                 "--config", hide, group));
+}
+
+/* ---- all LUNs ------------------------------------------------------------ */
+
+/* reject: the patterns that hide all undone LUNs; NULL: l is not one of them.
+ */
+static void
+move_lun(struct move *m, const struct config_lun *l, const json_t *links,
+         const char *reject)
+{
+    TEXT *accept = pattern_with_partitions('a', "/dev/detour/", l->name);
+    TEXT *disk = disk_of_detour(m->p->root, l->name);
+    const char *had = strstr(m->edit.removed, accept);
+    bool ours = had != NULL;
+    struct lvm_volumes v;
+
+    lvm_volumes_init(&v, m->p->root, links, l);
+    for (size_t i = 0; i < v.n; i++) {
+        if (!had && !is_the_hosts(m, &v.at[i]))
+            continue;
+        ours = true;
+        if (reject)
+            give_back(m, &v.at[i], reject);
+        else
+            adopt(m, &v.at[i]);
+    }
+    lvm_volumes_fini(&v);
+    if (reject)
+        return;
+    m->both |= had && !disk && strstr(had + 1, accept);
+    if (ours && !m->edit.lvm.devices)
+        add_patterns(m, l, accept);
+    if (disk || had)
+        return;
+    /* The devices file may name the device that is missing now. */
+    m->listed |= strstr(m->edit.removed, "search_for_devnames") != NULL;
+    text_add(m->p->notes,
+             "If LUN %s holds a volume group, run detourctl init again after: "
+             "systemctl enable --now detour-device@%s",
+             l->name, l->name);
+}
+
+static void
+move_luns(struct move *m, const struct config *c, const json_t *undone)
+{
+    json_auto_t *links = disk_links(m->p->root);
+    TEXT *reject = NULL;
+
+    TEXT_EACH(name, undone) {
+        TEXT *pattern = pattern_with_partitions('r', "/dev/detour/", name);
+
+        text_append(&reject, "%s\"%s\"", reject ? ", " : "", pattern);
+    }
+    for (size_t i = 0; i < c->nluns; i++) {
+        const struct config_lun *l = &c->luns[i];
+
+        if (config_lun_has(l, c->self) && text_starts(l->device, "/dev/"))
+            move_lun(m, l, links, text_has(undone, l->name) ? reject : NULL);
+    }
+    if (json_array_size(m->patterns) > 0)
+        write_filters(m);
+    if (m->listed)
+        lvm_edit_set(&m->edit, "search_for_devnames", "auto");
+}
+
+static bool
+exists(const struct plan *p, const char *pattern)
+{
+    json_auto_t *found = text_glob(p->root, "%s", pattern);
+
+    return json_array_size(found) > 0;
+}
+
+void
+init_lvm(struct plan *p, const struct config *c, const json_t *undone)
+{
+    json_auto_t *patterns = text_need(json_array());
+    json_auto_t *wanted = text_need(json_array());
+    json_auto_t *unwanted = text_need(json_array());
+    struct move m = {p, .patterns = patterns, .wanted = wanted,
+                     .unwanted = unwanted};
+
+    /* Debian keeps /etc/lvm when the package is removed. */
+    if (!exists(p, *p->root ? "/etc/lvm" : "{/usr,}/{s,}bin/lvm"))
+        return;
+    if (lvm_edit_init(&m.edit, p)) {
+        /* An entry by device name is out of date until LVM has looked. */
+        if (m.edit.lvm.devices && !*p->root)
+            lvm_scan(&m.edit.lvm);
+        move_luns(&m, c, undone);
+    }
+    if (!p->error &&
+        (lvm_edit_plan(&m.edit) || json_array_size(p->commands) > 0) &&
+        exists(p, "/usr/share/initramfs-tools/hooks/lvm2") &&
+        exists(p, "/usr/sbin/update-initramfs"))
+        plan_command(p->next, TOOL_ARGV("update-initramfs", "-u", "-k", "all"));
+    lvm_edit_fini(&m.edit);
+}

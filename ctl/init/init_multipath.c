@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The drop-in for multipath.conf that "detourctl init" owns. */
+#include "ctl/init/init.h"
+#include "ctl/system/multipath.h"
+#include "ctl/system/tool.h"
+
+/* A drop-in can add to a LUN's section, but cannot unset anything. */
+static void
+refuse_key(struct plan *p, const json_t *settings,
+           const struct multipath_device *d, const char *lun)
+{
+    struct multipath_setting key =
+        multipath_get(settings, d, "reservation_key");
+
+    if (*key.value)
+        plan_fail(p,
+                  "LUN %s: multipath.conf sets reservation_key in %s, which "
+                  "would let a fenced host write again: remove it first",
+                  lun, key.section);
+}
+
+void
+init_multipath(struct plan *p, const struct config *c, const json_t *undone)
+{
+    char none[] = "";
+    const struct multipath_device any = {.alias = none};
+    TEXT *why = NULL;
+    TEXT *sections = NULL;
+    TEXT *path = NULL;
+    TEXT *text = NULL;
+    json_auto_t *settings = multipath_files(p->root, &why);
+    const char *dir = multipath_get(settings, &any, "config_dir").value;
+
+    for (size_t i = 0; i < c->nluns; i++) {
+        const struct config_lun *l = &c->luns[i];
+        struct multipath_device d;
+
+        if (!config_lun_has(l, c->self) || text_has(undone, l->name) ||
+            !multipath_device_init(&d, p->root, l))
+            continue;
+        if (!settings)
+            plan_fail(p, "%s", why);
+        refuse_key(p, settings, &d, l->name);
+        if (d.wwid)
+            text_append(&sections,
+                        "    multipath {\n        wwid \"%s\"\n"
+                        "        no_path_retry fail\n    }\n",
+                        d.wwid);
+        multipath_device_fini(&d);
+    }
+    path = text_format("%s%s/detour.conf", p->root,
+                       *dir ? dir : "/etc/multipath/conf.d");
+    if (sections)
+        text = text_format("# Written by detourctl init, which replaces this "
+                           "file.\n# I/O must fail when all paths are down, so "
+                           "that detour can redirect it.\nmultipaths {\n%s}\n",
+                           sections);
+    if (plan_file(p, path, text ? text : ""))
+        plan_command(p->next, TOOL_ARGV("multipathd", "reconfigure"));
+}

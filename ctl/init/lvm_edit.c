@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Adds marked lines to LVM's configuration files, and takes them out again. */
+#include "ctl/init/lvm_edit.h"
+
+#include <unistd.h>
+
+#define MARK " # detourctl init"
+
+static const char *const names[LVM_EDIT_FILES] = {"lvm.conf", "lvmlocal.conf"};
+
+static char *
+path_of(const struct lvm_edit *e, int file)
+{
+    return text_format("%s/etc/lvm/%s", e->p->root, names[file]);
+}
+
+static char *
+line_start(char *text, char *at)
+{
+    while (at > text && at[-1] != '\n')
+        at--;
+    return at;
+}
+
+/* A line is added with a newline before it, after a "[" or at the file's end.
+ */
+static void
+remove_marked(struct lvm_edit *e, char *text)
+{
+    char *mark;
+
+    while ((mark = strstr(text, MARK))) {
+        char *from = line_start(text, mark), *to = strchrnul(mark, '\n');
+
+        text_append(&e->removed, "%.*s\n", (int)(to - from), from);
+        if (from == text + 1 || (from > text && strchr("[\n", from[-2])))
+            from--;
+        to += *to == '\n';
+        memmove(from, to, strlen(to) + 1);
+    }
+}
+
+/* What LVM makes of the texts, with one of them replaced; as lvm_init. */
+static int
+evaluate(struct lvm_edit *e, int file, const char *text, struct lvm *result,
+         char **why)
+{
+    for (int i = 0; i < LVM_EDIT_FILES; i++)
+        free(plan_scratch(e->p, names[i], i == file ? text : e->texts[i]));
+    return lvm_init(result, e->p->scratch, why);
+}
+
+/* Host tags bring in more files, and the devices file lies beside them. */
+static void
+link_the_rest(struct plan *p)
+{
+    json_auto_t *rest = text_glob(p->root, "/etc/lvm/{lvm_*.conf,devices}");
+
+    TEXT_EACH(path, rest) {
+        TEXT *below_root = text_format("%s%s", p->root, path);
+        TEXT *target = realpath(below_root, NULL);
+        TEXT *link = text_format("%s%s", p->scratch, strrchr(path, '/'));
+
+        if (target && symlink(target, link) < 0)
+            plan_fail(p, "cannot create %s", link);
+    }
+}
+
+bool
+lvm_edit_init(struct lvm_edit *e, struct plan *p)
+{
+    TEXT *why = NULL;
+
+    *e = (struct lvm_edit){.p = p, .removed = text_format("%s", "")};
+    for (int i = 0; i < LVM_EDIT_FILES; i++) {
+        TEXT *path = path_of(e, i);
+
+        if (!(e->texts[i] = plan_read(p, path)))
+            return false;
+        remove_marked(e, e->texts[i]);
+    }
+    link_the_rest(p);
+    if (evaluate(e, LVM_EDIT_MAIN, e->texts[LVM_EDIT_MAIN], &e->lvm, &why) < 0)
+        plan_fail(p, "%s", why);
+    return !p->error;
+}
+
+void
+lvm_edit_fini(struct lvm_edit *e)
+{
+    for (int i = 0; i < LVM_EDIT_FILES; i++)
+        free(e->texts[i]);
+    free(e->removed);
+    lvm_fini(&e->lvm);
+}
+
+/* Keeps line at that offset of the file if the settings are then as wanted. */
+static bool
+try_line(struct lvm_edit *e, int file, size_t offset, const char *line,
+         const json_t *wanted)
+{
+    char *text = text_format("%.*s\n%s" MARK "\n%s", (int)offset,
+                             e->texts[file], line, e->texts[file] + offset);
+    TEXT *why = NULL;
+    struct lvm lvm;
+
+    if (evaluate(e, file, text, &lvm, &why) < 0 ||
+        !json_equal(lvm.settings, wanted)) {
+        lvm_fini(&lvm);
+        free(text);
+        return false;
+    }
+    free(e->texts[file]);
+    lvm_fini(&e->lvm);
+    e->texts[file] = text;
+    e->lvm = lvm;
+    return true;
+}
+
+static bool
+try_lists(struct lvm_edit *e, int file, const char *key, const char *line,
+          const json_t *wanted)
+{
+    char *text = e->texts[file];
+
+    for (char *at = text; (at = strstr(at, key)); at++) {
+        char *start = line_start(text, at), *after = at + strlen(key);
+
+        after += strspn(after, " \t\r\n=");
+        if (*after == '[' && !memchr(start, '#', (size_t)(at - start)) &&
+            try_line(e, file, (size_t)(after + 1 - text), line, wanted))
+            return true;
+    }
+    return false;
+}
+
+static bool
+try_section(struct lvm_edit *e, int file, const char *key, const json_t *wanted)
+{
+    TEXT *value =
+        text_need(json_dumps(json_object_get(wanted, key), JSON_ENCODE_ANY));
+    TEXT *line = text_format("devices { %s = %s }", key, value);
+
+    return try_line(e, file, strlen(e->texts[file]), line, wanted);
+}
+
+bool
+lvm_edit_prepend(struct lvm_edit *e, const char *key, const json_t *patterns)
+{
+    json_auto_t *wanted = text_need(json_deep_copy(e->lvm.settings));
+    json_auto_t *list = text_need(json_deep_copy(patterns));
+    json_auto_t *old = lvm_filter(&e->lvm, key);
+    TEXT *words = text_need(json_dumps(patterns, JSON_EMBED));
+    TEXT *line = text_format("\t\t%s,", words);
+    bool done;
+
+    json_array_extend(list, old);
+    json_object_set(wanted, key, list);
+    if (json_object_get(e->lvm.settings, key))
+        done = try_lists(e, LVM_EDIT_LOCAL, key, line, wanted) ||
+               try_lists(e, LVM_EDIT_MAIN, key, line, wanted);
+    else
+        done = try_section(e, LVM_EDIT_MAIN, key, wanted);
+    return done || plan_fail(e->p,
+                             "cannot extend LVM's %s: make it a list in "
+                             "brackets that begins with %s",
+                             key, words);
+}
+
+bool
+lvm_edit_set(struct lvm_edit *e, const char *key, const char *value)
+{
+    json_auto_t *wanted = text_need(json_deep_copy(e->lvm.settings));
+    TEXT *assignment = text_format("(^|\n)[^#\n]*%s", key);
+
+    json_object_set_new(wanted, key, json_string(value));
+    /* LVM warns in every command about a key that one file sets twice. */
+    return json_equal(wanted, e->lvm.settings) ||
+           (!text_matches(assignment, e->texts[LVM_EDIT_LOCAL]) &&
+            try_section(e, LVM_EDIT_LOCAL, key, wanted)) ||
+           plan_fail(e->p, "set %s = \"%s\" in /etc/lvm/%s first", key, value,
+                     names[LVM_EDIT_LOCAL]);
+}
+
+bool
+lvm_edit_plan(struct lvm_edit *e)
+{
+    bool changes = false;
+
+    for (int i = 0; i < LVM_EDIT_FILES; i++) {
+        TEXT *path = path_of(e, i);
+
+        changes |= plan_file(e->p, path, e->texts[i]);
+    }
+    return changes;
+}

@@ -1,0 +1,283 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The changes that "detourctl init" will make, collected before any is made. */
+#include "ctl/init/plan.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "ctl/system/tool.h"
+#include "health/judge/fields.h"
+
+#define WORDS_MAX 16 /* of a command */
+
+/* multipath reads *.conf only, so it does not see a file with this suffix. */
+#define STAGED ".detour-new"
+
+bool
+plan_init(struct plan *p, const char *root)
+{
+    const char *tmp = getenv("TMPDIR");
+
+    *p = (struct plan){
+        .root = root,
+        .scratch =
+            text_format("%s/detourctl.XXXXXX", tmp && *tmp ? tmp : P_tmpdir),
+        .files = text_need(json_array()),
+        .commands = text_need(json_array()),
+        .next = text_need(json_array()),
+        .notes = text_need(json_array()),
+    };
+    if (mkdtemp(p->scratch))
+        return true;
+    plan_fail(p, "cannot create %s: %s", p->scratch, strerror(errno));
+    free(p->scratch);
+    p->scratch = NULL;
+    return false;
+}
+
+void
+plan_fini(struct plan *p)
+{
+    json_auto_t *files = p->scratch ? text_glob(p->scratch, "/*") : NULL;
+
+    TEXT_EACH(file, files) {
+        TEXT *path = text_format("%s%s", p->scratch, file);
+
+        unlink(path);
+    }
+    if (p->scratch)
+        rmdir(p->scratch);
+    free(p->scratch);
+    free(p->error);
+    json_decref(p->files);
+    json_decref(p->commands);
+    json_decref(p->next);
+    json_decref(p->notes);
+}
+
+bool
+plan_fail(struct plan *p, const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    if (!p->error && vasprintf(&p->error, fmt, ap) < 0)
+        text_need(NULL);
+    va_end(ap);
+    return false;
+}
+
+/* ---- planning ------------------------------------------------------------ */
+
+char *
+plan_read(struct plan *p, const char *path)
+{
+    char *text = text_read("%s", path);
+
+    if (!text && errno == ENOENT)
+        return text_format("%s", "");
+    if (!text)
+        plan_fail(p, "cannot read %s: %s", path,
+                  errno == EILSEQ ? "it has NUL bytes; save it as UTF-8"
+                                  : strerror(errno));
+    return text;
+}
+
+/* like: the file whose owner and mode it gets, or NULL. */
+static bool
+write_file(struct plan *p, const char *path, const char *text,
+           const struct stat *like)
+{
+    FILE *f;
+    bool good;
+
+    unlink(path);
+    f = fopen(path, "wxe");
+    good = f && fchmod(fileno(f), like ? like->st_mode & 0777 : 0644) == 0 &&
+           (!like || fchown(fileno(f), like->st_uid, like->st_gid) == 0) &&
+           fputs(text, f) >= 0 && fflush(f) == 0 && fsync(fileno(f)) == 0;
+    if (!good)
+        plan_fail(p, "cannot write %s: %s", path, strerror(errno));
+    if (f)
+        fclose(f);
+    return good;
+}
+
+char *
+plan_scratch(struct plan *p, const char *name, const char *text)
+{
+    char *path = text_format("%s/%s", p->scratch, name);
+
+    if (write_file(p, path, text, NULL))
+        return path;
+    free(path);
+    return NULL;
+}
+
+/* JSON output needs UTF-8, and a comment in an old file may be Latin-1. */
+static json_t *
+printable(char *text)
+{
+    json_t *string = json_string(text);
+
+    for (char *c = text; !string && *c; c++)
+        if (*c & 0x80)
+            *c = '?';
+    return string ? string : json_string(text);
+}
+
+bool
+plan_file(struct plan *p, const char *path, const char *text)
+{
+    TEXT *old = plan_read(p, path);
+    TEXT *draft = NULL;
+    TEXT *diff = NULL;
+
+    if (!old || strcmp(old, text) == 0 ||
+        !(draft = plan_scratch(p, "draft", text)))
+        return false;
+    if (tool_run(&(struct tool){TOOL_ARGV("diff", "-uN", "--label", path,
+                                          "--label", path, "--", path, draft),
+                                .also_good = 1},
+                 &diff) < 0)
+        return plan_fail(p, "%s", diff);
+    json_array_append_new(
+        p->files, text_need(json_pack(
+                      "{so so so}", "path", json_string_nocheck(path), "text",
+                      json_string_nocheck(text), "diff", printable(diff))));
+    return true;
+}
+
+void
+plan_command(json_t *list, const char *const *argv)
+{
+    json_auto_t *words = text_need(json_array());
+    const json_t *old;
+    size_t i;
+
+    for (; *argv; argv++)
+        json_array_append_new(words, json_string_nocheck(*argv));
+    json_array_foreach(list, i, old)
+        if (json_equal(old, words))
+            return;
+    json_array_append(list, words);
+}
+
+bool
+plan_changes(const struct plan *p)
+{
+    return json_array_size(p->files) + json_array_size(p->commands) > 0;
+}
+
+/* ---- showing ------------------------------------------------------------- */
+
+static void
+show_commands(const char *heading, const json_t *list, FILE *f)
+{
+    const json_t *words;
+    size_t i;
+
+    json_array_foreach(list, i, words) {
+        fprintf(f, "%s   ", i == 0 ? heading : "");
+        TEXT_EACH(word, words)
+            fprintf(f, strchr(word, ' ') ? " '%s'" : " %s", word);
+        fputc('\n', f);
+    }
+}
+
+void
+plan_show(const struct plan *p, FILE *f)
+{
+    const json_t *file;
+    size_t i;
+
+    json_array_foreach(p->files, i, file)
+        fputs(field_text(file, "diff"), f);
+    show_commands("Commands to be run:\n", p->commands, f);
+}
+
+void
+plan_show_rest(const struct plan *p, FILE *f)
+{
+    show_commands("Run these commands next:\n", p->next, f);
+    TEXT_EACH(note, p->notes)
+        fprintf(f, "%s\n", note);
+}
+
+/* ---- applying ------------------------------------------------------------ */
+
+static void
+make_parents(char *path)
+{
+    for (char *c = path + 1; (c = strchr(c, '/')); c++) {
+        *c = '\0';
+        if (mkdir(path, 0755) == 0)
+            chmod(path, 0755);
+        *c = '/';
+    }
+}
+
+/* A symbolic link stays, and its target changes. */
+static char *
+target_of(const json_t *file)
+{
+    char *real = realpath(field_text(file, "path"), NULL);
+
+    return real ? real : text_format("%s", field_text(file, "path"));
+}
+
+static void
+stage(struct plan *p, const json_t *file)
+{
+    TEXT *path = target_of(file);
+    TEXT *staged = text_format("%s" STAGED, path);
+    struct stat st;
+
+    make_parents(staged);
+    write_file(p, staged, field_text(file, "text"),
+               stat(path, &st) == 0 ? &st : NULL);
+}
+
+static void
+commit(struct plan *p, const json_t *file)
+{
+    TEXT *path = target_of(file);
+    TEXT *staged = text_format("%s" STAGED, path);
+
+    if (!p->error &&
+        (*field_text(file, "text") ? rename(staged, path) : unlink(path)) < 0)
+        plan_fail(p, "cannot replace %s: %s", path, strerror(errno));
+    unlink(staged);
+}
+
+static void
+run(struct plan *p, const json_t *words)
+{
+    const char *argv[WORDS_MAX + 1] = {NULL};
+    TEXT *lvm_dir = text_format("%s/etc/lvm", p->root);
+    TEXT *why = NULL;
+
+    for (size_t i = 0; i < WORDS_MAX; i++)
+        argv[i] = text_at(words, i);
+    if (tool_run(&(struct tool){argv, .lvm_dir = lvm_dir}, &why) < 0)
+        plan_fail(p, "%s. Correct the cause and run this command again", why);
+}
+
+bool
+plan_apply(struct plan *p)
+{
+    const json_t *item;
+    size_t i;
+
+    json_array_foreach(p->files, i, item)
+        stage(p, item);
+    json_array_foreach(p->files, i, item)
+        commit(p, item);
+    json_array_foreach(p->commands, i, item)
+        if (!p->error)
+            run(p, item);
+    return !p->error;
+}

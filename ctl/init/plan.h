@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The changes that "detourctl init" will make, collected before any is made. */
+#ifndef DETOUR_CTL_INIT_PLAN_H
+#define DETOUR_CTL_INIT_PLAN_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdio.h>
+
+#include "ctl/system/text.h"
+
+struct plan {
+    const char *root; /* stands for "/"; or "" */
+    char *scratch;    /* a private directory, removed by plan_fini */
+    json_t *files;    /* {path, text, diff}; an empty text removes the file */
+    json_t *commands; /* run after the files are written; each is a list */
+    json_t *next;     /* commands that are left to the administrator */
+    json_t *notes;
+    char *error; /* the first; then nothing more is planned or applied */
+};
+
+/* plan_init - false: there is no scratch directory; plan_fini in any case. */
+bool plan_init(struct plan *p, const char *root);
+void plan_fini(struct plan *p);
+
+/* plan_fail - record why the plan cannot be carried out; returns false. */
+bool plan_fail(struct plan *p, const char *fmt, ...) TEXT_FORMAT(2);
+
+/* plan_read - the text of a file, "" if it is missing; the caller frees it.
+ *
+ * errors:  NULL after plan_fail
+ */
+char *plan_read(struct plan *p, const char *path);
+
+/* plan_scratch - write a file in the scratch directory; returns its path, which
+ * the caller frees.
+ *
+ * errors:  NULL after plan_fail
+ */
+char *plan_scratch(struct plan *p, const char *name, const char *text);
+
+/* plan_file - path is to hold text.  Returns whether that is a change. */
+bool plan_file(struct plan *p, const char *path, const char *text);
+
+/* plan_command - add argv, which ends with NULL, to commands or next, once. */
+void plan_command(json_t *list, const char *const *argv);
+
+/* plan_changes - is there anything to write or to run? */
+bool plan_changes(const struct plan *p);
+
+/* plan_show - the diffs and commands.  plan_show_rest - notes and next steps.
+ */
+void plan_show(const struct plan *p, FILE *f);
+void plan_show_rest(const struct plan *p, FILE *f);
+
+/* plan_apply - write the files and run the commands.
+ *
+ * No file is replaced until all new ones are on disk.
+ *
+ * errors:  false after plan_fail
+ */
+bool plan_apply(struct plan *p);
+
+#endif

@@ -1,0 +1,189 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# detourctl init on a made-up host, judged by the real multipath and lvm.
+# tests/fault/adoption-lvm.sh runs it on real devices.
+set -u
+
+# shellcheck source=tests/lib/sysroot.sh
+. "$(dirname "$0")/../lib/sysroot.sh"
+sysroot_enter "$@"
+CONF=$ROOT/etc/detour/detour.conf
+HOSTS=(h1=192.0.2.1 h2=192.0.2.2)
+export LVM_SYSTEM_DIR=$ROOT/etc/lvm LVM_SUPPRESS_FD_WARNINGS=1
+
+init() { "$BUILD/detourctl" --sysroot "$ROOT" init "$@" </dev/null; }
+apply() { init --yes "$@" >"$DIR/said" 2>&1 || fail "init $*" "$(<"$DIR/said")"; }
+planned() { init --json --dry-run "${@:2}" | jq -c "$1"; }
+files() { (cd "$ROOT" && find etc -type f -exec cksum {} + | sort); }
+# values KEY - as detour reads them
+values() {
+    "$BUILD/detourctl" --config "$CONF" config |
+        sed -n "s/^$1 = \(.*[^ ]\) *#.*/\1/p" | paste -sd '|'
+}
+lvm_findings() {
+    "$BUILD/detourctl" --config "$CONF" --sysroot "$ROOT" --json check |
+        jq -r '.findings[].text | select(test("LVM|^multipath"))'
+}
+
+# refused NAME REGEX ARGUMENT... - one line, status 2, and no file changes.
+refused() {
+    local before said status
+    before=$(files)
+    said=$(init --yes "${@:3}" 2>&1)
+    status=$?
+    if [[ $status == 2 && $said =~ $2 && $said != *$'\n'* && $(files) == "$before" ]]; then
+        pass "refused: $1"
+    else
+        fail "refused: $1" "status $status: $said"
+    fi
+}
+
+# ---- detour.conf -------------------------------------------------------------
+
+printf '%s\n' '127.0.1.1 h1' '192.0.2.2 h2' '192.0.2.10 h10' >"$DIR/hosts"
+echo 'hosts: files' >"$DIR/nsswitch.conf"
+mount --bind "$DIR/hosts" /etc/hosts
+mount --bind "$DIR/nsswitch.conf" /etc/nsswitch.conf
+ip link add net type veth peer name other
+ip address add 192.0.2.1/24 dev net
+ip link set net up
+
+sysroot_new
+mapped dm-5 mpatha mpath-36001405000000000000000000000000b sdc
+truncate -s 0 "$ROOT/dev/dm-5" && truncate -s 32M "$ROOT/dev/dm-5"
+mapped dm-0 boot mpath-3600c sda
+mapped dm-1 boot-part2 part2-mpath-3600c dm-0
+mapped dm-2 system-root LVM-x dm-1
+put /proc/mounts '/dev/mapper/system-root / ext4 rw 0 0'
+
+init h1 h2 h10 >"$DIR/said" 2>&1
+is "without a terminal or --yes nothing is written" "$? $(files)" "1 "
+check "but the diff is shown" grep -qx '+\[lun vmstore\]' "$DIR/said"
+init --dry-run h1 h2 h10 >/dev/null
+is "nor in a dry run" "$? $(files)" "0 "
+if command -v script >/dev/null; then
+    ask() {
+        script -qec "'$BUILD/detourctl' --sysroot '$ROOT' init h1 h2 h10" /dev/null \
+            <<<"$1" >/dev/null
+    }
+    ask n
+    is "nor when the answer is no" "$? $(files)" "1 "
+    ask y
+    check "yes writes it" test -s "$CONF"
+fi
+rm -rf "${ROOT:?}"/etc/{detour,multipath}
+umask 077
+apply h10 h2 h1
+is "addresses are found, this host's by the route" "$(values address)" \
+    "192.0.2.1|192.0.2.2|192.0.2.10"
+is "the host is known by its name" "$(values host)" h1
+is "every multipath device but the boot disk is a LUN" "$(values wwid)" \
+    "36001405000000000000000000000000b|$WWID"
+is "only a blank LUN is reserved by itself" "$(values reserve)" "auto|manual"
+is "the driver is chosen by the kernel" "$(values driver)" "auto|auto"
+is "detour-health can read the file" "$(stat -c %a "$CONF" "${CONF%/*}" | xargs)" "644 755"
+is "check accepts the multipath settings" "$(lvm_findings)" ""
+is "a second run changes nothing" "$(planned .changes h1 h2 h10)" false
+mv "$CONF" "$DIR/first"
+put /sys/class/block/dm-5/dm/name mpathb
+hostname h2
+apply h1=192.0.2.1 h2 h10
+check "another host writes the same file" cmp "$CONF" "$DIR/first"
+hostname h1
+
+printf '# mine' >>"$CONF"
+cp "$CONF" "$DIR/first"
+apply a0=192.0.2.4,2001:db8::4 /dev/mapper/vmstore ocfs=/dev/mapper/boot
+check "additions leave the old text alone" \
+    cmp -n "$(stat -c %s "$DIR/first")" "$CONF" "$DIR/first"
+is "a new host takes the next number" "$(values number)" "1|1|2|3|4"
+is "a LUN is added once" "$(grep -c '^\[lun' "$CONF")" 3
+
+refused "another address" 'other addresses' h2=192.0.2.9
+refused "another cluster" 'belongs to the cluster' --cluster other
+refused "a second name for a LUN" 'already the LUN vmstore' twin=/dev/dm-3
+refused "an unknown LUN to undo" 'no \[lun nope\]' --undo nope
+rm "$ROOT/dev/dm-5"
+refused "a LUN whose device is missing" 'does not exist'
+echo nonsense >>"$CONF"
+refused "a broken file" 'detour.conf:[0-9]+'
+iconv -t UTF-16 "$DIR/first" >"$CONF"
+refused "UTF-16" 'UTF-8'
+
+sysroot_new
+refused "no hosts" 'name all hosts'
+refused "an unknown host" 'h9=ADDRESS' h1 h2 h9
+refused "an address for a name" 'NAME=ADDRESS' h1 192.0.2.2
+refused "a bad address" 'invalid' h1=192.0.2.1 h2=192.0.2.300
+refused "an empty address" 'not an IP address' h1 h2=
+refused "a bad name" 'not a valid' h1 h2 'a]b=/dev/mapper/vmstore'
+refused "a host twice" twice h1 h2 h2
+refused "a cluster without this host" "host name 'h1'" h2 h10
+refused "one path of a multipath device" 'one path' "${HOSTS[@]}" x=/dev/sdb
+refused "a missing device" 'does not exist' "${HOSTS[@]}" /dev/mapper/nope
+put /etc/multipath.conf 'defaults {\n reservation_key file\n}'
+refused "reservation_key" reservation_key "${HOSTS[@]}"
+
+# ---- LVM filters -------------------------------------------------------------
+
+# filtered NAME LVM.CONF [LVMLOCAL.CONF] - init sets LVM up, and takes it back.
+filtered() {
+    local before
+    sysroot_new
+    put /etc/lvm/lvm.conf "$2"
+    [[ ! ${3-} ]] || put /etc/lvm/lvmlocal.conf "$3"
+    before=$(files)
+    apply "${HOSTS[@]}"
+    is "$1: LVM stays as it is without the device" "$(files | grep lvm)" "$before"
+    detour_device nbd1000
+    apply
+    is "$1: LVM uses the device, without a warning" \
+        "$(lvm_findings && lvm config 2>&1 >/dev/null)" ""
+    rm -r "$ROOT/sys/block"
+    is "$1: that holds while the device is missing" "$(planned .changes)" false
+    apply --undo
+    is "$1: --undo restores the files" "$(files | grep -v detour/)" "$before"
+}
+filtered "no filter" 'config {\n}\ndevices {\n\t# global_filter = [ "r|.*|" ]\n}'
+filtered "Proxmox VE" 'devices {
+ global_filter=["r|/dev/zd.*|","r|/dev/rbd.*|","r|/dev/nbd.*|"]\n}'
+filtered "accept all" 'devices { global_filter = [ "r|/dev/zd.*|", "a|.*|" ] }'
+filtered "an accept list, with CRLF" \
+    'devices {\r\n filter =\r\n [ "a|^/dev/mapper/vm|",\r\n "r|.*|" ]\r\n}\r'
+filtered "lvmlocal.conf" 'devices { global_filter = [ "r|a|" ] }' \
+    'devices { global_filter = [ "r|/dev/nbd|" ] }'
+
+sysroot_new
+detour_device ublkb0 2
+mapped dm-4 vmstore-part2 "part2-mpath-$WWID" dm-3
+mapped dm-9 my--vg-db LVM-x dm-4
+put /etc/lvm/lvm.conf 'devices { filter = [ "a|.*|" ] global_filter = [ "a|.*|" ] }'
+refused "two filters that accept all" 'both accept' "${HOSTS[@]}"
+put /etc/lvm/lvm.conf 'devices { global_filter = [ '
+refused "a broken lvm.conf" 'lvm failed' "${HOSTS[@]}"
+rm "$ROOT/etc/lvm/lvm.conf"
+is "active volumes are to be moved" "$(planned '.next[-1]' "${HOSTS[@]}")" \
+    '["vgchange","--refresh","my-vg"]'
+apply "${HOSTS[@]}"
+is "a physical volume on a partition, with ublk" "$(lvm_findings)" ""
+
+sysroot_new
+detour_device nbd1000
+put /etc/lvm/lvm.conf 'devices { global_filter = [ "a|^/dev/sda|", "r|.*|" ] }'
+is "a volume group that the host ignores stays ignored" \
+    "$(planned '[.files[].path | select(test("lvm"))]' "${HOSTS[@]}")" "[]"
+
+# ---- a devices file ----------------------------------------------------------
+
+put /etc/lvm/lvm.conf 'devices { use_devicesfile = 1 search_for_devnames = "all" }'
+put /etc/lvm/devices/system.devices "IDTYPE=mpath_uuid IDNAME=mpath-$WWID"
+is "its entry is swapped" "$(planned '[.commands[][2]]' "${HOSTS[@]}")" \
+    '["--deldev","--adddev"]'
+put /etc/lvm/devices/system.devices "IDTYPE=devname IDNAME=/dev/nbd1000"
+apply "${HOSTS[@]}"
+is "LVM does not search all devices" \
+    "$(lvm config --mergedconfig devices/search_for_devnames)" 'search_for_devnames="auto"'
+rm -r "$ROOT/sys/block"
+is "also while the device is missing" "$(planned .changes)" false
+
+tap_end
