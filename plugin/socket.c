@@ -440,7 +440,7 @@ socket_start(void)
         return -errno;
     /* Large buffers that are freed must go back to the kernel, or the memory
      * budget would not bound the size of the process. */
-    mallopt(M_MMAP_THRESHOLD, 2 * BUFFERS_SMALL);
+    mallopt(M_MMAP_THRESHOLD, (int)(2 * BUFFERS_SMALL));
     s.front = (struct front){
         .join = join, .turn = turn, .completed = socket_completed};
     e = thread_start(NULL, serve, NULL);

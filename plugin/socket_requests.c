@@ -67,7 +67,7 @@ charge_for(size_t room)
 
     while (bytes < room) /* as buffers_get rounds */
         bytes *= 2;
-    return bytes <= BUFFERS_SMALL ? 4 * bytes : bytes;
+    return bytes <= (size_t)BUFFERS_SMALL ? 4 * bytes : bytes;
 }
 
 static void
@@ -398,7 +398,8 @@ socket_parse(struct connection *c)
             break;
         case INBOX_PAYLOAD:
             c->job = NULL;
-            start(j);
+            if (j)
+                start(j);
             break;
         case INBOX_BROKEN:
             socket_close(c, "it sent a malformed or oversized request");

@@ -57,12 +57,12 @@ other() {
         "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" client=other \
         config="$LAB_DIR/a/detour.conf" socket="$1" 2>&1
 }
-own=$LAB_RUN/a/other.nbd
-check "a command of --run finds the socket" other "$own"
-check "which is removed at the end" within 3000 test ! -e "$own"
-check_fails "a filter is refused" "filter" other "$own" --filter=offset
-check_fails "--readonly is refused" "readonly" other "$own" --readonly
-check_fails "also as a short option" "readonly" other "$own" -vr
+second=$LAB_RUN/a/other.nbd
+check "a command of --run finds the socket" other "$second"
+check "which is removed at the end" within 3000 test ! -e "$second"
+check_fails "a filter is refused" "filter" other "$second" --filter=offset
+check_fails "--readonly is refused" "readonly" other "$second" --readonly
+check_fails "also as a short option" "readonly" other "$second" -vr
 check_fails "a socket in use is not taken" "another server" other "$(socket a)"
 check_fails "nor is a file replaced" "not a socket" other "$LAB_DIR/image"
 kill_plugin a
