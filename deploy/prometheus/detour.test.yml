@@ -89,10 +89,12 @@ tests:
       - alertname: DetourRedirected
         eval_time: 1m
         exp_alerts: &redirected
-          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a, state: redirected}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: redirected}
             exp_annotations:
-              summary: v takes a detour on h1
-              description: The I/O of p goes through another host. That is slower, and the other host must not fail now. `detourctl status` there tells why.
+              summary: "I/O to 1 LUN(s) is redirected on h1"
+              description: "The I/O goes through a peer. Latency is higher, and the VMs depend on that peer. Run `detourctl status` on the host for the cause."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourredirected
       - {alertname: DetourRedirected, eval_time: 15m, exp_alerts: *redirected}
       - {alertname: DetourRedirected, eval_time: 16m, exp_alerts: []}
       - {alertname: DetourRedirectedTooLong, eval_time: 30s, exp_alerts: []}
@@ -100,10 +102,12 @@ tests:
       - alertname: DetourRedirectedTooLong
         eval_time: 11m5s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a, state: redirected}
+          - exp_labels: {severity: critical, job: detour, instance: h1, fault: redirected_too_long}
             exp_annotations:
-              summary: v has not come home on h1
-              description: "p has taken a detour for longer than redirect_alarm. Repair the paths of this host, or if it was redirected by hand: `detourctl return v`."
+              summary: "No failback of 1 LUN(s) on h1"
+              description: "I/O has been redirected for longer than redirect_alarm. Restore the host's paths. After a manual redirect, run `detourctl return LUN`."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourredirectedtoolong
       - {alertname: DetourRedirectedTooLong, eval_time: 16m, exp_alerts: []}
 
   - name: a redirect_alarm of 0 is never
@@ -133,10 +137,12 @@ tests:
       - alertname: DetourQueueing
         eval_time: 1m10s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a, state: queueing}
+          - exp_labels: {severity: critical, job: detour, instance: h1, fault: stalled}
             exp_annotations:
-              summary: "VMs stand still: v on h1"
-              description: p reaches v neither over its own paths nor through a peer. Requests wait until one of them comes back.
+              summary: "I/O to 1 LUN(s) is stalled on h1"
+              description: "Neither the local paths nor a peer can reach the LUNs. VMs hang until one of them recovers. Run `detourctl status` on the host."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourqueueing
       - {alertname: DetourQueueing, eval_time: 2m, exp_alerts: []}
 
   - name: a request that waits for 5 s is critical
@@ -149,10 +155,12 @@ tests:
       - alertname: DetourRequestsWait
         eval_time: 10s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a}
+          - exp_labels: {severity: critical, job: detour, instance: h1, fault: queued}
             exp_annotations:
-              summary: "A request waits: v on h1"
-              description: A request of p has waited 9.9s for a route.
+              summary: "Requests to 1 LUN(s) are queued on h1"
+              description: "A request has waited at least 5 s for a route. Run `detourctl status` on the host."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourrequestswait
       - {alertname: DetourRequestsWait, eval_time: 15s, exp_alerts: []}
 
   - name: a request under way for 30 s is a warning
@@ -165,10 +173,12 @@ tests:
       - alertname: DetourRequestUnanswered
         eval_time: 5s
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: hung}
             exp_annotations:
-              summary: "The SAN is slow: v on h1"
-              description: A request of p has been under way for 34.9s. Guests give up after 30 s or more.
+              summary: "Requests to 1 LUN(s) do not complete on h1"
+              description: "A request has been in flight for at least 30 s, when guests begin to time out. Check the array and the SAN."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourrequestunanswered
       - {alertname: DetourRequestUnanswered, eval_time: 10s, exp_alerts: []}
 
   # by two causes, each too rare alone
@@ -187,10 +197,12 @@ tests:
       - alertname: DetourFlapping
         eval_time: 100m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: flapping}
             exp_annotations:
-              summary: v comes and goes on h1
-              description: "p has taken a detour 6 times within an hour. Each change holds requests for a moment: redirect by hand until the paths are repaired."
+              summary: "The route of 1 LUN(s) is flapping on h1"
+              description: "More than 4 failovers within an hour. Each one stalls I/O briefly. Run `detourctl redirect LUN` until the paths are fixed."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourflapping
       - {alertname: DetourFlapping, eval_time: 160m, exp_alerts: []}
 
   - name: a route that is latched
@@ -203,10 +215,12 @@ tests:
       - alertname: DetourLatched
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: damped}
             exp_annotations:
-              summary: v stays away on h1
-              description: "p has come and gone too often within an hour and stays with its peer. Repair the paths of this host, then `detourctl return v`; it comes home by itself when they were good for an hour."
+              summary: "Flap damping prevents failback of 1 LUN(s) on h1"
+              description: "Fix the host's paths, then run `detourctl return LUN`. Failback is automatic once the paths have been stable for an hour."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourlatched
       - {alertname: DetourLatched, eval_time: 2m10s, exp_alerts: []}
 
   # ---- what stands between us and an outage ---------------------------------
@@ -223,10 +237,12 @@ tests:
       - alertname: DetourNoRedundancy
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: no_peer}
             exp_annotations:
-              summary: No way out for v on h1
-              description: "No peer would serve p: if its own paths fail, its VMs stand still. `detourctl peers` there tells why."
+              summary: "No failover for 1 LUN(s) on h1"
+              description: "No peer is ready. I/O stalls if the local paths fail. Run `detourctl peers` on the host."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detournoredundancy
       - {alertname: DetourNoRedundancy, eval_time: 3m, exp_alerts: []}
 
   - name: a host without a proxy
@@ -246,8 +262,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: detour, instance: h1, host: h1}
             exp_annotations:
-              summary: h1 serves no peer
-              description: detour-proxy does not run there.
+              summary: "detour-proxy is not running on h1"
+              description: "No peer can fail over through this host. Start detour-proxy."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourproxyabsent
       - {alertname: DetourProxyAbsent, eval_time: 2m, exp_alerts: []}
 
   # told by two processes: one alert
@@ -265,19 +282,23 @@ tests:
       - alertname: DetourPathsDegraded
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: degraded}
             exp_annotations:
-              summary: v lacks paths on h1
-              description: Some of its paths have failed, or a probe is overdue. `detourctl paths` there tells which.
+              summary: "Degraded paths to 1 LUN(s) on h1"
+              description: "A path has failed, or a probe has timed out. Run `detourctl paths` on the host."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourpathsdegraded
       - {alertname: DetourPathsDegraded, eval_time: 2m, exp_alerts: []}
       - {alertname: DetourPathsLost, eval_time: 1m20s, exp_alerts: []}
       - alertname: DetourPathsLost
         eval_time: 1m25s
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: paths_down}
             exp_annotations:
-              summary: v has no path on h1
-              description: The host cannot reach it, nor serve it to peers. DetourQueueing tells when VMs suffer.
+              summary: "All paths down for 1 LUN(s) on h1"
+              description: "Check the host's HBAs, cables and zoning with `detourctl paths`. DetourQueueing fires as well if VMs are stalled."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourpathslost
       - {alertname: DetourPathsLost, eval_time: 3m, exp_alerts: []}
 
   # ---- who may write --------------------------------------------------------
@@ -293,10 +314,12 @@ tests:
       - alertname: DetourPathsSlow
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: slow}
             exp_annotations:
-              summary: v is slow on h1
-              description: "Probes take far longer than in the hour before. `detourctl status` there tells how long. If other hosts are not slow, move its VMs, or their I/O: `detourctl redirect v`, or set redirect_when_slow."
+              summary: "Slow paths to 1 LUN(s) on h1"
+              description: "Probes take far longer than in the previous hour. If other hosts are not slow, migrate the VMs, run `detourctl redirect LUN`, or set redirect_when_slow."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourpathsslow
       - {alertname: DetourPathsSlow, eval_time: 2m30s, exp_alerts: []}
 
   - name: a fence that failed
@@ -309,10 +332,12 @@ tests:
       - alertname: DetourFenceFailed
         eval_time: 1m5s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h1, process: proxy, lun: v, result: failed}
+          - exp_labels: {severity: critical, job: detour, instance: h1, fault: fence_failed}
             exp_annotations:
-              summary: h1 could not fence for v
-              description: A peer's old writes could not be locked out, so that its VMs have to wait. The proxy's log tells the target's answer.
+              summary: "Fencing failed for 1 LUN(s) on h1"
+              description: "The proxy could not fence a peer, so that peer's failover is blocked. The proxy's log has the array's response."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourfencefailed
       - {alertname: DetourFenceFailed, eval_time: 20m, exp_alerts: []}
 
   - name: a host that stays fenced
@@ -325,10 +350,12 @@ tests:
       - alertname: DetourFenced
         eval_time: 1m50s
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: fenced}
             exp_annotations:
-              summary: h1 is fenced from v
-              description: Another host took its key off, as it must before it serves in its place. It should have registered again when its paths were good.
+              summary: "h1 is fenced from 1 LUN(s)"
+              description: "The host's key was preempted, and the host has not registered again although it has working paths. Check the logs of its plugins and proxy."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourfenced
       - {alertname: DetourFenced, eval_time: 2m30s, exp_alerts: []}
 
   - name: writes that were given up
@@ -341,10 +368,12 @@ tests:
       - alertname: DetourOrphans
         eval_time: 1m5s
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: abandoned_writes}
             exp_annotations:
-              summary: Writes to v hang on h1
-              description: 3 writes were given up and may still take effect; what overlaps them has to wait until they are proven finished.
+              summary: "Abandoned writes to 1 LUN(s) on h1"
+              description: "Timed-out writes may still reach the LUN. Overlapping writes block until they complete or are fenced. Run `detourctl status --long` on the host."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourorphans
       - {alertname: DetourOrphans, eval_time: 2m, exp_alerts: []}
 
   - name: a map that queues, and one that does for a moment only
@@ -357,10 +386,12 @@ tests:
       - alertname: DetourMapQueues
         eval_time: 6m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: multipath_queues}
             exp_annotations:
-              summary: The multipath map of v queues on h1
-              description: "In an outage I/O would wait in the kernel until detour has it failed: set no_path_retry fail in multipath.conf."
+              summary: "Multipath queues I/O to 1 LUN(s) on h1"
+              description: "With all paths down, I/O would wait in the kernel and delay the failover. Set no_path_retry fail in multipath.conf."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourmapqueues
       - {alertname: DetourMapQueues, eval_time: 9m, exp_alerts: []}
 
   # ---- who knows ------------------------------------------------------------
@@ -378,17 +409,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: detour, instance: h1}
             exp_annotations:
-              summary: h1 tells nothing
-              description: detour-health does not answer there. Its VMs may be well; nobody knows.
+              summary: "No response from detour-health on h1"
+              description: "The state of the host's storage is unknown. Check the host, the network and the service."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourhealthdown
       - {alertname: DetourHealthDown, eval_time: 1m30s, exp_alerts: []}
       - {alertname: DetourProcessSilent, eval_time: 5s, exp_alerts: []}
       - alertname: DetourProcessSilent
         eval_time: 10s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h2, process: p}
+          - exp_labels: {severity: critical, job: detour, instance: h2}
             exp_annotations:
-              summary: p is silent on h2
-              description: The process has ended or hangs. A VM whose plugin is gone has no disk.
+              summary: "No response from 1 process(es) on h2"
+              description: "A plugin or the proxy has exited or hangs. A VM whose plugin is down has no disk. `detourctl status` on the host names the processes."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourprocesssilent
       - {alertname: DetourProcessSilent, eval_time: 1m30s, exp_alerts: []}
 
   # ---- certificates ---------------------------------------------------------
@@ -406,27 +439,31 @@ tests:
         exp_alerts:
           - exp_labels: &cert {severity: warning, job: detour, instance: h2, certificate: cert}
             exp_annotations:
-              summary: cert ends on h2
-              description: In 2.0 days. Renew it with detour-pki; that of a revocation list, too.
+              summary: "cert expires soon on h2"
+              description: "It expires in 2.0 days. Renew the certificate or CRL."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateendssoon
       - alertname: DetourCertificateEndsSoon
         eval_time: 31m
         exp_alerts:
           - exp_labels: *cert
             exp_annotations:
-              summary: cert ends on h2
-              description: In 2.0 days. Renew it with detour-pki; that of a revocation list, too.
+              summary: "cert expires soon on h2"
+              description: "It expires in 2.0 days. Renew the certificate or CRL."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateendssoon
           - exp_labels: {severity: warning, job: detour, instance: h1, certificate: crl}
             exp_annotations:
-              summary: crl ends on h1
-              description: In 14.0 days. Renew it with detour-pki; that of a revocation list, too.
+              summary: "crl expires soon on h1"
+              description: "It expires in 14.0 days. Renew the certificate or CRL."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateendssoon
       - {alertname: DetourCertificateEnds, eval_time: 29m, exp_alerts: []}
       - alertname: DetourCertificateEnds
         eval_time: 31m
         exp_alerts:
           - exp_labels: {severity: critical, job: detour, instance: h2, certificate: cert}
             exp_annotations:
-              summary: cert ends on h2
-              description: "In 2.0 days. Then no connection of peers can be opened: there is no way out when paths fail."
+              summary: "cert is about to expire on h2"
+              description: "It expires in 2.0 days. New peer connections then fail, and so does failover. Renew it now."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateends
       - {alertname: DetourCertificateEndsSoon, eval_time: 46m, exp_alerts: []}
       - {alertname: DetourCertificateEnds, eval_time: 46m, exp_alerts: []}
 
@@ -442,8 +479,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: detour, instance: h1, process: proxy}
             exp_annotations:
-              summary: h1 refuses certificates
-              description: "Somebody connects to its proxy again and again whom it does not trust. Its log tells whom: a stranger, or a peer whose certificate is not good."
+              summary: "The proxy on h1 rejects TLS connections"
+              description: "A client keeps connecting without a valid certificate. The proxy's log has its address and the reason."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourtlserrors
       - {alertname: DetourTLSErrors, eval_time: 50m, exp_alerts: []}
 
   - name: peers whose certificates are not accepted
@@ -463,8 +501,89 @@ tests:
       - alertname: DetourLinkRefused
         eval_time: 6m30s
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a, peer: h2, reason: certificate}
+          - exp_labels: {severity: warning, job: detour, instance: h1, peer: h2, reason: certificate}
             exp_annotations:
-              summary: h1 and h2 do not agree
-              description: "p cannot connect to h2 (certificate: certificate, that of the peer; refused, ours, or no proxy is there; files, our own). `detourctl peers` there tells more."
+              summary: "h1 cannot connect to h2 (certificate)"
+              description: "certificate: the peer's certificate is invalid. refused: the peer rejects this host's, or is not a proxy. files: this host's TLS files are unreadable. Run `detourctl peers` on the host."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourlinkrefused
       - {alertname: DetourLinkRefused, eval_time: 17m, exp_alerts: []}
+
+  - name: a short-lived CRL is reported only near its end
+    interval: 1m
+    input_series:
+      # valid for 3 hours
+      - series: 'detour_certificate_not_after_timestamp_seconds{job="detour",instance="h1",certificate="crl"}'
+        values: "10800x200"
+      - series: 'detour_certificate_renewal_timestamp_seconds{job="detour",instance="h1",certificate="crl"}'
+        values: "7200x200"
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 119m, exp_samples: []}
+      - {expr: 'count(ALERTS)', eval_time: 170m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS)', eval_time: 172m, exp_samples: [{value: 2}]}
+
+  - name: a LUN without a reservation, and a disconnected device
+    interval: 1m
+    input_series:
+      - series: 'detour_reservation_state{job="detour",instance="h1",process="p",lun="v",client="a",state="pending"}'
+        values: "1x20 0x5"
+      - series: 'detour_device_state{job="detour",instance="h1",device="v",state="disconnected"}'
+        values: "0 1x5 0x5"
+    alert_rule_test:
+      - {alertname: DetourNotReserved, eval_time: 14m, exp_alerts: []}
+      - alertname: DetourNotReserved
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: not_reserved}
+            exp_annotations:
+              summary: "No reservation on 1 LUN(s) on h1"
+              description: "Failover cannot fence, so it waits for writes in flight. `detourctl status` on the host names the hosts that have not registered."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detournotreserved
+      - {alertname: DetourDeviceDisconnected, eval_time: 0m, exp_alerts: []}
+      - alertname: DetourDeviceDisconnected
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, device: v, state: disconnected}
+            exp_annotations:
+              summary: "/dev/detour/v is disconnected on h1"
+              description: "Its users get I/O errors until they close it. Run `detourctl status` on the host."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourdevicedisconnected
+
+  - name: a route that stays on lost paths is stalled
+    interval: 5s
+    input_series:
+      - {series: 'detour_route_state{job="detour",instance="h1",process="p",lun="v",client="a",state="local"}', values: "1x10"}
+      - {series: 'detour_lun_verdict{job="detour",instance="h1",process="p",lun="v",client="a",state="lost"}', values: "1x10"}
+    alert_rule_test:
+      - alertname: DetourQueueing
+        eval_time: 10s
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, fault: stalled}
+            exp_annotations:
+              summary: "I/O to 1 LUN(s) is stalled on h1"
+              description: "Neither the local paths nor a peer can reach the LUNs. VMs hang until one of them recovers. Run `detourctl status` on the host."
+              luns: v
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourqueueing
+
+  - name: one failed HBA is one alert for the cause
+    interval: 1m
+    input_series:
+      - {series: 'detour_lun_verdict{job="detour",instance="h1",process="p",lun="v2",state="lost"}', values: "1x5"}
+      - {series: 'detour_lun_verdict{job="detour",instance="h1",process="proxy",lun="v2",state="lost"}', values: "1x5"}
+      - {series: 'detour_lun_verdict{job="detour",instance="h1",process="proxy",lun="v10",state="lost"}', values: "1x5"}
+      - {series: 'detour_lun_verdict{job="detour",instance="h1",process="proxy",lun="v100",state="lost"}', values: "1x5"}
+      - {series: 'detour_lun_verdict{job="detour",instance="h1",process="proxy",lun="db",state="lost"}', values: "1x5"}
+      - {series: 'detour_registration_state{job="detour",instance="h1",process="p",lun="v2",state="fenced"}', values: "1x5"}
+      - {series: 'detour_orphan_requests{job="detour",instance="h1",process="p",lun="v2",operation="write"}', values: "1x5"}
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 3m, exp_samples: [{value: 1}]}
+    alert_rule_test:
+      - alertname: DetourPathsLost
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h1, fault: paths_down}
+            exp_annotations:
+              summary: "All paths down for 4 LUN(s) on h1"
+              description: "Check the host's HBAs, cables and zoning with `detourctl paths`. DetourQueueing fires as well if VMs are stalled."
+              luns: "db, v2, v10, v100"
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourpathslost

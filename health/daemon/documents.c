@@ -72,10 +72,12 @@ certificates(const struct picture *p)
     for (size_t i = 0; a && i < p->ncerts; i++) {
         const struct cert *c = &p->certs[i];
 
-        a = append(a, json_pack("{s:s, s:s, s:o, s:s?}", "name", c->name,
+        a = append(a, json_pack("{s:s, s:s, s:o, s:o, s:s?}", "name", c->name,
                                 "path", c->path, "not_after",
                                 c->not_after ? json_integer(c->not_after)
                                              : json_null(),
+                                "renew_after",
+                                c->due ? json_integer(c->due) : json_null(),
                                 "error", c->error[0] ? c->error : NULL));
     }
     return a;

@@ -3,6 +3,7 @@
  * through the processes for what it tells. */
 #include "health/daemon/metrics.h"
 
+#include "common/device_record.h"
 #include "health/daemon/metrics_impl.h"
 
 /* ---- the tables -------------------------------------------------------- */
@@ -14,10 +15,11 @@ process_info(const struct sample *o, const json_t *a)
 }
 
 static const struct metric rows[] = {
-    {"detour_process_info", "gauge", "Which version a process is of.",
+    {"detour_process_info", "gauge", "Version of the process.",
      METRICS_OF_PROCESS, .write = process_info},
-    {"detour_process_uptime_seconds", "gauge", "Since the process began.",
-     METRICS_OF_PROCESS, .field = "uptime_s"},
+    {"detour_process_uptime_seconds", "gauge",
+     "Time since the process started.", METRICS_OF_PROCESS,
+     .field = "uptime_s"},
 };
 
 static const struct metrics_table metrics_process = METRICS_TABLE(rows);
@@ -111,13 +113,13 @@ write_processes(struct sample *o, const json_t *processes)
     json_t *p;
     size_t i;
 
-    sample_begin(o, "detour_process_up", "gauge", "1: the process answers.");
+    sample_begin(o, "detour_process_up", "gauge", "1 if the process responds.");
     json_array_foreach(processes, i, p) {
         o->labels.process = field_text(p, "name");
         sample_write(o, json_is_true(get(p, "answers")), NULL);
     }
     sample_begin(o, "detour_process_last_answer_age_seconds", "gauge",
-                 "Since a process last answered.");
+                 "Time since the process last responded.");
     json_array_foreach(processes, i, p) {
         o->labels.process = field_text(p, "name");
         sample_field(o, p, "age_s", 1);
@@ -131,11 +133,33 @@ write_certificates(struct sample *o, const json_t *certificates)
     size_t i;
 
     sample_begin(o, "detour_certificate_not_after_timestamp_seconds", "gauge",
-                 "When a certificate ends, or a revocation list.");
+                 "When a certificate or CRL expires.");
     json_array_foreach(certificates, i, c)
         if (json_is_integer(get(c, "not_after")))
             sample_write(o, field_number(c, "not_after", 0), "certificate",
                          field_text(c, "name"), NULL);
+    sample_begin(o, "detour_certificate_renewal_timestamp_seconds", "gauge",
+                 "When a certificate or CRL is due for renewal.");
+    json_array_foreach(certificates, i, c)
+        if (json_is_integer(get(c, "renew_after")))
+            sample_write(o, field_number(c, "renew_after", 0), "certificate",
+                         field_text(c, "name"), NULL);
+}
+
+static void
+write_devices(struct sample *o, const json_t *devices)
+{
+    static const char *const states[] = {
+        DEVICE_SERVING, DEVICE_WAITING, DEVICE_DISCONNECTED, DEVICE_UNATTENDED};
+    json_t *d;
+    size_t i;
+
+    sample_begin(o, "detour_device_state", "gauge",
+                 "1 for the state of a block device in /dev/detour.");
+    json_array_foreach(devices, i, d)
+        for (size_t k = 0; k < sizeof states / sizeof states[0]; k++)
+            sample_write(o, field_is(d, "state", states[k]), "device",
+                         field_text(d, "name"), "state", states[k], NULL);
 }
 
 static void
@@ -161,15 +185,16 @@ metrics_write(FILE *f, const json_t *status)
     const json_t *processes = get(status, "processes");
     struct sample o = {.f = f};
 
-    sample_begin(&o, "detour_build_info", "gauge",
-                 "The version of what tells all this.");
+    sample_begin(&o, "detour_build_info", "gauge", "Version of detour-health.");
     sample_write(&o, 1, "version", field_text(status, "version"), "cluster",
                  field_text(status, "cluster"), "host",
                  field_text(status, "host"), NULL);
-    sample_begin(&o, "detour_redirect_alarm_seconds", "gauge",
-                 "How long a detour may take until it is a failure; 0: ever.");
+    sample_begin(
+        &o, "detour_redirect_alarm_seconds", "gauge",
+        "How long I/O may be redirected before health fails; 0: no limit.");
     sample_field(&o, status, "redirect_alarm_s", 1);
     write_luns(&o, get(status, "luns"));
+    write_devices(&o, get(status, "devices"));
     write_processes(&o, processes);
     write_certificates(&o, get(status, "certificates"));
     for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++)

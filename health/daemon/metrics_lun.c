@@ -24,6 +24,8 @@ paths_good(const struct sample *o, const json_t *lun)
         sample_write(o, (double)n, NULL);
 }
 
+static const char *const reservations[] = {"reserved", "pending", "disabled",
+                                           NULL};
 static const char *const registrations[] = {"registered", "fenced",
                                             "unregistered", NULL};
 
@@ -39,35 +41,40 @@ orphans(const struct sample *o, const json_t *lun)
 }
 
 static const struct metric rows[] = {
-    {"detour_lun_verdict", "gauge", "1 for the verdict on the own paths.",
+    {"detour_lun_verdict", "gauge", "1 for the state of the local paths.",
      METRICS_OF_LUN, .part = "verdict", .field = "state", .states = verdicts},
-    {"detour_paths_known", "gauge", "Own paths, working or not.",
+    {"detour_paths_known", "gauge", "Local paths, working or not.",
      METRICS_OF_LUN, .write = paths_known},
-    {"detour_paths_good", "gauge", "Own paths that work.", METRICS_OF_LUN,
+    {"detour_paths_good", "gauge", "Local paths that work.", METRICS_OF_LUN,
      .write = paths_good},
     {"detour_map_queues", "gauge",
-     "1: the multipath map queues I/O while it has no path.", METRICS_OF_LUN,
-     .part = "map", .field = "queueing"},
-    {"detour_probe_age_seconds", "gauge", "Since a probe was answered.",
+     "1 if the multipath device queues I/O when all paths are down.",
+     METRICS_OF_LUN, .part = "map", .field = "queueing"},
+    {"detour_probe_age_seconds", "gauge", "Time since a probe last completed.",
      METRICS_OF_LUN, .part = "probe", .field = "age_s"},
     {"detour_probe_duration_seconds", "gauge", "How long the last probe took.",
      METRICS_OF_LUN, .part = "probe", .field = "us", .scale = 1e-6},
     {"detour_probe_recent_seconds", "gauge",
-     "Median of the probes of the last seconds.", METRICS_OF_LUN,
+     "Median probe duration of the last seconds.", METRICS_OF_LUN,
      .part = "probe", .field = "recent_us", .scale = 1e-6},
     {"detour_probe_usual_seconds", "gauge",
-     "Median of the hour before, with which they are compared.", METRICS_OF_LUN,
+     "Median probe duration of the previous hour.", METRICS_OF_LUN,
      .part = "probe", .field = "usual_us", .scale = 1e-6},
-    {"detour_probes_stuck", "gauge", "Probes that are overdue.", METRICS_OF_LUN,
-     .part = "probe", .field = "stuck"},
+    {"detour_probes_stuck", "gauge", "Probes that have timed out.",
+     METRICS_OF_LUN, .part = "probe", .field = "stuck"},
     {"detour_registration_state", "gauge",
-     "1 for the state of our reservation key.", METRICS_OF_LUN,
+     "1 for the state of this host's registration.", METRICS_OF_LUN,
      .part = "registration", .field = "state", .states = registrations},
+    {"detour_reservation_state", "gauge",
+     "1 for the state of the LUN's reservation; all 0 with fence = drain.",
+     METRICS_OF_LUN, .part = "reservation", .field = "state",
+     .states = reservations},
     {"detour_orphan_requests", "gauge",
-     "Requests given up that are not proven finished.", METRICS_OF_LUN,
+     "Abandoned requests that may still be in flight.", METRICS_OF_LUN,
      .write = orphans},
-    {"detour_device_inflight_requests", "gauge", "Requests at the device.",
-     METRICS_OF_LUN, .field = "inflight"},
+    {"detour_device_inflight_requests", "gauge",
+     "Requests in flight on the local paths.", METRICS_OF_LUN,
+     .field = "inflight"},
     {"detour_lun_size_bytes", "gauge", "Size of the LUN.", METRICS_OF_LUN,
      .field = "size"},
 };

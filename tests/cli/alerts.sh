@@ -38,6 +38,9 @@ count() { grep -cE "$1" "$rules"; }
 alerts=$(count '^ *- alert:')
 is "each has a severity" "$(count 'severity: (warning|critical)}')" "$alerts"
 is "and a text" "$(count 'summary:') $(count 'description:')" "$alerts $alerts"
+is "each links to its runbook entry" \
+    "$(grep -oP 'runbook_url: .*docs/monitoring.md#\K.*' "$rules")" \
+    "$(grep -oP 'alert: \K\w+' "$rules" | tr '[:upper:]' '[:lower:]')"
 
 # ---- the metrics -------------------------------------------------------------
 
@@ -48,9 +51,11 @@ plugin h1 vm1 a local
 proxy h1
 start h1 plugin-vm1-a
 start h1 proxy
+device h1 vm1 serving
 start_health h1
 in_time "detour-health has heard all" 5000 h1 /status \
-    '[.processes[].answers] == [true, true] and (.certificates | length) == 3'
+    '[.processes[].answers] == [true, true] and (.certificates | length) == 3 and
+     .devices != []'
 get h1 /metrics
 grep -oE '^detour_[a-z_]+' "$dir/body" | sort -u >"$dir/told"
 check "it tells many metrics" test "$(wc -l <"$dir/told")" -gt 40

@@ -119,13 +119,7 @@ in_time "lost paths that the route stays on are a failure" 5000 h1 /health \
     '.status == "fail"'
 
 all good local null
-echo '{"name": "vm3", "driver": "nbd", "disk": "nbd1000", "state": "disconnected",
-       "reason": "the device was disconnected"}' >"$dir/h1/run/device-vm3.json"
-python3 -c 'import fcntl, signal, sys
-record = open(sys.argv[1], "a")
-fcntl.lockf(record, fcntl.LOCK_EX)
-signal.pause()' "$dir/h1/run/device-vm3.json" &
-PIDS[device]=$!
+device h1 vm3 disconnected
 causes "a disconnected device is a cause" '[["device", 1]]'
 ctl status
 is "which fails status" "$rc $(lines '^/dev/detour/vm3: disconnected, nbd')" '1 1'

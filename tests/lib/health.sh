@@ -36,6 +36,7 @@ lun_status() { # VERDICT
  "probe": {"age_s": 0.1, "us": 300, "stuck": 0, "recent_us": 310,
            "usual_us": 290},
  "registration": {"state": "registered", "number": 1, "key": "de70"},
+ "reservation": {"state": "reserved", "missing": []},
  "inflight": 3, "orphans": 0, "orphan_reads": 0}
 END
 }
@@ -102,6 +103,18 @@ proxy() { # HOST [STATE]
                "bytes_read": 0, "bytes_written": 0}]}]}
 END
     )"
+}
+
+# device HOST NAME STATE - the record of a detour-device that runs.
+device() {
+    local record=$dir/$1/run/device-$2.json
+    echo "{\"name\": \"$2\", \"driver\": \"nbd\", \"disk\": \"nbd1000\",
+           \"state\": \"$3\", \"reason\": \"it is $3\"}" >"$record"
+    python3 -c 'import fcntl, signal, sys
+record = open(sys.argv[1], "a")
+fcntl.lockf(record, fcntl.LOCK_EX)
+signal.pause()' "$record" &
+    PIDS[$1/device]=$!
 }
 
 # start HOST NAME - the process begins to listen.
