@@ -173,7 +173,7 @@ scsi_run(struct trial *t, struct way *w, struct nexus_command *c)
             if (++w->attentions > ATTENTIONS)
                 return -EPROTO;
         }
-        if (v.action == SENSE_LATER)
+        if (v.action == SENSE_LATER || v.action == SENSE_ABORTED)
             trial_pause(t, PAUSE_MS);
         if (clock_ms() >= until_ms || trial_over(t))
             return -ETIMEDOUT;

@@ -51,6 +51,10 @@ struct rule {
     {                                                                          \
         SENSE_LATER, 0, 0, text                                                \
     }
+#define ABORTED(text)                                                          \
+    {                                                                          \
+        SENSE_ABORTED, -EREMOTEIO, 0, text                                     \
+    }
 #define PATH(error, text)                                                      \
     {                                                                          \
         SENSE_PATH, -(error), 0, text                                          \
@@ -74,7 +78,11 @@ static const struct rule rules[] = {
      PATH(ENOLINK, "target port in standby state")},
     {NOT_READY, 0x04, 0x0C, 0x0C, PATH(ENOLINK, "target port unavailable")},
     {NOT_READY, 0x04, 0x11, 0x11, LATER("waiting to spin up")},
-    {NOT_READY, 0x04, 0x14, 0x14, LATER("space allocation in progress")},
+    {NOT_READY,
+     0x04,
+     0x14,
+     0x14,
+     {SENSE_LATER, -ENOSPC, 0, "space allocation in progress"}},
     {NOT_READY, 0x04, 0x1A, 0x1B, LATER("an operation is in progress")},
     {NOT_READY, 0x04, 0x1D, 0x1D, LATER("configuration in progress")},
     {NOT_READY, 0x04, 0xA1, 0xA1, LATER("quiescence in progress")},
@@ -122,11 +130,11 @@ static const struct rule rules[] = {
     {UNIT_ATTENTION, 0x29, ALL, AGAIN(SENSE_RESET | SENSE_KEYS, "reset")},
     {UNIT_ATTENTION, 0x2F, ALL, AGAIN(SENSE_RESET, "commands cleared")},
     {UNIT_ATTENTION, 0x2A, 0x03, 0x03,
-     AGAIN(SENSE_KEYS | SENSE_RESET, "reservations preempted")},
+     AGAIN(SENSE_KEYS, "reservations preempted")},
     {UNIT_ATTENTION, 0x2A, 0x04, 0x04,
      AGAIN(SENSE_KEYS, "reservations released")},
     {UNIT_ATTENTION, 0x2A, 0x05, 0x05,
-     AGAIN(SENSE_KEYS | SENSE_RESET, "registrations preempted")},
+     AGAIN(SENSE_KEYS, "registrations preempted")},
     {UNIT_ATTENTION, ANY_ASC, ALL, AGAIN(0, "unit attention")},
 
     /* 27h/07h: a thin LUN whose pool is full (SBC-4 4.7.3.6). */
@@ -134,10 +142,8 @@ static const struct rule rules[] = {
     {DATA_PROTECT, 0x27, ALL, FAIL(EROFS, "write protected")},
     {DATA_PROTECT, ANY_ASC, ALL, FAIL(EROFS, "data protect")},
 
-    /* Linux gives up after six of them.  Here they may come from a reset that
-     * fences another host, so they are borne for longer. */
     {ABORTED_COMMAND, 0x10, ALL, FAIL(EILSEQ, "protection check failed")},
-    {ABORTED_COMMAND, ANY_ASC, ALL, LATER("aborted command")},
+    {ABORTED_COMMAND, ANY_ASC, ALL, ABORTED("aborted command")},
 
     {BLANK_CHECK, ANY_ASC, ALL, FAIL(EREMOTEIO, "blank check")},
     {COPY_ABORTED, ANY_ASC, ALL, FAIL(EREMOTEIO, "copy aborted")},
@@ -148,7 +154,7 @@ static const struct rule rules[] = {
 struct sense_verdict
 sense_judge(uint8_t key, uint8_t asc, uint8_t ascq)
 {
-    struct sense_verdict v = PATH(EIO, "unknown sense key");
+    struct sense_verdict v = ABORTED("unknown sense key");
 
     for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
         const struct rule *r = &rules[i];
@@ -225,6 +231,6 @@ sense_judge_status(uint8_t status)
     case 0x40:
         return (struct sense_verdict)LATER("task aborted");
     default:
-        return (struct sense_verdict)PATH(EIO, "unexpected status");
+        return (struct sense_verdict)ABORTED("unexpected status");
     }
 }

@@ -15,13 +15,15 @@
 #include <stdint.h>
 
 enum sense_action {
-    SENSE_DONE,  /* it was carried out */
-    SENSE_FAIL,  /* the answer is error; asking again gives the same one */
-    SENSE_RETRY, /* perhaps it was carried out in part: send it again at once;
-                    after a few such answers the answer is error */
-    SENSE_AGAIN, /* it was not carried out: send it again at once */
-    SENSE_LATER, /* it was not carried out: send it again after a pause */
-    SENSE_PATH,  /* it was not carried out: this path cannot, another may */
+    SENSE_DONE,    /* it was carried out */
+    SENSE_FAIL,    /* the answer is error; asking again gives the same one */
+    SENSE_RETRY,   /* perhaps it was carried out in part: send it again at once;
+                      after a few such answers the answer is error */
+    SENSE_AGAIN,   /* it was not carried out: send it again at once */
+    SENSE_LATER,   /* it was not carried out: send it again after a pause */
+    SENSE_ABORTED, /* the same, but nothing says that waiting helps: after a few
+                      such answers the answer is error */
+    SENSE_PATH,    /* it was not carried out: this path cannot, another may */
 };
 
 /* What else the answer tells, whatever happens to the command. */
@@ -33,7 +35,8 @@ enum sense_action {
 
 struct sense_verdict {
     enum sense_action action;
-    int error;        /* -errno for SENSE_FAIL, _RETRY and _PATH, else 0 */
+    int error;        /* -errno if the command is given up; 0: SENSE_DONE, or
+ none in particular */
     unsigned news;    /* SENSE_RESET, ... */
     const char *text; /* for people */
 };
@@ -53,7 +56,7 @@ struct sense_verdict sense_judge_data(const uint8_t *data, size_t len);
 /* sense_judge - the same for current sense data, by sense key, ASC and ASCQ.
  *
  * A pair that is not listed is judged by its key alone, an unknown key is
- * SENSE_PATH: trying elsewhere loses nothing.
+ * SENSE_ABORTED.
  *
  * source:  SPC-5 table 29 (keys) and annex F (ASC and ASCQ), SBC-4; the
  *          errno values are those of Linux' scsi_result_to_blk_status(), or

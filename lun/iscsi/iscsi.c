@@ -102,12 +102,13 @@ init_paths(struct iscsi_lun *l)
         p->portal = l->url.portals[i];
         p->target = l->url.targets[i];
         p->number = l->url.luns[i];
-        p->fd = -1;
+        p->fd = p->lease_fd = -1;
         p->since_ms = clock_ms();
         p->complaints = (struct limit){.burst = 10, .every_ms = 1000};
         TAILQ_INIT(&p->inbox);
         TAILQ_INIT(&p->sent);
         TAILQ_INIT(&p->finished);
+        TAILQ_INIT(&p->tasks);
         STAILQ_INIT(&p->controls);
         STAILQ_INIT(&p->issued);
     }
@@ -141,6 +142,7 @@ free_all(struct iscsi_lun *l)
         TAILQ_REMOVE(&l->graves, n, link);
         free_grave(n);
     }
+    iscsi_control_put(l, l->late_reset.control);
     iscsi_secret_free(l->secret);
     free(l->zeroes);
     pthread_cond_destroy(&l->changed);
@@ -309,7 +311,8 @@ get_paths(void *b, struct lun_path *paths, size_t max)
 
         snprintf(paths[i].name, sizeof(paths[i].name), "%s", p->portal);
         snprintf(paths[i].error, sizeof(paths[i].error), "%s", p->error);
-        paths[i].detail[0] = '\0';
+        snprintf(paths[i].detail, sizeof(paths[i].detail), "%s",
+                 p->stalled_ms ? "completes no commands; not in use" : "");
         paths[i].state = p->state;
         paths[i].since_ms = p->since_ms;
     }
@@ -377,17 +380,18 @@ extents(void *b, uint64_t offset, uint64_t count, struct lun_extent *out,
     struct iscsi_via via;
     bool found;
     bool knows;
+    uint32_t block_size;
     int r;
 
     pthread_mutex_lock(&l->lock);
     knows = l->info.provisioned && l->info.reads_zeroes;
+    block_size = l->info.block_size;
     found = iscsi_pr_via_locked(l, ISCSI_MEMBER, deadline_ms, &via) ||
             iscsi_pr_via_locked(l, ISCSI_FRESH, deadline_ms, &via);
     pthread_mutex_unlock(&l->lock);
     if (!found)
         return -ENOLINK;
-    r = knows ? ask_extents(&via, l->info.block_size, offset, count, out, max)
-              : 0;
+    r = knows ? ask_extents(&via, block_size, offset, count, out, max) : 0;
     if (r != 0)
         return r;
     out[0] = (struct lun_extent){.count = count, .hole = false};
@@ -410,8 +414,8 @@ const struct lun_backend lun_backend_iscsi = {
     .reap = iscsi_queue_reap,
     .abandon = iscsi_queue_abandon,
     .extents = extents,
-    .do_register = iscsi_pr_register,
-    .check_registration = iscsi_pr_check,
+    .do_register = iscsi_keeper_register,
+    .check_registration = iscsi_keeper_check,
     .fence = iscsi_fence,
     .look = iscsi_look,
     .clear = iscsi_clear,

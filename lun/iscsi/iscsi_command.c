@@ -2,14 +2,14 @@
 /* A request as SCSI commands: one for a read or a write, several for a long
  * trim or zero, a SYNCHRONIZE CACHE behind those that need it.
  *
- * Everything here runs in the path's thread, without the lock.
+ * Everything here runs in the path's thread, which does not hold the lock.
  */
 #include <errno.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/log.h"
-#include "lun/flushes.h"
 #include "lun/iscsi/iscsi_impl.h"
 
 #define CDB_FUA   0x08 /* byte 1 of READ and WRITE */
@@ -30,12 +30,13 @@ cdb_blocks16(struct iscsi_command *c, uint8_t opcode, uint8_t flags,
 
 static void
 build_data(struct iscsi_command *c, const struct iscsi_info *info,
-           const struct iscsi_request *r)
+           struct iscsi_request *r)
 {
     uint64_t at = r->io.offset + r->done;
     bool write = r->io.op == LUN_WRITE;
     bool fua = write && (r->io.flags & LUN_FUA) && info->fua;
 
+    r->cached |= !fua;
     cdb_blocks16(c, write ? SCSI_OPCODE_WRITE16 : SCSI_OPCODE_READ16,
                  fua ? CDB_FUA : 0, at / info->block_size,
                  (uint32_t)(r->step / info->block_size));
@@ -67,14 +68,14 @@ build_unmap(struct iscsi_command *c, const struct iscsi_info *info,
 /* WRITE SAME where the target has it and reservations guard it; else plain
  * writes of zeroes. */
 static void
-build_zero(struct iscsi_command *c, const struct iscsi_lun *l,
+build_zero(struct iscsi_command *c, const struct iscsi_path *p,
            struct iscsi_request *r)
 {
-    const struct iscsi_info *info = &l->info;
+    const struct iscsi_info *info = &p->info;
     bool unmap = info->same_unmap && !(r->io.flags & LUN_NO_HOLE);
 
     c->dir = SCSI_XFER_WRITE;
-    c->data = l->zeroes;
+    c->data = p->lun->zeroes;
     cdb_blocks16(c, r->same ? SCSI_OPCODE_WRITE_SAME16 : SCSI_OPCODE_WRITE16,
                  r->same && unmap ? CDB_UNMAP : 0,
                  (r->io.offset + r->done) / info->block_size,
@@ -102,15 +103,17 @@ smaller(uint64_t a, uint64_t b)
 }
 
 static void
-build(struct iscsi_command *c, const struct iscsi_lun *l,
+build(struct iscsi_command *c, const struct iscsi_path *p,
       struct iscsi_request *r)
 {
-    const struct iscsi_info *info = &l->info;
+    const struct iscsi_lun *l = p->lun;
+    const struct iscsi_info *info = &p->info;
     uint64_t left = r->io.count - r->done;
 
     memset(c, 0, sizeof(*c));
     r->same = r->sync16 = false;
     r->step = left;
+    c->lengthy = r->syncing || r->io.op == LUN_TRIM || r->io.op == LUN_ZERO;
     if (r->syncing) {
         r->step = 0;
         r->sync16 = !l->sync16_refused;
@@ -122,7 +125,7 @@ build(struct iscsi_command *c, const struct iscsi_lun *l,
         r->same = !l->same_refused &&
                   !(info->plain_only && l->opt->fence == LUN_FENCE_PR);
         r->step = smaller(left, r->same ? info->same_max : ISCSI_ZERO_MAX);
-        build_zero(c, l, r);
+        build_zero(c, p, r);
     } else {
         r->step = smaller(left, info->max_io);
         build_data(c, info, r);
@@ -130,55 +133,6 @@ build(struct iscsi_command *c, const struct iscsi_lun *l,
 }
 
 /* ---- answers ------------------------------------------------------------ */
-
-/* What concerns more than the command itself. */
-static void
-take_news(struct iscsi_path *p, const struct sense_verdict *v)
-{
-    struct iscsi_lun *l = p->lun;
-
-    log_debug("lun %s: path %s: %s", l->opt->name, p->portal, v->text);
-    if (v->news & SENSE_RESET)
-        iscsi_path_doubt(p);
-    if (v->news & SENSE_UNSURE)
-        iscsi_same_doubt(p);
-    if (v->news & SENSE_LOST) {
-        l->losses++;
-        flushes_lose(lun_flushes(l->owner), -EREMOTEIO);
-    }
-    if (v->news & SENSE_KEYS)
-        LOCKED(&l->lock, l->check_keys = true;
-               pthread_cond_broadcast(&l->changed));
-}
-
-/* RFC 7143 11.4.7.2: a length of two bytes leads the sense data.  libiscsi's
- * own reading of them takes a deferred error for the command's, and what is not
- * there for what lies in memory. */
-static struct sense_verdict
-judge_check_condition(const struct scsi_data *in)
-{
-    size_t told;
-
-    if (!in->data || in->size < 2)
-        return sense_judge_data(NULL, 0);
-    told = scsi_get_uint16(in->data);
-    return sense_judge_data(in->data + 2, smaller(told, (size_t)in->size - 2));
-}
-
-struct sense_verdict
-iscsi_command_verdict(struct iscsi_path *p, int status,
-                      const struct scsi_task *task)
-{
-    struct sense_verdict v;
-
-    if (status == SCSI_STATUS_CHECK_CONDITION)
-        v = judge_check_condition(&task->datain);
-    else
-        v = sense_judge_status((uint8_t)status);
-    if (v.news)
-        take_news(p, &v);
-    return v;
-}
 
 static void
 finish(struct iscsi_request *r, int error)
@@ -188,11 +142,11 @@ finish(struct iscsi_request *r, int error)
 }
 
 static bool
-needs_sync(const struct iscsi_lun *l, const struct iscsi_request *r)
+needs_sync(const struct iscsi_request *r)
 {
     if (r->syncing || !(r->io.flags & LUN_FUA) || !lun_op_writes(r->io.op))
         return false;
-    return r->io.op != LUN_WRITE || !l->info.fua;
+    return r->io.op != LUN_WRITE || r->cached;
 }
 
 /* The cache was flushed.  If the target has lost acknowledged writes meanwhile,
@@ -203,7 +157,7 @@ synced(struct iscsi_path *p, struct iscsi_request *r)
 {
     if (r->io.op == LUN_FLUSH || r->losses == p->lun->losses) {
         finish(r, 0);
-    } else if (++r->retries > ISCSI_RETRIES_MAX) {
+    } else if (++r->rewrites > ISCSI_RETRIES_MAX) {
         finish(r, -EREMOTEIO);
     } else {
         r->done = 0;
@@ -217,12 +171,12 @@ static void
 advance(struct iscsi_path *p, struct iscsi_request *r)
 {
     r->done += r->step;
-    r->tries = 0;
+    r->retry = (struct iscsi_retry){0};
     if (r->syncing) {
         synced(p, r);
     } else if (r->done < r->io.count) {
         iscsi_command_start(p, r);
-    } else if (needs_sync(p->lun, r)) {
+    } else if (needs_sync(r)) {
         r->syncing = true;
         iscsi_command_start(p, r);
     } else {
@@ -242,9 +196,10 @@ complain(struct iscsi_path *p, const struct iscsi_request *r, const char *why)
                     (unsigned long long)r->io.count, why);
 }
 
-static void
-failed(struct iscsi_path *p, struct iscsi_request *r,
-       const struct sense_verdict *v)
+/* An optional command that the target does not take has a substitute. */
+static bool
+substitute(struct iscsi_path *p, struct iscsi_request *r,
+           const struct sense_verdict *v)
 {
     bool unknown = v->error == -EOPNOTSUPP || v->error == -EINVAL;
 
@@ -257,28 +212,101 @@ failed(struct iscsi_path *p, struct iscsi_request *r,
     } else if (r->syncing && v->error == -EOPNOTSUPP) {
         advance(p, r); /* neither of them: there is no cache (as Linux' sd) */
     } else {
-        if (v->error != -EBADE)
-            complain(p, r, v->text);
-        r->io.flush_failed = r->syncing;
-        finish(r, v->error);
+        return false;
     }
+    return true;
+}
+
+/* The command has ended, so the error must not be one that says otherwise. */
+static void
+fail(struct iscsi_path *p, struct iscsi_request *r,
+     const struct sense_verdict *v)
+{
+    if (substitute(p, r, v))
+        return;
+    if (v->error != -EBADE)
+        complain(p, r, v->text);
+    r->io.flush_failed = r->syncing;
+    finish(r, v->error == 0 || v->action == SENSE_PATH ? -EREMOTEIO : v->error);
 }
 
 static void
-again(struct iscsi_path *p, struct iscsi_request *r,
+pause_request(struct iscsi_path *p, struct iscsi_request *r)
+{
+    r->resume_ms = clock_ms() + iscsi_retry_pause_ms(&r->retry);
+    p->waiting++;
+}
+
+/* Hands r to a path that it has not tried; false: there is none. */
+static bool
+move(struct iscsi_path *p, struct iscsi_request *r)
+{
+    r->tried |= 1U << p->index;
+    r->moves = LOCKED(&p->lun->lock, iscsi_route_elsewhere_locked(p->lun, r));
+    if (r->moves)
+        finish(r, 0);
+    else
+        r->tried = 0;
+    return r->moves;
+}
+
+static void
+follow(struct iscsi_path *p, struct iscsi_request *r,
+       const struct sense_verdict *v, enum iscsi_next next)
+{
+    switch (next) {
+    case ISCSI_NEXT_SEND:
+        iscsi_command_start(p, r);
+        break;
+    case ISCSI_NEXT_MOVE_OR_WAIT:
+    case ISCSI_NEXT_PAUSE:
+        if (next == ISCSI_NEXT_PAUSE || !move(p, r))
+            pause_request(p, r);
+        break;
+    case ISCSI_NEXT_MOVE_OR_FAIL:
+    case ISCSI_NEXT_FAIL:
+        if (next == ISCSI_NEXT_FAIL || !move(p, r))
+            fail(p, r, v);
+        break;
+    }
+}
+
+/* A TEST UNIT READY shows whether the path is at fault, and fails it if so. */
+static void
+retry(struct iscsi_path *p, struct iscsi_request *r,
       const struct sense_verdict *v)
 {
-    if (++r->tries > ISCSI_TRIES_MAX) {
-        iscsi_path_trouble(p, "does not stop to answer \"%s\"", v->text);
-    } else if (v->action == SENSE_RETRY &&
-               (r->syncing || ++r->retries > ISCSI_RETRIES_MAX)) {
-        /* of a flush the first answer counts: what could not be written may
-         * be given up by the next one */
-        failed(p, r, v);
-    } else if (v->action != SENSE_LATER) {
-        iscsi_command_start(p, r);
+    bool healthy;
+
+    if (r->retry.tries == 0)
+        r->completions = p->watch.completions;
+    healthy = r->completions != p->watch.completions;
+    if (!healthy && (v->action == SENSE_ABORTED || v->action == SENSE_PATH ||
+                     (v->news & SENSE_LOST)))
+        p->challenged = true;
+    if (v->action == SENSE_PATH)
+        LOCKED(&p->lun->lock, iscsi_route_avoid_locked(p, ISCSI_SHUN_MS));
+    /* Of a flush the first answer counts: what could not be written may be
+     * given up by the next one. */
+    if (r->syncing && (v->action == SENSE_FAIL || v->action == SENSE_RETRY))
+        fail(p, r, v);
+    else
+        follow(p, r, v, iscsi_retry_step(&r->retry, v, healthy, clock_ms()));
+}
+
+/* Only a timeout counts against the request.  It waits for the next round, in
+ * which it is dropped if it was abandoned, or moved if the path is stalled. */
+static void
+aborted(struct iscsi_path *p, struct iscsi_request *r)
+{
+    static const struct sense_verdict timeout = {SENSE_FAIL, -EREMOTEIO, 0,
+                                                 "timed out on every retry"};
+
+    if (r->task.abort == ISCSI_ABORT_TIMEOUT) {
+        complain(p, r, "timed out and was aborted");
+        follow(p, r, &timeout, iscsi_retry_timeout(&r->retry));
     } else {
-        r->resume_ms = clock_ms() + ISCSI_PAUSE_MS;
+        r->resume_ms = 1;
         p->waiting++;
     }
 }
@@ -298,75 +326,38 @@ incomplete(const struct iscsi_request *r, const struct scsi_task *task)
 }
 
 static void
-answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
+ended(struct iscsi_task *t, const struct sense_verdict *v,
+      const struct scsi_task *scsi)
 {
-    struct iscsi_request *r = opaque;
+    static const struct sense_verdict partial = {
+        SENSE_RETRY, -EREMOTEIO, 0, "good, but not all data was transferred"};
+    struct iscsi_request *r =
+        (struct iscsi_request *)((char *)t -
+                                 offsetof(struct iscsi_request, task));
     struct iscsi_path *p = r->path;
-    struct scsi_task *task = r->task;
-    bool whole = !incomplete(r, task);
-    struct sense_verdict v;
 
-    (void)data;
-    r->task = NULL;
-    if (p->closing || status > 0xFF) {
-        /* no answer: it counts as still in the target */
-        if (!p->closing)
-            iscsi_path_trouble(p, "%s", iscsi_get_error(ctx));
-        scsi_free_scsi_task(task);
+    r->in_target = false;
+    if (!v) {
+        aborted(p, r);
         return;
     }
-    p->heard_ms = clock_ms();
-    v = iscsi_command_verdict(p, status, task);
-    scsi_free_scsi_task(task);
-    r->in_target = false;
-    if (v.action == SENSE_DONE && !whole)
-        v = (struct sense_verdict){SENSE_RETRY, -EREMOTEIO, 0,
-                                   "good, but not all data was transferred"};
-    if (iscsi_same_first(p, NULL) && v.action != SENSE_LATER &&
-        (v.action == SENSE_DONE || !r->syncing))
-        v = (struct sense_verdict){SENSE_AGAIN, 0, 0,
-                                   "perhaps another LUN has answered"};
-    switch (v.action) {
-    case SENSE_DONE:
-        advance(p, r);
-        break;
-    case SENSE_FAIL:
-        failed(p, r, &v);
-        break;
-    case SENSE_RETRY:
-    case SENSE_AGAIN:
-    case SENSE_LATER:
-        again(p, r, &v);
-        break;
-    case SENSE_PATH: /* another path takes it when this one has ended */
-        LOCKED(&p->lun->lock, p->refused_ms = p->heard_ms);
-        iscsi_path_trouble(p, "%s", v.text);
-        break;
+    if (v->action == SENSE_DONE) {
+        p->request_ms = p->heard_ms - t->sent_ms;
+        v = incomplete(r, scsi) ? &partial : v;
     }
+    /* Another LUN may have answered.  A failed flush is believed even so. */
+    if (iscsi_same_first(p, NULL) &&
+        (v->action == SENSE_DONE ||
+         (!r->syncing &&
+          (v->action == SENSE_FAIL || v->action == SENSE_RETRY))))
+        iscsi_command_start(p, r);
+    else if (v->action == SENSE_DONE)
+        advance(p, r);
+    else
+        retry(p, r, v);
 }
 
 /* ---- sending ------------------------------------------------------------ */
-
-struct scsi_task *
-iscsi_command_send(const struct iscsi_path *p, const struct iscsi_command *c,
-                   iscsi_command_cb cb, void *opaque)
-{
-    struct iscsi_data out = {.size = c->len, .data = c->data};
-    struct scsi_task *task = scsi_create_task(
-        (int)c->cdb_len, (unsigned char *)c->cdb, c->dir, (int)c->len);
-
-    if (!task)
-        return NULL;
-    if ((c->dir == SCSI_XFER_READ &&
-         scsi_task_add_data_in_buffer(task, (int)c->len, c->data) != 0) ||
-        iscsi_scsi_command_async(p->ctx, p->number, task, cb,
-                                 c->dir == SCSI_XFER_WRITE ? &out : NULL,
-                                 opaque) != 0) {
-        scsi_free_scsi_task(task);
-        return NULL;
-    }
-    return task;
-}
 
 void
 iscsi_command_start(struct iscsi_path *p, struct iscsi_request *r)
@@ -383,13 +374,12 @@ iscsi_command_start(struct iscsi_path *p, struct iscsi_request *r)
         r->syncing = true;
     if (r->done == 0 && !r->syncing)
         r->losses = p->lun->losses;
-    build(&c, p->lun, r);
-    r->task = iscsi_command_send(p, &c, answered, r);
-    if (!r->task) {
+    build(&c, p, r);
+    r->task.ended = ended;
+    if (iscsi_task_send(p, &r->task, &c) < 0) {
         /* nothing left: it goes to another path */
         iscsi_path_trouble(p, "cannot send: %s", iscsi_get_error(p->ctx));
         return;
     }
     r->in_target = true;
-    r->sent_ms = clock_ms();
 }

@@ -5,15 +5,18 @@
  * REGISTER that wandered to a later login would let old writes in.
  */
 #include <errno.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/thread.h"
 #include "lun/iscsi/iscsi_impl.h"
 
-/* RFC 7143 11.6.1 */
-#define TMF_COMPLETE 0u
-#define TMF_NO_TASK  1u
+/* TEST UNIT READYs in flight: with ISCSI_DEPTH they must fit a target's window.
+ */
+#define TESTS_MAX 12
+/* between the tries of a control while its path serves */
+#define PAUSE_MAX_MS 100
 
 struct iscsi_control *
 iscsi_control_create(const char *name, const uint8_t *cdb, size_t cdb_len,
@@ -78,51 +81,73 @@ finish(struct iscsi_path *p, struct iscsi_control *c, int error)
 }
 
 static void
-judge(struct iscsi_path *p, struct iscsi_control *c)
+send_again(struct iscsi_path *p, struct iscsi_control *c)
 {
-    if (c->verdict.action == SENSE_DONE) {
-        finish(p, c, 0);
-    } else if (c->verdict.action == SENSE_FAIL ||
-               (c->verdict.action == SENSE_RETRY &&
-                c->tries >= ISCSI_RETRIES_MAX)) {
-        finish(p, c, c->verdict.error);
-    } else if (c->verdict.action == SENSE_PATH ||
-               ++c->tries > ISCSI_TRIES_MAX) {
-        iscsi_path_trouble(p, "%s: %s", c->name, c->verdict.text);
-    } else if (c->verdict.action == SENSE_AGAIN ||
-               c->verdict.action == SENSE_RETRY) {
-        STAILQ_REMOVE(&p->issued, c, iscsi_control, link);
-        iscsi_control_start(p, c);
-    } else {
-        c->resume_ms = clock_ms() + ISCSI_PAUSE_MS;
-    }
+    STAILQ_REMOVE(&p->issued, c, iscsi_control, link);
+    iscsi_control_start(p, c);
 }
 
 static void
-answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
+judge(struct iscsi_path *p, struct iscsi_control *c)
 {
-    struct iscsi_control *c = opaque;
-    struct iscsi_path *p = c->path;
-    struct scsi_task *task = c->task;
+    enum sense_action action = c->verdict.action;
+    bool spent = ++c->tries > ISCSI_TRIES_MAX;
 
-    (void)data;
-    c->task = NULL;
-    if (p->closing || status > 0xFF) {
-        if (!p->closing)
-            iscsi_path_trouble(p, "%s: %s", c->name, iscsi_get_error(ctx));
-        scsi_free_scsi_task(task);
+    if (action == SENSE_PATH || (spent && c->of_path)) {
+        iscsi_path_trouble(p, "%s: %s", c->name, c->verdict.text);
+    } else if (action == SENSE_DONE || action == SENSE_FAIL || c->once ||
+               (action == SENSE_RETRY && c->tries > ISCSI_RETRIES_MAX)) {
+        finish(p, c, c->verdict.error);
+    } else if (spent) {
+        finish(p, c, -ETIMEDOUT);
+    } else if (action == SENSE_AGAIN || action == SENSE_RETRY) {
+        send_again(p, c);
+    } else {
+        c->resume_ms =
+            clock_ms() + clock_patience_ms(ISCSI_PAUSE_MS,
+                                           p->serving ? c->tries - 1 : 0,
+                                           PAUSE_MAX_MS);
+    }
+}
+
+/* A command that changes the LUN may have been carried out before its abort,
+ * and its caller has to find out. */
+static void
+aborted(struct iscsi_path *p, struct iscsi_control *c)
+{
+    enum iscsi_abort why = c->task.abort;
+
+    if (c->once || c->out_len > 0 || why == ISCSI_ABORT_STALLED ||
+        (why == ISCSI_ABORT_TIMEOUT && !c->of_path))
+        finish(p, c, -ETIMEDOUT);
+    else if (why == ISCSI_ABORT_TIMEOUT)
+        iscsi_path_trouble(p, "%s: no answer", c->name);
+    else
+        send_again(p, c);
+}
+
+static void
+ended(struct iscsi_task *t, const struct sense_verdict *v,
+      const struct scsi_task *scsi)
+{
+    struct iscsi_control *c =
+        (struct iscsi_control *)((char *)t -
+                                 offsetof(struct iscsi_control, task));
+    struct iscsi_path *p = c->path;
+
+    if (!v) {
+        aborted(p, c);
         return;
     }
-    p->heard_ms = clock_ms();
-    c->verdict = iscsi_command_verdict(p, status, task);
-    c->refused = c->verdict.news & SENSE_REFUSED;
+    if (v->action == SENSE_DONE)
+        p->control_ms = p->heard_ms - t->sent_ms;
+    c->verdict = *v;
+    c->refused = v->news & SENSE_REFUSED;
     c->in_len = c->in_max;
-    if (task->residual_status == SCSI_RESIDUAL_UNDERFLOW)
-        c->in_len -= task->residual < c->in_len ? task->residual : c->in_len;
-    scsi_free_scsi_task(task);
+    if (scsi->residual_status == SCSI_RESIDUAL_UNDERFLOW)
+        c->in_len -= scsi->residual < c->in_len ? scsi->residual : c->in_len;
     /* what changes the LUN is looked at by a command that only reads */
-    if (iscsi_same_first(p, c) && c->in_max > 0 &&
-        c->verdict.action != SENSE_LATER)
+    if (iscsi_same_first(p, c) && c->in_max > 0 && v->action != SENSE_LATER)
         c->verdict = (struct sense_verdict){SENSE_AGAIN, 0, 0,
                                             "perhaps another LUN has answered"};
     judge(p, c);
@@ -135,20 +160,18 @@ reset_answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
 {
     struct iscsi_control *c = opaque;
     struct iscsi_path *p = c->path;
-    uint32_t response;
+    bool done = iscsi_task_function_done(status, data);
 
     if (p->closing)
         return;
-    if (status != SCSI_STATUS_GOOD || !data) {
+    if (status != SCSI_STATUS_GOOD) {
         iscsi_path_trouble(p, "LUN RESET: %s", iscsi_get_error(ctx));
         return;
     }
-    memcpy(&response, data, sizeof(response));
     p->heard_ms = clock_ms();
-    iscsi_path_doubt(p);
-    finish(p, c,
-           response == TMF_COMPLETE || response == TMF_NO_TASK ? 0
-                                                               : -EOPNOTSUPP);
+    if (done)
+        iscsi_task_cleared(p, c->task.number);
+    finish(p, c, done ? 0 : -EOPNOTSUPP);
 }
 
 /* ---- sending, in the path's thread -------------------------------------- */
@@ -167,8 +190,19 @@ send_scsi(struct iscsi_path *p, struct iscsi_control *c)
     };
 
     memcpy(out.cdb, c->cdb, c->cdb_len);
-    c->task = iscsi_command_send(p, &out, answered, c);
-    return c->task ? 0 : -ENOMEM;
+    c->task.ended = ended;
+    return iscsi_task_send(p, &c->task, &out);
+}
+
+/* Not libiscsi's own LUN RESET call: that one cancels all other commands of the
+ * context, which then count as unanswered for nothing. */
+static int
+send_reset(struct iscsi_path *p, struct iscsi_control *c)
+{
+    c->task.number = ++p->last_task;
+    c->task.sent_ms = clock_ms();
+    return iscsi_task_mgmt_async(p->ctx, p->number, ISCSI_TM_LUN_RESET,
+                                 0xffffffff, 0, reset_answered, c);
 }
 
 void
@@ -177,17 +211,11 @@ iscsi_control_start(struct iscsi_path *p, struct iscsi_control *c)
     int err;
 
     c->path = p;
-    c->sent_ms = clock_ms();
     c->resume_ms = iscsi_same_first(p, c);
     STAILQ_INSERT_TAIL(&p->issued, c, link);
     if (c->resume_ms != 0)
         return;
-    /* Not libiscsi's own LUN RESET call: that one cancels all other commands
-     * of the context, which then count as unanswered for nothing. */
-    err = c->lun_reset
-              ? iscsi_task_mgmt_async(p->ctx, p->number, ISCSI_TM_LUN_RESET,
-                                      0xffffffff, 0, reset_answered, c)
-              : send_scsi(p, c);
+    err = c->lun_reset ? send_reset(p, c) : send_scsi(p, c);
     if (err)
         iscsi_path_trouble(p, "cannot send %s: %s", c->name,
                            iscsi_get_error(p->ctx));
@@ -204,25 +232,61 @@ iscsi_control_resume(struct iscsi_path *p, uint64_t now_ms)
         if (c->resume_ms == 0 || c->resume_ms > now_ms ||
             iscsi_same_first(p, c))
             continue;
-        STAILQ_REMOVE(&p->issued, c, iscsi_control, link);
-        iscsi_control_start(p, c);
+        if (LOCKED(&p->lun->lock, c->refs == 1))
+            finish(p, c, -ETIMEDOUT); /* nobody waits for it any more */
+        else
+            send_again(p, c);
+    }
+}
+
+void
+iscsi_control_test(struct iscsi_path *p)
+{
+    static const uint8_t cdb[6] = {SCSI_OPCODE_TESTUNITREADY};
+    struct iscsi_control *c;
+    unsigned tests = 0;
+
+    STAILQ_FOREACH(c, &p->issued, link)
+        tests += c->once;
+    if (tests >= TESTS_MAX)
+        return;
+    c = iscsi_control_create("TEST UNIT READY", cdb, sizeof(cdb), 0);
+    if (!c)
+        return;
+    c->of_path = c->once = true;
+    iscsi_control_start(p, c);
+}
+
+void
+iscsi_control_stalled(struct iscsi_path *p)
+{
+    struct iscsi_control *c;
+    struct iscsi_control *next;
+
+    for (c = STAILQ_FIRST(&p->issued); c; c = next) {
+        next = STAILQ_NEXT(c, link);
+        if (c->of_path || (c->lun_reset && c->resume_ms == 0))
+            continue;
+        if (c->task.scsi)
+            iscsi_task_abort(&c->task, ISCSI_ABORT_STALLED);
+        else
+            finish(p, c, -ETIMEDOUT);
     }
 }
 
 bool
-iscsi_control_open_since(struct iscsi_path *p, uint64_t sent_ms)
+iscsi_control_resetting(struct iscsi_path *p, uint64_t now_ms)
 {
-    struct iscsi_control *c;
-    bool open = false;
+    const struct iscsi_control *c;
 
-    SCOPED_LOCK(&p->lun->lock);
     STAILQ_FOREACH(c, &p->issued, link) {
-        bool forgotten = c->in_max > 0 && c->refs == 1;
-
-        open |= !c->lun_reset && c->resume_ms == 0 && c->sent_ms <= sent_ms &&
-                !forgotten;
+        if (!c->lun_reset || c->task.sent_ms == 0)
+            continue;
+        if (now_ms >= c->task.sent_ms + ISCSI_COMMAND_MS)
+            iscsi_path_trouble(p, "LUN RESET: no answer");
+        return true;
     }
-    return open;
+    return false;
 }
 
 uint64_t
@@ -253,49 +317,77 @@ iscsi_control_fail_all_locked(struct iscsi_path *p)
 /* ---- asking ------------------------------------------------------------- */
 
 int
-iscsi_control_here(struct iscsi_path *p, struct iscsi_control *c,
-                   uint64_t deadline_ms)
+iscsi_control_here(struct iscsi_path *p, struct iscsi_control *const *c,
+                   size_t n)
 {
-    c->refs++; /* nobody else knows c yet */
-    p->question = c;
-    iscsi_control_start(p, c);
-    while (!c->done && p->trouble[0] == '\0') {
-        if (clock_ms() >= deadline_ms)
-            iscsi_path_trouble(p, "%s: no answer", c->name);
-        else if (p->serving)
-            iscsi_path_serve(p);
-        else if (iscsi_path_poll(p, deadline_ms) == 0)
-            iscsi_control_resume(p, clock_ms());
+    for (size_t i = 0; i < n; i++) {
+        if (!c[i])
+            continue;
+        c[i]->refs++; /* nobody else knows it yet */
+        c[i]->of_path = true;
+        iscsi_control_start(p, c[i]);
     }
-    p->question = NULL;
-    return c->done ? c->error : -ENOLINK;
+    for (size_t i = 0; i < n; i++)
+        while (c[i] && !c[i]->done && p->trouble[0] == '\0')
+            iscsi_path_serve(p);
+    return p->trouble[0] == '\0' ? 0 : -ENOLINK;
+}
+
+void
+iscsi_control_post(struct iscsi_path *p, uint64_t nexus,
+                   struct iscsi_control *c)
+{
+    SCOPED_LOCK(&p->lun->lock);
+    if (!p->nexus || p->nexus->id != nexus || p->lun->stopping) {
+        c->done = true;
+        c->error = -ENOLINK;
+        return;
+    }
+    c->refs++;
+    STAILQ_INSERT_TAIL(&p->controls, c, link);
+    iscsi_path_wake(p);
+}
+
+/* What only reads waits for no disk, and may be asked elsewhere. */
+static uint64_t
+patience_locked(const struct iscsi_path *p, const struct iscsi_control *c)
+{
+    uint64_t ms = 3 * p->control_ms;
+
+    if (c->in_max == 0 || ms > ISCSI_COMMAND_MS)
+        return CLOCK_NEVER;
+    return clock_ms() +
+           clock_patience_ms(ms > ISCSI_ASK_MS ? (unsigned)ms : ISCSI_ASK_MS,
+                             p->silent, ISCSI_COMMAND_MS);
 }
 
 int
-iscsi_control_run(struct iscsi_path *p, uint64_t nexus, struct iscsi_control *c,
-                  uint64_t deadline_ms)
+iscsi_control_wait(struct iscsi_path *p, struct iscsi_control *c,
+                   uint64_t deadline_ms)
 {
     struct iscsi_lun *l = p->lun;
     uint64_t ask_ms;
     int err;
 
     SCOPED_LOCK(&l->lock);
-    if (!p->nexus || p->nexus->id != nexus || l->stopping)
-        return -ENOLINK;
-    /* What only reads waits for no disk, and may be asked elsewhere. */
-    ask_ms = clock_ms() +
-             clock_patience_ms(ISCSI_ASK_MS, p->silent, ISCSI_KEEPER_MS);
-    if (c->in_max > 0 && ask_ms < deadline_ms)
-        deadline_ms = ask_ms;
-    c->refs++;
-    STAILQ_INSERT_TAIL(&p->controls, c, link);
-    iscsi_path_wake(p);
-    while (!c->done && wait_cond(&l->changed, &l->lock, deadline_ms))
+    ask_ms = patience_locked(p, c);
+    while (!c->done && !(p->stalled_ms && c->in_max > 0) &&
+           wait_cond(&l->changed, &l->lock,
+                     ask_ms < deadline_ms ? ask_ms : deadline_ms))
         ;
     err = c->done ? c->error : -ETIMEDOUT;
+    /* a caller's short deadline says nothing about the path */
     if (err == -ETIMEDOUT)
-        p->silent++;
+        p->silent += c->done || clock_ms() >= ask_ms;
     else if (err != -ENOLINK)
         p->silent = 0;
     return err;
+}
+
+int
+iscsi_control_run(struct iscsi_path *p, uint64_t nexus, struct iscsi_control *c,
+                  uint64_t deadline_ms)
+{
+    iscsi_control_post(p, nexus, c);
+    return iscsi_control_wait(p, c, deadline_ms);
 }

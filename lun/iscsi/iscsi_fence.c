@@ -7,8 +7,10 @@
  * LUN RESET, which is answered when everything older has ended (tgt).
  *
  * A key that is found gone already was removed by somebody else, whose abort
- * or LUN RESET may still be on its way.  Then only a LUN RESET of our own
- * proves that what came in before has ended.
+ * or LUN RESET may still be on its way, so it proves nothing.  A nexus of our
+ * own is then ended by a login under its name (iscsi_session.c), which no other
+ * host notices.  Another host's takes a LUN RESET, and so does ours where that
+ * login fails or the array's aborts are not trusted.
  *
  * All this holds while the reservation stands, so it is seen to first.
  *
@@ -36,6 +38,7 @@
 struct grave {
     struct iscsi_nexus *nexus; /* stays: only whose turn it is frees graves */
     uint64_t key;
+    struct iscsi_name name;
     bool dirty, answered, present;
 };
 
@@ -69,11 +72,33 @@ gather_locked(struct iscsi_lun *l, struct grave *graves)
         graves[count++] = (struct grave){
             .nexus = n,
             .key = n->key,
+            .name = n->name,
             .dirty = iscsi_route_dirty_locked(n) || n->inherited,
             .answered = n->answered,
         };
     }
     return count;
+}
+
+/* Ends what a nexus without a key may still have in the target.  A target that
+ * refuses PREEMPT AND ABORT is not trusted to reinstate sessions either (tgt
+ * does neither), so it is asked for that first, with the key that is gone.
+ *
+ * returns: 0 it has ended, 1 a LUN RESET is needed, or -errno */
+static int
+end_session(const struct iscsi_via *via, const struct grave *g)
+{
+    struct iscsi_lun *l = via->path->lun;
+
+    if (g->name.ports == 0 || g->key == 0 || !iscsi_reserve_aborts(l))
+        return 1;
+    if (!l->has_abort) {
+        int err = iscsi_reserve_preempt_abort(via, g->key);
+
+        if (err == -ETIMEDOUT || err == -ENOLINK)
+            return err;
+    }
+    return !l->has_abort || iscsi_session_end(l, g->name) != 0;
 }
 
 /* Removes the keys; *reset: a LUN RESET has to follow. */
@@ -96,8 +121,10 @@ preempt_graves(const struct iscsi_via *via, struct grave *graves, size_t n,
             err = iscsi_reserve_preempt(via, g->key);
         else if (g->present)
             err = iscsi_reserve_preempt_abort(via, g->key);
+        else if (g->dirty)
+            err = *reset ? 1 : end_session(via, g);
         else
-            err = g->dirty;
+            err = 0;
         if (err < 0)
             return err == -EBADE ? -EAGAIN : err;
         *reset |= err > 0;
@@ -158,7 +185,7 @@ iscsi_fence_graves(struct iscsi_lun *l, const struct iscsi_via *via)
     if (!err && pr && reset)
         err = iscsi_reserve_ensure(via);
     if (!err && reset && rule_kept(RULE_ABORT))
-        err = iscsi_reserve_lun_reset(via);
+        err = iscsi_reserve_lun_reset(via, NULL);
     if (!err && pr)
         err = check_gone(via, graves, n);
     if (err)
@@ -238,6 +265,7 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
 {
     struct iscsi_lun *l = via->path->lun;
     struct iscsi_keys keys;
+    struct iscsi_keyless why = {.host = c->host};
     int err = iscsi_reserve_read_keys(via, &keys);
 
     if (err)
@@ -259,6 +287,13 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
                                              keys.generation));
     }
     c->looked = true;
+    why.generation = keys.generation;
+    if (keys.n == 0 && c->reset_due) {
+        err = iscsi_reserve_late_reset(via, why);
+        c->reset_due = err != 0;
+        if (err != -ENOENT)
+            return err;
+    }
     if (keys.n == 0 && !c->reset_due) {
         /* else it may have registered again, and lost that key to another */
         if (keys.generation == c->expected)
@@ -268,11 +303,13 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
     }
     /* first: what is sent while there is none needs no key */
     err = iscsi_reserve_ensure(via);
+    why.generation -= c->expected;
     if (!err)
         err = preempt_victims(via, c, &keys);
+    why.generation += c->expected; /* one more for each preemption */
     c->reset_due &= rule_kept(RULE_ABORT);
     if (!err && c->reset_due) {
-        err = iscsi_reserve_lun_reset(via);
+        err = iscsi_reserve_lun_reset(via, &why);
         c->reset_due = err != 0;
     }
     return err == -EBADE ? 0 : err;

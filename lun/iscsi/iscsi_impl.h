@@ -12,7 +12,8 @@
  *
  *   FREE --submit--> INBOX of a path --> SENT --answer--> DONE --reap--> FREE
  *                ^\-> HELD (no path may take it now)
- *                 \---- path failed, was not in the target
+ *                 \---- path failed or stalled, or the request is retried on
+ *                       another one; it was not in the target
  *   SENT --path failed, a write in the target--> LOST with its nexus
  *   LOST --nexus proven dead--> HELD (sent again) or freed (was abandoned)
  *   LOST --no path is left--> DONE; a ghost stays with the nexus in its place
@@ -35,6 +36,7 @@
 #include "common/scoped.h"
 #include "lun/backend.h"
 #include "lun/disk/sense.h"
+#include "lun/iscsi/iscsi_retry.h"
 #include "lun/keys/cut_off.h"
 #include "lun/lun.h"
 
@@ -47,43 +49,45 @@ _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
  *   t<=250   the next NOP-Out goes out                      probe_interval
  *   t<=1000  nothing was heard since: the path has failed    probe_timeout
  *   then     an attempt to log in each BACKOFF_MIN, doubling to BACKOFF_MAX,
- *            counted from the start of the attempt before; an attempt ends
- *            after max(probe_timeout, LOGIN_MIN), so a heal is noticed
- *            within BACKOFF_MAX and one login. */
+ *            counted from the start of the attempt before; connecting is given
+ *            up after max(probe_timeout, CONNECT), so a heal is noticed
+ *            within BACKOFF_MAX and one login.
+ * A path that answers pings and no commands: iscsi_watch.c. */
 #define ISCSI_BACKOFF_MIN_MS 100
 #define ISCSI_BACKOFF_MAX_MS 2000
-#define ISCSI_LOGIN_MIN_MS   1000
-/* after "busy", "task aborted" and their kin */
-#define ISCSI_PAUSE_MS 10
-/* a command that the target aborts or finds busy this often is the path's
- * fault: 300 pauses of 10 ms are 3 s */
+#define ISCSI_CONNECT_MS     1000
+/* A target that is reachable gets the patience of open-iscsi and Linux's disk
+ * driver, for each step: login_timeout, abort_timeout, SD_TIMEOUT (also for a
+ * LUN RESET), and the timeout of a flush, here also of a trim or zero. */
+#define ISCSI_LOGIN_MS   15000
+#define ISCSI_ABORT_MS   15000
+#define ISCSI_COMMAND_MS 30000
+#define ISCSI_LENGTHY_MS 60000
+/* A command of our own is sent this often while the target asks for that: for
+ * 3 s during a login, for 30 s afterwards. */
 #define ISCSI_TRIES_MAX 300
-/* so often is a request sent again that may have been carried out in part; as
- * SD_MAX_RETRIES of Linux' sd.h */
-#define ISCSI_RETRIES_MAX 5
 /* Commands in a path's target at once.  It is below the command windows that
  * targets grant (64 LIO, 128 tgtd), so that a probe always finds room: a
  * NOP-Out that waits behind a full window would make slow look like dead. */
 #define ISCSI_DEPTH 32
-/* A reset may have dropped commands without an answer; those that are older
- * than it and open for so long count as lost.  Much longer than a slow disk
- * takes: each one that is lost costs the session, and fencing that costs the
- * next reset where the target has no PREEMPT AND ABORT. */
-#define ISCSI_DOUBT_MS 5000
 /* Before a LUN RESET the nexus that sends it rests: its own commands would be
  * dropped without an answer (LIO tells only other sessions, by TASK ABORTED).
  * What hangs, perhaps because of what the reset is to end, is not waited for
  * longer than this. */
 #define ISCSI_REST_MS 200
-/* commands of our own, when nobody waits with a deadline: slow is not dead */
-#define ISCSI_KEEPER_MS 10000
-/* A command of ours that only reads, such as READ KEYS: then another path is
- * asked.  Doubled for each that its path has left without an answer in a row;
- * after so many of them the session is of no use. */
+/* A command of ours that only reads, such as READ KEYS, is waited for this long
+ * or three times the path's latency; then another path is asked.  Doubled for
+ * each that its path has left without an answer in a row; after so many of them
+ * (31 s) the session is of no use. */
 #define ISCSI_ASK_MS 1000
-#define ISCSI_DEAF   3
-/* for so long a path that has refused a request gets none if others are good */
-#define ISCSI_SHUN_MS 60000
+#define ISCSI_DEAF   5
+/* For so long a path gets no requests if others are good: after it has said
+ * that it cannot serve the LUN, and after another path has completed a request
+ * that it had failed. */
+#define ISCSI_SHUN_MS  60000
+#define ISCSI_AVOID_MS 10000
+/* how often write protection is read again while it is on */
+#define ISCSI_MODE_MS 2000
 /* a registration without a member for longer is as good as no path */
 #define ISCSI_JOIN_MS 1000
 /* between attempts to bury when the target refuses what it takes, doubling */
@@ -95,6 +99,54 @@ _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
 #define ISCSI_MAX_ASKED (32u << 20) /* of us, as NBD's clients expect */
 #define ISCSI_ZERO_MAX  (1u << 20)  /* bytes of zeroes in one WRITE */
 #define ISCSI_KEYS_MAX  1023        /* registrations on the LUN, of all hosts */
+
+/* ---- commands in flight ------------------------------------------------- */
+
+struct iscsi_path;
+
+/* Why a command is to be aborted. */
+enum iscsi_abort {
+    ISCSI_ABORT_NONE,
+    ISCSI_ABORT_CLEARED,   /* a reset may have dropped it without an answer */
+    ISCSI_ABORT_STALLED,   /* another path is to take it */
+    ISCSI_ABORT_ABANDONED, /* its owner wants to know that it has ended */
+    ISCSI_ABORT_TIMEOUT,
+};
+
+/* The SCSI command of a request or control; the path's thread only. */
+struct iscsi_task {
+    /* Set by the owner.  Called when the command has completed, or with v and
+     * scsi NULL when it was aborted; not when the session ends. */
+    void (*ended)(struct iscsi_task *t, const struct sense_verdict *v,
+                  const struct scsi_task *scsi);
+    TAILQ_ENTRY(iscsi_task) link;
+    struct iscsi_path *path;
+    struct scsi_task *scsi; /* NULL: not in flight */
+    uint64_t number;        /* in the order of sending */
+    uint64_t sent_ms, deadline_ms;
+    bool writes;
+    enum iscsi_abort abort;
+};
+
+TAILQ_HEAD(iscsi_tasks, iscsi_task);
+
+/* The ABORT TASK of a path; all zeroes: there is none. */
+struct iscsi_aborting {
+    uint64_t since_ms;
+    bool waits; /* for libiscsi to send what it has queued */
+    bool sent, confirmed;
+    struct iscsi_task *task; /* once sent; NULL: it has completed after all */
+};
+
+/* What iscsi_watch.c knows of a session; times are 0 when they do not apply. */
+struct iscsi_watch {
+    uint64_t completions;   /* of commands, ever */
+    uint64_t stalled_at;    /* completions when the path stalled */
+    uint64_t quiet_ms;      /* since then it has had work and completed none */
+    uint64_t first_test_ms; /* of the first TEST UNIT READY since */
+    uint64_t overtaken_ms;  /* another path has completed a later command */
+    uint64_t test_ms;       /* of the last TEST UNIT READY */
+};
 
 /* ---- requests ----------------------------------------------------------- */
 
@@ -118,7 +170,7 @@ struct iscsi_request {
     struct lun_io io;          /* first: what the owner holds */
     struct iscsi_ghost *ghost; /* of a write that was submitted: made
                                   beforehand, since it must not fail */
-    struct scsi_task *task;    /* path thread only */
+    struct iscsi_task task;
 
     /* guarded by lock */
     enum iscsi_place place;
@@ -129,16 +181,19 @@ struct iscsi_request {
     /* the path's thread while SENT, else guarded by lock */
     TAILQ_ENTRY(iscsi_request) finished; /* in iscsi_path.finished */
     int result;                          /* when it is in there */
-    bool in_target;         /* a command left and was not answered */
-    bool syncing;           /* that is the SYNCHRONIZE CACHE behind it */
-    bool same;              /* that is a WRITE SAME */
-    bool sync16;            /* that is a SYNCHRONIZE CACHE (16) */
-    uint64_t done;          /* bytes of it that were answered */
-    uint64_t step;          /* bytes of the command in the target */
-    uint64_t sent_ms;       /* when that command left */
-    uint64_t resume_ms;     /* not in the target: send again then; 0: no */
-    unsigned tries;         /* without progress */
-    unsigned retries;       /* answers of which few are borne */
+    bool in_target;     /* a command left and was not answered */
+    bool syncing;       /* that is the SYNCHRONIZE CACHE behind it */
+    bool same;          /* that is a WRITE SAME */
+    bool cached;        /* a command wrote without the FUA bit */
+    bool moves;         /* when finished: another path is to take it */
+    bool sync16;        /* that is a SYNCHRONIZE CACHE (16) */
+    uint64_t done;      /* bytes of it that were answered */
+    uint64_t step;      /* bytes of the command in the target */
+    uint64_t resume_ms; /* not in the target: send again then; 0: no */
+    struct iscsi_retry retry;
+    uint32_t tried;         /* bit i: path i has failed it */
+    uint64_t completions;   /* of its path when it first failed there */
+    unsigned rewrites;      /* after the target has lost writes */
     unsigned losses;        /* iscsi_lun.losses when its data was sent */
     unsigned char list[24]; /* parameters of an UNMAP */
 };
@@ -162,6 +217,8 @@ struct iscsi_control {
     STAILQ_ENTRY(iscsi_control) link;
     const char *name; /* for messages */
     bool lun_reset;   /* the task management function, not a CDB */
+    bool of_path;     /* its path's own: sent also while that is unsure */
+    bool once;        /* the first answer ends it, whatever it is */
     uint8_t cdb[16];
     size_t cdb_len;
     uint8_t out[32];
@@ -174,10 +231,9 @@ struct iscsi_control {
     bool done;
 
     /* the path's thread until done */
-    struct scsi_task *task;
+    struct iscsi_task task;
     struct iscsi_path *path;
     unsigned tries;
-    uint64_t sent_ms;   /* for the last time */
     uint64_t resume_ms; /* send again at; 0: not waiting */
     size_t in_len;
     int error;    /* 0 or -errno */
@@ -187,7 +243,8 @@ struct iscsi_control {
 
 STAILQ_HEAD(iscsi_controls, iscsi_control);
 
-/* What the target tells about the LUN, learned by each path at login. */
+/* What the target tells about the LUN, read by each path at login and after
+ * each unit attention. */
 struct iscsi_info {
     uint8_t inquiry[36]; /* standard data, of the last login */
     char id[LUN_ID_MAX];
@@ -213,11 +270,18 @@ struct iscsi_info {
 
 /* ---- nexuses and paths -------------------------------------------------- */
 
+/* What names a session at the target, apart from the host's number. */
+struct iscsi_name {
+    uint32_t ports;     /* iscsi_session_ports; 0: not known, or redirected */
+    uint16_t qualifier; /* of the ISID */
+};
+
 /* One login of one path, and afterwards its grave as long as something that
  * was sent on it may still take effect. */
 struct iscsi_nexus {
     TAILQ_ENTRY(iscsi_nexus) link; /* in iscsi_lun.graves */
     uint64_t id;                   /* never used twice, unlike its address */
+    struct iscsi_name name;
     /* guarded by lock */
     uint64_t key;             /* 0: no REGISTER was sent */
     bool answered;            /* the REGISTER was */
@@ -241,6 +305,14 @@ struct iscsi_path {
     pthread_t thread;
     int fd; /* eventfd that wakes the thread */
 
+    /* written by the path's thread */
+    _Atomic uint64_t proof_ms;   /* a command sent then has completed */
+    _Atomic uint64_t control_ms; /* latency of the last command of our own */
+    _Atomic uint64_t request_ms; /* and of the last one of a request */
+    atomic_bool own_serves;      /* a login with over_own has come about */
+    /* set by any thread: send a TEST UNIT READY */
+    atomic_bool challenged;
+
     /* guarded by lun->lock */
     enum lun_path_state state;
     uint64_t since_ms;
@@ -254,7 +326,9 @@ struct iscsi_path {
     struct iscsi_controls controls; /* not taken by the thread yet */
     unsigned nsent;
     bool indirect;       /* another path is better, if it is good */
-    uint64_t refused_ms; /* when a request was not for this path; 0: never */
+    uint64_t avoid_ms;   /* until then other paths are preferred; 0: no */
+    uint64_t stalled_ms; /* since when; 0: it is not; set by its thread */
+    bool recall;         /* abort the writes that were abandoned */
     bool resting;        /* take nothing from the inbox: a reset is to follow */
     unsigned silent;     /* commands of our own without an answer, in a row */
     unsigned strangers;  /* of iscsi_lun's, those that this path knows of */
@@ -271,19 +345,21 @@ struct iscsi_path {
     uint64_t heard_ms;    /* of the last answer */
     uint64_t nop_sent_ms; /* 0: no NOP-Out is unanswered */
     uint64_t next_nop_ms;
-    /* Commands sent before may never be answered; 0: no.  Resets that follow
-     * while these are waited for have their turn afterwards. */
-    uint64_t doubt_ms;
-    uint64_t reset_ms; /* of the last reset */
+    uint64_t nop_ms;          /* how long the last NOP-Out took */
+    struct iscsi_tasks tasks; /* in flight, oldest first */
+    uint64_t last_task;       /* the newest number */
+    struct iscsi_aborting abort;
+    struct iscsi_watch watch;
+    struct iscsi_info info; /* a copy of the LUN's */
+    struct iscsi_name name; /* of the present session */
+    int lease_fd;           /* on its qualifier; -1: none */
     uint64_t attempt_ms;
     unsigned backoff_ms;
-    bool over_own;   /* this login takes an interface of its own, if there is */
-    bool own_serves; /* one that did so has come about */
-    bool serving;    /* and not logging in */
+    bool over_own; /* this login takes an interface of its own, if there is */
+    bool serving;  /* and not logging in */
     /* Is it still our LUN?  Nothing but the question is sent meanwhile. */
     bool unsure;
     bool doubted; /* another hint came since it was asked */
-    const struct iscsi_control *question;
 };
 
 /* iscsi_same_doubt - a unit attention came, or another path shows another LUN.
@@ -298,7 +374,7 @@ iscsi_same_doubt(struct iscsi_path *p)
 static inline bool
 iscsi_same_first(const struct iscsi_path *p, const struct iscsi_control *c)
 {
-    return p->unsure && p->serving && (!c || c != p->question);
+    return p->unsure && p->serving && (!c || !c->of_path);
 }
 
 /* A nexus to send commands of our own on, and how long to wait. */
@@ -310,6 +386,27 @@ struct iscsi_via {
 };
 
 /* ---- the LUN ------------------------------------------------------------ */
+
+/* Work that the keeper does for a caller, so that it goes on when the caller's
+ * deadline has passed: on a slow array it takes longer than that. */
+struct iscsi_errand {
+    bool wanted;
+    unsigned begun, ended; /* runs, ever */
+    int error;             /* of the last one that ended */
+};
+
+/* A host that has no key at this PRGENERATION. */
+struct iscsi_keyless {
+    unsigned host;
+    uint32_t generation;
+};
+
+/* A LUN RESET that a fence has stopped waiting for. */
+struct iscsi_late_reset {
+    struct iscsi_control *control; /* a reference; NULL: none */
+    uint64_t nexus;
+    struct iscsi_keyless why;
+};
 
 struct iscsi_lun {
     /* fixed after create */
@@ -323,6 +420,7 @@ struct iscsi_lun {
     /* unknown to the target: WRITE SAME, SYNCHRONIZE CACHE (16), and keys that
      * outlive a power loss */
     atomic_bool same_refused, sync16_refused, aptpl_refused;
+    atomic_bool has_abort; /* it has accepted a PREEMPT AND ABORT */
     pthread_t keeper;
     atomic_int save_error; /* of the last try to save keys; 0: none */
     atomic_uint losses;    /* writes that were acknowledged and lost */
@@ -344,11 +442,15 @@ struct iscsi_lun {
     uint64_t last_nexus; /* the newest id */
     enum lun_registration registration;
     uint64_t registration_no;
-    uint64_t key;          /* the newest */
-    bool check_keys;       /* for the keeper */
+    uint64_t key;                     /* the newest */
+    bool check_keys;                  /* for the keeper */
+    struct iscsi_errand enrol, check; /* lun_register, lun_check_registration */
+    unsigned enrol_taken;  /* enrol.ended when a caller last took the result */
+    uint64_t mode_ms;      /* the mode page is not read again before */
     unsigned strangers;    /* how often a path came to show another LUN */
     struct limit refusals; /* of registrations: they are tried for ever */
     struct cut_off cut_off;
+    struct iscsi_late_reset late_reset;
     bool no_abort; /* PREEMPT AND ABORT is of no use, and we said so */
     bool no_reset; /* the last LUN RESET was refused, and we said so */
     unsigned bury_backoff_ms; /* the target refuses what graves take; or 0 */
@@ -373,6 +475,15 @@ iscsi_member_locked(const struct iscsi_lun *l, const struct iscsi_nexus *n)
  * with an error, DONE. */
 void iscsi_route_locked(struct iscsi_lun *l, struct iscsi_request *r);
 
+/* iscsi_route_elsewhere_locked - is there a path for r that is not stalled and
+ * that it has not tried? */
+bool iscsi_route_elsewhere_locked(struct iscsi_lun *l,
+                                  const struct iscsi_request *r);
+
+/* iscsi_route_avoid_locked - prefer other paths for so long, at most for
+ * ISCSI_SHUN_MS. */
+void iscsi_route_avoid_locked(struct iscsi_path *p, uint64_t for_ms);
+
 /* iscsi_route_held_locked - try again for all that are held. */
 void iscsi_route_held_locked(struct iscsi_lun *l);
 
@@ -394,6 +505,9 @@ void iscsi_route_settle_locked(struct iscsi_lun *l, struct iscsi_nexus *n);
 
 /* iscsi_route_dirty_locked - may something sent on n still change the LUN? */
 bool iscsi_route_dirty_locked(const struct iscsi_nexus *n);
+
+/* iscsi_route_any_dirty_locked - the same of all dead nexuses. */
+bool iscsi_route_any_dirty_locked(const struct iscsi_lun *l);
 
 unsigned iscsi_route_good_locked(const struct iscsi_lun *l);
 
@@ -431,8 +545,8 @@ void iscsi_path_drop_locked(struct iscsi_path *p, enum iscsi_drop how,
  * round. */
 void iscsi_path_trouble(struct iscsi_path *p, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
-/* iscsi_path_doubt - from the path's thread: the LUN was reset. */
-void iscsi_path_doubt(struct iscsi_path *p);
+/* iscsi_path_flush - from the path's thread: send what libiscsi has queued. */
+void iscsi_path_flush(struct iscsi_path *p);
 /* iscsi_path_poll - one round of the session; -errno when it is over. */
 int iscsi_path_poll(struct iscsi_path *p, uint64_t until_ms);
 /* iscsi_path_serve - the same of one that serves, with all that others have for
@@ -450,7 +564,13 @@ void iscsi_secret_free(char *secret);
  *
  * errors:  -errno, p->trouble says why
  */
-int iscsi_login(struct iscsi_path *p, uint64_t deadline_ms);
+int iscsi_login(struct iscsi_path *p);
+/* iscsi_login_at - one login under p->name; p->connect_status tells of a
+ * redirect.  Errors as iscsi_login. */
+int iscsi_login_at(struct iscsi_path *p, const char *portal);
+/* iscsi_login_wait - until a callback has set p->connect_status, for at most
+ * for_ms; what: the step, for the message.  Errors as iscsi_login. */
+int iscsi_login_wait(struct iscsi_path *p, uint64_t for_ms, const char *what);
 /* iscsi_number - a LUN's number for libiscsi, which sends it as the first two
  * bytes: peripheral device addressing up to 255, flat space addressing beyond
  * (SAM-5 4.7.7). */
@@ -462,6 +582,23 @@ iscsi_number(uint16_t lun)
 /* iscsi_login_end - end the session, if there is one: the socket goes with a
  * RST; every callback comes once more and is deaf. */
 void iscsi_login_end(struct iscsi_path *p);
+
+/* ---- iscsi_session.c: names of sessions --------------------------------- */
+
+/* iscsi_session_prefix - the 24 bits that all ISIDs of this host share. */
+uint32_t iscsi_session_prefix(const struct lun_options *opt);
+/* iscsi_session_ports - a hash of p's initiator, portal and target; not 0. */
+uint32_t iscsi_session_ports(const struct iscsi_path *p);
+/* iscsi_session_name, iscsi_session_release - p->name for a new session, which
+ * no other session of this host gets until it is released. */
+void iscsi_session_name(struct iscsi_path *p);
+void iscsi_session_release(struct iscsi_path *p);
+/* iscsi_session_end - end a lost session and all its commands; blocks.
+ *
+ * errors:  -errno: nothing is proven
+ * threads: any but a path's, without the lock
+ */
+int iscsi_session_end(struct iscsi_lun *l, struct iscsi_name name);
 
 /* ---- iscsi_setup.c: from a socket to a path that knows its LUN ---------- */
 
@@ -481,13 +618,13 @@ bool iscsi_setup_same_locked(struct iscsi_path *p,
                              const struct iscsi_info *info);
 
 /* iscsi_setup_mode - ask for write protection and DPOFUA again, through a
- * nexus that has registered, if the target did not tell at login.
+ * nexus that has registered.
  *
  * errors:  as iscsi_control_run; -EBADE: it is not registered (any more)
  */
 int iscsi_setup_mode(const struct iscsi_via *via);
 
-/* ---- iscsi_command.c: requests as SCSI commands ------------------------- */
+/* ---- iscsi_task.c: commands in flight; in the path's thread ------------- */
 
 /* A CDB with its data, before libiscsi makes a task of it. */
 struct iscsi_command {
@@ -496,19 +633,45 @@ struct iscsi_command {
     int dir;
     void *data;
     size_t len;
+    bool lengthy; /* it gets ISCSI_LENGTHY_MS */
 };
 
-/* iscsi_command_send - have libiscsi send it, and call cb with the answer;
- * NULL: it does not. */
+/* iscsi_command_send - have libiscsi send it, without a deadline, and call cb
+ * with the answer; NULL: it does not. */
 struct scsi_task *iscsi_command_send(const struct iscsi_path *p,
                                      const struct iscsi_command *c,
                                      iscsi_command_cb cb, void *opaque);
+/* iscsi_task_send - send c as t, whose ended is set; -ENOMEM: it was not. */
+int iscsi_task_send(struct iscsi_path *p, struct iscsi_task *t,
+                    const struct iscsi_command *c);
+/* iscsi_task_abort - have t, which is in flight, aborted soon.  On an array
+ * whose aborts are not trusted a write may stay, or cost the session. */
+void iscsi_task_abort(struct iscsi_task *t, enum iscsi_abort why);
+/* iscsi_task_cleared - a reset may have dropped the tasks before number. */
+void iscsi_task_cleared(struct iscsi_path *p, uint64_t number);
+/* iscsi_task_tend - watch the deadlines, and go on aborting. */
+void iscsi_task_tend(struct iscsi_path *p, uint64_t now_ms);
+/* iscsi_task_function_done - does this response to a task management function,
+ * as libiscsi passes it, say that the tasks have ended? */
+bool iscsi_task_function_done(int status, const void *data);
+
+/* ---- iscsi_watch.c: does a path complete commands?  In its thread ------- */
+
+/* iscsi_watch_completed - the target has carried out t, or failed it for good.
+ */
+void iscsi_watch_completed(struct iscsi_path *p, const struct iscsi_task *t);
+/* iscsi_watch_tend - test a quiet path, and fail it in the end. */
+void iscsi_watch_tend(struct iscsi_path *p, uint64_t now_ms);
+/* iscsi_watch_compare_locked - update p->stalled_ms; true: it has just stalled,
+ * and iscsi_watch_stalled is to follow, without the lock. */
+bool iscsi_watch_compare_locked(struct iscsi_path *p, uint64_t now_ms);
+void iscsi_watch_stalled(struct iscsi_path *p);
+
+/* ---- iscsi_command.c: requests as SCSI commands ------------------------- */
+
 /* iscsi_command_start - send r's next command, for the first time or after a
  * pause. */
 void iscsi_command_start(struct iscsi_path *p, struct iscsi_request *r);
-/* iscsi_command_verdict - what an answer means; the news are taken note of. */
-struct sense_verdict iscsi_command_verdict(struct iscsi_path *p, int status,
-                                           const struct scsi_task *task);
 
 /* ---- iscsi_control.c: our own commands ---------------------------------- */
 
@@ -519,7 +682,8 @@ void iscsi_control_put(struct iscsi_lun *l, struct iscsi_control *c);
 /* iscsi_control_run - have it carried out on nexus id of p, and wait.
  *
  * errors:  -ENOLINK  that is not p's nexus (any more)
- *          -ETIMEDOUT  the answer is open, before deadline_ms if c only reads;
+ *          -ETIMEDOUT  it may or may not be carried out; this can come before
+ *                      deadline_ms
  *          -errno as the target answered
  * owns:    c stays the caller's; its answer is valid unless -ENOLINK or
  *          -ETIMEDOUT
@@ -527,17 +691,32 @@ void iscsi_control_put(struct iscsi_lun *l, struct iscsi_control *c);
  */
 int iscsi_control_run(struct iscsi_path *p, uint64_t nexus,
                       struct iscsi_control *c, uint64_t deadline_ms);
-/* iscsi_control_here - the same from p's own thread: before it serves, or to be
- * sure of its LUN, when nothing else is sent. */
-int iscsi_control_here(struct iscsi_path *p, struct iscsi_control *c,
+/* iscsi_control_post, iscsi_control_wait - the two halves of the same, for
+ * several commands at once or a second wait. */
+void iscsi_control_post(struct iscsi_path *p, uint64_t nexus,
+                        struct iscsi_control *c);
+int iscsi_control_wait(struct iscsi_path *p, struct iscsi_control *c,
                        uint64_t deadline_ms);
+/* iscsi_control_here - carry out n controls at once from p's own thread: before
+ * it serves, or to be sure of its LUN, when nothing else is sent.  NULL entries
+ * are skipped.
+ *
+ * errors:  -ENOLINK the session is over; else each control has its own result
+ */
+int iscsi_control_here(struct iscsi_path *p, struct iscsi_control *const *c,
+                       size_t n);
+/* iscsi_control_test - send a TEST UNIT READY that nobody waits for, unless
+ * many are in flight; from p's thread. */
+void iscsi_control_test(struct iscsi_path *p);
+/* iscsi_control_stalled - p has stalled: let callers ask elsewhere. */
+void iscsi_control_stalled(struct iscsi_path *p);
+/* iscsi_control_resetting - is a LUN RESET in flight?  One that has timed out
+ * fails the path. */
+bool iscsi_control_resetting(struct iscsi_path *p, uint64_t now_ms);
 /* iscsi_control_start - send c; from p's thread. */
 void iscsi_control_start(struct iscsi_path *p, struct iscsi_control *c);
 /* iscsi_control_resume - send again what waited; from p's thread. */
 void iscsi_control_resume(struct iscsi_path *p, uint64_t now_ms);
-/* iscsi_control_open_since - was a SCSI command of ours sent at sent_ms, or
- * before, and is not answered yet?  Not one that only reads, for nobody. */
-bool iscsi_control_open_since(struct iscsi_path *p, uint64_t sent_ms);
 /* iscsi_control_next_ms - when iscsi_control_resume is due. */
 uint64_t iscsi_control_next_ms(struct iscsi_path *p);
 /* iscsi_control_fail_all_locked - the path has failed. */
@@ -571,7 +750,24 @@ int iscsi_reserve_ensure(const struct iscsi_via *via);
 int iscsi_reserve_preempt_abort(const struct iscsi_via *via, uint64_t victim);
 /* iscsi_reserve_preempt - only remove it; errors as above. */
 int iscsi_reserve_preempt(const struct iscsi_via *via, uint64_t victim);
-int iscsi_reserve_lun_reset(const struct iscsi_via *via);
+/* iscsi_reserve_aborts - as far as is known, has a command ended when this
+ * array confirms its abort?  Reads the proofs in the state directory. */
+bool iscsi_reserve_aborts(struct iscsi_lun *l);
+/* iscsi_reserve_lun_reset - reset the LUN.
+ *
+ * why:     NULL, or the host that it is for and a value that PRGENERATION has
+ *          reached by now.  A reset that times out is then kept.
+ */
+int iscsi_reserve_lun_reset(const struct iscsi_via *via,
+                            const struct iscsi_keyless *why);
+/* iscsi_reserve_late_reset - wait for a reset for the same host that timed out
+ * on via's nexus, if no key has changed since it was sent; why was read just
+ * now.
+ *
+ * errors:  -ENOENT there is none
+ */
+int iscsi_reserve_late_reset(const struct iscsi_via *via,
+                             struct iscsi_keyless why);
 /* iscsi_reserve_look - the keys, and is there a reservation, of whomever? */
 int iscsi_reserve_look(const struct iscsi_via *via, struct iscsi_keys *keys,
                        bool *reserved);
@@ -580,8 +776,6 @@ int iscsi_reserve_clear(const struct iscsi_via *via);
 
 /* ---- iscsi_pr.c: the right to write ------------------------------------- */
 
-int iscsi_pr_register(void *b, uint64_t deadline_ms);
-int iscsi_pr_check(void *b, uint64_t deadline_ms);
 /* iscsi_pr_leave - nothing is under way, and nothing follows: take our keys
  * off the LUN, which holds so many only. */
 void iscsi_pr_leave(struct iscsi_lun *l, uint64_t deadline_ms);
@@ -593,8 +787,8 @@ enum iscsi_wanted {
     ISCSI_ANY,    /* to read only */
 };
 
-/* iscsi_pr_via_locked - find one, rather not on a path that has left our
- * commands without an answer; false: there is none now. */
+/* iscsi_pr_via_locked - find one: not on a stalled path, and rather not on one
+ * that has left our commands without an answer; false: there is none now. */
 bool iscsi_pr_via_locked(struct iscsi_lun *l, enum iscsi_wanted wanted,
                          uint64_t deadline_ms, struct iscsi_via *via);
 /* iscsi_pr_turn_locked - only one thread at a time changes the registration;
@@ -608,6 +802,8 @@ bool iscsi_pr_standing_locked(const struct iscsi_lun *l,
 void iscsi_pr_end_locked(struct iscsi_lun *l, const char *why);
 /* iscsi_pr_conflict_locked - a write met a RESERVATION CONFLICT on p. */
 void iscsi_pr_conflict_locked(struct iscsi_path *p);
+/* iscsi_pr_enrol - one attempt at what lun_register promises; in one's turn. */
+int iscsi_pr_enrol(struct iscsi_lun *l);
 /* iscsi_pr_join - make a fresh nexus a member; in one's turn.
  *
  * errors:  -EBADE the registration is over; else as iscsi_control_run
@@ -649,5 +845,8 @@ int iscsi_fence_graves(struct iscsi_lun *l, const struct iscsi_via *via);
 /* ---- iscsi_keeper.c: the thread that looks after all of this ------------ */
 
 void *iscsi_keeper_main(void *lun);
+/* lun_register and lun_check_registration: errands for the keeper. */
+int iscsi_keeper_register(void *b, uint64_t deadline_ms);
+int iscsi_keeper_check(void *b, uint64_t deadline_ms);
 
 #endif

@@ -3,7 +3,9 @@
  * may have left writes under way, kept on the host's disk for the next.
  *
  * The file holds a key to a line.  It is written before each REGISTER, and
- * once more, led by CLEAN_MARK, by a process that left nothing behind. */
+ * once more, led by CLEAN_MARK, by a process that left nothing behind.  A line
+ * with NAME_MARK holds the session name of the key before it; an older version
+ * takes that for one more key that is gone. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +14,7 @@
 #include "common/rules.h"
 #include "lun/iscsi/iscsi_impl.h"
 #include "lun/keys/epoch.h"
+#include "lun/keys/key.h"
 
 /* Keys of ours on the LUN or perhaps on it; graves are buried long before. */
 #define OWN_KEYS_MAX ISCSI_KEYS_MAX
@@ -19,19 +22,32 @@
 #define CLEAN_MARK 0u
 /* No key of anybody's: what a process without reservations has in its file. */
 #define IN_USE_MARK 1u
+/* The top 16 bits; below them iscsi_name's ports and qualifier. */
+#define NAME_MARK UINT64_C(0x151D)
 
 static size_t
-collect_locked(const struct iscsi_lun *l, uint64_t *keys, size_t max)
+add(const struct iscsi_nexus *n, bool named, uint64_t *keys, size_t count)
+{
+    if (n && n->key != 0 && count < OWN_KEYS_MAX) {
+        keys[count++] = n->key;
+        if (named && n->name.ports != 0 && count < OWN_KEYS_MAX)
+            keys[count++] = NAME_MARK << 48 | (uint64_t)n->name.ports << 16 |
+                            n->name.qualifier;
+    }
+    return count;
+}
+
+/* keys has room for OWN_KEYS_MAX. */
+static size_t
+collect_locked(const struct iscsi_lun *l, bool named, uint64_t *keys)
 {
     const struct iscsi_nexus *n;
     size_t count = 0;
 
-    for (size_t i = 0; i < l->npaths && count < max; i++)
-        if (l->paths[i].nexus && l->paths[i].nexus->key != 0)
-            keys[count++] = l->paths[i].nexus->key;
+    for (size_t i = 0; i < l->npaths; i++)
+        count = add(l->paths[i].nexus, named, keys, count);
     TAILQ_FOREACH(n, &l->graves, link)
-        if (n->key != 0 && count < max)
-            keys[count++] = n->key;
+        count = add(n, named, keys, count);
     return count;
 }
 
@@ -57,7 +73,7 @@ int
 iscsi_inherit_save(struct iscsi_lun *l)
 {
     uint64_t keys[OWN_KEYS_MAX];
-    size_t n = LOCKED(&l->lock, collect_locked(l, keys, OWN_KEYS_MAX));
+    size_t n = LOCKED(&l->lock, collect_locked(l, true, keys));
 
     if (n < OWN_KEYS_MAX)
         return save_file(l, keys, n);
@@ -66,13 +82,28 @@ iscsi_inherit_save(struct iscsi_lun *l)
     return -ENOSPC;
 }
 
+/* A state directory that was copied from another host names that host's keys.
+ */
+static bool
+is_foreign(const struct lun_options *opt, uint64_t raw)
+{
+    struct key k;
+
+    return key_unpack(raw, &k) &&
+           (k.cluster != opt->cluster_number || k.host != opt->host_number);
+}
+
+/* next: the line behind the key, or 0. */
 static int
-inherit_grave(struct iscsi_lun *l, uint64_t key, bool clean)
+inherit_grave(struct iscsi_lun *l, uint64_t key, uint64_t next, bool clean)
 {
     struct iscsi_nexus *grave = calloc(1, sizeof(*grave));
 
     if (!grave)
         return -ENOMEM;
+    if (next >> 48 == NAME_MARK)
+        grave->name =
+            (struct iscsi_name){(uint32_t)(next >> 16), (uint16_t)next};
     TAILQ_INIT(&grave->lost);
     SLIST_INIT(&grave->ghosts);
     grave->key = key;
@@ -88,7 +119,7 @@ iscsi_inherit_load(struct iscsi_lun *l)
     const struct lun_options *opt = l->opt;
     const uint64_t in_use = IN_USE_MARK;
     uint64_t keys[OWN_KEYS_MAX + 1];
-    bool clean;
+    bool clean, foreign = false;
     int n;
 
     n = epoch_load_keys(opt->statedir, opt->name, opt->process, keys,
@@ -100,11 +131,19 @@ iscsi_inherit_load(struct iscsi_lun *l)
     }
     clean = n > 0 && keys[0] == CLEAN_MARK;
     for (int i = clean; i < n && rule_kept(RULE_PREDECESSOR); i++) {
-        int err = inherit_grave(l, keys[i], clean);
+        int err = 0;
 
+        if (is_foreign(opt, keys[i]))
+            foreign = true;
+        else if (keys[i] >> 48 != NAME_MARK)
+            err = inherit_grave(l, keys[i], i + 1 < n ? keys[i + 1] : 0, clean);
         if (err)
             return err;
     }
+    if (foreign)
+        log_warning("lun %s: %s records reservation keys of another host or "
+                    "cluster number; they are left alone",
+                    opt->name, opt->statedir);
     /* There is no REGISTER to save this before. */
     return opt->fence == LUN_FENCE_DRAIN ? save_file(l, &in_use, 1) : 0;
 }
@@ -130,7 +169,7 @@ iscsi_inherit_leave(struct iscsi_lun *l, bool clean)
     /* what was saved last tells the successor all it needs */
     if (!clean || iscsi_inherit_due_locked(l))
         return;
-    n = collect_locked(l, keys + 1, OWN_KEYS_MAX);
+    n = collect_locked(l, false, keys + 1);
     if (n > 0 || l->key != 0 || opt->fence == LUN_FENCE_DRAIN)
         save_file(l, keys, n + 1);
 }

@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/socket.h>
 
 #include "common/interfaces.h"
@@ -34,9 +33,20 @@ connected(struct iscsi_context *ctx, int status, void *data, void *opaque)
     p->connect_status = status;
 }
 
-static int
-wait_connected(struct iscsi_path *p, uint64_t deadline_ms, const char *what)
+/* The kernel of a target answers a connect, however busy the target is. */
+static uint64_t
+network_ms(const struct iscsi_path *p)
 {
+    unsigned probe_ms = p->lun->opt->probe_timeout_ms;
+
+    return probe_ms > ISCSI_CONNECT_MS ? probe_ms : ISCSI_CONNECT_MS;
+}
+
+int
+iscsi_login_wait(struct iscsi_path *p, uint64_t for_ms, const char *what)
+{
+    uint64_t deadline_ms = clock_ms() + for_ms;
+
     while (p->connect_status < 0 && p->trouble[0] == '\0') {
         if (clock_ms() >= deadline_ms)
             iscsi_path_trouble(p, "%s: no answer", what);
@@ -66,15 +76,13 @@ create_context(struct iscsi_path *p)
 {
     const struct lun_options *opt = p->lun->opt;
     struct iscsi_context *ctx = iscsi_create_context(opt->initiator);
-    uint32_t random[2];
 
     if (!ctx) {
         iscsi_path_trouble(p, "no iSCSI context");
         return -ENOMEM;
     }
     p->ctx = ctx;
-    if (getrandom(random, sizeof(random), 0) == (ssize_t)sizeof(random))
-        iscsi_set_isid_random(ctx, random[0], random[1]);
+    iscsi_set_isid_random(ctx, iscsi_session_prefix(opt), p->name.qualifier);
     /* Its reconnecting sends everything under way a second time. */
     iscsi_set_noautoreconnect(ctx, 1);
     iscsi_set_session_type(ctx, ISCSI_SESSION_NORMAL);
@@ -123,8 +131,8 @@ choose_interface(struct iscsi_path *p, const char *portal)
     iscsi_set_bind_interfaces(p->ctx, near.names[turn % near.n]);
 }
 
-static int
-log_in_at(struct iscsi_path *p, const char *portal, uint64_t deadline_ms)
+int
+iscsi_login_at(struct iscsi_path *p, const char *portal)
 {
     int err = create_context(p);
 
@@ -138,7 +146,7 @@ log_in_at(struct iscsi_path *p, const char *portal, uint64_t deadline_ms)
     }
     err = set_socket_options(p);
     if (!err)
-        err = wait_connected(p, deadline_ms, "connect");
+        err = iscsi_login_wait(p, network_ms(p), "connect");
     if (err)
         return err;
     p->connect_status = -1;
@@ -146,7 +154,7 @@ log_in_at(struct iscsi_path *p, const char *portal, uint64_t deadline_ms)
         iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
         return -ENOLINK;
     }
-    return wait_connected(p, deadline_ms, "login");
+    return iscsi_login_wait(p, ISCSI_LOGIN_MS, "login");
 }
 
 /* RFC 7143 13.8: ADDRESS[:PORT][,TAG]; a name is not followed (iscsi_url.h). */
@@ -165,16 +173,17 @@ learn_move(struct iscsi_path *p, char portal[ISCSI_URL_PORTAL_MAX])
 /* An array with one address for all of its ports sends each login on to the one
  * that is to serve; the next login asks there again. */
 static int
-log_in(struct iscsi_path *p, uint64_t deadline_ms)
+log_in(struct iscsi_path *p)
 {
     char portal[ISCSI_URL_PORTAL_MAX];
 
     snprintf(portal, sizeof(portal), "%s", p->portal);
     for (int moves = 0; moves <= MOVES_MAX; moves++) {
-        int err = log_in_at(p, portal, deadline_ms);
+        int err = iscsi_login_at(p, portal);
 
         if (err || p->connect_status != SCSI_STATUS_REDIRECT)
             return err;
+        p->name.ports = 0; /* the next login may go to another port */
         err = learn_move(p, portal);
         iscsi_login_end(p);
         if (err)
@@ -201,19 +210,25 @@ pinged(struct iscsi_context *ctx, int status, void *data, void *opaque)
         p->connect_status = SCSI_STATUS_GOOD; /* whatever it thinks of it */
 }
 
+/* Where the login was slow, the ping may be as well. */
 static int
-ping(struct iscsi_path *p, uint64_t deadline_ms)
+ping(struct iscsi_path *p, uint64_t begin_ms)
 {
     static unsigned char filler[PING];
+    uint64_t sent_ms = clock_ms();
+    int err;
 
     p->connect_status = -1;
     if (iscsi_nop_out_async(p->ctx, pinged, filler, PING, p) != 0) {
         iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
         return -ENOLINK;
     }
-    return wait_connected(p, deadline_ms,
-                          "large packets seem not to come through (compare "
-                          "the MTUs): ping of 4096 bytes");
+    err = iscsi_login_wait(p, network_ms(p) + (sent_ms - begin_ms),
+                           "large packets seem not to come through (compare "
+                           "the MTUs): ping of 4096 bytes");
+    p->heard_ms = clock_ms();
+    p->nop_ms = p->heard_ms - sent_ms;
+    return err;
 }
 
 void
@@ -231,14 +246,17 @@ iscsi_login_end(struct iscsi_path *p)
  * same addresses.  Until a login over it has come about, every other one is
  * left to the routes. */
 int
-iscsi_login(struct iscsi_path *p, uint64_t deadline_ms)
+iscsi_login(struct iscsi_path *p)
 {
+    uint64_t begin_ms = clock_ms();
     int err;
 
     p->over_own = p->own_serves || !p->over_own;
-    err = log_in(p, deadline_ms);
+    iscsi_session_name(p);
+    err = log_in(p);
     if (!err)
-        err = ping(p, deadline_ms);
-    p->own_serves |= !err && p->over_own;
+        err = ping(p, begin_ms);
+    if (!err && p->over_own)
+        p->own_serves = true;
     return err;
 }

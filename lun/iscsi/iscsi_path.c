@@ -5,7 +5,7 @@
  *   UNKNOWN   logged in, LUN known           GOOD      requests flow
  *   UNKNOWN   attempt failed or too long     FAILED    try again later
  *   GOOD      session error, probe overdue,  FAILED    RST; what was under way
- *             answers lost, dropped                    moves (iscsi_route.c)
+ *             no command completes, dropped            moves (iscsi_route.c)
  *   FAILED    logged in, LUN known           GOOD      requests flow
  *
  * However a session ends, its socket is closed with a RST (SO_LINGER 0, set
@@ -91,6 +91,8 @@ iscsi_path_poll(struct iscsi_path *p, uint64_t until_ms)
 
     fds[1].fd = iscsi_get_fd(p->ctx);
     fds[1].events = (short)iscsi_which_events(p->ctx);
+    if (p->fd < 0 && until_ms > clock_ms() + ISCSI_BACKOFF_MIN_MS)
+        until_ms = clock_ms() + ISCSI_BACKOFF_MIN_MS; /* to see l->stopping */
     n = poll(fds, 2, clock_left_ms(until_ms, clock_ms()));
     if (n < 0 && errno != EINTR) {
         iscsi_path_trouble(p, "poll: %s", strerror(errno));
@@ -115,7 +117,19 @@ nop_answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
     if (p->closing || status != SCSI_STATUS_GOOD)
         return;
     p->heard_ms = clock_ms();
+    p->nop_ms = p->heard_ms - p->nop_sent_ms;
     p->nop_sent_ms = 0;
+}
+
+/* A path whose pings are slow gets more time for the next one. */
+static uint64_t
+nop_timeout_ms(const struct iscsi_path *p)
+{
+    uint64_t ms =
+        2 * p->nop_ms < ISCSI_LOGIN_MS ? 2 * p->nop_ms : ISCSI_LOGIN_MS;
+
+    return ms > p->lun->opt->probe_timeout_ms ? ms
+                                              : p->lun->opt->probe_timeout_ms;
 }
 
 /* Sends the next NOP-Out, and sees to it that a silent path fails. */
@@ -125,8 +139,8 @@ probe(struct iscsi_path *p, uint64_t now_ms)
     const struct lun_options *opt = p->lun->opt;
     uint64_t waited = p->nop_sent_ms ? now_ms - p->nop_sent_ms : 0;
 
-    if (waited >= opt->probe_timeout_ms &&
-        silent_ms(p, now_ms) >= opt->probe_timeout_ms) {
+    if (waited >= nop_timeout_ms(p) &&
+        silent_ms(p, now_ms) >= nop_timeout_ms(p)) {
         iscsi_path_trouble(p, "no answer for %llu ms",
                            (unsigned long long)(now_ms - p->heard_ms));
         return;
@@ -142,36 +156,11 @@ probe(struct iscsi_path *p, uint64_t now_ms)
 }
 
 void
-iscsi_path_doubt(struct iscsi_path *p)
+iscsi_path_flush(struct iscsi_path *p)
 {
-    p->reset_ms = clock_ms();
-    if (p->doubt_ms == 0)
-        p->doubt_ms = p->reset_ms;
-}
-
-static bool
-any_open_since(struct iscsi_path *p, uint64_t sent_ms)
-{
-    struct iscsi_request *r;
-
-    TAILQ_FOREACH(r, &p->sent, link)
-        if (r->in_target && r->sent_ms <= sent_ms)
-            return true;
-    return iscsi_control_open_since(p, sent_ms);
-}
-
-/* After a reset the target may have dropped commands without a word.  What
- * was sent before and is not answered in time will never be. */
-static void
-check_doubt(struct iscsi_path *p, uint64_t now_ms)
-{
-    if (p->doubt_ms == 0 || now_ms < p->doubt_ms + ISCSI_DOUBT_MS)
-        return;
-    if (any_open_since(p, p->doubt_ms)) {
-        iscsi_path_trouble(p, "a command was lost in a reset");
-        return;
-    }
-    p->doubt_ms = p->reset_ms > p->doubt_ms ? p->reset_ms : 0;
+    if (iscsi_which_events(p->ctx) & POLLOUT &&
+        iscsi_service(p->ctx, POLLOUT) < 0)
+        iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
 }
 
 /* ---- serving ------------------------------------------------------------ */
@@ -183,6 +172,27 @@ struct batch {
     struct iscsi_controls controls;
 };
 
+/* r is not in the target; an abandoned one need not be carried out. */
+static void
+pass_on_locked(struct iscsi_path *p, struct iscsi_request *r)
+{
+    r->moves = false;
+    if (r->queue)
+        iscsi_route_locked(p->lun, r);
+    else
+        iscsi_route_finish_locked(p->lun, r, -ECANCELED);
+}
+
+/* A request that succeeds here after other paths have failed it shows that the
+ * fault was theirs. */
+static void
+blame_locked(struct iscsi_path *p, const struct iscsi_request *r)
+{
+    for (size_t i = 0; r->tried >> i != 0; i++)
+        if (i != p->index && (r->tried >> i & 1))
+            iscsi_route_avoid_locked(&p->lun->paths[i], ISCSI_AVOID_MS);
+}
+
 static void
 hand_over_locked(struct iscsi_path *p)
 {
@@ -192,36 +202,85 @@ hand_over_locked(struct iscsi_path *p)
         TAILQ_REMOVE(&p->finished, r, finished);
         TAILQ_REMOVE(&p->sent, r, link);
         p->nsent--;
+        if (r->moves) {
+            pass_on_locked(p, r);
+            continue;
+        }
         if (r->result == -EBADE)
             iscsi_pr_conflict_locked(p);
+        if (r->result == 0)
+            blame_locked(p, r);
         iscsi_route_finish_locked(p->lun, r, r->result);
     }
 }
 
-/* Those whose pause is over; an abandoned one was not carried out and need
- * not be. */
+/* Requests that pause take no room, so they keep no others from the target. */
+static bool
+has_room(const struct iscsi_path *p, const struct batch *b)
+{
+    return !p->resting && !p->unsure && !p->abort.waits &&
+           p->nsent - p->waiting < ISCSI_DEPTH && b->n < ISCSI_DEPTH;
+}
+
+static bool
+leaves_locked(struct iscsi_path *p, struct iscsi_request *r)
+{
+    if (p->stalled_ms)
+        r->tried = 0; /* any other path is better than this one */
+    return !r->queue ||
+           (p->stalled_ms && iscsi_route_elsewhere_locked(p->lun, r));
+}
+
+/* Those whose pause is over, or that need not wait on this path. */
 static void
 resume_locked(struct iscsi_path *p, struct batch *b, uint64_t now_ms)
 {
     struct iscsi_request *r;
     struct iscsi_request *next;
 
-    if (p->waiting == 0 || p->unsure)
-        return;
-    for (r = TAILQ_FIRST(&p->sent); r && b->n < ISCSI_DEPTH; r = next) {
+    for (r = TAILQ_FIRST(&p->sent); r && p->waiting > 0; r = next) {
+        bool leaves = r->resume_ms != 0 && leaves_locked(p, r);
+
         next = TAILQ_NEXT(r, link);
-        if (r->resume_ms == 0 || r->resume_ms > now_ms)
+        if (!leaves &&
+            (r->resume_ms == 0 || r->resume_ms > now_ms || !has_room(p, b)))
             continue;
         p->waiting--;
         r->resume_ms = 0;
-        if (r->queue) {
+        if (!leaves) {
             b->start[b->n++] = r;
             continue;
         }
         TAILQ_REMOVE(&p->sent, r, link);
         p->nsent--;
-        iscsi_route_finish_locked(p->lun, r, -ECANCELED);
+        pass_on_locked(p, r);
     }
+}
+
+static void
+evacuate_locked(struct iscsi_path *p)
+{
+    struct iscsi_request *r;
+    struct iscsi_request *next;
+
+    for (r = TAILQ_FIRST(&p->inbox); r; r = next) {
+        next = TAILQ_NEXT(r, link);
+        if (!leaves_locked(p, r))
+            continue;
+        TAILQ_REMOVE(&p->inbox, r, link);
+        pass_on_locked(p, r);
+    }
+}
+
+static void
+recall_locked(struct iscsi_path *p)
+{
+    struct iscsi_request *r;
+
+    p->recall = false;
+    TAILQ_FOREACH(r, &p->sent, link)
+        if (!r->queue && r->task.scsi && lun_op_writes(r->io.op))
+            iscsi_task_abort(&r->task, ISCSI_ABORT_ABANDONED);
 }
 
 static void
@@ -230,8 +289,7 @@ take_locked(struct iscsi_path *p, struct batch *b)
     struct iscsi_request *r;
     struct iscsi_control *c;
 
-    while (!p->resting && !p->unsure && p->nsent < ISCSI_DEPTH &&
-           b->n < ISCSI_DEPTH && (r = TAILQ_FIRST(&p->inbox))) {
+    while (has_room(p, b) && (r = TAILQ_FIRST(&p->inbox))) {
         TAILQ_REMOVE(&p->inbox, r, link);
         TAILQ_INSERT_TAIL(&p->sent, r, link);
         r->place = ISCSI_SENT;
@@ -253,7 +311,7 @@ exchange(struct iscsi_path *p, uint64_t now_ms)
     struct batch b = {.n = 0};
     struct iscsi_control *c;
     enum lun_registration before;
-    bool changed;
+    bool changed, stalled;
 
     STAILQ_INIT(&b.controls);
     pthread_mutex_lock(&p->lun->lock);
@@ -265,6 +323,12 @@ exchange(struct iscsi_path *p, uint64_t now_ms)
         iscsi_same_doubt(p);
         iscsi_path_wake(p); /* to ask at once */
     }
+    p->info = p->lun->info;
+    stalled = iscsi_watch_compare_locked(p, now_ms);
+    if (p->stalled_ms)
+        evacuate_locked(p);
+    if (p->recall)
+        recall_locked(p);
     resume_locked(p, &b, now_ms);
     take_locked(p, &b);
     pthread_mutex_unlock(&p->lun->lock);
@@ -280,6 +344,8 @@ exchange(struct iscsi_path *p, uint64_t now_ms)
     }
     for (unsigned i = 0; i < b.n; i++)
         iscsi_command_start(p, b.start[i]);
+    if (stalled)
+        iscsi_watch_stalled(p);
 }
 
 static uint64_t
@@ -291,11 +357,14 @@ next_ms(struct iscsi_path *p)
     uint64_t control_ms = iscsi_control_next_ms(p);
 
     if (p->nop_sent_ms) {
-        at_ms = p->nop_sent_ms + opt->probe_timeout_ms;
+        at_ms = p->nop_sent_ms + nop_timeout_ms(p);
         if (at_ms <= now_ms) /* overdue, but other answers came in */
             at_ms = now_ms + opt->probe_interval_ms / 4 + 1;
     }
-    if (p->waiting > 0 && at_ms > now_ms + ISCSI_PAUSE_MS)
+    if (p->watch.quiet_ms && at_ms > now_ms + opt->probe_interval_ms / 4)
+        at_ms = now_ms + opt->probe_interval_ms / 4 + 1;
+    if ((p->waiting > 0 || p->abort.waits || p->challenged) &&
+        at_ms > now_ms + ISCSI_PAUSE_MS)
         at_ms = now_ms + ISCSI_PAUSE_MS;
     return control_ms < at_ms ? control_ms : at_ms;
 }
@@ -310,11 +379,10 @@ iscsi_path_serve(struct iscsi_path *p)
         return -ENOLINK;
     iscsi_control_resume(p, now_ms);
     probe(p, now_ms);
-    check_doubt(p, now_ms);
-    /* what was just queued leaves without another poll() */
-    if (iscsi_which_events(p->ctx) & POLLOUT &&
-        iscsi_service(p->ctx, POLLOUT) < 0)
-        iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
+    iscsi_watch_tend(p, now_ms);
+    iscsi_task_tend(p, now_ms);
+    iscsi_path_flush(
+        p); /* what was just queued leaves without another poll() */
     return p->trouble[0] == '\0' ? iscsi_path_poll(p, next_ms(p)) : -ENOLINK;
 }
 
@@ -345,12 +413,9 @@ learn_locked(struct iscsi_lun *l, const struct iscsi_info *info)
 {
     struct lun_array a = kept_names(info->inquiry, sizeof(info->inquiry));
 
-    if (l->known) {
-        l->info.size = info->size;
-        memcpy(l->info.inquiry, info->inquiry, sizeof(info->inquiry));
-        return;
-    }
     l->info = *info;
+    if (l->known)
+        return;
     l->known = true;
     l->wrong_id = false;
     if (l->opt->fence == LUN_FENCE_PR && quirk_is_lio(a.vendor, info->id))
@@ -369,6 +434,7 @@ become_good(struct iscsi_path *p, const struct iscsi_info *info)
         iscsi_path_trouble(p, "out of memory");
         return false;
     }
+    n->name = p->name;
     TAILQ_INIT(&n->lost);
     SLIST_INIT(&n->ghosts);
     pthread_mutex_lock(&l->lock);
@@ -410,6 +476,7 @@ become_failed(struct iscsi_path *p)
     before = l->registration;
     renew = p->renewing && p->dropped[0] != '\0' && !l->stopping;
     p->renewing = false;
+    p->stalled_ms = 0;
     p->dropped[0] = '\0';
     news = !renew &&
            (p->state != LUN_PATH_FAILED || strcmp(p->error, p->trouble) != 0);
@@ -438,9 +505,12 @@ begin_session(struct iscsi_path *p)
     p->trouble[0] = '\0';
     p->connect_status = -1;
     p->waiting = 0;
-    p->nop_sent_ms = p->doubt_ms = 0;
+    p->nop_sent_ms = p->proof_ms = 0;
+    p->abort = (struct iscsi_aborting){0};
+    p->watch = (struct iscsi_watch){0};
     p->attempt_ms = p->heard_ms = p->next_nop_ms = clock_ms();
     TAILQ_INIT(&p->finished);
+    TAILQ_INIT(&p->tasks);
     STAILQ_INIT(&p->issued);
 }
 
@@ -479,6 +549,7 @@ path_main(void *opaque)
                 p->backoff_ms = ISCSI_BACKOFF_MIN_MS;
         }
         iscsi_login_end(p);
+        iscsi_session_release(p);
         if (!become_failed(p))
             back_off(p);
     }

@@ -56,8 +56,8 @@
 #include "lun/keys/epoch.h"
 #include "lun/keys/key.h"
 
-/* between two attempts while a path is there */
-#define RETRY_MS 20
+/* Rounds of burying in one attempt: keys may change under it. */
+#define BURY_ROUNDS 3
 
 /* ---- turns and ways ----------------------------------------------------- */
 
@@ -91,7 +91,7 @@ fits_locked(const struct iscsi_lun *l, const struct iscsi_path *p,
 {
     const struct iscsi_nexus *n = p->nexus;
 
-    if (!n || p->dropped[0] != '\0')
+    if (!n || p->dropped[0] != '\0' || p->stalled_ms)
         return false;
     if (wanted == ISCSI_ANY)
         return true;
@@ -345,17 +345,17 @@ all_fresh_locked(const struct iscsi_lun *l)
 static int
 bury_all(struct iscsi_lun *l, const struct iscsi_via *via)
 {
-    for (;;) {
-        int err;
+    unsigned failed = 0;
 
-        if (!LOCKED(&l->lock, iscsi_fence_graves_due_locked(l)))
-            return 0;
-        err = iscsi_fence_graves(l, via);
+    while (LOCKED(&l->lock, iscsi_fence_graves_due_locked(l))) {
+        int err = iscsi_fence_graves(l, via);
+
         if (err && err != -EAGAIN)
             return err;
-        if (clock_ms() >= via->deadline_ms)
+        if (err && ++failed == BURY_ROUNDS)
             return -ETIMEDOUT;
     }
+    return 0;
 }
 
 /* A new number, with via's nexus as its first member, if that is still
@@ -402,7 +402,7 @@ give_up_nexus(struct iscsi_lun *l, const struct iscsi_via *via, int err)
 /* The reservation comes before the graves: while there is none, anybody may
  * write, and a late write of ours would land behind its fence. */
 static int
-register_anew(struct iscsi_lun *l, uint64_t deadline_ms)
+register_anew(struct iscsi_lun *l)
 {
     struct iscsi_via via;
     bool found;
@@ -411,7 +411,7 @@ register_anew(struct iscsi_lun *l, uint64_t deadline_ms)
     pthread_mutex_lock(&l->lock);
     renew_locked(l, "to register anew");
     found = all_fresh_locked(l) &&
-            iscsi_pr_via_locked(l, ISCSI_FRESH, deadline_ms, &via);
+            iscsi_pr_via_locked(l, ISCSI_FRESH, CLOCK_NEVER, &via);
     pthread_mutex_unlock(&l->lock);
     if (!found)
         return -ENOLINK;
@@ -420,7 +420,7 @@ register_anew(struct iscsi_lun *l, uint64_t deadline_ms)
         err = iscsi_reserve_ensure(&via);
     if (!err)
         err = bury_all(l, &via);
-    if (!err)
+    if (!err && !LOCKED(&l->lock, l->info.mode_known))
         err = iscsi_setup_mode(&via);
     if (!err)
         err = begin(l, &via);
@@ -439,34 +439,35 @@ has_abandoned_locked(const struct iscsi_path *p)
     return false;
 }
 
-/* Writes that were given up although their path is good are back soon, or
- * else their sessions end, so that they can be fenced.
- * errors: -EAGAIN they are neither yet */
+/* Writes that were given up although their path is good get the time that a
+ * write takes there.  Then they are aborted, or their sessions end.
+ * errors: -EAGAIN some are still in flight */
 static int
-wait_for_abandoned_locked(struct iscsi_lun *l, uint64_t deadline_ms)
+wait_for_abandoned_locked(struct iscsi_lun *l)
 {
-    uint64_t until_ms = clock_ms() + l->opt->probe_timeout_ms;
-    bool none;
+    uint64_t begin_ms = clock_ms();
+    int err = 0;
 
-    if (until_ms > deadline_ms)
-        until_ms = deadline_ms;
-    for (;;) {
-        none = true;
-        for (size_t i = 0; i < l->npaths; i++)
-            none = none && !has_abandoned_locked(&l->paths[i]);
-        if (none || !wait_cond(&l->changed, &l->lock, until_ms))
-            break;
+    for (size_t i = 0; i < l->npaths; i++) {
+        struct iscsi_path *p = &l->paths[i];
+        uint64_t until_ms =
+            begin_ms + l->opt->probe_timeout_ms + 2 * p->request_ms;
+
+        while (has_abandoned_locked(p) && !l->stopping &&
+               wait_cond(&l->changed, &l->lock, until_ms))
+            ;
+        if (has_abandoned_locked(p)) {
+            p->recall = true;
+            iscsi_path_wake(p);
+            err = -EAGAIN;
+        }
     }
-    for (size_t i = 0; i < l->npaths && !none; i++)
-        if (has_abandoned_locked(&l->paths[i]))
-            iscsi_path_drop_locked(&l->paths[i], ISCSI_RENEW,
-                                   "writes on it were given up");
-    return none ? 0 : -EAGAIN;
+    return err;
 }
 
 /* It is said that we are registered: is it so?  Then nothing changes. */
 static int
-keep_registration(struct iscsi_lun *l, uint64_t deadline_ms)
+keep_registration(struct iscsi_lun *l)
 {
     struct iscsi_via via;
     struct iscsi_via fresh;
@@ -475,13 +476,13 @@ keep_registration(struct iscsi_lun *l, uint64_t deadline_ms)
     int err;
 
     pthread_mutex_lock(&l->lock);
-    err = wait_for_abandoned_locked(l, deadline_ms);
+    err = wait_for_abandoned_locked(l);
     if (err) {
         pthread_mutex_unlock(&l->lock);
         return err;
     }
-    member = iscsi_pr_via_locked(l, ISCSI_MEMBER, deadline_ms, &via);
-    join = iscsi_pr_via_locked(l, ISCSI_FRESH, deadline_ms, &fresh) &&
+    member = iscsi_pr_via_locked(l, ISCSI_MEMBER, CLOCK_NEVER, &via);
+    join = iscsi_pr_via_locked(l, ISCSI_FRESH, CLOCK_NEVER, &fresh) &&
            (!member || fresh.path->silent < via.path->silent);
     pthread_mutex_unlock(&l->lock);
     if (!member && !join)
@@ -492,105 +493,18 @@ keep_registration(struct iscsi_lun *l, uint64_t deadline_ms)
     return err ? err : bury_all(l, &via);
 }
 
-static int
-register_once(struct iscsi_lun *l, uint64_t deadline_ms)
+int
+iscsi_pr_enrol(struct iscsi_lun *l)
 {
     if (LOCKED(&l->lock, l->registration == LUN_REGISTERED)) {
-        int err = keep_registration(l, deadline_ms);
+        int err = keep_registration(l);
 
         if (err != -EBADE)
             return err;
         LOCKED(&l->lock,
                iscsi_pr_end_locked(l, "our keys are gone from the LUN"));
     }
-    return register_anew(l, deadline_ms);
-}
-
-/* Worth another attempt when something changes, or a little later? */
-static bool
-passing(int err)
-{
-    return err == -ENOLINK || err == -EAGAIN || err == -EBADE ||
-           err == -ETIMEDOUT;
-}
-
-static int
-register_until(struct iscsi_lun *l, uint64_t deadline_ms)
-{
-    for (;;) {
-        int err = register_once(l, deadline_ms);
-        uint64_t now_ms = clock_ms();
-        bool good;
-
-        if (!passing(err))
-            return err;
-        pthread_mutex_lock(&l->lock);
-        if (now_ms < deadline_ms)
-            wait_cond(&l->changed, &l->lock,
-                      deadline_ms < now_ms + RETRY_MS ? deadline_ms
-                                                      : now_ms + RETRY_MS);
-        good = iscsi_route_good_locked(l) > 0;
-        pthread_mutex_unlock(&l->lock);
-        if (clock_ms() >= deadline_ms || l->stopping)
-            return good ? -ETIMEDOUT : -ENOLINK;
-    }
-}
-
-/* Without reservations the graves are the keeper's business alone. */
-static int
-wait_for_orphans(struct iscsi_lun *l, uint64_t deadline_ms)
-{
-    bool in_time = true;
-    bool good;
-
-    pthread_mutex_lock(&l->lock);
-    while (in_time &&
-           (l->abandoned_writes > 0 || !TAILQ_EMPTY(&l->graves) || !l->known))
-        in_time = wait_cond(&l->changed, &l->lock, deadline_ms);
-    good = iscsi_route_good_locked(l) > 0;
-    pthread_mutex_unlock(&l->lock);
-    if (in_time)
-        return 0;
-    return good ? -ETIMEDOUT : -ENOLINK;
-}
-
-int
-iscsi_pr_register(void *b, uint64_t deadline_ms)
-{
-    struct iscsi_lun *l = b;
-    bool wrong;
-    bool turn;
-    bool no_reset, tell;
-    unsigned withheld;
-    int err;
-
-    if (l->opt->fence == LUN_FENCE_DRAIN)
-        return wait_for_orphans(l, deadline_ms);
-    pthread_mutex_lock(&l->lock);
-    wrong = l->wrong_id;
-    turn = !wrong && iscsi_pr_turn_locked(l, deadline_ms);
-    pthread_mutex_unlock(&l->lock);
-    if (!turn)
-        return wrong ? -ESTALE : -ETIMEDOUT;
-    err = register_until(l, deadline_ms);
-    pthread_mutex_lock(&l->lock);
-    if (err && l->wrong_id)
-        err = -ESTALE;
-    no_reset = l->no_reset;
-    tell = (err == -EBUSY || err == -EOPNOTSUPP) &&
-           limit_allow(&l->refusals, clock_ms(), &withheld);
-    iscsi_pr_turn_over_locked(l);
-    pthread_mutex_unlock(&l->lock);
-    if (tell && err == -EBUSY)
-        log_error("lun %s: reserved in another way than \"write exclusive, "
-                  "registrants only\": clear that reservation first",
-                  l->opt->name);
-    else if (tell && !no_reset)
-        log_error("lun %s: the target knows no persistent reservations: set "
-                  "fence = drain",
-                  l->opt->name);
-    lun_changed(l->owner);
-    return err;
+    return register_anew(l);
 }
 
 /* The turn is kept: nobody registers any more. */
@@ -668,44 +582,4 @@ iscsi_pr_look(struct iscsi_lun *l, const struct iscsi_via *via)
         return err;
     err = iscsi_reserve_ensure(via);
     return err == -EBADE ? -EAGAIN : err; /* others make and lose it */
-}
-
-/* Another path may do where one failed. */
-static int
-look_until(struct iscsi_lun *l, uint64_t deadline_ms)
-{
-    for (;;) {
-        struct iscsi_via via;
-        bool found = LOCKED(
-            &l->lock, iscsi_pr_via_locked(l, ISCSI_MEMBER, deadline_ms, &via));
-        int err = found ? iscsi_pr_look(l, &via) : -ENOLINK;
-
-        if (!found || (err != -ETIMEDOUT && err != -ENOLINK) ||
-            clock_ms() >= deadline_ms || l->stopping)
-            return err;
-    }
-}
-
-int
-iscsi_pr_check(void *b, uint64_t deadline_ms)
-{
-    struct iscsi_lun *l = b;
-    enum lun_registration before;
-    int err = 0;
-
-    pthread_mutex_lock(&l->lock);
-    if (!iscsi_pr_turn_locked(l, deadline_ms)) {
-        pthread_mutex_unlock(&l->lock);
-        return -ETIMEDOUT;
-    }
-    before = l->registration;
-    if (before != LUN_REGISTERED)
-        err = before == LUN_FENCED ? -EBADE : 0;
-    pthread_mutex_unlock(&l->lock);
-    if (before == LUN_REGISTERED)
-        err = look_until(l, deadline_ms);
-    LOCKED(&l->lock, iscsi_pr_turn_over_locked(l));
-    if (err == -EBADE && before == LUN_REGISTERED)
-        lun_changed(l->owner);
-    return err;
 }

@@ -224,21 +224,31 @@ note_no_abort(struct iscsi_lun *l, const char *why)
                     l->opt->name, why);
 }
 
+static bool
+aborts_in_part(struct iscsi_lun *l)
+{
+    struct iscsi_info info = LOCKED(&l->lock, l->info);
+
+    return quirk_partial_abort(info.inquiry, sizeof(info.inquiry), info.id,
+                               l->opt->statedir);
+}
+
+bool
+iscsi_reserve_aborts(struct iscsi_lun *l)
+{
+    return LOCKED(&l->lock, !l->no_abort && !l->info.plain_only) &&
+           !aborts_in_part(l);
+}
+
 int
 iscsi_reserve_preempt_abort(const struct iscsi_via *via, uint64_t victim)
 {
     struct iscsi_lun *l = via->path->lun;
-    struct iscsi_info info;
-    bool no_abort;
+    bool no_abort = LOCKED(&l->lock, l->no_abort);
     bool refused;
     int err;
 
-    pthread_mutex_lock(&l->lock);
-    no_abort = l->no_abort;
-    info = l->info;
-    pthread_mutex_unlock(&l->lock);
-    if (!no_abort && quirk_partial_abort(info.inquiry, sizeof(info.inquiry),
-                                         info.id, l->opt->statedir)) {
+    if (!no_abort && aborts_in_part(l)) {
         note_no_abort(l, "may abort a part only after PREEMPT AND ABORT");
     } else if (!no_abort) {
         point_pass(POINT_PREEMPT);
@@ -246,6 +256,8 @@ iscsi_reserve_preempt_abort(const struct iscsi_via *via, uint64_t victim)
                           SCSI_PERSISTENT_RESERVE_PREEMPT_AND_ABORT, via->key,
                           victim, &refused);
         point_pass(POINT_PREEMPTED);
+        if (err == 0 || err == -EBADE)
+            l->has_abort = true;
         if (!refused)
             return err;
         note_no_abort(l, "refuses PREEMPT AND ABORT");
@@ -317,8 +329,31 @@ rest(const struct iscsi_via *via)
         wait_cond(&p->lun->changed, &p->lun->lock, clock_ms() + 2);
 }
 
+/* Takes the reference on c.  Without this a reset that takes longer than a
+ * fence may wait would be sent again and again, and never count. */
+static int
+await_reset(const struct iscsi_via *via, struct iscsi_control *c,
+            const struct iscsi_keyless *why)
+{
+    struct iscsi_lun *l = via->path->lun;
+    int err = iscsi_control_wait(via->path, c, via->deadline_ms);
+
+    pthread_mutex_lock(&l->lock);
+    if (err == -ETIMEDOUT && why && !c->done) {
+        struct iscsi_control *older = l->late_reset.control;
+
+        l->late_reset = (struct iscsi_late_reset){c, via->nexus, *why};
+        c = older;
+    }
+    pthread_mutex_unlock(&l->lock);
+    iscsi_control_put(l, c);
+    note_reset(l, err);
+    return err;
+}
+
 int
-iscsi_reserve_lun_reset(const struct iscsi_via *via)
+iscsi_reserve_lun_reset(const struct iscsi_via *via,
+                        const struct iscsi_keyless *why)
 {
     struct iscsi_control *c = iscsi_control_create("LUN RESET", NULL, 0, 0);
     struct iscsi_path *p = via->path;
@@ -328,10 +363,28 @@ iscsi_reserve_lun_reset(const struct iscsi_via *via)
         return -ENOMEM;
     rest(via);
     point_pass(POINT_RESET);
-    err = iscsi_control_run(p, via->nexus, c, via->deadline_ms);
+    iscsi_control_post(p, via->nexus, c);
+    err = await_reset(via, c, why);
     point_pass(POINT_WAS_RESET);
     LOCKED(&p->lun->lock, p->resting = false; iscsi_path_wake(p));
-    iscsi_control_put(p->lun, c);
-    note_reset(p->lun, err);
     return err;
+}
+
+int
+iscsi_reserve_late_reset(const struct iscsi_via *via, struct iscsi_keyless why)
+{
+    struct iscsi_lun *l = via->path->lun;
+    struct iscsi_control *c;
+
+    pthread_mutex_lock(&l->lock);
+    c = l->late_reset.control;
+    if (c && l->late_reset.nexus == via->nexus &&
+        l->late_reset.why.host == why.host &&
+        l->late_reset.why.generation == why.generation &&
+        !(c->done && c->error))
+        c->refs++;
+    else
+        c = NULL;
+    pthread_mutex_unlock(&l->lock);
+    return c ? await_reset(via, c, NULL) : -ENOENT;
 }

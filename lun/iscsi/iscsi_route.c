@@ -23,8 +23,8 @@ iscsi_route_dirty_locked(const struct iscsi_nexus *n)
     return !TAILQ_EMPTY(&n->lost) || n->nghosts > 0;
 }
 
-static bool
-any_dirty_locked(const struct iscsi_lun *l)
+bool
+iscsi_route_any_dirty_locked(const struct iscsi_lun *l)
 {
     const struct iscsi_nexus *n;
 
@@ -51,35 +51,62 @@ takes_locked(const struct iscsi_path *p, bool member)
            (!member || iscsi_member_locked(p->lun, p->nexus));
 }
 
-/* A controller that does not have the LUN may refuse each request, which costs
- * a session every time.  When all have refused, the first to do so may have it
- * by now. */
-static bool
-better_locked(const struct iscsi_path *p, const struct iscsi_path *than)
+void
+iscsi_route_avoid_locked(struct iscsi_path *p, uint64_t for_ms)
 {
-    if (p->refused_ms != than->refused_ms)
-        return p->refused_ms < than->refused_ms;
+    uint64_t until_ms =
+        clock_ms() + (for_ms < ISCSI_SHUN_MS ? for_ms : ISCSI_SHUN_MS);
+
+    if (until_ms > p->avoid_ms)
+        p->avoid_ms = until_ms;
+}
+
+static bool
+has_tried(const struct iscsi_request *r, const struct iscsi_path *p)
+{
+    return (r->tried >> p->index & 1) != 0;
+}
+
+/* When all are avoided, the first to have refused may have the LUN by now. */
+static bool
+better_locked(const struct iscsi_path *p, const struct iscsi_path *than,
+              const struct iscsi_request *r)
+{
+    if (!p->stalled_ms != !than->stalled_ms)
+        return !p->stalled_ms;
+    if (has_tried(r, p) != has_tried(r, than))
+        return !has_tried(r, p);
+    if (p->avoid_ms != than->avoid_ms)
+        return p->avoid_ms < than->avoid_ms;
     return !p->indirect && than->indirect;
 }
 
 /* The next path in turn that may take it, of the best that are there; or NULL.
  */
 static struct iscsi_path *
-choose_locked(struct iscsi_lun *l, bool member)
+choose_locked(struct iscsi_lun *l, const struct iscsi_request *r)
 {
+    bool member = lun_op_writes(r->io.op) ||
+                  (r->io.op == LUN_FLUSH && l->registration == LUN_REGISTERED);
     struct iscsi_path *best = NULL;
 
     for (size_t i = 0; i < l->npaths; i++) {
         struct iscsi_path *p = &l->paths[(l->next_path + i) % l->npaths];
 
-        if (p->refused_ms != 0 && clock_ms() - p->refused_ms > ISCSI_SHUN_MS)
-            p->refused_ms = 0;
-        if (takes_locked(p, member) && (!best || better_locked(p, best)))
+        if (p->avoid_ms != 0 && clock_ms() > p->avoid_ms)
+            p->avoid_ms = 0;
+        if (takes_locked(p, member) && (!best || better_locked(p, best, r)))
             best = p;
     }
-    if (best)
-        l->next_path = (best->index + 1) % (unsigned)l->npaths;
     return best;
+}
+
+bool
+iscsi_route_elsewhere_locked(struct iscsi_lun *l, const struct iscsi_request *r)
+{
+    const struct iscsi_path *p = choose_locked(l, r);
+
+    return p && !p->stalled_ms && !has_tried(r, p);
 }
 
 /* ---- the end of a request --------------------------------------------------
@@ -151,17 +178,16 @@ void
 iscsi_route_locked(struct iscsi_lun *l, struct iscsi_request *r)
 {
     bool write = lun_op_writes(r->io.op);
-    bool member;
     struct iscsi_path *p;
 
     if (write && !registered_for_locked(l, r)) {
         iscsi_route_finish_locked(l, r, -EBADE);
         return;
     }
-    member =
-        write || (r->io.op == LUN_FLUSH && l->registration == LUN_REGISTERED);
-    p = write && any_dirty_locked(l) ? NULL : choose_locked(l, member);
+    p = write && iscsi_route_any_dirty_locked(l) ? NULL : choose_locked(l, r);
     if (p) {
+        l->next_path = (p->index + 1) % (unsigned)l->npaths;
+        r->retry.tries = 0;
         r->place = ISCSI_INBOX;
         r->path = p;
         if (TAILQ_EMPTY(&p->inbox))
@@ -211,7 +237,7 @@ unseat_locked(struct iscsi_lun *l, struct iscsi_nexus *n,
 {
     bool orphan = r->in_target && lun_op_writes(r->io.op);
 
-    r->in_target = false;
+    r->in_target = r->moves = false;
     r->resume_ms = 0;
     r->path = NULL;
     if (orphan) {

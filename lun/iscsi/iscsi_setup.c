@@ -11,8 +11,9 @@
  * others ask as well: a unit attention is told to one command, and those behind
  * it would reach the other volume.
  *
- * Runs in the path's thread, step after step; at a login as a whole within
- * max(probe_timeout, ISCSI_LOGIN_MIN_MS).
+ * Everything is read again each time: write protection, limits and size may
+ * have changed.  The questions are sent together, so that a slow array costs
+ * its latency once.  Runs in the path's thread.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -32,39 +33,89 @@
 
 /* ---- asking ------------------------------------------------------------- */
 
-/* Copies the answer, which has room for max bytes; returns how many of them are
- * valid. */
-static int
-ask(struct iscsi_path *p, const char *name, const uint8_t *cdb, size_t cdb_len,
-    uint8_t *answer, size_t max, uint64_t deadline_ms)
-{
-    struct iscsi_control *c = iscsi_control_create(name, cdb, cdb_len, max);
-    int r;
+enum question {
+    Q_READY,
+    Q_STANDARD,
+    Q_IDENTITY,
+    Q_CAPACITY,
+    Q_LIMITS,
+    Q_MODE,
+    Q_GROUPS,       /* only of a port that is in a group */
+    Q_PROVISIONING, /* only of a thin LUN */
+    QUESTIONS
+};
 
-    if (!c) {
-        iscsi_path_trouble(p, "out of memory");
-        return -ENOMEM;
+#define INQUIRY(page)                                                          \
+    {                                                                          \
+        "INQUIRY", {SCSI_OPCODE_INQUIRY, (page) != 0, page, VPD_MAX >> 8}, 6,  \
+            VPD_MAX                                                            \
     }
-    r = iscsi_control_here(p, c, deadline_ms);
-    if (r == 0 && max > 0) {
-        r = (int)c->in_len;
-        memcpy(answer, c->in, max);
-    }
-    iscsi_control_put(p->lun, c);
-    return r;
+
+static const struct {
+    const char *name;
+    uint8_t cdb[16];
+    size_t cdb_len, max;
+} questions[QUESTIONS] = {
+    [Q_READY] = {"TEST UNIT READY", {SCSI_OPCODE_TESTUNITREADY}, 6, 0},
+    [Q_STANDARD] = INQUIRY(0),
+    [Q_IDENTITY] = INQUIRY(VPD_IDENTIFICATION),
+    [Q_CAPACITY] = {"READ CAPACITY (16)",
+                    {SCSI_OPCODE_SERVICE_ACTION_IN,
+                     SCSI_READCAPACITY16, [13] = CAPACITY_LEN},
+                    16,
+                    CAPACITY_LEN},
+    [Q_LIMITS] = INQUIRY(VPD_BLOCK_LIMITS),
+    [Q_MODE] = {"MODE SENSE (6)",
+                {SCSI_OPCODE_MODESENSE6, 0x08, 0x3F, 0, MODE_HEADER},
+                6,
+                MODE_HEADER},
+    [Q_GROUPS] = {"REPORT TARGET PORT GROUPS",
+                  {SCSI_OPCODE_MAINTENANCE_IN, 0x0A, [8] = GROUPS_MAX >> 8},
+                  12,
+                  GROUPS_MAX},
+    [Q_PROVISIONING] = INQUIRY(VPD_PROVISIONING),
+};
+
+/* NULL: not asked yet. */
+struct answers {
+    struct iscsi_control *to[QUESTIONS];
+};
+
+static struct iscsi_control *
+create(enum question q)
+{
+    return iscsi_control_create(questions[q].name, questions[q].cdb,
+                                questions[q].cdb_len, questions[q].max);
 }
 
+/* Asks what has no answer yet and applies to a LUN like this one. */
 static int
-inquire(struct iscsi_path *p, uint8_t page, uint8_t answer[VPD_MAX],
-        uint64_t deadline_ms)
+ask(struct iscsi_path *p, const struct iscsi_info *like, struct answers *a)
 {
-    const uint8_t cdb[6] = {SCSI_OPCODE_INQUIRY, page != 0, page, VPD_MAX >> 8,
-                            VPD_MAX & 0xFF};
-    int n;
+    struct iscsi_control *asked[QUESTIONS] = {NULL};
 
-    memset(answer, 0, VPD_MAX);
-    n = ask(p, "INQUIRY", cdb, sizeof(cdb), answer, VPD_MAX, deadline_ms);
-    return n >= 4 && page != 0 && answer[1] != page ? -EPROTO : n;
+    for (enum question q = 0; q < QUESTIONS; q++) {
+        if (a->to[q] || (q == Q_GROUPS && !like->grouped) ||
+            (q == Q_PROVISIONING && !like->provisioned))
+            continue;
+        a->to[q] = asked[q] = create(q);
+        if (!asked[q]) {
+            iscsi_path_trouble(p, "out of memory");
+            return -ENOMEM;
+        }
+    }
+    return iscsi_control_here(p, asked, QUESTIONS);
+}
+
+/* How many bytes of an answer are valid, or -errno. */
+static int
+length(const struct iscsi_control *c)
+{
+    if (c->error)
+        return c->error;
+    if (c->cdb[0] == SCSI_OPCODE_INQUIRY && c->cdb[1] && c->in[1] != c->cdb[2])
+        return -EPROTO; /* another page */
+    return (int)c->in_len;
 }
 
 /* ---- which LUN it is ---------------------------------------------------- */
@@ -81,11 +132,11 @@ learn_group(const uint8_t *page, size_t len, struct iscsi_info *info)
 }
 
 static int
-learn_identity(struct iscsi_path *p, struct iscsi_info *info,
-               uint64_t deadline_ms)
+learn_identity(struct iscsi_path *p, const struct iscsi_control *c,
+               struct iscsi_info *info)
 {
-    uint8_t page[VPD_MAX];
-    int n = inquire(p, VPD_IDENTIFICATION, page, deadline_ms);
+    const uint8_t *page = c->in;
+    int n = length(c);
 
     if (n < 4 || identity_from_vpd83(page, (size_t)n, info->id) < 0) {
         iscsi_path_trouble(p, "the LUN tells no identity (VPD page 83h)");
@@ -96,15 +147,11 @@ learn_identity(struct iscsi_path *p, struct iscsi_info *info,
 }
 
 static int
-learn_capacity(struct iscsi_path *p, struct iscsi_info *info,
-               uint64_t deadline_ms)
+learn_capacity(struct iscsi_path *p, const struct iscsi_control *c,
+               struct iscsi_info *info)
 {
-    static const uint8_t cdb[16] = {[0] = SCSI_OPCODE_SERVICE_ACTION_IN,
-                                    [1] = SCSI_READCAPACITY16,
-                                    [13] = CAPACITY_LEN};
-    uint8_t a[CAPACITY_LEN];
-    int n = ask(p, "READ CAPACITY (16)", cdb, sizeof(cdb), a, sizeof(a),
-                deadline_ms);
+    const uint8_t *a = c->in;
+    int n = length(c);
     uint32_t bytes = n < 12 ? 0 : scsi_get_uint32(&a[8]);
     uint64_t last = n < 12 ? 0 : scsi_get_uint64(&a[0]);
 
@@ -127,31 +174,15 @@ learn_capacity(struct iscsi_path *p, struct iscsi_info *info,
  * controller that owns a LUN, and pass on what comes in at the others:
  * "active/non-optimized".  Whoever does not answer all that has no better
  * ports, as Linux has it (scsi_dh_alua). */
-static int
-learn_access(struct iscsi_path *p, struct iscsi_info *info,
-             uint64_t deadline_ms)
+static void
+learn_access(const struct iscsi_control *c, struct iscsi_info *info)
 {
-    static const uint8_t cdb[12] = {SCSI_OPCODE_MAINTENANCE_IN,
-                                    0x0A, [8] = GROUPS_MAX >> 8};
-    uint8_t a[GROUPS_MAX];
-    int n = info->grouped ? ask(p, "REPORT TARGET PORT GROUPS", cdb,
-                                sizeof(cdb), a, sizeof(a), deadline_ms)
-                          : 0;
+    const uint8_t *a = c->in;
+    int n = length(c);
 
     for (int at = 4; at + 8 <= n; at += 8 + 4 * a[at + 7])
         if (scsi_get_uint16(&a[at + 2]) == info->group)
             info->indirect = (a[at] & 0xF) != 0; /* 0: optimized */
-    return p->trouble[0] != '\0' ? -ENOLINK : 0;
-}
-
-static int
-learn_lun(struct iscsi_path *p, struct iscsi_info *info, uint64_t deadline_ms)
-{
-    int err = learn_identity(p, info, deadline_ms);
-
-    if (!err)
-        err = learn_capacity(p, info, deadline_ms);
-    return err ? err : learn_access(p, info, deadline_ms);
 }
 
 /* ---- what else it is ---------------------------------------------------- */
@@ -164,17 +195,18 @@ or_else(uint64_t value, uint64_t when_zero)
 
 /* SBC-4 6.6.4 and 6.6.6; a target without these pages has no limits that it
  * would tell, and no thin provisioning. */
-static int
-learn_limits(struct iscsi_path *p, struct iscsi_info *info,
-             uint64_t deadline_ms)
+static void
+learn_limits(const struct iscsi_control *c, struct iscsi_info *info)
 {
-    uint8_t a[VPD_MAX];
+    const uint8_t *a = c->in;
     uint64_t most = UINT32_MAX;
-    int n = inquire(p, VPD_BLOCK_LIMITS, a, deadline_ms);
+    int n = length(c);
     uint64_t unmap = 0;
     uint64_t same = 0;
     uint64_t transfer = 0;
 
+    if (n < 0 && info->max_io != 0)
+        return; /* what was read before stays */
     if (n >= 16)
         transfer = scsi_get_uint32(&a[8]);
     if (n >= 44) {
@@ -189,18 +221,16 @@ learn_limits(struct iscsi_path *p, struct iscsi_info *info,
     if (info->same_max > ISCSI_MAX_IO)
         info->same_max = ISCSI_MAX_IO;
     info->unmap_max = or_else(unmap, most) * info->block_size;
-    if (p->trouble[0] != '\0' || !info->provisioned)
-        return p->trouble[0] != '\0' ? -ENOLINK : 0;
-    n = inquire(p, VPD_PROVISIONING, a, deadline_ms);
-    if (n >= 6) {
-        info->unmap = a[5] & 0x80;
-        info->same_unmap = (a[5] & 0x40) && info->reads_zeroes;
-    }
-    return p->trouble[0] != '\0' ? -ENOLINK : 0;
 }
 
-static const uint8_t mode_sense[6] = {SCSI_OPCODE_MODESENSE6, 0x08, 0x3F, 0,
-                                      MODE_HEADER};
+static void
+learn_provisioning(const struct iscsi_control *c, struct iscsi_info *info)
+{
+    if (length(c) >= 6) {
+        info->unmap = c->in[5] & 0x80;
+        info->same_unmap = (c->in[5] & 0x40) && info->reads_zeroes;
+    }
+}
 
 /* Write protection and DPOFUA stand in the header of every mode page; n is
  * its length, or -errno.  A target that refuses the command has neither; one
@@ -215,79 +245,95 @@ parse_mode(const uint8_t *header, int n, struct iscsi_info *info)
     info->fua = header[2] & 0x10;
 }
 
+/* Persistent reservations let TEST UNIT READY in, only the older ones do not
+ * (as core_scsi3_pr_seq_non_holder() of Linux has it), and these do not say
+ * whose they are.  A path that serves is not failed for its answer. */
 static int
-learn(struct iscsi_path *p, struct iscsi_info *info, uint64_t deadline_ms)
+learn_disk(struct iscsi_path *p, const struct answers *a,
+           struct iscsi_info *info)
 {
-    uint8_t a[VPD_MAX], mode[MODE_HEADER] = {0};
-    int n = inquire(p, 0, a, deadline_ms), err;
+    const uint8_t *data = a->to[Q_STANDARD]->in;
+    int ready = p->serving ? 0 : a->to[Q_READY]->error;
+    int n = length(a->to[Q_STANDARD]);
 
-    if (n < 0 || p->trouble[0] != '\0')
-        return -ENOLINK;
-    if (n < 36 || a[0] != 0) { /* SPC-5 6.6.2: a disk, and connected */
+    if (ready == -EBADE) {
+        iscsi_path_trouble(p, "another host holds the LUN with RESERVE (6)");
+    } else if (ready < 0 || n < 0) {
+        iscsi_path_trouble(p, "the LUN is not ready");
+    } else if (n < 36 || data[0] != 0) { /* SPC-5 6.6.2: a disk, connected */
         iscsi_path_trouble(p, "LUN %u is not a disk (peripheral byte 0x%02x)",
-                           p->number & 0x3FFF, a[0]);
-        return -ENXIO;
+                           p->number & 0x3FFF, data[0]);
+    } else {
+        info->plain_only = quirk_plain_only(data, (size_t)n);
+        memcpy(info->inquiry, data, sizeof(info->inquiry));
+        return 0;
     }
-    info->plain_only = quirk_plain_only(a, (size_t)n);
-    memcpy(info->inquiry, a, sizeof(info->inquiry));
-    err = learn_lun(p, info, deadline_ms);
+    return -ENXIO;
+}
+
+/* Begins with what is known, so that a page that fails once changes nothing. */
+static int
+learn(struct iscsi_path *p, struct answers *a, struct iscsi_info *info)
+{
+    int err = ask(p, &p->info, a);
+
+    if (err || p->doubted)
+        return err;
+    *info = p->info;
+    info->grouped = info->indirect = false;
+    err = learn_disk(p, a, info);
     if (!err)
-        err = learn_limits(p, info, deadline_ms);
+        err = learn_identity(p, a->to[Q_IDENTITY], info);
+    if (!err)
+        err = learn_capacity(p, a->to[Q_CAPACITY], info);
+    if (!err)
+        err = ask(p, info, a);
     if (err)
         return err;
-    n = ask(p, "MODE SENSE (6)", mode_sense, sizeof(mode_sense), mode,
-            sizeof(mode), deadline_ms);
-    parse_mode(mode, n, info);
-    return p->trouble[0] != '\0' ? -ENOLINK : 0;
+    learn_limits(a->to[Q_LIMITS], info);
+    parse_mode(a->to[Q_MODE]->in, length(a->to[Q_MODE]), info);
+    if (info->grouped)
+        learn_access(a->to[Q_GROUPS], info);
+    if (info->provisioned)
+        learn_provisioning(a->to[Q_PROVISIONING], info);
+    else
+        info->unmap = info->same_unmap = false;
+    return 0;
 }
 
 /* From the start after each unit attention. */
 static int
-learn_surely(struct iscsi_path *p, struct iscsi_info *info,
-             uint64_t deadline_ms,
-             int (*what)(struct iscsi_path *, struct iscsi_info *, uint64_t))
+learn_surely(struct iscsi_path *p, struct iscsi_info *info)
 {
     int err;
 
     do {
+        struct answers a = {{NULL}};
+
         p->doubted = false;
-        *info = (struct iscsi_info){.size = 0};
-        err = what(p, info, deadline_ms);
+        err = learn(p, &a, info);
+        for (enum question q = 0; q < QUESTIONS; q++)
+            iscsi_control_put(p->lun, a.to[q]);
     } while (!err && p->doubted);
     if (!err)
         p->unsure = false;
     return err;
 }
 
-/* Persistent reservations let this command in, only the older ones do not (as
- * core_scsi3_pr_seq_non_holder() of Linux has it), and these do not say whose
- * they are. */
-static int
-see_ready(struct iscsi_path *p, uint64_t deadline_ms)
-{
-    static const uint8_t cdb[6];
-    int err = ask(p, "TEST UNIT READY", cdb, sizeof(cdb), NULL, 0, deadline_ms);
-
-    if (err < 0)
-        iscsi_path_trouble(p, "%s",
-                           err == -EBADE
-                               ? "another host holds the LUN with RESERVE (6)"
-                               : "the LUN is not ready");
-    return err;
-}
-
+/* The first command of a session collects a unit attention on most targets, and
+ * what is sent with it would have to be sent again. */
 int
 iscsi_setup(struct iscsi_path *p, struct iscsi_info *info)
 {
-    unsigned probe_ms = p->lun->opt->probe_timeout_ms;
-    uint64_t deadline_ms =
-        p->attempt_ms +
-        (probe_ms > ISCSI_LOGIN_MIN_MS ? probe_ms : ISCSI_LOGIN_MIN_MS);
-    int err = iscsi_login(p, deadline_ms);
+    struct iscsi_control *first = create(Q_READY);
+    int err = iscsi_login(p);
 
-    if (!err)
-        err = see_ready(p, deadline_ms);
-    return err < 0 ? err : learn_surely(p, info, deadline_ms, learn);
+    if (!err && first) {
+        first->once = true;
+        err = iscsi_control_here(p, &first, 1);
+    }
+    iscsi_control_put(p->lun, first);
+    return err ? err : learn_surely(p, info);
 }
 
 bool
@@ -309,27 +355,24 @@ iscsi_setup_same_locked(struct iscsi_path *p, const struct iscsi_info *info)
     return false;
 }
 
-/* The size may have grown, or shrunk, and the LUN moved to another controller.
- */
 void
 iscsi_setup_again(struct iscsi_path *p)
 {
     struct iscsi_lun *l = p->lun;
     struct iscsi_info shown;
     bool same;
-    bool changed;
 
-    if (learn_surely(p, &shown, clock_ms() + ISCSI_KEEPER_MS, learn_lun))
+    if (learn_surely(p, &shown))
         return;
     pthread_mutex_lock(&l->lock);
     same = iscsi_setup_same_locked(p, &shown);
-    changed = same && l->info.size != shown.size;
     l->strangers += !same;
     p->indirect = shown.indirect;
-    if (changed)
-        l->info.size = shown.size;
+    if (same)
+        l->info = shown;
+    pthread_cond_broadcast(&l->changed);
     pthread_mutex_unlock(&l->lock);
-    if (changed)
+    if (same)
         lun_changed(l->owner);
 }
 
@@ -337,19 +380,14 @@ int
 iscsi_setup_mode(const struct iscsi_via *via)
 {
     struct iscsi_lun *l = via->path->lun;
-    struct iscsi_control *c;
+    struct iscsi_control *c = create(Q_MODE);
     int err;
 
-    if (LOCKED(&l->lock, l->info.mode_known))
-        return 0;
-    c = iscsi_control_create("MODE SENSE (6)", mode_sense, sizeof(mode_sense),
-                             MODE_HEADER);
     if (!c)
         return -ENOMEM;
     err = iscsi_control_run(via->path, via->nexus, c, via->deadline_ms);
     if (err != -ENOLINK && err != -ETIMEDOUT && err != -EBADE) {
-        LOCKED(&l->lock,
-               parse_mode(c->in, err ? err : (int)c->in_len, &l->info));
+        LOCKED(&l->lock, parse_mode(c->in, length(c), &l->info));
         err = 0;
     }
     iscsi_control_put(l, c);

@@ -10,9 +10,6 @@
 #include "lun/iscsi/iscsi_impl.h"
 #include "lun/nexus/nexus_impl.h"
 
-#define TMF_COMPLETE 0u /* RFC 7143 11.6.1 */
-#define TMF_NO_TASK  1u
-
 /* The login wants a path of a LUN: one that no backend serves. */
 struct session {
     struct nexus nexus;
@@ -41,6 +38,7 @@ end(struct nexus *n)
 
     s->dead = true;
     iscsi_login_end(p);
+    iscsi_session_release(p);
     if (p->fd >= 0)
         close(p->fd);
     iscsi_secret_free(s->lun.secret);
@@ -77,14 +75,15 @@ begin(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
     struct session *s = calloc(1, sizeof(*s));
     struct iscsi_path *p;
 
+    (void)deadline_ms; /* each step of a login has its own */
     snprintf(why, 200, "out of memory");
     if (!s)
         return NULL;
     s->nexus.kind = &nexus_iscsi;
     p = &s->lun.paths[0];
-    p->fd = -1;
+    p->fd = p->lease_fd = -1;
     if (prepare(s, opt, path, why) == 0) {
-        if (iscsi_login(p, deadline_ms) == 0)
+        if (iscsi_login(p) == 0)
             return &s->nexus;
         snprintf(why, 200, "%s", p->trouble);
     }
@@ -121,17 +120,13 @@ static void
 reset_answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
 {
     struct nexus_command *c = opaque;
-    uint32_t response = 0;
 
     (void)ctx;
     if (status != SCSI_STATUS_GOOD || !data) {
         nexus_done(c, -ENOLINK);
         return;
     }
-    memcpy(&response, data, sizeof(response));
-    nexus_done(c, response == TMF_COMPLETE || response == TMF_NO_TASK
-                      ? 0
-                      : -EOPNOTSUPP);
+    nexus_done(c, iscsi_task_function_done(status, data) ? 0 : -EOPNOTSUPP);
 }
 
 static int

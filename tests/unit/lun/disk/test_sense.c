@@ -75,11 +75,12 @@ static void
 test_sense_what_passes_is_waited_for(void **state)
 {
     static const uint8_t passing[] = {0x01, 0x04, 0x05, 0x06, 0x07, 0x08, 0x09,
-                                      0x0A, 0x11, 0x14, 0x1A, 0x1B, 0x1D, 0xA1};
+                                      0x0A, 0x11, 0x1A, 0x1B, 0x1D, 0xA1};
 
     (void)state;
     for (size_t i = 0; i < sizeof(passing); i++)
         check(0x2, 0x04, passing[i], SENSE_LATER, 0);
+    check(0x2, 0x04, 0x14, SENSE_LATER, -ENOSPC);
     check(0x2, 0xA1, 0x02, SENSE_LATER, 0);
     check(0x6, 0x04, 0x0A, SENSE_LATER, 0);
     check(0x6, 0x8B, 0x02, SENSE_LATER, 0);
@@ -212,12 +213,12 @@ test_sense_every_key_has_a_verdict(void **state)
     for (unsigned key = 0; key < 16; key++) {
         struct sense_verdict v = sense_judge((uint8_t)key, 0x7E, 0x7E);
         int failed = v.action == SENSE_FAIL || v.action == SENSE_PATH ||
-                     v.action == SENSE_RETRY;
+                     v.action == SENSE_RETRY || v.action == SENSE_ABORTED;
 
         assert_non_null(v.text);
         assert_int_equal(failed, v.error < 0);
     }
-    check(0x9, 0x80, 0x00, SENSE_PATH, -EIO);
+    check(0x9, 0x80, 0x00, SENSE_ABORTED, -EREMOTEIO);
 }
 
 static void
@@ -232,7 +233,7 @@ test_sense_status(void **state)
     assert_int_equal(sense_judge_status(0x18).error, -EBADE);
     assert_int_equal(lun_error_class(-EBADE), LUN_CLASS_FENCED);
     assert_int_equal(sense_judge_status(0x30).action, SENSE_LATER);
-    assert_int_equal(sense_judge_status(0x22).action, SENSE_PATH);
+    assert_int_equal(sense_judge_status(0x22).action, SENSE_ABORTED);
 }
 
 int

@@ -52,6 +52,19 @@ array_await_held(const char *rule, long count)
     }
 }
 
+/* array_count - how many lines of its log have this. */
+static inline unsigned
+array_count(const char *text)
+{
+    static char log[1u << 20];
+    unsigned n = 0;
+
+    assert_int_equal(array_control("log", log, sizeof log), 0);
+    for (const char *at = log; (at = strstr(at, text)) != NULL; at++)
+        n++;
+    return n;
+}
+
 /* array_byte - what stands in a volume's file: the byte at an offset. */
 static inline int
 array_byte(unsigned volume, uint64_t offset)

@@ -63,19 +63,6 @@ test_fence_is_believed_only_when_it_was_done(void **state)
         fence_answered(rules[i]);
 }
 
-/* How many lines of its log have this. */
-static unsigned
-count_commands(const char *text)
-{
-    static char log[1u << 20];
-    unsigned n = 0;
-
-    assert_int_equal(array_control("log", log, sizeof log), 0);
-    for (const char *at = log; (at = strstr(at, text)) != NULL; at++)
-        n++;
-    return n;
-}
-
 /* Each try may cost a LUN RESET, which all hosts feel. */
 static void
 test_key_that_stays_is_not_preempted_without_end(void **state)
@@ -87,7 +74,7 @@ test_key_that_stays_is_not_preempted_without_end(void **state)
     host_up(&a, 1, 2);
     array_do("rule name=keeps op=pr-out sa=5 do=no status=good");
     assert_int_equal(lun_fence(b.lun, 1, clock_ms() + 1000), -ETIMEDOUT);
-    assert_in_range(count_commands(" 5f05"), 2, 40);
+    assert_in_range(array_count(" 5f05"), 2, 40);
     array_do("forget keeps");
     host_down(&a);
     host_down(&b);
@@ -97,10 +84,10 @@ test_key_that_stays_is_not_preempted_without_end(void **state)
 static unsigned
 resets_to_fence(struct host *h)
 {
-    unsigned before = count_commands("task done");
+    unsigned before = array_count("task done");
 
     assert_int_equal(lun_fence(h->lun, 1, soon()), 0);
-    return count_commands("task done") - before;
+    return array_count("task done") - before;
 }
 
 /* Each plugin of a host has it fenced when its paths are lost: the first one

@@ -441,16 +441,14 @@ static void
 test_path_that_refuses_loses_its_requests_to_another(void **state)
 {
     struct host h;
-    struct lun_status before;
 
     (void)state;
     host_up(&h, 1, 2);
     await_keys(1, 2);
-    before = status_of(&h);
     bad_action = SENSE_PATH; /* a standby port, an unmapped LUN */
     run_model(&h, 2000, 8, one_bad_answer);
     assert_true(bad_answers <= 0);
-    await(&h, st.paths_good == 2 && st.key != before.key);
+    await(&h, st.paths_good == 2);
     assert_int_equal(host_down(&h), 0);
 }
 

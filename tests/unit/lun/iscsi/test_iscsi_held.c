@@ -197,16 +197,14 @@ test_registering_waits_for_what_was_abandoned(void **state)
     hang_down(&g);
 }
 
-/* What a reset has dropped without an answer is found missing, also when more
- * resets follow without a pause. */
+/* tgt's aborts are not trusted, so a write that times out costs its session. */
 static void
-test_command_lost_in_one_of_many_resets(void **state)
+test_write_that_hangs_in_the_target_times_out(void **state)
 {
     char device[] = "iscsi://127.0.0.30/" SAN_IQN "/1";
     struct hang g;
     struct host h;
     struct lun_options opt = host_options(&h, 6, device);
-    struct lun_path path = {.since_ms = 0};
     uint64_t begin_ms;
     struct lun_io *io;
 
@@ -221,18 +219,15 @@ test_command_lost_in_one_of_many_resets(void **state)
     hang_say(&g, "hold");
     io = make_io(&h, LUN_WRITE, 0, BLOCK);
     memset(io->data, 0xAA, BLOCK);
-    lun_submit(h.q, io);
-    for (uint64_t until_ms = soon(); hang_say(&g, "held") == 0;)
-        assert_true(clock_ms() < until_ms);
     begin_ms = clock_ms();
-    always_reset = true;
-    while (path.since_ms < begin_ms) {
-        assert_true(clock_ms() < begin_ms + PATIENT_MS);
-        lun_check_registration(h.lun, soon());
-        time_passes(100);
-        lun_get_paths(h.lun, &path, 1);
+    lun_submit(h.q, io);
+    while (lun_reap(h.q, &io, 1, clock_ms() + 10) == 0) {
+        assert_true(clock_ms() < begin_ms + ISCSI_COMMAND_MS + PATIENT_MS);
+        moved_ms += 500;
     }
-    always_reset = false;
+    assert_true(clock_ms() >= begin_ms + ISCSI_COMMAND_MS);
+    assert_int_equal(io->error, -ENOLINK);
+    lun_io_put(io);
     hang_say(&g, "go");
     assert_int_equal(host_down(&h), 0);
     hang_down(&g);
@@ -257,7 +252,7 @@ test_own_command_lost_in_a_reset(void **state)
     for (int i = 0; i < 2; i++) /* one on each path */
         (void)read_byte(&h, 0);
     always_reset = false;
-    time_passes(ISCSI_DOUBT_MS + 500);
+    time_passes(5000);
     lun_get_paths(h.lun, &path, 1);
     assert_int_equal(path.state, LUN_PATH_GOOD);
     assert_true(path.since_ms < begin_ms);
@@ -324,7 +319,7 @@ main(int argc, char **argv)
         iscsi_test(test_fence_stays_with_its_reset),
         iscsi_test(test_no_write_passes_one_that_hangs_on_a_dead_path),
         iscsi_test(test_registering_waits_for_what_was_abandoned),
-        iscsi_test(test_command_lost_in_one_of_many_resets),
+        iscsi_test(test_write_that_hangs_in_the_target_times_out),
         iscsi_test(test_own_command_lost_in_a_reset),
         iscsi_test(test_a_nexus_rests_before_it_resets),
     };

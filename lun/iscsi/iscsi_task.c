@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The SCSI commands in flight on a session, each with a deadline.
+ *
+ * A command ends in one of three ways:
+ *
+ *   1. The target completes it.
+ *   2. The target confirms an ABORT TASK for it.  The command cannot take
+ *      effect any more, so its owner may send it again on the same session.
+ *      That needs no fence and disturbs no other host.
+ *   3. The session ends, for example because an abort was refused or timed out.
+ *      A write then waits until the session is fenced (iscsi_fence.c).
+ *
+ * A command that is believed lost is never sent again without 2 or 3: it may
+ * only be slow, and would then land on top of newer data.
+ *
+ * Everything here runs in the path's thread, without the lock.
+ *
+ * source:  RFC 7143 11.5 and 11.6; SAM-5 5.6 and 7.2
+ */
+#include <errno.h>
+#include <poll.h>
+#include <string.h>
+
+#include "common/log.h"
+#include "lun/flushes.h"
+#include "lun/iscsi/iscsi_impl.h"
+
+/* ---- completion --------------------------------------------------------- */
+
+/* RFC 7143 11.4.7.2: a length of two bytes leads the sense data.  libiscsi's
+ * own reading of them takes a deferred error for the command's, and what is not
+ * there for what lies in memory. */
+static struct sense_verdict
+judge(int status, const struct scsi_data *in)
+{
+    size_t told, there;
+
+    if (status != SCSI_STATUS_CHECK_CONDITION)
+        return sense_judge_status((uint8_t)status);
+    if (!in->data || in->size < 2)
+        return sense_judge_data(NULL, 0);
+    told = scsi_get_uint16(in->data);
+    there = (size_t)in->size - 2;
+    return sense_judge_data(in->data + 2, told < there ? told : there);
+}
+
+/* What concerns more than the command itself. */
+static void
+take_news(const struct iscsi_task *t, const struct sense_verdict *v)
+{
+    struct iscsi_path *p = t->path;
+    struct iscsi_lun *l = p->lun;
+
+    log_debug("lun %s: path %s: %s", l->opt->name, p->portal, v->text);
+    if (v->news & SENSE_RESET)
+        iscsi_task_cleared(p, t->number);
+    if (v->news & SENSE_UNSURE)
+        iscsi_same_doubt(p);
+    if (v->news & SENSE_LOST) {
+        l->losses++;
+        flushes_lose(lun_flushes(l->owner), -EREMOTEIO);
+    }
+    if (v->news & SENSE_KEYS)
+        LOCKED(&l->lock, l->check_keys = true;
+               pthread_cond_broadcast(&l->changed));
+}
+
+static void
+completed(struct iscsi_task *t, int status, const struct scsi_task *scsi)
+{
+    struct iscsi_path *p = t->path;
+    struct sense_verdict v = judge(status, &scsi->datain);
+
+    p->heard_ms = clock_ms();
+    if (v.news)
+        take_news(t, &v);
+    if (v.action == SENSE_DONE || v.action == SENSE_FAIL ||
+        v.action == SENSE_RETRY)
+        iscsi_watch_completed(p, t);
+    t->ended(t, &v, scsi);
+}
+
+static void
+ended(struct iscsi_context *ctx, int status, void *data, void *opaque)
+{
+    struct iscsi_task *t = opaque;
+    struct iscsi_path *p = t->path;
+    struct scsi_task *scsi = t->scsi;
+    bool aborted = p->abort.task == t && p->abort.confirmed &&
+                   status == SCSI_STATUS_CANCELLED;
+
+    (void)data;
+    t->scsi = NULL;
+    TAILQ_REMOVE(&p->tasks, t, link);
+    if (p->abort.task == t)
+        p->abort.task = NULL;
+    if (p->closing)
+        ; /* it counts as still in the target */
+    else if (aborted)
+        t->ended(t, NULL, NULL);
+    else if (status > 0xFF)
+        iscsi_path_trouble(p, "%s", iscsi_get_error(ctx));
+    else
+        completed(t, status, scsi);
+    scsi_free_scsi_task(scsi);
+}
+
+/* ---- sending ------------------------------------------------------------ */
+
+struct scsi_task *
+iscsi_command_send(const struct iscsi_path *p, const struct iscsi_command *c,
+                   iscsi_command_cb cb, void *opaque)
+{
+    struct iscsi_data out = {.size = c->len, .data = c->data};
+    struct scsi_task *task = scsi_create_task(
+        (int)c->cdb_len, (unsigned char *)c->cdb, c->dir, (int)c->len);
+
+    if (!task)
+        return NULL;
+    if ((c->dir == SCSI_XFER_READ &&
+         scsi_task_add_data_in_buffer(task, (int)c->len, c->data) != 0) ||
+        iscsi_scsi_command_async(p->ctx, p->number, task, cb,
+                                 c->dir == SCSI_XFER_WRITE ? &out : NULL,
+                                 opaque) != 0) {
+        scsi_free_scsi_task(task);
+        return NULL;
+    }
+    return task;
+}
+
+int
+iscsi_task_send(struct iscsi_path *p, struct iscsi_task *t,
+                const struct iscsi_command *c)
+{
+    t->scsi = iscsi_command_send(p, c, ended, t);
+    if (!t->scsi)
+        return -ENOMEM;
+    t->path = p;
+    t->number = ++p->last_task;
+    t->sent_ms = clock_ms();
+    t->deadline_ms =
+        t->sent_ms + (c->lengthy ? ISCSI_LENGTHY_MS : ISCSI_COMMAND_MS);
+    t->writes = c->dir == SCSI_XFER_WRITE;
+    t->abort = ISCSI_ABORT_NONE;
+    TAILQ_INSERT_TAIL(&p->tasks, t, link);
+    return 0;
+}
+
+/* ---- aborting ----------------------------------------------------------- */
+
+void
+iscsi_task_abort(struct iscsi_task *t, enum iscsi_abort why)
+{
+    if (t->abort == ISCSI_ABORT_NONE)
+        t->abort = why;
+}
+
+/* tgt completes every command in a reset.  An abort would also take the place
+ * of the reset that waits for the command, which then never completes
+ * (abort_cmd() in usr/target.c). */
+void
+iscsi_task_cleared(struct iscsi_path *p, uint64_t number)
+{
+    struct iscsi_task *t;
+
+    TAILQ_FOREACH(t, &p->tasks, link)
+        if (t->number < number && !p->info.plain_only)
+            iscsi_task_abort(t, ISCSI_ABORT_CLEARED);
+}
+
+static void
+abort_answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
+{
+    struct iscsi_path *p = opaque;
+
+    (void)ctx;
+    if (p->closing)
+        return;
+    p->heard_ms = clock_ms();
+    if (iscsi_task_function_done(status, data) || !p->abort.task)
+        p->abort.confirmed = true;
+    else
+        iscsi_path_trouble(p, "a command is lost, and ABORT TASK is refused");
+}
+
+bool
+iscsi_task_function_done(int status, const void *data)
+{
+    enum {
+        COMPLETE = 0,
+        NO_TASK = 1
+    };
+    uint32_t response;
+
+    if (status != SCSI_STATUS_GOOD || !data)
+        return false;
+    memcpy(&response, data, sizeof(response));
+    return response == COMPLETE || response == NO_TASK;
+}
+
+/* libiscsi sends an abort ahead of the commands that it has queued, and keeps
+ * the queued data of a task that is cancelled.  So both wait until nothing is
+ * queued, and no new request is taken meanwhile. */
+static bool
+all_sent(struct iscsi_path *p)
+{
+    iscsi_path_flush(p);
+    p->abort.waits = iscsi_out_queue_length(p->ctx) > 0 ||
+                     (iscsi_which_events(p->ctx) & POLLOUT);
+    return !p->abort.waits && p->trouble[0] == '\0';
+}
+
+static struct iscsi_task *
+next_to_abort(struct iscsi_path *p, uint64_t now_ms)
+{
+    struct iscsi_task *t;
+
+    TAILQ_FOREACH(t, &p->tasks, link) {
+        if (now_ms >= t->deadline_ms)
+            iscsi_task_abort(t, ISCSI_ABORT_TIMEOUT);
+        if (t->abort != ISCSI_ABORT_NONE)
+            return t;
+    }
+    return NULL;
+}
+
+/* After a reset, which is trusted on every array, an abort only confirms that
+ * the command is gone.  Any other abort of a write has to end it. */
+static void
+begin_abort(struct iscsi_path *p, struct iscsi_task *t)
+{
+    if (t->writes && t->abort != ISCSI_ABORT_CLEARED &&
+        !iscsi_reserve_aborts(p->lun)) {
+        if (t->abort == ISCSI_ABORT_TIMEOUT)
+            iscsi_path_trouble(p, "a write timed out");
+        else if (t->abort == ISCSI_ABORT_ABANDONED)
+            LOCKED(&p->lun->lock,
+                   iscsi_path_drop_locked(p, ISCSI_RENEW,
+                                          "writes on it were given up"));
+        t->abort = ISCSI_ABORT_NONE;
+        return;
+    }
+    if (iscsi_task_mgmt_abort_task_async(p->ctx, t->scsi, abort_answered, p))
+        iscsi_path_trouble(p, "cannot send ABORT TASK: %s",
+                           iscsi_get_error(p->ctx));
+    p->abort.task = t;
+    p->abort.sent = true;
+}
+
+/* One abort at a time: a target need not accept more (RFC 7143 4.2.2.1). */
+void
+iscsi_task_tend(struct iscsi_path *p, uint64_t now_ms)
+{
+    struct iscsi_task *t;
+
+    if (p->abort.confirmed && (!p->abort.task || all_sent(p))) {
+        if (p->abort.task)
+            iscsi_scsi_cancel_task(p->ctx, p->abort.task->scsi);
+        p->abort = (struct iscsi_aborting){0};
+        iscsi_path_wake(p);
+    }
+    if (p->abort.since_ms && now_ms - p->abort.since_ms >= ISCSI_ABORT_MS)
+        iscsi_path_trouble(p, "ABORT TASK: no answer");
+    if (p->abort.sent || p->trouble[0] != '\0')
+        return;
+    t = iscsi_control_resetting(p, now_ms) ? NULL : next_to_abort(p, now_ms);
+    if (t && p->abort.since_ms == 0)
+        p->abort.since_ms = now_ms;
+    if (t && !all_sent(p))
+        return;
+    if (t)
+        begin_abort(p, t);
+    if (!p->abort.sent)
+        p->abort = (struct iscsi_aborting){0};
+}
