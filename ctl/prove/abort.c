@@ -334,7 +334,7 @@ rule_reset_keys(struct trial *t)
     if (err)
         trial_error(t, "LUN RESET", err);
     else if (!pr_has(&k, t->a.key) || !pr_has(&k, t->b.key) ||
-             type != TYPE_REGISTRANTS)
+             type != PR_TYPE_REGISTRANTS)
         trial_say(t, PROVE_FAIL, broken_reset,
                   "a LUN RESET takes keys or the reservation away");
     else

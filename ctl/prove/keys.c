@@ -25,7 +25,7 @@ rule_reserve(struct trial *t)
     err = pr_type(t, &t->b, &type);
     if (err)
         trial_error(t, "READ RESERVATION", err);
-    else if (type != TYPE_REGISTRANTS)
+    else if (type != PR_TYPE_REGISTRANTS)
         trial_say(t, PROVE_FAIL, unfit,
                   "a reservation was made, and it tells of type %u", type);
     else
@@ -267,7 +267,7 @@ rule_reservation_stays(struct trial *t)
         err = pr_type(t, &t->b, &type);
     if (err)
         trial_error(t, "PREEMPT of the reservation's holder", err);
-    else if (type != TYPE_REGISTRANTS)
+    else if (type != PR_TYPE_REGISTRANTS)
         trial_say(t, PROVE_FAIL, unfit,
                   "the reservation goes when its holder is preempted: then "
                   "everybody may write");
@@ -377,9 +377,9 @@ rule_return(struct trial *t)
         trial_error(t, "READ KEYS after a session has ended", err);
         return;
     }
-    if (!pr_has(&k, old) || type != TYPE_REGISTRANTS) {
+    if (!pr_has(&k, old) || type != PR_TYPE_REGISTRANTS) {
         trial_say(t, PROVE_FAIL, gone, "with the holder's session its %s goes",
-                  type == TYPE_REGISTRANTS ? "key" : "reservation");
+                  type == PR_TYPE_REGISTRANTS ? "key" : "reservation");
         return;
     }
     judge_stranger(t, "a session that comes back without a key",

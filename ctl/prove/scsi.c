@@ -23,11 +23,7 @@
 #define MODE_SENSE_6 0x1A
 #define INQUIRY      0x12
 #define CAPACITY_16  0x9E
-#define RESERVE_IN   0x5E
-#define RESERVE_OUT  0x5F
 #define FUA          0x08
-#define KEYS_HEADER  8
-#define OUT_LEN      24
 #define CAPACITY_LEN 32
 
 /* ---- big endian ---------------------------------------------------------- */
@@ -364,39 +360,33 @@ scsi_unmap(struct trial *t, struct way *w, uint64_t offset)
 
 /* ---- reservations -------------------------------------------------------- */
 
+/* Returns the bytes that came. */
 static int
-reserve_in(struct trial *t, struct way *w, uint8_t action, uint8_t *answer,
-           uint16_t max)
+reserve_in(struct trial *t, struct way *w, enum pr_wire_in action,
+           uint8_t *answer, uint16_t max)
 {
     struct nexus_command c = {
-        .cdb = {RESERVE_IN, action},
-        .cdb_len = 10,
-        .data = answer,
-        .len = max,
-    };
+        .cdb_len = PR_WIRE_CDB_LEN, .data = answer, .len = max};
     int err;
 
     memset(answer, 0, max);
-    put(&c.cdb[7], max, 2);
+    pr_wire_in(c.cdb, action, max);
     err = scsi_run(t, w, &c);
-    return !err && c.got < KEYS_HEADER ? -EPROTO : err;
+    return err ? err : (int)c.got;
 }
 
 int
 pr_keys(struct trial *t, struct way *w, struct keys *k)
 {
-    uint8_t answer[KEYS_HEADER + 8 * TRIAL_KEYS];
-    int err = reserve_in(t, w, 0, answer, sizeof(answer));
+    uint8_t answer[PR_WIRE_KEYS_LEN(TRIAL_KEYS)];
+    int n = reserve_in(t, w, PR_READ_KEYS, answer, sizeof(answer));
 
-    k->generation = (uint32_t)get(answer, 4);
-    k->n = get(&answer[4], 4) / 8;
-    if (!err && k->n > TRIAL_KEYS)
-        err = -EOVERFLOW;
-    if (err)
-        k->n = 0;
-    for (size_t i = 0; i < k->n; i++)
-        k->keys[i] = get(&answer[KEYS_HEADER + 8 * i], 8);
-    return err;
+    k->generation = 0;
+    if (n >= 0)
+        n = pr_wire_keys(answer, (size_t)n, k->keys, TRIAL_KEYS,
+                         &k->generation);
+    k->n = n < 0 ? 0 : (size_t)n;
+    return n < 0 ? n : 0;
 }
 
 bool
@@ -411,10 +401,13 @@ pr_has(const struct keys *k, uint64_t key)
 int
 pr_type(struct trial *t, struct way *w, unsigned *type)
 {
-    uint8_t answer[24];
-    int err = reserve_in(t, w, 1, answer, sizeof(answer));
+    uint8_t answer[PR_WIRE_RESERVATION_LEN];
+    struct pr_wire_reservation r = {0};
+    int err = reserve_in(t, w, PR_READ_RESERVATION, answer, sizeof(answer));
 
-    *type = get(&answer[4], 4) >= 16 ? answer[21] & 0xFu : 0;
+    if (err >= 0)
+        err = pr_wire_reservation(answer, (size_t)err, &r);
+    *type = r.type;
     return err;
 }
 
@@ -422,19 +415,16 @@ int
 pr_out(struct trial *t, struct way *w, uint8_t action, uint64_t key,
        uint64_t other)
 {
-    uint8_t out[OUT_LEN] = {0};
+    uint8_t out[PR_WIRE_LIST_LEN];
     struct nexus_command c = {
-        .cdb = {RESERVE_OUT, action, TYPE_REGISTRANTS, [8] = OUT_LEN},
-        .cdb_len = 10,
+        .cdb_len = PR_WIRE_CDB_LEN,
         .data = out,
-        .len = OUT_LEN,
+        .len = sizeof(out),
         .writes = true,
     };
-    bool registers = action == PR_REGISTER || action == PR_REGISTER_IGNORE;
 
-    put(&out[0], key, 8);
-    put(&out[8], other, 8);
-    out[20] = registers && !t->no_power; /* APTPL */
+    pr_wire_out(c.cdb, out,
+                (struct pr_wire_command){action, key, other, !t->no_power});
     return scsi_run(t, w, &c);
 }
 

@@ -9,6 +9,7 @@
 #define DETOUR_PROVE_TRIAL_H
 
 #include "ctl/prove/prove.h"
+#include "lun/disk/pr_wire.h"
 #include "lun/nexus/nexus.h"
 
 /* ---- the time there is: PROVE_MAX_MS ------------------------------------ */
@@ -81,16 +82,6 @@ struct keys {
     uint32_t generation;
     size_t n;
     uint64_t keys[TRIAL_KEYS];
-};
-
-enum {
-    TYPE_REGISTRANTS = 5, /* write exclusive, registrants only */
-    PR_REGISTER = 0,
-    PR_RESERVE = 1,
-    PR_CLEAR = 3,
-    PR_PREEMPT = 4,
-    PR_PREEMPT_ABORT = 5,
-    PR_REGISTER_IGNORE = 6,
 };
 
 /* ---- scsi.c: one command each; 0 or -errno ------------------------------- */

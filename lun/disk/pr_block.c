@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 
+#include "lun/disk/pr_wire.h"
 #include "lun/disk/sg.h"
 
 /* linux/pr.h of Linux 6.19 */
@@ -73,33 +74,16 @@ pr_ioctl(int fd, unsigned long request, void *arg)
     return ret == 0 ? 0 : judge(ret);
 }
 
-static uint64_t
-big_endian(const uint8_t *p, unsigned n)
-{
-    uint64_t v = 0;
-
-    while (n-- > 0)
-        v = v << 8 | *p++;
-    return v;
-}
-
-/* PERSISTENT RESERVE IN; returns the bytes behind the 8 of the header that
- * came and are meant. */
+/* PERSISTENT RESERVE IN; returns the bytes that came. */
 static int
-reserve_in(int fd, uint8_t action, uint8_t *buf, uint16_t len, size_t *more)
+reserve_in(int fd, enum pr_wire_in action, uint8_t *buf, uint16_t len)
 {
-    const uint8_t cdb[10] = {
-        0x5e, action, [7] = (uint8_t)(len >> 8), [8] = (uint8_t)len};
-    int n = sg_read(fd, cdb, sizeof cdb, buf, len);
+    uint8_t cdb[PR_WIRE_CDB_LEN];
+    int n;
 
-    if (n == -ENOTTY)
-        return -EOPNOTSUPP;
-    if (n < 0)
-        return n;
-    if (n < 8)
-        return -EIO;
-    *more = (size_t)big_endian(buf + 4, 4);
-    return *more > len - 8u ? -E2BIG : *more > (size_t)n - 8 ? -EIO : 0;
+    pr_wire_in(cdb, action, len);
+    n = sg_read(fd, cdb, sizeof cdb, buf, len);
+    return n == -ENOTTY ? -EOPNOTSUPP : n;
 }
 
 /* How many keys are asked for at first.  The most there can be are asked for
@@ -109,7 +93,8 @@ reserve_in(int fd, uint8_t action, uint8_t *buf, uint16_t len, size_t *more)
 #define KEYS_AT_FIRST 256
 
 /* ALLOCATION LENGTH has 16 bits: SPC-4 6.15.1. */
-_Static_assert(8 + 8 * (PR_BLOCK_KEYS_MAX + 1) <= UINT16_MAX, "one command");
+_Static_assert(PR_WIRE_KEYS_LEN(PR_BLOCK_KEYS_MAX + 1) <= UINT16_MAX,
+               "one command");
 
 /* A list that fills its room may be a part of one: older LIOs tell the length
  * of what they send, not of what there is (core_scsi3_pri_read_keys() in
@@ -138,20 +123,17 @@ ask_kernel(int fd, struct pr_block_state *s, uint32_t room)
 static int
 ask_target(int fd, struct pr_block_state *s, uint32_t room)
 {
-    uint16_t len = (uint16_t)(8 + 8 * room);
+    uint16_t len = (uint16_t)PR_WIRE_KEYS_LEN(room);
     uint8_t *buf = malloc(len);
-    size_t more = 0;
-    int err = buf ? reserve_in(fd, 0, buf, len, &more) : -ENOMEM;
+    int n = buf ? reserve_in(fd, PR_READ_KEYS, buf, len) : -ENOMEM;
 
-    if (!err)
-        err = judge_count(more / 8, room);
-    if (!err) {
-        s->generation = (uint32_t)big_endian(buf, 4);
-        for (; s->nkeys < more / 8; s->nkeys++)
-            s->keys[s->nkeys] = big_endian(buf + 8 + 8 * s->nkeys, 8);
-    }
+    if (n >= 0) /* one less: judge_count */
+        n = pr_wire_keys(buf, (size_t)n, s->keys, room - 1, &s->generation);
     free(buf);
-    return err;
+    if (n < 0)
+        return n == -EOVERFLOW ? -E2BIG : n == -EPROTO ? -EIO : n;
+    s->nkeys = (size_t)n;
+    return 0;
 }
 
 /* Once more with all the room there is, where that is needed. */
@@ -178,10 +160,9 @@ int
 pr_block_read_reservation(int fd, struct pr_block_state *s)
 {
     struct pr_read_reservation in = {0};
-    uint8_t buf[24]; /* SPC-4: one reservation and no more */
-    size_t more;
+    uint8_t buf[PR_WIRE_RESERVATION_LEN];
+    struct pr_wire_reservation r;
     int err = pr_ioctl(fd, IOC_PR_READ_RESERVATION, &in);
-    unsigned type;
 
     if (!err) {
         s->reserved = in.type != 0;
@@ -190,12 +171,13 @@ pr_block_read_reservation(int fd, struct pr_block_state *s)
     }
     if (err != -EOPNOTSUPP)
         return err;
-    err = reserve_in(fd, 1, buf, sizeof buf, &more);
-    if (err)
+    err = reserve_in(fd, PR_READ_RESERVATION, buf, sizeof buf);
+    if (err < 0)
         return err;
-    s->reserved = more >= 16;
-    type = s->reserved ? buf[21] & 0xf : 0;
-    s->usable_type = type == 5 || type == 7;
+    if (pr_wire_reservation(buf, (size_t)err, &r) < 0)
+        return -EIO;
+    s->reserved = r.type != 0;
+    s->usable_type = r.usable;
     return 0;
 }
 

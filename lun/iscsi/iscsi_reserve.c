@@ -9,37 +9,28 @@
 #include "common/log.h"
 #include "common/point.h"
 #include "common/thread.h"
+#include "lun/disk/pr_wire.h"
 #include "lun/disk/quirk.h"
 #include "lun/iscsi/iscsi_impl.h"
 
-/* SPC-5 table 69; WERO = write exclusive, registrants only */
-#define TYPE_WERO SCSI_PERSISTENT_RESERVE_TYPE_WRITE_EXCLUSIVE_REGISTRANTS_ONLY
-#define TYPE_WEAR SCSI_PERSISTENT_RESERVE_TYPE_WRITE_EXCLUSIVE_ALL_REGISTRANTS
-
-#define KEYS_HEADER      8
-#define RESERVATION_LEN  24
-#define PARAMETER_LEN    24
-#define APTPL            0x01
 #define RESERVE_ATTEMPTS 3
 
 /* ---- PERSISTENT RESERVE IN ---------------------------------------------- */
 
 static int
-reserve_in(const struct iscsi_via *via, const char *name, uint8_t action,
-           size_t max, struct iscsi_control **out)
+reserve_in(const struct iscsi_via *via, const char *name,
+           enum pr_wire_in action, uint16_t max, struct iscsi_control **out)
 {
-    uint8_t cdb[10] = {SCSI_OPCODE_PERSISTENT_RESERVE_IN, action};
+    uint8_t cdb[PR_WIRE_CDB_LEN];
     struct iscsi_control *c;
     int err;
 
-    scsi_set_uint16(&cdb[7], (uint16_t)max);
+    pr_wire_in(cdb, action, max);
     c = iscsi_control_create(name, cdb, sizeof(cdb), max);
     if (!c)
         return -ENOMEM;
     err = iscsi_control_run(via->path, via->nexus, c, via->deadline_ms);
-    if (err == 0 && c->in_len < KEYS_HEADER)
-        err = -EPROTO;
-    else if (err != 0 && err != -ETIMEDOUT && err != -ENOLINK && c->refused)
+    if (err != 0 && err != -ETIMEDOUT && err != -ENOLINK && c->refused)
         err = -EOPNOTSUPP;
     if (err) {
         iscsi_control_put(via->path->lun, c);
@@ -54,26 +45,20 @@ iscsi_reserve_read_keys(const struct iscsi_via *via, struct iscsi_keys *keys)
 {
     uint64_t asked_ms = clock_ms();
     struct iscsi_control *c;
-    size_t len;
-    int err = reserve_in(via, "READ KEYS", SCSI_PERSISTENT_RESERVE_READ_KEYS,
-                         KEYS_HEADER + 8 * ISCSI_KEYS_MAX, &c);
+    int n = reserve_in(via, "READ KEYS", PR_READ_KEYS,
+                       PR_WIRE_KEYS_LEN(ISCSI_KEYS_MAX), &c);
 
-    if (err)
-        return err;
-    len = scsi_get_uint32(&c->in[4]);
-    /* a list that was cut short must not pass for a complete one */
-    if (len > c->in_len - KEYS_HEADER) {
-        err = -EOVERFLOW;
-    } else {
-        keys->generation = scsi_get_uint32(&c->in[0]);
-        keys->n = len / 8;
-        for (size_t i = 0; i < keys->n; i++)
-            keys->keys[i] = scsi_get_uint64(&c->in[KEYS_HEADER + 8 * i]);
-        lun_keys_read(via->path->lun->owner, keys->keys, keys->n,
-                      keys->generation, asked_ms);
-    }
+    if (n < 0)
+        return n;
+    n = pr_wire_keys(c->in, c->in_len, keys->keys, ISCSI_KEYS_MAX,
+                     &keys->generation);
     iscsi_control_put(via->path->lun, c);
-    return err;
+    if (n < 0)
+        return n;
+    keys->n = (size_t)n;
+    lun_keys_read(via->path->lun->owner, keys->keys, keys->n, keys->generation,
+                  asked_ms);
+    return 0;
 }
 
 bool
@@ -85,47 +70,39 @@ iscsi_reserve_has(const struct iscsi_keys *keys, uint64_t key)
     return false;
 }
 
-/* *type is 0 when there is no reservation; *holder is a key. */
 static int
-read_reservation(const struct iscsi_via *via, unsigned *type, uint64_t *holder)
+read_reservation(const struct iscsi_via *via, struct pr_wire_reservation *r)
 {
     struct iscsi_control *c;
-    int err = reserve_in(via, "READ RESERVATION",
-                         SCSI_PERSISTENT_RESERVE_READ_RESERVATION,
-                         RESERVATION_LEN, &c);
+    int err = reserve_in(via, "READ RESERVATION", PR_READ_RESERVATION,
+                         PR_WIRE_RESERVATION_LEN, &c);
 
     if (err)
         return err;
-    *type = 0;
-    *holder = 0;
-    if (scsi_get_uint32(&c->in[4]) >= 16 && c->in_len >= RESERVATION_LEN) {
-        *type = c->in[21] & 0xF;
-        *holder = scsi_get_uint64(&c->in[8]);
-    }
+    err = pr_wire_reservation(c->in, c->in_len, r);
     iscsi_control_put(via->path->lun, c);
-    return 0;
+    return err;
 }
 
 /* ---- PERSISTENT RESERVE OUT --------------------------------------------- */
 
 static int
-reserve_out(const struct iscsi_via *via, const char *name, uint8_t action,
-            uint64_t key, uint64_t action_key, bool *refused)
+reserve_out(const struct iscsi_via *via, const char *name,
+            enum pr_wire_out action, uint64_t other, bool *refused)
 {
-    uint8_t cdb[10] = {SCSI_OPCODE_PERSISTENT_RESERVE_OUT, action, TYPE_WERO};
+    const struct pr_wire_command command = {action, via->key, other,
+                                            !via->path->lun->aptpl_refused};
+    uint8_t cdb[PR_WIRE_CDB_LEN], list[PR_WIRE_LIST_LEN];
     struct iscsi_control *c;
     int err;
 
-    scsi_set_uint32(&cdb[5], PARAMETER_LEN);
+    *refused = false;
+    pr_wire_out(cdb, list, command);
     c = iscsi_control_create(name, cdb, sizeof(cdb), 0);
     if (!c)
         return -ENOMEM;
-    scsi_set_uint64(&c->out[0], key);
-    scsi_set_uint64(&c->out[8], action_key);
-    if (action == SCSI_PERSISTENT_RESERVE_REGISTER &&
-        !via->path->lun->aptpl_refused)
-        c->out[20] = APTPL;
-    c->out_len = PARAMETER_LEN;
+    memcpy(c->out, list, sizeof(list));
+    c->out_len = sizeof(list);
     err = iscsi_control_run(via->path, via->nexus, c, via->deadline_ms);
     /* a target that has no room for another key knows the command well */
     *refused = err != 0 && err != -ETIMEDOUT && err != -ENOLINK &&
@@ -142,13 +119,11 @@ iscsi_reserve_register(const struct iscsi_via *via, uint64_t key)
 {
     struct iscsi_lun *l = via->path->lun;
     bool refused;
-    int err = reserve_out(via, "REGISTER", SCSI_PERSISTENT_RESERVE_REGISTER,
-                          via->key, key, &refused);
+    int err = reserve_out(via, "REGISTER", PR_REGISTER, key, &refused);
 
     if (refused && !l->aptpl_refused) {
         l->aptpl_refused = true;
-        err = reserve_out(via, "REGISTER", SCSI_PERSISTENT_RESERVE_REGISTER,
-                          via->key, key, &refused);
+        err = reserve_out(via, "REGISTER", PR_REGISTER, key, &refused);
         l->aptpl_refused = !refused;
     }
     return refused ? -EOPNOTSUPP : err;
@@ -157,12 +132,12 @@ iscsi_reserve_register(const struct iscsi_via *via, uint64_t key)
 int
 iscsi_reserve_unregister(const struct iscsi_via *via)
 {
-    uint64_t holder;
-    unsigned type;
-    int err = read_reservation(via, &type, &holder);
+    struct pr_wire_reservation r;
+    int err = read_reservation(via, &r);
 
     /* a key left on an unreserved LUN would count as a host that is there */
-    if (!err && type != 0 && (type != TYPE_WERO || holder == via->key))
+    if (!err && r.type != 0 &&
+        (r.type != PR_TYPE_REGISTRANTS || r.holder == via->key))
         err = -EBUSY;
     return err ? err : iscsi_reserve_register(via, 0);
 }
@@ -172,26 +147,24 @@ iscsi_reserve_ensure(const struct iscsi_via *via)
 {
     struct lun *owner = via->path->lun->owner;
     struct iscsi_keys keys;
-    uint64_t holder;
+    struct pr_wire_reservation r;
     bool refused;
-    unsigned type;
     int err;
 
     for (int i = 0; i < RESERVE_ATTEMPTS; i++) {
-        err = read_reservation(via, &type, &holder);
+        err = read_reservation(via, &r);
         if (err)
             return err;
-        if (type == TYPE_WERO || type == TYPE_WEAR) {
+        if (r.usable) {
             lun_reservation_seen(owner);
             return 0;
         }
-        if (type != 0)
+        if (r.type != 0)
             return -EBUSY;
         err = iscsi_reserve_read_keys(via, &keys);
         if (err || !lun_reservation_due(owner))
             return err;
-        err = reserve_out(via, "RESERVE", SCSI_PERSISTENT_RESERVE_RESERVE,
-                          via->key, 0, &refused);
+        err = reserve_out(via, "RESERVE", PR_RESERVE, 0, &refused);
         if (refused)
             return -EOPNOTSUPP;
         /* a conflict: another host was faster, so look again */
@@ -208,8 +181,7 @@ iscsi_reserve_preempt(const struct iscsi_via *via, uint64_t victim)
     int err;
 
     point_pass(POINT_PREEMPT);
-    err = reserve_out(via, "PREEMPT", SCSI_PERSISTENT_RESERVE_PREEMPT, via->key,
-                      victim, &refused);
+    err = reserve_out(via, "PREEMPT", PR_PREEMPT, victim, &refused);
     point_pass(POINT_PREEMPTED);
     return err;
 }
@@ -252,9 +224,8 @@ iscsi_reserve_preempt_abort(const struct iscsi_via *via, uint64_t victim)
         note_no_abort(l, "may abort a part only after PREEMPT AND ABORT");
     } else if (!no_abort) {
         point_pass(POINT_PREEMPT);
-        err = reserve_out(via, "PREEMPT AND ABORT",
-                          SCSI_PERSISTENT_RESERVE_PREEMPT_AND_ABORT, via->key,
-                          victim, &refused);
+        err = reserve_out(via, "PREEMPT AND ABORT", PR_PREEMPT_ABORT, victim,
+                          &refused);
         point_pass(POINT_PREEMPTED);
         if (err == 0 || err == -EBADE)
             l->has_abort = true;
@@ -273,12 +244,11 @@ iscsi_reserve_look(const struct iscsi_via *via, struct iscsi_keys *keys,
                    bool *reserved)
 {
     int err = iscsi_reserve_read_keys(via, keys);
-    uint64_t holder;
-    unsigned type;
+    struct pr_wire_reservation r;
 
     if (!err)
-        err = read_reservation(via, &type, &holder);
-    *reserved = !err && type != 0;
+        err = read_reservation(via, &r);
+    *reserved = !err && r.type != 0;
     return err;
 }
 
@@ -286,8 +256,7 @@ int
 iscsi_reserve_clear(const struct iscsi_via *via)
 {
     bool refused;
-    int err = reserve_out(via, "CLEAR", SCSI_PERSISTENT_RESERVE_CLEAR, via->key,
-                          0, &refused);
+    int err = reserve_out(via, "CLEAR", PR_CLEAR, 0, &refused);
 
     return refused ? -EOPNOTSUPP : err;
 }

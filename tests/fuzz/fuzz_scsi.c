@@ -5,6 +5,7 @@
 
 #include "lun/disk/identity.h"
 #include "lun/disk/kept.h"
+#include "lun/disk/pr_wire.h"
 #include "lun/disk/sense.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -41,6 +42,19 @@ names(const uint8_t *data, size_t len)
     }
 }
 
+static void
+reservations(const uint8_t *data, size_t len)
+{
+    struct pr_wire_reservation r;
+    uint64_t keys[4];
+    uint32_t generation;
+    int n = pr_wire_keys(data, len, keys, 4, &generation);
+
+    must(n < 0 || (n <= 4 && PR_WIRE_KEYS_LEN((size_t)n) <= len));
+    must(pr_wire_reservation(data, len, &r) == 0 || r.type == 0);
+    must(!r.usable || r.type != 0);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 {
@@ -52,6 +66,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
         break;
     case '1':
         names(data, len);
+        break;
+    case '2':
+        reservations(data, len);
         break;
     default:
         break;
