@@ -9,7 +9,7 @@
 #include "common/log.h"
 #include "common/thread.h"
 #include "lun/disk/kept.h"
-#include "lun/iscsi/iscsi_impl.h"
+#include "lun/iscsi/iscsi_pr.h"
 
 /* GET LBA STATUS, SBC-4 5.15: a header, then descriptors of 16 bytes */
 #define STATUS_HEADER 8

@@ -24,7 +24,7 @@
 #include "common/log.h"
 #include "common/rules.h"
 #include "common/thread.h"
-#include "lun/iscsi/iscsi_impl.h"
+#include "lun/iscsi/iscsi_pr.h"
 #include "lun/keys/key.h"
 
 /* Graves buried in one go. */

@@ -12,7 +12,7 @@
 
 #include "common/log.h"
 #include "common/rules.h"
-#include "lun/iscsi/iscsi_impl.h"
+#include "lun/iscsi/iscsi_pr.h"
 #include "lun/keys/epoch.h"
 #include "lun/keys/key.h"
 

@@ -16,7 +16,7 @@
 
 #include "common/log.h"
 #include "common/thread.h"
-#include "lun/iscsi/iscsi_impl.h"
+#include "lun/iscsi/iscsi_pr.h"
 
 /* after something failed */
 #define RETRY_MS      50

@@ -29,7 +29,7 @@
 #include "common/thread.h"
 #include "lun/disk/kept.h"
 #include "lun/disk/quirk.h"
-#include "lun/iscsi/iscsi_impl.h"
+#include "lun/iscsi/iscsi_pr.h"
 
 /* ---- from other threads ------------------------------------------------- */
 

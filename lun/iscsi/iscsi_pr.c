@@ -52,7 +52,7 @@
 #include "common/point.h"
 #include "common/rules.h"
 #include "common/thread.h"
-#include "lun/iscsi/iscsi_impl.h"
+#include "lun/iscsi/iscsi_pr.h"
 #include "lun/keys/epoch.h"
 #include "lun/keys/key.h"
 

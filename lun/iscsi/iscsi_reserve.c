@@ -11,7 +11,7 @@
 #include "common/thread.h"
 #include "lun/disk/pr_wire.h"
 #include "lun/disk/quirk.h"
-#include "lun/iscsi/iscsi_impl.h"
+#include "lun/iscsi/iscsi_pr.h"
 
 #define RESERVE_ATTEMPTS 3
 

@@ -23,7 +23,7 @@
 
 #include "common/log.h"
 #include "lun/flushes.h"
-#include "lun/iscsi/iscsi_impl.h"
+#include "lun/iscsi/iscsi_pr.h"
 
 /* ---- completion --------------------------------------------------------- */
 

@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 
 #include "lun/disk/sense.h"
-#include "lun/iscsi/iscsi_impl.h"
+#include "lun/iscsi/iscsi_pr.h"
 #include "lun/keys/epoch.h"
 #include "tests/unit/lun/iscsi/iscsi_host.h"
 

@@ -472,7 +472,8 @@ test_transfer_limit_is_read_again(void **state)
     array_do("rule op=inquiry sa=1 skip=1 count=1 data=8:00000008");
     array_do("attention 3f/03");
     assert_int_equal(read_byte(&h, 0), 0);
-    assert_int_equal(run_io(&h, make_io(&h, LUN_WRITE, 0, 4 * BLOCK)), 0);
+    assert_int_equal(run_io(&h, make_io(&h, LUN_WRITE, 0, UINT64_C(4) * BLOCK)),
+                     0);
     assert_int_equal(array_count(" 8a"), 4);
     host_down(&h);
 }

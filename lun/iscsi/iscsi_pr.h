@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The part of the iscsi backend that registers, reserves and fences.  Threads
+ * and locking are described in iscsi_impl.h. */
+#ifndef DETOUR_LUN_ISCSI_PR_H
+#define DETOUR_LUN_ISCSI_PR_H
+
+#include "lun/iscsi/iscsi_impl.h"
+
+/* ---- iscsi_reserve.c: PERSISTENT RESERVE, LUN RESET; a command each --- */
+
+struct iscsi_keys {
+    uint32_t generation; /* another one whenever keys came or went */
+    size_t n;
+    uint64_t keys[ISCSI_KEYS_MAX];
+};
+
+/* The errors are those of iscsi_control_run. */
+int iscsi_reserve_read_keys(const struct iscsi_via *via,
+                            struct iscsi_keys *keys);
+bool iscsi_reserve_has(const struct iscsi_keys *keys, uint64_t key);
+int iscsi_reserve_register(const struct iscsi_via *via, uint64_t key);
+/* iscsi_reserve_unregister - take the key of via off the LUN; -EBUSY: the
+ * reservation may go with it, and then anybody might write. */
+int iscsi_reserve_unregister(const struct iscsi_via *via);
+/* iscsi_reserve_ensure - see that the reservation guards the LUN: make it, or
+ * find one of a type that serves; -EBUSY: it is of another. */
+int iscsi_reserve_ensure(const struct iscsi_via *via);
+/* iscsi_reserve_preempt_abort - remove victim's registration, and abort what is
+ * under way through its nexus where the target can.
+ *
+ * returns: 0 fenced, 1 preempted but not aborted: a LUN RESET is needed
+ * errors:  -EBADE no such key, or we are not registered ourselves
+ */
+int iscsi_reserve_preempt_abort(const struct iscsi_via *via, uint64_t victim);
+/* iscsi_reserve_preempt - only remove it; errors as above. */
+int iscsi_reserve_preempt(const struct iscsi_via *via, uint64_t victim);
+/* iscsi_reserve_aborts - as far as is known, has a command ended when this
+ * array confirms its abort?  Reads the proofs in the state directory. */
+bool iscsi_reserve_aborts(struct iscsi_lun *l);
+/* iscsi_reserve_lun_reset - reset the LUN.
+ *
+ * why:     NULL, or the host that it is for and a value that PRGENERATION has
+ *          reached by now.  A reset that times out is then kept.
+ */
+int iscsi_reserve_lun_reset(const struct iscsi_via *via,
+                            const struct iscsi_keyless *why);
+/* iscsi_reserve_late_reset - wait for a reset for the same host that timed out
+ * on via's nexus, if no key has changed since it was sent; why was read just
+ * now.
+ *
+ * errors:  -ENOENT there is none
+ */
+int iscsi_reserve_late_reset(const struct iscsi_via *via,
+                             struct iscsi_keyless why);
+/* iscsi_reserve_look - the keys, and is there a reservation, of whomever? */
+int iscsi_reserve_look(const struct iscsi_via *via, struct iscsi_keys *keys,
+                       bool *reserved);
+/* iscsi_reserve_clear - no key and no reservation is left. */
+int iscsi_reserve_clear(const struct iscsi_via *via);
+
+/* ---- iscsi_pr.c: the right to write ------------------------------------- */
+
+/* iscsi_pr_leave - nothing is under way, and nothing follows: take our keys
+ * off the LUN, which holds so many only. */
+void iscsi_pr_leave(struct iscsi_lun *l, uint64_t deadline_ms);
+
+/* Which nexus is wanted for a command. */
+enum iscsi_wanted {
+    ISCSI_MEMBER, /* of the present registration (drain: any) */
+    ISCSI_FRESH,  /* that never was one; no REGISTER of it is unanswered */
+    ISCSI_ANY,    /* to read only */
+};
+
+/* iscsi_pr_via_locked - find one: not on a stalled path, and rather not on one
+ * that has left our commands without an answer; false: there is none now. */
+bool iscsi_pr_via_locked(struct iscsi_lun *l, enum iscsi_wanted wanted,
+                         uint64_t deadline_ms, struct iscsi_via *via);
+/* iscsi_pr_turn_locked - only one thread at a time changes the registration;
+ * false: deadline_ms came first. */
+bool iscsi_pr_turn_locked(struct iscsi_lun *l, uint64_t deadline_ms);
+void iscsi_pr_turn_over_locked(struct iscsi_lun *l);
+/* iscsi_pr_standing_locked - do these keys prove that nobody fenced us? */
+bool iscsi_pr_standing_locked(const struct iscsi_lun *l,
+                              const struct iscsi_keys *keys);
+/* iscsi_pr_end_locked - the registration is over. */
+void iscsi_pr_end_locked(struct iscsi_lun *l, const char *why);
+/* iscsi_pr_conflict_locked - a write met a RESERVATION CONFLICT on p. */
+void iscsi_pr_conflict_locked(struct iscsi_path *p);
+/* iscsi_pr_enrol - one attempt at what lun_register promises; in one's turn. */
+int iscsi_pr_enrol(struct iscsi_lun *l);
+/* iscsi_pr_join - make a fresh nexus a member; in one's turn.
+ *
+ * errors:  -EBADE the registration is over; else as iscsi_control_run
+ */
+int iscsi_pr_join(struct iscsi_lun *l, struct iscsi_via *via);
+/* iscsi_pr_look - check keys and reservation through a member; in one's turn.
+ */
+int iscsi_pr_look(struct iscsi_lun *l, const struct iscsi_via *via);
+
+/* ---- iscsi_inherit.c: from process to process --------------------------- */
+
+/* iscsi_inherit_load - dig graves for the keys that our predecessor left.
+ *
+ * errors:  -errno, said with log_error
+ */
+int iscsi_inherit_load(struct iscsi_lun *l);
+/* iscsi_inherit_save - on disk before a REGISTER with a new key leaves. */
+int iscsi_inherit_save(struct iscsi_lun *l);
+/* iscsi_inherit_due_locked - is what it may have left not fenced yet? */
+bool iscsi_inherit_due_locked(const struct iscsi_lun *l);
+/* iscsi_inherit_leave - all threads are gone: note whether all came back. */
+void iscsi_inherit_leave(struct iscsi_lun *l, bool clean);
+
+/* ---- iscsi_fence.c: cutting off other hosts, and our own dead nexuses --- */
+
+int iscsi_fence(void *b, unsigned host_number, uint64_t deadline_ms);
+int iscsi_look(void *b, bool *reserved, uint64_t deadline_ms);
+int iscsi_clear(void *b, uint64_t deadline_ms);
+/* iscsi_fence_graves_due_locked - is there anything to bury? */
+bool iscsi_fence_graves_due_locked(const struct iscsi_lun *l);
+/* iscsi_fence_graves - prove our dead nexuses dead through via, which is
+ * registered (drain: any); in one's turn.
+ *
+ * errors:  -EAGAIN the keys changed meanwhile: ask again; -EBADE we are not
+ *          registered; else as iscsi_control_run
+ */
+int iscsi_fence_graves(struct iscsi_lun *l, const struct iscsi_via *via);
+
+/* ---- iscsi_keeper.c: the thread that looks after all of this ------------ */
+
+void *iscsi_keeper_main(void *lun);
+/* lun_register and lun_check_registration: errands for the keeper. */
+int iscsi_keeper_register(void *b, uint64_t deadline_ms);
+int iscsi_keeper_check(void *b, uint64_t deadline_ms);
+
+#endif
