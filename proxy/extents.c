@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Asks a LUN which parts are allocated.
  *
- * One worker thread for each LUN; connections enter with their jobs.
+ * One worker thread for each LUN, started by the first job; connections enter
+ * with their jobs.
  */
 #include "proxy/extents.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -25,8 +25,16 @@ struct extents {
     struct extents_job *first, **end;
     const void *asking; /* owner of the job that is being asked, or NULL */
     bool forget;        /* and nobody wants its answer */
-    bool stop;
+    bool started, stop;
 };
+
+/* Not to know is no error: "allocated" is never wrong. */
+static void
+call_allocated(struct extents_job *j)
+{
+    j->extents[0] = (struct lun_extent){.count = j->count};
+    j->n = 1;
+}
 
 static void
 ask(struct extents *x, struct extents_job *j)
@@ -34,13 +42,10 @@ ask(struct extents *x, struct extents_job *j)
     int n = lun_extents(x->lun, j->offset, j->count, j->extents,
                         REQUEST_EXTENTS, clock_ms() + x->timeout_ms);
 
-    if (n > 0) {
+    if (n > 0)
         j->n = (size_t)n;
-        return;
-    }
-    /* Not to know is no error: "allocated" is never wrong. */
-    j->extents[0] = (struct lun_extent){.count = j->count};
-    j->n = 1;
+    else
+        call_allocated(j);
 }
 
 static void *
@@ -77,7 +82,6 @@ struct extents *
 extents_create(struct lun *l, unsigned timeout_ms)
 {
     struct extents *x = calloc(1, sizeof *x);
-    int rc;
 
     if (!x)
         return NULL;
@@ -86,14 +90,6 @@ extents_create(struct lun *l, unsigned timeout_ms)
     x->end = &x->first;
     pthread_mutex_init(&x->lock, NULL);
     pthread_cond_init(&x->changed, NULL);
-    rc = thread_start(&x->thread, work, x);
-    if (rc) {
-        pthread_cond_destroy(&x->changed);
-        pthread_mutex_destroy(&x->lock);
-        free(x);
-        errno = -rc;
-        return NULL;
-    }
     return x;
 }
 
@@ -103,7 +99,8 @@ extents_destroy(struct extents *x)
     if (!x)
         return;
     LOCKED(&x->lock, x->stop = true; pthread_cond_broadcast(&x->changed));
-    pthread_join(x->thread, NULL);
+    if (x->started)
+        pthread_join(x->thread, NULL);
     pthread_cond_destroy(&x->changed);
     pthread_mutex_destroy(&x->lock);
     free(x);
@@ -114,6 +111,12 @@ extents_ask(struct extents *x, struct extents_job *j)
 {
     j->next = NULL;
     SCOPED_LOCK(&x->lock);
+    x->started = x->started || thread_start(&x->thread, work, x) == 0;
+    if (!x->started) {
+        call_allocated(j);
+        j->done(j);
+        return;
+    }
     *x->end = j;
     x->end = &j->next;
     pthread_cond_broadcast(&x->changed);

@@ -354,6 +354,7 @@ keep(void *opaque)
         if (b->device)
             block_same_ask(b);
         look_at_predecessor(b);
+        block_reaper_retry(b);
     } while (pause_keeper(b));
     block_thread_end(b);
     return NULL;
@@ -481,7 +482,7 @@ block_create(struct lun *l, const struct lun_options *opt)
     b->opt = opt;
     b->lun = l;
     if (!err)
-        err = block_reaper_start(b);
+        err = block_reaper_init(b);
     if (!err)
         err = block_watch_start(b);
     if (!err)

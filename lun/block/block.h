@@ -78,8 +78,9 @@ struct block {
     atomic_uint refs;
     atomic_uint inflight;
     atomic_uint generation; /* of device */
-    atomic_ulong aio;       /* the submitter's AIO context; 0: none */
-    atomic_uint aio_order;  /* orders submitter and reaper; value unused */
+    atomic_bool needs_reaper, has_reaper;
+    atomic_ulong aio;      /* the submitter's AIO context; 0: none */
+    atomic_uint aio_order; /* orders submitter and reaper; value unused */
     /* written under lock, block_same.c */
     atomic_bool unsure; /* it may be another volume: nothing is to be sent */
     atomic_bool other;  /* it is another volume */
@@ -311,8 +312,13 @@ void block_async_fini(struct block *b);
 
 /* ---- block_reaper.c ---------------------------------------------- */
 
-/* block_reaper_start - errors: -errno. */
-int block_reaper_start(struct block *b);
+/* block_reaper_init - all but its thread; errors: -errno. */
+int block_reaper_init(struct block *b);
+
+/* block_reaper_need - start its thread, unless it runs.  If that fails, the
+ * keeper's block_reaper_retry does it later.  Without b->lock. */
+void block_reaper_need(struct block *b);
+void block_reaper_retry(struct block *b);
 
 /* block_reaper_watch - reap what was abandoned, also when the owner does not
  * come again; q->lock is held. */

@@ -114,7 +114,7 @@ submit(struct block *b, struct block_request **batch, long n)
         list[i] = &blocks[i];
     }
     b->aio_order++;
-    if (b->aio && !b->unsure && !b->other)
+    if (b->aio && b->has_reaper && !b->unsure && !b->other)
         sent = syscall(SYS_io_submit, (aio_context_t)b->aio, n, list);
     for (long i = sent < 0 ? 0 : sent; i < n; i++)
         pass_to_worker(b, batch[i]);
@@ -147,6 +147,7 @@ run_submitter(void *opaque)
     aio_context_t context = 0;
     long n;
 
+    block_reaper_need(b);
     if (syscall(SYS_io_setup, SHARES, &context) == 0)
         b->aio = context;
     while ((n = take_batch(b, batch)) > 0)

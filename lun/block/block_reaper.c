@@ -8,12 +8,12 @@
 #include "common/log.h"
 #include "lun/block/block.h"
 
-/* One thread.  It watches, edge by edge, the rings that hold something
- * abandoned.  An owner that waits in the kernel reaps what comes itself
- * (q->owner_waits), since the reaper would eat what the owner is to wake up
- * for; in all other cases the reaper drains the ring.  Only the reaper ends
- * a watch, so that an event it was told of never names a queue that is
- * gone. */
+/* One thread, started when it is first needed.  It watches, edge by edge, the
+ * rings that hold something abandoned.  An owner that waits in the kernel reaps
+ * what comes itself (q->owner_waits), since the reaper would eat what the owner
+ * is to wake up for; in all other cases the reaper drains the ring.  Only the
+ * reaper ends a watch, so that an event it was told of never names a queue that
+ * is gone. */
 
 #define EVENTS 16
 
@@ -31,6 +31,7 @@ watch_locked(struct block_queue *q)
     }
     q->watched = true;
     q->refs++;
+    block_reaper_need(q->b);
 }
 
 void
@@ -55,6 +56,7 @@ block_reaper_take(struct block_queue *q)
     q->next = b->handed_over;
     b->handed_over = q;
     pthread_mutex_unlock(&b->lock);
+    block_reaper_need(b);
     block_reaper_kick(b);
 }
 
@@ -137,8 +139,23 @@ reap(void *opaque)
     return NULL;
 }
 
+void
+block_reaper_retry(struct block *b)
+{
+    if (b->needs_reaper && !atomic_exchange(&b->has_reaper, true) &&
+        block_thread(b, reap) < 0)
+        b->has_reaper = false;
+}
+
+void
+block_reaper_need(struct block *b)
+{
+    b->needs_reaper = true;
+    block_reaper_retry(b);
+}
+
 int
-block_reaper_start(struct block *b)
+block_reaper_init(struct block *b)
 {
     struct epoll_event ev = {.events = EPOLLIN, .data.ptr = NULL};
 
@@ -147,5 +164,5 @@ block_reaper_start(struct block *b)
     if (b->reaper_epoll < 0 || b->reaper_wake < 0 ||
         epoll_ctl(b->reaper_epoll, EPOLL_CTL_ADD, b->reaper_wake, &ev) < 0)
         return -errno;
-    return block_thread(b, reap);
+    return 0;
 }

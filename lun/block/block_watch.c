@@ -2,14 +2,14 @@
 /* Hears of paths below the device, and keeps what is known of them.
  *
  * One thread.  It looks whenever the kernel tells of something, and below a
- * block device four times a second anyway, since events get lost: sysfs at each
- * look, the map's table once a second, after each event, and while own paths
- * are given up.  An event itself decides nothing, because those of one moment
- * come in any order.
+ * block device four times a second anyway, since events get lost (once a second
+ * while events arrive and all paths are good): sysfs at each look, the map's
+ * table once a second, after each event, and while own paths are given up.  An
+ * event itself decides nothing, because those of one moment come in any order.
  *
  * What may hang is kept away from it: ioctls of dm are jobs that are left
- * behind (lun/block/job.h), multipathd is a descriptor among those it polls.  A map
- * that cannot be read is known by sysfs alone. */
+ * behind (lun/block/job.h), multipathd is a descriptor among those it polls.  A
+ * map that cannot be read is known by sysfs alone. */
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
@@ -413,6 +413,15 @@ begin_anew(struct block_watch *w, unsigned generation)
     w->read_ms = w->map_ms = w->show_ms = 0;
 }
 
+/* Probes and requests notice a failure that sends no event. */
+static bool
+is_quiet(struct block *b, const struct block_watch *w, const struct subject *s)
+{
+    SCOPED_LOCK(&b->lock);
+    return w->events && s->device && !s->fail && b->paths.n > 0 &&
+           path_set_good(&b->paths) == b->paths.n;
+}
+
 static void
 look(struct block *b, struct block_watch *w, bool news)
 {
@@ -422,10 +431,6 @@ look(struct block *b, struct block_watch *w, bool news)
 
     if (s.generation != w->generation)
         begin_anew(w, s.generation);
-    /* Below a file there is nothing; block_watch_kick tells when it goes. */
-    w->look_ms = s.device && s.device->file && !s.device->multipath
-                     ? CLOCK_NEVER
-                     : now_ms + LOOK_MS;
     if (find_map(b, &s, &dev)) {
         if (news || s.fail || now_ms >= w->map_ms)
             look_at_map(b, w, dev);
@@ -438,6 +443,11 @@ look(struct block *b, struct block_watch *w, bool news)
     } else {
         publish(b, w, &s);
     }
+    /* Below a file there is nothing; block_watch_kick tells when it goes. */
+    if (s.device && s.device->file && !s.device->multipath)
+        w->look_ms = CLOCK_NEVER;
+    else
+        w->look_ms = clock_ms() + (is_quiet(b, w, &s) ? MAP_MS : LOOK_MS);
     device_put(s.device);
 }
 

@@ -176,8 +176,7 @@ print(sum(time.clock_gettime_ns((~int(p)) << 3 | 2) for p in sys.argv[1:]))' "$@
 measure_cost() {
     memory_when_busy
     idle_with 1
-    idle_with 16
-    idle_with 64
+    idle_with 40
 }
 
 memory_when_busy() {
@@ -201,14 +200,17 @@ memory_when_busy() {
         "$busy" "$conns" $(((busy - idle) / (conns > 0 ? conns : 1))))"
     note cost "$(printf '{"what": "plugin after 256 in flight", "kib": %d}' \
         "$(pss_kib "$plugin")")"
+    run_fio socket-peer rw:1m:32:8 || lab_failed "fio fails"
+    note cost "$(printf '{"what": "plugin at its peak", "kib": %d}' \
+        "$(awk '/^VmHWM/ { print $2 }' "/proc/$plugin/status")")"
     servers_down
 }
 
-# idle_with N - one host of two: a proxy, and a plugin for each of N LUNs; the
-# other host has only its proxy, which is not counted.
+# idle_with N - one host of three: a proxy, and a plugin for each of N LUNs; the
+# other hosts have only their proxies, which are not counted.
 idle_with() {
-    local n=$1 i h pids=() before after one=$LAB_LUN LAB_HOSTS=(a b)
-    for h in a b; do
+    local n=$1 i h pids=() before after one=$LAB_LUN
+    for h in a b c; do
         host_config "$h"
         for ((i = 1; i < n; i++)); do
             truncate -s 16M "$LAB_DIR/idle$i"
@@ -217,6 +219,7 @@ idle_with() {
         done >>"$LAB_DIR/$h/detour.conf"
     done
     start_proxy b
+    start_proxy c
     start_proxy a
     pids+=("${LAB_PID[proxy-a]}")
     for ((i = 0; i < n; i++)); do
@@ -229,7 +232,8 @@ idle_with() {
     before=$(process_ns "${pids[@]}")
     nap $((IDLE_S * 1000))
     after=$(process_ns "${pids[@]}")
-    note cost "$(printf '{"what": "idle", "luns": %d, "percent_each": %s}' "$n" \
+    note cost "$(printf '{"what": "idle", "luns": %d, "threads": %d, "percent_each": %s}' \
+        "$n" "$(ps -o nlwp= -p "${pids[*]}" | jq -s add)" \
         "$(awk -v ns=$((after - before)) -v n="$n" -v s="$IDLE_S" \
             'BEGIN { printf "%.4f", ns / 1e9 / s / n * 100 }')")"
     servers_down

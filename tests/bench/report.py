@@ -202,13 +202,16 @@ def cost_goals(goals, rows):
     cost = [r for r in rows if r["bench"] == "cost"]
     idle = [r for r in cost if r["what"] == "idle"]
     busy = [r for r in cost if r["what"] == "proxy busy"]
-    if idle:
-        worst = max(idle, key=lambda r: r["percent_each"])
-        goals.add("idle: CPU for each LUN and host, percent of a core",
-                  worst["percent_each"], 0.05, False,
-                  f"{worst['percent_each']:.3f}",
-                  ", ".join(f"{r['luns']} LUNs: {r['percent_each']:.3f}"
-                            for r in idle))
+    for r in idle:
+        if r["luns"] == 40:
+            goals.add("40 idle LUNs: CPU, percent of a core",
+                      40 * r["percent_each"], 8.3, False)
+            goals.add("40 idle LUNs: threads", r["threads"], 283, False,
+                      str(r["threads"]))
+    for r in cost:
+        if r["what"] == "plugin at its peak":
+            goals.add("memory of the busy plugin, MiB", r["kib"] / 1024, 64,
+                      False, note="8 connections with 32 requests of 1 MiB")
     for r in busy:
         limit = 16 + r["connections"]
         goals.add("memory of the busy proxy, MiB", r["kib"] / 1024, limit,
