@@ -19,6 +19,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/printable.h"
+
 /* No more than PIPE_BUF, so that a pipe takes it whole as well: pipe(7). */
 #define LINE_MAX_BYTES 4096
 
@@ -146,16 +148,6 @@ hand_over_locked(const char *line, size_t len)
     return true;
 }
 
-/* Parts of a text may come from a peer: it must not be able to begin a line
- * of its own, or to steer a terminal. */
-static void
-blunt(char *text)
-{
-    for (; *text; text++)
-        if ((unsigned char)*text < ' ' || *text == 0x7f)
-            *text = '?';
-}
-
 /* How much snprintf stored, whatever it would have liked to store. */
 static size_t
 stored(int wanted, size_t room)
@@ -223,7 +215,7 @@ put(enum log_level level, const char *fmt, va_list ap)
     used += stored(wanted, room - used);
 
     line[used] = '\0';
-    blunt(line);
+    printable_make(line);
     line[used] = '\n';
     hand_over(line, used + 1);
     errno = saved;

@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/device_record.h"
+#include "common/printable.h"
 #include "ctl/ctl_print.h"
 #include "health/judge/causes.h"
 #include "health/judge/judge.h"
@@ -258,9 +259,7 @@ ctl_print_failure(const struct ctl_call *call)
 
     /* a peer's words may be in it */
     strcpy(text, call->error);
-    for (char *p = text; *p; p++)
-        if ((unsigned char)*p < 0x20 || *p == 0x7f)
-            *p = '?';
+    printable_make(text);
     printf("%s: %s\n", ctl_base_name(call->socket_path), text);
 }
 

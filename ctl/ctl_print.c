@@ -5,12 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/printable.h"
 #include "ctl/ctl_colour.h"
 #include "health/judge/fields.h"
 #include "health/judge/names.h"
 
-/* Replaces control characters, C1 (0xC2 0x80 to 0x9F in UTF-8) included, in
- * every string of j: a peer's words must not move the reader's cursor. */
+/* Replaces control characters in every string of j:
+ * a peer's words must not move the reader's cursor. */
 static void
 scrub(json_t *j)
 {
@@ -26,12 +27,8 @@ scrub(json_t *j)
     if (!json_is_string(j))
         return;
     copy = strdup(json_string_value(j));
-    for (unsigned char *p = (unsigned char *)copy; p && *p; p++) {
-        if (*p < 0x20 || *p == 0x7f)
-            *p = '?';
-        else if (p[0] == 0xc2 && p[1] >= 0x80 && p[1] <= 0x9f)
-            p[0] = p[1] = '?';
-    }
+    if (copy)
+        printable_make(copy);
     /* without memory nothing is better than the raw string */
     if (!copy || json_string_set(j, copy))
         json_string_set(j, "");

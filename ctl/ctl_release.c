@@ -63,8 +63,7 @@ own_users(struct leave *l)
     if (ctl_gather(c, true, true) < 0)
         return -1;
     for (size_t i = 0; i < c->n; i++)
-        printf("%s: %s runs here: end it, and keep it from being started "
-               "again\n",
+        printf("%s: %s is running here: stop and disable it\n",
                c->config->self->name, ctl_base_name(c->calls[i].socket_path));
     return (int)c->n;
 }
@@ -182,25 +181,25 @@ give_back(const struct leave *l, struct lun *lun)
     if (err == -EEXIST)
         err =
             failed("%s: the key %016" PRIx64
-                   " is there, which is not of this cluster: who set it uses "
-                   "the LUN as well, and would lose it",
+                   " belongs to another cluster or initiator, which would lose "
+                   "its registration",
                    name, release_foreign(keys, l->ctl->config->cluster_number));
     else if (err == -EBUSY)
-        err = failed("%s: somebody else has reserved it", name);
+        err = failed("%s: another initiator holds the reservation", name);
     else if (err == -EAGAIN)
         err = failed("%s: cannot register or fence just now: try again", name);
     else if (err == -ENOTEMPTY)
-        err = failed("%s: a key came back: host %u uses it again", name,
-                     release_next_host(keys, 0));
+        err = failed("%s: host %u has registered again; stop detour there",
+                     name, release_next_host(keys, 0));
     else if (err == -EINPROGRESS)
-        err = failed("%s: a process of this host has ended, but not what it "
-                     "had sent: try again when the paths are back",
+        err = failed("%s: a process of this host has exited with writes in "
+                     "flight; restore the paths and try again",
                      name);
     else if (err)
         err = failed("%s: %s", name, strerror(-err));
     else
-        printf("%s: no key and no reservation is on it: it can be written to "
-               "without detour\n",
+        printf("%s: released; it has no keys and no reservation, and is "
+               "writable without detour\n",
                name);
     free(keys);
     return err > 0 ? err : CTL_AS_WANTED;
@@ -214,7 +213,7 @@ leave(struct leave *l)
     int result;
 
     if (!is_unused(l)) {
-        printf("%s: not given back\n", l->lun->name);
+        printf("%s: not released\n", l->lun->name);
         return CTL_NOT_AS_WANTED;
     }
     opt.fence = LUN_FENCE_PR; /* there may be keys of an earlier time */
@@ -248,7 +247,7 @@ ctl_release(struct ctl *c)
     l.lun = config_lun(c->config, c->lun);
     l.off = calloc(c->config->nhosts + 1, sizeof *l.off);
     if (!l.lun || !config_lun_has(l.lun, c->config->self)) {
-        result = failed("%s: no LUN of this host", c->lun);
+        result = failed("%s: not a LUN of this host", c->lun);
         goto out;
     }
     for (int i = 1; l.off && i < c->nargs; i++) {
@@ -256,7 +255,7 @@ ctl_release(struct ctl *c)
 
         if (!h || h == c->config->self) {
             result =
-                failed("%s: no other host of the configuration", c->args[i]);
+                failed("%s: not another host of the configuration", c->args[i]);
             goto out;
         }
         l.off[h - c->config->hosts] = true;

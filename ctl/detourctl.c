@@ -133,56 +133,52 @@ static const char usage[] =
     "usage: detourctl [OPTIONS] COMMAND\n"
     "\n"
     "commands:\n"
-    "  status [LUN]         show the processes of this host\n"
+    "  status [LUN]         show routes, paths and faults on this host\n"
     "  cluster              show all hosts and their LUNs\n"
-    "  watch [LUN]          status again and again\n"
-    "  paths [LUN]          only this host's paths\n"
-    "  peers [LUN]          only who would serve this host\n"
-    "  events [LUN]         what changed, when and why\n"
-    "  check                what will hurt one day, and what to do about it\n"
-    "  config               the configuration, with all defaults\n"
-    "  redirect LUN [PEER]  send the LUN's I/O through a peer, until return\n"
-    "  return LUN           back to the host's own paths\n"
-    "  reload [LUN]         plugins take a changed configuration over\n"
-    "  drain [LUN]          serve no more peers (of that LUN)\n"
-    "  undrain [LUN]        serve them again\n"
+    "  watch [LUN]          repeat status every second\n"
+    "  paths [LUN]          show the local paths\n"
+    "  peers [LUN]          show which peers are ready for a failover\n"
+    "  events [LUN]         show state changes and their reasons\n"
+    "  check                check the host's setup and suggest fixes\n"
+    "  config               print the configuration with all defaults\n"
+    "  redirect LUN [PEER]  fail over manually, until return\n"
+    "  return LUN           fail back to the local paths\n"
+    "  reload [LUN]         reload the configuration of the plugins\n"
+    "  drain [LUN]          stop serving peers\n"
+    "  undrain [LUN]        resume serving peers\n"
     "  confirm-dead HOST [LUN]\n"
-    "                       the host is powered off: wait for it no more\n"
-    "  gone HOST...         may what ran on these hosts, which are off, be\n"
-    "                       started elsewhere?\n"
-    "  unreachable          list the hosts to ask gone about\n"
-    "  settled [LUN]        has what this host's VMs had under way ended?\n"
+    "                       declare HOST powered off: stop waiting for its "
+    "writes\n"
+    "  gone HOST...         check that no peer holds writes of powered-off "
+    "hosts\n"
+    "  unreachable          list the hosts whose proxy does not respond\n"
+    "  settled [LUN]        wait for this host's in-flight writes to complete\n"
     "  init [HOST[=ADDRESS,...]]... [[NAME=]DEVICE]...\n"
     "                       configure detour, multipath and LVM on this host\n"
     "  reserve LUN          make the LUN's first reservation\n"
     "  unreserve LUN        remove its reservation while detour runs\n"
     "  release LUN [HOST...]\n"
-    "                       take detour's keys and reservation off the LUN; "
-    "the\n"
-    "                       hosts are off\n"
-    "  prove DEVICE         is its array fit for fence = pr?  Tried on a LUN\n"
-    "                       that nobody uses\n"
+    "                       remove keys and reservation; HOSTs are powered "
+    "off\n"
+    "  prove DEVICE         test an unused LUN's array for fence = pr\n"
     "\n"
     "options:\n"
     "  --config FILE        configuration (" CONFIG_DEFAULT_FILE ")\n"
-    "  --rundir DIR         where the processes' sockets are\n"
+    "  --rundir DIR         directory of the control sockets\n"
     "  --client NAME        only the plugin process of this client\n"
-    "  --json               answers as JSON\n"
-    "  --brief              status, watch: one row per LUN (default on a "
+    "  --json               print JSON\n"
+    "  --brief              status, watch: a row per LUN (default on a "
     "terminal)\n"
     "  --long               status, watch: all details (default in a pipe)\n"
-    "  --for TIME           redirect: only for so long (30s, 10m, 2h)\n"
-    "  --follow             events: go on with what changes from now on;\n"
-    "                       gone: tell what it waits for, when that changes\n"
-    "  --lun NAME           gone: only this LUN; prove: log in as for this "
-    "one\n"
-    "  --wait TIME          gone, settled: ask for so long, until it is so "
-    "(30s,\n"
-    "                       10m, 2h)\n"
-    "  --off-if COMMAND     gone: a silent host is off if COMMAND HOST "
+    "  --for TIME           redirect: duration (30s, 10m, 2h)\n"
+    "  --follow             events: keep printing changes;\n"
+    "                       gone: print each change while waiting\n"
+    "  --lun NAME           gone: only this LUN; prove: use its login\n"
+    "  --wait TIME          gone, settled: how long to wait (30s, 10m, 2h)\n"
+    "  --off-if COMMAND     gone: HOST is powered off if COMMAND HOST "
     "succeeds\n"
     "  --force              reserve: also if hosts have not registered\n"
-    "  --overwrite          prove: what is on the LUN may go\n"
+    "  --overwrite          prove: allow the LUN's data to be destroyed\n"
     "  --yes                init: apply the changes without asking\n"
     "  --dry-run            init: only show the changes\n"
     "  --undo               init: remove the multipath and LVM settings\n"
@@ -197,7 +193,7 @@ misused(const char *text, const char *what)
     return CTL_CANNOT;
 }
 
-#define WANTS_SPAN " wants a time such as 30s, 10m or 2h, at most 24h, not "
+#define WANTS_SPAN " needs a time such as 30s, 10m or 2h, at most 24h, not "
 
 /* In whole seconds, up to a day; 0: it is no such time. */
 static unsigned
@@ -318,8 +314,8 @@ choose_rundir(struct ctl *c)
     }
     config = config_load_text(c->config_file, stderr);
     if (!config) {
-        fputs("detourctl: the configuration cannot be used; --rundir DIR "
-              "does without it\n",
+        fputs("detourctl: cannot use the configuration; --rundir DIR works "
+              "without it\n",
               stderr);
         return false;
     }
@@ -373,7 +369,7 @@ run(struct ctl *c, int argc, char **argv)
     }
     command = find_command(c->command);
     if (!command)
-        return misused("there is no command ", c->command);
+        return misused("unknown command: ", c->command);
     nargs = argc - optind - 1;
     if (nargs < command->min_args)
         return misused(command->run == ctl_prove ? "a device must be named for "
@@ -383,7 +379,7 @@ run(struct ctl *c, int argc, char **argv)
     if (nargs > command->max_args)
         return misused("too many arguments for ", c->command);
     if (wrong_option(given, command)) {
-        snprintf(wrong, sizeof wrong, "--%s means nothing to ",
+        snprintf(wrong, sizeof wrong, "--%s does not apply to ",
                  wrong_option(given, command));
         return misused(wrong, c->command);
     }

@@ -13,14 +13,12 @@
 #include "lun/keys/key.h"
 
 #define SILENT_ADVICE                                                          \
-    "start detour-health there; or power the host off and name it behind the " \
-    "LUN"
-#define BLIND_ADVICE "let it read that folder"
+    "start detour-health there, or power the host off and add its name to "    \
+    "the command"
+#define BLIND_ADVICE "give it read access to that directory"
 #define LEFT_ADVICE                                                            \
-    "bring its paths back; or power the host off and name it behind the LUN"
-#define USES_ADVICE                                                            \
-    "end it there, and keep it from being started again: systemctl disable "   \
-    "--now"
+    "restore its paths, or power the host off and add its name to the command"
+#define USES_ADVICE "stop and disable it there: systemctl disable --now"
 
 static int __attribute__((format(printf, 4, 5)))
 add_user(json_t *users, const char *host, const char *advice, const char *fmt,
@@ -85,9 +83,9 @@ judge_host(const struct config *c, json_t *users, const char *host,
                               "its detour-health does not answer%s%s",
                               field_has(word, "error") ? ": " : "",
                               field_text(word, "error"));
-    if (blind && add_user(users, host, BLIND_ADVICE,
-                          "its detour-health does not see what runs there: %s",
-                          blind) < 0)
+    if (blind &&
+        add_user(users, host, BLIND_ADVICE,
+                 "its detour-health cannot list the processes: %s", blind) < 0)
         return -1;
     if (left && add_user(users, host, LEFT_ADVICE, "%s", left) < 0)
         return -1;

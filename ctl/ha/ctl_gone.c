@@ -298,10 +298,11 @@ hear_living(const struct inquiry *q)
         else if (ctl_off_listens(h))
             what = "proxy";
         if (what)
-            fprintf(stderr,
-                    "detourctl: warning: the %s of %s answers: unless it was "
-                    "off and has come back, what follows means nothing\n",
-                    what, h->name);
+            fprintf(
+                stderr,
+                "detourctl: warning: the %s of %s answers: the result is valid "
+                "only if that host was powered off and has restarted\n",
+                what, h->name);
         *alive = what != NULL;
         news |= *alive;
     }
@@ -332,7 +333,7 @@ print_lines(const json_t *lines)
         printf("peer %s, lun %s: ", field_text(line, "peer"),
                field_text(line, "lun"));
         if (json_is_true(json_object_get(line, "off")))
-            puts("clear: its power was off");
+            puts("clear: it is powered off");
         else if (field_has(line, "unverified"))
             puts("clear, according to plain HTTP: upgrade that host to have "
                  "its answer authenticated");
@@ -347,8 +348,8 @@ print_lines(const json_t *lines)
 static void
 print_verdict(const struct gone *g, const json_t *lines)
 {
-    fputs(gone_clear(lines) ? "all clear: no other host has anything left of "
-                            : "not clear: start nothing elsewhere that ran on ",
+    fputs(gone_clear(lines) ? "all clear: no other host holds writes of "
+                            : "not clear: do not restart the VMs of ",
           stdout);
     print_names(g);
 }
@@ -413,18 +414,20 @@ understand(struct gone *g, const struct ctl *c,
 
         if (!h)
             return mistake("no such host in the configuration", c->args[i]);
+        /* fence_detour looks for "this very host" */
         if (h == c->config->self)
-            return mistake("it is this very host; ask on one that stays",
-                           h->name);
+            return mistake(
+                "it is this very host; run the command on another one",
+                h->name);
         if (!gone_is(g, h))
             hosts[g->nhosts++] = h;
     }
     if (g->lun && !config_lun(c->config, g->lun))
-        return mistake("no such lun in the configuration", g->lun);
+        return mistake("no such LUN in the configuration", g->lun);
     for (size_t i = 0; i < c->config->nluns; i++)
         concerned |= gone_concerns(g, &c->config->luns[i]);
     return concerned ||
-           mistake(g->lun ? "not a lun of that host" : "no lun has that host",
+           mistake(g->lun ? "not a LUN of that host" : "that host has no LUN",
                    g->lun ? g->lun : c->args[0]);
 }
 

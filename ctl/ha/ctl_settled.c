@@ -162,16 +162,18 @@ judge_plugin(const struct ctl *c, const struct question *q,
 static json_t *
 judge_device(const struct sweep *s)
 {
-    char why[200] = "the kernel may still hold requests: do its plugin and "
-                    "detour-device run?";
+    char why[200] = "the kernel may still hold requests; check that its plugin "
+                    "and detour-device are running";
 
     if (s->error == -EOPNOTSUPP)
         strcpy(why,
                "its I/O scheduler may hold writes back: see detourctl check");
     else if (s->error)
-        snprintf(why, sizeof why, "it cannot be read: %s", strerror(-s->error));
+        snprintf(why, sizeof why, "cannot read the device: %s",
+                 strerror(-s->error));
     else if (clock_ms() - s->began_ms < (SWEEP_PAUSE_S + LOOK_S) * 1000ul)
-        snprintf(why, sizeof why, "to ask the kernel takes %d s: wait longer",
+        snprintf(why, sizeof why,
+                 "checking the kernel's queue takes %d s; use a longer --wait",
                  SWEEP_PAUSE_S + LOOK_S);
     return line_of(s->path, s->ended_ms != 0, why);
 }

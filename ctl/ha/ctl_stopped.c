@@ -2,8 +2,8 @@
 /* Writes that stopped plugins left in flight, from their state files.
  *
  * A plugin that exits removes its socket, so only STATEDIR/LUN.CLIENT
- * (plugin/route/state.h) still names the hosts that may hold its writes.  The files
- * are read without their lock, which a starting plugin needs. */
+ * (plugin/route/state.h) still names the hosts that may hold its writes.  The
+ * files are read without their lock, which a starting plugin needs. */
 #include "ctl/ha/ctl_stopped.h"
 
 #include <dirent.h>
@@ -93,8 +93,8 @@ describe(const json_t *state, bool this_boot, char *why)
     }
     if (hosts[0])
         field_print(why, REASON_MAX,
-                    "the plugin is not running, and its writes may still come "
-                    "through %s; start the plugin, which fences them",
+                    "the plugin is not running, and its writes may still "
+                    "arrive through %s; start the plugin, which fences them",
                     hosts);
 }
 

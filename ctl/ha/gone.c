@@ -32,7 +32,7 @@
  * two hosts' clocks do not run quite alike. */
 #define SLACK_S (2 * ENDPOINT_SHARED_MS / 1000.0)
 
-#define WAIT_OR_OFF   "wait, or power it off and name it too"
+#define WAIT_OR_OFF   "wait, or power that peer off and add it to the command"
 #define COMPARE       "compare the configurations"
 #define OTHER_RELEASE "compare the releases"
 
@@ -124,8 +124,9 @@ judge_sessions(const struct gone *g, const json_t *sessions)
 
     json_array_foreach(sessions, i, s) {
         if (!*field_text(s, "host"))
-            return not_clear(OTHER_RELEASE,
-                             "it does not say whose its sessions are");
+            return not_clear(
+                OTHER_RELEASE,
+                "its proxy does not report the hosts of its sessions");
         if (!is_of_dead(g, s))
             continue;
         n++;
@@ -141,9 +142,9 @@ judge_sessions(const struct gone *g, const json_t *sessions)
     if (connections > 0)
         return not_clear(WAIT_OR_OFF,
                          "a session of %s is open (%.0f connections, %.0f "
-                         "writes under way)",
+                         "writes in flight)",
                          host, connections, writes);
-    return not_clear(WAIT_OR_OFF, "%.0f writes of %s have not come back",
+    return not_clear(WAIT_OR_OFF, "%.0f writes of %s have not completed",
                      writes, host);
 }
 
@@ -174,16 +175,16 @@ judge_share(const struct gone *g, const json_t *share)
     if (!f.clear)
         return f;
     if (orphans > 0)
-        return not_clear(WAIT_OR_OFF,
-                         "%.0f writes were given up and may still come, "
-                         "whosesoever they are",
-                         orphans);
+        return not_clear(
+            WAIT_OR_OFF,
+            "%.0f abandoned writes of unknown origin may still reach the LUN",
+            orphans);
     if (!is_settled(share))
-        return not_clear(WAIT_OR_OFF,
-                         "its proxy is %s (%s) and has not served since it was "
-                         "started: what one before it left may still come",
-                         field_text(share, "state"),
-                         field_text(share, "reason"));
+        return not_clear(
+            WAIT_OR_OFF,
+            "its proxy is %s (%s) and has not served since it started, so "
+            "writes of its predecessor may still reach the LUN",
+            field_text(share, "state"), field_text(share, "reason"));
     return f;
 }
 
@@ -225,10 +226,10 @@ judge_proxy(const struct gone *g, const struct gone_word *w,
                          field_text(process, "error"));
     if (asked_s < 0)
         return not_clear(OTHER_RELEASE,
-                         "it does not say how old its proxy's answer is");
+                         "it does not report the age of its proxy's answer");
     if (!field_is(answer, "process", "proxy") ||
         !field_is(answer, "host", w->peer->name))
-        return not_clear(COMPARE, "its proxy answers as another one");
+        return not_clear(COMPARE, "its proxy has another host name");
     if (asked_s + SLACK_S > w->after_s) {
         f = not_clear("ask again",
                       "its proxy's answer is older than the question");
@@ -263,11 +264,12 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
     if (w && w->proxy && !gone_needs_health(w))
         return judge_luns(g, w->proxy, lun);
     if (w && !w->proxy && w->proxy_error && (w->plain || !w->status))
-        return not_clear("start its proxy, or power it off and name it too",
-                         "its proxy does not answer: %s", w->proxy_error);
+        return not_clear(
+            "start its proxy, or power it off and add it to the command",
+            "its proxy does not answer: %s", w->proxy_error);
     if (!w || !w->status || !gone_needs_health(w))
-        return not_clear("start its detour-health, or power it off and name "
-                         "it too",
+        return not_clear("start its detour-health, or power it off and add it "
+                         "to the command",
                          "its detour-health does not answer: %s",
                          w ? w->error : "not asked");
     if (!field_is(w->status, "cluster", g->config->cluster_name) ||
@@ -278,8 +280,9 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
     process =
         field_find(json_object_get(w->status, "processes"), "name", "proxy");
     if (!process)
-        return not_clear("start its proxy, or power it off and name it too",
-                         "no proxy runs there");
+        return not_clear(
+            "start its proxy, or power it off and add it to the command",
+            "no proxy runs there");
     return judge_proxy(g, w, process, lun);
 }
 

@@ -19,7 +19,7 @@ print_suspects(const json_t *suspects, char *why, size_t room)
         field_print(names + n, sizeof names - n, "%s%s", i ? ", " : "",
                     name ? name : "?");
     }
-    field_print(why, room, "writes may still come through %s", names);
+    field_print(why, room, "stale writes may still arrive through %s", names);
 }
 
 bool
@@ -36,18 +36,19 @@ settled(const json_t *answer, double after_ms, bool device, char *why,
 
     if (!json_is_boolean(given_up) || !json_is_array(suspects) ||
         oldest_ms < 0 || came_ms < 0 || orphans < 0)
-        field_print(why, room, "it does not tell; it is of another release");
+        field_print(why, room,
+                    "the plugin's release does not report its writes");
     else if (oldest_ms > after_ms)
-        field_print(why, room, "a request has been under way for %.1f s",
+        field_print(why, room, "a request has been in flight for %.1f s",
                     oldest_ms / 1000);
     else if (json_array_size(suspects) > 0)
         print_suspects(suspects, why, room);
     else if (json_is_true(given_up) || orphans > 0)
-        field_print(why, room, "writes were given up and may still come");
+        field_print(why, room, "abandoned writes may still reach the LUN");
     else if (came_ms > after_ms)
         field_print(why, room,
                     "a request to the block device has waited for %.1f s, and "
-                    "will be carried out",
+                    "will still be executed",
                     came_ms / 1000);
     else
         return true;

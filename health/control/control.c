@@ -276,7 +276,7 @@ make_anew(void *opaque)
             c->socket = anew;
             if (group != NO_GROUP)
                 give_to_readers(path, group);
-            log_warning("%s was removed by somebody: made anew", path);
+            log_warning("%s was removed; created it again", path);
         }
     }
     return fd;
@@ -344,9 +344,9 @@ control_let_read(struct control *c, const char *group)
     }
     if (!g)
         log_warning("%s: group %s: %s", path, group,
-                    err ? strerror(err) : "there is none");
+                    err ? strerror(err) : "no such group");
     else if (give_to_readers(path, g->gr_gid) < 0)
-        log_warning("%s: cannot give it to group %s: %s", path, group,
+        log_warning("%s: cannot change its group to %s: %s", path, group,
                     strerror(errno));
     else
         atomic_store(&c->readers, g->gr_gid);

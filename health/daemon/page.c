@@ -45,9 +45,12 @@ text(FILE *f, const char *s)
             fputs("&#39;", f);
         else if (*p < 0x20 || *p == 0x7f)
             fputc('?', f);
-        else if (p[0] == 0xe2 &&
-                 ((p[1] == 0x80 && p[2] >= 0xaa && p[2] <= 0xae) ||
-                  (p[1] == 0x81 && p[2] >= 0xa6 && p[2] <= 0xa9))) {
+        else if (p[0] == 0xc2 && p[1] >= 0x80 && p[1] <= 0x9f) {
+            fputc('?', f);
+            p++;
+        } else if (p[0] == 0xe2 &&
+                   ((p[1] == 0x80 && p[2] >= 0xaa && p[2] <= 0xae) ||
+                    (p[1] == 0x81 && p[2] >= 0xa6 && p[2] <= 0xa9))) {
             fputc('?', f);
             p += 2;
         } else

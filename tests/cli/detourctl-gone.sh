@@ -52,21 +52,21 @@ ends "it wants a host" 2 '^$' 'a host must be named for gone'
 ends "an unknown host" 2 '^$' 'gone: h9: no such host in the configuration' h9
 ends "one of several" 2 '^$' 'gone: h9: no such host' h2 h9
 ends "this host" 2 '^$' 'gone: h1: it is this very host' h1
-ends "an unknown LUN" 2 '^$' 'gone: vm9: no such lun' h2 --lun vm9
-ends "no time" 2 '^$' '--wait wants a time such as .* not soon' h2 --wait soon
-ends "a wait of nothing" 2 '^$' '--wait wants a time' h2 --wait 0
-ends "a client" 2 '^$' '--client means nothing to gone' h2 --client a
-ends "a run directory" 2 '^$' '--rundir means nothing to gone' h2 --rundir /
-ends "a time that is redirect's" 2 '^$' '--for means nothing to gone' \
+ends "an unknown LUN" 2 '^$' 'gone: vm9: no such LUN' h2 --lun vm9
+ends "no time" 2 '^$' '--wait needs a time such as .* not soon' h2 --wait soon
+ends "a wait of nothing" 2 '^$' '--wait needs a time' h2 --wait 0
+ends "a client" 2 '^$' '--client does not apply to gone' h2 --client a
+ends "a run directory" 2 '^$' '--rundir does not apply to gone' h2 --rundir /
+ends "a time that is redirect's" 2 '^$' '--for does not apply to gone' \
     h2 --for 3s
 sed -i 's/^hosts = h2$/hosts = h1/' "$dir/h1/detour.conf"
 ends "a LUN that the host is no member of" 2 '^$' \
-    'gone: vm2: not a lun of that host' h2 --lun vm2
+    'gone: vm2: not a LUN of that host' h2 --lun vm2
 sed -i 's/^device.*vm1$/&\nhosts = h1/' "$dir/h1/detour.conf"
-ends "a host without a LUN" 2 '^$' 'gone: h2: no lun has that host' h2
+ends "a host without a LUN" 2 '^$' 'gone: h2: that host has no LUN' h2
 host h1 ''
 for option in --wait=3s --lun=vm1 --off-if=true; do
-    check_fails "status knows no ${option%=*}" "${option%=*} means nothing" \
+    check_fails "status knows no ${option%=*}" "${option%=*} does not apply" \
         "$BUILD/detourctl" status "$option"
 done
 
@@ -75,7 +75,7 @@ done
 ends "no proxy" 1 'peer h1, lun vm1: not clear: its proxy does
 * not answer: .*; start its proxy, or power it off' '^$' h2
 ends "only its LUNs" 0 \
-    '^all clear: no other host has anything left of h2 on lun vm2$' \
+    '^all clear: no other host holds writes of h2 on lun vm2$' \
     '^$' h2 --lun vm2
 before=$(date +%s%N)
 gone h2 --wait 3s
@@ -92,7 +92,7 @@ has
 start h1 proxy
 in_time "the proxy is seen" 5000 h1 /status '.processes[0].answers'
 ends "nothing" 0 '^peer h1, lun vm1: clear
-all clear: no other host has anything left of h2$' '^$' h2
+all clear: no other host holds writes of h2$' '^$' h2
 gone h2 --json
 check "as JSON" jq -e '. == {hosts: ["h2"], alive: [], clear: true, lines: [
     {peer: "h1", lun: "vm1", clear: true, off: false, stale: false,
@@ -106,8 +106,8 @@ known() {
 for round in 1 2 3; do
     has "$of_h2"
     ends "writes of a moment ago ($round)" 1 '^peer h1, lun vm1: not clear: 2 '\
-'writes of h2 have not come back; wait, or power it off and name it too
-not clear: start nothing elsewhere that ran on h2$' '^$' h2
+'writes of h2 have not completed; wait, or power that peer off and add it to the command
+not clear: do not restart the VMs of h2$' '^$' h2
     known 1
     has
     ends "they came back a moment ago ($round)" 0 'all clear' '^$' h2

@@ -148,7 +148,7 @@ ok "too many arguments are misuse" exits 2
 ask --client x drain
 ok "drain has no client" exits 2
 ask cluster
-ok "cluster asks no sockets" complains 'rundir means nothing to cluster'
+ok "cluster asks no sockets" complains 'rundir does not apply to cluster'
 ask --sysroot / status
 ok "only check has another root" exits 2
 ask --nonsense status
@@ -317,7 +317,7 @@ ok "reaches no plugin" logged plugin-vm1-a ''
 
 ask settled vm1 --wait 1s
 ok "a plugin that does not tell is not settled" exits 1
-ok "which is told" says '^plugin-vm1-a.sock: not settled: it does not tell'
+ok "which is told" says '^plugin-vm1-a.sock: not settled: the plugin.s release does not report'
 ask --client b settled vm1 --wait 1s
 ok "nor is one that is not there" exits 1
 ok "which is told as well" complains 'no plugin for LUN vm1 with client b is running'
@@ -432,7 +432,7 @@ ok "no time at all is misuse" exits 2
 ask --for 10x redirect vm1
 ok "so is one that cannot be read" complains 'a time such as 30s, 10m or 2h'
 ask --for 1m return vm1
-ok "return has no time" complains 'for means nothing to return'
+ok "return has no time" complains 'for does not apply to return'
 ask --for 25h redirect vm1
 ok "so is more than a day" exits 2
 ask --for 10m redirect vm1 h2

@@ -128,7 +128,7 @@ cib "$good" "$both" "$params"
 says h3 0 ''
 off "nothing is left: done" 0 '^$' unknown=1
 told "the host is marked" 'crm_attribute --node h3 --name detour-off --update h3'
-says h3 1 '' '1 writes of h3 have not come back'
+says h3 1 '' '1 writes of h3 have not completed'
 off "something is: it waits, and gives up before it is killed" 1 \
     'h3 is off, but .* must not start elsewhere yet: peer h2, lun vm1: 1 writes'
 is "the log is told once" "$(grep -c ^logger "$dir/told")" 1
@@ -182,7 +182,7 @@ second="<fencing-level index='1' target='h3' devices='ipmi,gone'/>
     $level devices='ipmi'/>"
 cib "$second" "$both" "$params"
 off "a second level without it: it waits, rather than bring that on" 0 '^$'
-says h3 1 '' '1 writes of h3 have not come back'
+says h3 1 '' '1 writes of h3 have not completed'
 off "and says at last what that one does" 1 \
     '1 writes .*Pacemaker starts it all the same: level 2 of h3 does not end with'
 says h3 0 ''

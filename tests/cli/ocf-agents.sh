@@ -161,7 +161,7 @@ kill -CONT "${PIDS[h1/plugin-vm1-a]}"
 
 has '.route.suspects = ["h2"]'
 ends "writes may still come: it does not stop" 1 \
-    'LUN vm1: .*not settled: writes may still come through h2' stop
+    'LUN vm1: .*not settled: stale writes may still arrive through h2' stop
 ends "and is still started" 0 '^$' monitor
 has
 ends "nothing is left: it stops" 0 '^$' stop
@@ -199,7 +199,7 @@ ends "which leaves nothing either" 0 '^$' stop
 ends "it starts" 0 '^$' start
 ends "it runs" 0 '^$' monitor
 ends "it is killed, and its writes may still come: not stopped" 1 \
-    'the VM has ended, its writes have not: .* writes were given up' stop
+    'the VM has ended, its writes have not: .* abandoned writes' stop
 is "the agent had its share of the time" "$(tail -n 1 "$dir/vm")" "stop 3000"
 has
 ends "they have ended: stopped" 0 '^$' stop

@@ -35,11 +35,11 @@ done
 start_plugin a
 check "a VM writes" qemu-io -f raw -c "write 0 4k" \
     "nbd+unix:///?socket=$(socket a)"
-check "while this host uses it" release 1 "a: plugin-disk-vm.sock runs here" disk
+check "while this host uses it" release 1 "a: plugin-disk-vm.sock is running here" disk
 stop_plugin a
 stop_proxy a
 stop_proxy c
-check "while another one does" release 1 "^b: proxy runs there: end it" disk
+check "while another one does" release 1 "^b: proxy runs there: stop" disk
 # As the kernel does for a killed process whose writes hang in a device; but in a
 # namespace it shows only the locks of those who live.
 lab_start holder b flock --no-fork "$LAB_RUN/b/disk.lock" sleep 1000
@@ -57,11 +57,11 @@ check "another way of fencing waits for it, and says so" within 9000 \
 stop_plugin a
 mv "$LAB_DIR/a/detour.conf.pr" "$LAB_DIR/a/detour.conf"
 sed 's/^number = 77/number = 78/' "$LAB_DIR/a/detour.conf" >"$LAB_DIR/other.conf"
-check "another cluster's keys stay" release 2 "de7004d.* not of this cluster" \
+check "another cluster's keys stay" release 2 "de7004d.* belongs to another cluster" \
     --config "$LAB_DIR/other.conf" disk c
-check "given back, c being off" release 0 "no key and no reservation" disk c
+check "given back, c being off" release 0 "no keys and no reservation" disk c
 check "a plain initiator writes" plain_write
 check "there is nothing to give back any more" release 0 "no key" disk c
-check "no LUN" release 2 "x: no LUN of this host" x
+check "no LUN" release 2 "x: not a LUN of this host" x
 
 lab_end

@@ -76,9 +76,9 @@ in_time "it is back" 5000 h1 /cluster '[.hosts[].answers] == [true, true]'
 stop h2 health
 in_time "h2 is silent" 10000 h1 /cluster '.hosts[1].answers == false'
 proxmox "its writes may still come: no start" 1 \
-    '2 writes of h2 have not come back.*VM 100 is not started'
+    '2 writes of h2 have not completed.*VM 100 is not started'
 libvirt "its writes may still come: no start" 1 \
-    '2 writes of h2 have not come back.*VM vm7 is not started'
+    '2 writes of h2 have not completed.*VM vm7 is not started'
 # with NAME STATUS DEVICES - libvirt starts a VM with these devices.
 with() {
     XML="<domain type='kvm'>

@@ -29,5 +29,5 @@ stop_proxy b
 array rule name=no op=pr-out sa=3 sense=5/24/00 >/dev/null
 check "CLEAR is refused, and that is told" release 2 "disk: Operation not supported"
 array forget no >/dev/null
-check "it is given back" release 0 "no key and no reservation"
+check "it is given back" release 0 "no keys and no reservation"
 lab_end

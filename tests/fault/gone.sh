@@ -90,7 +90,7 @@ done
 # ---- nothing is wrong ------------------------------------------------------------
 
 check "b at home has left nothing" says 0 \
-    'all clear: no other host has anything left of b' a b
+    'all clear: no other host holds writes of b' a b
 check "but it is not off, which is told" grep -q \
     'warning: the detour-health of b answers' "$LAB_DIR/said"
 check "each other host has a line" test \
@@ -127,7 +127,7 @@ check "b is gone, its write is not" says 1 \
 is "b is unreachable" "$(unreachable)" b
 check "nobody answers there" silent_of warning
 check "what is not to be done is told" grep -qx \
-    'not clear: start nothing elsewhere that ran on b' "$LAB_DIR/said"
+    'not clear: do not restart the VMs of b' "$LAB_DIR/said"
 check "for this LUN" says 1 'not clear' a b --lun disk
 asks a b --wait 2m >"$LAB_DIR/waited" 2>&1 &
 LAB_PID[waiter]=$! # itself, or a shell that ends with it
@@ -167,7 +167,7 @@ check "a proxy that was killed is no proof" says 1 \
 black_hole c
 start_proxy c
 check "nor is the next one without paths, which has not looked" says 1 \
-    'c, lun disk: not clear: .*(has not served since|writes were given up)' a b
+    'c, lun disk: not clear: .*(has not served since|abandoned writes)' a b
 heal_paths c
 check "it has, once it serves" says 0 'peer c, lun disk: clear' a b --wait 30s
 kill -STOP "${LAB_PID[proxy-c]}"
@@ -184,6 +184,6 @@ power_off c
 check "nor is a host that does not answer" says 1 \
     'peer c, lun disk: not clear: its proxy does not answer' a b
 # c had lost its paths and went through a, which must notice its death.
-check "one that is off as well is named" says 0 'left of b, c$' a b c --wait 1m
+check "one that is off as well is named" says 0 'writes of b, c$' a b c --wait 1m
 stop health-a # a failure is told
 lab_end

@@ -53,7 +53,7 @@ hangs O || lab_failed "$GHOST_WHY"
 isolate a && black_hole a
 vm_close a
 check "what hangs without any way to fence it is not" settled 1 \
-    'not settled: writes (may still come through a|were given up)' --wait 1s
+    'not settled: (stale writes may still arrive through a|abandoned writes)' --wait 1s
 check "c's VM writes against all advice" wrote early E
 release old
 settle

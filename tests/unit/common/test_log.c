@@ -146,6 +146,9 @@ test_log_text_cannot_forge_a_line(void **state)
     log_info("peer said: %s", "x\nprog: error: \x1b[2J\x7f\tall lost");
     assert_string_equal(
         caught(), "prog: info: peer said: x?prog: error: ?[2J??all lost\n");
+    /* CSI as UTF-8 and as one byte; the same byte within a letter stays */
+    log_info("%s", "\xc2\x9bJ \x9bJ \xc4\x9b");
+    assert_string_equal(caught(), "prog: info: ??J ?J \xc4\x9b\n");
 }
 
 static void

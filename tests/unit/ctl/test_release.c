@@ -74,7 +74,7 @@ test_release_blindness_is_no_proof(void **state)
            "\"status\": \"fail\", \"reason\": \"/run/detour: not looked at "
            "yet\"}]}}]}",
            false,
-           "its detour-health does not see what runs there: /run/detour: not "
+           "its detour-health cannot list the processes: /run/detour: not "
            "looked at yet");
 }
 

@@ -180,7 +180,7 @@ assert_not_clear(const char *text, const char *reason, const char *advice)
     json_decref(line);
 }
 
-#define WAIT    "wait, or power it off and name it too"
+#define WAIT    "wait, or power that peer off and add it to the command"
 #define COMPARE "compare the configurations"
 #define RELEASE "compare the releases"
 
@@ -191,10 +191,9 @@ static void
 test_gone_host_without_an_answer(void **state)
 {
     (void)state;
-    assert_not_clear(NULL,
-                     "its detour-health does not answer: connection refused",
-                     "start its detour-health, or power it off and name it "
-                     "too");
+    assert_not_clear(
+        NULL, "its detour-health does not answer: connection refused",
+        "start its detour-health, or power it off and add it to the command");
 }
 
 static void
@@ -226,9 +225,10 @@ static void
 test_gone_no_proxy(void **state)
 {
     (void)state;
-    assert_not_clear(STATUS("{'name': 'plugin-vm1-y', 'answers': true}"),
-                     "no proxy runs there",
-                     "start its proxy, or power it off and name it too");
+    assert_not_clear(
+        STATUS("{'name': 'plugin-vm1-y', 'answers': true}"),
+        "no proxy runs there",
+        "start its proxy, or power it off and add it to the command");
 }
 
 static void
@@ -251,7 +251,7 @@ test_gone_proxy_of_another_host(void **state)
         STATUS("{'name': 'proxy', 'answers': true, 'asked_s': 0.1, 'answer':"
                " {'process': 'proxy', 'host': 'd', 'luns': [" SHARE(
                    SERVING ", " QUIET) "]}}"),
-        "its proxy answers as another one", COMPARE);
+        "its proxy has another host name", COMPARE);
 }
 
 static void
@@ -297,7 +297,7 @@ test_gone_answer_older_than_the_question_counts_for_nothing(void **state)
 static void
 test_gone_answer_without_an_age(void **state)
 {
-    const char *why = "it does not say how old its proxy's answer is";
+    const char *why = "it does not report the age of its proxy's answer";
 
     (void)state;
     assert_not_clear(AGED(""), why, RELEASE);
@@ -332,10 +332,9 @@ static void
 test_gone_session_that_is_open_with_nothing_unfinished(void **state)
 {
     (void)state;
-    assert_not_clear(SAYS(SERVING ", " OF_B("0", "{}, {}")),
-                     "a session of b is open (2 connections, 0 writes under "
-                     "way)",
-                     WAIT);
+    assert_not_clear(
+        SAYS(SERVING ", " OF_B("0", "{}, {}")),
+        "a session of b is open (2 connections, 0 writes in flight)", WAIT);
 }
 
 static void
@@ -343,9 +342,9 @@ test_gone_session_that_ended_with_writes_unfinished(void **state)
 {
     (void)state;
     assert_not_clear(SAYS(SERVING ", " OF_B("2", "")),
-                     "2 writes of b have not come back", WAIT);
+                     "2 writes of b have not completed", WAIT);
     assert_not_clear(SAYS("'state': 'draining', " OF_B("2", "")),
-                     "2 writes of b have not come back", WAIT);
+                     "2 writes of b have not completed", WAIT);
 }
 
 static void
@@ -354,8 +353,7 @@ test_gone_orphans_of_nobodys_session(void **state)
     (void)state;
     assert_not_clear(
         SAYS(SERVING ", 'sessions': [], 'lun_status': {'orphans': 1}"),
-        "1 writes were given up and may still come, whosesoever they are",
-        WAIT);
+        "1 abandoned writes of unknown origin may still reach the LUN", WAIT);
 }
 
 static void
@@ -365,20 +363,20 @@ test_gone_proxy_that_waits_and_has_never_served(void **state)
     assert_not_clear(
         SAYS("'state': 'waiting', 'reason': 'no path', 'settled': false,"
              " " QUIET),
-        "its proxy is waiting (no path) and has not served since it was "
-        "started: what one before it left may still come",
+        "its proxy is waiting (no path) and has not served since it started, "
+        "so writes of its predecessor may still reach the LUN",
         WAIT);
     assert_not_clear(
         SAYS("'state': 'waiting', 'reason': 'cannot be opened', 'settled': "
              "false, 'sessions': [], 'lun_status': null"),
         "its proxy is waiting (cannot be opened) and has not served since it "
-        "was started: what one before it left may still come",
+        "started, so writes of its predecessor may still reach the LUN",
         WAIT);
     /* a release that does not tell */
     assert_not_clear(
         SAYS("'state': 'drained', 'reason': 'drained', " QUIET),
-        "its proxy is drained (drained) and has not served since it was "
-        "started: what one before it left may still come",
+        "its proxy is drained (drained) and has not served since it started, "
+        "so writes of its predecessor may still reach the LUN",
         WAIT);
 }
 
@@ -398,11 +396,10 @@ test_gone_proxy_that_lost_its_paths_with_writes_in_them(void **state)
     assert_not_clear(
         SAYS("'state': 'waiting', 'settled': true, 'sessions': [],"
              " 'lun_status': {'orphans': 2}"),
-        "2 writes were given up and may still come, whosesoever they are",
-        WAIT);
+        "2 abandoned writes of unknown origin may still reach the LUN", WAIT);
     assert_not_clear(
         SAYS("'state': 'waiting', 'settled': true, " OF_B("1", "")),
-        "1 writes of b have not come back", WAIT);
+        "1 writes of b have not completed", WAIT);
 }
 
 static void
@@ -418,7 +415,8 @@ test_gone_answers_that_lack_what_counts(void **state)
                      "its proxy's answer cannot be understood", RELEASE);
     assert_not_clear(SAYS(SERVING ", 'sessions': [{'connections': []}],"
                                   " 'lun_status': {'orphans': 0}"),
-                     "it does not say whose its sessions are", RELEASE);
+                     "its proxy does not report the hosts of its sessions",
+                     RELEASE);
 }
 
 /* Its state is somebody else's text, of any length. */

@@ -64,7 +64,7 @@ test_an_older_request_is_waited_for(void **state)
 {
     (void)state;
     assert_false(says(ANSWER("", "2001", "0", "false")));
-    assert_string_equal(why, "a request has been under way for 2.0 s");
+    assert_string_equal(why, "a request has been in flight for 2.0 s");
 }
 
 static void
@@ -72,7 +72,7 @@ test_suspects_are_named(void **state)
 {
     (void)state;
     assert_false(says(ANSWER("'h1', 'h3'", "0", "0", "false")));
-    assert_string_equal(why, "writes may still come through h1, h3");
+    assert_string_equal(why, "stale writes may still arrive through h1, h3");
 }
 
 static void
@@ -81,7 +81,7 @@ test_what_was_given_up_may_come(void **state)
     (void)state;
     assert_false(says(ANSWER("", "0", "1", "false")));
     assert_false(says(ANSWER("", "0", "0", "true")));
-    assert_string_equal(why, "writes were given up and may still come");
+    assert_string_equal(why, "abandoned writes may still reach the LUN");
 }
 
 /* Whoever wrote to it is gone; the kernel is not. */
@@ -105,7 +105,7 @@ test_no_word_is_no_yes(void **state)
     /* a release that does not know given_up */
     assert_false(says("{'route': {'suspects': []}, 'queue': {"
                       "'oldest_inflight_ms': 0, 'orphans': 0}}"));
-    assert_non_null(strstr(why, "of another release"));
+    assert_non_null(strstr(why, "does not report"));
 }
 
 int
