@@ -127,7 +127,7 @@ __wrap_sysfs_read(const char *name, const char *attribute, char *buf,
 /* ---- a proxy that is logged in ------------------------------------------- */
 
 int __wrap_ctl_gather(struct ctl *c, bool plugins, bool proxies);
-json_t *__wrap_ctl_judge(const struct ctl *c, const struct config *config);
+json_t *__wrap_ctl_diagnose(const struct ctl *c, const struct config *config);
 
 int
 __wrap_ctl_gather(struct ctl *c, bool plugins, bool proxies)
@@ -148,11 +148,11 @@ __wrap_ctl_gather(struct ctl *c, bool plugins, bool proxies)
 }
 
 json_t *
-__wrap_ctl_judge(const struct ctl *c, const struct config *config)
+__wrap_ctl_diagnose(const struct ctl *c, const struct config *config)
 {
     (void)c;
     (void)config;
-    return json_array();
+    return json_object();
 }
 
 /* ---- a good one, and what can be wrong with it --------------------------- */
