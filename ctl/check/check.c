@@ -90,10 +90,9 @@ load_with(struct check *k, load *loader, const char *file)
     while ((line = strsep(&rest, "\n")))
         if (*line)
             check_add(k, c ? CHECK_WARNING : CHECK_PROBLEM, "configuration",
-                      c ? "programs start with it; detour.conf(5) tells how it "
-                          "is read"
-                        : "no program of detour starts with it; detour.conf(5) "
-                          "tells what may stand there",
+                      c ? "The programs start despite this. See detour.conf(5)."
+                        : "Correct the file, or no program of detour starts. "
+                          "See detour.conf(5).",
                       "%s", line);
     free(text);
     return c;

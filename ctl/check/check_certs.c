@@ -25,7 +25,7 @@ note_bundle(struct check *k, const struct cert *c, time_t now)
         return;
     certs_ends_in(c, c->not_after - now, text, sizeof text);
     check_add(k, CHECK_NOTE, c->name,
-              "make sure that every CRL of the file is renewed",
+              "Make sure that every CRL in the file is renewed.",
               "one of the %u CRLs in %s", c->entries, text);
 }
 
@@ -48,7 +48,7 @@ check_certs(struct check *k)
             note_bundle(k, &certs[i], now);
     }
     if (!k->config->crl)
-        check_add(k, CHECK_NOTE, "crl", "name a list as crl in [self]",
-                  "no revocation list: a stolen key is good until its "
-                  "certificate ends");
+        check_add(k, CHECK_NOTE, "crl", "Set crl in [self].",
+                  "No CRL is configured, so a stolen key is accepted until its "
+                  "certificate expires.");
 }

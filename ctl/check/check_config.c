@@ -32,27 +32,27 @@ check_timers(struct check *k)
 
         if (ms > CHECK_GUEST_MS)
             check_add(k, CHECK_PROBLEM, l->name,
-                      "lower open_timeout, io_timeout or probe_timeout; the "
-                      "defaults make 11 s",
-                      "the way to a second peer may take %u s, longer than "
-                      "the 30 s after which a Linux guest fails its disk",
+                      "Lower open_timeout, io_timeout or probe_timeout. The "
+                      "defaults give 11 s.",
+                      "Failover to a second peer may take %u s. A Linux guest "
+                      "fails its disk after 30 s.",
                       ms / 1000);
         if (l->timers.link_timeout > CHECK_GUEST_MS)
-            check_add(k, CHECK_PROBLEM, l->name, "lower link_timeout",
-                      "a dead peer is noticed after %u s, when a Linux guest "
-                      "has failed its disk already",
+            check_add(k, CHECK_PROBLEM, l->name, "Lower link_timeout.",
+                      "A dead peer is detected after %u s. A Linux guest fails "
+                      "its disk after 30 s.",
                       l->timers.link_timeout / 1000);
         if (l->timers.queue_limit && l->timers.queue_limit < CHECK_GUEST_MS)
             check_add(k, CHECK_WARNING, l->name,
-                      "set queue_limit to 0 (never), or above 30s",
-                      "guests get I/O errors after %u ms without a route, "
-                      "earlier than they would give up themselves",
+                      "Set queue_limit to 0 (no limit), or above 30s.",
+                      "Guests get I/O errors after %u ms without access to the "
+                      "LUN, before their own timeout.",
                       l->timers.queue_limit);
     }
     if (k->config->health.redirect_alarm == 0)
-        check_add(k, CHECK_NOTE, "health", "set redirect_alarm",
-                  "redirect_alarm is 0: a detour that lasts for weeks never "
-                  "fails /health");
+        check_add(k, CHECK_NOTE, "health", "Set redirect_alarm in [health].",
+                  "redirect_alarm is 0, so /health never fails however long "
+                  "I/O stays redirected.");
 }
 
 /* ---- names and hosts ----------------------------------------------------- */
@@ -74,15 +74,14 @@ static void
 check_lun_layout(struct check *k, const struct config_lun *l)
 {
     if (may_change_name(l->device) && !l->wwid)
-        check_add(k, CHECK_WARNING, l->name,
-                  "name it /dev/mapper/... or /dev/disk/by-id/..., and set "
-                  "wwid",
-                  "%s may be another disk after the next boot", l->device);
+        check_add(
+            k, CHECK_WARNING, l->name,
+            "Use its name in /dev/mapper or /dev/disk/by-id, and set wwid.",
+            "%s may be another disk after a reboot.", l->device);
     if (l->nhosts < 2)
         check_add(k, CHECK_WARNING, l->name,
-                  "name the hosts that share it in hosts",
-                  "this host is its only one: nobody can serve it when the "
-                  "paths are gone");
+                  "List the hosts that share the LUN in its hosts key.",
+                  "No other host shares this LUN, so it cannot fail over.");
 }
 
 /* ---- folders and addresses ----------------------------------------------- */
@@ -94,14 +93,14 @@ check_folder(struct check *k, const char *key, const char *path)
 
     if (stat(path, &st) < 0)
         check_add(k, CHECK_PROBLEM, key,
-                  "make it; the packaged units and tmpfiles do", "%s: %s", path,
-                  strerror(errno));
+                  "Create the directory. The packaged units do that.", "%s: %s",
+                  path, strerror(errno));
     else if (!S_ISDIR(st.st_mode))
-        check_add(k, CHECK_PROBLEM, key, "name a folder", "%s is no folder",
-                  path);
+        check_add(k, CHECK_PROBLEM, key, "Name a directory.",
+                  "%s is not a directory.", path);
     else if (st.st_mode & S_IWOTH)
-        check_add(k, CHECK_PROBLEM, key, "chmod o-w",
-                  "%s: everybody may write there", path);
+        check_add(k, CHECK_PROBLEM, key, "Run chmod o-w on it.",
+                  "%s is writable by all users.", path);
 }
 
 void
@@ -113,14 +112,15 @@ check_layout(struct check *k)
     check_folder(k, "statedir", c->statedir);
     for (size_t i = 0; i < c->self->naddresses; i++)
         if (!listen_is_ours(c->self->addresses[i]))
-            check_add(k, CHECK_PROBLEM, c->self->name,
-                      "correct host in [self], or the address in its [host] "
-                      "section",
-                      "this host has not its address %s",
-                      c->self->addresses[i]);
+            check_add(
+                k, CHECK_PROBLEM, c->self->name,
+                "Correct host in [self], or the address in its [host] section.",
+                "The address %s is not on any interface of this host.",
+                c->self->addresses[i]);
     if (k->nluns == 0)
-        check_add(k, CHECK_WARNING, "luns", "add it to hosts of a [lun]",
-                  "%s is no member of any LUN", c->self->name);
+        check_add(k, CHECK_WARNING, "luns",
+                  "Add the host to the hosts key of a [lun].",
+                  "No LUN lists the host %s.", c->self->name);
     for (size_t i = 0; i < k->nluns; i++)
         check_lun_layout(k, k->luns[i].config);
 }

@@ -23,22 +23,20 @@ check_disks(struct check *k)
         snprintf(disk, sizeof disk, "%s/sys/block/%s", k->sysroot, name);
         if (!sweep_is_in_order(disk))
             check_add(k, CHECK_WARNING, l->config->name,
-                      "write mq-deadline (ublk: none) to its queue/scheduler, "
-                      "and find the udev rule or tuned profile that has "
-                      "changed it",
+                      "Write mq-deadline (ublk: none) to its queue/scheduler. "
+                      "Find the udev rule or tuned profile that changed it.",
                       "/dev/detour/%s has an I/O scheduler with which "
-                      "detourctl settled cannot say yes",
+                      "detourctl settled cannot succeed.",
                       l->config->name);
         snprintf(path, sizeof path, "%s/size", disk);
         check_first_line(path, line, sizeof line);
         sectors = strtoull(line, NULL, 10);
         if (sectors > 0 && sectors < l->size / 512)
-            check_add(k, CHECK_WARNING, l->config->name,
-                      "if it stays so for a minute, as with ublk before Linux "
-                      "6.16: restart its detour-device when nobody uses it",
-                      "the LUN has grown to %llu bytes, and /dev/detour/%s has "
-                      "%llu",
-                      (unsigned long long)l->size, l->config->name,
-                      sectors * 512);
+            check_add(
+                k, CHECK_WARNING, l->config->name,
+                "If this lasts over a minute, as with ublk before Linux 6.16, "
+                "restart its detour-device when it is unused.",
+                "The LUN has grown to %llu bytes, but /dev/detour/%s has %llu.",
+                (unsigned long long)l->size, l->config->name, sectors * 512);
     }
 }

@@ -19,17 +19,15 @@ static const struct sysctl {
     const char *hurts, *advice;
 } sysctls[] = {
     {"kernel/hung_task_panic", "1", CHECK_PROBLEM,
-     "a task that waits for a dead path brings the whole host down, with "
-     "every VM on it",
-     "sysctl kernel.hung_task_panic=0, and in /etc/sysctl.d"},
+     "a task that blocks on a dead path crashes the host and all its VMs",
+     "Set kernel.hung_task_panic=0 with sysctl and in /etc/sysctl.d."},
     {"kernel/io_uring_disabled", "2", CHECK_WARNING,
-     "nobody may use io_uring: threads do its work for block devices and "
-     "files, at more CPU time for each request",
-     "sysctl kernel.io_uring_disabled=1 (or 0), and in /etc/sysctl.d"},
+     "io_uring is disabled, so each request costs more CPU time",
+     "Set kernel.io_uring_disabled to 0 or 1 with sysctl and in "
+     "/etc/sysctl.d."},
     {"kernel/io_uring_disabled", "1", CHECK_NOTE,
-     "only privileged processes may use io_uring: others do its work with "
-     "threads, at more CPU time; run detour as root, or name its group in "
-     "kernel.io_uring_group",
+     "only privileged processes may use io_uring. Run detour as root or in "
+     "kernel.io_uring_group, or each request costs more CPU time",
      ""},
 };
 
@@ -56,12 +54,12 @@ static const struct transport {
     const char *advice;
 } transports[] = {
     {"iscsi_session/*/recovery_tmo",
-     "set fast_io_fail_tmo in multipath.conf (multipathd hands it on), or "
-     "node.session.timeo.replacement_timeout in iscsid.conf"},
+     "Set fast_io_fail_tmo in multipath.conf, or "
+     "node.session.timeo.replacement_timeout in iscsid.conf."},
     {"fc_remote_ports/*/fast_io_fail_tmo",
-     "set fast_io_fail_tmo in multipath.conf"},
+     "Set fast_io_fail_tmo in multipath.conf."},
     {"nvme/*/fast_io_fail_tmo",
-     "nvme connect --fast_io_fail_tmo, or write it to that file"},
+     "Use nvme connect --fast_io_fail_tmo, or write the value to that file."},
 };
 
 static void
@@ -83,10 +81,10 @@ check_transport(struct check *k, const struct transport *t)
         never = strcmp(value, "off") == 0 || value[0] == '-';
         if (never || atoi(value) * 1000L > CHECK_GUEST_MS)
             check_add(k, CHECK_WARNING, "transport", t->advice,
-                      "%s is %s: I/O on a dead path waits %s%s, while a Linux "
-                      "guest waits 30 s",
+                      "%s is %s: I/O on a dead path waits %s%s. A Linux guest "
+                      "times out after 30 s.",
                       path + strlen(k->sysroot), value,
-                      never ? "for ever" : value, never ? "" : " s");
+                      never ? "indefinitely" : value, never ? "" : " s");
     }
     globfree(&found);
 }
@@ -103,14 +101,15 @@ check_nbdkit(struct check *k)
     if (f)
         pclose(f);
     if (n != 2)
-        check_add(k, CHECK_WARNING, "nbdkit", "install nbdkit",
-                  "there is no nbdkit in PATH: no VM can be served here");
+        check_add(k, CHECK_WARNING, "nbdkit", "Install nbdkit.",
+                  "nbdkit is not in PATH, so this host cannot serve VMs.");
     else if (major < NBDKIT_MAJOR ||
              (major == NBDKIT_MAJOR && minor < NBDKIT_MINOR))
-        check_add(k, CHECK_NOTE, "nbdkit", "1.34 or later does not",
-                  "version %u.%u aborts when a client vanishes amid replies: "
-                  "with one nbdkit for each VM nobody else is hurt",
-                  major, minor);
+        check_add(
+            k, CHECK_NOTE, "nbdkit", "Upgrade to nbdkit 1.34 or later.",
+            "version %u.%u can abort when a client disconnects with requests "
+            "in flight. The plugin's other VMs then pause until it restarts.",
+            major, minor);
 }
 
 void

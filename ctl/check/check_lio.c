@@ -16,14 +16,15 @@ static const struct setting {
     const char *hurts, *advice;
 } settings[] = {
     {"immediate_data", 1, 1,
-     "a fence that meets a long write may take more than a minute",
-     "set ImmediateData=No at the target or on all hosts, and log in anew "
-     "(docs/multipath.md, LIO)"},
-    {"fast_abort", 1, 1, "a fence costs this host a path while it writes",
-     "set node.session.iscsi.FastAbort = No, and log in anew"},
+     "a fence during a long write can take more than a minute",
+     "Set ImmediateData=No on the target or on all hosts, and log in again."},
+    {"fast_abort", 1, 1,
+     "a fence during a write fails one of this host's paths",
+     "Set node.session.iscsi.FastAbort = No, and log in again."},
     {"lu_reset_tmo", 1, 9,
-     "a fence that has to wait for a silent host costs this host a path",
-     "set node.session.err_timeo.lu_reset_timeout = 15, and log in anew"},
+     "a fence that waits for an unresponsive host fails one of this host's "
+     "paths",
+     "Set node.session.err_timeo.lu_reset_timeout = 15, and log in again."},
 };
 
 struct session {
@@ -99,9 +100,9 @@ check_lio(struct check *k, const char *lun, const char *device)
             shared = share_right(&sessions[i], &sessions[j]);
     }
     if (shared)
-        check_add(k, CHECK_WARNING, lun,
-                  "give each path a portal group of its own at the target "
-                  "(docs/multipath.md, LIO)",
-                  "two paths share a portal group of LIO: after a fence, "
-                  "registering one lets old writes through on the other");
+        check_add(
+            k, CHECK_WARNING, lun,
+            "Give each path its own portal group on the target.",
+            "Two paths share a portal group of LIO. After a fence, registering "
+            "one path lets stale writes through on the other.");
 }

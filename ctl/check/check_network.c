@@ -50,12 +50,12 @@ check_portals(struct check *k, const struct config_lun *l)
     if (!lack)
         return; /* each path has an interface of its own */
     snprintf(advice, sizeof advice,
-             "sysctl -w %s, and in /etc/sysctl.d; then restart detour: each "
-             "path takes an interface of its own",
+             "Run sysctl -w %s, and add that to /etc/sysctl.d. Then restart "
+             "detour, so that each path uses its own interface.",
              lack);
     check_add(k, CHECK_WARNING, l->name, advice,
-              "%s and %s are in the same network as its portals: all paths "
-              "lead over one of them, and fail with its cable",
+              "%s and %s are in the same network as its portals. All paths use "
+              "one interface, and fail with its cable.",
               near.names[0], near.names[1]);
 }
 
@@ -99,11 +99,11 @@ check_sessions(struct check *k)
     for (size_t i = 0; i < found.gl_pathc; i++)
         if (left_to_routes(k, found.gl_pathv[i], &near))
             check_add(k, CHECK_WARNING, "transport",
-                      "make an iface for each with iscsiadm -m iface, and log "
-                      "in through them",
+                      "Create an iface for each with iscsiadm -m iface, and "
+                      "log in through them.",
                       "%s and %s are in the same network, and iSCSI sessions "
-                      "there are bound to neither: all lead over one of them, "
-                      "and fail with its cable",
+                      "are bound to neither. All paths use one interface, and "
+                      "fail with its cable.",
                       near.names[0], near.names[1]);
     globfree(&found);
 }
@@ -119,10 +119,10 @@ check_host_addresses(struct check *k, const struct config_host *h)
     if (together((const char *const *)h->addresses, h->naddresses, &near,
                  &first) >= 2)
         check_add(k, CHECK_WARNING, h->name,
-                  "put its addresses in networks of their own, or make one "
-                  "bond of the interfaces",
-                  "%s and %s are in the same network as its addresses: all "
-                  "connections lead over one of them, and fail with its cable",
+                  "Put the host's addresses in separate networks, or bond the "
+                  "interfaces.",
+                  "%s and %s are in the same network as its addresses. All "
+                  "connections use one interface, and fail with its cable.",
                   near.names[0], near.names[1]);
 }
 

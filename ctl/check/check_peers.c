@@ -143,26 +143,28 @@ judge_link(struct check *k, struct questions *q, const struct question *one)
     if (st.state != LINK_PARKED || !st.info_ms) {
         q->down[q->ndown++] = one->address;
         check_add(k, CHECK_PROBLEM, host,
-                  "is it up, its detour-proxy running, the network and the "
-                  "firewall open, the certificate good?",
-                  "cannot be asked at %s port %u: %s", one->address,
+                  "Check that the host and its detour-proxy are running. Then "
+                  "check the network, the firewall and the certificates.",
+                  "Cannot connect to %s port %u: %s", one->address,
                   one->peer->port, st.error[0] ? st.error : "no answer");
     } else if (!st.would_serve)
-        check_add(k, CHECK_PROBLEM, name,
-                  "detourctl check on that host tells more",
-                  "peer %s would not serve it: %s", host, st.refusal);
+        check_add(k, CHECK_PROBLEM, name, "Run detourctl check on that host.",
+                  "Peer %s cannot serve this LUN: %s", host, st.refusal);
     else if (export_info_parse(st.description, &info) < 0)
-        check_add(k, CHECK_PROBLEM, name, "correct its address and port",
-                  "what answers for peer %s is no detour-proxy", host);
+        check_add(k, CHECK_PROBLEM, name,
+                  "Correct the peer's address and port.",
+                  "The server at the address of peer %s is not a detour-proxy.",
+                  host);
     else if (l->id[0] && strcmp(info.id, l->id) != 0)
         check_add(k, CHECK_PROBLEM, name,
-                  "correct device in the configuration of one of the two",
-                  "peer %s has %s under this name, and here it is %s", host,
+                  "Correct the device key on one of the two hosts.",
+                  "Peer %s has %s under this name, but this host has %s.", host,
                   info.id, l->id);
     else if (l->size && st.size != l->size)
         check_add(k, CHECK_PROBLEM, name,
-                  "rescan the device where it is smaller",
-                  "it has %" PRIu64 " bytes at peer %s, and %" PRIu64 " here",
+                  "Rescan the device on the host where it is smaller.",
+                  "The LUN has %" PRIu64 " bytes on peer %s, but %" PRIu64
+                  " here.",
                   st.size, host, l->size);
 }
 
@@ -191,8 +193,8 @@ ask_proxies(struct check *k, struct questions *q)
         tlsdir_create(ours ? k->config->rundir : P_tmpdir, &files);
 
     if (!tls) {
-        check_add(k, CHECK_PROBLEM, "peers", "run the check as root",
-                  "cannot be asked: %s", strerror(errno));
+        check_add(k, CHECK_PROBLEM, "peers", "Run the check as root.",
+                  "Cannot query the peers: %s", strerror(errno));
         return;
     }
     for (size_t i = 0; i < k->nluns; i++) {
@@ -212,14 +214,14 @@ judge_clock(struct check *k, const char *host, const json_t *status)
 
     if (!field_is(status, "cluster", k->config->cluster_name)) {
         check_add(k, CHECK_WARNING, host,
-                  "correct its address, or port of "
-                  "[health]",
-                  "what answers as its detour-health is of another cluster");
+                  "Correct the host's address, or port in [health].",
+                  "The detour-health at this host's address belongs to another "
+                  "cluster.");
         return;
     }
     if (!field_is(status, "version", DETOUR_VERSION))
-        check_add(k, CHECK_WARNING, host, "bring all hosts to one version",
-                  "runs version %s, and here it is %s",
+        check_add(k, CHECK_WARNING, host, "Upgrade all hosts to one version.",
+                  "The peer runs version %s, and this host %s.",
                   field_text(status, "version"), DETOUR_VERSION);
     if (!strptime(field_text(status, "time"), "%Y-%m-%dT%H:%M:%SZ", &tm))
         return;
@@ -227,9 +229,9 @@ judge_clock(struct check *k, const char *host, const json_t *status)
     if (labs(off) > CLOCK_WARN_S)
         check_add(k,
                   labs(off) > CLOCK_PROBLEM_S ? CHECK_PROBLEM : CHECK_WARNING,
-                  host, "run chronyd or another NTP client on all hosts",
-                  "its clock and ours differ by %ld s: certificates are "
-                  "good or not by the clock, and logs cannot be compared",
+                  host, "Run chronyd or another NTP client on all hosts.",
+                  "The peer's clock and ours differ by %ld s. Certificates may "
+                  "be rejected, and logs cannot be compared.",
                   off);
 }
 
@@ -260,15 +262,14 @@ ask_clocks(struct check *k)
             judge_clock(k, host, calls[i].reply);
         else if (&c->hosts[i] == c->self && c->nhosts > 1 &&
                  calls[i].status != 200)
-            check_add(k, CHECK_WARNING, "detour-health",
-                      "start it; systemctl status detour-health tells why not",
-                      "it does not answer here, at %s, and detourctl gone on "
-                      "other hosts needs it: %s",
-                      origins[i], calls[i].error);
+            check_add(
+                k, CHECK_WARNING, "detour-health",
+                "Start it, and see systemctl status detour-health.",
+                "No response at %s. detourctl gone on other hosts needs it: %s",
+                origins[i], calls[i].error);
         else if (&c->hosts[i] != c->self)
-            check_add(k, CHECK_NOTE, host, "run detour-health there",
-                      "its clock cannot be compared: its detour-health at %s: "
-                      "%s",
+            check_add(k, CHECK_NOTE, host, "Run detour-health on that host.",
+                      "Cannot compare the clocks: detour-health at %s: %s",
                       origins[i], calls[i].error);
         ctl_call_fini(&calls[i]);
     }
@@ -290,7 +291,7 @@ check_peers(struct check *k)
     if (q.woken >= 0 && q.all && q.down)
         ask_proxies(k, &q);
     else
-        check_add(k, CHECK_PROBLEM, "peers", "", "cannot be asked: %s",
+        check_add(k, CHECK_PROBLEM, "peers", "", "Cannot query the peers: %s",
                   strerror(errno));
     free(q.all);
     free(q.down);

@@ -42,12 +42,12 @@ judge_identity(const struct speaker *s, const struct check_lun *l,
 
     if (*id && strcmp(id, l->id) != 0)
         check_add(s->k, CHECK_PROBLEM, s->lun,
-                  "what was the LUN when it started is another one now: "
-                  "restart it, and find out why",
-                  "%s uses %s, and the device is %s", s->process, id, l->id);
+                  "The device has become another LUN since the process "
+                  "started. Find out why, then restart the process.",
+                  "%s uses %s, but the device is %s.", s->process, id, l->id);
     else if (*id && l->config->wwid && !identity_is(l->config->wwid, id))
-        check_add(s->k, CHECK_PROBLEM, s->lun, "correct device or wwid",
-                  "%s has found %s, and wwid wants %s", s->process, id,
+        check_add(s->k, CHECK_PROBLEM, s->lun, "Correct device or wwid.",
+                  "%s has found %s, but wwid is set to %s.", s->process, id,
                   l->config->wwid);
 }
 
@@ -82,9 +82,9 @@ look_at_lun(const struct speaker *s, const json_t *st)
         judge_array(s, l, json_object_get(st, "array"));
     } else {
         check_add(s->k, CHECK_WARNING, s->lun,
-                  "restart it, or put the LUN back",
-                  "%s serves it, and the configuration has no such LUN of "
-                  "this host",
+                  "Restart the process, or restore the LUN's section.",
+                  "%s serves this LUN, but the configuration no longer lists "
+                  "it for this host.",
                   s->process);
     }
     return l;
@@ -102,14 +102,14 @@ judge_peers(const struct speaker *s, const struct check_lun *l,
     json_array_foreach(peers, i, peer) {
         if (field_is(peer, "same_lun", "unproven") &&
             field_is(peer, "state", "ready"))
-            check_add(s->k, CHECK_NOTE, s->lun,
-                      drain ? "see that no other LUN that a host reaches has "
-                              "this identity, such as an array's default"
-                            : "bring all hosts to one version; a host that has "
-                              "its paths for a moment finds out by itself",
-                      "only its identity, %s, says that the peers have the "
-                      "same LUN",
-                      l->id);
+            check_add(
+                s->k, CHECK_NOTE, s->lun,
+                drain ? "Make sure that no other LUN has this WWID. Some "
+                        "arrays give every first LUN the same one."
+                      : "Upgrade all hosts to one version. A host verifies "
+                        "this by itself once it has a path.",
+                "Only the WWID %s shows that the peers have the same LUN.",
+                l->id);
     }
 }
 
@@ -121,12 +121,13 @@ judge_version(struct check *k, const char *process, const json_t *answer)
 
     if (strcmp(version, DETOUR_VERSION) != 0)
         check_add(k, CHECK_WARNING, process,
-                  "restart it; a plugin's VMs need reconnect-delay for that",
-                  "runs version %s, and %s is installed", version,
+                  "Restart the process. VMs on a plugin's socket need a "
+                  "reconnect delay for that.",
+                  "runs version %s, but %s is installed.", version,
                   DETOUR_VERSION);
     if (!field_is(answer, "host", k->config->self->name))
-        check_add(k, CHECK_PROBLEM, process, "restart it",
-                  "was started as host %s, and this host is %s",
+        check_add(k, CHECK_PROBLEM, process, "Restart the process.",
+                  "was started as host %s, but this host is %s.",
                   field_text(answer, "host"), k->config->self->name);
 }
 

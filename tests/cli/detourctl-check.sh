@@ -144,7 +144,7 @@ a_disk() {
 sectors=$(($(stat -c %s "$LAB_DIR/lun1") / 512))
 a_disk $((sectors - 8))
 finds "a device that has not grown with its LUN" \
-    "$LAB_LUN: the LUN has grown to $((sectors * 512)) bytes, and /dev/detour/"
+    "$LAB_LUN: The LUN has grown to $((sectors * 512)) bytes, but /dev/detour/"
 a_disk $sectors 'none mq-deadline [bfq]'
 finds "one with another scheduler" "$LAB_LUN: /dev/detour/.* has an I/O scheduler"
 a_disk $sectors
@@ -180,7 +180,7 @@ finds "a peer's addresses of which one cable is enough" \
 ip link del card1
 
 nbdkit_says nonsense
-finds "no nbdkit" 'nbdkit: there is no nbdkit'
+finds "no nbdkit" 'nbdkit: nbdkit is not in PATH'
 nbdkit_says 'nbdkit 1.32.5'
 look
 is "an old nbdkit is a note" "$rc $(grep -c '^note: nbdkit: version 1.32' \
@@ -197,7 +197,7 @@ lun_line() {
 echo "detour-health:x:65534:65534::/:/bin/false" >"$ROOT/etc/passwd"
 chmod 600 "$TRY"
 finds "a configuration that detour-health cannot read" \
-    'detour-health: its user cannot read'
+    'detour-health: .*its user cannot read'
 rm "$TRY"
 finds "no configuration" 'configuration: .*No such file'
 lun_line 'nonsense = 1'
@@ -205,17 +205,17 @@ finds "a mistake in it" "configuration: $TRY:[0-9]+: .*nonsense"
 lun_line 'open_timeout = 20s'
 finds "a switch longer than a guest's timeout" 'vmstore: .* may take 41 s'
 lun_line 'queue_limit = 10s'
-finds "errors before the guest gives up" 'vmstore: guests get I/O errors'
+finds "errors before the guest gives up" 'vmstore: Guests get I/O errors'
 lun_line 'hosts = a'
-finds "nobody shares the LUN" 'vmstore: this host is its only one'
+finds "nobody shares the LUN" 'vmstore: No other host shares'
 sed -i "s,^statedir = .*,statedir = $LAB_DIR/none," "$TRY"
 finds "no statedir" 'statedir: .*/none: No such file'
 sed -i 's/^address = 127.77.11.11/address = 192.0.2.1/' "$TRY"
-finds "an address that is not ours" 'a: this host has not its address 192.0.2.1'
+finds "an address that is not ours" 'a: The address 192.0.2.1 is not'
 sed -i 's/^address = 127.77.11.12, [0-9.]*/address = 127.77.11.12, 127.77.11.99/' \
     "$TRY"
 finds "a peer that one network does not reach" \
-    'b: cannot be asked at 127.77.11.99 port'
+    'b: Cannot connect to 127.77.11.99 port'
 sed -i 's,/dev/mapper/vmstore,/dev/sdzz,' "$TRY"
 finds "a name that changes" 'vmstore: /dev/sdzz may be another disk'
 sed -i 's,/dev/mapper/vmstore,/dev/mapper/gone,' "$TRY"
@@ -228,13 +228,13 @@ finds "fence = pr on a file" 'vmstore: fence = pr, but .* is a file'
 printf '[lun extra]\ndevice = %s\nfence = drain\n' "$LAB_DIR/extra" >>"$TRY"
 truncate -s 1M "$LAB_DIR/extra"
 finds "a LUN that the peer does not have" \
-    'extra: peer b would not serve it: '
+    'extra: Peer b cannot serve this LUN: '
 printf '[lun twin]\ndevice = %s\nfence = drain\n' "$LAB_DIR/lun1" >>"$TRY"
 finds "one LUN under two names" 'twin: it is the same LUN as vmstore'
 truncate -s 16M "$LAB_DIR/other"
 sed -i "s,^device = .*,device = $LAB_DIR/other," "$TRY"
 finds "another LUN under that name" \
-    'vmstore: peer b has file\..* under this name'
+    'vmstore: Peer b has file\..* under this name'
 
 # ---- certificates ------------------------------------------------------------
 
@@ -382,14 +382,14 @@ good
 peer_has unproven
 look
 is "an identity that nothing proves is a note" "$rc $(grep -c \
-    '^note: vmstore: only its identity, file.* says that' <<<"$said")" "0 1"
+    '^note: vmstore: Only the WWID file.* shows that' <<<"$said")" "0 1"
 lab_kill fake-plugin TERM
 unmake
 
 # ---- peers -------------------------------------------------------------------
 
 lab_kill health-a TERM
-finds "no detour-health" 'detour-health: it does not answer here'
+finds "no detour-health" 'detour-health: No response at'
 health a
 
 lab_kill health-b TERM
@@ -406,9 +406,9 @@ class Clock(http.server.BaseHTTPRequestHandler):
 http.server.HTTPServer((sys.argv[1], int(sys.argv[2])), Clock).serve_forever()
 ' "$(address b net1)" "$HEALTH_PORT" "$("$BUILD/detourctl" --version | cut -d' ' -f2)"
 within 5000 curl -s -o "$LAB_DIR/out" "http://$(address b net1):$HEALTH_PORT/"
-finds "a peer's clock" 'b: its clock and ours differ by -[0-9]{8}'
+finds "a peer's clock" 'b: The peer.s clock and ours differ by -[0-9]{8}'
 lab_kill clock KILL
 stop_proxy b
-finds "a peer that is down" "b: cannot be asked at $(address b net1) port"
+finds "a peer that is down" "b: Cannot connect to $(address b net1) port"
 
 lab_end
