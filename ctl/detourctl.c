@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/config/config_last.h"
 #include "common/daemon.h"
 #include "common/config/config.h"
 #include "common/span.h"
@@ -312,7 +313,7 @@ choose_rundir(struct ctl *c)
         c->rundir = strdup(DEFAULT_RUNDIR);
         return c->rundir != NULL;
     }
-    config = config_load_text(c->config_file, stderr);
+    config = config_last_observe(config_load_text, c->config_file, stderr);
     if (!config) {
         fputs("detourctl: cannot use the configuration; --rundir DIR works "
               "without it\n",

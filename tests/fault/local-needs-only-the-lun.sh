@@ -66,6 +66,8 @@ check "failover is back with the file" within 15000 peer_serves a b
 # ---- typos -------------------------------------------------------------------
 
 edit "\$a standby_peer = 1"
+check "a typo: detourctl status works" ctl a status
+check "and settled" ctl a --wait 5s settled "$LAB_LUN"
 check_fails "--check does not" "standby_peer" \
     "$BUILD/detour-proxy" --check --config "$conf"
 stop_proxy a
