@@ -71,6 +71,10 @@
  * is a warning before */
 #define TIMERS_REDIRECT_ALARM_MS 600000
 
+/* A registration or a fence may send this many commands in sequence.  Their
+ * deadlines grow by that many times the latency of the LUN. */
+#define TIMERS_FENCE_COMMANDS 8
+
 /* how many peers standby connections are kept to */
 #define TIMERS_STANDBY_PEERS 2
 /* connections of a route, spread over the peer's addresses */

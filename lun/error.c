@@ -76,6 +76,14 @@ lun_error_judge(int error, int first_block)
     return came_from_device(first_block) ? LUN_ANSWER : LUN_ELSEWHERE;
 }
 
+uint64_t
+lun_test_offset(unsigned n, uint64_t size)
+{
+    static const unsigned quarters[LUN_TEST_BLOCKS] = {0, 2, 3};
+
+    return size / 4 * quarters[n % LUN_TEST_BLOCKS] & ~UINT64_C(0xFFFF);
+}
+
 const char *
 lun_class_name(enum lun_class c)
 {

@@ -4,6 +4,7 @@
 #define DETOUR_LUN_ERROR_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 enum lun_class {
     LUN_CLASS_OK,
@@ -44,6 +45,15 @@ enum lun_verdict {
  * first_block: LUN_NOT_READ, or what reading it gave since: 0 or -errno
  */
 enum lun_verdict lun_error_judge(int error, int first_block);
+
+/* No single block decides whether the paths work: so many are tried. */
+#define LUN_TEST_BLOCKS 3
+
+/* lun_test_offset - where the nth of them is: the first block, then blocks in
+ * the middle and in the last quarter of a LUN of size bytes.
+ *
+ * returns: a multiple of 64 KiB, and so of every block size */
+uint64_t lun_test_offset(unsigned n, uint64_t size);
 
 const char *lun_class_name(enum lun_class c);
 

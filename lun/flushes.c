@@ -51,6 +51,13 @@ flushes_owed(struct flushes *f, const struct flush_client *c)
     return c->connections > 0 ? c->heard != f->failures : c->owed;
 }
 
+unsigned
+flushes_count(struct flushes *f)
+{
+    SCOPED_LOCK(&f->lock);
+    return f->failures;
+}
+
 void
 flushes_owe(struct flushes *f, struct flush_client *c)
 {

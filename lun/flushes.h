@@ -56,6 +56,9 @@ void flushes_leave(struct flushes *f, struct flush_client *c);
 /* flushes_owed - is c still to hear of a failure? */
 bool flushes_owed(struct flushes *f, const struct flush_client *c);
 
+/* flushes_count - how many failures there have been. */
+unsigned flushes_count(struct flushes *f);
+
 /* flushes_owe - c, before it joins, is to hear of the last failure; of our
  * predecessor's, if there was none yet. */
 void flushes_owe(struct flushes *f, struct flush_client *c);

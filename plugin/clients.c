@@ -20,7 +20,9 @@ struct client {
     struct flush_client flushes; /* the first: it is what others hold */
     int64_t pid;
     bool here;
-    bool owed; /* what clients_join_lun is to know */
+    bool owed;         /* what clients_join_lun is to know */
+    bool copied;       /* owed only because another connection of pid was */
+    unsigned failures; /* copied: how many there had been by then */
     struct client *next;
 };
 
@@ -55,8 +57,10 @@ static void
 note_loss(void)
 {
     pthread_mutex_lock(&lock);
-    for (struct client *c = first; c && !flushes; c = c->next)
+    for (struct client *c = first; c && !flushes; c = c->next) {
         c->owed = true;
+        c->copied = false;
+    }
     pthread_mutex_unlock(&lock);
     clients_save();
 }
@@ -82,10 +86,25 @@ clients_init(struct flushes *f, const char *file)
         fclose(in);
 }
 
+/* A copy lasts only as long as its connection.  The original stays until the
+ * process has heard of the failure, and that settles both. */
+static bool
+is_copy(const struct client *c)
+{
+    return c->copied && (!flushes || flushes_count(flushes) == c->failures);
+}
+
+static bool
+is_owed(const struct client *c)
+{
+    return !is_copy(c) &&
+           (flushes ? flushes_owed(flushes, &c->flushes) : c->owed);
+}
+
 static bool
 may_come_back(const struct client *c)
 {
-    return flushes && flushes_owed(flushes, &c->flushes) && is_alive(c->pid);
+    return flushes && is_owed(c) && is_alive(c->pid);
 }
 
 static void
@@ -107,8 +126,10 @@ void
 clients_leave_lun(void)
 {
     SCOPED_LOCK(&lock);
-    for (struct client *c = first; c; c = c->next)
+    for (struct client *c = first; c; c = c->next) {
         c->owed = flushes_owed(flushes, &c->flushes);
+        c->copied = is_copy(c);
+    }
     flushes = NULL;
 }
 
@@ -123,6 +144,7 @@ clients_join_lun(struct flushes *f)
         c->flushes = (struct flush_client){0};
         if (c->owed)
             flushes_owe(f, &c->flushes);
+        c->failures = flushes_count(f);
     }
     for (struct client *c = first; c; c = c->next)
         if (c->here)
@@ -145,7 +167,7 @@ static bool
 is_owed_locked(int64_t pid)
 {
     for (struct client *c = first; c && pid; c = c->next)
-        if (c->pid == pid && flushes_owed(flushes, &c->flushes))
+        if (c->pid == pid && is_owed(c))
             return true;
     return false;
 }
@@ -163,8 +185,11 @@ clients_join(int64_t pid)
         bool owed = is_owed_locked(pid);
 
         c = add_locked(pid);
-        if (c && owed)
+        if (c && owed) {
+            c->copied = true;
+            c->failures = flushes_count(flushes);
             flushes_owe(flushes, &c->flushes);
+        }
     }
     if (c) {
         c->here = true;
@@ -203,7 +228,7 @@ write_locked(const char *file, unsigned *n)
     bool good = out != NULL;
 
     for (struct client *c = first; c && out; c = c->next)
-        if (flushes ? flushes_owed(flushes, &c->flushes) : c->owed) {
+        if (is_owed(c)) {
             good = fprintf(out, "%" PRId64 "\n", c->pid) > 0 && good;
             ++*n;
         }

@@ -10,7 +10,7 @@
  *               done, drain asked              DRAINED
  *               done                           SERVING
  *  SERVING      registration gone or another   CLOSING      cut
- *               not usable                     CLOSING      cut
+ *               not usable, and not stalled    CLOSING      cut
  *               drain asked                    DRAINING     wind down
  *  DRAINING     registration gone, not usable  CLOSING      cut
  *               no connection, none pending    DRAINED      release
@@ -23,6 +23,9 @@
  * On a kernel device with usable paths, a lost registration first winds the
  * sessions down.  A client whose requests were all answered suspects nobody, so
  * a path that returns without its key does not get a healthy host fenced.
+ *
+ * A stall cuts no session.  The array may be slow for every host, and a cut
+ * would make the clients fence this one.  They leave if a route is better.
  *
  * A session lives and dies with one registration: the only way back to
  * SERVING with another one leads over CLOSING, where all of them are gone.
@@ -92,7 +95,7 @@ must_close(const struct serve *s, const struct serve_sample *w)
     if (w->arbiter && (w->registration != LUN_REGISTERED ||
                        w->registration_no != s->registration_no))
         return "registration lost";
-    return w->usable ? NULL : w->why;
+    return w->usable || w->stalled ? NULL : w->why;
 }
 
 static unsigned

@@ -28,6 +28,7 @@ enum serve_state {
 /* What the world looks like. */
 struct serve_sample {
     bool usable;     /* the monitor's verdict */
+    bool stalled;    /* not usable, but commands may still complete */
     const char *why; /* its reason */
     bool drain;      /* somebody asked for it */
     bool arbiter;    /* LUN_FENCE_PR: a registration is needed */

@@ -16,6 +16,7 @@
 #include "common/log.h"
 #include "common/rules.h"
 #include "common/thread.h"
+#include "common/timers.h"
 #include "health/paths/configured.h"
 #include "lun/keys/key.h"
 #include "proxy/share_impl.h"
@@ -181,9 +182,14 @@ look_locked(struct share *s, struct monitor_status *seen,
     pthread_mutex_lock(&s->lock);
     n = session_sweep(&s->sessions);
     s->slow = seen->verdict.state == VERDICT_SLOW;
+    s->stalled = verdict_is(&seen->verdict, VERDICT_STALLED);
+    s->latency_ms = seen->verdict.latency_ms;
     share_find_key_locked(s, &k); /* so that it is known how long it stands */
     *w = (struct serve_sample){
         .usable = verdict_usable(&seen->verdict) && st.known && !st.wrong_id,
+        .stalled =
+            s->stalled && !st.wrong_id &&
+            verdict_wait_ms(&seen->verdict, clock_ms()) < VERDICT_PATIENCE_MS,
         .why = st.wrong_id ? "the device is another LUN" : seen->verdict.reason,
         .drain = s->drain,
         .arbiter = s->config->fence == CONFIG_FENCE_PR,
@@ -217,7 +223,8 @@ static void
 register_locked(struct share *s)
 {
     unsigned most_ms = s->config->timers.open_timeout;
-    unsigned ms = clock_patience_ms(REGISTER_MS, s->late, most_ms);
+    unsigned ms = clock_patience_ms(REGISTER_MS, s->late, most_ms) +
+                  TIMERS_FENCE_COMMANDS * s->latency_ms;
     int rc;
 
     pthread_mutex_unlock(&s->lock);
@@ -384,6 +391,12 @@ share_get_status(struct share *s, struct share_status *st)
     pthread_mutex_lock(&s->lock);
     st->open = s->open;
     st->serve = s->serve;
+    if (s->stalled && s->serve.state == SERVE_SERVING) {
+        /* For a peer that looks for a route it is not serving. */
+        st->serve.state = SERVE_WAITING;
+        snprintf(st->serve.reason, sizeof st->serve.reason,
+                 "no command completes; open sessions are kept");
+    }
     st->drain = s->drain;
     st->counts = session_sweep(&s->sessions);
     st->fences = s->fences;

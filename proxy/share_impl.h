@@ -40,6 +40,8 @@ struct share {
     bool drain, stop, kicked;
     uint64_t close_by_ms; /* after stop */
     bool slow;            /* our own paths, when the keeper last looked */
+    bool stalled;         /* likewise: sessions stay, and none is accepted */
+    unsigned latency_ms;  /* likewise */
     uint64_t key, key_ms; /* of this host, on the LUN since then; 0: none */
     bool register_done;
     int register_error;

@@ -18,8 +18,12 @@
 #include "common/nbd/nbd.h"
 #include "common/point.h"
 #include "common/rules.h"
+#include "common/timers.h"
+#include "health/paths/configured.h"
 #include "lun/keys/key.h"
 #include "proxy/share_impl.h"
+
+#define LAG_LEAST_MS 50
 
 static int __attribute__((format(printf, 3, 4)))
 refuse(struct refusal *why, uint32_t code, const char *fmt, ...)
@@ -52,6 +56,10 @@ check_locked(struct share *s, const char *id, struct lun_status *st,
     if (s->serve.state != SERVE_SERVING)
         return refuse(why, NBD_REP_ERR_UNKNOWN, "%s: not serving: %s: %s", name,
                       serve_state_name(s->serve.state), s->serve.reason);
+    if (s->stalled)
+        return refuse(why, NBD_REP_ERR_UNKNOWN,
+                      "%s: " EXPORT_STALLED_TEXT ": no command completes",
+                      name);
     if (s->config->fence == CONFIG_FENCE_PR &&
         (st->registration != LUN_REGISTERED ||
          st->registration_no != s->serve.registration_no))
@@ -74,7 +82,8 @@ round_age(uint64_t ms)
     return rounded;
 }
 
-/* By these keys the peer sees whether its LUN is this one: plugin/route/proof.h. */
+/* By these keys the peer sees whether its LUN is this one:
+ * plugin/route/proof.h. */
 static void
 name_keys_locked(struct share *s, const struct config_host *peer,
                  struct export_info *info)
@@ -91,6 +100,21 @@ name_keys_locked(struct share *s, const struct config_host *peer,
         key_newest(k.keys, k.n, s->hosts->cluster_number, peer->number);
 }
 
+/* A lag that matters to nobody is left out, so that the description of a
+ * healthy LUN stays the same and wakes no peer. */
+static uint64_t
+lag_ms(struct share *s)
+{
+    struct monitor_status seen;
+    uint64_t ms;
+
+    if (!LOCKED(&s->lock, s->open))
+        return 0;
+    monitor_get(s->monitor, &seen);
+    ms = verdict_lag_ms(&seen.verdict, clock_ms());
+    return ms < LAG_LEAST_MS ? 0 : ms < UINT32_MAX ? ms : UINT32_MAX;
+}
+
 int
 share_info(struct share *s, const struct config_host *peer, const char *id,
            struct lun_status *st, struct export_info *info, struct refusal *why)
@@ -98,6 +122,8 @@ share_info(struct share *s, const struct config_host *peer, const char *id,
     struct session_counts n;
     int rc;
 
+    info->lag_ms = lag_ms(s);
+    info->final_errors = configured_final_errors(s->config);
     SCOPED_LOCK(&s->lock);
     rc = check_locked(s, id, st, why);
     n = session_sweep(&s->sessions);
@@ -289,6 +315,7 @@ share_open(struct share *s, struct share_request *r, struct refusal *why)
     pthread_mutex_lock(&s->lock);
     rc = check_locked(s, e->id, &r->status, why);
     r->registration_no = s->serve.registration_no;
+    r->deadline_ms += (uint64_t)TIMERS_FENCE_COMMANDS * s->latency_ms;
     if (!rc && e->client[0]) {
         rc = claim_locked(s, r, why);
         point_pass(POINT_OLDER_TOLD);

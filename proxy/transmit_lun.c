@@ -139,12 +139,27 @@ failed(struct transmit *t, struct job *j)
     judge(t, j, LUN_NOT_READ);
 }
 
+/* The test block that failed may be a bad one itself. */
+static bool
+looks_further(struct transmit *t, struct job *j)
+{
+    uint64_t next = lun_test_offset(1, t->opt->export.size);
+
+    if (!lun_error_doubtful(j->io->error) || j->io->offset >= next)
+        return false;
+    j->io->offset = next;
+    transmit_lun_run(t, j);
+    return true;
+}
+
 /* The first block was read, or not. */
 static void
 looked(struct transmit *t, struct job *j)
 {
     int first_block = j->io->error;
 
+    if (looks_further(t, j))
+        return;
     lun_io_put(j->io);
     j->io = j->doubted;
     j->doubted = NULL;

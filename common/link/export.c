@@ -368,6 +368,10 @@ parse_fact(struct span word, struct export_info *i)
         wrong = digits_parse(value.at, value.len, 1, &n);
         i->unreserved = n == 1;
     }
+    if (span_is(key, "lag"))
+        return digits_parse(value.at, value.len, UINT32_MAX, &i->lag_ms);
+    if (span_is(key, "final"))
+        i->final_errors = span_is(value, "1");
     if (span_is(key, "key")) {
         i->tells_keys = true;
         i->key = registration_key(value);
@@ -413,6 +417,10 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
     put(&w, " load=%" PRIu64 " sessions=%u", i->load, i->sessions);
     if (i->slow)
         put(&w, " slow=1");
+    if (i->lag_ms)
+        put(&w, " lag=%" PRIu64, i->lag_ms);
+    if (i->final_errors)
+        put(&w, " final=1");
     if (i->tells_keys)
         put(&w, " key=%016" PRIx64 " held=%" PRIu64 " yours=%016" PRIx64,
             i->key, i->held_ms, i->yours);
@@ -434,6 +442,23 @@ export_newest_generation(const char *refusal)
     at += strlen(words);
     /* half of what a state file can hold: there is always a next one */
     return digits_parse(at, strlen(at), INT64_MAX / 2, &n) ? 0 : n;
+}
+
+/* The texts are those of proxy/share_open.c and proxy/serve.c. */
+enum export_refusal
+export_refusal_kind(const char *refusal)
+{
+    static const char *const recovering[] = {
+        ": not registered",    ": fenced by another host", ": registering: ",
+        ": registration lost", ": registered anew",
+    };
+
+    if (strstr(refusal, EXPORT_STALLED_TEXT))
+        return EXPORT_STALLED;
+    for (size_t i = 0; i < sizeof recovering / sizeof *recovering; i++)
+        if (strstr(refusal, recovering[i]))
+            return EXPORT_RECOVERING;
+    return EXPORT_REFUSES;
 }
 
 /* source: NetworkBlockDevice/nbd, doc/proto.md, "Block size constraints" */

@@ -59,6 +59,7 @@ int export_name_parse(const char *name, size_t len, struct export_name *e,
 int export_name_format(const struct export_name *e, char *buf);
 
 /* "detour 1 id=<wwid> state=<word> load=<n> sessions=<n>", perhaps " slow=1",
+ * " lag=<ms>" and " final=1",
  * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
  * " unreserved=1", and " pad=<filler>": as
  * much filler as the name that asked had, at the end, so that whoever has no
@@ -69,6 +70,8 @@ struct export_info {
     uint64_t load;     /* requests under way for peers */
     unsigned sessions; /* open sessions of this LUN */
     bool slow;         /* its paths are slower than usual */
+    uint64_t lag_ms;   /* how long its commands take now; 0: hardly any time */
+    bool final_errors; /* a write that it fails is not in flight any more */
     bool tells_keys;   /* the next three are told; older peers do not */
     /* Registered on its LUN, which it saw no longer than EXPORT_KEY_MS ago: one
      * of its own, there for at least held_ms, and one of the host that asks.
@@ -76,7 +79,7 @@ struct export_info {
     uint64_t key, held_ms, yours;
     bool
         unreserved; /* with tells_keys: it cannot fence without a reservation */
-    unsigned pad; /* characters of filler; not parsed */
+    unsigned pad;   /* characters of filler; not parsed */
 };
 
 /* export_info_parse - errors: -EINVAL not such a description; unknown words
@@ -89,6 +92,15 @@ int export_info_format(const struct export_info *i, char *buf, size_t len);
  * else, or none that could be gone on from. */
 #define EXPORT_STALE "generation %" PRIu64 " is older than %" PRIu64
 uint64_t export_newest_generation(const char *refusal);
+
+/* What a proxy's refusal says about the sessions that it has or had. */
+enum export_refusal {
+    EXPORT_REFUSES,   /* nothing */
+    EXPORT_STALLED,   /* it keeps them, but no command completes */
+    EXPORT_RECOVERING /* it lost its registration and is about to serve again */
+};
+#define EXPORT_STALLED_TEXT "not serving: stalled"
+enum export_refusal export_refusal_kind(const char *refusal);
 
 /* export_preferred_size - the preferred block size to tell for a device that
  * likes wish bytes and has blocks of block_size: NBD wants a power of two, at

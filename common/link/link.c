@@ -232,7 +232,7 @@ take_info(struct link *k)
     if (strcmp(st.refusal, k->status.refusal) != 0)
         log_info("link %s: the peer would %s%s", k->name,
                  st.would_serve ? "serve" : "not serve: ", st.refusal);
-    LOCKED(&k->lock, k->status = st);
+    LOCKED(&k->lock, k->status = st; news |= k->refresh; k->refresh = false);
     if (news && k->opt.changed)
         k->opt.changed(k->opt.opaque);
 }
@@ -301,7 +301,8 @@ step_parked(struct link *k, uint64_t now)
 {
     uint64_t dummy;
     bool go = go_wanted(k, &dummy);
-    bool due = k->question == LINK_ASKS_NOTHING && now >= k->next_ms;
+    bool due = k->question == LINK_ASKS_NOTHING &&
+               (now >= k->next_ms || LOCKED(&k->lock, k->refresh));
 
     if ((go || due) && !link_conn_over(k))
         link_conn_recheck(k);
@@ -617,10 +618,16 @@ link_get_status(struct link *k, struct link_status *st)
     *st = k->status;
 }
 
+void
+link_refresh(struct link *k)
+{
+    LOCKED(&k->lock, k->refresh = true);
+    link_wake(k);
+}
+
 int
 link_go_begin(struct link *k, const char *export_name, uint64_t deadline_ms)
 {
-    uint64_t most_ms = clock_ms() + k->opt.open_timeout_ms;
     char *name = strdup(export_name), *unused = name;
     bool free_for_it;
 
@@ -632,7 +639,7 @@ link_go_begin(struct link *k, const char *export_name, uint64_t deadline_ms)
     if (free_for_it) {
         unused = k->go_name;
         k->go_name = name;
-        k->go_deadline_ms = deadline_ms < most_ms ? deadline_ms : most_ms;
+        k->go_deadline_ms = deadline_ms;
         k->go_done = false;
         link_wake(k);
     }

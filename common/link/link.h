@@ -108,6 +108,10 @@ bool link_try_destroy(struct link *k);
 /* link_get_status - copy; never blocks on the network.  threads: any */
 void link_get_status(struct link *k, struct link_status *st);
 
+/* link_refresh - ask a parked peer NBD_OPT_INFO now; opt.changed reports the
+ * answer even if it is the same as before.  threads: any */
+void link_refresh(struct link *k);
+
 /* link_address - the peer's, as it was given; lent.  threads: any */
 const char *link_address(const struct link *k);
 

@@ -119,6 +119,7 @@ struct link {
     bool batching, corked; /* polled calls since link_push; TCP_CORK is set */
     char reason[LINK_TEXT_MAX]; /* what libnbd said to a worker that led */
     bool stop, breaking;
+    bool refresh;  /* link_refresh was called, and no INFO answered since */
     char *go_name; /* of the last GO that was asked for, ours; or NULL */
     uint64_t go_deadline_ms;
     bool go_done;

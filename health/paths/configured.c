@@ -3,6 +3,7 @@
 #include "health/paths/configured.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "common/link/export.h"
 
@@ -47,6 +48,12 @@ configured_lun(const struct config *cfg, const struct config_lun *l,
     return opt;
 }
 
+bool
+configured_final_errors(const struct config_lun *l)
+{
+    return l->device && strncmp(l->device, "iscsi://", 8) == 0;
+}
+
 struct monitor_options
 configured_monitor(const struct config_lun *l)
 {
@@ -55,6 +62,7 @@ configured_monitor(const struct config_lun *l)
         .probe_interval_ms = l->timers.probe_interval,
         .probe_timeout_ms = l->timers.probe_timeout,
         .io_timeout_ms = l->timers.io_timeout,
+        .final_errors = configured_final_errors(l),
         .check_registration = l->fence == CONFIG_FENCE_PR,
         .slow = {.factor = l->slow_factor,
                  .least_ms = l->timers.slow_least,

@@ -19,6 +19,11 @@ struct lun_options configured_lun(const struct config *cfg,
                                   const struct config_lun *l,
                                   const char *process);
 
+/* configured_final_errors - is every EIO of l the target's answer, so that the
+ * command is not in flight any more?  True for iscsi://.  The kernel also
+ * returns EIO for a command that it has abandoned. */
+bool configured_final_errors(const struct config_lun *l);
+
 /* configured_monitor - what monitor_start is to be told of l.
  *
  * All but the callbacks: these and opaque are NULL.

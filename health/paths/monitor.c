@@ -45,6 +45,7 @@ struct monitor {
     uint64_t next_probe_ms;
     bool given_up; /* lun/ was told that the own paths are */
     struct slow slow;
+    uint64_t unusable_ms;      /* the last time it was found not to be usable */
     struct monitor_status now; /* what the next judgement begins with */
 
     pthread_mutex_t lock;
@@ -84,11 +85,13 @@ judge_pace(struct monitor *m)
 {
     uint64_t now_ms = clock_ms(), newest = prober_newest_ms(&m->prober);
     uint64_t counts[SLOW_BUCKETS];
-    uint64_t pending_us =
-        newest && newest < now_ms ? (now_ms - newest) * 1000 : 0;
+    uint64_t pending_us = newest > m->unusable_ms && newest < now_ms
+                              ? (now_ms - newest) * 1000
+                              : 0;
 
     if (!verdict_usable(&m->now.verdict)) {
         slow_pause(&m->slow, now_ms);
+        m->unusable_ms = now_ms;
         return;
     }
     if (!slow_due(&m->slow, &m->opt.slow, now_ms))
@@ -108,6 +111,7 @@ judge(struct monitor *m, const struct prober_result *done)
     const struct verdict_options opt = {
         .probe_timeout_ms = m->opt.probe_timeout_ms,
         .io_timeout_ms = m->opt.io_timeout_ms,
+        .final_errors = m->opt.final_errors,
     };
     const struct lun_status *lun = &m->now.lun;
     struct verdict_sample s = {
@@ -121,7 +125,10 @@ judge(struct monitor *m, const struct prober_result *done)
         .io_done_ms = ask_owner(m, m->opt.answered_ms),
         .io_path_error = atomic_exchange(&m->path_error, 0) != 0,
     };
-    enum verdict_state before = m->now.verdict.state;
+    const struct verdict *v = &m->now.verdict;
+    enum verdict_state before = v->state;
+    enum verdict_loss loss = v->loss;
+    bool trouble = v->trouble_ms != 0;
 
     if (m->slow.is) {
         s.slow_us = m->slow.began_us;
@@ -132,7 +139,8 @@ judge(struct monitor *m, const struct prober_result *done)
         s.done_sent_ms = done->sent_ms;
     }
     if (!verdict_step(&m->now.verdict, &opt, &s, clock_ms()))
-        return false;
+        return trouble != (v->trouble_ms != 0) ||
+               (v->state == VERDICT_LOST && loss != v->loss);
     log_change(m, before);
     return true;
 }
@@ -198,7 +206,8 @@ send_probe(struct monitor *m, bool hurry)
     if (!probe_is_due(m, now_ms))
         return;
     /* -EBUSY: both are stuck; -ENOMEM: the next interval tries again */
-    prober_send(&m->prober, m->now.lun.block_size);
+    prober_send(&m->prober, m->now.lun.block_size, m->now.lun.size);
+    m->now.verdict.pending_ms = prober_oldest_ms(&m->prober);
     m->next_probe_ms = now_ms + pause_ms;
 }
 
@@ -264,11 +273,14 @@ publish(struct monitor *m, bool recovered)
 }
 
 /* What a multipath map queues for a path that may never come is wanted back:
- * it is to go another way. */
+ * it is to go another way.  A map that has paths queues nothing, so a stalled
+ * array is no reason to change it. */
 static void
 tell_lun(struct monitor *m)
 {
-    bool lost = m->now.verdict.state == VERDICT_LOST;
+    const struct verdict *v = &m->now.verdict;
+    bool lost = v->state == VERDICT_LOST &&
+                (v->loss == VERDICT_GONE || m->now.lun.paths_known == 0);
 
     if (lost == m->given_up)
         return;
@@ -288,10 +300,13 @@ look(struct monitor *m, const struct prober_result *done)
 
     lun_get_status(m->lun, &m->now.lun);
     news = differs = lun_differs(&before, &m->now.lun);
+    if (!was_usable)
+        judge_pace(m); /* before a late answer makes it usable */
     while (done) {
         m->now.probe_ms = clock_ms();
         m->now.probe_us = done->us;
-        if (lun_error_class(done->error) == LUN_CLASS_OK)
+        if (lun_error_class(done->error) == LUN_CLASS_OK &&
+            verdict_usable(&m->now.verdict) && done->sent_ms >= m->unusable_ms)
             slow_probe(&m->slow, done->us);
         news |= judge(m, done);
         done = prober_collect(&m->prober, &r, 0) ? &r : NULL;
@@ -340,10 +355,20 @@ wait_for_check_locked(struct monitor *m)
     m->check_now = false;
 }
 
+/* A check may send three commands.  It gets their time only after one that was
+ * late, because monitor_stop waits for it. */
+static unsigned
+check_timeout_ms(unsigned latency_ms, bool late)
+{
+    return CHECK_TIMEOUT_MS + (late ? 3 * latency_ms : 0);
+}
+
 static void *
 check(void *arg)
 {
     struct monitor *m = arg;
+    bool late = false;
+    unsigned ms;
     int err;
 
     pthread_mutex_lock(&m->lock);
@@ -353,8 +378,10 @@ check(void *arg)
             break;
         if (!worth_checking(&m->published))
             continue;
+        ms = check_timeout_ms(m->published.verdict.latency_ms, late);
         pthread_mutex_unlock(&m->lock);
-        err = lun_check_registration(m->lun, clock_ms() + CHECK_TIMEOUT_MS);
+        err = lun_check_registration(m->lun, clock_ms() + ms);
+        late = err == -ETIMEDOUT;
         if (err < 0) {
             log_debug("lun %s: looking for our registration: %s", m->name,
                       strerror(-err));

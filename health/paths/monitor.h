@@ -15,6 +15,7 @@ struct monitor;
 struct monitor_options {
     const char *name; /* of the LUN, for log lines */
     unsigned probe_interval_ms, probe_timeout_ms, io_timeout_ms;
+    bool final_errors;       /* as verdict_options */
     bool check_registration; /* look for our key about once a second */
     /* When did the oldest unanswered request of the owner leave?  0: none.
      * Called from the monitor's thread; must not block.  May be NULL. */
@@ -46,11 +47,11 @@ struct monitor_status {
 
 /* monitor_start - watch l until monitor_stop.
  *
- * Tells l (lun_fail_queued) when its own paths are LOST, and when they are
+ * Tells l (lun_fail_queued) when its own paths are gone, and when they are
  * not any more.
  *
- * One thread that never touches the device itself: probes are reads of the
- * LUN's first block on a lun_queue of its own, waited for with a deadline.
+ * One thread that never touches the device itself: probes are reads of one
+ * block on a lun_queue of its own, waited for with a deadline.
  * An overdue probe is left under way, since its coming back is news; when
  * there are two of them no new one is sent until one has come back.
  * lun_check_registration runs in a second thread, since it may hang.
@@ -61,7 +62,8 @@ struct monitor_status {
 struct monitor *monitor_start(struct lun *l, const struct monitor_options *opt);
 
 /* monitor_stop - end the threads and free m; NULL is fine.  Waits at most
- * for the deadline of a lun_check_registration, half a second.  No callback
+ * for the deadline of a lun_check_registration, half a second plus three
+ * times the latency of a slow LUN.  No callback
  * runs afterwards. */
 void monitor_stop(struct monitor *m);
 

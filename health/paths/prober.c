@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Reads of a LUN's first block that may hang, at most two of them. */
+/* Reads of one block of a LUN that may hang, at most two of them. */
 #include "health/paths/prober.h"
 
 #include <errno.h>
@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "lun/error.h"
 
 /* as clock_ms() would have said at that moment */
 static uint64_t
@@ -31,25 +32,49 @@ prober_fini(struct prober *p)
     memset(p, 0, sizeof *p);
 }
 
-int
-prober_send(struct prober *p, uint32_t block_size)
+static int
+submit(struct prober *p, struct prober_slot *slot, uint64_t block_size)
 {
-    struct lun_io *io;
+    struct lun_io *io = lun_io_get(p->queue, block_size);
+
+    if (!io)
+        return -ENOMEM;
+    io->offset = lun_test_offset(p->block, p->size);
+    io->count = block_size;
+    io->opaque = slot;
+    slot->io = io;
+    slot->tries++;
+    lun_submit(p->queue, io);
+    return 0;
+}
+
+int
+prober_send(struct prober *p, uint32_t block_size, uint64_t size)
+{
     size_t i = 0;
 
     while (i < PROBER_MAX && p->slots[i].io)
         i++;
     if (i == PROBER_MAX)
         return -EBUSY;
-    io = lun_io_get(p->queue, block_size);
-    if (!io)
-        return -ENOMEM;
-    io->count = block_size;
-    io->opaque = &p->slots[i];
-    p->slots[i].io = io;
-    p->slots[i].sent_us = clock_us();
-    lun_submit(p->queue, io);
-    return 0;
+    p->size = size;
+    for (size_t j = 0; j < PROBER_MAX; j++)
+        p->block += p->slots[j].io &&
+                    p->slots[j].io->offset == lun_test_offset(p->block, size);
+    p->slots[i] = (struct prober_slot){.sent_us = clock_us()};
+    return submit(p, &p->slots[i], block_size);
+}
+
+/* EINVAL: the LUN has shrunk. */
+static bool
+tries_another_block(struct prober *p, const struct lun_io *io)
+{
+    struct prober_slot *slot = io->opaque;
+    bool unclear = lun_error_doubtful(io->error) || io->error == -EINVAL;
+
+    p->block += unclear || lun_error_class(io->error) == LUN_CLASS_LUN;
+    return unclear && slot->tries < LUN_TEST_BLOCKS &&
+           submit(p, slot, io->count) == 0;
 }
 
 bool
@@ -61,6 +86,10 @@ prober_collect(struct prober *p, struct prober_result *r, uint64_t deadline_ms)
 
     if (lun_reap(p->queue, &io, 1, deadline_ms) == 0)
         return false;
+    if (tries_another_block(p, io)) {
+        lun_io_put(io);
+        return false;
+    }
     slot = io->opaque;
     slot->io = NULL;
     us = clock_us() - slot->sent_us;

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Reads of a LUN's first block that may hang, at most two of them. */
+/* Reads of one block of a LUN that may hang, at most two of them.
+ *
+ * The same block is read while that works, so it stays in the array's cache.
+ * After an error, or beside a probe that hangs, the next test block is read
+ * (lun_test_offset). */
 #ifndef DETOUR_HEALTH_PROBER_H
 #define DETOUR_HEALTH_PROBER_H
 
@@ -15,11 +19,14 @@
 struct prober_slot {
     struct lun_io *io; /* NULL: free */
     uint64_t sent_us;
+    unsigned tries; /* blocks that this probe has read */
 };
 
 struct prober {
     struct lun_queue *queue;
     struct prober_slot slots[PROBER_MAX];
+    uint64_t size;  /* of the LUN */
+    unsigned block; /* for lun_test_offset */
 };
 
 struct prober_result {
@@ -38,10 +45,11 @@ void prober_fini(struct prober *p);
 /* prober_send - errors: -EBUSY PROBER_MAX are under way; -ENOMEM
  *
  * It leaves with the next prober_collect, at the latest. */
-int prober_send(struct prober *p, uint32_t block_size);
+int prober_send(struct prober *p, uint32_t block_size, uint64_t size);
 
 /* prober_collect - take one finished probe, waiting for it up to deadline_ms
- * (0: not at all) or an interrupt; false: none. */
+ * (0: not at all) or an interrupt; false: none.  A probe fails with an error
+ * that a bad block may cause only when every test block has failed. */
 bool prober_collect(struct prober *p, struct prober_result *r,
                     uint64_t deadline_ms);
 

@@ -15,13 +15,13 @@
  *   state    the sample says                               next
  *   any      it is another LUN                       bad   LOST
  *   UNKNOWN  anything bad, younger than io_timeout   bad   UNKNOWN
- *   any      no path left; path error; overdue       bad   LOST
- *   UNKNOWN  nothing, and io_timeout has passed      bad   LOST
- *   LOST     no good answer to a later probe               LOST
+ *   any      no path left; path error                bad   LOST
+ *   any      nothing completes                             LOST
+ *   UNKNOWN  nothing, and io_timeout has passed            LOST
+ *   LOST     no good answer to a probe after bad_ms        LOST
  *   UNKNOWN  no good answer yet                            UNKNOWN
  *   any      it takes far longer than usual                SLOW
- *   any      paths missing, or a probe overdue but
- *            contradicted                                  DEGRADED
+ *   any      paths missing, or a probe is late             DEGRADED
  *   any      else                                          GOOD
  */
 
@@ -51,6 +51,12 @@ verdict_usable(const struct verdict *v)
            v->state == VERDICT_SLOW;
 }
 
+bool
+verdict_is(const struct verdict *v, enum verdict_loss loss)
+{
+    return v->state == VERDICT_LOST && v->loss == loss;
+}
+
 const char *
 verdict_state_name(enum verdict_state s)
 {
@@ -69,6 +75,25 @@ static uint64_t
 age_ms(uint64_t then_ms, uint64_t now_ms)
 {
     return then_ms < now_ms ? now_ms - then_ms : 0;
+}
+
+static uint64_t
+later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+uint64_t
+verdict_wait_ms(const struct verdict *v, uint64_t now_ms)
+{
+    return v->trouble_ms ? later(age_ms(v->trouble_ms, now_ms), 1) : 0;
+}
+
+uint64_t
+verdict_lag_ms(const struct verdict *v, uint64_t now_ms)
+{
+    return later(v->latency_ms,
+                 v->pending_ms ? age_ms(v->pending_ms, now_ms) : 0);
 }
 
 static bool
@@ -107,39 +132,72 @@ is_failure(const struct verdict_sample *s)
            !(s->probe_error == -EAGAIN && !s->known);
 }
 
-/* Does anything but the overdue probe show that the device answers? */
-static bool
-contradicted(const struct verdict *v, const struct verdict_options *opt,
-             const struct verdict_sample *s, uint64_t now_ms)
+static void
+note_answer(struct verdict *v, const struct verdict_sample *s, uint64_t now_ms)
 {
-    if (heard_within(v->answer_ms, opt->probe_timeout_ms, now_ms) ||
-        heard_within(s->io_done_ms, opt->probe_timeout_ms, now_ms))
-        return true;
-    return s->io_done_ms == 0 && s->io_sent_ms != 0;
+    uint64_t took_ms = age_ms(s->done_sent_ms, now_ms);
+
+    v->answer_ms = now_ms;
+    v->took_ms[v->probes] =
+        took_ms < VERDICT_PATIENCE_MS ? (unsigned)took_ms : VERDICT_PATIENCE_MS;
+    v->probes = (v->probes + 1) % VERDICT_PROBES;
+    v->latency_ms = 0;
+    for (size_t i = 0; i < VERDICT_PROBES; i++)
+        v->latency_ms = (unsigned)later(v->latency_ms, v->took_ms[i]);
 }
 
+/* Has nothing completed for timeout_ms, although a probe is in flight? */
 static bool
-speaks_for_lost(struct verdict *v, const struct verdict_options *opt,
-                const struct verdict_sample *s, uint64_t now_ms)
+is_silent(const struct verdict *v, const struct verdict_options *opt,
+          const struct verdict_sample *s, unsigned timeout_ms, uint64_t now_ms)
 {
-    bool probe_late = overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms);
-    bool io_late = overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms);
+    if (!overdue(s->probe_sent_ms, timeout_ms, now_ms) ||
+        heard_within(later(v->answer_ms, s->io_done_ms), timeout_ms, now_ms))
+        return false;
+    return s->io_done_ms != 0 || s->io_sent_ms == 0 ||
+           overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms);
+}
 
-    if (s->wrong_id)
+/* While other commands complete, one array port may hang for every host.  The
+ * wait then counts from one timeout later, by which time the peers' probes have
+ * met that port too. */
+static uint64_t
+late_since_ms(const struct verdict *v, const struct verdict_options *opt,
+              const struct verdict_sample *s, uint64_t now_ms)
+{
+    if (is_silent(v, opt, s, opt->probe_timeout_ms, now_ms))
+        return later(s->probe_sent_ms, later(v->answer_ms, s->io_done_ms));
+    if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms) &&
+        overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms))
+        return later(s->probe_sent_ms, s->io_sent_ms) + opt->probe_timeout_ms;
+    return 0;
+}
+
+/* Sets the reason and the kind of loss if a path has failed. */
+static bool
+has_failed(struct verdict *v, const struct verdict_options *opt,
+           const struct verdict_sample *s, uint64_t now_ms)
+{
+    bool failing = false;
+
+    if (s->wrong_id) {
         say(v, "it is not the LUN that was expected: check the array's LUN "
                "mapping, or set wwid to accept the new LUN");
-    else if (s->paths_known > 0 && s->paths_good == 0)
+    } else if (s->paths_known > 0 && s->paths_good == 0) {
         say(v, "no path left (%u known)", s->paths_known);
-    else if (is_failure(s))
+    } else if (is_failure(s)) {
         say(v, "a probe failed: %s", error_text(s->probe_error));
-    else if (s->io_path_error)
+        failing = opt->final_errors && lun_error_doubtful(s->probe_error);
+    } else if (s->io_path_error) {
         say(v, "a request came back with a path error");
-    else if (probe_late && io_late)
-        say(v, "a request and a probe are overdue");
-    else if (probe_late && !contradicted(v, opt, s, now_ms))
-        say(v, "a probe is overdue and nothing else was answered");
-    else
+    } else {
         return false;
+    }
+    if (!failing)
+        v->trouble_ms = 0;
+    else if (!verdict_is(v, VERDICT_FAILING))
+        v->trouble_ms = now_ms;
+    v->loss = failing ? VERDICT_FAILING : VERDICT_GONE;
     return true;
 }
 
@@ -152,6 +210,10 @@ judge_paths(struct verdict *v, const struct verdict_options *opt,
     if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms)) {
         v->good_ms = 0;
         say(v, "a probe is overdue, but others are answered");
+        return VERDICT_DEGRADED;
+    }
+    if (v->good_ms == 0 && v->latency_ms >= opt->probe_timeout_ms) {
+        say(v, "probes take up to %u ms", v->latency_ms);
         return VERDICT_DEGRADED;
     }
     if (s->paths_good < s->paths_known) {
@@ -192,25 +254,38 @@ judge(struct verdict *v, const struct verdict_options *opt,
     bool grace = v->state == VERDICT_UNKNOWN &&
                  age_ms(v->since_ms, now_ms) < opt->io_timeout_ms;
     bool answered = s->known && s->probe_done && is_answer(s->probe_error);
-    bool proven = answered && s->done_sent_ms > v->bad_ms;
+    unsigned patience_ms =
+        (unsigned)later(opt->probe_timeout_ms, 2 * (uint64_t)v->latency_ms);
 
+    v->pending_ms = s->probe_sent_ms;
     if (answered)
-        v->answer_ms = now_ms;
-    if (speaks_for_lost(v, opt, s, now_ms)) {
+        note_answer(v, s, now_ms);
+    if (has_failed(v, opt, s, now_ms)) {
         v->bad_ms = now_ms;
         v->good_ms = 0;
+        v->proven = false;
         return grace && !s->wrong_id ? VERDICT_UNKNOWN : VERDICT_LOST;
     }
-    if (proven && v->good_ms == 0)
-        v->good_ms = now_ms;
-    if (proven || verdict_usable(v))
-        return judge_usable(v, opt, s, now_ms);
-    if (v->state == VERDICT_UNKNOWN && !grace) {
-        v->bad_ms = now_ms;
+    if (answered && s->done_sent_ms > v->bad_ms) {
+        v->proven = true;
+        if (overdue(s->done_sent_ms, opt->probe_timeout_ms, now_ms))
+            v->good_ms = 0;
+        else if (v->good_ms == 0)
+            v->good_ms = now_ms;
+    }
+    if (!v->proven) {
+        if (v->state != VERDICT_UNKNOWN || grace)
+            return v->state;
         say(v, "nothing was heard of the device");
         return VERDICT_LOST;
     }
-    return v->state;
+    v->trouble_ms = late_since_ms(v, opt, s, now_ms);
+    if (!is_silent(v, opt, s, patience_ms, now_ms))
+        return judge_usable(v, opt, s, now_ms);
+    v->good_ms = 0;
+    v->loss = VERDICT_STALLED;
+    say(v, "a probe is overdue and nothing else was answered");
+    return VERDICT_LOST;
 }
 
 bool

@@ -15,6 +15,21 @@ enum verdict_state {
     VERDICT_LOST,     /* no path works */
 };
 
+/* Why the state is VERDICT_LOST.  Only VERDICT_GONE is evidence against this
+ * host's paths.  The other two may be the array's trouble, which every host
+ * has: they justify a failover only to a peer that is better off. */
+enum verdict_loss {
+    VERDICT_GONE,    /* no path, a path error, or another LUN */
+    VERDICT_STALLED, /* no command completes */
+    VERDICT_FAILING, /* the target answers every probe with an error */
+};
+
+/* The latency is the longest of this many probes, so that one lucky probe does
+ * not make a slow array look fast. */
+#define VERDICT_PROBES 8
+/* Linux's timeout for a SCSI command (SD_TIMEOUT in drivers/scsi/sd.h). */
+#define VERDICT_PATIENCE_MS 30000
+
 /* Samples come from the monitor; times are on one monotonic clock, in ms. */
 struct verdict_sample {
     unsigned paths_good, paths_known; /* 0 known: paths cannot be told */
@@ -35,6 +50,7 @@ struct verdict_sample {
 struct verdict_options {
     unsigned probe_timeout_ms;
     unsigned io_timeout_ms;
+    bool final_errors; /* an EIO is always the target's answer */
 };
 
 struct verdict {
@@ -44,10 +60,16 @@ struct verdict {
                           An overdue probe ends a run, whatever the state */
     uint64_t slow_ms;  /* the last time it was slow; 0: never */
     char reason[160];  /* for people; never empty */
+    enum verdict_loss loss; /* valid in VERDICT_LOST */
+    unsigned latency_ms;    /* of recent probes */
 
     /* verdict_step's own memory */
-    uint64_t bad_ms;    /* the last time something spoke for LOST; 0: never */
-    uint64_t answer_ms; /* the last time a probe was answered; 0: never */
+    uint64_t bad_ms;     /* the last time a path failed; 0: never */
+    bool proven;         /* a probe that was sent after that has succeeded */
+    uint64_t answer_ms;  /* the last time a probe was answered; 0: never */
+    uint64_t trouble_ms; /* what verdict_wait_ms counts from; 0: no trouble */
+    uint64_t pending_ms; /* when the oldest probe in flight was sent, or 0 */
+    unsigned took_ms[VERDICT_PROBES], probes; /* a ring, and its next index */
 };
 
 /* verdict_init - start with VERDICT_UNKNOWN at now_ms. */
@@ -55,15 +77,18 @@ void verdict_init(struct verdict *v, uint64_t now_ms);
 
 /* verdict_step - judge one sample.
  *
- * LOST when paths are known and none is good; when a probe came back with a
- * path error; when a request came back with a path error and no probe has
- * succeeded since; or when a request and a probe are both overdue (slow is
- * not dead).  A probe alone that is overdue makes LOST only when nothing
- * contradicts it: no probe and no request was answered within the last
- * probe_timeout and, where answers are not told (io_done_ms 0), no request is
- * under way that may still be answered in time.  Contradicted, it makes
- * DEGRADED.  GOOD or DEGRADED again only after a probe that was sent later
- * than the last thing that spoke for LOST has succeeded.
+ * LOST when paths are known and none is good, or when a probe or a request came
+ * back with a path error.  That lasts until a probe that was sent later has
+ * succeeded.
+ *
+ * LOST also while nothing completes: a probe is overdue, and no probe and no
+ * request was answered within the same time.  That time is probe_timeout or
+ * twice the recent latency, whichever is longer, and any answer ends this
+ * state.  A constant latency therefore never makes the paths LOST twice.  Where
+ * answers are not told (io_done_ms 0), a request that is not overdue yet counts
+ * as one.
+ *
+ * DEGRADED when paths are missing or a probe takes longer than probe_timeout.
  *
  * SLOW instead of GOOD or DEGRADED when the sample says so; the reason tells
  * what it would be otherwise.
@@ -79,6 +104,18 @@ void verdict_init(struct verdict *v, uint64_t now_ms);
  */
 bool verdict_step(struct verdict *v, const struct verdict_options *opt,
                   const struct verdict_sample *s, uint64_t now_ms);
+
+/* verdict_wait_ms - for how long the paths have been late or failing without
+ * being gone; 0: they are not.  Measured against probe_timeout whatever the
+ * recent latency, because a peer may be faster. */
+uint64_t verdict_wait_ms(const struct verdict *v, uint64_t now_ms);
+
+/* verdict_lag_ms - how long a command may take now: the recent latency, or the
+ * age of the oldest probe in flight if that is longer. */
+uint64_t verdict_lag_ms(const struct verdict *v, uint64_t now_ms);
+
+/* verdict_is - LOST, for this reason? */
+bool verdict_is(const struct verdict *v, enum verdict_loss loss);
 
 /* verdict_usable - GOOD, DEGRADED or SLOW. */
 bool verdict_usable(const struct verdict *v);

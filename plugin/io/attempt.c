@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/rules.h"
+#include "lun/error.h"
 #include "plugin/route/peers.h"
 
 static int
@@ -58,11 +59,18 @@ describe(const struct attempt *a)
 
     if (a->rq.route.where == GATE_LOCAL)
         return (struct course_route){
-            .local = true, .max_io = lun_max_io(router_own_lun(a->router))};
+            .local = true,
+            .max_io = lun_max_io(router_own_lun(a->router)),
+            .final_errors = a->rq.facts.final_errors,
+            .failing = a->rq.facts.failing,
+            .cut_by_peer = a->rq.facts.cut_by_peer,
+        };
     most = session_limits(a->rq.route.session);
     return (struct course_route){.max_io = most->max_io,
                                  .can_trim = most->can_trim,
-                                 .can_zero = most->can_zero};
+                                 .can_zero = most->can_zero,
+                                 .final_errors = most->final_errors,
+                                 .cut_by_peer = a->rq.facts.cut_by_peer};
 }
 
 /* It may run on another host by now: what it has written there is newer than
@@ -142,7 +150,8 @@ attempt_io(const struct attempt *a, struct lun_queue *queue)
     }
     io->op = looks ? LUN_READ : piece_op(c);
     io->flags = looks ? 0 : piece_flags(c);
-    io->offset = looks ? 0 : c->piece_offset;
+    io->offset =
+        looks ? lun_test_offset(c->looks, a->rq.facts.size) : c->piece_offset;
     io->count = looks ? LUN_BUFFER_ALIGN : c->piece_count;
     io->registration_no =
         a->rq.writes && !looks ? a->rq.route.registration_no : 0;
@@ -277,6 +286,7 @@ attempt_end(struct attempt *a)
         latency_note(router_latency(a->router), a->rq.route.where == GATE_PEER,
                      c->op, clock_us() - a->begun_us,
                      c->answer < 0 ? 0 : c->count);
-    /* A trim is advice: that a route cannot do it changes nothing. */
-    return c->op == LUN_TRIM && c->answer == -EOPNOTSUPP ? 0 : c->answer;
+    /* A trim is advice: that the LUN refuses it changes nothing.  The failure
+     * of its flush concerns other writes. */
+    return c->op == LUN_TRIM && a->entered && !c->lost ? 0 : c->answer;
 }

@@ -11,6 +11,9 @@
  *   SEND    CAME, without an error, not the last piece              SEND
  *   SEND    CAME, a zero is not supported: write zeroes             SEND
  *   SEND    CAME, an error that may be a flush's                    LOOK
+ *   SEND    CAME, a doubtful local error, nothing in flight         LOOK
+ *   LOOK    CAME, the paths work: the error is the request's        SEND, DONE
+ *   ENTER   ENTERED, after proxies cut it again and again           DONE
  *   SEND, LOOK  CAME, else: whose error is it?
  *             none, or the LUN's, or the request is wrong           DONE
  *             we were fenced                             yes        ENTER
@@ -33,6 +36,11 @@
  * was opened anew, which a probe that succeeded goes before. */
 #define DOUBTS_MAX      5
 #define DOUBTS_MAX_PEER 2
+/* On dm-multipath a request that the array fails with EIO fails every path that
+ * it is tried on, so a proxy closes the session instead of answering.  Such a
+ * request must not go round the cluster for ever.  These cuts count as doubts
+ * once the request has met an EIO itself; otherwise it may have this many. */
+#define CUTS_MAX 8
 
 bool
 course_writes(enum lun_op op)
@@ -91,6 +99,13 @@ static void
 enter(struct course *c, const struct course_route *route)
 {
     c->route = *route;
+    c->cuts += c->broken && route->cut_by_peer;
+    c->broken = false;
+    if (c->cuts > 0 &&
+        (c->doubts ? c->doubts + c->cuts >= DOUBTS_MAX : c->cuts >= CUTS_MAX)) {
+        answer(c, -EIO);
+        return;
+    }
     c->writes_zeroes = c->op == LUN_ZERO && !route->local && !route->can_zero;
     if (c->op == LUN_TRIM && !route->local && !route->can_trim)
         answer(c, -EOPNOTSUPP);
@@ -133,10 +148,41 @@ judge_local(struct course *c, struct course_step *s, int e)
         break;
     }
     /* The route is left in any case: what failed may still take effect. */
-    leave(c, s, true);
+    leave(c, s, !(c->route.final_errors && lun_error_doubtful(e)));
     report(s, ROUTE_EV_LOCAL_ERROR, e);
-    if (c->lost || (lun_error_doubtful(e) && ++c->doubts == DOUBTS_MAX))
+    if (c->lost || (lun_error_doubtful(e) && ++c->doubts >= DOUBTS_MAX))
         answer(c, -EIO);
+}
+
+static void
+look(struct course *c, int e, bool of_flush)
+{
+    c->doubted = e;
+    c->of_flush = of_flush;
+    c->looks = 0;
+    c->state = COURSE_LOOK;
+}
+
+/* Did the request fail in a way that may be its own fault, and leave nothing in
+ * flight?  Then it costs no route while the paths work. */
+static bool
+may_fail_alone(const struct course *c, int e)
+{
+    return lun_error_doubtful(e) && c->op != LUN_FLUSH &&
+           (c->op == LUN_READ || c->route.final_errors);
+}
+
+/* found: what reading a test block gave */
+static void
+judge_alone(struct course *c, struct course_step *s, int found)
+{
+    if (lun_error_judge(c->doubted, found) != LUN_ANSWER &&
+        !(c->route.failing && lun_error_doubtful(found)))
+        judge_local(c, s, c->doubted);
+    else if (++c->doubts >= DOUBTS_MAX)
+        answer(c, -EIO);
+    else
+        send_from(c, c->piece_offset);
 }
 
 /* A flush has failed.  Asked again it would go well, since the device has given
@@ -151,8 +197,7 @@ judge_flush(struct course *c, struct course_step *s, int e, int first_block)
 
     s->doubts = first_block == LUN_NOT_READ;
     if (v == LUN_LOOK) {
-        c->doubted = e;
-        c->state = COURSE_LOOK;
+        look(c, e, true);
         return;
     }
     c->lost = v == LUN_ANSWER;
@@ -173,8 +218,8 @@ judge_peer(struct course *c, struct course_step *s, int e, bool sent)
     if (e == -EIO) {
         /* It came back to the proxy: no range to wait for, but a carrier to be
          * fenced before another one takes over, as after an error of our own
-         * paths. */
-        leave(c, s, true);
+         * paths.  Unless the proxy knows that the target has answered. */
+        leave(c, s, !c->route.final_errors);
         s->came_back = true;
         if (c->lost || ++c->doubts >= DOUBTS_MAX_PEER)
             answer(c, e);
@@ -183,6 +228,7 @@ judge_peer(struct course *c, struct course_step *s, int e, bool sent)
     leave(c, s, e == -ENOTCONN && sent);
     switch (e) {
     case -ENOTCONN:
+        c->broken = sent;
         report(s, ROUTE_EV_PEER_LOST, e);
         return;
     case -ESHUTDOWN:
@@ -204,8 +250,7 @@ hear_peer(struct course *c, struct course_step *s,
           const struct course_event *ev)
 {
     if (c->op != LUN_FLUSH && (c->flags & LUN_FUA) && ev->error == -EIO) {
-        c->doubted = ev->error;
-        c->state = COURSE_LOOK;
+        look(c, ev->error, true);
         return;
     }
     c->lost = c->op == LUN_FLUSH && route_flush_lost(ev->error);
@@ -230,6 +275,8 @@ hear(struct course *c, struct course_step *s, const struct course_event *ev)
         hear_peer(c, s, ev);
     else if (ev->error < 0 && ev->flush_failed)
         judge_flush(c, s, ev->error, LUN_NOT_READ);
+    else if (may_fail_alone(c, ev->error))
+        look(c, ev->error, false);
     else
         judge_local(c, s, ev->error);
 }
@@ -240,7 +287,12 @@ static void
 looked(struct course *c, struct course_step *s, int found)
 {
     if (c->route.local) {
-        judge_flush(c, s, c->doubted, found);
+        if (lun_error_doubtful(found) && ++c->looks < LUN_TEST_BLOCKS)
+            return; /* that block may be a bad one itself */
+        if (c->of_flush)
+            judge_flush(c, s, c->doubted, found);
+        else
+            judge_alone(c, s, found);
         return;
     }
     c->lost = route_flush_lost(found);

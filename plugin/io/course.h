@@ -18,8 +18,8 @@
 enum course_state {
     COURSE_ENTER, /* wait at the gate for a route */
     COURSE_SEND,  /* the next piece: send it, and wait for what comes */
-    COURSE_LOOK,  /* has the LUN failed a flush?  Over our own paths its first
-                     block is read, a peer is asked to flush */
+    COURSE_LOOK,  /* whose error was it?  Over our own paths a test block is
+                     read, a peer is asked to flush */
     COURSE_DONE,  /* the VM gets its answer */
 };
 
@@ -28,6 +28,9 @@ struct course_route {
     bool local;              /* our own paths; else a peer */
     uint64_t max_io;         /* bytes in one piece; 0: no limit is known */
     bool can_trim, can_zero; /* of a peer */
+    bool final_errors;       /* a write that it fails is not in flight */
+    bool failing;            /* it fails every probe, and none is better */
+    bool cut_by_peer;        /* the last broken session was closed by a proxy */
 };
 
 struct course {
@@ -46,6 +49,10 @@ struct course {
     struct course_route route;
     int doubted;     /* COURSE_LOOK: the error that it is about */
     unsigned doubts; /* how often a route said EIO, or the like */
+    unsigned looks;  /* COURSE_LOOK: test blocks that have failed */
+    bool of_flush;   /* COURSE_LOOK: the error may be that of a flush */
+    bool broken;     /* it was in flight when its last session broke */
+    unsigned cuts;   /* how often a proxy closed the session under it */
 };
 
 enum course_event_kind {

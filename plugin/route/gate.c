@@ -167,6 +167,7 @@ end_wait_locked(struct gate *g, struct gate_request *rq, int r)
         rq->inside = true;
         rq->entered_ms = clock_ms();
         rq->route = g->route;
+        rq->facts = g->facts;
     }
     return r;
 }
@@ -260,6 +261,33 @@ gate_leave(struct gate *g, struct gate_request *rq, bool dirty)
     leave_locked(g, rq, dirty);
 }
 
+/* A latency counts until a request that is just as slow could have renewed it.
+ */
+static void
+note_latency_locked(struct gate *g, uint64_t entered_ms, uint64_t now_ms)
+{
+    uint64_t took_ms = now_ms - entered_ms;
+
+    if (took_ms < g->took_ms && now_ms < g->took_until_ms)
+        return;
+    g->took_ms = took_ms;
+    g->took_until_ms = now_ms + 2 * took_ms;
+}
+
+uint64_t
+gate_latency_ms(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    return clock_ms() < g->took_until_ms ? g->took_ms : 0;
+}
+
+void
+gate_set_facts(struct gate *g, const struct gate_facts *facts)
+{
+    SCOPED_LOCK(&g->lock);
+    g->facts = *facts;
+}
+
 void
 gate_finish(struct gate *g, struct gate_request *rq)
 {
@@ -275,6 +303,8 @@ gate_finish(struct gate *g, struct gate_request *rq)
         waited = clock_ms() - rq->begun_ms;
         if (waited > g->longest_wait_ms)
             g->longest_wait_ms = waited;
+        if (rq->entered_ms)
+            note_latency_locked(g, rq->entered_ms, rq->begun_ms + waited);
         g->answered++;
         if (rq->writes && g->held > 0)
             moved_locked(g);

@@ -33,6 +33,14 @@ enum gate_where {
     GATE_CLOSED
 };
 
+/* What a request needs to know in order to judge its errors. */
+struct gate_facts {
+    uint64_t size;     /* of the LUN, bytes */
+    bool final_errors; /* local paths: configured_final_errors */
+    bool failing;      /* local paths fail all probes, and no peer is better */
+    bool cut_by_peer;  /* the last session that broke was closed by its proxy */
+};
+
 /* What the gate is open to. */
 struct gate_route {
     enum gate_where where;
@@ -60,6 +68,7 @@ struct gate_request {
     struct lun_queue *queue; /* where it waits for the LUN, or NULL */
     /* read by the caller after gate_enter */
     struct gate_route route;
+    struct gate_facts facts;
     bool waited; /* it was held, or had been inside before */
 };
 
@@ -81,6 +90,8 @@ struct gate {
     /* guarded by lock */
     LIST_HEAD(, gate_sleeper) sleepers;
     struct gate_route route;
+    struct gate_facts facts;
+    uint64_t took_ms, took_until_ms; /* gate_latency_ms, and when it expires */
     uint64_t held_ms; /* when it was last held while it was open; 0: never */
     struct gate_requests requests; /* every one of a VM, oldest first */
     struct gate_requests writes;   /* those among them, likewise */
@@ -152,6 +163,12 @@ void gate_finish(struct gate *g, struct gate_request *rq);
 /* gate_open_local, gate_open_peer - let requests in.  Nobody may be inside. */
 void gate_open_local(struct gate *g, uint64_t registration_no);
 void gate_open_peer(struct gate *g, int peer, struct session *session);
+
+/* gate_set_facts - for the requests that enter from now on. */
+void gate_set_facts(struct gate *g, const struct gate_facts *facts);
+
+/* gate_latency_ms - the longest that a route took for a recent request. */
+uint64_t gate_latency_ms(struct gate *g);
 
 /* gate_serial - of the last opening; 0: there was none.  threads: any */
 uint64_t gate_serial(struct gate *g);

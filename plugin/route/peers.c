@@ -264,6 +264,51 @@ look_locked(struct peers *p, struct peer *peer, const struct peers_lun *want,
     return ready;
 }
 
+/* What its connections show, whether it is ready or not. */
+static void
+listen_locked(const struct peer *peer, struct route_peer *out)
+{
+    uint64_t now = clock_ms(), newest = 0;
+
+    for (size_t i = 0; i < LINKS_MAX; i++) {
+        struct link_status st;
+        struct export_info info;
+        enum export_refusal kind;
+
+        if (!peer->links[i])
+            continue;
+        link_get_status(peer->links[i], &st);
+        out->silent |=
+            st.silent || (st.info_sent_ms && now > st.info_sent_ms + FRESH_MS);
+        if (st.state != LINK_PARKED || st.info_ms == 0)
+            continue;
+        kind =
+            st.would_serve ? EXPORT_REFUSES : export_refusal_kind(st.refusal);
+        out->recovering |= kind == EXPORT_RECOVERING;
+        if (st.info_ms <= newest)
+            continue;
+        newest = out->heard_ms = st.info_ms;
+        out->stalled = kind == EXPORT_STALLED;
+        if (st.would_serve && export_info_parse(st.description, &info) == 0)
+            out->lag_ms = info.lag_ms;
+    }
+    out->ready &= !out->stalled; /* another connection may not know it yet */
+}
+
+void
+peers_refresh(struct peers *p)
+{
+    uint64_t now = clock_ms();
+
+    if (now < p->refreshed_ms + ROUTE_REFRESH_MS)
+        return;
+    p->refreshed_ms = now;
+    for (size_t i = 0; i < p->npeers; i++)
+        for (size_t j = 0; j < LINKS_MAX; j++)
+            if (p->peers[i].links[j])
+                link_refresh(p->peers[i].links[j]);
+}
+
 void
 peers_view(struct peers *p, const struct peers_lun *want,
            struct route_peer *out)
@@ -273,11 +318,11 @@ peers_view(struct peers *p, const struct peers_lun *want,
     SCOPED_LOCK(&p->lock);
     for (size_t i = 0; i < p->npeers; i++) {
         struct export_info info = {0};
-
-        out[i].ready =
+        bool ready =
             look_locked(p, &p->peers[i], want, &info, problem, sizeof problem);
-        out[i].load = info.load;
-        out[i].slow = info.slow;
+
+        out[i] = (struct route_peer){.ready = ready, .slow = info.slow};
+        listen_locked(&p->peers[i], &out[i]);
         out[i].reservation = !out[i].ready      ? ROUTE_RESERVATION_UNKNOWN
                              : !info.tells_keys ? ROUTE_RESERVATION_NO_KEYS
                              : info.unreserved  ? ROUTE_RESERVATION_LACKING

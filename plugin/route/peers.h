@@ -67,6 +67,10 @@ void peers_tend(struct peers *p, const struct peers_lun *want, uint64_t keep);
 void peers_view(struct peers *p, const struct peers_lun *want,
                 struct route_peer *out);
 
+/* peers_refresh - ask the peers now how they are, at most once in
+ * ROUTE_REFRESH_MS; changed reports their answers.  threads: the router's */
+void peers_refresh(struct peers *p);
+
 /* peers_learn - what a peer says of the LUN, when we could not ask it
  * ourselves: size (and block size) of an export whose identity is want->id.
  *
@@ -129,6 +133,7 @@ struct session_limits {
     uint64_t size;   /* bytes; what is behind them is refused */
     uint32_t max_io; /* bytes of a READ or WRITE */
     bool can_trim, can_zero;
+    bool final_errors; /* a write that it fails is not in flight any more */
 };
 
 /* session_limits - lent until session_close. */

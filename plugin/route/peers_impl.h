@@ -42,6 +42,7 @@ struct peers {
     void *opaque;
     /* the router's thread only */
     uint64_t short_since_ms; /* too few are ready; 0: enough */
+    uint64_t refreshed_ms;   /* of the last peers_refresh */
     struct link **leaving;   /* they take their leave */
     size_t nleaving;
 

@@ -52,12 +52,15 @@ static struct session_limits
 limits_of(const struct link_status *st)
 {
     uint32_t most = st->block_max;
+    struct export_info info;
 
     return (struct session_limits){
         .size = st->size,
         .max_io = most != 0 && most < MAX_IO_UNTOLD ? most : MAX_IO_UNTOLD,
         .can_trim = st->flags & NBD_SEND_TRIM,
         .can_zero = st->flags & NBD_SEND_ZEROES,
+        .final_errors =
+            export_info_parse(st->description, &info) == 0 && info.final_errors,
     };
 }
 

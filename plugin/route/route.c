@@ -14,6 +14,7 @@
  *              tick                 may_return()      RETURNING
  *              tick, order is over  may_go_home(),
  *                                   latch is open     RETURNING
+ *              tick, peer is late   a better route    OPENING, RETURNING
  *              order to redirect    another is ready  OPENING
  *              order to return      may_go_home()     RETURNING
  *  RETURNING   home                                   LOCAL
@@ -22,12 +23,16 @@
  *                                                     route as it was
  *  LOCAL       path error           next_route()      as refused, home in the
  *                                                     next round
- *              tick                 paths are lost    the same
+ *              tick                 paths are gone    the same
+ *              tick, paths are late a better peer     OPENING
  *              tick, fenced         fenced            RETURNING
  *              tick                 slow, for long    as refused, home in the
  *                                   enough at home,   same round, and only by
  *                                   a better peer     peers that are not slow
  *              order to redirect    a peer is ready   OPENING
+ *
+ * A route that is late, but not gone, is left only for a better one: the array
+ * may be slow for every host.  is_better() compares them.
  *
  * OPENING has the action ROUTE_DO_OPEN, RETURNING ROUTE_DO_HOME.  On a clean
  * move the route that is left may serve until the next one is ready.
@@ -202,48 +207,125 @@ route_still_right(const struct route *r, const struct route_options *opt,
                           r->phase == ROUTE_OPENING ? r->peer : ROUTE_SELF);
 }
 
+/* For how long the route that is to be left has kept us waiting; 0: it is gone,
+ * or has been left, so that any route is better. */
+static uint64_t
+bar_ms(const struct route *r, const struct scene *s)
+{
+    if (r->left || r->ordered)
+        return 0;
+    return r->served_by == ROUTE_SELF ? s->view->local_wait_ms : r->bar_ms;
+}
+
+/* A route is better if it is known to complete commands in half the time that
+ * we have waited.  Its last probe may have left one interval before it reported
+ * lag_ms, and that report is age_ms old.  A latency that all hosts share
+ * therefore never makes one of them look better, not even when it begins. */
+static bool
+is_better(const struct route *r, const struct scene *s, uint64_t lag_ms,
+          uint64_t age_ms)
+{
+    uint64_t bar = bar_ms(r, s);
+
+    return bar == 0 || 2 * (lag_ms + age_ms + s->opt->probe_interval_ms) <= bar;
+}
+
+/* The peers that a move to peer (or ROUTE_SELF) would fence. */
+static uint64_t
+victims(const struct route *r, const struct scene *s, int peer)
+{
+    uint64_t all = r->suspect_peers | (r->left ? 0 : bit(r->served_by));
+
+    return s->opt->reservations ? all & ~bit(peer) : 0;
+}
+
+static bool
+is_spared(const struct route *r, const struct scene *s, int peer)
+{
+    uint64_t all = victims(r, s, peer);
+    struct spare_move move = {.home = peer == ROUTE_SELF};
+
+    if (!move.home) {
+        move.heard_ms = s->view->peers[peer].heard_ms;
+        move.lag_ms = s->view->peers[peer].lag_ms;
+    }
+    for (int i = 0; i < (int)s->opt->npeers; i++)
+        move.recovering |= (all & bit(i)) && s->view->peers[i].recovering;
+    return all && !r->ordered && spare_holds(&r->spare, &move, s->now_ms);
+}
+
 static bool
 may_open(const struct route *r, const struct scene *s, int peer)
 {
-    return s->view->peers[peer].ready && !(r->tried & bit(peer)) &&
-           !(r->pace && s->view->peers[peer].slow) &&
-           suspects_allow(r, s, peer);
+    const struct route_peer *p = &s->view->peers[peer];
+    uint64_t age_ms = p->heard_ms < s->now_ms ? s->now_ms - p->heard_ms : 0;
+
+    return p->ready && !(r->tried & bit(peer)) && !(r->pace && p->slow) &&
+           suspects_allow(r, s, peer) && is_better(r, s, p->lag_ms, age_ms) &&
+           !is_spared(r, s, peer);
 }
 
-/* The peer to ask next, or ROUTE_SELF: the one that was ordered; one that
- * may hold orphans of ours, since opening there fences nobody; the least
- * loaded. */
+/* The peer to ask next, or ROUTE_SELF: the one that was ordered; one that may
+ * hold orphans of ours, since opening there fences nobody; else one of those
+ * that are not slow, by opt->spread.  That number is the same in every plugin
+ * of a LUN and differs between LUNs.  Load is not looked at: it changes too
+ * fast for the plugins of one host to agree, and a second peer would repeat the
+ * fence that the first one has done. */
 static int
 choose_peer(const struct route *r, const struct scene *s)
 {
-    int best = ROUTE_SELF;
+    int found[2][ROUTE_PEERS_MAX];
+    unsigned n[2] = {0, 0};
 
     if (r->wanted != ROUTE_SELF && may_open(r, s, r->wanted))
         return r->wanted;
     for (int i = 0; i < (int)s->opt->npeers; i++) {
+        bool slow = s->view->peers[i].slow;
+
         if (!may_open(r, s, i))
             continue;
         if ((r->suspect_peers & bit(i)) || i == r->served_by)
             return i;
-        if (best == ROUTE_SELF ||
-            s->view->peers[i].load < s->view->peers[best].load)
-            best = i;
+        found[slow][n[slow]++] = i;
     }
-    return best;
+    for (int slow = 0; slow < 2; slow++)
+        if (n[slow] > 0)
+            return found[slow][s->opt->spread % n[slow]];
+    return ROUTE_SELF;
+}
+
+bool
+route_is_last_resort(const struct route_options *opt,
+                     const struct route_view *view)
+{
+    return view->local_failing && view->local_wait_ms >= opt->probe_timeout_ms;
 }
 
 static bool
 home_possible(const struct route *r, const struct scene *s)
 {
-    if (r->tried_home || !s->view->local_usable)
+    if (r->tried_home ||
+        !(s->view->local_usable || route_is_last_resort(s->opt, s->view)))
         return false;
-    return suspects_allow(r, s, ROUTE_SELF);
+    if (r->served_by != ROUTE_SELF &&
+        !is_better(r, s, s->view->local_lag_ms, 0))
+        return false;
+    return suspects_allow(r, s, ROUTE_SELF) && !is_spared(r, s, ROUTE_SELF);
+}
+
+static bool
+others_are_ready(const struct route *r, const struct scene *s)
+{
+    for (int i = 0; i < (int)s->opt->npeers; i++)
+        if (s->view->peers[i].ready && i != r->served_by)
+            return true;
+    return false;
 }
 
 static void
 begin_round(struct route *r)
 {
-    r->tried = 0;
+    r->tried = r->bar_ms = 0;
     r->tried_home = r->pace = false;
 }
 
@@ -255,10 +337,11 @@ next_route(struct route *r, const struct scene *s, const char *why,
 {
     int peer;
 
+    spare_look(&r->spare, others_are_ready(r, s), s->now_ms);
     if (!home_possible(r, s))
         r->pace = false; /* slow is better than nobody */
     peer = choose_peer(r, s);
-    if (prefer_home && home_possible(r, s) &&
+    if (prefer_home && s->view->local_usable && home_possible(r, s) &&
         (peer == ROUTE_SELF || !(r->suspect_peers & bit(peer))))
         return go_home(r, s, why);
     if (peer != ROUTE_SELF)
@@ -307,6 +390,17 @@ leave_local(struct route *r, const struct scene *s)
     return next_route(r, s, s->ev->why, false);
 }
 
+/* Local paths are late or failing.  Requests stay on them until a peer is
+ * better, unless they have to be queued so that queue_limit can end them. */
+static bool
+must_leave_late(struct route *r, const struct scene *s)
+{
+    if (s->view->local_lost && !s->view->local_failing && s->opt->queue_limit)
+        return true;
+    begin_round(r);
+    return choose_peer(r, s) != ROUTE_SELF;
+}
+
 /* Our own paths are slow.  They still serve: what is under way may finish, and
  * they are as good as before when nobody who is better serves us.  Not before
  * they have had their hold-down at home, or two slow hosts would throw the I/O
@@ -335,7 +429,45 @@ leave_peer(struct route *r, const struct scene *s, bool clean)
     r->leave_clean = clean;
     if (clean) /* it told us to go: ask it last */
         r->tried |= bit(r->peer);
+    else
+        spare_lost(&r->spare, s->view->peers[r->peer].silent, s->now_ms);
     return next_route(r, s, s->ev->why, false);
+}
+
+/* For how long the peer that serves has kept us waiting; 0: it is not late. */
+static uint64_t
+peer_wait_ms(const struct route *r, const struct scene *s)
+{
+    uint64_t lag_ms = s->view->peers[r->peer].lag_ms;
+    uint64_t ms = lag_ms < s->view->oldest_ms ? lag_ms : s->view->oldest_ms;
+
+    if (r->stalled_ms)
+        return s->now_ms - r->stalled_ms + s->opt->probe_timeout_ms;
+    return ms >= s->opt->probe_timeout_ms ? ms : 0;
+}
+
+/* As must_leave_late.  What a stalled peer has in flight is not waited for. */
+static enum route_do
+leave_late_peer(struct route *r, const struct scene *s)
+{
+    bool stalled = s->view->peers[r->peer].stalled;
+
+    if (!stalled || !r->stalled_ms)
+        r->stalled_ms = stalled ? s->now_ms : 0;
+    begin_round(r);
+    r->ordered = false;
+    r->bar_ms = peer_wait_ms(r, s);
+    if (r->bar_ms == 0 || s->now_ms < r->retry_at_ms)
+        return ROUTE_DO_NOTHING;
+    r->tried = bit(r->peer);
+    r->tried_home = !s->view->local_usable || s->view->local_orphans > 0;
+    if (choose_peer(r, s) == ROUTE_SELF && !home_possible(r, s) &&
+        !(stalled && s->opt->queue_limit))
+        return ROUTE_DO_NOTHING;
+    r->retry_at_ms = s->now_ms + s->opt->retry_ms;
+    r->leave_clean = !stalled;
+    return next_route(r, s, "the peer's commands do not complete in time",
+                      false);
 }
 
 /* An order to redirect holds from now on, in place of the one before. */
@@ -444,7 +576,8 @@ step_local(struct route *r, const struct scene *s)
     case ROUTE_EV_REDIRECT:
         return order_redirect(r, s);
     case ROUTE_EV_TICK:
-        if (s->view->local_lost)
+        if (s->view->local_wait_ms ? must_leave_late(r, s)
+                                   : s->view->local_lost)
             return leave_local(r, s);
         if (s->view->local_fenced)
             return recover(r, s);
@@ -473,7 +606,7 @@ tick_redirected(struct route *r, const struct scene *s)
     }
     if (may_return(r, s))
         return come_home(r, s, "own paths are good again");
-    return ROUTE_DO_NOTHING;
+    return leave_late_peer(r, s);
 }
 
 static enum route_do
@@ -541,6 +674,9 @@ arrived(struct route *r, const struct scene *s, int carrier)
 {
     r->left = false;
     begin_round(r);
+    spare_arrived(&r->spare, victims(r, s, carrier) & r->suspect_peers,
+                  s->now_ms);
+    r->stalled_ms = r->retry_at_ms = 0;
     route_cleared(r, carrier);
     if (s->opt->reservations)
         r->suspect_peers = r->unknown_peers = 0;
@@ -555,7 +691,8 @@ still_served(struct route *r, const struct scene *s)
 {
     if (r->left || !r->leave_clean)
         return false;
-    r->leave_clean = r->served_by != ROUTE_SELF || !s->view->local_lost;
+    r->leave_clean = r->served_by != ROUTE_SELF || !s->view->local_lost ||
+                     s->view->local_wait_ms > 0;
     return r->leave_clean;
 }
 
@@ -694,12 +831,32 @@ after(const struct scene *s, uint64_t then_ms)
     return then_ms > s->now_ms ? then_ms : s->now_ms + s->opt->retry_ms;
 }
 
+bool
+route_wants_news(const struct route *r, const struct route_options *opt,
+                 const struct route_view *view, uint64_t now_ms)
+{
+    const struct scene s = {opt, view, NULL, now_ms};
+
+    switch (r->phase) {
+    case ROUTE_LOCAL:
+        return view->local_wait_ms > 0;
+    case ROUTE_REDIRECTED:
+        return view->peers[r->peer].stalled || peer_wait_ms(r, &s) > 0;
+    case ROUTE_QUEUEING:
+        return bar_ms(r, &s) > 0 || spare_wants_news(&r->spare, now_ms);
+    default:
+        return false;
+    }
+}
+
 uint64_t
 route_next_ms(const struct route *r, const struct route_options *opt,
               const struct route_view *view, uint64_t now_ms)
 {
     const struct scene s = {opt, view, NULL, now_ms};
 
+    if (route_wants_news(r, opt, view, now_ms))
+        return now_ms + ROUTE_REFRESH_MS;
     switch (r->phase) {
     case ROUTE_LOCAL:
         if (!view->local_slow)

@@ -13,9 +13,13 @@
 #include <stdint.h>
 
 #include "plugin/route/latch.h"
+#include "plugin/route/spare.h"
 
 #define ROUTE_PEERS_MAX 64
 #define ROUTE_SELF      (-1) /* this host, where a peer's index may stand */
+
+/* While a decision waits for news of the peers, they are asked this often. */
+#define ROUTE_REFRESH_MS 100
 
 enum route_phase {
     ROUTE_QUEUEING,   /* nowhere to go: requests wait */
@@ -34,6 +38,9 @@ struct route_options {
     unsigned settle_ms;    /* at start, how long our own paths may take */
     unsigned retry_ms;     /* QUEUEING: pause between two rounds of asking */
     unsigned switch_limit; /* latch.h */
+    unsigned probe_interval_ms, probe_timeout_ms;
+    bool queue_limit; /* requests must fail in time: a stall queues them */
+    unsigned spread;  /* which of several equal peers to take */
 };
 
 /* What a peer that is ready says about the LUN's reservation. */
@@ -46,9 +53,13 @@ enum route_reservation {
 
 /* What is known of a peer now. */
 struct route_peer {
-    bool ready;    /* a fresh parked connection, and it would serve */
-    bool slow;     /* its own paths are */
-    uint64_t load; /* requests it carries for others */
+    bool ready;        /* a fresh parked connection, and it would serve */
+    bool slow;         /* its own paths are */
+    bool silent;       /* a connection to it gets no answers */
+    bool stalled;      /* it says that no command completes there */
+    bool recovering;   /* it says that it is registering again */
+    uint64_t heard_ms; /* when it last said how it is; 0: never */
+    uint64_t lag_ms;   /* how long its commands took then: verdict_lag_ms */
     enum route_reservation reservation;
 };
 
@@ -62,6 +73,10 @@ struct route_view {
                                that counts; 0: it is not */
     unsigned local_orphans; /* writes of ours that have not come back */
     bool local_registered;  /* we could write there at once */
+    bool local_failing;     /* lost, but the target answers: VERDICT_FAILING */
+    uint64_t local_wait_ms; /* verdict_wait_ms; 0 with local_lost: gone */
+    uint64_t local_lag_ms;  /* verdict_lag_ms */
+    uint64_t oldest_ms;     /* age of the oldest request in flight; 0: none */
     bool held; /* somebody met trouble on the route, and will tell of it */
     const struct route_peer *peers; /* options.npeers of them */
 };
@@ -129,6 +144,10 @@ struct route {
     bool stray;
 
     bool pace;            /* this round looks for peers that are not slow */
+    uint64_t bar_ms;      /* this round looks for a route that is better than
+                             one that has kept us waiting so long; 0: any */
+    uint64_t stalled_ms;  /* since when the peer that serves is; 0: it is not */
+    struct spare spare;   /* may a peer that was lost be fenced yet? */
     uint64_t tried;       /* bit i: peer i was asked in this round */
     bool tried_home;      /* in this round */
     uint64_t retry_at_ms; /* QUEUEING: when the next round begins */
@@ -182,6 +201,16 @@ bool route_still_right(const struct route *r, const struct route_options *opt,
 /* route_next_ms - when route_step wants a TICK at the latest. */
 uint64_t route_next_ms(const struct route *r, const struct route_options *opt,
                        const struct route_view *view, uint64_t now_ms);
+
+/* route_wants_news - does a decision wait for what the peers say now? */
+bool route_wants_news(const struct route *r, const struct route_options *opt,
+                      const struct route_view *view, uint64_t now_ms);
+
+/* route_is_last_resort - the target fails all our probes, and the peers have
+ * had time to show that they do better.  Requests may still succeed on local
+ * paths, or get their errors there. */
+bool route_is_last_resort(const struct route_options *opt,
+                          const struct route_view *view);
 
 /* route_hold_down_ms - how long our own paths must be good before a return. */
 uint64_t route_hold_down_ms(const struct route *r,

@@ -2,8 +2,8 @@
 /* Steps the route: what happened, what follows, who is told.
  *
  * Threads.  The router's own thread is the only one that steps the route, opens
- * and closes sessions and moves the gate forward.  It waits for news: peers, the
- * LUN and the gate tell it when what it has asked for is there; and for the
+ * and closes sessions and moves the gate forward.  It waits for news: peers,
+ * the LUN and the gate tell it when what it has asked for is there; and for the
  * host's own disk, which must know before anybody acts on it (router_save).
  * Workers and the status socket post events and read the copies under lock.
  */
@@ -18,6 +18,7 @@
 #include "common/log.h"
 #include "common/point.h"
 #include "common/thread.h"
+#include "health/paths/configured.h"
 
 #define REST_MS 5000 /* between two looks without news, when all is well */
 
@@ -129,6 +130,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
 {
     struct peers_lun want;
     struct lun_keys keys;
+    struct gate_stats g = {0};
     bool slow;
 
     monitor_get(r->monitor, m);
@@ -138,6 +140,8 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     peers_tend(r->peers, &want, router_peers_to_keep(r));
     peers_view(r->peers, &want, peers);
     slow = r->opt.lun->redirect_when_slow;
+    if (r->route.phase == ROUTE_REDIRECTED)
+        gate_get_stats(&r->gate, &g);
     *view = (struct route_view){
         .local_usable =
             verdict_usable(&m->verdict) && m->lun.known && !m->lun.wrong_id,
@@ -147,9 +151,27 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .local_good_ms = slow ? quick_ms(&m->verdict) : m->verdict.good_ms,
         .local_orphans = m->lun.orphans,
         .local_registered = m->lun.registration == LUN_REGISTERED,
+        .local_failing = verdict_is(&m->verdict, VERDICT_FAILING),
+        .local_wait_ms = verdict_wait_ms(&m->verdict, clock_ms()),
+        .local_lag_ms = verdict_lag_ms(&m->verdict, clock_ms()),
+        .oldest_ms = g.oldest_inside_ms,
         .held = gate_is_held(&r->gate),
         .peers = peers,
     };
+    r->latency_ms = m->verdict.latency_ms;
+}
+
+static void
+tell_requests(struct router *r, const struct route_view *view)
+{
+    const struct gate_facts facts = {
+        .size = r->want.size,
+        .final_errors = configured_final_errors(r->opt.lun),
+        .failing = route_is_last_resort(&r->route_opt, view),
+        .cut_by_peer = !r->route.spare.silent,
+    };
+
+    gate_set_facts(&r->gate, &facts);
 }
 
 static bool
@@ -213,6 +235,9 @@ handle(struct router *r, const struct route_event *ev,
     tell_latch(r, was_shut);
     if (before == ROUTE_LOCAL && r->route.phase != before)
         point_pass(POINT_LOST);
+    tell_requests(r, view);
+    if (route_wants_news(&r->route, &r->route_opt, view, clock_ms()))
+        peers_refresh(r->peers);
     router_begin_move(r, act);
     publish(r, view);
     if (route_holds(before) && !route_holds(r->route.phase))
@@ -300,7 +325,8 @@ next_event(struct router *r, const struct monitor_status *m, bool *ticked,
         return true;
     *ticked = true;
     n->ev = (struct route_event){.kind = ROUTE_EV_TICK};
-    if (m->verdict.state == VERDICT_LOST || m->verdict.state == VERDICT_SLOW)
+    if (m->verdict.state == VERDICT_LOST || m->verdict.state == VERDICT_SLOW ||
+        m->verdict.trouble_ms)
         n->ev.why = m->verdict.reason;
     return true;
 }

@@ -21,8 +21,10 @@
 
 #include <pthread.h>
 
+#include "common/clock.h"
 #include "common/limit.h"
 #include "common/scoped.h"
+#include "common/timers.h"
 #include "health/paths/monitor.h"
 #include "health/paths/recorded.h"
 #include "plugin/route/peers.h"
@@ -120,15 +122,19 @@ struct router {
     atomic_bool parted; /* last_flush has ended, and is ours again */
     struct state state;
     struct recorded recorded;
-    int save_error; /* of the last try to put state on disk; 0: none */
+    struct state saved; /* the last one that was saved, if saved_ok */
+    bool saved_ok;
+    bool local_on_disk; /* whatever a successor finds, it has local set */
+    int save_error;     /* of the last try to put state on disk; 0: none */
     struct drain drain;
     bool reserved;    /* we or a peer have seen the LUN's reservation */
     uint64_t keyless; /* bit i: peer i writes, or wrote for us, without a key */
     bool keyless_inherited; /* the same for a predecessor's suspects */
-    struct limit tries; /* lines about tries to open a route */
+    struct limit tries;     /* lines about tries to open a route */
 
     /* route_opt.reservations is set for good: writes need not be tracked */
     atomic_bool always_fences;
+    _Atomic unsigned latency_ms; /* of local probes */
     _Atomic uint32_t block_size; /* of the LUN; 0: nobody was told yet */
     /* of the gate's opening that own paths failed in last */
     _Atomic uint64_t failed_serial;
@@ -160,6 +166,15 @@ static inline const char *
 router_lun_name(const struct router *r)
 {
     return r->opt.lun->name;
+}
+
+/* router_patience_ms - time for a registration or a fence on local paths, of
+ * which late in a row had too little. */
+static inline unsigned
+router_patience_ms(const struct router *r, unsigned late, unsigned most_ms)
+{
+    return clock_patience_ms(REGISTER_MS, late, most_ms) +
+           TIMERS_FENCE_COMMANDS * r->latency_ms;
 }
 
 /* router_post - append an event for the router's thread.

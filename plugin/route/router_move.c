@@ -29,6 +29,12 @@
 #define CLOSING_MS 1000 /* for what is under way, once we are told to end */
 #define PARTING_MS 500  /* for the last flush at a peer */
 
+static uint64_t
+at_most_patience(uint64_t ms)
+{
+    return ms < VERDICT_PATIENCE_MS ? ms : VERDICT_PATIENCE_MS;
+}
+
 /* ---- leaving a route --------------------------------------------------- */
 
 /* Did own paths fail while requests are still under way there, which may hang?
@@ -169,12 +175,14 @@ failed(struct news *n, enum route_event_kind kind, const char *fmt, ...)
     return true;
 }
 
-/* Put on disk whom we are about to use (to), and whom we use still. */
+/* Put on disk whom we are about to use (to), and whom we use still.  Local
+ * paths stay on record until a peer serves, so that they can be used again
+ * should the disk fail meanwhile. */
 static int
 save_move(struct router *r, int to)
 {
     int from = r->route.left ? to : r->route.served_by;
-    bool local = to == ROUTE_SELF || from == ROUTE_SELF;
+    bool local = to == ROUTE_SELF || from == ROUTE_SELF || r->local_on_disk;
 
     return router_save(r, local, router_bit(to) | router_bit(from));
 }
@@ -188,7 +196,10 @@ ask(struct router *r)
         .generation = r->route.generation,
         .id = r->want.id, /* these are written by this thread only */
         .size = r->want.size,
-        .deadline_ms = clock_ms() + r->opt.lun->timers.open_timeout,
+        .deadline_ms =
+            clock_ms() + r->opt.lun->timers.open_timeout +
+            TIMERS_FENCE_COMMANDS *
+                at_most_patience(r->shown_peers[r->route.peer].lag_ms),
     };
     int e = router_add_fences(r, &rq);
 
@@ -258,8 +269,8 @@ run_errand(void *opaque)
 {
     struct router *r = opaque;
     struct errand *x = &r->errand;
-    unsigned ms = clock_patience_ms(REGISTER_MS, x->late_registers,
-                                    r->opt.lun->timers.open_timeout);
+    unsigned ms = router_patience_ms(r, x->late_registers,
+                                     r->opt.lun->timers.open_timeout);
 
     x->error = router_is_closing(r) ? -ESHUTDOWN
                                     : lun_register(r->lun, clock_ms() + ms);
@@ -325,12 +336,15 @@ hear_lun(struct router *r, bool fences, struct news *n)
     return e;
 }
 
-/* 0, or -errno and *n. */
+/* 0, or -errno and *n.  A failure does not matter if local paths are on record
+ * already: every suspect was recorded before it was used. */
 static int
 save_home(struct router *r, struct news *n)
 {
     int e = save_move(r, ROUTE_SELF);
 
+    if (r->local_on_disk)
+        return 0;
     if (e < 0)
         failed(n, ROUTE_EV_HOME_FAILED, "cannot save state: %s", strerror(-e));
     return e;
@@ -372,6 +386,21 @@ prepare(struct router *r, struct news *n)
     return e < 0 && e != -EINPROGRESS;
 }
 
+/* Is it worth waiting for the requests in flight?  To abandon a write costs a
+ * fence, so they get the time that requests have needed lately. */
+static bool
+may_still_drain(struct router *r)
+{
+    uint64_t latency_ms = gate_latency_ms(&r->gate);
+
+    if (!r->move.drain_ms)
+        r->move.drain_ms = clock_ms() + r->opt.lun->timers.io_timeout;
+    if (!r->session && r->latency_ms > latency_ms)
+        latency_ms = r->latency_ms;
+    return clock_ms() < r->move.drain_ms + at_most_patience(2 * latency_ms) &&
+           !is_lost(r);
+}
+
 static bool
 leave(struct router *r, struct news *n)
 {
@@ -381,11 +410,15 @@ leave(struct router *r, struct news *n)
 
     if (!r->route.left && r->route.leave_clean) {
         gate_hold(&r->gate);
-        if (!r->move.drain_ms)
-            r->move.drain_ms = clock_ms() + r->opt.lun->timers.io_timeout;
-        if (!gate_drain(&r->gate, 0) && clock_ms() < r->move.drain_ms &&
-            !is_lost(r))
+        if (!gate_drain(&r->gate, 0) && may_still_drain(r))
             return false;
+    }
+    /* Nothing in flight is abandoned for a peer that cannot be recorded. */
+    if (!home && !r->route.left && !r->session && !r->move.asked &&
+        save_move(r, r->route.peer) < 0) {
+        r->route.leave_clean = false; /* the gate is held: it cannot stay */
+        return failed(n, ROUTE_EV_REFUSED, "cannot save state: %s",
+                      strerror(-r->save_error));
     }
     leave_now(r);
     lun_get_status(r->lun, &st);

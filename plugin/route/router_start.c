@@ -129,6 +129,16 @@ inherit(struct router *r)
     r->shown = r->route;
 }
 
+static unsigned
+lun_index(const struct config *cfg, const struct config_lun *l)
+{
+    unsigned i = 0;
+
+    while (i < cfg->nluns && &cfg->luns[i] != l)
+        i++;
+    return i;
+}
+
 static void
 set_options(struct router *r)
 {
@@ -145,6 +155,10 @@ set_options(struct router *r)
         .settle_ms = l->timers.probe_interval + l->timers.probe_timeout,
         .retry_ms = RETRY_MS,
         .switch_limit = l->switch_limit,
+        .probe_interval_ms = l->timers.probe_interval,
+        .probe_timeout_ms = l->timers.probe_timeout,
+        .queue_limit = l->timers.queue_limit > 0,
+        .spread = lun_index(r->opt.cfg, l),
     };
     r->tries = (struct limit){.burst = 6, .every_ms = 10000};
 }

@@ -12,6 +12,8 @@
 #include "common/timers.h"
 #include "plugin/route/router_impl.h"
 
+/* A fence cannot go on where the last try ended, so its time keeps doubling. */
+#define FENCE_MOST_MS  32000
 #define DRAIN_RETRY_MS 1000 /* between two questions to peers */
 
 static bool
@@ -53,12 +55,16 @@ router_save(struct router *r, bool local, uint64_t peers)
     }
     for (size_t i = 0; e == 0 && i < r->nstrays; i++)
         e = add_name(s, r->strays[i].name);
-    if (e == 0)
+    if (e == 0 && !(r->saved_ok && state_same(s, &r->saved)))
         e = state_save(r->state_file, s);
+    r->saved = *s;
+    r->saved_ok = e == 0;
+    /* After a failure a successor finds either this state or an older one. */
+    r->local_on_disk = s->local && (e == 0 || r->local_on_disk);
     /* tried with each peer, again and again */
     if (e < 0 && e != r->save_error)
-        log_error("lun %s: cannot save the route's state in %s: %s; no route "
-                  "is opened without it",
+        log_error("lun %s: cannot save the route's state in %s: %s; failover "
+                  "is not possible until the directory is writable again",
                   router_lun_name(r), r->opt.cfg->statedir, strerror(-e));
     r->save_error = e;
     return e;
@@ -72,7 +78,7 @@ save_now(struct router *r)
     int carrier = r->route.served_by;
 
     if (r->route.left)
-        return router_save(r, false, 0);
+        return router_save(r, r->local_on_disk, 0);
     return router_save(r, carrier == ROUTE_SELF, router_bit(carrier));
 }
 
@@ -179,9 +185,7 @@ router_add_fences(struct router *r, struct peers_request *rq)
 static int
 fence(struct router *r, const struct config_host *host)
 {
-    unsigned most_ms = r->opt.lun->timers.open_timeout;
-    unsigned ms =
-        clock_patience_ms(REGISTER_MS, r->errand.late_fences, most_ms);
+    unsigned ms = router_patience_ms(r, r->errand.late_fences, FENCE_MOST_MS);
 
     if (router_is_closing(r))
         return -ESHUTDOWN;

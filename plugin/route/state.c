@@ -269,6 +269,18 @@ state_save(struct state_file *f, const struct state *s)
     return e;
 }
 
+bool
+state_same(const struct state *a, const struct state *b)
+{
+    bool same = a->generation == b->generation && a->local == b->local &&
+                a->npeers == b->npeers && strcmp(a->id, b->id) == 0 &&
+                a->size == b->size && a->block_size == b->block_size;
+
+    for (size_t i = 0; same && i < a->npeers; i++)
+        same = strcmp(a->peers[i], b->peers[i]) == 0;
+    return same;
+}
+
 void
 state_close(struct state_file *f)
 {

@@ -37,7 +37,7 @@ struct state {
     size_t nproofs;
     uint64_t own_key; /* of our host on the LUN; 0: none known */
     bool keyless; /* local or peers may have sent those writes without a key */
-    uint32_t device;  /* slots_sum of the device that they are about */
+    uint32_t device; /* slots_sum of the device that they are about */
 };
 
 struct state_file;
@@ -49,9 +49,9 @@ struct state_file;
 
 /* state_open - open or make STATEDIR/LUN.CLIENT and read what is there.
  *
- * A new file (lun/keys/slots.h) holds the time, in seconds, as its generation, and
- * nothing else.  The file is locked for this process; as long as another one
- * has it, waits until deadline_ms, with one warning.
+ * A new file (lun/keys/slots.h) holds the time, in seconds, as its generation,
+ * and nothing else.  The file is locked for this process; as long as another
+ * one has it, waits until deadline_ms, with one warning.
  *
  * errors:  NULL, errno and a message in err: EBUSY another process still has
  *          it locked; EUCLEAN both slots are damaged; else of the file system
@@ -64,6 +64,10 @@ struct state_file *state_open(const char *statedir, const char *lun,
 /* state_save - on disk (fdatasync) when it returns 0; else -errno, and a
  * successor finds s or what was saved before. */
 int state_save(struct state_file *f, const struct state *s);
+
+/* state_same - do a and b agree in the LUN, the generation, and who may hold
+ * writes?  Proofs are not compared. */
+bool state_same(const struct state *a, const struct state *b);
 
 /* state_close - unlock and free; NULL is fine. */
 void state_close(struct state_file *f);

@@ -349,7 +349,16 @@ inline fenced(h)
 inline come_home()
 {
     NOTE_HOME;
-    phase = LOCAL; live = (can_submit(H) -> NET : WAIT); suspects = 0; disk = bit(H)
+    phase = LOCAL; live = (can_submit(H) -> NET : WAIT); suspects = 0;
+    if
+    :: disk = bit(H)
+    /* The state cannot be saved: go on if local paths are on record already. */
+#ifdef NO_RULE_DISK_HOME
+    :: skip
+#else
+    :: fault && (disk & bit(H)) -> faults--
+#endif
+    fi
 }
 
 inline registered_now(h)
@@ -401,6 +410,11 @@ inline acknowledged()
     fi
 }
 
+inline send_again()
+{
+    live = (phase == PEER -> UNREAD : (can_submit(H) -> NET : WAIT))
+}
+
 /* The last write was answered, the next one goes to whom stands ready. */
 inline move()
 {
@@ -433,6 +447,15 @@ end:
            :: !may_pass(h) && h == H -> live = NONE; fenced(h)
            :: !may_pass(h) && h != H -> live = GONE; fenced(h)
            fi }
+    /* The target fails the write.  It is sent again on the same route, and
+     * nobody becomes a suspect: right only for the target's own answer. */
+#ifdef NO_RULE_FINAL
+    :: atomic { live == LUN && place == h && fault ->
+           faults--; orphan(own[h].lun, cur); send_again() }
+#else
+    :: atomic { live == LUN && place == h && fault ->
+           faults--; apply(cur); send_again() }
+#endif
     :: atomic { live == LUN && place == h -> live = DONE; apply(cur) }
     :: atomic { live == DONE && place == h ->
            acknowledged() }
@@ -505,7 +528,7 @@ inline open(p)
 {
     peer = p;
     phase = OPENING;
-    disk = suspects | bit(p);
+    disk = suspects | bit(p) | (disk & bit(H));
     go[p] = GO_SENT; go_wanted[p] = true;
     to_fence[p] = (suspects & ~bit(p)) NAMED
 }

@@ -53,11 +53,36 @@ test_clients_hear_of_a_failure_once_across_luns(void **state)
     flushes_fini(&before);
 }
 
+static void
+test_clients_second_connection_leaves_no_debt(void **state)
+{
+    struct flush_client *vm, *next;
+    struct flushes f;
+
+    (void)state;
+    flushes_init(&f, "vm");
+    clients_init(&f, "/nowhere");
+    vm = clients_join(getpid());
+    flushes_doubt(&f);
+    flushes_judge(&f, -EIO);
+    assert_int_equal(flush(&f, vm), -EIO);
+    clients_leave(clients_join(getpid()));
+    assert_int_equal(flush(&f, vm), 0);
+    clients_leave(vm);
+
+    next = clients_join(getpid());
+    assert_int_equal(flush(&f, next), 0);
+    clients_leave(next);
+    clients_fini();
+    flushes_fini(&f);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_clients_hear_of_a_failure_once_across_luns),
+        cmocka_unit_test(test_clients_second_connection_leaves_no_debt),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -209,19 +209,6 @@ test_link_go_unanswered_ends_at_its_deadline(void **state)
 }
 
 static void
-test_link_go_unanswered_ends_at_open_timeout(void **state)
-{
-    struct fixture *f = *state;
-
-    f->opt.open_timeout_ms = 1000;
-    f->peer->on_go = PEER_SILENT;
-    f->link = link_at(&f->opt);
-    eventually(state_of(f->link) == LINK_PARKED);
-    assert_int_equal(link_go(f->link, "disk", CLOCK_NEVER), -ETIMEDOUT);
-    assert_int_equal(state_of(f->link), LINK_DEAD);
-}
-
-static void
 test_link_peer_closes_instead_of_go_is_dead(void **state)
 {
     struct fixture *f = *state;
@@ -580,7 +567,6 @@ main(void)
         LINK_TEST(test_link_go_begun_and_granted_is_live),
         LINK_TEST(test_link_go_before_parked_is_busy),
         LINK_TEST(test_link_go_unanswered_ends_at_its_deadline),
-        LINK_TEST(test_link_go_unanswered_ends_at_open_timeout),
         LINK_TEST(test_link_peer_closes_instead_of_go_is_dead),
         LINK_TEST(test_link_go_behind_an_info_that_is_never_answered),
         LINK_TEST(test_link_break_ends_go),

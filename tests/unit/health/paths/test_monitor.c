@@ -26,7 +26,7 @@
 static struct {
     pthread_mutex_t lock;
     struct lun_status st;
-    bool hang;
+    bool hang, bad_first_block;
     int error; /* of probes answered */
     struct lun_io *done[HELD_MAX], *held[HELD_MAX];
     unsigned ndone, nheld;
@@ -118,7 +118,7 @@ __wrap_lun_io_put(struct lun_io *io)
 static void
 finish_locked(struct lun_io *io)
 {
-    io->error = dev.error;
+    io->error = dev.bad_first_block && io->offset == 0 ? -EIO : dev.error;
     dev.done[dev.ndone++] = io;
 }
 
@@ -427,6 +427,20 @@ test_monitor_probe_error_is_lost(void **state)
     SET(error, 0);
     eventually(verdict_now() == VERDICT_GOOD);
     eventually(atomic_load(&own.changes) >= 3); /* told after it shows */
+}
+
+static void
+test_monitor_no_single_block_decides(void **state)
+{
+    (void)state;
+    start(10, 100, 200);
+    eventually(verdict_now() == VERDICT_GOOD);
+    atomic_store(&own.changes, 0);
+    SET(bad_first_block, true);
+    time_passes(300);
+    assert_int_equal(atomic_load(&own.changes), 0);
+    assert_int_equal(dev.last.offset, 1 << 19);
+    SET(bad_first_block, false);
 }
 
 /* Each would fail, with lines in the kernel's log. */
@@ -771,6 +785,7 @@ main(void)
         TEST(test_monitor_leaves_two_hung_probes_and_sends_no_third),
         TEST(test_monitor_hung_device_is_lost_in_time),
         TEST(test_monitor_probe_error_is_lost),
+        TEST(test_monitor_no_single_block_decides),
         TEST(test_monitor_without_a_path_probes_rarely),
         TEST(test_monitor_kick_judges_at_once),
         TEST(test_monitor_path_error_is_lost_until_a_later_probe),

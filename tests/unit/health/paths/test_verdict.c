@@ -232,23 +232,20 @@ test_verdict_slow_request_alone_stays_good(void **state)
 }
 
 static void
-test_verdict_request_and_probe_overdue_is_lost(void **state)
+test_verdict_overdue_commands_among_answered_ones_are_late(void **state)
 {
+    const struct verdict_sample first = {QUIET, PROBE(15, 0)};
+    const struct verdict_sample s = {QUIET, .probe_sent_ms = 270,
+                                     .io_sent_ms = 40, .io_done_ms = 1490};
+    struct verdict v;
+
     (void)state;
-    PLAY(10, {20, {QUIET, PROBE(15, 0)}, VERDICT_GOOD, 20},
-         {1039,
-          {QUIET, .probe_sent_ms = 270, .io_sent_ms = 40, .io_done_ms = 1030},
-          VERDICT_DEGRADED,
-          0},
-         {1040,
-          {QUIET, .probe_sent_ms = 270, .io_sent_ms = 40, .io_done_ms = 1030},
-          VERDICT_LOST,
-          0},
-         /* a later probe succeeds, but what spoke for LOST still does */
-         {1300,
-          {QUIET, PROBE(1290, 0), .probe_sent_ms = 270, .io_sent_ms = 40},
-          VERDICT_LOST,
-          0});
+    verdict_init(&v, 10);
+    verdict_step(&v, &opt, &first, 20);
+    verdict_step(&v, &opt, &s, 1500);
+    assert_int_equal(v.state, VERDICT_DEGRADED);
+    assert_int_equal(verdict_wait_ms(&v, 1500), 1500 - 270 - 750);
+    assert_int_equal(verdict_lag_ms(&v, 1500), 1500 - 270);
 }
 
 static void
@@ -266,17 +263,17 @@ test_verdict_stuck_probe_among_answered_ones_degrades(void **state)
           VERDICT_DEGRADED,
           0},
          /* it comes back after all: the run begins here */
-         {1300, {QUIET, PROBE(270, 0)}, VERDICT_GOOD, 0},
+         {1300, {QUIET, PROBE(270, 0)}, VERDICT_DEGRADED, 0},
          {1530, {QUIET, PROBE(1525, 0)}, VERDICT_GOOD, 1530});
 }
 
 static void
-test_verdict_late_answer_of_the_stuck_probe_is_not_enough(void **state)
+test_verdict_late_answer_ends_a_stall_but_starts_no_good_run(void **state)
 {
     (void)state;
     PLAY(10, {20, {QUIET, PROBE(15, 0)}, VERDICT_GOOD, 20},
          {1020, {QUIET, .probe_sent_ms = 270}, VERDICT_LOST, 0},
-         {5000, {QUIET, PROBE(270, 0)}, VERDICT_LOST, 0},
+         {5000, {QUIET, PROBE(270, 0)}, VERDICT_DEGRADED, 0},
          {5010, {QUIET, PROBE(5001, 0)}, VERDICT_GOOD, 5010});
 }
 
@@ -432,10 +429,11 @@ main(void)
         cmocka_unit_test(test_verdict_old_answer_does_not_contradict),
         cmocka_unit_test(test_verdict_untold_answers_wait_for_the_request),
         cmocka_unit_test(test_verdict_slow_request_alone_stays_good),
-        cmocka_unit_test(test_verdict_request_and_probe_overdue_is_lost),
+        cmocka_unit_test(
+            test_verdict_overdue_commands_among_answered_ones_are_late),
         cmocka_unit_test(test_verdict_stuck_probe_among_answered_ones_degrades),
         cmocka_unit_test(
-            test_verdict_late_answer_of_the_stuck_probe_is_not_enough),
+            test_verdict_late_answer_ends_a_stall_but_starts_no_good_run),
         cmocka_unit_test(test_verdict_flapping_restarts_the_run_each_time),
         cmocka_unit_test(
             test_verdict_unknown_waits_for_paths_that_are_being_opened),

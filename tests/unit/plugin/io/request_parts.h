@@ -453,7 +453,10 @@ setup(void **state)
     flushes_init(&t.flushes, "disk");
     flushes_join(&t.flushes, &t.client);
     t.block_size = 512;
-    t.limits = (struct session_limits){UINT64_MAX, 1u << 20, true, true};
+    t.limits = (struct session_limits){.size = UINT64_MAX,
+                                       .max_io = 1u << 20,
+                                       .can_trim = true,
+                                       .can_zero = true};
     for (size_t i = 0; i < DISK; i++)
         t.disk[i] = (char)(i * 7 / 5);
     return request_thread_init();

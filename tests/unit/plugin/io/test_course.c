@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "lun/error.h"
 #include "plugin/io/course.h"
 
 static const struct course_route own = {.local = true, .max_io = 4096};
@@ -177,7 +178,7 @@ test_course_doubts_end(void **state)
         struct course_step s = came(&c, first, first < 0, true);
         int doubts = s.doubts - s.judges;
 
-        if (c.state == COURSE_LOOK) {
+        for (int j = 0; j < LUN_TEST_BLOCKS && c.state == COURSE_LOOK; j++) {
             s = came(&c, second, false, true);
             doubts += s.doubts - s.judges;
         }
@@ -190,7 +191,7 @@ test_course_doubts_end(void **state)
 static void
 test_course_doubtful_errors_are_believed_in_the_end(void **state)
 {
-    struct course c = inside(LUN_READ, 0, &own);
+    struct course c = inside(LUN_WRITE, 0, &own);
     const struct course_event in = {.kind = COURSE_ENTERED, .route = own};
     unsigned tries = 1;
 
@@ -210,6 +211,98 @@ test_course_doubtful_errors_are_believed_in_the_end(void **state)
     assert_int_equal(c.state, COURSE_DONE);
 }
 
+/* The first test block is bad as well. */
+static void
+fails_alone(enum lun_op op, const struct course_route *route)
+{
+    struct course c = inside(op, 0, route);
+    unsigned tries = 0;
+
+    for (; c.state == COURSE_SEND; tries++) {
+        static const int answers[] = {-EIO, -EIO, 0};
+
+        for (size_t i = 0; i < 3; i++) {
+            struct course_step s = came(&c, answers[i], false, false);
+
+            assert_false(s.leaves || s.reports);
+        }
+    }
+    assert_int_equal(tries, 5);
+    assert_int_equal(c.answer, -EIO);
+}
+
+static void
+test_course_bad_block_costs_no_route(void **state)
+{
+    static const struct course_route target = {.local = true,
+                                               .final_errors = true};
+
+    (void)state;
+    fails_alone(LUN_READ, &own);
+    fails_alone(LUN_WRITE, &target);
+}
+
+static void
+test_course_read_fails_over_when_no_block_can_be_read(void **state)
+{
+    struct course c = inside(LUN_READ, 0, &own);
+    struct course_step s = came(&c, -EIO, false, false);
+
+    (void)state;
+    for (int i = 0; i < LUN_TEST_BLOCKS; i++)
+        s = came(&c, -EIO, false, false);
+    assert_true(s.leaves && s.reports && !s.dirty);
+    assert_int_equal(c.state, COURSE_ENTER);
+}
+
+static void
+test_course_final_error_of_a_peer_costs_no_fence(void **state)
+{
+    static const struct course_route target = {.final_errors = true};
+    struct course c = inside(LUN_WRITE, 0, &target);
+
+    (void)state;
+    assert_false(came(&c, -EIO, false, true).dirty);
+}
+
+/* How many sessions break under c before it fails; 100: it does not. */
+static unsigned
+sessions_until_failure(struct course *c, bool cut_by_peer)
+{
+    const struct course_event in = {.kind = COURSE_ENTERED,
+                                    .route.cut_by_peer = cut_by_peer};
+    unsigned n = 0;
+
+    for (course_next(c, &in); c->state == COURSE_SEND && n < 100; n++) {
+        came(c, -ENOTCONN, false, true);
+        course_next(c, &in);
+    }
+    return n;
+}
+
+static void
+test_course_request_that_breaks_every_proxy_fails(void **state)
+{
+    struct course c = inside(LUN_WRITE, 0, &own);
+
+    (void)state;
+    came(&c, -EIO, false, false);
+    assert_int_equal(sessions_until_failure(&c, true), 4);
+    assert_int_equal(c.answer, -EIO);
+    course_begin(&c, LUN_WRITE, 0, 0, 4096);
+    assert_int_equal(sessions_until_failure(&c, true), 8);
+}
+
+static void
+test_course_flapping_network_fails_no_request(void **state)
+{
+    struct course c = inside(LUN_WRITE, 0, &own);
+
+    (void)state;
+    came(&c, -EIO, false, false);
+    assert_int_equal(sessions_until_failure(&c, false), 100);
+}
+
 int
 main(void)
 {
@@ -221,6 +314,11 @@ main(void)
             test_course_a_failed_flush_is_looked_into_before_it_is_told),
         cmocka_unit_test(test_course_doubts_end),
         cmocka_unit_test(test_course_doubtful_errors_are_believed_in_the_end),
+        cmocka_unit_test(test_course_bad_block_costs_no_route),
+        cmocka_unit_test(test_course_read_fails_over_when_no_block_can_be_read),
+        cmocka_unit_test(test_course_final_error_of_a_peer_costs_no_fence),
+        cmocka_unit_test(test_course_request_that_breaks_every_proxy_fails),
+        cmocka_unit_test(test_course_flapping_network_fails_no_request),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

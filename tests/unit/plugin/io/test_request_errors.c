@@ -73,7 +73,7 @@ test_request_error_of_own_paths_and_peer_is_the_luns(void **state)
     (void)state;
     ROUTES(GATE_LOCAL, GATE_PEER);
     ANSWERS({.error = -EIO}, {.error = -EIO});
-    assert_int_equal(run(LUN_READ, 0, 512), -EIO);
+    assert_int_equal(run(LUN_WRITE, 0, 512), -EIO);
     assert_int_equal(t.nreports, 1); /* the peer's word: no other route */
 }
 
@@ -125,6 +125,27 @@ test_request_pure_path_errors_never_reach_the_vm(void **state)
     }
 }
 
+static void
+test_request_refused_trim_succeeds_on_every_route(void **state)
+{
+    static const int errors[] = {EINVAL, EREMOTEIO, EOPNOTSUPP, ENOSPC};
+    static const enum gate_where routes[] = {GATE_LOCAL, GATE_PEER};
+
+    (void)state;
+    for (size_t r = 0; r < 2; r++) {
+        t.next_route = 0;
+        ROUTES(routes[r]);
+        for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
+            t.next_answer = 0;
+            ANSWERS({.error = -errors[i]});
+            assert_int_equal(run(LUN_TRIM, 0, 512), 0);
+            assert_int_equal(t.next_answer, 1);
+        }
+        gate_hold(&t.gate);
+    }
+    assert_int_equal(t.nreports, 0);
+}
+
 /* ---- through a peer ----------------------------------------------------- */
 
 static void
@@ -141,7 +162,7 @@ test_request_peers_word_is_passed_at_once(void **state)
 static void
 test_request_peers_doubtful_word_is_believed_the_second_time(void **state)
 {
-    static const enum lun_op ops[] = {LUN_READ, LUN_WRITE, LUN_TRIM, LUN_ZERO};
+    static const enum lun_op ops[] = {LUN_READ, LUN_WRITE, LUN_ZERO};
 
     (void)state;
     ROUTES(GATE_PEER);
@@ -184,6 +205,7 @@ main(void)
         TEST(test_request_error_of_own_paths_twice_is_doubted),
         TEST(test_request_error_of_own_paths_is_believed_in_the_end),
         TEST(test_request_pure_path_errors_never_reach_the_vm),
+        TEST(test_request_refused_trim_succeeds_on_every_route),
         TEST(test_request_peers_word_is_passed_at_once),
         TEST(test_request_peers_doubtful_word_is_believed_the_second_time),
         TEST(test_request_peers_doubtful_word_leaves_a_suspect),

@@ -47,14 +47,15 @@ test_request_flush_that_the_target_refused_is_told(void **state)
 static void
 test_request_flush_of_lost_paths_is_asked_elsewhere(void **state)
 {
-    static const int errors[][2] = {
-        {EIO, ENOLINK}, {EIO, EIO}, {ENOLINK, 0}, {EBADE, 0}};
+    static const int errors[][4] = {
+        {EIO, ENOLINK}, {EIO, EIO, EIO, EIO}, {ENOLINK, 0}, {EBADE, 0}};
 
     (void)state;
     for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
         t.next_route = t.next_answer = 0;
         ROUTES(GATE_LOCAL, GATE_PEER);
-        ANSWERS({.error = -errors[i][0]}, {.error = -errors[i][1]});
+        ANSWERS({.error = -errors[i][0]}, {.error = -errors[i][1]},
+                {.error = -errors[i][2]}, {.error = -errors[i][3]});
         assert_int_equal(run(LUN_FLUSH, 0, 0), 0);
         assert_int_equal(t.ncommands, i + 1);
         gate_hold(&t.gate);

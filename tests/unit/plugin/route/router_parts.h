@@ -385,6 +385,14 @@ __wrap_peers_tend(struct peers *p, const struct peers_lun *want, uint64_t keep)
     LOCKED(t.kept = keep);
 }
 
+void __wrap_peers_refresh(struct peers *p);
+
+void
+__wrap_peers_refresh(struct peers *p)
+{
+    (void)p;
+}
+
 void
 __wrap_peers_view(struct peers *p, const struct peers_lun *want,
                   struct route_peer *out)

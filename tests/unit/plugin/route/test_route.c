@@ -243,13 +243,11 @@ test_route_generation_goes_on_from_the_predecessor(void **state)
 /* ---- which peer --------------------------------------------------------- */
 
 static void
-test_route_least_loaded_peer_first(void **state)
+test_route_luns_are_spread_over_the_peers(void **state)
 {
     struct world *w = *state;
 
-    w->peers[0].load = 7;
-    w->peers[1].load = 9;
-    w->peers[2].load = 2;
+    w->opt.spread = 2;
     peers_ready(w, 7);
     own_paths(w, false);
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
@@ -269,7 +267,6 @@ test_route_lost_peer_is_asked_again_first(void **state)
     struct world *w = *state;
 
     go_redirected(w, 2);
-    w->peers[2].load = 1000;
     peers_ready(w, 7);
     assert_int_equal(step(w, ROUTE_EV_PEER_LOST, SELF), OPEN);
     assert_int_equal(w->r.peer, 2);
@@ -523,7 +520,7 @@ main(void)
         ROUTE_TEST(test_route_start_with_suspect_peer_asks_it_first),
         ROUTE_TEST(test_route_start_with_silent_suspect_goes_home),
         ROUTE_TEST(test_route_generation_goes_on_from_the_predecessor),
-        ROUTE_TEST(test_route_least_loaded_peer_first),
+        ROUTE_TEST(test_route_luns_are_spread_over_the_peers),
         ROUTE_TEST(test_route_lost_peer_is_asked_again_first),
         ROUTE_TEST(test_route_draining_peer_is_left_cleanly_for_another),
         ROUTE_TEST(test_route_all_refuse_then_a_new_round),

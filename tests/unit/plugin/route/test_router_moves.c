@@ -373,10 +373,45 @@ test_router_drained_peer_may_answer_what_it_has(void **state)
     assert_int_equal(t.asked.nfence, 0);
 }
 
+/* Local paths are on record, so returning to them needs no disk. */
+static void
+test_router_local_paths_serve_again_without_a_disk(void **state)
+{
+    (void)state;
+    t.ready[0] = true;
+    start();
+    eventually(where() == GATE_LOCAL && saved_local());
+    LOCKED(t.save_result = -EROFS; t.local_usable = false);
+    news();
+    eventually(where() == GATE_HELD);
+    look_again();
+    LOCKED(t.local_usable = true);
+    news();
+    eventually(where() == GATE_LOCAL);
+    assert_int_equal(count(&t.opens), 0);
+}
+
+static void
+test_router_local_paths_that_are_not_on_record_wait_for_the_disk(void **state)
+{
+    (void)state;
+    start_and_go_to_b();
+    eventually(!saved_local());
+    LOCKED(t.save_result = -EROFS; t.ready[0] = false; t.session_broken = true);
+    news();
+    eventually(count(&t.complaints) > 0);
+    look_again();
+    assert_int_equal(where(), GATE_HELD);
+    LOCKED(t.save_result = 0);
+    eventually(where() == GATE_LOCAL);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_router_local_paths_serve_again_without_a_disk),
+        TEST(test_router_local_paths_that_are_not_on_record_wait_for_the_disk),
         TEST(test_router_planned_move_serves_until_the_peer_has_answered),
         TEST(test_router_planned_move_that_leaves_a_write_behind_asks_again),
         TEST(test_router_planned_move_with_a_lost_write_fences_first),

@@ -290,7 +290,6 @@ static void
 test_router_held_route_stays_on_disk(void **state)
 {
     struct gate_request rq = {.writes = true, .count = 512};
-    unsigned saves;
     char err[256];
 
     (void)state;
@@ -301,10 +300,9 @@ test_router_held_route_stays_on_disk(void **state)
     LOCKED(t.local_usable = false);
     news();
     eventually(where() == GATE_HELD);
-    saves = count(&t.saves);
     assert_int_equal(router_confirm_dead(router, "b", "me", err, sizeof err),
                      0);
-    eventually(count(&t.saves) > saves);
+    look_again();
     assert_true(saved_local());
     gate_leave(router_gate(router), &rq, true);
     gate_finish(router_gate(router), &rq);
@@ -315,7 +313,6 @@ static void
 test_router_held_peer_stays_on_disk(void **state)
 {
     struct gate_request rq = {.writes = true, .count = 512};
-    unsigned saves;
     char err[256];
 
     (void)state;
@@ -327,10 +324,9 @@ test_router_held_peer_stays_on_disk(void **state)
     fail_request(false, false, ROUTE_EV_PEER_ERROR, -EIO);
     look_again();
     assert_int_equal(where(), GATE_HELD);
-    saves = count(&t.saves);
     assert_int_equal(router_confirm_dead(router, "c", "me", err, sizeof err),
                      0);
-    eventually(count(&t.saves) > saves);
+    look_again();
     assert_true(on_disk("b"));
     gate_leave(router_gate(router), &rq, true);
     gate_finish(router_gate(router), &rq);
