@@ -32,7 +32,7 @@
  *              order to redirect    a peer is ready   OPENING
  *
  * A route that is late, but not gone, is left only for a better one: the array
- * may be slow for every host.  is_better() compares them.
+ * may be slow for every host.  route_choice.c compares them.
  *
  * OPENING has the action ROUTE_DO_OPEN, RETURNING ROUTE_DO_HOME.  On a clean
  * move the route that is left may serve until the next one is ready.
@@ -45,14 +45,7 @@
 #include <string.h>
 
 #include "common/rules.h"
-
-/* All that a step looks at beside the route itself. */
-struct scene {
-    const struct route_options *opt;
-    const struct route_view *view;
-    const struct route_event *ev;
-    uint64_t now_ms;
-};
+#include "plugin/route/route_choice.h"
 
 static const char *const phase_names[] = {
     [ROUTE_QUEUEING] = "queueing",     [ROUTE_OPENING] = "opening",
@@ -113,12 +106,6 @@ route_holds(enum route_phase p)
     return p != ROUTE_LOCAL && p != ROUTE_REDIRECTED;
 }
 
-static uint64_t
-bit(int peer)
-{
-    return peer < 0 ? 0 : UINT64_C(1) << peer;
-}
-
 void
 route_init(struct route *r, const struct route_options *opt, uint64_t now_ms)
 {
@@ -162,7 +149,7 @@ static enum route_do
 open_peer(struct route *r, const struct scene *s, int peer, const char *why)
 {
     r->peer = peer;
-    r->tried |= bit(peer);
+    r->tried |= route_bit(peer);
     r->generation++;
     return enter(r, s, ROUTE_OPENING, why, ROUTE_DO_OPEN);
 }
@@ -177,149 +164,6 @@ go_home(struct route *r, const struct scene *s, const char *why)
     if (r->served_by == ROUTE_SELF)
         r->leave_clean = true;
     return enter(r, s, ROUTE_RETURNING, why, ROUTE_DO_HOME);
-}
-
-/* Without reservations nobody can be fenced.  Writes whose ranges are known
- * are waited for by the gate; for those of a predecessor the route waits here:
- * until they have come back (ours), or for the very proxy that may hold them.
- * Home goes nobody while our own paths still hold a write: it was perhaps
- * they that hung.  peer ROUTE_SELF: going home. */
-static bool
-suspects_allow(const struct route *r, const struct scene *s, int peer)
-{
-    if (r->stray)
-        return false;
-    if (s->opt->reservations)
-        return true;
-    if (s->view->local_orphans > 0 &&
-        (r->unknown_self || (r->suspect_self && peer == ROUTE_SELF)))
-        return false;
-    return (r->unknown_peers & ~bit(peer)) == 0;
-}
-
-bool
-route_still_right(const struct route *r, const struct route_options *opt,
-                  const struct route_view *view)
-{
-    const struct scene s = {.opt = opt, .view = view};
-
-    return suspects_allow(r, &s,
-                          r->phase == ROUTE_OPENING ? r->peer : ROUTE_SELF);
-}
-
-/* For how long the route that is to be left has kept us waiting; 0: it is gone,
- * or has been left, so that any route is better. */
-static uint64_t
-bar_ms(const struct route *r, const struct scene *s)
-{
-    if (r->left || r->ordered)
-        return 0;
-    return r->served_by == ROUTE_SELF ? s->view->local_wait_ms : r->bar_ms;
-}
-
-/* A route is better if it is known to complete commands in half the time that
- * we have waited.  Its last probe may have left one interval before it reported
- * lag_ms, and that report is age_ms old.  A latency that all hosts share
- * therefore never makes one of them look better, not even when it begins. */
-static bool
-is_better(const struct route *r, const struct scene *s, uint64_t lag_ms,
-          uint64_t age_ms)
-{
-    uint64_t bar = bar_ms(r, s);
-
-    return bar == 0 || 2 * (lag_ms + age_ms + s->opt->probe_interval_ms) <= bar;
-}
-
-/* The peers that a move to peer (or ROUTE_SELF) would fence. */
-static uint64_t
-victims(const struct route *r, const struct scene *s, int peer)
-{
-    uint64_t all = r->suspect_peers | (r->left ? 0 : bit(r->served_by));
-
-    return s->opt->reservations ? all & ~bit(peer) : 0;
-}
-
-static bool
-is_spared(const struct route *r, const struct scene *s, int peer)
-{
-    uint64_t all = victims(r, s, peer);
-    struct spare_move move = {.home = peer == ROUTE_SELF};
-
-    if (!move.home) {
-        move.heard_ms = s->view->peers[peer].heard_ms;
-        move.lag_ms = s->view->peers[peer].lag_ms;
-    }
-    for (int i = 0; i < (int)s->opt->npeers; i++)
-        move.recovering |= (all & bit(i)) && s->view->peers[i].recovering;
-    return all && !r->ordered && spare_holds(&r->spare, &move, s->now_ms);
-}
-
-static bool
-may_open(const struct route *r, const struct scene *s, int peer)
-{
-    const struct route_peer *p = &s->view->peers[peer];
-    uint64_t age_ms = p->heard_ms < s->now_ms ? s->now_ms - p->heard_ms : 0;
-
-    return p->ready && !(r->tried & bit(peer)) && !(r->pace && p->slow) &&
-           suspects_allow(r, s, peer) && is_better(r, s, p->lag_ms, age_ms) &&
-           !is_spared(r, s, peer);
-}
-
-/* The peer to ask next, or ROUTE_SELF: the one that was ordered; one that may
- * hold orphans of ours, since opening there fences nobody; else one of those
- * that are not slow, by opt->spread.  That number is the same in every plugin
- * of a LUN and differs between LUNs.  Load is not looked at: it changes too
- * fast for the plugins of one host to agree, and a second peer would repeat the
- * fence that the first one has done. */
-static int
-choose_peer(const struct route *r, const struct scene *s)
-{
-    int found[2][ROUTE_PEERS_MAX];
-    unsigned n[2] = {0, 0};
-
-    if (r->wanted != ROUTE_SELF && may_open(r, s, r->wanted))
-        return r->wanted;
-    for (int i = 0; i < (int)s->opt->npeers; i++) {
-        bool slow = s->view->peers[i].slow;
-
-        if (!may_open(r, s, i))
-            continue;
-        if ((r->suspect_peers & bit(i)) || i == r->served_by)
-            return i;
-        found[slow][n[slow]++] = i;
-    }
-    for (int slow = 0; slow < 2; slow++)
-        if (n[slow] > 0)
-            return found[slow][s->opt->spread % n[slow]];
-    return ROUTE_SELF;
-}
-
-bool
-route_is_last_resort(const struct route_options *opt,
-                     const struct route_view *view)
-{
-    return view->local_failing && view->local_wait_ms >= opt->probe_timeout_ms;
-}
-
-static bool
-home_possible(const struct route *r, const struct scene *s)
-{
-    if (r->tried_home ||
-        !(s->view->local_usable || route_is_last_resort(s->opt, s->view)))
-        return false;
-    if (r->served_by != ROUTE_SELF &&
-        !is_better(r, s, s->view->local_lag_ms, 0))
-        return false;
-    return suspects_allow(r, s, ROUTE_SELF) && !is_spared(r, s, ROUTE_SELF);
-}
-
-static bool
-others_are_ready(const struct route *r, const struct scene *s)
-{
-    for (int i = 0; i < (int)s->opt->npeers; i++)
-        if (s->view->peers[i].ready && i != r->served_by)
-            return true;
-    return false;
 }
 
 static void
@@ -337,16 +181,16 @@ next_route(struct route *r, const struct scene *s, const char *why,
 {
     int peer;
 
-    spare_look(&r->spare, others_are_ready(r, s), s->now_ms);
-    if (!home_possible(r, s))
+    spare_look(&r->spare, route_others_are_ready(r, s), s->now_ms);
+    if (!route_home_possible(r, s))
         r->pace = false; /* slow is better than nobody */
-    peer = choose_peer(r, s);
-    if (prefer_home && s->view->local_usable && home_possible(r, s) &&
-        (peer == ROUTE_SELF || !(r->suspect_peers & bit(peer))))
+    peer = route_choose_peer(r, s);
+    if (prefer_home && s->view->local_usable && route_home_possible(r, s) &&
+        (peer == ROUTE_SELF || !(r->suspect_peers & route_bit(peer))))
         return go_home(r, s, why);
     if (peer != ROUTE_SELF)
         return open_peer(r, s, peer, why);
-    if (home_possible(r, s))
+    if (route_home_possible(r, s))
         return go_home(r, s, why);
     /* Not with each tick: under a stream of news the next round would never
      * begin. */
@@ -398,7 +242,7 @@ must_leave_late(struct route *r, const struct scene *s)
     if (s->view->local_lost && !s->view->local_failing && s->opt->queue_limit)
         return true;
     begin_round(r);
-    return choose_peer(r, s) != ROUTE_SELF;
+    return route_choose_peer(r, s) != ROUTE_SELF;
 }
 
 /* Our own paths are slow.  They still serve: what is under way may finish, and
@@ -414,7 +258,7 @@ leave_slow(struct route *r, const struct scene *s)
         return ROUTE_DO_NOTHING;
     begin_round(r);
     r->pace = true;
-    peer = choose_peer(r, s);
+    peer = route_choose_peer(r, s);
     if (peer == ROUTE_SELF)
         return ROUTE_DO_NOTHING;
     damp(r, s);
@@ -428,7 +272,7 @@ leave_peer(struct route *r, const struct scene *s, bool clean)
     begin_round(r);
     r->leave_clean = clean;
     if (clean) /* it told us to go: ask it last */
-        r->tried |= bit(r->peer);
+        r->tried |= route_bit(r->peer);
     else
         spare_lost(&r->spare, s->view->peers[r->peer].silent, s->now_ms);
     return next_route(r, s, s->ev->why, false);
@@ -459,9 +303,9 @@ leave_late_peer(struct route *r, const struct scene *s)
     r->bar_ms = peer_wait_ms(r, s);
     if (r->bar_ms == 0 || s->now_ms < r->retry_at_ms)
         return ROUTE_DO_NOTHING;
-    r->tried = bit(r->peer);
+    r->tried = route_bit(r->peer);
     r->tried_home = !s->view->local_usable || s->view->local_orphans > 0;
-    if (choose_peer(r, s) == ROUTE_SELF && !home_possible(r, s) &&
+    if (route_choose_peer(r, s) == ROUTE_SELF && !route_home_possible(r, s) &&
         !(stalled && s->opt->queue_limit))
         return ROUTE_DO_NOTHING;
     r->retry_at_ms = s->now_ms + s->opt->retry_ms;
@@ -505,7 +349,7 @@ order_redirect(struct route *r, const struct scene *s)
     if (there && (s->ev->peer == ROUTE_SELF || s->ev->peer == r->peer))
         return ROUTE_DO_NOTHING;
     begin_round(r);
-    peer = choose_peer(r, s);
+    peer = route_choose_peer(r, s);
     if (peer == ROUTE_SELF || (there && peer == r->peer))
         return ROUTE_DO_NOTHING;
     hold_order(r, s);
@@ -663,8 +507,8 @@ route_cleared(struct route *r, int peer)
 {
     if (peer == ROUTE_SELF)
         r->suspect_self = r->unknown_self = false;
-    r->suspect_peers &= ~bit(peer);
-    r->unknown_peers &= ~bit(peer);
+    r->suspect_peers &= ~route_bit(peer);
+    r->unknown_peers &= ~route_bit(peer);
 }
 
 /* A fence ends every suspicion.  Without it the new route's own carrier was
@@ -674,7 +518,7 @@ arrived(struct route *r, const struct scene *s, int carrier)
 {
     r->left = false;
     begin_round(r);
-    spare_arrived(&r->spare, victims(r, s, carrier) & r->suspect_peers,
+    spare_arrived(&r->spare, route_victims(r, s, carrier) & r->suspect_peers,
                   s->now_ms);
     r->stalled_ms = r->retry_at_ms = 0;
     route_cleared(r, carrier);
@@ -723,7 +567,7 @@ stay_or_open(struct route *r, const struct scene *s)
     int peer = ROUTE_SELF;
 
     if (r->served_by == ROUTE_SELF && !s->view->held)
-        peer = choose_peer(r, s);
+        peer = route_choose_peer(r, s);
     if (peer == ROUTE_SELF)
         return stay(r, s);
     return open_peer(r, s, peer, s->ev->why);
@@ -820,7 +664,7 @@ route_left(struct route *r, bool dirty)
     if (r->served_by == ROUTE_SELF)
         r->suspect_self = rule_kept(RULE_SUSPECT_SELF);
     else if (rule_kept(RULE_SUSPECT_PEER))
-        r->suspect_peers |= bit(r->served_by);
+        r->suspect_peers |= route_bit(r->served_by);
 }
 
 /* A time that has passed was waited for with something else, which is looked
@@ -843,7 +687,7 @@ route_wants_news(const struct route *r, const struct route_options *opt,
     case ROUTE_REDIRECTED:
         return view->peers[r->peer].stalled || peer_wait_ms(r, &s) > 0;
     case ROUTE_QUEUEING:
-        return bar_ms(r, &s) > 0 || spare_wants_news(&r->spare, now_ms);
+        return route_bar_ms(r, &s) > 0 || spare_wants_news(&r->spare, now_ms);
     default:
         return false;
     }

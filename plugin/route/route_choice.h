@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Where the route may go next; for route.c only. */
+#ifndef DETOUR_PLUGIN_ROUTE_CHOICE_H
+#define DETOUR_PLUGIN_ROUTE_CHOICE_H
+
+#include "plugin/route/route.h"
+
+/* All that a step looks at beside the route itself. */
+struct scene {
+    const struct route_options *opt;
+    const struct route_view *view;
+    const struct route_event *ev;
+    uint64_t now_ms;
+};
+
+/* route_bit - a peer's index in a set of peers; ROUTE_SELF: the empty set. */
+static inline uint64_t
+route_bit(int peer)
+{
+    return peer < 0 ? 0 : UINT64_C(1) << peer;
+}
+
+/* route_choose_peer - the peer to ask next, or ROUTE_SELF: the one that was
+ * ordered; one that may hold orphans of ours, since opening there fences
+ * nobody; else one of those that are not slow, by opt->spread.  That number is
+ * the same in every plugin of a LUN and differs between LUNs.  Load is not
+ * looked at: it changes too fast for the plugins of one host to agree, and a
+ * second peer would repeat the fence that the first one has done. */
+int route_choose_peer(const struct route *r, const struct scene *s);
+
+/* route_home_possible - may local paths be tried in this round? */
+bool route_home_possible(const struct route *r, const struct scene *s);
+
+/* route_bar_ms - for how long the route that is to be left has kept us waiting;
+ * 0: it is gone, or has been left, so that any route is better. */
+uint64_t route_bar_ms(const struct route *r, const struct scene *s);
+
+/* route_victims - the peers that a move to peer (or ROUTE_SELF) would fence. */
+uint64_t route_victims(const struct route *r, const struct scene *s, int peer);
+
+/* route_others_are_ready - is any peer ready but the one that served last? */
+bool route_others_are_ready(const struct route *r, const struct scene *s);
+
+#endif
