@@ -28,6 +28,8 @@
 /* Without a path a probe fails at once, with lines in the kernel's log, and
  * tells nothing; but a word of the kernel's alone is not believed for ever. */
 #define RARE_PROBE_MS 30000
+/* A busy LUN is still probed once in so many intervals, for slow.c. */
+#define DEFER_INTERVALS 4
 
 struct monitor {
     /* fixed after monitor_start */
@@ -188,6 +190,26 @@ is_pathless(const struct lun_status *l)
     return l->paths_known > 0 && l->paths_good == 0;
 }
 
+/* Requests that complete quickly prove the paths as well as a probe does.  The
+ * probe then waits until they have paused for half an interval, so that a hang
+ * is found as early as without this. */
+static bool
+defer_probe(struct monitor *m, uint64_t now_ms)
+{
+    unsigned interval_ms = m->opt.probe_interval_ms, half_ms = interval_ms / 2;
+    uint64_t done_ms, sent_ms;
+
+    if (!m->opt.requests_prove || m->now.verdict.state != VERDICT_GOOD ||
+        now_ms >= m->now.probe_ms + (uint64_t)DEFER_INTERVALS * interval_ms)
+        return false;
+    done_ms = ask_owner(m, m->opt.answered_ms);
+    sent_ms = ask_owner(m, m->opt.oldest_ms);
+    if (done_ms + half_ms <= now_ms || (sent_ms && sent_ms + half_ms <= now_ms))
+        return false;
+    m->next_probe_ms = (done_ms < now_ms ? done_ms : now_ms) + half_ms;
+    return true;
+}
+
 /* hurry: something happened. */
 static void
 send_probe(struct monitor *m, bool hurry)
@@ -203,7 +225,7 @@ send_probe(struct monitor *m, bool hurry)
         if (soon < m->next_probe_ms)
             m->next_probe_ms = soon;
     }
-    if (!probe_is_due(m, now_ms))
+    if (!probe_is_due(m, now_ms) || defer_probe(m, now_ms))
         return;
     /* -EBUSY: both are stuck; -ENOMEM: the next interval tries again */
     prober_send(&m->prober, m->now.lun.block_size, m->now.lun.size);

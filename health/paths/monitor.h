@@ -15,7 +15,10 @@ struct monitor;
 struct monitor_options {
     const char *name; /* of the LUN, for log lines */
     unsigned probe_interval_ms, probe_timeout_ms, io_timeout_ms;
-    bool final_errors;       /* as verdict_options */
+    bool final_errors; /* as verdict_options */
+    /* Fewer probes while requests complete.  Not for a proxy: its probes are
+     * what other hosts compare theirs with. */
+    bool requests_prove;
     bool check_registration; /* look for our key about once a second */
     /* When did the oldest unanswered request of the owner leave?  0: none.
      * Called from the monitor's thread; must not block.  May be NULL. */

@@ -81,6 +81,7 @@ start_monitor(struct router *r)
 {
     struct monitor_options opt = configured_monitor(r->opt.lun);
 
+    opt.requests_prove = true;
     opt.oldest_ms = oldest_local;
     opt.answered_ms = answered_local;
     opt.durations = durations_local;

@@ -222,6 +222,7 @@ static struct {
     atomic_bool quick; /* its requests are, a thousand each window */
     uint64_t counts[SLOW_BUCKETS];
     struct slow_options slow;
+    bool requests_prove;
     struct monitor *m;
 } own;
 
@@ -267,6 +268,7 @@ start(unsigned interval_ms, unsigned probe_timeout_ms, unsigned io_timeout_ms)
         .answered_ms = answered,
         .durations = durations,
         .slow = own.slow,
+        .requests_prove = own.requests_prove,
         .changed = changed,
         .opaque = &own,
     };
@@ -574,6 +576,26 @@ test_monitor_answered_requests_contradict_a_hung_probe(void **state)
     eventually(verdict_now() == VERDICT_LOST);
 }
 
+static void
+test_monitor_requests_that_complete_replace_probes(void **state)
+{
+    unsigned sent;
+
+    (void)state;
+    own.requests_prove = true;
+    start(20, 100, 200);
+    eventually(verdict_now() == VERDICT_GOOD);
+    sent = counted(&dev.sent);
+    for (int i = 0; i < 400; i++) {
+        atomic_store(&own.answered, clock_ms());
+        time_passes(1);
+    }
+    assert_in_range(counted(&dev.sent) - sent, 3, 6); /* not 20 */
+    SET(hang, true);
+    time_passes(20 + 100 + 1);
+    assert_int_equal(verdict_now(), VERDICT_LOST);
+}
+
 /* One of two paths has fallen silent with a probe; the other takes the next. */
 static void
 test_monitor_one_silent_path_is_not_the_lun(void **state)
@@ -793,6 +815,7 @@ main(void)
         TEST(test_monitor_kicks_in_crowds_are_no_crowd_of_probes),
         TEST(test_monitor_slow_request_is_not_lost),
         TEST(test_monitor_answered_requests_contradict_a_hung_probe),
+        TEST(test_monitor_requests_that_complete_replace_probes),
         TEST(test_monitor_one_silent_path_is_not_the_lun),
         TEST(test_monitor_tells_what_changed_on_the_lun),
         TEST(test_monitor_checks_only_a_registration_that_can_be_seen),
