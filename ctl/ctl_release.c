@@ -19,7 +19,9 @@
 #include "health/paths/configured.h"
 #include "ctl/ctl_cluster.h"
 #include "ctl/ctl_reserve.h"
+#include "ctl/ha/ctl_proxies.h"
 #include "health/judge/fields.h"
+#include "health/judge/judge.h"
 #include "ctl/release.h"
 #include "lun/keys/epoch.h"
 #include "lun/keys/hostlock.h"
@@ -79,6 +81,35 @@ other_users(const struct leave *l, FILE *errors)
     return users;
 }
 
+/* Anybody may answer on the port of a stopped detour-health, so the proxies are
+ * asked too, over TLS.  Returns whether none serves the LUN. */
+static bool
+no_proxy_serves(const struct leave *l)
+{
+    const struct config *c = l->ctl->config;
+    struct ctl_proxy *proxies = calloc(l->lun->nhosts + 1, sizeof *proxies);
+    const char *name = l->lun->name;
+    size_t n = 0;
+    bool none;
+
+    for (size_t i = 0; proxies && i < l->lun->nhosts; i++)
+        if (l->lun->hosts[i] != c->self)
+            proxies[n++].host = l->lun->hosts[i];
+    none = proxies && ctl_proxies_ask(c, &name, 1, proxies, n) == 0;
+    for (size_t i = 0; i < n; i++) {
+        const json_t *luns = json_object_get(proxies[i].answer, "luns");
+
+        if (field_has(json_array_get(luns, 0), "sessions")) {
+            printf("%s: its proxy serves the LUN: stop and disable it there\n",
+                   proxies[i].host->name);
+            none = false;
+        }
+        json_decref(proxies[i].answer);
+    }
+    free(proxies);
+    return none;
+}
+
 /* Returns whether there is nobody. */
 static bool
 is_unused(struct leave *l)
@@ -87,11 +118,14 @@ is_unused(struct leave *l)
     json_t *users = NULL, *user;
     unsigned left = USERS_S;
     sigset_t ends;
+    char why[200];
     bool unused;
     size_t i;
     int own = own_users(l);
 
     ctl_hold_signals(&ends);
+    if (judge_too_large(l->ctl->config, 0, why, sizeof why))
+        own = failed("%s", why);
     while (errors && own == 0) {
         json_decref(users);
         users = other_users(l, errors);
@@ -106,7 +140,7 @@ is_unused(struct leave *l)
     json_decref(users);
     if (errors)
         fclose(errors);
-    return unused;
+    return unused && no_proxy_serves(l);
 }
 
 /* ---- the LUN ------------------------------------------------------------- */

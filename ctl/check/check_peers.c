@@ -251,7 +251,7 @@ ask_clocks(struct check *k)
             .origin = origins[i],
             .config = c,
             .method = "GET",
-            .path = "/status",
+            .path = "/status?summary",
         };
     }
     asked = asked && ctl_ask(calls, c->nhosts) == 0;

@@ -40,6 +40,9 @@ stop_plugin a
 stop_proxy a
 stop_proxy c
 check "while another one does" release 1 "^b: proxy runs there: stop" disk
+stop health-b
+check "also if only its proxy says so" release 1 "^b: its proxy serves" disk b
+lab_start health-b b "$BUILD/detour-health" --config "$LAB_DIR/b/detour.conf"
 # As the kernel does for a killed process whose writes hang in a device; but in a
 # namespace it shows only the locks of those who live.
 lab_start holder b flock --no-fork "$LAB_RUN/b/disk.lock" sleep 1000
