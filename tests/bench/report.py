@@ -251,8 +251,8 @@ def bench_text(bench, ours, table, others):
     return lines
 
 
-def drivers_text(bench: Bench) -> list[str]:
-    lines = ["", "### drivers", "", "IOPS, and CPU µs/op of the whole guest.", "",
+def guest_text(name: str, bench: Bench) -> list[str]:
+    lines = ["", f"### {name}", "", "IOPS, and CPU µs/op of the whole guest.", "",
              "| job | " + " | ".join(bench.servers) + " |",
              "|---" * (len(bench.servers) + 1) + "|"]
     for job in bench.jobs:
@@ -300,8 +300,9 @@ def page_text(result, benches, tables, goals, switches):
                   "the page cache, not compared.", ""]
         lines += bench_text(result["benches"][name], ours, tables[name],
                             others)
-    if drivers := Bench(result["rows"], "drivers"):
-        lines += drivers_text(drivers)
+    for name in ("drivers", "multipath"):
+        if guest := Bench(result["rows"], name):
+            lines += guest_text(name, guest)
     if switches:
         lines += ["", "### switch", "",
                   "| event | in flight | times | median ms | longest ms |",
@@ -346,6 +347,10 @@ def judge(rows):
         qemu_goals(goals, benches["qemu"])
     if drivers := Bench(rows, "drivers"):
         driver_goals(goals, drivers)
+    if guest := Bench(rows, "multipath"):
+        goals.add("dm-multipath in a guest, 4 KiB reads at depth 16: the "
+                  "plugin's socket, of nbdkit's", median(guest.ratios(
+                      "4k-read-qd16", "socket", "detour", "iops")), 1.0, True)
     if "redirected" in tables:
         speed_goals(goals, "redirected", tables["redirected"], 1.5)
     tls_goals(goals, rows)

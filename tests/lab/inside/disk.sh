@@ -62,6 +62,15 @@ mounted() {
     check "mounted" mount -t ext4 "$disk" "$MNT"
 }
 
+# measure_reads BENCH SERVER DISK DEPTH ROUND - a second of reads, for make bench.
+measure_reads() {
+    local result
+    result=$(reads "$3" "$4" 1000) || lab_failed "$2"
+    printf '# measured {"bench": "%s", "job": "4k-read-qd%s", ' "$1" "$4"
+    printf '"server": "%s", "round": %s, "iops": %s, "cpu_us_op": %s}\n' \
+        "$2" "$5" "${result% *}" "${result#* }"
+}
+
 # ---- writers (tests/tools/guestload.c) ------------------------------------------
 
 LOAD=$LAB_DIR/load.out

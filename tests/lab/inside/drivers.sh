@@ -22,10 +22,7 @@ check "a device by ublk beside it" within 20000 test -b "${DISK[ublk]}"
 for depth in 1 16; do
     for round in 1 2 3 4 5; do
         for server in ublk nbd device; do
-            result=$(reads "${DISK[$server]}" $depth 1000) || lab_failed "$server"
-            printf '# measured {"bench": "drivers", "job": "4k-read-qd%s", ' $depth
-            printf '"server": "%s", "round": %s, "iops": %s, "cpu_us_op": %s}\n' \
-                $server $round "${result% *}" "${result#* }"
+            measure_reads drivers $server "${DISK[$server]}" $depth $round
         done
     done
 done
