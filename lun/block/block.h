@@ -160,7 +160,6 @@ struct block_queue {
     /* owner only */
     unsigned unsent; /* requests in the ring that the kernel was not told of */
     int poll_fd;     /* -1: nobody asked for it */
-    bool limited;    /* the number of its kernel threads was set */
     bool lent;       /* others write to wake_fd, too */
 
     pthread_mutex_t lock;

@@ -58,6 +58,7 @@ make_ring(struct block_queue *q)
      * threads, and the reaper takes completions out. */
     unsigned flags = IORING_SETUP_CLAMP | IORING_SETUP_SUBMIT_ALL |
                      IORING_SETUP_COOP_TASKRUN | IORING_SETUP_TASKRUN_FLAG;
+    unsigned threads[2] = {ASYNC_THREADS, 0};
     const int files[SLOTS] = {
         [SLOT_DEVICE] = -1,           q->b->lock_of_host.fds[0],
         q->b->lock_of_host.fds[1],    q->b->lock_of_process.fds[0],
@@ -76,8 +77,12 @@ make_ring(struct block_queue *q)
         err = -ENOSYS; /* before Linux 5.11 */
     else
         err = io_uring_register_files(&q->ring, files, SLOTS);
+    /* Before Linux 5.15 the limit is refused, which costs only CPU time; but
+     * first the call waits for the ring's requests, so it cannot come later. */
     if (err)
         io_uring_queue_exit(&q->ring);
+    else
+        io_uring_register_iowq_max_workers(&q->ring, threads);
     return err;
 }
 
@@ -501,16 +506,6 @@ put_in_ring_locked(struct block_queue *q, struct block_request *r)
     return true;
 }
 
-static void
-limit_kernel_threads(struct block_queue *q)
-{
-    unsigned most[2] = {ASYNC_THREADS, 0};
-
-    if (!q->limited) /* fails before Linux 5.15, which costs only CPU time */
-        io_uring_register_iowq_max_workers(&q->ring, most);
-    q->limited = true;
-}
-
 /* A read or write on a device that refuses RWF_NOWAIT. */
 static int
 start_capped_locked(struct block_queue *q, struct block_request *r)
@@ -521,7 +516,6 @@ start_capped_locked(struct block_queue *q, struct block_request *r)
         return give_locked(r, block_worker_give);
     if (event_loop && ring_is_ready_locked(q) &&
         block_async_admit(q->b, r, true)) {
-        limit_kernel_threads(q);
         if (put_in_ring_locked(q, r))
             return 0;
         block_async_release(q->b, r);
