@@ -200,9 +200,12 @@ struct link_call {
  * threads: many at once */
 void link_start(struct link *k, struct link_call *c);
 
+/* Commands in flight up to which one connection costs less than several. */
+#define LINK_BATCH 16
+
 /* link_push - send the polled commands that were held back to share packets.
  *
- * returns: was any polled command started since the last call? */
+ * returns: true if there were any, and more than LINK_BATCH are in flight */
 bool link_push(struct link *k);
 
 #define LINK_FDS 2

@@ -180,13 +180,13 @@ batch_locked(struct link *k, const struct link_wait *w)
 bool
 link_push(struct link *k)
 {
-    bool any;
+    bool full;
 
     SCOPED_LOCK(&k->lock);
-    any = k->batching;
+    full = k->batching && atomic_load(&k->unanswered) > LINK_BATCH;
     k->batching = false;
     cork_locked(k, 0);
-    return any;
+    return full;
 }
 
 static bool

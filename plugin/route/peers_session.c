@@ -291,18 +291,18 @@ session_run(struct session *s, struct link_command *c, bool *sent)
 void
 session_start(struct session *s, struct link_call *c)
 {
-    /* A batch stays together; session_push chooses the link for the next. */
+    /* Polled commands stay on one link until session_push finds it busy. */
     link_start(c->polled ? s->links[s->turn % s->nlinks] : next_link(s), c);
 }
 
 void
 session_push(struct session *s)
 {
-    bool pushed = false;
+    bool busy = false;
 
     for (size_t i = 0; i < s->nlinks; i++)
-        pushed |= link_push(s->links[i]);
-    s->turn += pushed;
+        busy |= link_push(s->links[i]);
+    s->turn += busy;
 }
 
 size_t
