@@ -152,7 +152,8 @@ def driver_goals(goals: Goals, bench: Bench) -> None:
                                       ("CPU per operation", "cpu_us_op", 0.2,
                                        False)):
         ratios = bench.ratios("4k-read-qd16", "ublk", "nbd", field)
-        goals.add(f"ublk, 4 KiB reads at depth 16: {what}, of nbd's",
+        goals.add(f"ublk, 4 KiB reads at depth 16: {what}, of nbd's on "
+                  "nbdkit's socket",
                   median(ratios), limit, least,
                   note=f"from {min(ratios):.2f} to {max(ratios):.2f}")
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # For make bench: a disk in memory, and /dev/detour/NAME on it by both drivers.
+# The nbd driver runs on the plugin's own socket, and as "nbd" on nbdkit's.
 # shellcheck shell=bash
 #
 # Each in turn, five times; what is measured is a line "# measured JSON".
@@ -9,19 +10,22 @@
 lab_enter "$@"
 # shellcheck source=tests/lab/inside/disk.sh
 . "$(dirname "$0")/disk.sh"
-declare -A DISK=([device]=/dev/ram0 [nbd]=$DEVICE [ublk]=/dev/detour/ublk)
+declare -A DISK=([device]=/dev/ram0 [socket]=$DEVICE [nbd]=/dev/detour/nbdkit
+    [ublk]=/dev/detour/ublk)
 
 insmod /modules/brd.ko rd_nr=1 rd_size=65536
 check "a disk with data" dd if=/dev/zero of=/dev/ram0 bs=1M count=64 conv=fsync
-own_disk /dev/ram0
+LAB_SOCKET=loop own_disk /dev/ram0
 device_up
+device_start nbdkit "$(socket a).nbdkit"
+check "a second device on nbdkit's socket" within 20000 test -b "${DISK[nbd]}"
 load_modules ublk
-LAB_DRIVER=ublk device_start ublk "$(socket a)"
+LAB_DRIVER=ublk device_start ublk "$(socket a).nbdkit"
 check "a device by ublk beside it" within 20000 test -b "${DISK[ublk]}"
 
 for depth in 1 16; do
     for round in 1 2 3 4 5; do
-        for server in ublk nbd device; do
+        for server in ublk socket nbd device; do
             measure_reads drivers $server "${DISK[$server]}" $depth $round
         done
     done
