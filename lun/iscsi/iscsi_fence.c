@@ -230,19 +230,23 @@ static int
 preempt_victims(const struct iscsi_via *via, struct campaign *c,
                 const struct iscsi_keys *victims)
 {
-    for (size_t i = 0; i < victims->n; i++) {
-        bool before = c->reset_due;
-        int err;
+    int err = 0;
 
-        c->reset_due = true; /* unless the answer says that it was aborted */
-        err = iscsi_reserve_preempt_abort(via, victims->keys[i]);
-        c->expected += err >= 0;
-        if (err == 0)
-            c->reset_due = before;
-        else if (err < 0 && err != -EBADE) /* EBADE: gone meanwhile */
-            return err;
+    for (size_t at = 0; at < victims->n && !err; at += ISCSI_VICTIMS_MAX) {
+        size_t n = victims->n - at;
+        int results[ISCSI_VICTIMS_MAX];
+
+        if (n > ISCSI_VICTIMS_MAX)
+            n = ISCSI_VICTIMS_MAX;
+        iscsi_reserve_preempt_abort_all(via, victims->keys + at, n, results);
+        for (size_t i = 0; i < n; i++) {
+            c->expected += results[i] >= 0;
+            c->reset_due |= results[i] != 0; /* 0: it was aborted */
+            if (!err && results[i] < 0 && results[i] != -EBADE)
+                err = results[i]; /* EBADE: gone meanwhile */
+        }
     }
-    return 0;
+    return err;
 }
 
 /* Our own key is gone: this nexus may not fence, and perhaps none of ours. */

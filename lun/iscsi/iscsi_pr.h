@@ -32,6 +32,13 @@ int iscsi_reserve_ensure(const struct iscsi_via *via);
  * errors:  -EBADE no such key, or we are not registered ourselves
  */
 int iscsi_reserve_preempt_abort(const struct iscsi_via *via, uint64_t victim);
+/* iscsi_reserve_preempt_abort_all - the same for n victims at once, with a
+ * result for each; n <= ISCSI_VICTIMS_MAX, which fits a target's command
+ * window. */
+#define ISCSI_VICTIMS_MAX 16
+void iscsi_reserve_preempt_abort_all(const struct iscsi_via *via,
+                                     const uint64_t *victims, size_t n,
+                                     int *results);
 /* iscsi_reserve_preempt - only remove it; errors as above. */
 int iscsi_reserve_preempt(const struct iscsi_via *via, uint64_t victim);
 /* iscsi_reserve_aborts - as far as is known, has a command ended when this

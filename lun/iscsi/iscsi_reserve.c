@@ -86,29 +86,44 @@ read_reservation(const struct iscsi_via *via, struct pr_wire_reservation *r)
 
 /* ---- PERSISTENT RESERVE OUT --------------------------------------------- */
 
-static int
-reserve_out(const struct iscsi_via *via, const char *name,
-            enum pr_wire_out action, uint64_t other, bool *refused)
+/* NULL: no memory. */
+static struct iscsi_control *
+post_out(const struct iscsi_via *via, const char *name, enum pr_wire_out action,
+         uint64_t other)
 {
     const struct pr_wire_command command = {action, via->key, other,
                                             !via->path->lun->aptpl_refused};
     uint8_t cdb[PR_WIRE_CDB_LEN], list[PR_WIRE_LIST_LEN];
     struct iscsi_control *c;
-    int err;
 
-    *refused = false;
     pr_wire_out(cdb, list, command);
     c = iscsi_control_create(name, cdb, sizeof(cdb), 0);
     if (!c)
-        return -ENOMEM;
+        return NULL;
     memcpy(c->out, list, sizeof(list));
     c->out_len = sizeof(list);
-    err = iscsi_control_run(via->path, via->nexus, c, via->deadline_ms);
+    iscsi_control_post(via->path, via->nexus, c);
+    return c;
+}
+
+/* Takes the reference on c, which may be NULL. */
+static int
+await_out(const struct iscsi_via *via, struct iscsi_control *c, bool *refused)
+{
+    int err = c ? iscsi_control_wait(via->path, c, via->deadline_ms) : -ENOMEM;
+
     /* a target that has no room for another key knows the command well */
-    *refused = err != 0 && err != -ETIMEDOUT && err != -ENOLINK &&
+    *refused = c && err != 0 && err != -ETIMEDOUT && err != -ENOLINK &&
                err != -ENOSPC && c->refused;
     iscsi_control_put(via->path->lun, c);
     return err;
+}
+
+static int
+reserve_out(const struct iscsi_via *via, const char *name,
+            enum pr_wire_out action, uint64_t other, bool *refused)
+{
+    return await_out(via, post_out(via, name, action, other), refused);
 }
 
 /* The last REGISTER of any host decides whether all keys and the reservation
@@ -212,29 +227,48 @@ iscsi_reserve_aborts(struct iscsi_lun *l)
            !aborts_in_part(l);
 }
 
+/* Sent together, they cost a slow array's latency once.  And a fence that times
+ * out leaves no key behind whose removal the next one would take for the whole
+ * job. */
+void
+iscsi_reserve_preempt_abort_all(const struct iscsi_via *via,
+                                const uint64_t *victims, size_t n, int *results)
+{
+    struct iscsi_lun *l = via->path->lun;
+    struct iscsi_control *sent[ISCSI_VICTIMS_MAX] = {NULL};
+    bool aborts = !LOCKED(&l->lock, l->no_abort);
+
+    if (aborts && aborts_in_part(l)) {
+        note_no_abort(l, "may abort a part only after PREEMPT AND ABORT");
+        aborts = false;
+    }
+    point_pass(POINT_PREEMPT);
+    for (size_t i = 0; i < n; i++)
+        sent[i] = aborts ? post_out(via, "PREEMPT AND ABORT", PR_PREEMPT_ABORT,
+                                    victims[i])
+                         : post_out(via, "PREEMPT", PR_PREEMPT, victims[i]);
+    for (size_t i = 0; i < n; i++) {
+        bool refused;
+        int err = await_out(via, sent[i], &refused);
+
+        point_pass(POINT_PREEMPTED);
+        if (aborts && refused) {
+            note_no_abort(l, "refuses PREEMPT AND ABORT");
+            err = iscsi_reserve_preempt(via, victims[i]);
+        } else if (aborts && (err == 0 || err == -EBADE)) {
+            l->has_abort = true;
+        }
+        results[i] = err ? err : !aborts || refused;
+    }
+}
+
 int
 iscsi_reserve_preempt_abort(const struct iscsi_via *via, uint64_t victim)
 {
-    struct iscsi_lun *l = via->path->lun;
-    bool no_abort = LOCKED(&l->lock, l->no_abort);
-    bool refused;
-    int err;
+    int result;
 
-    if (!no_abort && aborts_in_part(l)) {
-        note_no_abort(l, "may abort a part only after PREEMPT AND ABORT");
-    } else if (!no_abort) {
-        point_pass(POINT_PREEMPT);
-        err = reserve_out(via, "PREEMPT AND ABORT", PR_PREEMPT_ABORT, victim,
-                          &refused);
-        point_pass(POINT_PREEMPTED);
-        if (err == 0 || err == -EBADE)
-            l->has_abort = true;
-        if (!refused)
-            return err;
-        note_no_abort(l, "refuses PREEMPT AND ABORT");
-    }
-    err = iscsi_reserve_preempt(via, victim);
-    return err ? err : 1;
+    iscsi_reserve_preempt_abort_all(via, &victim, 1, &result);
+    return result;
 }
 
 /* ---- the last day -------------------------------------------------------- */

@@ -211,6 +211,30 @@ test_reset_longer_than_a_fence_may_wait_is_sent_once(void **state)
     host_down(&h);
 }
 
+/* The first fence removes a key, and times out before the abort has ended. */
+static void
+test_second_fence_does_not_trust_an_unfinished_first(void **state)
+{
+    struct host a, b;
+
+    (void)state;
+    up(&b, 2, TWO_PATHS);
+    up(&a, 1, TWO_PATHS);
+    array_do("rule op=write hold=before count=2 name=both");
+    for (int i = 0; i < 2; i++) /* one on each path */
+        lun_submit(a.q, make_io(&a, LUN_WRITE, 0, BLOCK));
+    array_await_held("both", 2);
+    array_do("rule op=pr-out sa=5 count=1 abort=none hold=after");
+    assert_int_equal(lun_fence(b.lun, 1, clock_ms() + 300), -ETIMEDOUT);
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_int_equal(array_do("held both"), 0);
+    array_do("forget all");
+    array_do("release");
+    assert_int_equal(lun_register(a.lun, soon()), 0);
+    host_down(&a);
+    host_down(&b);
+}
+
 static void
 test_keys_in_a_copied_state_directory_are_left_alone(void **state)
 {
@@ -489,6 +513,7 @@ main(int argc, char **argv)
         array_test(test_cold_start_resets_where_aborts_are_refused),
         array_test(test_cold_start_resets_where_preempt_and_abort_is_refused),
         array_test(test_reset_longer_than_a_fence_may_wait_is_sent_once),
+        array_test(test_second_fence_does_not_trust_an_unfinished_first),
         array_test(test_keys_in_a_copied_state_directory_are_left_alone),
         array_test(test_sessions_of_a_host_differ_only_in_the_qualifier),
         array_test(test_hung_port_is_bypassed_and_then_fails),
