@@ -63,6 +63,10 @@ _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
 #define ISCSI_ABORT_MS   15000
 #define ISCSI_COMMAND_MS 30000
 #define ISCSI_LENGTHY_MS 60000
+/* For so long after a late ping a target counts as busy, and a ping gets
+ * open-iscsi's noop_out_interval plus noop_out_timeout. */
+#define ISCSI_BUSY_MS     60000
+#define ISCSI_BUSY_NOP_MS 10000
 /* A command of our own is sent this often while the target asks for that: for
  * 3 s during a login, for 30 s afterwards. */
 #define ISCSI_TRIES_MAX 300
@@ -346,6 +350,7 @@ struct iscsi_path {
     uint64_t nop_sent_ms; /* 0: no NOP-Out is unanswered */
     uint64_t next_nop_ms;
     uint64_t nop_ms;          /* how long the last NOP-Out took */
+    uint64_t busy_until_ms;   /* see ISCSI_BUSY_MS; outlasts the session */
     struct iscsi_tasks tasks; /* in flight, oldest first */
     uint64_t last_task;       /* the newest number */
     struct iscsi_aborting abort;
@@ -545,6 +550,10 @@ void iscsi_path_drop_locked(struct iscsi_path *p, enum iscsi_drop how,
  * round. */
 void iscsi_path_trouble(struct iscsi_path *p, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
+/* iscsi_path_delivers - does the target's kernel acknowledge what we send? */
+bool iscsi_path_delivers(const struct iscsi_path *p);
+/* iscsi_path_pinged - a NOP-Out that left at sent_ms was answered now. */
+void iscsi_path_pinged(struct iscsi_path *p, uint64_t sent_ms);
 /* iscsi_path_flush - from the path's thread: send what libiscsi has queued. */
 void iscsi_path_flush(struct iscsi_path *p);
 /* iscsi_path_poll - one round of the session; -errno when it is over. */

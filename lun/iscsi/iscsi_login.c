@@ -210,12 +210,13 @@ pinged(struct iscsi_context *ctx, int status, void *data, void *opaque)
         p->connect_status = SCSI_STATUS_GOOD; /* whatever it thinks of it */
 }
 
-/* Where the login was slow, the ping may be as well. */
+/* A target that has received the ping is only slow, and gets more time. */
 static int
-ping(struct iscsi_path *p, uint64_t begin_ms)
+ping(struct iscsi_path *p)
 {
     static unsigned char filler[PING];
     uint64_t sent_ms = clock_ms();
+    uint64_t until_ms = sent_ms + network_ms(p);
     int err;
 
     p->connect_status = -1;
@@ -223,11 +224,14 @@ ping(struct iscsi_path *p, uint64_t begin_ms)
         iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
         return -ENOLINK;
     }
-    err = iscsi_login_wait(p, network_ms(p) + (sent_ms - begin_ms),
+    while (p->connect_status < 0 && clock_ms() < until_ms &&
+           iscsi_path_poll(p, until_ms) == 0)
+        ;
+    err = iscsi_login_wait(p, iscsi_path_delivers(p) ? ISCSI_BUSY_NOP_MS : 0,
                            "large packets seem not to come through (compare "
                            "the MTUs): ping of 4096 bytes");
-    p->heard_ms = clock_ms();
-    p->nop_ms = p->heard_ms - sent_ms;
+    if (!err)
+        iscsi_path_pinged(p, sent_ms);
     return err;
 }
 
@@ -248,14 +252,13 @@ iscsi_login_end(struct iscsi_path *p)
 int
 iscsi_login(struct iscsi_path *p)
 {
-    uint64_t begin_ms = clock_ms();
     int err;
 
     p->over_own = p->own_serves || !p->over_own;
     iscsi_session_name(p);
     err = log_in(p);
     if (!err)
-        err = ping(p, begin_ms);
+        err = ping(p);
     if (!err && p->over_own)
         p->own_serves = true;
     return err;

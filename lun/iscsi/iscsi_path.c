@@ -14,6 +14,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -22,6 +23,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -66,20 +68,28 @@ iscsi_path_trouble(struct iscsi_path *p, const char *fmt, ...)
 
 /* ---- the session -------------------------------------------------------- */
 
-/* Milliseconds since anything came in on the socket, answers in parts too. */
-static uint64_t
-silent_ms(const struct iscsi_path *p, uint64_t now_ms)
-{
-    struct tcp_info info;
-    socklen_t len = sizeof(info);
-    uint64_t silent = now_ms - p->heard_ms;
+/* What TCP knows of the connection. */
+struct wire {
+    uint64_t silent_ms; /* since anything came in, answers in parts too */
+    bool delivers;      /* the target's kernel acknowledges what we send */
+};
 
-    memset(&info, 0, sizeof(info));
-    if (getsockopt(iscsi_get_fd(p->ctx), IPPROTO_TCP, TCP_INFO, &info, &len) ==
-            0 &&
-        info.tcpi_last_data_recv < silent)
-        silent = info.tcpi_last_data_recv;
-    return silent;
+static struct wire
+ask_tcp(const struct iscsi_path *p, uint64_t now_ms)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof(info);
+    int queued;
+    struct wire w = {.silent_ms = now_ms - p->heard_ms};
+
+    if (getsockopt(iscsi_get_fd(p->ctx), IPPROTO_TCP, TCP_INFO, &info, &len))
+        return w;
+    if (info.tcpi_last_data_recv < w.silent_ms)
+        w.silent_ms = info.tcpi_last_data_recv;
+    /* Queued bytes of which none is in flight cannot be sent at all. */
+    w.delivers = ioctl(iscsi_get_fd(p->ctx), SIOCOUTQ, &queued) == 0 &&
+                 (queued == 0 || (info.tcpi_unacked && !info.tcpi_retransmits));
+    return w;
 }
 
 int
@@ -107,6 +117,21 @@ iscsi_path_poll(struct iscsi_path *p, uint64_t until_ms)
     return p->trouble[0] == '\0' ? 0 : -ENOLINK;
 }
 
+bool
+iscsi_path_delivers(const struct iscsi_path *p)
+{
+    return ask_tcp(p, clock_ms()).delivers;
+}
+
+void
+iscsi_path_pinged(struct iscsi_path *p, uint64_t sent_ms)
+{
+    p->heard_ms = clock_ms();
+    p->nop_ms = p->heard_ms - sent_ms;
+    if (p->nop_ms >= p->lun->opt->probe_timeout_ms)
+        p->busy_until_ms = p->heard_ms + ISCSI_BUSY_MS;
+}
+
 static void
 nop_answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
 {
@@ -116,8 +141,7 @@ nop_answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
     (void)data;
     if (p->closing || status != SCSI_STATUS_GOOD)
         return;
-    p->heard_ms = clock_ms();
-    p->nop_ms = p->heard_ms - p->nop_sent_ms;
+    iscsi_path_pinged(p, p->nop_sent_ms);
     p->nop_sent_ms = 0;
 }
 
@@ -132,15 +156,30 @@ nop_timeout_ms(const struct iscsi_path *p)
                                               : p->lun->opt->probe_timeout_ms;
 }
 
+/* A target that was late with a ping lately is busy, and gets more time as long
+ * as it receives what we send.  A lost network is noticed as fast as ever. */
+static bool
+is_silent(const struct iscsi_path *p, uint64_t now_ms)
+{
+    uint64_t waited = p->nop_sent_ms ? now_ms - p->nop_sent_ms : 0;
+    struct wire w;
+
+    if (waited < nop_timeout_ms(p))
+        return false;
+    w = ask_tcp(p, now_ms);
+    if (w.delivers && now_ms < p->busy_until_ms &&
+        w.silent_ms < ISCSI_BUSY_NOP_MS)
+        return false;
+    return w.silent_ms >= nop_timeout_ms(p);
+}
+
 /* Sends the next NOP-Out, and sees to it that a silent path fails. */
 static void
 probe(struct iscsi_path *p, uint64_t now_ms)
 {
     const struct lun_options *opt = p->lun->opt;
-    uint64_t waited = p->nop_sent_ms ? now_ms - p->nop_sent_ms : 0;
 
-    if (waited >= nop_timeout_ms(p) &&
-        silent_ms(p, now_ms) >= nop_timeout_ms(p)) {
+    if (is_silent(p, now_ms)) {
         iscsi_path_trouble(p, "no answer for %llu ms",
                            (unsigned long long)(now_ms - p->heard_ms));
         return;

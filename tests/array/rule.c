@@ -31,6 +31,7 @@ static const struct {
     {"reserve", {0x16, NO_OP, NO_OP, NO_OP}},
     {"reset", {RULE_OP_TASK + 5, NO_OP, NO_OP, NO_OP}},
     {"abort", {RULE_OP_TASK + 1, RULE_OP_TASK + 2, NO_OP, NO_OP}},
+    {"ping", {RULE_OP_PING, NO_OP, NO_OP, NO_OP}},
     {"login", {RULE_OP_LOGIN, NO_OP, NO_OP, NO_OP}},
 };
 
@@ -294,8 +295,8 @@ rules_forget(struct rules *rules, const char *name)
 static bool
 fits_op(const struct rule *r, uint16_t op)
 {
-    return r->ops[0] == NO_OP || op == r->ops[0] || op == r->ops[1] ||
-           op == r->ops[2] || op == r->ops[3];
+    return (r->ops[0] == NO_OP && op != RULE_OP_PING) || op == r->ops[0] ||
+           op == r->ops[1] || op == r->ops[2] || op == r->ops[3];
 }
 
 static bool

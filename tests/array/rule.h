@@ -7,7 +7,8 @@
  *   op=NAME           read, write, flush, same, unmap, pr-in, pr-out, ...: see
  *                     rule.c; or an opcode, such as 8a; reset is the task
  *                     management function LOGICAL UNIT RESET, abort are ABORT
- *                     TASK and ABORT TASK SET; login is a login
+ *                     TASK and ABORT TASK SET; login is a login;
+ *                     ping is a NOP-Out, which only this op fits
  *   sa=N              service action, hexadecimal
  *   lba=FIRST[-LAST]  touches one of these blocks
  *   initiator=GLOB    the initiator's name
@@ -35,12 +36,12 @@
  * in the array until it is released: before it is carried out, or before that
  * is told for=MS            with hold: it is released by itself after so long
  *                     With op=login, op=reset or op=abort the response is held;
- *                     a login needs for=.  While a reset is held with for=, all
- *                     commands of the LUN wait.
- *   abort=HOW         what an abort among its effects does: all; none; holder:
- *                     only commands of the reservation's holder; late: they are
- *                     told as aborted, and land when they are released
- *   name=NAME         to speak of the rule; left out: its number
+ *                     a login needs for=, and so does a ping, which holds all
+ *                     answers of its connection.  While a reset is held with
+ * for=, all commands of the LUN wait. abort=HOW         what an abort among its
+ * effects does: all; none; holder: only commands of the reservation's holder;
+ * late: they are told as aborted, and land when they are released name=NAME to
+ * speak of the rule; left out: its number
  */
 #ifndef DETOUR_TESTS_ARRAY_RULE_H
 #define DETOUR_TESTS_ARRAY_RULE_H
@@ -57,6 +58,7 @@
 
 #define RULE_OP_TASK  0x100u /* + the function */
 #define RULE_OP_LOGIN 0x200u
+#define RULE_OP_PING  0x201u
 
 enum rule_hold {
     RULE_HOLD_NOT,

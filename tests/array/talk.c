@@ -204,13 +204,19 @@ take_data_out(struct array *a, struct talk *t, const struct pdu *p)
 /* ---- the other PDUs ----------------------------------------------------- */
 
 static void
-take_nop(struct talk *t, const struct pdu *p)
+take_nop(struct array *a, struct talk *t, const struct pdu *p)
 {
+    struct rule_event e = {.op = RULE_OP_PING,
+                           .initiator = t->login.initiator,
+                           .port = t->port + 1};
+    const struct rule *rule = rules_match(&a->rules, &e);
     uint32_t tag = scsi_get_uint32(&p->header[16]);
     uint8_t *h;
 
     if (tag == PDU_NO_TAG)
         return;
+    if (rule)
+        t->mute_ms = clock_ms() + (uint64_t)rule->answer.hold_ms;
     h = put_pdu(t, PDU_NOP_IN, tag, p->len);
     if (!h)
         return;
@@ -432,7 +438,7 @@ take(struct array *a, struct talk *t, const struct pdu *p)
     case PDU_DATA_OUT:
         return take_data_out(a, t, p);
     case PDU_NOP_OUT:
-        take_nop(t, p);
+        take_nop(a, t, p);
         return true;
     case PDU_TASK:
         if (t->nexus)

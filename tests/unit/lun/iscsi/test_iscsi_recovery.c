@@ -391,6 +391,27 @@ test_slow_array_is_logged_in_to_and_registered_with(void **state)
     host_down(&h);
 }
 
+static void
+test_array_with_slow_pings_keeps_its_session(void **state)
+{
+    struct host h;
+    unsigned before = logins;
+
+    (void)state;
+    array_do("rule op=ping hold=before for=1200 count=2");
+    up(&h, 1, ONE_PATH);
+    kill(array_pid, SIGSTOP);
+    usleep(1500000);
+    kill(array_pid, SIGCONT);
+    assert_int_equal(write_byte(&h, 0, 2), 0);
+    assert_int_equal(logins, before + 1);
+    san_cut(2); /* a lost network does not get that time */
+    lun_submit(h.q, make_io(&h, LUN_READ, 0, BLOCK));
+    assert_int_equal(result_within(&h, PROMPT_MS), -ENOLINK);
+    san_heal();
+    host_down(&h);
+}
+
 /* ---- errors of a request, and of a port --------------------------------- */
 
 static void
@@ -523,6 +544,7 @@ main(int argc, char **argv)
         array_test(test_timed_out_write_is_fenced_where_aborts_are_not_trusted),
         array_test(test_abandoned_write_costs_no_session),
         array_test(test_slow_array_is_logged_in_to_and_registered_with),
+        array_test(test_array_with_slow_pings_keeps_its_session),
         array_test(test_block_that_always_fails_costs_only_its_request),
         array_test(test_errors_of_one_port_fail_no_request),
         array_test(test_writes_that_wait_for_space_hold_up_nothing),
