@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The JSON that detour-health serves; docs/status.md tells the fields. */
+/* The JSON that detour-health serves; docs/api.md tells the fields. */
 #ifndef DETOUR_HEALTH_DOCUMENTS_H
 #define DETOUR_HEALTH_DOCUMENTS_H
 

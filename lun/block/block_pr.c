@@ -422,7 +422,7 @@ block_pr_reset(struct block *b, uint64_t deadline_ms)
     err = send_once(b, &a, deadline_ms);
     if (err == -ETIMEDOUT)
         log_warning("lun %s: no answer to a LUN RESET: the target may be "
-                    "waiting for a host that is silent (docs/multipath.md)",
+                    "waiting for a host that is silent (docs/san.md)",
                     b->name);
     return err;
 }

@@ -2,7 +2,7 @@
 /* LUN RESETs over a kernel's disks, one for each LUN at a time.
  *
  * A target may keep a reset waiting for a host that has fallen silent
- * (docs/multipath.md, "LIO").  Meanwhile Linux sends nothing else over that
+ * (docs/san.md, "LIO").  Meanwhile Linux sends nothing else over that
  * session or adapter (scsi_ioctl_reset()), and in the end it drops the session
  * (iscsi_eh_device_reset()).  A reset over the next path would wait as well,
  * and so a healthy host would lose all its paths to another host's outage. */

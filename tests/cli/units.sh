@@ -89,7 +89,7 @@ check "but not for a detour-device that has died" after_device "$nbdkit"
 is "a shutdown tells each detour-device" "$(grep -h '^Wants' "$units"/shutdown.target.d/*)" \
     Wants=detour-down.service
 
-# ---- the commands of docs/install.md, "Leaving" -------------------------------
+# ---- the commands of docs/install.md, "Uninstall" -----------------------------
 
 enabled() {
     (cd "$root" && find etc/systemd -name 'detour-*' -printf '%f ')

@@ -11,7 +11,7 @@
 #
 # As with stalls, a loaded machine is forgiven LAB_SLACK (4) times the limit.
 #
-#   LAB_SLACK=1 POLL_SECONDS=60 tests/fault/many-luns.sh    for docs/status.md
+#   LAB_SLACK=1 POLL_SECONDS=60 tests/fault/many-luns.sh    to measure
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"

@@ -7,7 +7,7 @@
 # after the other.  What a host keeps open to its peers does not grow with the
 # number of hosts.
 # Timeline: all are local and idle, for COST_S (10): what this costs is printed
-# (docs/scale.md); light loads on all; h1 to h4 lose both paths, silently: <= 1.5 s
+# as a table; light loads on all; h1 to h4 lose both paths, silently: <= 1.5 s
 # stall, also of those who had one another as their standby peers; they get them
 # back: home after 1 to 3 s, by failback_jitter not together.
 #
@@ -64,7 +64,7 @@ mean() {
 }
 declare -A SUFFIX=([plugin]=-vm)
 
-# cost - for the table of docs/scale.md
+# cost - what an idle host uses
 cost() {
     local kind h name used
     declare -A before

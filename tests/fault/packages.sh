@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# Three bare Debian hosts, and what the README has an administrator do there.
+# Three bare Debian hosts, and what docs/install.md has an administrator do there.
 #
 # Goal: apt installs the packages, and nothing runs before it is configured; the
 # hosts then run from what was installed: a loses the SAN, its VM sees a pause,

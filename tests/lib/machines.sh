@@ -97,7 +97,7 @@ machine() {
         DEBIAN_FRONTEND=noninteractive "$@"
 }
 
-# machine_config HOST - what the README has an administrator do, steps 2 and 3.
+# machine_config HOST - its certificate and detour.conf, as in docs/install.md.
 machine_config() {
     local etc=$LAB_DIR/machine-$1/root/etc/detour
     LAB_RUN=$LAB_DIR/unused LAB_CA=/etc/detour/ca-cert.pem LAB_CRL=/etc/detour/ca-crl.pem \

@@ -2,7 +2,7 @@
 # LVM on /dev/detour/vmstore of two hosts, with a volume for each; after device.sh.
 # shellcheck shell=bash
 
-# lvm_up HOST [LINE...] - the device, and lvm.conf with the filter of docs/devices.md.
+# lvm_up HOST [LINE...] - the device, and lvm.conf with the filter of docs/attaching-vms.md.
 lvm_up() {
     device_up "$1"
     must "$1: modules" machine_sh "$1" "for m in \$(cat /modules/order.ext4); do

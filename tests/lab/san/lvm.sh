@@ -2,7 +2,7 @@
 # A volume group on /dev/detour/vmstore, active on two hosts: plain LVM.
 # shellcheck shell=bash disable=SC2034 # what the lab reads
 #
-# Goal: with the filter of docs/devices.md LVM takes detour's device and never the
+# Goal: with the filter of docs/attaching-vms.md LVM takes detour's device and never the
 # map below.  Each host writes to a volume of its own, without an error.
 #
 # Timeline: a makes the volume group, b activates it too, both write; it is removed.

@@ -7,7 +7,7 @@
 # the same fault at the same moment on the same host shows what they cost alone.
 # When the array itself stands still there is no detour, and both wait for it.
 #
-# Timeline, once with Debian's timers and once with those of docs/multipath.md:
+# Timeline, once with Debian's timers and once with those of docs/san.md:
 # one path silent; both unplugged, silent, answering with resets, 18 s each; the
 # array frozen for 8 s; switched off and on.  Each is healed, and a is home,
 # before the next.
@@ -20,7 +20,7 @@
 OUTAGES=${OUTAGES:-*}
 OUTAGE=18000 # ms; longer than what Debian's timers take to fail a path
 FREEZE=8000
-PAUSE=2000   # ms, with detour: docs/failures.md; LAB_SLACK is the machine's
+PAUSE=2000   # ms, with detour: docs/performance.md; LAB_SLACK is the machine's
 rows=()
 
 # The plain one is a load like a host's.

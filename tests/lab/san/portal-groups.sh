@@ -3,7 +3,7 @@
 # shellcheck shell=bash disable=SC2034 # what the lab reads
 #
 # Goal: LIO takes that write if both portals are in one group, and refuses it if
-# each has its own, as docs/multipath.md asks; `detourctl check' tells which it is.
+# each has its own, as docs/san.md asks; `detourctl check' tells which it is.
 # The portals can be regrouped as that page says, while VMs write.
 #
 # Timeline, on LUN 1 and with sg_persist alone: a registers both paths; b takes

@@ -4,12 +4,12 @@
 # shellcheck shell=bash disable=SC2034 # what the lab reads
 #
 # Goal: the other hosts' VMs go on, for as long as open-iscsi waits for the reset.
-# With the settings of docs/multipath.md it takes seconds, long writes of healthy
+# With the settings of docs/san.md it takes seconds, long writes of healthy
 # hosts hold no reset up, and `detourctl check' is content.  Hosts can fence, and
 # release the LUN, although their keys are of sessions before their last login.
 #
 # Timeline, with the settings that LIO and Debian come with, and with those of
-# docs/multipath.md: b and c are under load; a writes 64 KiB, of which the array
+# docs/san.md: b and c are under load; a writes 64 KiB, of which the array
 # gets the beginning and then nothing more; a is fenced and its write answered;
 # a is healed.  Last, b resets a LUN again and again while b and c write to it.
 

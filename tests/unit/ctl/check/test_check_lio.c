@@ -30,7 +30,7 @@ attach(const char *disk, unsigned session)
     fake_sysfs_put(at, "");
 }
 
-/* Two paths, as docs/multipath.md wants them. */
+/* Two paths, as docs/san.md wants them. */
 static int
 setup(void **state)
 {
