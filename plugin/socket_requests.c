@@ -24,7 +24,10 @@
  * fits beside the budget of a client that is stalled. */
 #define CONNECTION_BYTES (8U << 20)
 #define ALL_BYTES        (BUFFERS_MAX + CONNECTION_BYTES)
-#define STALLED_MS       10000
+/* The budget of a connection while all have more in flight than buffers.h keeps
+ * for reuse.  New buffers cost a third of the CPU time, in page faults. */
+#define CROWDED_BYTES (2U << 20)
+#define STALLED_MS    10000
 
 #define EXTENTS_MAX     64
 #define REPLIES_AT_ONCE 64
@@ -82,8 +85,10 @@ static bool
 admit(struct connection *c, size_t bytes)
 {
     const struct connection *first = TAILQ_FIRST(&queue);
+    size_t most = all_bytes < BUFFERS_SHARED ? CONNECTION_BYTES : CROWDED_BYTES;
 
-    if (c->bytes > 0 && c->bytes + bytes > CONNECTION_BYTES)
+    /* One that is queued must not wait for anything else: it blocks others. */
+    if (c->bytes > 0 && c->bytes + bytes > most && !c->queued)
         return false;
     if ((first && first != c) || all_bytes + bytes > ALL_BYTES) {
         if (!c->queued)
