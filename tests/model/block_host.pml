@@ -21,6 +21,7 @@
     /* it lands, and is answered */ \
     :: atomic { sent[h] && !dead[h] -> key[h] = NEWEST; sent[h] = 0 } \
     STRAY_STEPS \
+    LATE_PATH_STEPS \
     /* a PREEMPT of a host that is not modelled, or of a dead process */ \
     :: atomic { late[h] -> preempt(h, late[h]); late[h] = 0 } \
     :: atomic { fault && key[h] && !late[h] -> faults--; late[h] = NEWEST }
@@ -32,4 +33,16 @@
     :: atomic { stray[h] && key[h] == 0 -> key[h] = OLDER; stray[h] = false }
 #else
 #define STRAY_STEPS
+#endif
+
+/* A path that returns is given the present key while writes go on.  That
+ * REGISTER may land after a fence. */
+#ifdef NO_RULE_LATE_PATH
+bool joining[HOSTS];
+#define LATE_PATH_STEPS \
+    :: atomic { fault && held[h] && key[h] == held[h] && !joining[h] -> \
+           faults--; joining[h] = true } \
+    :: atomic { joining[h] && !key[h] -> key[h] = OLDER; joining[h] = false }
+#else
+#define LATE_PATH_STEPS
 #endif

@@ -24,7 +24,7 @@ search() {
 
     mkdir "$folder"
     # shellcheck disable=SC2086
-    (cd "$folder" && spin -a $2 "$here/fencing.pml" &&
+    (cd "$folder" && spin -a $2 "$here/${model:-fencing}.pml" &&
         gcc -w -DSAFETY -DVECTORSZ=256 ${3--O0 -DCOLLAPSE} -o pan pan.c &&
         ./pan -m100000 "-w${bits:-20}") >"$work/$1" 2>&1
     rm -rf "$folder"
@@ -54,12 +54,12 @@ fails() {
 }
 
 RULES=0 NEEDED=0
-# needs BACKEND DEFINES RULE FAULTS - without the rule there is a ghost.
+# needs BACKEND DEFINES RULE FAULTS [WHAT] - without the rule there is a ghost.
 needs() {
     local failed=$TAP_FAILED
 
     RULES=$((RULES + 1))
-    fails "$1-$3" "$1: without $3 there is a ghost" \
+    fails "$1-$3" "$1: without $3 there is ${5-a ghost}" \
         "$2 -DBROKEN -DFAULTS=$4 -DNO_RULE_$3"
     ((TAP_FAILED > failed)) || NEEDED=$((NEEDED + 1))
 }
@@ -94,6 +94,18 @@ DISK_HOME 3
 FINAL 1
 EARLY 2'
 
+# The first reservation, and the change from fence = drain to pr.
+first() {
+    local model=first rule
+
+    search first-full "-DFAULTS=${MODEL_FAULTS:-2}"
+    holds first-full "first: no write is refused or stale, the LUN ends up reserved"
+    fails first-FENCED "first: the searches come to FENCED" -DREACH_FENCED
+    for rule in ALL_HOSTS RESTORE RESERVED KEYLESS UNFENCED; do
+        needs first '' "$rule" 2 "a violation"
+    done
+}
+
 small() {
     local full='-O2 -DCOLLAPSE' faults=${MODEL_FAULTS:-2}
 
@@ -103,8 +115,9 @@ small() {
         search dead-full "-DFAULTS=2 -DDEATHS" "$full"
         search iscsi-full "-DISCSI -DFAULTS=$faults" "$full"
     } &
-    rules block '' <<<"$COMMON"$'\nLOCK 1\nPREDECESSOR 1'
+    rules block '' <<<"$COMMON"$'\nLOCK 1\nPREDECESSOR 1\nLATE_PATH 2'
     rules iscsi -DISCSI <<<"$COMMON"$'\nJOIN 3\nGRAVES 1\nAGAIN 2\nEPOCH 2'
+    first
     wait
     holds block-full "block: no ghost, everybody is served"
     holds dead-full "block: also with paths lost for good"
