@@ -63,7 +63,8 @@ static bool
 is_spared(const struct route *r, const struct scene *s, int peer)
 {
     uint64_t all = route_victims(r, s, peer);
-    struct spare_move move = {.home = peer == ROUTE_SELF};
+    struct spare_move move = {.home = peer == ROUTE_SELF,
+                              .damped = s->opt->switch_limit > 0};
 
     if (!move.home) {
         move.heard_ms = s->view->peers[peer].heard_ms;

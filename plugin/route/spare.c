@@ -8,13 +8,13 @@
 void
 spare_lost(struct spare *s, bool silent, uint64_t now_ms)
 {
-    bool remembered = now_ms - s->fenced_ms < SPARE_FORGET_MS;
+    bool remembered = now_ms - s->strike_ms < SPARE_FORGET_MS;
 
     *s = (struct spare){
         .lost_ms = now_ms,
         .silent = silent,
-        .fences = remembered ? s->fences : 0,
-        .fenced_ms = s->fenced_ms,
+        .strikes = remembered ? s->strikes : 0,
+        .strike_ms = s->strike_ms,
     };
 }
 
@@ -34,9 +34,9 @@ spare_look(struct spare *s, bool others_ready, uint64_t now_ms)
 static uint64_t
 backoff_ms(const struct spare *s)
 {
-    if (s->fences < SPARE_FREE)
+    if (s->strikes < SPARE_FREE)
         return 0;
-    return clock_patience_ms(1000, s->fences - SPARE_FREE, SPARE_MOST_MS);
+    return clock_patience_ms(1000, s->strikes - SPARE_FREE, SPARE_MOST_MS);
 }
 
 bool
@@ -51,7 +51,7 @@ spare_holds(const struct spare *s, const struct spare_move *move,
         return move->recovering && waited_ms < SPARE_MOST_MS &&
                waited_ms <
                    SPARE_RECOVERY_MS + TIMERS_FENCE_COMMANDS * move->lag_ms;
-    if (waited_ms < backoff_ms(s))
+    if (move->damped && waited_ms < backoff_ms(s))
         return true;
     if (move->home)
         return false;
@@ -70,9 +70,9 @@ spare_wants_news(const struct spare *s, uint64_t now_ms)
 void
 spare_arrived(struct spare *s, bool fenced, uint64_t now_ms)
 {
-    if (fenced && s->lost_ms && s->silent) {
-        s->fences++;
-        s->fenced_ms = now_ms;
+    if ((fenced || s->isolated) && s->lost_ms && s->silent) {
+        s->strikes++;
+        s->strike_ms = now_ms;
     }
     s->lost_ms = 0;
 }

@@ -11,7 +11,8 @@
  *   fell silent              until another peer has answered since
  *   ... as did all others    SPARE_ISOLATED_MS after they are back, because
  *                            this host's own network was at fault
- *   ... again and again      1, 2, 4, ... s, after SPARE_FREE such fences
+ *   ... again and again      1, 2, 4, ... s, after SPARE_FREE losses that ended
+ *                            in a fence or were this host's own fault
  *
  * Waiting never makes a stale write possible: requests are queued meanwhile.
  * No I/O, no clock, no thread. */
@@ -27,7 +28,7 @@
 /* The longest wait while another route is available.  Linux guests give up on a
  * SCSI command after 30 s. */
 #define SPARE_MOST_MS 16000
-/* Fences are forgotten after so long without one. */
+/* Such losses are forgotten after so long without one. */
 #define SPARE_FORGET_MS 300000
 
 /* All zeroes: nothing has happened. */
@@ -37,8 +38,8 @@ struct spare {
     bool isolated;      /* since then, no other peer was ready at some time */
     uint64_t ready_ms;  /* since when another peer has been ready; 0: none is */
     uint64_t first_ms;  /* when one was first ready after the isolation */
-    unsigned fences;    /* of silent peers */
-    uint64_t fenced_ms; /* the last of them */
+    unsigned strikes;   /* silent losses with a fence, or with an isolation */
+    uint64_t strike_ms; /* the last of them */
 };
 
 /* A move that would fence the peer. */
@@ -46,6 +47,7 @@ struct spare_move {
     bool home;         /* to local paths; otherwise to another peer, */
     uint64_t heard_ms; /* which last answered then, */
     uint64_t lag_ms;   /* and whose commands take so long */
+    bool damped;       /* flap damping is on: repeated losses back off */
     bool recovering;   /* the peer to be fenced is registering again */
 };
 

@@ -300,6 +300,30 @@ test_progress_flapping_network_fences_no_healthy_peer(void **state)
     }
 }
 
+/* Local paths work whenever the network does not, and the other way round. */
+static void
+test_progress_fences_stop_when_paths_flap_as_well(void **state)
+{
+    struct cluster c;
+
+    (void)state;
+    for (unsigned seed = 1; seed <= SEEDS; seed++) {
+        unsigned down_ms;
+
+        begin(&c, seed);
+        down_ms = draw(&c, 1200, 4000);
+        for (int i = 0; i < 20; i++) {
+            c.isolated = false;
+            c.hosts[HERE].latency_ms = GONE;
+            run(&c, 3000);
+            c.isolated = true;
+            c.hosts[HERE].latency_ms = 1;
+            run(&c, down_ms);
+        }
+        CHECK(&c, c.fences <= 5);
+    }
+}
+
 /* The peer that serves falls silent, and the others answer. */
 static uint64_t
 wait_for_fence(struct world *w, bool silent, bool recovering)
@@ -357,6 +381,7 @@ main(void)
         ROUTE_TEST(test_progress_host_that_hangs_alone_fails_over_in_a_second),
         ROUTE_TEST(test_progress_changes_stop_when_the_faults_stop_changing),
         ROUTE_TEST(test_progress_flapping_network_fences_no_healthy_peer),
+        ROUTE_TEST(test_progress_fences_stop_when_paths_flap_as_well),
         ROUTE_TEST(test_progress_repeated_fences_back_off),
         ROUTE_TEST(test_progress_fenced_peer_gets_time_to_recover),
     };
