@@ -44,6 +44,26 @@ machine_debian() {
         chroot "$root" apt-get --quiet update && touch "$MACHINE_CACHE/complete"
 }
 
+# machines_with NAME PACKAGE... - from now on machines have these installed.
+# The first call with a NAME fills its cache, if it can: see machines_possible.
+machines_with() {
+    local bare=$MACHINE_CACHE
+    MACHINE_CACHE=$bare/$1
+    [[ ! -e $MACHINE_CACHE/complete ]] || return 0
+    mkdir -p "$MACHINE_CACHE"
+    # shellcheck disable=SC2016 # $0 and $@ are the inner shell's
+    (
+        root=$MACHINE_CACHE/root
+        flock 9 && MACHINE_CACHE=$bare machine_debian || exit 1
+        [[ ! -e $MACHINE_CACHE/complete ]] || exit 0
+        rm -rf "$root" && cp -a "$bare/root" "$root" && cp /etc/resolv.conf "$root/etc" &&
+            DEBIAN_FRONTEND=noninteractive unshare --mount --pid --fork sh -c '
+                mount -t proc proc "$0/proc" && chroot "$0" apt-get --quiet --yes \
+                    --no-install-recommends install "$@"' "$root" "${@:2}" &&
+            touch "$MACHINE_CACHE/complete"
+    ) 9>"$bare/lock" >"$MACHINE_CACHE/log" 2>&1
+}
+
 machine_fetch() {
     local root=$MACHINE_CACHE/root
     rm -rf "$root/packages" && mkdir "$root/packages" &&

@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# What needs all hosts to be done.
+---
+- name: Remove detour's keys from the LUNs that it no longer serves
+  vars:
+    # The first of the LUN's hosts does it; detour-health must still run on all.
+    first: "{{ detour_members | selectattr('host', 'in', ansible_play_hosts) | map(attribute='name') | select('in', item.hosts) | list }}"
+  ansible.builtin.command:
+    argv: [detourctl, --config, /dev/stdin, release, "{{ item.name }}"]
+    stdin: "{{ lookup('ansible.builtin.template', 'detour.conf.j2', template_vars={'detour_with_absent': true}) }}"
+  changed_when: true
+  loop: "{{ detour_unwanted }}"
+  loop_control:
+    label: "{{ item.name }}"
+  when:
+    - detour_uninstall | bool or item.state == 'absent'
+    - item.settings.fence == 'pr' and first[:1] == [detour_self]
+    - ('[lun ' ~ item.name ~ ']') in detour_deployed.stdout_lines
+
+- ansible.builtin.include_tasks: uninstall.yml
+  when: detour_state == 'absent'
+
+- name: Check the host
+  when: detour_state == 'present' and (not ansible_check_mode or detour_deployed.stdout | length > 0)
+  block:
+    - name: Run detourctl check
+      ansible.builtin.command: detourctl --json check
+      register: detour_check
+      until: detour_check.rc > 1 or ansible_check_mode or (detour_check.stdout | from_json).problems == 0
+      retries: "{{ (detour_timeout | int) // 10 + 1 }}"
+      delay: 5
+      check_mode: false
+      changed_when: false
+      failed_when: false
+
+    - name: Report what it found
+      vars:
+        result: "{{ (detour_check.stdout or '{}') | from_json }}"
+      ansible.builtin.debug:
+        msg: >-
+          {%- set lines = detour_check.stderr_lines | list -%}
+          {%- for f in result.findings | default([]) -%}
+          {%-   set _ = lines.append(f.level ~ ': ' ~ f.about ~ ': ' ~ f.text ~ ' -> ' ~ f.advice) -%}
+          {%- endfor -%}
+          {{ lines }}
+      failed_when: not ansible_check_mode and result.problems | default(1) > 0

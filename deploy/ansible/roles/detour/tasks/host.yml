@@ -1,0 +1,29 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Sets up one host.
+---
+- ansible.builtin.import_tasks: packages.yml
+
+- name: Look for detourctl
+  ansible.builtin.shell: command -v detourctl || true
+  register: detour_program
+  check_mode: false
+  changed_when: false
+
+- ansible.builtin.include_tasks: certificates.yml
+  when: detour_pki_dir | length > 0
+
+- name: Write detour.conf
+  ansible.builtin.template:
+    src: detour.conf.j2
+    dest: /etc/detour/detour.conf
+    owner: root
+    mode: "0644"
+    validate: detourctl --config %s init --dry-run
+  register: detour_config
+
+- ansible.builtin.include_tasks: arrays.yml
+  when: detour_arrays_from | length > 0 and detour_arrays_from != inventory_hostname
+
+# With --check, a new host has nothing that these tasks could ask.
+- ansible.builtin.include_tasks: services.yml
+  when: not ansible_check_mode or (detour_program.stdout | length > 0 and detour_deployed.stdout | length > 0)

@@ -1,0 +1,25 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Runs "detourctl init" with detour_init_arguments, and the commands that it names.
+---
+- name: Write the multipath and LVM settings
+  ansible.builtin.command:
+    argv: >-
+      {{ ['detourctl', '--json', 'init', '--dry-run' if ansible_check_mode else '--yes']
+         + detour_init_arguments | default([]) }}
+  register: detour_init
+  check_mode: false
+  changed_when: detour_init.rc == 0 and (detour_init.stdout | from_json).changes
+
+- name: Show the changes to those settings
+  ansible.builtin.debug:
+    msg: "{{ item.diff.splitlines() }}"
+  loop: "{{ (detour_init.stdout | default('{}') | from_json).files | default([]) }}"
+  loop_control:
+    label: "{{ item.path }}"
+  when: ansible_diff_mode
+
+- name: Put the settings into effect, and move active volumes
+  ansible.builtin.command:
+    argv: "{{ item }}"
+  loop: "{{ (detour_init.stdout | default('{}') | from_json).next | default([]) }}"
+  changed_when: true

@@ -1,0 +1,86 @@
+# SPDX-License-Identifier: BSD-3-Clause
+---
+- name: Reload the running services
+  ansible.builtin.command:
+    argv: >-
+      {{ ['systemctl', 'try-reload-or-restart'] + detour_units | reject('match', 'detour-device') | list }}
+  changed_when: true
+  when: detour_config is changed and detour_deployed.stdout | length > 0
+
+- name: Start the services
+  ansible.builtin.systemd:
+    name: "{{ item }}"
+    state: started
+    enabled: true
+  loop: "{{ detour_units }}"
+
+- name: Find the plugins that run an old version
+  ansible.builtin.shell: |
+    for lun in {{ detour_wanted | map(attribute='name') | map('quote') | join(' ') }}; do
+        pid=$(systemctl show --value --property MainPID "detour-plugin@$lun")
+        ! grep -qs 'nbdkit-detour-plugin.so.* (deleted)' "/proc/$pid/maps" || echo "$lun"
+    done
+  register: detour_outdated
+  check_mode: false
+  changed_when: false
+
+- name: Restart them
+  when: detour_restart_plugins | bool and detour_outdated.stdout | length > 0
+  block:
+    - ansible.builtin.import_tasks: wait.yml
+
+    - name: Refuse a restart that would fail a VM's I/O
+      ansible.builtin.shell: |
+        for process in $(grep -lsa '/run/detour/{{ item }}[.]nbd' /proc/[0-9]*/cmdline); do
+            grep -qsE '^(qemu|kvm)' "${process%/*}/comm" || continue
+            grep -qa reconnect-delay "$process" && continue
+            echo "${process%/*}: a VM has no reconnect delay: migrate it away," \
+                "or set detour_restart_plugins=false" >&2
+            exit 1
+        done
+      loop: "{{ detour_outdated.stdout_lines }}"
+      check_mode: false
+      changed_when: false
+
+    - name: Restart a plugin
+      ansible.builtin.systemd:
+        name: detour-plugin@{{ item }}
+        state: restarted
+      loop: "{{ detour_outdated.stdout_lines }}"
+
+- ansible.builtin.import_tasks: wait.yml
+
+- name: Wait for the block devices
+  ansible.builtin.wait_for:
+    path: /dev/detour/{{ item }}
+    timeout: "{{ detour_timeout }}"
+  loop: "{{ detour_wanted | selectattr('block_device') | map(attribute='name') | list }}"
+  when: not ansible_check_mode
+
+- ansible.builtin.import_tasks: init.yml
+
+- name: Look for libvirt
+  ansible.builtin.stat:
+    path: /etc/libvirt/qemu.conf
+    get_checksum: false
+  register: detour_libvirt
+
+- name: Install the libvirt hook
+  when: detour_libvirt_hook | bool and detour_libvirt.stat.exists
+  block:
+    - name: Create libvirt's hook directory
+      ansible.builtin.file:
+        path: /etc/libvirt/hooks/qemu.d
+        state: directory
+        mode: "0755"
+
+    - name: Link the hook
+      ansible.builtin.file:
+        src: /usr/sbin/detour-vm-hook
+        dest: /etc/libvirt/hooks/qemu.d/detour
+        state: link
+        force: true
+        follow: false
+      register: detour_hook
+
+    - ansible.builtin.import_tasks: libvirt.yml

@@ -1,0 +1,119 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Finds bad input before any host changes.
+---
+- name: Find the package manager
+  ansible.builtin.setup:
+    gather_subset: ['!all', '!min', pkg_mgr, service_mgr]
+
+- name: Find the addresses that the inventory leaves out
+  ansible.builtin.setup:
+    gather_subset: ['!all', '!min', network]
+  delegate_to: "{{ item }}"
+  delegate_facts: true
+  run_once: true
+  loop: "{{ groups[detour_group] }}"
+  when: hostvars[item].detour_addresses is not defined
+
+- name: Check the form of detour_luns
+  ansible.builtin.assert:
+    quiet: true
+    that:
+      - detour_luns is mapping
+      - detour_luns | length > 0
+      - detour_luns.values() | reject('mapping') | list | length == 0
+    fail_msg: "detour_luns must give each LUN's keys, as in: vmstore: {device: /dev/mapper/vmstore}"
+
+- name: Check the states and the packages
+  ansible.builtin.assert:
+    quiet: true
+    that: item.good | bool
+    fail_msg: "{{ item.otherwise }}"
+  loop:
+    - good: >-
+        {{ (detour_members + detour_all_luns) | map(attribute='state')
+           | reject('in', ['present', 'absent']) | list | length == 0 }}
+      otherwise: detour_state and the state of a LUN must be present or absent.
+    - good: "{{ detour_state == 'absent' or detour_wanted | length > 0 }}"
+      otherwise: "{{ detour_self }} would have no LUN. To uninstall, set detour_state=absent."
+    - good: "{{ detour_state == 'absent' or not detour_packages or detour_package_files | length > 0 }}"
+      otherwise: "detour_packages: {{ detour_packages }} has no packages of detour."
+    - good: "{{ not detour_arrays_from or detour_arrays_from in groups[detour_group] }}"
+      otherwise: "detour_arrays_from: {{ detour_arrays_from }} is not in the inventory."
+  loop_control:
+    label: "{{ item.good }}"
+
+- name: Have detourctl read the configuration
+  ansible.builtin.command:
+    argv: [detourctl, --config, /dev/stdin, config]
+    stdin: "{{ lookup('ansible.builtin.template', 'detour.conf.j2', template_vars={'detour_with_absent': true}) }}"
+  environment: "{{ detour_local_environment }}"
+  delegate_to: localhost
+  become: false
+  check_mode: false
+  changed_when: false
+  run_once: true
+
+- name: Read the host's present configuration
+  ansible.builtin.shell: |
+    [ ! -e /etc/detour/detour.conf ] || detourctl config
+  register: detour_deployed
+  check_mode: false
+  changed_when: false
+
+- name: Check that the inventory describes this cluster
+  vars:
+    hosts_now: "{{ detour_deployed.stdout | regex_findall('(?m)^.host (.+)]\\nnumber = ([0-9]+)') }}"
+    luns_now: "{{ detour_deployed.stdout | regex_findall('(?m)^.lun (.+)]$') }}"
+    cluster_now: "{{ detour_deployed.stdout | regex_findall('(?m)^.cluster]\\nname = ([^ ]+).*\\nnumber = ([0-9]+)') }}"
+    differences: >-
+      {%- set found = [] -%}
+      {%- for name, number in cluster_now
+            if name != detour_cluster | string or number | int != detour_cluster_number | int -%}
+      {%-   set _ = found.append('the cluster ' ~ name ~ ' with the number ' ~ number) -%}
+      {%- endfor -%}
+      {%- for name, number in hosts_now
+            if detour_members | selectattr('name', 'eq', name) | map(attribute='number')
+               | map('int') | list != [number | int] -%}
+      {%-   set _ = found.append('the host ' ~ name ~ ' with the number ' ~ number) -%}
+      {%- endfor -%}
+      {%- for name in luns_now if name not in detour_all_luns | map(attribute='name') | list -%}
+      {%-   set _ = found.append('the LUN ' ~ name) -%}
+      {%- endfor -%}
+      {{ found }}
+  ansible.builtin.assert:
+    quiet: true
+    that: differences | length == 0
+    fail_msg: >-
+      detour.conf has {{ differences | join(' and ') }}, but the inventory does not.
+      Names and numbers must stay. To remove a host or LUN, mark it absent.
+
+- name: Check that the devices exist
+  ansible.builtin.stat:
+    path: "{{ item.settings.device }}"
+    follow: true
+    get_checksum: false
+    get_mime: false
+    get_attributes: false
+  register: detour_device
+  failed_when: not detour_device.stat.exists
+  loop: "{{ detour_wanted | selectattr('settings.device', 'match', '/') | list }}"
+  loop_control:
+    label: "{{ item.settings.device }}"
+
+- name: Look for the host's CA certificate
+  ansible.builtin.stat:
+    path: /etc/detour/ca-cert.pem
+    get_mime: false
+    get_attributes: false
+  register: detour_host_ca
+
+- name: Check that the host trusts this CA or none
+  vars:
+    ours: "{{ lookup('ansible.builtin.file', detour_pki_dir ~ '/ca-cert.pem', rstrip=false, errors='ignore') }}"
+  ansible.builtin.assert:
+    quiet: true
+    that: (ours or '') | checksum == detour_host_ca.stat.checksum
+    fail_msg: >-
+      /etc/detour/ca-cert.pem is not from {{ detour_pki_dir }}. Set detour_pki_dir to the
+      cluster's CA, or to "" to leave the certificates alone.
+  when: detour_pki_dir | length > 0 and detour_host_ca.stat.exists and detour_state == 'present'

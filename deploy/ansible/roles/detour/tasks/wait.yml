@@ -1,0 +1,17 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# The next host is not touched until this one has its LUNs.
+---
+- name: Wait until each LUN is served over local paths
+  ansible.builtin.command: detourctl --json --client main status {{ item }}
+  register: detour_status
+  until: >-
+    'local' in ((detour_status.stdout or '{}') | from_json).processes | default([])
+      | map(attribute='answer.route.phase', default='') | list
+  retries: "{{ detour_retries }}"
+  delay: 2
+  changed_when: false
+  failed_when: >-
+    'local' not in ((detour_status.stdout or '{}') | from_json).processes | default([])
+      | map(attribute='answer.route.phase', default='') | list
+  loop: "{{ detour_wanted | map(attribute='name') | list }}"
+  when: not ansible_check_mode

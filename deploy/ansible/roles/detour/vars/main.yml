@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# What the tasks derive from the inventory.
+---
+detour_self: "{{ detour_name | default(inventory_hostname) }}"
+
+detour_members: >-
+  {%- set members = [] -%}
+  {%- for host in groups[detour_group] -%}
+  {%-   set v = hostvars[host] -%}
+  {%-   set addresses = v.detour_addresses if v.detour_addresses is defined
+            else v.ansible_facts.default_ipv4.address | default('') -%}
+  {%-   set _ = members.append({
+            'host': host,
+            'name': v.detour_name | default(host),
+            'number': v.detour_number | default(''),
+            'state': v.detour_state | default('present'),
+            'addresses': addresses.replace(',', ' ').split()
+                if addresses is string else addresses}) -%}
+  {%- endfor -%}
+  {{ members }}
+
+detour_all_luns: >-
+  {%- set luns = [] -%}
+  {%- for name, keys in detour_luns.items() -%}
+  {%-   set hosts = keys.hosts | default(detour_members | map(attribute='name') | list) -%}
+  {%-   set _ = luns.append({
+            'name': name | string,
+            'state': keys.state | default('present'),
+            'block_device': keys.block_device | default(true) | bool,
+            'hosts': hosts.replace(',', ' ').split() if hosts is string else hosts,
+            'settings': {'fence': 'pr', 'reserve': detour_reserve, 'driver': 'auto'}
+                | combine(keys)}) -%}
+  {%- endfor -%}
+  {{ luns }}
+
+detour_leaving: "{{ detour_members | selectattr('state', 'eq', 'absent') | list }}"
+detour_uninstall: "{{ detour_members | rejectattr('state', 'eq', 'absent') | list | length == 0 }}"
+
+# The LUNs that this host is to serve, and all others.
+detour_wanted: >-
+  {{ detour_all_luns | selectattr('state', 'eq', 'present')
+     | selectattr('hosts', 'contains', detour_self) | list
+     if detour_state == 'present' else [] }}
+detour_unwanted: >-
+  {{ detour_all_luns
+     | rejectattr('name', 'in', detour_wanted | map(attribute='name') | list) | list }}
+
+detour_units: >-
+  {{ ['detour-proxy', 'detour-health']
+     + detour_wanted | map(attribute='name') | map('regex_replace', '^', 'detour-plugin@') | list
+     + detour_wanted | selectattr('block_device') | map(attribute='name')
+       | map('regex_replace', '^', 'detour-device@') | list }}
+
+detour_package_names:
+  - detour-tools
+  - detour-proxy
+  - detour-health
+  - "{{ 'nbdkit-plugin-detour' if detour_apt | bool else 'nbdkit-detour-plugin' }}"
+detour_apt: "{{ ansible_facts.pkg_mgr == 'apt' }}"
+detour_package_files: >-
+  {{ query('ansible.builtin.fileglob',
+           detour_packages ~ '/*detour*.' ~ ('deb' if detour_apt | bool else 'rpm'))
+     | reject('search', 'dbgsym|debuginfo|debugsource|[.]src[.]rpm$') | sort
+     if detour_packages else [] }}
+
+# The control node's user may lack the sbin directories.
+detour_local_environment:
+  PATH: "{{ lookup('ansible.builtin.env', 'PATH') }}:/usr/local/sbin:/usr/sbin"
+
+detour_retries: "{{ (detour_timeout | int) // 2 + 1 }}"

@@ -1,0 +1,67 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# The definitions that detour-move-vm writes, for VMs of libvirt's test driver.
+# tests/fault/adoption.sh migrates real ones.
+set -u
+
+cd "$(dirname "$0")/../.." || exit 1
+. tests/lib/tap.sh
+command -v virsh >/dev/null || skip_all "virsh is not installed"
+PATH=$(realpath "${BUILD:-build}"):$PATH
+dir=$(mktemp -d "${TMPDIR:-/tmp}/move-vm.XXXXXX") || exit 1
+trap 'rm -rf "$dir"' EXIT
+
+# move DEVICE DISK [OPTION...] - the changed lines, for a VM with that disk.
+move() {
+    printf '%s\n' '[cluster]' name=c number=1 '[host a]' number=1 address=127.0.0.1 \
+        '[self]' host=a "rundir=$dir" '[lun vmstore]' "device=$1" >"$dir/conf"
+    echo "<node><domain type='test'><name>vm</name><memory>8192</memory>
+        <os><type>hvm</type></os><devices>$2<target dev='sda' bus='scsi'/></disk>
+        </devices></domain></node>" >"$dir/node.xml"
+    deploy/detour-move-vm --config "$dir/conf" --connect "test://$dir/node.xml" \
+        --dry-run "${@:3}" vm b
+}
+
+# gives NAME REGEX DEVICE DISK [OPTION...] - the new lines match, as one.
+gives() {
+    check "$1" grep -E -- "$2" <(move "${@:3}" 2>&1 | grep -v '^-' | tr -d '\n' | tr '"' "'")
+}
+
+driver="<driver name='qemu' type='raw' cache='none'/>"
+url='iscsi://[2001:db8::1]:3261,192.0.2.1/iqn.2026-11.test:san/1'
+# session LUN
+session() {
+    echo "<disk type='network'>$driver
+        <source protocol='iscsi' name='iqn.2026-11.test:san/$1'><host name='192.0.2.1'/>
+        <slices><slice type='storage' offset='512' size='1024'/></slices></source>"
+}
+socket="<disk type='network'>$driver<source protocol='nbd'>
+    <host transport='unix' socket='$dir/vmstore.nbd'/></source>"
+
+gives "an iSCSI session moves to the socket, with its slice" \
+    "protocol='nbd'.*offset='512'.*socket='$dir/vmstore.nbd'" "$url" "$(session 1)"
+gives "and pauses on errors" "error_policy='stop' rerror_policy='stop'" "$url" "$(session 1)"
+gives "a policy that was chosen stays" " error_policy='report'" "$url" \
+    "$(session 1 | sed "s/cache=/error_policy='report' &/")"
+gives "back, it takes the first portal" "test:san/1'.*name='2001:db8::1' port='3261'" \
+    "$url" "$socket" --back
+check_fails "another LUN of the target stays" "no disk" move "$url" "$(session 12)"
+check_fails "a VM does not move twice" "no disk" move "$url" "$socket"
+check_fails "an unknown VM" "failed to get domain" deploy/detour-move-vm \
+    --config "$dir/conf" --connect test:///default nobody b
+
+truncate -s 4M "$dir/lun"
+if loop=$(losetup --find --show --partscan "$dir/lun" 2>/dev/null); then
+    exec 7<"$loop" && losetup --detach "$loop" # it goes when this script does
+    ln -s "$loop" "$dir/link"
+    block() { echo "<disk type='block' device='${2-disk}'>$driver<source dev='$1'/>"; }
+    gives "a block device, by any name" "dev='/dev/detour/vmstore'" "$loop" "$(block "$dir/link")"
+    gives "and back" "dev='$loop'" "$loop" "$(block /dev/detour/vmstore)" --back
+    gives "back from the socket" "type='block'.*dev='$loop'" "$loop" "$socket" --back
+    check_fails "SCSI passthrough" "SCSI commands" move "$loop" "$(block "$loop" lun)"
+    if addpart "$loop" 2 2048 2048 && [[ -b ${loop}p2 ]]; then
+        gives "a partition" "dev='/dev/detour/vmstore-part2'" "$loop" "$(block "${loop}p2")"
+    fi
+fi
+
+tap_end

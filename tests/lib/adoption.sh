@@ -1,0 +1,189 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# A cluster before detour: the hosts h1 to h3 with libvirt and sshd, and the
+# administrator's machine, all containers.  For scripts that have read lab.sh.
+# shellcheck shell=bash
+
+# shellcheck source=tests/lib/machines.sh
+. "$LAB_LIB/machines.sh"
+
+LAB_HOSTS=(h1 h2 h3 admin)
+LAB_LUN=vmstore
+CLUSTER=(h1 h2 h3)
+
+host_number() {
+    [[ $1 == admin ]] && echo 9 || echo "${1#h}"
+}
+
+# The hosts have the addresses of the manual's examples.
+address() {
+    local last=254
+    [[ $1 == san ]] || last=$(host_number "$1")
+    case $2 in
+    san?) echo "10.77.${2#san}.$last" ;;
+    net?) echo "10.0.${2#net}.$last" ;;
+    esac
+}
+
+# adoption_enter ARGUMENTS... - lab_enter, once the packages and Debian are there.
+adoption_enter() {
+    local why
+    [[ ${T-} || ${FAULT_ALL-} ]] || skip_all "some minutes: make fault, or by name"
+    machines_with libvirt libvirt-daemon-system libvirt-clients qemu-system-x86 \
+        qemu-block-extra openssh-server iproute2 python3 ansible-core ||
+        skip_all "no Debian with libvirt: see $MACHINE_CACHE/log"
+    if [[ ! ${LAB_DIR-} ]]; then
+        machine_packages || skip_all "no packages: make deb"
+        why=$(machines_possible "$BUILD"/deb/*.deb) || skip_all "$why"
+    fi
+    lab_enter "$@"
+}
+
+root_of() {
+    echo "$LAB_DIR/machine-$1/root"
+}
+
+# adoption_up - root can log in everywhere; the packages are on admin only.
+adoption_up() {
+    local h other root
+    { net_up && san_up; } || lab_failed "the SAN does not come up"
+    ssh-keygen -q -t ed25519 -N '' -f "$LAB_DIR/id" || lab_failed "no ssh key"
+    for h in "${LAB_HOSTS[@]}"; do
+        mkdir -p "$LAB_RUN/$h"
+        machine_boot "$h" || lab_failed "machine $h does not start: $(
+            machine "$h" systemctl --failed --plain --no-legend)"
+        root=$(root_of "$h")
+        for other in "${LAB_HOSTS[@]}"; do
+            echo "$(address "$other" net1) $other"
+        done >>"$root/etc/hosts"
+        install -D -m 600 "$LAB_DIR/id" "$root/root/.ssh/id_ed25519"
+        cp "$LAB_DIR/id.pub" "$root/root/.ssh/authorized_keys"
+        printf '%s\n' 'StrictHostKeyChecking accept-new' 'LogLevel ERROR' \
+            >"$root/root/.ssh/config"
+        rm -r "$root/packages"
+        # A container lacks what libvirt confines VMs with.
+        printf '%s\n' 'security_driver = "none"' 'cgroup_controllers = []' \
+            'namespaces = []' 'remember_owner = 0' >"$root/etc/libvirt/qemu.conf"
+        echo 'host_uuid_source = "machine-id"' >"$root/etc/libvirt/libvirtd.conf"
+        machine "$h" systemctl try-restart libvirtd
+    done
+    root=$(root_of admin)
+    mkdir -p "$root/root/detour/build/deb"
+    cp "$BUILD"/deb/*.deb "$root/root/detour/build/deb"
+    printf '[connection]\npipelining = true\n' >"$root/root/.ansible.cfg"
+}
+
+# on HOST LINE - root types it there.  The output is in $SAID too.
+on() {
+    SAID=$LAB_DIR/said
+    machine "$1" sh -c "cd /root && $2" </dev/null 2>&1 | tee "$SAID"
+    return "${PIPESTATUS[0]}"
+}
+
+# inventory - from standard input.  A container has neither dm-multipath nor the
+# nbd driver, so LUNs are reached over iscsi:// and served on the socket.
+inventory() {
+    sed -E "s|^( *)device: /dev/mapper/vmstore|\1device: $(lun_device 1)\n\1block_device: false|" \
+        >"$(root_of admin)/root/inventory.yml"
+}
+
+# playbook [OPTION...]
+playbook() {
+    on admin "ansible-playbook -i inventory.yml /usr/share/ansible/detour.yml $*"
+}
+
+# changes - how many tasks the last playbook changed.
+changes() {
+    grep -o ' changed=[0-9]*' "$SAID" | awk -F = '{ n += $2 } END { print n }'
+}
+
+# fingerprint - of all that the role may change on the hosts.
+fingerprint() {
+    local h
+    for h in "${CLUSTER[@]}"; do
+        machine "$h" sh -c 'find /etc/detour /etc/libvirt/hooks /etc/systemd/system \
+            /var/cache/detour /usr/sbin/detour* ! -type d -printf "%p %T@\n"
+            systemctl list-units --plain --no-legend "detour-*"' 2>/dev/null
+    done | sort
+}
+
+# ---- verifying VMs: tests/lab/machine/small-vm.c -------------------------------
+
+declare -A GUEST_ON
+
+# guest_start NAME HOST NUMBER - on that MiB of LUN 1, with QEMU's own initiator.
+#
+# QEMU 7.2, where it translates, loses pages that change during a migration if the
+# memory is a multiple of 256 KiB, as libvirt makes it.  So a wrapper adds 8 KiB.
+guest_start() {
+    local h root
+    for h in "${CLUSTER[@]}"; do
+        root=$(root_of "$h")
+        cp "$BUILD/tests/lab/small-vm" "$root/var/lib/libvirt/images/"
+        cat >"$root/usr/local/bin/qemu-odd" <<'END'
+#!/bin/bash
+set -- "${@/#8/8200k}"
+set -- "${@/size=8192k/size=8200k}"
+exec qemu-system-x86_64 "${@/\"size\":8388608/\"size\":8396800}"
+END
+        chmod 755 "$root/usr/local/bin/qemu-odd"
+    done
+    cat >"$(root_of "$2")/root/$1.xml" <<END
+<domain type='qemu'>
+  <name>$1</name>
+  <memory unit='MiB'>8</memory>
+  <os>
+    <type arch='x86_64' machine='pc'>hvm</type>
+    <kernel>/var/lib/libvirt/images/small-vm</kernel>
+  </os>
+  <devices>
+    <emulator>/usr/local/bin/qemu-odd</emulator>
+    <disk type='network' device='disk'>
+      <driver name='qemu' type='raw' cache='none' queue_size='32'/>
+      <source protocol='iscsi' name='$LAB_IQN/1'>
+        <host name='$(address san san1)' port='3260'/>
+        <slices><slice type='storage' offset='$(($3 << 20))' size='1048576'/></slices>
+      </source>
+      <target dev='vda' bus='virtio'/>
+      <address type='pci' bus='0' slot='4' function='0'/>
+    </disk>
+    <serial type='file'>
+      <source path='/var/log/libvirt/qemu/$1.console' append='on'/>
+      <target type='isa-debug'/>
+      <address type='isa' iobase='0xe9'/>
+    </serial>
+    <controller type='usb' model='none'/>
+    <memballoon model='none'/>
+  </devices>
+</domain>
+END
+    GUEST_ON[$1]=$2
+    on "$2" "virsh define $1.xml && virsh start $1"
+}
+
+guest_console() {
+    cat "$LAB_DIR"/machine-h*/root/var/log/libvirt/qemu/"$1".console
+}
+
+guest_round() {
+    guest_console "$1" | awk '$1 == "round" && $2 > n { n = $2 } END { print n + 0 }'
+}
+
+guest_passed() {
+    (($(guest_round "$1") > $2))
+}
+
+# expect_guests WHEN - each completes a whole round; it stops at its first error.
+expect_guests() {
+    local vm stalled=
+    for vm in "${!GUEST_ON[@]}"; do
+        within 90000 guest_passed "$vm" $(($(guest_round "$vm") + 1)) ||
+            stalled+="$vm: $(guest_console "$vm" | grep -v '^round') "
+    done
+    is "the VMs run without an error: $1" "$stalled" ""
+}
+
+# guest_protocols VM - of its disk, in the running and in the stored definition.
+guest_protocols() {
+    on "${GUEST_ON[$1]}" "virsh dumpxml $1 && virsh dumpxml --inactive $1" |
+        sed -n "s/.*<source protocol='\([a-z]*\)'.*/\1/p" | xargs
+}
