@@ -224,7 +224,7 @@ idle_with() {
     pids+=("${LAB_PID[proxy-a]}")
     for ((i = 0; i < n; i++)); do
         ((i == 0)) || LAB_LUN=idle$i
-        start_plugin a "vm$i"
+        LAB_SOCKET=loop start_plugin a "vm$i"
         pids+=("${LAB_PID[plugin-a-vm$i]}")
     done
     LAB_LUN=$one
