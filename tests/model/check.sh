@@ -106,6 +106,17 @@ first() {
     done
 }
 
+# Aborts, lost sessions and resets in the iscsi backend.
+recovery() {
+    local model=iscsi_recovery rule
+
+    search recovery-full -DFAULTS=3
+    holds recovery-full "recovery: no stale write, no reset causes another"
+    for rule in RESEND SAME_SESSION REINSTATE TRUST LATE_RESET; do
+        needs recovery '' "$rule" 3 "a violation"
+    done
+}
+
 small() {
     local full='-O2 -DCOLLAPSE' faults=${MODEL_FAULTS:-2}
 
@@ -118,6 +129,7 @@ small() {
     rules block '' <<<"$COMMON"$'\nLOCK 1\nPREDECESSOR 1\nLATE_PATH 2'
     rules iscsi -DISCSI <<<"$COMMON"$'\nJOIN 3\nGRAVES 1\nAGAIN 2\nEPOCH 2'
     first
+    recovery
     wait
     holds block-full "block: no ghost, everybody is served"
     holds dead-full "block: also with paths lost for good"
