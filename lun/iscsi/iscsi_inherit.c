@@ -77,8 +77,9 @@ iscsi_inherit_save(struct iscsi_lun *l)
 
     if (n < OWN_KEYS_MAX)
         return save_file(l, keys, n);
-    log_error("lun %s: %u keys of ours are on the LUN: too many", l->opt->name,
-              OWN_KEYS_MAX);
+    log_error("lun %s: %u reservation keys of this process are on the LUN, "
+              "which is too many",
+              l->opt->name, OWN_KEYS_MAX);
     return -ENOSPC;
 }
 
@@ -125,7 +126,8 @@ iscsi_inherit_load(struct iscsi_lun *l)
     n = epoch_load_keys(opt->statedir, opt->name, opt->process, keys,
                         OWN_KEYS_MAX + 1);
     if (n < 0) {
-        log_error("lun %s: cannot read the keys of our predecessor in %s: %s",
+        log_error("lun %s: cannot read the previous process's reservation keys "
+                  "in %s: %s",
                   opt->name, opt->statedir, strerror(-n));
         return n;
     }

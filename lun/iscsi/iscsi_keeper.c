@@ -306,9 +306,10 @@ iscsi_keeper_register(void *b, uint64_t deadline_ms)
                   "registrants only\": clear that reservation first",
                   l->opt->name);
     else if (tell && !no_reset)
-        log_error("lun %s: the target knows no persistent reservations: set "
-                  "fence = drain",
-                  l->opt->name);
+        log_error(
+            "lun %s: the target does not support persistent reservations: set "
+            "fence = drain",
+            l->opt->name);
     lun_changed(l->owner);
     return err;
 }

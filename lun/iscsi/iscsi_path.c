@@ -528,7 +528,7 @@ become_failed(struct iscsi_path *p)
     pthread_cond_broadcast(&l->changed);
     pthread_mutex_unlock(&l->lock);
     if (renew)
-        log_info("lun %s: path %s: logging in anew: %s", l->opt->name,
+        log_info("lun %s: path %s: logging in again: %s", l->opt->name,
                  p->portal, p->trouble);
     else if (news && !l->stopping)
         log_warning("lun %s: path %s: failed: %s; %u of %zu paths left",

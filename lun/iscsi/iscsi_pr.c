@@ -192,8 +192,8 @@ make_key(const struct iscsi_lun *l, uint64_t *key)
     int err = errno;
 
     if (epoch == 0) {
-        log_error("lun %s: no epoch from %s: %s", opt->name, opt->statedir,
-                  strerror(err));
+        log_error("lun %s: cannot get a key epoch from %s: %s", opt->name,
+                  opt->statedir, strerror(err));
         return -err;
     }
     *key = key_pack((struct key){opt->cluster_number, opt->host_number, epoch});

@@ -139,7 +139,7 @@ learn_identity(struct iscsi_path *p, const struct iscsi_control *c,
     int n = length(c);
 
     if (n < 4 || identity_from_vpd83(page, (size_t)n, info->id) < 0) {
-        iscsi_path_trouble(p, "the LUN tells no identity (VPD page 83h)");
+        iscsi_path_trouble(p, "the LUN reports no WWID (VPD page 83h)");
         return -ENXIO;
     }
     learn_group(page, (size_t)n, info);

@@ -236,7 +236,7 @@ begin_abort(struct iscsi_path *p, struct iscsi_task *t)
         else if (t->abort == ISCSI_ABORT_ABANDONED)
             LOCKED(&p->lun->lock,
                    iscsi_path_drop_locked(p, ISCSI_RENEW,
-                                          "writes on it were given up"));
+                                          "it holds abandoned writes"));
         t->abort = ISCSI_ABORT_NONE;
         return;
     }
