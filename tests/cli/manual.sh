@@ -1,0 +1,67 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# The manual: its links, the commands, options, keys and metrics that it names,
+# the alert runbook and the word limits.
+#
+# Needs $BUILD with the programs.
+set -u
+
+cd "$(dirname "$0")/../.." || exit 1
+. tests/lib/tap.sh
+
+dir=$(mktemp -d "${TMPDIR:-/tmp}/manual.XXXXXX") || exit 1
+trap 'rm -rf "$dir"' EXIT
+
+mapfile -t pods < <(find common ctl deploy device docs health plugin proxy -name '*.pod')
+manual=(README.md NEWS.md CONTRIBUTING.md docs/*.md "${pods[@]}")
+
+# faults CHECK FILE... - one line for each fault
+faults() {
+    python3 tests/lib/manual.py "$BUILD" "$@" 2>&1
+}
+
+# ---- each check finds what it is for ------------------------------------------
+
+cat >"$dir/bad.md" <<'END'
+# A heading
+[good](#a-heading), [bad](#no-heading), [bad](none.md), `docs/none.md`, detour-none(8)
+`detourctl --json status vmstore`, `detourctl frob`, `detourctl gone h3 --frob`
+`detour-pki -d /root/pki frob`, `detour-proxy --frob`, `make frob`
+`fence = pr`, `frob = 1`, `probe_frob`, `detour_route_state`, `detour_frob_total`
+
+    [lun disk]
+    device = /dev/null
+    frobs = 2
+END
+found() { faults "$1" "$dir/bad.md" | sed 's/^[^ ]* //' | paste -sd,; }
+is "bad links are found" "$(found links)" \
+    "#no-heading,none.md,docs/none.md,detour-none(8)"
+is "bad commands are found" "$(found commands)" \
+    "detourctl frob,detourctl --frob,detour-pki frob,detour-proxy --frob,make frob"
+is "bad names are found" "$(found names)" "frob,frobs,detour_frob_total,probe_frob"
+
+# ---- the manual -----------------------------------------------------------------
+
+is "links and anchors exist" \
+    "$(faults links "${manual[@]}" tests/README.md tests/model/*.md)" ""
+is "commands and options exist" "$(faults commands "${manual[@]}")" ""
+is "keys, fields and metrics exist" "$(faults names "${manual[@]}")" ""
+check "the manual pages are valid POD" podchecker -warnings "${pods[@]}"
+
+is "sources and scripts name only pages that exist" \
+    "$(grep -rIohE '\bdocs/[a-z-]+\.md' --exclude=manual.sh common ctl debian \
+        deploy device health lun plugin proxy tests | sort -u |
+        xargs ls 2>&1 >/dev/null)" ""
+is "the README links to every page" \
+    "$(for page in docs/*.md; do grep -qF "($page)" README.md || echo "$page"; done)" ""
+is "detour(7) names every manual page" \
+    "$(basename -s .pod "${pods[@]}" | sed -E 's/\.(.)$/(\1)/' | grep -vxF 'detour(7)' |
+        while read -r name; do grep -qF "L<$name>" docs/detour.7.pod || echo "$name"; done)" ""
+is "the runbook has one entry for each alert" \
+    "$(sed -n 's/^### \(Detour\)/\1/p' docs/monitoring.md | sort)" \
+    "$(sed -n 's/^ *- alert: //p' deploy/prometheus/detour.rules.yml | sort)"
+
+at_most "the README is short" "$(wc -w <README.md)" 900 words
+at_most "so is the manual" "$(cat "${manual[@]}" | wc -w)" 40000 words
+
+tap_end
