@@ -131,6 +131,7 @@ outcome_of(int status, const struct scsi_task *task)
                    ? RETRY_LATER
                    : PATH_FAILED;
     case SCSI_SENSE_MEDIUM_ERROR:
+    case SCSI_SENSE_HARDWARE_ERROR:
     case SCSI_SENSE_ILLEGAL_REQUEST:
     case SCSI_SENSE_DATA_PROTECTION:
         return TARGET_FAILED;
