@@ -84,18 +84,21 @@ sysfs_each(const char *name, const char *folder,
            void (*visit)(const char *entry, void *opaque), void *opaque)
 {
     char path[512];
-    struct dirent *e;
-    DIR *dir;
+    struct dirent **entries = NULL;
+    int n;
 
     snprintf(path, sizeof path, "%s/class/block/%s/%s", sysfs_root, name,
              folder);
-    dir = opendir(path);
-    if (!dir)
-        return;
-    while ((e = readdir(dir)))
-        if (e->d_name[0] != '.' && strlen(e->d_name) < SYSFS_NAME_MAX)
-            visit(e->d_name, opaque);
-    closedir(dir);
+    /* sorted, so that the order of a LUN's paths is the same everywhere */
+    n = scandir(path, &entries, NULL, versionsort);
+    for (int i = 0; i < n; i++) {
+        const char *entry = entries[i]->d_name;
+
+        if (entry[0] != '.' && strlen(entry) < SYSFS_NAME_MAX)
+            visit(entry, opaque);
+        free(entries[i]);
+    }
+    free(entries);
 }
 
 struct names {

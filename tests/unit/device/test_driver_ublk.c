@@ -175,6 +175,7 @@ __wrap_io_uring_submit_and_wait(struct io_uring *ring, unsigned n)
         assert_int_equal(n, 0);
         return obey(what, &o);
     }
+    memset(sqe, 0, sizeof *sqe);
     io_uring_prep_nop(sqe);
     e = __real_io_uring_submit_and_wait(ring, 1);
     assert_int_equal(io_uring_peek_cqe(ring, &cqe), 0);

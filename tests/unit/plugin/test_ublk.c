@@ -76,6 +76,7 @@ wait_for_request(struct io_uring_sqe *sqe, const struct ublk_command *c)
 {
     static char byte;
 
+    memset(sqe, 0, sizeof *sqe); /* newer liburing leaves the command in it */
     io_uring_prep_read(sqe, driver.refuses ? -1 : driver.theirs[c->tag], &byte,
                        1, 0);
     io_uring_sqe_set_data64(sqe, c->tag);

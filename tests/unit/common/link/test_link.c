@@ -447,10 +447,16 @@ static void
 test_link_extents_without_length_are_data(void **state)
 {
     struct fixture *f = *state;
+    struct link_extent e[2];
+    struct link_command c = {
+        .op = LINK_EXTENTS, .count = 8192, .extents = e, .max_extents = 2};
+    bool sent;
 
     f->peer->on_command = PEER_CHEATS;
     f->link = live_link(&f->opt);
-    extents_are_one_of_data(f, 1);
+    /* libnbd 1.22 refuses such a reply itself */
+    if (link_run(f->link, &c, &sent) != -EPROTO)
+        extents_are_one_of_data(f, 2);
 }
 
 static void

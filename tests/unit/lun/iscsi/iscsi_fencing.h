@@ -144,6 +144,10 @@ hang_up(struct hang *g)
     int to[2];
     int from[2];
 
+    if (geteuid() != 0 || access("/dev/fuse", R_OK | W_OK) != 0) {
+        print_message("# needs root and /dev/fuse\n");
+        skip();
+    }
     snprintf(g->mount, sizeof(g->mount), "%s/hang", dir);
     snprintf(disk, sizeof(disk), "%s/disk", g->mount);
     snprintf(sandir, sizeof(sandir), "%s/hangsan", dir);
