@@ -11,12 +11,14 @@
 #include <getopt.h>
 #include <libgen.h>
 #include <limits.h>
+#include <linux/sockios.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -253,6 +255,20 @@ same_size(uint64_t a, uint64_t b)
     return a / 512 == b / 512;
 }
 
+/* The plugin can still read the requests that are queued in a socket that was
+ * shut down.  It orders overlapping writes as it receives them, so it must have
+ * read or dropped all of them before the kernel can send it newer ones. */
+static void
+retire_socket(const struct device *d)
+{
+    int unread;
+
+    shutdown(d->served.fd, SHUT_RDWR);
+    while (ioctl(d->served.fd, SIOCOUTQ, &unread) == 0 && unread > 0 &&
+           !asked_to_stop(d, RETRY_MS))
+        ;
+}
+
 /* nbdkit tells a client the size when it connects, and refuses what lies behind
  * it: so a LUN that has grown takes a new connection.  The kernel sends again
  * what has no answer then. */
@@ -266,7 +282,7 @@ look_for_growth(struct device *d)
         return;
     if (!same_size(now.size, d->served.size)) {
         if (d->driver->over_socket)
-            shutdown(d->served.fd, SHUT_RDWR);
+            retire_socket(d);
         d->served.size = now.size;
     }
     served_close(&now);

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libnbd.h>
+#include <limits.h>
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -87,15 +88,15 @@ pass_credentials(int fd, int on)
 
 /* Sets s->fd, s->pid and s->uid. */
 static int
-connect_to_server(struct served *s)
+connect_to_path(struct served *s, const char *path)
 {
     struct sockaddr_un to = {.sun_family = AF_UNIX};
     struct ucred server = {0};
     int e;
 
-    if (strlen(s->by.path) >= sizeof to.sun_path)
+    if (strlen(path) >= sizeof to.sun_path)
         return -ENAMETOOLONG;
-    memcpy(to.sun_path, s->by.path, strlen(s->by.path));
+    memcpy(to.sun_path, path, strlen(path));
     s->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (s->fd < 0 || pass_credentials(s->fd, 1) < 0 ||
         connect(s->fd, (const struct sockaddr *)&to, sizeof to) < 0)
@@ -104,6 +105,28 @@ connect_to_server(struct served *s)
     s->pid = server.pid;
     s->uid = server.uid;
     return e == 0 && pass_credentials(s->fd, 0) < 0 ? -errno : e;
+}
+
+/* The plugin's own socket, NAME.fast, costs less per request than nbdkit's,
+ * NAME.nbd.  A plugin that is older or has a filter does not offer it, and only
+ * nbdkit's knows the export names of ublk. */
+static int
+connect_to_server(struct served *s, const char *export)
+{
+    const char *suffix = strrchr(s->by.path, '.');
+
+    if (!export[0] && suffix && strcmp(suffix, ".nbd") == 0) {
+        char fast[PATH_MAX];
+        int e;
+
+        snprintf(fast, sizeof fast, "%.*s.fast", (int)(suffix - s->by.path),
+                 s->by.path);
+        e = connect_to_path(s, fast);
+        if (e == 0 || e == -EINTR)
+            return e;
+        served_close(s);
+    }
+    return connect_to_path(s, s->by.path);
 }
 
 static int
@@ -178,7 +201,7 @@ served_open(const struct served_by *by, const char *export, bool reads,
     int e;
 
     *s = (struct served){.fd = -1, .by = *by};
-    e = h ? connect_to_server(s) : -ENOMEM;
+    e = h ? connect_to_server(s, export) : -ENOMEM;
     if (e == 0)
         e = negotiate(h, s, export);
     if (e == 0 && reads)

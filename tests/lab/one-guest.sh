@@ -17,6 +17,7 @@
 #   LAB_KERNEL=6.12               on that kernel: 6.1, 6.12, any other X.Y of
 #                                 Debian's, or newest (tests/lib/guest.sh)
 #   LAB_DRIVER=ublk               /dev/detour/NAME by that driver, not by nbd
+#   LAB_SOCKET=nbdkit             the nbd driver gets nbdkit's socket, not the plugin's own
 #   LAB_PROGRAMS, LAB_FILES, LAB_OURS   more for the IMAGE_ lists of outside/image.sh
 
 # shellcheck source=tests/lib/lab.sh
@@ -112,6 +113,7 @@ run_scenario() {
     ended=
     boot_run "$SCENARIO_LIMIT" heard \
         "GHOST_ROUNDS=${GHOST_ROUNDS:-2} LAB_DRIVER=${LAB_DRIVER-} \
+            LAB_SOCKET=${LAB_SOCKET:-both} \
             LAB_KILLS=${LAB_KILLS-} LAB_UPGRADES=${LAB_UPGRADES-} \
             HARM_SEEDS='${HARM_SEEDS-}' \
             sh /lab/tests/lab/inside/run.sh $1 $limit"

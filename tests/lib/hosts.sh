@@ -97,6 +97,8 @@ launch_plugin() {
         own=("socket=$sock")
         sock+=.nbdkit
         rm -f "$sock"
+    elif [[ ${LAB_SOCKET-} == both && $* != *--filter* ]]; then # as the unit does
+        own=("socket=${sock%.nbd}.fast")
     fi
     lab_start "plugin-$host-$client" "$host" "${LAB_WRAP[@]}" \
         nbdkit -f -U "$sock" "$@" "$BUILD/nbdkit-detour-plugin.so" \

@@ -47,6 +47,9 @@ device_up
 sys=/sys/block/$(basename "$(readlink -f "$DEVICE")")
 dmesg -c >/dev/null
 
+[[ $LAB_DRIVER/$LAB_SOCKET != nbd/both ]] ||
+    is "the kernel is connected to the plugin's own socket" \
+        "$(grep -c 'vm\.fast$' /proc/net/unix)" 2
 check "QEMU writes with aio=io_uring" qemu_writes io_uring 4 10
 check "QEMU writes with aio=native" qemu_writes native 1 20
 is "the kernel has kept its connection" \
