@@ -87,12 +87,18 @@ image_tools() {
     ) 9>"$IMAGE_CACHE/lock" >"$IMAGE_CACHE/log" 2>&1
 }
 
+# In Debian 13 some libraries are named NAMEt64, and all files lie in /usr.
 image_download() (
-    cd packages || exit 1
-    apt-get --quiet --option APT::Sandbox::User="$(id -un)" download \
-        "${IMAGE_PACKAGES[@]}" || exit 1
+    local package known names=()
+    known=" $(apt-cache pkgnames lib | tr '\n' ' ') "
+    cd packages && ln -s . usr || exit 1
+    for package in "${IMAGE_PACKAGES[@]}"; do
+        [[ $known != *" ${package}t64 "* ]] || package+=t64
+        names+=("$package")
+    done
+    guest_apt apt-get download "${names[@]}" || exit 1
     for package in *.deb; do
-        dpkg-deb --extract "$package" .
+        dpkg-deb --fsys-tarfile "$package" | tar x --keep-directory-symlink || exit 1
     done
 )
 
@@ -163,6 +169,10 @@ image_fill() {
     # pthread_cancel loads it by name
     image_add "$root" "$(gcc -print-file-name=libgcc_s.so.1)" \
         lib/x86_64-linux-gnu/libgcc_s.so.1
+    # where the programs of Debian 13 look
+    mkdir -p "$root/usr/lib"
+    ln -s /lib/{udev,multipath} "$root/usr/lib/"
+    ln -s /sbin "$root/usr/"
     printf 'root:x:0:0:root:/root:/bin/sh\n' >"$root/etc/passwd"
     printf '%s:x:%s:\n' root 0 tty 5 disk 6 >"$root/etc/group"
     echo '127.0.0.1 localhost lab' >"$root/etc/hosts"

@@ -24,7 +24,7 @@ IMAGE_MODULES_IF_THERE=(host:ublk_drv)
 IMAGE_TOOLS=(sbin/multipathd sbin/multipath bin/udevadm lib/udev/scsi_id
     bin/udevadm:lib/systemd/systemd-udevd sbin/dmsetup
     sbin/iscsid sbin/iscsiadm sbin/mkfs.ocfs2 sbin/mount.ocfs2
-    sbin/fsck.ocfs2 sbin/ocfs2_hb_ctl usr/sbin/sanlock
+    sbin/fsck.ocfs2 sbin/ocfs2_hb_ctl sbin/sanlock
     sbin/lvm sbin/lvmlockd sbin/mke2fs:sbin/mkfs.ext4 sbin/e2fsck)
 # qemu-nbd: what a host without detour would serve its VMs with.
 IMAGE_PROGRAMS=(nbdkit qemu-nbd sg_persist sg_reset nft)
