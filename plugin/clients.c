@@ -86,8 +86,8 @@ clients_init(struct flushes *f, const char *file)
         fclose(in);
 }
 
-/* A copy lasts only as long as its connection.  The original stays until the
- * process has heard of the failure, and that settles both. */
+/* A copy lasts only as long as its connection.  The original stays owed even
+ * if the copy reports the failure, because it may be another disk's. */
 static bool
 is_copy(const struct client *c)
 {

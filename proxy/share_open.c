@@ -106,12 +106,17 @@ static uint64_t
 lag_ms(struct share *s)
 {
     struct monitor_status seen;
-    uint64_t ms;
+    uint64_t now_ms, due_ms, ms;
 
     if (!LOCKED(&s->lock, s->open))
         return 0;
     monitor_get(s->monitor, &seen);
-    ms = verdict_lag_ms(&seen.verdict, clock_ms());
+    now_ms = clock_ms();
+    ms = verdict_lag_ms(&seen.verdict, now_ms);
+    /* A probe that is due and was not sent, on a busy host, proves nothing. */
+    due_ms = seen.probe_ms + s->config->timers.probe_interval;
+    if (seen.probe_ms && due_ms + ms < now_ms)
+        ms = now_ms - due_ms;
     return ms < LAG_LEAST_MS ? 0 : ms < UINT32_MAX ? ms : UINT32_MAX;
 }
 

@@ -274,6 +274,7 @@ listen_locked(const struct peer *peer, struct route_peer *out)
         struct link_status st;
         struct export_info info;
         enum export_refusal kind;
+        uint64_t asked_ms;
 
         if (!peer->links[i])
             continue;
@@ -285,12 +286,17 @@ listen_locked(const struct peer *peer, struct route_peer *out)
         kind =
             st.would_serve ? EXPORT_REFUSES : export_refusal_kind(st.refusal);
         out->recovering |= kind == EXPORT_RECOVERING;
-        if (st.info_ms <= newest)
-            continue;
-        newest = out->heard_ms = st.info_ms;
-        out->stalled = kind == EXPORT_STALLED;
-        if (st.would_serve && export_info_parse(st.description, &info) == 0)
+        if (st.info_ms > newest) {
+            newest = st.info_ms;
+            out->stalled = kind == EXPORT_STALLED;
+        }
+        /* What it reports may be as old as the question. */
+        asked_ms = st.info_ms - st.rtt_us / 1000;
+        if (st.would_serve && asked_ms > out->heard_ms &&
+            export_info_parse(st.description, &info) == 0) {
+            out->heard_ms = asked_ms;
             out->lag_ms = info.lag_ms;
+        }
     }
     out->ready &= !out->stalled; /* another connection may not know it yet */
 }

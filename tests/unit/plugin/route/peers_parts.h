@@ -46,9 +46,10 @@ static struct {
     bool farewell_lasts;   /* of every link that ends */
     unsigned told_to_end, gos, breaks;
     char go_name[EXPORT_NAME_MAX + 1];
-    enum link_failure fails_as; /* each link, once, when it is created */
-    const char *waits_at;       /* links to this address: for long */
-    const char *silent_at;      /* nobody answers there */
+    enum link_failure fails_as;       /* each link, once, when it is created */
+    const char *waits_at;             /* links to this address: for long */
+    const char *silent_at;            /* nobody answers there */
+    const char *refuses_at, *refusal; /* the newest answer, at this address */
 } t;
 
 struct link *__wrap_link_create(const struct link_options *opt);
@@ -141,6 +142,11 @@ __wrap_link_get_status(struct link *k, struct link_status *st)
 {
     *st = t.says[host_of(k)];
     st->silent = t.silent_at && strcmp(k->address, t.silent_at) == 0;
+    if (t.refuses_at && strcmp(k->address, t.refuses_at) == 0) {
+        st->would_serve = false;
+        st->info_ms += 500;
+        snprintf(st->refusal, sizeof st->refusal, "%s", t.refusal);
+    }
     if (k->live)
         st->state = LINK_LIVE;
     if (!k->went)

@@ -270,10 +270,39 @@ test_peers_what_was_found_out_outlives_the_process(void **state)
     assert_true(is_ready(0));
 }
 
+/* A peer's connections hear of its stall one after the other. */
+static void
+test_peers_refusal_does_not_make_an_old_report_look_new(void **state)
+{
+    static char *two[] = {(char *)"127.0.0.1", (char *)"127.0.0.2"};
+    struct route_peer view[PEERS];
+
+    (void)state;
+    for (size_t i = 0; i < HOSTS; i++) {
+        hosts[i].addresses = two;
+        hosts[i].naddresses = 2;
+        t.says[i].info_ms = 100;
+        t.says[i].rtt_us = 30000;
+        snprintf(t.says[i].description, sizeof t.says[i].description,
+                 "detour 1 id=naa.6001 lag=700");
+    }
+    peers_tend(peers, &want, 0);
+    t.refuses_at = two[1];
+    t.refusal = "";
+    peers_view(peers, &want, view);
+    assert_int_equal(view[0].heard_ms, 70);
+    assert_int_equal(view[0].lag_ms, 700);
+
+    t.refusal = "vm: " EXPORT_STALLED_TEXT;
+    peers_view(peers, &want, view);
+    assert_true(view[0].stalled && !view[0].ready);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_peers_refusal_does_not_make_an_old_report_look_new),
         TEST(test_peers_as_many_as_shall_stand_by),
         TEST(test_peers_the_next_stands_in_until_the_first_is_back),
         TEST(test_peers_who_must_be_kept_is_kept),
