@@ -189,7 +189,7 @@ has_failed(struct verdict *v, const struct verdict_options *opt,
         say(v, "a probe failed: %s", error_text(s->probe_error));
         failing = opt->final_errors && lun_error_doubtful(s->probe_error);
     } else if (s->io_path_error) {
-        say(v, "a request came back with a path error");
+        say(v, "a request failed with a path error");
     } else {
         return false;
     }
@@ -209,7 +209,7 @@ judge_paths(struct verdict *v, const struct verdict_options *opt,
 
     if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms)) {
         v->good_ms = 0;
-        say(v, "a probe is overdue, but others are answered");
+        say(v, "a probe timed out, but other commands complete");
         return VERDICT_DEGRADED;
     }
     if (v->good_ms == 0 && v->latency_ms >= opt->probe_timeout_ms) {
@@ -221,13 +221,13 @@ judge_paths(struct verdict *v, const struct verdict_options *opt,
         return VERDICT_DEGRADED;
     }
     if (io_late)
-        say(v, "a request is overdue, but probes are answered");
+        say(v, "a request is slow, but probes complete");
     else if (s->paths_known == 1)
         say(v, "the only path works");
     else if (s->paths_known > 0)
         say(v, "all %u paths work", s->paths_known);
     else
-        say(v, "probes are answered");
+        say(v, "probes complete");
     return VERDICT_GOOD;
 }
 
@@ -276,7 +276,7 @@ judge(struct verdict *v, const struct verdict_options *opt,
     if (!v->proven) {
         if (v->state != VERDICT_UNKNOWN || grace)
             return v->state;
-        say(v, "nothing was heard of the device");
+        say(v, "the device has not responded yet");
         return VERDICT_LOST;
     }
     v->trouble_ms = late_since_ms(v, opt, s, now_ms);
@@ -284,7 +284,7 @@ judge(struct verdict *v, const struct verdict_options *opt,
         return judge_usable(v, opt, s, now_ms);
     v->good_ms = 0;
     v->loss = VERDICT_STALLED;
-    say(v, "a probe is overdue and nothing else was answered");
+    say(v, "a probe timed out and no other command completes");
     return VERDICT_LOST;
 }
 

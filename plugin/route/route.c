@@ -449,7 +449,7 @@ tick_redirected(struct route *r, const struct scene *s)
             return come_home(r, s, "the time of the order is over");
     }
     if (may_return(r, s))
-        return come_home(r, s, "own paths are good again");
+        return come_home(r, s, "local paths are good again");
     return leave_late_peer(r, s);
 }
 
@@ -498,7 +498,8 @@ step_queueing(struct route *r, const struct scene *s)
         return ROUTE_DO_NOTHING;
     if (s->now_ms >= r->retry_at_ms)
         begin_round(r);
-    return next_route(r, s, r->changes == 0 ? NULL : "a way was found again",
+    return next_route(r, s,
+                      r->changes == 0 ? NULL : "a route is available again",
                       !r->manual && !r->latch.shut);
 }
 

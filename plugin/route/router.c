@@ -97,7 +97,8 @@ router_report_error(struct router *r, enum route_event_kind kind,
         snprintf(n.why, sizeof n.why, "the peer is draining");
         break;
     case ROUTE_EV_PEER_ERROR:
-        snprintf(n.why, sizeof n.why, "the peer met: %s", strerror(-error));
+        snprintf(n.why, sizeof n.why, "the peer reported an error: %s",
+                 strerror(-error));
         break;
     default:
         snprintf(n.why, sizeof n.why, "connection to the peer lost");
@@ -208,7 +209,9 @@ tell_latch(struct router *r, bool was_shut)
                     "detourctl return is given",
                     router_lun_name(r), latch_count(l, clock_ms()));
     else if (!l->shut && was_shut)
-        log_info("lun %s: the route may come home again", router_lun_name(r));
+        log_info("lun %s: flap damping has ended; automatic failback is "
+                 "possible again",
+                 router_lun_name(r));
 }
 
 static void

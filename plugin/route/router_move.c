@@ -433,7 +433,7 @@ leave(struct router *r, struct news *n)
     point_pass(home ? POINT_HOME_LEFT : POINT_LEFT);
     /* A GO that fenced nobody is good only if nobody has to be fenced. */
     if (r->move.asked && router_has_suspects(r)) {
-        log_info("lun %s: writes were left behind: asking %s once more",
+        log_info("lun %s: writes were abandoned: asking %s again, with a fence",
                  router_lun_name(r), asked_host(r));
         stop_asking(r);
         r->route.generation++;
@@ -481,8 +481,7 @@ arrive_home(struct router *r, struct news *n)
     point_pass(POINT_HOME_FENCED);
     lun_get_status(r->lun, &st);
     if (st.registration != LUN_REGISTERED)
-        return failed(n, ROUTE_EV_HOME_FAILED,
-                      "fenced again while coming home");
+        return failed(n, ROUTE_EV_HOME_FAILED, "fenced again during failback");
     if (!r->move.prepared && save_home(r, n) < 0)
         return true;
     point_pass(POINT_HOME_SAVED);
