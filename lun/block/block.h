@@ -10,7 +10,7 @@
  *   reaper   takes abandoned requests out of rings (block_reaper.c)
  *   workers  carry out what io_uring could only do in a kernel thread
  *            (block_worker.c)
- *   submitter  starts reads and writes with Linux AIO (block_async.c)
+ *   submitter  starts reads with Linux AIO (block_async.c)
  * Locks, in the order they are taken: queue, worker, block.
  *
  * Why workers.  A request that io_uring cannot start without waiting (flush,

@@ -8,17 +8,19 @@
  * requests in the kernel are capped for each LUN, below the usual nr_requests
  * of 256.
  *
- * Requests over the cap, and all of an event loop's where io_uring is disabled,
+ * Requests over the cap, and an event loop's reads where io_uring is disabled,
  * wait here in order of arrival, and can still be taken back.  One thread
- * submits them with Linux AIO, and the reaper collects them.  A process with
- * AIO in flight keeps its descriptors, and so its locks, until that completes:
- * exit_aio() comes before exit_files() in do_exit(), kernel/exit.c.
+ * submits the reads with Linux AIO, and the reaper collects them.
+ *
+ * Writes never use AIO; they go on to workers.  A killed process must keep its
+ * locks until its writes have completed.  AIO is awaited by whoever drops the
+ * last reference on the memory (exit_aio() in __mmput(), kernel/fork.c).  That
+ * may be a reader of /proc/PID, and then the locks would be released early.
  *
  * Probes wait behind the other requests.  Otherwise the paths would look good
  * while one hung path holds all that the cap allows. */
 #include <errno.h>
 #include <linux/aio_abi.h>
-#include <linux/fs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -87,12 +89,10 @@ static struct iocb
 describe(const struct block *b, struct block_request *r)
 {
     const struct lun_io *io = &r->io;
-    bool writes = io->op == LUN_WRITE;
 
     return (struct iocb){
         .aio_data = (uintptr_t)r,
-        .aio_lio_opcode = writes ? IOCB_CMD_PWRITE : IOCB_CMD_PREAD,
-        .aio_rw_flags = writes && (io->flags & LUN_FUA) ? RWF_DSYNC : 0,
+        .aio_lio_opcode = IOCB_CMD_PREAD,
         .aio_fildes = (uint32_t)r->device->fd,
         .aio_buf = (uintptr_t)io->data,
         .aio_nbytes = io->count,
@@ -107,16 +107,22 @@ static void
 submit(struct block *b, struct block_request **batch, long n)
 {
     struct iocb blocks[BATCH], *list[BATCH];
-    long sent = 0;
+    long reads = 0, sent = 0;
 
     for (long i = 0; i < n; i++) {
-        blocks[i] = describe(b, batch[i]);
-        list[i] = &blocks[i];
+        if (batch[i]->io.op != LUN_READ) {
+            pass_to_worker(b, batch[i]);
+            continue;
+        }
+        batch[reads] = batch[i];
+        blocks[reads] = describe(b, batch[i]);
+        list[reads] = &blocks[reads];
+        reads++;
     }
     b->aio_order++;
-    if (b->aio && b->has_reaper && !b->unsure && !b->other)
-        sent = syscall(SYS_io_submit, (aio_context_t)b->aio, n, list);
-    for (long i = sent < 0 ? 0 : sent; i < n; i++)
+    if (reads > 0 && b->aio && b->has_reaper && !b->unsure && !b->other)
+        sent = syscall(SYS_io_submit, (aio_context_t)b->aio, reads, list);
+    for (long i = sent < 0 ? 0 : sent; i < reads; i++)
         pass_to_worker(b, batch[i]);
 }
 

@@ -307,10 +307,10 @@ count_threads(void)
 
 /* Every other block, so that the kernel merges none of them. */
 static void
-submit_many(struct lun_queue *q, struct lun_tally *t)
+submit_many(struct lun_queue *q, enum lun_op op, struct lun_tally *t)
 {
     for (unsigned i = 0; i < MANY; i++) {
-        struct lun_io *io = request(q, LUN_WRITE, i * 8192, 4096, 0x77);
+        struct lun_io *io = request(q, op, i * 8192, 4096, 0x77);
 
         io->tally = t;
         lun_submit(q, io);
@@ -328,7 +328,7 @@ count_written(void)
 }
 
 static void
-test_many_requests_take_no_thread_each(void **state)
+test_many_reads_take_no_thread_each(void **state)
 {
     struct lun *l = fixture_lun_on(device(true));
     struct lun_queue *q = lun_queue_create(l);
@@ -337,7 +337,7 @@ test_many_requests_take_no_thread_each(void **state)
 
     (void)state;
     tell("hold\n");
-    submit_many(q, NULL);
+    submit_many(q, LUN_READ, NULL);
     assert_int_equal(lun_reap(q, &io, 1, clock_ms() + 50), 0);
     eventually(tell("held\n") > 0);
     assert_true(count_threads() <= before + 3);
@@ -345,9 +345,16 @@ test_many_requests_take_no_thread_each(void **state)
     for (unsigned i = 0; i < MANY; i++) {
         assert_int_equal(lun_reap(q, &io, 1, soon()), 1);
         assert_int_equal(io->error, 0);
+        assert_int_equal(io->data[4095], 0);
         lun_io_put(io);
     }
     assert_true(count_threads() <= before + 3);
+    submit_many(q, LUN_WRITE, NULL);
+    for (unsigned i = 0; i < MANY; i++) {
+        assert_int_equal(lun_reap(q, &io, 1, soon()), 1);
+        assert_int_equal(io->error, 0);
+        lun_io_put(io);
+    }
     assert_int_equal(count_written(), MANY);
     lun_queue_destroy(q);
     assert_int_equal(lun_destroy(l, soon()), 0);
@@ -366,7 +373,7 @@ test_writes_over_the_cap_are_never_sent(void **state)
 
     (void)state;
     tell("hold\n");
-    submit_many(q, t);
+    submit_many(q, LUN_WRITE, t);
     assert_int_equal(lun_reap(q, &io, 1, clock_ms() + 50), 0);
     eventually(tell("held\n") > 0);
     assert_false(
@@ -394,7 +401,7 @@ test_error_of_the_device_reaches_the_owner(void **state)
 
     (void)state;
     tell("hold\n");
-    lun_submit(q, request(q, LUN_WRITE, 0, 4096, 1));
+    lun_submit(q, request(q, LUN_READ, 0, 4096, 1));
     eventually(lun_reap(q, &io, 1, clock_ms() + 1) == 0 && tell("held\n") == 1);
     tell("fail 5\n");
     assert_int_equal(lun_reap(q, &io, 1, soon()), 1);
@@ -834,7 +841,7 @@ main(void)
         test(test_successor_waits_for_its_predecessor_file),
         test(test_successor_waits_though_the_locks_were_removed),
         test(test_successor_waits_for_its_predecessor_loop),
-        multipath(test_many_requests_take_no_thread_each),
+        multipath(test_many_reads_take_no_thread_each),
         multipath(test_writes_over_the_cap_are_never_sent),
         multipath(test_error_of_the_device_reaches_the_owner),
         multipath(test_abandoned_write_keeps_its_data_loop),
