@@ -193,13 +193,21 @@ find_statedir(const struct ctl *c)
     return DEFAULT_STATEDIR;
 }
 
-static json_t *
-stopped_plugins(const struct ctl *c)
+/* As file times show it.  If the clock was stepped forward since, files of this
+ * boot are older than the uptime suggests, but not older than the lock file
+ * that the first process created (health/control/unix_socket.c). */
+static time_t
+boot_time(const struct ctl *c)
 {
     struct timespec up = {0};
+    char path[PATH_MAX];
+    struct stat st;
+    time_t booted;
 
     clock_gettime(CLOCK_BOOTTIME, &up);
-    return ctl_stopped(c, find_statedir(c), time(NULL) - up.tv_sec - 1);
+    booted = time(NULL) - up.tv_sec - 1;
+    snprintf(path, sizeof path, "%s/.control.lock", c->rundir);
+    return stat(path, &st) == 0 && st.st_mtime < booted ? st.st_mtime : booted;
 }
 
 /* Asks all anew; NULL: no memory, or they cannot be found, which was told. */
@@ -220,7 +228,7 @@ look(struct ctl *c, struct question *q)
         if (c->n < q->nplugins || one_began_after(c, q->devices[i].began_ms))
             sweep_cancel(&q->devices[i]);
     q->nplugins = c->n;
-    lines = stopped_plugins(c);
+    lines = ctl_stopped(c, find_statedir(c), boot_time(c));
     for (size_t i = 0; i < c->n; i++)
         json_array_append_new(lines,
                               judge_plugin(c, q, &c->calls[i], asked_ms));
