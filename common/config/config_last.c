@@ -226,3 +226,42 @@ config_last_observe(struct config *(*load)(const char *, FILE *),
 
     return draft ? substitute(load(path, errors), draft, errors) : c;
 }
+
+static bool
+covers(const struct config *last, const struct config *draft)
+{
+    for (size_t i = 0; i < draft->nhosts; i++)
+        if (!config_host(last, draft->hosts[i].name))
+            return false;
+    for (size_t i = 0; i < draft->nluns; i++) {
+        const struct config_lun *l = &draft->luns[i];
+        const struct config_lun *old = config_lun(last, l->name);
+
+        if (!old)
+            return false;
+        for (size_t j = 0; j < l->nhosts; j++)
+            if (!config_lun_has(old, config_host(last, l->hosts[j]->name)))
+                return false;
+    }
+    return true;
+}
+
+struct config *
+config_last_complete(struct config *(*load)(const char *, FILE *),
+                     const char *file, FILE *errors)
+{
+    struct config *c = load(file, errors);
+    char path[PATH_MAX];
+    struct config *draft = c ? NULL : find_copy(file, path);
+
+    if (!draft)
+        return c;
+    c = load(path, errors);
+    if (c && !covers(c, draft)) {
+        fprintf(errors, "%s: not used, because it lacks a host or LUN of %s\n",
+                path, file);
+        config_destroy(c);
+        c = NULL;
+    }
+    return substitute(c, draft, errors);
+}

@@ -40,4 +40,14 @@ struct config *config_last_serve(const char *file, const char *lun,
 struct config *config_last_observe(struct config *(*load)(const char *, FILE *),
                                    const char *file, FILE *errors);
 
+/* config_last_complete - the same for a command whose answer must cover every
+ * host and LUN.  The copy is not used if file has a host or a LUN, or a host of
+ * a LUN, that the copy lacks: other hosts may be using it already.
+ *
+ * errors:  as load
+ */
+struct config *config_last_complete(struct config *(*load)(const char *,
+                                                           FILE *),
+                                    const char *file, FILE *errors);
+
 #endif

@@ -495,7 +495,8 @@ ctl_gone(struct ctl *c)
         calloc((size_t)c->nargs, sizeof(const struct config_host *));
     int result = CTL_CANNOT;
 
-    c->config = config_last_observe(config_load_health, c->config_file, stderr);
+    c->config =
+        config_last_complete(config_load_health, c->config_file, stderr);
     if (c->config) {
         q.off = calloc(c->config->nhosts, sizeof *q.off);
         q.alive = calloc(c->config->nhosts, sizeof *q.alive);

@@ -60,7 +60,7 @@ ctl_unreachable(struct ctl *c)
     size_t n = 0;
     bool asked;
 
-    c->config = config_last_observe(config_load_text, c->config_file, stderr);
+    c->config = config_last_complete(config_load_text, c->config_file, stderr);
     if (!c->config)
         return CTL_CANNOT;
     proxies = calloc(c->config->nhosts, sizeof *proxies);

@@ -171,6 +171,17 @@ known 0
 ends "a text from elsewhere is shown without control characters" 1 \
     'its proxy is waiting \(\?\[2J\) and has not served' '^$' h2
 
+# ---- a configuration with an error -------------------------------------------
+
+has
+conf=$dir/h1/detour.conf
+cp "$conf" "$dir/h1/run/last-good-config"
+echo 'fense = pr' >>"$conf"
+ends "the last good one is used" 0 'all clear' 'last good configuration' h2
+printf '[host h3]\nnumber = 3\naddress = %s\n' "$net.3" >>"$conf"
+ends "but not if it lacks a host" 2 '^$' 'lacks a host or LUN' h2
+mv "$dir/h1/run/last-good-config" "$conf"
+
 # ---- a third host that says nothing ------------------------------------------
 
 # three ARGUMENTS... - the same with h3 in the configuration, which is not there.
