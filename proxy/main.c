@@ -75,7 +75,8 @@ lock_host(const struct config *c)
     if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0)
         return true;
     if (fd >= 0 && errno == EWOULDBLOCK)
-        log_error("%s: another detour-proxy of this host runs already", path);
+        log_error("%s: another detour-proxy is already running on this host",
+                  path);
     else
         log_error("%s: %s", path, strerror(errno));
     if (fd >= 0)
@@ -224,7 +225,9 @@ reload(struct server *s)
     if (change == CONFIG_REFUSED)
         log_error("%s is not applied: %s", s->config->file, why);
     if (change == CONFIG_APPLIES) {
-        log_info("%s has changed: beginning anew", s->config->file);
+        log_info(
+            "%s has changed; the proxy re-executes itself and keeps its PID",
+            s->config->file);
         again = arguments;
         return false;
     }

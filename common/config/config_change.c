@@ -8,9 +8,10 @@
 #include "common/config/config_show.h"
 
 #define EVERYWHERE                                                             \
-    "end all of detour's processes on all hosts, give the LUNs back "          \
-    "(detourctl release, with the old file), and start anew"
-#define THIS_HOST "end all of detour's processes on this host, and start them"
+    "stop detour on all hosts, release the LUNs (detourctl release, with the " \
+    "old file), and start it again"
+#define THIS_HOST                                                              \
+    "stop all of detour's processes on this host, and start them again"
 
 static bool
 same(const char *a, const char *b)
@@ -72,7 +73,7 @@ lun_stands(const struct config_lun *now, const struct config *next, char *why,
             why, len,
             "lun %s: fence was pr, and must be the same everywhere: end "
             "detour on all hosts, give the LUN back (detourctl release %s, "
-            "with the old file), and start anew",
+            "with the old file), and start it again",
             now->name, now->name);
     else if (l && !same(l->device, now->device))
         snprintf(why, len,

@@ -55,8 +55,8 @@ load(struct cert *c, gnutls_datum_t *pem)
         return false;
     if (!f) {
         c->closed = errno == EACCES;
-        wrong(c, errno == EACCES ? "ask again as root" : RESTORE, "%s: %s",
-              c->path, strerror(errno));
+        wrong(c, errno == EACCES ? "run the command as root" : RESTORE,
+              "%s: %s", c->path, strerror(errno));
         return false;
     }
     fclose(f);
@@ -284,7 +284,7 @@ judge_chain(struct cert *cert, struct cert *ca, struct cert *crl,
     int r;
 
     if (!c->authority) {
-        wrong(cert, "install ca and cert of the same authority",
+        wrong(cert, "install the CA certificate that signed cert",
               "%s is not of the authority %s", cert->path, ca->path);
         return;
     }
@@ -296,12 +296,11 @@ judge_chain(struct cert *cert, struct cert *ca, struct cert *crl,
         &status);
     if (r >= 0 && (status & GNUTLS_CERT_REVOKED))
         wrong(cert, RENEW_CERT,
-              "%s stands in the revocation list: no peer believes it",
-              cert->path);
+              "%s is revoked by the CRL: every peer rejects it", cert->path);
     else if (r < 0 || (status & (GNUTLS_CERT_SIGNER_NOT_FOUND |
                                  GNUTLS_CERT_SIGNER_NOT_CA |
                                  GNUTLS_CERT_SIGNATURE_FAILURE)))
-        wrong(cert, "install ca and cert of the same authority",
+        wrong(cert, "install the CA certificate that signed cert",
               "%s is not of the authority %s", cert->path, ca->path);
     else if (status != 0)
         wrong_status(cert, status);
@@ -315,8 +314,8 @@ judge_chain(struct cert *cert, struct cert *ca, struct cert *crl,
                   crl->path);
     }
     if (!listed)
-        wrong(crl, "add the list of the authority that signs the hosts'",
-              "%s has no list of the authority that signed %s: peers refuse us",
+        wrong(crl, "add the CRL of the CA that signs the hosts' certificates",
+              "%s has no CRL of the CA that signed %s: peers reject this host",
               crl->path, cert->path);
 }
 
@@ -590,9 +589,11 @@ certs_judge(struct cert *c, time_t now, char *text, size_t len)
     if (!c->error[0] && !is_key(c)) {
         c->advice = renewal_advice(c);
         if (c->not_after <= now)
-            wrong(c, c->advice, "%s ended %ld days ago%s", c->path,
+            wrong(c, c->advice, "%s expired %ld days ago%s", c->path,
                   (long)((now - c->not_after) / DAY_S),
-                  is_list(c) ? ": nobody is served any more" : "");
+                  is_list(c)
+                      ? ": new peer connections fail, and so does failover"
+                      : "");
         else if (now > due)
             certs_ends_in(c, end - now, text, len);
     }

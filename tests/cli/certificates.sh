@@ -154,9 +154,9 @@ refused "one that is meant for servers alone" a "not meant for TLS clients" \
     both web lists
 refused "one that names two hosts" a "names two hosts, a and b" both two lists
 refused "another authority's" a "is not of the authority" old a lists
-refused "a list that has ended" a "issuing.crl ended .* nobody is served" \
+refused "a list that has ended" a "issuing.crl expired .* new peer connections fail" \
     both a issuing
-refused "the list of another authority" a "has no list of the authority that" \
+refused "the list of another authority" a "has no CRL of the CA that" \
     both a old
 {
     signed cipher root 200 "$(names a)" keyUsage=critical,keyAgreement

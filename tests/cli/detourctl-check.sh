@@ -258,7 +258,7 @@ spoil issue --renew --not-before '-30 days' --days 5 a "${addresses[@]}"
 finds "a certificate that expires" 'cert: .* ends in [45] days'
 spoil issue --renew --not-before '-9 days' --not-after '-2 days' \
     a "${addresses[@]}"
-finds "one that has" 'cert: .* ended 2 days ago'
+finds "one that has" 'cert: .* expired 2 days ago'
 spoil issue --renew --not-before '+2 days' a "${addresses[@]}"
 finds "one that is not valid yet" 'cert: .* is not valid yet'
 spoil issue --renew a "${addresses[0]}"
@@ -272,7 +272,7 @@ spoil crl
     >>"$LAB_DIR/log/pki" 2>&1
 finds "a revocation list that runs out" 'crl: .* ends in [23] days'
 spoil revoke a
-finds "a revoked certificate" 'cert: .* stands in the revocation list'
+finds "a revoked certificate" 'cert: .* is revoked by the CRL'
 cp -a "$LAB_DIR/pki" "$LAB_DIR/open"
 chmod 644 "$LAB_DIR/open/hosts/a-key.pem"
 own_pki open

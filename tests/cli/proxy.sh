@@ -130,7 +130,7 @@ is "one LUN that cannot be opened is told, and keeps nobody from the others" \
 check "detourctl shows it" grep -q "locked: waiting.*cannot be opened" \
     <(ctl a status)
 rmdir "$LAB_RUN/a/locked.lock"
-check_fails "a second one on this host" "runs already" \
+check_fails "a second one on this host" "already running" \
     "$BUILD/detour-proxy" --config "$CONF"
 
 peer b silent >"$LAB_DIR/silent" &

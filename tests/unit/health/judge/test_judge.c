@@ -363,7 +363,7 @@ test_judge_certificates(void **state)
     picture.certs[0].not_after--;
     expect("crl", "certificate", "warn", "ends in 14 days");
     picture.certs[0].not_after = NOW_WALL;
-    expect("crl", "certificate", "fail", "ended 0 days ago");
+    expect("crl", "certificate", "fail", "expired 0 days ago");
     strcpy(picture.certs[0].error, "no peer believes it");
     picture.certs[0].not_after += 14 * 86400;
     expect("crl", "certificate", "fail", "no peer believes it");
@@ -371,7 +371,7 @@ test_judge_certificates(void **state)
     picture.certs[0].minor = true;
     expect("crl", "certificate", "warn", "not at this address");
     picture.certs[0].not_after = NOW_WALL;
-    expect("crl", "certificate", "fail", "ended 0 days ago");
+    expect("crl", "certificate", "fail", "expired 0 days ago");
     strcpy(picture.certs[0].error, "Permission denied");
     picture.certs[0].closed = true;
     picture.certs[0].not_after = 0;
