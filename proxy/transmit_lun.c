@@ -90,7 +90,8 @@ answer(struct transmit *t, struct job *j, int error)
             return;
         }
         heard = flushes_hear(f, t->opt->client, j->begun);
-        error = error ? error : heard;
+        if (heard && (!error || error == -ESHUTDOWN)) /* it counts as told */
+            error = heard;
     }
     if (error)
         log_debug("%s: request at %" PRIu64 ": %s", t->opt->id, j->r.offset,

@@ -301,6 +301,23 @@ test_transmit_failed_flush_is_told_in_a_drain(void **state)
     assert_int_equal(ended(b), TRANSMIT_DISC);
 }
 
+/* The client would take ESHUTDOWN for "ask elsewhere", and never hear of it. */
+static void
+test_transmit_conflict_does_not_hide_a_failed_flush(void **state)
+{
+    struct bench *b = *state;
+
+    begin(b);
+    ask(b, NBD_CMD_FLUSH, 0, 1, 0, 0);
+    await_submitted(1);
+    flushes_lose(lun_flushes(NULL), -EIO);
+    fake.first->io.conflict_is_final = true;
+    finish(0, -EBADE);
+    expect(b, 1, NBD_EIO);
+    ask(b, NBD_CMD_DISC, 0, 0, 0, 0);
+    assert_int_equal(ended(b), TRANSMIT_DISC);
+}
+
 int
 main(void)
 {
@@ -319,6 +336,7 @@ main(void)
         TEST(test_transmit_failed_flush_outlives_its_connection),
         TEST(test_transmit_flush_that_fails_late_is_told),
         TEST(test_transmit_failed_flush_is_told_in_a_drain),
+        TEST(test_transmit_conflict_does_not_hide_a_failed_flush),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
