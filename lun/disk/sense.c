@@ -128,7 +128,7 @@ static const struct rule rules[] = {
      LATER("asymmetric access state transition")},
     {UNIT_ATTENTION, 0x8B, 0x02, 0x02, LATER("quiescence in progress")},
     {UNIT_ATTENTION, 0x29, ALL, AGAIN(SENSE_RESET | SENSE_KEYS, "reset")},
-    {UNIT_ATTENTION, 0x2F, ALL, AGAIN(SENSE_RESET, "commands cleared")},
+    {UNIT_ATTENTION, 0x2F, ALL, AGAIN(SENSE_DROPPED, "commands cleared")},
     {UNIT_ATTENTION, 0x2A, 0x03, 0x03,
      AGAIN(SENSE_KEYS, "reservations preempted")},
     {UNIT_ATTENTION, 0x2A, 0x04, 0x04,

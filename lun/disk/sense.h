@@ -27,11 +27,13 @@ enum sense_action {
 };
 
 /* What else the answer tells, whatever happens to the command. */
-#define SENSE_RESET   1u  /* commands sent earlier may never be answered */
+#define SENSE_RESET   1u  /* a reset has ended the commands sent earlier */
 #define SENSE_KEYS    2u  /* registrations or the reservation changed */
 #define SENSE_UNSURE  4u  /* perhaps another LUN by now, or another size */
 #define SENSE_LOST    8u  /* a write that was acknowledged is not on the LUN */
 #define SENSE_REFUSED 16u /* ILLEGAL REQUEST: it does not take this command */
+#define SENSE_DROPPED 32u /* an abort may have dropped them, or some of them   \
+                           */
 
 struct sense_verdict {
     enum sense_action action;

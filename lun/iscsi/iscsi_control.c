@@ -170,7 +170,7 @@ reset_answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
     }
     p->heard_ms = clock_ms();
     if (done)
-        iscsi_task_cleared(p, c->task.number);
+        iscsi_task_cleared(p, c->task.number, ISCSI_ABORT_CLEARED);
     finish(p, c, done ? 0 : -EOPNOTSUPP);
 }
 

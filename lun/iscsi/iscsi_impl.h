@@ -112,6 +112,7 @@ struct iscsi_path;
 enum iscsi_abort {
     ISCSI_ABORT_NONE,
     ISCSI_ABORT_CLEARED,   /* a reset may have dropped it without an answer */
+    ISCSI_ABORT_DROPPED,   /* another host's abort may have */
     ISCSI_ABORT_STALLED,   /* another path is to take it */
     ISCSI_ABORT_ABANDONED, /* its owner wants to know that it has ended */
     ISCSI_ABORT_TIMEOUT,
@@ -656,8 +657,10 @@ int iscsi_task_send(struct iscsi_path *p, struct iscsi_task *t,
 /* iscsi_task_abort - have t, which is in flight, aborted soon.  On an array
  * whose aborts are not trusted a write may stay, or cost the session. */
 void iscsi_task_abort(struct iscsi_task *t, enum iscsi_abort why);
-/* iscsi_task_cleared - a reset may have dropped the tasks before number. */
-void iscsi_task_cleared(struct iscsi_path *p, uint64_t number);
+/* iscsi_task_cleared - the tasks before number may never be answered; how is
+ * ISCSI_ABORT_CLEARED or ISCSI_ABORT_DROPPED. */
+void iscsi_task_cleared(struct iscsi_path *p, uint64_t number,
+                        enum iscsi_abort how);
 /* iscsi_task_tend - watch the deadlines, and go on aborting. */
 void iscsi_task_tend(struct iscsi_path *p, uint64_t now_ms);
 /* iscsi_task_function_done - does this response to a task management function,

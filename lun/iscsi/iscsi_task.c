@@ -53,7 +53,9 @@ take_news(const struct iscsi_task *t, const struct sense_verdict *v)
 
     log_debug("lun %s: path %s: %s", l->opt->name, p->portal, v->text);
     if (v->news & SENSE_RESET)
-        iscsi_task_cleared(p, t->number);
+        iscsi_task_cleared(p, t->number, ISCSI_ABORT_CLEARED);
+    if (v->news & SENSE_DROPPED)
+        iscsi_task_cleared(p, t->number, ISCSI_ABORT_DROPPED);
     if (v->news & SENSE_UNSURE)
         iscsi_same_doubt(p);
     if (v->news & SENSE_LOST) {
@@ -151,7 +153,7 @@ iscsi_task_send(struct iscsi_path *p, struct iscsi_task *t,
 void
 iscsi_task_abort(struct iscsi_task *t, enum iscsi_abort why)
 {
-    if (t->abort == ISCSI_ABORT_NONE)
+    if (t->abort == ISCSI_ABORT_NONE || t->abort == ISCSI_ABORT_DROPPED)
         t->abort = why;
 }
 
@@ -159,13 +161,13 @@ iscsi_task_abort(struct iscsi_task *t, enum iscsi_abort why)
  * of the reset that waits for the command, which then never completes
  * (abort_cmd() in usr/target.c). */
 void
-iscsi_task_cleared(struct iscsi_path *p, uint64_t number)
+iscsi_task_cleared(struct iscsi_path *p, uint64_t number, enum iscsi_abort how)
 {
     struct iscsi_task *t;
 
     TAILQ_FOREACH(t, &p->tasks, link)
         if (t->number < number && !p->info.plain_only)
-            iscsi_task_abort(t, ISCSI_ABORT_CLEARED);
+            iscsi_task_abort(t, how);
 }
 
 static void

@@ -118,7 +118,7 @@ test_sense_unit_attention_is_sent_again_with_its_news(void **state)
     v = sense_judge(0x6, 0x29, 0x03);
     assert_true(v.news & SENSE_RESET);
     v = sense_judge(0x6, 0x2F, 0x00);
-    assert_true(v.news & SENSE_RESET);
+    assert_int_equal(v.news & (SENSE_RESET | SENSE_DROPPED), SENSE_DROPPED);
     for (unsigned asc = 0; asc < 256; asc++) /* any may hide another volume */
         assert_true(sense_judge(0x6, (uint8_t)asc, 0).news & SENSE_UNSURE);
 }

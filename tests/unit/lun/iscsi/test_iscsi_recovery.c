@@ -133,6 +133,28 @@ test_write_believed_dropped_is_aborted_before_it_is_resent(void **state)
     host_down(&h);
 }
 
+/* LIO's identity.  "Commands cleared" may come from an abort that ended
+ * nothing. */
+static void
+test_only_a_reset_ends_a_write_where_aborts_are_not_trusted(void **state)
+{
+    struct host a, b;
+
+    (void)state;
+    array_do("set id 1 60014050000000000000000000000001");
+    array_do("rule op=abort do=no");
+    up(&a, 1, ONE_PATH);
+    up(&b, 2, ONE_PATH);
+    stick_write(&a);
+    array_do("attention 2f/00");
+    assert_int_equal(result_within(&a, 700), 1);
+    assert_int_equal(lun_fence(b.lun, 3, soon()), 0); /* no keys: a reset */
+    assert_int_equal(result_within(&a, PROMPT_MS), 0);
+    assert_no_stale_write(&a);
+    host_down(&a);
+    host_down(&b);
+}
+
 static void
 test_fenced_host_needs_no_reset(void **state)
 {
@@ -529,6 +551,7 @@ main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         array_test(test_write_dropped_by_a_reset_is_resent_on_the_same_session),
         array_test(test_write_believed_dropped_is_aborted_before_it_is_resent),
+        array_test(test_only_a_reset_ends_a_write_where_aborts_are_not_trusted),
         array_test(test_fenced_host_needs_no_reset),
         array_test(test_cold_start_needs_no_reset),
         array_test(test_cold_start_resets_where_aborts_are_refused),
