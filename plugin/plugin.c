@@ -361,9 +361,9 @@ device_is_served(void)
     if (e < 0)
         nbdkit_error("lun %s: /dev/ublkb%u cannot be served: %s",
                      parameters.lun_name, d.number,
-                     e == -EOPNOTSUPP ? "nbdkit has a filter, which it would "
-                                        "pass by"
-                                      : strerror(-e));
+                     e == -EOPNOTSUPP
+                         ? "nbdkit has a filter, which the device would bypass"
+                         : strerror(-e));
     return e == 0 && d.depth > 0;
 }
 
@@ -408,8 +408,8 @@ get_lun(struct router_lun *l)
     if (e == -ESHUTDOWN)
         nbdkit_error("lun %s: stopping", parameters.lun_name);
     else if (e < 0)
-        nbdkit_error("lun %s: its size is not known: no path of our own and "
-                     "no peer told it",
+        nbdkit_error("lun %s: its size is not known: all local paths are down "
+                     "and no peer has reported it",
                      parameters.lun_name);
     if (e < 0) {
         nbdkit_set_error(-e);

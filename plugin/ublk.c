@@ -285,7 +285,7 @@ join(void)
     int e;
 
     if (loop_reserve(u.front.loop, u.device.depth, u.device.max_io) < 0)
-        log_warning("/dev/ublkb%u: no memory to keep for its writes",
+        log_warning("/dev/ublkb%u: cannot reserve memory for its writes",
                     u.device.number);
     e = io_uring_register_eventfd(&u.ring, loop_wake_fd(u.front.loop));
     if (e < 0)
@@ -328,7 +328,7 @@ part(void)
     clients_leave(u.client);
     door_leave();
     ending_disconnected();
-    log_info("/dev/ublkb%u is not served any more", u.device.number);
+    log_info("/dev/ublkb%u is no longer served", u.device.number);
 }
 
 static void *

@@ -132,7 +132,7 @@ block_queue_create(void *opaque)
     q->done_end = &q->done;
     err = make_waiting(q);
     if (err) {
-        log_error("lun %s: cannot make an io_uring: %s", b->name,
+        log_error("lun %s: cannot create an io_uring: %s", b->name,
                   strerror(-err));
         if (q->wake_fd >= 0)
             close(q->wake_fd);

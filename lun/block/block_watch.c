@@ -186,11 +186,11 @@ look_at_map(struct block *b, struct block_watch *w, dev_t dev)
         w->have_map = false;
     }
     if (err != w->map_error && err)
-        log_warning("lun %s: the kernel does not tell of its map: %s; paths "
-                    "are watched in sysfs alone",
+        log_warning("lun %s: cannot read the multipath table: %s; using only "
+                    "sysfs for path states",
                     b->name, strerror(-err));
     else if (err != w->map_error)
-        log_info("lun %s: the kernel tells of map %s again", b->name,
+        log_info("lun %s: the multipath table of %s can be read again", b->name,
                  w->map.name);
     w->map_error = err;
 }
@@ -203,11 +203,11 @@ order(struct block *b, struct block_watch *w, dev_t dev)
     int err = job_run(b->order_jobs, &j, clock_ms() + JOB_MS);
 
     if (!w->ordered && err)
-        log_warning("lun %s: map %s goes on queueing I/O: %s; trying again",
+        log_warning("lun %s: cannot disable queueing on %s: %s; retrying",
                     b->name, w->map.name, strerror(-err));
     else if (!w->ordered)
-        log_warning("lun %s: own paths are given up: I/O that waits in map "
-                    "%s for one is failed",
+        log_warning("lun %s: local paths are down: failing the I/O that is "
+                    "queued in multipath device %s",
                     b->name, w->map.name);
     w->ordered = true;
 }
@@ -243,12 +243,13 @@ tend_queueing(struct block *b, struct block_watch *w, const struct subject *s,
     unsigned todo = queueing_step(&w->queueing, &sample, clock_ms());
 
     if (todo & QUEUEING_WARN)
-        log_warning("lun %s: map %s queues I/O while it has no path, where "
-                    "nothing can take it elsewhere: set no_path_retry fail in "
+        log_warning("lun %s: multipath device %s queues I/O when all paths are "
+                    "down, which delays failover: set no_path_retry fail in "
                     "multipath.conf",
                     b->name, w->map.name);
     if (todo & QUEUEING_TELL)
-        log_info("lun %s: map %s queues no I/O any more", b->name, w->map.name);
+        log_info("lun %s: multipath device %s no longer queues I/O", b->name,
+                 w->map.name);
     if (todo & QUEUEING_ORDER)
         order(b, w, dev);
     if (todo & QUEUEING_ASK)
@@ -263,8 +264,8 @@ static void
 complain(struct block *b, struct block_watch *w, const char *why)
 {
     if (!w->complained)
-        log_warning("lun %s: multipathd does not take disablequeueing (%s): "
-                    "it may have map %s queue again",
+        log_warning("lun %s: multipathd did not accept disablequeueing (%s) "
+                    "and may enable queueing on %s again",
                     b->name, why, w->map.name);
     w->complained = true;
 }
@@ -274,8 +275,8 @@ take_answer(struct block *b, struct block_watch *w, char *text)
 {
     text[strcspn(text, "\n")] = '\0'; /* of an order's answer, a word */
     if (strcmp(text, "ok") == 0)
-        log_warning("lun %s: multipathd was told that map %s queues no more; "
-                    "\"multipathd restorequeueing map %s\" takes it back",
+        log_warning("lun %s: disabled queueing on %s in multipathd; "
+                    "\"multipathd restorequeueing map %s\" enables it again",
                     b->name, w->map.name, w->map.name);
     else
         complain(b, w, text);
@@ -488,7 +489,7 @@ watch(void *opaque)
 
     w->events = uevents_open();
     if (!w->events)
-        log_info("lun %s: no events from the kernel: %s; paths are looked at "
+        log_info("lun %s: no events from the kernel: %s; polling the paths "
                  "four times a second",
                  b->name, strerror(errno));
     do {

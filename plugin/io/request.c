@@ -264,7 +264,7 @@ request_complaint(const char *lun, const struct request *q, int e,
     if (!LOCKED(&lock, limit_allow(&lines, clock_ms(), &withheld)))
         return false;
     if (withheld > 0)
-        snprintf(more, sizeof more, "; %u others that failed were not told",
+        snprintf(more, sizeof more, "; %u more failures were not logged",
                  withheld);
     snprintf(text, REQUEST_COMPLAINT_MAX,
              "lun %s: %s of %llu bytes at %llu: %s%s", lun, names[q->op],
