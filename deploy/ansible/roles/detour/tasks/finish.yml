@@ -20,6 +20,9 @@
 - ansible.builtin.include_tasks: uninstall.yml
   when: detour_state == 'absent'
 
+- ansible.builtin.include_tasks: hook.yml
+  when: detour_state == 'present'
+
 - name: Check the host
   when: detour_state == 'present' and (not ansible_check_mode or detour_deployed.stdout | length > 0)
   block:
