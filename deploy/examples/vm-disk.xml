@@ -9,7 +9,7 @@
   <driver name='qemu' type='raw' cache='none' discard='unmap'
           error_policy='stop' rerror_policy='stop'/>
   <source protocol='nbd'>
-    <host transport='unix' socket='/run/detour/vmstore.nbd'/>
+    <host transport='unix' socket='/run/detour/vmstore.fast'/>
     <reconnect delay='60'/>
   </source>
   <target dev='vda' bus='virtio'/>

@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # detourctl init on a made-up host, judged by the real multipath and lvm.
-# tests/fault/adoption-lvm.sh runs it on real devices.
 set -u
 
 # shellcheck source=tests/lib/sysroot.sh

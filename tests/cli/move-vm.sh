@@ -14,7 +14,8 @@ trap 'rm -rf "$dir"' EXIT
 # move DEVICE DISK [OPTION...] - the changed lines, for a VM with that disk.
 move() {
     printf '%s\n' '[cluster]' name=c number=1 '[host a]' number=1 address=127.0.0.1 \
-        '[self]' host=a "rundir=$dir" '[lun vmstore]' "device=$1" >"$dir/conf"
+        '[self]' host=a "rundir=$dir" '[lun vmstore]' "device=$1" \
+        "fence=${fence-drain}" >"$dir/conf"
     echo "<node><domain type='test'><name>vm</name><memory>8192</memory>
         <os><type>hvm</type></os><devices>$2<target dev='sda' bus='scsi'/></disk>
         </devices></domain></node>" >"$dir/node.xml"
@@ -45,7 +46,12 @@ gives "a policy that was chosen stays" " error_policy='report'" "$url" \
     "$(session 1 | sed "s/cache=/error_policy='report' &/")"
 gives "back, it takes the first portal" "test:san/1'.*name='2001:db8::1' port='3261'" \
     "$url" "$socket" --back
+fence=pr check_fails "not back without word from the plugin" "may be reserved" \
+    move "$url" "$socket" --back
 check_fails "another LUN of the target stays" "no disk" move "$url" "$(session 12)"
+touch "$dir/vmstore.fast"
+gives "the faster socket, where there is one" "vmstore.fast'" "$url" "$(session 1)"
+gives "and back from it" "protocol='iscsi'" "$url" "${socket/.nbd/.fast}" --back
 check_fails "a VM does not move twice" "no disk" move "$url" "$socket"
 check_fails "an unknown VM" "failed to get domain" deploy/detour-move-vm \
     --config "$dir/conf" --connect test:///default nobody b

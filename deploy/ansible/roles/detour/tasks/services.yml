@@ -31,7 +31,7 @@
 
     - name: Refuse a restart that would fail a VM's I/O
       ansible.builtin.shell: |
-        for process in $(grep -lsa '/run/detour/{{ item }}[.]nbd' /proc/[0-9]*/cmdline); do
+        for process in $(grep -lsaE '/run/detour/{{ item }}[.](nbd|fast)' /proc/[0-9]*/cmdline); do
             grep -qsE '^(qemu|kvm)' "${process%/*}/comm" || continue
             grep -qa reconnect-delay "$process" && continue
             echo "${process%/*}: a VM has no reconnect delay: migrate it away," \
@@ -41,6 +41,13 @@
       loop: "{{ detour_outdated.stdout_lines }}"
       check_mode: false
       changed_when: false
+
+    # A block device that is in use outlives its service.  The job mode spares
+    # the file systems that require that service.
+    - name: Restart a block device's service
+      ansible.builtin.command: systemctl try-restart --job-mode=ignore-requirements detour-device@{{ item }}
+      changed_when: true
+      loop: "{{ detour_outdated.stdout_lines }}"
 
     - name: Restart a plugin
       ansible.builtin.systemd:

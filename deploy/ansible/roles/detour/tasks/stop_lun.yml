@@ -13,26 +13,47 @@
   check_mode: false
   changed_when: false
 
-- name: Refuse to leave writers behind on a reserved LUN
+- name: Make sure that {{ detour_lun.name }} can be written without detour
   vars:
     everywhere: "{{ detour_uninstall | bool or detour_lun.state == 'absent' }}"
     volumes: "{{ (detour_undo.stdout | from_json).next | map('first') | select('eq', 'vgchange') | list }}"
-    reserved: >-
-      {{ 'reserved' in ((detour_status.stdout or '{}') | from_json).processes | default([])
-         | map(attribute='answer.lun_status.reservation.state', default='') | list }}
-  ansible.builtin.assert:
-    quiet: true
-    that: not (reserved | bool and (everywhere | bool or volumes | length > 0))
-    fail_msg: >-
-      {{ detour_lun.name }} is reserved, so it cannot be written without detour.
-      {{ 'Run this playbook with detour_reserve=never, then detourctl unreserve ' ~ detour_lun.name
-         if everywhere | bool else 'Deactivate its volumes on this host' }}.
+    plugins: >-
+      {{ ((detour_status.stdout or '{}') | from_json).processes | default([])
+         | selectattr('answer.lun_status', 'defined') | map(attribute='answer') | list }}
+    states: "{{ plugins | map(attribute='lun_status.reservation.state', default='') | list }}"
+    # A plugin that is silent, or too old to say, counts as reserved.
+    unreserved: >-
+      {{ detour_lun.settings.fence != 'pr' or (states | length > 0
+         and states | reject('in', ['pending', 'disabled']) | list | length == 0) }}
+  when: volumes | length > 0 or (everywhere | bool and plugins | length > 0)
+  block:
+    - name: Refuse to leave writers behind on a reserved LUN
+      ansible.builtin.assert:
+        quiet: true
+        that: unreserved | bool
+        fail_msg: >-
+          {{ detour_lun.name }} is reserved, or its plugin cannot say.
+          {{ 'Run this playbook with reserve set to never first'
+             if everywhere | bool else 'Deactivate its volumes on this host' }}.
+
+    - name: Refuse to move volumes to paths that are down
+      ansible.builtin.assert:
+        quiet: true
+        that: plugins | map(attribute='route.phase') | unique | list == ['local']
+        fail_msg: "{{ detour_lun.name }} is not served over local paths. Restore them first."
+      when: volumes | length > 0
+
+    # "disabled" is only the setting.  The command asks the array.
+    - name: Remove the reservation if it is still there
+      ansible.builtin.command: detourctl unreserve {{ detour_lun.name }}
+      changed_when: false
+      when: "'disabled' in states"
 
 - name: Refuse to stop {{ detour_lun.name }} under a VM on its socket
   # detour-device has one connection of its own.  03 is the state "connected".
   ansible.builtin.shell: |
-    connections=$(awk -v path=/run/detour/{{ detour_lun.name }}.nbd \
-        '$6 == "03" && $8 == path' /proc/net/unix | wc -l)
+    connections=$(awk -v path=/run/detour/{{ detour_lun.name }} \
+        '$6 == "03" && ($8 == path ".nbd" || $8 == path ".fast")' /proc/net/unix | wc -l)
     case $(readlink /dev/detour/{{ detour_lun.name }}) in *nbd*) own=1 ;; *) own=0 ;; esac
     [ "$connections" -le "$own" ] ||
         { echo "VMs use the socket: move them with detour-move-vm --back" >&2; exit 1; }
@@ -72,6 +93,12 @@
     - name: Report the device that is in use
       ansible.builtin.fail:
         msg: /dev/detour/{{ detour_lun.name }} is in use. Move its VMs with detour-move-vm --back.
+
+- name: Wait for the plugin's writes to complete
+  ansible.builtin.shell: |
+    ! systemctl --quiet is-active detour-plugin@{{ detour_lun.name }} ||
+        detourctl --client main settled {{ detour_lun.name }} --wait {{ detour_timeout }}s
+  changed_when: false
 
 - name: Stop detour-plugin@{{ detour_lun.name }}
   ansible.builtin.systemd:
