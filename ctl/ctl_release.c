@@ -191,7 +191,7 @@ clear(const struct leave *l, struct lun *lun, struct lun_keys *keys)
     if (err)
         return err;
     err = reserved ? fence_others(l, lun, keys, end_ms) : 0;
-    if (!err)
+    if (!err || err == -EPERM) /* the target cannot fence */
         err = lun_clear(lun, end_ms);
     return err == -EBUSY ? -ENOTEMPTY : err;
 }

@@ -82,6 +82,7 @@ reserve(struct task *t)
 {
     const char *name = t->opt.name;
     uint32_t missing = reserve_rule_missing(&t->opt, &t->keys);
+    struct lun_status st;
     int err;
 
     if (t->reserved && !release_foreign(&t->keys, t->opt.cluster_number)) {
@@ -98,6 +99,10 @@ reserve(struct task *t)
     err = lun_register(t->lun, t->end_ms);
     if (err)
         return fail(t->ctl, err);
+    lun_get_status(t->lun, &st);
+    if (lun_lacks_reservation(&st))
+        return refuse(t->ctl, CTL_CANNOT,
+                      "its target cannot fence: set fence = drain");
     printf("%s: reserved\n", name);
     if (missing) {
         printf("These hosts cannot write to it until detour runs there: ");
@@ -110,9 +115,21 @@ reserve(struct task *t)
 static int
 unreserve(struct task *t)
 {
+    uint32_t missing = reserve_rule_missing(&t->opt, &t->keys);
     sigset_t ends;
     int err = 0;
 
+    /* A fenced host registers again only when its abandoned writes have ended.
+     * Until then nothing but the reservation keeps them off the LUN. */
+    if (t->reserved && missing) {
+        printf("%s: still reserved: these hosts have no key, and may hold "
+               "stale writes: ",
+               t->opt.name);
+        print_hosts(&t->opt, missing);
+        printf("Restore their paths and start detour there, or remove them "
+               "from the LUN's hosts if they are powered off.\n");
+        return CTL_NOT_AS_WANTED;
+    }
     if (t->reserved && release_foreign(&t->keys, t->opt.cluster_number))
         return refuse(t->ctl, CTL_CANNOT,
                       "it has a key of another cluster or program, which "

@@ -16,7 +16,7 @@ int ctl_reserve(struct ctl *c);
 /* ctl_unreserve - remove the reservation of c->lun while detour runs.
  *
  * returns: CTL_AS_WANTED: it is not reserved; CTL_NOT_AS_WANTED: a host does
- *          not have reserve = never
+ *          not have reserve = never, or has no key
  */
 int ctl_unreserve(struct ctl *c);
 

@@ -71,6 +71,10 @@ void lun_keys_read(struct lun *l, const uint64_t *keys, size_t n,
 bool lun_reservation_due(struct lun *l);
 void lun_reservation_seen(struct lun *l);
 
+/* lun_reservation_useless - before registering: the target cannot fence, for
+ * the reason why.  The LUN is then treated as with LUN_RESERVE_NEVER. */
+void lun_reservation_useless(struct lun *l, const char *why);
+
 /* lun_unreaped - io has completed with io->error, and its owner has abandoned
  * it.  If the LUN failed its flush, the failure is kept: the flush that was
  * sent in its place may succeed.  Any thread, with or without a lock. */

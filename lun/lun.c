@@ -521,8 +521,8 @@ see_unreserved(struct lun *l, uint64_t deadline_ms)
     l->told_reserved = reserved;
     if (news)
         log_error("lun %s: fence = drain, but the LUN is reserved since it was "
-                  "pr: end detour on all hosts, and detourctl release %s; or "
-                  "set fence = pr here and restart this process",
+                  "pr: stop detour on all hosts and run detourctl release %s, "
+                  "or set fence = pr here and restart this process",
                   l->opt.name, l->opt.name);
     if (reserved) /* this host's processes with fence = pr need the lock */
         lun_release(l);
@@ -639,6 +639,7 @@ lun_reservation_due(struct lun *l)
     due = reserve_rule_due(
         l->opt.reserve,
         l->reserve_due || reserve_rule_lost(&l->memory, st.id, &keys), missing);
+    due = due && l->reservation != LUN_RESERVATION_DISABLED;
     l->reserve_due |= due;
     released = !due && l->memory.id[0];
     l->memory.id[0] = '\0';
@@ -670,6 +671,16 @@ lun_reservation_seen(struct lun *l)
                     "array loses it while detour is stopped, it is made again "
                     "like the first one",
                     l->opt.name, l->opt.statedir, strerror(-err));
+}
+
+void
+lun_reservation_useless(struct lun *l, const char *why)
+{
+    if (!note_reservation(l, LUN_RESERVATION_DISABLED, 0))
+        return;
+    log_warning("lun %s: %s: failover has the guarantees of fence = drain",
+                l->opt.name, why);
+    lun_changed(l);
 }
 
 /* Another host may have reserved the LUN since the last look. */

@@ -148,7 +148,7 @@ enum lun_reservation {
     LUN_RESERVATION_UNKNOWN,  /* not read yet, or LUN_FENCE_DRAIN */
     LUN_RESERVATION_PENDING,  /* none yet, and it is not due */
     LUN_RESERVATION_MADE,     /* seen once; restored when lost; final */
-    LUN_RESERVATION_DISABLED, /* LUN_RESERVE_NEVER; final */
+    LUN_RESERVATION_DISABLED, /* by option, or of no use here; final */
 };
 
 /* Whose LUN it is, as its INQUIRY data have it; empty strings: not known. */

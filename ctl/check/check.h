@@ -27,6 +27,7 @@ enum check_level {
 struct check_lun {
     const struct config_lun *config;
     char id[LUN_ID_MAX]; /* "": not known */
+    char reserved_as[LUN_ID_MAX]; /* the LUN that its keys go to; or "" */
     uint64_t size;       /* 0: not known */
 };
 

@@ -17,6 +17,7 @@
 #include "lun/disk/dm.h"
 #include "lun/disk/identity.h"
 #include "lun/disk/kept.h"
+#include "lun/disk/nvme.h"
 #include "lun/disk/pr_block.h"
 #include "lun/disk/quirk.h"
 #include "lun/disk/sg.h"
@@ -31,6 +32,7 @@ struct found {
     int open_error;
     bool file, readonly, multipath;
     char name[SYSFS_NAME_MAX], holder[SYSFS_NAME_MAX], id[LUN_ID_MAX];
+    char lun[LUN_ID_MAX]; /* with fence = pr: the WWID of the LUN below it */
     uint64_t size;
     int pr_error;
     size_t paths;    /* 0: none below it */
@@ -94,7 +96,7 @@ look_at_resets(struct found *d, int fd, const char *statedir)
     uint8_t data[255];
     int n = sg_inquire(fd, data);
 
-    d->array = kept_names(data, n > 0 ? (size_t)n : 0);
+    d->array = n > 0 ? kept_names(data, (size_t)n) : nvme_names(d->name);
     d->resets = n > 0 && quirk_partial_abort(data, (size_t)n, d->id, statedir);
     n = sg_read(fd, sense, sizeof sense, data, sizeof data);
     d->mute = n >= 4 + 6 && (data[4] & 0x3f) == 0x0a && !(data[4 + 5] & 0x40);
@@ -122,6 +124,8 @@ look(int to, const struct config_lun *l, const struct config *c)
         if (!d.file && !d.multipath)
             sysfs_each(d.name, "holders", look_at_holder, &d);
         if (!d.file && l->fence == CONFIG_FENCE_PR) {
+            if (!sysfs_lun_of(d.name, d.lun, sizeof d.lun))
+                d.lun[0] = '\0';
             look_at_reservation(&d, device->fd, c->cluster_number);
             look_at_resets(&d, device->fd, c->statedir);
         }
@@ -176,14 +180,7 @@ judge_reservation(struct check *k, const struct config_lun *l,
 {
     bool refused = d->pr_error == -EOPNOTSUPP || d->pr_error == -ENOTTY;
 
-    if (refused && strncmp(d->name, "nvme", 4) == 0)
-        check_add(k, CHECK_PROBLEM, l->name,
-                  "use such a kernel, allow them in the array, or set fence = "
-                  "drain on all hosts",
-                  "fence = pr, but the reservations of %s cannot be read: that "
-                  "takes Linux 6.19, and an array that has them",
-                  l->device);
-    else if (refused)
+    if (refused)
         check_add(k, CHECK_PROBLEM, l->name,
                   "allow them in the array, or set fence = drain on all hosts",
                   "fence = pr, but the target of %s refuses persistent "
@@ -305,6 +302,7 @@ judge_device(struct check *k, struct check_lun *lun, const struct found *d)
         return;
     }
     memcpy(lun->id, d->id, sizeof lun->id);
+    memcpy(lun->reserved_as, d->lun, sizeof lun->reserved_as);
     lun->size = d->size;
     if (l->wwid && !identity_is(l->wwid, d->id))
         check_add(k, CHECK_PROBLEM, l->name,
@@ -341,6 +339,15 @@ check_twins(struct check *k)
                           "remove one of the two sections",
                           "it is the same LUN as %s: %s",
                           k->luns[j].config->name, k->luns[i].id);
+            else if (k->luns[i].reserved_as[0] &&
+                     strcmp(k->luns[i].reserved_as, k->luns[j].reserved_as) ==
+                         0)
+                check_add(k, CHECK_PROBLEM, k->luns[i].config->name,
+                          "configure the whole LUN as one [lun], or set fence "
+                          "= drain for both",
+                          "it is on the same LUN as %s, and a host has only "
+                          "one reservation key there: only one of them is used",
+                          k->luns[j].config->name);
 }
 
 void

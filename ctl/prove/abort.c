@@ -242,10 +242,13 @@ resets_anyway(const struct trial *t)
 static void
 say_storm(struct trial *t, const struct storm *s, const char *what)
 {
-    t->partial_abort |= s->late > 0 && !s->reset;
-    if (s->late > 0) /* after an abort a LUN RESET can still help */
-        trial_say(t, s->reset ? PROVE_FAIL : PROVE_NOTE,
-                  s->reset ? broken : known_now,
+    /* after an abort a LUN RESET can still help */
+    bool helps = !s->reset && !t->nvme;
+
+    t->partial_abort |= s->late > 0 && helps;
+    if (s->late > 0)
+        trial_say(t, helps ? PROVE_NOTE : PROVE_FAIL,
+                  helps ? known_now : broken,
                   "after %s %u of %u writes under way took effect late", what,
                   s->late, s->open);
     else if (s->open == 0)
@@ -262,6 +265,13 @@ try_abort(struct trial *t, struct way *holder)
     struct storm *s;
     int err;
 
+    if (quirk_nvme_no_abort(&t->array.names)) {
+        trial_say(
+            t, PROVE_FAIL,
+            (struct advice){"gives the guarantees of fence = drain", NULL},
+            "not tried: " QUIRK_LINUX_NVME);
+        return;
+    }
     if (resets_anyway(t)) { /* over tcm_loop it would also wait for itself */
         trial_say(t, PROVE_NOTE, resets,
                   "not tried: this target is known to answer it before all has "
@@ -273,7 +283,7 @@ try_abort(struct trial *t, struct way *holder)
         return;
     s->holder = holder;
     err = run_storm(t, s);
-    if (err == -EOPNOTSUPP || err == -EINVAL)
+    if ((err == -EOPNOTSUPP || err == -EINVAL) && !t->nvme)
         trial_say(t, PROVE_NOTE, resets, "PREEMPT AND ABORT is refused");
     else if (err < 0)
         trial_error(t, "PREEMPT AND ABORT with writes under way", err);

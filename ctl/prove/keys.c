@@ -44,16 +44,21 @@ rule_key_each(struct trial *t)
         "registers all of a device's paths with the same key",
         "if it speaks iSCSI, prove it over iscsi://, where each session is a "
         "host"};
+    static const struct advice one_host_id = {
+        "has one registration for each host, whatever its paths",
+        "give the namespace to a second host NQN as well, and connect this "
+        "host with it: nvme connect --hostnqn NQN --hostid UUID"};
 
     if (trial_begin(t, &t->a) < 0)
         return;
     t->alone = t->one_key && !nexus_renews(t->b.nexus);
     if (t->alone)
-        trial_say(t, PROVE_NOTE, alone,
+        trial_say(t, PROVE_NOTE, t->nvme ? one_host_id : alone,
                   "%s: this host cannot play two, and what takes two is not "
                   "tried",
-                  t->array.paths == 1 ? "there is one path"
-                                      : "its paths have one key together");
+                  t->nvme               ? "its paths have one host ID"
+                  : t->array.paths == 1 ? "there is one path"
+                                        : "its paths have one key together");
     else if (t->one_key)
         trial_say(t, PROVE_FAIL, one,
                   "a second session of this host replaces the first one's key");

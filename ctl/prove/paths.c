@@ -33,10 +33,13 @@ rule_paths(struct trial *t)
                       t->paths[i].why);
             return;
         }
-    if (t->array.paths == 1)
+    if (t->array.paths == 1 && !t->nvme)
         trial_say(t, PROVE_NOTE,
                   (struct advice){NULL, "name a port of each controller"},
                   "there is one path only: nothing is shown about others");
+    else if (t->array.paths == 1)
+        trial_say(t, PROVE_NOTE, none,
+                  "the kernel chooses the path: nothing is shown about others");
     else
         trial_say(t, PROVE_PASS, none, "%zu paths answer", t->array.paths);
 }

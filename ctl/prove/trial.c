@@ -27,33 +27,33 @@
 #define HEAD_CHUNKS ((size_t)16)
 
 static const struct rule rules[] = {
-    {"paths", rule_paths, false},
-    {"identity", rule_identity, false},
-    {"size", rule_size, false},
-    {"same-data", rule_same_data, false},
-    {"flush", rule_flush, false},
-    {"fua", rule_fua, false},
-    {"latency", rule_latency, false},
-    {"key-each", rule_key_each, false},
-    {"reserve", rule_reserve, false},
-    {"power-loss", rule_power_loss, false},
-    {"registered", rule_registered, false},
-    {"keys-everywhere", rule_keys_everywhere, true},
-    {"generation", rule_generation, true},
-    {"strangers", rule_strangers, true},
-    {"strangers-trim", rule_strangers_zero, true},
-    {"cut-off", rule_cut_off, true},
-    {"holder-cut-off", rule_reservation_stays, true},
-    {"cut-off-harmless", rule_fenced_fences, true},
-    {"late-preempt", rule_late_preempt, true},
-    {"attention", rule_attention, true},
-    {"path-returns", rule_return, true},
-    {"abort-holder", rule_abort_holder, true},
-    {"abort-other", rule_abort_other, true},
-    {"reset", rule_reset, true},
-    {"reset-keys", rule_reset_keys, true},
-    {"reset-told", rule_reset_told, true},
-    {"detour", rule_detour, true},
+    {"paths", rule_paths, false, false},
+    {"identity", rule_identity, false, false},
+    {"size", rule_size, false, false},
+    {"same-data", rule_same_data, false, false},
+    {"flush", rule_flush, false, false},
+    {"fua", rule_fua, false, false},
+    {"latency", rule_latency, false, false},
+    {"key-each", rule_key_each, false, false},
+    {"reserve", rule_reserve, false, false},
+    {"power-loss", rule_power_loss, false, false},
+    {"registered", rule_registered, false, false},
+    {"keys-everywhere", rule_keys_everywhere, true, false},
+    {"generation", rule_generation, true, false},
+    {"strangers", rule_strangers, true, false},
+    {"strangers-trim", rule_strangers_zero, true, false},
+    {"cut-off", rule_cut_off, true, false},
+    {"holder-cut-off", rule_reservation_stays, true, false},
+    {"cut-off-harmless", rule_fenced_fences, true, false},
+    {"late-preempt", rule_late_preempt, true, false},
+    {"attention", rule_attention, true, false},
+    {"path-returns", rule_return, true, false},
+    {"abort-holder", rule_abort_holder, true, false},
+    {"abort-other", rule_abort_other, true, false},
+    {"reset", rule_reset, true, true},
+    {"reset-keys", rule_reset_keys, true, true},
+    {"reset-told", rule_reset_told, true, true},
+    {"detour", rule_detour, true, false},
 };
 
 /* ---- saying -------------------------------------------------------------- */
@@ -381,6 +381,7 @@ meet(struct trial *t, char why[PROVE_TEXT])
                  t->paths[0].why[0] ? t->paths[0].why : "it does not answer");
         return NULL;
     }
+    t->nvme = nexus_is_nvme(found->nexus);
     t->array.names = kept_names(t->inquiry, t->inquiry_len);
     return found;
 }
@@ -453,7 +454,10 @@ run_rules(struct trial *t, struct way *w)
         if (trial_over(t) || t->foreign || look_for_newcomer(t, w))
             break;
         running = rules[i].name;
-        if (!rules[i].two_keys || !t->one_key)
+        if (rules[i].resets && t->nvme)
+            trial_say(t, PROVE_SKIP, (struct advice){NULL, NULL},
+                      "not tried: NVMe has no LUN RESET");
+        else if (!rules[i].two_keys || !t->one_key)
             rules[i].run(t);
         else
             trial_say(t, PROVE_SKIP, (struct advice){NULL, NULL},

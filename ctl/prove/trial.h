@@ -65,6 +65,7 @@ struct trial {
     uint64_t foreign; /* a key of somebody else; 0: none */
     bool newcomer;    /* somebody has begun to write to it */
     bool touched;     /* something of ours may be on the LUN */
+    bool nvme;        /* the LUN is an NVMe namespace */
     bool no_power;    /* REGISTER with APTPL is refused */
     bool alone;       /* and so this host cannot play two */
     bool one_key;     /* both hosts have the same registration */
@@ -175,6 +176,7 @@ struct rule {
     const char *name;
     void (*run)(struct trial *t);
     bool two_keys; /* of no sense where both hosts have one registration */
+    bool resets;   /* it is about LUN RESET, which NVMe does not have */
 };
 
 void rule_paths(struct trial *t);

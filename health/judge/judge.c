@@ -217,7 +217,12 @@ check_reservation(struct bench *b, const char *lun, const json_t *status)
     json_t *host;
     size_t i;
 
-    if (field_is(r, "state", "disabled")) {
+    if (field_is(r, "state", "disabled") && l &&
+        l->reserve != CONFIG_RESERVE_NEVER) {
+        c.reason = "the target cannot abort a fenced host's writes, so "
+                   "failover cannot fence";
+        c.advice = "set fence = drain on all hosts";
+    } else if (field_is(r, "state", "disabled")) {
         c.reason = "reserve = never, so failover cannot fence";
         c.advice = "set reserve = auto or manual, unless detour is being "
                    "removed";

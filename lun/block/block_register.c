@@ -8,6 +8,8 @@
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "lun/block/block_pr.h"
+#include "lun/disk/nvme.h"
+#include "lun/disk/quirk.h"
 #include "lun/keys/claim.h"
 #include "lun/keys/epoch.h"
 #include "lun/keys/key.h"
@@ -257,6 +259,24 @@ claim_lun(struct block *b)
     return fd == -EEXIST || fd == -EAGAIN ? fd : 0;
 }
 
+/* The disks below a device are all of one LUN, or it is not registered. */
+static void
+look_at_target(struct block *b)
+{
+    struct device *d = block_device(b);
+    char disk[1][SYSFS_NAME_MAX];
+    struct lun_array names = {.vendor = ""};
+
+    if (d && d->name[0])
+        names = nvme_names(sysfs_disks(d->name, disk, 1) > 0 ||
+                                   sysfs_whole_disk(d->name, disk[0])
+                               ? disk[0]
+                               : d->name);
+    device_put(d);
+    if (quirk_nvme_no_abort(&names))
+        lun_reservation_useless(b->lun, QUIRK_LINUX_NVME);
+}
+
 static int
 register_pr(struct block *b, uint64_t deadline_ms)
 {
@@ -264,6 +284,7 @@ register_pr(struct block *b, uint64_t deadline_ms)
     bool stands;
     int err;
 
+    look_at_target(b);
     do /* less and less often: whoever looks keeps the others from registering
         */
         err = round_of(
@@ -357,6 +378,9 @@ path_lacks_key(struct block *b, uint64_t key, uint64_t deadline_ms)
         if (LOCKED(&b->lock,
                    b->tried_key != key || tried_locked(b, good.names[i])))
             continue;
+        /* A path that hangs must not use up the jobs that fences need. */
+        if (job_group_stuck(b->jobs) > 0)
+            return false;
         err = block_pr_confirm(b, good.names[i], key, deadline_ms);
         if (err == -EBADE || err == -EIO ||
             (!err && !note_tried(b, good.names[i])))

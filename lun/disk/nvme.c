@@ -55,6 +55,8 @@ read_path(const char *head, struct nvme_path *p)
     sysfs_read(head, attribute, p->transport, sizeof p->transport);
     snprintf(attribute, sizeof attribute, "device/%s/address", p->controller);
     sysfs_read(head, attribute, p->address, sizeof p->address);
+    snprintf(attribute, sizeof attribute, "device/%s/hostid", p->controller);
+    sysfs_read(head, attribute, p->host_id, sizeof p->host_id);
     snprintf(attribute, sizeof attribute, "device/%s/%s/ana_state",
              p->controller, p->name);
     sysfs_read(head, attribute, p->ana, sizeof p->ana);
@@ -72,6 +74,7 @@ take_path(const char *entry, void *opaque)
 {
     struct found *f = opaque;
 
+    f->now->namespaces += strncmp(entry, "nvme", 4) == 0;
     if (is_path_of(entry, f->head))
         strcpy(f->now->name, entry);
 }
@@ -115,4 +118,23 @@ nvme_path_usable(const struct nvme_path *p)
     return strcmp(p->state, "live") == 0 &&
            (p->ana[0] == '\0' || strcmp(p->ana, "optimized") == 0 ||
             strcmp(p->ana, "non-optimized") == 0);
+}
+
+struct lun_array
+nvme_names(const char *name)
+{
+    struct lun_array a = {.vendor = ""};
+    char firmware[16];
+    size_t len;
+
+    if (sysfs_read_number(name, "nsid") == 0)
+        return a;
+    strcpy(a.vendor, "NVMe");
+    sysfs_read(name, "device/model", a.product, sizeof a.product);
+    sysfs_read(name, "device/firmware_rev", firmware, sizeof firmware);
+    len = strlen(firmware);
+    if (len < 4 || strcmp(a.product, "Linux") == 0)
+        len = 4;
+    snprintf(a.revision, sizeof a.revision, "%.4s", firmware + len - 4);
+    return a;
 }

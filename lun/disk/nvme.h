@@ -16,6 +16,8 @@ struct nvme_path {
     char state[32];                  /* of the controller: "live", ... */
     char ana[32]; /* "optimized", "inaccessible", ...; "": no ANA here */
     char transport[16], address[96];
+    char host_id[40];    /* that the controller was connected with; "": none */
+    unsigned namespaces; /* of the controller */
 };
 
 /* nvme_is_head - is block device name a namespace with paths below it, rather
@@ -34,5 +36,10 @@ size_t nvme_paths(const char *name, struct nvme_path *paths, size_t max);
 
 /* nvme_path_usable - would the kernel send I/O over it now? */
 bool nvme_path_usable(const struct nvme_path *p);
+
+/* nvme_names - what stands for vendor, product and revision of the namespace
+ * name: "NVMe", the model, and the end of the firmware revision; for Linux's
+ * target its start, the kernel's version.  All empty if it is no namespace. */
+struct lun_array nvme_names(const char *name);
 
 #endif

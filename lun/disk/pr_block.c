@@ -3,12 +3,12 @@
 #include "lun/disk/pr_block.h"
 
 #include <errno.h>
-#include <linux/nvme_ioctl.h>
 #include <linux/pr.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 
+#include "lun/disk/nvme_command.h"
 #include "lun/disk/pr_wire.h"
 #include "lun/disk/sg.h"
 
@@ -149,11 +149,28 @@ ask_twice(int (*ask)(int, struct pr_block_state *, uint32_t), int fd,
 int
 pr_block_read_keys(int fd, struct pr_block_state *s)
 {
+    uint32_t nsid;
     int err;
 
     s->nkeys = 0;
     err = ask_twice(ask_kernel, fd, s);
-    return err == -EOPNOTSUPP ? ask_twice(ask_target, fd, s) : err;
+    if (err != -EOPNOTSUPP)
+        return err;
+    nsid = nvme_command_namespace(fd);
+    return nsid ? nvme_command_report(fd, nsid, s)
+                : ask_twice(ask_target, fd, s);
+}
+
+/* The keys in s stay those that the caller has read. */
+static int
+ask_namespace(int fd, uint32_t nsid, struct pr_block_state *s)
+{
+    struct pr_block_state now = {.reserved = false};
+    int err = nvme_command_report(fd, nsid, &now);
+
+    s->reserved = now.reserved;
+    s->usable_type = now.usable_type;
+    return err;
 }
 
 int
@@ -162,6 +179,7 @@ pr_block_read_reservation(int fd, struct pr_block_state *s)
     struct pr_read_reservation in = {0};
     uint8_t buf[PR_WIRE_RESERVATION_LEN];
     struct pr_wire_reservation r;
+    uint32_t nsid;
     int err = pr_ioctl(fd, IOC_PR_READ_RESERVATION, &in);
 
     if (!err) {
@@ -171,6 +189,9 @@ pr_block_read_reservation(int fd, struct pr_block_state *s)
     }
     if (err != -EOPNOTSUPP)
         return err;
+    nsid = nvme_command_namespace(fd);
+    if (nsid)
+        return ask_namespace(fd, nsid, s);
     err = reserve_in(fd, PR_READ_RESERVATION, buf, sizeof buf);
     if (err < 0)
         return err;
@@ -213,8 +234,8 @@ pr_block_confirm(int fd, uint64_t key)
 static enum pr_type
 type_for(int fd)
 {
-    return ioctl(fd, NVME_IOCTL_ID, 0) == -1 ? PR_WRITE_EXCLUSIVE_REG_ONLY
-                                             : PR_WRITE_EXCLUSIVE_ALL_REGS;
+    return nvme_command_namespace(fd) ? PR_WRITE_EXCLUSIVE_ALL_REGS
+                                      : PR_WRITE_EXCLUSIVE_REG_ONLY;
 }
 
 int

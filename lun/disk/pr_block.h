@@ -25,7 +25,7 @@ struct pr_block_state {
  * the generation is that of the keys.
  *
  * Through the block layer's ioctls where the kernel has them, else with
- * PERSISTENT RESERVE IN over SG_IO.
+ * PERSISTENT RESERVE IN over SG_IO or an NVMe Reservation Report.
  *
  * errors:  -EOPNOTSUPP no reservations here; -E2BIG more keys than
  *          PR_BLOCK_KEYS_MAX; -ENOMEM; -EBADE, path errors

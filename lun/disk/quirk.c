@@ -2,6 +2,7 @@
 /* What targets are known to do otherwise than the standard says. */
 #include "lun/disk/quirk.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "lun/disk/kept.h"
@@ -43,6 +44,18 @@ quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
            is_named(inquiry, len, "LIO-ORG ", VENDOR_LEN) ||
            is_named(inquiry, len, "SUN     COMSTAR         ", NAME_LEN) ||
            (statedir && is_proven_partial(inquiry, len, statedir));
+}
+
+bool
+quirk_nvme_no_abort(const struct lun_array *names)
+{
+    char *dot;
+    unsigned long major = strtoul(names->revision, &dot, 10);
+    unsigned long minor = *dot == '.' ? strtoul(dot + 1, NULL, 10) : 0;
+
+    return strcmp(names->vendor, "NVMe") == 0 &&
+           strcmp(names->product, "Linux") == 0 &&
+           (major < 7 || (major == 7 && minor < 3));
 }
 
 bool

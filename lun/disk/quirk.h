@@ -7,6 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lun/lun.h"
+
 /* quirk_partial_abort - may PREEMPT AND ABORT leave commands under way?
  *
  * Yes for the two below, whatever was proven, and for an array of which a proof
@@ -54,6 +56,25 @@ bool quirk_is_lio(const char *vendor, const char *id);
     "over iscsi://, fence = pr does not work on LIO, which cannot cut off "    \
     "one session of a host"
 #define QUIRK_LIO_ADVICE "log in with open-iscsi, and name the multipath map"
+
+/* quirk_nvme_no_abort - is it Linux's NVMe target before 7.3, by its default
+ * model name?
+ *
+ * That target cannot fence.  Its PREEMPT AND ABORT is meant to wait for the
+ * commands of the preempted host, and finds them by host ID.  But
+ * nvmet_alloc_ctrl() sets a controller's host ID only after
+ * nvmet_ctrl_init_pr() has copied it, so it waits for no controller that
+ * connected after the namespace was enabled.  NVMe has no LUN RESET to make up
+ * for that.
+ *
+ * shapes:  names as nvme_names has them
+ * source:  drivers/nvme/target/core.c and pr.c; seen with Linux 6.17, and no
+ *          longer with 7.3
+ */
+bool quirk_nvme_no_abort(const struct lun_array *names);
+
+#define QUIRK_LINUX_NVME                                                       \
+    "before Linux 7.3 its NVMe target does not abort a fenced host's writes"
 
 /* quirk_plain_only - do reservations guard plain WRITEs only?
  *

@@ -77,3 +77,9 @@ nexus_renews(const struct nexus *n)
 {
     return n->kind->renews;
 }
+
+bool
+nexus_is_nvme(const struct nexus *n)
+{
+    return n->nvme;
+}

@@ -79,4 +79,8 @@ void nexus_poll(struct nexus *const *all, size_t n, int fd,
 /* nexus_renews - does closing and opening make another nexus of it? */
 bool nexus_renews(const struct nexus *n);
 
+/* nexus_is_nvme - are its commands translated to NVMe, which has no LUN RESET?
+ */
+bool nexus_is_nvme(const struct nexus *n);
+
 #endif

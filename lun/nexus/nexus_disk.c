@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* A nexus of the kernel's: a SCSI disk, or a path of a multipath map.
+/* A nexus of the kernel's: a SCSI disk, an NVMe namespace, or a path of either.
  *
  * SG_IO waits for its answer, perhaps for ever, so each command has a thread
  * and a copy of its data; both are left behind when the nexus is closed before.
@@ -17,9 +17,11 @@
 #include <unistd.h>
 
 #include "common/scoped.h"
+#include "lun/disk/nvme.h"
 #include "lun/disk/sg.h"
 #include "lun/disk/sysfs.h"
 #include "lun/nexus/nexus_impl.h"
+#include "lun/nexus/nexus_nvme.h"
 
 #define COMMAND_TIMEOUT_MS 8000 /* then the kernel aborts it */
 #define ALIGN              4096
@@ -33,6 +35,7 @@ struct order {
 
 struct disk {
     struct nexus nexus;
+    struct nexus_nvme nvme;
     int fd;
     int event; /* answered is not empty */
     pthread_mutex_t lock;
@@ -138,6 +141,8 @@ list(const char *device, dev_t number, char names[NEXUS_MAX][LUN_ID_MAX],
     }
     if (is_multipath(name))
         n = list_multipath(device, name, disks, why);
+    else if (nvme_is_head(name))
+        n = nexus_nvme_paths(name, disks, why);
     else
         memcpy(disks[0], name, sizeof(name));
     for (int i = 0; i < n; i++)
@@ -236,7 +241,8 @@ work(void *opaque)
     struct order *o = opaque;
     struct disk *d = o->disk;
 
-    o->answer.error = carry_out(d->fd, &o->answer);
+    o->answer.error = d->nvme.nsid ? nexus_nvme_run(&d->nvme, d->fd, &o->answer)
+                                   : carry_out(d->fd, &o->answer);
     pthread_mutex_lock(&d->lock);
     if (d->closed) {
         free_order(o);
@@ -250,6 +256,16 @@ work(void *opaque)
 }
 
 /* ---- the owner's side --------------------------------------------------- */
+
+/* A controller has no block device of its own: its namespace is the device. */
+static struct nexus_nvme
+describe(dev_t device, const char *path)
+{
+    char name[SYSFS_NAME_MAX];
+    bool head = sysfs_name(device, name) == 0 && nvme_is_head(name);
+
+    return nexus_nvme_describe(head ? name : path + strlen("/dev/"));
+}
 
 static struct nexus *
 begin(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
@@ -269,14 +285,17 @@ begin(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
         return NULL;
     }
     d->nexus.kind = &nexus_disk;
+    d->nvme = describe(st.st_rdev, names[path]);
+    d->nexus.nvme = d->nvme.nsid != 0;
     d->refs = 1;
     pthread_mutex_init(&d->lock, NULL);
     d->event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     d->fd = open(names[path], O_RDWR | O_NONBLOCK | O_CLOEXEC);
-    if (d->fd >= 0 && d->event >= 0 && sg_is_scsi(d->fd))
+    if (d->fd >= 0 && d->event >= 0 && (d->nexus.nvme || sg_is_scsi(d->fd)))
         return &d->nexus;
     snprintf(why, 200, "%.120s: %s", names[path],
-             d->fd < 0 ? strerror(errno) : "takes no SCSI commands");
+             d->fd < 0 ? strerror(errno)
+                       : "takes neither SCSI nor NVMe commands");
     pthread_mutex_lock(&d->lock);
     put_locked(d);
     return NULL;

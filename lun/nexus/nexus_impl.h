@@ -23,6 +23,7 @@ struct nexus_kind {
 /* The first member of each kind's own. */
 struct nexus {
     const struct nexus_kind *kind;
+    bool nvme;
 };
 
 extern const struct nexus_kind nexus_iscsi;

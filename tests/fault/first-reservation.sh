@@ -38,6 +38,17 @@ exits() {
     (($? == $2)) || { cat "$LAB_DIR/said" && return 1; }
 }
 
+health_says() {
+    in_host a curl -s --max-time 2 "http://$(address a net1):10811/health" | grep -q "$1"
+}
+
+# settled - a condition: the keys have not changed for longer than a process
+# takes to look at them.
+settled() {
+    local before
+    before=$(array keys) && nap 1500 && [[ $(array keys) == "$before" ]]
+}
+
 start_host() {
     start_proxy "$1"
     start_plugin "$1"
@@ -64,14 +75,18 @@ reload_host() {
 
 # ---- reserve = auto ------------------------------------------------------------
 
+printf '[health]\n' >>"$LAB_DIR/a/detour.conf"
 start_host a
 start_host b
+lab_start health-a a "$BUILD/detour-health" --config "$LAB_DIR/a/detour.conf"
 check "the plugin names the missing host" within 5000 says plugin-a-vm "pending c"
 check "so does the proxy" within 5000 says proxy-a "pending c"
 ctl a status >"$LAB_DIR/said"
 check "and status" grep -q 'not registered: c' "$LAB_DIR/said"
 exits a 1 check >/dev/null
 check "and check" grep -q 'not registered: c' "$LAB_DIR/said"
+check "and /health" within 10000 health_says 'not registered: c'
+lab_kill health-a TERM
 check "reserve refuses while a host is missing" exits a 1 reserve disk
 check "a host without detour writes" direct_write
 
@@ -102,7 +117,7 @@ expect_route a local 15000
 stop_proxy c
 array lose keys
 check "a lost reservation is restored without the missing host" within 5000 reserved
-within 10000 route_is a local
+within 10000 settled || lab_failed "the hosts do not register again"
 stop_hosts b a
 array lose keys
 start_proxy a
@@ -140,6 +155,11 @@ for h in a b c; do
     reload_host "$h" || lab_failed "$h does not reload"
     within 10000 says "proxy-$h" disabled || lab_failed "$h's proxy does not reload"
 done
+cp "$LAB_DIR/a/detour.conf" "$LAB_DIR/saved"
+printf '[host d]\nnumber = 4\naddress = %s\n' "$(address h4 net1)" >>"$LAB_DIR/a/detour.conf"
+check "unreserve refuses while a host has no key" exits a 1 unreserve disk
+check "and changes nothing" reserved
+cp "$LAB_DIR/saved" "$LAB_DIR/a/detour.conf"
 check "unreserve removes the reservation while detour runs" exits a 0 unreserve disk
 check "a host writes without detour" direct_write
 

@@ -105,6 +105,25 @@ release() {
     within 5000 event "released $name" || lab_failed "tgtd takes no orders"
 }
 
+# release_all - whatever is still held.
+release_all() {
+    local name
+    # shellcheck disable=SC2013 # words: names hold no blank
+    for name in $(sed -n 's/^ready //p' "$LAB_DIR/hold/events"); do
+        event "released $name" || echo "release $name" >"$LAB_DIR/hold/orders"
+    done
+}
+
+# disk_that_holds SIZE - in a guest: /dev/nbd1 can be told to hold writes.
+disk_that_holds() {
+    truncate -s "$1" /run/lab/disk && mkdir "$LAB_DIR/hold" || return 1
+    lab_start disk a env "HOLD_DIR=$LAB_DIR/hold" \
+        "LD_PRELOAD=$BUILD/tests/tools/holdwrites.so" \
+        nbdkit -f -U /run/lab/disk.sock file /run/lab/disk
+    within 10000 test -S /run/lab/disk.sock &&
+        nbd-client -unix /run/lab/disk.sock /dev/nbd1 -b 512
+}
+
 # ---- a VM ------------------------------------------------------------------------
 
 # vm_open HOST - a VM connects to the host's plugin.
@@ -283,11 +302,8 @@ ghost_ready() {
 
 # calm - undo whatever a round did, and wait until all is as at the start.
 calm() {
-    local h name
-    # shellcheck disable=SC2013 # words: names hold no blank
-    for name in $(sed -n 's/^ready //p' "$LAB_DIR/hold/events"); do
-        event "released $name" || echo "release $name" >"$LAB_DIR/hold/orders"
-    done
+    local h
+    release_all
     for h in "${LAB_HOSTS[@]}"; do
         thaw "proxy-$h"
         tc qdisc del dev "$h-net1" root 2>/dev/null

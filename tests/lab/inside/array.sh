@@ -41,15 +41,6 @@ PORTALS=(127.0.0.1:3260 127.0.0.1:3261)
 
 # ---- the array ---------------------------------------------------------------
 
-disk_up() {
-    truncate -s 64M /run/lab/disk && mkdir "$LAB_DIR/hold" || return 1
-    lab_start disk a env "HOLD_DIR=$LAB_DIR/hold" \
-        "LD_PRELOAD=$BUILD/tests/tools/holdwrites.so" \
-        nbdkit -f -U /run/lab/disk.sock file /run/lab/disk
-    within 10000 test -S /run/lab/disk.sock &&
-        nbd-client -unix /run/lab/disk.sock /dev/nbd1 -b 512
-}
-
 lun_make() {
     mkdir -p "$ARRAY" && echo "udev_path=/dev/nbd1" >"$ARRAY/control" &&
         echo "$LUN_SERIAL" >"$ARRAY/wwn/vpd_unit_serial" &&
@@ -99,7 +90,7 @@ san_up() {
     cp /lab/tests/lab/machine/iscsid-recommended.conf /etc/iscsi/iscsid.conf
     load_modules array
     multipathd show daemon >/dev/null 2>&1 || multipathd >/dev/null
-    disk_up && lun_make && other_make && target_make a 0 &&
+    disk_that_holds 64M && lun_make && other_make && target_make a 0 &&
         target_make b 1 && number a 7 "$OTHER" && iscsid &&
         log_in a && log_in b && within 30000 dm_active a 2 &&
         within 30000 dm_active b 2
@@ -136,11 +127,7 @@ paths_say() {
 }
 
 calm() {
-    local name
-    # shellcheck disable=SC2013 # words: names hold no blank
-    for name in $(sed -n 's/^ready //p' "$LAB_DIR/hold/events"); do
-        event "released $name" || echo "release $name" >"$LAB_DIR/hold/orders"
-    done
+    release_all
     paths_say running
     within 60000 array_ready
 }

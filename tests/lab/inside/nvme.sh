@@ -17,47 +17,14 @@
 lab_enter "$@"
 load_modules nvme
 
-NVMET=/sys/kernel/config/nvmet
-NQN=nqn.2026-11.test.lab:ns
-NVME_UUID=5a5a0002-0000-4000-8000-000000000001
-declare -A NVME_PORT=([1]=4420 [2]=4421) # loopback of a guest without a network
-
-nvme_target() {
-    local s=$NVMET/subsystems/$NQN n p
-    truncate -s 64M /san/ns1 && losetup /dev/loop1 /san/ns1 || return 1
-    mkdir "$s" && echo 1 >"$s/attr_allow_any_host" &&
-        mkdir "$s/namespaces/1" &&
-        echo /dev/loop1 >"$s/namespaces/1/device_path" &&
-        echo $NVME_UUID >"$s/namespaces/1/device_uuid" &&
-        echo 1 >"$s/namespaces/1/enable" || return 1
-    for n in 1 2; do
-        p=$NVMET/ports/$n
-        mkdir "$p" && echo tcp >"$p/addr_trtype" &&
-            echo ipv4 >"$p/addr_adrfam" && echo 127.0.0.1 >"$p/addr_traddr" &&
-            echo "${NVME_PORT[$n]}" >"$p/addr_trsvcid" &&
-            ln -s "$s" "$p/subsystems/$NQN" || return 1
-    done
-}
-
-nvme_connect() {
-    printf 'transport=tcp,traddr=127.0.0.1,trsvcid=%s,nqn=%s,reconnect_delay=1' \
-        "${NVME_PORT[$1]}" $NQN >/dev/nvme-fabrics
-}
+# shellcheck source=tests/lab/inside/nvme-target.sh
+. "$(dirname "$0")/nvme-target.sh"
 
 # controller N - that is connected to port N: nvme0.
 controller() {
     local c
     c=$(grep -l "trsvcid=${NVME_PORT[$1]}" /sys/class/nvme/*/address) &&
         basename "$(dirname "$c")"
-}
-
-ana() {
-    echo "$2" >"$NVMET/ports/$1/ana_groups/1/ana_state"
-}
-
-# live N - a condition: so many controllers are.
-live() {
-    (($(cat /sys/class/nvme/*/state | grep -c live) == $1))
 }
 
 # usable N - a condition: a's plugin sees so many good paths.
@@ -67,7 +34,8 @@ usable() {
 }
 
 san_up || lab_failed "the SAN does not come up"
-check "the NVMe target comes up" nvme_target
+{ truncate -s 64M /san/ns1 && losetup /dev/loop1 /san/ns1; } || lab_failed "no disk"
+check "the NVMe target comes up" nvme_target /dev/loop1
 check "connected to port 1" nvme_connect 1
 check "connected to port 2" nvme_connect 2
 check "both controllers are live" within 10000 live 2

@@ -23,15 +23,6 @@ DEVICE=/dev/detour/vmstore
 LAB_HOSTS=(a)
 LAB_FENCE=drain
 
-disk_up() {
-    truncate -s 16M /run/lab/disk && mkdir "$LAB_DIR/hold" || return 1
-    lab_start disk a env "HOLD_DIR=$LAB_DIR/hold" \
-        "LD_PRELOAD=$BUILD/tests/tools/holdwrites.so" \
-        nbdkit -f -U /run/lab/disk.sock file /run/lab/disk
-    within 10000 test -S /run/lab/disk.sock &&
-        nbd-client -unix /run/lab/disk.sock /dev/nbd1 -b 512
-}
-
 leave() {
     "$BUILD/detour-device" --end vmstore >/dev/null 2>&1
     nbd-client -d /dev/nbd1 >/dev/null 2>&1
@@ -39,11 +30,7 @@ leave() {
 }
 
 calm() {
-    local name
-    # shellcheck disable=SC2013 # words: names hold no blank
-    for name in $(sed -n 's/^ready //p' "$LAB_DIR/hold/events"); do
-        event "released $name" || echo "release $name" >"$LAB_DIR/hold/orders"
-    done
+    release_all
     within 60000 route_is a local
 }
 
@@ -78,7 +65,7 @@ DRIVER=${LAB_DRIVER:-nbd}
 load_modules nbd
 load_modules "$DRIVER"
 cp /lab/udev/60-detour.rules /lib/udev/rules.d/ && udevadm control --reload
-disk_up || lab_failed "no disk"
+disk_that_holds 16M || lab_failed "no disk"
 trap leave EXIT
 LAB_DEVICE[a]=/dev/nbd1
 host_config a

@@ -333,16 +333,6 @@ test_target_that_refuses_reservations(void **state)
     assert_problem("refuses persistent reservations");
 }
 
-/* It may be the kernel that cannot ask. */
-static void
-test_reservations_of_nvme_need_a_new_kernel(void **state)
-{
-    (void)state;
-    strcpy(device.name, "nvme0n1");
-    pr_error = -EOPNOTSUPP;
-    assert_problem("takes Linux 6.19");
-}
-
 static void
 test_disk_without_a_name(void **state)
 {
@@ -453,7 +443,6 @@ main(void)
         T(test_array_that_was_not_proven),
         T(test_array_over_iscsi_that_was_not_proven),
         T(test_target_that_refuses_reservations),
-        T(test_reservations_of_nvme_need_a_new_kernel),
         T(test_disk_without_a_name),
         T(test_refused_reservations_are_fine_without_them),
         T(test_reservation_of_another_type),

@@ -42,6 +42,7 @@ static struct {
     bool lio;         /* says in INQUIRY that it is Linux's target */
     bool lio_renamed; /* that has another vendor's name */
     bool stranger;    /* or is a target that nobody knows */
+    bool short_host_id; /* NVMe: of 64 bits */
     int reset_error;  /* 0: it works */
     unsigned deferred_errors; /* to come, to PERSISTENT RESERVE IN */
     unsigned attentions;      /* UNIT ATTENTIONs to come */
@@ -279,6 +280,33 @@ fake_sg_locked(struct sg_io_hdr *h)
     return 0;
 }
 
+/* An NVMe Reservation Report; returns the command's status. */
+static inline int
+fake_report_locked(const struct nvme_passthru_cmd *c)
+{
+    uint8_t *report = (uint8_t *)(uintptr_t)c->addr;
+    size_t size = fake.short_host_id ? 24 : 64;
+    uint64_t key;
+    unsigned n;
+
+    if (fake.none || c->opcode != 0x0e || c->nsid != 1 ||
+        (c->cdw10 + 1) * 4 != c->data_len)
+        return 0x4001;
+    if (c->cdw11 != !fake.short_host_id)
+        return 0x4018;
+    memset(report, 0, c->data_len);
+    for (n = 0; (key = fake_key_locked(n)) != 0; n++)
+        for (unsigned b = 0; b < 8 && (n + 2) * size <= c->data_len; b++)
+            report[(n + 1) * size + (fake.short_host_id ? 16 : 8) + b] =
+                (uint8_t)(key >> 8 * b);
+    for (int b = 0; b < 4; b++)
+        report[b] = (uint8_t)(fake.generation >> 8 * b);
+    report[4] = (uint8_t)fake.type;
+    report[5] = (uint8_t)n;
+    report[6] = (uint8_t)(n >> 8);
+    return 0;
+}
+
 /* The kernel's IOC_PR_READ_KEYS and IOC_PR_READ_RESERVATION. */
 static inline int
 fake_read_locked(unsigned number, void *arg)
@@ -324,6 +352,12 @@ fake_answer_locked(unsigned nexus, unsigned long request, void *arg)
         errno = EIO;
         return -1;
     }
+    if (fake.nvme && request == SG_IO) {
+        errno = ENOTTY;
+        return -1;
+    }
+    if (request == NVME_IOCTL_IO_CMD)
+        return fake_report_locked(arg);
     if (request == SG_IO)
         return fake_sg_locked(arg);
     if (request == SG_SCSI_RESET) {
@@ -370,7 +404,8 @@ fake_pr_ioctl(int fd, unsigned long request, void *arg, int *ret)
         return true;
     }
     if (nexus == 0 || (request != SG_IO && request != SG_SCSI_RESET &&
-                       _IOC_TYPE(request) != 'p'))
+                       _IOC_TYPE(request) != 'p' &&
+                       !(fake.nvme && request == NVME_IOCTL_IO_CMD)))
         return false;
     if (request == SG_IO && fake.read_ms)
         usleep((fake.read_ms + (unsigned)random() % fake.read_ms) * 1000);

@@ -193,6 +193,34 @@ test_nvme_host_with_another_key_replaces_it(void **state)
     lun_destroy(l, soon());
 }
 
+/* Before Linux 6.19 no ioctl reads the keys. */
+static void
+test_nvme_keys_come_from_the_reservation_report(void **state)
+{
+    struct lun *l;
+    struct lun_keys keys;
+
+    (void)state;
+    fake.nvme = true;
+    l = registered(1);
+    for (unsigned i = 0; i < 4; i++) {
+        fake.short_host_id = i & 1;
+        fake.crowd = i & 2 ? 500 : 0;
+        assert_int_equal(lun_check_registration(l, soon()), 0);
+        assert_true(lun_get_keys(l, &keys));
+        assert_int_equal(keys.n, fake.crowd + 1);
+        assert_int_equal(keys.generation, fake.generation);
+    }
+    fake.crowd = PR_BLOCK_KEYS_MAX;
+    assert_int_equal(lun_check_registration(l, soon()), -E2BIG);
+    fake.crowd = 0;
+    fake.type = PR_EXCLUSIVE_ACCESS;
+    assert_int_equal(lun_check_registration(l, soon()), -EBUSY);
+    fake.none = true;
+    assert_int_equal(lun_check_registration(l, soon()), -EOPNOTSUPP);
+    lun_destroy(l, soon());
+}
+
 static void
 test_processes_share_a_key(void **state)
 {
@@ -1084,6 +1112,7 @@ main(void)
         test(test_clearing_waits_for_the_hosts_other_processes),
         test(test_keys_of_all_hosts_are_told_as_last_read),
         test(test_nvme_host_with_another_key_replaces_it),
+        test(test_nvme_keys_come_from_the_reservation_report),
         test(test_processes_share_a_key),
         test(test_hosts_share_a_reservation),
         test(test_first_reservation_waits_for_all_hosts),

@@ -334,6 +334,33 @@ test_volume_is_on_two_luns_though_one_has_no_path(void **state)
     lun_destroy(l, soon());
 }
 
+/* Its PREEMPT AND ABORT succeeds, and leaves the victim's writes in flight. */
+static void
+test_linux_nvme_target_is_trusted_with_no_fence(void **state)
+{
+    struct lun *l;
+
+    (void)state;
+    fake_sysfs_put("class/block/sda/device/firmware_rev", "6.17.13+");
+    fake_sysfs_put("class/block/sdb/device/firmware_rev", "6.17.13+");
+    fake_sysfs_put("class/block/sda/nsid", "1");
+    fake_sysfs_put("class/block/sdb/nsid", "1");
+    fake_sysfs_put("class/block/sda/device/model", "Linux          ");
+    fake_sysfs_put("class/block/sdb/device/model", "Linux          ");
+    l = map();
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(status_of(l).reservation, LUN_RESERVATION_DISABLED);
+    assert_int_equal(fake.type, 0);
+    assert_int_equal(lun_fence(l, 2, soon()), -EPERM);
+    lun_destroy(l, soon());
+    fake_sysfs_put("class/block/sda/device/firmware_rev", "7.3.4+de");
+    fake_sysfs_put("class/block/sdb/device/firmware_rev", "7.3.4+de");
+    l = map();
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(status_of(l).reservation, LUN_RESERVATION_MADE);
+    lun_destroy(l, soon());
+}
+
 /* Sections for two volumes on the multipath device. */
 static void
 test_second_section_on_one_lun_is_refused(void **state)
@@ -638,6 +665,7 @@ main(void)
         test(test_volume_on_two_nvme_namespaces_is_not_registered),
         test(test_volume_is_on_two_luns_though_one_has_lost_its_path),
         test(test_volume_is_on_two_luns_though_one_has_no_path),
+        test(test_linux_nvme_target_is_trusted_with_no_fence),
         test(test_second_section_on_one_lun_is_refused),
         test(test_array_with_a_key_for_each_hba),
         test(test_no_fence_goes_through_a_map_without_paths),

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <linux/nvme_ioctl.h>
 #include <scsi/sg.h>
 
 #include "common/clock.h"
@@ -25,6 +26,8 @@
 static atomic_bool hangs;
 static int claimed = -1; /* by whoever has opened it with O_EXCL last */
 static sem_t let_go;
+static struct nvme_passthru_cmd nvme_sent; /* the last one */
+static int nvme_status;
 
 int __wrap_open(const char *path, int flags, ...);
 int __real_open(const char *path, int flags, ...);
@@ -81,6 +84,10 @@ __wrap_ioctl(int fd, unsigned long request, ...)
     va_start(ap, request);
     h = va_arg(ap, struct sg_io_hdr *);
     va_end(ap);
+    if (request == NVME_IOCTL_IO_CMD) {
+        nvme_sent = *(struct nvme_passthru_cmd *)(void *)h;
+        return nvme_status;
+    }
     assert_int_equal(request, SG_IO);
     if (hangs)
         sem_wait(&let_go);
@@ -231,6 +238,81 @@ test_multipath_device_without_paths_is_refused(void **state)
     assert_refused();
 }
 
+/* Device 0:1 becomes namespace 1 behind controllers nvme0, nvme1 and so on;
+ * each character of host_ids is the host ID of one. */
+static void
+nvme_namespace(const char *host_ids)
+{
+    char at[128];
+
+    fake_sysfs_device("nvme0n1", "0:1");
+    fake_sysfs_put("class/block/nvme0n1/nsid", "1");
+    fake_sysfs_put("class/block/nvme0n1/device/iopolicy", "numa");
+    for (int i = 0; host_ids[i]; i++) {
+        const char id[2] = {host_ids[i]};
+        size_t n = (size_t)snprintf(at, sizeof(at),
+                                    "class/block/nvme0n1/device/nvme%d/", i);
+
+        snprintf(at + n, sizeof(at) - n, "hostid");
+        fake_sysfs_put(at, id);
+        snprintf(at + n, sizeof(at) - n, "state");
+        fake_sysfs_put(at, "live");
+        snprintf(at + n, sizeof(at) - n, "nvme0c%dn1/ana_state", i);
+        fake_sysfs_put(at, "optimized");
+    }
+}
+
+static void
+test_nvme_host_ids_play_the_two_hosts(void **state)
+{
+    char names[NEXUS_MAX][LUN_ID_MAX];
+    char why[200] = "";
+    int claim;
+
+    (void)state;
+    nvme_namespace("aaa");
+    assert_int_equal(nexus_paths(options.device, names, &claim, why), 1);
+    assert_string_equal(names[0], "/dev/nvme0n1");
+    close(claim);
+    nvme_namespace("aaba");
+    assert_int_equal(nexus_paths(options.device, names, &claim, why), 4);
+    assert_true(strcmp(names[0], "/dev/nvme2") == 0 ||
+                strcmp(names[1], "/dev/nvme2") == 0);
+    close(claim);
+    /* a command to such a controller would name no namespace */
+    fake_sysfs_put("class/block/nvme0n1/device/nvme2/nvme0c2n2/size", "8");
+    assert_refused();
+}
+
+static void
+test_nvme_write_is_translated_and_may_conflict(void **state)
+{
+    uint8_t data[1024] = {0};
+    struct nexus_command c = {.cdb = {0x8A, 0x08, [5] = 1, [9] = 7, [13] = 2},
+                              .cdb_len = 16,
+                              .data = data,
+                              .len = sizeof(data),
+                              .writes = true};
+    struct nexus *n;
+
+    (void)state;
+    nvme_namespace("a");
+    n = open_path(0);
+    assert_true(nexus_is_nvme(n));
+    nvme_status = 0x4083;
+    run(n, &c);
+    assert_int_equal(c.status, 0x18);
+    assert_int_equal(nvme_sent.opcode, 1);
+    assert_int_equal(nvme_sent.nsid, 1);
+    assert_int_equal(nvme_sent.cdw10, 7);
+    assert_int_equal(nvme_sent.cdw11, 1);
+    assert_int_equal(nvme_sent.cdw12, 1U << 30 | 1);
+    nvme_status = 0x302; /* ANA inaccessible */
+    run(n, &c);
+    assert_int_equal(c.error, -ENOLINK);
+    nexus_close(n);
+}
+
 /* Also by us, who can send commands all the same. */
 static void
 test_map_is_kept_from_others(void **state)
@@ -308,6 +390,8 @@ main(void)
         TEST(test_partition_and_loop_device_are_refused),
         TEST(test_multipath_device_on_part_of_a_lun_is_refused),
         TEST(test_multipath_device_without_paths_is_refused),
+        TEST(test_nvme_host_ids_play_the_two_hosts),
+        TEST(test_nvme_write_is_translated_and_may_conflict),
         TEST(test_map_is_kept_from_others),
         TEST(test_answers_with_data_and_with_sense),
         TEST(test_command_that_hangs_is_left_behind),

@@ -60,6 +60,7 @@ static struct {
     uint64_t kept;    /* of the last peers_tend */
     unsigned views;   /* times the router looked at them */
     bool answers[PEERS];
+    enum route_reservation says[PEERS]; /* of those that are ready */
     struct peers_request drained; /* of the last peers_ask aside */
     unsigned drains;              /* times somebody was asked aside */
     bool drain_answered;
@@ -401,6 +402,8 @@ __wrap_peers_view(struct peers *p, const struct peers_lun *want,
     (void)want;
     for (int i = 0; i < PEERS; i++)
         LOCKED(out[i] = (struct route_peer){.ready = t.ready[i]}; t.views++);
+    for (int i = 0; i < PEERS; i++)
+        LOCKED(out[i].reservation = out[i].ready ? t.says[i] : 0);
 }
 
 bool

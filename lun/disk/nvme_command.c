@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* NVMe commands through the kernel's passthrough ioctls. */
+#include "lun/disk/nvme_command.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define RESERVATION_REPORT 0x0E
+#define REGISTRANTS_ONLY   3
+
+/* The status code and, from bit 8, its type. */
+enum {
+    STATUS_MASK = 0x7FF,
+    STATUS_INVALID_OPCODE = 0x01,
+    STATUS_INVALID_FIELD = 0x02,
+    STATUS_HOST_ID_FORMAT = 0x18,
+    STATUS_CONFLICT = 0x83,
+    STATUS_TYPE_PATH = 3,
+};
+
+/* A report has a header, and an entry of the same size for each registrant. */
+struct layout {
+    uint32_t extended; /* EDS: for host identifiers of 128 bits */
+    size_t size;
+    size_t key_at;
+};
+
+static const struct layout extended = {1, 64, 8};
+static const struct layout plain = {0, 24, 16};
+
+/* One page, which every controller transfers. */
+#define ENTRIES_AT_FIRST 63
+
+uint32_t
+nvme_command_namespace(int fd)
+{
+    int nsid = ioctl(fd, NVME_IOCTL_ID, 0);
+
+    return nsid == -1 ? 0 : (uint32_t)nsid;
+}
+
+int
+nvme_command_run(int fd, unsigned long request, struct nvme_passthru_cmd *c)
+{
+    int status = ioctl(fd, request, c);
+
+    /* EWOULDBLOCK: the namespace has no path; EINTR: its controller was reset
+     */
+    if (status < 0)
+        return errno == EWOULDBLOCK || errno == EINTR ? -ENOLINK : -errno;
+    switch (status & STATUS_MASK) {
+    case 0:
+        return 0;
+    case STATUS_INVALID_OPCODE:
+    case STATUS_INVALID_FIELD:
+        return -EOPNOTSUPP;
+    case STATUS_HOST_ID_FORMAT:
+        return -EPROTOTYPE;
+    case STATUS_CONFLICT:
+        return -EBADE;
+    default:
+        return (status & STATUS_MASK) >> 8 == STATUS_TYPE_PATH ? -ENOLINK
+                                                               : -EIO;
+    }
+}
+
+static int
+parse_report(const uint8_t *report, const struct layout *layout, size_t room,
+             struct pr_block_state *s)
+{
+    size_t n = report[5] | (size_t)report[6] << 8;
+    uint32_t generation;
+
+    if (n > room)
+        return -E2BIG;
+    memcpy(&generation, report, sizeof(generation));
+    s->generation = le32toh(generation);
+    s->reserved = report[4] != 0;
+    s->usable_type =
+        report[4] == REGISTRANTS_ONLY || report[4] == NVME_ALL_REGISTRANTS;
+    s->nkeys = n;
+    for (size_t i = 0; i < n; i++) {
+        uint64_t key;
+
+        memcpy(&key, report + (i + 1) * layout->size + layout->key_at,
+               sizeof(key));
+        s->keys[i] = le64toh(key);
+    }
+    return 0;
+}
+
+static int
+report_as(int fd, uint32_t nsid, const struct layout *layout, size_t room,
+          struct pr_block_state *s)
+{
+    size_t len = (room + 1) * layout->size;
+    uint8_t *report = calloc(1, len);
+    struct nvme_passthru_cmd c = {
+        .opcode = RESERVATION_REPORT,
+        .nsid = nsid,
+        .addr = (uintptr_t)report,
+        .data_len = (uint32_t)len,
+        .cdw10 = (uint32_t)(len / 4) - 1,
+        .cdw11 = layout->extended,
+    };
+    int err = report ? nvme_command_run(fd, NVME_IOCTL_IO_CMD, &c) : -ENOMEM;
+
+    if (!err)
+        err = parse_report(report, layout, room, s);
+    free(report);
+    return err;
+}
+
+int
+nvme_command_report(int fd, uint32_t nsid, struct pr_block_state *s)
+{
+    const struct layout *layout = &extended;
+    int err = report_as(fd, nsid, layout, ENTRIES_AT_FIRST, s);
+
+    if (err == -EPROTOTYPE) {
+        layout = &plain;
+        err = report_as(fd, nsid, layout, ENTRIES_AT_FIRST, s);
+    }
+    return err == -E2BIG ? report_as(fd, nsid, layout, PR_BLOCK_KEYS_MAX, s)
+                         : err;
+}

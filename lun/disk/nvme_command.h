@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* NVMe commands through the kernel's passthrough ioctls.  They block as the
+ * device does. */
+#ifndef DETOUR_LUN_NVME_COMMAND_H
+#define DETOUR_LUN_NVME_COMMAND_H
+
+#include <linux/nvme_ioctl.h>
+#include <stdint.h>
+#include <sys/ioctl.h>
+
+#include "lun/disk/pr_block.h"
+
+/* Reservation type "write exclusive, all registrants". */
+#define NVME_ALL_REGISTRANTS 5
+
+/* nvme_command_namespace - the namespace ID of fd; 0: it is no namespace. */
+uint32_t nvme_command_namespace(int fd);
+
+/* nvme_command_run - send c; request is NVME_IOCTL_IO_CMD or _ADMIN_CMD.
+ *
+ * errors:  -EBADE reservation conflict; -EOPNOTSUPP unknown command or field;
+ *          -EPROTOTYPE the host identifier has the other format;
+ *          -ENOLINK no usable path; -EIO any other status; -errno of the ioctl
+ * source:  NVMe Base Specification 2.0, 3.3.3.2.1 (status codes)
+ */
+int nvme_command_run(int fd, unsigned long request,
+                     struct nvme_passthru_cmd *c);
+
+/* nvme_command_report - all of s, from a Reservation Report.
+ *
+ * errors:  as nvme_command_run; -E2BIG more than PR_BLOCK_KEYS_MAX keys;
+ *          -ENOMEM
+ * source:  NVMe Base Specification 2.0, 7.5
+ */
+int nvme_command_report(int fd, uint32_t nsid, struct pr_block_state *s);
+
+#endif
