@@ -47,7 +47,8 @@ detour_health: {}
 # from the hosts' repositories, and leave upgrades to them.
 detour_packages: ""
 
-# After an upgrade, restart the plugins.  VMs pause for 1 to 4 s.
+# Restart the plugins after an upgrade, or when a host has left.  VMs pause for
+# 1 to 4 s.
 detour_restart_plugins: true
 
 # The CA, on the control node.  The role creates it; back it up.  Empty: you put

@@ -12,6 +12,15 @@
 - ansible.builtin.include_tasks: certificates.yml
   when: detour_pki_dir | length > 0
 
+# The first host asks for all, while every configuration still has those hosts.
+- name: Wait until the hosts that leave have no writes in flight
+  ansible.builtin.command:
+    argv: "{{ ['detourctl', 'gone', '--wait', detour_timeout ~ 's'] + detour_dropped_hosts }}"
+  changed_when: false
+  when:
+    - detour_dropped_hosts | length > 0
+    - inventory_hostname == ansible_play_hosts_all | reject('in', detour_leaving | map(attribute='host') | list) | first
+
 - name: Write detour.conf
   ansible.builtin.template:
     src: detour.conf.j2

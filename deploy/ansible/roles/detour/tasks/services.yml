@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: BSD-3-Clause
 ---
-- name: Reload the running services
+- name: Give the proxy and detour-health the new configuration
   ansible.builtin.command:
-    argv: >-
-      {{ ['systemctl', 'try-reload-or-restart'] + detour_units | reject('match', 'detour-device') | list }}
+    argv:
+      - systemctl
+      - "{{ 'try-restart' if detour_needs_restart | bool else 'try-reload-or-restart' }}"
+      - detour-proxy
+      - detour-health
   changed_when: true
   when: detour_config is changed and detour_deployed.stdout | length > 0
 
@@ -14,17 +17,31 @@
     enabled: true
   loop: "{{ detour_units }}"
 
-- name: Find the plugins that run an old version
+- name: Find the plugins that run an old version, or know a host that has left
   ansible.builtin.shell: |
     for lun in {{ detour_wanted | map(attribute='name') | map('quote') | join(' ') }}; do
         pid=$(systemctl show --value --property MainPID "detour-plugin@$lun")
         ! grep -qs 'nbdkit-detour-plugin.so.* (deleted)' "/proc/$pid/maps" || echo "$lun"
-    done
+        {{ 'echo "$lun"' if detour_needs_restart | bool else ':' }}
+        for host in {{ detour_leaving | map(attribute='name') | map('quote') | join(' ') }}; do
+            ! detourctl --json --client main status "$lun" |
+                grep -qF "\"host\": \"$host\"" || echo "$lun"
+        done
+    done | uniq
   register: detour_outdated
   check_mode: false
   changed_when: false
 
-- name: Restart them
+- name: Give the other plugins the new configuration
+  ansible.builtin.command: systemctl try-reload-or-restart detour-plugin@{{ item }}
+  changed_when: true
+  loop: "{{ detour_wanted | map(attribute='name') | list }}"
+  when:
+    - detour_config is changed and detour_deployed.stdout | length > 0
+    - not (item in detour_outdated.stdout_lines and detour_restart_plugins | bool)
+    - not detour_needs_restart | bool
+
+- name: Restart the old ones
   when: detour_restart_plugins | bool and detour_outdated.stdout | length > 0
   block:
     - ansible.builtin.import_tasks: wait.yml

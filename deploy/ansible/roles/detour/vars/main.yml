@@ -36,6 +36,19 @@ detour_all_luns: >-
 detour_leaving: "{{ detour_members | selectattr('state', 'eq', 'absent') | list }}"
 detour_uninstall: "{{ detour_members | rejectattr('state', 'eq', 'absent') | list | length == 0 }}"
 
+# The hosts that leave this host's detour.conf in this run.
+detour_dropped_hosts: >-
+  {{ detour_leaving | map(attribute='name')
+     | select('in', detour_deployed.stdout | regex_findall('(?m)^.host (.+)]$')) | list }}
+
+# A reload refuses to drop a host, or a LUN with fence = drain.
+detour_needs_restart: >-
+  {{ detour_dropped_hosts | length > 0
+     or detour_all_luns | selectattr('state', 'eq', 'absent')
+        | selectattr('settings.fence', 'eq', 'drain') | map(attribute='name')
+        | select('in', detour_deployed.stdout | regex_findall('(?m)^.lun (.+)]$'))
+        | list | length > 0 }}
+
 # The LUNs that this host is to serve, and all others.
 detour_wanted: >-
   {{ detour_all_luns | selectattr('state', 'eq', 'present')
