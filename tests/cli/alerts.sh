@@ -9,12 +9,14 @@ TOP=$(realpath "$(dirname "$0")/../..")
 . "$TOP/tests/lib/health.sh"
 
 rules=$TOP/deploy/prometheus/detour.rules.yml
-cases=$TOP/deploy/prometheus/detour.test.yml
+cases=$dir/cases
+cat "$TOP"/deploy/prometheus/*.test.yml >"$cases"
 board=$TOP/deploy/grafana/detour.json
 
 command -v promtool >/dev/null || skip_all "prometheus is not installed"
 check "promtool likes the rules" promtool check rules "$rules"
-check "each fires when it should, and not before" promtool test rules "$cases"
+check "each fires when it should, and not before" \
+    promtool test rules "$TOP"/deploy/prometheus/*.test.yml
 sed "s|/usr/local/share/detour/prometheus|${rules%/*}|" \
     "$TOP/deploy/prometheus/scrape.yml" >"$dir/scrape.yml"
 check "promtool likes the scrape example" \
