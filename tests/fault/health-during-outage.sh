@@ -112,7 +112,7 @@ kill -CONT "${LAB_PID[proxy-a]}"
 expect_no_error a
 kill_plugin a
 told "a plugin that dies is told" 3000 a /health \
-    '.checks["disk:process"][0].output | test("has ended")'
+    '.checks["disk:process"][0].output | test("has exited")'
 for h in a c; do
     stop "health-$h" # a failure is told
 done
