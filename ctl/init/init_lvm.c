@@ -104,16 +104,18 @@ write_filters(struct move *m)
 
 /* ---- one physical volume ------------------------------------------------- */
 
+/* Adding comes first, so that a failure never hides the volume group.  Debian
+ * 12 has no link named lvmdevices. */
 static void
 swap_entry(struct move *m, const struct lvm_side *from,
            const struct lvm_side *to)
 {
-    if (lvm_uses(&m->edit.lvm, from))
-        plan_command(m->p->commands,
-                     TOOL_ARGV("lvmdevices", "--yes", "--deldev", from->path));
     if (!lvm_uses(&m->edit.lvm, to))
-        plan_command(m->p->commands,
-                     TOOL_ARGV("lvmdevices", "--yes", "--adddev", to->path));
+        plan_command(m->p->commands, TOOL_ARGV("lvm", "lvmdevices", "--yes",
+                                               "--adddev", to->path));
+    if (lvm_uses(&m->edit.lvm, from))
+        plan_command(m->p->commands, TOOL_ARGV("lvm", "lvmdevices", "--yes",
+                                               "--deldev", from->path));
 }
 
 static bool

@@ -176,8 +176,8 @@ is "a volume group that the host ignores stays ignored" \
 
 put /etc/lvm/lvm.conf 'devices { use_devicesfile = 1 search_for_devnames = "all" }'
 put /etc/lvm/devices/system.devices "IDTYPE=mpath_uuid IDNAME=mpath-$WWID"
-is "its entry is swapped" "$(planned '[.commands[][2]]' "${HOSTS[@]}")" \
-    '["--deldev","--adddev"]'
+is "the new entry is added before the old one goes" \
+    "$(planned '[.commands[] | .[0], .[3]]' "${HOSTS[@]}")" '["lvm","--adddev","lvm","--deldev"]'
 put /etc/lvm/devices/system.devices "IDTYPE=devname IDNAME=/dev/nbd1000"
 apply "${HOSTS[@]}"
 is "LVM does not search all devices" \
