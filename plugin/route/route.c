@@ -498,9 +498,9 @@ step_queueing(struct route *r, const struct scene *s)
         return ROUTE_DO_NOTHING;
     if (s->now_ms >= r->retry_at_ms)
         begin_round(r);
-    return next_route(r, s,
-                      r->changes == 0 ? NULL : "a route is available again",
-                      !r->manual && !r->latch.shut);
+    return next_route(
+        r, s, r->changes == 0 ? NULL : "a route is available again",
+        !r->manual && !r->latch.shut && !spare_is_asking(&r->spare, s->now_ms));
 }
 
 void

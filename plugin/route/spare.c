@@ -40,6 +40,13 @@ backoff_ms(const struct spare *s)
 }
 
 bool
+spare_is_asking(const struct spare *s, uint64_t now_ms)
+{
+    return s->lost_ms && s->silent && !s->isolated &&
+           now_ms < s->lost_ms + SPARE_ASK_MS;
+}
+
+bool
 spare_holds(const struct spare *s, const struct spare_move *move,
             uint64_t now_ms)
 {
@@ -54,7 +61,7 @@ spare_holds(const struct spare *s, const struct spare_move *move,
     if (move->damped && waited_ms < backoff_ms(s))
         return true;
     if (move->home)
-        return false;
+        return spare_is_asking(s, now_ms);
     return move->heard_ms < s->lost_ms ||
            (s->isolated && now_ms < s->ready_ms + SPARE_ISOLATED_MS &&
             now_ms < s->first_ms + SPARE_MOST_MS);

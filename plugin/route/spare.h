@@ -22,6 +22,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define SPARE_ASK_MS      500
 #define SPARE_RECOVERY_MS 2000
 #define SPARE_ISOLATED_MS 3000
 #define SPARE_FREE        2
@@ -56,6 +57,10 @@ void spare_lost(struct spare *s, bool silent, uint64_t now_ms);
 
 /* spare_look - is any other peer ready?  Call before spare_holds. */
 void spare_look(struct spare *s, bool others_ready, uint64_t now_ms);
+
+/* spare_is_asking - is another peer about to answer?  It goes before local
+ * paths, which the route had left or not yet trusted again. */
+bool spare_is_asking(const struct spare *s, uint64_t now_ms);
 
 /* spare_holds - must the move wait? */
 bool spare_holds(const struct spare *s, const struct spare_move *move,

@@ -373,6 +373,24 @@ test_progress_fenced_peer_gets_time_to_recover(void **state)
     assert_int_equal(wait_for_fence(w, false, true), SPARE_RECOVERY_MS);
 }
 
+static void
+test_progress_silent_peer_is_replaced_by_a_peer_during_hold_down(void **state)
+{
+    struct world *w = *state;
+
+    for (int dirty = 0; dirty < 2; dirty++) {
+        world_init(w);
+        go_redirected(w, 0);
+        own_paths(w, true);
+        peers_ready(w, 2);
+        w->peers[0].silent = true;
+        assert_int_equal(step(w, ROUTE_EV_PEER_LOST, SELF), NOTHING);
+        route_left(&w->r, dirty);
+        w->peers[1].heard_ms = ++w->now;
+        assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
+    }
+}
+
 int
 main(void)
 {
@@ -382,6 +400,8 @@ main(void)
         ROUTE_TEST(test_progress_changes_stop_when_the_faults_stop_changing),
         ROUTE_TEST(test_progress_flapping_network_fences_no_healthy_peer),
         ROUTE_TEST(test_progress_fences_stop_when_paths_flap_as_well),
+        ROUTE_TEST(
+            test_progress_silent_peer_is_replaced_by_a_peer_during_hold_down),
         ROUTE_TEST(test_progress_repeated_fences_back_off),
         ROUTE_TEST(test_progress_fenced_peer_gets_time_to_recover),
     };
