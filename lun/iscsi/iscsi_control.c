@@ -280,7 +280,7 @@ iscsi_control_resetting(struct iscsi_path *p, uint64_t now_ms)
     const struct iscsi_control *c;
 
     STAILQ_FOREACH(c, &p->issued, link) {
-        if (!c->lun_reset || c->task.sent_ms == 0)
+        if (!c->lun_reset || c->task.sent_ms == 0 || p->info.plain_only)
             continue;
         if (now_ms >= c->task.sent_ms + ISCSI_COMMAND_MS)
             iscsi_path_trouble(p, "LUN RESET: no answer");

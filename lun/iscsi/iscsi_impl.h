@@ -426,7 +426,8 @@ struct iscsi_lun {
     /* unknown to the target: WRITE SAME, SYNCHRONIZE CACHE (16), and keys that
      * outlive a power loss */
     atomic_bool same_refused, sync16_refused, aptpl_refused;
-    atomic_bool has_abort; /* it has accepted a PREEMPT AND ABORT */
+    atomic_bool has_abort;   /* it has accepted a PREEMPT AND ABORT */
+    atomic_uint late_resets; /* that timed out in a row, on tgt */
     pthread_t keeper;
     atomic_int save_error; /* of the last try to save keys; 0: none */
     atomic_uint losses;    /* writes that were acknowledged and lost */
@@ -723,7 +724,7 @@ void iscsi_control_test(struct iscsi_path *p);
 /* iscsi_control_stalled - p has stalled: let callers ask elsewhere. */
 void iscsi_control_stalled(struct iscsi_path *p);
 /* iscsi_control_resetting - is a LUN RESET in flight?  One that has timed out
- * fails the path. */
+ * fails the path.  Never on tgt, which loses resets. */
 bool iscsi_control_resetting(struct iscsi_path *p, uint64_t now_ms);
 /* iscsi_control_start - send c; from p's thread. */
 void iscsi_control_start(struct iscsi_path *p, struct iscsi_control *c);

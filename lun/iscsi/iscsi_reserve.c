@@ -354,6 +354,25 @@ await_reset(const struct iscsi_via *via, struct iscsi_control *c,
     return err;
 }
 
+/* tgt never answers a reset if a later one, of any host, finds the same command
+ * in progress (abort_cmd() in usr/target.c).  So there a late reset is not
+ * waited for again, and the keeper sends another after a time that doubles. */
+static int
+await_reset_of_tgt(const struct iscsi_via *via, struct iscsi_control *c)
+{
+    struct iscsi_lun *l = via->path->lun;
+    struct iscsi_via bounded = *via;
+    int err;
+
+    if (via->deadline_ms == CLOCK_NEVER)
+        bounded.deadline_ms =
+            clock_ms() +
+            clock_patience_ms(ISCSI_ASK_MS, l->late_resets, ISCSI_COMMAND_MS);
+    err = await_reset(&bounded, c, NULL);
+    l->late_resets = err == -ETIMEDOUT ? l->late_resets + 1 : 0;
+    return err;
+}
+
 int
 iscsi_reserve_lun_reset(const struct iscsi_via *via,
                         const struct iscsi_keyless *why)
@@ -367,7 +386,9 @@ iscsi_reserve_lun_reset(const struct iscsi_via *via,
     rest(via);
     point_pass(POINT_RESET);
     iscsi_control_post(p, via->nexus, c);
-    err = await_reset(via, c, why);
+    err = LOCKED(&p->lun->lock, p->lun->info.plain_only)
+              ? await_reset_of_tgt(via, c)
+              : await_reset(via, c, why);
     point_pass(POINT_WAS_RESET);
     LOCKED(&p->lun->lock, p->resting = false; iscsi_path_wake(p));
     return err;

@@ -66,11 +66,23 @@ test_is_due(const struct iscsi_path *p, uint64_t now_ms)
     return now_ms - w->test_ms >= larger(every_ms, p->control_ms / 4);
 }
 
+/* A LUN RESET is no command, and has a deadline of its own. */
+static bool
+has_work(const struct iscsi_path *p)
+{
+    const struct iscsi_control *c;
+
+    STAILQ_FOREACH(c, &p->issued, link)
+        if (!c->lun_reset)
+            return true;
+    return p->nsent > 0 || p->stalled_ms;
+}
+
 void
 iscsi_watch_tend(struct iscsi_path *p, uint64_t now_ms)
 {
     struct iscsi_watch *w = &p->watch;
-    bool work = p->nsent > 0 || !STAILQ_EMPTY(&p->issued) || p->stalled_ms;
+    bool work = has_work(p);
     bool due;
 
     if (!work)

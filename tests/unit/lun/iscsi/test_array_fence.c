@@ -218,13 +218,13 @@ test_clearing_ends_what_this_host_has_in_the_array(void **state)
     memset(io->data, 1, BLOCK);
     lun_submit(a.q, io);
     array_await_held("stuck", 1);
+    lun_queue_destroy(a.q);
+    assert_int_equal(lun_destroy(a.lun, clock_ms()), 1);
     assert_int_equal(lun_clear(b.lun, soon()), 0);
     array_do("release stuck");
     usleep(100000);
     assert_int_equal(array_byte(1, 0), 0);
     host_down(&b);
-    lun_queue_destroy(a.q);
-    lun_destroy(a.lun, clock_ms()); /* its write never comes back */
 }
 
 /* Not that it knows no reservations, which "fence = drain" would be for. */

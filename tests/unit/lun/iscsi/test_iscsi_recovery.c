@@ -217,6 +217,17 @@ test_cold_start_resets_where_preempt_and_abort_is_refused(void **state)
     assert_int_equal(cold_start(), 1);
 }
 
+/* tgt loses a reset when another host sends one at the same time. */
+static void
+test_reset_that_tgt_has_lost_is_sent_again(void **state)
+{
+    (void)state;
+    array_do("set vendor IET");
+    array_do("set product VIRTUAL-DISK");
+    array_do("rule op=reset count=1 do=no hold=before");
+    assert_int_equal(cold_start(), 2);
+}
+
 static void
 test_reset_longer_than_a_fence_may_wait_is_sent_once(void **state)
 {
@@ -556,6 +567,7 @@ main(int argc, char **argv)
         array_test(test_cold_start_needs_no_reset),
         array_test(test_cold_start_resets_where_aborts_are_refused),
         array_test(test_cold_start_resets_where_preempt_and_abort_is_refused),
+        array_test(test_reset_that_tgt_has_lost_is_sent_again),
         array_test(test_reset_longer_than_a_fence_may_wait_is_sent_once),
         array_test(test_second_fence_does_not_trust_an_unfinished_first),
         array_test(test_keys_in_a_copied_state_directory_are_left_alone),
