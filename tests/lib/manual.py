@@ -17,8 +17,9 @@ SCRIPTS = ["detour-pki", "detour-move-vm", "check_detour"]
 WITH_COMMANDS = ["detourctl", "detour-pki"]
 # Settings of multipath, LVM, NVMe, Linux and Pacemaker.
 FOREIGN = {
-    "dirty_ratio", "fence_mpath", "fence_scsi", "path_checker", "pcmk_host_list",
-    "polling_interval", "resv_enable", "search_for_devnames", "user_friendly_names",
+    "attr_model", "dirty_ratio", "fence_mpath", "fence_scsi", "path_checker",
+    "pcmk_host_list", "polling_interval", "resv_enable", "search_for_devnames",
+    "user_friendly_names",
 }
 
 
