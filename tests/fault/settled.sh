@@ -84,8 +84,12 @@ within 20000 route_is a local || lab_failed "the plugin does not start"
 hangs O || lab_failed "$GHOST_WHY"
 isolate a && black_hole a
 vm_close a
-{ within 20000 logged plugin-a-vm 'its client is gone' &&
-    within 20000 route_is a queueing; } || lab_failed "the write is not abandoned"
+# A plugin that stops with a connection open leaves its socket, as a warning.
+disconnected() {
+    ! in_host a grep -q " 03 .* $(socket a)$" /proc/net/unix
+}
+{ within 20000 route_is a queueing && within 20000 disconnected; } ||
+    lab_failed "the write is not abandoned"
 stop_plugin a >/dev/null
 check "the stopped plugin has removed its socket" \
     test ! -e "$LAB_RUN/a/plugin-disk-vm.sock"
