@@ -26,7 +26,7 @@ text_free(char *const *text)
 /* TEXT_EACH - a loop over a list, with item as a const char *. */
 #define TEXT_EACH(item, list)                                                  \
     for (size_t item##_i = 0; item##_i < json_array_size(list); item##_i++)    \
-        for (const char *item = text_at(list, item##_i); item; item = NULL)
+        for (const char *(item) = text_at(list, item##_i); item; (item) = NULL)
 
 static inline const char *
 text_at(const json_t *list, size_t i)
