@@ -272,7 +272,7 @@ test_ublk_errors_are_the_block_layers(void **state)
 static void
 test_ublk_writes_zeroes_where_the_lun_cannot(void **state)
 {
-    const size_t begin = 4096, end = 300 * 512; /* two pieces */
+    const size_t begin = 4096, end = (size_t)300 * 512; /* two pieces */
 
     (void)state;
     ANSWERS({.error = -EOPNOTSUPP});
