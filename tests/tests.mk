@@ -122,6 +122,7 @@ ghosts: all rules $(TOOLS)
 check: all $(TOOLS) $(SMALL_VM) $(filter $(UNIT),$(CHECKED)) \
        $(if $(filter $(SEAMED),$(CHECKED)),rules)
 	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
+	  TEST_TIMEOUT=$${TEST_TIMEOUT:-1200} \
 	  HARNESS_RULESFILE=tests/rules.yml \
 	  prove --jobs=3 --exec tests/run-one --timer $(PROVE_FLAGS) $(CHECKED)
 
