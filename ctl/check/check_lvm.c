@@ -98,12 +98,16 @@ ask_lvm(struct check *k, struct lvm *lvm)
 {
     TEXT *dir = text_format("%s/etc/lvm", k->sysroot);
     TEXT *why = NULL;
-    int err = lvm_init(lvm, dir, &why);
     struct stat st;
+    int err;
 
+    /* The host that the copy was made of has no LVM, whatever this one has. */
+    if (*k->sysroot && stat(dir, &st) < 0)
+        return -ENOENT;
+    err = lvm_init(lvm, dir, &why);
     if (err == 0 && !*k->sysroot)
         lvm_scan(lvm);
-    if (err < 0 && (err != -ENOENT || (*k->sysroot && stat(dir, &st) == 0)))
+    if (err < 0 && (err != -ENOENT || *k->sysroot))
         check_add(k, CHECK_WARNING, "lvm", "Check that lvm config works.",
                   "The LVM settings were not checked: %s", why);
     return err < 0 ? err : 1;

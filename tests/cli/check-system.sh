@@ -94,6 +94,9 @@ lvm_has "filter = [ 'r|^/dev/mapper/vmstore|' ]" ublkb0
 expect "the other filter, in single quotes, with ublk" ""
 lvm_has ""
 expect "no filter" '^warning: .* on /dev/mapper/vmstore too'
+lvm_has ""
+rm -r "$ROOT/etc/lvm"
+expect "a copy of a host without LVM" ""
 lvm_has "global_filter = [ $map, \"a|.*|\" ]"
 expect "accepted under another name" '^warning: .* on /dev/mapper/vmstore too'
 lvm_has "global_filter = [ \"r|/dev/nbd.*|\", $map ]"
