@@ -27,7 +27,12 @@ for h in "${LAB_HOSTS[@]}"; do
     blockcheck_start "$h" --rate 150
 done
 
-# c asks a, whose paths have just gone and who does not know it yet.
+# c may ask a, whose paths have just gone and who does not know it yet.  If c's
+# paths are only late by then, it sees a's lag and goes straight to b.
+a_refused_if_asked() {
+    ! logged plugin-c-vm "opening via a" ||
+        logged plugin-c-vm "route to a refused .*(cannot fence|not serving)"
+}
 for h in a c; do
     load_mark "$h" both
 done
@@ -40,8 +45,7 @@ for h in a c; do
     # nominally 2 s; with the slack less than a GO may take (open_timeout)
     expect_stall "$h" both 1100
 done
-check "a refused c rather than let it wait for paths" \
-    logged plugin-c-vm "route to a refused .*(cannot fence|not serving)"
+check "a did not let c wait for paths" a_refused_if_asked
 is "b carries two sessions" \
     "$(field proxy-b '[.luns[0].sessions[].host] | sort | join(" ")')" "a c"
 is "b is local" "$(route_of b)" local
