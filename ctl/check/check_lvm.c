@@ -117,7 +117,7 @@ void
 check_lvm(struct check *k)
 {
     json_auto_t *links = disk_links(k->sysroot);
-    struct lvm lvm = {NULL};
+    struct lvm lvm = {0};
     bool in_use = false;
     int asked = 0;
 

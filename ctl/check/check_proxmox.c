@@ -52,7 +52,7 @@ judge_storages(struct check *k, const struct check_lun *l, const json_t *groups,
                char *text)
 {
     json_t *ours = text_need(json_array());
-    struct storage s = {NULL};
+    struct storage s = {0};
     char *line, *rest;
 
     while ((line = strsep(&text, "\n"))) {

@@ -131,7 +131,7 @@ multipath_device_init(struct multipath_device *d, const char *root,
     TEXT *number = name ? disk_attribute(root, name, "dev") : NULL;
     TEXT *map = name ? multipath_below(root, name) : NULL;
 
-    *d = (struct multipath_device){NULL};
+    *d = (struct multipath_device){0};
     if (map) {
         d->wwid = disk_wwid(root, map);
         learn_array(d, root, map);

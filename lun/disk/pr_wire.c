@@ -16,7 +16,8 @@ void
 pr_wire_in(uint8_t cdb[PR_WIRE_CDB_LEN], enum pr_wire_in action, uint16_t max)
 {
     const uint8_t bytes[PR_WIRE_CDB_LEN] = {
-        RESERVE_IN, action, [7] = (uint8_t)(max >> 8), [8] = (uint8_t)max};
+        RESERVE_IN,
+        (uint8_t)action, [7] = (uint8_t)(max >> 8), [8] = (uint8_t)max};
 
     memcpy(cdb, bytes, sizeof bytes);
 }
@@ -26,7 +27,8 @@ pr_wire_out(uint8_t cdb[PR_WIRE_CDB_LEN], uint8_t list[PR_WIRE_LIST_LEN],
             struct pr_wire_command c)
 {
     const uint8_t bytes[PR_WIRE_CDB_LEN] = {
-        RESERVE_OUT, c.action, PR_TYPE_REGISTRANTS, [8] = PR_WIRE_LIST_LEN};
+        RESERVE_OUT, (uint8_t)c.action,
+        PR_TYPE_REGISTRANTS, [8] = PR_WIRE_LIST_LEN};
     const uint64_t keys[2] = {htobe64(c.key), htobe64(c.other)};
     bool registers = c.action == PR_REGISTER || c.action == PR_REGISTER_IGNORE;
 

@@ -544,7 +544,8 @@ begin_session(struct iscsi_path *p)
     p->trouble[0] = '\0';
     p->connect_status = -1;
     p->waiting = 0;
-    p->nop_sent_ms = p->proof_ms = 0;
+    p->nop_sent_ms = 0;
+    p->proof_ms = 0;
     p->abort = (struct iscsi_aborting){0};
     p->watch = (struct iscsi_watch){0};
     p->attempt_ms = p->heard_ms = p->next_nop_ms = clock_ms();
