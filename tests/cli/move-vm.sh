@@ -46,7 +46,7 @@ gives "a policy that was chosen stays" " error_policy='report'" "$url" \
     "$(session 1 | sed "s/cache=/error_policy='report' &/")"
 gives "back, it takes the first portal" "test:san/1'.*name='2001:db8::1' port='3261'" \
     "$url" "$socket" --back
-fence=pr check_fails "not back without word from the plugin" "may be reserved" \
+fence="pr" check_fails "not back without word from the plugin" "may be reserved" \
     move "$url" "$socket" --back
 check_fails "another LUN of the target stays" "no disk" move "$url" "$(session 12)"
 touch "$dir/vmstore.fast"

@@ -88,22 +88,22 @@ start_proxy() {
 
 # launch_plugin HOST [CLIENT [NBDKIT-OPTION...]] - nobody waits for it.
 launch_plugin() {
-    local host=$1 client=${2-vm} sock own=()
+    local host=$1 client=${2-vm} sock own_socket=()
     sock=$(socket "$host" "$client")
     shift $(($# < 2 ? $# : 2))
     rm -f "$sock"
     # LAB_SOCKET=loop: clients get the plugin's own socket instead of nbdkit's
     if [[ ${LAB_SOCKET-} == loop && $* != *--filter* ]]; then
-        own=("socket=$sock")
+        own_socket=("socket=$sock")
         sock+=.nbdkit
         rm -f "$sock"
     elif [[ ${LAB_SOCKET-} == both && $* != *--filter* ]]; then # as the unit does
-        own=("socket=${sock%.nbd}.fast")
+        own_socket=("socket=${sock%.nbd}.fast")
     fi
     lab_start "plugin-$host-$client" "$host" "${LAB_WRAP[@]}" \
         nbdkit -f -U "$sock" "$@" "$BUILD/nbdkit-detour-plugin.so" \
         lun="$LAB_LUN" config="$LAB_DIR/$host/detour.conf" client="$client" \
-        "${own[@]}"
+        "${own_socket[@]}"
 }
 
 # start_plugin HOST [CLIENT [NBDKIT-OPTION...]] - and wait until it listens.
