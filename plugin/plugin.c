@@ -166,6 +166,12 @@ try_to_start(void)
     return 0;
 }
 
+static bool
+is_read_only(void)
+{
+    return has_option("--readonly", 'r') || has_option("--read-only", 0);
+}
+
 /* nbdkit enforces its options only on its own socket. */
 static int
 check_socket(void)
@@ -174,12 +180,26 @@ check_socket(void)
         nbdkit_error(
             "socket= cannot be used with --filter, because its clients "
             "would bypass the filter: remove one of the two");
-    else if (has_option("--readonly", 'r') || has_option("--read-only", 0))
+    else if (is_read_only())
         nbdkit_error("socket= cannot be used with --readonly, because its "
                      "clients could still write: set readonly in detour.conf");
     else
         return 0;
     return -1;
+}
+
+/* The packaged unit names the socket in the environment, so that its command
+ * line suits every release.  A drop-in with options that the socket would
+ * bypass inherits the variable, and gets no socket. */
+static int
+default_socket(void)
+{
+    const char *path = getenv("DETOUR_SOCKET");
+
+    if (!path || !*path || has_option("--filter", 0) || is_read_only() ||
+        has_option("--tls", 0))
+        return 0;
+    return parameters_set(&parameters, "socket", path);
 }
 
 static int
@@ -207,7 +227,7 @@ detour_get_ready(void)
              detour_debug_log ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO);
     if (!detour_debug_nowait)
         setenv(LUN_NOWAIT_VARIABLE, "0", 1);
-    if (parameters.socket && check_socket() < 0)
+    if ((parameters.socket ? check_socket() : default_socket()) < 0)
         return -1;
     if (has_option("--run", 0)) /* a command to run */
         return try_to_start() < 0 ? -1 : listen_on_socket();

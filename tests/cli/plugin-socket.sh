@@ -65,6 +65,16 @@ check_fails "--readonly is refused" "readonly" other "$second" --readonly
 check_fails "also as a short option" "readonly" other "$second" -vr
 check_fails "a socket in use is not taken" "another server" other "$(socket a)"
 check_fails "nor is a file replaced" "not a socket" other "$LAB_DIR/image"
+# by_default NBDKIT-OPTION... - does DETOUR_SOCKET give a second plugin a socket?
+by_default() {
+    DETOUR_SOCKET=$LAB_RUN/a/default.fast timeout 20 "${LAB_WRAP[@]}" nbdkit -U - "$@" \
+        --run "test -S '$LAB_RUN/a/default.fast' && echo yes || echo no" \
+        "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" client=other \
+        config="$LAB_DIR/a/detour.conf" 2>/dev/null
+}
+is "DETOUR_SOCKET is the default" "$(by_default)" yes
+is "with a filter the plugin starts without it" "$(by_default --filter=offset)" no
+is "with --readonly too" "$(by_default -r)" no
 kill_plugin a
 check "the socket of a killed plugin is replaced" other "$(socket a)"
 lab_end
