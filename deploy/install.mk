@@ -3,6 +3,9 @@
 
 PLUGINDIR = $(DESTDIR)$(shell pkg-config --variable=plugindir nbdkit)
 SHARE     = $(DESTDIR)$(PREFIX)/share
+# Installed paths keep working: OLD:NEW, for pages of earlier releases.
+MOVED     = arrays:san multipath:san devices:attaching-vms status:api \
+            failures:guarantees scale:performance
 .PHONY: install uninstall
 install: all
 	install -D -m 755 $(PLUGIN) $(PLUGINDIR)/nbdkit-detour-plugin.so
@@ -17,6 +20,8 @@ install: all
 	  $(SHARE)/man/man$${page##*.}/$${page##*/}; done
 	install -D -m 644 -t $(SHARE)/doc/detour LICENSE NEWS.md README.md
 	install -D -m 644 -t $(SHARE)/doc/detour/docs $(wildcard docs/*.md)
+	for page in $(MOVED); do echo "See [$${page#*:}.md]($${page#*:}.md)." | \
+	  install -m 644 /dev/stdin $(SHARE)/doc/detour/docs/$${page%:*}.md; done
 	install -D -m 644 -t $(SHARE)/doc/detour/docs/pictures docs/pictures/*
 	deploy/install-units "$(DESTDIR)" "$(PREFIX)"
 

@@ -160,7 +160,8 @@ libvirt "the hook looks again, and the VM starts" 0 '^$'
 
 deploy=$dir/installed
 "$TOP/deploy/install-units" "$deploy" /usr/local
-is "the documented link leads to where AppArmor lets libvirtd run programs" \
-    "$(realpath "$deploy/usr/local/share/detour/vm-hook")" \
-    "$(realpath "$deploy")/usr/sbin/detour-vm-hook"
+check "the hook is installed where AppArmor lets libvirtd run programs" \
+    test -x "$deploy/usr/sbin/detour-vm-hook"
+check "and at its released path" \
+    cmp "$deploy"/usr/{sbin/detour-vm-hook,local/share/detour/vm-hook}
 tap_end
