@@ -127,13 +127,13 @@ test_write_protection_is_known_once_registered(void **state)
     san_adm(&san, "--op update --mode logicalunit --tid 1 --lun 1 "
                   "--params readonly=1");
     host_up(&second, 2, 2);
-    san_adm(&san, "--op update --mode logicalunit --tid 1 --lun 1 "
-                  "--params readonly=0");
     assert_true(status_of(&second).readonly);
     io = make_io(&second, LUN_WRITE, 0, BLOCK);
     memset(io->data, 1, BLOCK);
     assert_int_equal(run_io(&second, io), -EROFS);
     assert_int_equal(read_byte(&second, 0), 0);
+    san_adm(&san, "--op update --mode logicalunit --tid 1 --lun 1 "
+                  "--params readonly=0");
     assert_int_equal(host_down(&second), 0);
     assert_int_equal(host_down(&first), 0);
 }
