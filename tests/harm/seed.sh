@@ -8,6 +8,7 @@
 #
 #   HARM_PRODUCT=DIR   take plugin and proxy from that build directory
 #   HARM_KEEP=DIR      copy the logs of a failed seed to DIR/SEED
+#   LAB_SOCKET=KIND    all loads use that socket, nbdkit or loop; default: half each
 #
 # Exit status 0: passed; 1: failed.
 # shellcheck disable=SC2317 # conduct.py calls the functions
@@ -22,6 +23,14 @@ LAB_LUN_SIZE=16M
 LAB_LUN_CONFIG=
 CONTROL=$LAB_RUN/plain.nbd
 
+# socket_kind HOST - every second host serves its load on the plugin's own socket.
+# A product from HARM_PRODUCT may be too old to have one.
+socket_kind() {
+    local kinds=(nbdkit loop)
+    [[ ! ${HARM_PRODUCT-} ]] || kinds=(nbdkit nbdkit)
+    echo "${LAB_SOCKET:-${kinds[($(host_number "$1") + SEED) % 2]}}"
+}
+
 launch() {
     if [[ $1 == plain ]]; then
         rm -f "$CONTROL"
@@ -31,7 +40,7 @@ launch() {
             "portal=$(address san san2):3260"
     else
         BUILD=${HARM_PRODUCT:-$BUILD} launch_proxy "$1"
-        BUILD=${HARM_PRODUCT:-$BUILD} launch_plugin "$1"
+        LAB_SOCKET=$(socket_kind "$1") BUILD=${HARM_PRODUCT:-$BUILD} launch_plugin "$1"
     fi
 }
 
