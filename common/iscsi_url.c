@@ -127,7 +127,7 @@ parse_target(const char *s, size_t len, char target[ISCSI_URL_NAME_MAX],
                     (int)len, s);
     for (size_t i = 0; i < len; i++)
         if ((unsigned char)s[i] <= ' ' || s[i] == 0x7F)
-            return fail(err, errlen, "the target's name holds white space");
+            return fail(err, errlen, "the target's name contains white space");
     memcpy(target, s, len);
     target[len] = '\0';
     return 0;

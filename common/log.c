@@ -176,10 +176,12 @@ tell_lost_locked(void)
     size_t used =
         stored(begin_line(line, sizeof line, LOG_LEVEL_WARNING), sizeof line);
 
-    used += stored(snprintf(line + used, sizeof line - used,
-                            "%u lines of this log found nobody to read them\n",
-                            lost),
-                   sizeof line - used);
+    used += stored(
+        snprintf(
+            line + used, sizeof line - used,
+            "%u log messages were dropped because the log reader stalled\n",
+            lost),
+        sizeof line - used);
     if (hand_over_locked(line, used))
         lost = 0;
 }

@@ -453,8 +453,8 @@ take(struct device *d, int answer)
     int e;
 
     if (answer == -ETIMEDOUT)
-        log_error("%s: the LUN does not answer: what was written to /dev/%s "
-                  "and is in this host's memory only is lost",
+        log_error("%s: the LUN is not responding: writes to /dev/%s that are "
+                  "still in the page cache are lost",
                   d->name, d->mark);
     if (d->served.fd >= 0)
         shutdown(d->served.fd, SHUT_RDWR);
@@ -633,7 +633,7 @@ main(int argc, char **argv)
         }
     }
     if (argc - optind != 1)
-        return misused("one NAME is needed");
+        return misused("exactly one LUN name is required");
     d.name = argv[optind];
     if (!is_plain(d.name))
         return misused("NAME: up to 63 letters, digits, '_' and '-'");

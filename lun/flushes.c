@@ -92,8 +92,8 @@ flushes_judge(struct flushes *f, int error)
 
     if (error &&
         LOCKED(&f->lock, limit_allow(&f->lines, clock_ms(), &withheld)))
-        log_error("lun %s: it has failed a flush (%s): what was written before "
-                  "may be lost, and every client is told at its next flush",
+        log_error("lun %s: a flush failed (%s): earlier writes may be lost; "
+                  "each client's next flush returns an error",
                   f->lun, strerror(-error));
     SCOPED_LOCK(&f->lock);
     if (error) {

@@ -41,8 +41,8 @@ struct lun {
     uint64_t drain_no;  /* and how often that was news */
     enum lun_reservation reservation;
     uint32_t missing;
-    bool reserve_due;             /* it was due once, and stays so */
-    struct reserve_memory memory; /* of an earlier process */
+    bool reserve_due;               /* it was due once, and stays so */
+    struct reserve_memory memory;   /* of an earlier process */
     bool fencing[KEY_HOST_MAX + 1]; /* a fence of that host is running */
     pthread_cond_t fenced;          /* one has ended */
 
@@ -520,9 +520,9 @@ see_unreserved(struct lun *l, uint64_t deadline_ms)
     news = reserved && !l->told_reserved;
     l->told_reserved = reserved;
     if (news)
-        log_error("lun %s: fence = drain, but the LUN is reserved since it was "
-                  "pr: stop detour on all hosts and run detourctl release %s, "
-                  "or set fence = pr here and restart this process",
+        log_error("lun %s: fence = drain, but the LUN is still reserved from "
+                  "fence = pr: stop detour on all hosts and run detourctl "
+                  "release %s, or set fence = pr here and restart this process",
                   l->opt.name, l->opt.name);
     if (reserved) /* this host's processes with fence = pr need the lock */
         lun_release(l);
@@ -668,8 +668,8 @@ lun_reservation_seen(struct lun *l)
     err = remembers(l) ? remember_reservation(l) : 0;
     if (err)
         log_warning("lun %s: cannot record the reservation in %s: %s; if the "
-                    "array loses it while detour is stopped, it is made again "
-                    "like the first one",
+                    "array loses it while detour is stopped, the LUN is "
+                    "treated as never reserved",
                     l->opt.name, l->opt.statedir, strerror(-err));
 }
 

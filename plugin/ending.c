@@ -167,8 +167,8 @@ end_when_asked(void *opaque)
         return NULL;
     n = count_connections();
     if (n > 0) {
-        log_info("lun %s: stopping under %u connection%s: what is not answered "
-                 "is left to the successor",
+        log_info("lun %s: stopping with %u open connection%s; clients must "
+                 "resend incomplete requests after they reconnect",
                  own.lun, n, n == 1 ? "" : "s");
         hand_over();
     }

@@ -22,7 +22,7 @@ confirm_dead(struct router *r, const json_t *body, json_t **reply)
     char err[256], by[64];
 
     if (!json_is_string(host))
-        return reply_error(reply, 400, "\"host\" must be a host's name");
+        return reply_error(reply, 400, "\"host\" must be a host name");
     control_caller(by, sizeof by);
     if (router_confirm_dead(r, json_string_value(host), by, err, sizeof err) <
         0)
@@ -53,7 +53,7 @@ redirect(struct router *r, const json_t *body, json_t **reply)
     char err[256];
 
     if (peer && !json_is_string(peer) && !json_is_null(peer))
-        return reply_error(reply, 400, "\"peer\" must be a host's name");
+        return reply_error(reply, 400, "\"peer\" must be a host name");
     if (for_s && (s < 1 || s > ROUTER_ORDER_MAX_S))
         return reply_error(reply, 400,
                            "\"for_s\" must be whole seconds, 1 to 86400");
@@ -95,13 +95,13 @@ orders_handle(void *opaque, const char *method, const char *path,
 
     if (strcmp(path, "/status") == 0) {
         if (strcmp(method, "GET") != 0)
-            return reply_error(reply, 405, "status is asked with GET");
+            return reply_error(reply, 405, "status requires GET");
         *reply = router_status(o->router);
-        return *reply ? 200 : reply_error(reply, 500, "no memory");
+        return *reply ? 200 : reply_error(reply, 500, "out of memory");
     }
     if (is_order(path)) {
         if (strcmp(method, "POST") != 0)
-            return reply_error(reply, 405, "orders are given with POST");
+            return reply_error(reply, 405, "commands require POST");
         return order(o, path, body, reply);
     }
     return reply_error(reply, 404,

@@ -76,7 +76,7 @@ load_config(struct parameters *p)
     fclose(errors);
     tell_lines(text, p->config != NULL);
     if (!p->config)
-        nbdkit_error("%s: not usable: see the lines above", file);
+        nbdkit_error("%s: invalid configuration: see the errors above", file);
     free(text);
     return p->config ? 0 : -1;
 }
@@ -102,7 +102,7 @@ int
 parameters_complete(struct parameters *p)
 {
     if (!p->lun_name) {
-        nbdkit_error("lun=NAME is needed: a [lun NAME] section of the "
+        nbdkit_error("lun=NAME is required: a [lun NAME] section of the "
                      "configuration file");
         return -1;
     }
@@ -114,7 +114,8 @@ parameters_complete(struct parameters *p)
         return -1;
     }
     if (name_is_taken(p->client)) {
-        nbdkit_error("client=%s: taken by other files of a LUN", p->client);
+        nbdkit_error("client=%s: this name is reserved; choose another",
+                     p->client);
         return -1;
     }
     if (load_config(p) < 0)

@@ -70,7 +70,7 @@ detour_config_complete(void)
 #define detour_config_help                                                     \
     "lun=NAME      (required) a [lun NAME] section of the configuration\n"     \
     "config=FILE   the configuration; default " CONFIG_DEFAULT_FILE "\n"       \
-    "client=NAME   tells plugins that serve one LUN on one host apart;\n"      \
+    "client=NAME   distinguishes plugins that serve one LUN on one host;\n"    \
     "              default 'main'\n"                                           \
     "socket=PATH   also serve NBD on this Unix socket, from an event loop"
 
@@ -399,7 +399,8 @@ detour_open(int readonly)
     c = clients_join(peer_pid());
     door_leave();
     if (!c) {
-        nbdkit_error("lun %s: no memory for a connection", parameters.lun_name);
+        nbdkit_error("lun %s: cannot accept a connection: out of memory",
+                     parameters.lun_name);
         return NULL;
     }
     ending_connected();
@@ -428,7 +429,7 @@ get_lun(struct router_lun *l)
     if (e == -ESHUTDOWN)
         nbdkit_error("lun %s: stopping", parameters.lun_name);
     else if (e < 0)
-        nbdkit_error("lun %s: its size is not known: all local paths are down "
+        nbdkit_error("lun %s: the size is unknown: all local paths are down "
                      "and no peer has reported it",
                      parameters.lun_name);
     if (e < 0) {
@@ -667,10 +668,11 @@ detour_extents(void *handle, uint32_t count, uint64_t offset, uint32_t flags,
 static struct nbdkit_plugin plugin = {
     .name = "detour",
     .version = DETOUR_VERSION,
-    .longname = "detour: a shared LUN that outlives the loss of its paths",
-    .description = "Serves a shared LUN to this host's virtual machines.  When "
-                   "the host loses\nits own paths, I/O takes a detour over "
-                   "mutual TLS to a peer that has them.",
+    .longname = "detour: a shared LUN with failover through peer hosts",
+    .description =
+        "Serves a shared LUN to this host's virtual machines.  When all local "
+        "paths\n"
+        "are down, I/O fails over through a peer host, using mutual TLS.",
     .unload = detour_unload,
     .config = detour_config,
     .config_complete = detour_config_complete,

@@ -42,13 +42,13 @@ broken_promise(const struct config_lun *now, const struct config_lun *next,
                const struct config *c)
 {
     if (!next)
-        return "this LUN is missing: end this plugin, or put it back";
+        return "this LUN's section is missing: restore it, or stop this plugin";
     if (!config_lun_has(next, c->self))
-        return "this host is no member of this LUN any more: end this plugin";
+        return "this host is no longer one of this LUN's hosts: stop this "
+               "plugin";
     if (next->readonly != now->readonly)
-        return "readonly has changed, which VMs hear when they connect: "
-               "restart "
-               "this plugin";
+        return "readonly has changed, and connected VMs cannot be notified: "
+               "restart this plugin";
     return NULL;
 }
 
@@ -70,8 +70,7 @@ look(const struct parameters *p, struct config **next, char *err, size_t len)
 
     *next = config_load(file, stderr);
     if (!*next)
-        return refuse(err, len, file,
-                      "it has mistakes, which detourctl check tells");
+        return refuse(err, len, file, "it has errors: run detourctl check");
     change = config_change(p->config, *next, why, sizeof why);
     broken = broken_promise(p->lun, config_lun(*next, p->lun->name), *next);
     if (change == CONFIG_REFUSED || broken)
@@ -139,7 +138,8 @@ replace(struct parameters *p, struct config **next, struct router **r)
         *r = start(p);
     }
     if (!*r) {
-        log_error("lun %s: nothing serves it now: ending, to be started anew",
+        log_error("lun %s: cannot serve the LUN after the reload: exiting, to "
+                  "be restarted",
                   p->lun_name);
         _exit(EXIT_FAILURE);
     }
@@ -159,7 +159,7 @@ change(struct parameters *p, struct config **next)
     if (why)
         return why;
     if (!ending_hold())
-        return "the plugin ends";
+        return "the plugin is stopping";
     if (fronts_leave_lun(LEAVE_MS) && door_shut(LEAVE_MS)) {
         why = router_must_stay(r); /* its route may have moved meanwhile */
         if (!why) {
@@ -169,8 +169,8 @@ change(struct parameters *p, struct config **next)
         }
         door_open(r);
     } else {
-        why = "requests wait for an answer or a route: reload again when they "
-              "have one";
+        why = "requests are in flight or queued: reload again when they have "
+              "completed";
     }
     fronts_join_lun(r, p->lun);
     ending_go_on(r);
@@ -190,8 +190,8 @@ reload(struct parameters *p, char *err, size_t len)
         if (e < 0)
             refuse(err, len, p->config->file,
                    *why ? why
-                        : "own paths are not reached with it: the log tells "
-                          "why");
+                        : "the local paths are not usable with it: see the "
+                          "plugin's log");
     }
     if (e == 0)
         config_last_save(p->config);

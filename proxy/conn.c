@@ -105,7 +105,7 @@ wait_for(struct conn *c, short events, uint64_t deadline_ms)
         eventfd_read(c->wake_fd, &count);
     }
     if (atomic_load(&c->order) >= SESSION_FINISH)
-        return quiet(c, "told to");
+        return quiet(c, "closed by the proxy");
     if (n == 0 && clock_ms() >= deadline_ms)
         return atomic_load(&c->phase) == CONN_OPTIONS
                    ? quiet(c, "idle too long")
@@ -208,7 +208,7 @@ plain(struct conn *c, uint64_t deadline_ms)
     }
     /* What came in the clear must not be taken for what came in TLS. */
     if (!e && c->in_len > 0)
-        return refused(c, "plain bytes behind STARTTLS");
+        return refused(c, "unencrypted data after STARTTLS");
     return e ? e : send_out(c, deadline_ms);
 }
 
@@ -235,7 +235,8 @@ identify(struct conn *c)
     if (!tls_is_current(c->server->tls, c->stream.ssl) &&
         tls_check_again(c->server->tls, c->cert, c->chain, err, sizeof err))
         return not_secure(c, err);
-    log_debug("%s: it is %s, from %s", c->name, peer->name, c->address);
+    log_debug("%s: authenticated as %s, from %s", c->name, peer->name,
+              c->address);
     return END_GO_ON;
 }
 
@@ -459,10 +460,10 @@ transmit(struct conn *c, struct share *s, const struct share_request *r,
     bool peaceful = how == TRANSMIT_DISC || how == TRANSMIT_DRAINED;
 
     if (how == TRANSMIT_DEVICE || how == TRANSMIT_RESOURCE)
-        log_warning("%s: %s: closed on %s: %s", c->name, share_config(s)->name,
-                    c->peer->name, why);
+        log_warning("%s: %s: disconnected %s: %s", c->name,
+                    share_config(s)->name, c->peer->name, why);
     else
-        log_info("%s: %s: %s has left: %s", c->name, share_config(s)->name,
+        log_info("%s: %s: %s disconnected: %s", c->name, share_config(s)->name,
                  c->peer->name, why);
     return peaceful;
 }
@@ -488,11 +489,12 @@ live(struct conn *c, struct share *s, const struct share_request *r)
     x.structured = c->negotiate.structured;
     x.base_allocation = c->negotiate.base_allocation;
     if (name->client[0])
-        log_info("%s: %s: %s opened it for %s, generation %llu", c->name,
+        log_info("%s: %s: %s opened the LUN for %s, generation %llu", c->name,
                  name->lun, c->peer->name, name->client,
                  (unsigned long long)name->generation);
     else
-        log_info("%s: %s: %s opened it", c->name, name->lun, c->peer->name);
+        log_info("%s: %s: %s opened the LUN", c->name, name->lun,
+                 c->peer->name);
     enter(c, CONN_LIVE);
     e = send_out(c, clock_ms() + CONN_HANDSHAKE_MS);
     if (!e) {
@@ -689,7 +691,7 @@ conn_start_take_fd(struct server *s, int fd,
         return;
     }
     if (start_thread(c)) {
-        server_refused(s, c, "no thread for it");
+        server_refused(s, c, "cannot start a thread");
         server_remove(s, c);
         conn_free(c, true);
     }

@@ -51,10 +51,10 @@ static const char usage[] =
     "Serves this host's LUNs to the other hosts of the cluster, NBD over TLS.\n"
     "\n"
     "  --config FILE  configuration (default " CONFIG_DEFAULT_FILE ")\n"
-    "  --debug        log each connection's story\n"
+    "  --debug        log the details of each connection\n"
     "  --check        check configuration and certificates, then exit\n"
     "  --version      print the version, then exit\n"
-    "  --help         print this, then exit\n";
+    "  --help         print this help, then exit\n";
 
 static char **arguments;
 static char **again; /* the same, when a new process is to follow this one */
@@ -115,8 +115,8 @@ tell_no_room(int error)
     unsigned withheld;
 
     if (limit_allow(&told, clock_ms(), &withheld))
-        log_error("accept: %s: peers that connect now must wait (%u more "
-                  "tries since this was last said)",
+        log_error("accept: %s: new peer connections are delayed (%u more "
+                  "failures were not logged)",
                   strerror(error), withheld);
 }
 
@@ -155,7 +155,7 @@ any_hangs(const struct server *s, char *why, size_t len)
         if (share_hangs(s->shares[i])) {
             snprintf(why, len,
                      "requests of lun %s hang in the kernel: reload again when "
-                     "its paths are back",
+                     "its paths are restored",
                      share_config(s->shares[i])->name);
             return true;
         }
@@ -211,7 +211,7 @@ reload(struct server *s)
 {
     struct config *next = config_load(s->config->file, stderr);
     enum config_change change = CONFIG_REFUSED;
-    char why[700] = "it has mistakes";
+    char why[700] = "it has errors: run detourctl check";
 
     notify("RELOADING=1");
     if (next)
@@ -293,8 +293,8 @@ end(int status)
 static void
 out_of_time(int signo)
 {
-    static const char text[] = "detour-proxy: warning: requests still hang: "
-                               "ending without them\n";
+    static const char text[] =
+        "detour-proxy: warning: exiting with hung requests still in flight\n";
 
     (void)signo;
     (void)!write(STDERR_FILENO, text, sizeof text - 1);
@@ -327,7 +327,7 @@ stop(struct server *s, int status)
     alarm(STOP_S);
     if (!server_stop(s, now_ms + STOP_CONNS_MS)) {
         /* they use what would be freed now */
-        log_warning("connections still wait for requests that hang");
+        log_warning("connections are still waiting for hung requests");
         end(status);
     }
     server_destroy(s, clock_ms() + STOP_LUNS_MS);

@@ -149,8 +149,7 @@ static unsigned
 draining(struct serve *s, const struct serve_sample *w, uint64_t now_ms)
 {
     if (!w->drain)
-        return enter(s, SERVE_SERVING, "drain taken back", now_ms,
-                     SERVE_RESUME);
+        return enter(s, SERVE_SERVING, "drain cancelled", now_ms, SERVE_RESUME);
     if (w->members > 0 || w->pending > 0)
         return 0;
     return enter(s, SERVE_DRAINED, "drained", now_ms, release_when_idle(s, w));
@@ -174,12 +173,12 @@ serve_step(struct serve *s, const struct serve_sample *w, uint64_t now_ms)
         if (s->state == SERVE_DRAINING)
             return draining(s, w, now_ms);
         if (w->drain)
-            return enter(s, SERVE_DRAINING, "drain asked for", now_ms,
+            return enter(s, SERVE_DRAINING, "drain requested", now_ms,
                          SERVE_WIND_DOWN);
         return 0;
     case SERVE_DRAINED:
         if (!w->drain)
-            return enter(s, SERVE_WAITING, "drain taken back", now_ms, 0);
+            return enter(s, SERVE_WAITING, "drain cancelled", now_ms, 0);
         return release_when_idle(s, w);
     case SERVE_CLOSING:
         if (w->members > 0 && s->cut_ms && now_ms >= s->cut_ms) {

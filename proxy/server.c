@@ -210,7 +210,7 @@ server_identify(struct server *s, struct conn *c,
         c->chain = chain ? X509_chain_up_ref(chain) : NULL;
     }
     pthread_mutex_unlock(&s->lock);
-    *why = "too many connections of this host";
+    *why = "too many connections from this host";
     return same < SERVER_HOST_MAX ? 0 : -EBUSY;
 }
 
@@ -300,7 +300,9 @@ reload(struct server *s, const char *told)
 
     if (tls_reload(s->tls, err, sizeof err)) {
         if (strcmp(err, told) != 0)
-            log_error("certificates not reloaded, the old ones stay: %s", err);
+            log_error("certificates not reloaded, the previous ones remain in "
+                      "use: %s",
+                      err);
         strcpy(s->reload_error, err);
         return;
     }
@@ -312,7 +314,7 @@ reload(struct server *s, const char *told)
         if (!c->cert ||
             tls_check_again(s->tls, c->cert, c->chain, err, sizeof err) == 0)
             continue;
-        log_warning("%s: closed, %s is not let in any more: %s", c->name,
+        log_warning("%s: closed, %s is no longer accepted: %s", c->name,
                     c->peer->name, err);
         conn_order(c, SESSION_FINISH);
     }

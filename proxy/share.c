@@ -122,7 +122,7 @@ close_lun(struct share *s, uint64_t deadline_ms)
     lost = lun_destroy(s->lun, deadline_ms);
     s->lun = NULL;
     if (lost > 0)
-        log_warning("lun %s: %u writes never came back", s->config->name, lost);
+        log_warning("lun %s: %u writes never completed", s->config->name, lost);
 }
 
 static int

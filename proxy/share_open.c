@@ -190,7 +190,7 @@ check_name(struct share *s, const struct export_name *e, struct refusal *why)
         if (number == s->hosts->self->number ||
             strcmp(host, s->hosts->self->name) == 0)
             return refuse(why, NBD_REP_ERR_INVALID,
-                          "fence: %s is this very host", host);
+                          "fence: %s is the proxy's own host", host);
     }
     return 0;
 }
@@ -243,7 +243,7 @@ wait_older_locked(struct share *s, const struct share_request *r,
         if (!in_time)
             return refuse(why, NBD_REP_ERR_UNKNOWN,
                           "%s: requests of generation %" PRIu64
-                          " have not come back",
+                          " are still in flight",
                           s->config->name, generation);
         if (s->serve.state != SERVE_SERVING || s->drain)
             return refuse(why, NBD_REP_ERR_UNKNOWN, "%s: not serving: %s",

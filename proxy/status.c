@@ -196,7 +196,7 @@ drain(struct server *s, const json_t *body, bool on, json_t **reply)
         return mistake(reply, 404, "no such LUN here");
     log_info("%s%s: %s", name ? "lun " : "all LUNs",
              name ? json_string_value(name) : "",
-             on ? "drain asked for" : "drain taken back");
+             on ? "drain requested" : "drain cancelled");
     return 200;
 }
 

@@ -171,7 +171,7 @@ explain(struct stream *s)
                  X509_verify_cert_error_string(verified));
     else
         snprintf(s->error, sizeof s->error, "TLS: %s",
-                 text ? text : "connection broke");
+                 text ? text : "connection lost");
     ERR_clear_error();
 }
 
@@ -201,13 +201,14 @@ tls_failed(struct stream *s, int n, short *events)
         return 0;
     case SSL_ERROR_SYSCALL:
         snprintf(s->error, sizeof s->error, "%s",
-                 saved ? strerror(saved) : "connection broke");
+                 saved ? strerror(saved) : "connection lost");
         ERR_clear_error();
         return -ECONNRESET;
     default:
         if (ERR_GET_REASON(ERR_peek_error()) ==
             SSL_R_UNEXPECTED_EOF_WHILE_READING) {
-            snprintf(s->error, sizeof s->error, "closed without a word");
+            snprintf(s->error, sizeof s->error,
+                     "closed without a TLS shutdown");
             ERR_clear_error();
             return -ECONNRESET;
         }

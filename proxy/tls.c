@@ -150,7 +150,7 @@ make_context(const struct config *c, char *err, size_t errlen)
     ERR_clear_error();
     ctx = SSL_CTX_new(TLS_server_method());
     if (!ctx) {
-        snprintf(err, errlen, "no memory for TLS");
+        snprintf(err, errlen, "cannot set up TLS: out of memory");
         return NULL;
     }
     set_rules(ctx);
@@ -185,7 +185,7 @@ tls_create(const struct config *c, char *err, size_t errlen)
     struct tls *t = calloc(1, sizeof *t);
 
     if (!t) {
-        snprintf(err, errlen, "no memory for TLS");
+        snprintf(err, errlen, "cannot set up TLS: out of memory");
         return NULL;
     }
     t->config = c;
@@ -294,7 +294,7 @@ verify(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) * chain, unsigned long flags,
     X509_STORE_CTX *check = X509_STORE_CTX_new();
     int rc = -EACCES;
 
-    snprintf(err, errlen, "no memory to verify the certificate");
+    snprintf(err, errlen, "cannot verify the certificate: out of memory");
     if (check &&
         X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx), cert, chain)) {
         X509_STORE_CTX_set_default(check, "ssl_client");

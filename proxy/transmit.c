@@ -46,7 +46,7 @@ obey(struct transmit *t)
             t->drain_ms = t->received_ms = clock_ms();
         break;
     default:
-        transmit_stop(t, TRANSMIT_ORDERED, "told to");
+        transmit_stop(t, TRANSMIT_ORDERED, "closed by the proxy");
     }
 }
 
@@ -113,7 +113,7 @@ sleep_until_news(struct transmit *t)
     if (fds[0].revents & fds[0].events)
         t->readable |= reading;
     else if (fds[0].revents)
-        transmit_stop(t, TRANSMIT_BROKEN, "connection broke");
+        transmit_stop(t, TRANSMIT_BROKEN, "connection lost");
 }
 
 static void
@@ -227,7 +227,8 @@ transmit_run(const struct transmit_options *opt, char *why, size_t whylen)
     if (init(t, opt))
         loop(t);
     else
-        transmit_stop(t, TRANSMIT_RESOURCE, "no queue: %s", strerror(errno));
+        transmit_stop(t, TRANSMIT_RESOURCE, "cannot create an I/O queue: %s",
+                      strerror(errno));
     how = t->end;
     if (t->queue && how != TRANSMIT_DEVICE)
         let_finish(t);

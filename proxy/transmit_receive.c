@@ -66,7 +66,7 @@ begin_io(struct transmit *t, struct job *j)
 
     if (transmit_job_charge(t, j) > HOST_HELD_END) {
         transmit_stop(t, TRANSMIT_RESOURCE,
-                      "its host has more than %u MiB under way",
+                      "its host has more than %u MiB in flight",
                       HOST_HELD_END >> 20);
         return;
     }

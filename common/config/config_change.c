@@ -45,8 +45,8 @@ host_stands(const struct config_host *now, const struct config *next, char *why,
 
     if (!h)
         snprintf(why, len,
-                 "[host %s] is missing, and may hold writes: end detour there, "
-                 "wait for detourctl gone %s, and restart this process",
+                 "[host %s] is missing, and may hold writes: stop detour "
+                 "there, wait for detourctl gone %s, and restart this process",
                  now->name, now->name);
     else if (h->number != now->number)
         snprintf(why, len, "the number of %s was %u: " EVERYWHERE, now->name,
@@ -64,20 +64,19 @@ lun_stands(const struct config_lun *now, const struct config *next, char *why,
 
     if (!l && now->fence == CONFIG_FENCE_DRAIN)
         snprintf(why, len,
-                 "[lun %s] is missing, and other hosts may wait for this one's "
-                 "word that their writes have ended: end its plugins on all "
-                 "hosts, and restart this process",
+                 "[lun %s] is missing, and other hosts may need this host to "
+                 "confirm that their writes have completed: stop its plugins "
+                 "on all hosts, and restart this process",
                  now->name);
     else if (l && l->fence != now->fence && now->fence == CONFIG_FENCE_PR)
-        snprintf(
-            why, len,
-            "lun %s: fence was pr, and must be the same everywhere: end "
-            "detour on all hosts, give the LUN back (detourctl release %s, "
-            "with the old file), and start it again",
-            now->name, now->name);
+        snprintf(why, len,
+                 "lun %s: fence was pr, and must be the same everywhere: stop "
+                 "detour on all hosts, release the reservation (detourctl "
+                 "release %s, with the old file), and start it again",
+                 now->name, now->name);
     else if (l && !same(l->device, now->device))
         snprintf(why, len,
-                 "lun %s: device was %s: end its plugins here, and restart "
+                 "lun %s: device was %s: stop its plugins here, and restart "
                  "this process",
                  now->name, now->device);
     else

@@ -33,7 +33,7 @@ check_file(struct config_draft *d, const struct config_section *s,
     } else if (!S_ISREG(st.st_mode)) {
         wrong = "is not a file";
     } else if (secret && (st.st_mode & (S_IRWXO | S_IWGRP))) {
-        wrong = "is open to others: chmod 0600 or 0640";
+        wrong = "is accessible to other users: chmod 0600 or 0640";
     } else {
         return true;
     }
@@ -91,13 +91,13 @@ check_hosts(struct config_draft *d)
 
             if (b->number && a->number == b->number)
                 config_file_mistake(d->f, config_file_line(s, "number"),
-                                    "number: %u is host %s's already",
+                                    "number: %u is already used by host %s",
                                     b->number, a->name);
             if (share_address(a, b))
-                config_file_mistake(d->f, config_file_line(s, "address"),
-                                    "address: with this port it is host %s's "
-                                    "already",
-                                    a->name);
+                config_file_mistake(
+                    d->f, config_file_line(s, "address"),
+                    "address: already used by host %s, with the same port",
+                    a->name);
         }
     }
 }
@@ -165,7 +165,7 @@ check_device(struct config_draft *d, const struct config_section *s,
     for (const struct config_lun *other = d->c->luns; other < l; other++)
         if (l->device && other->device && strcmp(l->device, other->device) == 0)
             config_file_mistake(d->f, config_file_line(s, "device"),
-                                "device: it is [lun %s]'s already",
+                                "device: already used by [lun %s]",
                                 other->name);
 }
 
@@ -184,16 +184,16 @@ check_iscsi(struct config_draft *d, const struct config_section *s,
                                              "initiator"};
 
     if (is_set(s, "chap_user") != is_set(s, "chap_secret_file"))
-        config_file_mistake(d->f, s->line,
-                            "[lun %s]: chap_user and chap_secret_file need "
-                            "each other",
-                            l->name);
+        config_file_mistake(
+            d->f, s->line,
+            "[lun %s]: chap_user and chap_secret_file must be set together",
+            l->name);
     if (!l->device || iscsi_url_is(l->device))
         return;
     for (size_t i = 0; i < sizeof(only_iscsi) / sizeof(*only_iscsi); i++)
         if (is_set(s, only_iscsi[i]))
             config_file_mistake(d->f, config_file_line(s, only_iscsi[i]),
-                                "%s: only an iscsi:// device takes it",
+                                "%s: valid only with an iscsi:// device",
                                 only_iscsi[i]);
 }
 
@@ -206,7 +206,7 @@ check_lun(struct config_draft *d, const struct config_section *s,
     check_iscsi(d, s, l);
     if (l->nhosts > EXPORT_FENCE_MAX)
         config_file_mistake(d->f, config_file_line(s, "hosts"),
-                            "[lun %s]: %zu hosts, at most %d can share one",
+                            "[lun %s]: %zu hosts, at most %d can share a LUN",
                             l->name, l->nhosts, EXPORT_FENCE_MAX);
     if ((d->files == CONFIG_FILES_OWN ||
          (d->files == CONFIG_FILES_LUN && strcmp(l->name, d->lun) == 0)) &&
@@ -221,7 +221,7 @@ check_health(struct config_draft *d, const struct config_section *s)
 
     if (is_set(s, "cert") != is_set(s, "key"))
         config_file_mistake(d->f, s->line,
-                            "[health]: cert and key need each other");
+                            "[health]: cert and key must be set together");
     if (h->client_certificates && !is_set(s, "cert"))
         config_file_mistake(d->f, config_file_line(s, "client_certificates"),
                             "client_certificates: only with cert and key");
@@ -258,8 +258,8 @@ config_check(struct config_draft *d)
 
     if (cluster && c->cluster_name && !config_value_is_name(c->cluster_name))
         config_file_mistake(d->f, config_file_line(cluster, "name"),
-                            "name: '%s' is no name: letters, digits, '.', "
-                            "'_' and '-', at most %d",
+                            "name: '%s' is not a valid name: use letters, "
+                            "digits, '.', '_' and '-', at most %d",
                             c->cluster_name, CONFIG_NAME_MAX);
     check_certificates(d, self);
     if (self &&

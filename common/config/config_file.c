@@ -65,7 +65,7 @@ config_file_mistake(struct config_file *f, unsigned line, const char *fmt, ...)
     va_end(ap);
     if (++f->mistakes < MISTAKES_MAX)
         return;
-    fprintf(f->errors, "%s: and so on: is it the right file?\n", f->path);
+    fprintf(f->errors, "%s: too many errors: is it the right file?\n", f->path);
     if (!f->error)
         f->error = -EINVAL;
 }
@@ -279,8 +279,7 @@ take_entry(struct reader *r, char *text, const char *comment)
     value = config_file_unquote(trim(end + 1));
     spell(key);
     if (!r->any_section)
-        config_file_mistake(r->f, r->line, "'%s' stands before any section",
-                            key);
+        config_file_mistake(r->f, r->line, "'%s' is outside any section", key);
     else if (!*key || !*value)
         config_file_mistake(r->f, r->line, "'%s' has no value", key);
     else if (r->section) {
@@ -325,7 +324,7 @@ take_lines(struct reader *r, char *text, size_t len)
         *next = '\0';
         r->line++;
         if (strlen(text) != (size_t)(next - text))
-            config_file_mistake(r->f, r->line, "holds a NUL character");
+            config_file_mistake(r->f, r->line, "contains a NUL character");
         else
             take_line(r, text);
         text = next + 1;

@@ -76,7 +76,7 @@ warn_of_comment(const struct config_reading *r,
     free(copy);
 }
 
-#define USE_COMMA "what belongs to the list follows a comma"
+#define USE_COMMA "separate list items with commas"
 
 /* ---- text ---------------------------------------------------------------- */
 
@@ -97,7 +97,7 @@ config_value_path(const struct config_reading *r)
     if (r->e->value[0] == '/')
         keep(r);
     else
-        MISTAKE(r, "'%s' must be a full path, from '/' on", r->e->value);
+        MISTAKE(r, "'%s' must be an absolute path", r->e->value);
 }
 
 /* A URL, one of its portals, or the last portal with the rest of the URL. */
@@ -132,8 +132,8 @@ config_value_device(const struct config_reading *r)
                 v);
     else if (strncmp(v, "/dev/detour/", 12) == 0)
         MISTAKE(r,
-                "'%s' is what detour itself makes of a LUN: name the LUN's own "
-                "device",
+                "'%s' is a device that detour provides: name the underlying "
+                "SAN device",
                 v);
     else if (v[0] != '/' && iscsi_url_parse(v, &parts, why, sizeof why) < 0)
         MISTAKE(r, "%s", why);
@@ -152,7 +152,10 @@ config_value_initiator(const struct config_reading *r)
     const char *v = r->e->value;
 
     if (strncmp(v, "iqn.", 4) && strncmp(v, "eui.", 4) && strncmp(v, "naa.", 4))
-        MISTAKE(r, "'%s' is no iSCSI name: iqn., eui. or naa. begins one", v);
+        MISTAKE(
+            r,
+            "'%s' is not an iSCSI name: it must begin with iqn., eui. or naa.",
+            v);
     else
         config_value_word(r);
 }
@@ -200,7 +203,7 @@ config_value_time(const struct config_reading *r)
     int err = span_parse(v, 0, &value);
 
     if (err == -EINVAL && v[strspn(v, "0123456789")] == '\0')
-        MISTAKE(r, "%s of what? %sms, %ss or %sm", v, v, v, v);
+        MISTAKE(r, "%s needs a unit: %sms, %ss or %sm", v, v, v, v);
     else if (err == -EINVAL)
         MISTAKE(r, "'%s' is not a time such as 750ms, 10s or 5m", v);
     else if (err < 0 || value < r->k->min || value > r->k->max)
@@ -375,7 +378,8 @@ add_address(const struct config_reading *r, const char *word)
     char text[INET6_ADDRSTRLEN];
 
     if (!spell_address(word, text)) {
-        MISTAKE(r, "'%s' is no IPv4 or IPv6 address (names are not looked up)",
+        MISTAKE(r,
+                "'%s' is not an IPv4 or IPv6 address (names are not looked up)",
                 word);
         return;
     }

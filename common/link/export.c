@@ -88,7 +88,7 @@ decode(struct span s, char *word, size_t size)
         int byte = decode_byte(s, &used);
 
         if (byte < 0)
-            return "holds a character that is not allowed";
+            return "contains a character that is not allowed";
         if (n + 1 >= size)
             return "is too long";
         word[n++] = (char)byte;

@@ -200,7 +200,8 @@ prove(struct link *k)
 {
     if (k->proven)
         return;
-    log_info("link %s: parked (%u attempts failed)", k->name, k->attempts);
+    log_info("link %s: connected, on standby (%u attempts failed)", k->name,
+             k->attempts);
     k->proven = true;
     k->attempts = 0;
     k->told[0] = k->told_before[0] = '\0';
@@ -273,10 +274,10 @@ settle_info(struct link *k, uint64_t now)
     if (now >= k->deadline_ms) {
         k->kind = LINK_FAIL_UNREACHABLE;
         set_failure(k,
-                    k->proven ? "NBD_OPT_INFO was not answered"
-                              : "connected, but large packets seem not to "
-                                "come through (compare the MTUs): "
-                                "NBD_OPT_INFO was not answered",
+                    k->proven
+                        ? "NBD_OPT_INFO was not answered"
+                        : "connected, but large packets appear to be dropped "
+                          "(compare the MTUs): NBD_OPT_INFO was not answered",
                     k->opt.link_timeout_ms);
     }
     k->wake_ms = k->deadline_ms;
@@ -457,7 +458,7 @@ step(struct link *k)
         return false;
     }
     if (breaking && k->nbd)
-        link_text(k->failure, "broken by order");
+        link_text(k->failure, "closed by this host");
     switch (k->status.state) {
     case LINK_CONNECTING:
         step_connecting(k, now);

@@ -110,10 +110,11 @@ fail_nbd(struct link *k)
     if (strstr(why, "certificate verification")) {
         char text[LINK_TEXT_MAX];
 
-        snprintf(text, sizeof text,
-                 "%s (the peer's certificate must be of our CA, neither "
-                 "expired nor revoked, and carry the address %s)",
-                 why, k->opt.address);
+        snprintf(
+            text, sizeof text,
+            "%s (the peer's certificate must be issued by the cluster's CA, be "
+            "neither expired nor revoked, and contain the address %s)",
+            why, k->opt.address);
         return fail_as(k, LINK_FAIL_CERTIFICATE, text);
     }
     return fail_as(k,
@@ -588,8 +589,8 @@ fail_dead(struct link *k)
 {
     char why[LINK_TEXT_MAX];
 
-    LOCKED(&k->lock,
-           link_text(why, k->reason[0] ? k->reason : "the connection broke"));
+    LOCKED(&k->lock, link_text(why, k->reason[0] ? k->reason
+                                                 : "the connection was lost"));
     fail_socket(k, why);
 }
 

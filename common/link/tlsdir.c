@@ -80,8 +80,8 @@ refresh(struct tlsdir *d)
 
     if (!tlsdir_copy_refresh(d->files, why, sizeof why) &&
         strcmp(why, d->told) != 0)
-        log_error("%s; failover needs a good version of it, and uses the last "
-                  "one that this process has read, if any",
+        log_error("%s; fix this file: until then, failover uses the last valid "
+                  "version that this process read, if any",
                   why);
     memcpy(d->told, why, sizeof why);
 }

@@ -150,7 +150,7 @@ take_meta(struct negotiate *n, const uint8_t *p, size_t left,
         n->base_allocation = false;
     if (!n->structured)
         return refused(n, out, NBD_REP_ERR_INVALID,
-                       "structured replies come first");
+                       "negotiate structured replies first");
     if (!take_string(&p, &left, &n->name, &n->name_len) || left < 4)
         return refused(n, out, NBD_REP_ERR_INVALID, "malformed option");
     if (n->name_len > EXPORT_NAME_MAX)

@@ -165,10 +165,10 @@ few_enough(struct block *b, const struct device *d)
     bool many = n > LUN_PATH_MAX;
 
     if (many && !b->many_paths)
-        log_error("lun %s: %s has %zu paths, at most %d can be used: take some "
-                  "away, in the zoning or at the array%s",
+        log_error("lun %s: %s has %zu paths, at most %d can be used: remove "
+                  "some in the zoning or on the array%s",
                   b->name, b->path, n, LUN_PATH_MAX,
-                  b->device ? "; writes over those that are not registered fail"
+                  b->device ? "; writes on unregistered paths fail"
                             : "; not used");
     else if (!many && b->many_paths)
         log_info("lun %s: %s has %zu paths now, all can be used", b->name,
@@ -241,7 +241,8 @@ lose_device(struct block *b, struct device *d)
     begin_paths_locked(b);
     pthread_mutex_unlock(&b->lock);
     block_worker_resume(b);
-    log_warning("lun %s: %s is gone or another device now", b->name, b->path);
+    log_warning("lun %s: %s was removed or is now a different device", b->name,
+                b->path);
     device_put(d);
     block_watch_kick(b);
     block_changed(b);
@@ -408,7 +409,7 @@ check_options(const struct lun_options *opt)
         return -EINVAL;
     }
     if (opt->rundir && !opt->process) {
-        log_error("lun %s: locks need a name of the process", opt->name);
+        log_error("lun %s: locks need a process name", opt->name);
         return -EINVAL;
     }
     return 0;
@@ -434,8 +435,8 @@ open_locks(struct block *b, const struct lun_options *opt)
     }
     b->preceded = true;
     if (block_succeed(b, 0) < 0)
-        log_warning("lun %s: I/O of another process \"%s\" is under way: "
-                    "waiting for its end",
+        log_warning("lun %s: I/O of another process \"%s\" is in flight: "
+                    "waiting for it to complete",
                     opt->name, opt->process);
     return 0;
 }
@@ -523,7 +524,7 @@ block_destroy(void *opaque, uint64_t deadline_ms)
         ;
     pthread_mutex_unlock(&b->lock);
     if (lost > 0)
-        log_warning("lun %s: %u writes never came back", b->name, lost);
+        log_warning("lun %s: %u writes never completed", b->name, lost);
     block_put(b);
     return lost;
 }
@@ -568,8 +569,8 @@ block_fenced(struct block *b, uint64_t no)
     pthread_mutex_unlock(&b->lock);
     if (!news)
         return;
-    log_warning("lun %s: another host fenced us: no writes until registered "
-                "anew",
+    log_warning("lun %s: another host fenced this host: no writes until it "
+                "registers again",
                 b->name);
     block_changed(b);
 }

@@ -421,8 +421,8 @@ block_pr_reset(struct block *b, uint64_t deadline_ms)
     snprintf(a.lun, sizeof a.lun, "%s", b->opt->name);
     err = send_once(b, &a, deadline_ms);
     if (err == -ETIMEDOUT)
-        log_warning("lun %s: no answer to a LUN RESET: the target may be "
-                    "waiting for a host that is silent (docs/san.md)",
+        log_warning("lun %s: LUN RESET timed out: the target may be waiting "
+                    "for an unresponsive host (docs/san.md)",
                     b->name);
     return err;
 }

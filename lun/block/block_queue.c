@@ -95,10 +95,11 @@ do_without_ring(struct block_queue *q, int why)
     if (why != -EPERM && why != -EACCES && why != -ENOSYS)
         return why;
     if (!atomic_exchange(&q->b->warned_ring, true))
-        log_warning("lun %s: no io_uring here (%s): threads do its work, which "
-                    "costs more CPU time: see kernel.io_uring_disabled, or the "
-                    "container's system call filter",
-                    q->b->name, strerror(-why));
+        log_warning(
+            "lun %s: io_uring is not available (%s): using threads, which "
+            "costs more CPU time: check kernel.io_uring_disabled, or the "
+            "container's system call filter",
+            q->b->name, strerror(-why));
     return 0;
 }
 

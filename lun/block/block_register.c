@@ -459,9 +459,8 @@ preempt(struct block *b, struct campaign *c, uint64_t victim,
     if (err)
         return err;
     if (!atomic_exchange(&b->warned_reset, true))
-        log_warning("lun %s: the target has no PREEMPT AND ABORT that could "
-                    "be trusted: fencing with LUN RESET, which disturbs every "
-                    "host",
+        log_warning("lun %s: the target has no reliable PREEMPT AND ABORT: "
+                    "fencing with LUN RESET, which disturbs every host",
                     b->name);
     return block_pr_preempt(b, c->own, victim, deadline_ms);
 }
@@ -532,8 +531,8 @@ end_commands(struct block *b, struct campaign *c, uint32_t generation,
     if (err == -EOPNOTSUPP)
         err = ask_for_abort(b, c, deadline_ms);
     else if (!err)
-        log_info("lun %s: host %u had no key (any more): LUN RESET", b->name,
-                 c->host);
+        log_info("lun %s: host %u has no key to preempt: sending a LUN RESET",
+                 b->name, c->host);
     if (err)
         return err;
     c->reset_due = false;

@@ -103,7 +103,7 @@ hear(struct block *b, struct block_watch *w)
 
     while (w->events && (got = uevents_next(w->events, &ev)) != 0) {
         if (got < 0) {
-            log_debug("lun %s: events of the kernel were lost", b->name);
+            log_debug("lun %s: kernel events were lost", b->name);
             block_same_doubt(b, "");
             news = look = true;
             continue;

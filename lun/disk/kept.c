@@ -209,7 +209,7 @@ kept_read(const char *statedir, const struct lun_array *a)
     snprintf(path, sizeof(path), "%s/" KEPT_FILE, statedir);
     found = scan(path, a, NULL);
     if (found.error)
-        log_warning("%s: what arrays have proven cannot be read: %s", path,
+        log_warning("%s: cannot read the results of detourctl prove: %s", path,
                     strerror(found.error));
     if (found.bad_line)
         log_warning("%s:%u: not a result of detourctl prove; the line is "

@@ -53,9 +53,9 @@ bool quirk_is_lio(const char *vendor, const char *id);
 
 /* What is told of that, and what to do. */
 #define QUIRK_LIO_UNFIT                                                        \
-    "over iscsi://, fence = pr does not work on LIO, which cannot cut off "    \
-    "one session of a host"
-#define QUIRK_LIO_ADVICE "log in with open-iscsi, and name the multipath map"
+    "over iscsi://, fence = pr does not work on LIO, which cannot fence a "    \
+    "single session of a host"
+#define QUIRK_LIO_ADVICE "log in with open-iscsi, and name the multipath device"
 
 /* quirk_nvme_no_abort - is it Linux's NVMe target before 7.3, by its default
  * model name?

@@ -64,7 +64,7 @@ struct rule {
 static const struct rule rules[] = {
     /* sd_done(): an unknown amount was transferred.  A flush, which transfers
      * nothing, Linux believes done; here it is asked again as well. */
-    {NO_SENSE, ANY_ASC, ALL, RETRY(EIO, "an error without a reason")},
+    {NO_SENSE, ANY_ASC, ALL, RETRY(EIO, "unspecified error")},
     {RECOVERED_ERROR, ANY_ASC, ALL, DONE("recovered error")},
 
     /* scsi_io_completion_action() waits for what passes by itself.  Standby
@@ -178,7 +178,7 @@ static struct sense_verdict
 judge_deferred(uint8_t key)
 {
     if (key == NO_SENSE || key == RECOVERED_ERROR || key == UNIT_ATTENTION)
-        return (struct sense_verdict)AGAIN(0, "deferred news");
+        return (struct sense_verdict)AGAIN(0, "deferred recovered error");
     return (struct sense_verdict)AGAIN(
         SENSE_LOST, "deferred error: a write that was acknowledged is lost");
 }

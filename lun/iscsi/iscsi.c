@@ -82,7 +82,7 @@ understand(struct iscsi_lun *l)
         return -EINVAL;
     }
     if (!l->opt->statedir || !l->opt->process) {
-        log_error("lun %s: no statedir, or no name of the process",
+        log_error("lun %s: statedir or the process name is missing",
                   l->opt->name);
         return -EINVAL;
     }
@@ -243,7 +243,7 @@ destroy(void *b, uint64_t deadline_ms)
     stop_threads(l, l->npaths, true);
     iscsi_inherit_leave(l, lost == 0);
     if (lost > 0)
-        log_warning("lun %s: %u writes never came back", l->opt->name, lost);
+        log_warning("lun %s: %u writes never completed", l->opt->name, lost);
     free_all(l);
     return lost;
 }

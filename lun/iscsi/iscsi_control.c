@@ -148,8 +148,8 @@ ended(struct iscsi_task *t, const struct sense_verdict *v,
         c->in_len -= scsi->residual < c->in_len ? scsi->residual : c->in_len;
     /* what changes the LUN is looked at by a command that only reads */
     if (iscsi_same_first(p, c) && c->in_max > 0 && v->action != SENSE_LATER)
-        c->verdict = (struct sense_verdict){SENSE_AGAIN, 0, 0,
-                                            "perhaps another LUN has answered"};
+        c->verdict = (struct sense_verdict){
+            SENSE_AGAIN, 0, 0, "the response may be from a different LUN"};
     judge(p, c);
 }
 

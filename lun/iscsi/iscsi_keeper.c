@@ -127,8 +127,8 @@ refused_locked(struct iscsi_lun *l, int err)
 {
     /* of a refused LUN RESET it was told already */
     if (l->bury_backoff_ms == 0 && err != -EOPNOTSUPP)
-        log_error("lun %s: what a lost session has sent cannot be ended, and "
-                  "writes wait: the target answers: %s",
+        log_error("lun %s: cannot abort the commands of a lost session, so "
+                  "writes are blocked: the target reports: %s",
                   l->opt->name, strerror(-err));
     l->bury_backoff_ms *= 2;
     if (l->bury_backoff_ms < ISCSI_REFUSED_MIN_MS)
@@ -150,7 +150,7 @@ failed_locked(struct iscsi_lun *l, enum work work, const struct iscsi_via *via,
     if (err == -ETIMEDOUT && via->path->nexus &&
         via->path->nexus->id == via->nexus && via->path->silent >= ISCSI_DEAF)
         iscsi_path_drop_locked(via->path, ISCSI_FAIL, "does not answer");
-    log_debug("lun %s: path %s: keeper's work %d: error %d", l->opt->name,
+    log_debug("lun %s: path %s: reservation task %d: error %d", l->opt->name,
               via->path->portal, work, -err);
     /* without room on our own disk each try costs it an fsync all the same */
     wait_cond(&l->changed, &l->lock,
@@ -302,7 +302,7 @@ iscsi_keeper_register(void *b, uint64_t deadline_ms)
            limit_allow(&l->refusals, clock_ms(), &withheld);
     pthread_mutex_unlock(&l->lock);
     if (tell && err == -EBUSY)
-        log_error("lun %s: reserved in another way than \"write exclusive, "
+        log_error("lun %s: the reservation type is not \"write exclusive, "
                   "registrants only\": clear that reservation first",
                   l->opt->name);
     else if (tell && !no_reset)

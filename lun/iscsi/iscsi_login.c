@@ -165,8 +165,9 @@ learn_move(struct iscsi_path *p, char portal[ISCSI_URL_PORTAL_MAX])
 
     if (iscsi_url_portal(address, strcspn(address, ","), portal) == 0)
         return 0;
-    iscsi_path_trouble(p, "the target has moved to '%.100s', no IP address",
-                       address);
+    iscsi_path_trouble(
+        p, "the target has moved to '%.100s', which is not an IP address",
+        address);
     return -ENOLINK;
 }
 
@@ -188,10 +189,10 @@ log_in(struct iscsi_path *p)
         iscsi_login_end(p);
         if (err)
             return err;
-        log_debug("lun %s: path %s: sent on to %s", p->lun->opt->name,
+        log_debug("lun %s: path %s: login redirected to %s", p->lun->opt->name,
                   p->portal, portal);
     }
-    iscsi_path_trouble(p, "sent on again and again, now to %s", portal);
+    iscsi_path_trouble(p, "too many login redirects, the last to %s", portal);
     return -ENOLINK;
 }
 
@@ -228,8 +229,8 @@ ping(struct iscsi_path *p)
            iscsi_path_poll(p, until_ms) == 0)
         ;
     err = iscsi_login_wait(p, iscsi_path_delivers(p) ? ISCSI_BUSY_NOP_MS : 0,
-                           "large packets seem not to come through (compare "
-                           "the MTUs): ping of 4096 bytes");
+                           "large packets appear to be dropped (compare the "
+                           "MTUs): ping of 4096 bytes");
     if (!err)
         iscsi_path_pinged(p, sent_ms);
     return err;

@@ -165,7 +165,8 @@ iscsi_pr_end_locked(struct iscsi_lun *l, const char *why)
 {
     if (l->registration != LUN_REGISTERED)
         return;
-    log_warning("lun %s: fenced: %s; registration %" PRIu64 " is over",
+    log_warning("lun %s: fenced: %s; registration %" PRIu64
+                " is no longer valid",
                 l->opt->name, why, l->registration_no);
     l->registration = LUN_FENCED;
     renew_locked(l, "fenced");
@@ -179,7 +180,7 @@ iscsi_pr_conflict_locked(struct iscsi_path *p)
     struct iscsi_lun *l = p->lun;
 
     if (iscsi_member_locked(l, p->nexus) && l->opt->fence == LUN_FENCE_PR)
-        iscsi_pr_end_locked(l, "a write met a reservation conflict");
+        iscsi_pr_end_locked(l, "a write failed with a reservation conflict");
 }
 
 /* ---- keys --------------------------------------------------------------- */
@@ -279,7 +280,7 @@ look_before_join(struct iscsi_lun *l, const struct iscsi_via *via)
         return err;
     SCOPED_LOCK(&l->lock);
     if (!iscsi_pr_standing_locked(l, &keys)) {
-        iscsi_pr_end_locked(l, "our keys are gone from the LUN");
+        iscsi_pr_end_locked(l, "this host's keys were removed from the LUN");
         err = -EBADE;
     }
     return err;
@@ -299,7 +300,7 @@ look_after_join(struct iscsi_lun *l, const struct iscsi_via *via)
     n = nexus_locked(via);
     if (l->registration != LUN_REGISTERED ||
         !iscsi_pr_standing_locked(l, &keys)) {
-        iscsi_pr_end_locked(l, "our keys are gone from the LUN");
+        iscsi_pr_end_locked(l, "this host's keys were removed from the LUN");
         err = -EBADE;
     } else if (!n) {
         err = -ENOLINK;
@@ -324,7 +325,7 @@ iscsi_pr_join(struct iscsi_lun *l, struct iscsi_via *via)
     if (!err)
         err = look_after_join(l, via);
     if (!err)
-        log_debug("lun %s: path %s: key %016" PRIx64 " has joined",
+        log_debug("lun %s: path %s: key %016" PRIx64 " is registered",
                   l->opt->name, via->path->portal, via->key);
     return err;
 }
@@ -396,7 +397,7 @@ give_up_nexus(struct iscsi_lun *l, const struct iscsi_via *via, int err)
     if (nexus_locked(via) &&
         (err == -EBADE || err == -EAGAIN ||
          (err == -ETIMEDOUT && via->path->silent >= ISCSI_DEAF)))
-        iscsi_path_drop_locked(via->path, ISCSI_RENEW, "to register anew");
+        iscsi_path_drop_locked(via->path, ISCSI_RENEW, "to register again");
 }
 
 /* The reservation comes before the graves: while there is none, anybody may
@@ -409,7 +410,7 @@ register_anew(struct iscsi_lun *l)
     int err;
 
     pthread_mutex_lock(&l->lock);
-    renew_locked(l, "to register anew");
+    renew_locked(l, "to register again");
     found = all_fresh_locked(l) &&
             iscsi_pr_via_locked(l, ISCSI_FRESH, CLOCK_NEVER, &via);
     pthread_mutex_unlock(&l->lock);
@@ -501,8 +502,8 @@ iscsi_pr_enrol(struct iscsi_lun *l)
 
         if (err != -EBADE)
             return err;
-        LOCKED(&l->lock,
-               iscsi_pr_end_locked(l, "our keys are gone from the LUN"));
+        LOCKED(&l->lock, iscsi_pr_end_locked(
+                             l, "this host's keys were removed from the LUN"));
     }
     return register_anew(l);
 }
@@ -570,7 +571,7 @@ iscsi_pr_look(struct iscsi_lun *l, const struct iscsi_via *via)
         return err;
     pthread_mutex_lock(&l->lock);
     if (!iscsi_pr_standing_locked(l, &keys)) {
-        iscsi_pr_end_locked(l, "our keys are gone from the LUN");
+        iscsi_pr_end_locked(l, "this host's keys were removed from the LUN");
         err = -EBADE;
     } else {
         drop_keyless_locked(l, &keys);

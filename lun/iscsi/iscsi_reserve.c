@@ -206,8 +206,8 @@ static void
 note_no_abort(struct iscsi_lun *l, const char *why)
 {
     if (!EXCHANGED(&l->lock, l->no_abort, true))
-        log_warning("lun %s: the target %s; fencing takes a LUN RESET, which "
-                    "disturbs all hosts",
+        log_warning("lun %s: the target %s; fencing requires a LUN RESET, "
+                    "which disturbs all hosts",
                     l->opt->name, why);
 }
 
@@ -239,7 +239,7 @@ iscsi_reserve_preempt_abort_all(const struct iscsi_via *via,
     bool aborts = !LOCKED(&l->lock, l->no_abort);
 
     if (aborts && aborts_in_part(l)) {
-        note_no_abort(l, "may abort a part only after PREEMPT AND ABORT");
+        note_no_abort(l, "may abort only some commands on PREEMPT AND ABORT");
         aborts = false;
     }
     point_pass(POINT_PREEMPT);
@@ -310,9 +310,9 @@ note_reset(struct iscsi_lun *l, int err)
         l->no_reset = news;
     pthread_mutex_unlock(&l->lock);
     if (news)
-        log_error("lun %s: the target refuses LUN RESET: what a lost session "
-                  "or a fenced host has sent cannot be ended, and writes "
-                  "wait: allow LUN RESET for initiator %s",
+        log_error("lun %s: the target refuses LUN RESET: the commands of a "
+                  "lost session or a fenced host cannot be aborted, so writes "
+                  "are blocked: allow LUN RESET for initiator %s",
                   l->opt->name, l->opt->initiator);
 }
 

@@ -57,7 +57,7 @@ open_unused(const char *device, struct stat *st, char why[200])
     if (fd >= 0 && fstat(fd, st) == 0 && S_ISBLK(st->st_mode))
         return fd;
     snprintf(why, 200, "%.120s: %s", device,
-             fd >= 0          ? "no block device"
+             fd >= 0          ? "not a block device"
              : errno == EBUSY ? "this host uses it"
                               : strerror(errno));
     if (fd >= 0)
@@ -295,7 +295,7 @@ begin(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
         return &d->nexus;
     snprintf(why, 200, "%.120s: %s", names[path],
              d->fd < 0 ? strerror(errno)
-                       : "takes neither SCSI nor NVMe commands");
+                       : "accepts neither SCSI nor NVMe commands");
     pthread_mutex_lock(&d->lock);
     put_locked(d);
     return NULL;

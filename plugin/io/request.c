@@ -269,8 +269,9 @@ request_complaint(const char *lun, const struct request *q, int e,
     snprintf(text, REQUEST_COMPLAINT_MAX,
              "lun %s: %s of %llu bytes at %llu: %s%s", lun, names[q->op],
              (unsigned long long)q->count, (unsigned long long)q->offset,
-             e == -ECANCELED ? "not sent: it was held, and its client is gone"
-                             : strerror(-e),
+             e == -ECANCELED
+                 ? "dropped: the request was queued, and its client is gone"
+                 : strerror(-e),
              more);
     return true;
 }

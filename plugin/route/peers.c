@@ -187,23 +187,23 @@ peers_link_problem(const struct peer *peer, const struct link_status *st,
     if (st->state != LINK_PARKED)
         return st->error[0] ? st->error : "connecting";
     if (st->info_ms == 0)
-        return st->error[0] ? st->error : "not asked yet";
+        return st->error[0] ? st->error : "not contacted yet";
     if (!st->would_serve)
         return st->refusal[0] ? st->refusal : "refuses";
     if (st->info_sent_ms && now_ms > st->info_sent_ms + FRESH_MS)
         return "does not answer";
     if (export_info_parse(st->description, info) < 0)
-        return "is no detour proxy";
+        return "is not a detour proxy";
     if (want->id[0] == '\0')
-        return "our own LUN is not known yet";
+        return "the local LUN is not identified yet";
     if (strcmp(info->id, want->id) != 0)
         return "serves another LUN under this name";
     /* a larger one has grown and we could not see it yet */
     if (st->size < want->size)
-        return "its LUN is smaller than ours: if it has grown, its host has "
-               "not seen that yet";
+        return "its LUN is smaller than the local one: if the LUN has grown, "
+               "rescan it on the peer";
     if (want->block_size != 0 && st->block_min > want->block_size)
-        return "its blocks are larger than those that VMs were told";
+        return "its block size is larger than the one reported to VMs";
     if ((st->flags & NBD_READ_ONLY) && !want->readonly)
         return "serves the LUN read-only";
     return proof_problem(&peer->proof);
@@ -218,12 +218,12 @@ warn_mismatch(struct peers *p, struct peer *peer,
     bool smaller = st->would_serve && st->size < want->size;
 
     if (other && !peer->mismatched)
-        log_error("lun %s: peer %s serves %s under this name, ours is %s: it "
-                  "is not used; correct its device",
+        log_error("lun %s: peer %s serves %s under this name, but the local "
+                  "LUN is %s: the peer is not used; correct its device setting",
                   p->lun->name, peer->host->name, info->id, want->id);
     else if (smaller && !peer->mismatched)
-        log_warning("lun %s: peer %s sees %llu bytes of it, we see %llu: it is "
-                    "not used before it sees the new size",
+        log_warning("lun %s: peer %s reports %llu bytes, this host %llu: the "
+                    "peer is not used until it detects the new size",
                     p->lun->name, peer->host->name,
                     (unsigned long long)st->size,
                     (unsigned long long)want->size);

@@ -49,14 +49,15 @@ tell(const struct peers *p, const struct peer *peer, enum proof_state before,
      const struct peers_lun *want)
 {
     if (peer->proof.state == PROOF_OTHER && before != PROOF_OTHER)
-        log_error("lun %s: peer %s has another LUN than we, although both are "
-                  "%s: its reservation key %016llx is not on ours; it is not "
-                  "used; correct device on one of the two hosts",
-                  p->lun->name, peer->host->name, want->id,
-                  (unsigned long long)peer->proof.key);
+        log_error(
+            "lun %s: peer %s has a different LUN with the same identity %s: "
+            "its reservation key %016llx is not on the local LUN; the peer is "
+            "not used; correct the device setting on one of the two hosts",
+            p->lun->name, peer->host->name, want->id,
+            (unsigned long long)peer->proof.key);
     else if (before == PROOF_OTHER && peer->proof.state != PROOF_OTHER)
-        log_info("lun %s: peer %s has our LUN now", p->lun->name,
-                 peer->host->name);
+        log_info("lun %s: peer %s now has the same LUN as this host",
+                 p->lun->name, peer->host->name);
 }
 
 void

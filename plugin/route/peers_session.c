@@ -94,11 +94,12 @@ session_grow(struct session *s)
             s->links[s->nlinks] = k;
             s->nlinks++; /* from here on others use it */
         } else {
-            log_info("lun %s: another connection to %s does not join: %s",
+            log_info("lun %s: cannot add another connection to %s: %s",
                      s->peers->lun->name, s->peer->host->name,
-                     st.error[0]     ? st.error
-                     : st.refusal[0] ? st.refusal
-                                     : "it serves something else");
+                     st.error[0] ? st.error
+                     : st.refusal[0]
+                         ? st.refusal
+                         : "the peer serves a different export on it");
             peers_see_off(s->peers, k);
         }
     }
@@ -354,8 +355,7 @@ session_broken(struct session *s, char *why, size_t whylen)
 {
     /* taken on the word of an identity, and that has been proven wrong? */
     if (LOCKED(&s->peers->lock, s->peer->proof.state == PROOF_OTHER)) {
-        snprintf(why, whylen, "%s has another LUN than we",
-                 s->peer->host->name);
+        snprintf(why, whylen, "%s has a different LUN", s->peer->host->name);
         return true;
     }
     for (size_t i = 0; i < s->nlinks; i++) {
@@ -366,7 +366,7 @@ session_broken(struct session *s, char *why, size_t whylen)
         if (st.state == LINK_LIVE && !is_silent(s, k))
             continue;
         snprintf(why, whylen, "connection to %s lost: %s", s->peer->host->name,
-                 st.state == LINK_LIVE ? "nothing is answered at its address"
+                 st.state == LINK_LIVE ? "no response from its address"
                  : st.error[0]         ? st.error
                                        : "closed");
         return true;

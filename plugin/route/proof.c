@@ -85,10 +85,11 @@ proof_problem(const struct proof *p)
 {
     switch (p->state) {
     case PROOF_OTHER:
-        return "has another LUN, of the same identity: its reservation keys "
-               "are not on ours; correct device on one of the two hosts";
+        return "has a different LUN with the same identity: its reservation "
+               "keys are not on the local LUN; correct device on one of the "
+               "two hosts";
     case PROOF_SOON:
-        return "it is being found out whether its LUN is ours";
+        return "checking whether it has the same LUN";
     default:
         return NULL;
     }

@@ -446,7 +446,7 @@ tick_redirected(struct route *r, const struct scene *s)
         drop_order(r);
         r->ordered = true;
         if (!r->latch.shut && may_go_home(s))
-            return come_home(r, s, "the time of the order is over");
+            return come_home(r, s, "the manual redirect has expired");
     }
     if (may_return(r, s))
         return come_home(r, s, "local paths are good again");

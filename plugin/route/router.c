@@ -204,9 +204,9 @@ tell_latch(struct router *r, bool was_shut)
     const struct latch *l = &r->route.latch;
 
     if (l->shut && !was_shut)
-        log_warning("lun %s: %u switches within an hour: the route stays where "
-                    "it is, until its own paths were good for an hour or "
-                    "detourctl return is given",
+        log_warning("lun %s: flap damping after %u route changes within an "
+                    "hour: no failback until the local paths have been good "
+                    "for an hour, or you run detourctl return",
                     router_lun_name(r), latch_count(l, clock_ms()));
     else if (!l->shut && was_shut)
         log_info("lun %s: flap damping has ended; automatic failback is "

@@ -73,8 +73,8 @@ set_rule(struct router *r, bool fences)
     if (fences == r->route_opt.reservations)
         return;
     r->route_opt.reservations = fences;
-    log_debug("lun %s: suspects are %s", router_lun_name(r),
-              fences ? "fenced" : "waited for");
+    log_debug("lun %s: hosts that may hold stale writes are %s",
+              router_lun_name(r), fences ? "fenced" : "waited for");
     router_judge_strays(r);
     if (!fences)
         return;

@@ -244,7 +244,8 @@ hear_peer(struct router *r, struct news *n)
     newest = e == -EACCES ? export_newest_generation(why) : 0;
     /* Our state was lost, and the clock was late when we began anew. */
     if (newest >= r->route.generation && !r->move.renumbered) {
-        log_info("lun %s: %s knows generation %llu of us: going on from there",
+        log_info("lun %s: peer %s has seen generation %llu of this client: "
+                 "continuing from there",
                  router_lun_name(r), asked_host(r), (unsigned long long)newest);
         r->route.generation = newest + 1;
         r->move.renumbered = true;
@@ -374,8 +375,8 @@ prepare(struct router *r, struct news *n)
          * about to answer, it would have to be asked again. */
         stop_asking(r);
         r->route.tried &= ~router_bit(r->route.peer);
-        return failed(n, ROUTE_EV_REFUSED, "peer %s: no longer asked",
-                      asked_host(r));
+        return failed(n, ROUTE_EV_REFUSED,
+                      "peer %s: failover attempt cancelled", asked_host(r));
     } else {
         e = hear_peer(r, n);
         if (e == 0) /* others stand by, should it have to be asked again */
@@ -425,15 +426,15 @@ leave(struct router *r, struct news *n)
     view.local_orphans = st.orphans; /* leaving has perhaps made some */
     if (!route_still_right(&r->route, &r->route_opt, &view)) {
         stop_asking(r);
-        return failed(
-            n, home ? ROUTE_EV_HOME_FAILED : ROUTE_EV_REFUSED,
-            "writes over our own paths, or a predecessor's, are under "
-            "way and there is no fence");
+        return failed(n, home ? ROUTE_EV_HOME_FAILED : ROUTE_EV_REFUSED,
+                      "writes of this plugin or its predecessor are in flight "
+                      "on the local paths and cannot be fenced");
     }
     point_pass(home ? POINT_HOME_LEFT : POINT_LEFT);
     /* A GO that fenced nobody is good only if nobody has to be fenced. */
     if (r->move.asked && router_has_suspects(r)) {
-        log_info("lun %s: writes were abandoned: asking %s again, with a fence",
+        log_info("lun %s: writes were abandoned: repeating the request to %s, "
+                 "with fencing",
                  router_lun_name(r), asked_host(r));
         stop_asking(r);
         r->route.generation++;

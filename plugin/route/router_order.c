@@ -19,7 +19,8 @@ router_redirect(struct router *r, const struct router_order *order, char *err,
     bool ready = false;
 
     if (peer && (n.ev.peer = peers_find(r->peers, peer)) == ROUTE_SELF) {
-        snprintf(err, len, "%s is no peer for LUN %s", peer, r->opt.lun->name);
+        snprintf(err, len, "%s is not a peer for LUN %s", peer,
+                 r->opt.lun->name);
         return -ENOENT;
     }
     pthread_mutex_lock(&r->lock);
@@ -38,11 +39,12 @@ router_redirect(struct router *r, const struct router_order *order, char *err,
     if (!ready) {
         if (peer)
             snprintf(err, len,
-                     "%s is not ready to serve LUN %s; it is being asked: see "
-                     "status, then order again",
+                     "%s is not ready to serve LUN %s; checking it now: see "
+                     "detourctl status, then try again",
                      peer, r->opt.lun->name);
         else
-            snprintf(err, len, "no peer would serve LUN %s now: see status",
+            snprintf(err, len,
+                     "no peer is ready to serve LUN %s: see detourctl status",
                      r->opt.lun->name);
         return -EHOSTUNREACH;
     }
@@ -60,17 +62,16 @@ router_must_stay(struct router *r)
     gate_get_stats(&r->gate, &g);
     monitor_get(r->monitor, &m);
     if (t.phase != ROUTE_LOCAL)
-        return "its I/O is not on this host's own paths: reload again when "
-               "detourctl status shows the route as local";
+        return "I/O is not on the local paths: reload again when detourctl "
+               "status shows the route as local";
     if (!r->route_opt.reservations &&
         (g.orphans > 0 || g.dirty || t.suspect_self || t.suspect_peers))
-        return "writes were given up that may still come: reload again when "
+        return "abandoned writes may still reach the LUN: reload again when "
                "detourctl status shows no suspects and no orphans";
     /* a read too keeps the lock that a successor waits for: block_succeed */
     if (m.probes_stuck + m.lun.orphans + m.lun.orphan_reads > 0)
-        return "I/O hangs in this host's own paths: reload again when "
-               "detourctl status shows no orphans, no orphan reads and no "
-               "probe that is stuck";
+        return "I/O hangs on the local paths: reload again when detourctl "
+               "status shows no orphans, no orphan reads and no stuck probe";
     return NULL;
 }
 
@@ -100,7 +101,7 @@ may_be_dead(struct router *r, const char *host, char *err, size_t len)
     int peer = peers_find(r->peers, host);
 
     if (strcmp(host, r->opt.cfg->self->name) == 0) {
-        snprintf(err, len, "%s is this very host", host);
+        snprintf(err, len, "%s is the local host", host);
         return -EINVAL;
     }
     if (peer == ROUTE_SELF && !is_stray(r, host) &&
@@ -109,7 +110,7 @@ may_be_dead(struct router *r, const char *host, char *err, size_t len)
         return -ENOENT;
     }
     if (peer != ROUTE_SELF && peers_answers(r->peers, peer)) {
-        snprintf(err, len, "%s is not dead: its proxy answers", host);
+        snprintf(err, len, "%s is not dead: its proxy is responding", host);
         return -EBUSY;
     }
     return 0;
@@ -125,7 +126,9 @@ router_confirm_dead(struct router *r, const char *host, const char *by,
         return e;
     SCOPED_LOCK(&r->lock);
     if (r->dead[0] && strcmp(r->dead, host) != 0) {
-        snprintf(err, len, "%s is just being forgotten: order again", r->dead);
+        snprintf(err, len,
+                 "confirm-dead for %s is still in progress: try again",
+                 r->dead);
         return -EBUSY;
     }
     snprintf(r->dead, sizeof r->dead, "%s", host);

@@ -189,7 +189,8 @@ start_parts(struct router *r, char *err, size_t errlen)
         return -errno;
     r->tls_dir = tlsdir_create(cfg->rundir, &files);
     if (!r->tls_dir) {
-        snprintf(err, errlen, "%s: cannot make a folder for certificates: %m",
+        snprintf(err, errlen,
+                 "%s: cannot create a directory for certificates: %m",
                  cfg->rundir);
         return -errno;
     }

@@ -106,7 +106,7 @@ router_judge_strays(struct router *r)
             continue;
         r->route.stray = true;
         snprintf(r->route.reason, sizeof r->route.reason,
-                 "host %.64s may hold writes of ours and is no peer any more: "
+                 "host %.64s may hold stale writes and is no longer a peer: "
                  "see confirm-dead in detourctl(8)",
                  s->name);
     }
@@ -120,14 +120,13 @@ add_stray(struct router *r, const char *name)
     snprintf(s->name, sizeof s->name, "%s", name);
     s->host = config_host(r->opt.cfg, name);
     if (s->host && r->route_opt.reservations)
-        log_warning("lun %s: host %s may hold writes of ours and is no peer "
-                    "any more: it will be fenced",
+        log_warning("lun %s: host %s may hold stale writes and is no longer a "
+                    "peer: it will be fenced",
                     router_lun_name(r), name);
     else
-        log_error("lun %s: host %s may hold writes of ours and can neither be "
-                  "fenced nor asked: nothing is served before it is a peer "
-                  "again, or is powered off and 'detourctl confirm-dead %s' "
-                  "says so",
+        log_error("lun %s: host %s may hold stale writes and cannot be fenced "
+                  "or contacted, so I/O is blocked: configure it as a peer "
+                  "again, or power it off and run 'detourctl confirm-dead %s'",
                   router_lun_name(r), name, name);
 }
 
@@ -189,7 +188,7 @@ fence(struct router *r, const struct config_host *host)
 
     if (router_is_closing(r))
         return -ESHUTDOWN;
-    log_warning("lun %s: fencing host %s: it may hold writes of ours",
+    log_warning("lun %s: fencing host %s: it may hold stale writes",
                 router_lun_name(r), host->name);
     return lun_fence(r->lun, host->number, clock_ms() + ms);
 }
@@ -246,12 +245,13 @@ hear_answer(struct router *r)
     host = peers_host(r->peers, r->drain.peer)->name;
     r->drain.next_ms = clock_ms() + (e < 0 ? DRAIN_RETRY_MS : 0);
     if (e < 0) {
-        log_debug("lun %s: writes of ours at %s: no answer: %s",
+        log_debug("lun %s: cannot confirm that the writes sent to %s have "
+                  "completed: %s",
                   router_lun_name(r), host, why);
         return;
     }
-    log_info("lun %s: all writes of ours at %s have come back",
-             router_lun_name(r), host);
+    log_info("lun %s: all writes sent to %s have completed", router_lun_name(r),
+             host);
     cleared(r, r->drain.peer, r->drain.serial);
 }
 
@@ -325,8 +325,8 @@ forget_dead(struct router *r)
     pthread_mutex_unlock(&r->lock);
     if (!name[0])
         return;
-    log_warning("lun %s: host %s is dead, says %s: it is believed to hold no "
-                "writes of ours any more",
+    log_warning("lun %s: host %s was confirmed dead by %s: assuming that it "
+                "holds no stale writes",
                 router_lun_name(r), name, by);
     peer = peers_find(r->peers, name);
     if (peer == ROUTE_SELF)

@@ -177,9 +177,8 @@ take_lock(int fd, const char *path, uint64_t deadline_ms)
     int e = hostlock_exclusive(&lock, 0);
 
     if (e == -ETIMEDOUT && now_ms < deadline_ms) {
-        log_warning("%s: another process holds it, perhaps one that was "
-                    "killed and whose I/O has not come back: waiting for up "
-                    "to %llu s",
+        log_warning("%s: locked by another process, possibly a killed one with "
+                    "I/O still in flight: waiting for up to %llu s",
                     path, (unsigned long long)(deadline_ms - now_ms) / 1000);
         e = hostlock_exclusive(&lock, deadline_ms);
     }
@@ -224,15 +223,15 @@ state_open(const char *statedir, const char *lun, const char *client,
     if (e == 0)
         return f;
     if (e == EBUSY)
-        snprintf(err, errlen,
-                 "%s: another process serves LUN %s as client %s, or was "
-                 "killed and its I/O has not come back: give each process a "
-                 "client=NAME of its own",
-                 path, lun, client);
+        snprintf(
+            err, errlen,
+            "%s: another process serves LUN %s as client %s, or was killed "
+            "with I/O still in flight: give each process its own client=NAME",
+            path, lun, client);
     else if (e == EUCLEAN)
         snprintf(err, errlen,
-                 "%s: the saved state is damaged; remove the file only when "
-                 "no write of this client can be under way any more",
+                 "%s: the saved state is damaged; remove the file only when no "
+                 "write of this client can still be in flight",
                  path);
     else
         snprintf(err, errlen, "%s: cannot open the saved state: %s", path,

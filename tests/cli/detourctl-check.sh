@@ -276,7 +276,7 @@ finds "a revoked certificate" 'cert: .* is revoked by the CRL'
 cp -a "$LAB_DIR/pki" "$LAB_DIR/open"
 chmod 644 "$LAB_DIR/open/hosts/a-key.pem"
 own_pki open
-finds "a key that others can read" 'configuration: .* is open to others'
+finds "a key that others can read" 'configuration: .* is accessible to other users'
 sed -i "s,^key = .*,key = $LAB_DIR/pki/hosts/b-key.pem," "$TRY"
 finds "another certificate's key" 'key: .*b-key.pem is not the key of'
 sed -i "s,^\(cert\|key\) = \(.*\)a-,\1 = \2b-," "$TRY"

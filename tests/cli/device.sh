@@ -26,7 +26,7 @@ is "it has the options of --help, and no others" \
 is "it describes this version" \
     "$(grep -c "detour-device $("$program" --version | cut -d' ' -f2)\.$" "$page")" 1
 is "a name is needed" "$(run | sed -n '1p;$p')" \
-    $'detour-device: one NAME is needed\n2'
+    $'detour-device: exactly one LUN name is required\n2'
 is "of which a file can be made" "$(run ../vm7 | sed -n '1p;$p')" \
     $'detour-device: NAME: up to 63 letters, digits, \'_\' and \'-\'\n2'
 is "an unknown driver is refused" "$(run --driver loop vm7 | sed -n '$p')" 2

@@ -41,7 +41,7 @@ check_fails "so is an argument" 'unexpected argument: x' health x
 check "a good configuration" health --config "$dir/h1/detour.conf" --check
 host h3 "cert = $dir/pki/ca-cert.pem" 2>/dev/null
 sed -i 's/^host = h3/host = h1/; s/h3-/h1-/' "$dir/h3/detour.conf"
-check_fails "a certificate wants its key" 'cert and key need each other' \
+check_fails "a certificate wants its key" 'cert and key must be set together' \
     health --config "$dir/h3/detour.conf" --check
 host h3 'client_certificates = yes'
 sed -i 's/^host = h3/host = h1/; s/h3-/h1-/' "$dir/h3/detour.conf"

@@ -116,7 +116,7 @@ check "its code stays when nbdkit lets go of it" \
 
 # ---- the parameters ---------------------------------------------------------
 
-check_fails "lun= is needed" "lun=NAME is needed" serve config="$dir/none"
+check_fails "lun= is needed" "lun=NAME is required" serve config="$dir/none"
 check_fails "a parameter that is none" "unknown parameter 'frob'" \
     serve lun=x frob=1
 check_fails "one given twice" "client= was given twice" \

@@ -69,11 +69,11 @@ is "what was written is there" "$(vm fourth read 4096)" "ok B"
 before=$(digest)
 refused "what VMs hear when they connect" "readonly has changed.*restart" \
     "\$a readonly = yes"
-refused "another device" "device was .*/disk: end its plugins" \
+refused "another device" "device was .*/disk: stop its plugins" \
     's,^device = .*,device = /dev/null,'
-refused "what only the LUN finds wrong" "own paths are not reached with it" \
+refused "what only the LUN finds wrong" "local paths are not usable with it" \
     "\$a wwid = naa.600140500000000000000000000000ff"
-refused "a LUN that is missing" "lun disk. is missing|LUN is missing" \
+refused "a LUN that is missing" "lun disk. is missing|section is missing" \
     's/^\[lun disk\]/[lun other]/'
 refused "mistakes" "fenze: no such key" 's/^fence/fenze/'
 is "nothing has changed by these" "$(digest)" "$before"

@@ -179,7 +179,7 @@ peer_is "an export without TLS" closed b plain-export-name
 log_says "and the log says so" "refused 127.*: asked for an export without TLS"
 peer_is "too many options" closed b plain-many
 peer_is "bytes behind STARTTLS" closed b behind-starttls
-log_says "and the log says so" "plain bytes behind STARTTLS"
+log_says "and the log says so" "unencrypted data after STARTTLS"
 peer_is "TLS 1.2" refused b tls12
 log_says "and the log says so" "TLS: unsupported protocol"
 peer_is "no certificate" refused b no-certificate
@@ -206,7 +206,7 @@ go_refused "a name with rubbish" "invalid: " "disk?frobnicate=1"
 go_refused "a client without generation" "invalid: client needs a generation" "disk?client=vm"
 go_refused "a generation without client" "invalid: generation and fence need a client" "disk?generation=1"
 go_refused "a fence without client" "invalid: generation and fence need a client" "disk?fence=c"
-go_refused "a fence of this very host" "this very host" \
+go_refused "a fence of this very host" "the proxy's own host" \
     "disk?client=f&generation=1&fence=a"
 go_refused "a fence of nobody" "no such host" \
     "disk?client=f&generation=1&fence=z"
@@ -283,7 +283,7 @@ declare -A late_pid
 cp "$LAB_DIR/pki/ca-crl.pem" "$LAB_DIR/crl"
 echo rubbish >"$LAB_DIR/pki/ca-crl.pem"
 kill -HUP "${LAB_PID[proxy-a]}"
-log_says "a bad list is not taken" "certificates not reloaded, the old ones stay"
+log_says "a bad list is not taken" "certificates not reloaded, the previous ones remain"
 is "c is still served" "$(cat "$LAB_DIR/held-c")" open
 cp "$LAB_DIR/crl" "$LAB_DIR/pki/ca-crl.pem"
 mkfifo "$LAB_DIR/late-b.in" "$LAB_DIR/late-c.in"
@@ -300,7 +300,7 @@ pki revoke c || lab_failed "detour-pki fails"
 kill -HUP "${LAB_PID[proxy-a]}"
 log_says "the new list is taken" "certificates reloaded"
 check "c's session ends" within 5000 grep -q ended "$LAB_DIR/held-c"
-log_says "and the log says why" "c is not let in any more: certificate revoked"
+log_says "and the log says why" "c is no longer accepted: certificate revoked"
 is "b's does not" "$(cat "$LAB_DIR/held-b")" open
 echo >&"$late_b"
 echo >&"$late_c"

@@ -49,7 +49,7 @@ check "another cluster number" refused "number was 77.*on all hosts" \
     "s/^number = 77/number = 78/"
 check "a host that is missing" refused "host a. is missing.*detourctl gone a" \
     "/^\[host a\]/,/^port/d"
-check "mistakes" refused "it has mistakes" "s/^fence/fenze/"
+check "mistakes" refused "it has errors" "s/^fence/fenze/"
 check "a key that does not match the certificate" refused "key .*a-key.pem" \
     "s/b-key.pem/a-key.pem/"
 check "another host's certificate" refused "peers would refuse" \

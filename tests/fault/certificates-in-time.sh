@@ -132,7 +132,7 @@ load_mark a new
 trust "$LAB_DIR/pki-new"
 connects_anew "the new authority alone"
 check "the old certificate's session is ended" within 5000 \
-    logged_after proxy-b "$reloaded" "a is not let in any more"
+    logged_after proxy-b "$reloaded" "a is no longer accepted"
 expect_route a "redirected *" 5000
 expect_io a 3000
 expect_stall a new 500

@@ -143,7 +143,7 @@ check "b is asked" within 20000 generation_is $((generation + 2))
 check "b does not vouch for what hangs" suspects_are b
 check "the hung write waits for itself" waits hung
 check "a newer one that overlaps it waits" waits newer
-check_fails "b is not dead" "b is not dead: its proxy answers" \
+check_fails "b is not dead" "b is not dead: its proxy is responding" \
     ctl a confirm-dead b
 hang go >/dev/null
 within 5000 suspects_are ""

@@ -25,7 +25,7 @@ load_start a --rate 300
 black_hole a
 expect_route a queueing 5000
 check "a says why not b" within 5000 peer_says a b "identi|other LUN|differ"
-check "so does the log" logged plugin-a-vm "peer b serves .* ours is"
+check "so does the log" logged plugin-a-vm "peer b serves .* the local LUN is"
 start_proxy c
 expect_route a "redirected c" 8000
 expect_io a 3000

@@ -48,5 +48,5 @@ GHOST_PROXIES=(b)
 GHOST_PLUGINS=(a c)
 ghost "a write that was held" vanished held
 ghost "a write that was to be sent again" vanished sent_before
-check "it is told" logged plugin-a-vm "not sent: it was held, and its client"
+check "it is told" logged plugin-a-vm "was queued, and its client is gone"
 lab_end

@@ -46,7 +46,7 @@ goes_down() {
 
 lost() {
     on "journalctl --quiet --boot -1 --output cat --unit 'detour-d*'" |
-        grep 'the LUN does not answer'
+        grep 'the LUN is not responding'
 }
 
 lab_up
@@ -69,7 +69,7 @@ heal_path a 1
 heal_path a 2
 boot
 is "its log says what was lost" "$(lost)" \
-    "disk: the LUN does not answer: what was written to /dev/detour/disk and is in this host's memory only is lost"
+    "disk: the LUN is not responding: writes to /dev/detour/disk that are still in the page cache are lost"
 check "the file system is there" within 60000 on "mountpoint /vms"
 is "with what was synced" "$(on "cat /vms/synced")" synced
 on "echo late >/vms/late"

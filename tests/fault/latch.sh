@@ -42,7 +42,7 @@ expect_route a "redirected *" 3000
 check "the third one latches it" latched true
 is "they are counted" "$(field plugin-a-vm .route.hour_switches)" 3
 check "it is logged, with what to do" within 2000 logged plugin-a-vm \
-    '3 switches within an hour.*detourctl return'
+    '3 route changes within an hour.*detourctl return'
 heal_paths a
 check "its own paths are good for longer than the hold-down" \
     within 20000 has_been_good

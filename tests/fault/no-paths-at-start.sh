@@ -31,7 +31,7 @@ plain=$LAB_LUN_CONFIG
 
 black_hole a
 start_plugin a
-check "nothing to compare with: a says so" within 8000 peer_says a b "not known"
+check "nothing to compare with: a says so" within 8000 peer_says a b "not identified"
 check "and waits" within 2000 route_is a queueing
 heal_paths a
 expect_route a local 8000

@@ -29,7 +29,7 @@ check "to people, too" grep -Eq 'manual for another [0-2]\.[0-9]s' \
     <(ctl a status "$LAB_LUN")
 expect_route a local 5000
 check "it was not ended too early" test $(($(now_ms) - begin)) -ge 3000
-is "why" "$(field plugin-a-vm .route.reason)" "the time of the order is over"
+is "why" "$(field plugin-a-vm .route.reason)" "the manual redirect has expired"
 is "nothing is left" "$(left_s)" null
 
 check "an order for an hour" ctl a --for 1h redirect "$LAB_LUN"

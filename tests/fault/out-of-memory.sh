@@ -39,7 +39,7 @@ for pid in "${asked[@]}"; do
 done
 check "b had no memory for some of twelve connections ($refused)" \
     test "$refused" -ge 1
-check "and says so" logged proxy-b "memory|no thread|Resource temporarily"
+check "and says so" logged proxy-b "memory|start a thread|Resource temporarily"
 expect_io a 5000
 idle proxy-b 700
 memory_back proxy-b

@@ -66,6 +66,6 @@ is "no error counts as one of b's paths" \
 check "a is told to return" ctl a return disk
 expect_route a local 3000
 check "b was suspected, and asked" within 3000 \
-    logged plugin-a-vm "all writes of ours at b have come back"
+    logged plugin-a-vm "all writes sent to b have completed"
 check "nothing was lost" reads 1048576 1
 lab_end

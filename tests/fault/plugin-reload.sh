@@ -64,7 +64,7 @@ fi
 
 refused "readonly" "restart this plugin" "/^\[lun disk\]/a readonly = yes"
 refused "another way of fencing" "detourctl release" "s/^fence = pr/fence = drain/"
-refused "mistakes" "mistakes|no such key" "s/^fence/fenze/"
+refused "mistakes" "it has errors|no such key" "s/^fence/fenze/"
 check "another change at home" changed "s/^io_timeout = 4s/io_timeout = 5s/"
 expect_io a 3000
 blockcheck_ok a

@@ -43,7 +43,7 @@ reads_back() {
 }
 
 refused() {
-    peer_says a b "another LUN, of the same identity"
+    peer_says a b "different LUN with the same identity"
 }
 
 lab_up
@@ -59,7 +59,7 @@ expect_route a queueing 5000
 is "both call it the same" "$(field plugin-a-vm .lun_status.id)" \
     "$(field proxy-b '.luns[0].lun_status.id')"
 check "a says why not b" within 10000 refused
-check "so does the log" logged plugin-a-vm "peer b has another LUN than we"
+check "so does the log" logged plugin-a-vm "peer b has a different LUN"
 check "a never went there" test "$(field plugin-a-vm .route.redirected_s)" = 0
 
 heal_paths a

@@ -57,7 +57,7 @@ for victim in a c; do
     check "$victim is registered under a new key on each path" \
         within 10000 anew "$victim" "$old"
     check "$victim has said that it was fenced" \
-        logged "plugin-$victim-vm" "another host fenced us"
+        logged "plugin-$victim-vm" "another host fenced this host"
     expect_route "$victim" local 15000
     expect_io "$victim" 5000
 done

@@ -209,9 +209,9 @@ test_log_does_not_wait_for_its_reader(void **state)
     while (read(pipe_out, (char[sizeof page]){0}, sizeof page) == sizeof page)
         ;
     log_info("read");
-    assert_string_equal(caught(),
-                        "prog: warning: 2 lines of this log found nobody to "
-                        "read them\nprog: info: read\n");
+    assert_string_equal(
+        caught(), "prog: warning: 2 log messages were dropped because the "
+                  "log reader stalled\nprog: info: read\n");
 }
 
 #define TEST(name)                                                             \

@@ -405,8 +405,8 @@ test_share_wrong_names_do_nothing(void **state)
     struct share *s = *state;
 
     assert_refused(s, 0, "c", NBD_REP_ERR_INVALID, "need a client");
-    assert_refused(s, 1, "a", NBD_REP_ERR_INVALID, "this very host");
-    assert_refused(s, 1, "1:a", NBD_REP_ERR_INVALID, "this very host");
+    assert_refused(s, 1, "a", NBD_REP_ERR_INVALID, "own host");
+    assert_refused(s, 1, "1:a", NBD_REP_ERR_INVALID, "own host");
     assert_refused(s, 1, "z", NBD_REP_ERR_INVALID, "no such host");
     assert_refused(s, 1, "0:z", NBD_REP_ERR_INVALID, "no such host");
     assert_refused(s, 1, "4096:z", NBD_REP_ERR_INVALID, "no such host");
@@ -437,7 +437,7 @@ test_share_fences_a_host_of_two_numbers_as_both(void **state)
     assert_int_equal(fake.fenced[0], 7);
     assert_int_equal(fake.fenced[1], 3);
     share_leave(s, &p.member);
-    assert_refused(s, 2, "7:a", NBD_REP_ERR_INVALID, "this very host");
+    assert_refused(s, 2, "7:a", NBD_REP_ERR_INVALID, "own host");
 }
 
 static void
@@ -511,7 +511,7 @@ test_share_hung_old_write_refuses_in_time(void **state)
     a.request.deadline_ms = clock_ms() + 50;
     ask(&a);
     assert_int_equal(a.rc, -EACCES);
-    assert_non_null(strstr(a.why.text, "generation 1 have not come back"));
+    assert_non_null(strstr(a.why.text, "generation 1 are still in flight"));
     assert_int_equal(fake.fences, 0);
     lun_tally_end(&io);
     assert_int_equal(come(s, &new, 3, NULL, NULL), 0);

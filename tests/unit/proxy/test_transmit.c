@@ -193,7 +193,7 @@ test_transmit_ends_when_its_host_holds_too_much(void **state)
     ask(b, NBD_CMD_WRITE, 0, 2, 0, 512);
     expect_closed(b);
     assert_int_equal(ended(b), TRANSMIT_RESOURCE);
-    assert_string_equal(b->why, "its host has more than 1024 MiB under way");
+    assert_string_equal(b->why, "its host has more than 1024 MiB in flight");
     assert_int_equal(fake.submitted, 1);
 }
 

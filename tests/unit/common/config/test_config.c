@@ -247,7 +247,7 @@ test_config_every_mistake_is_told_with_its_line(void **state)
     assert_non_null(strstr(told, "conf:8: [self]: key is missing"));
     assert_non_null(strstr(told, "conf:11: device: 'disk'"));
     assert_non_null(
-        strstr(told, "conf:12: probe_interval: 5 of what? 5ms, 5s or 5m"));
+        strstr(told, "conf:12: probe_interval: 5 needs a unit: 5ms, 5s or 5m"));
     assert_int_equal(lines_told(), 11);
 }
 
@@ -255,7 +255,7 @@ static void
 test_config_mistakes_of_form(void **state)
 {
     static const struct mistake m[] = {
-        {"x = 1\n" GOOD, 1, "'x' stands before any section"},
+        {"x = 1\n" GOOD, 1, "'x' is outside any section"},
         {GOOD "nonsense\n", 19, "neither [SECTION] nor KEY = VALUE"},
         {GOOD "wwid =\n", 19, "'wwid' has no value"},
         {GOOD "[lun b\nx = 1\n", 19, "ends with ']'"},
@@ -286,7 +286,7 @@ test_config_nul_is_told(void **state)
     f = open_memstream(&told, &len);
     assert_null(config_load(path_in_dir("nul"), f));
     fclose(f);
-    assert_non_null(strstr(told, "nul:2: holds a NUL"));
+    assert_non_null(strstr(told, "nul:2: contains a NUL"));
 }
 
 static void
@@ -302,9 +302,9 @@ test_config_mistakes_of_sections(void **state)
         {GOOD "[lun -b]\ndevice = /dev/y\n", 19, "a name is 1 to 63"},
         {GOOD "[lun ..]\ndevice = /dev/y\n", 19, "a name is 1 to 63"},
         {GOOD "[lun b]\n", 19, "[lun b]: device is missing"},
-        {GOOD "[lun b]\ndevice = /dev/mapper/x\n", 20, "[lun vm1]'s already"},
+        {GOOD "[lun b]\ndevice = /dev/mapper/x\n", 20, "used by [lun vm1]"},
         {"[cluster]\nname = a/b\nnumber = 1\n" HOST_A HOST_B SELF LUN, 2,
-         "'a/b' is no name"},
+         "'a/b' is not a valid name"},
         {"[cluster]\nname = a\n" HOST_A HOST_B SELF LUN, 1,
          "number is missing"},
     };

@@ -228,7 +228,7 @@ test_config_one_error_gives_one_message(void **state)
                                       "chap_secret_file = $/secret\n",
         18, "device: ");
     assert_mistake(DEVICE(URL(2)) "chap_user = u\nchap_secret_file = secret\n",
-                   20, "full path");
+                   20, "absolute path");
 }
 
 static void

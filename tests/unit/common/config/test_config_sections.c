@@ -101,9 +101,10 @@ static void
 test_config_mistakes_of_health(void **state)
 {
     static const struct mistake m[] = {
-        {GOOD "[health]\ncert = $/cert\n", 19, "cert and key need each other"},
+        {GOOD "[health]\ncert = $/cert\n", 19,
+         "cert and key must be set together"},
         {GOOD "[health]\nclient_certificates = yes\n", 20, "only with cert"},
-        {GOOD "[health]\naddress = here\n", 20, "no IPv4 or IPv6 address"},
+        {GOOD "[health]\naddress = here\n", 20, "not an IPv4 or IPv6 address"},
         {GOOD "[health]\nname = x\n", 20, "no such key"},
         {GOOD "[health x]\n", 19, "takes no name"},
     };
@@ -156,15 +157,15 @@ test_config_mistakes_of_hosts(void **state)
 {
 #define HOST_C(lines) GOOD "[host c]\n" lines
     static const struct mistake m[] = {
-        {HOST_C("number = 2\naddress = 10.0.0.3\n"), 20, "2 is host b's"},
-        {HOST_C("number = 3\naddress = fd00::1\n"), 21, "host a's already"},
-        {HOST_C("number = 3\naddress = FD00:0::1\n"), 21, "host a's already"},
+        {HOST_C("number = 2\naddress = 10.0.0.3\n"), 20, "used by host b"},
+        {HOST_C("number = 3\naddress = fd00::1\n"), 21, "used by host a"},
+        {HOST_C("number = 3\naddress = FD00:0::1\n"), 21, "used by host a"},
         {HOST_C("number = 3\naddress = ::3, 0::3\n"), 21, "::3 a second time"},
         {HOST_C("number = 4096\naddress = 10.0.0.3\n"), 20, "from 1 to 4095"},
         {HOST_C("number = -1\naddress = 10.0.0.3\n"), 20, "from 1 to 4095"},
         {HOST_C("number = 4294967299\naddress = 10.0.0.3\n"), 20, "from 1 to"},
-        {HOST_C("number = 3\naddress = 10.0.0\n"), 21, "no IPv4 or IPv6"},
-        {HOST_C("number = 3\naddress = fe80::1%eth0\n"), 21, "no IPv4 or"},
+        {HOST_C("number = 3\naddress = 10.0.0\n"), 21, "not an IPv4 or IPv6"},
+        {HOST_C("number = 3\naddress = fe80::1%eth0\n"), 21, "not an IPv4 or"},
         {HOST_C("number = 3\n"), 19, "address is missing"},
         {HOST_C("number = 3\naddress = 10.0.0.3\nport = 65536\n"), 22,
          "from 1 to 65535"},
@@ -184,7 +185,7 @@ test_config_mistakes_of_values(void **state)
     static const struct mistake m[] = {
         {GOOD "fence = none\n", 19, "neither pr nor drain"},
         {GOOD "readonly = maybe\n", 19, "neither yes nor no"},
-        {GOOD "io_timeout = 1\n", 19, "1 of what?"},
+        {GOOD "io_timeout = 1\n", 19, "1 needs a unit"},
         {GOOD "io_timeout = 1 x\n", 19, "is not a time"},
         {GOOD "io_timeout = s\n", 19, "is not a time"},
         {GOOD "failback_max = 1441m\n", 19, "is not between"},
@@ -192,15 +193,15 @@ test_config_mistakes_of_values(void **state)
         {GOOD "connections = 0\n", 19, "from 1 to 16"},
         {GOOD "connections = 2x\n", 19, "from 1 to 16"},
         {HEAD "[lun v]\ndevice = disk\n", 18, "is neither /dev/"},
-        {HEAD "[lun v]\ndevice = /dev/detour/v\n", 18, "detour itself makes"},
+        {HEAD "[lun v]\ndevice = /dev/detour/v\n", 18, "that detour provides"},
         {HEAD "[lun v]\ndevice = iscsi://san.example/iqn.x/0\n", 18,
          "device: "},
         {HEAD "[lun v]\ndevice = iscsi://1.2.3.4/iqn.x\n", 18, "device: "},
-        {GOOD "initiator = iqn.2001-04.x:y\n", 19, "only an iscsi://"},
+        {GOOD "initiator = iqn.2001-04.x:y\n", 19, "only with an iscsi://"},
         {HEAD "[lun v]\ndevice = iscsi://1.2.3.4/iqn.x/0\nchap_user = u\n", 17,
-         "need each other"},
+         "must be set together"},
         {HEAD "[lun v]\ndevice = iscsi://1.2.3.4/iqn.x/0\ninitiator = me\n", 19,
-         "no iSCSI name"},
+         "not an iSCSI name"},
     };
 
     (void)state;
@@ -246,7 +247,7 @@ test_config_files_must_be_there(void **state)
         {SELF_WITH("key = $/key\nca = $\n"), 17, "is not a file"},
         {SELF_WITH("key = $/key\nca = $/ca\ncrl = $/none\n"), 18, "No such"},
         {SELF_WITH("ca = $/ca\nkey = $/open\n"), 17, "chmod 0600"},
-        {SELF_WITH("ca = $/ca\nkey = key\n"), 17, "must be a full path"},
+        {SELF_WITH("ca = $/ca\nkey = key\n"), 17, "must be an absolute path"},
     };
 
     (void)state;
@@ -275,7 +276,7 @@ test_config_secret_is_one_line(void **state)
 
     (void)state;
     assert_good(SECRET_IN("secret"));
-    assert_mistake(SECRET_IN("ca"), 20, "open to others");
+    assert_mistake(SECRET_IN("ca"), 20, "accessible to other");
     assert_mistake(SECRET_IN("key"), 20, "first line is empty");
     put_file("secret", second_line, strlen(second_line), 0600);
     assert_mistake(SECRET_IN("secret"), 20, "first line is empty");

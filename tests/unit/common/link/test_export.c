@@ -108,12 +108,12 @@ test_export_name_mistakes_are_refused(void **state)
         {"vm1?pad=", "pad is empty"},
         {"vm1?pad=0&pad=0", "pad is given twice"},
         {"vm1?fence=a,", "fence is empty"},
-        {"vm1?id=%", "id holds a character"},
-        {"vm1?id=%4", "id holds a character"},
-        {"vm1?id=%g0", "id holds a character"},
-        {"vm1?id=a%00b", "id holds a character"},
-        {"vm1?id=a%0Ab", "id holds a character"},
-        {"vm1?id=a\nb", "id holds a character"},
+        {"vm1?id=%", "id contains a character"},
+        {"vm1?id=%4", "id contains a character"},
+        {"vm1?id=%g0", "id contains a character"},
+        {"vm1?id=a%00b", "id contains a character"},
+        {"vm1?id=a%0Ab", "id contains a character"},
+        {"vm1?id=a\nb", "id contains a character"},
         {"vm%7f", "LUN's name holds"},
     };
 

@@ -45,7 +45,7 @@ test_link_break_ends_all_commands_at_once(void **state)
     assert_true(clock_ms() - start_ms < 5000);
     eventually(state_of(f->link) == LINK_DEAD);
     eventually(f->peer->resets == 1); /* RST, not FIN */
-    assert_string_equal(status_of(f->link).error, "broken by order");
+    assert_string_equal(status_of(f->link).error, "closed by this host");
 }
 
 static void
@@ -134,7 +134,7 @@ under_way(struct link *k)
 
     pthread_mutex_lock(&k->lock);
     TAILQ_FOREACH(w, &k->waits, entry)
-    n++;
+        n++;
     pthread_mutex_unlock(&k->lock);
     return n;
 }

@@ -209,7 +209,7 @@ test_lead_ends_when_the_link_is_broken(void **state)
     link_break(f->link);
     end_not_connected(&j);
     eventually(state_of(f->link) == LINK_DEAD);
-    assert_string_equal(status_of(f->link).error, "broken by order");
+    assert_string_equal(status_of(f->link).error, "closed by this host");
     assert_int_equal(our_socket(f->link), -1);
 }
 

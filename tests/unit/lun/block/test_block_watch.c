@@ -812,7 +812,7 @@ test_map_with_too_many_paths_is_refused_once_told(void **state)
     open_lun(fixture_file("disk", 1 << 20));
     eventually(opens >= 3);
     assert_int_equal(errors_of("/disk has 33 paths, at most 32 can be used: "
-                               "take some away"),
+                               "remove some"),
                      1);
     assert_false(status_of(l).known);
     eventually(status_of(l).paths_known == 1);
@@ -836,7 +836,7 @@ test_map_that_grows_beyond_is_told_each_time_it_does(void **state)
         eventually(errors_of("/disk has 34 paths, at most 32") == times);
         before = looks;
         eventually(looks >= before + 2);
-        assert_int_equal(errors_of("not registered"), times);
+        assert_int_equal(errors_of("unregistered"), times);
         assert_true(status_of(l).known);
         assert_int_equal(status_of(l).paths_known, LUN_PATH_MAX);
         fake_sysfs_remove("class/block/dm-3/slaves/path32");

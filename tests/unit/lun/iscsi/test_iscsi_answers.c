@@ -233,10 +233,11 @@ test_login_goes_where_the_target_has_moved(void **state)
     array_do("forget all");
     array_do("rule op=login port=1 response=0102 address=127.0.0.2,1");
     host_open_one(&h);
-    await_error(&h, "sent on again and again, now to 127.0.0.2:3260");
+    await_error(&h, "too many login redirects, the last to 127.0.0.2:3260");
     array_do("forget all");
     array_do("rule op=login port=1 response=0101 address=array.example:3260");
-    await_error(&h, "moved to 'array.example:3260', no IP address");
+    await_error(&h,
+                "moved to 'array.example:3260', which is not an IP address");
     array_do("forget all");
     await(&h, st.paths_good == 1);
     assert_int_equal(host_down(&h), 0);

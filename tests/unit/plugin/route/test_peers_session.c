@@ -251,8 +251,8 @@ test_peers_session_is_broken_by_one_silent_network(void **state)
     assert_false(session_broken(s, why, sizeof why));
     t.silent_at = two[1];
     assert_true(session_broken(s, why, sizeof why));
-    assert_string_equal(
-        why, "connection to b lost: nothing is answered at its address");
+    assert_string_equal(why,
+                        "connection to b lost: no response from its address");
     session_close(s);
 }
 

@@ -35,7 +35,7 @@ test_route_order_for_a_time_ends_by_itself(void **state)
     w->now++;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
     assert_false(w->r.manual);
-    assert_string_equal(w->r.reason, "the time of the order is over");
+    assert_string_equal(w->r.reason, "the manual redirect has expired");
 }
 
 /* Then the return is as without an order: after the hold-down. */

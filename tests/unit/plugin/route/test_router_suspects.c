@@ -216,7 +216,7 @@ test_router_confirm_dead_ends_the_wait_for_a_peer(void **state)
     LOCKED(t.answers[0] = true);
     assert_int_equal(router_confirm_dead(router, "b", "me", err, sizeof err),
                      -EBUSY);
-    assert_string_equal(err, "b is not dead: its proxy answers");
+    assert_string_equal(err, "b is not dead: its proxy is responding");
     assert_int_equal(orphans(), 1);
     LOCKED(t.answers[0] = false);
     assert_int_equal(router_confirm_dead(router, "b", "me", err, sizeof err),
@@ -235,7 +235,7 @@ test_router_confirm_dead_refuses_what_cannot_be(void **state)
     start();
     assert_int_equal(router_confirm_dead(router, "a", "me", err, sizeof err),
                      -EINVAL);
-    assert_string_equal(err, "a is this very host");
+    assert_string_equal(err, "a is the local host");
     assert_int_equal(router_confirm_dead(router, "x", "me", err, sizeof err),
                      -ENOENT);
     assert_string_equal(err, "there is no host x");

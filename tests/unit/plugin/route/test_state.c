@@ -303,7 +303,7 @@ test_state_second_process_is_refused(void **state)
     struct state_file *f = must_open(&s);
 
     (void)state;
-    assert_refused(EBUSY, "give each process a client=NAME");
+    assert_refused(EBUSY, "give each process its own client=NAME");
     state_close(f);
     state_close(must_open(&s));
 }
