@@ -196,6 +196,26 @@ choose_kind(struct worker *w)
     return REQUEST_WRITE;
 }
 
+static bool
+changes_data(const struct request *r)
+{
+    return r->kind != REQUEST_READ && r->kind != REQUEST_FLUSH;
+}
+
+static bool
+overlaps_write_in_flight(const struct worker *w, const struct request *r)
+{
+    for (unsigned i = 0; i < w->load->depth; i++) {
+        const struct request *other = &w->slots[i].request;
+
+        if (w->slots[i].busy && changes_data(other) &&
+            other->offset < r->offset + r->count &&
+            r->offset < other->offset + other->count)
+            return true;
+    }
+    return false;
+}
+
 static void
 choose(struct worker *w, struct slot *s, uint64_t now_ns)
 {
@@ -206,8 +226,9 @@ choose(struct worker *w, struct slot *s, uint64_t now_ns)
     r->kind = choose_kind(w);
     if (r->kind != REQUEST_FLUSH)
         choose_range(w, r);
-    if (r->kind != REQUEST_READ && r->kind != REQUEST_FLUSH && l->can.fua &&
-        below(w, 8) == 0)
+    if (l->apart && changes_data(r) && overlaps_write_in_flight(w, r))
+        r->kind = REQUEST_READ;
+    if (changes_data(r) && l->can.fua && below(w, 8) == 0)
         r->flags = REQUEST_FUA;
     if (r->kind != REQUEST_WRITE)
         return;

@@ -25,6 +25,7 @@ struct load {
     uint64_t most;         /* requests in all; 0: no limit */
     uint64_t reconnect_ns; /* how long to try again; 0: a loss is the end */
     uint64_t patience_ns;  /* for answers after the end */
+    bool apart;            /* a connection's writes in flight do not overlap */
     struct conn_info can;
     atomic_bool stop;       /* no new requests */
     atomic_uint seq;        /* of the last write */

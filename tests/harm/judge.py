@@ -106,11 +106,9 @@ def judge_waits(run: Run, host: str) -> list[str]:
     if stall > (limit := allowed(run, host, control)):
         return [f"{host} stalled for {stall:.1f} s from {since:.1f} s on; the "
                 f"control for {control:.1f} s, so {limit:.1f} s are allowed"]
-    # Writes to the same blocks complete one after the other.
     slowest, since = run.slowest(host)
     control = run.slowest(CONTROL)[0]
-    limit = (max(limit, 2 * control + MARGIN_S + array_time(run.schedule)) +
-             (DEPTH - 1) * run.schedule.most("latency"))
+    limit = max(limit, 2 * control + MARGIN_S + array_time(run.schedule))
     if slowest > limit:
         return [f"a request of {host} took {slowest:.1f} s from {since:.1f} s "
                 f"on; the control's slowest {control:.1f} s, so {limit:.1f} s "

@@ -74,10 +74,11 @@ is_ready() {
 }
 
 # start_load NAME MIB URI - the same requests for all, each in a MiB of its own.
+# As in a VM, writes in flight do not overlap: only detour would order them.
 start_load() {
     lab_start "load-$1" san "$BUILD/tests/tools/blockcheck" --range "$2m+1m" \
         --time 0 --seed "$SEED" --threads 1 --depth 4 --rate 25 --reconnect 120 \
-        --history "$LAB_DIR/$1.history" "$3"
+        --apart --history "$LAB_DIR/$1.history" "$3"
 }
 
 # All faults are gone by now.  A load that does not complete counts as wrong data.

@@ -69,6 +69,8 @@ static const char usage[] =
     "                        smallest block, at least 512)\n"
     "  --reconnect SECONDS   survive lost connections: try for so long (0: a\n"
     "                        loss is a failure)\n"
+    "  --apart               like a file system, send no write that overlaps\n"
+    "                        one in flight on the same connection\n"
     "  --patience SECONDS    wait so long for the last answers (60)\n"
     "  --max-stall MS        a longer stall is a failure (0: none is)\n"
     "  --max-errors N        more errors are a failure (any number is "
@@ -192,6 +194,9 @@ one_option(int c)
     case 'c':
         l->reconnect_ns = seconds(optarg);
         break;
+    case 'a':
+        l->apart = true;
+        break;
     case 'p':
         l->patience_ns = seconds(optarg);
         break;
@@ -236,6 +241,7 @@ read_options(int argc, char **argv)
         {"seed", required_argument, NULL, 's'},
         {"unit", required_argument, NULL, 'u'},
         {"reconnect", required_argument, NULL, 'c'},
+        {"apart", no_argument, NULL, 'a'},
         {"patience", required_argument, NULL, 'p'},
         {"max-stall", required_argument, NULL, 'm'},
         {"max-errors", required_argument, NULL, 'e'},
