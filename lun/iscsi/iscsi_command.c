@@ -376,6 +376,7 @@ iscsi_command_start(struct iscsi_path *p, struct iscsi_request *r)
         r->losses = p->lun->losses;
     build(&c, p, r);
     r->task.ended = ended;
+    r->task.of_blocks = !r->syncing;
     if (iscsi_task_send(p, &r->task, &c) < 0) {
         /* nothing left: it goes to another path */
         iscsi_path_trouble(p, "cannot send: %s", iscsi_get_error(p->ctx));

@@ -131,6 +131,9 @@ struct iscsi_task {
     uint64_t sent_ms, deadline_ms;
     bool writes;
     enum iscsi_abort abort;
+    bool of_blocks;      /* set by the owner: it addresses a range of blocks */
+    unsigned attentions; /* the same unit attention, in a row */
+    const char *attention; /* its text */
 };
 
 TAILQ_HEAD(iscsi_tasks, iscsi_task);
@@ -333,6 +336,7 @@ struct iscsi_path {
     bool indirect;       /* another path is better, if it is good */
     uint64_t avoid_ms;   /* until then other paths are preferred; 0: no */
     uint64_t stalled_ms; /* since when; 0: it is not; set by its thread */
+    bool verifying;      /* a copy of unsure, for other threads */
     bool recall;         /* abort the writes that were abandoned */
     bool resting;        /* take nothing from the inbox: a reset is to follow */
     unsigned silent;     /* commands of our own without an answer, in a row */
@@ -365,7 +369,8 @@ struct iscsi_path {
     bool serving;  /* and not logging in */
     /* Is it still our LUN?  Nothing but the question is sent meanwhile. */
     bool unsure;
-    bool doubted; /* another hint came since it was asked */
+    bool doubted;   /* another hint came since it was asked */
+    bool doubt_due; /* ask once no command is repeating a unit attention */
 };
 
 /* iscsi_same_doubt - a unit attention came, or another path shows another LUN.
@@ -486,6 +491,11 @@ void iscsi_route_locked(struct iscsi_lun *l, struct iscsi_request *r);
  * that it has not tried? */
 bool iscsi_route_elsewhere_locked(struct iscsi_lun *l,
                                   const struct iscsi_request *r);
+
+/* iscsi_route_ready_locked - would r go to a path that is neither stalled nor
+ * verifying the LUN's identity? */
+bool iscsi_route_ready_locked(struct iscsi_lun *l,
+                              const struct iscsi_request *r);
 
 /* iscsi_route_avoid_locked - prefer other paths for so long, at most for
  * ISCSI_SHUN_MS. */

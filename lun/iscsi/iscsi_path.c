@@ -261,13 +261,19 @@ has_room(const struct iscsi_path *p, const struct batch *b)
            p->nsent - p->waiting < ISCSI_DEPTH && b->n < ISCSI_DEPTH;
 }
 
+/* A request that has failed here waits for a verification, since a move would
+ * renew its retry budget. */
 static bool
 leaves_locked(struct iscsi_path *p, struct iscsi_request *r)
 {
-    if (p->stalled_ms)
+    if (!r->queue)
+        return true;
+    if (p->stalled_ms) {
         r->tried = 0; /* any other path is better than this one */
-    return !r->queue ||
-           (p->stalled_ms && iscsi_route_elsewhere_locked(p->lun, r));
+        return iscsi_route_elsewhere_locked(p->lun, r);
+    }
+    return p->verifying && r->retry.tries == 0 &&
+           iscsi_route_ready_locked(p->lun, r);
 }
 
 /* Those whose pause is over, or that need not wait on this path. */
@@ -364,7 +370,8 @@ exchange(struct iscsi_path *p, uint64_t now_ms)
     }
     p->info = p->lun->info;
     stalled = iscsi_watch_compare_locked(p, now_ms);
-    if (p->stalled_ms)
+    p->verifying = iscsi_same_first(p, NULL);
+    if (p->stalled_ms || p->verifying)
         evacuate_locked(p);
     if (p->recall)
         recall_locked(p);
@@ -546,6 +553,7 @@ begin_session(struct iscsi_path *p)
     p->waiting = 0;
     p->nop_sent_ms = 0;
     p->proof_ms = 0;
+    p->doubt_due = false;
     p->abort = (struct iscsi_aborting){0};
     p->watch = (struct iscsi_watch){0};
     p->attempt_ms = p->heard_ms = p->next_nop_ms = clock_ms();

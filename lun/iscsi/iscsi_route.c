@@ -78,6 +78,8 @@ better_locked(const struct iscsi_path *p, const struct iscsi_path *than,
         return !has_tried(r, p);
     if (p->avoid_ms != than->avoid_ms)
         return p->avoid_ms < than->avoid_ms;
+    if (p->verifying != than->verifying)
+        return !p->verifying;
     return !p->indirect && than->indirect;
 }
 
@@ -107,6 +109,14 @@ iscsi_route_elsewhere_locked(struct iscsi_lun *l, const struct iscsi_request *r)
     const struct iscsi_path *p = choose_locked(l, r);
 
     return p && !p->stalled_ms && !has_tried(r, p);
+}
+
+bool
+iscsi_route_ready_locked(struct iscsi_lun *l, const struct iscsi_request *r)
+{
+    const struct iscsi_path *p = choose_locked(l, r);
+
+    return p && !p->stalled_ms && !p->verifying;
 }
 
 /* ---- the end of a request --------------------------------------------------
@@ -187,7 +197,7 @@ iscsi_route_locked(struct iscsi_lun *l, struct iscsi_request *r)
     p = write && iscsi_route_any_dirty_locked(l) ? NULL : choose_locked(l, r);
     if (p) {
         l->next_path = (p->index + 1) % (unsigned)l->npaths;
-        r->retry.tries = 0;
+        r->retry.tries = r->task.attentions = 0;
         r->place = ISCSI_INBOX;
         r->path = p;
         if (TAILQ_EMPTY(&p->inbox))

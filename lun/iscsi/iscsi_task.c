@@ -25,6 +25,9 @@
 #include "lun/flushes.h"
 #include "lun/iscsi/iscsi_pr.h"
 
+/* So many equal unit attentions of one command are each taken for an event. */
+#define EVENTS_MAX 2
+
 /* ---- completion --------------------------------------------------------- */
 
 /* RFC 7143 11.4.7.2: a length of two bytes leads the sense data.  libiscsi's
@@ -44,6 +47,44 @@ judge(int status, const struct scsi_data *in)
     return sense_judge_data(in->data + 2, told < there ? told : there);
 }
 
+/* After a unit attention the path sends no request until it has verified the
+ * LUN's identity, and it repeats those that were in flight.  An array that
+ * gives the same unit attention to every try of one command would so hold up
+ * all others.  Such a run is verified at its beginning and at its end, always
+ * before the command itself counts as completed. */
+static void
+count_attention(struct iscsi_task *t, const struct sense_verdict *v)
+{
+    struct iscsi_path *p = t->path;
+    bool attention = v->news & SENSE_UNSURE;
+    bool repeated = t->attentions > EVENTS_MAX;
+
+    if (!attention || !t->of_blocks || t->attention != v->text)
+        t->attentions = 0;
+    t->attentions += attention;
+    t->attention = v->text;
+    if (t->attentions > EVENTS_MAX)
+        p->doubt_due = true;
+    else if (attention || repeated)
+        iscsi_same_doubt(p);
+}
+
+/* A run also ends when its request fails, moves, pauses or is aborted. */
+static void
+doubt_if_due(struct iscsi_path *p)
+{
+    const struct iscsi_task *t;
+
+    if (!p->doubt_due)
+        return;
+    TAILQ_FOREACH(t, &p->tasks, link)
+        if (t->attentions > EVENTS_MAX)
+            return;
+    p->doubt_due = false;
+    iscsi_same_doubt(p);
+    iscsi_path_wake(p);
+}
+
 /* What concerns more than the command itself. */
 static void
 take_news(const struct iscsi_task *t, const struct sense_verdict *v)
@@ -56,8 +97,6 @@ take_news(const struct iscsi_task *t, const struct sense_verdict *v)
         iscsi_task_cleared(p, t->number, ISCSI_ABORT_CLEARED);
     if (v->news & SENSE_DROPPED)
         iscsi_task_cleared(p, t->number, ISCSI_ABORT_DROPPED);
-    if (v->news & SENSE_UNSURE)
-        iscsi_same_doubt(p);
     if (v->news & SENSE_LOST) {
         l->losses++;
         flushes_lose(lun_flushes(l->owner), -EREMOTEIO);
@@ -74,6 +113,7 @@ completed(struct iscsi_task *t, int status, const struct scsi_task *scsi)
     struct sense_verdict v = judge(status, &scsi->datain);
 
     p->heard_ms = clock_ms();
+    count_attention(t, &v);
     if (v.news)
         take_news(t, &v);
     if (v.action == SENSE_DONE || v.action == SENSE_FAIL ||
@@ -104,6 +144,7 @@ ended(struct iscsi_context *ctx, int status, void *data, void *opaque)
         iscsi_path_trouble(p, "%s", iscsi_get_error(ctx));
     else
         completed(t, status, scsi);
+    doubt_if_due(p);
     scsi_free_scsi_task(scsi);
 }
 

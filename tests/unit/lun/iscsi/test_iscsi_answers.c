@@ -125,6 +125,79 @@ test_slow_answer_after_a_unit_attention_costs_no_path(void **state)
     assert_int_equal(host_down(&h), 0);
 }
 
+static struct lun_io *
+reap_one(struct host *h)
+{
+    struct lun_io *io;
+
+    assert_int_equal(lun_reap(h->q, &io, 1, soon()), 1);
+    return io;
+}
+
+static void
+test_requests_avoid_a_path_that_verifies_the_lun(void **state)
+{
+    struct news n = {.next = 1};
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    await_silence(&n);
+    array_do("rule name=slow op=inquiry hold=before count=1");
+    array_do("rule op=write sense=6/3f/0e count=1");
+    lun_submit(h.q, make_io(&h, LUN_WRITE, 0, BLOCK));
+    array_await_held("slow", 1);
+    for (int i = 0; i < 4; i++)
+        assert_int_equal(read_byte(&h, BLOCK), 0);
+    array_do("release");
+    lun_io_put(reap_one(&h));
+    assert_int_equal(host_down(&h), 0);
+}
+
+/* Each verification holds up the other requests of its path. */
+static void
+test_repeated_attention_of_one_block_is_not_verified_each_time(void **state)
+{
+    static const char identity[] = " 120183";
+    struct news n = {.next = 1};
+    struct host h;
+    unsigned before;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    await_silence(&n);
+    before = array_count(identity);
+    array_do("rule op=write lba=0 sense=6/3f/0e");
+    assert_int_equal(write_byte(&h, 0, 1), -EREMOTEIO);
+    await_silence(&n);
+    assert_int_equal(array_count(identity) - before, 2 * 3);
+    paths_are_good(&h);
+    assert_int_equal(host_down(&h), 0);
+}
+
+static void
+test_write_is_not_acknowledged_by_another_volume_after_a_run(void **state)
+{
+    struct news n = {.next = 1};
+    struct host h;
+    struct lun_io *io;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    await_silence(&n);
+    array_do("rule op=write sense=6/3f/0e count=4");
+    array_do("rule name=stuck op=write hold=after count=1");
+    lun_submit(h.q, make_io(&h, LUN_WRITE, 0, BLOCK));
+    array_await_held("stuck", 1);
+    array_do("map 1 2");
+    array_do("release");
+    io = reap_one(&h);
+    assert_int_equal(io->error, -ENOLINK);
+    lun_io_put(io);
+    array_do("map 1 1");
+    host_down(&h);
+}
+
 /* LIO calls it a communication failure, though the path is as good as ever. */
 static void
 test_bad_block_of_lio_costs_no_path(void **state)
@@ -402,6 +475,11 @@ main(int argc, char **argv)
         array_test(test_write_never_lands_on_another_volume),
         array_test(test_unit_attention_costs_no_path),
         array_test(test_slow_answer_after_a_unit_attention_costs_no_path),
+        array_test(test_requests_avoid_a_path_that_verifies_the_lun),
+        array_test(
+            test_repeated_attention_of_one_block_is_not_verified_each_time),
+        array_test(
+            test_write_is_not_acknowledged_by_another_volume_after_a_run),
         array_test(test_bad_block_of_lio_costs_no_path),
         array_test(test_controller_without_the_lun_is_left),
         array_test(test_optimized_ports_are_used_first),
