@@ -62,6 +62,16 @@ void lun_changed(struct lun *l);
 void lun_keys_read(struct lun *l, const uint64_t *keys, size_t n,
                    uint32_t generation, uint64_t asked_ms);
 
+/* lun_keys_lost - these keys were just read: has the array lost its keys since
+ * this host's last LUN RESET (lun/keys/witness.h)?  A fence then needs one.
+ * lun_was_reset - a LUN RESET has completed that was sent after key was
+ * registered, while the LUN was reserved.
+ *
+ * threads: any, holding no lock of its own
+ */
+bool lun_keys_lost(struct lun *l, const uint64_t *keys, size_t n);
+void lun_was_reset(struct lun *l, uint64_t key);
+
 /* lun_reservation_due - a registered backend has found no reservation and has
  * just read the keys: is it to reserve the LUN?  If not, it goes on without.
  * lun_reservation_seen - it has found or made a reservation of a usable type.

@@ -22,6 +22,7 @@
 #include "lun/flushes.h"
 #include "lun/disk/identity.h"
 #include "lun/keys/reserve_file.h"
+#include "lun/keys/witness.h"
 
 /* Any thread enters here.  A request is checked against copies of the
  * status, which lun_changed renews and lun_get_status with it, so that
@@ -53,7 +54,10 @@ struct lun {
     _Atomic uint64_t registration_no; /* 0: not registered now */
 
     pthread_mutex_t keys_lock;
-    struct lun_keys keys; /* guarded by keys_lock */
+    /* guarded by keys_lock */
+    struct lun_keys keys;
+    struct witnesses witnesses;
+    struct witnesses saved; /* last read from the file or written to it */
 };
 
 /* One thread at a time. */
@@ -180,6 +184,31 @@ remember_reservation(struct lun *l)
     return reserve_file_save(l->opt.statedir, l->opt.name, &memory);
 }
 
+/* Keys change often, so the file is replaced only when its witnesses have all
+ * been succeeded by others, and when the process ends. */
+static void
+save_witnesses(struct lun *l, bool ending)
+{
+    struct witnesses w;
+    bool due;
+    int err;
+
+    if (!remembers(l) ||
+        LOCKED(&l->lock, l->reservation != LUN_RESERVATION_MADE))
+        return;
+    pthread_mutex_lock(&l->keys_lock);
+    w = l->witnesses;
+    due = ending ? memcmp(&w, &l->saved, sizeof w) != 0
+                 : witnesses_gone(&w, l->saved.keys, l->saved.n);
+    if (due)
+        l->saved = w;
+    pthread_mutex_unlock(&l->keys_lock);
+    err = due && w.n ? witnesses_save(l->opt.statedir, l->opt.name, &w) : 0;
+    if (err)
+        log_warning("lun %s: cannot record the LUN's keys in %s: %s",
+                    l->opt.name, l->opt.statedir, strerror(-err));
+}
+
 struct lun *
 lun_create(const struct lun_options *opt)
 {
@@ -197,6 +226,8 @@ lun_create(const struct lun_options *opt)
     errno = ENOMEM;
     copied = copy_options(&l->opt, opt);
     flushes_init(&l->flushes, l->opt.name);
+    if (copied && opt->statedir && opt->fence == LUN_FENCE_PR)
+        l->witnesses = l->saved = witnesses_load(opt->statedir, opt->name);
     b = copied ? l->backend->create(l, &l->opt) : NULL;
     if (!b) {
         int saved = errno;
@@ -223,6 +254,7 @@ lun_close(struct lun *l, uint64_t deadline_ms)
     if (remembers(l) &&
         LOCKED(&l->lock, l->reservation == LUN_RESERVATION_MADE))
         (void)remember_reservation(l);
+    save_witnesses(l, true);
     return l->backend->destroy(l->b, deadline_ms);
 }
 
@@ -540,6 +572,7 @@ lun_register(struct lun *l, uint64_t deadline_ms)
     err = l->backend->do_register(l->b, deadline_ms);
     if (!err && l->opt.fence == LUN_FENCE_DRAIN)
         err = see_unreserved(l, deadline_ms);
+    save_witnesses(l, false);
     SCOPED_LOCK(&l->lock);
     if (l->opt.fence == LUN_FENCE_DRAIN && !err && !l->drain_ok) {
         l->drain_ok = true;
@@ -561,9 +594,13 @@ lun_release(struct lun *l)
 int
 lun_check_registration(struct lun *l, uint64_t deadline_ms)
 {
+    int err;
+
     if (l->opt.fence == LUN_FENCE_DRAIN)
         return 0;
-    return l->backend->check_registration(l->b, deadline_ms);
+    err = l->backend->check_registration(l->b, deadline_ms);
+    save_witnesses(l, false);
+    return err;
 }
 
 void
@@ -578,6 +615,23 @@ lun_keys_read(struct lun *l, const uint64_t *keys, size_t n,
     l->keys.generation = generation;
     l->keys.n = n;
     memcpy(l->keys.keys, keys, n * sizeof *keys);
+    witnesses_follow(&l->witnesses, keys, n);
+}
+
+bool
+lun_keys_lost(struct lun *l, const uint64_t *keys, size_t n)
+{
+    SCOPED_LOCK(&l->keys_lock);
+    return witnesses_gone(&l->witnesses, keys, n) && rule_kept(RULE_ABORT);
+}
+
+void
+lun_was_reset(struct lun *l, uint64_t key)
+{
+    if (LOCKED(&l->lock, l->reservation == LUN_RESERVATION_PENDING))
+        return; /* sessions without a key can still write */
+    SCOPED_LOCK(&l->keys_lock);
+    witnesses_add(&l->witnesses, key);
 }
 
 bool

@@ -470,7 +470,8 @@ bool lun_get_keys(struct lun *l, struct lun_keys *k);
  * RESET, since another host may have taken the key and not yet, or never,
  * ended what was under way.  Block does without where it cut the host off
  * itself and no key has come or gone since, and on devices that know no LUN
- * RESET (NVMe) but PREEMPT AND ABORT.
+ * RESET (NVMe) but PREEMPT AND ABORT.  The first fence after the array has lost
+ * its keys also takes a LUN RESET (lun/keys/witness.h).
  *
  * errors:  -EBADE we are not registered ourselves; -EOPNOTSUPP with
  *          LUN_FENCE_DRAIN; -EPERM the reservation is pending or disabled;

@@ -537,6 +537,7 @@ end_commands(struct block *b, struct campaign *c, uint32_t generation,
         return err;
     c->reset_due = false;
     note_cut_off(b, c->host, generation);
+    lun_was_reset(b->lun, c->own);
     return 0;
 }
 
@@ -569,7 +570,7 @@ fence_round(struct block *b, struct campaign *c, uint64_t deadline_ms)
                 !LOCKED(&b->lock, cut_off_stands(&b->cut_off, c->host, 0,
                                                  s.generation)) &&
                 rule_kept(RULE_ABORT);
-        if (!c->reset_due) {
+        if (!c->reset_due && !lun_keys_lost(b->lun, s.keys, s.nkeys)) {
             /* else it may have registered again, and lost that key to another
              */
             if (s.generation == c->expected)

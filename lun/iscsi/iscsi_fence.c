@@ -12,6 +12,10 @@
  * host notices.  Another host's takes a LUN RESET, and so does ours where that
  * login fails or the array's aborts are not trusted.
  *
+ * A key that is there does not prove that its host has no other nexus.  After
+ * the array has lost its keys, the first fence therefore takes a LUN RESET too
+ * (lun/keys/witness.h).
+ *
  * All this holds while the reservation stands, so it is seen to first.
  *
  * Without reservations (LUN_FENCE_DRAIN) a LUN RESET is all there is: it ends
@@ -263,6 +267,25 @@ cast_out(const struct iscsi_via *via)
     return -ENOLINK;
 }
 
+/* Ends the commands of all hosts that came with keys which the array has lost.
+ * A reset that outlasts its fence counts however the keys change, as long as
+ * via's own key stays. */
+static int
+reset_after_lost_keys(const struct iscsi_via *via)
+{
+    const struct iscsi_keyless everybody = {.host = 0};
+    int err = iscsi_reserve_late_reset(via, everybody);
+
+    if (err != -ENOENT)
+        return err;
+    log_info("lun %s: the array may have lost its keys: sending a LUN RESET",
+             via->path->lun->opt->name);
+    err = iscsi_reserve_ensure(via);
+    if (!err)
+        err = iscsi_reserve_lun_reset(via, &everybody);
+    return err == -EBADE ? 0 : err;
+}
+
 /* One round.  1: the host is cut off; 0: look again. */
 static int
 fence_round(const struct iscsi_via *via, struct campaign *c)
@@ -270,6 +293,7 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
     struct iscsi_lun *l = via->path->lun;
     struct iscsi_keys keys;
     struct iscsi_keyless why = {.host = c->host};
+    bool keys_lost;
     int err = iscsi_reserve_read_keys(via, &keys);
 
     if (err)
@@ -282,6 +306,7 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
      */
     c->reset_due |= c->looked && c->nexus != via->nexus;
     c->nexus = via->nexus;
+    keys_lost = lun_keys_lost(l->owner, keys.keys, keys.n);
     keep_victims(&keys, c, via->key);
     if (!c->looked) {
         c->expected = keys.generation;
@@ -303,7 +328,7 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
         if (keys.generation == c->expected)
             LOCKED(&l->lock, cut_off_note(&l->cut_off, c->host, via->nexus,
                                           keys.generation));
-        return 1;
+        return keys_lost ? reset_after_lost_keys(via) : 1;
     }
     /* first: what is sent while there is none needs no key */
     err = iscsi_reserve_ensure(via);

@@ -351,6 +351,8 @@ await_reset(const struct iscsi_via *via, struct iscsi_control *c,
     pthread_mutex_unlock(&l->lock);
     iscsi_control_put(l, c);
     note_reset(l, err);
+    if (!err && via->key != 0)
+        lun_was_reset(l->owner, via->key);
     return err;
 }
 

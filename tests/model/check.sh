@@ -117,6 +117,16 @@ recovery() {
     done
 }
 
+# A fence after the array has lost its keys.
+lost_keys() {
+    local model=lost_keys
+
+    search lost-full -DFAULTS=3
+    holds lost-full "lost keys: no write survives a fence, one reset for each fault"
+    needs lost '' WITNESS 1
+    needs lost '' DISK_WITNESS 2
+}
+
 small() {
     local full='-O2 -DCOLLAPSE' faults=${MODEL_FAULTS:-2}
 
@@ -130,6 +140,7 @@ small() {
     rules iscsi -DISCSI <<<"$COMMON"$'\nJOIN 3\nGRAVES 1\nAGAIN 2\nEPOCH 2'
     first
     recovery
+    lost_keys
     wait
     holds block-full "block: no ghost, everybody is served"
     holds dead-full "block: also with paths lost for good"

@@ -571,6 +571,26 @@ test_fencing_spares_everybody_else(void **state)
     lun_destroy(c, soon());
 }
 
+/* A write on a path that has no key since is beyond PREEMPT AND ABORT. */
+static void
+test_first_fence_after_lost_keys_takes_a_reset(void **state)
+{
+    struct lun *a = registered(1), *b = registered(2);
+
+    (void)state;
+    fake_reset();
+    assert_int_equal(lun_check_registration(a, soon()), -EBADE);
+    assert_int_equal(lun_register(a, soon()), 0);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(lun_check_registration(b, soon()), -EBADE);
+        assert_int_equal(lun_register(b, soon()), 0);
+        assert_int_equal(lun_fence(a, 2, soon()), 0);
+        assert_int_equal(fake.resets, 1);
+    }
+    lun_destroy(a, soon());
+    lun_destroy(b, soon());
+}
+
 static void *
 fence_host_2(void *l)
 {
@@ -1133,6 +1153,7 @@ main(void)
         test(test_fencing_spares_everybody_else),
         test(test_simultaneous_fences_of_a_host_cost_one_abort),
         test(test_fencing_needs_a_registration),
+        test(test_first_fence_after_lost_keys_takes_a_reset),
         test(test_refused_abort_becomes_a_reset),
         test(test_partial_abort_is_not_relied_on),
         test(test_partial_abort_that_was_proven_is_not_relied_on),

@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Follows the keys on a LUN, and stores them one to a line (slots.h). */
+#include "lun/keys/witness.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "lun/keys/key.h"
+#include "lun/keys/slots.h"
+
+#define LINE_LEN 17
+
+static const struct slots_kind kind = {"detour-witnesses", 4096};
+
+static bool
+has(const struct witnesses *w, uint64_t key)
+{
+    for (size_t i = 0; i < w->n; i++)
+        if (w->keys[i] == key)
+            return true;
+    return false;
+}
+
+bool
+witnesses_gone(const struct witnesses *w, const uint64_t *keys, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (has(w, keys[i]))
+            return false;
+    return w->n > 0;
+}
+
+/* Other programs register the same key again, so theirs prove nothing. */
+void
+witnesses_follow(struct witnesses *w, const uint64_t *keys, size_t n)
+{
+    struct key k;
+
+    if (witnesses_gone(w, keys, n))
+        return;
+    w->n = 0;
+    for (size_t i = 0; i < n && w->n < WITNESSES_MAX; i++)
+        if (key_unpack(keys[i], &k))
+            witnesses_add(w, keys[i]);
+}
+
+void
+witnesses_add(struct witnesses *w, uint64_t key)
+{
+    if (has(w, key))
+        return;
+    if (w->n < WITNESSES_MAX)
+        w->n++;
+    w->keys[w->n - 1] = key;
+}
+
+/* No client's state file has an '@' in its name. */
+static int
+path_of(char path[PATH_MAX], const char *statedir, const char *lun)
+{
+    int n = snprintf(path, PATH_MAX, "%s/%s@.witnesses", statedir, lun);
+
+    return n < 0 || n >= PATH_MAX ? -ENAMETOOLONG : 0;
+}
+
+struct witnesses
+witnesses_load(const char *statedir, const char *lun)
+{
+    struct witnesses w = {.n = 0};
+    char path[PATH_MAX];
+    uint64_t sequence = 0;
+    char *text = NULL;
+    int fd;
+
+    if (path_of(path, statedir, lun))
+        return w;
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 && errno == ENOENT)
+        return w;
+    if (fd >= 0) {
+        text = slots_load(fd, &kind, &sequence);
+        close(fd);
+    }
+    for (char *at = text; at && w.n < WITNESSES_MAX; w.n++) {
+        w.keys[w.n] = strtoull(at, &at, 16);
+        if (w.keys[w.n] == 0)
+            break;
+    }
+    free(text);
+    if (w.n == 0)
+        witnesses_add(&w, key_pack((struct key){.epoch = 0}));
+    return w;
+}
+
+int
+witnesses_save(const char *statedir, const char *lun, const struct witnesses *w)
+{
+    char path[PATH_MAX];
+    char text[WITNESSES_MAX * LINE_LEN + 1] = "";
+    int err = path_of(path, statedir, lun);
+
+    for (size_t i = 0; i < w->n; i++)
+        snprintf(text + i * LINE_LEN, LINE_LEN + 1, "%016" PRIx64 "\n",
+                 w->keys[i]);
+    return err ? err : slots_make(path, statedir, &kind, text, true);
+}

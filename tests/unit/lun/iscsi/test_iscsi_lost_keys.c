@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The array loses its keys while it holds a write of host 1.  Host 1 gets a new
+ * key, and host 2 fences it.  The write must not land afterwards. */
+#include "tests/unit/lun/iscsi/array_san.h"
+
+#define DEVICE "iscsi://127.0.0.2/" SAN_IQN "/1"
+
+/* A service of a host.  It is the only member, so it reserves at once. */
+static void
+start(struct host *h, unsigned number, const char *process)
+{
+    struct lun_options opt = host_options(h, number, DEVICE);
+
+    opt.process = process;
+    opt.reserve = LUN_RESERVE_AUTO;
+    opt.members[opt.nmembers++].number = number;
+    opt.probe_timeout_ms = 5000;
+    host_open(h, &opt);
+    assert_int_equal(lun_register(h->lun, soon()), 0);
+}
+
+/* Host 2 runs.  A process of host 1 has died with a write in the array. */
+static void
+leave_a_write(struct host *b)
+{
+    struct host a;
+    struct lun_io *io;
+
+    san_run("rm -rf %s/host?", dir);
+    start(b, 2, "proxy");
+    start(&a, 1, "vm");
+    array_do("rule name=stuck op=write hold=before count=1");
+    io = make_io(&a, LUN_WRITE, 0, BLOCK);
+    memset(io->data, 1, BLOCK);
+    lun_submit(a.q, io);
+    array_await_held("stuck", 1);
+    lun_queue_destroy(a.q);
+    assert_int_equal(lun_destroy(a.lun, clock_ms()), 1);
+}
+
+static void
+register_again(struct host *h)
+{
+    (void)lun_check_registration(h->lun, soon());
+    assert_int_equal(lun_register(h->lun, soon()), 0);
+}
+
+static void
+assert_no_stale_write(struct host *h)
+{
+    assert_int_equal(write_byte(h, 0, 2), 0);
+    array_do("release stuck");
+    assert_int_equal(array_byte(1, 0), 2);
+}
+
+static unsigned
+resets(void)
+{
+    return array_count("task done");
+}
+
+static void
+test_key_of_another_process_does_not_hide_the_write(void **state)
+{
+    struct host a;
+    struct host b;
+
+    (void)state;
+    leave_a_write(&b);
+    array_do("lose keys");
+    start(&a, 1, "proxy");
+    register_again(&b);
+    assert_int_equal(resets(), 0);
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_no_stale_write(&b);
+    register_again(&a);
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_int_equal(resets(), 1);
+    host_down(&a);
+    host_down(&b);
+}
+
+static void
+test_peer_that_was_stopped_notices_the_loss(void **state)
+{
+    struct host a;
+    struct host b;
+
+    (void)state;
+    leave_a_write(&b);
+    host_down(&b);
+    array_do("lose keys");
+    start(&a, 1, "proxy");
+    start(&b, 2, "proxy");
+    host_down(&b); /* the reset stays due */
+    start(&b, 2, "proxy");
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_no_stale_write(&b);
+    host_down(&b);
+    register_again(&a);
+    start(&b, 2, "proxy");
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_int_equal(resets(), 1);
+    host_down(&a);
+    host_down(&b);
+}
+
+/* As after a crash, the first process has not closed the LUN. */
+static void
+test_witnesses_are_saved_before_a_process_ends(void **state)
+{
+    struct host a;
+    struct host b;
+    struct host first;
+
+    (void)state;
+    leave_a_write(&first);
+    array_do("lose keys");
+    start(&a, 1, "proxy");
+    start(&b, 2, "vm");
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_no_stale_write(&b);
+    host_down(&a);
+    host_down(&b);
+    host_down(&first);
+}
+
+static void
+test_restarted_or_fenced_peer_needs_no_reset(void **state)
+{
+    struct host a;
+    struct host b;
+
+    (void)state;
+    leave_a_write(&b);
+    host_down(&b);
+    start(&b, 2, "proxy");
+    start(&a, 1, "proxy");
+    assert_int_equal(lun_check_registration(b.lun, soon()), 0);
+    assert_int_equal(lun_fence(a.lun, 2, soon()), 0);
+    register_again(&b);
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_no_stale_write(&b);
+    assert_int_equal(resets(), 0);
+    host_down(&a);
+    host_down(&b);
+}
+
+static void
+test_damaged_witnesses_cost_one_reset(void **state)
+{
+    struct host b;
+
+    (void)state;
+    leave_a_write(&b);
+    host_down(&b);
+    assert_int_equal(san_run("echo x >%s/t@.witnesses", b.state), 0);
+    start(&b, 2, "proxy");
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_int_equal(resets(), 1);
+    host_down(&b);
+}
+
+static void
+test_reset_longer_than_a_fence_may_wait_is_sent_once(void **state)
+{
+    struct host a;
+    struct host b;
+    uint64_t until_ms = soon();
+
+    (void)state;
+    leave_a_write(&b);
+    array_do("lose keys");
+    start(&a, 1, "proxy");
+    register_again(&b);
+    array_do("rule name=slow op=reset hold=before for=1500");
+    while (lun_fence(b.lun, 1, clock_ms() + 600) != 0)
+        assert_true(clock_ms() < until_ms);
+    assert_no_stale_write(&b);
+    assert_int_equal(resets(), 1);
+    host_down(&a);
+    host_down(&b);
+}
+
+int
+main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        array_test(test_key_of_another_process_does_not_hide_the_write),
+        array_test(test_peer_that_was_stopped_notices_the_loss),
+        array_test(test_witnesses_are_saved_before_a_process_ends),
+        array_test(test_restarted_or_fenced_peer_needs_no_reset),
+        array_test(test_damaged_witnesses_cost_one_reset),
+        array_test(test_reset_longer_than_a_fence_may_wait_is_sent_once),
+    };
+
+    (void)argc;
+    return array_tests("iscsi_lost_keys", argv[0], tests,
+                       sizeof(tests) / sizeof(tests[0]));
+}
