@@ -92,8 +92,10 @@ serve_router(struct front *f)
     for (;;) {
         enum front_order now = f->stops ? FRONT_STOP : order;
 
-        if (now != FRONT_SERVE &&
-            f->in_flight == (now == FRONT_HAND_OVER ? loop_held(f->loop) : 0))
+        /* After a hand-over some requests never complete, and the LUN is
+         * closed without waiting for this thread. */
+        if (now == FRONT_HAND_OVER ? loop_is_idle(f->loop)
+                                   : now != FRONT_SERVE && f->in_flight == 0)
             return;
         f->turn(now);
     }

@@ -398,15 +398,11 @@ loop_turn(struct loop *l, uint64_t deadline_ms)
     return answer(l);
 }
 
-unsigned
-loop_held(const struct loop *l)
+bool
+loop_is_idle(const struct loop *l)
 {
-    const struct loop_request *r;
-    unsigned n = 0;
-
-    TAILQ_FOREACH(r, &l->held, entry)
-        n++;
-    return n;
+    return l->at_peer == 0 && TAILQ_EMPTY(&l->local) &&
+           TAILQ_EMPTY(&l->settling) && TAILQ_EMPTY(&l->done);
 }
 
 int

@@ -75,8 +75,9 @@ void loop_poll(struct loop *l, struct pollfd *fds, size_t n,
 /* loop_interrupt - end the present or next wait.  threads: any */
 void loop_interrupt(struct loop *l);
 
-/* loop_held - how many requests wait for the gate. */
-unsigned loop_held(const struct loop *l);
+/* loop_is_idle - does the loop have no request, except those that wait for the
+ * gate? */
+bool loop_is_idle(const struct loop *l);
 
 /* loop_wake_fd - as lun_queue_wake_fd: writing to it ends a loop_turn. */
 int loop_wake_fd(struct loop *l);

@@ -3,6 +3,7 @@
  * and none of them holds up another, or overtakes it. */
 #include "tests/unit/plugin/io/request_parts.h"
 
+#include "plugin/front.h"
 #include "plugin/io/loop.h"
 
 #define NOT_YET 99
@@ -562,6 +563,58 @@ test_loop_queued_request_ends_when_its_client_has_gone(void **state)
     assert_int_equal(t.nios, 0);
 }
 
+/* ---- when the process exits --------------------------------------------- */
+
+static struct front front;
+static atomic_bool dropped;
+static atomic_uint turns_after_hand_over;
+
+/* The first turn drops a queued write at the sealed gate, without a reply. */
+static void
+front_turn(enum front_order order)
+{
+    static struct front_request r = {.r.request = {.op = LUN_ZERO,
+                                                   .count = KiB,
+                                                   .client_gone = always_gone}};
+
+    if (!dropped)
+        front_submit(&front, &r);
+    loop_turn(front.loop, 0);
+    dropped = true;
+    turns_after_hand_over += order == FRONT_HAND_OVER;
+    if (order == FRONT_STOP)
+        front.in_flight = 0;
+    usleep(1000);
+}
+
+static void *
+run_front(void *unused)
+{
+    front_run(&front);
+    return unused;
+}
+
+/* The LUN is closed next, and another turn would use its freed memory. */
+static void
+test_loop_is_not_run_after_the_hand_over(void **state)
+{
+    static const struct config_lun lun;
+    pthread_t thread;
+
+    (void)state;
+    front.turn = front_turn;
+    gate_seal(&t.gate);
+    fronts_join_lun(router, &lun);
+    pthread_create(&thread, NULL, run_front, NULL);
+    while (!dropped)
+        usleep(1000);
+    fronts_hand_over();
+    front_stop(&front);
+    fronts_join_lun(router, &lun); /* releases the thread */
+    pthread_join(thread, NULL);
+    assert_int_equal(turns_after_hand_over, 0);
+}
+
 int
 main(void)
 {
@@ -585,6 +638,7 @@ main(void)
         cmocka_unit_test_setup_teardown(
             test_loop_queued_request_ends_when_its_client_has_gone, setup_loop,
             teardown_loop),
+        TEST(test_loop_is_not_run_after_the_hand_over),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
