@@ -228,6 +228,16 @@ leave(struct attempt *a, const struct course_step *s)
         a->rq.orphan = unused;
 }
 
+/* A zero or trim in many pieces may take minutes.  By then a VM that was killed
+ * may run on another host. */
+static bool
+goes_on_for_long(const struct course *c)
+{
+    return c->state == COURSE_SEND &&
+           (c->op == LUN_ZERO || c->op == LUN_TRIM) &&
+           (c->writes_zeroes || c->piece_offset > c->offset);
+}
+
 void
 attempt_step(struct attempt *a, const struct course_event *ev)
 {
@@ -243,10 +253,8 @@ attempt_step(struct attempt *a, const struct course_event *ev)
         leave(a, &s);
     if (s.reports)
         router_report_error(a->router, s.report, a->rq.route.serial, s.error);
-    /* Writing zeroes may take minutes.  By then a VM that was killed may run on
-     * another host. */
-    if (a->course.state == COURSE_SEND && a->course.writes_zeroes &&
-        a->q->client_gone && a->q->client_gone(a->q)) {
+    if (goes_on_for_long(&a->course) && a->q->client_gone &&
+        a->q->client_gone(a->q)) {
         const struct course_event gone = {.kind = COURSE_REFUSED,
                                           .error = -ECANCELED};
 

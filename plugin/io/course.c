@@ -79,19 +79,17 @@ answer(struct course *c, int e)
     c->state = COURSE_DONE;
 }
 
-/* A peer splits what has no data by itself. */
+/* A peer would take a large zero or trim whole, but then it could not be
+ * stopped when its client has gone. */
 static void
 send_from(struct course *c, uint64_t offset)
 {
     uint64_t left = c->offset + c->count - offset, most = c->route.max_io;
-    bool splits = c->route.local || c->op == LUN_READ || c->op == LUN_WRITE;
 
-    if (c->writes_zeroes) {
-        splits = true;
+    if (c->writes_zeroes)
         most = most != 0 && most < COURSE_ZEROES_MAX ? most : COURSE_ZEROES_MAX;
-    }
     c->piece_offset = offset;
-    c->piece_count = splits && most != 0 && left > most ? most : left;
+    c->piece_count = most != 0 && left > most ? most : left;
     c->state = COURSE_SEND;
 }
 

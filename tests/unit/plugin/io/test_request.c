@@ -237,9 +237,34 @@ test_request_large_ones_are_split(void **state)
     assert_int_equal(t.ncommands, 3);
     assert_int_equal(t.commands[2].count, 12 * KiB);
 
-    /* a trim carries nothing: it is not split */
-    assert_int_equal(run(LUN_TRIM, 0, 128 * KiB), 0);
-    assert_int_equal(t.ncommands, 4);
+    assert_int_equal(run(LUN_TRIM, 0, 40 * KiB), 0);
+    assert_int_equal(t.ncommands, 5);
+}
+
+static void
+assert_one_piece_for_a_client_that_is_gone(const size_t *pieces)
+{
+    struct request q = {
+        .op = LUN_ZERO, .count = 64 * KiB, .client_gone = is_gone};
+
+    memset(t.disk, 'x', sizeof t.disk);
+    assert_int_equal(request_run(router, &q, 0), -ECANCELED);
+    assert_int_equal(t.disk[16 * KiB], 'x');
+    q.op = LUN_TRIM;
+    assert_int_equal(request_run(router, &q, 0), 0);
+    assert_int_equal(*pieces, 2);
+}
+
+static void
+test_request_large_zero_or_trim_stops_when_its_client_is_gone(void **state)
+{
+    (void)state;
+    t.max_io = t.limits.max_io = 16 * KiB;
+    ROUTES(GATE_LOCAL, GATE_PEER);
+    assert_one_piece_for_a_client_that_is_gone(&t.nios);
+    gate_hold(&t.gate);
+    open_next();
+    assert_one_piece_for_a_client_that_is_gone(&t.ncommands);
 }
 
 static void
@@ -401,6 +426,7 @@ main(void)
         TEST(test_request_is_sent_again_for_a_client_that_is_there),
         TEST(test_request_held_for_a_client_that_is_gone),
         TEST(test_request_large_ones_are_split),
+        TEST(test_request_large_zero_or_trim_stops_when_its_client_is_gone),
         TEST(test_request_stops_at_the_first_piece_that_fails),
         TEST(test_request_trim_is_advice),
         TEST(test_request_trim_is_cut_to_whole_blocks),
