@@ -183,6 +183,9 @@ check_socket(void)
     else if (is_read_only())
         nbdkit_error("socket= cannot be used with --readonly, because its "
                      "clients could still write: set readonly in detour.conf");
+    else if (has_option("--tls", 0))
+        nbdkit_error("socket= cannot be used with --tls, because its clients "
+                     "would not be authenticated: remove one of the two");
     else
         return 0;
     return -1;

@@ -63,6 +63,7 @@ check "which is removed at the end" within 3000 test ! -e "$second"
 check_fails "a filter is refused" "filter" other "$second" --filter=offset
 check_fails "--readonly is refused" "readonly" other "$second" --readonly
 check_fails "also as a short option" "readonly" other "$second" -vr
+check_fails "--tls is refused" "with --tls" other "$second" --tls=on
 check_fails "a socket in use is not taken" "another server" other "$(socket a)"
 check_fails "nor is a file replaced" "not a socket" other "$LAB_DIR/image"
 # by_default NBDKIT-OPTION... - does DETOUR_SOCKET give a second plugin a socket?
