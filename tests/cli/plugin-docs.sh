@@ -126,7 +126,7 @@ check_fails "a configuration that is not there" "No such file" \
 check_fails "a client's name with a dot" "client=a\.b: up to 63" \
     serve lun=x client=a.b config="$dir/none"
 for name in proxy epoch keys; do
-    check_fails "client=$name is taken" "client=$name: taken" \
+    check_fails "client=$name is taken" "client=$name: .*reserved" \
         serve lun=x client=$name config="$dir/none"
 done
 
