@@ -167,7 +167,7 @@ ends hung
 check "it is there" reads 1048576 6
 check "nobody is suspected any more" within 1000 suspects_are ""
 check "that is logged, with who said so" \
-    logged plugin-a-vm 'host c is dead, says uid 0 \(pid [0-9]+\)'
+    logged plugin-a-vm 'host c was confirmed dead by uid 0 \(pid [0-9]+\)'
 hang go >/dev/null
 kill -CONT "${LAB_PID[proxy-c]}"
 expect_route a "redirected b" 1000

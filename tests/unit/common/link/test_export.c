@@ -114,7 +114,7 @@ test_export_name_mistakes_are_refused(void **state)
         {"vm1?id=a%00b", "id contains a character"},
         {"vm1?id=a%0Ab", "id contains a character"},
         {"vm1?id=a\nb", "id contains a character"},
-        {"vm%7f", "LUN's name holds"},
+        {"vm%7f", "LUN's name contains"},
     };
 
     (void)state;
