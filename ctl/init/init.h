@@ -37,4 +37,13 @@ void init_multipath(struct plan *p, const struct config *c,
                     const json_t *undone);
 void init_lvm(struct plan *p, const struct config *c, const json_t *undone);
 
+/* init_check_direct - may active volumes move from detour to lun's own device?
+ *
+ * Asks the LUN's plugins.  One that does not respond only adds a note, so that
+ * a broken installation can still be left.
+ *
+ * errors:  plan_fail if a plugin's route is not local
+ */
+void init_check_direct(struct plan *p, const struct config *c, const char *lun);
+
 #endif

@@ -13,6 +13,7 @@
 
 struct move {
     struct plan *p;
+    const struct config *config;
     struct lvm_edit edit; /* begins without the lines of an earlier run */
     json_t *patterns;     /* for the filter */
     json_t *wanted;       /* the paths of each device that must pass it */
@@ -172,7 +173,7 @@ move_lun(struct move *m, const struct config_lun *l, const json_t *links,
     TEXT *accept = pattern_with_partitions('a', "/dev/detour/", l->name);
     TEXT *disk = disk_of_detour(m->p->root, l->name);
     const char *had = strstr(m->edit.removed, accept);
-    bool ours = had != NULL;
+    bool ours = had != NULL, active = false;
     struct lvm_volumes v;
 
     lvm_volumes_init(&v, m->p->root, links, l);
@@ -180,12 +181,21 @@ move_lun(struct move *m, const struct config_lun *l, const json_t *links,
         if (!had && !is_the_hosts(m, &v.at[i]))
             continue;
         ours = true;
+        active |= json_array_size(v.at[i].detour.active) > 0;
         if (reject)
             give_back(m, &v.at[i], reject);
         else
             adopt(m, &v.at[i]);
     }
     lvm_volumes_fini(&v);
+    if (reject && active)
+        init_check_direct(m->p, m->config, l->name);
+    if (reject && !disk && m->edit.lvm.devices)
+        text_add(m->p->notes,
+                 "/dev/detour/%s is missing, so LVM's devices file stays as it "
+                 "is. If the LUN holds a volume group of this host, run: lvm "
+                 "lvmdevices --adddev %s",
+                 l->name, l->device);
     if (reject)
         return;
     m->both |= had && !disk && strstr(had + 1, accept);
@@ -238,7 +248,7 @@ init_lvm(struct plan *p, const struct config *c, const json_t *undone)
     json_auto_t *patterns = text_need(json_array());
     json_auto_t *wanted = text_need(json_array());
     json_auto_t *unwanted = text_need(json_array());
-    struct move m = {p, .patterns = patterns, .wanted = wanted,
+    struct move m = {p, c, .patterns = patterns, .wanted = wanted,
                      .unwanted = unwanted};
 
     /* Debian keeps /etc/lvm when the package is removed. */

@@ -66,6 +66,18 @@ link_the_rest(struct plan *p)
     }
 }
 
+/* LVM read copies, but the administrator has to correct the original. */
+static void
+fail_with_real_path(struct plan *p, const char *why)
+{
+    TEXT *copies = text_format("%s/", p->scratch);
+    const char *at = strstr(why, copies);
+
+    plan_fail(p, "%s/etc/lvm: %.*s%s", p->root,
+              (int)(at ? (size_t)(at - why) : strlen(why)), why,
+              at ? at + strlen(copies) : "");
+}
+
 bool
 lvm_edit_init(struct lvm_edit *e, struct plan *p)
 {
@@ -81,7 +93,7 @@ lvm_edit_init(struct lvm_edit *e, struct plan *p)
     }
     link_the_rest(p);
     if (evaluate(e, LVM_EDIT_MAIN, e->texts[LVM_EDIT_MAIN], &e->lvm, &why) < 0)
-        plan_fail(p, "%s", why);
+        fail_with_real_path(p, why);
     return !p->error;
 }
 

@@ -159,12 +159,34 @@ mapped dm-9 my--vg-db LVM-x dm-4
 put /etc/lvm/lvm.conf 'devices { filter = [ "a|.*|" ] global_filter = [ "a|.*|" ] }'
 refused "two filters that accept all" 'both accept' "${HOSTS[@]}"
 put /etc/lvm/lvm.conf 'devices { global_filter = [ '
-refused "a broken lvm.conf" 'lvm failed' "${HOSTS[@]}"
+refused "a broken lvm.conf" '/etc/lvm: lvm failed' "${HOSTS[@]}"
 rm "$ROOT/etc/lvm/lvm.conf"
 is "active volumes are to be moved" "$(planned '.next[-1]' "${HOSTS[@]}")" \
     '["vgchange","--refresh","my-vg"]'
 apply "${HOSTS[@]}"
 is "a physical volume on a partition, with ublk" "$(lvm_findings)" ""
+
+# The volume is on detour's device now.  A real plugin's LUN is missing at first.
+mapped dm-9 my--vg-db LVM-x ublkb0p2
+route_is() {
+    for _ in {1..300}; do
+        "$BUILD/detourctl" --rundir "$ROOT/run/detour" --json status 2>&1 |
+            jq -e --arg is "$1" '.processes[0].answer.route.phase == $is' &>/dev/null && return
+        sleep 0.1
+    done
+    return 1
+}
+is "--undo warns without a plugin" "$(planned '.notes | length' --undo)" 1
+sed "s,/tmp/detour-try,$ROOT/run/detour,; s/lun disk/lun vmstore/" \
+    "$TOP/deploy/examples/try.conf" >"$DIR/plugin.conf"
+nbdkit --exit-with-parent --unix "$DIR/nbd" "$BUILD/nbdkit-detour-plugin.so" \
+    config="$DIR/plugin.conf" lun=vmstore 2>"$DIR/plugin.log" &
+check "a plugin without paths" route_is queueing
+refused "moving volumes to paths that are down" 'route is queueing' --undo
+truncate -s 16M "$ROOT/run/detour/disk"
+check "its paths return" route_is local
+is "then the volumes move back" "$(planned '[.next[-1][0], .notes]' --undo)" '["vgchange",[]]'
+kill $! && wait $!
 
 sysroot_new
 detour_device nbd1000
@@ -184,5 +206,6 @@ is "LVM does not search all devices" \
     "$(lvm config --mergedconfig devices/search_for_devnames)" 'search_for_devnames="auto"'
 rm -r "$ROOT/sys/block"
 is "also while the device is missing" "$(planned .changes)" false
+check "--undo then names the entry to add" grep -q "adddev .*$WWID" <(planned .notes --undo)
 
 tap_end

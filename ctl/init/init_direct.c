@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Decides whether "detourctl init --undo" may move volumes off detour. */
+#include <unistd.h>
+
+#include "ctl/init/init.h"
+#include "health/judge/fields.h"
+
+static void
+judge_plugin(struct plan *p, const json_t *status, const char *lun)
+{
+    const char *phase = field_text(json_object_get(status, "route"), "phase");
+    const json_t *reservation =
+        json_object_get(json_object_get(status, "lun_status"), "reservation");
+
+    if (strcmp(phase, "local") != 0)
+        plan_fail(p,
+                  "LUN %s: the route is %s, so its active volumes would get "
+                  "I/O errors without detour: wait until detourctl status "
+                  "shows local",
+                  lun, phase);
+    if (field_is(reservation, "state", "reserved"))
+        text_add(p->notes,
+                 "LUN %s is reserved, so direct writes can fail. Remove the "
+                 "reservation before you move its volumes: see unreserve in "
+                 "detourctl(8).",
+                 lun);
+}
+
+void
+init_check_direct(struct plan *p, const struct config *c, const char *lun)
+{
+    TEXT *rundir = text_format("%s%s", p->root, c->rundir);
+    struct ctl plugins = {.rundir = rundir, .lun = lun};
+    size_t answers = 0;
+
+    if (access(rundir, F_OK) == 0 && ctl_gather(&plugins, true, false) == 0)
+        for (size_t i = 0; i < plugins.n; i++) {
+            if (!field_has(plugins.calls[i].reply, "route"))
+                continue;
+            judge_plugin(p, plugins.calls[i].reply, lun);
+            answers++;
+        }
+    if (answers == 0 || answers < plugins.n)
+        text_add(p->notes,
+                 "A plugin of LUN %s does not respond. Before you move its "
+                 "volumes, check that this host's paths are up and that no "
+                 "peer still has its writes in flight.",
+                 lun);
+    ctl_forget(&plugins);
+}
