@@ -18,7 +18,7 @@ move() {
         "fence=${fence-drain}" >"$dir/conf"
     echo "<node><domain type='test'><name>vm</name><memory>8192</memory>
         <os><type>hvm</type></os><devices>$2<target dev='sda' bus='scsi'/></disk>
-        </devices></domain></node>" >"$dir/node.xml"
+        </devices></domain>${pool-}</node>" >"$dir/node.xml"
     deploy/detour-move-vm --config "$dir/conf" --connect "test://$dir/node.xml" \
         --dry-run "${@:3}" vm b
 }
@@ -42,7 +42,7 @@ socket="<disk type='network'>$driver<source protocol='nbd'>
 gives "an iSCSI session moves to the socket, with its slice" \
     "protocol='nbd'.*offset='512'.*socket='$dir/vmstore.nbd'" "$url" "$(session 1)"
 gives "and pauses on errors" "error_policy='stop' rerror_policy='stop'" "$url" "$(session 1)"
-gives "a policy that was chosen stays" " error_policy='report'" "$url" \
+gives "a policy that was chosen stays, also for reads" " error_policy='report'/>" "$url" \
     "$(session 1 | sed "s/cache=/error_policy='report' &/")"
 gives "back, it takes the first portal" "test:san/1'.*name='2001:db8::1' port='3261'" \
     "$url" "$socket" --back
@@ -55,6 +55,21 @@ gives "and back from it" "protocol='iscsi'" "$url" "${socket/.nbd/.fast}" --back
 check_fails "a VM does not move twice" "no disk" move "$url" "$socket"
 check_fails "an unknown VM" "failed to get domain" deploy/detour-move-vm \
     --config "$dir/conf" --connect test:///default nobody b
+check_fails "two VMs" "unexpected argument b" move "$url" "$(session 1)" other
+
+# A virsh whose migration takes a second to cancel, and gets Ctrl-C with its caller.
+mkdir "$dir/bin"
+cat >"$dir/bin/virsh" <<END
+#!/bin/bash
+[[ " \$* " == *" migrate "* ]] || exec $(command -v virsh) "\$@"
+kill -INT \$PPID && sleep 1 && echo "cancelled: \$*" && exit 1
+END
+chmod +x "$dir/bin/virsh"
+move "$url" "$(session 1)" &>/dev/null
+PATH=$dir/bin:$PATH env --default-signal=INT deploy/detour-move-vm --config "$dir/conf" \
+    --connect "test://$dir/node.xml" vm 2001:db8::2 >"$dir/said" 2>&1
+is "Ctrl-C lets virsh cancel the migration" "$? $(grep -c ^cancelled "$dir/said")" "1 1"
+check "an IPv6 destination" grep -qF 'qemu+ssh://[2001:db8::2]/system' "$dir/said"
 
 truncate -s 4M "$dir/lun"
 if loop=$(losetup --find --show --partscan "$dir/lun" 2>/dev/null); then
@@ -64,6 +79,10 @@ if loop=$(losetup --find --show --partscan "$dir/lun" 2>/dev/null); then
     gives "a block device, by any name" "dev='/dev/detour/vmstore'" "$loop" "$(block "$dir/link")"
     gives "and back" "dev='$loop'" "$loop" "$(block /dev/detour/vmstore)" --back
     gives "back from the socket" "type='block'.*dev='$loop'" "$loop" "$socket" --back
+    pool="<pool type='dir'><name>san</name><target><path>$dir</path></target>
+        <volume><name>link</name><capacity>1</capacity></volume></pool>" \
+        gives "a storage pool's volume" "type='block'.*<source dev='/dev/detour/vmstore'/>" "$loop" \
+        "<disk type='volume'>$driver<source pool='san' volume='link'/>"
     check_fails "SCSI passthrough" "SCSI commands" move "$loop" "$(block "$loop" lun)"
     if addpart "$loop" 2 2048 2048 && [[ -b ${loop}p2 ]]; then
         gives "a partition" "dev='/dev/detour/vmstore-part2'" "$loop" "$(block "${loop}p2")"
