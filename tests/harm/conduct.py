@@ -82,7 +82,8 @@ class Lab:
             number, initiator, _, _, cdb, result = line.split(" ", 5)
             self.logged = int(number) + 1
             host = initiator.rpartition(":")[2]
-            if cdb.startswith(("5f04", "5f05")):  # PREEMPT, and AND ABORT
+            # A plain PREEMPT only removes the key of a host's own idle session.
+            if cdb.startswith("5f05"):  # PREEMPT AND ABORT
                 self.events.append(Event(self.now(), "fence", host))
             elif cdb == "05".ljust(32, "0") and "refused" not in result:
                 self.events.append(Event(self.now(), "reset", host))

@@ -157,10 +157,17 @@ def is_failback(run: Run, events: list[Event]) -> bool:
         events[-1].time - events[0].time < MARGIN_S + array_time(run.schedule))
 
 
+def avoidable(run: Run) -> list[Event]:
+    """A host whose paths and networks both fail has to try every route that
+    returns.  Its fences and resets still count, since they cost other hosts."""
+    return [e for e in run.events
+            if e.kind != "route" or not without_route(run.schedule, e.host)]
+
+
 def judge_convergence(run: Run) -> list[str]:
     for f in run.schedule.flapping():
         third = FLAPPING_S / 3
-        first, last = ([e for e in run.events if 0 <= e.time - start < third]
+        first, last = ([e for e in avoidable(run) if 0 <= e.time - start < third]
                        for start in (f.start, f.start + 2 * third))
         if last and len(last) >= len(first):
             return [f"the rate does not fall: {tally(first)} in the first "
