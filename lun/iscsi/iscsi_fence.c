@@ -43,7 +43,7 @@ struct grave {
     struct iscsi_nexus *nexus; /* stays: only whose turn it is frees graves */
     uint64_t key;
     struct iscsi_name name;
-    bool dirty, answered, present;
+    bool dirty, answered, present, reinstated;
 };
 
 static bool
@@ -79,6 +79,7 @@ gather_locked(struct iscsi_lun *l, struct grave *graves)
             .name = n->name,
             .dirty = iscsi_route_dirty_locked(n) || n->inherited,
             .answered = n->answered,
+            .reinstated = n->reinstated,
         };
     }
     return count;
@@ -102,7 +103,8 @@ end_session(const struct iscsi_via *via, const struct grave *g)
         if (err == -ETIMEDOUT || err == -ENOLINK)
             return err;
     }
-    return !l->has_abort || iscsi_session_end(l, g->name) != 0;
+    return !l->has_abort ||
+           (!g->reinstated && iscsi_session_end(l, g->name) != 0);
 }
 
 /* Removes the keys; *reset: a LUN RESET has to follow. */
@@ -198,6 +200,54 @@ iscsi_fence_graves(struct iscsi_lun *l, const struct iscsi_via *via)
     log_debug("lun %s: path %s: %zu dead sessions fenced%s", l->opt->name,
               via->path->portal, n, reset ? " with a LUN RESET" : "");
     return 0;
+}
+
+/* A peer that finds no key of ours resets the LUN.  One that finds a new key
+ * does so only if it has noticed a loss of all keys, which older releases never
+ * do.  Where aborts are not trusted, every fence resets.
+ *
+ * Without a reservation a reset would end nothing that is still in the network,
+ * so it is left to iscsi_fence_graves. */
+int
+iscsi_fence_keyless(struct iscsi_lun *l, const struct iscsi_via *via)
+{
+    struct grave graves[GRAVES_MAX];
+    struct iscsi_keys keys;
+    size_t n = LOCKED(&l->lock, gather_locked(l, graves));
+    size_t left = 0;
+    bool reserved;
+    int err;
+
+    for (size_t i = 0; i < n; i++)
+        if (graves[i].dirty && !graves[i].reinstated)
+            graves[left++] = graves[i];
+    if (left == 0 || !rule_kept(RULE_GRAVES) || !rule_kept(RULE_ABORT) ||
+        !iscsi_reserve_aborts(l))
+        return 0;
+    err = iscsi_reserve_read_keys(via, &keys);
+    if (err)
+        return err;
+    n = left;
+    left = 0;
+    for (size_t i = 0; i < n; i++) {
+        const struct grave *g = &graves[i];
+
+        if (iscsi_reserve_has(&keys, g->key))
+            continue;
+        if (left == 0 && iscsi_session_end(l, g->name) == 0)
+            LOCKED(&l->lock, g->nexus->reinstated = true);
+        else
+            graves[left++] = *g;
+    }
+    if (left == 0)
+        return 0;
+    err = iscsi_reserve_look(via, &keys, &reserved);
+    if (err || !reserved)
+        return err;
+    err = iscsi_reserve_lun_reset(via, NULL);
+    if (!err)
+        settle(l, graves, left);
+    return err;
 }
 
 /* ---- other hosts -------------------------------------------------------- */

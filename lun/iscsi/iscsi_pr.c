@@ -416,7 +416,9 @@ register_anew(struct iscsi_lun *l)
     pthread_mutex_unlock(&l->lock);
     if (!found)
         return -ENOLINK;
-    err = register_nexus(l, &via);
+    err = via.key == 0 ? iscsi_fence_keyless(l, &via) : 0;
+    if (!err)
+        err = register_nexus(l, &via);
     if (!err)
         err = iscsi_reserve_ensure(&via);
     if (!err)

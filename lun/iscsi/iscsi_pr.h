@@ -132,6 +132,9 @@ bool iscsi_fence_graves_due_locked(const struct iscsi_lun *l);
  *          registered; else as iscsi_control_run
  */
 int iscsi_fence_graves(struct iscsi_lun *l, const struct iscsi_via *via);
+/* iscsi_fence_keyless - before via registers: end the writes of our dead
+ * nexuses whose keys are gone; in one's turn.  Errors as iscsi_control_run. */
+int iscsi_fence_keyless(struct iscsi_lun *l, const struct iscsi_via *via);
 
 /* ---- iscsi_keeper.c: the thread that looks after all of this ------------ */
 

@@ -125,6 +125,9 @@ lost_keys() {
     holds lost-full "lost keys: no write survives a fence, one reset for each fault"
     needs lost '' WITNESS 1
     needs lost '' DISK_WITNESS 2
+    search lost-old "-DFAULTS=3 -DOLD_PEER"
+    holds lost-old "lost keys: a single process is safe with an old peer too"
+    needs lost -DOLD_PEER END_FIRST 1
 }
 
 small() {

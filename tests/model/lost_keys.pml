@@ -37,10 +37,17 @@ byte step;
 short victims;
 bool looked, reset_due;
 
-#ifdef NO_RULE_WITNESS
+/* OLD_PEER: B keeps no witnesses.  Then only a host with one process is safe. */
+#if defined NO_RULE_WITNESS || defined OLD_PEER
 #define keys_lost false
 #else
 #define keys_lost (witnesses && !(witnesses & keys))
+#endif
+
+#if defined OLD_PEER && !defined NO_RULE_END_FIRST
+#define may_register (!(keys & SENDER) && write == ENDED)
+#else
+#define may_register !(keys & SENDER)
 #endif
 
 inline read_keys()
@@ -69,9 +76,11 @@ proctype host()
     bool first, second; /* has registered again */
 end:
     do
-    :: atomic { !first && !(keys & SENDER) -> first = true; register_h() }
+    :: atomic { !first && may_register -> first = true; register_h() }
     :: atomic { !(keys & SENDER) -> write = ENDED } /* reinstatement */
+#ifndef OLD_PEER
     :: atomic { !second -> second = true; register_h() }
+#endif
     :: atomic { keys & of_h -> reserved = true }
     od
 }

@@ -183,6 +183,62 @@ test_reset_longer_than_a_fence_may_wait_is_sent_once(void **state)
     host_down(&b);
 }
 
+/* Host 1 is fenced just after its REGISTER.  Host 2 starts after the loss and
+ * cannot notice it, like a host of an older release. */
+static void
+fence_after_register(struct host *b)
+{
+    struct host a;
+    struct lun_options opt = host_options(&a, 1, DEVICE);
+
+    array_do("rule name=register op=pr-out sa=0 count=1 hold=after");
+    opt.process = "vm";
+    opt.probe_timeout_ms = 5000;
+    host_open(&a, &opt);
+    await(&a, st.paths_good == 1);
+    assert_int_equal(lun_register(a.lun, clock_ms() + 100), -ETIMEDOUT);
+    array_await_held("register", 1);
+    san_run("rm -rf %s", b->state);
+    start(b, 2, "proxy");
+    assert_int_equal(lun_fence(b->lun, 1, soon()), 0);
+    assert_no_stale_write(b);
+    array_do("release");
+    register_again(&a);
+    host_down(&a);
+    host_down(b);
+}
+
+static void
+test_keyless_session_ends_before_its_host_registers(void **state)
+{
+    struct host b;
+
+    (void)state;
+    leave_a_write(&b);
+    host_down(&b);
+    array_do("lose keys");
+    fence_after_register(&b);
+    assert_int_equal(resets(), 0);
+}
+
+/* Only the writer's key is lost, so the LUN stays reserved. */
+static void
+test_reset_comes_before_register_where_the_login_fails(void **state)
+{
+    struct host b;
+    struct lun_keys keys;
+
+    (void)state;
+    leave_a_write(&b);
+    register_again(&b);
+    assert_true(lun_get_keys(b.lun, &keys));
+    array_do("lose keys %" PRIx64, key_newest(keys.keys, keys.n, 7, 1));
+    host_down(&b);
+    array_do("rule op=abort response=5");
+    fence_after_register(&b);
+    assert_int_equal(resets(), 1);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -193,6 +249,8 @@ main(int argc, char **argv)
         array_test(test_restarted_or_fenced_peer_needs_no_reset),
         array_test(test_damaged_witnesses_cost_one_reset),
         array_test(test_reset_longer_than_a_fence_may_wait_is_sent_once),
+        array_test(test_keyless_session_ends_before_its_host_registers),
+        array_test(test_reset_comes_before_register_where_the_login_fails),
     };
 
     (void)argc;
