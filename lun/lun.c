@@ -32,7 +32,9 @@ struct lun {
     struct lun_options opt;
     const struct lun_backend *backend;
 
-    struct flushes flushes; /* any thread */
+    /* any thread */
+    struct flushes flushes;
+    atomic_bool cannot_fence; /* lun_reservation_useless */
 
     pthread_mutex_t lock;
     /* guarded by lock: the order in which copies are made */
@@ -730,6 +732,7 @@ lun_reservation_seen(struct lun *l)
 void
 lun_reservation_useless(struct lun *l, const char *why)
 {
+    l->cannot_fence = true;
     if (!note_reservation(l, LUN_RESERVATION_DISABLED, 0))
         return;
     log_warning("lun %s: %s: failover has the guarantees of fence = drain",
@@ -737,16 +740,25 @@ lun_reservation_useless(struct lun *l, const char *why)
     lun_changed(l);
 }
 
-/* Another host may have reserved the LUN since the last look. */
-static bool
-lacks_reservation(struct lun *l, uint64_t deadline_ms)
+/* Another host may have reserved the LUN since the last look.
+ *
+ * With LUN_RESERVE_NEVER the reservation stays until it is removed by command.
+ * Hosts that do not have that setting yet still ask for fences. */
+static int
+check_reserved(struct lun *l, uint64_t deadline_ms)
 {
     struct lun_status st;
 
+    if (l->opt.reserve == LUN_RESERVE_NEVER && !l->cannot_fence) {
+        bool reserved = false;
+        int err = lun_look(l, &reserved, deadline_ms);
+
+        return err || reserved ? err : -EPERM;
+    }
     if (LOCKED(&l->lock, l->reservation == LUN_RESERVATION_PENDING))
         (void)l->backend->check_registration(l->b, deadline_ms);
     lun_get_status(l, &st);
-    return lun_lacks_reservation(&st);
+    return lun_lacks_reservation(&st) ? -EPERM : 0;
 }
 
 /* ---- fencing and clearing ---------------------------------------- */
@@ -787,9 +799,11 @@ lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
     if (host_number == 0 || host_number > KEY_HOST_MAX ||
         host_number == l->opt.host_number)
         return -EINVAL;
-    err = lacks_reservation(l, deadline_ms)
-              ? -EPERM
-              : fence_in_turn(l, host_number, deadline_ms);
+    err = check_reserved(l, deadline_ms);
+    if (!err)
+        err = fence_in_turn(l, host_number, deadline_ms);
+    if (!err && l->opt.reserve == LUN_RESERVE_NEVER) /* nothing restores it */
+        err = check_reserved(l, deadline_ms);
     if (err)
         log_warning("lun %s: host %u could not be fenced: %s", l->opt.name,
                     host_number,

@@ -149,7 +149,12 @@ within 10000 none_pending
 # ---- and back ---------------------------------------------------------------------
 
 check "unreserve needs reserve = never" exits a 1 unreserve disk
-for h in a b c; do
+for h in b c a; do
+    if [[ $h == a ]]; then
+        black_hole a
+        check "peers with reserve = never still fence" within 10000 route_is a 'redirected *'
+        heal_paths a
+    fi
     configure "$h" pr never
     within 10000 route_is "$h" local
     reload_host "$h" || lab_failed "$h does not reload"

@@ -309,6 +309,24 @@ test_reservation_is_cleared_beside_running_processes(void **state)
     lun_destroy(other, soon());
 }
 
+/* Hosts are reloaded to reserve = never one after the other. */
+static void
+test_never_fences_as_long_as_the_lun_is_reserved(void **state)
+{
+    struct lun *other = registered(2);
+    struct lun *a = process_with(1, LUN_RESERVE_NEVER);
+
+    (void)state;
+    assert_int_equal(lun_register(a, soon()), 0);
+    assert_int_equal(lun_fence(a, 2, soon()), 0);
+    assert_int_equal(fake.keys[2], 0);
+    fake.type = 0;
+    assert_int_equal(lun_fence(a, 2, soon()), -EPERM);
+    assert_int_equal(fake.type, 0);
+    lun_destroy(a, soon());
+    lun_destroy(other, soon());
+}
+
 static void
 test_foreign_reservation_is_busy(void **state)
 {
@@ -1138,6 +1156,7 @@ main(void)
         test(test_first_reservation_waits_for_all_hosts),
         test(test_successor_restores_a_reservation_lost_with_power),
         test(test_reservation_is_cleared_beside_running_processes),
+        test(test_never_fences_as_long_as_the_lun_is_reserved),
         test(test_foreign_reservation_is_busy),
         test(test_target_without_reservations),
         test(test_unit_attentions_are_passed_over),
