@@ -377,12 +377,14 @@ wait_for_check_locked(struct monitor *m)
     m->check_now = false;
 }
 
-/* A check may send three commands.  It gets their time only after one that was
- * late, because monitor_stop waits for it. */
+/* A check reads the keys and the reservation, and a kernel device gives its
+ * first path only half of the time.  So it needs that of four commands.  It
+ * gets that only after a check that was slow, because monitor_stop waits for
+ * it. */
 static unsigned
 check_timeout_ms(unsigned latency_ms, bool late)
 {
-    return CHECK_TIMEOUT_MS + (late ? 3 * latency_ms : 0);
+    return CHECK_TIMEOUT_MS + (late ? 4 * latency_ms : 0);
 }
 
 static void *
@@ -390,6 +392,7 @@ check(void *arg)
 {
     struct monitor *m = arg;
     bool late = false;
+    uint64_t began_ms;
     unsigned ms;
     int err;
 
@@ -402,8 +405,9 @@ check(void *arg)
             continue;
         ms = check_timeout_ms(m->published.verdict.latency_ms, late);
         pthread_mutex_unlock(&m->lock);
-        err = lun_check_registration(m->lun, clock_ms() + ms);
-        late = err == -ETIMEDOUT;
+        began_ms = clock_ms();
+        err = lun_check_registration(m->lun, began_ms + ms);
+        late = clock_ms() - began_ms >= CHECK_TIMEOUT_MS / 2;
         if (err < 0) {
             log_debug("lun %s: looking for our registration: %s", m->name,
                       strerror(-err));

@@ -32,8 +32,10 @@ static struct {
     unsigned ndone, nheld;
     unsigned sent, answered, allocated, looks;
     unsigned checks;
-    int check_hangs_ms; /* up to its deadline if < 0 */
-    unsigned told;      /* lun_fail_queued, and what last */
+    int check_hangs_ms;  /* up to its deadline if < 0 */
+    unsigned command_ms; /* of each of a check's two commands */
+    unsigned checks_done;
+    unsigned told; /* lun_fail_queued, and what last */
     bool told_to_fail;
     bool interrupted; /* lun_queue_interrupt, since the last lun_reap ended */
     struct lun_io last;
@@ -162,13 +164,23 @@ __wrap_lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
 int
 __wrap_lun_check_registration(struct lun *l, uint64_t deadline_ms)
 {
+    uint64_t now_ms = clock_ms();
+    uint64_t done_ms;
+    uint64_t half_ms = now_ms + (deadline_ms - now_ms) / 2;
     int hang;
 
     assert_ptr_equal(l, the_lun);
     pthread_mutex_lock(&dev.lock);
     dev.checks++;
     hang = dev.check_hangs_ms;
+    done_ms = now_ms + 2 * dev.command_ms;
+    /* Each of a kernel device's two paths gets half of the time. */
+    if (done_ms > half_ms)
+        hang = -1;
+    dev.checks_done += hang == 0;
     pthread_mutex_unlock(&dev.lock);
+    while (hang == 0 && clock_ms() < done_ms)
+        lockstep_rest();
     while (hang < 0 && clock_ms() < deadline_ms)
         lockstep_rest();
     return hang < 0 ? -ETIMEDOUT : 0;
@@ -301,6 +313,7 @@ setup(void **state)
     dev.hang = false;
     dev.error = dev.check_hangs_ms = 0;
     dev.sent = dev.answered = dev.allocated = dev.checks = dev.told = 0;
+    dev.command_ms = dev.checks_done = 0;
     memset(&own, 0, sizeof own);
     return 0;
 }
@@ -694,6 +707,22 @@ test_monitor_judges_and_stops_while_a_check_hangs(void **state)
     assert_true(clock_ms() - before < 1000);
 }
 
+static void
+test_monitor_checks_complete_on_a_slow_kernel_device(void **state)
+{
+    (void)state;
+    dev.st.registration = LUN_REGISTERED;
+    dev.hang = true;
+    dev.command_ms = 800;
+    start(250, 750, 1000);
+    for (int i = 0; i < 12; i++) {
+        time_passes(800);
+        let_go(PROBER_MAX);
+    }
+    assert_true(counted(&dev.checks_done) >= 2);
+    assert_int_equal(counted(&dev.checks), counted(&dev.checks_done) + 1);
+}
+
 /* ---- the pace ------------------------------------------------------------ */
 
 static unsigned
@@ -821,6 +850,7 @@ main(void)
         TEST(test_monitor_checks_only_a_registration_that_can_be_seen),
         TEST(test_monitor_checks_at_once_when_paths_come_back),
         TEST(test_monitor_judges_and_stops_while_a_check_hangs),
+        TEST(test_monitor_checks_complete_on_a_slow_kernel_device),
         TEST(test_monitor_slow_device_is_told_and_forgotten),
         TEST(test_monitor_quick_requests_are_asked_for),
         TEST(test_monitor_lost_device_is_not_slow_afterwards),
