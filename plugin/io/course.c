@@ -19,6 +19,7 @@
  *             we were fenced                             yes        ENTER
  *             the path's, or the peer's                  dirty (1)  ENTER
  *             doubtful, again and again                  dirty (1)  DONE
+ *             fenced or sent away, again and again       yes        DONE
  *
  *   (1) if it writes, and was sent.  Leaving the route for an error is told to
  *       the router, but for a peer's doubtful one: that peer is asked again.
@@ -41,6 +42,11 @@
  * request must not go round the cluster for ever.  These cuts count as doubts
  * once the request has met an EIO itself; otherwise it may have this many. */
 #define CUTS_MAX 8
+/* Each reservation conflict makes the host that sent the request register
+ * again, which pauses all of its VMs.  If that does not help, the request
+ * fails, as it does at once in Linux.  A proxy reports a conflict as a drain.
+ * The budget is far above what real fences cost one request. */
+#define CONFLICTS_MAX 20
 
 bool
 course_writes(enum lun_op op)
@@ -77,6 +83,13 @@ answer(struct course *c, int e)
 {
     c->answer = e;
     c->state = COURSE_DONE;
+}
+
+static void
+count_conflict(struct course *c)
+{
+    if (++c->conflicts >= CONFLICTS_MAX)
+        answer(c, -EIO);
 }
 
 /* A peer would take a large zero or trim whole, but then it could not be
@@ -141,6 +154,7 @@ judge_local(struct course *c, struct course_step *s, int e)
         /* Refused by the target, or before it left: not carried out. */
         leave(c, s, false);
         report(s, ROUTE_EV_FENCED, e);
+        count_conflict(c);
         return;
     case LUN_CLASS_PATH:
         break;
@@ -231,6 +245,7 @@ judge_peer(struct course *c, struct course_step *s, int e, bool sent)
         return;
     case -ESHUTDOWN:
         report(s, ROUTE_EV_PEER_DRAINS, e);
+        count_conflict(c);
         return;
     case -ENOMEM:
         report(s, ROUTE_EV_PEER_ERROR, e);

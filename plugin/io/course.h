@@ -47,12 +47,13 @@ struct course {
     /* its own */
     enum course_state state;
     struct course_route route;
-    int doubted;     /* COURSE_LOOK: the error that it is about */
-    unsigned doubts; /* how often a route said EIO, or the like */
-    unsigned looks;  /* COURSE_LOOK: test blocks that have failed */
-    bool of_flush;   /* COURSE_LOOK: the error may be that of a flush */
-    bool broken;     /* it was in flight when its last session broke */
-    unsigned cuts;   /* how often a proxy closed the session under it */
+    int doubted;        /* COURSE_LOOK: the error that it is about */
+    unsigned doubts;    /* how often a route said EIO, or the like */
+    unsigned looks;     /* COURSE_LOOK: test blocks that have failed */
+    bool of_flush;      /* COURSE_LOOK: the error may be that of a flush */
+    bool broken;        /* it was in flight when its last session broke */
+    unsigned cuts;      /* how often a proxy closed the session under it */
+    unsigned conflicts; /* how often it met a conflict or a draining peer */
 };
 
 enum course_event_kind {

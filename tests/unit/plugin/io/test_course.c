@@ -303,6 +303,33 @@ test_course_flapping_network_fails_no_request(void **state)
     assert_int_equal(sessions_until_failure(&c, false), 100);
 }
 
+static unsigned
+refusals_until_failure(const struct course_route *route, int error)
+{
+    const struct course_event in = {.kind = COURSE_ENTERED, .route = *route};
+    struct course c = inside(LUN_WRITE, 0, route);
+
+    for (unsigned n = 1; n < 100; n++) {
+        struct course_step s = came(&c, error, false, true);
+
+        assert_true(s.leaves && !s.dirty && s.reports);
+        if (c.state == COURSE_DONE) {
+            assert_int_equal(c.answer, -EIO);
+            return n;
+        }
+        course_next(&c, &in);
+    }
+    return 0;
+}
+
+static void
+test_course_conflict_that_no_registration_cures_fails(void **state)
+{
+    (void)state;
+    assert_int_equal(refusals_until_failure(&own, -EBADE), 20);
+    assert_int_equal(refusals_until_failure(&peer, -ESHUTDOWN), 20);
+}
+
 int
 main(void)
 {
@@ -319,6 +346,7 @@ main(void)
         cmocka_unit_test(test_course_final_error_of_a_peer_costs_no_fence),
         cmocka_unit_test(test_course_request_that_breaks_every_proxy_fails),
         cmocka_unit_test(test_course_flapping_network_fails_no_request),
+        cmocka_unit_test(test_course_conflict_that_no_registration_cures_fails),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
