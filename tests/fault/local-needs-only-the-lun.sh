@@ -33,6 +33,20 @@ misses_files() { (($(field plugin-a-vm '.peers[0].failed.files') > 0)); }
 has_exited() { ! running plugin-a-vm; }
 edit() { sed "$1" "$LAB_DIR/good.conf" >"$conf"; }
 
+mkdir "$LAB_DIR/bin"
+ln -s /bin/true "$LAB_DIR/bin/attrd_updater"
+printf '#!/bin/sh\nexec "%s" --config "%s" "$@"\n' "$BUILD/detourctl" "$conf" \
+    >"$LAB_DIR/bin/detourctl"
+chmod +x "$LAB_DIR/bin/detourctl"
+
+# agent ACTION - ocf:detour:lun on host a, as Pacemaker calls it.
+agent() {
+    PATH=$LAB_DIR/bin:$PATH OCF_ROOT=/usr/lib/ocf HA_RSCTMP=$LAB_DIR \
+        HA_LOGFACILITY=none OCF_RESOURCE_INSTANCE=disk OCF_RESKEY_lun=$LAB_LUN \
+        OCF_RESKEY_client=vm OCF_RESKEY_CRM_meta_timeout=9000 \
+        "$LAB_TOP/deploy/ha/lun" "$1"
+}
+
 # ---- TLS files ---------------------------------------------------------------
 
 cp -p "$LAB_DIR/pki/hosts/b-key.pem" "$tls/b-key.pem"
@@ -65,9 +79,14 @@ check "failover is back with the file" within 15000 peer_serves a b
 
 # ---- typos -------------------------------------------------------------------
 
+[[ ! -e /usr/lib/ocf/lib/heartbeat/ocf-rarun ]] || agent start
 edit "\$a standby_peer = 1"
 check "a typo: detourctl status works" ctl a status
 check "and settled" ctl a --wait 5s settled "$LAB_LUN"
+if [[ -e /usr/lib/ocf/lib/heartbeat/ocf-rarun ]]; then
+    check "and the monitor of ocf:detour:lun" agent monitor
+    check "and its stop" agent stop
+fi
 check_fails "--check does not" "standby_peer" \
     "$BUILD/detour-proxy" --check --config "$conf"
 stop_proxy a

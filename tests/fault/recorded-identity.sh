@@ -17,6 +17,10 @@ proxy_refuses() {
     [[ $(field proxy-a '.luns[0].lun_status.verdict.reason') == *wwid* ]]
 }
 
+plugin_refuses() {
+    [[ $(field plugin-a-vm .lun_status.verdict.reason) == *wwid* ]]
+}
+
 restart_a() {
     stop_plugin a >/dev/null
     stop_proxy a >/dev/null
@@ -36,6 +40,11 @@ is "after a clean restart a write reaches the original LUN" \
 check "the proxy refuses the other volume" within 10000 proxy_refuses
 check "the plugin names its record" logged plugin-a-vm "/state/.*set wwid"
 check "the proxy names its record" logged proxy-a "@wwid.*set wwid"
+
+kill_plugin a
+start_plugin a
+check "after a crash the status says how to accept the other volume" \
+    within 10000 plugin_refuses
 
 stop_plugin a >/dev/null
 rm "$LAB_DIR"/a/state/*.vm
