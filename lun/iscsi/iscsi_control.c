@@ -91,9 +91,10 @@ static void
 judge(struct iscsi_path *p, struct iscsi_control *c)
 {
     enum sense_action action = c->verdict.action;
-    bool spent = ++c->tries > ISCSI_TRIES_MAX;
+    bool spent =
+        ++c->tries > (c->optional ? ISCSI_RETRIES_MAX : ISCSI_TRIES_MAX);
 
-    if (action == SENSE_PATH || (spent && c->of_path)) {
+    if (!c->optional && (action == SENSE_PATH || (spent && c->of_path))) {
         iscsi_path_trouble(p, "%s: %s", c->name, c->verdict.text);
     } else if (action == SENSE_DONE || action == SENSE_FAIL || c->once ||
                (action == SENSE_RETRY && c->tries > ISCSI_RETRIES_MAX)) {
@@ -118,7 +119,7 @@ aborted(struct iscsi_path *p, struct iscsi_control *c)
     enum iscsi_abort why = c->task.abort;
 
     if (c->once || c->out_len > 0 || why == ISCSI_ABORT_STALLED ||
-        (why == ISCSI_ABORT_TIMEOUT && !c->of_path))
+        (why == ISCSI_ABORT_TIMEOUT && (!c->of_path || c->optional)))
         finish(p, c, -ETIMEDOUT);
     else if (why == ISCSI_ABORT_TIMEOUT)
         iscsi_path_trouble(p, "%s: no answer", c->name);

@@ -227,6 +227,7 @@ struct iscsi_control {
     bool lun_reset;   /* the task management function, not a CDB */
     bool of_path;     /* its path's own: sent also while that is unsure */
     bool once;        /* the first answer ends it, whatever it is */
+    bool optional;    /* it fails after a few tries, and its path does not */
     uint8_t cdb[16];
     size_t cdb_len;
     uint8_t out[32];

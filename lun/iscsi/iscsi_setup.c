@@ -38,7 +38,7 @@ enum question {
     Q_STANDARD,
     Q_IDENTITY,
     Q_CAPACITY,
-    Q_LIMITS,
+    Q_LIMITS, /* I/O can do without this answer and the following ones */
     Q_MODE,
     Q_GROUPS,       /* only of a port that is in a group */
     Q_PROVISIONING, /* only of a thin LUN */
@@ -88,13 +88,18 @@ create(enum question q)
                                 questions[q].cdb_len, questions[q].max);
 }
 
-/* Asks what has no answer yet and applies to a LUN like this one. */
+/* Asks what has no answer yet and applies to a LUN like this one.  An optional
+ * question that was given up is asked again, as the LUN may be ready by now. */
 static int
 ask(struct iscsi_path *p, const struct iscsi_info *like, struct answers *a)
 {
     struct iscsi_control *asked[QUESTIONS] = {NULL};
 
     for (enum question q = 0; q < QUESTIONS; q++) {
+        if (q >= Q_LIMITS && a->to[q] && a->to[q]->error == -ETIMEDOUT) {
+            iscsi_control_put(p->lun, a->to[q]);
+            a->to[q] = NULL;
+        }
         if (a->to[q] || (q == Q_GROUPS && !like->grouped) ||
             (q == Q_PROVISIONING && !like->provisioned))
             continue;
@@ -103,6 +108,7 @@ ask(struct iscsi_path *p, const struct iscsi_info *like, struct answers *a)
             iscsi_path_trouble(p, "out of memory");
             return -ENOMEM;
         }
+        asked[q]->optional = q >= Q_LIMITS;
     }
     return iscsi_control_here(p, asked, QUESTIONS);
 }

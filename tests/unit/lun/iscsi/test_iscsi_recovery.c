@@ -556,6 +556,35 @@ test_transfer_limit_is_read_again(void **state)
     host_down(&h);
 }
 
+static void
+test_optional_questions_that_fail_cost_no_path(void **state)
+{
+    struct host h;
+
+    (void)state;
+    array_do("rule op=mode sense=b/00/00");
+    array_do("rule op=ports status=busy");
+    up(&h, 1, ONE_PATH);
+    array_do("attention 2a/01");
+    lun_submit(h.q, make_io(&h, LUN_READ, 0, BLOCK));
+    assert_int_equal(result_within(&h, PROMPT_MS), 0);
+    host_down(&h);
+}
+
+static void
+test_optional_questions_wait_for_a_busy_lun(void **state)
+{
+    struct host h;
+
+    (void)state;
+    array_do("set readonly on");
+    array_do("rule op=ready status=busy count=30");
+    array_do("rule op=mode status=busy count=8");
+    up(&h, 1, ONE_PATH);
+    assert_true(status_of(&h).readonly);
+    host_down(&h);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -585,6 +614,8 @@ main(int argc, char **argv)
         array_test(test_writes_that_wait_for_space_hold_up_nothing),
         array_test(test_write_protection_is_read_again),
         array_test(test_transfer_limit_is_read_again),
+        array_test(test_optional_questions_that_fail_cost_no_path),
+        array_test(test_optional_questions_wait_for_a_busy_lun),
     };
 
     (void)argc;
