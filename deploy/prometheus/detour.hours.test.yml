@@ -103,11 +103,11 @@ tests:
       - alertname: DetourFlapping
         eval_time: 100m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: flapping}
+          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a}
             exp_annotations:
-              summary: "The route of 1 LUN(s) is flapping on h1"
+              cause: The route is flapping
+              summary: "The route is flapping for v on h1"
               description: "More than 4 failovers within an hour. Each one stalls I/O briefly. Run `detourctl redirect LUN` until the paths are fixed."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourflapping
       - {alertname: DetourFlapping, eval_time: 160m, exp_alerts: []}
 
@@ -121,11 +121,11 @@ tests:
       - alertname: DetourMapQueues
         eval_time: 6m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: multipath_queues}
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
             exp_annotations:
-              summary: "Multipath queues I/O to 1 LUN(s) on h1"
+              cause: Multipath queues I/O
+              summary: "Multipath queues I/O for v on h1"
               description: "With all paths down, I/O would wait in the kernel and delay the failover. Set no_path_retry fail in multipath.conf."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourmapqueues
       - {alertname: DetourMapQueues, eval_time: 9m, exp_alerts: []}
 
@@ -213,11 +213,11 @@ tests:
       - alertname: DetourNotReserved
         eval_time: 15m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: not_reserved}
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
             exp_annotations:
-              summary: "No reservation on 1 LUN(s) on h1"
+              cause: No reservation
+              summary: "No reservation for v on h1"
               description: "Failover cannot fence, so it waits for writes in flight. `detourctl status` on the host names the hosts that have not registered."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detournotreserved
       - {alertname: DetourDeviceDisconnected, eval_time: 0m, exp_alerts: []}
       - alertname: DetourDeviceDisconnected
@@ -229,7 +229,7 @@ tests:
               description: "Its users get I/O errors until they close it. Run `detourctl status` on the host."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourdevicedisconnected
 
-  - name: one failed HBA is one alert for the cause
+  - name: one failed HBA raises one kind of alert
     interval: 1m
     input_series:
       - {series: 'detour_lun_verdict{job="detour",instance="h1",process="p",lun="v2",state="lost"}', values: "1x5"}
@@ -240,14 +240,6 @@ tests:
       - {series: 'detour_registration_state{job="detour",instance="h1",process="p",lun="v2",state="fenced"}', values: "1x5"}
       - {series: 'detour_orphan_requests{job="detour",instance="h1",process="p",lun="v2",operation="write"}', values: "1x5"}
     promql_expr_test:
-      - {expr: 'count(ALERTS)', eval_time: 3m, exp_samples: [{value: 1}]}
-    alert_rule_test:
-      - alertname: DetourPathsLost
+      - expr: count by (alertname) (ALERTS)
         eval_time: 3m
-        exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: paths_down}
-            exp_annotations:
-              summary: "All paths down for 4 LUN(s) on h1"
-              description: "Check the host's HBAs, cables and zoning with `detourctl paths`. DetourQueueing fires as well if VMs are stalled."
-              luns: "db, v2, v10, v100"
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourpathslost
+        exp_samples: [{labels: '{alertname="DetourPathsLost"}', value: 4}]

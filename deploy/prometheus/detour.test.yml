@@ -22,11 +22,11 @@ tests:
       - alertname: DetourRedirected
         eval_time: 1m
         exp_alerts: &redirected
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: redirected}
+          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a, state: redirected}
             exp_annotations:
-              summary: "I/O to 1 LUN(s) is redirected on h1"
+              cause: I/O is redirected
+              summary: "I/O is redirected for v on h1"
               description: "The I/O goes through a peer. Latency is higher, and the VMs depend on that peer. Run `detourctl status` on the host for the cause."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourredirected
       - {alertname: DetourRedirected, eval_time: 15m, exp_alerts: *redirected}
       - {alertname: DetourRedirected, eval_time: 16m, exp_alerts: []}
@@ -35,11 +35,11 @@ tests:
       - alertname: DetourRedirectedTooLong
         eval_time: 11m5s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h1, fault: redirected_too_long}
+          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a, state: redirected}
             exp_annotations:
-              summary: "No failback of 1 LUN(s) on h1"
+              cause: No failback
+              summary: "No failback for v on h1"
               description: "I/O has been redirected for longer than redirect_alarm. Restore the host's paths. After a manual redirect, run `detourctl return LUN`."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourredirectedtoolong
       - {alertname: DetourRedirectedTooLong, eval_time: 16m, exp_alerts: []}
 
@@ -55,11 +55,11 @@ tests:
       - alertname: DetourQueueing
         eval_time: 1m10s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h1, fault: stalled}
+          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a, state: queueing}
             exp_annotations:
-              summary: "I/O to 1 LUN(s) is stalled on h1"
+              cause: I/O is stalled
+              summary: "I/O is stalled for v on h1"
               description: "Neither the local paths nor a peer can reach the LUNs. VMs hang until one of them recovers. Run `detourctl status` on the host."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourqueueing
       - {alertname: DetourQueueing, eval_time: 2m, exp_alerts: []}
 
@@ -73,11 +73,11 @@ tests:
       - alertname: DetourRequestsWait
         eval_time: 10s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h1, fault: queued}
+          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a}
             exp_annotations:
-              summary: "Requests to 1 LUN(s) are queued on h1"
+              cause: Requests are queued
+              summary: "Requests are queued for v on h1"
               description: "A request has waited at least 5 s for a route. Run `detourctl status` on the host."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourrequestswait
       - {alertname: DetourRequestsWait, eval_time: 15s, exp_alerts: []}
 
@@ -91,11 +91,11 @@ tests:
       - alertname: DetourRequestUnanswered
         eval_time: 5s
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: hung}
+          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a}
             exp_annotations:
-              summary: "Requests to 1 LUN(s) do not complete on h1"
+              cause: Requests do not complete
+              summary: "Requests do not complete for v on h1"
               description: "A request has been in flight for at least 30 s, when guests begin to time out. Check the array and the SAN."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourrequestunanswered
       - {alertname: DetourRequestUnanswered, eval_time: 10s, exp_alerts: []}
 
@@ -109,11 +109,11 @@ tests:
       - alertname: DetourLatched
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: damped}
+          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a}
             exp_annotations:
-              summary: "Flap damping prevents failback of 1 LUN(s) on h1"
+              cause: Flap damping prevents failback
+              summary: "Flap damping prevents failback for v on h1"
               description: "Fix the host's paths, then run `detourctl return LUN`. Failback is automatic once the paths have been stable for an hour."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourlatched
       - {alertname: DetourLatched, eval_time: 2m10s, exp_alerts: []}
 
@@ -131,11 +131,11 @@ tests:
       - alertname: DetourNoRedundancy
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: no_peer}
+          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a}
             exp_annotations:
-              summary: "No failover for 1 LUN(s) on h1"
+              cause: No failover
+              summary: "No failover for v on h1"
               description: "No peer is ready. I/O stalls if the local paths fail. Run `detourctl peers` on the host."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detournoredundancy
       - {alertname: DetourNoRedundancy, eval_time: 3m, exp_alerts: []}
 
@@ -176,22 +176,22 @@ tests:
       - alertname: DetourPathsDegraded
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: degraded}
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
             exp_annotations:
-              summary: "Degraded paths to 1 LUN(s) on h1"
+              cause: Degraded paths
+              summary: "Degraded paths for v on h1"
               description: "A path has failed, or a probe has timed out. Run `detourctl paths` on the host."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourpathsdegraded
       - {alertname: DetourPathsDegraded, eval_time: 2m, exp_alerts: []}
       - {alertname: DetourPathsLost, eval_time: 1m20s, exp_alerts: []}
       - alertname: DetourPathsLost
         eval_time: 1m25s
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: paths_down}
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
             exp_annotations:
-              summary: "All paths down for 1 LUN(s) on h1"
+              cause: All paths down
+              summary: "All paths down for v on h1"
               description: "Check the host's HBAs, cables and zoning with `detourctl paths`. DetourQueueing fires as well if VMs are stalled."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourpathslost
       - {alertname: DetourPathsLost, eval_time: 3m, exp_alerts: []}
 
@@ -208,11 +208,11 @@ tests:
       - alertname: DetourPathsSlow
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: slow}
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
             exp_annotations:
-              summary: "Slow paths to 1 LUN(s) on h1"
+              cause: Slow paths
+              summary: "Slow paths for v on h1"
               description: "Probes take far longer than in the previous hour. If other hosts are not slow, migrate the VMs, run `detourctl redirect LUN`, or set redirect_when_slow."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourpathsslow
       - {alertname: DetourPathsSlow, eval_time: 2m30s, exp_alerts: []}
 
@@ -226,11 +226,11 @@ tests:
       - alertname: DetourFenceFailed
         eval_time: 1m5s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h1, fault: fence_failed}
+          - exp_labels: {severity: critical, job: detour, instance: h1, process: proxy, lun: v, result: failed}
             exp_annotations:
-              summary: "Fencing failed for 1 LUN(s) on h1"
+              cause: Fencing failed
+              summary: "Fencing failed for v on h1"
               description: "The proxy could not fence a peer, so that peer's failover is blocked. The proxy's log has the array's response."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourfencefailed
       - {alertname: DetourFenceFailed, eval_time: 20m, exp_alerts: []}
 
@@ -244,11 +244,11 @@ tests:
       - alertname: DetourFenced
         eval_time: 1m50s
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: fenced}
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
             exp_annotations:
-              summary: "h1 is fenced from 1 LUN(s)"
+              cause: The host is fenced
+              summary: "The host is fenced for v on h1"
               description: "The host's key was preempted, and the host has not registered again although it has working paths. Check the logs of its plugins and proxy."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourfenced
       - {alertname: DetourFenced, eval_time: 2m30s, exp_alerts: []}
 
@@ -262,11 +262,11 @@ tests:
       - alertname: DetourOrphans
         eval_time: 1m5s
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, fault: abandoned_writes}
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
             exp_annotations:
-              summary: "Abandoned writes to 1 LUN(s) on h1"
+              cause: Abandoned writes
+              summary: "Abandoned writes for v on h1"
               description: "Timed-out writes may still reach the LUN. Overlapping writes block until they complete or are fenced. Run `detourctl status --long` on the host."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourorphans
       - {alertname: DetourOrphans, eval_time: 2m, exp_alerts: []}
 
@@ -293,9 +293,10 @@ tests:
       - alertname: DetourProcessSilent
         eval_time: 10s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h2}
+          - exp_labels: {severity: critical, job: detour, instance: h2, process: p}
             exp_annotations:
-              summary: "No response from 1 process(es) on h2"
+              cause: No response
+              summary: "No response from p on h2"
               description: "A plugin or the proxy has exited or hangs. A VM whose plugin is down has no disk. `detourctl status` on the host names the processes."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourprocesssilent
       - {alertname: DetourProcessSilent, eval_time: 1m30s, exp_alerts: []}
@@ -317,7 +318,7 @@ tests:
       - alertname: DetourLinkRefused
         eval_time: 6m30s
         exp_alerts:
-          - exp_labels: {severity: warning, job: detour, instance: h1, peer: h2, reason: certificate}
+          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a, peer: h2, reason: certificate}
             exp_annotations:
               summary: "h1 cannot connect to h2 (certificate)"
               description: "certificate: the peer's certificate is invalid. refused: the peer rejects this host's, or is not a proxy. files: this host's TLS files are unreadable. Run `detourctl peers` on the host."
@@ -333,9 +334,9 @@ tests:
       - alertname: DetourQueueing
         eval_time: 10s
         exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h1, fault: stalled}
+          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a, state: queueing}
             exp_annotations:
-              summary: "I/O to 1 LUN(s) is stalled on h1"
+              cause: I/O is stalled
+              summary: "I/O is stalled for v on h1"
               description: "Neither the local paths nor a peer can reach the LUNs. VMs hang until one of them recovers. Run `detourctl status` on the host."
-              luns: v
               runbook_url: https://example.org/detour/docs/monitoring.md#detourqueueing
