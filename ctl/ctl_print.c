@@ -37,26 +37,6 @@ scrub(json_t *j)
 
 /* ---- fields -------------------------------------------------------------- */
 
-/* "0.4s", "12s", "3m05s", "2h05m", "4d03h" */
-static void
-print_span(FILE *f, double s)
-{
-    unsigned long n = s >= 0 && s <= 1e9 ? (unsigned long)s : 0;
-
-    if (s < 0 || s > 1e9)
-        fprintf(f, "-");
-    else if (n < 10)
-        fprintf(f, "%.1fs", s);
-    else if (n < 60)
-        fprintf(f, "%lus", n);
-    else if (n < 3600)
-        fprintf(f, "%lum%02lus", n / 60, n % 60);
-    else if (n < 86400)
-        fprintf(f, "%luh%02lum", n / 3600, n / 60 % 60);
-    else
-        fprintf(f, "%lud%02luh", n / 86400, n / 3600 % 24);
-}
-
 static void
 print_colour(FILE *f, const char *word)
 {
@@ -74,7 +54,7 @@ print_field(FILE *f, const json_t *o, const char *key)
     if (*key == '*')
         print_colour(f, field_text(o, key + 1));
     else if (field_is_time(o, key))
-        print_span(f, json_number_value(v));
+        field_span(f, json_number_value(v), FIELD_COMPACT);
     else if (json_is_integer(v))
         fprintf(f, "%" JSON_INTEGER_FORMAT, json_integer_value(v));
     else if (json_is_real(v))

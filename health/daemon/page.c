@@ -76,33 +76,13 @@ html(FILE *f, const char *markup, ...)
     va_end(ap);
 }
 
-/* Seconds as people say them. */
-static void
-span(FILE *f, double s)
-{
-    unsigned long n = s >= 0 && s <= 1e9 ? (unsigned long)s : 0;
-
-    if (s < 0 || s > 1e9)
-        fputs("–", f);
-    else if (n < 10)
-        fprintf(f, "%.1f s", s);
-    else if (n < 60)
-        fprintf(f, "%lu s", n);
-    else if (n < 3600)
-        fprintf(f, "%lu min %02lu s", n / 60, n % 60);
-    else if (n < 86400)
-        fprintf(f, "%lu h %02lu min", n / 3600, n / 60 % 60);
-    else
-        fprintf(f, "%lu d %02lu h", n / 86400, n / 3600 % 24);
-}
-
 static void
 field(FILE *f, const json_t *o, const char *key)
 {
     const json_t *v = json_object_get(o, key);
 
     if (field_is_time(o, key))
-        span(f, json_number_value(v));
+        field_span(f, json_number_value(v), FIELD_SPACED);
     else if (json_is_integer(v))
         fprintf(f, "%" JSON_INTEGER_FORMAT, json_integer_value(v));
     else if (json_is_real(v))

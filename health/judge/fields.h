@@ -56,6 +56,14 @@ field_is_time(const json_t *o, const char *key)
            strcmp(key + len - 2, "_s") == 0;
 }
 
+enum field_spacing {
+    FIELD_COMPACT, /* "0.4s", "3m05s", "2h05m" */
+    FIELD_SPACED,  /* "0.4 s", "3 min 05 s", "2 h 05 min" */
+};
+
+/* field_span - print a duration; "-" if it is negative or absurd. */
+void field_span(FILE *f, double seconds, enum field_spacing spacing);
+
 /* field_fill - text, with what put writes of a field for its name in braces:
  * "{pid} on {host}". */
 void field_fill(FILE *f, const json_t *o, const char *text,
