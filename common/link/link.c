@@ -617,6 +617,7 @@ link_get_status(struct link *k, struct link_status *st)
 {
     SCOPED_LOCK(&k->lock);
     *st = k->status;
+    st->refreshing = k->refresh;
 }
 
 void
@@ -624,6 +625,24 @@ link_refresh(struct link *k)
 {
     LOCKED(&k->lock, k->refresh = true);
     link_wake(k);
+}
+
+int
+link_query(struct link *k, const char *info_name)
+{
+    SCOPED_LOCK(&k->lock);
+    char *name;
+
+    if (k->status.state != LINK_PARKED || k->status.info_sent_ms)
+        return -EBUSY;
+    name = strdup(info_name);
+    if (name == NULL)
+        return -ENOMEM;
+    free((char *)k->opt.info_name);
+    k->opt.info_name = name;
+    k->refresh = true;
+    link_wake(k);
+    return 0;
 }
 
 int

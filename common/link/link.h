@@ -74,6 +74,7 @@ struct link_status {
     uint64_t info_ms;      /* when the last INFO was answered; 0: none was on
                               this connection */
     uint64_t info_sent_ms; /* when an INFO left that is not answered; 0: none */
+    bool refreshing;       /* no INFO was answered since link_refresh */
     unsigned rtt_us;       /* of the last INFO */
     uint64_t size;         /* of the export, when would_serve or LIVE */
     uint16_t flags;        /* its NBD transmission flags */
@@ -111,6 +112,14 @@ void link_get_status(struct link *k, struct link_status *st);
 /* link_refresh - ask a parked peer NBD_OPT_INFO now; opt.changed reports the
  * answer even if it is the same as before.  threads: any */
 void link_refresh(struct link *k);
+
+/* link_query - replace opt.info_name, then link_refresh.  The status describes
+ * that export once link_status.refreshing is false.
+ *
+ * errors:  0; -ENOMEM; -EBUSY  the link is not LINK_PARKED, or awaits an answer
+ * threads: any
+ */
+int link_query(struct link *k, const char *info_name);
 
 /* link_address - the peer's, as it was given; lent.  threads: any */
 const char *link_address(const struct link *k);

@@ -69,7 +69,8 @@ enum link_question {
 };
 
 struct link {
-    /* fixed after create */
+    /* fixed after create; link_query replaces opt.info_name, under lock, while
+     * status.info_sent_ms is 0 */
     struct link_options opt;
     char name[256]; /* "PEER ADDRESS:PORT" */
     int wake_fd;    /* eventfd: the thread must look again */

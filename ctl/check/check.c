@@ -18,14 +18,25 @@ static const char *const level_names[] = {"note", "warning", "problem"};
 
 /* ---- findings ------------------------------------------------------------ */
 
+static bool
+is_repeat(struct check *k, const json_t *finding)
+{
+    char *key = json_dumps(finding, JSON_COMPACT);
+    bool repeat = key && json_object_get(k->seen, key);
+
+    if (key)
+        json_object_set_new(k->seen, key, json_true());
+    free(key);
+    return repeat;
+}
+
 void
 check_add(struct check *k, enum check_level level, const char *about,
           const char *advice, const char *fmt, ...)
 {
     char text[TEXT_MAX], whole[TEXT_MAX];
-    json_t *finding, *old;
+    json_t *finding;
     va_list ap;
-    size_t i;
 
     va_start(ap, fmt);
     vsnprintf(text, sizeof text, fmt, ap);
@@ -34,11 +45,9 @@ check_add(struct check *k, enum check_level level, const char *about,
     finding = json_pack("{s:s, s:s, s:s, s:s}", "level", level_names[level],
                         "about", about, "text", whole, "advice", advice);
     ctl_scrub(finding);
-    json_array_foreach(k->findings, i, old) {
-        if (json_equal(old, finding)) {
-            json_decref(finding);
-            return;
-        }
+    if (is_repeat(k, finding)) {
+        json_decref(finding);
+        return;
     }
     if (json_array_append_new(k->findings, finding) < 0) {
         json_decref(k->findings);
@@ -145,7 +154,8 @@ check_kernel_device(const struct config_lun *l)
 int
 check_run(const char *file, const char *sysroot, bool json, FILE *f)
 {
-    struct check k = {.sysroot = sysroot, .findings = json_array()};
+    struct check k = {
+        .sysroot = sysroot, .findings = json_array(), .seen = json_object()};
     struct config *c = load_config(&k, file);
     int err = 0;
 
@@ -171,6 +181,7 @@ check_run(const char *file, const char *sysroot, bool json, FILE *f)
     if (err == 0)
         err = json ? print_json(&k, f) : check_report(&k, f);
     free(k.luns);
+    json_decref(k.seen);
     json_decref(k.findings);
     config_destroy(c);
     return err ? err : k.problems + k.warnings > 0;

@@ -26,9 +26,9 @@ enum check_level {
 /* One LUN that this host is a member of. */
 struct check_lun {
     const struct config_lun *config;
-    char id[LUN_ID_MAX]; /* "": not known */
+    char id[LUN_ID_MAX];          /* "": not known */
     char reserved_as[LUN_ID_MAX]; /* the LUN that its keys go to; or "" */
-    uint64_t size;       /* 0: not known */
+    uint64_t size;                /* 0: not known */
 };
 
 struct check {
@@ -37,6 +37,7 @@ struct check {
     struct check_lun *luns;
     size_t nluns;
     json_t *findings; /* NULL: no memory was left */
+    json_t *seen;     /* the findings as keys; NULL: repeats are kept */
     unsigned problems, warnings;
 };
 

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "ctl/check/check.h"
 #include "lun/disk/device.h"
 #include "lun/disk/dm.h"
@@ -25,6 +26,8 @@
 #include "lun/keys/key.h"
 
 #define DEVICE_TIMEOUT_MS 5000
+/* Devices that are inspected at once.  If 256 hang, the check takes 40 s. */
+#define DEVICE_BATCH 32
 
 /* What the child found out, step by step; small enough for one write. */
 struct found {
@@ -137,41 +140,57 @@ look(int to, const struct config_lun *l, const struct config *c)
 
 /* ---- its parent ---------------------------------------------------------- */
 
-/* Returns how many times the child told something: 2 is all, with 1 it hangs
- * or has died. */
-static int
-listen_to(int fd, struct found *d)
-{
-    struct pollfd p = {.fd = fd, .events = POLLIN};
-    int told = 0;
+struct child {
+    pid_t pid; /* -1: not started */
+    int fd;
+    uint64_t deadline_ms;
+};
 
-    while (told < 2 && poll(&p, 1, DEVICE_TIMEOUT_MS) > 0 &&
-           read(fd, d, sizeof *d) == (ssize_t)sizeof *d)
-        told++;
-    return told;
-}
-
-static int
-look_in_child(const struct config_lun *l, const struct config *c,
-              struct found *d)
+static struct child
+start_child(const struct config_lun *l, const struct config *c)
 {
-    int fds[2], told = -1;
+    int fds[2];
     pid_t pid;
 
-    if (pipe2(fds, O_CLOEXEC) < 0)
-        return -1;
+    if (l->device[0] != '/' || pipe2(fds, O_CLOEXEC) < 0)
+        return (struct child){.pid = -1};
     pid = fork();
     if (pid == 0)
         look(fds[1], l, c);
     close(fds[1]);
-    if (pid > 0) {
-        told = listen_to(fds[0], d);
-        kill(pid, SIGKILL);
-        /* not for one that hangs in the kernel */
-        waitpid(pid, NULL, told == 2 ? 0 : WNOHANG);
-    }
-    close(fds[0]);
-    return told;
+    if (pid < 0)
+        close(fds[0]);
+    return (struct child){pid, fds[0], clock_ms() + DEVICE_TIMEOUT_MS};
+}
+
+static bool
+read_report(const struct child *child, struct found *d)
+{
+    struct pollfd p = {.fd = child->fd, .events = POLLIN};
+    uint64_t now = clock_ms();
+    int left_ms =
+        now < child->deadline_ms ? (int)(child->deadline_ms - now) : 0;
+
+    return poll(&p, 1, left_ms) > 0 &&
+           read(child->fd, d, sizeof *d) == (ssize_t)sizeof *d;
+}
+
+/* Returns false if the child hangs or has died.  d then has its first report,
+ * if there was one. */
+static bool
+finish_child(const struct child *child, struct found *d)
+{
+    int reports = 0;
+
+    if (child->pid < 0)
+        return false;
+    while (reports < 2 && read_report(child, d))
+        reports++;
+    kill(child->pid, SIGKILL);
+    /* not for one that hangs in the kernel */
+    waitpid(child->pid, NULL, reports == 2 ? 0 : WNOHANG);
+    close(child->fd);
+    return reports == 2;
 }
 
 static void
@@ -350,32 +369,43 @@ check_twins(struct check *k)
                           k->luns[j].config->name);
 }
 
+static void
+judge_child(struct check *k, struct check_lun *lun, const struct child *child)
+{
+    const struct config_lun *l = lun->config;
+    struct found d = {.queues = false};
+    bool complete = finish_child(child, &d);
+
+    if (l->device[0] != '/')
+        return; /* iscsi: those who are logged in tell */
+    if (d.queues)
+        check_add(k, CHECK_PROBLEM, l->name,
+                  "no_path_retry fail in multipath.conf; for now: "
+                  "multipathd disablequeueing map NAME",
+                  "the kernel's map of %s has queue_if_no_path now: "
+                  "without paths I/O waits in it until detour has it failed",
+                  l->device);
+    if (complete)
+        judge_device(k, lun, &d);
+    else
+        check_add(k, CHECK_PROBLEM, l->name,
+                  "look at its paths: multipath -ll, dmesg",
+                  "%s does not answer within %d s", l->device,
+                  DEVICE_TIMEOUT_MS / 1000);
+}
+
 void
 check_devices(struct check *k)
 {
-    for (size_t i = 0; i < k->nluns; i++) {
-        const struct config_lun *l = k->luns[i].config;
-        struct found d = {.queues = false};
-        int told;
+    for (size_t first = 0; first < k->nluns; first += DEVICE_BATCH) {
+        struct check_lun *luns = &k->luns[first];
+        struct child children[DEVICE_BATCH];
+        size_t n = 0;
 
-        if (l->device[0] != '/')
-            continue; /* iscsi: those who are logged in tell */
-        told = look_in_child(l, k->config, &d);
-        if (d.queues)
-            check_add(
-                k, CHECK_PROBLEM, l->name,
-                "no_path_retry fail in multipath.conf; for now: "
-                "multipathd disablequeueing map NAME",
-                "the kernel's map of %s has queue_if_no_path now: "
-                "without paths I/O waits in it until detour has it failed",
-                l->device);
-        if (told == 2)
-            judge_device(k, &k->luns[i], &d);
-        else
-            check_add(k, CHECK_PROBLEM, l->name,
-                      "look at its paths: multipath -ll, dmesg",
-                      "%s does not answer within %d s", l->device,
-                      DEVICE_TIMEOUT_MS / 1000);
+        for (; n < DEVICE_BATCH && first + n < k->nluns; n++)
+            children[n] = start_child(luns[n].config, k->config);
+        for (size_t i = 0; i < n; i++)
+            judge_child(k, &luns[i], &children[i]);
     }
     check_twins(k);
 }

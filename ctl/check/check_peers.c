@@ -24,19 +24,19 @@
 #define CLOCK_WARN_S    5
 #define CLOCK_PROBLEM_S 300
 
+/* One address of a peer.  Its connection is used for all LUNs, with one query
+ * in flight: a TLS handshake costs the peer far more than a query. */
 struct question {
     const struct config_host *peer;
     const char *address;
-    const struct check_lun *lun;
     struct link *link;
+    bool asked; /* about the current LUN */
+    bool down;  /* did not respond, and is not asked again */
 };
 
-/* Of one LUN, asked at once: of all LUNs it would be too many connections. */
 struct questions {
     struct question *all;
     size_t n;
-    const char **down; /* addresses that did not answer: not asked again */
-    size_t ndown;
     int woken; /* eventfd: some link changed */
 };
 
@@ -51,14 +51,17 @@ changed(void *opaque)
 }
 
 static void
-ask(struct questions *q, struct question *one, const char *tls_dir)
+ask(struct questions *q, struct question *one, const struct check_lun *l,
+    const char *tls_dir)
 {
     struct export_name name = {.pad = EXPORT_PAD};
     char text[EXPORT_NAME_MAX + 1];
 
-    snprintf(name.lun, sizeof name.lun, "%s", one->lun->config->name);
-    if (export_name_format(&name, text) < 0)
+    snprintf(name.lun, sizeof name.lun, "%s", l->config->name);
+    export_name_format(&name, text); /* a LUN's name always fits */
+    if (one->link && link_query(one->link, text) == 0)
         return;
+    link_destroy(one->link);
     one->link = link_create(&(struct link_options){
         .peer = one->peer->name,
         .address = one->address,
@@ -73,29 +76,22 @@ ask(struct questions *q, struct question *one, const char *tls_dir)
     });
 }
 
-static bool
-is_down(const struct questions *q, const char *address)
-{
-    for (size_t i = 0; i < q->ndown; i++)
-        if (q->down[i] == address)
-            return true;
-    return false;
-}
-
 static void
-list(const struct check *k, struct questions *q, const struct check_lun *lun)
+list(const struct check *k, struct questions *q)
 {
-    q->n = 0;
     for (size_t h = 0; h < k->config->nhosts; h++) {
         const struct config_host *peer = &k->config->hosts[h];
 
-        if (peer == k->config->self || !config_lun_has(lun->config, peer))
-            continue;
-        for (size_t a = 0; a < peer->naddresses; a++)
-            if (!is_down(q, peer->addresses[a]))
-                q->all[q->n++] =
-                    (struct question){peer, peer->addresses[a], lun, NULL};
+        for (size_t a = 0; peer != k->config->self && a < peer->naddresses; a++)
+            q->all[q->n++] =
+                (struct question){.peer = peer, .address = peer->addresses[a]};
     }
+}
+
+static bool
+has_answer(const struct link_status *st)
+{
+    return st->state == LINK_PARKED && st->info_ms && !st->refreshing;
 }
 
 static bool
@@ -103,11 +99,10 @@ answered(const struct question *one)
 {
     struct link_status st;
 
-    if (!one->link)
+    if (!one->asked || !one->link)
         return true;
     link_get_status(one->link, &st);
-    return (st.state == LINK_PARKED && st.info_ms) || st.error[0] ||
-           st.state == LINK_DEAD;
+    return has_answer(&st) || st.error[0] || st.state == LINK_DEAD;
 }
 
 static void
@@ -131,17 +126,18 @@ wait_for_all(struct questions *q)
 /* ---- judging ------------------------------------------------------------- */
 
 static void
-judge_link(struct check *k, struct questions *q, const struct question *one)
+judge_link(struct check *k, struct question *one, const struct check_lun *l)
 {
-    const struct check_lun *l = one->lun;
     const char *name = l->config->name, *host = one->peer->name;
     struct export_info info = {.id = ""};
     struct link_status st = {.error = "out of memory"};
 
     if (one->link)
         link_get_status(one->link, &st);
-    if (st.state != LINK_PARKED || !st.info_ms) {
-        q->down[q->ndown++] = one->address;
+    if (!has_answer(&st)) {
+        one->down = true;
+        if (one->link)
+            link_end(one->link); /* or it would keep reconnecting */
         check_add(k, CHECK_PROBLEM, host,
                   "Check that the host and its detour-proxy are running. Then "
                   "check the network, the firewall and the certificates.",
@@ -169,18 +165,20 @@ judge_link(struct check *k, struct questions *q, const struct question *one)
 }
 
 static void
-ask_lun(struct check *k, struct questions *q, const char *tls_dir)
+ask_lun(struct check *k, struct questions *q, const struct check_lun *l,
+        const char *tls_dir)
 {
-    for (size_t i = 0; i < q->n; i++)
-        ask(q, &q->all[i], tls_dir);
+    for (size_t i = 0; i < q->n; i++) {
+        struct question *one = &q->all[i];
+
+        one->asked = !one->down && config_lun_has(l->config, one->peer);
+        if (one->asked)
+            ask(q, one, l, tls_dir);
+    }
     wait_for_all(q);
     for (size_t i = 0; i < q->n; i++)
-        judge_link(k, q, &q->all[i]);
-    for (size_t i = 0; i < q->n; i++)
-        if (q->all[i].link)
-            link_end(q->all[i].link);
-    for (size_t i = 0; i < q->n; i++)
-        link_destroy(q->all[i].link);
+        if (q->all[i].asked)
+            judge_link(k, &q->all[i], l);
 }
 
 static void
@@ -197,10 +195,14 @@ ask_proxies(struct check *k, struct questions *q)
                   "Cannot query the peers: %s", strerror(errno));
         return;
     }
-    for (size_t i = 0; i < k->nluns; i++) {
-        list(k, q, &k->luns[i]);
-        ask_lun(k, q, tlsdir_path(tls));
-    }
+    list(k, q);
+    for (size_t i = 0; i < k->nluns; i++)
+        ask_lun(k, q, &k->luns[i], tlsdir_path(tls));
+    for (size_t i = 0; i < q->n; i++)
+        if (q->all[i].link && !q->all[i].down)
+            link_end(q->all[i].link);
+    for (size_t i = 0; i < q->n; i++)
+        link_destroy(q->all[i].link);
     tlsdir_destroy(tls);
 }
 
@@ -262,11 +264,10 @@ ask_clocks(struct check *k)
             judge_clock(k, host, calls[i].reply);
         else if (&c->hosts[i] == c->self && c->nhosts > 1 &&
                  calls[i].status != 200)
-            check_add(
-                k, CHECK_WARNING, "detour-health",
-                "Start it, and see systemctl status detour-health.",
-                "No response at %s. detourctl gone on other hosts needs it: %s",
-                origins[i], calls[i].error);
+            check_add(k, CHECK_WARNING, "detour-health",
+                      "Start it, and see systemctl status detour-health.",
+                      "No response at %s, so this host is not monitored: %s",
+                      origins[i], calls[i].error);
         else if (&c->hosts[i] != c->self)
             check_add(k, CHECK_NOTE, host, "Run detour-health on that host.",
                       "Cannot compare the clocks: detour-health at %s: %s",
@@ -286,15 +287,13 @@ check_peers(struct check *k)
     for (size_t i = 0; i < k->config->nhosts; i++)
         addresses += k->config->hosts[i].naddresses;
     q.all = calloc(addresses, sizeof *q.all);
-    q.down = calloc(addresses, sizeof *q.down);
     ask_clocks(k);
-    if (q.woken >= 0 && q.all && q.down)
+    if (q.woken >= 0 && q.all)
         ask_proxies(k, &q);
     else
         check_add(k, CHECK_PROBLEM, "peers", "", "Cannot query the peers: %s",
                   strerror(errno));
     free(q.all);
-    free(q.down);
     if (q.woken >= 0)
         close(q.woken);
 }

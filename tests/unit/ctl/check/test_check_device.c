@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "common/clock.h"
 #include "ctl/check/check.h"
 #include "ctl/ctl.h"
 #include "health/judge/fields.h"
@@ -432,6 +433,24 @@ test_device_that_hangs_is_left_alone(void **state)
     assert_string_equal(luns[0].id, "");
 }
 
+/* Each has 5 s; 33 are one more than a batch. */
+static void
+test_many_devices_that_hang_are_awaited_together(void **state)
+{
+    static struct check_lun many[33];
+    uint64_t begin_ms = clock_ms();
+
+    (void)state;
+    for (size_t i = 0; i < 33; i++)
+        many[i].config = &lun;
+    k.luns = many;
+    k.nluns = 33;
+    hangs = true;
+    check_devices(&k);
+    assert_int_equal(k.problems, 33);
+    assert_true(clock_ms() - begin_ms < 33 * 5000 / 2);
+}
+
 int
 main(void)
 {
@@ -454,6 +473,7 @@ main(void)
         T(test_map_of_as_many_paths_as_can_be_used),
         T(test_map_of_too_many_paths),
         T(test_device_that_hangs_is_left_alone),
+        T(test_many_devices_that_hang_are_awaited_together),
     };
 
     int failed;

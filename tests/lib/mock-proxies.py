@@ -1,0 +1,95 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""Proxies that answer NBD_OPT_INFO over TLS for any LUN, and serve no data.
+
+Prints "ready", then a line for each connection and each query.
+"""
+
+import argparse
+import socket
+import socketserver
+import ssl
+import struct
+import sys
+import threading
+
+PORT = 10810
+OPT_STARTTLS, OPT_INFO = 5, 6
+REP_ACK, REP_INFO, REP_UNSUPPORTED, REP_UNKNOWN = 1, 3, 2**31 + 1, 2**31 + 6
+INFO_EXPORT, INFO_DESCRIPTION = 0, 2
+
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument("tls", help="prefix of -cert.pem and -key.pem")
+for fault in "refuse", "other-lun", "shrink", "hang-up":
+    parser.add_argument(f"--{fault}", metavar="ADDRESS=LUN")
+parser.add_argument("addresses", nargs="+")
+args = parser.parse_args()
+
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain(f"{args.tls}-cert.pem", f"{args.tls}-key.pem")
+log_lock = threading.Lock()
+
+
+def log(line: str) -> None:
+    with log_lock:
+        sys.stdout.write(line + "\n")
+        sys.stdout.flush()
+
+
+def receive(sock: socket.socket, count: int) -> bytes:
+    data = b""
+    while len(data) < count:
+        if not (more := sock.recv(count - len(data))):
+            raise ConnectionError
+        data += more
+    return data
+
+
+def reply(option: int, kind: int, data: bytes = b"") -> bytes:
+    return struct.pack(">QIII", 0x3E889045565A9, option, kind, len(data)) + data
+
+
+def describe(export: str) -> bytes:
+    log(f"query {export}")
+    if export == args.hang_up:
+        raise ConnectionError
+    if export == args.refuse:
+        return reply(OPT_INFO, REP_UNKNOWN, b"no such LUN")
+    size = 512 if export == args.shrink else 2**20
+    wwid = b"naa.2" if export == args.other_lun else b"naa.1"
+    text = b"detour 1 id=%s state=serving load=0 sessions=0" % wwid
+    return (
+        reply(OPT_INFO, REP_INFO, struct.pack(">HQH", INFO_EXPORT, size, 1))
+        + reply(OPT_INFO, REP_INFO, struct.pack(">H", INFO_DESCRIPTION) + text)
+        + reply(OPT_INFO, REP_ACK)
+    )
+
+
+class Proxy(socketserver.BaseRequestHandler):
+    def handle(self) -> None:
+        sock = self.request
+        address = sock.getsockname()[0]
+        log(f"connection {address}")
+        try:
+            sock.sendall(b"NBDMAGICIHAVEOPT\0\3")
+            receive(sock, 4)
+            while True:
+                _, option, length = struct.unpack(">QII", receive(sock, 16))
+                data = receive(sock, length)
+                if option == OPT_STARTTLS:
+                    sock.sendall(reply(option, REP_ACK))
+                    sock = context.wrap_socket(sock, server_side=True)
+                elif option == OPT_INFO:
+                    lun = data[4:].split(b"?")[0].decode()
+                    sock.sendall(describe(f"{address}={lun}"))
+                else:
+                    sock.sendall(reply(option, REP_UNSUPPORTED))
+        except OSError:
+            sock.close()
+
+
+socketserver.ThreadingTCPServer.allow_reuse_address = True
+for one in args.addresses:
+    server = socketserver.ThreadingTCPServer((one, PORT), Proxy)
+    threading.Thread(target=server.serve_forever, args=(60,)).start()
+log("ready")
+threading.Event().wait()
