@@ -8,6 +8,7 @@
 #include "ctl/ctl_print.h"
 #include "health/control/ctl_client.h"
 #include "health/control/origin.h"
+#include "health/daemon/overview.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/names.h"
@@ -147,55 +148,64 @@ print_matrix(FILE *f, const json_t *hosts, const json_t *rows)
     fprintf(f, "\n");
 }
 
-/* groups: key: {"host", "cell": the first, "luns": names} */
+/* Hosts that do not respond have their own line, with the error. */
 static void
-add_trouble(json_t *groups, const char *lun, const char *host, json_t *cell)
+print_causes(FILE *f, const json_t *cluster)
 {
-    char reason[600], key[900];
-
-    names_key(field_text(cell, "reason"), lun, reason, sizeof reason);
-    field_print(key, sizeof key, "%s %s %s %s", host, field_text(cell, "state"),
-                field_text(cell, "peer"), reason);
-    if (!json_object_get(groups, key))
-        json_object_set_new(
-            groups, key,
-            json_pack("{s:s, s:O, s:[]}", "host", host, "cell", cell, "luns"));
-    names_add(json_object_get(json_object_get(groups, key), "luns"), lun);
-}
-
-/* One line for each host and cause. */
-static void
-print_trouble(FILE *f, const json_t *hosts, const json_t *rows)
-{
-    json_t *groups = json_object(), *host, *row, *group;
+    json_t *groups = overview_causes(cluster), *group;
     char names[NAMES_TEXT_MAX];
-    const char *key;
-    size_t i, j;
+    size_t i;
 
-    json_array_foreach(hosts, i, host) {
-        const char *name = field_text(host, "host");
+    json_array_foreach(groups, i, group) {
+        const json_t *cause = json_object_get(group, "cause");
+        char coloured[WIDTH_MAX + 32];
 
-        json_array_foreach(rows, j, row) {
-            json_t *cell = json_object_get(json_object_get(row, "hosts"), name);
-
-            if (cell && !field_is(cell, "status", "pass"))
-                add_trouble(groups, field_text(row, "lun"), name, cell);
-        }
-    }
-    json_object_foreach(groups, key, group) {
-        const json_t *cell = json_object_get(group, "cell");
-        const char *peer = field_text(cell, "peer");
-
-        fprintf(f, "lun %s on %s: %s%s%s: %s\n",
-                names_print(json_object_get(group, "luns"), names),
-                field_text(group, "host"), field_text(cell, "state"),
-                *peer ? ", peer " : "", peer, field_text(cell, "reason"));
+        if (field_is(cause, "status", "unknown"))
+            continue;
+        fprintf(
+            f, "%s: %s: %s\n",
+            ctl_colour(field_text(cause, "status"), coloured, sizeof coloured),
+            names_print(json_object_get(group, "hosts"), names),
+            field_text(cause, "text"));
+        if (*field_text(cause, "advice"))
+            fprintf(f, "    %s\n", field_text(cause, "advice"));
     }
     json_decref(groups);
 }
 
+/* A release up to 0.2.0 reports no causes, and no host reports one for a LUN
+ * that it does not know. */
+static bool
+is_explained(const json_t *host, const json_t *cell)
+{
+    return !json_is_true(json_object_get(host, "answers")) ||
+           (field_has(json_object_get(host, "answer"), "causes") &&
+            !field_is(cell, "state", "unknown"));
+}
+
+static void
+print_trouble(FILE *f, const json_t *hosts, const json_t *rows, bool brief)
+{
+    const char *host;
+    json_t *row, *cell;
+    size_t i;
+
+    json_array_foreach(rows, i, row) {
+        json_object_foreach(json_object_get(row, "hosts"), host, cell) {
+            const char *peer = field_text(cell, "peer");
+
+            if (field_is(cell, "status", "pass") ||
+                (brief && is_explained(field_find(hosts, "host", host), cell)))
+                continue;
+            fprintf(f, "lun %s on %s: %s%s%s: %s\n", field_text(row, "lun"),
+                    host, field_text(cell, "state"), *peer ? ", peer " : "",
+                    peer, field_text(cell, "reason"));
+        }
+    }
+}
+
 void
-ctl_cluster_print(FILE *f, json_t *cluster)
+ctl_cluster_print(FILE *f, json_t *cluster, bool brief)
 {
     const json_t *hosts = json_object_get(cluster, "hosts");
     const json_t *rows = json_object_get(cluster, "luns");
@@ -212,7 +222,8 @@ ctl_cluster_print(FILE *f, json_t *cluster)
             fprintf(f, "host %s: %s\n", field_text(host, "host"),
                     field_has(host, "error") ? field_text(host, "error")
                                              : "no recent response");
-    print_trouble(f, hosts, rows);
+    print_causes(f, cluster);
+    print_trouble(f, hosts, rows, brief);
 }
 
 bool

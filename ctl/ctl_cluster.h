@@ -17,10 +17,12 @@
  */
 json_t *ctl_cluster_ask(const struct config *c, FILE *errors);
 
-/* ctl_cluster_print - hosts by LUNs, then a line for whatever is not well.
+/* ctl_cluster_print - the matrix of LUNs and hosts, one message for each cause,
+ * and a line for each LUN and host with a fault.  brief omits the lines that a
+ * cause explains.
  *
  * Control characters in strings are replaced in cluster. */
-void ctl_cluster_print(FILE *f, json_t *cluster);
+void ctl_cluster_print(FILE *f, json_t *cluster, bool brief);
 
 /* ctl_cluster_as_wanted - does every host pass? */
 bool ctl_cluster_as_wanted(const json_t *cluster);

@@ -210,7 +210,7 @@ ctl_show_cluster(struct ctl *c)
     if (c->json)
         return ctl_dump(stdout, cluster, JSON_INDENT(2)) < 0 ? CTL_CANNOT
                                                              : result;
-    ctl_cluster_print(stdout, cluster);
+    ctl_cluster_print(stdout, cluster, is_brief(c));
     json_decref(cluster);
     return result;
 }

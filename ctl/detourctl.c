@@ -80,7 +80,7 @@ static const struct command {
     bool host_first; /* HOST [LUN], or HOST...; not LUN [HOST] */
 } commands[] = {
     {"status", ctl_show_status, 0, 1, PLUGINS | BRIEF | LONG, false},
-    {"cluster", ctl_show_cluster, 0, 0, JSON, false},
+    {"cluster", ctl_show_cluster, 0, 0, JSON | BRIEF | LONG, false},
     {"watch", ctl_show_watch, 0, 1, PLUGINS | BRIEF | LONG, false},
     {"paths", ctl_show_paths, 0, 1, PLUGINS, false},
     {"peers", ctl_show_peers, 0, 1, PLUGINS, false},
@@ -168,9 +168,10 @@ static const char usage[] =
     "  --rundir DIR         directory of the control sockets\n"
     "  --client NAME        only the plugin process of this client\n"
     "  --json               print JSON\n"
-    "  --brief              status, watch: a row per LUN (default on a "
+    "  --brief              status, watch, cluster: short (default on a "
     "terminal)\n"
-    "  --long               status, watch: all details (default in a pipe)\n"
+    "  --long               the same commands: all details (default in a "
+    "pipe)\n"
     "  --for TIME           redirect: duration (30s, 10m, 2h)\n"
     "  --follow             events: keep printing changes;\n"
     "                       gone: print each change while waiting\n"

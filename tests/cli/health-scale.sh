@@ -89,6 +89,12 @@ in_time "all hosts are heard" 30000 h1 /cluster 'all(.hosts[]; .answers)'
 ctl cluster
 is "detourctl cluster has a row for each LUN" "$rc $(grep -c '^vm' "$dir/body")" \
     '1 256'
+is "and in a pipe a line for each LUN and host" \
+    "$(grep -cE '^lun vm[0-9]+ on h[0-9]+: ' "$dir/body")" 8192
+ctl --brief cluster
+is "on a terminal, one cause with its next step follows the matrix" \
+    "$(sed '1,/^vm256 /d' "$dir/body" | cut -d: -f1,2 | sed 's/^    .*/step/')" \
+    $'warn: h1 to h32\nstep'
 ctl --brief status
 is "so has status" "$rc $(grep -c '^vm' "$dir/body")" '1 256'
 # On a busy machine the made-up processes miss a poll now and then.
@@ -110,6 +116,27 @@ else
         "$(awk '/^VmHWM/ { print $2 }' "/proc/${PIDS[h1/health]}/status")" \
         "$limit_kb" kB
 fi
+
+# ---- detourctl check ---------------------------------------------------------
+
+"$TOP/deploy/detour-pki" -d "$dir/pki" issue peers "$net".{2..32} \
+    >>"$dir/pki.log" 2>&1
+python3 "$TOP/tests/lib/mock-proxies.py" "$dir/pki/hosts/peers" \
+    --refuse "$net.5=vm100" --other-lun "$net.17=vm256" --shrink "$net.32=vm2" \
+    --hang-up "$net.9=vm50" "$net".{2..32} >"$dir/proxies" &
+PIDS[proxies]=$!
+within 20000 test -s "$dir/proxies" || fail "the mock proxies listen"
+mkdir "$dir/root"
+ctl --json --sysroot "$dir/root" check
+is "check finds each fault of a peer, and no other" \
+    "$rc $(jq -r '.findings[] | select(.text | test("[Pp]eer h|connect to")) |
+        .about, (.text | scan("eer (h[0-9]+)")[0])' "$dir/body" | xargs)" \
+    '1 vm2 h32 h9 vm100 h5 vm256 h17'
+# On a busy machine, a few connections are replaced.
+at_most "with one connection for each peer, not for each LUN" \
+    "$(grep -c ^connection "$dir/proxies")" 124 connections
+is "on which it asks for each LUN" \
+    "$(grep ^query "$dir/proxies" | sort -u | wc -l)" $((30 * 256 + 50))
 
 # ---- one LUN too many --------------------------------------------------------
 
