@@ -30,7 +30,7 @@ print_mistaken(const struct config *config)
     for (size_t i = 0; i < config->self->naddresses; i++)
         if (listen_is_ours(config->self->addresses[i]))
             return;
-    printf("This host has no address of %s: is host in [self] right?\n",
+    printf("This host has no address of %s: check host in [self].\n",
            config->self->name);
 }
 

@@ -200,30 +200,31 @@ judge_reservation(struct check *k, const struct config_lun *l,
     bool refused = d->pr_error == -EOPNOTSUPP || d->pr_error == -ENOTTY;
 
     if (refused)
-        check_add(k, CHECK_PROBLEM, l->name,
-                  "allow them in the array, or set fence = drain on all hosts",
-                  "fence = pr, but the target of %s refuses persistent "
-                  "reservations",
-                  l->device);
+        check_add(
+            k, CHECK_PROBLEM, l->name,
+            "Enable them on the array, or set fence = drain on all hosts.",
+            "fence = pr, but the target of %s refuses persistent "
+            "reservations",
+            l->device);
     else if (d->pr_error == -EPERM || d->pr_error == -EACCES)
-        check_add(k, CHECK_WARNING, l->name, "run the check as root",
-                  "reservations cannot be looked at");
+        check_add(k, CHECK_WARNING, l->name, "Run the check as root.",
+                  "Permission to read the reservations was denied.");
     else if (d->pr_error)
-        check_add(k, CHECK_PROBLEM, l->name, "look at the paths and the array",
-                  "reservations of %s cannot be read: %s", l->device,
+        check_add(k, CHECK_PROBLEM, l->name, "Check the paths and the array.",
+                  "The reservations of %s cannot be read: %s", l->device,
                   strerror(-d->pr_error));
     else if (d->wrong_type)
-        check_add(k, CHECK_PROBLEM, l->name,
-                  "find out whose it is; sg_persist --clear removes it",
-                  "%s carries a reservation of a type that detour cannot "
-                  "use",
-                  l->device);
+        check_add(
+            k, CHECK_PROBLEM, l->name,
+            "Find out which initiator holds it. sg_persist --clear removes it.",
+            "%s has a reservation of a type that detour cannot use.",
+            l->device);
     else if (d->foreign_key)
         check_add(k, CHECK_PROBLEM, l->name,
-                  "find out who else uses reservations there, multipathd "
-                  "perhaps, or another cluster",
-                  "a key that is not of this cluster is registered on %s: "
-                  "%016llx",
+                  "Find out what else uses reservations on the LUN, such as "
+                  "multipathd or another cluster.",
+                  "A key that does not belong to this cluster is registered on "
+                  "%s: %016llx",
                   l->device, (unsigned long long)d->foreign_key);
 }
 
@@ -231,24 +232,22 @@ static void
 judge_resets(struct check *k, const struct config_lun *l, const struct found *d)
 {
     static const char mute_advice[] =
-        "set TAS in the Control mode page, at the array or with sdparm; or "
-        "have "
-        "hosts wait less: /sys/block/sd*/device/timeout";
+        "Set TAS in the Control mode page, on the array or with sdparm. "
+        "Otherwise lower /sys/block/sd*/device/timeout.";
 
     if (d->resets)
         check_add(k, d->mute ? CHECK_WARNING : CHECK_NOTE, l->name,
                   d->mute ? mute_advice : "",
-                  "when a host is cut off, this target has to be sent a LUN "
-                  "RESET: all hosts send again what they had under way%s",
-                  d->mute
-                      ? ", after 30 s, since it does not tell them (TAS is 0)"
-                      : "");
+                  "On this target, each fence needs a LUN RESET. All hosts "
+                  "then retry their commands in flight%s.",
+                  d->mute ? " after 30 s, because the target does not report "
+                            "the abort (TAS is 0)"
+                          : "");
     else if (d->mute)
-        check_add(
-            k, CHECK_NOTE, l->name, mute_advice,
-            "a LUN RESET, which a fence takes now and then, is not told to "
-            "other hosts (TAS is 0): they send again after 30 s what they "
-            "had under way");
+        check_add(k, CHECK_NOTE, l->name, mute_advice,
+                  "A fence sometimes needs a LUN RESET, which this target does "
+                  "not report to other hosts (TAS is 0). They retry their "
+                  "commands in flight after 30 s.");
 }
 
 void
@@ -256,9 +255,9 @@ check_proof(struct check *k, const struct config_lun *l,
             const struct lun_array *a)
 {
     static const char advice[] =
-        "have it prove itself, on a LUN that nobody uses: detourctl prove; if "
-        "another host has, copy the file \"" KEPT_FILE "\" from its statedir";
-    static const char copy[] = "copy the file again, or run detourctl prove";
+        "Run detourctl prove on an unused LUN. If another host has done so, "
+        "copy the file \"" KEPT_FILE "\" from its statedir.";
+    static const char copy[] = "Copy the file again, or run detourctl prove.";
     struct kept_proof proof;
     enum kept_state state;
 
@@ -277,19 +276,20 @@ check_proof(struct check *k, const struct config_lun *l,
         return;
     if (state == KEPT_UNFIT)
         check_add(k, CHECK_PROBLEM, l->name,
-                  "see what failed (detourctl prove), or set fence = drain on "
-                  "all hosts",
-                  "its array, %s %s, is not fit for fence = pr", a->vendor,
-                  a->product);
+                  "Run detourctl prove to see what fails, or set fence = drain "
+                  "on all hosts.",
+                  "detourctl prove found that its array, %s %s, is not fit for "
+                  "fence = pr.",
+                  a->vendor, a->product);
     else if (state == KEPT_CHANGED)
         check_add(k, CHECK_WARNING, l->name, advice,
-                  "its array, %s %s, has other firmware (%s) than when it was "
-                  "proven",
+                  "The firmware of its array, %s %s, has changed to %s since "
+                  "the test.",
                   a->vendor, a->product, a->revision);
     else
         check_add(k, CHECK_NOTE, l->name, advice,
-                  "nobody has proven that its array, %s %s, cuts hosts off",
-                  a->vendor, a->product);
+                  "Fencing has not been tested on its array, %s %s.", a->vendor,
+                  a->product);
 }
 
 static void
@@ -298,7 +298,7 @@ judge_fence(struct check *k, const struct config_lun *l, const struct found *d)
     if (l->fence == CONFIG_FENCE_DRAIN)
         return;
     if (d->file)
-        check_add(k, CHECK_PROBLEM, l->name, "set fence = drain on all hosts",
+        check_add(k, CHECK_PROBLEM, l->name, "Set fence = drain on all hosts.",
                   "fence = pr, but %s is a file: it cannot be reserved",
                   l->device);
     else
@@ -316,8 +316,8 @@ judge_device(struct check *k, struct check_lun *lun, const struct found *d)
 
     if (d->open_error) {
         check_add(k, CHECK_PROBLEM, l->name,
-                  "correct device, or bring the device up", "%s: %s", l->device,
-                  strerror(-d->open_error));
+                  "Correct device in detour.conf, or bring the device online.",
+                  "%s: %s", l->device, strerror(-d->open_error));
         return;
     }
     memcpy(lun->id, d->id, sizeof lun->id);
@@ -325,25 +325,28 @@ judge_device(struct check *k, struct check_lun *lun, const struct found *d)
     lun->size = d->size;
     if (l->wwid && !identity_is(l->wwid, d->id))
         check_add(k, CHECK_PROBLEM, l->name,
-                  "correct device or wwid; detour refuses to use it",
-                  "%s is %s, and wwid wants %s", l->device, d->id, l->wwid);
+                  "Correct device or wwid. Until then, detour does not use the "
+                  "device.",
+                  "%s is %s, but wwid is set to %s.", l->device, d->id,
+                  l->wwid);
     if (l->nhosts > 1 && strncmp(d->id, "host", 4) == 0) /* identity_of_fd */
         check_add(
             k, CHECK_PROBLEM, l->name,
-            "give it a serial number (virtio), or put an LVM volume on "
-            "it and name that",
-            "%s does not say which disk it is: no other host can serve it",
+            "Give it a serial number (virtio), or create an LVM volume on it "
+            "and use that as device.",
+            "%s has no WWID or serial number, so no other host can serve it.",
             l->device);
     if (d->holder[0])
-        check_add(k, CHECK_PROBLEM, l->name, "name the map as device",
-                  "%s is only one path of the multipath map %s", l->device,
+        check_add(k, CHECK_PROBLEM, l->name,
+                  "Set device to the multipath device.",
+                  "%s is only one path of the multipath device %s.", l->device,
                   d->holder);
     if (d->paths > LUN_PATH_MAX)
-        check_add(k, CHECK_PROBLEM, l->name,
-                  "take some away, in the zoning or at the array",
-                  "%s has %zu paths, at most %d can be used: detour refuses "
-                  "to use it",
-                  l->device, d->paths, LUN_PATH_MAX);
+        check_add(
+            k, CHECK_PROBLEM, l->name,
+            "Remove paths, in the zoning or on the array.",
+            "%s has %zu paths. detour does not use a device with more than %d.",
+            l->device, d->paths, LUN_PATH_MAX);
     judge_fence(k, l, d);
 }
 
@@ -355,18 +358,19 @@ check_twins(struct check *k)
         for (size_t j = 0; j < i; j++)
             if (k->luns[i].id[0] && strcmp(k->luns[i].id, k->luns[j].id) == 0)
                 check_add(k, CHECK_PROBLEM, k->luns[i].config->name,
-                          "remove one of the two sections",
-                          "it is the same LUN as %s: %s",
+                          "Remove one of the two sections.",
+                          "This is the same LUN as %s: %s",
                           k->luns[j].config->name, k->luns[i].id);
             else if (k->luns[i].reserved_as[0] &&
                      strcmp(k->luns[i].reserved_as, k->luns[j].reserved_as) ==
                          0)
-                check_add(k, CHECK_PROBLEM, k->luns[i].config->name,
-                          "configure the whole LUN as one [lun], or set fence "
-                          "= drain for both",
-                          "it is on the same LUN as %s, and a host has only "
-                          "one reservation key there: only one of them is used",
-                          k->luns[j].config->name);
+                check_add(
+                    k, CHECK_PROBLEM, k->luns[i].config->name,
+                    "Configure the whole LUN as one [lun], or set fence = "
+                    "drain for both.",
+                    "This device is on the same LUN as %s. A host has one "
+                    "reservation key per LUN, so only one of the two is used.",
+                    k->luns[j].config->name);
 }
 
 static void
@@ -380,17 +384,17 @@ judge_child(struct check *k, struct check_lun *lun, const struct child *child)
         return; /* iscsi: those who are logged in tell */
     if (d.queues)
         check_add(k, CHECK_PROBLEM, l->name,
-                  "no_path_retry fail in multipath.conf; for now: "
-                  "multipathd disablequeueing map NAME",
-                  "the kernel's map of %s has queue_if_no_path now: "
-                  "without paths I/O waits in it until detour has it failed",
+                  "Set no_path_retry fail in multipath.conf. For now, run "
+                  "multipathd disablequeueing map NAME.",
+                  "%s currently has queue_if_no_path. With all paths down, I/O "
+                  "is queued in the kernel, which delays a failover.",
                   l->device);
     if (complete)
         judge_device(k, lun, &d);
     else
         check_add(k, CHECK_PROBLEM, l->name,
-                  "look at its paths: multipath -ll, dmesg",
-                  "%s does not answer within %d s", l->device,
+                  "Check its paths with multipath -ll and dmesg.",
+                  "%s does not respond within %d s.", l->device,
                   DEVICE_TIMEOUT_MS / 1000);
 }
 

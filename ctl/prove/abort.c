@@ -214,24 +214,25 @@ run_storm(struct trial *t, struct storm *s)
 /* ---- the rules ----------------------------------------------------------- */
 
 #define ASK_MAKER                                                              \
-    "ask its maker: an abort is to be answered when what it ends can change "  \
-    "nothing any more, as SPC-4 wants it"
+    "ask the vendor: SPC-4 lets an abort complete only when the aborted "      \
+    "commands "                                                                \
+    "can no longer change data"
 
 static const struct advice none = {NULL, NULL};
 static const struct advice resets = {
-    "sends a LUN RESET behind each PREEMPT: every host sends again what it had "
-    "under way",
+    "sends a LUN RESET after each PREEMPT; every host then retries its "
+    "commands in flight",
     NULL};
 static const struct advice broken = {
-    "nothing: an old write may land on newer data", ASK_MAKER};
+    "has no workaround: a stale write may overwrite newer data", ASK_MAKER};
 static const struct advice known_now = {
-    "sends a LUN RESET behind each PREEMPT, on hosts that have what this proof "
-    "found: every host sends again what it had under way",
+    "sends a LUN RESET after each PREEMPT on hosts that have this result; "
+    "every host then retries its commands in flight",
     ASK_MAKER};
 
 static const struct advice broken_reset = {
-    "makes them anew; until then everybody may write",
-    "persistent reservations that outlive a LUN RESET"};
+    "registers and reserves again; until then every initiator can write",
+    "must keep persistent reservations across a LUN RESET"};
 
 static bool
 resets_anyway(const struct trial *t)
@@ -249,14 +250,14 @@ say_storm(struct trial *t, const struct storm *s, const char *what)
     if (s->late > 0)
         trial_say(t, helps ? PROVE_NOTE : PROVE_FAIL,
                   helps ? known_now : broken,
-                  "after %s %u of %u writes under way took effect late", what,
-                  s->late, s->open);
+                  "after %s, %u of %u writes in flight still reached the LUN",
+                  what, s->late, s->open);
     else if (s->open == 0)
         trial_say(t, PROVE_NOTE, none,
-                  "not shown: each write was done before %s came", what);
+                  "inconclusive: every write completed before the %s", what);
     else
-        trial_say(t, PROVE_PASS, none, "%s ends what is under way (%u writes)",
-                  what, s->open);
+        trial_say(t, PROVE_PASS, none,
+                  "%s aborts the writes in flight (%u writes)", what, s->open);
 }
 
 static void
@@ -269,13 +270,13 @@ try_abort(struct trial *t, struct way *holder)
         trial_say(
             t, PROVE_FAIL,
             (struct advice){"gives the guarantees of fence = drain", NULL},
-            "not tried: " QUIRK_LINUX_NVME);
+            "not tested: " QUIRK_LINUX_NVME);
         return;
     }
     if (resets_anyway(t)) { /* over tcm_loop it would also wait for itself */
         trial_say(t, PROVE_NOTE, resets,
-                  "not tried: this target is known to answer it before all has "
-                  "ended");
+                  "not tested: this target is known to complete the command "
+                  "before the writes are aborted");
         return;
     }
     s = calloc(1, sizeof(*s));
@@ -286,7 +287,7 @@ try_abort(struct trial *t, struct way *holder)
     if ((err == -EOPNOTSUPP || err == -EINVAL) && !t->nvme)
         trial_say(t, PROVE_NOTE, resets, "PREEMPT AND ABORT is refused");
     else if (err < 0)
-        trial_error(t, "PREEMPT AND ABORT with writes under way", err);
+        trial_error(t, "PREEMPT AND ABORT with writes in flight", err);
     else if (err == 0)
         say_storm(t, s, "PREEMPT AND ABORT");
     free(s);
@@ -317,7 +318,7 @@ rule_reset(struct trial *t)
     s->reset = true;
     err = run_storm(t, s);
     if (err < 0)
-        trial_error(t, "LUN RESET with writes under way", err);
+        trial_error(t, "LUN RESET with writes in flight", err);
     else if (err == 0)
         say_storm(t, s, "LUN RESET");
     if (err == 0) {
@@ -346,9 +347,9 @@ rule_reset_keys(struct trial *t)
     else if (!pr_has(&k, t->a.key) || !pr_has(&k, t->b.key) ||
              type != PR_TYPE_REGISTRANTS)
         trial_say(t, PROVE_FAIL, broken_reset,
-                  "a LUN RESET takes keys or the reservation away");
+                  "a LUN RESET removes keys or the reservation");
     else
-        trial_say(t, PROVE_PASS, none, "keys outlive a LUN RESET");
+        trial_say(t, PROVE_PASS, none, "keys survive a LUN RESET");
 }
 
 /* What rule_reset has seen. */
@@ -356,21 +357,20 @@ void
 rule_reset_told(struct trial *t)
 {
     static const struct advice silent = {
-        "iscsi:// sends again after 5 s; the kernel's devices when the "
-        "command's "
-        "time is over, 30 s for a disk, when guests give up",
-        "have it answer commands that others abort: TAS = 1 in the Control "
-        "mode "
-        "page (sdparm --set TAS=1), or a host setting of the array"};
+        "retries after 5 s over iscsi://; kernel devices retry after their "
+        "command timeout of 30 s, when guests time out too",
+        "make it report commands that another host aborts: set TAS = 1 in the "
+        "Control mode page (sdparm --set TAS=1), or in the array's host "
+        "settings"};
 
     if (t->reset_silent > 0)
-        trial_say(t, PROVE_NOTE, silent,
-                  "%u of %u writes of another host that a LUN RESET ended were "
-                  "never answered",
-                  t->reset_silent, t->reset_open);
+        trial_say(
+            t, PROVE_NOTE, silent,
+            "%u of %u writes of another host never completed after a LUN RESET",
+            t->reset_silent, t->reset_open);
     else if (t->reset_open == 0)
-        trial_say(t, PROVE_SKIP, none, "not shown: no write was under way");
+        trial_say(t, PROVE_SKIP, none, "inconclusive: no write was in flight");
     else
         trial_say(t, PROVE_PASS, none,
-                  "what a LUN RESET ends is answered, to other hosts too");
+                  "commands that a LUN RESET aborts are reported to all hosts");
 }

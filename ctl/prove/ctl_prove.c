@@ -117,17 +117,18 @@ keep(const struct ctl *c, const struct report *r)
         fprintf(stderr, "detourctl: prove: %s/" KEPT_FILE ": %s\n", dir,
                 strerror(-err));
     else if (dir && !r->json)
-        printf(
-            "prove: kept in %s/" KEPT_FILE ": copy it to the other hosts%s\n",
-            dir,
-            r->partial_abort ? " before they use this array, or they send no "
-                               "LUN RESETs"
-                             : "");
+        printf("prove: result saved in %s/" KEPT_FILE
+               ": copy it to the other hosts%s\n",
+               dir,
+               r->partial_abort
+                   ? " before they use this array, or they send no "
+                     "LUN RESETs"
+                   : "");
     if (r->partial_abort && (err || !dir))
-        fputs(
-            "detourctl: prove: not kept, so no host sends the LUN RESETs that "
-            "this array needs: prove it as root, where detour.conf is\n",
-            stderr);
+        fputs("detourctl: prove: the result was not saved, so no host sends "
+              "the LUN RESETs that this array needs; run the command as root "
+              "on a host with detour.conf\n",
+              stderr);
 }
 
 /* ---- the command --------------------------------------------------------- */

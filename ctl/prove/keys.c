@@ -11,8 +11,8 @@
 
 static const struct advice none = {NULL, NULL};
 static const struct advice unfit = {
-    "nothing: it would be fooled. Use fence = drain",
-    "ask its maker for persistent reservations as SPC-4 has them"};
+    "has no workaround: set fence = drain",
+    "ask the vendor for persistent reservations that conform to SPC-4"};
 
 void
 rule_reserve(struct trial *t)
@@ -26,11 +26,13 @@ rule_reserve(struct trial *t)
     if (err)
         trial_error(t, "READ RESERVATION", err);
     else if (type != PR_TYPE_REGISTRANTS)
-        trial_say(t, PROVE_FAIL, unfit,
-                  "a reservation was made, and it tells of type %u", type);
+        trial_say(
+            t, PROVE_FAIL, unfit,
+            "after RESERVE, the array reports the wrong reservation type %u",
+            type);
     else
         trial_say(t, PROVE_PASS, none,
-                  "it can be reserved for those who are registered");
+                  "the LUN accepts a Registrants Only reservation");
 }
 
 void
@@ -38,27 +40,27 @@ rule_key_each(struct trial *t)
 {
     static const struct advice one = {
         "cannot use it over iscsi://, where each session needs a key",
-        "a registration for each session (I_T nexus); or use the LUN through "
-        "the kernel's devices"};
+        "must keep one registration per session (I_T nexus); otherwise use a "
+        "kernel device"};
     static const struct advice alone = {
         "registers all of a device's paths with the same key",
-        "if it speaks iSCSI, prove it over iscsi://, where each session is a "
-        "host"};
+        "if it supports iSCSI, test it over iscsi://, where each session acts "
+        "as a host"};
     static const struct advice one_host_id = {
-        "has one registration for each host, whatever its paths",
-        "give the namespace to a second host NQN as well, and connect this "
-        "host with it: nvme connect --hostnqn NQN --hostid UUID"};
+        "uses one registration per host for all paths",
+        "map the namespace to a second host NQN as well, and connect this host "
+        "with it: nvme connect --hostnqn NQN --hostid UUID"};
 
     if (trial_begin(t, &t->a) < 0)
         return;
     t->alone = t->one_key && !nexus_renews(t->b.nexus);
     if (t->alone)
         trial_say(t, PROVE_NOTE, t->nvme ? one_host_id : alone,
-                  "%s: this host cannot play two, and what takes two is not "
-                  "tried",
+                  "%s: this host cannot act as two hosts, so tests that need "
+                  "two are skipped",
                   t->nvme               ? "its paths have one host ID"
                   : t->array.paths == 1 ? "there is one path"
-                                        : "its paths have one key together");
+                                        : "its paths share one key");
     else if (t->one_key)
         trial_say(t, PROVE_FAIL, one,
                   "a second session of this host replaces the first one's key");
@@ -77,7 +79,7 @@ rule_registered(struct trial *t)
     if (!err)
         err = scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW);
     if (err) {
-        trial_error(t, "a write of a registered host", err);
+        trial_error(t, "a write by a registered host", err);
         return;
     }
     err = scsi_sees(t, &t->a, TRIAL_MARK_AT, NEW);
@@ -85,9 +87,9 @@ rule_registered(struct trial *t)
         trial_error(t, "READ", err);
     else if (!err)
         trial_say(t, PROVE_FAIL, none,
-                  "what one host has written is not what the other one reads");
+                  "one host does not read back what the other host wrote");
     else
-        trial_say(t, PROVE_PASS, none, "who is registered may write");
+        trial_say(t, PROVE_PASS, none, "a registered host can write");
 }
 
 /* After a's block was OLD, and somebody without a key wrote NEW. */
@@ -105,7 +107,8 @@ judge_stranger(struct trial *t, const char *who, int written,
         trial_say(t, PROVE_FAIL, unfit, "%s can write", who);
     else if (written == 0)
         trial_say(t, PROVE_FAIL, unfit,
-                  "%s is told that its write was done, and it was not", who);
+                  "%s gets a success status for a write that was discarded",
+                  who);
     else
         trial_error(t, "a write without a key", written);
 }
@@ -121,9 +124,9 @@ rule_strangers(struct trial *t)
     if (!err)
         err = pr_out(t, &t->b, PR_REGISTER, t->b.key, 0);
     if (err)
-        trial_error(t, "taking a key away", err);
+        trial_error(t, "removing a key", err);
     else
-        judge_stranger(t, "who is not registered",
+        judge_stranger(t, "an unregistered host",
                        scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW), &t->a);
 }
 
@@ -143,37 +146,38 @@ rule_cut_off(struct trial *t)
     if (err)
         trial_error(t, "PREEMPT", err);
     else if (pr_has(&k, t->b.key))
-        trial_say(t, PROVE_FAIL, unfit, "PREEMPT leaves the key where it was");
+        trial_say(t, PROVE_FAIL, unfit, "PREEMPT does not remove the key");
     else
-        judge_stranger(t, "who was preempted",
+        judge_stranger(t, "a preempted host",
                        scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW), &t->a);
 }
 
 void
 rule_power_loss(struct trial *t)
 {
-    static const struct advice lost = {"makes the reservation anew when the "
-                                       "array is back; until the first host "
-                                       "has, everybody may write",
-                                       "keys that persist through power loss "
-                                       "(APTPL), if it has such a setting"};
+    static const struct advice lost = {
+        "reserves the LUN again after the array restarts; until then every "
+        "initiator can write",
+        "enable persistence through power loss (APTPL), if it has such a "
+        "setting"};
 
     if (trial_begin(t, &t->a) < 0)
         return;
     if (t->no_power)
         trial_say(t, PROVE_NOTE, lost,
-                  "keys do not outlive a power loss of the array");
+                  "keys do not survive a power loss of the array");
     else
         trial_say(t, PROVE_PASS, none,
-                  "it says that keys outlive a power loss");
+                  "the array reports that keys survive a power loss");
 }
 
 void
 rule_keys_everywhere(struct trial *t)
 {
     static const struct advice apart = {
-        "refuses a peer whose keys it does not see: nobody could fence it",
-        "one set of registrations for all ports and controllers"};
+        "rejects a peer whose keys are not visible, because that peer cannot "
+        "be fenced",
+        "must share its registrations among all ports and controllers"};
 
     if (trial_begin(t, &t->a) < 0)
         return;
@@ -187,20 +191,20 @@ rule_keys_everywhere(struct trial *t)
         }
         if (!pr_has(&k, t->a.key) || !pr_has(&k, t->b.key)) {
             trial_say(t, PROVE_FAIL, apart,
-                      "%s does not show each key that is on the LUN",
-                      t->names[i]);
+                      "%s does not report every key of the LUN", t->names[i]);
             return;
         }
     }
-    trial_say(t, PROVE_PASS, none, "each path shows the same keys");
+    trial_say(t, PROVE_PASS, none, "every path reports the same keys");
 }
 
 void
 rule_generation(struct trial *t)
 {
     static const struct advice still = {
-        "could believe on kernel devices that a host is still cut off",
-        "a PRGENERATION that counts each REGISTER and PREEMPT (SPC-4 6.15.2)"};
+        "on kernel devices, may miss that a fenced host has registered again",
+        "must increment PRGENERATION on each REGISTER and PREEMPT (SPC-4 "
+        "6.15.2)"};
     struct keys before;
     struct keys between;
     struct keys after;
@@ -224,7 +228,8 @@ rule_generation(struct trial *t)
         trial_say(t, PROVE_FAIL, still,
                   "the keys changed, and PRGENERATION did not");
     else
-        trial_say(t, PROVE_PASS, none, "each change of the keys is counted");
+        trial_say(t, PROVE_PASS, none,
+                  "PRGENERATION counts every change of the keys");
 }
 
 /* UNMAP and WRITE SAME, which write as well. */
@@ -232,7 +237,9 @@ void
 rule_strangers_zero(struct trial *t)
 {
     static const struct advice spared = {
-        "knows this target, and sends it neither: VMs' trims do nothing", NULL};
+        "sends neither command to this target, so discards by VMs have no "
+        "effect",
+        NULL};
     bool known = quirk_plain_only(t->inquiry, t->inquiry_len);
     int err;
     int kept;
@@ -243,7 +250,7 @@ rule_strangers_zero(struct trial *t)
     if (!err)
         err = pr_out(t, &t->b, PR_REGISTER, t->b.key, 0);
     if (err) {
-        trial_error(t, "taking a key away", err);
+        trial_error(t, "removing a key", err);
         return;
     }
     (void)scsi_same(t, &t->b, TRIAL_MARK_AT, NEW);
@@ -253,10 +260,10 @@ rule_strangers_zero(struct trial *t)
         trial_error(t, "READ", kept);
     else if (!kept)
         trial_say(t, known ? PROVE_NOTE : PROVE_FAIL, known ? spared : unfit,
-                  "who is not registered can write with UNMAP or WRITE SAME");
+                  "an unregistered host can write with UNMAP or WRITE SAME");
     else
         trial_say(t, PROVE_PASS, none,
-                  "nor with UNMAP and WRITE SAME, if it has them");
+                  "an unregistered host cannot write with UNMAP or WRITE SAME");
 }
 
 void
@@ -274,8 +281,8 @@ rule_reservation_stays(struct trial *t)
         trial_error(t, "PREEMPT of the reservation's holder", err);
     else if (type != PR_TYPE_REGISTRANTS)
         trial_say(t, PROVE_FAIL, unfit,
-                  "the reservation goes when its holder is preempted: then "
-                  "everybody may write");
+                  "preempting the holder releases the reservation, so every "
+                  "initiator can write");
     else
         trial_say(t, PROVE_PASS, none,
                   "the reservation stays when its holder is preempted");
@@ -298,9 +305,10 @@ rule_fenced_fences(struct trial *t)
         trial_error(t, "PREEMPT", err);
     else if (!pr_has(&k, t->b.key))
         trial_say(t, PROVE_FAIL, unfit,
-                  "who was cut off can cut others off, without a key");
+                  "a fenced host can preempt other hosts without a key");
     else
-        trial_say(t, PROVE_PASS, none, "who was cut off can cut off nobody");
+        trial_say(t, PROVE_PASS, none,
+                  "a fenced host cannot preempt other hosts");
 }
 
 void
@@ -321,19 +329,20 @@ rule_late_preempt(struct trial *t)
     if (err)
         trial_error(t, "REGISTER under another key", err);
     else if (!pr_has(&k, t->b.key) || !pr_has(&k, t->a.key))
-        trial_say(t, PROVE_FAIL, unfit,
-                  "a PREEMPT of a key that is no more takes others away");
+        trial_say(
+            t, PROVE_FAIL, unfit,
+            "a PREEMPT of a key that no longer exists removes other keys");
     else
         trial_say(t, PROVE_PASS, none,
-                  "a PREEMPT that comes late takes no newer key away");
+                  "a late PREEMPT does not remove a newer key");
 }
 
 void
 rule_attention(struct trial *t)
 {
-    static const struct advice asks = {
-        "looks for its key each second, or learns it from its next write",
-        NULL};
+    static const struct advice asks = {"detects the fence by reading the keys "
+                                       "every second, or on its next write",
+                                       NULL};
     int err;
 
     if (trial_begin(t, &t->a) < 0)
@@ -342,13 +351,13 @@ rule_attention(struct trial *t)
     if (!err)
         err = scsi_data(t, &t->a, 0, TRIAL_MARK_AT, t->block);
     if (err)
-        trial_error(t, "a read after the key was taken away", err);
+        trial_error(t, "a read after the key was preempted", err);
     else if (t->a.attentions == 0)
         trial_say(t, PROVE_NOTE, asks,
-                  "nobody is told that his key was taken away");
+                  "a preempted host gets no unit attention");
     else
         trial_say(t, PROVE_PASS, none,
-                  "who loses his key is told (unit attention %02X/%02X)",
+                  "a preempted host is notified (unit attention %02X/%02X)",
                   t->a.attention >> 8, t->a.attention & 0xFF);
 }
 
@@ -357,9 +366,9 @@ void
 rule_return(struct trial *t)
 {
     static const struct advice gone = {
-        "registers each session anew; but with the holder's the reservation "
-        "may go, and then everybody may write",
-        "registrations that outlive their session"};
+        "registers each new session, but the reservation may be lost with its "
+        "holder's session; every initiator can then write",
+        "must keep registrations after a session closes"};
     uint64_t old;
     struct keys k;
     unsigned type = 0;
@@ -368,7 +377,8 @@ rule_return(struct trial *t)
     if (trial_begin(t, &t->a) < 0)
         return;
     if (!nexus_renews(t->a.nexus)) {
-        trial_say(t, PROVE_SKIP, none, "not tried: the kernel has the session");
+        trial_say(t, PROVE_SKIP, none,
+                  "not tested: the kernel owns the session");
         return;
     }
     old = t->a.key;
@@ -379,14 +389,15 @@ rule_return(struct trial *t)
     if (!err)
         err = pr_type(t, &t->b, &type);
     if (err) {
-        trial_error(t, "READ KEYS after a session has ended", err);
+        trial_error(t, "READ KEYS after a session has closed", err);
         return;
     }
     if (!pr_has(&k, old) || type != PR_TYPE_REGISTRANTS) {
-        trial_say(t, PROVE_FAIL, gone, "with the holder's session its %s goes",
+        trial_say(t, PROVE_FAIL, gone,
+                  "closing the holder's session removes its %s",
                   type == PR_TYPE_REGISTRANTS ? "key" : "reservation");
         return;
     }
-    judge_stranger(t, "a session that comes back without a key",
+    judge_stranger(t, "a session that reconnects without a key",
                    scsi_mark(t, &t->a, TRIAL_MARK_AT, NEW), &t->b);
 }

@@ -18,14 +18,15 @@
 
 static const struct advice none = {NULL, NULL};
 static const struct advice other_lun = {
-    "uses the paths that lead to the LUN which was seen first",
+    "uses only the paths to the LUN that it found first",
     "map the same volume to each port"};
 
 void
 rule_paths(struct trial *t)
 {
-    static const struct advice lost = {"goes on over the others",
-                                       "see why this port does not let us in"};
+    static const struct advice lost = {
+        "continues on the other paths",
+        "find out why this port rejects the login"};
 
     for (size_t i = 0; i < t->array.paths; i++)
         if (way_open(t, &t->paths[i]) < 0) {
@@ -35,13 +36,14 @@ rule_paths(struct trial *t)
         }
     if (t->array.paths == 1 && !t->nvme)
         trial_say(t, PROVE_NOTE,
-                  (struct advice){NULL, "name a port of each controller"},
-                  "there is one path only: nothing is shown about others");
+                  (struct advice){NULL, "specify a port of each controller"},
+                  "there is only one path, so no other path is tested");
     else if (t->array.paths == 1)
-        trial_say(t, PROVE_NOTE, none,
-                  "the kernel chooses the path: nothing is shown about others");
+        trial_say(
+            t, PROVE_NOTE, none,
+            "the kernel chooses the path, so paths are not tested separately");
     else
-        trial_say(t, PROVE_PASS, none, "%zu paths answer", t->array.paths);
+        trial_say(t, PROVE_PASS, none, "%zu paths respond", t->array.paths);
 }
 
 int
@@ -57,8 +59,8 @@ void
 rule_identity(struct trial *t)
 {
     static const struct advice nameless = {
-        "does not use it: hosts could not tell that it is the same LUN",
-        "have it tell a Device Identification (VPD page 83h) of type NAA"};
+        "does not use the LUN, because hosts cannot verify that they share it",
+        "must report a Device Identification (VPD page 83h) of type NAA"};
     char id[LUN_ID_MAX];
 
     for (size_t i = 0; i < t->array.paths; i++) {
@@ -70,12 +72,13 @@ rule_identity(struct trial *t)
             return;
         }
         if (strcmp(id, t->array.id) != 0) {
-            trial_say(t, PROVE_FAIL, other_lun, "%s shows %s, another one %s",
-                      t->names[i], id, t->array.id);
+            trial_say(t, PROVE_FAIL, other_lun,
+                      "%s reports %s, but another path reports %s", t->names[i],
+                      id, t->array.id);
             return;
         }
     }
-    trial_say(t, PROVE_PASS, none, "%s over each path", t->array.id);
+    trial_say(t, PROVE_PASS, none, "%s on every path", t->array.id);
 }
 
 void
@@ -92,12 +95,13 @@ rule_size(struct trial *t)
         }
         if (size != t->array.size || block != t->block) {
             trial_say(t, PROVE_FAIL, other_lun,
-                      "%s shows %" PRIu64 " bytes, another one %" PRIu64,
+                      "%s reports %" PRIu64
+                      " bytes, but another path reports %" PRIu64,
                       t->names[i], size, t->array.size);
             return;
         }
     }
-    trial_say(t, PROVE_PASS, none, "the same over each path");
+    trial_say(t, PROVE_PASS, none, "the same on every path");
 }
 
 /* Whatever identity and size say. */
@@ -105,9 +109,9 @@ void
 rule_same_data(struct trial *t)
 {
     static const struct advice apart = {
-        "nothing: hosts would read old data",
-        "map the same volume to each port; controllers must not cache for "
-        "themselves"};
+        "has no workaround: hosts would read stale data",
+        "map the same volume to each port; the controllers' caches must be "
+        "coherent"};
 
     for (size_t i = 0; i < t->array.paths; i++) {
         size_t next = (i + 1) % t->array.paths;
@@ -122,35 +126,34 @@ rule_same_data(struct trial *t)
         }
         if (!seen) {
             trial_say(t, PROVE_FAIL, apart,
-                      "what was written over %s is not what %s reads",
+                      "data written through %s is not read back through %s",
                       t->names[i], t->names[next]);
             return;
         }
     }
     trial_say(t, PROVE_PASS, none,
-              "what is written over one path is read over the next");
+              "data written through each path is read back through the next");
 }
 
 void
 rule_flush(struct trial *t)
 {
     static const struct advice lost = {
-        "passes the error on: a VM's file system goes read-only",
-        "SYNCHRONIZE CACHE is to succeed, also where there is nothing to do"};
+        "returns the error, so a VM's file system becomes read-only",
+        "must complete SYNCHRONIZE CACHE, even without a write cache"};
     int err = scsi_flush(t, &t->paths[0]);
 
     if (err)
         trial_say(t, PROVE_FAIL, lost, "SYNCHRONIZE CACHE: %s", strerror(-err));
     else
-        trial_say(t, PROVE_PASS, none, "SYNCHRONIZE CACHE is carried out");
+        trial_say(t, PROVE_PASS, none, "SYNCHRONIZE CACHE succeeds");
 }
 
 void
 rule_fua(struct trial *t)
 {
     static const struct advice flushes = {
-        "sends a SYNCHRONIZE CACHE behind each write that has to be safe",
-        NULL};
+        "sends SYNCHRONIZE CACHE after each FUA write", NULL};
     bool known = false;
     int err = scsi_knows_fua(t, &t->paths[0], &known);
 
@@ -158,12 +161,12 @@ rule_fua(struct trial *t)
         err = scsi_data(t, &t->paths[0], SCSI_WRITE | SCSI_FUA, TRIAL_MARK_AT,
                         t->block);
     if (err && known)
-        trial_error(t, "a write with FUA, which it says it knows", err);
+        trial_error(t, "a write with FUA, which the array advertises", err);
     else if (!known)
         trial_say(t, PROVE_NOTE, flushes,
-                  "it does not know writes with FUA (DPOFUA is 0)");
+                  "the array does not support FUA (DPOFUA is 0)");
     else
-        trial_say(t, PROVE_PASS, none, "writes with FUA are carried out");
+        trial_say(t, PROVE_PASS, none, "writes with FUA succeed");
 }
 
 /* ---- latency ------------------------------------------------------------- */
@@ -199,9 +202,9 @@ void
 rule_latency(struct trial *t)
 {
     static const struct advice slow = {
-        "uses ports first that the array calls optimized, else all alike",
-        "see whether this port is of the controller that owns the LUN, and "
-        "whether ALUA is on"};
+        "prefers ALUA-optimized ports, and otherwise uses all ports equally",
+        "check that this port belongs to the controller that owns the LUN, and "
+        "that ALUA is enabled"};
     uint64_t best_us = UINT64_MAX;
     uint64_t worst_us = 0;
     size_t worst = 0;

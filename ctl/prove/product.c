@@ -172,18 +172,19 @@ remove_folder(const char *dir)
 static void
 say(struct trial *t, int late, uint64_t took_ms)
 {
-    static const struct advice ghosts = {"nothing: set fence = drain",
-                                         "see what failed above"};
+    static const struct advice ghosts = {"has no workaround: set fence = drain",
+                                         "see the failures above"};
 
     if (late > 0)
         trial_say(t, PROVE_FAIL, ghosts,
-                  "detour cut a host off, and %d of its writes landed later",
+                  "detour fenced a host, and %d of its writes reached the LUN "
+                  "afterwards",
                   late);
     else
-        trial_say(t, PROVE_PASS, (struct advice){NULL, NULL},
-                  "detour cuts a host off within %llu ms, and nothing of it "
-                  "comes late",
-                  (unsigned long long)took_ms);
+        trial_say(
+            t, PROVE_PASS, (struct advice){NULL, NULL},
+            "detour fences a host within %llu ms, and no stale write follows",
+            (unsigned long long)took_ms);
 }
 
 void
@@ -200,7 +201,7 @@ rule_detour(struct trial *t)
         return;
     if (!nexus_renews(t->b.nexus)) {
         trial_say(t, PROVE_SKIP, (struct advice){NULL, NULL},
-                  "not tried: the kernel's paths are those of one host");
+                  "not tested: the kernel's paths all belong to one host");
         return;
     }
     snprintf(dir, sizeof(dir), "%.150s/detour-prove.XXXXXX",
@@ -224,7 +225,7 @@ rule_detour(struct trial *t)
     end(&b);
     remove_folder(dir);
     if (err < 0)
-        trial_error(t, "detour's own way to cut a host off", err);
+        trial_error(t, "fencing by detour", err);
     else
         say(t, err, took_ms);
 }

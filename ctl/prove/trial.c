@@ -90,13 +90,13 @@ trial_error(struct trial *t, const char *what, int err)
     enum prove_outcome outcome = t->stopped ? PROVE_SKIP : PROVE_FAIL;
 
     if (err == -ETIMEDOUT)
-        trial_say(t, outcome, none, "%s: no answer", what);
+        trial_say(t, outcome, none, "%s: no response", what);
     else if (err == -ENOLINK)
         trial_say(t, outcome, none, "%s: the path is lost", what);
     else if (err == -EBADE)
         trial_say(t, outcome, none, "%s: reservation conflict", what);
     else if (err == -EPROTO)
-        trial_say(t, outcome, none, "%s: an answer that makes no sense", what);
+        trial_say(t, outcome, none, "%s: invalid response", what);
     else
         trial_say(t, outcome, none, "%s: %s", what, strerror(-err));
 }
@@ -154,7 +154,8 @@ trial_register(struct trial *t, struct way *w)
 
     t->touched = true;
     err = pr_out(t, w, PR_REGISTER_IGNORE, 0, key);
-    if (err == -EINVAL && !t->no_power) { /* as lun/iscsi/iscsi_reserve.c does */
+    if (err == -EINVAL &&
+        !t->no_power) { /* as lun/iscsi/iscsi_reserve.c does */
         t->no_power = true;
         err = pr_out(t, w, PR_REGISTER_IGNORE, 0, key);
     }
@@ -184,7 +185,7 @@ clear(struct trial *t, struct way *w)
 int
 trial_begin(struct trial *t, struct way *holder)
 {
-    const char *what = "taking all keys off the LUN";
+    const char *what = "removing all keys from the LUN";
     struct keys k;
     int err = clear(t, &t->b);
 
@@ -249,10 +250,10 @@ cannot_read(int err, char why[PROVE_TEXT])
 {
     if (err == -EOPNOTSUPP)
         snprintf(why, PROVE_TEXT,
-                 "it knows no persistent reservations: only "
-                 "fence = drain is possible");
+                 "the LUN does not support persistent reservations: only fence "
+                 "= drain is possible");
     else if (err)
-        snprintf(why, PROVE_TEXT, "cannot read it: %s", strerror(-err));
+        snprintf(why, PROVE_TEXT, "cannot read the LUN: %s", strerror(-err));
     return err;
 }
 
@@ -268,14 +269,14 @@ refuse_used(struct trial *t, struct way *w, uint64_t *data,
 
     if (err == -EEXIST) {
         snprintf(why, PROVE_TEXT,
-                 "the key %016" PRIx64 " is on it: who set it uses the LUN",
+                 "the key %016" PRIx64 " is registered, so the LUN is in use",
                  t->foreign);
         return err;
     }
     if (!err && k.n == 0)
         err = pr_type(t, w, &type);
     if (type != 0) {
-        snprintf(why, PROVE_TEXT, "somebody has reserved it");
+        snprintf(why, PROVE_TEXT, "another initiator has reserved the LUN");
         return -EEXIST;
     }
     if (!err)
@@ -284,7 +285,7 @@ refuse_used(struct trial *t, struct way *w, uint64_t *data,
     if (err || empty || k.n > 0 || t->opt->overwrite)
         return cannot_read(err, why);
     snprintf(why, PROVE_TEXT,
-             "it holds data; --overwrite if all of them may go");
+             "the LUN holds data; --overwrite allows its destruction");
     return -ENOTEMPTY;
 }
 
@@ -305,8 +306,8 @@ refuse_other(struct trial *t, struct way *w, uint64_t data,
     if (!err && its == data && strcmp(id, t->array.id) == 0)
         return 0;
     snprintf(why, PROVE_TEXT,
-             "%s leads to another LUN than the other paths, or somebody writes "
-             "to it: map the same volume to each port",
+             "%s leads to another LUN than the other paths, or another host "
+             "writes to it: map the same volume to each port",
              t->names[w->path]);
     return -EEXIST;
 }
@@ -378,7 +379,8 @@ meet(struct trial *t, char why[PROVE_TEXT])
     }
     if (!found) {
         snprintf(why, PROVE_TEXT, "%s: %s", t->names[0],
-                 t->paths[0].why[0] ? t->paths[0].why : "it does not answer");
+                 t->paths[0].why[0] ? t->paths[0].why
+                                    : "the LUN does not respond");
         return NULL;
     }
     t->nvme = nexus_is_nvme(found->nexus);
@@ -433,17 +435,19 @@ trial_clean(struct trial *t, char why[PROVE_TEXT])
         err = clean_over(t, &t->paths[i]);
     if (!err && t->newcomer) {
         snprintf(why, PROVE_TEXT,
-                 "somebody has begun to use it: have him format it anew, since "
-                 "data of this proof are in its first %u MiB",
+                 "another host has begun to use the LUN: format it again, "
+                 "because test data is in its first %u MiB",
                  (unsigned)(TRIAL_AREA >> 20) + 1);
         return -EEXIST;
     }
     if (err == -ETIMEDOUT || err == -ENOLINK)
-        snprintf(why, PROVE_TEXT,
-                 "it does not answer: keys, a reservation and data of this "
-                 "proof may be on it; prove it again to have them taken off");
+        snprintf(
+            why, PROVE_TEXT,
+            "the LUN does not respond, and may still hold this test's keys, "
+            "reservation and data; run the command again to remove them");
     else if (err)
-        snprintf(why, PROVE_TEXT, "cannot be cleaned up: %s", strerror(-err));
+        snprintf(why, PROVE_TEXT, "cannot clean up the LUN: %s",
+                 strerror(-err));
     return err;
 }
 
@@ -456,12 +460,13 @@ run_rules(struct trial *t, struct way *w)
         running = rules[i].name;
         if (rules[i].resets && t->nvme)
             trial_say(t, PROVE_SKIP, (struct advice){NULL, NULL},
-                      "not tried: NVMe has no LUN RESET");
+                      "not tested: NVMe has no LUN RESET");
         else if (!rules[i].two_keys || !t->one_key)
             rules[i].run(t);
         else
-            trial_say(t, PROVE_SKIP, (struct advice){NULL, NULL},
-                      "not tried: it takes two hosts, each with its key");
+            trial_say(
+                t, PROVE_SKIP, (struct advice){NULL, NULL},
+                "not tested: this needs two hosts, each with its own key");
     }
 }
 
@@ -470,18 +475,18 @@ judge_end(const struct trial *t, char why[PROVE_TEXT])
 {
     if (t->foreign)
         snprintf(why, PROVE_TEXT,
-                 "somebody else has registered meanwhile, with the key "
-                 "%016" PRIx64 ": nothing more was done",
+                 "the test stopped, because another initiator registered the "
+                 "key %016" PRIx64 "",
                  t->foreign);
     else if (t->stopped)
         snprintf(why, PROVE_TEXT, "stopped");
     else if (t->silences >= TRIAL_SILENCES)
-        snprintf(why, PROVE_TEXT, "it has left %u commands without an answer",
+        snprintf(why, PROVE_TEXT, "the LUN did not respond to %u commands",
                  t->silences);
     else if (t->alone)
-        snprintf(why, PROVE_TEXT, "what takes two hosts was not tried");
+        snprintf(why, PROVE_TEXT, "tests that need two hosts were skipped");
     else
-        snprintf(why, PROVE_TEXT, "it is too slow: the time is over");
+        snprintf(why, PROVE_TEXT, "the LUN is too slow: the test timed out");
     return PROVE_STOPPED;
 }
 
@@ -496,7 +501,8 @@ run(struct trial *t, char why[PROVE_TEXT])
         return t->stopped ? judge_end(t, why) : PROVE_REFUSED;
     t->opt->met(t->opt->opaque, &t->array);
     if (t->array.size < TRIAL_AREA + TRIAL_CHUNK) {
-        snprintf(why, PROVE_TEXT, "it is too small: 32 MiB are needed");
+        snprintf(why, PROVE_TEXT,
+                 "the LUN is too small: the test needs 32 MiB");
         return PROVE_REFUSED;
     }
     /* Our keys could not be taken off it again. */
@@ -511,7 +517,8 @@ run(struct trial *t, char why[PROVE_TEXT])
     (void)clear(t, w); /* what is wrong with keys is told by a rule */
     err = t->opt->overwrite ? wipe(t, w) : 0;
     if (err) {
-        snprintf(why, PROVE_TEXT, "cannot write to it: %s", strerror(-err));
+        snprintf(why, PROVE_TEXT, "cannot write to the LUN: %s",
+                 strerror(-err));
         return t->stopped ? judge_end(t, why) : PROVE_REFUSED;
     }
     run_rules(t, w);

@@ -153,8 +153,10 @@ begin_request(struct control *c, struct MHD_Connection *conn,
               const char *method, void **slot)
 {
     if (!peer_allowed(c, conn, method))
-        return answer(conn, MHD_HTTP_FORBIDDEN,
-                      error_object("only root and the process' own user"));
+        return answer(
+            conn, MHD_HTTP_FORBIDDEN,
+            error_object(
+                "only root and the user of the process may send commands"));
     if (strcmp(method, "GET") && strcmp(method, "POST"))
         return answer(conn, MHD_HTTP_METHOD_NOT_ALLOWED,
                       error_object("only GET and POST"));

@@ -85,7 +85,7 @@ static const struct metric rows[] = {
      "Requests of a peer's client in flight.", METRICS_OF_SHARE,
      .write = session_inflight},
     {"detour_proxy_requests_total", "counter",
-     "Requests of a peer's client; an empty one: of plain NBD clients.",
+     "Requests of a peer's client; client is empty for plain NBD clients.",
      METRICS_OF_SHARE, .each = "clients", .field = "requests",
      .by = {{"peer", "host"}, {"peer_client", "client"}}},
     {"detour_proxy_read_bytes_total", "counter",

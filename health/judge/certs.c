@@ -16,7 +16,7 @@
 #define CHAIN_MAX 8 /* certificates from a host's to its authority's */
 
 #define RESTORE    "restore the file; detour-pki(8)"
-#define RENEW_CERT "detour-pki issue --renew HOST makes a new one"
+#define RENEW_CERT "renew it with detour-pki issue --renew HOST"
 
 struct crts {
     gnutls_x509_crt_t *crt;
@@ -267,7 +267,7 @@ wrong_status(struct cert *cert, unsigned status)
 
     gnutls_certificate_verification_status_print(status, GNUTLS_CRT_X509, &text,
                                                  0);
-    wrong(cert, "have a certificate issued that the CA's constraints allow",
+    wrong(cert, "issue a certificate within the CA's constraints",
           "%s is refused by peers: %s", cert->path,
           text.data ? (const char *)text.data : "verification failed");
     gnutls_free(text.data);
@@ -345,13 +345,13 @@ judge_names(struct cert *c, gnutls_x509_crt_t cert, const struct config *cfg)
             wrong(c, own, "%s names two hosts, %s and %s: peers refuse it",
                   c->path, self, other);
         else
-            wrong(c, own, "%s is of %s, and this host is %s", c->path, other,
-                  self);
+            wrong(c, own, "%s belongs to %s, but this host is %s", c->path,
+                  other, self);
     }
     gnutls_x509_crt_get_dn_by_oid(cert, GNUTLS_OID_X520_COMMON_NAME, 0, 0, cn,
                                   &len);
     if (!names(cert, self))
-        wrong(c, own, "%s is of %s, and this host is %s", c->path,
+        wrong(c, own, "%s belongs to %s, but this host is %s", c->path,
               cn[0] ? cn : "nobody", self);
 }
 
@@ -377,13 +377,14 @@ judge_use(struct cert *c, gnutls_x509_crt_t cert)
     /* TLS 1.3 uses a certificate's key only to sign: RFC 8446, 4.4.2.2. */
     if (gnutls_x509_crt_get_key_usage(cert, &usage, NULL) >= 0 &&
         !(usage & GNUTLS_KEY_DIGITAL_SIGNATURE))
-        wrong(c, "have one issued with the key usage digitalSignature",
+        wrong(c, "issue a certificate with the key usage digitalSignature",
               "%s does not allow its key to sign, which TLS needs", c->path);
     for (size_t i = 0; i < sizeof uses / sizeof uses[0]; i++)
         if (!gnutls_x509_crt_check_key_purpose(cert, uses[i].oid, 0))
-            wrong(c, "have one made for both, clientAuth and serverAuth",
-                  "%s is not meant for TLS %s: a host is both", c->path,
-                  uses[i].name);
+            wrong(
+                c, "issue a certificate for both clientAuth and serverAuth",
+                "%s is not valid for TLS %s; a host is both client and server",
+                c->path, uses[i].name);
 }
 
 /* Last, since peers may reach us at another one. */
@@ -402,7 +403,7 @@ judge_addresses(struct cert *c, gnutls_x509_crt_t cert,
             wrong(c,
                   "detour-pki issue --renew HOST ADDRESS..., with all of its "
                   "addresses",
-                  "%s does not carry the address %s: peers refuse us there",
+                  "%s lacks the address %s: peers reject connections to it",
                   c->path, self->addresses[i]);
     }
     c->minor = reached;
@@ -420,8 +421,8 @@ judge_own(struct cert *cert, struct cert *ca, struct cert *crl,
     watch_chain(cert, &c);
     for (unsigned i = 0; i < c.n; i++)
         if (gnutls_x509_crt_get_activation_time(c.crt[i]) > time(NULL))
-            wrong(cert, "is the clock of this host right?",
-                  "%s is not valid yet", cert->path);
+            wrong(cert, "check the clock of this host", "%s is not valid yet",
+                  cert->path);
     judge_names(cert, certs->crt[0], cfg);
     judge_use(cert, certs->crt[0]);
     if (cas->n > 0)
@@ -509,14 +510,13 @@ judge_key(struct cert *key, const gnutls_datum_t *pem, const char *cert_path)
         return;
     }
     if (memmem(pem->data, pem->size, "ENCRYPTED", 9))
-        wrong(key, "openssl pkey -in FILE -out NEW-FILE takes it off",
-              "%s has a pass phrase, which no program of detour can type",
-              key->path);
+        wrong(key, "remove it with openssl pkey -in FILE -out NEW-FILE",
+              "%s has a pass phrase, which detour does not support", key->path);
     else if (gnutls_x509_privkey_import2(k, pem, GNUTLS_X509_FMT_PEM, NULL, 0) <
              0)
         wrong(key, RENEW_CERT, "%s: no private key", key->path);
     else if (certs.n > 0 && !fits(k, certs.crt[0]))
-        wrong(key, "install key and certificate that were made together",
+        wrong(key, "install a matching key and certificate",
               "%s is not the key of %s", key->path, cert_path);
     gnutls_x509_privkey_deinit(k);
     free_crts(&certs);

@@ -148,9 +148,9 @@ refused() {
     list issuing -crl_lastupdate 20260101000000Z \
         -crl_nextupdate 20260201000000Z
 } >>"$LAB_DIR/log/openssl" 2>&1
-refused "a configuration copied from a" a "b.pem is of b, and this host is a" \
+refused "a configuration copied from a" a "b.pem belongs to b, but this host is a" \
     both b lists
-refused "one that is meant for servers alone" a "not meant for TLS clients" \
+refused "one that is meant for servers alone" a "not valid for TLS clients" \
     both web lists
 refused "one that names two hosts" a "names two hosts, a and b" both two lists
 refused "another authority's" a "is not of the authority" old a lists

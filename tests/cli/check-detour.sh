@@ -63,7 +63,7 @@ answers "a host that is a URL" 3 'not a host' -H 'x/y?@z'
 answers "a port that is none" 3 'not a port' -H x -p 1x
 answers "a threshold that is none" 3 'not a number: -w 1s' -H x -w 1s
 answers "another" 3 'not a number: -c 1.2.3' -H x -c 1.2.3
-answers "a certificate wants its key" 3 'need each other' -H x --ca y --cert z
+answers "a certificate wants its key" 3 'used together' -H x --ca y --cert z
 
 # ---- a host ------------------------------------------------------------------
 
@@ -190,7 +190,7 @@ garbage "the least that is one" 0 '^DETOUR OK - h1: 0 LUNs are healthy$' \
 garbage "two of them" 3 "$no" "$http$good$good"
 garbage "a status that is none" 3 "$no" "$http${good/pass/great}"
 garbage "what is not a list of objects" 3 "$no" "$http${good/checks\": \[/&7}"
-garbage "another HTTP status" 3 'UNKNOWN - it answers with HTTP status 500' \
+garbage "another HTTP status" 3 'UNKNOWN - detour-health returned HTTP status 500' \
     "HTTP/1.0 500 Oops\r\n\r\n$good"
 
 tap_end

@@ -222,7 +222,7 @@ sed -i 's,/dev/mapper/vmstore,/dev/mapper/gone,' "$TRY"
 finds "no device" 'vmstore: /dev/mapper/gone: No such file'
 lun_line 'wwid = naa.600'
 finds "a wwid that is not the device's" \
-    'vmstore: .* is file\..*, and wwid wants naa.600'
+    'vmstore: .* is file\..*, but wwid is set to naa.600'
 sed -i 's/^fence = drain/fence = pr/' "$TRY"
 finds "fence = pr on a file" 'vmstore: fence = pr, but .* is a file'
 printf '[lun extra]\ndevice = %s\nfence = drain\n' "$LAB_DIR/extra" >>"$TRY"
@@ -230,7 +230,7 @@ truncate -s 1M "$LAB_DIR/extra"
 finds "a LUN that the peer does not have" \
     'extra: Peer b cannot serve this LUN: '
 printf '[lun twin]\ndevice = %s\nfence = drain\n' "$LAB_DIR/lun1" >>"$TRY"
-finds "one LUN under two names" 'twin: it is the same LUN as vmstore'
+finds "one LUN under two names" 'twin: This is the same LUN as vmstore'
 truncate -s 16M "$LAB_DIR/other"
 sed -i "s,^device = .*,device = $LAB_DIR/other," "$TRY"
 finds "another LUN under that name" \
@@ -265,7 +265,7 @@ spoil issue --renew a "${addresses[0]}"
 check "one of two addresses is enough for a proxy" \
     "$BUILD/detour-proxy" --config "$TRY" --check
 finds "one without an address" \
-    "cert: .* does not carry the address ${addresses[1]}"
+    "cert: .* lacks the address ${addresses[1]}"
 spoil crl
 (cd "$LAB_DIR/spoilt" && openssl ca -config ca.cnf -gencrl -crldays 3 \
     -crl_lastupdate "$(date -u -d '-27 days' +%Y%m%d%H%M%SZ)" -out ca-crl.pem) \
@@ -280,7 +280,7 @@ finds "a key that others can read" 'configuration: .* is accessible to other use
 sed -i "s,^key = .*,key = $LAB_DIR/pki/hosts/b-key.pem," "$TRY"
 finds "another certificate's key" 'key: .*b-key.pem is not the key of'
 sed -i "s,^\(cert\|key\) = \(.*\)a-,\1 = \2b-," "$TRY"
-finds "another host's certificate" 'cert: .* is of b, and this host is a'
+finds "another host's certificate" 'cert: .* belongs to b, but this host is a'
 LAB_FOREIGN=$LAB_DIR/foreign
 "$LAB_TOP/deploy/detour-pki" -d "$LAB_FOREIGN" init other >/dev/null 2>&1
 "$LAB_TOP/deploy/detour-pki" -d "$LAB_FOREIGN" issue a "${addresses[@]}" \
@@ -325,7 +325,7 @@ made_up .
 sed -i 's/^address = 127.77.11.11.*/address = 192.0.2.1/' "$TRY"
 is "status tells that the configuration is another host's" \
     "$("$BUILD/detourctl" --config "$TRY" status | head -1)" \
-    "This host has no address of a: is host in [self] right?"
+    "This host has no address of a: check host in [self]."
 unmake
 good
 made_up '.luns[0].lun_status.registration.state = "unregistered"'

@@ -132,7 +132,7 @@ says h3 1 '' '1 writes of h3 have not completed'
 off "something is: it waits, and gives up before it is killed" 1 \
     'h3 is off, but .* must not start elsewhere yet: peer h2, lun vm1: 1 writes'
 is "the log is told once" "$(grep -c ^logger "$dir/told")" 1
-told "what for" 'logger .* h3 is off, what ran on it waits for peer h2.*1 writes.*'
+told "what for" 'logger .* h3 is off, its resources wait for peer h2.*1 writes.*'
 cib "$good" "$both$(pair fencing-timeout 2s)" "$(pair pcmk_action_limit -1)"
 begin=$SECONDS
 off "the same where the cluster says how long it may take" 1 'must not start elsewhere'
@@ -165,7 +165,7 @@ untold "is not named" 'gone h3 h2'
 # refuses NAME LEVELS REGEX
 refuses() {
     cib "$2" "$both" "$params"
-    off "$1" 1 "it does not switch h3 off, and $3"
+    off "$1" 1 "does not power h3 off, and $3"
     untold "$1: nobody is asked" .
 }
 level="<fencing-level index='2' target='h3'"
@@ -173,9 +173,9 @@ refuses "no level" '' 'h3 has no fencing level with'
 refuses "another host's level" "<fencing-level index='1' target='h1'
     devices='ipmi,gone'/>" 'h3 has no fencing level'
 refuses "alone in its level" "$level devices='gone'/>" \
-    'level 2 of h3 has no device that switches off before'
+    'level 2 of h3 has no power fencing device before'
 refuses "twice in its level" "$level devices='gone,gone'/>" \
-    'level 2 of h3 has no device that'
+    'level 2 of h3 has no power fencing device'
 refuses "first in its level" "$level devices='gone,ipmi'/>" \
     'level 2 of h3 does not end with'
 second="<fencing-level index='1' target='h3' devices='ipmi,gone'/>
@@ -184,7 +184,7 @@ cib "$second" "$both" "$params"
 off "a second level without it: it waits, rather than bring that on" 0 '^$'
 says h3 1 '' '1 writes of h3 have not completed'
 off "and says at last what that one does" 1 \
-    '1 writes .*Pacemaker starts it all the same: level 2 of h3 does not end with'
+    '1 writes .*Pacemaker starts them anyway: level 2 of h3 does not end with'
 says h3 0 ''
 cib "<fencing-level index='1' target-attribute='detour-off' target-value='h3'
     devices='ipmi,gone'/>" "$both" "$params" h3

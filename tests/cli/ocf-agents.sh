@@ -85,9 +85,9 @@ valid_metadata() {
 valid_metadata
 ends "a LUN must be named" 6 'lun: required parameter not set' \
     validate-all --unset=OCF_RESKEY_lun
-ends "not like this" 6 'no such name is possible' validate-all \
+ends "not like this" 6 'invalid name' validate-all \
     OCF_RESKEY_lun='vm1; reboot'
-ends "standstill is a number" 6 'standstill is no number' validate-all \
+ends "standstill is a number" 6 'standstill is not a number' validate-all \
     OCF_RESKEY_standstill=soon
 ends "all is well" 0 '^$' validate-all
 ends "an action that is none" 3 'not supported' dance
@@ -133,7 +133,7 @@ ends "another one goes on, the first after an outage: none yet" 0 '^$' \
     "${deep[@]}"
 sleep 1.1 # the agent counts seconds
 ends "this one does not follow: a failure" 1 \
-    'no way to it for [0-9]* s; others have one' "${deep[@]}"
+    'no route for [0-9]* s; other nodes have one' "${deep[@]}"
 ends "not before its time" 0 '^$' "${deep[@]}" OCF_RESKEY_standstill=91
 has
 ends "nor while it is served" 0 '^$' "${deep[@]}"
@@ -199,7 +199,7 @@ ends "which leaves nothing either" 0 '^$' stop
 ends "it starts" 0 '^$' start
 ends "it runs" 0 '^$' monitor
 ends "it is killed, and its writes may still come: not stopped" 1 \
-    'the VM has ended, its writes have not: .* abandoned writes' stop
+    'the VM has stopped, but its writes have not completed: .* abandoned writes' stop
 is "the agent had its share of the time" "$(tail -n 1 "$dir/vm")" "stop 3000"
 has
 ends "they have ended: stopped" 0 '^$' stop

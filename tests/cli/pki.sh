@@ -100,7 +100,7 @@ chmod +x "$old/openssl"
 check "an old OpenSSL is refused" fails 1 "needs OpenSSL 3.0" \
     env PATH="$old:$PATH" bash deploy/detour-pki -d "$dir" init
 check "before anything is written" [ ! -e "$dir" ]
-check "nothing works before init" fails 1 "no authority" pki issue a 127.0.0.1
+check "nothing works before init" fails 1 "no CA" pki issue a 127.0.0.1
 
 check "init" pki init prod
 check "the authority's key is private" mode_is 600 "$dir/ca-key.pem"
@@ -159,7 +159,7 @@ check "OpenSSL refuses it" fails 2 "has expired" verify old
 check "a certificate may be early" \
     pki issue --not-before '1 day' --not-after '2 days' early 127.0.0.1
 check "OpenSSL refuses it" fails 2 "not yet valid" verify early
-check "it cannot end before it begins" fails 2 "before it begins" \
+check "it cannot end before it begins" fails 2 "before it becomes valid" \
     pki issue --not-before '2 days' --not-after '1 day' x 127.0.0.1
 
 check "issue b" pki issue b 127.0.0.2

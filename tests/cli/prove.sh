@@ -150,7 +150,7 @@ is "kept: of one that is not fit" "$(kept reset-none)" $'DETOUR\tunfit'
 
 wait "$silent"
 is "an array that hangs is given up" "$? $(head -n 2 "$DIR/silent.said" | tail -n 1)" \
-    "2 prove: cannot read it: Connection timed out"
+    "2 prove: cannot read the LUN: Connection timed out"
 
 # ---- a target that others wrote --------------------------------------------------
 
@@ -179,7 +179,7 @@ fi
 
 array_up used
 printf x | dd of="$DIR/used.1" bs=1 seek=41943039 conv=notrunc status=none
-check_fails "a LUN that holds data is refused" 'it holds data; --overwrite' \
+check_fails "a LUN that holds data is refused" 'the LUN holds data; --overwrite' \
     prove "$device"
 is "and is as it was" "$(tail -c 1 "$DIR/used.1")" x
 check "unless it may be overwritten" prove --overwrite "$device"
@@ -214,7 +214,7 @@ printf LABELONE | dd of="$DIR/newcomer.1" bs=1 seek=512 conv=notrunc status=none
 tell newcomer release >/dev/null
 wait "$!"
 is "somebody begins to use the LUN: the exit status" $? 2
-check "he is told" grep -q '^prove: somebody has begun to use it' "$DIR/newcomer.said"
+check "he is told" grep -q '^prove: another host has begun to use' "$DIR/newcomer.said"
 is "his label stays" "$(dd if="$DIR/newcomer.1" bs=1 skip=512 count=8 status=none)" \
     LABELONE
 is "and nothing keeps him out" "$(tell newcomer keys | grep -v '^ok$')" ""

@@ -93,7 +93,7 @@ heard() {
 
 # asks_about HOST [WHERE] - a condition: fence_detour waits for what it has left.
 asks_about() {
-    heard "^${2-h[0-9]}: .* $1 is off, what ran on it waits for"
+    heard "^${2-h[0-9]}: .* $1 is off, its resources wait for"
 }
 
 # agent HOST - its fence_detour: the oldest one there, for monitors are short.
@@ -142,7 +142,7 @@ shut_down() {
     listen
     power off h4
     check "h4 dies: h5 is silent, which is told" within 60000 heard \
-        'h4 is off, what ran on it waits for peer h5.* does not answer'
+        'h4 is off, its resources wait for peer h5.* does not answer'
     nap 5000
     check_fails "nothing starts" '' vm_on vm4 h1 h2 h3
     is "nobody but us has switched h5 off" \
@@ -203,7 +203,7 @@ second_level() {
         within 120000 vm_on vm5 h1 h2 h3 h4
     check_fails "since the write is still held" '' event "released old.$GHOST_NO"
     check "the log says why" logged_there \
-        'starts it all the same: level 2 of h5 does not end with fence_detour'
+        'starts them anyway: level 2 of h5 does not end with fence_detour'
     release old
     levels "$(level 1 power,gone)"
 }
@@ -238,7 +238,7 @@ no_level() {
     check "since its power is off" power_is off h4
     # Pacemaker may have taken the power switch first: so ask for ourselves.
     check_fails "fence_detour refuses to do that" \
-        'it does not switch h4 off, and h4 has no fencing level' \
+        'does not power h4 off, and h4 has no fencing level' \
         on_node h1 fence_detour -o off -n h4
     levels "$(level 1 power,gone)"
 }

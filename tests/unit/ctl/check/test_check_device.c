@@ -272,11 +272,11 @@ test_what_a_fence_costs_the_other_hosts(void **state)
 {
     (void)state;
     tas = false;
-    assert_resets("note", "now and then");
+    assert_resets("note", "sometimes");
     lio = true;
     assert_resets("warning", "after 30 s");
     tas = true;
-    assert_resets("note", "all hosts send again");
+    assert_resets("note", "All hosts then retry");
 }
 
 static void
@@ -284,7 +284,7 @@ test_proof_tells_what_a_fence_costs(void **state)
 {
     (void)state;
     assert_int_equal(kept_write(statedir, &other, true, true), 0);
-    assert_resets("note", "all hosts send again");
+    assert_resets("note", "All hosts then retry");
 }
 
 static void
@@ -292,10 +292,10 @@ test_array_that_was_not_proven(void **state)
 {
     (void)state;
     forget_proofs();
-    assert_resets("note", "nobody has proven that its array, OTHER");
+    assert_resets("note", "not been tested on its array, OTHER");
     strcpy(other.revision, "0.9");
     assert_int_equal(kept_write(statedir, &other, true, false), 0);
-    assert_resets("warning", "has other firmware");
+    assert_resets("warning", "The firmware");
     other.revision[0] = '\0';
     assert_int_equal(kept_write(statedir, &other, false, false), 0);
     assert_problem("is not fit for fence = pr");
@@ -313,10 +313,10 @@ test_array_over_iscsi_that_was_not_proven(void **state)
     (void)state;
     lun.device = iscsi_device;
     check_processes(&k);
-    assert_found("note", "nobody has proven that its array, OTHER DISK");
+    assert_found("note", "not been tested on its array, OTHER DISK");
     assert_int_equal(kept_write(statedir, &array, true, false), 0);
     check_processes(&k);
-    assert_found("warning", "has other firmware (1.0)");
+    assert_found("warning", "has changed to 1.0");
     strcpy(array.revision, "1.0");
     assert_int_equal(kept_write(statedir, &array, false, false), 0);
     check_processes(&k);
@@ -366,7 +366,7 @@ test_key_of_somebody_else(void **state)
 {
     (void)state;
     pr.keys[pr.nkeys++] = 0x123;
-    assert_problem("not of this cluster is registered on /dev/mapper/vm1: "
+    assert_problem("this cluster is registered on /dev/mapper/vm1: "
                    "0000000000000123");
 }
 
@@ -375,7 +375,7 @@ test_key_of_another_cluster(void **state)
 {
     (void)state;
     pr.keys[0] = key_pack((struct key){.cluster = 8, .host = 2, .epoch = 1});
-    assert_problem("not of this cluster");
+    assert_problem("does not belong to this cluster");
 }
 
 static void
@@ -383,7 +383,7 @@ test_path_of_a_map(void **state)
 {
     (void)state;
     holder_uuid = "mpath-36001";
-    assert_problem("only one path of the multipath map dm-700");
+    assert_problem("only one path of the multipath device dm-700");
 }
 
 static void
@@ -421,7 +421,7 @@ test_map_of_too_many_paths(void **state)
     (void)state;
     device.multipath = true;
     paths = LUN_PATH_MAX + 1;
-    assert_problem("/dev/mapper/vm1 has 33 paths, at most 32 can be used");
+    assert_problem("/dev/mapper/vm1 has 33 paths. ");
 }
 
 static void
@@ -429,7 +429,7 @@ test_device_that_hangs_is_left_alone(void **state)
 {
     (void)state;
     hangs = true;
-    assert_problem("does not answer within 5 s");
+    assert_problem("does not respond within 5 s");
     assert_string_equal(luns[0].id, "");
 }
 
