@@ -58,7 +58,7 @@ bypassing() {
 
 adoption_up
 for n in 1 2 3; do
-    check "web$n runs on h$n" guest_start "web$n" "h$n" "$n"
+    guest_start "web$n" "h$n" "$n" >>"$LAB_DIR/log/typed" || lab_failed "web$n does not start"
 done
 expect_guests "before detour"
 

@@ -69,7 +69,8 @@ adoption_up() {
     root=$(root_of admin)
     mkdir -p "$root/root/detour/build/deb"
     cp "$BUILD"/deb/*.deb "$root/root/detour/build/deb"
-    printf '[connection]\npipelining = true\n' >"$root/root/.ansible.cfg"
+    printf '%s\n' '[connection]' 'pipelining = true' \
+        '[defaults]' 'internal_poll_interval = 0.02' >"$root/root/.ansible.cfg"
 }
 
 # on HOST LINE - root types it there.  The output is in $SAID too.
@@ -175,6 +176,7 @@ guest_passed() {
 # expect_guests WHEN - each completes a whole round; it stops at its first error.
 expect_guests() {
     local vm stalled=
+    [[ ${GUEST_ON[*]} ]] || stalled="no VM was started"
     for vm in "${!GUEST_ON[@]}"; do
         within 90000 guest_passed "$vm" $(($(guest_round "$vm") + 1)) ||
             stalled+="$vm: $(guest_console "$vm" | grep -v '^round') "
