@@ -43,8 +43,8 @@ detour_reserve: manual
 # More keys for the [health] section.
 detour_health: {}
 
-# A directory on the control node with the .deb or .rpm files.  Empty: install
-# from the hosts' repositories, and leave upgrades to them.
+# A directory on the control node with the .deb or .rpm files of one version.
+# Empty: install from the hosts' repositories, and leave upgrades to them.
 detour_packages: ""
 
 # Restart the plugins after an upgrade, or when a host has left.  VMs pause for

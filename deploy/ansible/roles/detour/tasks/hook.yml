@@ -8,20 +8,21 @@
     get_checksum: false
   register: detour_libvirt
 
-- name: Install the libvirt hook
-  when: detour_libvirt_hook | bool and detour_libvirt.stat.exists
+- name: Install or remove the libvirt hook
+  when: detour_libvirt.stat.exists
   block:
     - name: Create libvirt's hook directory
       ansible.builtin.file:
         path: /etc/libvirt/hooks/qemu.d
         state: directory
         mode: "0755"
+      when: detour_libvirt_hook | bool
 
-    - name: Link the hook
+    - name: Link or unlink the hook
       ansible.builtin.file:
-        src: /usr/sbin/detour-vm-hook
+        src: "{{ '/usr/sbin/detour-vm-hook' if detour_libvirt_hook | bool else omit }}"
         dest: /etc/libvirt/hooks/qemu.d/detour
-        state: link
+        state: "{{ 'link' if detour_libvirt_hook | bool else 'absent' }}"
         force: true
         follow: false
       register: detour_hook

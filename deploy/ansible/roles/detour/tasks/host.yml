@@ -10,7 +10,7 @@
   changed_when: false
 
 - ansible.builtin.include_tasks: certificates.yml
-  when: detour_pki_dir | length > 0
+  when: detour_pki_dir is truthy
 
 # The first host asks for all, while every configuration still has those hosts.
 - name: Wait until the hosts that leave have no writes in flight
@@ -30,8 +30,14 @@
     validate: detourctl --config %s init --dry-run
   register: detour_config
 
-- ansible.builtin.include_tasks: arrays.yml
-  when: detour_arrays_from | length > 0 and detour_arrays_from != inventory_hostname
+- name: Copy the result of detourctl prove
+  ansible.builtin.copy:
+    content: "{{ detour_arrays.content | b64decode }}"
+    dest: /var/lib/detour/arrays
+    owner: root
+    mode: "0644"
+    backup: true
+  when: detour_arrays_from is truthy and detour_arrays_from != inventory_hostname
 
 # With --check, a new host has nothing that these tasks could ask.
 - ansible.builtin.include_tasks: services.yml

@@ -3,10 +3,10 @@
 - name: Install the packages from the repositories
   ansible.builtin.package:
     name: "{{ detour_package_names }}"
-  when: detour_packages | length == 0
+  when: not detour_packages
 
 - name: Install the packages from files
-  when: detour_packages | length > 0
+  when: detour_packages is truthy
   vars:
     copies: "{{ detour_package_files | map('basename') | map('regex_replace', '^', '/var/cache/detour/') | list }}"
   block:

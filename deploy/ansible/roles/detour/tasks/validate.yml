@@ -23,7 +23,7 @@
       - detour_luns.values() | reject('mapping') | list | length == 0
     fail_msg: "detour_luns must give each LUN's keys, as in: vmstore: {device: /dev/mapper/vmstore}"
 
-- name: Check the states and the packages
+- name: Check the states, the directories and the packages
   ansible.builtin.assert:
     quiet: true
     that: item.good | bool
@@ -33,10 +33,23 @@
         {{ (detour_members + detour_all_luns) | map(attribute='state')
            | reject('in', ['present', 'absent']) | list | length == 0 }}
       otherwise: detour_state and the state of a LUN must be present or absent.
+    - good: >-
+        {{ detour_luns.values() | map(attribute='block_device', default=true) | map('lower')
+           | reject('in', ['true', 'false', 'yes', 'no']) | list | length == 0 }}
+      otherwise: block_device must be true or false.
+    # Ansible would resolve a relative path in the playbook's directory.
+    - good: "{{ not detour_packages or detour_packages is match('/') }}"
+      otherwise: "detour_packages: {{ detour_packages }} is not an absolute path."
+    - good: "{{ not detour_pki_dir or detour_pki_dir is match('/') }}"
+      otherwise: "detour_pki_dir: {{ detour_pki_dir }} is not an absolute path."
     - good: "{{ detour_state == 'absent' or detour_wanted | length > 0 }}"
       otherwise: "{{ detour_self }} would have no LUN. To uninstall, set detour_state=absent."
     - good: "{{ detour_state == 'absent' or not detour_packages or detour_package_files | length > 0 }}"
       otherwise: "detour_packages: {{ detour_packages }} has no packages of detour."
+    - good: >-
+        {{ detour_package_files | map('basename') | map('regex_replace', '[-_][0-9].*', '')
+           | unique | list | length == detour_package_files | length }}
+      otherwise: "detour_packages: {{ detour_packages }} has several versions of a package. Keep one."
     - good: "{{ not detour_arrays_from or detour_arrays_from in groups[detour_group] }}"
       otherwise: "detour_arrays_from: {{ detour_arrays_from }} is not in the inventory."
   loop_control:
@@ -100,6 +113,22 @@
   loop_control:
     label: "{{ item.settings.device }}"
 
+- name: Read the result of detourctl prove
+  ansible.builtin.slurp:
+    src: /var/lib/detour/arrays
+  delegate_to: "{{ detour_arrays_from or inventory_hostname }}"
+  run_once: true
+  register: detour_arrays
+  when: detour_arrays_from is truthy
+
+# Otherwise the hosts before this one would stop, and leave its VMs without peers.
+- name: Check that no VM uses the socket of a LUN that is to stop
+  ansible.builtin.include_tasks: unused.yml
+  loop: "{{ detour_unwanted }}"
+  loop_control:
+    loop_var: detour_lun
+    label: "{{ detour_lun.name }}"
+
 - name: Look for the host's CA certificate
   ansible.builtin.stat:
     path: /etc/detour/ca-cert.pem
@@ -116,4 +145,4 @@
     fail_msg: >-
       /etc/detour/ca-cert.pem is not from {{ detour_pki_dir }}. Set detour_pki_dir to the
       cluster's CA, or to "" to leave the certificates alone.
-  when: detour_pki_dir | length > 0 and detour_host_ca.stat.exists and detour_state == 'present'
+  when: detour_pki_dir is truthy and detour_host_ca.stat.exists and detour_state == 'present'
