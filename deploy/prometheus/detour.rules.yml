@@ -47,7 +47,7 @@ groups:
           (job, instance, process, lun, client)
           detour_lun_verdict{state="lost"} == 1))
         for: 10s
-        labels: {severity: critical, state: queueing}
+        labels: {state: queueing, severity: critical}
         annotations:
           cause: I/O is stalled
           summary: >-
