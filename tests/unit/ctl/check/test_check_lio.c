@@ -53,7 +53,7 @@ setup(void **state)
 static void
 assert_warning(const char *device, const char *text)
 {
-    struct check k = {.findings = json_array()};
+    struct check k = {.findings = json_array(), .seen = json_object()};
 
     check_lio(&k, "vm1", device);
     assert_int_equal(json_array_size(k.findings), text != NULL);
@@ -61,6 +61,7 @@ assert_warning(const char *device, const char *text)
     if (text)
         assert_non_null(
             strstr(field_text(json_array_get(k.findings, 0), "text"), text));
+    json_decref(k.seen);
     json_decref(k.findings);
 }
 
