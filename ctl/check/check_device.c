@@ -110,8 +110,13 @@ look(int to, const struct config_lun *l, const struct config *c)
 {
     struct found d = {.queues = false};
     struct device *device;
+    int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
     ssize_t n;
 
+    /* If it hangs in the kernel, a pipe that reads the report must still end.
+     */
+    dup2(null, STDOUT_FILENO);
+    dup2(null, STDERR_FILENO);
     look_at_map(&d, l->device);
     n = write(to, &d, sizeof d); /* it was seen, whatever comes now */
     device = device_open(l->device, true, c->self->number);

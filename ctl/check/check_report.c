@@ -32,10 +32,24 @@ find_repeats(const json_t *findings)
     return seen;
 }
 
+/* Replaces the device of the LUN with this name, which may be named by WWID. */
+static void
+mask_device(const struct check *k, const char *name, char text[KEY_MAX])
+{
+    const struct config_lun *l = k->config ? config_lun(k->config, name) : NULL;
+    char masked[KEY_MAX];
+
+    if (!l)
+        return;
+    names_mask(text, l->device, "DEVICE", masked, sizeof masked);
+    snprintf(text, KEY_MAX, "%s", masked);
+}
+
 /* groups: key: {"finding": the first, "name", "about": names}, in order of
  * arrival.  A text that is repeated word for word has no name to mask. */
 static int
-add_to_group(json_t *groups, const json_t *repeats, json_t *finding)
+add_to_group(const struct check *k, json_t *groups, const json_t *repeats,
+             json_t *finding)
 {
     const char *about = field_text(finding, "about"), *name = about;
     char text[KEY_MAX], key[KEY_MAX];
@@ -44,6 +58,7 @@ add_to_group(json_t *groups, const json_t *repeats, json_t *finding)
     if (json_is_true(json_object_get(repeats, text)))
         name = "";
     names_key(text, name, key, sizeof key);
+    mask_device(k, name, key);
     if (!json_object_get(groups, key) &&
         json_object_set_new(groups, key,
                             json_pack("{s:O, s:s, s:[]}", "finding", finding,
@@ -66,6 +81,7 @@ print_group(const struct check *k, FILE *f, const json_t *group)
     size_t len = strlen(names_print(about, names));
 
     names_mask(field_text(finding, "text"), name, mask, text, sizeof text);
+    mask_device(k, name, text);
     fprintf(
         f, "%s: ",
         ctl_colour(field_text(finding, "level"), coloured, sizeof coloured));
@@ -73,6 +89,7 @@ print_group(const struct check *k, FILE *f, const json_t *group)
         fprintf(f, "%s: ", names);
     fprintf(f, "%s\n", text);
     names_mask(field_text(finding, "advice"), name, mask, text, sizeof text);
+    mask_device(k, name, text);
     if (*text)
         fprintf(f, "    %s\n", text);
 }
@@ -87,7 +104,7 @@ check_report(const struct check *k, FILE *f)
     size_t i;
 
     json_array_foreach(k->findings, i, one)
-        err |= add_to_group(groups, repeats, one);
+        err |= add_to_group(k, groups, repeats, one);
     json_decref(repeats);
     if (err) {
         json_decref(groups);

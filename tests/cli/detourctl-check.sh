@@ -132,6 +132,15 @@ look --json
 is "as JSON" "$rc $(jq -c . <<<"$said")" \
     '0 {"findings":[],"problems":0,"warnings":0}'
 
+for n in 1 2 3; do
+    printf '[lun gone%s]\ndevice = /dev/mapper/360014050%s\n' $n $n >>"$TRY"
+done
+look
+is "devices that are named by WWID and share a fault are one entry" \
+    "$(grep -c '^problem: gone1 to gone3: DEVICE: ' <<<"$said") \
+$(grep -c '^problem.*/dev/mapper/36' <<<"$said")" "1 0"
+good
+
 # ---- /dev/detour/NAME --------------------------------------------------------
 
 # a_disk SECTORS [SCHEDULERS] - by ublk
