@@ -87,7 +87,8 @@ reports_paths_down(const json_t *peer)
     const char *reason = field_text(peer, "reason");
 
     return strstr(reason, "no path") || strstr(reason, "no command") ||
-           strstr(reason, "probe");
+           strstr(reason, "probe") || strstr(reason, "with a path error") ||
+           strstr(reason, "has not responded yet");
 }
 
 static struct peers

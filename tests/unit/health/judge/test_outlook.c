@@ -43,6 +43,10 @@ test_outlook_of_vms_that_wait(void **state)
            "'peers': [" BLIND "], " LOST,
            "All paths down for vmstore on every host. I/O is stalled (20 s). "
            "Check the array and the SAN switches.");
+    expect("'route': {'phase': 'queueing'}, 'peers': [{'host': 'b', 'reason': "
+           "'not serving: a request failed with a path error'}], " LOST,
+           "All paths down for vmstore on every host. I/O is stalled. "
+           "Check the array and the SAN switches.");
     expect("'route': {'phase': 'queueing'}, 'queue': {'oldest_held_ms': 1500}, "
            "'peers': [" BLIND ", " GONE "], " LOST,
            "All paths down for vmstore, and no peer has taken over (c: not "
