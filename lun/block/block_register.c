@@ -431,7 +431,8 @@ struct campaign {
     uint32_t refused_at; /* and PRGENERATION before that */
     bool looked;         /* at the keys, once */
     bool reset_due;      /* a key went away without an abort of ours */
-    uint32_t expected;   /* PRGENERATION, if nobody else has changed the keys */
+    bool completed; /* no key was left, and the reset for lost keys followed */
+    uint32_t expected; /* PRGENERATION, if nobody else has changed the keys */
 };
 
 static void
@@ -557,6 +558,8 @@ fence_round(struct block *b, struct campaign *c, uint64_t deadline_ms)
         block_fenced(b, c->no);
         return -EBADE;
     }
+    if (c->completed) /* a key that the host has by now is a new one */
+        return 1;
     if (!c->looked)
         c->expected = s.generation;
     /* first: without a reservation a host needs no key */
@@ -577,7 +580,9 @@ fence_round(struct block *b, struct campaign *c, uint64_t deadline_ms)
                 note_cut_off(b, c->host, s.generation);
             return 1;
         }
+        c->completed = !c->reset_due;
         err = end_commands(b, c, s.generation, deadline_ms);
+        c->completed &= err == 0;
     }
     c->looked = true;
     return err == -EAGAIN ? 0 : err;

@@ -254,9 +254,10 @@ iscsi_fence_keyless(struct iscsi_lun *l, const struct iscsi_via *via)
 
 struct campaign {
     unsigned cluster, host;
-    bool looked;       /* READ KEYS was answered once */
-    bool reset_due;    /* a key went away without an abort of ours */
-    uint64_t nexus;    /* that did so far what was done */
+    bool looked;    /* READ KEYS was answered once */
+    bool reset_due; /* a key went away without an abort of ours */
+    bool completed; /* no key was left, and the reset for lost keys followed */
+    uint64_t nexus; /* that did so far what was done */
     uint32_t expected; /* PRGENERATION, if nobody else has changed the keys */
 };
 
@@ -319,13 +320,17 @@ cast_out(const struct iscsi_via *via)
 
 /* Ends the commands of all hosts that came with keys which the array has lost.
  * A reset that outlasts its fence counts however the keys change, as long as
- * via's own key stays. */
+ * via's own key stays.
+ *
+ * The next round only confirms that key.  A healthy host registers again in the
+ * meantime, and must not be preempted for it once more. */
 static int
-reset_after_lost_keys(const struct iscsi_via *via)
+reset_after_lost_keys(const struct iscsi_via *via, struct campaign *c)
 {
     const struct iscsi_keyless everybody = {.host = 0};
     int err = iscsi_reserve_late_reset(via, everybody);
 
+    c->completed = err == 0;
     if (err != -ENOENT)
         return err;
     log_info("lun %s: the array may have lost its keys: sending a LUN RESET",
@@ -333,6 +338,7 @@ reset_after_lost_keys(const struct iscsi_via *via)
     err = iscsi_reserve_ensure(via);
     if (!err)
         err = iscsi_reserve_lun_reset(via, &everybody);
+    c->completed = err == 0;
     return err == -EBADE ? 0 : err;
 }
 
@@ -356,6 +362,9 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
      */
     c->reset_due |= c->looked && c->nexus != via->nexus;
     c->nexus = via->nexus;
+    if (c->completed && !c->reset_due)
+        return 1;
+    c->completed = false;
     keys_lost = lun_keys_lost(l->owner, keys.keys, keys.n);
     keep_victims(&keys, c, via->key);
     if (!c->looked) {
@@ -378,7 +387,7 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
         if (keys.generation == c->expected)
             LOCKED(&l->lock, cut_off_note(&l->cut_off, c->host, via->nexus,
                                           keys.generation));
-        return keys_lost ? reset_after_lost_keys(via) : 1;
+        return keys_lost ? reset_after_lost_keys(via, c) : 1;
     }
     /* first: what is sent while there is none needs no key */
     err = iscsi_reserve_ensure(via);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The array loses its keys while it holds a write of host 1.  Host 1 gets a new
  * key, and host 2 fences it.  The write must not land afterwards. */
+#include <pthread.h>
+
 #include "tests/unit/lun/iscsi/array_san.h"
 
 #define DEVICE "iscsi://127.0.0.2/" SAN_IQN "/1"
@@ -76,6 +78,38 @@ test_key_of_another_process_does_not_hide_the_write(void **state)
     register_again(&a);
     assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
     assert_int_equal(resets(), 1);
+    host_down(&a);
+    host_down(&b);
+}
+
+static void *
+fence_host_1(void *lun)
+{
+    return lun_fence(lun, 1, soon()) == 0 ? lun : NULL;
+}
+
+static void
+test_host_that_registers_during_the_reset_keeps_its_key(void **state)
+{
+    struct host a;
+    struct host b;
+    pthread_t fence;
+    void *fenced;
+
+    (void)state;
+    leave_a_write(&b);
+    array_do("lose keys");
+    start(&a, 1, "proxy");
+    register_again(&b);
+    array_do("rule name=reset op=reset hold=after");
+    assert_int_equal(pthread_create(&fence, NULL, fence_host_1, b.lun), 0);
+    array_await_held("reset", 1);
+    register_again(&a);
+    array_do("release reset");
+    assert_int_equal(pthread_join(fence, &fenced), 0);
+    assert_non_null(fenced);
+    assert_int_equal(lun_check_registration(a.lun, soon()), 0);
+    assert_no_stale_write(&b);
     host_down(&a);
     host_down(&b);
 }
@@ -244,6 +278,7 @@ main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         array_test(test_key_of_another_process_does_not_hide_the_write),
+        array_test(test_host_that_registers_during_the_reset_keeps_its_key),
         array_test(test_peer_that_was_stopped_notices_the_loss),
         array_test(test_witnesses_are_saved_before_a_process_ends),
         array_test(test_restarted_or_fenced_peer_needs_no_reset),
