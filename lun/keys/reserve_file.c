@@ -14,15 +14,6 @@
 
 static const struct slots_kind kind = {"detour-reserved", 4096};
 
-/* No client's state file has an '@' in its name. */
-static int
-path_of(char path[PATH_MAX], const char *statedir, const char *lun)
-{
-    int n = snprintf(path, PATH_MAX, "%s/%s@.reserved", statedir, lun);
-
-    return n < 0 || n >= PATH_MAX ? -ENAMETOOLONG : 0;
-}
-
 struct reserve_memory
 reserve_file_load(const char *statedir, const char *lun)
 {
@@ -31,8 +22,9 @@ reserve_file_load(const char *statedir, const char *lun)
     uint64_t sequence = 0;
     char *text;
     char *at;
-    int fd =
-        path_of(path, statedir, lun) ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    int fd = slots_path(path, statedir, lun, "reserved")
+                 ? -1
+                 : open(path, O_RDONLY | O_CLOEXEC);
 
     if (fd < 0)
         return memory;
@@ -54,7 +46,7 @@ reserve_file_save(const char *statedir, const char *lun,
 {
     char path[PATH_MAX];
     char text[LUN_ID_MAX + 32];
-    int err = path_of(path, statedir, lun);
+    int err = slots_path(path, statedir, lun, "reserved");
 
     snprintf(text, sizeof(text), "%" PRIu32 " %" PRIu32 " %s",
              memory->generation, memory->keys, memory->id);
@@ -65,7 +57,7 @@ int
 reserve_file_remove(const char *statedir, const char *lun)
 {
     char path[PATH_MAX];
-    int err = path_of(path, statedir, lun);
+    int err = slots_path(path, statedir, lun, "reserved");
 
     if (err)
         return err;

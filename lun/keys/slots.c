@@ -133,3 +133,12 @@ slots_make(const char *path, const char *folder, const struct slots_kind *kind,
     close(fd);
     return e ? e : slots_sync_folder(folder);
 }
+
+int
+slots_path(char *path, const char *statedir, const char *lun,
+           const char *suffix)
+{
+    int n = snprintf(path, PATH_MAX, "%s/%s@.%s", statedir, lun, suffix);
+
+    return n < 0 || n >= PATH_MAX ? -ENAMETOOLONG : 0;
+}

@@ -41,4 +41,13 @@ uint32_t slots_sum(const char *text);
 /* slots_sync_folder - names that were made in it are on disk; or -errno. */
 int slots_sync_folder(const char *folder);
 
+/* slots_path - STATEDIR/LUN@.SUFFIX, a file that all processes of the host
+ * share.  No client's state file has an '@' in its name.
+ *
+ * shapes:  path has room for PATH_MAX bytes
+ * errors:  -ENAMETOOLONG
+ */
+int slots_path(char *path, const char *statedir, const char *lun,
+               const char *suffix);
+
 #endif

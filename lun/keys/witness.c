@@ -59,15 +59,6 @@ witnesses_add(struct witnesses *w, uint64_t key)
     w->keys[w->n - 1] = key;
 }
 
-/* No client's state file has an '@' in its name. */
-static int
-path_of(char path[PATH_MAX], const char *statedir, const char *lun)
-{
-    int n = snprintf(path, PATH_MAX, "%s/%s@.witnesses", statedir, lun);
-
-    return n < 0 || n >= PATH_MAX ? -ENAMETOOLONG : 0;
-}
-
 struct witnesses
 witnesses_load(const char *statedir, const char *lun)
 {
@@ -77,7 +68,7 @@ witnesses_load(const char *statedir, const char *lun)
     char *text = NULL;
     int fd;
 
-    if (path_of(path, statedir, lun))
+    if (slots_path(path, statedir, lun, "witnesses"))
         return w;
     fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
@@ -102,7 +93,7 @@ witnesses_save(const char *statedir, const char *lun, const struct witnesses *w)
 {
     char path[PATH_MAX];
     char text[WITNESSES_MAX * LINE_LEN + 1] = "";
-    int err = path_of(path, statedir, lun);
+    int err = slots_path(path, statedir, lun, "witnesses");
 
     for (size_t i = 0; i < w->n; i++)
         snprintf(text + i * LINE_LEN, LINE_LEN + 1, "%016" PRIx64 "\n",
