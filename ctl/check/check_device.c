@@ -180,6 +180,17 @@ read_report(const struct child *child, struct found *d)
            read(child->fd, d, sizeof *d) == (ssize_t)sizeof *d;
 }
 
+/* A child can hang in the kernel even after its last report, when it closes the
+ * device.  It is left behind at its deadline. */
+static void
+reap(const struct child *child)
+{
+    kill(child->pid, SIGKILL);
+    while (waitpid(child->pid, NULL, WNOHANG) == 0 &&
+           clock_ms() < child->deadline_ms)
+        usleep(1000);
+}
+
 /* Returns false if the child hangs or has died.  d then has its first report,
  * if there was one. */
 static bool
@@ -191,9 +202,7 @@ finish_child(const struct child *child, struct found *d)
         return false;
     while (reports < 2 && read_report(child, d))
         reports++;
-    kill(child->pid, SIGKILL);
-    /* not for one that hangs in the kernel */
-    waitpid(child->pid, NULL, reports == 2 ? 0 : WNOHANG);
+    reap(child);
     close(child->fd);
     return reports == 2;
 }

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -25,6 +26,7 @@ static struct device device;
 static struct pr_block_state pr;
 static int pr_error;
 static bool hangs;
+static bool unkillable;         /* the child outlives SIGKILL, as in state D */
 static const char *holder_uuid; /* of the device above it; NULL: none */
 static size_t paths;            /* below the device */
 static bool lio, tas;
@@ -125,6 +127,18 @@ __wrap_sysfs_read(const char *name, const char *attribute, char *buf,
     return known ? 0 : -ENOENT;
 }
 
+pid_t __real_waitpid(pid_t pid, int *status, int options);
+pid_t __wrap_waitpid(pid_t pid, int *status, int options);
+
+pid_t
+__wrap_waitpid(pid_t pid, int *status, int options)
+{
+    if (!unkillable)
+        return __real_waitpid(pid, status, options);
+    assert_true(options & WNOHANG);
+    return 0;
+}
+
 /* ---- a proxy that is logged in ------------------------------------------- */
 
 int __wrap_ctl_gather(struct ctl *c, bool plugins, bool proxies);
@@ -186,7 +200,7 @@ setup(void **state)
     };
     sysfs_root = statedir; /* this machine may have an sdb of its own */
     pr_error = 0;
-    hangs = lio = false;
+    hangs = unkillable = lio = false;
     holder_uuid = NULL;
     tas = true;
     paths = 0;
@@ -433,6 +447,15 @@ test_device_that_hangs_is_left_alone(void **state)
     assert_string_equal(luns[0].id, "");
 }
 
+static void
+test_child_that_hangs_after_its_report_is_left_behind(void **state)
+{
+    (void)state;
+    unkillable = true;
+    check_devices(&k);
+    assert_string_equal(luns[0].id, "naa.6001");
+}
+
 /* Each has 5 s; 33 are one more than a batch. */
 static void
 test_many_devices_that_hang_are_awaited_together(void **state)
@@ -473,6 +496,7 @@ main(void)
         T(test_map_of_as_many_paths_as_can_be_used),
         T(test_map_of_too_many_paths),
         T(test_device_that_hangs_is_left_alone),
+        T(test_child_that_hangs_after_its_report_is_left_behind),
         T(test_many_devices_that_hang_are_awaited_together),
     };
 
