@@ -55,6 +55,6 @@ init_multipath(struct plan *p, const struct config *c, const json_t *undone)
                            "file.\n# I/O must fail when all paths are down, so "
                            "that detour can redirect it.\nmultipaths {\n%s}\n",
                            sections);
-    if (plan_file(p, path, text ? text : ""))
+    if (plan_file(p, path, text))
         plan_command(p->next, TOOL_ARGV("multipathd", "reconfigure"));
 }

@@ -5,6 +5,8 @@
 #include <unistd.h>
 
 #define MARK " # detourctl init"
+/* The first line of a file that did not exist, which is removed again. */
+#define CREATED "# Created by" MARK "\n"
 
 static const char *const names[LVM_EDIT_FILES] = {"lvm.conf", "lvmlocal.conf"};
 
@@ -89,6 +91,8 @@ lvm_edit_init(struct lvm_edit *e, struct plan *p)
 
         if (!(e->texts[i] = plan_read(p, path)))
             return false;
+        e->created[i] =
+            access(path, F_OK) < 0 || text_starts(e->texts[i], CREATED);
         remove_marked(e, e->texts[i]);
     }
     link_the_rest(p);
@@ -201,8 +205,12 @@ lvm_edit_plan(struct lvm_edit *e)
 
     for (int i = 0; i < LVM_EDIT_FILES; i++) {
         TEXT *path = path_of(e, i);
+        TEXT *text = e->created[i] && !*e->texts[i]
+                         ? NULL
+                         : text_format("%s%s", e->created[i] ? CREATED : "",
+                                       e->texts[i]);
 
-        changes |= plan_file(e->p, path, e->texts[i]);
+        changes |= plan_file(e->p, path, text);
     }
     return changes;
 }

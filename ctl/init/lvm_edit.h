@@ -19,9 +19,10 @@ enum {
 
 struct lvm_edit {
     struct plan *p;
-    char *texts[LVM_EDIT_FILES]; /* as they will be */
-    char *removed;               /* the marked lines that the files had */
-    struct lvm lvm;              /* what LVM makes of texts */
+    char *texts[LVM_EDIT_FILES];  /* as they will be */
+    bool created[LVM_EDIT_FILES]; /* it did not exist before init */
+    char *removed;                /* the marked lines that the files had */
+    struct lvm lvm;               /* what LVM makes of texts */
 };
 
 /* lvm_edit_init - begin with the host's files, less all marked lines.

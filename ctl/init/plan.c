@@ -135,19 +135,24 @@ plan_file(struct plan *p, const char *path, const char *text)
     TEXT *old = plan_read(p, path);
     TEXT *draft = NULL;
     TEXT *diff = NULL;
+    const char *content = text ? text : "";
+    struct stat st;
 
-    if (!old || strcmp(old, text) == 0 ||
-        !(draft = plan_scratch(p, "draft", text)))
+    if (!old || strcmp(old, content) == 0 ||
+        !(draft = plan_scratch(p, "draft", content)))
         return false;
+    if (stat(path, &st) == 0 && !S_ISREG(st.st_mode))
+        return plan_fail(p, "%s is not a regular file", path);
     if (tool_run(&(struct tool){TOOL_ARGV("diff", "-uN", "--label", path,
                                           "--label", path, "--", path, draft),
                                 .also_good = 1},
                  &diff) < 0)
         return plan_fail(p, "%s", diff);
     json_array_append_new(
-        p->files, text_need(json_pack(
-                      "{so so so}", "path", json_string_nocheck(path), "text",
-                      json_string_nocheck(text), "diff", printable(diff))));
+        p->files,
+        text_need(json_pack("{so so* so}", "path", json_string_nocheck(path),
+                            "text", text ? json_string_nocheck(text) : NULL,
+                            "diff", printable(diff))));
     return true;
 }
 
@@ -248,7 +253,7 @@ commit(struct plan *p, const json_t *file)
     TEXT *staged = text_format("%s" STAGED, path);
 
     if (!p->error &&
-        (*field_text(file, "text") ? rename(staged, path) : unlink(path)) < 0)
+        (field_has(file, "text") ? rename(staged, path) : unlink(path)) < 0)
         plan_fail(p, "cannot replace %s: %s", path, strerror(errno));
     unlink(staged);
 }

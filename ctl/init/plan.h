@@ -12,7 +12,7 @@
 struct plan {
     const char *root; /* stands for "/"; or "" */
     char *scratch;    /* a private directory, removed by plan_fini */
-    json_t *files;    /* {path, text, diff}; an empty text removes the file */
+    json_t *files;    /* {path, text, diff}; without text it is removed */
     json_t *commands; /* run after the files are written; each is a list */
     json_t *next;     /* commands that are left to the administrator */
     json_t *notes;
@@ -39,7 +39,10 @@ char *plan_read(struct plan *p, const char *path);
  */
 char *plan_scratch(struct plan *p, const char *name, const char *text);
 
-/* plan_file - path is to hold text.  Returns whether that is a change. */
+/* plan_file - path is to hold text, or to be removed if text is NULL.
+ *
+ * returns: whether that changes its content
+ */
 bool plan_file(struct plan *p, const char *path, const char *text);
 
 /* plan_command - add argv, which ends with NULL, to commands or next, once. */

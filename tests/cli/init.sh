@@ -144,6 +144,7 @@ filtered() {
     is "$1: --undo restores the files" "$(files | grep -v detour/)" "$before"
 }
 filtered "no filter" 'config {\n}\ndevices {\n\t# global_filter = [ "r|.*|" ]\n}'
+filtered "an empty lvm.conf" '\c'
 filtered "Proxmox VE" 'devices {
  global_filter=["r|/dev/zd.*|","r|/dev/rbd.*|","r|/dev/nbd.*|"]\n}'
 filtered "accept all" 'devices { global_filter = [ "r|/dev/zd.*|", "a|.*|" ] }'
@@ -160,6 +161,8 @@ put /etc/lvm/lvm.conf 'devices { filter = [ "a|.*|" ] global_filter = [ "a|.*|" 
 refused "two filters that accept all" 'both accept' "${HOSTS[@]}"
 put /etc/lvm/lvm.conf 'devices { global_filter = [ '
 refused "a broken lvm.conf" '/etc/lvm: lvm failed' "${HOSTS[@]}"
+mknod "$DIR/null" c 1 3 && ln -sf "$DIR/null" "$ROOT/etc/lvm/lvm.conf" &&
+    refused "an lvm.conf that is a device" 'lvm.conf' "${HOSTS[@]}"
 rm "$ROOT/etc/lvm/lvm.conf"
 is "active volumes are to be moved" "$(planned '.next[-1]' "${HOSTS[@]}")" \
     '["vgchange","--refresh","my-vg"]'
@@ -186,6 +189,8 @@ refused "moving volumes to paths that are down" 'route is queueing' --undo
 truncate -s 16M "$ROOT/run/detour/disk"
 check "its paths return" route_is local
 is "then the volumes move back" "$(planned '[.next[-1][0], .notes]' --undo)" '["vgchange",[]]'
+apply --undo
+check "--undo removes an lvm.conf that init created" test ! -e "$ROOT/etc/lvm/lvm.conf"
 kill $! && wait $!
 
 sysroot_new
