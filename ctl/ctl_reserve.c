@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* detourctl reserve and unreserve.  Both talk to the LUN directly; the
+/* detourctl reserve, unreserve and prune.  They talk to the LUN directly; the
  * processes of all hosts see the result within a second. */
 #include "ctl/ctl_reserve.h"
 
@@ -11,6 +11,7 @@
 #include "common/log.h"
 #include "health/paths/configured.h"
 #include "ctl/release.h"
+#include "lun/keys/key.h"
 #include "lun/keys/reserve_rule.h"
 
 /* For logging in, registering and reserving. */
@@ -156,6 +157,45 @@ unreserve(struct task *t)
     return CTL_AS_WANTED;
 }
 
+/* The lowest host number above after that has a key of this cluster, but is not
+ * one of the LUN's hosts; or 0. */
+static unsigned
+next_former_host(const struct task *t, unsigned after)
+{
+    while ((after = release_next_host(&t->keys, after))) {
+        bool member = false;
+
+        for (size_t i = 0; i < t->opt.nmembers; i++)
+            member |= t->opt.members[i].number == after;
+        if (!member &&
+            key_newest(t->keys.keys, t->keys.n, t->opt.cluster_number, after))
+            break;
+    }
+    return after;
+}
+
+static int
+prune(struct task *t)
+{
+    unsigned host = next_former_host(t, 0);
+    int err;
+
+    if (!host)
+        return CTL_AS_WANTED;
+    if (!t->reserved)
+        return refuse(t->ctl, CTL_NOT_AS_WANTED,
+                      "a removed host has a key, but only a reserved LUN can "
+                      "fence it: run this again after detourctl reserve");
+    err = lun_register(t->lun, t->end_ms);
+    for (; !err && host; host = next_former_host(t, host)) {
+        err = lun_fence(t->lun, host, clock_ms() + LUN_MS);
+        if (!err)
+            printf("%s: removed the keys of host number %u\n", t->opt.name,
+                   host);
+    }
+    return err ? fail(t->ctl, err) : CTL_AS_WANTED;
+}
+
 static int
 run(struct ctl *c, enum lun_reserve mode, int (*act)(struct task *t))
 {
@@ -201,4 +241,10 @@ int
 ctl_unreserve(struct ctl *c)
 {
     return run(c, LUN_RESERVE_NEVER, unreserve);
+}
+
+int
+ctl_prune(struct ctl *c)
+{
+    return run(c, LUN_RESERVE_MANUAL, prune);
 }

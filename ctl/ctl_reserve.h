@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* detourctl reserve and unreserve: make and remove a LUN's reservation. */
+/* detourctl reserve, unreserve and prune: a LUN's reservation and keys. */
 #ifndef DETOUR_CTL_RESERVE_H
 #define DETOUR_CTL_RESERVE_H
 
@@ -19,6 +19,14 @@ int ctl_reserve(struct ctl *c);
  *          not have reserve = never, or has no key
  */
 int ctl_unreserve(struct ctl *c);
+
+/* ctl_prune - fence the hosts of this cluster that have a key on c->lun, but
+ * are not among its hosts.
+ *
+ * returns: CTL_AS_WANTED: no such key is left; CTL_NOT_AS_WANTED: there is one,
+ *          and the LUN is not reserved
+ */
+int ctl_prune(struct ctl *c);
 
 /* ctl_reserve_look - lun_look and lun_get_keys; waits for a path until end_ms.
  *

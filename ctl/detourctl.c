@@ -100,6 +100,7 @@ static const struct command {
      JSON | SYSROOT | YES | DRY_RUN | UNDO | CLUSTER, false},
     {"reserve", ctl_reserve, 1, 1, FORCE, false},
     {"unreserve", ctl_unreserve, 1, 1, 0, false},
+    {"prune", ctl_prune, 1, 1, 0, false},
     {"release", ctl_release, 1, HOSTS_MAX, 0, false},
     {"prove", ctl_prove, 1, 1, JSON | OVERWRITE | LUN, false},
 };
@@ -158,6 +159,7 @@ static const char usage[] =
     "                       configure detour, multipath and LVM on this host\n"
     "  reserve LUN          make the LUN's first reservation\n"
     "  unreserve LUN        remove its reservation while detour runs\n"
+    "  prune LUN            remove the keys of hosts that have left\n"
     "  release LUN [HOST...]\n"
     "                       remove keys and reservation; HOSTs are powered "
     "off\n"

@@ -180,9 +180,24 @@ check "and the LUN stays unreserved" direct_write
 check "reserve reserves it" exits b 0 reserve disk
 check "the processes notice" within 5000 says plugin-a-vm reserved
 check "a second reserve changes nothing" exits b 0 reserve disk
+
+# ---- c leaves the cluster -----------------------------------------------------------
+
+# registered - the numbers of the hosts that have a key.
+registered() { array keys | grep -oiE 'de7004d...' | cut -c 8- | sort -u | xargs; }
+kill_plugin c
+kill_proxy c
+check "prune succeeds" exits b 0 prune disk
+is "and leaves the key of a host that is only down" "$(registered)" "001 002 003"
+echo 'hosts = a, b' >>"$LAB_DIR/b/detour.conf"
+check "prune succeeds after its removal" exits b 0 prune disk
+is "and has removed its keys only" "$(registered)" "001 002"
+check "the LUN stays reserved" reserved
+configure b pr manual
+expect_io a 10000
 expect_no_error a
 
-stop_hosts a b c
+stop_hosts a b
 exits a 0 release disk b c || lab_failed "the LUN is not released"
 start_proxy a
 within 10000 proxy_is a serving
