@@ -57,6 +57,30 @@ check_fails "an unknown VM" "failed to get domain" deploy/detour-move-vm \
     --config "$dir/conf" --connect test:///default nobody b
 check_fails "two VMs" "unexpected argument b" move "$url" "$(session 1)" other
 
+# back STATE-OF-B STATE-OF-C DESTINATION - the exit status and the number of
+# warnings, with a detourctl that reports those states.
+back() {
+    mkdir -p "$dir/reports"
+    cat >"$dir/reports/detourctl" <<END
+#!/bin/bash
+[[ \${!#} == cluster ]] || exec $(command -v detourctl) "\$@"
+echo '{"luns": [{"lun": "vmstore", "hosts": {"b": {"state": "$1"}, "c": {"state": "$2"}}}]}'
+END
+    chmod +x "$dir/reports/detourctl"
+    move "$url" "$socket" --back &>/dev/null
+    sed -i 's,^host=a,&\nca=/ca\ncert=/cert\nkey=/key,' "$dir/conf"
+    printf '%s\n' '[host b]' number=2 address=127.0.0.2 '[host c]' number=3 \
+        'address=127.0.0.3, 2001:db8::3' >>"$dir/conf"
+    PATH=$dir/reports:$PATH deploy/detour-move-vm --config "$dir/conf" \
+        --connect "test://$dir/node.xml" --dry-run --back vm "$3" >"$dir/said" 2>&1
+    echo "$? $(grep -c warning "$dir/said")"
+}
+is "not back to a host without paths" "$(back redirected local b)" "2 0"
+is "but to another one" "$(back queueing local qemu+tls://C.example.org/system)" "0 0"
+is "which may be named by an address" "$(back queueing local 2001:db8::3)" "0 0"
+is "an unknown name needs all hosts to be local" "$(back local queueing other)" "2 0"
+is "a destination without detour is only a warning" "$(back off local b)" "0 1"
+
 # A virsh whose migration takes a second to cancel, and gets Ctrl-C with its caller.
 mkdir "$dir/bin"
 cat >"$dir/bin/virsh" <<END
