@@ -102,9 +102,14 @@ printf 'ACME\tArray\t1.0\tfit\n' >"$(root_of h1)/var/lib/detour/arrays"
 key=$(sum h1 etc/detour/key.pem) certificate=$(sum h1 etc/detour/cert.pem)
 pid=$(plugin_pid h1)
 describe "detour_state: present" "state: present"
+mkdir "$(root_of h2)/var/lib/detour/arrays"
+check_fails "a run fails on h2 between detour.conf and the reload" 'fatal: .h2' \
+    playbook -e detour_arrays_from=h1
+rmdir "$(root_of h2)/var/lib/detour/arrays"
 runs "a host and a LUN are added" -e detour_renew_certificates=true -e detour_arrays_from=h1
 is "h1 knows both" "$(sections h1)" "h1 h2 h3 second vmstore"
 check "the new host stands by for h1" within 30000 peer_serves h1 h3
+check "and for h2, which the next run has reloaded" within 30000 peer_serves h2 h3
 is "only the LUN's hosts serve it" "$(for h in "${CLUSTER[@]}"; do
     machine "$h" systemctl is-active detour-plugin@second
 done | xargs)" "active active inactive"

@@ -15,13 +15,35 @@
   when:
     - detour_uninstall | bool or item.state == 'absent'
     - item.settings.fence == 'pr' and first[:1] == [detour_self]
-    - ('[lun ' ~ item.name ~ ']') in detour_deployed.stdout_lines
+    - ('[lun ' ~ item.name ~ ']') in detour_loaded.splitlines()
+
+- name: Remove the keys of the hosts that have left
+  vars:
+    first: >-
+      {{ detour_members | selectattr('host', 'in', ansible_play_hosts) | selectattr('state', 'eq', 'present')
+         | map(attribute='name') | select('in', item.hosts) | list }}
+  ansible.builtin.command: detourctl prune {{ item.name }}
+  register: detour_pruned
+  changed_when: detour_pruned.stdout | length > 0
+  failed_when: detour_pruned.rc > 1
+  loop: "{{ detour_wanted }}"
+  loop_control:
+    label: "{{ item.name }}"
+  when:
+    - detour_leaving | length > 0 or 'hosts' in item.settings
+    - item.settings.fence == 'pr' and first[:1] == [detour_self]
 
 - ansible.builtin.include_tasks: uninstall.yml
   when: detour_state == 'absent'
 
 - ansible.builtin.include_tasks: hook.yml
   when: detour_state == 'present'
+
+- name: Record that the run is complete
+  ansible.builtin.file:
+    path: "{{ detour_pending_file }}"
+    state: absent
+  changed_when: false
 
 - name: Check the host
   when: detour_state == 'present' and (not ansible_check_mode or detour_deployed.stdout | length > 0)

@@ -21,6 +21,11 @@
     - detour_dropped_hosts | length > 0
     - inventory_hostname == ansible_play_hosts_all | reject('in', detour_leaving | map(attribute='host') | list) | first
 
+- name: Record the present configuration, in case this run is interrupted
+  ansible.builtin.shell: |
+    { [ ! -e /etc/detour/detour.conf ] || detourctl config; } >>{{ detour_pending_file }}
+  changed_when: false
+
 - name: Write detour.conf
   ansible.builtin.template:
     src: detour.conf.j2

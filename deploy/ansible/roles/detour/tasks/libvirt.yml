@@ -6,4 +6,4 @@
         ! systemctl --quiet is-active $unit || systemctl reload $unit || exit
     done
   changed_when: true
-  when: detour_hook is changed
+  when: detour_hook is changed or detour_interrupted | bool

@@ -8,7 +8,7 @@
       - detour-proxy
       - detour-health
   changed_when: true
-  when: detour_config is changed and detour_deployed.stdout | length > 0
+  when: detour_needs_reload | bool
 
 - name: Start the services
   ansible.builtin.systemd:
@@ -37,7 +37,7 @@
   changed_when: true
   loop: "{{ detour_wanted | map(attribute='name') | list }}"
   when:
-    - detour_config is changed and detour_deployed.stdout | length > 0
+    - detour_needs_reload | bool
     - not (item in detour_outdated.stdout_lines and detour_restart_plugins | bool)
     - not detour_needs_restart | bool
 
@@ -47,14 +47,9 @@
     - ansible.builtin.import_tasks: wait.yml
 
     - name: Refuse a restart that would fail a VM's I/O
-      ansible.builtin.shell: |
-        for process in $(grep -lsaE '/run/detour/{{ item }}[.](nbd|fast)' /proc/[0-9]*/cmdline); do
-            grep -qsE '^(qemu|kvm)' "${process%/*}/comm" || continue
-            grep -qa reconnect-delay "$process" && continue
-            echo "${process%/*}: a VM has no reconnect delay: migrate it away," \
-                "or set detour_restart_plugins=false" >&2
-            exit 1
-        done
+      ansible.builtin.script:
+        cmd: can-reconnect.py /run/detour/{{ item }}
+        executable: "{{ ansible_facts.python.executable }}"
       loop: "{{ detour_outdated.stdout_lines }}"
       check_mode: false
       changed_when: false

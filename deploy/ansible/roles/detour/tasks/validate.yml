@@ -1,9 +1,30 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Finds bad input before any host changes.
 ---
+- name: Check the names of the variables
+  vars:
+    documented: >-
+      {{ (lookup('ansible.builtin.file', role_path ~ '/defaults/main.yml') | from_yaml | list)
+         + ['detour_name', 'detour_addresses'] }}
+    derived: "{{ lookup('ansible.builtin.file', role_path ~ '/vars/main.yml') | from_yaml | list }}"
+    # hostvars also has the hosts that --limit leaves out, but not the play's variables.
+    unknown: >-
+      {{ (query('ansible.builtin.varnames', '') | difference(derived)
+          + groups[detour_group] | map('extract', hostvars) | map('list') | flatten)
+         | select('match', '(?i)detour[-_]') | difference(documented) | sort }}
+  ansible.builtin.assert:
+    quiet: true
+    that: unknown | length == 0
+    fail_msg: >-
+      Unknown variables: {{ unknown | join(', ') }}. The role's variables are
+      described in {{ role_path }}/defaults/main.yml.
+  run_once: true
+  # If the role has run before in this playbook, its results are variables too.
+  when: detour_deployed is not defined
+
 - name: Find the package manager
   ansible.builtin.setup:
-    gather_subset: ['!all', '!min', pkg_mgr, service_mgr]
+    gather_subset: ['!all', '!min', pkg_mgr, python, service_mgr]
 
 - name: Find the addresses that the inventory leaves out
   ansible.builtin.setup:
@@ -72,6 +93,13 @@
   register: detour_deployed
   check_mode: false
   changed_when: false
+
+- name: Read what an interrupted run has left
+  ansible.builtin.command: cat {{ detour_pending_file }}
+  register: detour_pending
+  check_mode: false
+  changed_when: false
+  failed_when: false
 
 - name: Check that the inventory describes this cluster
   vars:

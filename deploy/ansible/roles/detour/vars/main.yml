@@ -36,6 +36,14 @@ detour_all_luns: >-
 detour_leaving: "{{ detour_members | selectattr('state', 'eq', 'absent') | list }}"
 detour_uninstall: "{{ detour_members | rejectattr('state', 'eq', 'absent') | list | length == 0 }}"
 
+# Exists from before detour.conf is written until the run is complete.  It holds
+# the configurations that the running services may still have.
+detour_pending_file: /run/detour-ansible.pending
+detour_interrupted: "{{ detour_pending.rc == 0 }}"
+detour_loaded: "{{ detour_pending.stdout }}\n{{ detour_deployed.stdout }}"
+detour_needs_reload: >-
+  {{ (detour_config is changed or detour_interrupted | bool) and detour_deployed.stdout | length > 0 }}
+
 # The hosts that leave this host's detour.conf in this run.
 detour_dropped_hosts: >-
   {{ detour_leaving | map(attribute='name')
@@ -43,10 +51,11 @@ detour_dropped_hosts: >-
 
 # A reload refuses to drop a host, or a LUN with fence = drain.
 detour_needs_restart: >-
-  {{ detour_dropped_hosts | length > 0
+  {{ detour_leaving | map(attribute='name')
+     | select('in', detour_loaded | regex_findall('(?m)^.host (.+)]$')) | list | length > 0
      or detour_all_luns | selectattr('state', 'eq', 'absent')
         | selectattr('settings.fence', 'eq', 'drain') | map(attribute='name')
-        | select('in', detour_deployed.stdout | regex_findall('(?m)^.lun (.+)]$'))
+        | select('in', detour_loaded | regex_findall('(?m)^.lun (.+)]$'))
         | list | length > 0 }}
 
 # The LUNs that this host is to serve, and all others.

@@ -1,0 +1,74 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# Two guards of the Ansible role: the names of variables, and the reconnect delay.
+# tests/fault/adoption-role.sh runs the whole role.
+set -u
+
+cd "$(dirname "$0")/../.." || exit 1
+. tests/lib/tap.sh
+for program in ansible-playbook qemu-storage-daemon nbdkit ss; do
+    command -v $program >/dev/null || skip_all "$program is not installed"
+done
+dir=$(mktemp -d "${TMPDIR:-/tmp}/role.XXXXXX") || exit 1
+trap 'jobs -p | xargs -r kill; rm -rf "$dir"' EXIT
+
+# validate H2'S-VARIABLES [OPTION...] - on this machine.  Without a LUN it never
+# gets past the validation.
+validate() {
+    echo "detour: {hosts: {h1: {detour_number: 1}, h2: {$1}},
+        vars: {detour_addresses: 127.0.0.1, detour_name: x}}" >"$dir/inventory.yml"
+    HOME=$dir LC_ALL=C.UTF-8 ANSIBLE_REMOTE_TMP=$dir ansible-playbook --check --connection local \
+        -e ansible_become=false -e "ansible_python_interpreter=$(command -v python3)" \
+        -i "$dir/inventory.yml" deploy/ansible/detour.yml "${@:2}"
+}
+
+check_fails "misspelled variables are named" \
+    'variables: detour_adresses, detour_reserv, detour_retries, Detour_state\.' \
+    validate 'detour_adresses: 127.0.0.2, Detour_state: absent, detour_retries: 1' \
+    -e detour_reserv=never --limit h1
+check_fails "documented ones pass" 'detour_luns must give' \
+    validate 'detour_state: present' -e detour_reserve=never --limit h1
+
+# ---- the reconnect delay -------------------------------------------------------
+
+can_reconnect() {
+    python3 deploy/ansible/roles/detour/files/can-reconnect.py "$dir/lun" "$dir"
+}
+
+# qmp JSON - a command to the QEMU below.
+qmp() {
+    local line
+    echo "$1" >&"${QEMU[1]}"
+    while read -r -t 20 -u "${QEMU[0]}" line; do
+        [[ $line != *'"return"'* ]] || return 0
+    done
+    return 1
+}
+
+nbdkit --exit-with-parent --unix "$dir/lun.fast" --pidfile "$dir/pid" null 1M &
+for _ in {1..200}; do
+    [[ -s $dir/pid ]] || sleep 0.1
+done
+coproc QEMU {
+    exec qemu-storage-daemon --chardev stdio,id=qmp --monitor qmp --blockdev \
+        "driver=nbd,node-name=first,server.type=unix,server.path=$dir/lun.fast,reconnect-delay=60"
+}
+qmp '{"execute": "qmp_capabilities"}' || fail "QEMU starts"
+check "a disk with a delay on the command line" can_reconnect
+
+qmp '{"execute": "blockdev-add", "arguments": {"driver": "nbd", "node-name": "second",
+    "server": {"type": "unix", "path": "'"$dir"'/lun.fast"}}}' || fail "a disk is hot-plugged"
+check_fails "a hot-plugged disk without a delay" "PID $QEMU_PID " can_reconnect
+
+# libvirt_state ELEMENT - the part of libvirt's record of that disk that matters.
+libvirt_state() {
+    echo "<domstatus state='running' pid='$QEMU_PID'><domain><devices><disk>
+        <source protocol='nbd'><host transport='unix' socket='$dir/lun.fast'/>$1</source>
+        </disk></devices></domain></domstatus>" >"$dir/vm.xml"
+}
+libvirt_state ""
+check_fails "also if libvirt has plugged it" "PID $QEMU_PID " can_reconnect
+libvirt_state "<reconnect delay='60'/>"
+check "unless libvirt gave it a delay" can_reconnect
+
+tap_end
