@@ -177,11 +177,11 @@ struct lun_status {
     uint64_t registration_no; /* of the present or last one; 0: never */
     uint64_t key;             /* newest key of ours; 0: none */
     enum lun_reservation reservation;
-    uint32_t missing;         /* while pending, bit i: members[i] has no key */
-    unsigned inflight;        /* requests submitted and not come back */
-    unsigned orphans;         /* of these: abandoned writes, trims, zeroes,
-                                 and REGISTERs given up; and one as long as
-                                 a killed process of our name may have any */
+    uint32_t missing;  /* while pending, bit i: members[i] has no key */
+    unsigned inflight; /* requests submitted and not come back */
+    unsigned orphans;  /* of these: abandoned writes, trims, zeroes,
+                          and REGISTERs given up; and one as long as
+                          a killed process of our name may have any */
     unsigned orphan_reads;
 };
 
@@ -212,8 +212,8 @@ bool lun_get_map(struct lun *l, struct lun_map *map);
  *
  * While they are given up, a multipath map that queues I/O without a path is
  * made to fail it, so that what was abandoned there comes back and shutting
- * down does not hang.  It stays so when fail ends: lun/block/queueing.h.  Returns
- * at once.
+ * down does not hang.  It stays so when fail ends: lun/block/queueing.h.
+ * Returns at once.
  *
  * threads: any
  */
@@ -468,13 +468,16 @@ bool lun_get_keys(struct lun *l, struct lun_keys *k);
  * is known to abort a part only (lun/disk/quirk.h): PREEMPT and then LUN RESET,
  * with one warning for each LUN.  No key from the start: a LUN
  * RESET, since another host may have taken the key and not yet, or never,
- * ended what was under way.  Block does without where it cut the host off
+ * ended what was under way.  It does without where it cut the host off
  * itself and no key has come or gone since, and on devices that know no LUN
  * RESET (NVMe) but PREEMPT AND ABORT.  The first fence after the array has lost
- * its keys also takes a LUN RESET (lun/keys/witness.h).
+ * its keys also takes a LUN RESET (lun/keys/witness.h).  A reset comes last: a
+ * key that the host registers during it stays.
  *
  * errors:  -EBADE we are not registered ourselves; -EOPNOTSUPP with
- *          LUN_FENCE_DRAIN; -EPERM the reservation is pending or disabled;
+ *          LUN_FENCE_DRAIN; -EPERM the first reservation is pending, the
+ *          target cannot fence, or with LUN_RESERVE_NEVER the LUN is not
+ *          reserved before or after the fence;
  *          path errors, -EAGAIN, -ETIMEDOUT: assume nothing.
  *          -ENOLINK comes at once when no path is left (iscsi)
  * threads: any

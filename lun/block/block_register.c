@@ -431,8 +431,8 @@ struct campaign {
     uint32_t refused_at; /* and PRGENERATION before that */
     bool looked;         /* at the keys, once */
     bool reset_due;      /* a key went away without an abort of ours */
-    bool completed; /* no key was left, and the reset for lost keys followed */
-    uint32_t expected; /* PRGENERATION, if nobody else has changed the keys */
+    bool completed;      /* no key was left, and a LUN RESET followed */
+    uint32_t expected;   /* PRGENERATION, if nobody else has changed the keys */
 };
 
 static void
@@ -536,7 +536,7 @@ end_commands(struct block *b, struct campaign *c, uint32_t generation,
                  b->name, c->host);
     if (err)
         return err;
-    c->reset_due = false;
+    c->completed = true;
     note_cut_off(b, c->host, generation);
     lun_was_reset(b->lun, c->own);
     return 0;
@@ -580,9 +580,7 @@ fence_round(struct block *b, struct campaign *c, uint64_t deadline_ms)
                 note_cut_off(b, c->host, s.generation);
             return 1;
         }
-        c->completed = !c->reset_due;
         err = end_commands(b, c, s.generation, deadline_ms);
-        c->completed &= err == 0;
     }
     c->looked = true;
     return err == -EAGAIN ? 0 : err;

@@ -254,10 +254,10 @@ iscsi_fence_keyless(struct iscsi_lun *l, const struct iscsi_via *via)
 
 struct campaign {
     unsigned cluster, host;
-    bool looked;    /* READ KEYS was answered once */
-    bool reset_due; /* a key went away without an abort of ours */
-    bool completed; /* no key was left, and the reset for lost keys followed */
-    uint64_t nexus; /* that did so far what was done */
+    bool looked;       /* READ KEYS was answered once */
+    bool reset_due;    /* a key went away without an abort of ours */
+    bool completed;    /* no key was left, and a LUN RESET followed */
+    uint64_t nexus;    /* that did so far what was done */
     uint32_t expected; /* PRGENERATION, if nobody else has changed the keys */
 };
 
@@ -318,37 +318,49 @@ cast_out(const struct iscsi_via *via)
     return -ENOLINK;
 }
 
-/* Ends the commands of all hosts that came with keys which the array has lost.
- * A reset that outlasts its fence counts however the keys change, as long as
- * via's own key stays.
+/* The host had no key at this PRGENERATION.  Ends what it has in the target.
  *
- * The next round only confirms that key.  A healthy host registers again in the
- * meantime, and must not be preempted for it once more. */
+ * A reset that outlasts its fence counts for the next one if the keys are
+ * unchanged.  One for lost keys alone counts as long as via's own key stays. */
 static int
-reset_after_lost_keys(const struct iscsi_via *via, struct campaign *c)
+end_commands(const struct iscsi_via *via, struct campaign *c,
+             uint32_t generation)
 {
-    const struct iscsi_keyless everybody = {.host = 0};
-    int err = iscsi_reserve_late_reset(via, everybody);
+    struct iscsi_lun *l = via->path->lun;
+    struct iscsi_keyless why = {.host = 0};
+    int err;
 
-    c->completed = err == 0;
-    if (err != -ENOENT)
+    if (c->reset_due)
+        why = (struct iscsi_keyless){c->host, generation};
+    err = iscsi_reserve_late_reset(via, why);
+    if (err == -ENOENT) {
+        if (!c->reset_due)
+            log_info("lun %s: the array may have lost its keys: sending a LUN "
+                     "RESET",
+                     l->opt->name);
+        err = iscsi_reserve_ensure(via);
+        if (!err)
+            err = iscsi_reserve_lun_reset(via, &why);
+    }
+    if (err)
         return err;
-    log_info("lun %s: the array may have lost its keys: sending a LUN RESET",
-             via->path->lun->opt->name);
-    err = iscsi_reserve_ensure(via);
-    if (!err)
-        err = iscsi_reserve_lun_reset(via, &everybody);
-    c->completed = err == 0;
-    return err == -EBADE ? 0 : err;
+    c->reset_due = false;
+    c->completed = true;
+    LOCKED(&l->lock,
+           cut_off_note(&l->cut_off, c->host, via->nexus, generation));
+    return 0;
 }
 
-/* One round.  1: the host is cut off; 0: look again. */
+/* One round.  1: the host is cut off; 0: look again.
+ *
+ * A reset comes last, when the host was seen without a key.  The round after it
+ * only confirms via's own key: a healthy host registers again during the reset,
+ * and must not be preempted for that. */
 static int
 fence_round(const struct iscsi_via *via, struct campaign *c)
 {
     struct iscsi_lun *l = via->path->lun;
     struct iscsi_keys keys;
-    struct iscsi_keyless why = {.host = c->host};
     bool keys_lost;
     int err = iscsi_reserve_read_keys(via, &keys);
 
@@ -375,37 +387,27 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
                                              keys.generation));
     }
     c->looked = true;
-    why.generation = keys.generation;
-    if (keys.n == 0 && c->reset_due) {
-        err = iscsi_reserve_late_reset(via, why);
-        c->reset_due = err != 0;
-        if (err != -ENOENT)
-            return err;
-    }
-    if (keys.n == 0 && !c->reset_due) {
+    c->reset_due &= rule_kept(RULE_ABORT);
+    if (keys.n > 0) {
+        /* first: what is sent while there is none needs no key */
+        err = iscsi_reserve_ensure(via);
+        if (!err)
+            err = preempt_victims(via, c, &keys);
+    } else {
         /* else it may have registered again, and lost that key to another */
-        if (keys.generation == c->expected)
+        if (!c->reset_due && keys.generation == c->expected)
             LOCKED(&l->lock, cut_off_note(&l->cut_off, c->host, via->nexus,
                                           keys.generation));
-        return keys_lost ? reset_after_lost_keys(via, c) : 1;
-    }
-    /* first: what is sent while there is none needs no key */
-    err = iscsi_reserve_ensure(via);
-    why.generation -= c->expected;
-    if (!err)
-        err = preempt_victims(via, c, &keys);
-    why.generation += c->expected; /* one more for each preemption */
-    c->reset_due &= rule_kept(RULE_ABORT);
-    if (!err && c->reset_due) {
-        err = iscsi_reserve_lun_reset(via, &why);
-        c->reset_due = err != 0;
+        if (!c->reset_due && !keys_lost)
+            return 1;
+        err = end_commands(via, c, keys.generation);
     }
     return err == -EBADE ? 0 : err;
 }
 
 /* Rounds that led to something follow at once: three are the most that it
  * takes.  Who needs more has a target that keeps a key though it says
- * otherwise, and may have sent a LUN RESET in each.
+ * otherwise, or a host that registers faster than its keys are read.
  *
  * returns: go on? */
 static bool

@@ -125,6 +125,11 @@ lost_keys() {
     holds lost-full "lost keys: no write survives a fence, one reset for each fault"
     needs lost '' WITNESS 1
     needs lost '' DISK_WITNESS 2
+    needs lost '' CONFIRM 1
+    needs lost '' RESET_LAST 1 "a needless preemption"
+    search lost-reset "-DFAULTS=3 -DNO_ABORT"
+    holds lost-reset "lost keys: the same on an array without PREEMPT AND ABORT"
+    needs lost -DNO_ABORT KEYLESS_FIRST 0
     search lost-old "-DFAULTS=3 -DOLD_PEER"
     holds lost-old "lost keys: a single process is safe with an old peer too"
     needs lost -DOLD_PEER END_FIRST 1

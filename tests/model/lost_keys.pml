@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The array loses all keys and keeps its commands.  README.md explains it.
  *
- * Host H has one old write and two processes.  The first one sent that write.
- * Peer B fences H.  Checked: when the fence completes, the write has ended or
- * can only meet a conflict, and lost keys cost at most one LUN RESET each.
+ * Host H has one old write and two processes.  The first one has that write,
+ * and may add a session.  Peer B fences H.  Checked: when the fence completes,
+ * the write has ended or can only meet a conflict; lost keys cost at most one
+ * LUN RESET each; and a fence preempts no key after its reset.
+ *
+ * -DNO_ABORT: the array has only PREEMPT, so every fence needs a reset.
  */
 #ifndef FAULTS
 #define FAULTS 3
@@ -12,30 +15,33 @@
 #define ENDED 0
 #define NET   1
 #define LUN   2 /* in the target, past its check of the reservation */
+#define HOST  3 /* not sent yet */
 
-byte write = NET;
+byte write = HOST;
 bool reserved = true;
 byte faults = FAULTS;
 byte losses, resets; /* resets: those that only lost keys made necessary */
 
 /* A key is a bit.  No key is registered twice. */
-#define SENDER 1 /* of the session that has the write */
+#define FIRST_OF_H 1
 #define FIRST_OF_B 2
-short keys = SENDER | FIRST_OF_B;
-short of_h = SENDER;    /* all keys that H has had */
+short keys = FIRST_OF_H | FIRST_OF_B;
+short members = FIRST_OF_H; /* the sessions that may carry the write */
+short of_h = FIRST_OF_H;    /* all keys that H has had */
 short own = FIRST_OF_B; /* B's newest key */
 short unused = 4;
-short witnesses = SENDER | FIRST_OF_B;
-short saved = SENDER | FIRST_OF_B; /* in B's state directory */
+short witnesses = FIRST_OF_H | FIRST_OF_B;
+short saved = FIRST_OF_H | FIRST_OF_B; /* in B's state directory */
 
 #define IDLE    0
 #define LOOK    1
 #define RESERVE 2
 #define PREEMPT 3
 #define RESET   4
+#define CONFIRM 5
 byte step;
 short victims;
-bool looked, reset_due;
+bool looked, reset_due, was_reset;
 
 /* OLD_PEER: B keeps no witnesses.  Then only a host with one process is safe. */
 #if defined NO_RULE_WITNESS || defined OLD_PEER
@@ -45,9 +51,9 @@ bool looked, reset_due;
 #endif
 
 #if defined OLD_PEER && !defined NO_RULE_END_FIRST
-#define may_register (!(keys & SENDER) && write == ENDED)
+#define may_register (!(keys & members) && write == ENDED)
 #else
-#define may_register !(keys & SENDER)
+#define may_register !(keys & members)
 #endif
 
 inline read_keys()
@@ -65,7 +71,7 @@ proctype array()
 end:
     do
     :: atomic { write == NET ->
-           write = (!reserved || (keys & SENDER) -> LUN : ENDED) }
+           write = (!reserved || (keys & members) -> LUN : ENDED) }
     :: atomic { faults -> faults--; losses++; keys = 0; reserved = false }
     od
 }
@@ -74,10 +80,18 @@ end:
 proctype host()
 {
     bool first, second; /* has registered again */
+    bool joined;
 end:
     do
-    :: atomic { !first && may_register -> first = true; register_h() }
-    :: atomic { !(keys & SENDER) -> write = ENDED } /* reinstatement */
+    /* a new session joins the registration while that still has a key */
+    :: atomic { !joined && write == HOST && (keys & members) ->
+           joined = true; members = members | unused; register_h() }
+    :: atomic { write == HOST -> write = NET; members = FIRST_OF_H }
+    :: atomic { write == HOST && joined ->
+           write = NET; members = members & ~FIRST_OF_H }
+    :: atomic { !first && may_register && write != HOST ->
+           first = true; register_h() }
+    :: atomic { !(keys & members) -> write = ENDED } /* reinstatement */
 #ifndef OLD_PEER
     :: atomic { !second -> second = true; register_h() }
 #endif
@@ -85,7 +99,17 @@ end:
     od
 }
 
-inline give_up() { step = IDLE; victims = 0; looked = false; reset_due = false }
+inline give_up()
+{
+    step = IDLE; victims = 0;
+    looked = false; reset_due = false; was_reset = false
+}
+
+inline accept()
+{
+    assert(write == ENDED || (write != LUN && reserved && !(keys & members)));
+    give_up()
+}
 
 proctype peer()
 {
@@ -114,27 +138,51 @@ end:
                resets++;
                assert(resets <= FAULTS - faults && losses > 0);
                reset_due = true; step = RESERVE
-           :: else ->
-               assert(write == ENDED || (write == NET && reserved));
-               give_up()
+           :: else -> accept()
            fi }
     :: atomic { step == RESERVE ->
            if
-           :: keys & own -> reserved = true; step = PREEMPT
+           :: keys & own -> reserved = true; step = (victims -> PREEMPT : RESET)
            :: else -> give_up()
            fi }
     :: atomic { step == PREEMPT ->
            if
            :: keys & own ->
-               write = (write == LUN && (victims & keys & SENDER) -> ENDED : write);
+               assert(!was_reset);
+#ifdef NO_ABORT
+               reset_due = true;
+#else
+               write = (write == LUN && (victims & keys & members) -> ENDED : write);
+#endif
                keys = keys & ~victims; victims = 0;
+#ifdef NO_RULE_KEYLESS_FIRST
                step = (reset_due -> RESET : LOOK)
+#else
+               step = LOOK
+#endif
            :: else -> give_up()
            fi }
     :: atomic { step == RESET ->
            write = (write == LUN -> ENDED : write);
            witnesses = witnesses | own;
-           reset_due = false; step = LOOK }
+           reset_due = false; was_reset = true;
+#ifdef NO_RULE_RESET_LAST
+           step = LOOK
+#else
+           step = CONFIRM
+#endif
+       }
+    :: atomic { step == CONFIRM ->
+           read_keys();
+#ifdef NO_RULE_CONFIRM
+           accept()
+#else
+           if
+           :: keys & own -> accept()
+           :: else -> give_up()
+           fi
+#endif
+       }
     od
 }
 

@@ -615,6 +615,98 @@ fence_host_2(void *l)
     return lun_fence(l, 2, soon()) == 0 ? l : NULL;
 }
 
+static unsigned
+resets_held(void)
+{
+    unsigned n;
+
+    pthread_mutex_lock(&fake.lock);
+    n = fake.resets_sent - fake.resets;
+    pthread_mutex_unlock(&fake.lock);
+    return n;
+}
+
+static pthread_t
+fence_until_the_reset(struct lun *a)
+{
+    pthread_t thread;
+
+    fake.hold_resets = true;
+    assert_int_equal(pthread_create(&thread, NULL, fence_host_2, a), 0);
+    eventually(resets_held() == 1);
+    return thread;
+}
+
+static bool
+fence_succeeds_after_the_reset(pthread_t thread)
+{
+    void *result;
+
+    pthread_mutex_lock(&fake.lock);
+    fake.hold_resets = false;
+    pthread_cond_broadcast(&fake.moved);
+    pthread_mutex_unlock(&fake.lock);
+    pthread_join(thread, &result);
+    return result != NULL;
+}
+
+static void
+register_after_losing_the_key(struct lun *l)
+{
+    assert_int_equal(lun_check_registration(l, soon()), -EBADE);
+    assert_int_equal(lun_register(l, soon()), 0);
+}
+
+static void
+b_registers_during_the_reset(struct lun *a, struct lun *b)
+{
+    pthread_t fence = fence_until_the_reset(a);
+
+    register_after_losing_the_key(b);
+    assert_true(fence_succeeds_after_the_reset(fence));
+    assert_int_equal(lun_check_registration(b, soon()), 0);
+    assert_int_equal(fake.resets, 1);
+    lun_destroy(a, soon());
+    lun_destroy(b, soon());
+}
+
+static void
+test_key_registered_during_the_reset_for_lost_keys_stays(void **state)
+{
+    struct lun *a = registered(1), *b = registered(2);
+
+    (void)state;
+    fake_reset();
+    register_after_losing_the_key(a);
+    register_after_losing_the_key(b);
+    b_registers_during_the_reset(a, b);
+}
+
+static void
+test_key_registered_during_the_reset_for_an_abort_stays(void **state)
+{
+    struct lun *a = registered(1), *b = registered(2);
+
+    (void)state;
+    fake.refuses_abort = true;
+    b_registers_during_the_reset(a, b);
+}
+
+/* The reservation has gone with them, so the host can write without a key. */
+static void
+test_fence_fails_if_the_keys_are_lost_during_its_reset(void **state)
+{
+    struct lun *a = registered(1);
+    pthread_t fence = fence_until_the_reset(a);
+
+    (void)state;
+    pthread_mutex_lock(&fake.lock);
+    fake.keys[1] = fake.holder = fake.type = 0;
+    pthread_mutex_unlock(&fake.lock);
+    assert_false(fence_succeeds_after_the_reset(fence));
+    lun_destroy(a, soon());
+}
+
 /* As for a host with a plugin for each VM. */
 static void
 test_simultaneous_fences_of_a_host_cost_one_abort(void **state)
@@ -1173,6 +1265,9 @@ main(void)
         test(test_simultaneous_fences_of_a_host_cost_one_abort),
         test(test_fencing_needs_a_registration),
         test(test_first_fence_after_lost_keys_takes_a_reset),
+        test(test_key_registered_during_the_reset_for_lost_keys_stays),
+        test(test_key_registered_during_the_reset_for_an_abort_stays),
+        test(test_fence_fails_if_the_keys_are_lost_during_its_reset),
         test(test_refused_abort_becomes_a_reset),
         test(test_partial_abort_is_not_relied_on),
         test(test_partial_abort_that_was_proven_is_not_relied_on),

@@ -89,29 +89,49 @@ fence_host_1(void *lun)
 }
 
 static void
+register_during_the_reset(struct host *a, struct host *b)
+{
+    pthread_t fence;
+    void *fenced;
+
+    array_do("rule name=reset op=reset hold=after count=1");
+    assert_int_equal(pthread_create(&fence, NULL, fence_host_1, b->lun), 0);
+    array_await_held("reset", 1);
+    register_again(a);
+    array_do("release reset");
+    assert_int_equal(pthread_join(fence, &fenced), 0);
+    assert_non_null(fenced);
+    assert_int_equal(lun_check_registration(a->lun, soon()), 0);
+    assert_no_stale_write(b);
+    host_down(a);
+    host_down(b);
+}
+
+static void
 test_host_that_registers_during_the_reset_keeps_its_key(void **state)
 {
     struct host a;
     struct host b;
-    pthread_t fence;
-    void *fenced;
 
     (void)state;
     leave_a_write(&b);
     array_do("lose keys");
     start(&a, 1, "proxy");
     register_again(&b);
-    array_do("rule name=reset op=reset hold=after");
-    assert_int_equal(pthread_create(&fence, NULL, fence_host_1, b.lun), 0);
-    array_await_held("reset", 1);
-    register_again(&a);
-    array_do("release reset");
-    assert_int_equal(pthread_join(fence, &fenced), 0);
-    assert_non_null(fenced);
-    assert_int_equal(lun_check_registration(a.lun, soon()), 0);
-    assert_no_stale_write(&b);
-    host_down(&a);
-    host_down(&b);
+    register_during_the_reset(&a, &b);
+}
+
+static void
+test_reset_in_place_of_an_abort_spares_a_new_key_too(void **state)
+{
+    struct host a;
+    struct host b;
+
+    (void)state;
+    array_do("rule op=pr-out sa=5 sense=5/24/00");
+    leave_a_write(&b);
+    start(&a, 1, "proxy");
+    register_during_the_reset(&a, &b);
 }
 
 static void
@@ -279,6 +299,7 @@ main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         array_test(test_key_of_another_process_does_not_hide_the_write),
         array_test(test_host_that_registers_during_the_reset_keeps_its_key),
+        array_test(test_reset_in_place_of_an_abort_spares_a_new_key_too),
         array_test(test_peer_that_was_stopped_notices_the_loss),
         array_test(test_witnesses_are_saved_before_a_process_ends),
         array_test(test_restarted_or_fenced_peer_needs_no_reset),
