@@ -15,9 +15,6 @@
 #include "common/scoped.h"
 #include "plugin/route/peers_impl.h"
 
-/* NBD proto.md, "Transmission flags" */
-#define NBD_READ_ONLY 0x0002u
-
 /* While too few peers are ready, so much later one more of them is asked: not
  * all at once, since many hosts that are slow together would be kept so by the
  * handshakes of each with all others. */
@@ -296,6 +293,7 @@ listen_locked(const struct peer *peer, struct route_peer *out)
             export_info_parse(st.description, &info) == 0) {
             out->heard_ms = asked_ms;
             out->lag_ms = info.lag_ms;
+            out->readonly = st.flags & NBD_READ_ONLY;
         }
     }
     out->ready &= !out->stalled; /* another connection may not know it yet */

@@ -132,7 +132,7 @@ bool peers_answers(struct peers *p, int peer);
 struct session_limits {
     uint64_t size;   /* bytes; what is behind them is refused */
     uint32_t max_io; /* bytes of a READ or WRITE */
-    bool can_trim, can_zero;
+    bool readonly, can_trim, can_zero;
     bool final_errors; /* a write that it fails is not in flight any more */
 };
 

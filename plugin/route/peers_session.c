@@ -10,10 +10,6 @@
 #include "common/scoped.h"
 #include "plugin/route/peers_impl.h"
 
-/* NBD proto.md, "Transmission flags" */
-#define NBD_SEND_TRIM   0x0020u
-#define NBD_SEND_ZEROES 0x0040u
-
 /* What an NBD server takes that does not tell: proto.md, "Block size
  * constraints". */
 #define MAX_IO_UNTOLD (32u << 20)
@@ -57,6 +53,7 @@ limits_of(const struct link_status *st)
     return (struct session_limits){
         .size = st->size,
         .max_io = most != 0 && most < MAX_IO_UNTOLD ? most : MAX_IO_UNTOLD,
+        .readonly = st->flags & NBD_READ_ONLY,
         .can_trim = st->flags & NBD_SEND_TRIM,
         .can_zero = st->flags & NBD_SEND_ZEROES,
         .final_errors =
@@ -72,6 +69,7 @@ fits(const struct session *s, const struct link_status *st)
 
     return st->state == LINK_LIVE && its.size >= s->limits.size &&
            its.max_io >= s->limits.max_io &&
+           its.readonly <= s->limits.readonly &&
            its.can_trim >= s->limits.can_trim &&
            its.can_zero >= s->limits.can_zero;
 }

@@ -58,6 +58,7 @@ struct route_peer {
     bool silent;       /* a connection to it gets no answers */
     bool stalled;      /* it says that no command completes there */
     bool recovering;   /* it says that it is registering again */
+    bool readonly;     /* it says that it would serve only reads */
     uint64_t heard_ms; /* when it last said that it would serve; 0: never */
     uint64_t lag_ms;   /* how long its commands took then: verdict_lag_ms */
     enum route_reservation reservation;

@@ -140,6 +140,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     tlsdir_mend(r->tls_dir); /* else a new connection says what is wrong */
     peers_tend(r->peers, &want, router_peers_to_keep(r));
     peers_view(r->peers, &want, peers);
+    router_learn_protection(r, peers);
     slow = r->opt.lun->redirect_when_slow;
     if (r->route.phase == ROUTE_REDIRECTED)
         gate_get_stats(&r->gate, &g);
@@ -255,7 +256,12 @@ noticed(struct router *r, struct news *n)
         return false;
     session_grow(r->session);
     n->ev = (struct route_event){.kind = ROUTE_EV_PEER_LOST, .why = n->why};
-    return session_broken(r->session, n->why, sizeof n->why);
+    if (session_broken(r->session, n->why, sizeof n->why))
+        return true;
+    /* A session keeps the flags that it was opened with. */
+    n->ev.kind = ROUTE_EV_PEER_DRAINS;
+    snprintf(n->why, sizeof n->why, "the LUN is no longer write-protected");
+    return session_limits(r->session)->readonly && !r->want.readonly;
 }
 
 /* An order, or a report about the route that we are still on. */

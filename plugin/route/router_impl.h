@@ -155,6 +155,9 @@ struct router {
     char dead[STATE_NAME_MAX]; /* by order: to be forgotten; "": nobody */
     char dead_by[64];          /* whose order */
     struct peers_lun want;     /* identity and size to ask peers for */
+    /* Peers that were read-only, and those of them that have become writable
+     * while the route was not local; written by the router's thread. */
+    uint64_t were_readonly, lifted;
     /* What the open session carries; UINT64_MAX: there is none.  The LUN may
      * have grown since it was opened. */
     uint64_t session_size;
@@ -229,6 +232,12 @@ uint64_t router_peers_to_keep(struct router *r);
 /* router_learn - size and identity, from our own paths first; what they say is
  * kept for the successor.  The router's thread only. */
 void router_learn(struct router *r, const struct lun_status *st);
+
+/* router_learn_protection - without local paths, only peers can tell that the
+ * array has lifted a write protection.  A peer that was always writable proves
+ * nothing: the LUN may be read-only for this host alone.  The router's thread
+ * only. */
+void router_learn_protection(struct router *r, const struct route_peer *peers);
 
 /* router_want - what peers are measured by now; keys is room for what *want
  * points at.  threads: any */

@@ -11,6 +11,12 @@
 
 #define MAX_IO (32u << 20) /* in one request; request.c takes it apart */
 
+static bool
+is_readonly_locked(const struct router *r, const struct lun_status *st)
+{
+    return r->opt.lun->readonly || (st->known && st->readonly && !r->lifted);
+}
+
 void
 router_learn(struct router *r, const struct lun_status *st)
 {
@@ -20,7 +26,7 @@ router_learn(struct router *r, const struct lun_status *st)
     recorded_update(&r->recorded, st);
     pthread_mutex_lock(&r->lock);
     if (st->known && !st->wrong_id)
-        r->want.readonly = r->opt.lun->readonly || st->readonly;
+        r->want.readonly = is_readonly_locked(r, st);
     if (st->known && !st->wrong_id &&
         (strcmp(st->id, r->want.id) != 0 || st->size != r->want.size)) {
         snprintf(r->want.id, sizeof r->want.id, "%s", st->id);
@@ -45,6 +51,27 @@ router_learn(struct router *r, const struct lun_status *st)
     r->state.block_size = r->want.block_size;
     SCOPED_LOCK(&r->lock);
     pthread_cond_broadcast(&r->known);
+}
+
+void
+router_learn_protection(struct router *r, const struct route_peer *peers)
+{
+    size_t n = peers_count(r->peers);
+    uint64_t readonly = 0, writable = 0;
+
+    for (size_t i = 0; i < n; i++)
+        if (peers[i].readonly)
+            readonly |= router_bit((int)i);
+        else if (peers[i].ready)
+            writable |= router_bit((int)i);
+    SCOPED_LOCK(&r->lock);
+    r->were_readonly |= readonly;
+    r->lifted = (r->lifted | (r->were_readonly & writable)) & ~readonly;
+    if (r->route.phase != ROUTE_LOCAL)
+        return;
+    r->lifted = 0;
+    if (!r->want.readonly)
+        r->were_readonly = readonly;
 }
 
 void
@@ -73,7 +100,7 @@ fill_lun(struct router *r, struct router_lun *l)
     struct lun_status st;
 
     lun_get_status(r->lun, &st);
-    l->readonly = r->opt.lun->readonly || (st.known && st.readonly);
+    l->readonly = is_readonly_locked(r, &st);
     l->size = r->want.size < r->session_size ? r->want.size : r->session_size;
     l->block_size = r->want.block_size ? r->want.block_size : 512;
     l->preferred = export_preferred_size(

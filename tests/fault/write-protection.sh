@@ -1,0 +1,51 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# A host loses its paths while the LUN is write-protected.  Then the array lifts
+# the protection.
+#
+# Goal: the host can write through its peer, also on a connection that was open
+# all the time.  Nobody is fenced for that.
+# Timeline: the peer notices within 2 s, and the host one query later.
+
+# shellcheck source=tests/lib/lab.sh
+. "$(dirname "$0")/../lib/lab.sh"
+lab_enter "$@"
+# shellcheck source=tests/array/san.sh
+. "$(dirname "$0")/../array/san.sh"
+LAB_HOSTS=(a b)
+
+protect() {
+    array set readonly "$1" >/dev/null
+    array attention 2a/01 >/dev/null
+}
+
+is_read_only() { [[ $(vm "assert h.is_read_only()") == ok ]]; }
+can_write() { [[ $(vm "$(writes "$1" 1)") == ok ]]; }
+
+lab_up
+start_hosts
+# This VM connects while the LUN is writable, and writes when the file exists.
+vm "open('$LAB_DIR/connected', 'w').close()" "import os, time" \
+    "while not os.path.exists('$LAB_DIR/lifted'): signal.alarm(5); time.sleep(0.1)" \
+    "$(writes 2 2)" >"$LAB_DIR/vm.out" &
+old_vm=$!
+check "a VM is connected" within 5000 test -e "$LAB_DIR/connected"
+
+protect on
+check "a notices the protection" within 10000 is_read_only
+black_hole a
+expect_route a "redirected b" 15000
+check "the LUN is read-only through b" is_read_only
+
+protect off
+check "a new connection can write once it is lifted" within 15000 can_write 1
+touch "$LAB_DIR/lifted"
+wait $old_vm
+is "so can the old one" "$(tail -1 "$LAB_DIR/vm.out") $(on_lun 2)" "ok 2"
+expect_route a "redirected b" 5000
+is "b has fenced nobody" "$(field proxy-b '.luns[0].fences')" 0
+
+heal_paths a
+expect_route a local 30000
+check "the LUN stays writable after the failback" can_write 3
+lab_end
