@@ -325,6 +325,35 @@ incomplete(const struct iscsi_request *r, const struct scsi_task *task)
            task->residual > 0 && !r->syncing && r->io.op != LUN_TRIM;
 }
 
+/* Must v be known to come from our LUN?  A failed flush is believed anyway. */
+static bool
+needs_identity(const struct iscsi_request *r, const struct sense_verdict *v)
+{
+    return v->action == SENSE_DONE ||
+           (!r->syncing &&
+            (v->action == SENSE_FAIL || v->action == SENSE_RETRY));
+}
+
+static void
+believe(struct iscsi_path *p, struct iscsi_request *r,
+        const struct sense_verdict *v)
+{
+    if (v->action == SENSE_DONE)
+        advance(p, r);
+    else
+        retry(p, r, v);
+}
+
+static void
+withhold(struct iscsi_path *p, struct iscsi_request *r,
+         const struct sense_verdict *v)
+{
+    r->withheld = *v;
+    r->awaits = p->repeats;
+    r->resume_ms = 1;
+    p->waiting++;
+}
+
 static void
 ended(struct iscsi_task *t, const struct sense_verdict *v,
       const struct scsi_task *scsi)
@@ -345,16 +374,12 @@ ended(struct iscsi_task *t, const struct sense_verdict *v,
         p->request_ms = p->heard_ms - t->sent_ms;
         v = incomplete(r, scsi) ? &partial : v;
     }
-    /* Another LUN may have answered.  A failed flush is believed even so. */
-    if (iscsi_same_first(p, NULL) &&
-        (v->action == SENSE_DONE ||
-         (!r->syncing &&
-          (v->action == SENSE_FAIL || v->action == SENSE_RETRY))))
+    if (needs_identity(r, v) && iscsi_same_first(p, NULL))
         iscsi_command_start(p, r);
-    else if (v->action == SENSE_DONE)
-        advance(p, r);
+    else if (needs_identity(r, v) && p->verified < p->repeats)
+        withhold(p, r, v);
     else
-        retry(p, r, v);
+        believe(p, r, v);
 }
 
 /* ---- sending ------------------------------------------------------------ */
@@ -365,6 +390,12 @@ iscsi_command_start(struct iscsi_path *p, struct iscsi_request *r)
     struct iscsi_command c;
 
     r->resume_ms = 0;
+    if (r->awaits) {
+        r->awaits = 0;
+        believe(p, r, &r->withheld);
+        iscsi_path_wake(p); /* to hand it over */
+        return;
+    }
     if (iscsi_same_first(p, NULL)) {
         r->resume_ms = 1;
         p->waiting++;

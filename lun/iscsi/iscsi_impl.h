@@ -198,6 +198,10 @@ struct iscsi_request {
     uint64_t done;      /* bytes of it that were answered */
     uint64_t step;      /* bytes of the command in the target */
     uint64_t resume_ms; /* not in the target: send again then; 0: no */
+    /* Its command's result is withheld until the path has verified so many
+     * repeats; 0: none is withheld. */
+    uint64_t awaits;
+    struct sense_verdict withheld;
     struct iscsi_retry retry;
     uint32_t tried;         /* bit i: path i has failed it */
     uint64_t completions;   /* of its path when it first failed there */
@@ -371,8 +375,10 @@ struct iscsi_path {
     bool serving;  /* and not logging in */
     /* Is it still our LUN?  Nothing but the question is sent meanwhile. */
     bool unsure;
-    bool doubted;   /* another hint came since it was asked */
-    bool doubt_due; /* ask once no command is repeating a unit attention */
+    bool doubted; /* another hint came since it was asked */
+    /* Repeated unit attentions, which stop no request; and how many of them had
+     * come when the last successful verification began. */
+    uint64_t repeats, verified;
 };
 
 /* iscsi_same_doubt - a unit attention came, or another path shows another LUN.
@@ -631,8 +637,8 @@ int iscsi_session_end(struct iscsi_lun *l, struct iscsi_name name);
  */
 int iscsi_setup(struct iscsi_path *p, struct iscsi_info *info);
 
-/* iscsi_setup_again - p serves, and is unsure: ask which LUN it is.  One that
- * is not ours is the end of the session: p->trouble. */
+/* iscsi_setup_again - p serves, and has had a unit attention: ask which LUN it
+ * is.  One that is not ours is the end of the session: p->trouble. */
 void iscsi_setup_again(struct iscsi_path *p);
 
 /* iscsi_setup_same_locked - the LUN must be the same one over every path, and
@@ -695,7 +701,7 @@ void iscsi_watch_stalled(struct iscsi_path *p);
 /* ---- iscsi_command.c: requests as SCSI commands ------------------------- */
 
 /* iscsi_command_start - send r's next command, for the first time or after a
- * pause. */
+ * pause, or go on with the result that was withheld. */
 void iscsi_command_start(struct iscsi_path *p, struct iscsi_request *r);
 
 /* ---- iscsi_control.c: our own commands ---------------------------------- */

@@ -287,8 +287,8 @@ resume_locked(struct iscsi_path *p, struct batch *b, uint64_t now_ms)
         bool leaves = r->resume_ms != 0 && leaves_locked(p, r);
 
         next = TAILQ_NEXT(r, link);
-        if (!leaves &&
-            (r->resume_ms == 0 || r->resume_ms > now_ms || !has_room(p, b)))
+        if (!leaves && (r->resume_ms == 0 || r->resume_ms > now_ms ||
+                        r->awaits > p->verified || !has_room(p, b)))
             continue;
         p->waiting--;
         r->resume_ms = 0;
@@ -437,7 +437,7 @@ serve(struct iscsi_path *p)
 {
     p->serving = true;
     while (iscsi_path_serve(p) == 0)
-        if (p->unsure)
+        while (p->trouble[0] == '\0' && (p->unsure || p->verified < p->repeats))
             iscsi_setup_again(p);
     p->serving = false;
 }
@@ -553,7 +553,7 @@ begin_session(struct iscsi_path *p)
     p->waiting = 0;
     p->nop_sent_ms = 0;
     p->proof_ms = 0;
-    p->doubt_due = false;
+    p->verified = p->repeats;
     p->abort = (struct iscsi_aborting){0};
     p->watch = (struct iscsi_watch){0};
     p->attempt_ms = p->heard_ms = p->next_nop_ms = clock_ms();

@@ -198,6 +198,7 @@ iscsi_route_locked(struct iscsi_lun *l, struct iscsi_request *r)
     if (p) {
         l->next_path = (p->index + 1) % (unsigned)l->npaths;
         r->retry.tries = r->task.attentions = 0;
+        r->awaits = 0;
         r->place = ISCSI_INBOX;
         r->path = p;
         if (TAILQ_EMPTY(&p->inbox))

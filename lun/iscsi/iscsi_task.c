@@ -50,39 +50,22 @@ judge(int status, const struct scsi_data *in)
 /* After a unit attention the path sends no request until it has verified the
  * LUN's identity, and it repeats those that were in flight.  An array that
  * gives the same unit attention to every try of one command would so hold up
- * all others.  Such a run is verified at its beginning and at its end, always
- * before the command itself counts as completed. */
+ * all others.  During such a run requests are still sent, and only their
+ * results wait for the verification. */
 static void
 count_attention(struct iscsi_task *t, const struct sense_verdict *v)
 {
     struct iscsi_path *p = t->path;
     bool attention = v->news & SENSE_UNSURE;
-    bool repeated = t->attentions > EVENTS_MAX;
 
     if (!attention || !t->of_blocks || t->attention != v->text)
         t->attentions = 0;
     t->attentions += attention;
     t->attention = v->text;
     if (t->attentions > EVENTS_MAX)
-        p->doubt_due = true;
-    else if (attention || repeated)
+        p->repeats++;
+    else if (attention)
         iscsi_same_doubt(p);
-}
-
-/* A run also ends when its request fails, moves, pauses or is aborted. */
-static void
-doubt_if_due(struct iscsi_path *p)
-{
-    const struct iscsi_task *t;
-
-    if (!p->doubt_due)
-        return;
-    TAILQ_FOREACH(t, &p->tasks, link)
-        if (t->attentions > EVENTS_MAX)
-            return;
-    p->doubt_due = false;
-    iscsi_same_doubt(p);
-    iscsi_path_wake(p);
 }
 
 /* What concerns more than the command itself. */
@@ -144,7 +127,6 @@ ended(struct iscsi_context *ctx, int status, void *data, void *opaque)
         iscsi_path_trouble(p, "%s", iscsi_get_error(ctx));
     else
         completed(t, status, scsi);
-    doubt_if_due(p);
     scsi_free_scsi_task(scsi);
 }
 

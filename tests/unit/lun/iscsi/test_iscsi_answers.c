@@ -154,23 +154,111 @@ test_requests_avoid_a_path_that_verifies_the_lun(void **state)
     assert_int_equal(host_down(&h), 0);
 }
 
-/* Each verification holds up the other requests of its path. */
 static void
-test_repeated_attention_of_one_block_is_not_verified_each_time(void **state)
+host_open_one(struct host *h)
 {
-    static const char identity[] = " 120183";
+    struct lun_options opt =
+        host_options(h, 1, "iscsi://127.0.0.2/" SAN_IQN "/1");
+
+    host_open(h, &opt);
+}
+
+static void
+up_on_one_path(struct host *h)
+{
     struct news n = {.next = 1};
+
+    host_open_one(h);
+    assert_int_equal(lun_register(h->lun, soon()), 0);
+    await_silence(&n);
+}
+
+/* On one path, a write of block 0 has had three equal unit attentions, and its
+ * fourth try is held.  So is the verification that follows the third. */
+static void
+begin_a_run(struct host *h)
+{
+    up_on_one_path(h);
+    array_do("rule op=write lba=0 sense=6/29/00 count=3");
+    array_do("rule name=run op=write lba=0 hold=before count=1");
+    array_do("rule name=verify op=capacity hold=before skip=2 count=1");
+    lun_submit(h->q, make_io(h, LUN_WRITE, 0, BLOCK));
+    array_await_held("run", 1);
+}
+
+/* Returns when the array has completed it. */
+static void
+write_another_block(struct host *h)
+{
+    struct news n = {.next = 1};
+
+    array_do("rule name=other op=write hold=after count=1");
+    lun_submit(h->q, make_io(h, LUN_WRITE, BLOCK, BLOCK));
+    array_await_held("other", 1);
+    array_do("release other");
+    await_silence(&n);
+}
+
+static void
+test_run_of_attentions_delays_only_the_results_of_others(void **state)
+{
     struct host h;
-    unsigned before;
+    struct lun_io *io;
+
+    (void)state;
+    begin_a_run(&h);
+    write_another_block(&h);
+    assert_int_equal(lun_reap(h.q, &io, 1, 0), 0);
+    array_do("rule op=write sense=3/11/00"); /* it must not be sent again */
+    array_do("release verify");
+    io = reap_one(&h);
+    assert_int_equal(io->offset, BLOCK);
+    assert_int_equal(io->error, 0);
+    lun_io_put(io);
+    array_do("release");
+    lun_io_put(reap_one(&h));
+    assert_int_equal(host_down(&h), 0);
+}
+
+static void
+test_write_is_not_acknowledged_by_another_volume_during_a_run(void **state)
+{
+    struct host h;
+    struct lun_io *io;
+
+    (void)state;
+    up_on_one_path(&h);
+    array_do("rule op=write lba=0 sense=6/29/00 count=2");
+    array_do(
+        "rule name=third op=write lba=0 hold=before sense=6/29/00 count=1");
+    array_do("rule name=run op=write lba=0 hold=before count=1");
+    lun_submit(h.q, make_io(&h, LUN_WRITE, 0, BLOCK));
+    array_await_held("third", 1);
+    array_do("rule op=inquiry volume=2");
+    array_do("rule name=verify op=capacity hold=before count=1");
+    array_do("release third");
+    array_await_held("run", 1);
+    write_another_block(&h);
+    array_do("release verify");
+    for (int i = 0; i < 2; i++) {
+        io = reap_one(&h);
+        assert_int_equal(io->error, -ENOLINK);
+        lun_io_put(io);
+    }
+    array_do("release");
+    host_down(&h);
+}
+
+static void
+test_block_that_always_gets_an_attention_costs_no_path(void **state)
+{
+    struct host h;
 
     (void)state;
     host_up(&h, 1, 2);
-    await_silence(&n);
-    before = array_count(identity);
     array_do("rule op=write lba=0 sense=6/3f/0e");
     assert_int_equal(write_byte(&h, 0, 1), -EREMOTEIO);
-    await_silence(&n);
-    assert_int_equal(array_count(identity) - before, 2 * 3);
+    assert_int_equal(write_byte(&h, BLOCK, 1), 0);
     paths_are_good(&h);
     assert_int_equal(host_down(&h), 0);
 }
@@ -185,10 +273,10 @@ test_write_is_not_acknowledged_by_another_volume_after_a_run(void **state)
     (void)state;
     host_up(&h, 1, 2);
     await_silence(&n);
-    array_do("rule op=write sense=6/3f/0e count=4");
-    array_do("rule name=stuck op=write hold=after count=1");
+    array_do("rule op=write sense=6/3f/0e count=3");
+    array_do("rule name=last op=write hold=before sense=6/3f/0e count=1");
     lun_submit(h.q, make_io(&h, LUN_WRITE, 0, BLOCK));
-    array_await_held("stuck", 1);
+    array_await_held("last", 1);
     array_do("map 1 2");
     array_do("release");
     io = reap_one(&h);
@@ -264,15 +352,6 @@ test_optimized_ports_are_used_first(void **state)
     array_do("port 1 3"); /* the other one does when there is nothing better */
     assert_int_equal(write_byte(&h, 0, 1), 0);
     assert_int_equal(host_down(&h), 0);
-}
-
-static void
-host_open_one(struct host *h)
-{
-    struct lun_options opt =
-        host_options(h, 1, "iscsi://127.0.0.2/" SAN_IQN "/1");
-
-    host_open(h, &opt);
 }
 
 static void
