@@ -472,7 +472,7 @@ lun_submit(struct lun_queue *q, struct lun_io *io)
         io->registration_no = q->lun->registration_no;
     io->error = check(q->lun, io);
     io->flush_failed = false;
-    io->conflict_is_final = q->lun->backend == &lun_backend_block;
+    io->conflict_is_final = true;
     q->lun->backend->submit(q->q, io);
 }
 

@@ -20,9 +20,11 @@
  *  CLOSING      no connection left             WAITING
  *               SERVE_GRACE_MS are over        CLOSING      cut
  *
- * On a kernel device with usable paths, a lost registration first winds the
- * sessions down.  A client whose requests were all answered suspects nobody, so
- * a path that returns without its key does not get a healthy host fenced.
+ * With usable paths, a lost registration first winds the sessions down.  A
+ * client whose requests were all answered suspects nobody, so a path that
+ * returns without its key, or a write that always conflicts, does not get a
+ * healthy host fenced.  Over iSCSI that works only with no write in flight,
+ * because its session has ended with the registration.
  *
  * A stall cuts no session.  The array may be slow for every host, and a cut
  * would make the clients fence this one.  They leave if a route is better.

@@ -129,6 +129,7 @@ share_info(struct share *s, const struct config_host *peer, const char *id,
 
     info->lag_ms = lag_ms(s);
     info->final_errors = configured_final_errors(s->config);
+    info->conflicts = true;
     SCOPED_LOCK(&s->lock);
     rc = check_locked(s, id, st, why);
     n = session_sweep(&s->sessions);

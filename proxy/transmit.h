@@ -21,6 +21,7 @@ struct transmit_options {
     struct lun *lun;
     struct extents *extents;
     struct request_export export;
+    bool conflicts; /* as in the export name */
     uint64_t registration_no;
     struct lun_tally *tally;
     struct flush_client *client;   /* the session, whose other connections flush

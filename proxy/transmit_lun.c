@@ -90,12 +90,14 @@ answer(struct transmit *t, struct job *j, int error)
             return;
         }
         heard = flushes_hear(f, t->opt->client, j->begun);
-        if (heard && (!error || error == -ESHUTDOWN)) /* it counts as told */
+        if (heard && (!error || error == -EBADE)) /* it counts as told */
             error = heard;
     }
     if (error)
         log_debug("%s: request at %" PRIu64 ": %s", t->opt->id, j->r.offset,
                   strerror(-error));
+    if (error == -EBADE)
+        error = t->opt->conflicts ? -EOVERFLOW : -ESHUTDOWN;
     transmit_job_answer(t, j, error);
 }
 
@@ -124,7 +126,7 @@ judge(struct transmit *t, struct job *j, int first_block)
         end_doubt(t, j, 0);
         /* Left unanswered, it would make the client fence this host. */
         if (error == -EBADE && j->io->conflict_is_final)
-            answer(t, j, -ESHUTDOWN);
+            answer(t, j, error);
         else
             device_failed(t, j, error);
         break;

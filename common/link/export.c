@@ -183,6 +183,10 @@ parse_part(struct span part, struct export_name *e, char *err, size_t errlen)
         twice = e->ask_writes;
         e->ask_writes = true;
         wrong = span_is(value, "writes") ? NULL : "is not known";
+    } else if (span_is(key, "conflicts")) {
+        twice = e->conflicts;
+        e->conflicts = true;
+        wrong = span_is(value, "1") ? NULL : "is not known";
     } else {
         return refuse(err, errlen, "export name: unknown part %.*s",
                       (int)(key.len < 32 ? key.len : 32), key.at);
@@ -315,6 +319,10 @@ export_name_format(const struct export_name *e, char *buf)
         put(&w, "%sask=writes", sep);
         sep = "&";
     }
+    if (e->conflicts) {
+        put(&w, "%sconflicts=1", sep);
+        sep = "&";
+    }
     put_pad(&w, sep, e->pad);
     return w.full ? -ENAMETOOLONG : 0;
 }
@@ -372,6 +380,8 @@ parse_fact(struct span word, struct export_info *i)
         return digits_parse(value.at, value.len, UINT32_MAX, &i->lag_ms);
     if (span_is(key, "final"))
         i->final_errors = span_is(value, "1");
+    if (span_is(key, "conflicts"))
+        i->conflicts = span_is(value, "1");
     if (span_is(key, "key")) {
         i->tells_keys = true;
         i->key = registration_key(value);
@@ -421,6 +431,8 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
         put(&w, " lag=%" PRIu64, i->lag_ms);
     if (i->final_errors)
         put(&w, " final=1");
+    if (i->conflicts)
+        put(&w, " conflicts=1");
     if (i->tells_keys)
         put(&w, " key=%016" PRIx64 " held=%" PRIu64 " yours=%016" PRIx64,
             i->key, i->held_ms, i->yours);

@@ -41,6 +41,10 @@ struct export_name {
     /* "ask=writes", for NBD_OPT_INFO only: the description is to be the JSON
      * of status_writes() in proxy/status.h. */
     bool ask_writes;
+    /* "conflicts=1": report a reservation conflict as NBD_EOVERFLOW, which has
+     * no other use between plugin and proxy, instead of NBD_ESHUTDOWN.  Only
+     * for a proxy whose description offers it. */
+    bool conflicts;
 };
 
 /* export_name_parse - take apart a name of len bytes (not NUL-terminated).
@@ -59,7 +63,7 @@ int export_name_parse(const char *name, size_t len, struct export_name *e,
 int export_name_format(const struct export_name *e, char *buf);
 
 /* "detour 1 id=<wwid> state=<word> load=<n> sessions=<n>", perhaps " slow=1",
- * " lag=<ms>" and " final=1",
+ * " lag=<ms>", " final=1" and " conflicts=1",
  * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
  * " unreserved=1", and " pad=<filler>": as
  * much filler as the name that asked had, at the end, so that whoever has no
@@ -72,6 +76,7 @@ struct export_info {
     bool slow;         /* its paths are slower than usual */
     uint64_t lag_ms;   /* how long its commands take now; 0: hardly any time */
     bool final_errors; /* a write that it fails is not in flight any more */
+    bool conflicts;    /* it knows export_name.conflicts */
     bool tells_keys;   /* the next three are told; older peers do not */
     /* Registered on its LUN, which it saw no longer than EXPORT_KEY_MS ago: one
      * of its own, there for at least held_ms, and one of the host that asks.

@@ -184,6 +184,7 @@ struct link_command {
  *          connection broke before the answer.  With -ENOTCONN *sent tells
  *          whether the peer may have got the command (and may carry it out).
  *          -ESHUTDOWN: the peer is draining and did not carry it out.
+ *          -EBADE: the same after a reservation conflict.
  * owns:    c and its data stay the caller's and are never touched after
  *          the return
  * threads: many at once

@@ -53,7 +53,7 @@ ended(void *opaque, int *error)
     const struct link_command *c = w->command;
     bool retired;
 
-    w->error = *error;
+    w->error = *error == EOVERFLOW ? EBADE : *error; /* see export.h */
     /* libnbd makes this check only for those who ask it for the result
      * later (1.14 lib/aio.c, aio_command_completed). */
     if (w->error == 0 && c->op == LINK_READ && w->seen != c->count)

@@ -161,6 +161,7 @@ finish_haunted_locked(struct iscsi_nexus *n, struct iscsi_lun *l,
     g->io.op = r->io.op;
     g->io.tally = r->io.tally;
     r->ghost = NULL;
+    r->io.conflict_is_final = false;
     SLIST_INSERT_HEAD(&n->ghosts, g, link);
     n->nghosts++;
     iscsi_route_finish_locked(l, r, error);

@@ -19,7 +19,7 @@
  *             we were fenced                             yes        ENTER
  *             the path's, or the peer's                  dirty (1)  ENTER
  *             doubtful, again and again                  dirty (1)  DONE
- *             fenced or sent away, again and again       yes        DONE
+ *             a conflict, again and again                yes        DONE
  *
  *   (1) if it writes, and was sent.  Leaving the route for an error is told to
  *       the router, but for a peer's doubtful one: that peer is asked again.
@@ -44,8 +44,8 @@
 #define CUTS_MAX 8
 /* Each reservation conflict makes the host that sent the request register
  * again, which pauses all of its VMs.  If that does not help, the request
- * fails, as it does at once in Linux.  A proxy reports a conflict as a drain.
- * The budget is far above what real fences cost one request. */
+ * fails, as it does at once in Linux.  The budget is far above what real fences
+ * cost one request. */
 #define CONFLICTS_MAX 20
 
 bool
@@ -245,6 +245,14 @@ judge_peer(struct course *c, struct course_step *s, int e, bool sent)
         return;
     case -ESHUTDOWN:
         report(s, ROUTE_EV_PEER_DRAINS, e);
+        return;
+    case -EBADE:
+        /* A peer on iSCSI cannot complete its other writes any more.  As a lost
+         * one it gets time to register again before it is fenced (spare.h). */
+        report(s,
+               c->route.final_errors ? ROUTE_EV_PEER_LOST
+                                     : ROUTE_EV_PEER_DRAINS,
+               e);
         count_conflict(c);
         return;
     case -ENOMEM:

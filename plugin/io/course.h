@@ -53,7 +53,7 @@ struct course {
     bool of_flush;      /* COURSE_LOOK: the error may be that of a flush */
     bool broken;        /* it was in flight when its last session broke */
     unsigned cuts;      /* how often a proxy closed the session under it */
-    unsigned conflicts; /* how often it met a conflict or a draining peer */
+    unsigned conflicts; /* how often it met a reservation conflict */
 };
 
 enum course_event_kind {

@@ -68,8 +68,7 @@ struct session {
     struct peers_lun want;
     uint64_t deadline_ms;
     bool aside;
-    char fencing[EXPORT_NAME_MAX + 1]; /* what the first is to GO to */
-    char name[EXPORT_NAME_MAX + 1];    /* and the others */
+    struct export_name name; /* only the first connection's names suspects */
     char why[sizeof "refused: " + 256];
 
     /* once it has said yes */

@@ -14,19 +14,28 @@
  * constraints". */
 #define MAX_IO_UNTOLD (32u << 20)
 
-static int
-format_go(const struct peers *p, const struct peers_request *rq, bool fence,
-          char *buf)
+static void
+name_export(const struct peers *p, const struct peers_request *rq,
+            struct export_name *name)
 {
-    struct export_name name = {.generation = rq->generation};
-
-    snprintf(name.lun, sizeof name.lun, "%s", p->lun->name);
-    snprintf(name.client, sizeof name.client, "%s", p->client);
-    snprintf(name.id, sizeof name.id, "%s", rq->id);
-    for (size_t i = 0; fence && i < rq->nfence; i++)
-        snprintf(name.fence[name.nfence++], EXPORT_WORD_MAX, "%u:%s",
+    *name =
+        (struct export_name){.generation = rq->generation, .conflicts = true};
+    snprintf(name->lun, sizeof name->lun, "%s", p->lun->name);
+    snprintf(name->client, sizeof name->client, "%s", p->client);
+    snprintf(name->id, sizeof name->id, "%s", rq->id);
+    for (size_t i = 0; i < rq->nfence; i++)
+        snprintf(name->fence[name->nfence++], EXPORT_WORD_MAX, "%u:%s",
                  rq->fence[i]->number, rq->fence[i]->name);
-    return export_name_format(&name, buf);
+}
+
+/* Sends NBD_OPT_GO on the connection that find_ready has chosen. */
+static int
+go(struct session *s)
+{
+    char text[EXPORT_NAME_MAX + 1];
+    int e = export_name_format(&s->name, text);
+
+    return e ? e : link_go_begin(s->peer->links[s->at], text, s->deadline_ms);
 }
 
 /* The connection that was asked has failed, or said no. */
@@ -122,6 +131,7 @@ find_ready(struct session *s)
             continue;
         link_get_status(k, &st);
         found = !peers_link_problem(peer, &st, &s->want, &info, clock_ms());
+        s->name.conflicts = info.conflicts;
         if (found)
             break;
     }
@@ -150,7 +160,7 @@ ask_next(struct session *s)
 {
     while (find_ready(s)) {
         struct link *k = s->peer->links[s->at];
-        int e = link_go_begin(k, s->fencing, s->deadline_ms);
+        int e = go(s);
 
         s->answer = -EINPROGRESS;
         if (e == 0)
@@ -165,6 +175,7 @@ struct session *
 peers_ask(struct peers *p, const struct peers_request *rq)
 {
     struct session *s = calloc(1, sizeof *s);
+    char text[EXPORT_NAME_MAX + 1];
 
     if (!s)
         return NULL;
@@ -176,8 +187,8 @@ peers_ask(struct peers *p, const struct peers_request *rq)
     s->aside = rq->aside;
     s->answer = -EAGAIN;
     snprintf(s->why, sizeof s->why, "no connection is ready");
-    if (format_go(p, rq, true, s->fencing) < 0 ||
-        format_go(p, rq, false, s->name) < 0) {
+    name_export(p, rq, &s->name);
+    if (export_name_format(&s->name, text) < 0) {
         free(s);
         errno = ENAMETOOLONG;
         return NULL;
@@ -198,9 +209,10 @@ begin(struct session *s)
     link_get_status(s->links[0], &st);
     s->limits = limits_of(&st);
     s->nlinks = 1;
+    s->name.nfence = 0;
     LOCKED(&s->peers->lock, s->peer->serves++);
     while (s->nlinks + s->njoining < most && find_ready(s)) {
-        if (link_go_begin(s->peer->links[s->at], s->name, s->deadline_ms) == 0)
+        if (go(s) == 0)
             s->joining[s->njoining++] = end_asking(s, true);
         else
             end_asking(s, false);

@@ -232,7 +232,8 @@ const char *route_phase_name(enum route_phase p);
 static inline bool
 route_flush_lost(int e)
 {
-    return e < 0 && e != -ENOTCONN && e != -ESHUTDOWN && e != -ENOMEM;
+    return e < 0 && e != -ENOTCONN && e != -ESHUTDOWN && e != -EBADE &&
+           e != -ENOMEM;
 }
 
 #endif

@@ -104,6 +104,8 @@ router_report_error(struct router *r, enum route_event_kind kind,
         snprintf(n.why, sizeof n.why, "connection to the peer lost");
         break;
     }
+    if (kind != ROUTE_EV_FENCED && error == -EBADE)
+        snprintf(n.why, sizeof n.why, "reservation conflict at the peer");
     router_post(r, &n);
 }
 

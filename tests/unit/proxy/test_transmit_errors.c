@@ -78,6 +78,25 @@ test_transmit_final_conflict_sends_the_client_away(void **state)
     assert_int_equal(ended(b), TRANSMIT_DISC);
 }
 
+static void
+test_transmit_conflict_differs_from_a_drain_on_request(void **state)
+{
+    struct bench *b = *state;
+
+    b->opt.conflicts = true;
+    begin(b);
+    ask(b, NBD_CMD_TRIM, 0, 1, 0, 512);
+    await_submitted(1);
+    fake.first->io.conflict_is_final = true;
+    finish(0, -EBADE);
+    expect(b, 1, NBD_EOVERFLOW);
+    order(b, SESSION_DRAIN);
+    ask(b, NBD_CMD_TRIM, 0, 2, 0, 512);
+    expect(b, 2, NBD_ESHUTDOWN);
+    ask(b, NBD_CMD_DISC, 0, 0, 0, 0);
+    assert_int_equal(ended(b), TRANSMIT_DISC);
+}
+
 /* An EIO came back; now the first block is read, to see who is to blame. */
 static void
 doubt(struct bench *b)
@@ -326,6 +345,7 @@ main(void)
         TEST(test_transmit_out_of_memory_is_answered),
         TEST(test_transmit_path_error_is_never_answered),
         TEST(test_transmit_final_conflict_sends_the_client_away),
+        TEST(test_transmit_conflict_differs_from_a_drain_on_request),
         TEST(test_transmit_doubtful_error_is_answered_when_paths_work),
         TEST(test_transmit_doubtful_error_of_dead_paths_is_not_answered),
         TEST(test_transmit_doubtful_error_without_memory_is_not_answered),

@@ -466,7 +466,7 @@ test_link_peers_errors_are_passed_on(void **state)
         unsigned nbd;
         int err;
     } map[] = {{1, EPERM},    {5, EIO},         {22, EINVAL}, {28, ENOSPC},
-               {95, ENOTSUP}, {108, ESHUTDOWN}, {12, ENOMEM}};
+               {95, ENOTSUP}, {108, ESHUTDOWN}, {12, ENOMEM}, {75, EBADE}};
     struct fixture *f = *state;
     char data[512] = "";
 

@@ -286,6 +286,30 @@ test_write_is_not_acknowledged_by_another_volume_after_a_run(void **state)
     host_down(&h);
 }
 
+/* A proxy may answer the refused write, but not the one that can still land. */
+static void
+test_conflict_is_final_only_for_the_refused_write(void **state)
+{
+    struct host h;
+
+    (void)state;
+    up_on_one_path(&h);
+    array_do("rule op=write lba=0 status=conflict");
+    array_do("rule name=stuck op=write hold=before");
+    lun_submit(h.q, make_io(&h, LUN_WRITE, BLOCK, BLOCK));
+    array_await_held("stuck", 1);
+    lun_submit(h.q, make_io(&h, LUN_WRITE, 0, BLOCK));
+    for (int i = 0; i < 2; i++) {
+        struct lun_io *io = reap_one(&h);
+
+        assert_int_equal(io->error, -EBADE);
+        assert_int_equal(io->conflict_is_final, io->offset == 0);
+        lun_io_put(io);
+    }
+    array_do("release");
+    host_down(&h);
+}
+
 /* LIO calls it a communication failure, though the path is as good as ever. */
 static void
 test_bad_block_of_lio_costs_no_path(void **state)
@@ -555,10 +579,13 @@ main(int argc, char **argv)
         array_test(test_unit_attention_costs_no_path),
         array_test(test_slow_answer_after_a_unit_attention_costs_no_path),
         array_test(test_requests_avoid_a_path_that_verifies_the_lun),
+        array_test(test_run_of_attentions_delays_only_the_results_of_others),
         array_test(
-            test_repeated_attention_of_one_block_is_not_verified_each_time),
+            test_write_is_not_acknowledged_by_another_volume_during_a_run),
+        array_test(test_block_that_always_gets_an_attention_costs_no_path),
         array_test(
             test_write_is_not_acknowledged_by_another_volume_after_a_run),
+        array_test(test_conflict_is_final_only_for_the_refused_write),
         array_test(test_bad_block_of_lio_costs_no_path),
         array_test(test_controller_without_the_lun_is_left),
         array_test(test_optimized_ports_are_used_first),

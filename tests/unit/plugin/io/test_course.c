@@ -327,7 +327,14 @@ test_course_conflict_that_no_registration_cures_fails(void **state)
 {
     (void)state;
     assert_int_equal(refusals_until_failure(&own, -EBADE), 20);
-    assert_int_equal(refusals_until_failure(&peer, -ESHUTDOWN), 20);
+    assert_int_equal(refusals_until_failure(&peer, -EBADE), 20);
+}
+
+static void
+test_course_draining_peers_fail_no_request(void **state)
+{
+    (void)state;
+    assert_int_equal(refusals_until_failure(&peer, -ESHUTDOWN), 0);
 }
 
 int
@@ -347,6 +354,7 @@ main(void)
         cmocka_unit_test(test_course_request_that_breaks_every_proxy_fails),
         cmocka_unit_test(test_course_flapping_network_fails_no_request),
         cmocka_unit_test(test_course_conflict_that_no_registration_cures_fails),
+        cmocka_unit_test(test_course_draining_peers_fail_no_request),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

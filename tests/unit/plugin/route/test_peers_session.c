@@ -42,6 +42,20 @@ test_peers_session_takes_its_connections(void **state)
     assert_int_equal(t.links[1], 2);
 }
 
+/* Older proxies refuse a name that has it. */
+static void
+test_peers_conflicts_are_asked_for_where_offered(void **state)
+{
+    struct session *s;
+
+    (void)state;
+    strcat(t.says[1].description, " conflicts=1");
+    peers_tend(peers, &want, 0);
+    assert_int_equal(open_first(&s), 0);
+    assert_non_null(strstr(t.go_name, "&conflicts=1"));
+    session_close(s);
+}
+
 static void
 test_peers_without_a_connection_nobody_is_asked(void **state)
 {
@@ -377,6 +391,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_peers_a_larger_lun_is_ready_and_opened),
         TEST(test_peers_session_takes_its_connections),
+        TEST(test_peers_conflicts_are_asked_for_where_offered),
         TEST(test_peers_without_a_connection_nobody_is_asked),
         TEST(test_peers_session_serves_before_all_have_joined),
         TEST(test_peers_session_closes_with_those_that_join),
