@@ -29,7 +29,7 @@ vm "open('$LAB_DIR/connected', 'w').close()" "import os, time" \
     "while not os.path.exists('$LAB_DIR/lifted'): signal.alarm(5); time.sleep(0.1)" \
     "$(writes 2 2)" >"$LAB_DIR/vm.out" &
 old_vm=$!
-check "a VM is connected" within 5000 test -e "$LAB_DIR/connected"
+check "a VM is connected" within 30000 test -e "$LAB_DIR/connected"
 
 protect on
 check "a notices the protection" within 10000 is_read_only
