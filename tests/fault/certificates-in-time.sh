@@ -99,9 +99,13 @@ check "a is sent to b" ctl a redirect disk b
 expect_route a "redirected b" 5000
 generation=$(field plugin-a-vm .route.generation)
 cp "$LAB_CRL" "$LAB_DIR/crl.good"
+reloaded=$(wc -l <"$LAB_DIR/log/proxy-b")
 (cd "$LAB_DIR/pki" && openssl ca -config ca.cnf -gencrl \
     -crl_lastupdate 20260101000000Z -crl_nextupdate 20260102000000Z \
     -out "$LAB_CRL") >>"$LAB_DIR/log/pki" 2>&1 || lab_failed "no old list"
+check "b's proxy has the old list" within "$LOOK_MS" \
+    logged_after proxy-b "$reloaded" "certificates reloaded"
+touch "$LAB_CRL" # a may have reconnected before that; now it does so again
 check "nobody new is let in" within "$LOOK_MS" peer_says a b \
     "certificate|revo|crl|TLS"
 lives_on "the list is too old"
