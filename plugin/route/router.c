@@ -142,7 +142,6 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     tlsdir_mend(r->tls_dir); /* else a new connection says what is wrong */
     peers_tend(r->peers, &want, router_peers_to_keep(r));
     peers_view(r->peers, &want, peers);
-    router_learn_protection(r, peers);
     slow = r->opt.lun->redirect_when_slow;
     if (r->route.phase == ROUTE_REDIRECTED)
         gate_get_stats(&r->gate, &g);
@@ -163,6 +162,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .peers = peers,
     };
     r->latency_ms = m->verdict.latency_ms;
+    router_learn_protection(r, view);
 }
 
 static void

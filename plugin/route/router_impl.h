@@ -156,7 +156,7 @@ struct router {
     char dead_by[64];          /* whose order */
     struct peers_lun want;     /* identity and size to ask peers for */
     /* Peers that were read-only, and those of them that have become writable
-     * while the route was not local; written by the router's thread. */
+     * while the local paths were down; written by the router's thread. */
     uint64_t were_readonly, lifted;
     /* What the open session carries; UINT64_MAX: there is none.  The LUN may
      * have grown since it was opened. */
@@ -237,7 +237,7 @@ void router_learn(struct router *r, const struct lun_status *st);
  * array has lifted a write protection.  A peer that was always writable proves
  * nothing: the LUN may be read-only for this host alone.  The router's thread
  * only. */
-void router_learn_protection(struct router *r, const struct route_peer *peers);
+void router_learn_protection(struct router *r, const struct route_view *view);
 
 /* router_want - what peers are measured by now; keys is room for what *want
  * points at.  threads: any */

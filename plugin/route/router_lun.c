@@ -54,8 +54,9 @@ router_learn(struct router *r, const struct lun_status *st)
 }
 
 void
-router_learn_protection(struct router *r, const struct route_peer *peers)
+router_learn_protection(struct router *r, const struct route_view *view)
 {
+    const struct route_peer *peers = view->peers;
     size_t n = peers_count(r->peers);
     uint64_t readonly = 0, writable = 0;
 
@@ -67,11 +68,10 @@ router_learn_protection(struct router *r, const struct route_peer *peers)
     SCOPED_LOCK(&r->lock);
     r->were_readonly |= readonly;
     r->lifted = (r->lifted | (r->were_readonly & writable)) & ~readonly;
-    if (r->route.phase != ROUTE_LOCAL)
+    if (!view->local_usable)
         return;
     r->lifted = 0;
-    if (!r->want.readonly)
-        r->were_readonly = readonly;
+    r->were_readonly = readonly;
 }
 
 void

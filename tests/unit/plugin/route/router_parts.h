@@ -54,6 +54,7 @@ static struct {
     unsigned registers, fenced, releases;
     unsigned takes_ms; /* registering, and fencing */
     bool ready[PEERS];
+    bool peers_readonly;
     int open_result;
     uint64_t own_key; /* what peers_note has to keep */
     uint64_t newest;  /* generation that the peer has seen of us */
@@ -61,8 +62,8 @@ static struct {
     unsigned views;   /* times the router looked at them */
     bool answers[PEERS];
     enum route_reservation says[PEERS]; /* of those that are ready */
-    struct peers_request drained; /* of the last peers_ask aside */
-    unsigned drains;              /* times somebody was asked aside */
+    struct peers_request drained;       /* of the last peers_ask aside */
+    unsigned drains;                    /* times somebody was asked aside */
     bool drain_answered;
     int drain_result;
     struct peers_request asked;
@@ -401,7 +402,9 @@ __wrap_peers_view(struct peers *p, const struct peers_lun *want,
     (void)p;
     (void)want;
     for (int i = 0; i < PEERS; i++)
-        LOCKED(out[i] = (struct route_peer){.ready = t.ready[i]}; t.views++);
+        LOCKED(out[i] = ((struct route_peer){.ready = t.ready[i],
+                                             .readonly = t.peers_readonly});
+               t.views++);
     for (int i = 0; i < PEERS; i++)
         LOCKED(out[i].reservation = out[i].ready ? t.says[i] : 0);
 }

@@ -406,6 +406,26 @@ test_router_local_paths_that_are_not_on_record_wait_for_the_disk(void **state)
     eventually(where() == GATE_LOCAL);
 }
 
+/* The protection was lifted for the peers, but stays for this host. */
+static void
+test_router_failover_keeps_a_protection_of_this_host(void **state)
+{
+    struct router_lun l;
+
+    (void)state;
+    t.lun.readonly = t.peers_readonly = t.ready[0] = true;
+    start();
+    eventually(where() == GATE_LOCAL);
+    look_again();
+    LOCKED(t.peers_readonly = false);
+    look_again();
+    LOCKED(t.local_usable = false);
+    eventually((news(), where() == GATE_PEER));
+    look_again();
+    assert_int_equal(router_get_lun(router, &l, 1000), 0);
+    assert_true(l.readonly);
+}
+
 int
 main(void)
 {
@@ -427,6 +447,7 @@ main(void)
         TEST(test_router_changes_are_counted_from_zero),
         TEST(test_router_planned_move_does_not_wait_for_a_broken_route),
         TEST(test_router_drained_peer_may_answer_what_it_has),
+        TEST(test_router_failover_keeps_a_protection_of_this_host),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
