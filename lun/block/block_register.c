@@ -429,6 +429,8 @@ struct campaign {
     uint64_t own, no;    /* our key, and the registration it is of */
     uint64_t refused;    /* a key whose PREEMPT met a conflict, */
     uint32_t refused_at; /* and PRGENERATION before that */
+    uint64_t victim;     /* the highest key of the last round that had any */
+    unsigned rounds;     /* since that changed */
     bool looked;         /* at the keys, once */
     bool reset_due;      /* a key went away without an abort of ours */
     bool completed;      /* no key was left, and a LUN RESET followed */
@@ -490,6 +492,7 @@ static int
 preempt_all(struct block *b, struct campaign *c, const struct pr_block_state *s,
             uint64_t deadline_ms, bool *any)
 {
+    uint64_t highest = 0;
     int err = 0;
 
     *any = false;
@@ -497,6 +500,7 @@ preempt_all(struct block *b, struct campaign *c, const struct pr_block_state *s,
         if (!is_victim(b, s->keys[i], c->host) || seen_before(s, i))
             continue;
         *any = true;
+        highest = s->keys[i] > highest ? s->keys[i] : highest;
         err = preempt(b, c, s->keys[i], deadline_ms);
         c->expected += err == 0;
         /* somebody took the victim's key away, or our paths have none */
@@ -506,6 +510,10 @@ preempt_all(struct block *b, struct campaign *c, const struct pr_block_state *s,
         } else if (err) {
             return err;
         }
+    }
+    if (highest && highest != c->victim) {
+        c->victim = highest;
+        c->rounds = 0;
     }
     return 0;
 }
@@ -586,8 +594,9 @@ fence_round(struct block *b, struct campaign *c, uint64_t deadline_ms)
     return err == -EAGAIN ? 0 : err;
 }
 
-/* Three rounds are the most that it takes, but for a target that keeps a key
- * though it says otherwise. */
+/* A key takes at most three rounds, unless the target keeps it though it says
+ * otherwise.  A new key restarts the count: a pause after its PREEMPT would let
+ * the host register once more. */
 static void
 pause_fence(struct block *b, unsigned round, uint64_t deadline_ms)
 {
@@ -607,7 +616,6 @@ block_fence(void *opaque, unsigned host, uint64_t deadline_ms)
 {
     struct block *b = opaque;
     struct campaign c = {.host = host};
-    unsigned round = 0;
     int err;
 
     pthread_mutex_lock(&b->lock);
@@ -618,7 +626,7 @@ block_fence(void *opaque, unsigned host, uint64_t deadline_ms)
         return -EBADE;
     while ((err = fence_round(b, &c, deadline_ms)) == 0 &&
            clock_ms() < deadline_ms)
-        pause_fence(b, round++, deadline_ms);
+        pause_fence(b, c.rounds++, deadline_ms);
     return err > 0 ? 0 : err == 0 ? -ETIMEDOUT : err;
 }
 

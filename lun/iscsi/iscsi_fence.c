@@ -259,6 +259,8 @@ struct campaign {
     bool completed;    /* no key was left, and a LUN RESET followed */
     uint64_t nexus;    /* that did so far what was done */
     uint32_t expected; /* PRGENERATION, if nobody else has changed the keys */
+    uint64_t victim;   /* the highest key of the last round that had any */
+    unsigned rounds;   /* since that changed */
 };
 
 /* The keys of the host but for own, moved to the front of keys. */
@@ -285,8 +287,14 @@ static int
 preempt_victims(const struct iscsi_via *via, struct campaign *c,
                 const struct iscsi_keys *victims)
 {
+    uint64_t highest = 0;
     int err = 0;
 
+    for (size_t i = 0; i < victims->n; i++)
+        highest = victims->keys[i] > highest ? victims->keys[i] : highest;
+    if (highest != c->victim)
+        c->rounds = 0;
+    c->victim = highest;
     for (size_t at = 0; at < victims->n && !err; at += ISCSI_VICTIMS_MAX) {
         size_t n = victims->n - at;
         int results[ISCSI_VICTIMS_MAX];
@@ -344,10 +352,12 @@ end_commands(const struct iscsi_via *via, struct campaign *c,
     }
     if (err)
         return err;
+    /* A reset for lost keys alone may be older than the host's last key. */
+    if (c->reset_due)
+        LOCKED(&l->lock,
+               cut_off_note(&l->cut_off, c->host, via->nexus, generation));
     c->reset_due = false;
     c->completed = true;
-    LOCKED(&l->lock,
-           cut_off_note(&l->cut_off, c->host, via->nexus, generation));
     return 0;
 }
 
@@ -405,9 +415,9 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
     return err == -EBADE ? 0 : err;
 }
 
-/* Rounds that led to something follow at once: three are the most that it
- * takes.  Who needs more has a target that keeps a key though it says
- * otherwise, or a host that registers faster than its keys are read.
+/* A key takes at most three rounds, unless the target keeps it though it says
+ * otherwise.  A new key restarts the count: a pause after its PREEMPT would let
+ * the host register once more.
  *
  * returns: go on? */
 static bool
@@ -434,7 +444,6 @@ static int
 fence_until(struct iscsi_lun *l, struct campaign *c, uint64_t deadline_ms)
 {
     int err = -ENOLINK;
-    unsigned round = 0;
 
     do {
         struct iscsi_via via;
@@ -455,7 +464,7 @@ fence_until(struct iscsi_lun *l, struct campaign *c, uint64_t deadline_ms)
             return 0;
         if (err != 0 && err != -ENOLINK && err != -ETIMEDOUT)
             return err;
-    } while (pause_fence(l, round++, err, deadline_ms));
+    } while (pause_fence(l, c->rounds++, err, deadline_ms));
     return err == 0 ? -ETIMEDOUT : err;
 }
 

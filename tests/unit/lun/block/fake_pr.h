@@ -32,22 +32,23 @@ static struct {
     bool none;        /* knows no reservations at all */
     bool passes_read; /* the kernel has IOC_PR_READ_* */
     bool refuses_abort, refuses_reset;
-    bool nvme;        /* "register" is for hosts without a key, "replace" for
-                         the others; the old key tells which it is.  As in
-                         Linux's own target the only holder takes nobody's
-                         key away, and is told that it did */
-    bool by_hba;      /* disk1 and disk2 are ways from one port of ours, and
-                         the array has one key for that */
-    bool keeps_keys;  /* the same, of whatever type the reservation is */
-    bool lio;         /* says in INQUIRY that it is Linux's target */
-    bool lio_renamed; /* that has another vendor's name */
-    bool stranger;    /* or is a target that nobody knows */
+    bool nvme;          /* "register" is for hosts without a key, "replace" for
+                           the others; the old key tells which it is.  As in
+                           Linux's own target the only holder takes nobody's
+                           key away, and is told that it did */
+    bool by_hba;        /* disk1 and disk2 are ways from one port of ours, and
+                           the array has one key for that */
+    bool keeps_keys;    /* the same, of whatever type the reservation is */
+    bool lio;           /* says in INQUIRY that it is Linux's target */
+    bool lio_renamed;   /* that has another vendor's name */
+    bool stranger;      /* or is a target that nobody knows */
     bool short_host_id; /* NVMe: of 64 bits */
-    int reset_error;  /* 0: it works */
+    int reset_error;    /* 0: it works */
     unsigned deferred_errors; /* to come, to PERSISTENT RESERVE IN */
     unsigned attentions;      /* UNIT ATTENTIONs to come */
     bool hold_registers, hold_resets;
-    unsigned dropped; /* this nexus has lost its session */
+    unsigned comebacks; /* so often a preempted host has a new key at once */
+    unsigned dropped;   /* this nexus has lost its session */
 
     unsigned crowd;   /* registrations of others, before those of keys */
     bool cuts_length; /* an old LIO: tells of no more keys than it sends */
@@ -160,11 +161,12 @@ fake_preempt_locked(unsigned nexus, const struct pr_preempt *p, bool abort)
     }
     for (unsigned i = 0; i < FAKE_NEXUSES; i++)
         if (fake.keys[i] == p->new_key) {
-            fake.keys[i] = 0;
+            fake.keys[i] = fake.comebacks ? p->new_key + 1 : 0;
             found = true;
         }
     if (!found)
         return fake_conflict();
+    fake.comebacks -= fake.comebacks > 0;
     fake.generation++;
     if (fake.holder == p->new_key)
         fake.holder = p->old_key;

@@ -943,6 +943,20 @@ test_key_that_stays_is_not_preempted_without_end(void **state)
     lun_destroy(b, soon());
 }
 
+/* With a pause of 200 ms after each new key, the fence would time out. */
+static void
+test_new_key_is_preempted_without_a_pause(void **state)
+{
+    struct lun *a = registered(1), *b = registered(2);
+
+    (void)state;
+    fake.comebacks = 100;
+    assert_int_equal(lun_fence(a, 2, clock_ms() + 10000), 0);
+    assert_int_equal(fake.aborts, 101);
+    lun_destroy(a, soon());
+    lun_destroy(b, soon());
+}
+
 /* Without a reservation a host without a key may write. */
 static void
 test_fencing_makes_a_lost_reservation_again(void **state)
@@ -1277,6 +1291,7 @@ main(void)
         test(test_missing_key_without_a_reset_to_have),
         test(test_holder_fences_on_nvme),
         test(test_key_that_stays_is_not_preempted_without_end),
+        test(test_new_key_is_preempted_without_a_pause),
         test(test_fencing_makes_a_lost_reservation_again),
         test(test_conflict_as_nvme_tells_it),
         test(test_no_fence_is_claimed_without_abort_and_reset),
