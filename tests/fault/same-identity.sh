@@ -60,7 +60,7 @@ is "both call it the same" "$(field plugin-a-vm .lun_status.id)" \
     "$(field proxy-b '.luns[0].lun_status.id')"
 check "a says why not b" within 10000 refused
 check "so does the log" logged plugin-a-vm "peer b has a different LUN"
-check "a never went there" test "$(field plugin-a-vm .route.redirected_s)" = 0
+check "a never went there" test "$(field plugin-a-vm '.route.redirected_s == 0')" = true
 
 heal_paths a
 check "a is local again" within 10000 route_is a local
