@@ -95,20 +95,19 @@ begin_io(struct transmit *t, struct job *j)
     }
 }
 
-/* In a drain nothing new is begun.  But who is to hear of a failed flush is
- * told now: he asks once more before he leaves. */
+/* A flush failure that the client is owed is reported without waiting for the
+ * array, also in a drain: a client that leaves allows its last flush little
+ * time.  Otherwise nothing new is begun in a drain. */
 static int
 refusal(const struct transmit *t, const struct nbd_request *r)
 {
     struct flushes *f = lun_flushes(t->opt->lun);
-    int heard = 0;
+    int error = t->drain_ms ? 0 : request_check(r, &t->opt->export);
 
-    if (!t->drain_ms)
-        return request_check(r, &t->opt->export);
-    if (r->type == NBD_CMD_FLUSH)
-        heard =
+    if (!error && r->type == NBD_CMD_FLUSH)
+        error =
             flushes_hear(f, t->opt->client, flushes_begin(f, t->opt->client));
-    return heard ? heard : -ESHUTDOWN;
+    return !error && t->drain_ms ? -ESHUTDOWN : error;
 }
 
 static void

@@ -277,10 +277,12 @@ ask(struct router *r, int peer)
         r->drain.asked = peers_ask(r->peers, &rq);
 }
 
+/* The question closes our old session at that peer, so it waits for the last
+ * flush there. */
 void
 router_ask_suspects(struct router *r, const struct route_view *view)
 {
-    if (r->route_opt.reservations || r->drain.asked ||
+    if (r->route_opt.reservations || r->drain.asked || r->parting ||
         clock_ms() < r->drain.next_ms)
         return;
     for (int i = 1; i <= (int)peers_count(r->peers); i++) {

@@ -226,9 +226,9 @@ test_transmit_failed_flush_is_told_once_to_each_session(void **state)
     expect(b, 2, NBD_EIO);        /* at the same time */
     flushes_doubt(&fake.flushes); /* another session's */
     flushes_judge(&fake.flushes, -EIO);
-    fake.at_once = true;
     ask(b, NBD_CMD_FLUSH, 0, 3, 0, 0);
-    expect(b, 3, NBD_EIO);
+    expect(b, 3, NBD_EIO); /* without waiting for the LUN */
+    fake.at_once = true;
     ask(b, NBD_CMD_FLUSH, 0, 4, 0, 0);
     expect(b, 4, 0);
     ask(b, NBD_CMD_DISC, 0, 0, 0, 0);

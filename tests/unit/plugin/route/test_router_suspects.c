@@ -57,6 +57,26 @@ lose_b_with_a_write(void)
     eventually(asked_peer() == 1 && where() == GATE_PEER);
 }
 
+static void
+test_router_drain_waits_for_the_last_flush(void **state)
+{
+    struct gate_request rq = {.writes = true, .count = 512};
+    struct gate *g;
+
+    (void)state;
+    lun.fence = CONFIG_FENCE_DRAIN;
+    start_and_go_to_b();
+    g = router_gate(router);
+    rq.orphan = orphan_create();
+    assert_int_equal(gate_enter(g, &rq, 0), 0);
+    gate_leave(g, &rq, true); /* b has failed it, and stays the route */
+    gate_finish(g, &rq);
+    LOCKED(t.flush_hangs = true);
+    router_return(router);
+    eventually(count(&t.drains) == 1);
+    assert_false(flushes_in_doubt(&t.flushes));
+}
+
 /* It would be the first to be asked for a route; and it is asked aside,
  * under a generation that is on disk, while the route stays with c. */
 static void
@@ -337,6 +357,7 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_router_drain_asks_the_lost_peer_aside),
+        TEST(test_router_drain_waits_for_the_last_flush),
         TEST(test_router_drain_own_write_goes_by_range),
         TEST(test_router_stray_host_is_fenced_by_its_number),
         TEST(test_router_registering_and_fencing_get_more_time),
