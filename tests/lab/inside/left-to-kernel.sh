@@ -80,7 +80,7 @@ device_start vm7 "$(socket a vm7)"
 check "a second device" within 20000 device_is /dev/detour/vm7
 # While the first plugin keeps the question open, the second one goes without a trace.
 kill -STOP "${LAB_PID[plugin-a-vm]}"
-settled --wait 20s >"$LAB_DIR/answer" &
+settled --wait 30s >"$LAB_DIR/answer" &
 question=$!
 nap 10000
 lab_kill plugin-a-vm7 TERM
