@@ -88,6 +88,10 @@ check "but not for a detour-device that has died" after_device "$nbdkit"
 
 is "a shutdown tells each detour-device" "$(grep -h '^Wants' "$units"/shutdown.target.d/*)" \
     Wants=detour-down.service
+check "and spares the command that removes its device" \
+    grep -q '^ExecStart=.* --kill-who=main ' "$units/detour-down.service"
+check "LVM volumes are deactivated before their device goes" \
+    grep -qx 'Before=blk-availability.service' "$units/detour-device@.service"
 
 # ---- the commands of docs/install.md, "Uninstall" -----------------------------
 
