@@ -37,6 +37,16 @@ void init_multipath(struct plan *p, const struct config *c,
                     const json_t *undone);
 void init_lvm(struct plan *p, const struct config *c, const json_t *undone);
 
+/* init_udev_has - did an earlier run write udev rules for that LUN? */
+bool init_udev_has(const struct plan *p, const char *lun);
+
+/* init_udev_add - append the rules for the physical volumes of l to *rules. */
+void init_udev_add(const struct plan *p, char **rules,
+                   const struct config_lun *l);
+
+/* init_udev_plan - plan the file with those rules; NULL plans its removal. */
+void init_udev_plan(struct plan *p, const char *rules);
+
 /* init_check_direct - may active volumes move from detour to lun's own device?
  *
  * Asks the LUN's plugins.  One that does not respond only adds a note, so that

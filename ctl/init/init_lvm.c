@@ -16,6 +16,7 @@ struct move {
     const struct config *config;
     struct lvm_edit edit; /* begins without the lines of an earlier run */
     json_t *patterns;     /* for the filter */
+    char *rules;          /* for udev; or NULL */
     json_t *wanted;       /* the paths of each device that must pass it */
     json_t *unwanted;     /* and of each that must not */
     bool both;            /* an earlier run needed both filters */
@@ -201,6 +202,8 @@ move_lun(struct move *m, const struct config_lun *l, const json_t *links,
     m->both |= had && !disk && strstr(had + 1, accept);
     if (ours && !m->edit.lvm.devices)
         add_patterns(m, l, accept);
+    if (ours || (!disk && init_udev_has(m->p, l->name)))
+        init_udev_add(m->p, &m->rules, l);
     if (disk || had)
         return;
     /* The devices file may name the device that is missing now. */
@@ -259,6 +262,7 @@ init_lvm(struct plan *p, const struct config *c, const json_t *undone)
         if (m.edit.lvm.devices && !*p->root)
             lvm_scan(&m.edit.lvm);
         move_luns(&m, c, undone);
+        init_udev_plan(p, m.rules);
     }
     if (!p->error &&
         (lvm_edit_plan(&m.edit) || json_array_size(p->commands) > 0) &&
@@ -266,4 +270,5 @@ init_lvm(struct plan *p, const struct config *c, const json_t *undone)
         exists(p, "/usr/sbin/update-initramfs"))
         plan_command(p->next, TOOL_ARGV("update-initramfs", "-u", "-k", "all"));
     lvm_edit_fini(&m.edit);
+    free(m.rules);
 }

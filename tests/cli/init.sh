@@ -138,6 +138,8 @@ filtered() {
     apply
     is "$1: LVM uses the device, without a warning" \
         "$(lvm_findings && lvm config 2>&1 >/dev/null)" ""
+    check "$1: udev keeps the multipath device from autoactivation" \
+        grep "mpath-$WWID.*detour_member" "$ROOT/etc/udev/rules.d/68-detour-lvm.rules"
     rm -r "$ROOT/sys/block"
     is "$1: that holds while the device is missing" "$(planned .changes)" false
     apply --undo
@@ -207,6 +209,8 @@ is "the new entry is added before the old one goes" \
     "$(planned '[.commands[] | .[0], .[3]]' "${HOSTS[@]}")" '["lvm","--adddev","lvm","--deldev"]'
 put /etc/lvm/devices/system.devices "IDTYPE=devname IDNAME=/dev/nbd1000"
 apply "${HOSTS[@]}"
+check "udev keeps the multipath device from autoactivation" \
+    grep "mpath-$WWID.*detour_member" "$ROOT/etc/udev/rules.d/68-detour-lvm.rules"
 is "LVM does not search all devices" \
     "$(lvm config --mergedconfig devices/search_for_devnames)" 'search_for_devnames="auto"'
 rm -r "$ROOT/sys/block"

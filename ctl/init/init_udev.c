@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The udev rules that make LVM's autoactivation use detour's device.
+ *
+ * Without them, the pvscan in LVM's own rule activates the volumes on the LUN's
+ * own device, which appears first.  Before 2.03.19 it applies a filter to
+ * kernel names only, so it accepts /dev/dm-N, and Proxmox VE's filter rejects
+ * /dev/nbdN.  With a devices file that has an entry by device name, it accepts
+ * any device with a listed PVID.
+ *
+ * source: LVM commit 17a3585cb; relax_deviceid_filter in tools/pvscan.c */
+#include <ctype.h>
+
+#include "ctl/init/init.h"
+#include "ctl/system/disk.h"
+
+/* After the rules that probe a device, and before 69-lvm.rules. */
+#define RULES_FILE "/etc/udev/rules.d/68-detour-lvm.rules"
+#define IS_PV      "ENV{ID_FS_TYPE}==\"LVM2_member\", "
+#define HIDE       IS_PV "ENV{ID_FS_TYPE}=\"detour_member\"\n"
+
+/* "?" stands for whatever could be special to udev's patterns or strings. */
+static char *
+glob_for(const char *name)
+{
+    char *glob = text_format("%s", name);
+
+    for (char *c = glob; *c; c++)
+        if (!isalnum((unsigned char)*c) && !strchr("/_:.-", *c))
+            *c = '?';
+    return glob;
+}
+
+bool
+init_udev_has(const struct plan *p, const char *lun)
+{
+    TEXT *text = text_read("%s" RULES_FILE, p->root);
+    TEXT *device = text_format("\"detour/%s\"", lun);
+
+    return text && strstr(text, device);
+}
+
+void
+init_udev_add(const struct plan *p, char **rules, const struct config_lun *l)
+{
+    TEXT *disk = disk_name(p->root, l->device);
+    TEXT *wwid = disk ? disk_wwid(p->root, disk) : NULL;
+    TEXT *own = glob_for(wwid ? wwid : l->device + strlen("/dev/"));
+
+    if (wwid)
+        text_append(rules, "ENV{DM_UUID}==\"mpath-%s|part*-mpath-%s\", " HIDE,
+                    own, own);
+    else
+        text_append(rules, "SYMLINK==\"%s|%s-part*\", " HIDE, own, own);
+    /* This runs when the device's links exist. */
+    text_append(rules,
+                "ACTION==\"add\", ENV{DETOUR_DEVICE}==\"detour/%s\", " IS_PV
+                "RUN+=\"/usr/bin/systemd-run --no-block --collect --property "
+                "DefaultDependencies=no /sbin/lvm vgchange -aay "
+                "--activationmode complete --select "
+                "pv_uuid=$env{ID_FS_UUID}\"\n",
+                l->name);
+}
+
+void
+init_udev_plan(struct plan *p, const char *rules)
+{
+    TEXT *path = text_format("%s" RULES_FILE, p->root);
+    TEXT *text = text_format(
+        "# Written by detourctl init, which replaces this file.\n"
+        "# LVM activates volumes on detour's device, not on the LUN's own.\n%s",
+        rules ? rules : "");
+
+    plan_file(p, path, rules ? text : NULL);
+}
