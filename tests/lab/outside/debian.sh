@@ -61,28 +61,41 @@ debian_disk() {
     mv "$DEBIAN_DISK.new" "$DEBIAN_DISK"
 }
 
+# debian_with_lvm - from now on the disk also has open-iscsi, multipath-tools and LVM.
+debian_with_lvm() {
+    machines_with lvm lvm2 multipath-tools open-iscsi && DEBIAN_DISK=$MACHINE_CACHE/disk
+}
+
 # debian_new HOST - its disk, cables and configuration; it has no power yet.
 debian_new() {
+    local n
+    for n in "${DEBIAN_CABLES[@]}"; do
+        { ip tuntap add dev "$1-$n" mode tap &&
+            ip link set "$1-$n" master "$n" up; } || return 1
+    done
+    machine_config "$1" && debian_disks "$1" && machine_new "$1"
+}
+
+# debian_disks HOST - both disks.  The second gets $LAB_DIR/machine-HOST/root too.
+debian_disks() {
     local host=$1 root=$LAB_DIR/machine-$1/root n card=0
     local units=$root/etc/systemd/system
     mkdir -p "$root/lab" "$root/etc/systemd/network" "$units/multi-user.target.wants"
-    { env -u MAKEFLAGS make -s -C "$LAB_TOP" install BUILD="$BUILD" \
-        DESTDIR="$root" PREFIX=/usr && machine_config "$host"; } || return 1
+    env -u MAKEFLAGS -u LD_PRELOAD make -s -C "$LAB_TOP" install BUILD="$BUILD" \
+        DESTDIR="$root" PREFIX=/usr || return 1
     for n in "${DEBIAN_CABLES[@]}"; do
-        { ip tuntap add dev "$host-$n" mode tap &&
-            ip link set "$host-$n" master "$n" up; } || return 1
-        printf '[Match]\nName=eth%d\n[Network]\nAddress=%s/24\n' $card \
+        printf '[Match]\nName=eth%d\n[Network]\nAddress=%s/24\nLinkLocalAddressing=no\n' $card \
             "$(address "$host" "$n")" >"$root/etc/systemd/network/$n.network"
         card=$((card + 1))
     done
     echo "$host" >"$root/etc/hostname"
     cp "$LAB_TOP/tests/lab/machine/obey" "$root/lab"
-    printf '[Service]\nExecStart=/lab/obey\n' >"$units/lab.service"
+    # The port's node appears before it can be opened.
+    printf '[Service]\nExecStart=/lab/obey\nRestart=on-failure\nRestartSec=1\n' >"$units/lab.service"
     ln -s ../lab.service "$units/multi-user.target.wants/"
     tar -C "$root" -cf "$LAB_DIR/machine-$host/over" . &&
         qemu-img create -q -f qcow2 -F raw -b "$DEBIAN_DISK" \
-            "$LAB_DIR/machine-$host/disk" &&
-        machine_new "$host"
+            "$LAB_DIR/machine-$host/disk"
 }
 
 # debian_image - its first minute: what is on the second disk, over the first.

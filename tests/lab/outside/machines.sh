@@ -10,7 +10,7 @@
 #
 # Guests talk to each other, so their clocks are this machine's.
 
-declare -A MACHINE_FD     # NAME-sh.in and so on
+declare -gA MACHINE_FD    # NAME-sh.in and so on
 MACHINE_IMAGE=            # the initial ramdisk of all
 MACHINE_LIMIT=60000       # ms that a command may take
 

@@ -15,7 +15,7 @@ within() {
     shift
     until "$@" >/dev/null 2>&1; do
         (($(now_ms) < end)) || return 1
-        nap 100
+        nap "${LAB_LOOK_MS-100}"
     done
     return 0
 }
