@@ -51,6 +51,13 @@ flushes_owed(struct flushes *f, const struct flush_client *c)
     return c->connections > 0 ? c->heard != f->failures : c->owed;
 }
 
+int
+flushes_pending(struct flushes *f, const struct flush_client *c)
+{
+    SCOPED_LOCK(&f->lock);
+    return c->told != f->failures ? f->error : 0;
+}
+
 unsigned
 flushes_count(struct flushes *f)
 {

@@ -56,6 +56,10 @@ void flushes_leave(struct flushes *f, struct flush_client *c);
 /* flushes_owed - is c still to hear of a failure? */
 bool flushes_owed(struct flushes *f, const struct flush_client *c);
 
+/* flushes_pending - the -errno that flushes_hear would return now, or 0.  It
+ * does not count as reported. */
+int flushes_pending(struct flushes *f, const struct flush_client *c);
+
 /* flushes_count - how many failures there have been. */
 unsigned flushes_count(struct flushes *f);
 

@@ -31,6 +31,7 @@ struct job {
                                   first block meanwhile; or NULL */
     bool flush_failed;         /* flushes_judge is owed */
     unsigned begun;            /* of a flush: flushes_begin */
+    bool reports;              /* flushes_hear is due when its reply has left */
     struct extents_job *status;
     uint64_t sent_ms; /* to the LUN; valid while running */
     uint32_t done;    /* bytes, of a range that goes in parts */

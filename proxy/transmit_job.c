@@ -58,8 +58,11 @@ void
 transmit_job_gone(void *opaque, struct outbox_reply *r)
 {
     struct job *j = (struct job *)((char *)r - offsetof(struct job, reply));
+    struct transmit *t = opaque;
 
-    job_free(opaque, j);
+    if (j->reports)
+        flushes_hear(lun_flushes(t->opt->lun), t->opt->client, j->begun);
+    job_free(t, j);
 }
 
 void

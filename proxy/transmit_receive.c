@@ -89,8 +89,6 @@ begin_io(struct transmit *t, struct job *j)
     } else if (io->op == LUN_TRIM || io->op == LUN_ZERO) {
         transmit_lun_next_part(t, j);
     } else {
-        if (io->op == LUN_FLUSH)
-            j->begun = flushes_begin(lun_flushes(t->opt->lun), t->opt->client);
         transmit_lun_run(t, j);
     }
 }
@@ -99,14 +97,17 @@ begin_io(struct transmit *t, struct job *j)
  * array, also in a drain: a client that leaves allows its last flush little
  * time.  Otherwise nothing new is begun in a drain. */
 static int
-refusal(const struct transmit *t, const struct nbd_request *r)
+refusal(const struct transmit *t, struct job *j)
 {
+    const struct nbd_request *r = &j->r;
     struct flushes *f = lun_flushes(t->opt->lun);
     int error = t->drain_ms ? 0 : request_check(r, &t->opt->export);
 
-    if (!error && r->type == NBD_CMD_FLUSH)
-        error =
-            flushes_hear(f, t->opt->client, flushes_begin(f, t->opt->client));
+    if (!error && r->type == NBD_CMD_FLUSH) {
+        j->begun = flushes_begin(f, t->opt->client);
+        error = flushes_pending(f, t->opt->client);
+        j->reports = error != 0;
+    }
     return !error && t->drain_ms ? -ESHUTDOWN : error;
 }
 
@@ -123,7 +124,7 @@ begin(struct transmit *t, const struct nbd_request *r)
         return;
     }
     j = transmit_job_take(t, r);
-    error = refusal(t, r);
+    error = refusal(t, j);
     if (error)
         refuse(t, j, error);
     else if (r->type == NBD_CMD_CACHE)

@@ -235,6 +235,24 @@ test_transmit_failed_flush_is_told_once_to_each_session(void **state)
     assert_int_equal(ended(b), TRANSMIT_DISC);
 }
 
+/* The second one was sent before the client could have read the first reply. */
+static void
+test_transmit_failed_flush_is_told_to_flushes_that_come_together(void **state)
+{
+    struct bench *b = *state;
+
+    fake.at_once = true;
+    flushes_lose(&fake.flushes, -EIO);
+    ask(b, NBD_CMD_FLUSH, 0, 1, 0, 0);
+    ask(b, NBD_CMD_FLUSH, 0, 2, 0, 0);
+    begin(b);
+    expect(b, 1, NBD_EIO);
+    expect(b, 2, NBD_EIO);
+    ask(b, NBD_CMD_DISC, 0, 0, 0, 0);
+    assert_int_equal(ended(b), TRANSMIT_DISC);
+    assert_true(flushes_owed(&fake.flushes, &b->client));
+}
+
 /* Only the write is answered; that what others wrote may be lost with it, the
  * next flush tells. */
 static void
@@ -352,6 +370,7 @@ main(void)
         TEST(test_transmit_doubt_that_hangs_is_abandoned),
         TEST(test_transmit_lun_error_is_answered),
         TEST(test_transmit_failed_flush_is_told_once_to_each_session),
+        TEST(test_transmit_failed_flush_is_told_to_flushes_that_come_together),
         TEST(test_transmit_failed_flush_of_a_write_is_told_again),
         TEST(test_transmit_failed_flush_outlives_its_connection),
         TEST(test_transmit_flush_that_fails_late_is_told),
