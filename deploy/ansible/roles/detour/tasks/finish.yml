@@ -9,6 +9,7 @@
     argv: [detourctl, --config, /dev/stdin, release, "{{ item.name }}"]
     stdin: "{{ lookup('ansible.builtin.template', 'detour.conf.j2', template_vars={'detour_with_absent': true}) }}"
   changed_when: true
+  any_errors_fatal: true # a rerun needs detour-health on the other hosts
   loop: "{{ detour_unwanted }}"
   loop_control:
     label: "{{ item.name }}"
@@ -32,6 +33,13 @@
   when:
     - detour_leaving | length > 0 or 'hosts' in item.settings
     - item.settings.fence == 'pr' and first[:1] == [detour_self]
+
+- name: Report the keys that are left
+  ansible.builtin.debug:
+    msg: "{{ item.stderr }}"
+  loop: "{{ detour_pruned.results | default([]) | selectattr('rc', 'defined') | selectattr('rc', 'eq', 1) | list }}"
+  loop_control:
+    label: "{{ item.item.name }}"
 
 - ansible.builtin.include_tasks: uninstall.yml
   when: detour_state == 'absent'
