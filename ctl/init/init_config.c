@@ -261,8 +261,9 @@ take_all_luns(struct draft *d)
         const char *disk = strrchr(map, '/') + 1;
         TEXT *wwid = disk_wwid(d->p->root, disk);
         TEXT *device = text_format("/dev/%s", disk);
+        json_auto_t *mounts = users_mounts(d->users, disk);
 
-        if (wwid && users_mount(d->users, disk))
+        if (wwid && json_array_size(mounts) > 0)
             text_add(d->p->notes,
                      "Left out " BY_WWID "%s, because this host has a file "
                      "system or swap on it. Name it as an argument to add it.",

@@ -10,6 +10,7 @@
 #include "ctl/init/lvm_edit.h"
 #include "ctl/system/disk.h"
 #include "ctl/system/tool.h"
+#include "ctl/system/users.h"
 
 struct move {
     struct plan *p;
@@ -132,11 +133,36 @@ is_the_hosts(const struct move *m, const struct lvm_volume *v)
            json_array_size(v->detour.active) > 0;
 }
 
+/* detour's device appears only after the local file systems are mounted. */
+static void
+check_mounts(struct plan *p, const struct lvm_side *direct)
+{
+    struct users *users = users_create(p->root);
+    json_auto_t *mounts = users_mounts(users, direct->name);
+
+    TEXT_EACH(mount, mounts)
+        if (text_matches("^(swap|file system /(boot|etc|usr|var(/lib)?)?)$",
+                         mount))
+            plan_fail(
+                p,
+                "%s holds this host's %s, which is needed before detour "
+                "starts: move that to a local disk, or leave this LUN out",
+                direct->path, mount);
+        else
+            text_add(p->notes,
+                     "The %s moves to detour. If /etc/fstab lists it, add the "
+                     "options _netdev,nofail, or the next boot will hang.",
+                     mount);
+    users_destroy(users);
+}
+
 /* A refresh reloads the active volumes' tables, which moves them while they are
  * in use. */
 static void
 adopt(struct move *m, const struct lvm_volume *v)
 {
+    if (json_array_size(v->direct.active) > 0)
+        check_mounts(m->p, &v->direct);
     if (m->edit.lvm.devices) {
         swap_entry(m, &v->direct, &v->detour);
         m->listed = true;

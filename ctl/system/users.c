@@ -14,7 +14,7 @@
 struct users {
     const char *root;
     json_t *writers; /* path: list of the PIDs that have it open for writing */
-    json_t *mounts;  /* kernel name: what is mounted from it */
+    json_t *mounts;  /* kernel name: list of what is mounted from it */
     json_t *links;   /* as disk_links */
 };
 
@@ -162,32 +162,34 @@ find_mounts(struct users *u, const char *file, bool swap)
         TEXT *name = line && text_starts(device, "/dev/")
                          ? disk_name(u->root, device)
                          : NULL;
-        TEXT *what = NULL;
 
         if (!name)
             continue;
-        what = swap ? text_format("swap")
-                    : text_format("file system %s", strsep(&line, " "));
-        json_object_set_new_nocheck(u->mounts, name, json_string_nocheck(what));
+        if (!json_object_get(u->mounts, name))
+            json_object_set_new_nocheck(u->mounts, name, json_array());
+        text_add(json_object_get(u->mounts, name), "%s%s",
+                 swap ? "swap" : "file system ",
+                 swap ? "" : strsep(&line, " "));
     }
 }
 
-bool
-users_mount(const struct users *u, const char *name)
+json_t *
+users_mounts(const struct users *u, const char *name)
 {
     json_auto_t *above = disk_parts(u->root, name);
+    json_t *all = text_need(json_array());
 
     /* The list grows while it is walked, by each device once. */
     TEXT_EACH(device, above) {
         json_auto_t *holders =
             text_glob(u->root, "/sys/class/block/%s/holders/*", device);
 
-        if (json_object_get(u->mounts, device))
-            return true;
+        TEXT_EACH(mount, json_object_get(u->mounts, device))
+            text_add(all, "%s", mount);
         TEXT_EACH(holder, holders)
             text_add(above, "%s", strrchr(holder, '/') + 1);
     }
-    return false;
+    return all;
 }
 
 /* ---- all of them --------------------------------------------------------- */
@@ -196,7 +198,7 @@ static void
 add_users(json_t *list, const struct users *u, const char *name)
 {
     json_auto_t *holders = disk_holders(u->root, name);
-    const char *mount = json_string_value(json_object_get(u->mounts, name));
+    const char *mount = text_at(json_object_get(u->mounts, name), 0);
 
     TEXT_EACH(path, json_object_get(u->links, name))
         add_writers(list, u, path);

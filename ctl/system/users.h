@@ -24,8 +24,8 @@ void users_destroy(struct users *u);
  */
 json_t *users_of(const struct users *u, const char *device);
 
-/* users_mount - has this host a file system or swap on the device with that
- * kernel name, or on anything built on it? */
-bool users_mount(const struct users *u, const char *name);
+/* users_mounts - a list such as "file system /var", "swap": what this host has
+ * on the device with that kernel name, or on anything built on it. */
+json_t *users_mounts(const struct users *u, const char *name);
 
 #endif

@@ -166,6 +166,13 @@ refused "a broken lvm.conf" '/etc/lvm: lvm failed' "${HOSTS[@]}"
 mknod "$DIR/null" c 1 3 && ln -sf "$DIR/null" "$ROOT/etc/lvm/lvm.conf" &&
     refused "an lvm.conf that is a device" 'lvm.conf' "${HOSTS[@]}"
 rm "$ROOT/etc/lvm/lvm.conf"
+put /proc/mounts '/dev/mapper/my--vg-db / ext4 rw 0 0\n/dev/mapper/my--vg-db /srv ext4 rw 0 0'
+refused "a volume with the root file system" 'file system /, which is needed' \
+    "${HOSTS[@]}" /dev/mapper/vmstore
+put /proc/mounts '/dev/mapper/my--vg-db /srv ext4 rw 0 0'
+check "another mounted volume needs _netdev" \
+    grep -q '/srv.*_netdev' <(planned .notes "${HOSTS[@]}" /dev/mapper/vmstore)
+rm "$ROOT/proc/mounts"
 is "active volumes are to be moved" "$(planned '.next[-1]' "${HOSTS[@]}")" \
     '["vgchange","--refresh","my-vg"]'
 apply "${HOSTS[@]}"
