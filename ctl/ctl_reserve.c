@@ -142,6 +142,7 @@ unreserve(struct task *t)
         err = lun_clear(t->lun, t->end_ms);
         if (err && err != -EBUSY)
             return fail(t->ctl, err);
+        lun_release(t->lun); /* this host cannot register again until then */
         ctl_hold_signals(&ends);
         ctl_pause(&ends, RESTORED_S);
         err = ctl_reserve_look(t->lun, &t->reserved, &t->keys,
