@@ -33,6 +33,24 @@ in_flight() {
     read -r _ writes <"$sys/inflight" && ((writes > 0))
 }
 
+# Linux 6.12 sends the rest of an interrupted request under another tag.
+interrupted_writes() {
+    local i writers=() status=0
+    for i in {0..11}; do
+        dd if=/dev/zero of="$DEVICE" bs=512k seek=$((i * 4)) count=16 oflag=direct status=none &
+        writers+=($!)
+    done
+    for i in {1..400}; do
+        kill -STOP "${writers[@]}"
+        kill -CONT "${writers[@]}"
+        nap 1
+    done 2>/dev/null
+    for i in "${writers[@]}"; do
+        wait "$i" || status=1
+    done
+    return $status
+}
+
 # restart_under PID - the stopped plugin is replaced while PID waits for a write.
 restart_under() {
     kill_plugin a
@@ -52,6 +70,7 @@ dmesg -c >/dev/null
         "$(grep -c 'vm\.fast$' /proc/net/unix)" 2
 check "QEMU writes with aio=io_uring" qemu_writes io_uring 4 10
 check "QEMU writes with aio=native" qemu_writes native 1 20
+check "signals interrupt large writes" interrupted_writes
 is "the kernel has kept its connection" \
     "$(dmesg | grep -E 'nbd.*(failed|Dead connection|reconnected|reply)')" ""
 check "a full queue takes at most 32 MiB" \
