@@ -33,7 +33,7 @@ in_flight() {
     read -r _ writes <"$sys/inflight" && ((writes > 0))
 }
 
-# Linux 6.12 sends the rest of an interrupted request under another tag.
+# On Linux 6.12 these writers hang if the socket buffer can fill up.
 interrupted_writes() {
     local i writers=() status=0
     for i in {0..11}; do
