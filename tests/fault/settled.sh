@@ -85,8 +85,9 @@ hangs O || lab_failed "$GHOST_WHY"
 isolate a && black_hole a
 vm_close a
 # A plugin that stops with a connection open leaves its socket, as a warning.
+# Linux lists both ends of a connection in the client's network namespace.
 disconnected() {
-    ! in_host a grep -q " 03 .* $(socket a)$" /proc/net/unix
+    ! grep -q " 03 .* $(socket a)$" /proc/net/unix
 }
 { within 20000 route_is a queueing && within 20000 disconnected; } ||
     lab_failed "the write is not abandoned"
