@@ -3,7 +3,8 @@
 # The array needs 1.5 s for each read and write: for all hosts, then for one.
 #
 # Goal: I/O is slow, as without detour.  No route changes and no host is fenced,
-# also on a host that is redirected.  A host that is slow alone fails over.
+# also on a host that is redirected, or that starts after a crash.  A host that is
+# slow alone fails over.
 # Timeline: each write takes 1.5 s; a fails over <= 2 s after it alone is slow.
 
 # shellcheck source=tests/lib/lab.sh
@@ -40,6 +41,18 @@ is_quick() {
 lab_up
 start_hosts
 slow_for_all local
+
+# Its registration takes longest when its predecessor's keys are gone.
+kill_plugin a
+array lose keys >/dev/null
+within 20000 logged proxy-b 'registered, number 2' || lab_failed "b does not register again"
+array rule name=slow op=read hold=before for=400 >/dev/null
+array rule name=slow op=pr-in hold=before for=800 >/dev/null
+array rule name=slow op=pr-out hold=before for=800 >/dev/null
+start_plugin a
+expect_route a local 15000
+is "a has asked no peer" "$(field plugin-a-vm .route.changes)" 2
+array forget slow >/dev/null
 
 check "a's paths are good again" within 10000 is_quick plugin-a-vm .lun_status
 check "so are b's" within 10000 is_quick proxy-b '.luns[0].lun_status'
