@@ -15,33 +15,6 @@
 [[ -e $BUILD/tests/lab/small-vm ]] || skip_all "the small VM is not built"
 adoption_enter "$@"
 
-# blocks HEADING LANGUAGE - the code blocks of that section of the page.
-blocks() {
-    awk -v heading="$1" -v fence="\`\`\`$2" '
-        /^#+ / { here = substr($0, index($0, " ") + 1) == heading }
-        $0 == "```" { inside = 0 }
-        inside
-        here && $0 == fence { inside = 1 }' "$LAB_TOP/docs/adoption.md"
-}
-
-# follow HEADING [SED-SCRIPT] - types each command, and expects each line of output.
-typed=0
-follow() {
-    local line lines
-    mapfile -t lines < <(blocks "$1" console | sed "${2-}")
-    ((${#lines[@]} > 0)) || lab_failed "the page has no commands under: $1"
-    for line in "${lines[@]}"; do
-        if [[ $line =~ ^([a-z0-9]+)#\ (.*) ]]; then
-            typed=$((typed + 1))
-            on "${BASH_REMATCH[1]}" "${BASH_REMATCH[2]}" >>"$LAB_DIR/log/typed" ||
-                lab_failed "$line"
-            pass "${line/\#/:}"
-        else
-            check "it prints: $line" grep -qxF "$line" "$SAID"
-        fi
-    done
-}
-
 # move VM TO [--back] - the page's command, for that VM and those hosts.
 move() {
     follow "Move the VMs${3:+ back}" "s/web1/$1/; s/^h.#/${GUEST_ON[$1]}#/; s/ h[12]/ $2/"

@@ -5,6 +5,8 @@
 
 # shellcheck source=tests/lib/machines.sh
 . "$LAB_LIB/machines.sh"
+# shellcheck source=tests/lib/adoption-steps.sh
+. "$LAB_LIB/adoption-steps.sh"
 
 LAB_HOSTS=(h1 h2 h3 admin)
 LAB_LUN=vmstore
@@ -46,7 +48,6 @@ root_of() {
 adoption_up() {
     local h other root
     { net_up && san_up; } || lab_failed "the SAN does not come up"
-    ssh-keygen -q -t ed25519 -N '' -f "$LAB_DIR/id" || lab_failed "no ssh key"
     for h in "${LAB_HOSTS[@]}"; do
         mkdir -p "$LAB_RUN/$h"
         machine_boot "$h" || lab_failed "machine $h does not start: $(
@@ -55,10 +56,7 @@ adoption_up() {
         for other in "${LAB_HOSTS[@]}"; do
             echo "$(address "$other" net1) $other"
         done >>"$root/etc/hosts"
-        install -D -m 600 "$LAB_DIR/id" "$root/root/.ssh/id_ed25519"
-        cp "$LAB_DIR/id.pub" "$root/root/.ssh/authorized_keys"
-        printf '%s\n' 'StrictHostKeyChecking accept-new' 'LogLevel ERROR' \
-            >"$root/root/.ssh/config"
+        allow_ssh "$root"
         rm -r "$root/packages"
         # A container lacks what libvirt confines VMs with.
         printf '%s\n' 'security_driver = "none"' 'cgroup_controllers = []' \
@@ -66,11 +64,7 @@ adoption_up() {
         echo 'host_uuid_source = "machine-id"' >"$root/etc/libvirt/libvirtd.conf"
         machine "$h" systemctl try-restart libvirtd
     done
-    root=$(root_of admin)
-    mkdir -p "$root/root/detour/build/deb"
-    cp "$BUILD"/deb/*.deb "$root/root/detour/build/deb"
-    printf '%s\n' '[connection]' 'pipelining = true' \
-        '[defaults]' 'internal_poll_interval = 0.02' >"$root/root/.ansible.cfg"
+    equip_admin "$(root_of admin)"
 }
 
 # on HOST LINE - root types it there.  The output is in $SAID too.
@@ -107,81 +101,24 @@ fingerprint() {
     done | sort
 }
 
-# ---- verifying VMs: tests/lab/machine/small-vm.c -------------------------------
-
-declare -A GUEST_ON
+# ---- verifying VMs -------------------------------------------------------------
 
 # guest_start NAME HOST NUMBER - on that MiB of LUN 1, with QEMU's own initiator.
-#
-# QEMU 7.2, where it translates, loses pages that change during a migration if the
-# memory is a multiple of 256 KiB, as libvirt makes it.  So a wrapper adds 8 KiB.
 guest_start() {
-    local h root
+    local h
     for h in "${CLUSTER[@]}"; do
-        root=$(root_of "$h")
-        cp "$BUILD/tests/lab/small-vm" "$root/var/lib/libvirt/images/"
-        cat >"$root/usr/local/bin/qemu-odd" <<'END'
-#!/bin/bash
-set -- "${@/#8/8200k}"
-set -- "${@/size=8192k/size=8200k}"
-exec qemu-system-x86_64 "${@/\"size\":8388608/\"size\":8396800}"
-END
-        chmod 755 "$root/usr/local/bin/qemu-odd"
+        guest_install "$(root_of "$h")"
     done
-    cat >"$(root_of "$2")/root/$1.xml" <<END
-<domain type='qemu'>
-  <name>$1</name>
-  <memory unit='MiB'>8</memory>
-  <os>
-    <type arch='x86_64' machine='pc'>hvm</type>
-    <kernel>/var/lib/libvirt/images/small-vm</kernel>
-  </os>
-  <devices>
-    <emulator>/usr/local/bin/qemu-odd</emulator>
-    <disk type='network' device='disk'>
-      <driver name='qemu' type='raw' cache='none' queue_size='32'/>
-      <source protocol='iscsi' name='$LAB_IQN/1'>
+    guest_domain "$1" network "<source protocol='iscsi' name='$LAB_IQN/1'>
         <host name='$(address san san1)' port='3260'/>
         <slices><slice type='storage' offset='$(($3 << 20))' size='1048576'/></slices>
-      </source>
-      <target dev='vda' bus='virtio'/>
-      <address type='pci' bus='0' slot='4' function='0'/>
-    </disk>
-    <serial type='file'>
-      <source path='/var/log/libvirt/qemu/$1.console' append='on'/>
-      <target type='isa-debug'/>
-      <address type='isa' iobase='0xe9'/>
-    </serial>
-    <controller type='usb' model='none'/>
-    <memballoon model='none'/>
-  </devices>
-</domain>
-END
+      </source>" >"$(root_of "$2")/root/$1.xml"
     GUEST_ON[$1]=$2
     on "$2" "virsh define $1.xml && virsh start $1"
 }
 
 guest_console() {
     cat "$LAB_DIR"/machine-h*/root/var/log/libvirt/qemu/"$1".console
-}
-
-guest_round() {
-    guest_console "$1" | awk '$1 == "round" && $2 > n { n = $2 } END { print n + 0 }'
-}
-
-guest_passed() {
-    (($(guest_round "$1") > $2))
-}
-
-# expect_guests WHEN - each completes a whole round; it stops at its first error.
-expect_guests() {
-    local vm stalled=
-    [[ ${GUEST_ON[*]} ]] || stalled="no VM was started"
-    for vm in "${!GUEST_ON[@]}"; do
-        within 90000 guest_passed "$vm" $(($(guest_round "$vm") + 1)) ||
-            stalled+="$vm: $(guest_console "$vm" | grep -v '^round') "
-    done
-    is "the VMs run without an error: $1" "$stalled" ""
 }
 
 # guest_protocols VM - of its disk, in the running and in the stored definition.

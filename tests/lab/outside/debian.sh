@@ -15,6 +15,7 @@
 . "$LAB_TOP/tests/lab/outside/machines.sh"
 
 DEBIAN_DISK=$MACHINE_CACHE/disk
+DEBIAN_MEMORY=512 # MiB
 DEBIAN_CABLES=(san1 san2 net1 net2)
 
 # debian_possible - or why not, on standard output.
@@ -53,9 +54,9 @@ debian_disk() {
         mkdir -p "${modules%/*}" "$root/var/log/journal" &&
         cp -r "$GUEST_MODULES" "$modules" &&
         chroot "$root" depmod "${modules##*/}" &&
-        rm -rf "$root"/packages "$root"/var/cache/apt/* &&
+        rm -rf "$root"/packages "$root"/var/{cache/apt,lib/apt/lists}/* &&
         systemctl --root="$root" enable systemd-networkd &&
-        truncate -s 2G "$DEBIAN_DISK.new" &&
+        truncate -s 4G "$DEBIAN_DISK.new" &&
         mke2fs -q -t ext4 -d "$root" "$DEBIAN_DISK.new"; } || return 1
     rm -rf "$root"
     mv "$DEBIAN_DISK.new" "$DEBIAN_DISK"
@@ -66,6 +67,19 @@ debian_with_lvm() {
     machines_with lvm lvm2 multipath-tools open-iscsi && DEBIAN_DISK=$MACHINE_CACHE/disk
 }
 
+# debian_with_libvirt - the same, with libvirt, sshd and Ansible.
+debian_with_libvirt() {
+    machines_with lvm-libvirt lvm2 multipath-tools open-iscsi libvirt-daemon-system \
+        libvirt-clients qemu-system-x86 openssh-server iproute2 python3 ansible-core &&
+        DEBIAN_DISK=$MACHINE_CACHE/disk DEBIAN_MEMORY=1024
+}
+
+# debian_install HOST - our programs, before debian_disks.
+debian_install() {
+    env -u MAKEFLAGS -u LD_PRELOAD make -s -C "$LAB_TOP" install BUILD="$BUILD" \
+        DESTDIR="$LAB_DIR/machine-$1/root" PREFIX=/usr
+}
+
 # debian_new HOST - its disk, cables and configuration; it has no power yet.
 debian_new() {
     local n
@@ -73,7 +87,7 @@ debian_new() {
         { ip tuntap add dev "$1-$n" mode tap &&
             ip link set "$1-$n" master "$n" up; } || return 1
     done
-    machine_config "$1" && debian_disks "$1" && machine_new "$1"
+    machine_config "$1" && debian_install "$1" && debian_disks "$1" && machine_new "$1"
 }
 
 # debian_disks HOST - both disks.  The second gets $LAB_DIR/machine-HOST/root too.
@@ -81,8 +95,6 @@ debian_disks() {
     local host=$1 root=$LAB_DIR/machine-$1/root n card=0
     local units=$root/etc/systemd/system
     mkdir -p "$root/lab" "$root/etc/systemd/network" "$units/multi-user.target.wants"
-    env -u MAKEFLAGS -u LD_PRELOAD make -s -C "$LAB_TOP" install BUILD="$BUILD" \
-        DESTDIR="$root" PREFIX=/usr || return 1
     for n in "${DEBIAN_CABLES[@]}"; do
         printf '[Match]\nName=eth%d\n[Network]\nAddress=%s/24\nLinkLocalAddressing=no\n' $card \
             "$(address "$host" "$n")" >"$root/etc/systemd/network/$n.network"
@@ -127,7 +139,7 @@ debian_on() {
                     "$(host_number "$host")"
             )")
     done
-    machine_on "$host" 512 "systemd.journald.forward_to_console=1" \
+    machine_on "$host" "$DEBIAN_MEMORY" "systemd.journald.forward_to_console=1" \
         -drive "file=$dir/disk,format=qcow2,if=virtio" \
         -drive "file=$dir/over,format=raw,if=virtio" "${options[@]}"
 }

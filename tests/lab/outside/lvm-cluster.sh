@@ -3,11 +3,13 @@
 # dm-multipath and one shared volume group.  Read it after debian.sh.
 # shellcheck shell=bash disable=SC2034 # what tests/lib reads
 #
-# Each host has the volume vg/HOST in its fstab, and verifying writers on it.
+# The scenario sets LAB_HOSTS and VOLUMES, and defines "expect_writers WHEN".  Each
+# host has the volume vg/HOST in its fstab.  The hosts run Debian, not Proxmox VE, and
+# boot with the lab's initramfs, which has no LVM.
 
-LAB_HOSTS=(a b)
 LAB_LUN=vmstore
 MULTIPATH=/dev/mapper/$LAB_LUN
+DEVICE=/dev/detour/$LAB_LUN
 MACHINE_LIMIT=300000
 LAB_LOOK_MS=500 # each look starts programs in a guest
 
@@ -25,13 +27,12 @@ each() {
     done
 }
 
-# cluster_files HOST - detour's certificates, and the timers of docs/san.md.
+# cluster_files HOST - the SAN's settings, with the timers of docs/san.md.
 # multipath queues without paths, as its entry for LIO says.
 cluster_files() {
     local root=$LAB_DIR/machine-$1/root h
     local etc=$root/etc from=$LAB_TOP/tests/lab/machine
-    install -D -t "$root/lab" "$BUILD"/tests/tools/{ask,guestload} &&
-        machine_config "$1" && rm "$etc/detour/detour.conf" && mkdir "$etc/iscsi" || return 1
+    install -D -t "$root/lab" "$BUILD/tests/tools/ask" && mkdir -p "$etc/iscsi" || return 1
     echo "InitiatorName=${LAB_IQN%:*}:$1" >"$etc/iscsi/initiatorname.iscsi"
     cp "$from/iscsid-recommended.conf" "$etc/iscsi/iscsid.conf"
     sed "/no_path_retry/d; /^blacklist/a wwid ${SAN_DEVICE##*/}1" \
@@ -57,11 +58,14 @@ cluster_boot() {
     done
 }
 
+# cluster_up FUNCTION - "FUNCTION HOST ROOT" adds the scenario's files to a host.
 cluster_up() {
     local h
     dd if=/dev/zero of="$LAB_DIR/lun0" bs=1M count=16 conv=notrunc status=none
     for h in "${LAB_HOSTS[@]}"; do
-        { cluster_files "$h" && debian_disks "$h"; } || lab_failed "$h has no disks"
+        rm -rf "$LAB_DIR/machine-$h"
+        { cluster_files "$h" && "$1" "$h" "$LAB_DIR/machine-$h/root" && debian_disks "$h"; } ||
+            lab_failed "$h has no disks"
     done
     cluster_boot "${LAB_HOSTS[@]}"
     each "it logs in to the array" "systemd-sysusers && for p in $SAN_PORTALS; do
@@ -69,7 +73,7 @@ cluster_up() {
         iscsiadm -m node --op update -n node.startup -v automatic && iscsiadm -m node --login &&
         until [ -e $MULTIPATH ]; do sleep 1; done && udevadm settle"
     must "a creates the volumes" machine_sh a "vgcreate vg $MULTIPATH &&
-        for h in ${LAB_HOSTS[*]}; do lvcreate --yes -L 64M -n \$h vg || exit; done"
+        for v in ${VOLUMES[*]}; do lvcreate --yes -L 64M -n \$v vg || exit; done"
     each "it mounts its volume" "vgchange -ay vg && mkfs.ext4 -q /dev/vg/@@ &&
         echo '/dev/vg/@@ /mnt ext4 _netdev,nofail 0 0' >>/etc/fstab &&
         systemctl daemon-reload && systemctl start mnt.mount"
@@ -86,7 +90,7 @@ cluster_off() {
 # The consoles have the journals.
 lab_logs_clean() {
     ! grep -aEH '[Aa]ssertion|segfault|traps:|general protection|code=dumped' \
-        "$LAB_DIR"/log/console-[ab]
+        "$LAB_DIR"/log/console-[abc]
 }
 
 lab_dump() {
@@ -99,7 +103,7 @@ lab_dump() {
 # volumes_on HOST DEVICE - a condition: all volumes are active, and on that device.
 volumes_on() {
     machine_sh "$1" "cd /sys/class/block/\$(basename \$(realpath $2))/holders &&
-        [ \"\$(cat */dm/name | sort | xargs)\" = '${LAB_HOSTS[*]/#/vg-}' ]"
+        [ \"\$(cat */dm/name | sort | xargs)\" = '${VOLUMES[*]/#/vg-}' ]"
 }
 
 # ask SOCKET ARGUMENT... - for ask.sh; the packaged units use /run/detour.
@@ -108,45 +112,88 @@ ask() {
     in_host "${name%%/*}" /lab/ask "/run/detour/${name#*/}" "${@:2}"
 }
 
-# ---- the writers: tests/tools/guestload.c --------------------------------------
+# ---- steps and checks ----------------------------------------------------------
 
-writers_start() {
-    must "$1: the writers start" machine_sh "$1" "rm -rf /run/end /run/load /mnt/load;
-        mountpoint /mnt && mkdir /mnt/load || exit;
-        { until [ -e /run/end ]; do sleep 1; done; echo end; } 2>/dev/null |
-            /lab/guestload /mnt/load 999 >/run/load 2>&1 &
-        until grep -qs . /run/load; do sleep 0.5; done; grep ^ready /run/load"
+# configure_lvm HOST SETTINGS - in the section "devices" of Debian's lvm.conf.
+configure_lvm() {
+    must "$1 has $2" machine_sh "$1" "sed -i '/^devices {/a $2' /etc/lvm/lvm.conf"
 }
 
-requests() {
-    machine_sh "$1" "sed -n 's/^tick.* //p' /run/load | tail -n 1"
+# lvm_filter HOST - Proxmox VE's default.
+lvm_filter() {
+    configure_lvm "$1" 'global_filter=["r|/dev/zd.*|","r|/dev/rbd.*|","r|/dev/nbd.*|"]'
 }
 
-requests_above() {
-    (($(requests "$1") > $2))
+# lvm_devices HOST
+lvm_devices() {
+    configure_lvm "$1" 'use_devicesfile = 1 search_for_devnames = "all"'
+    must "$1 has a devices file" machine_sh "$1" \
+        "lvm vgimportdevices vg && grep mpath- /etc/lvm/devices/system.devices"
 }
 
-# writers_go_on HOST N - they get past N requests, and have reported nothing.
-writers_go_on() {
-    within 120000 requests_above "$1" "$2" &&
-        machine_sh "$1" "! grep -vE '^(ready|tick)' /run/load"
-}
-
-# expect_writers WHEN - more requests than a tick can be behind.
-expect_writers() {
+# expect_volumes DEVICE WHEN
+expect_volumes() {
     local h
-    local -A before
     for h in "${LAB_HOSTS[@]}"; do
-        before[$h]=$(requests "$h")
+        must "$h has its volumes on $1" volumes_on "$h" "$1"
     done
+    expect_writers "$2"
+}
+
+# expect_check HOST - detourctl check has no problem, and nothing to say of LVM or
+# of users that bypass detour.
+expect_check() {
+    is "$1: check is satisfied" "$(machine_sh "$1" "detourctl --json check" | jq -r '
+        .problems, (.findings[] | select(.level == "problem" or
+            (.text | test("LVM|multipath|without detour"))) | .text)')" 0
+}
+
+# settings - what init may change, on all hosts.
+settings() {
+    local h
     for h in "${LAB_HOSTS[@]}"; do
-        must "$h writes without an error: $1" writers_go_on "$h" $((before[$h] + 8))
+        machine_sh "$h" "cksum /etc/lvm/*.conf; find /etc/multipath /etc/udev -name '*detour*';
+            grep -hso 'IDTYPE=[^ ]* IDNAME=[^ ]*' /etc/lvm/devices/*;
+            dmsetup table $LAB_LUN | grep -c queue_if_no_path"
     done
 }
 
-# writers_end HOST - they read all their data once more.
-writers_end() {
-    must "$1: the writers saw no error and no mismatch" machine_sh "$1" "touch /run/end;
-        until grep -q ^total /run/load; do sleep 1; done; tail -n 5 /run/load;
-        grep -q '^total.* errors 0 mismatches 0' /run/load"
+reserved() {
+    machine_sh san "cat /sys/kernel/config/target/core/iblock_0/lun0/pr/res_holder" |
+        grep -q '^SPC-3 Reservation'
+}
+
+# lose_paths HOST
+lose_paths() {
+    must "$1's peer stands by" within 60000 peers_serve "$1"
+    black_hole "$1"
+    expect_route "$1" "redirected *" 60000
+    expect_writers "all paths of $1 are down"
+    heal_paths "$1"
+    expect_route "$1" local 180000
+    expect_writers "$1 has failed back"
+}
+
+# reboot_host HOST - its last file is in the page cache, so the shutdown has to write it.
+reboot_host() {
+    local sum
+    sum=$(machine_sh "$1" "head -c 1M /dev/urandom | tee /mnt/last | cksum")
+    machine_sh "$1" "systemctl reboot --no-block"
+    must "$1 shuts down" within 300000 machine_dead "$1"
+    cluster_boot "$1"
+    must "$1 mounts its volume by itself" within 180000 machine_sh "$1" "mountpoint /mnt"
+    is "it has what $1 wrote last" "$(machine_sh "$1" "cksum </mnt/last")" "$sum"
+}
+
+# expect_rebooted HOST
+expect_rebooted() {
+    expect_volumes "$DEVICE" "$1 has rebooted"
+    must "$1's peer stands by" within 60000 peers_serve "$1"
+    expect_check "$1"
+}
+
+expect_gone() {
+    expect_volumes "$MULTIPATH" "moved back"
+    is "the LUN has no keys" "$(machine_sh san "array keys")" ""
+    each "detour's device is gone" "[ ! -e $DEVICE ]"
 }
