@@ -254,7 +254,7 @@ iscsi_fence_keyless(struct iscsi_lun *l, const struct iscsi_via *via)
 
 struct campaign {
     unsigned cluster, host;
-    bool looked;       /* READ KEYS was answered once */
+    bool looked;       /* a round has acted on what READ KEYS showed */
     bool reset_due;    /* a key went away without an abort of ours */
     bool completed;    /* no key was left, and a LUN RESET followed */
     uint64_t nexus;    /* that did so far what was done */
@@ -396,13 +396,14 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
             !LOCKED(&l->lock, cut_off_stands(&l->cut_off, c->host, via->nexus,
                                              keys.generation));
     }
-    c->looked = true;
     c->reset_due &= rule_kept(RULE_ABORT);
+    /* first: what is sent while there is none needs no key */
+    err = keys.n > 0 ? iscsi_reserve_ensure(via) : 0;
+    if (err) /* another host may remove these keys before the next round */
+        return err == -EBADE ? 0 : err;
+    c->looked = true;
     if (keys.n > 0) {
-        /* first: what is sent while there is none needs no key */
-        err = iscsi_reserve_ensure(via);
-        if (!err)
-            err = preempt_victims(via, c, &keys);
+        err = preempt_victims(via, c, &keys);
     } else {
         /* else it may have registered again, and lost that key to another */
         if (!c->reset_due && keys.generation == c->expected)
@@ -439,14 +440,17 @@ pause_fence(struct iscsi_lun *l, unsigned round, int err, uint64_t deadline_ms)
 }
 
 /* Another path may do where one failed.  With none left it is given up: they
- * may be long in coming, and who asked knows other hosts to ask. */
+ * may be long in coming, and who asked knows other hosts to ask.
+ *
+ * A change of paths in mid-fence costs a LUN RESET, so a path that is only slow
+ * is kept. */
 static int
 fence_until(struct iscsi_lun *l, struct campaign *c, uint64_t deadline_ms)
 {
+    struct iscsi_via via = {0};
     int err = -ENOLINK;
 
     do {
-        struct iscsi_via via;
         bool registered;
         bool found;
         bool cut_off;
@@ -454,7 +458,8 @@ fence_until(struct iscsi_lun *l, struct campaign *c, uint64_t deadline_ms)
         pthread_mutex_lock(&l->lock);
         registered = l->registration == LUN_REGISTERED;
         found = registered &&
-                iscsi_pr_via_locked(l, ISCSI_MEMBER, deadline_ms, &via);
+                ((c->looked && iscsi_pr_via_holds_locked(&via)) ||
+                 iscsi_pr_via_locked(l, ISCSI_MEMBER, deadline_ms, &via));
         cut_off = iscsi_route_good_locked(l) == 0;
         pthread_mutex_unlock(&l->lock);
         if (!registered || cut_off)

@@ -126,6 +126,15 @@ nexus_locked(const struct iscsi_via *via)
     return n && n->id == via->nexus ? n : NULL;
 }
 
+bool
+iscsi_pr_via_holds_locked(const struct iscsi_via *via)
+{
+    const struct iscsi_path *p = via->path;
+
+    return nexus_locked(via) && fits_locked(p->lun, p, ISCSI_MEMBER) &&
+           p->silent < ISCSI_DEAF;
+}
+
 /* ---- standing and falling ----------------------------------------------- */
 
 static bool

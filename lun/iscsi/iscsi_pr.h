@@ -82,6 +82,9 @@ enum iscsi_wanted {
  * that has left our commands without an answer; false: there is none now. */
 bool iscsi_pr_via_locked(struct iscsi_lun *l, enum iscsi_wanted wanted,
                          uint64_t deadline_ms, struct iscsi_via *via);
+/* iscsi_pr_via_holds_locked - is via still a member, on a path that is neither
+ * stalled nor deaf? */
+bool iscsi_pr_via_holds_locked(const struct iscsi_via *via);
 /* iscsi_pr_turn_locked - only one thread at a time changes the registration;
  * false: deadline_ms came first. */
 bool iscsi_pr_turn_locked(struct iscsi_lun *l, uint64_t deadline_ms);

@@ -123,6 +123,67 @@ test_host_that_is_cut_off_costs_no_more_resets(void **state)
     host_down(&c);
 }
 
+/* A change of sessions costs a LUN RESET, so one late answer must cause none.
+ */
+static void
+test_slow_answer_during_a_fence_costs_no_reset(void **state)
+{
+    struct host a, b;
+    uint64_t end_ms = soon();
+
+    (void)state;
+    host_up(&b, 2, 2);
+    host_up(&a, 1, 2);
+    while (keys_over(2, 1) + keys_over(2, 2) < 4) /* all paths join */
+        assert_true(clock_ms() < end_ms);
+    usleep(100000); /* for the READ KEYS that end those joins */
+    array_do("rule op=pr-in sa=0 skip=1 count=1 hold=before for=1500");
+    assert_int_equal(resets_to_fence(&b), 0);
+    host_down(&a);
+    host_down(&b);
+}
+
+static void *
+fence_host_1(void *host)
+{
+    const struct host *h = host;
+
+    return lun_fence(h->lun, 1, soon()) == 0 ? host : NULL;
+}
+
+/* b sees the keys, but c removes them before b gets to it, and aborts nothing.
+ */
+static void
+test_keys_that_vanish_before_the_preempt_prove_nothing(void **state)
+{
+    struct host a, b, c;
+    struct lun_options opt =
+        host_options(&b, 2, "iscsi://127.0.0.2/" SAN_IQN "/1");
+    pthread_t thread;
+    void *fenced;
+
+    (void)state;
+    host_open(&b, &opt);
+    await(&b, st.paths_good == 1);
+    assert_int_equal(lun_register(b.lun, soon()), 0);
+    host_up(&a, 1, 2);
+    host_up(&c, 3, 2);
+    array_do("rule name=stuck op=write hold=before count=1");
+    lun_submit(a.q, make_io(&a, LUN_WRITE, 0, BLOCK));
+    array_await_held("stuck", 1);
+    array_do("rule name=late op=pr-in sa=1 hold=before count=1");
+    assert_int_equal(pthread_create(&thread, NULL, fence_host_1, &b), 0);
+    array_await_held("late", 1);
+    array_do("rule op=pr-out sa=5 abort=none");
+    assert_int_equal(resets_to_fence(&c), 0);
+    assert_int_equal(pthread_join(thread, &fenced), 0);
+    assert_non_null(fenced);
+    assert_int_equal(array_do("held stuck"), 0);
+    host_down(&a);
+    host_down(&b);
+    host_down(&c);
+}
+
 /* b cuts a off, which has a write of 1 in the array, and writes 2 there;
  * returns what stands on the LUN when the array is done. */
 static int
@@ -277,6 +338,8 @@ main(int argc, char **argv)
         array_test(test_fence_is_believed_only_when_it_was_done),
         array_test(test_key_that_stays_is_not_preempted_without_end),
         array_test(test_host_that_is_cut_off_costs_no_more_resets),
+        array_test(test_slow_answer_during_a_fence_costs_no_reset),
+        array_test(test_keys_that_vanish_before_the_preempt_prove_nothing),
         array_test(test_array_that_lies_is_reset_once_it_was_proven),
         array_test(test_clearing_ends_what_this_host_has_in_the_array),
         array_test(test_clear_leaves_no_key),
