@@ -37,10 +37,13 @@ refuse(struct refusal *why, uint32_t code, const char *fmt, ...)
     return -EACCES;
 }
 
-/* Step 1: may anybody be let in? */
+/* Step 1: may anybody be let in?
+ *
+ * After a fence a stall is no reason to refuse.  The fence's own LUN RESET may
+ * have caused it, and the next peer would find no key and reset again. */
 static int
-check_locked(struct share *s, const char *id, struct lun_status *st,
-             struct refusal *why)
+check_locked(struct share *s, const char *id, bool fenced,
+             struct lun_status *st, struct refusal *why)
 {
     const char *name = s->config->name;
 
@@ -56,7 +59,7 @@ check_locked(struct share *s, const char *id, struct lun_status *st,
     if (s->serve.state != SERVE_SERVING)
         return refuse(why, NBD_REP_ERR_UNKNOWN, "%s: not serving: %s: %s", name,
                       serve_state_name(s->serve.state), s->serve.reason);
-    if (s->stalled)
+    if (s->stalled && !fenced)
         return refuse(why, NBD_REP_ERR_UNKNOWN,
                       "%s: " EXPORT_STALLED_TEXT ": no command completes",
                       name);
@@ -131,7 +134,7 @@ share_info(struct share *s, const struct config_host *peer, const char *id,
     info->final_errors = configured_final_errors(s->config);
     info->conflicts = true;
     SCOPED_LOCK(&s->lock);
-    rc = check_locked(s, id, st, why);
+    rc = check_locked(s, id, false, st, why);
     n = session_sweep(&s->sessions);
     info->load = n.inflight;
     info->sessions = n.sessions;
@@ -290,7 +293,7 @@ static int
 join_locked(struct share *s, struct share_request *r, struct refusal *why)
 {
     const struct export_name *e = r->name;
-    int rc = check_locked(s, e->id, &r->status, why);
+    int rc = check_locked(s, e->id, e->nfence > 0, &r->status, why);
 
     if (rc)
         return rc;
@@ -319,7 +322,7 @@ share_open(struct share *s, struct share_request *r, struct refusal *why)
         return rc;
     point_pass(POINT_GO_RECEIVED);
     pthread_mutex_lock(&s->lock);
-    rc = check_locked(s, e->id, &r->status, why);
+    rc = check_locked(s, e->id, false, &r->status, why);
     r->registration_no = s->serve.registration_no;
     r->deadline_ms += (uint64_t)TIMERS_FENCE_COMMANDS * s->latency_ms;
     if (!rc && e->client[0]) {
