@@ -71,12 +71,9 @@
  * is a warning before */
 #define TIMERS_REDIRECT_ALARM_MS 600000
 
-/* A fence or a registration may send this many commands in sequence.  Its
- * deadline grows by that many times the latency of the LUN.  The longest
- * registration follows a crash and a loss of all keys: 13 commands, one more
- * for each path's old key, and repeats after unit attentions. */
-#define TIMERS_FENCE_COMMANDS    8
-#define TIMERS_REGISTER_COMMANDS 24
+/* A registration or a fence may send this many commands in sequence.  Their
+ * deadlines grow by that many times the latency of the LUN. */
+#define TIMERS_FENCE_COMMANDS 8
 
 /* how many peers standby connections are kept to */
 #define TIMERS_STANDBY_PEERS 2

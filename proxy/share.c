@@ -225,7 +225,7 @@ register_locked(struct share *s)
 {
     unsigned most_ms = s->config->timers.open_timeout;
     unsigned ms = clock_patience_ms(REGISTER_MS, s->late, most_ms) +
-                  TIMERS_REGISTER_COMMANDS * s->latency_ms;
+                  TIMERS_FENCE_COMMANDS * s->latency_ms;
     int rc;
 
     pthread_mutex_unlock(&s->lock);

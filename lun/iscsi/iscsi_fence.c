@@ -261,7 +261,38 @@ struct campaign {
     uint32_t expected; /* PRGENERATION, if nobody else has changed the keys */
     uint64_t victim;   /* the highest key of the last round that had any */
     unsigned rounds;   /* since that changed */
+    struct iscsi_keys last; /* all keys of the last round; none: no round yet */
+    bool preempted;         /* that round has dealt with the host's keys */
 };
+
+static bool
+is_victim(const struct campaign *c, uint64_t key)
+{
+    struct key k;
+
+    return key_unpack(key, &k) && k.cluster == c->cluster && k.host == c->host;
+}
+
+/* May another host have removed a key of the victim since the last round?  That
+ * host's abort may not have completed.  A key that came and went in between
+ * shows as two steps of PRGENERATION that no changed key explains. */
+static bool
+key_was_taken(const struct campaign *c, const struct iscsi_keys *now)
+{
+    size_t gone = 0, added = 0;
+
+    for (size_t i = 0; i < c->last.n; i++) {
+        if (iscsi_reserve_has(now, c->last.keys[i]))
+            continue;
+        if (!c->preempted && is_victim(c, c->last.keys[i]))
+            return true;
+        gone++;
+    }
+    for (size_t i = 0; i < now->n; i++)
+        added += !iscsi_reserve_has(&c->last, now->keys[i]);
+    return c->last.n > 0 &&
+           now->generation - c->last.generation >= gone + added + 2;
+}
 
 /* The keys of the host but for own, moved to the front of keys. */
 static void
@@ -269,13 +300,9 @@ keep_victims(struct iscsi_keys *keys, const struct campaign *c, uint64_t own)
 {
     size_t n = 0;
 
-    for (size_t i = 0; i < keys->n; i++) {
-        struct key k;
-
-        if (key_unpack(keys->keys[i], &k) && k.cluster == c->cluster &&
-            k.host == c->host && keys->keys[i] != own)
+    for (size_t i = 0; i < keys->n; i++)
+        if (is_victim(c, keys->keys[i]) && keys->keys[i] != own)
             keys->keys[n++] = keys->keys[i];
-    }
     if (!rule_kept(RULE_EVERY_KEY) && n > 0) {
         keys->keys[0] = keys->keys[n - 1];
         n = !c->looked;
@@ -387,6 +414,9 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
     if (c->completed && !c->reset_due)
         return 1;
     c->completed = false;
+    c->reset_due |= key_was_taken(c, &keys);
+    c->last = keys;
+    c->preempted = false;
     keys_lost = lun_keys_lost(l->owner, keys.keys, keys.n);
     keep_victims(&keys, c, via->key);
     if (!c->looked) {
@@ -399,9 +429,9 @@ fence_round(const struct iscsi_via *via, struct campaign *c)
     c->reset_due &= rule_kept(RULE_ABORT);
     /* first: what is sent while there is none needs no key */
     err = keys.n > 0 ? iscsi_reserve_ensure(via) : 0;
-    if (err) /* another host may remove these keys before the next round */
+    if (err)
         return err == -EBADE ? 0 : err;
-    c->looked = true;
+    c->looked = c->preempted = true;
     if (keys.n > 0) {
         err = preempt_victims(via, c, &keys);
     } else {

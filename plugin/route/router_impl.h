@@ -172,13 +172,12 @@ router_lun_name(const struct router *r)
 }
 
 /* router_patience_ms - time for a registration or a fence on local paths, of
- * so many commands, when late attempts in a row had too little. */
+ * which late in a row had too little. */
 static inline unsigned
-router_patience_ms(const struct router *r, unsigned commands, unsigned late,
-                   unsigned most_ms)
+router_patience_ms(const struct router *r, unsigned late, unsigned most_ms)
 {
     return clock_patience_ms(REGISTER_MS, late, most_ms) +
-           commands * r->latency_ms;
+           TIMERS_FENCE_COMMANDS * r->latency_ms;
 }
 
 /* router_post - append an event for the router's thread.

@@ -270,9 +270,8 @@ run_errand(void *opaque)
 {
     struct router *r = opaque;
     struct errand *x = &r->errand;
-    unsigned ms =
-        router_patience_ms(r, TIMERS_REGISTER_COMMANDS, x->late_registers,
-                           r->opt.lun->timers.open_timeout);
+    unsigned ms = router_patience_ms(r, x->late_registers,
+                                     r->opt.lun->timers.open_timeout);
 
     x->error = router_is_closing(r) ? -ESHUTDOWN
                                     : lun_register(r->lun, clock_ms() + ms);

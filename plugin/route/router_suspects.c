@@ -184,8 +184,7 @@ router_add_fences(struct router *r, struct peers_request *rq)
 static int
 fence(struct router *r, const struct config_host *host)
 {
-    unsigned ms = router_patience_ms(r, TIMERS_FENCE_COMMANDS,
-                                     r->errand.late_fences, FENCE_MOST_MS);
+    unsigned ms = router_patience_ms(r, r->errand.late_fences, FENCE_MOST_MS);
 
     if (router_is_closing(r))
         return -ESHUTDOWN;

@@ -130,6 +130,9 @@ lost_keys() {
     search lost-reset "-DFAULTS=3 -DNO_ABORT"
     holds lost-reset "lost keys: the same on an array without PREEMPT AND ABORT"
     needs lost -DNO_ABORT KEYLESS_FIRST 0
+    search lost-rival "-DFAULTS=3 -DRIVAL"
+    holds lost-rival "lost keys: the same while another host fences too"
+    needs lost -DRIVAL TAKEN 1
     search lost-old "-DFAULTS=3 -DOLD_PEER"
     holds lost-old "lost keys: a single process is safe with an old peer too"
     needs lost -DOLD_PEER END_FIRST 1

@@ -7,6 +7,7 @@
  * LUN RESET each; and a fence preempts no key after its reset.
  *
  * -DNO_ABORT: the array has only PREEMPT, so every fence needs a reset.
+ * -DRIVAL: during the fence another host removes keys of H, and aborts late.
  */
 #ifndef FAULTS
 #define FAULTS 3
@@ -42,6 +43,7 @@ short saved = FIRST_OF_H | FIRST_OF_B; /* in B's state directory */
 byte step;
 short victims;
 bool looked, reset_due, was_reset;
+bool taken; /* by the rival, since B last read the keys */
 
 /* OLD_PEER: B keeps no witnesses.  Then only a host with one process is safe. */
 #if defined NO_RULE_WITNESS || defined OLD_PEER
@@ -73,6 +75,10 @@ end:
     :: atomic { write == NET ->
            write = (!reserved || (keys & members) -> LUN : ENDED) }
     :: atomic { faults -> faults--; losses++; keys = 0; reserved = false }
+#ifdef RIVAL
+    :: atomic { faults && looked && (keys & of_h) ->
+           faults--; keys = keys & ~of_h; taken = true }
+#endif
     od
 }
 
@@ -102,7 +108,7 @@ end:
 inline give_up()
 {
     step = IDLE; victims = 0;
-    looked = false; reset_due = false; was_reset = false
+    looked = false; taken = false; reset_due = false; was_reset = false
 }
 
 inline accept()
@@ -130,7 +136,10 @@ end:
            read_keys();
            victims = keys & of_h;
            reset_due = reset_due || (!looked && !victims);
-           looked = true;
+#ifndef NO_RULE_TAKEN
+           reset_due = reset_due || taken;
+#endif
+           looked = true; taken = false;
            if
            :: !(keys & own) -> give_up()
            :: (keys & own) && (victims || reset_due) -> step = RESERVE

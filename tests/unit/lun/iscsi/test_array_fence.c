@@ -151,10 +151,10 @@ fence_host_1(void *host)
     return lun_fence(h->lun, 1, soon()) == 0 ? host : NULL;
 }
 
-/* b sees the keys, but c removes them before b gets to it, and aborts nothing.
- */
+/* While the rule holds a command of b's fence, a writes and c removes a's keys.
+ * c's abort never takes effect, so b has to end that write. */
 static void
-test_keys_that_vanish_before_the_preempt_prove_nothing(void **state)
+fence_beside_a_rival(const char *rule, bool after_preempt)
 {
     struct host a, b, c;
     struct lun_options opt =
@@ -162,26 +162,46 @@ test_keys_that_vanish_before_the_preempt_prove_nothing(void **state)
     pthread_t thread;
     void *fenced;
 
-    (void)state;
     host_open(&b, &opt);
     await(&b, st.paths_good == 1);
     assert_int_equal(lun_register(b.lun, soon()), 0);
-    host_up(&a, 1, 2);
+    opt = host_options(&a, 1, "iscsi://127.0.0.2/" SAN_IQN "/1");
+    host_open(&a, &opt);
+    await(&a, st.paths_good == 1);
+    assert_int_equal(lun_register(a.lun, soon()), 0);
     host_up(&c, 3, 2);
+    array_do("rule name=late count=1 %s", rule);
+    assert_int_equal(pthread_create(&thread, NULL, fence_host_1, &b), 0);
+    array_await_held("late", 1);
+    if (after_preempt)
+        assert_int_equal(lun_register(a.lun, soon()), 0);
     array_do("rule name=stuck op=write hold=before count=1");
     lun_submit(a.q, make_io(&a, LUN_WRITE, 0, BLOCK));
     array_await_held("stuck", 1);
-    array_do("rule name=late op=pr-in sa=1 hold=before count=1");
-    assert_int_equal(pthread_create(&thread, NULL, fence_host_1, &b), 0);
-    array_await_held("late", 1);
     array_do("rule op=pr-out sa=5 abort=none");
     assert_int_equal(resets_to_fence(&c), 0);
+    if (after_preempt)
+        array_do("release late");
     assert_int_equal(pthread_join(thread, &fenced), 0);
     assert_non_null(fenced);
     assert_int_equal(array_do("held stuck"), 0);
     host_down(&a);
     host_down(&b);
     host_down(&c);
+}
+
+static void
+test_key_that_vanishes_before_the_preempt_proves_nothing(void **state)
+{
+    (void)state;
+    fence_beside_a_rival("op=pr-in sa=1 hold=before", false);
+}
+
+static void
+test_key_that_comes_and_goes_during_a_fence_is_noticed(void **state)
+{
+    (void)state;
+    fence_beside_a_rival("op=pr-out sa=5 hold=after", true);
 }
 
 /* b cuts a off, which has a write of 1 in the array, and writes 2 there;
@@ -339,7 +359,8 @@ main(int argc, char **argv)
         array_test(test_key_that_stays_is_not_preempted_without_end),
         array_test(test_host_that_is_cut_off_costs_no_more_resets),
         array_test(test_slow_answer_during_a_fence_costs_no_reset),
-        array_test(test_keys_that_vanish_before_the_preempt_prove_nothing),
+        array_test(test_key_that_vanishes_before_the_preempt_proves_nothing),
+        array_test(test_key_that_comes_and_goes_during_a_fence_is_noticed),
         array_test(test_array_that_lies_is_reset_once_it_was_proven),
         array_test(test_clearing_ends_what_this_host_has_in_the_array),
         array_test(test_clear_leaves_no_key),
