@@ -290,6 +290,18 @@ peer_wait_ms(const struct route *r, const struct scene *s)
     return ms >= s->opt->probe_timeout_ms ? ms : 0;
 }
 
+/* Must a stalled peer be left, so that queue_limit can end the requests?  One
+ * that was stalled on arrival may be recovering from its own fence.  To leave
+ * it would have it fenced in turn. */
+static bool
+stall_must_queue(const struct route *r, const struct scene *s)
+{
+    bool on_arrival = r->stalled_ms < r->since_ms + s->opt->probe_timeout_ms;
+
+    return r->stalled_ms && s->opt->queue_limit &&
+           (!on_arrival || s->now_ms >= r->since_ms + s->opt->queue_limit);
+}
+
 /* As must_leave_late.  What a stalled peer has in flight is not waited for. */
 static enum route_do
 leave_late_peer(struct route *r, const struct scene *s)
@@ -306,7 +318,7 @@ leave_late_peer(struct route *r, const struct scene *s)
     r->tried = route_bit(r->peer);
     r->tried_home = !s->view->local_usable || s->view->local_orphans > 0;
     if (route_choose_peer(r, s) == ROUTE_SELF && !route_home_possible(r, s) &&
-        !(stalled && s->opt->queue_limit))
+        !stall_must_queue(r, s))
         return ROUTE_DO_NOTHING;
     r->retry_at_ms = s->now_ms + s->opt->retry_ms;
     r->leave_clean = !stalled;

@@ -39,7 +39,7 @@ struct route_options {
     unsigned retry_ms;     /* QUEUEING: pause between two rounds of asking */
     unsigned switch_limit; /* latch.h */
     unsigned probe_interval_ms, probe_timeout_ms;
-    bool queue_limit; /* requests must fail in time: a stall queues them */
+    unsigned queue_limit; /* ms; if not 0, a stall queues requests */
     unsigned spread;  /* which of several equal peers to take */
 };
 

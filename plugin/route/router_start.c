@@ -158,7 +158,7 @@ set_options(struct router *r)
         .switch_limit = l->switch_limit,
         .probe_interval_ms = l->timers.probe_interval,
         .probe_timeout_ms = l->timers.probe_timeout,
-        .queue_limit = l->timers.queue_limit > 0,
+        .queue_limit = l->timers.queue_limit,
         .spread = lun_index(r->opt.cfg, l),
     };
     r->tries = (struct limit){.burst = 6, .every_ms = 10000};

@@ -391,6 +391,32 @@ test_progress_silent_peer_is_replaced_by_a_peer_during_hold_down(void **state)
     }
 }
 
+/* Its own LUN RESET may have stalled it.  A later stall is left at once. */
+static void
+test_progress_peer_that_stalls_on_arrival_gets_the_queue_limit(void **state)
+{
+    struct world *w = *state;
+
+    for (unsigned later_ms = 0; later_ms <= 2000; later_ms += 2000) {
+        uint64_t arrived_ms;
+
+        world_init(w);
+        w->opt.queue_limit = 8000;
+        w->opt.probe_timeout_ms = 750;
+        go_redirected(w, 0);
+        peers_ready(w, 0);
+        arrived_ms = w->now;
+        w->now += later_ms;
+        w->peers[0].stalled = true;
+        for (; w->now < arrived_ms + 20000; w->now += 100) {
+            step(w, ROUTE_EV_TICK, SELF);
+            if (w->r.phase != REDIRECTED)
+                break;
+        }
+        assert_int_equal(w->now - arrived_ms, later_ms ? later_ms : 8000);
+    }
+}
+
 int
 main(void)
 {
@@ -402,6 +428,8 @@ main(void)
         ROUTE_TEST(test_progress_fences_stop_when_paths_flap_as_well),
         ROUTE_TEST(
             test_progress_silent_peer_is_replaced_by_a_peer_during_hold_down),
+        ROUTE_TEST(
+            test_progress_peer_that_stalls_on_arrival_gets_the_queue_limit),
         ROUTE_TEST(test_progress_repeated_fences_back_off),
         ROUTE_TEST(test_progress_fenced_peer_gets_time_to_recover),
     };
