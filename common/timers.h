@@ -74,6 +74,9 @@
 /* A registration or a fence may send this many commands in sequence.  Their
  * deadlines grow by that many times the latency of the LUN. */
 #define TIMERS_FENCE_COMMANDS 8
+/* After a crash and a loss of all keys a registration takes 13 commands, one
+ * more for each path's old key, and repeats after unit attentions. */
+#define TIMERS_REGISTER_COMMANDS 24
 
 /* how many peers standby connections are kept to */
 #define TIMERS_STANDBY_PEERS 2

@@ -89,6 +89,7 @@ struct errand {
     pthread_t thread;
     bool sent; /* until its end was heard of: the rest is the thread's */
     bool fences;
+    bool insists; /* no route serves meanwhile */
     int error;
     const struct config_host *at; /* who could not be fenced */
     unsigned late_registers,

@@ -265,16 +265,42 @@ hear_peer(struct router *r, struct news *n)
     return e;
 }
 
+static bool
+paths_are_usable(struct router *r)
+{
+    struct monitor_status m;
+
+    monitor_get(r->monitor, &m);
+    return verdict_usable(&m.verdict);
+}
+
+/* If this fails a peer is asked, which on a slow array is no faster and has to
+ * fence.  So it goes on for as long as the longest registration takes, but in
+ * steps: the router cannot leave paths that fail before a step has ended. */
+static int
+register_patiently(struct router *r, const struct errand *x)
+{
+    unsigned ms = router_patience_ms(r, x->late_registers,
+                                     r->opt.lun->timers.open_timeout);
+    uint64_t until_ms =
+        clock_ms() + (uint64_t)TIMERS_REGISTER_COMMANDS * r->latency_ms;
+    int e;
+
+    do
+        e = router_is_closing(r) ? -ESHUTDOWN
+                                 : lun_register(r->lun, clock_ms() + ms);
+    while (e == -ETIMEDOUT && x->insists && clock_ms() < until_ms &&
+           paths_are_usable(r));
+    return e;
+}
+
 static void *
 run_errand(void *opaque)
 {
     struct router *r = opaque;
     struct errand *x = &r->errand;
-    unsigned ms = router_patience_ms(r, x->late_registers,
-                                     r->opt.lun->timers.open_timeout);
 
-    x->error = router_is_closing(r) ? -ESHUTDOWN
-                                    : lun_register(r->lun, clock_ms() + ms);
+    x->error = register_patiently(r, x);
     x->late_registers = x->error == -ETIMEDOUT ? x->late_registers + 1 : 0;
     if (x->error == 0 && x->fences) {
         point_pass(POINT_HOME_REGISTERED);
@@ -292,6 +318,7 @@ send_errand(struct router *r, bool fences)
     int e;
 
     x->fences = fences;
+    x->insists = r->route.phase == ROUTE_RETURNING && r->route.left;
     x->at = NULL;
     atomic_store(&x->done, false);
     e = thread_start(&x->thread, run_errand, r);
