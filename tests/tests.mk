@@ -142,7 +142,9 @@ fault: all $(TOOLS) $(SMALL_VM) $(if $(filter $(SEAMED),$(FAULTS)),rules)
 lab: all rules $(TOOLS) $(SMALL_VM)
 	@status=0; for driver in $(or $(LAB_DRIVER),nbd ublk); do \
 	  BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
-	  LAB_DRIVER=$$driver tests/lab/lab $(T) || status=1; done; exit $$status
+	  LAB_DRIVER=$$driver tests/lab/lab $(T) || status=1; done; \
+	$(if $(T),,BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) LAB_DRIVER=nbd \
+	  tests/lab/lab adoption-by-hand adoption || status=1;) exit $$status
 
 .PHONY: model model-large
 model:
