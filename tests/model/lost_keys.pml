@@ -76,8 +76,8 @@ end:
            write = (!reserved || (keys & members) -> LUN : ENDED) }
     :: atomic { faults -> faults--; losses++; keys = 0; reserved = false }
 #ifdef RIVAL
-    :: atomic { faults && looked && (keys & of_h) ->
-           faults--; keys = keys & ~of_h; taken = true }
+    :: atomic { faults && looked && (keys & own) && (keys & of_h) ->
+           faults = 0; keys = keys & ~of_h; taken = true }
 #endif
     od
 }
