@@ -105,9 +105,12 @@ reloaded=$(wc -l <"$LAB_DIR/log/proxy-b")
     -out "$LAB_CRL") >>"$LAB_DIR/log/pki" 2>&1 || lab_failed "no old list"
 check "b's proxy has the old list" within "$LOOK_MS" \
     logged_after proxy-b "$reloaded" "certificates reloaded"
-touch "$LAB_CRL" # a may have reconnected before that; now it does so again
-check "nobody new is let in" within "$LOOK_MS" peer_says a b \
-    "certificate|revo|crl|TLS"
+start_plugin a other # the running one keeps its connections
+check "nobody new is let in" within "$LOOK_MS" \
+    logged_after proxy-b "$reloaded" "refused .*CRL has expired"
+check "the new plugin says why" within 8000 \
+    logged plugin-a-other "link b .*([Cc]ertificate|CRL|TLS)"
+stop_plugin a other >/dev/null
 lives_on "the list is too old"
 reloaded=$(wc -l <"$LAB_DIR/log/proxy-b")
 mv "$LAB_DIR/crl.good" "$LAB_CRL"
