@@ -65,7 +65,11 @@ guest_install() {
     install -D -m 644 -t "$1/var/lib/libvirt/images" "$BUILD/tests/lab/small-vm"
     install -D /dev/stdin "$1/usr/local/bin/qemu-odd" <<'END'
 #!/bin/bash
-set -- "${@/#8/8200k}"
+for word; do
+    shift
+    [[ $word != 8 ]] || word=8200k
+    set -- "$@" "$word"
+done
 set -- "${@/size=8192k/size=8200k}"
 exec qemu-system-x86_64 "${@/\"size\":8388608/\"size\":8396800}"
 END
