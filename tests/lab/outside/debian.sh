@@ -16,6 +16,7 @@
 
 DEBIAN_DISK=$MACHINE_CACHE/disk
 DEBIAN_MEMORY=512 # MiB
+DEBIAN_OPTIONS=() # more for QEMU
 DEBIAN_CABLES=(san1 san2 net1 net2)
 
 # debian_possible - or why not, on standard output.
@@ -130,7 +131,7 @@ END
 
 # debian_on HOST - nobody waits.
 debian_on() {
-    local host=$1 dir=$LAB_DIR/machine-$1 n options=()
+    local host=$1 dir=$LAB_DIR/machine-$1 n options=("${DEBIAN_OPTIONS[@]}")
     [[ $MACHINE_IMAGE ]] || debian_image || return 1
     for n in "${DEBIAN_CABLES[@]}"; do
         options+=(-netdev "tap,id=$n,ifname=$host-$n,script=no,downscript=no"

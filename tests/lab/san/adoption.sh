@@ -11,7 +11,8 @@
 # them back.  a is emptied, reboots and takes its VM back.  Go all the way back.
 #
 # The commands, their output and the inventory are read from docs/adoption.md.  Only
-# names and addresses are replaced, and the playbook gets more time.
+# names and addresses are replaced.  The inventory also gets longer timeouts, since
+# emulated hosts are slow.
 
 # shellcheck source=tests/lab/outside/debian.sh
 . "$LAB_TOP/tests/lab/outside/debian.sh"
@@ -22,8 +23,12 @@
 
 VOLUMES=(a b c web1 web2 web3)
 NAMES='s/\bh1\b/a/g; s/\bh2\b/b/g; s/\bh3\b/c/g; s/10\.0\.\([12]\)\./10.77.1\1.1/g'
+TIMERS=(probe_interval=2s probe_timeout=5s io_timeout=5s slow_window=10s link_timeout=5s
+    open_timeout=10s standby_interval=5s failback_after=1s)
 ADMIN=$LAB_DIR/admin
 SAID=$LAB_DIR/said
+# The hosts' slow clocks must not fall behind the one that dates their certificates.
+DEBIAN_OPTIONS=(-rtc "base=$(date --utc --date=tomorrow +%FT%T)")
 
 # The administrator's machine is not emulated, and has the real clock.
 on() {
@@ -48,8 +53,11 @@ admin_up() {
     cp "$LAB_DIR"/machine-a/root/etc/hosts "$root/etc"
     allow_ssh "$root"
     equip_admin "$root"
-    { blocks "Describe the cluster" yaml | sed "$NAMES" &&
-        echo "    detour_timeout: $((60 * LAB_SLOW))"; } >"$root/root/inventory.yml"
+    {
+        blocks "Describe the cluster" yaml | sed "$NAMES"
+        printf '        %s\n' "${TIMERS[@]/=/: }"
+        echo "    detour_timeout: $((60 * LAB_SLOW))"
+    } >"$root/root/inventory.yml"
 }
 
 admin_off() {
