@@ -40,7 +40,7 @@ struct route_options {
     unsigned switch_limit; /* latch.h */
     unsigned probe_interval_ms, probe_timeout_ms;
     unsigned queue_limit; /* ms; if not 0, a stall queues requests */
-    unsigned spread;  /* which of several equal peers to take */
+    unsigned spread;      /* which of several equal peers to take */
 };
 
 /* What a peer that is ready says about the LUN's reservation. */
