@@ -73,7 +73,8 @@
         msg: >-
           {%- set lines = detour_check.stderr_lines | list -%}
           {%- for f in result.findings | default([]) -%}
-          {%-   set _ = lines.append(f.level ~ ': ' ~ f.about ~ ': ' ~ f.text ~ ' -> ' ~ f.advice) -%}
+          {%-   set advice = ' -> ' ~ f.advice if f.advice else '' -%}
+          {%-   set _ = lines.append(f.level ~ ': ' ~ f.about ~ ': ' ~ f.text ~ advice) -%}
           {%- endfor -%}
           {{ lines }}
       failed_when: not ansible_check_mode and result.problems | default(1) > 0
