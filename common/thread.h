@@ -35,18 +35,6 @@ thread_start(pthread_t *thread, void *(*main)(void *), void *arg)
     return -err;
 }
 
-/* wait_cond_init - a condition for wait_cond; ended like any other. */
-static inline void
-wait_cond_init(pthread_cond_t *cond)
-{
-    pthread_condattr_t attr;
-
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(cond, &attr);
-    pthread_condattr_destroy(&attr);
-}
-
 /* wait_cond - pthread_cond_wait up to a deadline (CLOCK_NEVER: for ever).
  *
  * returns: false when the deadline has come; else true, perhaps for nothing
@@ -58,7 +46,8 @@ wait_cond(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t deadline_ms)
 
     if (deadline_ms == CLOCK_NEVER)
         return pthread_cond_wait(cond, lock) == 0;
-    return pthread_cond_timedwait(cond, lock, &ts) != ETIMEDOUT;
+    return pthread_cond_clockwait(cond, lock, CLOCK_MONOTONIC, &ts) !=
+           ETIMEDOUT;
 }
 
 #endif

@@ -19,7 +19,8 @@ struct lun_backend {
      * with it; all others are aligned, inside the LUN and of a backend that
      * is known. */
     void *(*create)(struct lun *l, const struct lun_options *opt);
-    unsigned (*destroy)(void *b, uint64_t deadline_ms);
+    unsigned (*close)(void *b, uint64_t deadline_ms);
+    void (*destroy)(void *b); /* after close */
     void (*get_status)(void *b, struct lun_status *st);
     size_t (*get_paths)(void *b, struct lun_path *paths, size_t max);
     bool (*get_map)(void *b, struct lun_map *map); /* NULL: never one */

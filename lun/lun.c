@@ -222,7 +222,7 @@ lun_create(const struct lun_options *opt)
         return NULL;
     pthread_mutex_init(&l->lock, NULL);
     pthread_mutex_init(&l->keys_lock, NULL);
-    wait_cond_init(&l->fenced);
+    pthread_cond_init(&l->fenced, NULL);
     l->backend =
         iscsi_url_is(opt->device) ? &lun_backend_iscsi : &lun_backend_block;
     errno = ENOMEM;
@@ -257,7 +257,7 @@ lun_close(struct lun *l, uint64_t deadline_ms)
         LOCKED(&l->lock, l->reservation == LUN_RESERVATION_MADE))
         (void)remember_reservation(l);
     save_witnesses(l, true);
-    return l->backend->destroy(l->b, deadline_ms);
+    return l->backend->close(l->b, deadline_ms);
 }
 
 unsigned
@@ -268,6 +268,7 @@ lun_destroy(struct lun *l, uint64_t deadline_ms)
     if (!l)
         return 0;
     lost = lun_close(l, deadline_ms);
+    l->backend->destroy(l->b);
     flushes_fini(&l->flushes);
     free_options(&l->opt);
     pthread_cond_destroy(&l->fenced);

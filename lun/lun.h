@@ -97,17 +97,17 @@ struct lun *lun_create(const struct lun_options *opt);
 
 /* lun_destroy - let go of the LUN; NULL is fine.
  *
- * All queues must have been destroyed, or never be used again because the
- * process ends; nothing may be under way on them.  Waits up to deadline_ms for
- * orphans; what has not come back then is left to the kernel (block) or cut off
- * (iscsi), memory included: the process is expected to end soon.
+ * All queues must have been destroyed.  Waits up to deadline_ms for orphans;
+ * what has not come back then is left to the kernel (block) or cut off (iscsi),
+ * memory included: the process is expected to end soon.
  *
  * returns: how many writes, trims and zeroes never came back
  */
 unsigned lun_destroy(struct lun *l, uint64_t deadline_ms);
 
-/* lun_close - the same in a process that ends next, and whose threads may still
- * ask what lun_flushes lent them: that stays. */
+/* lun_close - the same in a process that ends next; it frees nothing.  Threads
+ * may go on using lun_flushes and queues, but nothing may be in flight or be
+ * submitted. */
 unsigned lun_close(struct lun *l, uint64_t deadline_ms);
 
 /* ---- status ----------------------------------------------------------- */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* What an NBD server can offer of a LUN. */
+/* A LUN in NBD's terms. */
 #include "lun/nbd_export.h"
 
 #include "common/link/export.h"
@@ -30,4 +30,25 @@ request_export_init(struct request_export *x, const struct lun_status *st)
     };
     x->preferred =
         export_preferred_size(st->preferred, x->block_size, x->max_io);
+}
+
+enum lun_op
+nbd_lun_op(const struct nbd_request *r)
+{
+    static const enum lun_op ops[] = {
+        [NBD_CMD_READ] = LUN_READ,         [NBD_CMD_WRITE] = LUN_WRITE,
+        [NBD_CMD_FLUSH] = LUN_FLUSH,       [NBD_CMD_TRIM] = LUN_TRIM,
+        [NBD_CMD_WRITE_ZEROES] = LUN_ZERO,
+    };
+
+    return ops[r->type];
+}
+
+unsigned
+nbd_lun_flags(const struct nbd_request *r)
+{
+    if (r->type == NBD_CMD_READ || r->type == NBD_CMD_FLUSH)
+        return 0;
+    return (r->flags & NBD_CMD_FLAG_FUA ? LUN_FUA : 0) |
+           (r->flags & NBD_CMD_FLAG_NO_HOLE ? LUN_NO_HOLE : 0);
 }

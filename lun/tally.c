@@ -27,7 +27,7 @@ lun_tally_create(void)
     if (!t)
         return NULL;
     pthread_mutex_init(&t->lock, NULL);
-    wait_cond_init(&t->zero);
+    pthread_cond_init(&t->zero, NULL);
     t->refs = 1;
     return t;
 }

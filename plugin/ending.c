@@ -24,7 +24,6 @@
 #include "common/log.h"
 #include "plugin/clients.h"
 #include "plugin/front.h"
-#include "plugin/io/request.h"
 
 #define NOTICE_MS 200 /* for nbdkit to notice that a client has gone */
 #define LOOK_MS   500 /* between two checks whether nbdkit quits */
@@ -115,7 +114,6 @@ hand_over(void)
         control_leave(own.control);
     else
         control_stop(own.control);
-    request_hand_over();
     fronts_hand_over();
     router_hand_over(own.router);
     clients_save(); /* a flush may have failed whose VM gets no answer */

@@ -11,7 +11,7 @@
 #include "common/thread.h"
 #include "plugin/clients.h"
 
-#define HAND_OVER_MS 100 /* for idle threads to leave the LUN alone */
+#define HAND_OVER_MS 100 /* for requests in flight to be answered */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t moved = PTHREAD_COND_INITIALIZER;
@@ -79,8 +79,6 @@ leave_router(struct front *f)
     SCOPED_LOCK(&lock);
     LIST_REMOVE(f, entry);
     pthread_cond_broadcast(&moved);
-    while (order == FRONT_HAND_OVER) /* until the process exits */
-        pthread_cond_wait(&moved, &lock);
     if (f->leave)
         f->leave();
     loop_destroy(f->loop);
@@ -92,10 +90,7 @@ serve_router(struct front *f)
     for (;;) {
         enum front_order now = f->stops ? FRONT_STOP : order;
 
-        /* After a hand-over some requests never complete, and the LUN is
-         * closed without waiting for this thread. */
-        if (now == FRONT_HAND_OVER ? loop_is_idle(f->loop)
-                                   : now != FRONT_SERVE && f->in_flight == 0)
+        if (now != FRONT_SERVE && f->in_flight == 0)
             return;
         f->turn(now);
     }
@@ -117,7 +112,7 @@ wake_all_locked(void)
 
     pthread_cond_broadcast(&moved);
     LIST_FOREACH(f, &joined, entry)
-    loop_interrupt(f->loop);
+    lun_queue_interrupt(loop_queue(f->loop));
 }
 
 void
@@ -140,14 +135,13 @@ fronts_join_lun(struct router *r, const struct config_lun *l)
 
 /* returns: have all front ends left the router within wait_ms? */
 static bool
-order_out_locked(enum front_order how, unsigned wait_ms)
+pause_locked(unsigned wait_ms)
 {
-    struct timespec until = clock_timespec(clock_ms() + wait_ms);
+    uint64_t until_ms = clock_ms() + wait_ms;
 
-    order = how;
+    order = FRONT_PAUSE;
     wake_all_locked();
-    while (!LIST_EMPTY(&joined) &&
-           pthread_cond_clockwait(&moved, &lock, CLOCK_MONOTONIC, &until) == 0)
+    while (!LIST_EMPTY(&joined) && wait_cond(&moved, &lock, until_ms))
         ;
     return LIST_EMPTY(&joined);
 }
@@ -156,7 +150,7 @@ bool
 fronts_leave_lun(unsigned wait_ms)
 {
     SCOPED_LOCK(&lock);
-    if (order_out_locked(FRONT_PAUSE, wait_ms))
+    if (pause_locked(wait_ms))
         return true;
     order = FRONT_SERVE;
     wake_all_locked();
@@ -167,5 +161,5 @@ void
 fronts_hand_over(void)
 {
     SCOPED_LOCK(&lock);
-    order_out_locked(FRONT_HAND_OVER, HAND_OVER_MS);
+    pause_locked(HAND_OVER_MS);
 }

@@ -13,9 +13,8 @@
 
 enum front_order {
     FRONT_SERVE,
-    FRONT_PAUSE,     /* take nothing new; leave the router when all completed */
-    FRONT_HAND_OVER, /* the same, but queued requests stay queued for ever */
-    FRONT_STOP,      /* disconnect the clients */
+    FRONT_PAUSE, /* take nothing new; leave the router when all completed */
+    FRONT_STOP,  /* disconnect the clients */
 };
 
 struct front_request {

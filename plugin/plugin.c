@@ -210,7 +210,7 @@ socket_failed(int e)
 {
     nbdkit_error("socket=%s: %s", parameters.socket,
                  e == -EADDRINUSE ? "another server listens there"
-                 : e == -EEXIST   ? "the file exists and is not a socket"
+                 : e == -ENOTSOCK ? "the file exists and is not a socket"
                                   : strerror(-e));
     return -1;
 }
@@ -295,14 +295,9 @@ detour_after_fork(void)
                                  parameters.client};
     struct router *router;
     char err[512];
-    int e = request_thread_init();
 
     log_forked();
     memory_keep();
-    if (e < 0) {
-        nbdkit_error("cannot start: %s", strerror(-e));
-        return -1;
-    }
     router = router_start(&opt, err, sizeof err);
     if (!router) {
         nbdkit_error("%s", err);
@@ -329,8 +324,7 @@ detour_cleanup(void)
     control_stop(control);
     socket_stop();
     ublk_end();
-    if (door_router())
-        request_thread_fini();
+    request_leave_lun();
     clients_fini();
     stop_router();
     control = NULL;
@@ -410,8 +404,6 @@ detour_open(int readonly)
     return c;
 }
 
-/* The calling thread may be the one that made requests (nbdkit -t 1), and is
- * not waited for before cleanup. */
 static void
 detour_close(void *handle)
 {
@@ -419,7 +411,6 @@ detour_close(void *handle)
     clients_leave(handle);
     door_leave();
     ending_disconnected();
-    request_thread_end();
 }
 
 static int
@@ -543,23 +534,33 @@ drop_apart(void)
 }
 
 static int
-run(struct request *q)
+run(void *client, enum lun_op op, void *data, uint32_t count, uint64_t offset,
+    uint32_t flags)
 {
+    const bool no_hole = op == LUN_ZERO && !(flags & NBDKIT_FLAG_MAY_TRIM);
+    const struct request q = {
+        .op = op,
+        .flags = (flags & NBDKIT_FLAG_FUA ? LUN_FUA : 0) |
+                 (no_hole ? LUN_NO_HOLE : 0),
+        .offset = offset,
+        .count = count,
+        .data = data,
+        .client_gone = client_gone,
+        .client = client,
+    };
     struct router *r = door_enter();
     struct flushes *f = lun_flushes(router_own_lun(r));
-    bool owed = q->client && flushes_owed(f, q->client);
+    bool owed = op == LUN_FLUSH && flushes_owed(f, client);
     char text[REQUEST_COMPLAINT_MAX];
-    int e;
+    int e = request_run(r, &q, parameters.lun->timers.queue_limit);
 
-    q->client_gone = client_gone;
-    e = request_run(r, q, parameters.lun->timers.queue_limit);
-    if (owed || (q->client && flushes_owed(f, q->client)) ||
-        (e < 0 && (q->flags & LUN_FUA)))
+    if (owed || (op == LUN_FLUSH && flushes_owed(f, client)) ||
+        (e < 0 && (q.flags & LUN_FUA)))
         clients_save();
     door_leave();
     if (e == 0)
         return 0;
-    if (request_complaint(parameters.lun_name, q, e, text))
+    if (request_complaint(parameters.lun_name, &q, e, text))
         nbdkit_error("%s", text);
     if (e == -ECANCELED)
         drop_apart();
@@ -567,78 +568,44 @@ run(struct request *q)
     return -1;
 }
 
-static unsigned
-flags_of(uint32_t flags)
-{
-    return (flags & NBDKIT_FLAG_FUA) ? LUN_FUA : 0;
-}
-
 static int
 detour_pread(void *handle, void *buf, uint32_t count, uint64_t offset,
              uint32_t flags)
 {
-    struct request q = {.op = LUN_READ,
-                        .flags = flags_of(flags),
-                        .offset = offset,
-                        .count = count,
-                        .data = buf};
-
-    (void)handle;
-    return run(&q);
+    return run(handle, LUN_READ, buf, count, offset, flags);
 }
 
 static int
 detour_pwrite(void *handle, const void *buf, uint32_t count, uint64_t offset,
               uint32_t flags)
 {
-    struct request q = {.op = LUN_WRITE,
-                        .flags = flags_of(flags),
-                        .offset = offset,
-                        .count = count};
+    void *data;
 
-    (void)handle;
     /* struct request has one pointer for both ways; a WRITE only reads. */
-    memcpy(&q.data, &buf, sizeof q.data);
-    return run(&q);
+    memcpy(&data, &buf, sizeof data);
+    return run(handle, LUN_WRITE, data, count, offset, flags);
 }
 
 static int
 detour_flush(void *handle, uint32_t flags)
 {
-    struct request q = {
-        .op = LUN_FLUSH, .flags = flags_of(flags), .client = handle};
-
-    return run(&q);
+    return run(handle, LUN_FLUSH, NULL, 0, 0, flags);
 }
 
 static int
 detour_trim(void *handle, uint32_t count, uint64_t offset, uint32_t flags)
 {
-    struct request q = {.op = LUN_TRIM,
-                        .flags = flags_of(flags),
-                        .offset = offset,
-                        .count = count};
-
-    (void)handle;
-    return run(&q);
+    return run(handle, LUN_TRIM, NULL, count, offset, flags);
 }
 
 static int
 detour_zero(void *handle, uint32_t count, uint64_t offset, uint32_t flags)
 {
-    struct request q = {.op = LUN_ZERO,
-                        .flags = flags_of(flags),
-                        .offset = offset,
-                        .count = count};
-
-    (void)handle;
     if (flags & NBDKIT_FLAG_FAST_ZERO) { /* nobody knows whether it would be */
         nbdkit_set_error(EOPNOTSUPP);
         return -1;
     }
-    if (!(flags & NBDKIT_FLAG_MAY_TRIM))
-        q.flags |= LUN_NO_HOLE;
-    return run(&q);
+    return run(handle, LUN_ZERO, NULL, count, offset, flags);
 }
 
 #define EXTENTS_MAX 64

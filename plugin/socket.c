@@ -18,6 +18,7 @@
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "common/thread.h"
+#include "health/control/unix_socket.h"
 #include "lun/buffers.h"
 #include "plugin/clients.h"
 #include "plugin/ending.h"
@@ -69,27 +70,17 @@ grant(struct connection *c, struct buffer *out, const struct router_lun *l)
     const unsigned writable = NBD_FLAG_SEND_FUA | NBD_FLAG_SEND_TRIM |
                               NBD_FLAG_SEND_WRITE_ZEROES |
                               NBD_FLAG_SEND_FAST_ZERO;
-    const struct negotiate_export x = {
+
+    c->export = (struct request_export){
         .size = l->size,
+        .block_size = l->block_size,
+        .preferred = l->preferred,
+        .max_io = l->max_io,
         .flags = (uint16_t)(NBD_FLAG_HAS_FLAGS | NBD_FLAG_SEND_FLUSH |
                             NBD_FLAG_CAN_MULTI_CONN |
                             (l->readonly ? NBD_FLAG_READ_ONLY : writable)),
-        .block_min = l->block_size,
-        .block_preferred = l->preferred,
-        .block_max = l->max_io,
-        .name = s.front.lun->name,
-        .description = "",
     };
-
-    negotiate_grant(&c->negotiate, out, &x);
-    c->export = (struct request_export){
-        .size = x.size,
-        .block_size = x.block_min,
-        .max_io = x.block_max,
-        .flags = x.flags,
-        .structured = c->negotiate.structured,
-        .base_allocation = c->negotiate.base_allocation,
-    };
+    negotiate_grant(&c->negotiate, out, &c->export, s.front.lun->name, "");
 }
 
 static void
@@ -347,9 +338,10 @@ turn(enum front_order order)
         close_all();
     poll_clients(order == FRONT_SERVE);
     loop_turn(s.front.loop, 0);
-    socket_collect_extents();
-    TAILQ_FOREACH(c, &s.connections, entry)
+    TAILQ_FOREACH(c, &s.connections, entry) {
+        socket_collect_statuses(c);
         socket_send(c);
+    }
     s.retries = order != FRONT_SERVE;
     if (order == FRONT_SERVE)
         resume_clients();
@@ -380,28 +372,6 @@ serve(void *unused)
 
 /* ---- start and stop ------------------------------------------------------ */
 
-static int
-remove_stale(const struct sockaddr_un *address)
-{
-    struct stat st;
-    int fd, e;
-
-    if (lstat(address->sun_path, &st) < 0)
-        return 0;
-    if (!S_ISSOCK(st.st_mode))
-        return -EEXIST;
-    fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0)
-        return -errno;
-    e = connect(fd, (const struct sockaddr *)address, sizeof *address) < 0
-            ? errno
-            : 0;
-    close(fd);
-    if (e != ECONNREFUSED)
-        return -EADDRINUSE;
-    return unlink(address->sun_path) < 0 ? -errno : 0;
-}
-
 int
 socket_listen(const char *path)
 {
@@ -413,7 +383,7 @@ socket_listen(const char *path)
     if (strlen(path) >= sizeof address.sun_path)
         return -ENAMETOOLONG;
     memcpy(address.sun_path, path, strlen(path));
-    e = remove_stale(&address);
+    e = unix_socket_remove_stale(path);
     if (e < 0)
         return e;
     fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);

@@ -7,7 +7,7 @@
 /* socket_listen - create the socket, with mode 0660; a second call does
  * nothing.  A socket file on which nobody listens is replaced.
  *
- * errors:  -EADDRINUSE another process listens there; -EEXIST path is not a
+ * errors:  -EADDRINUSE another process listens there; -ENOTSOCK path is not a
  *          socket; others as bind(2)
  * owns:    path must stay until socket_stop */
 int socket_listen(const char *path);

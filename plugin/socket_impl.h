@@ -7,6 +7,7 @@
 
 #include "common/nbd/inbox.h"
 #include "common/nbd/negotiate.h"
+#include "common/nbd/status.h"
 #include "plugin/front.h"
 
 enum connection_phase {
@@ -28,11 +29,11 @@ struct connection {
 
     size_t bytes;      /* of the memory budget; 0: it has no request */
     struct job *job;   /* the request whose payload is being read, or NULL */
-    bool asks_extents; /* one block status request runs at a time */
     bool queued;       /* it waits for memory that others hold */
     TAILQ_ENTRY(connection) in_queue;
     STAILQ_HEAD(, job) replies;
     uint64_t turn_ms; /* since when the client owes a read or a payload */
+    struct status_queue statuses;
     struct inbox inbox;
 };
 
@@ -49,8 +50,8 @@ void socket_close(struct connection *c, const char *why);
 /* socket_completed - for struct front. */
 void socket_completed(struct front_request *r, int answer);
 
-/* socket_collect_extents - queue the replies to block status requests. */
-void socket_collect_extents(void);
+/* socket_collect_statuses - queue the replies to block status requests. */
+void socket_collect_statuses(struct connection *c);
 
 /* socket_share_memory - let connections go on that waited for memory.
  *

@@ -3,21 +3,18 @@
  *
  * Memory is bounded whatever clients send.  A request stays in the inbox until
  * its payload fits both its connection's budget and that of all.  Connections
- * get the common budget in order of arrival.
- *
- * Threads: the socket's, and one for each block status request, which blocks.
- */
+ * get the common budget in order of arrival. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/limit.h"
 #include "common/log.h"
 #include "common/nbd/nbd.h"
-#include "common/scoped.h"
-#include "common/thread.h"
 #include "lun/buffers.h"
+#include "lun/nbd_export.h"
 #include "plugin/socket_impl.h"
 
 /* A connection may exceed its budget with a single request.  The largest one
@@ -29,27 +26,23 @@
 #define CROWDED_BYTES (2U << 20)
 #define STALLED_MS    10000
 
-#define EXTENTS_MAX     64
 #define REPLIES_AT_ONCE 64
 
 struct job {
     struct front_request r; /* the first: front.h hands it back */
     struct connection *c;
     struct nbd_request asked;
+    struct status_job status;
     size_t bytes; /* of the budgets */
     int error;    /* it was refused */
     uint8_t head[REQUEST_REPLY_MAX];
     struct iovec reply[2];
-    STAILQ_ENTRY(job) entry; /* in c->replies, or in extents_found */
+    STAILQ_ENTRY(job) entry; /* in c->replies */
 };
 
 static struct buffers buffers;
 static size_t all_bytes;
 static TAILQ_HEAD(, connection) queue = TAILQ_HEAD_INITIALIZER(queue);
-
-static pthread_mutex_t extents_lock = PTHREAD_MUTEX_INITIALIZER;
-static STAILQ_HEAD(,
-                   job) extents_found = STAILQ_HEAD_INITIALIZER(extents_found);
 
 /* ---- memory -------------------------------------------------------------- */
 
@@ -247,58 +240,48 @@ socket_send(struct connection *c)
 
 /* ---- block status -------------------------------------------------------- */
 
-static void
-describe_extents(struct job *j, const struct lun_extent *extents, int n)
-{
-    const struct lun_extent allocated = {.count = j->asked.count};
-    uint8_t *out = (uint8_t *)j->r.r.request.data;
-
-    j->reply[0] = (struct iovec){
-        out, n > 0 ? request_status(&j->asked, extents, (size_t)n, out)
-                   : request_status(&j->asked, &allocated, 1, out)};
-}
-
 /* The request counts as in flight, so the router and the loop stay. */
-static void *
-find_extents(void *opaque)
+static int
+find_extents(void *opaque, uint64_t offset, uint64_t count,
+             struct lun_extent *extents, size_t max)
 {
-    struct job *j = opaque;
-    struct front *f = j->c->front;
-    struct lun_extent extents[EXTENTS_MAX];
-    size_t max = j->asked.flags & NBD_CMD_FLAG_REQ_ONE ? 1 : EXTENTS_MAX;
+    const struct front *f = opaque;
 
-    describe_extents(j, extents,
-                     request_extents(f->router, j->asked.offset, j->asked.count,
-                                     extents, max));
-    pthread_mutex_lock(&extents_lock);
-    STAILQ_INSERT_TAIL(&extents_found, j, entry);
-    loop_interrupt(f->loop);
-    pthread_mutex_unlock(&extents_lock);
-    return NULL;
+    return request_extents(f->router, offset, count, extents, max);
 }
 
 static void
-ask_extents(struct job *j)
+wake(void *opaque)
 {
-    if (thread_start(NULL, find_extents, j) < 0) {
-        describe_extents(j, NULL, 0);
-        queue_reply(j);
-        return;
-    }
-    j->c->asks_extents = true;
-    j->c->front->in_flight++;
+    const struct front *f = opaque;
+
+    lun_queue_interrupt(loop_queue(f->loop));
+}
+
+static void
+ask_status(struct job *j)
+{
+    struct connection *c = j->c;
+
+    if (!c->statuses.find)
+        c->statuses = (struct status_queue){
+            .find = find_extents, .wake = wake, .opaque = c->front};
+    j->status = (struct status_job){
+        .r = &j->asked, .reply = (uint8_t *)j->r.r.request.data, .opaque = j};
+    c->front->in_flight++;
+    status_ask(&c->statuses, &j->status);
 }
 
 void
-socket_collect_extents(void)
+socket_collect_statuses(struct connection *c)
 {
-    struct job *j;
+    const struct status_job *s;
 
-    SCOPED_LOCK(&extents_lock);
-    while ((j = STAILQ_FIRST(&extents_found))) {
-        STAILQ_REMOVE_HEAD(&extents_found, entry);
-        j->c->asks_extents = false;
-        j->c->front->in_flight--;
+    while ((s = status_take(&c->statuses))) {
+        struct job *j = s->opaque;
+
+        c->front->in_flight--;
+        j->reply[0] = (struct iovec){s->reply, s->len};
         queue_reply(j);
     }
 }
@@ -320,11 +303,6 @@ client_gone(const struct request *q)
 static void
 start(struct job *j)
 {
-    static const enum lun_op ops[] = {
-        [NBD_CMD_READ] = LUN_READ,         [NBD_CMD_WRITE] = LUN_WRITE,
-        [NBD_CMD_FLUSH] = LUN_FLUSH,       [NBD_CMD_TRIM] = LUN_TRIM,
-        [NBD_CMD_WRITE_ZEROES] = LUN_ZERO,
-    };
     const struct nbd_request *r = &j->asked;
     struct request *q = &j->r.r.request;
 
@@ -333,13 +311,11 @@ start(struct job *j)
         return;
     }
     if (r->type == NBD_CMD_BLOCK_STATUS) {
-        ask_extents(j);
+        ask_status(j);
         return;
     }
-    q->op = ops[r->type];
-    if (course_writes(q->op))
-        q->flags = (r->flags & NBD_CMD_FLAG_FUA ? LUN_FUA : 0) |
-                   (r->flags & NBD_CMD_FLAG_NO_HOLE ? LUN_NO_HOLE : 0);
+    q->op = nbd_lun_op(r);
+    q->flags = nbd_lun_flags(r);
     q->offset = q->op == LUN_FLUSH ? 0 : r->offset;
     q->count = q->op == LUN_FLUSH ? 0 : r->count;
     q->lends = q->data != NULL;
@@ -357,8 +333,7 @@ take(struct connection *c, const struct nbd_request *r)
     struct job *j;
     char *data;
 
-    if ((r->type == NBD_CMD_BLOCK_STATUS && c->asks_extents) ||
-        !admit(c, bytes))
+    if (!admit(c, bytes))
         return false;
     j = calloc(1, sizeof *j);
     data = j && room > 0 ? buffers_get(&buffers, room) : NULL;

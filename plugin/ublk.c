@@ -282,12 +282,13 @@ turn(enum front_order order)
 static bool
 join(void)
 {
+    struct lun_queue *q = loop_queue(u.front.loop);
     int e;
 
-    if (loop_reserve(u.front.loop, u.device.depth, u.device.max_io) < 0)
+    if (lun_queue_reserve(q, u.device.depth, u.device.max_io) < 0)
         log_warning("/dev/ublkb%u: cannot reserve memory for its writes",
                     u.device.number);
-    e = io_uring_register_eventfd(&u.ring, loop_wake_fd(u.front.loop));
+    e = io_uring_register_eventfd(&u.ring, lun_queue_wake_fd(q));
     if (e < 0)
         log_error("/dev/ublkb%u is not served: %s", u.device.number,
                   strerror(-e));

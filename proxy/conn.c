@@ -304,23 +304,6 @@ list(struct conn *c)
     negotiate_ack(&c->negotiate, &c->out);
 }
 
-static void
-grant(struct conn *c, const struct share *s, const struct request_export *x,
-      const char *description)
-{
-    const struct negotiate_export export = {
-        .size = x->size,
-        .flags = x->flags,
-        .block_min = x->block_size,
-        .block_preferred = x->preferred,
-        .block_max = x->max_io,
-        .name = share_config(s)->name,
-        .description = description,
-    };
-
-    negotiate_grant(&c->negotiate, &c->out, &export);
-}
-
 static int
 describe(struct conn *c, struct share *s, const char *id, unsigned pad,
          struct lun_status *st, char *text, size_t len, struct refusal *why)
@@ -341,13 +324,11 @@ answer_writes(struct conn *c)
 {
     char text[EXPORT_NAME_MAX + 1];
     struct export_name name;
-    const struct negotiate_export export = {
+    struct request_export export = {
         .flags = NBD_FLAG_HAS_FLAGS | NBD_FLAG_READ_ONLY,
-        .block_min = 512,
-        .block_preferred = 512,
-        .block_max = 512,
-        .name = name.lun,
-        .description = text,
+        .block_size = 512,
+        .preferred = 512,
+        .max_io = 512,
     };
 
     if (export_name_parse((const char *)c->negotiate.name,
@@ -355,7 +336,7 @@ answer_writes(struct conn *c)
         !name.ask_writes)
         return false;
     status_writes(c->server, name.lun, text);
-    negotiate_grant(&c->negotiate, &c->out, &export);
+    negotiate_grant(&c->negotiate, &c->out, &export, name.lun, text);
     return true;
 }
 
@@ -377,7 +358,8 @@ info(struct conn *c)
         negotiate_refuse(&c->negotiate, &c->out, why.code, why.text);
     } else {
         request_export_init(&x, &st);
-        grant(c, s, &x, text);
+        negotiate_grant(&c->negotiate, &c->out, &x, share_config(s)->name,
+                        text);
     }
     return END_GO_ON;
 }
@@ -442,7 +424,7 @@ transmit(struct conn *c, struct share *s, const struct share_request *r,
         .wake_fd = c->wake_fd,
         .order = &c->order,
         .lun = share_lun(s),
-        .extents = share_extents(s),
+        .status_ms = share_config(s)->timers.io_timeout,
         .export = *x,
         .conflicts = r->name->conflicts,
         .registration_no = r->registration_no,
@@ -485,10 +467,8 @@ live(struct conn *c, struct share *s, const struct share_request *r)
     if (describe(c, s, "", 0, &st, text, sizeof text, &why))
         text[0] = '\0';
     request_export_init(&x, &r->status);
-    grant(c, s, &x, text);
+    negotiate_grant(&c->negotiate, &c->out, &x, share_config(s)->name, text);
     consume(c);
-    x.structured = c->negotiate.structured;
-    x.base_allocation = c->negotiate.base_allocation;
     if (name->client[0])
         log_info("%s: %s: %s opened the LUN for %s, generation %llu", c->name,
                  name->lun, c->peer->name, name->client,

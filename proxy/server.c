@@ -81,7 +81,7 @@ server_create(const struct config *c)
     s->max_conns = conns_for_descriptors();
     s->refusals = (struct limit){.burst = 20, .every_ms = 1000};
     pthread_mutex_init(&s->lock, NULL);
-    wait_cond_init(&s->gone);
+    pthread_cond_init(&s->gone, NULL);
     s->held = calloc(c->nhosts, sizeof *s->held);
     if (!s->held)
         log_error("out of memory");

@@ -105,10 +105,7 @@ open_parts(struct share *s)
     opt.notify = lun_news;
     opt.opaque = s;
     s->lun = lun_create(&opt);
-    if (!s->lun)
-        return -errno;
-    s->extents = extents_create(s->lun, s->config->timers.io_timeout);
-    return s->extents ? start_monitor(s) : -errno;
+    return s->lun ? start_monitor(s) : -errno;
 }
 
 static void
@@ -117,8 +114,6 @@ close_lun(struct share *s, uint64_t deadline_ms)
     unsigned lost;
 
     monitor_stop(EXCHANGED(&s->monitor_lock, s->monitor, NULL));
-    extents_destroy(s->extents);
-    s->extents = NULL;
     lost = lun_destroy(s->lun, deadline_ms);
     s->lun = NULL;
     if (lost > 0)
@@ -303,7 +298,7 @@ share_create(const struct config *c, const struct config_lun *l)
     s->hosts = c;
     pthread_mutex_init(&s->lock, NULL);
     pthread_mutex_init(&s->monitor_lock, NULL);
-    wait_cond_init(&s->changed);
+    pthread_cond_init(&s->changed, NULL);
     serve_init(&s->serve, clock_ms());
     rc = open_lun(s);
     if (rc != -EINVAL) /* else it is the configuration that is wrong */
@@ -369,12 +364,6 @@ share_hangs(struct share *s)
     lun_get_status(s->lun, &st);
     return st.orphans + st.orphan_reads > 0 ||
            (st.inflight > 0 && !verdict_usable(&seen.verdict));
-}
-
-struct extents *
-share_extents(struct share *s)
-{
-    return s->extents;
 }
 
 void

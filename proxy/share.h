@@ -11,7 +11,7 @@
 #include "common/link/export.h"
 #include "health/paths/monitor.h"
 #include "lun/lun.h"
-#include "proxy/extents.h"
+#include "lun/lun.h"
 #include "proxy/serve.h"
 #include "proxy/session.h"
 
@@ -43,11 +43,10 @@ void share_stop(struct share *s, uint64_t deadline_ms);
  * as lun_register does, if it is under way. */
 void share_destroy(struct share *s);
 
-/* share_config, share_lun, share_extents - its parts, lent until
- * share_destroy; LUN and extents only once it is open.  threads: any */
+/* share_config, share_lun - its parts, lent until share_destroy; the LUN only
+ * once it is open.  threads: any */
 const struct config_lun *share_config(const struct share *s);
 struct lun *share_lun(struct share *s);
-struct extents *share_extents(struct share *s);
 
 /* share_hangs - does the kernel keep requests of it?  The process can neither
  * end nor begin anew before they are back. */

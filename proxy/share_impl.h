@@ -19,7 +19,6 @@ struct share {
 
     /* the keeper's until open is set, then fixed */
     struct lun *lun;
-    struct extents *extents;
 
     /* the keeper only */
     unsigned late; /* times in a row that registering had too little time */

@@ -32,6 +32,39 @@ transmit_stop(struct transmit *t, enum transmit_end how, const char *fmt, ...)
     va_end(ap);
 }
 
+/* ---- block status ------------------------------------------------------ */
+
+static int
+find_extents(void *opaque, uint64_t offset, uint64_t count,
+             struct lun_extent *extents, size_t max)
+{
+    const struct transmit *t = opaque;
+
+    return lun_extents(t->opt->lun, offset, count, extents, max,
+                       clock_ms() + t->opt->status_ms);
+}
+
+static void
+wake(void *opaque)
+{
+    const struct transmit *t = opaque;
+
+    eventfd_write(t->opt->wake_fd, 1);
+}
+
+static void
+answer_statuses(struct transmit *t)
+{
+    const struct status_job *s;
+
+    while ((s = status_take(&t->statuses))) {
+        struct job *j = s->opaque;
+
+        j->reply = (struct outbox_reply){.data = s->reply, .len = s->len};
+        outbox_add(&t->outbox, &j->reply);
+    }
+}
+
 /* ---- the loop ---------------------------------------------------------- */
 
 static void
@@ -124,7 +157,7 @@ loop(struct transmit *t)
         int rc;
 
         obey(t);
-        transmit_status_answer(t);
+        answer_statuses(t);
         n = transmit_lun_collect(t);
         transmit_receive(t);
         /* Fast devices are done by now; that saves a sleep. */
@@ -172,20 +205,17 @@ let_finish(struct transmit *t)
 static void
 fini(struct transmit *t)
 {
-    if (t->opt->extents)
-        extents_forget(t->opt->extents, t);
+    status_wait(&t->statuses);
     for (unsigned i = 0; t->jobs && i < t->opt->max_requests; i++) {
         transmit_lun_forget(t, &t->jobs[i]);
         if (!t->jobs[i].running)
             lun_io_put(t->jobs[i].io);
         lun_io_put(t->jobs[i].doubted);
         transmit_job_discharge(t, &t->jobs[i]);
-        free(t->jobs[i].status);
     }
     flushes_leave(lun_flushes(t->opt->lun), t->opt->client);
     lun_queue_destroy(t->queue);
     free(t->jobs);
-    pthread_mutex_destroy(&t->status_lock);
     atomic_store(&t->opt->member->inflight, 0);
     atomic_store(&t->opt->member->oldest_ms, 0);
     free(t);
@@ -196,7 +226,8 @@ init(struct transmit *t, const struct transmit_options *opt)
 {
     t->opt = opt;
     flushes_join(lun_flushes(opt->lun), opt->client);
-    pthread_mutex_init(&t->status_lock, NULL);
+    t->statuses =
+        (struct status_queue){.find = find_extents, .wake = wake, .opaque = t};
     TAILQ_INIT(&t->at_lun);
     outbox_init(&t->outbox, opt->stream, transmit_job_gone, t);
     t->readable = true;

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "common/nbd/inbox.h"
-#include "proxy/extents.h"
+#include "lun/lun.h"
 #include "proxy/session.h"
 #include "proxy/stream.h"
 
@@ -19,7 +19,7 @@ struct transmit_options {
     int wake_fd;        /* eventfd, written whenever *order changes */
     _Atomic int *order; /* enum session_order */
     struct lun *lun;
-    struct extents *extents;
+    unsigned status_ms; /* for block status; then a range is allocated */
     struct request_export export;
     bool conflicts; /* as in the export name */
     uint64_t registration_no;

@@ -3,20 +3,18 @@
  *
  * One thread runs it: transmit.c is its loop, transmit_receive.c makes jobs of
  * what the stream brings, transmit_lun.c has them carried out.  Others reach
- * it through *order and wake_fd, and the extents' worker through answered,
- * under status_lock.
+ * it through *order and wake_fd.
  *
  * A job is in one place at a time: free, taking its payload, under way at
- * the LUN (running, oldest first) or at the extents' worker, or in the
- * outbox.
+ * the LUN (running, oldest first) or in statuses, or in the outbox.
  */
 #ifndef DETOUR_PROXY_TRANSMIT_IMPL_H
 #define DETOUR_PROXY_TRANSMIT_IMPL_H
 
-#include <pthread.h>
 #include <sys/queue.h>
 
 #include "common/nbd/inbox.h"
+#include "common/nbd/status.h"
 #include "lun/lun.h"
 #include "proxy/outbox.h"
 #include "proxy/transmit.h"
@@ -32,13 +30,13 @@ struct job {
     bool flush_failed;         /* flushes_judge is owed */
     unsigned begun;            /* of a flush: flushes_begin */
     bool reports;              /* flushes_hear is due when its reply has left */
-    struct extents_job *status;
+    struct status_job status;
     uint64_t sent_ms; /* to the LUN; valid while running */
     uint32_t done;    /* bytes, of a range that goes in parts */
     uint32_t charged; /* bytes of the host's that are its own */
     bool running;
     TAILQ_ENTRY(job) entry; /* of at_lun */
-    struct job *next;       /* of free and answered */
+    struct job *next;       /* of free */
 };
 
 struct transmit {
@@ -62,9 +60,7 @@ struct transmit {
     struct job *writing;  /* takes its payload, or discards it ... */
     int refusal;          /* ... and is then answered with this; or 0 */
 
-    pthread_mutex_t status_lock;
-    struct job *answered; /* guarded by status_lock */
-
+    struct status_queue statuses;
     struct inbox inbox;
     struct outbox outbox;
 };
@@ -124,15 +120,6 @@ void transmit_lun_forget(struct transmit *t, struct job *j);
 
 /* transmit_lun_collect - answer what has come back; returns how many. */
 size_t transmit_lun_collect(struct transmit *t);
-
-/* ---- transmit_status.c ------------------------------------------------- */
-
-/* transmit_status_ask - have the extents' worker look; it may also answer at
- * once, with -ENOMEM. */
-void transmit_status_ask(struct transmit *t, struct job *j);
-
-/* transmit_status_answer - pass on what the worker has found. */
-void transmit_status_answer(struct transmit *t);
 
 /* ---- transmit_receive.c ------------------------------------------------ */
 

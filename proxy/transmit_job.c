@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The jobs of one connection: one for each request that it may have open. */
-#include <stdlib.h>
-
 #include "common/nbd/nbd.h"
 #include "proxy/transmit_impl.h"
 
@@ -44,11 +42,9 @@ job_free(struct transmit *t, struct job *j)
 {
     lun_io_put(j->io);
     transmit_job_discharge(t, j);
-    free(j->status);
     t->busy--;
     t->held -= transmit_payload(&j->r);
     j->io = NULL;
-    j->status = NULL;
     j->next = t->free;
     t->free = j;
     atomic_store(&t->opt->member->inflight, t->busy);

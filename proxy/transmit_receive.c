@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "common/nbd/nbd.h"
+#include "lun/nbd_export.h"
 #include "proxy/transmit_impl.h"
 
 /* Payloads of one connection, besides one request more. */
@@ -30,18 +31,6 @@ refuse(struct transmit *t, struct job *j, int error)
     t->refusal = error;
 }
 
-static unsigned
-lun_flags(const struct nbd_request *r)
-{
-    unsigned flags = 0;
-
-    if (r->flags & NBD_CMD_FLAG_FUA)
-        flags |= LUN_FUA;
-    if (r->flags & NBD_CMD_FLAG_NO_HOLE)
-        flags |= LUN_NO_HOLE;
-    return flags;
-}
-
 /* false: nothing is left of it */
 static bool
 fit_trim(const struct transmit *t, struct nbd_request *r)
@@ -56,11 +45,6 @@ fit_trim(const struct transmit *t, struct nbd_request *r)
 static void
 begin_io(struct transmit *t, struct job *j)
 {
-    static const enum lun_op ops[] = {
-        [NBD_CMD_READ] = LUN_READ,         [NBD_CMD_WRITE] = LUN_WRITE,
-        [NBD_CMD_FLUSH] = LUN_FLUSH,       [NBD_CMD_TRIM] = LUN_TRIM,
-        [NBD_CMD_WRITE_ZEROES] = LUN_ZERO,
-    };
     bool change = j->r.type != NBD_CMD_READ && j->r.type != NBD_CMD_FLUSH;
     struct lun_io *io;
 
@@ -76,8 +60,8 @@ begin_io(struct transmit *t, struct job *j)
         return;
     }
     j->io = io;
-    io->op = ops[j->r.type];
-    io->flags = change ? lun_flags(&j->r) : 0;
+    io->op = nbd_lun_op(&j->r);
+    io->flags = nbd_lun_flags(&j->r);
     io->offset = io->op == LUN_FLUSH ? 0 : j->r.offset;
     io->count = io->op == LUN_FLUSH ? 0 : j->r.count;
     io->registration_no = change ? t->opt->registration_no : 0;
@@ -91,6 +75,20 @@ begin_io(struct transmit *t, struct job *j)
     } else {
         transmit_lun_run(t, j);
     }
+}
+
+/* j->io only holds the reply. */
+static void
+ask_status(struct transmit *t, struct job *j)
+{
+    j->io = lun_io_get(t->queue, REQUEST_STATUS_MAX);
+    if (!j->io) {
+        refuse(t, j, -ENOMEM);
+        return;
+    }
+    j->status = (struct status_job){
+        .r = &j->r, .reply = (uint8_t *)j->io->data, .opaque = j};
+    status_ask(&t->statuses, &j->status);
 }
 
 /* A flush failure that the client is owed is reported without waiting for the
@@ -130,7 +128,7 @@ begin(struct transmit *t, const struct nbd_request *r)
     else if (r->type == NBD_CMD_CACHE)
         transmit_job_answer(t, j, 0); /* there is no cache to fill */
     else if (r->type == NBD_CMD_BLOCK_STATUS)
-        transmit_status_ask(t, j);
+        ask_status(t, j);
     else if (r->type == NBD_CMD_TRIM && !fit_trim(t, &j->r))
         transmit_job_answer(t, j, 0);
     else

@@ -335,8 +335,6 @@ go_live(struct link *k)
     nbd_clear_debug_callback(k->nbd);
     link_conn_go_live(k);
     k->question = LINK_ASKS_NOTHING;
-    k->has_extents =
-        nbd_can_meta_context(k->nbd, LIBNBD_CONTEXT_BASE_ALLOCATION) == 1;
     link_get_status(k, &st);
     link_conn_export(k, &st);
     st.refusal[0] = '\0';

@@ -14,6 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/extent.h"
+
 struct link;
 
 /* Why an attempt to connect, up to LINK_PARKED, did not succeed. */
@@ -164,46 +166,32 @@ enum link_op {
 #define LINK_FUA     1u
 #define LINK_NO_HOLE 2u
 
-struct link_extent {
-    uint64_t count; /* bytes */
-    uint32_t flags; /* NBD_STATE_* of base:allocation */
-};
-
 struct link_command {
     enum link_op op;
     unsigned flags;
     uint64_t offset, count; /* bytes */
     void *data; /* READ, WRITE: count bytes, not touched after the end */
-    struct link_extent *extents; /* EXTENTS: room for max_extents */
-    size_t max_extents, n_extents;
+    struct lun_extent *extents;    /* EXTENTS: room for max_extents */
+    size_t max_extents, n_extents; /* 0 until the peer tells of any */
 };
 
-/* link_run - carry out one command on a LIVE link and wait for the answer.
- *
- * errors:  0, or -errno as the peer answered; -ENOTCONN: not LIVE, or the
- *          connection broke before the answer.  With -ENOTCONN *sent tells
- *          whether the peer may have got the command (and may carry it out).
- *          -ESHUTDOWN: the peer is draining and did not carry it out.
- *          -EBADE: the same after a reservation conflict.
- * owns:    c and its data stay the caller's and are never touched after
- *          the return
- * threads: many at once
- */
-int link_run(struct link *k, struct link_command *c, bool *sent);
-
-/* A command that nobody waits for. */
 struct link_call {
-    struct link_command command; /* not LINK_EXTENTS */
+    struct link_command command;
     /* The caller is an event loop.  It calls link_push before it waits, and
      * waits between link_poll_begin and link_poll_end, until done is called. */
     bool polled;
-    /* Called once, with what link_run would have returned, from any thread: the
-     * one in link_start too, before that returns.  It must not block, and make
-     * no call on a link. */
+    /* Called once, from any thread: the one in link_start too, before that
+     * returns.  It must not block, and make no call on a link.
+     *
+     * error: 0, or -errno as the peer answered
+     *        -ENOTCONN   not LIVE, or the connection broke before the answer;
+     *                    with sent, the peer may still carry it out
+     *        -ESHUTDOWN  the peer is draining and did not carry it out
+     *        -EBADE      the same after a reservation conflict */
     void (*done)(struct link_call *c, int error, bool sent);
 };
 
-/* link_start - as link_run, without waiting for the answer.
+/* link_start - send one command on a LIVE link.
  *
  * owns:    c stays the caller's; it, its data, and the link must be there until
  *          c->done is called

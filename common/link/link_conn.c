@@ -352,7 +352,7 @@ link_conn_drop(struct link *k)
     int fd;
 
     pthread_mutex_lock(&k->lock);
-    while (k->leader == LINK_LED_BY_WORKER) /* on its way out of poll */
+    while (k->leader == LINK_LED_BY_LOOP) /* on its way out of poll */
         pthread_cond_wait(&k->cond, &k->lock);
     fd = k->fd;
     k->fd = -1;

@@ -13,7 +13,6 @@
 #define DETOUR_COMMON_LINK_IMPL_H
 
 #include <pthread.h>
-#include <semaphore.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -28,30 +27,23 @@
 
 #define LINK_TEXT_MAX sizeof(((struct link_status *)0)->error)
 
-/* A command under way; lives on the stack of the thread in link_run. */
+/* A command under way. */
 struct link_wait {
     TAILQ_ENTRY(link_wait) entry;
     struct link *link;
-    struct link_call *call; /* nobody waits for it: link_start; or NULL */
-    bool polled;            /* as in call */
+    struct link_call *call;
     uint64_t since_ms;
-    struct link_command *command;
     uint64_t seen;      /* bytes of a READ that have come, in order */
-    int error;          /* as libnbd gives it, positive; valid after done */
-    atomic_bool issued; /* libnbd's call that took it has returned; of a call,
-                           or it has ended */
-    bool retired;       /* libnbd has forgotten it; valid after done */
+    int error;          /* as libnbd gives it, positive; valid when ended */
+    atomic_bool issued; /* libnbd's call that took it has returned, or ended */
     atomic_bool ended;  /* libnbd has called back */
-    atomic_bool leads;  /* its worker polls; written by that, with k->lock */
-    pthread_t thread;   /* valid when leads */
-    sem_t done;
 };
 
 /* Who polls the socket and lets libnbd act; see link_lead.c. */
 enum link_leader {
     LINK_LED_BY_THREAD,
     LINK_LED_BY_NOBODY, /* LIVE, nothing unanswered but polled calls */
-    LINK_LED_BY_WORKER, /* LIVE, the one whose link_wait.leads; or a loop */
+    LINK_LED_BY_LOOP,   /* LIVE, between link_poll_begin and link_poll_end */
 };
 
 /* The files that decide whom we trust, as they were when they were read. */
@@ -74,13 +66,12 @@ struct link {
     struct link_options opt;
     char name[256]; /* "PEER ADDRESS:PORT" */
     int wake_fd;    /* eventfd: the thread must look again */
-    int lead_fd;    /* eventfd: a worker that leads must look again */
+    int lead_fd;    /* eventfd: a loop that leads must look again */
     pthread_t thread;
 
     /* Link thread only until LIVE, then fixed until link_destroy: a thread
      * that saw LIVE under lock and stands in waits may use it. */
     struct nbd_handle *nbd;
-    bool has_extents; /* base:allocation was negotiated */
 
     /* link thread only */
     short revents;          /* of the socket, since the last step */
@@ -110,15 +101,15 @@ struct link {
     atomic_uint unanswered; /* of waits; grows with lock held */
 
     pthread_mutex_t lock;
-    pthread_cond_t cond; /* waits is empty; a worker leads no longer */
+    pthread_cond_t cond; /* waits is empty; a loop leads no longer */
     /* guarded by lock */
     struct link_status status;
     /* Our own dup of libnbd's socket, -1: none; the thread sets it, and not
-     * while a worker leads. */
+     * while a loop leads. */
     int fd;
     enum link_leader leader;
     bool batching, corked; /* polled calls since link_push; TCP_CORK is set */
-    char reason[LINK_TEXT_MAX]; /* what libnbd said to a worker that led */
+    char reason[LINK_TEXT_MAX]; /* what libnbd said to a loop that led */
     bool stop, breaking;
     bool refresh;  /* link_refresh was called, and no INFO answered since */
     char *go_name; /* of the last GO that was asked for, ours; or NULL */
@@ -171,7 +162,7 @@ short link_conn_events(unsigned direction);
 void link_conn_note_reason(struct link *k);
 
 /* link_conn_poll - sleep until the socket, the eventfd or k->wake_ms.  Where a
- * worker leads, or nobody, of the socket only its end counts. */
+ * loop leads, or nobody, of the socket only its end counts. */
 void link_conn_poll(struct link *k);
 
 /* link_conn_pump - let libnbd act on what poll found. */
@@ -196,19 +187,9 @@ void link_wake(struct link *k);
 /* link_wake_leader - make whoever leads look again.  threads: any */
 void link_wake_leader(struct link *k);
 
-/* link_lead_begin_locked - w was put into waits: it leads when nobody does.
- * link_lead_end_locked - it was taken out: if it leads, hand on.
- * threads: the worker of w, with k->lock held */
-void link_lead_begin_locked(struct link *k, struct link_wait *w);
-void link_lead_end_locked(struct link *k, struct link_wait *w);
-
-/* link_lead_wait - until w->done is posted; meanwhile lead, if w does.
- * threads: the worker of w, once libnbd has taken the command */
-void link_lead_wait(struct link *k, struct link_wait *w);
-
-/* link_lead_ended - libnbd has called back for w, which is not posted yet.
- * threads: any */
-void link_lead_ended(struct link_wait *w);
+/* link_lead_begin_locked - w was put into waits: see that somebody leads.
+ * threads: any, with k->lock held */
+void link_lead_begin_locked(struct link *k, const struct link_wait *w);
 
 /* link_lead_by_thread - shall the thread poll for answers?  Ends that when
  * none is awaited.  threads: the link's */

@@ -1,17 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Commands on a LIVE link: issued by the caller, ended by libnbd.
  *
- * The caller hands the command to libnbd, which writes it to the socket at
- * once if it can, and sleeps on a semaphore of its own, or polls the socket
- * itself (link_lead.c).  libnbd calls back exactly once for each command that
- * it accepted: with the answer, in the thread that leads, or when the
+ * The caller hands the command to libnbd, which writes it to the socket at once
+ * if it can.  libnbd calls back exactly once for each command that it accepted:
+ * with the answer, in the thread that leads (link_lead.c), or when the
  * connection dies, in whatever thread found out.
- * Until then the struct link_wait on the caller's stack stays, and posting
- * its semaphore is the last thing that touches it.
  *
- * link_start's caller does not wait, so that its struct link_wait is on the
- * heap.  The call that hands it to libnbd, and libnbd's call back, may end in
- * any order: the second one frees it.
+ * The call that hands it to libnbd, and libnbd's call back, may end in any
+ * order: the second one frees the struct link_wait.
  */
 #include <errno.h>
 #include <netinet/in.h>
@@ -24,7 +20,7 @@
 #include "common/point.h"
 #include "common/link/link_impl.h"
 
-/* Nobody waits for w: whoever is the last to use it says that it has ended. */
+/* Whoever is the last to use w says that it has ended. */
 static void
 tell(struct link_wait *w, int error, bool sent)
 {
@@ -50,7 +46,7 @@ static int
 ended(void *opaque, int *error)
 {
     struct link_wait *w = opaque;
-    const struct link_command *c = w->command;
+    const struct link_command *c = &w->call->command;
     bool retired;
 
     w->error = *error == EOVERFLOW ? EBADE : *error; /* see export.h */
@@ -58,16 +54,11 @@ ended(void *opaque, int *error)
      * later (1.14 lib/aio.c, aio_command_completed). */
     if (w->error == 0 && c->op == LINK_READ && w->seen != c->count)
         w->error = EIO;
-    link_lead_ended(w);
-    if (w->call) {
-        retired = atomic_exchange(&w->issued, true);
-        if (retired) /* else link_start does */
-            tell(w, -w->error, true);
-        return retired;
-    }
-    retired = atomic_load(&w->issued);
-    w->retired = retired;
-    sem_post(&w->done);
+    atomic_store(&w->ended, true);
+    atomic_fetch_sub(&w->link->unanswered, 1);
+    retired = atomic_exchange(&w->issued, true);
+    if (retired) /* else link_start does */
+        tell(w, -w->error, true);
     return retired;
 }
 
@@ -82,7 +73,8 @@ read_chunk(void *opaque, const void *data, size_t count, uint64_t offset,
 
     (void)data;
     (void)error;
-    if (status != LIBNBD_READ_ERROR && offset == w->command->offset + w->seen)
+    if (status != LIBNBD_READ_ERROR &&
+        offset == w->call->command.offset + w->seen)
         w->seen += count;
     return 0;
 }
@@ -94,7 +86,8 @@ got_extents(void *opaque, const char *context, uint64_t offset,
             uint32_t *entries, size_t nr, int *error)
 {
     struct link_wait *w = opaque;
-    struct link_command *c = w->command;
+    struct link_command *c = &w->call->command;
+    const uint32_t hole = LIBNBD_STATE_HOLE | LIBNBD_STATE_ZERO;
     uint64_t left = c->count;
 
     (void)error;
@@ -108,8 +101,8 @@ got_extents(void *opaque, const char *context, uint64_t offset,
 
         if (count == 0)
             break;
-        c->extents[c->n_extents++] =
-            (struct link_extent){.count = count, .flags = entries[i + 1]};
+        c->extents[c->n_extents++] = (struct lun_extent){
+            .count = count, .hole = (entries[i + 1] & hole) == hole};
         left -= count;
     }
     return 0;
@@ -118,7 +111,7 @@ got_extents(void *opaque, const char *context, uint64_t offset,
 static int64_t
 issue(struct link *k, struct link_wait *w)
 {
-    struct link_command *c = w->command;
+    struct link_command *c = &w->call->command;
     nbd_completion_callback done = {.callback = ended, .user_data = w};
     uint32_t fua = c->flags & LINK_FUA ? LIBNBD_CMD_FLAG_FUA : 0;
 
@@ -172,7 +165,7 @@ cork_locked(struct link *k, int on)
 static void
 batch_locked(struct link *k, const struct link_wait *w)
 {
-    if (k->batching || w->command->op == LINK_WRITE)
+    if (k->batching || w->call->command.op == LINK_WRITE)
         cork_locked(k, 1);
     k->batching = true;
 }
@@ -199,20 +192,10 @@ begin(struct link *k, struct link_wait *w)
     if (live) {
         TAILQ_INSERT_TAIL(&k->waits, w, entry);
         link_lead_begin_locked(k, w);
-        if (w->polled)
+        if (w->call->polled)
             batch_locked(k, w);
     }
     return live;
-}
-
-static void
-end(struct link *k, struct link_wait *w)
-{
-    SCOPED_LOCK(&k->lock);
-    TAILQ_REMOVE(&k->waits, w, entry);
-    link_lead_end_locked(k, w);
-    if (k->stop && TAILQ_EMPTY(&k->waits))
-        pthread_cond_broadcast(&k->cond);
 }
 
 /* libnbd did not take a command; why? */
@@ -227,61 +210,6 @@ not_taken(struct link *k)
     return err > 0 ? -err : -EINVAL;
 }
 
-/* Returns 0 or -errno; *sent is false when libnbd did not take it. */
-static int
-carry_out(struct link *k, struct link_wait *w, bool *sent)
-{
-    int64_t cookie = issue(k, w);
-
-    if (cookie == -1) {
-        *sent = false;
-        return not_taken(k);
-    }
-    *sent = true;
-    atomic_store(&w->issued, true);
-    wake_if_needed(k);
-    link_lead_wait(k, w);
-    if (!w->retired)
-        nbd_aio_command_completed(k->nbd, (uint64_t)cookie);
-    return -w->error;
-}
-
-/* What is not known to be a hole is data. */
-static void
-one_extent(struct link_command *c)
-{
-    c->n_extents = 0;
-    if (c->max_extents)
-        c->extents[c->n_extents++] = (struct link_extent){.count = c->count};
-}
-
-int
-link_run(struct link *k, struct link_command *c, bool *sent)
-{
-    struct link_wait w = {.link = k, .command = c, .since_ms = clock_ms()};
-    int r;
-
-    *sent = false;
-    if (!begin(k, &w))
-        return -ENOTCONN;
-    if (c->op == LINK_EXTENTS && !k->has_extents) {
-        one_extent(c);
-        atomic_fetch_sub(&k->unanswered, 1);
-        end(k, &w);
-        return 0;
-    }
-    c->n_extents = 0;
-    sem_init(&w.done, 0, 0);
-    r = carry_out(k, &w, sent);
-    if (r == 0 && c->op == LINK_WRITE)
-        point_pass(POINT_LINK_WRITTEN);
-    sem_destroy(&w.done);
-    end(k, &w);
-    if (r == 0 && c->op == LINK_EXTENTS && c->n_extents == 0)
-        one_extent(c);
-    return r;
-}
-
 void
 link_start(struct link *k, struct link_call *call)
 {
@@ -292,11 +220,7 @@ link_start(struct link *k, struct link_call *call)
         call->done(call, -ENOMEM, false);
         return;
     }
-    w->link = k;
-    w->call = call;
-    w->polled = call->polled;
-    w->command = &call->command;
-    w->since_ms = clock_ms();
+    *w = (struct link_wait){.link = k, .call = call, .since_ms = clock_ms()};
     if (!begin(k, w)) {
         free(w);
         call->done(call, -ENOTCONN, false);

@@ -321,7 +321,8 @@ info_text(struct negotiate *n, struct buffer *out, uint16_t info,
 
 void
 negotiate_grant(struct negotiate *n, struct buffer *out,
-                const struct negotiate_export *x)
+                struct request_export *x, const char *name,
+                const char *description)
 {
     uint16_t flags = x->flags;
     uint8_t info[14], *p;
@@ -332,6 +333,8 @@ negotiate_grant(struct negotiate *n, struct buffer *out,
         (n->name_len != n->context_name_len ||
          memcmp(n->name, n->context_name, n->name_len) != 0))
         n->base_allocation = false;
+    x->structured = n->structured;
+    x->base_allocation = n->base_allocation;
     if (n->option == NBD_OPT_EXPORT_NAME) {
         export_name_reply(n, out, x->size, flags);
         return;
@@ -341,12 +344,12 @@ negotiate_grant(struct negotiate *n, struct buffer *out,
     nbd_put16(p, flags);
     reply(n, out, NBD_REP_INFO, info, 12);
     p = nbd_put16(info, NBD_INFO_BLOCK_SIZE);
-    p = nbd_put32(p, x->block_min);
-    p = nbd_put32(p, x->block_preferred);
-    nbd_put32(p, x->block_max);
+    p = nbd_put32(p, x->block_size);
+    p = nbd_put32(p, x->preferred);
+    nbd_put32(p, x->max_io);
     reply(n, out, NBD_REP_INFO, info, 14);
-    info_text(n, out, NBD_INFO_NAME, x->name);
-    info_text(n, out, NBD_INFO_DESCRIPTION, x->description);
+    info_text(n, out, NBD_INFO_NAME, name);
+    info_text(n, out, NBD_INFO_DESCRIPTION, description);
     reply(n, out, NBD_REP_ACK, NULL, 0);
 }
 

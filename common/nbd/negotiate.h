@@ -10,6 +10,7 @@
 
 #include "common/link/export.h"
 #include "common/nbd/buffer.h"
+#include "common/nbd/request.h"
 
 /* A longer option ends the connection: name, its length, and some queries. */
 #define NEGOTIATE_OPTION_MAX 16384
@@ -55,14 +56,6 @@ struct negotiate {
     const char *reason;    /* BROKEN */
 };
 
-/* What INFO and GO tell about an export. */
-struct negotiate_export {
-    uint64_t size;
-    uint16_t flags; /* without SEND_DF, which structured replies bring */
-    uint32_t block_min, block_preferred, block_max;
-    const char *name, *description;
-};
-
 /* negotiate_greet - append the server's first words to out. */
 void negotiate_greet(struct buffer *out);
 
@@ -84,9 +77,11 @@ void negotiate_ack(struct negotiate *n, struct buffer *out);
 
 /* negotiate_grant - answer INFO or GO (EXPORT_NAME too) with the export.
  *
- * Contexts that were selected for another name are given up by GO. */
+ * Contexts that were selected for another name are given up by GO.  x->flags is
+ * without SEND_DF; x->structured and x->base_allocation are set here. */
 void negotiate_grant(struct negotiate *n, struct buffer *out,
-                     const struct negotiate_export *x);
+                     struct request_export *x, const char *name,
+                     const char *description);
 
 /* negotiate_meta - answer META; the caller has found the export. */
 void negotiate_meta(struct negotiate *n, struct buffer *out);

@@ -106,6 +106,14 @@ remove_if_stale(const struct place *p)
     return unlinkat(p->folder, p->name, 0) < 0 ? -errno : 0;
 }
 
+int
+unix_socket_remove_stale(const char *path)
+{
+    const struct place p = {AT_FDCWD, path};
+
+    return remove_if_stale(&p);
+}
+
 /* The mode that bind gives to the file is the socket's own, so that there is
  * no moment at which others may connect: net/unix/af_unix.c unix_bind_bsd(). */
 static int

@@ -351,7 +351,7 @@ init(struct gather *g, const struct config *c)
 {
     g->config = c;
     pthread_mutex_init(&g->lock, NULL);
-    wait_cond_init(&g->stop_cond);
+    pthread_cond_init(&g->stop_cond, NULL);
     g->address = calloc(c->nhosts + 1, sizeof *g->address);
     if (picture_init(&g->picture, c, clock_ms()) < 0 || !g->address)
         return -ENOMEM;

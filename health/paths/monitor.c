@@ -481,7 +481,7 @@ monitor_start(struct lun *l, const struct monitor_options *opt)
     m->lun = l;
     m->opt = *opt;
     pthread_mutex_init(&m->lock, NULL);
-    wait_cond_init(&m->check_wake);
+    pthread_cond_init(&m->check_wake, NULL);
     err = prepare(m);
     if (err == 0)
         err = start_threads(m);

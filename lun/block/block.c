@@ -28,8 +28,10 @@ block_get(struct block *b)
 }
 
 void
-block_put(struct block *b)
+block_put(void *opaque)
 {
+    struct block *b = opaque;
+
     if (--b->refs > 0)
         return;
     device_put(b->device);
@@ -368,9 +370,9 @@ prepare(struct block *b, const struct lun_options *opt)
 {
     pthread_mutex_init(&b->lock, NULL);
     pthread_mutex_init(&b->worker_lock, NULL);
-    wait_cond_init(&b->moved);
-    wait_cond_init(&b->worker_wanted);
-    wait_cond_init(&b->submitter_wanted);
+    pthread_cond_init(&b->moved, NULL);
+    pthread_cond_init(&b->worker_wanted, NULL);
+    pthread_cond_init(&b->submitter_wanted, NULL);
     b->refs = 1;
     b->lock_of_host = b->lock_of_process = (struct hostlock){{-1, -1}};
     b->reaper_epoll = b->reaper_wake = -1;
@@ -498,7 +500,7 @@ block_create(struct lun *l, const struct lun_options *opt)
 }
 
 static unsigned
-block_destroy(void *opaque, uint64_t deadline_ms)
+block_close(void *opaque, uint64_t deadline_ms)
 {
     struct block *b = opaque;
     uint64_t floor_ms = clock_ms() + ORPHAN_FLOOR_MS;
@@ -525,7 +527,6 @@ block_destroy(void *opaque, uint64_t deadline_ms)
     pthread_mutex_unlock(&b->lock);
     if (lost > 0)
         log_warning("lun %s: %u writes never completed", b->name, lost);
-    block_put(b);
     return lost;
 }
 
@@ -622,7 +623,8 @@ const struct lun_backend lun_backend_block = {
     .name = "block",
     .io_size = sizeof(struct block_request),
     .create = block_create,
-    .destroy = block_destroy,
+    .close = block_close,
+    .destroy = block_put,
     .get_status = block_get_status,
     .get_paths = block_get_paths,
     .get_map = block_get_map,

@@ -56,7 +56,7 @@ struct block_list {
 
 struct block {
     /* fixed after block_create */
-    const struct lun_options *opt; /* not after block_destroy */
+    const struct lun_options *opt; /* not after block_close */
     char *name, *path, *expected_id;
     bool want_readonly;
     unsigned host_number;
@@ -213,7 +213,7 @@ block_list_take(struct block_list *l)
 /* ---- block.c ----------------------------------------------------- */
 
 struct block *block_get(struct block *b);
-void block_put(struct block *b);
+void block_put(void *b);
 
 /* block_thread - start a detached thread that calls main(b) and then
  * block_thread_end; errors: -errno. */

@@ -47,7 +47,7 @@ job_group_create(unsigned max)
     g->max = max;
     g->refs = 1;
     pthread_mutex_init(&g->lock, NULL);
-    wait_cond_init(&g->moved);
+    pthread_cond_init(&g->moved, NULL);
     return g;
 }
 

@@ -134,8 +134,9 @@ free_grave(struct iscsi_nexus *n)
 }
 
 static void
-free_all(struct iscsi_lun *l)
+free_all(void *b)
 {
+    struct iscsi_lun *l = b;
     struct iscsi_nexus *n;
 
     while ((n = TAILQ_FIRST(&l->graves))) {
@@ -188,7 +189,7 @@ create(struct lun *owner, const struct lun_options *opt)
     l->owner = owner;
     l->opt = opt;
     pthread_mutex_init(&l->lock, NULL);
-    wait_cond_init(&l->changed);
+    pthread_cond_init(&l->changed, NULL);
     TAILQ_INIT(&l->held);
     TAILQ_INIT(&l->graves);
     l->zeroes = calloc(1, ISCSI_ZERO_MAX);
@@ -227,7 +228,7 @@ orphans_locked(const struct iscsi_lun *l)
 
 /* The queues are gone, so all that is under way is abandoned. */
 static unsigned
-destroy(void *b, uint64_t deadline_ms)
+close_lun(void *b, uint64_t deadline_ms)
 {
     struct iscsi_lun *l = b;
     bool in_time = true;
@@ -244,7 +245,6 @@ destroy(void *b, uint64_t deadline_ms)
     iscsi_inherit_leave(l, lost == 0);
     if (lost > 0)
         log_warning("lun %s: %u writes never completed", l->opt->name, lost);
-    free_all(l);
     return lost;
 }
 
@@ -402,7 +402,8 @@ const struct lun_backend lun_backend_iscsi = {
     .name = "iscsi",
     .io_size = sizeof(struct iscsi_request),
     .create = create,
-    .destroy = destroy,
+    .close = close_lun,
+    .destroy = free_all,
     .get_status = get_status,
     .get_paths = get_paths,
     .queue_create = iscsi_queue_create,

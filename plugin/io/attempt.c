@@ -133,14 +133,14 @@ data_of(const struct attempt *a)
 }
 
 struct lun_io *
-attempt_io(const struct attempt *a, struct lun_queue *queue)
+attempt_io(const struct attempt *a)
 {
     const struct course *c = &a->course;
     bool looks = c->state == COURSE_LOOK;
     char *data = data_of(a);
     size_t room = looks ? LUN_BUFFER_ALIGN : data ? c->piece_count : 0;
     bool lent = a->q->lends && data == a->q->data && room == a->q->count;
-    struct lun_io *io = lun_io_get(queue, lent ? 0 : room);
+    struct lun_io *io = lun_io_get(a->rq.queue, lent ? 0 : room);
 
     if (!io)
         return NULL;
@@ -164,12 +164,12 @@ attempt_io(const struct attempt *a, struct lun_queue *queue)
 /* A look is taken also while the route is being left in good order: who drains
  * it waits for us. */
 bool
-attempt_may_start(struct attempt *a, struct lun_queue *queue)
+attempt_may_start(const struct attempt *a)
 {
     struct gate *g = router_gate(a->router);
 
     return a->course.state == COURSE_LOOK ? !gate_is_cut(g)
-                                          : gate_wait_on(g, &a->rq, queue);
+                                          : gate_is_open_to(g, &a->rq);
 }
 
 void

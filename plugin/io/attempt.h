@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* One request of a VM on its way: what is the same whether a thread waits for
- * it (request.c) or one thread carries many (loop.c).
- *
- * course.c decides, the functions here do it, and who drives them waits: for
- * the gate, the LUN, or a peer. */
+/* One request of a VM on its way.  course.c decides, the functions here do it,
+ * and loop.c waits: for the gate, the LUN, or a peer. */
 #ifndef DETOUR_PLUGIN_ATTEMPT_H
 #define DETOUR_PLUGIN_ATTEMPT_H
 
@@ -12,11 +9,10 @@
 #include "plugin/io/request.h"
 
 struct attempt {
-    /* set by the driver before attempt_begin; the rest zeroed */
+    /* set before attempt_begin, and so is rq.queue; the rest zeroed */
     struct router *router;
-    struct request *q; /* its own copy */
-    unsigned limit_ms; /* as request_run's */
-    /* what the driver reads, and hands to the gate */
+    struct request *q;
+    /* what the loop reads, and hands to the gate */
     struct course course;
     struct gate_request rq;
     /* its own */
@@ -41,11 +37,10 @@ bool attempt_prepare(struct attempt *a);
 /* attempt_io - what COURSE_SEND, or COURSE_LOOK, asks of our own paths.
  *
  * errors:  NULL, no memory */
-struct lun_io *attempt_io(const struct attempt *a, struct lun_queue *queue);
+struct lun_io *attempt_io(const struct attempt *a);
 
-/* attempt_may_start - it is going to wait on queue for what attempt_io made;
- * false: not on this route, which is being left. */
-bool attempt_may_start(struct attempt *a, struct lun_queue *queue);
+/* attempt_may_start - false: not on this route, which is being left. */
+bool attempt_may_start(const struct attempt *a);
 
 /* attempt_put - lun_io_put for what attempt_io made. */
 void attempt_put(const struct attempt *a, struct lun_io *io);
@@ -60,8 +55,8 @@ struct link_command attempt_command(const struct attempt *a);
 /* attempt_step - carry out what ev means, up to the next wait. */
 void attempt_step(struct attempt *a, const struct course_event *ev);
 
-/* attempt_must_settle - COURSE_DONE: flushes_settle comes before attempt_end.
- */
+/* attempt_must_settle - COURSE_DONE: attempt_end must wait while
+ * flushes_in_doubt. */
 bool attempt_must_settle(const struct attempt *a);
 
 /* attempt_end - COURSE_DONE, and gate_finish was called.

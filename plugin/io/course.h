@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The course of a VM's request: what is done next, given what came of the last
- * step, and whose fault an error is.  No I/O, no lock and no clock, so that
- * whoever carries requests out, one in a thread or many in one, does it by the
- * same rules (docs/design.md sections 5 and 8). */
+ * step, and whose fault an error is.  No I/O, no lock and no clock. */
 #ifndef DETOUR_PLUGIN_COURSE_H
 #define DETOUR_PLUGIN_COURSE_H
 

@@ -22,8 +22,9 @@
 
 #define REAP_MAX 64 /* at once */
 
-#define LIMIT_LOOK_MS 100 /* has one been held, or hung, for too long? */
-#define SETTLE_MS     5   /* has a doubt ended? */
+#define CLIENT_LOOK_MS 1000 /* has the client of a held request gone? */
+#define LIMIT_LOOK_MS  100  /* has one been held, or hung, for too long? */
+#define SETTLE_MS      5    /* has a doubt ended? */
 
 /* Larger requests are left to the links' threads, which share the TLS work. */
 #define POLLED_MAX (64u << 10)
@@ -35,7 +36,6 @@ struct loop {
     struct gate *gate;
     unsigned limit_ms;
     struct lun_queue *queue;
-    struct gate_sleeper sleeper;
     struct requests held, local, settling, done;
     int queue_fd;            /* for loop_poll; -1: that is not used */
     bool unsent;             /* something was submitted since lun_reap */
@@ -60,7 +60,6 @@ loop_create(struct router *r, unsigned limit_ms)
         free(l);
         return NULL;
     }
-    (void)lun_queue_wake_fd(l->queue); /* marks the queue as an event loop's */
     l->router = r;
     l->gate = router_gate(r);
     l->limit_ms = limit_ms;
@@ -71,15 +70,7 @@ loop_create(struct router *r, unsigned limit_ms)
     TAILQ_INIT(&l->heard);
     pthread_mutex_init(&l->lock, NULL);
     l->queue_fd = -1;
-    l->sleeper.queue = l->queue;
-    gate_wake(l->gate, &l->sleeper);
     return l;
-}
-
-int
-loop_reserve(struct loop *l, unsigned n, size_t size)
-{
-    return lun_queue_reserve(l->queue, n, size);
 }
 
 void
@@ -87,7 +78,6 @@ loop_destroy(struct loop *l)
 {
     if (!l)
         return;
-    gate_forget(l->gate, &l->sleeper);
     lun_queue_destroy(l->queue);
     pthread_mutex_destroy(&l->lock);
     free(l);
@@ -141,12 +131,12 @@ ask_lun(struct loop *l, struct loop_request *r, struct course_event *ev)
 {
     struct attempt *a = &r->attempt;
 
-    r->io = attempt_io(a, l->queue);
+    r->io = attempt_io(a);
     if (!r->io) {
         *ev = (struct course_event){.kind = COURSE_NO_ROOM};
         return true;
     }
-    if (!attempt_may_start(a, l->queue)) {
+    if (!attempt_may_start(a)) {
         attempt_put(a, r->io);
         *ev = (struct course_event){.kind = COURSE_STOPPED};
         return true;
@@ -205,7 +195,7 @@ loop_submit(struct loop *l, struct loop_request *r)
 {
     r->loop = l;
     r->attempt = (struct attempt){
-        .router = l->router, .q = &r->request, .limit_ms = l->limit_ms};
+        .router = l->router, .q = &r->request, .rq.queue = l->queue};
     attempt_begin(&r->attempt);
     advance(l, r);
 }
@@ -334,6 +324,8 @@ next_look(const struct loop *l, uint64_t deadline_ms)
         look = clock_ms() + SETTLE_MS;
     else if (l->limit_ms && !(TAILQ_EMPTY(&l->held) && TAILQ_EMPTY(&l->local)))
         look = clock_ms() + LIMIT_LOOK_MS;
+    else if (!TAILQ_EMPTY(&l->held))
+        look = clock_ms() + CLIENT_LOOK_MS;
     return look < deadline_ms ? look : deadline_ms;
 }
 
@@ -368,12 +360,6 @@ loop_poll(struct loop *l, struct pollfd *fds, size_t n, uint64_t deadline_ms)
     reading = NULL;
 }
 
-void
-loop_interrupt(struct loop *l)
-{
-    lun_queue_interrupt(l->queue);
-}
-
 unsigned
 loop_turn(struct loop *l, uint64_t deadline_ms)
 {
@@ -398,15 +384,8 @@ loop_turn(struct loop *l, uint64_t deadline_ms)
     return answer(l);
 }
 
-bool
-loop_is_idle(const struct loop *l)
+struct lun_queue *
+loop_queue(const struct loop *l)
 {
-    return l->at_peer == 0 && TAILQ_EMPTY(&l->local) &&
-           TAILQ_EMPTY(&l->settling) && TAILQ_EMPTY(&l->done);
-}
-
-int
-loop_wake_fd(struct loop *l)
-{
-    return lun_queue_wake_fd(l->queue);
+    return l->queue;
 }

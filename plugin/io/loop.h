@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* VMs' requests, many of them in one thread: what request_run does for each, by
- * the same rules, without a thread that waits for it.
+/* VMs' requests, any number of them in one thread.
  *
  * A request is in its place at the gate from the moment it comes, so that no
  * younger one that overlaps it can overtake it, however long it is held. */
@@ -18,8 +17,8 @@ struct loop;
 struct loop_request {
     struct request request; /* set by the caller, each time */
     /* Called once, from loop_turn; answer: as of request_run.  r is the
-     * caller's again, and may be given to loop_submit at once.  Never called
-     * for what request_run would not return from (router_hand_over). */
+     * caller's again, and may be given to loop_submit at once.  After
+     * router_hand_over, not called for errors that are not the LUN's. */
     void (*done)(struct loop_request *r, int answer);
     /* the loop's own */
     struct loop *loop;
@@ -42,8 +41,9 @@ struct loop *loop_create(struct router *r, unsigned limit_ms);
 /* loop_destroy - nothing may be under way any more; NULL is fine. */
 void loop_destroy(struct loop *l);
 
-/* loop_reserve - as lun_queue_reserve, before the first request. */
-int loop_reserve(struct loop *l, unsigned n, size_t size);
+/* loop_queue - where the loop waits: for lun_queue_interrupt, lun_queue_wake_fd
+ * and lun_queue_reserve.  threads: any */
+struct lun_queue *loop_queue(const struct loop *l);
 
 /* loop_submit - carry r->request out.
  *
@@ -53,7 +53,7 @@ void loop_submit(struct loop *l, struct loop_request *r);
 /* loop_turn - send what was submitted, take what has come, and answer it.
  *
  * Waits until something has come, be it for a request that is not answered yet,
- * deadline_ms (0: do not wait), or a word in loop_wake_fd.
+ * deadline_ms (0: do not wait), or an interrupt of loop_queue.
  *
  * returns: how many were answered */
 unsigned loop_turn(struct loop *l, uint64_t deadline_ms);
@@ -71,15 +71,5 @@ unsigned loop_turn(struct loop *l, uint64_t deadline_ms);
  * shapes:  fds has room for n + LOOP_FDS entries */
 void loop_poll(struct loop *l, struct pollfd *fds, size_t n,
                uint64_t deadline_ms);
-
-/* loop_interrupt - end the present or next wait.  threads: any */
-void loop_interrupt(struct loop *l);
-
-/* loop_is_idle - does the loop have no request, except those that wait for the
- * gate? */
-bool loop_is_idle(const struct loop *l);
-
-/* loop_wake_fd - as lun_queue_wake_fd: writing to it ends a loop_turn. */
-int loop_wake_fd(struct loop *l);
 
 #endif

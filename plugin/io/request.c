@@ -1,249 +1,123 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Requests: enter the route, do it there, and again elsewhere when the route
- * was to blame.
+/* Requests of threads that wait for one at a time: nbdkit's workers.
  *
- * Threads: nbdkit's workers.  Each keeps a lun_queue, made at its first
- * request and again after one was abandoned on it.
- */
+ * A worker borrows an event loop and runs it itself, so its request crosses no
+ * further thread.  There are as many loops as requests were ever in flight. */
 #include "plugin/io/request.h"
 
 #include <errno.h>
-#include <pthread.h>
+#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/queue.h>
 
-#include "common/clock.h"
 #include "common/limit.h"
-#include "common/link/link.h"
 #include "common/scoped.h"
-#include "plugin/io/attempt.h"
-#include "plugin/route/peers.h"
+#include "common/thread.h"
+#include "plugin/io/loop.h"
 
-#define EXTENTS_MS 500 /* then a range counts as allocated */
+#define EXTENTS_MS 500  /* then a range counts as allocated */
+#define RETRY_MS   1000 /* to create a loop */
+#define PENDING    1    /* is no answer */
 
-#define LIMIT_LOOK_MS 100 /* once the limit has passed: has the route gone? */
-
-#define CLIENT_LOOK_MS 1000 /* of one that is held: is its client there? */
-
-/* What a worker keeps from one request to the next. */
-struct own {
-    LIST_ENTRY(own) entry;   /* in owns */
-    struct lun_queue *queue; /* or NULL */
+struct seat {
+    struct loop_request r; /* the first: the loop hands it back */
+    struct loop *loop;
+    int answer;
+    struct seat *next;
 };
 
-static pthread_key_t own_key;
+static pthread_mutex_t seats_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t vacated = PTHREAD_COND_INITIALIZER;
+static struct seat *vacant; /* guarded by seats_lock */
 
-static pthread_mutex_t own_lock = PTHREAD_MUTEX_INITIALIZER;
-static bool handed_over;      /* guarded by own_lock */
-static LIST_HEAD(, own) owns; /* of all workers; guarded by own_lock */
+/* returns: NULL: none became vacant by deadline_ms */
+static struct seat *
+take_seat(uint64_t deadline_ms)
+{
+    struct seat *s;
+
+    SCOPED_LOCK(&seats_lock);
+    while (!vacant && deadline_ms &&
+           wait_cond(&vacated, &seats_lock, deadline_ms))
+        ;
+    s = vacant;
+    if (s)
+        vacant = s->next;
+    return s;
+}
+
+static struct seat *
+create_seat(struct router *r, unsigned limit_ms)
+{
+    struct seat *s = calloc(1, sizeof *s);
+
+    if (s)
+        s->loop = loop_create(r, limit_ms);
+    if (s && s->loop)
+        return s;
+    free(s);
+    return NULL;
+}
 
 static void
-drop_own(void *opaque)
+vacate(struct seat *s)
 {
-    struct own *o = opaque;
-
-    if (!o)
-        return;
-    pthread_mutex_lock(&own_lock);
-    if (!handed_over) /* or the LUN may be gone */
-        lun_queue_destroy(o->queue);
-    LIST_REMOVE(o, entry);
-    pthread_mutex_unlock(&own_lock);
-    free(o);
-}
-
-int
-request_thread_init(void)
-{
-    return -pthread_key_create(&own_key, drop_own);
-}
-
-void
-request_thread_fini(void)
-{
-    request_thread_end();
-    pthread_key_delete(own_key);
-}
-
-void
-request_hand_over(void)
-{
-    SCOPED_LOCK(&own_lock);
-    handed_over = true;
-}
-
-void
-request_thread_end(void)
-{
-    struct own *o = pthread_getspecific(own_key);
-
-    pthread_setspecific(own_key, NULL);
-    drop_own(o);
+    SCOPED_LOCK(&seats_lock);
+    s->next = vacant;
+    vacant = s;
+    pthread_cond_signal(&vacated);
 }
 
 void
 request_leave_lun(void)
 {
-    struct own *o;
+    struct seat *s;
 
-    SCOPED_LOCK(&own_lock);
-    LIST_FOREACH(o, &owns, entry)
-    {
-        lun_queue_destroy(o->queue);
-        o->queue = NULL;
+    while ((s = take_seat(0))) {
+        loop_destroy(s->loop);
+        free(s);
     }
-}
-
-static struct own *
-thread_own(void)
-{
-    struct own *o = pthread_getspecific(own_key);
-
-    if (!o) {
-        o = calloc(1, sizeof *o);
-        pthread_setspecific(own_key, o);
-        if (o) {
-            SCOPED_LOCK(&own_lock);
-            LIST_INSERT_HEAD(&owns, o, entry);
-        }
-    }
-    return o;
-}
-
-static struct lun_queue *
-thread_queue(struct router *r)
-{
-    struct own *o = thread_own();
-
-    if (o && !o->queue)
-        o->queue = lun_queue_create(router_own_lun(r));
-    return o ? o->queue : NULL;
 }
 
 static void
-forget_queue(struct lun_queue *q)
+answered(struct loop_request *r, int answer)
 {
-    thread_own()->queue = NULL;
-    lun_queue_destroy(q);
+    ((struct seat *)r)->answer = answer;
 }
-
-/* ---- on our own paths -------------------------------------------------- */
-
-/* Wait for io until it is done or the route is cut.  An interrupt that was
- * meant for an earlier request is passed over.  A route that was lost is not
- * cut before there is another one; so the limit of those who are held counts
- * here too. */
-static bool
-wait_local(struct attempt *a, struct lun_queue *queue)
-{
-    struct gate *g = router_gate(a->router);
-    uint64_t until = a->limit_ms ? a->rq.begun_ms + a->limit_ms : CLOCK_NEVER;
-    struct lun_io *done;
-
-    while (lun_reap(queue, &done, 1, until) == 0) {
-        if (gate_is_cut(g))
-            return false;
-        if (clock_ms() < until)
-            continue;
-        if (gate_limit_passed(g, &a->rq, a->limit_ms))
-            return false;
-        until = clock_ms() + LIMIT_LOOK_MS;
-    }
-    return true;
-}
-
-/* false: it was given up, and the queue with it. */
-static bool
-run_io(struct attempt *a, struct lun_queue *queue, struct lun_io *io)
-{
-    lun_submit(queue, io);
-    if (wait_local(a, queue))
-        return true;
-    lun_abandon(io);
-    /* Nobody may interrupt the queue while it goes. */
-    gate_wait_on(router_gate(a->router), &a->rq, NULL);
-    forget_queue(queue);
-    return false;
-}
-
-static struct course_event
-ask_lun(struct attempt *a)
-{
-    static const struct course_event no_room = {.kind = COURSE_NO_ROOM},
-                                     stopped = {.kind = COURSE_STOPPED},
-                                     given_up = {.kind = COURSE_GIVEN_UP};
-    struct lun_queue *queue = thread_queue(a->router);
-    struct lun_io *io = queue ? attempt_io(a, queue) : NULL;
-
-    if (!io)
-        return no_room;
-    if (!attempt_may_start(a, queue)) {
-        lun_io_put(io);
-        return stopped;
-    }
-    return run_io(a, queue, io) ? attempt_came(a, io) : given_up;
-}
-
-/* ---- through a peer ---------------------------------------------------- */
-
-static struct course_event
-ask_peer(const struct attempt *a)
-{
-    struct link_command c = attempt_command(a);
-    struct course_event ev = {.kind = COURSE_CAME};
-
-    ev.error = session_run(a->rq.route.session, &c, &ev.sent);
-    return ev;
-}
-
-/* ---- all of it --------------------------------------------------------- */
 
 static int
-enter(struct attempt *a)
+run_in(struct seat *s, const struct request *q)
 {
-    int e;
-
-    do
-        e = gate_enter(router_gate(a->router), &a->rq, a->limit_ms);
-    while (e == -EAGAIN && !attempt_vanished(a));
-    return e == -EAGAIN ? -ECANCELED : e;
-}
-
-static struct course_event
-take_turn(struct attempt *a)
-{
-    if (a->course.state == COURSE_ENTER)
-        return attempt_entered(a, enter(a));
-    if (!attempt_prepare(a))
-        return (struct course_event){.kind = COURSE_NO_ROOM};
-    return a->course.route.local ? ask_lun(a) : ask_peer(a);
+    s->r.request = *q;
+    s->r.done = answered;
+    s->answer = PENDING;
+    loop_submit(s->loop, &s->r);
+    while (s->answer == PENDING)
+        loop_turn(s->loop, CLOCK_NEVER);
+    return s->answer;
 }
 
 int
-request_run(struct router *r, const struct request *asked, unsigned limit_ms)
+request_run(struct router *r, const struct request *q, unsigned limit_ms)
 {
-    struct request q = *asked;
-    struct attempt a = {.router = r, .q = &q, .limit_ms = limit_ms};
-    struct gate *g = router_gate(r);
-    int answer;
+    uint64_t until_ms = limit_ms ? clock_ms() + limit_ms : CLOCK_NEVER;
+    struct seat *s = take_seat(0);
+    int answer = 0;
 
-    a.rq.look_ms = q.client_gone ? CLIENT_LOOK_MS : 0;
-    attempt_begin(&a);
-    while (a.course.state != COURSE_DONE) {
-        struct course_event ev = take_turn(&a);
-
-        attempt_step(&a, &ev);
+    /* A process that is out of descriptors or memory shares the loops it has.
+     * This wait is outside the gate, so the client is checked here. */
+    while (!s && answer == 0 && !(s = create_seat(r, limit_ms))) {
+        s = take_seat(clock_ms() + RETRY_MS);
+        if (q->client_gone && q->client_gone(q))
+            answer = -ECANCELED;
+        else if (!s && clock_ms() >= until_ms)
+            answer = -EIO;
     }
-    gate_finish(g, &a.rq);
-    if (attempt_must_settle(&a))
-        flushes_settle(lun_flushes(router_own_lun(r)));
-    answer = attempt_end(&a);
-    /* The last words of a process that ends are not the LUN's: the VM asks its
-     * successor. */
-    if (answer < 0 && !a.course.lost)
-        gate_stay_if_sealed(g);
+    if (answer == 0)
+        answer = run_in(s, q);
+    if (s)
+        vacate(s);
     return answer;
 }
 
@@ -276,29 +150,39 @@ request_complaint(const char *lun, const struct request *q, int e,
     return true;
 }
 
+struct question {
+    struct link_call call; /* the first: the link hands it back */
+    sem_t done;
+    int error;
+};
+
+static void
+peer_answered(struct link_call *c, int error, bool sent)
+{
+    struct question *q = (struct question *)c;
+
+    (void)sent;
+    q->error = error;
+    sem_post(&q->done);
+}
+
 static int
 extents_of_peer(struct session *s, uint64_t offset, uint64_t count,
                 struct lun_extent *extents, size_t max)
 {
-    struct link_extent ext[64];
-    struct link_command c = {
-        .op = LINK_EXTENTS,
-        .offset = offset,
-        .count = count,
-        .extents = ext,
-        .max_extents = max < 64 ? max : 64,
-    };
-    bool sent;
-    int e = session_run(s, &c, &sent);
+    struct question q = {.call.command = {.op = LINK_EXTENTS,
+                                          .offset = offset,
+                                          .count = count,
+                                          .extents = extents,
+                                          .max_extents = max},
+                         .call.done = peer_answered};
 
-    if (e < 0)
-        return e;
-    for (size_t i = 0; i < c.n_extents; i++) {
-        extents[i].count = ext[i].count;
-        /* NBD_STATE_HOLE and NBD_STATE_ZERO together: lun.h's hole */
-        extents[i].hole = (ext[i].flags & 3) == 3;
-    }
-    return (int)c.n_extents;
+    sem_init(&q.done, 0, 0);
+    session_start(s, &q.call);
+    while (sem_wait(&q.done) < 0)
+        ;
+    sem_destroy(&q.done);
+    return q.error < 0 ? q.error : (int)q.call.command.n_extents;
 }
 
 int
@@ -307,7 +191,7 @@ request_extents(struct router *r, uint64_t offset, uint64_t count,
 {
     struct gate_request rq = {.offset = offset, .count = count};
     struct gate *g = router_gate(r);
-    int n = gate_enter(g, &rq, 1);
+    int n = gate_try(g, &rq, 0);
 
     if (n == 0 && rq.route.where == GATE_PEER) {
         n = extents_of_peer(rq.route.session, offset, count, extents, max);

@@ -16,9 +16,10 @@ struct request {
     uint64_t offset; /* bytes */
     uint64_t count;  /* bytes; 0 for LUN_FLUSH */
     char *data;      /* READ: filled; WRITE: read only; the VM's buffer */
-    /* Event loop only: data is from buffers_get, and goes to the device without
-     * a copy.  An abandoned request keeps it, and data is then replaced by
-     * another such buffer; or by NULL, and the request fails with -ENOMEM. */
+    /* Not for request_run: data is from buffers_get, and goes to the device
+     * without a copy.  An abandoned request keeps it, and data is then replaced
+     * by another such buffer; or by NULL, and the request fails with -ENOMEM.
+     */
     bool lends;
     /* has the client gone that asked for it?  Called by the thread that runs
      * the request; NULL: nobody can tell */
@@ -39,7 +40,7 @@ struct request {
  *          with that of another one, which its client has not heard of
  * owns:    q and its data stay the caller's and are never touched after the
  *          return
- * threads: many at once; the calling thread keeps a queue of its own
+ * threads: many at once, with the same r and limit_ms until request_leave_lun
  */
 int request_run(struct router *r, const struct request *q, unsigned limit_ms);
 
@@ -59,20 +60,8 @@ bool request_complaint(const char *lun, const struct request *q, int e,
 int request_extents(struct router *r, uint64_t offset, uint64_t count,
                     struct lun_extent *extents, size_t max);
 
-/* request_thread_init, request_thread_fini - once for the process, before
- * the first and after the last request. */
-int request_thread_init(void);
-void request_thread_fini(void);
-
-/* request_hand_over - before router_hand_over: from here on a thread that ends
- * leaves what it keeps to the end of the process. */
-void request_hand_over(void);
-
-/* request_leave_lun - while no request runs: the workers keep nothing of the
- * LUN, which may be destroyed then, and take their next request's. */
+/* request_leave_lun - while no request runs: free the loops that request_run
+ * keeps, so that the router can be stopped. */
 void request_leave_lun(void);
-
-/* request_thread_end - the calling thread has no more requests for now. */
-void request_thread_end(void);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The gate: one lock, two lists in order of age, no I/O.
  *
- * Threads: nbdkit's workers enter, leave and finish; the router opens, holds,
+ * Threads: event loops enter, leave and finish; the router opens, holds,
  * cuts and drains; the monitor asks for the oldest.
  */
 #include "plugin/route/gate.h"
@@ -21,8 +21,7 @@ gate_init(struct gate *g)
     TAILQ_INIT(&g->requests);
     TAILQ_INIT(&g->writes);
     pthread_mutex_init(&g->lock, NULL);
-    wait_cond_init(&g->moved);
-    wait_cond_init(&g->drained);
+    pthread_cond_init(&g->drained, NULL);
 }
 
 void
@@ -30,7 +29,6 @@ gate_fini(struct gate *g)
 {
     orphans_fini(&g->orphans);
     pthread_cond_destroy(&g->drained);
-    pthread_cond_destroy(&g->moved);
     pthread_mutex_destroy(&g->lock);
 }
 
@@ -71,22 +69,19 @@ overlapped_locked(const struct gate *g, const struct gate_request *rq)
     return false;
 }
 
-/* Who is held may look again. */
+/* Wakes the loops of the requests that are inside, or of the others. */
 static void
-moved_locked(struct gate *g)
+wake_locked(const struct gate *g, bool inside)
 {
-    struct gate_sleeper *s;
+    const struct lun_queue *last = NULL;
+    const struct gate_request *rq;
 
-    pthread_cond_broadcast(&g->moved);
-    LIST_FOREACH(s, &g->sleepers, entry)
-    lun_queue_interrupt(s->queue);
-}
-
-static void
-stay_if_sealed_locked(struct gate *g)
-{
-    while (g->sealed)
-        pthread_cond_wait(&g->moved, &g->lock);
+    TAILQ_FOREACH(rq, &g->requests, entry) {
+        if (rq->inside != inside || !rq->queue || rq->queue == last)
+            continue;
+        lun_queue_interrupt(rq->queue);
+        last = rq->queue;
+    }
 }
 
 /* Was it open? */
@@ -122,26 +117,6 @@ ask_locked(const struct gate *g, const struct gate_request *rq)
                                                                    : 0;
 }
 
-static int
-wait_for_route_locked(struct gate *g, struct gate_request *rq,
-                      unsigned limit_ms)
-{
-    uint64_t look = rq->look_ms ? clock_ms() + rq->look_ms : CLOCK_NEVER;
-
-    for (;;) {
-        uint64_t limit = limit_locked(g, rq, limit_ms);
-        int r;
-
-        stay_if_sealed_locked(g);
-        r = ask_locked(g, rq);
-        if (r != -EAGAIN)
-            return r;
-        rq->waited = true;
-        if (!wait_cond(&g->moved, &g->lock, look < limit ? look : limit))
-            return look < limit ? -EAGAIN : -EIO;
-    }
-}
-
 static void
 arrive_locked(struct gate *g, struct gate_request *rq)
 {
@@ -173,14 +148,6 @@ end_wait_locked(struct gate *g, struct gate_request *rq, int r)
 }
 
 int
-gate_enter(struct gate *g, struct gate_request *rq, unsigned limit_ms)
-{
-    SCOPED_LOCK(&g->lock);
-    arrive_locked(g, rq);
-    return end_wait_locked(g, rq, wait_for_route_locked(g, rq, limit_ms));
-}
-
-int
 gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms)
 {
     int r = -EAGAIN;
@@ -201,25 +168,10 @@ gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms)
     return r;
 }
 
-void
-gate_wake(struct gate *g, struct gate_sleeper *s)
-{
-    SCOPED_LOCK(&g->lock);
-    LIST_INSERT_HEAD(&g->sleepers, s, entry);
-}
-
-void
-gate_forget(struct gate *g, struct gate_sleeper *s)
-{
-    SCOPED_LOCK(&g->lock);
-    LIST_REMOVE(s, entry);
-}
-
 bool
-gate_wait_on(struct gate *g, struct gate_request *rq, struct lun_queue *q)
+gate_is_open_to(struct gate *g, const struct gate_request *rq)
 {
     SCOPED_LOCK(&g->lock);
-    rq->queue = q;
     return g->route.where == rq->route.where;
 }
 
@@ -242,7 +194,6 @@ static void
 leave_locked(struct gate *g, struct gate_request *rq, bool dirty)
 {
     rq->inside = false;
-    rq->queue = NULL;
     if (dirty)
         g->dirty = true;
     if (dirty && rq->orphan)
@@ -307,7 +258,7 @@ gate_finish(struct gate *g, struct gate_request *rq)
             note_latency_locked(g, rq->entered_ms, rq->begun_ms + waited);
         g->answered++;
         if (rq->writes && g->held > 0)
-            moved_locked(g);
+            wake_locked(g, false);
         if (g->sealed)
             pthread_cond_broadcast(&g->drained);
     }
@@ -323,7 +274,7 @@ open_to(struct gate *g, const struct gate_route *to)
         g->route = *to;
         g->route.serial = serial;
         g->dirty = g->cut = false;
-        moved_locked(g);
+        wake_locked(g, false);
     }
 }
 
@@ -354,7 +305,7 @@ gate_settle(struct gate *g)
 {
     SCOPED_LOCK(&g->lock);
     if (orphans_settle(&g->orphans) > 0)
-        moved_locked(g);
+        wake_locked(g, false);
     return orphans_count(&g->orphans, ROUTE_SELF);
 }
 
@@ -363,7 +314,7 @@ gate_clear(struct gate *g, int peer, uint64_t serial)
 {
     SCOPED_LOCK(&g->lock);
     if (orphans_clear(&g->orphans, peer, serial) > 0)
-        moved_locked(g);
+        wake_locked(g, false);
     return orphans_count(&g->orphans, peer);
 }
 
@@ -393,14 +344,10 @@ gate_drain(struct gate *g, uint64_t deadline_ms)
 void
 gate_cut(struct gate *g)
 {
-    struct gate_request *rq;
-
     SCOPED_LOCK(&g->lock);
     hold_locked(g);
     g->cut = true;
-    TAILQ_FOREACH(rq, &g->requests, entry)
-        if (rq->inside && rq->queue)
-            lun_queue_interrupt(rq->queue);
+    wake_locked(g, true);
 }
 
 bool
@@ -439,7 +386,7 @@ gate_close(struct gate *g)
     SCOPED_LOCK(&g->lock);
     if (!g->sealed)
         g->route.where = GATE_CLOSED;
-    moved_locked(g);
+    wake_locked(g, false);
 }
 
 void
@@ -448,7 +395,6 @@ gate_seal(struct gate *g)
     SCOPED_LOCK(&g->lock);
     g->sealed = true;
     hold_locked(g);
-    moved_locked(g);
 }
 
 static bool
@@ -469,13 +415,6 @@ gate_still(struct gate *g, uint64_t deadline_ms)
     while (!is_still_locked(g) && wait_cond(&g->drained, &g->lock, deadline_ms))
         ;
     return is_still_locked(g);
-}
-
-void
-gate_stay_if_sealed(struct gate *g)
-{
-    SCOPED_LOCK(&g->lock);
-    stay_if_sealed_locked(g);
 }
 
 bool

@@ -52,10 +52,10 @@ struct gate_route {
 
 /* One request of a VM; where it lies must stay until gate_finish. */
 struct gate_request {
-    /* set by the caller before gate_enter, first time zeroed */
+    /* set by the caller before gate_try, first time zeroed */
     bool writes; /* WRITE, TRIM, ZERO */
     uint64_t offset, count;
-    unsigned look_ms; /* 0, or how long gate_enter may wait at once */
+    struct lun_queue *queue; /* interrupted when there is news; or NULL */
     /* fence = drain, and it writes: what becomes of it when gate_leave is told
      * that it is dirty, and then belongs to the gate; else NULL */
     struct orphan *orphan;
@@ -63,10 +63,9 @@ struct gate_request {
     TAILQ_ENTRY(gate_request) entry; /* in requests */
     TAILQ_ENTRY(gate_request) write; /* in writes */
     bool listed, held, inside;
-    uint64_t begun_ms;       /* first gate_enter: how long the VM waits */
-    uint64_t entered_ms;     /* last entry into the route */
-    struct lun_queue *queue; /* where it waits for the LUN, or NULL */
-    /* read by the caller after gate_enter */
+    uint64_t begun_ms;   /* first gate_try: how long the VM waits */
+    uint64_t entered_ms; /* last entry into the route */
+    /* read by the caller after gate_try */
     struct gate_route route;
     struct gate_facts facts;
     bool waited; /* it was held, or had been inside before */
@@ -74,21 +73,13 @@ struct gate_request {
 
 TAILQ_HEAD(gate_requests, gate_request);
 
-/* An event loop's queue, for gate_wake. */
-struct gate_sleeper {
-    struct lun_queue *queue;
-    LIST_ENTRY(gate_sleeper) entry;
-};
-
 struct gate {
     pthread_mutex_t lock;
-    pthread_cond_t moved;   /* opened, closed, or a write was answered */
     pthread_cond_t drained; /* nobody is inside; sealed: one less goes on */
     /* fixed: told, with lock held, that nobody is inside a gate that is held */
     void (*emptied)(void *opaque);
     void *opaque;
     /* guarded by lock */
-    LIST_HEAD(, gate_sleeper) sleepers;
     struct gate_route route;
     struct gate_facts facts;
     uint64_t took_ms, took_until_ms; /* gate_latency_ms, and when it expires */
@@ -111,42 +102,25 @@ struct gate {
 void gate_init(struct gate *g);
 void gate_fini(struct gate *g);
 
-/* gate_enter - wait for a route, for older overlapping writes and for
- * overlapping orphans; go inside.
+/* gate_try - go inside, if there is a route, and no older write and no orphan
+ * overlaps rq.
  *
  * limit_ms: a request fails that has waited so long for a route, or an orphan,
  *           since it began or the last route was lost, whichever was later; 0:
- *           never.  Looked at again each rq->look_ms while it waits for an
- *           older write
+ *           never
  *
- * errors:  -EIO        limit_ms passed (the caller still owes gate_finish)
- *          -EAGAIN     rq->look_ms passed: it is still held; call again, or
- *                      give it up with gate_finish
+ * errors:  -EAGAIN     it is held, in its place before younger requests: try
+ *                      again when rq->queue is interrupted or limit_ms may have
+ *                      passed, or give it up with gate_finish
+ *          -EIO        limit_ms passed (the caller still owes gate_finish)
  *          -ESHUTDOWN  the gate was closed
  * threads: any; rq belongs to the gate until gate_finish
  */
-int gate_enter(struct gate *g, struct gate_request *rq, unsigned limit_ms);
-
-/* gate_try - gate_enter for who does not wait there.
- *
- * errors:  -EAGAIN     it is held, and in its place before younger requests:
- *                      try again when gate_wake's queue is interrupted, or
- *                      when limit_ms may have passed; or give it up with
- *                      gate_finish
- *          -EIO, -ESHUTDOWN  as gate_enter */
 int gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms);
 
-/* gate_wake - interrupt s->queue whenever gate_try may have a new answer, until
- * gate_forget. */
-void gate_wake(struct gate *g, struct gate_sleeper *s);
-void gate_forget(struct gate *g, struct gate_sleeper *s);
-
-/* gate_wait_on - rq is going to wait on q inside the route, or (NULL) no
- * longer.  Between the two calls q may be interrupted.
- *
- * returns: false: the route is being cut; do not start
- */
-bool gate_wait_on(struct gate *g, struct gate_request *rq, struct lun_queue *q);
+/* gate_is_open_to - may rq, which is inside, start something?  false: its route
+ * is being left. */
+bool gate_is_open_to(struct gate *g, const struct gate_request *rq);
 
 /* gate_leave - out of the route; dirty: it was not answered and may still
  * take effect.
@@ -197,7 +171,7 @@ bool gate_hold_serial(struct gate *g, uint64_t serial);
 /* gate_drain - wait until nobody is inside; false when deadline_ms came. */
 bool gate_drain(struct gate *g, uint64_t deadline_ms);
 
-/* gate_cut - hold, and interrupt everybody inside who waits for the LUN. */
+/* gate_cut - hold, and interrupt everybody who is inside. */
 void gate_cut(struct gate *g);
 
 /* gate_is_cut - shall those who wait inside give up?  For telling a cut from
@@ -207,7 +181,7 @@ bool gate_is_cut(struct gate *g);
 /* gate_is_held - is nobody let in now?  Not when it is closed. */
 bool gate_is_held(struct gate *g);
 
-/* gate_limit_passed - is nobody let in now, and for so long that gate_enter
+/* gate_limit_passed - is nobody let in now, and for so long that gate_try
  * would fail for rq, which is inside? */
 bool gate_limit_passed(struct gate *g, const struct gate_request *rq,
                        unsigned limit_ms);
@@ -227,8 +201,7 @@ void gate_seal(struct gate *g);
  * not; false when deadline_ms came. */
 bool gate_still(struct gate *g, uint64_t deadline_ms);
 
-/* gate_stay_if_sealed - returns only where the gate is not sealed. */
-void gate_stay_if_sealed(struct gate *g);
+/* gate_is_sealed - has gate_seal been called? */
 bool gate_is_sealed(struct gate *g);
 
 /* gate_oldest_ms - when the oldest request that is under way to our own LUN

@@ -143,11 +143,8 @@ const struct session_limits *session_limits(const struct session *s);
  * threads: the router's */
 void session_grow(struct session *s);
 
-/* session_run - link_run on one of the session's connections.
+/* session_start - link_start on one of the session's connections.
  * threads: many at once, until session_close */
-int session_run(struct session *s, struct link_command *c, bool *sent);
-
-/* session_start - the same with link_start. */
 void session_start(struct session *s, struct link_call *c);
 
 #define SESSION_FDS 32
@@ -167,8 +164,8 @@ bool session_broken(struct session *s, char *why, size_t whylen);
 /* session_break - reset its connections: whoever waits gets -ENOTCONN. */
 void session_break(struct session *s);
 
-/* session_close - end it, or give up asking for it; nobody may be inside
- * session_run.  NULL is fine. */
+/* session_close - end it, or give up asking for it; no command may be in
+ * flight.  NULL is fine. */
 void session_close(struct session *s);
 
 /* peers_report - an array for the status answer; threads: any. */

@@ -284,26 +284,13 @@ session_limits(const struct session *s)
     return &s->limits;
 }
 
-static struct link *
-next_link(struct session *s)
-{
-    unsigned turn =
-        atomic_fetch_add_explicit(&s->turn, 1, memory_order_relaxed);
-
-    return s->links[turn % s->nlinks];
-}
-
-int
-session_run(struct session *s, struct link_command *c, bool *sent)
-{
-    return link_run(next_link(s), c, sent);
-}
-
 void
 session_start(struct session *s, struct link_call *c)
 {
     /* Polled commands stay on one link until session_push finds it busy. */
-    link_start(c->polled ? s->links[s->turn % s->nlinks] : next_link(s), c);
+    unsigned turn = c->polled ? s->turn : s->turn++;
+
+    link_start(s->links[turn % s->nlinks], c);
 }
 
 void

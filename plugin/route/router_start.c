@@ -168,8 +168,8 @@ static void
 init_locks(struct router *r)
 {
     pthread_mutex_init(&r->lock, NULL);
-    wait_cond_init(&r->wake);
-    wait_cond_init(&r->known);
+    pthread_cond_init(&r->wake, NULL);
+    pthread_cond_init(&r->known, NULL);
     gate_init(&r->gate);
     r->gate.emptied = router_poke;
     r->gate.opaque = r;
@@ -288,7 +288,7 @@ router_hand_over(struct router *r)
     /* Some ask the LUN outside of the route, for extents; if one of them hangs
      * the successor finds what it finds after a kill. */
     if (gate_still(&r->gate, clock_ms() + STILL_MS))
-        wind_up(r, lun_close); /* workers ask of flushes until the end */
+        wind_up(r, lun_close); /* event loops run until the end */
 }
 
 void

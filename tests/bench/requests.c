@@ -134,6 +134,8 @@ main(int argc, char **argv)
         return 1;
     }
     t.loop = loop_create(r, opt.lun->timers.queue_limit);
+    if (t.loop) /* as ublk does */
+        lun_queue_wake_fd(loop_queue(t.loop));
     t.bytes = strtoul(argv[4], NULL, 10);
     t.blocks = lun.size / t.bytes;
     t.random = clock_us() | 1;

@@ -31,8 +31,7 @@ check_replies(const struct buffer *out)
 static void
 answer(struct negotiate *n, enum negotiate_event event, struct buffer *out)
 {
-    static const struct negotiate_export export = {
-        .size = 1 << 20, .block_min = 512, .name = "x", .description = "y"};
+    struct request_export export = {.size = 1 << 20, .block_size = 512};
 
     must(event < NEGOTIATE_LIST || n->tls || n->local);
     must(event != NEGOTIATE_STARTTLS || !n->local);
@@ -47,7 +46,7 @@ answer(struct negotiate *n, enum negotiate_event event, struct buffer *out)
         if (n->name_len % 2)
             negotiate_refuse(n, out, NBD_REP_ERR_UNKNOWN, "no");
         else
-            negotiate_grant(n, out, &export);
+            negotiate_grant(n, out, &export, "x", "y");
         break;
     case NEGOTIATE_META:
         must(n->structured && n->name_len <= EXPORT_NAME_MAX);

@@ -237,7 +237,7 @@ setup(void **state)
                                   .block_size = 512,
                                   .max_io = 65536};
     pthread_mutex_init(&fake.lock, NULL);
-    wait_cond_init(&fake.changed);
+    pthread_cond_init(&fake.changed, NULL);
     s = share_create(&config, &lun);
     *state = s;
     return s && state_is(s, SERVE_SERVING) ? 0 : -1;

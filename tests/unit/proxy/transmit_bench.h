@@ -259,7 +259,6 @@ struct bench {
     _Atomic uint64_t host_held;
     uint64_t held_by_others; /* of host_held, on other connections */
     struct transmit_options opt;
-    struct extents *extents;
     pthread_t thread;
     enum transmit_end end;
     char why[128];
@@ -302,13 +301,12 @@ setup(void **state)
     stream_init_take_fd(&b->stream, fds[0]);
     b->fd = fds[1];
     b->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    b->extents = extents_create(NULL, 1000);
     b->opt = (struct transmit_options){
         .id = "test",
         .stream = &b->stream,
         .wake_fd = b->wake_fd,
         .order = &b->order,
-        .extents = b->extents,
+        .status_ms = 1000,
         .export = {.size = SIZE,
                    .block_size = 512,
                    .max_io = MAX_IO,
@@ -358,7 +356,6 @@ teardown(void **state)
         shutdown(b->fd, SHUT_RDWR);
         pthread_join(b->thread, NULL);
     }
-    extents_destroy(b->extents);
     stream_fini(&b->stream, false);
     close(b->fd);
     close(b->wake_fd);

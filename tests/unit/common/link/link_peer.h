@@ -15,6 +15,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <semaphore.h>
 #include <setjmp.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -500,6 +501,39 @@ live_link(const struct link_options *opt)
     assert_int_equal(link_go(k, "disk?client=a", CLOCK_NEVER), 0);
     assert_int_equal(state_of(k), LINK_LIVE);
     return k;
+}
+
+struct awaited {
+    struct link_call call; /* the first: the link hands it back */
+    sem_t done;
+    int error;
+    bool sent;
+};
+
+static void
+awaited_done(struct link_call *c, int error, bool sent)
+{
+    struct awaited *a = (struct awaited *)c;
+
+    a->error = error;
+    a->sent = sent;
+    sem_post(&a->done);
+}
+
+/* link_start, and wait for the answer. */
+static int
+link_run(struct link *k, struct link_command *c, bool *sent)
+{
+    struct awaited a = {.call = {.command = *c, .done = awaited_done}};
+
+    sem_init(&a.done, 0, 0);
+    link_start(k, &a.call);
+    while (sem_wait(&a.done) < 0)
+        ;
+    sem_destroy(&a.done);
+    *c = a.call.command;
+    *sent = a.sent;
+    return a.error;
 }
 
 /* One command in a thread of its own. */

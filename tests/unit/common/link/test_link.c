@@ -398,7 +398,7 @@ static void
 test_link_extents_as_told_and_cut_to_the_range(void **state)
 {
     struct fixture *f = *state;
-    struct link_extent e[4];
+    struct lun_extent e[4];
     struct link_command c = {.op = LINK_EXTENTS,
                              .offset = 4096,
                              .count = 8192,
@@ -410,53 +410,48 @@ test_link_extents_as_told_and_cut_to_the_range(void **state)
     assert_int_equal(link_run(f->link, &c, &sent), 0);
     assert_int_equal(c.n_extents, 2);
     assert_int_equal(e[0].count, 4096);
-    assert_int_equal(e[0].flags, 3);
+    assert_true(e[0].hole);
     assert_int_equal(e[1].count, 4096); /* the peer told of 8192 */
-    assert_int_equal(e[1].flags, 0);
+    assert_false(e[1].hole);
     c.max_extents = 1;
     assert_int_equal(link_run(f->link, &c, &sent), 0);
     assert_int_equal(c.n_extents, 1);
 }
 
-static void
-extents_are_one_of_data(struct fixture *f, unsigned commands)
+static int
+expect_no_extents(struct fixture *f)
 {
-    struct link_extent e[2];
+    struct lun_extent e[2];
     struct link_command c = {
         .op = LINK_EXTENTS, .count = 8192, .extents = e, .max_extents = 2};
     bool sent;
+    int result;
 
-    assert_int_equal(link_run(f->link, &c, &sent), 0);
-    assert_int_equal(c.n_extents, 1);
-    assert_int_equal(e[0].count, 8192);
-    assert_int_equal(e[0].flags, 0);
-    assert_int_equal(f->peer->commands, commands);
+    f->link = live_link(&f->opt);
+    result = link_run(f->link, &c, &sent);
+    assert_int_equal(c.n_extents, 0);
+    return result;
 }
 
 static void
-test_link_extents_not_negotiated_are_data(void **state)
+test_link_extents_not_negotiated_are_not_asked(void **state)
 {
     struct fixture *f = *state;
 
     f->peer->no_contexts = true;
-    f->link = live_link(&f->opt);
-    extents_are_one_of_data(f, 0);
+    assert_int_equal(expect_no_extents(f), -ENOTSUP);
+    assert_int_equal(f->peer->commands, 0);
+    assert_int_equal(run_one(f, LINK_FLUSH, 0, NULL, 0, 0), 0);
 }
 
 static void
-test_link_extents_without_length_are_data(void **state)
+test_link_extents_without_length_are_not_believed(void **state)
 {
     struct fixture *f = *state;
-    struct link_extent e[2];
-    struct link_command c = {
-        .op = LINK_EXTENTS, .count = 8192, .extents = e, .max_extents = 2};
-    bool sent;
 
     f->peer->on_command = PEER_CHEATS;
-    f->link = live_link(&f->opt);
-    /* libnbd 1.22 refuses such a reply itself */
-    if (link_run(f->link, &c, &sent) != -EPROTO)
-        extents_are_one_of_data(f, 2);
+    expect_no_extents(f); /* libnbd 1.22 refuses such a reply itself */
+    assert_int_equal(f->peer->commands, 1);
 }
 
 static void
@@ -587,8 +582,8 @@ main(void)
         LINK_TEST(test_link_create_wants_an_address),
         LINK_TEST(test_link_commands_reach_the_peer),
         LINK_TEST(test_link_extents_as_told_and_cut_to_the_range),
-        LINK_TEST(test_link_extents_not_negotiated_are_data),
-        LINK_TEST(test_link_extents_without_length_are_data),
+        LINK_TEST(test_link_extents_not_negotiated_are_not_asked),
+        LINK_TEST(test_link_extents_without_length_are_not_believed),
         LINK_TEST(test_link_peers_errors_are_passed_on),
         LINK_TEST(test_link_read_that_brings_too_little_fails),
         LINK_TEST(test_link_read_in_parts_must_be_whole),

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Tests of who polls a LIVE link's socket: its thread or a worker. */
-#include <dirent.h>
-
+/* Tests of who polls a LIVE link's socket: its thread, or nobody. */
 #include "common/link/link_impl.h"
 #include "tests/unit/common/link/link_fixture.h"
 
@@ -25,51 +23,6 @@ flush(struct link *k)
     assert_int_equal(link_run(k, &c, &sent), 0);
 }
 
-/* How often the link's thread has gone to sleep. */
-static unsigned long
-sleeps_of_thread(void)
-{
-    DIR *d = opendir("/proc/self/task");
-    unsigned long n = 0, found = 0;
-    const struct dirent *e;
-
-    assert_non_null(d);
-    while ((e = readdir(d))) {
-        char path[300], line[128];
-        bool ours = false;
-        FILE *status;
-
-        snprintf(path, sizeof path, "/proc/self/task/%s/status", e->d_name);
-        status = fopen(path, "r");
-        while (status && fgets(line, sizeof line, status)) {
-            ours = ours || strcmp(line, "Name:\tdetour-link\n") == 0;
-            if (ours && sscanf(line, "voluntary_ctxt_switches: %lu", &n) == 1)
-                found++;
-        }
-        if (status)
-            fclose(status);
-    }
-    closedir(d);
-    assert_int_equal(found, 1);
-    return n;
-}
-
-static void
-test_lead_lone_commands_let_the_thread_sleep(void **state)
-{
-    struct fixture *f = *state;
-    unsigned long before;
-
-    f->link = live_link(&f->opt);
-    eventually(leader_of(f->link) == LINK_LED_BY_NOBODY);
-    before = sleeps_of_thread();
-    for (int i = 0; i < 200; i++)
-        flush(f->link);
-    assert_in_range(sleeps_of_thread() - before, 0, 20);
-    assert_int_equal(f->peer->commands, 200);
-}
-
-/* One leads, and the other one's answer comes after its own. */
 static void
 start_two(struct fixture *f, struct job *j)
 {
@@ -78,45 +31,9 @@ start_two(struct fixture *f, struct job *j)
     eventually(leader_of(f->link) == LINK_LED_BY_NOBODY);
     job_start(&j[0], f->link, LINK_READ, 0, 512);
     eventually(f->peer->commands == 1);
-    assert_int_equal(leader_of(f->link), LINK_LED_BY_WORKER);
+    assert_int_equal(leader_of(f->link), LINK_LED_BY_THREAD);
     job_start(&j[1], f->link, LINK_READ, 512, 512);
     eventually(f->link->unanswered == 2);
-}
-
-static void
-test_lead_goes_to_the_thread_when_others_wait(void **state)
-{
-    struct fixture *f = *state;
-    struct job j[2];
-
-    start_two(f, j);
-    f->peer->tickets = 1;
-    job_end(&j[0]);
-    assert_int_equal(j[0].result, 0);
-    assert_int_equal(leader_of(f->link), LINK_LED_BY_THREAD);
-    f->peer->tickets = 1;
-    job_end(&j[1]);
-    assert_int_equal(j[1].result, 0);
-    eventually(leader_of(f->link) == LINK_LED_BY_NOBODY);
-}
-
-static void
-test_lead_is_taken_up_again_after_the_thread(void **state)
-{
-    struct fixture *f = *state;
-    struct job j[2];
-
-    start_two(f, j);
-    f->peer->tickets = 2;
-    job_end(&j[0]);
-    job_end(&j[1]);
-    eventually(leader_of(f->link) == LINK_LED_BY_NOBODY);
-    job_start(&j[0], f->link, LINK_READ, 0, 512);
-    eventually(f->peer->commands == 3);
-    assert_int_equal(leader_of(f->link), LINK_LED_BY_WORKER);
-    f->peer->tickets = 1;
-    job_end(&j[0]);
-    assert_int_equal(j[0].result, 0);
 }
 
 /* The thread leads while j[1] is unanswered; it lets go of that only when
@@ -174,7 +91,7 @@ test_lead_sends_the_rest_of_another_command(void **state)
     eventually(f->link->unanswered == 2);
     f->peer->on_command = PEER_SILENT;
     eventually(f->peer->stream == big);
-    assert_int_equal(leader_of(f->link), LINK_LED_BY_WORKER);
+    assert_int_equal(leader_of(f->link), LINK_LED_BY_THREAD);
     link_break(f->link);
     job_end(&j[0]);
     job_end(&j[1]);
@@ -188,7 +105,7 @@ start_lone(struct fixture *f, struct job *j, enum peer_manner manner)
     eventually(leader_of(f->link) == LINK_LED_BY_NOBODY);
     job_start(j, f->link, LINK_WRITE, 0, 512);
     eventually(f->peer->commands == 1);
-    assert_int_equal(leader_of(f->link), LINK_LED_BY_WORKER);
+    assert_int_equal(leader_of(f->link), LINK_LED_BY_THREAD);
 }
 
 static void
@@ -348,9 +265,6 @@ int
 main(void)
 {
     const struct CMUnitTest tests[] = {
-        LINK_TEST(test_lead_lone_commands_let_the_thread_sleep),
-        LINK_TEST(test_lead_goes_to_the_thread_when_others_wait),
-        LINK_TEST(test_lead_is_taken_up_again_after_the_thread),
         LINK_TEST(test_lead_of_the_thread_lasts_while_something_is_unanswered),
         LINK_TEST(test_lead_sends_the_rest_of_another_command),
         LINK_TEST(test_lead_ends_when_the_link_is_broken),

@@ -125,8 +125,6 @@ run_until_broken(void *opaque)
     return NULL;
 }
 
-/* The lead changes hands between their threads and the link's, and ends there
- * when they go. */
 static void
 test_link_start_beside_those_who_wait(void **state)
 {

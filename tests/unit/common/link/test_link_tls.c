@@ -575,7 +575,7 @@ static void
 test_link_tls_extents_of_a_real_server(void **state)
 {
     struct fixture *f = *state;
-    struct link_extent e[8];
+    struct lun_extent e[8];
     struct link_command c = {.op = LINK_WRITE,
                              .offset = 1 << 20,
                              .count = 65536,
@@ -593,9 +593,9 @@ test_link_tls_extents_of_a_real_server(void **state)
     c.count = 4 << 20;
     assert_int_equal(link_run(f->link, &c, &sent), 0);
     assert_int_equal(c.n_extents, 3);
-    assert_int_equal(e[0].flags, 3); /* hole, zero */
+    assert_true(e[0].hole);
     assert_int_equal(e[0].count, 1 << 20);
-    assert_int_equal(e[1].flags, 0);
+    assert_false(e[1].hole);
     free(c.data);
 }
 

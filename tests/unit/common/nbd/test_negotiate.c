@@ -179,14 +179,12 @@ say_structured(struct talk *t)
     assert_int_equal(only_reply(t), NBD_REP_ACK);
 }
 
-static const struct negotiate_export export = {
+static struct request_export export = {
     .size = 1 << 20,
     .flags = NBD_FLAG_HAS_FLAGS | NBD_FLAG_SEND_FLUSH,
-    .block_min = 512,
-    .block_preferred = 4096,
-    .block_max = 1 << 25,
-    .name = NAME,
-    .description = "about it",
+    .block_size = 512,
+    .preferred = 4096,
+    .max_io = 1 << 25,
 };
 
 /* ---- before TLS -------------------------------------------------------- */
@@ -471,7 +469,7 @@ test_go_grant_tells_what_was_asked_for(void **state)
     say(&t, NBD_OPT_GO, &b);
     assert_int_equal(step(&t), NEGOTIATE_GO);
     assert_memory_equal(t.n.name, NAME, t.n.name_len);
-    negotiate_grant(&t.n, &t.out, &export);
+    negotiate_grant(&t.n, &t.out, &export, NAME, "about it");
     assert_int_equal(reply(&t, &at, &d, &len), NBD_REP_INFO);
     assert_int_equal(len, 12);
     assert_int_equal(nbd_get16(d), NBD_INFO_EXPORT);
@@ -503,7 +501,7 @@ test_df_is_granted_with_structured_replies_only(void **state)
     begin_secure(&t);
     say_structured(&t);
     say_go(&t, NBD_OPT_INFO, NAME);
-    negotiate_grant(&t.n, &t.out, &export);
+    negotiate_grant(&t.n, &t.out, &export, NAME, "about it");
     reply(&t, &at, &d, &len);
     assert_int_equal(nbd_get16(d + 10), export.flags | NBD_FLAG_SEND_DF);
     end(&t);
@@ -522,7 +520,7 @@ test_export_name_is_answered_with_and_without_zeroes(void **state)
         head(&t, NBD_OPT_EXPORT_NAME, 3);
         buffer_append(&t.in, NAME, 3);
         assert_int_equal(step(&t), NEGOTIATE_GO);
-        negotiate_grant(&t.n, &t.out, &export);
+        negotiate_grant(&t.n, &t.out, &export, NAME, "about it");
         assert_int_equal(t.out.len, no_zeroes ? 10 : 134);
         assert_int_equal(nbd_get64(t.out.data), 1 << 20);
         assert_int_equal(nbd_get16(t.out.data + 8), export.flags);
@@ -604,7 +602,7 @@ selected(struct talk *t, const char *query, const char *set, const char *go)
                      NEGOTIATE_META);
     negotiate_meta(&t->n, &t->out);
     assert_int_equal(say_go(t, NBD_OPT_GO, go), NEGOTIATE_GO);
-    negotiate_grant(&t->n, &t->out, &export);
+    negotiate_grant(&t->n, &t->out, &export, NAME, "about it");
     return t->n.base_allocation;
 }
 

@@ -188,6 +188,24 @@ test_successor_without_reservations_waits(void **state)
     hang_down(&g);
 }
 
+/* Event loops run until the process exits.  The address sanitizer tells if they
+ * use freed memory. */
+static void
+test_queues_outlive_a_closed_lun(void **state)
+{
+    static struct host h; /* never freed */
+    struct lun_io *io;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    assert_int_equal(lun_close(h.lun, soon()), 0);
+    lun_queue_interrupt(h.q);
+    assert_int_equal(lun_reap(h.q, &io, 1, CLOCK_NEVER), 0);
+    lun_queue_destroy(h.q);
+    h.q = lun_queue_create(h.lun);
+    assert_non_null(h.q);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -199,6 +217,7 @@ main(int argc, char **argv)
         iscsi_test(test_unclean_end_is_passed_on),
         iscsi_test(test_many_keys_left_are_no_obstacle),
         iscsi_test(test_successor_without_reservations_waits),
+        iscsi_test(test_queues_outlive_a_closed_lun),
     };
 
     (void)argc;

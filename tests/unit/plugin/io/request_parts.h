@@ -64,7 +64,7 @@ static struct {
     struct link_command commands[MANY];
     size_t ncommands;
     unsigned queues_made, queues_gone, ios_out, abandoned;
-    unsigned no_queues;    /* so many times none can be made */
+    atomic_uint no_queues; /* so many times none can be made */
     bool hold_after_first; /* the gate, when a request has come back */
     unsigned stray_interrupts;
     unsigned hang_each; /* endless: of so many requests to the LUN one hangs,
@@ -397,12 +397,11 @@ __wrap_lun_extents(struct lun *l, uint64_t offset, uint64_t count,
 
 /* ---- the session -------------------------------------------------------- */
 
-int __wrap_session_run(struct session *s, struct link_command *c, bool *sent);
 void __wrap_session_start(struct session *s, struct link_call *c);
 const struct session_limits *__wrap_session_limits(const struct session *s);
 
-int
-__wrap_session_run(struct session *s, struct link_command *c, bool *sent)
+static inline int
+peer_answers(struct session *s, struct link_command *c, bool *sent)
 {
     const struct answer *a = next_answer();
 
@@ -415,8 +414,8 @@ __wrap_session_run(struct session *s, struct link_command *c, bool *sent)
     if (a->error == 0 && c->op == LINK_READ)
         memcpy(c->data, t.disk + c->offset, c->count);
     if (a->error == 0 && c->op == LINK_EXTENTS) {
-        c->extents[0] = (struct link_extent){c->count / 2, 3};
-        c->extents[1] = (struct link_extent){c->count / 2, 2};
+        c->extents[0] = (struct lun_extent){c->count / 2, true};
+        c->extents[1] = (struct lun_extent){c->count / 2, false};
         c->n_extents = 2;
     }
     return a->error;
@@ -426,7 +425,7 @@ void
 __wrap_session_start(struct session *s, struct link_call *c)
 {
     bool sent;
-    int e = __wrap_session_run(s, &c->command, &sent);
+    int e = peer_answers(s, &c->command, &sent);
 
     if (t.peer_is_slow)
         t.call = c;
@@ -459,7 +458,7 @@ setup(void **state)
                                        .can_zero = true};
     for (size_t i = 0; i < DISK; i++)
         t.disk[i] = (char)(i * 7 / 5);
-    return request_thread_init();
+    return 0;
 }
 
 static inline int
@@ -468,7 +467,7 @@ teardown(void **state)
     struct gate_stats st;
 
     (void)state;
-    request_thread_fini();
+    request_leave_lun();
     gate_get_stats(&t.gate, &st);
     assert_int_equal(st.inside, 0);
     assert_true(TAILQ_EMPTY(&t.gate.requests)); /* every request was finished */

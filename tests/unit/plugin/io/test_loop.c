@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Many requests in one thread: each goes the way that request_run would take,
- * and none of them holds up another, or overtakes it. */
+/* Many requests in one thread: none of them holds up another, or overtakes it.
+ */
 #include "tests/unit/plugin/io/request_parts.h"
 
-#include "plugin/front.h"
 #include "plugin/io/loop.h"
 
 #define NOT_YET 99
@@ -49,7 +48,7 @@ turn(void)
 static void
 let_come(uint64_t offset)
 {
-    struct lun_io *io = LIST_FIRST(&t.gate.sleepers)->queue->first;
+    struct lun_io *io = loop_queue(loop)->first;
 
     while (io->offset != offset || io->error != HANGS)
         io = io->next;
@@ -70,128 +69,6 @@ teardown_loop(void **state)
 {
     loop_destroy(loop);
     return teardown(state);
-}
-
-/* ---- one at a time: the same as request_run ----------------------------- */
-
-static uint64_t seed;
-
-static unsigned
-any(unsigned n)
-{
-    seed ^= seed << 13;
-    seed ^= seed >> 7;
-    seed ^= seed << 17;
-    return (unsigned)(seed >> 20) % n;
-}
-
-/* A route of each kind after the other, errors of all kinds, and a request. */
-static struct request
-make_world(uint64_t number)
-{
-    static const int errors[] = {
-        0,         0,        0,          -EIO,       -EIO,        -EIO,
-        -ENOTCONN, -ENOLINK, -ENOMEM,    -ESHUTDOWN, -EBADE,      -ENODATA,
-        -ENOSPC,   -EINVAL,  -ETIMEDOUT, -EPERM,     -EOPNOTSUPP, -EROFS};
-    struct request q = {.data = buffer, .client = &t.client};
-
-    seed = number * 0x9e3779b97f4a7c15u | 1;
-    any(1);
-    t.max_io = any(2) ? 0 : 4 * KiB;
-    t.limits.max_io = any(2) ? 2 * KiB : 64 * KiB;
-    t.limits.can_trim = any(4);
-    t.limits.can_zero = any(4);
-    t.by_range = any(2);
-    for (t.nanswers = 0; t.nanswers < MANY / 2; t.nanswers++)
-        t.answers[t.nanswers] = (struct answer){.error = errors[any(18)],
-                                                .unsent = any(3) == 0,
-                                                .flush_failed = any(3) == 0};
-    for (t.nroutes = 0; t.nroutes < 6; t.nroutes++)
-        t.routes[t.nroutes] = any(2) ? GATE_LOCAL : GATE_PEER;
-    t.routes[t.nroutes++] = GATE_CLOSED;
-    open_next();
-    q.op = (enum lun_op)any(5);
-    if (q.op != LUN_FLUSH) {
-        q.flags = any(2) ? LUN_FUA : 0;
-        q.offset = UINT64_C(512) * any(8);
-        q.count = UINT64_C(512) * (any(20) + 1);
-    }
-    memset(buffer, (int)number, sizeof buffer);
-    return q;
-}
-
-/* All that the LUN, the peer and the router have seen. */
-struct story {
-    uint64_t words[16 + 10 * MANY];
-    size_t n;
-    char disk[16 * KiB], data[16 * KiB];
-};
-
-static void
-say(struct story *s, uint64_t word)
-{
-    s->words[s->n++] = word;
-}
-
-static void
-tell(struct story *s, int answer)
-{
-    struct gate_stats st;
-
-    memset(s, 0, sizeof *s);
-    gate_get_stats(&t.gate, &st);
-    say(s, (uint64_t)answer);
-    say(s, st.orphans);
-    say(s, t.flushes.failures);
-    say(s, t.client.told);
-    for (size_t i = 0; i < t.nreports; i++) {
-        say(s, t.reports[i].kind * 2 + t.reports[i].dirty);
-        say(s, t.reports[i].serial);
-        say(s, (uint64_t)t.reports[i].error);
-    }
-    for (size_t i = 0; i < t.nios; i++) {
-        say(s, t.ios[i].op * 16 + t.ios[i].flags);
-        say(s, t.ios[i].offset);
-        say(s, t.ios[i].count);
-        say(s, t.ios[i].registration_no);
-    }
-    for (size_t i = 0; i < t.ncommands; i++) {
-        say(s, t.commands[i].op * 16 + t.commands[i].flags);
-        say(s, t.commands[i].offset);
-        say(s, t.commands[i].count);
-    }
-    memcpy(s->disk, t.disk, sizeof s->disk);
-    memcpy(s->data, buffer, sizeof s->data);
-}
-
-static void
-test_loop_goes_the_way_of_request_run(void **state)
-{
-    static struct story one, other;
-
-    for (uint64_t n = 1; n <= 3000; n++) {
-        struct request q;
-
-        setup(state);
-        q = make_world(n);
-        tell(&one, request_run(router, &q, 1));
-        teardown(state);
-
-        setup(state);
-        loop = loop_create(router, 1);
-        sent[0].answer = NOT_YET;
-        sent[0].r =
-            (struct loop_request){.request = make_world(n), .done = answered};
-        loop_submit(loop, &sent[0].r);
-        while (sent[0].answer == NOT_YET)
-            loop_turn(loop, CLOCK_NEVER);
-        tell(&other, sent[0].answer);
-        loop_destroy(loop);
-        teardown(state);
-        assert_memory_equal(one.words, other.words, sizeof one.words);
-        assert_memory_equal(one.disk, other.disk, sizeof one.disk);
-        assert_memory_equal(one.data, other.data, sizeof one.data);
-    }
 }
 
 /* ---- many at a time ----------------------------------------------------- */
@@ -563,63 +440,10 @@ test_loop_queued_request_ends_when_its_client_has_gone(void **state)
     assert_int_equal(t.nios, 0);
 }
 
-/* ---- when the process exits --------------------------------------------- */
-
-static struct front front;
-static atomic_bool dropped;
-static atomic_uint turns_after_hand_over;
-
-/* The first turn drops a queued write at the sealed gate, without a reply. */
-static void
-front_turn(enum front_order order)
-{
-    static struct front_request r = {.r.request = {.op = LUN_ZERO,
-                                                   .count = KiB,
-                                                   .client_gone = always_gone}};
-
-    if (!dropped)
-        front_submit(&front, &r);
-    loop_turn(front.loop, 0);
-    dropped = true;
-    turns_after_hand_over += order == FRONT_HAND_OVER;
-    if (order == FRONT_STOP)
-        front.in_flight = 0;
-    usleep(1000);
-}
-
-static void *
-run_front(void *unused)
-{
-    front_run(&front);
-    return unused;
-}
-
-/* The LUN is closed next, and another turn would use its freed memory. */
-static void
-test_loop_is_not_run_after_the_hand_over(void **state)
-{
-    static const struct config_lun lun;
-    pthread_t thread;
-
-    (void)state;
-    front.turn = front_turn;
-    gate_seal(&t.gate);
-    fronts_join_lun(router, &lun);
-    pthread_create(&thread, NULL, run_front, NULL);
-    while (!dropped)
-        usleep(1000);
-    fronts_hand_over();
-    front_stop(&front);
-    fronts_join_lun(router, &lun); /* releases the thread */
-    pthread_join(thread, NULL);
-    assert_int_equal(turns_after_hand_over, 0);
-}
-
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_loop_goes_the_way_of_request_run),
         LOOP(test_loop_one_that_hangs_holds_up_who_overlaps_it),
         LOOP(test_loop_held_is_not_overtaken_by_another_thread),
         LOOP(test_loop_sleeps_until_there_is_a_route),
@@ -638,7 +462,6 @@ main(void)
         cmocka_unit_test_setup_teardown(
             test_loop_queued_request_ends_when_its_client_has_gone, setup_loop,
             teardown_loop),
-        TEST(test_loop_is_not_run_after_the_hand_over),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -48,19 +48,6 @@ test_request_misaligned_never_leaves(void **state)
     assert_int_equal(t.nios, 0);
 }
 
-/* This process has no room for it; the LUN has said nothing. */
-static void
-test_request_without_a_queue_goes_to_a_peer(void **state)
-{
-    (void)state;
-    t.no_queues = 1;
-    ROUTES(GATE_LOCAL, GATE_PEER);
-    assert_int_equal(run(LUN_WRITE, 0, 512), 0);
-    assert_int_equal(t.nreports, 1);
-    assert_report(0, ROUTE_EV_LOCAL_ERROR, false);
-    assert_int_equal(t.ncommands, 1);
-}
-
 /* What proves that our own paths carry: an answer, but no path error, and no
  * refusal that may come from ourselves. */
 static void
@@ -211,6 +198,94 @@ test_request_held_for_a_client_that_is_gone(void **state)
     assert_int_equal(request_run(router, &q, 0), -ECANCELED);
     assert_int_equal(looks, 1);
     assert_int_equal(t.nios, 0);
+}
+
+static bool
+goes_later(const struct request *q)
+{
+    (void)q;
+    return ++looks > 3;
+}
+
+/* Nothing else wakes it. */
+static void
+test_request_held_notices_that_its_client_goes(void **state)
+{
+    struct request q = {.op = LUN_ZERO, .count = 512};
+
+    (void)state;
+    looks = 1;
+    q.client_gone = goes_later;
+    assert_int_equal(request_run(router, &q, 0), -ECANCELED);
+}
+
+/* ---- without descriptors for another loop ------------------------------- */
+
+static void *
+write_first_block(void *result)
+{
+    *(int *)result = run(LUN_WRITE, 0, 512);
+    return NULL;
+}
+
+static void *
+open_when_a_queue_was_refused(void *unused)
+{
+    while (t.no_queues > 0)
+        sched_yield();
+    gate_open_local(&t.gate, 41);
+    return unused;
+}
+
+/* Runs q while the only loop is taken by a write that is held. */
+static int
+run_behind_another(const struct request *q)
+{
+    pthread_t first, opener;
+    int result = -1, answer;
+
+    pthread_create(&first, NULL, write_first_block, &result);
+    while (atomic_load(&hanging) == 0)
+        sched_yield();
+    t.no_queues = 1;
+    pthread_create(&opener, NULL, open_when_a_queue_was_refused, NULL);
+    answer = request_run(router, q, 0);
+    pthread_join(opener, NULL);
+    pthread_join(first, NULL);
+    assert_int_equal(result, 0);
+    return answer;
+}
+
+static void
+test_request_without_a_loop_waits_for_one(void **state)
+{
+    struct request q = {.op = LUN_ZERO, .count = 512, .client_gone = is_there};
+
+    (void)state;
+    assert_int_equal(run_behind_another(&q), 0);
+    assert_int_equal(t.nios, 2);
+    assert_int_equal(t.nreports, 0);
+}
+
+static void
+test_request_without_a_loop_is_dropped_when_its_client_is_gone(void **state)
+{
+    struct request q = {.op = LUN_ZERO, .count = 512, .client_gone = is_gone};
+
+    (void)state;
+    assert_int_equal(run_behind_another(&q), -ECANCELED);
+    assert_int_equal(t.nios, 1);
+}
+
+static void
+test_request_without_any_loop_ends_at_the_limit(void **state)
+{
+    struct request q = {.op = LUN_ZERO, .count = 512};
+
+    (void)state;
+    ROUTES(GATE_LOCAL);
+    t.no_queues = UINT32_MAX;
+    assert_int_equal(request_run(router, &q, 10), -EIO);
 }
 
 /* ---- large ones --------------------------------------------------------- */
@@ -399,7 +474,7 @@ test_request_extents_through_a_peer(void **state)
     ROUTES(GATE_PEER);
     assert_int_equal(request_extents(router, 4096, 8192, e, 4), 2);
     assert_true(e[0].hole);
-    assert_false(e[1].hole); /* zeroes, but allocated */
+    assert_false(e[1].hole);
     assert_int_equal(e[1].count, 4096);
     assert_int_equal(t.commands[0].offset, 4096);
 
@@ -416,7 +491,6 @@ main(void)
         TEST(test_request_local_data_goes_through),
         TEST(test_request_writes_name_their_registration),
         TEST(test_request_misaligned_never_leaves),
-        TEST(test_request_without_a_queue_goes_to_a_peer),
         TEST(test_request_answers_of_own_paths_are_noted),
         TEST(test_request_broken_connection_dirties_only_what_was_sent),
         TEST(test_request_draining_peer_did_not_carry_it_out),
@@ -425,6 +499,10 @@ main(void)
         TEST(test_request_is_not_sent_again_for_a_client_that_is_gone),
         TEST(test_request_is_sent_again_for_a_client_that_is_there),
         TEST(test_request_held_for_a_client_that_is_gone),
+        TEST(test_request_held_notices_that_its_client_goes),
+        TEST(test_request_without_a_loop_waits_for_one),
+        TEST(test_request_without_a_loop_is_dropped_when_its_client_is_gone),
+        TEST(test_request_without_any_loop_ends_at_the_limit),
         TEST(test_request_large_ones_are_split),
         TEST(test_request_large_zero_or_trim_stops_when_its_client_is_gone),
         TEST(test_request_stops_at_the_first_piece_that_fails),

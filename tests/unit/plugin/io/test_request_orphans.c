@@ -80,7 +80,6 @@ write_a_little(void *opaque)
     struct request q = {.op = LUN_WRITE, .count = 512, .data = opaque};
 
     (void)request_run(router, &q, 0);
-    request_thread_end();
     return NULL;
 }
 
@@ -189,7 +188,6 @@ cut_off(enum lun_op op, bool dirty)
     assert_true(gate_drain(&t.gate, clock_ms() + 10000));
     assert_int_equal(gate_dirty(&t.gate), dirty);
     assert_int_equal(t.abandoned, 1);
-    assert_int_equal(t.queues_gone, 1);
     gate_open_peer(&t.gate, 0, the_session);
     pthread_join(l.thread, NULL);
     assert_int_equal(l.result, 0);

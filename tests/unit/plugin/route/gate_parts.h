@@ -19,27 +19,11 @@
 #include "lun/backend.h"
 #include "plugin/route/gate.h"
 #include "plugin/route/route.h"
+#include "tests/unit/plugin/route/gate_enter.h"
 
 #define PATIENCE_MS 10000
 
-/* A queue is no more than an address here. */
-static atomic_uint interrupts;
-static struct lun_queue *last_interrupted;
-
-void __wrap_lun_queue_interrupt(struct lun_queue *q);
-
-void
-__wrap_lun_queue_interrupt(struct lun_queue *q)
-{
-    last_interrupted = q;
-    atomic_fetch_add(&interrupts, 1);
-}
-
-static inline struct lun_queue *
-queue(uintptr_t n)
-{
-    return (struct lun_queue *)(n * 64);
-}
+void __wrap_lun_queue_interrupt(struct lun_queue *q); /* in gate_enter.h */
 
 static inline struct gate_request
 a_write(uint64_t offset, uint64_t count)
@@ -60,7 +44,6 @@ setup(void **state)
     static struct gate g;
 
     gate_init(&g);
-    atomic_store(&interrupts, 0);
     *state = &g;
     return 0;
 }

@@ -37,7 +37,7 @@ static struct {
     int go_result;
     int join_result;      /* of those that join */
     uint64_t join_size;   /* that those links tell, if not 0 */
-    struct link *used[2]; /* what session_run came to, each once */
+    struct link *used[2]; /* what session_start came to, each once */
     unsigned nused;
     unsigned links[MANY];  /* how many there are, and are to stay */
     unsigned alive;        /* and those that were told to end */
@@ -60,7 +60,7 @@ void __wrap_link_get_status(struct link *k, struct link_status *st);
 int __wrap_link_go_begin(struct link *k, const char *name,
                          uint64_t deadline_ms);
 int __wrap_link_go_result(struct link *k);
-int __wrap_link_run(struct link *k, struct link_command *c, bool *sent);
+void __wrap_link_start(struct link *k, struct link_call *c);
 void __wrap_link_break(struct link *k);
 const char *__wrap_link_address(const struct link *k);
 uint64_t __wrap_link_oldest_ms(struct link *k);
@@ -176,14 +176,12 @@ __wrap_link_go_result(struct link *k)
     return k->first ? t.go_result : t.join_result;
 }
 
-int
-__wrap_link_run(struct link *k, struct link_command *c, bool *sent)
+void
+__wrap_link_start(struct link *k, struct link_call *c)
 {
     (void)c;
-    (void)sent;
     if (t.nused == 0 || t.used[0] != k)
         t.used[t.nused++ % 2] = k;
-    return 0;
 }
 
 void

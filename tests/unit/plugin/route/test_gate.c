@@ -24,7 +24,7 @@ static void
 test_gate_each_opening_has_its_own_serial(void **state)
 {
     struct gate *g = *state;
-    struct session *s = (struct session *)queue(3);
+    struct session *s = (struct session *)state;
     struct gate_request rq = a_read(0, 512);
 
     open_local(g);
@@ -66,8 +66,9 @@ test_gate_older_write_is_waited_for_without_a_limit(void **state)
 
     open_local(g);
     assert_int_equal(gate_enter(g, &older, 10), 0);
-    rq.look_ms = 50;
-    assert_int_equal(gate_enter(g, &rq, 10), -EAGAIN);
+    assert_int_equal(gate_try(g, &rq, 10), -EAGAIN);
+    rq.begun_ms -= 50;
+    assert_int_equal(gate_try(g, &rq, 10), -EAGAIN);
     gate_hold(g); /* the route is lost: from now on it counts */
     assert_int_equal(gate_enter(g, &rq, 10), -EIO);
     gate_finish(g, &rq);
@@ -80,11 +81,9 @@ test_gate_comes_back_to_look(void **state)
     struct gate *g = *state;
     struct gate_request rq = a_write(0, 512), other = a_write(512, 512);
 
-    rq.look_ms = 10;
-    assert_int_equal(gate_enter(g, &rq, 0), -EAGAIN);
+    assert_int_equal(gate_try(g, &rq, 0), -EAGAIN);
     assert_true(rq.waited);
     /* the limit counts all the same */
-    rq.look_ms = 10000;
     assert_int_equal(gate_enter(g, &rq, 30), -EIO);
     open_local(g);
     assert_int_equal(gate_enter(g, &rq, 0), 0);
@@ -328,52 +327,29 @@ static void
 test_gate_cut_interrupts_who_waits_inside(void **state)
 {
     struct gate *g = *state;
-    struct gate_request waits = a_write(0, 512), thinks = a_write(512, 512),
-                        gone = a_write(1024, 512);
+    struct lun_queue queues[3] = {0};
+    struct gate_request rq[3] = {a_write(0, 512), a_write(512, 512),
+                                 a_write(1024, 512)};
 
     open_local(g);
-    assert_int_equal(gate_enter(g, &waits, 0), 0);
-    assert_int_equal(gate_enter(g, &thinks, 0), 0);
-    assert_int_equal(gate_enter(g, &gone, 0), 0);
-    assert_true(gate_wait_on(g, &waits, queue(1)));
-    assert_true(gate_wait_on(g, &gone, queue(2)));
-    gate_leave(g, &gone, false);
+    for (int i = 0; i < 3; i++) {
+        rq[i].queue = &queues[i];
+        assert_int_equal(gate_try(g, &rq[i], 0), 0);
+        assert_true(gate_is_open_to(g, &rq[i]));
+    }
+    gate_leave(g, &rq[1], false);
     assert_false(gate_is_cut(g));
     gate_cut(g);
-    assert_int_equal(atomic_load(&interrupts), 1);
-    assert_ptr_equal(last_interrupted, queue(1));
+    assert_int_equal(queues[0].interrupts, 1);
+    assert_int_equal(queues[1].interrupts, 0);
+    assert_int_equal(queues[2].interrupts, 1);
     assert_true(gate_is_cut(g));
-    /* too late to start */
-    assert_false(gate_wait_on(g, &thinks, queue(3)));
-    gate_leave(g, &thinks, false);
-    /* gave up: its queue may be destroyed from now on */
-    gate_wait_on(g, &waits, NULL);
-    gate_cut(g);
-    assert_int_equal(atomic_load(&interrupts), 1);
-    gate_leave(g, &waits, true);
-    assert_true(gate_drain(g, 1));
+    assert_false(gate_is_open_to(g, &rq[2]));
+    for (int i = 0; i < 3; i++)
+        gate_finish(g, &rq[i]);
     open_local(g);
     assert_false(gate_is_cut(g));
-    gate_finish(g, &waits);
-    gate_finish(g, &thinks);
-    gate_finish(g, &gone);
-}
-
-/* Its queue of the last time may be gone by now. */
-static void
-test_gate_cut_spares_who_has_not_begun_to_wait(void **state)
-{
-    struct gate *g = *state;
-    struct gate_request rq = a_write(0, 512);
-
-    open_local(g);
-    assert_int_equal(gate_enter(g, &rq, 0), 0);
-    assert_true(gate_wait_on(g, &rq, queue(1)));
-    gate_leave(g, &rq, false);
-    assert_int_equal(gate_enter(g, &rq, 0), 0);
-    gate_cut(g);
-    assert_int_equal(atomic_load(&interrupts), 0);
-    leave_and_finish(g, &rq);
+    assert_int_equal(queues[0].interrupts, 1); /* its queue may be gone */
 }
 
 static void
@@ -385,7 +361,7 @@ test_gate_held_route_takes_no_new_start(void **state)
     open_local(g);
     assert_int_equal(gate_enter(g, &rq, 0), 0);
     gate_hold(g);
-    assert_false(gate_wait_on(g, &rq, queue(1)));
+    assert_false(gate_is_open_to(g, &rq));
     leave_and_finish(g, &rq);
 }
 
@@ -439,7 +415,7 @@ test_gate_tells_the_oldest_on_own_paths(void **state)
 
     /* a peer's slowness says nothing about our own paths */
     gate_hold(g);
-    gate_open_peer(g, 0, (struct session *)queue(1));
+    gate_open_peer(g, 0, (struct session *)state);
     one = a_read(0, 512);
     assert_int_equal(gate_enter(g, &one, 0), 0);
     assert_int_equal(gate_oldest_ms(g), 0);
@@ -467,7 +443,6 @@ main(void)
         TEST(test_gate_a_waiting_write_is_waited_for),
         TEST(test_gate_drains_when_the_last_has_left),
         TEST(test_gate_cut_interrupts_who_waits_inside),
-        TEST(test_gate_cut_spares_who_has_not_begun_to_wait),
         TEST(test_gate_held_route_takes_no_new_start),
         TEST(test_gate_remembers_an_unanswered_write),
         TEST(test_gate_tells_the_oldest_on_own_paths),

@@ -44,7 +44,7 @@ test_gate_orphan_holds_what_overlaps_it(void **state)
     lose_write(g, &lost, &io);
     assert_null(lost.orphan); /* the gate has it */
     gate_finish(g, &lost);    /* even though the VM got its answer */
-    gate_open_peer(g, 0, (struct session *)queue(1));
+    gate_open_peer(g, 0, (struct session *)state);
     assert_true(goes_in(g, a_write(0, 4096)));
     assert_true(goes_in(g, a_write(8192, 4096)));
     assert_true(goes_in(g, a_read(4096, 4096)));
@@ -69,7 +69,7 @@ test_gate_orphan_holds_its_own_next_try(void **state)
     struct gate *g = *state;
     struct gate_request lost = a_write(0, 512);
 
-    gate_open_peer(g, 2, (struct session *)queue(1));
+    gate_open_peer(g, 2, (struct session *)state);
     lose_write(g, &lost, NULL);
     gate_open_local(g, 7);
     assert_int_equal(gate_enter(g, &lost, 1), -EIO);
@@ -88,10 +88,10 @@ test_gate_clear_spares_later_openings(void **state)
     struct gate *g = *state;
     struct gate_request first = a_write(0, 512), second = a_write(4096, 512);
 
-    gate_open_peer(g, 2, (struct session *)queue(1));
+    gate_open_peer(g, 2, (struct session *)state);
     lose_write(g, &first, NULL);
     gate_finish(g, &first);
-    gate_open_peer(g, 2, (struct session *)queue(1));
+    gate_open_peer(g, 2, (struct session *)state);
     lose_write(g, &second, NULL);
     gate_finish(g, &second);
     gate_open_local(g, 7);
@@ -167,7 +167,6 @@ one_request(struct crowd *c, unsigned *seed)
             check(c, atomic_fetch_add(&c->writers[b], 1) == 0);
         for (unsigned b = first; b < first + n; b++)
             check(c, atomic_load(&c->lost[b]) == 0);
-        gate_wait_on(&c->g, &rq, queue(1));
         if (i + 1 < tries)
             perhaps_lost(c, &rq, seed);
         atomic_fetch_sub(&c->inside, 1);

@@ -70,12 +70,11 @@ test_peers_without_a_connection_nobody_is_asked(void **state)
 static unsigned
 used_by(struct session *s)
 {
-    struct link_command c = {.op = LINK_FLUSH};
-    bool sent;
+    struct link_call c = {.command.op = LINK_FLUSH};
 
     t.nused = 0;
     for (int i = 0; i < 2; i++)
-        session_run(s, &c, &sent);
+        session_start(s, &c);
     return t.nused;
 }
 

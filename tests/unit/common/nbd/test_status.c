@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Block status requests: in order, one at a time, and never an error. */
+#include <errno.h>
+#include <semaphore.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/nbd/nbd.h"
+#include "common/nbd/status.h"
+
+#define JOBS 3
+
+static sem_t may_answer, woken;
+static atomic_uint asked;
+
+/* The second block cannot be told; the others are holes. */
+static int
+find(void *opaque, uint64_t offset, uint64_t count, struct lun_extent *extents,
+     size_t max)
+{
+    (void)opaque;
+    (void)max;
+    asked++;
+    sem_wait(&may_answer);
+    extents[0] = (struct lun_extent){.count = count, .hole = true};
+    return offset == 512 ? -ETIMEDOUT : 1;
+}
+
+static void
+wake(void *opaque)
+{
+    (void)opaque;
+    sem_post(&woken);
+}
+
+static struct status_queue queue;
+static struct status_job jobs[JOBS];
+
+static int
+ask_all(void **state)
+{
+    static struct nbd_request requests[JOBS];
+    static uint8_t replies[JOBS][REQUEST_STATUS_MAX];
+
+    (void)state;
+    asked = 0;
+    sem_init(&may_answer, 0, 0);
+    sem_init(&woken, 0, 0);
+    queue = (struct status_queue){.find = find, .wake = wake};
+    for (size_t i = 0; i < JOBS; i++) {
+        requests[i] = (struct nbd_request){.offset = i * 512, .count = 512};
+        jobs[i] = (struct status_job){.r = &requests[i], .reply = replies[i]};
+        status_ask(&queue, &jobs[i]);
+    }
+    return 0;
+}
+
+static void
+test_status_replies_in_order_and_calls_the_unknown_allocated(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < JOBS; i++) {
+        assert_null(status_take(&queue));
+        sem_post(&may_answer);
+        sem_wait(&woken);
+        assert_int_equal(asked, i + 1);
+        assert_ptr_equal(status_take(&queue), &jobs[i]);
+        assert_int_equal(jobs[i].len, 32);
+        assert_int_equal(nbd_get32(jobs[i].reply + 24), 512);
+        assert_int_equal(nbd_get32(jobs[i].reply + 28),
+                         i == 1 ? 0 : NBD_STATE_HOLE | NBD_STATE_ZERO);
+    }
+    assert_null(status_take(&queue));
+}
+
+static void
+test_status_wait_starts_no_further_job(void **state)
+{
+    (void)state;
+    sem_post(&may_answer);
+    status_wait(&queue);
+    assert_int_equal(sem_trywait(&woken), 0);
+    assert_int_equal(asked, 1);
+}
+
+int
+main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(
+            test_status_replies_in_order_and_calls_the_unknown_allocated,
+            ask_all),
+        cmocka_unit_test_setup(test_status_wait_starts_no_further_job, ask_all),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
