@@ -166,41 +166,36 @@ try_to_start(void)
     return 0;
 }
 
-static bool
-is_read_only(void)
-{
-    return has_option("--readonly", 'r') || has_option("--read-only", 0);
-}
-
-/* nbdkit enforces its options only on its own socket. */
-static int
-check_socket(void)
+/* nbdkit enforces its options only on its own socket.
+ * returns: the one that socket= would bypass, and advice; or NULL */
+static const char *
+bypassed_option(void)
 {
     if (has_option("--filter", 0))
-        nbdkit_error(
-            "socket= cannot be used with --filter, because its clients "
-            "would bypass the filter: remove one of the two");
-    else if (is_read_only())
-        nbdkit_error("socket= cannot be used with --readonly, because its "
-                     "clients could still write: set readonly in detour.conf");
-    else if (has_option("--tls", 0))
-        nbdkit_error("socket= cannot be used with --tls, because its clients "
-                     "would not be authenticated: remove one of the two");
-    else
-        return 0;
-    return -1;
+        return "--filter, because its clients would bypass the filter: remove "
+               "one of the two";
+    if (has_option("--readonly", 'r') || has_option("--read-only", 0))
+        return "--readonly, because its clients could still write: set "
+               "readonly in detour.conf";
+    if (has_option("--tls", 0))
+        return "--tls, because its clients would not be authenticated: remove "
+               "one of the two";
+    return NULL;
 }
 
 /* The packaged unit names the socket in the environment, so that its command
  * line suits every release.  A drop-in with options that the socket would
  * bypass inherits the variable, and gets no socket. */
 static int
-default_socket(void)
+choose_socket(void)
 {
-    const char *path = getenv("DETOUR_SOCKET");
+    const char *path = getenv("DETOUR_SOCKET"), *bypassed = bypassed_option();
 
-    if (!path || !*path || has_option("--filter", 0) || is_read_only() ||
-        has_option("--tls", 0))
+    if (parameters.socket && bypassed) {
+        nbdkit_error("socket= cannot be used with %s", bypassed);
+        return -1;
+    }
+    if (parameters.socket || bypassed || !path || !*path)
         return 0;
     return parameters_set(&parameters, "socket", path);
 }
@@ -230,7 +225,7 @@ detour_get_ready(void)
              detour_debug_log ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO);
     if (!detour_debug_nowait)
         setenv(LUN_NOWAIT_VARIABLE, "0", 1);
-    if ((parameters.socket ? check_socket() : default_socket()) < 0)
+    if (choose_socket() < 0)
         return -1;
     if (has_option("--run", 0)) /* a command to run */
         return try_to_start() < 0 ? -1 : listen_on_socket();

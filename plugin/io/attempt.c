@@ -75,22 +75,25 @@ describe(const struct attempt *a)
 
 /* It may run on another host by now: what it has written there is newer than
  * what was held here. */
-bool
-attempt_vanished(const struct attempt *a)
+static bool
+has_vanished(const struct attempt *a)
 {
     return a->rq.waited && a->q->client_gone && rule_kept(RULE_VANISHED) &&
            a->q->client_gone(a->q);
 }
 
-struct course_event
-attempt_entered(struct attempt *a, int e)
+bool
+attempt_enter(struct attempt *a, unsigned limit_ms, struct course_event *ev)
 {
-    if (e == 0 && attempt_vanished(a))
+    int e = gate_try(router_gate(a->router), &a->rq, limit_ms);
+
+    if ((e == 0 || e == -EAGAIN) && has_vanished(a))
         e = -ECANCELED;
     a->entered = e == 0;
-    if (e < 0)
-        return (struct course_event){.kind = COURSE_REFUSED, .error = e};
-    return (struct course_event){.kind = COURSE_ENTERED, .route = describe(a)};
+    *ev = e < 0 ? (struct course_event){.kind = COURSE_REFUSED, .error = e}
+                : (struct course_event){.kind = COURSE_ENTERED,
+                                        .route = describe(a)};
+    return e != -EAGAIN;
 }
 
 /* Without reservations: what becomes of a write that is not answered is made
@@ -172,14 +175,6 @@ attempt_may_start(const struct attempt *a)
                                           : gate_is_open_to(g, &a->rq);
 }
 
-void
-attempt_put(const struct attempt *a, struct lun_io *io)
-{
-    if (io->data == a->q->data) /* it was lent */
-        io->data = NULL;
-    lun_io_put(io);
-}
-
 struct course_event
 attempt_came(const struct attempt *a, struct lun_io *io)
 {
@@ -190,7 +185,9 @@ attempt_came(const struct attempt *a, struct lun_io *io)
 
     if (data && a->course.op == LUN_READ && io->error == 0 && data != io->data)
         memcpy(data, io->data, io->count);
-    attempt_put(a, io);
+    if (io->data == a->q->data) /* it was lent */
+        io->data = NULL;
+    lun_io_put(io);
     return ev;
 }
 

@@ -24,12 +24,12 @@ struct attempt {
 /* attempt_begin - a->q has come.  It may be in COURSE_DONE at once. */
 void attempt_begin(struct attempt *a);
 
-/* attempt_vanished - it was held, and the VM that wants it has been killed. */
-bool attempt_vanished(const struct attempt *a);
-
-/* attempt_entered - what the gate said, e, as an event; it does not go on for a
- * VM that has vanished. */
-struct course_event attempt_entered(struct attempt *a, int e);
+/* attempt_enter - COURSE_ENTER: ask the gate, as gate_try.  A request that was
+ * held is refused if its client has gone.
+ *
+ * returns: false: it is held; true: ev tells what came of it */
+bool attempt_enter(struct attempt *a, unsigned limit_ms,
+                   struct course_event *ev);
 
 /* attempt_prepare - before COURSE_SEND and COURSE_LOOK; false: no memory. */
 bool attempt_prepare(struct attempt *a);
@@ -41,9 +41,6 @@ struct lun_io *attempt_io(const struct attempt *a);
 
 /* attempt_may_start - false: not on this route, which is being left. */
 bool attempt_may_start(const struct attempt *a);
-
-/* attempt_put - lun_io_put for what attempt_io made. */
-void attempt_put(const struct attempt *a, struct lun_io *io);
 
 /* attempt_came - io has come back: its data are where they belong, and it is
  * put back. */

@@ -104,17 +104,6 @@ peer_answered(struct link_call *call, int error, bool sent)
 
 /* The next three: false: r waits; true: ev tells what came of it at once. */
 static bool
-ask_gate(struct loop *l, struct loop_request *r, struct course_event *ev)
-{
-    int e = gate_try(l->gate, &r->attempt.rq, l->limit_ms);
-
-    if (e == -EAGAIN && !attempt_vanished(&r->attempt))
-        return false;
-    *ev = attempt_entered(&r->attempt, e == -EAGAIN ? -ECANCELED : e);
-    return true;
-}
-
-static bool
 ask_peer(struct loop *l, struct loop_request *r)
 {
     r->call = (struct link_call){.command = attempt_command(&r->attempt),
@@ -131,14 +120,13 @@ ask_lun(struct loop *l, struct loop_request *r, struct course_event *ev)
 {
     struct attempt *a = &r->attempt;
 
+    if (!attempt_may_start(a)) {
+        *ev = (struct course_event){.kind = COURSE_STOPPED};
+        return true;
+    }
     r->io = attempt_io(a);
     if (!r->io) {
         *ev = (struct course_event){.kind = COURSE_NO_ROOM};
-        return true;
-    }
-    if (!attempt_may_start(a)) {
-        attempt_put(a, r->io);
-        *ev = (struct course_event){.kind = COURSE_STOPPED};
         return true;
     }
     r->io->opaque = r;
@@ -154,7 +142,7 @@ go_on(struct loop *l, struct loop_request *r, struct course_event *ev)
     struct attempt *a = &r->attempt;
 
     if (a->course.state == COURSE_ENTER) {
-        if (ask_gate(l, r, ev))
+        if (attempt_enter(a, l->limit_ms, ev))
             return true;
         TAILQ_INSERT_TAIL(&l->held, r, entry);
         return false;
