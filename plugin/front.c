@@ -69,6 +69,8 @@ join_router(struct front *f)
         loop_destroy(f->loop);
         return false;
     }
+    /* Requests may have stayed in an inbox during a reload. */
+    lun_queue_interrupt(loop_queue(f->loop));
     LIST_INSERT_HEAD(&joined, f, entry);
     return true;
 }

@@ -201,8 +201,10 @@ choose_socket(void)
 }
 
 static int
-socket_failed(int e)
+check_socket(int e)
 {
+    if (e == 0)
+        return 0;
     nbdkit_error("socket=%s: %s", parameters.socket,
                  e == -EADDRINUSE ? "another server listens there"
                  : e == -ENOTSOCK ? "the file exists and is not a socket"
@@ -211,29 +213,21 @@ socket_failed(int e)
 }
 
 static int
-listen_on_socket(void)
-{
-    int e = parameters.socket ? socket_listen(parameters.socket) : 0;
-
-    return e < 0 ? socket_failed(e) : 0;
-}
-
-static int
 detour_get_ready(void)
 {
+    bool runs = has_option("--run", 0); /* a command */
+    int e;
+
     log_init("nbdkit: detour",
              detour_debug_log ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO);
     if (!detour_debug_nowait)
         setenv(LUN_NOWAIT_VARIABLE, "0", 1);
-    if (choose_socket() < 0)
+    if (choose_socket() < 0 || (runs && try_to_start() < 0))
         return -1;
-    if (has_option("--run", 0)) /* a command to run */
-        return try_to_start() < 0 ? -1 : listen_on_socket();
     /* The socket is there before nbdkit's, unless a killed predecessor is stuck
      * with it.  Then after_fork waits for that one, and listens afterwards. */
-    if (parameters.socket && socket_listen(parameters.socket) == -EADDRINUSE)
-        return 0;
-    return listen_on_socket();
+    e = socket_listen(parameters.socket);
+    return e == -EADDRINUSE && !runs ? 0 : check_socket(e);
 }
 
 static void
@@ -247,6 +241,7 @@ set_router(struct router *r)
 static int
 stop_router(void)
 {
+    request_reset(NULL, 0);
     router_stop(door_router());
     set_router(NULL);
     return -1;
@@ -276,14 +271,6 @@ start_ending(void)
 }
 
 static int
-start_socket(void)
-{
-    int e = parameters.socket ? socket_start() : 0;
-
-    return e < 0 ? socket_failed(e) : 0;
-}
-
-static int
 detour_after_fork(void)
 {
     struct router_options opt = {parameters.config, parameters.lun,
@@ -300,11 +287,13 @@ detour_after_fork(void)
     }
     set_router(router);
     fronts_join_lun(router, parameters.lun);
-    if (listen_on_socket() < 0 || start_clients() < 0 || start_control() < 0)
+    if (check_socket(socket_listen(parameters.socket)) < 0 ||
+        start_clients() < 0 || start_control() < 0)
         return stop_router();
+    request_reset(router, parameters.lun->timers.queue_limit);
     /* the last one, since nbdkit exits when it cannot be had */
     if (start_ending() == 0)
-        return start_socket();
+        return check_socket(socket_start());
     control_stop(control);
     return stop_router();
 }
@@ -319,7 +308,6 @@ detour_cleanup(void)
     control_stop(control);
     socket_stop();
     ublk_end();
-    request_leave_lun();
     clients_fini();
     stop_router();
     control = NULL;
@@ -402,7 +390,9 @@ detour_open(int readonly)
 static void
 detour_close(void *handle)
 {
-    door_enter();
+    struct router *r = door_enter();
+
+    request_reset(r, parameters.lun->timers.queue_limit);
     clients_leave(handle);
     door_leave();
     ending_disconnected();

@@ -126,7 +126,7 @@ replace(struct parameters *p, struct config **next, struct router **r)
 
     /* The peer that was left last may be about to tell of a failed flush. */
     flushes_settle(lun_flushes(router_own_lun(*r)));
-    request_leave_lun();
+    request_reset(NULL, 0);
     clients_leave_lun();
     router_stop(*r);
     take(p, *next);
@@ -143,6 +143,7 @@ replace(struct parameters *p, struct config **next, struct router **r)
                   p->lun_name);
         _exit(EXIT_FAILURE);
     }
+    request_reset(*r, p->lun->timers.queue_limit);
     clients_join_lun(lun_flushes(router_own_lun(*r)));
     if (good)
         *next = old;

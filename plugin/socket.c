@@ -348,14 +348,6 @@ turn(enum front_order order)
     free_finished();
 }
 
-/* Requests may have stayed in an inbox during a reload. */
-static bool
-join(void)
-{
-    s.retries = true;
-    return true;
-}
-
 static void *
 serve(void *unused)
 {
@@ -378,7 +370,7 @@ socket_listen(const char *path)
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int fd, e;
 
-    if (s.listener >= 0)
+    if (!path || s.listener >= 0)
         return 0;
     if (strlen(path) >= sizeof address.sun_path)
         return -ENAMETOOLONG;
@@ -405,14 +397,15 @@ socket_start(void)
 {
     int e;
 
+    if (s.listener < 0)
+        return 0;
     /* Again after a fork: clients learn our process ID from the last listen. */
     if (listen(s.listener, SOMAXCONN) < 0 || sem_init(&s.stopped, 0, 0) < 0)
         return -errno;
     /* Large buffers that are freed must go back to the kernel, or the memory
      * budget would not bound the size of the process. */
     mallopt(M_MMAP_THRESHOLD, (int)(2 * BUFFERS_SMALL));
-    s.front = (struct front){
-        .join = join, .turn = turn, .completed = socket_completed};
+    s.front = (struct front){.turn = turn, .completed = socket_completed};
     e = thread_start(NULL, serve, NULL);
     s.started = e == 0;
     return e;

@@ -4,7 +4,7 @@
 #ifndef DETOUR_PLUGIN_SOCKET_H
 #define DETOUR_PLUGIN_SOCKET_H
 
-/* socket_listen - create the socket, with mode 0660; a second call does
+/* socket_listen - create the socket, with mode 0660; NULL or a second call does
  * nothing.  A socket file on which nobody listens is replaced.
  *
  * errors:  -EADDRINUSE another process listens there; -ENOTSOCK path is not a
@@ -12,7 +12,7 @@
  * owns:    path must stay until socket_stop */
 int socket_listen(const char *path);
 
-/* socket_start - serve it, with the router of fronts_join_lun.
+/* socket_start - serve it, if there is one, with the router of fronts_join_lun.
  *
  * errors:  -errno
  * threads: starts its own, so call it after a fork */

@@ -20,7 +20,7 @@ enum connection_phase {
 struct connection {
     TAILQ_ENTRY(connection) entry;
     struct front *front;
-    enum connection_phase phase;
+    _Atomic enum connection_phase phase; /* statuses' thread reads it */
     int fd;
     struct flush_client *client; /* NULL during CONNECTION_OPTIONS */
     struct negotiate negotiate;

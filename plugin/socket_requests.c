@@ -245,17 +245,19 @@ static int
 find_extents(void *opaque, uint64_t offset, uint64_t count,
              struct lun_extent *extents, size_t max)
 {
-    const struct front *f = opaque;
+    const struct connection *c = opaque;
 
-    return request_extents(f->router, offset, count, extents, max);
+    return c->phase == CONNECTION_CLOSED
+               ? 0
+               : request_extents(c->front->router, offset, count, extents, max);
 }
 
 static void
 wake(void *opaque)
 {
-    const struct front *f = opaque;
+    const struct connection *c = opaque;
 
-    lun_queue_interrupt(loop_queue(f->loop));
+    lun_queue_interrupt(loop_queue(c->front->loop));
 }
 
 static void
@@ -265,7 +267,7 @@ ask_status(struct job *j)
 
     if (!c->statuses.find)
         c->statuses = (struct status_queue){
-            .find = find_extents, .wake = wake, .opaque = c->front};
+            .find = find_extents, .wake = wake, .opaque = c};
     j->status = (struct status_job){
         .r = &j->asked, .reply = (uint8_t *)j->r.r.request.data, .opaque = j};
     c->front->in_flight++;

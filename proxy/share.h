@@ -11,7 +11,6 @@
 #include "common/link/export.h"
 #include "health/paths/monitor.h"
 #include "lun/lun.h"
-#include "lun/lun.h"
 #include "proxy/serve.h"
 #include "proxy/session.h"
 

@@ -226,7 +226,7 @@ orphans_locked(const struct iscsi_lun *l)
     return orphans;
 }
 
-/* The queues are gone, so all that is under way is abandoned. */
+/* No queue has a request, so all that is under way is abandoned. */
 static unsigned
 close_lun(void *b, uint64_t deadline_ms)
 {

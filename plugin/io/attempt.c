@@ -259,12 +259,6 @@ attempt_step(struct attempt *a, const struct course_event *ev)
     }
 }
 
-bool
-attempt_must_settle(const struct attempt *a)
-{
-    return a->course.op == LUN_FLUSH && a->course.answer == 0;
-}
-
 /* A flush covers what others have written as well, and so do its failures. */
 static void
 hear_of_flushes(struct attempt *a)

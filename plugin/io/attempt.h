@@ -52,11 +52,8 @@ struct link_command attempt_command(const struct attempt *a);
 /* attempt_step - carry out what ev means, up to the next wait. */
 void attempt_step(struct attempt *a, const struct course_event *ev);
 
-/* attempt_must_settle - COURSE_DONE: attempt_end must wait while
- * flushes_in_doubt. */
-bool attempt_must_settle(const struct attempt *a);
-
-/* attempt_end - COURSE_DONE, and gate_finish was called.
+/* attempt_end - COURSE_DONE, and gate_finish was called.  For a flush that
+ * went well, not while flushes_in_doubt.
  *
  * returns: what the VM is told; where that is an error and not a->course.lost,
  *          nothing if the gate is sealed */

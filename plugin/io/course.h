@@ -67,7 +67,7 @@ struct course_event {
     enum course_event_kind kind;
     int error;
     bool flush_failed; /* CAME over our own paths: as lun_io's */
-    bool sent;         /* CAME by way of a peer: as link_run's */
+    bool sent;         /* CAME by way of a peer: as link_call's */
     struct course_route route;
 };
 

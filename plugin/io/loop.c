@@ -159,6 +159,7 @@ advance(struct loop *l, struct loop_request *r)
 {
     struct attempt *a = &r->attempt;
     struct course_event ev;
+    bool flushed;
 
     while (a->course.state != COURSE_DONE) {
         if (!go_on(l, r, &ev))
@@ -166,8 +167,8 @@ advance(struct loop *l, struct loop_request *r)
         attempt_step(a, &ev);
     }
     gate_finish(l->gate, &a->rq);
-    TAILQ_INSERT_TAIL(attempt_must_settle(a) ? &l->settling : &l->done, r,
-                      entry);
+    flushed = a->course.op == LUN_FLUSH && a->course.answer == 0;
+    TAILQ_INSERT_TAIL(flushed ? &l->settling : &l->done, r, entry);
 }
 
 /* What r waited for has come to ev. */

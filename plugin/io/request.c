@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Requests of threads that wait for one at a time: nbdkit's workers.
  *
- * A worker borrows an event loop and runs it itself, so its request crosses no
- * further thread.  There are as many loops as requests were ever in flight. */
+ * A worker borrows an event loop and runs it itself.  One loop always exists,
+ * so a process that has run out of descriptors or memory can still serve. */
 #include "plugin/io/request.h"
 
 #include <errno.h>
@@ -50,12 +50,12 @@ take_seat(uint64_t deadline_ms)
 static struct seat *
 create_seat(struct router *r, unsigned limit_ms)
 {
-    struct seat *s = calloc(1, sizeof *s);
+    static _Atomic uint64_t retry_ms; /* each failure is logged */
+    struct seat *s = clock_ms() < retry_ms ? NULL : calloc(1, sizeof *s);
 
-    if (s)
-        s->loop = loop_create(r, limit_ms);
-    if (s && s->loop)
+    if (!s || (s->loop = loop_create(r, limit_ms)))
         return s;
+    retry_ms = clock_ms() + RETRY_MS;
     free(s);
     return NULL;
 }
@@ -70,14 +70,16 @@ vacate(struct seat *s)
 }
 
 void
-request_leave_lun(void)
+request_reset(struct router *r, unsigned limit_ms)
 {
-    struct seat *s;
+    struct seat *fresh = r ? create_seat(r, limit_ms) : NULL, *s;
 
-    while ((s = take_seat(0))) {
+    while ((fresh || !r) && (s = take_seat(0))) {
         loop_destroy(s->loop);
         free(s);
     }
+    if (fresh)
+        vacate(fresh);
 }
 
 static void
@@ -102,16 +104,17 @@ int
 request_run(struct router *r, const struct request *q, unsigned limit_ms)
 {
     uint64_t until_ms = limit_ms ? clock_ms() + limit_ms : CLOCK_NEVER;
+    struct gate *g = router_gate(r);
     struct seat *s = take_seat(0);
     int answer = 0;
 
-    /* A process that is out of descriptors or memory shares the loops it has.
-     * This wait is outside the gate, so the client is checked here. */
+    /* This wait is outside the gate, so the gate's rules are applied here. */
     while (!s && answer == 0 && !(s = create_seat(r, limit_ms))) {
         s = take_seat(clock_ms() + RETRY_MS);
         if (q->client_gone && q->client_gone(q))
             answer = -ECANCELED;
-        else if (!s && clock_ms() >= until_ms)
+        else if (!s && clock_ms() >= until_ms && gate_is_held(g) &&
+                 !gate_is_sealed(g))
             answer = -EIO;
     }
     if (answer == 0)

@@ -40,7 +40,7 @@ struct request {
  *          with that of another one, which its client has not heard of
  * owns:    q and its data stay the caller's and are never touched after the
  *          return
- * threads: many at once, with the same r and limit_ms until request_leave_lun
+ * threads: many at once, with the same r and limit_ms as request_reset
  */
 int request_run(struct router *r, const struct request *q, unsigned limit_ms);
 
@@ -60,8 +60,11 @@ bool request_complaint(const char *lun, const struct request *q, int e,
 int request_extents(struct router *r, uint64_t offset, uint64_t count,
                     struct lun_extent *extents, size_t max);
 
-/* request_leave_lun - while no request runs: free the loops that request_run
- * keeps, so that the router can be stopped. */
-void request_leave_lun(void);
+/* request_reset - replace the idle loops of request_run by one new loop.  Idle
+ * loops keep memory, and the device that they used last.
+ *
+ * r: NULL frees them all, while no request runs, before the router is stopped
+ * threads: any */
+void request_reset(struct router *r, unsigned limit_ms);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Connections to peers that stand by: who, how many, and what they say.
  *
- * Threads: the router tends, opens and closes; workers run commands on a
+ * Threads: the router tends, opens and closes; loops run commands on a
  * session; the status socket reports.  lock guards the table of links, not
  * what the links do, and is never held while one is destroyed.
  */

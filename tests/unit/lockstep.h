@@ -70,7 +70,8 @@ time_passes(unsigned ms)
 
 int __wrap_clock_gettime(clockid_t clock, struct timespec *ts);
 int __wrap_usleep(useconds_t us);
-int __wrap_pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *lock,
+int __wrap_pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *lock,
+                                  clockid_t clock,
                                   const struct timespec *until);
 int __real_pthread_join(pthread_t thread, void **result);
 int __wrap_pthread_join(pthread_t thread, void **result);
@@ -93,12 +94,13 @@ __wrap_usleep(useconds_t us)
 
 /* Wakes for nothing each time, as it may. */
 int
-__wrap_pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *lock,
-                              const struct timespec *until)
+__wrap_pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *lock,
+                              clockid_t clock, const struct timespec *until)
 {
     int64_t until_ms = until->tv_sec * 1000 + until->tv_nsec / 1000000;
 
     (void)cond;
+    (void)clock;
     pthread_mutex_unlock(lock);
     lockstep_rest();
     pthread_mutex_lock(lock);

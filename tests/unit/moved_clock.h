@@ -36,9 +36,11 @@ int __real_clock_gettime(clockid_t clock, struct timespec *ts);
 int __wrap_clock_gettime(clockid_t clock, struct timespec *ts);
 int __real_poll(struct pollfd *fds, nfds_t n, int ms);
 int __wrap_poll(struct pollfd *fds, nfds_t n, int ms);
-int __real_pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *lock,
+int __real_pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *lock,
+                                  clockid_t clock,
                                   const struct timespec *until);
-int __wrap_pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *lock,
+int __wrap_pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *lock,
+                                  clockid_t clock,
                                   const struct timespec *until);
 
 int
@@ -75,15 +77,15 @@ __wrap_poll(struct pollfd *fds, nfds_t n, int ms)
 /* Wakes for nothing each time: whoever waits for a condition reckons with it.
  */
 int
-__wrap_pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *lock,
-                              const struct timespec *until)
+__wrap_pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *lock,
+                              clockid_t clock, const struct timespec *until)
 {
     uint64_t until_ms =
         (uint64_t)until->tv_sec * 1000 + (uint64_t)until->tv_nsec / 1000000;
     uint64_t now_ms = clock_ms();
     struct timespec ts = clock_timespec(now_ms - moved_ms +
                                         (until_ms < now_ms ? 0 : LOOK_UP_MS));
-    int r = __real_pthread_cond_timedwait(cond, lock, &ts);
+    int r = __real_pthread_cond_clockwait(cond, lock, clock, &ts);
 
     return r == ETIMEDOUT && clock_ms() < until_ms ? 0 : r;
 }

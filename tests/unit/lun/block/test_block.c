@@ -370,6 +370,44 @@ test_interrupt_ends_a_reap(void **state)
     lun_destroy(l, soon());
 }
 
+static void *
+wait_briefly(void *q)
+{
+    struct lun_io *got;
+
+    lun_reap(q, &got, 1, clock_ms() + 2);
+    return NULL;
+}
+
+static void *
+interrupt_later(void *q)
+{
+    usleep(5000);
+    return interrupt(q);
+}
+
+/* The ring's poll for interrupts stays that of the thread that waited first. */
+static void
+test_interrupt_reaches_a_queue_whose_last_owner_has_exited(void **state)
+{
+    struct lun *l = fixture_lun_on(fixture_file("disk", MIB));
+    struct lun_queue *q = lun_queue_create(l);
+    struct lun_io *got;
+
+    (void)state;
+    for (int i = 0; i < 20; i++) {
+        pthread_t thread;
+
+        assert_int_equal(pthread_create(&thread, NULL, wait_briefly, q), 0);
+        pthread_join(thread, NULL);
+        assert_int_equal(pthread_create(&thread, NULL, interrupt_later, q), 0);
+        assert_int_equal(lun_reap(q, &got, 1, CLOCK_NEVER), 0);
+        pthread_join(thread, NULL);
+    }
+    lun_queue_destroy(q);
+    lun_destroy(l, soon());
+}
+
 /* As the kernel does for another ring: it knows no lun_queue_interrupt. */
 static void *
 write_one(void *fd)
@@ -751,6 +789,7 @@ main(void)
         test(test_abandoned_refusal_is_forgotten),
         test(test_fd_is_readable_when_something_is_done),
         test(test_interrupt_ends_a_reap),
+        test(test_interrupt_reaches_a_queue_whose_last_owner_has_exited),
         test(test_write_to_wake_fd_ends_a_reap),
         test(test_interrupt_makes_fd_readable),
         test(test_reap_of_nothing_waits_until_the_deadline),

@@ -283,9 +283,37 @@ test_request_without_any_loop_ends_at_the_limit(void **state)
     struct request q = {.op = LUN_ZERO, .count = 512};
 
     (void)state;
-    ROUTES(GATE_LOCAL);
     t.no_queues = UINT32_MAX;
     assert_int_equal(request_run(router, &q, 10), -EIO);
+}
+
+/* A limit is for requests without a route. */
+static void
+test_request_without_a_loop_has_no_limit_on_a_route(void **state)
+{
+    struct request q = {.op = LUN_ZERO, .count = 512};
+
+    (void)state;
+    ROUTES(GATE_LOCAL);
+    t.no_queues = 1;
+    assert_int_equal(request_run(router, &q, 10), 0);
+}
+
+static void
+test_request_reset_never_costs_the_last_loop(void **state)
+{
+    (void)state;
+    ROUTES(GATE_LOCAL);
+    for (int i = 0; t.queues_made < 2; i++) {
+        assert_true(i < 500); /* an earlier test's failure delays it */
+        usleep(10000);
+        request_reset(router, 0);
+    }
+    assert_int_equal(t.queues_gone, 1);
+    t.no_queues = UINT32_MAX;
+    request_reset(router, 0);
+    assert_int_equal(run(LUN_WRITE, 0, 512), 0);
+    assert_int_equal(t.queues_gone, 1);
 }
 
 /* ---- large ones --------------------------------------------------------- */
@@ -500,9 +528,6 @@ main(void)
         TEST(test_request_is_sent_again_for_a_client_that_is_there),
         TEST(test_request_held_for_a_client_that_is_gone),
         TEST(test_request_held_notices_that_its_client_goes),
-        TEST(test_request_without_a_loop_waits_for_one),
-        TEST(test_request_without_a_loop_is_dropped_when_its_client_is_gone),
-        TEST(test_request_without_any_loop_ends_at_the_limit),
         TEST(test_request_large_ones_are_split),
         TEST(test_request_large_zero_or_trim_stops_when_its_client_is_gone),
         TEST(test_request_stops_at_the_first_piece_that_fails),
@@ -514,6 +539,11 @@ main(void)
         TEST(test_request_extents_do_not_wait_for_a_route),
         TEST(test_request_extents_of_own_paths_are_asked_outside),
         TEST(test_request_extents_through_a_peer),
+        TEST(test_request_without_a_loop_waits_for_one),
+        TEST(test_request_without_a_loop_is_dropped_when_its_client_is_gone),
+        TEST(test_request_without_any_loop_ends_at_the_limit),
+        TEST(test_request_without_a_loop_has_no_limit_on_a_route),
+        TEST(test_request_reset_never_costs_the_last_loop),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
