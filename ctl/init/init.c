@@ -6,9 +6,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/iscsi_url.h"
-#include "ctl/system/disk.h"
-
 /* With --undo the arguments name LUNs, and none means all. */
 static struct config *
 load_for_undo(struct plan *p, const struct ctl *c, const char *file,
@@ -28,21 +25,6 @@ load_for_undo(struct plan *p, const struct ctl *c, const char *file,
     for (size_t i = 0; c->nargs == 0 && i < config->nluns; i++)
         text_add(undone, "%s", config->luns[i].name);
     return config;
-}
-
-/* Settings that were derived without a LUN's device would leave it out. */
-static void
-need_devices(struct plan *p, const struct config *config, const json_t *undone)
-{
-    for (size_t i = 0; i < config->nluns; i++) {
-        const struct config_lun *l = &config->luns[i];
-        TEXT *name = disk_name(p->root, l->device);
-
-        if (!name && !iscsi_url_is(l->device) &&
-            config_lun_has(l, config->self) && !text_has(undone, l->name))
-            plan_fail(p, "LUN %s: %s does not exist on this host", l->name,
-                      l->device);
-    }
 }
 
 static void
@@ -68,7 +50,10 @@ make_plan(struct plan *p, const struct ctl *c)
 
     if (!config)
         return;
-    need_devices(p, config, undone);
+    for (size_t i = 0; i < config->nluns; i++)
+        if (config_lun_has(&config->luns[i], config->self) &&
+            !text_has(undone, config->luns[i].name))
+            init_check_lun(p, &config->luns[i], c->undo);
     if (!p->error)
         init_multipath(p, config, undone);
     if (!p->error)

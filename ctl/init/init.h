@@ -31,6 +31,19 @@ struct config *init_config(struct plan *p, const struct ctl *c,
  */
 json_t *init_addresses(const char *host, const json_t *peer);
 
+/* init_check_disk - plan_fail unless device, whose kernel name is disk, can be
+ * a LUN: not a single path, detour's own device or a directory. */
+bool init_check_disk(struct plan *p, const char *device, const char *disk);
+
+/* init_check_lun - plan_fail if the device of l is missing.  Unless other LUNs
+ * are being undone, also as init_check_disk, and if its name is not stable. */
+void init_check_lun(struct plan *p, const struct config_lun *l, bool undoing);
+
+/* init_check_mounts - plan_fail if this host needs disk to boot.
+ *
+ * returns: a new list, as users_mounts */
+json_t *init_check_mounts(struct plan *p, const char *device, const char *disk);
+
 /* init_multipath, init_lvm - plan the settings for the LUNs of this host, and
  * the removal of those for the LUNs named in the list undone. */
 void init_multipath(struct plan *p, const struct config *c,

@@ -16,6 +16,8 @@
 
 #define BY_WWID "/dev/disk/by-id/dm-uuid-mpath-"
 
+#define WILDCARD_OR_MULTICAST "^([0.:]+$|2(2[4-9]|3[0-9])[.]|[fF]{2}[^:]{2}:)"
+
 /* A LUN with only zeroes up to here holds no partition table, volume group or
  * file system. */
 #define BLANK_BYTES "16777216"
@@ -94,6 +96,9 @@ take_host(struct draft *d, const char *name, char *addresses)
     while ((address = strsep(&addresses, ","))) {
         if (!text_matches("^[0-9a-fA-F.:]+$", address))
             plan_fail(d->p, "host %s: '%s' is not an IP address", name,
+                      address);
+        else if (text_matches(WILDCARD_OR_MULTICAST, address))
+            plan_fail(d->p, "host %s: peers cannot connect to %s", name,
                       address);
         text_add(list, "%s", address);
     }
@@ -196,25 +201,6 @@ default_name(const struct draft *d, const char *disk, const char *wwid)
     return text_format("lun-%s", wwid + (len > 32 ? len - 32 : 0));
 }
 
-static bool
-check_disk(const struct draft *d, const char *device, const char *disk)
-{
-    json_auto_t *holders = disk_holders(d->p->root, disk);
-
-    TEXT_EACH(holder, holders) {
-        TEXT *wwid = disk_wwid(d->p->root, holder);
-
-        if (wwid)
-            return plan_fail(d->p,
-                             "%s is one path of a multipath device: name "
-                             "/dev/%s instead",
-                             device, holder);
-    }
-    if (text_matches("^(nbd|ublkb)[0-9]", disk))
-        return plan_fail(d->p, "%s is not the LUN's own device", device);
-    return true;
-}
-
 /* name may be NULL for a multipath device. */
 static void
 take_lun(struct draft *d, const char *name, const char *device)
@@ -234,18 +220,13 @@ take_lun(struct draft *d, const char *name, const char *device)
         plan_fail(d->p, "a device cannot contain #, ;, \" or a line break");
     else if (!disk && !iscsi_url_is(device))
         plan_fail(d->p, "%s does not exist", device);
-    else if (disk && !check_disk(d, device, disk))
+    else if (disk && !init_check_disk(d->p, device, disk))
         return;
     else if (!name)
         plan_fail(d->p, "give the LUN a name: write NAME=%s", device);
     else if (json_object_get(d->luns, name) ||
              (d->old && config_lun(d->old, name)))
         plan_fail(d->p, "the name %s belongs to another LUN", name);
-    else if (!wwid && text_matches("^/dev/(sd|vd|dm-|nvme)", device))
-        plan_fail(d->p,
-                  "%s can be another disk after a reboot: name its link "
-                  "in /dev/disk/by-id",
-                  device);
     else if (check_name(d->p, "LUN", name))
         json_object_set_new(d->luns, name,
                             json_string_nocheck(stable ? stable : device));
@@ -266,7 +247,8 @@ take_all_luns(struct draft *d)
         if (wwid && json_array_size(mounts) > 0)
             text_add(d->p->notes,
                      "Left out " BY_WWID "%s, because this host has a file "
-                     "system or swap on it. Name it as an argument to add it.",
+                     "system or swap on it. Name it as an argument to add it, "
+                     "unless the host needs it to boot.",
                      wwid);
         else if (wwid)
             take_lun(d, NULL, device);

@@ -10,7 +10,6 @@
 #include "ctl/init/lvm_edit.h"
 #include "ctl/system/disk.h"
 #include "ctl/system/tool.h"
-#include "ctl/system/users.h"
 
 struct move {
     struct plan *p;
@@ -137,23 +136,13 @@ is_the_hosts(const struct move *m, const struct lvm_volume *v)
 static void
 check_mounts(struct plan *p, const struct lvm_side *direct)
 {
-    struct users *users = users_create(p->root);
-    json_auto_t *mounts = users_mounts(users, direct->name);
+    json_auto_t *mounts = init_check_mounts(p, direct->path, direct->name);
 
     TEXT_EACH(mount, mounts)
-        if (text_matches("^(swap|file system /(boot|etc|usr|var(/lib)?)?)$",
-                         mount))
-            plan_fail(
-                p,
-                "%s holds this host's %s, which is needed before detour "
-                "starts: move that to a local disk, or leave this LUN out",
-                direct->path, mount);
-        else
-            text_add(p->notes,
-                     "The %s moves to detour. If /etc/fstab lists it, add the "
-                     "options _netdev,nofail, or the next boot will hang.",
-                     mount);
-    users_destroy(users);
+        text_add(p->notes,
+                 "The %s moves to detour. If /etc/fstab lists it, add the "
+                 "options _netdev,nofail, or the next boot will hang.",
+                 mount);
 }
 
 /* A refresh reloads the active volumes' tables, which moves them while they are

@@ -19,6 +19,29 @@ refuse_key(struct plan *p, const json_t *settings,
                   lun, key.section);
 }
 
+/* The commands of an earlier run may have been left out. */
+static bool
+daemon_is_behind(const struct plan *p, const struct config *c,
+                 const json_t *settings)
+{
+    TEXT *why = NULL;
+    json_auto_t *running =
+        *p->root || !settings ? NULL : multipath_daemon(&why);
+    bool behind = false;
+
+    for (size_t i = 0; running && i < c->nluns; i++) {
+        struct multipath_device d;
+
+        if (!multipath_device_init(&d, p->root, &c->luns[i]))
+            continue;
+        behind |=
+            strcmp(multipath_get(settings, &d, "no_path_retry").value,
+                   multipath_get(running, &d, "no_path_retry").value) != 0;
+        multipath_device_fini(&d);
+    }
+    return behind;
+}
+
 void
 init_multipath(struct plan *p, const struct config *c, const json_t *undone)
 {
@@ -41,6 +64,9 @@ init_multipath(struct plan *p, const struct config *c, const json_t *undone)
         if (!settings)
             plan_fail(p, "%s", why);
         refuse_key(p, settings, &d, l->name);
+        /* Without queueing, a short outage would fail the host's own disk. */
+        if (d.disk && json_array_size(undone) == 0)
+            json_decref(init_check_mounts(p, l->device, d.disk));
         if (d.wwid)
             text_append(&sections,
                         "    multipath {\n        wwid \"%s\"\n"
@@ -55,6 +81,6 @@ init_multipath(struct plan *p, const struct config *c, const json_t *undone)
                            "file.\n# I/O must fail when all paths are down, so "
                            "that detour can redirect it.\nmultipaths {\n%s}\n",
                            sections);
-    if (plan_file(p, path, text))
+    if (plan_file(p, path, text) || daemon_is_behind(p, c, settings))
         plan_command(p->next, TOOL_ARGV("multipathd", "reconfigure"));
 }

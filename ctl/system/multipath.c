@@ -133,6 +133,7 @@ multipath_device_init(struct multipath_device *d, const char *root,
 
     *d = (struct multipath_device){0};
     if (map) {
+        d->disk = text_format("%s", map);
         d->wwid = disk_wwid(root, map);
         learn_array(d, root, map);
     } else if (!number || !*number) {
@@ -147,6 +148,7 @@ multipath_device_init(struct multipath_device *d, const char *root,
 void
 multipath_device_fini(struct multipath_device *d)
 {
+    free(d->disk);
     free(d->wwid);
     free(d->alias);
     free(d->vendor);

@@ -14,6 +14,7 @@
 
 /* What selects the sections that apply to a device; NULL: not known. */
 struct multipath_device {
+    char *disk; /* the kernel's name of the multipath device */
     char *wwid, *alias;
     char *vendor, *product, *revision;
 };

@@ -92,6 +92,10 @@ hostname h1
 
 printf '# mine' >>"$CONF"
 cp "$CONF" "$DIR/first"
+refused "the boot LUN" 'file system /, which is needed' boot=/dev/mapper/boot
+mapped dm-6 boot-part3 part3-mpath-3600c dm-0
+refused "another partition of it" 'file system /, which is needed' x=/dev/mapper/boot-part3
+put /proc/mounts '/dev/mapper/system-root /srv ext4 rw 0 0'
 apply a0=192.0.2.4,2001:db8::4 /dev/mapper/vmstore ocfs=/dev/mapper/boot
 check "additions leave the old text alone" \
     cmp -n "$(stat -c %s "$DIR/first")" "$CONF" "$DIR/first"
@@ -120,6 +124,30 @@ refused "a host twice" twice h1 h2 h2
 refused "a cluster without this host" "host name 'h1'" h2 h10
 refused "one path of a multipath device" 'one path' "${HOSTS[@]}" x=/dev/sdb
 refused "a missing device" 'does not exist' "${HOSTS[@]}" /dev/mapper/nope
+refused "a directory" 'is a directory' "${HOSTS[@]}" x=/dev/mapper
+for address in 0.0.0.0 :: 224.0.0.1 ff02::1; do
+    refused "the address $address" 'cannot connect' "${HOSTS[@]}" "h3=$address"
+done
+
+# The Ansible role writes the file itself, and has init judge it.
+written() {
+    apply "${HOSTS[@]}" /dev/mapper/vmstore
+    sed -i "s,^device = .*,device = $1,; ${2-/^wwid/d}" "$CONF"
+}
+link /dev/mapper/mpatha dm-3
+for device in /dev/dm-3 /dev/mapper/mpatha; do
+    written $device
+    refused "$device in the file" 'another host'
+    check "but --undo works" init --yes --undo
+    rm "$CONF"
+done
+written /dev/sdb
+refused "one path in the file" 'one path'
+rm "$CONF"
+written /dev/mapper/mpatha ''
+check "a WWID makes such a name safe" init --dry-run
+
+sysroot_new
 put /etc/multipath.conf 'defaults {\n reservation_key file\n}'
 refused "reservation_key" reservation_key "${HOSTS[@]}"
 

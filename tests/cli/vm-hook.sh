@@ -21,7 +21,8 @@ chmod +x "$dir/bin/detourctl"
 # The same hook, with folders of ours and less patience.
 sed "s|/etc/detour|$dir/etc|g; s|/run/detour|$dir/var/detour|
     s|/dev/detour|$dir/dev|
-    s/patience=.*/patience=1s/" "$TOP/deploy/ha/vm-hook" >"$dir/hook"
+    s/-ge 600 /-ge 0 /
+    s/patience=60s/patience=1s/; s/patience=300s/patience=60s/" "$TOP/deploy/ha/vm-hook" >"$dir/hook"
 chmod +x "$dir/hook"
 
 # ends NAME STATUS REGEX ARGUMENTS... - a check: the hook ends so, and says that.
@@ -155,7 +156,7 @@ cat >"$dir/bin/detourctl" <<END
 [ -e "$dir/network" ] || echo h2
 touch "$dir/network"
 END
-sed -i 's/patience=1s/patience=60s/' "$dir/hook"
+sed -i 's/patience=1s/patience=0s/; s/-ge 0 /-ge 999999999 /' "$dir/hook" # just booted
 libvirt "the hook looks again, and the VM starts" 0 '^$'
 
 deploy=$dir/installed

@@ -34,7 +34,8 @@ adoption_enter() {
         qemu-block-extra openssh-server iproute2 python3 ansible-core ||
         skip_all "no Debian with libvirt: see $MACHINE_CACHE/log"
     if [[ ! ${LAB_DIR-} ]]; then
-        machine_packages || skip_all "no packages: make deb"
+        command -v dh >/dev/null || skip_all "debhelper is not installed"
+        machine_packages || { echo "Bail out! make deb fails" && exit 1; }
         why=$(machines_possible "$BUILD"/deb/*.deb) || skip_all "$why"
     fi
     lab_enter "$@"

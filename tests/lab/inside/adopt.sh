@@ -76,6 +76,21 @@ devices {
 }
 END
 start_hosts
+
+# An administrator or a playbook that is interrupted leaves the commands out.
+reminded() {
+    detourctl_a init --yes "$@" >/dev/null && detourctl_a init "$@" | grep 'multipathd reconfigure'
+}
+mkdir -p /etc/multipath/conf.d
+printf 'overrides {\n no_path_retry queue\n}\n' >/etc/multipath/conf.d/queue.conf
+multipathd reconfigure >/dev/null
+check "a second init still asks to reconfigure multipathd" within 20000 reminded
+check "and so does check" grep 'Run multipathd reconfigure' <(detourctl_a check)
+check "init again" init
+check "a second --undo asks too" within 20000 reminded --undo
+rm /etc/multipath/conf.d/queue.conf
+multipathd reconfigure >/dev/null
+
 check "a volume group on the multipath device" lvm vgcreate -q -y vg "$DIRECT"
 check "a volume" lvm lvcreate -q -y -L 64M -n vms vg
 mounted /dev/vg/vms

@@ -38,7 +38,7 @@ machine_on() {
     for end in {sh,qmp}.{in,out}; do
         machine_drain "$name" "$end"
     done
-    echo "lab: switched on" >>"$LAB_DIR/log/console-$name"
+    printf '\nlab: switched on\n' >>"$LAB_DIR/log/console-$name"
     # KVM may be there and not be able to run this kernel: never by itself.
     "$GUEST_QEMU" -name "$name" -accel tcg -M pc -cpu max,la57=off \
         -m "$memory" -nodefaults -display none -no-reboot \

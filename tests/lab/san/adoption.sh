@@ -102,6 +102,7 @@ adopt() {
     done
     follow "Reserve the LUN" "$NAMES"
     must "the array confirms it" reserved
+    must "and has keys" test -n "$(machine_sh san "array keys")"
     at_most "commands from the packages to a protected VM" "$typed" 5 commands
     expect_guests "reserved"
 }
