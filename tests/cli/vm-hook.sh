@@ -22,7 +22,8 @@ chmod +x "$dir/bin/detourctl"
 sed "s|/etc/detour|$dir/etc|g; s|/run/detour|$dir/var/detour|
     s|/dev/detour|$dir/dev|
     s/-ge 600 /-ge 0 /
-    s/patience=60s/patience=1s/; s/patience=300s/patience=60s/" "$TOP/deploy/ha/vm-hook" >"$dir/hook"
+    s/patience=300s/patience=60s/; t
+    s/patience=.*/patience=1s/" "$TOP/deploy/ha/vm-hook" >"$dir/hook"
 chmod +x "$dir/hook"
 
 # ends NAME STATUS REGEX ARGUMENTS... - a check: the hook ends so, and says that.
