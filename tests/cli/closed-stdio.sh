@@ -46,7 +46,7 @@ lab_kill ctl KILL
 for fd in 0 1 2; do
     (
         eval "exec $fd>&-"
-        exec nbdkit -U - "$BUILD/nbdkit-detour-plugin.so" config="$conf" \
+        exec "${LAB_WRAP[@]}" nbdkit -U - "$BUILD/nbdkit-detour-plugin.so" config="$conf" \
             lun="$LAB_LUN" --run "touch $LAB_DIR/served"
     ) >/dev/null 2>&1
     is "nbdkit refuses to start without descriptor $fd" "$?" 1

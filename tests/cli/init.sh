@@ -5,6 +5,8 @@ set -u
 
 # shellcheck source=tests/lib/sysroot.sh
 . "$(dirname "$0")/../lib/sysroot.sh"
+# shellcheck source=tests/lib/sanitizer.sh
+. "$TOP/tests/lib/sanitizer.sh"
 sysroot_enter "$@"
 CONF=$ROOT/etc/detour/detour.conf
 HOSTS=(h1=192.0.2.1 h2=192.0.2.2)
@@ -219,8 +221,10 @@ route_is() {
 is "--undo warns without a plugin" "$(planned '.notes | length' --undo)" 1
 sed "s,/tmp/detour-try,$ROOT/run/detour,; s/lun disk/lun vmstore/" \
     "$TOP/deploy/examples/try.conf" >"$DIR/plugin.conf"
-nbdkit --exit-with-parent --unix "$DIR/nbd" "$BUILD/nbdkit-detour-plugin.so" \
-    config="$DIR/plugin.conf" lun=vmstore 2>"$DIR/plugin.log" &
+LAB_DIR=$DIR sanitizer_wrap
+"${LAB_WRAP[@]}" nbdkit --exit-with-parent --unix "$DIR/nbd" \
+    "$BUILD/nbdkit-detour-plugin.so" config="$DIR/plugin.conf" \
+    lun=vmstore 2>"$DIR/plugin.log" &
 check "a plugin without paths" route_is queueing
 refused "moving volumes to paths that are down" 'route is queueing' --undo
 truncate -s 16M "$ROOT/run/detour/disk"

@@ -18,7 +18,7 @@ done
 # nbdkit sends SIGTERM to the server when the command has finished.
 for ((runs = 0; runs < 20; runs++)); do
     # shellcheck disable=SC2016 # for nbdkit
-    timeout --kill-after=1 20 nbdkit -U - --run 'nbdinfo --size "$uri"' \
+    timeout --kill-after=1 20 "${LAB_WRAP[@]}" nbdkit -U - --run 'nbdinfo --size "$uri"' \
         "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" client="run$runs" \
         config="$LAB_DIR/a/detour.conf" >>"$LAB_DIR/log/runs" 2>&1 || break
 done

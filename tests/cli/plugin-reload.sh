@@ -8,6 +8,7 @@ set -u
 
 cd "$(dirname "$0")/../.." || exit 1
 . tests/lib/tap.sh
+. tests/lib/sanitizer.sh
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/reload.XXXXXX") || exit 1
 finish() {
@@ -46,7 +47,9 @@ refused() {
     mv "$dir/before" "$conf"
 }
 
-nbdkit --foreground --unix "$dir/vm.nbd" "$BUILD/nbdkit-detour-plugin.so" \
+LAB_DIR=$dir sanitizer_wrap
+"${LAB_WRAP[@]}" nbdkit --foreground --unix "$dir/vm.nbd" \
+    "$BUILD/nbdkit-detour-plugin.so" \
     config="$conf" lun=disk 2>"$dir/log" &
 nbdkit=$!
 within 10000 test -S "$dir/vm.nbd"

@@ -46,7 +46,7 @@ check "and few of them are in the log" test $(($(lines) - before)) -lt 60
 # look CLIENT - what nbdkit --run says of the LUN; it must end.
 look() {
     # shellcheck disable=SC2016 # for nbdkit
-    timeout 20 nbdkit -U - --run 'qemu-img info $uri' \
+    timeout 20 "${LAB_WRAP[@]}" nbdkit -U - --run 'qemu-img info $uri' \
         "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" client="$1" \
         config="$LAB_DIR/a/detour.conf" 2>&1
 }
@@ -61,7 +61,7 @@ stop_plugin a
 filters="--filter=partition --filter=noextents --filter=blocksize"
 printf 'label: gpt\nstart=2048,size=2048\n' | sfdisk -q "$(lun_device 1)"
 # shellcheck disable=SC2086 # words
-lab_start part a nbdkit -f -U "$(socket a part)" $filters \
+lab_start part a "${LAB_WRAP[@]}" nbdkit -f -U "$(socket a part)" $filters \
     "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" client=part \
     config="$LAB_DIR/a/detour.conf" partition=1 minblock=512
 within 5000 test -S "$(socket a part)"

@@ -34,7 +34,7 @@ fi
 # ---- a log that nobody reads -------------------------------------------------
 mkfifo "$LAB_DIR/log/plugin-a-vm"
 exec {reader}<>"$LAB_DIR/log/plugin-a-vm" # open, and nobody reads
-lab_start plugin-a-vm a nbdkit -f -U "$LAB_RUN/a.nbd" \
+lab_start plugin-a-vm a "${LAB_WRAP[@]}" nbdkit -f -U "$LAB_RUN/a.nbd" \
     "$BUILD/nbdkit-detour-plugin.so" \
     lun="$LAB_LUN" config="$LAB_DIR/a/detour.conf" client="$client"
 long=$LAB_RUN/a/plugin-$LAB_LUN-$client.sock
@@ -71,7 +71,7 @@ s.bind("/dev/log")
 while True: print(s.recv(9999).decode())' >"$LAB_DIR/log/syslog" &
 LAB_PID[syslog]=$!
 within 5000 test -S /dev/log
-in_host a nbdkit -U "$LAB_RUN/daemon.nbd" -P "$LAB_DIR/pid" \
+in_host a "${LAB_WRAP[@]}" nbdkit -U "$LAB_RUN/daemon.nbd" -P "$LAB_DIR/pid" \
     "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" \
     config="$LAB_DIR/a/detour.conf" client=vm 2>"$LAB_DIR/log/stderr"
 told() { grep -q "^<30>nbdkit: detour: info: lun .*$1" "$LAB_DIR/log/syslog"; }

@@ -114,29 +114,8 @@ start_plugin() {
         lab_failed "plugin of $1 does not start"
 }
 
-# A sanitizer's runtime must come first in a program that loads the plugin.
-LAB_WRAP=()
-sanitizer_wrap() {
-    [[ ${SANITIZE-} ]] || return 0
-    # Under a sanitizer glibc's locale lock is out of balance at exit, and
-    # p11-kit's destructor waits for it for ever (nbdkit's own nbd plugin does
-    # too).
-    gcc -shared -fPIC -x c -o "$LAB_DIR/locale.so" - <<'EOF'
-void freelocale(void *l) { (void)l; }
-EOF
-    case $SANITIZE in
-    *address*)
-        LAB_WRAP=(env
-            "LD_PRELOAD=$(gcc -print-file-name=libasan.so) $LAB_DIR/locale.so"
-            ASAN_OPTIONS=detect_leaks=0)
-        ;;
-    *thread*)
-        # its shadow memory does not go with much address randomisation
-        LAB_WRAP=(setarch -R env
-            "LD_PRELOAD=$(gcc -print-file-name=libtsan.so) $LAB_DIR/locale.so")
-        ;;
-    esac
-}
+# shellcheck source=tests/lib/sanitizer.sh
+. "$(dirname "${BASH_SOURCE[0]}")/sanitizer.sh"
 
 # socket HOST [CLIENT], uri HOST [CLIENT] - where the host's VMs find the LUN.
 socket() {

@@ -1,0 +1,30 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# nbdkit with a plugin that is built with a sanitizer: after sanitizer_wrap, put
+# "${LAB_WRAP[@]}" before the command.  It needs a directory LAB_DIR.
+# shellcheck shell=bash disable=SC2034 # the reader uses LAB_WRAP
+
+# A sanitizer's runtime must come first in a program that loads the plugin.
+LAB_WRAP=()
+sanitizer_wrap() {
+    [[ ${SANITIZE-} ]] || return 0
+    # Under a sanitizer glibc's locale lock is out of balance at exit, and
+    # p11-kit's destructor waits for it for ever (nbdkit's own nbd plugin does
+    # too).  The commands of --run get no runtime.
+    gcc -shared -fPIC -x c -o "$LAB_DIR/locale.so" - <<'EOF'
+void freelocale(void *l) { (void)l; }
+int unsetenv(const char *);
+__attribute__((constructor)) static void alone(void) { unsetenv("LD_PRELOAD"); }
+EOF
+    case $SANITIZE in
+    *address*)
+        LAB_WRAP=(env
+            "LD_PRELOAD=$(gcc -print-file-name=libasan.so) $LAB_DIR/locale.so"
+            ASAN_OPTIONS=detect_leaks=0)
+        ;;
+    *thread*)
+        # its shadow memory does not go with much address randomisation
+        LAB_WRAP=(setarch -R env
+            "LD_PRELOAD=$(gcc -print-file-name=libtsan.so) $LAB_DIR/locale.so")
+        ;;
+    esac
+}
