@@ -243,7 +243,8 @@ void
 router_close(struct router *r)
 {
     pthread_mutex_lock(&r->lock);
-    r->closing_ms = r->closing ? r->closing_ms : clock_ms();
+    if (!r->closing) /* the router's thread reads it without the lock */
+        r->closing_ms = clock_ms();
     r->closing = true;
     pthread_cond_broadcast(&r->known);
     pthread_cond_broadcast(&r->wake);

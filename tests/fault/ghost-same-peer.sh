@@ -24,9 +24,15 @@ at_b() {
     within 5000 both_used || not_so "a's second connection does not join"
 }
 
+# next_connection - on the plugin's own socket, small requests stay on one
+# connection until a large one has been sent.
+next_connection() {
+    [[ ${LAB_SOCKET-} != loop ]] || vm a long turn 0
+}
+
 # both_used - each of a's two connections has carried a request.
 both_used() {
-    vm a read joined 0 &&
+    next_connection && vm a read joined 0 &&
         [[ $(field proxy-b '[.luns[].sessions[].connections[] |
             select(.requests > 0)] | length') == 2 ]]
 }
@@ -43,7 +49,8 @@ slow() {
 # crawl - of two writes, on two connections, one is on the first network
 crawl() {
     lose_resets a
-    delay_network b 1 && vm a write old0 0 O && vm a write old1 4096 O
+    delay_network b 1 && vm a write old0 0 O && next_connection &&
+        vm a write old1 4096 O
 }
 
 arrive() {

@@ -9,10 +9,22 @@ sanitizer_wrap() {
     [[ ${SANITIZE-} ]] || return 0
     # Under a sanitizer glibc's locale lock is out of balance at exit, and
     # p11-kit's destructor waits for it for ever (nbdkit's own nbd plugin does
-    # too).  The commands of --run get no runtime.
+    # too).  The commands of --run get no runtime.  GCC 12's thread sanitizer does
+    # not know pthread_rwlock_clockwrlock.
     gcc -shared -fPIC -x c -o "$LAB_DIR/locale.so" - <<'EOF'
+#include <pthread.h>
+#include <stdlib.h>
+#include <time.h>
 void freelocale(void *l) { (void)l; }
-int unsetenv(const char *);
+int pthread_rwlock_clockwrlock(pthread_rwlock_t *l, clockid_t c, const struct timespec *t)
+{
+    struct timespec now, at;
+    clock_gettime(c, &now);
+    clock_gettime(CLOCK_REALTIME, &at);
+    long long ns = (at.tv_sec + t->tv_sec - now.tv_sec) * 1000000000LL +
+                   at.tv_nsec + t->tv_nsec - now.tv_nsec;
+    return pthread_rwlock_timedwrlock(l, &(struct timespec){ns / 1000000000, ns % 1000000000});
+}
 __attribute__((constructor)) static void alone(void) { unsetenv("LD_PRELOAD"); }
 EOF
     case $SANITIZE in

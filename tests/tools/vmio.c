@@ -9,6 +9,7 @@
  *   zero TAG OFFSET         4 KiB
  *   trim TAG OFFSET         4 KiB
  *   read TAG OFFSET         4 KiB
+ *   long TAG OFFSET         read 128 KiB, and only say that it was done
  *   end
  *
  * Answers, on standard output, in the order in which they come:
@@ -76,12 +77,15 @@ static int64_t
 start(struct nbd_handle *nbd, const char *verb, struct order *o,
       uint64_t offset)
 {
+    static char ignored[32 * BLOCK];
     nbd_completion_callback done = {
         .callback = answered, .user_data = o, .free = free};
 
     o->read = strcmp(verb, "read") == 0;
     if (o->read)
         return nbd_aio_pread(nbd, o->data, BLOCK, offset, done, 0);
+    if (strcmp(verb, "long") == 0)
+        return nbd_aio_pread(nbd, ignored, sizeof ignored, offset, done, 0);
     if (strcmp(verb, "write") == 0)
         return nbd_aio_pwrite(nbd, o->data, BLOCK, offset, done, 0);
     if (strcmp(verb, "zero") == 0)
