@@ -12,13 +12,17 @@
 . "$(dirname "$0")/../lib/lab.sh"
 lab_enter "$@"
 
+# The runtime of tsan itself waits as a process ends.
+EXIT_MS=0
+[[ ${SANITIZE-} != *thread* ]] || EXIT_MS=2000
+
 # ends_within MS NAME - SIGTERM to the program; a check of the time it takes.
 ends_within() {
     local begin pid=${LAB_PID[$2]}
     begin=$(now_ms)
     kill -TERM "$pid"
     within $(($1 + 3000)) gone "$2"
-    at_most "$2 ends" $(($(now_ms) - begin)) "$1"
+    at_most "$2 ends" $(($(now_ms) - begin)) $(($1 + EXIT_MS))
     kill -KILL "$pid" 2>/dev/null
     wait "$pid" 2>/dev/null
     is "$2 ends with status" $? 0
