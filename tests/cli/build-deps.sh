@@ -28,4 +28,9 @@ check_fails "unit tests want all that is missing" \
     'deploy/install-deps installs' would_make tests
 check_fails "so does make check" 'deploy/install-deps installs' would_make check
 
+for goal in bench lint fuzz; do
+    is "install-deps knows the packages of make $goal" \
+        "$(deploy/install-deps --check $goal 2>&1 | grep -c Usage)" 0
+done
+
 tap_end
