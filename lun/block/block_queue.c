@@ -77,12 +77,14 @@ make_ring(struct block_queue *q)
         err = -ENOSYS; /* before Linux 5.11 */
     else
         err = io_uring_register_files(&q->ring, files, SLOTS);
-    /* Before Linux 5.15 the limit is refused, which costs only CPU time; but
-     * first the call waits for the ring's requests, so it cannot come later. */
+    /* Linux before 5.15 refuses the limit, and gets no ring.  A queue moves
+     * between threads, and 5.12 and 5.13 hold back the completions of a thread
+     * that has exited: io_req_task_work_add_fallback() in fs/io_uring.c. */
+    if (!err &&
+        io_uring_register_iowq_max_workers(&q->ring, threads) == -EINVAL)
+        err = -ENOSYS;
     if (err)
         io_uring_queue_exit(&q->ring);
-    else
-        io_uring_register_iowq_max_workers(&q->ring, threads);
     return err;
 }
 
