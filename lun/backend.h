@@ -91,13 +91,6 @@ void lun_reservation_useless(struct lun *l, const char *why);
  * sent in its place may succeed.  Any thread, with or without a lock. */
 void lun_unreaped(struct lun *l, const struct lun_io *io);
 
-/* lun_op_writes - may the operation change what is on the LUN? */
-static inline bool
-lun_op_writes(enum lun_op op)
-{
-    return op == LUN_WRITE || op == LUN_TRIM || op == LUN_ZERO;
-}
-
 /* Counts a tally up at submit and down when a request has come back (or, an
  * orphan, has been proven dead); does nothing for reads and flushes, and for
  * io->tally NULL.  Called by backends, once each for a request. */

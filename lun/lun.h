@@ -21,7 +21,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/extent.h"
+#include "common/command.h"
 
 struct lun;
 struct lun_queue;
@@ -220,17 +220,6 @@ bool lun_get_map(struct lun *l, struct lun_map *map);
 void lun_fail_queued(struct lun *l, bool fail);
 
 /* ---- requests --------------------------------------------------------- */
-
-enum lun_op {
-    LUN_READ,
-    LUN_WRITE,
-    LUN_FLUSH,
-    LUN_TRIM,
-    LUN_ZERO
-};
-
-#define LUN_FUA     1u /* on the medium before it is answered */
-#define LUN_NO_HOLE 2u /* LUN_ZERO must leave the range allocated */
 
 /* For benchmarks and tests: with this environment variable set to 0, files and
  * disks are accessed in the same way as a multipath device. */

@@ -2,7 +2,7 @@
 /* One NBD connection to a peer's proxy: parked before NBD_OPT_GO, then live.
  *
  * Each link has a thread of its own that runs libnbd's state machine.  Commands
- * are issued from any thread; the one that waits alone for an answer polls the
+ * are issued from any thread; an event loop that waits for answers polls the
  * socket in place of the link's.
  */
 #ifndef DETOUR_COMMON_LINK_H
@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/extent.h"
+#include "common/command.h"
 
 struct link;
 
@@ -153,30 +153,8 @@ int link_go_result(struct link *k);
  * threads: any */
 void link_break(struct link *k);
 
-enum link_op {
-    LINK_READ,
-    LINK_WRITE,
-    LINK_FLUSH,
-    LINK_TRIM,
-    LINK_ZERO,
-    LINK_EXTENTS,
-};
-
-/* As LUN_FUA and LUN_NO_HOLE. */
-#define LINK_FUA     1u
-#define LINK_NO_HOLE 2u
-
-struct link_command {
-    enum link_op op;
-    unsigned flags;
-    uint64_t offset, count; /* bytes */
-    void *data; /* READ, WRITE: count bytes, not touched after the end */
-    struct lun_extent *extents;    /* EXTENTS: room for max_extents */
-    size_t max_extents, n_extents; /* 0 until the peer tells of any */
-};
-
 struct link_call {
-    struct link_command command;
+    struct lun_command command;
     /* The caller is an event loop.  It calls link_push before it waits, and
      * waits between link_poll_begin and link_poll_end, until done is called. */
     bool polled;

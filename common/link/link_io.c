@@ -33,7 +33,7 @@ tell(struct link_wait *w, int error, bool sent)
         pthread_cond_broadcast(&k->cond);
     pthread_mutex_unlock(&k->lock);
     free(w);
-    if (error == 0 && call->command.op == LINK_WRITE)
+    if (error == 0 && call->command.op == LUN_WRITE)
         point_pass(POINT_LINK_WRITTEN);
     call->done(call, error, sent);
 }
@@ -46,13 +46,14 @@ static int
 ended(void *opaque, int *error)
 {
     struct link_wait *w = opaque;
-    const struct link_command *c = &w->call->command;
+    const struct lun_command *c = &w->call->command;
     bool retired;
 
     w->error = *error == EOVERFLOW ? EBADE : *error; /* see export.h */
     /* libnbd makes this check only for those who ask it for the result
      * later (1.14 lib/aio.c, aio_command_completed). */
-    if (w->error == 0 && c->op == LINK_READ && w->seen != c->count)
+    if (w->error == 0 && c->op == LUN_READ && !c->extents &&
+        w->seen != c->count)
         w->error = EIO;
     atomic_store(&w->ended, true);
     atomic_fetch_sub(&w->link->unanswered, 1);
@@ -86,7 +87,7 @@ got_extents(void *opaque, const char *context, uint64_t offset,
             uint32_t *entries, size_t nr, int *error)
 {
     struct link_wait *w = opaque;
-    struct link_command *c = &w->call->command;
+    struct lun_command *c = &w->call->command;
     const uint32_t hole = LIBNBD_STATE_HOLE | LIBNBD_STATE_ZERO;
     uint64_t left = c->count;
 
@@ -111,31 +112,31 @@ got_extents(void *opaque, const char *context, uint64_t offset,
 static int64_t
 issue(struct link *k, struct link_wait *w)
 {
-    struct link_command *c = &w->call->command;
+    struct lun_command *c = &w->call->command;
     nbd_completion_callback done = {.callback = ended, .user_data = w};
-    uint32_t fua = c->flags & LINK_FUA ? LIBNBD_CMD_FLAG_FUA : 0;
+    uint32_t fua = c->flags & LUN_FUA ? LIBNBD_CMD_FLAG_FUA : 0;
 
-    switch (c->op) {
-    case LINK_READ:
-        return nbd_aio_pread_structured(
-            k->nbd, c->data, c->count, c->offset,
-            (nbd_chunk_callback){.callback = read_chunk, .user_data = w}, done,
-            0);
-    case LINK_WRITE:
-        return nbd_aio_pwrite(k->nbd, c->data, c->count, c->offset, done, fua);
-    case LINK_FLUSH:
-        return nbd_aio_flush(k->nbd, done, 0);
-    case LINK_TRIM:
-        return nbd_aio_trim(k->nbd, c->count, c->offset, done, fua);
-    case LINK_ZERO:
-        if (c->flags & LINK_NO_HOLE)
-            fua |= LIBNBD_CMD_FLAG_NO_HOLE;
-        return nbd_aio_zero(k->nbd, c->count, c->offset, done, fua);
-    case LINK_EXTENTS:
+    if (c->extents)
         return nbd_aio_block_status(
             k->nbd, c->count, c->offset,
             (nbd_extent_callback){.callback = got_extents, .user_data = w},
             done, 0);
+    switch (c->op) {
+    case LUN_READ:
+        return nbd_aio_pread_structured(
+            k->nbd, c->data, c->count, c->offset,
+            (nbd_chunk_callback){.callback = read_chunk, .user_data = w}, done,
+            0);
+    case LUN_WRITE:
+        return nbd_aio_pwrite(k->nbd, c->data, c->count, c->offset, done, fua);
+    case LUN_FLUSH:
+        return nbd_aio_flush(k->nbd, done, 0);
+    case LUN_TRIM:
+        return nbd_aio_trim(k->nbd, c->count, c->offset, done, fua);
+    case LUN_ZERO:
+        if (c->flags & LUN_NO_HOLE)
+            fua |= LIBNBD_CMD_FLAG_NO_HOLE;
+        return nbd_aio_zero(k->nbd, c->count, c->offset, done, fua);
     }
     return -1;
 }
@@ -165,7 +166,7 @@ cork_locked(struct link *k, int on)
 static void
 batch_locked(struct link *k, const struct link_wait *w)
 {
-    if (k->batching || w->call->command.op == LINK_WRITE)
+    if (k->batching || w->call->command.op == LUN_WRITE)
         cork_locked(k, 1);
     k->batching = true;
 }

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/extent.h"
+#include "common/command.h"
 
 /* A write with more payload than this ends the connection. */
 #define REQUEST_PAYLOAD_MAX (64u << 20)

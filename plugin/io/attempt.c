@@ -47,7 +47,7 @@ attempt_begin(struct attempt *a)
     }
     if (q->op == LUN_FLUSH)
         a->begun = flushes_begin(flushes_of(a), q->client);
-    a->rq.writes = course_writes(q->op);
+    a->rq.writes = lun_op_writes(q->op);
     a->rq.offset = q->offset;
     a->rq.count = q->count;
 }
@@ -191,22 +191,16 @@ attempt_came(const struct attempt *a, struct lun_io *io)
     return ev;
 }
 
-struct link_command
+struct lun_command
 attempt_command(const struct attempt *a)
 {
-    static const enum link_op ops[] = {
-        [LUN_READ] = LINK_READ,   [LUN_WRITE] = LINK_WRITE,
-        [LUN_FLUSH] = LINK_FLUSH, [LUN_TRIM] = LINK_TRIM,
-        [LUN_ZERO] = LINK_ZERO,
-    };
     const struct course *c = &a->course;
 
     if (c->state == COURSE_LOOK)
-        return (struct link_command){.op = LINK_FLUSH};
-    return (struct link_command){
-        .op = ops[piece_op(c)],
-        .flags = ((c->flags & LUN_FUA) ? LINK_FUA : 0) |
-                 ((piece_flags(c) & LUN_NO_HOLE) ? LINK_NO_HOLE : 0),
+        return (struct lun_command){.op = LUN_FLUSH};
+    return (struct lun_command){
+        .op = piece_op(c),
+        .flags = piece_flags(c),
         .offset = c->piece_offset,
         .count = c->piece_count,
         .data = data_of(a),

@@ -47,7 +47,7 @@ bool attempt_may_start(const struct attempt *a);
 struct course_event attempt_came(const struct attempt *a, struct lun_io *io);
 
 /* attempt_command - what COURSE_SEND, or COURSE_LOOK, asks of a peer. */
-struct link_command attempt_command(const struct attempt *a);
+struct lun_command attempt_command(const struct attempt *a);
 
 /* attempt_step - carry out what ev means, up to the next wait. */
 void attempt_step(struct attempt *a, const struct course_event *ev);

@@ -48,12 +48,6 @@
  * cost one request. */
 #define CONFLICTS_MAX 20
 
-bool
-course_writes(enum lun_op op)
-{
-    return op != LUN_READ && op != LUN_FLUSH;
-}
-
 void
 course_begin(struct course *c, enum lun_op op, unsigned flags, uint64_t offset,
              uint64_t count)
@@ -66,7 +60,7 @@ static void
 leave(struct course *c, struct course_step *s, bool dirty)
 {
     s->leaves = true;
-    s->dirty = dirty && course_writes(c->op);
+    s->dirty = dirty && lun_op_writes(c->op);
     c->state = COURSE_ENTER;
 }
 
@@ -136,7 +130,7 @@ said(int e)
 static void
 judge_local(struct course *c, struct course_step *s, int e)
 {
-    if (c->lost && !course_writes(c->op)) {
+    if (c->lost && !lun_op_writes(c->op)) {
         s->notes = true;
         answer(c, said(e));
         return;

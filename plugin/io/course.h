@@ -85,9 +85,6 @@ struct course_step {
     int error;
 };
 
-/* course_writes - does it change the LUN? */
-bool course_writes(enum lun_op op);
-
 /* course_begin - a request has come; it is in COURSE_ENTER.
  *
  * shapes:  offset, count as they are to be sent; count may be 0 */

@@ -173,8 +173,7 @@ static int
 extents_of_peer(struct session *s, uint64_t offset, uint64_t count,
                 struct lun_extent *extents, size_t max)
 {
-    struct question q = {.call.command = {.op = LINK_EXTENTS,
-                                          .offset = offset,
+    struct question q = {.call.command = {.offset = offset,
                                           .count = count,
                                           .extents = extents,
                                           .max_extents = max},

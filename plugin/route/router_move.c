@@ -93,7 +93,7 @@ begin_parting(struct router *r, struct session *s)
     r->parting = s;
     r->parting_ms = clock_ms() + PARTING_MS;
     atomic_store(&r->parted, false);
-    r->last_flush = (struct link_call){.command = {.op = LINK_FLUSH},
+    r->last_flush = (struct link_call){.command = {.op = LUN_FLUSH},
                                        .done = hear_last_flush};
     session_start(s, &r->last_flush);
 }

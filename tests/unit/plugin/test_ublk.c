@@ -387,7 +387,7 @@ test_ublk_zeroes_end_with_the_device(void **state)
     assert_int_equal(ublk_serve(&device), 0);
     ask(1, UBLK_ZERO, 0, 200 * KiB);
     eventually(t.call);
-    assert_int_equal(t.call->command.op, LINK_WRITE);
+    assert_int_equal(t.call->command.op, LUN_WRITE);
     assert_int_equal(ublk_serve(&none), 0);
     usleep(20000);
     t.peer_is_slow = false;

@@ -522,7 +522,7 @@ awaited_done(struct link_call *c, int error, bool sent)
 
 /* link_start, and wait for the answer. */
 static int
-link_run(struct link *k, struct link_command *c, bool *sent)
+link_run(struct link *k, struct lun_command *c, bool *sent)
 {
     struct awaited a = {.call = {.command = *c, .done = awaited_done}};
 
@@ -540,7 +540,7 @@ link_run(struct link *k, struct link_command *c, bool *sent)
 struct job {
     pthread_t thread;
     struct link *link;
-    struct link_command command;
+    struct lun_command command;
     int result;
     bool sent;
 };
@@ -555,14 +555,14 @@ job_run(void *opaque)
 }
 
 static void UNUSED
-job_start(struct job *j, struct link *k, enum link_op op, uint64_t offset,
+job_start(struct job *j, struct link *k, enum lun_op op, uint64_t offset,
           uint64_t count)
 {
     j->link = k;
-    j->command = (struct link_command){.op = op,
-                                       .offset = offset,
-                                       .count = count,
-                                       .data = calloc(1, count + 1)};
+    j->command = (struct lun_command){.op = op,
+                                      .offset = offset,
+                                      .count = count,
+                                      .data = calloc(1, count + 1)};
     assert_non_null(j->command.data);
     assert_int_equal(pthread_create(&j->thread, NULL, job_run, j), 0);
 }

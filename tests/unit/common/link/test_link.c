@@ -5,14 +5,14 @@
 #include "tests/unit/common/link/link_fixture.h"
 
 static int
-run_one(struct fixture *f, enum link_op op, unsigned flags, void *data,
+run_one(struct fixture *f, enum lun_op op, unsigned flags, void *data,
         uint64_t offset, uint64_t count)
 {
-    struct link_command c = {.op = op,
-                             .flags = flags,
-                             .data = data,
-                             .offset = offset,
-                             .count = count};
+    struct lun_command c = {.op = op,
+                            .flags = flags,
+                            .data = data,
+                            .offset = offset,
+                            .count = count};
     bool sent;
 
     return link_run(f->link, &c, &sent);
@@ -383,13 +383,13 @@ test_link_commands_reach_the_peer(void **state)
 
     f->link = live_link(&f->opt);
     memset(out, 0x5a, sizeof out);
-    assert_int_equal(run_one(f, LINK_WRITE, LINK_FUA, out, 8192, 4096), 0);
+    assert_int_equal(run_one(f, LUN_WRITE, LUN_FUA, out, 8192, 4096), 0);
     assert_int_equal(f->peer->last_flags, 1);
-    assert_int_equal(run_one(f, LINK_READ, 0, in, 8192, 4096), 0);
+    assert_int_equal(run_one(f, LUN_READ, 0, in, 8192, 4096), 0);
     assert_memory_equal(in, out, sizeof in);
-    assert_int_equal(run_one(f, LINK_FLUSH, 0, NULL, 0, 0), 0);
-    assert_int_equal(run_one(f, LINK_TRIM, 0, NULL, 0, 4096), 0);
-    assert_int_equal(run_one(f, LINK_ZERO, LINK_NO_HOLE, NULL, 0, 4096), 0);
+    assert_int_equal(run_one(f, LUN_FLUSH, 0, NULL, 0, 0), 0);
+    assert_int_equal(run_one(f, LUN_TRIM, 0, NULL, 0, 4096), 0);
+    assert_int_equal(run_one(f, LUN_ZERO, LUN_NO_HOLE, NULL, 0, 4096), 0);
     assert_int_equal(f->peer->last_flags, 2);
     assert_int_equal(f->peer->commands, 5);
 }
@@ -399,11 +399,8 @@ test_link_extents_as_told_and_cut_to_the_range(void **state)
 {
     struct fixture *f = *state;
     struct lun_extent e[4];
-    struct link_command c = {.op = LINK_EXTENTS,
-                             .offset = 4096,
-                             .count = 8192,
-                             .extents = e,
-                             .max_extents = 4};
+    struct lun_command c = {
+        .offset = 4096, .count = 8192, .extents = e, .max_extents = 4};
     bool sent;
 
     f->link = live_link(&f->opt);
@@ -422,8 +419,7 @@ static int
 expect_no_extents(struct fixture *f)
 {
     struct lun_extent e[2];
-    struct link_command c = {
-        .op = LINK_EXTENTS, .count = 8192, .extents = e, .max_extents = 2};
+    struct lun_command c = {.count = 8192, .extents = e, .max_extents = 2};
     bool sent;
     int result;
 
@@ -441,7 +437,7 @@ test_link_extents_not_negotiated_are_not_asked(void **state)
     f->peer->no_contexts = true;
     assert_int_equal(expect_no_extents(f), -ENOTSUP);
     assert_int_equal(f->peer->commands, 0);
-    assert_int_equal(run_one(f, LINK_FLUSH, 0, NULL, 0, 0), 0);
+    assert_int_equal(run_one(f, LUN_FLUSH, 0, NULL, 0, 0), 0);
 }
 
 static void
@@ -468,8 +464,8 @@ test_link_peers_errors_are_passed_on(void **state)
     f->link = live_link(&f->opt);
     for (size_t i = 0; i < sizeof map / sizeof map[0]; i++) {
         f->peer->command_error = map[i].nbd;
-        assert_int_equal(run_one(f, LINK_WRITE, 0, data, 0, 512), -map[i].err);
-        assert_int_equal(run_one(f, LINK_READ, 0, data, 0, 512), -map[i].err);
+        assert_int_equal(run_one(f, LUN_WRITE, 0, data, 0, 512), -map[i].err);
+        assert_int_equal(run_one(f, LUN_READ, 0, data, 0, 512), -map[i].err);
     }
     assert_int_equal(state_of(f->link), LINK_LIVE);
 }
@@ -482,7 +478,7 @@ test_link_read_that_brings_too_little_fails(void **state)
 
     f->peer->on_command = PEER_CHEATS;
     f->link = live_link(&f->opt);
-    assert_int_equal(run_one(f, LINK_READ, 0, data, 0, 4096), -EIO);
+    assert_int_equal(run_one(f, LUN_READ, 0, data, 0, 4096), -EIO);
 }
 
 static void
@@ -494,10 +490,10 @@ test_link_read_in_parts_must_be_whole(void **state)
     memset(f->peer->store + 8192, 0x5a, sizeof data);
     f->peer->on_command = PEER_HALVES;
     f->link = live_link(&f->opt);
-    assert_int_equal(run_one(f, LINK_READ, 0, data, 8192, 4096), 0);
+    assert_int_equal(run_one(f, LUN_READ, 0, data, 8192, 4096), 0);
     assert_memory_equal(data, f->peer->store + 8192, sizeof data);
     f->peer->on_command = PEER_REPEATS;
-    assert_int_equal(run_one(f, LINK_READ, 0, data, 8192, 4096), -EIO);
+    assert_int_equal(run_one(f, LUN_READ, 0, data, 8192, 4096), -EIO);
 }
 
 static void
@@ -505,8 +501,8 @@ test_link_impossible_request_is_not_sent(void **state)
 {
     struct fixture *f = *state;
     char data[512];
-    struct link_command c = {
-        .op = LINK_READ, .data = data, .offset = 1, .count = 512};
+    struct lun_command c = {
+        .op = LUN_READ, .data = data, .offset = 1, .count = 512};
     bool sent = true;
 
     f->link = live_link(&f->opt);
@@ -519,7 +515,7 @@ static void
 test_link_command_before_live_is_not_sent(void **state)
 {
     struct fixture *f = *state;
-    struct link_command c = {.op = LINK_FLUSH};
+    struct lun_command c = {.op = LUN_FLUSH};
     bool sent = true;
 
     f->link = link_at(&f->opt);
@@ -539,12 +535,12 @@ test_link_oldest_is_the_first_unanswered(void **state)
     f->link = live_link(&f->opt);
     assert_int_equal(link_oldest_ms(f->link), 0);
     before_ms = clock_ms();
-    job_start(&j[0], f->link, LINK_WRITE, 0, 512);
+    job_start(&j[0], f->link, LUN_WRITE, 0, 512);
     eventually(f->peer->commands == 1);
     first_ms = link_oldest_ms(f->link);
     assert_true(first_ms >= before_ms && first_ms <= clock_ms());
     eventually(clock_ms() > first_ms);
-    job_start(&j[1], f->link, LINK_WRITE, 0, 512);
+    job_start(&j[1], f->link, LUN_WRITE, 0, 512);
     eventually(f->peer->commands == 2);
     assert_int_equal(link_oldest_ms(f->link), first_ms);
     link_break(f->link);

@@ -26,7 +26,7 @@ start_unanswered(struct fixture *f, struct job *j, uint64_t count)
     f->peer->on_command = PEER_SILENT;
     f->link = live_link(&f->opt);
     for (int i = 0; i < JOBS; i++)
-        job_start(&j[i], f->link, i % 2 ? LINK_WRITE : LINK_READ,
+        job_start(&j[i], f->link, i % 2 ? LUN_WRITE : LUN_READ,
                   (uint64_t)i * count, count);
     eventually(f->peer->commands == JOBS);
 }
@@ -53,7 +53,7 @@ test_link_peer_closes_with_commands_under_way(void **state)
 {
     struct fixture *f = *state;
     struct job j[JOBS];
-    struct link_command c = {.op = LINK_FLUSH};
+    struct lun_command c = {.op = LUN_FLUSH};
     bool sent = true;
 
     start_unanswered(f, j, 4096);
@@ -86,7 +86,7 @@ test_link_nothing_unsent_leaves_after_break(void **state)
         setsockopt(f->peer->fd, SOL_SOCKET, SO_RCVBUF, &tight, sizeof tight),
         0);
     for (int i = 0; i < JOBS; i++)
-        job_start(&j[i], f->link, LINK_WRITE, 0, 8192);
+        job_start(&j[i], f->link, LUN_WRITE, 0, 8192);
     eventually(ioctl(fd, SIOCOUTQ, &here) == 0 &&
                ioctl(f->peer->fd, FIONREAD, &there) == 0 &&
                here + there >= total && there < total);
@@ -148,7 +148,7 @@ test_link_destroy_is_quick_when_the_peer_does_not_read(void **state)
     f->peer->on_command = PEER_DEAF;
     f->link = live_link(&f->opt);
     for (int i = 0; i < JOBS; i++)
-        job_start(&j[i], f->link, LINK_WRITE, 0, sizeof f->peer->store);
+        job_start(&j[i], f->link, LUN_WRITE, 0, sizeof f->peer->store);
     eventually(under_way(f->link) == JOBS);
     destroy_in_time(f);
     for (int i = 0; i < JOBS; i++)
@@ -192,7 +192,7 @@ test_link_break_amid_busy_threads(void **state)
 
         f->link = live_link(&f->opt);
         for (int i = 0; i < JOBS; i++)
-            job_start(&j[i], f->link, i % 2 ? LINK_WRITE : LINK_READ, 0, 65536);
+            job_start(&j[i], f->link, i % 2 ? LUN_WRITE : LUN_READ, 0, 65536);
         if (round % 2)
             link_break(f->link);
         else

@@ -17,7 +17,7 @@ leader_of(struct link *k)
 static void
 flush(struct link *k)
 {
-    struct link_command c = {.op = LINK_FLUSH};
+    struct lun_command c = {.op = LUN_FLUSH};
     bool sent;
 
     assert_int_equal(link_run(k, &c, &sent), 0);
@@ -29,10 +29,10 @@ start_two(struct fixture *f, struct job *j)
     f->peer->on_command = PEER_TICKETS;
     f->link = live_link(&f->opt);
     eventually(leader_of(f->link) == LINK_LED_BY_NOBODY);
-    job_start(&j[0], f->link, LINK_READ, 0, 512);
+    job_start(&j[0], f->link, LUN_READ, 0, 512);
     eventually(f->peer->commands == 1);
     assert_int_equal(leader_of(f->link), LINK_LED_BY_THREAD);
-    job_start(&j[1], f->link, LINK_READ, 512, 512);
+    job_start(&j[1], f->link, LUN_READ, 512, 512);
     eventually(f->link->unanswered == 2);
 }
 
@@ -47,7 +47,7 @@ test_lead_of_the_thread_lasts_while_something_is_unanswered(void **state)
     start_two(f, j);
     f->peer->tickets = 1;
     job_end(&j[0]);
-    job_start(&j[2], f->link, LINK_READ, 1024, 512);
+    job_start(&j[2], f->link, LUN_READ, 1024, 512);
     eventually(f->link->unanswered == 2);
     assert_int_equal(leader_of(f->link), LINK_LED_BY_THREAD);
     f->peer->tickets = 2;
@@ -84,10 +84,10 @@ test_lead_sends_the_rest_of_another_command(void **state)
                                 &tight, sizeof tight),
                      0);
     eventually(leader_of(f->link) == LINK_LED_BY_NOBODY);
-    job_start(&j[0], f->link, LINK_READ, 0, 512);
+    job_start(&j[0], f->link, LUN_READ, 0, 512);
     eventually(f->peer->commands == 1);
     f->peer->on_command = PEER_DEAF;
-    job_start(&j[1], f->link, LINK_WRITE, 0, big);
+    job_start(&j[1], f->link, LUN_WRITE, 0, big);
     eventually(f->link->unanswered == 2);
     f->peer->on_command = PEER_SILENT;
     eventually(f->peer->stream == big);
@@ -103,7 +103,7 @@ start_lone(struct fixture *f, struct job *j, enum peer_manner manner)
     f->peer->on_command = (int)manner;
     f->link = live_link(&f->opt);
     eventually(leader_of(f->link) == LINK_LED_BY_NOBODY);
-    job_start(j, f->link, LINK_WRITE, 0, 512);
+    job_start(j, f->link, LUN_WRITE, 0, 512);
     eventually(f->peer->commands == 1);
     assert_int_equal(leader_of(f->link), LINK_LED_BY_THREAD);
 }
@@ -195,8 +195,8 @@ run_many(void *opaque)
 
     j->result = 0;
     for (int i = 0; (endless || i < COMMANDS) && j->result == 0; i++) {
-        struct link_command c = {
-            .op = LINK_READ, .count = sizeof block, .data = block};
+        struct lun_command c = {
+            .op = LUN_READ, .count = sizeof block, .data = block};
 
         j->result = link_run(j->link, &c, &j->sent);
     }

@@ -64,7 +64,7 @@ lose_network_under_a_write(struct fixture *f, const char *hook)
     f->link = live_link(&f->opt);
     start_ms = clock_ms();
     swallow(f->peer->port, hook);
-    job_start(&j, f->link, LINK_WRITE, 0, 4096);
+    job_start(&j, f->link, LUN_WRITE, 0, 4096);
     job_end(&j);
     assert_int_equal(j.result, -ENOTCONN);
     assert_true(j.sent);
@@ -98,7 +98,7 @@ test_link_peer_that_reads_nothing_is_not_lost(void **state)
     f->link = live_link(&f->opt);
     f->peer->on_command = PEER_DEAF;
     for (size_t i = 0; i < 16; i++)
-        job_start(&jobs[i], f->link, LINK_WRITE, 0, sizeof f->peer->store);
+        job_start(&jobs[i], f->link, LUN_WRITE, 0, sizeof f->peer->store);
     for (start_ms = clock_ms(); clock_ms() < start_ms + 3000; usleep(10000))
         assert_int_equal(state_of(f->link), LINK_LIVE);
     f->peer->on_command = PEER_ANSWERS;
@@ -136,7 +136,7 @@ test_link_late_answer_to_a_probe_is_not_lost(void **state)
     f->link = live_link(&f->opt);
     f->peer->on_command = PEER_DEAF;
     for (size_t i = 0; i < 16; i++)
-        job_start(&jobs[i], f->link, LINK_WRITE, 0, sizeof f->peer->store);
+        job_start(&jobs[i], f->link, LUN_WRITE, 0, sizeof f->peer->store);
     eventually(unanswered_probes(f) == 1);
     swallow(f->peer->port, "input");
     eventually(unanswered_probes(f) == 2);

@@ -29,21 +29,21 @@ done(struct link_call *c, int error, bool sent)
 }
 
 static void
-start(struct link *k, size_t i, enum link_op op)
+start(struct link *k, size_t i, enum lun_op op)
 {
     atomic_store(&calls[i].answers, 0);
     calls[i].call = (struct link_call){
         .command = {.op = op,
                     .offset = i * 512,
-                    .count = op == LINK_FLUSH ? 0 : 512,
-                    .data = op == LINK_FLUSH ? NULL : calls[i].data},
+                    .count = op == LUN_FLUSH ? 0 : 512,
+                    .data = op == LUN_FLUSH ? NULL : calls[i].data},
         .polled = polled,
         .done = done};
     link_start(k, &calls[i].call);
 }
 
 static void
-start_all(struct link *k, enum link_op op)
+start_all(struct link *k, enum lun_op op)
 {
     for (size_t i = 0; i < CALLS; i++)
         start(k, i, op);
@@ -68,10 +68,10 @@ test_link_start_carries_data(void **state)
     f->link = live_link(&f->opt);
     for (size_t i = 0; i < CALLS; i++)
         memset(calls[i].data, (int)i + 1, sizeof calls[i].data);
-    start_all(f->link, LINK_WRITE);
+    start_all(f->link, LUN_WRITE);
     expect_all(0, true);
     memset(calls[5].data, 0, sizeof calls[5].data);
-    start_all(f->link, LINK_READ);
+    start_all(f->link, LUN_READ);
     expect_all(0, true);
     for (size_t i = 0; i < CALLS; i++)
         assert_int_equal(calls[i].data[511], i + 1);
@@ -85,7 +85,7 @@ test_link_start_before_live_is_not_sent(void **state)
     struct fixture *f = *state;
 
     f->link = link_create(&f->opt);
-    start_all(f->link, LINK_FLUSH);
+    start_all(f->link, LUN_FLUSH);
     expect_all(-ENOTCONN, false);
 }
 
@@ -97,7 +97,7 @@ test_link_start_ends_with_the_connection(void **state)
     f->peer->on_command = PEER_SILENT;
     for (int how = 0; how < 3; how++) {
         f->link = live_link(&f->opt);
-        start_all(f->link, LINK_WRITE);
+        start_all(f->link, LUN_WRITE);
         if (how == 0)
             link_break(f->link);
         if (how == 1)
@@ -117,8 +117,8 @@ run_until_broken(void *opaque)
     char block[512];
 
     do {
-        struct link_command c = {
-            .op = LINK_READ, .count = sizeof block, .data = block};
+        struct lun_command c = {
+            .op = LUN_READ, .count = sizeof block, .data = block};
 
         j->result = link_run(j->link, &c, &j->sent);
     } while (j->result == 0);
@@ -139,10 +139,10 @@ test_link_start_beside_those_who_wait(void **state)
             pthread_create(&j[i].thread, NULL, run_until_broken, &j[i]);
         }
         for (int i = 0; i < 10; i++) {
-            start_all(f->link, i % 2 ? LINK_READ : LINK_FLUSH);
+            start_all(f->link, i % 2 ? LUN_READ : LUN_FLUSH);
             expect_all(0, true);
         }
-        start_all(f->link, LINK_READ);
+        start_all(f->link, LUN_READ);
         link_break(f->link);
         for (int i = 0; i < 2; i++) {
             pthread_join(j[i].thread, NULL);
@@ -177,7 +177,7 @@ idle_link(struct fixture *f)
 }
 
 static void
-start_polled(struct link *k, enum link_op op)
+start_polled(struct link *k, enum lun_op op)
 {
     polled = true;
     start_all(k, op);
@@ -190,7 +190,7 @@ test_link_polled_replies_cross_no_thread(void **state)
     struct link *k = idle_link(*state);
 
     answered_here = 0;
-    start_polled(k, LINK_WRITE);
+    start_polled(k, LUN_WRITE);
     assert_true(k->corked);
     eventually(poll_once(k));
     assert_false(k->corked);
@@ -206,12 +206,12 @@ test_link_loop_hands_other_commands_to_the_thread(void **state)
     struct pollfd fds[LINK_FDS];
 
     polled = true;
-    start(k, 0, LINK_READ);
+    start(k, 0, LUN_READ);
     polled = false;
     link_push(k);
     link_poll_begin(k, fds);
     assert_true(fds[0].fd >= 0);
-    start(k, 1, LINK_READ);
+    start(k, 1, LUN_READ);
     link_poll_end(k, fds);
     eventually(atomic_load(&calls[1].answers) == 1);
     eventually(poll_once(k));
@@ -222,7 +222,7 @@ test_link_polled_calls_end_without_the_loop_when_broken(void **state)
 {
     struct link *k = idle_link(*state);
 
-    start_polled(k, LINK_READ);
+    start_polled(k, LUN_READ);
     link_break(k);
     for (size_t i = 0; i < CALLS; i++)
         eventually(atomic_load(&calls[i].answers) == 1);

@@ -447,7 +447,7 @@ start_slow_jobs(struct fixture *f, struct job *j)
     serve(f, "good", slow);
     f->link = live_link(&f->opt);
     for (int i = 0; i < JOBS; i++)
-        job_start(&j[i], f->link, i % 2 ? LINK_WRITE : LINK_READ,
+        job_start(&j[i], f->link, i % 2 ? LUN_WRITE : LUN_READ,
                   (uint64_t)i << 20, 65536);
     eventually(link_oldest_ms(f->link));
 }
@@ -526,17 +526,17 @@ work_and_verify(void *opaque)
 {
     struct worker *w = opaque;
     unsigned char *out = malloc(1 << 20), *in = malloc(1 << 20);
-    struct link_command c = {.offset = (uint64_t)w->number << 20};
+    struct lun_command c = {.offset = (uint64_t)w->number << 20};
     bool sent;
     int r;
 
     for (int i = 0; i < w->rounds && w->verdict[0] == '\0'; i++) {
         c.count = (uint64_t)512 << (i * 7 + (int)w->number) % 9;
         pattern(out, c.count, w->number * 1000 + (unsigned)i);
-        c.op = LINK_WRITE;
+        c.op = LUN_WRITE;
         c.data = out;
         r = link_run(w->link, &c, &sent);
-        c.op = LINK_READ;
+        c.op = LUN_READ;
         c.data = in;
         if (r == 0)
             r = link_run(w->link, &c, &sent);
@@ -576,19 +576,19 @@ test_link_tls_extents_of_a_real_server(void **state)
 {
     struct fixture *f = *state;
     struct lun_extent e[8];
-    struct link_command c = {.op = LINK_WRITE,
-                             .offset = 1 << 20,
-                             .count = 65536,
-                             .data = calloc(1, 65536),
-                             .extents = e,
-                             .max_extents = 8};
+    struct lun_command c = {.op = LUN_WRITE,
+                            .offset = 1 << 20,
+                            .count = 65536,
+                            .data = calloc(1, 65536),
+                            .max_extents = 8};
     bool sent;
 
     serve(f, "good", NULL);
     f->link = live_link(&f->opt);
     memset(c.data, 1, 65536);
     assert_int_equal(link_run(f->link, &c, &sent), 0);
-    c.op = LINK_EXTENTS;
+    c.op = LUN_READ;
+    c.extents = e;
     c.offset = 0;
     c.count = 4 << 20;
     assert_int_equal(link_run(f->link, &c, &sent), 0);

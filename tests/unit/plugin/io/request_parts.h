@@ -61,7 +61,7 @@ static struct {
 
     struct lun_io ios[MANY]; /* as submitted, without data */
     size_t nios;
-    struct link_command commands[MANY];
+    struct lun_command commands[MANY];
     size_t ncommands;
     unsigned queues_made, queues_gone, ios_out, abandoned;
     atomic_uint no_queues; /* so many times none can be made */
@@ -401,7 +401,7 @@ void __wrap_session_start(struct session *s, struct link_call *c);
 const struct session_limits *__wrap_session_limits(const struct session *s);
 
 static inline int
-peer_answers(struct session *s, struct link_command *c, bool *sent)
+peer_answers(struct session *s, struct lun_command *c, bool *sent)
 {
     const struct answer *a = next_answer();
 
@@ -409,11 +409,11 @@ peer_answers(struct session *s, struct link_command *c, bool *sent)
     assert_true(t.ncommands < MANY || t.hang_each);
     t.commands[t.ncommands++ % MANY] = *c;
     *sent = !a->unsent;
-    if (a->error == 0 && c->op == LINK_WRITE)
+    if (a->error == 0 && c->op == LUN_WRITE)
         memcpy(t.disk + c->offset, c->data, c->count);
-    if (a->error == 0 && c->op == LINK_READ)
+    if (a->error == 0 && c->op == LUN_READ && !c->extents)
         memcpy(c->data, t.disk + c->offset, c->count);
-    if (a->error == 0 && c->op == LINK_EXTENTS) {
+    if (a->error == 0 && c->extents) {
         c->extents[0] = (struct lun_extent){c->count / 2, true};
         c->extents[1] = (struct lun_extent){c->count / 2, false};
         c->n_extents = 2;

@@ -126,9 +126,9 @@ test_request_flags_reach_the_peer(void **state)
     assert_int_equal(request_run(router, &q, 0), 0);
     q.flags = LUN_NO_HOLE;
     assert_int_equal(request_run(router, &q, 0), 0);
-    assert_int_equal(t.commands[0].op, LINK_ZERO);
-    assert_int_equal(t.commands[0].flags, LINK_FUA);
-    assert_int_equal(t.commands[1].flags, LINK_NO_HOLE);
+    assert_int_equal(t.commands[0].op, LUN_ZERO);
+    assert_int_equal(t.commands[0].flags, LUN_FUA);
+    assert_int_equal(t.commands[1].flags, LUN_NO_HOLE);
 }
 
 /* ---- whose client is gone ------------------------------------------------ */
@@ -432,7 +432,7 @@ test_request_zeroes_are_written_where_a_peer_offers_no_zero(void **state)
     ROUTES(GATE_PEER);
     assert_zeroes(4 * KiB, 200 * KiB);
     assert_int_equal(t.ncommands, 2);
-    assert_int_equal(t.commands[1].flags, LINK_FUA);
+    assert_int_equal(t.commands[1].flags, LUN_FUA);
 }
 
 static void

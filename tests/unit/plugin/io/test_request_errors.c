@@ -38,7 +38,7 @@ test_request_path_error_goes_to_a_peer(void **state)
     assert_int_equal(run(LUN_WRITE, 512, 512), 0);
     assert_int_equal(t.nreports, 1);
     assert_report(0, ROUTE_EV_LOCAL_ERROR, true);
-    assert_int_equal(t.commands[0].op, LINK_WRITE);
+    assert_int_equal(t.commands[0].op, LUN_WRITE);
     assert_memory_equal(t.disk + 512, buffer, 512);
 }
 

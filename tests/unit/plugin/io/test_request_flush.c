@@ -127,7 +127,7 @@ test_request_failed_flush_of_a_write_at_a_peer_is_told(void **state)
     ROUTES(GATE_PEER);
     ANSWERS({.error = -EIO}, {.error = -EIO});
     assert_int_equal(run_flags(LUN_WRITE, LUN_FUA, 0, 512), -EIO);
-    assert_int_equal(t.commands[1].op, LINK_FLUSH);
+    assert_int_equal(t.commands[1].op, LUN_FLUSH);
     assert_int_equal(run(LUN_FLUSH, 0, 0), -EIO);
 
     t.next_answer = t.ncommands = 0;

@@ -545,7 +545,7 @@ __wrap_session_start(struct session *s, struct link_call *c)
     int result;
 
     (void)s;
-    assert_int_equal(c->command.op, LINK_FLUSH);
+    assert_int_equal(c->command.op, LUN_FLUSH);
     LOCKED(result = t.flush_result; hangs = t.flush_hangs;
            t.hanging = hangs ? c : NULL);
     if (!hangs)

@@ -70,7 +70,7 @@ test_peers_without_a_connection_nobody_is_asked(void **state)
 static unsigned
 used_by(struct session *s)
 {
-    struct link_call c = {.command.op = LINK_FLUSH};
+    struct link_call c = {.command.op = LUN_FLUSH};
 
     t.nused = 0;
     for (int i = 0; i < 2; i++)
