@@ -93,6 +93,7 @@ void flushes_watch(struct flushes *f, void (*notify)(void));
 
 /* flushes_in_doubt - must who has flushed well ask again before it says so? */
 bool flushes_in_doubt(struct flushes *f);
+#define FLUSHES_SETTLE_MS 5 /* between two such questions of an event loop */
 
 /* flushes_settle - wait until nothing is in doubt. */
 void flushes_settle(struct flushes *f);

@@ -284,6 +284,18 @@ int lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room);
  */
 struct lun_io *lun_io_get(struct lun_queue *q, size_t room);
 
+/* lun_io_set - make io carry out c.  A change is admitted under registration
+ * no.  c->data is not used. */
+static inline void
+lun_io_set(struct lun_io *io, const struct lun_command *c, uint64_t no)
+{
+    io->op = c->op;
+    io->flags = c->flags;
+    io->offset = c->offset;
+    io->count = c->count;
+    io->registration_no = lun_op_writes(c->op) ? no : 0;
+}
+
 /* lun_io_put - give back a request that is not under way; NULL is fine. */
 void lun_io_put(struct lun_io *io);
 

@@ -7,7 +7,7 @@
 
 #include "common/clock.h"
 #include "common/rules.h"
-#include "lun/error.h"
+#include "lun/buffers.h"
 #include "plugin/route/peers.h"
 
 static int
@@ -40,9 +40,7 @@ attempt_begin(struct attempt *a)
     a->begun_us = clock_us();
     course_begin(&a->course, q->op, q->flags, q->offset, q->count);
     if (e < 0 || (q->op == LUN_TRIM && q->count == 0)) {
-        const struct course_event no = {.kind = COURSE_REFUSED, .error = e};
-
-        course_next(&a->course, &no);
+        course_answer(&a->course, e);
         return;
     }
     if (q->op == LUN_FLUSH)
@@ -60,6 +58,8 @@ describe(const struct attempt *a)
     if (a->rq.route.where == GATE_LOCAL)
         return (struct course_route){
             .local = true,
+            .size = a->rq.facts.size,
+            .test_size = LUN_BUFFER_ALIGN,
             .max_io = lun_max_io(router_own_lun(a->router)),
             .final_errors = a->rq.facts.final_errors,
             .failing = a->rq.facts.failing,
@@ -82,24 +82,27 @@ has_vanished(const struct attempt *a)
            a->q->client_gone(a->q);
 }
 
-bool
-attempt_enter(struct attempt *a, unsigned limit_ms, struct course_event *ev)
+/* returns: false: it is held */
+static bool
+enter(struct attempt *a, unsigned limit_ms)
 {
     int e = gate_try(router_gate(a->router), &a->rq, limit_ms);
 
     if ((e == 0 || e == -EAGAIN) && has_vanished(a))
         e = -ECANCELED;
     a->entered = e == 0;
-    *ev = e < 0 ? (struct course_event){.kind = COURSE_REFUSED, .error = e}
-                : (struct course_event){.kind = COURSE_ENTERED,
-                                        .route = describe(a)};
+    if (e == 0)
+        attempt_step(a, &(struct course_event){.kind = COURSE_ENTERED,
+                                               .route = describe(a)});
+    else if (e != -EAGAIN)
+        course_answer(&a->course, e);
     return e != -EAGAIN;
 }
 
 /* Without reservations: what becomes of a write that is not answered is made
- * while it can still fail. */
-bool
-attempt_prepare(struct attempt *a)
+ * while it can still fail.  returns: false: no memory */
+static bool
+prepare(struct attempt *a)
 {
     if (a->rq.writes && !a->rq.orphan && router_by_range(a->router)) {
         a->rq.orphan = orphan_create();
@@ -108,103 +111,52 @@ attempt_prepare(struct attempt *a)
     return true;
 }
 
-static enum lun_op
-piece_op(const struct course *c)
-{
-    return c->writes_zeroes ? LUN_WRITE : c->op;
-}
-
-static unsigned
-piece_flags(const struct course *c)
-{
-    return c->writes_zeroes ? c->flags & LUN_FUA : c->flags;
-}
-
-/* The piece's part of the VM's buffer, zeroes, or NULL. */
-static char *
-data_of(const struct attempt *a)
+struct lun_command
+attempt_command(const struct attempt *a)
 {
     static char zeroes[COURSE_ZEROES_MAX]; /* never written to */
-    const struct request *q = a->q;
+    struct lun_command c = course_command(&a->course);
 
-    if (a->course.state == COURSE_SEND && a->course.writes_zeroes)
-        return zeroes;
-    if (a->course.state != COURSE_SEND ||
-        (q->op != LUN_READ && q->op != LUN_WRITE))
-        return NULL;
-    return q->data + (a->course.piece_offset - q->offset);
+    if (a->course.state == COURSE_SEND &&
+        (c.op == LUN_READ || c.op == LUN_WRITE))
+        c.data = a->course.writes_zeroes
+                     ? zeroes
+                     : a->q->data + (c.offset - a->q->offset);
+    return c;
 }
 
-struct lun_io *
-attempt_io(const struct attempt *a)
+/* returns: false: no memory */
+static bool
+make_io(struct attempt *a)
 {
-    const struct course *c = &a->course;
-    bool looks = c->state == COURSE_LOOK;
-    char *data = data_of(a);
-    size_t room = looks ? LUN_BUFFER_ALIGN : data ? c->piece_count : 0;
-    bool lent = a->q->lends && data == a->q->data && room == a->q->count;
+    struct lun_command c = attempt_command(a);
+    size_t room = c.op == LUN_READ || c.op == LUN_WRITE ? c.count : 0;
+    bool lent = a->q->lends && c.data == a->q->data && room == a->q->count;
     struct lun_io *io = lun_io_get(a->rq.queue, lent ? 0 : room);
 
     if (!io)
-        return NULL;
+        return false;
+    lun_io_set(io, &c, a->rq.route.registration_no);
+    io->tally = a->rq.orphan ? a->rq.orphan->tally : NULL;
     if (lent) {
-        io->data = data;
+        io->data = c.data;
         io->room = room;
+    } else if (c.data && c.op == LUN_WRITE) {
+        memcpy(io->data, c.data, c.count);
     }
-    io->op = looks ? LUN_READ : piece_op(c);
-    io->flags = looks ? 0 : piece_flags(c);
-    io->offset =
-        looks ? lun_test_offset(c->looks, a->rq.facts.size) : c->piece_offset;
-    io->count = looks ? LUN_BUFFER_ALIGN : c->piece_count;
-    io->registration_no =
-        a->rq.writes && !looks ? a->rq.route.registration_no : 0;
-    io->tally = a->rq.orphan && !looks ? a->rq.orphan->tally : NULL;
-    if (data && !lent && io->op == LUN_WRITE)
-        memcpy(io->data, data, io->count);
-    return io;
+    a->io = io;
+    return true;
 }
 
 /* A look is taken also while the route is being left in good order: who drains
  * it waits for us. */
-bool
-attempt_may_start(const struct attempt *a)
+static bool
+may_start(const struct attempt *a)
 {
     struct gate *g = router_gate(a->router);
 
     return a->course.state == COURSE_LOOK ? !gate_is_cut(g)
                                           : gate_is_open_to(g, &a->rq);
-}
-
-struct course_event
-attempt_came(const struct attempt *a, struct lun_io *io)
-{
-    struct course_event ev = {.kind = COURSE_CAME,
-                              .error = io->error,
-                              .flush_failed = io->flush_failed};
-    char *data = data_of(a);
-
-    if (data && a->course.op == LUN_READ && io->error == 0 && data != io->data)
-        memcpy(data, io->data, io->count);
-    if (io->data == a->q->data) /* it was lent */
-        io->data = NULL;
-    lun_io_put(io);
-    return ev;
-}
-
-struct lun_command
-attempt_command(const struct attempt *a)
-{
-    const struct course *c = &a->course;
-
-    if (c->state == COURSE_LOOK)
-        return (struct lun_command){.op = LUN_FLUSH};
-    return (struct lun_command){
-        .op = piece_op(c),
-        .flags = piece_flags(c),
-        .offset = c->piece_offset,
-        .count = c->piece_count,
-        .data = data_of(a),
-    };
 }
 
 static void
@@ -232,6 +184,13 @@ goes_on_for_long(const struct course *c)
 void
 attempt_step(struct attempt *a, const struct course_event *ev)
 {
+    static const enum route_event_kind events[] = {
+        [COURSE_LOCAL_ERROR] = ROUTE_EV_LOCAL_ERROR,
+        [COURSE_FENCED] = ROUTE_EV_FENCED,
+        [COURSE_PEER_LOST] = ROUTE_EV_PEER_LOST,
+        [COURSE_PEER_ERROR] = ROUTE_EV_PEER_ERROR,
+        [COURSE_PEER_DRAINS] = ROUTE_EV_PEER_DRAINS,
+    };
     struct course_step s = course_next(&a->course, ev);
 
     if (s.doubts)
@@ -242,15 +201,68 @@ attempt_step(struct attempt *a, const struct course_event *ev)
         gate_note_answer(router_gate(a->router), &a->rq);
     if (s.leaves) /* else gate_finish does */
         leave(a, &s);
-    if (s.reports)
-        router_report_error(a->router, s.report, a->rq.route.serial, s.error);
+    if (s.report)
+        router_report_error(a->router, events[s.report], a->rq.route.serial,
+                            s.error);
     if (goes_on_for_long(&a->course) && a->q->client_gone &&
-        a->q->client_gone(a->q)) {
-        const struct course_event gone = {.kind = COURSE_REFUSED,
-                                          .error = -ECANCELED};
+        a->q->client_gone(a->q))
+        course_answer(&a->course, -ECANCELED);
+}
 
-        course_next(&a->course, &gone);
+enum attempt_wait
+attempt_advance(struct attempt *a, unsigned limit_ms)
+{
+    while (a->course.state != COURSE_DONE) {
+        if (a->course.state == COURSE_ENTER) {
+            if (!enter(a, limit_ms))
+                return ATTEMPT_GATE;
+        } else if (a->course.route.local && !may_start(a)) {
+            attempt_step(a, &(struct course_event){.kind = COURSE_STOPPED});
+        } else if (!prepare(a) || (a->course.route.local && !make_io(a))) {
+            attempt_step(a, &(struct course_event){.kind = COURSE_NO_ROOM});
+        } else {
+            return a->course.route.local ? ATTEMPT_LUN : ATTEMPT_PEER;
+        }
     }
+    gate_finish(router_gate(a->router), &a->rq);
+    return a->course.op == LUN_FLUSH && a->course.answer == 0 ? ATTEMPT_DOUBTS
+                                                              : ATTEMPT_DONE;
+}
+
+void
+attempt_came(struct attempt *a)
+{
+    struct lun_io *io = a->io;
+    const struct course_event ev = {.kind = COURSE_CAME,
+                                    .error = io->error,
+                                    .flush_failed = io->flush_failed};
+    char *data = attempt_command(a).data;
+
+    if (data && a->course.op == LUN_READ && io->error == 0 && data != io->data)
+        memcpy(data, io->data, io->count);
+    if (io->data == a->q->data) /* it was lent */
+        io->data = NULL;
+    lun_io_put(io);
+    attempt_step(a, &ev);
+}
+
+/* The device keeps a buffer that was lent to it, so the request gets a new one.
+ */
+void
+attempt_abandon(struct attempt *a)
+{
+    struct request *q = a->q;
+    bool lent = q->data && q->data == a->io->data;
+
+    if (lent) {
+        q->data = buffers_get(&(struct buffers){0}, q->count);
+        if (q->data && q->op == LUN_WRITE)
+            memcpy(q->data, a->io->data, q->count);
+    }
+    lun_abandon(a->io);
+    attempt_step(a, &(struct course_event){.kind = COURSE_GIVEN_UP});
+    if (lent && !q->data)
+        course_answer(&a->course, -ENOMEM);
 }
 
 /* A flush covers what others have written as well, and so do its failures. */

@@ -4,8 +4,7 @@
 #ifndef DETOUR_PLUGIN_ATTEMPT_H
 #define DETOUR_PLUGIN_ATTEMPT_H
 
-#include "common/link/link.h"
-#include "plugin/io/course.h"
+#include "lun/course.h"
 #include "plugin/io/request.h"
 
 struct attempt {
@@ -15,45 +14,39 @@ struct attempt {
     /* what the loop reads, and hands to the gate */
     struct course course;
     struct gate_request rq;
+    struct lun_io *io; /* valid with ATTEMPT_LUN */
     /* its own */
     bool entered;   /* the last time that it asked the gate */
     unsigned begun; /* of a flush: flushes_begin */
     uint64_t begun_us;
 };
 
-/* attempt_begin - a->q has come.  It may be in COURSE_DONE at once. */
+/* What a request waits for. */
+enum attempt_wait {
+    ATTEMPT_GATE,   /* advance it again when rq.queue is interrupted */
+    ATTEMPT_LUN,    /* submit io; then attempt_came or attempt_abandon */
+    ATTEMPT_PEER,   /* send attempt_command; then attempt_step */
+    ATTEMPT_DOUBTS, /* a successful flush: until !flushes_in_doubt */
+    ATTEMPT_DONE,
+};
+
+/* attempt_begin - a->q has come. */
 void attempt_begin(struct attempt *a);
 
-/* attempt_enter - COURSE_ENTER: ask the gate, as gate_try.  A request that was
- * held is refused if its client has gone.
- *
- * returns: false: it is held; true: ev tells what came of it */
-bool attempt_enter(struct attempt *a, unsigned limit_ms,
-                   struct course_event *ev);
+/* attempt_advance - run it until it must wait.  limit_ms: as gate_try's.  A
+ * request that was held is refused if its client has gone. */
+enum attempt_wait attempt_advance(struct attempt *a, unsigned limit_ms);
 
-/* attempt_prepare - before COURSE_SEND and COURSE_LOOK; false: no memory. */
-bool attempt_prepare(struct attempt *a);
-
-/* attempt_io - what COURSE_SEND, or COURSE_LOOK, asks of our own paths.
- *
- * errors:  NULL, no memory */
-struct lun_io *attempt_io(const struct attempt *a);
-
-/* attempt_may_start - false: not on this route, which is being left. */
-bool attempt_may_start(const struct attempt *a);
-
-/* attempt_came - io has come back: its data are where they belong, and it is
- * put back. */
-struct course_event attempt_came(const struct attempt *a, struct lun_io *io);
-
-/* attempt_command - what COURSE_SEND, or COURSE_LOOK, asks of a peer. */
+/* attempt_command - what is to be sent now, with its data. */
 struct lun_command attempt_command(const struct attempt *a);
 
-/* attempt_step - carry out what ev means, up to the next wait. */
+/* The three ends of a wait; attempt_advance follows.  attempt_step: ev has
+ * happened.  attempt_came: a->io was reaped.  attempt_abandon: it hangs. */
 void attempt_step(struct attempt *a, const struct course_event *ev);
+void attempt_came(struct attempt *a);
+void attempt_abandon(struct attempt *a);
 
-/* attempt_end - COURSE_DONE, and gate_finish was called.  For a flush that
- * went well, not while flushes_in_doubt.
+/* attempt_end - after ATTEMPT_DOUBTS or ATTEMPT_DONE.
  *
  * returns: what the VM is told; where that is an error and not a->course.lost,
  *          nothing if the gate is sealed */

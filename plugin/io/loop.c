@@ -10,21 +10,17 @@
  */
 #include "plugin/io/loop.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "common/scoped.h"
-#include "lun/buffers.h"
 #include "plugin/route/peers.h"
 
 #define REAP_MAX 64 /* at once */
 
 #define CLIENT_LOOK_MS 1000 /* has the client of a held request gone? */
 #define LIMIT_LOOK_MS  100  /* has one been held, or hung, for too long? */
-#define SETTLE_MS      5    /* has a doubt ended? */
 
 /* Larger requests are left to the links' threads, which share the TLS work. */
 #define POLLED_MAX (64u << 10)
@@ -102,81 +98,37 @@ peer_answered(struct link_call *call, int error, bool sent)
         lun_queue_interrupt(l->queue);
 }
 
-/* The next three: false: r waits; true: ev tells what came of it at once. */
-static bool
-ask_peer(struct loop *l, struct loop_request *r)
-{
-    r->call = (struct link_call){.command = attempt_command(&r->attempt),
-                                 .done = peer_answered};
-    r->call.polled = l->queue_fd >= 0 && r->call.command.count <= POLLED_MAX;
-    l->at_peer++;
-    l->session = r->attempt.rq.route.session;
-    session_start(l->session, &r->call);
-    return false;
-}
-
-static bool
-ask_lun(struct loop *l, struct loop_request *r, struct course_event *ev)
-{
-    struct attempt *a = &r->attempt;
-
-    if (!attempt_may_start(a)) {
-        *ev = (struct course_event){.kind = COURSE_STOPPED};
-        return true;
-    }
-    r->io = attempt_io(a);
-    if (!r->io) {
-        *ev = (struct course_event){.kind = COURSE_NO_ROOM};
-        return true;
-    }
-    r->io->opaque = r;
-    TAILQ_INSERT_TAIL(&l->local, r, entry);
-    lun_submit(l->queue, r->io);
-    l->unsent = true;
-    return false;
-}
-
-static bool
-go_on(struct loop *l, struct loop_request *r, struct course_event *ev)
-{
-    struct attempt *a = &r->attempt;
-
-    if (a->course.state == COURSE_ENTER) {
-        if (attempt_enter(a, l->limit_ms, ev))
-            return true;
-        TAILQ_INSERT_TAIL(&l->held, r, entry);
-        return false;
-    }
-    if (!attempt_prepare(a)) {
-        *ev = (struct course_event){.kind = COURSE_NO_ROOM};
-        return true;
-    }
-    return a->course.route.local ? ask_lun(l, r, ev) : ask_peer(l, r);
-}
-
 static void
 advance(struct loop *l, struct loop_request *r)
 {
     struct attempt *a = &r->attempt;
-    struct course_event ev;
-    bool flushed;
 
-    while (a->course.state != COURSE_DONE) {
-        if (!go_on(l, r, &ev))
-            return;
-        attempt_step(a, &ev);
+    switch (attempt_advance(a, l->limit_ms)) {
+    case ATTEMPT_GATE:
+        TAILQ_INSERT_TAIL(&l->held, r, entry);
+        break;
+    case ATTEMPT_LUN:
+        TAILQ_INSERT_TAIL(&l->local, r, entry);
+        a->io->opaque = r;
+        lun_submit(l->queue, a->io);
+        l->unsent = true;
+        break;
+    case ATTEMPT_PEER:
+        r->call = (struct link_call){.command = attempt_command(a),
+                                     .done = peer_answered};
+        r->call.polled =
+            l->queue_fd >= 0 && r->call.command.count <= POLLED_MAX;
+        l->at_peer++;
+        l->session = a->rq.route.session;
+        session_start(l->session, &r->call);
+        break;
+    case ATTEMPT_DOUBTS:
+        TAILQ_INSERT_TAIL(&l->settling, r, entry);
+        break;
+    case ATTEMPT_DONE:
+        TAILQ_INSERT_TAIL(&l->done, r, entry);
+        break;
     }
-    gate_finish(l->gate, &a->rq);
-    flushed = a->course.op == LUN_FLUSH && a->course.answer == 0;
-    TAILQ_INSERT_TAIL(flushed ? &l->settling : &l->done, r, entry);
-}
-
-/* What r waited for has come to ev. */
-static void
-hear(struct loop *l, struct loop_request *r, const struct course_event *ev)
-{
-    attempt_step(&r->attempt, ev);
-    advance(l, r);
 }
 
 void
@@ -215,31 +167,6 @@ retry_held(struct loop *l)
         advance(l, r);
 }
 
-/* The device keeps a buffer that was lent to it, so the request gets a new one.
- */
-static void
-abandon(struct loop *l, struct loop_request *r)
-{
-    const struct course_event given_up = {.kind = COURSE_GIVEN_UP},
-                              no_memory = {.kind = COURSE_REFUSED,
-                                           .error = -ENOMEM};
-    struct request *q = &r->request;
-    bool lent = q->data && q->data == r->io->data;
-
-    if (lent) {
-        struct buffers none = {0};
-
-        q->data = buffers_get(&none, q->count);
-        if (q->data && q->op == LUN_WRITE)
-            memcpy(q->data, r->io->data, q->count);
-    }
-    lun_abandon(r->io);
-    attempt_step(&r->attempt, &given_up);
-    if (lent && !q->data)
-        attempt_step(&r->attempt, &no_memory);
-    advance(l, r);
-}
-
 /* The route is being cut, or there is none, and the limit has passed. */
 static void
 give_up_hung(struct loop *l)
@@ -252,10 +179,12 @@ give_up_hung(struct loop *l)
         return;
     TAILQ_CONCAT(&local, &l->local, entry);
     while ((r = take_first(&local))) {
-        if (cut || gate_limit_passed(l->gate, &r->attempt.rq, l->limit_ms))
-            abandon(l, r);
-        else
+        if (cut || gate_limit_passed(l->gate, &r->attempt.rq, l->limit_ms)) {
+            attempt_abandon(&r->attempt);
+            advance(l, r);
+        } else {
             TAILQ_INSERT_TAIL(&l->local, r, entry);
+        }
     }
 }
 
@@ -270,7 +199,8 @@ hear_peers(struct loop *l)
     pthread_mutex_unlock(&l->lock);
     while ((r = take_first(&heard))) {
         l->at_peer--;
-        hear(l, r, &r->heard);
+        attempt_step(&r->attempt, &r->heard);
+        advance(l, r);
     }
 }
 
@@ -310,7 +240,7 @@ next_look(const struct loop *l, uint64_t deadline_ms)
     if (!TAILQ_EMPTY(&l->done))
         return 0;
     if (!TAILQ_EMPTY(&l->settling))
-        look = clock_ms() + SETTLE_MS;
+        look = clock_ms() + FLUSHES_SETTLE_MS;
     else if (l->limit_ms && !(TAILQ_EMPTY(&l->held) && TAILQ_EMPTY(&l->local)))
         look = clock_ms() + LIMIT_LOOK_MS;
     else if (!TAILQ_EMPTY(&l->held))
@@ -358,10 +288,10 @@ loop_turn(struct loop *l, uint64_t deadline_ms)
     l->unsent = false;
     for (size_t i = 0; i < n; i++) {
         struct loop_request *r = ios[i]->opaque;
-        struct course_event ev = attempt_came(&r->attempt, ios[i]);
 
         TAILQ_REMOVE(&l->local, r, entry);
-        hear(l, r, &ev);
+        attempt_came(&r->attempt);
+        advance(l, r);
     }
     /* The interrupt of a cut may have come with those answers. */
     if (n == 0 || gate_is_cut(l->gate))

@@ -9,6 +9,7 @@
 #include <poll.h>
 #include <sys/queue.h>
 
+#include "common/link/link.h"
 #include "plugin/io/attempt.h"
 #include "plugin/route/peers.h"
 
@@ -23,7 +24,6 @@ struct loop_request {
     /* the loop's own */
     struct loop *loop;
     struct attempt attempt;
-    struct lun_io *io;         /* on our own paths */
     struct link_call call;     /* at a peer */
     struct course_event heard; /* what came of it there */
     TAILQ_ENTRY(loop_request) entry;

@@ -7,7 +7,6 @@
 #ifndef DETOUR_PLUGIN_ROUTE_H
 #define DETOUR_PLUGIN_ROUTE_H
 
-#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -226,14 +225,5 @@ bool route_holds(enum route_phase p);
 bool route_may_enter(enum route_phase p, enum route_event_kind k);
 const char *route_event_name(enum route_event_kind k);
 const char *route_phase_name(enum route_phase p);
-
-/* route_flush_lost - does this result of a flush on a peer's session mean that
- * the LUN failed the flush? */
-static inline bool
-route_flush_lost(int e)
-{
-    return e < 0 && e != -ENOTCONN && e != -ESHUTDOWN && e != -EBADE &&
-           e != -ENOMEM;
-}
 
 #endif

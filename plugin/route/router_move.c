@@ -23,6 +23,7 @@
 #include "common/log.h"
 #include "common/point.h"
 #include "common/thread.h"
+#include "lun/course.h"
 #include "lun/flushes.h"
 #include "plugin/route/router_impl.h"
 
@@ -61,7 +62,7 @@ hear_last_flush(struct link_call *c, int e, bool sent)
         (struct router *)((char *)c - offsetof(struct router, last_flush));
 
     (void)sent;
-    flushes_judge(lun_flushes(r->lun), route_flush_lost(e) ? e : 0);
+    flushes_judge(lun_flushes(r->lun), course_flush_lost(e) ? e : 0);
     atomic_store(&r->parted, true);
     router_poke(r);
 }

@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The course of a VM's request: what is done next, given what came of the last
- * step, and whose fault an error is.  No I/O, no lock and no clock. */
-#ifndef DETOUR_PLUGIN_COURSE_H
-#define DETOUR_PLUGIN_COURSE_H
+ * step, and whose fault an error is.  No I/O, no lock and no clock.  Plugin and
+ * proxy both follow it, so they agree on every error. */
+#ifndef DETOUR_LUN_COURSE_H
+#define DETOUR_LUN_COURSE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "lun/lun.h"
-#include "plugin/route/route.h"
+#include "common/command.h"
 
 /* Bytes in one write, where a route cannot zero a range. */
 #define COURSE_ZEROES_MAX (128u << 10)
@@ -24,6 +21,9 @@ enum course_state {
 /* What a request meets where it goes. */
 struct course_route {
     bool local;              /* our own paths; else a peer */
+    bool in_proxy;           /* local, for a peer, which repeats what fails */
+    uint64_t size;           /* local: bytes of the LUN */
+    uint32_t test_size;      /* local: bytes of a test block */
     uint64_t max_io;         /* bytes in one piece; 0: no limit is known */
     bool can_trim, can_zero; /* of a peer */
     bool final_errors;       /* a write that it fails is not in flight */
@@ -36,7 +36,7 @@ struct course {
     enum lun_op op;
     unsigned flags; /* LUN_FUA, LUN_NO_HOLE */
     uint64_t offset, count;
-    /* COURSE_SEND: what is to be sent */
+    /* COURSE_SEND: the range that is to be sent */
     uint64_t piece_offset, piece_count;
     bool writes_zeroes; /* a LUN_ZERO whose pieces are writes of zeroes */
     /* COURSE_DONE: 0 or -errno */
@@ -55,7 +55,6 @@ struct course {
 };
 
 enum course_event_kind {
-    COURSE_REFUSED,  /* ENTER: not let in, for error */
     COURSE_ENTERED,  /* ENTER: it is inside route */
     COURSE_NO_ROOM,  /* it is inside; there is no memory to send it */
     COURSE_STOPPED,  /* it was not sent, since the route is being left */
@@ -71,6 +70,16 @@ struct course_event {
     struct course_route route;
 };
 
+/* Why a route is of no more use. */
+enum course_report {
+    COURSE_NO_REPORT,
+    COURSE_LOCAL_ERROR,
+    COURSE_FENCED,
+    COURSE_PEER_LOST,
+    COURSE_PEER_ERROR,
+    COURSE_PEER_DRAINS,
+};
+
 /* What is to be done before course.state's turn, in this order. */
 struct course_step {
     bool doubts;        /* flushes_doubt */
@@ -80,8 +89,7 @@ struct course_step {
     bool leaves, dirty; /* gate_leave */
     bool came_back;     /* dirty, but no range to wait for: its carrier has
                            an answer */
-    bool reports;       /* router_report_error, with */
-    enum route_event_kind report;
+    enum course_report report; /* with */
     int error;
 };
 
@@ -93,5 +101,15 @@ void course_begin(struct course *c, enum lun_op op, unsigned flags,
 
 /* course_next - what ev means for c, whose state is the next one then. */
 struct course_step course_next(struct course *c, const struct course_event *ev);
+
+/* course_answer - end c with 0 or -errno; not in COURSE_LOOK. */
+void course_answer(struct course *c, int e);
+
+/* course_command - what to send in COURSE_SEND or COURSE_LOOK, without data. */
+struct lun_command course_command(const struct course *c);
+
+/* course_flush_lost - does this result of a flush on a peer's session mean that
+ * the LUN failed the flush? */
+bool course_flush_lost(int e);
 
 #endif

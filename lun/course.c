@@ -3,7 +3,6 @@
  *
  *   in      event                                        leaves     then
  *   --      -----                                        ------     ----
- *   ENTER   REFUSED                                                 DONE
  *   ENTER   ENTERED                                                 SEND
  *   ENTER, SEND  NO_ROOM                                 yes        ENTER
  *   SEND    STOPPED                                      yes        ENTER
@@ -23,8 +22,11 @@
  *
  *   (1) if it writes, and was sent.  Leaving the route for an error is told to
  *       the router, but for a peer's doubtful one: that peer is asked again.
+ *
+ * A proxy sends nothing twice.  It answers an error as soon as its paths have
+ * proved to work, and closes the connection in place of leaving the route.
  */
-#include "plugin/io/course.h"
+#include "lun/course.h"
 
 #include <errno.h>
 
@@ -65,15 +67,14 @@ leave(struct course *c, struct course_step *s, bool dirty)
 }
 
 static void
-report(struct course_step *s, enum route_event_kind kind, int error)
+report(struct course_step *s, enum course_report kind, int error)
 {
-    s->reports = true;
     s->report = kind;
     s->error = error;
 }
 
-static void
-answer(struct course *c, int e)
+void
+course_answer(struct course *c, int e)
 {
     c->answer = e;
     c->state = COURSE_DONE;
@@ -83,7 +84,7 @@ static void
 count_conflict(struct course *c)
 {
     if (++c->conflicts >= CONFLICTS_MAX)
-        answer(c, -EIO);
+        course_answer(c, -EIO);
 }
 
 /* A peer would take a large zero or trim whole, but then it could not be
@@ -108,12 +109,12 @@ enter(struct course *c, const struct course_route *route)
     c->broken = false;
     if (c->cuts > 0 &&
         (c->doubts ? c->doubts + c->cuts >= DOUBTS_MAX : c->cuts >= CUTS_MAX)) {
-        answer(c, -EIO);
+        course_answer(c, -EIO);
         return;
     }
     c->writes_zeroes = c->op == LUN_ZERO && !route->local && !route->can_zero;
     if (c->op == LUN_TRIM && !route->local && !route->can_trim)
-        answer(c, -EOPNOTSUPP);
+        course_answer(c, -EOPNOTSUPP);
     else
         send_from(c, c->offset);
 }
@@ -130,24 +131,24 @@ said(int e)
 static void
 judge_local(struct course *c, struct course_step *s, int e)
 {
-    if (c->lost && !lun_op_writes(c->op)) {
+    if (c->lost && (c->route.in_proxy || !lun_op_writes(c->op))) {
         s->notes = true;
-        answer(c, said(e));
+        course_answer(c, said(e));
         return;
     }
     switch (lun_error_class(e)) {
     case LUN_CLASS_OK:
     case LUN_CLASS_LUN:
         s->notes = true;
-        answer(c, e);
+        course_answer(c, e);
         return;
     case LUN_CLASS_REQUEST: /* perhaps the library's own word */
-        answer(c, e);
+        course_answer(c, e);
         return;
     case LUN_CLASS_FENCED:
         /* Refused by the target, or before it left: not carried out. */
         leave(c, s, false);
-        report(s, ROUTE_EV_FENCED, e);
+        report(s, COURSE_FENCED, e);
         count_conflict(c);
         return;
     case LUN_CLASS_PATH:
@@ -155,9 +156,9 @@ judge_local(struct course *c, struct course_step *s, int e)
     }
     /* The route is left in any case: what failed may still take effect. */
     leave(c, s, !(c->route.final_errors && lun_error_doubtful(e)));
-    report(s, ROUTE_EV_LOCAL_ERROR, e);
+    report(s, COURSE_LOCAL_ERROR, e);
     if (c->lost || (lun_error_doubtful(e) && ++c->doubts >= DOUBTS_MAX))
-        answer(c, -EIO);
+        course_answer(c, -EIO);
 }
 
 static void
@@ -174,8 +175,9 @@ look(struct course *c, int e, bool of_flush)
 static bool
 may_fail_alone(const struct course *c, int e)
 {
-    return lun_error_doubtful(e) && c->op != LUN_FLUSH &&
-           (c->op == LUN_READ || c->route.final_errors);
+    return lun_error_doubtful(e) &&
+           (c->route.in_proxy || c->op == LUN_READ ||
+            (c->route.final_errors && c->op != LUN_FLUSH));
 }
 
 /* found: what reading a test block gave */
@@ -185,8 +187,8 @@ judge_alone(struct course *c, struct course_step *s, int found)
     if (lun_error_judge(c->doubted, found) != LUN_ANSWER &&
         !(c->route.failing && lun_error_doubtful(found)))
         judge_local(c, s, c->doubted);
-    else if (++c->doubts >= DOUBTS_MAX)
-        answer(c, -EIO);
+    else if (c->route.in_proxy || ++c->doubts >= DOUBTS_MAX)
+        course_answer(c, -EIO);
     else
         send_from(c, c->piece_offset);
 }
@@ -214,6 +216,13 @@ judge_flush(struct course *c, struct course_step *s, int e, int first_block)
 
 /* ---- through a peer ---------------------------------------------------- */
 
+bool
+course_flush_lost(int e)
+{
+    return e < 0 && e != -ENOTCONN && e != -ESHUTDOWN && e != -EBADE &&
+           e != -ENOMEM;
+}
+
 static void
 judge_peer(struct course *c, struct course_step *s, int e, bool sent)
 {
@@ -228,32 +237,30 @@ judge_peer(struct course *c, struct course_step *s, int e, bool sent)
         leave(c, s, !c->route.final_errors);
         s->came_back = true;
         if (c->lost || ++c->doubts >= DOUBTS_MAX_PEER)
-            answer(c, e);
+            course_answer(c, e);
         return;
     }
     leave(c, s, e == -ENOTCONN && sent);
     switch (e) {
     case -ENOTCONN:
         c->broken = sent;
-        report(s, ROUTE_EV_PEER_LOST, e);
+        report(s, COURSE_PEER_LOST, e);
         return;
     case -ESHUTDOWN:
-        report(s, ROUTE_EV_PEER_DRAINS, e);
+        report(s, COURSE_PEER_DRAINS, e);
         return;
     case -EBADE:
         /* A peer on iSCSI cannot complete its other writes any more.  As a lost
          * one it gets time to register again before it is fenced (spare.h). */
-        report(s,
-               c->route.final_errors ? ROUTE_EV_PEER_LOST
-                                     : ROUTE_EV_PEER_DRAINS,
+        report(s, c->route.final_errors ? COURSE_PEER_LOST : COURSE_PEER_DRAINS,
                e);
         count_conflict(c);
         return;
     case -ENOMEM:
-        report(s, ROUTE_EV_PEER_ERROR, e);
+        report(s, COURSE_PEER_ERROR, e);
         return;
     default: /* done, or an error that leaves nothing open */
-        answer(c, e);
+        course_answer(c, e);
     }
 }
 
@@ -268,7 +275,7 @@ hear_peer(struct course *c, struct course_step *s,
         look(c, ev->error, true);
         return;
     }
-    c->lost = c->op == LUN_FLUSH && route_flush_lost(ev->error);
+    c->lost = c->op == LUN_FLUSH && course_flush_lost(ev->error);
     judge_peer(c, s, ev->error, ev->sent);
 }
 
@@ -279,7 +286,8 @@ hear(struct course *c, struct course_step *s, const struct course_event *ev)
 {
     uint64_t next = c->piece_offset + c->piece_count;
 
-    if (c->op == LUN_ZERO && ev->error == -EOPNOTSUPP && !c->writes_zeroes) {
+    if (c->op == LUN_ZERO && ev->error == -EOPNOTSUPP && !c->writes_zeroes &&
+        !c->route.in_proxy) {
         c->writes_zeroes = true;
         send_from(c, c->piece_offset);
         return;
@@ -310,7 +318,7 @@ looked(struct course *c, struct course_step *s, int found)
             judge_alone(c, s, found);
         return;
     }
-    c->lost = route_flush_lost(found);
+    c->lost = course_flush_lost(found);
     judge_peer(c, s, c->doubted, true);
 }
 
@@ -324,15 +332,12 @@ course_next(struct course *c, const struct course_event *ev)
         return s;
     }
     switch (ev->kind) {
-    case COURSE_REFUSED:
-        answer(c, ev->error);
-        break;
     case COURSE_ENTERED:
         enter(c, &ev->route);
         break;
     case COURSE_NO_ROOM: /* the LUN has said nothing: another may do better */
         leave(c, &s, false);
-        report(&s, c->route.local ? ROUTE_EV_LOCAL_ERROR : ROUTE_EV_PEER_ERROR,
+        report(&s, c->route.local ? COURSE_LOCAL_ERROR : COURSE_PEER_ERROR,
                -ENOMEM);
         break;
     case COURSE_STOPPED:
@@ -346,4 +351,21 @@ course_next(struct course *c, const struct course_event *ev)
         break;
     }
     return s;
+}
+
+struct lun_command
+course_command(const struct course *c)
+{
+    if (c->state == COURSE_SEND)
+        return (struct lun_command){
+            .op = c->writes_zeroes ? LUN_WRITE : c->op,
+            .flags = c->writes_zeroes ? c->flags & LUN_FUA : c->flags,
+            .offset = c->piece_offset,
+            .count = c->piece_count};
+    if (!c->route.local)
+        return (struct lun_command){.op = LUN_FLUSH};
+    return (struct lun_command){.op = LUN_READ,
+                                .offset =
+                                    lun_test_offset(c->looks, c->route.size),
+                                .count = c->route.test_size};
 }

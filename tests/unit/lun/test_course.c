@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
+#include "lun/course.h"
 #include "lun/error.h"
-#include "plugin/io/course.h"
 
 static const struct course_route own = {.local = true, .max_io = 4096};
 static const struct course_route peer = {.max_io = 4096, .can_trim = true};
@@ -64,22 +64,22 @@ test_course_an_answer_leads_to_one_step(void **state)
         {&own, LUN_WRITE, -ENOSPC, false, COURSE_DONE, false, false, 0},
         {&own, LUN_WRITE, -EINVAL, false, COURSE_DONE, false, false, 0},
         {&own, LUN_WRITE, -EBADE, false, COURSE_ENTER, true, false,
-         ROUTE_EV_FENCED},
+         COURSE_FENCED},
         {&own, LUN_WRITE, -ENOLINK, false, COURSE_ENTER, true, true,
-         ROUTE_EV_LOCAL_ERROR},
+         COURSE_LOCAL_ERROR},
         {&own, LUN_READ, -ENOLINK, false, COURSE_ENTER, true, false,
-         ROUTE_EV_LOCAL_ERROR},
+         COURSE_LOCAL_ERROR},
         {&peer, LUN_WRITE, 0, false, COURSE_DONE, true, false, 0},
         {&peer, LUN_WRITE, -ENOTCONN, false, COURSE_ENTER, true, true,
-         ROUTE_EV_PEER_LOST},
+         COURSE_PEER_LOST},
         {&peer, LUN_WRITE, -ENOTCONN, true, COURSE_ENTER, true, false,
-         ROUTE_EV_PEER_LOST},
+         COURSE_PEER_LOST},
         {&peer, LUN_READ, -ENOTCONN, false, COURSE_ENTER, true, false,
-         ROUTE_EV_PEER_LOST},
+         COURSE_PEER_LOST},
         {&peer, LUN_WRITE, -ESHUTDOWN, false, COURSE_ENTER, true, false,
-         ROUTE_EV_PEER_DRAINS},
+         COURSE_PEER_DRAINS},
         {&peer, LUN_WRITE, -ENOMEM, false, COURSE_ENTER, true, false,
-         ROUTE_EV_PEER_ERROR},
+         COURSE_PEER_ERROR},
         {&peer, LUN_WRITE, -EIO, false, COURSE_ENTER, true, true, 0},
     };
 
@@ -92,9 +92,7 @@ test_course_an_answer_leads_to_one_step(void **state)
         assert_int_equal(c.state, r->then);
         assert_int_equal(s.leaves, r->leaves);
         assert_int_equal(s.dirty, r->dirty);
-        assert_int_equal(s.reports, r->report != 0);
-        if (s.reports)
-            assert_int_equal(s.report, r->report);
+        assert_int_equal(s.report, r->report);
         if (c.state == COURSE_DONE)
             assert_int_equal(c.answer, r->error);
     }
@@ -108,13 +106,13 @@ test_course_only_what_was_sent_is_dirty(void **state)
     struct course_step s = met(&c, COURSE_STOPPED);
 
     (void)state;
-    assert_true(s.leaves && !s.dirty && !s.reports);
+    assert_true(s.leaves && !s.dirty && !s.report);
     c = inside(LUN_ZERO, 0, &own);
     s = met(&c, COURSE_NO_ROOM);
-    assert_true(s.leaves && !s.dirty && s.reports);
+    assert_true(s.leaves && !s.dirty && s.report);
     c = inside(LUN_ZERO, 0, &own);
     s = met(&c, COURSE_GIVEN_UP);
-    assert_true(s.leaves && s.dirty && !s.reports);
+    assert_true(s.leaves && s.dirty && !s.report);
     assert_int_equal(c.state, COURSE_ENTER);
 }
 
@@ -224,7 +222,7 @@ fails_alone(enum lun_op op, const struct course_route *route)
         for (size_t i = 0; i < 3; i++) {
             struct course_step s = came(&c, answers[i], false, false);
 
-            assert_false(s.leaves || s.reports);
+            assert_false(s.leaves || s.report);
         }
     }
     assert_int_equal(tries, 5);
@@ -251,7 +249,7 @@ test_course_read_fails_over_when_no_block_can_be_read(void **state)
     (void)state;
     for (int i = 0; i < LUN_TEST_BLOCKS; i++)
         s = came(&c, -EIO, false, false);
-    assert_true(s.leaves && s.reports && !s.dirty);
+    assert_true(s.leaves && s.report && !s.dirty);
     assert_int_equal(c.state, COURSE_ENTER);
 }
 
@@ -312,7 +310,7 @@ refusals_until_failure(const struct course_route *route, int error)
     for (unsigned n = 1; n < 100; n++) {
         struct course_step s = came(&c, error, false, true);
 
-        assert_true(s.leaves && !s.dirty && s.reports);
+        assert_true(s.leaves && !s.dirty && s.report);
         if (c.state == COURSE_DONE) {
             assert_int_equal(c.answer, -EIO);
             return n;
