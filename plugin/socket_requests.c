@@ -14,7 +14,6 @@
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "lun/buffers.h"
-#include "lun/nbd_export.h"
 #include "plugin/socket_impl.h"
 
 /* A connection may exceed its budget with a single request.  The largest one
@@ -307,6 +306,7 @@ start(struct job *j)
 {
     const struct nbd_request *r = &j->asked;
     struct request *q = &j->r.r.request;
+    struct lun_command c;
 
     if (j->error || r->type == NBD_CMD_CACHE) { /* there is no cache to fill */
         reply(j, j->error);
@@ -316,10 +316,11 @@ start(struct job *j)
         ask_status(j);
         return;
     }
-    q->op = nbd_lun_op(r);
-    q->flags = nbd_lun_flags(r);
-    q->offset = q->op == LUN_FLUSH ? 0 : r->offset;
-    q->count = q->op == LUN_FLUSH ? 0 : r->count;
+    c = request_command(r);
+    q->op = c.op;
+    q->flags = c.flags;
+    q->offset = c.offset;
+    q->count = c.count;
     q->lends = q->data != NULL;
     q->client = j->c->client;
     q->client_gone = client_gone;

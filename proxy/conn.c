@@ -28,7 +28,6 @@
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "common/point.h"
-#include "lun/nbd_export.h"
 #include "proxy/status.h"
 #include "proxy/transmit.h"
 

@@ -10,6 +10,8 @@
 #include <sys/socket.h>
 
 #include "common/clock.h"
+#include "common/link/export.h"
+#include "common/nbd/nbd.h"
 #include "common/point.h"
 #include "proxy/transmit_impl.h"
 
@@ -17,6 +19,33 @@
  * on asking after so long. */
 #define DRAIN_GRACE_MS 500
 #define DRAIN_MAX_MS   2000
+
+void
+request_export_init(struct request_export *x, const struct lun_status *st)
+{
+    /* NBD numbers are 32 bits, and nobody needs more in one request. */
+    uint32_t most = REQUEST_PAYLOAD_MAX / 2;
+    unsigned flags = NBD_FLAG_HAS_FLAGS | NBD_FLAG_CAN_MULTI_CONN |
+                     NBD_FLAG_SEND_FLUSH | NBD_FLAG_SEND_FUA |
+                     NBD_FLAG_SEND_CACHE;
+
+    if (st->readonly)
+        flags |= NBD_FLAG_READ_ONLY;
+    if (st->can_trim && !st->readonly)
+        flags |= NBD_FLAG_SEND_TRIM;
+    if (st->can_zero && !st->readonly)
+        flags |= NBD_FLAG_SEND_WRITE_ZEROES;
+    if (st->max_io < most)
+        most = st->max_io;
+    *x = (struct request_export){
+        .size = st->size,
+        .block_size = st->block_size,
+        .max_io = most - most % st->block_size,
+        .flags = (uint16_t)flags,
+    };
+    x->preferred =
+        export_preferred_size(st->preferred, x->block_size, x->max_io);
+}
 
 void
 transmit_stop(struct transmit *t, enum transmit_end how, const char *fmt, ...)
@@ -137,6 +166,8 @@ sleep_until_news(struct transmit *t)
         fds[0].events |= t->opt->stream->write_events;
     if (t->readable && transmit_wants_more(t))
         timeout = 0; /* only its turn was over */
+    else if (t->settling)
+        timeout = FLUSHES_SETTLE_MS;
     else if (idle(t))
         timeout = clock_left_ms(leave_ms(t), clock_ms());
     if (poll(fds, 3, timeout) <= 0)
@@ -181,8 +212,6 @@ loop(struct transmit *t)
 static void
 let_finish(struct transmit *t)
 {
-    struct lun_io *ios[TRANSMIT_REAP_AT_ONCE];
-
     if (t->running)
         shutdown(t->opt->stream->fd, SHUT_RDWR);
 
@@ -191,12 +220,8 @@ let_finish(struct transmit *t)
             {.fd = t->opt->wake_fd, .events = POLLIN},
             {.fd = lun_queue_fd(t->queue), .events = POLLIN},
         };
-        size_t n = lun_reap(t->queue, ios, TRANSMIT_REAP_AT_ONCE, 0);
+        size_t n = transmit_lun_collect(t);
 
-        for (size_t i = 0; i < n; i++) {
-            transmit_lun_came_back(t, ios[i]->opaque);
-            transmit_lun_late(t, ios[i]->opaque);
-        }
         if (n == 0 && t->running && poll(fds, 2, -1) > 0 && fds[0].revents)
             clear_wake(t);
     }
@@ -210,7 +235,6 @@ fini(struct transmit *t)
         transmit_lun_forget(t, &t->jobs[i]);
         if (!t->jobs[i].running)
             lun_io_put(t->jobs[i].io);
-        lun_io_put(t->jobs[i].doubted);
         transmit_job_discharge(t, &t->jobs[i]);
     }
     flushes_leave(lun_flushes(t->opt->lun), t->opt->client);

@@ -48,6 +48,10 @@ enum transmit_end {
     TRANSMIT_RESOURCE, /* no memory, no descriptor */
 };
 
+/* request_export_init - what can be granted of a LUN; no structured replies
+ * and no contexts yet. */
+void request_export_init(struct request_export *x, const struct lun_status *st);
+
 /* transmit_run - serve one connection until it ends.
  *
  * When it returns nothing of it will be submitted any more, and what is

@@ -6,7 +6,8 @@
  * it through *order and wake_fd.
  *
  * A job is in one place at a time: free, taking its payload, under way at
- * the LUN (running, oldest first) or in statuses, or in the outbox.
+ * the LUN (running, oldest first), in settling or in statuses, or in the
+ * outbox.
  */
 #ifndef DETOUR_PROXY_TRANSMIT_IMPL_H
 #define DETOUR_PROXY_TRANSMIT_IMPL_H
@@ -15,28 +16,24 @@
 
 #include "common/nbd/inbox.h"
 #include "common/nbd/status.h"
+#include "lun/course.h"
 #include "lun/lun.h"
 #include "proxy/outbox.h"
 #include "proxy/transmit.h"
-
-#define TRANSMIT_REAP_AT_ONCE 64
 
 struct job {
     struct nbd_request r;
     struct outbox_reply reply; /* in the outbox */
     struct lun_io *io;         /* ours unless running; or NULL */
-    struct lun_io *doubted;    /* ours: its error is doubted, io reads the
-                                  first block meanwhile; or NULL */
-    bool flush_failed;         /* flushes_judge is owed */
+    struct course course;      /* from transmit_lun_run on */
     unsigned begun;            /* of a flush: flushes_begin */
     bool reports;              /* flushes_hear is due when its reply has left */
     struct status_job status;
     uint64_t sent_ms; /* to the LUN; valid while running */
-    uint32_t done;    /* bytes, of a range that goes in parts */
     uint32_t charged; /* bytes of the host's that are its own */
     bool running;
     TAILQ_ENTRY(job) entry; /* of at_lun */
-    struct job *next;       /* of free */
+    struct job *next;       /* of free, or of settling */
 };
 
 struct transmit {
@@ -48,6 +45,7 @@ struct transmit {
     bool ended;
 
     struct job *jobs, *free;
+    struct job *settling;     /* flushes that wait for !flushes_in_doubt */
     TAILQ_HEAD(, job) at_lun; /* oldest first */
     unsigned busy;            /* not free */
     unsigned running;         /* at the LUN */
@@ -103,22 +101,12 @@ void transmit_job_gone(void *opaque, struct outbox_reply *r);
 /* transmit_lun_run - j->io is complete: to the LUN with it. */
 void transmit_lun_run(struct transmit *t, struct job *j);
 
-/* transmit_lun_next_part - the next part of a trim or zero, which may be
- * longer than what the LUN takes at once; false: all of it is done. */
-bool transmit_lun_next_part(struct transmit *t, struct job *j);
-
-/* transmit_lun_came_back - j was reaped, with whatever result. */
-void transmit_lun_came_back(struct transmit *t, struct job *j);
-
-/* transmit_lun_late - j has come back, and the connection has ended: nobody is
- * answered, but a flush that has failed is judged as ever. */
-void transmit_lun_late(struct transmit *t, struct job *j);
-
 /* transmit_lun_forget - the connection ends before j is answered, which comes
  * back no more: was it a flush that the LUN has failed? */
 void transmit_lun_forget(struct transmit *t, struct job *j);
 
-/* transmit_lun_collect - answer what has come back; returns how many. */
+/* transmit_lun_collect - go on with what has come back; returns how many.
+ * Once the connection has ended, nobody is answered. */
 size_t transmit_lun_collect(struct transmit *t);
 
 /* ---- transmit_receive.c ------------------------------------------------ */

@@ -3,8 +3,7 @@
  *
  * A request whose error is the path's is never answered: the connection ends
  * instead, and the client asks elsewhere.  An error that may be the LUN's own
- * is answered once our paths have proved to work: the LUN's first block is
- * read for that, in the request's place.
+ * is answered once our paths have proved to work.  lun/course.h decides.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -17,6 +16,8 @@
 #include "lun/error.h"
 #include "proxy/transmit_impl.h"
 
+#define REAP_AT_ONCE 64
+
 static void
 tell_oldest(struct transmit *t)
 {
@@ -25,26 +26,50 @@ tell_oldest(struct transmit *t)
     atomic_store(&t->opt->member->oldest_ms, oldest ? oldest->sent_ms : 0);
 }
 
-void
-transmit_lun_run(struct transmit *t, struct job *j)
+static void
+submit(struct transmit *t, struct job *j)
 {
+    const struct lun_command c = course_command(&j->course);
+
+    lun_io_set(j->io, &c, t->opt->registration_no);
+    j->io->tally = t->opt->tally;
+    j->io->opaque = j;
     j->running = true;
     j->sent_ms = clock_ms();
     TAILQ_INSERT_TAIL(&t->at_lun, j, entry);
     t->running++;
     tell_oldest(t);
     lun_submit(t->queue, j->io);
-    if (j->r.type == NBD_CMD_WRITE)
+    if (c.op == LUN_WRITE)
         point_pass(POINT_WRITE_SENT);
 }
 
-void
-transmit_lun_came_back(struct transmit *t, struct job *j)
+static struct course_step
+step(struct transmit *t, struct job *j, const struct course_event *ev)
 {
-    TAILQ_REMOVE(&t->at_lun, j, entry);
-    t->running--;
-    j->running = false;
-    tell_oldest(t);
+    struct course_step s = course_next(&j->course, ev);
+
+    if (s.doubts)
+        flushes_doubt(lun_flushes(t->opt->lun));
+    if (s.judges)
+        flushes_judge(lun_flushes(t->opt->lun), s.flush_error);
+    return s;
+}
+
+void
+transmit_lun_run(struct transmit *t, struct job *j)
+{
+    const struct request_export *x = &t->opt->export;
+    const struct lun_command c = request_command(&j->r);
+    const struct course_route route = {.local = true,
+                                       .in_proxy = true,
+                                       .size = x->size,
+                                       .test_size = x->block_size,
+                                       .max_io = x->max_io};
+
+    course_begin(&j->course, c.op, c.flags, c.offset, c.count);
+    step(t, j, &(struct course_event){.kind = COURSE_ENTERED, .route = route});
+    submit(t, j);
 }
 
 static void
@@ -56,27 +81,8 @@ device_failed(struct transmit *t, const struct job *j, int error)
                   lun_class_name(lun_error_class(error)));
 }
 
-/* Read the first block; a read that hangs makes the monitor's probes hang as
- * well, and then we are told to end. */
-static void
-look(struct transmit *t, struct job *j)
-{
-    uint32_t count = t->opt->export.block_size;
-    struct lun_io *io = lun_io_get(t->queue, count);
-
-    if (!io) {
-        device_failed(t, j, j->io->error ? j->io->error : -ENOMEM);
-        return;
-    }
-    j->doubted = j->io;
-    j->io = io;
-    io->count = count;
-    io->opaque = j;
-    transmit_lun_run(t, j);
-}
-
-/* A flush that went well while another one's failure is judged goes by way of
- * the first block too: it may be the second answer, which hides the first. */
+/* A flush that went well while another one's failure is judged has to wait: it
+ * may be the second answer, which hides the first. */
 static void
 answer(struct transmit *t, struct job *j, int error)
 {
@@ -86,7 +92,8 @@ answer(struct transmit *t, struct job *j, int error)
         int heard;
 
         if (!error && flushes_in_doubt(f)) {
-            look(t, j);
+            j->next = t->settling;
+            t->settling = j;
             return;
         }
         heard = flushes_hear(f, t->opt->client, j->begun);
@@ -96,152 +103,80 @@ answer(struct transmit *t, struct job *j, int error)
     if (error)
         log_debug("%s: request at %" PRIu64 ": %s", t->opt->id, j->r.offset,
                   strerror(-error));
+    else if (j->r.type == NBD_CMD_WRITE)
+        point_pass(POINT_WRITE_DONE);
     if (error == -EBADE)
         error = t->opt->conflicts ? -EOVERFLOW : -ESHUTDOWN;
     transmit_job_answer(t, j, error);
 }
 
-static void
-end_doubt(struct transmit *t, struct job *j, int error)
-{
-    if (j->flush_failed)
-        flushes_judge(lun_flushes(t->opt->lun), error);
-    j->flush_failed = false;
-}
-
-static void
-judge(struct transmit *t, struct job *j, int first_block)
-{
-    int error = j->io->error;
-
-    switch (lun_error_judge(error, first_block)) {
-    case LUN_LOOK:
-        look(t, j);
-        break;
-    case LUN_ANSWER:
-        end_doubt(t, j, error);
-        answer(t, j, error);
-        break;
-    case LUN_ELSEWHERE:
-        end_doubt(t, j, 0);
-        /* Left unanswered, it would make the client fence this host. */
-        if (error == -EBADE && j->io->conflict_is_final)
-            answer(t, j, error);
-        else
-            device_failed(t, j, error);
-        break;
-    }
-}
-
-static void
-failed(struct transmit *t, struct job *j)
-{
-    j->flush_failed = j->io->flush_failed;
-    if (j->flush_failed)
-        flushes_doubt(lun_flushes(t->opt->lun));
-    judge(t, j, LUN_NOT_READ);
-}
-
-/* The test block that failed may be a bad one itself. */
+/* After the connection has ended, only a failed flush is still judged: it
+ * concerns other clients too.  A test read that hangs makes the monitor's
+ * probes hang as well, and then we are told to end. */
 static bool
-looks_further(struct transmit *t, struct job *j)
+may_look(const struct transmit *t, const struct course *c)
 {
-    uint64_t next = lun_test_offset(1, t->opt->export.size);
-
-    if (!lun_error_doubtful(j->io->error) || j->io->offset >= next)
-        return false;
-    j->io->offset = next;
-    transmit_lun_run(t, j);
-    return true;
+    return c->state == COURSE_LOOK &&
+           (!t->ended || (c->of_flush && t->end != TRANSMIT_DEVICE));
 }
 
-/* The first block was read, or not. */
 static void
-looked(struct transmit *t, struct job *j)
+came_back(struct transmit *t, struct job *j)
 {
-    int first_block = j->io->error;
+    const struct course_event ev = {.kind = COURSE_CAME,
+                                    .error = j->io->error,
+                                    .flush_failed = j->io->flush_failed};
+    struct course_step s = step(t, j, &ev);
 
-    if (looks_further(t, j))
+    if (may_look(t, &j->course)) {
+        lun_io_put(j->io);
+        j->io = lun_io_get(t->queue, j->course.route.test_size);
+        if (j->io) {
+            submit(t, j);
+            return;
+        }
+        s = step(t, j, &(struct course_event){.kind = COURSE_NO_ROOM});
+    }
+    if (t->ended)
         return;
-    lun_io_put(j->io);
-    j->io = j->doubted;
-    j->doubted = NULL;
-    judge(t, j, first_block);
-}
-
-void
-transmit_lun_late(struct transmit *t, struct job *j)
-{
-    if (j->doubted || !j->io->flush_failed)
-        return;
-    j->flush_failed = true;
-    flushes_doubt(lun_flushes(t->opt->lun));
-    if (t->end != TRANSMIT_DEVICE &&
-        lun_error_judge(j->io->error, LUN_NOT_READ) == LUN_LOOK)
-        look(t, j);
+    /* Left unanswered, a conflict would make the client fence this host. */
+    if (s.report == COURSE_FENCED && j->io && j->io->conflict_is_final)
+        answer(t, j, s.error);
+    else if (s.leaves)
+        device_failed(t, j, s.error);
+    else if (j->course.state == COURSE_SEND)
+        submit(t, j);
+    else
+        answer(t, j, j->course.answer);
 }
 
 void
 transmit_lun_forget(struct transmit *t, struct job *j)
 {
-    int error, first_block = LUN_NOT_READ;
-
-    if (!j->flush_failed)
-        return;
-    if (j->doubted && !j->running)
-        first_block = j->io->error;
-    error = j->doubted ? j->doubted->error : j->io->error;
-    end_doubt(t, j,
-              lun_error_judge(error, first_block) == LUN_ANSWER ? error : 0);
-}
-
-bool
-transmit_lun_next_part(struct transmit *t, struct job *j)
-{
-    uint32_t left = j->r.count - j->done;
-
-    if (left == 0)
-        return false;
-    if (left > t->opt->export.max_io)
-        left = t->opt->export.max_io;
-    j->io->offset = j->r.offset + j->done;
-    j->io->count = left;
-    j->done += left;
-    transmit_lun_run(t, j);
-    return true;
-}
-
-static void
-succeeded(struct transmit *t, struct job *j)
-{
-    if (j->r.type == NBD_CMD_WRITE)
-        point_pass(POINT_WRITE_DONE);
-    answer(t, j, 0);
+    if (j->course.state == COURSE_LOOK)
+        step(t, j, &(struct course_event){.kind = COURSE_GIVEN_UP});
 }
 
 size_t
 transmit_lun_collect(struct transmit *t)
 {
-    struct lun_io *ios[TRANSMIT_REAP_AT_ONCE];
-    size_t n = lun_reap(t->queue, ios, TRANSMIT_REAP_AT_ONCE, 0);
+    struct lun_io *ios[REAP_AT_ONCE];
+    size_t n = lun_reap(t->queue, ios, REAP_AT_ONCE, 0);
+    struct job *j, *next;
 
     if (n > 0)
         atomic_store(&t->opt->member->answered_ms, clock_ms());
-    for (size_t i = 0; i < n; i++)
-        transmit_lun_came_back(t, ios[i]->opaque);
     for (size_t i = 0; i < n; i++) {
-        struct job *j = ios[i]->opaque;
-        bool whole =
-            j->r.type != NBD_CMD_TRIM && j->r.type != NBD_CMD_WRITE_ZEROES;
-
-        if (t->ended)
-            transmit_lun_late(t, j);
-        else if (j->doubted)
-            looked(t, j);
-        else if (ios[i]->error)
-            failed(t, j);
-        else if (whole || !transmit_lun_next_part(t, j))
-            succeeded(t, j);
+        j = ios[i]->opaque;
+        TAILQ_REMOVE(&t->at_lun, j, entry);
+        t->running--;
+        j->running = false;
+        tell_oldest(t);
+        came_back(t, j);
+    }
+    for (j = t->settling, t->settling = NULL; j && !t->ended; j = next) {
+        next = j->next;
+        answer(t, j, 0);
     }
     return n;
 }

@@ -4,7 +4,6 @@
 
 #include "common/clock.h"
 #include "common/nbd/nbd.h"
-#include "lun/nbd_export.h"
 #include "proxy/transmit_impl.h"
 
 /* Payloads of one connection, besides one request more. */
@@ -45,33 +44,18 @@ fit_trim(const struct transmit *t, struct nbd_request *r)
 static void
 begin_io(struct transmit *t, struct job *j)
 {
-    bool change = j->r.type != NBD_CMD_READ && j->r.type != NBD_CMD_FLUSH;
-    struct lun_io *io;
-
     if (transmit_job_charge(t, j) > HOST_HELD_END) {
         transmit_stop(t, TRANSMIT_RESOURCE,
                       "its host has more than %u MiB in flight",
                       HOST_HELD_END >> 20);
         return;
     }
-    io = lun_io_get(t->queue, transmit_payload(&j->r));
-    if (!io) {
+    j->io = lun_io_get(t->queue, transmit_payload(&j->r));
+    if (!j->io) {
         refuse(t, j, -ENOMEM);
-        return;
-    }
-    j->io = io;
-    io->op = nbd_lun_op(&j->r);
-    io->flags = nbd_lun_flags(&j->r);
-    io->offset = io->op == LUN_FLUSH ? 0 : j->r.offset;
-    io->count = io->op == LUN_FLUSH ? 0 : j->r.count;
-    io->registration_no = change ? t->opt->registration_no : 0;
-    io->tally = t->opt->tally;
-    io->opaque = j;
-    if (io->op == LUN_WRITE) {
+    } else if (j->r.type == NBD_CMD_WRITE) {
         t->writing = j;
         t->refusal = 0;
-    } else if (io->op == LUN_TRIM || io->op == LUN_ZERO) {
-        transmit_lun_next_part(t, j);
     } else {
         transmit_lun_run(t, j);
     }

@@ -98,6 +98,26 @@ request_payload(const struct nbd_request *r)
     return r->type == NBD_CMD_WRITE ? r->count : 0;
 }
 
+struct lun_command
+request_command(const struct nbd_request *r)
+{
+    static const enum lun_op ops[] = {
+        [NBD_CMD_READ] = LUN_READ,
+        [NBD_CMD_WRITE] = LUN_WRITE,
+        [NBD_CMD_TRIM] = LUN_TRIM,
+        [NBD_CMD_WRITE_ZEROES] = LUN_ZERO,
+    };
+    unsigned flags = (r->flags & NBD_CMD_FLAG_FUA ? LUN_FUA : 0) |
+                     (r->flags & NBD_CMD_FLAG_NO_HOLE ? LUN_NO_HOLE : 0);
+
+    if (r->type == NBD_CMD_FLUSH)
+        return (struct lun_command){.op = LUN_FLUSH};
+    return (struct lun_command){.op = ops[r->type],
+                                .flags = r->type == NBD_CMD_READ ? 0 : flags,
+                                .offset = r->offset,
+                                .count = r->count};
+}
+
 /* -errno as NBD's number. */
 static uint32_t
 error_number(int error)
@@ -128,8 +148,6 @@ error_number(int error)
     }
 }
 
-/* plugin/io/request.c doubts the same ones of its own paths: one that it doubts
- * and we never answer would go round for ever. */
 static uint8_t *
 chunk(const struct nbd_request *r, uint16_t type, size_t len, uint8_t *p)
 {

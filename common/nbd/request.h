@@ -47,6 +47,9 @@ int request_check(const struct nbd_request *r, const struct request_export *x);
 /* request_payload - bytes that follow r on the wire. */
 uint32_t request_payload(const struct nbd_request *r);
 
+/* request_command - of a read, write, flush, trim or zero; without data. */
+struct lun_command request_command(const struct nbd_request *r);
+
 /* request_reply - the reply to r when nothing but error is to be said, or
  * with error 0 for READ, the header that goes before the data.
  *

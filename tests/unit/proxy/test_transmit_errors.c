@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The data path of one connection: what is refused, and what fails. */
+#include "lun/error.h"
 #include "tests/unit/proxy/transmit_bench.h"
 
 static void
@@ -205,6 +206,104 @@ finish_op(enum lun_op op, int error)
     pthread_mutex_unlock(&fake.lock);
 }
 
+static void
+expect_silence(const struct bench *b)
+{
+    struct pollfd fd = {.fd = b->fd, .events = POLLIN};
+
+    assert_int_equal(poll(&fd, 1, 100), 0);
+}
+
+/* No completion on this connection announces the end of that doubt. */
+static void
+test_transmit_flush_waits_for_the_doubt_of_another_session(void **state)
+{
+    static const int verdicts[] = {0, -EIO};
+    struct bench *b = *state;
+
+    fake.at_once = true;
+    begin(b);
+    for (unsigned i = 0; i < 2; i++) {
+        flushes_doubt(&fake.flushes);
+        ask(b, NBD_CMD_FLUSH, 0, i, 0, 0);
+        await_submitted(i + 1);
+        expect_silence(b);
+        flushes_judge(&fake.flushes, verdicts[i]);
+        expect(b, i, verdicts[i] ? NBD_EIO : 0);
+    }
+    ask(b, NBD_CMD_DISC, 0, 0, 0, 0);
+    assert_int_equal(ended(b), TRANSMIT_DISC);
+    assert_int_equal(fake.submitted, 2); /* waiting costs the array nothing */
+}
+
+static void
+test_transmit_flush_that_waits_does_not_delay_the_end(void **state)
+{
+    struct bench *b = *state;
+
+    fake.at_once = true;
+    flushes_doubt(&fake.flushes);
+    begin(b);
+    ask(b, NBD_CMD_FLUSH, 0, 1, 0, 0);
+    await_submitted(1);
+    expect_silence(b);
+    order(b, SESSION_FINISH);
+    expect_closed(b);
+    flushes_judge(&fake.flushes, 0);
+    assert_int_equal(ended(b), TRANSMIT_ORDERED);
+}
+
+/* Unlike the plugin, the proxy keeps its paths after such a write. */
+static void
+test_transmit_doubtful_flush_of_a_write_is_answered(void **state)
+{
+    struct bench *b = *state;
+
+    begin(b);
+    ask(b, NBD_CMD_WRITE_ZEROES, NBD_CMD_FLAG_FUA, 1, 4096, 512);
+    await_submitted(1);
+    finish(4096, -EIO);
+    await_submitted(2);
+    finish(0, 0);
+    expect(b, 1, NBD_EIO);
+    ask(b, NBD_CMD_FLUSH, 0, 2, 0, 0);
+    expect(b, 2, NBD_EIO);
+    ask(b, NBD_CMD_DISC, 0, 0, 0, 0);
+    assert_int_equal(ended(b), TRANSMIT_DISC);
+    assert_int_equal(b->path_error, 0);
+}
+
+static void
+test_transmit_reads_the_same_test_blocks_as_the_plugin(void **state)
+{
+    struct bench *b = *state;
+
+    doubt(b);
+    for (unsigned i = 0; i < LUN_TEST_BLOCKS; i++) {
+        await_submitted(2 + i);
+        finish(lun_test_offset(i, SIZE), i + 1 < LUN_TEST_BLOCKS ? -EIO : 0);
+    }
+    expect(b, 1, NBD_EIO);
+    ask(b, NBD_CMD_DISC, 0, 0, 0, 0);
+    assert_int_equal(ended(b), TRANSMIT_DISC);
+}
+
+/* The client writes the zeroes. */
+static void
+test_transmit_unsupported_zero_is_answered(void **state)
+{
+    struct bench *b = *state;
+
+    begin(b);
+    ask(b, NBD_CMD_WRITE_ZEROES, 0, 1, 0, 512);
+    await_submitted(1);
+    finish(0, -EOPNOTSUPP);
+    expect(b, 1, NBD_ENOTSUP);
+    ask(b, NBD_CMD_DISC, 0, 0, 0, 0);
+    assert_int_equal(ended(b), TRANSMIT_DISC);
+    assert_int_equal(fake.submitted, 1);
+}
+
 /* Its device fails a flush, and calls the next one a success. */
 static void
 test_transmit_failed_flush_is_told_once_to_each_session(void **state)
@@ -219,8 +318,7 @@ test_transmit_failed_flush_is_told_once_to_each_session(void **state)
     ask(b, NBD_CMD_FLUSH, 0, 2, 0, 0);
     await_submitted(3);
     finish_op(LUN_FLUSH, 0); /* well, while the other one is in doubt: */
-    await_submitted(4);
-    finish_op(LUN_READ, 0);
+    expect_silence(b);
     finish_op(LUN_READ, 0);
     expect(b, 1, NBD_EIO);
     expect(b, 2, NBD_EIO);        /* at the same time */
@@ -369,6 +467,11 @@ main(void)
         TEST(test_transmit_doubtful_error_without_memory_is_not_answered),
         TEST(test_transmit_doubt_that_hangs_is_abandoned),
         TEST(test_transmit_lun_error_is_answered),
+        TEST(test_transmit_flush_waits_for_the_doubt_of_another_session),
+        TEST(test_transmit_flush_that_waits_does_not_delay_the_end),
+        TEST(test_transmit_doubtful_flush_of_a_write_is_answered),
+        TEST(test_transmit_reads_the_same_test_blocks_as_the_plugin),
+        TEST(test_transmit_unsupported_zero_is_answered),
         TEST(test_transmit_failed_flush_is_told_once_to_each_session),
         TEST(test_transmit_failed_flush_is_told_to_flushes_that_come_together),
         TEST(test_transmit_failed_flush_of_a_write_is_told_again),

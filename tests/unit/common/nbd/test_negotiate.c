@@ -13,7 +13,7 @@
 #include "common/nbd/nbd.h"
 #include "common/nbd/negotiate.h"
 #include "common/nbd/request.h"
-#include "lun/nbd_export.h"
+#include "proxy/transmit.h"
 
 #define NAME "vm1"
 
