@@ -210,15 +210,18 @@ clients_leave(struct flush_client *f)
     forget_locked();
 }
 
-bool
-clients_alive(void)
+unsigned
+clients_count(bool *alive)
 {
-    bool alive = false;
+    unsigned n = 0;
 
+    *alive = false;
     SCOPED_LOCK(&lock);
-    for (struct client *c = first; c && !alive; c = c->next)
-        alive = c->here && is_alive(c->pid);
-    return alive;
+    for (struct client *c = first; c; c = c->next) {
+        n += c->here;
+        *alive = *alive || (c->here && is_alive(c->pid));
+    }
+    return n;
 }
 
 static bool

@@ -29,9 +29,10 @@ void clients_join_lun(struct flushes *f);
 struct flush_client *clients_join(int64_t pid);
 void clients_leave(struct flush_client *c);
 
-/* clients_alive - does a process live that has connected?  One that does not
- * may have left its connection to another, or to the kernel, as nbd-client. */
-bool clients_alive(void);
+/* clients_count - how many connections are open.  *alive: one of their
+ * processes lives.  One that does not may have left its connection to another,
+ * or to the kernel, as nbd-client. */
+unsigned clients_count(bool *alive);
 
 /* clients_save - put in path who is still to hear of a failure; after each
  * request that may have changed it. */

@@ -2,7 +2,7 @@
 /* The plugin's end: nbdkit quits, or a signal asks for it.
  *
  * Threads: one waits for a signal or for nbdkit to quit; nbdkit's call
- * ending_stop and tell of connections.
+ * ending_stop.
  */
 #include "plugin/ending.h"
 
@@ -26,6 +26,7 @@
 #include "plugin/front.h"
 
 #define NOTICE_MS 200 /* for nbdkit to notice that a client has gone */
+#define ANSWER_MS 100 /* for requests in flight to be answered */
 #define LOOK_MS   500 /* between two checks whether nbdkit quits */
 #define QUIT_S    1   /* nbdkit may take so long when it is told to quit */
 #define END_S     2 /* then we go, however the route is left: as when killed */
@@ -39,7 +40,6 @@ static bool ending; /* guarded by end_lock, and so is own.router */
 /* by themselves */
 static sem_t end_asked;
 static atomic_bool cleaning;
-static atomic_uint connections;
 
 /* nbdkit waits for requests before cleanup: those that are held, or hang, are
  * let go. */
@@ -103,6 +103,7 @@ static void
 hand_over(void)
 {
     struct sigaction act = {.sa_handler = end_now};
+    bool alive;
 
     sigaction(SIGALRM, &act, NULL);
     alarm(END_S);
@@ -110,11 +111,11 @@ hand_over(void)
     ending = true;
     pthread_mutex_unlock(&end_lock);
     /* VMs that are left without a disk are told of until it is served again. */
-    if (atomic_load(&connections) > 0)
+    if (clients_count(&alive) > 0)
         control_leave(own.control);
     else
         control_stop(own.control);
-    fronts_hand_over();
+    fronts_leave_lun(ANSWER_MS);
     router_hand_over(own.router);
     clients_save(); /* a flush may have failed whose VM gets no answer */
     _exit(EXIT_SUCCESS);
@@ -138,12 +139,12 @@ static unsigned
 count_connections(void)
 {
     const struct timespec moment = {.tv_nsec = 2000000};
+    unsigned n, tries = NOTICE_MS / 2;
+    bool alive;
 
-    for (unsigned i = 0;
-         i < NOTICE_MS / 2 && atomic_load(&connections) > 0 && !clients_alive();
-         i++)
+    while ((n = clients_count(&alive)) > 0 && !alive && tries-- > 0)
         nanosleep(&moment, NULL);
-    return atomic_load(&connections);
+    return n;
 }
 
 /* SIGTERM is an upgrade, or a restart by the administrator, and must not be an
@@ -238,16 +239,4 @@ ending_go_on(struct router *r)
 {
     own.router = r;
     pthread_mutex_unlock(&end_lock);
-}
-
-void
-ending_connected(void)
-{
-    atomic_fetch_add(&connections, 1);
-}
-
-void
-ending_disconnected(void)
-{
-    atomic_fetch_sub(&connections, 1);
 }

@@ -36,10 +36,4 @@ void ending_stop(void);
 bool ending_hold(void);
 void ending_go_on(struct router *r);
 
-/* ending_connected, ending_disconnected - a client came, or went.
- *
- * threads: any */
-void ending_connected(void);
-void ending_disconnected(void);
-
 #endif

@@ -11,8 +11,6 @@
 #include "common/thread.h"
 #include "plugin/clients.h"
 
-#define HAND_OVER_MS 100 /* for requests in flight to be answered */
-
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t moved = PTHREAD_COND_INITIALIZER;
 /* guarded by lock */
@@ -135,33 +133,15 @@ fronts_join_lun(struct router *r, const struct config_lun *l)
     wake_all_locked();
 }
 
-/* returns: have all front ends left the router within wait_ms? */
-static bool
-pause_locked(unsigned wait_ms)
+bool
+fronts_leave_lun(unsigned wait_ms)
 {
     uint64_t until_ms = clock_ms() + wait_ms;
 
+    SCOPED_LOCK(&lock);
     order = FRONT_PAUSE;
     wake_all_locked();
     while (!LIST_EMPTY(&joined) && wait_cond(&moved, &lock, until_ms))
         ;
     return LIST_EMPTY(&joined);
-}
-
-bool
-fronts_leave_lun(unsigned wait_ms)
-{
-    SCOPED_LOCK(&lock);
-    if (pause_locked(wait_ms))
-        return true;
-    order = FRONT_SERVE;
-    wake_all_locked();
-    return false;
-}
-
-void
-fronts_hand_over(void)
-{
-    SCOPED_LOCK(&lock);
-    pause_locked(HAND_OVER_MS);
 }

@@ -57,13 +57,10 @@ void front_submit(struct front *f, struct front_request *r);
  * owns: r and lun must stay until fronts_leave_lun has succeeded */
 void fronts_join_lun(struct router *r, const struct config_lun *lun);
 
-/* fronts_leave_lun - nothing is in flight to that router any more, and nothing
- * is sent there until fronts_join_lun.
+/* fronts_leave_lun - no front end takes a request until fronts_join_lun.  Waits
+ * for those that are in flight.
  *
- * returns: false: something was still in flight after wait_ms; all go on */
+ * returns: false: some were still in flight after wait_ms */
 bool fronts_leave_lun(unsigned wait_ms);
-
-/* fronts_hand_over - before router_hand_over: no new request is taken. */
-void fronts_hand_over(void);
 
 #endif

@@ -378,12 +378,9 @@ detour_open(int readonly)
     door_enter();
     c = clients_join(peer_pid());
     door_leave();
-    if (!c) {
+    if (!c)
         nbdkit_error("lun %s: cannot accept a connection: out of memory",
                      parameters.lun_name);
-        return NULL;
-    }
-    ending_connected();
     return c;
 }
 
@@ -395,7 +392,6 @@ detour_close(void *handle)
     request_reset(r, parameters.lun->timers.queue_limit);
     clients_leave(handle);
     door_leave();
-    ending_disconnected();
 }
 
 static int

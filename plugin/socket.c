@@ -21,7 +21,6 @@
 #include "health/control/unix_socket.h"
 #include "lun/buffers.h"
 #include "plugin/clients.h"
-#include "plugin/ending.h"
 #include "plugin/socket_impl.h"
 #include "plugin/ublk.h"
 
@@ -91,12 +90,10 @@ begin_requests(struct connection *c)
 
     getsockopt(c->fd, SOL_SOCKET, SO_PEERCRED, &peer, &len);
     c->client = clients_join(peer.pid);
-    if (!c->client) {
+    if (c->client)
+        c->phase = CONNECTION_REQUESTS;
+    else
         socket_close(c, strerror(ENOMEM));
-        return;
-    }
-    ending_connected();
-    c->phase = CONNECTION_REQUESTS;
 }
 
 static bool
@@ -204,7 +201,7 @@ accept_one(void)
     c->front = &s.front;
     c->fd = fd;
     c->negotiate.local = true;
-    STAILQ_INIT(&c->replies);
+    socket_init(c);
     TAILQ_INSERT_TAIL(&s.connections, c, entry);
     s.nconnections++;
     negotiate_greet(&out);
@@ -221,10 +218,8 @@ free_finished(void)
         if (c->phase < CONNECTION_LEAVING || c->bytes > 0)
             continue;
         socket_close(c, NULL);
-        if (c->client) {
+        if (c->client)
             clients_leave(c->client);
-            ending_disconnected();
-        }
         TAILQ_REMOVE(&s.connections, c, entry);
         s.nconnections--;
         free(c);

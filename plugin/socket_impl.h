@@ -31,11 +31,14 @@ struct connection {
     struct job *job;   /* the request whose payload is being read, or NULL */
     bool queued;       /* it waits for memory that others hold */
     TAILQ_ENTRY(connection) in_queue;
-    STAILQ_HEAD(, job) replies;
+    struct outbox replies;
     uint64_t turn_ms; /* since when the client owes a read or a payload */
     struct status_queue statuses;
     struct inbox inbox;
 };
+
+/* socket_init - prepare a zeroed connection for requests. */
+void socket_init(struct connection *c);
 
 /* socket_parse - start the requests in c->inbox, as far as memory allows. */
 void socket_parse(struct connection *c);

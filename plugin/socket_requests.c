@@ -25,18 +25,13 @@
 #define CROWDED_BYTES (2U << 20)
 #define STALLED_MS    10000
 
-#define REPLIES_AT_ONCE 64
-
 struct job {
     struct front_request r; /* the first: front.h hands it back */
     struct connection *c;
     struct nbd_request asked;
-    struct status_job status;
+    struct reply reply;
     size_t bytes; /* of the budgets */
     int error;    /* it was refused */
-    uint8_t head[REQUEST_REPLY_MAX];
-    struct iovec reply[2];
-    STAILQ_ENTRY(job) entry; /* in c->replies */
 };
 
 static struct buffers buffers;
@@ -129,12 +124,23 @@ socket_close_if_stalled(struct connection *c)
         socket_close(c, "it is stalled, and other clients need its memory");
 }
 
+/* Removes n bytes from the front of the replies. */
+static void
+mark_sent(struct connection *c, size_t n)
+{
+    const struct reply *p;
+
+    while ((p = outbox_sent(&c->replies, &n))) {
+        free_job(p->opaque);
+        c->turn_ms = clock_ms();
+    }
+}
+
 void
 socket_close(struct connection *c, const char *why)
 {
     static struct limit lines = {.burst = 20, .every_ms = 1000};
     unsigned withheld;
-    struct job *j;
 
     if (c->phase == CONNECTION_CLOSED)
         return;
@@ -148,16 +154,13 @@ socket_close(struct connection *c, const char *why)
     if (c->job)
         free_job(c->job);
     c->job = NULL;
-    while ((j = STAILQ_FIRST(&c->replies))) {
-        STAILQ_REMOVE_HEAD(&c->replies, entry);
-        free_job(j);
-    }
+    mark_sent(c, SIZE_MAX);
 }
 
 /* ---- replies ------------------------------------------------------------- */
 
 static void
-queue_reply(struct job *j)
+reply(struct job *j, int error)
 {
     struct connection *c = j->c;
 
@@ -167,17 +170,8 @@ queue_reply(struct job *j)
     }
     if (!is_clients_turn(c))
         c->turn_ms = clock_ms();
-    STAILQ_INSERT_TAIL(&c->replies, j, entry);
-}
-
-static void
-reply(struct job *j, int error)
-{
-    j->reply[0] = (struct iovec){
-        j->head, request_reply(&j->asked, &j->c->export, error, j->head)};
-    if (error == 0 && j->asked.type == NBD_CMD_READ)
-        j->reply[1] = (struct iovec){j->r.r.request.data, j->asked.count};
-    queue_reply(j);
+    j->reply.data = j->r.r.request.data;
+    outbox_add(&c->replies, &j->reply, &c->export, error);
 }
 
 /* A failure of the plugin itself is not reported as one of the LUN.  A client
@@ -192,42 +186,14 @@ socket_completed(struct front_request *r, int answer)
     reply(j, answer == -ECANCELED ? -ESHUTDOWN : answer);
 }
 
-/* Removes n bytes from the front of the replies. */
-static void
-mark_sent(struct connection *c, size_t n)
-{
-    struct job *j;
-
-    while ((j = STAILQ_FIRST(&c->replies))) {
-        for (struct iovec *v = j->reply; v < j->reply + 2; v++) {
-            size_t part = n < v->iov_len ? n : v->iov_len;
-
-            if (part > 0)
-                *v = (struct iovec){(char *)v->iov_base + part,
-                                    v->iov_len - part};
-            n -= part;
-            if (v->iov_len > 0)
-                return;
-        }
-        STAILQ_REMOVE_HEAD(&c->replies, entry);
-        free_job(j);
-        c->turn_ms = clock_ms();
-    }
-}
-
 void
 socket_send(struct connection *c)
 {
-    struct iovec parts[2 * REPLIES_AT_ONCE];
-    struct msghdr message = {.msg_iov = parts};
-    const struct job *j = STAILQ_FIRST(&c->replies);
+    struct iovec parts[OUTBOX_PARTS];
+    const struct msghdr message = {
+        .msg_iov = parts, .msg_iovlen = outbox_parts(&c->replies, parts)};
     ssize_t n;
 
-    for (; j && message.msg_iovlen / 2 < REPLIES_AT_ONCE;
-         j = STAILQ_NEXT(j, entry)) {
-        parts[message.msg_iovlen++] = j->reply[0];
-        parts[message.msg_iovlen++] = j->reply[1];
-    }
     if (message.msg_iovlen == 0)
         return;
     n = sendmsg(c->fd, &message, MSG_NOSIGNAL);
@@ -259,31 +225,23 @@ wake(void *opaque)
     lun_queue_interrupt(loop_queue(c->front->loop));
 }
 
-static void
-ask_status(struct job *j)
+void
+socket_init(struct connection *c)
 {
-    struct connection *c = j->c;
-
-    if (!c->statuses.find)
-        c->statuses = (struct status_queue){
-            .find = find_extents, .wake = wake, .opaque = c};
-    j->status = (struct status_job){
-        .r = &j->asked, .reply = (uint8_t *)j->r.r.request.data, .opaque = j};
-    c->front->in_flight++;
-    status_ask(&c->statuses, &j->status);
+    c->statuses =
+        (struct status_queue){.find = find_extents, .wake = wake, .opaque = c};
+    STAILQ_INIT(&c->statuses.asked);
+    STAILQ_INIT(&c->replies);
 }
 
 void
 socket_collect_statuses(struct connection *c)
 {
-    const struct status_job *s;
+    const struct reply *p;
 
-    while ((s = status_take(&c->statuses))) {
-        struct job *j = s->opaque;
-
+    while ((p = status_take(&c->statuses))) {
         c->front->in_flight--;
-        j->reply[0] = (struct iovec){s->reply, s->len};
-        queue_reply(j);
+        reply(p->opaque, 0);
     }
 }
 
@@ -313,7 +271,8 @@ start(struct job *j)
         return;
     }
     if (r->type == NBD_CMD_BLOCK_STATUS) {
-        ask_status(j);
+        j->c->front->in_flight++;
+        status_ask(&j->c->statuses, &j->reply);
         return;
     }
     c = request_command(r);
@@ -347,6 +306,7 @@ take(struct connection *c, const struct nbd_request *r)
     }
     j->c = c;
     j->asked = *r;
+    j->reply = (struct reply){.r = &j->asked, .data = data, .opaque = j};
     j->error = error;
     j->bytes = bytes;
     j->r.r.request.data = data;

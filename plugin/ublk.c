@@ -28,7 +28,6 @@
 #include "lun/error.h"
 #include "plugin/clients.h"
 #include "plugin/door.h"
-#include "plugin/ending.h"
 #include "plugin/front.h"
 
 #define DEPTH_MAX 4096        /* the driver's */
@@ -316,10 +315,7 @@ arrive(void)
     door_enter();
     u.client = clients_join(HOST_PID);
     door_leave();
-    if (!u.client)
-        return -ENOMEM;
-    ending_connected();
-    return 0;
+    return u.client ? 0 : -ENOMEM;
 }
 
 static void
@@ -328,7 +324,6 @@ part(void)
     door_enter();
     clients_leave(u.client);
     door_leave();
-    ending_disconnected();
     log_info("/dev/ublkb%u is no longer served", u.device.number);
 }
 

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -280,6 +281,23 @@ stream_write(struct stream *s, const void *buf, size_t len)
     }
     n = tls_failed(s, (int)n, &s->write_events);
     return n == 0 ? -ECONNRESET : n;
+}
+
+ssize_t
+stream_writev(struct stream *s, const struct iovec *parts, size_t n)
+{
+    uint8_t record[SSL3_RT_MAX_PLAIN_LENGTH];
+    size_t len = 0;
+
+    if (n == 1 || parts->iov_len >= sizeof record)
+        return stream_write(s, parts->iov_base, parts->iov_len);
+    for (size_t i = 0; i < n && len < sizeof record; i++) {
+        size_t part = MIN(parts[i].iov_len, sizeof record - len);
+
+        memcpy(record + len, parts[i].iov_base, part);
+        len += part;
+    }
+    return stream_write(s, record, len);
 }
 
 int

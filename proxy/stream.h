@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
+#include <sys/uio.h>
 
 #include <openssl/ssl.h>
 
@@ -59,6 +60,10 @@ ssize_t stream_read(struct stream *s, void *buf, size_t len);
  * for write_events.  After -EAGAIN the next call must offer the same bytes,
  * and may offer more of them. */
 ssize_t stream_write(struct stream *s, const void *buf, size_t len);
+
+/* stream_writev - the same for n parts, none of them empty; n > 0.  Small ones
+ * are copied, so that they share a TLS record. */
+ssize_t stream_writev(struct stream *s, const struct iovec *parts, size_t n);
 
 /* stream_flush - hand everything that was written to the socket.
  *

@@ -81,19 +81,6 @@ wake(void *opaque)
     eventfd_write(t->opt->wake_fd, 1);
 }
 
-static void
-answer_statuses(struct transmit *t)
-{
-    const struct status_job *s;
-
-    while ((s = status_take(&t->statuses))) {
-        struct job *j = s->opaque;
-
-        j->reply = (struct outbox_reply){.data = s->reply, .len = s->len};
-        outbox_add(&t->outbox, &j->reply);
-    }
-}
-
 /* ---- the loop ---------------------------------------------------------- */
 
 static void
@@ -115,7 +102,7 @@ obey(struct transmit *t)
 static bool
 idle(const struct transmit *t)
 {
-    return t->busy == 0 && outbox_empty(&t->outbox);
+    return t->busy == 0 && !t->blocked;
 }
 
 /* When an idle connection is to be closed. */
@@ -162,7 +149,7 @@ sleep_until_news(struct transmit *t)
 
     if (reading)
         fds[0].events |= t->opt->stream->read_events;
-    if (t->outbox.blocked)
+    if (t->blocked)
         fds[0].events |= t->opt->stream->write_events;
     if (t->readable && transmit_wants_more(t))
         timeout = 0; /* only its turn was over */
@@ -181,22 +168,41 @@ sleep_until_news(struct transmit *t)
 }
 
 static void
+send_replies(struct transmit *t)
+{
+    struct iovec parts[OUTBOX_PARTS];
+    const struct reply *p;
+    ssize_t rc = 0;
+    size_t n;
+
+    while (rc >= 0 && (n = outbox_parts(&t->outbox, parts)) > 0) {
+        rc = stream_writev(t->opt->stream, parts, n);
+        for (n = rc < 0 ? 0 : (size_t)rc; (p = outbox_sent(&t->outbox, &n));)
+            transmit_job_gone(t, p->opaque);
+    }
+    if (rc >= 0)
+        rc = stream_flush(t->opt->stream);
+    t->blocked = rc == -EAGAIN;
+    if (rc < 0 && !t->blocked)
+        transmit_stop(t, TRANSMIT_BROKEN, "%s", t->opt->stream->error);
+}
+
+static void
 loop(struct transmit *t)
 {
     while (!t->ended) {
+        const struct reply *status;
         size_t n;
-        int rc;
 
         obey(t);
-        answer_statuses(t);
+        while ((status = status_take(&t->statuses)))
+            transmit_job_answer(t, status->opaque, 0);
         n = transmit_lun_collect(t);
         transmit_receive(t);
         /* Fast devices are done by now; that saves a sleep. */
         if (!t->ended && t->running)
             n += transmit_lun_collect(t);
-        rc = outbox_flush(&t->outbox);
-        if (rc)
-            transmit_stop(t, TRANSMIT_BROKEN, "%s", t->opt->stream->error);
+        send_replies(t);
         if (n > 0)
             point_pass(POINT_ANSWERED);
         take_leave(t);
@@ -253,7 +259,8 @@ init(struct transmit *t, const struct transmit_options *opt)
     t->statuses =
         (struct status_queue){.find = find_extents, .wake = wake, .opaque = t};
     TAILQ_INIT(&t->at_lun);
-    outbox_init(&t->outbox, opt->stream, transmit_job_gone, t);
+    STAILQ_INIT(&t->statuses.asked);
+    STAILQ_INIT(&t->outbox);
     t->readable = true;
     if (opt->early_len > 0)
         memcpy(t->inbox.bytes, opt->early, opt->early_len);

@@ -18,17 +18,15 @@
 #include "common/nbd/status.h"
 #include "lun/course.h"
 #include "lun/lun.h"
-#include "proxy/outbox.h"
 #include "proxy/transmit.h"
 
 struct job {
     struct nbd_request r;
-    struct outbox_reply reply; /* in the outbox */
+    struct reply reply;
     struct lun_io *io;         /* ours unless running; or NULL */
     struct course course;      /* from transmit_lun_run on */
     unsigned begun;            /* of a flush: flushes_begin */
     bool reports;              /* flushes_hear is due when its reply has left */
-    struct status_job status;
     uint64_t sent_ms; /* to the LUN; valid while running */
     uint32_t charged; /* bytes of the host's that are its own */
     bool running;
@@ -52,6 +50,7 @@ struct transmit {
     uint64_t held;            /* bytes of payloads */
 
     bool readable;        /* the stream may have more */
+    bool blocked;         /* the stream takes no more now */
     bool quitting;        /* DISC came: answer what is left, then go */
     uint64_t drain_ms;    /* since when we drain; 0: we do not */
     uint64_t received_ms; /* last request */
@@ -92,9 +91,8 @@ void transmit_job_discharge(struct transmit *t, struct job *j);
  * owns:    j goes to the outbox, and so does what a READ has read */
 void transmit_job_answer(struct transmit *t, struct job *j, int error);
 
-/* transmit_job_gone - the answer r of a job has left, and the job is free;
- * opaque is its struct transmit.  For outbox_init. */
-void transmit_job_gone(void *opaque, struct outbox_reply *r);
+/* transmit_job_gone - the answer of j has left, and j is free. */
+void transmit_job_gone(struct transmit *t, struct job *j);
 
 /* ---- transmit_lun.c ---------------------------------------------------- */
 

@@ -15,7 +15,7 @@ transmit_job_take(struct transmit *t, const struct nbd_request *r)
     struct job *j = t->free;
 
     t->free = j->next;
-    *j = (struct job){.r = *r};
+    *j = (struct job){.r = *r, .reply = {.r = &j->r, .opaque = j}};
     t->busy++;
     t->held += transmit_payload(r);
     atomic_store(&t->opt->member->inflight, t->busy);
@@ -37,9 +37,11 @@ transmit_job_discharge(struct transmit *t, struct job *j)
     j->charged = 0;
 }
 
-static void
-job_free(struct transmit *t, struct job *j)
+void
+transmit_job_gone(struct transmit *t, struct job *j)
 {
+    if (j->reports)
+        flushes_hear(lun_flushes(t->opt->lun), t->opt->client, j->begun);
     lun_io_put(j->io);
     transmit_job_discharge(t, j);
     t->busy--;
@@ -51,29 +53,15 @@ job_free(struct transmit *t, struct job *j)
 }
 
 void
-transmit_job_gone(void *opaque, struct outbox_reply *r)
-{
-    struct job *j = (struct job *)((char *)r - offsetof(struct job, reply));
-    struct transmit *t = opaque;
-
-    if (j->reports)
-        flushes_hear(lun_flushes(t->opt->lun), t->opt->client, j->begun);
-    job_free(t, j);
-}
-
-void
 transmit_job_answer(struct transmit *t, struct job *j, int error)
 {
-    j->reply.head_len =
-        request_reply(&j->r, &t->opt->export, error, j->reply.head);
     if (!error && j->r.type == NBD_CMD_READ) {
         j->reply.data = j->io->data;
-        j->reply.len = j->r.count;
         atomic_fetch_add(&t->opt->member->bytes_read, j->r.count);
-    } else {
+    } else if (j->r.type != NBD_CMD_BLOCK_STATUS) {
         /* the payload's memory is not needed while the reply waits */
         lun_io_put(j->io);
         j->io = NULL;
     }
-    outbox_add(&t->outbox, &j->reply);
+    outbox_add(&t->outbox, &j->reply, &t->opt->export, error);
 }

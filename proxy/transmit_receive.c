@@ -70,9 +70,8 @@ ask_status(struct transmit *t, struct job *j)
         refuse(t, j, -ENOMEM);
         return;
     }
-    j->status = (struct status_job){
-        .r = &j->r, .reply = (uint8_t *)j->io->data, .opaque = j};
-    status_ask(&t->statuses, &j->status);
+    j->reply.data = j->io->data;
+    status_ask(&t->statuses, &j->reply);
 }
 
 /* A flush failure that the client is owed is reported without waiting for the

@@ -8,11 +8,11 @@
 static void
 reply(struct status_queue *q, const struct lun_extent *extents, int n)
 {
-    struct status_job *j = q->first;
-    const struct lun_extent allocated = {.count = j->r->count};
+    struct reply *p = STAILQ_FIRST(&q->asked);
+    const struct lun_extent allocated = {.count = p->r->count};
 
-    j->len = n > 0 ? request_status(j->r, extents, (size_t)n, j->reply)
-                   : request_status(j->r, &allocated, 1, j->reply);
+    p->status_len = n > 0 ? request_status(p->r, extents, (size_t)n, p->data)
+                          : request_status(p->r, &allocated, 1, p->data);
     q->found = true;
     q->wake(q->opaque);
 }
@@ -21,7 +21,7 @@ static void *
 find(void *opaque)
 {
     struct status_queue *q = opaque;
-    const struct nbd_request *r = q->first->r;
+    const struct nbd_request *r = STAILQ_FIRST(&q->asked)->r;
     size_t max = r->flags & NBD_CMD_FLAG_REQ_ONE ? 1 : REQUEST_EXTENTS;
     struct lun_extent extents[REQUEST_EXTENTS];
 
@@ -33,18 +33,18 @@ static void
 start_first(struct status_queue *q)
 {
     q->found = false;
-    q->has_thread = q->first && thread_start(&q->thread, find, q) == 0;
-    if (q->first && !q->has_thread)
+    if (STAILQ_EMPTY(&q->asked))
+        return;
+    q->has_thread = thread_start(&q->thread, find, q) == 0;
+    if (!q->has_thread)
         reply(q, NULL, 0);
 }
 
 void
-status_ask(struct status_queue *q, struct status_job *j)
+status_ask(struct status_queue *q, struct reply *p)
 {
-    j->next = NULL;
-    *(q->first ? &q->last->next : &q->first) = j;
-    q->last = j;
-    if (q->first == j)
+    STAILQ_INSERT_TAIL(&q->asked, p, entry);
+    if (STAILQ_FIRST(&q->asked) == p)
         start_first(q);
 }
 
@@ -56,15 +56,15 @@ status_wait(struct status_queue *q)
     q->has_thread = false;
 }
 
-struct status_job *
+struct reply *
 status_take(struct status_queue *q)
 {
-    struct status_job *j = q->first;
+    struct reply *p = STAILQ_FIRST(&q->asked);
 
     if (!q->found)
         return NULL;
     status_wait(q);
-    q->first = j->next;
+    STAILQ_REMOVE_HEAD(&q->asked, entry);
     start_first(q);
-    return j;
+    return p;
 }

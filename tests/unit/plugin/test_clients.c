@@ -77,12 +77,41 @@ test_clients_second_connection_leaves_no_debt(void **state)
     flushes_fini(&f);
 }
 
+/* nbd-client exits, and leaves its connection to the kernel. */
+static void
+test_clients_are_counted_whether_their_process_lives_or_not(void **state)
+{
+    struct flush_client *dead, *living;
+    struct flushes f;
+    bool alive;
+
+    (void)state;
+    flushes_init(&f, "vm");
+    clients_init(&f, "/nowhere");
+    dead = clients_join(INT32_MAX); /* above any pid_max */
+    assert_int_equal(clients_count(&alive), 1);
+    assert_false(alive);
+    living = clients_join(getpid());
+    assert_int_equal(clients_count(&alive), 2);
+    assert_true(alive);
+    flushes_lose(&f, -EIO); /* so it is remembered after it has left */
+    clients_leave(living);
+    assert_int_equal(clients_count(&alive), 1);
+    assert_false(alive);
+    clients_leave(dead);
+    assert_int_equal(clients_count(&alive), 0);
+    clients_fini();
+    flushes_fini(&f);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_clients_hear_of_a_failure_once_across_luns),
         cmocka_unit_test(test_clients_second_connection_leaves_no_debt),
+        cmocka_unit_test(
+            test_clients_are_counted_whether_their_process_lives_or_not),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

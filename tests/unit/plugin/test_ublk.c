@@ -150,13 +150,12 @@ __wrap_lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room)
 struct flush_client *__wrap_clients_join(int64_t pid);
 void __wrap_clients_leave(struct flush_client *c);
 void __wrap_clients_save(void);
-void __wrap_ending_connected(void);
-void __wrap_ending_disconnected(void);
 
 struct flush_client *
 __wrap_clients_join(int64_t pid)
 {
     assert_int_equal(pid, 1);
+    atomic_fetch_add(&connections, 1);
     return &t.client;
 }
 
@@ -164,24 +163,13 @@ void
 __wrap_clients_leave(struct flush_client *c)
 {
     assert_ptr_equal(c, &t.client);
+    atomic_fetch_sub(&connections, 1);
 }
 
 void
 __wrap_clients_save(void)
 {
     atomic_fetch_add(&saved, 1);
-}
-
-void
-__wrap_ending_connected(void)
-{
-    atomic_fetch_add(&connections, 1);
-}
-
-void
-__wrap_ending_disconnected(void)
-{
-    atomic_fetch_sub(&connections, 1);
 }
 
 static int
@@ -329,6 +317,11 @@ test_ublk_lun_is_not_left_under_a_request(void **state)
     assert_false(fronts_leave_lun(20));
     gate_open_local(&t.gate, 1);
     eventually(atomic_load(&driver.result[1]) == KiB);
+    ask(0, UBLK_READ, 0, KiB); /* new ones wait, as at the process's end */
+    usleep(20000);
+    assert_int_equal(atomic_load(&driver.result[0]), NOT_YET);
+    fronts_join_lun(router, &section);
+    eventually(atomic_load(&driver.result[0]) == KiB);
 }
 
 static void

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The proxy's end of a TLS connection, with OpenSSL's own client at the other.
  */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -139,12 +141,53 @@ test_stream_key_is_renewed_before_it_is_worn_out(void **state)
     assert_arrives("and on");
 }
 
+/* Each -EAGAIN is followed by a call that offers one part more. */
+static void
+test_stream_parts_arrive_whole_through_a_full_socket(void **state)
+{
+    static const size_t sizes[] = {16, 4096, 28, RECORD, 16, 70000, 1, 300};
+    static uint8_t out[2 << 20], in[sizeof out];
+    size_t sent = 0, got = 0, full = 0;
+
+    (void)state;
+    SSL_set_mode(t.server.ssl, SSL_MODE_ENABLE_PARTIAL_WRITE |
+                                   SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    for (size_t i = 0; i < sizeof out; i++)
+        out[i] = (uint8_t)(i % 251);
+    for (size_t n = 1; got < sizeof out;) {
+        struct iovec parts[64];
+        size_t used = 0, read;
+        ssize_t rc;
+
+        for (size_t at = sent; used < n && at < sizeof out; used++) {
+            size_t len = MIN(sizes[(sent + used) % 8], sizeof out - at);
+
+            parts[used] = (struct iovec){out + at, len};
+            at += len;
+        }
+        rc = used ? stream_writev(&t.server, parts, used)
+                  : stream_flush(&t.server);
+        assert_true(rc >= 0 || rc == -EAGAIN);
+        sent += rc > 0 ? (size_t)rc : 0;
+        full += rc == -EAGAIN;
+        n = rc == -EAGAIN ? MIN(n + 1, 64) : 1 + sent % 5;
+        while (rc <= 0 && got < sizeof in &&
+               SSL_read_ex(t.client, in + got, sizeof in - got, &read) == 1)
+            got += read;
+    }
+    assert_true(full > 0);
+    assert_memory_equal(in, out, sizeof out);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
             test_stream_key_is_renewed_before_it_is_worn_out, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_stream_parts_arrive_whole_through_a_full_socket, setup,
+            teardown),
     };
 
     return cmocka_run_group_tests_name("stream", tests, NULL, NULL);

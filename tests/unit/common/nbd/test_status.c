@@ -38,22 +38,23 @@ wake(void *opaque)
 }
 
 static struct status_queue queue;
-static struct status_job jobs[JOBS];
+static struct reply jobs[JOBS];
+static uint8_t replies[JOBS][REQUEST_STATUS_MAX];
 
 static int
 ask_all(void **state)
 {
     static struct nbd_request requests[JOBS];
-    static uint8_t replies[JOBS][REQUEST_STATUS_MAX];
 
     (void)state;
     asked = 0;
     sem_init(&may_answer, 0, 0);
     sem_init(&woken, 0, 0);
     queue = (struct status_queue){.find = find, .wake = wake};
+    STAILQ_INIT(&queue.asked);
     for (size_t i = 0; i < JOBS; i++) {
         requests[i] = (struct nbd_request){.offset = i * 512, .count = 512};
-        jobs[i] = (struct status_job){.r = &requests[i], .reply = replies[i]};
+        jobs[i] = (struct reply){.r = &requests[i], .data = replies[i]};
         status_ask(&queue, &jobs[i]);
     }
     return 0;
@@ -69,9 +70,9 @@ test_status_replies_in_order_and_calls_the_unknown_allocated(void **state)
         sem_wait(&woken);
         assert_int_equal(asked, i + 1);
         assert_ptr_equal(status_take(&queue), &jobs[i]);
-        assert_int_equal(jobs[i].len, 32);
-        assert_int_equal(nbd_get32(jobs[i].reply + 24), 512);
-        assert_int_equal(nbd_get32(jobs[i].reply + 28),
+        assert_int_equal(jobs[i].status_len, 32);
+        assert_int_equal(nbd_get32(replies[i] + 24), 512);
+        assert_int_equal(nbd_get32(replies[i] + 28),
                          i == 1 ? 0 : NBD_STATE_HOLE | NBD_STATE_ZERO);
     }
     assert_null(status_take(&queue));
