@@ -33,7 +33,7 @@
 #include "lun/error.h"
 
 /* An EIO may be the LUN's word or that of paths that die.  A peer's counts for
- * more, since its proxy reads the LUN's first block before it says so: it is
+ * more, since its proxy reads a test block before it says so: it is
  * believed the second time, or after one of our own paths.  Without a peer our
  * own paths are believed after this many tries, each of them on a route that
  * was opened anew, which a probe that succeeded goes before. */
@@ -304,7 +304,7 @@ hear(struct course *c, struct course_step *s, const struct course_event *ev)
         judge_local(c, s, ev->error);
 }
 
-/* found: what reading the first block gave, or the peer's flush; where nothing
+/* found: what reading a test block gave, or the peer's flush; where nothing
  * came, an error that is no word of the LUN's */
 static void
 looked(struct course *c, struct course_step *s, int found)

@@ -41,14 +41,14 @@ flushes_leave(struct flushes *f, struct flush_client *c)
 {
     SCOPED_LOCK(&f->lock);
     if (--c->connections == 0)
-        c->owed = c->heard != f->failures;
+        c->owed = c->heard != f->failures || f->doubts > 0;
 }
 
 bool
 flushes_owed(struct flushes *f, const struct flush_client *c)
 {
     SCOPED_LOCK(&f->lock);
-    return c->connections > 0 ? c->heard != f->failures : c->owed;
+    return (c->connections > 0 || c->owed) && c->heard != f->failures;
 }
 
 int

@@ -38,7 +38,7 @@ struct flush_client {
     unsigned connections;
     unsigned told;  /* failures, in answers */
     unsigned heard; /* of these, before it last flushed: the answer has come */
-    bool owed;      /* when its last connection ended it had not heard of all */
+    bool owed;      /* it left with a failure unheard of, or in doubt */
 };
 
 /* flushes_init, flushes_fini - lun stays the caller's, and must outlive f. */
@@ -48,8 +48,8 @@ void flushes_fini(struct flushes *f);
 /* flushes_join, flushes_leave - a connection of c begins, and ends.
  *
  * A newcomer hears of an earlier failure only if no client has yet; who comes
- * back does, of those that were before he left, and once more if he may not
- * have got the answer. */
+ * back does, of those that were before he left, judged or not, and once more if
+ * he may not have got the answer. */
 void flushes_join(struct flushes *f, struct flush_client *c);
 void flushes_leave(struct flushes *f, struct flush_client *c);
 

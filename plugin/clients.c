@@ -104,7 +104,8 @@ is_owed(const struct client *c)
 static bool
 may_come_back(const struct client *c)
 {
-    return flushes && is_owed(c) && is_alive(c->pid);
+    return flushes && (flushes_in_doubt(flushes) || is_owed(c)) &&
+           is_alive(c->pid);
 }
 
 static void
@@ -181,21 +182,18 @@ clients_join(int64_t pid)
     forget_locked();
     for (c = first; c && (c->here || c->pid != pid); c = c->next)
         ;
-    if (!c) {
-        bool owed = is_owed_locked(pid);
-
+    if (!c)
         c = add_locked(pid);
-        if (c && owed) {
-            c->copied = true;
-            c->failures = flushes_count(flushes);
-            flushes_owe(flushes, &c->flushes);
-        }
+    if (!c)
+        return NULL;
+    if (!is_owed(c) && is_owed_locked(pid)) {
+        c->copied = true;
+        c->failures = flushes_count(flushes);
+        flushes_owe(flushes, &c->flushes);
     }
-    if (c) {
-        c->here = true;
-        flushes_join(flushes, &c->flushes);
-    }
-    return c ? &c->flushes : NULL;
+    c->here = true;
+    flushes_join(flushes, &c->flushes);
+    return &c->flushes;
 }
 
 void

@@ -96,7 +96,7 @@ void transmit_job_gone(struct transmit *t, struct job *j);
 
 /* ---- transmit_lun.c ---------------------------------------------------- */
 
-/* transmit_lun_run - j->io is complete: to the LUN with it. */
+/* transmit_lun_run - send j to the LUN; j->io has its payload, or room. */
 void transmit_lun_run(struct transmit *t, struct job *j);
 
 /* transmit_lun_forget - the connection ends before j is answered, which comes

@@ -77,6 +77,69 @@ test_clients_second_connection_leaves_no_debt(void **state)
     flushes_fini(&f);
 }
 
+/* A VM reconnects while the failure of another one's flush is being judged.
+ * returns: the result of its next flush */
+static int
+reconnect_around(int verdict, bool back_first)
+{
+    struct flush_client *vm;
+    struct flushes f;
+    int e;
+
+    flushes_init(&f, "vm");
+    clients_init(&f, "/nowhere");
+    vm = clients_join(getpid());
+    flushes_doubt(&f);
+    clients_leave(vm);
+    clients_leave(clients_join(INT32_MAX)); /* others come and go */
+    vm = back_first ? clients_join(getpid()) : NULL;
+    flushes_judge(&f, verdict);
+    if (!vm)
+        vm = clients_join(getpid());
+    e = flush(&f, vm);
+    assert_int_equal(flush(&f, vm), 0);
+    clients_leave(vm);
+    clients_fini();
+    flushes_fini(&f);
+    return e;
+}
+
+static void
+test_clients_that_leave_during_a_doubt_hear_its_verdict(void **state)
+{
+    (void)state;
+    assert_int_equal(reconnect_around(-EIO, false), -EIO);
+    assert_int_equal(reconnect_around(-EIO, true), -EIO);
+    assert_int_equal(reconnect_around(0, false), 0);
+    assert_int_equal(reconnect_around(0, true), 0);
+}
+
+/* Nothing tells which of the process's two disks has reconnected. */
+static void
+test_clients_doubt_hides_no_debt_of_another_connection(void **state)
+{
+    struct flush_client *owed, *other;
+    struct flushes f;
+
+    (void)state;
+    flushes_init(&f, "vm");
+    clients_init(&f, "/nowhere");
+    owed = clients_join(getpid());
+    flushes_lose(&f, -EIO);
+    other = clients_join(getpid());
+    assert_int_equal(flush(&f, other), -EIO);
+    assert_int_equal(flush(&f, other), 0);
+    flushes_doubt(&f);
+    clients_leave(other);
+    other = clients_join(getpid());
+    flushes_judge(&f, 0);
+    assert_int_equal(flush(&f, other), -EIO);
+    clients_leave(other);
+    clients_leave(owed);
+    clients_fini();
+    flushes_fini(&f);
+}
+
 /* nbd-client exits, and leaves its connection to the kernel. */
 static void
 test_clients_are_counted_whether_their_process_lives_or_not(void **state)
@@ -110,6 +173,10 @@ main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_clients_hear_of_a_failure_once_across_luns),
         cmocka_unit_test(test_clients_second_connection_leaves_no_debt),
+        cmocka_unit_test(
+            test_clients_that_leave_during_a_doubt_hear_its_verdict),
+        cmocka_unit_test(
+            test_clients_doubt_hides_no_debt_of_another_connection),
         cmocka_unit_test(
             test_clients_are_counted_whether_their_process_lives_or_not),
     };

@@ -236,8 +236,9 @@ test_transmit_flush_waits_for_the_doubt_of_another_session(void **state)
     assert_int_equal(fake.submitted, 2); /* waiting costs the array nothing */
 }
 
+/* The client sends that flush again, on a new connection. */
 static void
-test_transmit_flush_that_waits_does_not_delay_the_end(void **state)
+test_transmit_flush_that_waits_at_the_end_is_owed_the_verdict(void **state)
 {
     struct bench *b = *state;
 
@@ -249,8 +250,10 @@ test_transmit_flush_that_waits_does_not_delay_the_end(void **state)
     expect_silence(b);
     order(b, SESSION_FINISH);
     expect_closed(b);
-    flushes_judge(&fake.flushes, 0);
+    flushes_judge(&fake.flushes, -EIO);
     assert_int_equal(ended(b), TRANSMIT_ORDERED);
+    flushes_join(&fake.flushes, &b->client);
+    assert_int_equal(flushes_pending(&fake.flushes, &b->client), -EIO);
 }
 
 /* Unlike the plugin, the proxy keeps its paths after such a write. */
@@ -468,7 +471,7 @@ main(void)
         TEST(test_transmit_doubt_that_hangs_is_abandoned),
         TEST(test_transmit_lun_error_is_answered),
         TEST(test_transmit_flush_waits_for_the_doubt_of_another_session),
-        TEST(test_transmit_flush_that_waits_does_not_delay_the_end),
+        TEST(test_transmit_flush_that_waits_at_the_end_is_owed_the_verdict),
         TEST(test_transmit_doubtful_flush_of_a_write_is_answered),
         TEST(test_transmit_reads_the_same_test_blocks_as_the_plugin),
         TEST(test_transmit_unsupported_zero_is_answered),
