@@ -23,7 +23,9 @@ direct_write() {
 
 reserved() { array keys | grep -q holds; }
 unreserved() { ! reserved; }
-reserves() { array log | grep -Ec ' 5f ?01'; }
+# reserves FROM - RESERVE commands in the array's log from that entry on.  The log
+# is a ring, which a load overwrites.
+reserves() { array log "$1" | grep -Ec ' 5f ?01'; }
 
 # says NAME JSON - a condition: what the process reports of the reservation.
 says() {
@@ -99,7 +101,7 @@ black_hole a
 expect_route a "redirected b" 8000
 is "other blocks are written through the peer" "$(vm "$(writes 3 9)")" ok
 is "the held write's block waits" "$(cat "$LAB_DIR/first")" ""
-is "nothing has reserved the LUN" "$(reserves)" 0
+is "nothing has reserved the LUN" "$(reserves 0)" 0
 
 start_proxy c
 check "the last host's registration reserves it" within 5000 reserved
@@ -203,10 +205,10 @@ start_proxy a
 within 10000 proxy_is a serving
 kill_proxy a
 rm "$(control_socket proxy-a)"
-before=$(reserves)
+mark=$(array log | awk '/^[0-9]/ { n = $1 } END { print n + 1 }')
 check "an unreserved LUN with keys is released" exits a 0 release disk b c
-is "without being reserved meanwhile" "$(reserves)" "$before"
+is "without being reserved meanwhile" "$(reserves "$mark")" 0
 check "--force reserves it although hosts are missing" exits a 0 reserve disk --force
 check "which the array confirms" reserved
-check "and its log as well" test "$(reserves)" -gt "$before"
+check "and its log as well" test "$(reserves "$mark")" -gt 0
 lab_end
