@@ -95,6 +95,7 @@ flushes_doubt(struct flushes *f)
 void
 flushes_judge(struct flushes *f, int error)
 {
+    void (*notify)(void) = NULL;
     unsigned withheld;
 
     if (error &&
@@ -102,13 +103,17 @@ flushes_judge(struct flushes *f, int error)
         log_error("lun %s: a flush failed (%s): earlier writes may be lost; "
                   "each client's next flush returns an error",
                   f->lun, strerror(-error));
-    SCOPED_LOCK(&f->lock);
+    pthread_mutex_lock(&f->lock);
     if (error) {
         f->failures++;
         f->error = error;
+        notify = f->notify;
     }
     if (--f->doubts == 0)
         pthread_cond_broadcast(&f->judged);
+    pthread_mutex_unlock(&f->lock);
+    if (notify)
+        notify();
 }
 
 void

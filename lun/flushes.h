@@ -87,7 +87,7 @@ void flushes_judge(struct flushes *f, int error);
  */
 void flushes_lose(struct flushes *f, int error);
 
-/* flushes_watch - have notify called after each flushes_lose, in its thread and
+/* flushes_watch - have notify called after each failure, in its thread and
  * without the lock of f.  It must not call into the LUN. */
 void flushes_watch(struct flushes *f, void (*notify)(void));
 

@@ -177,16 +177,18 @@ struct flush_client *
 clients_join(int64_t pid)
 {
     struct client *c;
+    bool owed;
 
     SCOPED_LOCK(&lock);
     forget_locked();
+    owed = is_owed_locked(pid);
     for (c = first; c && (c->here || c->pid != pid); c = c->next)
         ;
     if (!c)
         c = add_locked(pid);
     if (!c)
         return NULL;
-    if (!is_owed(c) && is_owed_locked(pid)) {
+    if (owed && !is_owed(c)) {
         c->copied = true;
         c->failures = flushes_count(flushes);
         flushes_owe(flushes, &c->flushes);

@@ -28,7 +28,7 @@ completed(struct loop_request *done, int answer)
     char text[REQUEST_COMPLAINT_MAX];
 
     f->in_flight--;
-    if (r->owed || (answer < 0 && (q->op == LUN_FLUSH || q->flags & LUN_FUA)))
+    if (r->owed)
         clients_save();
     if (answer < 0 && request_complaint(f->lun->name, q, answer, text))
         log_error("%s", text);

@@ -535,8 +535,7 @@ run(void *client, enum lun_op op, void *data, uint32_t count, uint64_t offset,
     char text[REQUEST_COMPLAINT_MAX];
     int e = request_run(r, &q, parameters.lun->timers.queue_limit);
 
-    if (owed || (op == LUN_FLUSH && flushes_owed(f, client)) ||
-        (e < 0 && (q.flags & LUN_FUA)))
+    if (owed)
         clients_save();
     door_leave();
     if (e == 0)

@@ -6,12 +6,16 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 #include <cmocka.h>
 
 #include "plugin/clients.h"
 
 /* What a flush of c that went well is answered. */
+#define NOWHERE "/dev/null/flushes" /* can be neither read nor written */
+
 static int
 flush(struct flushes *f, struct flush_client *c)
 {
@@ -27,7 +31,7 @@ test_clients_hear_of_a_failure_once_across_luns(void **state)
     (void)state;
     flushes_init(&before, "vm");
     flushes_init(&after, "vm");
-    clients_init(&before, "/nowhere");
+    clients_init(&before, NOWHERE);
     older = clients_join(getpid());
     late = clients_join(getpid());
     newer = clients_join(getpid());
@@ -61,7 +65,7 @@ test_clients_second_connection_leaves_no_debt(void **state)
 
     (void)state;
     flushes_init(&f, "vm");
-    clients_init(&f, "/nowhere");
+    clients_init(&f, NOWHERE);
     vm = clients_join(getpid());
     flushes_doubt(&f);
     flushes_judge(&f, -EIO);
@@ -87,7 +91,7 @@ reconnect_around(int verdict, bool back_first)
     int e;
 
     flushes_init(&f, "vm");
-    clients_init(&f, "/nowhere");
+    clients_init(&f, NOWHERE);
     vm = clients_join(getpid());
     flushes_doubt(&f);
     clients_leave(vm);
@@ -123,7 +127,7 @@ test_clients_doubt_hides_no_debt_of_another_connection(void **state)
 
     (void)state;
     flushes_init(&f, "vm");
-    clients_init(&f, "/nowhere");
+    clients_init(&f, NOWHERE);
     owed = clients_join(getpid());
     flushes_lose(&f, -EIO);
     other = clients_join(getpid());
@@ -140,6 +144,41 @@ test_clients_doubt_hides_no_debt_of_another_connection(void **state)
     flushes_fini(&f);
 }
 
+/* A peer's answer to the last flush of a failback belongs to no request. */
+static void
+test_clients_verdict_is_saved_for_a_successor_at_once(void **state)
+{
+    char dir[] = "/tmp/detour-clients-XXXXXX", path[64];
+    struct flush_client *vm;
+    struct flushes f;
+
+    (void)state;
+    assert_non_null(mkdtemp(dir));
+    snprintf(path, sizeof path, "%s/flushes", dir);
+    flushes_init(&f, "vm");
+    clients_init(&f, path);
+    vm = clients_join(getpid());
+    flushes_doubt(&f);
+    flushes_judge(&f, 0);
+    assert_int_equal(access(path, F_OK), -1);
+    flushes_doubt(&f);
+    flushes_judge(&f, -EIO);
+    clients_leave(vm);
+    clients_fini();
+    flushes_fini(&f);
+
+    flushes_init(&f, "vm");
+    clients_init(&f, path);
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(rmdir(dir), 0);
+    vm = clients_join(getpid());
+    assert_int_equal(flush(&f, vm), -EIO);
+    assert_int_equal(flush(&f, vm), 0);
+    clients_leave(vm);
+    clients_fini();
+    flushes_fini(&f);
+}
+
 /* nbd-client exits, and leaves its connection to the kernel. */
 static void
 test_clients_are_counted_whether_their_process_lives_or_not(void **state)
@@ -150,7 +189,7 @@ test_clients_are_counted_whether_their_process_lives_or_not(void **state)
 
     (void)state;
     flushes_init(&f, "vm");
-    clients_init(&f, "/nowhere");
+    clients_init(&f, NOWHERE);
     dead = clients_join(INT32_MAX); /* above any pid_max */
     assert_int_equal(clients_count(&alive), 1);
     assert_false(alive);
@@ -173,6 +212,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_clients_hear_of_a_failure_once_across_luns),
         cmocka_unit_test(test_clients_second_connection_leaves_no_debt),
+        cmocka_unit_test(test_clients_verdict_is_saved_for_a_successor_at_once),
         cmocka_unit_test(
             test_clients_that_leave_during_a_doubt_hear_its_verdict),
         cmocka_unit_test(

@@ -251,8 +251,9 @@ test_ublk_errors_are_the_block_layers(void **state)
     assert_int_equal(ublk_serve(&device), 0);
     assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), -EIO);
     assert_int_equal(answer_to(0, UBLK_WRITE, 0, KiB), -ENOSPC);
-    assert_int_equal(atomic_load(&saved), 0);
     assert_int_equal(answer_to(0, UBLK_FLUSH, 0, 0), -ENOSPC);
+    assert_int_equal(atomic_load(&saved), 0);
+    assert_int_equal(answer_to(0, UBLK_FLUSH, 0, 0), 0); /* it has heard */
     assert_int_equal(atomic_load(&saved), 1);
 }
 
