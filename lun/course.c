@@ -364,8 +364,9 @@ course_command(const struct course *c)
             .count = c->piece_count};
     if (!c->route.local)
         return (struct lun_command){.op = LUN_FLUSH};
-    return (struct lun_command){.op = LUN_READ,
-                                .offset =
-                                    lun_test_offset(c->looks, c->route.size),
-                                .count = c->route.test_size};
+    return (struct lun_command){
+        .op = LUN_READ,
+        .offset = lun_test_offset(c->looks, c->route.size),
+        .count = c->route.test_size,
+    };
 }

@@ -89,8 +89,8 @@ struct course_step {
     bool leaves, dirty; /* gate_leave */
     bool came_back;     /* dirty, but no range to wait for: its carrier has
                            an answer */
-    enum course_report report; /* with */
-    int error;
+    enum course_report report;
+    int error; /* that led to the report */
 };
 
 /* course_begin - a request has come; it is in COURSE_ENTER.

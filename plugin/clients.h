@@ -34,8 +34,8 @@ void clients_leave(struct flush_client *c);
  * or to the kernel, as nbd-client. */
 unsigned clients_count(bool *alive);
 
-/* clients_save - put in path who is still to hear of a failure; after the
- * flush of a client that was.  A new failure is saved without this call. */
+/* clients_save - put in path who is still to hear of a failure.  Call it after
+ * the flush of such a client; a new failure is saved by itself. */
 void clients_save(void);
 
 #endif

@@ -20,7 +20,7 @@ enum front_order {
 struct front_request {
     struct loop_request r; /* the caller sets r.request */
     struct front *front;
-    bool owed; /* a flush that may settle a debt that is on file */
+    bool owed; /* a flush that may report an earlier failure */
 };
 
 struct front {

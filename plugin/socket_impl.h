@@ -27,9 +27,9 @@ struct connection {
     uint64_t asked_ms; /* since when an option waits for the LUN; 0: none */
     struct request_export export;
 
-    size_t bytes;      /* of the memory budget; 0: it has no request */
-    struct job *job;   /* the request whose payload is being read, or NULL */
-    bool queued;       /* it waits for memory that others hold */
+    size_t bytes;    /* of the memory budget; 0: it has no request */
+    struct job *job; /* the request whose payload is being read, or NULL */
+    bool queued;     /* it waits for memory that others hold */
     TAILQ_ENTRY(connection) in_queue;
     struct outbox replies;
     uint64_t turn_ms; /* since when the client owes a read or a payload */

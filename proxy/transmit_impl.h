@@ -23,12 +23,12 @@
 struct job {
     struct nbd_request r;
     struct reply reply;
-    struct lun_io *io;         /* ours unless running; or NULL */
-    struct course course;      /* from transmit_lun_run on */
-    unsigned begun;            /* of a flush: flushes_begin */
-    bool reports;              /* flushes_hear is due when its reply has left */
-    uint64_t sent_ms; /* to the LUN; valid while running */
-    uint32_t charged; /* bytes of the host's that are its own */
+    struct lun_io *io;    /* ours unless running; or NULL */
+    struct course course; /* from transmit_lun_run on */
+    unsigned begun;       /* of a flush: flushes_begin */
+    bool reports;         /* flushes_hear is due when its reply has left */
+    uint64_t sent_ms;     /* to the LUN; valid while running */
+    uint32_t charged;     /* bytes of the host's that are its own */
     bool running;
     TAILQ_ENTRY(job) entry; /* of at_lun */
     struct job *next;       /* of free, or of settling */
