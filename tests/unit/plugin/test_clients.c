@@ -148,13 +148,14 @@ test_clients_doubt_hides_no_debt_of_another_connection(void **state)
 static void
 test_clients_verdict_is_saved_for_a_successor_at_once(void **state)
 {
-    char dir[] = "/tmp/detour-clients-XXXXXX", path[64];
+    const char *tmp = getenv("TMPDIR");
+    char path[4096];
     struct flush_client *vm;
     struct flushes f;
 
     (void)state;
-    assert_non_null(mkdtemp(dir));
-    snprintf(path, sizeof path, "%s/flushes", dir);
+    snprintf(path, sizeof path, "%s/flushes-%d", tmp ? tmp : P_tmpdir,
+             (int)getpid());
     flushes_init(&f, "vm");
     clients_init(&f, path);
     vm = clients_join(getpid());
@@ -170,7 +171,6 @@ test_clients_verdict_is_saved_for_a_successor_at_once(void **state)
     flushes_init(&f, "vm");
     clients_init(&f, path);
     assert_int_equal(unlink(path), 0);
-    assert_int_equal(rmdir(dir), 0);
     vm = clients_join(getpid());
     assert_int_equal(flush(&f, vm), -EIO);
     assert_int_equal(flush(&f, vm), 0);
