@@ -144,7 +144,7 @@ $(BUILD)/%.o: %.c $(BUILD)/flags
 
 # nodelete: nbdkit unmaps a plugin before it exits, and threads of ours that the
 # kernel let go of late, or that only have their last steps to do, run its code.
-$(PLUGIN): $(BUILD)/plugin/plugin.o $(BUILD)/libplugin.a $(BUILD)/libhealth.a \
+$(PLUGIN): $(BUILD)/plugin/plugin.o $(BUILD)/libplugin.a \
 	   $(BUILD)/liblun.a $(BUILD)/libcommon.a
 	$(call step,LD) $(LINK) -shared -Wl,-Bsymbolic -Wl,-z,nodelete -o $@ $^ \
 	  $(call pkg_libs,libmicrohttpd $(DEPS_lun) $(DEPS_common))

@@ -61,7 +61,7 @@
 #define TIMERS_SWITCH_LIMIT 10
 /* a held request fails with EIO after this long; 0: never */
 #define TIMERS_QUEUE_LIMIT_MS 0
-/* health/paths/slow.h, which works out how soon slow paths are told: probes of
+/* lun/paths/slow.h, which works out how soon slow paths are told: probes of
  * a window take this many times as long as those of the hour before, and at
  * least so long */
 #define TIMERS_SLOW_FACTOR    8

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 #include "common/config/config.h"
-#include "health/control/ctl_client.h"
+#include "common/control/ctl_client.h"
 
 /* exit status: detourctl(8) */
 enum {

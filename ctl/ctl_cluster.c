@@ -6,8 +6,8 @@
 
 #include "ctl/ctl_colour.h"
 #include "ctl/ctl_print.h"
-#include "health/control/ctl_client.h"
-#include "health/control/origin.h"
+#include "common/control/ctl_client.h"
+#include "common/control/origin.h"
 #include "health/daemon/overview.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"

@@ -16,7 +16,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "health/paths/configured.h"
+#include "lun/paths/configured.h"
 #include "ctl/ctl_cluster.h"
 #include "ctl/ctl_reserve.h"
 #include "ctl/ha/ctl_proxies.h"

@@ -9,7 +9,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "health/paths/configured.h"
+#include "lun/paths/configured.h"
 #include "ctl/release.h"
 #include "lun/keys/key.h"
 #include "lun/keys/reserve_rule.h"

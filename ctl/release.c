@@ -9,7 +9,7 @@
 #include "ctl/ctl_print.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
-#include "health/paths/report.h"
+#include "lun/paths/report.h"
 #include "lun/keys/key.h"
 
 #define SILENT_ADVICE                                                          \

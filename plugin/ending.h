@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "health/control/control.h"
+#include "common/control/control.h"
 #include "plugin/route/router.h"
 
 struct ending_options {

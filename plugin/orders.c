@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "health/control/control.h"
+#include "common/control/control.h"
 #include "plugin/route/router.h"
 
 static unsigned

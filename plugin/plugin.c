@@ -25,7 +25,7 @@
 #include "common/log.h"
 #include "common/memory.h"
 #include "common/scoped.h"
-#include "health/control/control.h"
+#include "common/control/control.h"
 #include "lun/error.h"
 #include "plugin/clients.h"
 #include "plugin/door.h"

@@ -18,7 +18,7 @@
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "common/thread.h"
-#include "health/control/unix_socket.h"
+#include "common/control/unix_socket.h"
 #include "lun/buffers.h"
 #include "plugin/clients.h"
 #include "plugin/socket_impl.h"

@@ -23,7 +23,7 @@
 #include "common/listen.h"
 #include "common/log.h"
 #include "health/judge/certs.h"
-#include "health/control/control.h"
+#include "common/control/control.h"
 #include "proxy/conn.h"
 #include "common/limit.h"
 #include "proxy/server.h"

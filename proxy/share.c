@@ -17,7 +17,7 @@
 #include "common/rules.h"
 #include "common/thread.h"
 #include "common/timers.h"
-#include "health/paths/configured.h"
+#include "lun/paths/configured.h"
 #include "lun/keys/key.h"
 #include "proxy/share_impl.h"
 

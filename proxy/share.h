@@ -9,7 +9,7 @@
 
 #include "common/config/config.h"
 #include "common/link/export.h"
-#include "health/paths/monitor.h"
+#include "lun/paths/monitor.h"
 #include "lun/lun.h"
 #include "proxy/serve.h"
 #include "proxy/session.h"

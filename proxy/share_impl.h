@@ -7,7 +7,7 @@
 
 #include "common/scoped.h"
 #include "common/thread.h"
-#include "health/paths/recorded.h"
+#include "lun/paths/recorded.h"
 #include "proxy/share.h"
 
 struct share {

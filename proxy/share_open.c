@@ -19,7 +19,7 @@
 #include "common/point.h"
 #include "common/rules.h"
 #include "common/timers.h"
-#include "health/paths/configured.h"
+#include "lun/paths/configured.h"
 #include "lun/keys/key.h"
 #include "proxy/share_impl.h"
 

@@ -14,7 +14,7 @@
 #include "common/clock.h"
 #include "common/link/export.h"
 #include "common/log.h"
-#include "health/paths/report.h"
+#include "lun/paths/report.h"
 
 static json_t *
 member(const struct session_member *m, uint64_t now_ms)

@@ -15,7 +15,7 @@
  *   {"process": "proxy", "pid", "version", "host", "uptime_s", "draining",
  *    "connections", "refused", "tls_errors",
  *    "luns": [{"lun", "state", "reason", "since_s", "draining", "fences",
- *              "fences_failed", "lun_status": see health/paths/report.h,
+ *              "fences_failed", "lun_status": see lun/paths/report.h,
  *              "sessions": [{"host", "client", "generation", "age_s",
  *                            "unfinished_writes",
  *                            "connections": [{"address", "age_s", "inflight",

@@ -20,7 +20,7 @@
 #define EXPORT_PAD 3000
 
 /* A key that is named in a description was there so shortly before.  It is
- * looked for each second (health/paths/monitor.c), in half a second. */
+ * looked for each second (lun/paths/monitor.c), in half a second. */
 #define EXPORT_KEY_MS 3000
 
 /* <lun>?client=<name>&generation=<n>&id=<wwid>&fence=<host>,<host>&pad=<filler>

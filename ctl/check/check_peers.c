@@ -15,8 +15,8 @@
 #include "common/link/link.h"
 #include "common/link/tlsdir.h"
 #include "ctl/check/check.h"
-#include "health/control/ctl_client.h"
-#include "health/control/origin.h"
+#include "common/control/ctl_client.h"
+#include "common/control/origin.h"
 #include "health/judge/fields.h"
 
 #define CONNECT_MS 5000

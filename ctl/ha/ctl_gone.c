@@ -17,7 +17,7 @@
 #include "ctl/ha/ctl_off.h"
 #include "ctl/ha/ctl_proxies.h"
 #include "ctl/ha/gone.h"
-#include "health/control/origin.h"
+#include "common/control/origin.h"
 #include "health/judge/fields.h"
 #include "health/judge/picture.h"
 

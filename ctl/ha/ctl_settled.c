@@ -195,7 +195,7 @@ find_statedir(const struct ctl *c)
 
 /* As file times show it.  If the clock was stepped forward since, files of this
  * boot are older than the uptime suggests, but not older than the lock file
- * that the first process created (health/control/unix_socket.c). */
+ * that the first process created (common/control/unix_socket.c). */
 static time_t
 boot_time(const struct ctl *c)
 {

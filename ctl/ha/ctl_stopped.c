@@ -15,8 +15,8 @@
 #include <unistd.h>
 
 #include "health/judge/fields.h"
-#include "health/paths/report.h"
-#include "lun/keys/slots.h"
+#include "lun/paths/report.h"
+#include "common/slots.h"
 
 #define REASON_MAX 500
 

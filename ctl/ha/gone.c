@@ -26,7 +26,7 @@
 
 #include "health/daemon/endpoint.h"
 #include "health/judge/fields.h"
-#include "health/paths/report.h"
+#include "lun/paths/report.h"
 
 /* An answer may have been made so long before it was asked for; twice, since
  * two hosts' clocks do not run quite alike. */

@@ -10,7 +10,7 @@
 
 #include "ctl/prove/prove.h"
 #include "lun/disk/pr_wire.h"
-#include "lun/nexus/nexus.h"
+#include "ctl/nexus/nexus.h"
 
 /* ---- the time there is: PROVE_MAX_MS ------------------------------------ */
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "health/control/origin.h"
+#include "common/control/origin.h"
 #include "health/judge/causes.h"
 #include "health/judge/fields.h"
 #include "health/judge/outlook.h"

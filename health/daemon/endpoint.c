@@ -16,7 +16,7 @@
 #include "common/listen.h"
 #include "common/log.h"
 #include "health/daemon/documents.h"
-#include "health/control/http.h"
+#include "common/control/http.h"
 #include "health/daemon/metrics.h"
 #include "health/daemon/page.h"
 #include "health/daemon/summary.h"

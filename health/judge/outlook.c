@@ -80,7 +80,7 @@ struct peers {
     const json_t *blocked; /* the first of the rest */
 };
 
-/* The peer's reason quotes its path state: health/paths/verdict.c. */
+/* The peer's reason quotes its path state: lun/paths/verdict.c. */
 static bool
 reports_paths_down(const json_t *peer)
 {

@@ -16,7 +16,7 @@
 
 #include "common/digits.h"
 #include "lun/keys/key.h"
-#include "lun/keys/slots.h"
+#include "common/slots.h"
 
 /* "01234567\n": of fixed length, so that it is overwritten in place and no
  * crash leaves a file that is shorter than it was. */

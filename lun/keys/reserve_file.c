@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "lun/keys/slots.h"
+#include "common/slots.h"
 
 static const struct slots_kind kind = {"detour-reserved", 4096};
 

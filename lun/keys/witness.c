@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "lun/keys/key.h"
-#include "lun/keys/slots.h"
+#include "common/slots.h"
 
 #define LINE_LEN 17
 

@@ -20,7 +20,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "health/paths/slow.h"
+#include "lun/paths/slow.h"
 #include "lun/lun.h"
 #include "plugin/route/orphans.h"
 

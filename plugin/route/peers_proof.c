@@ -7,7 +7,7 @@
 #include "common/log.h"
 #include "common/scoped.h"
 #include "lun/keys/key.h"
-#include "lun/keys/slots.h"
+#include "common/slots.h"
 #include "plugin/route/peers_impl.h"
 
 /* What the peer told last, over whichever connection, and of which LUN; false:

@@ -18,7 +18,7 @@
 #include "common/log.h"
 #include "common/point.h"
 #include "common/thread.h"
-#include "health/paths/configured.h"
+#include "lun/paths/configured.h"
 
 #define REST_MS 5000 /* between two looks without news, when all is well */
 

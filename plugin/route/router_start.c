@@ -13,8 +13,8 @@
 #include "common/rules.h"
 #include "common/thread.h"
 #include "common/timers.h"
-#include "health/paths/configured.h"
-#include "lun/keys/slots.h"
+#include "lun/paths/configured.h"
+#include "common/slots.h"
 #include "plugin/route/router_impl.h"
 
 #define RETRY_MS   500 /* between two rounds of asking everybody */

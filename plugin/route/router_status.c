@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "health/paths/report.h"
+#include "lun/paths/report.h"
 #include "plugin/route/router_impl.h"
 
 static json_t *

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* JSON in the slots of a file (lun/keys/slots.h).  One of them is good whatever
+/* JSON in the slots of a file (common/slots.h).  One of them is good whatever
  * happens, so that a file without a good one is damaged: what was under way
  * must not be forgotten. */
 #include "plugin/route/state.h"
@@ -19,7 +19,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "lun/keys/hostlock.h"
-#include "lun/keys/slots.h"
+#include "common/slots.h"
 
 static const struct slots_kind kind = {"detour-state", 4096};
 

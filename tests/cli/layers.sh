@@ -17,15 +17,13 @@ lun/keys        lun/lun.h
 lun             lun/disk lun/keys
 lun/block       lun lun/disk lun/keys
 lun/iscsi       lun lun/disk lun/keys
-lun/nexus       lun/
-health/paths    lun/
-health/control  lun/
-health/judge    lun/ health/paths health/control
+lun/paths       lun/
+health/judge    lun/
 health/daemon   lun/ health/
-plugin/route    lun/ health/paths
-plugin/io       lun/ health/paths plugin/route
-plugin          lun/ health/paths health/control plugin/
-proxy           lun/ health/paths health/control health/judge
+plugin/route    lun/
+plugin/io       lun/ plugin/route
+plugin          lun/ plugin/
+proxy           lun/ health/judge
 device
 ctl/            lun/ health/ ctl/
 '

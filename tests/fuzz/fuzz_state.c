@@ -7,7 +7,7 @@
 #include "lun/disk/kept.h"
 #include "lun/keys/epoch.h"
 #include "lun/keys/key.h"
-#include "lun/keys/slots.h"
+#include "common/slots.h"
 #include "plugin/route/state.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "health/control/control.h"
+#include "common/control/control.h"
 
 static const char *dir;
 

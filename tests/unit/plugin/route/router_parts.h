@@ -21,8 +21,8 @@
 
 #include "common/clock.h"
 #include "common/link/tlsdir.h"
-#include "health/paths/monitor.h"
-#include "health/paths/report.h"
+#include "lun/paths/monitor.h"
+#include "lun/paths/report.h"
 #include "common/link/link.h"
 #include "lun/backend.h"
 #include "lun/flushes.h"

@@ -2,7 +2,7 @@
 /* To which peers connections are kept, which of them may serve, and what a
  * session is made of.  The links are played: their status is what the test
  * says. */
-#include "lun/keys/slots.h"
+#include "common/slots.h"
 #include "plugin/route/proof.h"
 #include "tests/unit/plugin/route/peers_parts.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Progress of the path state and the route together, on simulated hosts whose
  * faults a seed draws.  Host PEERS runs the plugin; the others are proxies. */
-#include "health/paths/verdict.h"
+#include "lun/paths/verdict.h"
 #include "tests/unit/plugin/route/route_world.h"
 
 #define SEEDS    200

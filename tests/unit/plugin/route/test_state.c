@@ -22,7 +22,7 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "lun/keys/slots.h"
+#include "common/slots.h"
 #include "plugin/route/state.h"
 
 #define SLOT 4096

@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "common/slots.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Bit by bit: a few hundred bytes, seldom. */
+uint32_t
+slots_sum(const char *text)
+{
+    uint32_t c = ~UINT32_C(0);
+
+    for (; *text; text++) {
+        c ^= (uint8_t)*text;
+        for (int i = 0; i < 8; i++)
+            c = (c >> 1) ^ (c & 1 ? UINT32_C(0xEDB88320) : 0);
+    }
+    return ~c;
+}
+
+int
+slots_sync_folder(const char *folder)
+{
+    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int r = fd < 0 || fsync(fd) < 0 ? -errno : 0;
+
+    if (fd >= 0)
+        close(fd);
+    return r;
+}
+
+/* Leaves the text alone in the slot. */
+static bool
+parse(char *slot, const struct slots_kind *kind, uint64_t *sequence)
+{
+    size_t name = strlen(kind->name);
+    char *text = strchr(slot, '\n');
+    uint32_t sum;
+
+    if (!text || strncmp(slot, kind->name, name) != 0 ||
+        sscanf(slot + name, " %" SCNu64 " %" SCNx32, sequence, &sum) != 2 ||
+        slots_sum(++text) != sum)
+        return false;
+    memmove(slot, text, strlen(text) + 1);
+    return true;
+}
+
+char *
+slots_load(int fd, const struct slots_kind *kind, uint64_t *sequence)
+{
+    char *newest = NULL;
+
+    /* what a process wrote that was killed then may not be there yet */
+    if (fdatasync(fd) < 0)
+        return NULL;
+    for (int i = 0; i < 2; i++) {
+        char *slot = calloc(1, kind->size + 1), *older = slot;
+        off_t where = i * (off_t)kind->size;
+        uint64_t n;
+
+        if (!slot) {
+            free(newest);
+            return NULL;
+        }
+        if (pread(fd, slot, kind->size, where) == (ssize_t)kind->size &&
+            parse(slot, kind, &n) && (!newest || n > *sequence)) {
+            older = newest;
+            newest = slot;
+            *sequence = n;
+        }
+        free(older);
+    }
+    if (!newest)
+        errno = EUCLEAN;
+    return newest;
+}
+
+int
+slots_save(int fd, const struct slots_kind *kind, uint64_t sequence,
+           const char *text)
+{
+    off_t where = (off_t)(sequence % 2 * kind->size);
+    char *slot = calloc(1, kind->size);
+    int n, e = 0;
+
+    if (!slot)
+        return -ENOMEM;
+    n = snprintf(slot, kind->size, "%s %" PRIu64 " %08" PRIx32 "\n%s",
+                 kind->name, sequence, slots_sum(text), text);
+    if (n < 0 || (size_t)n >= kind->size) {
+        free(slot);
+        return -EOVERFLOW;
+    }
+    errno = EIO; /* of a write that ends early */
+    if (pwrite(fd, slot, kind->size, where) != (ssize_t)kind->size ||
+        fdatasync(fd) < 0) {
+        e = -errno;
+        /* it may be read back and yet not be on disk: the next goes here too */
+        if (pwrite(fd, "", 1, where) < 0)
+            e = -errno;
+    }
+    free(slot);
+    return e;
+}
+
+int
+slots_make(const char *path, const char *folder, const struct slots_kind *kind,
+           const char *text, bool replace)
+{
+    char draft[PATH_MAX];
+    int fd, e;
+
+    if (snprintf(draft, sizeof draft, "%s.XXXXXX", path) >= (int)sizeof draft)
+        return -ENAMETOOLONG;
+    fd = mkostemp(draft, O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    e = slots_save(fd, kind, 0, text);
+    if (e == 0)
+        e = slots_save(fd, kind, 1, text);
+    if (e == 0 && fsync(fd) < 0)
+        e = -errno;
+    if (e == 0 && (replace ? rename(draft, path) : link(draft, path)) < 0 &&
+        errno != EEXIST)
+        e = -errno;
+    unlink(draft);
+    close(fd);
+    return e ? e : slots_sync_folder(folder);
+}
+
+int
+slots_path(char *path, const char *statedir, const char *lun,
+           const char *suffix)
+{
+    int n = snprintf(path, PATH_MAX, "%s/%s@.%s", statedir, lun, suffix);
+
+    return n < 0 || n >= PATH_MAX ? -ENAMETOOLONG : 0;
+}

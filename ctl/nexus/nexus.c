@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Nexuses of each kind, alike. */
+#include "ctl/nexus/nexus_impl.h"
+
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/iscsi_url.h"
+
+static const struct nexus_kind *
+kind_of(const char *device)
+{
+    return iscsi_url_is(device) ? &nexus_iscsi : &nexus_disk;
+}
+
+int
+nexus_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX], int *claim,
+            char why[200])
+{
+    *claim = -1;
+    return kind_of(device)->paths(device, names, claim, why);
+}
+
+struct nexus *
+nexus_open(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
+           char why[200])
+{
+    return kind_of(opt->device)->open(opt, path, deadline_ms, why);
+}
+
+void
+nexus_close(struct nexus *n)
+{
+    if (n)
+        n->kind->close(n);
+}
+
+void
+nexus_done(struct nexus_command *c, int error)
+{
+    c->done = true;
+    c->error = error;
+    c->done_us = clock_us();
+}
+
+void
+nexus_send(struct nexus *n, struct nexus_command *c)
+{
+    c->done = false;
+    c->error = 0;
+    c->status = c->key = 0;
+    c->code = 0;
+    c->got = 0;
+    c->sent_us = clock_us();
+    n->kind->send(n, c);
+}
+
+void
+nexus_poll(struct nexus *const *all, size_t n, int fd, uint64_t deadline_ms)
+{
+    struct pollfd fds[NEXUS_POLL + 1];
+
+    if (n > NEXUS_POLL)
+        n = NEXUS_POLL;
+    for (size_t i = 0; i < n; i++)
+        fds[i] = all[i]->kind->wants(all[i]);
+    fds[n] = (struct pollfd){.fd = fd, .events = POLLIN};
+    if (poll(fds, n + 1, clock_left_ms(deadline_ms, clock_ms())) <= 0)
+        return;
+    for (size_t i = 0; i < n; i++)
+        if (fds[i].revents)
+            all[i]->kind->serve(all[i], fds[i].revents);
+}
+
+bool
+nexus_renews(const struct nexus *n)
+{
+    return n->kind->renews;
+}
+
+bool
+nexus_is_nvme(const struct nexus *n)
+{
+    return n->nvme;
+}

@@ -1,0 +1,425 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A nexus of the kernel's: a SCSI disk, an NVMe namespace, or a path of either.
+ *
+ * SG_IO waits for its answer, perhaps for ever, so each command has a thread
+ * and a copy of its data; both are left behind when the nexus is closed before.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <scsi/sg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/scoped.h"
+#include "lun/disk/nvme.h"
+#include "lun/disk/sg.h"
+#include "lun/disk/sysfs.h"
+#include "ctl/nexus/nexus_impl.h"
+#include "ctl/nexus/nexus_nvme.h"
+
+#define COMMAND_TIMEOUT_MS 8000 /* then the kernel aborts it */
+#define ALIGN              4096
+
+struct order {
+    struct order *next; /* in disk.answered */
+    struct disk *disk;
+    struct nexus_command *command; /* NULL: nobody waits any more */
+    struct nexus_command answer;   /* the thread's own */
+};
+
+struct disk {
+    struct nexus nexus;
+    struct nexus_nvme nvme;
+    int fd;
+    int event; /* answered is not empty */
+    pthread_mutex_t lock;
+    /* guarded by lock */
+    unsigned refs; /* the owner's, and one for each order */
+    bool closed;
+    struct order *answered;
+    struct order *open[NEXUS_ORDERS];
+};
+
+/* ---- what a device string names ----------------------------------------- */
+
+/* Mounted, or a part of something: only its map may be had. */
+static int
+open_unused(const char *device, struct stat *st, char why[200])
+{
+    int fd = open(device, O_RDONLY | O_EXCL | O_NONBLOCK | O_CLOEXEC);
+
+    if (fd >= 0 && fstat(fd, st) == 0 && S_ISBLK(st->st_mode))
+        return fd;
+    snprintf(why, 200, "%.120s: %s", device,
+             fd >= 0          ? "not a block device"
+             : errno == EBUSY ? "this host uses it"
+                              : strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    return -EINVAL;
+}
+
+/* SG_IO addresses the whole LUN, whichever part of it a device exposes.  So a
+ * partition, a logical volume or an md array must never be accepted.
+ *
+ * returns: what name is, or NULL for a whole disk with nothing below it */
+static const char *
+layered_kind(const char *name)
+{
+    char text[160];
+
+    if (sysfs_read(name, "partition", text, sizeof(text)) == 0)
+        return "a partition";
+    if (sysfs_read(name, "dm/uuid", text, sizeof(text)) == 0)
+        return strncmp(text, "LVM-", 4) == 0   ? "a logical volume"
+               : strncmp(text, "part", 4) == 0 ? "a partition"
+                                               : "a device-mapper device";
+    if (sysfs_read(name, "loop/backing_file", text, sizeof(text)) == 0)
+        return "a loop device";
+    return sysfs_slaves(name, NULL, 0) > 0 ? "built on other devices" : NULL;
+}
+
+static bool
+is_multipath(const char *name)
+{
+    char uuid[160];
+
+    return sysfs_read(name, "dm/uuid", uuid, sizeof(uuid)) == 0 &&
+           strncmp(uuid, "mpath-", 6) == 0;
+}
+
+/* returns: the number of paths, or -EINVAL and the reason in why */
+static int
+list_multipath(const char *device, const char *map,
+               char disks[NEXUS_MAX][SYSFS_NAME_MAX], char why[200])
+{
+    size_t n = sysfs_slaves(map, disks, NEXUS_MAX);
+
+    if (n == 0 || n > NEXUS_MAX) {
+        snprintf(why, 200, "%.120s: has %zu paths; 1 to %d are supported",
+                 device, n, NEXUS_MAX);
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < n; i++) {
+        const char *kind = layered_kind(disks[i]);
+
+        if (!kind && sysfs_read_number(disks[i], "size") >
+                         sysfs_read_number(map, "size"))
+            kind = "larger than the multipath device";
+        if (kind) {
+            snprintf(why, 200, "%.100s: not a whole disk: its path %.32s is %s",
+                     device, disks[i], kind);
+            return -EINVAL;
+        }
+    }
+    return (int)n;
+}
+
+static int
+list(const char *device, dev_t number, char names[NEXUS_MAX][LUN_ID_MAX],
+     char why[200])
+{
+    char disks[NEXUS_MAX][SYSFS_NAME_MAX];
+    char name[SYSFS_NAME_MAX];
+    const char *kind = "missing from /sys";
+    int n = 1;
+
+    if (sysfs_name(number, name) == 0)
+        kind = is_multipath(name) ? NULL : layered_kind(name);
+    if (kind) {
+        snprintf(why, 200,
+                 "%.90s: not a whole disk: it is %s; use a spare LUN or its "
+                 "multipath device",
+                 device, kind);
+        return -EINVAL;
+    }
+    if (is_multipath(name))
+        n = list_multipath(device, name, disks, why);
+    else if (nvme_is_head(name))
+        n = nexus_nvme_paths(name, disks, why);
+    else
+        memcpy(disks[0], name, sizeof(name));
+    for (int i = 0; i < n; i++)
+        snprintf(names[i], LUN_ID_MAX, "/dev/%.100s", disks[i]);
+    return n;
+}
+
+static int
+paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX], int *claim,
+      char why[200])
+{
+    struct stat st;
+    int fd = open_unused(device, &st, why);
+    int n;
+
+    if (fd < 0)
+        return fd;
+    n = list(device, st.st_rdev, names, why);
+    if (n < 0)
+        close(fd);
+    else
+        *claim = fd;
+    return n;
+}
+
+/* ---- a command's thread ------------------------------------------------- */
+
+static void
+put_locked(struct disk *d)
+{
+    bool last = --d->refs == 0;
+
+    pthread_mutex_unlock(&d->lock);
+    if (!last)
+        return;
+    close(d->fd);
+    close(d->event);
+    pthread_mutex_destroy(&d->lock);
+    free(d);
+}
+
+static void
+free_order(struct order *o)
+{
+    free(o->answer.data);
+    free(o);
+}
+
+/* Fixed and descriptor format: SPC-4 4.5. */
+static void
+read_sense(const uint8_t *sense, unsigned len, struct nexus_command *c)
+{
+    bool descriptor = (sense[0] & 0x7E) == 0x72;
+
+    if (len < 8 || (sense[0] & 0x7C) != 0x70)
+        return;
+    c->key = sense[descriptor ? 1 : 2] & 0x0F;
+    c->code = (uint16_t)(sense[descriptor ? 2 : 12] << 8 |
+                         sense[descriptor ? 3 : 13]);
+}
+
+static int
+carry_out(int fd, struct nexus_command *c)
+{
+    uint8_t sense[64] = {0};
+    struct sg_io_hdr h = {
+        .interface_id = 'S',
+        .dxfer_direction = c->len == 0 ? SG_DXFER_NONE
+                           : c->writes ? SG_DXFER_TO_DEV
+                                       : SG_DXFER_FROM_DEV,
+        .cmd_len = (uint8_t)c->cdb_len,
+        .cmdp = c->cdb,
+        .dxfer_len = (unsigned)c->len,
+        .dxferp = c->data,
+        .mx_sb_len = sizeof(sense),
+        .sbp = sense,
+        .timeout = COMMAND_TIMEOUT_MS,
+    };
+
+    if (c->cdb_len == 0)
+        return sg_reset_lun(fd, false);
+    if (ioctl(fd, SG_IO, &h) < 0)
+        return -ENOLINK;
+    if (h.host_status != 0)
+        return -ENOLINK;
+    c->status = h.status;
+    read_sense(sense, h.sb_len_wr, c);
+    c->got = h.resid > 0 && (size_t)h.resid <= c->len ? c->len - (size_t)h.resid
+                                                      : c->len;
+    return 0;
+}
+
+static void *
+work(void *opaque)
+{
+    struct order *o = opaque;
+    struct disk *d = o->disk;
+
+    o->answer.error = d->nvme.nsid ? nexus_nvme_run(&d->nvme, d->fd, &o->answer)
+                                   : carry_out(d->fd, &o->answer);
+    pthread_mutex_lock(&d->lock);
+    if (d->closed) {
+        free_order(o);
+    } else {
+        o->next = d->answered;
+        d->answered = o;
+        eventfd_write(d->event, 1);
+    }
+    put_locked(d);
+    return NULL;
+}
+
+/* ---- the owner's side --------------------------------------------------- */
+
+/* A controller has no block device of its own: its namespace is the device. */
+static struct nexus_nvme
+describe(dev_t device, const char *path)
+{
+    char name[SYSFS_NAME_MAX];
+    bool head = sysfs_name(device, name) == 0 && nvme_is_head(name);
+
+    return nexus_nvme_describe(head ? name : path + strlen("/dev/"));
+}
+
+static struct nexus *
+begin(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
+      char why[200])
+{
+    char names[NEXUS_MAX][LUN_ID_MAX];
+    struct disk *d = calloc(1, sizeof(*d));
+    struct stat st;
+    int n = -ENODEV;
+
+    (void)deadline_ms;
+    snprintf(why, 200, "%.120s: it is gone", opt->device);
+    if (stat(opt->device, &st) == 0)
+        n = list(opt->device, st.st_rdev, names, why);
+    if (!d || n <= (int)path) {
+        free(d);
+        return NULL;
+    }
+    d->nexus.kind = &nexus_disk;
+    d->nvme = describe(st.st_rdev, names[path]);
+    d->nexus.nvme = d->nvme.nsid != 0;
+    d->refs = 1;
+    pthread_mutex_init(&d->lock, NULL);
+    d->event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    d->fd = open(names[path], O_RDWR | O_NONBLOCK | O_CLOEXEC);
+    if (d->fd >= 0 && d->event >= 0 && (d->nexus.nvme || sg_is_scsi(d->fd)))
+        return &d->nexus;
+    snprintf(why, 200, "%.120s: %s", names[path],
+             d->fd < 0 ? strerror(errno)
+                       : "accepts neither SCSI nor NVMe commands");
+    pthread_mutex_lock(&d->lock);
+    put_locked(d);
+    return NULL;
+}
+
+static void
+forget(struct disk *d, const struct order *o)
+{
+    for (size_t i = 0; i < NEXUS_ORDERS; i++)
+        if (d->open[i] == o)
+            d->open[i] = NULL;
+}
+
+static void
+end(struct nexus *n)
+{
+    struct disk *d = (struct disk *)n;
+    struct order *o;
+    struct order *next;
+
+    pthread_mutex_lock(&d->lock);
+    d->closed = true;
+    for (size_t i = 0; i < NEXUS_ORDERS; i++)
+        if (d->open[i])
+            nexus_done(d->open[i]->command, -ENOLINK);
+    for (o = d->answered; o; o = next) {
+        next = o->next;
+        free_order(o);
+    }
+    put_locked(d);
+}
+
+static struct order *
+create_order(struct disk *d, struct nexus_command *c)
+{
+    struct order *o = calloc(1, sizeof(*o));
+
+    if (!o)
+        return NULL;
+    o->disk = d;
+    o->command = c;
+    o->answer = *c;
+    o->answer.data = NULL;
+    if (c->len > 0 && posix_memalign(&o->answer.data, ALIGN, c->len) != 0) {
+        free(o);
+        return NULL;
+    }
+    if (c->len > 0)
+        memcpy(o->answer.data, c->data, c->len);
+    return o;
+}
+
+static bool
+start(struct disk *d, struct order *o)
+{
+    size_t i = 0;
+    pthread_t thread;
+
+    while (i < NEXUS_ORDERS && d->open[i])
+        i++;
+    if (i == NEXUS_ORDERS)
+        return false;
+    LOCKED(&d->lock, d->refs++);
+    if (pthread_create(&thread, NULL, work, o) != 0) {
+        pthread_mutex_lock(&d->lock);
+        put_locked(d);
+        return false;
+    }
+    pthread_detach(thread);
+    d->open[i] = o;
+    return true;
+}
+
+static void
+give(struct nexus *n, struct nexus_command *c)
+{
+    struct disk *d = (struct disk *)n;
+    struct order *o = create_order(d, c);
+
+    if (o && start(d, o))
+        return;
+    if (o)
+        free_order(o);
+    nexus_done(c, -ENOLINK);
+}
+
+static struct pollfd
+wants(const struct nexus *n)
+{
+    return (struct pollfd){.fd = ((const struct disk *)n)->event,
+                           .events = POLLIN};
+}
+
+static void
+serve(struct nexus *n, short events)
+{
+    struct disk *d = (struct disk *)n;
+    struct order *o;
+    struct order *next;
+    eventfd_t count;
+
+    (void)events;
+    (void)eventfd_read(d->event, &count);
+    for (o = EXCHANGED(&d->lock, d->answered, NULL); o; o = next) {
+        struct nexus_command *c = o->command;
+
+        next = o->next;
+        c->status = o->answer.status;
+        c->key = o->answer.key;
+        c->code = o->answer.code;
+        c->got = o->answer.got;
+        if (!c->writes && c->len > 0)
+            memcpy(c->data, o->answer.data, c->len);
+        forget(d, o);
+        nexus_done(c, o->answer.error);
+        free_order(o);
+    }
+}
+
+const struct nexus_kind nexus_disk = {
+    .paths = paths,
+    .open = begin,
+    .close = end,
+    .send = give,
+    .wants = wants,
+    .serve = serve,
+};
