@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The one clock every timer of detour runs on. */
+/* The one clock every timer of detour runs on.
+ *
+ * It is CLOCK_MONOTONIC without the time in which this process was stopped or
+ * got no CPU.  Such time says nothing about a client, a path or a peer, so no
+ * deadline may expire because of it.  A wait in the kernel can therefore time
+ * out early: read the clock again before acting on a timeout. */
 #ifndef DETOUR_CLOCK_H
 #define DETOUR_CLOCK_H
 
@@ -9,19 +14,24 @@
 /* A deadline that never comes. */
 #define CLOCK_NEVER UINT64_MAX
 
-/* clock_ms, clock_us - now, on CLOCK_MONOTONIC.
+/* The clock is kept going this often, and stops this long after the last time.
+ * So a pause of any length counts as at most CLOCK_PAUSE_MS. */
+#define CLOCK_BEAT_MS  100
+#define CLOCK_PAUSE_MS 200
+
+/* clock_skip_pauses - from now on, the clock stops while this process does not
+ * run.  Call it once, after any fork.
  *
- * units:   milliseconds, microseconds since an arbitrary start; never 0
+ * errors:  -errno if its thread cannot be started
+ */
+int clock_skip_pauses(void);
+
+/* clock_ms, clock_us - now.  Never 0, and never less than before.
+ *
+ * units:   milliseconds, microseconds since an arbitrary start
  * threads: any
  */
-static inline uint64_t
-clock_us(void)
-{
-    struct timespec ts;
-
-    clock_gettime(CLOCK_MONOTONIC, &ts);
-    return (uint64_t)ts.tv_sec * 1000000 + (uint64_t)ts.tv_nsec / 1000 + 1;
-}
+uint64_t clock_us(void);
 
 static inline uint64_t
 clock_ms(void)
@@ -29,7 +39,14 @@ clock_ms(void)
     return clock_us() / 1000 + 1;
 }
 
-/* clock_timespec - a moment, or a duration, in milliseconds. */
+/* clock_real_ms - CLOCK_MONOTONIC itself, for times that are compared with
+ * those of other processes. */
+uint64_t clock_real_ms(void);
+
+/* clock_deadline - deadline_ms on CLOCK_MONOTONIC, if no pause comes first. */
+struct timespec clock_deadline(uint64_t deadline_ms);
+
+/* clock_timespec - a duration in milliseconds. */
 static inline struct timespec
 clock_timespec(uint64_t ms)
 {

@@ -42,12 +42,14 @@ thread_start(pthread_t *thread, void *(*main)(void *), void *arg)
 static inline bool
 wait_cond(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t deadline_ms)
 {
-    struct timespec ts = clock_timespec(deadline_ms);
+    struct timespec ts;
 
     if (deadline_ms == CLOCK_NEVER)
         return pthread_cond_wait(cond, lock) == 0;
+    ts = clock_deadline(deadline_ms);
     return pthread_cond_clockwait(cond, lock, CLOCK_MONOTONIC, &ts) !=
-           ETIMEDOUT;
+               ETIMEDOUT ||
+           clock_ms() < deadline_ms;
 }
 
 #endif

@@ -27,7 +27,7 @@ door_leave(void)
 bool
 door_shut(unsigned wait_ms)
 {
-    struct timespec until = clock_timespec(clock_ms() + wait_ms);
+    struct timespec until = clock_deadline(clock_ms() + wait_ms);
 
     return pthread_rwlock_clockwrlock(&door, CLOCK_MONOTONIC, &until) == 0;
 }

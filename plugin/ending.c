@@ -65,7 +65,7 @@ wait_until_asked(void)
     bool quits = false;
 
     for (;;) {
-        struct timespec next = clock_timespec(clock_ms() + LOOK_MS);
+        struct timespec next = clock_deadline(clock_ms() + LOOK_MS);
 
         if (sem_clockwait(&end_asked, CLOCK_MONOTONIC, &next) == 0)
             return;

@@ -280,6 +280,10 @@ detour_after_fork(void)
 
     log_forked();
     memory_keep();
+    if (clock_skip_pauses() < 0) {
+        nbdkit_error("cannot start a thread");
+        return -1;
+    }
     router = router_start(&opt, err, sizeof err);
     if (!router) {
         nbdkit_error("%s", err);

@@ -406,6 +406,8 @@ main(int argc, char **argv)
         status = 1;
         if (signals < 0)
             log_error("signalfd: %s", strerror(errno));
+        else if (clock_skip_pauses() < 0)
+            log_error("cannot start a thread");
         else if (lock_host(c))
             status = run(c, signals);
     }

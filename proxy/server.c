@@ -77,7 +77,7 @@ server_create(const struct config *c)
         return NULL;
     }
     s->config = c;
-    s->started_ms = clock_ms();
+    s->started_ms = clock_real_ms();
     s->max_conns = conns_for_descriptors();
     s->refusals = (struct limit){.burst = 20, .every_ms = 1000};
     pthread_mutex_init(&s->lock, NULL);

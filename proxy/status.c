@@ -96,7 +96,7 @@ status(struct server *s, json_t **reply)
         json_pack("{s:s, s:i, s:s, s:s, s:o, s:b, s:i, s:I, s:I, s:o, s:o}",
                   "process", "proxy", "pid", (int)getpid(), "version",
                   DETOUR_VERSION, "host", s->config->self->name, "uptime_s",
-                  report_age(s->started_ms, clock_ms()), "draining",
+                  report_age(s->started_ms, clock_real_ms()), "draining",
                   (int)draining, "connections", (int)conns, "refused",
                   (json_int_t)atomic_load(&s->refused), "tls_errors",
                   (json_int_t)atomic_load(&s->tls_errors), "luns", luns,

@@ -61,10 +61,10 @@ $(BUILD)/tests/tools/steppedclock.so: \
 	  -o $@ $< -ldl
 
 # The control of make harm runs in a plain nbdkit, so without a sanitizer.
-$(BUILD)/tests/harm/nbdkit-plain-plugin.so: tests/harm/plain.c
+$(BUILD)/tests/harm/nbdkit-plain-plugin.so: tests/harm/plain.c common/clock.c common/log.c
 	@mkdir -p $(@D)
 	$(call step,CC) $(CC) $(DEFINES) -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread \
-	  -shared -Wl,-z,nodelete -o $@ $< $(call pkg_libs,libiscsi)
+	  -shared -Wl,-z,nodelete -o $@ $^ $(call pkg_libs,libiscsi)
 
 # Runs in a guest, so without a sanitizer.
 $(BUILD)/tests/tools/guestload: tests/tools/guestload.c

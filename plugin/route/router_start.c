@@ -221,7 +221,7 @@ router_start(const struct router_options *opt, char *err, size_t errlen)
         return NULL;
     }
     r->opt = *opt;
-    r->started_ms = clock_ms();
+    r->started_ms = clock_real_ms();
     r->asked_peer = ROUTE_SELF;
     r->session_size = UINT64_MAX;
     init_locks(r);

@@ -100,7 +100,7 @@ router_status(struct router *r)
         "{ss si ss ss ss ss sf so s{sI sI sI sI sI sI sI sI sb} so so so so}",
         "process", "plugin", "pid", (int)getpid(), "version", DETOUR_VERSION,
         "host", r->opt.cfg->self->name, "lun", r->opt.lun->name, "client",
-        r->opt.client, "uptime_s", (double)(clock_ms() - r->started_ms) / 1000,
+        r->opt.client, "uptime_s", (double)(clock_real_ms() - r->started_ms) / 1000,
         "route", report_route(r, &t), "queue", "held", (json_int_t)g.held,
         "oldest_ms", (json_int_t)g.oldest_ms, "oldest_held_ms",
         (json_int_t)g.oldest_held_ms, "inflight", (json_int_t)g.inside,
