@@ -32,16 +32,18 @@
  *   cdb=AT:HEX        carried out as if these bytes stood in its CDB
  *   data=AT:HEX       these bytes stand in the data that it reads
  *   volume=N          carried out on this volume, whatever the LUN is mapped
- * to: with initiator=, a host that sees another one hold=before|after it stays
- * in the array until it is released: before it is carried out, or before that
- * is told for=MS            with hold: it is released by itself after so long
+ *                     to: with initiator=, a host that sees another one
+ *   hold=before|after it stays in the array until it is released: before it is
+ *                     carried out, or before that is told
+ *   for=MS            with hold: it is released by itself after so long
  *                     With op=login, op=reset or op=abort the response is held;
  *                     a login needs for=, and so does a ping, which holds all
  *                     answers of its connection.  While a reset is held with
- * for=, all commands of the LUN wait. abort=HOW         what an abort among its
- * effects does: all; none; holder: only commands of the reservation's holder;
- * late: they are told as aborted, and land when they are released name=NAME to
- * speak of the rule; left out: its number
+ *                     for=, all commands of the LUN wait.
+ *   abort=HOW         what an abort among its effects does: all; none; holder:
+ *                     only commands of the reservation's holder; late: they are
+ *                     told as aborted, and land when they are released
+ *   name=NAME         to speak of the rule; left out: its number
  */
 #ifndef DETOUR_TESTS_ARRAY_RULE_H
 #define DETOUR_TESTS_ARRAY_RULE_H
