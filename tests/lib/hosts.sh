@@ -3,6 +3,7 @@
 # shellcheck shell=bash
 
 LAB_LUN=disk
+LAB_START_MS=30000 # a program starts slowly on a host with its own kernel
 # What a script may set before lab_up or before host_config:
 declare -A LAB_DEVICE # by host, when it is not LUN 1 of the SAN
 LAB_FENCE=            # pr, or drain; default by LAB_MODE
@@ -76,6 +77,7 @@ lab_port() {
 
 # launch_proxy HOST - in the background, nobody waits for it.
 launch_proxy() {
+    kernel_forward "$1" "$(control_socket "proxy-$1")"
     lab_start "proxy-$1" "$1" "$BUILD/detour-proxy" \
         --config "$LAB_DIR/$1/detour.conf"
 }
@@ -83,7 +85,7 @@ launch_proxy() {
 # start_proxy HOST - and wait until it answers on its control socket.
 start_proxy() {
     launch_proxy "$1"
-    within 5000 status "proxy-$1" || lab_failed "proxy of $1 does not start"
+    within "$LAB_START_MS" status "proxy-$1" || lab_failed "proxy of $1 does not start"
 }
 
 # launch_plugin HOST [CLIENT [NBDKIT-OPTION...]] - nobody waits for it.
@@ -92,11 +94,13 @@ launch_plugin() {
     sock=$(socket "$host" "$client")
     shift $(($# < 2 ? $# : 2))
     rm -f "$sock"
+    kernel_forward "$host" "$sock" "$sock.nbdkit" "${sock%.nbd}.fast" \
+        "$(control_socket "plugin-$host-$client")"
     # LAB_SOCKET=loop: clients get the plugin's own socket instead of nbdkit's
     if [[ ${LAB_SOCKET-} == loop && $* != *--filter* ]]; then
         own_socket=("socket=$sock")
         sock+=.nbdkit
-        rm -f "$sock"
+        has_kernel "$host" || rm -f "$sock"
     elif [[ ${LAB_SOCKET-} == both && $* != *--filter* ]]; then # as the unit does
         own_socket=("socket=${sock%.nbd}.fast")
     fi
@@ -110,7 +114,7 @@ launch_plugin() {
 start_plugin() {
     launch_plugin "$@"
     { within 5000 test -S "$(socket "$@")" &&
-        within 5000 status "plugin-$1-${2-vm}"; } ||
+        within "$LAB_START_MS" status "plugin-$1-${2-vm}"; } ||
         lab_failed "plugin of $1 does not start"
 }
 
@@ -219,9 +223,10 @@ post() {
 
 # ctl HOST ARGUMENTS... - detourctl on that host.
 ctl() {
-    local host=$1
+    local host=$1 enter=()
     shift
-    "$BUILD/detourctl" --rundir "$LAB_RUN/$host" "$@"
+    ! has_kernel "$host" || enter=(in_host "$host")
+    "${enter[@]}" "$BUILD/detourctl" --rundir "$LAB_RUN/$host" "$@"
 }
 
 # route_of HOST [CLIENT] - local, opening, redirected, returning or queueing,

@@ -35,6 +35,8 @@ declare -A LAB_PID # of what runs, by name: tgtd, proxy-a, plugin-a-vm, ...
 . "$LAB_LIB/tap.sh"
 # shellcheck source=tests/lib/hosts.sh
 . "$LAB_LIB/hosts.sh"
+# shellcheck source=tests/lib/kernel.sh
+. "$LAB_LIB/kernel.sh"
 # shellcheck source=tests/lib/load.sh
 . "$LAB_LIB/load.sh"
 
@@ -81,13 +83,16 @@ lab_possible() {
 # lab_enter ARGUMENTS... - returns only inside the lab's namespaces, with
 # LAB_DIR set to a folder on disk; the caller gives its "$@".
 lab_enter() {
-    local child rc life
+    local child rc life why
     if [[ -n ${LAB_DIR-} ]]; then
         lab_inside
         return
     fi
     lab_possible ||
         skip_all "no namespaces here: neither root nor user namespaces"
+    if [[ $LAB_BACKEND == kernel || $LAB_CONTROL ]]; then
+        why=$(kernel_possible) || skip_all "$why"
+    fi
     LAB_DIR=$(mktemp -d "${TMPDIR:-/tmp}/detour-lab.XXXXXX") || exit 1
     trap 'rm -rf "$LAB_DIR"' EXIT
     # We alone hold this open for writing: the lab sees it end when we do.
@@ -147,6 +152,7 @@ lab_up() {
     local h
     if [[ $LAB_MODE == namespaces ]]; then
         { net_up && san_up; } || lab_failed "the SAN does not come up"
+        kernels_up || lab_failed "a host does not boot"
     else
         truncate -s "$LAB_LUN_SIZE" "$LAB_DIR/lun1"
     fi
@@ -199,7 +205,9 @@ lab_dump() {
 in_host() {
     local host=$1
     shift
-    if [[ $LAB_MODE == namespaces ]]; then
+    if has_kernel "$host"; then
+        "$AGENT" run "$(kernel_agent "$host")" "$@"
+    elif [[ $LAB_MODE == namespaces ]]; then
         nsenter --net="/run/netns/$host" -- "$@"
     else
         "$@"
@@ -211,6 +219,7 @@ lab_start() {
     local name=$1 host=$2 enter=()
     shift 2
     [[ $LAB_MODE != namespaces ]] || enter=(nsenter "--net=/run/netns/$host" --)
+    ! has_kernel "$host" || enter=("$AGENT" run "$(kernel_agent "$host")")
     "${enter[@]}" "$@" >>"$LAB_DIR/log/$name" 2>&1 </dev/null &
     LAB_PID[$name]=$!
 }
@@ -222,6 +231,15 @@ running() {
 
 gone() {
     ! running "$1"
+}
+
+# lab_signal NAME SIGNAL - also to a program on a host with its own kernel.
+lab_signal() {
+    local pid=${LAB_PID[$1]} signal=$2
+    if [[ /proc/$pid/exe -ef $AGENT && $1 != forward-* ]]; then
+        signal=${signal/STOP/TSTP} signal=${signal/KILL/USR1}
+    fi
+    kill "-$signal" "$pid"
 }
 
 # lab_kill NAME SIGNAL - at once, and reap it.
@@ -240,6 +258,7 @@ host_number() {
     a) echo 1 ;;
     b) echo 2 ;;
     c) echo 3 ;;
+    plain) echo 99 ;;
     h[1-9]*) echo "${1#h}" ;; # many of them: LAB_HOSTS=(h1 h2 ...)
     *) return 1 ;;
     esac
@@ -252,6 +271,7 @@ address() {
     case $2 in
     san?) third=${2#san} ;;
     net?) third=1${2#net} ;;
+    admin) third=99 ;;
     esac
     if [[ $LAB_MODE == namespaces ]]; then
         echo "10.77.$third.$last"
@@ -296,7 +316,7 @@ net_up() {
     done | ip -batch - || return 1
     machine_up san san1 san2 || return 1
     for h in "${LAB_HOSTS[@]}"; do
-        machine_up "$h" san1 san2 net1 net2 || return 1
+        has_kernel "$h" || machine_up "$h" san1 san2 net1 net2 || return 1
     done
 }
 
@@ -340,19 +360,27 @@ heal_paths() {
 # power_off HOST - gone without a word: no FIN, no reset, nothing retransmitted.
 power_off() {
     local n name
-    for n in san1 san2 net1 net2; do
-        ip link del "$1-$n"
-    done
+    if has_kernel "$1"; then
+        kernel_off "$1"
+    else
+        for n in san1 san2 net1 net2; do
+            ip link del "$1-$n"
+        done
+    fi
     for name in "${!LAB_PID[@]}"; do
         [[ $name != *-"$1" && $name != *-"$1"-* ]] || lab_kill "$name" KILL
     done
-    ip netns del "$1"
+    has_kernel "$1" || ip netns del "$1"
     rm -rf "${LAB_RUN:?}/$1"
 }
 
 # power_on HOST - with its cables and its disk, but no program runs.
 power_on() {
-    machine_up "$1" san1 san2 net1 net2 && host_config "$1"
+    if has_kernel "$1"; then
+        kernel_boot "$1" && kernel_wait "$1"
+    else
+        machine_up "$1" san1 san2 net1 net2
+    fi && host_config "$1"
 }
 
 # ---- the SAN ---------------------------------------------------------------------
@@ -401,6 +429,8 @@ san_lun() {
 lun_device() {
     if [[ $LAB_MODE == loopback ]]; then
         echo "$LAB_DIR/lun$1"
+    elif [[ $LAB_BACKEND == kernel ]]; then # these hosts have LUN 1 only
+        echo "$KERNEL_DEVICE"
     else
         echo "iscsi://$(address san san1):3260,$(address san san2):3260/$LAB_IQN/$1"
     fi

@@ -1,0 +1,161 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Hosts with kernels of their own: User-Mode Linux with open-iscsi, multipathd and
+# dm-multipath.  lab.sh reads this file.
+# shellcheck shell=bash
+#
+# LAB_BACKEND=kernel, set before lab_enter, makes every host such a one.  The lab's
+# functions work as they do on iscsi://: in_host, lab_start and ctl run inside, and
+# the sockets of plugin and proxy are forwarded to their usual paths outside.  Use
+# lab_signal for SIGSTOP and SIGKILL, because LAB_PID holds a stand-in.
+#
+# A host sees the machine's files, except for /etc, /run, /dev and /var/lib.  It
+# has one processor, and no ALUA handler, NVMe or ublk.  Starting a program there
+# is slow, so keep loads and judges outside.
+
+LAB_BACKEND=${LAB_BACKEND:-iscsi}
+# A host that is the control has no detour: it has LUN 2, open-iscsi's default
+# timers and no_path_retry queue.  Set LAB_CONTROL=plain before lab_enter.
+LAB_CONTROL=${LAB_CONTROL-}
+KERNEL_DEVICE=/dev/mapper/mpatha
+KERNEL_PACKAGES=${KERNEL_PACKAGES:-$LAB_TOP/build/kernel-host}
+KERNEL_CABLES=(san1 san2 net1 net2 admin) # admin is the test's, and is never cut
+AGENT=$BUILD/tests/tools/agent
+
+# has_kernel HOST
+has_kernel() {
+    [[ $1 != san && ($LAB_BACKEND == kernel || $1 == "$LAB_CONTROL") ]]
+}
+
+# kernel_unpack - Debian's packages, once.  Installing open-iscsi would start it.
+kernel_unpack() (
+    local new=$KERNEL_PACKAGES.new deb libraries
+    mkdir -p "${KERNEL_PACKAGES%/*}" && exec 9>"$KERNEL_PACKAGES.lock" && flock 9 || exit
+    [[ ! -d $KERNEL_PACKAGES ]] || exit 0
+    mapfile -t libraries < <(apt-cache depends open-iscsi | grep -Eo 'lib(isns|openiscsi)[a-z0-9]*')
+    rm -rf "$new" && mkdir -p "$new/lib" && cd "$new" &&
+        apt-get download user-mode-linux open-iscsi "${libraries[@]}" || exit
+    for deb in *.deb; do
+        dpkg -x "$deb" . && rm "$deb" || exit
+    done
+    ln -s ../usr/lib/uml/modules lib/modules && mv "$new" "$KERNEL_PACKAGES"
+)
+
+# kernel_possible - or why not, on standard output.  Needs the real network.
+kernel_possible() {
+    local program
+    for program in apt-get multipathd modprobe /lib/systemd/systemd-udevd; do
+        PATH=$PATH:/usr/sbin:/sbin command -v $program >/dev/null ||
+            { echo "hosts with kernels need $program" && return 1; }
+    done
+    [[ -w /dev/net/tun ]] || { echo "hosts with kernels need /dev/net/tun" && return 1; }
+    kernel_unpack >/dev/null 2>&1 ||
+        { echo "cannot download user-mode-linux and open-iscsi" && return 1; }
+    [[ -e $KERNEL_PACKAGES/starts ]] && return
+    # It panics when its first process exits, and signals its process group.
+    TMPDIR=/dev/shm timeout -s KILL 120 setsid --wait "$KERNEL_PACKAGES/usr/bin/linux.uml" \
+        mem=64M rootfstype=hostfs ro con=null con0=null,fd:1 \
+        "uml_dir=$KERNEL_PACKAGES" init=/bin/true </dev/null 2>&1 |
+        grep -a 'kill init! exitcode=0x00000000' >/dev/null ||
+        { echo "User-Mode Linux does not start on this machine" && return 1; }
+    : >"$KERNEL_PACKAGES/starts"
+}
+
+# kernel_agent HOST - the address of its agent.
+kernel_agent() {
+    echo "$(address "$1" admin):7000"
+}
+
+# kernel_files HOST - what kernel-init reads.
+kernel_files() {
+    local dir=$LAB_DIR/kernel-$1 lun=1 timers=recommended i
+    local multipath=$'polling_interval 1\nmax_polling_interval 2\nno_path_retry fail\nfast_io_fail_tmo 2'
+    [[ $1 != "$LAB_CONTROL" ]] || lun=2 timers=default multipath='no_path_retry queue'
+    mkdir -p "$dir"
+    # With the default selector a light load would use one path only.
+    printf '%s\n' 'defaults {' 'user_friendly_names yes' 'find_multipaths no' \
+        'path_grouping_policy multibus' 'path_selector "round-robin 0"' "$multipath" '}' \
+        >"$dir/multipath.conf"
+    sed 's/scan = auto/scan = manual/' "$LAB_TOP/tests/lab/machine/iscsid-$timers.conf" \
+        >"$dir/iscsid.conf"
+    echo "InitiatorName=iqn.2026-11.test.lab:$1" >"$dir/initiatorname.iscsi"
+    {
+        echo "link set lo up"
+        for i in "${!KERNEL_CABLES[@]}"; do
+            echo "link set vec$i name ${KERNEL_CABLES[i]} up"
+            echo "addr add $(address "$1" "${KERNEL_CABLES[i]}")/24 dev ${KERNEL_CABLES[i]}"
+        done
+    } >"$dir/network"
+    printf '%s=%q\n' NAME "$1" TOP "$LAB_TOP" PACKAGES "$KERNEL_PACKAGES" AGENT "$AGENT" \
+        ADDRESS "$(kernel_agent "$1")" RUNDIR "$LAB_RUN/$1" TARGET "$LAB_IQN" LUN "$lun" \
+        PORTALS "$(address san san1) $(address san san2)" >"$dir/settings"
+    printf 'exec 3>>%q\n' "$LAB_DIR/log/init-$1" >>"$dir/settings"
+}
+
+# kernel_boot HOST - with its cables; nobody waits for it.
+kernel_boot() {
+    local i cable mac options=()
+    kernel_files "$1"
+    for i in "${!KERNEL_CABLES[@]}"; do
+        cable=$1-${KERNEL_CABLES[i]}
+        printf -v mac '02:00:00:00:%02x:%02x' "$i" "$(host_number "$1")"
+        options+=("vec$i:transport=tap,ifname=$cable,depth=128,gro=1,mac=$mac")
+        printf '%s\n' "tuntap add $cable mode tap" \
+            "link set $cable master ${KERNEL_CABLES[i]} up" | ip -batch - || return 1
+    done
+    TMPDIR=/dev/shm setsid "$KERNEL_PACKAGES/usr/bin/linux.uml" mem=256M rootfstype=hostfs \
+        rootflags=/ rw "init=$LAB_TOP/tests/lib/kernel-init" "${options[@]}" con=null \
+        con0=null,fd:1 "uml_dir=$LAB_DIR/kernel-$1" "DIR=$LAB_DIR/kernel-$1" \
+        >>"$LAB_DIR/log/kernel-$1" 2>&1 </dev/null &
+    LAB_PID[kernel-$1]=$!
+}
+
+# kernel_wait HOST - until it has its multipath device with both paths.
+kernel_wait() {
+    local end=$((SECONDS + 300))
+    until in_host "$1" true 2>/dev/null; do
+        running "kernel-$1" && ((SECONDS < end)) || return 1
+        nap 200
+    done
+}
+
+# kernel_off HOST - power off.  The cables go too.
+kernel_off() {
+    local cable
+    kill -KILL -- "-${LAB_PID[kernel-$1]}"
+    lab_kill "kernel-$1" KILL
+    for cable in "${KERNEL_CABLES[@]}"; do
+        ip link del "$1-$cable"
+    done
+}
+
+# kernels_up - boots all hosts that have kernels, side by side.
+kernels_up() {
+    local h hosts=()
+    for h in "${LAB_HOSTS[@]}" $LAB_CONTROL; do
+        ! has_kernel "$h" || hosts+=("$h")
+    done
+    ((${#hosts[@]} > 0)) || return 0
+    printf '%s\n' "link add admin type bridge" "link set admin up" \
+        "addr add $(address san admin)/24 dev admin" | ip -batch - || return 1
+    for h in "${hosts[@]}"; do
+        kernel_boot "$h" || return 1
+    done
+    for h in "${hosts[@]}"; do
+        kernel_wait "$h" || return 1
+    done
+}
+
+# kernel_forward HOST PATH... - these sockets of the host are also outside.  What
+# an earlier process left under these names is removed.
+kernel_forward() {
+    local host=$1 path name
+    shift
+    has_kernel "$host" || return 0
+    in_host "$host" rm -f "$@"
+    for path; do
+        name=forward-$host-${path##*/}
+        lab_kill "$name" KILL
+        "$AGENT" forward "$path" "$(kernel_agent "$host")" "$path" &
+        LAB_PID[$name]=$!
+    done
+}
