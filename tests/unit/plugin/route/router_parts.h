@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A router for tests of how it performs the route's decisions.
  *
- * The route, the gate and the threads are real; the LUN, the monitor, the
- * peers and the disk are played. */
+ * All of plugin/route is real.  What lies outside it is played: the LUN and its
+ * monitor, the connections to peers, and the disk. */
 #ifndef DETOUR_TESTS_ROUTER_PARTS_H
 #define DETOUR_TESTS_ROUTER_PARTS_H
 
@@ -23,10 +23,11 @@
 #include "common/link/tlsdir.h"
 #include "lun/paths/monitor.h"
 #include "lun/paths/report.h"
+#include "common/link/export.h"
 #include "common/link/link.h"
 #include "lun/backend.h"
 #include "lun/flushes.h"
-#include "plugin/route/peers.h"
+#include "lun/keys/key.h"
 #include "plugin/route/router.h"
 #include "plugin/route/state.h"
 #define PATIENCE_MS 10000
@@ -37,11 +38,25 @@ void __wrap_lun_queue_interrupt(struct lun_queue *q); /* in gate_enter.h */
 
 #define GIB (UINT64_C(1) << 30)
 
-static struct config_host hosts[] = {{.name = (char *)"a", .number = 1},
-                                     {.name = (char *)"b", .number = 2},
-                                     {.name = (char *)"c", .number = 3},
-                                     {.name = (char *)"d", .number = 4}};
+#define NBD_FLAG_READ_ONLY 2
+
+static char *addresses[] = {(char *)"127.0.0.1"};
+#define HOST(n, no)                                                            \
+    {                                                                          \
+        .name = (char *)(n), .number = (no), .addresses = addresses,           \
+        .naddresses = 1                                                        \
+    }
+/* Half way round is the first peer. */
+static struct config_host hosts[] = {HOST("a", 1), HOST("c", 3), HOST("b", 2),
+                                     HOST("d", 4)};
+static const struct config_host *members[] = {hosts, hosts + 1, hosts + 2};
 #define PEERS 2 /* b and c; d is a host that has nothing to do with the LUN */
+
+/* A request for a session, as the peer gets it. */
+struct go {
+    int peer;
+    struct export_name name;
+};
 
 /* What the parts do and have been told; guarded by lock. */
 static struct {
@@ -59,30 +74,28 @@ static struct {
     bool ready[PEERS];
     bool peers_readonly;
     int open_result;
-    uint64_t own_key; /* what peers_note has to keep */
-    uint64_t newest;  /* generation that the peer has seen of us */
-    uint64_t kept;    /* of the last peers_tend */
-    unsigned views;   /* times the router looked at them */
+    uint32_t own_epoch; /* of our key; 0: the keys are not known */
+    uint64_t newest;    /* generation that the peer has seen of us */
+    unsigned views;     /* times the router looked at the LUN and its peers */
+    unsigned links[PEERS];
+    uint64_t peer_size;
     bool answers[PEERS];
     enum route_reservation says[PEERS]; /* of those that are ready */
-    struct peers_request drained;       /* of the last peers_ask aside */
-    unsigned drains;                    /* times somebody was asked aside */
+    bool is_asked_aside[PEERS]; /* a GO there is not expected to be a route's */
+    struct go drained;          /* the last such one */
+    unsigned drains;            /* times somebody was asked aside */
     bool drain_answered;
     int drain_result;
-    struct peers_request asked;
+    struct go asked;
     bool open_hangs; /* until it is taken back */
-    bool granted;    /* it has not */
     unsigned opens, closes;
     bool session_broken;
     int flush_result; /* of the session */
     bool flush_hangs; /* until the session is broken */
     struct link_call *hanging;
     struct flushes flushes;
-    unsigned complaints;          /* lines of log_error */
-    struct session_limits limits; /* of the session */
+    unsigned complaints; /* lines of log_error */
     struct monitor_options monitor;
-    void (*changed)(void *opaque);
-    void *opaque;
 } t = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 #define LOCKED(statement)                                                      \
@@ -184,6 +197,7 @@ int __wrap_lun_register(struct lun *l, uint64_t deadline_ms);
 void __wrap_lun_release(struct lun *l);
 int __wrap_lun_fence(struct lun *l, unsigned host, uint64_t deadline_ms);
 bool __wrap_lun_get_keys(struct lun *l, struct lun_keys *k);
+struct flushes *__wrap_lun_flushes(struct lun *l);
 struct monitor *__wrap_monitor_start(struct lun *l,
                                      const struct monitor_options *opt);
 void __wrap_monitor_stop(struct monitor *m);
@@ -255,9 +269,20 @@ __wrap_lun_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
 bool
 __wrap_lun_get_keys(struct lun *l, struct lun_keys *k)
 {
+    struct key own = {.host = 1};
+
     (void)l;
-    k->n = 0;
-    return false;
+    LOCKED(t.views++; own.epoch = t.own_epoch);
+    k->keys[0] = key_pack(own);
+    k->n = own.epoch != 0;
+    return k->n > 0;
+}
+
+struct flushes *
+__wrap_lun_flushes(struct lun *l)
+{
+    (void)l;
+    return &t.flushes;
 }
 
 struct monitor *
@@ -307,244 +332,167 @@ __wrap_report_lun(struct lun *l, const struct monitor_status *m)
     return json_object();
 }
 
-/* ---- the peers ---------------------------------------------------------- */
+/* ---- connections to peers ---------------------------------------------- */
 
-struct peers *__wrap_peers_create(const struct config *cfg,
-                                  const struct config_lun *lun,
-                                  const char *client, const char *tls_dir,
-                                  void (*changed)(void *opaque), void *opaque);
-void __wrap_peers_destroy(struct peers *p);
-size_t __wrap_peers_count(const struct peers *p);
-const struct config_host *__wrap_peers_host(const struct peers *p, int peer);
-int __wrap_peers_find(const struct peers *p, const char *host);
-void __wrap_peers_tend(struct peers *p, const struct peers_lun *want,
-                       uint64_t keep);
-void __wrap_peers_view(struct peers *p, const struct peers_lun *want,
-                       struct route_peer *out);
-bool __wrap_peers_learn(struct peers *p, const struct peers_lun *want,
-                        uint64_t *size, uint32_t *block_size);
-void __wrap_peers_recall(struct peers *p, const struct state *s);
-bool __wrap_peers_note(struct peers *p, struct state *s);
-struct session *__wrap_peers_ask(struct peers *p,
-                                 const struct peers_request *rq);
-int __wrap_session_answer(struct session *s, char *why, size_t whylen);
-bool __wrap_peers_answers(struct peers *p, int peer);
-json_t *__wrap_peers_report(struct peers *p, const struct peers_lun *want);
-void __wrap_session_grow(struct session *s);
-bool __wrap_session_broken(struct session *s, char *why, size_t whylen);
-void __wrap_session_break(struct session *s);
-void __wrap_session_close(struct session *s);
-void __wrap_session_start(struct session *s, struct link_call *c);
-struct flushes *__wrap_lun_flushes(struct lun *l);
-const struct session_limits *__wrap_session_limits(const struct session *s);
+struct link {
+    int peer;
+    const char *address;
+    enum link_state state;
+    bool aside, granted;
+    uint64_t generation, deadline_ms; /* of GO */
+    char refusal[256];
+};
 
-struct peers *
-__wrap_peers_create(const struct config *cfg, const struct config_lun *lun,
-                    const char *client, const char *tls_dir,
-                    void (*changed)(void *opaque), void *opaque)
+struct link *__wrap_link_create(const struct link_options *opt);
+void __wrap_link_end(struct link *k);
+void __wrap_link_destroy(struct link *k);
+bool __wrap_link_try_destroy(struct link *k);
+void __wrap_link_get_status(struct link *k, struct link_status *st);
+void __wrap_link_refresh(struct link *k);
+const char *__wrap_link_address(const struct link *k);
+int __wrap_link_go_begin(struct link *k, const char *name,
+                         uint64_t deadline_ms);
+int __wrap_link_go_result(struct link *k);
+void __wrap_link_break(struct link *k);
+void __wrap_link_start(struct link *k, struct link_call *c);
+uint64_t __wrap_link_oldest_ms(struct link *k);
+
+struct link *
+__wrap_link_create(const struct link_options *opt)
 {
-    (void)cfg;
-    (void)lun;
-    (void)client;
-    (void)tls_dir;
-    t.changed = changed;
-    t.opaque = opaque;
-    return (struct peers *)(void *)&t;
+    struct link *k = calloc(1, sizeof *k);
+
+    k->peer = opt->peer[0] - 'b';
+    k->address = opt->address;
+    k->state = LINK_PARKED;
+    LOCKED(t.links[k->peer]++);
+    return k;
 }
 
 void
-__wrap_peers_destroy(struct peers *p)
+__wrap_link_end(struct link *k)
 {
-    (void)p;
+    LOCKED(t.closes += k->granted && !k->aside);
+    k->granted = false;
 }
 
-size_t
-__wrap_peers_count(const struct peers *p)
+void
+__wrap_link_destroy(struct link *k)
 {
-    (void)p;
-    return PEERS;
+    if (k)
+        LOCKED(t.links[k->peer]--);
+    free(k);
 }
 
-const struct config_host *
-__wrap_peers_host(const struct peers *p, int peer)
+bool
+__wrap_link_try_destroy(struct link *k)
 {
-    (void)p;
-    return &hosts[peer + 1];
+    __wrap_link_destroy(k);
+    return true;
+}
+
+void
+__wrap_link_get_status(struct link *k, struct link_status *st)
+{
+    struct export_info info = {.id = "naa.6001", .state = "serving"};
+    int peer = k->peer;
+
+    pthread_mutex_lock(&t.lock);
+    if (k->state == LINK_LIVE && t.session_broken && !k->aside)
+        k->state = LINK_DEAD;
+    *st = (struct link_status){
+        .state = k->state,
+        .would_serve = t.ready[peer],
+        .info_ms = t.ready[peer] || t.answers[peer] ? clock_ms() : 0,
+        .size = t.peer_size,
+        .flags = t.peers_readonly ? NBD_FLAG_READ_ONLY : 0,
+    };
+    info.tells_keys = t.says[peer] != ROUTE_RESERVATION_NO_KEYS;
+    info.unreserved = t.says[peer] == ROUTE_RESERVATION_LACKING;
+    memcpy(st->refusal, k->refusal, sizeof st->refusal);
+    pthread_mutex_unlock(&t.lock);
+    export_info_format(&info, st->description, sizeof st->description);
+}
+
+void
+__wrap_link_refresh(struct link *k)
+{
+    (void)k;
+}
+
+const char *
+__wrap_link_address(const struct link *k)
+{
+    return k->address;
 }
 
 int
-__wrap_peers_find(const struct peers *p, const char *host)
+__wrap_link_go_begin(struct link *k, const char *name, uint64_t deadline_ms)
 {
-    (void)p;
-    for (int i = 0; i < PEERS; i++)
-        if (strcmp(hosts[i + 1].name, host) == 0)
-            return i;
-    return ROUTE_SELF;
-}
+    struct go go = {.peer = k->peer};
+    char why[256];
 
-void
-__wrap_peers_tend(struct peers *p, const struct peers_lun *want, uint64_t keep)
-{
-    (void)p;
-    (void)want;
-    LOCKED(t.kept = keep);
-}
-
-void __wrap_peers_refresh(struct peers *p);
-
-void
-__wrap_peers_refresh(struct peers *p)
-{
-    (void)p;
-}
-
-void
-__wrap_peers_view(struct peers *p, const struct peers_lun *want,
-                  struct route_peer *out)
-{
-    (void)p;
-    (void)want;
-    for (int i = 0; i < PEERS; i++)
-        LOCKED(out[i] = ((struct route_peer){.ready = t.ready[i],
-                                             .readonly = t.peers_readonly});
-               t.views++);
-    for (int i = 0; i < PEERS; i++)
-        LOCKED(out[i].reservation = out[i].ready ? t.says[i] : 0);
-}
-
-bool
-__wrap_peers_learn(struct peers *p, const struct peers_lun *want,
-                   uint64_t *size, uint32_t *block_size)
-{
-    (void)p;
-    (void)want;
-    (void)size;
-    (void)block_size;
-    return false;
-}
-
-void
-__wrap_peers_recall(struct peers *p, const struct state *s)
-{
-    (void)p;
-    (void)s;
-}
-
-bool
-__wrap_peers_note(struct peers *p, struct state *s)
-{
-    bool news;
-
-    (void)p;
-    LOCKED(news = t.own_key && s->own_key != t.own_key);
-    if (news)
-        s->own_key = t.own_key;
-    return news;
-}
-
-/* Of two kinds: for the route, and aside. */
-struct session *
-__wrap_peers_ask(struct peers *p, const struct peers_request *rq)
-{
-    (void)p;
+    assert_int_equal(
+        export_name_parse(name, strlen(name), &go.name, why, sizeof why), 0);
     pthread_mutex_lock(&t.lock);
+    k->state = LINK_GOING;
+    k->aside = t.is_asked_aside[k->peer];
+    k->generation = go.name.generation;
+    k->deadline_ms = deadline_ms;
     t.saved_at_open = t.on_disk;
-    if (rq->aside) {
-        t.drained = *rq;
+    if (k->aside) {
+        t.drained = go;
         t.drain_answered = false;
         t.drains++;
     } else {
-        t.asked = *rq;
-        t.granted = false;
-        t.opens += rq->generation >= t.newest;
+        t.asked = go;
+        t.opens += k->generation >= t.newest;
     }
     pthread_mutex_unlock(&t.lock);
-    return (struct session *)(rq->aside ? (void *)&t.drained : (void *)&t);
+    return 0;
 }
 
 int
-__wrap_session_answer(struct session *s, char *why, size_t whylen)
+__wrap_link_go_result(struct link *k)
 {
     int e;
 
-    why[0] = '\0';
     pthread_mutex_lock(&t.lock);
-    if (s != (void *)&t) {
+    if (k->aside) {
         e = t.drain_answered ? t.drain_result : -EINPROGRESS;
-    } else if (t.asked.generation < t.newest) {
-        snprintf(why, whylen, "refused: " EXPORT_STALE, t.asked.generation,
+    } else if (k->generation < t.newest) {
+        snprintf(k->refusal, sizeof k->refusal, EXPORT_STALE, k->generation,
                  t.newest);
         e = -EACCES;
     } else if (t.open_hangs) {
-        e = clock_ms() < t.asked.deadline_ms ? -EINPROGRESS : -ETIMEDOUT;
+        e = clock_ms() < k->deadline_ms ? -EINPROGRESS : -ETIMEDOUT;
     } else {
         e = t.open_result;
-        t.granted = e == 0;
     }
+    k->granted = e == 0;
+    if (e != -EINPROGRESS)
+        k->state = e == 0 ? LINK_LIVE : e == -EACCES ? LINK_PARKED : LINK_DEAD;
     pthread_mutex_unlock(&t.lock);
     return e;
 }
 
-bool
-__wrap_peers_answers(struct peers *p, int peer)
-{
-    bool answers;
-
-    (void)p;
-    LOCKED(answers = t.answers[peer]);
-    return answers;
-}
-
-json_t *
-__wrap_peers_report(struct peers *p, const struct peers_lun *want)
-{
-    (void)p;
-    (void)want;
-    return json_array();
-}
-
 void
-__wrap_session_grow(struct session *s)
-{
-    (void)s;
-}
-
-bool
-__wrap_session_broken(struct session *s, char *why, size_t whylen)
-{
-    bool broken;
-
-    (void)s;
-    snprintf(why, whylen, "broken");
-    LOCKED(broken = t.session_broken);
-    return broken;
-}
-
-void
-__wrap_session_break(struct session *s)
+__wrap_link_break(struct link *k)
 {
     struct link_call *c;
 
-    (void)s;
-    LOCKED(c = t.hanging; t.hanging = NULL);
+    LOCKED(k->state = LINK_DEAD; c = t.hanging; t.hanging = NULL);
     if (c)
         c->done(c, -ENOTCONN, true);
 }
 
 void
-__wrap_session_close(struct session *s)
-{
-    if (s == (void *)&t)
-        LOCKED(t.closes += t.granted);
-}
-
-void
-__wrap_session_start(struct session *s, struct link_call *c)
+__wrap_link_start(struct link *k, struct link_call *c)
 {
     bool hangs;
     int result;
 
-    (void)s;
+    (void)k;
     assert_int_equal(c->command.op, LUN_FLUSH);
     LOCKED(result = t.flush_result; hangs = t.flush_hangs;
            t.hanging = hangs ? c : NULL);
@@ -552,18 +500,11 @@ __wrap_session_start(struct session *s, struct link_call *c)
         c->done(c, result, true);
 }
 
-struct flushes *
-__wrap_lun_flushes(struct lun *l)
+uint64_t
+__wrap_link_oldest_ms(struct link *k)
 {
-    (void)l;
-    return &t.flushes;
-}
-
-const struct session_limits *
-__wrap_session_limits(const struct session *s)
-{
-    (void)s;
-    return &t.limits;
+    (void)k;
+    return 0;
 }
 
 /* ---- helpers ------------------------------------------------------------ */
@@ -571,6 +512,10 @@ __wrap_session_limits(const struct session *s)
 static struct config cfg = {.hosts = hosts, .nhosts = 4, .self = hosts};
 static struct config_lun lun = {
     .name = (char *)"vm",
+    .device = (char *)"/dev/vm",
+    .hosts = members,
+    .nhosts = 3,
+    .connections = 1,
     .timers = {.io_timeout = 1000,
                .link_timeout = 1000,
                .open_timeout = 1000,
@@ -593,6 +538,8 @@ setup(void **state)
     flushes_init(&t.flushes, "vm");
     t.lun = (struct lun_status){
         .known = true, .id = "naa.6001", .size = GIB, .block_size = 512};
+    t.peer_size = GIB;
+    lun.standby_peers = PEERS;
     lun.fence = CONFIG_FENCE_PR;
     lun.timers.failback_after = 3600000;
     lun.timers.io_timeout = lun.timers.open_timeout = 1000;
@@ -622,7 +569,7 @@ start(void)
 static inline void
 news(void)
 {
-    t.changed(t.opaque);
+    t.monitor.changed(t.monitor.opaque);
 }
 
 static inline enum gate_where
@@ -644,15 +591,6 @@ count(const unsigned *n)
 
     LOCKED(c = *n);
     return c;
-}
-
-static inline uint64_t
-kept(void)
-{
-    uint64_t k;
-
-    LOCKED(k = t.kept);
-    return k;
 }
 
 static inline bool
@@ -726,7 +664,7 @@ look_again(void)
 {
     unsigned before = count(&t.views);
 
-    eventually((news(), count(&t.views) >= before + 2 * PEERS));
+    eventually((news(), count(&t.views) >= before + 2));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

@@ -27,9 +27,9 @@ test_router_lost_write_fences_ourselves(void **state)
     eventually(where() == GATE_LOCAL);
     fail_request(true, true, ROUTE_EV_LOCAL_ERROR, -ENOLINK);
     eventually(where() == GATE_PEER);
-    assert_int_equal(t.asked.generation, 42);
-    assert_int_equal(t.asked.nfence, 1);
-    assert_ptr_equal(t.asked.fence[0], &hosts[0]);
+    assert_int_equal(t.asked.name.generation, 42);
+    assert_int_equal(t.asked.name.nfence, 1);
+    assert_string_equal(t.asked.name.fence[0], "1:a");
     /* all of it was on disk before the peer was asked */
     assert_int_equal(t.saved_at_open.generation, 42);
     assert_true(t.saved_at_open.local);
@@ -48,7 +48,7 @@ test_router_clean_move_fences_nobody(void **state)
     eventually(where() == GATE_LOCAL);
     assert_int_equal(redirect(NULL, err, sizeof err), 0);
     eventually(where() == GATE_PEER);
-    assert_int_equal(t.asked.nfence, 0);
+    assert_int_equal(t.asked.name.nfence, 0);
     /* we still wrote here when the peer was asked, and do no more */
     assert_true(t.saved_at_open.local);
     eventually(!saved_local());
@@ -97,7 +97,7 @@ test_router_lost_peer_is_fenced_on_the_way_home(void **state)
     LOCKED(t.ready[0] = false; t.open_result = -EACCES);
     fail_request(true, true, ROUTE_EV_PEER_LOST, -ENOTCONN);
     eventually(where() == GATE_LOCAL);
-    assert_int_equal(count(&t.fenced), 1u << hosts[1].number);
+    assert_int_equal(count(&t.fenced), 1u << 2);
     assert_int_equal(count(&t.closes), 1);
 }
 
@@ -115,7 +115,7 @@ test_router_peer_that_failed_a_write_is_fenced_on_the_way_home(void **state)
     gate_finish(router_gate(router), &rq);
     router_return(router);
     eventually(where() == GATE_LOCAL);
-    assert_int_equal(count(&t.fenced), 1u << hosts[1].number);
+    assert_int_equal(count(&t.fenced), 1u << 2);
 }
 
 static void
@@ -135,18 +135,20 @@ static void
 test_router_stays_connected_to_its_suspects(void **state)
 {
     (void)state;
+    lun.standby_peers = 1;
     lun.fence = CONFIG_FENCE_DRAIN;
     t.ready[0] = true;
     t.on_disk.npeers = 1;
     snprintf(t.on_disk.peers[0], STATE_NAME_MAX, "c");
     start();
-    eventually(kept() == 1u << 1);
+    eventually(count(&t.links[1]) > 0);
     assert_int_equal(where(), GATE_HELD);
     LOCKED(t.ready[1] = true);
     news();
     eventually(where() == GATE_PEER);
     assert_int_equal(t.asked.peer, 1);
-    eventually(kept() == 0);
+    router_return(router);
+    eventually((news(), count(&t.links[1]) == 0));
 }
 
 static void
@@ -237,7 +239,6 @@ test_router_size_told_is_what_the_session_carries(void **state)
 
     (void)state;
     t.ready[0] = true;
-    t.limits.size = GIB;
     start();
     eventually(where() == GATE_LOCAL);
     assert_int_equal(router_redirect(router, &anybody, err, sizeof err), 0);

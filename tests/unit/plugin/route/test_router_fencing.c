@@ -38,13 +38,13 @@ test_suspect_is_waited_for_until_the_lun_is_reserved(void **state)
     (void)state;
     start_through_b(ROUTE_RESERVATION_LACKING);
     lose_b(ROUTE_RESERVATION_LACKING);
-    assert_int_equal(t.asked.nfence, 0);
+    assert_int_equal(t.asked.name.nfence, 0);
     assert_int_equal(orphans(), 1);
 
     LOCKED(t.says[1] = ROUTE_RESERVATION_MADE);
     news();
     eventually(orphans() == 0);
-    assert_int_equal(t.asked.nfence, 1);
+    assert_int_equal(t.asked.name.nfence, 1);
     assert_false(router_by_range(router));
 }
 
@@ -55,11 +55,12 @@ test_write_sent_without_a_key_is_never_left_to_a_fence(void **state)
     start_through_b(ROUTE_RESERVATION_NO_KEYS);
     lose_b(ROUTE_RESERVATION_MADE);
     look_again();
-    assert_int_equal(t.asked.nfence, 0);
+    assert_int_equal(t.asked.name.nfence, 0);
     assert_int_equal(orphans(), 1);
     assert_true(t.saved_at_open.keyless);
 
-    LOCKED(t.ready[0] = true; t.says[0] = ROUTE_RESERVATION_MADE);
+    LOCKED(t.ready[0] = t.is_asked_aside[0] = true;
+           t.says[0] = ROUTE_RESERVATION_MADE);
     news();
     eventually(count(&t.drains) == 1);
     LOCKED(t.drain_answered = true);
@@ -88,7 +89,7 @@ test_reserve_never_believes_no_peer(void **state)
     t.lun.reservation = LUN_RESERVATION_DISABLED;
     start_through_b(ROUTE_RESERVATION_MADE);
     lose_b(ROUTE_RESERVATION_MADE);
-    assert_int_equal(t.asked.nfence, 0);
+    assert_int_equal(t.asked.name.nfence, 0);
     assert_int_equal(orphans(), 1);
 }
 

@@ -54,9 +54,9 @@ test_router_planned_move_that_leaves_a_write_behind_asks_again(void **state)
     eventually(where() == GATE_PEER);
     assert_int_equal(count(&t.opens), 2);
     assert_int_equal(count(&t.closes), 1);
-    assert_int_equal(t.asked.generation, 2);
-    assert_int_equal(t.asked.nfence, 1);
-    assert_ptr_equal(t.asked.fence[0], &hosts[0]);
+    assert_int_equal(t.asked.name.generation, 2);
+    assert_int_equal(t.asked.name.nfence, 1);
+    assert_string_equal(t.asked.name.fence[0], "1:a");
     assert_int_equal(t.saved_at_open.generation, 2);
     assert_true(t.saved_at_open.local);
 }
@@ -80,7 +80,7 @@ test_router_planned_move_with_a_lost_write_fences_first(void **state)
     assert_int_equal(redirect("b", err, sizeof err), 0);
     eventually(where() == GATE_PEER);
     assert_int_equal(count(&t.opens), 1);
-    assert_int_equal(t.asked.nfence, 1);
+    assert_int_equal(t.asked.name.nfence, 1);
 }
 
 /* Nothing was left: nobody has noticed. */
@@ -118,7 +118,7 @@ test_router_planned_move_from_peer_to_peer(void **state)
     eventually(count(&t.closes) == 1);
     eventually(where() == GATE_PEER);
     assert_int_equal(t.asked.peer, 1);
-    assert_int_equal(t.asked.nfence, 0);
+    assert_int_equal(t.asked.name.nfence, 0);
     /* both may hold writes of ours meanwhile */
     assert_int_equal(t.saved_at_open.npeers, 2);
     assert_false(t.saved_at_open.local);
@@ -202,12 +202,12 @@ test_router_planned_moves_that_fail_leave_the_peer_serving(void **state)
 }
 
 static uint64_t
-saved_key(void)
+saved_epoch(void)
 {
     uint64_t key;
 
     LOCKED(key = t.on_disk.own_key);
-    return key;
+    return key & KEY_EPOCH_MAX;
 }
 
 /* What could not be saved may name too few hosts: it is not slipped in with
@@ -222,19 +222,19 @@ test_router_proofs_do_not_save_a_move_that_could_not_be(void **state)
     t.ready[0] = true;
     start();
     eventually(where() == GATE_LOCAL);
-    LOCKED(t.own_key = 1);
+    LOCKED(t.own_epoch = 1);
     news();
-    eventually(saved_key() == 1);
+    eventually(saved_epoch() == 1);
     LOCKED(t.save_result = -ENOSPC; saves = t.saves);
     assert_int_equal(redirect("b", err, sizeof err), 0);
     eventually(count(&t.saves) == saves + 2); /* to b, and to stay */
     assert_int_equal(count(&t.complaints), 1);
-    LOCKED(t.save_result = 0; t.own_key = 2);
+    LOCKED(t.save_result = 0; t.own_epoch = 2);
     look_again();
-    assert_int_equal(saved_key(), 1);
+    assert_int_equal(saved_epoch(), 1);
     assert_int_equal(redirect("b", err, sizeof err), 0);
     eventually(where() == GATE_PEER);
-    eventually(saved_key() == 2);
+    eventually(saved_epoch() == 2);
 }
 
 /* Our state was lost: the peer remembers what we were. */
@@ -244,7 +244,7 @@ test_router_generation_goes_on_from_what_the_peer_has_seen(void **state)
     (void)state;
     t.newest = UINT64_C(1) << 40;
     begin_planned_move();
-    assert_int_equal(t.asked.generation, t.newest + 1);
+    assert_int_equal(t.asked.name.generation, t.newest + 1);
     assert_int_equal(t.saved_at_open.generation, t.newest + 1);
     LOCKED(t.open_hangs = false);
     eventually(where() == GATE_PEER);
@@ -306,7 +306,7 @@ test_router_planned_move_yields_to_silent_paths(void **state)
     lun.timers.open_timeout = 2 * PATIENCE_MS;
     begin_planned_move();
     LOCKED(t.local_usable = false);
-    t.monitor.changed(t.monitor.opaque);
+    news();
     eventually(count(&t.opens) == 2);
     LOCKED(t.open_hangs = false);
     eventually(where() == GATE_PEER);
@@ -331,7 +331,7 @@ test_router_planned_move_does_not_wait_for_a_broken_route(void **state)
     gate_leave(g, &rq, true);
     gate_finish(g, &rq);
     eventually(where() == GATE_PEER);
-    assert_int_equal(t.asked.nfence, 1);
+    assert_int_equal(t.asked.name.nfence, 1);
 }
 
 static bool
@@ -370,7 +370,7 @@ test_router_drained_peer_may_answer_what_it_has(void **state)
     gate_finish(g, &rq);
     eventually(where() == GATE_PEER);
     assert_int_equal(t.asked.peer, 1);
-    assert_int_equal(t.asked.nfence, 0);
+    assert_int_equal(t.asked.name.nfence, 0);
 }
 
 /* Local paths are on record, so returning to them needs no disk. */

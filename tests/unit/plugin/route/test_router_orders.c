@@ -8,12 +8,13 @@ test_router_order_connects_to_the_peer_it_names(void **state)
     char err[256];
 
     (void)state;
+    lun.standby_peers = 1;
     t.ready[0] = true;
     start();
     eventually(where() == GATE_LOCAL);
     assert_int_equal(redirect("c", err, sizeof err), -EHOSTUNREACH);
     assert_non_null(strstr(err, "c is not ready to serve LUN vm"));
-    eventually(kept() == 1u << 1);
+    eventually(count(&t.links[1]) > 0);
     LOCKED(t.ready[1] = true);
     news();
     eventually(redirect("c", err, sizeof err) == 0);

@@ -71,7 +71,7 @@ test_router_drain_waits_for_the_last_flush(void **state)
     assert_int_equal(gate_enter(g, &rq, 0), 0);
     gate_leave(g, &rq, true); /* b has failed it, and stays the route */
     gate_finish(g, &rq);
-    LOCKED(t.flush_hangs = true);
+    LOCKED(t.flush_hangs = t.is_asked_aside[0] = true);
     router_return(router);
     eventually(count(&t.drains) == 1);
     assert_false(flushes_in_doubt(&t.flushes));
@@ -88,13 +88,13 @@ test_router_drain_asks_the_lost_peer_aside(void **state)
     assert_true(on_disk("b") && on_disk("c"));
     assert_int_equal(count(&t.drains), 0);
 
-    LOCKED(t.ready[0] = true);
+    LOCKED(t.ready[0] = t.is_asked_aside[0] = true);
     news();
     eventually(count(&t.drains) == 1);
     assert_int_equal(t.drained.peer, 0);
-    assert_int_equal(t.drained.nfence, 0);
-    assert_true(t.drained.generation > t.asked.generation);
-    assert_int_equal(t.saved_at_open.generation, t.drained.generation);
+    assert_int_equal(t.drained.name.nfence, 0);
+    assert_true(t.drained.name.generation > t.asked.name.generation);
+    assert_int_equal(t.saved_at_open.generation, t.drained.name.generation);
     assert_int_equal(orphans(), 1);
     LOCKED(t.drain_result = -ETIMEDOUT; t.drain_answered = true);
     news();
@@ -182,8 +182,8 @@ test_router_stray_host_is_fenced_by_the_peer(void **state)
     t.ready[0] = true;
     start();
     eventually(where() == GATE_PEER);
-    assert_int_equal(t.asked.nfence, 1);
-    assert_string_equal(t.asked.fence[0]->name, "d");
+    assert_int_equal(t.asked.name.nfence, 1);
+    assert_string_equal(t.asked.name.fence[0], "4:d");
     assert_true(t.saved_at_open.npeers == 2);
 }
 
