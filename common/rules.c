@@ -24,6 +24,7 @@ static const char *const names[RULE_COUNT] = {
     [RULE_EVERY_KEY] = "every-key",
     [RULE_VANISHED] = "vanished",
     [RULE_GRAVES] = "graves",
+    [RULE_UNENDED] = "unended",
 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;

@@ -49,6 +49,9 @@ enum rule {
     RULE_EVERY_KEY,
     /* "vanished": what was held is not sent for a client that is gone */
     RULE_VANISHED,
+    /* "unended": a write that fails with a conflict while a copy of it may be
+     * in the array counts as unfinished */
+    RULE_UNENDED,
     RULE_COUNT
 };
 

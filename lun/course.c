@@ -15,13 +15,13 @@
  *   ENTER   ENTERED, after proxies cut it again and again           DONE
  *   SEND, LOOK  CAME, else: whose error is it?
  *             none, or the LUN's, or the request is wrong           DONE
- *             we were fenced                             yes        ENTER
+ *             we were fenced                             dirty (1)  ENTER
  *             the path's, or the peer's                  dirty (1)  ENTER
  *             doubtful, again and again                  dirty (1)  DONE
  *             a conflict, again and again                yes        DONE
  *
- *   (1) if it writes, and was sent.  Leaving the route for an error is told to
- *       the router, but for a peer's doubtful one: that peer is asked again.
+ *   (1) if it writes, and has not provably ended.  Leaving for an error is told
+ *       to the router, but for a peer's doubtful one: that peer is asked again.
  *
  * A proxy sends nothing twice.  It answers an error as soon as its paths have
  * proved to work, and closes the connection in place of leaving the route.
@@ -30,6 +30,7 @@
 
 #include <errno.h>
 
+#include "common/rules.h"
 #include "lun/error.h"
 
 /* An EIO may be the LUN's word or that of paths that die.  A peer's counts for
@@ -146,8 +147,7 @@ judge_local(struct course *c, struct course_step *s, int e)
         course_answer(c, e);
         return;
     case LUN_CLASS_FENCED:
-        /* Refused by the target, or before it left: not carried out. */
-        leave(c, s, false);
+        leave(c, s, !c->ended && rule_kept(RULE_UNENDED));
         report(s, COURSE_FENCED, e);
         count_conflict(c);
         return;
@@ -155,7 +155,7 @@ judge_local(struct course *c, struct course_step *s, int e)
         break;
     }
     /* The route is left in any case: what failed may still take effect. */
-    leave(c, s, !(c->route.final_errors && lun_error_doubtful(e)));
+    leave(c, s, !c->ended);
     report(s, COURSE_LOCAL_ERROR, e);
     if (c->lost || (lun_error_doubtful(e) && ++c->doubts >= DOUBTS_MAX))
         course_answer(c, -EIO);
@@ -292,6 +292,7 @@ hear(struct course *c, struct course_step *s, const struct course_event *ev)
         send_from(c, c->piece_offset);
         return;
     }
+    c->ended = ev->ended;
     if (ev->error == 0 && next < c->offset + c->count)
         send_from(c, next);
     else if (!c->route.local)

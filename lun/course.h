@@ -48,6 +48,7 @@ struct course {
     int doubted;        /* COURSE_LOOK: the error that it is about */
     unsigned doubts;    /* how often a route said EIO, or the like */
     unsigned looks;     /* COURSE_LOOK: test blocks that have failed */
+    bool ended;         /* the last piece that failed cannot take effect */
     bool of_flush;      /* COURSE_LOOK: the error may be that of a flush */
     bool broken;        /* it was in flight when its last session broke */
     unsigned cuts;      /* how often a proxy closed the session under it */
@@ -66,6 +67,7 @@ struct course_event {
     enum course_event_kind kind;
     int error;
     bool flush_failed; /* CAME over our own paths: as lun_io's */
+    bool ended;        /* likewise */
     bool sent;         /* CAME by way of a peer: as link_call's */
     struct course_route route;
 };

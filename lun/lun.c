@@ -473,7 +473,7 @@ lun_submit(struct lun_queue *q, struct lun_io *io)
         io->registration_no = q->lun->registration_no;
     io->error = check(q->lun, io);
     io->flush_failed = false;
-    io->conflict_is_final = true;
+    io->ended = false;
     q->lun->backend->submit(q->q, io);
 }
 

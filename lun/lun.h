@@ -247,9 +247,9 @@ struct lun_io {
     /* With an error: it is that of a flush, or may be; what others have written
      * may be lost with it (flushes.h).  A LUN_FLUSH, or what LUN_FUA took. */
     bool flush_failed;
-    /* With -EBADE: it was refused, and no copy of it is in flight.  Else one
-     * may be, on an iSCSI session that died. */
-    bool conflict_is_final;
+    /* With an error: no copy of it can take effect any more.  Otherwise one
+     * may, whatever the error, until this host is fenced. */
+    bool ended;
     size_t room; /* bytes at data */
     struct lun_queue *queue;
     struct lun_io *next; /* in lists of the library's own */

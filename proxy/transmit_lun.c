@@ -125,6 +125,7 @@ came_back(struct transmit *t, struct job *j)
 {
     const struct course_event ev = {.kind = COURSE_CAME,
                                     .error = j->io->error,
+                                    .ended = j->io->ended,
                                     .flush_failed = j->io->flush_failed};
     struct course_step s = step(t, j, &ev);
 
@@ -140,7 +141,7 @@ came_back(struct transmit *t, struct job *j)
     if (t->ended)
         return;
     /* Left unanswered, a conflict would make the client fence this host. */
-    if (s.report == COURSE_FENCED && j->io && j->io->conflict_is_final)
+    if (s.report == COURSE_FENCED && !s.dirty)
         answer(t, j, s.error);
     else if (s.leaves)
         device_failed(t, j, s.error);

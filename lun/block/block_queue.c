@@ -17,6 +17,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "lun/block/block.h"
+#include "lun/error.h"
 
 /* The owner fills the ring's submission side without a lock.  Completions
  * are taken out under q->lock, by the owner when it reaps, or by the reaper
@@ -299,6 +300,9 @@ done_locked(struct block_request *r, int error)
     struct block_queue *q = r->q;
 
     r->io.error = error;
+    /* After a path error the kernel has given up, but the array may not. */
+    r->io.ended =
+        r->where == BLOCK_OWNER || lun_error_class(error) != LUN_CLASS_PATH;
     r->io.flush_failed |= may_be_flush(r, error);
     r->io.next = NULL;
     r->where = BLOCK_DONE;

@@ -129,7 +129,8 @@ iscsi_route_finish_locked(struct iscsi_lun *l, struct iscsi_request *r,
     struct iscsi_queue *q = r->queue;
 
     /* gone already when a ghost counts in its place */
-    if (r->ghost || !lun_op_writes(r->io.op))
+    r->io.ended = r->ghost || !lun_op_writes(r->io.op);
+    if (r->io.ended)
         lun_tally_end(&r->io);
     free(r->ghost);
     r->ghost = NULL;
@@ -161,7 +162,6 @@ finish_haunted_locked(struct iscsi_nexus *n, struct iscsi_lun *l,
     g->io.op = r->io.op;
     g->io.tally = r->io.tally;
     r->ghost = NULL;
-    r->io.conflict_is_final = false;
     SLIST_INSERT_HEAD(&n->ghosts, g, link);
     n->nghosts++;
     iscsi_route_finish_locked(l, r, error);

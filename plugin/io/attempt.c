@@ -235,6 +235,7 @@ attempt_came(struct attempt *a)
     struct lun_io *io = a->io;
     const struct course_event ev = {.kind = COURSE_CAME,
                                     .error = io->error,
+                                    .ended = io->ended,
                                     .flush_failed = io->flush_failed};
     char *data = attempt_command(a).data;
 

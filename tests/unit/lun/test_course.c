@@ -32,6 +32,7 @@ came(struct course *c, int error, bool flush_failed, bool sent)
     struct course_event ev = {.kind = COURSE_CAME,
                               .error = error,
                               .flush_failed = flush_failed,
+                              .ended = !sent,
                               .sent = sent};
 
     return course_next(c, &ev);
@@ -50,7 +51,7 @@ struct row {
     const struct course_route *route;
     enum lun_op op;
     int error;
-    bool unsent; /* the peer has not got it */
+    bool unsent; /* the peer has not got it, or it has ended */
     enum course_state then;
     bool leaves, dirty;
     int report; /* 0: none */
@@ -63,7 +64,9 @@ test_course_an_answer_leads_to_one_step(void **state)
         {&own, LUN_WRITE, 0, false, COURSE_DONE, false, false, 0},
         {&own, LUN_WRITE, -ENOSPC, false, COURSE_DONE, false, false, 0},
         {&own, LUN_WRITE, -EINVAL, false, COURSE_DONE, false, false, 0},
-        {&own, LUN_WRITE, -EBADE, false, COURSE_ENTER, true, false,
+        {&own, LUN_WRITE, -EBADE, false, COURSE_ENTER, true, true,
+         COURSE_FENCED},
+        {&own, LUN_WRITE, -EBADE, true, COURSE_ENTER, true, false,
          COURSE_FENCED},
         {&own, LUN_WRITE, -ENOLINK, false, COURSE_ENTER, true, true,
          COURSE_LOCAL_ERROR},
@@ -308,7 +311,7 @@ refusals_until_failure(const struct course_route *route, int error)
     struct course c = inside(LUN_WRITE, 0, route);
 
     for (unsigned n = 1; n < 100; n++) {
-        struct course_step s = came(&c, error, false, true);
+        struct course_step s = came(&c, error, false, !route->local);
 
         assert_true(s.leaves && !s.dirty && s.report);
         if (c.state == COURSE_DONE) {

@@ -72,7 +72,7 @@ test_transmit_final_conflict_sends_the_client_away(void **state)
     begin(b);
     ask(b, NBD_CMD_TRIM, 0, 1, 0, 512);
     await_submitted(1);
-    fake.first->io.conflict_is_final = true;
+    fake.first->io.ended = true;
     finish(0, -EBADE);
     expect(b, 1, NBD_ESHUTDOWN);
     ask(b, NBD_CMD_DISC, 0, 0, 0, 0);
@@ -88,7 +88,7 @@ test_transmit_conflict_differs_from_a_drain_on_request(void **state)
     begin(b);
     ask(b, NBD_CMD_TRIM, 0, 1, 0, 512);
     await_submitted(1);
-    fake.first->io.conflict_is_final = true;
+    fake.first->io.ended = true;
     finish(0, -EBADE);
     expect(b, 1, NBD_EOVERFLOW);
     order(b, SESSION_DRAIN);
@@ -449,7 +449,7 @@ test_transmit_conflict_does_not_hide_a_failed_flush(void **state)
     ask(b, NBD_CMD_FLUSH, 0, 1, 0, 0);
     await_submitted(1);
     flushes_lose(lun_flushes(NULL), -EIO);
-    fake.first->io.conflict_is_final = true;
+    fake.first->io.ended = true;
     finish(0, -EBADE);
     expect(b, 1, NBD_EIO);
     ask(b, NBD_CMD_DISC, 0, 0, 0, 0);

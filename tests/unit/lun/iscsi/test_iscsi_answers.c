@@ -303,7 +303,7 @@ test_conflict_is_final_only_for_the_refused_write(void **state)
         struct lun_io *io = reap_one(&h);
 
         assert_int_equal(io->error, -EBADE);
-        assert_int_equal(io->conflict_is_final, io->offset == 0);
+        assert_int_equal(io->ended, io->offset == 0);
         lun_io_put(io);
     }
     array_do("release");

@@ -36,6 +36,7 @@ struct answer {
     int error;
     bool unsent;       /* session: with -ENOTCONN */
     bool flush_failed; /* LUN: it is that of a flush */
+    bool ended;        /* LUN: as lun_io's */
 };
 
 /* What was reported to the router. */
@@ -283,6 +284,7 @@ __wrap_lun_submit(struct lun_queue *q, struct lun_io *io)
     io->error = t.hang_each && t.nios % t.hang_each == 0 ? HANGS : a->error;
     io->flush_failed =
         a->error != 0 && (io->op == LUN_FLUSH || a->flush_failed);
+    io->ended = a->ended;
     io->next = NULL;
     while (*end)
         end = &(*end)->next;

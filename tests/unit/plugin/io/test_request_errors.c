@@ -58,7 +58,7 @@ test_request_fenced_write_was_not_carried_out(void **state)
 {
     (void)state;
     ROUTES(GATE_LOCAL, GATE_LOCAL);
-    ANSWERS({.error = -EBADE});
+    ANSWERS({.error = -EBADE, .ended = true});
     assert_int_equal(run(LUN_WRITE, 0, 512), 0);
     assert_int_equal(t.nreports, 1);
     assert_report(0, ROUTE_EV_FENCED, false);
