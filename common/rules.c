@@ -25,6 +25,7 @@ static const char *const names[RULE_COUNT] = {
     [RULE_VANISHED] = "vanished",
     [RULE_GRAVES] = "graves",
     [RULE_UNENDED] = "unended",
+    [RULE_LAST_FLUSH] = "last-flush",
 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;

@@ -52,6 +52,8 @@ enum rule {
     /* "unended": a write that fails with a conflict while a copy of it may be
      * in the array counts as unfinished */
     RULE_UNENDED,
+    /* "last-flush": the result of the last flush at a peer reaches the VMs */
+    RULE_LAST_FLUSH,
     RULE_COUNT
 };
 

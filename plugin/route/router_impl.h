@@ -117,10 +117,7 @@ struct router {
     struct errand errand;
     uint64_t register_next_ms; /* while redirected: not again before */
     int register_error;        /* and what came of it last, as was told */
-    struct session *parting;   /* of the last route: it is flushed once more, */
-    uint64_t parting_ms;       /* until then */
-    struct link_call last_flush;
-    atomic_bool parted; /* last_flush has ended, and is ours again */
+    struct parting *parting;   /* sessions that were left; see parting.h */
     struct state state;
     struct recorded recorded;
     struct state saved; /* the last one that was saved, if saved_ok */

@@ -23,12 +23,10 @@
 #include "common/log.h"
 #include "common/point.h"
 #include "common/thread.h"
-#include "lun/course.h"
-#include "lun/flushes.h"
+#include "plugin/route/parting.h"
 #include "plugin/route/router_impl.h"
 
 #define CLOSING_MS 1000 /* for what is under way, once we are told to end */
-#define PARTING_MS 500  /* for the last flush at a peer */
 
 static uint64_t
 at_most_patience(uint64_t ms)
@@ -50,53 +48,6 @@ is_lost(struct router *r)
     monitor_get(r->monitor, &m);
     return m.verdict.state == VERDICT_LOST ||
            atomic_load(&r->failed_serial) == gate_serial(&r->gate);
-}
-
-/* A peer's proxy may know of a failed flush that we are still to hear of
- * (lun/flushes.h).  Our VMs' next flushes go elsewhere, and wait for this one.
- */
-static void
-hear_last_flush(struct link_call *c, int e, bool sent)
-{
-    struct router *r =
-        (struct router *)((char *)c - offsetof(struct router, last_flush));
-
-    (void)sent;
-    flushes_judge(lun_flushes(r->lun), course_flush_lost(e) ? e : 0);
-    atomic_store(&r->parted, true);
-    router_poke(r);
-}
-
-/* See whether the last flush was answered, up to by_ms, and let the peer go. */
-static void
-end_parting(struct router *r, uint64_t by_ms)
-{
-    static const struct timespec moment = {.tv_nsec = 2000000};
-
-    if (!r->parting)
-        return;
-    while (!atomic_load(&r->parted)) {
-        if (clock_ms() >= r->parting_ms)
-            session_break(r->parting); /* it ends soon */
-        else if (clock_ms() >= by_ms)
-            return;
-        nanosleep(&moment, NULL);
-    }
-    session_close(r->parting);
-    r->parting = NULL;
-}
-
-static void
-begin_parting(struct router *r, struct session *s)
-{
-    end_parting(r, r->parting_ms);
-    flushes_doubt(lun_flushes(r->lun));
-    r->parting = s;
-    r->parting_ms = clock_ms() + PARTING_MS;
-    atomic_store(&r->parted, false);
-    r->last_flush = (struct link_call){.command = {.op = LUN_FLUSH},
-                                       .done = hear_last_flush};
-    session_start(s, &r->last_flush);
 }
 
 /* At once: what is under way is given up. */
@@ -121,7 +72,7 @@ leave_now(struct router *r)
     if (!s)
         lun_release(r->lun);
     else if (clean && !router_is_closing(r))
-        begin_parting(r, s);
+        parting_begin(&r->parting, s, lun_flushes(r->lun));
     else
         session_close(s);
     SCOPED_LOCK(&r->lock);
@@ -574,7 +525,7 @@ router_tend_asides(struct router *r, const struct route_view *view)
     bool sent = r->errand.sent;
     int e = hear_errand(r);
 
-    end_parting(r, 0);
+    parting_tend(&r->parting);
     if (!sent && wanted && clock_ms() >= r->register_next_ms)
         send_errand(r, false);
     if (!sent || e == -EINPROGRESS)
@@ -600,7 +551,7 @@ router_end_moves(struct router *r)
         now = clock_ms();
     r->route.leave_clean = true;
     leave_now(r);
-    end_parting(r, r->parting_ms);
+    parting_end(&r->parting, until);
     session_close(r->drain.asked);
     if (r->errand.sent)
         pthread_join(r->errand.thread, NULL);

@@ -70,9 +70,8 @@ test_router_flushes_where_it_leaves(void **state)
     assert_true(flushes_owed(&t.flushes, &vm));
 }
 
-/* Nobody waits for it at home for ever, and it has not failed. */
 static void
-test_router_breaks_off_a_last_flush_that_hangs(void **state)
+test_router_flushes_wait_for_a_last_flush_that_hangs(void **state)
 {
     struct flush_client vm = {0};
 
@@ -82,9 +81,8 @@ test_router_breaks_off_a_last_flush_that_hangs(void **state)
     LOCKED(t.flush_hangs = true);
     router_return(router);
     eventually(where() == GATE_LOCAL);
-    eventually(count(&t.closes) == 1);
-    assert_false(flushes_in_doubt(&t.flushes));
-    assert_false(flushes_owed(&t.flushes, &vm));
+    assert_true(flushes_in_doubt(&t.flushes));
+    assert_int_equal(count(&t.closes), 0);
 }
 
 static void
@@ -259,7 +257,7 @@ main(void)
         TEST(test_router_lost_write_fences_ourselves),
         TEST(test_router_clean_move_fences_nobody),
         TEST(test_router_flushes_where_it_leaves),
-        TEST(test_router_breaks_off_a_last_flush_that_hangs),
+        TEST(test_router_flushes_wait_for_a_last_flush_that_hangs),
         TEST(test_router_lost_peer_is_fenced_on_the_way_home),
         TEST(test_router_peer_that_failed_a_write_is_fenced_on_the_way_home),
         TEST(test_router_fenced_registers_anew),

@@ -73,6 +73,10 @@ test_router_drain_waits_for_the_last_flush(void **state)
     gate_finish(g, &rq);
     LOCKED(t.flush_hangs = t.is_asked_aside[0] = true);
     router_return(router);
+    eventually(where() == GATE_LOCAL);
+    look_again();
+    assert_int_equal(count(&t.drains), 0);
+    __wrap_session_break(NULL);
     eventually(count(&t.drains) == 1);
     assert_false(flushes_in_doubt(&t.flushes));
 }

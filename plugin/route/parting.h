@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The last flush on a session that is left in good order.
+ *
+ * The peer may know of lost writes, and the array reports a loss only once,
+ * perhaps to this very flush.  The VMs' flushes on the next route therefore
+ * complete only after it (lun/flushes.h).  Nothing else waits for it.
+ *
+ * One thread calls these functions.  A list of partings starts as NULL. */
+#ifndef DETOUR_PLUGIN_PARTING_H
+#define DETOUR_PLUGIN_PARTING_H
+
+#include <stdint.h>
+
+struct flushes;
+struct parting;
+struct session;
+
+/* parting_begin - flush s, and add it to *list.
+ *
+ * owns:    s; it is closed by parting_tend or parting_end */
+void parting_begin(struct parting **list, struct session *s, struct flushes *f);
+
+/* parting_tend - close the sessions whose flush has ended.  Does not wait. */
+void parting_tend(struct parting **list);
+
+/* parting_end - close all sessions.  A flush that has not ended by deadline_ms
+ * counts as failed, because its result would be lost. */
+void parting_end(struct parting **list, uint64_t deadline_ms);
+
+#endif
