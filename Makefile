@@ -56,15 +56,22 @@ HARDEN   := -fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined
 endif
 
 # Libraries by what uses them; pkg-config finds them.
+# iscsi:// is built if libiscsi is installed; ISCSI=1 or ISCSI=0 overrides that.
+ISCSI        ?= $(shell pkg-config --exists libiscsi 2>/dev/null && echo 1 || echo 0)
+ISCSI        := $(ISCSI)
 DEPS_common  := jansson libnbd gnutls
-DEPS_lun     := liburing libiscsi blkid libudev
+DEPS_lun     := liburing $(if $(filter 1,$(ISCSI)),libiscsi) blkid libudev
 DEPS_health  := libmicrohttpd gnutls jansson libcurl
 DEPS_plugin  := nbdkit
 DEPS_proxy   := openssl
 DEPS_device  := libnl-genl-3.0 liburing
-DEPS_tests   := cmocka
+DEPS_tests   := cmocka libiscsi
 DEPS_all     := $(sort $(DEPS_common) $(DEPS_lun) $(DEPS_health) \
                 $(DEPS_plugin) $(DEPS_proxy) $(DEPS_device))
+# The oldest versions that will do, as in deploy/rpm/detour.spec.in.
+MINIMUM      := 'libcurl >= 7.66' 'libmicrohttpd >= 0.9.71' 'libnbd >= 1.12' \
+                'liburing >= 2.2' 'nbdkit >= 1.30' 'openssl >= 3.0' \
+                'jansson >= 2.11' 'gnutls >= 3.6'
 
 WITHOUT_DEPS := clean help format shellcheck deps deb rpm
 # What builds unit tests needs their library too; a host that runs detour should
@@ -76,6 +83,10 @@ ifneq ($(shell pkg-config --exists $(DEPS_all) \
 $(error libraries are missing: \
   deploy/install-deps $(if $(UNIT_TESTED),,run build )installs them)
 endif
+TOO_OLD    := $(shell pkg-config --print-errors --exists $(MINIMUM) 2>&1)
+ifneq ($(TOO_OLD),)
+$(error a library is too old: $(TOO_OLD))
+endif
 PKG_CFLAGS := $(shell pkg-config --cflags $(DEPS_all))
 endif
 
@@ -84,6 +95,7 @@ pkg_libs = $(shell pkg-config --libs $(1))
 # CPPFLAGS, CFLAGS and LDFLAGS are for whoever builds: they come after our own,
 # and take none of them away.  RULES=1: see SEAM, below.
 DEFINES  := -I. -D_GNU_SOURCE -DDETOUR_VERSION='"$(VERSION)"' $(PKG_CFLAGS) \
+            $(if $(filter 1,$(ISCSI)),,-DDETOUR_ISCSI=0) \
             $(if $(RULES),-DDETOUR_RULES) $(CPPFLAGS)
 COMPILE  := $(CC) $(DEFINES) -std=gnu11 $(OPT) $(WARNINGS) $(HARDEN) -fPIC \
             -pthread $(CFLAGS)
@@ -115,7 +127,8 @@ MAINS     := plugin/plugin.c proxy/main.c device/main.c \
 # RULES=1: programs for tests only, which leave rules out (common/rules.h) and
 # die where they are told to (common/point.h).
 SEAM      := $(if $(RULES),,common/rules.c common/point.c)
-lib_src   = $(filter-out $(MAINS) $(SEAM),$(call src,$(1)))
+NO_ISCSI  := $(if $(filter 1,$(ISCSI)),,lun/iscsi/% ctl/nexus/nexus_iscsi.c)
+lib_src   = $(filter-out $(MAINS) $(SEAM) $(NO_ISCSI),$(call src,$(1)))
 
 PARTS     := common lun health ctl plugin proxy device
 LIBS      := $(PARTS:%=$(BUILD)/lib%.a)
@@ -187,7 +200,7 @@ clean:
 	rm -rf $(BUILD)
 help:
 	@echo 'make            build plugin, proxy, detour-health, detourctl, man pages'
-	@echo '                (V=1: print each command)'
+	@echo '                (V=1: print each command; ISCSI=0: without libiscsi)'
 	@echo 'make demo       a SAN and three hosts in network namespaces: lose'
 	@echo '                paths, a peer, a network, under a verifying load'
 	@echo 'make check      all tests but the longest, which make fault has'

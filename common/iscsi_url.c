@@ -184,6 +184,11 @@ iscsi_url_parse(const char *text, struct iscsi_url_parts *parts, char *err,
 
     if (!iscsi_url_is(text))
         return fail(err, errlen, "does not begin with " SCHEME);
+    if (!DETOUR_ISCSI)
+        return fail(err, errlen,
+                    "detour was built without libiscsi, which " SCHEME
+                    " needs: log in with iscsiadm and name the multipath "
+                    "device");
     parts->nportals = 0;
     while (text && r == 0) {
         const char *next = strstr(text + 1, SCHEME);

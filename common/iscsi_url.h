@@ -8,6 +8,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* 0 in a build without libiscsi.  Test it in a constant expression, so that
+ * the compiler drops the references to the code that such a build lacks. */
+#ifndef DETOUR_ISCSI
+#define DETOUR_ISCSI 1
+#endif
+
 #define ISCSI_URL_PORT        3260
 #define ISCSI_URL_PORTALS_MAX 16
 #define ISCSI_URL_PORTAL_MAX  64  /* "[v6]:port" with the final NUL */
@@ -33,8 +39,8 @@ bool iscsi_url_is(const char *device);
  * that no name server can hold up or redirect a path; its port is 3260 when
  * none is given.
  *
- * errors:  -EINVAL and, in err, what is wrong with which part; parts is
- *          undefined then
+ * errors:  -EINVAL and, in err, what is wrong with which part, or that
+ *          this build has no libiscsi; parts is undefined then
  */
 int iscsi_url_parse(const char *text, struct iscsi_url_parts *parts, char *err,
                     size_t errlen);

@@ -223,8 +223,8 @@ lun_create(const struct lun_options *opt)
     pthread_mutex_init(&l->lock, NULL);
     pthread_mutex_init(&l->keys_lock, NULL);
     pthread_cond_init(&l->fenced, NULL);
-    l->backend =
-        iscsi_url_is(opt->device) ? &lun_backend_iscsi : &lun_backend_block;
+    l->backend = DETOUR_ISCSI && iscsi_url_is(opt->device) ? &lun_backend_iscsi
+                                                           : &lun_backend_block;
     errno = ENOMEM;
     copied = copy_options(&l->opt, opt);
     flushes_init(&l->flushes, l->opt.name);

@@ -28,6 +28,9 @@
 #define NO_GROUP  ((gid_t)-1)
 #define GROUP_MAX (16u << 20) /* bytes of an entry in /etc/group */
 
+/* libmicrohttpd has no name for this status that all versions accept. */
+#define HTTP_TOO_LARGE 413
+
 struct request {
     size_t len;
     char body[BODY_MAX];
@@ -161,7 +164,7 @@ begin_request(struct control *c, struct MHD_Connection *conn,
         return answer(conn, MHD_HTTP_METHOD_NOT_ALLOWED,
                       error_object("only GET and POST"));
     if (announces_too_much(conn))
-        return answer(conn, MHD_HTTP_CONTENT_TOO_LARGE,
+        return answer(conn, HTTP_TOO_LARGE,
                       error_object("the body is larger than 64 KiB"));
     *slot = calloc(1, sizeof(struct request));
     return *slot ? MHD_YES : MHD_NO;

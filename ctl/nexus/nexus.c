@@ -2,6 +2,7 @@
 /* Nexuses of each kind, alike. */
 #include "ctl/nexus/nexus_impl.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "common/clock.h"
@@ -10,14 +11,18 @@
 static const struct nexus_kind *
 kind_of(const char *device)
 {
-    return iscsi_url_is(device) ? &nexus_iscsi : &nexus_disk;
+    return DETOUR_ISCSI && iscsi_url_is(device) ? &nexus_iscsi : &nexus_disk;
 }
 
 int
 nexus_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX], int *claim,
             char why[200])
 {
+    struct iscsi_url_parts url;
+
     *claim = -1;
+    if (iscsi_url_is(device) && iscsi_url_parse(device, &url, why, 200) < 0)
+        return -EINVAL;
     return kind_of(device)->paths(device, names, claim, why);
 }
 
