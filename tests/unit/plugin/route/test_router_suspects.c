@@ -69,14 +69,15 @@ test_router_drain_waits_for_the_last_flush(void **state)
     g = router_gate(router);
     rq.orphan = orphan_create();
     assert_int_equal(gate_enter(g, &rq, 0), 0);
-    gate_leave(g, &rq, true); /* b has failed it, and stays the route */
-    gate_finish(g, &rq);
     LOCKED(t.flush_hangs = t.is_asked_aside[0] = true);
     router_return(router);
+    eventually(where() == GATE_HELD); /* and drains */
+    gate_leave(g, &rq, true);
+    gate_finish(g, &rq);
     eventually(where() == GATE_LOCAL);
     look_again();
     assert_int_equal(count(&t.drains), 0);
-    __wrap_session_break(NULL);
+    __wrap_link_break(&(struct link){0}); /* ends the flush */
     eventually(count(&t.drains) == 1);
     assert_false(flushes_in_doubt(&t.flushes));
 }
