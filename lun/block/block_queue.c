@@ -59,7 +59,9 @@ make_ring(struct block_queue *q)
      * threads, and the reaper takes completions out. */
     unsigned flags = IORING_SETUP_CLAMP | IORING_SETUP_SUBMIT_ALL |
                      IORING_SETUP_COOP_TASKRUN | IORING_SETUP_TASKRUN_FLAG;
-    unsigned threads[2] = {ASYNC_THREADS, 0};
+    /* Bounded and unbounded workers.  Linux 6.17 counts a request on a
+     * registered file as unbounded: io_prep_async_work(). */
+    unsigned threads[2] = {ASYNC_THREADS, ASYNC_THREADS};
     const int files[SLOTS] = {
         [SLOT_DEVICE] = -1,           q->b->lock_of_host.fds[0],
         q->b->lock_of_host.fds[1],    q->b->lock_of_process.fds[0],
@@ -90,20 +92,20 @@ make_ring(struct block_queue *q)
 }
 
 /* Many systems forbid io_uring (kernel.io_uring_disabled, a container's system
- * call filter), or are too old: then our threads do it all, for more CPU time.
- * errors:  -errno: why not even they can */
-static int
-do_without_ring(struct block_queue *q, int why)
+ * call filter), are too old, or lack the memory for a ring.  Whatever the
+ * reason, our threads then do it all, for more CPU time. */
+static void
+warn_of_no_ring(struct block_queue *q, int why)
 {
-    if (why != -EPERM && why != -EACCES && why != -ENOSYS)
-        return why;
     if (!atomic_exchange(&q->b->warned_ring, true))
         log_warning(
             "lun %s: io_uring is not available (%s): using threads, which "
-            "costs more CPU time: check kernel.io_uring_disabled, or the "
-            "container's system call filter",
-            q->b->name, strerror(-why));
-    return 0;
+            "costs more CPU time: check %s",
+            q->b->name, strerror(-why),
+            why == -ENOMEM || why == -EMFILE
+                ? "the limits on locked memory and open files"
+                : "kernel.io_uring_disabled, or the container's system call "
+                  "filter");
 }
 
 static int
@@ -116,7 +118,9 @@ make_waiting(struct block_queue *q)
         return -errno;
     err = make_ring(q);
     q->has_ring = err == 0;
-    return err ? do_without_ring(q, err) : 0;
+    if (err)
+        warn_of_no_ring(q, err);
+    return 0;
 }
 
 void *
@@ -136,10 +140,8 @@ block_queue_create(void *opaque)
     q->done_end = &q->done;
     err = make_waiting(q);
     if (err) {
-        log_error("lun %s: cannot create an io_uring: %s", b->name,
+        log_error("lun %s: cannot create an I/O queue: %s", b->name,
                   strerror(-err));
-        if (q->wake_fd >= 0)
-            close(q->wake_fd);
         free(q);
         errno = -err;
         return NULL;

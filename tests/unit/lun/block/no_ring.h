@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Tests of the block backend that run once as they are, and once where io_uring
- * is forbidden. */
+ * is forbidden or has no memory. */
 #ifndef DETOUR_TESTS_NO_RING_H
 #define DETOUR_TESTS_NO_RING_H
 
@@ -19,7 +19,10 @@ int
 __wrap_io_uring_queue_init(unsigned entries, struct io_uring *ring,
                            unsigned flags)
 {
-    return no_ring ? -EPERM : __real_io_uring_queue_init(entries, ring, flags);
+    static _Atomic unsigned calls;
+    int why = calls++ % 2 ? -EPERM : -ENOMEM;
+
+    return no_ring ? why : __real_io_uring_queue_init(entries, ring, flags);
 }
 
 /* For a test's setup, where *state tells which of the two it is. */
