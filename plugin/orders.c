@@ -7,6 +7,7 @@
 
 #include "common/control/control.h"
 #include "plugin/route/router.h"
+#include "plugin/socket.h"
 
 static unsigned
 reply_error(json_t **reply, unsigned status, const char *text)
@@ -97,6 +98,7 @@ orders_handle(void *opaque, const char *method, const char *path,
         if (strcmp(method, "GET") != 0)
             return reply_error(reply, 405, "status requires GET");
         *reply = router_status(o->router);
+        json_object_set_new(*reply, "socket", socket_status());
         return *reply ? 200 : reply_error(reply, 500, "out of memory");
     }
     if (is_order(path)) {

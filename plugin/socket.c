@@ -27,6 +27,7 @@
 #define CONNECTIONS_MAX 256
 #define READS_IN_A_ROW  8         /* of one connection, before the next one */
 #define RETRY_MS        100       /* for what no descriptor announces */
+#define NEGOTIATE_MS    10000     /* for each option of a client */
 #define SEND_BUFFER     (4 << 20) /* the kernel limits it to wmem_max */
 
 static struct {
@@ -34,14 +35,13 @@ static struct {
     int listener; /* -1: none */
     bool started;
     sem_t stopped;
+    atomic_uint nconnections, refused;
     /* the thread's own */
     struct front front;
     TAILQ_HEAD(, connection) connections;
-    unsigned nconnections;
     uint64_t accept_ms; /* do not accept before */
     bool refuses;       /* that was logged */
-    bool retries;       /* the next turn is due in RETRY_MS */
-    bool short_of_memory;
+    uint64_t turn_ms;   /* the next turn is due; 0: at once */
 } s = {.listener = -1, .connections = TAILQ_HEAD_INITIALIZER(s.connections)};
 
 /* ---- negotiation --------------------------------------------------------- */
@@ -168,6 +168,7 @@ answer_option(struct connection *c)
         break;
     }
     in->start += used;
+    c->silent_ms = clock_ms();
     send_options(c, &out);
     if (event == NEGOTIATE_ABORT)
         socket_close(c, NULL);
@@ -175,6 +176,33 @@ answer_option(struct connection *c)
 }
 
 /* ---- connections --------------------------------------------------------- */
+
+static bool
+owes_option(const struct connection *c)
+{
+    return c->phase == CONNECTION_OPTIONS && c->asked_ms == 0;
+}
+
+static void
+drop_idle(struct connection *c)
+{
+    s.refused++;
+    socket_close(c, "it did not complete the negotiation");
+}
+
+/* returns: false: all connections are in use */
+static bool
+drop_oldest_idle(void)
+{
+    struct connection *c;
+
+    TAILQ_FOREACH(c, &s.connections, entry)
+        if (owes_option(c)) {
+            drop_idle(c);
+            return true;
+        }
+    return false;
+}
 
 static void
 accept_one(void)
@@ -190,6 +218,7 @@ accept_one(void)
             log_warning("%s: cannot accept a client: %s", s.path,
                         full ? "too many connections" : strerror(errno));
         s.refuses = true;
+        s.refused += fd >= 0;
         if (fd >= 0)
             close(fd);
         else
@@ -201,6 +230,7 @@ accept_one(void)
     c->front = &s.front;
     c->fd = fd;
     c->negotiate.local = true;
+    c->silent_ms = clock_ms();
     socket_init(c);
     TAILQ_INSERT_TAIL(&s.connections, c, entry);
     s.nconnections++;
@@ -238,9 +268,7 @@ close_all(void)
 static bool
 wants_input(const struct connection *c)
 {
-    if (c->phase == CONNECTION_OPTIONS)
-        return c->asked_ms == 0;
-    return c->phase == CONNECTION_REQUESTS && !inbox_ready(&c->inbox);
+    return owes_option(c) || socket_wants_input(c);
 }
 
 static void
@@ -261,7 +289,7 @@ receive(struct connection *c)
 
         if (n < 0 && (errno == EAGAIN || errno == EINTR))
             return;
-        if (n == 0 && !c->job)
+        if (n == 0 && !c->writing)
             c->phase = CONNECTION_LEAVING;
         else if (n <= 0)
             socket_close(c, NULL);
@@ -275,6 +303,13 @@ receive(struct connection *c)
 }
 
 /* ---- the thread ---------------------------------------------------------- */
+
+static void
+turn_by(uint64_t ms)
+{
+    if (ms < s.turn_ms)
+        s.turn_ms = ms;
+}
 
 /* Waits, and then takes in what clients have sent, if they are served. */
 static void
@@ -292,8 +327,9 @@ poll_clients(bool serves)
             .fd = c->fd,
             .events = (short)((serves && wants_input(c) ? POLLIN : 0) |
                               (STAILQ_EMPTY(&c->replies) ? 0 : POLLOUT))};
-    loop_poll(s.front.loop, fds, n,
-              s.retries || !accepts ? clock_ms() + RETRY_MS : CLOCK_NEVER);
+    if (!accepts)
+        turn_by(s.accept_ms);
+    loop_poll(s.front.loop, fds, n, s.turn_ms);
     n = 1;
     TAILQ_FOREACH(c, &s.connections, entry) {
         short events = fds[n++].revents;
@@ -302,32 +338,36 @@ poll_clients(bool serves)
             socket_close(c, NULL);
         else if (events & POLLIN)
             receive(c);
+        else if (serves && owes_option(c) &&
+                 clock_ms() >= c->silent_ms + NEGOTIATE_MS)
+            drop_idle(c);
     }
-    if (fds[0].revents)
+    /* A dropped connection is freed at the end of this turn. */
+    if (fds[0].revents &&
+        (s.nconnections < CONNECTIONS_MAX || !drop_oldest_idle()))
         accept_one();
 }
 
 /* Requests that had to wait in an inbox; replies may have freed memory. */
 static void
-resume_clients(void)
+resume_clients(uint64_t retry_ms)
 {
     struct connection *c;
 
     TAILQ_FOREACH(c, &s.connections, entry) {
-        if (s.short_of_memory)
-            socket_close_if_stalled(c);
-        if (!wants_input(c))
-            parse(c);
-        s.retries |= c->asked_ms != 0;
+        parse(c);
+        if (owes_option(c))
+            turn_by(c->silent_ms + NEGOTIATE_MS);
+        else if (c->phase < CONNECTION_LEAVING && !wants_input(c))
+            turn_by(retry_ms);
     }
-    s.short_of_memory = socket_share_memory();
-    s.retries |= s.short_of_memory;
 }
 
 static void
 turn(enum front_order order)
 {
     struct connection *c;
+    uint64_t retry_ms;
 
     if (order == FRONT_STOP)
         close_all();
@@ -337,9 +377,10 @@ turn(enum front_order order)
         socket_collect_statuses(c);
         socket_send(c);
     }
-    s.retries = order != FRONT_SERVE;
+    retry_ms = clock_ms() + RETRY_MS;
+    s.turn_ms = order == FRONT_SERVE ? CLOCK_NEVER : retry_ms;
     if (order == FRONT_SERVE)
-        resume_clients();
+        resume_clients(retry_ms);
     free_finished();
 }
 
@@ -404,6 +445,13 @@ socket_start(void)
     e = thread_start(NULL, serve, NULL);
     s.started = e == 0;
     return e;
+}
+
+json_t *
+socket_status(void)
+{
+    return json_pack("{sIsI}", "connections", (json_int_t)s.nconnections,
+                     "refused", (json_int_t)s.refused);
 }
 
 void

@@ -4,6 +4,8 @@
 #ifndef DETOUR_PLUGIN_SOCKET_H
 #define DETOUR_PLUGIN_SOCKET_H
 
+#include <jansson.h>
+
 /* socket_listen - create the socket, with mode 0660; NULL or a second call does
  * nothing.  A socket file on which nobody listens is replaced.
  *
@@ -17,6 +19,10 @@ int socket_listen(const char *path);
  * errors:  -errno
  * threads: starts its own, so call it after a fork */
 int socket_start(void);
+
+/* socket_status - how many connections it has, and has refused or dropped
+ * before they had negotiated.  threads: any */
+json_t *socket_status(void);
 
 /* socket_stop - disconnect the clients and remove the socket, if there is one.
  * The router must be closed, so that no request waits. */

@@ -17,6 +17,8 @@ enum connection_phase {
     CONNECTION_CLOSED,  /* freed when its last request has completed */
 };
 
+STAILQ_HEAD(jobs, job);
+
 struct connection {
     TAILQ_ENTRY(connection) entry;
     struct front *front;
@@ -24,15 +26,19 @@ struct connection {
     int fd;
     struct flush_client *client; /* NULL during CONNECTION_OPTIONS */
     struct negotiate negotiate;
-    uint64_t asked_ms; /* since when an option waits for the LUN; 0: none */
+    uint64_t silent_ms; /* since when the client owes an option */
+    uint64_t asked_ms;  /* since when an option waits for the LUN; 0: none */
     struct request_export export;
 
-    size_t bytes;    /* of the memory budget; 0: it has no request */
-    struct job *job; /* the request whose payload is being read, or NULL */
-    bool queued;     /* it waits for memory that others hold */
-    TAILQ_ENTRY(connection) in_queue;
+    size_t bytes;        /* of allowance.h; 0: it has no request */
+    size_t recent_bytes; /* of that, for requests of this period */
+    unsigned period;
+    uint64_t period_ms;    /* when it began */
+    struct job *writing;   /* its payload is not completely read; or NULL */
+    struct job *sending;   /* its reply is partly queued; or NULL */
+    struct jobs resumable; /* their next piece can begin */
     struct outbox replies;
-    uint64_t turn_ms; /* since when the client owes a read or a payload */
+    struct outbox postponed; /* replies that follow that of sending */
     struct status_queue statuses;
     struct inbox inbox;
 };
@@ -40,7 +46,11 @@ struct connection {
 /* socket_init - prepare a zeroed connection for requests. */
 void socket_init(struct connection *c);
 
-/* socket_parse - start the requests in c->inbox, as far as memory allows. */
+/* socket_wants_input - can more of c's requests be read now? */
+bool socket_wants_input(const struct connection *c);
+
+/* socket_parse - start the next pieces, and the requests in c->inbox, as far as
+ * memory allows. */
 void socket_parse(struct connection *c);
 
 /* socket_send - send as many replies as the socket takes now. */
@@ -55,14 +65,5 @@ void socket_completed(struct front_request *r, int answer);
 
 /* socket_collect_statuses - queue the replies to block status requests. */
 void socket_collect_statuses(struct connection *c);
-
-/* socket_share_memory - let connections go on that waited for memory.
- *
- * returns: true if one still waits */
-bool socket_share_memory(void);
-
-/* socket_close_if_stalled - while others wait for memory: close c if it has
- * held some for too long without reading its replies or sending its payload. */
-void socket_close_if_stalled(struct connection *c);
 
 #endif

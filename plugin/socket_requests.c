@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Requests on the plugin's NBD socket, from the inbox to the reply.
  *
- * Memory is bounded whatever clients send.  A request stays in the inbox until
- * its payload fits both its connection's budget and that of all.  Connections
- * get the common budget in order of arrival. */
+ * A request stays in the inbox until allowance.h grants it a buffer.  If that
+ * is smaller than the request, the request is carried out in pieces, one after
+ * the other.
+ *
+ * A read whose reply cannot be sent in chunks has no way to report an error
+ * once its data has begun.  So its pieces are read twice: first to find an
+ * error, and then to be sent. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -14,114 +18,116 @@
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "lun/buffers.h"
+#include "plugin/allowance.h"
 #include "plugin/socket_impl.h"
 
-/* A connection may exceed its budget with a single request.  The largest one
- * fits beside the budget of a client that is stalled. */
-#define CONNECTION_BYTES (8U << 20)
-#define ALL_BYTES        (BUFFERS_MAX + CONNECTION_BYTES)
-/* The budget of a connection while all have more in flight than buffers.h keeps
- * for reuse.  New buffers cost a third of the CPU time, in page faults. */
-#define CROWDED_BYTES (2U << 20)
-#define STALLED_MS    10000
+/* After this time a request counts as waiting, and younger ones pass it. */
+#define RECENT_MS 500
+/* Of a read that is sent in chunks: a client that stops reading keeps it. */
+#define CHUNK_MAX (4U << 20)
 
 struct job {
     struct front_request r; /* the first: front.h hands it back */
     struct connection *c;
     struct nbd_request asked;
     struct reply reply;
-    size_t bytes; /* of the budgets */
-    int error;    /* it was refused */
+    size_t room;     /* bytes of its buffer */
+    uint32_t at;     /* bytes of the request before the present piece */
+    bool trial;      /* the pieces are read, but not sent yet */
+    unsigned period; /* c->period when it began */
+    int error;
+    STAILQ_ENTRY(job) entry; /* in c->resumable */
 };
 
 static struct buffers buffers;
-static size_t all_bytes;
-static TAILQ_HEAD(, connection) queue = TAILQ_HEAD_INITIALIZER(queue);
+static size_t all_bytes, all_recent_bytes;
 
 /* ---- memory -------------------------------------------------------------- */
 
-/* Bytes of the buffer for a request that is valid. */
+static bool
+has_payload(const struct nbd_request *r)
+{
+    return r->type == NBD_CMD_READ || r->type == NBD_CMD_WRITE;
+}
+
+/* Bytes of the buffer that a valid request should have. */
 static size_t
-room_for(const struct nbd_request *r)
+room_for(const struct connection *c, const struct nbd_request *r)
 {
     if (r->type == NBD_CMD_BLOCK_STATUS)
         return REQUEST_STATUS_MAX;
-    return r->type == NBD_CMD_READ || r->type == NBD_CMD_WRITE ? r->count : 0;
+    if (request_allows_chunks(r, &c->export) && r->count > CHUNK_MAX)
+        return CHUNK_MAX;
+    return has_payload(r) ? r->count : 0;
 }
 
-/* Small buffers count four times: malloc may keep their memory for good. */
 static size_t
-charge_for(size_t room)
+grant(const struct connection *c, size_t room)
 {
-    size_t bytes = LUN_BUFFER_ALIGN;
+    const struct allowance a = {all_bytes, c->bytes, c->recent_bytes,
+                                all_recent_bytes};
 
-    while (bytes < room) /* as buffers_get rounds */
-        bytes *= 2;
-    return bytes <= (size_t)BUFFERS_SMALL ? 4 * bytes : bytes;
+    return allowance_grant(&a, room > 0 ? room : 1, c->export.block_size);
 }
 
-static void
-leave_queue(struct connection *c)
-{
-    if (c->queued)
-        TAILQ_REMOVE(&queue, c, in_queue);
-    c->queued = false;
-}
-
+/* More requests would not help a client that reads no replies, nor one whose
+ * host has no route. */
 static bool
-admit(struct connection *c, size_t bytes)
+begin_period(struct connection *c)
 {
-    const struct connection *first = TAILQ_FIRST(&queue);
-    size_t most = all_bytes < BUFFERS_SHARED ? CONNECTION_BYTES : CROWDED_BYTES;
+    uint64_t now_ms = clock_ms();
 
-    /* One that is queued must not wait for anything else: it blocks others. */
-    if (c->bytes > 0 && c->bytes + bytes > most && !c->queued)
+    if (now_ms < c->period_ms + RECENT_MS || !STAILQ_EMPTY(&c->replies) ||
+        gate_is_held(router_gate(c->front->router)))
         return false;
-    if ((first && first != c) || all_bytes + bytes > ALL_BYTES) {
-        if (!c->queued)
-            TAILQ_INSERT_TAIL(&queue, c, in_queue);
-        c->queued = true;
-        return false;
-    }
-    leave_queue(c);
+    c->period++;
+    c->period_ms = now_ms;
+    all_recent_bytes -= c->recent_bytes;
+    c->recent_bytes = 0;
     return true;
 }
 
 static void
 free_job(struct job *j)
 {
-    buffers_put(&buffers, j->r.r.request.data, room_for(&j->asked));
-    j->c->bytes -= j->bytes;
-    all_bytes -= j->bytes;
+    struct connection *c = j->c;
+    size_t bytes = allowance_charge(j->room);
+
+    buffers_put(&buffers, j->r.r.request.data, j->room);
+    c->bytes -= bytes;
+    all_bytes -= bytes;
+    if (j->period == c->period) {
+        c->recent_bytes -= bytes;
+        all_recent_bytes -= bytes;
+    }
+    if (c->writing == j)
+        c->writing = NULL;
     free(j);
 }
 
-bool
-socket_share_memory(void)
+/* ---- pieces -------------------------------------------------------------- */
+
+static uint32_t
+piece_count(const struct job *j)
 {
-    struct connection *c;
+    uint32_t left = j->asked.count - j->at;
 
-    while ((c = TAILQ_FIRST(&queue))) {
-        size_t before = c->bytes;
-
-        socket_parse(c);
-        if (c == TAILQ_FIRST(&queue) && c->bytes == before)
-            return true;
-    }
-    return false;
+    return has_payload(&j->asked) && !j->error && left > j->room
+               ? (uint32_t)j->room
+               : left;
 }
 
 static bool
-is_clients_turn(const struct connection *c)
+is_last_piece(const struct job *j)
 {
-    return c->job || !STAILQ_EMPTY(&c->replies);
+    return j->at + piece_count(j) == j->asked.count;
 }
 
-void
-socket_close_if_stalled(struct connection *c)
+static void
+resume_at(struct job *j, uint32_t at)
 {
-    if (is_clients_turn(c) && clock_ms() > c->turn_ms + STALLED_MS)
-        socket_close(c, "it is stalled, and other clients need its memory");
+    j->at = at;
+    STAILQ_INSERT_TAIL(&j->c->resumable, j, entry);
 }
 
 /* Removes n bytes from the front of the replies. */
@@ -131,8 +137,12 @@ mark_sent(struct connection *c, size_t n)
     const struct reply *p;
 
     while ((p = outbox_sent(&c->replies, &n))) {
-        free_job(p->opaque);
-        c->turn_ms = clock_ms();
+        struct job *j = p->opaque;
+
+        if (c->phase != CONNECTION_CLOSED && !is_last_piece(j))
+            resume_at(j, j->at + piece_count(j));
+        else
+            free_job(j);
     }
 }
 
@@ -141,6 +151,7 @@ socket_close(struct connection *c, const char *why)
 {
     static struct limit lines = {.burst = 20, .every_ms = 1000};
     unsigned withheld;
+    struct job *j;
 
     if (c->phase == CONNECTION_CLOSED)
         return;
@@ -150,28 +161,40 @@ socket_close(struct connection *c, const char *why)
     c->phase = CONNECTION_CLOSED;
     close(c->fd);
     c->fd = -1;
-    leave_queue(c);
-    if (c->job)
-        free_job(c->job);
-    c->job = NULL;
+    if (c->writing && c->inbox.in_payload)
+        free_job(c->writing);
+    while ((j = STAILQ_FIRST(&c->resumable))) {
+        STAILQ_REMOVE_HEAD(&c->resumable, entry);
+        free_job(j);
+    }
+    STAILQ_CONCAT(&c->replies, &c->postponed);
     mark_sent(c, SIZE_MAX);
 }
 
 /* ---- replies ------------------------------------------------------------- */
 
+/* Nothing may come between the pieces of a reply that has no chunks. */
 static void
 reply(struct job *j, int error)
 {
     struct connection *c = j->c;
+    bool behind = c->sending && c->sending != j;
+    struct outbox *o = behind ? &c->postponed : &c->replies;
 
     if (c->phase == CONNECTION_CLOSED) {
         free_job(j);
         return;
     }
-    if (!is_clients_turn(c))
-        c->turn_ms = clock_ms();
+    j->error = error;
     j->reply.data = j->r.r.request.data;
-    outbox_add(&c->replies, &j->reply, &c->export, error);
+    if (error == 0 && j->asked.type == NBD_CMD_READ)
+        outbox_add_data(o, &j->reply, &c->export, j->at, piece_count(j));
+    else
+        outbox_add(o, &j->reply, &c->export, error);
+    if (c->sending == j && is_last_piece(j)) {
+        c->sending = NULL;
+        STAILQ_CONCAT(&c->replies, &c->postponed);
+    }
 }
 
 /* A failure of the plugin itself is not reported as one of the LUN.  A client
@@ -180,10 +203,25 @@ void
 socket_completed(struct front_request *r, int answer)
 {
     struct job *j = (struct job *)r;
+    struct connection *c = j->c;
+    bool more = !is_last_piece(j);
 
-    if (answer == -ESHUTDOWN || answer == -ENOMEM)
-        socket_close(j->c, strerror(-answer));
-    reply(j, answer == -ECANCELED ? -ESHUTDOWN : answer);
+    if (answer == -ESHUTDOWN || answer == -ENOMEM ||
+        (answer < 0 && c->sending == j && j->at > 0))
+        socket_close(c, strerror(-answer));
+    if (answer == -ECANCELED)
+        socket_close(c, NULL);
+    if (c->phase == CONNECTION_CLOSED) {
+        free_job(j);
+    } else if (j->asked.type == NBD_CMD_WRITE && more) {
+        resume_at(j, j->at + piece_count(j));
+        j->error = answer;
+    } else if (j->trial && answer == 0) {
+        j->trial = more;
+        resume_at(j, more ? j->at + piece_count(j) : 0);
+    } else {
+        reply(j, answer);
+    }
 }
 
 void
@@ -232,6 +270,8 @@ socket_init(struct connection *c)
         (struct status_queue){.find = find_extents, .wake = wake, .opaque = c};
     STAILQ_INIT(&c->statuses.asked);
     STAILQ_INIT(&c->replies);
+    STAILQ_INIT(&c->postponed);
+    STAILQ_INIT(&c->resumable);
 }
 
 void
@@ -247,18 +287,19 @@ socket_collect_statuses(struct connection *c)
 
 /* ---- requests ------------------------------------------------------------ */
 
-/* As on nbdkit's socket, a client that has announced its leave counts as gone.
- * The kernel is asked each time: the last poll may be long ago. */
+/* A client that has only shut down its sending side still awaits replies.  The
+ * kernel is asked each time: the last poll may be long ago. */
 static bool
 client_gone(const struct request *q)
 {
     const struct job *j = (const struct job *)q;
-    struct pollfd fd = {.fd = j->c->fd, .events = POLLRDHUP};
+    struct pollfd fd = {.fd = j->c->fd};
 
     _Static_assert(offsetof(struct job, r.r.request) == 0, "q is its job");
-    return j->c->phase != CONNECTION_REQUESTS || poll(&fd, 1, 0) > 0;
+    return j->c->phase == CONNECTION_CLOSED || poll(&fd, 1, 0) > 0;
 }
 
+/* Starts the present piece; a write's payload has been read. */
 static void
 start(struct job *j)
 {
@@ -266,6 +307,8 @@ start(struct job *j)
     struct request *q = &j->r.r.request;
     struct lun_command c;
 
+    if (j->c->writing == j && is_last_piece(j))
+        j->c->writing = NULL;
     if (j->error || r->type == NBD_CMD_CACHE) { /* there is no cache to fill */
         reply(j, j->error);
         return;
@@ -278,12 +321,25 @@ start(struct job *j)
     c = request_command(r);
     q->op = c.op;
     q->flags = c.flags;
-    q->offset = c.offset;
-    q->count = c.count;
-    q->lends = q->data != NULL;
+    q->offset = c.offset + j->at;
+    q->count = c.op == LUN_FLUSH ? 0 : piece_count(j);
+    q->lends = q->data && q->count == j->room;
     q->client = j->c->client;
     q->client_gone = client_gone;
     front_submit(j->c->front, &j->r);
+}
+
+/* The rest of a write that has failed is discarded. */
+static void
+begin_piece(struct job *j)
+{
+    if (request_payload(&j->asked) == 0) {
+        start(j);
+        return;
+    }
+    j->c->writing = j;
+    inbox_expect(&j->c->inbox, j->error ? NULL : j->r.r.request.data,
+                 piece_count(j));
 }
 
 /* returns: false: r has to wait, or the connection was closed */
@@ -291,12 +347,16 @@ static bool
 take(struct connection *c, const struct nbd_request *r)
 {
     int error = request_check(r, &c->export);
-    size_t room = error ? 0 : room_for(r), bytes = charge_for(room);
+    size_t wanted = error ? 0 : room_for(c, r), room = grant(c, wanted);
     struct job *j;
     char *data;
 
-    if (!admit(c, bytes))
+    if (room == 0 && begin_period(c))
+        room = grant(c, wanted);
+    if (room == 0)
         return false;
+    if (wanted == 0 || !has_payload(r))
+        room = wanted;
     j = calloc(1, sizeof *j);
     data = j && room > 0 ? buffers_get(&buffers, room) : NULL;
     if (!j || (room > 0 && !data)) {
@@ -308,26 +368,57 @@ take(struct connection *c, const struct nbd_request *r)
     j->asked = *r;
     j->reply = (struct reply){.r = &j->asked, .data = data, .opaque = j};
     j->error = error;
-    j->bytes = bytes;
+    j->room = room;
+    j->trial = r->type == NBD_CMD_READ && !is_last_piece(j) &&
+               !request_allows_chunks(r, &c->export);
+    j->period = c->period;
     j->r.r.request.data = data;
-    c->bytes += bytes;
-    all_bytes += bytes;
+    if (c->recent_bytes == 0)
+        c->period_ms = clock_ms();
+    c->bytes += allowance_charge(room);
+    c->recent_bytes += allowance_charge(room);
+    all_bytes += allowance_charge(room);
+    all_recent_bytes += allowance_charge(room);
     inbox_take(&c->inbox, r, data);
-    if (!c->inbox.in_payload) {
-        start(j);
-        return true;
-    }
-    if (!is_clients_turn(c))
-        c->turn_ms = clock_ms();
-    c->job = j;
+    begin_piece(j);
     return true;
+}
+
+/* Only one read at a time can send a reply without chunks. */
+static void
+resume(struct connection *c)
+{
+    struct jobs jobs = STAILQ_HEAD_INITIALIZER(jobs);
+    struct job *j;
+
+    STAILQ_CONCAT(&jobs, &c->resumable);
+    while ((j = STAILQ_FIRST(&jobs))) {
+        bool sends = j->asked.type == NBD_CMD_READ && !j->trial &&
+                     !request_allows_chunks(&j->asked, &c->export);
+
+        STAILQ_REMOVE_HEAD(&jobs, entry);
+        if (sends && !c->sending)
+            c->sending = j;
+        if (sends && c->sending != j)
+            resume_at(j, j->at);
+        else
+            begin_piece(j);
+    }
+}
+
+bool
+socket_wants_input(const struct connection *c)
+{
+    return c->phase == CONNECTION_REQUESTS && !inbox_ready(&c->inbox) &&
+           (!c->writing || c->inbox.in_payload);
 }
 
 void
 socket_parse(struct connection *c)
 {
-    while (c->phase == CONNECTION_REQUESTS) {
-        struct job *j = c->job;
+    resume(c);
+    while (c->phase == CONNECTION_REQUESTS &&
+           (!c->writing || c->inbox.in_payload)) {
         struct nbd_request r;
 
         switch (inbox_next(&c->inbox, &r)) {
@@ -340,9 +431,8 @@ socket_parse(struct connection *c)
                 return;
             break;
         case INBOX_PAYLOAD:
-            c->job = NULL;
-            if (j)
-                start(j);
+            if (c->writing)
+                start(c->writing);
             break;
         case INBOX_BROKEN:
             socket_close(c, "it sent a malformed or oversized request");

@@ -466,6 +466,7 @@ live(struct conn *c, struct share *s, const struct share_request *r)
     if (describe(c, s, "", 0, &st, text, sizeof text, &why))
         text[0] = '\0';
     request_export_init(&x, &r->status);
+    x.for_plugin = name->client[0] != '\0';
     negotiate_grant(&c->negotiate, &c->out, &x, share_config(s)->name, text);
     consume(c);
     if (name->client[0])

@@ -75,7 +75,13 @@ void
 inbox_take(struct inbox *in, const struct nbd_request *r, void *payload)
 {
     in->start += NBD_REQUEST_SIZE;
-    in->left = request_payload(r);
-    in->in_payload = in->left > 0;
+    inbox_expect(in, payload, request_payload(r));
+}
+
+void
+inbox_expect(struct inbox *in, void *payload, size_t count)
+{
+    in->left = count;
+    in->in_payload = count > 0;
     in->payload = payload;
 }

@@ -43,4 +43,9 @@ bool inbox_ready(const struct inbox *in);
  * owns: payload stays the caller's, and must stay until INBOX_PAYLOAD */
 void inbox_take(struct inbox *in, const struct nbd_request *r, void *payload);
 
+/* inbox_expect - to read a payload in pieces: the next count bytes go to
+ * payload.  Call it after inbox_take, and after each INBOX_PAYLOAD but the
+ * last. */
+void inbox_expect(struct inbox *in, void *payload, size_t count);
+
 #endif

@@ -85,7 +85,7 @@ client_flags(struct negotiate *n, const uint8_t *in, size_t len, size_t *used)
     *used = 4;
     if (flags & ~(NBD_FIXED_NEWSTYLE | NBD_NO_ZEROES))
         return broken(n, "unknown client flags");
-    if (!(flags & NBD_FIXED_NEWSTYLE))
+    if (!(flags & NBD_FIXED_NEWSTYLE) && !n->local) /* STARTTLS needs it */
         return broken(n, "not a fixed newstyle client");
     n->no_zeroes = flags & NBD_NO_ZEROES;
     n->greeted = true;
@@ -246,6 +246,23 @@ too_many(struct negotiate *n, uint64_t now_ms)
     return ++n->options > NEGOTIATE_MINUTE_OPTIONS;
 }
 
+/* The data of an option that is too long is discarded. */
+static enum negotiate_event
+skip(struct negotiate *n, size_t len, size_t *used, struct buffer *out)
+{
+    bool known = n->option <= NBD_OPT_SET_META_CONTEXT;
+
+    len = len < n->unwanted ? len : n->unwanted;
+    *used += len;
+    n->unwanted -= len;
+    if (n->unwanted > 0)
+        return *used > 0 ? NEGOTIATE_ANSWERED : NEGOTIATE_MORE;
+    if (n->option == NBD_OPT_SET_META_CONTEXT)
+        n->base_allocation = false;
+    return known ? refused(n, out, NBD_REP_ERR_TOO_BIG, "option too long")
+                 : refused(n, out, NBD_REP_ERR_UNSUP, "unknown option");
+}
+
 enum negotiate_event
 negotiate_step(struct negotiate *n, const uint8_t *in, size_t len, size_t *used,
                struct buffer *out, uint64_t now_ms)
@@ -255,19 +272,28 @@ negotiate_step(struct negotiate *n, const uint8_t *in, size_t len, size_t *used,
     *used = 0;
     if (!n->greeted)
         return client_flags(n, in, len, used);
+    if (n->unwanted > 0)
+        return skip(n, len, used, out);
     if (len < NBD_OPTION_HEADER)
         return NEGOTIATE_MORE;
     if (nbd_get64(in) != NBD_OPTION_MAGIC)
         return broken(n, "bad option magic");
+    n->option = nbd_get32(in + 8);
     option_len = nbd_get32(in + 12);
-    if (option_len > NEGOTIATE_OPTION_MAX)
-        return broken(n, "option too long");
+    if (option_len > NEGOTIATE_OPTION_MAX) {
+        if ((!n->tls && !n->local) || n->option == NBD_OPT_EXPORT_NAME ||
+            option_len > REQUEST_PAYLOAD_MAX)
+            return broken(n, "option too long");
+        n->unwanted = option_len;
+        option_len = 0;
+    }
     if (len < NBD_OPTION_HEADER + option_len)
         return NEGOTIATE_MORE;
     *used = NBD_OPTION_HEADER + option_len;
     if (too_many(n, now_ms))
         return broken(n, "too many options");
-    n->option = nbd_get32(in + 8);
+    if (n->unwanted > 0)
+        return skip(n, len - *used, used, out);
     if (!n->tls && !n->local)
         return plain_option(n, option_len, out);
     return secure_option(n, in + NBD_OPTION_HEADER, option_len, out);

@@ -12,7 +12,8 @@
 #include "common/nbd/buffer.h"
 #include "common/nbd/request.h"
 
-/* A longer option ends the connection: name, its length, and some queries. */
+/* Name, its length, and some queries.  A longer option is refused; before TLS
+ * it ends the connection. */
 #define NEGOTIATE_OPTION_MAX 16384
 #define NEGOTIATE_INPUT_MAX  (16 + NEGOTIATE_OPTION_MAX)
 /* Options before TLS, and in one minute inside it (a parked connection asks
@@ -22,7 +23,7 @@
 
 enum negotiate_event {
     NEGOTIATE_MORE,     /* nothing whole is there: read more */
-    NEGOTIATE_ANSWERED, /* the reply is in out: go on */
+    NEGOTIATE_ANSWERED, /* the reply, if any, is in out: go on */
     NEGOTIATE_STARTTLS, /* the reply is in out: send it, then TLS */
     NEGOTIATE_ABORT,    /* the reply is in out: send it, then close */
     NEGOTIATE_BROKEN,   /* close without an answer; n->reason says why */
@@ -45,6 +46,7 @@ struct negotiate {
     size_t context_name_len;
     unsigned options; /* since minute_ms, or since the start before TLS */
     uint64_t minute_ms;
+    size_t unwanted; /* bytes of an option that are still to be discarded */
 
     /* of the last event */
     uint32_t option;

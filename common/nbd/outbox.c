@@ -5,17 +5,29 @@
 #include "common/nbd/nbd.h"
 
 void
+outbox_add_data(struct outbox *o, struct reply *p,
+                const struct request_export *x, uint32_t at, uint32_t count)
+{
+    p->unsent[0] =
+        (struct iovec){p->head, request_data(p->r, x, at, count, p->head)};
+    p->unsent[1] = (struct iovec){p->data, count};
+    STAILQ_INSERT_TAIL(o, p, entry);
+}
+
+void
 outbox_add(struct outbox *o, struct reply *p, const struct request_export *x,
            int error)
 {
-    bool has_data = error == 0 && p->r->type == NBD_CMD_READ;
-
+    if (error == 0 && p->r->type == NBD_CMD_READ) {
+        outbox_add_data(o, p, x, 0, p->r->count);
+        return;
+    }
     if (error == 0 && p->r->type == NBD_CMD_BLOCK_STATUS)
         p->unsent[0] = (struct iovec){p->data, p->status_len};
     else
         p->unsent[0] =
             (struct iovec){p->head, request_reply(p->r, x, error, p->head)};
-    p->unsent[1] = (struct iovec){p->data, has_data ? p->r->count : 0};
+    p->unsent[1] = (struct iovec){0};
     STAILQ_INSERT_TAIL(o, p, entry);
 }
 

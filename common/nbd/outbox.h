@@ -29,6 +29,11 @@ STAILQ_HEAD(outbox, reply);
 void outbox_add(struct outbox *o, struct reply *p,
                 const struct request_export *x, int error);
 
+/* outbox_add_data - the same for a piece of a read, as request_data. */
+void outbox_add_data(struct outbox *o, struct reply *p,
+                     const struct request_export *x, uint32_t at,
+                     uint32_t count);
+
 /* outbox_parts - the next bytes to send.  returns: how many parts; none of them
  * is empty */
 size_t outbox_parts(const struct outbox *o, struct iovec parts[OUTBOX_PARTS]);

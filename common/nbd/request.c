@@ -118,9 +118,20 @@ request_command(const struct nbd_request *r)
                                 .count = r->count};
 }
 
+/* proto.md, "Error values": ENOTSUP is only for a zero that must be fast.  A
+ * server without fast zeroes also leaves it to its client to write zeroes. */
+static bool
+may_be_unsupported(const struct nbd_request *r, const struct request_export *x)
+{
+    return x->for_plugin || (r->type == NBD_CMD_WRITE_ZEROES &&
+                             (r->flags & NBD_CMD_FLAG_FAST_ZERO ||
+                              !(x->flags & NBD_FLAG_SEND_FAST_ZERO)));
+}
+
 /* -errno as NBD's number. */
 static uint32_t
-error_number(int error)
+error_number(const struct nbd_request *r, const struct request_export *x,
+             int error)
 {
     switch (-error) {
     case 0:
@@ -140,7 +151,7 @@ error_number(int error)
     case EOVERFLOW:
         return NBD_EOVERFLOW;
     case EOPNOTSUPP:
-        return NBD_ENOTSUP;
+        return may_be_unsupported(r, x) ? NBD_ENOTSUP : NBD_EIO;
     case ESHUTDOWN:
         return NBD_ESHUTDOWN;
     default:
@@ -149,13 +160,23 @@ error_number(int error)
 }
 
 static uint8_t *
-chunk(const struct nbd_request *r, uint16_t type, size_t len, uint8_t *p)
+chunk(const struct nbd_request *r, uint16_t flags, uint16_t type, size_t len,
+      uint8_t *p)
 {
     p = nbd_put32(p, NBD_STRUCTURED_MAGIC);
-    p = nbd_put16(p, NBD_REPLY_FLAG_DONE);
+    p = nbd_put16(p, flags);
     p = nbd_put16(p, type);
     p = nbd_put64(p, r->cookie);
     return nbd_put32(p, (uint32_t)len);
+}
+
+static uint8_t *
+data_chunk(const struct nbd_request *r, uint32_t at, uint32_t count, uint8_t *p)
+{
+    uint16_t flags = at + count == r->count ? NBD_REPLY_FLAG_DONE : 0;
+
+    p = chunk(r, flags, NBD_REPLY_TYPE_OFFSET_DATA, 8 + (size_t)count, p);
+    return nbd_put64(p, r->offset + at);
 }
 
 size_t
@@ -168,17 +189,33 @@ request_reply(const struct nbd_request *r, const struct request_export *x,
     if (!x->structured ||
         (r->type != NBD_CMD_READ && r->type != NBD_CMD_BLOCK_STATUS)) {
         p = nbd_put32(p, NBD_SIMPLE_MAGIC);
-        p = nbd_put32(p, error_number(error));
+        p = nbd_put32(p, error_number(r, x, error));
         p = nbd_put64(p, r->cookie);
     } else if (error) {
-        p = chunk(r, NBD_REPLY_TYPE_ERROR, 6, p);
-        p = nbd_put32(p, error_number(error));
+        p = chunk(r, NBD_REPLY_FLAG_DONE, NBD_REPLY_TYPE_ERROR, 6, p);
+        p = nbd_put32(p, error_number(r, x, error));
         p = nbd_put16(p, 0); /* no text */
     } else {
-        p = chunk(r, NBD_REPLY_TYPE_OFFSET_DATA, 8 + (size_t)r->count, p);
-        p = nbd_put64(p, r->offset);
+        p = data_chunk(r, 0, r->count, p);
     }
     return (size_t)(p - out);
+}
+
+bool
+request_allows_chunks(const struct nbd_request *r,
+                      const struct request_export *x)
+{
+    return r->type == NBD_CMD_READ && x->structured &&
+           !(r->flags & NBD_CMD_FLAG_DF);
+}
+
+size_t
+request_data(const struct nbd_request *r, const struct request_export *x,
+             uint32_t at, uint32_t count, uint8_t *out)
+{
+    if (request_allows_chunks(r, x))
+        return (size_t)(data_chunk(r, at, count, out) - out);
+    return at == 0 ? request_reply(r, x, 0, out) : 0;
 }
 
 size_t
@@ -200,6 +237,7 @@ request_status(const struct nbd_request *r, const struct lun_extent *extents,
         p = nbd_put32(p, extents[i].hole ? NBD_STATE_HOLE | NBD_STATE_ZERO : 0);
         left -= count;
     }
-    chunk(r, NBD_REPLY_TYPE_BLOCK_STATUS, (size_t)(p - out) - 20, out);
+    chunk(r, NBD_REPLY_FLAG_DONE, NBD_REPLY_TYPE_BLOCK_STATUS,
+          (size_t)(p - out) - 20, out);
     return (size_t)(p - out);
 }

@@ -28,6 +28,7 @@ struct request_export {
     uint32_t block_size, preferred, max_io; /* bytes */
     uint16_t flags; /* NBD_FLAG_*, as told to the client */
     bool structured, base_allocation;
+    bool for_plugin; /* the client needs ENOTSUP for any command */
 };
 
 /* request_parse - NBD_REQUEST_SIZE bytes at p.
@@ -58,6 +59,16 @@ struct lun_command request_command(const struct nbd_request *r);
  */
 size_t request_reply(const struct nbd_request *r,
                      const struct request_export *x, int error, uint8_t *out);
+
+/* request_allows_chunks - is r a read whose reply may come in pieces, with
+ * other replies between them and an error after them? */
+bool request_allows_chunks(const struct nbd_request *r,
+                           const struct request_export *x);
+
+/* request_data - the header, perhaps an empty one, before count bytes of a
+ * read's data that begin at byte at of the request.  out: as request_reply's */
+size_t request_data(const struct nbd_request *r, const struct request_export *x,
+                    uint32_t at, uint32_t count, uint8_t *out);
 
 /* request_status - the reply to BLOCK_STATUS, cut to the request's range.
  *

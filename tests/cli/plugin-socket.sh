@@ -14,6 +14,15 @@ start_plugin a vm -D detour.nowait=0
 within 3000 route_is a local
 pid=${LAB_PID[plugin-a-vm]}
 
+# These take 10 s each, so they have plugins of their own.
+start_plugin a idle
+python3 "$(dirname "$0")/socket-client.py" idle "$(socket a idle)" 0 &
+idle=$!
+start_plugin a paused
+python3 "$(dirname "$0")/socket-client.py" paused "$(socket a paused)" \
+    "${LAB_PID[plugin-a-paused]}" &
+paused=$!
+
 offers() {
     nbdinfo --json "$1" | jq -cS '.exports[0] |
         del(.uri, ."export-name", .description)'
@@ -46,6 +55,12 @@ check "an unread write of a dead client is dropped" client gone
 check "damaged requests end only their connection" client garbage
 check "clients with many large requests are all served" client greedy
 check "stalled clients do not starve the others" client stalled
+check "a plain newstyle client may send a long option" client newstyle
+wait "$idle"
+is "connections that never negotiate lock nobody out" $? 0
+wait "$paused"
+is "the plugin's own pause costs no connection" $? 0
+is "status counts them" "$(field plugin-a-idle .socket.refused)" 256
 peak=$(awk '/^VmHWM/ { print int($2 / 1024) }' "/proc/$pid/status")
 [[ ${SANITIZE-} ]] ||
     check "the plugin never used more than 64 MiB ($peak)" test "$peak" -le 64

@@ -73,11 +73,12 @@ def pipelined() -> None:
 
 
 def leaving() -> None:
-    """Requests before NBD_CMD_DISC get their replies."""
+    """Requests before NBD_CMD_DISC are carried out, also those that wait."""
     s = connect()
-    s.sendall(request(WRITE, 4096, 512) + b"L" * 512 + request(DISC, 0, 0))
+    writes = [request(WRITE, 4096, 512) + bytes([i]) * 512 for i in range(8)]
+    s.sendall(b"".join(writes) + request(DISC, 0, 0))
     s.shutdown(socket.SHUT_WR)
-    assert reply(s) == (0, 4096)
+    assert [reply(s) for _ in writes] == [(0, 4096)] * 8
     assert s.recv(1) == b""
 
 
@@ -129,17 +130,104 @@ def greedy() -> None:
     assert len(served) == len(sizes)
 
 
+def peek(s: socket.socket) -> socket.socket:
+    s.recv(1, socket.MSG_PEEK)
+    return s
+
+
+def hoard(n: int) -> list[socket.socket]:
+    """Clients that take what memory they get, and read no reply."""
+    hoarders = []
+    for size in ([32 * MIB, 4 * MIB, 2 * MIB] + [MIB] * n)[:n]:
+        s = connect()
+        s.sendall(request(READ, 64 * MIB, size))
+        hoarders.append(peek(s))
+    return hoarders
+
+
 def stalled() -> None:
-    """One client that reads no replies holds up nobody.  When such clients hold
-    all memory, they are disconnected."""
-    first, second, good = connect(), connect(), connect()
-    first.sendall(request(READ, 0, MIB) * 100)
-    first.recv(1, socket.MSG_PEEK)
-    read(good, 0, 32 * MIB)
-    receive(first, 16 + MIB)  # it is still connected
-    second.sendall(request(READ, 0, 32 * MIB))
-    second.recv(1, socket.MSG_PEEK)
-    read(good, 0, 32 * MIB)
+    """Clients that read no replies hold up nobody, and stay connected.  Large
+    requests of others then run in pieces, between small ones."""
+    hoarders, good = hoard(12), connect()
+    data = random.Random(3).randbytes(5 * MIB + 512)
+    good.sendall(request(WRITE, MIB, len(data)) + data)
+    assert reply(good) == (0, MIB)
+    sizes = {MIB: len(data), MIB + 512: 512, 2 * MIB: MIB, 3 * MIB: 4096}
+    good.sendall(b"".join(request(READ, at, n) for at, n in sizes.items()))
+    while sizes:
+        error, at = reply(good)
+        n = sizes.pop(at)
+        assert error == 0 and receive(good, n) == data[at - MIB :][:n]
+    assert reply(hoarders[0]) == (0, 64 * MIB)
+    receive(hoarders[0], 32 * MIB)
+
+
+def bad_block() -> None:
+    """Byte 3 MiB is bad.  Requests that run in pieces fail alone."""
+    hoarders, s = hoard(12), connect()
+    s.sendall(request(READ, 0, 4 * MIB))
+    assert reply(s) == (5, 0)
+    s.sendall(request(WRITE, 0, 4 * MIB) + bytes(4 * MIB))
+    assert reply(s) == (5, 0)
+    read(s, 0, 2 * MIB)
+    hoarders.clear()
+
+
+def waiting() -> None:
+    """Writes from 50 MiB on wait.  They fill every request of an nbd device but
+    one, and then all memory."""
+    s = connect()
+    for i in range(127):
+        s.sendall(request(WRITE, 50 * MIB + i * MIB // 4, MIB // 4) + bytes(MIB // 4))
+    read(s, 0, MIB // 4)
+    others = [connect() for _ in range(24)]
+    for i, other in enumerate(others):
+        other.setblocking(False)
+        other.send(request(WRITE, (100 + i) * MIB, MIB) + bytes(MIB))
+    read(connect(), 4 * MIB, 4 * MIB)
+
+
+def newstyle() -> None:
+    """A client without flags, and with a long option that nobody knows."""
+    s = socket.socket(socket.AF_UNIX)
+    s.connect(PATH)
+    receive(s, 18)
+    s.sendall(struct.pack(">I8sII", 0, b"IHAVEOPT", 999, MIB) + bytes(MIB))
+    _, _, kind, n = struct.unpack(">QIII", receive(s, 20))
+    assert kind == 0x80000001
+    receive(s, n)
+    s.sendall(struct.pack(">8sII", b"IHAVEOPT", 1, 0))
+    receive(s, 134)
+    read(s, 0, 512)
+
+
+def idle() -> None:
+    """Connections that never negotiate make room, and are closed in the end."""
+    leaked = [socket.socket(socket.AF_UNIX) for _ in range(256)]
+    for s in leaked:
+        s.connect(PATH)
+        receive(s, 18)
+    good = connect()
+    leaked[-1].settimeout(60)
+    assert leaked[-1].recv(1) == b""
+    read(good, 0, 512)
+
+
+def paused() -> None:
+    """The plugin's own pause costs no client its connection."""
+    hoarders, writer, new = hoard(4), connect(), socket.socket(socket.AF_UNIX)
+    writer.sendall(request(WRITE, 200 * MIB, MIB) + bytes(512))
+    new.connect(PATH)
+    receive(new, 18)
+    os.kill(PID, signal.SIGSTOP)
+    time.sleep(11)
+    os.kill(PID, signal.SIGCONT)
+    read(connect(), 0, 16 * MIB)
+    writer.sendall(bytes(MIB - 512))
+    assert reply(writer) == (0, 200 * MIB)
+    new.sendall(struct.pack(">I8sII", 3, b"IHAVEOPT", 1, 0))
+    receive(new, 10)
+    assert reply(hoarders[0]) == (0, 64 * MIB)
 
 
 def garbage() -> None:

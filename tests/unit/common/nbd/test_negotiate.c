@@ -351,15 +351,40 @@ test_bad_magic_ends_it(void **state)
 }
 
 static void
-test_long_option_ends_it_before_its_data(void **state)
+test_long_option_before_tls_ends_it_before_its_data(void **state)
 {
     struct talk t;
 
     (void)state;
-    begin_secure(&t);
+    begin_plain(&t);
     head(&t, NBD_OPT_INFO, NEGOTIATE_OPTION_MAX + 1);
     assert_int_equal(step(&t), NEGOTIATE_BROKEN);
     end(&t);
+}
+
+static void
+test_long_option_is_refused_after_its_data(void **state)
+{
+    static const uint32_t cases[][2] = {{NBD_OPT_INFO, NBD_REP_ERR_TOO_BIG},
+                                        {77, NBD_REP_ERR_UNSUP}};
+    struct talk t;
+
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        begin_secure(&t);
+        head(&t, cases[i][0], NEGOTIATE_OPTION_MAX + 1);
+        memset(buffer_add(&t.in, NEGOTIATE_OPTION_MAX), 0,
+               NEGOTIATE_OPTION_MAX);
+        assert_int_equal(step(&t), NEGOTIATE_ANSWERED);
+        assert_int_equal(step(&t), NEGOTIATE_MORE);
+        assert_int_equal(t.out.len, 0);
+        buffer_append(&t.in, "x", 1);
+        say(&t, NBD_OPT_LIST, NULL);
+        assert_int_equal(step(&t), NEGOTIATE_ANSWERED);
+        assert_int_equal(only_reply(&t), cases[i][1]);
+        assert_int_equal(step(&t), NEGOTIATE_LIST);
+        end(&t);
+    }
 }
 
 static void
@@ -750,7 +775,8 @@ main(void)
         cmocka_unit_test(test_plain_options_are_counted),
         cmocka_unit_test(test_option_in_pieces_waits_for_the_last_byte),
         cmocka_unit_test(test_bad_magic_ends_it),
-        cmocka_unit_test(test_long_option_ends_it_before_its_data),
+        cmocka_unit_test(test_long_option_before_tls_ends_it_before_its_data),
+        cmocka_unit_test(test_long_option_is_refused_after_its_data),
         cmocka_unit_test(test_longest_option_fits_the_input),
         cmocka_unit_test(test_options_of_a_minute_are_counted),
         cmocka_unit_test(test_info_with_a_wrong_length_is_invalid),

@@ -101,10 +101,32 @@ test_outbox_any_cut_gives_the_same_bytes(void **state)
     send_in_writes_of(SIZE_MAX);
 }
 
+static void
+test_enotsup_is_only_for_a_fast_zero_or_a_plugin(void **state)
+{
+    const struct nbd_request write = {.type = NBD_CMD_WRITE};
+    struct nbd_request zero = {.type = NBD_CMD_WRITE_ZEROES};
+    struct request_export x = {.flags = NBD_FLAG_SEND_FAST_ZERO};
+    uint8_t head[REQUEST_REPLY_MAX];
+
+    (void)state;
+    request_reply(&write, &x, -EOPNOTSUPP, head);
+    assert_int_equal(nbd_get32(head + 4), NBD_EIO);
+    request_reply(&zero, &x, -EOPNOTSUPP, head);
+    assert_int_equal(nbd_get32(head + 4), NBD_EIO);
+    zero.flags = NBD_CMD_FLAG_FAST_ZERO;
+    request_reply(&zero, &x, -EOPNOTSUPP, head);
+    assert_int_equal(nbd_get32(head + 4), NBD_ENOTSUP);
+    x.for_plugin = true;
+    request_reply(&write, &x, -EOPNOTSUPP, head);
+    assert_int_equal(nbd_get32(head + 4), NBD_ENOTSUP);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_enotsup_is_only_for_a_fast_zero_or_a_plugin),
         cmocka_unit_test(test_outbox_any_cut_gives_the_same_bytes),
     };
 
