@@ -22,8 +22,9 @@
 #include "device/driver.h"
 #include "device/users.h"
 
-/* One queue: with two, 6.12 may fail when the next server comes. */
-#define DEPTH  64
+/* One queue: with two, 6.12 may fail when the next server comes.  It is as
+ * deep as what a multipath LUN admits at once (lun/block/block_async.c). */
+#define DEPTH  128
 #define MAX_IO (256u * 1024)
 
 #define MAX_DISCARD (1u << 30) /* bytes at a time */

@@ -30,7 +30,6 @@ struct lun_backend {
     void (*queue_destroy)(void *q);
     int (*queue_fd)(void *q);
     void (*queue_interrupt)(void *q);
-    int (*queue_wake_fd)(void *q);
     void (*submit)(void *q, struct lun_io *io);
     size_t (*reap)(void *q, struct lun_io **ios, size_t max,
                    uint64_t deadline_ms);

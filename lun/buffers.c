@@ -53,26 +53,6 @@ lay(struct buffers_shelf *s, unsigned class, void *buf, size_t most)
     return true;
 }
 
-bool
-buffers_reserve(struct buffers *b, unsigned n, size_t size)
-{
-    b->each = class_size(class_of(size));
-    b->reserved = n * b->each;
-    for (void *buf; n > 0; n--) {
-        if (posix_memalign(&buf, LUN_BUFFER_ALIGN, b->each) != 0)
-            return false;
-        memset(buf, 0, b->each);
-        buffers_put(b, buf, size);
-    }
-    return true;
-}
-
-static bool
-is_own(const struct buffers *b, size_t size)
-{
-    return size <= (b->each ? b->each : BUFFERS_SMALL);
-}
-
 void *
 buffers_get(struct buffers *b, size_t size)
 {
@@ -81,9 +61,9 @@ buffers_get(struct buffers *b, size_t size)
 
     if (size > BUFFERS_MAX)
         return NULL;
-    class = class_of(size < b->each ? b->each : size);
-    buf = is_own(b, size) ? take(&b->own, class)
-                          : LOCKED(&shared_lock, take(&shared, class));
+    class = class_of(size);
+    buf = size <= BUFFERS_SMALL ? take(&b->own, class)
+                                : LOCKED(&shared_lock, take(&shared, class));
     if (buf)
         return buf;
     if (posix_memalign(&buf, LUN_BUFFER_ALIGN, class_size(class)) != 0)
@@ -99,9 +79,9 @@ buffers_put(struct buffers *b, void *buf, size_t size)
 
     if (!buf)
         return;
-    class = class_of(size < b->each ? b->each : size);
-    laid = is_own(b, size)
-               ? lay(&b->own, class, buf, BUFFERS_KEPT + b->reserved)
+    class = class_of(size);
+    laid = size <= BUFFERS_SMALL
+               ? lay(&b->own, class, buf, BUFFERS_KEPT)
                : LOCKED(&shared_lock, lay(&shared, class, buf, BUFFERS_SHARED));
     if (!laid)
         free(buf);

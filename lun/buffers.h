@@ -26,15 +26,7 @@ struct buffers_shelf {
 /* In place, zeroed to begin with.  One thread at a time. */
 struct buffers {
     struct buffers_shelf own;
-    size_t each, reserved; /* bytes of one, and of all: buffers_reserve */
 };
-
-/* buffers_reserve - n buffers of size bytes, with their pages, now: from here
- * on so many of up to that size are had without asking for memory.  Before the
- * first buffers_get.
- *
- * errors:  false: no memory */
-bool buffers_reserve(struct buffers *b, unsigned n, size_t size);
 
 /* buffers_get - a buffer of at least size bytes, aligned to
  * LUN_BUFFER_ALIGN; its content is left over from earlier.

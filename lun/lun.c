@@ -375,19 +375,7 @@ lun_queue_interrupt(struct lun_queue *q)
     q->lun->backend->queue_interrupt(q->q);
 }
 
-int
-lun_queue_wake_fd(struct lun_queue *q)
-{
-    return q->lun->backend->queue_wake_fd(q->q);
-}
-
 /* ---- requests ---------------------------------------------------- */
-
-int
-lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room)
-{
-    return buffers_reserve(&q->buffers, n, room) ? 0 : -ENOMEM;
-}
 
 struct lun_io *
 lun_io_get(struct lun_queue *q, size_t room)

@@ -269,13 +269,6 @@ struct lun_queue *lun_queue_create(struct lun *l);
  * submitted nor put back must not exist any more. */
 void lun_queue_destroy(struct lun_queue *q);
 
-/* lun_queue_reserve - memory for the data of n requests of up to room bytes,
- * now, for an owner who writes when there is none; before the first lun_io_get.
- * A request that is abandoned takes its share along.
- *
- * errors:  -ENOMEM */
-int lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room);
-
 /* lun_io_get - a request with room for a payload of room bytes; all else is
  * zero: a read, of nothing yet, at the beginning of the LUN.
  *
@@ -333,7 +326,7 @@ size_t lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
  *
  * For poll(); never read from it.  Valid until the queue is destroyed.
  *
- * This call and lun_queue_wake_fd mark the owner as an event loop.  A hung
+ * This call marks the owner as an event loop.  A hung
  * multipath device may keep its thread from exiting: never wait for that. */
 int lun_queue_fd(struct lun_queue *q);
 
@@ -343,13 +336,6 @@ int lun_queue_fd(struct lun_queue *q);
  * threads: any, as long as q is not destroyed meanwhile
  */
 void lun_queue_interrupt(struct lun_queue *q);
-
-/* lun_queue_wake_fd - an eventfd: writing to it is a lun_queue_interrupt, for
- * who cannot call that, as the kernel (io_uring_register_eventfd).
- *
- * Never read from it.  From now on a lun_reap may also end without a reason.
- * Valid until the queue is destroyed. */
-int lun_queue_wake_fd(struct lun_queue *q);
 
 /* lun_abandon - give up a submitted request.
  *

@@ -60,11 +60,9 @@ join_router(struct front *f)
     f->router = router;
     f->lun = lun;
     f->loop = loop_create(router, lun->timers.queue_limit);
-    if (!f->loop)
+    if (!f->loop) {
         log_error("lun %s: cannot create an event loop: %s", lun->name,
                   strerror(errno));
-    if (!f->loop || (f->join && !f->join())) {
-        loop_destroy(f->loop);
         return false;
     }
     /* Requests may have stayed in an inbox during a reload. */
@@ -79,8 +77,6 @@ leave_router(struct front *f)
     SCOPED_LOCK(&lock);
     LIST_REMOVE(f, entry);
     pthread_cond_broadcast(&moved);
-    if (f->leave)
-        f->leave();
     loop_destroy(f->loop);
 }
 

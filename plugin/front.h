@@ -25,9 +25,7 @@ struct front_request {
 
 struct front {
     /* Set by the owner, and called in its thread. */
-    bool (*join)(void);  /* there is a new loop; false: stop.  May be NULL */
-    void (*leave)(void); /* the loop is about to be destroyed.  May be NULL */
-    void (*turn)(enum front_order order); /* runs loop_turn once */
+    void (*turn)(enum front_order order); /* as loop_poll describes */
     void (*completed)(struct front_request *r, int answer);
 
     /* Valid during those calls. */

@@ -323,7 +323,8 @@ start(struct job *j)
     q->flags = c.flags;
     q->offset = c.offset + j->at;
     q->count = c.op == LUN_FLUSH ? 0 : piece_count(j);
-    q->lends = q->data && q->count == j->room;
+    q->lends = q->data != NULL;
+    q->room = j->room;
     q->client = j->c->client;
     q->client_gone = client_gone;
     front_submit(j->c->front, &j->r);

@@ -3,7 +3,7 @@
  *
  * Threads: one serves the device.  The driver wants all of a queue's commands
  * from the same one, and copies data in its context, whenever it is in the
- * kernel: so it may sleep in the LUN's queue, which the driver's ring wakes.
+ * kernel: so it may sleep in loop_poll, which the driver's ring wakes.
  *
  * That ring never carries I/O of the LUN, and the device's descriptor is in no
  * other one: the next process can have the device only when this one has let go
@@ -25,6 +25,7 @@
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
+#include "lun/buffers.h"
 #include "lun/error.h"
 #include "plugin/clients.h"
 #include "plugin/door.h"
@@ -39,7 +40,6 @@
 struct slot {
     struct front_request r; /* the first: front.h hands it back */
     uint16_t tag;
-    char *data;
 };
 
 static struct {
@@ -55,9 +55,8 @@ static struct {
     struct io_uring ring;
     int fd; /* -1: it has let go of the device */
     const struct ublk_request *asked;
-    char *data;
-    struct slot *slots;
-    unsigned lost; /* slots that the driver has taken back */
+    struct slot *slots; /* each request keeps its buffer for the next one */
+    unsigned lost;      /* slots that the driver has taken back */
 } u = {.lock = PTHREAD_MUTEX_INITIALIZER,
        .moved = PTHREAD_COND_INITIALIZER,
        .fd = -1};
@@ -121,8 +120,9 @@ static void
 tell(const struct slot *s, uint32_t what, int result)
 {
     struct io_uring_sqe *sqe = io_uring_get_sqe(&u.ring);
-    const struct ublk_command c = {
-        .tag = s->tag, .result = result, .addr = (uintptr_t)s->data};
+    const struct ublk_command c = {.tag = s->tag,
+                                   .result = result,
+                                   .addr = (uintptr_t)s->r.r.request.data};
 
     io_uring_prep_rw(IORING_OP_URING_CMD, sqe, u.fd, NULL, 0, 0);
     sqe->cmd_op = what;
@@ -197,9 +197,16 @@ result_of(const struct request *q, int answer)
     return answer == -ENOSPC || answer == -EOPNOTSUPP ? answer : -EIO;
 }
 
+/* The buffer is a new one if the request was abandoned on the way.  The driver
+ * takes a read's data from the address in the answer. */
 static void
 answered(struct front_request *r, int answer)
 {
+    if (!r->r.request.data) { /* the driver resends it to our successor */
+        log_error("/dev/ublkb%u: out of memory: exiting, to be restarted",
+                  u.device.number);
+        _exit(EXIT_FAILURE);
+    }
     /* These are the plugin's words, not the LUN's: its successor answers. */
     if (!has_left() && answer != -ESHUTDOWN && answer != -ECANCELED)
         tell((struct slot *)r, UBLK_ANSWER, result_of(&r->r.request, answer));
@@ -218,8 +225,11 @@ begin(struct slot *s)
     struct request *q = &s->r.r.request;
     int e;
 
-    *q = (struct request){
-        .data = s->data, .client = u.client, .client_gone = client_gone};
+    *q = (struct request){.data = q->data,
+                          .lends = true,
+                          .room = u.device.max_io,
+                          .client = u.client,
+                          .client_gone = client_gone};
     e = ublk_translate(&u.asked[s->tag], q);
     if (e < 0)
         tell(s, UBLK_ANSWER, e);
@@ -227,7 +237,8 @@ begin(struct slot *s)
         front_submit(&u.front, &s->r);
 }
 
-static void
+/* returns: how many */
+static unsigned
 take_requests(void)
 {
     struct io_uring_cqe *cqe;
@@ -242,6 +253,7 @@ take_requests(void)
             begin(&u.slots[cqe->user_data]);
     }
     io_uring_cq_advance(&u.ring, n);
+    return n;
 }
 
 /* ---- the thread ---------------------------------------------------------- */
@@ -253,54 +265,22 @@ send_answers(void)
         io_uring_submit(&u.ring);
 }
 
-/* What the driver brings, it brings while this thread is in the kernel: so none
- * of it is missed between the look and the sleep. */
+/* The depth limits how many turns in a row can go without a poll. */
 static void
 turn(enum front_order order)
 {
+    struct pollfd fds[1 + LOOP_FDS] = {{.fd = -1, .events = POLLIN}};
+
     if (order == FRONT_STOP)
         let_go();
-    if (order != FRONT_SERVE) { /* nothing new is taken */
-        loop_turn(u.front.loop, CLOCK_NEVER);
-        send_answers();
-        return;
-    }
-    take_requests();
-    if (u.lost == u.device.depth) {
-        front_stop(&u.front);
-        return;
-    }
-    send_answers(); /* to requests that were refused */
-    io_uring_cq_eventfd_toggle(&u.ring, true);
-    loop_turn(u.front.loop, io_uring_cq_ready(&u.ring) > 0 ? 0 : CLOCK_NEVER);
-    io_uring_cq_eventfd_toggle(&u.ring, false);
+    if (order == FRONT_SERVE)
+        fds[0].fd = u.ring.ring_fd;
+    if (order != FRONT_SERVE || take_requests() == 0)
+        loop_poll(u.front.loop, fds, 1, CLOCK_NEVER);
+    loop_turn(u.front.loop, 0);
     send_answers();
-}
-
-/* false: let another process, or thread, have the device. */
-static bool
-join(void)
-{
-    struct lun_queue *q = loop_queue(u.front.loop);
-    int e;
-
-    if (lun_queue_reserve(q, u.device.depth, u.device.max_io) < 0)
-        log_warning("/dev/ublkb%u: cannot reserve memory for its writes",
-                    u.device.number);
-    e = io_uring_register_eventfd(&u.ring, lun_queue_wake_fd(q));
-    if (e < 0)
-        log_error("/dev/ublkb%u is not served: %s", u.device.number,
-                  strerror(-e));
-    else
-        io_uring_cq_eventfd_toggle(&u.ring, false);
-    return e == 0;
-}
-
-static void
-leave(void)
-{
-    if (!has_left())
-        io_uring_unregister_eventfd(&u.ring);
+    if (u.lost == u.device.depth)
+        front_stop(&u.front);
 }
 
 /* A device counts as a connection of a client's, which lasts as long as it is
@@ -350,33 +330,30 @@ serve(void *unused)
 
 /* ---- others -------------------------------------------------------------- */
 
+static void
+free_slots(void)
+{
+    for (unsigned i = 0; i < u.device.depth; i++)
+        free(u.slots[i].r.r.request.data);
+    free(u.slots);
+}
+
 /* Touched now, since there may be no memory when it is written to. */
 static int
 make_slots(void)
 {
-    size_t size = u.device.max_io;
-
     u.slots = calloc(u.device.depth, sizeof *u.slots);
-    u.data = mmap(NULL, u.device.depth * size, PROT_READ | PROT_WRITE,
-                  MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
-    if (!u.slots || u.data == MAP_FAILED) {
-        free(u.slots);
-        if (u.data != MAP_FAILED)
-            munmap(u.data, u.device.depth * size);
-        return -ENOMEM;
-    }
-    for (unsigned i = 0; i < u.device.depth; i++) {
-        u.slots[i].tag = (uint16_t)i;
-        u.slots[i].data = u.data + i * size;
-    }
-    return 0;
-}
+    for (unsigned i = 0; u.slots && i < u.device.depth; i++) {
+        char *data = buffers_get(&(struct buffers){0}, u.device.max_io);
 
-static void
-free_slots(void)
-{
-    munmap(u.data, (size_t)u.device.depth * u.device.max_io);
-    free(u.slots);
+        if (!data) {
+            free_slots();
+            return -ENOMEM;
+        }
+        u.slots[i].tag = (uint16_t)i;
+        u.slots[i].r.r.request.data = memset(data, 0, u.device.max_io);
+    }
+    return u.slots ? 0 : -ENOMEM;
 }
 
 static void
@@ -397,8 +374,7 @@ start_locked(const struct ublk_device *d)
     e = make_slots();
     if (e < 0)
         return e;
-    u.front = (struct front){
-        .join = join, .leave = leave, .turn = turn, .completed = answered};
+    u.front = (struct front){.turn = turn, .completed = answered};
     u.lost = 0;
     u.ended = false;
     u.begun = 1;

@@ -633,7 +633,6 @@ const struct lun_backend lun_backend_block = {
     .queue_destroy = block_queue_destroy,
     .queue_fd = block_queue_fd,
     .queue_interrupt = block_queue_interrupt,
-    .queue_wake_fd = block_queue_wake_fd,
     .submit = block_submit,
     .reap = block_reap,
     .abandon = block_abandon,

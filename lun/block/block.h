@@ -160,7 +160,6 @@ struct block_queue {
     /* owner only */
     unsigned unsent; /* requests in the ring that the kernel was not told of */
     int poll_fd;     /* -1: nobody asked for it */
-    bool lent;       /* others write to wake_fd, too */
 
     pthread_mutex_t lock;
     /* guarded by lock; the submission side of ring is the owner's */
@@ -172,7 +171,6 @@ struct block_queue {
     bool woken;              /* wake_fd is readable */
     bool interrupted;        /* and no reap has ended for it yet */
     bool poll_armed;         /* a poll of wake_fd is in the ring */
-    bool rang;               /* that poll has ended since the last reap */
     bool owner_waits;        /* in the kernel, and will reap what comes */
     bool watched;            /* by the reaper, which has a reference */
     unsigned in_ring;        /* requests, abandoned ones too */
@@ -254,7 +252,6 @@ void *block_queue_create(void *b);
 void block_queue_destroy(void *q);
 int block_queue_fd(void *q);
 void block_queue_interrupt(void *q);
-int block_queue_wake_fd(void *q);
 void block_submit(void *q, struct lun_io *io);
 size_t block_reap(void *q, struct lun_io **ios, size_t max,
                   uint64_t deadline_ms);

@@ -206,18 +206,14 @@ block_queue_wake_locked(struct block_queue *q)
     eventfd_write(q->wake_fd, 1); /* cannot be full */
 }
 
-/* returns: true: another one may have written to wake_fd as well */
-static bool
+static void
 unwake_locked(struct block_queue *q)
 {
-    bool rang = q->lent && (q->rang || !q->has_ring);
     uint64_t n;
 
-    q->rang = false;
-    if (!q->woken && !rang)
-        return false;
+    if (q->woken)
+        eventfd_read(q->wake_fd, &n);
     q->woken = false;
-    return eventfd_read(q->wake_fd, &n) == 0 && q->lent;
 }
 
 void
@@ -228,15 +224,6 @@ block_queue_interrupt(void *opaque)
     SCOPED_LOCK(&q->lock);
     q->interrupted = true;
     block_queue_wake_locked(q);
-}
-
-int
-block_queue_wake_fd(void *opaque)
-{
-    struct block_queue *q = opaque;
-
-    q->lent = true;
-    return q->wake_fd;
 }
 
 static int
@@ -385,7 +372,6 @@ block_queue_drain_locked(struct block_queue *q, struct lun_io **orphans)
         io_uring_cqe_seen(&q->ring, cqe);
         if (!r) { /* DATA_WAKE */
             q->poll_armed = false;
-            q->rang = true;
             continue;
         }
         q->in_ring--;
@@ -519,7 +505,7 @@ put_in_ring_locked(struct block_queue *q, struct block_request *r)
 static int
 start_capped_locked(struct block_queue *q, struct block_request *r)
 {
-    bool event_loop = q->lent || q->poll_fd >= 0;
+    bool event_loop = q->poll_fd >= 0;
     bool by_worker = !event_loop || (!q->has_ring && r->io.op == LUN_WRITE);
 
     if (by_worker && block_async_admit(q->b, r, false))
@@ -650,19 +636,17 @@ collect(struct block_queue *q, struct lun_io **ios, size_t max, bool may_wait)
 {
     struct lun_io *orphans = NULL;
     uint64_t conflict;
-    bool rung;
     size_t n;
 
     pthread_mutex_lock(&q->lock);
     q->owner_waits = false;
     conflict = block_queue_drain_locked(q, &orphans);
-    rung = unwake_locked(q);
+    unwake_locked(q);
     n = pop_done_locked(q, ios, max);
     if (q->done)
         block_queue_wake_locked(q); /* more than max: stays readable */
     if (n == 0) {
-        q->owner_waits =
-            may_wait && !q->interrupted && !rung && arm_wake_locked(q);
+        q->owner_waits = may_wait && !q->interrupted && arm_wake_locked(q);
         q->interrupted = false;
     }
     pthread_mutex_unlock(&q->lock);

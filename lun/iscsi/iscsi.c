@@ -410,7 +410,6 @@ const struct lun_backend lun_backend_iscsi = {
     .queue_destroy = iscsi_queue_destroy,
     .queue_fd = iscsi_queue_fd,
     .queue_interrupt = iscsi_queue_interrupt,
-    .queue_wake_fd = iscsi_queue_wake_fd,
     .submit = iscsi_queue_submit,
     .reap = iscsi_queue_reap,
     .abandon = iscsi_queue_abandon,

@@ -214,8 +214,7 @@ TAILQ_HEAD(iscsi_requests, iscsi_request);
 
 struct iscsi_queue {
     struct iscsi_lun *lun;
-    int fd;    /* eventfd: done is not empty, or interrupted */
-    bool lent; /* others write to fd, too; the owner's */
+    int fd; /* eventfd: done is not empty, or interrupted */
     /* guarded by lun->lock */
     struct iscsi_requests done;
     bool interrupted;
@@ -542,7 +541,6 @@ void *iscsi_queue_create(void *b);
 void iscsi_queue_destroy(void *q);
 int iscsi_queue_fd(void *q);
 void iscsi_queue_interrupt(void *q);
-int iscsi_queue_wake_fd(void *q);
 void iscsi_queue_submit(void *q, struct lun_io *io);
 size_t iscsi_queue_reap(void *q, struct lun_io **ios, size_t max,
                         uint64_t deadline_ms);

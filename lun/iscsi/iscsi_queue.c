@@ -57,15 +57,6 @@ iscsi_queue_interrupt(void *opaque)
     iscsi_queue_wake_locked(q);
 }
 
-int
-iscsi_queue_wake_fd(void *opaque)
-{
-    struct iscsi_queue *q = opaque;
-
-    q->lent = true;
-    return q->fd;
-}
-
 void
 iscsi_queue_free(struct iscsi_request *r)
 {
@@ -119,8 +110,8 @@ collect_locked(struct iscsi_queue *q, struct lun_io **ios, size_t max,
         ios[(*n)++] = &r->io;
     }
     q->interrupted = false;
-    if (TAILQ_EMPTY(&q->done) && eventfd_read(q->fd, &count) == 0)
-        woken |= q->lent;
+    if (TAILQ_EMPTY(&q->done))
+        eventfd_read(q->fd, &count);
     return woken || *n > 0;
 }
 

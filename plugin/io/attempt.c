@@ -256,7 +256,8 @@ attempt_abandon(struct attempt *a)
     bool lent = q->data && q->data == a->io->data;
 
     if (lent) {
-        q->data = buffers_get(&(struct buffers){0}, q->count);
+        q->data =
+            buffers_get(&(struct buffers){0}, q->room ? q->room : q->count);
         if (q->data && q->op == LUN_WRITE)
             memcpy(q->data, a->io->data, q->count);
     }

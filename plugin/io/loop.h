@@ -41,8 +41,8 @@ struct loop *loop_create(struct router *r, unsigned limit_ms);
 /* loop_destroy - nothing may be under way any more; NULL is fine. */
 void loop_destroy(struct loop *l);
 
-/* loop_queue - where the loop waits: for lun_queue_interrupt, lun_queue_wake_fd
- * and lun_queue_reserve.  threads: any */
+/* loop_queue - where the loop waits: for lun_queue_interrupt.
+ * threads: any */
 struct lun_queue *loop_queue(const struct loop *l);
 
 /* loop_submit - carry r->request out.

@@ -107,8 +107,12 @@ measure(bool writes, size_t depth, uint64_t time_ms)
         requests[i].done = answered;
         submit(&requests[i]);
     }
-    while (t.under_way > 0)
-        loop_turn(t.loop, CLOCK_NEVER);
+    while (t.under_way > 0) {
+        struct pollfd fds[LOOP_FDS];
+
+        loop_poll(t.loop, fds, 0, CLOCK_NEVER);
+        loop_turn(t.loop, 0);
+    }
     tell(writes, (double)(clock_us() - begun_us) / 1e6,
          (double)(cpu_us() - begun_cpu));
 }
@@ -134,8 +138,6 @@ main(int argc, char **argv)
         return 1;
     }
     t.loop = loop_create(r, opt.lun->timers.queue_limit);
-    if (t.loop) /* as ublk does */
-        lun_queue_wake_fd(loop_queue(t.loop));
     t.bytes = strtoul(argv[4], NULL, 10);
     t.blocks = lun.size / t.bytes;
     t.random = clock_us() | 1;

@@ -201,7 +201,7 @@ test_ublk_starts_when_the_server_has_taken_it(void **state)
 
     (void)state;
     assert_int_equal(driver_ublk.attach("detour/vmstore", &s), 5);
-    assert_string_equal(kernel.told, "add params ublk/5/64/262144 start");
+    assert_string_equal(kernel.told, "add params ublk/5/128/262144 start");
     assert_int_equal(kernel.pid, 77);
     assert_int_equal(kernel.info.flags, UBLK_RECOVERS);
     assert_int_equal(kernel.info.queues, 1);
@@ -218,7 +218,7 @@ test_ublk_starts_nothing_with_another_server(void **state)
     (void)state;
     kernel.server_knows = false;
     assert_int_equal(driver_ublk.attach("detour/vmstore", &s), -EPROTO);
-    assert_string_equal(kernel.told, "add params ublk/5/64/262144 "
+    assert_string_equal(kernel.told, "add params ublk/5/128/262144 "
                                      "ublk/5/0/0 stop delete");
 }
 

@@ -82,26 +82,6 @@ test_buffers_idle_in_a_queue_are_bounded(void **state)
     buffers_fini(&b);
 }
 
-static void
-test_buffers_reserved_serve_every_size(void **state)
-{
-    const size_t each = 1 << 20, sizes[] = {512, 2 * BUFFERS_SMALL, each};
-    struct buffers b = {0};
-    void *bufs[3];
-
-    (void)state;
-    assert_true(buffers_reserve(&b, 3, each));
-    for (size_t i = 0; i < 3; i++) {
-        assert_int_equal(b.own.kept, (3 - i) * each);
-        bufs[i] = buffers_get(&b, sizes[i]);
-    }
-    assert_int_equal(b.own.kept, 0);
-    for (size_t i = 0; i < 3; i++)
-        buffers_put(&b, bufs[i], sizes[i]);
-    assert_int_equal(b.own.kept, 3 * each);
-    buffers_fini(&b);
-}
-
 int
 main(void)
 {
@@ -111,7 +91,6 @@ main(void)
         cmocka_unit_test(test_buffers_small_one_stays_with_its_queue),
         cmocka_unit_test(test_buffers_large_one_goes_to_any_queue),
         cmocka_unit_test(test_buffers_idle_in_a_queue_are_bounded),
-        cmocka_unit_test(test_buffers_reserved_serve_every_size),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,6 +5,7 @@
 
 #include <fcntl.h>
 #include <liburing.h>
+#include <malloc.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 
@@ -139,14 +140,6 @@ end_device(void)
 
 /* ---- the rest of the plugin ---------------------------------------------- */
 
-int __wrap_lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room);
-
-int
-__wrap_lun_queue_reserve(struct lun_queue *q, unsigned n, size_t room)
-{
-    return q && n > 0 && room > 0 ? 0 : -EINVAL;
-}
-
 struct flush_client *__wrap_clients_join(int64_t pid);
 void __wrap_clients_leave(struct flush_client *c);
 void __wrap_clients_save(void);
@@ -276,6 +269,25 @@ test_ublk_writes_zeroes_where_the_lun_cannot(void **state)
     assert_int_equal(t.disk[end], 'x');
 }
 
+/* The device keeps the slot's buffer, and may still write to it. */
+static void
+test_ublk_slot_gets_a_whole_new_buffer_after_a_hang(void **state)
+{
+    (void)state;
+    ANSWERS({.error = HANGS});
+    memset(t.disk, 'x', sizeof t.disk);
+    assert_int_equal(ublk_serve(&device), 0);
+    ask(0, UBLK_READ, 0, KiB);
+    eventually(LOCKED(&t.gate.lock, t.gate.inside) == 1 && t.nios == 1);
+    assert_ptr_equal(t.ios[0].data, driver.data[0]);
+    gate_cut(&t.gate);
+    assert_true(gate_drain(&t.gate, clock_ms() + PATIENCE_MS));
+    gate_open_local(&t.gate, 2);
+    eventually(atomic_load(&driver.result[0]) == KiB);
+    assert_int_equal(driver.data[0][KiB - 1], 'x');
+    assert_true(malloc_usable_size(driver.data[0]) >= device.max_io);
+}
+
 /* As for a configuration that has changed. */
 static void
 test_ublk_requests_wait_while_the_lun_is_left(void **state)
@@ -400,6 +412,7 @@ main(void)
         cmocka_unit_test(test_ublk_name_of_export_is_strict),
         UBLK(test_ublk_serves_what_the_kernel_asks),
         UBLK(test_ublk_errors_are_the_block_layers),
+        UBLK(test_ublk_slot_gets_a_whole_new_buffer_after_a_hang),
         UBLK(test_ublk_writes_zeroes_where_the_lun_cannot),
         UBLK(test_ublk_requests_wait_while_the_lun_is_left),
         UBLK(test_ublk_device_that_comes_meanwhile_waits_too),

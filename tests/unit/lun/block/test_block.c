@@ -409,33 +409,6 @@ test_interrupt_reaches_a_queue_whose_last_owner_has_exited(void **state)
 }
 
 /* As the kernel does for another ring: it knows no lun_queue_interrupt. */
-static void *
-write_one(void *fd)
-{
-    assert_int_equal(eventfd_write(*(int *)fd, 1), 0);
-    return NULL;
-}
-
-static void
-test_write_to_wake_fd_ends_a_reap(void **state)
-{
-    struct lun *l = fixture_lun_on(fixture_file("disk", MIB));
-    struct lun_queue *q = lun_queue_create(l);
-    int fd = lun_queue_wake_fd(q);
-    struct lun_io *got;
-
-    (void)state;
-    for (int i = 0; i < 200; i++) {
-        pthread_t thread;
-
-        assert_int_equal(pthread_create(&thread, NULL, write_one, &fd), 0);
-        assert_int_equal(lun_reap(q, &got, 1, CLOCK_NEVER), 0);
-        pthread_join(thread, NULL);
-    }
-    lun_queue_destroy(q);
-    lun_destroy(l, soon());
-}
-
 static void
 test_interrupt_makes_fd_readable(void **state)
 {
@@ -790,7 +763,6 @@ main(void)
         test(test_fd_is_readable_when_something_is_done),
         test(test_interrupt_ends_a_reap),
         test(test_interrupt_reaches_a_queue_whose_last_owner_has_exited),
-        test(test_write_to_wake_fd_ends_a_reap),
         test(test_interrupt_makes_fd_readable),
         test(test_reap_of_nothing_waits_until_the_deadline),
         test(test_destroyed_queue_forgets_what_was_done),

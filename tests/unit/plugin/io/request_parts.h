@@ -171,7 +171,7 @@ __wrap_router_report_error(struct router *r, enum route_event_kind kind,
 struct lun_queue *__wrap_lun_queue_create(struct lun *l);
 void __wrap_lun_queue_destroy(struct lun_queue *q);
 void __wrap_lun_queue_interrupt(struct lun_queue *q);
-int __wrap_lun_queue_wake_fd(struct lun_queue *q);
+int __wrap_lun_queue_fd(struct lun_queue *q);
 struct lun_io *__wrap_lun_io_get(struct lun_queue *q, size_t room);
 void __wrap_lun_io_put(struct lun_io *io);
 void __wrap_lun_submit(struct lun_queue *q, struct lun_io *io);
@@ -217,24 +217,20 @@ __wrap_lun_queue_interrupt(struct lun_queue *q)
 {
     pthread_mutex_lock(&q->lock);
     q->interrupted = true;
+    if (q->wake_fd)
+        eventfd_write(q->wake_fd, 1);
     pthread_cond_signal(&q->cond);
     pthread_mutex_unlock(&q->lock);
 }
 
 int
-__wrap_lun_queue_wake_fd(struct lun_queue *q)
+__wrap_lun_queue_fd(struct lun_queue *q)
 {
+    pthread_mutex_lock(&q->lock);
     if (!q->wake_fd)
-        q->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+        q->wake_fd = eventfd(1, EFD_CLOEXEC | EFD_NONBLOCK);
+    pthread_mutex_unlock(&q->lock);
     return q->wake_fd;
-}
-
-static inline bool
-is_rung(const struct lun_queue *q)
-{
-    eventfd_t n;
-
-    return q->wake_fd && eventfd_read(q->wake_fd, &n) == 0;
 }
 
 struct lun_io *
@@ -344,8 +340,12 @@ __wrap_lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
         return 0;
     pthread_mutex_lock(&q->lock);
     io = take_answered(q);
+    if (q->wake_fd && io) /* there may be more */
+        eventfd_write(q->wake_fd, 1);
+    else if (q->wake_fd)
+        eventfd_read(q->wake_fd, &(eventfd_t){0});
     atomic_fetch_add(&hanging, !io);
-    while (!io && !q->interrupted && !is_rung(q) && clock_ms() < deadline_ms)
+    while (!io && !q->interrupted && clock_ms() < deadline_ms)
         wait_a_little(q);
     q->interrupted = false;
     pthread_mutex_unlock(&q->lock);
