@@ -9,13 +9,14 @@
 # lab_signal for SIGSTOP and SIGKILL, because LAB_PID holds a stand-in.
 #
 # A host sees the machine's files, except for /etc, /run, /dev and /var/lib.  It
-# has one processor, and no ALUA handler, NVMe or ublk.  Starting a program there
+# has one processor, and no NVMe or ublk.  Starting a program there
 # is slow, so keep loads and judges outside.
 
 LAB_BACKEND=${LAB_BACKEND:-iscsi}
 # A host that is the control has no detour: it has LUN 2, open-iscsi's default
 # timers and no_path_retry queue.  Set LAB_CONTROL=plain before lab_enter.
 LAB_CONTROL=${LAB_CONTROL-}
+# shellcheck disable=SC2034 # for lab.sh and the scripts
 KERNEL_DEVICE=/dev/mapper/mpatha
 KERNEL_PACKAGES=${KERNEL_PACKAGES:-$LAB_TOP/build/kernel-host}
 KERNEL_CABLES=(san1 san2 net1 net2 admin) # admin is the test's, and is never cut
@@ -106,7 +107,7 @@ kernel_boot() {
         rootflags=/ rw "init=$LAB_TOP/tests/lib/kernel-init" "${options[@]}" con=null \
         con0=null,fd:1 "uml_dir=$LAB_DIR/kernel-$1" "DIR=$LAB_DIR/kernel-$1" \
         >>"$LAB_DIR/log/kernel-$1" 2>&1 </dev/null &
-    LAB_PID[kernel-$1]=$!
+    LAB_PID["kernel-$1"]=$!
 }
 
 # kernel_wait HOST - until it has its multipath device with both paths.
@@ -121,7 +122,7 @@ kernel_wait() {
 # kernel_off HOST - power off.  The cables go too.
 kernel_off() {
     local cable
-    kill -KILL -- "-${LAB_PID[kernel-$1]}"
+    kill -KILL -- "-${LAB_PID["kernel-$1"]}"
     lab_kill "kernel-$1" KILL
     for cable in "${KERNEL_CABLES[@]}"; do
         ip link del "$1-$cable"
@@ -156,6 +157,6 @@ kernel_forward() {
         name=forward-$host-${path##*/}
         lab_kill "$name" KILL
         "$AGENT" forward "$path" "$(kernel_agent "$host")" "$path" &
-        LAB_PID[$name]=$!
+        LAB_PID["$name"]=$!
     done
 }
