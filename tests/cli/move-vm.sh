@@ -15,7 +15,7 @@ trap 'rm -rf "$dir"' EXIT
 move() {
     printf '%s\n' '[cluster]' name=c number=1 '[host a]' number=1 address=127.0.0.1 \
         '[self]' host=a "rundir=$dir" '[lun vmstore]' "device=$1" \
-        "fence=${fence-drain}" >"$dir/conf"
+        "fence=${fence-drain}" "${more-}" >"$dir/conf"
     echo "<node><domain type='test'><name>vm</name><memory>8192</memory>
         <os><type>hvm</type></os><devices>$2<target dev='sda' bus='scsi'/></disk>
         </devices></domain>${pool-}</node>" >"$dir/node.xml"
@@ -49,6 +49,20 @@ gives "back, it takes the first portal" "test:san/1'.*name='2001:db8::1' port='3
 fence="pr" check_fails "not back without word from the plugin" "may be reserved" \
     move "$url" "$socket" --back
 check_fails "another LUN of the target stays" "no disk" move "$url" "$(session 12)"
+twin=$'[lun twin]\ndevice=iscsi://198.51.100.1/iqn.2026-11.test:san/1'
+more=$twin gives "of two arrays with one target name, the portal decides" "twin.nbd'" \
+    "$url" "$(session 1 | sed s/192.0.2.1/198.51.100.1/)"
+gives "in any spelling" "vmstore.nbd'" "$url" \
+    "$(session 1 | sed "s/'192.0.2.1'/'2001:DB8:0::1' port='3261'/")"
+for portal in "'198.51.100.1'" "'192.0.2.1' port='3261'"; do
+    check_fails "an unknown portal may be another array: $portal" "cannot tell which LUN" \
+        move "$url" "$(session 1 | sed "s/'192.0.2.1'/$portal/")"
+done
+check_fails "not back to a name that differs between hosts" "can be another disk" \
+    move /dev/mapper/mpathzz "$socket" --back
+touch "$dir/image"
+gives "a file loses its startupPolicy" "<source protocol='nbd'>" "$dir/image" \
+    "<disk type='file'>$driver<source file='$dir/image' startupPolicy='mandatory'/>"
 touch "$dir/vmstore.fast"
 gives "the faster socket, where there is one" "vmstore.fast'" "$url" "$(session 1)"
 gives "and back from it" "protocol='iscsi'" "$url" "${socket/.nbd/.fast}" --back
@@ -57,14 +71,21 @@ check_fails "an unknown VM" "failed to get domain" deploy/detour-move-vm \
     --config "$dir/conf" --connect test:///default nobody b
 check_fails "two VMs" "unexpected argument b" move "$url" "$(session 1)" other
 
-# back STATE-OF-B STATE-OF-C DESTINATION - the exit status and the number of
-# warnings, with a detourctl that reports those states.
+# reports HOST IDENTITY
+reports() {
+    echo '{"host": "'"$1"'", "answer": {"processes": [{"lun": "vmstore",
+        "answer": {"lun_status": {"id": "'"$2"'"}}}]}}'
+}
+
+# back STATE-OF-B STATE-OF-C DESTINATION [IDENTITY-ON-B] - the exit status and the
+# number of warnings, with a detourctl that reports those states.
 back() {
     mkdir -p "$dir/reports"
     cat >"$dir/reports/detourctl" <<END
 #!/bin/bash
 [[ \${!#} == cluster ]] || exec $(command -v detourctl) "\$@"
-echo '{"luns": [{"lun": "vmstore", "hosts": {"b": {"state": "$1"}, "c": {"state": "$2"}}}]}'
+echo '{"luns": [{"lun": "vmstore", "hosts": {"b": {"state": "$1"}, "c": {"state": "$2"}}}],
+    "hosts": [$(reports a 1), $(reports b "${4-1}")]}'
 END
     chmod +x "$dir/reports/detourctl"
     move "$url" "$socket" --back &>/dev/null
@@ -79,6 +100,7 @@ is "not back to a host without paths" "$(back redirected local b)" "2 0"
 is "but to another one" "$(back queueing local qemu+tls://C.example.org/system)" "0 0"
 is "which may be named by an address" "$(back queueing local 2001:db8::3)" "0 0"
 is "an unknown name needs all hosts to be local" "$(back local queueing other)" "2 0"
+is "not to a host with another LUN under that name" "$(back local local b 2)" "2 0"
 is "a destination without detour is only a warning" "$(back off local b)" "0 1"
 
 # A virsh whose migration takes a second to cancel, and gets Ctrl-C with its caller.
@@ -110,7 +132,14 @@ if loop=$(losetup --find --show --partscan "$dir/lun" 2>/dev/null); then
     check_fails "SCSI passthrough" "SCSI commands" move "$loop" "$(block "$loop" lun)"
     if addpart "$loop" 2 2048 2048 && [[ -b ${loop}p2 ]]; then
         gives "a partition" "dev='/dev/detour/vmstore-part2'" "$loop" "$(block "${loop}p2")"
+        gives "a partition that is declared as a file" "'block'.*dev='/dev/detour/vmstore-part2'" \
+            "$loop" "<disk type='file'>$driver<source file='${loop}p2'/>"
+        gives "and back" "dev='$loop-part2'" "$loop" "$(block /dev/detour/vmstore-part2)" --back
     fi
+fi
+if holder=$(findmnt -nvo SOURCE -T "$dir") && [[ -b $holder ]]; then
+    check_fails "an image in a file system on the LUN" "would keep using LUN vmstore directly" \
+        move "$holder" "<disk type='file'>$driver<source file='$dir/image'/>"
 fi
 
 tap_end
