@@ -25,6 +25,17 @@ is_hidden_on_purpose(const struct lvm *lvm)
     return lvm->devices != NULL;
 }
 
+/* The setting with which LVM looks for a missing device elsewhere, or NULL. */
+static const char *
+moves_entries(const struct lvm *lvm)
+{
+    if (field_is(lvm->all, "search_for_devnames", "all"))
+        return "search_for_devnames = \"all\"";
+    if (field_number(lvm->all, "device_ids_refresh", 0) != 0)
+        return "device_ids_refresh on";
+    return NULL;
+}
+
 /* Returns whether LVM is set up as it should be. */
 static bool
 judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
@@ -50,33 +61,42 @@ judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
                   "LVM finds no volume group on %s: its %s excludes both that "
                   "device and %s.",
                   v->detour.path, by, v->direct.path);
-    else if (lvm->devices && field_is(lvm->all, "search_for_devnames", "all"))
+    else if (lvm->devices && moves_entries(lvm))
         check_add(k, CHECK_WARNING, lun, INIT_ADVICE,
-                  "LVM has search_for_devnames = \"all\". An LVM command that "
-                  "runs while detour's device is missing moves the entry in "
-                  "the devices file back to the LUN's own device.");
+                  "LVM has %s. An LVM command that runs while detour's device "
+                  "is missing can move the entry in the devices file back to "
+                  "the LUN's own device.",
+                  moves_entries(lvm));
     return detour && !direct;
 }
 
-/* Debian's initramfs has a copy of /etc/lvm, and activates volumes by it. */
+/* The initramfs has a copy of /etc/lvm, and activates volumes by it. */
 static void
-judge_initramfs(struct check *k)
+judge_initramfs(struct check *k, const struct lvm *lvm)
 {
+    const char *const *command = lvm_initramfs_command(k->sysroot);
     TEXT *release = text_line("%s/proc/sys/kernel/osrelease", k->sysroot);
-    TEXT *image = text_format("%s/boot/initrd.img-%s", k->sysroot, release);
-    json_auto_t *hook =
-        text_glob(k->sysroot, "/usr/share/initramfs-tools/hooks/lvm2");
+    json_auto_t *images = text_glob(
+        k->sysroot, "/boot/{initrd.img-%s,initramfs-%s.img}", release, release);
     json_auto_t *files = text_glob(k->sysroot, "/etc/lvm/lvm*.conf");
+    TEXT *image = NULL;
+    TEXT *advice = text_format("Run:");
     struct stat made, changed;
 
-    if (json_array_size(hook) == 0 || stat(image, &made) < 0)
+    if (lvm->devices && lvm_initramfs_activates_all(k->sysroot))
+        check_add(k, CHECK_WARNING, "lvm", LVM_RD_AUTO_ADVICE,
+                  LVM_RD_AUTO_RISK);
+    if (json_array_size(images) > 0)
+        image = text_format("%s%s", k->sysroot, text_at(images, 0));
+    if (!command || !image || stat(image, &made) < 0)
         return;
+    for (; *command; command++)
+        text_append(&advice, " %s", *command);
     TEXT_EACH(file, files) {
         TEXT *path = text_format("%s%s", k->sysroot, file);
 
         if (stat(path, &changed) == 0 && changed.st_mtime > made.st_mtime)
-            check_add(k, CHECK_WARNING, "lvm",
-                      "Run update-initramfs -u -k all.",
+            check_add(k, CHECK_WARNING, "lvm", advice,
                       "%s is newer than the initramfs. At boot, LVM may use "
                       "the old filter and bypass detour.",
                       file);
@@ -138,6 +158,6 @@ check_lvm(struct check *k)
         lvm_volumes_fini(&v);
     }
     if (in_use)
-        judge_initramfs(k);
+        judge_initramfs(k, &lvm);
     lvm_fini(&lvm);
 }

@@ -7,6 +7,7 @@
 #include "common/interfaces.h"
 #include "common/iscsi_url.h"
 #include "ctl/check/check.h"
+#include "ctl/system/corosync.h"
 
 /* How many of them are in one network with several interfaces of ours, which
  * *near names, and the first of them, *first. */
@@ -130,8 +131,12 @@ void
 check_networks(struct check *k)
 {
     const struct config *c = k->config;
+    const char *shared = corosync_shared_address(k->sysroot, c);
     bool kernel = false;
 
+    if (shared)
+        check_add(k, CHECK_WARNING, "network", COROSYNC_ADVICE, COROSYNC_RISK,
+                  shared);
     for (size_t i = 0; i < k->nluns; i++) {
         kernel |= check_kernel_device(k->luns[i].config);
         check_portals(k, k->luns[i].config);

@@ -6,6 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "ctl/system/corosync.h"
+
 /* With --undo the arguments name LUNs, and none means all. */
 static struct config *
 load_for_undo(struct plan *p, const struct ctl *c, const char *file,
@@ -40,6 +42,15 @@ note_certificate(struct plan *p, const struct config *config)
 }
 
 static void
+note_corosync(struct plan *p, const struct config *config)
+{
+    const char *address = corosync_shared_address(p->root, config);
+
+    if (address)
+        text_add(p->notes, COROSYNC_RISK " " COROSYNC_ADVICE, address);
+}
+
+static void
 make_plan(struct plan *p, const struct ctl *c)
 {
     TEXT *file =
@@ -58,8 +69,10 @@ make_plan(struct plan *p, const struct ctl *c)
         init_multipath(p, config, undone);
     if (!p->error)
         init_lvm(p, config, undone);
-    if (!c->undo)
+    if (!c->undo) {
         note_certificate(p, config);
+        note_corosync(p, config);
+    }
     config_destroy(config);
 }
 
@@ -96,6 +109,24 @@ print_json(struct plan *p, bool applied)
                     JSON_INDENT(2));
 }
 
+/* The tools read the new files.  Whatever is still to do has not taken effect.
+ */
+static bool
+verify(struct plan *p, const struct ctl *c)
+{
+    struct plan again;
+
+    if (plan_init(&again, p->root))
+        make_plan(&again, c);
+    if (again.error)
+        plan_fail(p, "the changes were applied, but %s", again.error);
+    else if (plan_changes(&again))
+        plan_fail(p, "the changes were applied, but some had no effect: run "
+                     "this command with --dry-run to see which");
+    plan_fini(&again);
+    return !p->error;
+}
+
 static int
 carry_out(struct plan *p, const struct ctl *c)
 {
@@ -104,7 +135,7 @@ carry_out(struct plan *p, const struct ctl *c)
     if (!c->json)
         plan_show(p, stdout);
     fflush(stdout);
-    applied = wanted && confirm(c) && plan_apply(p);
+    applied = wanted && confirm(c) && plan_apply(p) && verify(p, c);
     if (p->error || (c->json && print_json(p, applied) < 0))
         return CTL_CANNOT;
     if (wanted && !applied)

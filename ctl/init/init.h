@@ -22,14 +22,20 @@ int ctl_init(struct ctl *c);
 struct config *init_config(struct plan *p, const struct ctl *c,
                            const char *file);
 
-/* init_addresses - the list of a host's addresses, found by its name.
- *
- * peer is another host's list, or NULL.  If the name is this host's and leads
- * to loopback only, as on Debian, the routes to the peer give the addresses.
- *
- * returns: a new list; empty when none was found
+/* init_is_this_host - is that this host's name, apart from the domain? */
+bool init_is_this_host(const char *host);
+
+/* init_addresses - add the addresses of that name to list; there may be none.
  */
-json_t *init_addresses(const char *host, const json_t *peer);
+void init_addresses(json_t *list, const char *host);
+
+/* init_own_addresses - the same for this host, whose own name can lead to
+ * loopback (Debian) or to every address that it has (nss-myhostname).
+ *
+ * Only addresses on the routes to peers, a list of addresses, are added.
+ */
+void init_own_addresses(struct plan *p, json_t *list, const char *host,
+                        const json_t *peers);
 
 /* init_check_disk - plan_fail unless device, whose kernel name is disk, can be
  * a LUN: not a single path, detour's own device or a directory. */

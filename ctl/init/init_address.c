@@ -40,8 +40,8 @@ add_source(json_t *list, const char *destination)
     close(fd);
 }
 
-static bool
-is_this_host(const char *host)
+bool
+init_is_this_host(const char *host)
 {
     char name[256] = "";
     size_t len = strcspn(host, ".");
@@ -50,20 +50,39 @@ is_this_host(const char *host)
     return len == strcspn(name, ".") && strncasecmp(host, name, len) == 0;
 }
 
-json_t *
-init_addresses(const char *host, const json_t *peer)
+void
+init_addresses(json_t *list, const char *host)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    json_t *list = text_need(json_array());
     struct addrinfo *found;
 
-    if (getaddrinfo(host, NULL, &hints, &found) == 0) {
-        for (const struct addrinfo *a = found; a; a = a->ai_next)
-            add_address(list, a->ai_addr, a->ai_addrlen);
-        freeaddrinfo(found);
-    }
-    if (json_array_size(list) == 0 && is_this_host(host))
-        TEXT_EACH(address, peer)
-            add_source(list, address);
-    return list;
+    if (getaddrinfo(host, NULL, &hints, &found) != 0)
+        return;
+    for (const struct addrinfo *a = found; a; a = a->ai_next)
+        add_address(list, a->ai_addr, a->ai_addrlen);
+    freeaddrinfo(found);
+}
+
+void
+init_own_addresses(struct plan *p, json_t *list, const char *host,
+                   const json_t *peers)
+{
+    json_auto_t *named = text_need(json_array());
+    json_auto_t *sources = text_need(json_array());
+
+    init_addresses(named, host);
+    TEXT_EACH(peer, peers)
+        add_source(sources, peer);
+    TEXT_EACH(address, named)
+        if (text_has(sources, address))
+            text_add(list, "%s", address);
+    /* A single address is the name server's answer, which the peers get too. */
+    if (json_array_size(list) == 0)
+        json_array_extend(list, json_array_size(named) == 1 ? named : sources);
+    TEXT_EACH(address, named)
+        if (!text_has(list, address))
+            text_add(p->notes,
+                     "Left out the address %s of %s, because no route to a "
+                     "peer uses it.",
+                     address, host);
 }

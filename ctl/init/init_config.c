@@ -3,7 +3,8 @@
  *
  * The result depends on the set of arguments and on the LUNs' WWIDs, but not on
  * their order or on this host's device names.  So the same command writes the
- * same file on every host. */
+ * same file on every host, or is refused where an existing file prevents that.
+ */
 #include <errno.h>
 
 #include "common/config/config_value.h"
@@ -36,6 +37,7 @@ struct draft {
     const struct config *old; /* NULL: the file is new */
     struct users *users;
     json_t *hosts; /* name: its addresses, empty if they are to be found */
+    json_t *named; /* all hosts among the arguments, also those of old */
     json_t *luns;  /* name: device */
     char *text;
 };
@@ -104,32 +106,65 @@ take_host(struct draft *d, const char *name, char *addresses)
     }
     if (text_matches("^[0-9.]+$|:", name))
         plan_fail(d->p, "'%s' is not a host name: write NAME=ADDRESS", name);
-    else if (json_object_get(d->hosts, name))
+    else if (json_object_get(d->named, name))
         plan_fail(d->p, "host %s is named twice", name);
     else if (old && json_array_size(list) > 0 && !json_equal(list, had))
         plan_fail(d->p, "host %s has other addresses in %s: edit that file",
                   name, d->file);
     else if (!old && check_name(d->p, "host", name))
         json_object_set(d->hosts, name, list);
+    json_object_set_nocheck(d->named, name, list);
 }
 
-/* Returns the addresses of any host that has some by now, or NULL. */
-static json_t *
-find_addresses(struct draft *d, const json_t *peer)
+/* This host comes last, because the others' addresses select among its own. */
+static void
+find_addresses(struct draft *d)
 {
-    json_t *list, *any = NULL;
+    json_auto_t *peers = text_need(json_array());
     const char *name;
+    json_t *list;
 
-    json_object_foreach(d->hosts, name, list) {
-        if (json_array_size(list) == 0) {
-            json_auto_t *found = init_addresses(name, peer);
+    for (size_t i = 0; d->old && i < d->old->nhosts; i++) {
+        json_auto_t *known = addresses_of(&d->old->hosts[i]);
 
-            json_array_extend(list, found);
-        }
-        if (!any && json_array_size(list) > 0)
-            any = list;
+        json_array_extend(peers, known);
     }
-    return any;
+    json_object_foreach(d->hosts, name, list) {
+        if (json_array_size(list) == 0 && !init_is_this_host(name))
+            init_addresses(list, name);
+        json_array_extend(peers, list);
+    }
+    json_object_foreach(d->hosts, name, list)
+        if (json_array_size(list) == 0 && init_is_this_host(name))
+            init_own_addresses(d->p, list, name, peers);
+}
+
+/* A new host has no file, so this command would number the hosts there by their
+ * names alone.  last: the highest number in the old file. */
+static void
+check_numbers(struct draft *d, unsigned last)
+{
+    const char **names = sorted_keys(d->named);
+    bool names_old_hosts =
+        json_object_size(d->named) > json_object_size(d->hosts);
+
+    for (unsigned i = 0; names_old_hosts && names[i]; i++) {
+        const struct config_host *old = config_host(d->old, names[i]);
+        unsigned number = old ? old->number : ++last;
+
+        if (number != i + 1)
+            plan_fail(d->p,
+                      "%s has the number %u here, but this command would give "
+                      "it %u on a new host: name only the new hosts, and then "
+                      "copy %s to them",
+                      names[i], number, i + 1, d->file);
+    }
+    if (!names_old_hosts)
+        text_add(d->p->notes,
+                 "Copy %s to each new host before you run detourctl init "
+                 "there, so that all hosts use the same numbers.",
+                 d->file);
+    free(names);
 }
 
 /* The number is part of the host's reservation keys, so none changes. */
@@ -137,14 +172,14 @@ static void
 write_hosts(struct draft *d)
 {
     const char **names = sorted_keys(d->hosts);
-    const json_t *peer = find_addresses(d, NULL);
     unsigned number = 0;
 
-    if (peer)
-        find_addresses(d, peer);
+    find_addresses(d);
     for (size_t i = 0; d->old && i < d->old->nhosts; i++)
         if (d->old->hosts[i].number > number)
             number = d->old->hosts[i].number;
+    if (d->old && *names)
+        check_numbers(d, number);
     for (const char **name = names; *name; name++) {
         TEXT *addresses = text_join(json_object_get(d->hosts, *name), SIZE_MAX);
 
@@ -370,7 +405,8 @@ init_config(struct plan *p, const struct ctl *c, const char *file)
 {
     json_auto_t *hosts = text_need(json_object());
     json_auto_t *luns = text_need(json_object());
-    struct draft d = {p, file, .hosts = hosts, .luns = luns};
+    json_auto_t *named = text_need(json_object());
+    struct draft d = {p, file, .hosts = hosts, .named = named, .luns = luns};
     struct config *old = NULL, *result = NULL;
     TEXT *path = NULL;
 

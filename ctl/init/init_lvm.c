@@ -10,6 +10,7 @@
 #include "ctl/init/lvm_edit.h"
 #include "ctl/system/disk.h"
 #include "ctl/system/tool.h"
+#include "health/judge/fields.h"
 
 struct move {
     struct plan *p;
@@ -249,15 +250,10 @@ move_luns(struct move *m, const struct config *c, const json_t *undone)
     if (json_array_size(m->patterns) > 0)
         write_filters(m);
     if (m->listed)
-        lvm_edit_set(&m->edit, "search_for_devnames", "auto");
-}
-
-static bool
-exists(const struct plan *p, const char *pattern)
-{
-    json_auto_t *found = text_glob(p->root, "%s", pattern);
-
-    return json_array_size(found) > 0;
+        lvm_edit_set(&m->edit, "search_for_devnames", "\"auto\"");
+    /* LVM before 2.03.23 would warn about this key in every command. */
+    if (m->listed && field_has(m->edit.lvm.all, "device_ids_refresh"))
+        lvm_edit_set(&m->edit, "device_ids_refresh", "0");
 }
 
 void
@@ -270,7 +266,7 @@ init_lvm(struct plan *p, const struct config *c, const json_t *undone)
                      .unwanted = unwanted};
 
     /* Debian keeps /etc/lvm when the package is removed. */
-    if (!exists(p, *p->root ? "/etc/lvm" : "{/usr,}/{s,}bin/lvm"))
+    if (!text_exists(p->root, *p->root ? "/etc/lvm" : "{/usr,}/{s,}bin/lvm"))
         return;
     if (lvm_edit_init(&m.edit, p)) {
         /* An entry by device name is out of date until LVM has looked. */
@@ -281,9 +277,10 @@ init_lvm(struct plan *p, const struct config *c, const json_t *undone)
     }
     if (!p->error &&
         (lvm_edit_plan(&m.edit) || json_array_size(p->commands) > 0) &&
-        exists(p, "/usr/share/initramfs-tools/hooks/lvm2") &&
-        exists(p, "/usr/sbin/update-initramfs"))
-        plan_command(p->next, TOOL_ARGV("update-initramfs", "-u", "-k", "all"));
+        lvm_initramfs_command(p->root))
+        plan_command(p->next, lvm_initramfs_command(p->root));
+    if (m.listed && lvm_initramfs_activates_all(p->root))
+        text_add(p->notes, LVM_RD_AUTO_RISK " " LVM_RD_AUTO_ADVICE);
     lvm_edit_fini(&m.edit);
     free(m.rules);
 }

@@ -4,6 +4,8 @@
 #include "ctl/system/multipath.h"
 #include "ctl/system/tool.h"
 
+#define SUFFIX ".conf"
+
 /* A drop-in can add to a LUN's section, but cannot unset anything. */
 static void
 refuse_key(struct plan *p, const json_t *settings,
@@ -42,6 +44,46 @@ daemon_is_behind(const struct plan *p, const struct config *c,
     return behind;
 }
 
+/* multipath reads its drop-ins in alphabetical order, and the last one wins.
+ * Packages add theirs later, such as pve-*.conf, so the name is late anyway. */
+static char *
+own_name(const char *directory, const json_t *names)
+{
+    char *own = text_format("/zz-detour" SUFFIX);
+
+    TEXT_EACH(name, names) {
+        TEXT *path = text_format("%s%s", directory, name);
+
+        if (strcmp(name, own) < 0 || plan_owns(path))
+            continue;
+        free(own);
+        own = text_format("%.*s_detour" SUFFIX,
+                          (int)(strlen(name) - strlen(SUFFIX)), name);
+    }
+    return own;
+}
+
+/* Returns whether any file changes. */
+static bool
+plan_drop_in(struct plan *p, const char *directory, const char *sections)
+{
+    json_auto_t *names = text_glob(directory, "/*" SUFFIX);
+    TEXT *own = own_name(directory, names);
+    TEXT *path = text_format("%s%s", directory, own);
+    TEXT *text = text_format("# I/O must fail when all paths are down, so that "
+                             "detour can redirect it.\nmultipaths {\n%s}\n",
+                             sections ? sections : "");
+    bool changes = plan_own_file(p, path, sections ? text : NULL);
+
+    TEXT_EACH(name, names) {
+        TEXT *other = text_format("%s%s", directory, name);
+
+        if (strcmp(name, own) != 0)
+            changes |= plan_own_file(p, other, NULL);
+    }
+    return changes;
+}
+
 void
 init_multipath(struct plan *p, const struct config *c, const json_t *undone)
 {
@@ -49,8 +91,8 @@ init_multipath(struct plan *p, const struct config *c, const json_t *undone)
     const struct multipath_device any = {.alias = none};
     TEXT *why = NULL;
     TEXT *sections = NULL;
-    TEXT *path = NULL;
-    TEXT *text = NULL;
+    TEXT *directory = NULL;
+    const char *queues = NULL; /* a LUN on which the files allow queueing */
     json_auto_t *settings = multipath_files(p->root, &why);
     const char *dir = multipath_get(settings, &any, "config_dir").value;
 
@@ -72,15 +114,20 @@ init_multipath(struct plan *p, const struct config *c, const json_t *undone)
                         "    multipath {\n        wwid \"%s\"\n"
                         "        no_path_retry fail\n    }\n",
                         d.wwid);
+        if (d.wwid && strcmp(multipath_get(settings, &d, "no_path_retry").value,
+                             "fail") != 0)
+            queues = l->name;
         multipath_device_fini(&d);
     }
-    path = text_format("%s%s/detour.conf", p->root,
-                       *dir ? dir : "/etc/multipath/conf.d");
-    if (sections)
-        text = text_format("# Written by detourctl init, which replaces this "
-                           "file.\n# I/O must fail when all paths are down, so "
-                           "that detour can redirect it.\nmultipaths {\n%s}\n",
-                           sections);
-    if (plan_file(p, path, text) || daemon_is_behind(p, c, settings))
+    directory =
+        text_format("%s%s", p->root, *dir ? dir : "/etc/multipath/conf.d");
+    if (plan_drop_in(p, directory, sections) ||
+        daemon_is_behind(p, c, settings))
         plan_command(p->next, TOOL_ARGV("multipathd", "reconfigure"));
+    else if (queues)
+        plan_fail(p,
+                  "LUN %s: multipath -t does not show no_path_retry fail, "
+                  "although %s sets it: correct the errors that multipath -t "
+                  "reports",
+                  queues, directory);
 }

@@ -66,9 +66,8 @@ init_udev_plan(struct plan *p, const char *rules)
 {
     TEXT *path = text_format("%s" RULES_FILE, p->root);
     TEXT *text = text_format(
-        "# Written by detourctl init, which replaces this file.\n"
         "# LVM activates volumes on detour's device, not on the LUN's own.\n%s",
         rules ? rules : "");
 
-    plan_file(p, path, rules ? text : NULL);
+    plan_own_file(p, path, rules ? text : NULL);
 }

@@ -1,12 +1,19 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Adds marked lines to LVM's configuration files, and takes them out again. */
+/* Adds settings to LVM's configuration files, and takes them out again. */
 #include "ctl/init/lvm_edit.h"
 
+#include <regex.h>
 #include <unistd.h>
 
 #define MARK " # detourctl init"
 /* The first line of a file that did not exist, which is removed again. */
 #define CREATED "# Created by" MARK "\n"
+
+/* One LUN's patterns, as add_patterns in init_lvm.c makes them. */
+#define PARTS "\\(-part\\[0-9]\\+\\)\\?\\$\\|\""
+#define PATTERNS                                                               \
+    " ?\"a\\|\\^/dev/detour/[^\"(]+" PARTS "(, *\"r\\|\\^[^\"(]+" PARTS ")?"   \
+    "(, *\"r\\|\\^/dev/disk/by-id/dm-uuid-\\(part[^\"]+\")?,?"
 
 static const char *const names[LVM_EDIT_FILES] = {"lvm.conf", "lvmlocal.conf"};
 
@@ -40,6 +47,39 @@ remove_marked(struct lvm_edit *e, char *text)
         to += *to == '\n';
         memmove(from, to, strlen(to) + 1);
     }
+}
+
+static bool
+in_comment(char *text, char *at)
+{
+    bool quoted = false;
+
+    for (char *c = line_start(text, at); c < at; c++) {
+        if (*c == '#' && !quoted)
+            return true;
+        quoted ^= *c == '"';
+    }
+    return false;
+}
+
+static void
+remove_patterns(struct lvm_edit *e, char *text)
+{
+    regex_t regex;
+    regmatch_t m;
+
+    if (regcomp(&regex, PATTERNS, REG_EXTENDED | REG_NEWLINE) != 0)
+        text_need(NULL);
+    for (char *at = text; regexec(&regex, at, 1, &m, 0) == 0;) {
+        char *from = at + m.rm_so, *to = at + m.rm_eo;
+
+        at = in_comment(text, from) ? to : from;
+        if (at == to)
+            continue;
+        text_append(&e->removed, "%.*s\n", (int)(to - from), from);
+        memmove(from, to, strlen(to) + 1);
+    }
+    regfree(&regex);
 }
 
 /* What LVM makes of the texts, with one of them replaced; as lvm_init. */
@@ -94,6 +134,7 @@ lvm_edit_init(struct lvm_edit *e, struct plan *p)
         e->created[i] =
             access(path, F_OK) < 0 || text_starts(e->texts[i], CREATED);
         remove_marked(e, e->texts[i]);
+        remove_patterns(e, e->texts[i]);
     }
     link_the_rest(p);
     if (evaluate(e, LVM_EDIT_MAIN, e->texts[LVM_EDIT_MAIN], &e->lvm, &why) < 0)
@@ -110,13 +151,13 @@ lvm_edit_fini(struct lvm_edit *e)
     lvm_fini(&e->lvm);
 }
 
-/* Keeps line at that offset of the file if the settings are then as wanted. */
+/* Keeps words at that offset of the file if the settings are then as wanted. */
 static bool
-try_line(struct lvm_edit *e, int file, size_t offset, const char *line,
-         const json_t *wanted)
+try_insert(struct lvm_edit *e, int file, size_t offset, const char *words,
+           const json_t *wanted)
 {
-    char *text = text_format("%.*s\n%s" MARK "\n%s", (int)offset,
-                             e->texts[file], line, e->texts[file] + offset);
+    char *text = text_format("%.*s%s%s", (int)offset, e->texts[file], words,
+                             e->texts[file] + offset);
     TEXT *why = NULL;
     struct lvm lvm;
 
@@ -134,17 +175,17 @@ try_line(struct lvm_edit *e, int file, size_t offset, const char *line,
 }
 
 static bool
-try_lists(struct lvm_edit *e, int file, const char *key, const char *line,
+try_lists(struct lvm_edit *e, int file, const char *key, const char *words,
           const json_t *wanted)
 {
     char *text = e->texts[file];
 
     for (char *at = text; (at = strstr(at, key)); at++) {
-        char *start = line_start(text, at), *after = at + strlen(key);
+        char *after = at + strlen(key);
 
         after += strspn(after, " \t\r\n=");
-        if (*after == '[' && !memchr(start, '#', (size_t)(at - start)) &&
-            try_line(e, file, (size_t)(after + 1 - text), line, wanted))
+        if (*after == '[' && !in_comment(text, at) &&
+            try_insert(e, file, (size_t)(after + 1 - text), words, wanted))
             return true;
     }
     return false;
@@ -155,9 +196,9 @@ try_section(struct lvm_edit *e, int file, const char *key, const json_t *wanted)
 {
     TEXT *value =
         text_need(json_dumps(json_object_get(wanted, key), JSON_ENCODE_ANY));
-    TEXT *line = text_format("devices { %s = %s }", key, value);
+    TEXT *line = text_format("\ndevices { %s = %s }" MARK "\n", key, value);
 
-    return try_line(e, file, strlen(e->texts[file]), line, wanted);
+    return try_insert(e, file, strlen(e->texts[file]), line, wanted);
 }
 
 bool
@@ -167,14 +208,14 @@ lvm_edit_prepend(struct lvm_edit *e, const char *key, const json_t *patterns)
     json_auto_t *list = text_need(json_deep_copy(patterns));
     json_auto_t *old = lvm_filter(&e->lvm, key);
     TEXT *words = text_need(json_dumps(patterns, JSON_EMBED));
-    TEXT *line = text_format("\t\t%s,", words);
+    TEXT *first = text_format(" %s,", words);
     bool done;
 
     json_array_extend(list, old);
     json_object_set(wanted, key, list);
     if (json_object_get(e->lvm.settings, key))
-        done = try_lists(e, LVM_EDIT_LOCAL, key, line, wanted) ||
-               try_lists(e, LVM_EDIT_MAIN, key, line, wanted);
+        done = try_lists(e, LVM_EDIT_LOCAL, key, first, wanted) ||
+               try_lists(e, LVM_EDIT_MAIN, key, first, wanted);
     else
         done = try_section(e, LVM_EDIT_MAIN, key, wanted);
     return done || plan_fail(e->p,
@@ -189,12 +230,12 @@ lvm_edit_set(struct lvm_edit *e, const char *key, const char *value)
     json_auto_t *wanted = text_need(json_deep_copy(e->lvm.settings));
     TEXT *assignment = text_format("(^|\n)[^#\n]*%s", key);
 
-    json_object_set_new(wanted, key, json_string(value));
+    json_object_set_new(wanted, key, json_loads(value, JSON_DECODE_ANY, NULL));
     /* LVM warns in every command about a key that one file sets twice. */
     return json_equal(wanted, e->lvm.settings) ||
            (!text_matches(assignment, e->texts[LVM_EDIT_LOCAL]) &&
             try_section(e, LVM_EDIT_LOCAL, key, wanted)) ||
-           plan_fail(e->p, "set %s = \"%s\" in /etc/lvm/%s first", key, value,
+           plan_fail(e->p, "set %s = %s in /etc/lvm/%s first", key, value,
                      names[LVM_EDIT_LOCAL]);
 }
 

@@ -16,6 +16,8 @@
 /* multipath reads *.conf only, so it does not see a file with this suffix. */
 #define STAGED ".detour-new"
 
+#define OWN_HEAD "# Written by detourctl init, which replaces this file."
+
 bool
 plan_init(struct plan *p, const char *root)
 {
@@ -154,6 +156,26 @@ plan_file(struct plan *p, const char *path, const char *text)
                             "text", text ? json_string_nocheck(text) : NULL,
                             "diff", printable(diff))));
     return true;
+}
+
+bool
+plan_owns(const char *path)
+{
+    TEXT *first = text_line("%s", path);
+
+    return text_starts(first, OWN_HEAD);
+}
+
+bool
+plan_own_file(struct plan *p, const char *path, const char *text)
+{
+    TEXT *marked = text ? text_format(OWN_HEAD "\n%s", text) : NULL;
+
+    if (access(path, F_OK) < 0 || plan_owns(path))
+        return plan_file(p, path, marked);
+    return text &&
+           plan_fail(p, "%s was not written by detourctl init: rename it",
+                     path);
 }
 
 void

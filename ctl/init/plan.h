@@ -45,6 +45,16 @@ char *plan_scratch(struct plan *p, const char *name, const char *text);
  */
 bool plan_file(struct plan *p, const char *path, const char *text);
 
+/* plan_owns - did plan_own_file write that file? */
+bool plan_owns(const char *path);
+
+/* plan_own_file - as plan_file, with a first line that marks the file as ours.
+ *
+ * errors:  plan_fail if text would replace a file without that line; such a
+ *          file is not removed either
+ */
+bool plan_own_file(struct plan *p, const char *path, const char *text);
+
 /* plan_command - add argv, which ends with NULL, to commands or next, once. */
 void plan_command(json_t *list, const char *const *argv);
 

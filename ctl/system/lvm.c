@@ -293,3 +293,36 @@ lvm_volumes_fini(struct lvm_volumes *v)
     }
     free(v->at);
 }
+
+/* ---- the initramfs ------------------------------------------------------- */
+
+static bool
+has_dracut(const char *root)
+{
+    return text_exists(root, "/usr/lib/dracut/modules.d/*lvm") &&
+           text_exists(root, "/usr/bin/dracut");
+}
+
+const char *const *
+lvm_initramfs_command(const char *root)
+{
+    static const char *const debian[] = {"update-initramfs", "-u", "-k", "all",
+                                         NULL};
+    static const char *const dracut[] = {"dracut", "--force",
+                                         "--regenerate-all", NULL};
+
+    if (text_exists(root, "/usr/share/initramfs-tools/hooks/lvm2") &&
+        text_exists(root, "/usr/sbin/update-initramfs"))
+        return debian;
+    return has_dracut(root) ? dracut : NULL;
+}
+
+bool
+lvm_initramfs_activates_all(const char *root)
+{
+    TEXT *line = text_line("%s/proc/cmdline", root);
+
+    return has_dracut(root) &&
+           text_matches("(^| )rd\\.auto(=(1|yes|on))?( |$)", line) &&
+           !text_matches("(^| )rd\\.lvm(\\.(vg|lv)=|=(0|no|off))", line);
+}

@@ -72,4 +72,22 @@ void lvm_volumes_init(struct lvm_volumes *v, const char *root,
                       const json_t *links, const struct config_lun *lun);
 void lvm_volumes_fini(struct lvm_volumes *v);
 
+/* lvm_initramfs_command - what rebuilds the initramfs with its copy of
+ * /etc/lvm, as an argv; NULL if this host has no such initramfs. */
+const char *const *lvm_initramfs_command(const char *root);
+
+/* lvm_initramfs_activates_all - does dracut activate every volume group that it
+ * finds?  It ignores the devices file.
+ *
+ * source:  dracut.cmdline(7): rd.auto, rd.lvm, rd.lvm.vg, rd.lvm.lv
+ */
+bool lvm_initramfs_activates_all(const char *root);
+
+#define LVM_RD_AUTO_RISK                                                       \
+    "With rd.auto, the initramfs activates volume groups on the multipath "    \
+    "device, without failover."
+#define LVM_RD_AUTO_ADVICE                                                     \
+    "Add rd.lvm.vg=GROUP for this host's own volume group to the kernel's "    \
+    "command line, or rd.lvm=0 if it has none."
+
 #endif

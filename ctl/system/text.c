@@ -127,6 +127,14 @@ text_glob(const char *root, const char *fmt, ...)
 }
 
 bool
+text_exists(const char *root, const char *pattern)
+{
+    json_auto_t *found = text_glob(root, "%s", pattern);
+
+    return json_array_size(found) > 0;
+}
+
+bool
 text_matches(const char *regex, const char *text)
 {
     bool matches;

@@ -62,6 +62,9 @@ char *text_line(const char *fmt, ...) TEXT_FORMAT(1);
  * braces.  root is taken literally and is not part of the results. */
 json_t *text_glob(const char *root, const char *fmt, ...) TEXT_FORMAT(2);
 
+/* text_exists - does any path below root match that pattern? */
+bool text_exists(const char *root, const char *pattern);
+
 /* text_matches - does an extended regular expression match?  An invalid one
  * does not. */
 bool text_matches(const char *regex, const char *text);

@@ -129,6 +129,7 @@ expect "a file that LVM cannot read" '^warning: .*not checked'
 for age in '-1 hour' '+1 hour'; do
     lvm_has "global_filter = [ $map ]"
     put /usr/share/initramfs-tools/hooks/lvm2 ""
+    put /usr/sbin/update-initramfs ""
     put /proc/sys/kernel/osrelease 6.1.0
     put /boot/initrd.img-6.1.0 ""
     touch -d "$age" "$ROOT/boot/initrd.img-6.1.0"

@@ -21,10 +21,13 @@ values() {
     "$BUILD/detourctl" --config "$CONF" config |
         sed -n "s/^$1 = \(.*[^ ]\) *#.*/\1/p" | paste -sd '|'
 }
-lvm_findings() {
-    "$BUILD/detourctl" --config "$CONF" --sysroot "$ROOT" --json check |
-        jq -r '.findings[].text | select(test("LVM|^multipath"))'
+# findings REGEX - of check, for a cluster of h1 alone, which needs no certificates.
+findings() {
+    sed -E '/^(ca|crl|cert|key|group) =/d; /^\[host h[^1]|^\[host h1[^]]/,/^$/d' "$CONF" >"$DIR/alone.conf"
+    "$BUILD/detourctl" --config "$DIR/alone.conf" --sysroot "$ROOT" --json check |
+        jq -r --arg regex "$1" '.findings[].text | select(test($regex + "|alone.conf"))'
 }
+lvm_findings() { findings 'LVM|^multipath'; }
 
 # refused NAME REGEX ARGUMENT... - one line, status 2, and no file changes.
 refused() {
@@ -98,6 +101,12 @@ refused "the boot LUN" 'file system /, which is needed' boot=/dev/mapper/boot
 mapped dm-6 boot-part3 part3-mpath-3600c dm-0
 refused "another partition of it" 'file system /, which is needed' x=/dev/mapper/boot-part3
 put /proc/mounts '/dev/mapper/system-root /srv ext4 rw 0 0'
+refused "a command that numbers a new host's file differently" 'name only the new hosts' \
+    h1 h2 h10 a0=192.0.2.4
+refused "also if it leaves out a host" 'name only the new hosts' h1 h10 h11=192.0.2.4
+is "one that numbers it alike works" "$(planned .changes h1 h2 h10 h11=192.0.2.4)" true
+check "naming only the new host says what to do there" \
+    grep -q 'Copy .* to each new host' <(planned .notes a0=192.0.2.4)
 apply a0=192.0.2.4,2001:db8::4 /dev/mapper/vmstore ocfs=/dev/mapper/boot
 check "additions leave the old text alone" \
     cmp -n "$(stat -c %s "$DIR/first")" "$CONF" "$DIR/first"
@@ -131,6 +140,20 @@ for address in 0.0.0.0 :: 224.0.0.1 ff02::1; do
     refused "the address $address" 'cannot connect' "${HOSTS[@]}" "h3=$address"
 done
 
+ip link add virbr0 type bridge
+ip address add 192.168.122.1/24 dev virbr0
+ip link set virbr0 up
+printf '%s\n' '192.0.2.1 h1' '192.168.122.1 h1' '192.0.2.2 h2' >"$DIR/hosts"
+put /etc/corosync/corosync.conf 'nodelist {\r\n node {\r\n\t#ring0_addr: h1\r\n\tring0_addr: h2\r\n }\r\n}'
+apply h1 h2
+is "an address that no peer reaches is left out" "$(values address)" "192.0.2.1|192.0.2.2"
+check "init warns of Corosync's network" grep -q '^192.0.2.2 is also on Corosync' "$DIR/said"
+put /etc/corosync/corosync.conf 'ring0_addr: 192.0.2.1'
+check "and so does check" grep -q '^192.0.2.1 is also on Corosync' <(findings Corosync)
+put /etc/corosync/corosync.conf 'ring0_addr: 198.51.100.2\nring1_addr: 192.0.2.2'
+is "its second link is no risk" "$(planned '.notes | map(select(test("Corosync")))')" "[]"
+sysroot_new
+
 # The Ansible role writes the file itself, and has init judge it.
 written() {
     apply "${HOSTS[@]}" /dev/mapper/vmstore
@@ -152,6 +175,36 @@ check "a WWID makes such a name safe" init --dry-run
 sysroot_new
 put /etc/multipath.conf 'defaults {\n reservation_key file\n}'
 refused "reservation_key" reservation_key "${HOSTS[@]}"
+
+# ---- multipath's drop-ins ------------------------------------------------------
+
+in_effect() {
+    # shellcheck disable=SC2016
+    unshare --mount sh -c 'mount --bind "$1/etc" /etc && multipath -t' - "$ROOT" 2>/dev/null |
+        sed -En '/^multipaths/,/^}/s/^\s*(alias|no_path_retry) //p' | tr -d '"' | sort -u | xargs
+}
+for name in detour pve-multipath zz-detour zzz; do
+    sysroot_new
+    put "/etc/multipath/conf.d/$name.conf" \
+        "multipaths {\n multipath {\n  wwid $WWID\n  alias vmstore\n  no_path_retry queue\n }\n}"
+    before=$(files)
+    apply "${HOSTS[@]}"
+    is "another's $name.conf keeps its alias, and queues no more" "$(in_effect)" "fail vmstore"
+    apply --undo
+    is "--undo leaves it" "$(files | grep -v etc/detour/)" "$before"
+done
+sysroot_new
+put /etc/multipath/conf.d/detour.conf '# Written by detourctl init, which replaces this file.'
+apply "${HOSTS[@]}"
+is "the drop-in of 0.2.0 is replaced" "$(ls "$ROOT/etc/multipath/conf.d")" zz-detour.conf
+
+# A multipath that reads no drop-ins.
+mkdir "$DIR/bin"
+printf '#!/bin/sh\nprintf "defaults {\\n\\tno_path_retry queue\\n}\\n"\n' >"$DIR/bin/multipath"
+chmod +x "$DIR/bin/multipath"
+sysroot_new
+PATH=$DIR/bin:$PATH check_fails "a setting without effect is no success" \
+    'applied, but .*does not show no_path_retry fail' init --yes "${HOSTS[@]}"
 
 # ---- LVM filters -------------------------------------------------------------
 
@@ -184,6 +237,26 @@ filtered "an accept list, with CRLF" \
     'devices {\r\n filter =\r\n [ "a|^/dev/mapper/vm|",\r\n "r|.*|" ]\r\n}\r'
 filtered "lvmlocal.conf" 'devices { global_filter = [ "r|a|" ] }' \
     'devices { global_filter = [ "r|/dev/nbd|" ] }'
+
+sysroot_new
+detour_device nbd1000
+put /etc/lvm/lvm.conf 'devices {\n\tglobal_filter = [ "r|zd|" ]\n}'
+put /etc/udev/rules.d/68-detour-lvm.rules '# mine'
+refused "udev rules that init did not write" 'rename it' "${HOSTS[@]}"
+rm -r "$ROOT/etc/udev"
+apply "${HOSTS[@]}"
+cp "$ROOT/etc/lvm/lvm.conf" "$DIR/one-line"
+for edit in 's/global_filter.*/global_filter = [ "r|rbd|" ]/' 's/global_filter/# &/'; do
+    sed "$edit" "$DIR/one-line" >"$ROOT/etc/lvm/lvm.conf"
+    check "lvm.conf stays valid after $edit" lvm config --config 'log { verbose = 0 }'
+    check "check reports the lost filter" grep -q 'no failover' <(lvm_findings)
+done
+sed 's/\[ \(.*\), "r|zd|"/[\n\t\t\1, # detourctl init\n "r|zd|"/' "$DIR/one-line" >"$ROOT/etc/lvm/lvm.conf"
+apply
+check "the three lines of 0.2.0 become one" cmp "$DIR/one-line" "$ROOT/etc/lvm/lvm.conf"
+put /usr/lib/dracut/modules.d/90lvm/module-setup.sh ""
+put /usr/bin/dracut ""
+is "dracut's initramfs is rebuilt" "$(planned '.next[-1][0]' --undo)" '"dracut"'
 
 sysroot_new
 detour_device ublkb0 2
@@ -252,6 +325,17 @@ check "udev keeps the multipath device from autoactivation" \
     grep "mpath-$WWID.*detour_member" "$ROOT/etc/udev/rules.d/68-detour-lvm.rules"
 is "LVM does not search all devices" \
     "$(lvm config --mergedconfig devices/search_for_devnames)" 'search_for_devnames="auto"'
+if lvm config --typeconfig default devices/device_ids_refresh &>/dev/null; then
+    is "nor after a change of the mainboard" \
+        "$(lvm config --mergedconfig devices/device_ids_refresh)" device_ids_refresh=0
+fi
+is "LVM warns of nothing" "$(lvm_findings && lvm formats 2>&1 >/dev/null)" ""
+put /usr/lib/dracut/modules.d/90lvm/module-setup.sh ""
+put /usr/bin/dracut ""
+for line in 'ro rd.auto 1' 'rd.auto=1 rd.lvm.vg=system 0' 'rd.auto=0 0'; do
+    put /proc/cmdline "${line% *}"
+    is "dracut with ${line% *}" "$(planned '.notes | map(select(test("rd.auto"))) | length')" "${line##* }"
+done
 rm -r "$ROOT/sys/block"
 is "also while the device is missing" "$(planned .changes)" false
 check "--undo then names the entry to add" grep -q "adddev .*$WWID" <(planned .notes --undo)
