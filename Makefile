@@ -29,7 +29,8 @@ ifneq ($(and $(filter 0,$(MAKELEVEL)),$(filter $(INSTALLING),$(GOALS))),)
 $(GOALS): after-install-deps
 	@:
 after-install-deps:
-	@deploy/install-deps run build test $(filter bench lint fuzz,$(GOALS)) || :
+	@deploy/install-deps run build $(filter demo bench lint fuzz,$(GOALS)) \
+	  $(if $(filter-out demo lint,$(GOALS)),test) || :
 	@$(MAKE) $(GOALS)
 
 else

@@ -153,7 +153,9 @@ model-large:
 	bash tests/model/check.sh large
 
 .PHONY: demo
-demo: all $(TOOLS)
+demo:
+	@echo 'Building detour and the tools of the demo'
+	@$(MAKE) --silent $(if $(filter -j%,$(MAKEFLAGS)),,--jobs=$$(nproc)) all $(TOOLS)
 	@BUILD=$(abspath $(BUILD)) tests/demo/demo
 
 # Faults at random; SEED= repeats a choice, RANDOM_SECONDS= is how long.

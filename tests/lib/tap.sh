@@ -2,6 +2,9 @@
 # TAP for scripts: one line for each check, the plan at the end.
 # shellcheck shell=bash
 
+# Servers that deploy/install-deps has unpacked instead of installing them.
+PATH=$PATH:$(realpath -m "${BASH_SOURCE[0]%/*}/../../build/packages/bin")
+
 TAP_DONE=0
 TAP_FAILED=0
 
