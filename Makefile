@@ -6,7 +6,8 @@
 # is picked up by itself.  Variants (asan, tsan) are this same Makefile with
 # another BUILD and SANITIZE.  V=1 prints each command.
 
-VERSION  := 0.2.0
+VERSION  := 0.3.0
+REPORTED := $(shell deploy/version $(VERSION))
 PREFIX   ?= /usr/local
 BUILD    ?= build
 # One name for one folder, or its dependency files would name other objects.
@@ -74,7 +75,7 @@ MINIMUM      := 'libcurl >= 7.66' 'libmicrohttpd >= 0.9.71' 'libnbd >= 1.12' \
                 'liburing >= 2.2' 'nbdkit >= 1.30' 'openssl >= 3.0' \
                 'jansson >= 2.11' 'gnutls >= 3.6'
 
-WITHOUT_DEPS := clean help format shellcheck deps deb rpm
+WITHOUT_DEPS := clean help format shellcheck deps deb rpm dist
 # What builds unit tests needs their library too; a host that runs detour should
 # not have to install it, since servers come with the other tests' packages.
 UNIT_TESTED  := $(filter tests check asan tsan check-valgrind,$(GOALS))
@@ -114,6 +115,9 @@ ifneq ($(filter-out $(WITHOUT_DEPS),$(GOALS)),)
 ifneq ($(WORDS),$(BUILT))
 $(shell mkdir -p $(BUILD))$(file >$(BUILD)/flags,$(WORDS))
 endif
+ifneq ($(REPORTED),$(strip $(file <$(BUILD)/version)))
+$(file >$(BUILD)/version,$(REPORTED))
+endif
 endif
 
 # $(call below,DIRECTORY,PATTERN): the files in it and in two levels below
@@ -151,6 +155,11 @@ $$(BUILD)/lib$(1).a: $$(call obj,$$(call lib_src,$(1)))
 	$$(call step,AR) ar rcs $$@ $$^
 endef
 $(foreach d,$(PARTS),$(eval $(call library,$(d))))
+
+# A new commit rebuilds only the files that name the version.
+VERSIONED := $(call obj,$(shell grep -rls --include='*.c' DETOUR_VERSION $(PARTS) tests))
+$(VERSIONED): $(BUILD)/version
+$(VERSIONED): COMPILE += -UDETOUR_VERSION -DDETOUR_VERSION='"$(REPORTED)"'
 
 $(BUILD)/%.o: %.c $(BUILD)/flags
 	@mkdir -p $(@D)
@@ -220,6 +229,7 @@ help:
 	@echo 'make bench      speed beside other servers (B=WORD: those whose name'
 	@echo '                holds WORD), into build/bench; under 30 minutes'
 	@echo 'make install    DESTDIR= PREFIX=/usr/local; make uninstall: the same'
+	@echo 'make dist       a reproducible tarball of HEAD, in build'
 	@echo 'make deb        Debian packages, in build/deb'
 	@echo 'make rpm        Fedora and RHEL packages, in build/rpm'
 	@echo 'make deps       install what is missing, with apt or dnf'

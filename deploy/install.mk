@@ -34,6 +34,13 @@ uninstall: all
 	  -printf '$(DESTDIR)/%P\n' | while read -r folder; do \
 	  [ ! -d "$$folder" ] || rmdir --ignore-fail-on-non-empty "$$folder"; done
 
-.PHONY: deb rpm
+.PHONY: dist deb rpm
+dist:
+	@git diff --quiet HEAD || { echo 'make dist packs HEAD: commit first' >&2; exit 1; }
+	@mkdir -p $(BUILD) && echo $(REPORTED) >$(BUILD)/.version && chmod 644 $(BUILD)/.version
+	@git -c tar.umask=022 -c tar.tar.gz.command='gzip -9n' archive --prefix=detour-$(REPORTED)/ \
+	  --add-file=$(BUILD)/.version -o $(BUILD)/detour-$(REPORTED).tar.gz HEAD
+	@sha256sum $(BUILD)/detour-$(REPORTED).tar.gz
+
 deb rpm:
 	deploy/make-$@ "$(BUILD)"

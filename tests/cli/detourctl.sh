@@ -123,7 +123,7 @@ ask --help
 ok "help is on standard output" says '^usage: detourctl'
 ok "help exits with 0" exits 0
 ask --version
-ok "version" says '^detourctl [0-9.]+$'
+ok "version" says '^detourctl [0-9.]+([~+]g[0-9a-f]{7})?$'
 ask
 ok "no command is misuse" exits 2
 ok "and says so" complains 'a command is missing'

@@ -24,7 +24,7 @@ is "it has the options of --help, and no others" \
         grep -o -- '--[a-z]*' | sort -u)" \
     "$("$program" --help | grep -o -- '--[a-z]*' | sort -u)"
 is "it describes this version" \
-    "$(grep -c "detour-device $("$program" --version | cut -d' ' -f2)\.$" "$page")" 1
+    "$(grep -c "detour-device $("$program" --version | cut -d' ' -f2 | sed 's/[~+].*//')\.$" "$page")" 1
 is "a name is needed" "$(run | sed -n '1p;$p')" \
     $'detour-device: exactly one LUN name is required\n2'
 is "of which a file can be made" "$(run ../vm7 | sed -n '1p;$p')" \

@@ -52,7 +52,8 @@ mkdir "$dir/root"
 check "rpm installs them" rpm --root "$dir/root" --install --nodeps --noscripts \
     "$dir"/rpm/*."$(uname -m)".rpm
 version=$(sed -n 's/^VERSION *:= *//p' Makefile)
-is "what is installed runs" "$("$dir/root/usr/sbin/detourctl" --version)" "detourctl $version"
+is "what is installed runs" "$("$dir/root/usr/sbin/detourctl" --version)" \
+    "detourctl $(deploy/version "$version")"
 check "and nbdkit loads it" \
     nbdkit "$dir/root$plugins/nbdkit-detour-plugin.so" --dump-plugin
 is "they are of one version" \

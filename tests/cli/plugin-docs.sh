@@ -43,7 +43,7 @@ check "it renders" pod2man --errors=die "$page" "$dir/page.1"
 is "it has the parameters of --help, and no others" "$(options)" \
     "$(grep -o '^ *[a-z]*=[A-Z]*' <<<"$help" | grep -o '[a-z]*=' | sort)"
 version=$(sed -n 's/^detour_version=//p' <<<"$dump")
-check "it describes this version" grep -q "nbdkit-detour-plugin $version\.$" \
+check "it describes this version" grep -q "nbdkit-detour-plugin ${version%[~+]*}\.$" \
     "$page"
 is "its sections come in the house's order" \
     "$(sed -n 's/^=head1 //p' "$page" | paste -sd,)" \

@@ -91,7 +91,8 @@ state_is() {
 
 # ---- the command line ------------------------------------------------------
 
-is "--version" "$("$BUILD/detour-proxy" --version)" "detour-proxy 0.2.0"
+is "--version" "$("$BUILD/detour-proxy" --version)" \
+    "detour-proxy $(<"$BUILD/version")"
 check "--help" "$BUILD/detour-proxy" --help
 is "the page has the options of --help, and no others" \
     "$(sed -n '/^=head1 OPTIONS/,/^=head1 SIGNALS/p' \

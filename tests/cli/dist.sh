@@ -1,0 +1,42 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# make dist, and the version before, at and after a release.
+set -u
+
+cd "$(dirname "$0")/../.." || exit 1
+. tests/lib/tap.sh
+command -v git >/dev/null || skip_all "git is not installed"
+dir=$(mktemp -d "${TMPDIR:-/tmp}/dist.XXXXXX") || exit 1
+trap 'rm -rf "$dir"' EXIT
+unset MAKEFLAGS MAKELEVEL BUILD
+version=$(sed -n 's/^VERSION *:= *//p' Makefile)
+
+is "the scripts and debian/changelog have the Makefile's version" \
+    "$({ deploy/detour-pki --version; deploy/detour-move-vm --version; deploy/check_detour --version
+        sed -n '1s/.*(\(.*\)-.*/changelog \1/p' debian/changelog; } | cut -d' ' -f2 | sort -u)" "$version"
+
+mkdir "$dir/one" && cp -r --parents Makefile deploy debian tests/tests.mk .gitignore "$dir/one" &&
+    cd "$dir/one" && git init -q || exit 1
+commit() {
+    git add . && git -c user.name=test -c user.email=test@example.org commit -q --allow-empty -m "$1"
+}
+short() { git rev-parse HEAD | cut -c 1-7; }
+
+sed -i '1s/) [^;]*;/) UNRELEASED;/' debian/changelog && commit before
+is "before the release" "$(deploy/version "$version")" "$version~g$(short)"
+sed -i '1s/UNRELEASED/unstable/' debian/changelog && commit release
+is "the release" "$(deploy/version "$version")" "$version"
+commit later
+later=$version+g$(short)
+is "after it" "$(deploy/version "$version")" "$later"
+
+check "make dist" make dist
+(umask 077 && git clone -q . "$dir/two" && find "$dir/two" -exec touch -d yesterday {} + &&
+    TZ=Asia/Tokyo make -C "$dir/two" dist >/dev/null)
+check "another clone makes the same tarball" cmp {.,"$dir/two"}/"build/detour-$later.tar.gz"
+tar -x -C "$dir" -f "build/detour-$later.tar.gz"
+is "which knows its version without git" "$("$dir/detour-$later/deploy/version" "$version")" "$later"
+echo >>Makefile
+check_fails "changes that are not committed are refused" 'commit' make dist
+
+tap_end
