@@ -26,6 +26,8 @@ static const char *const names[RULE_COUNT] = {
     [RULE_GRAVES] = "graves",
     [RULE_UNENDED] = "unended",
     [RULE_LAST_FLUSH] = "last-flush",
+    [RULE_NUMBERS] = "numbers",
+    [RULE_DEPARTED] = "departed",
 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;

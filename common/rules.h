@@ -54,6 +54,12 @@ enum rule {
     RULE_UNENDED,
     /* "last-flush": the result of the last flush at a peer reaches the VMs */
     RULE_LAST_FLUSH,
+    /* "numbers": a peer that numbers the cluster's hosts differently is not
+     * used */
+    RULE_NUMBERS,
+    /* "departed": a VM waits for the writes of every client that has gone or
+     * restarted, also if its host responds again (detourctl gone --any) */
+    RULE_DEPARTED,
     RULE_COUNT
 };
 

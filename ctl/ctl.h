@@ -31,6 +31,7 @@ struct ctl {
     bool overwrite;                   /* prove's */
     unsigned for_s;                   /* redirect's; 0: until return */
     unsigned wait_s;                  /* gone's; 0: do not */
+    bool any;                         /* gone's */
     const char *off_if;               /* gone's; or NULL */
     const char *command, *lun, *host; /* the latter two or NULL */
     bool yes, dry_run, undo;          /* init's */

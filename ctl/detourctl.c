@@ -61,6 +61,7 @@ enum {
     OFF_IF = 1 << 16,
     OVERWRITE = 1 << 17,
     LUN = 1 << 18,
+    ANY = 1 << 19,
     FORCE = 1 << 24,
     YES = 1 << 25,
     DRY_RUN = 1 << 26,
@@ -93,7 +94,8 @@ static const struct command {
     {"drain", ctl_order_drain, 0, 1, PROCESSES, false},
     {"undrain", ctl_order_undrain, 0, 1, PROCESSES, false},
     {"confirm-dead", ctl_order_confirm_dead, 1, 2, PLUGINS, true},
-    {"gone", ctl_gone, 1, HOSTS_MAX, JSON | FOLLOW | WAIT | OFF_IF | LUN, true},
+    {"gone", ctl_gone, 1, HOSTS_MAX, JSON | FOLLOW | WAIT | OFF_IF | LUN | ANY,
+     true},
     {"unreachable", ctl_unreachable, 0, 0, 0, false},
     {"settled", ctl_settled, 0, 1, PLUGINS | WAIT, false},
     {"init", ctl_init, 0, INIT_ARGUMENTS_MAX,
@@ -117,6 +119,7 @@ static const struct option options[] = {
     {"follow", no_argument, NULL, FOLLOW},
     {"wait", required_argument, NULL, WAIT},
     {"off-if", required_argument, NULL, OFF_IF},
+    {"any", no_argument, NULL, ANY},
     {"yes", no_argument, NULL, YES},
     {"dry-run", no_argument, NULL, DRY_RUN},
     {"undo", no_argument, NULL, UNDO},
@@ -179,6 +182,8 @@ static const char usage[] =
     "                       gone: print each change while waiting\n"
     "  --lun NAME           gone: only this LUN; prove: use its login\n"
     "  --wait TIME          gone, settled: how long to wait (30s, 10m, 2h)\n"
+    "  --any                gone: instead of HOSTs, any host that died or "
+    "restarted\n"
     "  --off-if COMMAND     gone: HOST is powered off if COMMAND HOST "
     "succeeds\n"
     "  --force              reserve: also if hosts have not registered\n"
@@ -256,6 +261,9 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
             break;
         case OFF_IF:
             c->off_if = optarg;
+            break;
+        case ANY:
+            c->any = true;
             break;
         case FORCE:
             c->force = true;
@@ -375,12 +383,12 @@ run(struct ctl *c, int argc, char **argv)
     if (!command)
         return misused("unknown command: ", c->command);
     nargs = argc - optind - 1;
-    if (nargs < command->min_args)
+    if (nargs < command->min_args && !c->any)
         return misused(command->run == ctl_prove ? "a device must be named for "
                        : command->host_first     ? "a host must be named for "
                                                  : "a LUN must be named for ",
                        c->command);
-    if (nargs > command->max_args)
+    if (nargs > (given & command->takes & ANY ? 0 : command->max_args))
         return misused("too many arguments for ", c->command);
     if (wrong_option(given, command)) {
         snprintf(wrong, sizeof wrong, "--%s does not apply to ",

@@ -22,6 +22,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -32,6 +34,7 @@
 #include "proxy/transmit.h"
 
 #define STACK_SIZE (512 * 1024)
+#define JIFFY_MS   10 /* the coarsest resolution of TCP_INFO's ages */
 
 /* How a connection ended, when it did not come to CONN_LIVE. */
 enum end {
@@ -67,10 +70,46 @@ conn_order(struct conn *c, enum session_order o)
     eventfd_write(c->wake_fd, 1);
 }
 
+static struct conn *
+conn_of(const struct session_member *m)
+{
+    return (struct conn *)((char *)m - offsetof(struct conn, member));
+}
+
 static void
 member_order(struct session_member *m, enum session_order o)
 {
-    conn_order((struct conn *)((char *)m - offsetof(struct conn, member)), o);
+    conn_order(conn_of(m), o);
+}
+
+/* A client that sends no data still acknowledges the keepalive probes. */
+static unsigned
+member_silent_ms(const struct session_member *m)
+{
+    struct tcp_info tcp = {0};
+    socklen_t len = sizeof tcp;
+
+    getsockopt(conn_of(m)->stream.fd, IPPROTO_TCP, TCP_INFO, &tcp, &len);
+    if (tcp.tcpi_state != TCP_ESTABLISHED)
+        return SESSION_GONE;
+    return MIN(tcp.tcpi_last_data_recv, tcp.tcpi_last_ack_recv) + JIFFY_MS;
+}
+
+/* The socket is checked first, since a request moves from it to the thread. */
+static bool
+member_at_rest(const struct session_member *m)
+{
+    int unread = 1;
+
+    ioctl(conn_of(m)->stream.fd, FIONREAD, &unread);
+    return unread == 0 && atomic_load(&m->awaits_request);
+}
+
+static void
+set_keepalive(int fd, int idle_s, int interval_s)
+{
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
 }
 
 /* ---- reading and writing before CONN_LIVE ------------------------------ */
@@ -477,6 +516,7 @@ live(struct conn *c, struct share *s, const struct share_request *r)
         log_info("%s: %s: %s opened the LUN", c->name, name->lun,
                  c->peer->name);
     enter(c, CONN_LIVE);
+    set_keepalive(c->stream.fd, EXPORT_KEEPALIVE_S, EXPORT_KEEPALIVE_S);
     e = send_out(c, clock_ms() + CONN_HANDSHAKE_MS);
     if (!e) {
         point_pass(POINT_GO_ANSWERED);
@@ -603,16 +643,14 @@ serve(void *arg)
 static void
 set_socket_options(int fd)
 {
-    const int on = 1, idle_s = 10, interval_s = 3, count = 3;
+    const int on = 1;
     const unsigned user_timeout_ms = CONN_USER_TIMEOUT_MS;
 
     /* None of them can fail on a TCP socket; without them it works as well,
      * only slower to notice. */
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
-    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
-    setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
-    setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof count);
+    set_keepalive(fd, 10, 3);
     setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &user_timeout_ms,
                sizeof user_timeout_ms);
 }
@@ -664,6 +702,8 @@ conn_start_take_fd(struct server *s, int fd,
     set_address(c, from);
     stream_init_take_fd(&c->stream, fd);
     c->member.order = member_order;
+    c->member.silent_ms = member_silent_ms;
+    c->member.at_rest = member_at_rest;
     c->member.address = c->address;
     c->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (c->wake_fd < 0 || server_add(s, c, &why)) {

@@ -225,6 +225,21 @@ session_flushes(const struct session_member *m)
     return s->of ? &s->of->flushes : &s->flushes;
 }
 
+unsigned
+session_silent_ms(const struct session *s)
+{
+    unsigned least = SESSION_GONE;
+    bool at_rest = true;
+
+    for (const struct session_member *m = s->members; m; m = m->next) {
+        unsigned ms = m->silent_ms(m);
+
+        at_rest = at_rest && m->at_rest(m);
+        least = ms < least ? ms : least;
+    }
+    return at_rest && lun_tally_count(s->tally) == 0 ? 0 : least;
+}
+
 void
 session_leave(struct session_table *t, struct session_member *m)
 {

@@ -22,6 +22,8 @@
 /* Names that one host's clients may use up in a process' life. */
 #define SESSION_CLIENTS_MAX 4096
 
+#define SESSION_GONE UINT32_MAX
+
 /* What a connection is told to do, each stronger than the one before. */
 enum session_order {
     SESSION_RUN,
@@ -34,6 +36,12 @@ enum session_order {
 struct session_member {
     /* Must not block; called under the owner's lock. */
     void (*order)(struct session_member *m, enum session_order o);
+    /* Time since the client last sent anything; SESSION_GONE once it has closed
+     * the connection.  Called like order. */
+    unsigned (*silent_ms)(const struct session_member *m);
+    /* Whether everything that the client has sent is answered; likewise. */
+    bool (*at_rest)(const struct session_member *m);
+    atomic_bool awaits_request; /* it has nothing else to do */
     const char *address;
     uint64_t since_ms;
     _Atomic unsigned inflight;    /* requests not answered */
@@ -106,6 +114,11 @@ int session_join(struct session_table *t, const char *host, const char *client,
 
 /* session_flushes - of the client whose connection m is; lent while it is. */
 struct flush_client *session_flushes(const struct session_member *m);
+
+/* session_silent_ms - how long ago the client of s was last known to be alive.
+ *
+ * returns: 0 if s holds no request; SESSION_GONE if it has no connection left */
+unsigned session_silent_ms(const struct session *s);
 
 /* session_leave - m has submitted its last request. */
 void session_leave(struct session_table *t, struct session_member *m);

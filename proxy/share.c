@@ -8,9 +8,12 @@
 #include "proxy/share.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -154,6 +157,27 @@ share_find_key_locked(struct share *s, struct lun_keys *k)
     return true;
 }
 
+static void
+mark_path(const struct share *s, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/proxy-%s.sessions", s->hosts->rundir,
+             s->config->name);
+}
+
+void
+share_mark_locked(struct share *s)
+{
+    bool busy = s->sessions.sessions != NULL;
+    char path[PATH_MAX];
+
+    if (busy == s->marked || !s->serve.settled)
+        return;
+    s->marked = busy;
+    mark_path(s, path);
+    if ((busy ? mknod(path, S_IFREG | 0600, 0) : unlink(path)) < 0 && busy)
+        log_warning("cannot create %s: %s", path, strerror(errno));
+}
+
 /* ---- the keeper -------------------------------------------------------- */
 
 /* Gives the lock up for a moment: the monitor has one of its own. */
@@ -176,6 +200,7 @@ look_locked(struct share *s, struct monitor_status *seen,
     recorded_update(&s->recorded, &st);
     pthread_mutex_lock(&s->lock);
     n = session_sweep(&s->sessions);
+    share_mark_locked(s);
     s->slow = seen->verdict.state == VERDICT_SLOW;
     s->stalled = verdict_is(&seen->verdict, VERDICT_STALLED);
     s->latency_ms = seen->verdict.latency_ms;
@@ -290,12 +315,15 @@ struct share *
 share_create(const struct config *c, const struct config_lun *l)
 {
     struct share *s = calloc(1, sizeof *s);
+    char mark[PATH_MAX];
     int rc;
 
     if (!s)
         return NULL;
     s->config = l;
     s->hosts = c;
+    mark_path(s, mark);
+    s->marked = access(mark, F_OK) == 0;
     pthread_mutex_init(&s->lock, NULL);
     pthread_mutex_init(&s->monitor_lock, NULL);
     pthread_cond_init(&s->changed, NULL);
@@ -388,6 +416,7 @@ share_get_status(struct share *s, struct share_status *st)
                  "no command completes; open sessions are kept");
     }
     st->drain = s->drain;
+    st->inherited = s->marked && !s->serve.settled;
     st->counts = session_sweep(&s->sessions);
     st->fences = s->fences;
     st->fences_failed = s->fences_failed;

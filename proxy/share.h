@@ -99,6 +99,8 @@ struct share_status {
     bool open; /* else there are no share_lun and no monitor */
     struct serve serve;
     bool drain;
+    bool
+        inherited; /* a predecessor had sessions, whose writes may still land */
     struct session_counts counts;
     unsigned long fences, fences_failed; /* of hosts, for others */
     struct monitor_status monitor;

@@ -42,11 +42,16 @@ struct share {
     bool stalled;         /* likewise: sessions stay, and none is accepted */
     unsigned latency_ms;  /* likewise */
     uint64_t key, key_ms; /* of this host, on the LUN since then; 0: none */
+    bool marked;          /* the file of share_mark_locked exists */
     bool register_done;
     int register_error;
     char told[256]; /* the last state that was logged */
     unsigned long fences, fences_failed;
 };
+
+/* share_mark_locked - keep a file in rundir for as long as writes of sessions
+ * may land.  It tells a successor that cannot register whether that matters. */
+void share_mark_locked(struct share *s);
 
 /* share_find_key_locked - renew s->key from the LUN's keys, as last read; *k
  * becomes these.

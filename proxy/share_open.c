@@ -308,6 +308,7 @@ join_locked(struct share *s, struct share_request *r, struct refusal *why)
                       e->generation);
     if (rc)
         return refuse(why, NBD_REP_ERR_UNKNOWN, "out of memory");
+    share_mark_locked(s);
     r->tally = r->member->session->tally;
     return 0;
 }
@@ -351,6 +352,7 @@ share_leave(struct share *s, struct session_member *m)
 {
     SCOPED_LOCK(&s->lock);
     session_leave(&s->sessions, m);
+    share_mark_locked(s);
     s->kicked = true;
     pthread_cond_broadcast(&s->changed);
 }

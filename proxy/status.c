@@ -39,11 +39,12 @@ add_session(void *opaque, const struct session *x)
     if (x->of)
         generation = json_integer((json_int_t)x->generation);
     json_array_append_new(
-        opaque, json_pack("{s:s, s:o, s:o, s:o, s:I, s:o}", "host", x->host,
-                          "client", client, "generation", generation, "age_s",
-                          report_age(x->since_ms, now_ms), "unfinished_writes",
-                          (json_int_t)lun_tally_count(x->tally), "connections",
-                          members));
+        opaque,
+        json_pack("{s:s, s:o, s:o, s:o, s:I, s:o, s:f}", "host", x->host,
+                  "client", client, "generation", generation, "age_s",
+                  report_age(x->since_ms, now_ms), "unfinished_writes",
+                  (json_int_t)lun_tally_count(x->tally), "connections", members,
+                  "silent_s", session_silent_ms(x) / 1000.0));
 }
 
 static void
@@ -69,12 +70,13 @@ share(struct share *s)
     share_each_session(s, add_session, sessions);
     share_each_work(s, add_work, clients);
     return json_pack(
-        "{s:s, s:s, s:s, s:o, s:b, s:b, s:I, s:I, s:o, s:o, s:o}", "lun",
+        "{s:s, s:s, s:s, s:o, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o}", "lun",
         share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", st.serve.reason, "since_s",
         report_age(st.serve.since_ms, clock_ms()), "draining", (int)st.drain,
-        "settled", (int)st.serve.settled, "fences", (json_int_t)st.fences,
-        "fences_failed", (json_int_t)st.fences_failed, "lun_status",
+        "settled", (int)st.serve.settled, "inherited", (int)st.inherited,
+        "fences", (json_int_t)st.fences, "fences_failed",
+        (json_int_t)st.fences_failed, "lun_status",
         st.open ? report_lun(share_lun(s), &st.monitor) : json_null(),
         "sessions", sessions, "clients", clients);
 }
@@ -118,6 +120,7 @@ sum_session(void *opaque, const struct session *x)
 {
     json_t **hosts = opaque, *sum = NULL, *one;
     json_int_t connections = 0;
+    double silent_s = session_silent_ms(x) / 1000.0;
     size_t i;
 
     json_array_foreach(*hosts, i, one)
@@ -125,13 +128,17 @@ sum_session(void *opaque, const struct session *x)
             0)
             sum = one;
     if (!sum) {
-        sum = json_pack("{s:s, s:i, s:i}", "host", x->host, "unfinished_writes",
-                        0, "connections", 0);
+        sum = json_pack("{s:s, s:i, s:i, s:f}", "host", x->host,
+                        "unfinished_writes", 0, "connections", 0, "silent_s",
+                        0.0);
         if (json_array_append_new(*hosts, sum) < 0)
             sum = NULL;
     }
     for (const struct session_member *m = x->members; m; m = m->next)
         connections++;
+    one = json_object_get(sum, "silent_s");
+    if (silent_s > json_real_value(one))
+        json_real_set(one, silent_s);
     if (!add_to(sum, "connections", connections) ||
         !add_to(sum, "unfinished_writes", lun_tally_count(x->tally))) {
         json_decref(*hosts);
@@ -152,10 +159,10 @@ share_writes(struct share *s)
     if (st.open)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
-        "{s:s, s:s, s:o, s:b, s:o, s:o*}", "lun", share_config(s)->name,
+        "{s:s, s:s, s:o, s:b, s:b, s:o, s:o*}", "lun", share_config(s)->name,
         "state", serve_state_name(st.serve.state), "reason",
         report_text(st.serve.reason), "settled", (int)st.serve.settled,
-        "lun_status",
+        "inherited", (int)st.inherited, "lun_status",
         st.open ? json_pack("{s:I}", "orphans", (json_int_t)lun.orphans)
                 : json_null(),
         "sessions", hosts);
@@ -168,10 +175,11 @@ status_writes(struct server *s, const char *lun, char *text)
     json_t *one = found ? share_writes(found) : NULL;
     json_t *all =
         json_pack("{s:s, s:[o*]}", "host", s->config->self->name, "luns", one);
-    size_t len = json_dumpb(all, text, EXPORT_NAME_MAX, JSON_COMPACT);
+    size_t format = JSON_COMPACT | JSON_REAL_PRECISION(7);
+    size_t len = json_dumpb(all, text, EXPORT_NAME_MAX, format);
 
     if (len > EXPORT_NAME_MAX && json_object_del(one, "sessions") == 0)
-        len = json_dumpb(all, text, EXPORT_NAME_MAX, JSON_COMPACT);
+        len = json_dumpb(all, text, EXPORT_NAME_MAX, format);
     text[len <= EXPORT_NAME_MAX ? len : 0] = '\0';
     json_decref(all);
 }

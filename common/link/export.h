@@ -23,6 +23,9 @@
  * looked for each second (lun/paths/monitor.c), in half a second. */
 #define EXPORT_KEY_MS 3000
 
+/* A proxy probes the client of a quiet session this often. */
+#define EXPORT_KEEPALIVE_S 1
+
 /* <lun>?client=<name>&generation=<n>&id=<wwid>&fence=<host>,<host>&pad=<filler>
  *
  * Every part behind the LUN's name may be missing, in any order, none twice.

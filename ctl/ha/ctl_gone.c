@@ -10,18 +10,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/config/config_last.h"
 #include "ctl/ctl_print.h"
 #include "ctl/ha/ctl_off.h"
 #include "ctl/ha/ctl_proxies.h"
+#include "ctl/ha/ctl_unreachable.h"
 #include "ctl/ha/gone.h"
 #include "common/control/origin.h"
 #include "health/judge/fields.h"
 #include "health/judge/picture.h"
 
 #define ASK_INTERVAL_S 1
+/* A busy client has sent something new by then. */
+#define ASK_SOON_US 50000
 /* A proxy that has not answered anew by then is told as silent. */
 #define FRESH_MS (PICTURE_SILENT_MS + 1000)
 /* Management controllers are slow, and not to be asked each second. */
@@ -31,6 +35,7 @@
 struct inquiry {
     const struct ctl *ctl;
     struct gone gone;
+    const struct config_host **hosts; /* gone.hosts */
     uint64_t began_ms;
     bool *off;              /* was seen to be off since the beginning */
     bool *alive;            /* said to be off, and answers */
@@ -242,6 +247,17 @@ judge_answers(struct inquiry *q, struct gone_word *words)
     return lines;
 }
 
+static void
+find_unreachable(struct inquiry *q, const struct ctl_proxy *proxies, size_t n)
+{
+    const struct config *c = q->gone.config;
+
+    q->gone.nhosts = ctl_unreachable_hosts(c, proxies, n, q->hosts);
+    for (size_t i = 0; i < c->nhosts; i++)
+        if (q->off[i])
+            q->hosts[q->gone.nhosts++] = &c->hosts[i];
+}
+
 /* NULL: no memory. */
 static json_t *
 ask_others(struct inquiry *q)
@@ -249,12 +265,18 @@ ask_others(struct inquiry *q)
     const struct config *c = q->gone.config;
     struct gone_word *words = calloc(c->nhosts + 1, sizeof *words);
     struct ctl_proxy *proxies = calloc(c->nhosts + 1, sizeof *proxies);
+    double after_s = (double)(clock_ms() - q->began_ms) / 1000;
     json_t *lines = NULL;
     size_t n = 0;
 
+    if (q->gone.any)
+        q->gone.nhosts = 0;
     if (words && proxies && ask_proxies(q, proxies, &n) == 0) {
+        if (q->gone.any)
+            find_unreachable(q, proxies, n);
         for (size_t i = 0; i < c->nhosts; i++)
             words[i] = (struct gone_word){.peer = &c->hosts[i],
+                                          .proxy_after_s = after_s,
                                           .plain = !c->health.cert,
                                           .alive = q->alive[i]};
         for (size_t i = 0; i < n; i++) {
@@ -315,7 +337,9 @@ hear_living(const struct inquiry *q)
 static void
 print_names(const struct gone *g)
 {
-    for (size_t i = 0; i < g->nhosts; i++)
+    if (g->any)
+        fputs("a failed host", stdout);
+    for (size_t i = 0; !g->any && i < g->nhosts; i++)
         printf("%s%s", i == 0 ? "" : ", ", g->hosts[i]->name);
     if (g->lun)
         printf(" on lun %s", g->lun);
@@ -324,12 +348,14 @@ print_names(const struct gone *g)
 
 /* What was found out of each. */
 static void
-print_lines(const json_t *lines)
+print_lines(const struct gone *g, const json_t *lines)
 {
     const json_t *line;
     size_t i;
 
     json_array_foreach(lines, i, line) {
+        if (g->any && json_is_true(json_object_get(line, "clear")))
+            continue;
         printf("peer %s, lun %s: ", field_text(line, "peer"),
                field_text(line, "lun"));
         if (json_is_true(json_object_get(line, "off")))
@@ -386,7 +412,7 @@ follow(const struct inquiry *q, const json_t *before, json_t *lines)
     if (q->ctl->json)
         print_json(q, lines);
     else
-        print_lines(lines);
+        print_lines(&q->gone, lines);
     fflush(stdout);
 }
 
@@ -404,11 +430,12 @@ static bool
 understand(struct gone *g, const struct ctl *c,
            const struct config_host **hosts)
 {
-    bool concerned = false;
+    bool concerned = c->any;
 
     g->config = c->config;
     g->hosts = hosts;
     g->lun = c->lun;
+    g->any = c->any;
     for (int i = 0; i < c->nargs; i++) {
         const struct config_host *h = config_host(c->config, c->args[i]);
 
@@ -438,7 +465,7 @@ ask_in_time(struct inquiry *q)
     uint64_t end_ms = q->began_ms + q->ctl->wait_s * (uint64_t)1000, now_ms;
     json_t *lines = NULL, *before = NULL;
     sigset_t ends;
-    bool again;
+    bool again, soon;
 
     ctl_hold_signals(&ends);
     do {
@@ -455,7 +482,10 @@ ask_in_time(struct inquiry *q)
                   now_ms < q->began_ms + FRESH_MS + q->power_took_ms));
         if (again)
             follow(q, before, lines);
-    } while (again && ctl_pause(&ends, ASK_INTERVAL_S));
+        soon = again && !before && q->gone.any && gone_stale(lines);
+        if (soon)
+            usleep(ASK_SOON_US);
+    } while (again && (soon || ctl_pause(&ends, ASK_INTERVAL_S)));
     json_decref(before);
     return lines;
 }
@@ -469,7 +499,7 @@ answer(struct inquiry *q)
     hear_living(q);
     lines = ask_in_time(q);
     /* they may have come back meanwhile */
-    while (lines && q->ctl->wait_s && hear_living(q)) {
+    while (lines && q->ctl->wait_s && !q->gone.any && hear_living(q)) {
         json_decref(lines);
         lines = ask_in_time(q);
     }
@@ -478,7 +508,7 @@ answer(struct inquiry *q)
         return CTL_CANNOT;
     }
     if (!q->ctl->json) {
-        print_lines(lines);
+        print_lines(&q->gone, lines);
         print_verdict(&q->gone, lines);
     }
     if (!q->ctl->json || print_json(q, lines) == 0)
@@ -490,20 +520,19 @@ answer(struct inquiry *q)
 int
 ctl_gone(struct ctl *c)
 {
-    struct inquiry q = {.ctl = c, .began_ms = clock_ms()};
-    const struct config_host **hosts =
-        calloc((size_t)c->nargs, sizeof(const struct config_host *));
+    const struct config_host *hosts[CONFIG_HOST_MAX];
+    struct inquiry q = {.ctl = c, .hosts = hosts, .began_ms = clock_ms()};
     int result = CTL_CANNOT;
 
-    c->config =
-        config_last_complete(config_load_health, c->config_file, stderr);
+    /* A mistake in detour-health's files must not keep every VM from starting. */
+    c->config = config_last_complete(
+        c->any ? config_load_text : config_load_health, c->config_file, stderr);
     if (c->config) {
         q.off = calloc(c->config->nhosts, sizeof *q.off);
         q.alive = calloc(c->config->nhosts, sizeof *q.alive);
     }
-    if (hosts && q.off && q.alive && understand(&q.gone, c, hosts))
+    if (q.off && q.alive && understand(&q.gone, c, hosts))
         result = answer(&q);
-    free(hosts);
     free(q.off);
     free(q.alive);
     return result;

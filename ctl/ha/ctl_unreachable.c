@@ -9,7 +9,6 @@
 
 #include "common/config/config_last.h"
 #include "ctl/ha/ctl_off.h"
-#include "ctl/ha/ctl_proxies.h"
 
 static bool
 has_lun(const struct config *c, const struct config_host *h)
@@ -31,33 +30,37 @@ accepts_connections(const struct config *c, const struct config_host *h)
 
 /* An expired certificate or CRL disables failover.  It must not also keep VMs
  * from starting in a cluster whose hosts are all up. */
-static void
-print_hosts(const struct config *c, const struct ctl_proxy *proxies, size_t n)
+size_t
+ctl_unreachable_hosts(const struct config *c, const struct ctl_proxy *proxies,
+                      size_t n, const struct config_host **hosts)
 {
     bool tls_works = false;
+    size_t found = 0;
 
     for (size_t i = 0; i < n; i++)
-        tls_works |= proxies[i].answer != NULL;
+        tls_works |= proxies[i].answer && proxies[i].host != c->self;
     for (size_t i = 0; i < n; i++) {
         const struct config_host *h = proxies[i].host;
 
         if (proxies[i].answer)
             continue;
-        if (tls_works || !accepts_connections(c, h))
-            puts(h->name);
+        if (tls_works || h == c->self || !accepts_connections(c, h))
+            hosts[found++] = h;
         else
             fprintf(stderr,
                     "detourctl: warning: %s accepts connections but is not "
                     "authenticated: %s\n",
                     h->name, proxies[i].error);
     }
+    return found;
 }
 
 int
 ctl_unreachable(struct ctl *c)
 {
+    const struct config_host *hosts[CONFIG_HOST_MAX];
     struct ctl_proxy *proxies;
-    size_t n = 0;
+    size_t n = 0, found;
     bool asked;
 
     c->config = config_last_complete(config_load_text, c->config_file, stderr);
@@ -71,9 +74,10 @@ ctl_unreachable(struct ctl *c)
             proxies[n++].host = h;
     }
     asked = proxies && ctl_proxies_ask(c->config, NULL, 0, proxies, n) == 0;
-    if (asked)
-        print_hosts(c->config, proxies, n);
-    else
+    found = asked ? ctl_unreachable_hosts(c->config, proxies, n, hosts) : 0;
+    for (size_t i = 0; i < found; i++)
+        puts(hosts[i]->name);
+    if (!asked)
         fputs("detourctl: out of memory\n", stderr);
     for (size_t i = 0; i < n; i++)
         json_decref(proxies[i].answer);

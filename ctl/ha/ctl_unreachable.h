@@ -4,6 +4,16 @@
 #define DETOUR_HEALTH_CTL_UNREACHABLE_H
 
 #include "ctl/ctl.h"
+#include "ctl/ha/ctl_proxies.h"
+
+/* ctl_unreachable_hosts - which of the n proxies that were asked count as
+ * unreachable.  Warns about the others that gave no answer.
+ *
+ * shapes:  hosts has room for n
+ * returns: their number */
+size_t ctl_unreachable_hosts(const struct config *c,
+                             const struct ctl_proxy *proxies, size_t n,
+                             const struct config_host **hosts);
 
 /* ctl_unreachable - the command; returns its exit status. */
 int ctl_unreachable(struct ctl *c);

@@ -18,12 +18,18 @@
  * that has lost its paths with nothing under way, is as good.
  *
  * An orphan may be another host's; nobody can tell, so it counts.
+ *
+ * A dead host may boot again and open new sessions.  --any therefore judges each
+ * session by itself: a client that has sent a packet on it since the question
+ * was asked is not the one that died before.
  */
 #include "ctl/ha/gone.h"
 
 #include <stdio.h>
 #include <string.h>
 
+#include "common/link/export.h"
+#include "common/rules.h"
 #include "health/daemon/endpoint.h"
 #include "health/judge/fields.h"
 #include "lun/paths/report.h"
@@ -33,6 +39,7 @@
 #define SLACK_S (2 * ENDPOINT_SHARED_MS / 1000.0)
 
 #define WAIT_OR_OFF   "wait, or power that peer off and add it to the command"
+#define WAIT_OR_CHECK "wait, or restore that peer's paths"
 #define COMPARE       "compare the configurations"
 #define OTHER_RELEASE "compare the releases"
 
@@ -58,8 +65,6 @@ static bool
 concerns_but(const struct gone *g, const struct config_lun *l,
              const struct config_host *but)
 {
-    if (g->lun && strcmp(g->lun, l->name) != 0)
-        return false;
     for (size_t i = 0; i < g->nhosts; i++)
         if (g->hosts[i] != but && config_lun_has(l, g->hosts[i]))
             return true;
@@ -69,7 +74,10 @@ concerns_but(const struct gone *g, const struct config_lun *l,
 bool
 gone_concerns(const struct gone *g, const struct config_lun *l)
 {
-    return concerns_but(g, l, NULL);
+    if (g->lun && strcmp(g->lun, l->name) != 0)
+        return false;
+    return g->any ? config_lun_has(l, g->config->self)
+                  : concerns_but(g, l, NULL);
 }
 
 /* Is this member of the LUN to be asked about it? */
@@ -77,6 +85,10 @@ static bool
 asks_about(const struct gone *g, const struct config_lun *l,
            const struct config_host *h, bool alive)
 {
+    if (!gone_concerns(g, l))
+        return false;
+    if (g->any)
+        return !gone_is(g, h) || concerns_but(g, l, h);
     return (alive || !gone_is(g, h)) && concerns_but(g, l, h);
 }
 
@@ -113,39 +125,60 @@ is_of_dead(const struct gone *g, const json_t *session)
     return false;
 }
 
-/* Sessions of theirs, whichever client. */
-static struct finding
-judge_sessions(const struct gone *g, const json_t *sessions)
+/* A list in /status, a count in the direct answer. */
+static double
+connections_of(const json_t *session)
 {
-    size_t n = 0, i;
+    return (double)json_array_size(json_object_get(session, "connections")) +
+           field_number(session, "connections", 0);
+}
+
+/* after_s: the answer was made at least this long after the beginning.  Older
+ * proxies do not report silent_s; a connection then counts as a live client. */
+static bool
+is_departed(const struct gone *g, const json_t *session, double after_s)
+{
+    if (!g->any || !rule_kept(RULE_DEPARTED))
+        return is_of_dead(g, session);
+    if (field_has(session, "silent_s"))
+        return field_number(session, "silent_s", after_s + 1) > after_s;
+    return is_of_dead(g, session) || connections_of(session) == 0;
+}
+
+static struct finding
+judge_sessions(const struct gone *g, const json_t *sessions, double after_s)
+{
     const char *host = NULL;
     double connections = 0, writes = 0;
+    struct finding f;
     const json_t *s;
+    size_t i;
 
+    if (!json_is_array(sessions))
+        return not_clear(OTHER_RELEASE,
+                         "its proxy's answer cannot be understood");
     json_array_foreach(sessions, i, s) {
         if (!*field_text(s, "host"))
             return not_clear(
                 OTHER_RELEASE,
                 "its proxy does not report the hosts of its sessions");
-        if (!is_of_dead(g, s))
+        if (!is_departed(g, s, after_s))
             continue;
-        n++;
         host = field_text(s, "host");
-        /* a list in /status, a count in the direct answer */
-        connections +=
-            (double)json_array_size(json_object_get(s, "connections")) +
-            field_number(s, "connections", 0);
+        connections += connections_of(s);
         writes += field_number(s, "unfinished_writes", 0);
     }
-    if (n == 0)
+    if (!host)
         return (struct finding){.clear = true};
-    if (connections > 0)
-        return not_clear(WAIT_OR_OFF,
-                         "a session of %s is open (%.0f connections, %.0f "
-                         "writes in flight)",
-                         host, connections, writes);
-    return not_clear(WAIT_OR_OFF, "%.0f writes of %s have not completed",
-                     writes, host);
+    if (connections == 0)
+        return not_clear(g->any ? WAIT_OR_CHECK : WAIT_OR_OFF,
+                         "%.0f writes of %s have not completed", writes, host);
+    f = not_clear(g->any ? WAIT_OR_CHECK : WAIT_OR_OFF,
+                  "a session of %s is open (%.0f connections, %.0f "
+                  "writes in flight)",
+                  host, connections, writes);
+    f.stale = g->any && after_s < 2 * EXPORT_KEEPALIVE_S;
+    return f;
 }
 
 /* Has it waited for what a killed predecessor left?  A release that does not
@@ -159,7 +192,7 @@ is_settled(const json_t *share)
 }
 
 static struct finding
-judge_share(const struct gone *g, const json_t *share)
+judge_share(const struct gone *g, const json_t *share, double after_s)
 {
     const json_t *sessions = json_object_get(share, "sessions");
     const json_t *lun = json_object_get(share, "lun_status");
@@ -168,10 +201,10 @@ judge_share(const struct gone *g, const json_t *share)
     double orphans = unopened ? 0 : field_number(lun, "orphans", -1);
     struct finding f;
 
-    if (!json_is_array(sessions) || orphans < 0)
+    if (orphans < 0)
         return not_clear(OTHER_RELEASE,
                          "its proxy's answer cannot be understood");
-    f = judge_sessions(g, sessions);
+    f = judge_sessions(g, sessions, after_s);
     if (!f.clear)
         return f;
     if (orphans > 0)
@@ -189,12 +222,13 @@ judge_share(const struct gone *g, const json_t *share)
 }
 
 static struct finding
-judge_luns(const struct gone *g, const json_t *answer, const char *lun)
+judge_luns(const struct gone *g, const json_t *answer, const char *lun,
+           double after_s)
 {
     const json_t *share =
         field_find(json_object_get(answer, "luns"), "lun", lun);
 
-    return share ? judge_share(g, share)
+    return share ? judge_share(g, share, after_s)
                  : not_clear(COMPARE, "its proxy does not know the LUN");
 }
 
@@ -236,7 +270,7 @@ judge_proxy(const struct gone *g, const struct gone_word *w,
         f.stale = true;
         return f;
     }
-    f = judge_luns(g, answer, lun);
+    f = judge_luns(g, answer, lun, w->after_s - asked_s - SLACK_S);
     f.unverified = f.clear && w->plain;
     if (f.unverified && !legacy_agrees(w->proxy, answer, lun)) {
         f = not_clear("ask again, and check what listens on the port of its "
@@ -262,7 +296,7 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
     if (w && w->off)
         return (struct finding){.clear = true, .off = true};
     if (w && w->proxy && !gone_needs_health(w))
-        return judge_luns(g, w->proxy, lun);
+        return judge_luns(g, w->proxy, lun, w->proxy_after_s);
     if (w && !w->proxy && w->proxy_error && (w->plain || !w->status))
         return not_clear(
             "start its proxy, or power it off and add it to the command",
@@ -284,6 +318,24 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
             "start its proxy, or power it off and add it to the command",
             "no proxy runs there");
     return judge_proxy(g, w, process, lun);
+}
+
+/* While no other member is unreachable, only known writes delay a VM.  A host
+ * that has booted without paths, or lacks the LUN so far, must not. */
+static struct finding
+judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
+{
+    const json_t *share = NULL;
+
+    if (w && !gone_needs_health(w))
+        share = field_find(json_object_get(w->proxy, "luns"), "lun", lun);
+    if (!share)
+        return (struct finding){.clear = true};
+    if (json_is_true(json_object_get(share, "inherited")) &&
+        rule_kept(RULE_DEPARTED))
+        return judge_share(g, share, w->proxy_after_s);
+    return judge_sessions(g, json_object_get(share, "sessions"),
+                          w->proxy_after_s);
 }
 
 /* ---- all of them --------------------------------------------------------- */
@@ -337,7 +389,8 @@ gone_lines(const struct gone *g, const struct gone_word *words, size_t n)
 
             if (!asks_about(g, l, peer, w && w->alive))
                 continue;
-            f = judge_word(g, w, l->name);
+            f = concerns_but(g, l, peer) ? judge_word(g, w, l->name)
+                                         : judge_known(g, w, l->name);
             if (add_line(lines, peer->name, l->name, &f) < 0) {
                 json_decref(lines);
                 return NULL;

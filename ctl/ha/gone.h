@@ -16,6 +16,9 @@ struct gone {
     const struct config_host *const *hosts; /* that are off */
     size_t nhosts;
     const char *lun; /* only this one; or NULL */
+    /* Ask about every client that has gone or restarted, on this host's LUNs.
+     * hosts are then the unreachable ones, which may include this one. */
+    bool any;
 };
 
 /* What one of the others said. */
@@ -25,6 +28,7 @@ struct gone_word {
      * (ctl_proxies.h); NULL: none.  Unless it is "legacy", it alone counts. */
     const json_t *proxy;
     const char *proxy_error; /* why there is none */
+    double proxy_after_s;    /* how long after the beginning it was asked for */
     bool plain; /* detour-health speaks plain HTTP: anybody may have answered */
     const json_t *status; /* its detour-health's /status; NULL: none */
     const char *error;    /* why there is none; else not looked at */
@@ -56,6 +60,11 @@ bool gone_needs_health(const struct gone_word *w);
  * has waited for what a killed predecessor left; or when it is off, and what it
  * held with it.  stale: its word is older than the beginning and counts for
  * nothing, ask again.  reason and advice are null when it is clear.
+ *
+ * With g->any, a session counts unless its client has shown since the beginning
+ * that it is alive, or it holds no request.  Peers that do not answer, abandoned
+ * writes of unknown origin and a proxy that has never registered count only
+ * while another member of the LUN is unreachable.
  *
  * An answer over plain HTTP counts only for a peer whose proxy has shown that
  * it lacks the direct query, and only if it agrees with what that proxy does

@@ -19,6 +19,7 @@ export OCF_ROOT=/usr/lib/ocf
 mkdir -p "$dir/bin" "$dir/tmp" "$dir/h1/run"
 cat >"$dir/bin/detourctl" <<END
 #!/bin/sh
+[ "\$1 \$2" != 'gone --any' ] || ! echo "\$* \${HELD-}" || exec test -z "\${HELD-}"
 exec "$BUILD/detourctl" --rundir "$dir/h1/run" "\$@"
 END
 cat >"$dir/bin/attrd_updater" <<END
@@ -196,6 +197,10 @@ timeout=4500
 ends "a VM that was never here is stopped at once" 0 '^$' stop
 ends "it does not start" 1 '^$' start ANSWER=1
 ends "which leaves nothing either" 0 '^$' stop
+rm "$dir/vm"
+ends "a peer holds writes of a failed node: no start" 1 \
+    'failed node: gone --any --off-if true --wait 2s --lun vm1 yes' start HELD=yes
+check "the real agent is not called" test ! -e "$dir/vm"
 ends "it starts" 0 '^$' start
 ends "it runs" 0 '^$' monitor
 ends "it is killed, and its writes may still come: not stopped" 1 \
@@ -204,7 +209,7 @@ is "the agent had its share of the time" "$(tail -n 1 "$dir/vm")" "stop 3000"
 has
 ends "they have ended: stopped" 0 '^$' stop
 has '.queue.given_up = true'
-ends "it comes by live migration" 0 '^$' migrate_from
+ends "it comes by live migration" 0 '^$' migrate_from HELD=yes
 ends "it does not go" 1 '^$' migrate_to ANSWER=1
 ends "so that it must be stopped with a proof" 1 'its writes have not' stop
 ends "it goes by live migration" 0 '^$' migrate_to

@@ -25,10 +25,7 @@ trap finish EXIT
 mkdir "$dir/bin"
 cat >"$dir/bin/detourctl" <<'END'
 #!/bin/sh
-case $* in
-unreachable) echo h2 ;;
-*gone*) echo 'not clear: h2 has left writes' && exit 1 ;;
-esac
+[ "$1 $2" != 'gone --any' ] || { echo 'not clear: h2 has left writes' && exit 1; }
 END
 chmod +x "$dir/bin/detourctl"
 cat >"$dir/vm.xml" <<'END'
@@ -132,9 +129,9 @@ done
 check "a VM does not start while h2 may have left writes" refused a
 check "a VM that does not use detour starts" on a create "$dir/other.xml"
 on a destroy other
-sed -i 's/) echo h2/) : h2/' "$dir/bin/detourctl"
+sed -i 's/exit 1/exit 0/' "$dir/bin/detourctl"
 check "it does when nobody is silent" on a start vm7
-sed -i 's/) : h2/) echo h2/' "$dir/bin/detourctl"
+sed -i 's/exit 0/exit 1/' "$dir/bin/detourctl"
 check "h2 is silent: it migrates all the same" on a migrate vm7 --live \
     --desturi "$(uri b)" --migrateuri "unix://$dir/migration"
 is "and runs there" "$(on b domstate vm7)" running

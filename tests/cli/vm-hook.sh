@@ -61,9 +61,9 @@ host h2 ''
 proxmox "nothing answers: no start" 1 'its proxy does not answer'
 libvirt "nothing answers: no start" 1 'its proxy does not answer'
 mv "$dir/h1/detour.conf"{,.away}
-proxmox "no configuration: no start" 1 'cannot list the unreachable hosts'
+proxmox "no configuration: no start" 1 'detour.conf.*VM 100 is not started'
 mv "$dir/h1/detour.conf"{.away,}
-has 2
+has 0
 start h1 proxy
 start_health h1
 start_health h2
@@ -74,6 +74,10 @@ stop h1 health
 proxmox "only this host's detour-health is missing: a VM starts" 0 ''
 start_health h1
 in_time "it is back" 5000 h1 /cluster '[.hosts[].answers] == [true, true]'
+
+has 2
+proxmox "h2 responds again, and its writes may still come: no start" 1 \
+    '2 writes of h2 have not completed.*VM 100 is not started'
 
 stop h2 health
 in_time "h2 is silent" 10000 h1 /cluster '.hosts[1].answers == false'
@@ -146,19 +150,26 @@ END
 chmod +x "$dir/etc/is-off"
 proxmox "both are off, says their power switch: a VM starts" 0 'all clear'
 check "which was asked" grep -qx h3 "$dir/asked"
+
+# ---- at boot, they are unreachable only until the network is up -----------------
+
+rm "$dir/etc/is-off"
+sed -i 's/patience=1s/patience=0s/; s/-ge 0 /-ge 999999999 /' "$dir/hook" # just booted
+PATH=$dir/bin:$PATH "$dir/hook" vm7 prepare begin - <<<'' >"$dir/out" 2>&1 &
+hook=$!
+hook_waits() { ! "$dir/bin/detourctl" gone --any >/dev/null 2>&1 && kill -0 "$hook"; }
+check "the hook waits" hook_waits
+host h3 "[host h3]
+number = 3
+address = $net.3"
+start_health h2
+start_health h3
+wait "$hook"
+is "it looks again, and the VM starts" $? 0
+stop h2 health
+stop h3 health
 stop h1 health
 stop h1 proxy
-
-# ---- at boot, h2 is unreachable only until the network is up -----------------
-
-cat >"$dir/bin/detourctl" <<END
-#!/bin/sh
-[ "\$1" = unreachable ] || exit 1
-[ -e "$dir/network" ] || echo h2
-touch "$dir/network"
-END
-sed -i 's/patience=1s/patience=0s/; s/-ge 0 /-ge 999999999 /' "$dir/hook" # just booted
-libvirt "the hook looks again, and the VM starts" 0 '^$'
 
 deploy=$dir/installed
 "$TOP/deploy/install-units" "$deploy" /usr/local

@@ -82,7 +82,7 @@ parse(const char *text)
 static json_t *
 line_of(const char *text, double after_s)
 {
-    const struct gone g = {&config, dead, 1, "vm1"};
+    const struct gone g = {&config, dead, 1, "vm1", false};
     json_t *status = text ? parse(text) : NULL, *lines, *line;
     const struct gone_word w = {.peer = &hosts[2],
                                 .status = status,
@@ -102,7 +102,7 @@ line_of(const char *text, double after_s)
 static void
 assert_plain(const char *proxy, const char *health, bool clear, bool unverified)
 {
-    const struct gone g = {&config, dead, 1, "vm1"};
+    const struct gone g = {&config, dead, 1, "vm1", false};
     json_t *direct = proxy ? parse(proxy) : NULL;
     json_t *status = health ? parse(health) : NULL;
     const struct gone_word w = {.peer = &hosts[2],
@@ -123,6 +123,79 @@ assert_plain(const char *proxy, const char *health, bool clear, bool unverified)
 
 #define DIRECT(fields) "{'legacy': false, 'luns': [" SHARE(fields) "]}"
 #define LEGACY(fields) "{'legacy': true, 'luns': [{'lun': 'vm1'" fields "}]}"
+
+/* Whether a VM may start on b, given c's answer and the unreachable hosts.  The
+ * other hosts hold nothing. */
+static bool
+any_is_clear(const char *proxy, size_t unreachable)
+{
+    static const struct config_host *down[] = {&hosts[3], &hosts[2]};
+    struct config on_b = config;
+    const struct gone g = {&on_b, down, unreachable, "vm1", true};
+    json_t *quiet = parse(DIRECT(SERVING ", " QUIET)), *lines;
+    json_t *of_c = proxy ? parse(proxy) : NULL;
+    const struct gone_word words[] = {
+        {.peer = &hosts[1], .proxy = quiet},
+        {.peer = &hosts[2], .proxy = of_c, .proxy_after_s = AFTER_S},
+        {.peer = &hosts[3], .proxy = quiet},
+    };
+    bool clear;
+
+    on_b.self = &hosts[1];
+    lines = gone_lines(&g, words, 3);
+    clear = gone_clear(lines);
+    json_decref(lines);
+    json_decref(of_c);
+    json_decref(quiet);
+    return clear;
+}
+
+#define OF_D(fields)                                                           \
+    DIRECT(SERVING ", 'lun_status': {'orphans': 0}, 'sessions':"               \
+                   " [{'host': 'd', 'unfinished_writes': 1, " fields "}]")
+#define UNSETTLED(inherited)                                                   \
+    DIRECT("'state': 'waiting', 'inherited': " inherited ", " QUIET)
+
+static void
+test_gone_any_waits_unless_the_client_was_heard_since(void **state)
+{
+    (void)state;
+    for (size_t down = 0; down <= 1; down++) {
+        assert_true(
+            any_is_clear(OF_D("'connections': 1, 'silent_s': 1.9"), down));
+        assert_false(
+            any_is_clear(OF_D("'connections': 1, 'silent_s': 2.1"), down));
+        assert_false(
+            any_is_clear(OF_D("'connections': 1, 'silent_s': ''"), down));
+    }
+}
+
+static void
+test_gone_any_judges_an_older_proxy_by_its_connections(void **state)
+{
+    (void)state;
+    assert_true(any_is_clear(OF_D("'connections': 1"), 0));
+    assert_false(any_is_clear(OF_D("'connections': 1"), 1));
+    assert_false(any_is_clear(OF_D("'connections': 0"), 0));
+    assert_true(any_is_clear(LEGACY(""), 0));
+}
+
+static void
+test_gone_any_ignores_a_host_that_booted_without_paths(void **state)
+{
+    (void)state;
+    assert_true(any_is_clear(UNSETTLED("false"), 0));
+    assert_false(any_is_clear(UNSETTLED("true"), 0));
+    assert_false(any_is_clear(UNSETTLED("false"), 1));
+}
+
+static void
+test_gone_any_two_unreachable_hosts_are_not_clear(void **state)
+{
+    (void)state;
+    assert_true(any_is_clear(DIRECT(SERVING ", " QUIET), 1));
+    assert_false(any_is_clear(NULL, 2));
+}
 
 static void
 test_gone_plain_http_alone_is_not_believed(void **state)
@@ -199,7 +272,7 @@ test_gone_host_without_an_answer(void **state)
 static void
 test_gone_host_that_was_not_asked(void **state)
 {
-    const struct gone g = {&config, dead, 1, "vm2"};
+    const struct gone g = {&config, dead, 1, "vm2", false};
     json_t *lines = gone_lines(&g, NULL, 0);
 
     (void)state;
@@ -451,7 +524,7 @@ static const struct gone_word silent[] = {
 static void
 test_gone_asks_every_member_but_the_dead_about_its_luns(void **state)
 {
-    const struct gone g = {&config, dead, 1, NULL};
+    const struct gone g = {&config, dead, 1, NULL, false};
     json_t *lines = gone_lines(&g, silent, 3), *line;
     const char *want[][2] = {{"c", "vm1"}, {"d", "vm1"}, {"c", "vm2"}};
     size_t i;
@@ -469,7 +542,7 @@ test_gone_asks_every_member_but_the_dead_about_its_luns(void **state)
 static void
 test_gone_of_two_hosts_leaves_the_third(void **state)
 {
-    const struct gone g = {&config, dead, 2, NULL};
+    const struct gone g = {&config, dead, 2, NULL, false};
     json_t *lines = gone_lines(&g, silent, 3);
 
     (void)state;
@@ -484,7 +557,7 @@ test_gone_of_two_hosts_leaves_the_third(void **state)
 static void
 test_gone_host_without_power_has_nothing_left(void **state)
 {
-    const struct gone g = {&config, dead, 1, "vm1"};
+    const struct gone g = {&config, dead, 1, "vm1", false};
     const struct gone_word words[] = {
         {.peer = &hosts[2], .error = "-", .off = true},
         {.peer = &hosts[3], .error = "-"},
@@ -505,7 +578,7 @@ test_gone_host_without_power_has_nothing_left(void **state)
 static void
 test_gone_host_that_is_heard_may_hold_what_the_dead_wrote(void **state)
 {
-    const struct gone g = {&config, dead, 2, NULL};
+    const struct gone g = {&config, dead, 2, NULL, false};
     json_t *status = parse(SAYS(SERVING ", " OF_B("1", "{}"))), *lines;
     const struct gone_word c = {
         .peer = &hosts[2], .status = status, .after_s = AFTER_S, .alive = true};
@@ -526,7 +599,7 @@ test_gone_host_that_is_heard_may_hold_what_the_dead_wrote(void **state)
 static void
 test_gone_asks_members_of_the_luns_but_not_the_dead(void **state)
 {
-    const struct gone g = {&config, dead, 1, "vm2"};
+    const struct gone g = {&config, dead, 1, "vm2", false};
 
     (void)state;
     assert_false(gone_asks(&g, &hosts[0], false));
@@ -540,7 +613,7 @@ static void
 test_gone_session_of_the_second_dead_host_counts(void **state)
 {
     const struct config_host *both[] = {&hosts[3], &hosts[1]};
-    const struct gone g = {&config, both, 2, "vm1"};
+    const struct gone g = {&config, both, 2, "vm1", false};
     json_t *status = parse(SAYS(SERVING ", " OF_B("0", "{}"))), *lines;
     const struct gone_word w = {
         .peer = &hosts[2], .status = status, .after_s = AFTER_S};
@@ -583,6 +656,10 @@ main(void)
         T(test_gone_host_that_was_not_asked),
         T(test_gone_answer_of_another_cluster_or_host),
         T(test_gone_no_proxy),
+        T(test_gone_any_waits_unless_the_client_was_heard_since),
+        T(test_gone_any_judges_an_older_proxy_by_its_connections),
+        T(test_gone_any_ignores_a_host_that_booted_without_paths),
+        T(test_gone_any_two_unreachable_hosts_are_not_clear),
         T(test_gone_plain_http_alone_is_not_believed),
         T(test_gone_direct_answer_overrules_plain_http),
         T(test_gone_older_proxy_must_agree_with_plain_http),
