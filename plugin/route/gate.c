@@ -50,8 +50,7 @@ unlist_locked(struct gate *g, struct gate_request *rq)
         TAILQ_REMOVE(&g->writes, rq, write);
 }
 
-/* An older write, or an orphan, that overlaps rq and may still change what it
- * writes? */
+/* May an older write still change what rq writes? */
 static bool
 overlapped_locked(const struct gate *g, const struct gate_request *rq)
 {
@@ -194,8 +193,9 @@ static void
 leave_locked(struct gate *g, struct gate_request *rq, bool dirty)
 {
     rq->inside = false;
-    if (dirty)
-        g->dirty = true;
+    g->unfinished.writes += dirty;
+    g->unfinished.failed += dirty && rq->failed_at_peer;
+    rq->failed_at_peer = false;
     if (dirty && rq->orphan)
         keep_orphan_locked(g, rq);
     if (--g->inside > 0)
@@ -273,7 +273,8 @@ open_to(struct gate *g, const struct gate_route *to)
 
         g->route = *to;
         g->route.serial = serial;
-        g->dirty = g->cut = false;
+        g->unfinished = (struct unfinished){0};
+        g->cut = false;
         wake_locked(g, false);
     }
 }
@@ -373,11 +374,11 @@ gate_limit_passed(struct gate *g, const struct gate_request *rq,
            clock_ms() >= limit_locked(g, rq, limit_ms);
 }
 
-bool
-gate_dirty(struct gate *g)
+struct unfinished
+gate_unfinished(struct gate *g)
 {
     SCOPED_LOCK(&g->lock);
-    return g->dirty;
+    return g->unfinished;
 }
 
 void
@@ -500,6 +501,6 @@ gate_get_stats(struct gate *g, struct gate_stats *st)
                                : g->longest_wait_ms,
         .answered = g->answered,
         .orphans = g->orphans.n,
-        .dirty = g->dirty,
+        .dirty = g->unfinished.writes > 0,
     };
 }

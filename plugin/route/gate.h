@@ -9,6 +9,8 @@
  * section 3, "No ghost").  And without reservations it waits until no orphan
  * (orphans.h) overlaps it, its own from an earlier try included: other hosts
  * may write after its answer, and must not be overwritten by that orphan.
+ *
+ * The gate also counts the writes that leave a route unfinished.
  */
 #ifndef DETOUR_PLUGIN_GATE_H
 #define DETOUR_PLUGIN_GATE_H
@@ -23,6 +25,7 @@
 #include "lun/paths/slow.h"
 #include "lun/lun.h"
 #include "plugin/route/orphans.h"
+#include "plugin/route/suspects.h"
 
 struct session; /* peers.h */
 
@@ -59,6 +62,8 @@ struct gate_request {
     /* fence = drain, and it writes: what becomes of it when gate_leave is told
      * that it is dirty, and then belongs to the gate; else NULL */
     struct orphan *orphan;
+    /* set before gate_leave: a peer has answered it, with an error */
+    bool failed_at_peer;
     /* the gate's own, guarded by its lock */
     TAILQ_ENTRY(gate_request) entry; /* in requests */
     TAILQ_ENTRY(gate_request) write; /* in writes */
@@ -88,8 +93,8 @@ struct gate {
     struct gate_requests writes;   /* those among them, likewise */
     struct orphans orphans;
     unsigned inside, held;
-    bool dirty; /* since the last opening a write was not answered */
-    bool cut;   /* since the last opening: whoever waits shall give up */
+    struct unfinished unfinished; /* since the last opening */
+    bool cut; /* since the last opening: whoever waits shall give up */
     bool sealed;
     uint64_t longest_wait_ms; /* of any request, ever */
     unsigned long answered;
@@ -186,8 +191,14 @@ bool gate_is_held(struct gate *g);
 bool gate_limit_passed(struct gate *g, const struct gate_request *rq,
                        unsigned limit_ms);
 
-/* gate_dirty - was a write of the last opening left unanswered? */
-bool gate_dirty(struct gate *g);
+/* gate_unfinished - the writes that have left the last opening as dirty. */
+struct unfinished gate_unfinished(struct gate *g);
+
+static inline bool
+gate_dirty(struct gate *g)
+{
+    return gate_unfinished(g).writes > 0;
+}
 
 /* gate_close - for ever: whoever waits or comes gets -ESHUTDOWN.  Nothing where
  * it is sealed. */

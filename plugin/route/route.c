@@ -44,8 +44,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/rules.h"
 #include "plugin/route/route_choice.h"
+#include "plugin/route/suspects.h"
 
 static const char *const phase_names[] = {
     [ROUTE_QUEUEING] = "queueing",     [ROUTE_OPENING] = "opening",
@@ -107,9 +107,11 @@ route_holds(enum route_phase p)
 }
 
 void
-route_init(struct route *r, const struct route_options *opt, uint64_t now_ms)
+route_init(struct route *r, const struct route_options *opt,
+           uint64_t generation, uint64_t now_ms)
 {
     memset(r, 0, sizeof *r);
+    r->generation = generation;
     r->phase = ROUTE_QUEUEING;
     r->since_ms = r->started_ms = now_ms;
     r->peer = r->served_by = r->wanted = ROUTE_SELF;
@@ -186,7 +188,8 @@ next_route(struct route *r, const struct scene *s, const char *why,
         r->pace = false; /* slow is better than nobody */
     peer = route_choose_peer(r, s);
     if (prefer_home && s->view->local_usable && route_home_possible(r, s) &&
-        (peer == ROUTE_SELF || !(r->suspect_peers & route_bit(peer))))
+        (peer == ROUTE_SELF ||
+         !(suspects_peers(s->view->suspects) & route_bit(peer))))
         return go_home(r, s, why);
     if (peer != ROUTE_SELF)
         return open_peer(r, s, peer, why);
@@ -491,7 +494,7 @@ static bool
 still_settling(const struct route *r, const struct scene *s)
 {
     return r->home_ms == 0 && r->changes == 0 && !s->view->local_usable &&
-           !s->view->local_lost && r->suspect_peers == 0 &&
+           !s->view->local_lost && suspects_peers(s->view->suspects) == 0 &&
            s->now_ms - r->started_ms < s->opt->settle_ms;
 }
 
@@ -515,30 +518,14 @@ step_queueing(struct route *r, const struct scene *s)
         !r->manual && !r->latch.shut && !spare_is_asking(&r->spare, s->now_ms));
 }
 
-void
-route_cleared(struct route *r, int peer)
-{
-    if (peer == ROUTE_SELF)
-        r->suspect_self = r->unknown_self = false;
-    r->suspect_peers &= ~route_bit(peer);
-    r->unknown_peers &= ~route_bit(peer);
-}
-
-/* A fence ends every suspicion.  Without it the new route's own carrier was
- * waited for; what the others hold is the gate's to know. */
+/* The view still has the suspects that were fenced on the way. */
 static void
 arrived(struct route *r, const struct scene *s, int carrier)
 {
+    spare_arrived(&r->spare, route_victims(r, s, carrier) != 0, s->now_ms);
     r->left = false;
     begin_round(r);
-    spare_arrived(&r->spare, route_victims(r, s, carrier) & r->suspect_peers,
-                  s->now_ms);
     r->stalled_ms = r->retry_at_ms = 0;
-    route_cleared(r, carrier);
-    if (s->opt->reservations)
-        r->suspect_peers = r->unknown_peers = 0;
-    if (s->opt->reservations || s->view->local_orphans == 0)
-        route_cleared(r, ROUTE_SELF);
 }
 
 /* Did the move fail while it was made ready, so that the I/O still flows?  On
@@ -548,8 +535,9 @@ still_served(struct route *r, const struct scene *s)
 {
     if (r->left || !r->leave_clean)
         return false;
-    r->leave_clean = r->served_by != ROUTE_SELF || !s->view->local_lost ||
-                     s->view->local_wait_ms > 0;
+    r->leave_clean =
+        !s->ev->stopped && (r->served_by != ROUTE_SELF ||
+                            !s->view->local_lost || s->view->local_wait_ms > 0);
     return r->leave_clean;
 }
 
@@ -598,6 +586,8 @@ step_opening(struct route *r, const struct scene *s)
         r->served_by = r->peer;
         return enter(r, s, ROUTE_REDIRECTED, NULL, ROUTE_DO_NOTHING);
     case ROUTE_EV_REFUSED:
+        if (s->ev->unanswered)
+            r->tried &= ~route_bit(r->peer);
         if (still_served(r, s))
             return stay_or_open(r, s);
         return next_route(r, s, s->ev->why, false);
@@ -669,15 +659,15 @@ route_step(struct route *r, const struct route_options *opt,
 }
 
 void
-route_left(struct route *r, bool dirty)
+route_left(struct route *r)
 {
     r->left = true;
-    if (!dirty)
-        return;
-    if (r->served_by == ROUTE_SELF)
-        r->suspect_self = rule_kept(RULE_SUSPECT_SELF);
-    else if (rule_kept(RULE_SUSPECT_PEER))
-        r->suspect_peers |= route_bit(r->served_by);
+}
+
+void
+route_renumber(struct route *r, uint64_t seen)
+{
+    r->generation = (seen > r->generation ? seen : r->generation) + 1;
 }
 
 /* A time that has passed was waited for with something else, which is looked

@@ -17,6 +17,15 @@
 #define ROUTE_PEERS_MAX 64
 #define ROUTE_SELF      (-1) /* this host, where a peer's index may stand */
 
+/* route_bit - the set of one peer; empty for any other host. */
+static inline uint64_t
+route_bit(int peer)
+{
+    return peer < 0 ? 0 : UINT64_C(1) << peer;
+}
+
+struct suspects;
+
 /* While a decision waits for news of the peers, they are asked this often. */
 #define ROUTE_REFRESH_MS 100
 
@@ -31,8 +40,6 @@ enum route_phase {
 
 struct route_options {
     size_t npeers;
-    bool reservations; /* fence = pr: suspects can be fenced; without, their
-                          writes' ranges are waited for (orphans.h) */
     unsigned failback_after_ms, failback_max_ms, failback_jitter_ms;
     unsigned settle_ms;    /* at start, how long our own paths may take */
     unsigned retry_ms;     /* QUEUEING: pause between two rounds of asking */
@@ -79,6 +86,7 @@ struct route_view {
     uint64_t oldest_ms;     /* age of the oldest request in flight; 0: none */
     bool held; /* somebody met trouble on the route, and will tell of it */
     const struct route_peer *peers; /* options.npeers of them */
+    const struct suspects *suspects;
 };
 
 enum route_event_kind {
@@ -102,12 +110,15 @@ struct route_event {
     int peer;        /* ROUTE_EV_REDIRECT */
     const char *why; /* for people, or NULL */
     uint64_t for_ms; /* ROUTE_EV_REDIRECT: ends by itself; 0: never */
+    /* ROUTE_EV_REFUSED: */
+    bool unanswered; /* the peer has not said no, and may be asked again */
+    bool stopped;    /* requests were stopped for the move: none can stay */
 };
 
 enum route_do {
     ROUTE_DO_NOTHING,
     /* Leave the present route (cleanly if r->leave_clean), then open one to
-     * r->peer under r->generation, fencing r's suspects.  With none, and
+     * r->peer under r->generation, fencing the suspects.  With none, and
      * cleanly, it may be asked for first: while requests still flow, so that
      * the present route is the one to stay on should that fail. */
     ROUTE_DO_OPEN,
@@ -116,6 +127,7 @@ enum route_do {
     ROUTE_DO_HOME,
 };
 
+/* Others may read the fields; only route.c writes them. */
 struct route {
     enum route_phase phase;
     uint64_t since_ms;   /* of the phase */
@@ -131,17 +143,6 @@ struct route {
     int wanted;       /* by order: this peer first; ROUTE_SELF: any */
     /* of a manual redirection: when it ends by itself; 0: it does not */
     uint64_t manual_until_ms;
-
-    /* through whom an orphan of ours may still travel */
-    bool suspect_self;
-    uint64_t suspect_peers; /* bit i: peer i */
-
-    /* without reservations: of these suspects no ranges are known, since a
-     * predecessor's writes are meant; the whole LUN waits for them */
-    bool unknown_self;
-    uint64_t unknown_peers;
-    /* a suspect that nobody can fence or ask: no route until it is cleared */
-    bool stray;
 
     bool pace;            /* this round looks for peers that are not slow */
     uint64_t bar_ms;      /* this round looks for a route that is better than
@@ -167,10 +168,12 @@ struct route {
 
 /* route_init - begin at now_ms: QUEUEING, nothing known.
  *
- * The caller then sets generation and suspects from what its predecessor
- * left on disk. */
+ * generation: the last one that a predecessor may have used */
 void route_init(struct route *r, const struct route_options *opt,
-                uint64_t now_ms);
+                uint64_t generation, uint64_t now_ms);
+
+/* route_renumber - begin a generation above both the last one and seen. */
+void route_renumber(struct route *r, uint64_t seen);
 
 /* route_step - what to do about an event.
  *
@@ -182,21 +185,8 @@ enum route_do route_step(struct route *r, const struct route_options *opt,
                          const struct route_view *view,
                          const struct route_event *ev, uint64_t now_ms);
 
-/* route_left - the present route has been left, until the next arrival; dirty:
- * a write, trim or zero that went over it was not answered, so that its carrier
- * is a suspect. */
-void route_left(struct route *r, bool dirty);
-
-/* route_cleared - nothing that went by way of peer (or ROUTE_SELF) is under
- * way any more. */
-void route_cleared(struct route *r, int peer);
-
-/* route_still_right - may the action go on, now that route_left has told
- * whether there are suspects?  Only without reservations, or with a
- * stray, can it be false: then step with ROUTE_EV_REFUSED or
- * ROUTE_EV_HOME_FAILED instead. */
-bool route_still_right(const struct route *r, const struct route_options *opt,
-                       const struct route_view *view);
+/* route_left - the present route has been left, until the next arrival. */
+void route_left(struct route *r);
 
 /* route_next_ms - when route_step wants a TICK at the latest. */
 uint64_t route_next_ms(const struct route *r, const struct route_options *opt,

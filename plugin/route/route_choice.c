@@ -2,32 +2,12 @@
 /* Where the route may go next: no I/O, no clock, no thread. */
 #include "plugin/route/route_choice.h"
 
-/* Without reservations nobody can be fenced.  Writes whose ranges are known
- * are waited for by the gate; for those of a predecessor the route waits here:
- * until they have come back (ours), or for the very proxy that may hold them.
- * Home goes nobody while our own paths still hold a write: it was perhaps
- * they that hung.  peer ROUTE_SELF: going home. */
+#include "plugin/route/suspects.h"
+
 static bool
-suspects_allow(const struct route *r, const struct scene *s, int peer)
+is_allowed(const struct scene *s, int peer)
 {
-    if (r->stray)
-        return false;
-    if (s->opt->reservations)
-        return true;
-    if (s->view->local_orphans > 0 &&
-        (r->unknown_self || (r->suspect_self && peer == ROUTE_SELF)))
-        return false;
-    return (r->unknown_peers & ~route_bit(peer)) == 0;
-}
-
-bool
-route_still_right(const struct route *r, const struct route_options *opt,
-                  const struct route_view *view)
-{
-    const struct scene s = {.opt = opt, .view = view};
-
-    return suspects_allow(r, &s,
-                          r->phase == ROUTE_OPENING ? r->peer : ROUTE_SELF);
+    return !suspects_obstacle(s->view->suspects, peer, s->view->local_orphans);
 }
 
 uint64_t
@@ -54,9 +34,10 @@ is_better(const struct route *r, const struct scene *s, uint64_t lag_ms,
 uint64_t
 route_victims(const struct route *r, const struct scene *s, int peer)
 {
-    uint64_t all = r->suspect_peers | (r->left ? 0 : route_bit(r->served_by));
+    uint64_t all = suspects_peers(s->view->suspects) |
+                   (r->left ? 0 : route_bit(r->served_by));
 
-    return s->opt->reservations ? all & ~route_bit(peer) : 0;
+    return s->view->suspects->fences ? all & ~route_bit(peer) : 0;
 }
 
 static bool
@@ -82,7 +63,7 @@ may_open(const struct route *r, const struct scene *s, int peer)
     uint64_t age_ms = p->heard_ms < s->now_ms ? s->now_ms - p->heard_ms : 0;
 
     return p->ready && !(r->tried & route_bit(peer)) && !(r->pace && p->slow) &&
-           suspects_allow(r, s, peer) && is_better(r, s, p->lag_ms, age_ms) &&
+           is_allowed(s, peer) && is_better(r, s, p->lag_ms, age_ms) &&
            !is_spared(r, s, peer);
 }
 
@@ -99,7 +80,8 @@ route_choose_peer(const struct route *r, const struct scene *s)
 
         if (!may_open(r, s, i))
             continue;
-        if ((r->suspect_peers & route_bit(i)) || i == r->served_by)
+        if ((suspects_peers(s->view->suspects) & route_bit(i)) ||
+            i == r->served_by)
             return i;
         found[slow][n[slow]++] = i;
     }
@@ -125,7 +107,7 @@ route_home_possible(const struct route *r, const struct scene *s)
     if (r->served_by != ROUTE_SELF &&
         !is_better(r, s, s->view->local_lag_ms, 0))
         return false;
-    return suspects_allow(r, s, ROUTE_SELF) && !is_spared(r, s, ROUTE_SELF);
+    return is_allowed(s, ROUTE_SELF) && !is_spared(r, s, ROUTE_SELF);
 }
 
 bool

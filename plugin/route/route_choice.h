@@ -13,13 +13,6 @@ struct scene {
     uint64_t now_ms;
 };
 
-/* route_bit - a peer's index in a set of peers; ROUTE_SELF: the empty set. */
-static inline uint64_t
-route_bit(int peer)
-{
-    return peer < 0 ? 0 : UINT64_C(1) << peer;
-}
-
 /* route_choose_peer - the peer to ask next, or ROUTE_SELF: the one that was
  * ordered; one that may hold orphans of ours, since opening there fences
  * nobody; else one of those that are not slow, by opt->spread.  That number is

@@ -4,7 +4,7 @@
  * Threads.  The router's own thread is the only one that steps the route, opens
  * and closes sessions and moves the gate forward.  It waits for news: peers,
  * the LUN and the gate tell it when what it has asked for is there; and for the
- * host's own disk, which must know before anybody acts on it (router_save).
+ * host's own disk, which must know before anybody acts on it (router_save_move).
  * Workers and the status socket post events and read the copies under lock.
  */
 #include "plugin/route/router_impl.h"
@@ -46,74 +46,6 @@ struct lun *
 router_own_lun(struct router *r)
 {
     return r->lun;
-}
-
-void
-router_post(struct router *r, const struct news *n)
-{
-    size_t i = 0;
-
-    SCOPED_LOCK(&r->lock);
-    while (i < r->nevents && r->events[i].serial != n->serial)
-        i++;
-    if (i < EVENTS_MAX)
-        r->events[i] = *n;
-    if (i == r->nevents && i < EVENTS_MAX)
-        r->nevents++;
-    r->changed = true;
-    pthread_cond_signal(&r->wake);
-}
-
-void
-router_poke(void *opaque)
-{
-    struct router *r = opaque;
-
-    SCOPED_LOCK(&r->lock);
-    r->changed = true;
-    pthread_cond_signal(&r->wake);
-}
-
-void
-router_report_error(struct router *r, enum route_event_kind kind,
-                    uint64_t serial, int error)
-{
-    struct news n = {.ev = {.kind = kind, .peer = ROUTE_SELF},
-                     .serial = serial};
-
-    if (kind == ROUTE_EV_LOCAL_ERROR)
-        monitor_path_error(r->monitor, error);
-    if (!gate_hold_serial(&r->gate, serial))
-        return;
-    switch (kind) {
-    case ROUTE_EV_LOCAL_ERROR:
-        atomic_store(&r->failed_serial, serial);
-        snprintf(n.why, sizeof n.why, "path error: %s", strerror(-error));
-        break;
-    case ROUTE_EV_FENCED:
-        snprintf(n.why, sizeof n.why, "reservation conflict");
-        break;
-    case ROUTE_EV_PEER_DRAINS:
-        snprintf(n.why, sizeof n.why, "the peer is draining");
-        break;
-    case ROUTE_EV_PEER_ERROR:
-        snprintf(n.why, sizeof n.why, "the peer reported an error: %s",
-                 strerror(-error));
-        break;
-    default:
-        snprintf(n.why, sizeof n.why, "connection to the peer lost");
-        break;
-    }
-    if (kind != ROUTE_EV_FENCED && error == -EBADE)
-        snprintf(n.why, sizeof n.why, "reservation conflict at the peer");
-    router_post(r, &n);
-}
-
-bool
-router_is_closing(struct router *r)
-{
-    SCOPED_LOCK(&r->lock);
-    return r->closing;
 }
 
 /* ---- the router's thread ----------------------------------------------- */
@@ -160,6 +92,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .oldest_ms = g.oldest_inside_ms,
         .held = gate_is_held(&r->gate),
         .peers = peers,
+        .suspects = &r->suspects,
     };
     r->latency_ms = m->verdict.latency_ms;
     router_learn_protection(r, view);
@@ -237,6 +170,9 @@ handle(struct router *r, const struct route_event *ev,
     enum route_do act =
         route_step(&r->route, &r->route_opt, view, ev, clock_ms());
 
+    if (ev->kind == ROUTE_EV_OPENED || ev->kind == ROUTE_EV_HOME)
+        LOCKED(&r->lock, suspects_arrived(&r->suspects, r->route.peer,
+                                          view->local_orphans));
     tell(r, before);
     tell_latch(r, was_shut);
     if (before == ROUTE_LOCAL && r->route.phase != before)
@@ -246,8 +182,11 @@ handle(struct router *r, const struct route_event *ev,
         peers_refresh(r->peers);
     router_begin_move(r, act);
     publish(r, view);
-    if (route_holds(before) && !route_holds(r->route.phase))
-        router_settled(r);
+    if (route_holds(before) && !route_holds(r->route.phase)) {
+        point_pass(POINT_FORGET);
+        router_save_carrier(r, false);
+        point_pass(POINT_FORGOTTEN);
+    }
 }
 
 /* What the router's thread sees for itself. */
@@ -313,7 +252,7 @@ next_look(struct router *r, const struct route_view *view)
 {
     uint64_t now = clock_ms();
     uint64_t next = route_next_ms(&r->route, &r->route_opt, view, now);
-    bool soon = r->route.phase == ROUTE_REDIRECTED || router_has_suspects(r) ||
+    bool soon = r->route.phase == ROUTE_REDIRECTED || r->suspects.n > 0 ||
                 r->move.act != ROUTE_DO_NOTHING || r->parting;
     uint64_t idle = now + (soon ? 100 : is_at_rest(r, view) ? REST_MS : 1000);
 
@@ -334,6 +273,9 @@ next_event(struct router *r, const struct monitor_status *m, bool *ticked,
         return false;
     if (noticed(r, n) || next_posted(r, n))
         return true;
+    /* Whoever leaves a write unfinished reports it; nothing depends on that. */
+    if (gate_dirty(&r->gate) && router_reopen(r, "a write did not complete"))
+        return next_posted(r, n);
     *ticked = true;
     n->ev = (struct route_event){.kind = ROUTE_EV_TICK};
     if (m->verdict.state == VERDICT_LOST || m->verdict.state == VERDICT_SLOW ||
@@ -356,8 +298,7 @@ router_thread(void *opaque)
 
         if (!moved) {
             look(r, &view, peers, &m);
-            router_choose_fencing(r, &view);
-            router_tend_suspects(r);
+            router_tend_suspects(r, &view);
             router_tend_asides(r, &view);
         }
         while (!router_is_closing(r) && next_event(r, &m, &ticked, &n)) {

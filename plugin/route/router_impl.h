@@ -1,20 +1,23 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What the parts of the router share: its state, and who guards what.
  *
- * router.c steps, router_move.c performs, router_start.c begins and ends it,
- * router_order.c takes orders, router_status.c tells, router_lun.c knows the
- * LUN's looks, router_suspects.c through whom writes of ours may still travel.
+ * Each file calls only those below it:
  *
- * Who carries the I/O?  One place leads, the others follow it:
+ *   router_start.c     starts and stops the router
+ *   router_status.c    answers status queries
+ *   router.c           the router's thread: passes events to route.c
+ *   router_move.c      leaves one route and opens the next
+ *   router_suspects.c  saves, asks and forgets suspects
+ *   router_lun.c       the LUN's size, identity and write protection
+ *   router_events.c    errors and commands from other threads
  *
- *  router.route     served_by, unless left: this leads.  phase and peer are
- * what is decided, and may be ahead of it while the route moves gate.route
- * where a request goes that enters now; nowhere while held router.session   the
- * connections to served_by, where that is a peer router.shown     a copy of
- * router.route for other threads, a step behind peer.serves      so that
- * connections which stand by to it are asked oftener on disk          everybody
- * who may hold writes of ours: served_by, who is about to take over, and
- * suspects; written before it is true
+ * router.route.served_by says who carries the I/O, unless the route was left.
+ * These follow it:
+ *
+ *   gate.route      where a request goes now; nowhere while the gate is held
+ *   router.session  the connections to served_by, if that is a peer
+ *   router.shown    a copy of router.route for other threads, a step behind
+ *   the state file  served_by, its successor and all suspects, written first
  */
 #ifndef DETOUR_PLUGIN_ROUTER_IMPL_H
 #define DETOUR_PLUGIN_ROUTER_IMPL_H
@@ -30,10 +33,9 @@
 #include "plugin/route/peers.h"
 #include "plugin/route/router.h"
 #include "plugin/route/state.h"
+#include "plugin/route/suspects.h"
 #include "common/link/tlsdir.h"
 
-/* the first try to register or fence; a stop waits for it */
-#define REGISTER_MS 1000
 /* a peer that was ordered stays connected this long */
 #define ASKED_MS 60000
 
@@ -47,13 +49,6 @@ struct news {
     struct route_event ev;
     uint64_t serial; /* of the gate's opening it is about; 0: an order */
     char why[320];   /* ev.why may point here */
-};
-
-/* A suspect that is no peer for this LUN any more: a predecessor left writes
- * with it, and the configuration was changed since. */
-struct stray {
-    char name[STATE_NAME_MAX];
-    const struct config_host *host; /* NULL: no section [host] either */
 };
 
 /* Without reservations: a suspect is asked, aside from the route, whether what
@@ -88,7 +83,8 @@ struct move {
 struct errand {
     pthread_t thread;
     bool sent; /* until its end was heard of: the rest is the thread's */
-    bool fences;
+    const struct config_host *fence[SUSPECTS_MAX];
+    size_t nfence;
     bool insists; /* no route serves meanwhile */
     int error;
     const struct config_host *at; /* who could not be fenced */
@@ -125,12 +121,9 @@ struct router {
     bool local_on_disk; /* whatever a successor finds, it has local set */
     int save_error;     /* of the last try to put state on disk; 0: none */
     struct drain drain;
-    bool reserved;    /* we or a peer have seen the LUN's reservation */
-    uint64_t keyless; /* bit i: peer i writes, or wrote for us, without a key */
-    bool keyless_inherited; /* the same for a predecessor's suspects */
-    struct limit tries;     /* lines about tries to open a route */
+    struct limit tries; /* lines about tries to open a route */
 
-    /* route_opt.reservations is set for good: writes need not be tracked */
+    /* suspects_always_fenced: writes need not be tracked */
     atomic_bool always_fences;
     _Atomic unsigned latency_ms; /* of local probes */
     _Atomic uint32_t block_size; /* of the LUN; 0: nobody was told yet */
@@ -146,10 +139,9 @@ struct router {
     struct news events[EVENTS_MAX];
     size_t nevents;
     int asked_peer; /* an order named it and it was not ready; or ROUTE_SELF */
-    uint64_t asked_ms;                    /* when */
-    struct route shown;                   /* copy of route */
-    struct stray strays[STATE_HOSTS_MAX]; /* written by the router's thread */
-    size_t nstrays;
+    uint64_t asked_ms;        /* when */
+    struct route shown;       /* copy of route */
+    struct suspects suspects; /* the router's thread writes, and reads freely */
     char dead[STATE_NAME_MAX]; /* by order: to be forgotten; "": nobody */
     char dead_by[64];          /* whose order */
     struct peers_lun want;     /* identity and size to ask peers for */
@@ -169,14 +161,7 @@ router_lun_name(const struct router *r)
     return r->opt.lun->name;
 }
 
-/* router_patience_ms - time for a registration or a fence on local paths, of
- * which late in a row had too little. */
-static inline unsigned
-router_patience_ms(const struct router *r, unsigned late, unsigned most_ms)
-{
-    return clock_patience_ms(REGISTER_MS, late, most_ms) +
-           TIMERS_FENCE_COMMANDS * r->latency_ms;
-}
+/* ---- router_events.c ----------------------------------------------------- */
 
 /* router_post - append an event for the router's thread.
  *
@@ -184,6 +169,12 @@ router_patience_ms(const struct router *r, unsigned late, unsigned most_ms)
  * sender has held the gate.  threads: any; r->lock not held
  */
 void router_post(struct router *r, const struct news *n);
+
+/* router_reopen - hold the gate, and have the route left and opened again,
+ * which fences.  The router's thread only.
+ *
+ * returns: false: the gate was not open */
+bool router_reopen(struct router *r, const char *why);
 
 /* router_is_closing - are we told to end?  threads: any */
 bool router_is_closing(struct router *r);
@@ -246,64 +237,28 @@ void router_want(struct router *r, const struct monitor_status *m,
  * router's thread only, while it has time. */
 void router_keep_proofs(struct router *r);
 
-/* ---- router_fencing.c; the router's thread only ------------------------- */
-
-/* router_choose_fencing - with fence = pr, set route_opt.reservations: can
- * suspects be fenced now, or must they be waited for?  Between two moves. */
-void router_choose_fencing(struct router *r, const struct route_view *view);
-
-/* router_is_keyless - may a write that was sent without a key be in flight at a
- * suspect or one of peers? */
-bool router_is_keyless(const struct router *r, uint64_t peers);
-
-/* router_forget_fenced - a route is about to open; if that took fencing all
- * suspects, no write has to wait for their ranges. */
-void router_forget_fenced(struct router *r);
-
 /* ---- router_suspects.c; the router's thread only, or before it is ------- */
 
 /* router_inherit_suspects - from r->state, what a predecessor left. */
 void router_inherit_suspects(struct router *r);
 
-/* router_judge_strays - set route.stray anew for route_opt.reservations. */
-void router_judge_strays(struct router *r);
+/* router_host - a peer or ROUTE_SELF, as suspects.h describes hosts. */
+struct suspect router_host(const struct router *r, int peer);
 
-/* router_has_suspects - is there anybody to wait for? */
-bool router_has_suspects(const struct router *r);
-
-/* router_bit - of a peer's index, ROUTE_SELF: none, in a set of peers. */
-static inline uint64_t
-router_bit(int peer)
-{
-    return peer == ROUTE_SELF ? 0 : UINT64_C(1) << peer;
-}
-
-/* router_save - put on disk who may hold writes of ours, and whom we use or
- * are about to use: our own paths (local), a set of peers.
+/* router_save_move - put on disk the suspects, who carries the I/O, and who is
+ * about to (to).
  *
  * errors:  as state_save, and logged when it is not that of the last try */
-int router_save(struct router *r, bool local, uint64_t peers);
+int router_save_move(struct router *r, int to);
 
-/* router_settled - the route is open and has cleared suspects, or a move came
- * to nothing: save who carries the I/O, and nobody else. */
-void router_settled(struct router *r);
-
-/* router_add_fences - whom the peer that is asked has to fence.
+/* router_save_carrier - the same when no move is under way.
  *
- * errors:  -E2BIG more suspects than an export's name holds */
-int router_add_fences(struct router *r, struct peers_request *rq);
+ * local: the local paths stay on record, though no route uses them */
+int router_save_carrier(struct router *r, bool local);
 
-/* router_must_fence - coming home, is there anybody to be fenced but us? */
-bool router_must_fence(const struct router *r);
-
-/* router_fence_suspects - fence them ourselves.  The errand's thread only.
- *
- * errors:  as lun_fence; *which: at whom it failed */
-int router_fence_suspects(struct router *r, const struct config_host **which);
-
-/* router_tend_suspects - carry out confirm-dead; without reservations see
- * whose writes have come back. */
-void router_tend_suspects(struct router *r);
+/* router_tend_suspects - between two moves: choose between fencing and waiting,
+ * carry out confirm-dead, and see whose writes have ended. */
+void router_tend_suspects(struct router *r, const struct route_view *view);
 
 /* router_ask_suspects - without reservations: ask a suspect that the route
  * does not lead to whether our writes have come back. */

@@ -62,9 +62,9 @@ router_learn_protection(struct router *r, const struct route_view *view)
 
     for (size_t i = 0; i < n; i++)
         if (peers[i].readonly)
-            readonly |= router_bit((int)i);
+            readonly |= route_bit((int)i);
         else if (peers[i].ready)
-            writable |= router_bit((int)i);
+            writable |= route_bit((int)i);
     SCOPED_LOCK(&r->lock);
     r->were_readonly |= readonly;
     r->lifted = (r->lifted | (r->were_readonly & writable)) & ~readonly;
@@ -86,7 +86,7 @@ router_want(struct router *r, const struct monitor_status *m,
 }
 
 /* One that is lost is found again, or the identity decides: nothing waits for
- * it.  What router_save could not write may be incomplete, and goes first. */
+ * it.  A state that could not be saved may be incomplete, and goes first. */
 void
 router_keep_proofs(struct router *r)
 {

@@ -26,12 +26,25 @@
 #include "plugin/route/parting.h"
 #include "plugin/route/router_impl.h"
 
-#define CLOSING_MS 1000 /* for what is under way, once we are told to end */
+/* the first try to register or fence; a stop waits for it */
+#define REGISTER_MS 1000
+/* A fence cannot go on where the last try ended, so its time keeps doubling. */
+#define FENCE_MOST_MS 32000
+#define CLOSING_MS    1000 /* for what is under way, once we are told to end */
 
 static uint64_t
 at_most_patience(uint64_t ms)
 {
     return ms < VERDICT_PATIENCE_MS ? ms : VERDICT_PATIENCE_MS;
+}
+
+/* Time for a registration or a fence on local paths, of
+ * which late in a row had too little. */
+static unsigned
+patience_ms(const struct router *r, unsigned late, unsigned most_ms)
+{
+    return clock_patience_ms(REGISTER_MS, late, most_ms) +
+           TIMERS_FENCE_COMMANDS * r->latency_ms;
 }
 
 /* ---- leaving a route --------------------------------------------------- */
@@ -52,22 +65,26 @@ is_lost(struct router *r)
 
 /* At once: what is under way is given up. */
 static void
-leave_now(struct router *r)
+leave_now(struct router *r, bool orderly)
 {
     struct session *s = r->session;
+    struct suspect carrier = router_host(r, r->route.served_by);
+    struct unfinished unfinished;
     bool clean, out;
 
     if (r->route.left)
         return;
     gate_hold(&r->gate);
-    clean = out = r->route.leave_clean && gate_drain(&r->gate, 0);
+    clean = out = orderly && gate_drain(&r->gate, 0);
     while (!out) {
         gate_cut(&r->gate);
         if (s)
             session_break(s);
         out = gate_drain(&r->gate, clock_ms() + 20);
     }
-    route_left(&r->route, gate_dirty(&r->gate));
+    unfinished = gate_unfinished(&r->gate);
+    LOCKED(&r->lock, suspects_left(&r->suspects, &carrier, unfinished));
+    route_left(&r->route);
     r->session = NULL;
     if (!s)
         lun_release(r->lun);
@@ -75,9 +92,7 @@ leave_now(struct router *r)
         parting_begin(&r->parting, s, lun_flushes(r->lun));
     else
         session_close(s);
-    SCOPED_LOCK(&r->lock);
-    r->session_size = UINT64_MAX;
-    r->shown = r->route; /* its suspects: the next peer may take seconds */
+    LOCKED(&r->lock, r->session_size = UINT64_MAX);
 }
 
 /* ---- what a step waits for ---------------------------------------------- */
@@ -85,13 +100,11 @@ leave_now(struct router *r)
 uint64_t
 router_peers_to_keep(struct router *r)
 {
-    uint64_t keep = r->route.suspect_peers;
+    uint64_t keep = suspects_peers(&r->suspects) | route_bit(r->route.wanted);
 
-    if (r->route.wanted != ROUTE_SELF)
-        keep |= UINT64_C(1) << r->route.wanted;
     SCOPED_LOCK(&r->lock);
-    if (r->asked_peer != ROUTE_SELF && clock_ms() < r->asked_ms + ASKED_MS)
-        keep |= UINT64_C(1) << r->asked_peer;
+    if (clock_ms() < r->asked_ms + ASKED_MS)
+        keep |= route_bit(r->asked_peer);
     return keep;
 }
 
@@ -106,7 +119,7 @@ may_prepare(struct router *r, enum route_do act)
         return false;
     if (act == ROUTE_DO_HOME)
         return r->session != NULL; /* nothing of ours is under way here */
-    return act == ROUTE_DO_OPEN && !router_has_suspects(r) &&
+    return act == ROUTE_DO_OPEN && r->suspects.n == 0 &&
            !gate_dirty(&r->gate) && r->route.served_by != r->route.peer;
 }
 
@@ -127,18 +140,6 @@ failed(struct news *n, enum route_event_kind kind, const char *fmt, ...)
     return true;
 }
 
-/* Put on disk whom we are about to use (to), and whom we use still.  Local
- * paths stay on record until a peer serves, so that they can be used again
- * should the disk fail meanwhile. */
-static int
-save_move(struct router *r, int to)
-{
-    int from = r->route.left ? to : r->route.served_by;
-    bool local = to == ROUTE_SELF || from == ROUTE_SELF || r->local_on_disk;
-
-    return router_save(r, local, router_bit(to) | router_bit(from));
-}
-
 /* GO for route.peer, with the suspects of this moment. */
 static int
 ask(struct router *r)
@@ -153,11 +154,15 @@ ask(struct router *r)
             TIMERS_FENCE_COMMANDS *
                 at_most_patience(r->shown_peers[r->route.peer].lag_ms),
     };
-    int e = router_add_fences(r, &rq);
+    const struct config_host *hosts[SUSPECTS_MAX];
+    int e;
 
+    rq.nfence = suspects_to_fence(&r->suspects, rq.peer, hosts);
+    if (rq.nfence > EXPORT_FENCE_MAX)
+        return -E2BIG;
+    memcpy(rq.fence, hosts, rq.nfence * sizeof *hosts);
     point_pass(POINT_SAVE);
-    if (e == 0)
-        e = save_move(r, rq.peer);
+    e = router_save_move(r, rq.peer);
     point_pass(POINT_SAVED);
     if (e < 0)
         return e;
@@ -199,7 +204,7 @@ hear_peer(struct router *r, struct news *n)
         log_info("lun %s: peer %s has seen generation %llu of this client: "
                  "continuing from there",
                  router_lun_name(r), asked_host(r), (unsigned long long)newest);
-        r->route.generation = newest + 1;
+        route_renumber(&r->route, newest);
         r->move.renumbered = true;
         return hear_peer(r, n);
     }
@@ -207,10 +212,9 @@ hear_peer(struct router *r, struct news *n)
         /* GO may have been granted and the answer lost: harmless, since
          * no write follows under this generation. */
         log_debug("lun %s: GO: %s", router_lun_name(r), strerror(-e));
-    if (e == -EAGAIN) /* it has not said no */
-        r->route.tried &= ~router_bit(r->route.peer);
     failed(n, ROUTE_EV_REFUSED, "peer %s: %s", asked_host(r),
            why[0] ? why : strerror(-e));
+    n->ev.unanswered = e == -EAGAIN;
     log_warning("lun %s: route to %s refused (generation %llu): %s",
                 router_lun_name(r), asked_host(r),
                 (unsigned long long)r->route.generation, n->why);
@@ -232,8 +236,8 @@ paths_are_usable(struct router *r)
 static int
 register_patiently(struct router *r, const struct errand *x)
 {
-    unsigned ms = router_patience_ms(r, x->late_registers,
-                                     r->opt.lun->timers.open_timeout);
+    unsigned ms =
+        patience_ms(r, x->late_registers, r->opt.lun->timers.open_timeout);
     uint64_t until_ms =
         clock_ms() + (uint64_t)TIMERS_REGISTER_COMMANDS * r->latency_ms;
     int e;
@@ -246,6 +250,25 @@ register_patiently(struct router *r, const struct errand *x)
     return e;
 }
 
+static int
+fence_suspects(struct router *r, struct errand *x)
+{
+    unsigned ms = patience_ms(r, x->late_fences, FENCE_MOST_MS);
+    int e = 0;
+
+    point_pass(POINT_HOME_REGISTERED);
+    for (size_t i = 0; e == 0 && i < x->nfence; i++) {
+        x->at = x->fence[i];
+        if (router_is_closing(r))
+            return -ESHUTDOWN;
+        log_warning("lun %s: fencing host %s: it may hold stale writes",
+                    router_lun_name(r), x->at->name);
+        e = lun_fence(r->lun, x->at->number, clock_ms() + ms);
+    }
+    x->late_fences = e == -ETIMEDOUT ? x->late_fences + 1 : 0;
+    return e;
+}
+
 static void *
 run_errand(void *opaque)
 {
@@ -254,10 +277,8 @@ run_errand(void *opaque)
 
     x->error = register_patiently(r, x);
     x->late_registers = x->error == -ETIMEDOUT ? x->late_registers + 1 : 0;
-    if (x->error == 0 && x->fences) {
-        point_pass(POINT_HOME_REGISTERED);
-        x->error = router_fence_suspects(r, &x->at);
-    }
+    if (x->error == 0 && x->nfence > 0)
+        x->error = fence_suspects(r, x);
     atomic_store(&x->done, true);
     router_poke(r);
     return NULL;
@@ -269,7 +290,8 @@ send_errand(struct router *r, bool fences)
     struct errand *x = &r->errand;
     int e;
 
-    x->fences = fences;
+    x->nfence =
+        fences ? suspects_to_fence(&r->suspects, ROUTE_SELF, x->fence) : 0;
     x->insists = r->route.phase == ROUTE_RETURNING && r->route.left;
     x->at = NULL;
     atomic_store(&x->done, false);
@@ -321,7 +343,7 @@ hear_lun(struct router *r, bool fences, struct news *n)
 static int
 save_home(struct router *r, struct news *n)
 {
-    int e = save_move(r, ROUTE_SELF);
+    int e = router_save_move(r, ROUTE_SELF);
 
     if (r->local_on_disk)
         return 0;
@@ -353,9 +375,10 @@ prepare(struct router *r, struct news *n)
         /* The route that serves meanwhile is in trouble: whatever the peer is
          * about to answer, it would have to be asked again. */
         stop_asking(r);
-        r->route.tried &= ~router_bit(r->route.peer);
-        return failed(n, ROUTE_EV_REFUSED,
-                      "peer %s: failover attempt cancelled", asked_host(r));
+        failed(n, ROUTE_EV_REFUSED, "peer %s: failover attempt cancelled",
+               asked_host(r));
+        n->ev.unanswered = true;
+        return true;
     } else {
         e = hear_peer(r, n);
         if (e == 0) /* others stand by, should it have to be asked again */
@@ -385,7 +408,7 @@ static bool
 leave(struct router *r, struct news *n)
 {
     bool home = r->move.act == ROUTE_DO_HOME;
-    struct route_view view = {0};
+    const struct suspect *obstacle;
     struct lun_status st;
 
     if (!r->route.left && r->route.leave_clean) {
@@ -395,31 +418,44 @@ leave(struct router *r, struct news *n)
     }
     /* Nothing in flight is abandoned for a peer that cannot be recorded. */
     if (!home && !r->route.left && !r->session && !r->move.asked &&
-        save_move(r, r->route.peer) < 0) {
-        r->route.leave_clean = false; /* the gate is held: it cannot stay */
-        return failed(n, ROUTE_EV_REFUSED, "cannot save state: %s",
-                      strerror(-r->save_error));
+        router_save_move(r, r->route.peer) < 0) {
+        failed(n, ROUTE_EV_REFUSED, "cannot save state: %s",
+               strerror(-r->save_error));
+        n->ev.stopped = true;
+        return true;
     }
-    leave_now(r);
+    leave_now(r, r->route.leave_clean);
     lun_get_status(r->lun, &st);
-    view.local_orphans = st.orphans; /* leaving has perhaps made some */
-    if (!route_still_right(&r->route, &r->route_opt, &view)) {
+    obstacle = suspects_obstacle(&r->suspects,
+                                 home ? ROUTE_SELF : r->route.peer, st.orphans);
+    if (obstacle) { /* leaving has made it one */
         stop_asking(r);
-        return failed(n, home ? ROUTE_EV_HOME_FAILED : ROUTE_EV_REFUSED,
-                      "writes of this plugin or its predecessor are in flight "
-                      "on the local paths and cannot be fenced");
+        return failed(
+            n, home ? ROUTE_EV_HOME_FAILED : ROUTE_EV_REFUSED,
+            "host %s may hold stale writes that this route cannot fence",
+            obstacle->name);
     }
     point_pass(home ? POINT_HOME_LEFT : POINT_LEFT);
     /* A GO that fenced nobody is good only if nobody has to be fenced. */
-    if (r->move.asked && router_has_suspects(r)) {
+    if (r->move.asked && r->suspects.n > 0) {
         log_info("lun %s: writes were abandoned: repeating the request to %s, "
                  "with fencing",
                  router_lun_name(r), asked_host(r));
         stop_asking(r);
-        r->route.generation++;
+        route_renumber(&r->route, 0);
     }
     go_on(r, MOVE_ARRIVE);
     return false;
+}
+
+/* No write has to wait for those that were fenced, nor for those that the new
+ * route's proxy has waited for. */
+static void
+release_ranges(struct router *r, int to)
+{
+    for (int i = ROUTE_SELF; i < (int)r->route_opt.npeers; i++)
+        if (r->suspects.fences || (i == to && i != ROUTE_SELF))
+            gate_clear(&r->gate, i, gate_serial(&r->gate));
 }
 
 static bool
@@ -433,9 +469,7 @@ arrive_at_peer(struct router *r, struct news *n)
     s = r->session = r->move.asked;
     r->move.asked = NULL;
     LOCKED(&r->lock, r->session_size = session_limits(s)->size);
-    /* Its proxy has waited for what an older session had left there. */
-    gate_clear(&r->gate, r->route.peer, gate_serial(&r->gate));
-    router_forget_fenced(r);
+    release_ranges(r, r->route.peer);
     gate_open_peer(&r->gate, r->route.peer, s);
     point_pass(POINT_OPENED);
     *n = (struct news){.ev = {.kind = ROUTE_EV_OPENED}};
@@ -445,7 +479,8 @@ arrive_at_peer(struct router *r, struct news *n)
 static bool
 arrive_home(struct router *r, struct news *n)
 {
-    bool fences = router_must_fence(r);
+    const struct config_host *hosts[SUSPECTS_MAX];
+    bool fences = suspects_to_fence(&r->suspects, ROUTE_SELF, hosts) > 0;
     struct lun_status st;
     int e = 0;
 
@@ -465,7 +500,7 @@ arrive_home(struct router *r, struct news *n)
     if (!r->move.prepared && save_home(r, n) < 0)
         return true;
     point_pass(POINT_HOME_SAVED);
-    router_forget_fenced(r);
+    release_ranges(r, ROUTE_SELF);
     gate_open_local(&r->gate, st.registration_no);
     point_pass(POINT_HOME_OPENED);
     *n = (struct news){.ev = {.kind = ROUTE_EV_HOME}};
@@ -489,7 +524,7 @@ router_begin_move(struct router *r, enum route_do act)
      * Its peer answers nothing any more; our own paths may. */
     if (r->route.phase == ROUTE_QUEUEING &&
         ((r->session && !r->route.leave_clean) || gate_drain(&r->gate, 0)))
-        leave_now(r);
+        leave_now(r, r->route.leave_clean);
 }
 
 bool
@@ -516,8 +551,8 @@ router_tend_asides(struct router *r, const struct route_view *view)
     /* Over iscsi:// only registering ends the orphans that such a route waits
      * for. */
     bool waits = r->route.phase == ROUTE_QUEUEING && r->route.left &&
-                 r->opt.lun->fence == CONFIG_FENCE_PR &&
-                 !r->route_opt.reservations && view->local_orphans > 0;
+                 r->suspects.has_keys && !r->suspects.fences &&
+                 view->local_orphans > 0;
     /* not later: at home a registration must not be made anew beneath writes */
     bool wanted = (r->route.phase == ROUTE_REDIRECTED || waits) &&
                   view->local_usable &&
@@ -549,8 +584,7 @@ router_end_moves(struct router *r)
     while (now < until && !is_lost(r) &&
            !gate_drain(&r->gate, until < now + 100 ? until : now + 100))
         now = clock_ms();
-    r->route.leave_clean = true;
-    leave_now(r);
+    leave_now(r, true);
     parting_end(&r->parting, until);
     session_close(r->drain.asked);
     if (r->errand.sent)

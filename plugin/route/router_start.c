@@ -116,9 +116,9 @@ inherit_identity(struct router *r)
 static void
 inherit(struct router *r)
 {
-    route_init(&r->route, &r->route_opt, clock_ms());
-    r->route.generation =
-        rule_kept(RULE_DISK_GENERATION) ? r->state.generation : 0;
+    route_init(&r->route, &r->route_opt,
+               rule_kept(RULE_DISK_GENERATION) ? r->state.generation : 0,
+               clock_ms());
     router_inherit_suspects(r);
     inherit_identity(r);
     peers_recall(r->peers, &r->state);
@@ -149,7 +149,6 @@ set_options(struct router *r)
     if (getrandom(&random, sizeof random, GRND_NONBLOCK) < 0)
         random = (unsigned)getpid();
     r->route_opt = (struct route_options){
-        .reservations = l->fence == CONFIG_FENCE_PR,
         .failback_after_ms = l->timers.failback_after,
         .failback_max_ms = l->timers.failback_max,
         .failback_jitter_ms = random % (l->timers.failback_jitter + 1),
@@ -252,17 +251,6 @@ router_close(struct router *r)
     gate_close(&r->gate);
 }
 
-/* Tell the successor whether anything may still be under way. */
-static void
-save_last(struct router *r, unsigned orphans)
-{
-    if (!r->state_file || !r->have_thread)
-        return;
-    if (orphans > 0)
-        r->route.suspect_self = true;
-    router_save(r, false, 0);
-}
-
 /* All that may be under way comes to its end, or is noted. */
 static void
 wind_up(struct router *r, unsigned (*end_lun)(struct lun *l, uint64_t by_ms))
@@ -273,7 +261,8 @@ wind_up(struct router *r, unsigned (*end_lun)(struct lun *l, uint64_t by_ms))
     monitor_stop(EXCHANGED(&r->lock, r->monitor, NULL));
     if (r->lun)
         orphans = end_lun(r->lun, clock_ms() + ORPHANS_MS);
-    save_last(r, orphans);
+    if (r->have_thread) /* what may still be in flight, for the successor */
+        router_save_carrier(r, orphans > 0);
     peers_destroy(r->peers);
     state_close(r->state_file);
     tlsdir_destroy(r->tls_dir);

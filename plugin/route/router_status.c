@@ -7,21 +7,29 @@
 #include "plugin/route/router_impl.h"
 
 static json_t *
-suspects(struct router *r, const struct route *t)
+suspects(struct router *r)
 {
     json_t *a = json_array();
 
-    if (t->suspect_self)
-        json_array_append_new(a, json_string(r->opt.cfg->self->name));
-    for (int i = 0; i < (int)peers_count(r->peers); i++) {
-        if (t->suspect_peers & (UINT64_C(1) << i))
-            json_array_append_new(a,
-                                  json_string(peers_host(r->peers, i)->name));
-    }
     SCOPED_LOCK(&r->lock);
-    for (size_t i = 0; i < r->nstrays; i++)
-        json_array_append_new(a, json_string(r->strays[i].name));
+    for (size_t i = 0; i < r->suspects.n; i++)
+        json_array_append_new(a, json_string(r->suspects.list[i].name));
     return a;
+}
+
+static json_t *
+reason(struct router *r, const struct route *t)
+{
+    const struct suspects *s = &r->suspects;
+
+    SCOPED_LOCK(&r->lock);
+    for (size_t i = 0; i < s->n; i++)
+        if (suspects_is_unreachable(s, &s->list[i]))
+            return json_sprintf(
+                "host %s may hold stale writes and is no longer "
+                "a peer: see confirm-dead in detourctl(8)",
+                s->list[i].name);
+    return json_string(t->reason);
 }
 
 /* How often each phase was entered, by what. */
@@ -73,14 +81,14 @@ report_route(struct router *r, const struct route *t)
                        : json_string(peers_host(r->peers, t->peer)->name);
 
     return json_pack(
-        "{ss sf ss so sI sb so sb sI so sI so sf sf}", "phase",
+        "{ss sf so so sI sb so sb sI so sI so sf sf}", "phase",
         route_phase_name(t->phase), "since_s",
-        (double)(clock_ms() - t->since_ms) / 1000, "reason", t->reason, "peer",
-        peer, "generation", (json_int_t)t->generation, "manual", t->manual,
-        "manual_left_s", manual_left_s(t), "latched", t->latch.shut,
+        (double)(clock_ms() - t->since_ms) / 1000, "reason", reason(r, t),
+        "peer", peer, "generation", (json_int_t)t->generation, "manual",
+        t->manual, "manual_left_s", manual_left_s(t), "latched", t->latch.shut,
         "hour_switches", (json_int_t)latch_count(&t->latch, clock_ms()),
-        "suspects", suspects(r, t), "changes", (json_int_t)t->changes,
-        "entered", entered(t), "redirected_s", redirected_s(t), "hold_down_s",
+        "suspects", suspects(r), "changes", (json_int_t)t->changes, "entered",
+        entered(t), "redirected_s", redirected_s(t), "hold_down_s",
         (double)route_hold_down_ms(t, &r->route_opt) / 1000);
 }
 
@@ -100,14 +108,37 @@ router_status(struct router *r)
         "{ss si ss ss ss ss sf so s{sI sI sI sI sI sI sI sI sb} so so so so}",
         "process", "plugin", "pid", (int)getpid(), "version", DETOUR_VERSION,
         "host", r->opt.cfg->self->name, "lun", r->opt.lun->name, "client",
-        r->opt.client, "uptime_s", (double)(clock_real_ms() - r->started_ms) / 1000,
-        "route", report_route(r, &t), "queue", "held", (json_int_t)g.held,
-        "oldest_ms", (json_int_t)g.oldest_ms, "oldest_held_ms",
-        (json_int_t)g.oldest_held_ms, "inflight", (json_int_t)g.inside,
-        "oldest_inflight_ms", (json_int_t)g.oldest_inside_ms,
-        "longest_stall_ms", (json_int_t)g.longest_wait_ms, "answered",
-        (json_int_t)g.answered, "orphans", (json_int_t)g.orphans, "given_up",
-        g.dirty, "latency", latency_json(&r->latency), "lun_status",
-        report_lun(r->lun, &m), "peers", peers_report(r->peers, &want),
-        "configuration", report_configuration(r->opt.cfg, r->opt.lun));
+        r->opt.client, "uptime_s",
+        (double)(clock_real_ms() - r->started_ms) / 1000, "route",
+        report_route(r, &t), "queue", "held", (json_int_t)g.held, "oldest_ms",
+        (json_int_t)g.oldest_ms, "oldest_held_ms", (json_int_t)g.oldest_held_ms,
+        "inflight", (json_int_t)g.inside, "oldest_inflight_ms",
+        (json_int_t)g.oldest_inside_ms, "longest_stall_ms",
+        (json_int_t)g.longest_wait_ms, "answered", (json_int_t)g.answered,
+        "orphans", (json_int_t)g.orphans, "given_up", g.dirty, "latency",
+        latency_json(&r->latency), "lun_status", report_lun(r->lun, &m),
+        "peers", peers_report(r->peers, &want), "configuration",
+        report_configuration(r->opt.cfg, r->opt.lun));
+}
+
+const char *
+router_must_stay(struct router *r)
+{
+    struct monitor_status m;
+    struct gate_stats g;
+
+    gate_get_stats(&r->gate, &g);
+    monitor_get(r->monitor, &m);
+    if (LOCKED(&r->lock, r->shown.phase) != ROUTE_LOCAL)
+        return "I/O is not on the local paths: reload again when detourctl "
+               "status shows the route as local";
+    if (LOCKED(&r->lock, !r->suspects.fences &&
+                             (g.orphans > 0 || g.dirty || r->suspects.n > 0)))
+        return "abandoned writes may still reach the LUN: reload again when "
+               "detourctl status shows no suspects and no orphans";
+    /* a read too keeps the lock that a successor waits for: block_succeed */
+    if (m.probes_stuck + m.lun.orphans + m.lun.orphan_reads > 0)
+        return "I/O hangs on the local paths: reload again when detourctl "
+               "status shows no orphans, no orphan reads and no stuck probe";
+    return NULL;
 }

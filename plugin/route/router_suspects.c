@@ -1,60 +1,55 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Through whom writes of ours may still travel: kept on disk, fenced, asked,
- * waited for, or forgotten on somebody's word. */
+/* The I/O that suspects.c needs: its state is saved and inherited, suspects are
+ * asked whether their writes have ended, or forgotten by confirm-dead. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/point.h"
 #include "common/rules.h"
-#include "common/timers.h"
 #include "plugin/route/router_impl.h"
 
-/* A fence cannot go on where the last try ended, so its time keeps doubling. */
-#define FENCE_MOST_MS  32000
 #define DRAIN_RETRY_MS 1000 /* between two questions to peers */
 
-static bool
-suspected(const struct router *r, int peer)
+static struct suspect
+describe(const char *name, const struct config_host *host, int peer)
 {
-    return r->route.suspect_peers >> peer & 1;
+    struct suspect who = {.host = host, .peer = peer};
+
+    snprintf(who.name, sizeof who.name, "%s", name);
+    return who;
 }
 
-bool
-router_has_suspects(const struct router *r)
+struct suspect
+router_host(const struct router *r, int peer)
 {
-    return r->route.suspect_self || r->route.suspect_peers || r->nstrays > 0;
+    const struct config_host *host =
+        peer == ROUTE_SELF ? r->opt.cfg->self : peers_host(r->peers, peer);
+
+    return describe(host->name, host, peer);
 }
 
 /* ---- on disk ----------------------------------------------------------- */
 
+/* to: as for router_save_move, or NULL. */
 static int
-add_name(struct state *s, const char *name)
-{
-    if (s->npeers == STATE_HOSTS_MAX)
-        return -E2BIG;
-    snprintf(s->peers[s->npeers++], STATE_NAME_MAX, "%s", name);
-    return 0;
-}
-
-int
-router_save(struct router *r, bool local, uint64_t peers)
+save(struct router *r, bool local, const int *to)
 {
     struct state *s = &r->state;
-    int e = 0;
+    struct suspect used[3];
+    size_t n = 0;
+    int e;
 
+    if (local)
+        used[n++] = router_host(r, ROUTE_SELF);
+    /* While requests are held, writes may still be inside the route. */
+    if (!r->route.left)
+        used[n++] = router_host(r, r->route.served_by);
+    if (to)
+        used[n++] = router_host(r, *to);
     s->generation = r->route.generation;
-    s->local = local || r->route.suspect_self;
-    s->keyless = router_is_keyless(r, peers);
-    s->npeers = 0;
-    for (int i = 0; e == 0 && i < (int)peers_count(r->peers); i++) {
-        if ((peers & router_bit(i)) || suspected(r, i))
-            e = add_name(s, peers_host(r->peers, i)->name);
-    }
-    for (size_t i = 0; e == 0 && i < r->nstrays; i++)
-        e = add_name(s, r->strays[i].name);
+    e = suspects_record(&r->suspects, used, n, s);
     if (e == 0 && !(r->saved_ok && state_same(s, &r->saved)))
         e = state_save(r->state_file, s);
     r->saved = *s;
@@ -70,64 +65,44 @@ router_save(struct router *r, bool local, uint64_t peers)
     return e;
 }
 
-/* Who carries the I/O now, whatever the route is about to do: while requests
- * are held, writes may still be inside the route that was not left yet. */
+/* Local paths stay on record until a peer serves, so that they can be used
+ * again should the disk fail meanwhile. */
+int
+router_save_move(struct router *r, int to)
+{
+    return save(r, r->local_on_disk, &to);
+}
+
+int
+router_save_carrier(struct router *r, bool local)
+{
+    return save(r, local, NULL);
+}
+
 static int
 save_now(struct router *r)
 {
-    int carrier = r->route.served_by;
-
-    if (r->route.left)
-        return router_save(r, r->local_on_disk, 0);
-    return router_save(r, carrier == ROUTE_SELF, router_bit(carrier));
-}
-
-void
-router_settled(struct router *r)
-{
-    /* They were fenced: without reservations there is no way past them. */
-    LOCKED(&r->lock, r->nstrays = 0);
-    point_pass(POINT_FORGET);
-    save_now(r);
-    point_pass(POINT_FORGOTTEN);
-}
-
-/* ---- hosts that are no peers any more ----------------------------------- */
-
-/* Does one of them keep us from opening any route?  Says so as the reason. */
-void
-router_judge_strays(struct router *r)
-{
-    r->route.stray = false;
-    for (size_t i = 0; i < r->nstrays; i++) {
-        const struct stray *s = &r->strays[i];
-
-        if (s->host && r->route_opt.reservations)
-            continue;
-        r->route.stray = true;
-        snprintf(r->route.reason, sizeof r->route.reason,
-                 "host %.64s may hold stale writes and is no longer a peer: "
-                 "see confirm-dead in detourctl(8)",
-                 s->name);
-    }
+    return save(r, r->route.left && r->local_on_disk, NULL);
 }
 
 static void
-add_stray(struct router *r, const char *name)
+inherit(struct router *r, const char *name)
 {
-    struct stray *s = &r->strays[r->nstrays++];
+    struct suspect who = describe(name, config_host(r->opt.cfg, name),
+                                  peers_find(r->peers, name));
 
-    snprintf(s->name, sizeof s->name, "%s", name);
-    s->host = config_host(r->opt.cfg, name);
-    if (s->host && r->route_opt.reservations)
-        log_warning("lun %s: host %s may hold stale writes and is no longer a "
-                    "peer: it will be fenced",
-                    router_lun_name(r), name);
-    else
+    if (who.peer == ROUTE_SELF && strcmp(name, r->opt.cfg->self->name) != 0)
+        who.peer = SUSPECT_STRAY;
+    suspects_inherit(&r->suspects, &who, r->state.keyless);
+    if (suspects_is_unreachable(&r->suspects, &who))
         log_error("lun %s: host %s may hold stale writes and cannot be fenced "
                   "or contacted, so I/O is blocked: configure it as a peer "
                   "again, or power it off and run 'detourctl confirm-dead %s'",
                   router_lun_name(r), name, name);
+    else if (who.peer == SUSPECT_STRAY)
+        log_warning("lun %s: host %s may hold stale writes and is no longer a "
+                    "peer: it will be fenced",
+                    router_lun_name(r), name);
 }
 
 void
@@ -135,98 +110,25 @@ router_inherit_suspects(struct router *r)
 {
     const struct state *s = &r->state;
 
-    r->route.suspect_self = r->route.unknown_self = s->local;
-    for (size_t i = 0; i < s->npeers && rule_kept(RULE_DISK_SUSPECTS); i++) {
-        int peer = peers_find(r->peers, s->peers[i]);
-
-        if (peer != ROUTE_SELF)
-            r->route.suspect_peers |= UINT64_C(1) << peer;
-        else if (strcmp(s->peers[i], r->opt.cfg->self->name) == 0)
-            r->route.suspect_self = r->route.unknown_self = true;
-        else
-            add_stray(r, s->peers[i]);
-    }
-    r->route.unknown_peers = r->route.suspect_peers;
-    r->keyless_inherited = s->keyless;
-    router_judge_strays(r);
+    suspects_init(&r->suspects, r->opt.lun->fence == CONFIG_FENCE_PR);
+    if (s->local)
+        inherit(r, r->opt.cfg->self->name);
+    for (size_t i = 0; i < s->npeers && rule_kept(RULE_DISK_SUSPECTS); i++)
+        inherit(r, s->peers[i]);
 }
 
-/* ---- with reservations: fence ------------------------------------------- */
+/* ---- without fences: wait and ask ---------------------------------------- */
 
-static int
-add_fence(struct peers_request *rq, const struct config_host *host)
-{
-    if (rq->nfence == EXPORT_FENCE_MAX)
-        return -E2BIG;
-    rq->fence[rq->nfence++] = host;
-    return 0;
-}
-
-int
-router_add_fences(struct router *r, struct peers_request *rq)
-{
-    int e = 0;
-
-    if (!r->route_opt.reservations)
-        return 0;
-    if (r->route.suspect_self)
-        e = add_fence(rq, r->opt.cfg->self);
-    for (int i = 0; e == 0 && i < (int)peers_count(r->peers); i++) {
-        /* Opening at a suspect drains it: it needs no naming. */
-        if (i != rq->peer && suspected(r, i))
-            e = add_fence(rq, peers_host(r->peers, i));
-    }
-    for (size_t i = 0; e == 0 && i < r->nstrays; i++)
-        e = add_fence(rq, r->strays[i].host);
-    return e;
-}
-
-static int
-fence(struct router *r, const struct config_host *host)
-{
-    unsigned ms = router_patience_ms(r, r->errand.late_fences, FENCE_MOST_MS);
-
-    if (router_is_closing(r))
-        return -ESHUTDOWN;
-    log_warning("lun %s: fencing host %s: it may hold stale writes",
-                router_lun_name(r), host->name);
-    return lun_fence(r->lun, host->number, clock_ms() + ms);
-}
-
-bool
-router_must_fence(const struct router *r)
-{
-    return r->route_opt.reservations && rule_kept(RULE_HOME_FENCE) &&
-           (r->route.suspect_peers || r->nstrays > 0);
-}
-
-int
-router_fence_suspects(struct router *r, const struct config_host **which)
-{
-    int e = 0;
-
-    for (int i = 0; e == 0 && i < (int)peers_count(r->peers); i++) {
-        if (suspected(r, i))
-            e = fence(r, *which = peers_host(r->peers, i));
-    }
-    for (size_t i = 0; e == 0 && i < r->nstrays; i++)
-        e = fence(r, *which = r->strays[i].host);
-    r->errand.late_fences = e == -ETIMEDOUT ? r->errand.late_fences + 1 : 0;
-    return e;
-}
-
-/* ---- without: wait and ask ----------------------------------------------- */
-
-/* Nothing of ours is under way at peer that left by the opening serial, or
- * before.  Of a predecessor's writes neither: they are older still. */
+/* The writes that went to a host in the opening serial, or before, have ended.
+ * So have a predecessor's, which are older still. */
 static void
-cleared(struct router *r, int peer, uint64_t serial)
+ended(struct router *r, const char *name, uint64_t serial)
 {
-    unsigned left = gate_clear(&r->gate, peer, serial);
+    int peer = peers_find(r->peers, name);
+    unsigned newer =
+        peer == ROUTE_SELF ? 0 : gate_clear(&r->gate, peer, serial);
 
-    r->route.unknown_peers &= ~(UINT64_C(1) << peer);
-    if (left == 0)
-        route_cleared(&r->route, peer);
+    LOCKED(&r->lock, suspects_ended(&r->suspects, name, newer));
     save_now(r);
 }
 
@@ -252,7 +154,7 @@ hear_answer(struct router *r)
     }
     log_info("lun %s: all writes sent to %s have completed", router_lun_name(r),
              host);
-    cleared(r, r->drain.peer, r->drain.serial);
+    ended(r, host, r->drain.serial);
 }
 
 /* Under a generation of its own, as if it were a new route; but the old one
@@ -272,7 +174,7 @@ ask(struct router *r, int peer)
     r->drain.peer = peer;
     r->drain.serial = gate_serial(&r->gate);
     r->drain.next_ms = clock_ms() + DRAIN_RETRY_MS;
-    r->route.generation++;
+    route_renumber(&r->route, 0);
     if (save_now(r) == 0)
         r->drain.asked = peers_ask(r->peers, &rq);
 }
@@ -282,14 +184,14 @@ ask(struct router *r, int peer)
 void
 router_ask_suspects(struct router *r, const struct route_view *view)
 {
-    if (r->route_opt.reservations || r->drain.asked || r->parting ||
+    if (r->suspects.fences || r->drain.asked || r->parting ||
         clock_ms() < r->drain.next_ms)
         return;
     for (int i = 1; i <= (int)peers_count(r->peers); i++) {
         int peer = (r->drain.peer + i) % (int)peers_count(r->peers);
 
-        if (suspected(r, peer) && view->peers[peer].ready &&
-            peer != r->route.peer) {
+        if ((suspects_peers(&r->suspects) & route_bit(peer)) &&
+            view->peers[peer].ready && peer != r->route.peer) {
             ask(r, peer);
             return;
         }
@@ -299,26 +201,9 @@ router_ask_suspects(struct router *r, const struct route_view *view)
 /* ---- confirm-dead -------------------------------------------------------- */
 
 static void
-forget_stray(struct router *r, const char *name)
-{
-    pthread_mutex_lock(&r->lock);
-    for (size_t i = 0; i < r->nstrays; i++) {
-        if (strcmp(r->strays[i].name, name) == 0)
-            r->strays[i--] = r->strays[--r->nstrays];
-    }
-    pthread_mutex_unlock(&r->lock);
-    if (r->route.stray)
-        snprintf(r->route.reason, sizeof r->route.reason,
-                 "host %.64s was confirmed dead", name);
-    router_judge_strays(r);
-    save_now(r);
-}
-
-static void
 forget_dead(struct router *r)
 {
     char name[STATE_NAME_MAX], by[sizeof r->dead_by];
-    int peer;
 
     pthread_mutex_lock(&r->lock);
     snprintf(name, sizeof name, "%s", r->dead);
@@ -330,24 +215,45 @@ forget_dead(struct router *r)
     log_warning("lun %s: host %s was confirmed dead by %s: assuming that it "
                 "holds no stale writes",
                 router_lun_name(r), name, by);
-    peer = peers_find(r->peers, name);
-    if (peer == ROUTE_SELF)
-        forget_stray(r, name);
-    else
-        cleared(r, peer, gate_serial(&r->gate));
+    ended(r, name, gate_serial(&r->gate));
+}
+
+/* ---- between two moves --------------------------------------------------- */
+
+static void
+choose_fencing(struct router *r, const struct route_view *view)
+{
+    uint64_t carrier = r->route.left ? 0 : route_bit(r->route.served_by);
+    struct suspects *s = &r->suspects;
+    bool fenced = s->fences;
+    struct lun_status st;
+
+    lun_get_status(r->lun, &st);
+    LOCKED(&r->lock, suspects_choose(s, st.reservation, view->peers,
+                                     r->route_opt.npeers, carrier));
+    r->always_fences = suspects_always_fenced(s);
+    if (fenced || !s->fences)
+        return;
+    session_close(r->drain.asked);
+    r->drain.asked = NULL;
+    /* Only the opening of a route fences, and writes may wait for suspects. */
+    if (s->n > 0)
+        router_reopen(r, "the LUN is reserved now: fencing abandoned writes");
 }
 
 void
-router_tend_suspects(struct router *r)
+router_tend_suspects(struct router *r, const struct route_view *view)
 {
+    const char *name = r->opt.cfg->self->name;
+    const struct suspect *self;
+
+    choose_fencing(r, view);
     forget_dead(r);
-    if (r->route_opt.reservations)
+    if (r->suspects.fences)
         return;
-    /* Of a predecessor's no ranges are known: route_step judges those. */
-    if (gate_settle(&r->gate) == 0 && r->route.suspect_self &&
-        !r->route.unknown_self) {
-        route_cleared(&r->route, ROUTE_SELF);
-        save_now(r);
-    }
+    /* A predecessor's writes have no ranges: the next arrival judges those. */
+    self = suspects_find(&r->suspects, name);
+    if (gate_settle(&r->gate) == 0 && self && !self->inherited)
+        ended(r, name, 0);
     hear_answer(r);
 }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # The directories are the architecture: no include runs against the table below,
-# and no directory of the product has more than 40 files.
+# no directory of the product has more than 40 files, and the router is layered.
 set -u
 
 cd "$(dirname "$0")/../.." || exit 1
@@ -64,5 +64,35 @@ is "no include runs against the layers" \
 is "no directory has more than 40 files" \
     "$(find "${product[@]}" -type f -printf '%h\n' | sort | uniq -c |
         awk '$1 > 40')" ""
+
+# calls DIRECTORY - a line "CALLER CALLEE" for each call between its .c files
+calls() {
+    local file
+    for file in "$1"/*.c; do
+        nm -gA "${BUILD:-build}/${file%.c}.o"
+    done | awk '
+        { file = $1; sub(/:.*/, "", file) }
+        $(NF - 1) == "U" { used[file, $NF] } $(NF - 1) == "T" { home[$NF] = file }
+        END {
+            for (pair in used)
+                if (split(pair, p, SUBSEP) && p[2] in home)
+                    print p[1], home[p[2]]
+        }' | sort -u
+}
+
+router=$(calls plugin/route)
+is "the calls between the router's files are found" \
+    "$(grep -c '/router\.o .*/route\.o$' <<<"$router")" 1
+is "the router's files do not call each other in a circle" \
+    "$(tsort <<<"$router" 2>&1 >/dev/null)" ""
+
+# writers - lines on standard input that change the route or the suspects
+writers() {
+    grep -E '(->|\.)(route|suspects)\.[]a-z_.[]+( [-+|&^]?= |\+\+|--)|printf\(r->route\.'
+}
+is "an assignment to the route is found" \
+    "$(writers <<<'r->route.tried &= 1;')" "r->route.tried &= 1;"
+is "only route.c writes the route, and only suspects.c the suspects" \
+    "$(cat plugin/route/router*.c | writers)" ""
 
 tap_end

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "plugin/route/route.h"
+#include "plugin/route/suspects.h"
 
 #define PEERS 3
 #define SELF  ROUTE_SELF
@@ -30,7 +31,6 @@
 
 static const struct route_options normal = {
     .npeers = PEERS,
-    .reservations = true,
     .failback_after_ms = 10000,
     .failback_max_ms = 300000,
     .failback_jitter_ms = 500,
@@ -43,6 +43,7 @@ static const struct route_options normal = {
 struct world {
     struct route_options opt;
     struct route r;
+    struct suspects suspects;
     struct route_peer peers[PEERS];
     struct route_view view;
     uint64_t now;
@@ -56,7 +57,63 @@ world_init(struct world *w)
     w->opt = normal;
     w->now = START;
     w->view.peers = w->peers;
-    route_init(&w->r, &w->opt, w->now);
+    w->view.suspects = &w->suspects;
+    suspects_init(&w->suspects, true);
+    route_init(&w->r, &w->opt, 0, w->now);
+}
+
+/* A peer, SELF or SUSPECT_STRAY. */
+static inline struct suspect
+host(int peer)
+{
+    return (struct suspect){.name = {(char)('c' + peer)}, .peer = peer};
+}
+
+/* The predecessor left writes with it. */
+static inline void
+inherit(struct world *w, int peer)
+{
+    struct suspect who = host(peer);
+
+    suspects_inherit(&w->suspects, &who, false);
+}
+
+/* Its writes have ended. */
+static inline void
+cleared(struct world *w, int peer)
+{
+    suspects_ended(&w->suspects, host(peer).name, 0);
+}
+
+static inline bool
+suspects_self(const struct world *w)
+{
+    return suspects_find(&w->suspects, host(SELF).name) != NULL;
+}
+
+/* What the router does when it leaves a route. */
+static inline void
+leave_with(struct world *w, struct unfinished unfinished)
+{
+    struct suspect carrier = host(w->r.served_by);
+
+    suspects_left(&w->suspects, &carrier, unfinished);
+    route_left(&w->r);
+}
+
+static inline void
+leave(struct world *w, bool dirty)
+{
+    leave_with(w, (struct unfinished){.writes = dirty});
+}
+
+/* May the move go on, now that the route has been left? */
+static inline bool
+still_right(const struct world *w)
+{
+    return !suspects_obstacle(&w->suspects,
+                              w->r.phase == OPENING ? w->r.peer : SELF,
+                              w->view.local_orphans);
 }
 
 /* Each test's world, as *state. */
@@ -77,8 +134,13 @@ step(struct world *w, enum route_event_kind kind, int peer)
 {
     struct route_event ev = {
         .kind = kind, .peer = peer, .why = "test", .for_ms = w->for_ms};
+    bool arrives = (w->r.phase == OPENING && kind == ROUTE_EV_OPENED) ||
+                   (w->r.phase == RETURNING && kind == ROUTE_EV_HOME);
+    enum route_do act = route_step(&w->r, &w->opt, &w->view, &ev, w->now);
 
-    return route_step(&w->r, &w->opt, &w->view, &ev, w->now);
+    if (arrives)
+        suspects_arrived(&w->suspects, w->r.peer, w->view.local_orphans);
+    return act;
 }
 
 static inline void
@@ -102,7 +164,7 @@ succeed(struct world *w, enum route_do act, bool dirty)
 {
     if (act == ROUTE_DO_NOTHING)
         return;
-    route_left(&w->r, dirty);
+    leave(w, dirty);
     assert_int_equal(
         step(w, act == ROUTE_DO_OPEN ? ROUTE_EV_OPENED : ROUTE_EV_HOME, SELF),
         NOTHING);

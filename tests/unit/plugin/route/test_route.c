@@ -203,13 +203,13 @@ test_route_start_with_suspect_peer_asks_it_first(void **state)
 {
     struct world *w = *state;
 
-    w->r.suspect_peers = 1u << 2;
+    inherit(w, 2);
     peers_ready(w, 7);
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
     assert_int_equal(w->r.peer, 2);
 
     world_init(w);
-    w->r.suspect_peers = 1u << 2;
+    inherit(w, 2);
     peers_ready(w, 7);
     own_paths(w, true);
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
@@ -221,13 +221,13 @@ test_route_start_with_silent_suspect_goes_home(void **state)
 {
     struct world *w = *state;
 
-    w->r.suspect_peers = 1u << 2;
+    inherit(w, 2);
     peers_ready(w, 3);
     own_paths(w, true);
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
-    assert_int_equal(w->r.suspect_peers, 4);
+    assert_int_equal(suspects_peers(&w->suspects), 4);
     assert_int_equal(step(w, ROUTE_EV_HOME, SELF), NOTHING);
-    assert_int_equal(w->r.suspect_peers, 0);
+    assert_int_equal(suspects_peers(&w->suspects), 0);
 }
 
 static void
@@ -435,7 +435,7 @@ test_route_failed_return_waits_longer(void **state)
     w->now += 3600000;
     for (int i = 0; i < 4; i++) {
         assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
-        route_left(&w->r, false);
+        leave(w, false);
         assert_int_equal(step(w, ROUTE_EV_HOME_FAILED, SELF), OPEN);
         assert_int_equal(w->r.peer, 0);
         succeed(w, ROUTE_DO_OPEN, false);

@@ -131,7 +131,7 @@ test_route_order_is_given_up_when_nobody_serves(void **state)
     go_local(w);
     peers_ready(w, 3);
     assert_int_equal(step(w, ROUTE_EV_REDIRECT, 1), OPEN);
-    route_left(&w->r, false);
+    leave(w, false);
     assert_int_equal(step(w, ROUTE_EV_REFUSED, SELF), OPEN);
     assert_int_equal(step(w, ROUTE_EV_REFUSED, SELF), HOME);
     succeed(w, ROUTE_DO_HOME, false);

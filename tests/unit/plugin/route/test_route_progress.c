@@ -126,18 +126,18 @@ perform(struct cluster *c, enum route_do act)
     struct world *w = &c->w;
 
     if (w->r.phase == QUEUEING && !w->r.left)
-        route_left(&w->r, true);
+        leave(w, true);
     while (act != NOTHING) {
         int to = act == OPEN ? w->r.peer : HERE;
 
         if (!w->r.left)
-            route_left(&w->r, !w->r.leave_clean);
+            leave(w, !w->r.leave_clean);
         if (!verdict_usable(&c->hosts[to].verdict)) {
             act = step(w, act == OPEN ? ROUTE_EV_REFUSED : ROUTE_EV_HOME_FAILED,
                        SELF);
             continue;
         }
-        c->fences += (w->r.suspect_peers & ~(UINT64_C(1) << to)) != 0;
+        c->fences += (suspects_peers(&w->suspects) & ~(UINT64_C(1) << to)) != 0;
         c->arrived++;
         act = step(w, act == OPEN ? ROUTE_EV_OPENED : ROUTE_EV_HOME, SELF);
     }
@@ -336,7 +336,7 @@ wait_for_fence(struct world *w, bool silent, bool recovering)
     w->peers[lost].silent = silent;
     w->peers[lost].recovering = recovering;
     act = step(w, ROUTE_EV_PEER_LOST, SELF);
-    route_left(&w->r, true);
+    leave(w, true);
     for (; act == NOTHING; w->now += act == NOTHING ? 100 : 0) {
         for (int i = 0; i < PEERS; i++)
             w->peers[i].heard_ms = w->now;
@@ -385,7 +385,7 @@ test_progress_silent_peer_is_replaced_by_a_peer_during_hold_down(void **state)
         peers_ready(w, 2);
         w->peers[0].silent = true;
         assert_int_equal(step(w, ROUTE_EV_PEER_LOST, SELF), NOTHING);
-        route_left(&w->r, dirty);
+        leave(w, dirty);
         w->peers[1].heard_ms = ++w->now;
         assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
     }

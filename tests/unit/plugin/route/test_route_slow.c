@@ -148,7 +148,7 @@ test_route_slow_peer_is_better_than_none(void **state)
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
     own_paths(w, false); /* while the first one is asked */
     w->view.local_slow = false;
-    route_left(&w->r, false);
+    leave(w, false);
     assert_int_equal(step(w, ROUTE_EV_REFUSED, SELF), OPEN);
     assert_int_equal(w->r.peer, 1);
 

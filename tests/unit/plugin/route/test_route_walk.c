@@ -37,6 +37,8 @@ static void
 step_checked(struct walk *k, enum route_event_kind kind)
 {
     struct route before = k->w.r, *r = &k->w.r;
+    uint64_t peers_before = suspects_peers(&k->w.suspects);
+    bool self_before = suspects_self(&k->w);
     bool arrived = (before.phase == ROUTE_OPENING && kind == ROUTE_EV_OPENED) ||
                    (before.phase == ROUTE_RETURNING && kind == ROUTE_EV_HOME);
 
@@ -46,18 +48,17 @@ step_checked(struct walk *k, enum route_event_kind kind)
                 before.generation + (k->pending == ROUTE_DO_OPEN));
     assert_int_equal(r->phase == ROUTE_OPENING, k->pending == ROUTE_DO_OPEN);
     assert_int_equal(r->phase == ROUTE_RETURNING, k->pending == ROUTE_DO_HOME);
-    if (arrived && k->w.opt.reservations) {
-        assert_false(r->suspect_self || r->suspect_peers);
+    if (arrived && k->w.suspects.fences) {
+        assert_false(suspects_self(&k->w) || suspects_peers(&k->w.suspects));
     } else if (arrived) { /* cleared of nobody but whom we came to */
         uint64_t to = r->peer == SELF ? 0 : UINT64_C(1) << r->peer;
 
-        assert_int_equal(r->suspect_peers, before.suspect_peers & ~to);
-        assert_int_equal(r->suspect_self, before.suspect_self &&
-                                              r->peer != SELF &&
-                                              k->w.view.local_orphans > 0);
+        assert_int_equal(suspects_peers(&k->w.suspects), peers_before & ~to);
+        assert_int_equal(suspects_self(&k->w), self_before && r->peer != SELF &&
+                                                   k->w.view.local_orphans > 0);
     } else {
-        assert_int_equal(r->suspect_self, before.suspect_self);
-        assert_int_equal(r->suspect_peers, before.suspect_peers);
+        assert_int_equal(suspects_self(&k->w), self_before);
+        assert_int_equal(suspects_peers(&k->w.suspects), peers_before);
     }
     assert_int_equal(r->peer != SELF && r->phase != ROUTE_RETURNING,
                      r->phase == ROUTE_OPENING || r->phase == ROUTE_REDIRECTED);
@@ -82,8 +83,8 @@ finish_action(struct walk *k, bool well)
 
     /* what is made ready may fail before anything was left */
     if (well || w->r.left || !w->r.leave_clean || dice(2))
-        route_left(&w->r, dice(2));
-    if (!route_still_right(&w->r, &w->opt, &w->view))
+        leave(w, dice(2));
+    if (!still_right(w))
         well = false;
     step_checked(k, open ? (well ? ROUTE_EV_OPENED : ROUTE_EV_REFUSED)
                          : (well ? ROUTE_EV_HOME : ROUTE_EV_HOME_FAILED));
@@ -134,13 +135,14 @@ walk(bool reservations, unsigned seed)
 
     srandom(seed);
     world_init(&k.w);
-    k.w.opt.reservations = reservations;
+    suspects_init(&k.w.suspects, reservations);
     for (unsigned i = 0; i < 100000; i++) {
         random_step(&k);
         if (dice(50) == 0) {
             struct walk aside = k;
 
             aside.w.view.peers = aside.w.peers;
+            aside.w.view.suspects = &aside.w.suspects;
             must_arrive(&aside);
         }
     }

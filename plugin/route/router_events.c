@@ -1,11 +1,96 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* What people tell the router to do: checked here, done by its thread. */
+/* What other threads tell the router's thread: errors of requests, and the
+ * administrator's commands, which are checked here. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/clock.h"
 #include "plugin/route/router_impl.h"
+
+void
+router_post(struct router *r, const struct news *n)
+{
+    size_t i = 0;
+
+    SCOPED_LOCK(&r->lock);
+    while (i < r->nevents && r->events[i].serial != n->serial)
+        i++;
+    if (i < EVENTS_MAX)
+        r->events[i] = *n;
+    if (i == r->nevents && i < EVENTS_MAX)
+        r->nevents++;
+    r->changed = true;
+    pthread_cond_signal(&r->wake);
+}
+
+void
+router_poke(void *opaque)
+{
+    struct router *r = opaque;
+
+    SCOPED_LOCK(&r->lock);
+    r->changed = true;
+    pthread_cond_signal(&r->wake);
+}
+
+void
+router_report_error(struct router *r, enum route_event_kind kind,
+                    uint64_t serial, int error)
+{
+    struct news n = {.ev = {.kind = kind, .peer = ROUTE_SELF},
+                     .serial = serial};
+
+    if (kind == ROUTE_EV_LOCAL_ERROR)
+        monitor_path_error(r->monitor, error);
+    if (!gate_hold_serial(&r->gate, serial))
+        return;
+    switch (kind) {
+    case ROUTE_EV_LOCAL_ERROR:
+        atomic_store(&r->failed_serial, serial);
+        snprintf(n.why, sizeof n.why, "path error: %s", strerror(-error));
+        break;
+    case ROUTE_EV_FENCED:
+        snprintf(n.why, sizeof n.why, "reservation conflict");
+        break;
+    case ROUTE_EV_PEER_DRAINS:
+        snprintf(n.why, sizeof n.why, "the peer is draining");
+        break;
+    case ROUTE_EV_PEER_ERROR:
+        snprintf(n.why, sizeof n.why, "the peer reported an error: %s",
+                 strerror(-error));
+        break;
+    default:
+        snprintf(n.why, sizeof n.why, "connection to the peer lost");
+        break;
+    }
+    if (kind != ROUTE_EV_FENCED && error == -EBADE)
+        snprintf(n.why, sizeof n.why, "reservation conflict at the peer");
+    router_post(r, &n);
+}
+
+bool
+router_is_closing(struct router *r)
+{
+    SCOPED_LOCK(&r->lock);
+    return r->closing;
+}
+
+bool
+router_reopen(struct router *r, const char *why)
+{
+    struct news n = {
+        .ev = {.kind = r->session ? ROUTE_EV_PEER_LOST : ROUTE_EV_FENCED,
+               .peer = ROUTE_SELF},
+        .serial = gate_serial(&r->gate),
+    };
+
+    if (!gate_hold_serial(&r->gate, n.serial))
+        return false;
+    snprintf(n.why, sizeof n.why, "%s", why);
+    router_post(r, &n);
+    return true;
+}
 
 int
 router_redirect(struct router *r, const struct router_order *order, char *err,
@@ -52,29 +137,6 @@ router_redirect(struct router *r, const struct router_order *order, char *err,
     return 0;
 }
 
-const char *
-router_must_stay(struct router *r)
-{
-    struct monitor_status m;
-    struct gate_stats g;
-    struct route t = LOCKED(&r->lock, r->shown);
-
-    gate_get_stats(&r->gate, &g);
-    monitor_get(r->monitor, &m);
-    if (t.phase != ROUTE_LOCAL)
-        return "I/O is not on the local paths: reload again when detourctl "
-               "status shows the route as local";
-    if (!r->route_opt.reservations &&
-        (g.orphans > 0 || g.dirty || t.suspect_self || t.suspect_peers))
-        return "abandoned writes may still reach the LUN: reload again when "
-               "detourctl status shows no suspects and no orphans";
-    /* a read too keeps the lock that a successor waits for: block_succeed */
-    if (m.probes_stuck + m.lun.orphans + m.lun.orphan_reads > 0)
-        return "I/O hangs on the local paths: reload again when detourctl "
-               "status shows no orphans, no orphan reads and no stuck probe";
-    return NULL;
-}
-
 void
 router_return(struct router *r)
 {
@@ -82,16 +144,6 @@ router_return(struct router *r)
                      .why = "by order"};
 
     router_post(r, &n);
-}
-
-static bool
-is_stray(struct router *r, const char *host)
-{
-    SCOPED_LOCK(&r->lock);
-    for (size_t i = 0; i < r->nstrays; i++)
-        if (strcmp(r->strays[i].name, host) == 0)
-            return true;
-    return false;
 }
 
 /* errors: as router_confirm_dead */
@@ -104,7 +156,8 @@ may_be_dead(struct router *r, const char *host, char *err, size_t len)
         snprintf(err, len, "%s is the local host", host);
         return -EINVAL;
     }
-    if (peer == ROUTE_SELF && !is_stray(r, host) &&
+    if (peer == ROUTE_SELF &&
+        !LOCKED(&r->lock, suspects_find(&r->suspects, host)) &&
         !config_host(r->opt.cfg, host)) {
         snprintf(err, len, "there is no host %s", host);
         return -ENOENT;
