@@ -172,7 +172,7 @@ $(PLUGIN): $(BUILD)/plugin/plugin.o $(BUILD)/libplugin.a \
 	$(call step,LD) $(LINK) -shared -Wl,-Bsymbolic -Wl,-z,nodelete -o $@ $^ \
 	  $(call pkg_libs,libmicrohttpd $(DEPS_lun) $(DEPS_common))
 
-$(PROXY): $(BUILD)/proxy/main.o $(BUILD)/libproxy.a $(BUILD)/libhealth.a \
+$(PROXY): $(BUILD)/proxy/main.o $(BUILD)/libproxy.a \
 	  $(BUILD)/liblun.a $(BUILD)/libcommon.a
 	$(call step,LD) $(LINK) -o $@ $^ \
 	  $(call pkg_libs,$(DEPS_proxy) gnutls libmicrohttpd $(DEPS_lun) $(DEPS_common))

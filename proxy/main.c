@@ -22,7 +22,7 @@
 #include "common/daemon.h"
 #include "common/listen.h"
 #include "common/log.h"
-#include "health/judge/certs.h"
+#include "common/link/certs.h"
 #include "common/control/control.h"
 #include "proxy/conn.h"
 #include "common/limit.h"

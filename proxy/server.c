@@ -18,7 +18,7 @@
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
-#include "health/judge/certs.h"
+#include "common/link/certs.h"
 #include "proxy/conn.h"
 
 /* Of the time to stop, what is kept for those that would not drain. */

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "ctl/check/check.h"
-#include "health/judge/certs.h"
+#include "common/link/certs.h"
 
 /* Others than root may ask, and need not read the key. */
 static enum check_level

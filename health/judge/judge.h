@@ -6,7 +6,7 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#include "health/judge/level.h"
+#include "common/level.h"
 #include "health/judge/picture.h"
 
 /* A held request is a stall of a VM; so long is more than a switch takes. */

@@ -10,7 +10,7 @@
 #include <time.h>
 
 #include "common/config/config.h"
-#include "health/judge/certs.h"
+#include "common/link/certs.h"
 #include "health/judge/history.h"
 #include "health/judge/units.h"
 

@@ -23,7 +23,7 @@ health/daemon   lun/ health/
 plugin/route    lun/
 plugin/io       lun/ plugin/route
 plugin          lun/ plugin/
-proxy           lun/ health/judge
+proxy           lun/
 device
 ctl/            lun/ health/ ctl/
 '

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Certificates, keys and revocation lists, by GnuTLS, which libnbd brings. */
-#include "health/judge/certs.h"
+#include "common/link/certs.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

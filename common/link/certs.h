@@ -4,15 +4,15 @@
  *
  * Judged as TLS judges: a whole chain, any authority of the file, every list.
  */
-#ifndef DETOUR_HEALTH_CERTS_H
-#define DETOUR_HEALTH_CERTS_H
+#ifndef DETOUR_COMMON_CERTS_H
+#define DETOUR_COMMON_CERTS_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <time.h>
 
 #include "common/config/config.h"
-#include "health/judge/level.h"
+#include "common/level.h"
 
 #define CERTS_MAX 6
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* How bad something is. */
-#ifndef DETOUR_HEALTH_LEVEL_H
-#define DETOUR_HEALTH_LEVEL_H
+#ifndef DETOUR_COMMON_LEVEL_H
+#define DETOUR_COMMON_LEVEL_H
 
 enum level {
     LEVEL_PASS,
