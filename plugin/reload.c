@@ -12,7 +12,7 @@
 #include "common/clock.h"
 #include "common/config/config_change.h"
 #include "common/config/config_last.h"
-#include "common/link/tlsdir.h"
+#include "common/link/certs.h"
 #include "common/log.h"
 #include "plugin/clients.h"
 #include "plugin/door.h"
@@ -52,14 +52,6 @@ broken_promise(const struct config_lun *now, const struct config_lun *next,
     return NULL;
 }
 
-static bool
-has_usable_tls(const struct config *c, char *why, size_t len)
-{
-    const struct tlsdir_files files = {c->ca, c->cert, c->key, c->crl};
-
-    return tlsdir_check(&files, why, len);
-}
-
 /* 1: next is to be taken over; 0: nothing has changed; or -errno. */
 static int
 look(const struct parameters *p, struct config **next, char *err, size_t len)
@@ -75,7 +67,8 @@ look(const struct parameters *p, struct config **next, char *err, size_t len)
     broken = broken_promise(p->lun, config_lun(*next, p->lun->name), *next);
     if (change == CONFIG_REFUSED || broken)
         return refuse(err, len, file, broken ? broken : why);
-    if (change == CONFIG_APPLIES && !has_usable_tls(*next, why, sizeof why))
+    if (change == CONFIG_APPLIES &&
+        !certs_usable(*next, false, why, sizeof why))
         return refuse(err, len, file, why);
     return change == CONFIG_APPLIES;
 }

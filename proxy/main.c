@@ -180,22 +180,16 @@ is_accepted(const struct config *c, struct tls *t)
 /* Could a new process start with next, and would peers accept it?  The old
  * certificate may be bad already; that does not block other changes. */
 static bool
-would_start(const struct config *now, const struct config *next, char *why,
-            size_t len)
+would_start(struct server *s, const struct config *next, char *why, size_t len)
 {
     struct tls *t = tls_create(next, why, len);
-    bool good = t != NULL;
+    bool good = t && (tls_check_own(s->tls, why, len) < 0 ||
+                      (certs_usable(next, false, why, len) &&
+                       tls_check_own(t, why, len) == 0));
     int *listeners;
 
-    if (good &&
-        (strcmp(now->cert, next->cert) != 0 || strcmp(now->ca, next->ca) != 0 ||
-         strcmp(now->crl ? now->crl : "", next->crl ? next->crl : "") != 0) &&
-        !is_accepted(next, t)) {
-        snprintf(why, len, "peers would refuse this host's certificate");
-        good = false;
-    }
     tls_destroy(t);
-    if (!good || next->self->port == now->self->port)
+    if (!good || next->self->port == s->config->self->port)
         return good;
     listeners = listen_open(next->self);
     good = listeners != NULL;
@@ -216,8 +210,7 @@ reload(struct server *s)
     notify("RELOADING=1");
     if (next)
         change = config_change(s->config, next, why, sizeof why);
-    if (change == CONFIG_APPLIES &&
-        !would_start(s->config, next, why, sizeof why))
+    if (change == CONFIG_APPLIES && !would_start(s, next, why, sizeof why))
         change = CONFIG_REFUSED;
     config_destroy(next);
     if (change == CONFIG_APPLIES && any_hangs(s, why, sizeof why))

@@ -17,6 +17,7 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include "common/link/certs.h"
 #include "common/scoped.h"
 
 /* Enough for one 128 KiB write with its records' heads: one read() for it. */
@@ -218,6 +219,12 @@ tls_reload(struct tls *t, char *err, size_t errlen)
 
     if (!ctx)
         return -EINVAL;
+    if (tls_check_own(t, err, errlen) == 0 &&
+        !certs_usable(t->config, now.crl.changed_ns != t->loaded.crl.changed_ns,
+                      err, errlen)) {
+        SSL_CTX_free(ctx);
+        return -EINVAL;
+    }
     t->loaded = now;
     SSL_CTX_free(EXCHANGED(&t->lock, t->ctx, ctx));
     return 0;

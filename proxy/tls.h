@@ -23,7 +23,8 @@ struct tls *tls_create(const struct config *c, char *err, size_t errlen);
 /* tls_destroy - NULL is fine; contexts that were handed out live on. */
 void tls_destroy(struct tls *t);
 
-/* tls_reload - load the files anew, for connections to come.
+/* tls_reload - load the files anew, for connections to come.  Files that work
+ * are not replaced by files that peers would refuse.
  *
  * errors:  -EINVAL, -ENOMEM, said in err: the old ones stay in force
  * threads: one at a time

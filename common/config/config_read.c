@@ -11,6 +11,7 @@
 #include "common/config/config_text.h"
 #include "common/config/config_value.h"
 #include "common/iscsi_url.h"
+#include "common/link/certs.h"
 #include "common/timers.h"
 
 #define COUNT(array) (sizeof(array) / sizeof(*(array)))
@@ -330,7 +331,8 @@ likeness(const char *a, const char *b)
            (!a[len] || !b[len]);
 }
 
-/* Without "host", this host is the one that has the machine's host name. */
+/* Without "host", this host is the one that has the machine's host name.  After
+ * a rename, its certificate still tells which it is. */
 static void
 default_self(struct config_draft *d)
 {
@@ -349,8 +351,13 @@ default_self(struct config_draft *d)
             best = like;
         }
     }
-    d->c->self = found;
-    if (!found)
+    d->c->self = found ? found : certs_owner(d->c);
+    if (!found && d->c->self)
+        config_file_warning(d->f, s->line,
+                            "[self]: the host name '%s' does not identify this "
+                            "host; its certificate does: add host = %s",
+                            machine.nodename, d->c->self->name);
+    else if (!found)
         config_file_mistake(d->f, s->line,
                             "[self]: host is missing, and the host name '%s' "
                             "matches %s [host NAME] section",

@@ -16,7 +16,8 @@
 #define CHAIN_MAX 8 /* certificates from a host's to its authority's */
 
 #define RESTORE    "restore the file; detour-pki(8)"
-#define RENEW_CERT "renew it with detour-pki issue --renew HOST"
+#define RENEW_CERT                                                             \
+    "renew it on the CA's machine: detour-pki -d DIR sign --renew"
 
 struct crts {
     gnutls_x509_crt_t *crt;
@@ -273,6 +274,17 @@ wrong_status(struct cert *cert, unsigned status)
     gnutls_free(text.data);
 }
 
+/* The name is not enough: a second detour-pki init makes a CA of the same. */
+static bool
+has_signed(gnutls_x509_crt_t ca, gnutls_x509_crl_t crl)
+{
+    unsigned status = 0;
+
+    return gnutls_x509_crl_verify(crl, &ca, 1, 0, &status) >= 0 &&
+           !(status &
+             (GNUTLS_CERT_SIGNER_NOT_FOUND | GNUTLS_CERT_SIGNATURE_FAILURE));
+}
+
 static void
 judge_chain(struct cert *cert, struct cert *ca, struct cert *crl,
             const struct chain *c, const struct crts *cas,
@@ -285,7 +297,7 @@ judge_chain(struct cert *cert, struct cert *ca, struct cert *crl,
 
     if (!c->authority) {
         wrong(cert, "install the CA certificate that signed cert",
-              "%s is not of the authority %s", cert->path, ca->path);
+              "%s was not signed by the CA %s", cert->path, ca->path);
         return;
     }
     ca->not_after = gnutls_x509_crt_get_expiration_time(c->authority);
@@ -294,18 +306,19 @@ judge_chain(struct cert *cert, struct cert *ca, struct cert *crl,
         GNUTLS_VERIFY_DISABLE_TIME_CHECKS |
             (crls->n ? 0 : GNUTLS_VERIFY_DISABLE_CRL_CHECKS),
         &status);
-    if (r >= 0 && (status & GNUTLS_CERT_REVOKED))
+    cert->revoked = !cert->error[0] && r >= 0 && (status & GNUTLS_CERT_REVOKED);
+    if (cert->revoked)
         wrong(cert, RENEW_CERT,
               "%s is revoked by the CRL: every peer rejects it", cert->path);
     else if (r < 0 || (status & (GNUTLS_CERT_SIGNER_NOT_FOUND |
                                  GNUTLS_CERT_SIGNER_NOT_CA |
                                  GNUTLS_CERT_SIGNATURE_FAILURE)))
         wrong(cert, "install the CA certificate that signed cert",
-              "%s is not of the authority %s", cert->path, ca->path);
+              "%s was not signed by the CA %s", cert->path, ca->path);
     else if (status != 0)
         wrong_status(cert, status);
     for (unsigned i = 0; i < crls->n; i++) {
-        if (!gnutls_x509_crl_check_issuer(crls->crl[i], issuer))
+        if (!has_signed(issuer, crls->crl[i]))
             continue;
         listed = true;
         if (gnutls_x509_crl_get_this_update(crls->crl[i]) > time(NULL))
@@ -355,6 +368,24 @@ judge_names(struct cert *c, gnutls_x509_crt_t cert, const struct config *cfg)
               cn[0] ? cn : "nobody", self);
 }
 
+const struct config_host *
+certs_owner(const struct config *c)
+{
+    struct cert cert = {.path = c->cert};
+    struct crts certs = read_crts(&cert);
+    const struct config_host *owner = NULL;
+    size_t n = 0;
+
+    for (size_t i = 0; certs.n > 0 && i < c->nhosts; i++) {
+        if (names(certs.crt[0], c->hosts[i].name)) {
+            owner = &c->hosts[i];
+            n++;
+        }
+    }
+    free_crts(&certs);
+    return n == 1 ? owner : NULL;
+}
+
 static bool
 carries(gnutls_x509_crt_t cert, const char *address)
 {
@@ -400,9 +431,7 @@ judge_addresses(struct cert *c, gnutls_x509_crt_t cert,
         if (carries(cert, self->addresses[i]))
             reached = true;
         else
-            wrong(c,
-                  "detour-pki issue --renew HOST ADDRESS..., with all of its "
-                  "addresses",
+            wrong(c, RENEW_CERT ", with all of the host's addresses",
                   "%s lacks the address %s: peers reject connections to it",
                   c->path, self->addresses[i]);
     }
@@ -567,7 +596,8 @@ static const char *
 renewal_advice(const struct cert *c)
 {
     if (is_list(c))
-        return "detour-pki crl issues a new one; copy it to every host";
+        return "run detour-pki -d DIR crl on the CA's machine, and copy "
+               "ca-crl.pem to every host";
     if (strcmp(c->name, "ca") == 0)
         return "add a new CA to the file on every host and renew the hosts' "
                "certificates with it; then remove the old CA";
@@ -601,6 +631,21 @@ certs_judge(struct cert *c, time_t now, char *text, size_t len)
         return *text ? LEVEL_WARN : LEVEL_PASS;
     snprintf(text, len, "%s", c->error);
     return c->closed || c->minor ? LEVEL_WARN : LEVEL_FAIL;
+}
+
+bool
+certs_usable(const struct config *c, bool crl_is_new, char *why, size_t len)
+{
+    struct cert all[CERTS_MAX];
+    size_t n = certs_read(c, all);
+
+    certs_read_key(c, &all[n++]);
+    for (size_t i = 0; i < n; i++)
+        if (strncmp(all[i].name, "health-", 7) != 0 &&
+            !(crl_is_new && all[i].revoked) &&
+            certs_judge(&all[i], time(NULL), why, len) == LEVEL_FAIL)
+            return false;
+    return true;
 }
 
 bool

@@ -31,6 +31,7 @@ struct cert {
     const char *advice; /* against that */
     bool closed;        /* we may not read it, and others may */
     bool minor;         /* what is wrong keeps no host from believing it */
+    bool revoked;       /* that is the error */
 };
 
 /* certs_read - look at the files that c names, but for keys.
@@ -59,5 +60,18 @@ void certs_ends_in(const struct cert *c, time_t left_s, char *text, size_t len);
  * returns: false: something is
  */
 bool certs_log(const struct config *c);
+
+/* certs_usable - would this host and its peers accept each other now, with the
+ * TLS files that c names?  If not, why names the file and the cause.
+ *
+ * shapes:  crl_is_new: a CRL that revokes this host's own certificate counts as
+ *          usable, because it may revoke other hosts too
+ */
+bool certs_usable(const struct config *c, bool crl_is_new, char *why,
+                  size_t len);
+
+/* certs_owner - the only host of c that its certificate names, or NULL.  Needs
+ * no c->self. */
+const struct config_host *certs_owner(const struct config *c);
 
 #endif

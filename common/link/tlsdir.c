@@ -34,6 +34,7 @@ struct tlsdir {
     struct tlsdir_copy files[NNAMES]; /* with absolute names */
     bool linked[NNAMES]; /* the link leads to the copy, not to the file */
     int fd;              /* holds the lock */
+    const struct config *config; /* or NULL */
     char told[512];      /* what was wrong at the last look */
 };
 
@@ -73,13 +74,26 @@ link_files(struct tlsdir *d)
     return 0;
 }
 
+static bool
+is_refused(const struct tlsdir *d)
+{
+    for (size_t i = 0; i < NNAMES; i++)
+        if (d->files[i].again_ms)
+            return true;
+    return false;
+}
+
 static void
 refresh(struct tlsdir *d)
 {
     char why[sizeof d->told] = "";
 
-    if (!tlsdir_copy_refresh(d->files, why, sizeof why) &&
-        strcmp(why, d->told) != 0)
+    if (tlsdir_copy_refresh(d->files, d->config, why, sizeof why)) {
+        if (!is_refused(d))
+            d->told[0] = '\0';
+        return;
+    }
+    if (strcmp(why, d->told) != 0)
         log_error("%s; fix this file: until then, failover uses the last valid "
                   "version that this process read, if any",
                   why);
@@ -92,6 +106,7 @@ init_files(struct tlsdir *d, const struct tlsdir_files *f)
     const char *sources[NNAMES] = {f->ca, f->cert, f->key, f->crl};
     int r = 0;
 
+    d->config = f->config;
     for (size_t i = 0; i < NNAMES; i++) {
         d->files[i].fd = -1;
         if (sources[i] && !(d->files[i].source = absolute(sources[i])))
@@ -197,7 +212,7 @@ fill(struct tlsdir *d, const char *rundir, const struct tlsdir_files *f)
         return -1;
     /* The first tlsdir_mend logs what is wrong; detourctl check has its own
      * words for it. */
-    if (!tlsdir_copy_refresh(d->files, why, sizeof why))
+    if (!tlsdir_copy_refresh(d->files, d->config, why, sizeof why))
         for (size_t i = 0; i < NNAMES; i++)
             d->files[i].judged = false;
     return link_files(d);
@@ -241,18 +256,6 @@ tlsdir_create(const char *rundir, const struct tlsdir_files *f)
     tlsdir_destroy(d);
     errno = err;
     return NULL;
-}
-
-bool
-tlsdir_check(const struct tlsdir_files *f, char *why, size_t len)
-{
-    struct tlsdir d = {.fd = -1};
-    bool good;
-
-    snprintf(why, len, "%s", strerror(ENOMEM));
-    good = init_files(&d, f) == 0 && tlsdir_copy_refresh(d.files, why, len);
-    fini_files(&d);
-    return good;
 }
 
 const char *

@@ -7,11 +7,15 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+struct config;
 struct tlsdir;
 
 struct tlsdir_files {
     const char *ca, *cert, *key;
     const char *crl; /* or NULL */
+    /* If set, files that work for its host are not replaced by files that peers
+     * would refuse.  It must outlive the directory. */
+    const struct config *config;
 };
 
 /* tlsdir_create - make <rundir>/tls.XXXXXX with symbolic links to the files.
@@ -28,9 +32,6 @@ struct tlsdir_files {
  *          of user: its mode is 0700.
  */
 struct tlsdir *tlsdir_create(const char *rundir, const struct tlsdir_files *f);
-
-/* tlsdir_check - can libnbd load these files?  If not, why says which. */
-bool tlsdir_check(const struct tlsdir_files *f, char *why, size_t len);
 
 /* tlsdir_path - lent until tlsdir_destroy. */
 const char *tlsdir_path(const struct tlsdir *d);

@@ -14,8 +14,13 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "common/clock.h"
+#include "common/link/certs.h"
+
 /* Larger than the CRL of a large company's CA. */
 #define FILE_MAX (64 << 20)
+/* A refused file may become usable with the other files, or with time. */
+#define AGAIN_MS 2000
 
 static bool
 has_changed(struct tlsdir_copy *c)
@@ -25,6 +30,8 @@ has_changed(struct tlsdir_copy *c)
 
     if (stat(c->source, &now) < 0)
         memset(&now, 0, sizeof now);
+    if (c->again_ms && clock_ms() >= c->again_ms)
+        c->judged = false;
     same = c->judged && now.st_dev == c->seen.st_dev &&
            now.st_ino == c->seen.st_ino && now.st_size == c->seen.st_size &&
            now.st_ctim.tv_sec == c->seen.st_ctim.tv_sec &&
@@ -110,11 +117,38 @@ store(struct tlsdir_copy *c, const gnutls_datum_t *pem)
     return wrong;
 }
 
+/* Would the copies work, with the files on disk in place of n from first on? */
+static bool
+works(struct tlsdir_copy *all, const struct config *config, size_t first,
+      size_t n, char *why, size_t len)
+{
+    struct config c = *config;
+    char **paths[TLSDIR_FILES] = {&c.ca, &c.cert, &c.key, &c.crl};
+
+    for (size_t i = 0; i < TLSDIR_FILES; i++)
+        if (all[i].source && (i < first || i >= first + n))
+            *paths[i] = all[i].path;
+    return certs_usable(&c, first + n == TLSDIR_FILES, why, len);
+}
+
+/* A new CA and its certificates may arrive together, or one after the other. */
+static bool
+may_replace(struct tlsdir_copy *all, const struct config *config, size_t first,
+            size_t n, char *why, size_t len)
+{
+    char ignored[1];
+
+    return !config || !works(all, config, 0, 0, ignored, sizeof ignored) ||
+           works(all, config, first, n, ignored, sizeof ignored) ||
+           certs_usable(config, first == TLSDIR_CRL, why, len);
+}
+
 /* n files from first on, which belong together. */
 static bool
-refresh(struct tlsdir_copy *all, enum tlsdir_file first, size_t n, char *why,
-        size_t len)
+refresh(struct tlsdir_copy *all, const struct config *config,
+        enum tlsdir_file first, size_t n, char *why, size_t len)
 {
+    char cause[300];
     struct tlsdir_copy *c = all + first;
     gnutls_datum_t pem[2] = {{NULL, 0}, {NULL, 0}};
     const char *wrong = NULL;
@@ -131,9 +165,16 @@ refresh(struct tlsdir_copy *all, enum tlsdir_file first, size_t n, char *why,
         wrong = load(&c[i], &pem[i]);
     if (!wrong)
         wrong = parse(first, pem);
+    c->again_ms = 0;
+    if (!wrong && !may_replace(all, config, first, n, cause, sizeof cause)) {
+        wrong = cause;
+        c->again_ms = clock_ms() + AGAIN_MS;
+    }
     for (size_t i = 0; i < n && !wrong; i++)
         wrong = store(&c[i], &pem[i]);
-    if (wrong)
+    if (wrong == cause)
+        snprintf(why, len, "%s", cause);
+    else if (wrong)
         snprintf(why, len, "%s%s%s: %s", c[0].source, n > 1 ? " with " : "",
                  n > 1 ? c[1].source : "", wrong);
     for (size_t i = 0; i < n && pem[i].data; i++) {
@@ -144,11 +185,12 @@ refresh(struct tlsdir_copy *all, enum tlsdir_file first, size_t n, char *why,
 }
 
 bool
-tlsdir_copy_refresh(struct tlsdir_copy all[TLSDIR_FILES], char *why, size_t len)
+tlsdir_copy_refresh(struct tlsdir_copy all[TLSDIR_FILES],
+                    const struct config *config, char *why, size_t len)
 {
-    bool good = refresh(all, TLSDIR_CRL, 1, why, len);
+    bool good = refresh(all, config, TLSDIR_CRL, 1, why, len);
 
-    good &= refresh(all, TLSDIR_CERT, 2, why, len);
-    good &= refresh(all, TLSDIR_CA, 1, why, len);
+    good &= refresh(all, config, TLSDIR_CERT, 2, why, len);
+    good &= refresh(all, config, TLSDIR_CA, 1, why, len);
     return good;
 }

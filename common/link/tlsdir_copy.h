@@ -5,7 +5,10 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <sys/stat.h>
+
+#include "common/config/config.h"
 
 enum tlsdir_file {
     TLSDIR_CA,
@@ -21,17 +24,19 @@ struct tlsdir_copy {
     char path[32];    /* leads to fd, whose number never changes */
     struct stat seen; /* of source when it was last judged; zero: missing */
     bool judged;
+    uint64_t again_ms; /* when a refused version is judged again; 0: never */
 };
 
 /* tlsdir_copy_refresh - copy the files that have changed, if they are usable.
  *
  * Certificate and key change together, once they match.  A file that has not
- * changed costs one stat().
+ * changed costs one stat().  With a config, copies that work for its host are
+ * only replaced by files that work too.
  *
  * returns: false: a changed file is not usable, and why names it.  Each version
  *          of a file is reported once.
  */
-bool tlsdir_copy_refresh(struct tlsdir_copy all[TLSDIR_FILES], char *why,
-                         size_t len);
+bool tlsdir_copy_refresh(struct tlsdir_copy all[TLSDIR_FILES],
+                         const struct config *config, char *why, size_t len);
 
 #endif

@@ -185,7 +185,8 @@ static void
 ask_proxies(struct check *k, struct questions *q)
 {
     const struct tlsdir_files files = {k->config->ca, k->config->cert,
-                                       k->config->key, k->config->crl};
+                                       k->config->key, k->config->crl,
+                                       k->config};
     bool ours = access(k->config->rundir, W_OK) == 0;
     struct tlsdir *tls =
         tlsdir_create(ours ? k->config->rundir : P_tmpdir, &files);

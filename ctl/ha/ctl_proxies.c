@@ -197,7 +197,7 @@ run(void *opaque)
 static struct tlsdir *
 make_tls_dir(const struct config *c, char *error, size_t room)
 {
-    const struct tlsdir_files files = {c->ca, c->cert, c->key, c->crl};
+    const struct tlsdir_files files = {c->ca, c->cert, c->key, c->crl, c};
     const char *paths[] = {c->ca, c->cert, c->key, c->crl};
     struct tlsdir *d;
 

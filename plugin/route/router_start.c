@@ -179,7 +179,8 @@ static int
 start_parts(struct router *r, char *err, size_t errlen)
 {
     const struct config *cfg = r->opt.cfg;
-    const struct tlsdir_files files = {cfg->ca, cfg->cert, cfg->key, cfg->crl};
+    const struct tlsdir_files files = {cfg->ca, cfg->cert, cfg->key, cfg->crl,
+                                       cfg};
 
     r->state_file =
         state_open(cfg->statedir, router_lun_name(r), r->opt.client,

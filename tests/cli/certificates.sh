@@ -153,7 +153,7 @@ refused "a configuration copied from a" a "b.pem belongs to b, but this host is 
 refused "one that is meant for servers alone" a "not valid for TLS clients" \
     both web lists
 refused "one that names two hosts" a "names two hosts, a and b" both two lists
-refused "another authority's" a "is not of the authority" old a lists
+refused "another authority's" a "was not signed by the CA" old a lists
 refused "a list that has ended" a "issuing.crl expired .* new peer connections fail" \
     both a issuing
 refused "the list of another authority" a "has no CRL of the CA that" \

@@ -296,7 +296,7 @@ LAB_FOREIGN=$LAB_DIR/foreign
     >/dev/null 2>&1
 own_pki foreign
 sed -i '/^crl/d' "$TRY"
-finds "a certificate of another authority" 'cert: .* is not of the authority'
+finds "a certificate of another authority" 'cert: .* was not signed by the CA'
 
 # ---- processes ---------------------------------------------------------------
 

@@ -139,9 +139,9 @@ check "the host's key is a new one" fails 1 differ \
     same_key "$said.key" "$dir/hosts/a-key.pem"
 check "the new certificate is good" verify a -verify_ip ::1
 
-check "a name that is none is refused" fails 2 "is no name" \
+check "a name that is none is refused" fails 2 "is not a valid name" \
     pki issue ../x 127.0.0.1
-check "an address that is none is refused" fails 2 "is no IPv4" \
+check "an address that is none is refused" fails 2 "is not an IPv4" \
     pki issue x "10.0.0.1,DNS:y"
 check "an impossible address is refused" fails 1 "bad ip address" \
     pki issue x 999.0.0.1

@@ -52,7 +52,7 @@ check "a host that is missing" refused "host a. is missing.*detourctl gone a" \
 check "mistakes" refused "it has errors" "s/^fence/fenze/"
 check "a key that does not match the certificate" refused "key .*a-key.pem" \
     "s/b-key.pem/a-key.pem/"
-check "another host's certificate" refused "peers would refuse" \
+check "another host's certificate" refused "belongs to a, but this host is b" \
     "s/b-key.pem/a-key.pem/; s/b-cert.pem/a-cert.pem/"
 
 cp "$LAB_DIR/first" "$conf"

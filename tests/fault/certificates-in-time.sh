@@ -9,7 +9,7 @@
 # Timeline: a's and b's certificates are good for VALID_S (12); a is redirected
 # to b; they run out: I/O goes on; b is lost for a moment: nobody takes a in, and
 # a waits and knows why; new certificates, and nobody tells the proxies: <= 15 s
-# I/O goes on.  A list of revoked ones that is too old: the session goes on.  Both
+# I/O goes on.  An expired CRL is not loaded, and the session goes on.  Both
 # authorities are trusted, certificates of the new one come: the session goes on;
 # the old one goes: it is opened anew.
 
@@ -103,18 +103,19 @@ reloaded=$(wc -l <"$LAB_DIR/log/proxy-b")
 (cd "$LAB_DIR/pki" && openssl ca -config ca.cnf -gencrl \
     -crl_lastupdate 20260101000000Z -crl_nextupdate 20260102000000Z \
     -out "$LAB_CRL") >>"$LAB_DIR/log/pki" 2>&1 || lab_failed "no old list"
-check "b's proxy has the old list" within "$LOOK_MS" \
-    logged_after proxy-b "$reloaded" "certificates reloaded"
-start_plugin a other # the running one keeps its connections
-check "nobody new is let in" within "$LOOK_MS" \
-    logged_after proxy-b "$reloaded" "refused .*CRL has expired"
-check "the new plugin says why" within 8000 \
-    logged plugin-a-other "link b .*([Cc]ertificate|CRL|TLS)"
-stop_plugin a other >/dev/null
+check "b's proxy keeps the good list" within "$LOOK_MS" \
+    logged_after proxy-b "$reloaded" "previous ones remain in use: .*expired"
 lives_on "the list is too old"
+stop_proxy b
+start_proxy b
+check "after a restart it has only the old list, and accepts nobody" \
+    within "$LOOK_MS" logged_after proxy-b "$reloaded" "refused .*CRL has expired"
+check "the plugin says why" within 8000 peer_says a b "certificate|CRL|TLS"
 reloaded=$(wc -l <"$LAB_DIR/log/proxy-b")
 mv "$LAB_DIR/crl.good" "$LAB_CRL"
 connects_anew "a new list"
+expect_route a "redirected b" 8000
+generation=$(field plugin-a-vm .route.generation)
 lives_on "a new list"
 
 # ---- another authority -----------------------------------------------------------
