@@ -5,11 +5,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <unistd.h>
+
+#define RELOAD_S 20
 
 void
 daemon_open_stdio(void)
@@ -26,6 +30,47 @@ daemon_open_stdio(void)
     }
 }
 
+/* SIGHUP carries the PID that waits for the result.  The reply is SIGURG, which
+ * cannot harm a later process with that PID. */
+static int
+ask_to_reload(const char *name)
+{
+    const struct timespec limit = {.tv_sec = RELOAD_S};
+    const char *text = getenv("MAINPID");
+    long pid = text ? strtol(text, NULL, 10) : 0;
+    siginfo_t reply;
+    sigset_t set;
+
+    if (pid <= 0 || pid > INT_MAX) {
+        fprintf(stderr, "%s: MAINPID is not set: run systemctl reload %s\n",
+                name, name);
+        return 2;
+    }
+    sigemptyset(&set);
+    sigaddset(&set, SIGURG);
+    sigprocmask(SIG_BLOCK, &set, NULL);
+    if (sigqueue((pid_t)pid, SIGHUP, (union sigval){.sival_int = getpid()}) < 0)
+        fprintf(stderr, "%s: process %ld: %s\n", name, pid, strerror(errno));
+    else if (sigtimedwait(&set, &reply, &limit) < 0)
+        fprintf(stderr, "%s: the reload was not confirmed within %d s\n", name,
+                RELOAD_S);
+    else if (!reply.si_value.sival_int)
+        fprintf(
+            stderr,
+            "%s: the reload was refused; the reason is in journalctl -u %s\n",
+            name, name);
+    else
+        return 0;
+    return 1;
+}
+
+void
+daemon_reloaded(int asker, bool applied)
+{
+    if (asker > 0)
+        sigqueue(asker, SIGURG, (union sigval){.sival_int = applied});
+}
+
 int
 daemon_options(int argc, char **argv, const char *name, const char *usage,
                struct daemon_options *o)
@@ -34,6 +79,7 @@ daemon_options(int argc, char **argv, const char *name, const char *usage,
         {"config", required_argument, NULL, 'c'},
         {"debug", no_argument, NULL, 'd'},
         {"check", no_argument, NULL, 'n'},
+        {"reload", no_argument, NULL, 'r'},
         {"version", no_argument, NULL, 'V'},
         {"help", no_argument, NULL, 'h'},
         {0},
@@ -54,6 +100,8 @@ daemon_options(int argc, char **argv, const char *name, const char *usage,
         case 'n':
             o->check = true;
             break;
+        case 'r':
+            return ask_to_reload(name);
         case 'V':
             printf("%s %s\n", name, DETOUR_VERSION);
             return 0;

@@ -19,17 +19,24 @@ struct daemon_options {
  */
 void daemon_open_stdio(void);
 
-/* daemon_options - read --config FILE, --debug, --check, --version, --help.
+/* daemon_options - read --config FILE, --debug, --check, --reload, --version, --help.
  * Calls daemon_open_stdio first.
  *
  * name:  of the program, for its messages
  * usage: printed for --help
  *
  * returns: -1 go on; else end with this exit status: 0 printed what was asked
- *          for, 2 wrong usage, which was told on stderr
+ *          for, 2 wrong usage, which was told on stderr.  --reload has
+ *          the process $MAINPID reload, and gives 0 if it did, or else 1.
  */
 int daemon_options(int argc, char **argv, const char *name, const char *usage,
                    struct daemon_options *o);
+
+/* daemon_reloaded - report a reload's result to the --reload that asked for it.
+ *
+ * shapes:  asker is the value that came with SIGHUP; 0: nobody waits
+ */
+void daemon_reloaded(int asker, bool applied);
 
 /* daemon_again - become a new process of the same program, number and
  * arguments.  Returns if that cannot be, errno tells why; files that are

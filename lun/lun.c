@@ -674,6 +674,8 @@ lun_reservation_due(struct lun *l)
     struct lun_status st;
     struct lun_keys keys;
     uint32_t missing;
+    bool lost;
+    bool retry;
     bool due;
     bool released;
 
@@ -681,14 +683,21 @@ lun_reservation_due(struct lun *l)
     lun_get_keys(l, &keys);
     missing = reserve_rule_missing(&l->opt, &keys);
     pthread_mutex_lock(&l->lock);
-    due = reserve_rule_due(
-        l->opt.reserve,
-        l->reserve_due || reserve_rule_lost(&l->memory, st.id, &keys), missing);
+    lost = l->reservation == LUN_RESERVATION_MADE ||
+           reserve_rule_lost(&l->memory, st.id, &keys);
+    retry = l->reserve_due && !lost;
+    due = reserve_rule_due(l->opt.reserve, l->reserve_due || lost, missing);
     due = due && l->reservation != LUN_RESERVATION_DISABLED;
     l->reserve_due |= due;
     released = !due && l->memory.id[0];
     l->memory.id[0] = '\0';
     pthread_mutex_unlock(&l->lock);
+    if (due && !retry)
+        log_info("lun %s: reserving it, because %s; initiators without detour "
+                 "can no longer write to it",
+                 l->opt.name,
+                 lost ? "it was reserved before and has lost that"
+                      : "all its hosts have registered");
     if (released) /* else a later power loss would look like a lost one */
         (void)reserve_file_remove(l->opt.statedir, l->opt.name);
     if (!due && note_reservation(l, LUN_RESERVATION_PENDING, missing)) {

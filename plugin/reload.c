@@ -33,6 +33,7 @@ refuse(char *err, size_t len, const char *file, const char *why)
 {
     snprintf(err, len, "%s is not applied: %s", file, why);
     log_error("%s", err);
+    config_last_refuse(why);
     return -EINVAL;
 }
 
@@ -157,7 +158,7 @@ change(struct parameters *p, struct config **next)
     if (fronts_leave_lun(LEAVE_MS) && door_shut(LEAVE_MS)) {
         why = router_must_stay(r); /* its route may have moved meanwhile */
         if (!why) {
-            log_info("lun %s: %s has changed: beginning anew", p->lun_name,
+            log_info("lun %s: %s has changed: reloading", p->lun_name,
                      p->config->file);
             why = replace(p, next, &r) ? NULL : "";
         }
@@ -187,8 +188,10 @@ reload(struct parameters *p, char *err, size_t len)
                         : "the local paths are not usable with it: see the "
                           "plugin's log");
     }
-    if (e == 0)
+    if (e == 0) {
         config_last_save(p->config);
+        config_last_refuse("");
+    }
     config_destroy(next);
     return e;
 }

@@ -24,6 +24,7 @@
 #include "common/log.h"
 #include "common/link/certs.h"
 #include "common/control/control.h"
+#include "lun/keys/reserve_file.h"
 #include "proxy/conn.h"
 #include "common/limit.h"
 #include "proxy/server.h"
@@ -53,6 +54,7 @@ static const char usage[] =
     "  --config FILE  configuration (default " CONFIG_DEFAULT_FILE ")\n"
     "  --debug        log the details of each connection\n"
     "  --check        check configuration and certificates, then exit\n"
+    "  --reload       make the process $MAINPID reload, and report the result\n"
     "  --version      print the version, then exit\n"
     "  --help         print this help, then exit\n";
 
@@ -201,7 +203,7 @@ would_start(struct server *s, const struct config *next, char *why, size_t len)
 /* Returns false when the process is to begin anew: of that VMs notice next to
  * nothing, so that no part needs to know how to change under way. */
 static bool
-reload(struct server *s)
+reload(struct server *s, int asker)
 {
     struct config *next = config_load(s->config->file, stderr);
     enum config_change change = CONFIG_REFUSED;
@@ -222,9 +224,14 @@ reload(struct server *s)
             "%s has changed; the proxy re-executes itself and keeps its PID",
             s->config->file);
         again = arguments;
+        /* The signal stays pending, so the new process gives the result. */
+        if (asker)
+            sigqueue(getpid(), SIGHUP, (union sigval){.sival_int = asker});
         return false;
     }
     server_reload(s);
+    config_last_refuse(change == CONFIG_REFUSED ? why : "");
+    daemon_reloaded(asker, change != CONFIG_REFUSED && !s->reload_error[0]);
     notify("READY=1");
     return true;
 }
@@ -246,7 +253,8 @@ serve(struct server *s, struct pollfd *fds, size_t n)
             looked_ms = clock_ms();
         }
         if (fds[0].revents && read(fds[0].fd, &info, sizeof info) > 0) {
-            if (info.ssi_signo != SIGHUP || !reload(s))
+            if (info.ssi_signo != SIGHUP ||
+                !reload(s, info.ssi_code == SI_QUEUE ? info.ssi_int : 0))
                 return;
         }
         for (size_t i = 1; i < n && room; i++)
@@ -310,11 +318,22 @@ block_signals(void)
 }
 
 static void
+log_carried(void *share, const struct session *x)
+{
+    if (x->members)
+        log_warning("lun %s: stopping while carrying the I/O of host %s, which "
+                    "stalls unless that host has another route",
+                    share_config(share)->name, x->host);
+}
+
+static void
 stop(struct server *s, int status)
 {
     uint64_t now_ms = clock_ms();
 
     log_info("stopping");
+    for (size_t i = 0; !again && i < s->nshares; i++)
+        share_each_session(s->shares[i], log_carried, s->shares[i]);
     if (!again)
         notify("STOPPING=1");
     alarm(STOP_S);
@@ -337,6 +356,7 @@ run(const struct config *c, int signals)
 
     if (!s)
         return 1;
+    reserve_file_forget_others(c);
     snprintf(path, sizeof path, "%s/proxy.sock", c->rundir);
     control = control_start(path, status_handle, s);
     if (!control)

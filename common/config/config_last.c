@@ -13,6 +13,7 @@
 #include "common/config/config_parts.h"
 #include "common/config/config_show.h"
 #include "common/config/config_text.h"
+#include "common/scoped.h"
 
 /* ---- saving -------------------------------------------------------------- */
 
@@ -75,6 +76,21 @@ config_last_save(const struct config *c)
     save_in(c->statedir, c, text, len);
     save_in(c->rundir, c, text, len);
     free(text);
+}
+
+static pthread_mutex_t refusal_lock = PTHREAD_MUTEX_INITIALIZER;
+static char refusal[700];
+
+void
+config_last_refuse(const char *why)
+{
+    LOCKED(&refusal_lock, snprintf(refusal, sizeof refusal, "%s", why));
+}
+
+void
+config_last_refusal(char *why, size_t len)
+{
+    LOCKED(&refusal_lock, snprintf(why, len, "%s", refusal));
 }
 
 /* ---- does a file with errors still mean the same? ------------------------ */

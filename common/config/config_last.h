@@ -20,6 +20,14 @@
  */
 void config_last_save(const struct config *c);
 
+/* config_last_refuse - note why this process refused a reload; "": it did not.
+ * config_last_refusal - copy that text, for the process's status.
+ *
+ * threads: any
+ */
+void config_last_refuse(const char *why);
+void config_last_refusal(char *why, size_t len);
+
 /* config_last_serve - load file for the plugin of lun, or for the proxy if lun
  * is NULL, and save it.
  *

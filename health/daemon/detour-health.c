@@ -24,6 +24,7 @@ static const char usage[] =
     "  --config FILE  configuration (default " CONFIG_DEFAULT_FILE ")\n"
     "  --debug        log more\n"
     "  --check        check the configuration, then exit\n"
+    "  --reload       make the process $MAINPID reload, and report the result\n"
     "  --version      print the version, then exit\n"
     "  --help         print this, then exit\n";
 
@@ -91,7 +92,7 @@ start(struct service *s)
 /* Only a start shows whether the new addresses can be bound, so the old
  * configuration is kept until then.  false: neither can be started. */
 static bool
-reload(struct service *s)
+reload(struct service *s, int asker)
 {
     struct service next;
 
@@ -101,12 +102,14 @@ reload(struct service *s)
         if (start(&next)) {
             service_fini(s);
             *s = next;
+            daemon_reloaded(asker, true);
             return true;
         }
     }
     service_fini(&next);
     log_error("reload of %s failed; the old configuration stays in use",
               s->config->file);
+    daemon_reloaded(asker, false);
     return s->endpoint || start(s);
 }
 
@@ -152,13 +155,17 @@ serve(struct service *s)
     if (geteuid() == 0)
         log_warning("running as root, which is not needed");
     for (running = start(s); running;) {
-        int sig = sigtimedwait(&signals, NULL, &interval);
+        siginfo_t info;
+        int sig = sigtimedwait(&signals, &info, &interval);
 
         if (sig == SIGTERM || sig == SIGINT) {
             log_info("stopping");
             break;
         }
-        running = sig == SIGHUP ? reload(s) : renew(s);
+        if (sig == SIGHUP)
+            running = reload(s, info.si_code == SI_QUEUE ? info.si_int : 0);
+        else
+            running = renew(s);
     }
     return running;
 }

@@ -499,8 +499,8 @@ check_configuration(struct bench *b, const char *lun, const json_t *answer)
     struct check c = {
         .lun = lun,
         .aspect = "configuration",
-        .advice = "Reload the service with systemctl reload. It logs any "
-                  "change that needs a restart.",
+        .advice = "Run systemctl reload for its unit. If the change needs a "
+                  "restart, that fails, and this message then says why.",
         .later = true,
         .since_s = -1,
     };
@@ -512,6 +512,11 @@ check_configuration(struct bench *b, const char *lun, const json_t *answer)
         field_print(text, sizeof text, "started with an older %s", file->file);
         c.level = LEVEL_WARN;
         c.reason = text;
+        if (field_has(then, "refused")) {
+            field_print(text, sizeof text, "the last reload was refused: %s",
+                        field_text(then, "refused"));
+            c.advice = "Do that, or undo the change.";
+        }
     }
     add(b, &c);
 }

@@ -2,14 +2,17 @@
 /* Stores a struct reserve_memory as "GENERATION KEYS ID" (slots.h). */
 #include "lun/keys/reserve_file.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
+#include "common/log.h"
 #include "common/slots.h"
 
 static const struct slots_kind kind = {"detour-reserved", 4096};
@@ -64,4 +67,28 @@ reserve_file_remove(const char *statedir, const char *lun)
     if (unlink(path) < 0)
         return errno == ENOENT ? 0 : -errno;
     return slots_sync_folder(statedir);
+}
+
+void
+reserve_file_forget_others(const struct config *c)
+{
+    DIR *dir = opendir(c->statedir);
+    struct dirent *e;
+
+    while (dir && (e = readdir(dir))) {
+        char *at = strchr(e->d_name, '@');
+        const struct config_lun *l;
+
+        if (!at || strcmp(at, "@.reserved") != 0)
+            continue;
+        *at = '\0';
+        l = config_lun(c, e->d_name);
+        if ((!l || !config_lun_has(l, c->self)) &&
+            reserve_file_remove(c->statedir, e->d_name) == 0)
+            log_info("lun %s: no longer configured; its reservation will not "
+                     "be restored",
+                     e->d_name);
+    }
+    if (dir)
+        closedir(dir);
 }

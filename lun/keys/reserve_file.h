@@ -6,6 +6,7 @@
 #ifndef DETOUR_LUN_RESERVE_FILE_H
 #define DETOUR_LUN_RESERVE_FILE_H
 
+#include "common/config/config.h"
 #include "lun/keys/reserve_rule.h"
 
 /* reserve_file_load - an empty memory if the file is missing or damaged. */
@@ -17,5 +18,9 @@ int reserve_file_save(const char *statedir, const char *lun,
 
 /* reserve_file_remove - errors: -errno; a missing file is no error. */
 int reserve_file_remove(const char *statedir, const char *lun);
+
+/* reserve_file_forget_others - remove the files of LUNs that c does not give to
+ * this host.  If one of them is added again, it starts as never reserved. */
+void reserve_file_forget_others(const struct config *c);
 
 #endif

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/config/config_last.h"
 #include "common/config/config_show.h"
 
 static const char *
@@ -196,9 +197,11 @@ report_lun(struct lun *l, const struct monitor_status *st)
 json_t *
 report_configuration(const struct config *c, const struct config_lun *l)
 {
-    char digest[17];
+    char digest[17], refused[400];
 
     snprintf(digest, sizeof digest, "%016" PRIx64, config_digest(c, l));
-    return json_pack("{s:s, s:o}", "digest", digest, "statedir",
-                     report_text(c->statedir ? c->statedir : ""));
+    config_last_refusal(refused, sizeof refused);
+    return json_pack("{s:s, s:o, s:o}", "digest", digest, "refused",
+                     refused[0] ? report_text(refused) : json_null(),
+                     "statedir", report_text(c->statedir ? c->statedir : ""));
 }

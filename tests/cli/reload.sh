@@ -20,7 +20,12 @@ pid=${LAB_PID[proxy-b]}
 # reloaded PROGRAM-HOST SED-COMMAND...
 reloaded() {
     sed "${@:2}" "$LAB_DIR/first" >"$conf"
-    kill -HUP "${LAB_PID[$1]}"
+    unit_reload "$1"
+}
+# unit_reload PROGRAM-HOST - what systemctl reload runs.
+unit_reload() {
+    MAINPID=${LAB_PID[$1]} sh -c "$(sed -n "s|^ExecReload=@PREFIX@/sbin|$BUILD|p" \
+        "$LAB_TOP/deploy/systemd/detour-${1%-*}.service.in")"
 }
 serves() { # LUN
     [[ $(field proxy-b ".luns[] | select(.lun == \"$1\") | .state") == serving ]]
@@ -28,12 +33,12 @@ serves() { # LUN
 # refused REGEX SED-COMMAND... - and the old file stays in force.
 refused() {
     : >"$LAB_DIR/log/proxy-b"
-    reloaded proxy-b "${@:2}"
+    ! reloaded proxy-b "${@:2}" || return
     within 5000 logged proxy-b "is not applied: .*$1" && serves "$LAB_LUN"
 }
 
 truncate -s 16M "$LAB_DIR/second"
-reloaded proxy-b "\$a [lun second]\\ndevice = $LAB_DIR/second\\nfence = drain"
+check "a reload succeeds" reloaded proxy-b "\$a [lun second]\\ndevice = $LAB_DIR/second\\nfence = drain"
 check "a new LUN is served" within 9000 serves second
 check "by the same process" running proxy-b
 is "whose number has not changed" "$(field proxy-b .pid)" "$pid"
@@ -45,6 +50,8 @@ check "another way of fencing" refused "fence was pr.*detourctl release" \
     "s/^fence = pr/fence = drain/"
 check "another device" refused "device was iscsi.*restart" \
     "s/^device = iscsi.*/device = \/dev\/null/"
+is "and status gives the reason" "$("$BUILD/detourctl" --config "$conf" status |
+    grep -c "reload was refused: .*device was")" 1
 check "another cluster number" refused "number was 77.*on all hosts" \
     "s/^number = 77/number = 78/"
 check "a host that is missing" refused "host a. is missing.*detourctl gone a" \
@@ -62,7 +69,8 @@ redirect_alarm() { # SECONDS
         jq .redirect_alarm_s) =~ ^$1(\.0)?$ ]]
 }
 check "detour-health answers" within 5000 redirect_alarm 600
-reloaded health-b "\$a [health]\\nredirect_alarm = 5m"
+check_fails "its reload fails with a bad file" refused reloaded health-b "s/^fence/fenze/"
+check "and succeeds with a good one" reloaded health-b "\$a [health]\\nredirect_alarm = 5m"
 check "detour-health takes a change over" within 5000 redirect_alarm 300
 
 lab_end
