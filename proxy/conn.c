@@ -304,9 +304,20 @@ secure(struct conn *c, uint64_t deadline_ms)
 static int
 deny(struct refusal *why, uint32_t code, const char *text)
 {
-    why->code = code;
+    *why = (struct refusal){.code = code};
     snprintf(why->text, sizeof why->text, "%s", text);
     return -EACCES;
+}
+
+/* Returns whether the connection can go on. */
+static bool
+send_refusal(struct conn *c, const struct refusal *why)
+{
+    const struct export_refusal r = {why->cause, why->newest, why->text};
+    char message[sizeof why->text + 32];
+
+    export_refusal_format(&r, message, sizeof message);
+    return negotiate_refuse(&c->negotiate, &c->out, why->code, message);
 }
 
 /* The share that the last option's name means, for this peer. */
@@ -393,7 +404,7 @@ info(struct conn *c)
         rc = describe(c, s, name.id, name.pad, &st, text, sizeof text, &why);
     if (rc) {
         log_debug("%s: INFO refused: %s", c->name, why.text);
-        negotiate_refuse(&c->negotiate, &c->out, why.code, why.text);
+        send_refusal(c, &why);
     } else {
         request_export_init(&x, &st);
         negotiate_grant(&c->negotiate, &c->out, &x, share_config(s)->name,
@@ -410,7 +421,7 @@ meta(struct conn *c)
     struct share *s;
 
     if (find_share(c, &name, &s, &why))
-        negotiate_refuse(&c->negotiate, &c->out, why.code, why.text);
+        send_refusal(c, &why);
     else
         negotiate_meta(&c->negotiate, &c->out);
     return END_GO_ON;
@@ -423,7 +434,7 @@ deny_go(struct conn *c, const struct refusal *why)
 
     snprintf(text, sizeof text, "GO: %s", why->text);
     server_refused(c->server, c, text);
-    if (!negotiate_refuse(&c->negotiate, &c->out, why->code, why->text))
+    if (!send_refusal(c, why))
         return END_REFUSED;
     return END_GO_ON;
 }
@@ -495,7 +506,7 @@ live(struct conn *c, struct share *s, const struct share_request *r)
 {
     const struct export_name *name = r->name;
     struct request_export x;
-    char text[512];
+    char text[EXPORT_NAME_MAX + 1];
     enum end e;
     bool peaceful = false;
     struct lun_status st;

@@ -19,6 +19,8 @@ struct share;
 /* Why a peer's INFO or GO is refused. */
 struct refusal {
     uint32_t code; /* NBD_REP_ERR_* */
+    enum export_cause cause;
+    uint64_t newest; /* as in export_refusal */
     char text[320];
 };
 

@@ -40,6 +40,7 @@ struct share {
     uint64_t close_by_ms; /* after stop */
     bool slow;            /* our own paths, when the keeper last looked */
     bool stalled;         /* likewise: sessions stay, and none is accepted */
+    bool pathless;        /* likewise: no path works */
     unsigned latency_ms;  /* likewise */
     uint64_t key, key_ms; /* of this host, on the LUN since then; 0: none */
     bool marked;          /* the file of share_mark_locked exists */

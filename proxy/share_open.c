@@ -5,6 +5,9 @@
  * deadline.  The share's lock is given up while the device is touched or
  * another session is waited for; what was true before is then looked at
  * again (the last step).
+ *
+ * Released plugins search the refusals for the phrases in common/link/export.c,
+ * so those texts must stay as they are.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -30,11 +33,31 @@ refuse(struct refusal *why, uint32_t code, const char *fmt, ...)
 {
     va_list ap;
 
-    why->code = code;
+    *why = (struct refusal){.code = code};
     va_start(ap, fmt);
     vsnprintf(why->text, sizeof why->text, fmt, ap);
     va_end(ap);
     return -EACCES;
+}
+
+/* Adds the cause to the refusal whose result rc is. */
+static int
+because(struct refusal *why, enum export_cause cause, int rc)
+{
+    why->cause = cause;
+    return rc;
+}
+
+static enum export_cause
+why_not_serving_locked(const struct share *s, const struct lun_status *st)
+{
+    if (s->pathless)
+        return EXPORT_NO_PATHS;
+    if (!st->known || st->wrong_id || s->drain)
+        return EXPORT_REFUSES;
+    return s->serve.state == SERVE_REGISTERING || !s->register_error
+               ? EXPORT_RECOVERING
+               : EXPORT_REFUSES;
 }
 
 /* Step 1: may anybody be let in?
@@ -57,16 +80,21 @@ check_locked(struct share *s, const char *id, bool fenced,
                       "%s: another LUN: here it is %s, not %s", name, st->id,
                       id);
     if (s->serve.state != SERVE_SERVING)
-        return refuse(why, NBD_REP_ERR_UNKNOWN, "%s: not serving: %s: %s", name,
-                      serve_state_name(s->serve.state), s->serve.reason);
+        return because(
+            why, why_not_serving_locked(s, st),
+            refuse(why, NBD_REP_ERR_UNKNOWN, "%s: not serving: %s: %s", name,
+                   serve_state_name(s->serve.state), s->serve.reason));
     if (s->stalled && !fenced)
-        return refuse(why, NBD_REP_ERR_UNKNOWN,
-                      "%s: " EXPORT_STALLED_TEXT ": no command completes",
-                      name);
+        return because(why, EXPORT_STALLED,
+                       refuse(why, NBD_REP_ERR_UNKNOWN,
+                              "%s: not serving: stalled: no command completes",
+                              name));
     if (s->config->fence == CONFIG_FENCE_PR &&
         (st->registration != LUN_REGISTERED ||
          st->registration_no != s->serve.registration_no))
-        return refuse(why, NBD_REP_ERR_UNKNOWN, "%s: not registered", name);
+        return because(
+            why, EXPORT_RECOVERING,
+            refuse(why, NBD_REP_ERR_UNKNOWN, "%s: not registered", name));
     if (!st->known || st->block_size == 0 || st->max_io < st->block_size)
         return refuse(why, NBD_REP_ERR_UNKNOWN, "%s: size not known", name);
     return 0;
@@ -133,6 +161,8 @@ share_info(struct share *s, const struct config_host *peer, const char *id,
     info->lag_ms = lag_ms(s);
     info->final_errors = configured_final_errors(s->config);
     info->conflicts = true;
+    info->numbers = (struct export_numbers){
+        s->hosts->cluster_number, s->hosts->self->number, peer->number};
     SCOPED_LOCK(&s->lock);
     rc = check_locked(s, id, false, st, why);
     n = session_sweep(&s->sessions);
@@ -212,8 +242,11 @@ claim_locked(struct share *s, const struct share_request *r,
     case 0:
         return 0;
     case -ESTALE:
-        return refuse(why, NBD_REP_ERR_POLICY, EXPORT_STALE, e->generation,
-                      seen);
+        refuse(why, NBD_REP_ERR_POLICY,
+               "generation %" PRIu64 " is older than %" PRIu64, e->generation,
+               seen);
+        why->newest = seen;
+        return because(why, EXPORT_STALE, -EACCES);
     case -ENOSPC:
         return refuse(why, NBD_REP_ERR_POLICY, "too many clients of %s",
                       r->peer->name);
@@ -277,10 +310,12 @@ fence_hosts(struct share *s, const struct share_request *r, struct refusal *why)
         if (rc) {
             log_warning("lun %s: cannot fence %s for %s: %s", s->config->name,
                         host, r->peer->name, strerror(-rc));
-            return refuse(why, NBD_REP_ERR_UNKNOWN, "%s: cannot fence %s: %s",
-                          s->config->name, host,
-                          rc == -EPERM ? "the LUN is not reserved"
-                                       : strerror(-rc));
+            return because(
+                why, rc == -ETIMEDOUT ? EXPORT_FENCING : EXPORT_REFUSES,
+                refuse(why, NBD_REP_ERR_UNKNOWN, "%s: cannot fence %s: %s",
+                       s->config->name, host,
+                       rc == -EPERM ? "the LUN is not reserved"
+                                    : strerror(-rc)));
         }
         log_info("lun %s: fenced %s for %s", s->config->name, host,
                  r->peer->name);
@@ -298,8 +333,10 @@ join_locked(struct share *s, struct share_request *r, struct refusal *why)
     if (rc)
         return rc;
     if (s->serve.registration_no != r->registration_no)
-        return refuse(why, NBD_REP_ERR_UNKNOWN, "%s: registered anew meanwhile",
-                      s->config->name);
+        return because(why, EXPORT_RECOVERING,
+                       refuse(why, NBD_REP_ERR_UNKNOWN,
+                              "%s: registered anew meanwhile",
+                              s->config->name));
     rc = session_join(&s->sessions, r->peer->name, e->client, e->generation,
                       r->member);
     if (rc == -ESTALE)

@@ -201,6 +201,12 @@ tls_failed(struct stream *s, int n, short *events)
     case SSL_ERROR_ZERO_RETURN:
         return 0;
     case SSL_ERROR_SYSCALL:
+        /* Before 3.2, OpenSSL loses the retry flag of a flush during a key
+         * update (openssl/openssl pull request 21298). */
+        if (saved == EAGAIN) {
+            *events = POLLOUT;
+            return -EAGAIN;
+        }
         snprintf(s->error, sizeof s->error, "%s",
                  saved ? strerror(saved) : "connection lost");
         ERR_clear_error();

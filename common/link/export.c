@@ -378,6 +378,14 @@ parse_fact(struct span word, struct export_info *i)
     }
     if (span_is(key, "lag"))
         return digits_parse(value.at, value.len, UINT32_MAX, &i->lag_ms);
+    if (span_is(key, "cluster"))
+        return digits_parse(value.at, value.len, UINT32_MAX,
+                            &i->numbers.cluster);
+    if (span_is(key, "me"))
+        return digits_parse(value.at, value.len, UINT32_MAX, &i->numbers.proxy);
+    if (span_is(key, "you"))
+        return digits_parse(value.at, value.len, UINT32_MAX,
+                            &i->numbers.client);
     if (span_is(key, "final"))
         i->final_errors = span_is(value, "1");
     if (span_is(key, "conflicts"))
@@ -438,39 +446,100 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
             i->key, i->held_ms, i->yours);
     if (i->unreserved)
         put(&w, " unreserved=1");
+    if (i->numbers.proxy)
+        put(&w, " cluster=%" PRIu64 " me=%" PRIu64 " you=%" PRIu64,
+            i->numbers.cluster, i->numbers.proxy, i->numbers.client);
     put_pad(&w, " ", i->pad);
     return w.full ? -ENAMETOOLONG : 0;
 }
 
-uint64_t
-export_newest_generation(const char *refusal)
-{
-    static const char words[] = " is older than ";
-    const char *at = strstr(refusal, words);
-    uint64_t n;
+/* ---- refusals ---------------------------------------------------------- */
 
-    if (!at)
-        return 0;
-    at += strlen(words);
-    /* half of what a state file can hold: there is always a next one */
-    return digits_parse(at, strlen(at), INT64_MAX / 2, &n) ? 0 : n;
+static const char *const causes[] = {
+    [EXPORT_REFUSES] = "refused",       [EXPORT_STALLED] = "stalled",
+    [EXPORT_RECOVERING] = "recovering", [EXPORT_NO_PATHS] = "no_paths",
+    [EXPORT_FENCING] = "fencing",       [EXPORT_STALE] = "stale",
+};
+
+const char *
+export_cause_name(enum export_cause cause)
+{
+    return causes[cause];
 }
 
-/* The texts are those of proxy/share_open.c and proxy/serve.c. */
-enum export_refusal
-export_refusal_kind(const char *refusal)
+void
+export_refusal_format(const struct export_refusal *r, char *buf, size_t size)
 {
-    static const char *const recovering[] = {
-        ": not registered",    ": fenced by another host", ": registering: ",
-        ": registration lost", ": registered anew",
-    };
+    if (r->cause == EXPORT_STALE)
+        snprintf(buf, size, "[stale=%" PRIu64 "] %s", r->newest, r->text);
+    else
+        snprintf(buf, size, "[%s] %s", causes[r->cause], r->text);
+}
 
-    if (strstr(refusal, EXPORT_STALLED_TEXT))
-        return EXPORT_STALLED;
-    for (size_t i = 0; i < sizeof recovering / sizeof *recovering; i++)
-        if (strstr(refusal, recovering[i]))
-            return EXPORT_RECOVERING;
-    return EXPORT_REFUSES;
+/* At most half of what a state file can hold: there is always a next one. */
+static uint64_t
+usable_generation(struct span s)
+{
+    uint64_t n;
+
+    return !s.at || digits_parse(s.at, s.len, INT64_MAX / 2, &n) ? 0 : n;
+}
+
+/* The phrases of released proxies.  They never change. */
+static struct export_refusal
+parse_untagged(const char *message)
+{
+    static const struct {
+        const char *phrase;
+        enum export_cause cause;
+    } phrases[] = {
+        {" is older than ", EXPORT_STALE},
+        {"not serving: stalled", EXPORT_STALLED},
+        {": not registered", EXPORT_RECOVERING},
+        {": fenced by another host", EXPORT_RECOVERING},
+        {": registering: ", EXPORT_RECOVERING},
+        {": registration lost", EXPORT_RECOVERING},
+        {": registered anew", EXPORT_RECOVERING},
+        {"no path", EXPORT_NO_PATHS},
+        {"no command", EXPORT_NO_PATHS},
+        {"probe", EXPORT_NO_PATHS},
+        {"with a path error", EXPORT_NO_PATHS},
+        {"has not responded yet", EXPORT_NO_PATHS},
+    };
+    struct export_refusal r = {.text = message};
+
+    for (size_t i = 0; i < sizeof phrases / sizeof *phrases; i++) {
+        const char *at = strstr(message, phrases[i].phrase);
+
+        if (!at)
+            continue;
+        at += strlen(phrases[i].phrase);
+        r.cause = phrases[i].cause;
+        if (r.cause == EXPORT_STALE)
+            r.newest = usable_generation((struct span){at, strlen(at)});
+        break;
+    }
+    return r;
+}
+
+struct export_refusal
+export_refusal_parse(const char *message)
+{
+    const char *end = strstr(message, "] ");
+    struct export_refusal r = {0};
+    struct span value, name;
+
+    if (message[0] != '[' || !end)
+        return parse_untagged(message);
+    value = (struct span){message + 1, (size_t)(end - message - 1)};
+    name = cut(&value, '=');
+    for (size_t i = 0; i < sizeof causes / sizeof *causes; i++)
+        if (span_is(name, causes[i]))
+            r.cause = (enum export_cause)i;
+    if (r.cause == EXPORT_STALE)
+        r.newest = usable_generation(value);
+    r.text = end + 2;
+    return r;
 }
 
 /* source: NetworkBlockDevice/nbd, doc/proto.md, "Block size constraints" */

@@ -65,10 +65,17 @@ int export_name_parse(const char *name, size_t len, struct export_name *e,
  */
 int export_name_format(const struct export_name *e, char *buf);
 
+/* The numbers in reservation keys, as one host's configuration has them. */
+struct export_numbers {
+    uint64_t cluster;
+    uint64_t proxy;  /* of the proxy's host; 0: not reported */
+    uint64_t client; /* of the host that asks; likewise */
+};
+
 /* "detour 1 id=<wwid> state=<word> load=<n> sessions=<n>", perhaps " slow=1",
  * " lag=<ms>", " final=1" and " conflicts=1",
  * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
- * " unreserved=1", and " pad=<filler>": as
+ * " unreserved=1", then " cluster=<n> me=<n> you=<n>", and " pad=<filler>": as
  * much filler as the name that asked had, at the end, so that whoever has no
  * room for it cuts nothing else off */
 struct export_info {
@@ -87,7 +94,8 @@ struct export_info {
     uint64_t key, held_ms, yours;
     bool
         unreserved; /* with tells_keys: it cannot fence without a reservation */
-    unsigned pad;   /* characters of filler; not parsed */
+    struct export_numbers numbers;
+    unsigned pad; /* characters of filler; not parsed */
 };
 
 /* export_info_parse - errors: -EINVAL not such a description; unknown words
@@ -95,20 +103,35 @@ struct export_info {
 int export_info_parse(const char *text, struct export_info *i);
 int export_info_format(const struct export_info *i, char *buf, size_t len);
 
-/* What a proxy says to a generation (the first) lower than the newest that it
- * has seen of that client, and the newest out of this; 0: it says something
- * else, or none that could be gone on from. */
-#define EXPORT_STALE "generation %" PRIu64 " is older than %" PRIu64
-uint64_t export_newest_generation(const char *refusal);
-
-/* What a proxy's refusal says about the sessions that it has or had. */
-enum export_refusal {
-    EXPORT_REFUSES,   /* nothing */
-    EXPORT_STALLED,   /* it keeps them, but no command completes */
-    EXPORT_RECOVERING /* it lost its registration and is about to serve again */
+/* Why a proxy refuses.  Its message begins with "[CAUSE] ", or with
+ * "[stale=NEWEST] "; the rest is for people. */
+enum export_cause {
+    EXPORT_REFUSES,    /* for any other reason */
+    EXPORT_STALLED,    /* it keeps its sessions, but no command completes */
+    EXPORT_RECOVERING, /* it lost its registration and will serve again */
+    EXPORT_NO_PATHS,   /* its own paths do not work */
+    EXPORT_FENCING,    /* its fence has timed out, and may still complete */
+    EXPORT_STALE,      /* it has seen a higher generation of this client */
 };
-#define EXPORT_STALLED_TEXT "not serving: stalled"
-enum export_refusal export_refusal_kind(const char *refusal);
+
+struct export_refusal {
+    enum export_cause cause;
+    uint64_t newest;  /* EXPORT_STALE: that generation; 0: not usable */
+    const char *text; /* for people */
+};
+
+/* export_refusal_format - the message to send.  Cut off at size bytes. */
+void export_refusal_format(const struct export_refusal *r, char *buf,
+                           size_t size);
+
+/* export_refusal_parse - the reverse.  The message of an older proxy has no
+ * cause, and is judged by that release's phrases.
+ *
+ * owns:    the result's text points into message */
+struct export_refusal export_refusal_parse(const char *message);
+
+/* export_cause_name - one lower-case word, as in the message. */
+const char *export_cause_name(enum export_cause cause);
 
 /* export_preferred_size - the preferred block size to tell for a device that
  * likes wish bytes and has blocks of block_size: NBD wants a power of two, at

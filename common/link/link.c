@@ -35,6 +35,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/point.h"
+#include "common/link/export.h"
 #include "common/link/link_impl.h"
 #include "common/thread.h"
 
@@ -232,7 +233,8 @@ take_info(struct link *k)
     news = tells_news(&st, &k->status);
     if (strcmp(st.refusal, k->status.refusal) != 0)
         log_info("link %s: the peer would %s%s", k->name,
-                 st.would_serve ? "serve" : "not serve: ", st.refusal);
+                 st.would_serve ? "serve" : "not serve: ",
+                 export_refusal_parse(st.refusal).text);
     LOCKED(&k->lock, k->status = st; news |= k->refresh; k->refresh = false);
     if (news && k->opt.changed)
         k->opt.changed(k->opt.opaque);

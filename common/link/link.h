@@ -71,8 +71,8 @@ struct link_status {
     bool silent;           /* nobody answered, nor has an INFO been since */
     bool would_serve;      /* the last INFO was answered without an error, and
                               no GO has been refused since */
-    char refusal[256];     /* why not */
-    char description[256]; /* of the export, as the peer gave it */
+    char refusal[256];     /* why not: see export_refusal_parse */
+    char description[640]; /* of the export, as the peer gave it; cut off */
     uint64_t info_ms;      /* when the last INFO was answered; 0: none was on
                               this connection */
     uint64_t info_sent_ms; /* when an INFO left that is not answered; 0: none */

@@ -7,6 +7,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <gnutls/gnutls.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -106,8 +107,9 @@ fail_nbd(struct link *k)
 
     if (k->socket_error)
         return fail_socket(k, "");
-    /* GnuTLS has one text for all that may be wrong with a certificate. */
-    if (strstr(why, "certificate verification")) {
+    /* libnbd passes on only GnuTLS's text, which may be translated.  It is the
+     * same for all that may be wrong with a certificate. */
+    if (strstr(why, gnutls_strerror(GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR))) {
         char text[LINK_TEXT_MAX];
 
         snprintf(
@@ -488,7 +490,7 @@ link_conn_export(struct link *k, struct link_status *st)
     char *text = nbd_get_export_description(k->nbd);
     int64_t size = nbd_get_size(k->nbd);
 
-    link_text(st->description, text ? text : "");
+    snprintf(st->description, sizeof st->description, "%s", text ? text : "");
     free(text);
     st->size = size > 0 ? (uint64_t)size : 0;
     st->flags = export_flags(k->nbd);

@@ -441,7 +441,8 @@ understand(struct gone *g, const struct ctl *c,
 
         if (!h)
             return mistake("no such host in the configuration", c->args[i]);
-        /* fence_detour looks for "this very host" */
+        if (h == c->config->self && c->json)
+            puts("{\"error\": \"self\"}");
         if (h == c->config->self)
             return mistake(
                 "it is this very host; run the command on another one",

@@ -366,6 +366,7 @@ static void
 check_peers(struct bench *b, const char *lun, const json_t *peers)
 {
     const char *stranger = NULL;
+    const json_t *misnumbered = field_find(peers, "cause", "numbers");
     size_t i, ready = 0;
     char text[512];
     json_t *peer;
@@ -393,6 +394,13 @@ check_peers(struct bench *b, const char *lun, const json_t *peers)
     if (stranger) {
         c.reason = text;
         c.advice = "Correct device in detour.conf on one of the two hosts.";
+    } else if (misnumbered) {
+        field_print(text, sizeof text, "peer %s is not used: %s",
+                    field_text(misnumbered, "host"),
+                    field_text(misnumbered, "reason"));
+        c.reason = text;
+        c.advice = "Give the cluster and each host the same number in every "
+                   "detour.conf.";
     } else if (ready > 0)
         c.reason = NULL;
     if (c.reason)

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "common/link/export.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/names.h"
@@ -80,15 +81,16 @@ struct peers {
     const json_t *blocked; /* the first of the rest */
 };
 
-/* The peer's reason quotes its path state: lun/paths/verdict.c. */
+/* An older plugin reports no cause, only the peer's message. */
 static bool
 reports_paths_down(const json_t *peer)
 {
-    const char *reason = field_text(peer, "reason");
+    const char *cause = field_text(peer, "cause");
 
-    return strstr(reason, "no path") || strstr(reason, "no command") ||
-           strstr(reason, "probe") || strstr(reason, "with a path error") ||
-           strstr(reason, "has not responded yet");
+    if (!*cause)
+        cause = export_cause_name(
+            export_refusal_parse(field_text(peer, "reason")).cause);
+    return strcmp(cause, "no_paths") == 0 || strcmp(cause, "stalled") == 0;
 }
 
 static struct peers

@@ -12,7 +12,9 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rules.h"
 #include "common/scoped.h"
+#include "lun/keys/key.h"
 #include "plugin/route/peers_impl.h"
 
 /* While too few peers are ready, so much later one more of them is asked: not
@@ -90,6 +92,9 @@ peers_create(const struct config *cfg, const struct config_lun *lun,
         return NULL;
     }
     list_peers(p, cfg);
+    for (size_t i = 0; lun->fence == CONFIG_FENCE_PR && i < p->npeers; i++)
+        p->peers[i].numbers = (struct export_numbers){
+            p->cluster, p->peers[i].host->number, p->self};
     return p;
 }
 
@@ -175,6 +180,57 @@ peers_find(const struct peers *p, const char *host)
 
 /* ---- what a peer says -------------------------------------------------- */
 
+/* An older proxy reports no numbers, but they are part of its keys. */
+static struct export_numbers
+numbers_of(const struct peer *peer, const struct export_info *info)
+{
+    struct key own, ours = {0};
+
+    if (info->numbers.proxy ||
+        !key_unpack(info->key ? info->key : peer->proof.key, &own))
+        return info->numbers;
+    key_unpack(info->yours, &ours);
+    return (struct export_numbers){own.cluster, own.host, ours.host};
+}
+
+/* A fence names a host by the number that we have for it, so every peer that
+ * carries our writes must register under that number.  Third hosts are not
+ * compared: they can be added and removed one file at a time. */
+static bool
+is_misnumbered(const struct peer *peer, const struct export_info *info)
+{
+    struct export_numbers its = numbers_of(peer, info), ours = peer->numbers;
+
+    return its.proxy && ours.proxy && rule_kept(RULE_NUMBERS) &&
+           (its.cluster != ours.cluster || its.proxy != ours.proxy ||
+            (its.client && its.client != ours.client));
+}
+
+static void
+warn_misnumbered(const struct peers *p, struct peer *peer,
+                 const struct export_info *info)
+{
+    struct export_numbers its = numbers_of(peer, info);
+    bool known = peer->misnumbered[0];
+    char self[40] = "";
+
+    peer->misnumbered[0] = '\0';
+    if (!is_misnumbered(peer, info))
+        return;
+    if (its.client)
+        snprintf(self, sizeof self, ", this host %u (here %u)",
+                 (unsigned)its.client, p->self);
+    snprintf(peer->misnumbered, sizeof peer->misnumbered,
+             "its detour.conf has other numbers: cluster %u (here %u), host "
+             "%.64s %u (here %u)%s",
+             (unsigned)its.cluster, p->cluster, peer->host->name,
+             (unsigned)its.proxy, peer->host->number, self);
+    if (!known)
+        log_error("lun %s: peer %s is not used: %s; give both hosts the same "
+                  "numbers",
+                  p->lun->name, peer->host->name, peer->misnumbered);
+}
+
 const char *
 peers_link_problem(const struct peer *peer, const struct link_status *st,
                    const struct peers_lun *want, struct export_info *info,
@@ -186,11 +242,14 @@ peers_link_problem(const struct peer *peer, const struct link_status *st,
     if (st->info_ms == 0)
         return st->error[0] ? st->error : "not contacted yet";
     if (!st->would_serve)
-        return st->refusal[0] ? st->refusal : "refuses";
+        return st->refusal[0] ? export_refusal_parse(st->refusal).text
+                              : "refuses";
     if (st->info_sent_ms && now_ms > st->info_sent_ms + FRESH_MS)
         return "does not answer";
     if (export_info_parse(st->description, info) < 0)
         return "is not a detour proxy";
+    if (is_misnumbered(peer, info))
+        return peer->misnumbered;
     if (want->id[0] == '\0')
         return "the local LUN is not identified yet";
     if (strcmp(info->id, want->id) != 0)
@@ -249,6 +308,8 @@ look_locked(struct peers *p, struct peer *peer, const struct peers_lun *want,
         why = peers_link_problem(peer, &st, want, &said, now);
         if (st.state == LINK_PARKED && st.would_serve)
             warn_mismatch(p, peer, &said, &st, want);
+        if (said.id[0])
+            warn_misnumbered(p, peer, &said);
         if (why && !ready)
             snprintf(problem, len, "%s", why);
         if (!why) {
@@ -270,7 +331,7 @@ listen_locked(const struct peer *peer, struct route_peer *out)
     for (size_t i = 0; i < LINKS_MAX; i++) {
         struct link_status st;
         struct export_info info;
-        enum export_refusal kind;
+        enum export_cause kind;
         uint64_t asked_ms;
 
         if (!peer->links[i])
@@ -280,8 +341,8 @@ listen_locked(const struct peer *peer, struct route_peer *out)
             st.silent || (st.info_sent_ms && now > st.info_sent_ms + FRESH_MS);
         if (st.state != LINK_PARKED || st.info_ms == 0)
             continue;
-        kind =
-            st.would_serve ? EXPORT_REFUSES : export_refusal_kind(st.refusal);
+        kind = st.would_serve ? EXPORT_REFUSES
+                              : export_refusal_parse(st.refusal).cause;
         out->recovering |= kind == EXPORT_RECOVERING;
         if (st.info_ms > newest) {
             newest = st.info_ms;
@@ -493,6 +554,8 @@ report_peer(struct peers *p, struct peer *peer, const struct peers_lun *want)
     struct link_status st;
     char problem[256];
     bool ready = look_locked(p, peer, want, &info, problem, sizeof problem);
+    const char *cause =
+        strcmp(problem, peer->misnumbered) == 0 ? "numbers" : "other";
     json_t *links = json_array();
 
     /* its connection may be as good as before it was asked */
@@ -514,19 +577,22 @@ report_peer(struct peers *p, struct peer *peer, const struct peers_lun *want)
         if (!peer->links[i])
             continue;
         link_get_status(peer->links[i], &st);
+        if (!st.would_serve && st.refusal[0])
+            cause = export_cause_name(export_refusal_parse(st.refusal).cause);
         json_array_append_new(
             links, json_pack("{ss ss ss sI}", "address",
                              peer->host->addresses[i % peer->host->naddresses],
                              "state", names[st.state], "error", st.error,
                              "rtt_us", (json_int_t)st.rtt_us));
     }
-    return json_pack(
-        "{ss ss ss ss sb sb sI so so}", "host", peer->host->name, "state",
-        ready ? "ready" : "not ready", "reason", problem, "same_lun",
-        peer->foreign ? "other identity" : proof_name(peer->proof.state),
-        "serving", peer->serves > 0, "slow", info.slow, "load",
-        (json_int_t)info.load, "failed", report_failures(&peer->failures),
-        "links", links);
+    return json_pack("{ss ss ss ss ss sb sb sI so so}", "host",
+                     peer->host->name, "state", ready ? "ready" : "not ready",
+                     "reason", problem, "cause", ready ? "" : cause, "same_lun",
+                     peer->foreign ? "other identity"
+                                   : proof_name(peer->proof.state),
+                     "serving", peer->serves > 0, "slow", info.slow, "load",
+                     (json_int_t)info.load, "failed",
+                     report_failures(&peer->failures), "links", links);
 }
 
 json_t *

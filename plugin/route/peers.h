@@ -118,6 +118,10 @@ struct session *peers_ask(struct peers *p, const struct peers_request *rq);
  */
 int session_answer(struct session *s, char *why, size_t whylen);
 
+/* session_refusal - why session_answer gave -EACCES.  All zeroes after any other
+ * answer, and for NULL. */
+struct export_refusal session_refusal(const struct session *s);
+
 /* peers_see_off - end a connection without waiting for its farewell.
  *
  * owns:    k is p's; NULL is fine

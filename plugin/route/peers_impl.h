@@ -29,6 +29,9 @@ struct peer {
     unsigned serves; /* so many sessions of ours: ask it oftener */
     bool mismatched; /* it serves another LUN: said once */
     bool foreign;    /* of another identity */
+    /* Its numbers in our configuration; all 0 if no fence uses them. */
+    struct export_numbers numbers;
+    char misnumbered[256]; /* how its own differ, or ""; guarded by lock */
     struct link_failures failures; /* of all its links since the start */
     struct proof proof;            /* is its LUN ours?  guarded by lock */
     /* what it said when it was last asked to serve, and would not; until it
@@ -69,6 +72,7 @@ struct session {
     uint64_t deadline_ms;
     bool aside;
     struct export_name name; /* only the first connection's names suspects */
+    struct export_refusal refusal;
     char why[sizeof "refused: " + 256];
 
     /* once it has said yes */

@@ -46,11 +46,13 @@ note_answer(struct session *s, struct link *k, int e)
 
     link_get_status(k, &st);
     s->answer = e;
-    if (e == -EACCES && st.refusal[0])
-        snprintf(s->why, sizeof s->why, "refused: %s", st.refusal);
+    s->refusal = export_refusal_parse(e == -EACCES ? st.refusal : "");
+    if (s->refusal.text[0])
+        snprintf(s->why, sizeof s->why, "refused: %s", s->refusal.text);
     else
         snprintf(s->why, sizeof s->why, "%s",
                  st.error[0] ? st.error : strerror(-e));
+    s->refusal.text = s->why;
 }
 
 static struct session_limits
@@ -257,6 +259,12 @@ session_answer(struct session *s, char *why, size_t whylen)
         note_refusal(s, s->answer == 0 ? "" : s->why);
     snprintf(why, whylen, "%s", s->why);
     return s->answer;
+}
+
+struct export_refusal
+session_refusal(const struct session *s)
+{
+    return s ? s->refusal : (struct export_refusal){0};
 }
 
 bool

@@ -197,8 +197,8 @@ hear_peer(struct router *r, struct news *n)
         e = session_answer(r->move.asked, why, sizeof why);
     if (e == 0 || e == -EINPROGRESS)
         return e;
+    newest = session_refusal(r->move.asked).newest;
     stop_asking(r);
-    newest = e == -EACCES ? export_newest_generation(why) : 0;
     /* Our state was lost, and the clock was late when we began anew. */
     if (newest >= r->route.generation && !r->move.renumbered) {
         log_info("lun %s: peer %s has seen generation %llu of this client: "

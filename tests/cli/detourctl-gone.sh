@@ -52,6 +52,7 @@ ends "it wants a host" 2 '^$' 'a host must be named for gone'
 ends "an unknown host" 2 '^$' 'gone: h9: no such host in the configuration' h9
 ends "one of several" 2 '^$' 'gone: h9: no such host' h2 h9
 ends "this host" 2 '^$' 'gone: h1: it is this very host' h1
+ends "which fence_detour reads from the JSON" 2 '"error": "self"' '' h1 --json
 ends "an unknown LUN" 2 '^$' 'gone: vm9: no such LUN' h2 --lun vm9
 ends "no time" 2 '^$' '--wait needs a time such as .* not soon' h2 --wait soon
 ends "a wait of nothing" 2 '^$' '--wait needs a time' h2 --wait 0

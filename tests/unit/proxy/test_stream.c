@@ -2,6 +2,7 @@
 /* The proxy's end of a TLS connection, with OpenSSL's own client at the other.
  */
 #include <errno.h>
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -141,6 +142,28 @@ test_stream_key_is_renewed_before_it_is_worn_out(void **state)
     assert_arrives("and on");
 }
 
+static void
+test_stream_key_update_waits_for_a_full_socket(void **state)
+{
+    static uint8_t data[RECORD];
+    size_t read;
+
+    (void)state;
+    do
+        assert_int_equal(stream_write(&t.server, data, RECORD), RECORD);
+    while (stream_flush(&t.server) == 0);
+    t.server.records = KEY_RECORDS_MAX;
+    assert_int_equal(stream_write(&t.server, data, 1), 1);
+    assert_int_equal(stream_write(&t.server, data, 1), -EAGAIN);
+    assert_int_equal(t.server.write_events, POLLOUT);
+    for (int i = 0; i < 100; i++) {
+        SSL_read_ex(t.client, data, RECORD, &read);
+        stream_flush(&t.server);
+    }
+    assert_int_equal(t.key_updates, 1);
+    assert_arrives("after");
+}
+
 /* Each -EAGAIN is followed by a call that offers one part more. */
 static void
 test_stream_parts_arrive_whole_through_a_full_socket(void **state)
@@ -185,6 +208,8 @@ main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
             test_stream_key_is_renewed_before_it_is_worn_out, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_stream_key_update_waits_for_a_full_socket, setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_stream_parts_arrive_whole_through_a_full_socket, setup,
             teardown),

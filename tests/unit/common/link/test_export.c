@@ -323,18 +323,64 @@ test_export_info_tells_whole_keys_or_none(void **state)
 static void
 test_export_newest_generation_is_read_from_a_refusal(void **state)
 {
-    char text[128];
+    static const struct {
+        const char *message;
+        uint64_t newest;
+    } cases[] = {
+        {"[stale=1797574447] any words", 1797574447},
+        {"generation 7 is older than 1797574447", 1797574447},
+        {"[refused] 7 is older than 9", 0},
+        {"[stale] any words", 0},
+        {"[stale=18446744073709551615] any words", 0},
+        {"disk: draining", 0},
+        {"1 is older than ", 0},
+        {"1 is older than -2", 0},
+        {"1 is older than 2 or so", 0},
+        {"generation 7 is older than 18446744073709551615", 0},
+    };
 
     (void)state;
-    snprintf(text, sizeof text, "refused: " EXPORT_STALE, (uint64_t)7,
-             UINT64_C(1797574447));
-    assert_int_equal(export_newest_generation(text), 1797574447);
-    assert_int_equal(export_newest_generation("disk: draining"), 0);
-    assert_int_equal(export_newest_generation("1 is older than "), 0);
-    assert_int_equal(export_newest_generation("1 is older than -2"), 0);
-    assert_int_equal(export_newest_generation("1 is older than 2 or so"), 0);
-    snprintf(text, sizeof text, EXPORT_STALE, (uint64_t)7, UINT64_MAX);
-    assert_int_equal(export_newest_generation(text), 0);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        assert_int_equal(export_refusal_parse(cases[i].message).newest,
+                         cases[i].newest);
+}
+
+static void
+test_export_cause_does_not_depend_on_the_text(void **state)
+{
+    struct export_refusal sent = {.text = "d: not serving: stalled [x] "}, got;
+    char message[128];
+
+    (void)state;
+    for (sent.cause = 0; sent.cause <= EXPORT_STALE; sent.cause++) {
+        export_refusal_format(&sent, message, sizeof message);
+        got = export_refusal_parse(message);
+        assert_int_equal(got.cause, sent.cause);
+        assert_string_equal(got.text, sent.text);
+    }
+    assert_int_equal(export_refusal_parse("[future=1] d: not registered").cause,
+                     EXPORT_REFUSES);
+}
+
+static void
+test_export_cause_of_an_older_proxy_is_in_its_phrases(void **state)
+{
+    static const struct export_refusal cases[] = {
+        {EXPORT_STALLED, 0, "d: not serving: stalled: no command completes"},
+        {EXPORT_RECOVERING, 0, "d: not registered"},
+        {EXPORT_RECOVERING, 0,
+         "d: not serving: closing: fenced by another host"},
+        {EXPORT_RECOVERING, 0, "d: not serving: registering: paths are good"},
+        {EXPORT_RECOVERING, 0, "d: not serving: waiting: registration lost"},
+        {EXPORT_RECOVERING, 0, "d: registered anew meanwhile"},
+        {EXPORT_NO_PATHS, 0, "d: not serving: waiting: no path is up"},
+        {EXPORT_REFUSES, 0, "d: draining"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        assert_int_equal(export_refusal_parse(cases[i].text).cause,
+                         cases[i].cause);
 }
 
 /* QEMU refuses an export of another one, and libnbd believes no size then. */
@@ -432,6 +478,8 @@ main(void)
         cmocka_unit_test(test_export_info_survives_a_round_trip),
         cmocka_unit_test(test_export_info_tells_whole_keys_or_none),
         cmocka_unit_test(test_export_newest_generation_is_read_from_a_refusal),
+        cmocka_unit_test(test_export_cause_does_not_depend_on_the_text),
+        cmocka_unit_test(test_export_cause_of_an_older_proxy_is_in_its_phrases),
         cmocka_unit_test(test_export_preferred_size_is_a_power_of_two),
         cmocka_unit_test(test_export_info_passes_over_unknown_words),
         cmocka_unit_test(test_export_info_of_others_is_refused),

@@ -43,9 +43,10 @@ test_newest_generation_is_found(void **state)
 {
     (void)state;
     assert_int_equal(
-        export_newest_generation(reason("server policy prevents the operation: "
-                                        "generation 3 is older than 41",
-                                        0)),
+        export_refusal_parse(reason("server policy prevents the operation: "
+                                    "[stale=41] generation 3 is too old",
+                                    0))
+            .newest,
         41);
 }
 

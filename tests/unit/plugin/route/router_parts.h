@@ -461,7 +461,7 @@ __wrap_link_go_result(struct link *k)
     if (k->aside) {
         e = t.drain_answered ? t.drain_result : -EINPROGRESS;
     } else if (k->generation < t.newest) {
-        snprintf(k->refusal, sizeof k->refusal, EXPORT_STALE, k->generation,
+        snprintf(k->refusal, sizeof k->refusal, "[stale=%" PRIu64 "] old",
                  t.newest);
         e = -EACCES;
     } else if (t.open_hangs) {

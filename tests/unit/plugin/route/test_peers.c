@@ -189,6 +189,75 @@ test_peers_late_answer_is_not_ready(void **state)
     assert_false(is_ready(0));
 }
 
+/* Is b ready if its description ends so?  Here a is 1 and b is 3. */
+static bool
+is_ready_with(const char *words)
+{
+    snprintf(t.says[1].description, sizeof t.says[1].description,
+             "detour 1 id=naa.6001 %s", words);
+    peers_tend(peers, &want, 0);
+    return is_ready(0);
+}
+
+static void
+test_peers_other_numbers_are_not_ready(void **state)
+{
+    json_t *report, *b;
+
+    (void)state;
+    assert_true(is_ready_with("cluster=0 me=3 you=1"));
+    assert_false(is_ready_with("cluster=7 me=3 you=1"));
+    assert_false(is_ready_with("cluster=0 me=3 you=2"));
+    assert_false(is_ready_with("cluster=0 me=2 you=1"));
+    report = peers_report(peers, &want);
+    b = json_array_get(report, 0);
+    assert_string_equal(json_string_value(json_object_get(b, "cause")),
+                        "numbers");
+    assert_string_equal(json_string_value(json_object_get(b, "reason")),
+                        "its detour.conf has other numbers: cluster 0 (here "
+                        "0), host b 2 (here 3), this host 1 (here 1)");
+    json_decref(report);
+    assert_true(is_ready_with("cluster=0 me=3 you=1"));
+}
+
+static void
+test_peers_numbers_of_an_older_proxy_are_in_its_keys(void **state)
+{
+    (void)state;
+    assert_true(is_ready_with(""));
+    assert_true(is_ready_with("key=de70000003000001 yours=de70000001000001"));
+    assert_false(is_ready_with("key=de70000003000001 yours=de70000002000001"));
+    assert_false(is_ready_with("key=de70007003000001 yours=0"));
+    assert_false(is_ready_with("key=de70000002000001 yours=0"));
+    assert_false(is_ready_with("key=0 yours=0")); /* the last key counts */
+}
+
+static void
+test_peers_other_numbers_get_no_go(void **state)
+{
+    const struct peers_request rq = {.generation = 1, .id = want.id};
+    struct session *s;
+    char why[256];
+
+    (void)state;
+    assert_true(is_ready_with("cluster=0 me=3 you=1"));
+    strcpy(t.says[1].description, "detour 1 id=naa.6001 cluster=0 me=2 you=1");
+    s = peers_ask(peers, &rq);
+    assert_int_equal(session_answer(s, why, sizeof why), -EAGAIN);
+    assert_int_equal(t.gos, 0);
+    session_close(s);
+}
+
+static void
+test_peers_numbers_do_not_matter_without_reservations(void **state)
+{
+    (void)state;
+    peers_destroy(peers);
+    lun.fence = CONFIG_FENCE_DRAIN;
+    peers = peers_create(&cfg, &lun, "main", NULL, nothing, NULL);
+    assert_true(is_ready_with("cluster=7 me=2 you=3"));
+}
+
 /* ---- whose LUN is ours --------------------------------------------------- */
 
 static const struct lun_keys our_keys = {
@@ -225,16 +294,16 @@ test_peers_another_lun_of_the_same_identity_is_not_ready(void **state)
 
     (void)state;
     want.keys = &our_keys;
-    tell_keys("de70000002000001", "0");
+    tell_keys("de70000003000001", "0");
     peers_tend(peers, &want, 0);
-    expose("de70000002000001");
+    expose("de70000003000001");
     want.keys = NULL; /* whatever becomes of our paths */
-    tell_keys("de70000002000002", "0");
+    tell_keys("de70000003000002", "0");
     assert_false(is_ready(0));
     /* other peers are judged for themselves */
     peers_view(peers, &want, view);
     assert_true(view[1].ready);
-    tell_keys("de70000002000002", "de70000001000001");
+    tell_keys("de70000003000002", "de70000001000001");
     assert_true(is_ready(0));
 }
 
@@ -245,9 +314,9 @@ test_peers_what_was_found_out_outlives_the_process(void **state)
 
     (void)state;
     want.keys = &our_keys;
-    tell_keys("de70000002000001", "0");
+    tell_keys("de70000003000001", "0");
     peers_tend(peers, &want, 0);
-    expose("de70000002000001");
+    expose("de70000003000001");
     assert_true(peers_note(peers, &s));
     assert_false(peers_note(peers, &s));
     assert_int_equal(s.nproofs, 1);
@@ -293,7 +362,7 @@ test_peers_refusal_does_not_make_an_old_report_look_new(void **state)
     assert_int_equal(view[0].heard_ms, 70);
     assert_int_equal(view[0].lag_ms, 700);
 
-    t.refusal = "vm: " EXPORT_STALLED_TEXT;
+    t.refusal = "[stalled] any words";
     peers_view(peers, &want, view);
     assert_true(view[0].stalled && !view[0].ready);
 }
@@ -310,6 +379,10 @@ main(void)
         TEST(test_peers_read_only_is_enough_for_readers),
         TEST(test_peers_larger_blocks_than_ours_are_not_ready),
         TEST(test_peers_late_answer_is_not_ready),
+        TEST(test_peers_other_numbers_are_not_ready),
+        TEST(test_peers_numbers_of_an_older_proxy_are_in_its_keys),
+        TEST(test_peers_other_numbers_get_no_go),
+        TEST(test_peers_numbers_do_not_matter_without_reservations),
         TEST(test_peers_another_lun_of_the_same_identity_is_not_ready),
         TEST(test_peers_what_was_found_out_outlives_the_process),
         TEST(test_peers_neighbours_lean_on_different_distant_hosts),
