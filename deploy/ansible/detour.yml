@@ -2,6 +2,20 @@
 # Brings the hosts of the group "detour" to the state that the inventory describes.
 # The variables are explained in roles/detour/defaults/main.yml.
 ---
+# A play for a group without hosts would be skipped, and count as success.
+- name: Find the cluster
+  hosts: all:localhost
+  any_errors_fatal: true
+  gather_facts: false
+  tasks:
+    - name: Refuse a group without hosts
+      ansible.builtin.fail:
+        msg: >-
+          The inventory has no hosts in the group {{ detour_group | default('detour') }}.
+          Its groups are: {{ groups | join(', ') }}. Name another with -e detour_group=NAME.
+      run_once: true
+      when: groups[detour_group | default('detour')] | default([]) | length == 0
+
 - name: Validate the inventory
   hosts: "{{ detour_group | default('detour') }}"
   become: true

@@ -88,7 +88,7 @@ runs "two hosts are installed"
 is "a missing address is found" \
     "$(machine h1 detourctl config | grep -c '^address = 10.0.1.2 ')" 1
 is "no host's key is on the control node" \
-    "$(cd "$(root_of admin)/root/detour-pki" && grep -rl 'PRIVATE KEY' .)" ./ca-key.pem
+    "$(cd "$(root_of admin)/root/.detour-pki" && grep -rl 'PRIVATE KEY' .)" ./ca-key.pem
 before=$(fingerprint)
 runs "a second run"
 is "it changes nothing" "$(changes) $(fingerprint)" "0 $before"

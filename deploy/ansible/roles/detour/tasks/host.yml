@@ -47,3 +47,13 @@
 # With --check, a new host has nothing that these tasks could ask.
 - ansible.builtin.include_tasks: services.yml
   when: not ansible_check_mode or (detour_program.stdout | length > 0 and detour_deployed.stdout | length > 0)
+
+- ansible.builtin.include_tasks: init.yml
+  when: detour_program.stdout | length > 0
+
+- name: Say what --check cannot show
+  ansible.builtin.debug:
+    msg: >-
+      detourctl is not installed yet, so the changes to multipath and LVM are not
+      shown. To see them, install the package detour-tools and run --check again.
+  when: detour_program.stdout | length == 0

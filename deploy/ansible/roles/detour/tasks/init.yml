@@ -2,10 +2,18 @@
 # Runs "detourctl init" with detour_init_arguments, and the commands that it names.
 ---
 - name: Write the multipath and LVM settings
-  ansible.builtin.command:
-    argv: >-
-      {{ ['detourctl', '--json', 'init', '--dry-run' if ansible_check_mode else '--yes']
-         + detour_init_arguments | default([]) }}
+  vars:
+    arguments: "{{ detour_init_arguments | default([]) }}"
+  # With --check, the new detour.conf has not been written.
+  ansible.builtin.shell:
+    cmd: |
+      {% if ansible_check_mode and not arguments %}
+      draft=$(mktemp) && trap 'rm "$draft"' EXIT && cat >"$draft" || exit
+      detourctl --config "$draft" --json init --dry-run
+      {% else %}
+      detourctl --json init {{ '--dry-run' if ansible_check_mode else '--yes' }} {{ arguments | map('quote') | join(' ') }}
+      {% endif %}
+    stdin: "{{ lookup('ansible.builtin.template', 'detour.conf.j2') if ansible_check_mode and not arguments else omit }}"
   register: detour_init
   check_mode: false
   changed_when: detour_init.rc == 0 and (detour_init.stdout | from_json).changes

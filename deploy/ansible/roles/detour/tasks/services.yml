@@ -76,4 +76,16 @@
   loop: "{{ detour_wanted | selectattr('block_device') | map(attribute='name') | list }}"
   when: not ansible_check_mode
 
-- ansible.builtin.import_tasks: init.yml
+- name: Check that a peer reaches the proxy
+  vars:
+    peers: "{{ detour_members | selectattr('state', 'eq', 'present') | map(attribute='host') | select('in', ansible_play_hosts_all) | reject('eq', inventory_hostname) | list }}"
+    addresses: "{{ (detour_members | selectattr('host', 'eq', inventory_hostname) | first).addresses }}"
+  ansible.builtin.shell: |
+    for address in {{ addresses | map('quote') | join(' ') }}; do
+        timeout 10 bash -c ': >"/dev/tcp/$0/10810"' "$address" && exit
+    done
+    echo "cannot reach the proxy of {{ inventory_hostname }}: open TCP ports 10810 and 10811 in its firewall" >&2
+    exit 1
+  delegate_to: "{{ peers | first | default(inventory_hostname) }}"
+  changed_when: false
+  when: (detour_config is changed or detour_interrupted | bool) and peers | length > 0

@@ -1,6 +1,32 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Finds bad input before any host changes.
 ---
+- name: Check that YAML reads each value as it was typed
+  ansible.builtin.command:
+    argv: >-
+      {{ [ansible_playbook_python, role_path ~ '/files/retyped.py', playbook_dir ~ '/detour.yml']
+         + ansible_inventory_sources }}
+  delegate_to: localhost
+  become: false
+  check_mode: false
+  changed_when: false
+  run_once: true
+
+# The inventory may take addresses from these facts.
+- name: Find the package manager and the addresses
+  ansible.builtin.setup:
+    gather_subset: ['!all', '!min', pkg_mgr, python, service_mgr, network]
+
+- name: Find the addresses of the hosts that --limit leaves out
+  ansible.builtin.setup:
+    gather_subset: ['!all', '!min', network]
+  delegate_to: "{{ item }}"
+  delegate_facts: true
+  run_once: true
+  loop: "{{ groups[detour_group] | difference(ansible_play_hosts) }}"
+  # Before ansible-core 2.19, hostvars leaves a template in place if its fact is missing.
+  when: hostvars[item].detour_addresses[0] | default('{') is match('[{]')
+
 - name: Check the names of the variables
   vars:
     documented: >-
@@ -21,19 +47,6 @@
   run_once: true
   # If the role has run before in this playbook, its results are variables too.
   when: detour_deployed is not defined
-
-- name: Find the package manager
-  ansible.builtin.setup:
-    gather_subset: ['!all', '!min', pkg_mgr, python, service_mgr]
-
-- name: Find the addresses that the inventory leaves out
-  ansible.builtin.setup:
-    gather_subset: ['!all', '!min', network]
-  delegate_to: "{{ item }}"
-  delegate_facts: true
-  run_once: true
-  loop: "{{ groups[detour_group] }}"
-  when: hostvars[item].detour_addresses is not defined
 
 - name: Check the form of detour_luns
   ansible.builtin.assert:
@@ -58,6 +71,8 @@
         {{ detour_luns.values() | map(attribute='block_device', default=true) | map('lower')
            | reject('in', ['true', 'false', 'yes', 'no']) | list | length == 0 }}
       otherwise: block_device must be true or false.
+    - good: "{{ detour_members | map(attribute='addresses') | flatten | select('search', '[{]') | list | length == 0 }}"
+      otherwise: detour_addresses names a variable or a fact that a host does not have.
     # Ansible would resolve a relative path in the playbook's directory.
     - good: "{{ not detour_packages or detour_packages is match('/') }}"
       otherwise: "detour_packages: {{ detour_packages }} is not an absolute path."
@@ -84,8 +99,18 @@
   delegate_to: localhost
   become: false
   check_mode: false
+  register: detour_parsed
   changed_when: false
+  failed_when: false
   run_once: true
+
+- name: Report what detourctl refuses
+  ansible.builtin.fail:
+    msg: >-
+      The inventory gives an invalid detour.conf:
+      {{ detour_parsed.stderr | default(detour_parsed.msg, true) | regex_replace('/dev/stdin(:[0-9]+)?: ', '') }}
+  run_once: true
+  when: detour_parsed.rc != 0
 
 - name: Read the host's present configuration
   ansible.builtin.shell: |
@@ -128,7 +153,24 @@
       detour.conf has {{ differences | join(' and ') }}, but the inventory does not.
       Names and numbers must stay. To remove a host or LUN, mark it absent.
 
-- name: Check that the devices exist
+# A reload refuses these, and a restart would change the disk under running VMs.
+- name: Check that no LUN changes its device, its write access or its fence
+  vars:
+    pattern: '(?ms)^.lun {{ item.0.name | regex_escape }}]$(?:(?!^\[).)*?^{{ item.1 }} = (.*?)(?: +#[^\n]*)?$'
+    now: "{{ detour_deployed.stdout | regex_findall(pattern) }}"
+    next: "{{ detour_parsed.stdout | regex_findall(pattern) }}"
+  ansible.builtin.assert:
+    quiet: true
+    that: now | length == 0 or now == next or (item.1 == 'fence' and now != ['pr'])
+    fail_msg: >-
+      LUN {{ item.0.name }} has {{ item.1 }} = {{ now | join }} on this host, but the inventory says
+      {{ next | join }}. Running services cannot take that change. Remove the LUN
+      first, with its old keys and state: absent, and then add it with the new ones.
+  loop: "{{ detour_all_luns | product(['device', 'readonly', 'fence']) | list }}"
+  loop_control:
+    label: "{{ item.0.name }}: {{ item.1 }}"
+
+- name: Look for the devices
   ansible.builtin.stat:
     path: "{{ item.settings.device }}"
     follow: true
@@ -136,10 +178,19 @@
     get_mime: false
     get_attributes: false
   register: detour_device
-  failed_when: not detour_device.stat.exists
   loop: "{{ detour_wanted | selectattr('settings.device', 'match', '/') | list }}"
   loop_control:
     label: "{{ item.settings.device }}"
+
+- name: Check that the devices exist
+  vars:
+    missing: "{{ detour_device.results | rejectattr('stat.exists') | map(attribute='item.settings.device') | list }}"
+  ansible.builtin.assert:
+    quiet: true
+    that: missing | length == 0
+    fail_msg: >-
+      {{ missing | join(', ') }} does not exist on {{ inventory_hostname }}. Check the
+      LUN's device in the inventory, and this host's paths with multipath -ll.
 
 - name: Read the result of detourctl prove
   ansible.builtin.slurp:
