@@ -14,6 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/file/draft.h"
+
 #define RECORD_PATH "%s/device-%s.json"
 #define RECORD_MAX  4096 /* bytes */
 
@@ -34,19 +36,20 @@ device_record_write(const char *rundir, const struct device_record *r,
 {
     /* A process lock: a child that hangs in the kernel does not inherit it. */
     struct flock lock = {.l_type = F_WRLCK};
-    char path[PATH_MAX], next[PATH_MAX + sizeof ".new"];
+    char path[PATH_MAX];
+    struct draft d;
     json_t *record = to_json(r);
-    int e = 0, fd;
+    int e, fd;
 
     if (!record)
         return -ENOMEM;
     snprintf(path, sizeof path, RECORD_PATH, rundir, r->name);
-    snprintf(next, sizeof next, "%s.new", path);
-    fd =
-        open(next, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
-    if (fd < 0 || fchmod(fd, 0644) < 0 || fcntl(fd, F_SETLK, &lock) < 0 ||
-        json_dumpfd(record, fd, 0) < 0 || rename(next, path) < 0)
+    e = draft_begin(&d, path, 0644);
+    fd = d.fd;
+    if (e == 0 &&
+        (fcntl(fd, F_SETLK, &lock) < 0 || json_dumpfd(record, fd, 0) < 0))
         e = -errno;
+    e = draft_end(&d, e, DRAFT_KEEP_OPEN);
     json_decref(record);
     if (e == 0) {
         int old = *held;

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/file/draft.h"
+
 /* Bit by bit: a few hundred bytes, seldom. */
 uint32_t
 slots_sum(const char *text)
@@ -113,24 +115,12 @@ int
 slots_make(const char *path, const char *folder, const struct slots_kind *kind,
            const char *text, bool replace)
 {
-    char draft[PATH_MAX];
-    int fd, e;
+    struct draft d;
+    int e = draft_begin(&d, path, 0600);
 
-    if (snprintf(draft, sizeof draft, "%s.XXXXXX", path) >= (int)sizeof draft)
-        return -ENAMETOOLONG;
-    fd = mkostemp(draft, O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    e = slots_save(fd, kind, 0, text);
-    if (e == 0)
-        e = slots_save(fd, kind, 1, text);
-    if (e == 0 && fsync(fd) < 0)
-        e = -errno;
-    if (e == 0 && (replace ? rename(draft, path) : link(draft, path)) < 0 &&
-        errno != EEXIST)
-        e = -errno;
-    unlink(draft);
-    close(fd);
+    for (uint64_t sequence = 0; e == 0 && sequence < 2; sequence++)
+        e = slots_save(d.fd, kind, sequence, text);
+    e = draft_end(&d, e, DRAFT_SYNC | (replace ? 0 : DRAFT_IF_ABSENT));
     return e ? e : slots_sync_folder(folder);
 }
 

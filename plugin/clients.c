@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/file/draft.h"
 #include "common/log.h"
 #include "common/scoped.h"
 
@@ -224,30 +225,25 @@ clients_count(bool *alive)
     return n;
 }
 
-static bool
-write_locked(const char *file, unsigned *n)
-{
-    FILE *out = fopen(file, "we");
-    bool good = out != NULL;
-
-    for (struct client *c = first; c && out; c = c->next)
-        if (is_owed(c)) {
-            good = fprintf(out, "%" PRId64 "\n", c->pid) > 0 && good;
-            ++*n;
-        }
-    return out && fclose(out) == 0 && good;
-}
-
 void
 clients_save(void)
 {
-    char file[4096];
+    struct draft d;
     unsigned n = 0;
+    int e;
 
     SCOPED_LOCK(&lock);
-    snprintf(file, sizeof file, "%s.new", path);
-    if (!write_locked(file, &n) || rename(file, path) < 0)
-        log_warning("%s: cannot write: %m", path);
+    e = draft_begin(&d, path, 0644);
+    for (struct client *c = first; c; c = c->next) {
+        if (!is_owed(c))
+            continue;
+        n++;
+        if (e == 0 && dprintf(d.fd, "%" PRId64 "\n", c->pid) < 0)
+            e = -errno;
+    }
+    e = draft_end(&d, e, 0);
+    if (e < 0)
+        log_warning("%s: cannot write: %s", path, strerror(-e));
     if (n == 0)
         unlink(path);
 }

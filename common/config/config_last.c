@@ -13,6 +13,7 @@
 #include "common/config/config_parts.h"
 #include "common/config/config_show.h"
 #include "common/config/config_text.h"
+#include "common/file/draft.h"
 #include "common/scoped.h"
 
 /* ---- saving -------------------------------------------------------------- */
@@ -45,24 +46,20 @@ is_good(const char *path, const struct config *c)
 static void
 save_in(const char *dir, const struct config *c, const char *text, size_t len)
 {
-    char path[PATH_MAX], draft[PATH_MAX + 8];
+    char path[PATH_MAX];
+    struct draft d;
     struct stat st;
-    int fd;
+    bool good;
 
     snprintf(path, sizeof path, "%s/" CONFIG_LAST_FILE, dir);
-    snprintf(draft, sizeof draft, "%s-XXXXXX", path);
     if (holds(path, text, len) || stat(c->file, &st) < 0)
         return;
-    fd = mkostemp(draft, O_CLOEXEC);
-    if (fd < 0)
-        return;
+    good = draft_begin(&d, path, 0600) == 0 &&
+           write(d.fd, text, len) == (ssize_t)len;
     /* It may be read by whoever may read the original. */
-    if (fchown(fd, (uid_t)-1, st.st_gid) == 0)
-        (void)fchmod(fd, st.st_mode & 0644);
-    if (write(fd, text, len) != (ssize_t)len || fsync(fd) < 0 ||
-        !is_good(draft, c) || rename(draft, path) < 0)
-        unlink(draft);
-    close(fd);
+    if (good && fchown(d.fd, (uid_t)-1, st.st_gid) == 0)
+        (void)fchmod(d.fd, st.st_mode & 0644);
+    draft_end(&d, good && is_good(d.name, c) ? 0 : -EINVAL, DRAFT_SYNC);
 }
 
 void

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/config/config_text.h"
+#include "common/file/draft.h"
 #include "common/log.h"
 
 #define HEAD "# What detourctl prove found; the other hosts want a copy.\n"
@@ -225,33 +226,27 @@ kept_write(const char *statedir, const struct lun_array *a, bool fit,
     struct kept_proof old;
     bool partial;
     char path[PATH_MAX];
-    char draft[PATH_MAX + 8];
+    struct draft d;
     time_t now = time(NULL);
     char day[16] = "";
     struct tm tm;
     FILE *f;
-    int err = 0;
+    int err;
 
     snprintf(path, sizeof(path), "%s/" KEPT_FILE, statedir);
-    snprintf(draft, sizeof(draft), "%s.new", path);
-    f = fopen(draft, "we");
+    /* A plugin may have a user of its own. */
+    err = draft_begin(&d, path, 0644);
+    f = err ? NULL : fdopen(d.fd, "w");
     if (!f)
-        return -errno;
+        return draft_end(&d, err ? err : -errno, 0);
     if (gmtime_r(&now, &tm))
         strftime(day, sizeof(day), "%Y-%m-%d", &tm);
-    (void)fchmod(fileno(f), 0644); /* a plugin may have a user of its own */
     old = scan(path, a, f);
-    err = -old.error;
     partial = partial_abort || (is_proven(&old) && old.partial_abort);
     fprintf(f, "%s\t%s\t%s\t%s\t%s\n", a->vendor, a->product, a->revision,
             verdicts[fit][partial], day);
-    if (fflush(f) != 0 || fsync(fileno(f)) < 0)
-        err = -errno;
-    if (fclose(f) != 0 && !err)
-        err = -errno;
-    if (!err && rename(draft, path) < 0)
-        err = -errno;
-    if (err)
-        unlink(draft);
+    err = draft_end(&d, fflush(f) != 0 ? -errno : -old.error,
+                    DRAFT_SYNC | DRAFT_KEEP_OPEN);
+    fclose(f);
     return err;
 }
