@@ -17,16 +17,12 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include "common/file/stamp.h"
 #include "common/link/certs.h"
 #include "common/scoped.h"
 
 /* Enough for one 128 KiB write with its records' heads: one read() for it. */
 #define READ_BUFFER (144 * 1024)
-
-/* Tells a file from any other that was, or will be, in its place. */
-struct stamp {
-    uint64_t inode, changed_ns;
-};
 
 struct stamps {
     struct stamp ca, cert, key, crl;
@@ -160,17 +156,6 @@ make_context(const struct config *c, char *err, size_t errlen)
         return NULL;
     }
     return ctx;
-}
-
-static struct stamp
-stamp_of(const char *file)
-{
-    struct stat st;
-
-    if (!file || stat(file, &st) < 0)
-        return (struct stamp){0};
-    return (struct stamp){st.st_ino, (uint64_t)st.st_ctim.tv_sec * 1000000000 +
-                                         (uint64_t)st.st_ctim.tv_nsec};
 }
 
 static struct stamps

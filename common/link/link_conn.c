@@ -125,31 +125,21 @@ fail_nbd(struct link *k)
                    why);
 }
 
-static void
-stamp_of(const struct stat *st, struct link_file *f)
-{
-    f->device = st->st_dev;
-    f->inode = st->st_ino;
-    f->ctime_s = (uint64_t)st->st_ctim.tv_sec;
-    f->ctime_ns = (uint64_t)st->st_ctim.tv_nsec;
-}
-
 static int
-stamp_file(struct link *k, const char *name, bool needed, struct stat *st)
+stamp_file(struct link *k, const char *name, bool needed, struct stamp *s)
 {
     char path[4096], text[LINK_TEXT_MAX];
+    struct stat st;
     int n;
 
-    memset(st, 0, sizeof *st);
     n = snprintf(path, sizeof path, "%s/%s", k->opt.tls_dir, name);
     if (n < 0 || (size_t)n >= sizeof path)
         return fail_as(k, LINK_FAIL_FILES,
                        "the path of the TLS directory is too long");
-    if (!needed && lstat(path, st) == -1 && errno == ENOENT) {
-        memset(st, 0, sizeof *st);
+    *s = stamp_of(path);
+    if (!needed && !s->mode && lstat(path, &st) == -1 && errno == ENOENT)
         return 0;
-    }
-    if (access(path, R_OK) == 0 && stat(path, st) == 0)
+    if (access(path, R_OK) == 0 && s->mode)
         return 0;
     snprintf(text, sizeof text, "TLS: %s: %s", name, strerror(errno));
     return fail_as(k, LINK_FAIL_FILES, text);
@@ -162,20 +152,16 @@ stamp_file(struct link *k, const char *name, bool needed, struct stat *st)
 static int
 stamp_take(struct link *k, struct link_stamp *s)
 {
-    struct stat st;
+    struct stamp own;
 
     memset(s, 0, sizeof *s);
     if (k->opt.tls_dir == NULL)
         return 0;
-    if (stamp_file(k, "client-cert.pem", true, &st) == -1 ||
-        stamp_file(k, "client-key.pem", true, &st) == -1 ||
-        stamp_file(k, "ca-cert.pem", true, &st) == -1)
+    if (stamp_file(k, "client-cert.pem", true, &own) == -1 ||
+        stamp_file(k, "client-key.pem", true, &own) == -1 ||
+        stamp_file(k, "ca-cert.pem", true, &s->ca) == -1)
         return -1;
-    stamp_of(&st, &s->ca);
-    if (stamp_file(k, "ca-crl.pem", false, &st) == -1)
-        return -1;
-    stamp_of(&st, &s->crl);
-    return 0;
+    return stamp_file(k, "ca-crl.pem", false, &s->crl);
 }
 
 int
@@ -193,18 +179,15 @@ link_conn_check(struct link *k)
 static bool
 stamp_holds(const struct link *k)
 {
-    struct link_stamp now = {0};
+    struct link_stamp now;
     char path[4096];
     struct stat st;
 
     snprintf(path, sizeof path, "%s/ca-cert.pem", k->opt.tls_dir);
-    if (stat(path, &st) == -1)
-        return false;
-    stamp_of(&st, &now.ca);
+    now.ca = stamp_of(path);
     snprintf(path, sizeof path, "%s/ca-crl.pem", k->opt.tls_dir);
-    if (stat(path, &st) == 0)
-        stamp_of(&st, &now.crl);
-    else if (lstat(path, &st) == 0 || errno != ENOENT)
+    now.crl = stamp_of(path);
+    if (!now.crl.mode && (lstat(path, &st) == 0 || errno != ENOENT))
         return false;
     return memcmp(&now, &k->stamp, sizeof now) == 0;
 }

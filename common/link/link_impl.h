@@ -22,6 +22,7 @@
 
 #include <libnbd.h>
 
+#include "common/file/stamp.h"
 #include "common/link/link.h"
 #include "common/scoped.h"
 
@@ -47,11 +48,8 @@ enum link_leader {
 };
 
 /* The files that decide whom we trust, as they were when they were read. */
-struct link_file {
-    uint64_t device, inode, ctime_s, ctime_ns; /* all 0: there is none */
-};
 struct link_stamp {
-    struct link_file ca, crl;
+    struct stamp ca, crl;
 };
 
 enum link_question {

@@ -25,20 +25,10 @@
 static bool
 has_changed(struct tlsdir_copy *c)
 {
-    struct stat now = {0};
-    bool same;
+    bool due = !c->judged || (c->again_ms && clock_ms() >= c->again_ms);
 
-    if (stat(c->source, &now) < 0)
-        memset(&now, 0, sizeof now);
-    if (c->again_ms && clock_ms() >= c->again_ms)
-        c->judged = false;
-    same = c->judged && now.st_dev == c->seen.st_dev &&
-           now.st_ino == c->seen.st_ino && now.st_size == c->seen.st_size &&
-           now.st_ctim.tv_sec == c->seen.st_ctim.tv_sec &&
-           now.st_ctim.tv_nsec == c->seen.st_ctim.tv_nsec;
-    c->seen = now;
     c->judged = true;
-    return !same;
+    return stamp_renew(&c->seen, c->source) || due;
 }
 
 /* These return NULL, or what is wrong. */
@@ -48,7 +38,7 @@ load(struct tlsdir_copy *c, gnutls_datum_t *pem)
 {
     if (access(c->source, R_OK) < 0)
         return strerror(errno);
-    if (!S_ISREG(c->seen.st_mode) || c->seen.st_size > FILE_MAX)
+    if (!S_ISREG(c->seen.mode) || c->seen.size > FILE_MAX)
         return "not a regular file of at most 64 MiB";
     if (gnutls_load_file(c->source, pem) == 0)
         return NULL;

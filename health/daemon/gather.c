@@ -15,6 +15,7 @@
 
 #include "common/clock.h"
 #include "common/device_record.h"
+#include "common/file/stamp.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
@@ -34,7 +35,7 @@ struct gather {
     bool has_processes, has_hosts; /* the threads run */
 
     /* ask_processes' only */
-    struct stat file;  /* the configuration's, when it was last read */
+    struct stamp file; /* the configuration's, when it was last read */
     uint64_t certs_ms; /* when they are read next */
 
     /* ask_hosts' only: which of its addresses a host is asked at */
@@ -160,19 +161,14 @@ static void
 read_file(struct gather *g)
 {
     struct config *newest;
-    struct stat st;
     FILE *errors;
 
-    if (stat(g->config->file, &st) < 0 ||
-        (st.st_ino == g->file.st_ino && st.st_size == g->file.st_size &&
-         st.st_mtim.tv_sec == g->file.st_mtim.tv_sec &&
-         st.st_mtim.tv_nsec == g->file.st_mtim.tv_nsec))
+    if (!stamp_renew(&g->file, g->config->file))
         return;
     errors = fopen("/dev/null", "we");
     newest = errors ? config_load_text(g->config->file, errors) : NULL;
     if (errors)
         fclose(errors);
-    g->file = st;
     if (!newest)
         return;
     SCOPED_LOCK(&g->lock);
