@@ -36,7 +36,7 @@
 #include "plugin/parameters.h"
 #include "plugin/reload.h"
 #include "plugin/route/router.h"
-#include "plugin/route/state.h"
+#include "lun/state.h"
 #include "plugin/socket.h"
 #include "plugin/ublk.h"
 

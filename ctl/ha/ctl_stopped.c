@@ -2,7 +2,7 @@
 /* Writes that stopped plugins left in flight, from their state files.
  *
  * A plugin that exits removes its socket, so only STATEDIR/LUN.CLIENT
- * (plugin/route/state.h) still names the hosts that may hold its writes.  The
+ * (lun/state.h) still names the hosts that may hold its writes.  The
  * files are read without their lock, which a starting plugin needs. */
 #include "ctl/ha/ctl_stopped.h"
 
@@ -16,11 +16,9 @@
 
 #include "health/judge/fields.h"
 #include "lun/paths/report.h"
-#include "common/slots.h"
+#include "lun/state.h"
 
 #define REASON_MAX 500
-
-static const struct slots_kind state_kind = {"detour-state", 4096};
 
 static bool
 has_prefix(const char *name, const char *lun)
@@ -61,35 +59,18 @@ has_answered(const struct ctl *c, const char *name)
     return false;
 }
 
-/* Tells a damaged state file from the other files of the directory. */
-static bool
-has_state_header(int fd)
-{
-    char head[32];
-    ssize_t len = (ssize_t)strlen(state_kind.name);
-
-    for (off_t slot = 0; slot < 2; slot++)
-        if (pread(fd, head, (size_t)len, slot * (off_t)state_kind.size) ==
-                len &&
-            memcmp(head, state_kind.name, (size_t)len) == 0)
-            return true;
-    return false;
-}
-
 static void
-describe(const json_t *state, bool this_boot, char *why)
+describe(const struct state *state, bool this_boot, char *why)
 {
     char hosts[300] = "";
-    const json_t *peer;
-    size_t i;
 
-    if (this_boot && json_is_true(json_object_get(state, "local")))
+    if (this_boot && state->local)
         field_print(hosts, sizeof hosts, "this host");
-    json_array_foreach(json_object_get(state, "peers"), i, peer) {
+    for (size_t i = 0; i < state->npeers; i++) {
         size_t n = strlen(hosts);
 
         field_print(hosts + n, sizeof hosts - n, "%s%s", n ? ", " : "",
-                    json_is_string(peer) ? json_string_value(peer) : "?");
+                    state->peers[i]);
     }
     if (hosts[0])
         field_print(why, REASON_MAX,
@@ -103,8 +84,6 @@ static void
 examine(const char *path, time_t booted, char *why)
 {
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    json_t *state = NULL;
-    uint64_t sequence;
     struct stat st;
 
     if (fd < 0 || fstat(fd, &st) < 0) {
@@ -112,19 +91,16 @@ examine(const char *path, time_t booted, char *why)
             field_print(why, REASON_MAX, "cannot read the state file: %s",
                         strerror(errno));
     } else if (S_ISREG(st.st_mode)) {
-        char *text = slots_load(fd, &state_kind, &sequence);
-        bool unreadable = !text && errno != EUCLEAN;
+        struct state state;
+        int e = state_peek(fd, &state);
 
-        state = text ? json_loads(text, 0, NULL) : NULL;
-        if (json_is_array(json_object_get(state, "peers")))
-            describe(state, st.st_mtime >= booted, why);
-        else if (unreadable || has_state_header(fd))
+        if (e == 0)
+            describe(&state, st.st_mtime >= booted, why);
+        else if (e != -ENOMSG)
             field_print(why, REASON_MAX,
                         "the plugin is not running, and its state file is "
                         "damaged, so its writes are unknown");
-        free(text);
     }
-    json_decref(state);
     if (fd >= 0)
         close(fd);
 }

@@ -14,7 +14,7 @@
 #include "common/link/link.h"
 #include "lun/lun.h"
 #include "plugin/route/route.h"
-#include "plugin/route/state.h"
+#include "lun/state.h"
 
 struct peers;
 struct session;

@@ -32,7 +32,7 @@
 #include "lun/paths/recorded.h"
 #include "plugin/route/peers.h"
 #include "plugin/route/router.h"
-#include "plugin/route/state.h"
+#include "lun/state.h"
 #include "plugin/route/suspects.h"
 #include "common/link/tlsdir.h"
 

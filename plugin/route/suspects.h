@@ -27,7 +27,7 @@
 #include "common/config/config.h"
 #include "lun/lun.h"
 #include "plugin/route/route.h"
-#include "plugin/route/state.h"
+#include "lun/state.h"
 
 /* In place of a peer's index: a host that is no longer a peer for this LUN. */
 #define SUSPECT_STRAY (-2)

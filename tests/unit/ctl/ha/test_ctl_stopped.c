@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "ctl/ha/ctl_stopped.h"
-#include "plugin/route/state.h"
+#include "lun/state.h"
 
 static char dir[32], path[PATH_MAX];
 

@@ -29,7 +29,7 @@
 #include "lun/flushes.h"
 #include "lun/keys/key.h"
 #include "plugin/route/router.h"
-#include "plugin/route/state.h"
+#include "lun/state.h"
 #define PATIENCE_MS 10000
 #include "tests/unit/eventually.h"
 #include "tests/unit/plugin/route/gate_enter.h"

@@ -23,7 +23,7 @@
 
 #include "common/clock.h"
 #include "common/slots.h"
-#include "plugin/route/state.h"
+#include "lun/state.h"
 
 #define SLOT 4096
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What a plugin leaves on disk for its successor: generation, where its
  * writes may still travel, and what the LUN looked like. */
-#ifndef DETOUR_PLUGIN_STATE_H
-#define DETOUR_PLUGIN_STATE_H
+#ifndef DETOUR_LUN_STATE_H
+#define DETOUR_LUN_STATE_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -60,6 +60,12 @@ struct state_file;
 struct state_file *state_open(const char *statedir, const char *lun,
                               const char *client, uint64_t deadline_ms,
                               struct state *s, char *err, size_t errlen);
+
+/* state_peek - read a file of the state directory without its lock.
+ *
+ * errors:  -ENOMSG it is no state file; -EUCLEAN it is a damaged one; else of
+ *          the file system */
+int state_peek(int fd, struct state *s);
 
 /* state_save - on disk (fdatasync) when it returns 0; else -errno, and a
  * successor finds s or what was saved before. */

@@ -2,7 +2,7 @@
 /* JSON in the slots of a file (common/slots.h).  One of them is good whatever
  * happens, so that a file without a good one is damaged: what was under way
  * must not be forgotten. */
-#include "plugin/route/state.h"
+#include "lun/state.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -141,6 +141,20 @@ load(struct state_file *f, struct state *s)
     if (e == 0)
         *s = t;
     return e;
+}
+
+int
+state_peek(int fd, struct state *s)
+{
+    int e = -load(&(struct state_file){.fd = fd}, s);
+    size_t len = strlen(kind.name);
+    char head[32];
+
+    for (off_t at = 0; at < 2 * (off_t)kind.size; at += (off_t)kind.size)
+        if (pread(fd, head, len, at) == (ssize_t)len &&
+            memcmp(head, kind.name, len) == 0)
+            return e;
+    return e == -EUCLEAN ? -ENOMSG : e;
 }
 
 /* NULL: out of memory. */
