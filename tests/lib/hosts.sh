@@ -88,6 +88,9 @@ start_proxy() {
     within "$LAB_START_MS" status "proxy-$1" || lab_failed "proxy of $1 does not start"
 }
 
+# Fault scripts use the .fast socket, as VMs should; LAB_SOCKET=nbdkit: nbdkit's.
+[[ ! $0 -ef $LAB_TOP/tests/fault/${0##*/} ]] || : "${LAB_SOCKET=loop}"
+
 # launch_plugin HOST [CLIENT [NBDKIT-OPTION...]] - nobody waits for it.
 launch_plugin() {
     local host=$1 client=${2-vm} sock own_socket=()

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-import yaml
+import yaml  # type: ignore
 
 NAMES = ("detour_name", "detour_cluster", "hosts")
 

@@ -1,0 +1,4 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# ghost-vanished.sh with clients on nbdkit's socket.
+LAB_SOCKET=nbdkit exec bash "$(dirname "$0")/ghost-vanished.sh"

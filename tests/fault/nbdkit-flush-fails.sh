@@ -1,0 +1,4 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# flush-fails.sh with clients on nbdkit's socket.
+LAB_SOCKET=nbdkit exec bash "$(dirname "$0")/flush-fails.sh"
