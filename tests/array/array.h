@@ -79,7 +79,8 @@ struct talk {
     struct login login;
     struct nexus *nexus; /* NULL until the login, and in discovery */
     uint32_t expected_sn, status_sn;
-    uint64_t mute_ms; /* nothing is sent before */
+    uint64_t mute_ms;     /* nothing is sent before */
+    char wire[RULE_NAME]; /* the rule that holds it with hold=wire, or empty */
 };
 
 struct reply {
@@ -97,6 +98,7 @@ enum stage {
     STAGE_HELD,   /* before it is carried out */
     STAGE_KNOWN,  /* carried out, and not told */
     STAGE_QUEUED, /* not looked at: the LUN is being reset */
+    STAGE_WIRE,   /* not looked at: as if it were still in the network */
     STAGE_TASK,   /* a task management function whose response is held */
 };
 
@@ -117,6 +119,7 @@ struct command {
     struct reply reply;
     uint64_t entry;  /* in the log */
     uint64_t due_ms; /* held until then, at most */
+    bool released;   /* command_release is about to let it go */
 };
 
 struct entry {
@@ -188,8 +191,10 @@ struct command *command_create(struct array *a, struct talk *t, size_t out_len);
 void command_free(struct array *a, struct command *c);
 /* command_ready - all that it writes is here; it is freed when it is told. */
 void command_ready(struct array *a, struct command *c);
-/* command_release - let go of what a rule holds, or all; how many. */
-unsigned command_release(struct array *a, const char *rule);
+/* command_is_held - by that rule, or "all"; with a block (-1: any). */
+bool command_is_held(const struct command *c, const char *rule, int64_t lba);
+/* command_release - let go of those; how many. */
+unsigned command_release(struct array *a, const char *rule, int64_t lba);
 /* command_release_due - let go of one command that was held for its time.
  *
  * returns: when it was due, or the next one is
@@ -205,6 +210,7 @@ struct command_abort {
     unsigned lun;
     const uint32_t *tag; /* NULL: all of them */
     enum rule_abort how;
+    bool wire; /* also those of STAGE_WIRE: their connection is closed */
 };
 void command_abort(struct array *a, const struct command_abort *what);
 

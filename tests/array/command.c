@@ -212,12 +212,26 @@ find_rule(struct array *a, const struct command *c)
     return rules_match(&a->rules, &e);
 }
 
+/* It waits in the network if its connection does. */
+static bool
+stays_on_wire(struct command *c)
+{
+    if (!c->talk || c->talk->wire[0] == '\0')
+        return false;
+    c->stage = STAGE_WIRE;
+    c->talk->mute_ms = CLOCK_NEVER;
+    memcpy(c->rule, c->talk->wire, sizeof(c->rule));
+    return true;
+}
+
 void
 command_ready(struct array *a, struct command *c)
 {
     const struct volume *v;
     const struct rule *rule;
 
+    if (stays_on_wire(c))
+        return;
     if (c->lun < ARRAY_LUNS && a->reset_ms[c->lun] > clock_ms()) {
         c->stage = STAGE_QUEUED;
         c->due_ms = a->reset_ms[c->lun];
@@ -230,6 +244,12 @@ command_ready(struct array *a, struct command *c)
         return;
     }
     rule = find_rule(a, c);
+    if (rule && rule->answer.hold == RULE_HOLD_WIRE && c->talk) {
+        memcpy(c->talk->wire, rule->name, sizeof(c->talk->wire));
+        note(a, c, "on the wire");
+        stays_on_wire(c);
+        return;
+    }
     if (rule) {
         c->answer = rule->answer;
         memcpy(c->rule, rule->name, sizeof(c->rule));
@@ -253,7 +273,11 @@ static void
 let_go(struct array *a, struct command *c)
 {
     c->answer.hold = RULE_HOLD_NOT;
-    if (c->stage == STAGE_QUEUED) {
+    if (c->stage == STAGE_WIRE && c->talk) {
+        c->talk->wire[0] = '\0';
+        c->talk->mute_ms = 0;
+    }
+    if (c->stage == STAGE_QUEUED || c->stage == STAGE_WIRE) {
         command_ready(a, c);
     } else if (c->stage == STAGE_HELD) {
         carry_out(a, c);
@@ -293,21 +317,36 @@ command_release_due(struct array *a)
     return due_ms;
 }
 
-unsigned
-command_release(struct array *a, const char *rule)
+bool
+command_is_held(const struct command *c, const char *rule, int64_t lba)
 {
-    struct command *c = TAILQ_FIRST(&a->commands);
+    uint64_t first = 0;
+    uint64_t blocks = 0;
+
+    disk_range(c->cdb, &first, &blocks);
+    return c->stage != STAGE_DATA &&
+           (strcmp(rule, "all") == 0 || strcmp(rule, c->rule) == 0) &&
+           (lba < 0 || (uint64_t)lba - first < blocks);
+}
+
+unsigned
+command_release(struct array *a, const char *rule, int64_t lba)
+{
+    struct command *c;
     unsigned n = 0;
 
-    while (c) {
-        struct command *next = TAILQ_NEXT(c, link);
-
-        if (c->stage != STAGE_DATA &&
-            (strcmp(rule, "all") == 0 || strcmp(rule, c->rule) == 0)) {
-            let_go(a, c);
-            n++;
+    TAILQ_FOREACH(c, &a->commands, link)
+        c->released = command_is_held(c, rule, lba);
+    /* From the start each time, because a released command may abort others. */
+    for (c = TAILQ_FIRST(&a->commands); c;) {
+        if (!c->released) {
+            c = TAILQ_NEXT(c, link);
+            continue;
         }
-        c = next;
+        c->released = false;
+        let_go(a, c);
+        n++;
+        c = TAILQ_FIRST(&a->commands);
     }
     return n;
 }
@@ -318,6 +357,7 @@ static bool
 is_meant(const struct command *c, const struct command_abort *what)
 {
     return c->stage != STAGE_TASK && c->lun == what->lun &&
+           (c->stage != STAGE_WIRE || what->wire) &&
            (!what->of || c->nexus == what->of) &&
            (!what->tag || c->tag == *what->tag);
 }
@@ -338,7 +378,7 @@ abort_one(struct array *a, struct command *c, const struct command_abort *what)
         rule_answer_init(&told.answer);
         talk_answer(&told);
     }
-    if (c->stage != STAGE_QUEUED)
+    if (c->stage != STAGE_QUEUED && c->stage != STAGE_WIRE)
         note(a, c, "aborted");
     if (what->how == RULE_ABORT_LATE)
         c->talk = NULL; /* and lands when it is released */

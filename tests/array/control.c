@@ -89,7 +89,7 @@ say_rule(const struct say *s)
     if (why)
         print(s, "%s: %s\n", bad, why);
     else
-        print(s, "%s\n", s->a->rules.rules[s->a->rules.n - 1].name);
+        print(s, "%s\n", bad);
     return why;
 }
 
@@ -102,23 +102,63 @@ say_forget(const struct say *s)
                : "no such rule";
 }
 
+/* [RULE [LBA]] */
+static const char *
+read_held(const struct say *s, const char **rule, int64_t *lba)
+{
+    uint64_t n = 0;
+
+    if (s->args[1][0] && !read_number(s->args[1], 10, INT64_MAX, &n))
+        return "wanted: [RULE [LBA]]";
+    *rule = s->args[0][0] ? s->args[0] : "all";
+    *lba = s->args[1][0] ? (int64_t)n : -1;
+    return NULL;
+}
+
 static const char *
 say_release(const struct say *s)
 {
-    print(s, "%u\n", command_release(s->a, s->args[0][0] ? s->args[0] : "all"));
-    return NULL;
+    const char *rule;
+    int64_t lba;
+    const char *why = read_held(s, &rule, &lba);
+
+    if (!why)
+        print(s, "%u\n", command_release(s->a, rule, lba));
+    return why;
 }
 
 static const char *
 say_held(const struct say *s)
 {
     const struct command *c;
+    const char *rule;
+    int64_t lba;
+    const char *why = read_held(s, &rule, &lba);
     unsigned n = 0;
 
+    if (why)
+        return why;
     TAILQ_FOREACH(c, &s->a->commands, link)
-    n += c->stage != STAGE_DATA &&
-         (s->args[0][0] == '\0' || strcmp(s->args[0], c->rule) == 0);
+        n += command_is_held(c, rule, lba);
     print(s, "%u\n", n);
+    return NULL;
+}
+
+static const char *
+say_durable(const struct say *s)
+{
+    uint8_t block[VOLUME_BLOCK];
+    uint64_t lba;
+    unsigned lun;
+    struct volume *v = read_lun(s->a, s->args[1], &lun);
+
+    if (!v || !read_number(s->args[0], 10, v->blocks - 1, &lba))
+        return "wanted: LBA [LUN]";
+    if (volume_read_durable(v, lba, block))
+        return "the file fails";
+    for (size_t i = 0; i < 16; i++)
+        print(s, "%02x", block[i]);
+    print(s, "\n");
     return NULL;
 }
 
@@ -290,6 +330,7 @@ static const struct {
     {"forget", say_forget},
     {"release", say_release},
     {"held", say_held},
+    {"durable", say_durable},
     {"attention", say_attention},
     {"map", say_map},
     {"lose", say_lose},

@@ -44,8 +44,10 @@ static const struct name statuses[] = {
     {"good", 0x00}, {"check", 0x02},   {"busy", 0x08}, {"conflict", 0x18},
     {"full", 0x28}, {"aborted", 0x40}, {NULL, 0},
 };
-static const struct name holds[] = {
-    {"before", RULE_HOLD_BEFORE}, {"after", RULE_HOLD_AFTER}, {NULL, 0}};
+static const struct name holds[] = {{"before", RULE_HOLD_BEFORE},
+                                    {"after", RULE_HOLD_AFTER},
+                                    {"wire", RULE_HOLD_WIRE},
+                                    {NULL, 0}};
 static const struct name aborts[] = {{"all", RULE_ABORT_ALL},
                                      {"none", RULE_ABORT_NONE},
                                      {"holder", RULE_ABORT_HOLDER},
@@ -82,6 +84,7 @@ static const struct word {
     {"initiator", KIND_TEXT, AT(initiator), nothing},
     {"skip", KIND_DECIMAL, AT(skip), nothing},
     {"count", KIND_DECIMAL, AT(count), nothing},
+    {"first", KIND_DECIMAL, AT(in_front), yes_no},
     {"name", KIND_TEXT, AT(name), nothing},
     {"status", KIND_HEX, ANSWER_AT(status), statuses},
     {"sense", KIND_SENSE, ANSWER_AT(sense), nothing},
@@ -273,7 +276,11 @@ rules_add(struct rules *rules, char *line, const char **bad)
     if (rules->n == RULES_MAX)
         return "too many";
     rules->made++;
-    rules->rules[rules->n++] = r;
+    if (r.in_front)
+        memmove(&rules->rules[1], &rules->rules[0], rules->n * sizeof(r));
+    rules->rules[r.in_front ? 0 : rules->n] = r;
+    rules->n++;
+    *bad = rules->rules[r.in_front ? 0 : rules->n - 1].name;
     return NULL;
 }
 

@@ -35,6 +35,10 @@
  *                     to: with initiator=, a host that sees another one
  *   hold=before|after it stays in the array until it is released: before it is
  *                     carried out, or before that is told
+ *   hold=wire         it stays in the network with all that follows on its
+ *                     connection, which answers nothing.  No abort reaches
+ *                     them, and reservations are checked at their release.  A
+ *                     login with the same ISID discards them.
  *   for=MS            with hold: it is released by itself after so long
  *                     With op=login, op=reset or op=abort the response is held;
  *                     a login needs for=, and so does a ping, which holds all
@@ -43,6 +47,7 @@
  *   abort=HOW         what an abort among its effects does: all; none; holder:
  *                     only commands of the reservation's holder; late: they are
  *                     told as aborted, and land when they are released
+ *   first=yes         try this rule before all earlier ones
  *   name=NAME         to speak of the rule; left out: its number
  */
 #ifndef DETOUR_TESTS_ARRAY_RULE_H
@@ -66,6 +71,7 @@ enum rule_hold {
     RULE_HOLD_NOT,
     RULE_HOLD_BEFORE,
     RULE_HOLD_AFTER,
+    RULE_HOLD_WIRE,
 };
 
 enum rule_abort {
@@ -102,7 +108,7 @@ struct rule {
     int64_t sa, port, lun; /* -1: any */
     int64_t first, last;   /* of the LBAs; last < 0: any */
     char initiator[224];   /* empty: any */
-    int64_t skip;
+    int64_t skip, in_front;
     int64_t count; /* left; -1: no end */
     struct rule_answer answer;
 };
@@ -127,7 +133,8 @@ void rule_answer_init(struct rule_answer *a);
 
 /* rules_add - one more rule; line is cut up.
  *
- * returns: NULL, or what is wrong with the word that *bad points to
+ * returns: NULL, and *bad is the rule's name; or what is wrong with the word
+ *          that *bad points to
  */
 const char *rules_add(struct rules *rules, char *line, const char **bad);
 

@@ -215,7 +215,7 @@ take_nop(struct array *a, struct talk *t, const struct pdu *p)
 
     if (tag == PDU_NO_TAG)
         return;
-    if (rule)
+    if (rule && t->wire[0] == '\0')
         t->mute_ms = clock_ms() + (uint64_t)rule->answer.hold_ms;
     h = put_pdu(t, PDU_NOP_IN, tag, p->len);
     if (!h)
@@ -307,7 +307,7 @@ reject(struct talk *t, const struct pdu *p)
 static struct nexus *
 find_nexus(struct array *a, struct talk *t, const uint8_t *isid)
 {
-    struct command_abort what = {.how = RULE_ABORT_ALL};
+    struct command_abort what = {.how = RULE_ABORT_ALL, .wire = true};
     struct nexus *n;
 
     TAILQ_FOREACH(n, &a->nexuses, link)
@@ -441,7 +441,7 @@ take(struct array *a, struct talk *t, const struct pdu *p)
         take_nop(a, t, p);
         return true;
     case PDU_TASK:
-        if (t->nexus)
+        if (t->nexus && t->wire[0] == '\0')
             command_task(a, t, p->header);
         return t->nexus;
     case PDU_TEXT:

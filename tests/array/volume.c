@@ -149,6 +149,13 @@ volume_read(struct volume *v, uint64_t lba, uint8_t *buf, size_t len)
 }
 
 int
+volume_read_durable(struct volume *v, uint64_t lba, uint8_t *buf)
+{
+    return transfer(is_dirty(v, lba) ? v->old_fd : v->fd, buf, VOLUME_BLOCK,
+                    lba * VOLUME_BLOCK, false);
+}
+
+int
 volume_write(struct volume *v, uint64_t lba, const uint8_t *buf, size_t len,
              bool fua)
 {

@@ -37,6 +37,9 @@ int volume_read(struct volume *v, uint64_t lba, uint8_t *buf, size_t len);
 int volume_write(struct volume *v, uint64_t lba, const uint8_t *buf, size_t len,
                  bool fua);
 
+/* volume_read_durable - one block as a loss of the cache would leave it. */
+int volume_read_durable(struct volume *v, uint64_t lba, uint8_t *buf);
+
 /* volume_flush - count blocks from lba are safe now. */
 void volume_flush(struct volume *v, uint64_t lba, uint64_t count);
 

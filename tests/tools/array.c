@@ -14,8 +14,9 @@
  *
  *   rule WORD...             answer some commands otherwise: tests/array/rule.h
  *   forget RULE|all          no longer
- *   held [RULE]              how many commands a rule holds now
- *   release [RULE]           let them go on
+ *   held [RULE [LBA]]        how many commands a rule holds now
+ *   release [RULE [LBA]]     let them go on
+ *   durable LBA [LUN]        the first 16 bytes that a cache loss would leave
  *   attention ASC/ASCQ [LUN] a unit attention for every initiator
  *   map LUN VOLUME [ASC/ASCQ]   another volume behind a LUN (0: none), and the
  *                            unit attention that tells it
