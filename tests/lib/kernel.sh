@@ -72,10 +72,11 @@ kernel_files() {
     local multipath=$'polling_interval 1\nmax_polling_interval 2\nno_path_retry fail\nfast_io_fail_tmo 2'
     [[ $1 != "$LAB_CONTROL" ]] || lun=2 timers=default multipath='no_path_retry queue'
     mkdir -p "$dir"
-    # With the default selector a light load would use one path only.
+    # With the default selector a light load would use one path only.  Without
+    # uid_attribute, multipathd reads the WWID from sysfs.
     printf '%s\n' 'defaults {' 'user_friendly_names yes' 'find_multipaths no' \
-        'path_grouping_policy multibus' 'path_selector "round-robin 0"' "$multipath" '}' \
-        >"$dir/multipath.conf"
+        'path_grouping_policy multibus' 'path_selector "round-robin 0"' 'uid_attribute ""' \
+        "$multipath" '}' >"$dir/multipath.conf"
     sed 's/scan = auto/scan = manual/' "$LAB_TOP/tests/lab/machine/iscsid-$timers.conf" \
         >"$dir/iscsid.conf"
     echo "InitiatorName=iqn.2026-11.test.lab:$1" >"$dir/initiatorname.iscsi"
@@ -105,7 +106,7 @@ kernel_boot() {
     done
     TMPDIR=/dev/shm setsid "$KERNEL_PACKAGES/usr/bin/linux.uml" mem=256M rootfstype=hostfs \
         rootflags=/ rw "init=$LAB_TOP/tests/lib/kernel-init" "${options[@]}" con=null \
-        con0=null,fd:1 "uml_dir=$LAB_DIR/kernel-$1" "DIR=$LAB_DIR/kernel-$1" \
+        con0=null,fd:1 nbd.nbds_max=0 "uml_dir=$LAB_DIR/kernel-$1" "DIR=$LAB_DIR/kernel-$1" \
         >>"$LAB_DIR/log/kernel-$1" 2>&1 </dev/null &
     LAB_PID["kernel-$1"]=$!
 }
