@@ -22,7 +22,7 @@ MAKEFLAGS += --no-print-directory
 # These goals install the packages that they need.  The rest of this file asks
 # pkg-config for those packages, so a second make runs the goals afterwards.  A
 # test whose package cannot be installed is skipped.
-INSTALLING := check model model-large demo random soak fault harm lab asan tsan \
+INSTALLING := check model model-large demo random soak fault harm harm-mutants lab asan tsan \
               check-valgrind bench lint fuzz
 ifneq ($(and $(filter 0,$(MAKELEVEL)),$(filter $(INSTALLING),$(GOALS))),)
 
@@ -220,7 +220,8 @@ help:
 	@echo '                (T="NAME...", LATE=N, LAB_SLOW=N on a busy machine)'
 	@echo 'make random     ten minutes of random faults (SEED=N, RANDOM_SECONDS=N)'
 	@echo 'make soak       the same: T=SECONDS, SEED=N'
-	@echo 'make harm       random faults beside a plain initiator (SEEDS=N, SEED=N)'
+	@echo 'make harm       search for wrong data and stalls (BACKEND=kernel, SEEDS=N, SEED=N)'
+	@echo 'make harm-mutants  show that the search notices each missing safety rule'
 	@echo 'make fuzz       libFuzzer on our parsers (T=SECONDS, F="NAME...")'
 	@echo 'make model      the fencing rules, searched by Spin; model-large: more'
 	@echo 'make ghosts     old writes that come out late, 50 rounds of each case'

@@ -9,7 +9,6 @@ LOADED    := tests/tools/liar.c tests/tools/holdwrites.c \
              tests/tools/slowclock.c tests/tools/steppedclock.c
 TOOLS     := $(patsubst %.c,$(BUILD)/%,$(filter-out $(LOADED),\
              $(wildcard tests/tools/*.c))) $(patsubst %.c,$(BUILD)/%.so,$(LOADED))
-TOOLS     += $(BUILD)/tests/harm/nbdkit-plain-plugin.so
 BENCH     := $(BUILD)/tests/bench/tls-stream $(BUILD)/tests/bench/requests
 
 # The parts of large tools, apart from their options, for unit tests too.
@@ -60,12 +59,6 @@ $(BUILD)/tests/tools/steppedclock.so: \
 	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread -shared \
 	  -o $@ $< -ldl
 
-# The control of make harm runs in a plain nbdkit, so without a sanitizer.
-$(BUILD)/tests/harm/nbdkit-plain-plugin.so: tests/harm/plain.c common/clock.c common/log.c
-	@mkdir -p $(@D)
-	$(call step,CC) $(CC) $(DEFINES) -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread \
-	  -shared -Wl,-z,nodelete -o $@ $^ $(call pkg_libs,libiscsi)
-
 # Runs in a guest, so without a sanitizer.
 $(BUILD)/tests/tools/guestload: tests/tools/guestload.c
 	@mkdir -p $(@D)
@@ -107,7 +100,7 @@ CHECKED   = $(foreach t,$(UNIT) $(filter-out %/lib.sh $(LONG),$(SCRIPTS)),\
 GHOSTS    := $(wildcard tests/fault/ghost-*.sh)
 SEAMED    := $(GHOSTS) tests/fault/drain-limit.sh tests/fault/restart-points.sh \
 	     tests/fault/plugin-deaths.sh tests/fault/ublk.sh \
-	     tests/fault/ublk-deaths.sh tests/fault/libvirt-device.sh \
+	     tests/fault/ublk-deaths.sh tests/fault/libvirt-device.sh tests/fault/harm.sh \
 	     $(wildcard tests/lab/*.sh tests/fault/kernel-*.sh)
 .PHONY: rules ghosts
 rules:
@@ -176,12 +169,16 @@ random soak: all $(TOOLS)
 	  RANDOM_SECONDS=$(or $(RANDOM_SECONDS),600) TEST_TIMEOUT=86400 \
 	  prove --exec tests/run-one --timer --verbose tests/fault/random.sh
 
-# Random overlapping faults beside a plain initiator: SEEDS= seeds from SEED= on.
-.PHONY: harm
+# The search for wrong data: SEEDS= seeds from SEED= on, with BACKEND=iscsi or
+# kernel.  harm-mutants leaves out each rule, or those of T="RULE...".
+HARM = BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/harm/harm \
+	  $(addprefix --backend=,$(BACKEND)) $(addprefix --seed=,$(SEED)) \
+	  $(addprefix --seeds=,$(SEEDS)) $(addprefix --labs=,$(LABS)) --episodes $(EPISODES)
+.PHONY: harm harm-mutants
 harm: all $(TOOLS)
-	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
-	  HARM_KEEP=$(abspath $(BUILD))/harm tests/harm/harm $$(seq $(or $(SEED),1) \
-	  $$(($(or $(SEED),1) + $(or $(SEEDS),12) - 1)))
+	@$(HARM)
+harm-mutants: all rules $(TOOLS)
+	@$(HARM) --mutants $(T)
 
 # Each target for T= seconds, all side by side; F="NAME..." runs only those.
 .PHONY: fuzz

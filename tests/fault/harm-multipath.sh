@@ -1,7 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
-# make harm in small, on real dm-multipath: tests/lab/inside/harm.sh.
-# HARM_SEEDS="N..." chooses other seeds.
-export LAB_SCENARIOS=harm HARM_SEEDS=${HARM_SEEDS:-9 15}
-exec bash "$(dirname "$0")/../lab/one-guest.sh"
+# A seed of make harm on dm-multipath.  The array holds writes while a host loses its
+# paths, and then its peer.
+# shellcheck source=tests/harm/tap.sh
+. "$(dirname "$0")/../harm/tap.sh"
+
+harm_passes kernel paths_lost peer_lost
+tap_end

@@ -1,12 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# Two seeds of make harm.  Seed 1 never heals: blocks that always fail, and a
-# controller failover.  Seed 4 heals: latency, and a port that hangs.
-# shellcheck source=tests/lib/lab.sh
-. "$(dirname "$0")/../lib/lab.sh"
+# A seed of make harm over iscsi://.  The array holds writes while a host loses its
+# paths, its peer and its plugin.  Without the fence, the judge must object.
+# shellcheck source=tests/harm/tap.sh
+. "$(dirname "$0")/../harm/tap.sh"
 
-lab_possible || skip_all "no namespaces here: neither root nor user namespaces"
-export BUILD
-check "detour does no worse than a plain initiator" \
-    "$LAB_TOP/tests/harm/harm" 1 4
+harm_passes iscsi paths_lost peer_lost peer_lost_failback plugin_dies
+harm_run --without fence --episodes paths_lost peer_lost
+is "without the fence, the judge finds a stale write" \
+    "$(harm_says '.failures["wrong data"] | length > 0')" true
 tap_end

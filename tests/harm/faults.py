@@ -1,230 +1,527 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""The schedule of faults that a seed draws.  No I/O."""
-import math
-import random
-from dataclasses import dataclass, field
-from typing import Callable
+"""The episodes of which a seed consists.
 
-HOSTS = [f"h{n}" for n in range(1, 7)]
-CONTROL = "plain"
-BLOCKS = 2048  # of each load's range: host N has the Nth, the control the first
-DATA_OPS = ["read", "write", "flush", "same", "unmap"]
-FLAPPING_S = 90  # how long a fault that never heals is seen to flap
+Each begins in a calm cluster.  Most have the array hold writes of the victim `v`, and
+then take a path, session, key or process away.  World.heal undoes what is left.
+"""
+import asyncio
+import os
+import re
+from random import Random
+from signal import SIGCONT, SIGHUP, SIGKILL, SIGSTOP, SIGTERM
+from typing import Any, Callable, Coroutine
 
-# An action is a command of the lab's shell, or "array WORD..." for the array.
-Step = tuple[float, str]
+import weather
+from judge import BLOCK, Allowance
+from lab import KERNEL, LUN, Host, shell, until
+from world import NETWORKS, PATHS, RECOVERY_S, TIMEOUT_S, Stuck, Trap, World
 
-
-@dataclass
-class Fault:
-    """One fault.  Times are seconds since the loads began."""
-
-    start: float
-    end: float  # math.inf: it never heals
-    text: str = ""
-    # Rules of the array while it lasts; the lower the rank, the earlier a rule
-    # is tried.
-    rules: list[str] = field(default_factory=list)
-    rank: int = 1
-    steps: list[Step] = field(default_factory=list)
-    heal: list[str] = field(default_factory=list)
-    # What the judge must know of it:
-    latency: float = 0  # of each read and write
-    command_latency: float = 0  # of every other command
-    login: float = 0
-    reset: float = 0
-    bad_blocks: range = range(0)  # within each load's range
-    refuses: bool = False  # it may fail any request
-    stops_array: bool = False  # no initiator completes anything
-    host: str = ""  # the only host that has it
-    cuts: str = ""  # "paths" or "networks"
-    flaps: bool = False
-
-    def last_change(self) -> float:
-        times = [self.start, self.end] + [t for t, _ in self.steps]
-        return max(t for t in times if t < math.inf)
+Episode = Callable[[World, Host, Random], Coroutine[Any, Any, None]]
+EPISODES: dict[str, Episode] = {}
+WEATHER: dict[str, list[weather.Weather]] = {}  # what may overlap each episode
+DECK: list[str] = []
+PER_SEED = 4
+WAITS_S = 3  # how long the array holds writes for which detour may have to wait
 
 
-def first_block(who: str) -> int:
-    return 0 if who == CONTROL else HOSTS.index(who) * BLOCKS
+def episode(cards: int = 1, kernel: bool = True, overlaps: list[weather.Weather] | None = None
+            ) -> Callable[[Episode], Episode]:
+    """cards: how often it is in the deck; kernel: also on that backend."""
+    # With a write held, Allowance.ONE_PATH rules out faults of one port on kernel hosts.
+    usual = weather.ANYTIME + ([] if KERNEL else weather.ONE_PORT)
+
+    def register(f: Episode) -> Episode:
+        EPISODES[f.__name__] = f
+        WEATHER[f.__name__] = usual if overlaps is None else overlaps
+        DECK.extend([f.__name__] * cards * (kernel or not KERNEL))
+        return f
+    return register
 
 
-def latency(f: Fault, dice: random.Random) -> None:
-    ms = round(100 * 100 ** dice.random())
-    every = dice.random() < 0.5
-    f.latency = ms / 1000
-    f.command_latency = f.latency if every else 0
-    ops = DATA_OPS + (["inquiry", "ready", "capacity", "mode", "ports", "pr-in",
-                       "pr-out"] if every else [])
-    f.rules = [f"op={op} hold=before for={ms}" for op in ops]
-    f.rank = 2
-    f.text = f"{ms} ms for each {'command' if every else 'read and write'}"
+def draw(seed: int) -> list[str]:
+    """Consecutive seeds deal from one shuffled deck, so that a few of them have all episodes."""
+    def card(n: int) -> str:
+        return Random(n // len(DECK)).sample(DECK, len(DECK))[n % len(DECK)]
+    return [card(seed * PER_SEED + i) for i in range(PER_SEED)]
 
 
-def slow_logins(f: Fault, dice: random.Random) -> None:
-    ms = dice.randint(1000, 10000)
-    f.login = ms / 1000
-    f.rules = [f"op=login hold=before for={ms}"]
-    f.rank = 0
-    f.steps = [(f.start + 0.1, "drop_sessions 1")]
-    f.text = f"{ms} ms for each login, and port 1 drops its sessions"
-
-
-def slow_resets(f: Fault, dice: random.Random) -> None:
-    ms = dice.randint(1000, 8000)
-    f.reset = ms / 1000
-    f.rules = [f"op=reset hold=before for={ms}"]
-    f.rank = 0
-    f.text = f"{ms} ms for each LUN RESET"
-
-
-def hung_port(f: Fault, _: random.Random) -> None:
-    ops = DATA_OPS + ["inquiry", "ready", "capacity", "mode", "ports", "pr-in",
-                      "pr-out"]
-    f.rules = [f"op={op} port=1 hold=before name=hung" for op in ops]
-    f.rank = 0
-    f.heal = ["array release hung"]
-    f.text = "port 1 answers pings and no command"
-
-
-def lost_commands(f: Fault, dice: random.Random) -> None:
-    op, count = dice.choice(["read", "write"]), dice.randint(1, 2)
-    f.rules = [f"op={op} initiator=*:{who} count={count} hold=before name=lost "
-               f"lba={first_block(who) + 8}-{first_block(who) + BLOCKS - 1}"
-               for who in HOSTS + [CONTROL]]
-    f.heal = ["array release lost"]
-    f.text = f"{count} {op} commands of each initiator are lost"
-
-
-def fail_blocks(f: Fault, dice: random.Random, answer: str) -> str:
-    """The same blocks of each load's range; block 0 of the LUN at times."""
-    first = dice.choice([0, dice.randrange(BLOCKS - 64)])
-    f.bad_blocks = range(first, first + 64)
-    op = dice.choice(["read", "write"])
-    f.rules = [f"op={op} {answer} lba={first_block(h) + first}-"
-               f"{first_block(h) + first + 63}" for h in HOSTS]
-    return f"each {op} of blocks {first} to {first + 63}"
-
-
-def bad_blocks(f: Fault, dice: random.Random) -> None:
-    f.text = "MEDIUM ERROR for " + fail_blocks(f, dice, "sense=3/11/00")
-
-
-def sense_codes(f: Fault, dice: random.Random) -> None:
-    where = dice.choice(["blocks", "port", "array"])
-    if where == "blocks":
-        answer = dice.choice(["sense=b/44/00", "sense=4/44/00", "sense=6/29/00"])
-        f.text = f"{answer} for {fail_blocks(f, dice, answer)}"
-    elif where == "port":
-        answer = dice.choice(["sense=b/47/00", "sense=4/44/00", "sense=2/04/03"])
-        f.rules = [f"op={op} port=1 {answer}" for op in DATA_OPS]
-        f.refuses = True
-        f.text = f"{answer} for all I/O on port 1"
+async def served(w: World, v: Host, dice: Random, only_peer: bool = False,
+                 by_order: bool | None = None) -> Host:
+    """Has v redirected, and returns its peer."""
+    peer, third = dice.sample(w.others(v), 2)
+    if only_peer:
+        await w.drain(third)
+    if dice.random() < 0.5 if by_order is None else by_order:
+        await w.redirect(v, peer)
     else:
-        answer = dice.choice(["sense=2/04/01", "status=busy", "status=full"])
-        f.rules = [f"op={op} {answer}" for op in DATA_OPS]
-        f.stops_array = True
-        f.text = f"{answer} for all I/O"
+        peer = await w.fail_over(v)
+    return peer
 
 
-def controller_failover(f: Fault, dice: random.Random) -> None:
-    took, state = dice.uniform(0.5, 4), dice.choice([2, 3])
-    f.steps = [(f.start, "array port 1 f"), (f.start, "array port 2 f"),
-               (f.start + took, f"array port 1 {state}"),
-               (f.start + took, "array port 2 0")]
-    if dice.random() < 0.5:
-        f.steps.append((f.start, "drop_sessions 1"))
-    f.heal = ["array port 1 0"]
-    f.text = f"ALUA transition of {took:.1f} s, then port 1 in state {state}"
+def loses_peer(w: World, v: Host, peer: Host) -> None:
+    """v has to notice, and may then give the peer 3 s before it has it fenced."""
+    w.allow(Allowance.PEER, [v], 4)
+    w.may_be_fenced(peer)
 
 
-def lost_keys(f: Fault, _: random.Random) -> None:
-    f.end = f.start
-    f.steps = [(f.start, "array lose keys")]
-    f.text = "the array forgets its keys"
+# ---- the victim's paths, sessions and keys ------------------------------------------
 
 
-def cold_start(f: Fault, _: random.Random) -> None:
-    f.end = f.start
-    f.steps = [(f.start, "kill_everything"), (f.start, "array lose keys")]
-    f.steps += [(f.start + 0.3 * n, f"launch {who}")
-                for n, who in enumerate(HOSTS + [CONTROL], 1)]
-    f.text = "cold start of all hosts, without keys"
+@episode(cards=2)
+async def paths_lost(w: World, v: Host, dice: Random) -> None:
+    trap = Trap(w, w.on(v))
+    await trap.hold(v, dice.choice(["before", "before", "wire"]))
+    await w.cut(v, PATHS)
+    await trap.spring()
 
 
-def cut(f: Fault, what: str, down: float, up: float) -> None:
-    """h1 loses them: once, or again and again if up is not 0."""
-    f.host, f.cuts, f.flaps = HOSTS[0], what, up > 0
-    f.heal = [f"heal_{what} {f.host}"]
-    f.text = f"{f.host} loses its {what}"
-    f.steps = [(f.start, f"cut_{what} {f.host}")]
-    if not f.flaps:
+@episode()
+async def logins_refused(w: World, v: Host, dice: Random) -> None:
+    trap = Trap(w, w.on(v))
+    await trap.hold(v)
+    w.array.say(f"rule name=login first=yes op=login {v.initiator} response=0301")
+    w.undo.append(lambda: w.array.say("forget login"))
+    await w.drop_sessions(v)
+    await trap.spring()
+
+
+@episode(overlaps=weather.ANYTIME)
+async def one_path_lost(w: World, v: Host, dice: Random) -> None:
+    path = (dice.choice(PATHS),)
+    if KERNEL:  # Allowance.ONE_PATH: nothing is held
+        await w.cut(w.control_host, path)
+        await w.cut(v, path)
+        w.begin_weather()
+        await asyncio.sleep(8)
         return
-    f.text += f" for {down:.1f} s in each {down + up:.1f} s"
-    at = f.start + down
-    while at + up < min(f.end, f.start + FLAPPING_S):
-        f.steps += [(at, f.heal[0]), (at + up, f"cut_{what} {f.host}")]
-        at += down + up
+    trap = Trap(w, w.on(v))
+    await trap.hold(v, control_too=True)
+    await w.cut(v, path)
+    await trap.spring(WAITS_S)
 
 
-def lost_paths(f: Fault, dice: random.Random) -> None:
-    cut(f, "paths", dice.uniform(1.5, 4), dice.choice([0, 0, dice.uniform(1, 5)]))
+@episode()
+async def sessions_reset(w: World, v: Host, dice: Random) -> None:
+    trap = Trap(w, w.on(v))
+    await trap.hold(v, control_too=True)
+    everybody = dice.random() < 0.5
+    for _ in range(dice.choice([1, 1, 4])):
+        await w.drop_sessions(None if everybody else v)
+        if not everybody:
+            await w.drop_sessions(w.control_host)
+        await asyncio.sleep(dice.uniform(0.2, 1))
+    await trap.spring(WAITS_S)
 
 
-def flapping_networks(f: Fault, dice: random.Random) -> None:
-    cut(f, "networks", dice.uniform(1.5, 4), dice.uniform(1, 4))
+@episode(cards=2)
+async def key_lost(w: World, v: Host, dice: Random) -> None:
+    """The host cannot register again at once.  Allowance.NO_RESERVATION: only writes that
+    the array has accepted are held."""
+    trap = Trap(w, w.on(v))
+    await trap.hold(v, control_too=True)
+    w.allow(Allowance.MUST_REGISTER, w.hosts, TIMEOUT_S if KERNEL and not w.tas else 2)
+    answer = dice.choice(["hold=before for=3000", "response=0301"])
+    w.tell(f"the array forgets its keys; logins of {v.name}: {answer}")
+    w.array.say(f"rule name=login first=yes op=login {v.initiator} {answer}", "lose keys")
+    w.undo.append(lambda: w.array.say("forget login"))
+    if dice.random() < (0.7 if KERNEL else 0.2):
+        await asyncio.sleep(dice.uniform(0, 2))
+        await w.cut(v, PATHS)
+    await trap.spring(8)
 
 
-# Each with its weight.  Every fault of a port is port 1's, so that the array
-# keeps a port that works.
-KINDS: dict[Callable[[Fault, random.Random], None], int] = {
-    latency: 3, slow_logins: 1, slow_resets: 1, hung_port: 1, lost_commands: 1,
-    bad_blocks: 1, sense_codes: 2, controller_failover: 1, lost_keys: 1,
-    cold_start: 1, lost_paths: 4, flapping_networks: 2,
-}
+@episode(cards=2, kernel=False, overlaps=[])
+async def late_register(w: World, v: Host, dice: Random) -> None:
+    """A new session's REGISTER hangs in the SAN, and arrives after the host was fenced."""
+    vms, port = w.on(v), dice.randint(1, 2)
+    trap = Trap(w, vms)
+    await w.park(vms)
+    w.array.say(*(f"rule name=trap op=pr-out sa={action} port={port} {v.initiator} hold=wire"
+                  for action in (0, 6)))
+    await w.drop_sessions(v, (f"san{port}",))
+    await until(lambda: w.array.held("trap") >= 2, 3, 0.005)  # the plugin's and the proxy's
+    w.array.say("forget trap")
+    await trap.watch()
+    await w.cut(v, PATHS)
+    await trap.spring()
 
 
-@dataclass
-class Schedule:
-    tas: bool
-    faults: list[Fault]
-
-    def steps(self) -> list[Step]:
-        """What to do and when, until the faults that never heal are left."""
-        steps: list[Step] = []
-        for n, f in enumerate(self.faults):
-            steps += [(f.start, f"rules {n}")] + f.steps
-            steps += [(f.end, a) for a in [f"rules {n}"] + f.heal]
-        return sorted((s for s in steps if s[0] < math.inf), key=lambda s: s[0])
-
-    def rules(self, now: float) -> list[str]:
-        """The array's rules at that time; the first that fits a command wins."""
-        return [rule for f in sorted(self.faults, key=lambda f: f.rank)
-                if f.start <= now < f.end for rule in f.rules]
-
-    def most(self, name: str) -> float:
-        return max(float(getattr(f, name)) for f in self.faults)
-
-    def flapping(self) -> list[Fault]:
-        return [f for f in self.faults if f.flaps and f.end == math.inf]
-
-    def describe(self) -> list[str]:
-        return [f"TAS = {self.tas:d}"] + [
-            f"{f.start:.1f} s "
-            + ("" if f.end == f.start else "for good " if f.end == math.inf
-               else f"to {f.end:.1f} s ") + f.text for f in self.faults]
+@episode(overlaps=[])
+async def commands_lost(w: World, v: Host, dice: Random) -> None:
+    """The initiator has to abort them after 30 s."""
+    trap = Trap(w, w.on(v))
+    await trap.hold(v, control_too=True)
+    # Allowance.ONE_PATH: Linux gives up a path whose aborts fail.
+    trouble = [weather.slow_task_management] + [weather.refused_task_management] * (not KERNEL)
+    await asyncio.sleep(28)
+    w.meanwhile(dice.choice(trouble)(w, dice, 5))
+    await trap.spring(15)
 
 
-def draw(seed: int) -> Schedule:
-    """Two or three overlapping faults.  With an odd seed they never heal."""
-    dice = random.Random(seed)
-    kinds = dict(KINDS)
-    faults = []
-    for _ in range(dice.randint(2, 3)):
-        kind = dice.choices(list(kinds), list(kinds.values()))[0]
-        del kinds[kind]
-        fault = Fault(dice.uniform(1, 5),
-                      math.inf if seed % 2 else dice.uniform(10, 16))
-        kind(fault, dice)
-        faults.append(fault)
-    return Schedule(dice.random() < 0.5, sorted(faults, key=lambda f: f.start))
+@episode(overlaps=weather.ANYTIME + weather.ONE_PORT + [weather.lost_keys])
+async def flapping(w: World, v: Host, dice: Random) -> None:
+    cables = dice.choice([PATHS, NETWORKS])
+    if cables == NETWORKS:
+        await w.redirect(v, dice.choice(w.others(v)))
+    w.allow(Allowance.BREAKING, [v], 16 if w.switch_limit else 3)
+    for host in w.others(v) if cables == NETWORKS else [v]:
+        w.may_be_fenced(host)
+    w.begin_weather()
+    for _ in range(3):
+        await w.cut(v, cables)
+        await asyncio.sleep(dice.uniform(0.5, 2.5))
+        await w.mend(v, cables)
+        await asyncio.sleep(dice.uniform(0.5, 2))
+
+
+# ---- the serving peer ---------------------------------------------------------------
+
+
+async def lose_peer(w: World, v: Host, peer: Host, dice: Random, blow: str) -> None:
+    trap = Trap(w, w.on(v))
+    wire = blow == "pause" and dice.random() < 0.3
+    await trap.hold(peer, "wire" if wire else "before", control_too=wire)
+    loses_peer(w, v, peer)
+    if blow == "pause":
+        w.pause(peer, "proxy")
+    else:
+        await w.cut(peer, NETWORKS if blow == "networks" else PATHS)
+    await trap.spring()
+
+
+@episode(cards=2)
+async def peer_lost(w: World, v: Host, dice: Random) -> None:
+    """The third host takes over."""
+    peer = await w.fail_over(v)
+    await lose_peer(w, v, peer, dice, dice.choice(["pause", "pause", "networks", "paths"]))
+
+
+@episode(cards=2)
+async def peer_lost_failback(w: World, v: Host, dice: Random) -> None:
+    peer = await served(w, v, dice, only_peer=True, by_order=True)
+    await lose_peer(w, v, peer, dice, dice.choice(["pause", "pause", "networks", "paths"]))
+
+
+@episode(cards=2)
+async def same_peer(w: World, v: Host, dice: Random) -> None:
+    """The connection breaks, and only the same peer can serve."""
+    peer = await served(w, v, dice, only_peer=True, by_order=False)
+    trap = Trap(w, w.on(v))
+    await trap.hold(peer, control_too=True)
+    loses_peer(w, v, peer)
+    await w.cut(v, NETWORKS)
+    await asyncio.sleep(2)
+    await w.mend(v, NETWORKS)
+    await trap.spring(WAITS_S + 1)
+
+
+@episode()
+async def proxy_restarts(w: World, v: Host, dice: Random) -> None:
+    peer = await served(w, v, dice, only_peer=dice.random() < 0.7)
+    trap = Trap(w, w.on(v))
+    await trap.hold(peer, control_too=True)
+    loses_peer(w, v, peer)
+    w.meanwhile(w.restart(peer, "proxy", dice.choice([SIGKILL, SIGKILL, SIGTERM])))
+    await trap.spring(WAITS_S + 1)
+
+
+async def jam(w: World, v: Host, peer: Host, networks: tuple[str, ...], kill: bool,
+              linger: float) -> None:
+    """Writes hang in the network to the peer, and arrive after their connection is closed."""
+    trap = Trap(w, w.on(v))
+    await w.park(trap.vms)
+    loses_peer(w, v, peer)
+    w.tell(f"frames to {peer.name} queue up on {' and '.join(networks)}")
+    await shell("jam", peer.name, *networks)
+    w.undo.append(lambda: shell("unjam", peer.name, *networks))
+    await trap.watch()
+    w.begin_weather()
+    if kill:
+        await asyncio.sleep(0.2)
+        await w.restart(v, "plugin", SIGKILL)
+    await trap.wait(10)
+    await asyncio.sleep(linger)
+    w.tell("the frames arrive")
+    await shell("deliver", peer.name, *networks)
+    await asyncio.sleep(1.5)
+
+
+@episode(cards=2, overlaps=[])
+async def network_jams(w: World, v: Host, dice: Random) -> None:
+    peer = await served(w, v, dice, only_peer=True, by_order=False)
+    await jam(w, v, peer, (dice.choice(NETWORKS),), False, 0)
+
+
+@episode(cards=2, overlaps=[])
+async def network_jams_plugin_dies(w: World, v: Host, dice: Random) -> None:
+    peer = await served(w, v, dice, only_peer=True, by_order=False)
+    await jam(w, v, peer, (dice.choice(NETWORKS),), True, 0)
+
+
+@episode(cards=2)
+async def networks_jam(w: World, v: Host, dice: Random) -> None:
+    """The peer is fenced, and has registered again when the writes arrive."""
+    peer = await served(w, v, dice, by_order=True)
+    await jam(w, v, peer, NETWORKS, dice.random() < 0.5, 3)
+
+
+@episode(cards=2, overlaps=[])
+async def numbers_differ(w: World, v: Host, dice: Random) -> None:
+    """A peer's configuration gives it another number than the other hosts' do."""
+    peer = dice.choice(w.others(v))
+    with open(peer.config) as f:
+        right = f.read()
+
+    async def restart_with(text: str) -> None:
+        w.tell(f"{peer.name} restarts with {'its' if text == right else 'another'} number")
+        grace = w.allow(Allowance.RESTART, [peer], 4, whole=True)
+        for service in ("plugin", "proxy"):
+            await peer.stop(service, SIGTERM)
+        with open(peer.config, "w") as f:
+            f.write(text)
+        peer.start()
+        grace.end = w.now()
+
+    async def is_offered() -> bool:
+        return any(p["host"] == peer.name and p["state"] == "ready"
+                   for p in (await v.status() or {"peers": []})["peers"])
+
+    await restart_with(re.sub(rf"(\[host {peer.name}\]\nnumber = )\d+", r"\g<1>9", right))
+    w.undo.append(lambda: restart_with(right))
+    await w.park(w.on(peer))
+    w.resume(w.on(peer))
+    await until(is_offered, 3, 0.3)
+    await w.redirect(v, peer)
+    if await v.route() == peer.name:
+        trap = Trap(w, w.on(v))
+        await trap.hold(peer, "wire", control_too=True)
+        loses_peer(w, v, peer)
+        w.pause(peer, "proxy")
+        await trap.spring()
+
+
+# ---- the victim's processes ---------------------------------------------------------
+
+
+@episode(cards=2)
+async def plugin_dies(w: World, v: Host, dice: Random) -> None:
+    trap = Trap(w, w.on(v))
+    await trap.hold(v, control_too=True)
+    w.meanwhile(w.restart(v, "plugin", dice.choice([SIGKILL, SIGKILL, SIGKILL, SIGTERM])))
+    await trap.spring(WAITS_S + 1)
+
+
+@episode(cards=2)
+async def plugin_dies_redirected(w: World, v: Host, dice: Random) -> None:
+    peer = await served(w, v, dice)
+    trap = Trap(w, w.on(v))
+    await trap.hold(peer)
+    loses_peer(w, v, peer)
+    w.pause(peer, "proxy")
+    w.meanwhile(w.restart(v, "plugin", SIGKILL))
+    await trap.spring()
+
+
+@episode()
+async def starved(w: World, v: Host, dice: Random) -> None:
+    """A process runs a tenth of the time or not at all, while the victim loses its paths."""
+    host, service = dice.choice([(v, "plugin")] + [(h, "proxy") for h in w.others(v)])
+    process, trap = host.services[service], Trap(w, w.on(v))
+    gap, rounds = dice.choice([(0.3, 12), (1.2, 3), (4, 1)])
+    await trap.hold(v)
+    await w.cut(v, PATHS)
+    w.tell(f"the {service} of {host.name} is paused {rounds} times for {gap} s")
+    loses_peer(w, v, host)
+    grace = w.allow(Allowance.PROCESS, [v], whole=True)
+    for _ in range(rounds):
+        process.send(SIGSTOP)
+        await asyncio.sleep(gap)
+        process.send(SIGCONT)
+        await asyncio.sleep(0.03)
+    grace.end = w.now()
+    await trap.spring()
+
+
+async def operate(w: World, v: Host, peer: Host | None, dice: Random) -> None:
+    """An orderly end of the victim's route or of a process on it."""
+    target = dice.choice(w.others(v, *[peer] if peer else []))
+    deed = dice.choice(["redirect", "reload", "restart"] +
+                       (["return", "return", "return", "drain", "reload proxy"] if peer else []))
+    if deed == "redirect":
+        await w.redirect(v, target)
+    elif deed == "restart":
+        await w.restart(v, "plugin", SIGTERM)
+    elif peer and deed == "drain":
+        await w.drain(peer)
+    elif peer and deed == "reload proxy":
+        w.tell(f"the proxy of {peer.name} gets SIGHUP")
+        peer.services["proxy"].send(SIGHUP)
+    else:
+        await w.order(v, deed, LUN)
+
+
+@episode()
+async def operator(w: World, v: Host, dice: Random) -> None:
+    peer = await served(w, v, dice, by_order=True) if dice.random() < 0.6 else None
+    trap = Trap(w, w.on(v))
+    await trap.hold(peer or v, control_too=True)
+    w.may_be_fenced(peer or v)
+    w.meanwhile(operate(w, v, peer, dice))
+    await trap.spring(WAITS_S)
+
+
+# ---- VMs that start again -----------------------------------------------------------
+
+
+@episode(cards=2, overlaps=[])
+async def queued_vm_killed(w: World, v: Host, dice: Random) -> None:
+    """Allowance.KILLED_VM: its writes are only queued, and it does not use the device."""
+    trap = Trap(w, [vm for vm in w.on(v) if vm.front != "device"][:2])
+    await w.park(trap.vms)
+    grace = w.allow(Allowance.NO_ROUTE, [v], RECOVERY_S, whole=True)
+    await w.cut(v, PATHS + NETWORKS)
+
+    async def is_queueing() -> bool:
+        return await v.route() == "queueing"
+
+    await w.expect(f"{v.name} queues", is_queueing, 0.2)
+    await trap.watch()
+    await asyncio.sleep(0.3)
+    await asyncio.gather(*(vm.kill() for vm in trap.vms))
+    w.move(trap.vms, dice.choice(w.others(v)))
+    await trap.wait(10)
+    await w.mend(v, dice.choice([PATHS, NETWORKS]))
+    grace.end = w.now()
+    await asyncio.sleep(2)
+
+
+@episode()
+async def vm_killed(w: World, v: Host, dice: Random) -> None:
+    """It starts elsewhere when detourctl settled allows it."""
+    peer = await served(w, v, dice) if dice.random() < 0.5 else None
+    trap = Trap(w, [vm for vm in w.on(v) if vm.front != "device"][:1])
+    await trap.hold(peer or v, control_too=True)
+    w.meanwhile(trap.spring(WAITS_S + 1))
+    await asyncio.gather(*(vm.kill() for vm in trap.vms))
+    if await w.order(v, "settled", "--wait", "90s") != 0:
+        raise Stuck(f"{v.name} does not settle")
+    w.move(trap.vms, dice.choice(w.others(v)))
+
+
+@episode(cards=2, overlaps=[])
+async def host_dies(w: World, v: Host, dice: Random) -> None:
+    """Allowance.OWN_WRITES: the held writes are in its peer."""
+    peer = await served(w, v, dice, by_order=True)
+    trap = Trap(w, w.on(v))
+    await trap.hold(peer, control_too=True)
+    w.may_be_fenced(peer)
+    vms = await w.power_off(v)
+    booted = asyncio.create_task(v.boot())
+    if dice.random() < 0.7:  # as after a watchdog's reset; the plugin is slower to start
+        await booted
+        w.tell(f"{v.name} is back")
+        v.start("proxy")
+        await asyncio.sleep(1)
+    w.meanwhile(trap.spring(2 * WAITS_S))
+    await w.start_vms(vms, dice.choice(w.others(v)))
+    await booted
+    w.undo.append(v.start)
+
+
+@episode(overlaps=[])
+async def peer_reboots(w: World, v: Host, dice: Random) -> None:
+    peer = await served(w, v, dice)
+    trap = Trap(w, w.on(v))
+    await trap.hold(peer)
+    loses_peer(w, v, peer)
+    vms = await w.power_off(peer)
+    w.meanwhile(trap.spring())
+    await peer.boot()
+    peer.start()
+    await w.start_vms(vms, peer)
+
+
+# ---- the array ----------------------------------------------------------------------
+
+
+async def lose_cache(w: World, v: Host, *report: str) -> None:
+    """All VMs are parked.  Only the victim's have unflushed writes, because the array
+    reports the loss to one host."""
+    w.array.say("set cached 1 on")  # flushes
+    await asyncio.gather(*(vm.write(b, plain=True) for vm in w.on(v) for b in vm.blocks))
+    w.array.say("lose cache", *report)
+    w.counts["cache losses"] += 1
+    for vm in w.on(v):
+        vm.lost = any([b.lose(os.pread(w.array.file, BLOCK, b.offset)) for b in vm.blocks])
+
+
+@episode(cards=3, overlaps=[])
+async def flush_fails(w: World, v: Host, dice: Random) -> None:
+    """The array reports the loss to the next flush only, which may be detour's own."""
+    peer = await served(w, v, dice, by_order=True) if dice.random() < 0.75 else None
+    await w.park(w.vms + [w.control])
+    delay = dice.choice([1, 1500, 1500])
+    w.tell(f"the array loses its cache, and fails one flush after {delay} ms")
+    await lose_cache(w, v, *(f"rule name=report lun={lun} op=flush count=1 sense=3/11/00 "
+                             f"hold=before for={delay}" for lun in (1, 2)))
+
+    async def flush_control() -> None:
+        await w.control.write(w.control.blocks[0], plain=True)
+        if not await w.control.flush():
+            w.allow(Allowance.SHARED_FLUSH, [v], flush_errors=1).end = float("inf")
+
+    await asyncio.gather(flush_control(), operate(w, v, peer, dice))
+    w.allow(Allowance.SLOW_ARRAY, [v], delay / 1000)
+    await asyncio.sleep(dice.choice([0, delay / 1000 + 0.5]))
+    await asyncio.gather(*(vm.flush() for vm in w.on(v)))
+    w.array.say("forget report")
+    w.resume(w.vms + [w.control])
+
+
+@episode(kernel=False, overlaps=[])
+async def cache_lost(w: World, v: Host, dice: Random) -> None:
+    """Reported by a deferred error or by POWER ON, which Linux does not pass on."""
+    peer = await served(w, v, dice, by_order=True) if dice.random() < 0.5 else None
+    await w.park(w.vms)
+    first = w.on(v)[0]
+    if dice.random() < 0.5:
+        w.tell("the array loses its cache, and reports a deferred error")
+        w.allow(Allowance.CACHE, [v], flush_errors=1)
+        await lose_cache(w, v, f"rule name=report op=read lba={first.blocks[0].lba} count=1 "
+                               f"{(peer or v).initiator} sense=3/0c/00 format=71")
+        w.undo.append(lambda: w.array.say("forget report"))
+    else:
+        w.tell("the array loses power and its cache")
+        w.allow(Allowance.CACHE, w.hosts, flush_errors=1)
+        await lose_cache(w, v, "attention 29/01")
+        await w.drop_sessions(None)
+    await first.request("read", first.blocks[0].offset)
+    await asyncio.gather(*(vm.flush() for vm in w.vms))
+    w.resume(w.vms)
+
+
+@episode(overlaps=weather.ANYTIME)
+async def cold_start(w: World, v: Host, dice: Random) -> None:
+    """All processes restart, at times on an array without keys."""
+    w.begin_weather()
+    grace = w.allow(Allowance.RESTART, w.hosts, 4, whole=True)
+    number = dice.choice([SIGKILL, SIGTERM])
+    w.tell(f"all plugins and proxies get {number.name}")
+    await asyncio.gather(*(h.stop(s, number) for h in w.hosts for s in ("plugin", "proxy")))
+    if dice.random() < 0.5:
+        await weather.lost_keys(w, dice, 0)
+    for host in dice.sample(w.hosts, len(w.hosts)):
+        await asyncio.sleep(0.3)
+        host.start()
+    grace.end = w.now()
+
+
+@episode(cards=2, overlaps=[])
+async def lasting_weather(w: World, v: Host, dice: Random) -> None:
+    """A fault of the array outlasts detour's recovery, which must then be over."""
+    fault = dice.choice([weather.latency, weather.busy, weather.bad_blocks] + weather.ONE_PORT)
+    if dice.random() < 0.5:
+        await served(w, v, dice, by_order=False)
+    w.meanwhile(fault(w, dice, 20))
+    await asyncio.sleep(15)
+    await w.stays_quiet(4.5)

@@ -1,187 +1,187 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""Whether detour did worse than the control in one run.  No I/O."""
+"""Whether a seed showed wrong data, a false error or a needless stall.  No I/O.
+
+Wrong data has no excuse.  An error is excused by the control's error for the same
+cause.  A wait is compared with the control's, less the machine's own lateness.
+Anything beyond that needs an Allowance.
+"""
 import math
-from dataclasses import dataclass
+import struct
+from dataclasses import dataclass, field
+from enum import Enum
 
-from faults import CONTROL, FLAPPING_S, HOSTS, Schedule, first_block
-
-DEPTH = 4  # requests that each load keeps in flight
-MARGIN_S = 2.0  # over twice the control's stall
-HEALTHY_S = 1.5  # what another host's fault may cost
-SETTLE_S = 15.0
-# Reservation commands that a failover or a new registration sends one after
-# the other.  The control needs none, so a slow array's time for them is allowed.
-FENCE_COMMANDS = 6
-# Linux needs this long to use paths again that were cut: login retry, login
-# timeout.  It counts only when a host has neither paths nor networks.
-RECOVERY_S = 15.0
+CONTROL = "plain"
+BLOCK = 4096
+MARGIN_S = 2.0  # over twice the control's wait: noticing a fault, and a failover
 
 Span = tuple[float, float]
 
 
+class Allowance(Enum):
+    """Where detour may do worse than the control, in the words of docs/guarantees.md."""
+
+    # The adversary does not try these.
+    ONE_PATH = "One dm-multipath path fails with writes in flight."
+    OWN_WRITES = "A dead host's writes on its own paths"
+    NO_RESERVATION = "The reservation is cleared by hand, or lost in an array restart."
+    KILLED_VM = "A killed VM starts elsewhere too early."
+    # It does not try these on kernel hosts; over iscsi:// the flush must fail.
+    CACHE = "The array loses its write cache."
+    # Errors
+    SHARED_FLUSH = "One failed flush is reported to every VM"
+    # Waits
+    RESTART = "A crash or upgrade of the plugin pauses its VMs"
+    PROCESS = "It passes through a user-space process."
+    FENCED = "A fence pauses all VMs of the fenced host"
+    RESET = "A fence can pause every host."
+    SLOW_ARRAY = "On a slow array, a failover"
+    MUST_REGISTER = "A host that must register has no local I/O"
+    PEER = "Redirected VMs depend on the peer and the network"
+    BREAKING = "A host whose peer connections keep breaking"
+    NO_ROUTE = "requests wait until a route returns"
+
+
+def pattern(offset: int, version: int) -> bytes:
+    """What a write puts into a block.  Version 0 is zeroes."""
+    return struct.pack(">QQ", offset if version else 0, version) * (BLOCK // 16)
+
+
+class History:
+    """The writes to one block.  Only one is in flight at a time."""
+
+    def __init__(self, offset: int) -> None:
+        self.offset = offset
+        self.versions = [0]  # in the order in which they were sent
+        self.acknowledged = 0  # index of the newest such version
+
+    def send(self, zeroes: bool) -> int:
+        self.versions.append(0 if zeroes else len(self.versions))
+        return self.versions[-1]
+
+    def acknowledge(self) -> None:
+        self.acknowledged = len(self.versions) - 1
+
+    def lose(self, data: bytes) -> bool:
+        """The array has lost its cache, and has this now.  Was a write lost?"""
+        if not self.objection(data):
+            return False
+        self.versions.append(struct.unpack(">QQ", data[:16])[1])
+        self.acknowledge()
+        return True
+
+    def objection(self, data: bytes, since: int | None = None) -> str:
+        """Empty if data is the acknowledged write (or write `since`), or a later one."""
+        since = self.acknowledged if since is None else since
+        version = struct.unpack(">QQ", data[:16])[1]
+        if version not in self.versions or not pattern(self.offset, version).startswith(data):
+            return f"foreign data {data[:16].hex()} at {self.offset}"
+        if version in self.versions[since:]:
+            return ""
+        return f"version {version} at {self.offset} after version {self.versions[since]}"
+
+
 @dataclass
 class Request:
-    kind: str
-    start: float
-    end: float  # math.inf: never completed
-    answer: str  # "ok", "lost" with its connection, or an errno value
-    offset: int
-    count: int
-
-
-@dataclass
-class Event:
-    time: float
-    kind: str  # "fence", "reset" or "route"
+    vm: str
     host: str
+    kind: str  # read, write, zero or flush; or disconnect, which is no request
+    offset: int
+    start: float
+    end: float = math.inf
+    error: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.kind} of {self.vm} on {self.host} at {self.start:.1f} s"
 
 
 @dataclass
-class Run:
-    """What was seen.  Times are seconds since the loads began."""
+class Refusal:
+    """For a time, the array fails these requests on both LUNs."""
 
-    schedule: Schedule
-    end: float  # when all faults were taken away
-    requests: dict[str, list[Request]]
-    events: list[Event]
-    pauses: list[Span]  # of the machine itself
+    kinds: tuple[str, ...]
+    start: float
+    end: float = math.inf
+    offsets: tuple[int, ...] = ()  # empty: all
 
-    def length(self, span: Span) -> float:
-        """Of its part before the end, less the machine's pauses."""
-        start, end = span[0], min(span[1], self.end)
-        return end - start - sum(max(0, min(end, b) - max(start, a))
-                                 for a, b in self.pauses)
-
-    def stall(self, who: str) -> tuple[float, float]:
-        """The longest time in which no request completed, and its start."""
-        ends = sorted(r.end for r in self.requests[who]
-                      if r.answer != "lost" and 0 < r.end < self.end)
-        return max((self.length(span), span[0])
-                   for span in zip([0.0] + ends, ends + [self.end]))
-
-    def slowest(self, who: str) -> tuple[float, float]:
-        """The longest time that one request took, and its start."""
-        return max((self.length((r.start, r.end)), r.start)
-                   for r in self.requests[who] if r.start < self.end)
-
-    def errors(self, who: str) -> list[Request]:
-        return [r for r in self.requests[who]
-                if r.answer not in ("ok", "lost") and r.end < math.inf]
+    def covers(self, r: Request) -> bool:
+        return (r.kind in self.kinds and r.start <= self.end and self.start <= r.end and
+                (not self.offsets or r.offset in self.offsets))
 
 
-def array_time(s: Schedule) -> float:
-    """What the array itself may spend on one recovery."""
-    return (FENCE_COMMANDS * s.most("command_latency") + s.most("reset") +
-            s.most("login"))
+@dataclass
+class Grace:
+    """What an allowance grants to requests of these hosts between start and end."""
+
+    allowance: Allowance
+    hosts: list[str]
+    start: float
+    end: float = math.inf
+    seconds: float = 0  # of waiting
+    whole: bool = False  # and they may wait from start to end
+    flush_errors: int = 0  # for each VM
+
+    def covers(self, r: Request) -> bool:
+        return r.host in self.hosts and r.start <= self.end and self.start <= r.end
 
 
-def without_route(s: Schedule, host: str) -> float:
-    """How long the host may have had neither paths nor networks."""
-    cuts = [f for f in s.faults if f.host == host]
-    if len(cuts) < 2:
-        return 0
-    return min(f.end for f in cuts) - max(f.start for f in cuts) + RECOVERY_S
+@dataclass
+class Record:
+    """What was seen in one seed.  Times are seconds since it began."""
+
+    requests: list[Request] = field(default_factory=list)
+    refusals: list[Refusal] = field(default_factory=list)
+    graces: list[Grace] = field(default_factory=list)
+    pauses: list[Span] = field(default_factory=list)  # of the machine itself
+    wrong: list[str] = field(default_factory=list)  # data, found as it is read
 
 
-def allowed(run: Run, host: str, control: float) -> float:
-    """How long a host may wait where the control waited so long."""
-    s = run.schedule
-    limit = 2 * control + MARGIN_S
-    faulty = {f.host for f in s.faults if f.host}
-    if any("array lose keys" in step for f in s.faults for step in f.steps):
-        return limit + array_time(s) + without_route(s, host)
-    if host in faulty:
-        return limit + array_time(s) + without_route(s, host)
-    resets = any(e.kind == "reset" for e in run.events)
-    if not faulty:
-        return limit
-    # After a reset the array takes its latency once more for each command.
-    return (min(limit, control + HEALTHY_S) +
-            resets * (s.most("reset") + s.most("latency")))
+def false_errors(record: Record) -> list[str]:
+    failed = [r for r in record.requests if r.error]
+    real = [f for f in record.refusals
+            if any(r.host == CONTROL and f.covers(r) for r in failed)]
+    spent: list[tuple[str, int]] = []  # a VM and the index of a grace
+
+    def excused(r: Request) -> bool:
+        if r.kind == "disconnect":
+            return any(g.allowance is Allowance.RESTART and g.covers(r) for g in record.graces)
+        if any(f.covers(r) for f in real):
+            return True
+        for i, g in enumerate(record.graces):
+            if r.kind == "flush" and g.covers(r) and spent.count((r.vm, i)) < g.flush_errors:
+                spent.append((r.vm, i))
+                return True
+        return False
+
+    return [f"{r}: errno {r.error}" for r in failed if r.host != CONTROL and not excused(r)]
 
 
-def judge_waits(run: Run, host: str) -> list[str]:
-    stall, since = run.stall(host)
-    control = run.stall(CONTROL)[0]
-    if stall > (limit := allowed(run, host, control)):
-        return [f"{host} stalled for {stall:.1f} s from {since:.1f} s on; the "
-                f"control for {control:.1f} s, so {limit:.1f} s are allowed"]
-    slowest, since = run.slowest(host)
-    control = run.slowest(CONTROL)[0]
-    limit = max(limit, 2 * control + MARGIN_S + array_time(run.schedule))
-    if slowest > limit:
-        return [f"a request of {host} took {slowest:.1f} s from {since:.1f} s "
-                f"on; the control's slowest {control:.1f} s, so {limit:.1f} s "
-                "are allowed"]
-    return []
+def outside(span: Span, others: list[Span]) -> float:
+    """The length of the part of span that none of the others covers."""
+    at, length = span[0], 0.0
+    for start, end in sorted(others):
+        if start < span[1] and at < end:
+            length += max(0, start - at)
+            at = end
+    return length + max(0, span[1] - at)
 
 
-def control_fails_too(run: Run, host: str, r: Request) -> bool:
-    first = r.offset // 512 - first_block(host)
-    for f in run.schedule.faults:
-        if r.end < f.start or r.start > min(f.end, run.end) + 0.5:
+def worst_wait(record: Record, now: float) -> tuple[float, float, str]:
+    """The wait that comes closest to its limit or exceeds it most, and that limit."""
+    def span(r: Request) -> Span:
+        return r.start, min(r.end, now)
+
+    slow = [r for r in record.requests if span(r)[1] - r.start > 0.1]
+    worst = (0.0, MARGIN_S, "")
+    for r in slow:
+        if r.host == CONTROL:
             continue
-        bad = f.bad_blocks
-        if bad and first < bad.stop and bad.start < first + r.count // 512:
-            return True
-        if f.refuses and run.errors(CONTROL):
-            return True
-    return False
-
-
-def judge_errors(run: Run, host: str) -> list[str]:
-    false = [r for r in run.errors(host) if not control_fails_too(run, host, r)]
-    return [f"{len(false)} requests of {host} failed that the control completes;"
-            f" the first: {r.kind} of {r.count} bytes at {r.offset}, errno "
-            f"{r.answer}, at {r.end:.1f} s" for r in false[:1]]
-
-
-def settled(s: Schedule) -> float:
-    """When fences, resets and route changes must have stopped."""
-    return max(f.last_change() for f in s.faults) + SETTLE_S + array_time(s)
-
-
-def tally(events: list[Event]) -> str:
-    names = sorted({(e.kind, e.host) for e in events})
-    return ", ".join(
-        f"{sum((e.kind, e.host) == name for e in events)} x {' '.join(name)}"
-        for name in names)
-
-
-def is_failback(run: Run, events: list[Event]) -> bool:
-    """Are these events of one host at most one failback?  It passes through two
-    route states, and the host may preempt its own old keys on the way."""
-    routes = [e for e in events if e.kind == "route"]
-    return not events or (
-        0 < len(routes) <= 2 and
-        events[-1].time - events[0].time < MARGIN_S + array_time(run.schedule))
-
-
-def avoidable(run: Run) -> list[Event]:
-    """A host whose paths and networks both fail has to try every route that
-    returns.  Its fences and resets still count, since they cost other hosts."""
-    return [e for e in run.events
-            if e.kind != "route" or not without_route(run.schedule, e.host)]
-
-
-def judge_convergence(run: Run) -> list[str]:
-    for f in run.schedule.flapping():
-        third = FLAPPING_S / 3
-        first, last = ([e for e in avoidable(run) if 0 <= e.time - start < third]
-                       for start in (f.start, f.start + 2 * third))
-        if last and len(last) >= len(first):
-            return [f"the rate does not fall: {tally(first)} in the first "
-                    f"{third:.0f} s, {tally(last)} in the last"]
-        return []
-    since = settled(run.schedule)
-    late = [e for e in run.events if since < e.time < run.end]
-    if not all(is_failback(run, [e for e in late if e.host == h]) for h in HOSTS):
-        return [f"not quiet from {since:.1f} s to {run.end:.1f} s: {tally(late)}"]
-    return []
-
-
-def judge(run: Run) -> list[str]:
-    """Every reason why the run fails, apart from blockcheck's."""
-    return [why for host in HOSTS
-            for why in judge_errors(run, host) + judge_waits(run, host)
-            ] + judge_convergence(run)
+        graces = [g for g in record.graces if g.covers(r)]
+        waited = outside(span(r), record.pauses + [(g.start, g.end) for g in graces if g.whole])
+        control = max((outside(span(c), record.pauses) for c in slow
+                       if c.host == CONTROL and c.start <= r.end and r.start <= c.end), default=0)
+        limit = 2 * control + MARGIN_S + sum(g.seconds for g in graces)
+        if waited - limit > worst[0] - worst[1]:
+            names = ", ".join(sorted({g.allowance.name for g in graces})) or "none"
+            worst = waited, limit, (f"{r} waited {waited:.1f} of {limit:.1f} s "
+                                    f"(control {control:.1f} s; allowances: {names})")
+    return worst

@@ -109,13 +109,11 @@ heard() {
 run_scenario() {
     local rc before=$TAP_FAILED
     local limit=$((SCENARIO_SECONDS + 60 * ${GHOST_ROUNDS:-2} + 10 * LAB_KILLS))
-    limit=$((limit + 150 * $(wc -w <<<"${HARM_SEEDS-}")))
     ended=
     boot_run "$SCENARIO_LIMIT" heard \
         "GHOST_ROUNDS=${GHOST_ROUNDS:-2} LAB_DRIVER=${LAB_DRIVER-} \
             LAB_SOCKET=${LAB_SOCKET:-both} \
             LAB_KILLS=${LAB_KILLS-} LAB_UPGRADES=${LAB_UPGRADES-} \
-            HARM_SEEDS='${HARM_SEEDS-}' \
             sh /lab/tests/lab/inside/run.sh $1 $limit"
     rc=$?
     if ((rc == 255)); then

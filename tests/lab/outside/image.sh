@@ -28,7 +28,6 @@ IMAGE_MODULES=(virtio_pci virtio_console crc32c_intel sd_mod sg dm_multipath
     dm_round_robin dm_service_time scsi_dh_alua target_core_mod
     target_core_file tcm_loop loop nbd:nbd nbd:ext4 nbd:dm_snapshot
     disk:virtio_blk disk:bfq bench:brd nvme:nvme_tcp nvme:nvmet_tcp
-    harm:dm_delay harm:target_core_iblock
     array:nbd array:target_core_iblock array:iscsi_target_mod array:iscsi_tcp)
 # Those that not every kernel has (LAB_KERNEL).
 IMAGE_MODULES_IF_THERE=(ublk:ublk_drv ublk:ext4)

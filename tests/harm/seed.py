@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""Runs seeds in one lab: seed.py FD [WRAPPER OF NBDKIT...]
+
+Each line on the socket FD is a job of tests/harm/harm in JSON, and is answered with
+the result.  After a seed that did not finish, the lab ends, because its state is unknown.
+"""
+import asyncio
+import concurrent.futures
+import glob
+import json
+import os
+import re
+import shutil
+import socket
+import sys
+from random import Random
+from typing import Any
+
+import faults
+import judge
+from lab import BUILD, DIR, Array, Host, LabError
+from world import Stuck, World
+
+AREA = 1 << 20  # each seed has its own, out of reach of the previous seed's writes
+AREAS = 60
+CRASH = re.compile(rb"Sanitizer|runtime error:|[Aa]ssertion|Kernel panic")
+LOGS = ["plugin", "proxy", "device", "vm", "detourctl", "hook"]
+
+
+async def play(w: World, seed: int, episodes: list[str]) -> None:
+    await w.start()
+    for n, name in enumerate(episodes):
+        dice = Random(f"{seed} {n}")
+        victim = dice.choice([h for h in w.hosts if len(w.on(h)) > 1])
+        if faults.WEATHER[name] and dice.random() < 0.4:
+            kind, seconds = dice.choice(faults.WEATHER[name]), dice.uniform(1, 4)
+            w.weather = lambda: kind(w, Random(f"{seed} {n} array"), seconds)
+        w.tell(f"== {name}, victim {victim.name}")
+        await faults.EPISODES[name](w, victim, dice)
+        await w.heal()
+        await w.calm()
+        if w.record.wrong:
+            break
+    await w.stays_quiet(1)
+    await w.stop()
+
+
+async def supervise(w: World, game: asyncio.Task[None]) -> None:
+    """Notes the machine's own pauses, and ends the seed at a crash."""
+    while not game.done() and not w.crashes:
+        due = w.now() + 0.05
+        await asyncio.sleep(0.05)
+        if w.now() > due + 0.02:
+            w.record.pauses.append((due, w.now()))
+        for host in w.hosts:
+            w.crashes += [f"{name} of {host.name} exited with {process.popen.returncode}"
+                          for name, process in host.services.items()
+                          if process.popen.poll() is not None]
+        for vm in w.vms + [w.control]:
+            for task in vm.tasks:
+                if task.done():
+                    task.result()  # raises
+
+
+def keep_logs(w: World, to: str) -> None:
+    shutil.rmtree(to, ignore_errors=True)
+    shutil.copytree(f"{DIR}/log", to)
+    for name, lines in (("story", w.story), ("commands", w.commands + w.array.news()),
+                        ("requests", [repr(r) for r in w.record.requests])):
+        with open(f"{to}/{name}", "w") as f:
+            f.writelines(f"{line}\n" for line in lines)
+
+
+async def run(job: dict[str, Any], w: World) -> dict[str, Any]:
+    for log in LOGS:
+        for path in glob.glob(f"{DIR}/log/{log}-*"):
+            os.unlink(path)
+    for host in w.hosts:
+        host.product = f"{BUILD}/rules" if job["without"] else BUILD
+        host.environment = [f"DETOUR_LEAVE_OUT={job['without']}"] if job["without"] else []
+    episodes = job["episodes"] or faults.draw(job["seed"])
+    game = asyncio.create_task(play(w, job["seed"], episodes))
+    await supervise(w, game)
+    stuck, broken = [], []
+    try:
+        if not game.cancel():
+            game.result()
+    except Stuck as e:
+        stuck = [str(e)]
+    except LabError as e:
+        broken = [str(e)]
+    for path in glob.glob(f"{DIR}/log/*"):
+        with open(path, "rb") as f:
+            w.crashes += [f"{os.path.basename(path)}: {line.decode(errors='replace').strip()}"
+                          for line in f if CRASH.search(line)]
+    waited, limit, wait = judge.worst_wait(w.record, w.now())
+    failures = {"wrong data": w.record.wrong, "false error": judge.false_errors(w.record),
+                "crash": w.crashes, "stuck": stuck, "unrest": w.unrest, "lab": broken,
+                "stall": [wait] if waited > limit else []}
+    result = {"failures": {kind: texts for kind, texts in failures.items() if texts},
+              "episodes": episodes, "counts": w.counts, "story": w.story,
+              "waited_ms": round(waited * 1000), "limit_ms": round(limit * 1000),
+              "seconds": round(w.now()), "reusable": game.done() and not stuck and not broken}
+    if result["failures"] and job["keep"]:
+        keep_logs(w, job["keep"])
+    return result
+
+
+async def main() -> None:
+    asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(1))
+    channel = socket.socket(fileno=int(sys.argv[1])).makefile("rw")
+    hosts, control, array = [Host(name) for name in "abc"], Host(judge.CONTROL), Array()
+    for n, line in enumerate(iter(channel.readline, "")):
+        job = json.loads(line)
+        result = await run(job, World(hosts, control, array, AREA * (1 + n % AREAS),
+                                      Random(job["seed"])))
+        print(json.dumps(result), file=channel, flush=True)
+        if not result["reusable"]:
+            break
+    os._exit(0)  # tasks may hang; the lab's end takes all processes along
+
+
+if __name__ == "__main__":
+    asyncio.run(main())

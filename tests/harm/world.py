@@ -1,0 +1,333 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""The cluster during one seed, and the moves that all faults are made of."""
+import asyncio
+import collections
+import os
+import random
+import signal
+import time
+from typing import Any, Callable, Coroutine
+
+from judge import BLOCK, CONTROL, Allowance, Grace, Record
+from lab import DIR, KERNEL, LUN, RESTART_S, Array, Host, shell, until
+from vm import BLOCKS, VM, Block
+
+PATHS, NETWORKS = ("san1", "san2"), ("net1", "net2")
+FRONTS = ["fast", "nbdkit", "device" if KERNEL else "fast"]  # of each host's VMs
+PATIENCE_S = 90  # then the cluster counts as stuck
+# Linux uses a path again after a login timeout and a retry, and multipathd's check.
+RECOVERY_S = 15 if KERNEL else 5
+# Without TAS, Linux learns of an aborted command only by its timeout.
+TIMEOUT_S = 35
+
+
+class Stuck(Exception):
+    """The cluster does not do in any time what it should."""
+
+
+class World:
+    def __init__(self, hosts: list[Host], control: Host, array: Array, area: int,
+                 dice: random.Random) -> None:
+        self.hosts, self.array = hosts, array
+        self.zero = time.monotonic()
+        self.record = Record()
+        self.story: list[str] = []
+        self.counts: collections.Counter[str] = collections.Counter()
+        self.crashes: list[str] = []
+        self.unrest: list[str] = []
+        self.tas = dice.random() < (0.8 if KERNEL else 0.5)
+        self.switch_limit = dice.choice([0, 60])
+        self.control_host = control
+        self.control, *self.vms = (
+            VM(n, area + n * BLOCKS * BLOCK, self.record, array, self.now,
+               random.Random(dice.random())) for n in range(1 + len(hosts) * len(FRONTS)))
+        self.area = area
+        self.undo: list[Callable[[], Any]] = []
+        self.background: list[asyncio.Task[None]] = []
+        self.open_graces: list[Grace] = []
+        self.redirected: set[Host] = set()
+        self.commands: list[str] = []  # the array's log
+        self.weather: Callable[[], Coroutine[Any, Any, None]] | None = None
+
+    def now(self) -> float:
+        return time.monotonic() - self.zero
+
+    def tell(self, text: str) -> None:
+        self.story.append(f"{time.strftime('%T')} {self.now():5.1f} s  {text}")
+
+    def on(self, host: Host) -> list[VM]:
+        return [vm for vm in self.vms if vm.tasks and vm.host is host]
+
+    def others(self, *hosts: Host) -> list[Host]:
+        return [h for h in self.hosts if h not in hosts]
+
+    def allow(self, allowance: Allowance, hosts: list[Host], seconds: float = 0,
+              whole: bool = False, flush_errors: int = 0) -> Grace:
+        """From now until the cluster is calm again, unless the caller sets an end."""
+        grace = Grace(allowance, [h.name for h in hosts], self.now(), seconds=seconds,
+                      whole=whole, flush_errors=flush_errors)
+        self.record.graces.append(grace)
+        self.open_graces.append(grace)
+        return grace
+
+    async def expect(self, what: str, condition: Callable[[], Any], step: float = 0.02) -> None:
+        if not await until(condition, PATIENCE_S, step):
+            raise Stuck(f"not within {PATIENCE_S} s: {what}")
+
+    # ---- beginning and end ----------------------------------------------------------
+
+    async def start(self) -> None:
+        """A new cluster on an array without keys."""
+        self.tell(f"TAS = {self.tas:d}, switch_limit = {self.switch_limit}")
+        self.array.say("forget all", "release", "lose keys", "set cached 1 on",
+                       f"set tas {'on' if self.tas else 'off'}")
+        os.pwrite(self.array.file, bytes((len(self.vms) + 1) * BLOCKS * BLOCK), self.area)
+        self.array.news()
+        await shell("configure", str(self.switch_limit))
+        await asyncio.gather(*(h.spawn("boot", "find", h.run_dir, f"{DIR}/{h.name}/state",
+                                       "-mindepth", "1", "-delete").wait() for h in self.hosts))
+        for host in self.hosts:
+            host.start()
+        self.control.start(self.control_host, CONTROL)
+        for n, vm in enumerate(self.vms):
+            vm.start(self.hosts[n // len(FRONTS)], FRONTS[n % len(FRONTS)])
+        await self.calm()
+        self.record.requests[:] = [r for r in self.record.requests if r.error]
+
+    async def stop(self) -> None:
+        async def stop_host(host: Host) -> None:
+            for service in reversed(list(host.services)):
+                if status := await host.stop(service, signal.SIGTERM):
+                    self.crashes.append(f"{service} of {host.name} exits with {status} on SIGTERM")
+
+        await self.park(self.vms + [self.control])
+        await asyncio.gather(*(vm.kill() for vm in self.vms + [self.control]))
+        for host in self.hosts:
+            if "device" in host.services:  # before its plugin
+                host.services["device"] = host.services.pop("device")
+        stopped = asyncio.gather(*map(stop_host, self.hosts))
+        await self.expect("all processes exit on SIGTERM", stopped.done)
+
+    async def is_ready(self, host: Host) -> bool:
+        s = await host.status()
+        if s and s["route"]["phase"] == "redirected":
+            self.saw_redirected(host)
+        return bool(s and s["route"]["phase"] == "local" and
+                    [p["state"] for p in s["lun_status"]["paths"]] == ["good"] * 2 and
+                    [p["state"] for p in s["peers"]] == ["ready"] * 2)
+
+    async def calm(self) -> None:
+        """Waits until every host is local, has its paths and peers, and serves its VMs."""
+        await self.expect("the LUN is reserved",
+                          lambda: any("holds" in key for key in self.array.say("keys")), 0.1)
+        for host in self.hosts:
+            await self.expect(f"{host.name} is local, with good paths and ready peers",
+                              lambda: self.is_ready(host), 0.3)
+        self.counts["failbacks"] += len(self.redirected)
+        self.redirected.clear()
+        await self.park(self.vms + [self.control])
+        self.resume(self.vms + [self.control])
+        for grace in self.open_graces:
+            grace.end = min(grace.end, self.now())
+        self.open_graces.clear()
+
+    def saw_redirected(self, host: Host) -> None:
+        self.counts["failovers"] += host not in self.redirected
+        self.redirected.add(host)
+
+    async def heal(self) -> None:
+        """Takes the faults away, the last one first."""
+        self.begin_weather()
+        for host in self.hosts:
+            if host.services and await host.route() in [h.name for h in self.hosts]:
+                self.saw_redirected(host)
+        await asyncio.gather(*self.background)
+        self.background.clear()
+        self.tell("all faults end")
+        while self.undo:
+            if asyncio.iscoroutine(result := self.undo.pop()()):
+                await result
+
+    async def upheaval(self) -> dict[str, int]:
+        """Counts of fences, resets and route changes so far."""
+        self.commands += self.array.news()
+        fields = [line.split(" ", 5) for line in self.commands]
+        counts = {"fences": sum(f[4].startswith("5f05") for f in fields),
+                  "resets": sum(f[3] == "1" and f[5] == "task done" for f in fields)}
+        for host in self.hosts:
+            status = await host.status()
+            counts[f"route changes of {host.name}"] = status["route"]["changes"] if status else 0
+        return counts
+
+    async def stays_quiet(self, seconds: float) -> None:
+        """A host may still fail back, which takes two route changes."""
+        before = await self.upheaval()
+        await asyncio.sleep(seconds)
+        for what, count in (await self.upheaval()).items():
+            if count - before[what] > (2 if what.startswith("route") else 0):
+                self.unrest.append(f"{count - before[what]} {what} in the {seconds} s before "
+                                   f"{self.now():.1f} s, when nothing had changed")
+
+    # ---- moves ----------------------------------------------------------------------
+
+    def meanwhile(self, work: Coroutine[Any, Any, None]) -> None:
+        self.background.append(asyncio.create_task(work))
+
+    def begin_weather(self) -> None:
+        """The array's own fault begins with the first blow, so that it hits the recovery."""
+        if self.weather:
+            self.meanwhile(self.weather())
+        self.weather = None
+
+    async def park(self, vms: list[VM]) -> None:
+        for vm in vms:
+            vm.park()
+        await self.expect("the VMs' requests complete", lambda: all(vm.is_parked() for vm in vms))
+
+    def resume(self, vms: list[VM]) -> None:
+        for vm in vms:
+            vm.running.set()
+
+    async def cut(self, host: Host, cables: tuple[str, ...]) -> None:
+        self.tell(f"{host.name} loses {' and '.join(cables)}")
+        await shell("cut", host.name, *cables)
+        self.undo.append(lambda: shell("mend", host.name, *cables))
+
+    async def mend(self, host: Host, cables: tuple[str, ...]) -> None:
+        self.tell(f"{host.name} has {' and '.join(cables)} again")
+        await shell("mend", host.name, *cables)
+
+    async def drop_sessions(self, host: Host | None, cables: tuple[str, ...] = PATHS) -> None:
+        name = host.name if host else "all"
+        self.tell(f"the array resets the connections of {name} on {' and '.join(cables)}")
+        await shell("drop_sessions", name, *cables)
+
+    async def order(self, host: Host, *words: str) -> int:
+        self.tell(f"{host.name}# detourctl {' '.join(words)}")
+        return await host.ctl(*words)
+
+    async def drain(self, host: Host) -> None:
+        await self.order(host, "drain")
+        self.undo.append(lambda: self.order(host, "undrain"))
+
+    async def redirect(self, host: Host, peer: Host) -> None:
+        """An order may be refused, so the caller must not rely on the route."""
+        await self.order(host, "redirect", LUN, peer.name)
+        self.undo.append(lambda: self.order(host, "return", LUN))
+        if await host.route() == peer.name:
+            self.saw_redirected(host)
+
+    async def fail_over(self, host: Host) -> Host:
+        """It loses its paths; returns the peer that serves it."""
+        peers = {h.name: h for h in self.others(host)}
+        await self.cut(host, PATHS)
+        route = ""
+
+        async def is_served() -> bool:
+            nonlocal route
+            return (route := await host.route()) in peers
+
+        await self.expect(f"{host.name} fails over", is_served, 0.2)
+        self.saw_redirected(host)
+        return peers[route]
+
+    def pause(self, host: Host, service: str) -> None:
+        self.tell(f"the {service} of {host.name} is paused")
+        process = host.services[service]
+        process.send(signal.SIGSTOP)
+        self.undo.append(lambda: process.send(signal.SIGCONT))
+
+    async def restart(self, host: Host, service: str, number: signal.Signals) -> None:
+        """As systemd does.  The process may take long to exit if its I/O hangs."""
+        self.tell(f"the {service} of {host.name} gets {number.name}")
+        grace = self.allow(Allowance.RESTART, [host] if service == "plugin" else [], 4, True)
+        await host.stop(service, number)
+        await asyncio.sleep(RESTART_S)
+        host.start(service)
+        grace.end = self.now()
+
+    async def power_off(self, host: Host) -> list[VM]:
+        """Returns the VMs that died."""
+        self.tell(f"{host.name} loses power")
+        vms = self.on(host)
+        for vm in vms:
+            for task in vm.tasks:
+                task.cancel()
+            vm.tasks = []
+        await host.power_off()
+        return vms
+
+    async def start_vms(self, vms: list[VM], host: Host) -> None:
+        """Through the hook.  A VM that moves uses a socket: a host has one device VM."""
+        self.tell(f"the hook runs on {host.name}")
+        hook = asyncio.create_task(host.hook())
+        await self.expect(f"the hook on {host.name} ends", hook.done)
+        if hook.result() != 0:
+            raise Stuck(f"the hook on {host.name} refuses the VMs")
+        self.move(vms, host)
+
+    def move(self, vms: list[VM], host: Host) -> None:
+        self.tell(f"{len(vms)} VMs start on {host.name}")
+        for vm in vms:
+            vm.start(host, "fast" if vm.front == "device" and vm.host is not host else vm.front)
+
+    def may_be_fenced(self, host: Host) -> None:
+        self.allow(Allowance.FENCED, [host], TIMEOUT_S if KERNEL and not self.tas else 2)
+
+
+class Trap:
+    """Holds one write to each block of some VMs, and releases it at the worst moment:
+    when a newer write to that block has been acknowledged."""
+
+    def __init__(self, w: World, vms: list[VM]) -> None:
+        self.w, self.vms = w, vms
+        self.blocks = [block for vm in vms for block in vm.blocks]
+
+    def rules(self, vms: list[VM], words: str) -> None:
+        self.w.array.say(*(f"rule name=trap first=yes op=write {words} "
+                           f"lba={vm.blocks[0].lba}-{vm.blocks[-1].lba}" for vm in vms))
+
+    async def watch(self) -> None:
+        """The parked VMs write, and these writes are the old ones."""
+        self.w.resume(self.vms)
+        await until(lambda: not any(vm.parked for vm in self.vms), 1, 0)
+        for block in self.blocks:
+            block.held = len(block.versions) - 1
+
+    async def hold(self, sender: Host, how: str = "before", control_too: bool = False) -> None:
+        """control_too: detour may wait for these writes, so the control has to as well."""
+        w = self.w
+        await w.park(self.vms)
+        self.rules(self.vms, f"{sender.initiator} hold={how}")
+        if control_too:
+            self.rules([w.control], f"{w.control_host.initiator} hold=before")
+            for block in w.control.blocks:
+                block.wake.set()
+        await self.watch()
+        await until(lambda: w.array.held("trap") > 0, 5, 0.005)
+        await until(lambda: all(w.array.held(f"trap {b.lba}") for b in self.blocks), 0.2, 0.01)
+        w.array.say("forget trap")
+        held = [block for block in self.blocks if w.array.held(f"trap {block.lba}")]
+        for block in self.blocks:
+            if how == "before":
+                block.overtaken = self.release
+        w.counts["held writes"] += len(held)
+        w.tell(f"{len(held)} writes of {sender.name} hang "
+               f"in the {'array' if how == 'before' else 'SAN'}")
+        w.begin_weather()
+
+    def release(self, block: Block) -> None:
+        self.w.array.say(f"release trap {block.lba}")
+
+    async def wait(self, seconds: float) -> None:
+        """Until all blocks have newer data, or for so long."""
+        await until(lambda: all(block.held is None for block in self.blocks), seconds)
+        overtaken = sum(block.held is None for block in self.blocks)
+        self.w.counts["overwritten"] += overtaken
+        self.w.tell(f"{overtaken} of {len(self.blocks)} blocks have newer data")
+        for block in self.blocks:
+            block.held, block.overtaken = None, lambda _: None
+
+    async def spring(self, seconds: float = 20) -> None:
+        await self.wait(seconds)
+        self.w.array.say("release trap")
