@@ -310,12 +310,15 @@ fence_hosts(struct share *s, const struct share_request *r, struct refusal *why)
         if (rc) {
             log_warning("lun %s: cannot fence %s for %s: %s", s->config->name,
                         host, r->peer->name, strerror(-rc));
-            return because(
-                why, rc == -ETIMEDOUT ? EXPORT_FENCING : EXPORT_REFUSES,
-                refuse(why, NBD_REP_ERR_UNKNOWN, "%s: cannot fence %s: %s",
-                       s->config->name, host,
-                       rc == -EPERM ? "the LUN is not reserved"
-                                    : strerror(-rc)));
+            return because(why,
+                           rc == -ETIMEDOUT ? EXPORT_FENCING
+                           : rc == -ENOLINK ? EXPORT_NO_PATHS
+                                            : EXPORT_REFUSES,
+                           refuse(why, NBD_REP_ERR_UNKNOWN,
+                                  "%s: cannot fence %s: %s", s->config->name,
+                                  host,
+                                  rc == -EPERM ? "the LUN is not reserved"
+                                               : strerror(-rc)));
         }
         log_info("lun %s: fenced %s for %s", s->config->name, host,
                  r->peer->name);

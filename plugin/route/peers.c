@@ -347,6 +347,7 @@ listen_locked(const struct peer *peer, struct route_peer *out)
         if (st.info_ms > newest) {
             newest = st.info_ms;
             out->stalled = kind == EXPORT_STALLED;
+            out->no_paths = kind == EXPORT_NO_PATHS;
         }
         /* What it reports may be as old as the question. */
         asked_ms = st.info_ms - st.rtt_us / 1000;
@@ -357,7 +358,8 @@ listen_locked(const struct peer *peer, struct route_peer *out)
             out->readonly = st.flags & NBD_READ_ONLY;
         }
     }
-    out->ready &= !out->stalled; /* another connection may not know it yet */
+    /* Another connection may not know it yet. */
+    out->ready &= !out->stalled && !out->no_paths;
 }
 
 void

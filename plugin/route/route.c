@@ -32,7 +32,8 @@
  *              order to redirect    a peer is ready   OPENING
  *
  * A route that is late, but not gone, is left only for a better one: the array
- * may be slow for every host.  route_choice.c compares them.
+ * may be slow for every host.  route_choice.c compares them.  Flap damping
+ * counts only failovers that took place, to a peer that kept its own paths.
  *
  * OPENING has the action ROUTE_DO_OPEN, RETURNING ROUTE_DO_HOME.  On a clean
  * move the route that is left may serve until the next one is ready.
@@ -114,7 +115,7 @@ route_init(struct route *r, const struct route_options *opt,
     r->generation = generation;
     r->phase = ROUTE_QUEUEING;
     r->since_ms = r->started_ms = now_ms;
-    r->peer = r->served_by = r->wanted = ROUTE_SELF;
+    r->peer = r->served_by = r->wanted = r->fencer = ROUTE_SELF;
     r->left = true;
     r->hold_down_ms = opt->failback_after_ms;
     snprintf(r->reason, sizeof r->reason, "starting");
@@ -214,12 +215,15 @@ slow_down(struct route *r, const struct scene *s)
         r->hold_down_ms = s->opt->failback_max_ms;
 }
 
-/* Our own paths failed: if soon after a return, be slower to return again. */
+/* The I/O has left the local paths.  If soon after a return, be slower to
+ * return again.  Nothing is known of a start. */
 static void
 damp(struct route *r, const struct scene *s)
 {
-    if (r->home_ms == 0)
+    r->shared = r->troubled_ms[r->peer] != 0 && r->peer != r->fencer;
+    if (r->home_ms == 0 || r->ordered || r->shared)
         return;
+    latch_switched(&r->latch, s->opt->switch_limit, true, s->now_ms);
     if (s->now_ms - r->home_ms >= s->opt->failback_max_ms)
         r->hold_down_ms = s->opt->failback_after_ms;
     else
@@ -229,7 +233,6 @@ damp(struct route *r, const struct scene *s)
 static enum route_do
 leave_local(struct route *r, const struct scene *s)
 {
-    damp(r, s);
     begin_round(r);
     /* That our paths work is older news than this error. */
     r->tried_home = s->view->local_usable;
@@ -264,7 +267,6 @@ leave_slow(struct route *r, const struct scene *s)
     peer = route_choose_peer(r, s);
     if (peer == ROUTE_SELF)
         return ROUTE_DO_NOTHING;
-    damp(r, s);
     r->leave_clean = true;
     return open_peer(r, s, peer, s->ev->why);
 }
@@ -526,6 +528,7 @@ arrived(struct route *r, const struct scene *s, int carrier)
     r->left = false;
     begin_round(r);
     r->stalled_ms = r->retry_at_ms = 0;
+    r->fencer = ROUTE_SELF;
 }
 
 /* Did the move fail while it was made ready, so that the I/O still flows?  On
@@ -574,20 +577,34 @@ stay_or_open(struct route *r, const struct scene *s)
     return open_peer(r, s, peer, s->ev->why);
 }
 
+/* A peer whose fence has timed out keeps its progress, while another one would
+ * begin again, perhaps with a second LUN RESET.  So it is asked once more, and
+ * the others wait as if they had been stalled. */
+static void
+note_refusal(struct route *r, const struct scene *s)
+{
+    bool again = s->ev->fencing && r->fencer != r->peer;
+
+    if (again || s->ev->unanswered)
+        r->tried &= ~route_bit(r->peer);
+    if (!s->ev->unanswered)
+        r->fencer = again ? r->peer : ROUTE_SELF;
+    for (size_t i = 0; again && i < s->opt->npeers; i++)
+        r->troubled_ms[i] = s->now_ms;
+}
+
 static enum route_do
 step_opening(struct route *r, const struct scene *s)
 {
     switch (s->ev->kind) {
     case ROUTE_EV_OPENED:
+        if (r->served_by == ROUTE_SELF)
+            damp(r, s);
         arrived(r, s, r->peer);
-        /* not from a start, before which nothing is known */
-        if (r->served_by == ROUTE_SELF && r->home_ms != 0 && !r->ordered)
-            latch_switched(&r->latch, s->opt->switch_limit, true, s->now_ms);
         r->served_by = r->peer;
         return enter(r, s, ROUTE_REDIRECTED, NULL, ROUTE_DO_NOTHING);
     case ROUTE_EV_REFUSED:
-        if (s->ev->unanswered)
-            r->tried &= ~route_bit(r->peer);
+        note_refusal(r, s);
         if (still_served(r, s))
             return stay_or_open(r, s);
         return next_route(r, s, s->ev->why, false);
@@ -603,11 +620,12 @@ step_returning(struct route *r, const struct scene *s)
     case ROUTE_EV_HOME:
         arrived(r, s, ROUTE_SELF);
         drop_order(r); /* perhaps no peer would serve: VMs go before orders */
-        if (r->served_by != ROUTE_SELF && !r->ordered)
+        if (r->served_by != ROUTE_SELF && !r->ordered && !r->shared)
             latch_switched(&r->latch, s->opt->switch_limit, false, s->now_ms);
         latch_home(&r->latch);
+        if (r->served_by != ROUTE_SELF || r->home_ms == 0)
+            r->home_ms = s->now_ms;
         r->peer = r->served_by = ROUTE_SELF;
-        r->home_ms = s->now_ms;
         return enter(r, s, ROUTE_LOCAL, NULL, ROUTE_DO_NOTHING);
     case ROUTE_EV_HOME_FAILED:
         if (r->quiet) { /* the VMs were well where they were */
@@ -640,6 +658,19 @@ step(struct route *r, const struct scene *s)
     return ROUTE_DO_NOTHING;
 }
 
+static void
+note_trouble(struct route *r, const struct scene *s)
+{
+    bool served = r->phase == ROUTE_REDIRECTED ||
+                  (r->phase == ROUTE_LOCAL && s->view->local_usable);
+
+    for (size_t i = 0; i < s->opt->npeers; i++)
+        if (served)
+            r->troubled_ms[i] = 0;
+        else if (s->view->peers[i].no_paths || s->view->peers[i].stalled)
+            r->troubled_ms[i] = s->now_ms;
+}
+
 enum route_do
 route_step(struct route *r, const struct route_options *opt,
            const struct route_view *view, const struct route_event *ev,
@@ -652,6 +683,7 @@ route_step(struct route *r, const struct route_options *opt,
     if (before != ROUTE_OPENING && before != ROUTE_RETURNING)
         r->ordered =
             ev->kind == ROUTE_EV_REDIRECT || ev->kind == ROUTE_EV_RETURN;
+    note_trouble(r, &s);
     act = step(r, &s);
     if (r->phase != before)
         r->entered[r->phase][ev->kind]++;

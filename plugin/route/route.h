@@ -24,6 +24,11 @@ route_bit(int peer)
     return peer < 0 ? 0 : UINT64_C(1) << peer;
 }
 
+/* After an outage that a peer had too, the local paths get this long to return
+ * as well.  Hosts log in again at different times; open-iscsi tries every 2 s.
+ */
+#define ROUTE_SHARED_MS 3000
+
 struct suspects;
 
 /* While a decision waits for news of the peers, they are asked this often. */
@@ -63,6 +68,7 @@ struct route_peer {
     bool slow;         /* its own paths are */
     bool silent;       /* a connection to it gets no answers */
     bool stalled;      /* it says that no command completes there */
+    bool no_paths;     /* it says that its own paths do not work */
     bool recovering;   /* it says that it is registering again */
     bool readonly;     /* it says that it would serve only reads */
     uint64_t heard_ms; /* when it last said that it would serve; 0: never */
@@ -112,6 +118,7 @@ struct route_event {
     uint64_t for_ms; /* ROUTE_EV_REDIRECT: ends by itself; 0: never */
     /* ROUTE_EV_REFUSED: */
     bool unanswered; /* the peer has not said no, and may be asked again */
+    bool fencing;    /* its fence has timed out, and may still complete */
     bool stopped;    /* requests were stopped for the move: none can stay */
 };
 
@@ -152,8 +159,12 @@ struct route {
     uint64_t tried;       /* bit i: peer i was asked in this round */
     bool tried_home;      /* in this round */
     uint64_t retry_at_ms; /* QUEUEING: when the next round begins */
+    /* When peer i last had no access either, while we had none; 0: never. */
+    uint64_t troubled_ms[ROUTE_PEERS_MAX];
+    int fencer; /* asked again before others: route_event.fencing; or ROUTE_SELF */
+    bool shared; /* the last failover followed an outage of that peer too */
     uint64_t hold_down_ms;
-    uint64_t home_ms;        /* when LOCAL was last reached; 0: never */
+    uint64_t home_ms;        /* of the start or the last failback; 0: none */
     uint64_t home_failed_ms; /* when a return last failed; 0: never */
     bool quiet;              /* RETURNING: from a peer that served well */
     bool ordered;            /* an order began the move that is under way */

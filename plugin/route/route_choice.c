@@ -56,6 +56,16 @@ is_spared(const struct route *r, const struct scene *s, int peer)
     return all && !r->ordered && spare_holds(&r->spare, &move, s->now_ms);
 }
 
+/* A peer that has only just regained its access is no better than the local
+ * paths, or than the peer whose fence is still running. */
+static bool
+has_just_recovered(const struct route *r, const struct scene *s, int peer)
+{
+    return (r->served_by == ROUTE_SELF || r->fencer != ROUTE_SELF) &&
+           peer != r->fencer && !r->ordered && r->troubled_ms[peer] != 0 &&
+           s->now_ms < r->troubled_ms[peer] + ROUTE_SHARED_MS;
+}
+
 static bool
 may_open(const struct route *r, const struct scene *s, int peer)
 {
@@ -64,7 +74,7 @@ may_open(const struct route *r, const struct scene *s, int peer)
 
     return p->ready && !(r->tried & route_bit(peer)) && !(r->pace && p->slow) &&
            is_allowed(s, peer) && is_better(r, s, p->lag_ms, age_ms) &&
-           !is_spared(r, s, peer);
+           !is_spared(r, s, peer) && !has_just_recovered(r, s, peer);
 }
 
 int
@@ -75,6 +85,8 @@ route_choose_peer(const struct route *r, const struct scene *s)
 
     if (r->wanted != ROUTE_SELF && may_open(r, s, r->wanted))
         return r->wanted;
+    if (r->fencer != ROUTE_SELF && may_open(r, s, r->fencer))
+        return r->fencer;
     for (int i = 0; i < (int)s->opt->npeers; i++) {
         bool slow = s->view->peers[i].slow;
 

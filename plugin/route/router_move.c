@@ -188,7 +188,7 @@ static int
 hear_peer(struct router *r, struct news *n)
 {
     char why[256] = "";
-    uint64_t newest;
+    struct export_refusal refusal;
     int e = 0;
 
     if (!r->move.asked)
@@ -197,14 +197,15 @@ hear_peer(struct router *r, struct news *n)
         e = session_answer(r->move.asked, why, sizeof why);
     if (e == 0 || e == -EINPROGRESS)
         return e;
-    newest = session_refusal(r->move.asked).newest;
+    refusal = session_refusal(r->move.asked);
     stop_asking(r);
     /* Our state was lost, and the clock was late when we began anew. */
-    if (newest >= r->route.generation && !r->move.renumbered) {
+    if (refusal.newest >= r->route.generation && !r->move.renumbered) {
         log_info("lun %s: peer %s has seen generation %llu of this client: "
                  "continuing from there",
-                 router_lun_name(r), asked_host(r), (unsigned long long)newest);
-        route_renumber(&r->route, newest);
+                 router_lun_name(r), asked_host(r),
+                 (unsigned long long)refusal.newest);
+        route_renumber(&r->route, refusal.newest);
         r->move.renumbered = true;
         return hear_peer(r, n);
     }
@@ -215,6 +216,7 @@ hear_peer(struct router *r, struct news *n)
     failed(n, ROUTE_EV_REFUSED, "peer %s: %s", asked_host(r),
            why[0] ? why : strerror(-e));
     n->ev.unanswered = e == -EAGAIN;
+    n->ev.fencing = refusal.cause == EXPORT_FENCING;
     log_warning("lun %s: route to %s refused (generation %llu): %s",
                 router_lun_name(r), asked_host(r),
                 (unsigned long long)r->route.generation, n->why);

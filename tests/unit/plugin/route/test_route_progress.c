@@ -97,6 +97,7 @@ hear_peers(struct cluster *c)
             w->peers[i] = (struct route_peer){
                 .ready = verdict_usable(&h->verdict),
                 .stalled = verdict_is(&h->verdict, VERDICT_STALLED),
+                .no_paths = verdict_is(&h->verdict, VERDICT_GONE),
                 .heard_ms = w->now,
                 .lag_ms = verdict_lag_ms(&h->verdict, w->now),
             };
@@ -132,7 +133,10 @@ perform(struct cluster *c, enum route_do act)
 
         if (!w->r.left)
             leave(w, !w->r.leave_clean);
-        if (!verdict_usable(&c->hosts[to].verdict)) {
+        if (c->hosts[to].latency_ms == GONE && to != HERE) /* it says so */
+            w->peers[to] = (struct route_peer){.no_paths = true};
+        if (c->hosts[to].latency_ms == GONE ||
+            !verdict_usable(&c->hosts[to].verdict)) {
             act = step(w, act == OPEN ? ROUTE_EV_REFUSED : ROUTE_EV_HOME_FAILED,
                        SELF);
             continue;
@@ -239,6 +243,102 @@ test_progress_host_that_hangs_alone_fails_over_in_a_second(void **state)
         run(&c, 2200); /* its report may be a second old here */
         CHECK(&c, c.w.r.phase == REDIRECTED && c.w.r.peer != first);
     }
+}
+
+/* All hosts lose their paths, and regain them in any order within spread_ms. */
+static void
+outage_for_all(struct cluster *c, unsigned spread_ms)
+{
+    unsigned back_ms[PEERS + 1];
+
+    for (int i = 0; i <= PEERS; i++) {
+        c->hosts[i].latency_ms = GONE;
+        back_ms[i] = draw(c, 0, spread_ms);
+    }
+    run(c, draw(c, 100, 5000));
+    for (unsigned ms = 0; ms <= spread_ms + STEP_MS; ms += STEP_MS) {
+        for (int i = 0; i <= PEERS; i++)
+            c->hosts[i].latency_ms = ms >= back_ms[i] ? 1 : GONE;
+        run(c, STEP_MS);
+    }
+}
+
+static void
+test_progress_outage_of_all_hosts_moves_no_route(void **state)
+{
+    struct cluster c;
+
+    (void)state;
+    for (unsigned seed = 1; seed <= SEEDS; seed++) {
+        begin(&c, seed);
+        for (int i = 0; i < 6; i++) {
+            outage_for_all(&c, 2000);
+            run(&c, 2 * INTERVAL);
+            CHECK(&c, c.w.r.phase == LOCAL);
+        }
+        CHECK(&c, c.w.r.entered[REDIRECTED][ROUTE_EV_OPENED] == 0);
+        CHECK(&c, c.w.r.hold_down_ms == c.w.opt.failback_after_ms);
+    }
+}
+
+/* A host that is slow to regain its paths fails over, and is not damped. */
+static void
+test_progress_outages_of_all_hosts_do_not_delay_failback(void **state)
+{
+    struct cluster c;
+    unsigned long failovers = 0;
+
+    (void)state;
+    for (unsigned seed = 1; seed <= SEEDS / 10; seed++) {
+        begin(&c, seed);
+        for (int i = 0; i < 12; i++) {
+            outage_for_all(&c, 20000);
+            run(&c, c.w.opt.failback_after_ms + 2000);
+            CHECK(&c, c.w.r.phase == LOCAL);
+        }
+        CHECK(&c, latch_count(&c.w.r.latch, c.w.now) == 0);
+        failovers += c.w.r.entered[REDIRECTED][ROUTE_EV_OPENED];
+    }
+    assert_true(failovers > SEEDS / 10);
+}
+
+/* Part of the SAN is down: a peer outside that part is used at once. */
+static void
+test_progress_peer_that_kept_its_paths_is_not_waited_for(void **state)
+{
+    struct cluster c;
+
+    (void)state;
+    for (unsigned seed = 1; seed <= SEEDS; seed++) {
+        begin(&c, seed);
+        for (int i = 0; i <= PEERS; i++)
+            c.hosts[i].latency_ms = i == (int)(seed % PEERS) ? 1 : GONE;
+        run(&c, STEP_MS);
+        CHECK(&c, c.w.r.phase == REDIRECTED);
+    }
+}
+
+static void
+test_progress_peer_whose_fence_timed_out_is_asked_once_more(void **state)
+{
+    const struct route_event late = {.kind = ROUTE_EV_REFUSED, .fencing = true};
+    struct world *w = *state;
+
+    go_local(w);
+    own_paths(w, false);
+    peers_ready(w, 7);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
+    leave(w, true);
+    w->now += 5000;
+    peers_ready(w, 6);
+    assert_int_equal(route_step(&w->r, &w->opt, &w->view, &late, w->now),
+                     NOTHING);
+    peers_ready(w, 7);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
+    assert_int_equal(w->r.peer, 0);
+    w->now += 5000;
+    assert_int_equal(route_step(&w->r, &w->opt, &w->view, &late, w->now), OPEN);
+    assert_int_equal(w->r.peer, 1);
 }
 
 static void
@@ -423,6 +523,10 @@ main(void)
     const struct CMUnitTest tests[] = {
         ROUTE_TEST(test_progress_shared_latency_moves_no_route),
         ROUTE_TEST(test_progress_host_that_hangs_alone_fails_over_in_a_second),
+        ROUTE_TEST(test_progress_outage_of_all_hosts_moves_no_route),
+        ROUTE_TEST(test_progress_outages_of_all_hosts_do_not_delay_failback),
+        ROUTE_TEST(test_progress_peer_that_kept_its_paths_is_not_waited_for),
+        ROUTE_TEST(test_progress_peer_whose_fence_timed_out_is_asked_once_more),
         ROUTE_TEST(test_progress_changes_stop_when_the_faults_stop_changing),
         ROUTE_TEST(test_progress_flapping_network_fences_no_healthy_peer),
         ROUTE_TEST(test_progress_fences_stop_when_paths_flap_as_well),
