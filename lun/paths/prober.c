@@ -70,7 +70,8 @@ static bool
 tries_another_block(struct prober *p, const struct lun_io *io)
 {
     struct prober_slot *slot = io->opaque;
-    bool unclear = lun_error_doubtful(io->error) || io->error == -EINVAL;
+    bool unclear = lun_error_doubtful(io->error) || io->error == -EINVAL ||
+                   io->error == -EREMOTEIO;
 
     p->block += unclear || lun_error_class(io->error) == LUN_CLASS_LUN;
     return unclear && slot->tries < LUN_TEST_BLOCKS &&

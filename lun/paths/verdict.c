@@ -116,12 +116,14 @@ error_text(int error)
     return text ? text : "unknown error";
 }
 
+/* A target failure, such as HARDWARE ERROR, may concern this host alone. */
 static bool
 is_answer(int error)
 {
     enum lun_class c = lun_error_class(error);
 
-    return c == LUN_CLASS_OK || c == LUN_CLASS_LUN || c == LUN_CLASS_FENCED;
+    return error != -EREMOTEIO &&
+           (c == LUN_CLASS_OK || c == LUN_CLASS_LUN || c == LUN_CLASS_FENCED);
 }
 
 /* -EAGAIN, "nothing known yet", speaks neither for the device nor against. */
@@ -187,7 +189,8 @@ has_failed(struct verdict *v, const struct verdict_options *opt,
         say(v, "no path left (%u known)", s->paths_known);
     } else if (is_failure(s)) {
         say(v, "a probe failed: %s", error_text(s->probe_error));
-        failing = opt->final_errors && lun_error_doubtful(s->probe_error);
+        failing = s->probe_error == -EREMOTEIO ||
+                  (opt->final_errors && lun_error_doubtful(s->probe_error));
     } else if (s->io_path_error) {
         say(v, "a request failed with a path error");
     } else {

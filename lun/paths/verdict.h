@@ -98,7 +98,8 @@ void verdict_init(struct verdict *v, uint64_t now_ms);
  * when it is another LUN.
  *
  * A probe has succeeded when the device answered it, if only with an error
- * of its own: a medium error or a reservation conflict came over a path.
+ * of its own: a medium error or a reservation conflict came over a path.  A
+ * target failure (EREMOTEIO) of every test block makes VERDICT_FAILING.
  *
  * returns: true when v->state changed
  */

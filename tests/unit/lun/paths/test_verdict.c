@@ -140,8 +140,27 @@ test_verdict_the_luns_own_errors_prove_the_path(void **state)
 {
     (void)state;
     PLAY(10, {20, {QUIET, PROBE(15, -ENODATA)}, VERDICT_GOOD, 20},
-         {30, {QUIET, PROBE(25, -EREMOTEIO)}, VERDICT_GOOD, 20},
+         {30, {QUIET, PROBE(25, -EILSEQ)}, VERDICT_GOOD, 20},
          {40, {QUIET, PROBE(35, -EBADE)}, VERDICT_GOOD, 20});
+}
+
+/* Also on a kernel device, whose EIO would mean that the paths are gone. */
+static void
+test_verdict_target_failure_is_failing_and_not_gone(void **state)
+{
+    const struct verdict_options o = {.probe_timeout_ms = 750,
+                                      .io_timeout_ms = 1000};
+    struct verdict_sample s = {
+        .known = true, .probe_done = true, .done_sent_ms = 15};
+    struct verdict v;
+
+    (void)state;
+    verdict_init(&v, 10);
+    verdict_step(&v, &o, &s, 20);
+    s.probe_error = -EREMOTEIO;
+    assert_true(verdict_step(&v, &o, &s, 30));
+    assert_true(verdict_is(&v, VERDICT_FAILING));
+    assert_int_equal(verdict_wait_ms(&v, 530), 500);
 }
 
 static void
@@ -418,6 +437,7 @@ main(void)
         cmocka_unit_test(test_verdict_no_path_left_is_lost_at_once),
         cmocka_unit_test(test_verdict_no_path_left_outweighs_a_good_probe),
         cmocka_unit_test(test_verdict_probe_path_error_is_lost),
+        cmocka_unit_test(test_verdict_target_failure_is_failing_and_not_gone),
         cmocka_unit_test(test_verdict_the_luns_own_errors_prove_the_path),
         cmocka_unit_test(
             test_verdict_request_path_error_is_lost_until_a_later_probe),

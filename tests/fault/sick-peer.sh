@@ -1,0 +1,33 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# The array answers one host's reads and writes with HARDWARE ERROR.
+#
+# Goal: no host fails over to that host, and no VM gets an error, not even its
+# own.
+# Timeline: <= 0.25 s its probes fail; <= 1 s later its peers know, and its
+# own plugin has failed over.
+
+# shellcheck source=tests/lib/lab.sh
+. "$(dirname "$0")/../lib/lab.sh"
+lab_enter "$@"
+# shellcheck source=tests/array/san.sh
+. "$(dirname "$0")/../array/san.sh"
+
+lab_up
+start_hosts
+peers_stand_by a b c
+load_start a --rate 100
+load_start b --rate 100
+
+for op in read write; do
+    array rule "name=$op" "initiator=*:b" "op=$op" sense=4/44/00 >/dev/null
+done
+check "a knows that b's probes fail" within 10000 peer_says a b "probe failed"
+expect_route b "redirected *" 10000
+black_hole a
+expect_route a "redirected c" 10000
+expect_io a 10000
+expect_io b 10000
+expect_no_error a
+expect_no_error b
+lab_end
