@@ -95,7 +95,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .suspects = &r->suspects,
     };
     r->latency_ms = m->verdict.latency_ms;
-    router_learn_protection(r, view);
+    router_learn_protection(r, view, &m->verdict);
 }
 
 static void

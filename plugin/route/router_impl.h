@@ -121,6 +121,9 @@ struct router {
     bool local_on_disk; /* whatever a successor finds, it has local set */
     int save_error;     /* of the last try to put state on disk; 0: none */
     struct drain drain;
+    /* Peers that were read-only, and those of them that became writable at
+     * lifted_ms, with no local probe since. */
+    uint64_t were_readonly, lifted, lifted_ms;
     struct limit tries; /* lines about tries to open a route */
 
     /* suspects_always_fenced: writes need not be tracked */
@@ -145,9 +148,7 @@ struct router {
     char dead[STATE_NAME_MAX]; /* by order: to be forgotten; "": nobody */
     char dead_by[64];          /* whose order */
     struct peers_lun want;     /* identity and size to ask peers for */
-    /* Peers that were read-only, and those of them that have become writable
-     * while the local paths were down; written by the router's thread. */
-    uint64_t were_readonly, lifted;
+    bool writable_at_peers;    /* router_learn_protection */
     /* What the open session carries; UINT64_MAX: there is none.  The LUN may
      * have grown since it was opened. */
     uint64_t session_size;
@@ -226,7 +227,8 @@ void router_learn(struct router *r, const struct lun_status *st);
  * array has lifted a write protection.  A peer that was always writable proves
  * nothing: the LUN may be read-only for this host alone.  The router's thread
  * only. */
-void router_learn_protection(struct router *r, const struct route_view *view);
+void router_learn_protection(struct router *r, const struct route_view *view,
+                             const struct verdict *local);
 
 /* router_want - what peers are measured by now; keys is room for what *want
  * points at.  threads: any */

@@ -14,7 +14,8 @@
 static bool
 is_readonly_locked(const struct router *r, const struct lun_status *st)
 {
-    return r->opt.lun->readonly || (st->known && st->readonly && !r->lifted);
+    return r->opt.lun->readonly ||
+           (st->known && st->readonly && !r->writable_at_peers);
 }
 
 void
@@ -54,24 +55,30 @@ router_learn(struct router *r, const struct lun_status *st)
 }
 
 void
-router_learn_protection(struct router *r, const struct route_view *view)
+router_learn_protection(struct router *r, const struct route_view *view,
+                        const struct verdict *local)
 {
     const struct route_peer *peers = view->peers;
     size_t n = peers_count(r->peers);
-    uint64_t readonly = 0, writable = 0;
+    uint64_t readonly = 0, writable = 0, lifted;
 
     for (size_t i = 0; i < n; i++)
         if (peers[i].readonly)
             readonly |= route_bit((int)i);
         else if (peers[i].ready)
             writable |= route_bit((int)i);
-    SCOPED_LOCK(&r->lock);
     r->were_readonly |= readonly;
-    r->lifted = (r->lifted | (r->were_readonly & writable)) & ~readonly;
-    if (!view->local_usable)
-        return;
-    r->lifted = 0;
-    r->were_readonly = readonly;
+    lifted = (r->lifted | (r->were_readonly & writable)) & ~readonly;
+    if (lifted && !r->lifted)
+        r->lifted_ms = clock_ms();
+    /* A later probe would have had the protection read again. */
+    if (lifted ? local->answer_ms > r->lifted_ms + local->latency_ms
+               : view->local_usable) {
+        lifted = 0;
+        r->were_readonly = readonly;
+    }
+    r->lifted = lifted;
+    LOCKED(&r->lock, r->writable_at_peers = lifted && !view->local_usable);
 }
 
 void

@@ -66,6 +66,7 @@ static struct {
     unsigned saves;
     struct state saved_at_open; /* what was on disk when a peer was asked */
     bool local_usable, local_slow;
+    uint64_t probe_ms; /* when one last succeeded */
     struct lun_status lun;
     int register_result;
     bool register_hangs;
@@ -321,7 +322,8 @@ __wrap_monitor_get(struct monitor *m, struct monitor_status *st)
     LOCKED(st->lun = t.lun; st->verdict.state = t.local_slow     ? VERDICT_SLOW
                                                 : t.local_usable ? VERDICT_GOOD
                                                                  : VERDICT_LOST;
-           st->verdict.good_ms = t.local_usable);
+           st->verdict.good_ms = t.local_usable;
+           st->verdict.answer_ms = t.probe_ms);
 }
 
 json_t *

@@ -406,24 +406,39 @@ test_router_local_paths_that_are_not_on_record_wait_for_the_disk(void **state)
     eventually(where() == GATE_LOCAL);
 }
 
-/* The protection was lifted for the peers, but stays for this host. */
-static void
-test_router_failover_keeps_a_protection_of_this_host(void **state)
+/* The peers become writable, and then the local paths are found lost. */
+static bool
+is_readonly_after_failover(bool probed_between)
 {
     struct router_lun l;
 
-    (void)state;
     t.lun.readonly = t.peers_readonly = t.ready[0] = true;
     start();
     eventually(where() == GATE_LOCAL);
     look_again();
     LOCKED(t.peers_readonly = false);
     look_again();
-    LOCKED(t.local_usable = false);
+    LOCKED(t.probe_ms = probed_between ? clock_ms() + 1 : 0;
+           t.local_usable = false);
     eventually((news(), where() == GATE_PEER));
     look_again();
     assert_int_equal(router_get_lun(router, &l, 1000), 0);
-    assert_true(l.readonly);
+    return l.readonly;
+}
+
+/* The protection was lifted for the peers, but stays for this host. */
+static void
+test_router_failover_keeps_a_protection_of_this_host(void **state)
+{
+    (void)state;
+    assert_true(is_readonly_after_failover(true));
+}
+
+static void
+test_router_protection_lifted_before_the_loss_is_noticed_counts(void **state)
+{
+    (void)state;
+    assert_false(is_readonly_after_failover(false));
 }
 
 int
@@ -447,6 +462,7 @@ main(void)
         TEST(test_router_changes_are_counted_from_zero),
         TEST(test_router_planned_move_does_not_wait_for_a_broken_route),
         TEST(test_router_drained_peer_may_answer_what_it_has),
+        TEST(test_router_protection_lifted_before_the_loss_is_noticed_counts),
         TEST(test_router_failover_keeps_a_protection_of_this_host),
     };
 
