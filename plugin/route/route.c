@@ -161,6 +161,7 @@ static enum route_do
 go_home(struct route *r, const struct scene *s, const char *why)
 {
     r->tried_home = true;
+    r->starting = false;
     r->quiet = r->phase == ROUTE_REDIRECTED;
     /* To our own paths from our own paths: they work again, so that what is
      * still under way there may finish. */
@@ -406,6 +407,8 @@ return_ms(const struct route *r, const struct scene *s)
 {
     uint64_t from = s->view->local_good_ms;
 
+    if (r->starting && from < r->started_ms + ROUTE_LOGIN_MS)
+        return from;
     if (r->home_failed_ms > from)
         from = r->home_failed_ms;
     return from + route_hold_down_ms(r, s->opt);
@@ -511,6 +514,8 @@ step_queueing(struct route *r, const struct scene *s)
         return ROUTE_DO_NOTHING;
     if (order_is_over(r, s))
         drop_order(r);
+    if (r->changes == 0)
+        r->starting = suspects_peers(s->view->suspects) == 0;
     if (still_settling(r, s))
         return ROUTE_DO_NOTHING;
     if (s->now_ms >= r->retry_at_ms)

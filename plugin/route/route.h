@@ -29,6 +29,10 @@ route_bit(int peer)
  */
 #define ROUTE_SHARED_MS 3000
 
+/* Paths that first work this soon after the start were logging in, and have not
+ * failed.  A login may take 15 s. */
+#define ROUTE_LOGIN_MS 20000
+
 struct suspects;
 
 /* While a decision waits for news of the peers, they are asked this often. */
@@ -166,9 +170,10 @@ struct route {
     uint64_t hold_down_ms;
     uint64_t home_ms;        /* of the start or the last failback; 0: none */
     uint64_t home_failed_ms; /* when a return last failed; 0: never */
-    bool quiet;              /* RETURNING: from a peer that served well */
-    bool ordered;            /* an order began the move that is under way */
-    struct latch latch;      /* shut: no return by itself */
+    bool starting; /* the local paths may still be logging in: no hold-down */
+    bool quiet;    /* RETURNING: from a peer that served well */
+    bool ordered;  /* an order began the move that is under way */
+    struct latch latch; /* shut: no return by itself */
     uint64_t started_ms;
 
     /* told, and never looked at here */

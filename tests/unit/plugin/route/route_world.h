@@ -185,7 +185,7 @@ go_redirected(struct world *w, int peer)
 {
     own_paths(w, false);
     peers_ready(w, 1u << peer);
-    w->now += w->opt.settle_ms;
+    w->now += ROUTE_LOGIN_MS;
     succeed(w, step(w, ROUTE_EV_TICK, SELF), false);
     assert_int_equal(w->r.phase, REDIRECTED);
     assert_int_equal(w->r.peer, peer);

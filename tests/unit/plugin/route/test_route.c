@@ -195,6 +195,22 @@ test_route_start_with_lost_paths_asks_at_once(void **state)
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
 }
 
+static void
+test_route_start_with_slow_login_fails_back_at_once(void **state)
+{
+    struct world *w = *state;
+
+    peers_ready(w, 7);
+    w->now += w->opt.settle_ms;
+    succeed(w, step(w, ROUTE_EV_TICK, SELF), false);
+    assert_int_equal(w->r.phase, REDIRECTED);
+    w->now += 5000;
+    own_paths(w, true);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
+    assert_int_equal(step(w, ROUTE_EV_HOME_FAILED, SELF), NOTHING);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING); /* only once */
+}
+
 /* The predecessor left writes at peer 2: opening there drains them, and
  * disturbs nobody; so that is better than our own good paths, and is not
  * waited for. */
@@ -517,6 +533,7 @@ main(void)
         ROUTE_TEST(test_route_counts_what_led_where_and_for_how_long),
         ROUTE_TEST(test_route_start_gives_own_paths_time),
         ROUTE_TEST(test_route_start_with_lost_paths_asks_at_once),
+        ROUTE_TEST(test_route_start_with_slow_login_fails_back_at_once),
         ROUTE_TEST(test_route_start_with_suspect_peer_asks_it_first),
         ROUTE_TEST(test_route_start_with_silent_suspect_goes_home),
         ROUTE_TEST(test_route_generation_goes_on_from_the_predecessor),
