@@ -90,11 +90,11 @@ hold_locked(struct gate *g)
     if (g->route.where == GATE_HELD || g->route.where == GATE_CLOSED)
         return false;
     g->route.where = GATE_HELD;
-    g->held_ms = clock_ms();
+    g->held_ms = g->facts.stalled_ms ? g->facts.stalled_ms : clock_ms();
     return true;
 }
 
-/* What rq has waited for while there was a route does not count, nor does the
+/* What rq has waited for while a route worked does not count, nor does the
  * wait for an older write that is on its way; for an orphan it does. */
 static uint64_t
 limit_locked(const struct gate *g, const struct gate_request *rq,
@@ -275,6 +275,7 @@ open_to(struct gate *g, const struct gate_route *to)
         g->route.serial = serial;
         g->unfinished = (struct unfinished){0};
         g->cut = false;
+        g->facts.stalled_ms = 0;
         wake_locked(g, false);
     }
 }

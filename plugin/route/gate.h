@@ -38,10 +38,11 @@ enum gate_where {
 
 /* What a request needs to know in order to judge its errors. */
 struct gate_facts {
-    uint64_t size;     /* of the LUN, bytes */
-    bool final_errors; /* local paths: configured_final_errors */
-    bool failing;      /* local paths fail all probes, and no peer is better */
-    bool cut_by_peer;  /* the last session that broke was closed by its proxy */
+    uint64_t size;       /* of the LUN, bytes */
+    uint64_t stalled_ms; /* since when the open route completes nothing; or 0 */
+    bool final_errors;   /* local paths: configured_final_errors */
+    bool failing;     /* local paths fail all probes, and no peer is better */
+    bool cut_by_peer; /* the last session that broke was closed by its proxy */
 };
 
 /* What the gate is open to. */
@@ -88,7 +89,7 @@ struct gate {
     struct gate_route route;
     struct gate_facts facts;
     uint64_t took_ms, took_until_ms; /* gate_latency_ms, and when it expires */
-    uint64_t held_ms; /* when it was last held while it was open; 0: never */
+    uint64_t held_ms; /* when its route was last lost or stalled; 0: never */
     struct gate_requests requests; /* every one of a VM, oldest first */
     struct gate_requests writes;   /* those among them, likewise */
     struct orphans orphans;
@@ -111,8 +112,8 @@ void gate_fini(struct gate *g);
  * overlaps rq.
  *
  * limit_ms: a request fails that has waited so long for a route, or an orphan,
- *           since it began or the last route was lost, whichever was later; 0:
- *           never
+ *           since it began or the last route was lost or stalled, whichever was
+ *           later; 0: never
  *
  * errors:  -EAGAIN     it is held, in its place before younger requests: try
  *                      again when rq->queue is interrupted or limit_ms may have

@@ -241,15 +241,21 @@ leave_local(struct route *r, const struct scene *s)
     return next_route(r, s, s->ev->why, false);
 }
 
-/* Local paths are late or failing.  Requests stay on them until a peer is
- * better, unless they have to be queued so that queue_limit can end them. */
+/* Only requests that are queued can be ended by queue_limit.  The gate counts
+ * the stall as a part of their wait. */
+static bool
+stall_must_queue(const struct route *r, const struct scene *s)
+{
+    return r->stalled_ms && s->opt->queue_limit &&
+           s->now_ms >= r->stalled_ms + s->opt->queue_limit;
+}
+
+/* Local paths are late or failing: requests stay until a peer is better. */
 static bool
 must_leave_late(struct route *r, const struct scene *s)
 {
-    if (s->view->local_lost && !s->view->local_failing && s->opt->queue_limit)
-        return true;
     begin_round(r);
-    return route_choose_peer(r, s) != ROUTE_SELF;
+    return stall_must_queue(r, s) || route_choose_peer(r, s) != ROUTE_SELF;
 }
 
 /* Our own paths are slow.  They still serve: what is under way may finish, and
@@ -294,18 +300,6 @@ peer_wait_ms(const struct route *r, const struct scene *s)
     if (r->stalled_ms)
         return s->now_ms - r->stalled_ms + s->opt->probe_timeout_ms;
     return ms >= s->opt->probe_timeout_ms ? ms : 0;
-}
-
-/* Must a stalled peer be left, so that queue_limit can end the requests?  One
- * that was stalled on arrival may be recovering from its own fence.  To leave
- * it would have it fenced in turn. */
-static bool
-stall_must_queue(const struct route *r, const struct scene *s)
-{
-    bool on_arrival = r->stalled_ms < r->since_ms + s->opt->probe_timeout_ms;
-
-    return r->stalled_ms && s->opt->queue_limit &&
-           (!on_arrival || s->now_ms >= r->since_ms + s->opt->queue_limit);
 }
 
 /* As must_leave_late.  What a stalled peer has in flight is not waited for. */
@@ -440,6 +434,9 @@ step_local(struct route *r, const struct scene *s)
     case ROUTE_EV_REDIRECT:
         return order_redirect(r, s);
     case ROUTE_EV_TICK:
+        r->stalled_ms = s->view->local_lost && !s->view->local_failing
+                            ? s->now_ms - s->view->local_wait_ms
+                            : 0;
         if (s->view->local_wait_ms ? must_leave_late(r, s)
                                    : s->view->local_lost)
             return leave_local(r, s);

@@ -54,7 +54,7 @@ struct route_options {
     unsigned retry_ms;     /* QUEUEING: pause between two rounds of asking */
     unsigned switch_limit; /* latch.h */
     unsigned probe_interval_ms, probe_timeout_ms;
-    unsigned queue_limit; /* ms; if not 0, a stall queues requests */
+    unsigned queue_limit; /* ms; if not 0, a stall this long queues requests */
     unsigned spread;      /* which of several equal peers to take */
 };
 
@@ -158,7 +158,7 @@ struct route {
     bool pace;            /* this round looks for peers that are not slow */
     uint64_t bar_ms;      /* this round looks for a route that is better than
                              one that has kept us waiting so long; 0: any */
-    uint64_t stalled_ms;  /* since when the peer that serves is; 0: it is not */
+    uint64_t stalled_ms;  /* since when the route completes nothing; or 0 */
     struct spare spare;   /* may a peer that was lost be fenced yet? */
     uint64_t tried;       /* bit i: peer i was asked in this round */
     bool tried_home;      /* in this round */

@@ -38,6 +38,22 @@ test_gate_each_opening_has_its_own_serial(void **state)
 }
 
 static void
+test_gate_limit_includes_a_stall_of_the_route(void **state)
+{
+    struct gate *g = *state;
+    struct gate_request rq = a_write(0, 512);
+
+    open_local(g);
+    assert_int_equal(gate_enter(g, &rq, 0), 0);
+    rq.begun_ms -= 5000;
+    gate_set_facts(g, &(struct gate_facts){.stalled_ms = rq.begun_ms});
+    assert_false(gate_limit_passed(g, &rq, 5000));
+    gate_hold(g);
+    assert_true(gate_limit_passed(g, &rq, 5000));
+    leave_and_finish(g, &rq);
+}
+
+static void
 test_gate_held_too_long_fails(void **state)
 {
     struct gate *g = *state;
@@ -428,6 +444,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_gate_holds_until_it_is_opened),
         TEST(test_gate_each_opening_has_its_own_serial),
+        TEST(test_gate_limit_includes_a_stall_of_the_route),
         TEST(test_gate_held_too_long_fails),
         TEST(test_gate_older_write_is_waited_for_without_a_limit),
         TEST(test_gate_comes_back_to_look),

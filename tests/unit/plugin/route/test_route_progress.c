@@ -491,9 +491,9 @@ test_progress_silent_peer_is_replaced_by_a_peer_during_hold_down(void **state)
     }
 }
 
-/* Its own LUN RESET may have stalled it.  A later stall is left at once. */
+/* Its own LUN RESET may have stalled it, and to leave would have it fenced. */
 static void
-test_progress_peer_that_stalls_on_arrival_gets_the_queue_limit(void **state)
+test_progress_peer_that_stalls_gets_the_queue_limit(void **state)
 {
     struct world *w = *state;
 
@@ -513,8 +513,27 @@ test_progress_peer_that_stalls_on_arrival_gets_the_queue_limit(void **state)
             if (w->r.phase != REDIRECTED)
                 break;
         }
-        assert_int_equal(w->now - arrived_ms, later_ms ? later_ms : 8000);
+        assert_int_equal(w->now - arrived_ms, later_ms + 8000);
+        assert_int_equal(w->r.stalled_ms, arrived_ms + later_ms);
     }
+}
+
+static void
+test_progress_stall_of_the_array_queues_only_at_the_limit(void **state)
+{
+    struct cluster c;
+    uint64_t began_ms;
+
+    (void)state;
+    begin(&c, 1);
+    c.w.opt.queue_limit = 8000;
+    began_ms = c.w.now;
+    slow_for_all(&c, HANGS);
+    run(&c, 8000);
+    assert_int_equal(c.w.r.phase, LOCAL);
+    run(&c, INTERVAL + 2 * STEP_MS);
+    assert_int_equal(c.w.r.phase, QUEUEING);
+    assert_in_range(c.w.r.stalled_ms, began_ms - STEP_MS, began_ms + INTERVAL);
 }
 
 int
@@ -532,8 +551,8 @@ main(void)
         ROUTE_TEST(test_progress_fences_stop_when_paths_flap_as_well),
         ROUTE_TEST(
             test_progress_silent_peer_is_replaced_by_a_peer_during_hold_down),
-        ROUTE_TEST(
-            test_progress_peer_that_stalls_on_arrival_gets_the_queue_limit),
+        ROUTE_TEST(test_progress_peer_that_stalls_gets_the_queue_limit),
+        ROUTE_TEST(test_progress_stall_of_the_array_queues_only_at_the_limit),
         ROUTE_TEST(test_progress_repeated_fences_back_off),
         ROUTE_TEST(test_progress_fenced_peer_gets_time_to_recover),
     };
