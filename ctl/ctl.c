@@ -12,7 +12,9 @@
 #include "common/device_record.h"
 #include "common/printable.h"
 #include "ctl/ctl_print.h"
+#include "ctl/system/text.h"
 #include "health/judge/causes.h"
+#include "health/judge/fields.h"
 #include "health/judge/judge.h"
 
 /* ---- waiting ------------------------------------------------------------- */
@@ -164,6 +166,24 @@ look_for_units(struct picture *p, const struct ctl *c, uint64_t now_ms)
     return err;
 }
 
+/* A rebuild may keep the version, so the process's mapped files count too. */
+static void
+note_old_code(struct picture_source *s)
+{
+    const char *version = field_text(s->answer, "version");
+    TEXT *maps =
+        text_read("/proc/%.0f/maps", field_number(s->answer, "pid", 0));
+
+    if (s->answer && strcmp(version, DETOUR_VERSION) != 0)
+        field_print(s->outdated, sizeof s->outdated,
+                    "it runs version %s, but " DETOUR_VERSION " is installed",
+                    version);
+    else if (maps && (strstr(maps, "/nbdkit-detour-plugin.so (deleted)") ||
+                      strstr(maps, "/detour-proxy (deleted)")))
+        field_print(s->outdated, sizeof s->outdated,
+                    "its program was replaced or removed after it started");
+}
+
 static int
 paint(struct picture *p, const struct ctl *c, uint64_t now_ms)
 {
@@ -175,11 +195,13 @@ paint(struct picture *p, const struct ctl *c, uint64_t now_ms)
     if (err == 0)
         err = picture_processes(p, paths, c->n, now_ms);
     free(paths);
-    for (size_t i = 0; err == 0 && i < c->n; i++)
+    for (size_t i = 0; err == 0 && i < c->n; i++) {
         picture_heard(&p->processes[i],
                       c->calls[i].status == 200 ? json_incref(c->calls[i].reply)
                                                 : NULL,
                       c->calls[i].error, now_ms);
+        note_old_code(&p->processes[i]);
+    }
     return err;
 }
 

@@ -26,7 +26,7 @@ struct ctl {
     struct config *config; /* NULL: without one, as with --rundir */
     const char *client;    /* or NULL */
     bool json, follow;
-    bool force;                       /* reserve's */
+    bool force;                       /* drain's, reserve's */
     bool brief, full;                 /* --brief, --long */
     bool overwrite;                   /* prove's */
     unsigned for_s;                   /* redirect's; 0: until return */

@@ -8,6 +8,7 @@
 #include "ctl/ctl_colour.h"
 #include "ctl/ctl_print.h"
 #include "health/judge/fields.h"
+#include "health/judge/judge.h"
 #include "health/judge/names.h"
 
 enum column {
@@ -287,6 +288,13 @@ print_summary(FILE *f, const struct ctl *c, const json_t *causes,
         fprintf(f, ", %zu without a plugin", unused);
     if (!c->client)
         fprintf(f, "; %zu offered to peers", offered);
+    for (size_t i = 0; i < c->n; i++) {
+        json_auto_t *hosts = judge_carried(c->calls[i].reply, c->lun);
+        char names[NAMES_TEXT_MAX];
+
+        if (json_array_size(hosts) > 0)
+            fprintf(f, "; carrying the I/O of %s", names_print(hosts, names));
+    }
     fputs(".\n", f);
 }
 

@@ -21,14 +21,14 @@
 
 static json_t *
 ask_at(const struct config *c, const char *host, const char *address,
-       FILE *errors)
+       const char *path, FILE *errors)
 {
     char origin[CTL_ORIGIN_MAX];
     struct ctl_call call = {
         .origin = origin,
         .config = c,
         .method = "GET",
-        .path = "/cluster",
+        .path = path,
         .timeout_ms = CLUSTER_TIMEOUT_MS,
         .max_bytes = CTL_LARGE_REPLY_MAX,
     };
@@ -41,20 +41,24 @@ ask_at(const struct config *c, const char *host, const char *address,
     ctl_call_fini(&call);
     if (call.status == 200 && field_is(answer, "cluster", c->cluster_name))
         return answer;
-    fprintf(errors, "detourctl: %s at %s: %s\n", host, origin,
-            call.status == 200 ? "answered for another cluster" : call.error);
+    if (errors)
+        fprintf(errors, "detourctl: %s at %s: %s\n", host, origin,
+                call.status == 200 ? "answered for another cluster"
+                                   : call.error);
     json_decref(answer);
     return NULL;
 }
 
-static json_t *
-ask_host(const struct config *c, const struct config_host *at, const char *name,
-         FILE *errors)
+json_t *
+ctl_cluster_ask_host(const struct config *c, const struct config_host *host,
+                     const char *path, FILE *errors)
 {
+    const struct config_host *at =
+        host == c->self ? ctl_health_of(c, host) : host;
     json_t *answer = NULL;
 
     for (size_t i = 0; !answer && i < at->naddresses; i++)
-        answer = ask_at(c, name, at->addresses[i], errors);
+        answer = ask_at(c, host->name, at->addresses[i], path, errors);
     return answer;
 }
 
@@ -68,10 +72,10 @@ ctl_cluster_ask(const struct config *c, FILE *errors)
         fprintf(stderr, "detourctl: %s: %s\n", c->file, why);
         return NULL;
     }
-    answer = ask_host(c, ctl_health_of(c, c->self), c->self->name, errors);
+    answer = ctl_cluster_ask_host(c, c->self, "/cluster", errors);
     for (size_t i = 0; !answer && i < c->nhosts; i++)
         if (&c->hosts[i] != c->self)
-            answer = ask_host(c, &c->hosts[i], c->hosts[i].name, errors);
+            answer = ctl_cluster_ask_host(c, &c->hosts[i], "/cluster", errors);
     return answer;
 }
 
@@ -222,6 +226,13 @@ ctl_cluster_print(FILE *f, json_t *cluster, bool brief)
             fprintf(f, "host %s: %s\n", field_text(host, "host"),
                     field_has(host, "error") ? field_text(host, "error")
                                              : "no recent response");
+    json_array_foreach(hosts, i, host) {
+        char names[NAMES_TEXT_MAX];
+
+        if (*overview_carried(cluster, host, names))
+            fprintf(f, "host %s carries the I/O of %s\n",
+                    field_text(host, "host"), names);
+    }
     print_causes(f, cluster);
     print_trouble(f, hosts, rows, brief);
 }

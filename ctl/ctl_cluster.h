@@ -17,6 +17,11 @@
  */
 json_t *ctl_cluster_ask(const struct config *c, FILE *errors);
 
+/* ctl_cluster_ask_host - the same for path at one host; errors may be NULL. */
+json_t *ctl_cluster_ask_host(const struct config *c,
+                             const struct config_host *host, const char *path,
+                             FILE *errors);
+
 /* ctl_cluster_print - the matrix of LUNs and hosts, one message for each cause,
  * and a line for each LUN and host with a fault.  brief omits the lines that a
  * cause explains.

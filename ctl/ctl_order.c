@@ -1,110 +1,324 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* detourctl's commands that make processes do something. */
+/* detourctl's commands that make processes act, and the check of the result. */
 #include "ctl/ctl_order.h"
 
 #include <stdio.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/printable.h"
+#include "ctl/ctl_stranded.h"
+#include "ctl/system/text.h"
+#include "health/judge/judge.h"
+#include "health/judge/fields.h"
+#include "health/judge/names.h"
+#include "health/judge/outlook.h"
 
 /* One router ends, and another begins. */
 #define RELOAD_MS 9000
+/* For the result of a command; a route change may have to fence. */
+#define OUTCOME_MS 10000
+#define POLL_MS    50
+/* By then, what hosts report about each other includes the drain. */
+#define NEWS_S 2
 
-static void
-print_outcome(const struct ctl *c, const struct ctl_call *call)
+/* Has the process with this status done it?  Either way *text is its state. */
+typedef bool outcome(const struct ctl *c, const json_t *status, char **text);
+
+/* ---- outcomes ------------------------------------------------------------ */
+
+static bool
+is_redirected(const struct ctl *c, const json_t *status, char **text)
 {
-    if (call->status == 200)
-        printf("%s: %s: done\n", ctl_base_name(call->socket_path), c->command);
-    else
-        ctl_print_failure(call);
+    const json_t *route = json_object_get(status, "route");
+    const char *peer = field_text(route, "peer");
+
+    if (field_is(route, "phase", "redirected") &&
+        json_is_true(json_object_get(route, "manual")) &&
+        (!c->host || strcmp(c->host, peer) == 0)) {
+        *text = text_format("redirected through %s", peer);
+        return true;
+    }
+    *text =
+        text_format("the redirect has not happened; the route is %s%s%s: "
+                    "see detourctl peers",
+                    field_text(route, "phase"), *peer ? " through " : "", peer);
+    return false;
 }
 
-/* Sends the command to all that were gathered.  Who did not answer a moment
- * ago is asked as well: it may have been busy. */
+static bool
+has_returned(const struct ctl *c, const json_t *status, char **text)
+{
+    const json_t *route = json_object_get(status, "route");
+    bool free = !json_is_true(json_object_get(route, "manual")) &&
+                !json_is_true(json_object_get(route, "latched"));
+    bool local = field_is(route, "phase", "local");
+
+    (void)c;
+    if (free && local)
+        *text = text_format("on the local paths");
+    else if (free && !outlook_has_paths(status))
+        *text = text_format("still %s: all paths are down. Failback is "
+                            "automatic once they work.",
+                            field_text(route, "phase"));
+    else
+        *text = text_format("has not failed back; the route is %s: see "
+                            "detourctl status --long",
+                            field_text(route, "phase"));
+    return free && (local || !outlook_has_paths(status));
+}
+
+static bool
+is_cleared(const struct ctl *c, const json_t *status, char **text)
+{
+    bool waits = text_has(
+        json_object_get(json_object_get(status, "route"), "suspects"), c->host);
+
+    *text = text_format("%s for writes of %s",
+                        waits ? "still waits" : "does not wait", c->host);
+    return !waits;
+}
+
+static bool
+is_reloaded(const struct ctl *c, const json_t *status, char **text)
+{
+    (void)c;
+    (void)status; /* the plugin replies when it is done */
+    *text = text_format("the configuration is applied");
+    return true;
+}
+
+static bool
+all_drain(const struct ctl *c, const json_t *status, bool on)
+{
+    const json_t *lun;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "luns"), i, lun)
+        if ((!c->lun || field_is(lun, "lun", c->lun)) &&
+            json_is_true(json_object_get(lun, "draining")) != on)
+            return false;
+    return true;
+}
+
+static bool
+is_drained(const struct ctl *c, const json_t *status, char **text)
+{
+    json_auto_t *hosts = judge_carried(status, c->lun);
+    bool done = all_drain(c, status, true) && json_array_size(hosts) == 0;
+    char names[NAMES_TEXT_MAX];
+
+    *text = done
+                ? text_format("drained; no peer's I/O passes through this host")
+                : text_format("not drained yet; it carries the I/O of %s",
+                              names_print(hosts, names));
+    return done;
+}
+
+static bool
+is_undrained(const struct ctl *c, const json_t *status, char **text)
+{
+    bool done = all_drain(c, status, false);
+
+    *text = text_format(done ? "accepts peers again" : "is still draining");
+    return done;
+}
+
+/* ---- sending ------------------------------------------------------------- */
+
+/* A process that did not answer a moment ago is asked too: it may have been
+ * busy. */
 static int
 post(struct ctl *c, const char *path, json_t *body)
 {
-    int result = CTL_AS_WANTED;
-
     for (size_t i = 0; i < c->n; i++) {
         ctl_call_fini(&c->calls[i]);
         c->calls[i].method = "POST";
         c->calls[i].path = path;
         c->calls[i].body = body;
     }
-    if (ctl_ask(c->calls, c->n) < 0)
-        return CTL_CANNOT;
-    for (size_t i = 0; i < c->n; i++) {
-        if (c->calls[i].status != 200)
-            result = CTL_NOT_AS_WANTED;
-        if (!c->json)
-            print_outcome(c, &c->calls[i]);
+    return ctl_ask(c->calls, c->n);
+}
+
+/* Returns the process's state.  A call without its outcome becomes a failure. */
+static char *
+await(const struct ctl *c, struct ctl_call *call, outcome *is_done,
+      uint64_t end_ms)
+{
+    const struct timespec pause = clock_timespec(POLL_MS);
+
+    while (call->status == 200) {
+        struct ctl_call ask = {.socket_path = call->socket_path,
+                               .method = "GET",
+                               .path = "/status"};
+        TEXT *text = NULL;
+        bool done = ctl_ask(&ask, 1) == 0 && ask.status == 200 &&
+                    is_done(c, ask.reply, &text);
+
+        ctl_call_fini(&ask);
+        if (done)
+            return text_format("%s", text);
+        if (clock_ms() >= end_ms) {
+            call->status = 409;
+            field_print(call->error, sizeof call->error, "%s",
+                        text ? text : ask.error);
+        }
+        nanosleep(&pause, NULL);
     }
-    return c->json && ctl_print_json(c) < 0 ? CTL_CANNOT : result;
+    return text_format("%s", call->error);
+}
+
+/* Returns a line for each process. */
+static json_t *
+order(struct ctl *c, const char *path, json_t *body, outcome *is_done)
+{
+    json_t *lines = post(c, path, body) == 0 ? json_array() : NULL;
+    uint64_t end_ms = clock_ms() + OUTCOME_MS;
+
+    for (size_t i = 0; lines && i < c->n; i++) {
+        const char *name = ctl_base_name(c->calls[i].socket_path);
+        TEXT *text = await(c, &c->calls[i], is_done, end_ms);
+
+        printable_make(text);
+        text_add(lines, "%.*s: %s", (int)(strlen(name) - strlen(".sock")), name,
+                 text);
+    }
+    return lines;
 }
 
 static int
-run_plugin_command(struct ctl *c, const char *path, json_t *body)
+report(const struct ctl *c, const json_t *lines)
 {
-    if (ctl_gather(c, true, false) < 0)
+    if (!lines || (c->json && ctl_print_json(c) < 0))
         return CTL_CANNOT;
-    return c->n ? post(c, path, body) : ctl_none_found(c, "plugin");
+    TEXT_EACH(line, c->json ? NULL : lines)
+        puts(line);
+    for (size_t i = 0; i < c->n; i++)
+        if (c->calls[i].status != 200)
+            return CTL_NOT_AS_WANTED;
+    return CTL_AS_WANTED;
 }
+
+static int
+run(struct ctl *c, const char *path, json_t *body, outcome *is_done)
+{
+    bool proxy = is_done == is_undrained;
+    json_auto_t *lines = NULL;
+
+    if (ctl_gather(c, !proxy, proxy) < 0)
+        return CTL_CANNOT;
+    if (c->n == 0)
+        return ctl_none_found(c, proxy ? "proxy" : "plugin");
+    for (size_t i = 0; is_done == is_reloaded && i < c->n; i++)
+        c->calls[i].timeout_ms = RELOAD_MS;
+    lines = order(c, path, body, is_done);
+    return report(c, lines);
+}
+
+/* ---- commands ------------------------------------------------------------ */
 
 int
 ctl_order_redirect(struct ctl *c)
 {
-    json_t *body = json_pack("{s:s*, s:o*}", "peer", c->host, "for_s",
-                             c->for_s ? json_integer(c->for_s) : NULL);
-    int result = run_plugin_command(c, "/redirect", body);
+    json_auto_t *body = json_pack("{s:s*, s:o*}", "peer", c->host, "for_s",
+                                  c->for_s ? json_integer(c->for_s) : NULL);
 
-    json_decref(body);
-    return result;
+    return run(c, "/redirect", body, is_redirected);
 }
 
 int
 ctl_order_confirm_dead(struct ctl *c)
 {
-    json_t *body = json_pack("{s:s}", "host", c->host);
-    int result = run_plugin_command(c, "/confirm-dead", body);
+    json_auto_t *body = json_pack("{s:s}", "host", c->host);
 
-    json_decref(body);
-    return result;
+    return run(c, "/confirm-dead", body, is_cleared);
 }
 
 int
 ctl_order_return(struct ctl *c)
 {
-    return run_plugin_command(c, "/return", NULL);
+    return run(c, "/return", NULL, has_returned);
 }
 
 int
 ctl_order_reload(struct ctl *c)
 {
-    if (ctl_gather(c, true, false) < 0)
-        return CTL_CANNOT;
-    for (size_t i = 0; i < c->n; i++)
-        c->calls[i].timeout_ms = RELOAD_MS;
-    return c->n ? post(c, "/reload", NULL) : ctl_none_found(c, "plugin");
-}
-
-static int
-run_proxy_command(struct ctl *c, const char *path)
-{
-    json_t *body = json_pack("{s:s*}", "lun", c->lun);
-    int result = CTL_CANNOT;
-
-    if (ctl_gather(c, false, true) >= 0)
-        result = c->n ? post(c, path, body) : ctl_none_found(c, "proxy");
-    json_decref(body);
-    return result;
-}
-
-int
-ctl_order_drain(struct ctl *c)
-{
-    return run_proxy_command(c, "/drain");
+    return run(c, "/reload", NULL, is_reloaded);
 }
 
 int
 ctl_order_undrain(struct ctl *c)
 {
-    return run_proxy_command(c, "/undrain");
+    json_auto_t *body = json_pack("{s:s*}", "lun", c->lun);
+
+    return run(c, "/undrain", body, is_undrained);
+}
+
+/* Returns whether the drain must not be: the proxy's call then says why. */
+static bool
+refuses(struct ctl *c, const json_t *proxy, json_t *silent, json_t *lines)
+{
+    json_auto_t *hosts = ctl_stranded(c, proxy, silent);
+    struct ctl_call *call = &c->calls[0];
+    char names[NAMES_TEXT_MAX];
+
+    if (json_array_size(hosts) == 0)
+        return false;
+    names_print(hosts, names);
+    printable_make(names);
+    if (c->force) {
+        fprintf(stderr,
+                "detourctl: warning: the VMs of %s stall: they have no other "
+                "route\n",
+                names);
+        return false;
+    }
+    call->status = 409;
+    field_print(call->error, sizeof call->error,
+                "not drained: the VMs of %s would stall, because they have no "
+                "other route. Restore the paths there or another peer, migrate "
+                "the VMs, or use --force.",
+                names);
+    json_array_clear(lines);
+    text_add(lines, "proxy: %s", call->error);
+    return true;
+}
+
+/* Two hosts that drain at once each count on the other.  So the question is
+ * asked again afterwards, and the drain is undone if the answer has changed. */
+int
+ctl_order_drain(struct ctl *c)
+{
+    json_auto_t *body = json_pack("{s:s*}", "lun", c->lun);
+    json_auto_t *silent = json_array(), *lines = json_array();
+    json_auto_t *before = NULL, *carried = NULL;
+    sigset_t ends;
+
+    if (ctl_gather(c, false, true) < 0)
+        return CTL_CANNOT;
+    if (c->n == 0)
+        return ctl_none_found(c, "proxy");
+    if (c->calls[0].status != 200 && !c->force) {
+        text_add(lines, "proxy: not drained: %s", c->calls[0].error);
+        return report(c, lines);
+    }
+    before = json_incref(c->calls[0].reply);
+    if (refuses(c, before, silent, lines))
+        return report(c, lines);
+    ctl_hold_signals(&ends);
+    json_decref(lines);
+    lines = order(c, "/drain", body, is_drained);
+    carried = judge_carried(before, c->lun);
+    if (lines && !c->force && json_array_size(carried) > 0) {
+        struct ctl_call undo = {.socket_path = c->calls[0].socket_path,
+                                .method = "POST",
+                                .path = "/undrain",
+                                .body = body};
+
+        ctl_pause(&ends, NEWS_S);
+        if (refuses(c, before, silent, lines))
+            ctl_ask(&undo, 1);
+        ctl_call_fini(&undo);
+    }
+    return report(c, lines);
 }

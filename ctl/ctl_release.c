@@ -65,16 +65,19 @@ own_users(struct leave *l)
     if (ctl_gather(c, true, true) < 0)
         return -1;
     for (size_t i = 0; i < c->n; i++)
-        printf("%s: %s is running here: stop and disable it\n",
-               c->config->self->name, ctl_base_name(c->calls[i].socket_path));
+        printf("%s: %s is running here%s\n", c->config->self->name,
+               ctl_base_name(c->calls[i].socket_path),
+               c->calls[i].status == 200 ? ": stop and disable it"
+                                         : ", or was killed: stop and disable "
+                                           "it, and remove that socket");
     return (int)c->n;
 }
 
 static json_t *
-other_users(const struct leave *l, FILE *errors)
+other_users(const struct leave *l)
 {
     const struct config *c = l->ctl->config;
-    json_t *cluster = ctl_cluster_ask(c, errors);
+    json_t *cluster = ctl_cluster_ask(c, NULL);
     json_t *users = release_users(c, l->lun, cluster, l->off);
 
     json_decref(cluster);
@@ -114,7 +117,6 @@ no_proxy_serves(const struct leave *l)
 static bool
 is_unused(struct leave *l)
 {
-    FILE *errors = fopen("/dev/null", "we"); /* told once for each host */
     json_t *users = NULL, *user;
     unsigned left = USERS_S;
     sigset_t ends;
@@ -126,9 +128,9 @@ is_unused(struct leave *l)
     ctl_hold_signals(&ends);
     if (judge_too_large(l->ctl->config, 0, why, sizeof why))
         own = failed("%s", why);
-    while (errors && own == 0) {
+    while (own == 0) {
         json_decref(users);
-        users = other_users(l, errors);
+        users = other_users(l);
         if (!users || json_array_size(users) == 0 || left-- == 0 ||
             !ctl_pause(&ends, 1))
             break;
@@ -138,8 +140,6 @@ is_unused(struct leave *l)
                field_text(user, "reason"), field_text(user, "advice"));
     unused = own == 0 && users && json_array_size(users) == 0;
     json_decref(users);
-    if (errors)
-        fclose(errors);
     return unused && no_proxy_serves(l);
 }
 
@@ -259,8 +259,13 @@ leave(struct leave *l)
         return failed("%s: %s", l->lun->name, strerror(errno));
     result = give_back(l, lun);
     lun_destroy(lun, clock_ms() + 1000);
-    if (result == CTL_AS_WANTED)
-        (void)reserve_file_remove(opt.statedir, opt.name);
+    if (result != CTL_AS_WANTED)
+        return result;
+    (void)reserve_file_remove(opt.statedir, opt.name);
+    if (l->lun->nhosts > 1)
+        printf("Before detour starts again on other hosts, remove "
+               "%s/%s@.reserved there.\n",
+               opt.statedir, opt.name);
     return result;
 }
 

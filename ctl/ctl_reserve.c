@@ -6,11 +6,14 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "lun/paths/configured.h"
 #include "ctl/release.h"
+#include "ctl/system/text.h"
+#include "ctl/system/users.h"
 #include "lun/keys/key.h"
 #include "lun/keys/reserve_rule.h"
 
@@ -18,6 +21,7 @@
 #define LUN_MS 30000
 /* A host without reserve = never restores the reservation within this time. */
 #define RESTORED_S 3
+#define USERS_NAMED 8
 
 struct task {
     struct ctl *ctl;
@@ -78,6 +82,21 @@ print_hosts(const struct lun_options *opt, uint32_t set)
     printf("\n");
 }
 
+static bool
+has_direct_users(const struct task *t)
+{
+    struct users *all = users_create("");
+    json_auto_t *users = users_of(all, t->opt.device);
+    TEXT *names = text_join(users, USERS_NAMED);
+
+    users_destroy(all);
+    if (json_array_size(users) > 0)
+        printf("%s: not reserved: in use without detour by %s\nTheir writes "
+               "could fail. Move them to detour, or use --force.\n",
+               t->opt.name, names);
+    return json_array_size(users) > 0;
+}
+
 static int
 reserve(struct task *t)
 {
@@ -97,6 +116,8 @@ reserve(struct task *t)
                "the LUN, use --force.\n");
         return CTL_NOT_AS_WANTED;
     }
+    if (!t->ctl->force && has_direct_users(t))
+        return CTL_NOT_AS_WANTED;
     err = lun_register(t->lun, t->end_ms);
     if (err)
         return fail(t->ctl, err);
@@ -194,7 +215,18 @@ prune(struct task *t)
             printf("%s: removed the keys of host number %u\n", t->opt.name,
                    host);
     }
-    return err ? fail(t->ctl, err) : CTL_AS_WANTED;
+    if (!err) {
+        sleep(RESTORED_S);
+        err = ctl_reserve_look(t->lun, &t->reserved, &t->keys,
+                               clock_ms() + LUN_MS);
+    }
+    if (err)
+        return fail(t->ctl, err);
+    if (next_former_host(t, 0))
+        return refuse(t->ctl, CTL_NOT_AS_WANTED,
+                      "a host that detour.conf does not list has registered "
+                      "again: stop detour there, or add the host to the file");
+    return CTL_AS_WANTED;
 }
 
 static int

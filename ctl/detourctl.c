@@ -91,7 +91,7 @@ static const struct command {
     {"redirect", ctl_order_redirect, 1, 2, PLUGINS | FOR, false},
     {"return", ctl_order_return, 1, 1, PLUGINS, false},
     {"reload", ctl_order_reload, 0, 1, PLUGINS, false},
-    {"drain", ctl_order_drain, 0, 1, PROCESSES, false},
+    {"drain", ctl_order_drain, 0, 1, PROCESSES | FORCE, false},
     {"undrain", ctl_order_undrain, 0, 1, PROCESSES, false},
     {"confirm-dead", ctl_order_confirm_dead, 1, 2, PLUGINS, true},
     {"gone", ctl_gone, 1, HOSTS_MAX, JSON | FOLLOW | WAIT | OFF_IF | LUN | ANY,
@@ -186,7 +186,8 @@ static const char usage[] =
     "restarted\n"
     "  --off-if COMMAND     gone: HOST is powered off if COMMAND HOST "
     "succeeds\n"
-    "  --force              reserve: also if hosts have not registered\n"
+    "  --force              drain, reserve: also if VMs may stall or get "
+    "errors\n"
     "  --overwrite          prove: allow the LUN's data to be destroyed\n"
     "  --yes                init: apply the changes without asking\n"
     "  --dry-run            init: only show the changes\n"

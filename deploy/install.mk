@@ -27,6 +27,7 @@ install: all
 
 # What install would put there now; configuration and state stay.
 uninstall: all
+	DESTDIR=$(DESTDIR) deploy/ha/vm-hook --detach
 	rm -rf $(BUILD)/installed
 	$(MAKE) --silent install DESTDIR=$(abspath $(BUILD))/installed
 	cd $(BUILD)/installed && find . ! -type d -printf '$(DESTDIR)/%P\n' | xargs rm -fv

@@ -168,6 +168,7 @@ check_run(const char *file, const char *sysroot, bool json, FILE *f)
         check_certs(&k);
         check_multipath(&k);
         check_host(&k);
+        check_parts(&k);
         check_networks(&k);
         check_devices(&k);
         check_processes(&k);

@@ -104,6 +104,8 @@ void check_certs(struct check *k);
 void check_multipath(struct check *k);
 /* check_host - sysctls, transports, nbdkit. */
 void check_host(struct check *k);
+/* check_parts - the installed files, links and sockets that a VM needs. */
+void check_parts(struct check *k);
 /* check_networks - several ways that lead over one network interface. */
 void check_networks(struct check *k);
 /* check_devices - each LUN's device; learns its identity. */

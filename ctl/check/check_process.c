@@ -113,18 +113,9 @@ judge_peers(const struct speaker *s, const struct check_lun *l,
     }
 }
 
-/* Only who has just begun knows what is installed. */
 static void
-judge_version(struct check *k, const char *process, const json_t *answer)
+judge_host(struct check *k, const char *process, const json_t *answer)
 {
-    const char *version = field_text(answer, "version");
-
-    if (strcmp(version, DETOUR_VERSION) != 0)
-        check_add(k, CHECK_WARNING, process,
-                  "Restart the process. VMs on a plugin's socket need a "
-                  "reconnect delay for that.",
-                  "runs version %s, but %s is installed.", version,
-                  DETOUR_VERSION);
     if (!field_is(answer, "host", k->config->self->name))
         check_add(k, CHECK_PROBLEM, process, "Restart the process.",
                   "was started as host %s, but this host is %s.",
@@ -139,7 +130,7 @@ look_at(struct check *k, const char *process, const json_t *answer)
     json_t *one;
     size_t i;
 
-    judge_version(k, process, answer);
+    judge_host(k, process, answer);
     if (field_is(answer, "process", "plugin")) {
         l = look_at_lun(&plugin, json_object_get(answer, "lun_status"));
         if (l)

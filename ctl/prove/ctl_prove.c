@@ -104,8 +104,9 @@ print_end(struct report *r, enum prove_end end, const char *why)
     return r->count[PROVE_FAIL] > 0 ? CTL_NOT_AS_WANTED : CTL_AS_WANTED;
 }
 
-/* For this host, and those that have a copy. */
-static void
+/* For this host, and those that have a copy.  Returns false if the state
+ * directory refuses it. */
+static bool
 keep(const struct ctl *c, const struct report *r)
 {
     const char *dir = c->config ? c->config->statedir : NULL;
@@ -129,6 +130,7 @@ keep(const struct ctl *c, const struct report *r)
               "the LUN RESETs that this array needs; run the command as root "
               "on a host with detour.conf\n",
               stderr);
+    return !err;
 }
 
 /* ---- the command --------------------------------------------------------- */
@@ -175,6 +177,7 @@ ctl_prove(struct ctl *c)
     char why[PROVE_TEXT] = "";
     enum prove_end end;
     sigset_t ends;
+    bool kept;
     int result = CTL_CANNOT;
 
     log_init("detourctl", LOG_LEVEL_ERROR);
@@ -183,9 +186,10 @@ ctl_prove(struct ctl *c)
     ctl_hold_signals(&ends);
     opt.stop_fd = signalfd(-1, &ends, SFD_CLOEXEC | SFD_NONBLOCK);
     end = prove_run(&opt, why);
-    if (end == PROVE_DONE)
-        keep(c, &r);
+    kept = end != PROVE_DONE || keep(c, &r);
     result = print_end(&r, end, why);
+    if (!kept && result == CTL_AS_WANTED)
+        result = CTL_CANNOT;
     if (opt.stop_fd >= 0)
         close(opt.stop_fd);
 out:

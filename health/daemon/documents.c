@@ -114,6 +114,16 @@ outlooks(const struct picture *p, const json_t *checks,
     return a;
 }
 
+static json_t *
+carried(const struct picture *p, const struct moment *now)
+{
+    const struct picture_source *s = picture_find(p, "proxy");
+
+    return judge_carried(
+        s && !picture_silent(s, PICTURE_SILENT_MS, now->ms) ? s->answer : NULL,
+        NULL);
+}
+
 json_t *
 documents_status(const struct picture *p, const struct moment *now)
 {
@@ -125,15 +135,16 @@ documents_status(const struct picture *p, const struct moment *now)
         return NULL;
     }
     return json_pack(
-        "{s:s, s:s, s:s, s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:f}",
+        "{s:s, s:s, s:s, s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
+        "s:f}",
         "cluster", p->config->cluster_name, "host", p->config->self->name,
         "version", DETOUR_VERSION, "time", time_text(now->wall), "status",
         level_name(judge_worst(checks, NULL)), "causes",
         causes(p, checks, NULL, now), "outlook", outlooks(p, checks, now),
         "luns", luns, "checks", checks, "processes", processes(p, now),
         "devices", p->devices ? json_incref(p->devices) : json_array(),
-        "certificates", certificates(p), "redirect_alarm_s",
-        p->config->health.redirect_alarm / 1000.0);
+        "certificates", certificates(p), "carries", carried(p, now),
+        "redirect_alarm_s", p->config->health.redirect_alarm / 1000.0);
 }
 
 /* ---- /health ----------------------------------------------------------- */

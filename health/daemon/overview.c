@@ -74,6 +74,34 @@ cell_at(const json_t *lun, const json_t *host)
                            field_text(host, "host"));
 }
 
+static const char *
+carried_by(const json_t *host, const json_t *luns, char *text)
+{
+    const json_t *own =
+        json_object_get(json_object_get(host, "answer"), "carries");
+    json_auto_t *names = json_array();
+    json_t *one, *cell;
+    const char *name;
+    size_t i;
+
+    json_array_foreach(own, i, one)
+        if (json_is_true(json_object_get(host, "answers")) &&
+            json_is_string(one))
+            names_add(names, json_string_value(one));
+    json_array_foreach(luns, i, one)
+        json_object_foreach(json_object_get(one, "hosts"), name, cell)
+            if (field_is(cell, "state", "redirected") &&
+                field_is(cell, "peer", field_text(host, "host")))
+                names_add(names, name);
+    return names_print(names, text);
+}
+
+const char *
+overview_carried(const json_t *cluster, const json_t *host, char *text)
+{
+    return carried_by(host, json_object_get(cluster, "luns"), text);
+}
+
 static bool
 is_fault(const json_t *cell)
 {
@@ -87,12 +115,14 @@ faults_of(const json_t *one, const json_t *across)
 {
     bool is_host = field_has(one, "host");
     const json_t *other;
-    char *text = NULL;
+    char *text = NULL, carried[NAMES_TEXT_MAX];
     size_t len, i;
     FILE *f = open_memstream(&text, &len);
 
     if (!f)
         return NULL;
+    if (is_host)
+        fputs(carried_by(one, across, carried), f);
     if (is_host && is_fault(one))
         fprintf(f, "%s,", field_text(one, "status"));
     json_array_foreach(across, i, other) {

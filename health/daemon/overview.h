@@ -17,6 +17,14 @@
  * once, and so do the hosts that do not answer. */
 json_t *overview_causes(const json_t *cluster);
 
+/* overview_carried - the hosts whose I/O passes through host, an entry of hosts,
+ * by its own word or by theirs.
+ *
+ * returns: text, which has room for NAMES_TEXT_MAX bytes; "": none
+ */
+const char *overview_carried(const json_t *cluster, const json_t *host,
+                             char *text);
+
 /* overview_matrix - LUNs by hosts:
  *
  *   {"columns": [{"names", "members": entries of hosts}],

@@ -191,11 +191,12 @@ write_count(FILE *f, const json_t *group, const char *plural)
 }
 
 static void
-write_host_head(FILE *f, const json_t *column)
+write_host_head(FILE *f, const json_t *cluster, const json_t *column)
 {
     const json_t *hosts = json_object_get(column, "members");
     const json_t *host = json_array_get(hosts, 0);
     bool single = json_array_size(hosts) == 1;
+    char carried[NAMES_TEXT_MAX];
 
     html(f, "<th scope=\"col\">");
     if (single && field_has(host, "url"))
@@ -206,6 +207,9 @@ write_host_head(FILE *f, const json_t *column)
     write_count(f, column, "hosts");
     html(f, " ");
     mark(f, level(host), level(host));
+    if (*overview_carried(cluster, host, carried))
+        html(f, "<br><small class=\"text\">carrying the I/O of %s</small>",
+             carried);
     if (single && !json_is_true(json_object_get(host, "answers"))) {
         html(f, "<br><small class=\"text\">last response ");
         tell(f, host, field_has(host, "age_s") ? "{age_s} ago" : "never");
@@ -224,7 +228,8 @@ write_matrix(FILE *f, const json_t *cluster)
 
     html(f, "<h2>LUNs and hosts</h2>\n<div class=\"scroll\">"
             "<table class=\"matrix\">\n<tr><th scope=\"col\">LUN</th>");
-    field_each(f, columns, write_host_head);
+    json_array_foreach(columns, i, cell)
+        write_host_head(f, cluster, cell);
     html(f, "</tr>\n");
     json_array_foreach(json_object_get(matrix, "rows"), i, row) {
         html(f, "<tr><th scope=\"row\">");

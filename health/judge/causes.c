@@ -165,6 +165,7 @@ title(const json_t *check)
         {"peers", "Peer fault on "},
         {"proxy", "The proxy does not serve "},
         {"configuration", "Outdated configuration for "},
+        {"version", "Old code in "},
         {"certificate", "TLS file "},
     };
 

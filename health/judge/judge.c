@@ -11,6 +11,7 @@
 #include "common/config/config_show.h"
 #include "common/device_record.h"
 #include "health/judge/fields.h"
+#include "health/judge/names.h"
 
 /* Where checks are being written to. */
 struct bench {
@@ -422,6 +423,20 @@ check_plugin(struct bench *b, const json_t *answer)
 
 /* ---- the proxy --------------------------------------------------------- */
 
+json_t *
+judge_carried(const json_t *proxy, const char *lun)
+{
+    json_t *hosts = json_array(), *share, *session;
+    size_t i, j;
+
+    json_array_foreach(json_object_get(proxy, "luns"), i, share)
+        json_array_foreach(json_object_get(share, "sessions"), j, session)
+            if ((!lun || field_is(share, "lun", lun)) &&
+                json_array_size(json_object_get(session, "connections")) > 0)
+                names_add(hosts, field_text(session, "host"));
+    return hosts;
+}
+
 static void
 check_proxy(struct bench *b, const json_t *answer)
 {
@@ -561,6 +576,15 @@ check_process(struct bench *b, const struct picture_source *s)
     add(b, &c);
     if (silent)
         return;
+    if (s->outdated[0])
+        add(b,
+            &(struct check){.aspect = "version",
+                            .level = LEVEL_WARN,
+                            .reason = s->outdated,
+                            .advice = "Restart its unit. VMs on a plugin's "
+                                      "socket need a reconnect delay for that.",
+                            .later = true,
+                            .since_s = -1});
     check_configuration(b, c.lun, s->answer);
     if (is_proxy(s))
         check_proxy(b, s->answer);

@@ -84,4 +84,11 @@ bool judge_is_stuck(const json_t *plugin);
 bool judge_too_large(const struct config *c, size_t plugins, char *why,
                      size_t room);
 
+/* judge_carried - the hosts whose I/O passes through the proxy with this
+ * status, for lun or (NULL) for any LUN.
+ *
+ * returns: a new list of names (names.h); NULL without memory
+ */
+json_t *judge_carried(const json_t *proxy, const char *lun);
+
 #endif

@@ -118,8 +118,8 @@ verdict_of(const json_t *plugin)
     return json_object_get(json_object_get(plugin, "lun_status"), "verdict");
 }
 
-static bool
-has_paths(const json_t *plugin)
+bool
+outlook_has_paths(const json_t *plugin)
 {
     const json_t *verdict = verdict_of(plugin);
 
@@ -143,7 +143,7 @@ kind_of_stall(const json_t *plugin)
 {
     const struct peers o = count_peers(plugin);
 
-    if (has_paths(plugin))
+    if (outlook_has_paths(plugin))
         return OUTLOOK_QUEUED;
     if (never_reached(plugin))
         return OUTLOOK_NEVER_OPENED;
@@ -153,7 +153,7 @@ kind_of_stall(const json_t *plugin)
 static enum outlook_kind
 kind_of_redirect(const json_t *plugin, const json_t *route)
 {
-    if (!has_paths(plugin))
+    if (!outlook_has_paths(plugin))
         return OUTLOOK_PATHS_DOWN;
     if (json_is_true(json_object_get(route, "manual")))
         return OUTLOOK_MANUAL;

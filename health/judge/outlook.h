@@ -48,4 +48,7 @@ void outlook_describe(enum outlook_kind kind, const json_t *plugins,
  */
 bool outlook(const json_t *plugin, char *text, size_t len);
 
+/* outlook_has_paths - do the local paths of the plugin with this status work? */
+bool outlook_has_paths(const json_t *plugin);
+
 #endif

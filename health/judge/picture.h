@@ -47,6 +47,7 @@ struct picture_source {
     uint64_t asked_ms;    /* when that was asked for; 0: never */
     uint64_t answered_ms; /* when that came; 0: never */
     char error[300];      /* why there was none the last time; "": there was */
+    char outdated[160];   /* why it is not what is installed; "": it is */
     struct history stall_ms, probe_us;
 };
 

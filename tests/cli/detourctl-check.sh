@@ -352,7 +352,7 @@ made_up '.luns[0].lun_status.orphans = 2'
 finds "writes that were given up" 'vmstore: Abandoned writes on vmstore'
 unmake
 made_up '.version = "0.0"'
-finds "a process of another version" 'proxy: runs version 0.0'
+finds "a process of another version" 'proxy: Old code in proxy: it runs version 0.0'
 unmake
 made_up '.configuration = {digest: "0123456789abcdef"}'
 finds "a process that began with another file" 'proxy: .*started with an older '
@@ -369,6 +369,17 @@ wants=$ROOT/etc/systemd/system/multi-user.target.wants
 mkdir -p "$wants" && touch "$wants/detour-plugin@vmstore.service"
 finds "a plugin that systemd should run" \
     'detour-plugin@vmstore: enabled but not running'
+enabled() { mkdir -p "$wants" && touch "$wants/detour-$1@vmstore.service"; }
+enabled plugin
+finds "a missing socket" 'vmstore: .*/vmstore.nbd is missing'
+enabled device
+finds "a missing block device" 'vmstore: .*/dev/detour/vmstore is missing'
+enabled plugin
+echo '[ "$1" = --version ]' >>"$LAB_DIR/bin/nbdkit"
+finds "a plugin that nbdkit cannot load" 'nbdkit: The plugin could not start again'
+mkdir -p "$ROOT/etc/libvirt/hooks/qemu.d"
+ln -s /usr/sbin/detour-vm-hook "$ROOT/etc/libvirt/hooks/qemu.d/detour"
+finds "a dangling link to the hook" '/etc/libvirt/hooks/qemu.d/detour: The link.s target'
 
 # peer_has WORD - a plugin beside the proxy, and what it knows of b's LUN
 peer_has() {

@@ -12,6 +12,7 @@ ctl=$BUILD/detourctl
 fake=$BUILD/tests/tools/fake-control
 dir=$(mktemp -d "${TMPDIR:-/tmp}/detourctl.XXXXXX") || exit 1
 run=$dir/run
+version=$("$ctl" --version | cut -d " " -f 2)
 
 finish() {
     local pid
@@ -87,7 +88,7 @@ EOF
 plugin() { # LUN CLIENT PHASE VERDICT
     mkdir -p "$dir/plugin-$1-$2"
     cat >"$dir/plugin-$1-$2/status.json" <<EOF
-{"process": "plugin", "pid": 1, "version": "x", "host": "h1", "lun": "$1",
+{"process": "plugin", "pid": 1, "version": "$version", "host": "h1", "lun": "$1",
  "client": "$2", "uptime_s": 90000.5, "not-in-the-manual": "surprise",
  "route": {"phase": "$3", "since_s": 3.2, "reason": "a reason", "peer": "h2",
            "generation": 5, "manual": false, "suspects": ["h3"]},
@@ -102,7 +103,7 @@ EOF
 proxy() { # DRAINING STATE
     mkdir -p "$dir/proxy"
     cat >"$dir/proxy/status.json" <<EOF
-{"process": "proxy", "pid": 2, "version": "x", "host": "h1", "uptime_s": 5,
+{"process": "proxy", "pid": 2, "version": "$version", "host": "h1", "uptime_s": 5,
  "draining": $1,
  "luns": [{"lun": "vm1", "state": "$2", "reason": "", "sessions":
              [{"host": "h2", "client": "a", "generation": 4, "age_s": 60,
@@ -263,9 +264,20 @@ ok "a second plugin of the LUN starts" start plugin-vm1-b-c
 plugin vm2 a local good
 ok "a plugin of another LUN starts" start plugin-vm2-a
 
+# becomes JQ PROCESS... - their status after the next command
+becomes() {
+    local p
+    for p in "${@:2}"; do
+        jq "$1" "$dir/$p/status.json" >"$dir/$p/next.json"
+    done
+}
+redirected='.route += {phase: "redirected", manual: true}'
+returned='.route += {phase: "local", manual: false}'
+
+becomes "$redirected" plugin-vm1-{a,b-c}
 ask redirect vm1 h2
 ok "redirect" exits 0
-ok "tells each process" says '^plugin-vm1-b-c.sock: redirect: done$'
+ok "tells each process" says '^plugin-vm1-b-c: redirected through h2$'
 ok "reaches the first" logged plugin-vm1-a '/redirect {"peer": "h2"}'
 ok "reaches the second" logged plugin-vm1-b-c '/redirect {"peer": "h2"}'
 ok "reaches no other LUN's" logged plugin-vm2-a ''
@@ -273,23 +285,42 @@ rm -f "$dir"/*/log
 ask redirect vm1
 ok "without a peer none is named" logged plugin-vm1-a '/redirect {}'
 rm -f "$dir"/*/log
+becomes "$returned" plugin-vm1-b-c
 ask --client b-c return vm1
+ok "return reports its outcome" says '^plugin-vm1-b-c: on the local paths$'
 ok "return with a client" logged plugin-vm1-b-c '/return -'
 ok "reaches no other client's" logged plugin-vm1-a ''
 ask return vm9
 ok "return of a LUN that nobody has" exits 1
 ok "says so" complains 'no plugin for LUN vm9 is running'
 printf 'h2 refuses\033' >"$dir/plugin-vm1-a/refuse"
+becomes "$redirected" plugin-vm1-b-c
 ask redirect vm1 h2
 ok "a refusal is not as wanted" exits 1
-ok "and is shown" says '^plugin-vm1-a.sock: h2 refuses\?$'
-ok "others are done all the same" says '^plugin-vm1-b-c.sock: redirect: done$'
+ok "and is shown" says '^plugin-vm1-a: h2 refuses\?$'
+ok "others are done all the same" says '^plugin-vm1-b-c: redirected through h2$'
 rm -f "$dir"/*/refuse
+
+# The plugins accept these commands, and nothing happens.
+"$ctl" --rundir "$run" return vm1 >"$dir/return" &
+returning=$!
+"$ctl" --rundir "$run" confirm-dead h3 >"$dir/confirm" &
+confirming=$!
+ask redirect vm2
+ok "a redirect without its outcome fails" exits 1
+ok "and says so" says '^plugin-vm2-a: the redirect has not happened; the route is local'
+wait "$returning"
+is "so does a return" "$? $(grep -c 'has not failed back' "$dir/return")" "1 2"
+wait "$confirming"
+is "and confirm-dead" "$? $(grep -c 'still waits for writes of h3' "$dir/confirm")" "1 3"
+plugin vm1 a local good
+plugin vm1 b-c local good
 
 rm -f "$dir"/*/log
 ask confirm-dead
 ok "confirm-dead wants a host" exits 2
 ok "and says so" complains 'a host must be named for confirm-dead'
+becomes '.route.suspects = []' plugin-vm1-{a,b-c} plugin-vm2-a
 ask confirm-dead h3
 ok "confirm-dead" exits 0
 ok "reaches each plugin" logged plugin-vm2-a '/confirm-dead {"host": "h3"}'
@@ -302,16 +333,30 @@ ok "reaches no other LUN's" logged plugin-vm1-a ''
 printf 'h3 is not dead: its proxy answers' >"$dir/plugin-vm2-a/refuse"
 ask confirm-dead h3 vm2
 ok "a host that answers is not dead" exits 1
-ok "and that is shown" says '^plugin-vm2-a.sock: h3 is not dead: its proxy answers$'
+ok "and that is shown" says '^plugin-vm2-a: h3 is not dead: its proxy answers$'
 rm -f "$dir"/*/refuse "$dir"/*/log
 
+plugin vm1 a local good
+becomes '.luns[] += {draining: true, sessions: []}' proxy
 ask drain
 ok "drain" exits 0
 ok "reaches the proxy" logged proxy '/drain {}'
 rm -f "$dir"/*/log
+becomes '.luns[].draining = false' proxy
 ask undrain vm1
+ok "undrain reports its outcome" says '^proxy: accepts peers again$'
+proxy false serving
 ok "undrain of one LUN" logged proxy '/undrain {"lun": "vm1"}'
 ok "reaches no plugin" logged plugin-vm1-a ''
+
+jq '.version = "0.1.0"' "$dir/plugin-vm1-a/status.json" >"$dir/new"
+mv "$dir/new" "$dir/plugin-vm1-a/status.json"
+ask status --brief
+ok "status names a plugin that runs old code" \
+    says '^warn: Old code in plugin-vm1-a: it runs version 0.1.0, but'
+ok "and whom the host carries, in its first line" \
+    grep -q 'carrying the I/O of h2\.$' <(head -n 1 "$dir/out")
+plugin vm1 a local good
 
 # ---- settled ----------------------------------------------------------------
 
@@ -435,6 +480,7 @@ ask --for 1m return vm1
 ok "return has no time" complains 'for does not apply to return'
 ask --for 25h redirect vm1
 ok "so is more than a day" exits 2
+becomes "$redirected" plugin-vm1-{a,b-c}
 ask --for 10m redirect vm1 h2
 ok "redirect for ten minutes" exits 0
 ok "the process is told how long" logged plugin-vm1-a \
@@ -445,6 +491,8 @@ rm -f "$dir"/*/log
 printf 'h2 refuses' >"$dir/plugin-vm1-a/refuse"
 ask --for 2h redirect vm1
 ok "a refusal is told" exits 1
+plugin vm1 a local good
+plugin vm1 b-c local good
 ok "and who did not refuse goes on" logged plugin-vm1-b-c \
     '/redirect {"for_s": 7200}'
 rm -f "$dir"/*/refuse "$dir"/*/log
@@ -510,7 +558,7 @@ wait "$plugin_pid" 2>/dev/null
 ask status
 ok "a dead process is not as wanted" exits 1
 ok "and is told" says '^plugin-vm1-a.sock: connection refused: the process has exited$'
-ask return vm1
+ask --client a return vm1
 ok "nor can it be commanded" exits 1
 ok "a dead process' place is taken" start plugin-vm1-a
 stop "$last"

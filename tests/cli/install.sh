@@ -37,7 +37,12 @@ check "make install" to_root install
 is "with the licence and the manual" \
     "$(there | grep -cE '/doc/detour/(LICENSE|README.md|docs/install.md)$')" 3
 rm -r "$dir/root/usr/local/share/doc/detour/docs" # as an older version has it
+hook=$dir/root/etc/libvirt/hooks/qemu.d/detour
+mkdir -p "${hook%/*}" && ln -s /usr/sbin/detour-vm-hook "$hook"
 check "make uninstall" to_root uninstall
+check "leaves no dangling link to the hook" test -x "$hook" -a ! -L "$hook"
+check "but a script that lets VMs start" "$hook" vm started
+rm "$hook"
 is "takes away what it had put there, and nothing else" "$(there)" "$before"
 is "with its folders" "$(find "$dir/root/usr" -name '*detour*')" ""
 

@@ -62,7 +62,7 @@ start_health h1
 causes "a healthy host has no cause" '[]'
 ctl --brief status
 is "the summary" "$rc $(head -n 1 "$dir/out")" \
-    '0 h1: pass. 40 LUNs, 38 local, 2 without a plugin; 40 offered to peers.'
+    '0 h1: pass. 40 LUNs, 38 local, 2 without a plugin; 40 offered to peers; carrying the I/O of h2.'
 is "one row per LUN, in natural order" \
     "$(awk '/^vm/ { print $1 }' "$dir/out" | xargs)" "$(echo vm{1..40})"
 is "a row" "$(grep '^vm7 ' "$dir/out" | xargs)" 'vm7 local good 2/2 1/1 reserved - -'

@@ -11,6 +11,7 @@ chmod 755 "$dir"
 # An address of our own, of the millions that loopback has.
 net=127.$((1 + $$ % 250)).$((1 + $$ / 250 % 250))
 port=10811
+version=$("$BUILD/detourctl" --version | cut -d " " -f 2)
 declare -A PIDS
 
 finish() {
@@ -53,7 +54,7 @@ says() {
 plugin() {
     says "$1" "plugin-$2-$3" "$(
         cat <<END
-{"process": "plugin", "pid": 1, "version": "x", "host": "$1", "lun": "$2",
+{"process": "plugin", "pid": 1, "version": "$version", "host": "$1", "lun": "$2",
  "client": "$3", "uptime_s": 90000.5,
  "route": {"phase": "$4", "since_s": ${5:-3.2}, "reason": "${7:-a reason}",
            "peer": ${8:-null}, "generation": 5, "manual": false,
@@ -79,7 +80,7 @@ END
 proxy() { # HOST [STATE]
     says "$1" proxy "$(
         cat <<END
-{"process": "proxy", "pid": 2, "version": "x", "host": "$1", "uptime_s": 5,
+{"process": "proxy", "pid": 2, "version": "$version", "host": "$1", "uptime_s": 5,
  "draining": false, "connections": 3, "refused": 0, "tls_errors": 0,
  "luns": [{"lun": "vm1", "state": "${2:-serving}", "reason": "as it is",
            "since_s": 4, "draining": false, "fences": 1,

@@ -6,7 +6,8 @@
  *
  * GET /status is answered with DIR/status.json.  A POST is written to DIR/log
  * as "PATH BODY" and answered with 200, or with 409 and the text of
- * DIR/refuse if there is such a file.  GROUP may read its state.  Says "ready" when it listens and ends
+ * DIR/refuse if there is such a file.  After a POST, DIR/next.json becomes the
+ * status if it exists.  GROUP may read its state.  Says "ready" when it listens and ends
  * on SIGTERM. */
 #include <signal.h>
 #include <stdio.h>
@@ -38,7 +39,7 @@ static unsigned
 handle(void *opaque, const char *method, const char *path, const json_t *body,
        json_t **reply)
 {
-    char name[4096], text[256];
+    char name[4096], next[4096], text[256];
     FILE *f;
     size_t n;
 
@@ -49,6 +50,9 @@ handle(void *opaque, const char *method, const char *path, const json_t *body,
         return *reply ? 200 : 404;
     }
     log_post(path, body);
+    snprintf(name, sizeof name, "%s/status.json", dir);
+    snprintf(next, sizeof next, "%s/next.json", dir);
+    rename(next, name);
     snprintf(name, sizeof name, "%s/refuse", dir);
     f = fopen(name, "r");
     if (!f)

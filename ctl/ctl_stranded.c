@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Which hosts have no route but through this host's proxy? */
+#include "ctl/ctl_stranded.h"
+
+#include "ctl/ctl_cluster.h"
+#include "ctl/system/text.h"
+#include "health/judge/fields.h"
+#include "health/judge/judge.h"
+#include "health/judge/names.h"
+#include "health/judge/outlook.h"
+
+static bool
+sees_ready_peer(const json_t *plugin, const char *except)
+{
+    const json_t *peer;
+    size_t i;
+
+    json_array_foreach(json_object_get(plugin, "peers"), i, peer)
+        if (field_is(peer, "state", "ready") && !field_is(peer, "host", except))
+            return true;
+    return false;
+}
+
+/* By a host's /status.  Returns -1 if no plugin of the LUN answers there. */
+static int
+says_so(const json_t *status, const char *lun, const char *self)
+{
+    const json_t *process;
+    int result = -1;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "processes"), i, process) {
+        const json_t *plugin = json_object_get(process, "answer");
+
+        if (!json_is_true(json_object_get(process, "answers")) ||
+            !field_is(plugin, "lun", lun))
+            continue;
+        if (field_is(json_object_get(plugin, "route"), "phase", "queueing") ||
+            !(outlook_has_paths(plugin) || sees_ready_peer(plugin, self)))
+            return 0;
+        result = 1;
+    }
+    return result;
+}
+
+static bool
+has_other_route(const struct ctl *here, const json_t *status, const char *lun,
+                const char *self)
+{
+    int said = says_so(status, lun, self);
+
+    for (size_t i = 0; said < 0 && i < here->n; i++)
+        if (field_is(here->calls[i].reply, "lun", lun) &&
+            sees_ready_peer(here->calls[i].reply, self))
+            return true;
+    return said > 0;
+}
+
+static json_t *
+ask_health(const struct ctl *c, const char *name, json_t *silent)
+{
+    const struct config_host *host =
+        c->config ? config_host(c->config, name) : NULL;
+    json_t *status =
+        host && !text_has(silent, name)
+            ? ctl_cluster_ask_host(c->config, host, "/status", NULL)
+            : NULL;
+
+    if (!status)
+        text_add(silent, "%s", name);
+    return status;
+}
+
+json_t *
+ctl_stranded(const struct ctl *c, const json_t *proxy, json_t *silent)
+{
+    struct ctl here = {.rundir = c->rundir};
+    json_auto_t *hosts = judge_carried(proxy, c->lun);
+    json_t *stranded = text_need(json_array());
+
+    if (json_array_size(hosts) > 0)
+        ctl_gather(&here, true, false);
+    TEXT_EACH(host, hosts) {
+        json_auto_t *status = ask_health(c, host, silent);
+        const json_t *share, *session;
+        size_t i, j;
+
+        json_array_foreach(json_object_get(proxy, "luns"), i, share) {
+            const char *lun = field_text(share, "lun");
+
+            /* A plain NBD client has no generation, and cannot fail over. */
+            json_array_foreach(json_object_get(share, "sessions"), j, session)
+                if ((!c->lun || strcmp(c->lun, lun) == 0) &&
+                    field_is(session, "host", host) &&
+                    (!field_has(session, "generation") ||
+                     !has_other_route(&here, status, lun,
+                                      field_text(proxy, "host"))))
+                    names_add(stranded, host);
+        }
+    }
+    ctl_forget(&here);
+    return stranded;
+}

@@ -1,0 +1,57 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# Maintenance on a host that carries another host's I/O.
+#
+# Goal: status, cluster and the status page name that host.  detourctl drain
+# refuses to take its last route unless forced, with and without detour-health.
+
+# shellcheck source=tests/lib/lab.sh
+. "$(dirname "$0")/../lib/lab.sh"
+# shellcheck source=tests/lib/faults.sh
+. "$LAB_LIB/faults.sh"
+lab_enter "$@"
+lab_up
+start_hosts
+
+on() { in_host "$1" "$BUILD/detourctl" --config "$LAB_DIR/$1/detour.conf" "${@:2}"; }
+prints() { "${@:2}" | grep -Eq -- "$1"; }
+is_unready() { ! peer_serves "$@"; }
+
+check "a is redirected through b" on a redirect disk b
+is "at once" "$(route_of a)" "redirected b"
+black_hole a
+check "b's status names a" prints '^b: pass.*; carrying the I/O of a\.$' on b status --brief
+check "c, which carries nothing, drains" on c drain
+check "b sees that a and c have no route to offer" within 9000 is_unready b a
+within 5000 is_unready b c
+check_fails "b refuses to drain" "the VMs of a would stall.*--force" on b drain
+is "and a stays" "$(route_of a)" "redirected b"
+
+# Only a knows that it cannot reach c.
+for h in a b; do
+    lab_start "health-$h" "$h" "$BUILD/detour-health" --config "$LAB_DIR/$h/detour.conf"
+done
+for n in net1 net2; do
+    filter c in "$n" ip saddr "$(address a "$n")" drop
+done
+check "c serves again" on c undrain
+check "as b sees" within 9000 peer_serves b c
+check "cluster names a" within 9000 prints '^host b carries the I/O of a$' on b cluster
+check "so does the status page" prints 'carrying the I/O of a<' \
+    in_host b curl -s "http://$(address b net1):10811/"
+within 9000 prints '^disk +redirected' on b cluster
+check_fails "b refuses while a cannot reach c" "the VMs of a would stall" on b drain
+
+filter_off c
+check "a reaches c" within 9000 peer_serves a c
+check "b drains" within 9000 on b drain
+is "and a is through c by then" "$(route_of a)" "redirected c"
+
+check "a forced drain warns" prints "warning: the VMs of a stall" \
+    eval 'on c drain --force 2>&1'
+expect_route a queueing 5000
+check "b serves again" on b undrain
+expect_route a "redirected b" 9000
+stop_proxy b
+check "a stop goes ahead, and logs the host" logged proxy-b "carrying the I/O of host a"
+lab_end
