@@ -73,6 +73,7 @@ parse_report(const uint8_t *report, const struct layout *layout, size_t room,
     size_t n = report[5] | (size_t)report[6] << 8;
     uint32_t generation;
 
+    s->nkeys = n;
     if (n > room)
         return -E2BIG;
     memcpy(&generation, report, sizeof(generation));
@@ -80,7 +81,6 @@ parse_report(const uint8_t *report, const struct layout *layout, size_t room,
     s->reserved = report[4] != 0;
     s->usable_type =
         report[4] == REGISTRANTS_ONLY || report[4] == NVME_ALL_REGISTRANTS;
-    s->nkeys = n;
     for (size_t i = 0; i < n; i++) {
         uint64_t key;
 
@@ -117,12 +117,22 @@ int
 nvme_command_report(int fd, uint32_t nsid, struct pr_block_state *s)
 {
     const struct layout *layout = &extended;
-    int err = report_as(fd, nsid, layout, ENTRIES_AT_FIRST, s);
+    size_t room = ENTRIES_AT_FIRST;
+    int err;
 
+    s->nkeys = 0;
+    err = report_as(fd, nsid, layout, room, s);
     if (err == -EPROTOTYPE) {
         layout = &plain;
-        err = report_as(fd, nsid, layout, ENTRIES_AT_FIRST, s);
+        err = report_as(fd, nsid, layout, room, s);
     }
-    return err == -E2BIG ? report_as(fd, nsid, layout, PR_BLOCK_KEYS_MAX, s)
-                         : err;
+    /* Only the reported count, since a controller may transfer as little as
+     * 64 KiB.  The count can grow again meanwhile. */
+    while (err == -E2BIG && s->nkeys > room && s->nkeys <= PR_BLOCK_KEYS_MAX) {
+        room = s->nkeys;
+        err = report_as(fd, nsid, layout, room, s);
+    }
+    if (err)
+        s->nkeys = 0;
+    return err;
 }
