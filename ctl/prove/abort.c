@@ -223,6 +223,9 @@ static const struct advice resets = {
     "sends a LUN RESET after each PREEMPT; every host then retries its "
     "commands in flight",
     NULL};
+static const struct advice cannot_fence = {
+    "cannot fence, so a failover would never complete: set fence = drain",
+    "must support Preempt and Abort, as SPDK does since 26.01"};
 static const struct advice broken = {
     "has no workaround: a stale write may overwrite newer data", ASK_MAKER};
 static const struct advice known_now = {
@@ -284,8 +287,10 @@ try_abort(struct trial *t, struct way *holder)
         return;
     s->holder = holder;
     err = run_storm(t, s);
-    if ((err == -EOPNOTSUPP || err == -EINVAL) && !t->nvme)
-        trial_say(t, PROVE_NOTE, resets, "PREEMPT AND ABORT is refused");
+    if (err == -EOPNOTSUPP || err == -EINVAL) /* NVMe has no LUN RESET */
+        trial_say(t, t->nvme ? PROVE_FAIL : PROVE_NOTE,
+                  t->nvme ? cannot_fence : resets,
+                  "PREEMPT AND ABORT is refused");
     else if (err < 0)
         trial_error(t, "PREEMPT AND ABORT with writes in flight", err);
     else if (err == 0)
