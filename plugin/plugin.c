@@ -37,6 +37,7 @@
 #include "plugin/reload.h"
 #include "plugin/route/router.h"
 #include "lun/state.h"
+#include "plugin/selinux.h"
 #include "plugin/socket.h"
 #include "plugin/ublk.h"
 
@@ -224,6 +225,8 @@ detour_get_ready(void)
         setenv(LUN_NOWAIT_VARIABLE, "0", 1);
     if (choose_socket() < 0 || (runs && try_to_start() < 0))
         return -1;
+    /* Until after_fork, so that nbdkit's own socket is labelled too. */
+    selinux_label_for_vms();
     /* The socket is there before nbdkit's, unless a killed predecessor is stuck
      * with it.  Then after_fork waits for that one, and listens afterwards. */
     e = socket_listen(parameters.socket);
@@ -270,6 +273,18 @@ start_ending(void)
     return ending_start(&opt);
 }
 
+/* Creates the sockets for VMs that a predecessor still had in get_ready. */
+static int
+listen_late(void)
+{
+    int e;
+
+    selinux_label_for_vms();
+    e = socket_listen(parameters.socket);
+    selinux_label_by_policy();
+    return check_socket(e);
+}
+
 static int
 detour_after_fork(void)
 {
@@ -279,6 +294,7 @@ detour_after_fork(void)
     char err[512];
 
     log_forked();
+    selinux_label_by_policy();
     memory_keep();
     if (clock_skip_pauses() < 0) {
         nbdkit_error("cannot start a thread");
@@ -291,8 +307,7 @@ detour_after_fork(void)
     }
     set_router(router);
     fronts_join_lun(router, parameters.lun);
-    if (check_socket(socket_listen(parameters.socket)) < 0 ||
-        start_clients() < 0 || start_control() < 0)
+    if (listen_late() < 0 || start_clients() < 0 || start_control() < 0)
         return stop_router();
     request_reset(router, parameters.lun->timers.queue_limit);
     /* the last one, since nbdkit exits when it cannot be had */

@@ -24,6 +24,9 @@ is "each is started again for as long as it takes" \
 is "libvirtd does not wait for the network, behind the plugin" \
     "$(grep -l '^[^#]*network-online' "$units"/detour-plugin@*)" ""
 
+is "systemd does not execute nbdkit itself, which nbdkit-selinux forbids" \
+    "$(grep -E '^Exec[A-Za-z]*=[^ ]*nbdkit' "$units"/*.service)" ""
+
 # ---- the folders that they share ---------------------------------------------
 
 # systemd.exec(5): when the owner of such a folder is not the unit's user and

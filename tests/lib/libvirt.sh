@@ -25,7 +25,8 @@ libvirt_start() {
     { cat /etc/group && printf '%s:x:64055:\n' libvirt-qemu kvm; } >"$dir/group"
     printf '%s\n' 'auth_unix_rw = "none"' 'unix_sock_group = "root"' \
         "host_uuid = \"$(</proc/sys/kernel/random/uuid)\"" >"$dir/etc/libvirtd.conf"
-    printf '%s\n' 'security_driver = "none"' 'user = "root"' 'group = "root"' \
+    printf '%s\n' "security_driver = \"${LIBVIRT_SECURITY:-none}\"" \
+        'user = "root"' 'group = "root"' \
         'dynamic_ownership = 0' 'cgroup_controllers = []' 'namespaces = []' \
         'stdio_handler = "file"' >"$dir/etc/qemu.conf"
     # Only this driver: the others would manage the machine's networks and devices.

@@ -18,7 +18,7 @@ BOOT_MEMORY=${BOOT_MEMORY:-768} # MiB
 # randomisation user space costs half as much under TCG.
 BOOT_APPEND="console=ttyS0 quiet panic=-1 mitigations=off nokaslr norandmaps
     net.ifnames=0 tsc=reliable no_timer_check cryptomgr.notests
-    random.trust_cpu=on hung_task_panic=0 clearcpuid=rep_good"
+    random.trust_cpu=on hung_task_panic=0 clearcpuid=rep_good ${BOOT_OPTIONS-}"
 
 # REP MOVS and STOS, which a processor does a line at a time, are emulated item
 # by item: neither the kernel nor the C library is to think them fast.  Boot and
