@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# The storage type "detour" of Proxmox VE: the base of an LVM storage on detour.
+#
+# Proxmox VE activates a storage's base before it uses the storage, so every
+# start, restore, resize, allocation and removal passes activate_storage.  The
+# LVM storage keeps its type, because Proxmox VE chooses QEMU's options by the
+# type's name.  Its base is "STORAGE:FORMER-BASE" or "STORAGE:none".
+package PVE::Storage::Custom::DetourPlugin;
+
+use strict;
+use warnings;
+
+use base 'PVE::Storage::Plugin';
+use List::Util qw(min);
+use PVE::RESTEnvironment;
+use PVE::Tools;
+
+my $NEWEST_API = 15;    # that was tested; a higher one than the node's is refused
+my $BOOT_WAIT_S = 300;  # for the device, and for the services that detourctl asks
+my $GONE_WAIT = '30m';  # the HA manager gives up on a guest that fails too often
+my $IS_OFF = '/etc/detour/is-off';
+
+sub api { return min(PVE::Storage::APIVER(), $NEWEST_API) }
+sub type { return 'detour' }
+
+sub plugindata {
+    return { content => [{ none => 1 }, { none => 1 }], 'sensitive-properties' => {} };
+}
+
+sub properties {
+    return {
+        'detour-luns' => {
+            description => 'The LUNs in detour.conf that hold the volume group.',
+            type => 'string',
+            pattern => '\w[\w.-]*(,\w[\w.-]*)*',
+        },
+    };
+}
+
+sub options {
+    return {
+        'detour-luns' => { fixed => 1 },
+        map { $_ => { optional => 1 } } qw(content disable nodes shared),
+    };
+}
+
+# The match also untaints the names.
+sub luns { return $_[0]{'detour-luns'} =~ /(\w[\w.-]*)/ag }
+
+sub missing_devices {
+    return grep { !-e } map { "/dev/detour/$_" } luns(@_);
+}
+
+sub status {
+    my ($class, $storeid, $scfg) = @_;
+
+    return (0, 0, 0, missing_devices($scfg) ? 0 : 1);
+}
+
+sub list_images { return [] }
+sub deactivate_storage { return 1 }
+
+# Proxmox VE does not say why it activates a storage.  Any caller that is not
+# known to only read counts as a writer.
+sub only_reads {
+    for (my $depth = 1; my $function = (caller $depth)[3]; $depth++) {
+        return 1 if $function =~ /^PVE::Storage::(storage_info|vdisk_list|volume_list)$/;
+    }
+    return 0;
+}
+
+# An API request times out, and so does a task that holds a cluster lock, which
+# Proxmox VE limits with an alarm.
+sub may_wait {
+    my $alarm_s = alarm 0;
+
+    alarm $alarm_s;
+    return !$alarm_s && PVE::RESTEnvironment->is_worker() && !$ENV{PVE_MIGRATED_FROM};
+}
+
+# Activating the former base logs in to its iSCSI target.  A failure is no
+# error, because the device also appears when a peer can reach the LUN.
+sub log_in {
+    my ($storeid) = @_;
+    my $cfg = PVE::Storage::config();
+
+    for my $user (values $cfg->{ids}->%*) {
+        next if ($user->{base} // '') !~ /^\Q$storeid\E:([^:]+):/;
+        my $former = $1;
+        eval { PVE::Storage::activate_storage($cfg, $former) };
+        die $@ if $@ =~ /^received interrupt/;    # the task was stopped
+    }
+}
+
+# Returns nothing if the storage is ready, or the reason why it may be soon.
+sub try_activate {
+    my ($storeid, $scfg, $wait) = @_;
+
+    if (my ($device) = missing_devices($scfg)) {
+        log_in($storeid) if $wait;
+        return "$device does not exist: run detourctl status";
+    }
+    # The source of a live migration has completed all of the guest's writes.
+    return if $ENV{PVE_MIGRATED_FROM};
+
+    for my $lun (luns($scfg)) {
+        my @said;
+        my $status = PVE::Tools::run_command(
+            [
+                qw(detourctl gone --any --lun), $lun,
+                $wait ? ('--follow', '--wait', $GONE_WAIT) : (),
+                -x $IS_OFF ? ('--off-if', $IS_OFF) : (),
+            ],
+            outfunc => sub { $wait ? print "$_[0]\n" : push @said, $_[0] },
+            errfunc => sub { push @said, $_[0] },
+            noerr => 1,
+        );
+        next if $status == 0;
+        return join '; ', "cannot ask the peers about LUN $lun", @said if $status == 2;
+        die join('; ', "storage '$storeid': a failed node's writes to LUN $lun may still be "
+            . "in flight", @said) . "\n";
+    }
+    return;
+}
+
+sub activate_storage {
+    my ($class, $storeid, $scfg) = @_;
+
+    return if only_reads();
+
+    my $wait = may_wait();
+    my $end = time + $BOOT_WAIT_S;
+    my $last = '';
+
+    while (my $reason = try_activate($storeid, $scfg, $wait)) {
+        die "storage '$storeid': $reason\n" if !$wait || time >= $end;
+        print "storage '$storeid' is waiting: $reason\n" if $reason ne $last;
+        $last = $reason;
+        sleep 1;
+    }
+    return;
+}
+
+1;

@@ -1,0 +1,79 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# The package detour-proxmox against stand-ins for Proxmox VE: the storage plugin
+# in taint mode, and the conversion of a cluster.  Also the example is-off.
+set -u
+
+# shellcheck source=tests/lib/tap.sh
+. "$(dirname "$0")/../lib/tap.sh"
+# shellcheck source=tests/lib/proxmox/node.sh
+. "$(dirname "$0")/../lib/proxmox/node.sh"
+
+pve_enter "$@"
+pve_install
+pve_stand_ins
+# shellcheck source=tests/lib/proxmox/checks.sh
+. "$PVE_TOP/tests/lib/proxmox/checks.sh"
+mkdir -p /etc/pve/{qemu-server,lxc}
+
+check_single_node
+
+is "the API version is the node's, up to the newest that was tested" "$(
+    for version in 10 15 16; do
+        APIVER=$version perl -MPVE::Storage -le 'print PVE::Storage::Custom::DetourPlugin->api'
+    done | xargs
+)" "10 15 15"
+
+pve_reset
+detour-proxmox enable >/dev/null
+prerm=$PVE_TOP/debian/detour-proxmox.prerm
+check_fails "the package stays while it is in use" 'detour-proxmox disable' sh "$prerm" remove
+check "but can be upgraded" sh "$prerm" upgrade
+detour-proxmox disable >/dev/null
+check "and removed after the way back" sh "$prerm" remove
+
+# ---- a cluster -----------------------------------------------------------------
+
+# shellcheck disable=SC2016 # for the stand-in
+pve_program on-node 'echo "Welcome to $1"
+    [[ ! -e /run/bare-$1 ]] || { echo "bash: $2: command not found" >&2 && exit 127; }
+    NODE=$1 exec "${@:2}"'
+printf '%s\n' 'n1 1' 'n2 1' 'n3 0' >/run/members
+pve_reset
+refused "an offline node" 'node n3 is offline' enable san
+refused "the whole way back with an offline node" 'node n3 is offline' disable
+sed -i 's/0$/1/' /run/members
+touch /run/bare-n3
+refused "a node without the plugin" 'node n3: the package detour-proxmox is missing' enable
+edit '/vgname/a \\tnodes n1,n2'
+refused "also if it does not use the storage" 'node n3: the package' enable san
+rm /run/bare-n3
+echo '/dev/dm-3 vg' >/run/pvsn3
+refused "another node bypasses detour" 'node n3 uses /dev/dm-3' enable
+echo '/dev/detour/more vg' >/run/pvsn3
+refused "another node has another LUN" 'different LUNs .*: more on n3; vmstore on n1' enable
+: >/run/pvsn3
+edit '/vgname/a \\tnodes n1,n2'
+check "a node that may not use the storage needs no volume group" detour-proxmox enable san
+sed -i 's/n3 1/n3 0/' /run/members
+check "one storage goes back while a node is offline" detour-proxmox disable san
+sed -i 's/0$/1/' /run/members
+
+guest qemu-server/100 wait
+detour-proxmox disable >/dev/null
+is "a hookscript is removed on its guest's node" "$(calls '^on-node n2 qm set 100 --delete')" 1
+
+# ---- is-off --------------------------------------------------------------------
+
+is_off() {
+    pve_program ipmitool "$1"
+    sh "$PVE_TOP/deploy/examples/is-off" "${2-h2}" >/dev/null 2>&1 && echo off || echo no
+}
+is "is-off: only a BMC that reports no power means off" "$(
+    is_off 'echo Chassis Power is off'
+    is_off 'echo Chassis Power is on'
+    is_off 'echo Unable to establish a session; exit 1'
+    is_off 'echo Chassis Power is off' unknown
+)" $'off\nno\nno\nno'
+
+tap_end
