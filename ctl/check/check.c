@@ -170,6 +170,7 @@ check_run(const char *file, const char *sysroot, bool json, FILE *f)
         check_host(&k);
         check_parts(&k);
         check_networks(&k);
+        check_firewall(&k);
         check_devices(&k);
         check_processes(&k);
         check_lvm(&k);

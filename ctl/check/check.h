@@ -108,6 +108,8 @@ void check_host(struct check *k);
 void check_parts(struct check *k);
 /* check_networks - several ways that lead over one network interface. */
 void check_networks(struct check *k);
+/* check_firewall - does Proxmox VE's firewall let peers reach this host? */
+void check_firewall(struct check *k);
 /* check_devices - each LUN's device; learns its identity. */
 void check_devices(struct check *k);
 /* check_processes - what runs here; learns identities of iscsi LUNs. */

@@ -3,57 +3,28 @@
  *
  * The files below /etc/pve are written by Proxmox VE, in one fixed form:
  * pvesm(1) "Storage Configuration", qm.conf(5), pct.conf(5). */
+#include <unistd.h>
+
 #include "ctl/check/check.h"
+#include "ctl/system/disk.h"
 #include "ctl/system/text.h"
+#include "health/judge/fields.h"
 #include "lun/disk/identity.h"
+
+#define PLUGIN "/usr/share/perl5/PVE/Storage/Custom/DetourPlugin.pm"
+#define ENABLE_ADVICE                                                          \
+    "Install the package detour-proxmox on every node, and run "               \
+    "detour-proxmox enable on one."
 
 /* ---- storages ------------------------------------------------------------ */
 
-struct storage {
-    const char *name; /* NULL: of another type than lvm */
-    const char *group, *base;
-};
-
-/* A base volume is STORAGE:CHANNEL.ID.LUN.scsi-WWID. */
-static bool
-is_based_on(const char *base, const struct check_lun *l)
-{
-    const char *volume = strstr(base, ".scsi-");
-    char id[LUN_ID_MAX];
-
-    if (!volume)
-        return false;
-    identity_from_typed(volume + 1, id);
-    return strcmp(id, l->id) == 0 ||
-           (l->config->wwid && identity_is(l->config->wwid, id));
-}
-
-static void
-judge_storage(struct check *k, const struct check_lun *l, const json_t *groups,
-              const struct storage *s, json_t *ours)
-{
-    if (!s->name || !((s->group && text_has(groups, s->group)) ||
-                      (s->base && is_based_on(s->base, l))))
-        return;
-    text_add(ours, "%s", s->name);
-    if (s->base)
-        check_add(k, CHECK_WARNING, l->config->name,
-                  "Delete the storage's base line in /etc/pve/storage.cfg, and "
-                  "keep shared 1 and the iSCSI storage.",
-                  "Proxmox VE storage %s has a base volume. Proxmox VE checks "
-                  "the iSCSI portal first, so a redirected host cannot start "
-                  "or receive guests.",
-                  s->name);
-}
-
-/* The names of the LVM storages on the LUN. */
+/* An object with the settings and the "type" of each storage. */
 static json_t *
-judge_storages(struct check *k, const struct check_lun *l, const json_t *groups,
-               char *text)
+read_storages(const char *sysroot)
 {
-    json_t *ours = text_need(json_array());
-    struct storage s = {0};
-    char *line, *rest;
+    TEXT *file = text_read("%s/etc/pve/storage.cfg", sysroot);
+    json_t *all = text_need(json_object()), *storage = NULL;
+    char *text = file, *line, *rest;
 
     while ((line = strsep(&text, "\n"))) {
         const char *key = strtok_r(line, " \t\r", &rest);
@@ -62,34 +33,113 @@ judge_storages(struct check *k, const struct check_lun *l, const json_t *groups,
         if (!value || *key == '#')
             continue;
         if (key == line) {
-            judge_storage(k, l, groups, &s, ours);
-            s = (struct storage){.name = strcmp(key, "lvm:") ? NULL : value};
-        } else if (strcmp(key, "vgname") == 0) {
-            s.group = value;
-        } else if (strcmp(key, "base") == 0) {
-            s.base = value;
+            storage = json_pack("{s:s#}", "type", key, (int)strcspn(key, ":"));
+            if (json_object_set_new(all, value, storage) < 0)
+                storage = NULL;
+        } else {
+            json_object_set_new(storage, key, json_string(value));
         }
     }
-    judge_storage(k, l, groups, &s, ours);
+    return all;
+}
+
+/* A base volume ends in scsi-WWID or in dm-uuid-mpath-WWID. */
+static bool
+is_based_on(const char *base, const struct check_lun *l)
+{
+    const char *path = strstr(base, ".scsi-");
+    const char *map = strstr(base, "dm-uuid-mpath-");
+    char id[LUN_ID_MAX];
+
+    if (!path && !map)
+        return false;
+    identity_from_typed(path ? path + 1 : map + strlen("dm-uuid-mpath-"), id);
+    return strcmp(id, l->id) == 0 ||
+           (l->config->wwid && identity_is(l->config->wwid, id));
+}
+
+/* Returns whether the storage plugin protects the LVM storage on this LUN. */
+static bool
+judge_storage(struct check *k, const char *lun, const json_t *storages,
+              const char *name, const char *base)
+{
+    TEXT *base_name = text_format("%.*s", (int)strcspn(base, ":"), base);
+    const json_t *below = json_object_get(storages, base_name);
+    TEXT *luns = text_format(",%s,", field_text(below, "detour-luns"));
+    TEXT *item = text_format(",%s,", lun);
+
+    if (field_is(below, "type", "detour") && strstr(luns, item))
+        return true;
+    if (field_is(below, "type", "detour"))
+        check_add(k, CHECK_WARNING, lun, "Run detour-proxmox enable.",
+                  "Proxmox VE storage %s does not list this LUN, so guests can "
+                  "start while a dead host's writes to it are in flight.",
+                  base_name);
+    else if (!below && text_starts(base, "detour-"))
+        check_add(k, CHECK_PROBLEM, lun, ENABLE_ADVICE,
+                  "Proxmox VE storage %s has lost its base %s, so its guests "
+                  "cannot start. A node without the plugin deletes it.",
+                  name, base_name);
+    else if (*base)
+        check_add(k, CHECK_WARNING, lun, ENABLE_ADVICE,
+                  "Proxmox VE storage %s has a base volume. Proxmox VE checks "
+                  "the iSCSI portal first, so a redirected host cannot start "
+                  "or receive guests.",
+                  name);
+    else
+        check_add(k, CHECK_NOTE, lun, ENABLE_ADVICE,
+                  "Proxmox VE storage %s does not use detour's plugin, so each "
+                  "new guest needs the hook script.",
+                  name);
+    return false;
+}
+
+/* For each LVM storage on the LUN: does the storage plugin protect it? */
+static json_t *
+judge_storages(struct check *k, const struct check_lun *l, const json_t *groups)
+{
+    json_auto_t *storages = read_storages(k->sysroot);
+    json_t *ours = text_need(json_object()), *s;
+    TEXT *plugin = text_format("%s" PLUGIN, k->sysroot);
+    const char *name;
+
+    json_object_foreach(storages, name, s) {
+        const char *base = field_text(s, "base");
+
+        if (field_is(s, "type", "detour") && access(plugin, F_OK) < 0)
+            check_add(
+                k, CHECK_PROBLEM, "proxmox",
+                "Install the package detour-proxmox.",
+                "Proxmox VE on this node lacks detour's plugin. It cannot "
+                "start the protected guests, and it damages storage.cfg "
+                "when it saves that file.");
+        if (field_is(s, "type", "lvm") &&
+            (text_has(groups, field_text(s, "vgname")) || is_based_on(base, l)))
+            json_object_set_new(ours, name,
+                                json_boolean(judge_storage(
+                                    k, l->config->name, storages, name, base)));
+    }
     return ours;
 }
 
 /* ---- guests -------------------------------------------------------------- */
 
 struct guest {
-    bool on_lun, hooked, passes_errors;
+    bool needs_hook, hooked, passes_errors;
 };
 
-/* volume is STORAGE:NAME or a path, followed by options. */
-static bool
-is_on_lun(const char *volume, const char *lun, const json_t *storages)
+/* volume is STORAGE:NAME or a path, followed by options.  Returns NULL if it is
+ * not on the LUN, else whether the storage plugin protects it. */
+static const json_t *
+protection_of(const char *volume, const char *lun, const json_t *storages)
 {
     TEXT *storage = text_format("%.*s", (int)strcspn(volume, ":"), volume);
     TEXT *device = text_format("/dev/detour/%s", lun);
 
-    return text_has(storages, storage) ||
-           (text_starts(volume, device) &&
-            text_matches("^(-part[0-9]+)?(,|$)", volume + strlen(device)));
+    if (text_starts(volume, device) &&
+        text_matches("^(-part[0-9]+)?(,|$)", volume + strlen(device)))
+        return json_false();
+    return json_object_get(storages, storage);
 }
 
 /* The current configuration ends where the first snapshot's begins. */
@@ -102,15 +152,17 @@ read_guest(char *text, const char *lun, const json_t *storages)
     while ((line = strsep(&text, "\n")) && *line != '[') {
         const char *key = strsep(&line, ":");
         bool disk = text_matches("^(ide|sata|scsi|virtio)[0-9]+$", key);
+        const json_t *protection;
 
         if (!line)
             continue;
         line += strspn(line, " ");
         if (strcmp(key, "hookscript") == 0)
             g.hooked = text_matches("detour|vm-hook", line);
-        if ((disk || text_matches("^(rootfs|mp[0-9]+)$", key)) &&
-            !strstr(line, "media=cdrom") && is_on_lun(line, lun, storages)) {
-            g.on_lun = true;
+        protection = protection_of(line, lun, storages);
+        if (protection && !strstr(line, "media=cdrom") &&
+            (disk || text_matches("^(rootfs|mp[0-9]+)$", key))) {
+            g.needs_hook |= json_is_false(protection);
             g.passes_errors |= disk && !strstr(line, ",werror=stop");
         }
     }
@@ -126,29 +178,32 @@ judge_guests(struct check *k, const char *lun, const json_t *storages)
     json_auto_t *passing = text_need(json_array());
     TEXT *unhooked_ids = NULL;
     TEXT *passing_ids = NULL;
+    TEXT *device = disk_of_detour(k->sysroot, lun);
+    /* ublk reports a full LUN as ENOSPC, on which QEMU pauses by default. */
+    bool hides_enospc = device && text_starts(device, "nbd");
 
     TEXT_EACH(file, files) {
         TEXT *text = text_read("%s%s", k->sysroot, file);
         struct guest g = read_guest(text, lun, storages);
         unsigned long id = strtoul(strrchr(file, '/') + 1, NULL, 10);
 
-        if (g.on_lun && !g.hooked)
+        if (g.needs_hook && !g.hooked)
             text_add(unhooked, "%lu", id);
-        if (g.passes_errors)
+        if (g.passes_errors && hides_enospc)
             text_add(passing, "%lu", id);
     }
     unhooked_ids = text_join(unhooked, CHECK_NAMED_MAX);
     passing_ids = text_join(passing, CHECK_NAMED_MAX);
     if (*unhooked_ids)
         check_add(k, CHECK_WARNING, lun,
-                  "Set it with qm set ID --hookscript or pct set ID "
-                  "--hookscript, also in templates.",
+                  ENABLE_ADVICE " Only a guest with a disk in /dev/detour then "
+                                "needs the hook script.",
                   "Proxmox VE guests without detour's hook script: %s. After a "
                   "host dies, they can start while its writes are in flight.",
                   unhooked_ids);
     if (*passing_ids)
         check_add(k, CHECK_WARNING, lun,
-                  "Add werror=stop,rerror=stop to the options of each disk.",
+                  "Use driver = ublk, or add werror=stop to each disk.",
                   "Proxmox VE VMs with a disk without werror=stop: %s. When "
                   "the LUN is full, they get I/O errors instead of pausing.",
                   passing_ids);
@@ -157,8 +212,7 @@ judge_guests(struct check *k, const char *lun, const json_t *storages)
 void
 check_proxmox(struct check *k, const struct check_lun *l, const json_t *groups)
 {
-    TEXT *text = text_read("%s/etc/pve/storage.cfg", k->sysroot);
-    json_auto_t *storages = judge_storages(k, l, groups, text);
+    json_auto_t *storages = judge_storages(k, l, groups);
 
     judge_guests(k, l->config->name, storages);
 }

@@ -186,19 +186,68 @@ proxmox() {
     put /etc/pve/storage.cfg "lvm: other\n\tvgname my\n\tbase nas:0.0.0.scsi-3600b
 \nlvm: san\n\tvgname my-vg\n\t${1-shared 1}\n\ndir: local\n\tpath /var/lib/vz"
 }
+# converted [LUNS] - by detour-proxmox enable
+converted() {
+    proxmox "base detour-san:nas:0.0.1.scsi-$WWID\n\ndetour: detour-san\n\tdetour-luns ${1-a,vmstore}"
+    put /usr/share/perl5/PVE/Storage/Custom/DetourPlugin.pm ""
+}
 hook='hookscript: local:snippets/detour-vm-hook'
+converted
+put /etc/pve/qemu-server/100.conf "scsi0: san:vm-100-disk-0,werror=stop"
+put /etc/pve/lxc/200.conf 'rootfs: san:vm-200-disk-0,size=8G'
+expect "with the plugin, guests need no hook" ""
+converted
+put /etc/pve/qemu-server/100.conf "scsi0: /dev/detour/vmstore,werror=stop"
+expect "unless they use the device itself" '^warning: .*hook script: 100\.'
+converted
+rm -r "$ROOT/usr"
+expect "a node without the plugin" "^problem: .*lacks detour's plugin"
+converted vmstore2
+expect "a LUN that the plugin does not know" '^warning: .*detour-san does not list this LUN'
+proxmox "base detour-san:none"
+expect "a deleted section" '^problem: .*san has lost its base detour-san'
 proxmox
 put /etc/pve/qemu-server/100.conf "$hook\nscsi0: san:vm-100-disk-0,werror=stop"
 put /etc/pve/qemu-server/101.conf 'scsi0: other:vm-101-disk-0\n[old]\nscsi0: san:x'
-expect "a good host" ""
+expect "hook scripts are still good" '^note: [^:]*$'
 proxmox "base nas:0.0.1.scsi-$WWID"
 expect "a base volume" '^warning: .*storage san has a base volume'
+for volume in "0.0.1.scsi-$WWID" "0.0.1.dm-uuid-mpath-$WWID"; do
+    device+=$'\n'wwid=$WWID
+    put /etc/pve/storage.cfg "lvm: san\n\tvgname inactive\n\tbase nas:$volume"
+    expect "the base ${volume%-*} identifies a storage" '^warning: .*san has a base volume'
+done
 proxmox
 put /etc/pve/qemu-server/100.conf "virtio0: san:vm-100-disk-0,werror=stop\n[old]\n$hook"
 put /etc/pve/lxc/200.conf 'rootfs: san:vm-200-disk-0,size=8G'
-expect "guests without the hook" "^warning: .*hook script: 100, 200\\.[^:]*\$"
-proxmox
+expect "guests without the hook" "warning: .*hook script: 100, 200\\.[^:]*\$"
+converted
 put /etc/pve/qemu-server/100.conf "$hook\nscsi0: /dev/detour/vmstore-part1,size=8G"
 expect "a disk that passes errors on" '^warning: .*werror=stop: 100\.'
+detour_device ublkb0
+put /etc/pve/qemu-server/100.conf "$hook\nscsi0: /dev/detour/vmstore,size=8G"
+expect "ublk needs no werror" ""
+
+# firewall CLUSTER [HOST] - it is on, and the files go on so
+firewall() {
+    put /etc/pve/firewall/cluster.fw "[OPTIONS]\nenable: 1\n$1"
+    put /etc/pve/local/host.fw "${2-}"
+}
+firewall '[RULES]\nIN SSH(ACCEPT)\n|IN ACCEPT -p tcp -dport 10810\nOUT ACCEPT
+IN ACCEPT -p udp -dport 10810\nIN ACCEPT -p tcp -dport 1081,80:443 # not -dport 10810
+[group unused]\nIN ACCEPT'
+expect "a firewall without a rule for us" '^problem: .*firewall drops .* port 10810'
+firewall "[RULES]\n$(grep -o 'IN ACCEPT .*' "$TOP/docs/attaching-vms.md")"
+expect "the manual's rule" ""
+firewall '[group peers]\nIN ACCEPT --proto tcp --dport 22,10810,10811' '[RULES]\nGROUP peers'
+expect "a rule in a group" ""
+firewall '' '[RULES]\nIN ACCEPT -source 192.0.2.0/24 -log nolog'
+expect "a rule for all ports" ""
+firewall 'policy_in: ACCEPT'
+expect "a policy that accepts" ""
+firewall '' '[OPTIONS]\nenable: 0'
+expect "a firewall that is off on this node" ""
+put /etc/pve/firewall/cluster.fw '[OPTIONS]\nenable: 0'
+expect "or in the cluster" ""
 
 tap_end
