@@ -2,6 +2,7 @@
 # Installs and packages what was built; the Makefile includes it.
 
 PLUGINDIR = $(DESTDIR)$(shell pkg-config --variable=plugindir nbdkit)
+SBINDIR  ?= $(PREFIX)/sbin
 SHARE     = $(DESTDIR)$(PREFIX)/share
 # Installed paths keep working: OLD:NEW, for pages of earlier releases.
 MOVED     = arrays:san multipath:san devices:attaching-vms status:api \
@@ -9,7 +10,7 @@ MOVED     = arrays:san multipath:san devices:attaching-vms status:api \
 .PHONY: install uninstall
 install: all
 	install -D -m 755 $(PLUGIN) $(PLUGINDIR)/nbdkit-detour-plugin.so
-	install -D -m 755 -t $(DESTDIR)$(PREFIX)/sbin \
+	install -D -m 755 -t $(DESTDIR)$(SBINDIR) \
 	  $(PROXY) $(DEVICE) $(HEALTH) $(CTL) deploy/detour-pki
 	install -D -m 644 -t $(SHARE)/bash-completion/completions \
 	  deploy/completion/detourctl
@@ -23,7 +24,7 @@ install: all
 	for page in $(MOVED); do echo "See [$${page#*:}.md]($${page#*:}.md)." | \
 	  install -m 644 /dev/stdin $(SHARE)/doc/detour/docs/$${page%:*}.md; done
 	install -D -m 644 -t $(SHARE)/doc/detour/docs/pictures docs/pictures/*
-	deploy/install-units "$(DESTDIR)" "$(PREFIX)"
+	deploy/install-units "$(DESTDIR)" "$(PREFIX)" "$(SBINDIR)"
 
 # What install would put there now; configuration and state stay.
 uninstall: all

@@ -20,6 +20,9 @@ is "each daemon has its unit" \
     "$(for p in nbdkit-plugin-detour detour-proxy detour-health; do
         holds "$p" '/systemd/system/detour-.*\.service$'
     done | xargs)" "3 1 1"
+is "the storage plugin and the AppArmor rule lie where they are read" \
+    "$(holds detour-proxmox /usr/share/perl5/PVE/Storage/Custom/DetourPlugin.pm
+        holds nbdkit-plugin-detour /etc/apparmor.d/abstractions/libvirt-qemu.d/detour)" $'1\n1'
 if command -v lintian >/dev/null; then
     is "lintian has nothing to say" \
         "$(lintian --fail-on none --tag-display-limit 0 "$dir"/deb/*.deb)" ""

@@ -17,6 +17,7 @@ trap 'rm -rf "$dir"' EXIT
 plugins=$(pkg-config --variable=plugindir nbdkit)
 cat >"$dir/macros" <<END
 %_libdir ${plugins%/nbdkit/plugins}
+%_sbindir /usr/bin
 %_sharedstatedir /var/lib
 %_sysusersdir /usr/lib/sysusers.d
 %_tmpfilesdir /usr/lib/tmpfiles.d
@@ -52,8 +53,13 @@ mkdir "$dir/root"
 check "rpm installs them" rpm --root "$dir/root" --install --nodeps --noscripts \
     "$dir"/rpm/*."$(uname -m)".rpm
 version=$(sed -n 's/^VERSION *:= *//p' Makefile)
-is "what is installed runs" "$("$dir/root/usr/sbin/detourctl" --version)" \
+is "what is installed runs" "$("$dir/root/usr/bin/detourctl" --version)" \
     "detourctl $(deploy/version "$version")"
+is "the units name programs where they are, also with Fedora's /usr/bin" "$(
+    cat "$dir"/root/usr/lib/systemd/system/*.service | grep -o '/usr/[a-z]*/detour[a-z-]*' |
+        sort -u | while read -r program; do [[ -x $dir/root$program ]] && echo "$program"; done |
+        xargs
+)" "/usr/bin/detour-device /usr/bin/detour-health /usr/bin/detour-proxy /usr/bin/detourctl"
 check "and nbdkit loads it" \
     nbdkit "$dir/root$plugins/nbdkit-detour-plugin.so" --dump-plugin
 is "they are of one version" \

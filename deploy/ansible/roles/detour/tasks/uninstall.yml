@@ -36,7 +36,9 @@
 # The apt module would first install python3-apt.
 - name: Remove the packages with apt
   ansible.builtin.shell: |
-    installed=$(dpkg-query --show --showformat '${db:Status-Status} ${Package}\n' \
+    # A node that stays in a Proxmox VE cluster needs the plugin while others use it.
+    plugin=$(grep -qs ^detour: /etc/pve/storage.cfg || echo detour-proxmox)
+    installed=$(dpkg-query --show --showformat '${db:Status-Status} ${Package}\n' $plugin \
         {{ detour_package_names | join(' ') }} 2>/dev/null | sed -n 's/^installed //p')
     [ -z "$installed" ] ||
         apt-get {{ '--simulate' if ansible_check_mode else '--yes' }} remove $installed
