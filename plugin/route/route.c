@@ -704,14 +704,6 @@ route_renumber(struct route *r, uint64_t seen)
     r->generation = (seen > r->generation ? seen : r->generation) + 1;
 }
 
-/* A time that has passed was waited for with something else, which is looked
- * at as often as everything that is tried again. */
-static uint64_t
-after(const struct scene *s, uint64_t then_ms)
-{
-    return then_ms > s->now_ms ? then_ms : s->now_ms + s->opt->retry_ms;
-}
-
 bool
 route_wants_news(const struct route *r, const struct route_options *opt,
                  const struct route_view *view, uint64_t now_ms)
@@ -727,36 +719,5 @@ route_wants_news(const struct route *r, const struct route_options *opt,
         return route_bar_ms(r, &s) > 0 || spare_wants_news(&r->spare, now_ms);
     default:
         return false;
-    }
-}
-
-uint64_t
-route_next_ms(const struct route *r, const struct route_options *opt,
-              const struct route_view *view, uint64_t now_ms)
-{
-    const struct scene s = {opt, view, NULL, now_ms};
-
-    if (route_wants_news(r, opt, view, now_ms))
-        return now_ms + ROUTE_REFRESH_MS;
-    switch (r->phase) {
-    case ROUTE_LOCAL:
-        if (!view->local_slow)
-            return UINT64_MAX;
-        return after(&s, r->home_ms + route_hold_down_ms(r, opt));
-    case ROUTE_QUEUEING:
-        if (still_settling(r, &s))
-            return r->started_ms + opt->settle_ms;
-        return after(&s, r->retry_at_ms);
-    case ROUTE_REDIRECTED:
-        if (r->manual)
-            return r->manual_until_ms ? after(&s, r->manual_until_ms)
-                                      : UINT64_MAX;
-        if (view->local_good_ms == 0)
-            return UINT64_MAX;
-        if (r->latch.shut)
-            return after(&s, view->local_good_ms + LATCH_WINDOW_MS);
-        return after(&s, return_ms(r, &s)); /* or orphans keep us, or no key */
-    default:
-        return UINT64_MAX;
     }
 }

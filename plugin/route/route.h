@@ -195,7 +195,8 @@ void route_renumber(struct route *r, uint64_t seen);
  *
  * r->phase is changed to what it is while the action is performed (OPENING,
  * RETURNING) or, where nothing is to be done, to where it ends.  After an
- * action the caller must step again with its result.
+ * action the caller must step again with its result.  Unless the phase is LOCAL
+ * and the paths are well, a tick must come every ROUTE_REFRESH_MS.
  */
 enum route_do route_step(struct route *r, const struct route_options *opt,
                          const struct route_view *view,
@@ -203,10 +204,6 @@ enum route_do route_step(struct route *r, const struct route_options *opt,
 
 /* route_left - the present route has been left, until the next arrival. */
 void route_left(struct route *r);
-
-/* route_next_ms - when route_step wants a TICK at the latest. */
-uint64_t route_next_ms(const struct route *r, const struct route_options *opt,
-                       const struct route_view *view, uint64_t now_ms);
 
 /* route_wants_news - does a decision wait for what the peers say now? */
 bool route_wants_news(const struct route *r, const struct route_options *opt,

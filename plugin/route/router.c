@@ -22,8 +22,6 @@
 
 #define REST_MS 5000 /* between two looks without news, when all is well */
 
-/* ---- small helpers ----------------------------------------------------- */
-
 struct gate *
 router_gate(struct router *r)
 {
@@ -112,12 +110,6 @@ tell_requests(struct router *r, const struct route_view *view)
     gate_set_facts(&r->gate, &facts);
 }
 
-static bool
-serves(enum route_phase p)
-{
-    return p == ROUTE_LOCAL || p == ROUTE_REDIRECTED;
-}
-
 /* What serves, or did, is always told; tries may go on for days. */
 static void
 tell(struct router *r, enum route_phase before)
@@ -127,7 +119,7 @@ tell(struct router *r, enum route_phase before)
         t->peer == ROUTE_SELF ? "" : peers_host(r->peers, t->peer)->name;
     unsigned withheld;
 
-    if (t->phase != before && (serves(before) || serves(t->phase) ||
+    if (t->phase != before && (!route_holds(before) || !route_holds(t->phase) ||
                                limit_allow(&r->tries, clock_ms(), &withheld)))
         log_info("lun %s: route %s -> %s%s%s (%s), generation %llu",
                  router_lun_name(r), route_phase_name(before),
@@ -234,32 +226,21 @@ wait_for_news(struct router *r, uint64_t next_ms)
     return !r->closing;
 }
 
-/* At home, and nobody has to be waited for: what happens then is told. */
-static bool
-is_at_rest(struct router *r, const struct route_view *view)
+/* How long until the next look, if there are no news. */
+static unsigned
+rest_ms(struct router *r, const struct route_view *view)
 {
-    unsigned ready = 0, most = (unsigned)peers_count(r->peers);
+    size_t ready = 0, n = peers_count(r->peers);
 
-    for (unsigned i = 0; i < most; i++)
+    if (r->route.phase != ROUTE_LOCAL || view->local_wait_ms > 0 ||
+        view->local_slow || r->suspects.n > 0 || r->parting)
+        return ROUTE_REFRESH_MS;
+    for (size_t i = 0; i < n; i++)
         ready += view->peers[i].ready;
-    if (most > r->opt.lun->standby_peers)
-        most = r->opt.lun->standby_peers;
-    return r->route.phase == ROUTE_LOCAL && view->local_usable && ready >= most;
-}
-
-/* When to look again without any news. */
-static uint64_t
-next_look(struct router *r, const struct route_view *view)
-{
-    uint64_t now = clock_ms();
-    uint64_t next = route_next_ms(&r->route, &r->route_opt, view, now);
-    bool soon = r->route.phase == ROUTE_REDIRECTED || r->suspects.n > 0 ||
-                r->move.act != ROUTE_DO_NOTHING || r->parting;
-    uint64_t idle = now + (soon ? 100 : is_at_rest(r, view) ? REST_MS : 1000);
-
-    if (next < now + 1)
-        next = now + 1;
-    return next < idle ? next : idle;
+    return view->local_usable &&
+                   (ready == n || ready >= r->opt.lun->standby_peers)
+               ? REST_MS
+               : 1000;
 }
 
 /* The next event: how a move ended, what was noticed or posted, and at last
@@ -312,7 +293,7 @@ router_thread(void *opaque)
             continue;
         router_keep_proofs(r);
         router_ask_suspects(r, &view);
-    } while (wait_for_news(r, next_look(r, &view)));
+    } while (wait_for_news(r, clock_ms() + rest_ms(r, &view)));
     router_end_moves(r);
     return NULL;
 }

@@ -179,8 +179,6 @@ test_route_start_gives_own_paths_time(void **state)
     peers_ready(w, 7);
     w->now += w->opt.settle_ms - 1;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
-    assert_int_equal(route_next_ms(&w->r, &w->opt, &w->view, w->now),
-                     START + w->opt.settle_ms);
     w->now++;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
 }
@@ -345,7 +343,6 @@ test_route_news_do_not_put_off_the_next_round(void **state)
     end = w->now + w->opt.retry_ms;
     while (w->now < end) {
         assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
-        assert_int_equal(route_next_ms(&w->r, &w->opt, &w->view, w->now), end);
         w->now += 10;
     }
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
@@ -407,7 +404,6 @@ test_route_returns_after_the_hold_down(void **state)
     go_redirected(w, 0);
     own_paths(w, true);
     due = w->now + 10500; /* with jitter */
-    assert_int_equal(route_next_ms(&w->r, &w->opt, &w->view, w->now), due);
     w->now = due - 1;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
     w->now = due;
@@ -432,7 +428,6 @@ test_route_orphans_or_no_key_put_a_return_off(void **state)
     w->view.local_orphans = 0;
     w->view.local_registered = false;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
-    assert_true(route_next_ms(&w->r, &w->opt, &w->view, w->now) > w->now);
     w->view.local_registered = true;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
 }

@@ -30,8 +30,6 @@ test_route_latched_stays_until_paths_were_good_for_an_hour(void **state)
     good = w->now;
     w->now = good + LATCH_WINDOW_MS - 1;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
-    assert_int_equal(route_next_ms(&w->r, &w->opt, &w->view, w->now),
-                     good + LATCH_WINDOW_MS);
     w->now++;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
 }

@@ -14,7 +14,6 @@ test_route_order_to_redirect_is_sticky(void **state)
     assert_true(w->r.manual);
     w->now += 3600000;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
-    assert_true(route_next_ms(&w->r, &w->opt, &w->view, w->now) == UINT64_MAX);
     assert_int_equal(step(w, ROUTE_EV_RETURN, SELF), HOME);
     assert_false(w->r.manual);
 }
@@ -28,8 +27,6 @@ test_route_order_for_a_time_ends_by_itself(void **state)
     peers_ready(w, 7);
     w->for_ms = 600000;
     succeed(w, step(w, ROUTE_EV_REDIRECT, 1), false);
-    assert_int_equal(route_next_ms(&w->r, &w->opt, &w->view, w->now),
-                     w->now + 600000);
     w->now += 600000 - 1;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
     w->now++;

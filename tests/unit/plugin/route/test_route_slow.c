@@ -51,8 +51,6 @@ test_route_slow_paths_and_slow_peers_change_nothing(void **state)
         w->now += 10000;
         assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
         assert_int_equal(w->r.phase, LOCAL);
-        assert_true(route_next_ms(&w->r, &w->opt, &w->view, w->now) >=
-                    w->now + w->opt.retry_ms);
     }
     assert_int_equal(w->r.hold_down_ms, w->opt.failback_after_ms);
 
@@ -106,8 +104,6 @@ test_route_slow_again_after_a_return_waits_longer(void **state)
         w->view.local_good_ms = 0;
         w->now += route_hold_down_ms(&w->r, &w->opt) - 1;
         assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
-        assert_int_equal(route_next_ms(&w->r, &w->opt, &w->view, w->now),
-                         w->now + 1);
         w->now++;
         assert_true(w->r.hold_down_ms > before);
         before = w->r.hold_down_ms;

@@ -69,9 +69,6 @@ step_checked(struct walk *k, enum route_event_kind kind)
         assert_true(before.phase != ROUTE_REDIRECTED || kind != ROUTE_EV_TICK);
     if (k->pending == ROUTE_DO_OPEN)
         assert_true(k->w.peers[r->peer].ready);
-    if (k->pending == ROUTE_DO_NOTHING)
-        assert_true(route_next_ms(r, &k->w.opt, &k->w.view, k->w.now) >
-                    k->w.now);
 }
 
 /* While an action is pending nothing but its result is told. */
