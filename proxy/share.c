@@ -55,22 +55,14 @@ lun_news(void *opaque)
     kick(s);
 }
 
-static uint64_t
-oldest_ms(void *opaque)
+static struct monitor_requests
+requests(void *opaque)
 {
     struct share *s = opaque;
+    struct session_counts n = LOCKED(&s->lock, session_sweep(&s->sessions));
 
-    SCOPED_LOCK(&s->lock);
-    return session_sweep(&s->sessions).oldest_ms;
-}
-
-static uint64_t
-answered_ms(void *opaque)
-{
-    struct share *s = opaque;
-
-    SCOPED_LOCK(&s->lock);
-    return session_sweep(&s->sessions).answered_ms;
+    return (struct monitor_requests){.oldest_ms = n.oldest_ms,
+                                     .answered_ms = n.answered_ms};
 }
 
 void
@@ -88,8 +80,7 @@ start_monitor(struct share *s)
     struct monitor_options opt = configured_monitor(s->config);
     struct monitor *m;
 
-    opt.oldest_ms = oldest_ms;
-    opt.answered_ms = answered_ms;
+    opt.requests = requests;
     opt.changed = kick;
     opt.opaque = s;
     m = monitor_start(s->lun, &opt);

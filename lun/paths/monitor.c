@@ -34,8 +34,7 @@
 struct monitor {
     /* fixed after monitor_start */
     struct lun *lun;
-    struct monitor_options opt; /* name is our copy */
-    char *name;
+    struct monitor_options opt;
     pthread_t watch_thread, check_thread;
 
     /* any thread */
@@ -44,6 +43,7 @@ struct monitor {
 
     /* watch thread only */
     struct prober prober;
+    struct monitor_requests requests; /* as of this look */
     uint64_t next_probe_ms;
     bool given_up; /* lun/ was told that the own paths are */
     struct slow slow;
@@ -59,34 +59,12 @@ struct monitor {
 
 /* ---- judging ------------------------------------------------------------- */
 
-static void
-log_change(struct monitor *m, enum verdict_state before)
-{
-    const struct verdict *v = &m->now.verdict;
-    const char *from = verdict_state_name(before);
-    const char *to = verdict_state_name(v->state);
-
-    if (v->state == VERDICT_LOST || v->state == VERDICT_DEGRADED ||
-        v->state == VERDICT_SLOW)
-        log_warning("lun %s: verdict %s -> %s: %s", m->name, from, to,
-                    v->reason);
-    else
-        log_info("lun %s: verdict %s -> %s: %s", m->name, from, to, v->reason);
-}
-
-static uint64_t
-ask_owner(const struct monitor *m, uint64_t (*question)(void *opaque))
-{
-    return question ? question(m->opt.opaque) : 0;
-}
-
 /* Only of a device that answers: one that is lost is not slow, nor are those
  * probes that waited for it to come back. */
 static void
 judge_pace(struct monitor *m)
 {
     uint64_t now_ms = clock_ms(), newest = prober_newest_ms(&m->prober);
-    uint64_t counts[SLOW_BUCKETS];
     uint64_t pending_us = newest > m->unusable_ms && newest < now_ms
                               ? (now_ms - newest) * 1000
                               : 0;
@@ -96,12 +74,7 @@ judge_pace(struct monitor *m)
         m->unusable_ms = now_ms;
         return;
     }
-    if (!slow_due(&m->slow, &m->opt.slow, now_ms))
-        return;
-    if (m->opt.durations)
-        m->opt.durations(m->opt.opaque, counts);
-    slow_step(&m->slow, &m->opt.slow, m->opt.durations ? counts : NULL,
-              pending_us, now_ms);
+    slow_step(&m->slow, &m->opt.slow, m->requests.took, pending_us, now_ms);
     m->now.recent_us = m->slow.recent_us;
     m->now.usual_us = m->slow.usual_us;
 }
@@ -123,8 +96,8 @@ judge(struct monitor *m, const struct prober_result *done)
         .wrong_id = lun->wrong_id,
         .probe_done = done != NULL,
         .probe_sent_ms = prober_oldest_ms(&m->prober),
-        .io_sent_ms = ask_owner(m, m->opt.oldest_ms),
-        .io_done_ms = ask_owner(m, m->opt.answered_ms),
+        .io_sent_ms = m->requests.oldest_ms,
+        .io_done_ms = m->requests.answered_ms,
         .io_path_error = atomic_exchange(&m->path_error, 0) != 0,
     };
     const struct verdict *v = &m->now.verdict;
@@ -143,7 +116,9 @@ judge(struct monitor *m, const struct prober_result *done)
     if (!verdict_step(&m->now.verdict, &opt, &s, clock_ms()))
         return trouble != (v->trouble_ms != 0) ||
                (v->state == VERDICT_LOST && loss != v->loss);
-    log_change(m, before);
+    (v->state == VERDICT_GOOD ? log_info : log_warning)(
+        "lun %s: verdict %s -> %s: %s", m->opt.name, verdict_state_name(before),
+        verdict_state_name(v->state), v->reason);
     return true;
 }
 
@@ -197,13 +172,11 @@ static bool
 defer_probe(struct monitor *m, uint64_t now_ms)
 {
     unsigned interval_ms = m->opt.probe_interval_ms, half_ms = interval_ms / 2;
-    uint64_t done_ms, sent_ms;
+    uint64_t done_ms = m->requests.answered_ms, sent_ms = m->requests.oldest_ms;
 
     if (!m->opt.requests_prove || m->now.verdict.state != VERDICT_GOOD ||
         now_ms >= m->now.probe_ms + (uint64_t)DEFER_INTERVALS * interval_ms)
         return false;
-    done_ms = ask_owner(m, m->opt.answered_ms);
-    sent_ms = ask_owner(m, m->opt.oldest_ms);
     if (done_ms + half_ms <= now_ms || (sent_ms && sent_ms + half_ms <= now_ms))
         return false;
     m->next_probe_ms = (done_ms < now_ms ? done_ms : now_ms) + half_ms;
@@ -252,8 +225,8 @@ next_wake_ms(struct monitor *m)
     uint64_t newest = prober_newest_ms(&m->prober);
     uint64_t oldest = prober_oldest_ms(&m->prober);
     uint64_t answer = m->now.verdict.answer_ms;
-    uint64_t io_sent = ask_owner(m, m->opt.oldest_ms);
-    uint64_t io_done = ask_owner(m, m->opt.answered_ms);
+    uint64_t io_sent = m->requests.oldest_ms;
+    uint64_t io_done = m->requests.answered_ms;
     unsigned timeout_ms = m->opt.probe_timeout_ms;
 
     if (probe_is_due(m, now_ms))
@@ -320,6 +293,7 @@ look(struct monitor *m, const struct prober_result *done)
     struct prober_result r;
     bool differs, news;
 
+    m->requests = m->opt.requests(m->opt.opaque);
     lun_get_status(m->lun, &m->now.lun);
     news = differs = lun_differs(&before, &m->now.lun);
     if (!was_usable)
@@ -409,7 +383,7 @@ check(void *arg)
         err = lun_check_registration(m->lun, began_ms + ms);
         late = clock_ms() - began_ms >= CHECK_TIMEOUT_MS / 2;
         if (err < 0) {
-            log_debug("lun %s: looking for our registration: %s", m->name,
+            log_debug("lun %s: looking for our registration: %s", m->opt.name,
                       strerror(-err));
             monitor_kick(m);
         }
@@ -449,25 +423,10 @@ start_threads(struct monitor *m)
 static void
 destroy(struct monitor *m)
 {
-    if (m->prober.queue)
-        prober_fini(&m->prober);
+    prober_fini(&m->prober);
     pthread_mutex_destroy(&m->lock);
     pthread_cond_destroy(&m->check_wake);
-    free(m->name);
     free(m);
-}
-
-static int
-prepare(struct monitor *m)
-{
-    m->name = strdup(m->opt.name);
-    if (!m->name)
-        return -errno;
-    verdict_init(&m->now.verdict, clock_ms());
-    slow_init(&m->slow, clock_ms());
-    lun_get_status(m->lun, &m->now.lun);
-    m->published = m->now;
-    return prober_init(&m->prober, m->lun);
 }
 
 struct monitor *
@@ -482,7 +441,11 @@ monitor_start(struct lun *l, const struct monitor_options *opt)
     m->opt = *opt;
     pthread_mutex_init(&m->lock, NULL);
     pthread_cond_init(&m->check_wake, NULL);
-    err = prepare(m);
+    verdict_init(&m->now.verdict, clock_ms());
+    slow_init(&m->slow, clock_ms());
+    lun_get_status(l, &m->now.lun);
+    m->published = m->now;
+    err = prober_init(&m->prober, l);
     if (err == 0)
         err = start_threads(m);
     if (err < 0) {

@@ -12,6 +12,15 @@
 
 struct monitor;
 
+/* The owner's requests on the local paths. */
+struct monitor_requests {
+    uint64_t oldest_ms; /* when the oldest one in flight was sent; 0: none */
+    /* When one was last answered, with anything but a path error.  0: never;
+     * then one in flight counts as an answer until it is overdue. */
+    uint64_t answered_ms;
+    uint64_t took[SLOW_BUCKETS]; /* all answers, by slow_bucket; or zeroes */
+};
+
 struct monitor_options {
     const char *name; /* of the LUN, for log lines */
     unsigned probe_interval_ms, probe_timeout_ms, io_timeout_ms;
@@ -20,16 +29,8 @@ struct monitor_options {
      * what other hosts compare theirs with. */
     bool requests_prove;
     bool check_registration; /* look for our key about once a second */
-    /* When did the oldest unanswered request of the owner leave?  0: none.
-     * Called from the monitor's thread; must not block.  May be NULL. */
-    uint64_t (*oldest_ms)(void *opaque);
-    /* When was a request of the owner last answered, with whatever but a path
-     * error?  0: never.  As above; NULL: not told, and then a request under
-     * way keeps an overdue probe from making LOST until it is overdue too. */
-    uint64_t (*answered_ms)(void *opaque);
-    /* How long the owner's requests took at the device: SLOW_BUCKETS counts
-     * (slow_bucket), since ever.  As above; NULL: not told. */
-    void (*durations)(void *opaque, uint64_t *counts);
+    /* Called from the monitor's thread; must not block. */
+    struct monitor_requests (*requests)(void *opaque);
     struct slow_options slow;
     /* The verdict, the registration or the LUN's status changed.  Called
      * from the monitor's thread without locks; must not block. */
@@ -60,7 +61,7 @@ struct monitor_status {
  * lun_check_registration runs in a second thread, since it may hang.
  *
  * errors:  NULL and errno
- * owns:    opt is copied, but for opaque; l must outlive the monitor
+ * owns:    opt is copied; what it points at, and l, must outlive the monitor
  */
 struct monitor *monitor_start(struct lun *l, const struct monitor_options *opt);
 

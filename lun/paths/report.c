@@ -10,33 +10,17 @@
 #include "common/config/config_last.h"
 #include "common/config/config_show.h"
 
-static const char *
-path_state_name(enum lun_path_state s)
-{
-    switch (s) {
-    case LUN_PATH_GOOD:
-        return "good";
-    case LUN_PATH_FAILED:
-        return "failed";
-    case LUN_PATH_UNKNOWN:
-        break;
-    }
-    return "unknown";
-}
+static const char *const path_states[] = {
+    [LUN_PATH_UNKNOWN] = "unknown",
+    [LUN_PATH_GOOD] = "good",
+    [LUN_PATH_FAILED] = "failed",
+};
 
-static const char *
-registration_name(enum lun_registration r)
-{
-    switch (r) {
-    case LUN_REGISTERED:
-        return "registered";
-    case LUN_FENCED:
-        return "fenced";
-    case LUN_UNREGISTERED:
-        break;
-    }
-    return "unregistered";
-}
+static const char *const registrations[] = {
+    [LUN_UNREGISTERED] = "unregistered",
+    [LUN_REGISTERED] = "registered",
+    [LUN_FENCED] = "fenced",
+};
 
 json_t *
 report_age(uint64_t then_ms, uint64_t now_ms)
@@ -93,12 +77,12 @@ report_paths(struct lun *l, uint64_t now_ms)
         const struct lun_path *p = &paths[i];
 
         if (json_array_append_new(
-                array, json_pack("{s:o, s:s, s:o, s:o, s:o}", "name",
-                                 report_text(p->name), "state",
-                                 path_state_name(p->state), "since_s",
-                                 report_age(p->since_ms, now_ms), "error",
-                                 text_or_null(p->error), "detail",
-                                 text_or_null(p->detail)))) {
+                array,
+                json_pack("{s:o, s:s, s:o, s:o, s:o}", "name",
+                          report_text(p->name), "state", path_states[p->state],
+                          "since_s", report_age(p->since_ms, now_ms), "error",
+                          text_or_null(p->error), "detail",
+                          text_or_null(p->detail)))) {
             json_decref(array);
             return NULL;
         }
@@ -136,12 +120,11 @@ report_registration(const struct lun_status *st)
     char key[17];
 
     snprintf(key, sizeof key, "%016" PRIx64, st->key);
-    return json_pack("{s:s, s:o, s:s?}", "state",
-                     registration_name(st->registration), "number",
-                     st->registration_no
-                         ? json_integer((json_int_t)st->registration_no)
-                         : json_null(),
-                     "key", st->key ? key : NULL);
+    return json_pack(
+        "{s:s, s:o, s:s?}", "state", registrations[st->registration], "number",
+        st->registration_no ? json_integer((json_int_t)st->registration_no)
+                            : json_null(),
+        "key", st->key ? key : NULL);
 }
 
 static json_t *

@@ -89,12 +89,6 @@ slow_pause(struct slow *s, uint64_t now_ms)
     s->far = s->near = 0;
 }
 
-bool
-slow_due(const struct slow *s, const struct slow_options *opt, uint64_t now_ms)
-{
-    return opt->factor != 0 && now_ms >= s->since_ms + opt->window_ms;
-}
-
 /* The median of the requests since the window began; false: too few. */
 static bool
 requests_median(const struct slow *s, const uint64_t *counts, uint32_t *us)
@@ -155,7 +149,7 @@ slow_step(struct slow *s, const struct slow_options *opt,
     uint32_t us, usual_us;
     uint64_t limit;
 
-    if (!slow_due(s, opt, now_ms))
+    if (opt->factor == 0 || now_ms < s->since_ms + opt->window_ms)
         return false;
     quick = requests_contradict(s, opt, counts);
     if (pending_us)

@@ -95,10 +95,6 @@ void slow_probe(struct slow *s, uint64_t us);
  * and the window begins anew.  The past stays. */
 void slow_pause(struct slow *s, uint64_t now_ms);
 
-/* slow_due - is the window over, so that slow_step should be called? */
-bool slow_due(const struct slow *s, const struct slow_options *opt,
-              uint64_t now_ms);
-
 /* slow_step - judge the window that is over; nothing if none is.
  *
  * counts: SLOW_BUCKETS of them, as they are now; NULL: requests are not told

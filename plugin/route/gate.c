@@ -442,20 +442,6 @@ oldest_locked(const struct gate *g, bool inside)
     return oldest;
 }
 
-uint64_t
-gate_oldest_ms(struct gate *g)
-{
-    const struct gate_request *rq;
-    uint64_t oldest = 0;
-
-    SCOPED_LOCK(&g->lock);
-    TAILQ_FOREACH(rq, &g->requests, entry)
-        if (rq->inside && rq->route.where == GATE_LOCAL &&
-            (oldest == 0 || rq->entered_ms < oldest))
-            oldest = rq->entered_ms;
-    return oldest;
-}
-
 void
 gate_note_answer(struct gate *g, const struct gate_request *rq)
 {
@@ -466,18 +452,16 @@ gate_note_answer(struct gate *g, const struct gate_request *rq)
                               1, memory_order_relaxed);
 }
 
-void
-gate_durations(struct gate *g, uint64_t *counts)
+struct monitor_requests
+gate_local_requests(struct gate *g)
 {
-    for (unsigned i = 0; i < SLOW_BUCKETS; i++)
-        counts[i] =
-            atomic_load_explicit(&g->local_took[i], memory_order_relaxed);
-}
+    struct monitor_requests r = {.answered_ms = g->local_answer_ms};
 
-uint64_t
-gate_answered_ms(struct gate *g)
-{
-    return atomic_load_explicit(&g->local_answer_ms, memory_order_relaxed);
+    for (unsigned i = 0; i < SLOW_BUCKETS; i++)
+        r.took[i] = g->local_took[i];
+    SCOPED_LOCK(&g->lock);
+    r.oldest_ms = g->route.peer == ROUTE_SELF ? oldest_locked(g, true) : 0;
+    return r;
 }
 
 void

@@ -22,7 +22,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "lun/paths/slow.h"
+#include "lun/paths/monitor.h"
 #include "lun/lun.h"
 #include "plugin/route/orphans.h"
 #include "plugin/route/suspects.h"
@@ -216,20 +216,12 @@ bool gate_still(struct gate *g, uint64_t deadline_ms);
 /* gate_is_sealed - has gate_seal been called? */
 bool gate_is_sealed(struct gate *g);
 
-/* gate_oldest_ms - when the oldest request that is under way to our own LUN
- * entered; 0: none. */
-uint64_t gate_oldest_ms(struct gate *g);
-
 /* gate_note_answer - our own LUN answered rq, which is inside, and not with a
  * path error. */
 void gate_note_answer(struct gate *g, const struct gate_request *rq);
 
-/* gate_durations - how many of these answers took how long since the request
- * went inside; SLOW_BUCKETS counts. */
-void gate_durations(struct gate *g, uint64_t *counts);
-
-/* gate_answered_ms - when it last did; 0: never. */
-uint64_t gate_answered_ms(struct gate *g);
+/* gate_local_requests - those answers, and what is still inside. */
+struct monitor_requests gate_local_requests(struct gate *g);
 
 struct gate_stats {
     unsigned inside, held;

@@ -37,28 +37,10 @@ lun_news(void *opaque)
     }
 }
 
-static uint64_t
-oldest_local(void *opaque)
+static struct monitor_requests
+local_requests(void *opaque)
 {
-    struct router *r = opaque;
-
-    return gate_oldest_ms(&r->gate);
-}
-
-static uint64_t
-answered_local(void *opaque)
-{
-    struct router *r = opaque;
-
-    return gate_answered_ms(&r->gate);
-}
-
-static void
-durations_local(void *opaque, uint64_t *counts)
-{
-    struct router *r = opaque;
-
-    gate_durations(&r->gate, counts);
+    return gate_local_requests(router_gate(opaque));
 }
 
 /* ---- the parts ------------------------------------------------------------
@@ -82,9 +64,7 @@ start_monitor(struct router *r)
     struct monitor_options opt = configured_monitor(r->opt.lun);
 
     opt.requests_prove = true;
-    opt.oldest_ms = oldest_local;
-    opt.answered_ms = answered_local;
-    opt.durations = durations_local;
+    opt.requests = local_requests;
     opt.changed = router_poke;
     opt.opaque = r;
     return monitor_start(r->lun, &opt);

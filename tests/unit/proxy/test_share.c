@@ -647,11 +647,12 @@ test_share_tells_the_monitor_of_the_oldest_request(void **state)
     struct peer p = {0};
 
     assert_int_equal(come(s, &p, 1, NULL, NULL), 0);
-    assert_int_equal(fake.monitor.oldest_ms(fake.monitor.opaque), 0);
+    assert_int_equal(fake.monitor.requests(fake.monitor.opaque).oldest_ms, 0);
     atomic_store(&p.member.oldest_ms, 77);
     atomic_store(&p.member.answered_ms, 78);
-    assert_int_equal(fake.monitor.oldest_ms(fake.monitor.opaque), 77);
-    assert_int_equal(fake.monitor.answered_ms(fake.monitor.opaque), 78);
+    assert_int_equal(fake.monitor.requests(fake.monitor.opaque).oldest_ms, 77);
+    assert_int_equal(fake.monitor.requests(fake.monitor.opaque).answered_ms,
+                     78);
     share_leave(s, &p.member);
 }
 

@@ -231,33 +231,23 @@ counted(const unsigned *field)
 static struct {
     atomic_uint changes;
     atomic_uint_least64_t oldest, answered;
-    atomic_bool quick; /* its requests are, a thousand each window */
+    atomic_bool quick; /* its requests are, a thousand at each look */
     uint64_t counts[SLOW_BUCKETS];
     struct slow_options slow;
     bool requests_prove;
     struct monitor *m;
 } own;
 
-static uint64_t
-oldest(void *opaque)
+static struct monitor_requests
+requests(void *opaque)
 {
-    assert_ptr_equal(opaque, &own);
-    return atomic_load(&own.oldest);
-}
+    struct monitor_requests r = {.oldest_ms = own.oldest,
+                                 .answered_ms = own.answered};
 
-static uint64_t
-answered(void *opaque)
-{
-    assert_ptr_equal(opaque, &own);
-    return atomic_load(&own.answered);
-}
-
-static void
-durations(void *opaque, uint64_t *counts)
-{
     assert_ptr_equal(opaque, &own);
     own.counts[slow_bucket(0)] += atomic_load(&own.quick) ? 1000 : 0;
-    memcpy(counts, own.counts, sizeof own.counts);
+    memcpy(r.took, own.counts, sizeof own.counts);
+    return r;
 }
 
 static void
@@ -276,9 +266,7 @@ start(unsigned interval_ms, unsigned probe_timeout_ms, unsigned io_timeout_ms)
         .probe_timeout_ms = probe_timeout_ms,
         .io_timeout_ms = io_timeout_ms,
         .check_registration = true,
-        .oldest_ms = oldest,
-        .answered_ms = answered,
-        .durations = durations,
+        .requests = requests,
         .slow = own.slow,
         .requests_prove = own.requests_prove,
         .changed = changed,

@@ -233,7 +233,6 @@ test_slow_window_is_judged_when_it_is_over(void **state)
     windows(d, 1, 100 * MS);
     for (int i = 0; i < 20; i++)
         slow_probe(&d->s, 100 * MS);
-    assert_false(slow_due(&d->s, &d->opt, d->now + WINDOW - 1));
     assert_false(slow_step(&d->s, &d->opt, NULL, 0, d->now + WINDOW - 1));
     assert_true(slow_step(&d->s, &d->opt, NULL, 0, d->now + WINDOW));
 }
@@ -250,7 +249,7 @@ test_slow_pause_ends_it_and_keeps_the_past(void **state)
         slow_probe(&d->s, 700 * MS);
     slow_pause(&d->s, d->now + 100);
     assert_false(d->s.is);
-    assert_false(slow_due(&d->s, &d->opt, d->now + WINDOW));
+    assert_int_equal(d->s.since_ms, d->now + 100);
     d->now += 100;
     windows(d, 1, USUAL);
     assert_int_equal(d->s.recent_us, USUAL);

@@ -69,9 +69,10 @@ test_request_answers_of_own_paths_are_noted(void **state)
         t.next_route = t.nreports = t.next_answer = 0;
         ROUTES(GATE_LOCAL, GATE_PEER);
         ANSWERS({.error = rows[i].error});
-        assert_int_equal(gate_answered_ms(&t.gate), 0);
+        assert_int_equal(gate_local_requests(&t.gate).answered_ms, 0);
         run(LUN_READ, 0, 512);
-        assert_int_equal(gate_answered_ms(&t.gate) != 0, rows[i].noted);
+        assert_int_equal(gate_local_requests(&t.gate).answered_ms != 0,
+                         rows[i].noted);
     }
 }
 

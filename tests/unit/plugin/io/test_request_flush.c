@@ -225,7 +225,8 @@ test_request_flush_beside_a_failed_one_waits_for_the_verdict(void **state)
     ROUTES(GATE_LOCAL);
     flushes_doubt(&t.flushes);
     assert_int_equal(pthread_create(&thread, NULL, flush_aside, &other), 0);
-    while (gate_answered_ms(&t.gate) == 0) /* its own went well */
+    while (gate_local_requests(&t.gate).answered_ms ==
+           0) /* its own went well */
         sched_yield();
     flushes_judge(&t.flushes, -EIO);
     pthread_join(thread, &answer);

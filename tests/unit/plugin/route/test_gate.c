@@ -410,22 +410,22 @@ test_gate_tells_the_oldest_on_own_paths(void **state)
     struct gate_request one = a_read(0, 512), two = a_read(0, 512);
     struct gate_stats st;
 
-    assert_int_equal(gate_oldest_ms(g), 0);
+    assert_int_equal(gate_local_requests(g).oldest_ms, 0);
     open_local(g);
     assert_int_equal(gate_enter(g, &one, 0), 0);
     assert_int_equal(gate_enter(g, &two, 0), 0);
     one.begun_ms -= 60000; /* it was held before */
     one.entered_ms -= 300;
     two.entered_ms -= 100;
-    assert_int_equal(gate_oldest_ms(g), one.entered_ms);
+    assert_int_equal(gate_local_requests(g).oldest_ms, one.entered_ms);
     gate_get_stats(g, &st);
     assert_int_equal(st.inside, 2);
     assert_in_range(st.oldest_inside_ms, 300, 59999);
     assert_true(st.oldest_ms >= 60000);
     leave_and_finish(g, &one);
-    assert_int_equal(gate_oldest_ms(g), two.entered_ms);
+    assert_int_equal(gate_local_requests(g).oldest_ms, two.entered_ms);
     leave_and_finish(g, &two);
-    assert_int_equal(gate_oldest_ms(g), 0);
+    assert_int_equal(gate_local_requests(g).oldest_ms, 0);
     gate_get_stats(g, &st);
     assert_int_equal(st.answered, 2);
 
@@ -434,7 +434,7 @@ test_gate_tells_the_oldest_on_own_paths(void **state)
     gate_open_peer(g, 0, (struct session *)state);
     one = a_read(0, 512);
     assert_int_equal(gate_enter(g, &one, 0), 0);
-    assert_int_equal(gate_oldest_ms(g), 0);
+    assert_int_equal(gate_local_requests(g).oldest_ms, 0);
     leave_and_finish(g, &one);
 }
 

@@ -153,17 +153,15 @@ static void
 test_router_tells_the_monitor_of_answers(void **state)
 {
     struct gate_request rq = {.entered_ms = clock_ms()};
-    uint64_t counts[SLOW_BUCKETS];
 
     (void)state;
     start();
-    assert_int_equal(t.monitor.answered_ms(t.monitor.opaque), 0);
+    assert_int_equal(t.monitor.requests(t.monitor.opaque).answered_ms, 0);
     gate_note_answer(router_gate(router), &rq);
-    assert_int_not_equal(t.monitor.answered_ms(t.monitor.opaque), 0);
+    assert_int_not_equal(t.monitor.requests(t.monitor.opaque).answered_ms, 0);
     rq.entered_ms -= 1 << 15;
     gate_note_answer(router_gate(router), &rq);
-    t.monitor.durations(t.monitor.opaque, counts);
-    assert_int_equal(counts[16], 1);
+    assert_int_equal(t.monitor.requests(t.monitor.opaque).took[16], 1);
 }
 
 static void
