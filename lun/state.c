@@ -26,6 +26,7 @@ static const struct slots_kind kind = {"detour-state", 4096};
 struct state_file {
     int fd;
     uint64_t sequence; /* of what was saved last */
+    char *text;        /* likewise; NULL: not known */
 };
 
 /* Keys use all 64 bits: as numbers they would be negative. */
@@ -259,8 +260,14 @@ static int
 save(struct state_file *f, const struct state *s)
 {
     char *text = to_text(s);
-    int e = text ? slots_save(f->fd, &kind, f->sequence + 1, text) : -ENOMEM;
+    int e = text ? 0 : -ENOMEM;
 
+    if (text && (!f->text || strcmp(text, f->text) != 0)) {
+        e = slots_save(f->fd, &kind, f->sequence + 1, text);
+        f->sequence += e == 0;
+    }
+    free(f->text);
+    f->text = e == 0 ? strdup(text) : NULL;
     free(text);
     return e;
 }
@@ -277,21 +284,7 @@ state_save(struct state_file *f, const struct state *s)
         less.nproofs = 0;
         e = save(f, &less);
     }
-    if (e == 0)
-        f->sequence++;
     return e;
-}
-
-bool
-state_same(const struct state *a, const struct state *b)
-{
-    bool same = a->generation == b->generation && a->local == b->local &&
-                a->npeers == b->npeers && strcmp(a->id, b->id) == 0 &&
-                a->size == b->size && a->block_size == b->block_size;
-
-    for (size_t i = 0; same && i < a->npeers; i++)
-        same = strcmp(a->peers[i], b->peers[i]) == 0;
-    return same;
 }
 
 void
@@ -301,5 +294,6 @@ state_close(struct state_file *f)
         return;
     if (f->fd >= 0)
         close(f->fd);
+    free(f->text);
     free(f);
 }

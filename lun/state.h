@@ -68,12 +68,9 @@ struct state_file *state_open(const char *statedir, const char *lun,
 int state_peek(int fd, struct state *s);
 
 /* state_save - on disk (fdatasync) when it returns 0; else -errno, and a
- * successor finds s or what was saved before. */
+ * successor finds s or what was saved before.  Saving the same again costs
+ * nothing. */
 int state_save(struct state_file *f, const struct state *s);
-
-/* state_same - do a and b agree in the LUN, the generation, and who may hold
- * writes?  Proofs are not compared. */
-bool state_same(const struct state *a, const struct state *b);
 
 /* state_close - unlock and free; NULL is fine. */
 void state_close(struct state_file *f);

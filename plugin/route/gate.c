@@ -303,15 +303,6 @@ gate_serial(struct gate *g)
 }
 
 unsigned
-gate_settle(struct gate *g)
-{
-    SCOPED_LOCK(&g->lock);
-    if (orphans_settle(&g->orphans) > 0)
-        wake_locked(g, false);
-    return orphans_count(&g->orphans, ROUTE_SELF);
-}
-
-unsigned
 gate_clear(struct gate *g, int peer, uint64_t serial)
 {
     SCOPED_LOCK(&g->lock);

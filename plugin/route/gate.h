@@ -153,17 +153,18 @@ uint64_t gate_latency_ms(struct gate *g);
 /* gate_serial - of the last opening; 0: there was none.  threads: any */
 uint64_t gate_serial(struct gate *g);
 
-/* gate_settle - see which orphans of our own paths have come back, and let in
- * who waited for them.
- *
- * returns: how many of ours are left */
-unsigned gate_settle(struct gate *g);
-
 /* gate_clear - nothing is under way any more that left by way of peer in the
  * opening serial or before; let in who waited for it.
  *
  * returns: how many of that peer are left */
 unsigned gate_clear(struct gate *g, int peer, uint64_t serial);
+
+/* gate_settle - the same for writes that the local paths have returned. */
+static inline unsigned
+gate_settle(struct gate *g)
+{
+    return gate_clear(g, ROUTE_SELF, 0);
+}
 
 /* gate_hold - let nobody in; returns at once. */
 void gate_hold(struct gate *g);

@@ -48,18 +48,22 @@ orphans_overlap(const struct orphans *set, uint64_t offset, uint64_t count)
     return false;
 }
 
-/* Forget those for which gone() is true. */
-static unsigned
-sweep(struct orphans *set,
-      bool (*gone)(const struct orphan *o, int carrier, uint64_t serial),
-      int carrier, uint64_t serial)
+static bool
+has_ended(const struct orphan *o, uint64_t serial)
+{
+    return o->serial <= serial ||
+           (o->carrier == ROUTE_SELF && lun_tally_count(o->tally) == 0);
+}
+
+unsigned
+orphans_clear(struct orphans *set, int carrier, uint64_t serial)
 {
     unsigned n = 0;
 
     for (struct orphan **at = &set->first; *at;) {
         struct orphan *o = *at;
 
-        if (!gone(o, carrier, serial)) {
+        if (o->carrier != carrier || !has_ended(o, serial)) {
             at = &o->next;
             continue;
         }
@@ -69,31 +73,6 @@ sweep(struct orphans *set,
     }
     set->n -= n;
     return n;
-}
-
-static bool
-came_back(const struct orphan *o, int carrier, uint64_t serial)
-{
-    (void)serial;
-    return o->carrier == carrier && lun_tally_count(o->tally) == 0;
-}
-
-unsigned
-orphans_settle(struct orphans *set)
-{
-    return sweep(set, came_back, ROUTE_SELF, 0);
-}
-
-static bool
-is_of(const struct orphan *o, int carrier, uint64_t serial)
-{
-    return o->carrier == carrier && o->serial <= serial;
-}
-
-unsigned
-orphans_clear(struct orphans *set, int carrier, uint64_t serial)
-{
-    return sweep(set, is_of, carrier, serial);
 }
 
 unsigned
@@ -106,17 +85,9 @@ orphans_count(const struct orphans *set, int carrier)
     return n;
 }
 
-static bool
-any(const struct orphan *o, int carrier, uint64_t serial)
-{
-    (void)o;
-    (void)carrier;
-    (void)serial;
-    return true;
-}
-
 void
 orphans_fini(struct orphans *set)
 {
-    sweep(set, any, 0, 0);
+    while (set->first)
+        orphans_clear(set, set->first->carrier, UINT64_MAX);
 }

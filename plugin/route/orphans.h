@@ -47,13 +47,9 @@ void orphans_add(struct orphans *set, struct orphan *o);
 bool orphans_overlap(const struct orphans *set, uint64_t offset,
                      uint64_t count);
 
-/* orphans_settle - forget those of our own paths that have come back.
- *
- * returns: how many */
-unsigned orphans_settle(struct orphans *set);
-
 /* orphans_clear - forget those of carrier: nothing that left by the opening
- * serial, or by one before it, is under way any more.
+ * serial, or by one before it, is under way any more.  Those of ROUTE_SELF
+ * that the local paths have returned are forgotten too, even with serial 0.
  *
  * returns: how many */
 unsigned orphans_clear(struct orphans *set, int carrier, uint64_t serial);

@@ -9,6 +9,21 @@
 #include "plugin/route/router_impl.h"
 
 void
+router_poke_locked(struct router *r)
+{
+    r->changed = true;
+    pthread_cond_signal(&r->wake);
+}
+
+void
+router_poke(void *opaque)
+{
+    struct router *r = opaque;
+
+    LOCKED(&r->lock, router_poke_locked(r));
+}
+
+void
 router_post(struct router *r, const struct news *n)
 {
     size_t i = 0;
@@ -20,24 +35,22 @@ router_post(struct router *r, const struct news *n)
         r->events[i] = *n;
     if (i == r->nevents && i < EVENTS_MAX)
         r->nevents++;
-    r->changed = true;
-    pthread_cond_signal(&r->wake);
-}
-
-void
-router_poke(void *opaque)
-{
-    struct router *r = opaque;
-
-    SCOPED_LOCK(&r->lock);
-    r->changed = true;
-    pthread_cond_signal(&r->wake);
+    router_poke_locked(r);
 }
 
 void
 router_report_error(struct router *r, enum route_event_kind kind,
                     uint64_t serial, int error)
 {
+    static const char *const causes[ROUTE_EVENTS] = {
+        [ROUTE_EV_LOCAL_ERROR] = "path error: ",
+        [ROUTE_EV_FENCED] = "reservation conflict",
+        [ROUTE_EV_PEER_LOST] = "connection to the peer lost",
+        [ROUTE_EV_PEER_ERROR] = "the peer reported an error: ",
+        [ROUTE_EV_PEER_DRAINS] = "the peer is draining",
+    };
+    bool has_errno =
+        kind == ROUTE_EV_LOCAL_ERROR || kind == ROUTE_EV_PEER_ERROR;
     struct news n = {.ev = {.kind = kind, .peer = ROUTE_SELF},
                      .serial = serial};
 
@@ -45,25 +58,10 @@ router_report_error(struct router *r, enum route_event_kind kind,
         monitor_path_error(r->monitor, error);
     if (!gate_hold_serial(&r->gate, serial))
         return;
-    switch (kind) {
-    case ROUTE_EV_LOCAL_ERROR:
+    if (kind == ROUTE_EV_LOCAL_ERROR)
         atomic_store(&r->failed_serial, serial);
-        snprintf(n.why, sizeof n.why, "path error: %s", strerror(-error));
-        break;
-    case ROUTE_EV_FENCED:
-        snprintf(n.why, sizeof n.why, "reservation conflict");
-        break;
-    case ROUTE_EV_PEER_DRAINS:
-        snprintf(n.why, sizeof n.why, "the peer is draining");
-        break;
-    case ROUTE_EV_PEER_ERROR:
-        snprintf(n.why, sizeof n.why, "the peer reported an error: %s",
-                 strerror(-error));
-        break;
-    default:
-        snprintf(n.why, sizeof n.why, "connection to the peer lost");
-        break;
-    }
+    snprintf(n.why, sizeof n.why, "%s%s", causes[kind],
+             has_errno ? strerror(-error) : "");
     if (kind != ROUTE_EV_FENCED && error == -EBADE)
         snprintf(n.why, sizeof n.why, "reservation conflict at the peer");
     router_post(r, &n);
@@ -117,8 +115,7 @@ router_redirect(struct router *r, const struct router_order *order, char *err,
     if (!ready && peer) {
         r->asked_peer = n.ev.peer;
         r->asked_ms = clock_ms();
-        r->changed = true;
-        pthread_cond_signal(&r->wake);
+        router_poke_locked(r);
     }
     pthread_mutex_unlock(&r->lock);
     if (!ready) {
@@ -186,7 +183,6 @@ router_confirm_dead(struct router *r, const char *host, const char *by,
     }
     snprintf(r->dead, sizeof r->dead, "%s", host);
     snprintf(r->dead_by, sizeof r->dead_by, "%s", by);
-    r->changed = true;
-    pthread_cond_signal(&r->wake);
+    router_poke_locked(r);
     return 0;
 }

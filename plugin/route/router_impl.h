@@ -116,8 +116,6 @@ struct router {
     struct parting *parting;   /* sessions that were left; see parting.h */
     struct state state;
     struct recorded recorded;
-    struct state saved; /* the last one that was saved, if saved_ok */
-    bool saved_ok;
     bool local_on_disk; /* whatever a successor finds, it has local set */
     int save_error;     /* of the last try to put state on disk; 0: none */
     struct drain drain;
@@ -183,6 +181,7 @@ bool router_is_closing(struct router *r);
 /* router_poke - something has changed: the router's thread looks again. opaque:
  * a struct router; threads: any */
 void router_poke(void *opaque);
+void router_poke_locked(struct router *r);
 
 /* ---- router.c ------------------------------------------------------------ */
 

@@ -12,7 +12,7 @@
 #define MAX_IO (32u << 20) /* in one request; request.c takes it apart */
 
 static bool
-is_readonly_locked(const struct router *r, const struct lun_status *st)
+is_readonly(const struct router *r, const struct lun_status *st)
 {
     return r->opt.lun->readonly ||
            (st->known && st->readonly && !r->writable_at_peers);
@@ -21,37 +21,27 @@ is_readonly_locked(const struct router *r, const struct lun_status *st)
 void
 router_learn(struct router *r, const struct lun_status *st)
 {
-    struct peers_lun want;
-    bool news = false;
+    struct peers_lun want = r->want; /* only this thread writes it */
+    bool known = st->known && !st->wrong_id;
 
     recorded_update(&r->recorded, st);
-    pthread_mutex_lock(&r->lock);
-    if (st->known && !st->wrong_id)
-        r->want.readonly = is_readonly_locked(r, st);
-    if (st->known && !st->wrong_id &&
-        (strcmp(st->id, r->want.id) != 0 || st->size != r->want.size)) {
-        snprintf(r->want.id, sizeof r->want.id, "%s", st->id);
-        r->want.size = st->size;
-        r->want.block_size = st->block_size;
-        news = true;
+    if (known)
+        want.readonly = is_readonly(r, st);
+    if (known && (strcmp(st->id, want.id) != 0 || st->size != want.size)) {
+        snprintf(want.id, sizeof want.id, "%s", st->id);
+        want.size = st->size;
+        want.block_size = st->block_size;
     }
-    want = r->want;
-    pthread_mutex_unlock(&r->lock);
     if (want.id[0] && want.size == 0 &&
-        peers_learn(r->peers, &want, &want.size, &want.block_size)) {
-        pthread_mutex_lock(&r->lock);
-        r->want.size = want.size;
-        r->want.block_size = want.block_size ? want.block_size : 512;
-        pthread_mutex_unlock(&r->lock);
-        news = true;
+        peers_learn(r->peers, &want, &want.size, &want.block_size) &&
+        want.block_size == 0)
+        want.block_size = 512;
+    if (want.size > 0) {
+        snprintf(r->state.id, sizeof r->state.id, "%s", want.id);
+        r->state.size = want.size;
+        r->state.block_size = want.block_size;
     }
-    if (!news)
-        return;
-    snprintf(r->state.id, sizeof r->state.id, "%s", r->want.id);
-    r->state.size = r->want.size;
-    r->state.block_size = r->want.block_size;
-    SCOPED_LOCK(&r->lock);
-    pthread_cond_broadcast(&r->known);
+    LOCKED(&r->lock, r->want = want, pthread_cond_broadcast(&r->known));
 }
 
 void
@@ -107,7 +97,7 @@ fill_lun(struct router *r, struct router_lun *l)
     struct lun_status st;
 
     lun_get_status(r->lun, &st);
-    l->readonly = is_readonly_locked(r, &st);
+    l->readonly = is_readonly(r, &st);
     l->size = r->want.size < r->session_size ? r->want.size : r->session_size;
     l->block_size = r->want.block_size ? r->want.block_size : 512;
     l->preferred = export_preferred_size(

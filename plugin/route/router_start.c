@@ -29,12 +29,10 @@ lun_news(void *opaque)
     struct router *r = opaque;
 
     SCOPED_LOCK(&r->lock);
-    if (r->monitor) {
+    if (r->monitor)
         monitor_kick(r->monitor);
-    } else {
-        r->changed = true;
-        pthread_cond_signal(&r->wake);
-    }
+    else
+        router_poke_locked(r);
 }
 
 static struct monitor_requests
@@ -110,16 +108,6 @@ inherit(struct router *r)
     r->shown = r->route;
 }
 
-static unsigned
-lun_index(const struct config *cfg, const struct config_lun *l)
-{
-    unsigned i = 0;
-
-    while (i < cfg->nluns && &cfg->luns[i] != l)
-        i++;
-    return i;
-}
-
 static void
 set_options(struct router *r)
 {
@@ -138,7 +126,7 @@ set_options(struct router *r)
         .probe_interval_ms = l->timers.probe_interval,
         .probe_timeout_ms = l->timers.probe_timeout,
         .queue_limit = l->timers.queue_limit,
-        .spread = lun_index(r->opt.cfg, l),
+        .spread = r->opt.cfg->luns ? (unsigned)(l - r->opt.cfg->luns) : 0,
     };
     r->tries = (struct limit){.burst = 6, .every_ms = 10000};
 }

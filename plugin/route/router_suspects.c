@@ -50,10 +50,8 @@ save(struct router *r, bool local, const int *to)
         used[n++] = router_host(r, *to);
     s->generation = r->route.generation;
     e = suspects_record(&r->suspects, used, n, s);
-    if (e == 0 && !(r->saved_ok && state_same(s, &r->saved)))
+    if (e == 0)
         e = state_save(r->state_file, s);
-    r->saved = *s;
-    r->saved_ok = e == 0;
     /* After a failure a successor finds either this state or an older one. */
     r->local_on_disk = s->local && (e == 0 || r->local_on_disk);
     /* tried with each peer, again and again */
@@ -205,11 +203,8 @@ forget_dead(struct router *r)
 {
     char name[STATE_NAME_MAX], by[sizeof r->dead_by];
 
-    pthread_mutex_lock(&r->lock);
-    snprintf(name, sizeof name, "%s", r->dead);
-    snprintf(by, sizeof by, "%s", r->dead_by);
-    r->dead[0] = '\0';
-    pthread_mutex_unlock(&r->lock);
+    LOCKED(&r->lock, strcpy(name, r->dead), strcpy(by, r->dead_by),
+           r->dead[0] = '\0');
     if (!name[0])
         return;
     log_warning("lun %s: host %s was confirmed dead by %s: assuming that it "

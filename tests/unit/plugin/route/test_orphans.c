@@ -86,12 +86,12 @@ test_orphans_settle_when_all_of_it_has_come_back(void **state)
 
     lun_tally_begin(&one);
     lun_tally_begin(&two);
-    assert_int_equal(orphans_settle(set), 0);
+    assert_int_equal(orphans_clear(set, ROUTE_SELF, 0), 0);
     lun_tally_end(&one);
-    assert_int_equal(orphans_settle(set), 0);
+    assert_int_equal(orphans_clear(set, ROUTE_SELF, 0), 0);
     assert_true(orphans_overlap(set, 0, 512));
     lun_tally_end(&two);
-    assert_int_equal(orphans_settle(set), 1);
+    assert_int_equal(orphans_clear(set, ROUTE_SELF, 0), 1);
     assert_false(orphans_overlap(set, 0, 512));
     assert_int_equal(set->n, 0);
 }
@@ -105,7 +105,7 @@ test_orphans_settle_leaves_those_of_peers(void **state)
     add(set, 0, KiB, 0, 1);
     add(set, 0, KiB, ROUTE_SELF, 1); /* nothing of it under way */
     add(set, 0, KiB, 5, 1);
-    assert_int_equal(orphans_settle(set), 1);
+    assert_int_equal(orphans_clear(set, ROUTE_SELF, 0), 1);
     assert_int_equal(orphans_count(set, 0), 1);
     assert_int_equal(orphans_count(set, 5), 1);
     assert_int_equal(orphans_count(set, ROUTE_SELF), 0);
