@@ -663,8 +663,9 @@ step(struct route *r, const struct scene *s)
 static void
 note_trouble(struct route *r, const struct scene *s)
 {
-    bool served = r->phase == ROUTE_REDIRECTED ||
-                  (r->phase == ROUTE_LOCAL && s->view->local_usable);
+    bool served = r->phase == ROUTE_REDIRECTED
+                      ? !s->view->peers[r->peer].stalled
+                      : r->phase == ROUTE_LOCAL && s->view->local_usable;
 
     for (size_t i = 0; i < s->opt->npeers; i++)
         if (served)

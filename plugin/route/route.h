@@ -24,7 +24,7 @@ route_bit(int peer)
     return peer < 0 ? 0 : UINT64_C(1) << peer;
 }
 
-/* After an outage that a peer had too, the local paths get this long to return
+/* After an outage that a peer had too, the last route gets this long to return
  * as well.  Hosts log in again at different times; open-iscsi tries every 2 s.
  */
 #define ROUTE_SHARED_MS 3000

@@ -56,13 +56,13 @@ is_spared(const struct route *r, const struct scene *s, int peer)
     return all && !r->ordered && spare_holds(&r->spare, &move, s->now_ms);
 }
 
-/* A peer that has only just regained its access is no better than the local
- * paths, or than the peer whose fence is still running. */
+/* A peer that has only just regained its access is no better than the host that
+ * served last, which may be about to, or than one whose fence is running. */
 static bool
 has_just_recovered(const struct route *r, const struct scene *s, int peer)
 {
-    return (r->served_by == ROUTE_SELF || r->fencer != ROUTE_SELF) &&
-           peer != r->fencer && !r->ordered && r->troubled_ms[peer] != 0 &&
+    return peer != r->served_by && peer != r->fencer && !r->ordered &&
+           r->troubled_ms[peer] != 0 &&
            s->now_ms < r->troubled_ms[peer] + ROUTE_SHARED_MS;
 }
 

@@ -281,6 +281,28 @@ test_progress_outage_of_all_hosts_moves_no_route(void **state)
     }
 }
 
+static void
+test_progress_outage_of_all_peers_fences_none(void **state)
+{
+    struct cluster c;
+
+    (void)state;
+    for (unsigned seed = 1; seed <= SEEDS / 4; seed++) {
+        begin(&c, seed);
+        c.hosts[HERE].latency_ms = GONE;
+        run(&c, 1000);
+        for (int i = 0; i < PEERS; i++)
+            c.hosts[i].latency_ms = GONE;
+        run(&c, draw(&c, 100, 5000));
+        for (unsigned i = 0; i < PEERS; i++) {
+            c.hosts[(seed / PEERS + i) % PEERS].latency_ms = 1;
+            run(&c, 700);
+        }
+        run(&c, 1000);
+        CHECK(&c, c.w.r.phase == REDIRECTED && c.fences == 0);
+    }
+}
+
 /* A host that is slow to regain its paths fails over, and is not damped. */
 static void
 test_progress_outages_of_all_hosts_do_not_delay_failback(void **state)
@@ -542,6 +564,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         ROUTE_TEST(test_progress_shared_latency_moves_no_route),
         ROUTE_TEST(test_progress_host_that_hangs_alone_fails_over_in_a_second),
+        ROUTE_TEST(test_progress_outage_of_all_peers_fences_none),
         ROUTE_TEST(test_progress_outage_of_all_hosts_moves_no_route),
         ROUTE_TEST(test_progress_outages_of_all_hosts_do_not_delay_failback),
         ROUTE_TEST(test_progress_peer_that_kept_its_paths_is_not_waited_for),
