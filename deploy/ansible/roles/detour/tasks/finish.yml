@@ -53,6 +53,9 @@
     state: absent
   changed_when: false
 
+- ansible.builtin.include_tasks: proxmox.yml
+  when: detour_state == 'present'
+
 - name: Check the host
   when: detour_state == 'present' and (not ansible_check_mode or detour_deployed.stdout | length > 0)
   block:

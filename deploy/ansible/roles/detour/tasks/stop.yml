@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Stops serving the LUNs that this host no longer has, unless they are in use.
 ---
+- ansible.builtin.import_tasks: stop_proxmox.yml
+
 - name: Stop a LUN
   ansible.builtin.include_tasks: stop_lun.yml
   loop: "{{ detour_unwanted }}"
