@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# Hosts with the first release, of "make install", get the packages under load.
+# Hosts with the last release, of "make install", get the packages under load.
 #
 # Goal: a has it in /usr, b in /usr/local; each is upgraded as docs/install.md
 # says while its VM writes, and beside a host of the other version.  No error, and
@@ -10,23 +10,14 @@
 . "$(dirname "$0")/../lib/lab.sh"
 # shellcheck source=tests/lib/machines.sh
 . "$LAB_LIB/machines.sh"
+# shellcheck source=tests/lib/release.sh
+. "$LAB_LIB/release.sh"
 LAB_HOSTS=(a b)
-FIRST=b65dcf5
 # shellcheck disable=SC2034 # for machines.sh
-MACHINE_ALSO=(libinih1)
-export FIRST_RELEASE=$MACHINE_CACHE/first-release
+MACHINE_ALSO=(libinih1) # for RELEASE=b65dcf5
 
-# first_release - builds it, once.
-first_release() {
-    [[ ! -x $FIRST_RELEASE/build/detour-health ]] || return 0
-    rm -rf "$FIRST_RELEASE" && mkdir -p "$FIRST_RELEASE" &&
-        git -C "$LAB_TOP" archive "$FIRST" | tar -x -C "$FIRST_RELEASE" &&
-        "$FIRST_RELEASE/deploy/install-deps" build >&2 &&
-        env -u BUILD -u MAKEFLAGS make -j2 -C "$FIRST_RELEASE" >&2
-}
+release_needed
 if [[ ! ${LAB_DIR-} ]]; then
-    [[ ${T-} || ${FAULT_ALL-} ]] || skip_all "some minutes: make fault, or by name"
-    first_release || skip_all "the first release is not built: is $FIRST in git?"
     machine_packages || skip_all "no packages: make deb"
     why=$(machines_possible "$BUILD"/deb/*.deb) || skip_all "$why"
 fi
@@ -37,13 +28,14 @@ root() { echo "$LAB_DIR/machine-$1/root"; }
 in_tree() {
     env -u BUILD -u MAKEFLAGS make -C "$1" "$3" "DESTDIR=$(root "$2")" "PREFIX=$4"
 }
+version_of() { "$1/detourctl" --version | sed 's/.* //'; }
 versions() {
     machine "$1" detourctl --json status |
         jq -r '.processes[].answer.version' | sort | uniq -c | xargs
 }
-begin_first() {
-    cp "$FIRST_RELEASE/deploy/install-deps" "$(root "$1")/root/"
-    machine "$1" /root/install-deps run && in_tree "$FIRST_RELEASE" "$1" install "$2" &&
+begin_old() {
+    cp "$RELEASE_TREE/deploy/install-deps" "$(root "$1")/root/"
+    machine "$1" /root/install-deps run && in_tree "$RELEASE_TREE" "$1" install "$2" &&
         machine "$1" systemd-sysusers && machine_config "$1" &&
         machine "$1" systemctl daemon-reload &&
         machine "$1" systemctl enable --now \
@@ -59,11 +51,11 @@ lab_up
 for h in "${LAB_HOSTS[@]}"; do
     machine_boot "$h" || lab_failed "machine $h does not start"
 done
-check "a has the first release in /usr" begin_first a /usr
-check "b has it in /usr/local" begin_first b /usr/local
+check "a has the release in /usr" begin_old a /usr
+check "b has it in /usr/local" begin_old b /usr/local
 for h in "${LAB_HOSTS[@]}"; do
     check "$h has a peer that stands by" within 20000 peers_serve "$h"
-    is "$h is of the first release" "$(versions "$h")" "2 0.1.0"
+    is "$h runs the release" "$(versions "$h")" "2 $(version_of "$RELEASE_TREE/build")"
     vm_start "$h" || lab_failed "QEMU does not connect"
     load_start "$h"
 done
@@ -81,8 +73,7 @@ expect_io b 10000
 
 for h in "${LAB_HOSTS[@]}"; do
     check "$h has its peer again" within 20000 peers_serve "$h"
-    is "all of $h is of this version" "$(versions "$h")" \
-        "2 $("$BUILD/detourctl" --version | sed 's/.* //')"
+    is "all of $h is of this version" "$(versions "$h")" "2 $(version_of "$BUILD")"
     is "and starts with the machine" "$(machine "$h" systemctl is-enabled \
         detour-proxy "detour-plugin@$LAB_LUN" detour-health | xargs)" \
         "enabled enabled enabled"
