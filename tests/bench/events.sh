@@ -175,8 +175,7 @@ print(sum(time.clock_gettime_ns((~int(p)) << 3 | 2) for p in sys.argv[1:]))' "$@
 
 measure_cost() {
     memory_when_busy
-    idle_with 1
-    idle_with 40
+    idle_with "${BENCH_IDLE_LUNS:-40}"
 }
 
 memory_when_busy() {
@@ -206,36 +205,63 @@ memory_when_busy() {
     servers_down
 }
 
-# idle_with N - one host of three: a proxy, and a plugin for each of N LUNs; the
-# other hosts have only their proxies, which are not counted.
+# wakeups PID... - how often their threads have gone to sleep.
+wakeups() {
+    local pid
+    for pid; do
+        cat "/proc/$pid"/task/*/status
+    done 2>/dev/null | awk '/^voluntary_ctxt/ { n += $2 } END { print n }'
+}
+
+plugin_is_calm() { # HOST CLIENT
+    [[ $(field "plugin-$1-$2" '.route.phase == "local" and
+        .lun_status.reservation.state == "reserved" and
+        all(.peers[]; .state == "ready")') == true ]]
+}
+
+# idle_with N - one host of three.  Each runs a proxy, detour-health, and a plugin
+# for each of N LUNs, with two iSCSI paths and fence = pr.
 idle_with() {
-    local n=$1 i h pids=() before after one=$LAB_LUN
-    for h in a b c; do
-        host_config "$h"
-        for ((i = 1; i < n; i++)); do
-            truncate -s 16M "$LAB_DIR/idle$i"
-            printf '\n[lun idle%d]\ndevice = %s\nfence = drain\n' "$i" \
-                "$LAB_DIR/idle$i"
-        done >>"$LAB_DIR/$h/detour.conf"
+    local n=$1 i h pids=() ns woken one=$LAB_LUN
+    LAB_MODE=namespaces
+    LAB_DEVICE=()
+    LAB_LUN_CONFIG=
+    rm -rf "$LAB_DIR/pki" # certificates hold addresses
+    { [[ -e /run/netns/san ]] || net_up; } && san_up && pki_up ||
+        lab_failed "the SAN does not come up"
+    host_config a && host_config b && host_config c
+    for ((i = 2; i <= n; i++)); do
+        san_lun "$i" 16M || lab_failed "no LUN $i"
+        for h in a b c; do
+            printf '\n[lun idle%d]\ndevice = %s\n' "$i" "$(lun_device "$i")" \
+                >>"$LAB_DIR/$h/detour.conf"
+        done
     done
-    start_proxy b
-    start_proxy c
-    start_proxy a
-    pids+=("${LAB_PID[proxy-a]}")
-    for ((i = 0; i < n; i++)); do
-        ((i == 0)) || LAB_LUN=idle$i
-        LAB_SOCKET=loop start_plugin a "vm$i"
-        pids+=("${LAB_PID[plugin-a-vm$i]}")
+    for h in a b c; do
+        start_proxy "$h"
+        for ((i = 1; i <= n; i++)); do
+            ((i == 1)) || LAB_LUN=idle$i
+            LAB_SOCKET=both start_plugin "$h" "vm$i"
+            [[ $h != a ]] || pids+=("${LAB_PID[plugin-a-vm$i]}")
+        done
+        LAB_LUN=$one
+        lab_start "health-$h" "$h" "$BUILD/detour-health" \
+            --config "$LAB_DIR/$h/detour.conf"
+    done
+    pids+=("${LAB_PID[proxy-a]}" "${LAB_PID[health-a]}")
+    for ((i = 1; i <= n; i++)); do
+        ((i == 1)) || LAB_LUN=idle$i
+        within 60000 plugin_is_calm a "vm$i" || lab_failed "LUN $i is not ready"
     done
     LAB_LUN=$one
-    nap 3000 # the beginning is over
-    before=$(process_ns "${pids[@]}")
+    nap 20000 # the processes have found that nothing is wrong
+    ns=$(process_ns "${pids[@]}") woken=$(wakeups "${pids[@]}")
     nap $((IDLE_S * 1000))
-    after=$(process_ns "${pids[@]}")
-    note cost "$(printf '{"what": "idle", "luns": %d, "threads": %d, "percent_each": %s}' \
-        "$n" "$(ps -o nlwp= -p "${pids[*]}" | jq -s add)" \
-        "$(awk -v ns=$((after - before)) -v n="$n" -v s="$IDLE_S" \
-            'BEGIN { printf "%.4f", ns / 1e9 / s / n * 100 }')")"
+    ns=$(($(process_ns "${pids[@]}") - ns)) woken=$(($(wakeups "${pids[@]}") - woken))
+    note cost "$(jq -n --argjson luns "$n" \
+        --argjson threads "$(ps -o nlwp= -p "${pids[*]}" | jq -s add)" \
+        "{what: \"idle\", \$luns, \$threads, wakeups_per_s: ($woken / $IDLE_S),
+          percent_each: ($ns / 1e7 / $IDLE_S / \$luns)}")"
     servers_down
-    host_config a
+    rm -rf "$LAB_DIR/pki"
 }

@@ -206,8 +206,8 @@ def cost_goals(goals, rows):
     for r in idle:
         if r["luns"] == 40:
             goals.add("40 idle LUNs: CPU, percent of a core",
-                      40 * r["percent_each"], 8.3, False)
-            goals.add("40 idle LUNs: threads", r["threads"], 283, False,
+                      40 * r["percent_each"], 5, False)
+            goals.add("40 idle LUNs: threads", r["threads"], 700, False,
                       str(r["threads"]))
     for r in cost:
         if r["what"] == "plugin at its peak":
@@ -319,6 +319,8 @@ def page_text(result, benches, tables, goals, switches):
             else:
                 lines.append(f"| CPU idle, {r['luns']} LUNs, each | "
                              f"{r['percent_each']:.3f} % |")
+                lines.append(f"| wake-ups idle, {r['luns']} LUNs | "
+                             f"{r['wakeups_per_s']:.0f}/s |")
     return lines
 
 
