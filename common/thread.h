@@ -13,27 +13,18 @@
 #include "common/clock.h"
 
 /* thread_start - run main(arg) in a thread of its own, without the program's
- * signals, which are for its other threads.
+ * signals, which are for its other threads.  The thread is named after the
+ * caller's source file.
  *
  * thread: to be joined; NULL: nobody waits for its end
  *
  * errors:  0 or -errno
  */
-static inline int
-thread_start(pthread_t *thread, void *(*main)(void *), void *arg)
-{
-    pthread_t unjoined;
-    sigset_t all, before;
-    int err;
+#define thread_start(thread, main, arg)                                        \
+    thread_start_in(__FILE__, thread, main, arg)
 
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    err = pthread_create(thread ? thread : &unjoined, NULL, main, arg);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (!err && !thread)
-        pthread_detach(unjoined);
-    return -err;
-}
+int thread_start_in(const char *file, pthread_t *thread, void *(*main)(void *),
+                    void *arg);
 
 /* wait_cond - pthread_cond_wait up to a deadline (CLOCK_NEVER: for ever).
  *

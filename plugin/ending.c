@@ -64,6 +64,7 @@ wait_until_asked(void)
 {
     bool quits = false;
 
+    pthread_setname_np(pthread_self(), "ending");
     for (;;) {
         struct timespec next = clock_deadline(clock_ms() + LOOK_MS);
 

@@ -628,10 +628,12 @@ serve(void *arg)
 {
     struct conn *c = arg;
     uint64_t deadline_ms = clock_ms() + CONN_HANDSHAKE_MS;
-    enum end e = plain(c, deadline_ms);
     pthread_t before;
+    enum end e;
     bool join;
 
+    pthread_setname_np(pthread_self(), "conn");
+    e = plain(c, deadline_ms);
     if (!e) {
         enter(c, CONN_TLS);
         e = secure(c, deadline_ms);
