@@ -49,6 +49,12 @@
 #define TIMERS_OPEN_TIMEOUT_MS 5000
 /* how often a parked connection is asked NBD_OPT_INFO */
 #define TIMERS_STANDBY_INTERVAL_MS 1000
+#define TIMERS_STANDBY_MOST_MS     30000
+/* When nothing has been wrong for this long, standby peers and, in
+ * detour-health, processes are asked so many times less often.  A plugin without
+ * requests also probes less often (lun/paths/monitor.c). */
+#define TIMERS_CALM_MS     60000
+#define TIMERS_CALM_FACTOR 5
 /* the LUN's paths must be good this long before the route comes home; it is
  * doubled each time they fail again within failback_max of a return */
 #define TIMERS_FAILBACK_AFTER_MS 10000

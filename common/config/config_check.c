@@ -10,6 +10,7 @@
 #include "common/config/config_value.h"
 #include "common/iscsi_url.h"
 #include "common/link/export.h"
+#include "common/timers.h"
 
 /* ---- files --------------------------------------------------------------- */
 
@@ -128,7 +129,7 @@ check_timers(struct config_draft *d, const struct config_section *s,
          "link_timeout must be at least 200ms"},
         {"open_timeout", t->open_timeout >= 2 * t->link_timeout,
          "open_timeout must be at least twice link_timeout"},
-        {"standby_interval", t->standby_interval <= 30000,
+        {"standby_interval", t->standby_interval <= TIMERS_STANDBY_MOST_MS,
          "standby_interval must be at most 30s"},
         {"failback_max", t->failback_max >= t->failback_after,
          "failback_max must be at least failback_after"},

@@ -30,6 +30,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -37,7 +38,7 @@
 #include "common/point.h"
 #include "common/link/export.h"
 #include "common/link/link_impl.h"
-#include "common/thread.h"
+#include "common/timers.h"
 
 #define BACKOFF_FIRST_MS 100
 #define BACKOFF_MOST_MS  1000
@@ -231,6 +232,8 @@ take_info(struct link *k)
     k->hears = !st.would_serve;
     k->backoff_ms = BACKOFF_FIRST_MS;
     news = tells_news(&st, &k->status);
+    if (!k->status.would_serve)
+        k->ready_ms = st.info_ms;
     if (strcmp(st.refusal, k->status.refusal) != 0)
         log_info("link %s: the peer would %s%s", k->name,
                  st.would_serve ? "serve" : "not serve: ",
@@ -297,6 +300,20 @@ go_wanted(struct link *k, uint64_t *deadline_ms)
     return wanted;
 }
 
+/* When the next INFO is due.  Meanwhile TCP keepalive notices a dead host. */
+static uint64_t
+next_info_ms(struct link *k)
+{
+    unsigned usual_ms = k->opt.standby_interval_ms;
+    unsigned calm_ms =
+        MIN(usual_ms * TIMERS_CALM_FACTOR, TIMERS_STANDBY_MOST_MS);
+
+    if (!LOCKED(&k->lock, k->calm) || !k->status.would_serve ||
+        k->next_ms < k->ready_ms + TIMERS_CALM_MS || calm_ms < usual_ms)
+        return k->next_ms;
+    return k->next_ms - usual_ms + calm_ms;
+}
+
 static void step_going(struct link *k, uint64_t now);
 
 static void
@@ -305,21 +322,24 @@ step_parked(struct link *k, uint64_t now)
     uint64_t dummy;
     bool go = go_wanted(k, &dummy);
     bool due = k->question == LINK_ASKS_NOTHING &&
-               (now >= k->next_ms || LOCKED(&k->lock, k->refresh));
+               (go ? now >= k->next_ms
+                   : now >= next_info_ms(k) || LOCKED(&k->lock, k->refresh));
 
     if ((go || due) && !link_conn_over(k))
         link_conn_recheck(k);
     if (!link_conn_over(k)) {
+        /* Also before a GO: a hung proxy then costs link_timeout, not
+         * open_timeout. */
+        if (due)
+            ask_info(k, now);
         if (go) {
             enter(k, LINK_GOING, "");
             step_going(k, now);
             return;
         }
         /* An answer that is there already is taken in this same round. */
-        if (due)
-            ask_info(k, now);
         if (!link_conn_over(k) && settle_info(k, now))
-            k->wake_ms = k->next_ms;
+            k->wake_ms = next_info_ms(k);
     }
     if (k->failure[0]) {
         retry(k);
@@ -440,9 +460,8 @@ step_stop(struct link *k)
             link_conn_poll(k);
 }
 
-/* One round; false when the thread has nothing left to do. */
-static bool
-step(struct link *k)
+bool
+link_step(struct link *k)
 {
     uint64_t now = clock_ms();
     bool stop, breaking;
@@ -476,17 +495,6 @@ step(struct link *k)
         break;
     }
     return k->status.state != LINK_DEAD;
-}
-
-static void *
-run(void *opaque)
-{
-    struct link *k = opaque;
-
-    pthread_setname_np(pthread_self(), "detour-link");
-    while (step(k))
-        link_conn_poll(k);
-    return NULL;
 }
 
 static int
@@ -547,7 +555,7 @@ link_create(const struct link_options *opt)
     k->lead_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     err = k->wake_fd == -1 || k->lead_fd == -1 ? -errno : copy_options(k, opt);
     if (err == 0)
-        err = thread_start(&k->thread, run, k);
+        err = link_pool_add(k);
     if (err == 0)
         return k;
     release(k);
@@ -562,12 +570,11 @@ link_end(struct link *k)
     link_wake(k);
 }
 
-/* Its thread has ended. */
 static void
 finish(struct link *k)
 {
     pthread_mutex_lock(&k->lock);
-    while (!TAILQ_EMPTY(&k->waits))
+    while (!k->ended || !TAILQ_EMPTY(&k->waits))
         pthread_cond_wait(&k->cond, &k->lock);
     pthread_mutex_unlock(&k->lock);
     link_conn_close(k);
@@ -580,14 +587,13 @@ link_destroy(struct link *k)
     if (k == NULL)
         return;
     link_end(k);
-    pthread_join(k->thread, NULL);
     finish(k);
 }
 
 bool
 link_try_destroy(struct link *k)
 {
-    if (pthread_tryjoin_np(k->thread, NULL) != 0)
+    if (!LOCKED(&k->lock, k->ended))
         return false;
     finish(k);
     return true;
@@ -625,6 +631,13 @@ link_refresh(struct link *k)
 {
     LOCKED(&k->lock, k->refresh = true);
     link_wake(k);
+}
+
+void
+link_set_calm(struct link *k, bool calm)
+{
+    if (EXCHANGED(&k->lock, k->calm, calm) && !calm)
+        link_wake(k);
 }
 
 int

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* One NBD connection to a peer's proxy: parked before NBD_OPT_GO, then live.
  *
- * Each link has a thread of its own that runs libnbd's state machine.  Commands
+ * A thread runs libnbd's state machine: one for all standby links of the
+ * process, and one for each live link.  Commands
  * are issued from any thread; an event loop that waits for answers polls the
  * socket in place of the link's.
  */
@@ -114,6 +115,12 @@ void link_get_status(struct link *k, struct link_status *st);
 /* link_refresh - ask a parked peer NBD_OPT_INFO now; opt.changed reports the
  * answer even if it is the same as before.  threads: any */
 void link_refresh(struct link *k);
+
+/* link_set_calm - while calm, a peer that has been willing to serve for
+ * TIMERS_CALM_MS is asked TIMERS_CALM_FACTOR times less often.  An
+ * overdue question is asked as soon as the calm ends, and before a GO.
+ * threads: any */
+void link_set_calm(struct link *k, bool calm);
 
 /* link_query - replace opt.info_name, then link_refresh.  The status describes
  * that export once link_status.refreshing is false.

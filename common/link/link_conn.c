@@ -30,17 +30,23 @@
  * messages (libnbd 1.14, generator/states-newstyle.c, handle_reply_error). */
 #define PEER_SAYS "handshake: server error message: "
 
-void
-link_text(char *to, const char *from)
+static void
+copy_printable(char *to, size_t size, const char *from)
 {
     size_t i;
 
-    for (i = 0; from[i] && i < LINK_TEXT_MAX - 1; i++) {
+    for (i = 0; from[i] && i < size - 1; i++) {
         unsigned char c = (unsigned char)from[i];
 
         to[i] = c < ' ' || c >= 0x7f ? '?' : from[i];
     }
     to[i] = '\0';
+}
+
+void
+link_text(char *to, const char *from)
+{
+    copy_printable(to, LINK_TEXT_MAX, from);
 }
 
 /* What libnbd says in this thread, without the name of its function. */
@@ -473,7 +479,7 @@ link_conn_export(struct link *k, struct link_status *st)
     char *text = nbd_get_export_description(k->nbd);
     int64_t size = nbd_get_size(k->nbd);
 
-    snprintf(st->description, sizeof st->description, "%s", text ? text : "");
+    copy_printable(st->description, sizeof st->description, text ? text : "");
     free(text);
     st->size = size > 0 ? (uint64_t)size : 0;
     st->flags = export_flags(k->nbd);
@@ -504,27 +510,38 @@ link_conn_events(unsigned direction)
  * direction.  (When one leader takes over from another, 0 may be stored while
  * the new one polls: it is woken for nothing.) */
 void
-link_conn_poll(struct link *k)
+link_conn_watch(struct link *k, struct pollfd fds[LINK_FDS])
 {
-    struct pollfd fds[2] = {{.fd = -1}, {.fd = k->wake_fd, .events = POLLIN}};
-    bool leads = k->nbd && link_lead_by_thread(k);
-    uint64_t dummy;
-
-    if (k->nbd) {
-        fds[0].fd = k->fd;
-        fds[0].events = POLLRDHUP;
-    }
-    if (leads) {
+    fds[0] = (struct pollfd){.fd = k->nbd ? k->fd : -1, .events = POLLRDHUP};
+    fds[1] = (struct pollfd){.fd = k->wake_fd, .events = POLLIN};
+    k->polling = k->nbd && link_lead_by_thread(k);
+    if (k->polling) {
         fds[0].events = link_conn_events(nbd_aio_get_direction(k->nbd));
         atomic_store(&k->watching, (unsigned)fds[0].events);
     }
-    if (poll(fds, 2, clock_left_ms(k->wake_ms, clock_ms())) <= 0)
-        fds[0].revents = fds[1].revents = 0; /* EINTR: look again */
-    if (leads)
+}
+
+bool
+link_conn_woken(struct link *k, const struct pollfd fds[LINK_FDS])
+{
+    uint64_t dummy;
+
+    if (k->polling)
         atomic_store(&k->watching, 0);
     k->revents = fds[0].revents;
     if (fds[1].revents)
         eventfd_read(k->wake_fd, &dummy);
+    return fds[0].revents || fds[1].revents;
+}
+
+void
+link_conn_poll(struct link *k)
+{
+    struct pollfd fds[LINK_FDS];
+
+    link_conn_watch(k, fds);
+    poll(fds, LINK_FDS, clock_left_ms(k->wake_ms, clock_ms()));
+    link_conn_woken(k, fds);
 }
 
 static void

@@ -3,6 +3,7 @@
  *
  * link.c        the public calls and the state machine, run by the thread
  * link_conn.c   one libnbd handle and its socket: made, pumped, closed
+ * link_pool.c   the threads; "the thread" of a link is the one that runs it now
  * link_io.c     commands on a LIVE link, from any thread
  * link_lead.c   who polls the socket of a LIVE link
  *
@@ -62,10 +63,10 @@ struct link {
     /* fixed after create; link_query replaces opt.info_name, under lock, while
      * status.info_sent_ms is 0 */
     struct link_options opt;
-    char name[256]; /* "PEER ADDRESS:PORT" */
-    int wake_fd;    /* eventfd: the thread must look again */
-    int lead_fd;    /* eventfd: a loop that leads must look again */
-    pthread_t thread;
+    char name[256];         /* "PEER ADDRESS:PORT" */
+    int wake_fd;            /* eventfd: the thread must look again */
+    int lead_fd;            /* eventfd: a loop that leads must look again */
+    struct link *pool_next; /* link_pool.c only */
 
     /* Link thread only until LIVE, then fixed until link_destroy: a thread
      * that saw LIVE under lock and stands in waits may use it. */
@@ -91,6 +92,8 @@ struct link {
     unsigned backoff_ms;
     unsigned attempts; /* failed ones since the link was last up */
     uint64_t wake_ms;  /* when poll must return at the latest */
+    uint64_t ready_ms; /* since when the peer would serve */
+    bool polling;      /* it polls for answers now */
     bool leading;      /* it led when it last slept, LIVE */
 
     /* What the leader polls the socket for, 0 while it is not in poll; see
@@ -99,7 +102,7 @@ struct link {
     atomic_uint unanswered; /* of waits; grows with lock held */
 
     pthread_mutex_t lock;
-    pthread_cond_t cond; /* waits is empty; a loop leads no longer */
+    pthread_cond_t cond; /* ended; waits is empty; a loop leads no longer */
     /* guarded by lock */
     struct link_status status;
     /* Our own dup of libnbd's socket, -1: none; the thread sets it, and not
@@ -109,6 +112,8 @@ struct link {
     bool batching, corked; /* polled calls since link_push; TCP_CORK is set */
     char reason[LINK_TEXT_MAX]; /* what libnbd said to a loop that led */
     bool stop, breaking;
+    bool ended;    /* no thread runs it any more */
+    bool calm;     /* see link_set_calm */
     bool refresh;  /* link_refresh was called, and no INFO answered since */
     char *go_name; /* of the last GO that was asked for, ours; or NULL */
     uint64_t go_deadline_ms;
@@ -116,6 +121,14 @@ struct link {
     int go_result;
     TAILQ_HEAD(, link_wait) waits; /* oldest first */
 };
+
+/* link_pool_add - have a thread call link_step until that returns false, and
+ * then set k->ended.  threads: any
+ * errors:  -errno if no thread can be started */
+int link_pool_add(struct link *k);
+
+/* link_step - act on what poll found; false when nothing is left to do. */
+bool link_step(struct link *k);
 
 /* link_conn_open - begin one attempt: a new handle, connecting.
  * errors:  -1 and k->failure */
@@ -162,6 +175,11 @@ void link_conn_note_reason(struct link *k);
 /* link_conn_poll - sleep until the socket, the eventfd or k->wake_ms.  Where a
  * loop leads, or nobody, of the socket only its end counts. */
 void link_conn_poll(struct link *k);
+
+/* link_conn_watch, link_conn_woken - the parts of link_conn_poll before and
+ * after the poll.  The latter returns whether anything happened. */
+void link_conn_watch(struct link *k, struct pollfd fds[LINK_FDS]);
+bool link_conn_woken(struct link *k, const struct pollfd fds[LINK_FDS]);
 
 /* link_conn_pump - let libnbd act on what poll found. */
 void link_conn_pump(struct link *k);

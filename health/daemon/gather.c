@@ -19,6 +19,7 @@
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
+#include "common/timers.h"
 #include "common/control/ctl_client.h"
 #include "common/control/origin.h"
 #include "health/daemon/summary.h"
@@ -232,9 +233,16 @@ static void *
 ask_processes(void *arg)
 {
     struct gather *g = arg;
+    uint64_t interval_ms = PICTURE_ASK_INTERVAL_MS, trouble_ms = clock_ms();
 
-    while (pause_until(g, clock_ms() + PICTURE_ASK_INTERVAL_MS))
+    while (pause_until(g, clock_ms() + interval_ms)) {
         look_around(g);
+        if (!LOCKED(&g->lock, picture_is_calm(&g->picture)))
+            trouble_ms = clock_ms();
+        interval_ms = PICTURE_ASK_INTERVAL_MS;
+        if (clock_ms() >= trouble_ms + TIMERS_CALM_MS)
+            interval_ms *= TIMERS_CALM_FACTOR;
+    }
     return NULL;
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "health/judge/fields.h"
+#include "health/judge/outlook.h"
 
 static void
 source_fini(struct picture_source *s)
@@ -194,6 +195,23 @@ picture_heard(struct picture_source *s, json_t *answer, const char *error,
     probe = json_object_get(json_object_get(answer, "lun_status"), "probe");
     if (field_has(probe, "us"))
         history_add(&s->probe_us, field_number(probe, "us", 0), now_ms);
+}
+
+bool
+picture_is_calm(const struct picture *p)
+{
+    for (size_t i = 0; i < p->nprocesses; i++) {
+        const json_t *a = p->processes[i].answer;
+        const json_t *lun = json_object_get(a, "lun_status");
+
+        if (!a || p->processes[i].error[0])
+            return false;
+        if (field_is(a, "process", "plugin") &&
+            (outlook_kind(a) != OUTLOOK_FINE ||
+             !field_is(json_object_get(lun, "verdict"), "state", "good")))
+            return false;
+    }
+    return p->nprocesses > 0;
 }
 
 bool

@@ -21,11 +21,13 @@
  *   t=1000   the round ends
  *   t=1500   the next one begins                         ASK_INTERVAL
  *   t=2500   it has not answered: it is told as silent   ASK_TIMEOUT
- *   t=2600   whatever happened to us: too old an answer  PICTURE_SILENT
+ *   t=4600   whatever happened to us: too old an answer  PICTURE_SILENT
+ *
+ * While all is calm, the interval is TIMERS_CALM_FACTOR times as long.
  */
 #define PICTURE_ASK_INTERVAL_MS 500
 #define PICTURE_ASK_TIMEOUT_MS  1000
-#define PICTURE_SILENT_MS       2600
+#define PICTURE_SILENT_MS       4600
 
 /* The other hosts, over the network; two lost rounds in a row are told. */
 #define PICTURE_HOST_INTERVAL_MS 2000
@@ -109,6 +111,10 @@ struct picture_source *picture_find(const struct picture *p, const char *name);
  */
 void picture_heard(struct picture_source *s, json_t *answer, const char *error,
                    uint64_t now_ms);
+
+/* picture_is_calm - does every process answer, and every plugin use its local
+ * paths, all of them good, with a peer ready and no request waiting? */
+bool picture_is_calm(const struct picture *p);
 
 /* picture_silent - may nothing be said of s from its last answer?  It did not
  * answer when last asked, or longer ago than limit_ms. */

@@ -17,6 +17,7 @@
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
+#include "common/timers.h"
 #include "lun/paths/prober.h"
 #include "lun/error.h"
 
@@ -28,7 +29,7 @@
 /* Without a path a probe fails at once, with lines in the kernel's log, and
  * tells nothing; but a word of the kernel's alone is not believed for ever. */
 #define RARE_PROBE_MS 30000
-/* A busy LUN is still probed once in so many intervals, for slow.c. */
+/* A busy or idle LUN is still probed once in so many intervals, for slow.c. */
 #define DEFER_INTERVALS 4
 
 struct monitor {
@@ -167,7 +168,10 @@ is_pathless(const struct lun_status *l)
 
 /* Requests that complete quickly prove the paths as well as a probe does.  The
  * probe then waits until they have paused for half an interval, so that a hang
- * is found as early as without this. */
+ * is found as early as without this.
+ *
+ * On an idle LUN the probe waits for the first request, which is noticed within
+ * an interval.  That request therefore waits no longer either. */
 static bool
 defer_probe(struct monitor *m, uint64_t now_ms)
 {
@@ -177,6 +181,11 @@ defer_probe(struct monitor *m, uint64_t now_ms)
     if (!m->opt.requests_prove || m->now.verdict.state != VERDICT_GOOD ||
         now_ms >= m->now.probe_ms + (uint64_t)DEFER_INTERVALS * interval_ms)
         return false;
+    if (!sent_ms && done_ms + TIMERS_CALM_MS <= now_ms &&
+        m->now.verdict.since_ms + TIMERS_CALM_MS <= now_ms) {
+        m->next_probe_ms = now_ms + interval_ms;
+        return true;
+    }
     if (done_ms + half_ms <= now_ms || (sent_ms && sent_ms + half_ms <= now_ms))
         return false;
     m->next_probe_ms = (done_ms < now_ms ? done_ms : now_ms) + half_ms;

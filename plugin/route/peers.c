@@ -522,6 +522,9 @@ peers_tend(struct peers *p, const struct peers_lun *want, uint64_t keep)
             more--;
         }
         fill(p, peer);
+        for (size_t j = 0; j < LINKS_MAX; j++)
+            if (peer->links[j])
+                link_set_calm(peer->links[j], want->calm);
         pthread_mutex_lock(&p->lock);
         if (look_locked(p, peer, want, &info, problem, sizeof problem))
             ready++;

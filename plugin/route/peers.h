@@ -26,6 +26,7 @@ struct peers_lun {
                             grow since; 0: not known */
     uint32_t block_size; /* bytes, as the VMs were told; 0: not yet */
     bool readonly;       /* reading is enough */
+    bool calm;           /* all local paths work and are in use */
     /* For proof.h, of this moment; peers_ask goes by what was found before. */
     const struct lun_keys *keys; /* on our LUN; NULL: not known */
     bool keys_soon;              /* they are read again within a second */

@@ -69,6 +69,8 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     monitor_get(r->monitor, m);
     router_learn(r, &m->lun);
     router_want(r, m, &keys, &want);
+    want.calm =
+        r->route.phase == ROUTE_LOCAL && m->verdict.state == VERDICT_GOOD;
     tlsdir_mend(r->tls_dir); /* else a new connection says what is wrong */
     peers_tend(r->peers, &want, router_peers_to_keep(r));
     peers_view(r->peers, &want, peers);

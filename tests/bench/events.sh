@@ -254,7 +254,7 @@ idle_with() {
         within 60000 plugin_is_calm a "vm$i" || lab_failed "LUN $i is not ready"
     done
     LAB_LUN=$one
-    nap 20000 # the processes have found that nothing is wrong
+    nap 75000 # more than TIMERS_CALM_MS
     ns=$(process_ns "${pids[@]}") woken=$(wakeups "${pids[@]}")
     nap $((IDLE_S * 1000))
     ns=$(($(process_ns "${pids[@]}") - ns)) woken=$(($(wakeups "${pids[@]}") - woken))

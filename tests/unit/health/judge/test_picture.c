@@ -52,6 +52,23 @@ test_picture_keeps_the_last_word_of_who_is_silent(void **state)
 }
 
 static void
+test_picture_is_calm_only_while_nothing_is_wrong(void **state)
+{
+    struct picture_source *s;
+
+    (void)state;
+    assert_false(picture_is_calm(&picture));
+    s = heard("plugin-vm1-a", 0, PLUGIN);
+    assert_true(picture_is_calm(&picture));
+    picture_heard(s, NULL, "no answer", NOW_MS);
+    assert_false(picture_is_calm(&picture));
+    picture_heard(s, json_incref(s->answer), "", NOW_MS);
+    json_object_set_new(json_object_get(s->answer, "route"), "phase",
+                        json_string("redirected"));
+    assert_false(picture_is_calm(&picture));
+}
+
+static void
 test_picture_has_the_other_hosts(void **state)
 {
     (void)state;
@@ -78,9 +95,11 @@ static void
 test_picture_has_one_reader_at_a_time(void **state)
 {
     struct config_host self = {.name = "h1"};
-    const struct config alone = {
-        .file = (char *)"/nonexistent",
-        .hosts = &self, .nhosts = 1, .self = &self, .rundir = "/nowhere"};
+    const struct config alone = {.file = (char *)"/nonexistent",
+                                 .hosts = &self,
+                                 .nhosts = 1,
+                                 .self = &self,
+                                 .rundir = "/nowhere"};
     struct gather *g = gather_start(&alone);
     pthread_t other;
 
@@ -164,7 +183,8 @@ test_certs_tell_why_they_are_not_known(void **state)
     config.ca = (char *)"/nonexistent";
     config.cert = config.crl = file;
     assert_int_equal(certs_read(&config, certs), 3);
-    assert_string_equal(certs[0].error, "/nonexistent: No such file or directory");
+    assert_string_equal(certs[0].error,
+                        "/nonexistent: No such file or directory");
     assert_true(certs[1].error[0] && certs[2].error[0]);
     for (size_t i = 0; i < 3; i++)
         assert_int_equal(certs[i].not_after, 0);
@@ -211,6 +231,7 @@ main(void)
         TEST(test_picture_keeps_who_is_still_there),
         TEST(test_picture_keeps_the_last_word_of_who_is_silent),
         TEST(test_picture_has_the_other_hosts),
+        TEST(test_picture_is_calm_only_while_nothing_is_wrong),
         TEST(test_picture_has_one_reader_at_a_time),
         TEST(test_history_keeps_the_most_of_each_step),
         TEST(test_history_is_as_long_as_it_is),

@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
+#include "common/timers.h"
 #include "lun/paths/monitor.h"
 #include "lun/paths/prober.h"
 #include "tests/unit/eventually.h"
@@ -597,6 +598,27 @@ test_monitor_requests_that_complete_replace_probes(void **state)
     assert_int_equal(verdict_now(), VERDICT_LOST);
 }
 
+static void
+test_monitor_idle_lun_is_probed_less_until_its_first_request(void **state)
+{
+    unsigned sent;
+
+    (void)state;
+    own.requests_prove = true;
+    start(250, 750, 1000);
+    eventually(verdict_now() == VERDICT_GOOD);
+    time_passes(TIMERS_CALM_MS);
+    sent = counted(&dev.sent);
+    time_passes(5000);
+    assert_in_range(counted(&dev.sent) - sent, 4, 6); /* not 20 */
+    for (sent = counted(&dev.sent); counted(&dev.sent) == sent;)
+        time_passes(10);
+    SET(hang, true);
+    atomic_store(&own.oldest, clock_ms());
+    time_passes(250 + 750 + 1);
+    assert_int_equal(verdict_now(), VERDICT_LOST);
+}
+
 /* One of two paths has fallen silent with a probe; the other takes the next. */
 static void
 test_monitor_one_silent_path_is_not_the_lun(void **state)
@@ -833,6 +855,7 @@ main(void)
         TEST(test_monitor_slow_request_is_not_lost),
         TEST(test_monitor_answered_requests_contradict_a_hung_probe),
         TEST(test_monitor_requests_that_complete_replace_probes),
+        TEST(test_monitor_idle_lun_is_probed_less_until_its_first_request),
         TEST(test_monitor_one_silent_path_is_not_the_lun),
         TEST(test_monitor_tells_what_changed_on_the_lun),
         TEST(test_monitor_checks_only_a_registration_that_can_be_seen),

@@ -62,6 +62,7 @@ int __wrap_link_go_begin(struct link *k, const char *name,
 int __wrap_link_go_result(struct link *k);
 void __wrap_link_start(struct link *k, struct link_call *c);
 void __wrap_link_break(struct link *k);
+void __wrap_link_set_calm(struct link *k, bool calm);
 const char *__wrap_link_address(const struct link *k);
 uint64_t __wrap_link_oldest_ms(struct link *k);
 
@@ -182,6 +183,13 @@ __wrap_link_start(struct link *k, struct link_call *c)
     (void)c;
     if (t.nused == 0 || t.used[0] != k)
         t.used[t.nused++ % 2] = k;
+}
+
+void
+__wrap_link_set_calm(struct link *k, bool calm)
+{
+    (void)k;
+    (void)calm;
 }
 
 void

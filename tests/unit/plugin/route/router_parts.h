@@ -356,6 +356,7 @@ int __wrap_link_go_begin(struct link *k, const char *name,
                          uint64_t deadline_ms);
 int __wrap_link_go_result(struct link *k);
 void __wrap_link_break(struct link *k);
+void __wrap_link_set_calm(struct link *k, bool calm);
 void __wrap_link_start(struct link *k, struct link_call *c);
 uint64_t __wrap_link_oldest_ms(struct link *k);
 
@@ -476,6 +477,13 @@ __wrap_link_go_result(struct link *k)
         k->state = e == 0 ? LINK_LIVE : e == -EACCES ? LINK_PARKED : LINK_DEAD;
     pthread_mutex_unlock(&t.lock);
     return e;
+}
+
+void
+__wrap_link_set_calm(struct link *k, bool calm)
+{
+    (void)k;
+    (void)calm;
 }
 
 void
