@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 static int
 compare(const void *a, const void *b)
@@ -42,12 +43,9 @@ usual(const struct slow_past *p, uint32_t *us)
 }
 
 static uint64_t
-limit_us(const struct slow_options *opt, uint32_t usual_us)
+limit_us(const struct slow_options *opt, uint64_t usual_us)
 {
-    uint64_t least = (uint64_t)opt->least_ms * 1000;
-    uint64_t limit = (uint64_t)usual_us * opt->factor;
-
-    return limit > least ? limit : least;
+    return MAX(usual_us * opt->factor, (uint64_t)opt->least_ms * 1000);
 }
 
 void

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lun/error.h"
 
@@ -77,23 +78,17 @@ age_ms(uint64_t then_ms, uint64_t now_ms)
     return then_ms < now_ms ? now_ms - then_ms : 0;
 }
 
-static uint64_t
-later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 uint64_t
 verdict_wait_ms(const struct verdict *v, uint64_t now_ms)
 {
-    return v->trouble_ms ? later(age_ms(v->trouble_ms, now_ms), 1) : 0;
+    return v->trouble_ms ? MAX(age_ms(v->trouble_ms, now_ms), 1) : 0;
 }
 
 uint64_t
 verdict_lag_ms(const struct verdict *v, uint64_t now_ms)
 {
-    return later(v->latency_ms,
-                 v->pending_ms ? age_ms(v->pending_ms, now_ms) : 0);
+    return MAX(v->latency_ms,
+               v->pending_ms ? age_ms(v->pending_ms, now_ms) : 0);
 }
 
 static bool
@@ -106,14 +101,6 @@ static bool
 heard_within(uint64_t then_ms, unsigned window_ms, uint64_t now_ms)
 {
     return then_ms != 0 && age_ms(then_ms, now_ms) < window_ms;
-}
-
-static const char *
-error_text(int error)
-{
-    const char *text = strerrordesc_np(-error);
-
-    return text ? text : "unknown error";
 }
 
 /* A target failure, such as HARDWARE ERROR, may concern this host alone. */
@@ -145,7 +132,7 @@ note_answer(struct verdict *v, const struct verdict_sample *s, uint64_t now_ms)
     v->probes = (v->probes + 1) % VERDICT_PROBES;
     v->latency_ms = 0;
     for (size_t i = 0; i < VERDICT_PROBES; i++)
-        v->latency_ms = (unsigned)later(v->latency_ms, v->took_ms[i]);
+        v->latency_ms = (unsigned)MAX(v->latency_ms, v->took_ms[i]);
 }
 
 /* Has nothing completed for timeout_ms, although a probe is in flight? */
@@ -154,7 +141,7 @@ is_silent(const struct verdict *v, const struct verdict_options *opt,
           const struct verdict_sample *s, unsigned timeout_ms, uint64_t now_ms)
 {
     if (!overdue(s->probe_sent_ms, timeout_ms, now_ms) ||
-        heard_within(later(v->answer_ms, s->io_done_ms), timeout_ms, now_ms))
+        heard_within(MAX(v->answer_ms, s->io_done_ms), timeout_ms, now_ms))
         return false;
     return s->io_done_ms != 0 || s->io_sent_ms == 0 ||
            overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms);
@@ -168,10 +155,10 @@ late_since_ms(const struct verdict *v, const struct verdict_options *opt,
               const struct verdict_sample *s, uint64_t now_ms)
 {
     if (is_silent(v, opt, s, opt->probe_timeout_ms, now_ms))
-        return later(s->probe_sent_ms, later(v->answer_ms, s->io_done_ms));
+        return MAX(s->probe_sent_ms, MAX(v->answer_ms, s->io_done_ms));
     if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms) &&
         overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms))
-        return later(s->probe_sent_ms, s->io_sent_ms) + opt->probe_timeout_ms;
+        return MAX(s->probe_sent_ms, s->io_sent_ms) + opt->probe_timeout_ms;
     return 0;
 }
 
@@ -188,7 +175,7 @@ has_failed(struct verdict *v, const struct verdict_options *opt,
     } else if (s->paths_known > 0 && s->paths_good == 0) {
         say(v, "no path left (%u known)", s->paths_known);
     } else if (is_failure(s)) {
-        say(v, "a probe failed: %s", error_text(s->probe_error));
+        say(v, "a probe failed: %s", strerror(-s->probe_error));
         failing = s->probe_error == -EREMOTEIO ||
                   (opt->final_errors && lun_error_doubtful(s->probe_error));
     } else if (s->io_path_error) {
@@ -258,7 +245,7 @@ judge(struct verdict *v, const struct verdict_options *opt,
                  age_ms(v->since_ms, now_ms) < opt->io_timeout_ms;
     bool answered = s->known && s->probe_done && is_answer(s->probe_error);
     unsigned patience_ms =
-        (unsigned)later(opt->probe_timeout_ms, 2 * (uint64_t)v->latency_ms);
+        (unsigned)MAX(opt->probe_timeout_ms, 2 * (uint64_t)v->latency_ms);
 
     v->pending_ms = s->probe_sent_ms;
     if (answered)

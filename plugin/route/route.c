@@ -44,6 +44,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "plugin/route/route_choice.h"
 #include "plugin/route/suspects.h"
@@ -210,10 +211,7 @@ next_route(struct route *r, const struct scene *s, const char *why,
 static void
 slow_down(struct route *r, const struct scene *s)
 {
-    if (r->hold_down_ms * 2 < s->opt->failback_max_ms)
-        r->hold_down_ms *= 2;
-    else
-        r->hold_down_ms = s->opt->failback_max_ms;
+    r->hold_down_ms = MIN(r->hold_down_ms * 2, s->opt->failback_max_ms);
 }
 
 /* The I/O has left the local paths.  If soon after a return, be slower to
@@ -294,8 +292,7 @@ leave_peer(struct route *r, const struct scene *s, bool clean)
 static uint64_t
 peer_wait_ms(const struct route *r, const struct scene *s)
 {
-    uint64_t lag_ms = s->view->peers[r->peer].lag_ms;
-    uint64_t ms = lag_ms < s->view->oldest_ms ? lag_ms : s->view->oldest_ms;
+    uint64_t ms = MIN(s->view->peers[r->peer].lag_ms, s->view->oldest_ms);
 
     if (r->stalled_ms)
         return s->now_ms - r->stalled_ms + s->opt->probe_timeout_ms;
@@ -338,7 +335,6 @@ static void
 drop_order(struct route *r)
 {
     r->manual = false;
-    r->manual_until_ms = 0;
     r->wanted = ROUTE_SELF;
 }
 
@@ -376,7 +372,8 @@ may_go_home(const struct scene *s)
     return s->view->local_usable && s->view->local_orphans == 0;
 }
 
-/* From a peer that serves well. */
+/* From a peer that serves well, or to register again after a fence.  Either way
+ * the requests in flight end by themselves. */
 static enum route_do
 come_home(struct route *r, const struct scene *s, const char *why)
 {
@@ -403,9 +400,7 @@ return_ms(const struct route *r, const struct scene *s)
 
     if (r->starting && from < r->started_ms + ROUTE_LOGIN_MS)
         return from;
-    if (r->home_failed_ms > from)
-        from = r->home_failed_ms;
-    return from + route_hold_down_ms(r, s->opt);
+    return MAX(from, r->home_failed_ms) + route_hold_down_ms(r, s->opt);
 }
 
 static bool
@@ -416,18 +411,11 @@ may_return(const struct route *r, const struct scene *s)
            s->now_ms >= return_ms(r, s);
 }
 
-/* Fenced while our paths work: register anew, with nothing under way. */
-static enum route_do
-recover(struct route *r, const struct scene *s)
-{
-    begin_round(r);
-    r->leave_clean = true; /* conflicts come back by themselves */
-    return go_home(r, s, "fenced by another host");
-}
-
 static enum route_do
 step_local(struct route *r, const struct scene *s)
 {
+    const char *fenced = "fenced by another host";
+
     switch (s->ev->kind) {
     case ROUTE_EV_LOCAL_ERROR:
         return leave_local(r, s);
@@ -441,12 +429,12 @@ step_local(struct route *r, const struct scene *s)
                                    : s->view->local_lost)
             return leave_local(r, s);
         if (s->view->local_fenced)
-            return recover(r, s);
+            return come_home(r, s, fenced);
         if (s->view->local_slow)
             return leave_slow(r, s);
         return ROUTE_DO_NOTHING;
     case ROUTE_EV_FENCED:
-        return recover(r, s);
+        return come_home(r, s, fenced);
     case ROUTE_EV_RETURN: /* we are there: trust our own paths again */
         latch_open(&r->latch);
         return ROUTE_DO_NOTHING;
@@ -566,19 +554,6 @@ stay(struct route *r, const struct scene *s)
     return act;
 }
 
-/* From home, another peer will do as well. */
-static enum route_do
-stay_or_open(struct route *r, const struct scene *s)
-{
-    int peer = ROUTE_SELF;
-
-    if (r->served_by == ROUTE_SELF && !s->view->held)
-        peer = route_choose_peer(r, s);
-    if (peer == ROUTE_SELF)
-        return stay(r, s);
-    return open_peer(r, s, peer, s->ev->why);
-}
-
 /* A peer whose fence has timed out keeps its progress, while another one would
  * begin again, perhaps with a second LUN RESET.  So it is asked once more, and
  * the others wait as if they had been stalled. */
@@ -598,6 +573,8 @@ note_refusal(struct route *r, const struct scene *s)
 static enum route_do
 step_opening(struct route *r, const struct scene *s)
 {
+    int peer = ROUTE_SELF;
+
     switch (s->ev->kind) {
     case ROUTE_EV_OPENED:
         if (r->served_by == ROUTE_SELF)
@@ -607,9 +584,12 @@ step_opening(struct route *r, const struct scene *s)
         return enter(r, s, ROUTE_REDIRECTED, NULL, ROUTE_DO_NOTHING);
     case ROUTE_EV_REFUSED:
         note_refusal(r, s);
-        if (still_served(r, s))
-            return stay_or_open(r, s);
-        return next_route(r, s, s->ev->why, false);
+        if (!still_served(r, s))
+            return next_route(r, s, s->ev->why, false);
+        if (r->served_by == ROUTE_SELF && !s->view->held)
+            peer = route_choose_peer(r, s); /* another one will do as well */
+        return peer == ROUTE_SELF ? stay(r, s)
+                                  : open_peer(r, s, peer, s->ev->why);
     default:
         return ROUTE_DO_NOTHING;
     }
@@ -642,24 +622,6 @@ step_returning(struct route *r, const struct scene *s)
     }
 }
 
-static enum route_do
-step(struct route *r, const struct scene *s)
-{
-    switch (r->phase) {
-    case ROUTE_LOCAL:
-        return step_local(r, s);
-    case ROUTE_REDIRECTED:
-        return step_redirected(r, s);
-    case ROUTE_OPENING:
-        return step_opening(r, s);
-    case ROUTE_RETURNING:
-        return step_returning(r, s);
-    case ROUTE_QUEUEING:
-        return step_queueing(r, s);
-    }
-    return ROUTE_DO_NOTHING;
-}
-
 static void
 note_trouble(struct route *r, const struct scene *s)
 {
@@ -679,6 +641,14 @@ route_step(struct route *r, const struct route_options *opt,
            const struct route_view *view, const struct route_event *ev,
            uint64_t now_ms)
 {
+    static enum route_do (*const steps[ROUTE_PHASES])(struct route *,
+                                                      const struct scene *) = {
+        [ROUTE_QUEUEING] = step_queueing,
+        [ROUTE_OPENING] = step_opening,
+        [ROUTE_REDIRECTED] = step_redirected,
+        [ROUTE_RETURNING] = step_returning,
+        [ROUTE_LOCAL] = step_local,
+    };
     const struct scene s = {opt, view, ev, now_ms};
     enum route_phase before = r->phase;
     enum route_do act;
@@ -687,7 +657,7 @@ route_step(struct route *r, const struct route_options *opt,
         r->ordered =
             ev->kind == ROUTE_EV_REDIRECT || ev->kind == ROUTE_EV_RETURN;
     note_trouble(r, &s);
-    act = step(r, &s);
+    act = steps[before](r, &s);
     if (r->phase != before)
         r->entered[r->phase][ev->kind]++;
     return act;
@@ -702,7 +672,7 @@ route_left(struct route *r)
 void
 route_renumber(struct route *r, uint64_t seen)
 {
-    r->generation = (seen > r->generation ? seen : r->generation) + 1;
+    r->generation = MAX(seen, r->generation) + 1;
 }
 
 bool

@@ -4,7 +4,7 @@
  * Threads.  The router's own thread is the only one that steps the route, opens
  * and closes sessions and moves the gate forward.  It waits for news: peers,
  * the LUN and the gate tell it when what it has asked for is there; and for the
- * host's own disk, which must know before anybody acts on it (router_save_move).
+ * host's own disk, which must know before anybody acts on it.
  * Workers and the status socket post events and read the copies under lock.
  */
 #include "plugin/route/router_impl.h"
@@ -114,7 +114,7 @@ tell_requests(struct router *r, const struct route_view *view)
 
 /* What serves, or did, is always told; tries may go on for days. */
 static void
-tell(struct router *r, enum route_phase before)
+tell(struct router *r, enum route_phase before, bool was_shut)
 {
     const struct route *t = &r->route;
     const char *peer =
@@ -127,19 +127,12 @@ tell(struct router *r, enum route_phase before)
                  router_lun_name(r), route_phase_name(before),
                  route_phase_name(t->phase), peer[0] ? " via " : "", peer,
                  t->reason, (unsigned long long)t->generation);
-}
-
-static void
-tell_latch(struct router *r, bool was_shut)
-{
-    const struct latch *l = &r->route.latch;
-
-    if (l->shut && !was_shut)
+    if (t->latch.shut && !was_shut)
         log_warning("lun %s: flap damping after %u route changes within an "
                     "hour: no failback until the local paths have been good "
                     "for an hour, or you run detourctl return",
-                    router_lun_name(r), latch_count(l, clock_ms()));
-    else if (!l->shut && was_shut)
+                    router_lun_name(r), latch_count(&t->latch, clock_ms()));
+    else if (!t->latch.shut && was_shut)
         log_info("lun %s: flap damping has ended; automatic failback is "
                  "possible again",
                  router_lun_name(r));
@@ -168,8 +161,7 @@ handle(struct router *r, const struct route_event *ev,
     if (ev->kind == ROUTE_EV_OPENED || ev->kind == ROUTE_EV_HOME)
         LOCKED(&r->lock, suspects_arrived(&r->suspects, r->route.peer,
                                           view->local_orphans));
-    tell(r, before);
-    tell_latch(r, was_shut);
+    tell(r, before, was_shut);
     if (before == ROUTE_LOCAL && r->route.phase != before)
         point_pass(POINT_LOST);
     tell_requests(r, view);

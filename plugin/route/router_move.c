@@ -18,6 +18,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -32,14 +33,7 @@
 #define FENCE_MOST_MS 32000
 #define CLOSING_MS    1000 /* for what is under way, once we are told to end */
 
-static uint64_t
-at_most_patience(uint64_t ms)
-{
-    return ms < VERDICT_PATIENCE_MS ? ms : VERDICT_PATIENCE_MS;
-}
-
-/* Time for a registration or a fence on local paths, of
- * which late in a row had too little. */
+/* The time for a registration or a fence, after late timeouts in a row. */
 static unsigned
 patience_ms(const struct router *r, unsigned late, unsigned most_ms)
 {
@@ -123,11 +117,8 @@ may_prepare(struct router *r, enum route_do act)
            !gate_dirty(&r->gate) && r->route.served_by != r->route.peer;
 }
 
-static bool failed(struct news *n, enum route_event_kind kind, const char *fmt,
-                   ...) __attribute__((format(printf, 3, 4)));
-
 /* The move is over. */
-static bool
+static bool __attribute__((format(printf, 3, 4)))
 failed(struct news *n, enum route_event_kind kind, const char *fmt, ...)
 {
     va_list ap;
@@ -152,7 +143,7 @@ ask(struct router *r)
         .deadline_ms =
             clock_ms() + r->opt.lun->timers.open_timeout +
             TIMERS_FENCE_COMMANDS *
-                at_most_patience(r->shown_peers[r->route.peer].lag_ms),
+                MIN(r->shown_peers[r->route.peer].lag_ms, VERDICT_PATIENCE_MS),
     };
     const struct config_host *hosts[SUSPECTS_MAX];
     int e;
@@ -209,10 +200,7 @@ hear_peer(struct router *r, struct news *n)
         r->move.renumbered = true;
         return hear_peer(r, n);
     }
-    if (e != -EACCES)
-        /* GO may have been granted and the answer lost: harmless, since
-         * no write follows under this generation. */
-        log_debug("lun %s: GO: %s", router_lun_name(r), strerror(-e));
+    /* If GO was granted and the answer lost, no write follows it. */
     failed(n, ROUTE_EV_REFUSED, "peer %s: %s", asked_host(r),
            why[0] ? why : strerror(-e));
     n->ev.unanswered = e == -EAGAIN;
@@ -402,7 +390,8 @@ may_still_drain(struct router *r)
         r->move.drain_ms = clock_ms() + r->opt.lun->timers.io_timeout;
     if (!r->session && r->latency_ms > latency_ms)
         latency_ms = r->latency_ms;
-    return clock_ms() < r->move.drain_ms + at_most_patience(2 * latency_ms) &&
+    return clock_ms() <
+               r->move.drain_ms + MIN(2 * latency_ms, VERDICT_PATIENCE_MS) &&
            !is_lost(r);
 }
 

@@ -41,8 +41,7 @@ local_requests(void *opaque)
     return gate_local_requests(router_gate(opaque));
 }
 
-/* ---- the parts ------------------------------------------------------------
- */
+/* ---- the parts ----------------------------------------------------------- */
 
 static struct lun *
 start_lun(struct router *r)
@@ -131,17 +130,6 @@ set_options(struct router *r)
     r->tries = (struct limit){.burst = 6, .every_ms = 10000};
 }
 
-static void
-init_locks(struct router *r)
-{
-    pthread_mutex_init(&r->lock, NULL);
-    pthread_cond_init(&r->wake, NULL);
-    pthread_cond_init(&r->known, NULL);
-    gate_init(&r->gate);
-    r->gate.emptied = router_poke;
-    r->gate.opaque = r;
-}
-
 /* 0, or -errno and a message. */
 static int
 start_parts(struct router *r, char *err, size_t errlen)
@@ -192,7 +180,12 @@ router_start(const struct router_options *opt, char *err, size_t errlen)
     r->started_ms = clock_real_ms();
     r->asked_peer = ROUTE_SELF;
     r->session_size = UINT64_MAX;
-    init_locks(r);
+    pthread_mutex_init(&r->lock, NULL);
+    pthread_cond_init(&r->wake, NULL);
+    pthread_cond_init(&r->known, NULL);
+    gate_init(&r->gate);
+    r->gate.emptied = router_poke;
+    r->gate.opaque = r;
     set_options(r);
     err[0] = '\0';
     e = start_parts(r, err, errlen);
