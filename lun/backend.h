@@ -7,6 +7,14 @@
 
 #include "lun/lun.h"
 
+/* A nexus for reservation commands, and how long to wait for them. */
+struct lun_via {
+    struct iscsi_path *path; /* NULL on a kernel device */
+    uint64_t nexus;          /* never used for another one; 0: none yet */
+    uint64_t key;            /* 0: not registered */
+    uint64_t deadline_ms;
+};
+
 /* Chosen by the device string: "iscsi://" or anything else. */
 struct lun_backend {
     const char *name;
@@ -41,9 +49,25 @@ struct lun_backend {
     int (*do_register)(void *b, uint64_t deadline_ms);
     void (*release)(void *b); /* NULL: nothing is held for other processes */
     int (*check_registration)(void *b, uint64_t deadline_ms);
-    int (*fence)(void *b, unsigned host_number, uint64_t deadline_ms);
-    int (*look)(void *b, bool *reserved, uint64_t deadline_ms);
-    int (*clear)(void *b, uint64_t deadline_ms);
+    int (*look)(void *b, struct lun_keys *keys, uint64_t deadline_ms);
+    int (*clear)(void *b, uint64_t deadline_ms); /* lun.c checks the result */
+
+    /* The commands of a fence.  -ERESTART: read the keys again and go on.
+     *
+     * read_keys     chooses via, or keeps it, and restores a lost reservation
+     * preempt       gives a result for each victim, as fence_preempted takes it
+     * reset         waits for an earlier reset of the same number, if there is
+     * unregistered  via has no key; returns the fence's error */
+    int (*read_keys)(void *b, struct lun_via *via, struct lun_keys *keys);
+    void (*preempt)(void *b, const struct lun_via *via, const uint64_t *victims,
+                    size_t n, int *results);
+    int (*reset)(void *b, const struct lun_via *via, unsigned number);
+    int (*unregistered)(void *b, const struct lun_via *via);
+
+    /* After lost keys: would a LUN RESET now save the next fence one? */
+    bool (*reset_saves_one)(void *b, uint64_t deadline_ms);
+    /* Tries to register the receipt for key (lun/keys/witness.h) on one path. */
+    void (*add_receipt)(void *b, uint64_t key, uint64_t deadline_ms);
 };
 
 extern const struct lun_backend lun_backend_block;
@@ -57,28 +81,26 @@ extern const struct lun_backend lun_backend_iscsi;
  * and asks the backend's do_register and release only. */
 void lun_changed(struct lun *l);
 
-/* lun_keys_read - a backend has read the LUN's keys, all of them, with a
- * command that left at asked_ms; any thread, holding no lock of its own. */
-void lun_keys_read(struct lun *l, const uint64_t *keys, size_t n,
-                   uint32_t generation, uint64_t asked_ms);
-
-/* lun_keys_lost - these keys were just read: has the array lost its keys since
- * this host's last LUN RESET (lun/keys/witness.h)?  A fence then needs one.
+/* lun_keys_read - a backend has read all keys and the reservation, with
+ * commands that left at asked_ms.  Sets the times in keys.
  * lun_was_reset - a LUN RESET has completed that was sent after key was
  * registered, while the LUN was reserved.
+ * lun_fence_via - fence a host, or with our own number all keys but via's.
  *
  * threads: any, holding no lock of its own
  */
-bool lun_keys_lost(struct lun *l, const uint64_t *keys, size_t n);
+void lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms);
 void lun_was_reset(struct lun *l, uint64_t key);
+int lun_fence_via(struct lun *l, unsigned host, struct lun_via *via);
 
-/* lun_reservation_due - a registered backend has found no reservation and has
- * just read the keys: is it to reserve the LUN?  If not, it goes on without.
- * lun_reservation_seen - it has found or made a reservation of a usable type.
+/* lun_reservation_check - a registered backend has read these keys.
+ * lun_reservation_seen - it has reserved the LUN.
  *
+ * returns: 1 it is to reserve the LUN; 0 it goes on as it is
+ * errors:  -EBUSY the reservation has another type
  * threads: any, holding no lock of its own; both may write to statedir
  */
-bool lun_reservation_due(struct lun *l);
+int lun_reservation_check(struct lun *l, const struct lun_keys *keys);
 void lun_reservation_seen(struct lun *l);
 
 /* lun_reservation_useless - before registering: the target cannot fence, for

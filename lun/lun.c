@@ -3,8 +3,6 @@
 #include "lun/lun.h"
 
 #include <errno.h>
-#include <pthread.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,53 +12,11 @@
 #include "common/log.h"
 #include "common/rules.h"
 #include "common/scoped.h"
-#include "common/thread.h"
-#include "lun/backend.h"
 #include "lun/buffers.h"
 #include "lun/error.h"
-#include "lun/keys/key.h"
-#include "lun/flushes.h"
 #include "lun/disk/identity.h"
 #include "lun/keys/reserve_file.h"
-#include "lun/keys/witness.h"
-
-/* Any thread enters here.  A request is checked against copies of the
- * status, which lun_changed renews and lun_get_status with it, so that
- * submitting takes no lock. */
-struct lun {
-    /* fixed after lun_create */
-    struct lun_options opt;
-    const struct lun_backend *backend;
-
-    /* any thread */
-    struct flushes flushes;
-    atomic_bool cannot_fence; /* lun_reservation_useless */
-
-    pthread_mutex_t lock;
-    /* guarded by lock: the order in which copies are made */
-    void *b;            /* NULL while the backend is being created */
-    bool drain_ok;      /* LUN_FENCE_DRAIN: lun_register succeeded */
-    bool told_reserved; /* of lun_register */
-    uint64_t drain_no;  /* and how often that was news */
-    enum lun_reservation reservation;
-    uint32_t missing;
-    bool reserve_due;               /* it was due once, and stays so */
-    struct reserve_memory memory;   /* of an earlier process */
-    bool fencing[KEY_HOST_MAX + 1]; /* a fence of that host is running */
-    pthread_cond_t fenced;          /* one has ended */
-
-    /* copies; known is written last and read first */
-    atomic_bool known, wrong_id, readonly, can_trim, can_zero;
-    _Atomic uint32_t block_size, max_io;
-    _Atomic uint64_t size;
-    _Atomic uint64_t registration_no; /* 0: not registered now */
-
-    pthread_mutex_t keys_lock;
-    /* guarded by keys_lock */
-    struct lun_keys keys;
-    struct witnesses witnesses;
-    struct witnesses saved; /* last read from the file or written to it */
-};
+#include "lun/lun_impl.h"
 
 /* One thread at a time. */
 struct lun_queue {
@@ -134,6 +90,8 @@ look_locked(struct lun *l, struct lun_status *st)
     }
     st->reservation = l->reservation;
     st->missing = l->missing;
+    l->outages += l->has_paths && st->paths_good == 0;
+    l->has_paths = st->paths_good > 0;
     l->block_size = st->block_size;
     l->max_io = st->max_io;
     l->size = st->size;
@@ -182,7 +140,8 @@ remember_reservation(struct lun *l)
     struct lun_status st;
 
     lun_get_status(l, &st);
-    LOCKED(&l->keys_lock, memory = reserve_rule_remember(st.id, &l->keys));
+    LOCKED(&l->keys_lock,
+           memory = reserve_rule_remember(st.id, &l->known_keys.keys));
     return reserve_file_save(l->opt.statedir, l->opt.name, &memory);
 }
 
@@ -199,9 +158,9 @@ save_witnesses(struct lun *l, bool ending)
         LOCKED(&l->lock, l->reservation != LUN_RESERVATION_MADE))
         return;
     pthread_mutex_lock(&l->keys_lock);
-    w = l->witnesses;
+    w = l->known_keys.witnesses;
     due = ending ? memcmp(&w, &l->saved, sizeof w) != 0
-                 : witnesses_gone(&w, l->saved.keys, l->saved.n);
+                 : !witnesses_among(&w, l->saved.keys, l->saved.n);
     if (due)
         l->saved = w;
     pthread_mutex_unlock(&l->keys_lock);
@@ -229,7 +188,9 @@ lun_create(const struct lun_options *opt)
     copied = copy_options(&l->opt, opt);
     flushes_init(&l->flushes, l->opt.name);
     if (copied && opt->statedir && opt->fence == LUN_FENCE_PR)
-        l->witnesses = l->saved = witnesses_load(opt->statedir, opt->name);
+        l->saved = witnesses_load(opt->statedir, opt->name);
+    l->known_keys.witnesses = l->saved;
+    l->known_keys.cluster = opt->cluster_number;
     b = copied ? l->backend->create(l, &l->opt) : NULL;
     if (!b) {
         int saved = errno;
@@ -522,12 +483,13 @@ lun_extents(struct lun *l, uint64_t offset, uint64_t count,
 static bool
 has_key_of_detour(struct lun *l)
 {
+    struct lun_keys k;
     struct key key;
     bool has = false;
 
-    SCOPED_LOCK(&l->keys_lock);
-    for (size_t i = 0; i < l->keys.n; i++)
-        has |= key_unpack(l->keys.keys[i], &key);
+    lun_get_keys(l, &k);
+    for (size_t i = 0; i < k.n; i++)
+        has |= key_unpack(k.keys[i], &key);
     return has;
 }
 
@@ -538,7 +500,7 @@ see_unreserved(struct lun *l, uint64_t deadline_ms)
 {
     bool reserved = false, news;
 
-    if (!l->opt.readonly && l->backend->look(l->b, &reserved, deadline_ms) == 0)
+    if (!l->opt.readonly && lun_look(l, &reserved, deadline_ms) == 0)
         reserved = reserved && has_key_of_detour(l);
     news = reserved && !l->told_reserved;
     l->told_reserved = reserved;
@@ -585,56 +547,16 @@ lun_release(struct lun *l)
 int
 lun_check_registration(struct lun *l, uint64_t deadline_ms)
 {
+    uint64_t began_ms = clock_ms();
     int err;
 
     if (l->opt.fence == LUN_FENCE_DRAIN)
         return 0;
     err = l->backend->check_registration(l->b, deadline_ms);
+    if (remembers(l))
+        lun_keys_checked(l, err, began_ms, deadline_ms);
     save_witnesses(l, false);
     return err;
-}
-
-void
-lun_keys_read(struct lun *l, const uint64_t *keys, size_t n,
-              uint32_t generation, uint64_t asked_ms)
-{
-    if (n > LUN_KEYS_MAX)
-        return;
-    SCOPED_LOCK(&l->keys_lock);
-    l->keys.asked_ms = asked_ms;
-    l->keys.answered_ms = clock_ms();
-    l->keys.generation = generation;
-    l->keys.n = n;
-    memcpy(l->keys.keys, keys, n * sizeof *keys);
-    witnesses_follow(&l->witnesses, keys, n);
-}
-
-bool
-lun_keys_lost(struct lun *l, const uint64_t *keys, size_t n)
-{
-    SCOPED_LOCK(&l->keys_lock);
-    return witnesses_gone(&l->witnesses, keys, n) && rule_kept(RULE_ABORT);
-}
-
-void
-lun_was_reset(struct lun *l, uint64_t key)
-{
-    if (LOCKED(&l->lock, l->reservation == LUN_RESERVATION_PENDING))
-        return; /* sessions without a key can still write */
-    SCOPED_LOCK(&l->keys_lock);
-    witnesses_add(&l->witnesses, key);
-}
-
-bool
-lun_get_keys(struct lun *l, struct lun_keys *k)
-{
-    SCOPED_LOCK(&l->keys_lock);
-    k->asked_ms = l->keys.asked_ms;
-    k->answered_ms = l->keys.answered_ms;
-    k->generation = l->keys.generation;
-    k->n = l->keys.n;
-    memcpy(k->keys, l->keys.keys, k->n * sizeof *k->keys);
-    return k->answered_ms != 0;
 }
 
 /* ---- the reservation --------------------------------------------- */
@@ -668,23 +590,25 @@ log_pending(const struct lun *l, uint32_t missing)
              missing ? "these hosts to register:" : "detourctl reserve", names);
 }
 
-bool
-lun_reservation_due(struct lun *l)
+int
+lun_reservation_check(struct lun *l, const struct lun_keys *keys)
 {
     struct lun_status st;
-    struct lun_keys keys;
     uint32_t missing;
     bool lost;
     bool retry;
     bool due;
     bool released;
 
+    if (keys->usable)
+        lun_reservation_seen(l);
+    if (keys->reserved)
+        return keys->usable ? 0 : -EBUSY;
     lun_get_status(l, &st);
-    lun_get_keys(l, &keys);
-    missing = reserve_rule_missing(&l->opt, &keys);
+    missing = reserve_rule_missing(&l->opt, keys);
     pthread_mutex_lock(&l->lock);
     lost = l->reservation == LUN_RESERVATION_MADE ||
-           reserve_rule_lost(&l->memory, st.id, &keys);
+           reserve_rule_lost(&l->memory, st.id, keys);
     retry = l->reserve_due && !lost;
     due = reserve_rule_due(l->opt.reserve, l->reserve_due || lost, missing);
     due = due && l->reservation != LUN_RESERVATION_DISABLED;
@@ -761,29 +685,6 @@ check_reserved(struct lun *l, uint64_t deadline_ms)
 
 /* ---- fencing and clearing ---------------------------------------- */
 
-/* All plugins of a host ask for its fence at the same moment.  Side by side,
- * each fence would see the key vanish and reset the LUN.  In turn, the later
- * ones find the host fenced (lun/keys/cut_off.h). */
-static int
-fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
-{
-    bool busy;
-    int err;
-
-    pthread_mutex_lock(&l->lock);
-    while (l->fencing[host] && wait_cond(&l->fenced, &l->lock, deadline_ms))
-        ;
-    busy = l->fencing[host];
-    l->fencing[host] = true;
-    pthread_mutex_unlock(&l->lock);
-    if (busy)
-        return -ETIMEDOUT;
-    err = l->backend->fence(l->b, host, deadline_ms);
-    LOCKED(&l->lock, l->fencing[host] = false;
-           pthread_cond_broadcast(&l->fenced));
-    return err;
-}
-
 int
 lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
 {
@@ -799,7 +700,7 @@ lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
         return -EINVAL;
     err = check_reserved(l, deadline_ms);
     if (!err)
-        err = fence_in_turn(l, host_number, deadline_ms);
+        err = lun_fence_in_turn(l, host_number, deadline_ms);
     if (!err && l->opt.reserve == LUN_RESERVE_NEVER) /* nothing restores it */
         err = check_reserved(l, deadline_ms);
     if (err)
@@ -815,12 +716,21 @@ lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
 int
 lun_look(struct lun *l, bool *reserved, uint64_t deadline_ms)
 {
-    return l->backend->look(l->b, reserved, deadline_ms);
+    struct lun_keys keys;
+    int err = l->backend->look(l->b, &keys, deadline_ms);
+
+    *reserved = !err && keys.reserved;
+    return err;
 }
 
 int
 lun_clear(struct lun *l, uint64_t deadline_ms)
 {
-    return l->registration_no == 0 ? -EBADE
-                                   : l->backend->clear(l->b, deadline_ms);
+    struct lun_keys keys;
+    int err =
+        l->registration_no ? l->backend->clear(l->b, deadline_ms) : -EBADE;
+
+    if (!err)
+        err = l->backend->look(l->b, &keys, deadline_ms);
+    return !err && (keys.n > 0 || keys.reserved) ? -EBUSY : err;
 }

@@ -423,7 +423,8 @@ void lun_release(struct lun *l);
 /* lun_check_registration - look for our key and the reservation on the LUN.
  *
  * For the monitor's tick.  A lost key ends the registration (LUN_FENCED,
- * notify); a reservation that is lost or has become due is made.
+ * notify); a reservation that is lost or has become due is made.  A few calls
+ * after the array has lost its keys, one host resets the LUN.
  *
  * errors:  -EBADE fenced; path errors as lun_register
  */
@@ -434,9 +435,11 @@ int lun_check_registration(struct lun *l, uint64_t deadline_ms);
 /* The keys that stood on the LUN at some moment between the two times. */
 struct lun_keys {
     uint64_t asked_ms, answered_ms;
-    uint32_t generation; /* PRGENERATION */
+    uint32_t generation;   /* PRGENERATION */
+    bool reserved, usable; /* by whomever; with a type that detour can use */
     size_t n;
-    uint64_t keys[LUN_KEYS_MAX];
+    uint64_t
+        keys[LUN_KEYS_MAX + 1]; /* the last shows that there are too many */
 };
 
 /* lun_get_keys - the answer to the last READ KEYS that the calls above had
@@ -449,24 +452,17 @@ bool lun_get_keys(struct lun *l, struct lun_keys *k);
 
 /* lun_fence - cut a host off: nothing it sent takes effect afterwards.
  *
- * Preempts-and-aborts every key of that host in this cluster, and reads the
- * keys again until none is left, so that a nexus it registers meanwhile is
- * caught as well.  Where the target refuses PREEMPT AND ABORT, or
- * is known to abort a part only (lun/disk/quirk.h): PREEMPT and then LUN RESET,
- * with one warning for each LUN.  No key from the start: a LUN
- * RESET, since another host may have taken the key and not yet, or never,
- * ended what was under way.  It does without where it cut the host off
- * itself and no key has come or gone since, and on devices that know no LUN
- * RESET (NVMe) but PREEMPT AND ABORT.  The first fence after the array has lost
- * its keys also takes a LUN RESET (lun/keys/witness.h).  A reset comes last: a
- * key that the host registers during it stays.
+ * Preempts every key of that host, and resets the LUN where no abort of ours
+ * has ended its commands: lun/keys/fence.h.  A device that has no LUN RESET
+ * (NVMe) does without one.  A reset that outlasts deadline_ms counts for the
+ * next call.
  *
  * errors:  -EBADE we are not registered ourselves; -EOPNOTSUPP with
  *          LUN_FENCE_DRAIN; -EPERM the first reservation is pending, the
  *          target cannot fence, or with LUN_RESERVE_NEVER the LUN is not
  *          reserved before or after the fence;
  *          path errors, -EAGAIN, -ETIMEDOUT: assume nothing.
- *          -ENOLINK comes at once when no path is left (iscsi)
+ *          -ENOLINK also if all paths were down at some time during the call
  * threads: any
  */
 int lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms);

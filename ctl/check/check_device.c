@@ -76,7 +76,7 @@ look_at_holder(const char *holder, void *opaque)
 static void
 look_at_reservation(struct found *d, int fd, unsigned cluster)
 {
-    static struct pr_block_state s;
+    static struct lun_keys s;
     struct key key;
 
     d->pr_error = pr_block_read_keys(fd, &s);
@@ -84,8 +84,8 @@ look_at_reservation(struct found *d, int fd, unsigned cluster)
         d->pr_error = pr_block_read_reservation(fd, &s);
     if (d->pr_error)
         return;
-    d->wrong_type = s.reserved && !s.usable_type;
-    for (size_t i = 0; i < s.nkeys; i++)
+    d->wrong_type = s.reserved && !s.usable;
+    for (size_t i = 0; i < s.n; i++)
         if (!key_unpack(s.keys[i], &key) || key.cluster != cluster)
             d->foreign_key = s.keys[i];
 }

@@ -253,19 +253,19 @@ deallocate(const struct call *x)
 static int
 reserve_in(const struct call *x)
 {
-    uint8_t data[PR_WIRE_KEYS_LEN(PR_BLOCK_KEYS_MAX)] = {0};
-    struct pr_block_state s;
+    uint8_t data[PR_WIRE_KEYS_LEN(LUN_KEYS_MAX)] = {0};
+    struct lun_keys s;
     size_t len = 0;
     int err = nvme_command_report(x->fd, x->ns->nsid, &s);
 
     if (err)
         return err;
     if (x->c->cdb[1] == PR_READ_KEYS) {
-        for (size_t i = 0; i < s.nkeys; i++, len += 8)
+        for (size_t i = 0; i < s.n; i++, len += 8)
             put_big(&data[8 + len], s.keys[i], 8);
     } else if (s.reserved) {
         len = 16;
-        data[21] = s.usable_type ? PR_TYPE_REGISTRANTS : 1;
+        data[21] = s.usable ? PR_TYPE_REGISTRANTS : 1;
     }
     put_big(data, s.generation, 4);
     put_big(&data[4], len, 4);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The block backend: a kernel block device or a regular file as the LUN. */
 #include "lun/block/block.h"
+#include "lun/block/block_pr.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -640,7 +641,12 @@ const struct lun_backend lun_backend_block = {
     .do_register = block_register,
     .release = block_release,
     .check_registration = block_check_registration,
-    .fence = block_fence,
-    .look = block_look,
+    .look = block_pr_look,
     .clear = block_clear,
+    .read_keys = block_read_keys,
+    .preempt = block_pr_preempt,
+    .reset = block_pr_reset,
+    .unregistered = block_unregistered,
+    .reset_saves_one = block_pr_reset_saves_one,
+    .add_receipt = block_pr_add_receipt,
 };

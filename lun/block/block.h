@@ -36,7 +36,6 @@
 #include "lun/block/path_set.h"
 #include "lun/buffers.h"
 #include "lun/disk/device.h"
-#include "lun/keys/cut_off.h"
 #include "lun/keys/hostlock.h"
 
 #define BLOCK_WORKERS_MAX 64
@@ -78,6 +77,8 @@ struct block {
     atomic_uint refs;
     atomic_uint inflight;
     atomic_uint generation; /* of device */
+    atomic_uint
+        reset_done; /* the number of the last LUN RESET that completed */
     atomic_bool needs_reaper, has_reaper;
     atomic_ulong aio;      /* the submitter's AIO context; 0: none */
     atomic_uint aio_order; /* orders submitter and reaper; value unused */
@@ -118,7 +119,6 @@ struct block {
     struct block_slaves tried;       /* paths our REGISTER was sent on */
     uint64_t tried_key;              /* with this key */
     char answered[SYSFS_NAME_MAX];   /* the path that did, last; "": none yet */
-    struct cut_off cut_off;          /* nexus is 0 */
 
     pthread_mutex_t worker_lock;
     pthread_cond_t worker_wanted, submitter_wanted;
@@ -395,8 +395,8 @@ int block_extents(void *b, uint64_t offset, uint64_t count,
 int block_register(void *b, uint64_t deadline_ms);
 void block_release(void *b);
 int block_check_registration(void *b, uint64_t deadline_ms);
-int block_fence(void *b, unsigned host_number, uint64_t deadline_ms);
-int block_look(void *b, bool *reserved, uint64_t deadline_ms);
+int block_read_keys(void *b, struct lun_via *via, struct lun_keys *keys);
+int block_unregistered(void *b, const struct lun_via *via);
 int block_clear(void *b, uint64_t deadline_ms);
 
 #endif

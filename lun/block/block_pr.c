@@ -11,11 +11,14 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rules.h"
 #include "lun/block/reset.h"
 #include "lun/disk/identity.h"
 #include "lun/disk/quirk.h"
 #include "lun/disk/sg.h"
 #include "lun/flushes.h"
+#include "lun/keys/key.h"
+#include "lun/keys/witness.h"
 
 /* What a job is given and gives back; the device is a reference, let go of
  * when the command has come back, however late. */
@@ -27,12 +30,14 @@ struct args {
     bool patient;    /* a path that does not answer is not left for the next */
     bool lost_write; /* sg_take_lost_write */
     struct block_slaves slaves;
-    struct pr_block_state state;
+    struct lun_keys state;
     char statedir[PATH_MAX]; /* for who asks what was proven */
 
     /* for a reset's turn */
     char rundir[PATH_MAX], lun[NAME_MAX];
     uint64_t deadline_ms;
+    struct block *b; /* a reference while the job runs; or NULL */
+    unsigned reset_no;
 };
 
 static void
@@ -41,6 +46,8 @@ end(void *arg)
     struct args *a = arg;
 
     device_put(a->device);
+    if (a->b)
+        block_put(a->b);
 }
 
 static int
@@ -50,6 +57,8 @@ run(struct job_group *group, int (*work)(void *), struct args *a,
     struct job j = {work, end, a, sizeof *a};
 
     device_get(a->device);
+    if (a->b)
+        block_get(a->b);
     return job_run(group, &j, deadline_ms);
 }
 
@@ -160,6 +169,17 @@ send_once(struct block *b, struct args *a, uint64_t deadline_ms)
     return err;
 }
 
+/* The same for a command that returns no data. */
+static int
+ask(struct block *b, int (*send)(int, struct args *), uint64_t own,
+    uint64_t victim, uint64_t deadline_ms)
+{
+    struct args a = {.send = send, .own = own, .victim = victim};
+
+    snprintf(a.statedir, sizeof a.statedir, "%s", b->opt->statedir);
+    return send_once(b, &a, deadline_ms);
+}
+
 /* ---- looking ----------------------------------------------------- */
 
 static int
@@ -171,17 +191,18 @@ look(int fd, struct args *a)
 }
 
 int
-block_pr_look(struct block *b, struct pr_block_state *s, uint64_t deadline_ms)
+block_pr_look(void *opaque, struct lun_keys *keys, uint64_t deadline_ms)
 {
+    struct block *b = opaque;
     struct args a = {.send = look};
     uint64_t asked_ms = clock_ms();
     int err = send_once(b, &a, deadline_ms);
 
     if (err)
         return err;
-    *s = a.state;
+    *keys = a.state;
     /* a caller of lun.h is inside, so the LUN is there */
-    lun_keys_read(b->lun, s->keys, s->nkeys, s->generation, asked_ms);
+    lun_keys_read(b->lun, keys, asked_ms);
     return 0;
 }
 
@@ -281,16 +302,17 @@ block_pr_register(struct block *b, uint64_t key, struct block_slaves *tried,
 }
 
 static int
-confirm(int fd, struct args *a)
+replace(int fd, struct args *a)
 {
-    return pr_block_confirm(fd, a->own);
+    return pr_block_replace(fd, a->own, a->victim);
 }
 
 int
-block_pr_confirm(struct block *b, const char *path, uint64_t key,
+block_pr_replace(struct block *b, const char *path, uint64_t key, uint64_t by,
                  uint64_t deadline_ms)
 {
-    struct args a = {.device = block_device(b), .send = confirm, .own = key};
+    struct args a = {
+        .device = block_device(b), .send = replace, .own = key, .victim = by};
     int err;
 
     if (!a.device)
@@ -299,6 +321,22 @@ block_pr_confirm(struct block *b, const char *path, uint64_t key,
     err = run(b->jobs, send_down, &a, deadline_ms);
     device_put(a.device);
     return err;
+}
+
+/* The last path is the least likely to carry our reservation commands.  It can
+ * still write, and a fence removes its key like any other of this host. */
+void
+block_pr_add_receipt(void *opaque, uint64_t key, uint64_t deadline_ms)
+{
+    struct device *d = block_device(opaque);
+    struct block_slaves good = {0};
+
+    if (d && !d->nvme && block_good_disks(d, &good) && good.n > 1) {
+        order_paths(opaque, &good);
+        (void)block_pr_replace(opaque, good.names[good.n - 1], key,
+                               witness_receipt(key), deadline_ms);
+    }
+    device_put(d);
 }
 
 static int
@@ -310,9 +348,7 @@ reserve(int fd, struct args *a)
 int
 block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms)
 {
-    struct args a = {.send = reserve, .own = key};
-
-    return send_once(b, &a, deadline_ms);
+    return ask(b, reserve, key, 0, deadline_ms);
 }
 
 static int
@@ -324,9 +360,7 @@ clear(int fd, struct args *a)
 int
 block_pr_clear(struct block *b, uint64_t own, uint64_t deadline_ms)
 {
-    struct args a = {.send = clear, .own = own};
-
-    return send_once(b, &a, deadline_ms);
+    return ask(b, clear, own, 0, deadline_ms);
 }
 
 /* ---- preempting -------------------------------------------------- */
@@ -366,27 +400,6 @@ preempt(int fd, struct args *a)
     return pr_block_preempt(fd, a->own, a->victim, false);
 }
 
-int
-block_pr_preempt_abort(struct block *b, uint64_t own, uint64_t victim,
-                       uint64_t deadline_ms)
-{
-    struct args a = {.send = preempt_abort, .own = own, .victim = victim};
-
-    snprintf(a.statedir, sizeof a.statedir, "%s", b->opt->statedir);
-    return send_once(b, &a, deadline_ms);
-}
-
-int
-block_pr_preempt(struct block *b, uint64_t own, uint64_t victim,
-                 uint64_t deadline_ms)
-{
-    struct args a = {.send = preempt, .own = own, .victim = victim};
-
-    return send_once(b, &a, deadline_ms);
-}
-
-/* ---- resetting --------------------------------------------------- */
-
 static int
 can_reset(int fd, struct args *a)
 {
@@ -394,35 +407,92 @@ can_reset(int fd, struct args *a)
     return sg_reset_lun(fd, true);
 }
 
-int
-block_pr_can_reset(struct block *b, uint64_t deadline_ms)
+static int
+preempt_one(struct block *b, const struct lun_via *via, uint64_t victim)
 {
-    struct args a = {.send = can_reset};
+    int err = ask(b, rule_kept(RULE_ABORT) ? preempt_abort : preempt, via->key,
+                  victim, via->deadline_ms);
 
-    return send_once(b, &a, deadline_ms);
+    if (err != -EOPNOTSUPP)
+        return err;
+    /* Not before it is sure that the reset can follow. */
+    err = ask(b, can_reset, 0, 0, via->deadline_ms);
+    if (err)
+        return err;
+    if (!atomic_exchange(&b->warned_reset, true))
+        log_warning("lun %s: the target has no reliable PREEMPT AND ABORT: "
+                    "fencing with LUN RESET, which disturbs every host",
+                    b->name);
+    err = ask(b, preempt, via->key, victim, via->deadline_ms);
+    return err ? err : 1;
+}
+
+void
+block_pr_preempt(void *b, const struct lun_via *via, const uint64_t *victims,
+                 size_t n, int *results)
+{
+    int err = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        results[i] = err ? err : preempt_one(b, via, victims[i]);
+        err = results[i] < 0 && results[i] != -EBADE ? results[i] : 0;
+    }
+}
+
+/* ---- resetting --------------------------------------------------- */
+
+static int
+aborts_and_resets(int fd, struct args *a)
+{
+    return aborts_partly(fd, a->statedir) ? -EOPNOTSUPP : can_reset(fd, a);
+}
+
+bool
+block_pr_reset_saves_one(void *opaque, uint64_t deadline_ms)
+{
+    struct block *b = opaque;
+
+    return !b->warned_reset &&
+           ask(b, aborts_and_resets, 0, 0, deadline_ms) == 0;
 }
 
 static int
 reset(int fd, struct args *a)
 {
-    bool may_wait = aborts_partly(fd, NULL) != 0; /* or it does not say */
+    const struct reset_order order = {
+        .rundir = a->rundir,
+        .lun = a->lun,
+        .may_wait = aborts_partly(fd, NULL) != 0, /* or it does not say */
+        .number = a->reset_no,
+        .done = &a->b->reset_done,
+    };
 
-    return reset_in_turn(fd, a->rundir, a->lun, may_wait, a->deadline_ms);
+    return reset_in_turn(fd, &order, a->deadline_ms);
 }
 
 int
-block_pr_reset(struct block *b, uint64_t deadline_ms)
+block_pr_reset(void *opaque, const struct lun_via *via, unsigned number)
 {
-    struct args a = {
-        .send = reset, .patient = true, .deadline_ms = deadline_ms};
+    struct block *b = opaque;
+    struct args a = {.send = reset,
+                     .patient = true,
+                     .deadline_ms = via->deadline_ms,
+                     .b = b,
+                     .reset_no = number};
+    const struct key nobody = {b->opt->cluster_number, b->opt->host_number, 0};
     int err;
 
     snprintf(a.rundir, sizeof a.rundir, "%s", b->opt->rundir);
     snprintf(a.lun, sizeof a.lun, "%s", b->opt->name);
-    err = send_once(b, &a, deadline_ms);
+    err = send_once(b, &a, via->deadline_ms);
     if (err == -ETIMEDOUT)
         log_warning("lun %s: LUN RESET timed out: the target may be waiting "
                     "for an unresponsive host (docs/san.md)",
                     b->name);
-    return err;
+    if (err != -EOPNOTSUPP)
+        return err;
+    /* Without a LUN RESET (NVMe), hosts remove a key with an abort or not at
+     * all.  A key that nobody has shows whether the target knows that abort. */
+    err = ask(b, preempt_abort, via->key, key_pack(nobody), via->deadline_ms);
+    return err == -EBADE ? 0 : err;
 }

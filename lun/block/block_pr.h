@@ -22,39 +22,28 @@
  * answered met a conflict. */
 
 /* block_pr_look - the keys and the reservation. */
-int block_pr_look(struct block *b, struct pr_block_state *s,
-                  uint64_t deadline_ms);
+int block_pr_look(void *b, struct lun_keys *keys, uint64_t deadline_ms);
 
 /* block_pr_register - REGISTER on the device, or on each good path below it;
  * *tried tells on which.  One left behind counts as stuck in b->registers. */
 int block_pr_register(struct block *b, uint64_t key, struct block_slaves *tried,
                       uint64_t deadline_ms);
 
-/* block_pr_confirm - pr_block_confirm on one path below the device. */
-int block_pr_confirm(struct block *b, const char *path, uint64_t key,
-                     uint64_t deadline_ms);
+/* block_pr_replace - pr_block_replace on one path below the device. */
+int block_pr_replace(struct block *b, const char *path, uint64_t key,
+                     uint64_t by, uint64_t deadline_ms);
 
 int block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms);
 
 /* block_pr_clear - no key and no reservation is left. */
 int block_pr_clear(struct block *b, uint64_t own, uint64_t deadline_ms);
 
-/* block_pr_preempt - a key; block_pr_preempt_abort - and what is under way with
- * it.
- *
- * errors:  -EOPNOTSUPP: the target refuses PREEMPT AND ABORT, or is known to
- *          abort not all (quirk_partial_abort); no abort can be counted on */
-int block_pr_preempt_abort(struct block *b, uint64_t own, uint64_t victim,
-                           uint64_t deadline_ms);
-int block_pr_preempt(struct block *b, uint64_t own, uint64_t victim,
-                     uint64_t deadline_ms);
-
-/* block_pr_reset - LUN RESET over one path, which ends the commands of all
- * (SAM-5 7.7).  The next is tried when it fails, not when it is silent
- * (lun/block/reset.h).  block_pr_can_reset - only ask whether it can be done.
- *
- * errors:  -EOPNOTSUPP: it cannot */
-int block_pr_reset(struct block *b, uint64_t deadline_ms);
-int block_pr_can_reset(struct block *b, uint64_t deadline_ms);
+/* As in lun/backend.h.  A reset tries the next path when one fails, but not when
+ * it is silent (lun/block/reset.h). */
+void block_pr_preempt(void *b, const struct lun_via *via,
+                      const uint64_t *victims, size_t n, int *results);
+int block_pr_reset(void *b, const struct lun_via *via, unsigned number);
+bool block_pr_reset_saves_one(void *b, uint64_t deadline_ms);
+void block_pr_add_receipt(void *b, uint64_t key, uint64_t deadline_ms);
 
 #endif

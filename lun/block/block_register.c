@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "common/log.h"
-#include "common/rules.h"
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "lun/block/block_pr.h"
@@ -40,8 +39,6 @@
 
 #define LOOK_AGAIN_MS      100
 #define LOOK_AGAIN_MOST_MS 10000
-#define FENCE_AGAIN_MS     5
-#define FENCE_MOST_MS      200
 
 static uint64_t
 key_of(const struct block *b, unsigned host, uint32_t epoch)
@@ -61,12 +58,9 @@ host_key(const struct block *b, uint64_t *key)
 }
 
 static bool
-has_key(const struct pr_block_state *s, uint64_t key)
+has_key(const struct lun_keys *s, uint64_t key)
 {
-    for (size_t i = 0; i < s->nkeys; i++)
-        if (s->keys[i] == key)
-            return key != 0;
-    return false;
+    return key_among(s->keys, s->n, key);
 }
 
 /* ---- registering ------------------------------------------------- */
@@ -88,7 +82,7 @@ wait_for_orphans(struct block *b, uint64_t deadline_ms)
 
 /* Tell the host's other processes that the key is to be replaced. */
 static int
-call_off(struct block *b, uint64_t key, const struct pr_block_state *s)
+call_off(struct block *b, uint64_t key, const struct lun_keys *s)
 {
     uint64_t agreed;
     int err = host_key(b, &agreed);
@@ -98,28 +92,17 @@ call_off(struct block *b, uint64_t key, const struct pr_block_state *s)
     return epoch_next(b->opt->statedir, b->opt->name) ? 0 : -errno;
 }
 
-static int
-accept_reservation(struct block *b, const struct pr_block_state *s)
-{
-    if (!s->usable_type)
-        return -EBUSY;
-    lun_reservation_seen(b->lun);
-    return 0;
-}
-
 /* The key is ours, and a reservation makes it count, once that is due.
  * errors:  -EAGAIN, -EIO: perhaps with another key; this one is called off */
 static int
-provide_reservation(struct block *b, const struct pr_block_state *s,
-                    uint64_t key, uint64_t deadline_ms)
+provide_reservation(struct block *b, const struct lun_keys *s, uint64_t key,
+                    uint64_t deadline_ms)
 {
-    struct pr_block_state now;
-    int refusal, err;
+    struct lun_keys now;
+    int refusal, err = lun_reservation_check(b->lun, s);
 
-    if (s->reserved)
-        return accept_reservation(b, s);
-    if (!lun_reservation_due(b->lun))
-        return 0;
+    if (err <= 0)
+        return err;
     refusal = block_pr_reserve(b, key, deadline_ms);
     if (!refusal)
         lun_reservation_seen(b->lun);
@@ -131,14 +114,14 @@ provide_reservation(struct block *b, const struct pr_block_state *s,
     if (err)
         return err;
     if (now.reserved)
-        return accept_reservation(b, &now);
+        return lun_reservation_check(b->lun, &now);
     err = call_off(b, key, &now);
     return err ? err : refusal == -EBADE ? -EAGAIN : refusal;
 }
 
 /* May the key on the LUN be kept?  Not the one that met a conflict. */
 static bool
-keepable(struct block *b, uint64_t key, const struct pr_block_state *s)
+keepable(struct block *b, uint64_t key, const struct lun_keys *s)
 {
     SCOPED_LOCK(&b->lock);
     return !(b->registration == LUN_FENCED && b->key == key) && has_key(s, key);
@@ -149,7 +132,7 @@ keepable(struct block *b, uint64_t key, const struct pr_block_state *s)
 static int
 register_anew(struct block *b, uint64_t deadline_ms)
 {
-    struct pr_block_state s;
+    struct lun_keys s;
     struct block_slaves tried;
     uint32_t epoch;
     uint64_t key;
@@ -161,7 +144,7 @@ register_anew(struct block *b, uint64_t deadline_ms)
         return err;
     if (keepable(b, key, &s))
         return 1;
-    if (s.reserved && !s.usable_type)
+    if (s.reserved && !s.usable)
         return -EBUSY;
     epoch = epoch_next(b->opt->statedir, b->opt->name);
     if (epoch == 0)
@@ -185,7 +168,6 @@ adopt_key(struct block *b, uint64_t key)
         b->registration_no++;
     b->registration = LUN_REGISTERED;
     b->key = key;
-    b->cut_off = (struct cut_off){.generation = 0};
     pthread_mutex_unlock(&b->lock);
     log_info("lun %s: registered with key %016llx", b->name,
              (unsigned long long)key);
@@ -200,7 +182,7 @@ static int
 round_of(struct block *b, unsigned lock_ms, uint64_t deadline_ms)
 {
     uint64_t again_ms;
-    struct pr_block_state s;
+    struct lun_keys s;
     uint64_t key;
     int err = hostlock_shared(&b->lock_of_host, deadline_ms);
 
@@ -281,7 +263,6 @@ static int
 register_pr(struct block *b, uint64_t deadline_ms)
 {
     unsigned round = 0;
-    bool stands;
     int err;
 
     look_at_target(b);
@@ -294,8 +275,7 @@ register_pr(struct block *b, uint64_t deadline_ms)
     if (err == 0)
         return 0;
     SCOPED_LOCK(&b->lock);
-    stands = b->registration == LUN_REGISTERED;
-    if (stands)
+    if (b->registration == LUN_REGISTERED)
         b->registration = LUN_UNREGISTERED;
     b->drop_lock = true;
     block_drop_lock_locked(b);
@@ -381,7 +361,7 @@ path_lacks_key(struct block *b, uint64_t key, uint64_t deadline_ms)
         /* A path that hangs must not use up the jobs that fences need. */
         if (job_group_stuck(b->jobs) > 0)
             return false;
-        err = block_pr_confirm(b, good.names[i], key, deadline_ms);
+        err = block_pr_replace(b, good.names[i], key, key, deadline_ms);
         if (err == -EBADE || err == -EIO ||
             (!err && !note_tried(b, good.names[i])))
             return true;
@@ -393,7 +373,7 @@ int
 block_check_registration(void *opaque, uint64_t deadline_ms)
 {
     struct block *b = opaque;
-    struct pr_block_state s;
+    struct lun_keys s;
     uint64_t no, key, agreed;
     bool registered;
     int err;
@@ -417,236 +397,40 @@ block_check_registration(void *opaque, uint64_t deadline_ms)
     return err ? err : provide_reservation(b, &s, key, deadline_ms);
 }
 
-/* ---- fencing another host ----------------------------------------
- *
- * A key that is gone proves nothing: whoever took it may have died between
- * PREEMPT and LUN RESET, or its abort may not have ended.  Only an abort or a
- * LUN RESET of our own does, and that we remember, as long as the keys have
- * not changed since. */
+/* ---- fencing another host ---------------------------------------- */
 
-struct campaign {
-    unsigned host;
-    uint64_t own, no;    /* our key, and the registration it is of */
-    uint64_t refused;    /* a key whose PREEMPT met a conflict, */
-    uint32_t refused_at; /* and PRGENERATION before that */
-    uint64_t victim;     /* the highest key of the last round that had any */
-    unsigned rounds;     /* since that changed */
-    bool looked;         /* at the keys, once */
-    bool reset_due;      /* a key went away without an abort of ours */
-    bool completed;      /* no key was left, and a LUN RESET followed */
-    uint32_t expected;   /* PRGENERATION, if nobody else has changed the keys */
-};
-
-static void
-note_cut_off(struct block *b, unsigned host, uint32_t generation)
-{
-    SCOPED_LOCK(&b->lock);
-    cut_off_note(&b->cut_off, host, 0, generation);
-}
-
-static int
-preempt(struct block *b, struct campaign *c, uint64_t victim,
-        uint64_t deadline_ms)
-{
-    int err = rule_kept(RULE_ABORT)
-                  ? block_pr_preempt_abort(b, c->own, victim, deadline_ms)
-                  : block_pr_preempt(b, c->own, victim, deadline_ms);
-
-    if (err == 0)
-        return 0;
-    c->reset_due = true; /* the key goes, or went, in another way */
-    if (err != -EOPNOTSUPP)
-        return err;
-    /* Not before it is sure that the reset can follow. */
-    err = block_pr_can_reset(b, deadline_ms);
-    if (err)
-        return err;
-    if (!atomic_exchange(&b->warned_reset, true))
-        log_warning("lun %s: the target has no reliable PREEMPT AND ABORT: "
-                    "fencing with LUN RESET, which disturbs every host",
-                    b->name);
-    return block_pr_preempt(b, c->own, victim, deadline_ms);
-}
-
-static bool
-is_victim(const struct block *b, uint64_t key, unsigned host)
-{
-    struct key k;
-
-    return key_unpack(key, &k) && k.cluster == b->opt->cluster_number &&
-           k.host == host;
-}
-
-/* A host's key stands there once for each of its paths. */
-static bool
-seen_before(const struct pr_block_state *s, size_t i)
-{
-    for (size_t j = 0; j < i; j++)
-        if (s->keys[j] == s->keys[i])
-            return true;
-    return false;
-}
-
-/* Each of the host's keys.  *any: it has one. */
-static int
-preempt_all(struct block *b, struct campaign *c, const struct pr_block_state *s,
-            uint64_t deadline_ms, bool *any)
-{
-    uint64_t highest = 0;
-    int err = 0;
-
-    *any = false;
-    for (size_t i = 0; i < s->nkeys; i++) {
-        if (!is_victim(b, s->keys[i], c->host) || seen_before(s, i))
-            continue;
-        *any = true;
-        highest = s->keys[i] > highest ? s->keys[i] : highest;
-        err = preempt(b, c, s->keys[i], deadline_ms);
-        c->expected += err == 0;
-        /* somebody took the victim's key away, or our paths have none */
-        if (err == -EBADE) {
-            c->refused = s->keys[i];
-            c->refused_at = s->generation;
-        } else if (err) {
-            return err;
-        }
-    }
-    if (highest && highest != c->victim) {
-        c->victim = highest;
-        c->rounds = 0;
-    }
-    return 0;
-}
-
-/* Where there is no LUN RESET (NVMe), a host of ours takes a key with the
- * abort or not at all.  Whether that is known here is asked with a key that
- * nobody has: epochs begin at 1. */
-static int
-ask_for_abort(struct block *b, const struct campaign *c, uint64_t deadline_ms)
-{
-    uint64_t nobody = key_of(b, b->opt->host_number, 0);
-    int err = block_pr_preempt_abort(b, c->own, nobody, deadline_ms);
-
-    return err == -EBADE ? 0 : err;
-}
-
-/* The host had no key at generation; end what it may have under way. */
-static int
-end_commands(struct block *b, struct campaign *c, uint32_t generation,
-             uint64_t deadline_ms)
-{
-    int err = block_pr_reset(b, deadline_ms);
-
-    if (err == -EOPNOTSUPP)
-        err = ask_for_abort(b, c, deadline_ms);
-    else if (!err)
-        log_info("lun %s: host %u has no key to preempt: sending a LUN RESET",
-                 b->name, c->host);
-    if (err)
-        return err;
-    c->completed = true;
-    note_cut_off(b, c->host, generation);
-    lun_was_reset(b->lun, c->own);
-    return 0;
-}
-
-/* One round.
- * returns: 1 the host is cut off; 0 look again; -errno */
-static int
-fence_round(struct block *b, struct campaign *c, uint64_t deadline_ms)
-{
-    struct pr_block_state s;
-    bool any = false;
-    int err = block_pr_look(b, &s, deadline_ms);
-
-    if (err)
-        return err;
-    if (!has_key(&s, c->own) ||
-        (has_key(&s, c->refused) && s.generation == c->refused_at)) {
-        block_fenced(b, c->no);
-        return -EBADE;
-    }
-    if (c->completed) /* a key that the host has by now is a new one */
-        return 1;
-    if (!c->looked)
-        c->expected = s.generation;
-    /* first: without a reservation a host needs no key */
-    err = provide_reservation(b, &s, c->own, deadline_ms);
-    if (err)
-        return err;
-    err = preempt_all(b, c, &s, deadline_ms, &any);
-    if (!err && !any) {
-        if (!c->looked)
-            c->reset_due =
-                !LOCKED(&b->lock, cut_off_stands(&b->cut_off, c->host, 0,
-                                                 s.generation)) &&
-                rule_kept(RULE_ABORT);
-        if (!c->reset_due && !lun_keys_lost(b->lun, s.keys, s.nkeys)) {
-            /* else it may have registered again, and lost that key to another
-             */
-            if (s.generation == c->expected)
-                note_cut_off(b, c->host, s.generation);
-            return 1;
-        }
-        err = end_commands(b, c, s.generation, deadline_ms);
-    }
-    c->looked = true;
-    return err == -EAGAIN ? 0 : err;
-}
-
-/* A key takes at most three rounds, unless the target keeps it though it says
- * otherwise.  A new key restarts the count: a pause after its PREEMPT would let
- * the host register once more. */
-static void
-pause_fence(struct block *b, unsigned round, uint64_t deadline_ms)
-{
-    uint64_t until_ms =
-        clock_ms() + clock_patience_ms(FENCE_AGAIN_MS, round, FENCE_MOST_MS);
-
-    if (round < 2)
-        return;
-    SCOPED_LOCK(&b->lock);
-    while (wait_cond(&b->moved, &b->lock,
-                     until_ms < deadline_ms ? until_ms : deadline_ms))
-        ;
-}
-
+/* The nexus of a fence is the registration under which it began. */
 int
-block_fence(void *opaque, unsigned host, uint64_t deadline_ms)
+block_read_keys(void *opaque, struct lun_via *via, struct lun_keys *keys)
 {
     struct block *b = opaque;
-    struct campaign c = {.host = host};
     int err;
 
     pthread_mutex_lock(&b->lock);
-    c.own = b->registration == LUN_REGISTERED ? b->key : 0;
-    c.no = b->registration_no;
+    if (!via->nexus && b->registration == LUN_REGISTERED) {
+        via->nexus = b->registration_no;
+        via->key = b->key;
+    }
     pthread_mutex_unlock(&b->lock);
-    if (!c.own)
-        return -EBADE;
-    while ((err = fence_round(b, &c, deadline_ms)) == 0 &&
-           clock_ms() < deadline_ms)
-        pause_fence(b, c.rounds++, deadline_ms);
-    return err > 0 ? 0 : err == 0 ? -ETIMEDOUT : err;
+    err = via->nexus ? block_pr_look(b, keys, via->deadline_ms) : -EBADE;
+    if (err || !has_key(keys, via->key))
+        return err;
+    return provide_reservation(b, keys, via->key, via->deadline_ms);
+}
+
+int
+block_unregistered(void *opaque, const struct lun_via *via)
+{
+    block_fenced(opaque, via->nexus);
+    return -EBADE;
 }
 
 /* ---- the last day -------------------------------------------------------- */
 
 int
-block_look(void *opaque, bool *reserved, uint64_t deadline_ms)
-{
-    struct pr_block_state s;
-    int err = block_pr_look(opaque, &s, deadline_ms);
-
-    *reserved = !err && s.reserved;
-    return err;
-}
-
-int
 block_clear(void *opaque, uint64_t deadline_ms)
 {
     struct block *b = opaque;
-    struct pr_block_state s;
     uint64_t own =
         LOCKED(&b->lock, b->registration == LUN_REGISTERED ? b->key : 0);
     int err;
@@ -661,7 +445,5 @@ block_clear(void *opaque, uint64_t deadline_ms)
         return err == -ETIMEDOUT ? -EINPROGRESS : err;
     err = block_pr_clear(b, own, deadline_ms);
     /* one that was lost on its way back has taken our key as well */
-    if (!err || err == -EBADE)
-        err = block_pr_look(b, &s, deadline_ms);
-    return !err && (s.nkeys > 0 || s.reserved) ? -EBUSY : err;
+    return err == -EBADE ? 0 : err;
 }

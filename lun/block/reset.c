@@ -24,21 +24,24 @@ wait_for_path(int fd)
 }
 
 int
-reset_in_turn(int fd, const char *rundir, const char *lun, bool may_wait,
-              uint64_t deadline_ms)
+reset_in_turn(int fd, const struct reset_order *o, uint64_t deadline_ms)
 {
     struct hostlock turn;
     int err = -ETIMEDOUT;
 
     /* no process has an @ in its name */
-    if (hostlock_open(&turn, rundir, NULL, lun, "@reset") < 0)
+    if (hostlock_open(&turn, o->rundir, NULL, o->lun, "@reset") < 0)
         return sg_reset_lun(fd, false);
     (void)hostlock_exclusive(&turn, deadline_ms);
-    if (clock_ms() < deadline_ms) {
+    if (*o->done == o->number) {
+        err = 0;
+    } else if (clock_ms() < deadline_ms) {
         uint64_t sent_ms = clock_ms();
 
         err = sg_reset_lun(fd, false);
-        if (err && may_wait && clock_ms() - sent_ms > RESET_SLOW_MS)
+        if (!err)
+            *o->done = o->number;
+        else if (o->may_wait && clock_ms() - sent_ms > RESET_SLOW_MS)
             wait_for_path(fd);
     }
     hostlock_drop(&turn);

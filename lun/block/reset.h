@@ -9,6 +9,7 @@
 #ifndef DETOUR_LUN_RESET_H
 #define DETOUR_LUN_RESET_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -18,17 +19,22 @@
  * LIO has been seen to take 77 s. */
 #define RESET_LOST_MS 90000
 
+struct reset_order {
+    const char *rundir, *lun;
+    bool may_wait;     /* the target is known to keep resets waiting */
+    unsigned number;   /* not 0; nothing is sent if *done has it */
+    atomic_uint *done; /* set to number when the reset has completed */
+};
+
 /* reset_in_turn - sg_reset_lun, when no other of this host is open for the LUN.
  *
- * may_wait: the target is known to keep resets waiting, so that one which
- * failed slowly stays open until its path answers again.  The call blocks for
- * all that time: deadline_ms only ends the wait for its turn. Where no lock can
- * be made in rundir, it is sent at once.
+ * With may_wait, a reset that failed slowly stays open until its path answers
+ * again.  The call blocks for all that time: deadline_ms only ends the wait for
+ * its turn.  Where no lock can be made in rundir, it is sent at once.
  *
  * errors:  -ETIMEDOUT nothing was sent; those of sg_reset_lun
  * threads: any, of any process
  */
-int reset_in_turn(int fd, const char *rundir, const char *lun, bool may_wait,
-                  uint64_t deadline_ms);
+int reset_in_turn(int fd, const struct reset_order *o, uint64_t deadline_ms);
 
 #endif

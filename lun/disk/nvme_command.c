@@ -68,18 +68,18 @@ nvme_command_run(int fd, unsigned long request, struct nvme_passthru_cmd *c)
 
 static int
 parse_report(const uint8_t *report, const struct layout *layout, size_t room,
-             struct pr_block_state *s)
+             struct lun_keys *s)
 {
     size_t n = report[5] | (size_t)report[6] << 8;
     uint32_t generation;
 
-    s->nkeys = n;
+    s->n = n;
     if (n > room)
         return -E2BIG;
     memcpy(&generation, report, sizeof(generation));
     s->generation = le32toh(generation);
     s->reserved = report[4] != 0;
-    s->usable_type =
+    s->usable =
         report[4] == REGISTRANTS_ONLY || report[4] == NVME_ALL_REGISTRANTS;
     for (size_t i = 0; i < n; i++) {
         uint64_t key;
@@ -93,7 +93,7 @@ parse_report(const uint8_t *report, const struct layout *layout, size_t room,
 
 static int
 report_as(int fd, uint32_t nsid, const struct layout *layout, size_t room,
-          struct pr_block_state *s)
+          struct lun_keys *s)
 {
     size_t len = (room + 1) * layout->size;
     uint8_t *report = calloc(1, len);
@@ -114,13 +114,13 @@ report_as(int fd, uint32_t nsid, const struct layout *layout, size_t room,
 }
 
 int
-nvme_command_report(int fd, uint32_t nsid, struct pr_block_state *s)
+nvme_command_report(int fd, uint32_t nsid, struct lun_keys *s)
 {
     const struct layout *layout = &extended;
     size_t room = ENTRIES_AT_FIRST;
     int err;
 
-    s->nkeys = 0;
+    s->n = 0;
     err = report_as(fd, nsid, layout, room, s);
     if (err == -EPROTOTYPE) {
         layout = &plain;
@@ -128,11 +128,11 @@ nvme_command_report(int fd, uint32_t nsid, struct pr_block_state *s)
     }
     /* Only the reported count, since a controller may transfer as little as
      * 64 KiB.  The count can grow again meanwhile. */
-    while (err == -E2BIG && s->nkeys > room && s->nkeys <= PR_BLOCK_KEYS_MAX) {
-        room = s->nkeys;
+    while (err == -E2BIG && s->n > room && s->n <= LUN_KEYS_MAX) {
+        room = s->n;
         err = report_as(fd, nsid, layout, room, s);
     }
     if (err)
-        s->nkeys = 0;
+        s->n = 0;
     return err;
 }

@@ -28,10 +28,10 @@ int nvme_command_run(int fd, unsigned long request,
 
 /* nvme_command_report - all of s, from a Reservation Report.
  *
- * errors:  as nvme_command_run; -E2BIG more than PR_BLOCK_KEYS_MAX keys;
+ * errors:  as nvme_command_run; -E2BIG more than LUN_KEYS_MAX keys;
  *          -ENOMEM
  * source:  NVMe Base Specification 2.0, 7.5
  */
-int nvme_command_report(int fd, uint32_t nsid, struct pr_block_state *s);
+int nvme_command_report(int fd, uint32_t nsid, struct lun_keys *s);
 
 #endif

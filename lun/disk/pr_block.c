@@ -93,8 +93,7 @@ reserve_in(int fd, enum pr_wire_in action, uint8_t *buf, uint16_t len)
 #define KEYS_AT_FIRST 256
 
 /* ALLOCATION LENGTH has 16 bits: SPC-4 6.15.1. */
-_Static_assert(PR_WIRE_KEYS_LEN(PR_BLOCK_KEYS_MAX + 1) <= UINT16_MAX,
-               "one command");
+_Static_assert(PR_WIRE_KEYS_LEN(LUN_KEYS_MAX + 1) <= UINT16_MAX, "one command");
 
 /* A list that fills its room may be a part of one: older LIOs tell the length
  * of what they send, not of what there is (core_scsi3_pri_read_keys() in
@@ -106,7 +105,7 @@ judge_count(size_t n, size_t room)
 }
 
 static int
-ask_kernel(int fd, struct pr_block_state *s, uint32_t room)
+ask_kernel(int fd, struct lun_keys *s, uint32_t room)
 {
     struct pr_read_keys in = {.num_keys = room, .keys_ptr = (uintptr_t)s->keys};
     int err = pr_ioctl(fd, IOC_PR_READ_KEYS, &in);
@@ -115,13 +114,13 @@ ask_kernel(int fd, struct pr_block_state *s, uint32_t room)
         err = judge_count(in.num_keys, room);
     if (err)
         return err;
-    s->nkeys = in.num_keys;
+    s->n = in.num_keys;
     s->generation = in.generation;
     return 0;
 }
 
 static int
-ask_target(int fd, struct pr_block_state *s, uint32_t room)
+ask_target(int fd, struct lun_keys *s, uint32_t room)
 {
     uint16_t len = (uint16_t)PR_WIRE_KEYS_LEN(room);
     uint8_t *buf = malloc(len);
@@ -132,27 +131,27 @@ ask_target(int fd, struct pr_block_state *s, uint32_t room)
     free(buf);
     if (n < 0)
         return n == -EOVERFLOW ? -E2BIG : n == -EPROTO ? -EIO : n;
-    s->nkeys = (size_t)n;
+    s->n = (size_t)n;
     return 0;
 }
 
 /* Once more with all the room there is, where that is needed. */
 static int
-ask_twice(int (*ask)(int, struct pr_block_state *, uint32_t), int fd,
-          struct pr_block_state *s)
+ask_twice(int (*ask)(int, struct lun_keys *, uint32_t), int fd,
+          struct lun_keys *s)
 {
     int err = ask(fd, s, KEYS_AT_FIRST);
 
-    return err == -E2BIG ? ask(fd, s, PR_BLOCK_KEYS_MAX + 1) : err;
+    return err == -E2BIG ? ask(fd, s, LUN_KEYS_MAX + 1) : err;
 }
 
 int
-pr_block_read_keys(int fd, struct pr_block_state *s)
+pr_block_read_keys(int fd, struct lun_keys *s)
 {
     uint32_t nsid;
     int err;
 
-    s->nkeys = 0;
+    s->n = 0;
     err = ask_twice(ask_kernel, fd, s);
     if (err != -EOPNOTSUPP)
         return err;
@@ -163,18 +162,18 @@ pr_block_read_keys(int fd, struct pr_block_state *s)
 
 /* The keys in s stay those that the caller has read. */
 static int
-ask_namespace(int fd, uint32_t nsid, struct pr_block_state *s)
+ask_namespace(int fd, uint32_t nsid, struct lun_keys *s)
 {
-    struct pr_block_state now = {.reserved = false};
+    struct lun_keys now = {.reserved = false};
     int err = nvme_command_report(fd, nsid, &now);
 
     s->reserved = now.reserved;
-    s->usable_type = now.usable_type;
+    s->usable = now.usable;
     return err;
 }
 
 int
-pr_block_read_reservation(int fd, struct pr_block_state *s)
+pr_block_read_reservation(int fd, struct lun_keys *s)
 {
     struct pr_read_reservation in = {0};
     uint8_t buf[PR_WIRE_RESERVATION_LEN];
@@ -184,8 +183,8 @@ pr_block_read_reservation(int fd, struct pr_block_state *s)
 
     if (!err) {
         s->reserved = in.type != 0;
-        s->usable_type = in.type == PR_WRITE_EXCLUSIVE_REG_ONLY ||
-                         in.type == PR_WRITE_EXCLUSIVE_ALL_REGS;
+        s->usable = in.type == PR_WRITE_EXCLUSIVE_REG_ONLY ||
+                    in.type == PR_WRITE_EXCLUSIVE_ALL_REGS;
     }
     if (err != -EOPNOTSUPP)
         return err;
@@ -198,7 +197,7 @@ pr_block_read_reservation(int fd, struct pr_block_state *s)
     if (pr_wire_reservation(buf, (size_t)err, &r) < 0)
         return -EIO;
     s->reserved = r.type != 0;
-    s->usable_type = r.usable;
+    s->usable = r.usable;
     return 0;
 }
 
@@ -219,9 +218,9 @@ pr_block_register(int fd, uint64_t key)
 }
 
 int
-pr_block_confirm(int fd, uint64_t key)
+pr_block_replace(int fd, uint64_t key, uint64_t by)
 {
-    struct pr_registration out = {.old_key = key, .new_key = key};
+    struct pr_registration out = {.old_key = key, .new_key = by};
 
     return pr_ioctl(fd, IOC_PR_REGISTER, &out);
 }

@@ -4,22 +4,7 @@
 #ifndef DETOUR_LUN_PR_BLOCK_H
 #define DETOUR_LUN_PR_BLOCK_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#define PR_BLOCK_KEYS_MAX 1024 /* 32 hosts on LUN_PATH_MAX paths each */
-
-/* What stands on the LUN. */
-struct pr_block_state {
-    uint32_t generation; /* another one whenever keys came or went */
-    size_t nkeys;
-    /* one for each registered nexus; the last is there to see that there are
-     * too many */
-    uint64_t keys[PR_BLOCK_KEYS_MAX + 1];
-    bool reserved;    /* by whomever */
-    bool usable_type; /* write exclusive for registrants, or all of them */
-};
+#include "lun/lun.h"
 
 /* pr_block_read_keys, pr_block_read_reservation - fill their part of s;
  * the generation is that of the keys.
@@ -28,21 +13,21 @@ struct pr_block_state {
  * PERSISTENT RESERVE IN over SG_IO or an NVMe Reservation Report.
  *
  * errors:  -EOPNOTSUPP no reservations here; -E2BIG more keys than
- *          PR_BLOCK_KEYS_MAX; -ENOMEM; -EBADE, path errors
+ *          LUN_KEYS_MAX; -ENOMEM; -EBADE, path errors
  * source:  SPC-4 6.15, linux/pr.h
  */
-int pr_block_read_keys(int fd, struct pr_block_state *s);
-int pr_block_read_reservation(int fd, struct pr_block_state *s);
+int pr_block_read_keys(int fd, struct lun_keys *s);
+int pr_block_read_reservation(int fd, struct lun_keys *s);
 
 /* pr_block_register - REGISTER AND IGNORE EXISTING KEY. */
 int pr_block_register(int fd, uint64_t key);
 
-/* pr_block_confirm - is this nexus registered with key?  Replaces key by
- * itself, which never makes a registration, however late it arrives.
+/* pr_block_replace - change the key of this nexus, perhaps to the same one.
+ * That never makes a registration, however late it arrives.
  *
- * errors:  -EBADE it is not; else as the others
+ * errors:  -EBADE the nexus does not have key; else as the others
  */
-int pr_block_confirm(int fd, uint64_t key);
+int pr_block_replace(int fd, uint64_t key, uint64_t by);
 
 /* pr_block_reserve - RESERVE, write exclusive, registrants only; on NVMe all of
  * them hold it. */

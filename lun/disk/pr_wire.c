@@ -58,7 +58,9 @@ pr_wire_keys(const uint8_t *reply, size_t len, uint64_t *keys, size_t max,
     more = (uint32_t)get64(reply);
     if (more / 8 > max)
         return -EOVERFLOW;
-    if (more > len - HEADER)
+    /* No key is 0.  A wrong residual count leaves the end of the list so. */
+    if (more > len - HEADER ||
+        (more >= 8 && get64(reply + PR_WIRE_KEYS_LEN(more / 8 - 1)) == 0))
         return -EPROTO;
     *generation = (uint32_t)(get64(reply) >> 32);
     for (size_t i = 0; i < more / 8; i++)

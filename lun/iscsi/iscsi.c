@@ -143,7 +143,6 @@ free_all(void *b)
         TAILQ_REMOVE(&l->graves, n, link);
         free_grave(n);
     }
-    iscsi_control_put(l, l->late_reset.control);
     iscsi_secret_free(l->secret);
     free(l->zeroes);
     pthread_cond_destroy(&l->changed);
@@ -350,7 +349,7 @@ parse_extents(const struct iscsi_control *c, uint32_t block_size,
 }
 
 static int
-ask_extents(const struct iscsi_via *via, uint32_t block_size, uint64_t offset,
+ask_extents(const struct lun_via *via, uint32_t block_size, uint64_t offset,
             uint64_t count, struct lun_extent *extents, size_t max)
 {
     uint8_t cdb[16] = {SCSI_OPCODE_SERVICE_ACTION_IN, SCSI_GET_LBA_STATUS};
@@ -377,7 +376,7 @@ extents(void *b, uint64_t offset, uint64_t count, struct lun_extent *out,
         size_t max, uint64_t deadline_ms)
 {
     struct iscsi_lun *l = b;
-    struct iscsi_via via;
+    struct lun_via via;
     bool found;
     bool knows;
     uint32_t block_size;
@@ -416,7 +415,12 @@ const struct lun_backend lun_backend_iscsi = {
     .extents = extents,
     .do_register = iscsi_keeper_register,
     .check_registration = iscsi_keeper_check,
-    .fence = iscsi_fence,
     .look = iscsi_look,
     .clear = iscsi_clear,
+    .read_keys = iscsi_fence_read_keys,
+    .preempt = iscsi_reserve_preempt_abort,
+    .reset = iscsi_reserve_lun_reset,
+    .unregistered = iscsi_fence_unregistered,
+    .reset_saves_one = iscsi_fence_reset_saves_one,
+    .add_receipt = iscsi_fence_add_receipt,
 };

@@ -66,6 +66,10 @@ iscsi_control_put(struct iscsi_lun *l, struct iscsi_control *c)
 static void
 done_locked(struct iscsi_path *p, struct iscsi_control *c, int error)
 {
+    if (c->reset_no == p->lun->reset_open)
+        p->lun->reset_open = 0;
+    if (c->reset_no && !error)
+        p->lun->reset_done = c->reset_no;
     c->error = error;
     c->done = true;
     pthread_cond_broadcast(&p->lun->changed);
@@ -344,6 +348,8 @@ iscsi_control_post(struct iscsi_path *p, uint64_t nexus,
         c->error = -ENOLINK;
         return;
     }
+    if (c->reset_no)
+        p->lun->reset_open = c->reset_no;
     c->refs++;
     STAILQ_INSERT_TAIL(&p->controls, c, link);
     iscsi_path_wake(p);

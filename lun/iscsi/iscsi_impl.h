@@ -37,7 +37,6 @@
 #include "lun/backend.h"
 #include "lun/disk/sense.h"
 #include "lun/iscsi/iscsi_retry.h"
-#include "lun/keys/cut_off.h"
 #include "lun/lun.h"
 
 _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
@@ -170,7 +169,7 @@ enum iscsi_place {
 /* What stays of a write whose owner got -ENOLINK or -EBADE: it counts in
  * status.orphans and in the tally until its nexus is proven dead. */
 struct iscsi_ghost {
-    struct lun_io io; /* op and tally only */
+    struct lun_io io; /* op, range and tally only */
     SLIST_ENTRY(iscsi_ghost) link;
 };
 
@@ -226,11 +225,12 @@ struct iscsi_queue {
  * may give up while the target still has it. */
 struct iscsi_control {
     STAILQ_ENTRY(iscsi_control) link;
-    const char *name; /* for messages */
-    bool lun_reset;   /* the task management function, not a CDB */
-    bool of_path;     /* its path's own: sent also while that is unsure */
-    bool once;        /* the first answer ends it, whatever it is */
-    bool optional;    /* it fails after a few tries, and its path does not */
+    const char *name;  /* for messages */
+    bool lun_reset;    /* the task management function, not a CDB */
+    bool of_path;      /* its path's own: sent also while that is unsure */
+    bool once;         /* the first answer ends it, whatever it is */
+    bool optional;     /* it fails after a few tries, and its path does not */
+    unsigned reset_no; /* for iscsi_lun.reset_done; or 0 */
     uint8_t cdb[16];
     size_t cdb_len;
     uint8_t out[32];
@@ -395,14 +395,6 @@ iscsi_same_first(const struct iscsi_path *p, const struct iscsi_control *c)
     return p->unsure && p->serving && (!c || !c->of_path);
 }
 
-/* A nexus to send commands of our own on, and how long to wait. */
-struct iscsi_via {
-    struct iscsi_path *path;
-    uint64_t nexus; /* its id */
-    uint64_t key;   /* of this nexus, 0: not registered */
-    uint64_t deadline_ms;
-};
-
 /* ---- the LUN ------------------------------------------------------------ */
 
 /* Work that the keeper does for a caller, so that it goes on when the caller's
@@ -411,19 +403,6 @@ struct iscsi_errand {
     bool wanted;
     unsigned begun, ended; /* runs, ever */
     int error;             /* of the last one that ended */
-};
-
-/* A host that has no key at this PRGENERATION. */
-struct iscsi_keyless {
-    unsigned host;
-    uint32_t generation;
-};
-
-/* A LUN RESET that a fence has stopped waiting for. */
-struct iscsi_late_reset {
-    struct iscsi_control *control; /* a reference; NULL: none */
-    uint64_t nexus;
-    struct iscsi_keyless why;
 };
 
 struct iscsi_lun {
@@ -462,14 +441,15 @@ struct iscsi_lun {
     enum lun_registration registration;
     uint64_t registration_no;
     uint64_t key;                     /* the newest */
+    uint64_t next_key;                /* for the next REGISTER; 0: any */
     bool check_keys;                  /* for the keeper */
     struct iscsi_errand enrol, check; /* lun_register, lun_check_registration */
     unsigned enrol_taken;  /* enrol.ended when a caller last took the result */
     uint64_t mode_ms;      /* the mode page is not read again before */
     unsigned strangers;    /* how often a path came to show another LUN */
     struct limit refusals; /* of registrations: they are tried for ever */
-    struct cut_off cut_off;
-    struct iscsi_late_reset late_reset;
+    unsigned reset_open, reset_done; /* numbers of LUN RESETs; or 0 */
+    bool clearing; /* lun_clear has chosen the nexus of its fence */
     bool no_abort; /* PREEMPT AND ABORT is of no use, and we said so */
     bool no_reset; /* the last LUN RESET was refused, and we said so */
     unsigned bury_backoff_ms; /* the target refuses what graves take; or 0 */
@@ -649,7 +629,7 @@ bool iscsi_setup_same_locked(struct iscsi_path *p,
  *
  * errors:  as iscsi_control_run; -EBADE: it is not registered (any more)
  */
-int iscsi_setup_mode(const struct iscsi_via *via);
+int iscsi_setup_mode(const struct lun_via *via);
 
 /* ---- iscsi_task.c: commands in flight; in the path's thread ------------- */
 

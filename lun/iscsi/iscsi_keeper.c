@@ -43,7 +43,7 @@ mode_is_open_locked(const struct iscsi_lun *l)
 }
 
 static enum work
-find_upkeep_locked(struct iscsi_lun *l, struct iscsi_via *via, uint64_t now_ms)
+find_upkeep_locked(struct iscsi_lun *l, struct lun_via *via, uint64_t now_ms)
 {
     bool pr = l->opt->fence == LUN_FENCE_PR;
     bool member = iscsi_pr_via_locked(l, ISCSI_MEMBER, CLOCK_NEVER, via);
@@ -67,7 +67,7 @@ find_upkeep_locked(struct iscsi_lun *l, struct iscsi_via *via, uint64_t now_ms)
 
 /* A check is routine and comes last, unless other work keeps failing. */
 static enum work
-find_work_locked(struct iscsi_lun *l, struct iscsi_via *via, bool failing,
+find_work_locked(struct iscsi_lun *l, struct lun_via *via, bool failing,
                  uint64_t now_ms)
 {
     enum work work;
@@ -93,7 +93,7 @@ next_work_ms_locked(const struct iscsi_lun *l, uint64_t now_ms)
 }
 
 static int
-do_work(struct iscsi_lun *l, enum work work, struct iscsi_via *via)
+do_work(struct iscsi_lun *l, enum work work, struct lun_via *via)
 {
     switch (work) {
     case WORK_ENROL:
@@ -105,7 +105,7 @@ do_work(struct iscsi_lun *l, enum work work, struct iscsi_via *via)
     case WORK_JOIN:
         return iscsi_pr_join(l, via);
     case WORK_BURY:
-        return iscsi_fence_graves(l, via);
+        return iscsi_fence_graves(l, via, NULL);
     case WORK_LOOK:
         return iscsi_pr_look(l, via);
     case WORK_NONE:
@@ -128,7 +128,7 @@ refused_locked(struct iscsi_lun *l, int err)
     /* of a refused LUN RESET it was told already */
     if (l->bury_backoff_ms == 0 && err != -EOPNOTSUPP)
         log_error("lun %s: cannot abort the commands of a lost session, so "
-                  "writes are blocked: the target reports: %s",
+                  "writes to the same blocks wait: the target reports: %s",
                   l->opt->name, strerror(-err));
     l->bury_backoff_ms *= 2;
     if (l->bury_backoff_ms < ISCSI_REFUSED_MIN_MS)
@@ -139,7 +139,7 @@ refused_locked(struct iscsi_lun *l, int err)
 }
 
 static void
-failed_locked(struct iscsi_lun *l, enum work work, const struct iscsi_via *via,
+failed_locked(struct iscsi_lun *l, enum work work, const struct lun_via *via,
               int err)
 {
     if (work == WORK_LOOK || (err == -EBADE && work != WORK_MODE))
@@ -147,8 +147,8 @@ failed_locked(struct iscsi_lun *l, enum work work, const struct iscsi_via *via,
     if (work == WORK_BURY && is_refusal(err))
         refused_locked(l, err);
     /* A nexus that answers probes but not this is of no use. */
-    if (err == -ETIMEDOUT && via->path->nexus &&
-        via->path->nexus->id == via->nexus && via->path->silent >= ISCSI_DEAF)
+    if (err == -ETIMEDOUT && iscsi_pr_nexus_locked(via) &&
+        via->path->silent >= ISCSI_DEAF)
         iscsi_path_drop_locked(via->path, ISCSI_FAIL, "does not answer");
     log_debug("lun %s: path %s: reservation task %d: error %d", l->opt->name,
               via->path->portal, work, -err);
@@ -159,7 +159,7 @@ failed_locked(struct iscsi_lun *l, enum work work, const struct iscsi_via *via,
 
 /* One piece of work, in the keeper's turn; false: it has failed. */
 static bool
-work_locked(struct iscsi_lun *l, enum work work, struct iscsi_via *via)
+work_locked(struct iscsi_lun *l, enum work work, struct lun_via *via)
 {
     struct iscsi_errand *errand = work == WORK_ENROL   ? &l->enrol
                                   : work == WORK_CHECK ? &l->check
@@ -204,7 +204,7 @@ iscsi_keeper_main(void *lun)
 
     SCOPED_LOCK(&l->lock);
     while (!l->stopping) {
-        struct iscsi_via via;
+        struct lun_via via;
         uint64_t now_ms = clock_ms();
         enum work work =
             l->busy ? WORK_NONE : find_work_locked(l, &via, failing, now_ms);
@@ -319,7 +319,7 @@ int
 iscsi_keeper_check(void *b, uint64_t deadline_ms)
 {
     struct iscsi_lun *l = b;
-    struct iscsi_via via;
+    struct lun_via via;
 
     SCOPED_LOCK(&l->lock);
     while (l->registration == LUN_REGISTERED) {

@@ -54,7 +54,6 @@
 #include "common/thread.h"
 #include "lun/iscsi/iscsi_pr.h"
 #include "lun/keys/epoch.h"
-#include "lun/keys/key.h"
 
 /* Rounds of burying in one attempt: keys may change under it. */
 #define BURY_ROUNDS 3
@@ -100,7 +99,7 @@ fits_locked(const struct iscsi_lun *l, const struct iscsi_path *p,
 
 bool
 iscsi_pr_via_locked(struct iscsi_lun *l, enum iscsi_wanted wanted,
-                    uint64_t deadline_ms, struct iscsi_via *via)
+                    uint64_t deadline_ms, struct lun_via *via)
 {
     struct iscsi_path *best = NULL;
 
@@ -112,14 +111,13 @@ iscsi_pr_via_locked(struct iscsi_lun *l, enum iscsi_wanted wanted,
     }
     if (!best)
         return false;
-    *via = (struct iscsi_via){best, best->nexus->id, best->nexus->key,
-                              deadline_ms};
+    *via =
+        (struct lun_via){best, best->nexus->id, best->nexus->key, deadline_ms};
     return true;
 }
 
-/* The nexus of via, as long as it is its path's. */
-static struct iscsi_nexus *
-nexus_locked(const struct iscsi_via *via)
+struct iscsi_nexus *
+iscsi_pr_nexus_locked(const struct lun_via *via)
 {
     struct iscsi_nexus *n = via->path->nexus;
 
@@ -127,11 +125,11 @@ nexus_locked(const struct iscsi_via *via)
 }
 
 bool
-iscsi_pr_via_holds_locked(const struct iscsi_via *via)
+iscsi_pr_via_holds_locked(const struct lun_via *via)
 {
     const struct iscsi_path *p = via->path;
 
-    return nexus_locked(via) && fits_locked(p->lun, p, ISCSI_MEMBER) &&
+    return iscsi_pr_nexus_locked(via) && fits_locked(p->lun, p, ISCSI_MEMBER) &&
            p->silent < ISCSI_DEAF;
 }
 
@@ -139,15 +137,15 @@ iscsi_pr_via_holds_locked(const struct iscsi_via *via)
 
 static bool
 proves_locked(const struct iscsi_lun *l, const struct iscsi_nexus *n,
-              const struct iscsi_keys *keys)
+              const struct lun_keys *keys)
 {
     return n && n->registration_no == l->registration_no &&
            n->registration_no != 0 && iscsi_reserve_has(keys, n->key);
 }
 
-bool
-iscsi_pr_standing_locked(const struct iscsi_lun *l,
-                         const struct iscsi_keys *keys)
+/* Do these keys prove that nobody fenced us? */
+static bool
+stands_locked(const struct iscsi_lun *l, const struct lun_keys *keys)
 {
     const struct iscsi_nexus *n;
 
@@ -212,12 +210,12 @@ make_key(const struct iscsi_lun *l, uint64_t *key)
 
 /* What the REGISTER's answer, or its absence, means for the nexus. */
 static int
-note_register(struct iscsi_lun *l, struct iscsi_via *via, uint64_t key, int err)
+note_register(struct iscsi_lun *l, struct lun_via *via, uint64_t key, int err)
 {
     struct iscsi_nexus *n;
 
     SCOPED_LOCK(&l->lock);
-    n = nexus_locked(via);
+    n = iscsi_pr_nexus_locked(via);
     if (!n) {
         err = -ENOLINK; /* a grave by now, unanswered to be on the safe side */
     } else if (err == 0) {
@@ -239,19 +237,20 @@ note_register(struct iscsi_lun *l, struct iscsi_via *via, uint64_t key, int err)
 
 /* Gives a fresh nexus its key, if it has none; it is no member yet. */
 static int
-register_nexus(struct iscsi_lun *l, struct iscsi_via *via)
+register_nexus(struct iscsi_lun *l, struct lun_via *via)
 {
     struct iscsi_nexus *n;
-    uint64_t key = 0;
+    uint64_t key;
     int err;
 
     if (via->key != 0)
         return 0;
-    err = make_key(l, &key);
+    key = EXCHANGED(&l->lock, l->next_key, 0);
+    err = key ? 0 : make_key(l, &key);
     if (err)
         return err;
     pthread_mutex_lock(&l->lock);
-    n = nexus_locked(via);
+    n = iscsi_pr_nexus_locked(via);
     if (n)
         n->key = key;
     if (n && !rule_kept(RULE_ANSWER)) {
@@ -264,7 +263,7 @@ register_nexus(struct iscsi_lun *l, struct iscsi_via *via)
     err = iscsi_inherit_save(l);
     if (err) {
         pthread_mutex_lock(&l->lock);
-        n = nexus_locked(via);
+        n = iscsi_pr_nexus_locked(via);
         if (n)
             n->key = 0; /* it was not sent */
         pthread_mutex_unlock(&l->lock);
@@ -278,38 +277,35 @@ register_nexus(struct iscsi_lun *l, struct iscsi_via *via)
 
 /* ---- joining ------------------------------------------------------------ */
 
-/* Step 1. */
+/* Reads the keys, and ends the registration if they do not prove it. */
 static int
-look_before_join(struct iscsi_lun *l, const struct iscsi_via *via)
+look_at_standing(struct iscsi_lun *l, const struct lun_via *via,
+                 struct lun_keys *keys)
 {
-    struct iscsi_keys keys;
-    int err = iscsi_reserve_read_keys(via, &keys);
+    int err = iscsi_reserve_look(via, keys);
 
     if (err)
         return err;
     SCOPED_LOCK(&l->lock);
-    if (!iscsi_pr_standing_locked(l, &keys)) {
-        iscsi_pr_end_locked(l, "this host's keys were removed from the LUN");
-        err = -EBADE;
-    }
-    return err;
+    if (stands_locked(l, keys))
+        return 0;
+    iscsi_pr_end_locked(l, "this host's keys were removed from the LUN");
+    return -EBADE;
 }
 
 /* Step 3. */
 static int
-look_after_join(struct iscsi_lun *l, const struct iscsi_via *via)
+look_after_join(struct iscsi_lun *l, const struct lun_via *via)
 {
-    struct iscsi_keys keys;
+    struct lun_keys keys;
     struct iscsi_nexus *n;
-    int err = iscsi_reserve_read_keys(via, &keys);
+    int err = look_at_standing(l, via, &keys);
 
     if (err)
         return err;
     SCOPED_LOCK(&l->lock);
-    n = nexus_locked(via);
-    if (l->registration != LUN_REGISTERED ||
-        !iscsi_pr_standing_locked(l, &keys)) {
-        iscsi_pr_end_locked(l, "this host's keys were removed from the LUN");
+    n = iscsi_pr_nexus_locked(via);
+    if (l->registration != LUN_REGISTERED) {
         err = -EBADE;
     } else if (!n) {
         err = -ENOLINK;
@@ -325,9 +321,10 @@ look_after_join(struct iscsi_lun *l, const struct iscsi_via *via)
 }
 
 int
-iscsi_pr_join(struct iscsi_lun *l, struct iscsi_via *via)
+iscsi_pr_join(struct iscsi_lun *l, struct lun_via *via)
 {
-    int err = look_before_join(l, via);
+    struct lun_keys keys;
+    int err = look_at_standing(l, via, &keys); /* step 1 */
 
     if (!err)
         err = register_nexus(l, via);
@@ -351,15 +348,17 @@ all_fresh_locked(const struct iscsi_lun *l)
     return true;
 }
 
-/* Buries until nothing is left to do. */
+/* Buries until nothing is left to do; known as for iscsi_fence_graves. */
 static int
-bury_all(struct iscsi_lun *l, const struct iscsi_via *via)
+bury_all(struct iscsi_lun *l, const struct lun_via *via,
+         const struct lun_keys *known)
 {
     unsigned failed = 0;
 
     while (LOCKED(&l->lock, iscsi_fence_graves_due_locked(l))) {
-        int err = iscsi_fence_graves(l, via);
+        int err = iscsi_fence_graves(l, via, known);
 
+        known = NULL;
         if (err && err != -EAGAIN)
             return err;
         if (err && ++failed == BURY_ROUNDS)
@@ -369,20 +368,14 @@ bury_all(struct iscsi_lun *l, const struct iscsi_via *via)
 }
 
 /* A new number, with via's nexus as its first member, if that is still
- * there; its key was seen after the last grave was closed. */
+ * there; its key was seen on the LUN. */
 static int
-begin(struct iscsi_lun *l, const struct iscsi_via *via)
+begin(struct iscsi_lun *l, const struct lun_via *via)
 {
-    struct iscsi_keys keys;
     struct iscsi_nexus *n;
-    int err = iscsi_reserve_read_keys(via, &keys);
 
-    if (err)
-        return err;
-    if (!iscsi_reserve_has(&keys, via->key))
-        return -EAGAIN; /* fenced already: from the start with a fresh one */
     pthread_mutex_lock(&l->lock);
-    n = nexus_locked(via);
+    n = iscsi_pr_nexus_locked(via);
     if (n) {
         l->registration = LUN_REGISTERED;
         n->registration_no = ++l->registration_no;
@@ -400,13 +393,32 @@ begin(struct iscsi_lun *l, const struct iscsi_via *via)
 /* The next attempt goes on with the same nexus, and its key, unless that is
  * gone, or one command after the other gets no answer. */
 static void
-give_up_nexus(struct iscsi_lun *l, const struct iscsi_via *via, int err)
+give_up_nexus(struct iscsi_lun *l, const struct lun_via *via, int err)
 {
     SCOPED_LOCK(&l->lock);
-    if (nexus_locked(via) &&
+    if (iscsi_pr_nexus_locked(via) &&
         (err == -EBADE || err == -EAGAIN ||
          (err == -ETIMEDOUT && via->path->silent >= ISCSI_DEAF)))
         iscsi_path_drop_locked(via->path, ISCSI_RENEW, "to register again");
+}
+
+/* After lost keys the last reading already calls for a RESERVE.  Sending it
+ * first saves a slow array one round trip.
+ * errors:  -EAGAIN we are fenced already: start again with a fresh nexus */
+static int
+reserve_and_look(struct iscsi_lun *l, const struct lun_via *via,
+                 struct lun_keys *keys)
+{
+    struct lun_status st;
+    int err = 0;
+
+    lun_get_status(l->owner, &st);
+    if (!lun_get_keys(l->owner, keys) || keys->reserved ||
+        st.reservation != LUN_RESERVATION_MADE)
+        err = iscsi_reserve_look(via, keys);
+    if (!err)
+        err = iscsi_reserve_ensure(via, keys);
+    return err || iscsi_reserve_has(keys, via->key) ? err : -EAGAIN;
 }
 
 /* The reservation comes before the graves: while there is none, anybody may
@@ -414,7 +426,8 @@ give_up_nexus(struct iscsi_lun *l, const struct iscsi_via *via, int err)
 static int
 register_anew(struct iscsi_lun *l)
 {
-    struct iscsi_via via;
+    struct lun_keys keys;
+    struct lun_via via;
     bool found;
     int err;
 
@@ -429,9 +442,9 @@ register_anew(struct iscsi_lun *l)
     if (!err)
         err = register_nexus(l, &via);
     if (!err)
-        err = iscsi_reserve_ensure(&via);
+        err = reserve_and_look(l, &via, &keys);
     if (!err)
-        err = bury_all(l, &via);
+        err = bury_all(l, &via, &keys);
     if (!err && !LOCKED(&l->lock, l->info.mode_known))
         err = iscsi_setup_mode(&via);
     if (!err)
@@ -481,8 +494,8 @@ wait_for_abandoned_locked(struct iscsi_lun *l)
 static int
 keep_registration(struct iscsi_lun *l)
 {
-    struct iscsi_via via;
-    struct iscsi_via fresh;
+    struct lun_via via;
+    struct lun_via fresh;
     bool member;
     bool join;
     int err;
@@ -502,7 +515,7 @@ keep_registration(struct iscsi_lun *l)
     if (join)
         via = fresh;
     err = join ? iscsi_pr_join(l, &via) : iscsi_pr_look(l, &via);
-    return err ? err : bury_all(l, &via);
+    return err ? err : bury_all(l, &via, NULL);
 }
 
 int
@@ -519,7 +532,11 @@ iscsi_pr_enrol(struct iscsi_lun *l)
     return register_anew(l);
 }
 
-/* The turn is kept: nobody registers any more. */
+/* The turn is kept: nobody registers any more.
+ *
+ * The key that holds the reservation is left to no successor, so it stays until
+ * this host is fenced.  It shows hosts that start later that the array has lost
+ * no keys (lun/keys/witness.h). */
 void
 iscsi_pr_leave(struct iscsi_lun *l, uint64_t deadline_ms)
 {
@@ -530,7 +547,7 @@ iscsi_pr_leave(struct iscsi_lun *l, uint64_t deadline_ms)
            iscsi_pr_turn_locked(l, deadline_ms);
     for (size_t i = 0; i < l->npaths && turn; i++) {
         struct iscsi_path *p = &l->paths[i];
-        struct iscsi_via via = {.path = p, .deadline_ms = deadline_ms};
+        struct lun_via via = {.path = p, .deadline_ms = deadline_ms};
         int err;
 
         if (!p->nexus || !p->nexus->answered)
@@ -540,7 +557,7 @@ iscsi_pr_leave(struct iscsi_lun *l, uint64_t deadline_ms)
         pthread_mutex_unlock(&l->lock);
         err = iscsi_reserve_unregister(&via);
         pthread_mutex_lock(&l->lock);
-        if (!err && nexus_locked(&via))
+        if (err >= 0 && iscsi_pr_nexus_locked(&via))
             p->nexus->key = 0;
     }
     pthread_mutex_unlock(&l->lock);
@@ -550,7 +567,7 @@ iscsi_pr_leave(struct iscsi_lun *l, uint64_t deadline_ms)
 
 /* A member whose own key is gone while others stand has to log in anew. */
 static void
-drop_keyless_locked(struct iscsi_lun *l, const struct iscsi_keys *keys)
+drop_keyless_locked(struct iscsi_lun *l, const struct lun_keys *keys)
 {
     for (size_t i = 0; i < l->npaths; i++) {
         struct iscsi_nexus *n = l->paths[i].nexus;
@@ -563,7 +580,7 @@ drop_keyless_locked(struct iscsi_lun *l, const struct iscsi_keys *keys)
 
 /* Strays: keys that landed after all. */
 static void
-find_strays_locked(struct iscsi_lun *l, const struct iscsi_keys *keys)
+find_strays_locked(struct iscsi_lun *l, const struct lun_keys *keys)
 {
     struct iscsi_nexus *n;
 
@@ -573,25 +590,18 @@ find_strays_locked(struct iscsi_lun *l, const struct iscsi_keys *keys)
 }
 
 int
-iscsi_pr_look(struct iscsi_lun *l, const struct iscsi_via *via)
+iscsi_pr_look(struct iscsi_lun *l, const struct lun_via *via)
 {
-    struct iscsi_keys keys;
-    int err = iscsi_reserve_read_keys(via, &keys);
+    struct lun_keys keys;
+    int err = look_at_standing(l, via, &keys);
 
     if (err)
         return err;
     pthread_mutex_lock(&l->lock);
-    if (!iscsi_pr_standing_locked(l, &keys)) {
-        iscsi_pr_end_locked(l, "this host's keys were removed from the LUN");
-        err = -EBADE;
-    } else {
-        drop_keyless_locked(l, &keys);
-        find_strays_locked(l, &keys);
-        pthread_cond_broadcast(&l->changed);
-    }
+    drop_keyless_locked(l, &keys);
+    find_strays_locked(l, &keys);
+    pthread_cond_broadcast(&l->changed);
     pthread_mutex_unlock(&l->lock);
-    if (err)
-        return err;
-    err = iscsi_reserve_ensure(via);
+    err = iscsi_reserve_ensure(via, &keys);
     return err == -EBADE ? -EAGAIN : err; /* others make and lose it */
 }

@@ -5,65 +5,54 @@
 #define DETOUR_LUN_ISCSI_PR_H
 
 #include "lun/iscsi/iscsi_impl.h"
+#include "lun/keys/key.h"
 
 /* ---- iscsi_reserve.c: PERSISTENT RESERVE, LUN RESET; a command each --- */
 
-struct iscsi_keys {
-    uint32_t generation; /* another one whenever keys came or went */
-    size_t n;
-    uint64_t keys[ISCSI_KEYS_MAX];
-};
-
 /* The errors are those of iscsi_control_run. */
-int iscsi_reserve_read_keys(const struct iscsi_via *via,
-                            struct iscsi_keys *keys);
-bool iscsi_reserve_has(const struct iscsi_keys *keys, uint64_t key);
-int iscsi_reserve_register(const struct iscsi_via *via, uint64_t key);
-/* iscsi_reserve_unregister - take the key of via off the LUN; -EBUSY: the
- * reservation may go with it, and then anybody might write. */
-int iscsi_reserve_unregister(const struct iscsi_via *via);
-/* iscsi_reserve_ensure - see that the reservation guards the LUN: make it, or
- * find one of a type that serves; -EBUSY: it is of another. */
-int iscsi_reserve_ensure(const struct iscsi_via *via);
-/* iscsi_reserve_preempt_abort - remove victim's registration, and abort what is
- * under way through its nexus where the target can.
+
+/* iscsi_reserve_look - the keys and the reservation, in one round trip. */
+int iscsi_reserve_look(const struct lun_via *via, struct lun_keys *keys);
+
+static inline bool
+iscsi_reserve_has(const struct lun_keys *keys, uint64_t key)
+{
+    return key_among(keys->keys, keys->n, key);
+}
+
+int iscsi_reserve_register(const struct lun_via *via, uint64_t key);
+/* iscsi_reserve_unregister - take the key of via off the LUN.
  *
- * returns: 0 fenced, 1 preempted but not aborted: a LUN RESET is needed
- * errors:  -EBADE no such key, or we are not registered ourselves
+ * returns: 0, or 1: the key stays, because it holds the reservation
+ * errors:  -EBUSY the reservation may depend on it
  */
-int iscsi_reserve_preempt_abort(const struct iscsi_via *via, uint64_t victim);
-/* iscsi_reserve_preempt_abort_all - the same for n victims at once, with a
- * result for each; n <= ISCSI_VICTIMS_MAX, which fits a target's command
- * window. */
-#define ISCSI_VICTIMS_MAX 16
-void iscsi_reserve_preempt_abort_all(const struct iscsi_via *via,
-                                     const uint64_t *victims, size_t n,
-                                     int *results);
+int iscsi_reserve_unregister(const struct lun_via *via);
+/* iscsi_reserve_ensure - reserve the LUN if keys, the last reading, shows no
+ * reservation and one is due.  keys is then read again.
+ *
+ * errors:  -EBUSY the reservation has another type; -EBADE via has no key
+ */
+int iscsi_reserve_ensure(const struct lun_via *via, struct lun_keys *keys);
+/* iscsi_reserve_preempt_abort - remove the victims' keys, and abort their
+ * commands where the target can.
+ *
+ * results: 0 fenced, 1 preempted but not aborted: a LUN RESET is needed;
+ *          -EBADE no such key, or we are not registered ourselves
+ */
+void iscsi_reserve_preempt_abort(void *b, const struct lun_via *via,
+                                 const uint64_t *victims, size_t n,
+                                 int *results);
 /* iscsi_reserve_preempt - only remove it; errors as above. */
-int iscsi_reserve_preempt(const struct iscsi_via *via, uint64_t victim);
+int iscsi_reserve_preempt(const struct lun_via *via, uint64_t victim);
 /* iscsi_reserve_aborts - as far as is known, has a command ended when this
  * array confirms its abort?  Reads the proofs in the state directory. */
 bool iscsi_reserve_aborts(struct iscsi_lun *l);
-/* iscsi_reserve_lun_reset - reset the LUN.
- *
- * why:     NULL, or the host that it is for and a value that PRGENERATION has
- *          reached by now.  A reset that times out is then kept.
- */
-int iscsi_reserve_lun_reset(const struct iscsi_via *via,
-                            const struct iscsi_keyless *why);
-/* iscsi_reserve_late_reset - wait for a reset for the same host that timed out
- * on via's nexus, if no key has changed since it was sent; why was read just
- * now.
- *
- * errors:  -ENOENT there is none
- */
-int iscsi_reserve_late_reset(const struct iscsi_via *via,
-                             struct iscsi_keyless why);
-/* iscsi_reserve_look - the keys, and is there a reservation, of whomever? */
-int iscsi_reserve_look(const struct iscsi_via *via, struct iscsi_keys *keys,
-                       bool *reserved);
+/* iscsi_reserve_lun_reset - reset the LUN.  If number is not 0, a reset that
+ * times out is kept, and the next call with that number waits for it. */
+int iscsi_reserve_lun_reset(void *b, const struct lun_via *via,
+                            unsigned number);
 /* iscsi_reserve_clear - no key and no reservation is left. */
-int iscsi_reserve_clear(const struct iscsi_via *via);
+int iscsi_reserve_clear(const struct lun_via *via);
 
 /* ---- iscsi_pr.c: the right to write ------------------------------------- */
 
@@ -81,17 +70,16 @@ enum iscsi_wanted {
 /* iscsi_pr_via_locked - find one: not on a stalled path, and rather not on one
  * that has left our commands without an answer; false: there is none now. */
 bool iscsi_pr_via_locked(struct iscsi_lun *l, enum iscsi_wanted wanted,
-                         uint64_t deadline_ms, struct iscsi_via *via);
+                         uint64_t deadline_ms, struct lun_via *via);
+/* iscsi_pr_nexus_locked - the nexus of via, as long as it is its path's. */
+struct iscsi_nexus *iscsi_pr_nexus_locked(const struct lun_via *via);
 /* iscsi_pr_via_holds_locked - is via still a member, on a path that is neither
  * stalled nor deaf? */
-bool iscsi_pr_via_holds_locked(const struct iscsi_via *via);
+bool iscsi_pr_via_holds_locked(const struct lun_via *via);
 /* iscsi_pr_turn_locked - only one thread at a time changes the registration;
  * false: deadline_ms came first. */
 bool iscsi_pr_turn_locked(struct iscsi_lun *l, uint64_t deadline_ms);
 void iscsi_pr_turn_over_locked(struct iscsi_lun *l);
-/* iscsi_pr_standing_locked - do these keys prove that nobody fenced us? */
-bool iscsi_pr_standing_locked(const struct iscsi_lun *l,
-                              const struct iscsi_keys *keys);
 /* iscsi_pr_end_locked - the registration is over. */
 void iscsi_pr_end_locked(struct iscsi_lun *l, const char *why);
 /* iscsi_pr_conflict_locked - a write met a RESERVATION CONFLICT on p. */
@@ -102,10 +90,10 @@ int iscsi_pr_enrol(struct iscsi_lun *l);
  *
  * errors:  -EBADE the registration is over; else as iscsi_control_run
  */
-int iscsi_pr_join(struct iscsi_lun *l, struct iscsi_via *via);
+int iscsi_pr_join(struct iscsi_lun *l, struct lun_via *via);
 /* iscsi_pr_look - check keys and reservation through a member; in one's turn.
  */
-int iscsi_pr_look(struct iscsi_lun *l, const struct iscsi_via *via);
+int iscsi_pr_look(struct iscsi_lun *l, const struct lun_via *via);
 
 /* ---- iscsi_inherit.c: from process to process --------------------------- */
 
@@ -123,21 +111,26 @@ void iscsi_inherit_leave(struct iscsi_lun *l, bool clean);
 
 /* ---- iscsi_fence.c: cutting off other hosts, and our own dead nexuses --- */
 
-int iscsi_fence(void *b, unsigned host_number, uint64_t deadline_ms);
-int iscsi_look(void *b, bool *reserved, uint64_t deadline_ms);
+int iscsi_fence_read_keys(void *b, struct lun_via *via, struct lun_keys *keys);
+int iscsi_fence_unregistered(void *b, const struct lun_via *via);
+bool iscsi_fence_reset_saves_one(void *b, uint64_t deadline_ms);
+void iscsi_fence_add_receipt(void *b, uint64_t key, uint64_t deadline_ms);
+int iscsi_look(void *b, struct lun_keys *keys, uint64_t deadline_ms);
 int iscsi_clear(void *b, uint64_t deadline_ms);
 /* iscsi_fence_graves_due_locked - is there anything to bury? */
 bool iscsi_fence_graves_due_locked(const struct iscsi_lun *l);
 /* iscsi_fence_graves - prove our dead nexuses dead through via, which is
  * registered (drain: any); in one's turn.
  *
+ * known:   NULL, or a reading from this turn that came after the last REGISTER
  * errors:  -EAGAIN the keys changed meanwhile: ask again; -EBADE we are not
  *          registered; else as iscsi_control_run
  */
-int iscsi_fence_graves(struct iscsi_lun *l, const struct iscsi_via *via);
+int iscsi_fence_graves(struct iscsi_lun *l, const struct lun_via *via,
+                       const struct lun_keys *known);
 /* iscsi_fence_keyless - before via registers: end the writes of our dead
  * nexuses whose keys are gone; in one's turn.  Errors as iscsi_control_run. */
-int iscsi_fence_keyless(struct iscsi_lun *l, const struct iscsi_via *via);
+int iscsi_fence_keyless(struct iscsi_lun *l, const struct lun_via *via);
 
 /* ---- iscsi_keeper.c: the thread that looks after all of this ------------ */
 

@@ -3,10 +3,9 @@
  * that a path had when it failed.
  *
  * Reads go to any good path, optimized ports first.  A write goes to a good
- * path whose nexus is a member of the present registration, and only while no
- * grave is dirty: a write that was sent on a dead nexus and not answered may
- * take effect at any time until that nexus is fenced, and must not do so after
- * a newer one.  A flush needs a member as well, since SYNCHRONIZE CACHE through
+ * path whose nexus is a member of the present registration, unless it overlaps
+ * an unanswered write of a dead nexus.  That one may take effect at any time
+ * until its nexus is fenced, and must not do so after a newer one.  A flush needs a member as well, since SYNCHRONIZE CACHE through
  * an unregistered nexus is a conflict (SBC-4 table 17); while there is no
  * registration it is tried anywhere.  What cannot go yet is held, in order, as
  * long as a path is good; with no good path left everything comes back with
@@ -160,6 +159,8 @@ finish_haunted_locked(struct iscsi_nexus *n, struct iscsi_lun *l,
     struct iscsi_ghost *g = r->ghost;
 
     g->io.op = r->io.op;
+    g->io.offset = r->io.offset;
+    g->io.count = r->io.count;
     g->io.tally = r->io.tally;
     r->ghost = NULL;
     SLIST_INSERT_HEAD(&n->ghosts, g, link);
@@ -185,6 +186,30 @@ registered_for_locked(const struct iscsi_lun *l, const struct iscsi_request *r)
             r->io.registration_no == l->registration_no);
 }
 
+static bool
+overlap(const struct lun_io *a, const struct lun_io *b)
+{
+    return a->offset < b->offset + b->count && b->offset < a->offset + a->count;
+}
+
+static bool
+meets_grave_locked(const struct iscsi_lun *l, const struct lun_io *io)
+{
+    const struct iscsi_nexus *n;
+    const struct iscsi_request *r;
+    const struct iscsi_ghost *g;
+
+    TAILQ_FOREACH(n, &l->graves, link) {
+        TAILQ_FOREACH(r, &n->lost, link)
+            if (overlap(io, &r->io))
+                return true;
+        SLIST_FOREACH(g, &n->ghosts, link)
+        if (overlap(io, &g->io))
+            return true;
+    }
+    return false;
+}
+
 void
 iscsi_route_locked(struct iscsi_lun *l, struct iscsi_request *r)
 {
@@ -195,7 +220,7 @@ iscsi_route_locked(struct iscsi_lun *l, struct iscsi_request *r)
         iscsi_route_finish_locked(l, r, -EBADE);
         return;
     }
-    p = write && iscsi_route_any_dirty_locked(l) ? NULL : choose_locked(l, r);
+    p = write && meets_grave_locked(l, &r->io) ? NULL : choose_locked(l, r);
     if (p) {
         l->next_path = (p->index + 1) % (unsigned)l->npaths;
         r->retry.tries = r->task.attentions = 0;

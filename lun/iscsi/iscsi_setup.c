@@ -387,7 +387,7 @@ iscsi_setup_again(struct iscsi_path *p)
 }
 
 int
-iscsi_setup_mode(const struct iscsi_via *via)
+iscsi_setup_mode(const struct lun_via *via)
 {
     struct iscsi_lun *l = via->path->lun;
     struct iscsi_control *c = create(Q_MODE);

@@ -44,6 +44,16 @@ key_newest(const uint64_t *keys, size_t n, unsigned cluster, unsigned host)
     return newest;
 }
 
+size_t
+key_find(const uint64_t *keys, size_t n, uint64_t key)
+{
+    size_t i = 0;
+
+    while (i < n && keys[i] != key)
+        i++;
+    return i;
+}
+
 uint32_t
 key_next_epoch(uint32_t epoch)
 {

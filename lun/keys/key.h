@@ -29,6 +29,15 @@ bool key_unpack(uint64_t raw, struct key *k);
 uint64_t key_newest(const uint64_t *keys, size_t n, unsigned cluster,
                     unsigned host);
 
+/* key_find - the index of key among n keys; n: it is not there. */
+size_t key_find(const uint64_t *keys, size_t n, uint64_t key);
+
+static inline bool
+key_among(const uint64_t *keys, size_t n, uint64_t key)
+{
+    return key != 0 && key_find(keys, n, key) < n;
+}
+
 /* key_next_epoch - the one after epoch; 0 gives 1; never 0. */
 uint32_t key_next_epoch(uint32_t epoch);
 

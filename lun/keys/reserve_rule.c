@@ -25,13 +25,8 @@ reserve_rule_remember(const char *id, const struct lun_keys *keys)
     struct reserve_memory memory = {.generation = keys->generation};
 
     snprintf(memory.id, sizeof(memory.id), "%s", id);
-    for (size_t i = 0; i < keys->n; i++) {
-        size_t first = 0;
-
-        while (keys->keys[first] != keys->keys[i])
-            first++;
-        memory.keys += first == i;
-    }
+    for (size_t i = 0; i < keys->n; i++)
+        memory.keys += !key_among(keys->keys, i, keys->keys[i]);
     return memory;
 }
 

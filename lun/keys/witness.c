@@ -17,11 +17,11 @@
 
 static const struct slots_kind kind = {"detour-witnesses", 4096};
 
-static bool
-has(const struct witnesses *w, uint64_t key)
+bool
+witnesses_among(const struct witnesses *w, const uint64_t *keys, size_t n)
 {
     for (size_t i = 0; i < w->n; i++)
-        if (w->keys[i] == key)
+        if (key_among(keys, n, w->keys[i]))
             return true;
     return false;
 }
@@ -29,10 +29,15 @@ has(const struct witnesses *w, uint64_t key)
 bool
 witnesses_gone(const struct witnesses *w, const uint64_t *keys, size_t n)
 {
+    struct key k;
+
+    if (w->n == 0 || witnesses_among(w, keys, n))
+        return false;
     for (size_t i = 0; i < n; i++)
-        if (has(w, keys[i]))
+        if (key_unpack(keys[i], &k) &&
+            key_among(keys, n, witness_receipt(keys[i])))
             return false;
-    return w->n > 0;
+    return true;
 }
 
 /* Other programs register the same key again, so theirs prove nothing. */
@@ -52,7 +57,7 @@ witnesses_follow(struct witnesses *w, const uint64_t *keys, size_t n)
 void
 witnesses_add(struct witnesses *w, uint64_t key)
 {
-    if (has(w, key))
+    if (key_among(w->keys, w->n, key))
         return;
     if (w->n < WITNESSES_MAX)
         w->n++;

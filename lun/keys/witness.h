@@ -10,6 +10,10 @@
  * on the LUN, the array has not lost its keys since.  An outdated set of
  * witnesses is safe, and costs at most one reset.
  *
+ * The host that has sent the reset tells all others by a receipt: a second key
+ * that differs from its own in the top bit of the epoch.  While both are on the
+ * LUN, that key is a witness for every host.
+ *
  * tests/model/lost_keys.pml is the model.
  */
 #ifndef DETOUR_LUN_WITNESS_H
@@ -27,7 +31,17 @@ struct witnesses {
     uint64_t keys[WITNESSES_MAX];
 };
 
-/* witnesses_gone - are there witnesses, and none is among these n keys? */
+static inline uint64_t
+witness_receipt(uint64_t key)
+{
+    return key ^ 0x800000;
+}
+
+/* witnesses_among - is a witness among these n keys? */
+bool witnesses_among(const struct witnesses *w, const uint64_t *keys, size_t n);
+
+/* witnesses_gone - are there witnesses, and these n keys hold neither one of
+ * them nor a key with its receipt? */
 bool witnesses_gone(const struct witnesses *w, const uint64_t *keys, size_t n);
 
 /* witnesses_follow - these n keys were read from the LUN.  Those of detour

@@ -23,7 +23,7 @@
 
 /* What the device is like; the child process that looks at it has a copy. */
 static struct device device;
-static struct pr_block_state pr;
+static struct lun_keys pr;
 static int pr_error;
 static bool hangs;
 static bool unkillable;         /* the child outlives SIGKILL, as in state D */
@@ -33,8 +33,8 @@ static bool lio, tas;
 
 struct device *__wrap_device_open(const char *path, bool readonly,
                                   unsigned host);
-int __wrap_pr_block_read_keys(int fd, struct pr_block_state *s);
-int __wrap_pr_block_read_reservation(int fd, struct pr_block_state *s);
+int __wrap_pr_block_read_keys(int fd, struct lun_keys *s);
+int __wrap_pr_block_read_reservation(int fd, struct lun_keys *s);
 size_t __wrap_sysfs_slaves(const char *name, char slaves[][SYSFS_NAME_MAX],
                            size_t max);
 void __wrap_sysfs_each(const char *name, const char *folder,
@@ -58,7 +58,7 @@ __wrap_device_open(const char *path, bool readonly, unsigned host)
 }
 
 int
-__wrap_pr_block_read_keys(int fd, struct pr_block_state *s)
+__wrap_pr_block_read_keys(int fd, struct lun_keys *s)
 {
     (void)fd;
     *s = pr;
@@ -66,11 +66,11 @@ __wrap_pr_block_read_keys(int fd, struct pr_block_state *s)
 }
 
 int
-__wrap_pr_block_read_reservation(int fd, struct pr_block_state *s)
+__wrap_pr_block_read_reservation(int fd, struct lun_keys *s)
 {
     (void)fd;
     s->reserved = pr.reserved;
-    s->usable_type = pr.usable_type;
+    s->usable = pr.usable;
     return 0;
 }
 
@@ -192,11 +192,11 @@ setup(void **state)
     (void)state;
     device = (struct device){
         .fd = -1, .name = "sdb", .id = "naa.6001", .size = 4096};
-    pr = (struct pr_block_state){
-        .nkeys = 1,
+    pr = (struct lun_keys){
+        .n = 1,
         .keys = {key_pack((struct key){.cluster = 7, .host = 2, .epoch = 1})},
         .reserved = true,
-        .usable_type = true,
+        .usable = true,
     };
     sysfs_root = statedir; /* this machine may have an sdb of its own */
     pr_error = 0;
@@ -371,7 +371,7 @@ static void
 test_reservation_of_another_type(void **state)
 {
     (void)state;
-    pr.usable_type = false;
+    pr.usable = false;
     assert_problem("of a type that detour cannot use");
 }
 
@@ -379,7 +379,7 @@ static void
 test_key_of_somebody_else(void **state)
 {
     (void)state;
-    pr.keys[pr.nkeys++] = 0x123;
+    pr.keys[pr.n++] = 0x123;
     assert_problem("this cluster is registered on /dev/mapper/vm1: "
                    "0000000000000123");
 }

@@ -65,7 +65,7 @@ static struct {
                             carried out */
     unsigned silent;     /* this one's path does not answer */
     unsigned registers, preempts, aborts, resets, waiting, reserve_ins;
-    unsigned preempts_in_vain, resets_sent;
+    unsigned preempts_in_vain, resets_sent, silenced;
 } fake = {.lock = PTHREAD_MUTEX_INITIALIZER, .moved = PTHREAD_COND_INITIALIZER};
 
 static inline void
@@ -417,6 +417,7 @@ fake_pr_ioctl(int fd, unsigned long request, void *arg, int *ret)
     if (request == IOC_PR_PREEMPT_ABORT && fake_is_map(fd))
         request = IOC_PR_PREEMPT;
     pthread_mutex_lock(&fake.lock);
+    fake.silenced += fake.silent == nexus;
     while (fake.silent == nexus)
         pthread_cond_wait(&fake.moved, &fake.lock);
     *ret = fake_answer_locked(nexus, request, arg);

@@ -211,7 +211,7 @@ test_nvme_keys_come_from_the_reservation_report(void **state)
         assert_int_equal(keys.n, fake.crowd + 1);
         assert_int_equal(keys.generation, fake.generation);
     }
-    fake.crowd = PR_BLOCK_KEYS_MAX;
+    fake.crowd = LUN_KEYS_MAX;
     assert_int_equal(lun_check_registration(l, soon()), -E2BIG);
     fake.crowd = 0;
     fake.type = PR_EXCLUSIVE_ACCESS;
@@ -894,7 +894,7 @@ test_missing_key_without_a_reset_to_have(void **state)
     assert_int_equal(lun_fence(a, 2, soon()), 0);
     assert_int_equal(fake.aborts, 0);
     fake.refuses_abort = true;
-    fake.generation++;
+    fake.generation += 2; /* a key may have come and gone */
     assert_int_equal(lun_fence(a, 2, soon()), -EOPNOTSUPP);
     lun_destroy(a, soon());
 }
@@ -1148,7 +1148,7 @@ static void
 others_have_many_keys(void)
 {
     /* around what is asked for at first, and 32 hosts on 32 paths each */
-    const unsigned crowds[] = {254, 255, 256, 257, PR_BLOCK_KEYS_MAX - 2};
+    const unsigned crowds[] = {254, 255, 256, 257, LUN_KEYS_MAX - 2};
 
     for (size_t i = 0; i < sizeof crowds / sizeof crowds[0]; i++) {
         struct lun *a, *b;
@@ -1179,11 +1179,11 @@ others_have_too_many_keys(void)
 {
     struct lun *l = registered(1);
 
-    fake.crowd = PR_BLOCK_KEYS_MAX;
+    fake.crowd = LUN_KEYS_MAX;
     assert_int_equal(lun_check_registration(l, soon()), -E2BIG);
     assert_int_equal(lun_fence(l, 2, soon()), -E2BIG);
     assert_int_equal(fake.resets + fake.aborts, 0);
-    fake.crowd = PR_BLOCK_KEYS_MAX - 1;
+    fake.crowd = LUN_KEYS_MAX - 1;
     assert_int_equal(lun_check_registration(l, soon()), 0);
     lun_destroy(l, soon());
 }

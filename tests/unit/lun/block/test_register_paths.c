@@ -9,6 +9,7 @@
 #include "lun/block/reset.h"
 #include "lun/disk/device.h"
 #include "lun/keys/key.h"
+#include "lun/keys/witness.h"
 #include "tests/unit/lun/block/fake_pr.h"
 #include "tests/unit/moved_clock.h"
 
@@ -538,6 +539,19 @@ test_no_process_spends_another_path_on_a_reset(void **state)
     lun_destroy(l, soon());
 }
 
+static void
+test_reset_longer_than_a_fence_may_wait_is_sent_once(void **state)
+{
+    struct lun *l = with_waiting_reset(false);
+
+    (void)state;
+    expect_no_second_reset(l);
+    end_reset(0);
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(LOCKED(&fake.lock, fake.resets_sent), 1);
+    lun_destroy(l, soon());
+}
+
 static struct lun *
 with_path_lost_to_a_reset(void)
 {
@@ -646,6 +660,71 @@ test_fence_that_cannot_reserve_ends(void **state)
     lun_destroy(l, soon());
 }
 
+/* ---- trouble for all hosts ---------------------------------------- */
+
+static void
+test_reset_after_lost_keys_leaves_a_receipt_on_one_path(void **state)
+{
+    struct lun_options opt = fixture_options(fixture_file("map", MIB));
+    struct lun *l;
+
+    (void)state;
+    opt.fence = LUN_FENCE_PR;
+    opt.reserve = LUN_RESERVE_AUTO;
+    opt.multipathd = "nobody-listens-here";
+    l = fixture_lun(&opt);
+    assert_int_equal(lun_register(l, soon()), 0);
+    eventually(status_of(l).paths_good == 2);
+    fake_reset();
+    assert_int_equal(lun_check_registration(l, soon()), -EBADE);
+    assert_int_equal(lun_register(l, soon()), 0);
+    for (int i = 0; i < 50; i++)
+        assert_int_equal(lun_check_registration(l, soon()), 0);
+    assert_int_equal(fake.resets, 1);
+    assert_int_equal(fake.keys[1], status_of(l).key);
+    assert_int_equal(fake.keys[2], witness_receipt(fake.keys[1]));
+    fake.keys[3] = key_pack((struct key){7, 2, 1});
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.resets, 1);
+    lun_destroy(l, soon());
+}
+
+static void *
+fence_host_2(void *l)
+{
+    return lun_fence(l, 2, soon()) == -ENOLINK ? l : NULL;
+}
+
+static void
+set_paths(struct lun *l, const char *state, unsigned good)
+{
+    fake_sysfs_put("class/block/sda/device/state", state);
+    fake_sysfs_put("class/block/sdb/device/state", state);
+    eventually(status_of(l).paths_good == good);
+}
+
+/* The array resets all connections, and READ KEYS waits for the new login. */
+static void
+test_host_that_lost_all_paths_meanwhile_preempts_nobody(void **state)
+{
+    struct lun *l = beside_another_host();
+    pthread_t fence;
+    void *gave_up;
+
+    (void)state;
+    set_paths(l, "running", 2);
+    silence(1);
+    assert_int_equal(pthread_create(&fence, NULL, fence_host_2, l), 0);
+    eventually(LOCKED(&fake.lock, fake.silenced) > 0);
+    set_paths(l, "blocked", 0);
+    set_paths(l, "running", 2);
+    silence(0);
+    pthread_join(fence, &gave_up);
+    assert_non_null(gave_up);
+    assert_int_equal(fake.aborts, 0);
+    lun_destroy(l, soon());
+}
+
 #define test(f) cmocka_unit_test_setup_teardown(f, setup, fixture_teardown)
 
 int
@@ -677,6 +756,9 @@ main(void)
         test(test_next_reset_waits_for_the_path_that_the_last_one_cost),
         test(test_path_that_stays_lost_holds_no_reset_up_for_ever),
         test(test_lost_path_of_another_array_is_not_waited_for),
+        test(test_reset_longer_than_a_fence_may_wait_is_sent_once),
+        test(test_reset_after_lost_keys_leaves_a_receipt_on_one_path),
+        test(test_host_that_lost_all_paths_meanwhile_preempts_nobody),
         test(test_host_that_cannot_fence_registers_anew),
         test(test_host_that_cannot_reserve_registers_anew),
         test(test_fence_that_cannot_reserve_ends),

@@ -44,13 +44,13 @@ static void
 test_all_keys_that_fit_a_transfer_are_read(void **state)
 {
     static const unsigned counts[] = {63, 64, 1023};
-    struct pr_block_state s;
+    struct lun_keys s;
 
     (void)state;
     for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
         registrants = counts[i];
         assert_int_equal(nvme_command_report(0, 1, &s), 0);
-        assert_int_equal(s.nkeys, counts[i]);
+        assert_int_equal(s.n, counts[i]);
         assert_int_equal(s.keys[counts[i] - 1], counts[i]);
     }
 }
@@ -58,25 +58,25 @@ test_all_keys_that_fit_a_transfer_are_read(void **state)
 static void
 test_count_that_grows_is_read_again(void **state)
 {
-    struct pr_block_state s;
+    struct lun_keys s;
 
     (void)state;
     registrants = 64;
     newcomers = 2;
     assert_int_equal(nvme_command_report(0, 1, &s), 0);
-    assert_int_equal(s.nkeys, 66);
+    assert_int_equal(s.n, 66);
     assert_int_equal(s.keys[65], 66);
 }
 
 static void
 test_too_many_keys_are_an_error(void **state)
 {
-    struct pr_block_state s;
+    struct lun_keys s;
 
     (void)state;
-    registrants = PR_BLOCK_KEYS_MAX + 1;
+    registrants = LUN_KEYS_MAX + 1;
     assert_int_equal(nvme_command_report(0, 1, &s), -E2BIG);
-    assert_int_equal(s.nkeys, 0);
+    assert_int_equal(s.n, 0);
 }
 
 int

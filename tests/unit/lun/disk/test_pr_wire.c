@@ -31,6 +31,7 @@ test_only_a_register_asks_for_persistence(void **state)
 static void
 test_partial_list_of_keys_is_refused(void **state)
 {
+    const uint8_t unfilled[16] = {[7] = 8}; /* one key is announced */
     const uint8_t reply[24] = {[3] = 9, [7] = 16, [15] = 1, [16] = 0xDE};
     uint64_t keys[2];
     uint32_t generation = 0;
@@ -40,6 +41,7 @@ test_partial_list_of_keys_is_refused(void **state)
         assert_int_equal(pr_wire_keys(reply, len, keys, 2, &generation),
                          -EPROTO);
     assert_int_equal(pr_wire_keys(reply, 16, keys, 1, &generation), -EOVERFLOW);
+    assert_int_equal(pr_wire_keys(unfilled, 16, keys, 2, &generation), -EPROTO);
     assert_int_equal(pr_wire_keys(reply, 24, keys, 2, &generation), 2);
     assert_int_equal(generation, 9);
     assert_int_equal(keys[0], 1);

@@ -15,14 +15,14 @@
 
 /* ---- reaching in -------------------------------------------------------- */
 
-int __real_iscsi_reserve_register(const struct iscsi_via *via, uint64_t key);
-int __wrap_iscsi_reserve_register(const struct iscsi_via *via, uint64_t key);
+int __real_iscsi_reserve_register(const struct lun_via *via, uint64_t key);
+int __wrap_iscsi_reserve_register(const struct lun_via *via, uint64_t key);
 
 /* Runs once, before a REGISTER of host 1 leaves. */
 static void (*_Atomic before_register)(void);
 
 int
-__wrap_iscsi_reserve_register(const struct iscsi_via *via, uint64_t key)
+__wrap_iscsi_reserve_register(const struct lun_via *via, uint64_t key)
 {
     struct key k = {0};
     void (*hook)(void) = before_register;

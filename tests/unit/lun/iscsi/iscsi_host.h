@@ -15,6 +15,7 @@
 #include <limits.h>
 
 #include "common/log.h"
+#include "lun/keys/epoch.h"
 #include "lun/keys/key.h"
 #include "lun/lun.h"
 #include "tests/unit/lun/iscsi/iscsi_san.h"
@@ -121,11 +122,24 @@ host_up(struct host *h, unsigned number, int first)
     host_up_with(h, number, first, TIMEOUT_MS);
 }
 
+/* Keys of the hosts that were closed in good order.  One of them may still hold
+ * the reservation. */
+#define CLOSED_MAX 4096
+static uint64_t closed_keys[CLOSED_MAX];
+static size_t nclosed;
+
 static inline unsigned
 host_down(struct host *h)
 {
+    uint64_t keys[16];
+    int n = epoch_load_keys(h->state, "t", "test", keys, 16);
+    unsigned lost;
+
     lun_queue_destroy(h->q);
-    return lun_destroy(h->lun, soon());
+    lost = lun_destroy(h->lun, soon());
+    for (int i = 0; i < n && lost == 0 && nclosed < CLOSED_MAX; i++)
+        closed_keys[nclosed++] = keys[i];
+    return lost;
 }
 
 static inline struct lun_io *
@@ -185,9 +199,10 @@ read_byte(struct host *h, uint64_t offset)
 
 /* ---- keys, as another initiator sees them ------------------------------- */
 
-/* How many of the keys on the LUN behind a portal are this host's. */
+/* How many of the keys on the LUN behind a portal are this host's, and not among
+ * the first nskipped closed_keys. */
 static inline int
-keys_over(int portal, unsigned number)
+count_keys(int portal, unsigned number, size_t nskipped)
 {
     uint64_t keys[64];
     int n = san_keys(portal, keys, 64);
@@ -197,9 +212,16 @@ keys_over(int portal, unsigned number)
     for (int i = 0; i < n; i++) {
         struct key k;
 
-        mine += key_unpack(keys[i], &k) && k.host == number;
+        mine += key_unpack(keys[i], &k) && k.host == number &&
+                !key_among(closed_keys, nskipped, keys[i]);
     }
     return mine;
+}
+
+static inline int
+keys_over(int portal, unsigned number)
+{
+    return count_keys(portal, number, 0);
 }
 
 static inline int
@@ -208,15 +230,16 @@ keys_of(unsigned number)
     return keys_over(4, number);
 }
 
+/* Keys that a closed host has left do not count. */
 static inline void
 await_keys(unsigned number, int count)
 {
     uint64_t until_ms = soon();
+    int now;
 
-    while (keys_of(number) != count) {
+    while ((now = count_keys(4, number, nclosed)) != count) {
         if (clock_ms() > until_ms)
-            fail_msg("host %u has %d keys, not %d", number, keys_of(number),
-                     count);
+            fail_msg("host %u has %d keys, not %d", number, now, count);
         usleep(5000);
     }
 }

@@ -169,7 +169,10 @@ fence_beside_a_rival(const char *rule, bool after_preempt)
     host_open(&a, &opt);
     await(&a, st.paths_good == 1);
     assert_int_equal(lun_register(a.lun, soon()), 0);
-    host_up(&c, 3, 2);
+    opt = host_options(&c, 3, "iscsi://127.0.0.2/" SAN_IQN "/1");
+    host_open(&c, &opt);
+    await(&c, st.paths_good == 1);
+    assert_int_equal(lun_register(c.lun, soon()), 0);
     array_do("rule name=late count=1 %s", rule);
     assert_int_equal(pthread_create(&thread, NULL, fence_host_1, &b), 0);
     array_await_held("late", 1);
@@ -180,8 +183,7 @@ fence_beside_a_rival(const char *rule, bool after_preempt)
     array_await_held("stuck", 1);
     array_do("rule op=pr-out sa=5 abort=none");
     assert_int_equal(resets_to_fence(&c), 0);
-    if (after_preempt)
-        array_do("release late");
+    array_do("release late");
     assert_int_equal(pthread_join(thread, &fenced), 0);
     assert_non_null(fenced);
     assert_int_equal(array_do("held stuck"), 0);
@@ -202,6 +204,69 @@ test_key_that_comes_and_goes_during_a_fence_is_noticed(void **state)
 {
     (void)state;
     fence_beside_a_rival("op=pr-out sa=5 hold=after", true);
+}
+
+/* A host on dm-multipath has one key, which is listed once for each path. */
+static void
+test_key_on_two_paths_costs_no_reset(void **state)
+{
+    struct host b;
+
+    (void)state;
+    host_up(&b, 2, 2);
+    for (int portal = 2; portal <= 3; portal++) {
+        struct iscsi_context *path = san_observer(portal);
+
+        assert_non_null(path);
+        assert_true(san_pr_out(path, SCSI_PERSISTENT_RESERVE_REGISTER, 0, 0,
+                               key_pack((struct key){7, 1, 9})));
+        iscsi_destroy_context(path);
+    }
+    assert_int_equal(keys_over(2, 1), 2);
+    assert_int_equal(resets_to_fence(&b), 0);
+    assert_int_equal(array_count(" 5f05"), 1);
+    host_down(&b);
+}
+
+/* One path is lost with a write, and its session cannot be fenced yet. */
+static void
+test_only_overlapping_writes_wait_for_a_dead_session(void **state)
+{
+    struct lun_io *io;
+    struct host a;
+    uint64_t end_ms = soon();
+
+    (void)state;
+    host_up(&a, 1, 2);
+    while (keys_over(2, 1) < 2) /* both paths join */
+        assert_true(clock_ms() < end_ms);
+    assert_int_equal(lun_check_registration(a.lun, soon()), 0);
+    array_do("rule name=stuck op=write port=1 lba=0-15 hold=before count=1");
+    array_do("rule name=busy op=pr-out status=busy");
+    do { /* the paths take turns */
+        io = make_io(&a, LUN_WRITE, 0, 2 * BLOCK);
+        memset(io->data, 1, 2 * BLOCK);
+        lun_submit(a.q, io);
+        while (array_do("held stuck") == 0 &&
+               lun_reap(a.q, &io, 1, clock_ms() + 1) == 0)
+            assert_true(clock_ms() < end_ms);
+    } while (array_do("held stuck") == 0 && (lun_io_put(io), true));
+    san_cut(2);
+    await(&a, st.paths_good == 1);
+    lun_abandon(io);
+    assert_int_equal(write_byte(&a, 2 * BLOCK, 3), 0);
+    io = make_io(&a, LUN_WRITE, BLOCK, BLOCK);
+    memset(io->data, 2, BLOCK);
+    lun_submit(a.q, io);
+    assert_int_equal(lun_reap(a.q, &io, 1, clock_ms() + 200), 0);
+    array_do("forget busy");
+    assert_int_equal(lun_reap(a.q, &io, 1, soon()), 1);
+    assert_int_equal(io->error, 0);
+    lun_io_put(io);
+    array_do("release");
+    assert_int_equal(array_byte(1, BLOCK), 2);
+    san_heal();
+    host_down(&a);
 }
 
 /* b cuts a off, which has a write of 1 in the array, and writes 2 there;
@@ -361,6 +426,8 @@ main(int argc, char **argv)
         array_test(test_slow_answer_during_a_fence_costs_no_reset),
         array_test(test_key_that_vanishes_before_the_preempt_proves_nothing),
         array_test(test_key_that_comes_and_goes_during_a_fence_is_noticed),
+        array_test(test_key_on_two_paths_costs_no_reset),
+        array_test(test_only_overlapping_writes_wait_for_a_dead_session),
         array_test(test_array_that_lies_is_reset_once_it_was_proven),
         array_test(test_clearing_ends_what_this_host_has_in_the_array),
         array_test(test_clear_leaves_no_key),

@@ -3,15 +3,18 @@
  * key, and host 2 fences it.  The write must not land afterwards. */
 #include <pthread.h>
 
+#include "lun/keys/witness.h"
 #include "tests/unit/lun/iscsi/array_san.h"
 
-#define DEVICE "iscsi://127.0.0.2/" SAN_IQN "/1"
+#define DEVICE    "iscsi://127.0.0.2/" SAN_IQN "/1"
+#define TWO_PATHS "iscsi://127.0.0.2,127.0.0.3/" SAN_IQN "/1"
 
 /* A service of a host.  It is the only member, so it reserves at once. */
 static void
-start(struct host *h, unsigned number, const char *process)
+start_on(struct host *h, unsigned number, const char *process,
+         const char *device)
 {
-    struct lun_options opt = host_options(h, number, DEVICE);
+    struct lun_options opt = host_options(h, number, device);
 
     opt.process = process;
     opt.reserve = LUN_RESERVE_AUTO;
@@ -19,6 +22,12 @@ start(struct host *h, unsigned number, const char *process)
     opt.probe_timeout_ms = 5000;
     host_open(h, &opt);
     assert_int_equal(lun_register(h->lun, soon()), 0);
+}
+
+static void
+start(struct host *h, unsigned number, const char *process)
+{
+    start_on(h, number, process, DEVICE);
 }
 
 /* Host 2 runs.  A process of host 1 has died with a write in the array. */
@@ -293,6 +302,118 @@ test_reset_comes_before_register_where_the_login_fails(void **state)
     assert_int_equal(resets(), 1);
 }
 
+/* Host 1 holds the reservation and starts first.  Every other key is new. */
+static void
+test_orderly_restart_is_not_taken_for_lost_keys(void **state)
+{
+    struct host a;
+    struct host b;
+
+    (void)state;
+    san_run("rm -rf %s/host?", dir);
+    for (int i = 0; i < 3; i++) {
+        start(&a, 1, "proxy");
+        start(&b, 2, "proxy");
+        if (i == 2)
+            assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+        host_down(&b);
+        host_down(&a);
+        assert_int_equal(keys_over(2, 1) + keys_over(2, 2), 1);
+    }
+    assert_int_equal(resets(), 0);
+}
+
+/* The key checks of a host's monitor. */
+static void
+check_keys(struct host *h, unsigned times)
+{
+    for (unsigned i = 0; i < times; i++)
+        (void)lun_check_registration(h->lun, soon());
+}
+
+static bool
+sees_a_receipt(struct host *h)
+{
+    struct lun_keys k;
+
+    check_keys(h, 1);
+    lun_get_keys(h->lun, &k);
+    for (size_t i = 0; i < k.n; i++)
+        if (key_among(k.keys, k.n, witness_receipt(k.keys[i])))
+            return true;
+    return false;
+}
+
+static void
+lose_keys_of_two_hosts(struct host *a, struct host *b)
+{
+    leave_a_write(b);
+    host_down(b);
+    start_on(b, 2, "proxy", TWO_PATHS);
+    start_on(a, 1, "proxy", TWO_PATHS);
+    array_do("lose keys");
+    register_again(a);
+    register_again(b);
+    await(a, st.paths_good == 2);
+    await(b, st.paths_good == 2);
+}
+
+static void
+test_one_reset_after_lost_keys_serves_all_hosts(void **state)
+{
+    struct host a;
+    struct host b;
+    uint64_t until_ms = soon();
+
+    (void)state;
+    lose_keys_of_two_hosts(&a, &b);
+    while (!sees_a_receipt(&a))
+        assert_true(clock_ms() < until_ms);
+    assert_int_equal(array_do("held stuck"), 0);
+    check_keys(&b, 50);
+    array_do("rule op=reset response=05");
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_no_stale_write(&b);
+    assert_int_equal(resets(), 1);
+    host_down(&a);
+    host_down(&b);
+}
+
+static void
+test_refused_reset_earns_no_receipt_and_is_tried_less_often(void **state)
+{
+    struct host a;
+    struct host b;
+
+    (void)state;
+    lose_keys_of_two_hosts(&a, &b);
+    array_do("rule op=reset response=05");
+    check_keys(&a, 100);
+    assert_false(sees_a_receipt(&a));
+    assert_in_range(array_count("task refused"), 1, 6);
+    assert_int_equal(lun_fence(b.lun, 1, soon()), -EOPNOTSUPP);
+    host_down(&a);
+    host_down(&b);
+}
+
+/* A slow array takes its latency for each round trip. */
+static void
+test_registering_after_lost_keys_reads_the_keys_once(void **state)
+{
+    struct host a;
+    unsigned before;
+
+    (void)state;
+    san_run("rm -rf %s/host?", dir);
+    start(&a, 1, "proxy");
+    array_do("lose keys");
+    assert_int_equal(lun_check_registration(a.lun, soon()), -EBADE);
+    before = array_count(" 5e00");
+    assert_int_equal(lun_register(a.lun, soon()), 0);
+    assert_int_equal(array_count(" 5e00") - before, 1);
+    host_down(&a);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -307,6 +428,10 @@ main(int argc, char **argv)
         array_test(test_reset_longer_than_a_fence_may_wait_is_sent_once),
         array_test(test_keyless_session_ends_before_its_host_registers),
         array_test(test_reset_comes_before_register_where_the_login_fails),
+        array_test(test_orderly_restart_is_not_taken_for_lost_keys),
+        array_test(test_one_reset_after_lost_keys_serves_all_hosts),
+        array_test(test_refused_reset_earns_no_receipt_and_is_tried_less_often),
+        array_test(test_registering_after_lost_keys_reads_the_keys_once),
     };
 
     (void)argc;

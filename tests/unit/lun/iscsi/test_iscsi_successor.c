@@ -60,15 +60,13 @@ test_clean_end_is_noted_for_the_successor(void **state)
 {
     struct host h;
     uint64_t keys[8];
-    int left;
 
     (void)state;
     host_up(&h, 1, 2);
     await_joined(&h, 1, 2);
     assert_int_equal(host_down(&h), 0);
-    left = keys_of(1); /* that of the reservation's holder, if it was one */
-    assert_in_range(left, 0, 1);
-    assert_int_equal(epoch_load_keys(h.state, "t", "test", keys, 8), 1 + left);
+    assert_in_range(keys_of(1), 0, 1); /* the one that holds the reservation */
+    assert_int_equal(epoch_load_keys(h.state, "t", "test", keys, 8), 1);
     assert_int_equal(keys[0], 0);
 }
 

@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Decides the steps of a fence. */
+#include "lun/keys/fence.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/rules.h"
+
+/* Between the preemptions of keys that the array keeps. */
+#define WAIT_MS      20
+#define WAIT_MOST_MS 200
+
+static bool
+is_in(const struct fence_hosts *set, unsigned host)
+{
+    return (set->bits[host / 64] >> host % 64 & 1) != 0;
+}
+
+static void
+put(struct fence_hosts *set, unsigned host, bool in)
+{
+    set->bits[host / 64] &= ~(UINT64_C(1) << host % 64);
+    set->bits[host / 64] |= (uint64_t)in << host % 64;
+}
+
+/* returns: 0 for a key of another cluster or program */
+static unsigned
+host_of(const struct fence_memory *m, uint64_t key)
+{
+    struct key k;
+
+    return key_unpack(key, &k) && k.cluster == m->cluster ? k.host : 0;
+}
+
+/* Could a key have come and gone between two readings?  That takes two steps of
+ * PRGENERATION more than the visible changes need at least.  Fewer steps than
+ * those mean that the array has lost keys or restarted its count.
+ *
+ * source:  SPC-4 6.15.2: each REGISTER and PREEMPT increments PRGENERATION */
+static bool
+has_gap(const struct fence_memory *m, const struct lun_keys *before,
+        const struct lun_keys *now)
+{
+    struct lun_keys gone = *before;
+    struct fence_hosts registered = {{0}};
+    uint32_t steps = now->generation - before->generation;
+
+    for (size_t i = 0; i < now->n; i++) {
+        size_t at = key_find(gone.keys, gone.n, now->keys[i]);
+
+        if (at < gone.n) {
+            gone.keys[at] = gone.keys[--gone.n];
+        } else {
+            put(&registered, host_of(m, now->keys[i]), true);
+            steps--;
+        }
+    }
+    /* One PREEMPT removes all copies of a key, and a REGISTER may replace it. */
+    for (size_t i = 0; i < gone.n; i++)
+        steps -= !key_among(gone.keys, i, gone.keys[i]) &&
+                 !is_in(&registered, host_of(m, gone.keys[i]));
+    return steps >= 2;
+}
+
+static void
+forget(struct fence_memory *m)
+{
+    m->fenced = m->resetting = (struct fence_hosts){{0}};
+}
+
+static void
+forget_hosts_with_keys(struct fence_memory *m)
+{
+    for (size_t i = 0; i < m->keys.n; i++) {
+        unsigned host = host_of(m, m->keys.keys[i]);
+
+        if (host) {
+            put(&m->fenced, host, false);
+            put(&m->resetting, host, false);
+        }
+    }
+}
+
+void
+fence_follow(struct fence_memory *m, const struct lun_keys *keys)
+{
+    if (!keys->reserved || has_gap(m, &m->keys, keys))
+        forget(m);
+    m->keys = *keys;
+    forget_hosts_with_keys(m);
+    witnesses_follow(&m->witnesses, keys->keys, keys->n);
+}
+
+/* A host on a kernel device has one key, which is listed once for each path. */
+static void
+find_victims(struct fence *f, const struct fence_memory *m,
+             const struct lun_keys *keys)
+{
+    uint64_t sum = 0;
+
+    f->nvictims = 0;
+    for (size_t i = 0; i < keys->n && f->host; i++) {
+        uint64_t key = keys->keys[i];
+
+        if (host_of(m, key) == f->host && key != f->own &&
+            !key_among(f->victims, f->nvictims, key)) {
+            f->victims[f->nvictims++] = key;
+            sum += key;
+        }
+    }
+    if (!rule_kept(RULE_EVERY_KEY) && f->nvictims > 0) {
+        f->victims[0] = f->victims[f->nvictims - 1];
+        f->nvictims = !f->begun;
+    }
+    f->repeats = sum == f->victims_sum ? f->repeats + 1 : 0;
+    f->victims_sum = sum;
+}
+
+/* May the host have lost a key to something other than our own abort? */
+static bool
+key_was_taken(const struct fence *f, const struct fence_memory *m,
+              const struct lun_keys *keys)
+{
+    for (size_t i = 0; i < f->expected.n; i++)
+        if (host_of(m, f->expected.keys[i]) == f->host &&
+            !key_among(keys->keys, keys->n, f->expected.keys[i]))
+            return true;
+    return has_gap(m, &f->expected, keys);
+}
+
+/* A reset that outlasts one fence counts for the next, if the host has had no
+ * key since.  Bit 0 stands for a reset that only lost keys call for. */
+static enum fence_step
+reset(struct fence *f, struct fence_memory *m)
+{
+    if (m->reset_key != f->own ||
+        !is_in(&m->resetting, f->accounted ? 0 : f->host)) {
+        memset(&m->resetting, 0xFF, sizeof m->resetting);
+        forget_hosts_with_keys(m);
+        m->reset_key = f->own;
+        m->reset_no++;
+    }
+    f->reset_no = m->reset_no;
+    return FENCE_RESET;
+}
+
+enum fence_step
+fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
+           uint64_t nexus, uint64_t own)
+{
+    if (!key_among(keys->keys, keys->n, own) ||
+        (key_among(keys->keys, keys->n, f->conflict) && nexus == f->nexus &&
+         keys->generation == f->expected.generation))
+        return FENCE_UNREGISTERED;
+    /* Only a later answer on the same nexus proves that the earlier ones came
+     * from this LUN. */
+    if (nexus != m->nexus)
+        forget(m);
+    if (f->begun && nexus != f->nexus)
+        f->accounted = f->was_reset = false;
+    m->nexus = f->nexus = nexus;
+    f->own = own;
+    f->conflict = 0;
+    /* A key that the host has registered during the reset has no old write. */
+    if (f->was_reset)
+        return FENCE_DONE;
+
+    find_victims(f, m, keys);
+    if (!f->begun)
+        f->accounted |= f->nvictims > 0;
+    else if (key_was_taken(f, m, keys))
+        f->accounted = false;
+    f->accounted |= f->host == 0 || is_in(&m->fenced, f->host);
+    f->begun = true;
+    f->expected = *keys;
+
+    /* A new key is preempted at once, or the host would register once more. */
+    if (f->nvictims > 0) {
+        f->wait_ms = clock_patience_ms(WAIT_MS, f->repeats / 2, WAIT_MOST_MS);
+        return f->repeats > 0 && f->repeats % 2 == 0 ? FENCE_WAIT
+                                                     : FENCE_PREEMPT;
+    }
+    if (rule_kept(RULE_ABORT) &&
+        (!f->accounted || witnesses_gone(&m->witnesses, keys->keys, keys->n)))
+        return reset(f, m);
+    if (keys->generation == m->keys.generation) /* no newer reading */
+        put(&m->fenced, f->host, true);
+    return FENCE_DONE;
+}
+
+void
+fence_preempted(struct fence *f, uint64_t victim, int result)
+{
+    struct lun_keys *e = &f->expected;
+
+    if (result == -EBADE)
+        f->conflict = victim;
+    if (result < 0) /* the next reading shows whether the key is gone */
+        return;
+    f->accounted &= result == 0;
+    e->generation++;
+    for (size_t at; (at = key_find(e->keys, e->n, victim)) < e->n;)
+        e->keys[at] = e->keys[--e->n];
+}
+
+void
+fence_was_reset(struct fence *f, struct fence_memory *m)
+{
+    f->was_reset = true;
+    if (f->reset_no == m->reset_no)
+        m->fenced = m->resetting;
+    witnesses_add(&m->witnesses, f->own);
+}

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The rules of a fence: the next step, from a reading of the LUN's keys.
+ *
+ * A host is fenced when it has no key, and each key that it had was removed by
+ * our own PREEMPT AND ABORT or was followed by our own LUN RESET.  A key that
+ * is gone for another reason proves nothing, because its abort may not have
+ * completed.  docs/fencing.md has the argument.
+ *
+ * Pure functions, shared by both backends.  tests/model/lost_keys.pml and
+ * memory.pml are the models.
+ */
+#ifndef DETOUR_LUN_FENCE_H
+#define DETOUR_LUN_FENCE_H
+
+#include "lun/keys/key.h"
+#include "lun/keys/witness.h"
+#include "lun/lun.h"
+
+/* A bit for each host number. */
+struct fence_hosts {
+    uint64_t bits[(KEY_HOST_MAX + 64) / 64];
+};
+
+/* What a process knows between its fences.  Starts zeroed, but for cluster and
+ * witnesses. */
+struct fence_memory {
+    unsigned cluster;
+    struct witnesses witnesses;
+    struct lun_keys keys;         /* the last reading */
+    uint64_t nexus;               /* that sent the aborts and resets below */
+    struct fence_hosts fenced;    /* and without a key ever since */
+    struct fence_hosts resetting; /* without a key since reset_no was chosen */
+    unsigned reset_no;
+    uint64_t reset_key; /* our key then */
+};
+
+enum fence_step {
+    FENCE_PREEMPT, /* the victims; report each to fence_preempted */
+    FENCE_RESET,   /* report its completion to fence_was_reset */
+    FENCE_WAIT,    /* for wait_ms */
+    FENCE_DONE,
+    FENCE_UNREGISTERED, /* the nexus has no key, so it cannot fence */
+};
+
+/* One fence.  Starts zeroed, but for the first two fields. */
+struct fence {
+    unsigned host;  /* 0: none; only the reset after lost keys is wanted */
+    bool accounted; /* every key that the host has lost was aborted by us */
+
+    /* the arguments of the last step */
+    uint64_t victims[LUN_KEYS_MAX];
+    size_t nvictims;
+    unsigned wait_ms;
+    unsigned reset_no; /* an earlier reset with this number is good enough */
+
+    /* private */
+    struct lun_keys expected; /* the last reading, after our own preemptions */
+    uint64_t nexus, own;
+    uint64_t conflict; /* a victim whose PREEMPT met a reservation conflict */
+    uint64_t victims_sum;
+    unsigned repeats; /* readings in a row with the same victims */
+    bool begun, was_reset;
+};
+
+/* fence_follow - take note of a reading, whoever asked for it. */
+void fence_follow(struct fence_memory *m, const struct lun_keys *keys);
+
+/* fence_next - the next step.  Every step but FENCE_DONE is followed by
+ * another reading.
+ *
+ * shapes:  keys were read through nexus, whose key is own, and were given to
+ *          fence_follow.  The LUN has been reserved since, if it was not.
+ */
+enum fence_step fence_next(struct fence *f, struct fence_memory *m,
+                           const struct lun_keys *keys, uint64_t nexus,
+                           uint64_t own);
+
+/* fence_preempted - result: 0 the key was removed and its commands aborted,
+ * 1 it was only removed, -EBADE conflict, any other -errno unknown. */
+void fence_preempted(struct fence *f, uint64_t victim, int result);
+
+/* fence_was_reset - the LUN RESET of the last step has completed. */
+void fence_was_reset(struct fence *f, struct fence_memory *m);
+
+#endif

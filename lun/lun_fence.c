@@ -1,0 +1,231 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Carries out the steps of lun/keys/fence.h on either backend, and resets the
+ * LUN after the array has lost its keys.  Any thread enters here. */
+#include <errno.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/scoped.h"
+#include "common/thread.h"
+#include "lun/lun_impl.h"
+
+/* After a command that got no answer, until another path may be there. */
+#define RETRY_MS 20
+
+/* The reset after lost keys waits for this many prompt key checks in a row.  A
+ * failover that needs a reset anyway then comes first, and a slow array gets no
+ * extra work.  Hosts take turns by number, and a host's proxy goes first, so
+ * that all others see the first one's receipt (lun/keys/witness.h). */
+#define CHECKS_FIRST      3
+#define CHECKS_PER_HOST   8
+#define CHECKS_FOR_PLUGIN 4
+#define PROMPT_MS         500
+
+void
+lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms)
+{
+    keys->asked_ms = asked_ms;
+    keys->answered_ms = clock_ms();
+    LOCKED(&l->keys_lock, fence_follow(&l->known_keys, keys));
+}
+
+bool
+lun_get_keys(struct lun *l, struct lun_keys *k)
+{
+    LOCKED(&l->keys_lock, *k = l->known_keys.keys);
+    return k->answered_ms != 0;
+}
+
+static bool
+keys_lost_locked(const struct fence_memory *m)
+{
+    return witnesses_gone(&m->witnesses, m->keys.keys, m->keys.n);
+}
+
+void
+lun_was_reset(struct lun *l, uint64_t key)
+{
+    if (LOCKED(&l->lock, l->reservation == LUN_RESERVATION_PENDING))
+        return; /* sessions without a key can still write */
+    SCOPED_LOCK(&l->keys_lock);
+    if (keys_lost_locked(&l->known_keys))
+        l->receipt_for = key;
+    witnesses_add(&l->known_keys.witnesses, key);
+}
+
+/* ---- one fence ---------------------------------------------------------- */
+
+/* The next reading shows whether another try has a chance. */
+static int
+or_restart(int err)
+{
+    return err == -ENOLINK || err == -ETIMEDOUT || err == -EAGAIN ? -ERESTART
+                                                                  : err;
+}
+
+static int
+preempt(struct lun *l, struct fence *f, const struct lun_via *via)
+{
+    int results[LUN_KEYS_MAX];
+    int err = 0;
+
+    l->backend->preempt(l->b, via, f->victims, f->nvictims, results);
+    for (size_t i = 0; i < f->nvictims; i++) {
+        fence_preempted(f, f->victims[i], results[i]);
+        if (!err && results[i] < 0 && results[i] != -EBADE)
+            err = results[i];
+    }
+    return err;
+}
+
+static int
+reset(struct lun *l, struct fence *f, const struct lun_via *via)
+{
+    int err = l->backend->reset(l->b, via, f->reset_no);
+
+    if (err)
+        return err;
+    if (f->accounted)
+        log_info("lun %s: the array may have lost its keys: sent a LUN RESET",
+                 l->opt.name);
+    else
+        log_info("lun %s: sent a LUN RESET to fence host %u", l->opt.name,
+                 f->host);
+    lun_was_reset(l, via->key);
+    LOCKED(&l->keys_lock, fence_was_reset(f, &l->known_keys));
+    return 0;
+}
+
+static void
+pause_for(struct lun *l, unsigned ms, uint64_t deadline_ms)
+{
+    uint64_t until_ms = clock_ms() + ms;
+
+    SCOPED_LOCK(&l->lock);
+    while (wait_cond(&l->fenced, &l->lock,
+                     until_ms < deadline_ms ? until_ms : deadline_ms))
+        ;
+}
+
+/* A host that has lost all its paths meanwhile cannot serve the client that
+ * asked.  Its fence would only cost the next peer a LUN RESET.
+ *
+ * returns: 1 the host is fenced; 0 read the keys again; -errno */
+static int
+take_step(struct lun *l, struct fence *f, struct lun_via *via, unsigned outages)
+{
+    struct lun_keys keys;
+    enum fence_step step;
+    int err = l->backend->read_keys(l->b, via, &keys);
+
+    if (err)
+        return err;
+    step = LOCKED(&l->keys_lock,
+                  fence_next(f, &l->known_keys, &keys, via->nexus, via->key));
+    if (step == FENCE_DONE)
+        return 1;
+    if (step == FENCE_UNREGISTERED)
+        return l->backend->unregistered(l->b, via);
+    if (l->outages != outages)
+        return -ENOLINK;
+    if (step == FENCE_PREEMPT)
+        return or_restart(preempt(l, f, via));
+    if (step == FENCE_RESET)
+        return or_restart(reset(l, f, via));
+    pause_for(l, f->wait_ms, via->deadline_ms);
+    return 0;
+}
+
+int
+lun_fence_via(struct lun *l, unsigned host, struct lun_via *via)
+{
+    struct fence f = {.host = host, .accounted = host == l->opt.host_number};
+    unsigned outages = l->outages;
+
+    do {
+        int err = take_step(l, &f, via, outages);
+
+        if (err == -ERESTART)
+            pause_for(l, RETRY_MS, via->deadline_ms);
+        else if (err)
+            return err < 0 ? err : 0;
+    } while (clock_ms() < via->deadline_ms);
+    return -ETIMEDOUT;
+}
+
+/* All plugins of a host ask for its fence at the same moment.  Side by side,
+ * each fence would see the key vanish and reset the LUN.  In turn, the later
+ * ones find the host fenced. */
+int
+lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
+{
+    struct lun_via via = {.deadline_ms = deadline_ms};
+    bool busy;
+    int err;
+
+    pthread_mutex_lock(&l->lock);
+    while (l->fencing[host] && wait_cond(&l->fenced, &l->lock, deadline_ms))
+        ;
+    busy = l->fencing[host];
+    l->fencing[host] = true;
+    pthread_mutex_unlock(&l->lock);
+    if (busy)
+        return -ETIMEDOUT;
+    err = lun_fence_via(l, host, &via);
+    LOCKED(&l->lock, l->fencing[host] = false;
+           pthread_cond_broadcast(&l->fenced));
+    return err;
+}
+
+/* ---- the reset after lost keys ------------------------------------------ */
+
+static unsigned
+checks_before_reset_locked(const struct lun *l)
+{
+    const struct lun_keys *k = &l->known_keys.keys;
+    unsigned checks = CHECKS_FIRST;
+
+    if (!l->opt.process || strcmp(l->opt.process, "proxy") != 0)
+        checks += CHECKS_FOR_PLUGIN;
+    for (size_t i = 0; i < l->opt.nmembers; i++) {
+        unsigned host = l->opt.members[i].number;
+
+        if (host < l->opt.host_number &&
+            key_newest(k->keys, k->n, l->opt.cluster_number, host))
+            checks += CHECKS_PER_HOST;
+    }
+    return clock_patience_ms(checks, l->reset_tries - (l->reset_tries > 0),
+                             UINT16_MAX);
+}
+
+void
+lun_keys_checked(struct lun *l, int err, uint64_t began_ms,
+                 uint64_t deadline_ms)
+{
+    bool prompt = !err && clock_ms() - began_ms < PROMPT_MS;
+    struct lun_status st;
+    uint64_t key;
+    bool due;
+
+    lun_get_status(l, &st);
+    /* A receipt takes a second path. */
+    prompt &= st.reservation == LUN_RESERVATION_MADE && st.paths_good > 1;
+    pthread_mutex_lock(&l->keys_lock);
+    due = keys_lost_locked(&l->known_keys);
+    l->reset_tries = due ? l->reset_tries : 0;
+    l->checks = due && prompt ? l->checks + 1 : 0;
+    due = due && l->checks >= checks_before_reset_locked(l);
+    l->reset_tries += due;
+    l->checks = due ? 0 : l->checks;
+    pthread_mutex_unlock(&l->keys_lock);
+    if (due && l->backend->reset_saves_one(l->b, deadline_ms))
+        err = lun_fence_in_turn(l, 0, deadline_ms);
+    if (due && err && err != -ETIMEDOUT)
+        log_warning("lun %s: the array may have lost its keys, and the LUN "
+                    "RESET failed: %s; the next fence needs that reset",
+                    l->opt.name, strerror(-err));
+    key = prompt ? EXCHANGED(&l->keys_lock, l->receipt_for, 0) : 0;
+    if (key)
+        l->backend->add_receipt(l->b, key, deadline_ms);
+}

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* What lun.c and lun_fence.c share. */
+#ifndef DETOUR_LUN_IMPL_H
+#define DETOUR_LUN_IMPL_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "lun/backend.h"
+#include "lun/flushes.h"
+#include "lun/keys/fence.h"
+#include "lun/keys/reserve_rule.h"
+
+/* A request is checked against copies of the
+ * status, which lun_changed renews and lun_get_status with it, so that
+ * submitting takes no lock. */
+struct lun {
+    /* fixed after lun_create */
+    struct lun_options opt;
+    const struct lun_backend *backend;
+
+    /* any thread */
+    struct flushes flushes;
+    atomic_bool cannot_fence; /* lun_reservation_useless */
+
+    pthread_mutex_t lock;
+    /* guarded by lock: the order in which copies are made */
+    void *b; /* NULL while the backend is being created */
+    bool has_paths;
+    bool drain_ok;      /* LUN_FENCE_DRAIN: lun_register succeeded */
+    bool told_reserved; /* of lun_register */
+    uint64_t drain_no;  /* and how often that was news */
+    enum lun_reservation reservation;
+    uint32_t missing;
+    bool reserve_due;               /* it was due once, and stays so */
+    struct reserve_memory memory;   /* of an earlier process */
+    bool fencing[KEY_HOST_MAX + 1]; /* a fence of that host is running */
+    pthread_cond_t fenced;          /* one has ended */
+
+    /* copies; known is written last and read first */
+    atomic_bool known, wrong_id, readonly, can_trim, can_zero;
+    _Atomic uint32_t block_size, max_io;
+    _Atomic uint64_t size;
+    atomic_uint outages;              /* how often the last path was lost */
+    _Atomic uint64_t registration_no; /* 0: not registered now */
+
+    pthread_mutex_t keys_lock;
+    /* guarded by keys_lock */
+    struct fence_memory known_keys;
+    struct witnesses saved; /* last read from the file or written to it */
+    unsigned checks;        /* prompt ones in a row since the keys were lost */
+    unsigned reset_tries;
+    uint64_t receipt_for; /* our key, whose receipt is to be added; or 0 */
+};
+
+/* lun_fence_in_turn - lun_fence_via, after other fences of the same host. */
+int lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms);
+
+/* lun_keys_checked - a key check that began at began_ms has ended with err.
+ * Sends the reset after lost keys, or its receipt, if that is due. */
+void lun_keys_checked(struct lun *l, int err, uint64_t began_ms,
+                      uint64_t deadline_ms);
+
+#endif

@@ -1,0 +1,508 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The rules of a fence.  Host B fences host H on an array that is a few
+ * variables.  A capitalised name is a counterexample of tests/model. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <errno.h>
+
+#include "lun/keys/fence.h"
+
+enum {
+    CLUSTER = 7,
+    H = 1,
+    B = 2,
+    C = 3
+};
+
+static struct lun_keys array;
+static uint32_t epochs;
+static struct fence_memory memory; /* B's */
+static struct fence fence;
+static uint64_t own;
+static uint64_t nexus;
+
+/* ---- the array ---------------------------------------------------------- */
+
+static uint64_t
+register_key(uint64_t key)
+{
+    array.keys[array.n++] = key;
+    array.generation++;
+    return key;
+}
+
+static uint64_t
+new_key(unsigned host)
+{
+    return register_key(key_pack((struct key){CLUSTER, host, ++epochs}));
+}
+
+/* returns: 0 or -EBADE, as a PREEMPT */
+static int
+remove_key(uint64_t key)
+{
+    size_t before = array.n;
+
+    for (size_t at; (at = key_find(array.keys, array.n, key)) < array.n;)
+        array.keys[at] = array.keys[--array.n];
+    array.generation += array.n < before;
+    return array.n < before ? 0 : -EBADE;
+}
+
+/* B registers again and restores the reservation. */
+static void
+lose_keys(void)
+{
+    array.n = 0;
+    own = new_key(B);
+}
+
+/* ---- host B ------------------------------------------------------------- */
+
+static void
+check_keys(void)
+{
+    fence_follow(&memory, &array);
+}
+
+static enum fence_step
+next(void)
+{
+    check_keys();
+    return fence_next(&fence, &memory, &array, nexus, own);
+}
+
+static enum fence_step
+begin(unsigned host)
+{
+    fence = (struct fence){.host = host};
+    return next();
+}
+
+/* result: what the array makes of a PREEMPT AND ABORT that finds its key */
+static void
+preempt(int result)
+{
+    for (size_t i = 0; i < fence.nvictims; i++) {
+        int err = remove_key(fence.victims[i]);
+
+        fence_preempted(&fence, fence.victims[i], err ? err : result);
+    }
+}
+
+/* A whole fence that nothing disturbs; returns its LUN RESETs. */
+static unsigned
+resets_to_fence(unsigned host)
+{
+    unsigned resets = 0;
+
+    for (enum fence_step step = begin(host); step != FENCE_DONE;
+         step = next()) {
+        assert_true(step == FENCE_PREEMPT || step == FENCE_RESET);
+        if (step == FENCE_PREEMPT)
+            preempt(0);
+        else
+            fence_was_reset(&fence, &memory);
+        resets += step == FENCE_RESET;
+    }
+    return resets;
+}
+
+static uint64_t first_of_h;
+
+static int
+setup(void **state)
+{
+    (void)state;
+    array = (struct lun_keys){.reserved = true, .usable = true};
+    memory = (struct fence_memory){.cluster = CLUSTER};
+    nexus = 1;
+    own = new_key(B);
+    first_of_h = new_key(H);
+    check_keys();
+    return 0;
+}
+
+/* ---- preempting --------------------------------------------------------- */
+
+static void
+test_key_on_two_paths_is_preempted_once(void **state)
+{
+    (void)state;
+    register_key(first_of_h);
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    assert_int_equal(fence.nvictims, 1);
+    preempt(0);
+    assert_int_equal(next(), FENCE_DONE);
+}
+
+static void
+test_keys_of_other_hosts_and_clusters_stay(void **state)
+{
+    (void)state;
+    new_key(C);
+    register_key(key_pack((struct key){CLUSTER + 1, H, 1}));
+    register_key(0x1234);
+    assert_int_equal(resets_to_fence(H), 0);
+    assert_int_equal(array.n, 4);
+}
+
+static void
+test_AGAIN_key_that_joins_meanwhile_is_preempted_too(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    new_key(H);
+    preempt(0);
+    assert_int_equal(next(), FENCE_PREEMPT);
+    preempt(0);
+    assert_int_equal(next(), FENCE_DONE);
+}
+
+static void
+test_AGAIN_conflict_of_an_unregistered_nexus_fences_nobody(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    fence_preempted(&fence, first_of_h, -EBADE);
+    assert_int_equal(next(), FENCE_UNREGISTERED);
+}
+
+static void
+test_ABORT_preemption_without_an_abort_takes_a_reset(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    preempt(1);
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+static void
+test_preemption_without_an_answer_proves_nothing(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    preempt(-ETIMEDOUT);
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+static void
+test_preemption_that_never_arrived_is_repeated_without_a_reset(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    fence_preempted(&fence, first_of_h, -ETIMEDOUT);
+    assert_int_equal(next(), FENCE_PREEMPT);
+    preempt(0);
+    assert_int_equal(next(), FENCE_DONE);
+}
+
+static void
+test_key_that_stays_is_preempted_less_and_less_often(void **state)
+{
+    unsigned waited_ms = 0;
+    unsigned preemptions = 0;
+
+    (void)state;
+    for (enum fence_step step = begin(H); waited_ms < 1000; step = next()) {
+        if (step == FENCE_WAIT) {
+            waited_ms += fence.wait_ms;
+        } else {
+            assert_int_equal(step, FENCE_PREEMPT);
+            fence_preempted(&fence, first_of_h, 0);
+            assert_in_range(++preemptions, 1, 10);
+        }
+    }
+}
+
+static void
+test_change_of_nexus_voids_what_was_done(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    preempt(0);
+    nexus++;
+    assert_int_equal(next(), FENCE_RESET);
+    fence_was_reset(&fence, &memory);
+    nexus++;
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+/* ---- other hosts interfere ---------------------------------------------- */
+
+static void
+test_TAKEN_key_that_a_rival_removes_takes_a_reset(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    remove_key(first_of_h);
+    preempt(0);
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+static void
+test_GAP_key_that_comes_and_goes_takes_a_reset(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    remove_key(new_key(H));
+    preempt(0);
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+/* Two REGISTERs make four visible changes. */
+static void
+test_GAP_host_that_replaces_its_key_hides_nothing(void **state)
+{
+    uint64_t key = new_key(C);
+
+    (void)state;
+    register_key(key);
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    array.keys[2] = array.keys[3] = key + 100;
+    array.generation += 2;
+    remove_key(new_key(H));
+    preempt(0);
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+static void
+test_hosts_that_register_or_leave_meanwhile_cost_no_reset(void **state)
+{
+    uint64_t leaves = new_key(4);
+
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    register_key(register_key(new_key(C)));
+    remove_key(leaves);
+    preempt(0);
+    assert_int_equal(next(), FENCE_DONE);
+}
+
+/* ---- resetting ---------------------------------------------------------- */
+
+static void
+test_KEYLESS_FIRST_reset_follows_a_reading_without_a_key(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    new_key(H);
+    preempt(1);
+    assert_int_equal(next(), FENCE_PREEMPT);
+    preempt(1);
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+static void
+test_RESET_LAST_key_registered_during_the_reset_stays(void **state)
+{
+    (void)state;
+    remove_key(first_of_h);
+    assert_int_equal(begin(H), FENCE_RESET);
+    new_key(H);
+    fence_was_reset(&fence, &memory);
+    assert_int_equal(next(), FENCE_DONE);
+}
+
+static void
+test_CONFIRM_keys_lost_during_the_reset_fail_the_fence(void **state)
+{
+    (void)state;
+    remove_key(first_of_h);
+    assert_int_equal(begin(H), FENCE_RESET);
+    array.n = 0;
+    fence_was_reset(&fence, &memory);
+    assert_int_equal(next(), FENCE_UNREGISTERED);
+}
+
+static void
+test_LATE_RESET_counts_only_while_the_host_has_had_no_key(void **state)
+{
+    unsigned first;
+
+    (void)state;
+    remove_key(first_of_h);
+    assert_int_equal(begin(H), FENCE_RESET);
+    first = fence.reset_no;
+    new_key(C);
+    assert_int_equal(begin(H), FENCE_RESET);
+    assert_int_equal(fence.reset_no, first);
+    remove_key(new_key(H));
+    assert_int_equal(begin(H), FENCE_RESET);
+    assert_int_not_equal(fence.reset_no, first);
+}
+
+/* ---- lost keys ---------------------------------------------------------- */
+
+static void
+test_WITNESS_first_fence_after_lost_keys_takes_a_reset(void **state)
+{
+    (void)state;
+    lose_keys();
+    new_key(H);
+    assert_int_equal(resets_to_fence(H), 1);
+    new_key(H);
+    assert_int_equal(resets_to_fence(H), 0);
+}
+
+static void
+test_DISK_WITNESS_restarted_process_notices_the_loss(void **state)
+{
+    (void)state;
+    memory = (struct fence_memory){.cluster = CLUSTER,
+                                   .witnesses = memory.witnesses};
+    lose_keys();
+    new_key(H);
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+static void
+test_reset_for_lost_keys_alone_preempts_nobody(void **state)
+{
+    (void)state;
+    assert_int_equal(resets_to_fence(0), 0);
+    lose_keys();
+    new_key(H);
+    register_key(0x1234);
+    assert_int_equal(resets_to_fence(0), 1);
+    assert_int_equal(array.n, 3);
+    assert_int_equal(resets_to_fence(H), 0);
+}
+
+static void
+test_receipt_of_another_host_saves_the_reset(void **state)
+{
+    (void)state;
+    lose_keys();
+    new_key(H);
+    register_key(witness_receipt(new_key(C)));
+    assert_int_equal(resets_to_fence(H), 0);
+}
+
+static void
+test_PAIR_receipt_that_lands_after_the_next_loss_proves_nothing(void **state)
+{
+    uint64_t key = new_key(C);
+
+    (void)state;
+    lose_keys();
+    new_key(H);
+    register_key(witness_receipt(key));
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+/* ---- between fences ----------------------------------------------------- */
+
+static void
+test_fenced_host_costs_nothing_while_others_register(void **state)
+{
+    (void)state;
+    assert_int_equal(resets_to_fence(H), 0);
+    new_key(C);
+    new_key(C);
+    assert_int_equal(resets_to_fence(H), 0);
+}
+
+static void
+test_one_reset_fences_all_hosts_without_a_key(void **state)
+{
+    uint64_t of_c = new_key(C);
+
+    (void)state;
+    remove_key(first_of_h);
+    assert_int_equal(resets_to_fence(H), 1);
+    assert_int_equal(resets_to_fence(4), 0);
+    remove_key(of_c);
+    assert_int_equal(resets_to_fence(C), 1);
+}
+
+static void
+test_FORGET_host_that_had_a_key_since_is_fenced_again(void **state)
+{
+    uint64_t key;
+
+    (void)state;
+    assert_int_equal(resets_to_fence(H), 0);
+    key = new_key(H);
+    check_keys();
+    remove_key(key);
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+static void
+test_GAP_host_that_may_have_had_a_key_since_is_fenced_again(void **state)
+{
+    (void)state;
+    assert_int_equal(resets_to_fence(H), 0);
+    remove_key(new_key(H));
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+static void
+test_RESTART_generation_that_comes_round_again_proves_nothing(void **state)
+{
+    uint32_t remembered;
+
+    (void)state;
+    assert_int_equal(resets_to_fence(H), 0);
+    remembered = array.generation;
+    array.generation = 0;
+    check_keys();
+    remove_key(new_key(H));
+    array.generation = remembered;
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+static void
+test_time_without_a_reservation_ends_the_memory(void **state)
+{
+    (void)state;
+    assert_int_equal(resets_to_fence(H), 0);
+    array.reserved = false;
+    check_keys();
+    array.reserved = true;
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+#define test(f) cmocka_unit_test_setup(f, setup)
+
+int
+main(void)
+{
+    const struct CMUnitTest tests[] = {
+        test(test_key_on_two_paths_is_preempted_once),
+        test(test_keys_of_other_hosts_and_clusters_stay),
+        test(test_AGAIN_key_that_joins_meanwhile_is_preempted_too),
+        test(test_AGAIN_conflict_of_an_unregistered_nexus_fences_nobody),
+        test(test_ABORT_preemption_without_an_abort_takes_a_reset),
+        test(test_preemption_without_an_answer_proves_nothing),
+        test(test_preemption_that_never_arrived_is_repeated_without_a_reset),
+        test(test_key_that_stays_is_preempted_less_and_less_often),
+        test(test_change_of_nexus_voids_what_was_done),
+        test(test_TAKEN_key_that_a_rival_removes_takes_a_reset),
+        test(test_GAP_key_that_comes_and_goes_takes_a_reset),
+        test(test_GAP_host_that_replaces_its_key_hides_nothing),
+        test(test_hosts_that_register_or_leave_meanwhile_cost_no_reset),
+        test(test_KEYLESS_FIRST_reset_follows_a_reading_without_a_key),
+        test(test_RESET_LAST_key_registered_during_the_reset_stays),
+        test(test_CONFIRM_keys_lost_during_the_reset_fail_the_fence),
+        test(test_LATE_RESET_counts_only_while_the_host_has_had_no_key),
+        test(test_WITNESS_first_fence_after_lost_keys_takes_a_reset),
+        test(test_DISK_WITNESS_restarted_process_notices_the_loss),
+        test(test_reset_for_lost_keys_alone_preempts_nobody),
+        test(test_receipt_of_another_host_saves_the_reset),
+        test(test_PAIR_receipt_that_lands_after_the_next_loss_proves_nothing),
+        test(test_fenced_host_costs_nothing_while_others_register),
+        test(test_one_reset_fences_all_hosts_without_a_key),
+        test(test_FORGET_host_that_had_a_key_since_is_fenced_again),
+        test(test_GAP_host_that_may_have_had_a_key_since_is_fenced_again),
+        test(test_RESTART_generation_that_comes_round_again_proves_nothing),
+        test(test_time_without_a_reservation_ends_the_memory),
+    };
+
+    return cmocka_run_group_tests_name("fence", tests, NULL, NULL);
+}
