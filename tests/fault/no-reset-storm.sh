@@ -3,7 +3,8 @@
 # Loaded hosts on an array with TAS = 0, where a LUN RESET silently drops the other
 # hosts' commands.  One host loses its paths once; later all hosts start cold.
 #
-# Goal: the array honours PREEMPT AND ABORT, so no LUN RESET is sent.
+# Goal: the array honours PREEMPT AND ABORT, so no failover sends a LUN RESET.  Lost
+# keys cost one, which one host sends a few seconds after the start.
 # Timeline: a is redirected within 1 s, and fails back 1 s after its paths return.
 
 # shellcheck source=tests/lib/lab.sh
@@ -13,6 +14,8 @@ lab_enter "$@"
 . "$(dirname "$0")/../array/san.sh"
 
 resets() { array log | grep -c 'task done'; }
+# Epochs begin below 400000h, and a receipt has the top bit set.
+has_receipt() { array keys | grep -qiE '^de70.{6}[89ab]'; }
 
 lab_up
 start_hosts
@@ -36,5 +39,15 @@ for h in a b c; do
 done
 array lose keys >/dev/null
 start_hosts
-is "nor does a cold start" "$(resets)" "$before"
+check "after a cold start without keys, a host resets the LUN" within 30000 has_receipt
+nap 1500 # all processes read the keys once a second
+array rule op=reset response=05 >/dev/null
+array rule name=stuck op=write initiator="*:a" hold=before count=1 >/dev/null
+vm "$(writes 1 7)" >"$LAB_DIR/said" &
+writer=$!
+within 15000 array_holds stuck 1 || lab_failed "no write is held"
+black_hole a
+wait "$writer"
+is "so a later failover needs no reset" "$(<"$LAB_DIR/said")" ok
+is "and one has served all hosts" "$(resets)" $((before + 1))
 lab_end
