@@ -27,6 +27,7 @@
 #include "lun/keys/hostlock.h"
 #include "lun/keys/reserve_file.h"
 #include "lun/lun.h"
+#include "lun/error_text.h"
 
 /* A process that has just ended is told as running for so long: picture.h. */
 #define USERS_S 10
@@ -230,7 +231,7 @@ give_back(const struct leave *l, struct lun *lun)
                      "flight; restore the paths and try again",
                      name);
     else if (err)
-        err = failed("%s: %s", name, strerror(-err));
+        err = failed("%s: %s", name, lun_error_text(err));
     else
         printf("%s: released; it has no keys and no reservation, and is "
                "writable without detour\n",

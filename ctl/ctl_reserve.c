@@ -16,6 +16,7 @@
 #include "ctl/system/users.h"
 #include "lun/keys/key.h"
 #include "lun/keys/reserve_rule.h"
+#include "lun/error_text.h"
 
 /* For logging in, registering and reserving. */
 #define LUN_MS 30000
@@ -58,7 +59,7 @@ refuse(const struct ctl *c, int result, const char *why)
 static int
 fail(const struct ctl *c, int err)
 {
-    const char *why = strerror(-err);
+    const char *why = lun_error_text(err);
 
     if (err == -EOPNOTSUPP)
         why = "the device does not support persistent reservations";

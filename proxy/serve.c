@@ -41,6 +41,7 @@
 
 #include "common/clock.h"
 #include "common/rules.h"
+#include "lun/error_text.h"
 
 static const char *const names[] = {
     [SERVE_WAITING] = "waiting", [SERVE_REGISTERING] = "registering",
@@ -136,7 +137,7 @@ registering(struct serve *s, const struct serve_sample *w, uint64_t now_ms)
     if (w->register_error) {
         s->retry_ms = now_ms + SERVE_RETRY_MS;
         snprintf(text, sizeof text, "cannot register: %s",
-                 strerror(-w->register_error));
+                 lun_error_text(w->register_error));
         return enter(s, SERVE_WAITING, text, now_ms, 0);
     }
     s->held = true;

@@ -25,6 +25,7 @@
 #include "lun/paths/configured.h"
 #include "lun/keys/key.h"
 #include "proxy/share_impl.h"
+#include "lun/error_text.h"
 
 #define LAG_LEAST_MS 50
 
@@ -309,7 +310,7 @@ fence_hosts(struct share *s, const struct share_request *r, struct refusal *why)
         pthread_mutex_unlock(&s->lock);
         if (rc) {
             log_warning("lun %s: cannot fence %s for %s: %s", s->config->name,
-                        host, r->peer->name, strerror(-rc));
+                        host, r->peer->name, lun_error_text(rc));
             return because(why,
                            rc == -ETIMEDOUT ? EXPORT_FENCING
                            : rc == -ENOLINK ? EXPORT_NO_PATHS
@@ -318,7 +319,7 @@ fence_hosts(struct share *s, const struct share_request *r, struct refusal *why)
                                   "%s: cannot fence %s: %s", s->config->name,
                                   host,
                                   rc == -EPERM ? "the LUN is not reserved"
-                                               : strerror(-rc)));
+                                               : lun_error_text(rc)));
         }
         log_info("lun %s: fenced %s for %s", s->config->name, host,
                  r->peer->name);

@@ -57,6 +57,9 @@ nbd_reason(void)
 
     if (text == NULL)
         return "unknown error";
+    /* "connect: ADDRESS: could not connect to remote host: CAUSE" */
+    if (strstr(text, "could not connect to remote host: "))
+        return strrchr(text, ':') + 2;
     colon = strstr(text, ": ");
     return colon && strncmp(text, "nbd_", 4) == 0 ? colon + 2 : text;
 }

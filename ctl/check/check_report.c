@@ -88,8 +88,7 @@ print_group(const struct check *k, FILE *f, const json_t *group)
     if (strncmp(text, names, len) != 0 || text[len] != ':')
         fprintf(f, "%s: ", names);
     fprintf(f, "%s\n", text);
-    names_mask(field_text(finding, "advice"), name, mask, text, sizeof text);
-    mask_device(k, name, text);
+    names_advise(field_text(finding, "advice"), name, text, sizeof text);
     if (*text)
         fprintf(f, "    %s\n", text);
 }
@@ -117,7 +116,8 @@ check_report(const struct check *k, FILE *f)
         problems += field_is(finding, "level", "problem");
         warnings += field_is(finding, "level", "warning");
     }
-    fprintf(f, "check: %u problems, %u warnings\n", problems, warnings);
+    fprintf(f, "check: %u problem%s, %u warning%s\n", problems,
+            problems == 1 ? "" : "s", warnings, warnings == 1 ? "" : "s");
     json_decref(groups);
     return 0;
 }

@@ -44,7 +44,9 @@ fail(struct query *q, const char *why)
     const char *colon = why ? strstr(why, ": ") : NULL;
 
     if (colon && strncmp(why, "nbd_", 4) == 0)
-        why = colon + 2;
+        why = strstr(why, "could not connect to remote host: ")
+                  ? strrchr(why, ':') + 2
+                  : colon + 2;
     field_print(q->error, sizeof q->error, "%s port %u: %s", q->address,
                 q->proxy->host->port, why ? why : "connection closed");
     return -1;

@@ -95,9 +95,9 @@ print_end(struct report *r, enum prove_end end, const char *why)
     } else {
         if (end != PROVE_DONE)
             printf("prove: %s\n", why);
-        printf("prove: %s: %u failed, %u notes, %u passed\n", word,
+        printf("prove: %s: %u failed, %u note%s, %u passed\n", word,
                r->count[PROVE_FAIL], r->count[PROVE_NOTE],
-               r->count[PROVE_PASS]);
+               r->count[PROVE_NOTE] == 1 ? "" : "s", r->count[PROVE_PASS]);
     }
     if (end != PROVE_DONE)
         return CTL_CANNOT;

@@ -107,7 +107,7 @@ tests:
             exp_annotations:
               cause: The route is flapping
               summary: "The route is flapping for v on h1"
-              description: "More than 4 failovers within an hour. Each one stalls I/O briefly. Run `detourctl redirect LUN` until the paths are fixed."
+              description: "More than 4 failovers within an hour. Each one stalls I/O briefly. Run `detourctl redirect` for each LUN until the paths are fixed."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourflapping
       - {alertname: DetourFlapping, eval_time: 160m, exp_alerts: []}
 

@@ -36,7 +36,7 @@ groups:
           summary: No failback for {{ $labels.lun }} on {{ $labels.instance }}
           description: >-
             I/O has been redirected for longer than redirect_alarm. Restore the
-            host's paths. After a manual redirect, run `detourctl return LUN`.
+            host's paths. After a manual redirect, run `detourctl return` for each LUN.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourredirectedtoolong
 
       # A route stays on lost paths while no peer is better off.
@@ -95,7 +95,7 @@ groups:
             {{ $labels.instance }}
           description: >-
             More than 4 failovers within an hour. Each one stalls I/O briefly.
-            Run `detourctl redirect LUN` until the paths are fixed.
+            Run `detourctl redirect` for each LUN until the paths are fixed.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourflapping
 
       - alert: DetourLatched
@@ -107,7 +107,7 @@ groups:
             Flap damping prevents failback for {{ $labels.lun }} on
             {{ $labels.instance }}
           description: >-
-            Fix the host's paths, then run `detourctl return LUN`. Failback is
+            Fix the host's paths, then run `detourctl return` for each LUN. Failback is
             automatic once the paths have been stable for an hour.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourlatched
 
@@ -149,7 +149,7 @@ groups:
           summary: Slow paths for {{ $labels.lun }} on {{ $labels.instance }}
           description: >-
             Probes take far longer than in the previous hour. If other hosts are
-            not slow, migrate the VMs, run `detourctl redirect LUN`, or set
+            not slow, migrate the VMs, run `detourctl redirect` for each LUN, or set
             redirect_when_slow.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourpathsslow
 
@@ -163,7 +163,7 @@ groups:
           summary: >-
             All paths down for {{ $labels.lun }} on {{ $labels.instance }}
           description: >-
-            Check the host's HBAs, cables and zoning with `detourctl paths`.
+            Check the host's storage ports, cables and switches with `detourctl paths`.
             DetourQueueing fires as well if VMs are stalled.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourpathslost
 

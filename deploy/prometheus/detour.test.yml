@@ -39,7 +39,7 @@ tests:
             exp_annotations:
               cause: No failback
               summary: "No failback for v on h1"
-              description: "I/O has been redirected for longer than redirect_alarm. Restore the host's paths. After a manual redirect, run `detourctl return LUN`."
+              description: "I/O has been redirected for longer than redirect_alarm. Restore the host's paths. After a manual redirect, run `detourctl return` for each LUN."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourredirectedtoolong
       - {alertname: DetourRedirectedTooLong, eval_time: 16m, exp_alerts: []}
 
@@ -113,7 +113,7 @@ tests:
             exp_annotations:
               cause: Flap damping prevents failback
               summary: "Flap damping prevents failback for v on h1"
-              description: "Fix the host's paths, then run `detourctl return LUN`. Failback is automatic once the paths have been stable for an hour."
+              description: "Fix the host's paths, then run `detourctl return` for each LUN. Failback is automatic once the paths have been stable for an hour."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourlatched
       - {alertname: DetourLatched, eval_time: 2m10s, exp_alerts: []}
 
@@ -191,7 +191,7 @@ tests:
             exp_annotations:
               cause: All paths down
               summary: "All paths down for v on h1"
-              description: "Check the host's HBAs, cables and zoning with `detourctl paths`. DetourQueueing fires as well if VMs are stalled."
+              description: "Check the host's storage ports, cables and switches with `detourctl paths`. DetourQueueing fires as well if VMs are stalled."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourpathslost
       - {alertname: DetourPathsLost, eval_time: 3m, exp_alerts: []}
 
@@ -212,7 +212,7 @@ tests:
             exp_annotations:
               cause: Slow paths
               summary: "Slow paths for v on h1"
-              description: "Probes take far longer than in the previous hour. If other hosts are not slow, migrate the VMs, run `detourctl redirect LUN`, or set redirect_when_slow."
+              description: "Probes take far longer than in the previous hour. If other hosts are not slow, migrate the VMs, run `detourctl redirect` for each LUN, or set redirect_when_slow."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourpathsslow
       - {alertname: DetourPathsSlow, eval_time: 2m30s, exp_alerts: []}
 

@@ -257,8 +257,12 @@ write_advice(FILE *f, const char *advice)
                 command ? (int)(command - advice) + 1 : (int)sizeof before,
                 advice);
     html(f, "<p><strong>Next step:</strong> %s", before);
-    if (command)
-        html(f, " <code>%s</code>", command + 2);
+    if (command) {
+        size_t len = strcspn(command + 2, "(");
+
+        field_print(before, sizeof before, "%.*s", (int)len, command + 2);
+        html(f, " <code>%s</code>%s", before, command + 2 + len);
+    }
     html(f, "</p>");
 }
 

@@ -211,8 +211,7 @@ group_message(const json_t *group)
     else
         names_count(about, is_about_lun(check) ? "LUNs" : "processes", what);
     names_mask(field_text(check, "reason"), name, mask, reason, sizeof reason);
-    names_mask(field_text(check, "advice"), name, mask, w.advice,
-               sizeof w.advice);
+    names_advise(field_text(check, "advice"), name, w.advice, sizeof w.advice);
     field_print(w.text, sizeof w.text, "%s%s: %s%s", title(check), what, reason,
                 *reason && reason[strlen(reason) - 1] == '.' ? "" : ".");
     return message(field_text(check, "status"), field_text(check, "aspect"),

@@ -82,7 +82,8 @@ static const char *
 advice_on_paths(const json_t *verdict)
 {
     if (field_is(verdict, "state", "lost"))
-        return "Check this host's HBAs, cables and zoning: detourctl paths";
+        return "Check this host's storage ports, cables and switches: "
+               "detourctl paths";
     if (field_is(verdict, "state", "slow"))
         return "Check the load on the array and the SAN: detourctl paths";
     return "Restore the failed path before another one fails: detourctl paths";
@@ -205,13 +206,13 @@ check_reservation(struct bench *b, const char *lun, const json_t *status)
     const json_t *missing = json_object_get(r, "missing");
     const struct config_lun *l = config_lun(b->p->config, lun);
     char text[2560] = "the LUN is not reserved yet, so failover cannot fence";
+    char advice[200];
     struct check c = {
         .lun = lun,
         .aspect = "reservation",
         .level = LEVEL_WARN,
         .reason = text,
-        .advice = "when no other initiator writes to the LUN, run detourctl "
-                  "reserve LUN",
+        .advice = advice,
         .since_s = -1,
         .later = true,
     };
@@ -222,11 +223,11 @@ check_reservation(struct bench *b, const char *lun, const json_t *status)
         l->reserve != CONFIG_RESERVE_NEVER) {
         c.reason = "the target cannot abort a fenced host's writes, so "
                    "failover cannot fence";
-        c.advice = "set fence = drain on all hosts";
+        c.advice = "Set fence = drain on all hosts.";
     } else if (field_is(r, "state", "disabled")) {
         c.reason = "reserve = never, so failover cannot fence";
-        c.advice = "set reserve = auto or manual, unless detour is being "
-                   "removed";
+        c.advice =
+            "Set reserve = auto or manual, unless detour is being removed.";
     } else if (!field_is(r, "state", "pending")) {
         return;
     }
@@ -234,12 +235,14 @@ check_reservation(struct bench *b, const char *lun, const json_t *status)
         field_print(text + strlen(text), sizeof text - strlen(text), "%s%s",
                     i ? ", " : "; hosts that have not registered: ",
                     json_is_string(host) ? json_string_value(host) : "?");
-    if (json_array_size(missing) > 0)
-        c.advice = l && l->reserve == CONFIG_RESERVE_MANUAL
-                       ? "start detour on these hosts, then run detourctl "
-                         "reserve LUN"
-                       : "start detour on these hosts; if they are down, run "
-                         "detourctl reserve LUN --force";
+    field_print(
+        advice, sizeof advice, "%s: detourctl reserve %s",
+        json_array_size(missing) == 0
+            ? "When no other initiator writes to the LUN"
+        : l && l->reserve == CONFIG_RESERVE_MANUAL
+            ? "Start detour on these hosts, then"
+            : "Start detour on these hosts. If they stay down, add --force to",
+        lun);
     c.value = field_value(r, "state");
     add(b, &c);
 }

@@ -136,6 +136,16 @@ duration_length(const char *text)
 }
 
 void
+names_advise(const char *advice, const char *name, char *to, size_t room)
+{
+    names_mask(advice, name, "", to, room);
+    field_print(to, room, "%s%s", advice,
+                strcmp(to, advice) != 0 && strlen(advice) < room
+                    ? " (likewise for the others)"
+                    : "");
+}
+
+void
 names_key(const char *message, const char *name, char *to, size_t room)
 {
     const char *from = to;

@@ -35,6 +35,10 @@ const char *names_count(const json_t *names, const char *plural, char *text);
 void names_mask(const char *message, const char *name, const char *mask,
                 char *to, size_t room);
 
+/* names_advise - copy advice that was written for name, the first of several.
+ * If it has that name, a sentence follows that covers the others. */
+void names_advise(const char *advice, const char *name, char *to, size_t room);
+
 /* names_key - what remains of a message about name without that name and
  * without durations: messages with equal keys have one cause. */
 void names_key(const char *message, const char *name, char *to, size_t room);

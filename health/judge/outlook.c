@@ -9,7 +9,8 @@
 #include "health/judge/judge.h"
 #include "health/judge/names.h"
 
-#define CHECK_PATHS "Check this host's HBAs, cables and zoning: detourctl paths"
+#define CHECK_PATHS                                                            \
+    "Check this host's storage ports, cables and switches: detourctl paths"
 
 /* Fields in braces are those of facts(). */
 static const struct {
@@ -57,8 +58,7 @@ static const struct {
         {"failback_due",
          "I/O to {what} is redirected through {peers} ({since}), and local "
          "paths work.",
-         "Failback is automatic once the paths have been stable for "
-         "{hold_down}."},
+         "{hold_down}"},
     [OUTLOOK_NO_FAILOVER] =
         {"no_failover",
          "No failover for {what}: no peer is ready ({obstacle}). I/O stalls if "
@@ -236,6 +236,27 @@ obstacle(const json_t *plugin)
     return json_string(field_text(json_object_get(plugin, "route"), "reason"));
 }
 
+/* The hold-down runs while all local paths are good. */
+static json_t *
+hold_down(const json_t *plugins)
+{
+    const json_t *plugin;
+    double left_s = 0;
+    size_t i;
+
+    json_array_foreach(plugins, i, plugin) {
+        double s =
+            field_number(json_object_get(plugin, "route"), "hold_down_s", 0) -
+            field_number(verdict_of(plugin), "since_s", 0);
+
+        left_s = s > left_s ? s : left_s;
+    }
+    if (left_s <= 0)
+        return json_string(
+            "Failback is due. If this lasts, see why: detourctl status --long");
+    return span(left_s, "Failback is automatic in ", " if the paths stay up.");
+}
+
 /* Durations are the longest of the group; reasons are those of its first. */
 static json_t *
 facts(const json_t *plugins, const json_t *luns)
@@ -250,10 +271,10 @@ facts(const json_t *plugins, const json_t *luns)
     names_count(luns, "LUNs", what);
     return json_pack(
         "{s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o}", "what", what, "lun",
-        json_array_size(luns) == 1 ? what : "LUN", "reason",
+        json_string_value(json_array_get(luns, 0)), "reason",
         field_text(json_object_get(first, "route"), "reason"), "since",
         span(largest(plugins, "route", "since_s", 0), "", ""), "hold_down",
-        span(largest(plugins, "route", "hold_down_s", 0), "", ""), "stall",
+        hold_down(plugins), "stall",
         stall_ms > 0 ? span(stall_ms / 1000, " (", ")") : json_string(""),
         "peers", serving_peers(plugins), "obstacle", obstacle(first),
         "path_error",
@@ -287,9 +308,12 @@ outlook_describe(enum outlook_kind kind, const json_t *plugins,
                  const json_t *luns, struct outlook_words *w)
 {
     json_t *o = facts(plugins, luns);
+    char advice[sizeof w->advice];
 
     fill(w->text, sizeof w->text, o, messages[kind].text);
-    fill(w->advice, sizeof w->advice, o, messages[kind].advice);
+    fill(advice, sizeof advice, o, messages[kind].advice);
+    names_advise(advice, json_array_size(luns) > 1 ? field_text(o, "lun") : "",
+                 w->advice, sizeof w->advice);
     json_decref(o);
 }
 

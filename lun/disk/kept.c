@@ -18,7 +18,7 @@
 #include "common/file/draft.h"
 #include "common/log.h"
 
-#define HEAD "# What detourctl prove found; the other hosts want a copy.\n"
+#define HEAD "# Results of detourctl prove. Copy this file to every host.\n"
 
 /* By fit and partial_abort.  One word: a line that was cut short has no day,
  * and is no proof. */

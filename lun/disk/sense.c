@@ -113,7 +113,7 @@ static const struct rule rules[] = {
     {ILLEGAL_REQUEST, 0x26, ALL, FAIL(EINVAL, "invalid parameter")},
     {ILLEGAL_REQUEST, 0x27, ALL, FAIL(EROFS, "write protected")},
     {ILLEGAL_REQUEST, 0x55, 0x04, 0x04,
-     FAIL(ENOSPC, "insufficient registration resources")},
+     FAIL(EUSERS, "insufficient registration resources")},
     /* scsi_dh_rdac */
     {ILLEGAL_REQUEST, 0x94, 0x01, 0x01,
      PATH(ENOLINK, "another controller owns the LUN")},

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "lun/error.h"
+#include "lun/error_text.h"
 
 /* What a sample says, looked at from the worst to the best; the first line
  * that holds decides.  "bad" lines move bad_ms and end the good run.
@@ -175,7 +176,7 @@ has_failed(struct verdict *v, const struct verdict_options *opt,
     } else if (s->paths_known > 0 && s->paths_good == 0) {
         say(v, "no path left (%u known)", s->paths_known);
     } else if (is_failure(s)) {
-        say(v, "a probe failed: %s", strerror(-s->probe_error));
+        say(v, "a probe failed: %s", lun_error_text(s->probe_error));
         failing = s->probe_error == -EREMOTEIO ||
                   (opt->final_errors && lun_error_doubtful(s->probe_error));
     } else if (s->io_path_error) {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "lun/error_text.h"
 #include "plugin/route/router_impl.h"
 
 void
@@ -61,7 +62,7 @@ router_report_error(struct router *r, enum route_event_kind kind,
     if (kind == ROUTE_EV_LOCAL_ERROR)
         atomic_store(&r->failed_serial, serial);
     snprintf(n.why, sizeof n.why, "%s%s", causes[kind],
-             has_errno ? strerror(-error) : "");
+             has_errno ? lun_error_text(error) : "");
     if (kind != ROUTE_EV_FENCED && error == -EBADE)
         snprintf(n.why, sizeof n.why, "reservation conflict at the peer");
     router_post(r, &n);

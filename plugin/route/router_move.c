@@ -26,6 +26,7 @@
 #include "common/thread.h"
 #include "plugin/route/parting.h"
 #include "plugin/route/router_impl.h"
+#include "lun/error_text.h"
 
 /* the first try to register or fence; a stop waits for it */
 #define REGISTER_MS 1000
@@ -319,12 +320,12 @@ hear_lun(struct router *r, bool fences, struct news *n)
         return e;
     if (r->errand.at)
         failed(n, ROUTE_EV_HOME_FAILED, "cannot fence host %s: %s",
-               r->errand.at->name, strerror(-e));
+               r->errand.at->name, lun_error_text(e));
     else
         failed(n, ROUTE_EV_HOME_FAILED, "cannot register on the LUN: %s",
                e == -EOPNOTSUPP ? "it has no reservations: set fence = drain "
                                   "on all hosts"
-                                : strerror(-e));
+                                : lun_error_text(e));
     return e;
 }
 

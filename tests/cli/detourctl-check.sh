@@ -379,6 +379,8 @@ echo '[ "$1" = --version ]' >>"$LAB_DIR/bin/nbdkit"
 finds "a plugin that nbdkit cannot load" 'nbdkit: The plugin could not start again'
 mkdir -p "$ROOT/etc/libvirt/hooks/qemu.d"
 ln -s /usr/sbin/detour-vm-hook "$ROOT/etc/libvirt/hooks/qemu.d/detour"
+look
+is "one problem is counted in the singular" "$(tail -1 <<<"$said")" "check: 1 problem, 0 warnings"
 finds "a dangling link to the hook" '/etc/libvirt/hooks/qemu.d/detour: The link.s target'
 
 # peer_has WORD - a plugin beside the proxy, and what it knows of b's LUN

@@ -20,7 +20,7 @@ cp -p "$LAB_DIR/good/hosts/b-key.pem" "$other/hosts/a-key.pem"
 reload_proxy() { MAINPID=${LAB_PID[proxy-a]} "$BUILD/detour-proxy" --reload; }
 connects() {
     stop_proxy b
-    within 5000 peer_says a b "connect|closed|reset" || return
+    within 5000 peer_says a b "connect|closed|reset|refused" || return
     sed -i "s|$LAB_DIR/pki|$LAB_DIR/good|" "$LAB_DIR/b/detour.conf"
     start_proxy b
     within 15000 peer_serves a b

@@ -80,7 +80,8 @@ test_outlook_of_vms_that_run(void **state)
         "'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 190}, " READY
         ", " LOST,
         "All paths down for vmstore (3 min). I/O is redirected through b. "
-        "Check this host's HBAs, cables and zoning: detourctl paths");
+        "Check this host's storage ports, cables and switches: detourctl "
+        "paths");
     expect("'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5, "
            "'manual': true}, " READY ", " GOOD,
            "I/O to vmstore is redirected manually through b (5.0 s). To fail "
@@ -88,7 +89,7 @@ test_outlook_of_vms_that_run(void **state)
     expect("'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5}, " READY
            ", 'lun_status': {'verdict': {'state': 'slow'}}",
            "Slow paths to vmstore. I/O is redirected through b (5.0 s). Check "
-           "this host's HBAs, cables and zoning: detourctl paths");
+           "this host's storage ports, cables and switches: detourctl paths");
 }
 
 static void

@@ -385,7 +385,7 @@ test_register_says_that_the_array_is_full(void **state)
     host_open(&h, &opt);
     await(&h, st.paths_good == 1);
     array_do("rule name=full op=pr-out sa=0 sense=5/55/04");
-    assert_int_equal(lun_register(h.lun, soon()), -ENOSPC);
+    assert_int_equal(lun_register(h.lun, soon()), -EUSERS);
     array_do("forget full");
     assert_int_equal(lun_register(h.lun, soon()), 0);
     host_down(&h);

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The errors of a LUN in an administrator's words. */
+#ifndef DETOUR_LUN_ERROR_TEXT_H
+#define DETOUR_LUN_ERROR_TEXT_H
+
+#include <errno.h>
+#include <string.h>
+
+/* lun_error_text - like strerror(-error), but with the meaning that the block
+ * layer and lun/ give to an errno.
+ *
+ * threads: any
+ */
+static inline const char *
+lun_error_text(int error)
+{
+    const char *text = strerrordesc_np(-error);
+
+    if (error == -ENOLINK)
+        return "no working path";
+    if (error == -EBADE)
+        return "reservation conflict";
+    if (error == -EUSERS)
+        return "the array has no room for another registration";
+    return text ? text : "unknown error";
+}
+
+#endif
