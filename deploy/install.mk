@@ -19,11 +19,10 @@ install: all
 	  deploy/completion/detourctl.fish
 	for page in $(PAGES); do install -D -m 644 $$page \
 	  $(SHARE)/man/man$${page##*.}/$${page##*/}; done
-	install -D -m 644 -t $(SHARE)/doc/detour LICENSE NEWS.md README.md
-	install -D -m 644 -t $(SHARE)/doc/detour/docs $(wildcard docs/*.md)
+	deploy/install-manual $(SHARE)/doc/detour
+	install -m 644 -t $(SHARE)/doc/detour LICENSE
 	for page in $(MOVED); do echo "See [$${page#*:}.md]($${page#*:}.md)." | \
 	  install -m 644 /dev/stdin $(SHARE)/doc/detour/docs/$${page%:*}.md; done
-	install -D -m 644 -t $(SHARE)/doc/detour/docs/pictures docs/pictures/*
 	deploy/install-units "$(DESTDIR)" "$(PREFIX)" "$(SBINDIR)"
 
 # What install would put there now; configuration and state stay.

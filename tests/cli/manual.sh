@@ -44,6 +44,9 @@ is "bad names are found" "$(found names)" "frob,frobs,detour_frob_total,probe_fr
 
 is "links and anchors exist" \
     "$(faults links "${manual[@]}" tests/README.md tests/model/*.md)" ""
+deploy/install-manual "$dir/installed"
+is "so do those of the installed copy" \
+    "$(faults links "$dir"/installed/*.md "$dir"/installed/docs/*.md)" ""
 is "commands and options exist" "$(faults commands "${manual[@]}")" ""
 is "keys, fields and metrics exist" "$(faults names "${manual[@]}")" ""
 check "the manual pages are valid POD" podchecker -warnings "${pods[@]}"
@@ -67,6 +70,6 @@ check "the notes on rolling back name the key files that 0.1.0 cannot read" \
     grep -qF '/var/lib/detour/*.keys' <(sed -n '/^### Roll back/,/^#/p' NEWS.md)
 
 at_most "the README is short" "$(wc -w <README.md)" 900 words
-at_most "so is the manual" "$(cat "${manual[@]}" | wc -w)" 40000 words
+at_most "so is the manual" "$(cat "${manual[@]}" | wc -w)" 35000 words
 
 tap_end

@@ -93,6 +93,17 @@ test_outlook_of_vms_that_run(void **state)
 }
 
 static void
+test_hold_down_counts_down(void **state)
+{
+    (void)state;
+    expect("'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5, "
+           "'hold_down_s': 10}, 'lun_status': {'verdict': {'state': 'good', "
+           "'since_s': 4}}, " READY,
+           "I/O to vmstore is redirected through b (5.0 s), and local paths "
+           "work. Failback is automatic in 6.0 s if the paths stay up.");
+}
+
+static void
 test_outlook_of_nothing_known(void **state)
 {
     (void)state;
@@ -105,6 +116,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_outlook_of_vms_that_wait),
         cmocka_unit_test(test_outlook_of_vms_that_run),
+        cmocka_unit_test(test_hold_down_counts_down),
         cmocka_unit_test(test_outlook_of_nothing_known),
     };
 
