@@ -43,7 +43,7 @@ await(const struct lun_via *via, struct iscsi_control *c)
 
     /* a target that has no room for another key knows the command well */
     return c && err != 0 && err != -ETIMEDOUT && err != -ENOLINK &&
-                   err != -ENOSPC && c->refused
+                   err != -EUSERS && c->refused
                ? -EOPNOTSUPP
                : err;
 }
