@@ -291,7 +291,7 @@ if [[ $GROUP ]]; then
     check "for peers" tells 'h2 ' peers
     check "for events" tells 'local' events
     check_fails "it reaches the processes with an order, and is refused" \
-        "only root and the user of the process" as "$GROUP" drain
+        "only root and the user of the process" as "$GROUP" drain --force
     check_fails "the check goes on to look at the key" \
         'h1-key.pem: Permission denied' as "$GROUP" check
     check_fails "who is not of the group is refused by the sockets" \
