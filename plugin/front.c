@@ -3,12 +3,14 @@
 #include "plugin/front.h"
 
 #include <errno.h>
+#include <malloc.h>
 #include <pthread.h>
 #include <string.h>
 
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
+#include "lun/buffers.h"
 #include "plugin/clients.h"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -95,6 +97,9 @@ serve_router(struct front *f)
 void
 front_run(struct front *f)
 {
+    /* Large buffers that are freed must go back to the kernel, or allowance.h
+     * would not bound the size of the process. */
+    mallopt(M_MMAP_THRESHOLD, (int)(2 * BUFFERS_SMALL));
     while (join_router(f)) {
         serve_router(f);
         leave_router(f);

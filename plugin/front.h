@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A front end: a thread that takes clients' requests and runs them on an event
  * loop (plugin/io/loop.h).  The rules for reload, shutdown and failed flushes
- * are here, so that they are the same for ublk and for the NBD socket. */
+ * are here, so that they are the same for the NBD socket, ublk and vhost. */
 #ifndef DETOUR_PLUGIN_FRONT_H
 #define DETOUR_PLUGIN_FRONT_H
 

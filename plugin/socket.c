@@ -7,7 +7,6 @@
 #include "plugin/socket.h"
 
 #include <errno.h>
-#include <malloc.h>
 #include <semaphore.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -19,7 +18,6 @@
 #include "common/nbd/nbd.h"
 #include "common/thread.h"
 #include "common/control/unix_socket.h"
-#include "lun/buffers.h"
 #include "plugin/clients.h"
 #include "plugin/socket_impl.h"
 #include "plugin/ublk.h"
@@ -245,7 +243,7 @@ free_finished(void)
 
     for (; c; c = next) {
         next = TAILQ_NEXT(c, entry);
-        if (c->phase < CONNECTION_LEAVING || c->bytes > 0)
+        if (c->phase < CONNECTION_LEAVING || c->allowance.own > 0)
             continue;
         socket_close(c, NULL);
         if (c->client)
@@ -438,9 +436,6 @@ socket_start(void)
     /* Again after a fork: clients learn our process ID from the last listen. */
     if (listen(s.listener, SOMAXCONN) < 0 || sem_init(&s.stopped, 0, 0) < 0)
         return -errno;
-    /* Large buffers that are freed must go back to the kernel, or the memory
-     * budget would not bound the size of the process. */
-    mallopt(M_MMAP_THRESHOLD, (int)(2 * BUFFERS_SMALL));
     s.front = (struct front){.turn = turn, .completed = socket_completed};
     e = thread_start(NULL, serve, NULL);
     s.started = e == 0;

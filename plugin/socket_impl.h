@@ -8,6 +8,7 @@
 #include "common/nbd/inbox.h"
 #include "common/nbd/negotiate.h"
 #include "common/nbd/status.h"
+#include "plugin/allowance.h"
 #include "plugin/front.h"
 
 enum connection_phase {
@@ -30,10 +31,7 @@ struct connection {
     uint64_t asked_ms;  /* since when an option waits for the LUN; 0: none */
     struct request_export export;
 
-    size_t bytes;        /* of allowance.h; 0: it has no request */
-    size_t recent_bytes; /* of that, for requests of this period */
-    unsigned period;
-    uint64_t period_ms;    /* when it began */
+    struct allowance allowance; /* its own is 0 if it has no request */
     struct job *writing;   /* its payload is not completely read; or NULL */
     struct job *sending;   /* its reply is partly queued; or NULL */
     struct jobs resumable; /* their next piece can begin */

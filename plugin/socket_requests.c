@@ -18,11 +18,8 @@
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "lun/buffers.h"
-#include "plugin/allowance.h"
 #include "plugin/socket_impl.h"
 
-/* After this time a request counts as waiting, and younger ones pass it. */
-#define RECENT_MS 500
 /* Of a read that is sent in chunks: a client that stops reading keeps it. */
 #define CHUNK_MAX (4U << 20)
 
@@ -34,13 +31,13 @@ struct job {
     size_t room;     /* bytes of its buffer */
     uint32_t at;     /* bytes of the request before the present piece */
     bool trial;      /* the pieces are read, but not sent yet */
-    unsigned period; /* c->period when it began */
+    unsigned period; /* of allowance_take */
     int error;
     STAILQ_ENTRY(job) entry; /* in c->resumable */
 };
 
 static struct buffers buffers;
-static size_t all_bytes, all_recent_bytes;
+static struct allowance_pool pool;
 
 /* ---- memory -------------------------------------------------------------- */
 
@@ -61,45 +58,28 @@ room_for(const struct connection *c, const struct nbd_request *r)
     return has_payload(r) ? r->count : 0;
 }
 
-static size_t
-grant(const struct connection *c, size_t room)
-{
-    const struct allowance a = {all_bytes, c->bytes, c->recent_bytes,
-                                all_recent_bytes};
-
-    return allowance_grant(&a, room > 0 ? room : 1, c->export.block_size);
-}
-
 /* More requests would not help a client that reads no replies, nor one whose
  * host has no route. */
-static bool
-begin_period(struct connection *c)
+static size_t
+grant(struct connection *c, size_t room)
 {
-    uint64_t now_ms = clock_ms();
+    struct allowance *a = &c->allowance;
+    size_t got = allowance_grant(a, room, c->export.block_size);
 
-    if (now_ms < c->period_ms + RECENT_MS || !STAILQ_EMPTY(&c->replies) ||
-        gate_is_held(router_gate(c->front->router)))
-        return false;
-    c->period++;
-    c->period_ms = now_ms;
-    all_recent_bytes -= c->recent_bytes;
-    c->recent_bytes = 0;
-    return true;
+    if (got == 0 && STAILQ_EMPTY(&c->replies) &&
+        !gate_is_held(router_gate(c->front->router)) &&
+        allowance_age(a, clock_ms()))
+        got = allowance_grant(a, room, c->export.block_size);
+    return got;
 }
 
 static void
 free_job(struct job *j)
 {
     struct connection *c = j->c;
-    size_t bytes = allowance_charge(j->room);
 
     buffers_put(&buffers, j->r.r.request.data, j->room);
-    c->bytes -= bytes;
-    all_bytes -= bytes;
-    if (j->period == c->period) {
-        c->recent_bytes -= bytes;
-        all_recent_bytes -= bytes;
-    }
+    allowance_give(&c->allowance, j->room, j->period);
     if (c->writing == j)
         c->writing = NULL;
     free(j);
@@ -269,6 +249,7 @@ socket_init(struct connection *c)
     c->statuses =
         (struct status_queue){.find = find_extents, .wake = wake, .opaque = c};
     STAILQ_INIT(&c->statuses.asked);
+    c->allowance.pool = &pool;
     STAILQ_INIT(&c->replies);
     STAILQ_INIT(&c->postponed);
     STAILQ_INIT(&c->resumable);
@@ -348,12 +329,11 @@ static bool
 take(struct connection *c, const struct nbd_request *r)
 {
     int error = request_check(r, &c->export);
-    size_t wanted = error ? 0 : room_for(c, r), room = grant(c, wanted);
+    size_t wanted = error ? 0 : room_for(c, r);
+    size_t room = grant(c, wanted > 0 ? wanted : 1);
     struct job *j;
     char *data;
 
-    if (room == 0 && begin_period(c))
-        room = grant(c, wanted);
     if (room == 0)
         return false;
     if (wanted == 0 || !has_payload(r))
@@ -372,14 +352,8 @@ take(struct connection *c, const struct nbd_request *r)
     j->room = room;
     j->trial = r->type == NBD_CMD_READ && !is_last_piece(j) &&
                !request_allows_chunks(r, &c->export);
-    j->period = c->period;
+    j->period = allowance_take(&c->allowance, room, clock_ms());
     j->r.r.request.data = data;
-    if (c->recent_bytes == 0)
-        c->period_ms = clock_ms();
-    c->bytes += allowance_charge(room);
-    c->recent_bytes += allowance_charge(room);
-    all_bytes += allowance_charge(room);
-    all_recent_bytes += allowance_charge(room);
     inbox_take(&c->inbox, r, data);
     begin_piece(j);
     return true;

@@ -14,16 +14,17 @@
 
 /* A new client sends requests that all wait.  returns: how many ran whole */
 static unsigned
-fill(struct allowance *a, size_t room)
+fill(struct allowance_pool *pool, size_t room)
 {
+    struct allowance a = {.pool = pool};
     unsigned whole = 0;
 
-    a->own = 0;
-    for (size_t got; (got = allowance_grant(a, room, 512)) > 0;) {
-        a->all += allowance_charge(got);
-        a->own += allowance_charge(got);
+    for (size_t got; (got = allowance_grant(&a, room, 512)) > 0;) {
+        allowance_take(&a, got, 1);
+        assert_true(allowance_age(&a, 1000));
         whole += got == room;
     }
+    assert_true(a.own > 0);
     return whole;
 }
 
@@ -31,28 +32,28 @@ static void
 test_all_requests_of_a_block_device_fit(void **state)
 {
     (void)state;
-    assert_true(fill(&(struct allowance){0}, 256 * KIB) >= 128);
-    assert_int_equal(fill(&(struct allowance){0}, 32 * MIB), 1);
+    assert_true(fill(&(struct allowance_pool){0}, 256 * KIB) >= 128);
+    assert_int_equal(fill(&(struct allowance_pool){0}, 32 * MIB), 1);
 }
 
+/* A small buffer counts four times. */
 static void
 test_every_client_gets_a_buffer_and_memory_stays_bounded(void **state)
 {
-    struct allowance a = {0};
+    struct allowance_pool pool = {0};
 
     (void)state;
-    for (unsigned i = 0; i < 256; i++) {
-        fill(&a, 32 * MIB);
-        assert_true(a.own > 0);
-        assert_true(a.all <=
-                    ALLOWANCE_ALL + i * allowance_charge(ALLOWANCE_PIECE));
+    for (size_t i = 0; i < 256; i++) {
+        fill(&pool, 32 * MIB);
+        assert_true(pool.bytes <= ALLOWANCE_ALL + i * 4 * ALLOWANCE_PIECE);
     }
 }
 
 static void
 test_a_piece_is_never_smaller_than_a_block(void **state)
 {
-    const struct allowance a = {.all = ALLOWANCE_ALL};
+    struct allowance_pool pool = {.bytes = ALLOWANCE_ALL};
+    const struct allowance a = {.pool = &pool};
 
     (void)state;
     assert_int_equal(allowance_grant(&a, MIB, 512), ALLOWANCE_PIECE);
@@ -62,12 +63,28 @@ test_a_piece_is_never_smaller_than_a_block(void **state)
 static void
 test_a_busy_client_waits_for_its_own_requests(void **state)
 {
-    struct allowance a = {.all = 8 * MIB, .own = 8 * MIB, .recent = 8 * MIB};
+    struct allowance_pool pool = {0};
+    struct allowance a = {.pool = &pool};
+    unsigned period = allowance_take(&a, 8 * MIB, 1000);
 
     (void)state;
+    assert_false(allowance_age(&a, 1499));
     assert_int_equal(allowance_grant(&a, MIB, 512), 0);
-    a.recent = 0;
+    assert_true(allowance_age(&a, 1500));
     assert_int_equal(allowance_grant(&a, MIB, 512), MIB);
+    allowance_give(&a, 8 * MIB, period);
+    assert_int_equal(pool.bytes + pool.recent + a.own + a.recent, 0);
+}
+
+static void
+test_memory_that_waiting_requests_hold_is_not_waited_for(void **state)
+{
+    struct allowance_pool pool = {.bytes = ALLOWANCE_ALL};
+    struct allowance a = {.pool = &pool};
+
+    (void)state;
+    allowance_take(&a, 4 * KIB, 1);
+    assert_in_range(allowance_grant(&a, MIB, 512), 1, ALLOWANCE_PIECE);
 }
 
 int
@@ -79,6 +96,8 @@ main(void)
             test_every_client_gets_a_buffer_and_memory_stays_bounded),
         cmocka_unit_test(test_a_piece_is_never_smaller_than_a_block),
         cmocka_unit_test(test_a_busy_client_waits_for_its_own_requests),
+        cmocka_unit_test(
+            test_memory_that_waiting_requests_hold_is_not_waited_for),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
