@@ -254,6 +254,21 @@ print_peer_with_history(FILE *f, const json_t *p)
 }
 
 static void
+print_clients(FILE *f, const json_t *socket, const json_t *vhost)
+{
+    if (json_integer_value(json_object_get(socket, "refused")) > 0) {
+        print_label(f, "socket", "");
+        print(f, socket, "connections {connections}, refused {refused}\n");
+    }
+    if (vhost) {
+        print_label(f, "vhost", "");
+        print(f, vhost,
+              "{path}: VM process {vm_pid}, queues {queues}, broken "
+              "{broken_queues}\n");
+    }
+}
+
+static void
 print_plugin(FILE *f, const json_t *s)
 {
     print(f, s, "plugin lun {lun} client {client}: ");
@@ -263,6 +278,7 @@ print_plugin(FILE *f, const json_t *s)
           "queued {held} (oldest {oldest_held_ms} ms), in flight {inflight} "
           "(oldest {oldest_inflight_ms} ms), longest stall "
           "{longest_stall_ms} ms\n");
+    print_clients(f, json_object_get(s, "socket"), json_object_get(s, "vhost"));
     print_lun(f, json_object_get(s, "lun_status"));
     field_each(f, json_object_get(s, "peers"), print_peer);
     print_process(f, s);

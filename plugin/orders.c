@@ -8,6 +8,7 @@
 #include "common/control/control.h"
 #include "plugin/route/router.h"
 #include "plugin/socket.h"
+#include "plugin/vhost/vhost.h"
 
 static unsigned
 reply_error(json_t **reply, unsigned status, const char *text)
@@ -99,6 +100,7 @@ orders_handle(void *opaque, const char *method, const char *path,
             return reply_error(reply, 405, "status requires GET");
         *reply = router_status(o->router);
         json_object_set_new(*reply, "socket", socket_status());
+        json_object_set_new(*reply, "vhost", vhost_status());
         return *reply ? 200 : reply_error(reply, 500, "out of memory");
     }
     if (is_order(path)) {

@@ -4,6 +4,7 @@
 
 #include <nbdkit-plugin.h>
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,23 +27,107 @@ set_once(char **to, const char *key, const char *value)
     return *to ? 0 : -1;
 }
 
-int
-parameters_set(struct parameters *p, const char *key, const char *value)
+static int
+set_path(char **to, const char *key, const char *value)
+{
+    char *path = nbdkit_absolute_path(value);
+    int r = path ? set_once(to, key, path) : -1;
+
+    free(path);
+    return r;
+}
+
+static int
+set_range(struct parameters *p, const char *key, const char *value)
+{
+    struct range *r = &p->range;
+    int64_t n = nbdkit_parse_size(value);
+    bool twice;
+
+    if (n < 0)
+        return -1;
+    if (strcmp(key, "vhost-offset") == 0) {
+        twice = p->has_offset;
+        p->has_offset = true;
+        r->offset = (uint64_t)n;
+    } else if (n == 0) {
+        nbdkit_error("%s= must not be 0", key);
+        return -1;
+    } else if (strcmp(key, "vhost-size") == 0) {
+        twice = r->size != 0;
+        r->size = (uint64_t)n;
+    } else {
+        twice = r->partition != 0;
+        r->partition = n < INT_MAX ? (unsigned)n : INT_MAX;
+    }
+    if (twice)
+        nbdkit_error("%s= was given twice", key);
+    return twice ? -1 : 0;
+}
+
+static int
+set(struct parameters *p, const char *key, const char *value)
 {
     if (strcmp(key, "lun") == 0)
         return set_once(&p->lun_name, key, value);
     if (strcmp(key, "client") == 0)
         return set_once(&p->client, key, value);
-    if (strcmp(key, "config") == 0 || strcmp(key, "socket") == 0) {
-        char **to = strcmp(key, "config") == 0 ? &p->file : &p->socket;
-        char *path = nbdkit_absolute_path(value);
-        int r = path ? set_once(to, key, path) : -1;
-
-        free(path);
-        return r;
-    }
+    if (strcmp(key, "config") == 0)
+        return set_path(&p->file, key, value);
+    if (strcmp(key, "socket") == 0)
+        return set_path(&p->socket, key, value);
+    if (strcmp(key, "vhost") == 0)
+        return set_path(&p->vhost, key, value);
+    if (strcmp(key, "vhost-offset") == 0 || strcmp(key, "vhost-size") == 0 ||
+        strcmp(key, "vhost-partition") == 0)
+        return set_range(p, key, value);
     nbdkit_error("unknown parameter '%s': see nbdkit detour --help", key);
     return -1;
+}
+
+static char *
+trim(char *text)
+{
+    size_t len = strlen(text);
+
+    while (len > 0 && strchr(" \t\r\n", text[len - 1]))
+        text[--len] = '\0';
+    return text + strspn(text, " \t");
+}
+
+/* A line that is not understood is an error: a VM might get the whole LUN. */
+static int
+set_from_file(struct parameters *p, const char *file)
+{
+    FILE *f = fopen(file, "re");
+    char *line = NULL;
+    size_t room = 0;
+    int r = 0;
+
+    for (unsigned n = 1; f && r == 0 && getline(&line, &room, f) >= 0; n++) {
+        char *value = trim(line), *key = strsep(&value, "=");
+
+        if (*key == '#' || (!*key && !value))
+            continue;
+        r = value ? set(p, trim(key), trim(value)) : -1;
+        if (r < 0)
+            nbdkit_error("%s:%u: expected a valid KEY = VALUE", file, n);
+    }
+    if (!f || ferror(f)) {
+        nbdkit_error("%s: %m", file);
+        r = -1;
+    }
+    free(line);
+    if (f)
+        fclose(f);
+    return r;
+}
+
+int
+parameters_set(struct parameters *p, const char *key, const char *value)
+{
+    return strcmp(key, "parameters") == 0 ? set_from_file(p, value)
+                                          : set(p, key, value);
 }
 
 /* Each line that config_load wrote is told by itself: warnings, if the file is
@@ -118,6 +203,16 @@ parameters_complete(struct parameters *p)
                      p->client);
         return -1;
     }
+    if ((p->has_offset || p->range.size || p->range.partition) && !p->vhost) {
+        nbdkit_error("vhost-offset=, vhost-size= and vhost-partition= need "
+                     "vhost=; for NBD, use nbdkit's offset filter");
+        return -1;
+    }
+    if (p->range.partition && (p->has_offset || p->range.size)) {
+        nbdkit_error("vhost-partition= cannot be used with vhost-offset= or "
+                     "vhost-size=");
+        return -1;
+    }
     if (load_config(p) < 0)
         return -1;
     p->lun = config_lun(p->config, p->lun_name);
@@ -141,5 +236,6 @@ parameters_fini(struct parameters *p)
     free(p->lun_name);
     free(p->file);
     free(p->socket);
+    free(p->vhost);
     free(p->client);
 }

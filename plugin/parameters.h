@@ -8,10 +8,14 @@
 #define DETOUR_PLUGIN_PARAMETERS_H
 
 #include "common/config/config.h"
+#include "plugin/vhost/range.h"
 
 struct parameters {
     char *lun_name, *file, *client; /* as given; NULL: not */
     char *socket;                   /* absolute; NULL: not given */
+    char *vhost;                    /* likewise */
+    struct range range;             /* of the vhost-user disk */
+    bool has_offset;
     /* after parameters_complete; client is set then as well */
     struct config *config;
     const struct config_lun *lun; /* of config */

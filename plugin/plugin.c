@@ -26,6 +26,7 @@
 #include "common/memory.h"
 #include "common/scoped.h"
 #include "common/control/control.h"
+#include "common/control/unix_socket.h"
 #include "lun/error.h"
 #include "plugin/clients.h"
 #include "plugin/door.h"
@@ -40,6 +41,7 @@
 #include "plugin/selinux.h"
 #include "plugin/socket.h"
 #include "plugin/ublk.h"
+#include "plugin/vhost/vhost.h"
 
 /* -D detour.log=1: debug lines too */
 NBDKIT_DLL_PUBLIC int detour_debug_log;
@@ -73,7 +75,12 @@ detour_config_complete(void)
     "config=FILE   the configuration; default " CONFIG_DEFAULT_FILE "\n"       \
     "client=NAME   distinguishes plugins that serve one LUN on one host;\n"    \
     "              default 'main'\n"                                           \
-    "socket=PATH   also serve NBD on this Unix socket, from an event loop"
+    "socket=PATH   also serve NBD on this Unix socket, from an event loop\n"   \
+    "vhost=PATH    also serve one VM by vhost-user-blk on this socket\n"       \
+    "vhost-partition=N  give that VM only this partition\n"                    \
+    "vhost-offset=BYTES  or a range that begins here\n"                        \
+    "vhost-size=BYTES  and has this size\n"                                    \
+    "parameters=FILE  more parameters, one KEY = VALUE per line"
 
 static void
 detour_dump_plugin(void)
@@ -192,8 +199,9 @@ choose_socket(void)
 {
     const char *path = getenv("DETOUR_SOCKET"), *bypassed = bypassed_option();
 
-    if (parameters.socket && bypassed) {
-        nbdkit_error("socket= cannot be used with %s", bypassed);
+    if ((parameters.socket || parameters.vhost) && bypassed) {
+        nbdkit_error("%s= cannot be used with %s",
+                     parameters.vhost ? "vhost" : "socket", bypassed);
         return -1;
     }
     if (parameters.socket || bypassed || !path || !*path)
@@ -206,10 +214,7 @@ check_socket(int e)
 {
     if (e == 0)
         return 0;
-    nbdkit_error("socket=%s: %s", parameters.socket,
-                 e == -EADDRINUSE ? "another server listens there"
-                 : e == -ENOTSOCK ? "the file exists and is not a socket"
-                                  : strerror(-e));
+    nbdkit_error("socket=%s: %s", parameters.socket, unix_socket_strerror(e));
     return -1;
 }
 
@@ -286,6 +291,19 @@ listen_late(void)
 }
 
 static int
+start_fronts(void)
+{
+    const struct vhost_options opt = {parameters.vhost, parameters.client,
+                                      parameters.range};
+    int e = vhost_start(&opt);
+
+    if (e == 0)
+        return check_socket(socket_start());
+    nbdkit_error("vhost=%s: %s", parameters.vhost, strerror(-e));
+    return -1;
+}
+
+static int
 detour_after_fork(void)
 {
     struct router_options opt = {parameters.config, parameters.lun,
@@ -312,7 +330,7 @@ detour_after_fork(void)
     request_reset(router, parameters.lun->timers.queue_limit);
     /* the last one, since nbdkit exits when it cannot be had */
     if (start_ending() == 0)
-        return check_socket(socket_start());
+        return start_fronts();
     control_stop(control);
     return stop_router();
 }
@@ -326,6 +344,7 @@ detour_cleanup(void)
     ending_stop();
     control_stop(control);
     socket_stop();
+    vhost_stop();
     ublk_end();
     clients_fini();
     stop_router();

@@ -9,7 +9,8 @@ LOADED    := tests/tools/liar.c tests/tools/holdwrites.c \
              tests/tools/slowclock.c tests/tools/steppedclock.c
 TOOLS     := $(patsubst %.c,$(BUILD)/%,$(filter-out $(LOADED),\
              $(wildcard tests/tools/*.c))) $(patsubst %.c,$(BUILD)/%.so,$(LOADED))
-BENCH     := $(BUILD)/tests/bench/tls-stream $(BUILD)/tests/bench/requests
+TOOLS     += $(BUILD)/tests/vhost/nbdkit-vhost-plugin.so
+BENCH     := $(addprefix $(BUILD)/tests/bench/,tls-stream requests vhost-load)
 
 # The parts of large tools, apart from their options, for unit tests too.
 TOOL_LIBS := $(BUILD)/libblockcheck.a $(BUILD)/libarray.a
@@ -59,6 +60,13 @@ $(BUILD)/tests/tools/steppedclock.so: \
 	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread -shared \
 	  -o $@ $< -ldl
 
+# Runs in a plain nbdkit, so without a sanitizer.
+$(BUILD)/tests/vhost/nbdkit-vhost-plugin.so: $(wildcard tests/vhost/*.[ch]) \
+	  $(addprefix plugin/vhost/,guest.c virtq.c vblk.c vuser.c vuser.h)
+	@mkdir -p $(@D)
+	$(call step,CC) $(CC) $(DEFINES) -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread \
+	  -shared -o $@ $(filter %.c,$^)
+
 # Runs in a guest, so without a sanitizer.
 $(BUILD)/tests/tools/guestload: tests/tools/guestload.c
 	@mkdir -p $(@D)
@@ -72,8 +80,9 @@ $(BUILD)/tests/lab/small-vm: tests/lab/machine/small-vm.c
 	  -fno-pie -fno-stack-protector -nostdlib -static \
 	  -Wl,-Ttext-segment=0x100000 -o $@ $<
 
-$(BUILD)/tests/bench/requests: $(BUILD)/tests/bench/requests.o $(LIBS)
-	$(call step,LD) $(LINK) -o $@ $< -Wl,--start-group $(LIBS) -Wl,--end-group \
+$(BUILD)/tests/bench/vhost-load: $(BUILD)/tests/vhost/driver.o
+$(BUILD)/tests/bench/requests $(BUILD)/tests/bench/vhost-load: %: %.o $(LIBS)
+	$(call step,LD) $(LINK) -o $@ $(filter %.o,$^) -Wl,--start-group $(LIBS) -Wl,--end-group \
 	  $(call pkg_libs,$(filter-out nbdkit,$(DEPS_all)))
 
 $(BUILD)/tests/bench/%: $(BUILD)/tests/bench/%.o $(BUILD)/libcommon.a

@@ -191,3 +191,11 @@ unix_socket_remove(const struct unix_socket *u)
         close(lock);
     close(p.folder);
 }
+
+const char *
+unix_socket_strerror(int e)
+{
+    return e == -EADDRINUSE ? "another server listens there"
+           : e == -ENOTSOCK ? "the file exists and is not a socket"
+                            : strerror(-e);
+}

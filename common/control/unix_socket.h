@@ -32,6 +32,9 @@ int unix_socket_listen(struct unix_socket *u, const char *path);
  * on.  errors: -EADDRINUSE, -ENOTSOCK and others, as unix_socket_listen */
 int unix_socket_remove_stale(const char *path);
 
+/* unix_socket_strerror - the text for such a -errno. */
+const char *unix_socket_strerror(int e);
+
 /* unix_socket_is_lost - has somebody removed the file, and put none there? */
 bool unix_socket_is_lost(const struct unix_socket *u);
 

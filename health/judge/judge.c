@@ -643,7 +643,8 @@ check_units(struct bench *b)
             json_decref(c.value);
             continue;
         }
-        snprintf(source, sizeof source, "detour-plugin@%s", u->name);
+        snprintf(source, sizeof source, "%s%s",
+                 strchr(u->name, '@') ? "" : "detour-plugin@", u->name);
         snprintf(advice, sizeof advice,
                  "Start or disable the unit. Its log: journalctl -u %s",
                  source);

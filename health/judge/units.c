@@ -7,6 +7,7 @@
 #include <string.h>
 
 #define PREFIX "detour-plugin@"
+#define VHOST  "detour-vhost@"
 #define SUFFIX ".service"
 
 size_t
@@ -21,14 +22,16 @@ units_enabled(const char *sysroot, char (*names)[UNIT_NAME_MAX])
              sysroot);
     dir = opendir(path);
     while (dir && n < UNITS_MAX && (e = readdir(dir))) {
-        size_t len = strlen(e->d_name), cut = strlen(PREFIX SUFFIX);
+        bool vhost = strncmp(e->d_name, VHOST, strlen(VHOST)) == 0;
+        size_t len = strlen(e->d_name), skip = vhost ? 0 : strlen(PREFIX);
+        size_t cut = skip + strlen(SUFFIX);
 
         if (len <= cut || len - cut >= UNIT_NAME_MAX ||
-            strncmp(e->d_name, PREFIX, strlen(PREFIX)) != 0 ||
+            strncmp(e->d_name, PREFIX, skip) != 0 ||
             strcmp(e->d_name + len - strlen(SUFFIX), SUFFIX) != 0)
             continue;
         snprintf(names[n++], UNIT_NAME_MAX, "%.*s", (int)(len - cut),
-                 e->d_name + strlen(PREFIX));
+                 e->d_name + skip);
     }
     if (dir)
         closedir(dir);
@@ -36,8 +39,9 @@ units_enabled(const char *sysroot, char (*names)[UNIT_NAME_MAX])
 }
 
 bool
-units_is(const char *process, const char *instance)
+units_is(const char *process, const char *name)
 {
+    const char *instance = strchr(name, '@') ? strchr(name, '@') + 1 : name;
     static const char plugin[] = "plugin-";
     size_t len = strlen(instance), all = strlen(process);
     const char *rest = process + strlen(plugin);

@@ -10,7 +10,8 @@
 #define UNIT_NAME_MAX 128
 
 /* units_enabled - the instances of detour-plugin@.service that are enabled:
- * "vm7" of detour-plugin@vm7.service; sysroot stands before /etc, or is "".
+ * "vm7" of detour-plugin@vm7.service.  Those of detour-vhost@.service keep their
+ * prefix.  sysroot stands before /etc, or is "".
  *
  * returns: how many of names are filled, at most UNITS_MAX
  */
@@ -18,6 +19,6 @@ size_t units_enabled(const char *sysroot, char (*names)[UNIT_NAME_MAX]);
 
 /* units_is - can this process ("plugin-LUN-CLIENT") be that instance?  It names
  * the LUN, or with a drop-in of its own the client. */
-bool units_is(const char *process, const char *instance);
+bool units_is(const char *process, const char *name);
 
 #endif

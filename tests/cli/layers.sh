@@ -23,6 +23,7 @@ health/daemon   lun/ health/
 plugin/route    lun/
 plugin/io       lun/ plugin/route
 plugin          lun/ plugin/
+plugin/vhost    lun/ plugin/
 proxy           lun/
 device
 ctl/            lun/ health/ ctl/

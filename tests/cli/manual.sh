@@ -63,8 +63,10 @@ is "detour(7) names every manual page" \
 is "the runbook has one entry for each alert" \
     "$(sed -n 's/^### \(Detour\)/\1/p' docs/monitoring.md | sort)" \
     "$(sed -n 's/^ *- alert: //p' deploy/prometheus/detour.rules.yml | sort)"
+# libvirt refuses an error policy on a vhost-user disk.
 is "every libvirt disk example pauses on errors" \
-    "$(cat "${manual[@]}" deploy/examples/*.xml | tr '\n' ' ' | grep -o "<driver name=.qemu[^>]*>" |
+    "$(sed "/<disk type='vhostuser'/,/<\/disk>/d" "${manual[@]}" deploy/examples/*.xml |
+        tr '\n' ' ' | grep -o "<driver name=.qemu[^>]*>" |
         grep -v " error_policy='stop'")" ""
 check "the notes on rolling back name the key files that 0.1.0 cannot read" \
     grep -qF '/var/lib/detour/*.keys' <(sed -n '/^### Roll back/,/^#/p' NEWS.md)

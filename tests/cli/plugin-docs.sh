@@ -28,7 +28,7 @@ serve() {
 
 options() {
     sed -n '/^=head1 OPTIONS/,/^=head1 SIGNALS/p' "$page" |
-        sed -n 's/^=item B<\([a-z]*=\)>.*/\1/p' | sort
+        sed -n 's/^=item B<\([a-z-]*=\)>.*/\1/p' | sort
 }
 
 # says NAME KEY VALUE: a line of --dump-plugin
@@ -41,7 +41,7 @@ says() {
 check "the page is good POD" podchecker -warnings "$page"
 check "it renders" pod2man --errors=die "$page" "$dir/page.1"
 is "it has the parameters of --help, and no others" "$(options)" \
-    "$(grep -o '^ *[a-z]*=[A-Z]*' <<<"$help" | grep -o '[a-z]*=' | sort)"
+    "$(grep -o '^ *[a-z-]*=[A-Z]*' <<<"$help" | grep -o '[a-z-]*=' | sort)"
 version=$(sed -n 's/^detour_version=//p' <<<"$dump")
 check "it describes this version" grep -q "nbdkit-detour-plugin ${version%[~+]*}\.$" \
     "$page"

@@ -104,6 +104,8 @@ with "a VM on Ceph starts" 0 \
 with "a VM with a second disk on a socket does not" 1 "$local_disk
     <disk type='network'><source protocol=\"nbd\">
     <host transport='unix' socket='/run/vm7.sock'/></source></disk>"
+with "nor one on vhost-user" 1 \
+    "<disk type='vhostuser'><source type='unix' path='/run/vm7.vhost'/></disk>"
 with "nor one on a volume that is not active" 1 \
     "<disk type='block'><source dev='$dir/vg/lv'/></disk>"
 # Stand-ins for the kernel's view of a file system on LVM.

@@ -14,7 +14,7 @@ lab_enter "$@"
 . "$(dirname "$0")/../array/san.sh"
 
 # shellcheck disable=SC2034 # the lab reads them
-LAB_HOSTS=(a b) LAB_SOCKET=loop LAB_LUN_CONFIG=
+LAB_HOSTS=(a b) LAB_SOCKET=loop LAB_LUN_CONFIG=$'probe_timeout = 10s\nio_timeout = 10s'
 lab_up
 start_hosts
 pid=${LAB_PID[plugin-a-vm]}

@@ -92,10 +92,22 @@ start_proxy() {
 [[ ! $0 -ef $LAB_TOP/tests/fault/${0##*/} ]] || : "${LAB_SOCKET=loop}"
 
 # launch_plugin HOST [CLIENT [NBDKIT-OPTION...]] - nobody waits for it.
+# LAB_PARAMETERS: one more KEY=VALUE for the plugin.
 launch_plugin() {
     local host=$1 client=${2-vm} sock own_socket=()
     sock=$(socket "$host" "$client")
     shift $(($# < 2 ? $# : 2))
+    # LAB_SOCKET=vhost: clients get a VM with a vhost-user disk, which outlives
+    # the plugin: tests/vhost/bridge.c
+    if [[ ${LAB_SOCKET-} == vhost ]]; then
+        own_socket=("vhost=${sock%.nbd}.vhost")
+        if ! running "vhost-$host-$client"; then
+            rm -f "$sock"
+            lab_start "vhost-$host-$client" "$host" nbdkit -f -U "$sock" \
+                "$BUILD/tests/vhost/nbdkit-vhost-plugin.so" "${own_socket[@]}"
+        fi
+        sock+=.nbdkit
+    fi
     rm -f "$sock"
     kernel_forward "$host" "$sock" "$sock.nbdkit" "${sock%.nbd}.fast" \
         "$(control_socket "plugin-$host-$client")"
@@ -110,7 +122,7 @@ launch_plugin() {
     lab_start "plugin-$host-$client" "$host" "${LAB_WRAP[@]}" \
         nbdkit -f -U "$sock" "$@" "$BUILD/nbdkit-detour-plugin.so" \
         lun="$LAB_LUN" config="$LAB_DIR/$host/detour.conf" client="$client" \
-        "${own_socket[@]}"
+        "${own_socket[@]}" ${LAB_PARAMETERS:+"$LAB_PARAMETERS"}
 }
 
 # start_plugin HOST [CLIENT [NBDKIT-OPTION...]] - and wait until it listens.

@@ -72,7 +72,7 @@ libvirt_disk() {
         }' "${@:2}" | grep .
 }
 
-# libvirt_define DISK - prints the VM's definition.
+# libvirt_define DISK [ELEMENTS] - prints the VM's definition.
 #
 # QEMU 7.2 without KVM loses pages that change during a migration if the memory is
 # a multiple of 256 KiB.  libvirt rounds it to MiB, so a wrapper adds 8 KiB.
@@ -88,6 +88,7 @@ END
 <domain type='qemu'>
   <name>vm</name>
   <memory unit='MiB'>16</memory>
+  ${2-}
   <os><type arch='x86_64' machine='pc'>hvm</type>
       <kernel>$BUILD/tests/lab/small-vm</kernel></os>
   <devices>

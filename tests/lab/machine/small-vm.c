@@ -7,6 +7,7 @@
  * the round: so a migration must bring memory and disk along.  On its console:
  *
  *   round N     all of it is flushed: each word of block B is N * BLOCKS + B
+ *   sectors N   the disk has this size now
  *   wrong B     that block holds something else; it stops
  *   error B     a request has failed; it stops
  *
@@ -30,7 +31,8 @@ enum {
     QUEUE_PAGE = 8,
     QUEUE_SIZE = 12,
     NOTIFY = 16,
-    STATUS = 18
+    STATUS = 18,
+    CAPACITY = 20
 };
 enum {
     FOUND = 3,
@@ -235,6 +237,18 @@ renew(volatile uint32_t *data, uint32_t round, uint32_t block)
     }
 }
 
+static void
+watch_size(void)
+{
+    static uint32_t known;
+    uint32_t sectors;
+
+    IN(disk + CAPACITY, sectors);
+    if (sectors != known)
+        say("sectors ", sectors);
+    known = sectors;
+}
+
 void
 run(void)
 {
@@ -249,5 +263,6 @@ run(void)
         }
         ask(FLUSH, 0, 1);
         say("round ", round);
+        watch_size();
     }
 }

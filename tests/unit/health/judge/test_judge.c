@@ -348,6 +348,7 @@ test_judge_plugin_that_should_run(void **state)
     picture_units(&picture, names, 2, NOW_MS - JUDGE_UNIT_MISSING_MS);
     expect("detour-plugin@vm7", "process", NULL, NULL); /* it may be that one */
     assert_true(units_is("plugin-disk-vm7", "vm7"));
+    assert_true(units_is("plugin-disk-vm7", "detour-vhost@vm7"));
     assert_false(units_is("plugin-disk7-vm", "disk"));
     assert_false(units_is("proxy", "oxy"));
 }

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* What the two threads of the vhost-user disk share, for vhost*.c only.
+ *
+ * vhost.c answers the VM's process in a thread that never waits for the LUN or
+ * for a reload.  vhost_requests.c runs the guest's requests on an event loop. */
+#ifndef DETOUR_PLUGIN_VHOST_IMPL_H
+#define DETOUR_PLUGIN_VHOST_IMPL_H
+
+#include <pthread.h>
+
+#include "plugin/front.h"
+#include "plugin/vhost/vhost.h"
+#include "plugin/vhost/vuser.h"
+
+/* A connection.  The event loop frees it when it is closed and has no jobs. */
+struct vhost_vm {
+    LIST_ENTRY(vhost_vm) entry;
+    int fd; /* -1: closed */
+    int64_t pid;
+    bool gone; /* the guest's memory must not be touched for it any more */
+    struct flush_client *client; /* NULL until the event loop has seen it */
+    unsigned jobs;
+};
+
+struct vhost {
+    /* fixed after vhost_start */
+    struct vhost_options opt;
+    int epoll; /* edges: kicks, the bell, and the end of the connection */
+    int bell;  /* an eventfd that wakes the event loop */
+    struct front front;
+
+    pthread_mutex_t turnstile; /* a busy event loop cannot keep the lock */
+    pthread_mutex_t lock;
+    pthread_cond_t moved; /* a queue may have become idle, or a thread ended */
+    /* guarded by lock */
+    struct vblk_disk disk; /* its size is 0 until the socket exists */
+    struct vhost_vm *vm;   /* the open connection, or NULL */
+    struct vuser device;   /* of that */
+    LIST_HEAD(, vhost_vm) vms;
+};
+
+extern struct vhost vhost;
+
+static inline void
+vhost_lock(void)
+{
+    pthread_mutex_lock(&vhost.turnstile);
+    pthread_mutex_lock(&vhost.lock);
+    pthread_mutex_unlock(&vhost.turnstile);
+}
+
+static inline void
+vhost_unlock(void)
+{
+    pthread_mutex_unlock(&vhost.lock);
+}
+
+/* vhost_is_gone - has vm closed its connection, or have we?  Asks the kernel.
+ * The lock must be held. */
+bool vhost_is_gone(struct vhost_vm *vm);
+
+/* vhost_serve_requests - run the event loop until front_stop. */
+void vhost_serve_requests(void);
+
+#endif

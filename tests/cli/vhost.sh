@@ -1,0 +1,213 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# vhost=PATH, with a scripted VM.  tests/fault/libvirt-vhost.sh has a real one.
+
+# shellcheck source=tests/lib/lab.sh
+. "$(dirname "$0")/../lib/lab.sh"
+ulimit -l unlimited 2>/dev/null # then the plugin locks its memory
+lab_enter "$@"
+# shellcheck source=tests/array/san.sh
+. "$LAB_TOP/tests/array/san.sh"
+
+# shellcheck disable=SC2034 # the lab reads them
+LAB_HOSTS=(a b) LAB_LUN_CONFIG=$'probe_timeout = 10s\nio_timeout = 10s'
+lab_up
+socket=$LAB_RUN/a/vm.vhost
+plugin=(nbdkit -f -U "$LAB_RUN/a/vm.nbd" "$BUILD/nbdkit-detour-plugin.so" client=vm
+    "config=$LAB_DIR/a/detour.conf" "vhost=$socket" "parameters=$LAB_DIR/vm.conf")
+
+# serve LINE... - of the VM's file
+serve() {
+    printf '%s\n' "# a comment" "" "lun = $LAB_LUN" "$@" >"$LAB_DIR/vm.conf"
+    rm -f "$LAB_RUN/a/vm.nbd"
+    lab_start plugin-a-vm a "${LAB_WRAP[@]}" "${plugin[@]}"
+}
+refused() {
+    printf '%s\n' "lun = $LAB_LUN" "$@" >"$LAB_DIR/vm.conf"
+    rm -f "$LAB_RUN/a/vm.nbd"
+    in_host a timeout 20 "${LAB_WRAP[@]}" "${plugin[@]}" ${WITH:+"$WITH"} 2>&1
+}
+guest() {
+    python3 "$LAB_TOP/tests/cli/vhost-client.py" "$socket" "$LAB_RUN/array" "$1"
+}
+# A guest in the background says tell("now"), and waits for go_on.
+start_guest() {
+    guest "$1" >"$LAB_DIR/log/guest" 2>&1 &
+    guest=$!
+    within 30000 test -e "$LAB_RUN/a/now" || lab_failed "the guest is stuck"
+}
+go_on() {
+    rm "$LAB_RUN/a/now"
+    wait "$guest"
+    is "$1" "$?$(<"$LAB_DIR/log/guest")" 0
+}
+vhost_is() {
+    [[ $(field plugin-a-vm ".vhost.$1") == "$2" ]]
+}
+
+start_proxy a
+start_proxy b
+start_plugin b
+serve "vhost-offset = 1M" "vhost-size = 200M"
+check "reads, writes, zeroes, discards and flushes stay within the range" guest '
+vm = VM()
+assert vm.size() == 200 * MIB
+data = os.urandom(9 * MIB + 512)
+assert vm.write(4096, data) == OK and vm.read(4096, len(data)) == data
+assert vm.clear(ZEROES, 8192, 4096) == OK
+assert vm.read(4096, 12288) == data[:4096] + bytes(4096) + data[8192:12288]
+assert vm.clear(DISCARD, MIB, MIB) == OK and vm.do(FLUSH) == OK
+assert vm.write(0, b"\7" * 512) == OK
+assert vm.write(200 * MIB - 512, bytes(1024)) == IOERR
+assert vm.write(2**73 - MIB, bytes(512)) == IOERR
+assert vm.clear(ZEROES, 200 * MIB, 512) == IOERR
+assert vm.do(99) == UNSUPP
+assert vm.do(GET_ID, 0, 20) == OK and vm.ram[DATA:DATA + 3] == b"vm\0"'
+is "the range begins at its offset" "$(on_lun 256) $(on_lun 0)" "7 0"
+is "only the group may connect" "$(stat -c %a "$socket")" 660
+pid=${LAB_PID[plugin-a-vm]}
+
+start_guest '
+vm = VM()
+assert vm.do(OUT, 0, 512, MEMORY - 256) == IOERR
+vm.offer(1, [(HEADS, 16, NEXT, 3)])
+assert vm.read(0, 512) == b"\7" * 512
+other = socket.socket(socket.AF_UNIX)
+other.connect(sys.argv[1])
+assert other.recv(1) == b""
+tell("now")'
+check "status shows a broken queue" within 5000 vhost_is broken_queues 1
+check "and so does detourctl" grep "vm.vhost: VM process [0-9]*, queues 2, broken 1" \
+    <(ctl a status --long)
+is "the guest's memory is neither locked nor dumped" \
+    "$(awk '/memfd:guest/ { found = 1 } found && /^VmFlags/ {
+        print / dd/, / lo/; exit }' "/proc/$pid/smaps")" "1 0"
+go_on "bad descriptors cost a request or a queue, and a second VM is refused"
+
+check "a migration's log has every page that was written" guest '
+vm = VM()
+fd, log = shared(MEMORY // 4096 // 8)
+vm.ask(6, struct.pack("QQ", len(log), 0), fd)
+vm.tell(2, struct.pack("Q", FEATURES | LOG_ALL))
+vm.size()
+assert vm.do(IN, 0, 8192, 5 * MIB + 512) == OK
+assert vm.ask(11, struct.pack("II", 0, 0)) == struct.pack("II", 0, 1)
+pages = [p for p in range(8 * len(log)) if log[p // 8] >> p % 8 & 1]
+assert pages == [USED >> 12, HEADS >> 12, 1280, 1281, 1282], pages'
+
+check "messages are answered while a write hangs, but a queue stops after it" guest '
+vm = VM()
+array("rule name=h op=write hold=before count=1")
+vm.send(2, OUT, 0, 512)
+until(lambda: array("held h") == "1")
+vm.share_memory()
+assert vm.size() and vm.read(MIB, 512)
+vm.tell(11, struct.pack("II", 0, 0))
+assert vm.is_silent()
+array("release h")
+assert vm.hear()[0] == struct.pack("II", 0, 2) and vm.status(2) == OK'
+
+check "70 MiB of waiting writes hold up no read" guest '
+vm = VM()
+array("rule name=full op=write lba=100000-400000 sense=2/04/14")
+for n in range(1, 71):
+    vm.send(n, OUT, (60 + n) * MIB, MIB)
+assert vm.read(0, MIB)
+assert all(vm.status(n) == 255 for n in range(1, 71))'
+array forget full >/dev/null
+peak=$(awk '/^VmHWM/ { print int($2 / 1024) }' "/proc/$pid/status")
+[[ ${SANITIZE-} ]] ||
+    check "the plugin never used more than 64 MiB ($peak)" test "$peak" -le 64
+
+check "a truncated memory file ends only the connection" guest '
+vm = VM()
+array("rule name=t op=read lba=30720-30720 hold=before count=1")
+vm.send(0, IN, 14 * MIB, 512)
+until(lambda: array("held t") == "1")
+os.ftruncate(vm.fd, 0)
+array("release t")
+assert vm.s.recv(1) == b""
+assert VM().read(0, 512)'
+
+start_guest '
+vm = VM()
+tell("now")
+vm.ram[DATA:DATA + 512] = b"\11" * 512
+os.kill('"$pid"', 19)
+until(lambda: all(") T " in open(f"/proc/'"$pid"'/task/{t}/stat").read()
+                  for t in os.listdir("/proc/'"$pid"'/task")))
+vm.send(0, OUT, 8 * MIB, 512)
+vm.s.close()
+os.kill('"$pid"', 18)
+assert VM().read(8 * MIB, 512) != b"\11" * 512'
+check "a reload keeps the VM connected" ctl a --client vm reload
+go_on "a write that a dead VM left in its queue is not sent"
+
+start_guest '
+vm = VM()
+array("rule name=s op=write hold=before count=1")
+vm.ram[DATA:DATA + 512] = b"\1" * 512
+vm.send(2, OUT, 0, 512)
+until(lambda: array("held s") == "1")
+assert vm.read(MIB, 512)
+tell("now")
+vm.connect()
+assert vm.wait(2) == OK and vm.write(0, b"\2" * 512) == OK
+array("release s")
+assert vm.read(0, 512) == b"\2" * 512
+assert vm.ask(11, struct.pack("II", 0, 0)) == struct.pack("II", 0, 4)
+assert vm.index(0, USED) == 4'
+check_fails "settled waits for the VM's write" "in flight" ctl a settled --wait 1s
+kill_plugin a
+serve "vhost-offset = 1M"
+go_on "a successor resends what was in flight, once, and fences the old copy"
+is "the newer write stays" "$(on_lun 256)" 2
+
+start_guest '
+vm = VM()
+array("rule op=flush sense=3/0c/00 count=1")
+assert vm.write(0, bytes(512)) == OK
+tell("now")
+vm.connect()
+assert vm.do(FLUSH) == IOERR and vm.do(FLUSH) == OK'
+is "another client's flush fails" "$(vm 'h.flush()')" EIO
+stop_plugin a
+serve
+go_on "the VM gets that error too, also from the next plugin"
+
+stop_plugin a
+check "the socket is removed" test ! -e "$socket"
+echo 'label: gpt
+start=2048, size=2048
+start=8192, size=4096' | sfdisk --quiet --no-reread "$LAB_DIR/lun1"
+serve "vhost-partition = 2"
+check "a partition is found" guest '
+vm = VM()
+assert vm.size() == 2 * MIB and vm.write(0, b"\5" * 512) == OK'
+is "and written to" "$(on_lun 1024)" 5
+stop_plugin a
+
+check_fails "a missing partition is refused" "no such" refused "vhost-partition = 3"
+check_fails "so is a range beyond the end" "beyond the end" refused "vhost-size = 1T"
+check_fails "a misaligned one" "block size" refused "vhost-offset = 100"
+check_fails "an empty value" "vm.conf:2" refused "vhost-partition ="
+check_fails "a misspelt key" "unknown parameter" refused "vhost-partiton = 2"
+check_fails "a partition with a size" "cannot be used" refused \
+    "vhost-partition = 2" "vhost-size = 1M"
+WITH=--readonly check_fails "and an option that the VM would bypass" readonly refused
+
+stop_proxy a
+truncate -s 16M "$LAB_DIR/file"
+LAB_DEVICE[a]=$LAB_DIR/file
+LAB_FENCE=drain LAB_LUN=grows LAB_LUN_CONFIG="hosts = a" host_config a
+LAB_LUN=grows serve
+check "the VM is told when the LUN has grown" guest '
+vm = VM()
+assert vm.size() == 16 * MIB
+os.truncate("'"$LAB_DIR"'/file", 32 * MIB)
+vm.channel.settimeout(30)
+while vm.channel.recv(12) == struct.pack("III", 2, 1, 0) and vm.size() < 32 * MIB:
+    pass
+assert vm.write(31 * MIB, bytes(MIB)) == OK'
+
+lab_end
