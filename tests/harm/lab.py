@@ -133,7 +133,8 @@ class Host:
             "plugin": ["sh", "-c", 'rm -f "$0"; exec "$@"', f"{socket_path}.nbd", *sys.argv[2:],
                        "nbdkit", "-f", "-U", f"{socket_path}.nbd",
                        f"{self.product}/nbdkit-detour-plugin.so", f"lun={LUN}",
-                       f"config={self.config}", f"socket={socket_path}.fast"],
+                       f"config={self.config}", f"socket={socket_path}.fast",
+                       f"vhost={socket_path}.vhost"],
             "device": [f"{self.product}/detour-device", "--config", self.config,
                        "--socket", f"{socket_path}.nbd", LUN],
         }

@@ -13,7 +13,7 @@ import struct
 from typing import Callable
 
 from judge import BLOCK, CONTROL, History, Record, Request, pattern
-from lab import AGENT, LUN, Array, Host, Process, connect
+from lab import AGENT, BUILD, LUN, Array, Host, Process, connect
 
 BLOCKS = 2
 COMMANDS = {"read": 0, "write": 1, "flush": 3, "zero": 6}
@@ -31,6 +31,9 @@ def on_device(path: str, address: str) -> list[str]:
 FRONTS: dict[str, Callable[[Host, str], list[str]]] = {
     "fast": lambda host, at: [AGENT, "forward", at, f"{host.run_dir}/{LUN}.fast"],
     "nbdkit": lambda host, at: [AGENT, "forward", at, f"{host.run_dir}/{LUN}.nbd"],
+    "vhost": lambda host, at: ["sh", "-c", 'rm -f "$0"; exec nbdkit -f -U "$0" "$@"', at,
+                               f"{BUILD}/tests/vhost/nbdkit-vhost-plugin.so",
+                               f"vhost={host.run_dir}/{LUN}.vhost"],
     "device": lambda host, at: on_device(f"/dev/detour/{LUN}", at),
     CONTROL: lambda host, at: on_device(os.environ["KERNEL_DEVICE"], at),
 }
@@ -157,8 +160,8 @@ class VM:
     async def write(self, block: Block, plain: bool = False) -> None:
         self.check_lun(block)
         dice = 1 if plain or block.held is not None else self.dice.random()
-        # On the device, QEMU would turn FUA into a flush of its own.
-        fua = 0.1 < dice < 0.2 and self.front not in ("device", CONTROL)
+        # Elsewhere FUA would become a flush of its own.
+        fua = 0.1 < dice < 0.2 and self.front in ("fast", "nbdkit")
         version = block.send(zeroes=dice < 0.05)
         if await self.request("write" if version else "zero", block.offset,
                               pattern(block.offset, version) if version else b"",

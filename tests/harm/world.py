@@ -13,7 +13,7 @@ from lab import DIR, KERNEL, LUN, RESTART_S, Array, Host, shell, until
 from vm import BLOCKS, VM, Block
 
 PATHS, NETWORKS = ("san1", "san2"), ("net1", "net2")
-FRONTS = ["fast", "nbdkit", "device" if KERNEL else "fast"]  # of each host's VMs
+FRONTS = ["fast", "nbdkit", "device" if KERNEL else "vhost"]  # of each host's VMs
 PATIENCE_S = 90  # then the cluster counts as stuck
 # Linux uses a path again after a login timeout and a retry, and multipathd's check.
 RECOVERY_S = 15 if KERNEL else 5
@@ -269,7 +269,8 @@ class World:
     def move(self, vms: list[VM], host: Host) -> None:
         self.tell(f"{len(vms)} VMs start on {host.name}")
         for vm in vms:
-            vm.start(host, "fast" if vm.front == "device" and vm.host is not host else vm.front)
+            taken = vm.front == FRONTS[-1] and vm.host is not host  # by that host's own VM
+            vm.start(host, "fast" if taken else vm.front)
 
     def may_be_fenced(self, host: Host) -> None:
         self.allow(Allowance.FENCED, [host], TIMEOUT_S if KERNEL and not self.tas else 2)
