@@ -29,6 +29,12 @@ QEMU_JOBS=(
     4k-read-qd1=randread:4k:1:1 4k-read-qd32=randread:4k:32:1
     4k-write-qd32=randwrite:4k:32:1 128k-read-qd8=read:128k:8:1
 )
+VHOST_JOBS=(
+    4k-read-qd1=randread:4k:1:1 4k-read-qd8=randread:4k:8:1
+    4k-read-qd32=randread:4k:32:1 4k-write-qd1=randwrite:4k:1:1
+    4k-write-qd8=randwrite:4k:8:1 4k-write-qd32=randwrite:4k:32:1
+    128k-read-qd8=read:128k:8:1 128k-write-qd8=write:128k:8:1
+)
 RUN_MS=${BENCH_MS:-400}
 
 # cpu_ms PID... - CPU time that these and their children have used, ms.
@@ -87,8 +93,22 @@ run_qemu() {
     [[ $1 != device ]] || target=(-t none -i native "$DEVICE")
     qemu-img bench -f raw -c $count -d "$depth" -s $bytes -S $step \
         "${write[@]}" "${target[@]}" 2>>"$LAB_DIR/log/qemu-img" |
-        sed -n 's/^Run completed in \([0-9.]*\) .*/\1/p' |
-        jq -e --argjson n $count --argjson bytes $bytes --argjson depth "$depth" '
+        sed -n "s/^Run completed in \([0-9.]*\) .*/$count \1/p" |
+        as_fio $bytes "$depth"
+}
+
+# run_vhost SERVER RW:BS:DEPTH:1 - the same with a virtqueue as the client.
+run_vhost() {
+    local rw bs depth bytes
+    IFS=: read -r rw bs depth _ <<<"$2"
+    bytes=$((${bs%k} * 1024))
+    "$BUILD/tests/bench/vhost-load" "${VHOST[$1]}" "$rw" $bytes "$depth" "$RUN_MS" \
+        2>>"$LAB_DIR/log/vhost-load" | as_fio $bytes "$depth"
+}
+
+# as_fio BYTES DEPTH - of the requests and the seconds on standard input.
+as_fio() {
+    jq -es --argjson bytes "$1" --argjson depth "$2" '.[0] as $n | .[1] |
         {jobs: [{error: 0, write: {total_ios: 0, lat_ns: {mean: 0}},
                  read: {total_ios: $n, iops: ($n / .), bw_bytes: ($n * $bytes / .),
                         lat_ns: {mean: (. * 1e9 * $depth / $n)}}}]}' \
@@ -129,7 +149,8 @@ measure() {
         server_up "$server"
     done
     for server; do # warm: buffers, connections of the plugin, certificates
-        run_fio "$server" randread:4k:4:1 || lab_failed "$server: fio fails"
+        "${CLIENT-run_fio}" "$server" randread:4k:4:1 ||
+            lab_failed "$server: the client fails"
     done
     for job in $jobs; do
         for ((round = 1; round <= ROUNDS; round++)); do

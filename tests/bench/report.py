@@ -16,6 +16,7 @@ import re
 import statistics
 import subprocess
 import sys
+from typing import Callable
 
 STACKS = ["nbdkit-tls", "qemu-tls", "stunnel"]
 DIRECT = ["qemu-native", "qemu-uring", "storage-daemon"]
@@ -145,6 +146,33 @@ def qemu_goals(goals, bench):
         goals.add(f"QEMU on the socket, 4 KiB reads at depth 32: of {what}",
                   median(bench.ratios("4k-read-qd32", "socket", other, "iops")),
                   limit, True)
+
+
+def vhost_goals(goals: Goals, bench: Bench) -> None:
+    """Shares of QEMU on the bare disk, with the socket's beside them."""
+    small = [job for job in bench.jobs if job.startswith("4k")]
+
+    def add(what: str, limit: float, jobs: list[str], field: str = "iops",
+            peer: str = "", summary: Callable[..., float] = geomean) -> None:
+        ours, socket = (
+            summary(median(bench.ratios(job, server + peer, "vm-disk", field))
+                    for job in jobs) for server in ("vhost", "vm-socket"))
+        goals.add(f"vhost-user-blk, {what}", ours, limit, field == "iops",
+                  note=f"the socket: {socket:.2f}")
+
+    add("4 KiB, geometric mean: of the bare disk", 1.0, small)
+    add("4 KiB, worst job", 0.8, small, summary=min)
+    add("4 KiB, CPU time per request", 1.0, small, "cpu_us_op")
+    add("128 KiB reads at depth 8", 0.6, ["128k-read-qd8"])
+    add("128 KiB writes at depth 8", 0.75, ["128k-write-qd8"])
+    add("redirected 4 KiB reads at depth 32", 0.5, ["4k-read-qd32"], peer="-peer")
+
+
+def added_latency(bench: Bench) -> list[str]:
+    bare = bench.median("4k-read-qd1", "vm-disk", "mean_us")
+    return ["", "Microseconds added to a 4 KiB read at depth 1: " + ", ".join(
+        f"{s} {bench.median('4k-read-qd1', s, 'mean_us') - bare:.0f}"
+        for s in bench.servers if s != "vm-disk") + "."]
 
 
 def driver_goals(goals: Goals, bench: Bench) -> None:
@@ -301,6 +329,8 @@ def page_text(result, benches, tables, goals, switches):
                   "the page cache, not compared.", ""]
         lines += bench_text(result["benches"][name], ours, tables[name],
                             others)
+        if name == "vhost":
+            lines += added_latency(result["benches"][name])
     for name in ("drivers", "multipath"):
         if guest := Bench(result["rows"], name):
             lines += guest_text(name, guest)
@@ -333,6 +363,8 @@ def judge(rows):
             ("zram", "socket", DIRECT, others),
             ("thread", "thread", ["device"], others),
             ("qemu", "socket", DIRECT, others),
+            ("vhost", "vhost", ["vm-disk"],
+             ["vm-disk", "vm-socket", "vhost-peer", "vm-socket-peer"]),
             ("redirected", "socket-peer", STACKS,
              STACKS + ["detour-peer", "socket"])]
     benches, tables, shown = {}, {}, []
@@ -348,6 +380,8 @@ def judge(rows):
         thread_goals(goals, benches["thread"])
     if "qemu" in tables:
         qemu_goals(goals, benches["qemu"])
+    if "vhost" in tables:
+        vhost_goals(goals, benches["vhost"])
     if drivers := Bench(rows, "drivers"):
         driver_goals(goals, drivers)
     if guest := Bench(rows, "multipath"):

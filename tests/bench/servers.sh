@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2034,SC2086,SC2153,SC2154,SC2317 # names shared with the others; words
 
-declare -A URI PIDS BUFFERED
+declare -A URI VHOST PIDS BUFFERED
 LOOPS=()
 DISK=
 DEVICE=
@@ -88,7 +88,9 @@ unix() {
 
 # The names "detour" and "socket" stand for nbdkit's socket and the plugin's own.
 up_plugin() { # NAME HOST
-    [[ ${LAB_PID[plugin-$2-vm]-} ]] || LAB_SOCKET=loop start_plugin "$2" vm
+    VHOST[$1]=$LAB_RUN/$2/vm.vhost
+    [[ ${LAB_PID[plugin-$2-vm]-} ]] ||
+        LAB_SOCKET=loop LAB_PARAMETERS=vhost=${VHOST[$1]} start_plugin "$2" vm
     PIDS[$1]=${LAB_PID[plugin-$2-vm]}
     URI[$1]=$(uri "$2" vm)
     [[ $1 == socket* ]] || URI[$1]+=.nbdkit
@@ -126,6 +128,14 @@ up_storage_daemon() {
         --nbd-server "addr.type=unix,addr.path=$LAB_RUN/storage-daemon.nbd,max-connections=32" \
         --export type=nbd,id=e,node-name=d,name=lun,writable=on
     URI[storage-daemon]=$(unix storage-daemon lun)
+}
+
+# up_vm NAME BLOCKDEV - QEMU's block layer behind a virtqueue, as a VM has it.
+up_vm() {
+    VHOST[$1]=$LAB_RUN/$1.vhost
+    serve "$1" qemu-storage-daemon --blockdev "node-name=d,cache.direct=on,$2" --export \
+        "type=vhost-user-blk,id=e,node-name=d,writable=on,addr.type=unix,addr.path=${VHOST[$1]}"
+    within 5000 test -S "${VHOST[$1]}" || lab_failed "$1 does not serve"
 }
 
 # It goes into the background by itself.
@@ -230,8 +240,20 @@ server_up() {
     PIDS[$1]=
     case $1 in
     device | thread) return ;; # fio itself, or in its place
-    detour | socket) up_local "$1" ;;
-    detour-peer | socket-peer) up_redirected "$1" ;;
+    detour | socket | vhost) up_local "$1" ;;
+    detour-peer | socket-peer | vhost-peer) up_redirected "$1" ;;
+    vm-disk)
+        up_vm "$1" "driver=file,filename=$DEVICE,aio=native"
+        return
+        ;;
+    vm-socket)
+        up_local "$1"
+        up_vm "$1" "driver=nbd,server.type=unix,server.path=$(socket a)"
+        ;;
+    vm-socket-peer)
+        up_redirected "$1"
+        up_vm "$1" "driver=nbd,server.type=unix,server.path=$(socket c)"
+        ;;
     qemu-native) up_qemu "$1" native ;;
     qemu-uring) up_qemu "$1" io_uring ;;
     *) "up_${1//-/_}" ;;
