@@ -41,9 +41,9 @@ assert h.objection(old[:512] + new[512:]) and h.objection(pattern(0, 1))
 assert h.objection(pattern(8192, 3)) and h.objection(pattern(8192, 0))'
 judge "a refusal excuses an error only if the control has one too" '
 ours, plain = request("a", 1, 2, 5), request(CONTROL, 1, 2, 5)
-refusals = [Refusal(("write",), 0, 3)]
-assert false(ours, plain) == 1 and false(ours, refusals=refusals) == 1
-assert false(ours, plain, refusals=refusals) == 0
+refusals = [Refusal(("write",), 0, 3, real=True)]
+assert false(ours, plain) == 1 and false(ours, refusals=[Refusal(("write",), 0, 3)]) == 1
+assert false(ours, refusals=refusals) == 0
 assert false(request("a", 4, 5, 5), request("a", 1, 2, 5, "read"), plain, refusals=refusals) == 2'
 judge "one lost cache excuses one failed flush of a VM" '
 flush = request("a", 1, 2, 5, "flush")

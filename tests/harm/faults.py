@@ -460,7 +460,7 @@ async def flush_fails(w: World, v: Host, dice: Random) -> None:
     """The array reports the loss to the next flush only, which may be detour's own."""
     peer = await served(w, v, dice, by_order=True) if dice.random() < 0.75 else None
     await w.park(w.vms + [w.control])
-    delay = dice.choice([1, 1500, 1500])
+    delay, lost_at = dice.choice([1, 1500, 1500]), w.now()
     w.tell(f"the array loses its cache, and fails one flush after {delay} ms")
     await lose_cache(w, v, *(f"rule name=report lun={lun} op=flush count=1 sense=3/11/00 "
                              f"hold=before for={delay}" for lun in (1, 2)))
@@ -468,7 +468,7 @@ async def flush_fails(w: World, v: Host, dice: Random) -> None:
     async def flush_control() -> None:
         await w.control.write(w.control.blocks[0], plain=True)
         if not await w.control.flush():
-            w.allow(Allowance.SHARED_FLUSH, [v], flush_errors=1).end = float("inf")
+            w.allow(Allowance.SHARED_FLUSH, [v], flush_errors=1).start = lost_at
 
     await asyncio.gather(flush_control(), operate(w, v, peer, dice))
     w.allow(Allowance.SLOW_ARRAY, [v], delay / 1000)

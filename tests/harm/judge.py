@@ -96,12 +96,13 @@ class Request:
 
 @dataclass
 class Refusal:
-    """For a time, the array fails these requests on both LUNs."""
+    """For a time, the array fails these requests."""
 
     kinds: tuple[str, ...]
     start: float
     end: float = math.inf
     offsets: tuple[int, ...] = ()  # empty: all
+    real: bool = False  # the same rule has failed a request of the control
 
     def covers(self, r: Request) -> bool:
         return (r.kind in self.kinds and r.start <= self.end and self.start <= r.end and
@@ -137,14 +138,12 @@ class Record:
 
 def false_errors(record: Record) -> list[str]:
     failed = [r for r in record.requests if r.error]
-    real = [f for f in record.refusals
-            if any(r.host == CONTROL and f.covers(r) for r in failed)]
     spent: list[tuple[str, int]] = []  # a VM and the index of a grace
 
     def excused(r: Request) -> bool:
         if r.kind == "disconnect":
             return any(g.allowance is Allowance.RESTART and g.covers(r) for g in record.graces)
-        if any(f.covers(r) for f in real):
+        if any(f.real and f.covers(r) for f in record.refusals):
             return True
         for i, g in enumerate(record.graces):
             if r.kind == "flush" and g.covers(r) and spent.count((r.vm, i)) < g.flush_errors:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """The array and the hosts of a running lab (lab.sh), as Python objects."""
 import asyncio
+import glob
 import json
 import os
 import signal
@@ -112,6 +113,7 @@ class Host:
         self.environment: list[str] = []
         self.services: dict[str, Process] = {}  # those that should be running
         self.processes: list[Process] = []
+        self.schedstat, self.waited_ns = "", 0
 
     def address(self, port: int) -> str:
         """Where a program of this host can listen for the test."""
@@ -180,6 +182,22 @@ class Host:
         """The serving peer's name, or the phase."""
         route = (await self.status() or {"route": {"phase": "silent"}})["route"]
         return str(route["peer"] if route["phase"] == "redirected" else route["phase"])
+
+    def lateness(self) -> float:
+        """How long its kernel has waited for a processor since the last call, in seconds.
+
+        Twice that of the kernel's own thread, which takes turns with those of its programs."""
+        try:
+            if not self.schedstat:
+                with open(max(glob.glob(f"{DIR}/kernel-{self.name}/*/pid"),
+                              key=os.path.getmtime)) as f:
+                    self.schedstat = f"/proc/{int(f.read())}/schedstat"
+            with open(self.schedstat) as f:
+                before, self.waited_ns = self.waited_ns, int(f.read().split()[1])
+        except (OSError, ValueError):  # it is off
+            self.schedstat, self.waited_ns = "", 0
+            return 0
+        return 2 * (self.waited_ns - before) / 1e9 if before else 0
 
     async def power_off(self) -> None:
         self.services.clear()

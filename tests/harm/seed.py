@@ -50,8 +50,9 @@ async def supervise(w: World, game: asyncio.Task[None]) -> None:
     while not game.done() and not w.crashes:
         due = w.now() + 0.05
         await asyncio.sleep(0.05)
-        if w.now() > due + 0.02:
-            w.record.pauses.append((due, w.now()))
+        late = max([w.now() - due] + [h.lateness() for h in w.hosts if h.has_kernel])
+        if late > 0.02:
+            w.record.pauses.append((w.now() - late, w.now()))
         for host in w.hosts:
             w.crashes += [f"{name} of {host.name} exited with {process.popen.returncode}"
                           for name, process in host.services.items()

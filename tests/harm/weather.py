@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """Faults of the array itself.  They hit the control too, and end by themselves."""
 import asyncio
+import dataclasses
+import math
 from random import Random
 from typing import Any, Callable, Coroutine
 
-from judge import Allowance, Refusal
+from judge import CONTROL, Allowance, Refusal
 from world import World
 
 DATA = ("read", "write", "flush", "same", "unmap")
@@ -24,7 +26,23 @@ async def lasts(w: World, text: str, seconds: float, *rules: str) -> None:
 
 
 async def refuses(w: World, refusal: Refusal, text: str, seconds: float, *rules: str) -> None:
+    def failed(f: Refusal, control: bool) -> bool:
+        return any(r.error and f.covers(r) and (r.host == CONTROL) == control
+                   for r in w.record.requests)
+
+    async def ask_control() -> None:
+        """Other faults may have kept the control from meeting this one."""
+        again = dataclasses.replace(refusal, start=w.now(), end=math.inf)
+        if failed(refusal, False) and not failed(refusal, True):
+            await w.park([w.control])
+            w.resume([w.control])
+            await lasts(w, f"{text}, for the control", seconds, *(f"lun=2 {r}" for r in rules))
+        refusal.real = failed(refusal, True) or failed(again, True)
+        if refusal.real and "flush" in refusal.kinds:
+            w.allow(Allowance.SHARED_FLUSH, w.hosts, flush_errors=1).start = refusal.start
+
     w.record.refusals.append(refusal)
+    w.undo.insert(0, ask_control)
     await lasts(w, text, seconds, *rules)
     refusal.end = w.now()
 

@@ -126,6 +126,8 @@ class World:
         self.counts["failbacks"] += len(self.redirected)
         self.redirected.clear()
         await self.park(self.vms + [self.control])
+        flushed = asyncio.gather(*(vm.flush() for vm in self.vms))
+        await self.expect("the VMs' flushes complete", flushed.done)
         self.resume(self.vms + [self.control])
         for grace in self.open_graces:
             grace.end = min(grace.end, self.now())
