@@ -67,8 +67,12 @@ unjam() {
 
 # boot HOST - power_on, without waiting.
 boot() {
-    if has_kernel "$1"; then kernel_boot "$1"; else machine_up "$1" san1 san2 net1 net2; fi &&
-        mkdir -p "$LAB_RUN/$1"
+    mkdir -p "$LAB_RUN/$1"
+    if has_kernel "$1"; then
+        kernel_boot "$1"
+    else # it gets new MAC addresses
+        machine_up "$1" san1 san2 net1 net2 && ip -all netns exec ip neigh flush all
+    fi
 }
 
 # A slow local disk would be a fault that the control does not have.
