@@ -14,7 +14,7 @@ from typing import Any, Callable, Coroutine
 import weather
 from judge import BLOCK, Allowance
 from lab import KERNEL, LUN, Host, shell, until
-from world import NETWORKS, PATHS, RECOVERY_S, TIMEOUT_S, Stuck, Trap, World
+from world import NETWORKS, PATHS, RECOVERY_S, Stuck, Trap, World
 
 Episode = Callable[[World, Host, Random], Coroutine[Any, Any, None]]
 EPISODES: dict[str, Episode] = {}
@@ -119,10 +119,10 @@ async def key_lost(w: World, v: Host, dice: Random) -> None:
     the array has accepted are held."""
     trap = Trap(w, w.on(v))
     await trap.hold(v, control_too=True)
-    w.allow(Allowance.MUST_REGISTER, w.hosts, TIMEOUT_S if KERNEL and not w.tas else 2)
     answer = dice.choice(["hold=before for=3000", "response=0301"])
-    w.tell(f"the array forgets its keys; logins of {v.name}: {answer}")
-    w.array.say(f"rule name=login first=yes op=login {v.initiator} {answer}", "lose keys")
+    w.tell(f"logins of {v.name}: {answer}")
+    w.array.say(f"rule name=login first=yes op=login {v.initiator} {answer}")
+    w.lose_keys()
     w.undo.append(lambda: w.array.say("forget login"))
     if dice.random() < (0.7 if KERNEL else 0.2):
         await asyncio.sleep(dice.uniform(0, 2))
@@ -509,7 +509,7 @@ async def cold_start(w: World, v: Host, dice: Random) -> None:
     w.tell(f"all plugins and proxies get {number.name}")
     await asyncio.gather(*(h.stop(s, number) for h in w.hosts for s in ("plugin", "proxy")))
     if dice.random() < 0.5:
-        await weather.lost_keys(w, dice, 0)
+        w.lose_keys()
     for host in dice.sample(w.hosts, len(w.hosts)):
         await asyncio.sleep(0.3)
         host.start()

@@ -120,9 +120,7 @@ async def bad_blocks(w: World, dice: Random, seconds: float) -> None:
 
 
 async def lost_keys(w: World, dice: Random, seconds: float) -> None:
-    w.tell("the array forgets its keys")
-    w.allow(Allowance.MUST_REGISTER, w.hosts, 2)
-    w.array.say("lose keys")
+    w.lose_keys()
 
 
 async def sick_port(w: World, dice: Random, seconds: float) -> None:

@@ -274,8 +274,20 @@ class World:
             taken = vm.front == FRONTS[-1] and vm.host is not host  # by that host's own VM
             vm.start(host, "fast" if taken else vm.front)
 
+    def registers_in(self) -> float:
+        """A host first waits for its commands, also for those that another host aborted."""
+        return TIMEOUT_S if KERNEL and not self.tas else 2
+
     def may_be_fenced(self, host: Host) -> None:
-        self.allow(Allowance.FENCED, [host], TIMEOUT_S if KERNEL and not self.tas else 2)
+        self.allow(Allowance.FENCED, [host], self.registers_in())
+
+    def lose_keys(self) -> None:
+        """The episode lasts until the LUN RESET that follows is due."""
+        self.tell("the array forgets its keys")
+        self.allow(Allowance.MUST_REGISTER, self.hosts, self.registers_in())
+        self.array.say("lose keys")
+        due = self.now() + 6
+        self.undo.insert(0, lambda: asyncio.sleep(due - self.now()))
 
 
 class Trap:
