@@ -72,7 +72,7 @@ DEPS_all     := $(sort $(DEPS_common) $(DEPS_lun) $(DEPS_health) \
                 $(DEPS_plugin) $(DEPS_proxy) $(DEPS_device))
 # The oldest versions that will do, as in deploy/rpm/detour.spec.in.
 MINIMUM      := 'libcurl >= 7.66' 'libmicrohttpd >= 0.9.71' 'libnbd >= 1.12' \
-                'liburing >= 2.2' 'nbdkit >= 1.30' 'openssl >= 3.0' \
+                'liburing >= 2.3' 'nbdkit >= 1.30' 'openssl >= 3.0' \
                 'jansson >= 2.11' 'gnutls >= 3.6'
 
 WITHOUT_DEPS := clean help format shellcheck deps deb rpm dist

@@ -56,8 +56,8 @@ refuses "the proxy" unshare --map-root-user --net "$dir/build/detour-proxy" --co
 refuses "detourctl check" "$dir/build/detourctl" --config "$dir/detour.conf" check
 
 check_fails "ISCSI=1 insists on the library" 'libraries are missing' build ISCSI=1 all
-sed 's/^Version:.*/Version: 2.1/' "$dir/pc/liburing.pc" >"$dir/old/liburing.pc"
-check_fails "a library that is too old is named" 'too old.*liburing >= 2.2' build all
+sed 's/^Version:.*/Version: 2.2/' "$dir/pc/liburing.pc" >"$dir/old/liburing.pc"
+check_fails "a library that is too old is named" 'too old.*liburing >= 2.3' build all
 is "the spec file states the Makefile's minimum versions" \
     "$(sed -n 's/^BuildRequires: *pkgconfig(\(.*\)) >= /\1 >= /p' deploy/rpm/detour.spec.in | sort)" \
     "$(grep -o "'[a-z]* >= [0-9.]*'" Makefile | tr -d "'" | sort)"
