@@ -110,6 +110,7 @@ GHOSTS    := $(wildcard tests/fault/ghost-*.sh)
 SEAMED    := $(GHOSTS) tests/fault/drain-limit.sh tests/fault/restart-points.sh \
 	     tests/fault/plugin-deaths.sh tests/fault/ublk.sh \
 	     tests/fault/ublk-deaths.sh tests/fault/libvirt-device.sh tests/fault/harm.sh \
+	     tests/fault/libvirt-apparmor.sh tests/fault/selinux.sh \
 	     $(wildcard tests/lab/*.sh tests/fault/kernel-*.sh)
 .PHONY: rules ghosts
 rules:

@@ -7,5 +7,6 @@ top=$(realpath "$(dirname "$0")/../..")
 command -v secilc >/dev/null || { echo "secilc is not installed" && exit 77; }
 policy=${TMPDIR:-/tmp}/policy
 secilc --output="$policy" --filecontext=/dev/null "$top/tests/lab/inside/selinux.cil" || exit 1
-export LAB_SCENARIOS=selinux BOOT_OPTIONS=security=selinux LAB_FILES=$policy:/lab/policy
+export LAB_SCENARIOS=selinux BOOT_OPTIONS=security=selinux LAB_FILES=$policy:/lab/policy \
+    LAB_OURS=tests/vhost/nbdkit-vhost-plugin.so
 exec bash "$top/tests/lab/one-guest.sh"
