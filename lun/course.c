@@ -1,30 +1,23 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The steps of a request.
+/* The steps of a request.  Only the LUN's final answer fails it.
  *
- *   in      event                                        leaves     then
- *   --      -----                                        ------     ----
- *   ENTER   ENTERED                                                 SEND
- *   ENTER, SEND  NO_ROOM                                 yes        ENTER
- *   SEND    STOPPED                                      yes        ENTER
- *   SEND    GIVEN_UP                                     dirty (1)  ENTER
- *   SEND    CAME, without an error, not the last piece              SEND
- *   SEND    CAME, a zero is not supported: write zeroes             SEND
- *   SEND    CAME, an error that may be a flush's                    LOOK
- *   SEND    CAME, a doubtful local error, nothing in flight         LOOK
- *   LOOK    CAME, the paths work: the error is the request's        SEND, DONE
- *   ENTER   ENTERED, after proxies cut it again and again           DONE
- *   SEND, LOOK  CAME, else: whose error is it?
- *             none, or the LUN's, or the request is wrong           DONE
- *             we were fenced                             dirty (1)  ENTER
- *             the path's, or the peer's                  dirty (1)  ENTER
- *             doubtful, again and again                  dirty (1)  DONE
- *             a conflict, again and again                yes        DONE
+ *   result of a command                  then
+ *   -------------------                  ----
+ *   success                              the next piece, or DONE
+ *   an error that dm-multipath passes up DONE
+ *   a target failure (EREMOTEIO)         LOOK: the test blocks may get it too,
+ *                                        and then on this host alone
+ *   EIO, and nothing is left in flight   LOOK: do the paths work?
+ *   no final answer (-EBUSY)             it waits alone, and is sent again
+ *   a path error, a conflict, a broken   the route is left, and it is sent on
+ *   session                              the next one
  *
- *   (1) if it writes, and has not provably ended.  Leaving for an error is told
- *       to the router, but for a peer's doubtful one: that peer is asked again.
+ * A request waits outside the route, so it delays no failover or failback, and
+ * takes no room in a proxy.  A write leaves its route dirty unless it has
+ * provably ended.
  *
- * A proxy sends nothing twice.  It answers an error as soon as its paths have
- * proved to work, and closes the connection in place of leaving the route.
+ * A proxy leaves the waiting to its client.  It closes the connection in place
+ * of leaving the route.
  */
 #include "lun/course.h"
 
@@ -33,23 +26,24 @@
 #include "common/rules.h"
 #include "lun/error.h"
 
-/* An EIO may be the LUN's word or that of paths that die.  A peer's counts for
- * more, since its proxy reads a test block before it says so: it is
- * believed the second time, or after one of our own paths.  Without a peer our
- * own paths are believed after this many tries, each of them on a route that
- * was opened anew, which a probe that succeeded goes before. */
-#define DOUBTS_MAX      5
-#define DOUBTS_MAX_PEER 2
-/* On dm-multipath a request that the array fails with EIO fails every path that
- * it is tried on, so a proxy closes the session instead of answering.  Such a
- * request must not go round the cluster for ever.  These cuts count as doubts
- * once the request has met an EIO itself; otherwise it may have this many. */
-#define CUTS_MAX 8
-/* Each reservation conflict makes the host that sent the request register
- * again, which pauses all of its VMs.  If that does not help, the request
- * fails, as it does at once in Linux.  The budget is far above what real fences
- * cost one request. */
-#define CONFLICTS_MAX 20
+/* A request without a final answer pauses for an eighth of the time that it has
+ * waited, within these bounds. */
+#define PAUSE_MIN_MS 50
+#define PAUSE_MAX_MS 2000
+
+/* On dm-multipath, a request that the array always fails with a path error
+ * takes every path down, on each host that sends it.  One that always conflicts
+ * makes each host register again.  Such a request must not go round for ever,
+ * but any request may be in flight when routes break for other reasons.
+ *
+ * From its second broken route on, a request therefore pauses on the next one.
+ * It is a proof against the request if the route lasts for that pause, and then
+ * breaks in half that time.  Each proof doubles the pause, so no periodic fault
+ * gives two in a row.  With proofs from the start, the pauses are 0.5, 2, 6 and
+ * 16 s, and the sixth broken route fails the request. */
+#define TRIAL_MS     500
+#define TRIAL_MAX_MS 30000 /* before it is doubled */
+#define PROOFS       4
 
 void
 course_begin(struct course *c, enum lun_op op, unsigned flags, uint64_t offset,
@@ -82,9 +76,36 @@ course_answer(struct course *c, int e)
 }
 
 static void
-count_conflict(struct course *c)
+pause_for(struct course *c, struct course_step *s, uint64_t ms)
 {
-    if (++c->conflicts >= CONFLICTS_MAX)
+    leave(c, s, false);
+    if (c->waits_ms == 0)
+        c->waits_ms = c->now_ms;
+    c->resume_ms = c->now_ms + ms;
+}
+
+static void
+back_off(struct course *c, struct course_step *s)
+{
+    uint64_t ms = PAUSE_MIN_MS;
+
+    if (c->waits_ms != 0)
+        ms += (c->now_ms - c->waits_ms) / 8;
+    pause_for(c, s, ms < PAUSE_MAX_MS ? ms : PAUSE_MAX_MS);
+    s->backs_off = true;
+}
+
+/* The route has broken with the request in flight. */
+static void
+count_break(struct course *c)
+{
+    bool proof = c->steady && 2 * (c->now_ms - c->entered_ms) < c->trial_ms;
+    uint64_t ms = (uint64_t)TRIAL_MS * c->breaks++;
+
+    c->proofs = proof ? c->proofs + 1 : 0;
+    c->trial_ms = (ms < TRIAL_MAX_MS ? ms : TRIAL_MAX_MS) << c->proofs;
+    c->on_trial = ms > 0;
+    if (c->proofs == PROOFS)
         course_answer(c, -EIO);
 }
 
@@ -102,63 +123,70 @@ send_from(struct course *c, uint64_t offset)
     c->state = COURSE_SEND;
 }
 
+/* Another route gets all of the request again. */
 static void
-enter(struct course *c, const struct course_route *route)
+enter(struct course *c, struct course_step *s, const struct course_route *route)
 {
+    c->steady = route->serial != 0 && route->serial == c->route.serial;
     c->route = *route;
-    c->cuts += c->broken && route->cut_by_peer;
-    c->broken = false;
-    if (c->cuts > 0 &&
-        (c->doubts ? c->doubts + c->cuts >= DOUBTS_MAX : c->cuts >= CUTS_MAX)) {
-        course_answer(c, -EIO);
-        return;
+    c->entered_ms = c->now_ms;
+    if (!c->steady) {
+        c->piece_offset = c->offset;
+        c->writes_zeroes =
+            c->op == LUN_ZERO && !route->local && !route->can_zero;
+        c->repeated = false;
     }
-    c->writes_zeroes = c->op == LUN_ZERO && !route->local && !route->can_zero;
-    if (c->op == LUN_TRIM && !route->local && !route->can_trim)
+    if (c->on_trial)
+        pause_for(c, s, c->trial_ms);
+    else if (c->op == LUN_TRIM && !route->local && !route->can_trim)
         course_answer(c, -EOPNOTSUPP);
     else
-        send_from(c, c->offset);
+        send_from(c, c->piece_offset);
+    c->on_trial = false;
 }
 
-/* The LUN's word for an error that might have been the path's. */
-static int
-said(int e)
+/* An EIO on a route that works is believed the second time.  The first may be
+ * that of paths that have returned since. */
+static void
+repeat_once(struct course *c, struct course_step *s)
 {
-    return lun_error_class(e) == LUN_CLASS_PATH ? -EIO : e;
+    if (c->repeated || c->route.in_proxy)
+        course_answer(c, -EIO);
+    else
+        back_off(c, s);
+    c->repeated = true;
 }
 
 /* ---- on our own paths -------------------------------------------------- */
 
+static bool
+is_busy(const struct course *c, int e)
+{
+    return e == -EBUSY && c->ended;
+}
+
+static bool
+came_from_lun(int e)
+{
+    return lun_error_class(e) != LUN_CLASS_PATH && e != -EBADE;
+}
+
 static void
 judge_local(struct course *c, struct course_step *s, int e)
 {
-    if (c->lost && (c->route.in_proxy || !lun_op_writes(c->op))) {
-        s->notes = true;
-        course_answer(c, said(e));
-        return;
-    }
-    switch (lun_error_class(e)) {
-    case LUN_CLASS_OK:
-    case LUN_CLASS_LUN:
-        s->notes = true;
+    if (came_from_lun(e)) {
+        /* A wrong request may never have left the library. */
+        s->notes = lun_error_class(e) != LUN_CLASS_REQUEST;
         course_answer(c, e);
         return;
-    case LUN_CLASS_REQUEST: /* perhaps the library's own word */
-        course_answer(c, e);
-        return;
-    case LUN_CLASS_FENCED:
-        leave(c, s, !c->ended && rule_kept(RULE_UNENDED));
-        report(s, COURSE_FENCED, e);
-        count_conflict(c);
-        return;
-    case LUN_CLASS_PATH:
-        break;
     }
-    /* The route is left in any case: what failed may still take effect. */
-    leave(c, s, !c->ended);
-    report(s, COURSE_LOCAL_ERROR, e);
-    if (c->lost || (lun_error_doubtful(e) && ++c->doubts >= DOUBTS_MAX))
-        course_answer(c, -EIO);
+    if (is_busy(c, e)) {
+        back_off(c, s);
+        return;
+    }
+    leave(c, s, !c->ended && (e != -EBADE || rule_kept(RULE_UNENDED)));
+    report(s, e == -EBADE ? COURSE_FENCED : COURSE_LOCAL_ERROR, e);
+    count_break(c);
 }
 
 static void
@@ -170,48 +198,53 @@ look(struct course *c, int e, bool of_flush)
     c->state = COURSE_LOOK;
 }
 
-/* Did the request fail in a way that may be its own fault, and leave nothing in
- * flight?  Then it costs no route while the paths work. */
-static bool
-may_fail_alone(const struct course *c, int e)
-{
-    return lun_error_doubtful(e) &&
-           (c->route.in_proxy || c->op == LUN_READ ||
-            (c->route.final_errors && c->op != LUN_FLUSH));
-}
-
-/* found: what reading a test block gave */
+/* found: what reading the test blocks gave.  If they get a target failure too,
+ * it is the LUN's only once no other host has proved to do better. */
 static void
 judge_alone(struct course *c, struct course_step *s, int found)
 {
-    if (lun_error_judge(c->doubted, found) != LUN_ANSWER &&
-        !(c->route.failing && lun_error_doubtful(found)))
+    bool lun_works = came_from_lun(found) && found != -EREMOTEIO;
+
+    if (c->doubted != -EREMOTEIO && came_from_lun(found))
+        repeat_once(c, s);
+    else if (c->doubted != -EREMOTEIO || lun_works || c->route.failing)
         judge_local(c, s, c->doubted);
-    else if (c->route.in_proxy || ++c->doubts >= DOUBTS_MAX)
-        course_answer(c, -EIO);
     else
-        send_from(c, c->piece_offset);
+        back_off(c, s);
 }
 
-/* A flush has failed.  Asked again it would go well, since the device has given
- * up by then what it could not keep: so no other route is asked before it is
- * known that it was not the LUN.
- *
- * first_block: as lun_error_judge */
+/* A flush has failed with e.  The next one would succeed, because the device
+ * has given up what it could not keep.  So it is repeated only if the LUN has
+ * not failed it: if e, or found for a test block, is no answer of the LUN. */
 static void
-judge_flush(struct course *c, struct course_step *s, int e, int first_block)
+judge_flush(struct course *c, struct course_step *s, int e, int found)
 {
-    enum lun_verdict v = lun_error_judge(e, first_block);
-
-    s->doubts = first_block == LUN_NOT_READ;
-    if (v == LUN_LOOK) {
-        look(c, e, true);
-        return;
-    }
-    c->lost = v == LUN_ANSWER;
+    c->lost = came_from_lun(found);
     s->judges = true;
-    s->flush_error = c->lost ? said(e) : 0;
-    judge_local(c, s, e);
+    s->flush_error = !c->lost ? 0 : came_from_lun(e) ? e : -EIO;
+    if (!c->lost || (!c->ended && lun_op_writes(c->op)))
+        judge_local(c, s, is_busy(c, found) ? found : e);
+    if (c->lost) {
+        s->notes = !s->leaves;
+        course_answer(c, s->flush_error);
+    }
+}
+
+static void
+hear_local(struct course *c, struct course_step *s,
+           const struct course_event *ev)
+{
+    int e = ev->error;
+
+    c->ended = ev->ended;
+    s->doubts = e < 0 && ev->flush_failed;
+    if (s->doubts && !lun_error_doubtful(e))
+        judge_flush(c, s, e, e);
+    else if (s->doubts || e == -EREMOTEIO ||
+             (lun_error_doubtful(e) && (c->ended || c->op == LUN_READ)))
+        look(c, e, s->doubts);
+    else
+        judge_local(c, s, e);
 }
 
 /* ---- through a peer ---------------------------------------------------- */
@@ -230,37 +263,33 @@ judge_peer(struct course *c, struct course_step *s, int e, bool sent)
         s->doubts = s->judges = true;
         s->flush_error = e;
     }
-    if (e == -EIO) {
-        /* It came back to the proxy: no range to wait for, but a carrier to be
-         * fenced before another one takes over, as after an error of our own
-         * paths.  Unless the proxy knows that the target has answered. */
-        leave(c, s, !c->route.final_errors);
-        s->came_back = true;
-        if (c->lost || ++c->doubts >= DOUBTS_MAX_PEER)
-            course_answer(c, e);
-        return;
-    }
-    leave(c, s, e == -ENOTCONN && sent);
-    switch (e) {
-    case -ENOTCONN:
-        c->broken = sent;
+    if (e == -EIO && lun_op_writes(c->op) && !c->route.final_errors &&
+        !c->route.waits) {
+        /* An older proxy also answers a write that its kernel has given up. */
+        leave(c, s, true);
         report(s, COURSE_PEER_LOST, e);
-        return;
-    case -ESHUTDOWN:
-        report(s, COURSE_PEER_DRAINS, e);
-        return;
-    case -EBADE:
-        /* A peer on iSCSI cannot complete its other writes any more.  As a lost
-         * one it gets time to register again before it is fenced (spare.h). */
-        report(s, c->route.final_errors ? COURSE_PEER_LOST : COURSE_PEER_DRAINS,
-               e);
-        count_conflict(c);
-        return;
-    case -ENOMEM:
-        report(s, COURSE_PEER_ERROR, e);
-        return;
-    default: /* done, or an error that leaves nothing open */
+        s->came_back = true;
+        if (c->lost || c->breaks++ > 0)
+            course_answer(c, e);
+    } else if (e == -EIO && !c->lost) {
+        repeat_once(c, s);
+    } else if (e == -ENOMEM && sent && c->route.waits) {
+        back_off(c, s);
+    } else if (course_flush_lost(e) || e == 0) {
         course_answer(c, e);
+    } else {
+        /* After a conflict, a peer on iSCSI cannot complete its other writes.
+         * As a lost one it gets time to register before it is fenced. */
+        bool lost = e == -ENOTCONN || (e == -EBADE && c->route.final_errors);
+
+        leave(c, s, e == -ENOTCONN && sent);
+        report(s,
+               lost           ? COURSE_PEER_LOST
+               : e == -ENOMEM ? COURSE_PEER_ERROR
+                              : COURSE_PEER_DRAINS,
+               e);
+        if (sent && (e == -ENOTCONN || e == -EBADE))
+            count_break(c);
     }
 }
 
@@ -292,17 +321,12 @@ hear(struct course *c, struct course_step *s, const struct course_event *ev)
         send_from(c, c->piece_offset);
         return;
     }
-    c->ended = ev->ended;
     if (ev->error == 0 && next < c->offset + c->count)
         send_from(c, next);
-    else if (!c->route.local)
-        hear_peer(c, s, ev);
-    else if (ev->error < 0 && ev->flush_failed)
-        judge_flush(c, s, ev->error, LUN_NOT_READ);
-    else if (may_fail_alone(c, ev->error))
-        look(c, ev->error, false);
+    else if (c->route.local)
+        hear_local(c, s, ev);
     else
-        judge_local(c, s, ev->error);
+        hear_peer(c, s, ev);
 }
 
 /* found: what reading a test block gave, or the peer's flush; where nothing
@@ -311,7 +335,9 @@ static void
 looked(struct course *c, struct course_step *s, int found)
 {
     if (c->route.local) {
-        if (lun_error_doubtful(found) && ++c->looks < LUN_TEST_BLOCKS)
+        if ((lun_error_doubtful(found) || found == -EBUSY ||
+             found == -EREMOTEIO) &&
+            ++c->looks < LUN_TEST_BLOCKS)
             return; /* that block may be a bad one itself */
         if (c->of_flush)
             judge_flush(c, s, c->doubted, found);
@@ -328,13 +354,14 @@ course_next(struct course *c, const struct course_event *ev)
 {
     struct course_step s = {0};
 
+    c->now_ms = ev->now_ms;
     if (c->state == COURSE_LOOK) {
         looked(c, &s, ev->kind == COURSE_CAME ? ev->error : -ENOTCONN);
         return s;
     }
     switch (ev->kind) {
     case COURSE_ENTERED:
-        enter(c, &ev->route);
+        enter(c, &s, &ev->route);
         break;
     case COURSE_NO_ROOM: /* the LUN has said nothing: another may do better */
         leave(c, &s, false);

@@ -11,7 +11,7 @@
 #define COURSE_ZEROES_MAX (128u << 10)
 
 enum course_state {
-    COURSE_ENTER, /* wait at the gate for a route */
+    COURSE_ENTER, /* wait at the gate for a route, and for resume_ms */
     COURSE_SEND,  /* the next piece: send it, and wait for what comes */
     COURSE_LOOK,  /* whose error was it?  Over our own paths a test block is
                      read, a peer is asked to flush */
@@ -26,9 +26,10 @@ struct course_route {
     uint32_t test_size;      /* local: bytes of a test block */
     uint64_t max_io;         /* bytes in one piece; 0: no limit is known */
     bool can_trim, can_zero; /* of a peer */
-    bool final_errors;       /* a write that it fails is not in flight */
+    bool final_errors;       /* of a peer: as in export_info */
+    bool waits;              /* likewise */
     bool failing;            /* it fails every probe, and none is better */
-    bool cut_by_peer;        /* the last broken session was closed by a proxy */
+    uint64_t serial;         /* of its opening; 0: not known */
 };
 
 struct course {
@@ -42,17 +43,23 @@ struct course {
     /* COURSE_DONE: 0 or -errno */
     int answer;
     bool lost; /* that is of a flush, and the LUN's own fault */
+    /* COURSE_ENTER: it is not sent before resume_ms, and paused first at
+     * waits_ms; 0: it has not paused */
+    uint64_t resume_ms, waits_ms;
     /* its own */
+    uint64_t now_ms, entered_ms; /* of the last event, and the last ENTERED */
     enum course_state state;
     struct course_route route;
-    int doubted;        /* COURSE_LOOK: the error that it is about */
-    unsigned doubts;    /* how often a route said EIO, or the like */
-    unsigned looks;     /* COURSE_LOOK: test blocks that have failed */
-    bool ended;         /* the last piece that failed cannot take effect */
-    bool of_flush;      /* COURSE_LOOK: the error may be that of a flush */
-    bool broken;        /* it was in flight when its last session broke */
-    unsigned cuts;      /* how often a proxy closed the session under it */
-    unsigned conflicts; /* how often it met a reservation conflict */
+    int doubted;       /* COURSE_LOOK: the error that it is about */
+    unsigned looks;    /* COURSE_LOOK: test blocks that have failed */
+    bool of_flush;     /* COURSE_LOOK: the error may be that of a flush */
+    bool ended;        /* the last piece that failed cannot take effect */
+    bool repeated;     /* after an EIO on this route */
+    bool steady;       /* it has entered the same opening as before */
+    bool on_trial;     /* it pauses on the next route, */
+    uint64_t trial_ms; /* for so long */
+    unsigned breaks;   /* routes that broke under it */
+    unsigned proofs;   /* of these the last ones in a row, by its own fault */
 };
 
 enum course_event_kind {
@@ -65,6 +72,7 @@ enum course_event_kind {
 
 struct course_event {
     enum course_event_kind kind;
+    uint64_t now_ms;
     int error;
     bool flush_failed; /* CAME over our own paths: as lun_io's */
     bool ended;        /* likewise */
@@ -89,8 +97,8 @@ struct course_step {
     int flush_error;    /* the LUN's, or 0 */
     bool notes;         /* gate_note_answer */
     bool leaves, dirty; /* gate_leave */
-    bool came_back;     /* dirty, but no range to wait for: its carrier has
-                           an answer */
+    bool came_back;     /* dirty, although the peer has answered it */
+    bool backs_off;     /* it leaves only to wait for a final answer */
     enum course_report report;
     int error; /* that led to the report */
 };

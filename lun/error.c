@@ -56,26 +56,6 @@ lun_error_doubtful(int error)
     }
 }
 
-static bool
-came_from_device(int error)
-{
-    enum lun_class class = lun_error_class(error);
-
-    return class != LUN_CLASS_PATH && class != LUN_CLASS_FENCED;
-}
-
-enum lun_verdict
-lun_error_judge(int error, int first_block)
-{
-    if (came_from_device(error))
-        return LUN_ANSWER;
-    if (!lun_error_doubtful(error))
-        return LUN_ELSEWHERE;
-    if (first_block == LUN_NOT_READ)
-        return LUN_LOOK;
-    return came_from_device(first_block) ? LUN_ANSWER : LUN_ELSEWHERE;
-}
-
 uint64_t
 lun_test_offset(unsigned n, uint64_t size)
 {

@@ -25,26 +25,9 @@ enum lun_class lun_error_class(int error);
 /* lun_error_doubtful - may the LUN itself have said this LUN_CLASS_PATH error?
  *
  * True for EIO and its like.  False for what only a path, or our own host,
- * says: a write that ended so may still take effect.
- * The plugin and the proxy must agree, or such a request goes round for ever.
+ * says.
  */
 bool lun_error_doubtful(int error);
-
-/* What becomes of a request that must not be asked twice, since the second
- * answer would hide the first: a flush; or that cannot be, by a proxy. */
-enum lun_verdict {
-    LUN_ANSWER,    /* it went well, or the LUN has failed it: say so */
-    LUN_ELSEWHERE, /* the path has: it is asked again on another route */
-    LUN_LOOK,      /* read the LUN's first block, and judge again */
-};
-
-#define LUN_NOT_READ 1
-
-/* lun_error_judge - is -errno the LUN's word?
- *
- * first_block: LUN_NOT_READ, or what reading it gave since: 0 or -errno
- */
-enum lun_verdict lun_error_judge(int error, int first_block);
 
 /* No single block decides whether the paths work: so many are tried. */
 #define LUN_TEST_BLOCKS 3

@@ -167,6 +167,7 @@ struct lun_status {
     uint32_t max_io;     /* bytes in one request; larger ones are -EINVAL */
     bool readonly;       /* device or options say so */
     bool can_trim, can_zero;
+    bool write_cache;       /* volatile: a write is lost until it is flushed */
     bool wrong_id;          /* expected_id differs: nothing is served */
     struct lun_array array; /* iscsi */
 
@@ -238,6 +239,7 @@ struct lun_io {
      * for reads and for every request with LUN_FENCE_DRAIN.  The library sets
      * a flush's. */
     uint64_t registration_no;
+    unsigned pause_ms;       /* after -EBUSY: it is sent only after so long */
     struct lun_tally *tally; /* or NULL; the request holds a reference */
     void *opaque;            /* the caller's own */
 
@@ -315,6 +317,9 @@ void lun_submit(struct lun_queue *q, struct lun_io *io);
  * out and may still be, later (iscsi: it left on a nexus that is gone): it
  * goes on counting in status.orphans and in its tally until that nexus is
  * fenced, by us or by another host.
+ *
+ * -EBUSY with ended: the LUN has not carried it out, and has given no final
+ * answer.  The paths are not at fault.  It may be sent again after a pause.
  *
  * returns: how many were stored in ios, 0 to max; never negative
  * owns:    the caller owns those again

@@ -161,7 +161,7 @@ share_info(struct share *s, const struct config_host *peer, const char *id,
 
     info->lag_ms = lag_ms(s);
     info->final_errors = configured_final_errors(s->config);
-    info->conflicts = true;
+    info->conflicts = info->waits = true;
     info->numbers = (struct export_numbers){
         s->hosts->cluster_number, s->hosts->self->number, peer->number};
     SCOPED_LOCK(&s->lock);

@@ -21,7 +21,7 @@ struct transmit_options {
     struct lun *lun;
     unsigned status_ms; /* for block status; then a range is allocated */
     struct request_export export;
-    bool conflicts; /* as in the export name */
+    bool conflicts, waits; /* as in the export name */
     uint64_t registration_no;
     struct lun_tally *tally;
     struct flush_client *client;   /* the session, whose other connections flush

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The jobs of one connection: one for each request that it may have open. */
+#include <errno.h>
+
 #include "common/nbd/nbd.h"
 #include "proxy/transmit_impl.h"
 
@@ -63,5 +65,9 @@ transmit_job_answer(struct transmit *t, struct job *j, int error)
         lun_io_put(j->io);
         j->io = NULL;
     }
+    if (error == -ENOMEM && t->opt->waits) /* another peer may have some */
+        error = -ESHUTDOWN;
+    else if (error == -EBUSY)
+        error = t->opt->waits ? -ENOMEM : -ESHUTDOWN;
     outbox_add(&t->outbox, &j->reply, &t->opt->export, error);
 }

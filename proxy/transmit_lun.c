@@ -3,7 +3,8 @@
  *
  * A request whose error is the path's is never answered: the connection ends
  * instead, and the client asks elsewhere.  An error that may be the LUN's own
- * is answered once our paths have proved to work.  lun/course.h decides.
+ * is answered once our paths have proved to work, and if nothing of the request
+ * is in flight.  lun/course.h decides.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -45,10 +46,12 @@ submit(struct transmit *t, struct job *j)
 }
 
 static struct course_step
-step(struct transmit *t, struct job *j, const struct course_event *ev)
+step(struct transmit *t, struct job *j, struct course_event ev)
 {
-    struct course_step s = course_next(&j->course, ev);
+    struct course_step s;
 
+    ev.now_ms = clock_ms();
+    s = course_next(&j->course, &ev);
     if (s.doubts)
         flushes_doubt(lun_flushes(t->opt->lun));
     if (s.judges)
@@ -63,12 +66,13 @@ transmit_lun_run(struct transmit *t, struct job *j)
     const struct lun_command c = request_command(&j->r);
     const struct course_route route = {.local = true,
                                        .in_proxy = true,
+                                       .serial = 1,
                                        .size = x->size,
                                        .test_size = x->block_size,
                                        .max_io = x->max_io};
 
     course_begin(&j->course, c.op, c.flags, c.offset, c.count);
-    step(t, j, &(struct course_event){.kind = COURSE_ENTERED, .route = route});
+    step(t, j, (struct course_event){.kind = COURSE_ENTERED, .route = route});
     submit(t, j);
 }
 
@@ -97,8 +101,8 @@ answer(struct transmit *t, struct job *j, int error)
             return;
         }
         heard = flushes_hear(f, t->opt->client, j->begun);
-        if (heard && (!error || error == -EBADE)) /* it counts as told */
-            error = heard;
+        if (heard && (!error || error == -EBADE || error == -EBUSY))
+            error = heard; /* it counts as reported */
     }
     if (error)
         log_debug("%s: request at %" PRIu64 ": %s", t->opt->id, j->r.offset,
@@ -120,6 +124,21 @@ may_look(const struct transmit *t, const struct course *c)
            (!t->ended || (c->of_flush && t->end != TRANSMIT_DEVICE));
 }
 
+/* Older clients cannot wait themselves.  One that is sent away asks again. */
+static void
+back_off(struct transmit *t, struct job *j, bool looked)
+{
+    if (t->opt->waits || t->drain_ms || looked) {
+        answer(t, j, -EBUSY);
+        return;
+    }
+    j->io->pause_ms = (unsigned)(j->course.resume_ms - j->course.now_ms);
+    step(t, j,
+         (struct course_event){.kind = COURSE_ENTERED,
+                               .route = j->course.route});
+    submit(t, j);
+}
+
 static void
 came_back(struct transmit *t, struct job *j)
 {
@@ -127,7 +146,8 @@ came_back(struct transmit *t, struct job *j)
                                     .error = j->io->error,
                                     .ended = j->io->ended,
                                     .flush_failed = j->io->flush_failed};
-    struct course_step s = step(t, j, &ev);
+    bool looked = j->course.state == COURSE_LOOK;
+    struct course_step s = step(t, j, ev);
 
     if (may_look(t, &j->course)) {
         lun_io_put(j->io);
@@ -136,13 +156,15 @@ came_back(struct transmit *t, struct job *j)
             submit(t, j);
             return;
         }
-        s = step(t, j, &(struct course_event){.kind = COURSE_NO_ROOM});
+        s = step(t, j, (struct course_event){.kind = COURSE_NO_ROOM});
     }
     if (t->ended)
         return;
     /* Left unanswered, a conflict would make the client fence this host. */
     if (s.report == COURSE_FENCED && !s.dirty)
         answer(t, j, s.error);
+    else if (s.backs_off)
+        back_off(t, j, looked);
     else if (s.leaves)
         device_failed(t, j, s.error);
     else if (j->course.state == COURSE_SEND)
@@ -155,7 +177,7 @@ void
 transmit_lun_forget(struct transmit *t, struct job *j)
 {
     if (j->course.state == COURSE_LOOK)
-        step(t, j, &(struct course_event){.kind = COURSE_GIVEN_UP});
+        step(t, j, (struct course_event){.kind = COURSE_GIVEN_UP});
 }
 
 size_t

@@ -187,6 +187,10 @@ parse_part(struct span part, struct export_name *e, char *err, size_t errlen)
         twice = e->conflicts;
         e->conflicts = true;
         wrong = span_is(value, "1") ? NULL : "is not known";
+    } else if (span_is(key, "waits")) {
+        twice = e->waits;
+        e->waits = true;
+        wrong = span_is(value, "1") ? NULL : "is not known";
     } else {
         return refuse(err, errlen, "export name: unknown part %.*s",
                       (int)(key.len < 32 ? key.len : 32), key.at);
@@ -323,6 +327,10 @@ export_name_format(const struct export_name *e, char *buf)
         put(&w, "%sconflicts=1", sep);
         sep = "&";
     }
+    if (e->waits) {
+        put(&w, "%swaits=1", sep);
+        sep = "&";
+    }
     put_pad(&w, sep, e->pad);
     return w.full ? -ENAMETOOLONG : 0;
 }
@@ -390,6 +398,8 @@ parse_fact(struct span word, struct export_info *i)
         i->final_errors = span_is(value, "1");
     if (span_is(key, "conflicts"))
         i->conflicts = span_is(value, "1");
+    if (span_is(key, "waits"))
+        i->waits = span_is(value, "1");
     if (span_is(key, "key")) {
         i->tells_keys = true;
         i->key = registration_key(value);
@@ -441,6 +451,8 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
         put(&w, " final=1");
     if (i->conflicts)
         put(&w, " conflicts=1");
+    if (i->waits)
+        put(&w, " waits=1");
     if (i->tells_keys)
         put(&w, " key=%016" PRIx64 " held=%" PRIu64 " yours=%016" PRIx64,
             i->key, i->held_ms, i->yours);

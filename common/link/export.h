@@ -48,6 +48,10 @@ struct export_name {
      * no other use between plugin and proxy, instead of NBD_ESHUTDOWN.  Only
      * for a proxy whose description offers it. */
     bool conflicts;
+    /* "waits=1", likewise: NBD_ENOMEM means that the LUN has given no final
+     * answer, and the client sends the request again later.  A proxy that
+     * offers this answers no write that may still land. */
+    bool waits;
 };
 
 /* export_name_parse - take apart a name of len bytes (not NUL-terminated).
@@ -73,7 +77,7 @@ struct export_numbers {
 };
 
 /* "detour 1 id=<wwid> state=<word> load=<n> sessions=<n>", perhaps " slow=1",
- * " lag=<ms>", " final=1" and " conflicts=1",
+ * " lag=<ms>", " final=1", " conflicts=1" and " waits=1",
  * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
  * " unreserved=1", then " cluster=<n> me=<n> you=<n>", and " pad=<filler>": as
  * much filler as the name that asked had, at the end, so that whoever has no
@@ -87,6 +91,7 @@ struct export_info {
     uint64_t lag_ms;   /* how long its commands take now; 0: hardly any time */
     bool final_errors; /* a write that it fails is not in flight any more */
     bool conflicts;    /* it knows export_name.conflicts */
+    bool waits;        /* and export_name.waits */
     bool tells_keys;   /* the next three are told; older peers do not */
     /* Registered on its LUN, which it saw no longer than EXPORT_KEY_MS ago: one
      * of its own, there for at least held_ms, and one of the host that asks.

@@ -380,6 +380,7 @@ prepare(struct block *b, const struct lun_options *opt)
     b->watch_wake = b->claim = -1;
     b->want_readonly = opt->readonly;
     b->host_number = opt->host_number;
+    b->drains = opt->fence == LUN_FENCE_DRAIN;
     b->name = strdup(opt->name);
     b->path = strdup(opt->device);
     b->expected_id = opt->expected_id ? strdup(opt->expected_id) : NULL;

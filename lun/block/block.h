@@ -56,6 +56,7 @@ struct block_list {
 struct block {
     /* fixed after block_create */
     const struct lun_options *opt; /* not after block_close */
+    bool drains;                   /* LUN_FENCE_DRAIN */
     char *name, *path, *expected_id;
     bool want_readonly;
     unsigned host_number;

@@ -289,9 +289,11 @@ done_locked(struct block_request *r, int error)
     struct block_queue *q = r->q;
 
     r->io.error = error;
-    /* After a path error the kernel has given up, but the array may not. */
-    r->io.ended =
-        r->where == BLOCK_OWNER || lun_error_class(error) != LUN_CLASS_PATH;
+    /* After a path error the kernel has given up, but the array may not.
+     * Without fences, an EIO has to be taken for the array's answer. */
+    r->io.ended = r->where == BLOCK_OWNER ||
+                  lun_error_class(error) != LUN_CLASS_PATH ||
+                  (q->b->drains && error == -EIO);
     r->io.flush_failed |= may_be_flush(r, error);
     r->io.next = NULL;
     r->where = BLOCK_DONE;

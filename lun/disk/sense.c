@@ -117,8 +117,7 @@ static const struct rule rules[] = {
     /* scsi_dh_rdac */
     {ILLEGAL_REQUEST, 0x94, 0x01, 0x01,
      PATH(ENOLINK, "another controller owns the LUN")},
-    /* Only the codes above are known to be about the request itself. */
-    {ILLEGAL_REQUEST, ANY_ASC, ALL, FAIL(EIO, "illegal request")},
+    {ILLEGAL_REQUEST, ANY_ASC, ALL, FAIL(EREMOTEIO, "illegal request")},
 
     /* SPC-5 5.14: the command was not carried out.  After a reset (29h) or
      * "cleared by another initiator" (2Fh) others of ours may have been

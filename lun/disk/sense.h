@@ -32,13 +32,15 @@ enum sense_action {
 #define SENSE_UNSURE  4u  /* perhaps another LUN by now, or another size */
 #define SENSE_LOST    8u  /* a write that was acknowledged is not on the LUN */
 #define SENSE_REFUSED 16u /* ILLEGAL REQUEST: it does not take this command */
-#define SENSE_DROPPED 32u /* an abort may have dropped them, or some of them   \
+#define SENSE_DROPPED                                                          \
+    32u /* an abort may have dropped them, or some of them   \
                            */
 
 struct sense_verdict {
     enum sense_action action;
-    int error;        /* -errno if the command is given up; 0: SENSE_DONE, or
- none in particular */
+    /* -errno if the command is given up; 0: SENSE_DONE, or none in particular.
+     * -EIO is no final answer of the LUN: dm-multipath would not pass it up. */
+    int error;
     unsigned news;    /* SENSE_RESET, ... */
     const char *text; /* for people */
 };

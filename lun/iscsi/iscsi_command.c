@@ -2,6 +2,11 @@
 /* A request as SCSI commands: one for a read or a write, several for a long
  * trim or zero, a SYNCHRONIZE CACHE behind those that need it.
  *
+ * A command that fails is tried a few times on each path.  A request's failure
+ * is not a path's failure, so nothing here fails a path.  If the target's
+ * answer is not final, the request then comes back with -EBUSY, and its owner
+ * decides how long it waits (lun/course.h).
+ *
  * Everything here runs in the path's thread, which does not hold the lock.
  */
 #include <errno.h>
@@ -12,8 +17,9 @@
 #include "common/log.h"
 #include "lun/iscsi/iscsi_impl.h"
 
-#define CDB_FUA   0x08 /* byte 1 of READ and WRITE */
-#define CDB_UNMAP 0x08 /* byte 1 of WRITE SAME */
+#define CDB_FUA    0x08 /* byte 1 of READ and WRITE */
+#define CDB_UNMAP  0x08 /* byte 1 of WRITE SAME */
+#define PATH_TRIES 4    /* of one command on one path */
 
 /* ---- building ----------------------------------------------------------- */
 
@@ -149,35 +155,20 @@ needs_sync(const struct iscsi_request *r)
     return r->io.op != LUN_WRITE || r->cached;
 }
 
-/* The cache was flushed.  If the target has lost acknowledged writes meanwhile,
- * a request that is to be durable begins anew, since it may be one of them;
- * a LUN_FLUSH learns of it from flushes.h. */
-static void
-synced(struct iscsi_path *p, struct iscsi_request *r)
-{
-    if (r->io.op == LUN_FLUSH || r->losses == p->lun->losses) {
-        finish(r, 0);
-    } else if (++r->rewrites > ISCSI_RETRIES_MAX) {
-        finish(r, -EREMOTEIO);
-    } else {
-        r->done = 0;
-        r->syncing = false;
-        iscsi_command_start(p, r);
-    }
-}
-
-/* A command was carried out: the next one, or the end. */
+/* A command was carried out: the next one, or the end.  If the target has lost
+ * acknowledged writes meanwhile, a request that is to be durable may be one of
+ * them.  A LUN_FLUSH learns of the loss from flushes.h. */
 static void
 advance(struct iscsi_path *p, struct iscsi_request *r)
 {
     r->done += r->step;
-    r->retry = (struct iscsi_retry){0};
+    r->tries = 0;
     if (r->syncing) {
-        synced(p, r);
-    } else if (r->done < r->io.count) {
-        iscsi_command_start(p, r);
-    } else if (needs_sync(r)) {
-        r->syncing = true;
+        bool lost = r->io.op != LUN_FLUSH && r->losses != p->lun->losses;
+
+        finish(r, lost ? -EBUSY : 0);
+    } else if (r->done < r->io.count || needs_sync(r)) {
+        r->syncing = r->done == r->io.count;
         iscsi_command_start(p, r);
     } else {
         finish(r, 0);
@@ -217,7 +208,16 @@ substitute(struct iscsi_path *p, struct iscsi_request *r,
     return true;
 }
 
-/* The command has ended, so the error must not be one that says otherwise. */
+/* Is it an answer that dm-multipath passes up?  LIO's error for any failure of
+ * its disk is none, but a flush that gets it may have lost data. */
+static bool
+is_final(const struct iscsi_request *r, const struct sense_verdict *v)
+{
+    if (v->error == -EIO)
+        return r->syncing && v->action == SENSE_FAIL;
+    return v->action == SENSE_FAIL || v->action == SENSE_RETRY;
+}
+
 static void
 fail(struct iscsi_path *p, struct iscsi_request *r,
      const struct sense_verdict *v)
@@ -226,89 +226,64 @@ fail(struct iscsi_path *p, struct iscsi_request *r,
         return;
     if (v->error != -EBADE)
         complain(p, r, v->text);
-    r->io.flush_failed = r->syncing;
-    finish(r, v->error == 0 || v->action == SENSE_PATH ? -EREMOTEIO : v->error);
+    r->io.flush_failed = r->syncing && is_final(r, v);
+    finish(r, is_final(r, v) ? v->error : -EBUSY);
 }
 
 static void
-pause_request(struct iscsi_path *p, struct iscsi_request *r)
+pause_request(struct iscsi_path *p, struct iscsi_request *r, unsigned ms)
 {
-    r->resume_ms = clock_ms() + iscsi_retry_pause_ms(&r->retry);
+    r->resume_ms = clock_ms() + ms;
     p->waiting++;
 }
 
-/* Hands r to a path that it has not tried; false: there is none. */
-static bool
-move(struct iscsi_path *p, struct iscsi_request *r)
+/* Hands r to a path that it has not tried, if there is one. */
+static void
+move_or_fail(struct iscsi_path *p, struct iscsi_request *r,
+             const struct sense_verdict *v)
 {
     r->tried |= 1U << p->index;
     r->moves = LOCKED(&p->lun->lock, iscsi_route_elsewhere_locked(p->lun, r));
     if (r->moves)
         finish(r, 0);
     else
-        r->tried = 0;
-    return r->moves;
+        fail(p, r, v);
 }
 
-static void
-follow(struct iscsi_path *p, struct iscsi_request *r,
-       const struct sense_verdict *v, enum iscsi_next next)
-{
-    switch (next) {
-    case ISCSI_NEXT_SEND:
-        iscsi_command_start(p, r);
-        break;
-    case ISCSI_NEXT_MOVE_OR_WAIT:
-    case ISCSI_NEXT_PAUSE:
-        if (next == ISCSI_NEXT_PAUSE || !move(p, r))
-            pause_request(p, r);
-        break;
-    case ISCSI_NEXT_MOVE_OR_FAIL:
-    case ISCSI_NEXT_FAIL:
-        if (next == ISCSI_NEXT_FAIL || !move(p, r))
-            fail(p, r, v);
-        break;
-    }
-}
-
-/* A TEST UNIT READY shows whether the path is at fault, and fails it if so. */
+/* Of a flush the first final answer counts, because the next flush may succeed
+ * without the data.  A hardware error may be that of one port. */
 static void
 retry(struct iscsi_path *p, struct iscsi_request *r,
       const struct sense_verdict *v)
 {
-    bool healthy;
+    bool repeats = v->action != SENSE_FAIL && v->action != SENSE_PATH;
 
-    if (r->retry.tries == 0)
-        r->completions = p->watch.completions;
-    healthy = r->completions != p->watch.completions;
-    if (!healthy && (v->action == SENSE_ABORTED || v->action == SENSE_PATH ||
-                     (v->news & SENSE_LOST)))
-        p->challenged = true;
-    if (v->action == SENSE_PATH)
+    if (v->action == SENSE_PATH) {
+        p->challenged = true; /* it fails if TEST UNIT READY gets that too */
         LOCKED(&p->lun->lock, iscsi_route_avoid_locked(p, ISCSI_SHUN_MS));
-    /* Of a flush the first answer counts: what could not be written may be
-     * given up by the next one. */
-    if (r->syncing && (v->action == SENSE_FAIL || v->action == SENSE_RETRY))
+    }
+    if (is_final(r, v) && (r->syncing || (!repeats && v->error != -EREMOTEIO)))
         fail(p, r, v);
+    else if (!repeats || ++r->tries >= PATH_TRIES)
+        move_or_fail(p, r, v);
+    else if (r->tries == 1)
+        iscsi_command_start(p, r);
     else
-        follow(p, r, v, iscsi_retry_step(&r->retry, v, healthy, clock_ms()));
+        pause_request(p, r, ISCSI_PAUSE_MS * r->tries);
 }
 
-/* Only a timeout counts against the request.  It waits for the next round, in
- * which it is dropped if it was abandoned, or moved if the path is stalled. */
+/* Unless it timed out, it waits for the next round.  There it is dropped if it
+ * was abandoned, or moved if the path is stalled. */
 static void
 aborted(struct iscsi_path *p, struct iscsi_request *r)
 {
-    static const struct sense_verdict timeout = {SENSE_FAIL, -EREMOTEIO, 0,
-                                                 "timed out on every retry"};
+    static const struct sense_verdict timeout = {SENSE_LATER, 0, 0,
+                                                 "timed out and was aborted"};
 
-    if (r->task.abort == ISCSI_ABORT_TIMEOUT) {
-        complain(p, r, "timed out and was aborted");
-        follow(p, r, &timeout, iscsi_retry_timeout(&r->retry));
-    } else {
-        r->resume_ms = 1;
-        p->waiting++;
-    }
+    if (r->task.abort == ISCSI_ABORT_TIMEOUT)
+        move_or_fail(p, r, &timeout);
+    else
+        pause_request(p, r, 0);
 }
 
 /* With GOOD, a residual says that not all data was transferred, or more wanted:
@@ -335,31 +310,11 @@ needs_identity(const struct iscsi_request *r, const struct sense_verdict *v)
 }
 
 static void
-believe(struct iscsi_path *p, struct iscsi_request *r,
-        const struct sense_verdict *v)
-{
-    if (v->action == SENSE_DONE)
-        advance(p, r);
-    else
-        retry(p, r, v);
-}
-
-static void
-withhold(struct iscsi_path *p, struct iscsi_request *r,
-         const struct sense_verdict *v)
-{
-    r->withheld = *v;
-    r->awaits = p->repeats;
-    r->resume_ms = 1;
-    p->waiting++;
-}
-
-static void
 ended(struct iscsi_task *t, const struct sense_verdict *v,
       const struct scsi_task *scsi)
 {
     static const struct sense_verdict partial = {
-        SENSE_RETRY, -EREMOTEIO, 0, "good, but not all data was transferred"};
+        SENSE_RETRY, -EIO, 0, "good, but not all data was transferred"};
     struct iscsi_request *r =
         (struct iscsi_request *)((char *)t -
                                  offsetof(struct iscsi_request, task));
@@ -376,10 +331,10 @@ ended(struct iscsi_task *t, const struct sense_verdict *v,
     }
     if (needs_identity(r, v) && iscsi_same_first(p, NULL))
         iscsi_command_start(p, r);
-    else if (needs_identity(r, v) && p->verified < p->repeats)
-        withhold(p, r, v);
+    else if (v->action == SENSE_DONE)
+        advance(p, r);
     else
-        believe(p, r, v);
+        retry(p, r, v);
 }
 
 /* ---- sending ------------------------------------------------------------ */
@@ -390,15 +345,9 @@ iscsi_command_start(struct iscsi_path *p, struct iscsi_request *r)
     struct iscsi_command c;
 
     r->resume_ms = 0;
-    if (r->awaits) {
-        r->awaits = 0;
-        believe(p, r, &r->withheld);
-        iscsi_path_wake(p); /* to hand it over */
-        return;
-    }
-    if (iscsi_same_first(p, NULL)) {
-        r->resume_ms = 1;
-        p->waiting++;
+    if (r->io.pause_ms > 0 || iscsi_same_first(p, NULL)) {
+        pause_request(p, r, r->io.pause_ms);
+        r->io.pause_ms = 0;
         return;
     }
     if (r->io.op == LUN_FLUSH)
@@ -407,7 +356,6 @@ iscsi_command_start(struct iscsi_path *p, struct iscsi_request *r)
         r->losses = p->lun->losses;
     build(&c, p, r);
     r->task.ended = ended;
-    r->task.of_blocks = !r->syncing;
     if (iscsi_task_send(p, &r->task, &c) < 0) {
         /* nothing left: it goes to another path */
         iscsi_path_trouble(p, "cannot send: %s", iscsi_get_error(p->ctx));

@@ -36,7 +36,6 @@
 #include "common/scoped.h"
 #include "lun/backend.h"
 #include "lun/disk/sense.h"
-#include "lun/iscsi/iscsi_retry.h"
 #include "lun/lun.h"
 
 _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
@@ -69,6 +68,9 @@ _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
 /* A command of our own is sent this often while the target asks for that: for
  * 3 s during a login, for 30 s afterwards. */
 #define ISCSI_TRIES_MAX 300
+/* An optional one is repeated this often; SD_MAX_RETRIES of Linux. */
+#define ISCSI_RETRIES_MAX 5
+#define ISCSI_PAUSE_MS    10 /* the shortest pause between two tries */
 /* Commands in a path's target at once.  It is below the command windows that
  * targets grant (64 LIO, 128 tgtd), so that a probe always finds room: a
  * NOP-Out that waits behind a full window would make slow look like dead. */
@@ -130,9 +132,6 @@ struct iscsi_task {
     uint64_t sent_ms, deadline_ms;
     bool writes;
     enum iscsi_abort abort;
-    bool of_blocks;      /* set by the owner: it addresses a range of blocks */
-    unsigned attentions; /* the same unit attention, in a row */
-    const char *attention; /* its text */
 };
 
 TAILQ_HEAD(iscsi_tasks, iscsi_task);
@@ -188,23 +187,17 @@ struct iscsi_request {
     /* the path's thread while SENT, else guarded by lock */
     TAILQ_ENTRY(iscsi_request) finished; /* in iscsi_path.finished */
     int result;                          /* when it is in there */
-    bool in_target;     /* a command left and was not answered */
-    bool syncing;       /* that is the SYNCHRONIZE CACHE behind it */
-    bool same;          /* that is a WRITE SAME */
-    bool cached;        /* a command wrote without the FUA bit */
-    bool moves;         /* when finished: another path is to take it */
-    bool sync16;        /* that is a SYNCHRONIZE CACHE (16) */
-    uint64_t done;      /* bytes of it that were answered */
-    uint64_t step;      /* bytes of the command in the target */
-    uint64_t resume_ms; /* not in the target: send again then; 0: no */
-    /* Its command's result is withheld until the path has verified so many
-     * repeats; 0: none is withheld. */
-    uint64_t awaits;
-    struct sense_verdict withheld;
-    struct iscsi_retry retry;
+    bool in_target;         /* a command left and was not answered */
+    bool syncing;           /* that is the SYNCHRONIZE CACHE behind it */
+    bool same;              /* that is a WRITE SAME */
+    bool cached;            /* a command wrote without the FUA bit */
+    bool moves;             /* when finished: another path is to take it */
+    bool sync16;            /* that is a SYNCHRONIZE CACHE (16) */
+    uint64_t done;          /* bytes of it that were answered */
+    uint64_t step;          /* bytes of the command in the target */
+    uint64_t resume_ms;     /* not in the target: send again then; 0: no */
+    unsigned tries;         /* that have failed on the present path */
     uint32_t tried;         /* bit i: path i has failed it */
-    uint64_t completions;   /* of its path when it first failed there */
-    unsigned rewrites;      /* after the target has lost writes */
     unsigned losses;        /* iscsi_lun.losses when its data was sent */
     unsigned char list[24]; /* parameters of an UNMAP */
 };
@@ -375,9 +368,6 @@ struct iscsi_path {
     /* Is it still our LUN?  Nothing but the question is sent meanwhile. */
     bool unsure;
     bool doubted; /* another hint came since it was asked */
-    /* Repeated unit attentions, which stop no request; and how many of them had
-     * come when the last successful verification began. */
-    uint64_t repeats, verified;
 };
 
 /* iscsi_same_doubt - a unit attention came, or another path shows another LUN.

@@ -261,8 +261,8 @@ has_room(const struct iscsi_path *p, const struct batch *b)
            p->nsent - p->waiting < ISCSI_DEPTH && b->n < ISCSI_DEPTH;
 }
 
-/* A request that has failed here waits for a verification, since a move would
- * renew its retry budget. */
+/* A request that has failed here waits for a verification.  If it moved, it
+ * could go from path to path for ever. */
 static bool
 leaves_locked(struct iscsi_path *p, struct iscsi_request *r)
 {
@@ -272,8 +272,7 @@ leaves_locked(struct iscsi_path *p, struct iscsi_request *r)
         r->tried = 0; /* any other path is better than this one */
         return iscsi_route_elsewhere_locked(p->lun, r);
     }
-    return p->verifying && r->retry.tries == 0 &&
-           iscsi_route_ready_locked(p->lun, r);
+    return p->verifying && r->tries == 0 && iscsi_route_ready_locked(p->lun, r);
 }
 
 /* Those whose pause is over, or that need not wait on this path. */
@@ -287,8 +286,8 @@ resume_locked(struct iscsi_path *p, struct batch *b, uint64_t now_ms)
         bool leaves = r->resume_ms != 0 && leaves_locked(p, r);
 
         next = TAILQ_NEXT(r, link);
-        if (!leaves && (r->resume_ms == 0 || r->resume_ms > now_ms ||
-                        r->awaits > p->verified || !has_room(p, b)))
+        if (!leaves &&
+            (r->resume_ms == 0 || r->resume_ms > now_ms || !has_room(p, b)))
             continue;
         p->waiting--;
         r->resume_ms = 0;
@@ -437,7 +436,7 @@ serve(struct iscsi_path *p)
 {
     p->serving = true;
     while (iscsi_path_serve(p) == 0)
-        while (p->trouble[0] == '\0' && (p->unsure || p->verified < p->repeats))
+        while (p->trouble[0] == '\0' && p->unsure)
             iscsi_setup_again(p);
     p->serving = false;
 }
@@ -553,7 +552,6 @@ begin_session(struct iscsi_path *p)
     p->waiting = 0;
     p->nop_sent_ms = 0;
     p->proof_ms = 0;
-    p->verified = p->repeats;
     p->abort = (struct iscsi_aborting){0};
     p->watch = (struct iscsi_watch){0};
     p->attempt_ms = p->heard_ms = p->next_nop_ms = clock_ms();

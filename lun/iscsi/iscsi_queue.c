@@ -78,8 +78,7 @@ iscsi_queue_submit(void *opaque, struct lun_io *io)
     r->ghost = write ? calloc(1, sizeof(*r->ghost)) : NULL;
     r->done = r->step = r->resume_ms = 0;
     r->in_target = r->syncing = r->same = r->cached = r->moves = false;
-    r->retry = (struct iscsi_retry){0};
-    r->tried = r->rewrites = 0;
+    r->tried = 0;
     lun_tally_begin(io);
     SCOPED_LOCK(&l->lock);
     r->queue = q;

@@ -223,8 +223,7 @@ iscsi_route_locked(struct iscsi_lun *l, struct iscsi_request *r)
     p = write && meets_grave_locked(l, &r->io) ? NULL : choose_locked(l, r);
     if (p) {
         l->next_path = (p->index + 1) % (unsigned)l->npaths;
-        r->retry.tries = r->task.attentions = 0;
-        r->awaits = 0;
+        r->tries = 0;
         r->place = ISCSI_INBOX;
         r->path = p;
         if (TAILQ_EMPTY(&p->inbox))

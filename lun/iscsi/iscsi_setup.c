@@ -9,8 +9,7 @@
  * afterwards: commands that had left before the unit attention came may have
  * reached the other volume.  A path that shows another LUN fails, and has the
  * others ask as well: a unit attention is told to one command, and those behind
- * it would reach the other volume.  A unit attention that one command keeps
- * getting holds back only the results of requests (iscsi_task.c).
+ * it would reach the other volume.
  *
  * Everything is read again each time: write protection, limits and size may
  * have changed.  The questions are sent together, so that a slow array costs
@@ -366,7 +365,6 @@ void
 iscsi_setup_again(struct iscsi_path *p)
 {
     struct iscsi_lun *l = p->lun;
-    uint64_t repeats = p->repeats;
     struct iscsi_info shown;
     bool same;
 
@@ -380,10 +378,8 @@ iscsi_setup_again(struct iscsi_path *p)
         l->info = shown;
     pthread_cond_broadcast(&l->changed);
     pthread_mutex_unlock(&l->lock);
-    if (!same)
-        return;
-    p->verified = repeats;
-    lun_changed(l->owner);
+    if (same)
+        lun_changed(l->owner);
 }
 
 int

@@ -25,9 +25,6 @@
 #include "lun/flushes.h"
 #include "lun/iscsi/iscsi_pr.h"
 
-/* So many equal unit attentions of one command are each taken for an event. */
-#define EVENTS_MAX 2
-
 /* ---- completion --------------------------------------------------------- */
 
 /* RFC 7143 11.4.7.2: a length of two bytes leads the sense data.  libiscsi's
@@ -47,27 +44,6 @@ judge(int status, const struct scsi_data *in)
     return sense_judge_data(in->data + 2, told < there ? told : there);
 }
 
-/* After a unit attention the path sends no request until it has verified the
- * LUN's identity, and it repeats those that were in flight.  An array that
- * gives the same unit attention to every try of one command would so hold up
- * all others.  During such a run requests are still sent, and only their
- * results wait for the verification. */
-static void
-count_attention(struct iscsi_task *t, const struct sense_verdict *v)
-{
-    struct iscsi_path *p = t->path;
-    bool attention = v->news & SENSE_UNSURE;
-
-    if (!attention || !t->of_blocks || t->attention != v->text)
-        t->attentions = 0;
-    t->attentions += attention;
-    t->attention = v->text;
-    if (t->attentions > EVENTS_MAX)
-        p->repeats++;
-    else if (attention)
-        iscsi_same_doubt(p);
-}
-
 /* What concerns more than the command itself. */
 static void
 take_news(const struct iscsi_task *t, const struct sense_verdict *v)
@@ -76,6 +52,8 @@ take_news(const struct iscsi_task *t, const struct sense_verdict *v)
     struct iscsi_lun *l = p->lun;
 
     log_debug("lun %s: path %s: %s", l->opt->name, p->portal, v->text);
+    if (v->news & SENSE_UNSURE)
+        iscsi_same_doubt(p);
     if (v->news & SENSE_RESET)
         iscsi_task_cleared(p, t->number, ISCSI_ABORT_CLEARED);
     if (v->news & SENSE_DROPPED)
@@ -96,7 +74,6 @@ completed(struct iscsi_task *t, int status, const struct scsi_task *scsi)
     struct sense_verdict v = judge(status, &scsi->datain);
 
     p->heard_ms = clock_ms();
-    count_attention(t, &v);
     if (v.news)
         take_news(t, &v);
     if (v.action == SENSE_DONE || v.action == SENSE_FAIL ||

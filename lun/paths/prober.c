@@ -10,6 +10,8 @@
 #include "common/clock.h"
 #include "lun/error.h"
 
+#define BUSY_PAUSE_MS 200
+
 /* as clock_ms() would have said at that moment */
 static uint64_t
 to_ms(uint64_t us)
@@ -42,6 +44,7 @@ submit(struct prober *p, struct prober_slot *slot, uint64_t block_size)
     io->offset = lun_test_offset(p->block, p->size);
     io->count = block_size;
     io->opaque = slot;
+    io->pause_ms = slot->tries < LUN_TEST_BLOCKS ? 0 : BUSY_PAUSE_MS;
     slot->io = io;
     slot->tries++;
     lun_submit(p->queue, io);
@@ -65,16 +68,17 @@ prober_send(struct prober *p, uint32_t block_size, uint64_t size)
     return submit(p, &p->slots[i], block_size);
 }
 
-/* EINVAL: the LUN has shrunk. */
+/* EINVAL: the LUN has shrunk.  While it is busy, the probe stays in flight. */
 static bool
 tries_another_block(struct prober *p, const struct lun_io *io)
 {
     struct prober_slot *slot = io->opaque;
     bool unclear = lun_error_doubtful(io->error) || io->error == -EINVAL ||
                    io->error == -EREMOTEIO;
+    bool busy = io->error == -EBUSY && io->ended;
 
-    p->block += unclear || lun_error_class(io->error) == LUN_CLASS_LUN;
-    return unclear && slot->tries < LUN_TEST_BLOCKS &&
+    p->block += busy || unclear || lun_error_class(io->error) == LUN_CLASS_LUN;
+    return (busy || (unclear && slot->tries < LUN_TEST_BLOCKS)) &&
            submit(p, slot, io->count) == 0;
 }
 

@@ -61,16 +61,16 @@ describe(const struct attempt *a)
             .size = a->rq.facts.size,
             .test_size = LUN_BUFFER_ALIGN,
             .max_io = lun_max_io(router_own_lun(a->router)),
-            .final_errors = a->rq.facts.final_errors,
             .failing = a->rq.facts.failing,
-            .cut_by_peer = a->rq.facts.cut_by_peer,
+            .serial = a->rq.route.serial,
         };
     most = session_limits(a->rq.route.session);
     return (struct course_route){.max_io = most->max_io,
                                  .can_trim = most->can_trim,
                                  .can_zero = most->can_zero,
                                  .final_errors = most->final_errors,
-                                 .cut_by_peer = a->rq.facts.cut_by_peer};
+                                 .waits = most->waits,
+                                 .serial = a->rq.route.serial};
 }
 
 /* It may run on another host by now: what it has written there is newer than
@@ -84,12 +84,15 @@ has_vanished(const struct attempt *a)
 
 /* returns: false: it is held */
 static bool
-enter(struct attempt *a, unsigned limit_ms)
+enter(struct attempt *a, bool pauses, unsigned limit_ms)
 {
     int e = gate_try(router_gate(a->router), &a->rq, limit_ms);
 
     if ((e == 0 || e == -EAGAIN) && has_vanished(a))
         e = -ECANCELED;
+    if (e == -EAGAIN && pauses && limit_ms &&
+        clock_ms() >= a->course.waits_ms + limit_ms)
+        e = -EIO;
     a->entered = e == 0;
     if (e == 0)
         attempt_step(a, &(struct course_event){.kind = COURSE_ENTERED,
@@ -159,18 +162,6 @@ may_start(const struct attempt *a)
                                           : gate_is_open_to(g, &a->rq);
 }
 
-static void
-leave(struct attempt *a, const struct course_step *s)
-{
-    struct orphan *unused = s->came_back ? a->rq.orphan : NULL;
-
-    if (unused)
-        a->rq.orphan = NULL;
-    gate_leave(router_gate(a->router), &a->rq, s->dirty);
-    if (unused)
-        a->rq.orphan = unused;
-}
-
 /* A zero or trim in many pieces may take minutes.  By then a VM that was killed
  * may run on another host. */
 static bool
@@ -191,16 +182,21 @@ attempt_step(struct attempt *a, const struct course_event *ev)
         [COURSE_PEER_ERROR] = ROUTE_EV_PEER_ERROR,
         [COURSE_PEER_DRAINS] = ROUTE_EV_PEER_DRAINS,
     };
-    struct course_step s = course_next(&a->course, ev);
+    struct course_event timed = *ev;
+    struct course_step s;
 
+    timed.now_ms = clock_ms();
+    s = course_next(&a->course, &timed);
+    a->rq.not_before_ms = a->course.resume_ms;
     if (s.doubts)
         flushes_doubt(flushes_of(a));
     if (s.judges)
         flushes_judge(flushes_of(a), s.flush_error);
     if (s.notes)
         gate_note_answer(router_gate(a->router), &a->rq);
+    a->rq.failed_at_peer = s.came_back;
     if (s.leaves) /* else gate_finish does */
-        leave(a, &s);
+        gate_leave(router_gate(a->router), &a->rq, s.dirty);
     if (s.report)
         router_report_error(a->router, events[s.report], a->rq.route.serial,
                             s.error);
@@ -214,8 +210,11 @@ attempt_advance(struct attempt *a, unsigned limit_ms)
 {
     while (a->course.state != COURSE_DONE) {
         if (a->course.state == COURSE_ENTER) {
-            if (!enter(a, limit_ms))
-                return ATTEMPT_GATE;
+            bool pauses =
+                a->course.resume_ms && a->course.resume_ms > clock_ms();
+
+            if (!enter(a, pauses, limit_ms))
+                return pauses ? ATTEMPT_PAUSE : ATTEMPT_GATE;
         } else if (a->course.route.local && !may_start(a)) {
             attempt_step(a, &(struct course_event){.kind = COURSE_STOPPED});
         } else if (!prepare(a) || (a->course.route.local && !make_io(a))) {

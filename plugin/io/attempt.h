@@ -24,6 +24,7 @@ struct attempt {
 /* What a request waits for. */
 enum attempt_wait {
     ATTEMPT_GATE,   /* advance it again when rq.queue is interrupted */
+    ATTEMPT_PAUSE,  /* advance it again soon; no interrupt will come */
     ATTEMPT_LUN,    /* submit io; then attempt_came or attempt_abandon */
     ATTEMPT_PEER,   /* send attempt_command; then attempt_step */
     ATTEMPT_DOUBTS, /* a successful flush: until !flushes_in_doubt */

@@ -2,6 +2,7 @@
 /* The event loop: each request is in one list, by what it waits for.
  *
  *   held      the gate's leave to go inside: COURSE_ENTER
+ *   paused    the same, not before course.resume_ms
  *   local     our own LUN
  *   (none)    a peer, whose link keeps it, and tells from loop_poll or a thread
  *   settling  a flush that went well: until no other one's failure is in doubt
@@ -21,6 +22,7 @@
 
 #define CLIENT_LOOK_MS 1000 /* has the client of a held request gone? */
 #define LIMIT_LOOK_MS  100  /* has one been held, or hung, for too long? */
+#define PAUSE_LOOK_MS  25   /* has a pause ended? */
 
 /* Larger requests are left to the links' threads, which share the TLS work. */
 #define POLLED_MAX (64u << 10)
@@ -32,7 +34,8 @@ struct loop {
     struct gate *gate;
     unsigned limit_ms;
     struct lun_queue *queue;
-    struct requests held, local, settling, done;
+    struct requests held, paused, local, settling, done;
+    uint64_t paused_ms;      /* the next look at paused */
     int queue_fd;            /* for loop_poll; -1: that is not used */
     bool unsent;             /* something was submitted since lun_reap */
     unsigned at_peer;        /* requests; they keep session open */
@@ -60,6 +63,7 @@ loop_create(struct router *r, unsigned limit_ms)
     l->gate = router_gate(r);
     l->limit_ms = limit_ms;
     TAILQ_INIT(&l->held);
+    TAILQ_INIT(&l->paused);
     TAILQ_INIT(&l->local);
     TAILQ_INIT(&l->settling);
     TAILQ_INIT(&l->done);
@@ -106,6 +110,9 @@ advance(struct loop *l, struct loop_request *r)
     switch (attempt_advance(a, l->limit_ms)) {
     case ATTEMPT_GATE:
         TAILQ_INSERT_TAIL(&l->held, r, entry);
+        break;
+    case ATTEMPT_PAUSE:
+        TAILQ_INSERT_TAIL(&l->paused, r, entry);
         break;
     case ATTEMPT_LUN:
         TAILQ_INSERT_TAIL(&l->local, r, entry);
@@ -163,6 +170,10 @@ retry_held(struct loop *l)
     struct loop_request *r;
 
     TAILQ_CONCAT(&held, &l->held, entry);
+    if (!TAILQ_EMPTY(&l->paused) && clock_ms() >= l->paused_ms) {
+        TAILQ_CONCAT(&held, &l->paused, entry);
+        l->paused_ms = clock_ms() + PAUSE_LOOK_MS;
+    }
     while ((r = take_first(&held)))
         advance(l, r);
 }
@@ -241,6 +252,8 @@ next_look(const struct loop *l, uint64_t deadline_ms)
         return 0;
     if (!TAILQ_EMPTY(&l->settling))
         look = clock_ms() + FLUSHES_SETTLE_MS;
+    else if (!TAILQ_EMPTY(&l->paused))
+        look = l->paused_ms;
     else if (l->limit_ms && !(TAILQ_EMPTY(&l->held) && TAILQ_EMPTY(&l->local)))
         look = clock_ms() + LIMIT_LOOK_MS;
     else if (!TAILQ_EMPTY(&l->held))

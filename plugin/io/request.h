@@ -31,12 +31,11 @@ struct request {
 /* request_run - carry it out on whatever route there is, for as long as it
  * takes.
  *
- * limit_ms: how long it may be held without a route; 0: for ever
+ * limit_ms: how long it may be held without a route, or wait for a final
+ *           answer; 0: for ever
  *
- * errors:  -errno as the LUN answered (docs/design.md section 8: one that
- *          cannot be a path's, or -EIO from a peer twice, or from our own
- *          paths again and again; of a flush at once); -EINVAL misaligned or
- *          out of range; -EIO held too long; -ESHUTDOWN; -ECANCELED the client
+ * errors:  -errno the LUN's final answer (lun/course.c); -EINVAL misaligned
+ *          or out of range; -EIO held too long; -ESHUTDOWN; -ECANCELED the client
  *          went while it was held: it is not sent (again).  A flush also fails
  *          with that of another one, which its client has not heard of
  * owns:    q and its data stay the caller's and are never touched after the

@@ -112,6 +112,8 @@ ask_locked(const struct gate *g, const struct gate_request *rq)
 {
     if (g->route.where == GATE_CLOSED)
         return -ESHUTDOWN;
+    if (rq->not_before_ms && clock_ms() < rq->not_before_ms)
+        return -EAGAIN;
     return g->route.where == GATE_HELD || overlapped_locked(g, rq) ? -EAGAIN
                                                                    : 0;
 }

@@ -40,9 +40,7 @@ enum gate_where {
 struct gate_facts {
     uint64_t size;       /* of the LUN, bytes */
     uint64_t stalled_ms; /* since when the open route completes nothing; or 0 */
-    bool final_errors;   /* local paths: configured_final_errors */
-    bool failing;     /* local paths fail all probes, and no peer is better */
-    bool cut_by_peer; /* the last session that broke was closed by its proxy */
+    bool failing; /* local paths fail all probes, and no peer is better */
 };
 
 /* What the gate is open to. */
@@ -59,6 +57,7 @@ struct gate_request {
     /* set by the caller before gate_try, first time zeroed */
     bool writes; /* WRITE, TRIM, ZERO */
     uint64_t offset, count;
+    uint64_t not_before_ms;  /* it is held until then, without an interrupt */
     struct lun_queue *queue; /* interrupted when there is news; or NULL */
     /* fence = drain, and it writes: what becomes of it when gate_leave is told
      * that it is dirty, and then belongs to the gate; else NULL */

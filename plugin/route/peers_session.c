@@ -60,6 +60,7 @@ limits_of(const struct link_status *st)
 {
     uint32_t most = st->block_max;
     struct export_info info;
+    bool known = export_info_parse(st->description, &info) == 0;
 
     return (struct session_limits){
         .size = st->size,
@@ -67,8 +68,8 @@ limits_of(const struct link_status *st)
         .readonly = st->flags & NBD_READ_ONLY,
         .can_trim = st->flags & NBD_SEND_TRIM,
         .can_zero = st->flags & NBD_SEND_ZEROES,
-        .final_errors =
-            export_info_parse(st->description, &info) == 0 && info.final_errors,
+        .final_errors = known && info.final_errors,
+        .waits = known && info.waits,
     };
 }
 
@@ -134,6 +135,7 @@ find_ready(struct session *s)
         link_get_status(k, &st);
         found = !peers_link_problem(peer, &st, &s->want, &info, clock_ms());
         s->name.conflicts = info.conflicts;
+        s->name.waits = info.waits;
         if (found)
             break;
     }

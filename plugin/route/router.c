@@ -104,9 +104,7 @@ tell_requests(struct router *r, const struct route_view *view)
     const struct gate_facts facts = {
         .size = r->want.size,
         .stalled_ms = r->route.stalled_ms,
-        .final_errors = configured_final_errors(r->opt.lun),
         .failing = route_is_last_resort(&r->route_opt, view),
-        .cut_by_peer = !r->route.spare.silent,
     };
 
     gate_set_facts(&r->gate, &facts);

@@ -25,10 +25,8 @@ anew() {
 lab_up
 start_hosts
 
-# Linux's own target says "communication failure" of a block that it cannot read:
-# it may be the path's, so that b is asked as well.
-array rule op=read lba=800 sense=2/08/00 >/dev/null
-is "a bad block of a LIO: the VM is told, and the next one is fine" \
+array rule op=read lba=800 sense=3/11/00 >/dev/null
+is "a bad block: the VM is told, and the next one is fine" \
     "$(vm "h.pread(4096, 409600)" "h.pread(4096, 413696)" | xargs)" "EIO ok"
 expect_route a local 20000
 before=$(field plugin-a-vm .route.generation)

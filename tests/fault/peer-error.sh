@@ -3,8 +3,7 @@
 # The serving peer's device gives EIO for a write, and works otherwise.
 #
 # Goal: the VM sees no error, since the peer is asked once more; the others'
-# I/O goes on there meanwhile; and on the way home the peer is a suspect, since
-# its kernel may have given up what is still on its way.
+# I/O goes on there meanwhile.  With fence = drain, the error ends the write.
 # Timeline: the device keeps one write, then fails it: answered <= 1 s later,
 # and no change of route; an order to return: home <= 3 s later.
 
@@ -65,7 +64,5 @@ is "no error counts as one of b's paths" \
     "$(field proxy-b '.luns[0].lun_status.verdict.state')" good
 check "a is told to return" ctl a return disk
 expect_route a local 3000
-check "b was suspected, and asked" within 3000 \
-    logged plugin-a-vm "all writes sent to b have completed"
 check "nothing was lost" reads 1048576 1
 lab_end

@@ -11,18 +11,32 @@
 #include "lun/course.h"
 #include "lun/error.h"
 
-static const struct course_route own = {.local = true, .max_io = 4096};
-static const struct course_route peer = {.max_io = 4096, .can_trim = true};
+static const struct course_route own = {
+    .local = true, .max_io = 4096, .serial = 1};
+static const struct course_route peer = {
+    .max_io = 4096, .can_trim = true, .serial = 2};
+static const struct course_route new_peer = {.waits = true, .serial = 3};
+
+static uint64_t now_ms = 1;
+
+static struct course_step
+enter(struct course *c, const struct course_route *route)
+{
+    if (now_ms < c->resume_ms)
+        now_ms = c->resume_ms;
+    return course_next(c, &(struct course_event){.kind = COURSE_ENTERED,
+                                                 .now_ms = now_ms,
+                                                 .route = *route});
+}
 
 static struct course
 inside(enum lun_op op, unsigned flags, const struct course_route *route)
 {
     struct course c;
-    struct course_event in = {.kind = COURSE_ENTERED, .route = *route};
 
     course_begin(&c, op, flags, 8192, op == LUN_FLUSH ? 0 : 4096);
     assert_int_equal(c.state, COURSE_ENTER);
-    course_next(&c, &in);
+    enter(&c, route);
     return c;
 }
 
@@ -30,6 +44,7 @@ static struct course_step
 came(struct course *c, int error, bool flush_failed, bool sent)
 {
     struct course_event ev = {.kind = COURSE_CAME,
+                              .now_ms = now_ms,
                               .error = error,
                               .flush_failed = flush_failed,
                               .ended = !sent,
@@ -72,7 +87,7 @@ test_course_an_answer_leads_to_one_step(void **state)
          COURSE_LOCAL_ERROR},
         {&own, LUN_READ, -ENOLINK, false, COURSE_ENTER, true, false,
          COURSE_LOCAL_ERROR},
-        {&peer, LUN_WRITE, 0, false, COURSE_DONE, true, false, 0},
+        {&peer, LUN_WRITE, 0, false, COURSE_DONE, false, false, 0},
         {&peer, LUN_WRITE, -ENOTCONN, false, COURSE_ENTER, true, true,
          COURSE_PEER_LOST},
         {&peer, LUN_WRITE, -ENOTCONN, true, COURSE_ENTER, true, false,
@@ -83,7 +98,13 @@ test_course_an_answer_leads_to_one_step(void **state)
          COURSE_PEER_DRAINS},
         {&peer, LUN_WRITE, -ENOMEM, false, COURSE_ENTER, true, false,
          COURSE_PEER_ERROR},
-        {&peer, LUN_WRITE, -EIO, false, COURSE_ENTER, true, true, 0},
+        {&peer, LUN_WRITE, -EIO, false, COURSE_ENTER, true, true,
+         COURSE_PEER_LOST},
+        {&new_peer, LUN_WRITE, -EIO, false, COURSE_ENTER, true, false, 0},
+        {&new_peer, LUN_WRITE, -ENOMEM, false, COURSE_ENTER, true, false, 0},
+        {&own, LUN_WRITE, -EBUSY, true, COURSE_ENTER, true, false, 0},
+        {&own, LUN_WRITE, -EBUSY, false, COURSE_ENTER, true, true,
+         COURSE_LOCAL_ERROR},
     };
 
     (void)state;
@@ -132,7 +153,7 @@ test_course_pieces_follow_one_another(void **state)
     came(&c, 0, false, false);
     assert_int_equal(c.piece_count, 1024);
     met(&c, COURSE_STOPPED); /* the next route gets all of it */
-    course_next(&c, &(struct course_event){COURSE_ENTERED, .route = own});
+    enter(&c, &own);
     assert_int_equal(c.piece_offset, 8192);
     assert_int_equal(c.piece_count, 4096);
     came(&c, 0, false, false);
@@ -190,60 +211,6 @@ test_course_doubts_end(void **state)
 }
 
 static void
-test_course_doubtful_errors_are_believed_in_the_end(void **state)
-{
-    struct course c = inside(LUN_WRITE, 0, &own);
-    const struct course_event in = {.kind = COURSE_ENTERED, .route = own};
-    unsigned tries = 1;
-
-    (void)state;
-    while (came(&c, -EIO, false, false).leaves && c.state == COURSE_ENTER) {
-        course_next(&c, &in);
-        tries++;
-    }
-    assert_int_equal(tries, 5);
-    assert_int_equal(c.answer, -EIO);
-    /* a peer's counts for more */
-    c = inside(LUN_READ, 0, &peer);
-    came(&c, -EIO, false, true);
-    assert_int_equal(c.state, COURSE_ENTER);
-    course_next(&c, &(struct course_event){COURSE_ENTERED, .route = peer});
-    came(&c, -EIO, false, true);
-    assert_int_equal(c.state, COURSE_DONE);
-}
-
-/* The first test block is bad as well. */
-static void
-fails_alone(enum lun_op op, const struct course_route *route)
-{
-    struct course c = inside(op, 0, route);
-    unsigned tries = 0;
-
-    for (; c.state == COURSE_SEND; tries++) {
-        static const int answers[] = {-EIO, -EIO, 0};
-
-        for (size_t i = 0; i < 3; i++) {
-            struct course_step s = came(&c, answers[i], false, false);
-
-            assert_false(s.leaves || s.report);
-        }
-    }
-    assert_int_equal(tries, 5);
-    assert_int_equal(c.answer, -EIO);
-}
-
-static void
-test_course_bad_block_costs_no_route(void **state)
-{
-    static const struct course_route target = {.local = true,
-                                               .final_errors = true};
-
-    (void)state;
-    fails_alone(LUN_READ, &own);
-    fails_alone(LUN_WRITE, &target);
-}
-
-static void
 test_course_read_fails_over_when_no_block_can_be_read(void **state)
 {
     struct course c = inside(LUN_READ, 0, &own);
@@ -266,76 +233,160 @@ test_course_final_error_of_a_peer_costs_no_fence(void **state)
     assert_false(came(&c, -EIO, false, true).dirty);
 }
 
-/* How many sessions break under c before it fails; 100: it does not. */
-static unsigned
-sessions_until_failure(struct course *c, bool cut_by_peer)
-{
-    const struct course_event in = {.kind = COURSE_ENTERED,
-                                    .route.cut_by_peer = cut_by_peer};
-    unsigned n = 0;
+/* ---- waiting ------------------------------------------------------------ */
 
-    for (course_next(c, &in); c->state == COURSE_SEND && n < 100; n++) {
-        came(c, -ENOTCONN, false, true);
-        course_next(c, &in);
-    }
-    return n;
-}
-
+/* An hour without a final answer. */
 static void
-test_course_request_that_breaks_every_proxy_fails(void **state)
+waits_alone(const struct course_route *route, enum lun_op op, int error)
 {
-    struct course c = inside(LUN_WRITE, 0, &own);
+    struct course c = inside(op, 0, route);
+    uint64_t last_pause_ms = 0;
 
-    (void)state;
-    came(&c, -EIO, false, false);
-    assert_int_equal(sessions_until_failure(&c, true), 4);
-    assert_int_equal(c.answer, -EIO);
-    course_begin(&c, LUN_WRITE, 0, 0, 4096);
-    assert_int_equal(sessions_until_failure(&c, true), 8);
-}
-
-static void
-test_course_flapping_network_fails_no_request(void **state)
-{
-    struct course c = inside(LUN_WRITE, 0, &own);
-
-    (void)state;
-    came(&c, -EIO, false, false);
-    assert_int_equal(sessions_until_failure(&c, false), 100);
-}
-
-static unsigned
-refusals_until_failure(const struct course_route *route, int error)
-{
-    const struct course_event in = {.kind = COURSE_ENTERED, .route = *route};
-    struct course c = inside(LUN_WRITE, 0, route);
-
-    for (unsigned n = 1; n < 100; n++) {
+    for (uint64_t end_ms = now_ms + 3600000; now_ms < end_ms;) {
         struct course_step s = came(&c, error, false, !route->local);
 
-        assert_true(s.leaves && !s.dirty && s.report);
+        assert_true(s.leaves && !s.dirty && !s.report);
+        assert_int_equal(c.state, COURSE_ENTER);
+        assert_in_range(c.resume_ms - now_ms, last_pause_ms, 2000);
+        last_pause_ms = c.resume_ms - now_ms;
+        enter(&c, route);
+    }
+    assert_int_equal(last_pause_ms, 2000);
+    came(&c, 0, false, true);
+    assert_int_equal(c.state, COURSE_DONE);
+    assert_int_equal(c.answer, 0);
+}
+
+static void
+test_course_without_a_final_answer_it_waits_alone(void **state)
+{
+    (void)state;
+    for (enum lun_op op = LUN_READ; op <= LUN_FLUSH; op++) {
+        waits_alone(&own, op, -EBUSY);
+        waits_alone(&new_peer, op, -ENOMEM);
+    }
+}
+
+static void
+test_course_pause_keeps_the_pieces_that_are_done(void **state)
+{
+    struct course_route small = {.local = true, .max_io = 1024, .serial = 1};
+    struct course c = inside(LUN_ZERO, 0, &small);
+
+    (void)state;
+    came(&c, 0, false, false);
+    came(&c, -EBUSY, false, false);
+    enter(&c, &small);
+    assert_int_equal(c.piece_offset, 8192 + 1024);
+}
+
+/* The first test block is bad as well. */
+static void
+test_course_eio_on_working_paths_is_believed_the_second_time(void **state)
+{
+    static const int answers[] = {-EIO, -EIO, 0};
+    struct course c = inside(LUN_READ, 0, &own);
+
+    (void)state;
+    for (size_t i = 0; i < 6; i++) {
+        if (i == 3)
+            enter(&c, &own);
+        assert_int_not_equal(c.state, COURSE_DONE);
+        assert_false(came(&c, answers[i % 3], false, false).report);
+    }
+    assert_int_equal(c.state, COURSE_DONE);
+    assert_int_equal(c.answer, -EIO);
+}
+
+static struct course
+after_target_failure(const struct course_route *route, int test_blocks)
+{
+    struct course c = inside(LUN_WRITE, 0, route);
+
+    came(&c, -EREMOTEIO, false, false);
+    while (c.state == COURSE_LOOK)
+        assert_false(came(&c, test_blocks, false, false).report);
+    return c;
+}
+
+static void
+test_course_failure_of_every_block_may_be_this_hosts_alone(void **state)
+{
+    static const struct course_route proxy = {.local = true, .in_proxy = true};
+    static const struct course_route last = {.local = true, .failing = true};
+
+    (void)state;
+    assert_int_equal(after_target_failure(&own, 0).answer, -EREMOTEIO);
+    assert_int_equal(after_target_failure(&proxy, 0).answer, -EREMOTEIO);
+    assert_int_equal(after_target_failure(&own, -EREMOTEIO).state,
+                     COURSE_ENTER);
+    assert_int_equal(after_target_failure(&proxy, -EREMOTEIO).state,
+                     COURSE_ENTER);
+    assert_int_equal(after_target_failure(&last, -EREMOTEIO).answer,
+                     -EREMOTEIO);
+}
+
+/* ---- routes that break -------------------------------------------------- */
+
+#define NEVER 1000
+
+/* How many routes break under a write before it fails.  Each lasts for life_ms.
+ * With life_ms 0, each breaks when the write is sent. */
+static unsigned
+breaks_until_failure(struct course_route route, int error, uint64_t life_ms)
+{
+    struct course c = inside(LUN_WRITE, 0, &route);
+    uint64_t break_ms = now_ms + life_ms;
+
+    for (unsigned n = 1; n < NEVER; n++) {
+        now_ms = life_ms ? break_ms : now_ms + 10;
+        assert_true(came(&c, error, false, true).report);
         if (c.state == COURSE_DONE) {
             assert_int_equal(c.answer, -EIO);
             return n;
         }
-        course_next(&c, &in);
+        route.serial += !life_ms;
+        while (c.state == COURSE_ENTER) {
+            for (; life_ms && (break_ms <= now_ms || break_ms <= c.resume_ms);
+                 break_ms += life_ms)
+                route.serial++;
+            assert_false(enter(&c, &route).report);
+        }
     }
-    return 0;
+    return NEVER;
 }
 
 static void
-test_course_conflict_that_no_registration_cures_fails(void **state)
+test_course_request_that_breaks_every_route_fails(void **state)
 {
     (void)state;
-    assert_int_equal(refusals_until_failure(&own, -EBADE), 20);
-    assert_int_equal(refusals_until_failure(&peer, -EBADE), 20);
+    assert_int_equal(breaks_until_failure(own, -EIO, 0), 6);
+    assert_int_equal(breaks_until_failure(own, -EBADE, 0), 6);
+    assert_int_equal(breaks_until_failure(peer, -ENOTCONN, 0), 6);
+    assert_int_equal(breaks_until_failure(peer, -EBADE, 0), 6);
 }
 
 static void
-test_course_draining_peers_fail_no_request(void **state)
+test_course_routes_that_break_by_themselves_fail_no_request(void **state)
 {
     (void)state;
-    assert_int_equal(refusals_until_failure(&peer, -ESHUTDOWN), 0);
+    for (uint64_t life_ms = 50; life_ms < 200000; life_ms += life_ms / 16) {
+        assert_int_equal(breaks_until_failure(own, -EIO, life_ms), NEVER);
+        assert_int_equal(breaks_until_failure(peer, -ENOTCONN, life_ms), NEVER);
+    }
+    assert_int_equal(breaks_until_failure(peer, -ESHUTDOWN, 0), NEVER);
+}
+
+static void
+test_course_one_failover_costs_no_pause(void **state)
+{
+    struct course c = inside(LUN_WRITE, 0, &own);
+
+    (void)state;
+    came(&c, -ENOLINK, false, true);
+    enter(&c, &peer);
+    assert_int_equal(c.state, COURSE_SEND);
+    assert_int_equal(c.resume_ms, 0);
 }
 
 int
@@ -348,14 +399,18 @@ main(void)
         cmocka_unit_test(
             test_course_a_failed_flush_is_looked_into_before_it_is_told),
         cmocka_unit_test(test_course_doubts_end),
-        cmocka_unit_test(test_course_doubtful_errors_are_believed_in_the_end),
-        cmocka_unit_test(test_course_bad_block_costs_no_route),
         cmocka_unit_test(test_course_read_fails_over_when_no_block_can_be_read),
         cmocka_unit_test(test_course_final_error_of_a_peer_costs_no_fence),
-        cmocka_unit_test(test_course_request_that_breaks_every_proxy_fails),
-        cmocka_unit_test(test_course_flapping_network_fails_no_request),
-        cmocka_unit_test(test_course_conflict_that_no_registration_cures_fails),
-        cmocka_unit_test(test_course_draining_peers_fail_no_request),
+        cmocka_unit_test(test_course_without_a_final_answer_it_waits_alone),
+        cmocka_unit_test(test_course_pause_keeps_the_pieces_that_are_done),
+        cmocka_unit_test(
+            test_course_eio_on_working_paths_is_believed_the_second_time),
+        cmocka_unit_test(
+            test_course_failure_of_every_block_may_be_this_hosts_alone),
+        cmocka_unit_test(test_course_request_that_breaks_every_route_fails),
+        cmocka_unit_test(
+            test_course_routes_that_break_by_themselves_fail_no_request),
+        cmocka_unit_test(test_course_one_failover_costs_no_pause),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -46,7 +46,7 @@ test_transmit_out_of_memory_is_answered(void **state)
 static void
 test_transmit_path_error_is_never_answered(void **state)
 {
-    static const int errors[] = {-ENOLINK, -ENODEV, -ETIMEDOUT, -EBADE};
+    static const int errors[] = {-ENOLINK, -ENODEV, -ETIMEDOUT, -EBADE, -EIO};
     struct bench *b = *state;
 
     for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
@@ -98,6 +98,46 @@ test_transmit_conflict_differs_from_a_drain_on_request(void **state)
     assert_int_equal(ended(b), TRANSMIT_DISC);
 }
 
+static void
+busy(struct bench *b)
+{
+    begin(b);
+    ask(b, NBD_CMD_TRIM, 0, 1, 0, 512);
+    await_submitted(1);
+    fake.first->io.ended = true;
+    finish(0, -EBUSY);
+}
+
+static void
+test_transmit_waiting_request_goes_back_to_its_client(void **state)
+{
+    struct bench *b = *state;
+
+    b->opt.waits = true;
+    busy(b);
+    expect(b, 1, NBD_ENOMEM);
+    ask(b, NBD_CMD_DISC, 0, 0, 0, 0);
+    assert_int_equal(ended(b), TRANSMIT_DISC);
+    assert_int_equal(b->path_error, 0);
+}
+
+static void
+test_transmit_waits_for_an_older_client_until_it_drains(void **state)
+{
+    struct bench *b = *state;
+
+    busy(b);
+    await_submitted(2);
+    assert_true(fake.first->io.pause_ms > 0);
+    order(b, SESSION_DRAIN);
+    ask(b, NBD_CMD_TRIM, 0, 2, 512, 512);
+    expect(b, 2, NBD_ESHUTDOWN);
+    finish(0, -EBUSY);
+    expect(b, 1, NBD_ESHUTDOWN);
+    ask(b, NBD_CMD_DISC, 0, 0, 0, 0);
+    assert_int_equal(ended(b), TRANSMIT_DISC);
+}
+
 /* An EIO came back; now the first block is read, to see who is to blame. */
 static void
 doubt(struct bench *b)
@@ -107,6 +147,7 @@ doubt(struct bench *b)
     begin(b);
     ask(b, NBD_CMD_TRIM, 0, 1, 4096, 512);
     await_submitted(1);
+    fake.first->io.ended = true;
     finish(4096, -EIO);
     await_submitted(2);
     io = &fake.first->io;
@@ -265,6 +306,7 @@ test_transmit_doubtful_flush_of_a_write_is_answered(void **state)
     begin(b);
     ask(b, NBD_CMD_WRITE_ZEROES, NBD_CMD_FLAG_FUA, 1, 4096, 512);
     await_submitted(1);
+    fake.first->io.ended = true;
     finish(4096, -EIO);
     await_submitted(2);
     finish(0, 0);
@@ -364,6 +406,7 @@ test_transmit_failed_flush_of_a_write_is_told_again(void **state)
     begin(b);
     ask(b, NBD_CMD_WRITE_ZEROES, NBD_CMD_FLAG_FUA, 1, 0, 512);
     await_submitted(1);
+    fake.first->io.ended = true;
     finish(0, -EREMOTEIO);
     expect(b, 1, NBD_EIO);
     fake.at_once = true;
@@ -469,6 +512,8 @@ main(void)
         TEST(test_transmit_doubtful_error_of_dead_paths_is_not_answered),
         TEST(test_transmit_doubtful_error_without_memory_is_not_answered),
         TEST(test_transmit_doubt_that_hangs_is_abandoned),
+        TEST(test_transmit_waiting_request_goes_back_to_its_client),
+        TEST(test_transmit_waits_for_an_older_client_until_it_drains),
         TEST(test_transmit_lun_error_is_answered),
         TEST(test_transmit_flush_waits_for_the_doubt_of_another_session),
         TEST(test_transmit_flush_that_waits_at_the_end_is_owed_the_verdict),

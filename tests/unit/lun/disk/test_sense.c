@@ -54,7 +54,7 @@ test_sense_request_errors(void **state)
     check(0x5, 0x24, 0x00, SENSE_FAIL, -EINVAL);
     check(0x5, 0x10, 0x01, SENSE_FAIL, -EILSEQ);
     check(0x5, 0x27, 0x00, SENSE_FAIL, -EROFS);
-    check(0x5, 0x91, 0x00, SENSE_FAIL, -EIO); /* whatever that is */
+    check(0x5, 0x91, 0x00, SENSE_FAIL, -EREMOTEIO); /* whatever that is */
     check(0xB, 0x10, 0x01, SENSE_FAIL, -EILSEQ);
 }
 

@@ -2,8 +2,6 @@
 /* The iscsi backend and answers that are about a path, or that only look so. */
 #include "tests/unit/lun/iscsi/array_san.h"
 
-#define WAIT_MS 500
-
 static void
 paths_are_good(const struct host *h)
 {
@@ -173,82 +171,6 @@ up_on_one_path(struct host *h)
     await_silence(&n);
 }
 
-/* On one path, a write of block 0 has had three equal unit attentions, and its
- * fourth try is held.  So is the verification that follows the third. */
-static void
-begin_a_run(struct host *h)
-{
-    up_on_one_path(h);
-    array_do("rule op=write lba=0 sense=6/29/00 count=3");
-    array_do("rule name=run op=write lba=0 hold=before count=1");
-    array_do("rule name=verify op=capacity hold=before skip=2 count=1");
-    lun_submit(h->q, make_io(h, LUN_WRITE, 0, BLOCK));
-    array_await_held("run", 1);
-}
-
-/* Returns when the array has completed it. */
-static void
-write_another_block(struct host *h)
-{
-    struct news n = {.next = 1};
-
-    array_do("rule name=other op=write hold=after count=1");
-    lun_submit(h->q, make_io(h, LUN_WRITE, BLOCK, BLOCK));
-    array_await_held("other", 1);
-    array_do("release other");
-    await_silence(&n);
-}
-
-static void
-test_run_of_attentions_delays_only_the_results_of_others(void **state)
-{
-    struct host h;
-    struct lun_io *io;
-
-    (void)state;
-    begin_a_run(&h);
-    write_another_block(&h);
-    assert_int_equal(lun_reap(h.q, &io, 1, 0), 0);
-    array_do("rule op=write sense=3/11/00"); /* it must not be sent again */
-    array_do("release verify");
-    io = reap_one(&h);
-    assert_int_equal(io->offset, BLOCK);
-    assert_int_equal(io->error, 0);
-    lun_io_put(io);
-    array_do("release");
-    lun_io_put(reap_one(&h));
-    assert_int_equal(host_down(&h), 0);
-}
-
-static void
-test_write_is_not_acknowledged_by_another_volume_during_a_run(void **state)
-{
-    struct host h;
-    struct lun_io *io;
-
-    (void)state;
-    up_on_one_path(&h);
-    array_do("rule op=write lba=0 sense=6/29/00 count=2");
-    array_do(
-        "rule name=third op=write lba=0 hold=before sense=6/29/00 count=1");
-    array_do("rule name=run op=write lba=0 hold=before count=1");
-    lun_submit(h.q, make_io(&h, LUN_WRITE, 0, BLOCK));
-    array_await_held("third", 1);
-    array_do("rule op=inquiry volume=2");
-    array_do("rule name=verify op=capacity hold=before count=1");
-    array_do("release third");
-    array_await_held("run", 1);
-    write_another_block(&h);
-    array_do("release verify");
-    for (int i = 0; i < 2; i++) {
-        io = reap_one(&h);
-        assert_int_equal(io->error, -ENOLINK);
-        lun_io_put(io);
-    }
-    array_do("release");
-    host_down(&h);
-}
-
 static void
 test_block_that_always_gets_an_attention_costs_no_path(void **state)
 {
@@ -257,7 +179,7 @@ test_block_that_always_gets_an_attention_costs_no_path(void **state)
     (void)state;
     host_up(&h, 1, 2);
     array_do("rule op=write lba=0 sense=6/3f/0e");
-    assert_int_equal(write_byte(&h, 0, 1), -EREMOTEIO);
+    assert_int_equal(write_byte(&h, 0, 1), -EBUSY);
     assert_int_equal(write_byte(&h, BLOCK, 1), 0);
     paths_are_good(&h);
     assert_int_equal(host_down(&h), 0);
@@ -319,7 +241,7 @@ test_bad_block_of_lio_costs_no_path(void **state)
     (void)state;
     host_up(&h, 1, 2);
     array_do("rule op=read lba=0-7 sense=2/08/00");
-    assert_int_equal(read_byte(&h, 0), -EIO);
+    assert_int_equal(read_byte(&h, 0), -EBUSY);
     assert_int_equal(read_byte(&h, BLOCK), 0);
     paths_are_good(&h);
     assert_int_equal(host_down(&h), 0);
@@ -520,7 +442,7 @@ test_targets_of_two_names_are_paths_of_one_lun(void **state)
 
 /* However it is told: as NOT READY, or as a unit attention each time. */
 static void
-test_transition_is_waited_for(void **state)
+test_transition_is_no_final_answer(void **state)
 {
     static const char *const told[] = {"2/04/0a", "6/04/0a"};
     struct host h;
@@ -528,17 +450,10 @@ test_transition_is_waited_for(void **state)
     (void)state;
     host_up(&h, 1, 2);
     for (int i = 0; i < 2; i++) {
-        struct lun_io *io = make_io(&h, LUN_WRITE, 0, BLOCK);
-        struct lun_io *back;
-
         array_do("rule op=write sense=%s", told[i]);
-        memset(io->data, 9 + i, BLOCK);
-        lun_submit(h.q, io);
-        assert_int_equal(lun_reap(h.q, &back, 1, clock_ms() + WAIT_MS), 0);
+        assert_int_equal(write_byte(&h, 0, 9 + i), -EBUSY);
         array_do("forget all");
-        assert_int_equal(lun_reap(h.q, &back, 1, soon()), 1);
-        assert_int_equal(back->error, 0);
-        lun_io_put(back);
+        assert_int_equal(write_byte(&h, 0, 9 + i), 0);
         assert_int_equal(array_byte(1, 0), 9 + i);
         paths_are_good(&h);
     }
@@ -579,9 +494,6 @@ main(int argc, char **argv)
         array_test(test_unit_attention_costs_no_path),
         array_test(test_slow_answer_after_a_unit_attention_costs_no_path),
         array_test(test_requests_avoid_a_path_that_verifies_the_lun),
-        array_test(test_run_of_attentions_delays_only_the_results_of_others),
-        array_test(
-            test_write_is_not_acknowledged_by_another_volume_during_a_run),
         array_test(test_block_that_always_gets_an_attention_costs_no_path),
         array_test(
             test_write_is_not_acknowledged_by_another_volume_after_a_run),
@@ -595,7 +507,7 @@ main(int argc, char **argv)
         array_test(test_keys_outlive_a_power_loss),
         array_test(test_key_for_each_initiator_port_serves_all_paths),
         array_test(test_one_key_for_an_initiator_is_told),
-        array_test(test_transition_is_waited_for),
+        array_test(test_transition_is_no_final_answer),
         array_test(test_longest_secret_is_taken),
     };
 

@@ -461,7 +461,7 @@ test_block_that_always_fails_costs_only_its_request(void **state)
     before = logins;
     for (size_t i = 0; i < sizeof(answers) / sizeof(answers[0]); i++) {
         array_do("rule op=write lba=0 %s", answers[i]);
-        assert_int_equal(write_byte(&h, 0, 1), -EREMOTEIO);
+        assert_int_equal(write_byte(&h, 0, 1), -EBUSY);
         assert_int_equal(write_byte(&h, BLOCK, 1), 0);
         array_do("forget all");
     }

@@ -67,16 +67,6 @@ test_request_fenced_write_was_not_carried_out(void **state)
 
 /* ---- whose error is it? ------------------------------------------------- */
 
-static void
-test_request_error_of_own_paths_and_peer_is_the_luns(void **state)
-{
-    (void)state;
-    ROUTES(GATE_LOCAL, GATE_PEER);
-    ANSWERS({.error = -EIO}, {.error = -EIO});
-    assert_int_equal(run(LUN_WRITE, 0, 512), -EIO);
-    assert_int_equal(t.nreports, 1); /* the peer's word: no other route */
-}
-
 /* Both of our paths failed once each: that is not the LUN's error. */
 static void
 test_request_error_of_own_paths_twice_is_doubted(void **state)
@@ -89,40 +79,37 @@ test_request_error_of_own_paths_twice_is_doubted(void **state)
 }
 
 static void
-test_request_error_of_own_paths_is_believed_in_the_end(void **state)
+test_request_path_errors_never_reach_the_vm(void **state)
 {
-    (void)state;
-    ROUTES(GATE_LOCAL, GATE_LOCAL, GATE_LOCAL, GATE_LOCAL, GATE_LOCAL,
-           GATE_LOCAL);
-    ANSWERS({.error = -EIO}, {.error = -EIO}, {.error = -EIO}, {.error = -EIO},
-            {.error = -EIO});
-    assert_int_equal(run(LUN_WRITE, 0, 512), -EIO);
-    /* also the last of them was left: what failed may still take effect */
-    assert_int_equal(t.nreports, 5);
-    assert_report(4, ROUTE_EV_LOCAL_ERROR, true);
-}
-
-static void
-test_request_pure_path_errors_never_reach_the_vm(void **state)
-{
-    static const int errors[] = {ENOLINK, ETIMEDOUT, ENODEV, ENXIO,
+    static const int errors[] = {ENOLINK, ETIMEDOUT, ENODEV, ENXIO, EIO,
                                  EAGAIN,  ENOTCONN,  ESTALE, EBUSY};
 
     (void)state;
-    for (size_t i = 0; i < 15; i++)
-        t.routes[i] = GATE_LOCAL;
-    t.routes[15] = GATE_PEER;
     for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
-        for (size_t j = 0; j < 15; j++)
-            t.answers[j].error = -errors[i];
-        t.nroutes = 16;
-        t.nanswers = 15;
-        t.next_route = t.next_answer = t.nreports = t.nios = 0;
-        open_next();
+        t.next_route = t.next_answer = t.nreports = 0;
+        ROUTES(GATE_LOCAL, GATE_PEER);
+        ANSWERS({.error = -errors[i]});
         assert_int_equal(run(LUN_WRITE, 0, 512), 0);
-        assert_int_equal(t.nreports, 15);
+        assert_int_equal(t.nreports, 1);
         gate_hold(&t.gate);
     }
+}
+
+static void
+test_request_waits_for_a_final_answer_until_queue_limit(void **state)
+{
+    const struct request q = {.op = LUN_WRITE, .count = 512, .data = buffer};
+    uint64_t begun_ms = clock_ms();
+
+    (void)state;
+    ROUTES(GATE_LOCAL);
+    for (t.nanswers = 0; t.nanswers < MANY; t.nanswers++)
+        t.answers[t.nanswers] = (struct answer){-EBUSY, .ended = true};
+    assert_int_equal(request_run(router, &q, 300), -EIO);
+    assert_true(clock_ms() >= begun_ms + 300);
+    assert_in_range(t.nios, 1, 7);
+    assert_int_equal(t.nreports, 0);
+    assert_false(gate_dirty(&t.gate));
 }
 
 static void
@@ -165,6 +152,7 @@ test_request_peers_doubtful_word_is_believed_the_second_time(void **state)
     static const enum lun_op ops[] = {LUN_READ, LUN_WRITE, LUN_ZERO};
 
     (void)state;
+    t.limits.waits = true;
     ROUTES(GATE_PEER);
     for (size_t i = 0; i < sizeof ops / sizeof *ops; i++) {
         t.next_answer = 0;
@@ -177,20 +165,18 @@ test_request_peers_doubtful_word_is_believed_the_second_time(void **state)
     assert_int_equal(t.nreports, 0); /* the VMs' other requests go on there */
 }
 
-/* The proxy's kernel may have given up a write that the target still has: the
- * peer is fenced before another route takes over. */
+/* An older proxy's kernel may have given up a write that the array still has.
+ */
 static void
-test_request_peers_doubtful_word_leaves_a_suspect(void **state)
+test_request_write_that_an_older_peer_fails_is_fenced_first(void **state)
 {
     (void)state;
-    ROUTES(GATE_PEER);
-    ANSWERS({.error = -EIO});
-    assert_int_equal(run(LUN_READ, 0, 512), 0);
-    assert_false(gate_dirty(&t.gate));
-    t.next_answer = 0;
+    ROUTES(GATE_PEER, GATE_LOCAL);
     ANSWERS({.error = -EIO});
     assert_int_equal(run(LUN_WRITE, 0, 512), 0);
-    assert_true(gate_dirty(&t.gate));
+    assert_report(0, ROUTE_EV_PEER_LOST, true);
+    assert_int_equal(t.reports[0].failed, 1);
+    assert_int_equal(t.ncommands, 1);
 }
 
 int
@@ -201,14 +187,13 @@ main(void)
         TEST(test_request_path_error_goes_to_a_peer),
         TEST(test_request_failed_read_leaves_nothing_behind),
         TEST(test_request_fenced_write_was_not_carried_out),
-        TEST(test_request_error_of_own_paths_and_peer_is_the_luns),
         TEST(test_request_error_of_own_paths_twice_is_doubted),
-        TEST(test_request_error_of_own_paths_is_believed_in_the_end),
-        TEST(test_request_pure_path_errors_never_reach_the_vm),
+        TEST(test_request_path_errors_never_reach_the_vm),
+        TEST(test_request_waits_for_a_final_answer_until_queue_limit),
+        TEST(test_request_write_that_an_older_peer_fails_is_fenced_first),
         TEST(test_request_refused_trim_succeeds_on_every_route),
         TEST(test_request_peers_word_is_passed_at_once),
         TEST(test_request_peers_doubtful_word_is_believed_the_second_time),
-        TEST(test_request_peers_doubtful_word_leaves_a_suspect),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
