@@ -25,6 +25,7 @@
 
 #include "common/rules.h"
 #include "lun/error.h"
+#include "lun/flushes.h"
 
 /* A request without a final answer pauses for an eighth of the time that it has
  * waited, within these bounds. */
@@ -349,36 +350,58 @@ looked(struct course *c, struct course_step *s, int found)
     judge_peer(c, s, c->doubted, true);
 }
 
-struct course_step
-course_next(struct course *c, const struct course_event *ev)
+static void
+follow(struct course *c, struct course_step *s, const struct course_event *ev)
 {
-    struct course_step s = {0};
-
-    c->now_ms = ev->now_ms;
-    if (c->state == COURSE_LOOK) {
-        looked(c, &s, ev->kind == COURSE_CAME ? ev->error : -ENOTCONN);
-        return s;
-    }
     switch (ev->kind) {
     case COURSE_ENTERED:
-        enter(c, &s, &ev->route);
+        enter(c, s, &ev->route);
         break;
     case COURSE_NO_ROOM: /* the LUN has said nothing: another may do better */
-        leave(c, &s, false);
-        report(&s, c->route.local ? COURSE_LOCAL_ERROR : COURSE_PEER_ERROR,
+        leave(c, s, false);
+        report(s, c->route.local ? COURSE_LOCAL_ERROR : COURSE_PEER_ERROR,
                -ENOMEM);
         break;
     case COURSE_STOPPED:
-        leave(c, &s, false);
-        break;
     case COURSE_GIVEN_UP:
-        leave(c, &s, true);
+        leave(c, s, ev->kind == COURSE_GIVEN_UP);
         break;
     case COURSE_CAME:
-        hear(c, &s, ev);
+        hear(c, s, ev);
         break;
     }
+}
+
+static bool
+is_flushing(const struct course *c)
+{
+    return c->op == LUN_FLUSH &&
+           (c->state == COURSE_SEND || c->state == COURSE_LOOK);
+}
+
+struct course_step
+course_next(struct course *c, const struct course_event *ev)
+{
+    struct course_step s = {.running = -is_flushing(c)};
+
+    c->now_ms = ev->now_ms;
+    if (c->state == COURSE_LOOK)
+        looked(c, &s, ev->kind == COURSE_CAME ? ev->error : -ENOTCONN);
+    else
+        follow(c, &s, ev);
+    s.running += is_flushing(c);
     return s;
+}
+
+void
+course_note_flushes(const struct course_step *s, struct flushes *f)
+{
+    if (s->doubts)
+        flushes_doubt(f);
+    if (s->judges)
+        flushes_judge(f, s->flush_error);
+    if (s->running)
+        f->running += s->running;
 }
 
 struct lun_command

@@ -7,6 +7,8 @@
 
 #include "common/command.h"
 
+struct flushes;
+
 /* Bytes in one write, where a route cannot zero a range. */
 #define COURSE_ZEROES_MAX (128u << 10)
 
@@ -92,6 +94,7 @@ enum course_report {
 
 /* What is to be done before course.state's turn, in this order. */
 struct course_step {
+    int running;        /* to be added to flushes.running */
     bool doubts;        /* flushes_doubt */
     bool judges;        /* flushes_judge, with */
     int flush_error;    /* the LUN's, or 0 */
@@ -111,6 +114,9 @@ void course_begin(struct course *c, enum lun_op op, unsigned flags,
 
 /* course_next - what ev means for c, whose state is the next one then. */
 struct course_step course_next(struct course *c, const struct course_event *ev);
+
+/* course_note_flushes - do the part of s that concerns f. */
+void course_note_flushes(const struct course_step *s, struct flushes *f);
 
 /* course_answer - end c with 0 or -errno; not in COURSE_LOOK. */
 void course_answer(struct course *c, int e);

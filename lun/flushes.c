@@ -86,6 +86,14 @@ flushes_begin(struct flushes *f, struct flush_client *c)
 }
 
 void
+flushes_cover(struct flushes *f, uint64_t written)
+{
+    SCOPED_LOCK(&f->lock);
+    if (written > f->flushed)
+        f->flushed = written;
+}
+
+void
 flushes_doubt(struct flushes *f)
 {
     SCOPED_LOCK(&f->lock);

@@ -14,14 +14,24 @@
 #define DETOUR_LUN_FLUSHES_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "common/limit.h"
+
+#define FLUSHES_END_MS 20000 /* systemd kills a service after 30 s */
 
 struct flushes {
     const char *lun; /* its name, for the log; fixed */
     pthread_mutex_t lock;
     pthread_cond_t judged;
+    /* Writes that local iSCSI paths left in a volatile cache, ever, and how many
+     * of these a flush on any route has covered. */
+    _Atomic uint64_t written, flushed;
+    /* Flushes in flight.  A route or process that ends in good order waits for
+     * them, for up to FLUSHES_END_MS: the array reports a loss only once. */
+    atomic_int running;
     /* guarded by lock */
     unsigned doubts;   /* failures that are not judged yet */
     unsigned failures; /* of the LUN's own, ever */
@@ -71,6 +81,9 @@ void flushes_owe(struct flushes *f, struct flush_client *c);
  */
 unsigned flushes_begin(struct flushes *f, struct flush_client *c);
 
+/* flushes_cover - so many of f->written need no flush any more. */
+void flushes_cover(struct flushes *f, uint64_t written);
+
 /* flushes_doubt - a flush has failed; whether the LUN is to blame is being
  * found out.  Until flushes_judge nobody is told that a flush went well. */
 void flushes_doubt(struct flushes *f);
@@ -80,7 +93,7 @@ void flushes_doubt(struct flushes *f);
 void flushes_judge(struct flushes *f, int error);
 
 /* flushes_lose - the LUN has reported lost writes, and not to a client's flush:
- * by a deferred error, or to a flush that was abandoned.  Every client's next
+ * by a deferred error or a power-on, or to a flush that was abandoned.  Every client's next
  * flush fails with error (-errno), on any route.
  *
  * threads: any

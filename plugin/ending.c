@@ -22,6 +22,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "lun/flushes.h"
 #include "plugin/clients.h"
 #include "plugin/front.h"
 
@@ -92,11 +93,17 @@ static const int end_signals[] = {SIGTERM, SIGINT, SIGHUP};
 #define END_SIGNALS (sizeof end_signals / sizeof end_signals[0])
 static struct sigaction nbdkits_own[END_SIGNALS];
 
+static const struct flushes *flushes; /* that end_now waits for */
+
 static void
 end_now(int signal)
 {
+    static int extensions = FLUSHES_END_MS / 1000 / END_S;
+
     (void)signal;
-    _exit(EXIT_SUCCESS);
+    if (!flushes || flushes->running <= 0 || extensions-- == 0)
+        _exit(EXIT_SUCCESS);
+    alarm(END_S);
 }
 
 /* The router may be waiting for an array that is slow to register or fence. */
@@ -110,6 +117,7 @@ hand_over(void)
     alarm(END_S);
     pthread_mutex_lock(&end_lock);
     ending = true;
+    flushes = lun_flushes(router_own_lun(own.router));
     pthread_mutex_unlock(&end_lock);
     /* VMs that are left without a disk are told of until it is served again. */
     if (clients_count(&alive) > 0)

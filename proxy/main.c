@@ -25,6 +25,7 @@
 #include "common/link/certs.h"
 #include "common/control/control.h"
 #include "lun/keys/reserve_file.h"
+#include "lun/flushes.h"
 #include "proxy/conn.h"
 #include "common/limit.h"
 #include "proxy/server.h"
@@ -326,18 +327,30 @@ log_carried(void *share, const struct session *x)
                     share_config(share)->name, x->host);
 }
 
+/* Only the client of a flush can learn its result. */
+static void
+await_flushes(struct server *s)
+{
+    static const struct timespec moment = {.tv_nsec = 2000000};
+    uint64_t until_ms = clock_ms() + FLUSHES_END_MS;
+
+    server_drain(s, NULL, true);
+    for (size_t i = 0; i < s->nshares; i++)
+        while (share_is_flushing(s->shares[i]) && clock_ms() < until_ms)
+            nanosleep(&moment, NULL);
+}
+
 static void
 stop(struct server *s, int status)
 {
-    uint64_t now_ms = clock_ms();
-
     log_info("stopping");
     for (size_t i = 0; !again && i < s->nshares; i++)
         share_each_session(s->shares[i], log_carried, s->shares[i]);
     if (!again)
         notify("STOPPING=1");
+    await_flushes(s);
     alarm(STOP_S);
-    if (!server_stop(s, now_ms + STOP_CONNS_MS)) {
+    if (!server_stop(s, clock_ms() + STOP_CONNS_MS)) {
         /* they use what would be freed now */
         log_warning("connections are still waiting for hung requests");
         end(status);

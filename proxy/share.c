@@ -20,6 +20,7 @@
 #include "common/rules.h"
 #include "common/thread.h"
 #include "common/timers.h"
+#include "lun/flushes.h"
 #include "lun/paths/configured.h"
 #include "lun/keys/key.h"
 #include "proxy/share_impl.h"
@@ -384,6 +385,13 @@ share_hangs(struct share *s)
     lun_get_status(s->lun, &st);
     return st.orphans + st.orphan_reads > 0 ||
            (st.inflight > 0 && !verdict_usable(&seen.verdict));
+}
+
+bool
+share_is_flushing(struct share *s)
+{
+    SCOPED_LOCK(&s->lock);
+    return s->open && !s->stalled && lun_flushes(s->lun)->running > 0;
 }
 
 void

@@ -89,6 +89,9 @@ int share_open(struct share *s, struct share_request *r, struct refusal *why);
  * was still under way. */
 void share_leave(struct share *s, struct session_member *m);
 
+/* share_is_flushing - is a flush in flight on paths that work? */
+bool share_is_flushing(struct share *s);
+
 /* share_drain - stop, or begin again, to serve peers. */
 void share_drain(struct share *s, bool on);
 

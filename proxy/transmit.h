@@ -22,6 +22,7 @@ struct transmit_options {
     unsigned status_ms; /* for block status; then a range is allocated */
     struct request_export export;
     bool conflicts, waits; /* as in the export name */
+    bool durable;          /* every write gets LUN_FUA */
     uint64_t registration_no;
     struct lun_tally *tally;
     struct flush_client *client;   /* the session, whose other connections flush

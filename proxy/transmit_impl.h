@@ -26,6 +26,7 @@ struct job {
     struct lun_io *io;    /* ours unless running; or NULL */
     struct course course; /* from transmit_lun_run on */
     unsigned begun;       /* of a flush: flushes_begin */
+    uint64_t written;     /* of a flush: flushes.written then */
     bool reports;         /* flushes_hear is due when its reply has left */
     uint64_t sent_ms;     /* to the LUN; valid while running */
     uint32_t charged;     /* bytes of the host's that are its own */

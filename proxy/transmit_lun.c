@@ -52,10 +52,7 @@ step(struct transmit *t, struct job *j, struct course_event ev)
 
     ev.now_ms = clock_ms();
     s = course_next(&j->course, &ev);
-    if (s.doubts)
-        flushes_doubt(lun_flushes(t->opt->lun));
-    if (s.judges)
-        flushes_judge(lun_flushes(t->opt->lun), s.flush_error);
+    course_note_flushes(&s, lun_flushes(t->opt->lun));
     return s;
 }
 
@@ -63,7 +60,7 @@ void
 transmit_lun_run(struct transmit *t, struct job *j)
 {
     const struct request_export *x = &t->opt->export;
-    const struct lun_command c = request_command(&j->r);
+    struct lun_command c = request_command(&j->r);
     const struct course_route route = {.local = true,
                                        .in_proxy = true,
                                        .serial = 1,
@@ -71,6 +68,10 @@ transmit_lun_run(struct transmit *t, struct job *j)
                                        .test_size = x->block_size,
                                        .max_io = x->max_io};
 
+    /* Nothing that we have carried depends on a later flush, whose error could
+     * be lost with this process or connection. */
+    if (t->opt->durable && (c.op == LUN_WRITE || c.op == LUN_ZERO))
+        c.flags |= LUN_FUA;
     course_begin(&j->course, c.op, c.flags, c.offset, c.count);
     step(t, j, (struct course_event){.kind = COURSE_ENTERED, .route = route});
     submit(t, j);
@@ -100,6 +101,8 @@ answer(struct transmit *t, struct job *j, int error)
             t->settling = j;
             return;
         }
+        if (!error)
+            flushes_cover(f, j->written);
         heard = flushes_hear(f, t->opt->client, j->begun);
         if (heard && (!error || error == -EBADE || error == -EBUSY))
             error = heard; /* it counts as reported */
@@ -176,7 +179,7 @@ came_back(struct transmit *t, struct job *j)
 void
 transmit_lun_forget(struct transmit *t, struct job *j)
 {
-    if (j->course.state == COURSE_LOOK)
+    if (j->course.state == COURSE_LOOK || j->course.state == COURSE_SEND)
         step(t, j, (struct course_event){.kind = COURSE_GIVEN_UP});
 }
 

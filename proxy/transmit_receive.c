@@ -6,8 +6,9 @@
 #include "common/nbd/nbd.h"
 #include "proxy/transmit_impl.h"
 
-/* Payloads of one connection, besides one request more. */
-#define HELD_MAX (32u << 20)
+/* Payloads of one connection, besides one request more.  A plugin's own socket
+ * holds less, so its requests that hang here never keep its others out. */
+#define HELD_MAX (64u << 20)
 /* Payloads of all connections of one host: with more than this each of them
  * has one request at a time, and one that would need more than the other ends.
  * A host may have a thousand connections; what they could hold together is
@@ -86,6 +87,7 @@ refusal(const struct transmit *t, struct job *j)
 
     if (!error && r->type == NBD_CMD_FLUSH) {
         j->begun = flushes_begin(f, t->opt->client);
+        j->written = f->written;
         error = flushes_pending(f, t->opt->client);
         j->reports = error != 0;
     }

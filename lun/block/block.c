@@ -549,6 +549,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->readonly = b->readonly;
     st->can_trim = b->can_trim;
     st->can_zero = true;
+    st->write_cache = !b->device || !b->device->no_cache;
     st->wrong_id = b->wrong_id;
     st->registration = b->registration;
     st->registration_no = b->registration_no;

@@ -89,16 +89,15 @@ measure_file(struct device *d, const struct stat *st)
 
 /* ---- block devices ----------------------------------------------- */
 
-/* Either it knows FUA, or it has no cache to flush: blk_flush_policy() in
- * Linux' block/blk-flush.c. */
+/* Without a cache, FUA takes no flush: blk_flush_policy() in Linux'
+ * block/blk-flush.c. */
 static bool
-knows_fua(const char *name)
+writes_through(const char *name)
 {
     char cache[32];
 
-    return sysfs_read_number(name, "queue/fua") == 1 ||
-           (sysfs_read(name, "queue/write_cache", cache, sizeof cache) == 0 &&
-            strncmp(cache, "write through", 13) == 0);
+    return sysfs_read(name, "queue/write_cache", cache, sizeof cache) == 0 &&
+           strncmp(cache, "write through", 13) == 0;
 }
 
 static int
@@ -138,7 +137,8 @@ measure_disk(struct device *d, const struct stat *st)
     d->multipath = sysfs_read(d->name, "dm/uuid", uuid, sizeof uuid) == 0 &&
                    strncmp(uuid, "mpath-", 6) == 0;
     d->nvme = nvme_is_head(d->name);
-    d->fua = knows_fua(d->name);
+    d->no_cache = writes_through(d->name);
+    d->fua = d->no_cache || sysfs_read_number(d->name, "queue/fua") == 1;
     d->no_discard = sysfs_read_number(d->name, "queue/discard_max_bytes") == 0;
     return 0;
 }

@@ -18,10 +18,11 @@ struct device {
     int fd; /* O_DIRECT */
     bool file, readonly;
     bool write_protected; /* the kernel said so */
-    bool multipath; /* a dm-multipath map */
-    bool nvme;      /* an NVMe namespace with paths below it */
-    bool fua;       /* a write with RWF_DSYNC ends without a flush */
-    dev_t dev;      /* of a block device itself, of a file its file system */
+    bool multipath;       /* a dm-multipath map */
+    bool nvme;            /* an NVMe namespace with paths below it */
+    bool no_cache; /* nothing volatile lies between a write and the medium */
+    bool fua;      /* a write with RWF_DSYNC ends without a flush */
+    dev_t dev;     /* of a block device itself, of a file its file system */
     ino_t inode;
     char name[SYSFS_NAME_MAX]; /* kernel device; "" for a file */
     char id[LUN_ID_MAX];

@@ -126,6 +126,8 @@ static const struct rule rules[] = {
     {UNIT_ATTENTION, 0x04, 0x0A, 0x0A,
      LATER("asymmetric access state transition")},
     {UNIT_ATTENTION, 0x8B, 0x02, 0x02, LATER("quiescence in progress")},
+    {UNIT_ATTENTION, 0x29, 0x01, 0x01,
+     AGAIN(SENSE_RESET | SENSE_KEYS | SENSE_POWER, "power on")},
     {UNIT_ATTENTION, 0x29, ALL, AGAIN(SENSE_RESET | SENSE_KEYS, "reset")},
     {UNIT_ATTENTION, 0x2F, ALL, AGAIN(SENSE_DROPPED, "commands cleared")},
     {UNIT_ATTENTION, 0x2A, 0x03, 0x03,

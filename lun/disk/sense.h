@@ -32,6 +32,7 @@ enum sense_action {
 #define SENSE_UNSURE  4u  /* perhaps another LUN by now, or another size */
 #define SENSE_LOST    8u  /* a write that was acknowledged is not on the LUN */
 #define SENSE_REFUSED 16u /* ILLEGAL REQUEST: it does not take this command */
+#define SENSE_POWER   64u /* a volatile cache has lost its contents */
 #define SENSE_DROPPED                                                          \
     32u /* an abort may have dropped them, or some of them   \
                            */

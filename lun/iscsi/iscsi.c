@@ -288,6 +288,7 @@ get_status(void *b, struct lun_status *st)
     st->readonly = info->readonly || l->opt->readonly;
     st->can_trim = info->unmap && guarded;
     st->can_zero = true;
+    st->write_cache = info->write_cache;
     st->paths_known = (unsigned)l->npaths;
     st->paths_watched = true;
     st->paths_good = shut_out_locked(l) ? 0 : iscsi_route_good_locked(l);

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "common/log.h"
+#include "lun/flushes.h"
 #include "lun/iscsi/iscsi_impl.h"
 
 #define CDB_FUA    0x08 /* byte 1 of READ and WRITE */
@@ -163,6 +164,9 @@ advance(struct iscsi_path *p, struct iscsi_request *r)
 {
     r->done += r->step;
     r->tries = 0;
+    if ((r->io.op == LUN_WRITE || r->io.op == LUN_ZERO) &&
+        !(r->io.flags & LUN_FUA) && p->info.write_cache)
+        lun_flushes(p->lun->owner)->written++;
     if (r->syncing) {
         bool lost = r->io.op != LUN_FLUSH && r->losses != p->lun->losses;
 
@@ -222,6 +226,7 @@ static void
 fail(struct iscsi_path *p, struct iscsi_request *r,
      const struct sense_verdict *v)
 {
+    r->tries = 0;
     if (substitute(p, r, v))
         return;
     if (v->error != -EBADE)
@@ -264,7 +269,7 @@ retry(struct iscsi_path *p, struct iscsi_request *r,
     }
     if (is_final(r, v) && (r->syncing || (!repeats && v->error != -EREMOTEIO)))
         fail(p, r, v);
-    else if (!repeats || ++r->tries >= PATH_TRIES)
+    else if (!repeats || (++r->tries >= PATH_TRIES && !p->unsure))
         move_or_fail(p, r, v);
     else if (r->tries == 1)
         iscsi_command_start(p, r);
@@ -342,12 +347,19 @@ ended(struct iscsi_task *t, const struct sense_verdict *v,
 void
 iscsi_command_start(struct iscsi_path *p, struct iscsi_request *r)
 {
+    static const struct sense_verdict attentions = {
+        SENSE_AGAIN, 0, 0, "a unit attention on every try"};
     struct iscsi_command c;
 
     r->resume_ms = 0;
     if (r->io.pause_ms > 0 || iscsi_same_first(p, NULL)) {
         pause_request(p, r, r->io.pause_ms);
         r->io.pause_ms = 0;
+        return;
+    }
+    if (r->tries >= PATH_TRIES) { /* it has waited for the verification */
+        move_or_fail(p, r, &attentions);
+        iscsi_path_wake(p);
         return;
     }
     if (r->io.op == LUN_FLUSH)

@@ -132,6 +132,8 @@ struct iscsi_task {
     uint64_t sent_ms, deadline_ms;
     bool writes;
     enum iscsi_abort abort;
+    unsigned char *marked; /* in its buffer, until data arrives; or NULL */
+    uint64_t mark;
 };
 
 TAILQ_HEAD(iscsi_tasks, iscsi_task);
@@ -257,9 +259,10 @@ struct iscsi_info {
     uint32_t block_size;
     uint32_t preferred;
     uint32_t max_io;
-    bool mode_known; /* the next two were told; see iscsi_setup_mode */
+    bool mode_known; /* the next three were told; see iscsi_setup_mode */
     bool readonly;
     bool fua;           /* DPOFUA */
+    bool write_cache;   /* WCE */
     bool unmap;         /* LBPU */
     bool same_unmap;    /* LBPWS, and unmapped blocks read as zeroes */
     bool reads_zeroes;  /* LBPRZ */
@@ -331,6 +334,7 @@ struct iscsi_path {
     struct iscsi_requests inbox, sent;
     struct iscsi_controls controls; /* not taken by the thread yet */
     unsigned nsent;
+    uint64_t written;    /* flushes.written when nexus began to serve */
     bool indirect;       /* another path is better, if it is good */
     uint64_t avoid_ms;   /* until then other paths are preferred; 0: no */
     uint64_t stalled_ms; /* since when; 0: it is not; set by its thread */

@@ -31,6 +31,7 @@
 #include "common/thread.h"
 #include "lun/disk/kept.h"
 #include "lun/disk/quirk.h"
+#include "lun/flushes.h"
 #include "lun/iscsi/iscsi_pr.h"
 
 /* ---- from other threads ------------------------------------------------- */
@@ -488,6 +489,7 @@ become_good(struct iscsi_path *p, const struct iscsi_info *info)
     if (ok) {
         learn_locked(l, info);
         p->nexus = n;
+        p->written = lun_flushes(l->owner)->written;
         p->indirect = info->indirect;
         p->dropped[0] = '\0';
         p->renewing = false;

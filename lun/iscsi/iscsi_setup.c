@@ -27,7 +27,8 @@
 #define VPD_BLOCK_LIMITS   0xB0
 #define VPD_PROVISIONING   0xB2
 #define VPD_MAX            1024
-#define MODE_HEADER        4
+#define MODE_MAX           252
+#define MODE_CACHING       0x08
 #define CAPACITY_LEN       32
 #define GROUPS_MAX         4096 /* bytes that tell of groups of ports */
 
@@ -66,9 +67,9 @@ static const struct {
                     CAPACITY_LEN},
     [Q_LIMITS] = INQUIRY(VPD_BLOCK_LIMITS),
     [Q_MODE] = {"MODE SENSE (6)",
-                {SCSI_OPCODE_MODESENSE6, 0x08, 0x3F, 0, MODE_HEADER},
+                {SCSI_OPCODE_MODESENSE6, 0x08, 0x3F, 0, MODE_MAX},
                 6,
-                MODE_HEADER},
+                MODE_MAX},
     [Q_GROUPS] = {"REPORT TARGET PORT GROUPS",
                   {SCSI_OPCODE_MAINTENANCE_IN, 0x0A, [8] = GROUPS_MAX >> 8},
                   12,
@@ -238,8 +239,8 @@ learn_provisioning(const struct iscsi_control *c, struct iscsi_info *info)
     }
 }
 
-/* Write protection and DPOFUA stand in the header of every mode page; n is
- * its length, or -errno.  A target that refuses the command has neither; one
+/* Write protection and DPOFUA stand in the header of the mode pages; n is
+ * their length, or -errno.  A target that refuses the command has neither; one
  * that answers with a conflict (tgtd) tells only those that are registered. */
 static void
 parse_mode(const uint8_t *header, int n, struct iscsi_info *info)
@@ -249,6 +250,12 @@ parse_mode(const uint8_t *header, int n, struct iscsi_info *info)
         return;
     info->readonly = header[2] & 0x80;
     info->fua = header[2] & 0x10;
+    if (n > header[0] + 1)
+        n = header[0] + 1;
+    /* SPC-4 7.5.5 and 7.5.7; SBC-3 6.5.5 */
+    for (int at = 4 + header[3]; at + 2 < n; at += 2 + header[at + 1])
+        if ((header[at] & 0x7F) == MODE_CACHING)
+            info->write_cache = header[at + 2] & 0x04;
 }
 
 /* Persistent reservations let TEST UNIT READY in, only the older ones do not

@@ -44,6 +44,24 @@ judge(int status, const struct scsi_data *in)
     return sense_judge_data(in->data + 2, told < there ? told : there);
 }
 
+/* Has a power-on taken unflushed writes with it?  Some arrays greet every new
+ * session so.  One that is older than those writes shows that the array ran. */
+static bool
+has_lost_cache(const struct iscsi_path *p)
+{
+    struct iscsi_lun *l = p->lun;
+    const struct flushes *f = lun_flushes(l->owner);
+    uint64_t flushed = f->flushed;
+
+    if (flushed == f->written)
+        return false;
+    SCOPED_LOCK(&l->lock);
+    for (size_t i = 0; i < l->npaths && !p->serving; i++)
+        if (l->paths[i].nexus && l->paths[i].written <= flushed)
+            return false;
+    return true;
+}
+
 /* What concerns more than the command itself. */
 static void
 take_news(const struct iscsi_task *t, const struct sense_verdict *v)
@@ -58,13 +76,44 @@ take_news(const struct iscsi_task *t, const struct sense_verdict *v)
         iscsi_task_cleared(p, t->number, ISCSI_ABORT_CLEARED);
     if (v->news & SENSE_DROPPED)
         iscsi_task_cleared(p, t->number, ISCSI_ABORT_DROPPED);
-    if (v->news & SENSE_LOST) {
+    if ((v->news & SENSE_LOST) ||
+        ((v->news & SENSE_POWER) && has_lost_cache(p))) {
         l->losses++;
+        if (v->news & SENSE_POWER) /* the other paths report it too */
+            flushes_cover(lun_flushes(l->owner),
+                          lun_flushes(l->owner)->written);
         flushes_lose(lun_flushes(l->owner), -EREMOTEIO);
     }
     if (v->news & SENSE_KEYS)
         LOCKED(&l->lock, l->check_keys = true;
                pthread_cond_broadcast(&l->changed));
+}
+
+/* libiscsi ignores the response code of a SCSI Response PDU, so that a target
+ * failure looks like GOOD without a residual (RFC 7143 11.4.3).  A mark in the
+ * buffer shows whether data has arrived.  It stands at the end of a range of
+ * blocks, and at the start of a reply whose length may vary. */
+static void
+mark_buffer(struct iscsi_task *t, const struct iscsi_command *c)
+{
+    t->marked = NULL;
+    if (c->dir != SCSI_XFER_READ || c->len < sizeof(t->mark))
+        return;
+    t->mark = (clock_us() ^ (uintptr_t)t) * UINT64_C(0x9E3779B97F4A7C15);
+    t->marked = c->data;
+    if (c->cdb[0] == SCSI_OPCODE_READ16)
+        t->marked += c->len - sizeof(t->mark);
+    memcpy(t->marked, &t->mark, sizeof(t->mark));
+}
+
+static bool
+lacks_data(const struct iscsi_task *t, const struct scsi_task *scsi)
+{
+    if (!t->marked || memcmp(t->marked, &t->mark, sizeof(t->mark)) != 0)
+        return false;
+    memset(t->marked, 0, sizeof(t->mark));
+    return scsi->residual_status != SCSI_RESIDUAL_UNDERFLOW ||
+           scsi->residual == 0;
 }
 
 static void
@@ -73,6 +122,9 @@ completed(struct iscsi_task *t, int status, const struct scsi_task *scsi)
     struct iscsi_path *p = t->path;
     struct sense_verdict v = judge(status, &scsi->datain);
 
+    if (lacks_data(t, scsi) && v.action == SENSE_DONE)
+        v = (struct sense_verdict){SENSE_RETRY, -EIO, 0,
+                                   "good, but no data has arrived"};
     p->heard_ms = clock_ms();
     if (v.news)
         take_news(t, &v);
@@ -134,6 +186,7 @@ int
 iscsi_task_send(struct iscsi_path *p, struct iscsi_task *t,
                 const struct iscsi_command *c)
 {
+    mark_buffer(t, c);
     t->scsi = iscsi_command_send(p, c, ended, t);
     if (!t->scsi)
         return -ENOMEM;

@@ -43,8 +43,10 @@ attempt_begin(struct attempt *a)
         course_answer(&a->course, e);
         return;
     }
-    if (q->op == LUN_FLUSH)
+    if (q->op == LUN_FLUSH) {
         a->begun = flushes_begin(flushes_of(a), q->client);
+        a->written = flushes_of(a)->written;
+    }
     a->rq.writes = lun_op_writes(q->op);
     a->rq.offset = q->offset;
     a->rq.count = q->count;
@@ -188,10 +190,7 @@ attempt_step(struct attempt *a, const struct course_event *ev)
     timed.now_ms = clock_ms();
     s = course_next(&a->course, &timed);
     a->rq.not_before_ms = a->course.resume_ms;
-    if (s.doubts)
-        flushes_doubt(flushes_of(a));
-    if (s.judges)
-        flushes_judge(flushes_of(a), s.flush_error);
+    course_note_flushes(&s, flushes_of(a));
     if (s.notes)
         gate_note_answer(router_gate(a->router), &a->rq);
     a->rq.failed_at_peer = s.came_back;
@@ -275,6 +274,7 @@ hear_of_flushes(struct attempt *a)
 
     if (c->op != LUN_FLUSH || (c->answer < 0 && !c->lost))
         return;
+    flushes_cover(flushes_of(a), a->written);
     e = flushes_hear(flushes_of(a), a->q->client, a->begun);
     c->lost = e < 0;
     if (c->answer == 0)

@@ -16,8 +16,9 @@ struct attempt {
     struct gate_request rq;
     struct lun_io *io; /* valid with ATTEMPT_LUN */
     /* its own */
-    bool entered;   /* the last time that it asked the gate */
-    unsigned begun; /* of a flush: flushes_begin */
+    bool entered;     /* the last time that it asked the gate */
+    unsigned begun;   /* of a flush: flushes_begin */
+    uint64_t written; /* of a flush: flushes.written then */
     uint64_t begun_us;
 };
 

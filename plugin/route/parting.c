@@ -2,11 +2,10 @@
 /* The last flush on a session that is left in good order. */
 #include "plugin/route/parting.h"
 
-#include <errno.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <time.h>
 
-#include "common/clock.h"
 #include "common/rules.h"
 #include "lun/course.h"
 #include "lun/flushes.h"
@@ -16,7 +15,7 @@ struct parting {
     struct link_call call; /* the first: the link hands it back */
     struct session *session;
     struct flushes *flushes;
-    atomic_bool given_up, ended;
+    atomic_bool ended;
     struct parting *next;
 };
 
@@ -28,9 +27,10 @@ flushed(struct link_call *call, int error, bool sent)
     struct parting *p = (struct parting *)call;
 
     (void)sent;
-    if (!course_flush_lost(error))
-        error = error && p->given_up ? -EIO : 0;
-    flushes_judge(p->flushes, rule_kept(RULE_LAST_FLUSH) ? error : 0);
+    if (!course_flush_lost(error) || !rule_kept(RULE_LAST_FLUSH))
+        error = 0;
+    flushes_judge(p->flushes, error);
+    p->flushes->running--;
     p->ended = true;
 }
 
@@ -49,6 +49,7 @@ parting_begin(struct parting **list, struct session *s, struct flushes *f)
                           .next = *list};
     *list = p;
     flushes_doubt(f);
+    f->running++;
     session_start(s, &p->call);
 }
 
@@ -69,15 +70,12 @@ parting_tend(struct parting **list)
 }
 
 void
-parting_end(struct parting **list, uint64_t deadline_ms)
+parting_end(struct parting **list)
 {
     static const struct timespec moment = {.tv_nsec = 2000000};
 
     for (parting_tend(list); *list; parting_tend(list)) {
-        if (clock_ms() >= deadline_ms) {
-            (*list)->given_up = true;
-            session_break((*list)->session);
-        }
+        session_break((*list)->session);
         nanosleep(&moment, NULL);
     }
 }

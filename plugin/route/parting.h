@@ -9,8 +9,6 @@
 #ifndef DETOUR_PLUGIN_PARTING_H
 #define DETOUR_PLUGIN_PARTING_H
 
-#include <stdint.h>
-
 struct flushes;
 struct parting;
 struct session;
@@ -23,8 +21,7 @@ void parting_begin(struct parting **list, struct session *s, struct flushes *f);
 /* parting_tend - close the sessions whose flush has ended.  Does not wait. */
 void parting_tend(struct parting **list);
 
-/* parting_end - close all sessions.  A flush that has not ended by deadline_ms
- * counts as failed, because its result would be lost. */
-void parting_end(struct parting **list, uint64_t deadline_ms);
+/* parting_end - close all sessions at once. */
+void parting_end(struct parting **list);
 
 #endif

@@ -24,6 +24,7 @@
 #include "common/log.h"
 #include "common/point.h"
 #include "common/thread.h"
+#include "lun/flushes.h"
 #include "plugin/route/parting.h"
 #include "plugin/route/router_impl.h"
 #include "lun/error_text.h"
@@ -83,7 +84,7 @@ leave_now(struct router *r, bool orderly)
     r->session = NULL;
     if (!s)
         lun_release(r->lun);
-    else if (clean && !router_is_closing(r))
+    else if (clean)
         parting_begin(&r->parting, s, lun_flushes(r->lun));
     else
         session_close(s);
@@ -381,7 +382,8 @@ prepare(struct router *r, struct news *n)
 }
 
 /* Is it worth waiting for the requests in flight?  To abandon a write costs a
- * fence, so they get the time that requests have needed lately. */
+ * fence, so they get the time that requests have needed lately.  To abandon a
+ * flush could lose its error. */
 static bool
 may_still_drain(struct router *r)
 {
@@ -391,6 +393,8 @@ may_still_drain(struct router *r)
         r->move.drain_ms = clock_ms() + r->opt.lun->timers.io_timeout;
     if (!r->session && r->latency_ms > latency_ms)
         latency_ms = r->latency_ms;
+    if (lun_flushes(r->lun)->running > 0)
+        latency_ms = FLUSHES_END_MS / 2;
     return clock_ms() <
                r->move.drain_ms + MIN(2 * latency_ms, VERDICT_PATIENCE_MS) &&
            !is_lost(r);
@@ -566,6 +570,24 @@ router_tend_asides(struct router *r, const struct route_view *view)
     r->register_next_ms = clock_ms() + (e < 0 ? REGISTER_MS : 0);
 }
 
+/* A flush that outlasts the wait counts as failed: nobody will get its result.
+ */
+static void
+await_flushes(struct router *r)
+{
+    static const struct timespec moment = {.tv_nsec = 2000000};
+    struct flushes *f = lun_flushes(r->lun);
+
+    while (f->running > 0 && !is_lost(r)) {
+        if (clock_ms() >= r->closing_ms + FLUSHES_END_MS) {
+            flushes_doubt(f);
+            flushes_judge(f, -EIO);
+            return;
+        }
+        nanosleep(&moment, NULL);
+    }
+}
+
 void
 router_end_moves(struct router *r)
 {
@@ -576,8 +598,10 @@ router_end_moves(struct router *r)
     while (now < until && !is_lost(r) &&
            !gate_drain(&r->gate, until < now + 100 ? until : now + 100))
         now = clock_ms();
+    await_flushes(r);
     leave_now(r, true);
-    parting_end(&r->parting, until);
+    await_flushes(r); /* the last one at a peer */
+    parting_end(&r->parting);
     session_close(r->drain.asked);
     if (r->errand.sent)
         pthread_join(r->errand.thread, NULL);

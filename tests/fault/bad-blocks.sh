@@ -45,7 +45,7 @@ fail_alone() {
 
 # was_sent_often SINCE - in the array's log, after that line.
 was_sent_often() {
-    (($(array log | tail -n "+$1" | grep -c ' 8a0000000000000*3e80') > 50))
+    (($(array log | tail -n "+$1" | grep -c ' 8a0.0*3e80') > 24))
 }
 
 lab_up

@@ -26,6 +26,6 @@ array rule op=write lba=8000 status=conflict >/dev/null
 is "the write fails, and the next succeeds" \
     "$(vm "signal.alarm(180); $(writes 1 1000)" "$(writes 1 100)" | xargs)" "EIO ok"
 check "it was tried at most 10 times" \
-    test "$(array log | grep -c ' 8a0000000000000*1f40')" -le 10
+    test "$(array log | grep -c ' 8a0.0*1f40')" -le 10
 is "no peer was fenced" "$(fences)" 0
 lab_end

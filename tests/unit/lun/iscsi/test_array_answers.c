@@ -235,6 +235,55 @@ test_failure_of_an_abandoned_flush_is_kept(void **state)
     assert_int_equal(host_down(&h), 0);
 }
 
+static void
+power_on(struct host *h, const char *sessions)
+{
+    array_do("rule name=greeting op=ready sense=6/29/01 count=2");
+    for (const char *n = sessions; *n; n++)
+        san_mute(*n - '0');
+    await(h, st.paths_good == 2 - strlen(sessions));
+    san_heal();
+    await(h, st.paths_good == 2);
+    array_do("forget greeting");
+    assert_int_equal(lun_register(h->lun, soon()), 0);
+}
+
+/* Some arrays greet every new session so. */
+static void
+test_power_on_fails_a_flush_if_writes_may_be_lost(void **state)
+{
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    power_on(&h, "23");
+    assert_int_equal(flush(&h), 0);
+    assert_int_equal(write_byte(&h, 0, 1), 0);
+    power_on(&h, "2");
+    assert_int_equal(flush(&h), 0);
+    assert_int_equal(write_byte(&h, 0, 2), 0);
+    power_on(&h, "23");
+    assert_int_not_equal(flush(&h), 0);
+    assert_int_equal(flush(&h), 0);
+    assert_int_equal(host_down(&h), 0);
+}
+
+/* The buffer holds the data of the write. */
+static void
+test_read_with_a_target_failure_has_its_own_data(void **state)
+{
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    assert_int_equal(write_byte(&h, BLOCK, 83), 0);
+    array_do("rule op=read count=1 response=01");
+    assert_int_equal(read_byte(&h, 0), 0);
+    array_do("rule op=read response=01");
+    assert_int_equal(read_byte(&h, 0), -EBUSY);
+    assert_int_equal(host_down(&h), 0);
+}
+
 /* A VM may write and flush as often as it likes. */
 static void
 test_lost_writes_do_not_fill_the_log(void **state)
@@ -298,6 +347,8 @@ main(int argc, char **argv)
         array_test(test_flush_that_failed_once_is_an_error),
         array_test(test_write_lost_from_the_cache_fails_the_next_flush),
         array_test(test_failure_of_an_abandoned_flush_is_kept),
+        array_test(test_power_on_fails_a_flush_if_writes_may_be_lost),
+        array_test(test_read_with_a_target_failure_has_its_own_data),
         array_test(test_lost_writes_do_not_fill_the_log),
         array_test(test_partial_abort_leaves_no_ghost),
     };

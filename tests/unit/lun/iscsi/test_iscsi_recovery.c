@@ -343,6 +343,8 @@ lose_a_write(void)
         pass_seconds(2);
     if (err == -ENOLINK) /* it was the only path */
         err = lun_register(h.lun, soon());
+    else if (err == -EBUSY) /* it was aborted, and its owner sends it again */
+        err = write_byte(&h, 0, 1);
     assert_int_equal(err, 0);
     assert_no_stale_write(&h);
     host_down(&h);
@@ -512,7 +514,8 @@ test_writes_that_wait_for_space_hold_up_nothing(void **state)
     h.q = writes;
     array_do("forget all");
     for (int i = 0; i < 40; i++)
-        assert_int_equal(result_within(&h, PATIENT_MS), 0);
+        assert_int_equal(result_within(&h, PATIENT_MS), -EBUSY);
+    assert_int_equal(write_byte(&h, 0, 1), 0);
     assert_int_equal(logins, before);
     host_down(&h);
 }

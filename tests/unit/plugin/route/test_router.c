@@ -74,6 +74,7 @@ static void
 test_router_flushes_wait_for_a_last_flush_that_hangs(void **state)
 {
     struct flush_client vm = {0};
+    struct link_call *flush;
 
     (void)state;
     start_and_go_to_b();
@@ -83,6 +84,9 @@ test_router_flushes_wait_for_a_last_flush_that_hangs(void **state)
     eventually(where() == GATE_LOCAL);
     assert_true(flushes_in_doubt(&t.flushes));
     assert_int_equal(count(&t.closes), 0);
+    LOCKED(flush = t.hanging; t.hanging = NULL);
+    flush->done(flush, -EIO, true);
+    assert_true(flushes_owed(&t.flushes, &vm));
 }
 
 static void
