@@ -27,9 +27,9 @@
 #include "lun/error.h"
 #include "lun/flushes.h"
 
-/* A request without a final answer pauses for an eighth of the time that it has
+/* A request without a final answer pauses for a quarter of the time that it has
  * waited, within these bounds. */
-#define PAUSE_MIN_MS 50
+#define PAUSE_MIN_MS 100
 #define PAUSE_MAX_MS 2000
 
 /* On dm-multipath, a request that the array always fails with a path error
@@ -91,7 +91,7 @@ back_off(struct course *c, struct course_step *s)
     uint64_t ms = PAUSE_MIN_MS;
 
     if (c->waits_ms != 0)
-        ms += (c->now_ms - c->waits_ms) / 8;
+        ms += (c->now_ms - c->waits_ms) / 4;
     pause_for(c, s, ms < PAUSE_MAX_MS ? ms : PAUSE_MAX_MS);
     s->backs_off = true;
 }

@@ -20,7 +20,7 @@
 
 #define CDB_FUA    0x08 /* byte 1 of READ and WRITE */
 #define CDB_UNMAP  0x08 /* byte 1 of WRITE SAME */
-#define PATH_TRIES 4    /* of one command on one path */
+#define PATH_TRIES 4 /* of one command on one path, after 10, 40 and 160 ms */
 
 /* ---- building ----------------------------------------------------------- */
 
@@ -271,10 +271,10 @@ retry(struct iscsi_path *p, struct iscsi_request *r,
         fail(p, r, v);
     else if (!repeats || (++r->tries >= PATH_TRIES && !p->unsure))
         move_or_fail(p, r, v);
-    else if (r->tries == 1)
+    else if (v->action == SENSE_AGAIN && (r->tries == 1 || p->unsure))
         iscsi_command_start(p, r);
     else
-        pause_request(p, r, ISCSI_PAUSE_MS * r->tries);
+        pause_request(p, r, ISCSI_PAUSE_MS << 2 * (r->tries - 1));
 }
 
 /* Unless it timed out, it waits for the next round.  There it is dropped if it

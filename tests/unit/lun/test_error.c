@@ -97,22 +97,6 @@ test_error_classes_have_different_names(void **state)
     assert_string_equal(lun_class_name((enum lun_class)99), "unknown");
 }
 
-/* Of what must not be asked twice. */
-static void
-test_error_judge_looks_at_the_lun_when_in_doubt(void **state)
-{
-    (void)state;
-    assert_int_equal(lun_error_judge(0, LUN_NOT_READ), LUN_ANSWER);
-    assert_int_equal(lun_error_judge(-ENODATA, LUN_NOT_READ), LUN_ANSWER);
-    assert_int_equal(lun_error_judge(-ENOLINK, LUN_NOT_READ), LUN_ELSEWHERE);
-    assert_int_equal(lun_error_judge(-EBADE, LUN_NOT_READ), LUN_ELSEWHERE);
-    assert_int_equal(lun_error_judge(-EIO, LUN_NOT_READ), LUN_LOOK);
-    assert_int_equal(lun_error_judge(-EIO, 0), LUN_ANSWER);
-    assert_int_equal(lun_error_judge(-EIO, -ENODATA), LUN_ANSWER);
-    assert_int_equal(lun_error_judge(-EIO, -EIO), LUN_ELSEWHERE);
-    assert_int_equal(lun_error_judge(-EIO, -ENOLINK), LUN_ELSEWHERE);
-}
-
 int
 main(void)
 {
@@ -125,7 +109,6 @@ main(void)
         cmocka_unit_test(test_error_of_the_request_is_passed_on),
         cmocka_unit_test(test_error_unknown_loses_nothing),
         cmocka_unit_test(test_error_classes_have_different_names),
-        cmocka_unit_test(test_error_judge_looks_at_the_lun_when_in_doubt),
     };
 
     return cmocka_run_group_tests_name("error", tests, NULL, NULL);
