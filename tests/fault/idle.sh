@@ -1,0 +1,30 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# A host loses its paths after a long idle time, when it probes and asks less.
+# make fault only
+#
+# Goal: its VM's first request waits no longer than on a busy host.
+# Timeline: 70 s without a request; a's paths swallow everything and its VM
+# writes; <= 2 s the write is acknowledged through a peer.
+
+# shellcheck source=tests/lib/ghost.sh
+. "$(dirname "$0")/../lib/ghost.sh"
+lab_enter "$@"
+
+probes_less() {
+    [[ $(field plugin-a-vm '.lun_status.probe.age_s > 0.5') == true ]]
+}
+
+LAB_LUN_CONFIG= # the default timers
+lab_up
+start_hosts
+vm_open a || lab_failed "$GHOST_WHY"
+nap 70000 # more than TIMERS_CALM_MS
+check "a probes less often" within 10000 probes_less
+black_hole a
+began=$(now_ms)
+vm a write first 0 N
+check "the first request succeeds" answered a first
+at_most "its pause" $(($(now_ms) - began)) 2000
+check "through a peer" route_is a "redirected *"
+lab_end
