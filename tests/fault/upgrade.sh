@@ -51,8 +51,11 @@ lab_up
 for h in "${LAB_HOSTS[@]}"; do
     machine_boot "$h" || lab_failed "machine $h does not start"
 done
-check "a has the release in /usr" begin_old a /usr
-check "b has it in /usr/local" begin_old b /usr/local
+begin_old a /usr >"$LAB_DIR/log/old-a" 2>&1 &
+installing=$!
+check "b has the release in /usr/local" begin_old b /usr/local
+wait "$installing"
+is "a has it in /usr" $? 0
 for h in "${LAB_HOSTS[@]}"; do
     check "$h has a peer that stands by" within 20000 peers_serve "$h"
     is "$h runs the release" "$(versions "$h")" "2 $(version_of "$RELEASE_TREE/build")"
