@@ -58,7 +58,8 @@ overlapped_locked(const struct gate *g, const struct gate_request *rq)
 
     if (!rq->writes)
         return false;
-    if (orphans_overlap(&g->orphans, rq->offset, rq->count))
+    if (g->unfinished.writes > 0 ||
+        orphans_overlap(&g->orphans, rq->offset, rq->count))
         return true;
     while ((o = TAILQ_PREV(o, gate_requests, write))) {
         if (o->offset < rq->offset + rq->count &&

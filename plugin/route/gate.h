@@ -10,7 +10,9 @@
  * (orphans.h) overlaps it, its own from an earlier try included: other hosts
  * may write after its answer, and must not be overwritten by that orphan.
  *
- * The gate also counts the writes that leave a route unfinished.
+ * The gate also counts the writes that leave a route unfinished.  After the
+ * first, no write enters that route any more, because only the opening of the
+ * next one fences.
  */
 #ifndef DETOUR_PLUGIN_GATE_H
 #define DETOUR_PLUGIN_GATE_H

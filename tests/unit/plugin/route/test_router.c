@@ -120,6 +120,29 @@ test_router_peer_that_failed_a_write_is_fenced_on_the_way_home(void **state)
     assert_int_equal(count(&t.fenced), 1u << 2);
 }
 
+/* Nothing but the count of unfinished writes decides: no error is reported, and
+ * the write is not sent again before its carrier has been fenced. */
+static void
+test_router_unfinished_write_ends_its_route_without_a_report(void **state)
+{
+    struct gate_request rq = {.writes = true, .count = 512};
+    struct gate *g;
+
+    (void)state;
+    t.ready[1] = true;
+    start_and_go_to_b();
+    g = router_gate(router);
+    assert_int_equal(gate_enter(g, &rq, 0), 0);
+    rq.failed_at_peer = true;
+    gate_leave(g, &rq, true);
+    assert_int_equal(gate_enter(g, &rq, 0), 0);
+    gate_finish(g, &rq);
+    assert_int_equal(rq.route.peer, 1);
+    assert_int_equal(count(&t.opens), 2);
+    assert_int_equal(t.asked.name.nfence, 1);
+    assert_string_equal(t.asked.name.fence[0], "2:b");
+}
+
 static void
 test_router_fenced_registers_anew(void **state)
 {
@@ -262,6 +285,7 @@ main(void)
         TEST(test_router_flushes_wait_for_a_last_flush_that_hangs),
         TEST(test_router_lost_peer_is_fenced_on_the_way_home),
         TEST(test_router_peer_that_failed_a_write_is_fenced_on_the_way_home),
+        TEST(test_router_unfinished_write_ends_its_route_without_a_report),
         TEST(test_router_fenced_registers_anew),
         TEST(test_router_stays_connected_to_its_suspects),
         TEST(test_router_tells_the_monitor_of_answers),
