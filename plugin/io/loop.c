@@ -25,7 +25,7 @@
 #define PAUSE_LOOK_MS  25   /* has a pause ended? */
 
 /* Larger requests are left to the links' threads, which share the TLS work. */
-#define POLLED_MAX (64u << 10)
+#define POLLED_MAX (128u << 10)
 
 TAILQ_HEAD(requests, loop_request);
 

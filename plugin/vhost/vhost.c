@@ -31,6 +31,7 @@ static struct {
     pthread_t thread; /* for messages; it alone changes vhost.vm */
     int stop;         /* an eventfd */
     atomic_bool stops;
+    bool vm_spoke;  /* that thread's own */
     bool loop_runs; /* guarded by vhost.lock */
 } s;
 
@@ -144,13 +145,19 @@ open_vm(int fd)
     return 0;
 }
 
-/* A second VM is refused, because it would stall if it were left waiting. */
+/* A second VM is refused, because it would stall if it were left waiting.  A
+ * connection that has never sent a message makes room. */
 static void
 accept_vm(int listener)
 {
     int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
-    int e = fd < 0 ? -errno : vhost.vm ? -EBUSY : open_vm(fd);
+    int e = fd < 0 ? -errno : -EBUSY;
 
+    if (fd >= 0 && !(vhost.vm && s.vm_spoke)) {
+        close_vm();
+        s.vm_spoke = false;
+        e = open_vm(fd);
+    }
     if (e == 0)
         return;
     warn("refused a connection",
@@ -187,6 +194,7 @@ answer_message(void)
     char what[64];
     int e = vuser_receive(vhost.vm->fd, &m);
 
+    s.vm_spoke = true;
     if (e == 0)
         e = handle(&m);
     if (e > 0)

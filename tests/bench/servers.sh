@@ -89,8 +89,7 @@ unix() {
 # The names "detour" and "socket" stand for nbdkit's socket and the plugin's own.
 up_plugin() { # NAME HOST
     VHOST[$1]=$LAB_RUN/$2/vm.vhost
-    [[ ${LAB_PID[plugin-$2-vm]-} ]] ||
-        LAB_SOCKET=loop LAB_PARAMETERS=vhost=${VHOST[$1]} start_plugin "$2" vm
+    [[ ${LAB_PID[plugin-$2-vm]-} ]] || LAB_SOCKET=loop LAB_VHOST=1 start_plugin "$2" vm
     PIDS[$1]=${LAB_PID[plugin-$2-vm]}
     URI[$1]=$(uri "$2" vm)
     [[ $1 == socket* ]] || URI[$1]+=.nbdkit

@@ -4,7 +4,6 @@
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
-ulimit -l unlimited 2>/dev/null # then the plugin locks its memory
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$LAB_TOP/tests/array/san.sh"
@@ -68,6 +67,8 @@ is "only the group may connect" "$(stat -c %a "$socket")" 660
 pid=${LAB_PID[plugin-a-vm]}
 
 start_guest '
+idle = socket.socket(socket.AF_UNIX)
+idle.connect(sys.argv[1])
 vm = VM()
 assert vm.do(OUT, 0, 512, MEMORY - 256) == IOERR
 vm.offer(1, [(HEADS, 16, NEXT, 3)])
@@ -79,9 +80,6 @@ tell("now")'
 check "status shows a broken queue" within 5000 vhost_is broken_queues 1
 check "and so does detourctl" grep "vm.vhost: VM process [0-9]*, queues 2, broken 1" \
     <(ctl a status --long)
-is "the guest's memory is neither locked nor dumped" \
-    "$(awk '/memfd:guest/ { found = 1 } found && /^VmFlags/ {
-        print / dd/, / lo/; exit }' "/proc/$pid/smaps")" "1 0"
 go_on "bad descriptors cost a request or a queue, and a second VM is refused"
 
 check "a migration's log has every page that was written" guest '

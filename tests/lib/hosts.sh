@@ -92,7 +92,8 @@ start_proxy() {
 [[ ! $0 -ef $LAB_TOP/tests/fault/${0##*/} ]] || : "${LAB_SOCKET=loop}"
 
 # launch_plugin HOST [CLIENT [NBDKIT-OPTION...]] - nobody waits for it.
-# LAB_PARAMETERS: one more KEY=VALUE for the plugin.
+# LAB_PARAMETERS: one more KEY=VALUE for the plugin.  LAB_VHOST=1: it also serves
+# CLIENT.vhost.
 launch_plugin() {
     local host=$1 client=${2-vm} sock own_socket=()
     sock=$(socket "$host" "$client")
@@ -119,6 +120,7 @@ launch_plugin() {
     elif [[ ${LAB_SOCKET-} == both && $* != *--filter* ]]; then # as the unit does
         own_socket=("socket=${sock%.nbd}.fast")
     fi
+    [[ ! ${LAB_VHOST-} ]] || own_socket+=("vhost=$LAB_RUN/$host/$client.vhost")
     lab_start "plugin-$host-$client" "$host" "${LAB_WRAP[@]}" \
         nbdkit -f -U "$sock" "$@" "$BUILD/nbdkit-detour-plugin.so" \
         lun="$LAB_LUN" config="$LAB_DIR/$host/detour.conf" client="$client" \

@@ -103,8 +103,17 @@ vm_initramfs() {
 
 # vm_launch VM HOST [QEMU-OPTION...] - a QEMU for it on that host.
 vm_launch() {
-    local vm=$1 host=$2 name=qemu-$1-$2 pipe=$LAB_RUN/vm-$1-$2
+    local vm=$1 host=$2 name=qemu-$1-$2 pipe=$LAB_RUN/vm-$1-$2 disk
     shift 2
+    disk=(-blockdev "driver=nbd,node-name=nbd,$(
+        vm_server "" "$vm" "$host"
+    ),reconnect-delay=$VM_RECONNECT"
+        -blockdev "driver=raw,node-name=disk,file=nbd,$(vm_part "$vm")"
+        -device "virtio-blk-pci,drive=disk")
+    # It gets the whole LUN, so this is only for VM 1.
+    [[ ! ${LAB_VHOST-} ]] ||
+        disk=(-chardev "socket,id=disk,path=$LAB_RUN/$host/vm.vhost,reconnect=1" -smp 2
+            -device "vhost-user-blk-pci,chardev=disk,num-queues=2")
     rm -f "$pipe".*
     mkfifo "$pipe".{qmp,load}.{in,out}
     vm_open "$vm" "$host"
@@ -121,11 +130,7 @@ vm_launch() {
         -serial chardev:console \
         -chardev "pipe,id=load,path=$pipe.load" -serial chardev:load \
         -chardev "pipe,id=qmp,path=$pipe.qmp" -mon chardev=qmp,mode=control \
-        -blockdev "driver=nbd,node-name=nbd,$(
-            vm_server "" "$vm" "$host"
-        ),reconnect-delay=$VM_RECONNECT" \
-        -blockdev "driver=raw,node-name=disk,file=nbd,$(vm_part "$vm")" \
-        -device virtio-blk-pci,drive=disk "$@"
+        "${disk[@]}" "$@"
     qmp "$vm" "$host" qmp_capabilities >/dev/null ||
         lab_failed "QEMU of VM $vm does not start on $host"
 }

@@ -4,7 +4,10 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -212,6 +215,31 @@ test_request_without_a_status_is_not_given_back(void **state)
     assert_true(q.broken && virtq_is_idle(&q));
 }
 
+static void
+test_guest_memory_is_neither_locked_nor_dumped(void **state)
+{
+    int fd = memfd_create("ram-of-a-guest", MFD_CLOEXEC);
+    FILE *maps = fopen("/proc/self/smaps", "re");
+    struct guest g = {0};
+    char line[512] = "";
+
+    (void)state;
+    assert_int_equal(ftruncate(fd, 4096), 0);
+    if (mlockall(MCL_FUTURE | MCL_ONFAULT) < 0)
+        skip();
+    assert_int_equal(guest_map(&g, 0, fd, 0, 4096), 0);
+    while (fgets(line, sizeof line, maps) && !strstr(line, "ram-of-a-guest"))
+        ;
+    while (fgets(line, sizeof line, maps) && !strstr(line, "VmFlags"))
+        ;
+    munlockall();
+    guest_fini(&g);
+    fclose(maps);
+    close(fd);
+    assert_non_null(strstr(line, " dd"));
+    assert_null(strstr(line, " lo"));
+}
+
 #define TEST(f) cmocka_unit_test_setup(f, setup)
 
 int
@@ -225,6 +253,7 @@ main(void)
         TEST(test_request_stays_within_the_disk),
         TEST(test_guest_that_cannot_flush_writes_with_fua),
         TEST(test_request_without_a_status_is_not_given_back),
+        TEST(test_guest_memory_is_neither_locked_nor_dumped),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
