@@ -244,8 +244,8 @@ test_only_overlapping_writes_wait_for_a_dead_session(void **state)
     array_do("rule name=stuck op=write port=1 lba=0-15 hold=before count=1");
     array_do("rule name=busy op=pr-out status=busy");
     do { /* the paths take turns */
-        io = make_io(&a, LUN_WRITE, 0, 2 * BLOCK);
-        memset(io->data, 1, 2 * BLOCK);
+        io = make_io(&a, LUN_WRITE, 0, 2UL * BLOCK);
+        memset(io->data, 1, 2UL * BLOCK);
         lun_submit(a.q, io);
         while (array_do("held stuck") == 0 &&
                lun_reap(a.q, &io, 1, clock_ms() + 1) == 0)
@@ -254,7 +254,7 @@ test_only_overlapping_writes_wait_for_a_dead_session(void **state)
     san_cut(2);
     await(&a, st.paths_good == 1);
     lun_abandon(io);
-    assert_int_equal(write_byte(&a, 2 * BLOCK, 3), 0);
+    assert_int_equal(write_byte(&a, 2UL * BLOCK, 3), 0);
     io = make_io(&a, LUN_WRITE, BLOCK, BLOCK);
     memset(io->data, 2, BLOCK);
     lun_submit(a.q, io);
