@@ -41,6 +41,7 @@ array lose keys >/dev/null
 start_hosts
 check "after a cold start without keys, a host resets the LUN" within 30000 has_receipt
 nap 1500 # all processes read the keys once a second
+array forget all >/dev/null
 array rule op=reset response=05 >/dev/null
 array rule name=stuck op=write initiator="*:a" hold=before count=1 >/dev/null
 vm "$(writes 1 7)" >"$LAB_DIR/said" &
