@@ -167,6 +167,6 @@ guest_log(const struct guest *g, uint64_t address, uint64_t size)
 
     for (uint64_t page = address / LOG_PAGE;
          g->logs && page <= last && page / 8 < log->size; page++)
-        __atomic_fetch_or(&log->bytes[page / 8], 1U << page % 8,
+        __atomic_fetch_or(&log->bytes[page / 8], (uint8_t)(1U << page % 8),
                           __ATOMIC_SEQ_CST);
 }

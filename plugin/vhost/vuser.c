@@ -433,7 +433,8 @@ vuser_notify(struct vuser *v)
             interrupt(&v->queues[i]);
     if (v->announced_size != v->disk->size && v->channel >= 0 &&
         is_started(v)) {
-        struct vuser_message m = {.header = {BACKEND_CONFIG_CHANGE, VERSION}};
+        struct vuser_message m = {
+            .header = {BACKEND_CONFIG_CHANGE, VERSION, 0}};
 
         v->announced_size = v->disk->size;
         vuser_send(v->channel, &m);
