@@ -50,7 +50,7 @@ enum rule {
     /* "vanished": what was held is not sent for a client that is gone */
     RULE_VANISHED,
     /* "unended": a write that fails with a conflict while a copy of it may be
-     * in the array counts as unfinished */
+     * in the array counts as unfinished, as does one that a proxy's kernel fails */
     RULE_UNENDED,
     /* "last-flush": the result of the last flush at a peer reaches the VMs */
     RULE_LAST_FLUSH,

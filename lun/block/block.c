@@ -381,6 +381,8 @@ prepare(struct block *b, const struct lun_options *opt)
     b->want_readonly = opt->readonly;
     b->host_number = opt->host_number;
     b->drains = opt->fence == LUN_FENCE_DRAIN;
+    b->carries =
+        !b->drains && opt->process && strcmp(opt->process, "proxy") == 0;
     b->name = strdup(opt->name);
     b->path = strdup(opt->device);
     b->expected_id = opt->expected_id ? strdup(opt->expected_id) : NULL;
@@ -551,7 +553,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->can_zero = true;
     st->write_cache = !b->device || !b->device->no_cache;
     st->wrong_id = b->wrong_id;
-    st->registration = b->registration;
+    st->registration = b->spoiled_no ? LUN_UNREGISTERED : b->registration;
     st->registration_no = b->registration_no;
     st->key = b->key;
     st->inflight = b->inflight;

@@ -57,6 +57,7 @@ struct block {
     /* fixed after block_create */
     const struct lun_options *opt; /* not after block_close */
     bool drains;                   /* LUN_FENCE_DRAIN */
+    bool carries;                  /* the writes of peers, with LUN_FENCE_PR */
     char *name, *path, *expected_id;
     bool want_readonly;
     unsigned host_number;
@@ -78,6 +79,9 @@ struct block {
     atomic_uint refs;
     atomic_uint inflight;
     atomic_uint generation; /* of device */
+    /* The registration under which the kernel has given up a carried write,
+     * until its key is fenced; 0: none. */
+    _Atomic uint64_t spoiled_no;
     atomic_uint
         reset_done; /* the number of the last LUN RESET that completed */
     atomic_bool needs_reaper, has_reaper;

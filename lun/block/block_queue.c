@@ -282,6 +282,16 @@ may_be_flush(const struct block_request *r, int error)
            error != -EDQUOT && d && !d->fua;
 }
 
+/* A client that reconnects to a proxy has nobody fenced, so the proxy fences
+ * its own key: see block_register(). */
+static void
+note_given_up(const struct block_request *r, int error)
+{
+    if (r->q->b->carries && lun_op_writes(r->io.op) && error < 0 &&
+        lun_error_class(error) == LUN_CLASS_PATH)
+        r->q->b->spoiled_no = r->io.registration_no;
+}
+
 /* It has come back to an owner who wants it. */
 static uint64_t
 done_locked(struct block_request *r, int error)
@@ -294,6 +304,8 @@ done_locked(struct block_request *r, int error)
     r->io.ended = r->where == BLOCK_OWNER ||
                   lun_error_class(error) != LUN_CLASS_PATH ||
                   (q->b->drains && error == -EIO);
+    if (!r->io.ended)
+        note_given_up(r, error);
     r->io.flush_failed |= may_be_flush(r, error);
     r->io.next = NULL;
     r->where = BLOCK_DONE;
@@ -382,6 +394,7 @@ block_queue_drain_locked(struct block_queue *q, struct lun_io **orphans)
         if (r->abandoned || q->dead) {
             if (r->abandoned)
                 q->given_up--;
+            note_given_up(r, res);
             c = conflict_of(r, res);
             r->io.next = *orphans;
             *orphans = &r->io;
@@ -422,6 +435,7 @@ block_queue_returned(struct block_request *r, int error)
         conflict = done_locked(r, error);
         block_queue_wake_locked(q);
     } else {
+        note_given_up(r, error);
         r->io.error = error;
         r->io.next = NULL;
         conflict = conflict_of(r, error);

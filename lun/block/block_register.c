@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/log.h"
+#include "common/rules.h"
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "lun/block/block_pr.h"
@@ -119,12 +120,17 @@ provide_reservation(struct block *b, const struct lun_keys *s, uint64_t key,
     return err ? err : refusal == -EBADE ? -EAGAIN : refusal;
 }
 
-/* May the key on the LUN be kept?  Not the one that met a conflict. */
+/* May the key on the LUN be kept?  Not one that met a conflict, or may
+ * have a write in the array. */
 static bool
 keepable(struct block *b, uint64_t key, const struct lun_keys *s)
 {
+    bool spoiled;
+
     SCOPED_LOCK(&b->lock);
-    return !(b->registration == LUN_FENCED && b->key == key) && has_key(s, key);
+    spoiled = b->registration == LUN_FENCED ||
+              (b->spoiled_no && b->spoiled_no == b->registration_no);
+    return !(spoiled && b->key == key) && has_key(s, key);
 }
 
 /* Under the exclusive lock.
@@ -282,6 +288,23 @@ register_pr(struct block *b, uint64_t deadline_ms)
     return err > 0 ? -ETIMEDOUT : err;
 }
 
+/* The paths that work have a new key by now, and the initiator has ended their
+ * old commands.  A dead path still has the old key, and perhaps the write. */
+static int
+fence_old_keys(struct block *b, uint64_t deadline_ms)
+{
+    struct lun_via via = {.deadline_ms = deadline_ms};
+    struct lun_status st;
+    int err = 0;
+
+    lun_get_status(b->lun, &st);
+    if (!lun_lacks_reservation(&st) && rule_kept(RULE_UNENDED))
+        err = lun_fence_via(b->lun, b->host_number, &via);
+    if (!err)
+        b->spoiled_no = 0;
+    return err;
+}
+
 int
 block_register(void *opaque, uint64_t deadline_ms)
 {
@@ -300,6 +323,8 @@ block_register(void *opaque, uint64_t deadline_ms)
         err = register_pr(b, deadline_ms);
     else
         err = hostlock_shared(&b->lock_of_host, deadline_ms);
+    if (!err && b->spoiled_no)
+        err = fence_old_keys(b, deadline_ms);
     block_changed(b);
     return err;
 }

@@ -62,6 +62,18 @@ __wrap_open(const char *path, int flags, ...)
     return -1;
 }
 
+static atomic_bool writes_fail;
+
+int __real_fallocate(int fd, int mode, off_t offset, off_t len);
+int __wrap_fallocate(int fd, int mode, off_t offset, off_t len);
+
+int
+__wrap_fallocate(int fd, int mode, off_t offset, off_t len)
+{
+    errno = EIO;
+    return writes_fail ? -1 : __real_fallocate(fd, mode, offset, len);
+}
+
 static int
 setup(void **state)
 {
@@ -117,6 +129,43 @@ test_path_that_broke_is_registered_when_it_is_back(void **state)
     assert_int_equal(fake.keys[1], status_of(l).key);
     assert_int_equal(fake.keys[2], status_of(l).key);
     assert_int_equal(lun_check_registration(l, soon()), 0);
+    lun_destroy(l, soon());
+}
+
+/* The array may still hold that write on sdb, which has died. */
+static void
+test_proxy_fences_its_old_key_after_a_failed_write(void **state)
+{
+    struct lun_options opt = fixture_options(fixture_file("map", MIB));
+    struct lun_queue *q;
+    struct lun_io *io;
+    struct lun *l;
+    uint64_t old;
+
+    (void)state;
+    opt.fence = LUN_FENCE_PR;
+    opt.multipathd = "nobody-listens-here";
+    opt.process = "proxy";
+    l = fixture_lun(&opt);
+    assert_int_equal(lun_register(l, soon()), 0);
+    old = status_of(l).key;
+    q = lun_queue_create(l);
+    io = lun_io_get(q, 0);
+    lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = 4096}, 1);
+    writes_fail = true;
+    assert_true(lun_run(q, io, soon()));
+    writes_fail = false;
+    assert_false(io->ended);
+    assert_int_equal(status_of(l).registration, LUN_UNREGISTERED);
+    sdb_breaks = true;
+    broken_state = "transport-offline";
+    assert_int_equal(lun_register(l, soon()), 0);
+    sdb_breaks = false;
+    assert_int_not_equal(fake.keys[1], old);
+    assert_int_equal(fake.keys[2], 0);
+    assert_int_equal(status_of(l).registration, LUN_REGISTERED);
+    lun_io_put(io);
+    lun_queue_destroy(q);
     lun_destroy(l, soon());
 }
 
@@ -734,6 +783,7 @@ main(void)
         test(test_path_that_broke_is_registered_when_it_is_back),
         test(test_path_that_still_has_the_key_ends_no_registration),
         test(test_paths_are_not_opened_for_writing),
+        test(test_proxy_fences_its_old_key_after_a_failed_write),
         test(test_full_disk_keeps_nobody_from_serving),
         test(test_nobody_serves_without_a_lock_that_is_forbidden),
         test(test_path_that_refuses_is_left_alone),
