@@ -63,21 +63,3 @@ lun_test_offset(unsigned n, uint64_t size)
 
     return size / 4 * quarters[n % LUN_TEST_BLOCKS] & ~UINT64_C(0xFFFF);
 }
-
-const char *
-lun_class_name(enum lun_class c)
-{
-    switch (c) {
-    case LUN_CLASS_OK:
-        return "ok";
-    case LUN_CLASS_PATH:
-        return "path";
-    case LUN_CLASS_FENCED:
-        return "fenced";
-    case LUN_CLASS_LUN:
-        return "lun";
-    case LUN_CLASS_REQUEST:
-        return "request";
-    }
-    return "unknown";
-}

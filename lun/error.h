@@ -38,6 +38,4 @@ bool lun_error_doubtful(int error);
  * returns: a multiple of 64 KiB, and so of every block size */
 uint64_t lun_test_offset(unsigned n, uint64_t size);
 
-const char *lun_class_name(enum lun_class c);
-
 #endif

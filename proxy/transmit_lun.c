@@ -14,7 +14,6 @@
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "common/point.h"
-#include "lun/error.h"
 #include "proxy/transmit_impl.h"
 
 #define REAP_AT_ONCE 64
@@ -81,9 +80,8 @@ static void
 device_failed(struct transmit *t, const struct job *j, int error)
 {
     t->opt->path_error(t->opt->opaque, error);
-    transmit_stop(t, TRANSMIT_DEVICE, "request at %" PRIu64 ": %s (%s)",
-                  j->r.offset, strerror(-error),
-                  lun_class_name(lun_error_class(error)));
+    transmit_stop(t, TRANSMIT_DEVICE, "request at %" PRIu64 ": %s", j->r.offset,
+                  strerror(-error));
 }
 
 /* A flush that went well while another one's failure is judged has to wait: it

@@ -62,7 +62,6 @@ configured_monitor(const struct config_lun *l)
         .probe_interval_ms = l->timers.probe_interval,
         .probe_timeout_ms = l->timers.probe_timeout,
         .io_timeout_ms = l->timers.io_timeout,
-        .final_errors = configured_final_errors(l),
         .check_registration = l->fence == CONFIG_FENCE_PR,
         .slow = {.factor = l->slow_factor,
                  .least_ms = l->timers.slow_least,

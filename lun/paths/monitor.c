@@ -87,7 +87,6 @@ judge(struct monitor *m, const struct prober_result *done)
     const struct verdict_options opt = {
         .probe_timeout_ms = m->opt.probe_timeout_ms,
         .io_timeout_ms = m->opt.io_timeout_ms,
-        .final_errors = m->opt.final_errors,
     };
     const struct lun_status *lun = &m->now.lun;
     struct verdict_sample s = {

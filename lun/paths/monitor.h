@@ -24,7 +24,6 @@ struct monitor_requests {
 struct monitor_options {
     const char *name; /* of the LUN, for log lines */
     unsigned probe_interval_ms, probe_timeout_ms, io_timeout_ms;
-    bool final_errors; /* as verdict_options */
     /* Fewer probes while requests complete.  Not for a proxy: its probes are
      * what other hosts compare theirs with. */
     bool requests_prove;

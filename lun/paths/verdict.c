@@ -165,8 +165,7 @@ late_since_ms(const struct verdict *v, const struct verdict_options *opt,
 
 /* Sets the reason and the kind of loss if a path has failed. */
 static bool
-has_failed(struct verdict *v, const struct verdict_options *opt,
-           const struct verdict_sample *s, uint64_t now_ms)
+has_failed(struct verdict *v, const struct verdict_sample *s, uint64_t now_ms)
 {
     bool failing = false;
 
@@ -177,8 +176,7 @@ has_failed(struct verdict *v, const struct verdict_options *opt,
         say(v, "no path left (%u known)", s->paths_known);
     } else if (is_failure(s)) {
         say(v, "a probe failed: %s", lun_error_text(s->probe_error));
-        failing = s->probe_error == -EREMOTEIO ||
-                  (opt->final_errors && lun_error_doubtful(s->probe_error));
+        failing = s->probe_error == -EREMOTEIO;
     } else if (s->io_path_error) {
         say(v, "a request failed with a path error");
     } else {
@@ -251,7 +249,7 @@ judge(struct verdict *v, const struct verdict_options *opt,
     v->pending_ms = s->probe_sent_ms;
     if (answered)
         note_answer(v, s, now_ms);
-    if (has_failed(v, opt, s, now_ms)) {
+    if (has_failed(v, s, now_ms)) {
         v->bad_ms = now_ms;
         v->good_ms = 0;
         v->proven = false;

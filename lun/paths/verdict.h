@@ -50,7 +50,6 @@ struct verdict_sample {
 struct verdict_options {
     unsigned probe_timeout_ms;
     unsigned io_timeout_ms;
-    bool final_errors; /* an EIO is always the target's answer */
 };
 
 struct verdict {

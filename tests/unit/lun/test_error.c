@@ -15,9 +15,8 @@ assert_class(enum lun_class c, const int *errors, size_t n)
 {
     for (size_t i = 0; i < n; i++)
         if (lun_error_class(-errors[i]) != c)
-            fail_msg("errno %d is %s, not %s", errors[i],
-                     lun_class_name(lun_error_class(-errors[i])),
-                     lun_class_name(c));
+            fail_msg("errno %d is of class %d, not %d", errors[i],
+                     lun_error_class(-errors[i]), c);
 }
 
 #define ASSERT_CLASS(c, ...)                                                   \
@@ -86,17 +85,6 @@ test_error_unknown_loses_nothing(void **state)
     ASSERT_CLASS(LUN_CLASS_PATH, ENOMEM, EAGAIN, EBUSY, 9999, -1);
 }
 
-static void
-test_error_classes_have_different_names(void **state)
-{
-    (void)state;
-    for (int a = LUN_CLASS_OK; a <= LUN_CLASS_REQUEST; a++)
-        for (int b = LUN_CLASS_OK; b < a; b++)
-            assert_string_not_equal(lun_class_name((enum lun_class)a),
-                                    lun_class_name((enum lun_class)b));
-    assert_string_equal(lun_class_name((enum lun_class)99), "unknown");
-}
-
 int
 main(void)
 {
@@ -108,7 +96,6 @@ main(void)
         cmocka_unit_test(test_error_of_the_lun_is_its_own),
         cmocka_unit_test(test_error_of_the_request_is_passed_on),
         cmocka_unit_test(test_error_unknown_loses_nothing),
-        cmocka_unit_test(test_error_classes_have_different_names),
     };
 
     return cmocka_run_group_tests_name("error", tests, NULL, NULL);
