@@ -345,6 +345,7 @@ struct iscsi_path {
     unsigned strangers;  /* of iscsi_lun's, those that this path knows of */
 
     /* the path's thread only */
+    uint64_t served_ms; /* heard_ms of the last session that served; 0: none */
     struct limit complaints; /* about requests, which a VM may send many of */
     struct iscsi_context *ctx;
     int connect_status; /* of connecting, logging in, the ping; -1: not known */
@@ -652,6 +653,10 @@ void iscsi_task_abort(struct iscsi_task *t, enum iscsi_abort why);
  * ISCSI_ABORT_CLEARED or ISCSI_ABORT_DROPPED. */
 void iscsi_task_cleared(struct iscsi_path *p, uint64_t number,
                         enum iscsi_abort how);
+/* iscsi_task_power_on - fail the next flush if a power-on may have lost writes.
+ * reported: to this session; else only the host's other sessions count. */
+void iscsi_task_power_on(struct iscsi_path *p, bool reported);
+
 /* iscsi_task_tend - watch the deadlines, and go on aborting. */
 void iscsi_task_tend(struct iscsi_path *p, uint64_t now_ms);
 /* iscsi_task_function_done - does this response to a task management function,

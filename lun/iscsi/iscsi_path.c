@@ -480,6 +480,7 @@ become_good(struct iscsi_path *p, const struct iscsi_info *info)
         iscsi_path_trouble(p, "out of memory");
         return false;
     }
+    iscsi_task_power_on(p, false);
     n->name = p->name;
     TAILQ_INIT(&n->lost);
     SLIST_INIT(&n->ghosts);
@@ -592,6 +593,7 @@ path_main(void *opaque)
             uint64_t good_ms = clock_ms();
 
             serve(p);
+            p->served_ms = p->heard_ms;
             p->attempt_ms = clock_ms();
             if (p->attempt_ms - good_ms >= ISCSI_BACKOFF_MAX_MS)
                 p->backoff_ms = ISCSI_BACKOFF_MIN_MS;

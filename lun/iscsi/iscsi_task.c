@@ -18,8 +18,13 @@
  * source:  RFC 7143 11.5 and 11.6; SAM-5 5.6 and 7.2
  */
 #include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/log.h"
 #include "lun/flushes.h"
@@ -62,6 +67,53 @@ has_lost_cache(const struct iscsi_path *p)
     return true;
 }
 
+static int64_t
+ms_of(struct timespec t)
+{
+    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
+}
+
+/* An array may report a power-on to only one session of a host, so the time of
+ * the last report is that of a file.  It concerns p if it is not older than the
+ * last answer on p's previous session. */
+static bool
+share_power_on(const struct iscsi_path *p, bool reported)
+{
+    const struct lun_options *opt = p->lun->opt;
+    char path[PATH_MAX];
+    struct timespec now;
+    struct stat st;
+
+    if (!opt->rundir)
+        return reported;
+    snprintf(path, sizeof(path), "%s/%s.power-on", opt->rundir, opt->name);
+    clock_gettime(CLOCK_REALTIME, &now);
+    if (reported) {
+        int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+
+        if (fd >= 0) {
+            (void)futimens(fd, (struct timespec[]){now, now});
+            close(fd);
+        }
+    }
+    return reported || (p->served_ms && stat(path, &st) == 0 &&
+                        ms_of(now) - ms_of(st.st_mtim) <=
+                            (int64_t)(clock_ms() - p->served_ms) + 1);
+}
+
+void
+iscsi_task_power_on(struct iscsi_path *p, bool reported)
+{
+    struct iscsi_lun *l = p->lun;
+    struct flushes *f = lun_flushes(l->owner);
+
+    if (!share_power_on(p, reported) || !has_lost_cache(p))
+        return;
+    l->losses++;
+    flushes_cover(f, f->written); /* the other paths report it too */
+    flushes_lose(f, -EREMOTEIO);
+}
+
 /* What concerns more than the command itself. */
 static void
 take_news(const struct iscsi_task *t, const struct sense_verdict *v)
@@ -76,12 +128,10 @@ take_news(const struct iscsi_task *t, const struct sense_verdict *v)
         iscsi_task_cleared(p, t->number, ISCSI_ABORT_CLEARED);
     if (v->news & SENSE_DROPPED)
         iscsi_task_cleared(p, t->number, ISCSI_ABORT_DROPPED);
-    if ((v->news & SENSE_LOST) ||
-        ((v->news & SENSE_POWER) && has_lost_cache(p))) {
+    if (v->news & SENSE_POWER)
+        iscsi_task_power_on(p, true);
+    if (v->news & SENSE_LOST) {
         l->losses++;
-        if (v->news & SENSE_POWER) /* the other paths report it too */
-            flushes_cover(lun_flushes(l->owner),
-                          lun_flushes(l->owner)->written);
         flushes_lose(lun_flushes(l->owner), -EREMOTEIO);
     }
     if (v->news & SENSE_KEYS)

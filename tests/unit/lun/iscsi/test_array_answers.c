@@ -268,6 +268,43 @@ test_power_on_fails_a_flush_if_writes_may_be_lost(void **state)
     assert_int_equal(host_down(&h), 0);
 }
 
+static void
+test_power_on_that_another_process_has_seen_fails_a_flush(void **state)
+{
+    struct host h;
+    struct lun_options opt;
+    struct lun *proxy;
+
+    (void)state;
+    opt = host_options(&h, 1, "iscsi://127.0.0.2/" SAN_IQN "/1");
+    opt.rundir = opt.statedir;
+    host_open(&h, &opt);
+    assert_int_equal(lun_register(h.lun, soon()), 0);
+    assert_int_equal(write_byte(&h, 0, 1), 0);
+    san_mute(2);
+    await(&h, st.paths_good == 0);
+    array_do("rule op=ready port=2 sense=6/29/01 count=1");
+    opt.process = "proxy";
+    opt.device = "iscsi://127.0.0.3/" SAN_IQN "/1";
+    proxy = lun_create(&opt);
+    await(&(struct host){.lun = proxy}, st.paths_good == 1);
+    lun_destroy(proxy, soon());
+    san_heal();
+    await(&h, st.paths_good == 1);
+    assert_int_equal(lun_register(h.lun, soon()), 0);
+    assert_int_not_equal(flush(&h), 0);
+    assert_int_equal(flush(&h), 0);
+
+    assert_int_equal(write_byte(&h, 0, 2), 0); /* that report is old now */
+    san_mute(2);
+    await(&h, st.paths_good == 0);
+    san_heal();
+    await(&h, st.paths_good == 1);
+    assert_int_equal(lun_register(h.lun, soon()), 0);
+    assert_int_equal(flush(&h), 0);
+    assert_int_equal(host_down(&h), 0);
+}
+
 /* The buffer holds the data of the write. */
 static void
 test_read_with_a_target_failure_has_its_own_data(void **state)
@@ -349,6 +386,7 @@ main(int argc, char **argv)
         array_test(test_failure_of_an_abandoned_flush_is_kept),
         array_test(test_power_on_fails_a_flush_if_writes_may_be_lost),
         array_test(test_read_with_a_target_failure_has_its_own_data),
+        array_test(test_power_on_that_another_process_has_seen_fails_a_flush),
         array_test(test_lost_writes_do_not_fill_the_log),
         array_test(test_partial_abort_leaves_no_ghost),
     };
