@@ -19,8 +19,11 @@ is_held() {
     (($(array held old1) + $(array held old2) == 1))
 }
 
-has_no_path() {
-    [[ $(field proxy-b '.luns[0].lun_status.verdict.reason') == "no path left"* ]]
+# While the paths are only blocked, dm-multipath could still resend it itself.
+kernel_gave_up() {
+    [[ $(field proxy-b '.luns[0].lun_status |
+        (.verdict.reason | startswith("no path left")) and .orphans == 0') == true ]] &&
+        proxy_is b waiting
 }
 
 lab_up
@@ -37,7 +40,8 @@ check "a write hangs in the array" within 30000 is_held
 other=$((1 + $(array held old1)))
 array forget "old$other" >/dev/null
 black_hole b
-check "b loses both paths" within 60000 has_no_path
+check "b loses both paths, and its kernel fails the write" \
+    within 60000 kernel_gave_up
 heal_path b "$other"
 wait "$writer"
 is "both writes succeed" "$(xargs <"$LAB_DIR/said")" "ok ok"
