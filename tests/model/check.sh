@@ -98,8 +98,6 @@ EARLY 2'
 first() {
     local model=first rule
 
-    search first-full "-DFAULTS=${MODEL_FAULTS:-2}"
-    holds first-full "first: no write is refused or stale, the LUN ends up reserved"
     fails first-FENCED "first: the searches come to FENCED" -DREACH_FENCED
     for rule in ALL_HOSTS RESTORE RESERVED KEYLESS UNFENCED; do
         needs first '' "$rule" 2 "a violation"
@@ -110,9 +108,7 @@ first() {
 recovery() {
     local model=iscsi_recovery rule
 
-    search recovery-full -DFAULTS=3
-    holds recovery-full "recovery: no stale write, no reset causes another"
-    for rule in RESEND SAME_SESSION REINSTATE TRUST LATE_RESET; do
+    for rule in RESEND SAME_SESSION REINSTATE TRUST; do
         needs recovery '' "$rule" 3 "a violation"
     done
 }
@@ -121,41 +117,63 @@ recovery() {
 lost_keys() {
     local model=lost_keys
 
-    search lost-full -DFAULTS=3
-    holds lost-full "lost keys: no write survives a fence, one reset for each fault"
     needs lost '' WITNESS 1
     needs lost '' DISK_WITNESS 2
     needs lost '' CONFIRM 1
     needs lost '' RESET_LAST 1 "a needless preemption"
-    search lost-reset "-DFAULTS=3 -DNO_ABORT"
-    holds lost-reset "lost keys: the same on an array without PREEMPT AND ABORT"
+    needs lost '' RECEIPT_LAST 1
+    needs lost '' PAIR 1
+    needs lost '' HOLDER_STAYS 0 "a needless reset"
     needs lost -DNO_ABORT KEYLESS_FIRST 0
-    search lost-rival "-DFAULTS=3 -DRIVAL"
-    holds lost-rival "lost keys: the same while another host fences too"
     needs lost -DRIVAL TAKEN 1
-    search lost-old "-DFAULTS=3 -DOLD_PEER"
-    holds lost-old "lost keys: a single process is safe with an old peer too"
     needs lost -DOLD_PEER END_FIRST 1
 }
 
-small() {
-    local full='-O2 -DCOLLAPSE' faults=${MODEL_FAULTS:-2}
+# What a fencer concludes from two readings of the keys.
+memory() {
+    local model=memory rule
 
-    # the long ones meanwhile, on another processor
-    {
-        search block-full "-DFAULTS=$faults" "$full"
-        search dead-full "-DFAULTS=2 -DDEATHS" "$full"
-        search iscsi-full "-DISCSI -DFAULTS=$faults" "$full"
-    } &
+    for rule in GAP RESTART FORGET LATE_RESET; do
+        needs memory '' "$rule" 0
+    done
+}
+
+# The searches with all rules: NAME|MODEL|DEFINES|TEXT
+FULL="block|fencing|-DFAULTS=${MODEL_FAULTS:-2}|no ghost, everybody is served
+dead|fencing|-DFAULTS=2 -DDEATHS|also with paths lost for good
+fails|fencing|-DFAULTS=2 -DFAILS|also if a peer's kernel fails a write in flight
+iscsi|fencing|-DISCSI -DFAULTS=${MODEL_FAULTS:-2}|no ghost, everybody is served
+conflict|fencing|-DISCSI -DFAULTS=2 -DFAILS|also if a conflict fails a write in flight
+first|first|-DFAULTS=${MODEL_FAULTS:-2}|no write is refused or stale, the LUN ends up reserved
+recovery|iscsi_recovery|-DFAULTS=3|no stale write, no reset causes another
+lost|lost_keys|-DFAULTS=3|no write survives a fence, one reset for each fault
+lost-reset|lost_keys|-DFAULTS=3 -DNO_ABORT|the same without PREEMPT AND ABORT
+lost-rival|lost_keys|-DFAULTS=3 -DRIVAL|the same while another host fences too
+lost-third|lost_keys|-DFAULTS=1 -DTHIRD|the same if another host sends the reset
+lost-orderly|lost_keys|-DFAULTS=1 -DORDERLY|an orderly restart costs no reset
+lost-old|lost_keys|-DFAULTS=3 -DOLD_PEER|a single process is safe with an old peer
+memory|memory||no write survives a fence"
+
+small() {
+    local name file defines text level
+
+    # Meanwhile, on another processor.  Only large searches repay the optimiser.
+    while IFS='|' read -r name file defines text; do
+        [[ $file == fencing && $defines == *FAULTS=3 ]] && level=-O2 || level=-O0
+        model=$file search "$name-full" "$defines" "$level -DCOLLAPSE"
+    done <<<"$FULL" &
     rules block '' <<<"$COMMON"$'\nLOCK 1\nPREDECESSOR 1\nLATE_PATH 2'
+    needs block -DFAILS REOPEN 2
     rules iscsi -DISCSI <<<"$COMMON"$'\nJOIN 3\nGRAVES 1\nAGAIN 2\nEPOCH 2'
+    needs iscsi '-DISCSI -DFAILS' UNENDED 2
     first
     recovery
     lost_keys
+    memory
     wait
-    holds block-full "block: no ghost, everybody is served"
-    holds dead-full "block: also with paths lost for good"
-    holds iscsi-full "iscsi: no ghost, everybody is served"
+    while IFS='|' read -r name file defines text; do
+        holds "$name-full" "$name: $text"
+    done <<<"$FULL"
 }
 
 large() {

@@ -55,6 +55,7 @@ byte faults = FAULTS;
 byte phase;
 byte peer;
 byte suspects;
+byte failed; /* suspects whose proxy has lost track of a write */
 byte disk; /* the suspects its successor will find */
 /* A clean move: the peer that is asked while the present route serves; 0: none.
  * ready: it has answered GO, which fenced nobody. */
@@ -456,6 +457,16 @@ end:
     :: atomic { live == LUN && place == h && fault ->
            faults--; apply(cur); send_again() }
 #endif
+#if defined FAILS && defined ISCSI
+    /* The registration ends while the write waits for a new login. */
+    :: atomic { live == WAIT && place == h && nexus[h] == FRESH && fault ->
+           faults--; fenced(h) }
+#elif defined FAILS
+    /* A peer's kernel fails a write that the array still holds. */
+    :: atomic { live == LUN && place == h && h != H && fault ->
+           faults--; orphan(old[h].lun, cur); failed = failed | bit(h);
+           live = GONE; leave(false) }
+#endif
     :: atomic { live == LUN && place == h -> live = DONE; apply(cur) }
     :: atomic { live == DONE && place == h ->
            acknowledged() }
@@ -569,7 +580,11 @@ inline kill_plugin()
     process_dies(H)
 }
 
+#ifdef NO_RULE_REOPEN
 #define may_open(p) (!go[p] && serves(p))
+#else
+#define may_open(p) (!go[p] && serves(p) && !(failed & suspects & bit(p)))
+#endif
 #define may_ask(p) \
     (fault && (phase == PEER || phase == LOCAL) && peer != p && !early && \
      !suspects && may_open(p))

@@ -124,7 +124,11 @@ inline forget(h)
     :: else
     fi;
     if
+#ifdef NO_RULE_UNENDED
+    :: place == h && live == WAIT -> live = (h == H -> NONE : GONE)
+#else
     :: place == h && live == WAIT -> live = GONE
+#endif
     :: else
     fi;
     held[h] = false; mourned[h] = false

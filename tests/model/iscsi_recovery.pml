@@ -131,49 +131,12 @@ end:
     od
 }
 
-/* ---- a fence whose LUN RESET takes longer than its caller waits ------------
- *
- * The victim registers, writes, and loses its key without an abort. */
-bool key, writing;
-byte generation;
-bool sent, answered; /* the newest LUN RESET */
-bool covers;         /* it was sent after the victim's write had arrived */
-byte sent_at;        /* the generation then */
-
-#ifdef NO_RULE_LATE_RESET
-#define reusable sent
-#else
-#define reusable (sent && sent_at == generation)
-#endif
-
-proctype slow_fence()
-{
-    bool waits;
-end:
-    do
-    :: atomic { !key && !waits && generation < 4 -> key = true; generation++ }
-    :: atomic { key && !writing -> writing = true; covers = false }
-    :: atomic { key -> key = false; generation++ }
-    :: atomic { !key && !waits && reusable -> waits = true }
-    :: atomic { !key && !waits && !reusable ->
-           waits = true; sent = true; answered = false; covers = true;
-           sent_at = generation }
-    :: atomic { sent && !answered ->
-           answered = true; writing = writing && !covers }
-    :: atomic { waits -> waits = false } /* the caller's deadline */
-    :: atomic { waits && answered -> waits = false; assert(!writing) }
-    od
-}
-
 init
 {
     if
     :: honest = true
     :: honest = false
     fi;
-    if
-    :: run slow_fence()
-    :: atomic { run host(0); run host(1) };
-       timeout -> assert(!running(0) && !running(1))
-    fi
+    atomic { run host(0); run host(1) };
+    timeout -> assert(!running(0) && !running(1))
 }

@@ -8,7 +8,14 @@
  *
  * -DNO_ABORT: the array has only PREEMPT, so every fence needs a reset.
  * -DRIVAL: during the fence another host removes keys of H, and aborts late.
+ * -DTHIRD: host C may send the reset in B's place, and a receipt for it.
+ * -DORDERLY: the whole cluster may restart in good order.
  */
+#if defined NO_RULE_PAIR || defined NO_RULE_RECEIPT_LAST
+#define THIRD
+#elif defined NO_RULE_HOLDER_STAYS
+#define ORDERLY
+#endif
 #ifndef FAULTS
 #define FAULTS 3
 #endif
@@ -26,6 +33,8 @@ byte losses, resets; /* resets: those that only lost keys made necessary */
 /* A key is a bit.  No key is registered twice. */
 #define FIRST_OF_H 1
 #define FIRST_OF_B 2
+#define KEY_OF_C   4096
+#define RECEIPT    8192
 short keys = FIRST_OF_H | FIRST_OF_B;
 short members = FIRST_OF_H; /* the sessions that may carry the write */
 short of_h = FIRST_OF_H;    /* all keys that H has had */
@@ -45,11 +54,17 @@ short victims;
 bool looked, reset_due, was_reset;
 bool taken; /* by the rival, since B last read the keys */
 
+#ifdef NO_RULE_PAIR
+#define has_receipt (keys & RECEIPT)
+#else
+#define has_receipt ((keys & RECEIPT) && (keys & KEY_OF_C))
+#endif
+
 /* OLD_PEER: B keeps no witnesses.  Then only a host with one process is safe. */
 #if defined NO_RULE_WITNESS || defined OLD_PEER
 #define keys_lost false
 #else
-#define keys_lost (witnesses && !(witnesses & keys))
+#define keys_lost (witnesses && !(witnesses & keys) && !has_receipt)
 #endif
 
 #if defined OLD_PEER && !defined NO_RULE_END_FIRST
@@ -89,9 +104,11 @@ proctype host()
     bool joined;
 end:
     do
+#ifndef THIRD
     /* a new session joins the registration while that still has a key */
     :: atomic { !joined && write == HOST && (keys & members) ->
            joined = true; members = members | unused; register_h() }
+#endif
     :: atomic { write == HOST -> write = NET; members = FIRST_OF_H }
     :: atomic { write == HOST && joined ->
            write = NET; members = members & ~FIRST_OF_H }
@@ -103,6 +120,18 @@ end:
 #endif
     :: atomic { keys & of_h -> reserved = true }
     od
+}
+
+/* Its REGISTERs may land at any time, also after the next loss. */
+proctype third_host()
+{
+    keys = keys | KEY_OF_C;
+end:
+    atomic { keys & KEY_OF_C -> reserved = true };
+#ifndef NO_RULE_RECEIPT_LAST
+    write = (write == LUN -> ENDED : write);
+#endif
+    keys = keys | RECEIPT
 }
 
 inline give_up()
@@ -119,8 +148,20 @@ inline accept()
 
 proctype peer()
 {
+    bool restarted;
 end:
     do
+#ifdef ORDERLY
+    /* all hosts stop, and H starts first; its first key holds the reservation */
+    :: atomic { !restarted && step == IDLE && (keys & FIRST_OF_H) ->
+           restarted = true; write = ENDED; read_keys(); saved = witnesses;
+#ifdef NO_RULE_HOLDER_STAYS
+           keys = 0;
+#else
+           keys = FIRST_OF_H;
+#endif
+           register_h() }
+#endif
     :: atomic { !(keys & own) && step == IDLE ->
            own = unused; unused = unused << 1; keys = keys | own }
     :: atomic { step == IDLE -> read_keys() }
@@ -145,7 +186,8 @@ end:
            :: (keys & own) && (victims || reset_due) -> step = RESERVE
            :: (keys & own) && !victims && !reset_due && keys_lost ->
                resets++;
-               assert(resets <= FAULTS - faults && losses > 0);
+               /* after a restart, B may be killed before it saves new keys */
+               assert(resets <= FAULTS - faults && (losses > 0 || restarted));
                reset_due = true; step = RESERVE
            :: else -> accept()
            fi }
@@ -195,4 +237,12 @@ end:
     od
 }
 
-init { atomic { run array(); run host(); run peer() } }
+init
+{
+    atomic {
+        run array(); run host(); run peer();
+#ifdef THIRD
+        run third_host()
+#endif
+    }
+}

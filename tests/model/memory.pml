@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* What a fencer may conclude from two readings of the keys.  README.md explains
+ * it.
+ *
+ * Host H registers, writes, and loses its key without an abort, again and again.
+ * Host C comes and goes.  Peer B reads the keys at any time, and its LUN RESET
+ * may take longer than a fence waits.  Checked: when a fence of H completes, H
+ * has no write in the array.
+ */
+#define CHANGES 7 /* of the keys, in one run */
+
+bool key, key_of_c, writing;
+bool same; /* H's key is the one that B read last */
+byte generation, changes;
+bool restarted; /* PRGENERATION, since B last read it */
+
+bool seen_key, seen_key_of_c;
+byte seen_generation;
+bool fenced, resetting; /* the bits for H in struct fence_memory */
+bool pending;           /* B's newest LUN RESET */
+bool covers;            /* it was sent after H's last write had arrived */
+
+/* Assumed: B reads the keys before a restarted count has caught up. */
+#define may_change \
+    (changes < CHANGES && (!restarted || generation + 1 < seen_generation))
+inline change() { generation++; changes++ }
+
+/* The steps of PRGENERATION that no visible change explains. */
+#define hidden \
+    (generation - seen_generation - (!same && (key || seen_key)) - \
+     (key_of_c != seen_key_of_c))
+
+#ifdef NO_RULE_GAP
+#define gap (hidden < 0)
+#elif defined NO_RULE_RESTART
+#define gap (hidden >= 2)
+#else
+#define gap (hidden < 0 || hidden >= 2)
+#endif
+
+inline read_keys()
+{
+#ifdef NO_RULE_FORGET
+    fenced = fenced && !gap;
+#else
+    fenced = fenced && !gap && !key;
+#endif
+#ifndef NO_RULE_LATE_RESET
+    resetting = resetting && !gap && !key;
+#endif
+    seen_key = key; same = key; seen_key_of_c = key_of_c;
+    seen_generation = generation; restarted = false
+}
+
+active proctype others()
+{
+end:
+    do
+    :: atomic { may_change -> key = !key; same = false; change() }
+    :: atomic { key -> writing = true; covers = false }
+    :: atomic { may_change -> key_of_c = !key_of_c; change() }
+    :: atomic { seen_generation > 0 -> generation = 0; restarted = true }
+    od
+}
+
+active proctype peer()
+{
+end:
+    do
+    :: atomic { read_keys() }
+    /* PREEMPT AND ABORT, which counts if the next reading shows no gap */
+    :: atomic { key && same && may_change ->
+           key = false; same = false; writing = false; change();
+           seen_key = false; seen_generation++; fenced = true }
+    :: atomic { read_keys();
+           if
+           :: !key && fenced -> assert(!writing)
+           :: !key && !fenced && !resetting ->
+               resetting = true; pending = true; covers = true
+           :: else
+           fi }
+    :: atomic { pending ->
+           pending = false; writing = writing && !covers;
+           fenced = fenced || resetting }
+    od
+}
