@@ -444,26 +444,34 @@ async def peer_reboots(w: World, v: Host, dice: Random) -> None:
 # ---- the array ----------------------------------------------------------------------
 
 
-async def lose_cache(w: World, v: Host, *report: str) -> None:
-    """All VMs are parked.  Only the victim's have unflushed writes, because the array
-    reports the loss to one host."""
+async def fill_cache(w: World, v: Host, dice: Random, redirected: float) -> Host | None:
+    """Parks all VMs.  Only the victim's have unflushed writes, because the array reports a
+    loss to one host.  With that chance the victim is redirected between two of them."""
+    await w.park(w.vms + [w.control])
     w.array.say("set cached 1 on")  # flushes
-    await asyncio.gather(*(vm.write(b, plain=True) for vm in w.on(v) for b in vm.blocks))
+    await asyncio.gather(*(vm.write(vm.blocks[0], plain=True) for vm in w.on(v)))
+    peer = await served(w, v, dice, by_order=True) if dice.random() < redirected else None
+    await asyncio.gather(*(vm.write(vm.blocks[1], plain=True) for vm in w.on(v)))
+    return peer
+
+
+def lose_cache(w: World, v: Host, *report: str) -> None:
     w.array.say("lose cache", *report)
-    w.counts["cache losses"] += 1
     for vm in w.on(v):
         vm.lost = any([b.lose(os.pread(w.array.file, BLOCK, b.offset)) for b in vm.blocks])
+        w.counts["VMs that lost cached writes"] += vm.lost
 
 
 @episode(cards=3, overlaps=[])
 async def flush_fails(w: World, v: Host, dice: Random) -> None:
     """The array reports the loss to the next flush only, which may be detour's own."""
-    peer = await served(w, v, dice, by_order=True) if dice.random() < 0.75 else None
-    await w.park(w.vms + [w.control])
+    peer = await fill_cache(w, v, dice, redirected=0.75)
     delay, lost_at = dice.choice([1, 1500, 1500]), w.now()
     w.tell(f"the array loses its cache, and fails one flush after {delay} ms")
-    await lose_cache(w, v, *(f"rule name=report lun={lun} op=flush count=1 sense=3/11/00 "
-                             f"hold=before for={delay}" for lun in (1, 2)))
+    # No other flush succeeds before the report.
+    lose_cache(w, v, *(f"rule name=report lun={lun} op=flush count=1 sense=3/11/00 "
+                       f"hold=before for={delay}" for lun in (1, 2)),
+               f"rule name=report lun=1 op=flush hold=before for={delay}")
 
     async def flush_control() -> None:
         await w.control.write(w.control.blocks[0], plain=True)
@@ -471,33 +479,33 @@ async def flush_fails(w: World, v: Host, dice: Random) -> None:
             w.allow(Allowance.SHARED_FLUSH, [v], flush_errors=1).start = lost_at
 
     await asyncio.gather(flush_control(), operate(w, v, peer, dice))
-    w.allow(Allowance.SLOW_ARRAY, [v], delay / 1000)
+    w.allow(Allowance.SLOW_ARRAY, [v], 2 * delay / 1000)
     await asyncio.sleep(dice.choice([0, delay / 1000 + 0.5]))
-    await asyncio.gather(*(vm.flush() for vm in w.on(v)))
+    await dice.choice(w.on(v)).flush()
     w.array.say("forget report")
+    await asyncio.gather(*(vm.flush() for vm in w.on(v)))
     w.resume(w.vms + [w.control])
 
 
 @episode(kernel=False, overlaps=[])
 async def cache_lost(w: World, v: Host, dice: Random) -> None:
     """Reported by a deferred error or by POWER ON, which Linux does not pass on."""
-    peer = await served(w, v, dice, by_order=True) if dice.random() < 0.5 else None
-    await w.park(w.vms)
+    peer = await fill_cache(w, v, dice, redirected=0.5)
     first = w.on(v)[0]
     if dice.random() < 0.5:
         w.tell("the array loses its cache, and reports a deferred error")
         w.allow(Allowance.CACHE, [v], flush_errors=1)
-        await lose_cache(w, v, f"rule name=report op=read lba={first.blocks[0].lba} count=1 "
-                               f"{(peer or v).initiator} sense=3/0c/00 format=71")
+        lose_cache(w, v, f"rule name=report op=read lba={first.blocks[0].lba} count=1 "
+                         f"{(peer or v).initiator} sense=3/0c/00 format=71")
         w.undo.append(lambda: w.array.say("forget report"))
     else:
         w.tell("the array loses power and its cache")
         w.allow(Allowance.CACHE, w.hosts, flush_errors=1)
-        await lose_cache(w, v, "attention 29/01")
+        lose_cache(w, v, "attention 29/01")
         await w.drop_sessions(None)
     await first.request("read", first.blocks[0].offset)
     await asyncio.gather(*(vm.flush() for vm in w.vms))
-    w.resume(w.vms)
+    w.resume(w.vms + [w.control])
 
 
 @episode(overlaps=weather.ANYTIME)
