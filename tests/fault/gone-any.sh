@@ -22,10 +22,14 @@ GHOST_AT=1048576
 any_says() {
     local host=${3:-a} said
     said=$(in_host "$host" "$BUILD/detourctl" \
-        --config "$LAB_DIR/$host/detour.conf" gone --any 2>&1)
+        --config "$LAB_DIR/$host/detour.conf" gone --any 2>>"$LAB_DIR/log/gone")
     said+=$'\n'"exit status $?"
     echo "$said"
     [[ $said =~ $2.*"exit status $1"$ ]]
+}
+
+all_respond() {
+    [[ ! $(in_host a "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" unreachable) ]]
 }
 
 lab_up
@@ -55,8 +59,12 @@ in_host b nft -f - <<'END' || lab_failed "no nft"
 table ip lab { chain out { type filter hook output priority 0; }; }
 END
 lose_resets b
+for h in a c; do
+    in_host "$h" ip neighbour flush all # b has new MAC addresses
+done
 start_proxy b
-check "b responds again, and c still has its connection" any_says 1 \
+check "b responds again" within 5000 all_respond
+check "c still has its connection" any_says 1 \
     '^peer c, lun disk: not clear: a session of b is open'
 check "c's own proxy reports the same" any_says 1 'peer c, .*session of b' c
 lab_start hook a env "PATH=$LAB_DIR/bin:$PATH" sh "$LAB_TOP/deploy/ha/vm-hook" \
