@@ -222,7 +222,7 @@ plugin_is_calm() { # HOST CLIENT
 # idle_with N - one host of three.  Each runs a proxy, detour-health, and a plugin
 # for each of N LUNs, with two iSCSI paths and fence = pr.
 idle_with() {
-    local n=$1 i h pids=() ns woken one=$LAB_LUN
+    local n=$1 i h pids=() ns woken ms one=$LAB_LUN
     LAB_MODE=namespaces
     LAB_DEVICE=()
     LAB_LUN_CONFIG=
@@ -255,13 +255,14 @@ idle_with() {
     done
     LAB_LUN=$one
     nap 75000 # more than TIMERS_CALM_MS
-    ns=$(process_ns "${pids[@]}") woken=$(wakeups "${pids[@]}")
+    ms=$(now_ms) ns=$(process_ns "${pids[@]}") woken=$(wakeups "${pids[@]}")
     nap $((IDLE_S * 1000))
+    ms=$(($(now_ms) - ms))
     ns=$(($(process_ns "${pids[@]}") - ns)) woken=$(($(wakeups "${pids[@]}") - woken))
     note cost "$(jq -n --argjson luns "$n" \
         --argjson threads "$(ps -o nlwp= -p "${pids[*]}" | jq -s add)" \
-        "{what: \"idle\", \$luns, \$threads, wakeups_per_s: ($woken / $IDLE_S),
-          percent_each: ($ns / 1e7 / $IDLE_S / \$luns)}")"
+        "{what: \"idle\", \$luns, \$threads, wakeups_per_s: ($woken * 1000 / $ms),
+          percent_each: ($ns / 1e4 / $ms / \$luns)}")"
     servers_down
     rm -rf "$LAB_DIR/pki"
 }
