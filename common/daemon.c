@@ -7,11 +7,16 @@
 #include <getopt.h>
 #include <limits.h>
 #include <signal.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
+
+#include "common/log.h"
 
 #define RELOAD_S 20
 
@@ -118,6 +123,29 @@ daemon_options(int argc, char **argv, const char *name, const char *usage,
         return 2;
     }
     return -1;
+}
+
+void
+daemon_notify(const char *state)
+{
+    const char *path = getenv("NOTIFY_SOCKET");
+    struct sockaddr_un to = {.sun_family = AF_UNIX};
+    socklen_t len;
+    int fd;
+
+    if (!path || (path[0] != '/' && path[0] != '@') ||
+        strlen(path) >= sizeof to.sun_path)
+        return;
+    strcpy(to.sun_path, path);
+    len = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(path));
+    if (path[0] == '@')
+        to.sun_path[0] = '\0';
+    fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0 || sendto(fd, state, strlen(state), MSG_NOSIGNAL,
+                         (struct sockaddr *)&to, len) < 0)
+        log_warning("cannot notify systemd: %s", strerror(errno));
+    if (fd >= 0)
+        close(fd);
 }
 
 void

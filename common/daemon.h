@@ -38,6 +38,9 @@ int daemon_options(int argc, char **argv, const char *name, const char *usage,
  */
 void daemon_reloaded(int asker, bool applied);
 
+/* daemon_notify - sd_notify(3), without the library.  Failures are logged. */
+void daemon_notify(const char *state);
+
 /* daemon_again - become a new process of the same program, number and
  * arguments.  Returns if that cannot be, errno tells why; files that are
  * O_CLOEXEC are closed, locks on them gone.  Signals that are blocked stay so,

@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +11,6 @@
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -85,30 +83,6 @@ lock_host(const struct config *c)
     if (fd >= 0)
         close(fd);
     return false;
-}
-
-/* sd_notify(3), without the library. */
-static void
-notify(const char *state)
-{
-    const char *path = getenv("NOTIFY_SOCKET");
-    struct sockaddr_un to = {.sun_family = AF_UNIX};
-    socklen_t len;
-    int fd;
-
-    if (!path || (path[0] != '/' && path[0] != '@') ||
-        strlen(path) >= sizeof to.sun_path)
-        return;
-    strcpy(to.sun_path, path);
-    len = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(path));
-    if (path[0] == '@')
-        to.sun_path[0] = '\0';
-    fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0 || sendto(fd, state, strlen(state), MSG_NOSIGNAL,
-                         (struct sockaddr *)&to, len) < 0)
-        log_warning("cannot notify systemd: %s", strerror(errno));
-    if (fd >= 0)
-        close(fd);
 }
 
 static void
@@ -210,7 +184,7 @@ reload(struct server *s, int asker)
     enum config_change change = CONFIG_REFUSED;
     char why[700] = "it has errors: run detourctl check";
 
-    notify("RELOADING=1");
+    daemon_notify("RELOADING=1");
     if (next)
         change = config_change(s->config, next, why, sizeof why);
     if (change == CONFIG_APPLIES && !would_start(s, next, why, sizeof why))
@@ -233,7 +207,7 @@ reload(struct server *s, int asker)
     server_reload(s);
     config_last_refuse(change == CONFIG_REFUSED ? why : "");
     daemon_reloaded(asker, change != CONFIG_REFUSED && !s->reload_error[0]);
-    notify("READY=1");
+    daemon_notify("READY=1");
     return true;
 }
 
@@ -347,7 +321,7 @@ stop(struct server *s, int status)
     for (size_t i = 0; !again && i < s->nshares; i++)
         share_each_session(s->shares[i], log_carried, s->shares[i]);
     if (!again)
-        notify("STOPPING=1");
+        daemon_notify("STOPPING=1");
     await_flushes(s);
     alarm(STOP_S);
     if (!server_stop(s, clock_ms() + STOP_CONNS_MS)) {
@@ -379,7 +353,7 @@ run(const struct config *c, int signals)
     if (control)
         control_let_read(control, c->health.group);
     if (listeners) {
-        notify("READY=1");
+        daemon_notify("READY=1");
         log_info("serving as %s (version %s)", c->self->name, DETOUR_VERSION);
         if (serve_listeners(s, listeners, c->self->naddresses, signals))
             status = 0;

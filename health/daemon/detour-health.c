@@ -154,7 +154,10 @@ serve(struct service *s)
     sigprocmask(SIG_BLOCK, &signals, NULL);
     if (geteuid() == 0)
         log_warning("running as root, which is not needed");
-    for (running = start(s); running;) {
+    running = start(s);
+    if (running)
+        daemon_notify("READY=1");
+    while (running) {
         siginfo_t info;
         int sig = sigtimedwait(&signals, &info, &interval);
 

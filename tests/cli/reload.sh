@@ -63,7 +63,15 @@ check "another host's certificate" refused "belongs to a, but this host is b" \
     "s/b-key.pem/a-key.pem/; s/b-cert.pem/a-cert.pem/"
 
 cp "$LAB_DIR/first" "$conf"
-lab_start health-b b "$BUILD/detour-health" --config "$conf"
+# The units have Type=notify, so systemctl start fails unless this arrives.
+lab_start systemd b python3 -uc 'import socket
+s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+s.bind("\0notify")
+print("bound")
+print(s.recv(99).decode())'
+within 9000 logged systemd bound
+lab_start health-b b env NOTIFY_SOCKET=@notify "$BUILD/detour-health" --config "$conf"
+check "detour-health reports its start to systemd" within 9000 logged systemd READY=1
 redirect_alarm() { # SECONDS
     [[ $(in_host b curl -s "http://$(address b net1):10811/status" |
         jq .redirect_alarm_s) =~ ^$1(\.0)?$ ]]

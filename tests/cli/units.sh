@@ -21,6 +21,9 @@ without() {
 is "each is started again for as long as it takes" \
     "$(without 'Restart=always'; without 'StartLimitIntervalSec=0')" ""
 
+is "the daemons count as started only once they serve" \
+    "$(without Type=notify | grep -v @)" ""
+
 is "libvirtd does not wait for the network, behind the plugin" \
     "$(grep -l '^[^#]*network-online' "$units"/detour-plugin@*)" ""
 
