@@ -14,7 +14,7 @@ import nbd
 OPTION = 0x49484156454F5054
 ERRORS = {1: "ack", 3: "info", 2 ** 31 + 2: "policy", 2 ** 31 + 3: "invalid",
           2 ** 31 + 5: "tls-reqd", 2 ** 31 + 6: "unknown",
-          2 ** 31 + 7: "shutdown"}
+          2 ** 31 + 7: "shutdown", 2 ** 31 + 9: "too-big"}
 address, port, tls_dir, command = sys.argv[1], int(sys.argv[2]), *sys.argv[3:5]
 arguments = sys.argv[5:]
 
@@ -147,7 +147,13 @@ def late():
 
 def long_option():
     s = secure(plain())
-    s.sendall(struct.pack(">QII", OPTION, 6, 1 << 20))
+    s.sendall(struct.pack(">QII", OPTION, 6, 1 << 20) + bytes(1 << 20))
+    return reply(s)
+
+
+def huge_option():
+    s = secure(plain())
+    s.sendall(struct.pack(">QII", OPTION, 6, 1 << 30))
     return closed(s)
 
 

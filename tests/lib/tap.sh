@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 # Servers that deploy/install-deps has unpacked instead of installing them.
-PATH=$PATH:$(realpath -m "${BASH_SOURCE[0]%/*}/../../build/packages/bin")
+PATH=$PATH:$(realpath "${BASH_SOURCE[0]%/*}/../..")/build/packages/bin
 
 TAP_DONE=0
 TAP_FAILED=0
