@@ -339,6 +339,7 @@ command_release(struct array *a, const char *rule, int64_t lba)
         c->released = command_is_held(c, rule, lba);
     /* From the start each time, because a released command may abort others. */
     for (c = TAILQ_FIRST(&a->commands); c;) {
+        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): it misreads TAILQ_REMOVE */
         if (!c->released) {
             c = TAILQ_NEXT(c, link);
             continue;

@@ -200,7 +200,7 @@ converted
 put /etc/pve/qemu-server/100.conf "scsi0: /dev/detour/vmstore,werror=stop"
 expect "unless they use the device itself" '^warning: .*hook script: 100\.'
 converted
-rm -r "$ROOT/usr"
+rm -r "${ROOT:?}/usr"
 expect "a node without the plugin" "^problem: .*lacks detour's plugin"
 converted vmstore2
 expect "a LUN that the plugin does not know" '^warning: .*detour-san does not list this LUN'

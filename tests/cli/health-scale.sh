@@ -37,7 +37,7 @@ plugin["peers"] = [{**peer, "host": f"h{i}", "links": peer["links"] * 2,
                     "same_lun": "proven", "slow": False} for i in range(2, 33)]
 plugin["latency"] = [{**latency, "operation": f"op{i}",
                       "buckets": [[b, b] for b in range(16)]} for i in range(6)]
-proxy["luns"] = [{**proxy["luns"][0], "lun": f"vm{i}"} for i in range(1, 257)]
+proxy["luns"] = [{**proxy["luns"][0], "lun": f"vm{i}", "sessions": []} for i in range(1, 257)]
 
 
 def answers(body):
@@ -94,7 +94,7 @@ is "and in a pipe a line for each LUN and host" \
 ctl --brief cluster
 is "on a terminal, one cause with its next step follows the matrix" \
     "$(sed '1,/^vm256 /d' "$dir/body" | cut -d: -f1,2 | sed 's/^    .*/step/')" \
-    $'warn: h1 to h32\nstep'
+    $'host h2 carries the I/O of h1 to h32\nwarn: h1 to h32\nstep'
 ctl --brief status
 is "so has status" "$rc $(grep -c '^vm' "$dir/body")" '1 256'
 # On a busy machine the made-up processes miss a poll now and then.
@@ -103,9 +103,9 @@ for path in /status /health /metrics; do
     check "$path is served" within 30000 served $path
 done
 folded() {
-    served / && (($(grep -o -e '<section' -e '<td data-host' "$dir/body" | wc -l) == 2))
+    served / && (($(grep -o -e '<section' -e '<td data-host' "$dir/body" | wc -l) == 3))
 }
-check "the page has one cause, and one row and column" within 30000 folded
+check "the page has one cause, one row, and a column apart only for the carrier" within 30000 folded
 
 limit_kb=$(($(sed -n 's/^MemoryMax=\(.*\)M$/\1/p' \
     "$TOP"/deploy/systemd/detour-health.service*) * 1024))
