@@ -121,17 +121,17 @@ ghosts: all rules $(TOOLS)
 	  prove --exec tests/run-one --timer $(PROVE_FLAGS) \
 	  $(foreach t,$(GHOSTS),$(if $(T),$(if $(findstring $(T),$(t)),$(t)),$(t)))
 
-# Scripts without a time limit, a guest or a container run side by side, as the
-# unit and CLI tests do.  The others follow one by one.
-ALONE     := at_most|expect_stall|vm_stall|exec bash|one-guest|vm\.sh|machines\.sh|LAB_BACKEND|harm
-TOGETHER  = tests/model/* **/unit/* tests/cli/* \
-	    $(shell grep -LE '$(ALONE)' tests/fault/*.sh)
+# The unit and CLI tests run side by side, and then the scripts without a time
+# limit, a guest or a container.  The others follow one by one.
+ALONE     := at_most|expect_stall|expect_route|vm_stall|exec bash|one-guest|vm\.sh|machines\.sh|LAB_BACKEND|harm
+TOGETHER  = $(shell grep -LE '$(ALONE)' tests/fault/*.sh)
 
 .PHONY: check
 check: all $(TOOLS) $(SMALL_VM) $(filter $(UNIT),$(CHECKED)) \
        $(if $(filter $(SEAMED),$(CHECKED)),rules)
 	@{ printf '%s\n' --- seq: '  - par:'; \
-	  printf "      - '%s'\n" $(TOGETHER:%='%'); \
+	  printf "      - '%s'\n" 'tests/model/*' '**/unit/*' 'tests/cli/*'; \
+	  echo '  - par:'; printf "      - '%s'\n" $(TOGETHER); \
 	  echo "  - seq: '**'"; } >$(BUILD)/order.yml
 	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
 	  TEST_TIMEOUT=$${TEST_TIMEOUT:-1200} \
