@@ -33,4 +33,15 @@ for goal in bench lint fuzz; do
         "$(deploy/install-deps --check $goal 2>&1 | grep -c Usage)" 0
 done
 
+# A Fedora that has no package, and whose repositories lack chromium.
+mkdir "$dir/fedora" && ln -s "$(command -v bash)" "$(command -v awk)" "$(command -v id)" \
+    "$(command -v grep)" "$(command -v sort)" "$dir/fedora"
+printf '#!/bin/sh\nexit 1\n' >"$dir/fedora/rpm"
+printf '#!/bin/sh\nexec "$@"\n' >"$dir/fedora/sudo"
+printf '#!/bin/sh\ncase "$*" in *strict=0*) echo "$*" >%s ;; *) exit 1 ;; esac\n' \
+    "$dir/installed" >"$dir/fedora/dnf"
+chmod +x "$dir"/fedora/{rpm,sudo,dnf}
+PATH=$dir/fedora deploy/install-deps &>/dev/null </dev/null
+check "dnf installs the packages that it has" grep -w gcc "$dir/installed"
+
 tap_end

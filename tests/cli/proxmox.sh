@@ -32,6 +32,15 @@ check "but can be upgraded" sh "$prerm" upgrade
 detour-proxmox disable >/dev/null
 check "and removed after the way back" sh "$prerm" remove
 
+detour-proxmox enable >/dev/null
+sed -i 's/^iscsi: nas/iscsi: other/' /etc/pve/storage.cfg
+is "the way back restores no base that was removed" "$(detour-proxmox disable)" \
+    "storage san: no longer protected (base: none)"
+pve_reset
+printf '\nlvm: own\n\tvgname vg\n\nlvm: direct\n\tvgname other\n\tshared 1\n' >>/etc/pve/storage.cfg
+is "a local storage is no obstacle, and one that is not on detour is named" \
+    "$(detour-proxmox enable | cut -d' ' -f 2,3)" $'san: protected\ndirect is'
+
 # ---- a cluster -----------------------------------------------------------------
 
 # shellcheck disable=SC2016 # for the stand-in
