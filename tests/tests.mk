@@ -122,14 +122,15 @@ ghosts: all rules $(TOOLS)
 	  $(foreach t,$(GHOSTS),$(if $(T),$(if $(findstring $(T),$(t)),$(t)),$(t)))
 
 # The unit and CLI tests run side by side, and then the scripts without a time
-# limit, a guest or a container.  The others follow one by one.
+# limit, a guest or a container.  The others follow one by one.  health-scale.sh
+# runs alone, because its mock processes miss polls on a busy machine.
 ALONE     := at_most|expect_stall|expect_route|vm_stall|exec bash|one-guest|vm\.sh|machines\.sh|LAB_BACKEND|harm
 TOGETHER  = $(shell grep -LE '$(ALONE)' tests/fault/*.sh)
 
 .PHONY: check
 check: all $(TOOLS) $(SMALL_VM) $(filter $(UNIT),$(CHECKED)) \
        $(if $(filter $(SEAMED),$(CHECKED)),rules)
-	@{ printf '%s\n' --- seq: '  - par:'; \
+	@{ printf '%s\n' --- seq: '  - tests/cli/health-scale.sh' '  - par:'; \
 	  printf "      - '%s'\n" 'tests/model/*' '**/unit/*' 'tests/cli/*'; \
 	  echo '  - par:'; printf "      - '%s'\n" $(TOGETHER); \
 	  echo "  - seq: '**'"; } >$(BUILD)/order.yml
