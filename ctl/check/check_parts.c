@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The installed files, links and sockets that a VM needs. */
 #include <limits.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "ctl/check/check.h"
@@ -56,6 +57,22 @@ need(struct check *k, const char *unit, const char *lun, const char *path)
                   "%s is missing, so no VM can start on it.", path);
 }
 
+/* Its socket appears only when the disk was found on the LUN. */
+static void
+check_vhost_disks(struct check *k)
+{
+    json_auto_t *links = text_glob(k->sysroot, WANTS "/detour-vhost@*.service");
+
+    TEXT_EACH(link, links) {
+        const char *name = strchr(link, '@') + 1;
+        TEXT *disk =
+            text_format("%.*s", (int)(strrchr(name, '.') - name), name);
+        TEXT *path = text_format("%s/%s.vhost", k->config->rundir, disk);
+
+        need(k, "vhost", disk, path);
+    }
+}
+
 void
 check_parts(struct check *k)
 {
@@ -65,6 +82,7 @@ check_parts(struct check *k)
     bool plugins = false;
 
     check_links(k);
+    check_vhost_disks(k);
     for (size_t i = 0; i < k->nluns; i++) {
         const char *lun = k->luns[i].config->name;
         TEXT *nbd = text_format("%s/%s.nbd", k->config->rundir, lun);

@@ -372,6 +372,8 @@ finds "a plugin that systemd should run" \
 enabled() { mkdir -p "$wants" && touch "$wants/detour-$1@vmstore.service"; }
 enabled plugin
 finds "a missing socket" 'vmstore: .*/vmstore.nbd is missing'
+enabled vhost
+finds "a missing vhost-user socket" 'vmstore: .*/vmstore.vhost is missing'
 enabled device
 finds "a missing block device" 'vmstore: .*/dev/detour/vmstore is missing'
 enabled plugin
