@@ -9,7 +9,8 @@
  *  LIVE     transmit.c says why it ended       -        none: TCP tells
  *
  * Whatever else happens ends the connection.  Each has a thread; others
- * only give it orders.
+ * only give it orders.  After NBD_OPT_INFO it gives that thread up and is parked
+ * (park.h), until it asks for something else or would have to wait.
  */
 #include "proxy/conn.h"
 
@@ -30,6 +31,7 @@
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "common/point.h"
+#include "proxy/park.h"
 #include "proxy/status.h"
 #include "proxy/transmit.h"
 
@@ -41,6 +43,8 @@ enum end {
     END_GO_ON,   /* it did not */
     END_QUIET,   /* the peer left, or we did */
     END_REFUSED, /* worth a warning */
+    END_PARKS,   /* it did not, and needs no thread until the peer sends */
+    END_UNPARKS, /* it did not, and needs a thread */
 };
 
 static const char *const phases[] = {
@@ -135,8 +139,11 @@ wait_for(struct conn *c, short events, uint64_t deadline_ms)
         {.fd = c->stream.fd, .events = events},
         {.fd = c->wake_fd, .events = POLLIN},
     };
-    int n = poll(fds, 2, clock_left_ms(deadline_ms, clock_ms()));
+    int n;
 
+    if (c->parked)
+        return END_UNPARKS;
+    n = poll(fds, 2, clock_left_ms(deadline_ms, clock_ms()));
     if (fds[1].revents) {
         uint64_t count;
 
@@ -162,13 +169,11 @@ broken(struct conn *c, ssize_t n)
 static enum end
 send_out(struct conn *c, uint64_t deadline_ms)
 {
-    size_t sent = 0;
-
     if (c->out.failed)
         return refused(c, "out of memory");
     for (;;) {
-        size_t left = c->out.len - sent;
-        ssize_t n = left ? stream_write(&c->stream, c->out.data + sent, left)
+        size_t left = c->out.len - c->sent;
+        ssize_t n = left ? stream_write(&c->stream, c->out.data + c->sent, left)
                          : stream_flush(&c->stream);
         enum end e = END_GO_ON;
 
@@ -179,11 +184,12 @@ send_out(struct conn *c, uint64_t deadline_ms)
         else if (left == 0)
             break;
         else
-            sent += (size_t)n;
+            c->sent += (size_t)n;
         if (e)
             return e;
     }
     buffer_clear(&c->out);
+    c->sent = 0;
     return END_GO_ON;
 }
 
@@ -201,6 +207,9 @@ read_in(struct conn *c, uint64_t deadline_ms)
         }
         if (n != -EAGAIN)
             return broken(c, n);
+        if (c->stands_by && c->stream.read_events == POLLIN &&
+            atomic_load(&c->order) < SESSION_FINISH && clock_ms() < deadline_ms)
+            return END_PARKS;
         e = wait_for(c, c->stream.read_events, deadline_ms);
         if (e)
             return e;
@@ -588,27 +597,33 @@ option(struct conn *c, enum negotiate_event event)
     }
 }
 
+/* Can be called again after END_PARKS and END_UNPARKS.  A parked connection gets
+ * one answer at a time, so that no peer keeps the others waiting. */
 static enum end
 options(struct conn *c)
 {
-    uint64_t deadline_ms = clock_ms() + CONN_IDLE_MS;
+    bool answered = false;
+    enum end e;
 
-    for (;;) {
-        enum negotiate_event event = next_option(c);
-        enum end e;
-
-        if (event == NEGOTIATE_MORE) {
-            e = read_in(c, deadline_ms);
+    while (!(e = send_out(c, c->idle_ms))) {
+        if (c->event == NEGOTIATE_MORE)
+            c->event = next_option(c);
+        if (c->event == NEGOTIATE_MORE) {
+            e = read_in(c, c->idle_ms);
+        } else if (c->parked && (answered || c->event != NEGOTIATE_INFO)) {
+            e = END_UNPARKS;
         } else {
-            e = option(c, event);
-            deadline_ms = clock_ms() + CONN_IDLE_MS;
-            if (!e)
-                e = send_out(c, deadline_ms);
+            answered = true;
+            c->stands_by = c->event == NEGOTIATE_INFO;
+            e = option(c, c->event);
+            c->event = NEGOTIATE_MORE;
+            c->idle_ms = clock_ms() + CONN_IDLE_MS;
             consume(c);
         }
         if (e)
-            return e;
+            break;
     }
+    return e;
 }
 
 /* ---- beginning and end ------------------------------------------------- */
@@ -625,24 +640,42 @@ conn_free(struct conn *c, bool reset)
     free(c);
 }
 
-static void *
-serve(void *arg)
+static enum end
+handshake(struct conn *c)
 {
-    struct conn *c = arg;
     uint64_t deadline_ms = clock_ms() + CONN_HANDSHAKE_MS;
-    pthread_t before;
-    enum end e;
-    bool join;
+    enum end e = plain(c, deadline_ms);
 
-    pthread_setname_np(pthread_self(), "conn");
-    e = plain(c, deadline_ms);
     if (!e) {
         enter(c, CONN_TLS);
         e = secure(c, deadline_ms);
     }
-    if (!e) {
+    if (!e)
         enter(c, CONN_OPTIONS);
-        e = options(c);
+    c->event = NEGOTIATE_MORE;
+    c->idle_ms = clock_ms() + CONN_IDLE_MS;
+    return e;
+}
+
+static void *
+serve(void *arg)
+{
+    struct conn *c = arg;
+    enum end e = c->ended ? END_QUIET : END_GO_ON;
+    pthread_t before;
+    bool join;
+
+    pthread_setname_np(pthread_self(), "conn");
+    if (atomic_load(&c->phase) == CONN_PLAIN)
+        e = handshake(c);
+    while (!e && (e = options(c)) == END_PARKS) {
+        OPENSSL_thread_stop(); /* nobody joins this thread: see server_leave */
+        if (park_add(c) == 0) {
+            pthread_detach(pthread_self());
+            return NULL;
+        }
+        c->stands_by = false;
+        e = END_GO_ON;
     }
     /* Closed before it is off the list, so that "all have ended" is true;
      * freed after, so that nobody on the way to it finds it gone. */
@@ -685,8 +718,8 @@ set_address(struct conn *c, const struct sockaddr_storage *from)
              from->ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", c->ip, port);
 }
 
-static int
-start_thread(struct conn *c)
+void
+conn_start_thread(struct conn *c)
 {
     pthread_attr_t attr;
     pthread_t thread;
@@ -696,7 +729,20 @@ start_thread(struct conn *c)
     pthread_attr_setstacksize(&attr, STACK_SIZE);
     rc = pthread_create(&thread, &attr, serve, c);
     pthread_attr_destroy(&attr);
-    return rc;
+    if (rc == 0)
+        return;
+    server_refused(c->server, c, "cannot start a thread");
+    server_remove(c->server, c);
+    conn_free(c, true);
+}
+
+bool
+conn_answer(struct conn *c)
+{
+    enum end e = options(c);
+
+    c->ended = e == END_QUIET || e == END_REFUSED;
+    return e == END_PARKS;
 }
 
 void
@@ -726,9 +772,5 @@ conn_start_take_fd(struct server *s, int fd,
         conn_free(c, true);
         return;
     }
-    if (start_thread(c)) {
-        server_refused(s, c, "cannot start a thread");
-        server_remove(s, c);
-        conn_free(c, true);
-    }
+    conn_start_thread(c);
 }

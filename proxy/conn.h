@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* One peer's connection, from accept to close, on a thread of its own. */
+/* One peer's connection, from accept to close. */
 #ifndef DETOUR_PROXY_CONN_H
 #define DETOUR_PROXY_CONN_H
 
 #include <stdatomic.h>
 #include <stdint.h>
+#include <sys/queue.h>
 #include <sys/socket.h>
 
 #include "common/nbd/negotiate.h"
@@ -46,10 +47,18 @@ struct conn {
     X509 *cert;
     STACK_OF(X509) * chain; /* as the peer sent it, or NULL */
 
-    /* the connection's thread only */
+    TAILQ_ENTRY(conn) parking; /* park.c's */
+
+    /* the connection's thread only, or park.c's while it is parked */
+    bool parked;
+    bool stands_by;             /* its last option was NBD_OPT_INFO */
+    bool ended;                 /* while it was parked */
+    uint64_t idle_ms;           /* the next option is due */
+    enum negotiate_event event; /* not answered yet; NEGOTIATE_MORE: none */
     struct stream stream;
     struct negotiate negotiate;
     struct buffer out;
+    size_t sent;         /* of out */
     size_t in_len, used; /* of in; by the last option */
     uint8_t in[NEGOTIATE_INPUT_MAX];
     struct session_member member;
@@ -61,6 +70,18 @@ struct conn {
  */
 void conn_start_take_fd(struct server *s, int fd,
                         const struct sockaddr_storage *from);
+
+/* conn_answer - answer a parked connection's NBD_OPT_INFO; never waits.
+ *
+ * returns: whether it stays parked; if not, conn_start_thread must follow
+ */
+bool conn_answer(struct conn *c);
+
+/* conn_start_thread - go on in a thread of its own, or close it.
+ *
+ * owns:    c, in any case
+ */
+void conn_start_thread(struct conn *c);
 
 /* conn_order - tell it what to do; never blocks.
  * threads: any that holds server->lock, or the share's lock for a member */

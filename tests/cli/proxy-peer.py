@@ -206,6 +206,35 @@ def go():
             return f"refused: {ERRORS.get(kind, hex(kind))}: {text}"
 
 
+def standby():
+    """Ask on 20 connections, then in parts and in a batch, and open the last
+    one.  The others stay until the proxy closes them."""
+    def form(number):
+        return option(number, struct.pack(">I", 4) + b"disk\0\0")
+
+    def granted(s):
+        while (kind := reply(s)) == "info":
+            pass
+        assert kind == "ack"
+
+    others = [secure(plain()) for _ in range(20)]
+    for s in others * 2:
+        s.sendall(form(6))
+        granted(s)
+    s = others.pop()
+    s.sendall(form(6)[:9])
+    others[0].sendall(form(6))
+    granted(others[0])
+    s.sendall(form(6)[9:])
+    granted(s)
+    s.sendall(form(6) * 100 + form(7))
+    for _ in range(101):
+        granted(s)
+    s.close()
+    print("standing by", flush=True)
+    return " ".join({closed(s) for s in others})
+
+
 def list():
     s, names = secure(plain()), []
     s.sendall(option(3))

@@ -281,6 +281,17 @@ check_fails "an unknown order" 404 curl -sSf --unix-socket \
 
 hold "$LAB_DIR/held-b" b disk
 hold "$LAB_DIR/held-c" c disk
+threads() {
+    find "/proc/${LAB_PID[proxy-a]}/task" -mindepth 1 -maxdepth 1 | wc -l
+}
+threads_below() {
+    (($(threads) < $1))
+}
+before=$(threads)
+peer c standby >"$LAB_DIR/standby" &
+check "standby connections are answered" \
+    within 15000 grep -q "standing by" "$LAB_DIR/standby"
+check "and share one thread" within 5000 threads_below $((before + 5))
 declare -A late_pid
 cp "$LAB_DIR/pki/ca-crl.pem" "$LAB_DIR/crl"
 echo rubbish >"$LAB_DIR/pki/ca-crl.pem"
@@ -302,6 +313,8 @@ pki revoke c || lab_failed "detour-pki fails"
 kill -HUP "${LAB_PID[proxy-a]}"
 log_says "the new list is taken" "certificates reloaded"
 check "c's session ends" within 5000 grep -q ended "$LAB_DIR/held-c"
+check "and so do its standby connections" \
+    within 5000 grep -qx closed "$LAB_DIR/standby"
 log_says "and the log says why" "c is no longer accepted: certificate revoked"
 is "b's does not" "$(cat "$LAB_DIR/held-b")" open
 echo >&"$late_b"
