@@ -21,7 +21,8 @@
 #include "plugin/vhost/vhost_impl.h"
 
 #define RETRY_MS  100
-#define MESSAGE_S 10 /* for the rest of a message that has begun */
+#define MESSAGE_S 10    /* for the rest of a message that has begun */
+#define SILENT_MS 10000 /* before a connection's first message */
 
 struct vhost vhost = {.turnstile = PTHREAD_MUTEX_INITIALIZER,
                       .lock = PTHREAD_MUTEX_INITIALIZER,
@@ -174,6 +175,7 @@ handle(struct vuser_message *m)
     int e = -EAGAIN;
 
     vhost_lock();
+    eventfd_write(vhost.bell, 1); /* a queue that stops may have requests */
     while (e == -EAGAIN) {
         e = s.stops || vhost_is_gone(vhost.vm) ? -ECONNRESET
                                                : vuser_handle(&vhost.device, m);
@@ -228,7 +230,9 @@ serve_messages(void *unused)
                                {listener, POLLIN, 0},
                                {s.stop, POLLIN, 0}};
 
-        poll(fds, 3, -1);
+        if (poll(fds, 3, vhost.vm && !s.vm_spoke ? SILENT_MS : -1) == 0)
+            warn("QEMU has connected, but does not start the disk",
+                 "run virsh suspend and virsh resume");
         if (vhost.vm && fds[0].revents)
             answer_message();
         else if (fds[1].revents)

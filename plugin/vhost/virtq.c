@@ -117,12 +117,6 @@ virtq_stop(struct virtq *q)
     q->ring = (struct vring){0};
 }
 
-bool
-virtq_is_idle(const struct virtq *q)
-{
-    return q->busy == 0 && (q->nresend == 0 || q->broken);
-}
-
 /* ---- taking -------------------------------------------------------------- */
 
 static void
@@ -138,6 +132,17 @@ static uint16_t
 count_available(const struct virtq *q)
 {
     return (uint16_t)(le16toh(LOAD(q->ring.avail->idx)) - q->next);
+}
+
+bool
+virtq_drain(struct virtq *q)
+{
+    uint16_t n = q->started && !q->broken ? count_available(q) : 0;
+
+    if (!q->stopping || n < q->left) /* the guest took some back */
+        q->left = n;
+    q->stopping = true;
+    return q->busy == 0 && q->left == 0 && (q->nresend == 0 || q->broken);
 }
 
 static bool
@@ -215,7 +220,8 @@ virtq_peek(struct virtq *q, struct virtq_chain *c)
         return false;
     if (q->nresend > 0)
         c->head = q->resend[q->nresend - 1];
-    else if (q->disabled || q->stopping || !next_head(q, &c->head))
+    else if ((q->stopping ? q->left == 0 : q->disabled) ||
+             !next_head(q, &c->head))
         return false;
     return read_chain(q, c);
 }
@@ -229,6 +235,8 @@ virtq_take(struct virtq *q, uint16_t head)
         return;
     }
     q->next++;
+    if (q->stopping)
+        q->left--;
     if (q->record) {
         NOTE(q->record->heads[head].counter, q->counter++);
         NOTE(q->record->heads[head].in_flight, 1);

@@ -47,12 +47,14 @@ struct virtq {
     uint32_t size; /* entries; fixed while it is started */
     uint64_t desc_address, used_address, avail_address; /* for guest_find */
     uint64_t used_log_address;                          /* for guest_log */
-    bool event_index;        /* VIRTIO_RING_F_EVENT_IDX */
-    bool disabled, stopping; /* either: no new request is taken */
-    uint16_t next;           /* in the available ring */
+    bool event_index; /* VIRTIO_RING_F_EVENT_IDX */
+    bool disabled;    /* no new request is taken, unless it is stopping */
+    uint16_t next;    /* in the available ring */
 
     /* its own */
-    bool started;
+    bool started, stopping;
+    uint16_t
+        left; /* while it is stopping: requests that are still to be taken */
     const char *broken; /* why it has stopped; NULL: it has not */
     unsigned busy;      /* requests between virtq_take and virtq_complete */
     struct vring ring;
@@ -74,8 +76,11 @@ void virtq_stop(struct virtq *q);
 /* virtq_locate - find the rings again, after the regions have changed. */
 void virtq_locate(struct virtq *q);
 
-/* virtq_is_idle - has every request that was ever taken been completed? */
-bool virtq_is_idle(const struct virtq *q);
+/* virtq_drain - take what the guest has offered until now, and nothing more.
+ * Later calls change nothing.
+ *
+ * returns: whether all of that has been completed */
+bool virtq_drain(struct virtq *q);
 
 /* virtq_peek - copy the next request's descriptors.
  *

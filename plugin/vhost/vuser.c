@@ -205,12 +205,13 @@ start_queue(struct vuser *v, struct vuser_queue *u, struct vuser_message *m)
 }
 
 /* After the reply the VM may run on another host.  So none of its writes may be
- * in flight, even if that keeps QEMU waiting for the LUN. */
+ * in flight, even if that keeps QEMU waiting for the LUN.  None may be left in
+ * the ring either: QEMU starts the queue of a migrated VM again when it
+ * reconnects, and our successor would send them over newer data. */
 static int
 stop_queue(struct vuser *v, struct vuser_queue *u, struct vuser_message *m)
 {
-    u->q.stopping = true;
-    if (u->q.busy > 0 || (!virtq_is_idle(&u->q) && vuser_may_run(v)))
+    if (!virtq_drain(&u->q) && (u->q.busy > 0 || vuser_may_run(v)))
         return -EAGAIN;
     if (virtq_wants_interrupt(&u->q))
         interrupt(u);

@@ -99,8 +99,8 @@ void vuser_message_fini(struct vuser_message *m);
 /* vuser_handle - carry out m.
  *
  * returns: 1: m is now the reply; 0: there is none
- * errors:  -EAGAIN m stops a queue that has requests in flight: call again when
- *          some have completed.  Any other -errno ends the connection. */
+ * errors:  -EAGAIN m stops a queue that has requests: call again when the event loop
+ *          has run.  Any other -errno ends the connection. */
 int vuser_handle(struct vuser *v, struct vuser_message *m);
 
 /* vuser_may_run - may requests be taken?  Not while a migration lacks its log.

@@ -105,6 +105,14 @@ assert vm.is_silent()
 array("release h")
 assert vm.hear()[0] == struct.pack("II", 0, 2) and vm.status(2) == OK'
 
+check "a queue stops only after the writes that were left in its ring" guest '
+vm = VM()
+vm.tell(18, struct.pack("II", 0, 0))
+vm.size()
+vm.send(2, OUT, 0, 512)
+assert vm.ask(11, struct.pack("II", 0, 0)) == struct.pack("II", 0, 1)
+assert vm.status(2) == OK'
+
 check "70 MiB of waiting writes hold up no read" guest '
 vm = VM()
 array("rule name=full op=write lba=100000-400000 sense=2/04/14")

@@ -108,7 +108,7 @@ test_successor_resends_in_order_what_was_not_completed(void **state)
     take();
     virtq_complete(&q, 2, 1);
     restart();
-    assert_false(virtq_is_idle(&q));
+    assert_false(virtq_drain(&q));
     assert_int_equal(take(), 7);
     restart(); /* that one dies too */
     assert_int_equal(take(), 7);
@@ -171,7 +171,7 @@ test_malformed_chain_stops_the_queue(void **state)
         assert_int_equal(take(), -1);
         assert_non_null(q.broken);
         assert_int_equal(take(), -1);
-        assert_true(virtq_is_idle(&q));
+        assert_true(virtq_drain(&q));
     }
 }
 
@@ -212,7 +212,7 @@ test_request_without_a_status_is_not_given_back(void **state)
     take();
     vblk_complete(&q, &chain, VIRTIO_BLK_S_IOERR, 0);
     assert_int_equal(ring.used->idx, 0);
-    assert_true(q.broken && virtq_is_idle(&q));
+    assert_true(q.broken && virtq_drain(&q));
 }
 
 static void
