@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A clock that goes only as far as a thread of this process has allowed.
  *
- * The thread that calls beat() is the only writer.  If it does not run, the
+ * The thread that calls clock_beat() is the only writer.  If it does not run, the
  * clock stops at limit_us, whichever thread wakes first after the pause. */
 #include "common/clock.h"
 
@@ -58,22 +58,28 @@ clock_deadline(uint64_t deadline_ms)
     return clock_timespec(deadline_ms + lag_us / 1000);
 }
 
+void
+clock_beat(void)
+{
+    uint64_t lag_us;
+    uint64_t now_us = read_us(&lag_us);
+    uint64_t pause_ms = (lag_us - skipped_us) / 1000;
+
+    skipped_us = lag_us;
+    limit_us = now_us + UINT64_C(1000) * CLOCK_PAUSE_MS;
+    if (pause_ms >= REPORT_MS)
+        log_warning("this process did not run for %.1f s: check whether "
+                    "the host is short of CPU time or memory",
+                    (double)pause_ms / 1000);
+}
+
 static void *
 beat(void *unused)
 {
     const struct timespec rest = clock_timespec(CLOCK_BEAT_MS);
 
     for (;;) {
-        uint64_t lag_us;
-        uint64_t now_us = read_us(&lag_us);
-        uint64_t pause_ms = (lag_us - skipped_us) / 1000;
-
-        skipped_us = lag_us;
-        limit_us = now_us + UINT64_C(1000) * CLOCK_PAUSE_MS;
-        if (pause_ms >= REPORT_MS)
-            log_warning("this process did not run for %.1f s: check whether "
-                        "the host is short of CPU time or memory",
-                        (double)pause_ms / 1000);
+        clock_beat();
         nanosleep(&rest, NULL);
     }
     return unused;
@@ -82,5 +88,9 @@ beat(void *unused)
 int
 clock_skip_pauses(void)
 {
-    return thread_start(NULL, beat, NULL);
+    int e = thread_start(NULL, beat, NULL);
+
+    if (e < 0)
+        limit_us = UINT64_MAX;
+    return e;
 }

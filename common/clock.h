@@ -22,9 +22,13 @@
 /* clock_skip_pauses - from now on, the clock stops while this process does not
  * run.  Call it once, after any fork.
  *
- * errors:  -errno if its thread cannot be started
+ * errors:  -errno if its thread cannot be started; the clock then never stops
  */
 int clock_skip_pauses(void);
+
+/* clock_beat - the same without a thread of its own.  One thread must call this
+ * every CLOCK_BEAT_MS, until it calls clock_skip_pauses. */
+void clock_beat(void);
 
 /* clock_ms, clock_us - now.  Never 0, and never less than before.
  *

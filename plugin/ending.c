@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The plugin's end: nbdkit quits, or a signal asks for it.
  *
- * Threads: one waits for a signal or for nbdkit to quit; nbdkit's call
- * ending_stop.
+ * Threads: one waits for a signal or for nbdkit to quit, and keeps the clock
+ * going until then; nbdkit's call ending_stop.
  */
 #include "plugin/ending.h"
 
@@ -28,7 +28,6 @@
 
 #define NOTICE_MS 200 /* for nbdkit to notice that a client has gone */
 #define ANSWER_MS 100 /* for requests in flight to be answered */
-#define LOOK_MS   500 /* between two checks whether nbdkit quits */
 #define QUIT_S    1   /* nbdkit may take so long when it is told to quit */
 #define END_S     2 /* then we go, however the route is left: as when killed */
 
@@ -63,19 +62,22 @@ let_go(void)
 static void
 wait_until_asked(void)
 {
-    bool quits = false;
+    bool asked;
 
     pthread_setname_np(pthread_self(), "ending");
-    for (;;) {
-        struct timespec next = clock_deadline(clock_ms() + LOOK_MS);
+    do {
+        struct timespec next;
 
-        if (sem_clockwait(&end_asked, CLOCK_MONOTONIC, &next) == 0)
-            return;
-        if (!quits && nbdkit_nanosleep(0, 0) < 0) {
-            quits = true;
-            let_go();
-        }
-    }
+        clock_beat();
+        next = clock_deadline(clock_ms() + CLOCK_BEAT_MS);
+        asked = sem_clockwait(&end_asked, CLOCK_MONOTONIC, &next) == 0;
+    } while (!asked && nbdkit_nanosleep(0, 0) == 0);
+    clock_skip_pauses(); /* what follows can block */
+    if (asked)
+        return;
+    let_go();
+    while (sem_wait(&end_asked) < 0)
+        ;
 }
 
 static void

@@ -314,10 +314,6 @@ detour_after_fork(void)
     log_forked();
     selinux_label_by_policy();
     memory_keep();
-    if (clock_skip_pauses() < 0) {
-        nbdkit_error("cannot start a thread");
-        return -1;
-    }
     router = router_start(&opt, err, sizeof err);
     if (!router) {
         nbdkit_error("%s", err);
