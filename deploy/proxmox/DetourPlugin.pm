@@ -123,21 +123,33 @@ sub try_activate {
     return;
 }
 
+# Proxmox VE starts guests one after another, so all tasks share one time limit.
+# Otherwise each would delay the guests on other storages again.
+sub waited_s {
+    my ($marker) = @_;
+
+    if (!-e $marker) {
+        open my $file, '>', $marker or die "cannot create $marker: $!\n";
+    }
+    return time - ((stat $marker)[9] // time);
+}
+
 sub activate_storage {
     my ($class, $storeid, $scfg) = @_;
 
     return if only_reads();
 
     my $wait = may_wait();
-    my $end = time + $BOOT_WAIT_S;
+    my $marker = "/run/$storeid.waiting";
     my $last = '';
 
     while (my $reason = try_activate($storeid, $scfg, $wait)) {
-        die "storage '$storeid': $reason\n" if !$wait || time >= $end;
+        die "storage '$storeid': $reason\n" if !$wait || waited_s($marker) >= $BOOT_WAIT_S;
         print "storage '$storeid' is waiting: $reason\n" if $reason ne $last;
         $last = $reason;
         sleep 1;
     }
+    unlink $marker;
     return;
 }
 

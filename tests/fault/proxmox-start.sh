@@ -56,20 +56,26 @@ check_fails "an allocation is still refused" 'may still be in flight; peer c' \
 check "and the start still waits" running start
 is "nothing has reached LVM" "$(grep -c ^lv /run/calls)" 0
 
+# The guest writes as soon as its start has returned, also if that is too early.
+guest_writes() { vm a write new 0 N && answered a new && guest_has_written=1; }
+running start || guest_writes
 release old
 check "the write has ended: the start returns" within 60000 gone start
 wait "${LAB_PID[start]}"
 is "and activates the volume" "$? $(grep -c ^lvchange /run/calls)" "0 1"
 unset 'LAB_PID[start]'
-vm a write new 0 N
-{ answered a new && settle && content a 0; } || GHOST_GOT=$GHOST_WHY
+{ { [[ ${guest_has_written-} ]] || guest_writes; } && settle && content a 0; } || GHOST_GOT=$GHOST_WHY
 is "the guest's write stays" "$GHOST_GOT" N
 
 check "there was no mail while a was local" test ! -e /run/mail
 redirect a c || lab_failed "$GHOST_WHY"
 check "a failover is mailed" within 20000 grep -qs 'pvenode migrateall' /run/mail
+within 5000 test -e "/run/detour-notify/$LAB_LUN"
+lab_kill notify TERM
 in_host a detourctl return "$LAB_LUN" >/dev/null
-check "and the failback" within 20000 grep -q 'local paths again' /run/mail
+lab_start notify a "$LAB_TOP/deploy/proxmox/notify"
+check "and a failback during the notifier's restart" \
+    within 20000 grep -q 'local paths again' /run/mail
 is "each once" "$(sed -n 's/^Subject: detour: [^ ]* //p' /run/mail)" \
     "is redirected (LUN $LAB_LUN)"$'\n'"has failed back (LUN $LAB_LUN)"
 lab_kill notify TERM

@@ -180,6 +180,39 @@ check_boot() {
         env PVE_MIGRATED_FROM=n2 timeout 30 pve-call task start $VOLUME
     # The stand-in for iscsiadm creates the device if it logs in while this file exists.
     waits "before the login, a start" 'vmstore does not exist' "touch /run/target" start $VOLUME
+
+    check "a success resets the time limit" test ! -e /run/detour-san.waiting
+    rm /dev/detour/vmstore /run/target
+    touch -d '5 minutes ago' /run/detour-san.waiting
+    check_fails "after one task has waited in vain, the next fails at once" \
+        "^storage 'detour-san': .*vmstore does not exist" timeout 30 pve-call task start $VOLUME
+    rm /run/detour-san.waiting
+}
+
+# The command that runs before Proxmox VE starts the onboot guests.
+check_cloud_init() {
+    local boot task disk='ide2: san:vm-100-cloudinit,media=cdrom'
+    boot=$(sed -n 's/^ExecStartPre=-//p' "$PVE_TOP/deploy/proxmox/pve-guests.service.d/detour.conf")
+    pve_reset
+    rm /dev/detour/vmstore
+    printf '%s\n' "$disk" 'onboot: 1' >/etc/pve/qemu-server/100.conf
+    is "an unprotected storage does not delay the boot" "$($boot 2>&1; echo $?)" 0
+
+    echo '/dev/nbd7 vg' >/run/pvs
+    ln -s ../nbd7 /dev/detour/vmstore && detour-proxmox enable >/dev/null
+    rm /dev/detour/vmstore
+    $boot >/run/task 2>&1 &
+    task=$!
+    check "an onboot guest with cloud-init does" soon grep -q 'san is waiting for /dev/' /run/task
+    touch /run/target
+    wait $task
+    is "until the login has brought the device" "$? $(ls /dev/detour/vmstore)" "0 /dev/detour/vmstore"
+
+    rm /dev/detour/vmstore /run/target
+    printf '%s\n' "$disk" '' '[monday]' 'onboot: 1' >/etc/pve/qemu-server/100.conf
+    printf '%s\n' "scsi0: $VOLUME" 'onboot: 1' >/etc/pve/qemu-server/101.conf
+    is "other guests do not" "$($boot 2>&1; echo $?)" 0
+    rm /etc/pve/qemu-server/*.conf
 }
 
 # guest TYPE/ID HOOKSCRIPT [MORE]
@@ -215,5 +248,6 @@ check_single_node() {
     check_conversion
     check_waiting
     check_boot
+    check_cloud_init
     check_hookscripts
 }
