@@ -58,6 +58,26 @@ is_based_on(const char *base, const struct check_lun *l)
            (l->config->wwid && identity_is(l->config->wwid, id));
 }
 
+/* base is "detour-NAME:none" or "detour-NAME:FORMER-STORAGE:VOLUME". */
+static void
+judge_former_base(struct check *k, const char *lun, const json_t *storages,
+                  const char *name, const char *base)
+{
+    const char *rest = base + strcspn(base, ":");
+    TEXT *former = NULL;
+
+    if (!*rest || !strchr(++rest, ':'))
+        return;
+    former = text_format("%.*s", (int)strcspn(rest, ":"), rest);
+    if (!json_object_get(storages, former))
+        check_add(k, CHECK_WARNING, lun,
+                  "Add that storage again. If the nodes log in without it, run "
+                  "detour-proxmox disable and then enable.",
+                  "Proxmox VE storage %s has lost its former base %s, which "
+                  "logs in to the LUN after a reboot.",
+                  name, former);
+}
+
 /* Returns whether the storage plugin protects the LVM storage on this LUN. */
 static bool
 judge_storage(struct check *k, const char *lun, const json_t *storages,
@@ -68,8 +88,10 @@ judge_storage(struct check *k, const char *lun, const json_t *storages,
     TEXT *luns = text_format(",%s,", field_text(below, "detour-luns"));
     TEXT *item = text_format(",%s,", lun);
 
-    if (field_is(below, "type", "detour") && strstr(luns, item))
+    if (field_is(below, "type", "detour") && strstr(luns, item)) {
+        judge_former_base(k, lun, storages, name, base);
         return true;
+    }
     if (field_is(below, "type", "detour"))
         check_add(k, CHECK_WARNING, lun, "Run detour-proxmox enable.",
                   "Proxmox VE storage %s does not list this LUN, so guests can "

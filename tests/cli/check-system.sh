@@ -184,7 +184,7 @@ proxmox() {
     lvm_has "global_filter = [ $map ]"
     mapped dm-9 my--vg-vm--100--disk--0 LVM-x nbd1000
     put /etc/pve/storage.cfg "lvm: other\n\tvgname my\n\tbase nas:0.0.0.scsi-3600b
-\nlvm: san\n\tvgname my-vg\n\t${1-shared 1}\n\ndir: local\n\tpath /var/lib/vz"
+\nlvm: san\n\tvgname my-vg\n\t${1-shared 1}\n\niscsi: nas\n\tportal 192.0.2.9"
 }
 # converted [LUNS] - by detour-proxmox enable
 converted() {
@@ -202,6 +202,12 @@ expect "unless they use the device itself" '^warning: .*hook script: 100\.'
 converted
 rm -r "${ROOT:?}/usr"
 expect "a node without the plugin" "^problem: .*lacks detour's plugin"
+converted
+sed -i 's/^iscsi: nas/iscsi: other-nas/' "$ROOT/etc/pve/storage.cfg"
+expect "a former base that was removed" '^warning: .*san has lost its former base nas,'
+converted
+sed -i 's/san:nas:.*/san:none/' "$ROOT/etc/pve/storage.cfg"
+expect "no former base" ""
 converted vmstore2
 expect "a LUN that the plugin does not know" '^warning: .*detour-san does not list this LUN'
 proxmox "base detour-san:none"
