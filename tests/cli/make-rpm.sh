@@ -57,8 +57,9 @@ is "what is installed runs" "$("$dir/root/usr/bin/detourctl" --version)" \
     "detourctl $(deploy/version "$version")"
 is "the units name programs where they are, also with Fedora's /usr/bin" "$(
     cat "$dir"/root/usr/lib/systemd/system/*.service | grep -o '/usr/[a-z]*/detour[a-z-]*' |
-        sort -u | while read -r program; do [[ -x $dir/root$program ]] && echo "$program"; done |
-        xargs
+        sort -u | while read -r program; do
+            [[ -x $dir/root$program ]] && echo "$program" || echo "missing:$program"
+        done | xargs
 )" "/usr/bin/detour-device /usr/bin/detour-health /usr/bin/detour-proxy /usr/bin/detourctl"
 check "and nbdkit loads it" \
     nbdkit "$dir/root$plugins/nbdkit-detour-plugin.so" --dump-plugin
