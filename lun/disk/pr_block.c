@@ -33,10 +33,13 @@ struct pr_read_reservation {
  *
  *   SCSI < 5.14  the driver byte, bits 24 to 31, marks sense data
  *                (sd_pr_command() in drivers/scsi/sd.c)
+ *   SCSI 6.1     bits 8 to 15 mark sense data that another path would give
+ *                too, such as ILLEGAL REQUEST (SCSIML_STAT_TGT_FAILURE)
  *   NVMe < 6.3   NVMe's own status: code, type from bit 8, "do not retry" in
  *                bit 14 (nvme_pr_command() in drivers/nvme/host) */
 #define STATUS_CHECK_CONDITION      0x02
 #define STATUS_RESERVATION_CONFLICT 0x18
+#define STATUS_TARGET_FAILURE       0x402 /* a reserved type in NVMe */
 #define STATUS_MASK                 0xff
 #define DRIVER_MASK                 (0x7f << 24)
 #define NVME_CONFLICT               0x83 /* no SCSI status is odd */
@@ -52,7 +55,7 @@ judge(int answer)
     if ((answer & STATUS_MASK) == STATUS_RESERVATION_CONFLICT ||
         (answer & NVME_STATUS_MASK) == NVME_CONFLICT)
         return -EBADE;
-    if (answer == STATUS_CHECK_CONDITION)
+    if (answer == STATUS_CHECK_CONDITION || answer == STATUS_TARGET_FAILURE)
         return -EIO;
     return answer & ~STATUS_MASK ? -ENOLINK : -EIO;
 }
