@@ -10,6 +10,9 @@
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 lab_enter "$@"
+# Linux registers with APTPL, which tgt refuses.
+# shellcheck source=tests/array/san.sh
+[[ $LAB_BACKEND != kernel ]] || . "$LAB_TOP/tests/array/san.sh"
 LAB_HOSTS=(a b)
 lab_up
 start_hosts
