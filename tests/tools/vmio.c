@@ -9,7 +9,7 @@
  *   zero TAG OFFSET         4 KiB
  *   trim TAG OFFSET         4 KiB
  *   read TAG OFFSET         4 KiB
- *   long TAG OFFSET         read 128 KiB, and only say that it was done
+ *   long TAG OFFSET         read 256 KiB, and only say that it was done
  *   end
  *
  * Answers, on standard output, in the order in which they come:
@@ -77,7 +77,7 @@ static int64_t
 start(struct nbd_handle *nbd, const char *verb, struct order *o,
       uint64_t offset)
 {
-    static char ignored[32 * BLOCK];
+    static char ignored[64 * BLOCK];
     nbd_completion_callback done = {
         .callback = answered, .user_data = o, .free = free};
 
