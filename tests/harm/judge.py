@@ -28,7 +28,7 @@ class Allowance(Enum):
     # It does not try these on kernel hosts; over iscsi:// the flush must fail.
     CACHE = "The array loses its write cache."
     # Errors
-    SHARED_FLUSH = "One failed flush is reported to every VM"
+    SHARED_FLUSH = "One failed flush is reported"
     # Waits
     RESTART = "A crash or upgrade of the plugin pauses its VMs"
     PROCESS = "It passes through a user-space process."
