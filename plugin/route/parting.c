@@ -10,12 +10,16 @@
 #include "lun/course.h"
 #include "lun/flushes.h"
 #include "plugin/route/peers.h"
+#include "plugin/route/route.h"
 
 struct parting {
     struct link_call call; /* the first: the link hands it back */
     struct session *session;
+    int peer;
     struct flushes *flushes;
     atomic_bool ended;
+    bool failed;   /* set before ended */
+    bool repeated; /* this is the second flush */
     struct parting *next;
 };
 
@@ -31,11 +35,23 @@ flushed(struct link_call *call, int error, bool sent)
         error = 0;
     flushes_judge(p->flushes, error);
     p->flushes->running--;
+    p->failed = error != 0;
     p->ended = true;
 }
 
+static void
+flush(struct parting *p)
+{
+    p->call = (struct link_call){.command.op = LUN_FLUSH, .done = flushed};
+    p->ended = false;
+    flushes_doubt(p->flushes);
+    p->flushes->running++;
+    session_start(p->session, &p->call);
+}
+
 void
-parting_begin(struct parting **list, struct session *s, struct flushes *f)
+parting_begin(struct parting **list, struct session *s, int peer,
+              struct flushes *f)
 {
     struct parting *p = malloc(sizeof *p);
 
@@ -43,14 +59,10 @@ parting_begin(struct parting **list, struct session *s, struct flushes *f)
         session_close(s);
         return;
     }
-    *p = (struct parting){.call = {.command.op = LUN_FLUSH, .done = flushed},
-                          .session = s,
-                          .flushes = f,
-                          .next = *list};
+    *p = (struct parting){
+        .session = s, .peer = peer, .flushes = f, .next = *list};
     *list = p;
-    flushes_doubt(f);
-    f->running++;
-    session_start(s, &p->call);
+    flush(p);
 }
 
 void
@@ -58,8 +70,17 @@ parting_tend(struct parting **list)
 {
     while (*list) {
         struct parting *p = *list;
+        char why[256];
 
+        /* The proxy keeps an error until the client flushes again, which shows
+         * that the error has arrived.  Our next session would get it too. */
+        if (p->ended && p->failed && !p->repeated) {
+            p->repeated = true;
+            flush(p);
+        }
         if (!p->ended) {
+            if (session_broken(p->session, why, sizeof why))
+                session_break(p->session);
             list = &p->next;
             continue;
         }
@@ -67,6 +88,16 @@ parting_tend(struct parting **list)
         session_close(p->session);
         free(p);
     }
+}
+
+uint64_t
+parting_peers(const struct parting *list)
+{
+    uint64_t peers = 0;
+
+    for (; list; list = list->next)
+        peers |= route_bit(list->peer);
+    return peers;
 }
 
 void

@@ -85,7 +85,7 @@ leave_now(struct router *r, bool orderly)
     if (!s)
         lun_release(r->lun);
     else if (clean)
-        parting_begin(&r->parting, s, lun_flushes(r->lun));
+        parting_begin(&r->parting, s, carrier.peer, lun_flushes(r->lun));
     else
         session_close(s);
     LOCKED(&r->lock, r->session_size = UINT64_MAX);
@@ -96,7 +96,8 @@ leave_now(struct router *r, bool orderly)
 uint64_t
 router_peers_to_keep(struct router *r)
 {
-    uint64_t keep = suspects_peers(&r->suspects) | route_bit(r->route.wanted);
+    uint64_t keep = suspects_peers(&r->suspects) | route_bit(r->route.wanted) |
+                    parting_peers(r->parting);
 
     SCOPED_LOCK(&r->lock);
     if (clock_ms() < r->asked_ms + ASKED_MS)

@@ -137,5 +137,6 @@ on_this_route
 is_told_at_home
 check "a is told to redirect again" ctl a redirect disk b
 expect_route a "redirected b" 4000
+is "the peer does not report that failure a second time" "$(say "x.flush()")" ok
 is_told_at_home restarted
 lab_end

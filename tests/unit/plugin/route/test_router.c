@@ -90,6 +90,19 @@ test_router_flushes_wait_for_a_last_flush_that_hangs(void **state)
 }
 
 static void
+test_router_last_flush_ends_with_its_peer(void **state)
+{
+    (void)state;
+    start_and_go_to_b();
+    LOCKED(t.flush_hangs = true);
+    router_return(router);
+    eventually(where() == GATE_LOCAL);
+    assert_true(flushes_in_doubt(&t.flushes));
+    LOCKED(t.session_broken = true);
+    eventually(!flushes_in_doubt(&t.flushes));
+}
+
+static void
 test_router_lost_peer_is_fenced_on_the_way_home(void **state)
 {
 
@@ -283,6 +296,7 @@ main(void)
         TEST(test_router_clean_move_fences_nobody),
         TEST(test_router_flushes_where_it_leaves),
         TEST(test_router_flushes_wait_for_a_last_flush_that_hangs),
+        TEST(test_router_last_flush_ends_with_its_peer),
         TEST(test_router_lost_peer_is_fenced_on_the_way_home),
         TEST(test_router_peer_that_failed_a_write_is_fenced_on_the_way_home),
         TEST(test_router_unfinished_write_ends_its_route_without_a_report),
