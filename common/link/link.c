@@ -157,17 +157,13 @@ park(struct link *k, const char *refusal)
 static void
 step_connecting(struct link *k, uint64_t now)
 {
-    if (k->nbd == NULL && now < k->next_ms) {
+    if (!k->attempting) {
         k->wake_ms = k->next_ms;
         return;
     }
-    if (k->nbd == NULL) {
-        k->deadline_ms = now + k->opt.open_timeout_ms;
-        if (link_conn_open(k) == -1) {
-            retry(k);
-            k->wake_ms = k->next_ms;
-            return;
-        }
+    if (k->nbd == NULL && link_conn_open(k) == -1) {
+        retry(k);
+        return;
     }
     if (!link_conn_over(k) && nbd_aio_is_negotiating(k->nbd) == 1 &&
         link_conn_check(k) == 0) {
@@ -178,13 +174,13 @@ step_connecting(struct link *k, uint64_t now)
     }
     if (k->failure[0] == '\0' && nbd_aio_is_ready(k->nbd) == 1)
         link_text(k->failure, "the peer does not speak fixed newstyle NBD");
-    if (k->failure[0] == '\0' && now >= k->deadline_ms) {
+    if (now >= k->deadline_ms) { /* any failure is the pool's reset */
         set_failure(k, "not negotiated", k->opt.open_timeout_ms);
         k->kind = LINK_FAIL_UNREACHABLE;
     }
     if (k->failure[0])
         retry(k);
-    k->wake_ms = k->failure[0] ? k->next_ms : k->deadline_ms;
+    k->wake_ms = k->deadline_ms;
 }
 
 static bool
@@ -463,10 +459,11 @@ step_stop(struct link *k)
 bool
 link_step(struct link *k)
 {
-    uint64_t now = clock_ms();
+    uint64_t now;
     bool stop, breaking;
 
     link_conn_pump(k);
+    now = clock_ms();
     pthread_mutex_lock(&k->lock);
     stop = k->stop;
     breaking = k->breaking;
@@ -566,7 +563,11 @@ link_create(const struct link_options *opt)
 void
 link_end(struct link *k)
 {
-    LOCKED(&k->lock, k->stop = true);
+    pthread_mutex_lock(&k->lock);
+    k->stop = true;
+    if (k->status.state == LINK_CONNECTING) /* libnbd may be in a handshake */
+        link_reset_locked(k);
+    pthread_mutex_unlock(&k->lock);
     link_wake(k);
 }
 

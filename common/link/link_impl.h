@@ -63,10 +63,14 @@ struct link {
     /* fixed after create; link_query replaces opt.info_name, under lock, while
      * status.info_sent_ms is 0 */
     struct link_options opt;
-    char name[256];         /* "PEER ADDRESS:PORT" */
-    int wake_fd;            /* eventfd: the thread must look again */
-    int lead_fd;            /* eventfd: a loop that leads must look again */
-    struct link *pool_next; /* link_pool.c only */
+    char name[256]; /* "PEER ADDRESS:PORT" */
+    int wake_fd;    /* eventfd: the thread must look again */
+    int lead_fd;    /* eventfd: a loop that leads must look again */
+
+    /* link_pool.c only writes these */
+    struct link *pool_next;
+    atomic_bool attempting; /* a thread of its own connects it */
+    uint64_t reset_ms;      /* when the pool ends that attempt */
 
     /* Link thread only until LIVE, then fixed until link_destroy: a thread
      * that saw LIVE under lock and stands in waits may use it. */

@@ -3,10 +3,16 @@
  *
  * One thread, the pool, runs all links of the process that are not LIVE.  It
  * exists while there are any.  A LIVE link gets a thread of its own, because it
- * may have to move data. */
+ * may have to move data.
+ *
+ * So does each attempt to connect.  libnbd does not return from its TLS
+ * handshake until the server has answered, or 40 s have passed (1.14,
+ * generator/states-newstyle-opt-starttls.c).  The pool ends such an attempt at
+ * its deadline, by a reset of the socket. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -14,6 +20,7 @@
 #include "common/thread.h"
 
 #define NO_MEMORY_MS 10
+#define RESET_MS     100 /* between two resets of an attempt that is late */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 /* guarded by lock */
@@ -48,6 +55,29 @@ run_alone(void *opaque)
         link_conn_poll(k);
     let_go(k);
     return NULL;
+}
+
+static void *
+run_attempt(void *opaque)
+{
+    struct link *k = opaque;
+
+    while (link_step(k) && k->nbd && k->status.state == LINK_CONNECTING)
+        link_conn_poll(k);
+    k->wake_ms = 0;
+    SCOPED_LOCK(&lock);
+    k->attempting = false; /* from here on k may be freed */
+    eventfd_write(wake_fd, 1);
+    return NULL;
+}
+
+static void
+begin_attempt(struct link *k, uint64_t now)
+{
+    k->deadline_ms = k->reset_ms = now + k->opt.open_timeout_ms;
+    k->attempting = true;
+    if (thread_start(NULL, run_attempt, k) < 0)
+        run_attempt(k);
 }
 
 /* Returns false if there is no link left, and the thread has to exit. */
@@ -94,8 +124,13 @@ wait_for_any(struct pool *p)
 
     p->fds[0] = (struct pollfd){.fd = p->wake_fd, .events = POLLIN};
     for (struct link *k = p->links; k; k = k->pool_next, fds += LINK_FDS) {
-        link_conn_watch(k, fds);
-        wake_ms = k->wake_ms < wake_ms ? k->wake_ms : wake_ms;
+        if (k->attempting) {
+            fds[0] = fds[1] = (struct pollfd){.fd = -1};
+            wake_ms = MIN(wake_ms, k->reset_ms);
+        } else {
+            link_conn_watch(k, fds);
+            wake_ms = MIN(wake_ms, k->wake_ms);
+        }
     }
     poll(p->fds, 1 + p->n * LINK_FDS, clock_left_ms(wake_ms, clock_ms()));
     if (p->fds[0].revents)
@@ -107,8 +142,21 @@ wait_for_any(struct pool *p)
 static bool
 serve(struct link *k, const struct pollfd fds[LINK_FDS])
 {
-    if (!link_conn_woken(k, fds) && clock_ms() < k->wake_ms)
+    uint64_t now = clock_ms();
+
+    if (k->attempting) {
+        if (now >= k->reset_ms) {
+            LOCKED(&k->lock, link_reset_locked(k));
+            k->reset_ms = now + RESET_MS;
+        }
         return true;
+    }
+    if (!link_conn_woken(k, fds) && now < k->wake_ms)
+        return true;
+    if (k->status.state == LINK_CONNECTING && now >= k->next_ms) {
+        begin_attempt(k, now);
+        return true;
+    }
     if (link_step(k))
         return k->status.state != LINK_LIVE ||
                thread_start(NULL, run_alone, k) < 0;

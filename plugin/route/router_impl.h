@@ -212,8 +212,8 @@ void router_tend_asides(struct router *r, const struct route_view *view);
 void router_end_moves(struct router *r);
 
 /* router_peers_to_keep - peers to stay connected to, whoever else is ready:
- * without reservations only a suspect itself can clear the suspicion, and an
- * order names one. */
+ * without reservations only a suspect itself can clear the suspicion, an
+ * order names one, and a last flush must not wait for a dead one. */
 uint64_t router_peers_to_keep(struct router *r);
 
 /* ---- router_lun.c -------------------------------------------------------- */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Links over TLS to nbdkit: whom they trust and whom not, and what a slow,
  * stopped or killed server does to them. */
+#include "common/link/link_impl.h"
 #include "common/link/tlsdir.h"
 #include "tests/unit/common/link/link_peer.h"
 
@@ -407,6 +408,57 @@ freeze(const struct fixture *f)
     assert_true(WIFSTOPPED(status));
 }
 
+/* Accepts f->link and NBD_OPT_STARTTLS, and returns when the handshake has
+ * begun. */
+static int
+accept_up_to_handshake(struct fixture *f)
+{
+    static const char greeting[] = "NBDMAGICIHAVEOPT\0\3";
+    const uint32_t ack[] = {htonl(0x3e889), htonl(0x45565a9), htonl(5),
+                            htonl(1), 0};
+    char option[20];
+    int fd;
+
+    assert_int_equal(listen(f->listen_fd, 8), 0);
+    f->link = link_at(&f->opt);
+    fd = accept(f->listen_fd, NULL, NULL);
+    eventually(LOCKED(&f->link->lock, f->link->fd) != -1);
+    assert_true(put(fd, greeting, sizeof greeting - 1) &&
+                get(fd, option, sizeof option) && put(fd, ack, sizeof ack) &&
+                get(fd, option, 1));
+    return fd;
+}
+
+static void
+test_link_tls_stalled_handshake_ends_at_deadline(void **state)
+{
+    struct fixture *f = *state;
+    int fd;
+
+    f->opt.open_timeout_ms = 2000;
+    fd = accept_up_to_handshake(f);
+    eventually(status_of(f->link).silent);
+    assert_string_equal(status_of(f->link).error, "not negotiated in 2000 ms");
+    close(fd);
+}
+
+static void
+test_link_tls_stalled_handshake_holds_up_nobody(void **state)
+{
+    struct fixture *f = *state;
+    int fd = accept_up_to_handshake(f);
+    struct fixture *other;
+
+    setup((void **)&other);
+    serve(other, "good", NULL);
+    other->link = link_at(&other->opt);
+    eventually(status_of(other->link).would_serve);
+    teardown((void **)&other);
+    link_end(f->link);
+    eventually(LOCKED(&f->link->lock, f->link->ended));
+    close(fd);
+}
+
 static void
 test_link_tls_stopped_server_go_ends_at_deadline(void **state)
 {
@@ -619,6 +671,8 @@ main(void)
         CASE(test_link_tls_missing_key_is_said),
         CASE(test_link_tls_client_that_the_server_rejects_never_parks),
         CASE(test_link_tls_server_that_closes_amid_tls_is_tried_again),
+        CASE(test_link_tls_stalled_handshake_ends_at_deadline),
+        CASE(test_link_tls_stalled_handshake_holds_up_nobody),
         CASE(test_link_tls_stopped_server_go_ends_at_deadline),
         CASE(test_link_tls_stopped_server_info_reconnects),
         CASE(test_link_tls_killed_server_ends_commands),
