@@ -16,6 +16,7 @@ from judge import BLOCK, CONTROL, History, Record, Request, pattern
 from lab import AGENT, BUILD, LUN, Array, Host, Process, connect
 
 BLOCKS = 2
+STRIDE = 2 * BLOCK  # a kernel merges adjacent requests, and fails both for one bad block
 COMMANDS = {"read": 0, "write": 1, "flush": 3, "zero": 6}
 FUA = 1
 
@@ -104,7 +105,7 @@ class VM:
     def __init__(self, number: int, offset: int, record: Record, array: Array,
                  now: Callable[[], float], dice: random.Random) -> None:
         self.number, self.record, self.array, self.now, self.dice = number, record, array, now, dice
-        self.blocks = [Block(offset + i * BLOCK) for i in range(BLOCKS)]
+        self.blocks = [Block(offset + i * STRIDE) for i in range(BLOCKS)]
         self.tasks: list[asyncio.Task[None]] = []
         self.running = asyncio.Event()  # clear: it waits before each write and flush
         self.parked = 0  # blocks that wait there

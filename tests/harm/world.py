@@ -8,9 +8,9 @@ import signal
 import time
 from typing import Any, Callable, Coroutine
 
-from judge import BLOCK, CONTROL, Allowance, Grace, Record
+from judge import CONTROL, Allowance, Grace, Record
 from lab import DIR, KERNEL, LUN, RESTART_S, Array, Host, shell, until
-from vm import BLOCKS, VM, Block
+from vm import BLOCKS, STRIDE, VM, Block
 
 PATHS, NETWORKS = ("san1", "san2"), ("net1", "net2")
 FRONTS = ["fast", "nbdkit", "device" if KERNEL else "vhost"]  # of each host's VMs
@@ -39,7 +39,7 @@ class World:
         self.switch_limit = dice.choice([0, 60])
         self.control_host = control
         self.control, *self.vms = (
-            VM(n, area + n * BLOCKS * BLOCK, self.record, array, self.now,
+            VM(n, area + n * BLOCKS * STRIDE, self.record, array, self.now,
                random.Random(dice.random())) for n in range(1 + len(hosts) * len(FRONTS)))
         self.area = area
         self.undo: list[Callable[[], Any]] = []
@@ -81,7 +81,7 @@ class World:
         self.tell(f"TAS = {self.tas:d}, switch_limit = {self.switch_limit}")
         self.array.say("forget all", "release", "lose keys", "set cached 1 on",
                        f"set tas {'on' if self.tas else 'off'}")
-        os.pwrite(self.array.file, bytes((len(self.vms) + 1) * BLOCKS * BLOCK), self.area)
+        os.pwrite(self.array.file, bytes((len(self.vms) + 1) * BLOCKS * STRIDE), self.area)
         self.array.news()
         await shell("configure", str(self.switch_limit))
         await asyncio.gather(*(h.spawn("boot", "find", h.run_dir, f"{DIR}/{h.name}/state",
@@ -318,8 +318,9 @@ class Trap:
             self.rules([w.control], f"{w.control_host.initiator} hold=before")
             for block in w.control.blocks:
                 block.wake.set()
+            await until(lambda: any(w.array.held(f"trap {b.lba}") for b in w.control.blocks), 5)
         await self.watch()
-        await until(lambda: w.array.held("trap") > 0, 5, 0.005)
+        await until(lambda: any(w.array.held(f"trap {b.lba}") for b in self.blocks), 5, 0.005)
         await until(lambda: all(w.array.held(f"trap {b.lba}") for b in self.blocks), 0.2, 0.01)
         w.array.say("forget trap")
         held = [block for block in self.blocks if w.array.held(f"trap {block.lba}")]
