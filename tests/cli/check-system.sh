@@ -118,7 +118,7 @@ lvm_has "global_filter = [ $map ]"
 put /etc/lvm/lvmlocal.conf 'devices { use_devicesfile = 1 }'
 listed "IDTYPE=mpath_uuid IDNAME=mpath-$WWID DEVNAME=/dev/mapper/mpatha"
 expect "a devices file overrules the filter" '^warning: .*vmstore only'
-lvm_has 'use_devicesfile = 1 search_for_devnames = "auto"'
+lvm_has 'use_devicesfile = 1 search_for_devnames = "auto" device_ids_refresh = 0'
 listed "IDTYPE=devname IDNAME=/dev/nbd1000 DEVNAME=/dev/nbd1000"
 expect "a devices file with detour's device" ""
 lvm_has 'use_devicesfile = 1 search_for_devnames = "all"'

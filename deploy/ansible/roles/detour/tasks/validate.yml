@@ -5,7 +5,7 @@
   ansible.builtin.command:
     argv: >-
       {{ [ansible_playbook_python, role_path ~ '/files/retyped.py', playbook_dir ~ '/detour.yml']
-         + ansible_inventory_sources }}
+         + ansible_inventory_sources | list }}
   delegate_to: localhost
   become: false
   check_mode: false
