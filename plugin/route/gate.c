@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/scoped.h"
@@ -125,6 +126,7 @@ arrive_locked(struct gate *g, struct gate_request *rq)
     rq->waited = rq->listed;
     if (!rq->listed) {
         rq->begun_ms = clock_ms();
+        rq->lag_ms = clock_real_ms() - rq->begun_ms;
         list_locked(g, rq);
     }
     rq->held = true;
@@ -242,11 +244,16 @@ gate_set_facts(struct gate *g, const struct gate_facts *facts)
     g->facts = *facts;
 }
 
+/* Counts all our pauses since rq began. */
+static uint64_t
+age_ms(const struct gate_request *rq, uint64_t since_ms, uint64_t real_ms)
+{
+    return real_ms - MIN(since_ms + rq->lag_ms, real_ms);
+}
+
 void
 gate_finish(struct gate *g, struct gate_request *rq)
 {
-    uint64_t waited;
-
     SCOPED_LOCK(&g->lock);
     if (rq->inside)
         leave_locked(g, rq, false);
@@ -254,11 +261,10 @@ gate_finish(struct gate *g, struct gate_request *rq)
         end_wait_locked(g, rq, -ECANCELED);
     if (rq->listed) {
         unlist_locked(g, rq);
-        waited = clock_ms() - rq->begun_ms;
-        if (waited > g->longest_wait_ms)
-            g->longest_wait_ms = waited;
+        g->longest_wait_ms =
+            MAX(g->longest_wait_ms, age_ms(rq, rq->begun_ms, clock_real_ms()));
         if (rq->entered_ms)
-            note_latency_locked(g, rq->entered_ms, rq->begun_ms + waited);
+            note_latency_locked(g, rq->entered_ms, clock_ms());
         g->answered++;
         if (rq->writes && g->held > 0)
             wake_locked(g, false);
@@ -420,22 +426,6 @@ gate_is_sealed(struct gate *g)
     return g->sealed;
 }
 
-/* When the oldest request inside (or outside) began to wait there; 0: none. */
-static uint64_t
-oldest_locked(const struct gate *g, bool inside)
-{
-    const struct gate_request *rq;
-    uint64_t oldest = 0;
-
-    TAILQ_FOREACH(rq, &g->requests, entry) {
-        uint64_t t = inside ? rq->entered_ms : rq->begun_ms;
-
-        if (rq->inside == inside && (oldest == 0 || t < oldest))
-            oldest = t;
-    }
-    return oldest;
-}
-
 void
 gate_note_answer(struct gate *g, const struct gate_request *rq)
 {
@@ -450,36 +440,40 @@ struct monitor_requests
 gate_local_requests(struct gate *g)
 {
     struct monitor_requests r = {.answered_ms = g->local_answer_ms};
+    const struct gate_request *rq;
 
     for (unsigned i = 0; i < SLOW_BUCKETS; i++)
         r.took[i] = g->local_took[i];
     SCOPED_LOCK(&g->lock);
-    r.oldest_ms = g->route.peer == ROUTE_SELF ? oldest_locked(g, true) : 0;
+    TAILQ_FOREACH(rq, &g->requests, entry)
+        if (rq->inside && g->route.peer == ROUTE_SELF &&
+            (r.oldest_ms == 0 || rq->entered_ms < r.oldest_ms))
+            r.oldest_ms = rq->entered_ms;
     return r;
 }
 
 void
 gate_get_stats(struct gate *g, struct gate_stats *st)
 {
-    const struct gate_request *first;
-    uint64_t now, in, out;
+    const struct gate_request *rq;
+    uint64_t now;
 
     SCOPED_LOCK(&g->lock);
-    now = clock_ms();
-    first = TAILQ_FIRST(&g->requests);
-    in = oldest_locked(g, true);
-    out = oldest_locked(g, false);
+    now = clock_real_ms();
     *st = (struct gate_stats){
         .inside = g->inside,
         .held = g->held,
-        .oldest_ms = first ? now - first->begun_ms : 0,
-        .oldest_inside_ms = in ? now - in : 0,
-        .oldest_held_ms = out ? now - out : 0,
-        .longest_wait_ms = out && now - out > g->longest_wait_ms
-                               ? now - out
-                               : g->longest_wait_ms,
         .answered = g->answered,
         .orphans = g->orphans.n,
         .dirty = g->unfinished.writes > 0,
     };
+    TAILQ_FOREACH(rq, &g->requests, entry) {
+        uint64_t *oldest =
+            rq->inside ? &st->oldest_inside_ms : &st->oldest_held_ms;
+        uint64_t since_ms = rq->inside ? rq->entered_ms : rq->begun_ms;
+
+        *oldest = MAX(*oldest, age_ms(rq, since_ms, now));
+        st->oldest_ms = MAX(st->oldest_ms, age_ms(rq, rq->begun_ms, now));
+    }
+    st->longest_wait_ms = MAX(g->longest_wait_ms, st->oldest_held_ms);
 }

@@ -71,6 +71,7 @@ struct gate_request {
     TAILQ_ENTRY(gate_request) write; /* in writes */
     bool listed, held, inside;
     uint64_t begun_ms;   /* first gate_try: how long the VM waits */
+    uint64_t lag_ms;     /* of clock_ms behind clock_real_ms, then */
     uint64_t entered_ms; /* last entry into the route */
     /* read by the caller after gate_try */
     struct gate_route route;
@@ -235,7 +236,8 @@ struct gate_stats {
     bool dirty;       /* since the last opening a write was not answered */
 };
 
-/* gate_get_stats - how things are at this moment.  threads: any */
+/* gate_get_stats - how things are at this moment.  The ages include our own
+ * pauses: detourctl settled compares them with its time.  threads: any */
 void gate_get_stats(struct gate *g, struct gate_stats *st);
 
 #endif
