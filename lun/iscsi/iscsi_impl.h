@@ -335,6 +335,8 @@ struct iscsi_path {
     struct iscsi_controls controls; /* not taken by the thread yet */
     unsigned nsent;
     uint64_t written;    /* flushes.written when nexus began to serve */
+    uint64_t vouch_ms;   /* it must answer a later ping, or the array has lost
+                            its cache; holds a flushes_doubt; 0: no */
     bool indirect;       /* another path is better, if it is good */
     uint64_t avoid_ms;   /* until then other paths are preferred; 0: no */
     uint64_t stalled_ms; /* since when; 0: it is not; set by its thread */
@@ -345,7 +347,8 @@ struct iscsi_path {
     unsigned strangers;  /* of iscsi_lun's, those that this path knows of */
 
     /* the path's thread only */
-    uint64_t served_ms; /* heard_ms of the last session that served; 0: none */
+    uint64_t served_ms; /* by clock_real_ms, the last session that served has
+                           answered until then at least; 0: none */
     struct limit complaints; /* about requests, which a VM may send many of */
     struct iscsi_context *ctx;
     int connect_status; /* of connecting, logging in, the ping; -1: not known */
@@ -656,6 +659,10 @@ void iscsi_task_cleared(struct iscsi_path *p, uint64_t number,
 /* iscsi_task_power_on - fail the next flush if a power-on may have lost writes.
  * reported: to this session; else only the host's other sessions count. */
 void iscsi_task_power_on(struct iscsi_path *p, bool reported);
+
+/* iscsi_task_vouch - p has answered a ping of sent_ms; CLOCK_NEVER: its session
+ * has ended.  Decides on a power-on that was reported on another path. */
+void iscsi_task_vouch(struct iscsi_path *p, uint64_t sent_ms);
 
 /* iscsi_task_tend - watch the deadlines, and go on aborting. */
 void iscsi_task_tend(struct iscsi_path *p, uint64_t now_ms);

@@ -129,6 +129,7 @@ iscsi_path_pinged(struct iscsi_path *p, uint64_t sent_ms)
 {
     p->heard_ms = clock_ms();
     p->nop_ms = p->heard_ms - sent_ms;
+    iscsi_task_vouch(p, sent_ms);
     if (p->nop_ms >= p->lun->opt->probe_timeout_ms)
         p->busy_until_ms = p->heard_ms + ISCSI_BUSY_MS;
 }
@@ -536,6 +537,7 @@ become_failed(struct iscsi_path *p)
     fenced = l->registration != before;
     pthread_cond_broadcast(&l->changed);
     pthread_mutex_unlock(&l->lock);
+    iscsi_task_vouch(p, CLOCK_NEVER);
     if (renew)
         log_info("lun %s: path %s: logging in again: %s", l->opt->name,
                  p->portal, p->trouble);
@@ -590,10 +592,10 @@ path_main(void *opaque)
     while (!p->lun->stopping) {
         begin_session(p);
         if (iscsi_setup(p, &info) == 0 && become_good(p, &info)) {
-            uint64_t good_ms = clock_ms();
+            uint64_t real_ms = clock_real_ms(), good_ms = clock_ms();
 
             serve(p);
-            p->served_ms = p->heard_ms;
+            p->served_ms = real_ms + p->heard_ms - good_ms;
             p->attempt_ms = clock_ms();
             if (p->attempt_ms - good_ms >= ISCSI_BACKOFF_MAX_MS)
                 p->backoff_ms = ISCSI_BACKOFF_MIN_MS;

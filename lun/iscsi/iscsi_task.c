@@ -49,22 +49,25 @@ judge(int status, const struct scsi_data *in)
     return sense_judge_data(in->data + 2, told < there ? told : there);
 }
 
-/* Has a power-on taken unflushed writes with it?  Some arrays greet every new
- * session so.  One that is older than those writes shows that the array ran. */
+/* Some arrays greet every new session with a power-on.  A session that is older
+ * than the unflushed writes shows that the array ran, if it still answers. */
 static bool
-has_lost_cache(const struct iscsi_path *p)
+find_older_session(const struct iscsi_path *p, struct flushes *f)
 {
     struct iscsi_lun *l = p->lun;
-    const struct flushes *f = lun_flushes(l->owner);
-    uint64_t flushed = f->flushed;
 
-    if (flushed == f->written)
-        return false;
     SCOPED_LOCK(&l->lock);
-    for (size_t i = 0; i < l->npaths && !p->serving; i++)
-        if (l->paths[i].nexus && l->paths[i].written <= flushed)
-            return false;
-    return true;
+    for (size_t i = 0; i < l->npaths && !p->serving; i++) {
+        struct iscsi_path *other = &l->paths[i];
+
+        if (other->nexus && other->written <= f->flushed) {
+            if (!other->vouch_ms)
+                flushes_doubt(f);
+            other->vouch_ms = clock_ms();
+            return true;
+        }
+    }
+    return false;
 }
 
 static int64_t
@@ -98,20 +101,41 @@ share_power_on(const struct iscsi_path *p, bool reported)
     }
     return reported || (p->served_ms && stat(path, &st) == 0 &&
                         ms_of(now) - ms_of(st.st_mtim) <=
-                            (int64_t)(clock_ms() - p->served_ms) + 1);
+                            (int64_t)(clock_real_ms() - p->served_ms) + 2);
+}
+
+static void
+lose_cache(struct iscsi_lun *l, struct flushes *f)
+{
+    l->losses++;
+    flushes_cover(f, f->written); /* the other paths report it too */
+    flushes_lose(f, -EREMOTEIO);
 }
 
 void
 iscsi_task_power_on(struct iscsi_path *p, bool reported)
 {
+    struct flushes *f = lun_flushes(p->lun->owner);
+
+    if (share_power_on(p, reported) && f->flushed != f->written &&
+        !find_older_session(p, f))
+        lose_cache(p->lun, f);
+}
+
+void
+iscsi_task_vouch(struct iscsi_path *p, uint64_t sent_ms)
+{
     struct iscsi_lun *l = p->lun;
     struct flushes *f = lun_flushes(l->owner);
+    bool due;
 
-    if (!share_power_on(p, reported) || !has_lost_cache(p))
+    LOCKED(&l->lock, due = p->vouch_ms && p->vouch_ms < sent_ms,
+           p->vouch_ms = due ? 0 : p->vouch_ms);
+    if (!due)
         return;
-    l->losses++;
-    flushes_cover(f, f->written); /* the other paths report it too */
-    flushes_lose(f, -EREMOTEIO);
+    if (sent_ms == CLOCK_NEVER && !l->stopping && f->flushed != f->written)
+        lose_cache(l, f);
+    flushes_judge(f, 0);
 }
 
 /* What concerns more than the command itself. */
