@@ -1,37 +1,38 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# The array resets the connections of all hosts, six times.
-# make fault only
+# The array resets all connections six times, 3 s apart.  The hosts have kernels
+# of their own, and the fast_io_fail_tmo of the example multipath.conf.
 #
-# Goal: no peer is better, so every host stays on its local paths, the LUN is
-# reset at most once, and no hold-down grows.
-# Timeline: a reset every 3 s; each host logs in again within 2 s.
+# Goal: open-iscsi logs in again, after 2 s, before any path fails.  No VM stalls
+# longer than twice that time plus 2 s, and the LUN is reset at most once.
+# make fault only
 
+LAB_BACKEND=kernel
+LAB_FAST_IO_FAIL=$(awk '$1 == "fast_io_fail_tmo" { print $2 }' \
+    "$(dirname "$0")/../../deploy/examples/multipath.conf")
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$(dirname "$0")/../array/san.sh"
-# shellcheck disable=SC2034 # for hosts.sh
-LAB_LUN_CONFIG="failback_jitter = 0"
-
+LAB_HOSTS=(a b)
 lab_up
 start_hosts
-for h in "${LAB_HOSTS[@]}"; do
-    load_start "$h" --rate 25 --depth 4
+check "the LUN is reserved" within 30000 none_pending
+for h in a b; do
+    load_start $h --rate 25
+    load_mark $h resets
 done
 for _ in 1 2 3 4 5 6; do
+    in_host san ss -K sport = :3260 >/dev/null 2>&1
     nap 3000
-    in_host san ss -K sport = 3260 >/dev/null 2>&1
 done
-for h in "${LAB_HOSTS[@]}"; do
-    expect_io "$h" 10000
-    is "$h has not failed over" "$(field "plugin-$h-vm" .route.redirected_s)" 0
-    is "and its hold-down is 10 s" "$(field "plugin-$h-vm" .route.hold_down_s)" 10
+for h in a b; do
+    expect_io $h 30000
+    LAB_SLACK=1 expect_stall $h resets 6000
+    load_stop $h
+    is "the VM of $h sees no error" $? 0
+    is "the kernel of $h fails no path" "$(grep -ac 'Failing path' "$LAB_DIR/log/kernel-$h")" 0
 done
-check "the LUN was reset at most once" \
-    test "$(array log | grep -c 'task done')" -le 1
-for h in "${LAB_HOSTS[@]}"; do
-    expect_no_error "$h"
-done
+check "the LUN is reset at most once" test "$(array log | grep -c 'task done')" -le 1
 lab_end
