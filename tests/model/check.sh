@@ -138,6 +138,15 @@ memory() {
     done
 }
 
+# A proxy's fence of its own old key.
+own_key() {
+    local model=own_key rule
+
+    for rule in OWN_KEY OWN_MARK MARK_STAYS OWN_RESET; do
+        needs own '' "$rule" 0
+    done
+}
+
 # The searches with all rules: NAME|MODEL|DEFINES|TEXT
 FULL="block|fencing|-DFAULTS=${MODEL_FAULTS:-2}|no ghost, everybody is served
 dead|fencing|-DFAULTS=2 -DDEATHS|also with paths lost for good
@@ -152,7 +161,8 @@ lost-rival|lost_keys|-DFAULTS=3 -DRIVAL|the same while another host fences too
 lost-third|lost_keys|-DFAULTS=1 -DTHIRD|the same if another host sends the reset
 lost-orderly|lost_keys|-DFAULTS=1 -DORDERLY|an orderly restart costs no reset
 lost-old|lost_keys|-DFAULTS=3 -DOLD_PEER|a single process is safe with an old peer
-memory|memory||no write survives a fence"
+memory|memory||no write survives a fence
+own|own_key||no failed write survives the proxy's next session"
 
 small() {
     local name file defines text level
@@ -164,12 +174,16 @@ small() {
     done <<<"$FULL" &
     rules block '' <<<"$COMMON"$'\nLOCK 1\nPREDECESSOR 1\nLATE_PATH 2'
     needs block -DFAILS REOPEN 2
+    needs block -DFAILS UNFINISHED 2
+    fails forgets "block: a new plugin reopens an older peer that failed a write" \
+        '-DFAILS -DFORGETS -DBROKEN -DFAULTS=3'
     rules iscsi -DISCSI <<<"$COMMON"$'\nJOIN 3\nGRAVES 1\nAGAIN 2\nEPOCH 2'
     needs iscsi '-DISCSI -DFAILS' UNENDED 2
     first
     recovery
     lost_keys
     memory
+    own_key
     wait
     while IFS='|' read -r name file defines text; do
         holds "$name-full" "$name: $text"

@@ -462,10 +462,10 @@ end:
     :: atomic { live == WAIT && place == h && nexus[h] == FRESH && fault ->
            faults--; fenced(h) }
 #elif defined FAILS
-    /* A peer's kernel fails a write that the array still holds. */
+    /* An older peer's kernel fails a write that the array still holds. */
     :: atomic { live == LUN && place == h && h != H && fault ->
            faults--; orphan(old[h].lun, cur); failed = failed | bit(h);
-           live = GONE; leave(false) }
+           live = GONE }
 #endif
     :: atomic { live == LUN && place == h -> live = DONE; apply(cur) }
     :: atomic { live == DONE && place == h ->
@@ -570,6 +570,9 @@ inline kill_plugin()
     fi;
     drop_early();
     suspects = disk;
+#ifdef FORGETS /* as the plugin does: README.md */
+    failed = 0;
+#endif
 #ifdef NO_RULE_DISK_SUSPECTS
     suspects = 0;
 #endif
@@ -607,6 +610,9 @@ end:
            come_home() }
     /* what nobody notices but by waiting for it */
     :: atomic { running && live == GONE -> leave(false) }
+#ifdef NO_RULE_UNFINISHED
+    :: atomic { running && live == GONE && phase == PEER -> send_again() }
+#endif
     :: atomic { running && phase == OPENING && dead[peer] -> give_up_go() }
     /* a clean move begins */
     :: atomic { may_ask(A) -> faults--; ask_early(A) }
