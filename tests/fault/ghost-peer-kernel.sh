@@ -4,6 +4,7 @@
 # path.  The peer's other path returns, and no other route exists.
 #
 # Goal: the dead path is fenced before the write is sent to that peer again.
+# With RESTART=1 that peer's proxy is killed in between.
 # Timeline: the hosts boot in 15 s; the kernel gives the write up after 5 s.
 # make fault only
 
@@ -42,6 +43,11 @@ array forget "old$other" >/dev/null
 black_hole b
 check "b loses both paths, and its kernel fails the write" \
     within 60000 kernel_gave_up
+if [[ ${RESTART-} ]]; then
+    lab_signal proxy-b KILL
+    lab_kill proxy-b KILL
+    start_proxy b
+fi
 heal_path b "$other"
 wait "$writer"
 is "both writes succeed" "$(xargs <"$LAB_DIR/said")" "ok ok"

@@ -1,0 +1,5 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# ghost-peer-kernel.sh with a proxy that is killed before a path returns.
+# make fault only
+RESTART=1 exec bash "$(dirname "$0")/ghost-peer-kernel.sh" "$@"
