@@ -146,7 +146,7 @@ struct router {
     char dead[STATE_NAME_MAX]; /* by order: to be forgotten; "": nobody */
     char dead_by[64];          /* whose order */
     struct peers_lun want;     /* identity and size to ask peers for */
-    bool writable_at_peers;    /* router_learn_protection */
+    bool writable_at_peers, readonly_at_peers; /* router_learn_protection */
     /* What the open session carries; UINT64_MAX: there is none.  The LUN may
      * have grown since it was opened. */
     uint64_t session_size;
@@ -223,9 +223,9 @@ uint64_t router_peers_to_keep(struct router *r);
 void router_learn(struct router *r, const struct lun_status *st);
 
 /* router_learn_protection - without local paths, only peers can tell that the
- * array has lifted a write protection.  A peer that was always writable proves
- * nothing: the LUN may be read-only for this host alone.  The router's thread
- * only. */
+ * array has changed a write protection.  It is lifted if a read-only peer
+ * becomes writable, and imposed if our open session's peer becomes read-only
+ * and no other can write.  The router's thread only. */
 void router_learn_protection(struct router *r, const struct route_view *view,
                              const struct verdict *local);
 

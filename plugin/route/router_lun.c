@@ -14,7 +14,7 @@
 static bool
 is_readonly(const struct router *r, const struct lun_status *st)
 {
-    return r->opt.lun->readonly ||
+    return r->opt.lun->readonly || r->readonly_at_peers ||
            (st->known && st->readonly && !r->writable_at_peers);
 }
 
@@ -25,7 +25,7 @@ router_learn(struct router *r, const struct lun_status *st)
     bool known = st->known && !st->wrong_id;
 
     recorded_update(&r->recorded, st);
-    if (known)
+    if (!st->wrong_id)
         want.readonly = is_readonly(r, st);
     if (known && (strcmp(st->id, want.id) != 0 || st->size != want.size)) {
         snprintf(want.id, sizeof want.id, "%s", st->id);
@@ -51,6 +51,8 @@ router_learn_protection(struct router *r, const struct route_view *view,
     const struct route_peer *peers = view->peers;
     size_t n = peers_count(r->peers);
     uint64_t readonly = 0, writable = 0, lifted;
+    bool imposed = r->readonly_at_peers ||
+                   (r->session && peers[r->route.served_by].readonly);
 
     for (size_t i = 0; i < n; i++)
         if (peers[i].readonly)
@@ -68,7 +70,9 @@ router_learn_protection(struct router *r, const struct route_view *view,
         r->were_readonly = readonly;
     }
     r->lifted = lifted;
-    LOCKED(&r->lock, r->writable_at_peers = lifted && !view->local_usable);
+    SCOPED_LOCK(&r->lock);
+    r->writable_at_peers = lifted && !view->local_usable;
+    r->readonly_at_peers = imposed && !writable && !view->local_usable;
 }
 
 void

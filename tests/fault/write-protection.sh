@@ -4,7 +4,8 @@
 # the protection.
 #
 # Goal: the host can write through its peer, also on a connection that was open
-# all the time.  Nobody is fenced for that.
+# all the time.  Nobody is fenced for that.  A new protection does not keep the
+# host from opening another session.
 # Timeline: the peer notices within 2 s, and the host one query later.
 
 # shellcheck source=tests/lib/lab.sh
@@ -44,6 +45,14 @@ wait $old_vm
 is "so can the old one" "$(tail -1 "$LAB_DIR/vm.out") $(on_lun 2)" "ok 2"
 expect_route a "redirected b" 5000
 is "b has fenced nobody" "$(field proxy-b '.luns[0].fences')" 0
+
+protect on
+check "a learns of a new protection from b" within 15000 is_read_only
+lab_kill proxy-b KILL
+start_proxy b
+is "a new session can read" "$(vm "h.pread(4096, 0)")" ok
+protect off
+check "and writes once it is lifted again" within 15000 can_write 4
 
 heal_paths a
 expect_route a local 30000
