@@ -83,6 +83,18 @@ slots_load(int fd, const struct slots_kind *kind, uint64_t *sequence)
     return newest;
 }
 
+char *
+slots_read(const char *path, const struct slots_kind *kind)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    uint64_t sequence = 0;
+    char *text = fd < 0 ? NULL : slots_load(fd, kind, &sequence);
+
+    if (fd >= 0)
+        close(fd);
+    return text;
+}
+
 int
 slots_save(int fd, const struct slots_kind *kind, uint64_t sequence,
            const char *text)

@@ -27,53 +27,42 @@ struct lun_queue {
 
 /* ---- opening ----------------------------------------------------- */
 
-#define STRINGS 10
-
-/* Where the strings are that an option struct points at. */
-static void
-find_strings(struct lun_options *opt, const char **strings[STRINGS])
+/* Replaces each string of opt, and returns false if one became NULL. */
+static bool
+map_strings(struct lun_options *opt, char *(*map)(const char *))
 {
-    const char **found[STRINGS] = {
+    const char **strings[] = {
         &opt->name,       &opt->device,    &opt->process,
         &opt->rundir,     &opt->statedir,  &opt->expected_id,
         &opt->initiator,  &opt->chap_user, &opt->chap_secret_file,
         &opt->multipathd,
     };
+    bool ok = true;
 
-    memcpy(strings, found, sizeof found);
+    for (size_t i = 0; i < sizeof strings / sizeof *strings; i++)
+        if (*strings[i]) {
+            *strings[i] = map(*strings[i]);
+            ok = ok && *strings[i];
+        }
+    return ok;
+}
+
+static char *
+free_string(const char *s)
+{
+    free((char *)s);
+    return NULL;
 }
 
 static void
-free_options(struct lun_options *opt)
+free_lun(struct lun *l)
 {
-    const char **strings[STRINGS];
-
-    find_strings(opt, strings);
-    for (size_t i = 0; i < STRINGS; i++)
-        free((char *)*strings[i]);
-}
-
-/* returns: false without memory; to can be freed then as well */
-static bool
-copy_options(struct lun_options *to, const struct lun_options *from)
-{
-    const char **strings[STRINGS];
-    char id[LUN_ID_MAX];
-    bool ok = true;
-
-    *to = *from;
-    if (from->expected_id) {
-        identity_from_typed(from->expected_id, id);
-        to->expected_id = id; /* copied below */
-    }
-    find_strings(to, strings);
-    for (size_t i = 0; i < STRINGS; i++) {
-        if (!*strings[i])
-            continue;
-        *strings[i] = strdup(*strings[i]);
-        ok = ok && *strings[i];
-    }
-    return ok;
+    flushes_fini(&l->flushes);
+    map_strings(&l->opt, free_string);
+    pthread_cond_destroy(&l->fenced);
+    pthread_mutex_destroy(&l->keys_lock);
+    pthread_mutex_destroy(&l->lock);
+    free(l);
 }
 
 /* What st says, the request checks have seen. */
@@ -174,6 +163,7 @@ struct lun *
 lun_create(const struct lun_options *opt)
 {
     struct lun *l = calloc(1, sizeof *l);
+    char id[LUN_ID_MAX];
     bool copied;
     void *b;
 
@@ -184,8 +174,12 @@ lun_create(const struct lun_options *opt)
     pthread_cond_init(&l->fenced, NULL);
     l->backend = DETOUR_ISCSI && iscsi_url_is(opt->device) ? &lun_backend_iscsi
                                                            : &lun_backend_block;
-    errno = ENOMEM;
-    copied = copy_options(&l->opt, opt);
+    l->opt = *opt;
+    if (opt->expected_id) {
+        identity_from_typed(opt->expected_id, id);
+        l->opt.expected_id = id;
+    }
+    copied = map_strings(&l->opt, strdup);
     flushes_init(&l->flushes, l->opt.name);
     if (copied && opt->statedir && opt->fence == LUN_FENCE_PR)
         l->saved = witnesses_load(opt->statedir, opt->name);
@@ -193,14 +187,9 @@ lun_create(const struct lun_options *opt)
     l->known_keys.cluster = opt->cluster_number;
     b = copied ? l->backend->create(l, &l->opt) : NULL;
     if (!b) {
-        int saved = errno;
+        int saved = copied ? errno : ENOMEM;
 
-        flushes_fini(&l->flushes);
-        free_options(&l->opt);
-        pthread_cond_destroy(&l->fenced);
-        pthread_mutex_destroy(&l->keys_lock);
-        pthread_mutex_destroy(&l->lock);
-        free(l);
+        free_lun(l);
         errno = saved;
         return NULL;
     }
@@ -230,12 +219,7 @@ lun_destroy(struct lun *l, uint64_t deadline_ms)
         return 0;
     lost = lun_close(l, deadline_ms);
     l->backend->destroy(l->b);
-    flushes_fini(&l->flushes);
-    free_options(&l->opt);
-    pthread_cond_destroy(&l->fenced);
-    pthread_mutex_destroy(&l->keys_lock);
-    pthread_mutex_destroy(&l->lock);
-    free(l);
+    free_lun(l);
     return lost;
 }
 

@@ -32,13 +32,11 @@ struct transmit_options {
     /* Bytes of payload that all connections of the peer's host hold. */
     _Atomic uint64_t *host_held;
     const void *early; /* bytes that were read ahead */
-    size_t early_len;  /* at most TRANSMIT_EARLY_MAX */
+    size_t early_len;  /* at most INBOX_SIZE */
     /* A request failed with -errno of class PATH or FENCED. */
     void (*path_error)(void *opaque, int error);
     void *opaque;
 };
-
-#define TRANSMIT_EARLY_MAX INBOX_SIZE
 
 enum transmit_end {
     TRANSMIT_DISC,     /* the client took its leave; all is answered */

@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/log.h"
 #include "lun/flushes.h"
@@ -103,12 +104,6 @@ build_sync(struct iscsi_command *c, bool is16)
     }
 }
 
-static uint64_t
-smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static void
 build(struct iscsi_command *c, const struct iscsi_path *p,
       struct iscsi_request *r)
@@ -126,15 +121,15 @@ build(struct iscsi_command *c, const struct iscsi_path *p,
         r->sync16 = !l->sync16_refused;
         build_sync(c, r->sync16);
     } else if (r->io.op == LUN_TRIM) {
-        r->step = smaller(left, info->unmap_max);
+        r->step = MIN(left, info->unmap_max);
         build_unmap(c, info, r);
     } else if (r->io.op == LUN_ZERO) {
         r->same = !l->same_refused &&
                   !(info->plain_only && l->opt->fence == LUN_FENCE_PR);
-        r->step = smaller(left, r->same ? info->same_max : ISCSI_ZERO_MAX);
+        r->step = MIN(left, r->same ? info->same_max : ISCSI_ZERO_MAX);
         build_zero(c, p, r);
     } else {
-        r->step = smaller(left, info->max_io);
+        r->step = MIN(left, info->max_io);
         build_data(c, info, r);
     }
 }

@@ -16,17 +16,13 @@
  *
  * Everything here runs in the path's thread.
  */
+#include <sys/param.h>
+
 #include "common/log.h"
 #include "lun/iscsi/iscsi_impl.h"
 
 /* A path that was stalled is avoided for this many times as long. */
 #define AVOID_FACTOR 10
-
-static uint64_t
-larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 void
 iscsi_watch_completed(struct iscsi_path *p, const struct iscsi_task *t)
@@ -62,8 +58,8 @@ test_is_due(const struct iscsi_path *p, uint64_t now_ms)
 
     if (w->quiet_ms == 0 || now_ms - w->quiet_ms < every_ms)
         return false;
-    every_ms = larger(every_ms, (now_ms - w->quiet_ms) / 3);
-    return now_ms - w->test_ms >= larger(every_ms, p->control_ms / 4);
+    every_ms = MAX(every_ms, (now_ms - w->quiet_ms) / 3);
+    return now_ms - w->test_ms >= MAX(every_ms, p->control_ms / 4);
 }
 
 /* A LUN RESET is no command, and has a deadline of its own. */
@@ -140,7 +136,7 @@ has_stalled_locked(struct iscsi_path *p, uint64_t now_ms)
         w->overtaken_ms = now_ms;
     return now_ms - w->quiet_ms >= opt->probe_timeout_ms &&
            now_ms - w->overtaken_ms >=
-               larger(opt->probe_interval_ms / 2, 2 * other->control_ms);
+               MAX(opt->probe_interval_ms / 2, 2 * other->control_ms);
 }
 
 bool

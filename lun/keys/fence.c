@@ -38,7 +38,8 @@ host_of(const struct fence_memory *m, uint64_t key)
  * PRGENERATION more than the visible changes need at least.  Fewer steps than
  * those mean that the array has lost keys or restarted its count.
  *
- * source:  SPC-4 6.15.2: each REGISTER and PREEMPT increments PRGENERATION */
+ * source:  SPC-4 6.15.2: each REGISTER and PREEMPT increments PRGENERATION, as
+ *          in tgt's spc.c; LIO's target_core_pr.c skips an unregistration */
 static bool
 has_gap(const struct fence_memory *m, const struct lun_keys *before,
         const struct lun_keys *now)

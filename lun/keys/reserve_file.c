@@ -4,7 +4,6 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -22,17 +21,10 @@ reserve_file_load(const char *statedir, const char *lun)
 {
     struct reserve_memory memory = {.id = ""};
     char path[PATH_MAX];
-    uint64_t sequence = 0;
-    char *text;
+    int err = slots_path(path, statedir, lun, "reserved");
+    char *text = err ? NULL : slots_read(path, &kind);
     char *at;
-    int fd = slots_path(path, statedir, lun, "reserved")
-                 ? -1
-                 : open(path, O_RDONLY | O_CLOEXEC);
 
-    if (fd < 0)
-        return memory;
-    text = slots_load(fd, &kind, &sequence);
-    close(fd);
     if (!text)
         return memory;
     memory.generation = (uint32_t)strtoul(text, &at, 10);

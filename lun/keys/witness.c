@@ -3,12 +3,10 @@
 #include "lun/keys/witness.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "lun/keys/key.h"
 #include "common/slots.h"
@@ -69,19 +67,11 @@ witnesses_load(const char *statedir, const char *lun)
 {
     struct witnesses w = {.n = 0};
     char path[PATH_MAX];
-    uint64_t sequence = 0;
-    char *text = NULL;
-    int fd;
+    int err = slots_path(path, statedir, lun, "witnesses");
+    char *text = err ? NULL : slots_read(path, &kind);
 
-    if (slots_path(path, statedir, lun, "witnesses"))
+    if (err || (!text && errno == ENOENT))
         return w;
-    fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 && errno == ENOENT)
-        return w;
-    if (fd >= 0) {
-        text = slots_load(fd, &kind, &sequence);
-        close(fd);
-    }
     for (char *at = text; at && w.n < WITNESSES_MAX; w.n++) {
         w.keys[w.n] = strtoull(at, &at, 16);
         if (w.keys[w.n] == 0)

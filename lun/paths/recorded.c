@@ -75,19 +75,15 @@ load(const struct recorded *r, struct record *rec)
     char path[PATH_MAX], *text;
     const char *id;
     json_int_t device;
-    uint64_t sequence;
     json_t *o;
-    int fd, chosen, e;
+    int chosen, e = -EUCLEAN;
 
     *rec = (struct record){.id = ""};
     record_path(r, path);
-    fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0)
+    text = slots_read(path, &kind);
+    if (!text)
         return errno == ENOENT ? 0 : -errno;
-    text = slots_load(fd, &kind, &sequence);
-    e = text ? -EUCLEAN : -errno;
-    close(fd);
-    o = text ? json_loads(text, 0, NULL) : NULL;
+    o = json_loads(text, 0, NULL);
     if (o && json_unpack(o, "{ss sI sb}", "id", &id, "device", &device,
                          "chosen", &chosen) == 0) {
         snprintf(rec->id, sizeof rec->id, "%s", id);
