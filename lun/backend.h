@@ -5,6 +5,7 @@
 #ifndef DETOUR_LUN_BACKEND_H
 #define DETOUR_LUN_BACKEND_H
 
+#include "lun/keys/fence.h"
 #include "lun/lun.h"
 
 /* A nexus for reservation commands, and how long to wait for them. */
@@ -85,13 +86,14 @@ void lun_changed(struct lun *l);
  * commands that left at asked_ms.  Sets the times in keys.
  * lun_was_reset - a LUN RESET has completed that was sent after key was
  * registered, while the LUN was reserved.
- * lun_fence_via - fence a host, or with our own number all keys but via's.
+ * lun_fence_via - carry out f, or go on with it after an error.  With our own
+ * number it fences all keys but via's.
  *
  * threads: any, holding no lock of its own
  */
 void lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms);
 void lun_was_reset(struct lun *l, uint64_t key);
-int lun_fence_via(struct lun *l, unsigned host, struct lun_via *via);
+int lun_fence_via(struct lun *l, struct fence *f, struct lun_via *via);
 
 /* lun_reservation_check - a registered backend has read these keys.
  * lun_reservation_seen - it has reserved the LUN.

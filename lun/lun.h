@@ -69,6 +69,7 @@ struct lun_options {
     struct lun_member members[LUN_MEMBERS_MAX]; /* this host included */
     size_t nmembers;
     bool readonly;
+    bool spoiled;            /* block: as in lun_status, but of a predecessor */
     const char *expected_id; /* or NULL; another identity: never usable */
     const char *initiator;   /* iscsi: our IQN */
     const char *chap_user;   /* iscsi: or NULL */
@@ -174,6 +175,8 @@ struct lun_status {
     unsigned paths_good, paths_known;
     bool paths_watched; /* one that falls silent fails by itself, within
                            probe_interval and probe_timeout */
+    bool spoiled;       /* the array may hold a peer's write that the kernel has
+                     failed; lun_register fences it */
     enum lun_registration registration;
     uint64_t registration_no; /* of the present or last one; 0: never */
     uint64_t key;             /* newest key of ours; 0: none */

@@ -138,13 +138,12 @@ take_step(struct lun *l, struct fence *f, struct lun_via *via, unsigned outages)
 }
 
 int
-lun_fence_via(struct lun *l, unsigned host, struct lun_via *via)
+lun_fence_via(struct lun *l, struct fence *f, struct lun_via *via)
 {
-    struct fence f = {.host = host, .accounted = host == l->opt.host_number};
     unsigned outages = l->outages;
 
     do {
-        int err = take_step(l, &f, via, outages);
+        int err = take_step(l, f, via, outages);
 
         if (err == -ERESTART)
             pause_for(l, RETRY_MS, via->deadline_ms);
@@ -161,6 +160,7 @@ int
 lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
 {
     struct lun_via via = {.deadline_ms = deadline_ms};
+    struct fence f = {.host = host};
     bool busy;
     int err;
 
@@ -172,7 +172,7 @@ lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
     pthread_mutex_unlock(&l->lock);
     if (busy)
         return -ETIMEDOUT;
-    err = lun_fence_via(l, host, &via);
+    err = lun_fence_via(l, &f, &via);
     LOCKED(&l->lock, l->fencing[host] = false;
            pthread_cond_broadcast(&l->fenced));
     return err;

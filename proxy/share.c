@@ -97,6 +97,7 @@ open_parts(struct share *s)
 
     recorded_init(&s->recorded, s->hosts, s->config, NULL);
     opt.expected_id = recorded_expected(&s->recorded);
+    opt.spoiled = s->marked;
     opt.notify = lun_news;
     opt.opaque = s;
     s->lun = lun_create(&opt);
@@ -160,9 +161,13 @@ void
 share_mark_locked(struct share *s)
 {
     bool busy = s->sessions.sessions != NULL;
+    struct lun_status st;
     char path[PATH_MAX];
 
     if (busy == s->marked || !s->serve.settled)
+        return;
+    lun_get_status(s->lun, &st);
+    if (!busy && st.spoiled)
         return;
     s->marked = busy;
     mark_path(s, path);

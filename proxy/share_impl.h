@@ -51,7 +51,7 @@ struct share {
 };
 
 /* share_mark_locked - keep a file in rundir for as long as writes of sessions
- * may land.  It tells a successor that cannot register whether that matters. */
+ * may land.  A successor that finds it fences the host's key. */
 void share_mark_locked(struct share *s);
 
 /* share_find_key_locked - renew s->key from the LUN's keys, as last read; *k

@@ -383,6 +383,7 @@ prepare(struct block *b, const struct lun_options *opt)
     b->drains = opt->fence == LUN_FENCE_DRAIN;
     b->carries =
         !b->drains && opt->process && strcmp(opt->process, "proxy") == 0;
+    b->spoiled_no = b->carries && opt->spoiled; /* the key that we find */
     b->name = strdup(opt->name);
     b->path = strdup(opt->device);
     b->expected_id = opt->expected_id ? strdup(opt->expected_id) : NULL;
@@ -553,7 +554,8 @@ block_get_status(void *opaque, struct lun_status *st)
     st->can_zero = true;
     st->write_cache = !b->device || !b->device->no_cache;
     st->wrong_id = b->wrong_id;
-    st->registration = b->spoiled_no ? LUN_UNREGISTERED : b->registration;
+    st->spoiled = b->spoiled_no != 0;
+    st->registration = st->spoiled ? LUN_UNREGISTERED : b->registration;
     st->registration_no = b->registration_no;
     st->key = b->key;
     st->inflight = b->inflight;

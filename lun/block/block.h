@@ -67,6 +67,7 @@ struct block {
     /* lun_register's own: claim.h; -1: none yet */
     int claim;
     bool told_claimed;
+    struct fence own_fence; /* likewise: of the spoiled key; host 0: none */
     struct job_group *jobs, *registers;
     struct job_group *map_jobs, *order_jobs; /* one may be stuck in each */
     struct job_group *identity_jobs;

@@ -202,7 +202,7 @@ round_of(struct block *b, unsigned lock_ms, uint64_t deadline_ms)
         err = provide_reservation(b, &s, key, deadline_ms);
         if (!err)
             adopt_key(b, key);
-        return err;
+        return err ? err : b->spoiled_no == b->registration_no;
     }
     err = call_off(b, key, &s);
     again_ms = clock_ms() + lock_ms;
@@ -265,6 +265,43 @@ look_at_target(struct block *b)
         lun_reservation_useless(b->lun, QUIRK_LINUX_NVME);
 }
 
+static bool
+all_paths_work(struct block *b)
+{
+    char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
+    struct device *d = block_device(b);
+    size_t n = d ? sysfs_disks(d->name, disks, LUN_PATH_MAX) : 0;
+    bool all = d && n <= LUN_PATH_MAX;
+
+    device_put(d);
+    while (all && n > 0)
+        all = block_path_good(disks[--n]);
+    return all;
+}
+
+/* The paths that work have a new key by now, and the initiator has ended their
+ * old commands.  A dead path may have the write, even if its key is gone.
+ *
+ * Each try goes on with the same fence: a new one would not know of an abort
+ * or a reset that is still waiting for that write. */
+static int
+fence_old_keys(struct block *b, uint64_t deadline_ms)
+{
+    struct lun_via via = {.deadline_ms = deadline_ms};
+    struct lun_status st;
+    int err = 0;
+
+    if (!b->own_fence.host)
+        b->own_fence = (struct fence){.host = b->host_number,
+                                      .accounted = all_paths_work(b)};
+    lun_get_status(b->lun, &st);
+    if (!lun_lacks_reservation(&st) && rule_kept(RULE_UNENDED))
+        err = lun_fence_via(b->lun, &b->own_fence, &via);
+    if (!err)
+        b->spoiled_no = b->own_fence.host = 0;
+    return err;
+}
+
 static int
 register_pr(struct block *b, uint64_t deadline_ms)
 {
@@ -278,6 +315,8 @@ register_pr(struct block *b, uint64_t deadline_ms)
             b, clock_patience_ms(LOOK_AGAIN_MS, round++, LOOK_AGAIN_MOST_MS),
             deadline_ms);
     while (err > 0 && clock_ms() < deadline_ms);
+    if (err == 0 && b->spoiled_no)
+        err = fence_old_keys(b, deadline_ms);
     if (err == 0)
         return 0;
     SCOPED_LOCK(&b->lock);
@@ -286,23 +325,6 @@ register_pr(struct block *b, uint64_t deadline_ms)
     b->drop_lock = true;
     block_drop_lock_locked(b);
     return err > 0 ? -ETIMEDOUT : err;
-}
-
-/* The paths that work have a new key by now, and the initiator has ended their
- * old commands.  A dead path still has the old key, and perhaps the write. */
-static int
-fence_old_keys(struct block *b, uint64_t deadline_ms)
-{
-    struct lun_via via = {.deadline_ms = deadline_ms};
-    struct lun_status st;
-    int err = 0;
-
-    lun_get_status(b->lun, &st);
-    if (!lun_lacks_reservation(&st) && rule_kept(RULE_UNENDED))
-        err = lun_fence_via(b->lun, b->host_number, &via);
-    if (!err)
-        b->spoiled_no = 0;
-    return err;
 }
 
 int
@@ -323,8 +345,6 @@ block_register(void *opaque, uint64_t deadline_ms)
         err = register_pr(b, deadline_ms);
     else
         err = hostlock_shared(&b->lock_of_host, deadline_ms);
-    if (!err && b->spoiled_no)
-        err = fence_old_keys(b, deadline_ms);
     block_changed(b);
     return err;
 }

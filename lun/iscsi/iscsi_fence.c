@@ -340,6 +340,7 @@ int
 iscsi_clear(void *b, uint64_t deadline_ms)
 {
     struct iscsi_lun *l = b;
+    struct fence f = {.host = l->opt->host_number, .accounted = true};
     struct lun_via via;
     bool found;
     int err = -EBADE;
@@ -358,7 +359,7 @@ iscsi_clear(void *b, uint64_t deadline_ms)
     if (found)
         err = l->opt->reserve == LUN_RESERVE_NEVER
                   ? 0
-                  : lun_fence_via(l->owner, l->opt->host_number, &via);
+                  : lun_fence_via(l->owner, &f, &via);
     if (!err)
         err = iscsi_reserve_clear(&via);
     SCOPED_LOCK(&l->lock);

@@ -77,7 +77,7 @@ forget_hosts_with_keys(struct fence_memory *m)
     for (size_t i = 0; i < m->keys.n; i++) {
         unsigned host = host_of(m, m->keys.keys[i]);
 
-        if (host) {
+        if (host && m->keys.keys[i] != m->reset_key) {
             put(&m->fenced, host, false);
             put(&m->resetting, host, false);
         }
@@ -139,8 +139,8 @@ reset(struct fence *f, struct fence_memory *m)
     if (m->reset_key != f->own ||
         !is_in(&m->resetting, f->accounted ? 0 : f->host)) {
         memset(&m->resetting, 0xFF, sizeof m->resetting);
-        forget_hosts_with_keys(m);
         m->reset_key = f->own;
+        forget_hosts_with_keys(m);
         m->reset_no++;
     }
     f->reset_no = m->reset_no;

@@ -31,7 +31,7 @@ struct fence_memory {
     struct fence_hosts fenced;    /* and without a key ever since */
     struct fence_hosts resetting; /* without a key since reset_no was chosen */
     unsigned reset_no;
-    uint64_t reset_key; /* our key then */
+    uint64_t reset_key; /* our key then, which counts as no key above */
 };
 
 enum fence_step {

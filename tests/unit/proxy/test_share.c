@@ -8,12 +8,15 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 #include "common/clock.h"
 #include "common/nbd/nbd.h"
+#include "common/scoped.h"
 #include "common/thread.h"
 #include "lun/backend.h"
 #include "lun/keys/key.h"
@@ -53,7 +56,7 @@ void __wrap_monitor_get(struct monitor *m, struct monitor_status *st);
 struct lun *
 __wrap_lun_create(const struct lun_options *opt)
 {
-    (void)opt;
+    fake.st.spoiled = opt->spoiled;
     errno = fake.create_error;
     return errno ? NULL : (struct lun *)&fake;
 }
@@ -624,6 +627,31 @@ test_share_lost_while_it_waits_refuses(void **state)
     share_leave(s, &old.member);
 }
 
+/* A proxy serves one session, and is restarted in good order. */
+static bool
+successor_is_spoiled(void **state, bool write_fails)
+{
+    struct peer p = {0};
+
+    assert_int_equal(come(*state, &p, 1, NULL, NULL), 0);
+    LOCKED(&fake.lock, fake.st.spoiled = write_fails);
+    share_leave(*state, &p.member);
+    teardown(state);
+    assert_int_equal(setup(state), 0);
+    return LOCKED(&fake.lock, fake.st.spoiled);
+}
+
+static void
+test_share_tells_its_successor_of_a_failed_write(void **state)
+{
+    static char rundir[] = "/tmp/share.XXXXXX";
+
+    config.rundir = mkdtemp(rundir);
+    assert_true(successor_is_spoiled(state, true));
+    assert_false(successor_is_spoiled(state, false));
+    assert_int_equal(rmdir(rundir), 0);
+}
+
 static void
 test_share_drain_refuses_and_undrain_serves(void **state)
 {
@@ -707,6 +735,7 @@ main(void)
         TEST(test_share_registering_gets_more_time),
         TEST(test_share_lost_paths_cut_and_release),
         TEST(test_share_lost_while_it_waits_refuses),
+        TEST(test_share_tells_its_successor_of_a_failed_write),
         TEST(test_share_drain_refuses_and_undrain_serves),
         TEST(test_share_tells_the_monitor_of_the_oldest_request),
         TEST(test_share_that_cannot_be_opened_says_so),

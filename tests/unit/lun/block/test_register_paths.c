@@ -8,6 +8,7 @@
 #include "common/scoped.h"
 #include "lun/block/reset.h"
 #include "lun/disk/device.h"
+#include "lun/keys/hostlock.h"
 #include "lun/keys/key.h"
 #include "lun/keys/witness.h"
 #include "tests/unit/lun/block/fake_pr.h"
@@ -129,43 +130,6 @@ test_path_that_broke_is_registered_when_it_is_back(void **state)
     assert_int_equal(fake.keys[1], status_of(l).key);
     assert_int_equal(fake.keys[2], status_of(l).key);
     assert_int_equal(lun_check_registration(l, soon()), 0);
-    lun_destroy(l, soon());
-}
-
-/* The array may still hold that write on sdb, which has died. */
-static void
-test_proxy_fences_its_old_key_after_a_failed_write(void **state)
-{
-    struct lun_options opt = fixture_options(fixture_file("map", MIB));
-    struct lun_queue *q;
-    struct lun_io *io;
-    struct lun *l;
-    uint64_t old;
-
-    (void)state;
-    opt.fence = LUN_FENCE_PR;
-    opt.multipathd = "nobody-listens-here";
-    opt.process = "proxy";
-    l = fixture_lun(&opt);
-    assert_int_equal(lun_register(l, soon()), 0);
-    old = status_of(l).key;
-    q = lun_queue_create(l);
-    io = lun_io_get(q, 0);
-    lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = 4096}, 1);
-    writes_fail = true;
-    assert_true(lun_run(q, io, soon()));
-    writes_fail = false;
-    assert_false(io->ended);
-    assert_int_equal(status_of(l).registration, LUN_UNREGISTERED);
-    sdb_breaks = true;
-    broken_state = "transport-offline";
-    assert_int_equal(lun_register(l, soon()), 0);
-    sdb_breaks = false;
-    assert_int_not_equal(fake.keys[1], old);
-    assert_int_equal(fake.keys[2], 0);
-    assert_int_equal(status_of(l).registration, LUN_REGISTERED);
-    lun_io_put(io);
-    lun_queue_destroy(q);
     lun_destroy(l, soon());
 }
 
@@ -651,6 +615,120 @@ test_lost_path_of_another_array_is_not_waited_for(void **state)
     lun_destroy(l, soon());
 }
 
+/* ---- a proxy's own old key ---------------------------------------- */
+
+static struct lun *
+proxy(bool spoiled)
+{
+    struct lun_options opt = fixture_options(fixture_file("map", MIB));
+
+    opt.fence = LUN_FENCE_PR;
+    opt.multipathd = "nobody-listens-here";
+    opt.process = "proxy";
+    opt.spoiled = spoiled;
+    return fixture_lun(&opt);
+}
+
+/* The array may still hold that write on sdb, which is in this state now. */
+static struct lun *
+proxy_with_failed_write(const char *sdb)
+{
+    struct lun *l = proxy(false);
+    struct lun_queue *q = lun_queue_create(l);
+    struct lun_io *io = lun_io_get(q, 0);
+
+    fake.keys[3] = key_pack((struct key){7, 2, 1});
+    assert_int_equal(lun_register(l, soon()), 0);
+    lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = 4096}, 1);
+    writes_fail = true;
+    assert_true(lun_run(q, io, soon()));
+    writes_fail = false;
+    assert_false(io->ended);
+    assert_int_equal(status_of(l).registration, LUN_UNREGISTERED);
+    lun_io_put(io);
+    lun_queue_destroy(q);
+    fake_sysfs_put("class/block/sdb/device/state", sdb);
+    return l;
+}
+
+static void
+serves_with_new_key(struct lun *l, uint64_t old, unsigned aborts,
+                    unsigned resets)
+{
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(status_of(l).registration, LUN_REGISTERED);
+    assert_int_not_equal(fake.keys[1], old);
+    assert_int_not_equal(fake.keys[2], old);
+    assert_int_equal(fake.aborts, aborts);
+    assert_int_equal(LOCKED(&fake.lock, fake.resets_sent), resets);
+    lun_destroy(l, soon());
+}
+
+static void
+test_proxy_fences_its_old_key_after_a_failed_write(void **state)
+{
+    struct lun *l = proxy_with_failed_write("transport-offline");
+
+    (void)state;
+    serves_with_new_key(l, fake.keys[1], 1, 0);
+}
+
+static void
+test_proxy_whose_paths_all_work_only_takes_a_new_key(void **state)
+{
+    struct lun *l = proxy_with_failed_write("running");
+
+    (void)state;
+    serves_with_new_key(l, fake.keys[1], 0, 0);
+}
+
+/* That host's abort may still be waiting for the write. */
+static void
+test_proxy_resets_if_another_host_took_the_dead_paths_key(void **state)
+{
+    struct lun *l = proxy_with_failed_write("transport-offline");
+    uint64_t old = fake.keys[1];
+
+    (void)state;
+    fake.holder = fake.keys[3];
+    fake.keys[1] = fake.keys[2] = 0;
+    fake.generation++;
+    serves_with_new_key(l, old, 0, 1);
+}
+
+/* The reset waits for the write.  The host's plugin can register meanwhile. */
+static void
+test_proxy_waits_for_its_own_fence_over_several_tries(void **state)
+{
+    struct lun *l = proxy_with_failed_write("transport-offline");
+    uint64_t old = fake.keys[1];
+    struct hostlock plugin;
+
+    (void)state;
+    fake.refuses_abort = fake.hold_resets = true;
+    do
+        assert_int_equal(lun_register(l, clock_ms() + 100), -ETIMEDOUT);
+    while (LOCKED(&fake.lock, fake.resets_sent) == 0);
+    fake_sysfs_remove("class/block/dm-0/slaves/sdb");
+    assert_int_equal(lun_register(l, clock_ms() + 100), -ETIMEDOUT);
+    assert_int_equal(hostlock_open(&plugin, fixture_dir, NULL, "vm1", NULL), 0);
+    assert_int_equal(hostlock_exclusive(&plugin, soon()), 0);
+    hostlock_close(&plugin);
+    end_reset(0);
+    serves_with_new_key(l, old, 0, 1);
+}
+
+static void
+test_successor_of_a_proxy_fences_the_key_that_it_finds(void **state)
+{
+    struct lun *l = proxy_with_failed_write("transport-offline");
+
+    (void)state;
+    assert_true(status_of(l).spoiled);
+    lun_destroy(l, soon());
+    serves_with_new_key(proxy(true), fake.keys[1], 1, 0);
+}
+
 /* ---- a key that sessions of an earlier login have left ------------ */
 
 static struct lun *
@@ -784,6 +862,10 @@ main(void)
         test(test_path_that_still_has_the_key_ends_no_registration),
         test(test_paths_are_not_opened_for_writing),
         test(test_proxy_fences_its_old_key_after_a_failed_write),
+        test(test_proxy_whose_paths_all_work_only_takes_a_new_key),
+        test(test_proxy_resets_if_another_host_took_the_dead_paths_key),
+        test(test_proxy_waits_for_its_own_fence_over_several_tries),
+        test(test_successor_of_a_proxy_fences_the_key_that_it_finds),
         test(test_full_disk_keeps_nobody_from_serving),
         test(test_nobody_serves_without_a_lock_that_is_forbidden),
         test(test_path_that_refuses_is_left_alone),
