@@ -37,7 +37,7 @@ static int
 transfer(struct block_request *r)
 {
     struct lun_io *io = &r->io;
-    int flags = io->op == LUN_WRITE && (io->flags & LUN_FUA) ? RWF_DSYNC : 0;
+    int flags = (io->flags & LUN_FUA) && r->device->fua ? RWF_DSYNC : 0;
 
     while (r->done < io->count && !unwanted(r)) {
         struct iovec v = {io->data + r->done, io->count - r->done};
@@ -164,7 +164,8 @@ carry_out(struct block_request *r)
     switch (r->io.op) {
     case LUN_READ:
     case LUN_WRITE:
-        return transfer(r);
+        err = transfer(r);
+        break;
     case LUN_FLUSH:
         return flush(r);
     case LUN_TRIM:
@@ -174,7 +175,7 @@ carry_out(struct block_request *r)
         err = zero(r);
         break;
     }
-    return !err && (r->io.flags & LUN_FUA) ? flush(r) : err;
+    return !err && block_needs_flush(&r->io, r->device) ? flush(r) : err;
 }
 
 /* ---- the workers ------------------------------------------------- */
