@@ -242,6 +242,7 @@ close_lun(void *b, uint64_t deadline_ms)
         iscsi_pr_leave(l, deadline_ms);
     stop_threads(l, l->npaths, true);
     iscsi_inherit_leave(l, lost == 0);
+    iscsi_task_unflushed(l, ISCSI_UNFLUSHED_CLOSE);
     if (lost > 0)
         log_warning("lun %s: %u writes never completed", l->opt->name, lost);
     return lost;

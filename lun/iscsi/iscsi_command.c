@@ -161,7 +161,7 @@ advance(struct iscsi_path *p, struct iscsi_request *r)
     r->tries = 0;
     if ((r->io.op == LUN_WRITE || r->io.op == LUN_ZERO) &&
         !(r->io.flags & LUN_FUA) && p->info.write_cache)
-        lun_flushes(p->lun->owner)->written++;
+        iscsi_task_unflushed(p->lun, ISCSI_UNFLUSHED_ADD);
     if (r->syncing) {
         bool lost = r->io.op != LUN_FLUSH && r->losses != p->lun->losses;
 

@@ -656,6 +656,15 @@ void iscsi_task_abort(struct iscsi_task *t, enum iscsi_abort why);
  * ISCSI_ABORT_CLEARED or ISCSI_ABORT_DROPPED. */
 void iscsi_task_cleared(struct iscsi_path *p, uint64_t number,
                         enum iscsi_abort how);
+/* iscsi_task_unflushed - count a write that a volatile cache may lose.  A file
+ * in rundir tells the process's successor that there may be such writes. */
+enum iscsi_unflushed {
+    ISCSI_UNFLUSHED_INHERIT, /* after the first login, which may be greeted */
+    ISCSI_UNFLUSHED_ADD,
+    ISCSI_UNFLUSHED_CLOSE,
+};
+void iscsi_task_unflushed(struct iscsi_lun *l, enum iscsi_unflushed what);
+
 /* iscsi_task_power_on - fail the next flush if a power-on may have lost writes.
  * reported: to this session; else only the host's other sessions count. */
 void iscsi_task_power_on(struct iscsi_path *p, bool reported);

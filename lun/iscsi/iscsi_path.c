@@ -465,6 +465,7 @@ learn_locked(struct iscsi_lun *l, const struct iscsi_info *info)
         return;
     l->known = true;
     l->wrong_id = false;
+    iscsi_task_unflushed(l, ISCSI_UNFLUSHED_INHERIT);
     if (l->opt->fence == LUN_FENCE_PR && quirk_is_lio(a.vendor, info->id))
         log_warning("lun %s: " QUIRK_LIO_UNFIT ": " QUIRK_LIO_ADVICE,
                     l->opt->name);
@@ -489,9 +490,9 @@ become_good(struct iscsi_path *p, const struct iscsi_info *info)
     n->id = ++l->last_nexus;
     ok = iscsi_setup_same_locked(p, info);
     if (ok) {
-        learn_locked(l, info);
         p->nexus = n;
         p->written = lun_flushes(l->owner)->written;
+        learn_locked(l, info);
         p->indirect = info->indirect;
         p->dropped[0] = '\0';
         p->renewing = false;

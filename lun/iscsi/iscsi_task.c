@@ -104,6 +104,24 @@ share_power_on(const struct iscsi_path *p, bool reported)
                             (int64_t)(clock_real_ms() - p->served_ms) + 2);
 }
 
+void
+iscsi_task_unflushed(struct iscsi_lun *l, enum iscsi_unflushed what)
+{
+    struct flushes *f = lun_flushes(l->owner);
+    char path[PATH_MAX];
+
+    if ((what == ISCSI_UNFLUSHED_ADD && f->written++ > 0) || !l->opt->rundir)
+        return;
+    snprintf(path, sizeof(path), "%s/%s.%s.unflushed", l->opt->rundir,
+             l->opt->name, l->opt->process);
+    if (what == ISCSI_UNFLUSHED_ADD)
+        (void)mknod(path, S_IFREG | 0600, 0);
+    else if (what == ISCSI_UNFLUSHED_INHERIT)
+        f->written += access(path, F_OK) == 0;
+    else if (f->written > 0 && f->flushed == f->written)
+        unlink(path);
+}
+
 static void
 lose_cache(struct iscsi_lun *l, struct flushes *f)
 {

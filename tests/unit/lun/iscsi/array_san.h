@@ -126,6 +126,7 @@ static inline int
 array_setup(void **state)
 {
     (void)state;
+    san_run("rm -f %s/host*/*.unflushed", dir); /* writes to the last array */
     return array_start();
 }
 

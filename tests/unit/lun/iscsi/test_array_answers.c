@@ -138,12 +138,15 @@ flush(struct host *h)
 {
     struct flushes *f = lun_flushes(h->lun);
     struct flush_client client = {0};
+    uint64_t written = f->written;
     unsigned begun;
     int err, heard;
 
     flushes_join(f, &client);
     begun = flushes_begin(f, &client);
     err = run_io(h, make_io(h, LUN_FLUSH, 0, 0));
+    if (!err)
+        flushes_cover(f, written);
     heard = flushes_hear(f, &client, begun);
     flushes_leave(f, &client);
     return err ? err : heard;
@@ -269,6 +272,35 @@ test_power_on_fails_a_flush_if_writes_may_be_lost(void **state)
 }
 
 static void
+restart(struct host *h)
+{
+    assert_int_equal(host_down(h), 0);
+    array_do("rule name=greeting op=ready sense=6/29/01 count=2");
+    host_up(h, 1, 2);
+    array_do("forget greeting");
+}
+
+static void
+test_power_on_fails_a_flush_of_the_predecessors_writes(void **state)
+{
+    struct host h;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    assert_int_equal(write_byte(&h, 0, 1), 0);
+    restart(&h);
+    power_on(&h, "23");
+    assert_int_not_equal(flush(&h), 0);
+    assert_int_equal(write_byte(&h, 0, 2), 0);
+    restart(&h); /* a greeting alone */
+    assert_int_equal(flush(&h), 0);
+    restart(&h); /* all is flushed */
+    power_on(&h, "23");
+    assert_int_equal(flush(&h), 0);
+    assert_int_equal(host_down(&h), 0);
+}
+
+static void
 test_power_on_that_another_process_has_seen_fails_a_flush(void **state)
 {
     struct host h;
@@ -385,6 +417,7 @@ main(int argc, char **argv)
         array_test(test_write_lost_from_the_cache_fails_the_next_flush),
         array_test(test_failure_of_an_abandoned_flush_is_kept),
         array_test(test_power_on_fails_a_flush_if_writes_may_be_lost),
+        array_test(test_power_on_fails_a_flush_of_the_predecessors_writes),
         array_test(test_read_with_a_target_failure_has_its_own_data),
         array_test(test_power_on_that_another_process_has_seen_fails_a_flush),
         array_test(test_lost_writes_do_not_fill_the_log),
