@@ -47,15 +47,18 @@ assert false(ours, refusals=refusals) == 0
 assert false(request("a", 4, 5, 5), request("a", 1, 2, 5, "read"), plain, refusals=refusals) == 2'
 judge "one lost cache excuses one failed flush of a VM" '
 flush = request("a", 1, 2, 5, "flush")
-assert false(flush, flush, graces=[Grace(Allowance.CACHE, ["a"], 0, flush_errors=1)]) == 1'
+assert false(flush, flush, graces=[Grace(["a"], 0, allowance=Allowance.CACHE, flush_errors=1)]) == 1'
 judge "a wait is compared with that of the control at the same time" '
 assert stalls(request("a", 1, 5), request(CONTROL, 10, 20))
-assert not stalls(request("a", 1, 5), request(CONTROL, 1, 3))'
+assert not stalls(request("a", 1, 5), request(CONTROL, 1, 3), faults=[Fault(["a"], 0)])'
+judge "the fault of another host may cost less than an own fault" '
+assert stalls(request("a", 1, 2.8), faults=[Fault(["b"], 0)])
+assert not stalls(request("a", 1, 2.8), faults=[Fault(["a"], 0)])'
 judge "a pause of the machine excuses a wait, and no error" '
 assert not stalls(request("a", 1, 5), pauses=[(1, 4)])
 assert false(request("a", 1, 5, 5), pauses=[(0, 9)]) == 1'
 judge "an allowance holds only for its host" '
-graces = [Grace(Allowance.FENCED, ["b"], 0, 9, 5)]
+graces = [Grace(["b"], 0, 9, allowance=Allowance.FENCED, seconds=5)]
 assert stalls(request("a", 1, 5), graces=graces) and not stalls(request("b", 1, 5), graces=graces)'
 judge "a request that never completes is a stall" 'assert stalls(request("a", 1, math.inf))'
 tap_end

@@ -13,6 +13,7 @@ from enum import Enum
 CONTROL = "plain"
 BLOCK = 4096
 MARGIN_S = 2.0  # over twice the control's wait: noticing a fault, and a failover
+BYSTANDER_S = 1.5  # over the control's wait: what another host's fault may cost
 
 Span = tuple[float, float]
 
@@ -110,19 +111,25 @@ class Refusal:
 
 
 @dataclass
-class Grace:
-    """What an allowance grants to requests of these hosts between start and end."""
+class Fault:
+    """It hits these hosts between start and end.  The others are bystanders."""
 
-    allowance: Allowance
     hosts: list[str]
     start: float
     end: float = math.inf
-    seconds: float = 0  # of waiting
-    whole: bool = False  # and they may wait from start to end
-    flush_errors: int = 0  # for each VM
 
     def covers(self, r: Request) -> bool:
         return r.host in self.hosts and r.start <= self.end and self.start <= r.end
+
+
+@dataclass(kw_only=True)
+class Grace(Fault):
+    """What an allowance grants to the requests that a fault covers."""
+
+    allowance: Allowance
+    seconds: float = 0  # of waiting
+    whole: bool = False  # and they may wait from start to end
+    flush_errors: int = 0  # for each VM
 
 
 @dataclass
@@ -132,6 +139,7 @@ class Record:
     requests: list[Request] = field(default_factory=list)
     refusals: list[Refusal] = field(default_factory=list)
     graces: list[Grace] = field(default_factory=list)
+    faults: list[Fault] = field(default_factory=list)
     pauses: list[Span] = field(default_factory=list)  # of the machine itself
     wrong: list[str] = field(default_factory=list)  # data, found as it is read
 
@@ -170,7 +178,7 @@ def worst_wait(record: Record, now: float) -> tuple[float, float, str]:
         return r.start, min(r.end, now)
 
     slow = [r for r in record.requests if span(r)[1] - r.start > 0.1]
-    worst = (0.0, MARGIN_S, "")
+    worst = (0.0, BYSTANDER_S, "")
     for r in slow:
         if r.host == CONTROL:
             continue
@@ -179,6 +187,8 @@ def worst_wait(record: Record, now: float) -> tuple[float, float, str]:
         control = max((outside(span(c), record.pauses) for c in slow
                        if c.host == CONTROL and c.start <= r.end and r.start <= c.end), default=0)
         limit = 2 * control + MARGIN_S + sum(g.seconds for g in graces)
+        if not graces and not any(f.covers(r) for f in record.faults):
+            limit = control + BYSTANDER_S
         if waited - limit > worst[0] - worst[1]:
             names = ", ".join(sorted({g.allowance.name for g in graces})) or "none"
             worst = waited, limit, (f"{r} waited {waited:.1f} of {limit:.1f} s "

@@ -36,6 +36,7 @@ async def play(w: World, seed: int, episodes: list[str]) -> None:
             kind, seconds = dice.choice(faults.WEATHER[name]), dice.uniform(1, 4)
             w.weather = lambda: kind(w, Random(f"{seed} {n} array"), seconds)
         w.tell(f"== {name}, victim {victim.name}")
+        w.hit([victim])
         await faults.EPISODES[name](w, victim, dice)
         await w.heal()
         await w.calm()

@@ -20,6 +20,7 @@ Weather = Callable[[World, Random, float], Coroutine[Any, Any, None]]
 
 async def lasts(w: World, text: str, seconds: float, *rules: str) -> None:
     w.tell(f"for {seconds:.1f} s: {text}")
+    w.hit(w.hosts)
     w.array.say(*(f"rule name=weather {rule}" for rule in rules))
     await asyncio.sleep(seconds)
     w.array.say("forget weather")
@@ -138,6 +139,7 @@ async def hung_port(w: World, dice: Random, seconds: float) -> None:
 async def controller_failover(w: World, dice: Random, seconds: float) -> None:
     took, state = dice.uniform(0.5, 3), dice.choice([2, 3])
     w.tell(f"ALUA transition of {took:.1f} s, then port 1 in state {state} for {seconds:.1f} s")
+    w.hit(w.hosts)
     w.array.say("port 1 f", "port 2 f")
     if dice.random() < 0.5:
         await w.drop_sessions(None, ("san1",))

@@ -8,7 +8,7 @@ import signal
 import time
 from typing import Any, Callable, Coroutine
 
-from judge import CONTROL, Allowance, Grace, Record
+from judge import CONTROL, Allowance, Fault, Grace, Record
 from lab import DIR, KERNEL, LUN, RESTART_S, Array, Host, shell, until
 from vm import BLOCKS, STRIDE, VM, Block
 
@@ -44,7 +44,7 @@ class World:
         self.area = area
         self.undo: list[Callable[[], Any]] = []
         self.background: list[asyncio.Task[None]] = []
-        self.open_graces: list[Grace] = []
+        self.open_faults: list[Fault] = []
         self.redirected: set[Host] = set()
         self.commands: list[str] = []  # the array's log
         self.weather: Callable[[], Coroutine[Any, Any, None]] | None = None
@@ -64,11 +64,17 @@ class World:
     def allow(self, allowance: Allowance, hosts: list[Host], seconds: float = 0,
               whole: bool = False, flush_errors: int = 0) -> Grace:
         """From now until the cluster is calm again, unless the caller sets an end."""
-        grace = Grace(allowance, [h.name for h in hosts], self.now(), seconds=seconds,
-                      whole=whole, flush_errors=flush_errors)
+        grace = Grace([h.name for h in hosts], self.now(), allowance=allowance,
+                      seconds=seconds, whole=whole, flush_errors=flush_errors)
         self.record.graces.append(grace)
-        self.open_graces.append(grace)
+        self.open_faults.append(grace)
         return grace
+
+    def hit(self, hosts: list[Host]) -> None:
+        """These hosts are no bystanders until the cluster is calm again."""
+        fault = Fault([h.name for h in hosts], self.now())
+        self.record.faults.append(fault)
+        self.open_faults.append(fault)
 
     async def expect(self, what: str, condition: Callable[[], Any], step: float = 0.02) -> None:
         if not await until(condition, PATIENCE_S, step):
@@ -129,9 +135,9 @@ class World:
         flushed = asyncio.gather(*(vm.flush() for vm in self.vms))
         await self.expect("the VMs' flushes complete", flushed.done)
         self.resume(self.vms + [self.control])
-        for grace in self.open_graces:
-            grace.end = min(grace.end, self.now())
-        self.open_graces.clear()
+        for fault in self.open_faults:
+            fault.end = min(fault.end, self.now())
+        self.open_faults.clear()
 
     def saw_redirected(self, host: Host) -> None:
         self.counts["failovers"] += host not in self.redirected
@@ -202,6 +208,7 @@ class World:
     async def drop_sessions(self, host: Host | None, cables: tuple[str, ...] = PATHS) -> None:
         name = host.name if host else "all"
         self.tell(f"the array resets the connections of {name} on {' and '.join(cables)}")
+        self.hit([host] if host else self.hosts)
         await shell("drop_sessions", name, *cables)
 
     async def order(self, host: Host, *words: str) -> int:
