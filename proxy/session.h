@@ -66,6 +66,12 @@ struct session_client {
     struct session_client *next;
 };
 
+/* The requests of a session at the LUN, from all its connections. */
+struct session_load {
+    _Atomic unsigned running;
+    _Atomic uint64_t answered_ms; /* when one last came back */
+};
+
 struct session {
     struct session_client *of; /* NULL: a plain client */
     const char *host;          /* of the certificate */
@@ -73,6 +79,7 @@ struct session {
     uint64_t since_ms;
     struct lun_tally *tally;     /* its writes, trims and zeroes under way */
     struct flush_client flushes; /* of a plain client: what it has heard of */
+    struct session_load load;
     struct session_member *members;
     unsigned pins; /* waiters that hold on to tally */
     struct session *next;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 
 #include "common/clock.h"
@@ -105,16 +106,20 @@ idle(const struct transmit *t)
     return t->busy == 0 && !t->blocked;
 }
 
-/* When an idle connection is to be closed. */
+/* When an idle connection is to be closed.  A client that loses one resets the
+ * session's others, so it must first have got all of their answers. */
 static uint64_t
 leave_ms(const struct transmit *t)
 {
+    const struct session_load *load = t->opt->load;
     uint64_t grace = t->received_ms + DRAIN_GRACE_MS;
     uint64_t most = t->drain_ms + DRAIN_MAX_MS;
 
     if (!t->drain_ms)
         return CLOCK_NEVER;
-    return grace < most ? grace : most;
+    if (load->running > 0)
+        return clock_ms() + DRAIN_GRACE_MS;
+    return MAX(MIN(grace, most), load->answered_ms + DRAIN_GRACE_MS);
 }
 
 static void
@@ -245,6 +250,7 @@ fini(struct transmit *t)
         transmit_job_discharge(t, &t->jobs[i]);
     }
     flushes_leave(lun_flushes(t->opt->lun), t->opt->client);
+    t->opt->load->running -= t->running;
     lun_queue_destroy(t->queue);
     free(t->jobs);
     atomic_store(&t->opt->member->inflight, 0);

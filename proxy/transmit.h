@@ -25,6 +25,7 @@ struct transmit_options {
     bool durable;          /* every write gets LUN_FUA */
     uint64_t registration_no;
     struct lun_tally *tally;
+    struct session_load *load;
     struct flush_client *client;   /* the session, whose other connections flush
                                       for us as well */
     struct session_member *member; /* whose counters are kept */

@@ -255,6 +255,7 @@ struct bench {
     int wake_fd;
     _Atomic int order;
     struct session_member member;
+    struct session_load load;
     struct flush_client client;
     _Atomic uint64_t host_held;
     uint64_t held_by_others; /* of host_held, on other connections */
@@ -313,6 +314,7 @@ setup(void **state)
                    .flags = NBD_FLAG_HAS_FLAGS | NBD_FLAG_SEND_TRIM |
                             NBD_FLAG_SEND_WRITE_ZEROES},
         .registration_no = 3,
+        .load = &b->load,
         .client = &b->client,
         .member = &b->member,
         .max_requests = REQUESTS,
