@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "common/clock.h"
 #include "common/rules.h"
 #include "lun/course.h"
 #include "lun/flushes.h"
@@ -17,6 +18,7 @@ struct parting {
     struct session *session;
     int peer;
     struct flushes *flushes;
+    uint64_t until_ms;
     atomic_bool ended;
     bool failed;   /* set before ended */
     bool repeated; /* this is the second flush */
@@ -59,8 +61,11 @@ parting_begin(struct parting **list, struct session *s, int peer,
         session_close(s);
         return;
     }
-    *p = (struct parting){
-        .session = s, .peer = peer, .flushes = f, .next = *list};
+    *p = (struct parting){.session = s,
+                          .peer = peer,
+                          .flushes = f,
+                          .until_ms = clock_ms() + FLUSHES_END_MS,
+                          .next = *list};
     *list = p;
     flush(p);
 }
@@ -70,16 +75,19 @@ parting_tend(struct parting **list)
 {
     while (*list) {
         struct parting *p = *list;
+        bool ended = p->ended;
         char why[256];
 
         /* The proxy keeps an error until the client flushes again, which shows
          * that the error has arrived.  Our next session would get it too. */
-        if (p->ended && p->failed && !p->repeated) {
+        if (ended && p->failed && !p->repeated) {
             p->repeated = true;
             flush(p);
+            continue;
         }
-        if (!p->ended) {
-            if (session_broken(p->session, why, sizeof why))
+        if (!ended) {
+            if (clock_ms() >= p->until_ms ||
+                session_broken(p->session, why, sizeof why))
                 session_break(p->session);
             list = &p->next;
             continue;

@@ -22,7 +22,8 @@ void parting_begin(struct parting **list, struct session *s, int peer,
                    struct flushes *f);
 
 /* parting_tend - close the sessions whose flush has ended, and break those
- * whose peer has stopped responding.  Does not wait. */
+ * whose peer has stopped responding or has taken FLUSHES_END_MS.  Does not
+ * wait. */
 void parting_tend(struct parting **list);
 
 /* parting_peers - one bit for each peer with such a session.  Only its standby

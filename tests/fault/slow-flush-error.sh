@@ -4,7 +4,7 @@
 # good order.  It reports the loss only once.
 #
 # Goal: the VM still gets the error.  A redirected write does not depend on
-# any flush.
+# any flush.  A slow write in a drain gets nobody fenced.
 # Timeline: the array takes 1.5 s or 3 s for that flush.
 
 # shellcheck source=tests/lib/lab.sh
@@ -40,6 +40,10 @@ while True:
     is "a flush fails during $1" "$(<"$LAB_DIR/said")" EIO
 }
 
+preempts() {
+    array log | awk '$5 ~ /^5f05/' | wc -l
+}
+
 restart_plugin() {
     lab_signal plugin-a-vm TERM
     wait "${LAB_PID[plugin-a-vm]}"
@@ -66,5 +70,29 @@ is "the failback's own flush fails, and so does the VM's next one" \
 during_flush "a restart of the plugin" restart_plugin
 check "b stands by" within 10000 peer_serves a b
 check "a is redirected" go redirect "redirected b"
+nap 2000 # the session opens its second connection
+fences=$(preempts)
+array rule name=write op=write count=1 hold=before for=900 >/dev/null
+vm "$(writes 9 9)" >"$LAB_DIR/said" &
+pid=$!
+within 15000 array_holds write 1
+post proxy-b /drain >/dev/null
+wait "$pid"
+check "a leaves a peer that drains" within 10000 route_is a local
+is "its slow write gets nobody fenced" "$(<"$LAB_DIR/said") $(preempts)" "ok $fences"
+
+post proxy-b /undrain >/dev/null
+check "b stands by again" within 10000 peer_serves a b
+check "a is redirected again" go redirect "redirected b"
+array rule name=hung 'initiator=*:b' op=flush hold=before >/dev/null
+check "a fails back while its last flush hangs" go return local
+is "the VM's flush does not wait for it for ever" \
+    "$(vm 'signal.alarm(45); h.flush()')" ok
+array forget hung >/dev/null
+array release >/dev/null
+
+check "b stands by once more" within 60000 peer_serves a b
+check "a is redirected once more" go redirect "redirected b"
+nap 2000
 during_flush "the stop of the proxy" lab_signal proxy-b TERM
 lab_end
