@@ -121,6 +121,7 @@ retry(struct link *k)
     tell(k, was_up ? "lost: " : "");
     pthread_mutex_lock(&k->lock);
     k->status.silent = k->kind == LINK_FAIL_UNREACHABLE;
+    k->status.port_closed = k->socket_error == ECONNREFUSED;
     k->status.would_serve = false;
     k->status.refusal[0] = '\0';
     k->status.info_ms = 0;

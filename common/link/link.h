@@ -70,6 +70,7 @@ struct link_status {
     char error[256];       /* why it is CONNECTING again or DEAD, or was before
                               it was PARKED and has not answered yet; or "" */
     bool silent;           /* nobody answered, nor has an INFO been since */
+    bool port_closed;      /* if silent: its host refused the connection */
     bool would_serve;      /* the last INFO was answered without an error, and
                               no GO has been refused since */
     char refusal[256];     /* why not: see export_refusal_parse */

@@ -128,10 +128,10 @@ fail_nbd(struct link *k)
             why, k->opt.address);
         return fail_as(k, LINK_FAIL_CERTIFICATE, text);
     }
-    return fail_as(k,
-                   is_unreachable(nbd_get_errno()) ? LINK_FAIL_UNREACHABLE
-                                                   : LINK_FAIL_REFUSED,
-                   why);
+    if (!is_unreachable(nbd_get_errno()))
+        return fail_as(k, LINK_FAIL_REFUSED, why);
+    k->socket_error = nbd_get_errno();
+    return fail_as(k, LINK_FAIL_UNREACHABLE, why);
 }
 
 static int

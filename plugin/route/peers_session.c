@@ -351,7 +351,8 @@ is_silent(struct session *s, struct link *k)
         if (!other || strcmp(link_address(other), link_address(k)) != 0)
             continue;
         link_get_status(other, &st);
-        silent += st.silent;
+        /* A proxy that stops closes its port, and finishes its sessions. */
+        silent += st.silent && !st.port_closed;
         all++;
     }
     return all > 0 && silent == all;

@@ -329,6 +329,7 @@ test_link_refused_until_the_server_appears(void **state)
     eventually(strstr(status_of(f->link).error, "Connection refused"));
     assert_int_equal(state_of(f->link), LINK_CONNECTING);
     assert_true(f->failures.of[LINK_FAIL_UNREACHABLE] > 0);
+    assert_true(status_of(f->link).port_closed);
     assert_int_equal(f->failures.of[LINK_FAIL_REFUSED], 0);
     peer_start(f->peer);
     /* it was refused until an answer shows that all is well */

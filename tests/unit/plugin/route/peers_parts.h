@@ -49,6 +49,7 @@ static struct {
     enum link_failure fails_as;       /* each link, once, when it is created */
     const char *waits_at;             /* links to this address: for long */
     const char *silent_at;            /* nobody answers there */
+    bool port_closed;                 /* but its host refuses */
     const char *refuses_at, *refusal; /* the newest answer, at this address */
 } t;
 
@@ -143,6 +144,7 @@ __wrap_link_get_status(struct link *k, struct link_status *st)
 {
     *st = t.says[host_of(k)];
     st->silent = t.silent_at && strcmp(k->address, t.silent_at) == 0;
+    st->port_closed = t.port_closed;
     if (t.refuses_at && strcmp(k->address, t.refuses_at) == 0) {
         st->would_serve = false;
         st->info_ms += 500;

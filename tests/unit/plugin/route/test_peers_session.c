@@ -263,6 +263,9 @@ test_peers_session_is_broken_by_one_silent_network(void **state)
     t.silent_at = two[0]; /* where nothing is waited for */
     assert_false(session_broken(s, why, sizeof why));
     t.silent_at = two[1];
+    t.port_closed = true; /* as when its proxy stops */
+    assert_false(session_broken(s, why, sizeof why));
+    t.port_closed = false;
     assert_true(session_broken(s, why, sizeof why));
     assert_string_equal(why,
                         "connection to b lost: no response from its address");
