@@ -19,19 +19,23 @@
 
 /* ---- waiting ------------------------------------------------------------- */
 
-void
-ctl_hold_signals(sigset_t *ends)
+const sigset_t *
+ctl_hold_signals(void)
 {
-    sigemptyset(ends);
-    sigaddset(ends, SIGINT);
-    sigaddset(ends, SIGTERM);
-    sigaddset(ends, SIGHUP);
-    sigprocmask(SIG_BLOCK, ends, NULL);
+    static sigset_t ends;
+
+    sigemptyset(&ends);
+    sigaddset(&ends, SIGINT);
+    sigaddset(&ends, SIGTERM);
+    sigaddset(&ends, SIGHUP);
+    sigprocmask(SIG_BLOCK, &ends, NULL);
+    return &ends;
 }
 
 bool
-ctl_pause(const sigset_t *ends, unsigned seconds)
+ctl_pause(unsigned seconds)
 {
+    const sigset_t *ends = ctl_hold_signals();
     uint64_t end_ms = clock_ms() + 1000 * (uint64_t)seconds, now_ms;
 
     while ((now_ms = clock_ms()) < end_ms) {
@@ -45,18 +49,10 @@ ctl_pause(const sigset_t *ends, unsigned seconds)
 
 /* ---- asking -------------------------------------------------------------- */
 
-const char *
-ctl_base_name(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-
-    return slash ? slash + 1 : path;
-}
-
 static bool
 is_proxy_socket(const char *path)
 {
-    return strcmp(ctl_base_name(path), "proxy.sock") == 0;
+    return strcmp(basename(path), "proxy.sock") == 0;
 }
 
 /* Of a process that does not say only the file's name is known, and both
@@ -65,7 +61,7 @@ is_proxy_socket(const char *path)
 static bool
 may_serve(const struct ctl *c, const struct ctl_call *call)
 {
-    const char *name = ctl_base_name(call->socket_path);
+    const char *name = basename(call->socket_path);
     const char *by_name = c->config ? judge_lun_by_name(c->config, name) : NULL;
     char prefix[256], suffix[256];
 
@@ -81,15 +77,6 @@ may_serve(const struct ctl *c, const struct ctl_call *call)
            (!c->client ||
             (strlen(name) > strlen(suffix) &&
              strcmp(name + strlen(name) - strlen(suffix), suffix) == 0));
-}
-
-void
-ctl_drop(struct ctl *c, size_t i)
-{
-    ctl_call_fini(&c->calls[i]);
-    memmove(&c->calls[i], &c->calls[i + 1],
-            (c->n - i - 1) * sizeof c->calls[0]);
-    c->n--;
 }
 
 void
@@ -109,28 +96,25 @@ ctl_forget(struct ctl *c)
 int
 ctl_gather(struct ctl *c, bool plugins, bool proxies)
 {
-    int n = ctl_find(c->rundir, &c->sockets), err;
+    size_t asked = 0;
+    int n, err;
 
+    ctl_forget(c);
+    n = ctl_find(c->rundir, &c->sockets);
     if (n < 0) {
         fprintf(stderr, "detourctl: %s: %s\n", c->rundir, strerror(-n));
         return n;
     }
-    c->calls = calloc((size_t)n + 1, sizeof *c->calls);
-    if (!c->calls)
-        return -ENOMEM;
-    for (int i = 0; i < n; i++) {
-        if (!(is_proxy_socket(c->sockets[i]) ? proxies : plugins))
-            continue;
-        c->calls[c->n++] = (struct ctl_call){
-            .socket_path = c->sockets[i],
-            .method = "GET",
-            .path = "/status",
-        };
-    }
-    err = ctl_ask(c->calls, c->n);
-    for (size_t i = c->n; err == 0 && i-- > 0;)
-        if (!may_serve(c, &c->calls[i]))
-            ctl_drop(c, i);
+    c->calls = text_array((size_t)n, sizeof *c->calls);
+    for (int i = 0; i < n; i++)
+        if (is_proxy_socket(c->sockets[i]) ? proxies : plugins)
+            c->calls[asked++].socket_path = c->sockets[i];
+    err = ctl_ask(c->calls, asked);
+    for (size_t i = 0; i < asked; i++)
+        if (may_serve(c, &c->calls[i]))
+            c->calls[c->n++] = c->calls[i];
+        else
+            ctl_call_fini(&c->calls[i]);
     return err;
 }
 
@@ -141,28 +125,21 @@ ctl_gather(struct ctl *c, bool plugins, bool proxies)
 static int
 look_for_units(struct picture *p, const struct ctl *c, uint64_t now_ms)
 {
-    char(*names)[UNIT_NAME_MAX] = calloc(UNITS_MAX, sizeof *names);
-    struct picture all;
+    static char names[UNITS_MAX][UNIT_NAME_MAX];
+    struct picture all = {0};
     size_t n = 0;
-    int err = picture_init(&all, p->config, now_ms);
+    int err;
 
     while (c->sockets[n])
         n++;
+    err = picture_processes(&all, c->sockets, n, now_ms);
     if (err == 0)
-        err = picture_processes(&all, c->sockets, n, now_ms);
-    n = names ? units_enabled(c->sysroot ? c->sysroot : "", names) : 0;
-    if (err == 0)
-        err = names ? picture_units(&all, names, n,
-                                    now_ms - JUDGE_UNIT_MISSING_MS)
-                    : -ENOMEM;
-    if (err == 0) {
-        p->units = all.units;
-        p->nunits = all.nunits;
-        all.units = NULL;
-        all.nunits = 0;
-    }
+        err = picture_units(&all, names, units_enabled(c->sysroot, names),
+                            now_ms - JUDGE_UNIT_MISSING_MS);
+    p->units = all.units;
+    p->nunits = all.nunits;
+    all.units = NULL;
     picture_fini(&all);
-    free(names);
     return err;
 }
 
@@ -184,78 +161,38 @@ note_old_code(struct picture_source *s)
                     "its program was replaced or removed after it started");
 }
 
-static int
-paint(struct picture *p, const struct ctl *c, uint64_t now_ms)
-{
-    char **paths = calloc(c->n + 1, sizeof *paths);
-    int err = paths ? 0 : -ENOMEM;
-
-    for (size_t i = 0; err == 0 && i < c->n; i++)
-        paths[i] = (char *)c->calls[i].socket_path;
-    if (err == 0)
-        err = picture_processes(p, paths, c->n, now_ms);
-    free(paths);
-    for (size_t i = 0; err == 0 && i < c->n; i++) {
-        picture_heard(&p->processes[i],
-                      c->calls[i].status == 200 ? json_incref(c->calls[i].reply)
-                                                : NULL,
-                      c->calls[i].error, now_ms);
-        note_old_code(&p->processes[i]);
-    }
-    return err;
-}
-
-static json_t *
-diagnose(const struct picture *p, const char *lun, const struct moment *now)
-{
-    json_t *checks = judge(p, now);
-    json_t *grouped = checks ? causes(p, checks, lun, now) : NULL;
-    json_t *all = json_pack("{s:o, s:o, s:O}", "checks", checks, "causes",
-                            grouped, "devices", p->devices);
-
-    ctl_scrub(all);
-    return all;
-}
-
 json_t *
 ctl_diagnose(const struct ctl *c, const struct config *config)
 {
     const struct config unknown = {.rundir = c->rundir};
     const struct moment now = {clock_ms(), time(NULL)};
+    FREED char **paths = text_array(c->n, sizeof *paths);
+    json_t *checks, *all;
     struct picture p;
-    json_t *all = NULL;
-    int err = picture_init(&p, config ? config : &unknown, now.ms);
 
-    if (err == 0)
-        err = paint(&p, c, now.ms);
-    if (err == 0 && config)
-        err = look_for_units(&p, c, now.ms);
-    p.devices = device_record_list(c->rundir, c->sysroot ? c->sysroot : "");
-    if (err == 0)
-        all = diagnose(&p, c->lun, &now);
+    for (size_t i = 0; i < c->n; i++)
+        paths[i] = (char *)c->calls[i].socket_path;
+    if (picture_init(&p, config ? config : &unknown, now.ms) < 0 ||
+        picture_processes(&p, paths, c->n, now.ms) < 0 ||
+        (config && look_for_units(&p, c, now.ms) < 0))
+        text_need(NULL);
+    for (size_t i = 0; i < c->n; i++) {
+        picture_heard(&p.processes[i],
+                      c->calls[i].status == 200 ? json_incref(c->calls[i].reply)
+                                                : NULL,
+                      c->calls[i].error, now.ms);
+        note_old_code(&p.processes[i]);
+    }
+    p.devices = device_record_list(c->rundir, c->sysroot);
+    checks = judge(&p, &now);
+    all = json_pack("{s:o, s:o, s:O}", "checks", checks, "causes",
+                    causes(&p, checks, c->lun, &now), "devices", p.devices);
+    ctl_scrub(all);
     picture_fini(&p);
     return all;
 }
 
 /* ---- printing ------------------------------------------------------------ */
-
-static json_t *
-as_json(const struct ctl *c)
-{
-    json_t *all = json_array();
-
-    for (size_t i = 0; i < c->n; i++) {
-        const struct ctl_call *call = &c->calls[i];
-
-        json_array_append_new(
-            all, json_pack("{s:s, s:i, s:s*, s:O*}", "socket",
-                           call->socket_path, "status", (int)call->status,
-                           "error", call->error[0] ? call->error : NULL,
-                           "answer", call->reply));
-    }
-    return json_pack("{s:o, s:o}", "processes", all, "devices",
-                     device_record_list(c->rundir, ""));
-}
 
 int
 ctl_dump(FILE *f, json_t *o, size_t format)
@@ -270,7 +207,17 @@ ctl_dump(FILE *f, json_t *o, size_t format)
 int
 ctl_print_json(const struct ctl *c)
 {
-    return ctl_dump(stdout, as_json(c),
+    json_t *all = json_array();
+
+    for (const struct ctl_call *call = c->calls; call < c->calls + c->n; call++)
+        json_array_append_new(
+            all, json_pack("{s:s, s:i, s:s*, s:O*}", "socket",
+                           call->socket_path, "status", (int)call->status,
+                           "error", call->error[0] ? call->error : NULL,
+                           "answer", call->reply));
+    return ctl_dump(stdout,
+                    json_pack("{s:o, s:o}", "processes", all, "devices",
+                              device_record_list(c->rundir, "")),
                     JSON_INDENT(2) | JSON_REAL_PRECISION(12));
 }
 
@@ -282,38 +229,39 @@ ctl_print_failure(const struct ctl_call *call)
     /* a peer's words may be in it */
     strcpy(text, call->error);
     printable_make(text);
-    printf("%s: %s\n", ctl_base_name(call->socket_path), text);
+    printf("%s: %s\n", basename(call->socket_path), text);
 }
 
 /* ---- commands ------------------------------------------------------------ */
 
-/* Was the name mistyped? */
-static bool
-is_unknown_lun(const struct ctl *c)
+int
+ctl_fail(const struct ctl *c, const char *fmt, ...)
 {
-    FILE *errors = fopen("/dev/null", "we");
-    struct config *config =
-        c->lun && errors ? config_load_text(c->config_file, errors) : NULL;
-    bool unknown = config && !config_lun(config, c->lun);
+    va_list ap;
 
-    config_destroy(config);
-    if (errors)
-        fclose(errors);
-    return unknown;
+    fprintf(stderr, "detourctl: %s: ", c->command);
+    va_start(ap, fmt);
+    vfprintf(stderr, fmt, ap);
+    va_end(ap);
+    fputs("\n", stderr);
+    return CTL_CANNOT;
 }
 
 int
 ctl_none_found(const struct ctl *c, const char *what)
 {
+    struct config *config =
+        c->lun ? config_load_text(c->config_file, NULL) : NULL;
+
     if (c->json)
         ctl_print_json(c);
-    if (is_unknown_lun(c)) {
+    if (config && !config_lun(config, c->lun))
         fprintf(stderr, "detourctl: %s has no LUN %s\n", c->config_file,
                 c->lun);
-        return CTL_NOT_AS_WANTED;
-    }
-    fprintf(stderr, "detourctl: %s: no %s%s%s%s%s is running\n", c->rundir,
-            what, c->lun ? " for LUN " : "", c->lun ? c->lun : "",
-            c->client ? " with client " : "", c->client ? c->client : "");
+    else
+        fprintf(stderr, "detourctl: %s: no %s%s%s%s%s is running\n", c->rundir,
+                what, c->lun ? " for LUN " : "", c->lun ? c->lun : "",
+                c->client ? " with client " : "", c->client ? c->client : "");
+    config_destroy(config);
     return CTL_NOT_AS_WANTED;
 }

@@ -22,7 +22,7 @@ struct ctl {
     const char *config_file;
     bool config_named; /* by --config; else it may be missing */
     char *rundir;
-    const char *sysroot;   /* check's */
+    const char *sysroot;   /* stands for "/"; or "" */
     struct config *config; /* NULL: without one, as with --rundir */
     const char *client;    /* or NULL */
     bool json, follow;
@@ -44,18 +44,22 @@ struct ctl {
     size_t n;
 };
 
-/* ctl_hold_signals - what a person ends a command by now waits for
- * ctl_pause. */
-void ctl_hold_signals(sigset_t *ends);
+/* ctl_hold_signals - the signals that end a command now wait for ctl_pause.
+ * Returns their set. */
+const sigset_t *ctl_hold_signals(void);
 
 /* ctl_pause - false when one of those signals came before the time was over. */
-bool ctl_pause(const sigset_t *ends, unsigned seconds);
+bool ctl_pause(unsigned seconds);
+
+/* ctl_fail - print "detourctl: COMMAND: ..."; returns CTL_CANNOT. */
+int ctl_fail(const struct ctl *c, const char *fmt, ...)
+    __attribute__((format(printf, 2, 3)));
 
 /* ctl_gather - find the processes and ask each for its status; keep those that
  * have, or may have, to do with the LUN and client asked for.
  *
  * errors:  -errno, told
- * owns:    until ctl_forget, which must come before the next ctl_gather
+ * owns:    until ctl_forget or the next ctl_gather
  */
 int ctl_gather(struct ctl *c, bool plugins, bool proxies);
 void ctl_forget(struct ctl *c);
@@ -71,9 +75,6 @@ void ctl_forget(struct ctl *c);
  */
 json_t *ctl_diagnose(const struct ctl *c, const struct config *config);
 
-/* ctl_drop - forget one of those that were gathered. */
-void ctl_drop(struct ctl *c, size_t i);
-
 /* ctl_none_found - tell that there is nobody; returns CTL_NOT_AS_WANTED. */
 int ctl_none_found(const struct ctl *c, const char *what);
 
@@ -88,8 +89,5 @@ int ctl_print_json(const struct ctl *c);
 
 /* ctl_print_failure - why a process did not answer as it should. */
 void ctl_print_failure(const struct ctl_call *call);
-
-/* ctl_base_name - "proxy.sock" of a path. */
-const char *ctl_base_name(const char *path);
 
 #endif

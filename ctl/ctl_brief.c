@@ -7,6 +7,7 @@
 
 #include "ctl/ctl_colour.h"
 #include "ctl/ctl_print.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/names.h"
@@ -30,7 +31,7 @@ struct row {
     const json_t *worst; /* the plugin with the worst route, or NULL */
     const json_t *share; /* the proxy's part, or NULL */
     size_t plugins, as_bad, silent;
-    double ready, peers; /* of the plugin with the fewest ready peers */
+    size_t ready, peers; /* of the plugin with the fewest ready peers */
     bool measured;
     double requests, sum_us, iops;
     char cells[COLUMNS][CELL_MAX];
@@ -43,7 +44,7 @@ ctl_brief_sample(const struct ctl *c)
 
     for (size_t i = 0; i < c->n; i++)
         if (c->calls[i].status == 200)
-            json_object_set(sample, ctl_base_name(c->calls[i].socket_path),
+            json_object_set(sample, basename(c->calls[i].socket_path),
                             c->calls[i].reply);
     return sample;
 }
@@ -74,27 +75,9 @@ rank(const json_t *plugin)
 }
 
 static double
-count(const json_t *list, const char *state)
-{
-    const json_t *one;
-    double n = 0;
-    size_t i;
-
-    json_array_foreach(list, i, one)
-        n += field_is(one, "state", state);
-    return n;
-}
-
-static double
 total(const json_t *plugin, const char *key)
 {
-    const json_t *histogram;
-    double sum = 0;
-    size_t i;
-
-    json_array_foreach(json_object_get(plugin, "latency"), i, histogram)
-        sum += field_number(histogram, key, 0);
-    return sum;
+    return field_sum(json_object_get(plugin, "latency"), key);
 }
 
 static void
@@ -116,10 +99,11 @@ static void
 add_plugin(struct row *r, const json_t *plugin, const json_t *before)
 {
     const json_t *peers = json_object_get(plugin, "peers");
+    size_t ready = field_count(peers, "state", "ready");
 
-    if (!r->worst || count(peers, "ready") < r->ready) {
-        r->ready = count(peers, "ready");
-        r->peers = (double)json_array_size(peers);
+    if (!r->worst || ready < r->ready) {
+        r->ready = ready;
+        r->peers = json_array_size(peers);
     }
     if (!r->worst || rank(plugin) > rank(r->worst)) {
         r->worst = plugin;
@@ -140,9 +124,9 @@ collect(struct row *r, const struct ctl *c, const json_t *silent,
         if (field_is(a, "process", "proxy"))
             r->share = field_find(json_object_get(a, "luns"), "lun", r->lun);
         else if (field_is(a, "lun", r->lun))
-            add_plugin(r, a,
-                       json_object_get(before,
-                                       ctl_base_name(c->calls[i].socket_path)));
+            add_plugin(
+                r, a,
+                json_object_get(before, basename(c->calls[i].socket_path)));
     }
     r->silent = (size_t)field_number(silent, r->lun, 0);
 }
@@ -198,12 +182,13 @@ fill_cells(struct row *r)
     field_print(r->cells[LUN], CELL_MAX, "%s", r->lun);
     fill_route(r);
     if (json_array_size(paths) > 0)
-        field_print(r->cells[PATHS], CELL_MAX, "%s %.0f/%zu", state,
-                    count(paths, "good"), json_array_size(paths));
+        field_print(r->cells[PATHS], CELL_MAX, "%s %zu/%zu", state,
+                    field_count(paths, "state", "good"),
+                    json_array_size(paths));
     else
         field_print(r->cells[PATHS], CELL_MAX, "%s", state);
     if (r->worst)
-        field_print(r->cells[PEERS], CELL_MAX, "%.0f/%.0f", r->ready, r->peers);
+        field_print(r->cells[PEERS], CELL_MAX, "%zu/%zu", r->ready, r->peers);
     field_print(r->cells[PROTECTION], CELL_MAX, "%s", protection(lun));
     if (r->requests > 0)
         field_print(r->cells[LATENCY], CELL_MAX, "%.2f ms",
@@ -220,7 +205,7 @@ print_cell(FILE *f, enum column column, const char *cell, int width)
 {
     const char *text = *cell ? cell : "-";
     int len = (int)strcspn(text, " ");
-    char word[CELL_MAX], coloured[CELL_MAX + 16];
+    char word[CELL_MAX];
 
     snprintf(word, sizeof word, "%.*s", len, text);
     if (column == LUN)
@@ -228,8 +213,7 @@ print_cell(FILE *f, enum column column, const char *cell, int width)
     else if (column >= LATENCY)
         fprintf(f, "  %*s", width, text);
     else
-        fprintf(f, "  %s%-*s", ctl_colour(word, coloured, sizeof coloured),
-                width - len, text + len);
+        fprintf(f, "  %s%-*s", ctl_colour(word), width - len, text + len);
 }
 
 static void
@@ -269,7 +253,6 @@ print_summary(FILE *f, const struct ctl *c, const json_t *causes,
 {
     const char *status = field_text(json_array_get(causes, 0), "status");
     size_t routes[PHASES] = {0}, unused = 0, offered = 0;
-    char coloured[32];
 
     for (size_t i = 0; i < n; i++) {
         if (rows[i].silent || rows[i].worst)
@@ -279,8 +262,7 @@ print_summary(FILE *f, const struct ctl *c, const json_t *causes,
         offered += field_is(rows[i].share, "state", "serving");
     }
     fprintf(f, "%s: %s. %zu LUN%s", host_name(c),
-            ctl_colour(*status ? status : "pass", coloured, sizeof coloured), n,
-            n == 1 ? "" : "s");
+            ctl_colour(*status ? status : "pass"), n, n == 1 ? "" : "s");
     for (size_t k = PHASES; k-- > 0;)
         if (routes[k] > 0)
             fprintf(f, ", %zu %s", routes[k], phases[k]);
@@ -298,59 +280,41 @@ print_summary(FILE *f, const struct ctl *c, const json_t *causes,
     fputs(".\n", f);
 }
 
-static int
-add_name(json_t *names, const struct ctl *c, const char *lun)
-{
-    return *lun && (!c->lun || strcmp(lun, c->lun) == 0) ? names_add(names, lun)
-                                                         : 0;
-}
-
 /* Every LUN that a check is about; silent counts its unresponsive plugins. */
-static int
+static void
 list_luns(const struct ctl *c, const json_t *checks, json_t *names,
           json_t *silent)
 {
-    const json_t *check;
-    int err = 0;
-    size_t i;
-
-    json_array_foreach(checks, i, check) {
+    JSON_EACH(check, checks) {
         const char *lun = field_text(check, "lun");
 
-        if (field_is(check, "aspect", "process") ||
-            field_is(check, "aspect", "proxy"))
-            err |= add_name(names, c, lun);
+        if (*lun && (!c->lun || strcmp(lun, c->lun) == 0) &&
+            (field_is(check, "aspect", "process") ||
+             field_is(check, "aspect", "proxy")))
+            names_add(names, lun);
         if (field_is(check, "value", "silent"))
-            err |= json_object_set_new(
-                silent, lun, json_real(field_number(silent, lun, 0) + 1));
+            json_object_set_new(silent, lun,
+                                json_real(field_number(silent, lun, 0) + 1));
     }
-    return err;
 }
 
-int
+void
 ctl_brief_print(FILE *f, const struct ctl *c, const json_t *diagnosis,
                 const json_t *before)
 {
     const json_t *causes = json_object_get(diagnosis, "causes");
-    json_t *names = json_array(), *silent = json_object();
-    int err = list_luns(c, json_object_get(diagnosis, "checks"), names, silent);
-    size_t n = json_array_size(names);
-    struct row *rows = err == 0 ? calloc(n + 1, sizeof *rows) : NULL;
+    json_auto_t *names = json_array(), *silent = json_object();
+    FREED struct row *rows = NULL;
 
-    for (size_t i = 0; rows && i < n; i++) {
-        rows[i].lun = json_string_value(json_array_get(names, i));
-        collect(&rows[i], c, silent, before);
-        fill_cells(&rows[i]);
+    list_luns(c, json_object_get(diagnosis, "checks"), names, silent);
+    rows = text_array(json_array_size(names), sizeof *rows);
+    TEXT_EACH(lun, names) {
+        rows[lun_i].lun = lun;
+        collect(&rows[lun_i], c, silent, before);
+        fill_cells(&rows[lun_i]);
     }
-    if (rows) {
-        print_summary(f, c, causes, rows, n);
-        ctl_print_causes(f, causes);
-        fputc('\n', f);
-        print_table(f, rows, n);
-    }
-    err = rows ? 0 : -ENOMEM;
-    free(rows);
-    json_decref(names);
-    json_decref(silent);
-    return err;
+    print_summary(f, c, causes, rows, json_array_size(names));
+    ctl_print_causes(f, causes);
+    fputc('\n', f);
+    print_table(f, rows, json_array_size(names));
 }

@@ -11,7 +11,7 @@
 /* ctl_brief_sample - the gathered answers by socket name, to be passed to a
  * later ctl_brief_print as before.
  *
- * owns:    a new reference; NULL without memory, which is no sample
+ * owns:    a new reference
  */
 json_t *ctl_brief_sample(const struct ctl *c);
 
@@ -19,10 +19,8 @@ json_t *ctl_brief_sample(const struct ctl *c);
  *
  * Latency and IOPS cover the time since the sample before, and are "-" for a
  * plugin that is not in it.
- *
- * errors:  -ENOMEM
  */
-int ctl_brief_print(FILE *f, const struct ctl *c, const json_t *diagnosis,
-                    const json_t *before);
+void ctl_brief_print(FILE *f, const struct ctl *c, const json_t *diagnosis,
+                     const json_t *before);
 
 #endif

@@ -7,7 +7,6 @@
 #include "ctl/ctl_colour.h"
 #include "ctl/ctl_print.h"
 #include "common/control/ctl_client.h"
-#include "common/control/origin.h"
 #include "health/daemon/overview.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
@@ -19,47 +18,32 @@
 
 /* ---- asking -------------------------------------------------------------- */
 
-static json_t *
-ask_at(const struct config *c, const char *host, const char *address,
-       const char *path, FILE *errors)
-{
-    char origin[CTL_ORIGIN_MAX];
-    struct ctl_call call = {
-        .origin = origin,
-        .config = c,
-        .method = "GET",
-        .path = path,
-        .timeout_ms = CLUSTER_TIMEOUT_MS,
-        .max_bytes = CTL_LARGE_REPLY_MAX,
-    };
-    json_t *answer;
-
-    ctl_origin(c, address, origin, sizeof origin);
-    if (ctl_ask(&call, 1) < 0)
-        return NULL;
-    answer = json_incref(call.reply);
-    ctl_call_fini(&call);
-    if (call.status == 200 && field_is(answer, "cluster", c->cluster_name))
-        return answer;
-    if (errors)
-        fprintf(errors, "detourctl: %s at %s: %s\n", host, origin,
-                call.status == 200 ? "answered for another cluster"
-                                   : call.error);
-    json_decref(answer);
-    return NULL;
-}
-
 json_t *
 ctl_cluster_ask_host(const struct config *c, const struct config_host *host,
                      const char *path, FILE *errors)
 {
-    const struct config_host *at =
-        host == c->self ? ctl_health_of(c, host) : host;
-    json_t *answer = NULL;
+    const struct config_host *at = ctl_health_of(c, host);
 
-    for (size_t i = 0; !answer && i < at->naddresses; i++)
-        answer = ask_at(c, host->name, at->addresses[i], path, errors);
-    return answer;
+    for (size_t i = 0; i < at->naddresses; i++) {
+        struct ctl_call call = {.address = at->addresses[i],
+                                .config = c,
+                                .path = path,
+                                .timeout_ms = CLUSTER_TIMEOUT_MS,
+                                .max_bytes = CTL_LARGE_REPLY_MAX};
+
+        if (ctl_ask(&call, 1) < 0)
+            continue;
+        if (call.status == 200 &&
+            field_is(call.reply, "cluster", c->cluster_name))
+            return call.reply;
+        if (errors)
+            fprintf(errors, "detourctl: %s at %s: %s\n", host->name,
+                    call.origin,
+                    call.status == 200 ? "answered for another cluster"
+                                       : call.error);
+        ctl_call_fini(&call);
+    }
+    return NULL;
 }
 
 json_t *
@@ -93,11 +77,9 @@ cell_state(const json_t *row, const char *host)
 static void
 print_padded(FILE *f, const char *word, int width)
 {
-    char coloured[WIDTH_MAX + 32];
     int pad = width - (int)strlen(word);
 
-    fprintf(f, "  %s%*s", ctl_colour(word, coloured, sizeof coloured),
-            pad > 0 ? pad : 0, "");
+    fprintf(f, "  %s%*s", ctl_colour(word), pad > 0 ? pad : 0, "");
 }
 
 static int
@@ -114,10 +96,8 @@ static int
 column_width(const json_t *rows, const char *host)
 {
     int width = wider(wider(0, "unknown"), host); /* or a status */
-    json_t *row;
-    size_t i;
 
-    json_array_foreach(rows, i, row)
+    JSON_EACH(row, rows)
         width = wider(width, cell_state(row, host));
     return width;
 }
@@ -126,24 +106,22 @@ static void
 print_matrix(FILE *f, const json_t *hosts, const json_t *rows)
 {
     int first = wider(0, "status");
-    json_t *row, *host;
-    size_t i, j;
 
-    json_array_foreach(rows, i, row)
+    JSON_EACH(row, rows)
         first = wider(first, field_text(row, "lun"));
     fprintf(f, "%*s", first, "");
-    json_array_foreach(hosts, j, host) {
+    JSON_EACH(host, hosts) {
         const char *name = field_text(host, "host");
 
         fprintf(f, "  %-*s", column_width(rows, name), name);
     }
     fprintf(f, "\n%-*s", first, "status");
-    json_array_foreach(hosts, j, host)
+    JSON_EACH(host, hosts)
         print_padded(f, field_text(host, "status"),
                      column_width(rows, field_text(host, "host")));
-    json_array_foreach(rows, i, row) {
+    JSON_EACH(row, rows) {
         fprintf(f, "\n%-*s", first, field_text(row, "lun"));
-        json_array_foreach(hosts, j, host) {
+        JSON_EACH(host, hosts) {
             const char *name = field_text(host, "host");
 
             print_padded(f, cell_state(row, name), column_width(rows, name));
@@ -156,25 +134,20 @@ print_matrix(FILE *f, const json_t *hosts, const json_t *rows)
 static void
 print_causes(FILE *f, const json_t *cluster)
 {
-    json_t *groups = overview_causes(cluster), *group;
+    json_auto_t *groups = overview_causes(cluster);
     char names[NAMES_TEXT_MAX];
-    size_t i;
 
-    json_array_foreach(groups, i, group) {
+    JSON_EACH(group, groups) {
         const json_t *cause = json_object_get(group, "cause");
-        char coloured[WIDTH_MAX + 32];
 
         if (field_is(cause, "status", "unknown"))
             continue;
-        fprintf(
-            f, "%s: %s: %s\n",
-            ctl_colour(field_text(cause, "status"), coloured, sizeof coloured),
-            names_print(json_object_get(group, "hosts"), names),
-            field_text(cause, "text"));
+        fprintf(f, "%s: %s: %s\n", ctl_colour(field_text(cause, "status")),
+                names_print(json_object_get(group, "hosts"), names),
+                field_text(cause, "text"));
         if (*field_text(cause, "advice"))
             fprintf(f, "    %s\n", field_text(cause, "advice"));
     }
-    json_decref(groups);
 }
 
 /* A release up to 0.2.0 reports no causes, and no host reports one for a LUN
@@ -182,7 +155,7 @@ print_causes(FILE *f, const json_t *cluster)
 static bool
 is_explained(const json_t *host, const json_t *cell)
 {
-    return !json_is_true(json_object_get(host, "answers")) ||
+    return !field_true(host, "answers") ||
            (field_has(json_object_get(host, "answer"), "causes") &&
             !field_is(cell, "state", "unknown"));
 }
@@ -191,10 +164,9 @@ static void
 print_trouble(FILE *f, const json_t *hosts, const json_t *rows, bool brief)
 {
     const char *host;
-    json_t *row, *cell;
-    size_t i;
+    json_t *cell;
 
-    json_array_foreach(rows, i, row) {
+    JSON_EACH(row, rows) {
         json_object_foreach(json_object_get(row, "hosts"), host, cell) {
             const char *peer = field_text(cell, "peer");
 
@@ -213,20 +185,18 @@ ctl_cluster_print(FILE *f, json_t *cluster, bool brief)
 {
     const json_t *hosts = json_object_get(cluster, "hosts");
     const json_t *rows = json_object_get(cluster, "luns");
-    json_t *host;
-    size_t i;
 
     ctl_scrub(cluster);
     fprintf(f, "cluster %s, reported by %s at %s\n",
             field_text(cluster, "cluster"), field_text(cluster, "host"),
             field_text(cluster, "time"));
     print_matrix(f, hosts, rows);
-    json_array_foreach(hosts, i, host)
-        if (!json_is_true(json_object_get(host, "answers")))
+    JSON_EACH(host, hosts)
+        if (!field_true(host, "answers"))
             fprintf(f, "host %s: %s\n", field_text(host, "host"),
                     field_has(host, "error") ? field_text(host, "error")
                                              : "no recent response");
-    json_array_foreach(hosts, i, host) {
+    JSON_EACH(host, hosts) {
         char names[NAMES_TEXT_MAX];
 
         if (*overview_carried(cluster, host, names))
@@ -241,11 +211,7 @@ bool
 ctl_cluster_as_wanted(const json_t *cluster)
 {
     const json_t *hosts = json_object_get(cluster, "hosts");
-    json_t *host;
-    size_t i;
+    size_t n = json_array_size(hosts);
 
-    json_array_foreach(hosts, i, host)
-        if (!field_is(host, "status", "pass"))
-            return false;
-    return json_array_size(hosts) > 0;
+    return n > 0 && field_count(hosts, "status", "pass") == n;
 }

@@ -9,29 +9,20 @@
 
 static bool wanted;
 
-enum colour {
-    PLAIN,
-    GREEN,
-    YELLOW,
-    RED
-};
-
 static const struct {
-    const char *word;
-    enum colour colour;
+    unsigned code;
+    const char *words[20]; /* NULL ends them */
 } meanings[] = {
-    {"good", GREEN},          {"local", GREEN},      {"pass", GREEN},
-    {"ready", GREEN},         {"registered", GREEN}, {"serving", GREEN},
-    {"open to peers", GREEN}, {"closing", YELLOW},   {"degraded", YELLOW},
-    {"drained", YELLOW},      {"draining", YELLOW},  {"note", YELLOW},
-    {"off", YELLOW},          {"opening", YELLOW},   {"redirected", YELLOW},
-    {"registering", YELLOW},  {"returning", YELLOW}, {"slow", YELLOW},
-    {"unregistered", YELLOW}, {"waiting", YELLOW},   {"warn", YELLOW},
-    {"warning", YELLOW},      {"fail", RED},         {"failed", RED},
-    {"fenced", RED},          {"lost", RED},         {"not ready", RED},
-    {"problem", RED},         {"queueing", RED},     {"silent", RED},
-    {"unknown", RED},         {"reserved", GREEN},   {"pending", YELLOW},
-    {"none", YELLOW},
+    {32 /* green */,
+     {"good", "local", "open to peers", "pass", "ready", "registered",
+      "reserved", "serving"}},
+    {33 /* yellow */,
+     {"closing", "degraded", "drained", "draining", "none", "note", "off",
+      "opening", "pending", "redirected", "registering", "returning", "slow",
+      "unregistered", "waiting", "warn", "warning"}},
+    {31 /* red */,
+     {"fail", "failed", "fenced", "lost", "not ready", "problem", "queueing",
+      "silent", "unknown"}},
 };
 
 void
@@ -43,23 +34,17 @@ ctl_colour_choose(FILE *f)
              strcmp(term, "dumb") != 0;
 }
 
-static enum colour
-meaning(const char *word)
-{
-    for (size_t i = 0; i < sizeof meanings / sizeof meanings[0]; i++)
-        if (strcmp(meanings[i].word, word) == 0)
-            return meanings[i].colour;
-    return PLAIN;
-}
-
 const char *
-ctl_colour(const char *word, char *to, size_t room)
+ctl_colour(const char *word)
 {
-    static const unsigned codes[] = {[GREEN] = 32, [YELLOW] = 33, [RED] = 31};
-    enum colour colour = wanted ? meaning(word) : PLAIN;
+    static char text[32];
 
-    if (colour == PLAIN)
-        return word;
-    snprintf(to, room, "\033[%um%s\033[0m", codes[colour], word);
-    return to;
+    for (size_t i = 0; wanted && i < sizeof meanings / sizeof *meanings; i++)
+        for (const char *const *w = meanings[i].words; *w; w++)
+            if (strcmp(*w, word) == 0) {
+                snprintf(text, sizeof text, "\033[%um%s\033[0m",
+                         meanings[i].code, word);
+                return text;
+            }
+    return word;
 }

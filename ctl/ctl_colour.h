@@ -17,8 +17,8 @@ void ctl_colour_choose(FILE *f);
  * nothing need be done; yellow, somebody should look; red, VMs wait or
  * nobody knows.  A word without such a meaning is as it was.
  *
- * returns: word, or to, which holds at most room bytes
+ * returns: text that lasts until the next call
  */
-const char *ctl_colour(const char *word, char *to, size_t room);
+const char *ctl_colour(const char *word);
 
 #endif

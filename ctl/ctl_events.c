@@ -1,101 +1,104 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* What changed, when and why, read from what processes say now. */
-#include "ctl/ctl_events.h"
-
-#include <stdbool.h>
-#include <stdlib.h>
-#include <string.h>
+/* detourctl events: what changed, when and why, from what processes say now.
+ *
+ * An event is {"time", "process", "lun", "what", "state", "reason"}, where lun
+ * may be null and what is "process", "route", "verdict", "serving" or
+ * "path NAME". */
 #include <time.h>
 
+#include "ctl/commands.h"
 #include "ctl/ctl_colour.h"
 #include "ctl/ctl_print.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
+#include "health/judge/picture.h"
+
+#define FOLLOW_INTERVAL_S 1
 
 /* Of one process. */
 struct source {
     const char *name;
-    double now_s;
-    json_t *to; /* NULL: no memory was left */
+    double now_s; /* since 1970 */
+    json_t *to;
 };
 
 static void
-add(struct source *s, const char *lun, const char *what, const char *state,
-    double since_s, const char *reason)
+add(const struct source *s, const char *lun, const char *what,
+    const char *state, double since_s, const char *reason)
 {
-    json_t *e;
-
-    if (!s->to || since_s < 0)
-        return;
-    e = json_pack("{s:f, s:s, s:s?, s:s, s:s, s:s}", "time", s->now_s - since_s,
-                  "process", s->name, "lun", lun, "what", what, "state",
-                  *state ? state : "-", "reason", reason);
-    if (json_array_append_new(s->to, e) < 0) {
-        json_decref(s->to);
-        s->to = NULL;
-    }
+    if (since_s >= 0)
+        json_array_append_new(
+            s->to,
+            text_need(json_pack("{s:f, s:s, s:s?, s:s, s:s, s:s}", "time",
+                                s->now_s - since_s, "process", s->name, "lun",
+                                lun, "what", what, "state",
+                                *state ? state : "-", "reason", reason)));
 }
 
 static void
-add_field(struct source *s, const char *lun, const char *what, const json_t *o,
-          const char *state, const char *reason)
+add_field(const struct source *s, const char *lun, const char *what,
+          const json_t *o, const char *state, const char *reason)
 {
     add(s, lun, what, field_text(o, state), field_number(o, "since_s", -1),
         field_text(o, reason));
 }
 
 static void
-add_lun(struct source *s, const char *lun, const json_t *st)
+add_lun(const struct source *s, const char *lun, const json_t *st)
 {
     char what[160];
-    json_t *p;
-    size_t i;
 
     add_field(s, lun, "verdict", json_object_get(st, "verdict"), "state",
               "reason");
-    json_array_foreach(json_object_get(st, "paths"), i, p) {
+    JSON_EACH(p, json_object_get(st, "paths")) {
         field_print(what, sizeof what, "path %s", field_text(p, "name"));
         add_field(s, lun, what, p, "state", "error");
     }
 }
 
-json_t *
-ctl_events_of(json_t *status, const char *name, const char *lun, double now_s)
+/* The last change of each thing that a process reports.  lun, if not NULL,
+ * leaves out a proxy's other LUNs. */
+static void
+add_process(const struct source *s, const json_t *status, const char *lun)
 {
-    struct source s = {.name = name, .now_s = now_s, .to = json_array()};
-    json_t *one;
-    size_t i;
-
-    ctl_scrub(status);
-    add(&s, NULL, "process", "started", field_number(status, "uptime_s", -1),
+    add(s, NULL, "process", "started", field_number(status, "uptime_s", -1),
         "");
     if (!field_is(status, "process", "proxy")) {
-        const char *mine = field_text(status, "lun");
-
-        add_field(&s, mine, "route", json_object_get(status, "route"), "phase",
+        lun = field_text(status, "lun");
+        add_field(s, lun, "route", json_object_get(status, "route"), "phase",
                   "reason");
-        add_lun(&s, mine, json_object_get(status, "lun_status"));
-        return s.to;
+        add_lun(s, lun, json_object_get(status, "lun_status"));
+        return;
     }
-    json_array_foreach(json_object_get(status, "luns"), i, one) {
+    JSON_EACH(one, json_object_get(status, "luns")) {
         const char *its = field_text(one, "lun");
 
         if (lun && strcmp(lun, its) != 0)
             continue;
-        add_field(&s, its, "serving", one, "state", "reason");
-        add_lun(&s, its, json_object_get(one, "lun_status"));
+        add_field(s, its, "serving", one, "state", "reason");
+        add_lun(s, its, json_object_get(one, "lun_status"));
     }
-    return s.to;
 }
 
-json_t *
-ctl_events_silent(const char *name, const char *error, double now_s)
+static json_t *
+events_now(const struct ctl *c)
 {
-    struct source s = {.name = name, .now_s = now_s, .to = json_array()};
+    json_t *all = json_array();
+    struct timespec now;
 
-    add(&s, NULL, "process", "silent", 0, error);
-    if (s.to)
-        ctl_scrub(s.to);
-    return s.to;
+    clock_gettime(CLOCK_REALTIME, &now);
+    for (size_t i = 0; i < c->n; i++) {
+        TEXT *name = text_need(picture_name(c->calls[i].socket_path));
+        const struct source s = {
+            name, (double)now.tv_sec + (double)now.tv_nsec / 1e9, all};
+
+        if (c->calls[i].status == 200)
+            add_process(&s, c->calls[i].reply, c->lun);
+        else
+            add(&s, NULL, "process", "silent", 0, c->calls[i].error);
+    }
+    ctl_scrub(all);
+    return all;
 }
 
 static int
@@ -107,84 +110,79 @@ by_time(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-json_t *
-ctl_events_sort(json_t *events)
-{
-    size_t n = json_array_size(events), i;
-    json_t **all = calloc(n + 1, sizeof *all), *sorted = json_array(), *e;
-
-    json_array_foreach(events, i, e)
-        if (all)
-            all[i] = e;
-    if (all && sorted)
-        qsort(all, n, sizeof *all, by_time);
-    for (i = 0; all && sorted && i < n; i++)
-        if (json_array_append(sorted, all[i]) < 0) {
-            json_decref(sorted);
-            sorted = NULL;
-        }
-    if (!all) {
-        json_decref(sorted);
-        sorted = NULL;
-    }
-    free(all);
-    json_decref(events);
-    return sorted;
-}
-
 /* Nothing is said of a process' start when it was silent for a moment only:
  * then its uptime is longer. */
 static bool
-is_news(json_t *seen, const json_t *e)
+is_news(json_t *seen, json_t *e)
 {
-    char key[512];
-    const json_t *old;
-    bool news;
+    TEXT *key = text_format("%s/%s/%s", field_text(e, "process"),
+                            field_text(e, "lun"), field_text(e, "what"));
+    const json_t *old = json_object_get(seen, key);
+    bool news = !field_is(old, "state", field_text(e, "state")) ||
+                !field_is(old, "reason", field_text(e, "reason"));
 
-    field_print(key, sizeof key, "%s/%s/%s", field_text(e, "process"),
-                field_text(e, "lun"), field_text(e, "what"));
-    old = json_object_get(seen, key);
-    news = !old || !field_is(old, "state", field_text(e, "state")) ||
-           !field_is(old, "reason", field_text(e, "reason"));
-    json_object_set(seen, key, (json_t *)e);
+    json_object_set(seen, key, e);
     return news;
 }
 
-json_t *
-ctl_events_new(json_t *events, json_t *seen)
+/* The events that differ from those in seen, the oldest first. */
+static json_t *
+find_news(const struct ctl *c, json_t *seen)
 {
-    json_t *news = json_array(), *e;
-    size_t i;
+    json_auto_t *events = events_now(c);
+    size_t n = json_array_size(events);
+    FREED json_t **sorted = text_array(n, sizeof(json_t *));
+    json_t *news = json_array();
 
-    json_array_foreach(events, i, e) {
-        if (is_news(seen, e) && json_array_append(news, e) < 0) {
-            json_decref(news);
-            news = NULL;
-            break;
-        }
-    }
-    json_decref(events);
+    JSON_EACH(e, events)
+        sorted[e_i] = e;
+    qsort(sorted, n, sizeof(json_t *), by_time);
+    for (size_t i = 0; i < n; i++)
+        if (is_news(seen, sorted[i]))
+            json_array_append(news, sorted[i]);
     return news;
 }
 
 static void
-print_event(FILE *f, const json_t *e)
+print_event(const json_t *e)
 {
     time_t t = (time_t)field_number(e, "time", 0);
     const char *lun = field_text(e, "lun"), *reason = field_text(e, "reason");
-    char text[32] = "-", colour[256];
+    char text[32] = "-";
     struct tm tm;
 
     if (localtime_r(&t, &tm))
         strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S", &tm);
-    fprintf(f, "%s  %s %s%s%s: %s%s%s\n", text, field_text(e, "process"), lun,
-            *lun ? " " : "", field_text(e, "what"),
-            ctl_colour(field_text(e, "state"), colour, sizeof colour),
-            *reason ? ": " : "", reason);
+    printf("%s  %s %s%s%s: %s%s%s\n", text, field_text(e, "process"), lun,
+           *lun ? " " : "", field_text(e, "what"),
+           ctl_colour(field_text(e, "state")), *reason ? ": " : "", reason);
 }
 
-void
-ctl_events_print(FILE *f, const json_t *events)
+int
+ctl_show_events(struct ctl *c)
 {
-    field_each(f, events, print_event);
+    json_auto_t *seen = json_object();
+
+    if (c->follow)
+        ctl_hold_signals();
+    do {
+        json_auto_t *news = NULL;
+
+        if (ctl_gather(c, true, true) < 0)
+            return CTL_CANNOT;
+        if (c->n == 0 && !c->follow)
+            return ctl_none_found(c, "process of detour");
+        news = find_news(c, seen);
+        if (c->json && !c->follow)
+            ctl_dump(stdout, json_pack("{s:O}", "events", news),
+                     JSON_INDENT(2));
+        JSON_EACH(e, news)
+            if (!c->json)
+                print_event(e);
+            else if (c->follow)
+                ctl_dump(stdout, json_incref(e), JSON_COMPACT);
+        if (fflush(stdout) != 0 || ferror(stdout))
+            return CTL_CANNOT;
+    } while (c->follow && ctl_pause(FOLLOW_INTERVAL_S));
+    return CTL_AS_WANTED;
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* detourctl's commands that make processes act, and the check of the result. */
-#include "ctl/ctl_order.h"
+#include "ctl/commands.h"
 
 #include <stdio.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/printable.h"
@@ -33,8 +34,7 @@ is_redirected(const struct ctl *c, const json_t *status, char **text)
     const json_t *route = json_object_get(status, "route");
     const char *peer = field_text(route, "peer");
 
-    if (field_is(route, "phase", "redirected") &&
-        json_is_true(json_object_get(route, "manual")) &&
+    if (field_is(route, "phase", "redirected") && field_true(route, "manual") &&
         (!c->host || strcmp(c->host, peer) == 0)) {
         *text = text_format("redirected through %s", peer);
         return true;
@@ -50,8 +50,7 @@ static bool
 has_returned(const struct ctl *c, const json_t *status, char **text)
 {
     const json_t *route = json_object_get(status, "route");
-    bool free = !json_is_true(json_object_get(route, "manual")) &&
-                !json_is_true(json_object_get(route, "latched"));
+    bool free = !field_true(route, "manual") && !field_true(route, "latched");
     bool local = field_is(route, "phase", "local");
 
     (void)c;
@@ -91,12 +90,9 @@ is_reloaded(const struct ctl *c, const json_t *status, char **text)
 static bool
 all_drain(const struct ctl *c, const json_t *status, bool on)
 {
-    const json_t *lun;
-    size_t i;
-
-    json_array_foreach(json_object_get(status, "luns"), i, lun)
+    JSON_EACH(lun, json_object_get(status, "luns"))
         if ((!c->lun || field_is(lun, "lun", c->lun)) &&
-            json_is_true(json_object_get(lun, "draining")) != on)
+            field_true(lun, "draining") != on)
             return false;
     return true;
 }
@@ -145,12 +141,8 @@ static char *
 await(const struct ctl *c, struct ctl_call *call, outcome *is_done,
       uint64_t end_ms)
 {
-    const struct timespec pause = clock_timespec(POLL_MS);
-
     while (call->status == 200) {
-        struct ctl_call ask = {.socket_path = call->socket_path,
-                               .method = "GET",
-                               .path = "/status"};
+        struct ctl_call ask = {.socket_path = call->socket_path};
         TEXT *text = NULL;
         bool done = ctl_ask(&ask, 1) == 0 && ask.status == 200 &&
                     is_done(c, ask.reply, &text);
@@ -163,7 +155,7 @@ await(const struct ctl *c, struct ctl_call *call, outcome *is_done,
             field_print(call->error, sizeof call->error, "%s",
                         text ? text : ask.error);
         }
-        nanosleep(&pause, NULL);
+        usleep(POLL_MS * 1000);
     }
     return text_format("%s", call->error);
 }
@@ -176,7 +168,7 @@ order(struct ctl *c, const char *path, json_t *body, outcome *is_done)
     uint64_t end_ms = clock_ms() + OUTCOME_MS;
 
     for (size_t i = 0; lines && i < c->n; i++) {
-        const char *name = ctl_base_name(c->calls[i].socket_path);
+        const char *name = basename(c->calls[i].socket_path);
         TEXT *text = await(c, &c->calls[i], is_done, end_ms);
 
         printable_make(text);
@@ -292,7 +284,6 @@ ctl_order_drain(struct ctl *c)
     json_auto_t *body = json_pack("{s:s*}", "lun", c->lun);
     json_auto_t *silent = json_array(), *lines = json_array();
     json_auto_t *before = NULL, *carried = NULL;
-    sigset_t ends;
 
     if (ctl_gather(c, false, true) < 0)
         return CTL_CANNOT;
@@ -305,7 +296,7 @@ ctl_order_drain(struct ctl *c)
     before = json_incref(c->calls[0].reply);
     if (refuses(c, before, silent, lines))
         return report(c, lines);
-    ctl_hold_signals(&ends);
+    ctl_hold_signals();
     json_decref(lines);
     lines = order(c, "/drain", body, is_drained);
     carried = judge_carried(before, c->lun);
@@ -315,7 +306,7 @@ ctl_order_drain(struct ctl *c)
                                 .path = "/undrain",
                                 .body = body};
 
-        ctl_pause(&ends, NEWS_S);
+        ctl_pause(NEWS_S);
         if (refuses(c, before, silent, lines))
             ctl_ask(&undo, 1);
         ctl_call_fini(&undo);

@@ -7,43 +7,30 @@
 
 #include "common/printable.h"
 #include "ctl/ctl_colour.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/names.h"
 
-/* Replaces control characters in every string of j:
- * a peer's words must not move the reader's cursor. */
-static void
-scrub(json_t *j)
+void
+ctl_scrub(json_t *j)
 {
     const char *key;
-    char *copy;
-    size_t i;
     json_t *v;
 
     json_object_foreach(j, key, v)
-        scrub(v);
-    json_array_foreach(j, i, v)
-        scrub(v);
-    if (!json_is_string(j))
-        return;
-    copy = strdup(json_string_value(j));
-    if (copy)
+        ctl_scrub(v);
+    JSON_EACH(one, j)
+        ctl_scrub(one);
+    if (json_is_string(j)) {
+        TEXT *copy = text_format("%s", json_string_value(j));
+
         printable_make(copy);
-    /* without memory nothing is better than the raw string */
-    if (!copy || json_string_set(j, copy))
-        json_string_set(j, "");
-    free(copy);
+        if (json_string_set(j, copy) < 0)
+            json_string_set(j, "");
+    }
 }
 
 /* ---- fields -------------------------------------------------------------- */
-
-static void
-print_colour(FILE *f, const char *word)
-{
-    char room[256];
-
-    fprintf(f, "%s", ctl_colour(*word ? word : "-", room, sizeof room));
-}
 
 /* "*state" is a word in the colour of what it means; "-": there is none. */
 static void
@@ -52,7 +39,9 @@ print_field(FILE *f, const json_t *o, const char *key)
     const json_t *v = json_object_get(o, key);
 
     if (*key == '*')
-        print_colour(f, field_text(o, key + 1));
+        fputs(
+            ctl_colour(*field_text(o, key + 1) ? field_text(o, key + 1) : "-"),
+            f);
     else if (field_is_time(o, key))
         field_span(f, json_number_value(v), FIELD_COMPACT);
     else if (json_is_integer(v))
@@ -90,6 +79,16 @@ print_reason(FILE *f, const json_t *o, const char *key)
     fprintf(f, "%s%s\n", *text ? ": " : "", text);
 }
 
+/* The names with commas between them, after heading, and the line's end. */
+static void
+print_names(FILE *f, const char *heading, const json_t *names)
+{
+    JSON_EACH(name, names)
+        fprintf(f, "%s%s", name_i ? ", " : heading,
+                json_is_string(name) ? json_string_value(name) : "?");
+    fputc('\n', f);
+}
+
 static void
 print_path(FILE *f, const json_t *p)
 {
@@ -121,18 +120,13 @@ print_map(FILE *f, const json_t *map)
 static void
 print_reservation(FILE *f, const json_t *reservation)
 {
-    json_t *host;
-    size_t i;
-
     if (!field_is(reservation, "state", "pending") &&
         !field_is(reservation, "state", "disabled"))
         return;
     print_label(f, "reservation", "");
     print(f, reservation, "{*state}, failover cannot fence");
-    json_array_foreach(json_object_get(reservation, "missing"), i, host)
-        fprintf(f, "%s%s", i ? ", " : "; hosts that have not registered: ",
-                json_is_string(host) ? json_string_value(host) : "?");
-    fprintf(f, "\n");
+    print_names(f, "; hosts that have not registered: ",
+                json_object_get(reservation, "missing"));
 }
 
 static void
@@ -145,7 +139,8 @@ print_lun(FILE *f, const json_t *lun)
     print(f, verdict, "{*state} for {since_s}");
     print_reason(f, verdict, "reason");
     print_map(f, json_object_get(lun, "map"));
-    field_each(f, json_object_get(lun, "paths"), print_path);
+    JSON_EACH(path, json_object_get(lun, "paths"))
+        print_path(f, path);
     print_label(f, "probe", "");
     print(f, probe, "completed {age_s} ago, took {us} us, {stuck} stuck");
     if (json_is_integer(json_object_get(probe, "usual_us")))
@@ -174,17 +169,15 @@ static void
 print_route(FILE *f, const json_t *route)
 {
     const json_t *suspects = json_object_get(route, "suspects");
-    json_t *name;
-    size_t i;
 
     print(f, route, "{*phase}");
     if (!field_is(route, "phase", "local"))
         print(f, route, ", peer {peer}, generation {generation}");
-    if (json_is_true(json_object_get(route, "manual")))
+    if (field_true(route, "manual"))
         print(f, route, ", manual");
     if (json_is_number(json_object_get(route, "manual_left_s")))
         print(f, route, " for another {manual_left_s}");
-    if (json_is_true(json_object_get(route, "latched")))
+    if (field_true(route, "latched"))
         print(f, route,
               ", flap damping ({hour_switches} route changes within an hour)");
     print(f, route, ", for {since_s}");
@@ -197,12 +190,7 @@ print_route(FILE *f, const json_t *route)
     if (json_array_size(suspects) == 0)
         return;
     print_label(f, "suspects", "");
-    json_array_foreach(suspects, i, name) {
-        const char *text = json_string_value(name);
-
-        fprintf(f, "%s%s", i ? ", " : "", text ? text : "-");
-    }
-    fprintf(f, "\n");
+    print_names(f, "", suspects);
 }
 
 static void
@@ -239,7 +227,8 @@ print_peer(FILE *f, const json_t *p)
     print_label(f, "peer", field_text(p, "host"));
     print(f, p, "{*state}, load {load}");
     print_reason(f, p, "reason");
-    field_each(f, json_object_get(p, "links"), print_link);
+    JSON_EACH(link, json_object_get(p, "links"))
+        print_link(f, link);
     /* Counted since the start: beside a ready peer they are only history. */
     if (!field_is(p, "state", "ready"))
         print_failed(f, json_object_get(p, "failed"));
@@ -280,7 +269,8 @@ print_plugin(FILE *f, const json_t *s)
           "{longest_stall_ms} ms\n");
     print_clients(f, json_object_get(s, "socket"), json_object_get(s, "vhost"));
     print_lun(f, json_object_get(s, "lun_status"));
-    field_each(f, json_object_get(s, "peers"), print_peer);
+    JSON_EACH(peer, json_object_get(s, "peers"))
+        print_peer(f, peer);
     print_process(f, s);
 }
 
@@ -300,7 +290,8 @@ print_session(FILE *f, const json_t *s)
     print(f, s,
           "client {client}, generation {generation}, for {age_s}, "
           "unfinished writes {unfinished_writes}\n");
-    field_each(f, json_object_get(s, "connections"), print_connection);
+    JSON_EACH(connection, json_object_get(s, "connections"))
+        print_connection(f, connection);
 }
 
 static bool
@@ -312,22 +303,18 @@ is_asked_for(const json_t *o, const char *lun)
 static void
 print_proxy(FILE *f, const json_t *s, const char *lun)
 {
-    json_t *one;
-    size_t i;
-
-    fprintf(f, "proxy: ");
-    print_colour(f, json_is_true(json_object_get(s, "draining"))
-                        ? "draining"
-                        : "open to peers");
-    fprintf(f, "\n");
+    fprintf(
+        f, "proxy: %s\n",
+        ctl_colour(field_true(s, "draining") ? "draining" : "open to peers"));
     print_process(f, s);
-    json_array_foreach(json_object_get(s, "luns"), i, one) {
+    JSON_EACH(one, json_object_get(s, "luns")) {
         if (!is_asked_for(one, lun))
             continue;
         print(f, one, "proxy lun {lun}: {*state}");
         print_reason(f, one, "reason");
         print_lun(f, json_object_get(one, "lun_status"));
-        field_each(f, json_object_get(one, "sessions"), print_session);
+        JSON_EACH(session, json_object_get(one, "sessions"))
+            print_session(f, session);
     }
 }
 
@@ -344,24 +331,23 @@ print_part(FILE *f, const json_t *s, const json_t *lun, enum ctl_part part)
     fprintf(f, ":\n");
     if (part == CTL_PATHS) {
         print_map(f, json_object_get(own, "map"));
-        field_each(f, json_object_get(own, "paths"), print_path);
+        JSON_EACH(path, json_object_get(own, "paths"))
+            print_path(f, path);
     } else {
-        field_each(f, json_object_get(s, "peers"), print_peer_with_history);
+        JSON_EACH(peer, json_object_get(s, "peers"))
+            print_peer_with_history(f, peer);
     }
 }
 
 void
 ctl_print_part(FILE *f, json_t *status, const char *lun, enum ctl_part part)
 {
-    json_t *one;
-    size_t i;
-
-    scrub(status);
+    ctl_scrub(status);
     if (!field_is(status, "process", "proxy")) {
         print_part(f, status, status, part);
         return;
     }
-    json_array_foreach(json_object_get(status, "luns"), i, one)
+    JSON_EACH(one, json_object_get(status, "luns"))
         if (is_asked_for(one, lun))
             print_part(f, status, one, part);
 }
@@ -370,10 +356,8 @@ void
 ctl_print_causes(FILE *f, const json_t *causes)
 {
     char names[NAMES_TEXT_MAX];
-    const json_t *cause;
-    size_t i;
 
-    json_array_foreach(causes, i, cause) {
+    JSON_EACH(cause, causes) {
         const json_t *about = json_object_get(cause, "about");
 
         print(f, cause, "{*status}: {text}\n");
@@ -385,15 +369,9 @@ ctl_print_causes(FILE *f, const json_t *causes)
 }
 
 void
-ctl_scrub(json_t *j)
-{
-    scrub(j);
-}
-
-void
 ctl_print_status(FILE *f, json_t *status, const char *lun)
 {
-    scrub(status);
+    ctl_scrub(status);
     if (field_is(status, "process", "proxy"))
         print_proxy(f, status, lun);
     else

@@ -28,7 +28,8 @@ enum ctl_part {
 void ctl_print_part(FILE *f, json_t *status, const char *lun,
                     enum ctl_part part);
 
-/* ctl_scrub - replaces control characters in every string of j. */
+/* ctl_scrub - replaces control characters in every string of j: a peer's words
+ * must not move the reader's cursor. */
 void ctl_scrub(json_t *j);
 
 /* ctl_serves - does this answer's process have to do with lun, and with

@@ -6,7 +6,7 @@
  * reservation: whatever is still under way of a host must find that its key is
  * gone.  So each host that has one is fenced first, and then all is cleared.
  */
-#include "ctl/ctl_release.h"
+#include "ctl/commands.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -16,6 +16,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "ctl/system/text.h"
 #include "lun/paths/configured.h"
 #include "ctl/ctl_cluster.h"
 #include "ctl/ctl_reserve.h"
@@ -39,20 +40,8 @@
 struct leave {
     struct ctl *ctl;
     const struct config_lun *lun;
-    bool *off; /* as the configuration's hosts */
+    bool off[CONFIG_HOSTS_MAX]; /* as the configuration's hosts */
 };
-
-static int __attribute__((format(printf, 1, 2))) failed(const char *fmt, ...)
-{
-    va_list ap;
-
-    fputs("detourctl: release: ", stderr);
-    va_start(ap, fmt);
-    vfprintf(stderr, fmt, ap);
-    va_end(ap);
-    fputs("\n", stderr);
-    return CTL_CANNOT;
-}
 
 /* ---- who uses it --------------------------------------------------------- */
 
@@ -62,27 +51,15 @@ own_users(struct leave *l)
 {
     struct ctl *c = l->ctl;
 
-    ctl_forget(c);
     if (ctl_gather(c, true, true) < 0)
         return -1;
     for (size_t i = 0; i < c->n; i++)
         printf("%s: %s is running here%s\n", c->config->self->name,
-               ctl_base_name(c->calls[i].socket_path),
+               basename(c->calls[i].socket_path),
                c->calls[i].status == 200 ? ": stop and disable it"
                                          : ", or was killed: stop and disable "
                                            "it, and remove that socket");
     return (int)c->n;
-}
-
-static json_t *
-other_users(const struct leave *l)
-{
-    const struct config *c = l->ctl->config;
-    json_t *cluster = ctl_cluster_ask(c, NULL);
-    json_t *users = release_users(c, l->lun, cluster, l->off);
-
-    json_decref(cluster);
-    return users;
 }
 
 /* Anybody may answer on the port of a stopped detour-health, so the proxies are
@@ -91,15 +68,15 @@ static bool
 no_proxy_serves(const struct leave *l)
 {
     const struct config *c = l->ctl->config;
-    struct ctl_proxy *proxies = calloc(l->lun->nhosts + 1, sizeof *proxies);
+    struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {0};
     const char *name = l->lun->name;
     size_t n = 0;
-    bool none;
+    bool none = true;
 
-    for (size_t i = 0; proxies && i < l->lun->nhosts; i++)
+    for (size_t i = 0; i < l->lun->nhosts; i++)
         if (l->lun->hosts[i] != c->self)
             proxies[n++].host = l->lun->hosts[i];
-    none = proxies && ctl_proxies_ask(c, &name, 1, proxies, n) == 0;
+    ctl_proxies_ask(c, &name, 1, proxies, n);
     for (size_t i = 0; i < n; i++) {
         const json_t *luns = json_object_get(proxies[i].answer, "luns");
 
@@ -110,7 +87,6 @@ no_proxy_serves(const struct leave *l)
         }
         json_decref(proxies[i].answer);
     }
-    free(proxies);
     return none;
 }
 
@@ -118,30 +94,27 @@ no_proxy_serves(const struct leave *l)
 static bool
 is_unused(struct leave *l)
 {
-    json_t *users = NULL, *user;
+    const struct config *c = l->ctl->config;
+    json_auto_t *users = NULL;
     unsigned left = USERS_S;
-    sigset_t ends;
     char why[200];
-    bool unused;
-    size_t i;
     int own = own_users(l);
 
-    ctl_hold_signals(&ends);
-    if (judge_too_large(l->ctl->config, 0, why, sizeof why))
-        own = failed("%s", why);
-    while (own == 0) {
+    ctl_hold_signals();
+    if (judge_too_large(c, 0, why, sizeof why))
+        own = ctl_fail(l->ctl, "%s", why);
+    if (own != 0)
+        return false;
+    do {
+        json_auto_t *cluster = ctl_cluster_ask(c, NULL);
+
         json_decref(users);
-        users = other_users(l);
-        if (!users || json_array_size(users) == 0 || left-- == 0 ||
-            !ctl_pause(&ends, 1))
-            break;
-    }
-    json_array_foreach(users, i, user)
+        users = release_users(c, l->lun, cluster, l->off);
+    } while (json_array_size(users) > 0 && left-- > 0 && ctl_pause(1));
+    JSON_EACH(user, users)
         printf("%s: %s: %s\n", field_text(user, "host"),
                field_text(user, "reason"), field_text(user, "advice"));
-    unused = own == 0 && users && json_array_size(users) == 0;
-    json_decref(users);
-    return unused && no_proxy_serves(l);
+    return json_array_size(users) == 0 && no_proxy_serves(l);
 }
 
 /* ---- the LUN ------------------------------------------------------------- */
@@ -200,44 +173,45 @@ clear(const struct leave *l, struct lun *lun, struct lun_keys *keys)
 static int
 give_back(const struct leave *l, struct lun *lun)
 {
-    const char *name = l->lun->name;
-    struct lun_keys *keys = calloc(1, sizeof *keys);
-    int err = keys ? clear(l, lun, keys) : -ENOMEM;
+    const struct ctl *c = l->ctl;
+    struct lun_keys keys = {0};
+    int err = clear(l, lun, &keys);
     bool reserved = false;
-    sigset_t ends;
 
-    if (!err && keys->n > 0) {
-        ctl_hold_signals(&ends);
-        ctl_pause(&ends, AGAIN_S);
-        err = ctl_reserve_look(lun, &reserved, keys, clock_ms() + LUN_MS);
-        if (!err && (keys->n > 0 || reserved))
+    if (!err && keys.n > 0) {
+        ctl_pause(AGAIN_S);
+        err = ctl_reserve_look(lun, &reserved, &keys, clock_ms() + LUN_MS);
+        if (!err && (keys.n > 0 || reserved))
             err = -ENOTEMPTY;
     }
     if (err == -EEXIST)
-        err =
-            failed("%s: the key %016" PRIx64
-                   " belongs to another cluster or initiator, which would lose "
-                   "its registration",
-                   name, release_foreign(keys, l->ctl->config->cluster_number));
-    else if (err == -EBUSY)
-        err = failed("%s: another initiator holds the reservation", name);
-    else if (err == -EAGAIN)
-        err = failed("%s: cannot register or fence just now: try again", name);
-    else if (err == -ENOTEMPTY)
-        err = failed("%s: host %u has registered again; stop detour there",
-                     name, release_next_host(keys, 0));
-    else if (err == -EINPROGRESS)
-        err = failed("%s: a process of this host has exited with writes in "
-                     "flight; restore the paths and try again",
-                     name);
-    else if (err)
-        err = failed("%s: %s", name, lun_error_text(err));
-    else
-        printf("%s: released; it has no keys and no reservation, and is "
-               "writable without detour\n",
-               name);
-    free(keys);
-    return err > 0 ? err : CTL_AS_WANTED;
+        return ctl_fail(
+            c,
+            "%s: the key %016" PRIx64
+            " belongs to another cluster or initiator, which would lose "
+            "its registration",
+            c->lun, release_foreign(&keys, c->config->cluster_number));
+    if (err == -EBUSY)
+        return ctl_fail(c, "%s: another initiator holds the reservation",
+                        c->lun);
+    if (err == -EAGAIN)
+        return ctl_fail(c, "%s: cannot register or fence just now: try again",
+                        c->lun);
+    if (err == -ENOTEMPTY)
+        return ctl_fail(c,
+                        "%s: host %u has registered again; stop detour there",
+                        c->lun, release_next_host(&keys, 0));
+    if (err == -EINPROGRESS)
+        return ctl_fail(c,
+                        "%s: a process of this host has exited with writes in "
+                        "flight; restore the paths and try again",
+                        c->lun);
+    if (err)
+        return ctl_fail(c, "%s: %s", c->lun, lun_error_text(err));
+    printf("%s: released; it has no keys and no reservation, and is "
+           "writable without detour\n",
+           c->lun);
+    return CTL_AS_WANTED;
 }
 
 static int
@@ -257,7 +231,7 @@ leave(struct leave *l)
     (void)reserve_file_remove(opt.statedir, opt.name);
     lun = lun_create(&opt);
     if (!lun)
-        return failed("%s: %s", l->lun->name, strerror(errno));
+        return ctl_fail(l->ctl, "%s: %s", l->lun->name, strerror(errno));
     result = give_back(l, lun);
     lun_destroy(lun, clock_ms() + 1000);
     if (result != CTL_AS_WANTED)
@@ -276,33 +250,23 @@ int
 ctl_release(struct ctl *c)
 {
     struct leave l = {.ctl = c};
-    int result = CTL_CANNOT;
 
     log_init("detourctl", LOG_LEVEL_ERROR);
     c->config = config_load(c->config_file, stderr);
     if (!c->config)
         return CTL_CANNOT;
     c->lun = c->args[0];
-    c->rundir = strdup(c->config->rundir);
+    c->rundir = text_format("%s", c->config->rundir);
     l.lun = config_lun(c->config, c->lun);
-    l.off = calloc(c->config->nhosts + 1, sizeof *l.off);
-    if (!l.lun || !config_lun_has(l.lun, c->config->self)) {
-        result = failed("%s: not a LUN of this host", c->lun);
-        goto out;
-    }
-    for (int i = 1; l.off && i < c->nargs; i++) {
+    if (!l.lun || !config_lun_has(l.lun, c->config->self))
+        return ctl_fail(c, "%s: not a LUN of this host", c->lun);
+    for (int i = 1; i < c->nargs; i++) {
         const struct config_host *h = config_host(c->config, c->args[i]);
 
-        if (!h || h == c->config->self) {
-            result =
-                failed("%s: not another host of the configuration", c->args[i]);
-            goto out;
-        }
+        if (!h || h == c->config->self)
+            return ctl_fail(c, "%s: not another host of the configuration",
+                            c->args[i]);
         l.off[h - c->config->hosts] = true;
     }
-    if (l.off && c->rundir)
-        result = leave(&l);
-out:
-    free(l.off);
-    return result;
+    return leave(&l);
 }

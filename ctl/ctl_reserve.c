@@ -21,7 +21,7 @@
 /* For logging in, registering and reserving. */
 #define LUN_MS 30000
 /* A host without reserve = never restores the reservation within this time. */
-#define RESTORED_S 3
+#define RESTORED_S  3
 #define USERS_NAMED 8
 
 struct task {
@@ -37,11 +37,10 @@ int
 ctl_reserve_look(struct lun *lun, bool *reserved, struct lun_keys *keys,
                  uint64_t end_ms)
 {
-    static const struct timespec moment = {.tv_nsec = 50000000};
     int err = lun_look(lun, reserved, end_ms);
 
     while (err == -ENOLINK && clock_ms() < end_ms) {
-        nanosleep(&moment, NULL);
+        usleep(50000);
         err = lun_look(lun, reserved, end_ms);
     }
     if (!err)
@@ -52,7 +51,7 @@ ctl_reserve_look(struct lun *lun, bool *reserved, struct lun_keys *keys,
 static int
 refuse(const struct ctl *c, int result, const char *why)
 {
-    fprintf(stderr, "detourctl: %s: %s: %s\n", c->command, c->lun, why);
+    ctl_fail(c, "%s: %s", c->lun, why);
     return result;
 }
 
@@ -139,7 +138,6 @@ static int
 unreserve(struct task *t)
 {
     uint32_t missing = reserve_rule_missing(&t->opt, &t->keys);
-    sigset_t ends;
     int err = 0;
 
     /* A fenced host registers again only when its abandoned writes have ended.
@@ -165,8 +163,7 @@ unreserve(struct task *t)
         if (err && err != -EBUSY)
             return fail(t->ctl, err);
         lun_release(t->lun); /* this host cannot register again until then */
-        ctl_hold_signals(&ends);
-        ctl_pause(&ends, RESTORED_S);
+        ctl_pause(RESTORED_S);
         err = ctl_reserve_look(t->lun, &t->reserved, &t->keys,
                                clock_ms() + LUN_MS);
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* detourctl's commands that only look. */
-#include "ctl/ctl_show.h"
+#include "ctl/commands.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -13,8 +13,8 @@
 #include "common/listen.h"
 #include "ctl/ctl_brief.h"
 #include "ctl/ctl_cluster.h"
-#include "ctl/ctl_events.h"
 #include "ctl/ctl_print.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 
@@ -37,10 +37,7 @@ print_mistaken(const struct config *config)
 static void
 print_devices(const struct ctl *c, const json_t *devices)
 {
-    const json_t *d;
-    size_t i;
-
-    json_array_foreach(devices, i, d)
+    JSON_EACH(d, devices)
         if ((!c->lun && !c->client) ||
             field_is(d, "name", c->client ? c->client : c->lun))
             printf("/dev/detour/%s: %s, %s driver (/dev/%s)\n",
@@ -76,8 +73,7 @@ is_brief(const struct ctl *c)
 static int
 show(struct ctl *c, const json_t *before)
 {
-    json_t *diagnosis;
-    int result, err = 0;
+    json_auto_t *diagnosis = NULL;
 
     if (c->n == 0)
         return ctl_none_found(c, "process of detour");
@@ -86,22 +82,16 @@ show(struct ctl *c, const json_t *before)
         for (size_t i = 0; i < c->n; i++)
             ctl_scrub(c->calls[i].reply);
     }
-    diagnosis = ctl_diagnose(c, c->config);
-    if (!diagnosis) {
-        fputs("detourctl: out of memory\n", stderr);
+    diagnosis = text_need(ctl_diagnose(c, c->config));
+    if (c->json && ctl_print_json(c) < 0)
         return CTL_CANNOT;
-    }
-    result = judge_as_wanted(json_object_get(diagnosis, "checks"), c->lun)
-                 ? CTL_AS_WANTED
-                 : CTL_NOT_AS_WANTED;
-    if (c->json)
-        err = ctl_print_json(c);
-    else if (is_brief(c))
-        err = ctl_brief_print(stdout, c, diagnosis, before);
-    else
+    if (is_brief(c))
+        ctl_brief_print(stdout, c, diagnosis, before);
+    else if (!c->json)
         print_long(c, diagnosis);
-    json_decref(diagnosis);
-    return err < 0 ? CTL_CANNOT : result;
+    return judge_as_wanted(json_object_get(diagnosis, "checks"), c->lun)
+               ? CTL_AS_WANTED
+               : CTL_NOT_AS_WANTED;
 }
 
 /* Rates take a second sample.  It is left out if the first was slow, so that
@@ -109,21 +99,17 @@ show(struct ctl *c, const json_t *before)
 int
 ctl_show_status(struct ctl *c)
 {
-    const struct timespec pause = clock_timespec(SAMPLE_MS);
     uint64_t began_ms = clock_ms();
-    json_t *before = NULL;
-    int err = ctl_gather(c, true, true), result;
+    json_auto_t *before = NULL;
+    int err = ctl_gather(c, true, true);
 
     if (err == 0 && c->n > 0 && is_brief(c) &&
         clock_ms() - began_ms < CTL_TIMEOUT_MS) {
         before = ctl_brief_sample(c);
-        ctl_forget(c);
-        nanosleep(&pause, NULL);
+        usleep(SAMPLE_MS * 1000);
         err = ctl_gather(c, true, true);
     }
-    result = err < 0 ? CTL_CANNOT : show(c, before);
-    json_decref(before);
-    return result;
+    return err < 0 ? CTL_CANNOT : show(c, before);
 }
 
 static int
@@ -166,18 +152,15 @@ ctl_show_watch(struct ctl *c)
 {
     bool screen = isatty(STDOUT_FILENO) && !c->json;
     char text[32];
-    sigset_t ends;
     struct tm tm;
     int result;
 
-    ctl_hold_signals(&ends);
+    ctl_hold_signals();
     do {
-        json_t *before = ctl_brief_sample(c);
+        json_auto_t *before = ctl_brief_sample(c);
         time_t now = time(NULL);
-        int err;
+        int err = ctl_gather(c, true, true);
 
-        ctl_forget(c);
-        err = ctl_gather(c, true, true);
         if (screen)
             fputs("\033[H\033[J", stdout);
         if (!c->json && localtime_r(&now, &tm)) {
@@ -185,12 +168,11 @@ ctl_show_watch(struct ctl *c)
             printf("%s\n", text);
         }
         result = err < 0 ? CTL_CANNOT : show(c, before);
-        json_decref(before);
         if (!screen && !c->json)
             puts("");
         fflush(stdout);
     } while (result != CTL_CANNOT && !ferror(stdout) &&
-             ctl_pause(&ends, WATCH_INTERVAL_S));
+             ctl_pause(WATCH_INTERVAL_S));
     return result;
 }
 
@@ -212,98 +194,5 @@ ctl_show_cluster(struct ctl *c)
                                                              : result;
     ctl_cluster_print(stdout, cluster, is_brief(c));
     json_decref(cluster);
-    return result;
-}
-
-/* ---- events -------------------------------------------------------------- */
-
-static double
-wall_s(void)
-{
-    struct timeval tv;
-
-    gettimeofday(&tv, NULL);
-    return (double)tv.tv_sec + (double)tv.tv_usec / 1e6;
-}
-
-/* "plugin-vm1-a" of its socket. */
-static void
-process_name(const struct ctl_call *call, char *to, size_t room)
-{
-    const char *name = ctl_base_name(call->socket_path);
-
-    snprintf(to, room, "%.*s", (int)(strlen(name) - strlen(".sock")), name);
-}
-
-/* Of all that were gathered; NULL: no memory. */
-static json_t *
-events_now(const struct ctl *c)
-{
-    json_t *all = json_array();
-
-    for (size_t i = 0; all && i < c->n; i++) {
-        struct ctl_call *call = &c->calls[i];
-        char name[256];
-        json_t *its;
-
-        process_name(call, name, sizeof name);
-        its = call->status == 200
-                  ? ctl_events_of(call->reply, name, c->lun, wall_s())
-                  : ctl_events_silent(name, call->error, wall_s());
-        if (!its || json_array_extend(all, its) < 0) {
-            json_decref(all);
-            all = NULL;
-        }
-        json_decref(its);
-    }
-    return all ? ctl_events_sort(all) : NULL;
-}
-
-static int
-print_events(const struct ctl *c, const json_t *events)
-{
-    int err = 0;
-
-    if (!c->json)
-        ctl_events_print(stdout, events);
-    else if (c->follow) {
-        for (size_t i = 0; err == 0 && i < json_array_size(events); i++)
-            err = ctl_dump(stdout, json_incref(json_array_get(events, i)),
-                           JSON_COMPACT);
-    } else {
-        err = ctl_dump(stdout, json_pack("{s:O}", "events", events),
-                       JSON_INDENT(2));
-    }
-    return fflush(stdout) != 0 ? -1 : err;
-}
-
-int
-ctl_show_events(struct ctl *c)
-{
-    json_t *seen = json_object();
-    int result = CTL_CANNOT;
-    sigset_t ends;
-
-    if (c->follow)
-        ctl_hold_signals(&ends);
-    do {
-        json_t *news;
-
-        ctl_forget(c);
-        result = CTL_CANNOT;
-        if (!seen || ctl_gather(c, true, true) < 0)
-            break;
-        if (c->n == 0 && !c->follow) {
-            result = ctl_none_found(c, "process of detour");
-            break;
-        }
-        news = events_now(c);
-        news = news ? ctl_events_new(news, seen) : NULL;
-        if (news && print_events(c, news) == 0)
-            result = CTL_AS_WANTED;
-        json_decref(news);
-    } while (result == CTL_AS_WANTED && c->follow &&
-             ctl_pause(&ends, WATCH_INTERVAL_S));
-    json_decref(seen);
     return result;
 }

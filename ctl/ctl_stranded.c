@@ -12,10 +12,7 @@
 static bool
 sees_ready_peer(const json_t *plugin, const char *except)
 {
-    const json_t *peer;
-    size_t i;
-
-    json_array_foreach(json_object_get(plugin, "peers"), i, peer)
+    JSON_EACH(peer, json_object_get(plugin, "peers"))
         if (field_is(peer, "state", "ready") && !field_is(peer, "host", except))
             return true;
     return false;
@@ -25,15 +22,12 @@ sees_ready_peer(const json_t *plugin, const char *except)
 static int
 says_so(const json_t *status, const char *lun, const char *self)
 {
-    const json_t *process;
     int result = -1;
-    size_t i;
 
-    json_array_foreach(json_object_get(status, "processes"), i, process) {
+    JSON_EACH(process, json_object_get(status, "processes")) {
         const json_t *plugin = json_object_get(process, "answer");
 
-        if (!json_is_true(json_object_get(process, "answers")) ||
-            !field_is(plugin, "lun", lun))
+        if (!field_true(process, "answers") || !field_is(plugin, "lun", lun))
             continue;
         if (field_is(json_object_get(plugin, "route"), "phase", "queueing") ||
             !(outlook_has_paths(plugin) || sees_ready_peer(plugin, self)))
@@ -76,20 +70,18 @@ ctl_stranded(const struct ctl *c, const json_t *proxy, json_t *silent)
 {
     struct ctl here = {.rundir = c->rundir};
     json_auto_t *hosts = judge_carried(proxy, c->lun);
-    json_t *stranded = text_need(json_array());
+    json_t *stranded = json_array();
 
     if (json_array_size(hosts) > 0)
         ctl_gather(&here, true, false);
     TEXT_EACH(host, hosts) {
         json_auto_t *status = ask_health(c, host, silent);
-        const json_t *share, *session;
-        size_t i, j;
 
-        json_array_foreach(json_object_get(proxy, "luns"), i, share) {
+        JSON_EACH(share, json_object_get(proxy, "luns")) {
             const char *lun = field_text(share, "lun");
 
             /* A plain NBD client has no generation, and cannot fail over. */
-            json_array_foreach(json_object_get(share, "sessions"), j, session)
+            JSON_EACH(session, json_object_get(share, "sessions"))
                 if ((!c->lun || strcmp(c->lun, lun) == 0) &&
                     field_is(session, "host", host) &&
                     (!field_has(session, "generation") ||

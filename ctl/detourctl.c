@@ -12,34 +12,18 @@
 #include "common/daemon.h"
 #include "common/config/config.h"
 #include "common/span.h"
-#include "ctl/check/check.h"
 #include "ctl/ctl.h"
 #include "ctl/ctl_colour.h"
-#include "ctl/ha/ctl_gone.h"
-#include "ctl/ctl_order.h"
-#include "ctl/init/init.h"
-#include "ctl/prove/ctl_prove.h"
-#include "ctl/ctl_release.h"
+#include "ctl/commands.h"
 #include "ctl/ctl_reserve.h"
-#include "ctl/ha/ctl_settled.h"
-#include "ctl/ctl_show.h"
 #include "ctl/ha/ctl_unreachable.h"
+#include "ctl/system/text.h"
 
-#define DEFAULT_RUNDIR "/run/detour"
-#define HOSTS_MAX      255 /* named at once */
+#define DEFAULT_RUNDIR     "/run/detour"
+#define HOSTS_MAX          255 /* named at once */
+#define INIT_ARGUMENTS_MAX 4096
 
 /* ---- commands ------------------------------------------------------------ */
-
-static int
-run_check(struct ctl *c)
-{
-    int found = check_run(c->config_file, c->sysroot ? c->sysroot : "", c->json,
-                          stdout);
-
-    if (found < 0)
-        fprintf(stderr, "detourctl: check: %s\n", strerror(-found));
-    return found < 0 ? CTL_CANNOT : found ? CTL_NOT_AS_WANTED : CTL_AS_WANTED;
-}
 
 static int
 run_config(struct ctl *c)
@@ -86,7 +70,7 @@ static const struct command {
     {"paths", ctl_show_paths, 0, 1, PLUGINS, false},
     {"peers", ctl_show_peers, 0, 1, PLUGINS, false},
     {"events", ctl_show_events, 0, 1, PLUGINS | FOLLOW, false},
-    {"check", run_check, 0, 0, JSON | SYSROOT, false},
+    {"check", ctl_check, 0, 0, JSON | SYSROOT, false},
     {"config", run_config, 0, 0, 0, false},
     {"redirect", ctl_order_redirect, 1, 2, PLUGINS | FOR, false},
     {"return", ctl_order_return, 1, 1, PLUGINS, false},
@@ -227,7 +211,6 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
         switch (o) {
         case CONFIG:
             c->config_file = optarg;
-            c->config_named = true;
             break;
         case RUNDIR:
             free(c->rundir);
@@ -235,9 +218,6 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
             break;
         case CLIENT:
             c->client = optarg;
-            break;
-        case JSON:
-            c->json = true;
             break;
         case BRIEF:
         case LONG:
@@ -249,9 +229,6 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
             if (c->for_s == 0)
                 return misused("--for" WANTS_SPAN, optarg);
             break;
-        case FOLLOW:
-            c->follow = true;
-            break;
         case LUN:
             c->lun = optarg;
             break;
@@ -262,24 +239,6 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
             break;
         case OFF_IF:
             c->off_if = optarg;
-            break;
-        case ANY:
-            c->any = true;
-            break;
-        case FORCE:
-            c->force = true;
-            break;
-        case OVERWRITE:
-            c->overwrite = true;
-            break;
-        case YES:
-            c->yes = true;
-            break;
-        case DRY_RUN:
-            c->dry_run = true;
-            break;
-        case UNDO:
-            c->undo = true;
             break;
         case CLUSTER:
             c->cluster = optarg;
@@ -293,21 +252,21 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
         case 'V':
             puts("detourctl " DETOUR_VERSION);
             return CTL_AS_WANTED;
-        default:
+        case '?':
             fputs("try detourctl --help\n", stderr);
             return CTL_CANNOT;
         }
     }
+    c->config_named = *given & CONFIG;
+    c->json = *given & JSON;
+    c->follow = *given & FOLLOW;
+    c->any = *given & ANY;
+    c->force = *given & FORCE;
+    c->overwrite = *given & OVERWRITE;
+    c->yes = *given & YES;
+    c->dry_run = *given & DRY_RUN;
+    c->undo = *given & UNDO;
     return -1;
-}
-
-static const struct command *
-find_command(const char *name)
-{
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
-        if (strcmp(commands[i].name, name) == 0)
-            return &commands[i];
-    return NULL;
 }
 
 /* A host in trouble must be seen into, so that a missing default file is no
@@ -316,35 +275,20 @@ find_command(const char *name)
 static bool
 choose_rundir(struct ctl *c)
 {
-    struct config *config;
-
-    if (c->rundir)
-        return true;
-    if (!c->config_named && access(c->config_file, F_OK) < 0 &&
-        errno == ENOENT) {
-        c->rundir = strdup(DEFAULT_RUNDIR);
-        return c->rundir != NULL;
+    if (c->config_named || access(c->config_file, F_OK) == 0 ||
+        errno != ENOENT) {
+        c->config =
+            config_last_observe(config_load_text, c->config_file, stderr);
+        if (!c->config) {
+            fputs("detourctl: cannot use the configuration; --rundir DIR works "
+                  "without it\n",
+                  stderr);
+            return false;
+        }
     }
-    config = config_last_observe(config_load_text, c->config_file, stderr);
-    if (!config) {
-        fputs("detourctl: cannot use the configuration; --rundir DIR works "
-              "without it\n",
-              stderr);
-        return false;
-    }
-    c->rundir = strdup(config->rundir);
-    c->config = config;
-    return c->rundir != NULL;
-}
-
-/* The first of those given that the command does not take; NULL: none. */
-static const char *
-wrong_option(unsigned given, const struct command *command)
-{
-    for (const struct option *o = options + 1; o->name; o++)
-        if (given & ~command->takes & (unsigned)o->val)
-            return o->name;
-    return NULL;
+    c->rundir =
+        text_format("%s", c->config ? c->config->rundir : DEFAULT_RUNDIR);
+    return true;
 }
 
 /* Which of them is the LUN, and which the host; gone and release take many
@@ -366,7 +310,7 @@ take_args(struct ctl *c, const struct command *command, char **args, int nargs)
 static int
 run(struct ctl *c, int argc, char **argv)
 {
-    const struct command *command;
+    const struct command *command = NULL;
     unsigned given = 0;
     int result = parse_options(c, argc, argv, &given), nargs;
     char wrong[64];
@@ -380,7 +324,9 @@ run(struct ctl *c, int argc, char **argv)
         fputs(usage, stdout);
         return CTL_AS_WANTED;
     }
-    command = find_command(c->command);
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
+        if (strcmp(commands[i].name, c->command) == 0)
+            command = &commands[i];
     if (!command)
         return misused("unknown command: ", c->command);
     nargs = argc - optind - 1;
@@ -391,25 +337,32 @@ run(struct ctl *c, int argc, char **argv)
                        c->command);
     if (nargs > (given & command->takes & ANY ? 0 : command->max_args))
         return misused("too many arguments for ", c->command);
-    if (wrong_option(given, command)) {
-        snprintf(wrong, sizeof wrong, "--%s does not apply to ",
-                 wrong_option(given, command));
-        return misused(wrong, c->command);
-    }
+    for (const struct option *o = options + 1; o->name; o++)
+        if (given & ~command->takes & (unsigned)o->val) {
+            snprintf(wrong, sizeof wrong, "--%s does not apply to ", o->name);
+            return misused(wrong, c->command);
+        }
     take_args(c, command, argv + optind + 1, nargs);
-    if ((command->takes & RUNDIR) && !choose_rundir(c))
+    if ((command->takes & RUNDIR) && !c->rundir && !choose_rundir(c))
         return CTL_CANNOT;
     ctl_colour_choose(stdout);
     return command->run(c);
 }
 
+static void *
+allocate(size_t size)
+{
+    return text_need(malloc(size));
+}
+
 int
 main(int argc, char **argv)
 {
-    struct ctl c = {.config_file = CONFIG_DEFAULT_FILE};
+    struct ctl c = {.config_file = CONFIG_DEFAULT_FILE, .sysroot = ""};
     int result;
 
     daemon_open_stdio();
+    json_set_alloc_funcs(allocate, free);
     result = run(&c, argc, argv);
     ctl_forget(&c);
     free(c.rundir);

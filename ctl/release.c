@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "ctl/ctl_print.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "lun/paths/report.h"
@@ -20,7 +21,7 @@
     "restore its paths, or power the host off and add its name to the command"
 #define USES_ADVICE "stop and disable it there: systemctl disable --now"
 
-static int __attribute__((format(printf, 4, 5)))
+static void __attribute__((format(printf, 4, 5)))
 add_user(json_t *users, const char *host, const char *advice, const char *fmt,
          ...)
 {
@@ -30,9 +31,9 @@ add_user(json_t *users, const char *host, const char *advice, const char *fmt,
     va_start(ap, fmt);
     vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
-    return json_array_append_new(
-        users, json_pack("{s:s, s:o, s:s}", "host", host, "reason",
-                         report_text(text), "advice", advice));
+    json_array_append_new(
+        users, text_need(json_pack("{s:s, s:o, s:s}", "host", host, "reason",
+                                   report_text(text), "advice", advice)));
 }
 
 /* A process that never answered is known only by its name. */
@@ -43,8 +44,7 @@ may_use(const struct config *c, const json_t *process, const char *lun)
     const char *name = field_text(process, "name");
     const char *by_name = judge_lun_by_name(c, name);
 
-    if (json_is_true(json_object_get(process, "answers")) ||
-        *field_text(answer, "lun"))
+    if (field_true(process, "answers") || *field_text(answer, "lun"))
         return ctl_serves(answer, lun, NULL);
     return strcmp(name, "proxy") == 0 || (by_name && strcmp(by_name, lun) == 0);
 }
@@ -54,10 +54,7 @@ may_use(const struct config *c, const json_t *process, const char *lun)
 static const char *
 complaint(const json_t *status, const char *aspect, const char *lun)
 {
-    const json_t *check;
-    size_t i;
-
-    json_array_foreach(json_object_get(status, "checks"), i, check) {
+    JSON_EACH(check, json_object_get(status, "checks")) {
         if (field_is(check, "aspect", aspect) &&
             !field_is(check, "status", "pass") &&
             (!lun || (field_is(check, "lun", lun) &&
@@ -67,38 +64,32 @@ complaint(const json_t *status, const char *aspect, const char *lun)
     return NULL;
 }
 
-static int
+static void
 judge_host(const struct config *c, json_t *users, const char *host,
            const char *lun, const json_t *word, bool off)
 {
     const json_t *status = json_object_get(word, "answer");
     const char *blind = complaint(status, "sockets", NULL);
     const char *left = complaint(status, "orphans", lun);
-    const json_t *process;
-    size_t i;
 
-    if (!json_is_true(json_object_get(word, "answers")))
-        return off ? 0
-                   : add_user(users, host, SILENT_ADVICE,
-                              "its detour-health does not answer%s%s",
-                              field_has(word, "error") ? ": " : "",
-                              field_text(word, "error"));
-    if (blind &&
+    if (!field_true(word, "answers")) {
+        if (!off)
+            add_user(users, host, SILENT_ADVICE,
+                     "its detour-health does not answer%s%s",
+                     field_has(word, "error") ? ": " : "",
+                     field_text(word, "error"));
+        return;
+    }
+    if (blind)
         add_user(users, host, BLIND_ADVICE,
-                 "its detour-health cannot list the processes: %s", blind) < 0)
-        return -1;
-    if (left && add_user(users, host, LEFT_ADVICE, "%s", left) < 0)
-        return -1;
-    json_array_foreach(json_object_get(status, "processes"), i, process) {
-        if (may_use(c, process, lun) &&
+                 "its detour-health cannot list the processes: %s", blind);
+    if (left)
+        add_user(users, host, LEFT_ADVICE, "%s", left);
+    JSON_EACH(process, json_object_get(status, "processes"))
+        if (may_use(c, process, lun))
             add_user(users, host, USES_ADVICE, "%s runs there%s",
                      field_text(process, "name"),
-                     json_is_true(json_object_get(process, "answers"))
-                         ? ""
-                         : ", or was killed") < 0)
-            return -1;
-    }
-    return 0;
+                     field_true(process, "answers") ? "" : ", or was killed");
 }
 
 json_t *
@@ -108,16 +99,12 @@ release_users(const struct config *c, const struct config_lun *l,
     const json_t *hosts = json_object_get(cluster, "hosts");
     json_t *users = json_array();
 
-    for (size_t i = 0; users && i < c->nhosts; i++) {
+    for (size_t i = 0; i < c->nhosts; i++) {
         const struct config_host *h = &c->hosts[i];
 
-        if (h == c->self || !config_lun_has(l, h))
-            continue;
-        if (judge_host(c, users, h->name, l->name,
-                       field_find(hosts, "host", h->name), off[i]) < 0) {
-            json_decref(users);
-            users = NULL;
-        }
+        if (h != c->self && config_lun_has(l, h))
+            judge_host(c, users, h->name, l->name,
+                       field_find(hosts, "host", h->name), off[i]);
     }
     return users;
 }

@@ -16,8 +16,7 @@
  * cluster is /cluster of a detour-health, NULL: nobody answers.  off[i]: the
  * configuration's host i is said to be off, which counts if it is silent.
  *
- * returns: an array of {"host", "reason", "advice"}, empty: nobody; NULL: no
- *          memory
+ * returns: an array of {"host", "reason", "advice"}, empty: nobody
  */
 json_t *release_users(const struct config *c, const struct config_lun *l,
                       const json_t *cluster, const bool *off);

@@ -13,16 +13,14 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "ctl/check/check.h"
+#include "ctl/system/text.h"
 
 /* The one in use stands in brackets, where there is a choice. */
 bool
 sweep_is_in_order(const char *disk)
 {
-    char path[PATH_MAX], line[200];
+    TEXT *line = text_line("%s/queue/scheduler", disk);
 
-    snprintf(path, sizeof path, "%s/queue/scheduler", disk);
-    check_first_line(path, line, sizeof line);
     return !strchr(line, '[') || strstr(line, "[none]") ||
            strstr(line, "[mq-deadline]");
 }

@@ -58,10 +58,10 @@ out:
     config_file_fini(&text);
     if (r == 0)
         return c;
-    if (r == -EFBIG)
+    if (errors && r == -EFBIG)
         fprintf(errors, "%s: larger than %u KiB: is it the right file?\n", file,
                 CONFIG_TEXT_MAX / 1024);
-    else if (!text.mistakes || r != -EINVAL)
+    else if (errors && (!text.mistakes || r != -EINVAL))
         fprintf(errors, "%s: %s\n", file, strerror(-r));
     config_destroy(c);
     errno = -r;
@@ -96,20 +96,9 @@ config_load_lun(const char *file, const char *lun, FILE *errors)
 struct config *
 config_load_draft(const char *file, bool *faulty)
 {
-    /* A stream without functions discards what is written to it. */
-    FILE *errors = fopencookie(NULL, "w", (cookie_io_functions_t){0});
-    struct config *c;
-    int error;
-
     *faulty = false;
-    if (!errors)
-        return NULL;
-    c = load_file(file, errors,
-                  (struct how){.files = CONFIG_FILES_NONE, .faulty = faulty});
-    error = errno;
-    fclose(errors);
-    errno = error;
-    return c;
+    return load_file(
+        file, NULL, (struct how){.files = CONFIG_FILES_NONE, .faulty = faulty});
 }
 
 bool

@@ -117,7 +117,7 @@ struct config {
  * missing files (ca, cert, key, crl, chap_secret_file), timers that do not
  * fit together (common/timers.h) and keys readable by others are mistakes.
  * A timer is written as a number with ms, s or m behind it.  The files of a
- * LUN that this host is no member of are not looked at.
+ * LUN that this host is no member of are not looked at.  errors may be NULL.
  *
  * errors:  NULL and errno: EINVAL the file has mistakes, else why it could
  *          not be read (also said on errors)

@@ -43,6 +43,8 @@ say(struct config_file *f, unsigned line, const char *fmt, va_list ap)
 {
     char text[2048];
 
+    if (!f->errors)
+        return;
     if (vsnprintf(text, sizeof(text), fmt, ap) >= (int)sizeof(text))
         memcpy(text + sizeof(text) - 4, "...", 4);
     if (line)
@@ -65,7 +67,7 @@ config_file_mistake(struct config_file *f, unsigned line, const char *fmt, ...)
     va_end(ap);
     if (++f->mistakes < MISTAKES_MAX)
         return;
-    fprintf(f->errors, "%s: too many errors: is it the right file?\n", f->path);
+    config_file_warning(f, 0, "too many errors: is it the right file?");
     if (!f->error)
         f->error = -EINVAL;
 }

@@ -24,7 +24,7 @@ struct config_section {
 
 struct config_file {
     const char *path;
-    FILE *errors; /* where mistakes are told */
+    FILE *errors; /* where mistakes are told; or NULL */
     unsigned mistakes;
     int error; /* -errno that made it impossible to go on, or 0 */
     struct config_section *sections;

@@ -30,6 +30,31 @@ struct exchange {
     int socket; /* O_PATH of one whose path is too long; or -1 */
 };
 
+/* Who listens on all addresses is asked at one that a certificate names. */
+static const char *
+reachable(const struct config *c, const char *address)
+{
+    bool v6 = strcmp(address, "::") == 0;
+
+    if (!v6 && strcmp(address, "0.0.0.0") != 0)
+        return address;
+    for (size_t i = 0; i < c->self->naddresses; i++)
+        if (!strchr(c->self->addresses[i], ':') == !v6)
+            return c->self->addresses[i];
+    return v6 ? "::1" : "127.0.0.1";
+}
+
+void
+ctl_origin(const struct config *c, const char *address, char to[CTL_ORIGIN_MAX])
+{
+    const char *at = reachable(c, address);
+    bool v6 = strchr(at, ':');
+
+    snprintf(to, CTL_ORIGIN_MAX, "%s://%s%s%s:%u",
+             c->health.cert ? "https" : "http", v6 ? "[" : "", at,
+             v6 ? "]" : "", c->health.at.port);
+}
+
 /* ---- one exchange -------------------------------------------------------- */
 
 static size_t
@@ -84,10 +109,11 @@ set_address(struct exchange *x, const struct ctl_call *c)
     char url[256];
 
     snprintf(url, sizeof url, "%s%s",
-             c->origin ? c->origin : "http://localhost", c->path);
+             c->address ? c->origin : "http://localhost",
+             c->path ? c->path : "/status");
     if (curl_easy_setopt(h, CURLOPT_URL, url))
         return false;
-    if (!c->origin)
+    if (!c->address)
         return set_socket(x, c->socket_path);
     own = &c->config->health;
     return !own->cert ||
@@ -112,7 +138,7 @@ set_options(struct exchange *x, const struct ctl_call *c)
         curl_easy_setopt(h, CURLOPT_WRITEDATA, x) ||
         curl_easy_setopt(h, CURLOPT_PRIVATE, x))
         return false;
-    if (strcmp(c->method, "POST") != 0)
+    if (!c->method || strcmp(c->method, "POST") != 0)
         return true;
     return !curl_easy_setopt(h, CURLOPT_HTTPHEADER, x->headers) &&
            !curl_easy_setopt(h, CURLOPT_POSTFIELDS, x->body);
@@ -141,7 +167,7 @@ explain_failure(struct ctl_call *c, const struct exchange *x, CURLcode code)
     else if (code == CURLE_WRITE_ERROR)
         snprintf(c->error, sizeof c->error, "the response exceeds %zu MiB",
                  x->max_bytes >> 20);
-    else if (!c->origin && code == CURLE_COULDNT_CONNECT &&
+    else if (!c->address && code == CURLE_COULDNT_CONNECT &&
              os_error == ECONNREFUSED)
         snprintf(c->error, sizeof c->error,
                  "connection refused: the process has exited");
@@ -245,6 +271,8 @@ ctl_ask(struct ctl_call *calls, size_t n)
     for (size_t i = 0; i < n; i++) {
         calls[i].status = 0;
         calls[i].reply = NULL;
+        if (calls[i].address)
+            ctl_origin(calls[i].config, calls[i].address, calls[i].origin);
         snprintf(calls[i].error, sizeof calls[i].error, "no answer");
         if (!exchange_init(&x[i], &calls[i]) ||
             curl_multi_add_handle(multi, x[i].curl) != CURLM_OK)
@@ -283,22 +311,6 @@ is_control_socket(const struct dirent *e)
            strcmp(e->d_name, "proxy.sock") == 0;
 }
 
-static void
-free_strings(char **strings, int n)
-{
-    for (int i = 0; i < n; i++)
-        free(strings[i]);
-    free(strings);
-}
-
-static void
-free_entries(struct dirent **entries, int n)
-{
-    for (int i = 0; i < n; i++)
-        free(entries[i]);
-    free(entries);
-}
-
 int
 ctl_find(const char *rundir, char ***paths)
 {
@@ -309,13 +321,17 @@ ctl_find(const char *rundir, char ***paths)
     if (n < 0)
         return -errno;
     found = calloc((size_t)n + 1, sizeof *found);
-    for (int i = 0; found && i < n; i++) {
-        if (asprintf(&found[i], "%s/%s", rundir, entries[i]->d_name) < 0) {
-            free_strings(found, i);
+    for (int i = 0; i < n; i++) {
+        if (found &&
+            asprintf(&found[i], "%s/%s", rundir, entries[i]->d_name) < 0) {
+            for (int j = 0; j < i; j++)
+                free(found[j]);
+            free(found);
             found = NULL;
         }
+        free(entries[i]);
     }
-    free_entries(entries, n);
+    free(entries);
     if (!found)
         return -ENOMEM;
     *paths = found;

@@ -8,8 +8,10 @@
 #include <string.h>
 
 #include "common/log.h"
+#include "ctl/commands.h"
 #include "ctl/ctl.h"
 #include "ctl/ctl_print.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 
 #define TEXT_MAX 700
@@ -18,24 +20,13 @@ static const char *const level_names[] = {"note", "warning", "problem"};
 
 /* ---- findings ------------------------------------------------------------ */
 
-static bool
-is_repeat(struct check *k, const json_t *finding)
-{
-    char *key = json_dumps(finding, JSON_COMPACT);
-    bool repeat = key && json_object_get(k->seen, key);
-
-    if (key)
-        json_object_set_new(k->seen, key, json_true());
-    free(key);
-    return repeat;
-}
-
 void
 check_add(struct check *k, enum check_level level, const char *about,
           const char *advice, const char *fmt, ...)
 {
     char text[TEXT_MAX], whole[TEXT_MAX];
-    json_t *finding;
+    json_auto_t *finding = NULL;
+    TEXT *key = NULL;
     va_list ap;
 
     va_start(ap, fmt);
@@ -45,14 +36,11 @@ check_add(struct check *k, enum check_level level, const char *about,
     finding = json_pack("{s:s, s:s, s:s, s:s}", "level", level_names[level],
                         "about", about, "text", whole, "advice", advice);
     ctl_scrub(finding);
-    if (is_repeat(k, finding)) {
-        json_decref(finding);
+    key = text_need(json_dumps(finding, JSON_COMPACT));
+    if (json_object_get(k->seen, key))
         return;
-    }
-    if (json_array_append_new(k->findings, finding) < 0) {
-        json_decref(k->findings);
-        k->findings = NULL;
-    }
+    json_object_set_new(k->seen, key, json_true());
+    json_array_append(k->findings, finding);
     k->problems += level == CHECK_PROBLEM;
     k->warnings += level == CHECK_WARNING;
 }
@@ -68,16 +56,6 @@ check_move_first(struct check *k, size_t from)
     }
 }
 
-static int
-print_json(const struct check *k, FILE *f)
-{
-    json_t *o =
-        json_pack("{s:O, s:i, s:i}", "findings", k->findings, "problems",
-                  (int)k->problems, "warnings", (int)k->warnings);
-
-    return ctl_dump(f, o, JSON_INDENT(2)) < 0 ? -ENOMEM : 0;
-}
-
 /* ---- the configuration --------------------------------------------------- */
 
 typedef struct config *load(const char *file, FILE *errors);
@@ -86,14 +64,12 @@ typedef struct config *load(const char *file, FILE *errors);
 static struct config *
 load_with(struct check *k, load *loader, const char *file)
 {
-    char *text = NULL, *rest, *line;
+    TEXT *text = NULL;
+    char *rest, *line;
     size_t len = 0;
-    FILE *errors = open_memstream(&text, &len);
-    struct config *c;
+    FILE *errors = text_need(open_memstream(&text, &len));
+    struct config *c = loader(file, errors);
 
-    if (!errors)
-        return NULL;
-    c = loader(file, errors);
     fclose(errors);
     rest = text;
     while ((line = strsep(&rest, "\n")))
@@ -103,7 +79,6 @@ load_with(struct check *k, load *loader, const char *file)
                         : "Correct the file, or no program of detour starts. "
                           "See detour.conf(5).",
                       "%s", line);
-    free(text);
     return c;
 }
 
@@ -121,49 +96,31 @@ load_config(struct check *k, const char *file)
     return c;
 }
 
-static int
-list_luns(struct check *k, const struct config *c)
-{
-    k->luns = calloc(c->nluns + 1, sizeof *k->luns);
-    if (!k->luns)
-        return -ENOMEM;
-    for (size_t i = 0; i < c->nluns; i++)
-        if (config_lun_has(&c->luns[i], c->self))
-            k->luns[k->nluns++].config = &c->luns[i];
-    return 0;
-}
-
 bool
-check_first_line(const char *path, char *line, size_t room)
+check_has_kernel_device(const struct check *k)
 {
-    FILE *f = fopen(path, "re");
-    bool got = f && fgets(line, (int)room, f);
-
-    if (f)
-        fclose(f);
-    line[got ? strcspn(line, "\n") : 0] = '\0';
-    return got;
-}
-
-bool
-check_kernel_device(const struct config_lun *l)
-{
-    return strncmp(l->device, "/dev/", 5) == 0;
+    for (size_t i = 0; i < k->nluns; i++)
+        if (text_starts(k->luns[i].config->device, "/dev/"))
+            return true;
+    return false;
 }
 
 int
-check_run(const char *file, const char *sysroot, bool json, FILE *f)
+ctl_check(struct ctl *c)
 {
+    json_auto_t *findings = json_array(), *seen = json_object();
     struct check k = {
-        .sysroot = sysroot, .findings = json_array(), .seen = json_object()};
-    struct config *c = load_config(&k, file);
-    int err = 0;
+        .sysroot = c->sysroot, .findings = findings, .seen = seen};
 
+    k.config = c->config = load_config(&k, c->config_file);
     log_init("detourctl", LOG_LEVEL_ERROR);
-    k.config = c;
-    if (c && (err = list_luns(&k, c)) == 0) {
+    if (k.config) {
+        k.luns = text_array(k.config->nluns, sizeof *k.luns);
+        for (size_t i = 0; i < k.config->nluns; i++)
+            if (config_lun_has(&k.config->luns[i], k.config->self))
+                k.luns[k.nluns++].config = &k.config->luns[i];
         check_layout(&k);
-        check_reader(&k, file);
+        check_reader(&k, c->config_file);
         check_timers(&k);
         check_certs(&k);
         check_multipath(&k);
@@ -178,13 +135,13 @@ check_run(const char *file, const char *sysroot, bool json, FILE *f)
         check_disks(&k);
         check_peers(&k);
     }
-    if (err == 0 && !k.findings)
-        err = -ENOMEM;
-    if (err == 0)
-        err = json ? print_json(&k, f) : check_report(&k, f);
+    if (c->json)
+        ctl_dump(stdout,
+                 json_pack("{s:O, s:i, s:i}", "findings", findings, "problems",
+                           (int)k.problems, "warnings", (int)k.warnings),
+                 JSON_INDENT(2));
+    else
+        check_report(&k, stdout);
     free(k.luns);
-    json_decref(k.seen);
-    json_decref(k.findings);
-    config_destroy(c);
-    return err ? err : k.problems + k.warnings > 0;
+    return k.problems + k.warnings > 0 ? CTL_NOT_AS_WANTED : CTL_AS_WANTED;
 }

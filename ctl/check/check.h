@@ -36,18 +36,10 @@ struct check {
     const struct config *config; /* may be NULL: it cannot be read */
     struct check_lun *luns;
     size_t nluns;
-    json_t *findings; /* NULL: no memory was left */
-    json_t *seen;     /* the findings as keys; NULL: repeats are kept */
+    json_t *findings;
+    json_t *seen; /* the findings as keys; NULL: repeats are kept */
     unsigned problems, warnings;
 };
-
-/* check_run - look at everything and tell it on f.
- *
- * file is the configuration's.  json: as an object instead of as text.
- *
- * returns: 0: nothing was found; 1: problems or warnings; -errno
- */
-int check_run(const char *file, const char *sysroot, bool json, FILE *f);
 
 /* check_add - a finding: what it is about, what is wrong (fmt), what to do
  * about it; the same one again is passed over. */
@@ -60,10 +52,8 @@ void check_move_first(struct check *k, size_t from);
 
 /* check_report - print the findings as text.  Those that differ only in what
  * they are about, or in a duration, become one entry and count as one.
- *
- * errors:  -ENOMEM
  */
-int check_report(const struct check *k, FILE *f);
+void check_report(const struct check *k, FILE *f);
 
 /* check_proof - was the LUN's array proven to be fit for fence = pr? */
 void check_proof(struct check *k, const struct config_lun *l,
@@ -77,13 +67,9 @@ void check_lio(struct check *k, const char *lun, const char *device);
 void check_partition_filter(struct check *k, const char *process,
                             const json_t *status);
 
-/* check_first_line - of a file, without its end; false, and "": there is none.
- */
-bool check_first_line(const char *path, char *line, size_t room);
-
-/* check_kernel_device - does the host's kernel bring this LUN's I/O to the
- * array?  (Otherwise it is a file, or an iSCSI target of our own.) */
-bool check_kernel_device(const struct config_lun *l);
+/* check_has_kernel_device - does the host's kernel bring any LUN's I/O to the
+ * array?  (Otherwise all are files, or iSCSI targets of our own.) */
+bool check_has_kernel_device(const struct check *k);
 
 /* check_proxmox - Proxmox VE's storages and guests on l, which holds the volume
  * groups in the list groups. */

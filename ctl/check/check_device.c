@@ -14,6 +14,7 @@
 
 #include "common/clock.h"
 #include "ctl/check/check.h"
+#include "ctl/system/tool.h"
 #include "lun/disk/device.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/identity.h"
@@ -66,10 +67,8 @@ static void
 look_at_holder(const char *holder, void *opaque)
 {
     struct found *d = opaque;
-    char uuid[sizeof "mpath-"];
 
-    if (sysfs_read(holder, "dm/uuid", uuid, sizeof uuid) == 0 &&
-        strcmp(uuid, "mpath-") == 0)
+    if (sysfs_is_multipath(holder))
         strcpy(d->holder, holder);
 }
 
@@ -172,23 +171,9 @@ static bool
 read_report(const struct child *child, struct found *d)
 {
     struct pollfd p = {.fd = child->fd, .events = POLLIN};
-    uint64_t now = clock_ms();
-    int left_ms =
-        now < child->deadline_ms ? (int)(child->deadline_ms - now) : 0;
 
-    return poll(&p, 1, left_ms) > 0 &&
+    return poll(&p, 1, clock_left_ms(child->deadline_ms, clock_ms())) > 0 &&
            read(child->fd, d, sizeof *d) == (ssize_t)sizeof *d;
-}
-
-/* A child can hang in the kernel even after its last report, when it closes the
- * device.  It is left behind at its deadline. */
-static void
-reap(const struct child *child)
-{
-    kill(child->pid, SIGKILL);
-    while (waitpid(child->pid, NULL, WNOHANG) == 0 &&
-           clock_ms() < child->deadline_ms)
-        usleep(1000);
 }
 
 /* Returns false if the child hangs or has died.  d then has its first report,
@@ -202,7 +187,9 @@ finish_child(const struct child *child, struct found *d)
         return false;
     while (reports < 2 && read_report(child, d))
         reports++;
-    reap(child);
+    /* It can hang in the kernel even now, when it closes the device. */
+    kill(child->pid, SIGKILL);
+    tool_wait(child->pid, child->pid, child->deadline_ms);
     close(child->fd);
     return reports == 2;
 }

@@ -15,12 +15,13 @@ check_disks(struct check *k)
     for (size_t i = 0; i < k->nluns; i++) {
         const struct check_lun *l = &k->luns[i];
         TEXT *name = disk_of_detour(k->sysroot, l->config->name);
-        char disk[400], path[420], line[32];
+        TEXT *disk =
+            name ? text_format("%s/sys/block/%s", k->sysroot, name) : NULL;
+        TEXT *size = name ? text_line("%s/size", disk) : NULL;
         unsigned long long sectors;
 
         if (!name)
             continue;
-        snprintf(disk, sizeof disk, "%s/sys/block/%s", k->sysroot, name);
         if (!sweep_is_in_order(disk))
             check_add(k, CHECK_WARNING, l->config->name,
                       "Write mq-deadline (ublk: none) to its queue/scheduler. "
@@ -28,9 +29,7 @@ check_disks(struct check *k)
                       "/dev/detour/%s has an I/O scheduler with which "
                       "detourctl settled cannot succeed.",
                       l->config->name);
-        snprintf(path, sizeof path, "%s/size", disk);
-        check_first_line(path, line, sizeof line);
-        sectors = strtoull(line, NULL, 10);
+        sectors = strtoull(size, NULL, 10);
         if (sectors > 0 && sectors < l->size / 512)
             check_add(
                 k, CHECK_WARNING, l->config->name,

@@ -103,8 +103,8 @@ check_firewall(struct check *k)
 {
     const struct config *c = k->config;
     const unsigned ports[] = {c->self ? c->self->port : 0, c->health.at.port};
-    json_auto_t *cluster = text_need(json_object());
-    json_auto_t *host = text_need(json_object());
+    json_auto_t *cluster = json_object();
+    json_auto_t *host = json_object();
 
     read_sections(cluster, k->sysroot, "/etc/pve/firewall/cluster.fw");
     read_sections(host, k->sysroot, "/etc/pve/local/host.fw");

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "ctl/check/check.h"
+#include "ctl/system/text.h"
 
 /* nbdkit before it aborts when a client vanishes amid replies. */
 #define NBDKIT_MAJOR 1
@@ -34,14 +35,11 @@ static const struct sysctl {
 static void
 check_sysctls(struct check *k)
 {
-    char path[4096], value[64];
-
     for (size_t i = 0; i < sizeof sysctls / sizeof sysctls[0]; i++) {
         const struct sysctl *s = &sysctls[i];
+        TEXT *value = text_line("%s/proc/sys/%s", k->sysroot, s->name);
 
-        snprintf(path, sizeof path, "%s/proc/sys/%s", k->sysroot, s->name);
-        if (check_first_line(path, value, sizeof value) &&
-            strcmp(value, s->bad) == 0)
+        if (strcmp(value, s->bad) == 0)
             check_add(k, s->level, "sysctl", s->advice, "%s is %s: %s", s->name,
                       value, s->hurts);
     }
@@ -65,28 +63,19 @@ static const struct transport {
 static void
 check_transport(struct check *k, const struct transport *t)
 {
-    char pattern[4096], value[64];
-    glob_t found;
+    json_auto_t *paths = text_glob(k->sysroot, "/sys/class/%s", t->pattern);
 
-    snprintf(pattern, sizeof pattern, "%s/sys/class/%s", k->sysroot,
-             t->pattern);
-    if (glob(pattern, 0, NULL, &found) != 0)
-        return;
-    for (size_t i = 0; i < found.gl_pathc; i++) {
-        const char *path = found.gl_pathv[i];
-        bool never;
+    TEXT_EACH(path, paths) {
+        TEXT *value = text_line("%s%s", k->sysroot, path);
+        bool never = strcmp(value, "off") == 0 || value[0] == '-';
 
-        if (!check_first_line(path, value, sizeof value))
-            continue;
-        never = strcmp(value, "off") == 0 || value[0] == '-';
         if (never || atoi(value) * 1000L > CHECK_GUEST_MS)
             check_add(k, CHECK_WARNING, "transport", t->advice,
                       "%s is %s: I/O on a dead path waits %s%s. A Linux guest "
                       "times out after 30 s.",
-                      path + strlen(k->sysroot), value,
-                      never ? "indefinitely" : value, never ? "" : " s");
+                      path, value, never ? "indefinitely" : value,
+                      never ? "" : " s");
     }
-    globfree(&found);
 }
 
 /* ---- nbdkit -------------------------------------------------------------- */
@@ -115,10 +104,8 @@ check_nbdkit(struct check *k)
 void
 check_host(struct check *k)
 {
-    bool kernel = false;
+    bool kernel = check_has_kernel_device(k);
 
-    for (size_t i = 0; i < k->nluns; i++)
-        kernel |= check_kernel_device(k->luns[i].config);
     check_sysctls(k);
     for (size_t i = 0; kernel && i < sizeof transports / sizeof transports[0];
          i++)

@@ -143,7 +143,7 @@ check_lvm(struct check *k)
 
     for (size_t i = 0; i < k->nluns; i++) {
         const struct config_lun *l = k->luns[i].config;
-        json_auto_t *groups = text_need(json_array());
+        json_auto_t *groups = json_array();
         struct lvm_volumes v;
 
         lvm_volumes_init(&v, k->sysroot, links, l);

@@ -8,6 +8,7 @@
 #include "common/iscsi_url.h"
 #include "ctl/check/check.h"
 #include "ctl/system/corosync.h"
+#include "ctl/system/text.h"
 
 /* How many of them are in one network with several interfaces of ours, which
  * *near names, and the first of them, *first. */
@@ -68,37 +69,27 @@ static bool
 left_to_routes(const struct check *k, const char *connection,
                struct interfaces *near)
 {
-    char path[4096], word[64];
+    TEXT *address = text_line("%s%s/address", k->sysroot, connection);
+    TEXT *iface = NULL;
     unsigned session;
 
-    if (sscanf(strrchr(connection, '/'), "/connection%u:", &session) != 1)
+    if (sscanf(basename(connection), "connection%u:", &session) != 1)
         return false;
-    snprintf(path, sizeof path,
-             "%s/sys/class/iscsi_session/session%u/ifacename", k->sysroot,
-             session);
-    if (!check_first_line(path, word, sizeof word) ||
-        strcmp(word, "default") != 0)
-        return false;
-    snprintf(path, sizeof path, "%s/address", connection);
-    if (!check_first_line(path, word, sizeof word))
-        return false;
-    interfaces_near(word, near);
-    return near->n >= 2;
+    iface = text_line("%s/sys/class/iscsi_session/session%u/ifacename",
+                      k->sysroot, session);
+    interfaces_near(address, near);
+    return strcmp(iface, "default") == 0 && near->n >= 2;
 }
 
 static void
 check_sessions(struct check *k)
 {
-    char pattern[4096];
+    json_auto_t *connections =
+        text_glob(k->sysroot, "/sys/class/iscsi_connection/*");
     struct interfaces near;
-    glob_t found;
 
-    snprintf(pattern, sizeof pattern, "%s/sys/class/iscsi_connection/*",
-             k->sysroot);
-    if (glob(pattern, 0, NULL, &found) != 0)
-        return;
-    for (size_t i = 0; i < found.gl_pathc; i++)
-        if (left_to_routes(k, found.gl_pathv[i], &near))
+    TEXT_EACH(connection, connections)
+        if (left_to_routes(k, connection, &near))
             check_add(k, CHECK_WARNING, "transport",
                       "Create an iface for each with iscsiadm -m iface, and "
                       "log in through them.",
@@ -106,7 +97,6 @@ check_sessions(struct check *k)
                       "are bound to neither. All paths use one interface, and "
                       "fail with its cable.",
                       near.names[0], near.names[1]);
-    globfree(&found);
 }
 
 /* ---- between hosts ------------------------------------------------------- */
@@ -132,16 +122,13 @@ check_networks(struct check *k)
 {
     const struct config *c = k->config;
     const char *shared = corosync_shared_address(k->sysroot, c);
-    bool kernel = false;
 
     if (shared)
         check_add(k, CHECK_WARNING, "network", COROSYNC_ADVICE, COROSYNC_RISK,
                   shared);
-    for (size_t i = 0; i < k->nluns; i++) {
-        kernel |= check_kernel_device(k->luns[i].config);
+    for (size_t i = 0; i < k->nluns; i++)
         check_portals(k, k->luns[i].config);
-    }
-    if (kernel)
+    if (check_has_kernel_device(k))
         check_sessions(k);
     for (size_t i = 0; i < c->nhosts; i++)
         if (&c->hosts[i] != c->self)

@@ -9,23 +9,23 @@
 #include <string.h>
 
 #include "ctl/check/check.h"
+#include "ctl/system/text.h"
+#include "ctl/system/users.h"
 #include "health/judge/fields.h"
 
 static bool
-assumes_small_sectors(FILE *command_line)
+assumes_small_sectors(const char *root, const json_t *status)
 {
     static const char size[] = "partition-sectorsize=";
+    TEXT *pid = text_format("%.0f", field_number(status, "pid", 0));
+    json_auto_t *words = users_command_line(root, pid);
     bool filter = false, small = true;
-    char *word = NULL;
-    size_t room = 0;
 
-    while (getdelim(&word, &room, '\0', command_line) > 0) {
-        if (strncmp(word, "partition=", strlen("partition=")) == 0)
+    TEXT_EACH(word, words)
+        if (text_starts(word, "partition="))
             filter = true;
-        else if (strncmp(word, size, strlen(size)) == 0)
+        else if (text_starts(word, size))
             small = strcmp(word + strlen(size), "512") == 0;
-    }
-    free(word);
     return filter && small;
 }
 
@@ -35,17 +35,8 @@ check_partition_filter(struct check *k, const char *process,
 {
     double block_size =
         field_number(json_object_get(status, "lun_status"), "block_size", 0);
-    char path[4096];
-    FILE *f;
 
-    if (block_size <= 512)
-        return;
-    snprintf(path, sizeof path, "%s/proc/%.0f/cmdline", k->sysroot,
-             field_number(status, "pid", 0));
-    f = fopen(path, "re");
-    if (!f)
-        return;
-    if (assumes_small_sectors(f))
+    if (block_size > 512 && assumes_small_sectors(k->sysroot, status))
         check_add(k, CHECK_PROBLEM, field_text(status, "lun"),
                   "Stop the VM and check the other partitions for damage. Use "
                   "a partition of /dev/detour/NAME or the offset filter "
@@ -54,5 +45,4 @@ check_partition_filter(struct check *k, const char *process,
                   "sectors, on a LUN with %.0f-byte blocks. Its VM can "
                   "overwrite another partition.",
                   process, block_size);
-    fclose(f);
 }

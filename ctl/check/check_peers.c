@@ -16,7 +16,7 @@
 #include "common/link/tlsdir.h"
 #include "ctl/check/check.h"
 #include "common/control/ctl_client.h"
-#include "common/control/origin.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 
 #define CONNECT_MS 5000
@@ -242,23 +242,16 @@ static void
 ask_clocks(struct check *k)
 {
     const struct config *c = k->config;
-    struct ctl_call *calls = calloc(c->nhosts + 1, sizeof *calls);
-    char(*origins)[CTL_ORIGIN_MAX] = calloc(c->nhosts + 1, sizeof *origins);
-    bool asked = calls && origins;
+    FREED struct ctl_call *calls = text_array(c->nhosts, sizeof *calls);
 
-    for (size_t i = 0; asked && i < c->nhosts; i++) {
-        const struct config_host *at = ctl_health_of(c, &c->hosts[i]);
-
-        ctl_origin(c, at->addresses[0], origins[i], sizeof origins[i]);
+    for (size_t i = 0; i < c->nhosts; i++)
         calls[i] = (struct ctl_call){
-            .origin = origins[i],
+            .address = ctl_health_of(c, &c->hosts[i])->addresses[0],
             .config = c,
-            .method = "GET",
-            .path = "/status?summary",
-        };
-    }
-    asked = asked && ctl_ask(calls, c->nhosts) == 0;
-    for (size_t i = 0; asked && i < c->nhosts; i++) {
+            .path = "/status?summary"};
+    if (ctl_ask(calls, c->nhosts) < 0)
+        return;
+    for (size_t i = 0; i < c->nhosts; i++) {
         const char *host = c->hosts[i].name;
 
         if (&c->hosts[i] != c->self && calls[i].status == 200)
@@ -268,33 +261,29 @@ ask_clocks(struct check *k)
             check_add(k, CHECK_WARNING, "detour-health",
                       "Start it, and see systemctl status detour-health.",
                       "No response at %s, so this host is not monitored: %s",
-                      origins[i], calls[i].error);
+                      calls[i].origin, calls[i].error);
         else if (&c->hosts[i] != c->self)
             check_add(k, CHECK_NOTE, host, "Run detour-health on that host.",
                       "Cannot compare the clocks: detour-health at %s: %s",
-                      origins[i], calls[i].error);
+                      calls[i].origin, calls[i].error);
         ctl_call_fini(&calls[i]);
     }
-    free(calls);
-    free(origins);
 }
 
 void
 check_peers(struct check *k)
 {
-    struct questions q = {.woken = eventfd(0, EFD_CLOEXEC)};
-    size_t addresses = 1;
+    FREED struct question *all =
+        text_array(k->config->nhosts * CONFIG_ADDRESSES_MAX, sizeof *all);
+    struct questions q = {.all = all};
 
-    for (size_t i = 0; i < k->config->nhosts; i++)
-        addresses += k->config->hosts[i].naddresses;
-    q.all = calloc(addresses, sizeof *q.all);
     ask_clocks(k);
-    if (q.woken >= 0 && q.all)
-        ask_proxies(k, &q);
-    else
+    q.woken = eventfd(0, EFD_CLOEXEC);
+    if (q.woken < 0) {
         check_add(k, CHECK_PROBLEM, "peers", "", "Cannot query the peers: %s",
                   strerror(errno));
-    free(q.all);
-    if (q.woken >= 0)
-        close(q.woken);
+        return;
+    }
+    ask_proxies(k, &q);
+    close(q.woken);
 }

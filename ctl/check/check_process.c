@@ -6,6 +6,7 @@
 
 #include "ctl/check/check.h"
 #include "ctl/ctl.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/picture.h"
 #include "lun/disk/identity.h"
@@ -96,10 +97,8 @@ judge_peers(const struct speaker *s, const struct check_lun *l,
             const json_t *peers)
 {
     bool drain = l->config->fence == CONFIG_FENCE_DRAIN;
-    json_t *peer;
-    size_t i;
 
-    json_array_foreach(peers, i, peer) {
+    JSON_EACH(peer, peers) {
         if (field_is(peer, "same_lun", "unproven") &&
             field_is(peer, "state", "ready"))
             check_add(
@@ -127,8 +126,6 @@ look_at(struct check *k, const char *process, const json_t *answer)
 {
     const struct speaker plugin = {k, process, field_text(answer, "lun")};
     const struct check_lun *l;
-    json_t *one;
-    size_t i;
 
     judge_host(k, process, answer);
     if (field_is(answer, "process", "plugin")) {
@@ -137,7 +134,7 @@ look_at(struct check *k, const char *process, const json_t *answer)
             judge_peers(&plugin, l, json_object_get(answer, "peers"));
         check_partition_filter(k, process, answer);
     }
-    json_array_foreach(json_object_get(answer, "luns"), i, one) {
+    JSON_EACH(one, json_object_get(answer, "luns")) {
         const struct speaker s = {k, process, field_text(one, "lun")};
 
         look_at_lun(&s, json_object_get(one, "lun_status"));
@@ -151,11 +148,10 @@ look_at(struct check *k, const char *process, const json_t *answer)
 static void
 add_causes(struct check *k, const json_t *causes)
 {
-    size_t first = json_array_size(k->findings), i, j;
-    const json_t *cause, *name;
+    size_t first = json_array_size(k->findings);
 
-    json_array_foreach(causes, i, cause)
-        json_array_foreach(json_object_get(cause, "about"), j, name)
+    JSON_EACH(cause, causes)
+        JSON_EACH(name, json_object_get(cause, "about"))
             check_add(k,
                       field_is(cause, "status", "fail") ? CHECK_PROBLEM
                                                         : CHECK_WARNING,
@@ -168,19 +164,17 @@ void
 check_processes(struct check *k)
 {
     struct ctl c = {.rundir = k->config->rundir, .sysroot = k->sysroot};
-    json_t *diagnosis = NULL;
+    json_auto_t *diagnosis = NULL;
 
     /* that it is missing was told by check_layout */
     if (access(c.rundir, F_OK) == 0 && ctl_gather(&c, true, true) == 0)
         diagnosis = ctl_diagnose(&c, k->config);
     add_causes(k, json_object_get(diagnosis, "causes"));
     for (size_t i = 0; diagnosis && i < c.n; i++) {
-        char *name = picture_name(c.calls[i].socket_path);
+        TEXT *name = picture_name(c.calls[i].socket_path);
 
         if (name && c.calls[i].status == 200)
             look_at(k, name, c.calls[i].reply);
-        free(name);
     }
-    json_decref(diagnosis);
     ctl_forget(&c);
 }

@@ -20,11 +20,10 @@ whole_text(const json_t *finding, char *text)
 static json_t *
 find_repeats(const json_t *findings)
 {
-    json_t *seen = json_object(), *finding;
+    json_t *seen = json_object();
     char text[KEY_MAX];
-    size_t i;
 
-    json_array_foreach(findings, i, finding) {
+    JSON_EACH(finding, findings) {
         whole_text(finding, text);
         json_object_set_new(seen, text,
                             json_boolean(json_object_get(seen, text)));
@@ -47,7 +46,7 @@ mask_device(const struct check *k, const char *name, char text[KEY_MAX])
 
 /* groups: key: {"finding": the first, "name", "about": names}, in order of
  * arrival.  A text that is repeated word for word has no name to mask. */
-static int
+static void
 add_to_group(const struct check *k, json_t *groups, const json_t *repeats,
              json_t *finding)
 {
@@ -59,13 +58,11 @@ add_to_group(const struct check *k, json_t *groups, const json_t *repeats,
         name = "";
     names_key(text, name, key, sizeof key);
     mask_device(k, name, key);
-    if (!json_object_get(groups, key) &&
-        json_object_set_new(groups, key,
-                            json_pack("{s:O, s:s, s:[]}", "finding", finding,
-                                      "name", name, "about")) < 0)
-        return -1;
-    return names_add(json_object_get(json_object_get(groups, key), "about"),
-                     about);
+    if (!json_object_get(groups, key))
+        json_object_set_new_nocheck(groups, key,
+                                    json_pack("{s:O, s:s, s:[]}", "finding",
+                                              finding, "name", name, "about"));
+    names_add(json_object_get(json_object_get(groups, key), "about"), about);
 }
 
 static void
@@ -77,14 +74,12 @@ print_group(const struct check *k, FILE *f, const json_t *group)
         json_array_size(about) > 1 ? field_text(group, "name") : "";
     const char *mask =
         k->config && config_lun(k->config, name) ? "LUN" : "NAME";
-    char coloured[64], names[NAMES_TEXT_MAX], text[KEY_MAX];
+    char names[NAMES_TEXT_MAX], text[KEY_MAX];
     size_t len = strlen(names_print(about, names));
 
     names_mask(field_text(finding, "text"), name, mask, text, sizeof text);
     mask_device(k, name, text);
-    fprintf(
-        f, "%s: ",
-        ctl_colour(field_text(finding, "level"), coloured, sizeof coloured));
+    fprintf(f, "%s: ", ctl_colour(field_text(finding, "level")));
     if (strncmp(text, names, len) != 0 || text[len] != ':')
         fprintf(f, "%s: ", names);
     fprintf(f, "%s\n", text);
@@ -93,22 +88,16 @@ print_group(const struct check *k, FILE *f, const json_t *group)
         fprintf(f, "    %s\n", text);
 }
 
-int
+void
 check_report(const struct check *k, FILE *f)
 {
-    json_t *groups = json_object(), *repeats = find_repeats(k->findings), *one;
-    int err = 0;
+    json_auto_t *groups = json_object(), *repeats = find_repeats(k->findings);
     unsigned problems = 0, warnings = 0;
     const char *key;
-    size_t i;
+    json_t *one;
 
-    json_array_foreach(k->findings, i, one)
-        err |= add_to_group(k, groups, repeats, one);
-    json_decref(repeats);
-    if (err) {
-        json_decref(groups);
-        return -ENOMEM;
-    }
+    JSON_EACH(finding, k->findings)
+        add_to_group(k, groups, repeats, finding);
     json_object_foreach(groups, key, one) {
         const json_t *finding = json_object_get(one, "finding");
 
@@ -118,6 +107,4 @@ check_report(const struct check *k, FILE *f)
     }
     fprintf(f, "check: %u problem%s, %u warning%s\n", problems,
             problems == 1 ? "" : "s", warnings, warnings == 1 ? "" : "s");
-    json_decref(groups);
-    return 0;
 }

@@ -3,7 +3,7 @@
  *
  * No answer counts that may have been made before the command began, since
  * the caller's word that the hosts are off is of that moment. */
-#include "ctl/ha/ctl_gone.h"
+#include "ctl/commands.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -19,7 +19,8 @@
 #include "ctl/ha/ctl_proxies.h"
 #include "ctl/ha/ctl_unreachable.h"
 #include "ctl/ha/gone.h"
-#include "common/control/origin.h"
+#include "common/control/ctl_client.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/picture.h"
 
@@ -35,19 +36,16 @@
 struct inquiry {
     const struct ctl *ctl;
     struct gone gone;
-    const struct config_host **hosts; /* gone.hosts */
+    const struct config_host *hosts[CONFIG_HOSTS_MAX]; /* gone.hosts */
     uint64_t began_ms;
-    bool *off;              /* was seen to be off since the beginning */
-    bool *alive;            /* said to be off, and answers */
-    uint64_t power_ms;      /* when switches were last asked; 0: never */
-    uint64_t power_took_ms; /* in all */
+    bool off[CONFIG_HOSTS_MAX];   /* was seen to be off since the beginning */
+    bool alive[CONFIG_HOSTS_MAX]; /* said to be off, and answers */
+    uint64_t power_ms;            /* when switches were last asked; 0: never */
+    uint64_t power_took_ms;       /* in all */
 };
 
-/* Everything there is to ask: all addresses of some hosts. */
+/* A call for each address of some hosts; opaque is the host. */
 struct round {
-    const struct config *config;
-    const struct config_host **hosts; /* one for each call */
-    char (*origins)[CTL_ORIGIN_MAX];
     struct ctl_call *calls;
     size_t n;
 };
@@ -59,105 +57,76 @@ round_fini(struct round *r)
 {
     for (size_t i = 0; i < r->n; i++)
         ctl_call_fini(&r->calls[i]);
-    free(r->hosts);
-    free(r->origins);
     free(r->calls);
-    *r = (struct round){.config = NULL};
-}
-
-static void
-add_calls(struct round *r, const struct config_host *h)
-{
-    const struct config *c = r->config;
-    const struct config_host *at = ctl_health_of(c, h);
-
-    for (size_t i = 0; i < at->naddresses; i++, r->n++) {
-        r->hosts[r->n] = h;
-        ctl_origin(c, at->addresses[i], r->origins[r->n],
-                   sizeof r->origins[r->n]);
-        r->calls[r->n] = (struct ctl_call){
-            .origin = r->origins[r->n],
-            .config = c,
-            .method = "GET",
-            .path = "/status",
-            .timeout_ms = PICTURE_HOST_TIMEOUT_MS,
-            .max_bytes = CTL_LARGE_REPLY_MAX,
-        };
-    }
-}
-
-static bool
-is_alive(const struct inquiry *q, const struct config_host *h)
-{
-    return q->alive[h - q->gone.config->hosts];
 }
 
 static bool
 is_asked(const struct inquiry *q, const struct config_host *h)
 {
-    return gone_asks(&q->gone, h, is_alive(q, h));
+    return gone_asks(&q->gone, h, q->alive[h - q->gone.config->hosts]);
 }
 
 /* Asks the detour-health of the hosts whose words need it or, without words,
- * of those that are said to be off; ended with round_fini in any case. */
-static int
-round_ask(struct round *r, const struct inquiry *q,
-          const struct gone_word *words)
+ * of those that are said to be off; ended with round_fini. */
+static struct round
+round_ask(const struct inquiry *q, const struct gone_word *words)
 {
     const struct config *c = q->gone.config;
-    size_t most = c->health.at.naddresses;
+    struct round r = {
+        .calls = text_array(c->nhosts * CONFIG_ADDRESSES_MAX, sizeof *r.calls)};
 
-    for (size_t i = 0; i < c->nhosts; i++)
-        most += c->hosts[i].naddresses;
-    *r = (struct round){
-        .config = c,
-        .hosts = calloc(most + 1, sizeof(const struct config_host *)),
-        .origins = calloc(most + 1, sizeof *r->origins),
-        .calls = calloc(most + 1, sizeof *r->calls),
-    };
-    if (!r->hosts || !r->origins || !r->calls)
-        return -ENOMEM;
-    for (size_t i = 0; i < c->nhosts; i++)
-        if (words ? is_asked(q, &c->hosts[i]) && gone_needs_health(&words[i])
-                  : gone_is(&q->gone, &c->hosts[i]))
-            add_calls(r, &c->hosts[i]);
-    return ctl_ask(r->calls, r->n);
+    for (size_t i = 0; i < c->nhosts; i++) {
+        const struct config_host *at = ctl_health_of(c, &c->hosts[i]);
+        bool asked =
+            words ? is_asked(q, &c->hosts[i]) && gone_needs_health(&words[i])
+                  : gone_is(&q->gone, &c->hosts[i]);
+
+        for (size_t a = 0; asked && a < at->naddresses; a++)
+            r.calls[r.n++] = (struct ctl_call){
+                .address = at->addresses[a],
+                .config = c,
+                .timeout_ms = PICTURE_HOST_TIMEOUT_MS,
+                .max_bytes = CTL_LARGE_REPLY_MAX,
+                .opaque = &c->hosts[i],
+            };
+    }
+    if (ctl_ask(r.calls, r.n) < 0)
+        text_need(NULL);
+    return r;
 }
 
-/* What a host said at any of its addresses; else why not at the last. */
-static struct gone_word
-word_of(const struct round *r, const struct config_host *h, double after_s)
+/* What w's host said at any of its addresses; else why not at the last. */
+static void
+take_status(struct gone_word *w, const struct round *r)
 {
-    struct gone_word w = {.peer = h, .error = "not asked", .after_s = after_s};
-
+    w->error = "not asked";
     for (size_t i = 0; i < r->n; i++) {
         const struct ctl_call *call = &r->calls[i];
         bool good = call->status == 200 && call->reply;
 
-        if (r->hosts[i] != h)
+        if (call->opaque != w->peer)
             continue;
-        if (!good && !w.status)
-            w.error = call->error;
+        if (!good && !w->status)
+            w->error = call->error;
         /* an address may be another host's by mistake: rather the right one */
-        if (good && (!w.status || field_is(call->reply, "host", h->name)))
-            w.status = call->reply;
+        if (good &&
+            (!w->status || field_is(call->reply, "host", w->peer->name)))
+            w->status = call->reply;
     }
-    return w;
 }
 
 /* What a silent host held for the dead died with its power, so that nobody need
  * ask about it twice. */
-static int
+static void
 ask_power(struct inquiry *q, struct gone_word *words)
 {
     const struct config *c = q->gone.config;
-    const struct config_host **silent =
-        calloc(c->nhosts + 1, sizeof(const struct config_host *));
-    bool *off = calloc(c->nhosts + 1, sizeof *off);
+    const struct config_host *silent[CONFIG_HOSTS_MAX];
+    bool off[CONFIG_HOSTS_MAX] = {0};
     uint64_t began_ms = clock_ms();
     size_t n = 0;
 
-    for (size_t i = 0; silent && off && i < c->nhosts; i++)
+    for (size_t i = 0; i < c->nhosts; i++)
         if (!words[i].proxy && !words[i].status && !q->off[i] &&
             &c->hosts[i] != c->self && is_asked(q, &c->hosts[i]))
             silent[n++] = &c->hosts[i];
@@ -167,82 +136,64 @@ ask_power(struct inquiry *q, struct gone_word *words)
         q->off[silent[i] - c->hosts] = off[i];
     q->power_ms = clock_ms();
     q->power_took_ms += q->power_ms - began_ms;
-    free(silent);
-    free(off);
-    return silent && off ? 0 : -ENOMEM;
 }
 
 /* The control socket needs no certificate, and every release answers there. */
-static int
+static void
 ask_own_proxy(const struct config *c, struct ctl_proxy *own)
 {
-    char path[PATH_MAX];
-    struct ctl_call call = {
-        .socket_path = path,
-        .method = "GET",
-        .path = "/status",
-    };
-    int err;
+    TEXT *path = text_format("%s/proxy.sock", c->rundir);
+    struct ctl_call call = {.socket_path = path};
 
-    snprintf(path, sizeof path, "%s/proxy.sock", c->rundir);
-    err = ctl_ask(&call, 1);
+    if (ctl_ask(&call, 1) < 0)
+        text_need(NULL);
     if (call.status == 200 && field_is(call.reply, "host", c->self->name))
         own->answer = json_incref(call.reply);
     field_print(own->error, sizeof own->error, "%s",
                 call.status == 200 ? "it has another host name" : call.error);
     ctl_call_fini(&call);
-    return err;
 }
 
-/* proxies has room for all hosts; *n becomes the number in use. */
-static int
-ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies, size_t *n)
+/* proxies has room for all hosts; returns the number in use. */
+static size_t
+ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies)
 {
     const struct config *c = q->gone.config;
-    const char **luns = calloc(c->nluns + 1, sizeof *luns);
-    size_t nluns = 0;
-    int err;
+    FREED const char **luns = text_array(c->nluns, sizeof *luns);
+    size_t nluns = 0, n = 0;
 
-    if (!luns)
-        return -ENOMEM;
     for (size_t i = 0; i < c->nluns; i++)
         if (gone_concerns(&q->gone, &c->luns[i]))
             luns[nluns++] = c->luns[i].name;
     for (size_t i = 0; i < c->nhosts; i++)
         if (&c->hosts[i] != c->self && !q->off[i] && is_asked(q, &c->hosts[i]))
-            proxies[(*n)++].host = &c->hosts[i];
-    err = ctl_proxies_ask(c, luns, nluns, proxies, *n);
-    free(luns);
-    if (err < 0 || !is_asked(q, c->self))
-        return err;
-    proxies[*n].host = c->self;
-    return ask_own_proxy(c, &proxies[(*n)++]);
+            proxies[n++].host = &c->hosts[i];
+    ctl_proxies_ask(c, luns, nluns, proxies, n);
+    if (is_asked(q, c->self)) {
+        proxies[n].host = c->self;
+        ask_own_proxy(c, &proxies[n++]);
+    }
+    return n;
 }
 
-/* NULL: no memory. */
 static json_t *
 judge_answers(struct inquiry *q, struct gone_word *words)
 {
     const struct config *c = q->gone.config;
     double after_s = (double)(clock_ms() - q->began_ms) / 1000;
-    json_t *lines = NULL;
-    struct round r;
-    int err = round_ask(&r, q, words);
+    struct round r = round_ask(q, words);
+    json_t *lines;
 
-    for (size_t i = 0; err == 0 && i < c->nhosts; i++) {
-        struct gone_word health = word_of(&r, &c->hosts[i], after_s);
-
-        words[i].status = health.status;
-        words[i].error = health.error;
+    for (size_t i = 0; i < c->nhosts; i++) {
+        take_status(&words[i], &r);
         words[i].after_s = after_s;
     }
-    if (err == 0 && q->ctl->off_if &&
+    if (q->ctl->off_if &&
         (!q->power_ms || clock_ms() - q->power_ms >= POWER_INTERVAL_MS))
-        err = ask_power(q, words);
+        ask_power(q, words);
     for (size_t i = 0; i < c->nhosts; i++)
         words[i].off = q->off[i];
-    if (err == 0)
-        lines = gone_lines(&q->gone, words, c->nhosts);
+    lines = text_need(gone_lines(&q->gone, words, c->nhosts));
     round_fini(&r);
     return lines;
 }
@@ -258,39 +209,35 @@ find_unreachable(struct inquiry *q, const struct ctl_proxy *proxies, size_t n)
             q->hosts[q->gone.nhosts++] = &c->hosts[i];
 }
 
-/* NULL: no memory. */
 static json_t *
 ask_others(struct inquiry *q)
 {
     const struct config *c = q->gone.config;
-    struct gone_word *words = calloc(c->nhosts + 1, sizeof *words);
-    struct ctl_proxy *proxies = calloc(c->nhosts + 1, sizeof *proxies);
+    struct gone_word words[CONFIG_HOSTS_MAX];
+    struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {0};
     double after_s = (double)(clock_ms() - q->began_ms) / 1000;
-    json_t *lines = NULL;
-    size_t n = 0;
+    json_t *lines;
+    size_t n;
 
     if (q->gone.any)
         q->gone.nhosts = 0;
-    if (words && proxies && ask_proxies(q, proxies, &n) == 0) {
-        if (q->gone.any)
-            find_unreachable(q, proxies, n);
-        for (size_t i = 0; i < c->nhosts; i++)
-            words[i] = (struct gone_word){.peer = &c->hosts[i],
-                                          .proxy_after_s = after_s,
-                                          .plain = !c->health.cert,
-                                          .alive = q->alive[i]};
-        for (size_t i = 0; i < n; i++) {
-            struct gone_word *w = &words[proxies[i].host - c->hosts];
+    n = ask_proxies(q, proxies);
+    if (q->gone.any)
+        find_unreachable(q, proxies, n);
+    for (size_t i = 0; i < c->nhosts; i++)
+        words[i] = (struct gone_word){.peer = &c->hosts[i],
+                                      .proxy_after_s = after_s,
+                                      .plain = !c->health.cert,
+                                      .alive = q->alive[i]};
+    for (size_t i = 0; i < n; i++) {
+        struct gone_word *w = &words[proxies[i].host - c->hosts];
 
-            w->proxy = proxies[i].answer;
-            w->proxy_error = proxies[i].error;
-        }
-        lines = judge_answers(q, words);
+        w->proxy = proxies[i].answer;
+        w->proxy_error = proxies[i].error;
     }
+    lines = judge_answers(q, words);
     for (size_t i = 0; i < n; i++)
         json_decref(proxies[i].answer);
-    free(proxies);
-    free(words);
     return lines;
 }
 
@@ -300,21 +247,21 @@ ask_others(struct inquiry *q)
  * writes: a warning.  But what the other dead ones had written it may hold.
  * Returns whether any is new. */
 static bool
-hear_living(const struct inquiry *q)
+hear_living(struct inquiry *q)
 {
     const struct gone *g = &q->gone;
     bool news = false;
-    struct round r;
-    int err = round_ask(&r, q, NULL);
+    struct round r = round_ask(q, NULL);
 
-    for (size_t i = 0; err == 0 && i < g->nhosts; i++) {
+    for (size_t i = 0; i < g->nhosts; i++) {
         const struct config_host *h = g->hosts[i];
-        struct gone_word w = word_of(&r, h, 0);
+        struct gone_word w = {.peer = h};
         bool *alive = &q->alive[h - g->config->hosts];
         const char *what = NULL;
 
         if (*alive)
             continue;
+        take_status(&w, &r);
         if (field_is(w.status, "host", h->name))
             what = "detour-health";
         else if (ctl_off_listens(h))
@@ -335,8 +282,11 @@ hear_living(const struct inquiry *q)
 /* ---- telling ------------------------------------------------------------- */
 
 static void
-print_names(const struct gone *g)
+print_verdict(const struct gone *g, const json_t *lines)
 {
+    fputs(gone_clear(lines) ? "all clear: no other host holds writes of "
+                            : "not clear: do not restart the VMs of ",
+          stdout);
     if (g->any)
         fputs("a failed host", stdout);
     for (size_t i = 0; !g->any && i < g->nhosts; i++)
@@ -350,34 +300,22 @@ print_names(const struct gone *g)
 static void
 print_lines(const struct gone *g, const json_t *lines)
 {
-    const json_t *line;
-    size_t i;
-
-    json_array_foreach(lines, i, line) {
-        if (g->any && json_is_true(json_object_get(line, "clear")))
+    JSON_EACH(line, lines) {
+        if (g->any && field_true(line, "clear"))
             continue;
         printf("peer %s, lun %s: ", field_text(line, "peer"),
                field_text(line, "lun"));
-        if (json_is_true(json_object_get(line, "off")))
+        if (field_true(line, "off"))
             puts("clear: it is powered off");
         else if (field_has(line, "unverified"))
             puts("clear, according to plain HTTP: upgrade that host to have "
                  "its answer authenticated");
-        else if (json_is_true(json_object_get(line, "clear")))
+        else if (field_true(line, "clear"))
             puts("clear");
         else
             printf("not clear: %s; %s\n", field_text(line, "reason"),
                    field_text(line, "advice"));
     }
-}
-
-static void
-print_verdict(const struct gone *g, const json_t *lines)
-{
-    fputs(gone_clear(lines) ? "all clear: no other host holds writes of "
-                            : "not clear: do not restart the VMs of ",
-          stdout);
-    print_names(g);
 }
 
 static json_t *
@@ -432,10 +370,7 @@ understand(struct gone *g, const struct ctl *c,
 {
     bool concerned = c->any;
 
-    g->config = c->config;
-    g->hosts = hosts;
-    g->lun = c->lun;
-    g->any = c->any;
+    *g = (struct gone){c->config, hosts, .lun = c->lun, .any = c->any};
     for (int i = 0; i < c->nargs; i++) {
         const struct config_host *h = config_host(c->config, c->args[i]);
 
@@ -459,22 +394,19 @@ understand(struct gone *g, const struct ctl *c,
                    g->lun ? g->lun : c->args[0]);
 }
 
-/* Asks until it is clear, or there is no time left; NULL: no memory. */
+/* Asks until it is clear, or there is no time left. */
 static json_t *
 ask_in_time(struct inquiry *q)
 {
     uint64_t end_ms = q->began_ms + q->ctl->wait_s * (uint64_t)1000, now_ms;
     json_t *lines = NULL, *before = NULL;
-    sigset_t ends;
     bool again, soon;
 
-    ctl_hold_signals(&ends);
+    ctl_hold_signals();
     do {
         json_decref(before);
         before = lines;
         lines = ask_others(q);
-        if (!lines)
-            break;
         ctl_scrub(lines);
         now_ms = clock_ms();
         again = !gone_clear(lines) &&
@@ -486,7 +418,7 @@ ask_in_time(struct inquiry *q)
         soon = again && !before && q->gone.any && gone_stale(lines);
         if (soon)
             usleep(ASK_SOON_US);
-    } while (again && (soon || ctl_pause(&ends, ASK_INTERVAL_S)));
+    } while (again && (soon || ctl_pause(ASK_INTERVAL_S)));
     json_decref(before);
     return lines;
 }
@@ -494,47 +426,32 @@ ask_in_time(struct inquiry *q)
 static int
 answer(struct inquiry *q)
 {
-    int result = CTL_CANNOT;
-    json_t *lines;
+    json_auto_t *lines = NULL;
 
     hear_living(q);
     lines = ask_in_time(q);
     /* they may have come back meanwhile */
-    while (lines && q->ctl->wait_s && !q->gone.any && hear_living(q)) {
+    while (q->ctl->wait_s && !q->gone.any && hear_living(q)) {
         json_decref(lines);
         lines = ask_in_time(q);
-    }
-    if (!lines) {
-        fputs("detourctl: out of memory\n", stderr);
-        return CTL_CANNOT;
     }
     if (!q->ctl->json) {
         print_lines(&q->gone, lines);
         print_verdict(&q->gone, lines);
+    } else if (print_json(q, lines) < 0) {
+        return CTL_CANNOT;
     }
-    if (!q->ctl->json || print_json(q, lines) == 0)
-        result = gone_clear(lines) ? CTL_AS_WANTED : CTL_NOT_AS_WANTED;
-    json_decref(lines);
-    return result;
+    return gone_clear(lines) ? CTL_AS_WANTED : CTL_NOT_AS_WANTED;
 }
 
 int
 ctl_gone(struct ctl *c)
 {
-    const struct config_host *hosts[CONFIG_HOST_MAX];
-    struct inquiry q = {.ctl = c, .hosts = hosts, .began_ms = clock_ms()};
-    int result = CTL_CANNOT;
+    struct inquiry q = {.ctl = c, .began_ms = clock_ms()};
 
     /* A mistake in detour-health's files must not keep every VM from starting. */
     c->config = config_last_complete(
         c->any ? config_load_text : config_load_health, c->config_file, stderr);
-    if (c->config) {
-        q.off = calloc(c->config->nhosts, sizeof *q.off);
-        q.alive = calloc(c->config->nhosts, sizeof *q.alive);
-    }
-    if (q.off && q.alive && understand(&q.gone, c, hosts))
-        result = answer(&q);
-    free(q.off);
-    free(q.alive);
-    return result;
+    return c->config && understand(&q.gone, c, q.hosts) ? answer(&q)
+                                                        : CTL_CANNOT;
 }

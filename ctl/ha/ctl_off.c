@@ -14,6 +14,8 @@
 
 #include "common/clock.h"
 #include "common/listen.h"
+#include "ctl/system/text.h"
+#include "ctl/system/tool.h"
 
 /* A host that is off answers no connect; one that is there does it at once. */
 #define CONNECT_MS 500
@@ -68,12 +70,10 @@ look_at(struct pollfd *fds, size_t n, bool *connected)
 bool
 ctl_off_listens(const struct config_host *h)
 {
-    struct pollfd *fds = calloc(h->naddresses + 1, sizeof *fds);
+    struct pollfd fds[CONFIG_ADDRESSES_MAX];
     uint64_t end_ms = clock_ms() + CONNECT_MS, now_ms;
     bool listens = false;
 
-    if (!fds)
-        return false;
     for (size_t i = 0; i < h->naddresses; i++)
         fds[i] = (struct pollfd){
             .fd = begin_connect(h->addresses[i], h->port),
@@ -85,7 +85,6 @@ ctl_off_listens(const struct config_host *h)
     for (size_t i = 0; i < h->naddresses; i++)
         if (fds[i].fd >= 0)
             close(fds[i].fd);
-    free(fds);
     return listens;
 }
 
@@ -113,62 +112,17 @@ start(const char *line, const char *host)
     _exit(127);
 }
 
-/* Looks at those that have ended; counts the others. */
-static size_t
-reap(pid_t *pids, size_t n, bool *off)
-{
-    size_t left = 0;
-    int status;
-
-    for (size_t i = 0; i < n; i++) {
-        if (pids[i] <= 0)
-            continue;
-        if (waitpid(pids[i], &status, WNOHANG) == 0) {
-            left++;
-            continue;
-        }
-        off[i] |= WIFEXITED(status) && WEXITSTATUS(status) == 0;
-        pids[i] = 0;
-    }
-    return left;
-}
-
-static void
-wait_for_all(pid_t *pids, size_t n, bool *off)
-{
-    uint64_t end_ms = clock_ms() + CTL_OFF_MS, now_ms;
-    sigset_t ended;
-
-    sigemptyset(&ended);
-    sigaddset(&ended, SIGCHLD);
-    while (reap(pids, n, off) > 0 && (now_ms = clock_ms()) < end_ms) {
-        struct timespec left = clock_timespec(end_ms - now_ms);
-
-        sigtimedwait(&ended, NULL, &left);
-    }
-    for (size_t i = 0; i < n; i++)
-        if (pids[i] > 0)
-            kill(-pids[i], SIGKILL);
-}
-
 void
 ctl_off_ask(const char *command, const struct config_host *const *hosts,
             size_t n, bool *off)
 {
-    pid_t *pids = calloc(n + 1, sizeof *pids);
-    sigset_t ended, before;
-    char *line = NULL;
+    uint64_t end_ms = clock_ms() + CTL_OFF_MS;
+    TEXT *line = text_format("%s \"$1\"", command);
+    pid_t pids[CONFIG_HOSTS_MAX];
 
-    /* held, so that none is missed between looking and waiting */
-    sigemptyset(&ended);
-    sigaddset(&ended, SIGCHLD);
-    sigprocmask(SIG_BLOCK, &ended, &before);
-    if (pids && asprintf(&line, "%s \"$1\"", command) >= 0) {
-        for (size_t i = 0; i < n; i++)
-            pids[i] = start(line, hosts[i]->name);
-        wait_for_all(pids, n, off);
-        free(line);
-    }
-    sigprocmask(SIG_SETMASK, &before, NULL);
-    free(pids);
+    for (size_t i = 0; i < n; i++)
+        pids[i] = start(line, hosts[i]->name);
+    for (size_t i = 0; i < n; i++)
+        if (pids[i] > 0 && tool_wait(pids[i], -pids[i], end_ms) == 0)
+            off[i] = true;
 }

@@ -16,6 +16,7 @@
 #include "common/clock.h"
 #include "common/link/export.h"
 #include "common/link/tlsdir.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 
 #define POLL_MS 50
@@ -26,8 +27,6 @@ struct query {
     const char *address, *tls_dir;
     const char *const *luns;
     size_t nluns;
-    atomic_bool *answered; /* shared by the queries of one host */
-
     pthread_t thread;
     bool started;
 
@@ -59,7 +58,7 @@ wait_for_turn(struct query *q)
     uint64_t end_ms = clock_ms() + CTL_PROXY_TIMEOUT_MS;
 
     while (!nbd_aio_is_negotiating(q->nbd)) {
-        if (clock_ms() >= end_ms || atomic_load(q->answered))
+        if (clock_ms() >= end_ms || q->proxy->answered)
             return fail(q, "timed out");
         if (nbd_poll(q->nbd, POLL_MS) < 0 && nbd_get_errno() != EINTR)
             return fail(q, nbd_get_error());
@@ -131,36 +130,33 @@ add_legacy(struct query *q, json_t *luns, const char *lun)
     if (text && export_info_parse(text, &info) == 0)
         sessions = json_integer(info.sessions);
     free(text);
-    if (json_array_append_new(luns, json_pack("{s:s, s:o*}", "lun", lun,
-                                              "sessions", sessions)) < 0)
-        return fail(q, "out of memory");
+    json_array_append_new(
+        luns, json_pack("{s:s, s:o*}", "lun", lun, "sessions", sessions));
     return 0;
 }
 
 static int
 add_writes(struct query *q, json_t *luns, const char *text)
 {
-    json_t *one = json_loads(text, 0, NULL);
-    int err = 0;
+    json_auto_t *one = json_loads(text, 0, NULL);
 
     if (json_array_extend(luns, json_object_get(one, "luns")) < 0)
-        err = fail(q, "the answer cannot be understood");
-    else if (!field_is(one, "host", q->proxy->host->name))
-        err = fail(q, "another host's proxy answers there");
-    json_decref(one);
-    return err;
+        return fail(q, "the answer cannot be understood");
+    if (!field_is(one, "host", q->proxy->host->name))
+        return fail(q, "another host's proxy answers there");
+    return 0;
 }
 
 /* A proxy that knows the query never refuses it. */
 static json_t *
 ask_luns(struct query *q)
 {
-    json_t *luns = json_array();
+    json_auto_t *luns = json_array();
     bool legacy = false;
     int err = 0;
 
     for (size_t i = 0; err == 0 && i < q->nluns; i++) {
-        char *text = NULL;
+        TEXT *text = NULL;
 
         if (!legacy)
             err = ask_info(q, q->luns[i], true, &text);
@@ -169,12 +165,9 @@ ask_luns(struct query *q)
             err = add_legacy(q, luns, q->luns[i]);
         else if (err == 0)
             err = add_writes(q, luns, text ? text : "");
-        free(text);
     }
-    if (err == 0)
-        return json_pack("{s:b, s:o}", "legacy", (int)legacy, "luns", luns);
-    json_decref(luns);
-    return NULL;
+    return err ? NULL
+               : json_pack("{s:b, s:O}", "legacy", (int)legacy, "luns", luns);
 }
 
 static void *
@@ -185,7 +178,7 @@ run(void *opaque)
     if (open_connection(q) == 0)
         q->answer = ask_luns(q);
     if (q->answer) {
-        atomic_store(q->answered, true);
+        q->proxy->answered = true;
         /* A proxy logs a connection that closes without it. */
         if (nbd_aio_opt_abort(q->nbd) == 0)
             nbd_poll(q->nbd, POLL_MS);
@@ -232,23 +225,18 @@ collect(struct query *q)
     json_decref(q->answer);
 }
 
-int
+void
 ctl_proxies_ask(const struct config *c, const char *const *luns, size_t nluns,
                 struct ctl_proxy *proxies, size_t n)
 {
-    atomic_bool *answered = calloc(n + 1, sizeof *answered);
     char error[300] = "cannot start a thread";
     struct tlsdir *tls = n ? make_tls_dir(c, error, sizeof error) : NULL;
-    struct query *queries;
-    size_t total = 0, used = 0;
-    int err;
+    FREED struct query *queries =
+        text_array(n * CONFIG_ADDRESSES_MAX, sizeof *queries);
+    size_t used = 0;
 
-    for (size_t i = 0; i < n; i++)
-        total += proxies[i].host->naddresses;
-    queries = calloc(total + 1, sizeof *queries);
-    err = queries && answered ? 0 : -ENOMEM;
     json_object_seed(0);
-    for (size_t i = 0; err == 0 && i < n; i++) {
+    for (size_t i = 0; i < n; i++) {
         for (size_t a = 0; a < proxies[i].host->naddresses; a++) {
             struct query *q = &queries[used++];
 
@@ -258,7 +246,6 @@ ctl_proxies_ask(const struct config *c, const char *const *luns, size_t nluns,
                 .tls_dir = tls ? tlsdir_path(tls) : NULL,
                 .luns = luns,
                 .nluns = nluns,
-                .answered = &answered[i],
             };
             field_print(q->error, sizeof q->error, "%s", error);
             q->started = tls && pthread_create(&q->thread, NULL, run, q) == 0;
@@ -267,7 +254,4 @@ ctl_proxies_ask(const struct config *c, const char *const *luns, size_t nluns,
     for (size_t i = 0; i < used; i++)
         collect(&queries[i]);
     tlsdir_destroy(tls);
-    free(queries);
-    free(answered);
-    return err;
 }

@@ -4,7 +4,7 @@
 #define DETOUR_HEALTH_CTL_PROXIES_H
 
 #include <jansson.h>
-#include <stdbool.h>
+#include <stdatomic.h>
 #include <stddef.h>
 
 #include "common/config/config.h"
@@ -24,17 +24,16 @@ struct ctl_proxy {
      *
      * where sessions is a count, and is missing if the LUN is not offered. */
     json_t *answer;
-    char error[300]; /* why there is no answer */
+    char error[300];      /* why there is no answer */
+    atomic_bool answered; /* at any of its addresses */
 };
 
 /* ctl_proxies_ask - ask n proxies at once, each at all its addresses.
  *
  * Every answer was made during the call, by the holder of a certificate of the
  * cluster's CA for that address.  With nluns = 0 only the handshake is made.
- *
- * errors:  -ENOMEM; all other errors are reported per proxy
  */
-int ctl_proxies_ask(const struct config *c, const char *const *luns,
-                    size_t nluns, struct ctl_proxy *proxies, size_t n);
+void ctl_proxies_ask(const struct config *c, const char *const *luns,
+                     size_t nluns, struct ctl_proxy *proxies, size_t n);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* detourctl settled: waits until nothing is left of what this host's VMs had
  * under way when the command began. */
-#include "ctl/ha/ctl_settled.h"
+#include "ctl/commands.h"
 
 #include <errno.h>
 #include <glob.h>
@@ -17,6 +17,7 @@
 #include "ctl/ha/ctl_stopped.h"
 #include "ctl/ha/settled.h"
 #include "ctl/sweep.h"
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 
 /* Without --wait: most of what is under way is answered by then. */
@@ -38,7 +39,7 @@ struct question {
 static bool
 serves(const json_t *answer, const char *device)
 {
-    const char *name = ctl_base_name(device);
+    const char *name = basename(device);
 
     return field_is(answer, "lun", name) || field_is(answer, "client", name);
 }
@@ -62,7 +63,7 @@ differs(const char *asked_for, const char *name)
 static bool
 is_asked_about(const struct ctl *c, const char *device)
 {
-    const char *name = ctl_base_name(device);
+    const char *name = basename(device);
     char socket[PATH_MAX];
 
     if (!c->config || is_served(c, device))
@@ -93,7 +94,7 @@ is_whole_disk(const char *device)
     return access(path, F_OK) < 0;
 }
 
-/* false: no memory, or plugins cannot be found, which was told. */
+/* false: plugins cannot be found, which was told. */
 static bool
 find_devices(struct ctl *c, struct question *q)
 {
@@ -103,7 +104,7 @@ find_devices(struct ctl *c, struct question *q)
     if (found != 0)
         return found == GLOB_NOMATCH;
     if (ctl_gather(c, true, false) == 0)
-        q->devices = calloc(all.gl_pathc, sizeof *q->devices);
+        q->devices = text_array(all.gl_pathc, sizeof *q->devices);
     for (char **path = all.gl_pathv; q->devices && *path; path++)
         if (is_whole_disk(*path) && is_asked_about(c, *path))
             strcpy(q->devices[q->ndevices++].path, *path);
@@ -137,7 +138,7 @@ static json_t *
 judge_plugin(const struct ctl *c, const struct question *q,
              const struct ctl_call *call, uint64_t asked_ms)
 {
-    const char *process = ctl_base_name(call->socket_path);
+    const char *process = basename(call->socket_path);
     uint64_t old_ms = q->began_ms;
     char why[sizeof call->error] = "";
     bool device = false;
@@ -210,7 +211,7 @@ boot_time(const struct ctl *c)
     return stat(path, &st) == 0 && st.st_mtime < booted ? st.st_mtime : booted;
 }
 
-/* Asks all anew; NULL: no memory, or they cannot be found, which was told. */
+/* Asks all anew; NULL: they cannot be found, which was told. */
 static json_t *
 look(struct ctl *c, struct question *q)
 {
@@ -220,7 +221,6 @@ look(struct ctl *c, struct question *q)
     for (size_t i = 0; i < q->ndevices; i++)
         sweep_step(&q->devices[i]);
     asked_ms = clock_ms();
-    ctl_forget(c);
     if (ctl_gather(c, true, false) < 0)
         return NULL;
     /* A plugin that ends leaves its requests to the kernel again. */
@@ -243,11 +243,8 @@ look(struct ctl *c, struct question *q)
 static bool
 all_settled(const json_t *lines)
 {
-    const json_t *line;
-    size_t i;
-
-    json_array_foreach(lines, i, line)
-        if (!json_is_true(json_object_get(line, "settled")))
+    JSON_EACH(line, lines)
+        if (!field_true(line, "settled"))
             return false;
     return json_array_size(lines) > 0;
 }
@@ -255,24 +252,16 @@ all_settled(const json_t *lines)
 static int
 tell(const struct ctl *c, json_t *lines)
 {
-    const json_t *line;
-    size_t i;
-
-    if (!c->json) {
-        json_array_foreach(lines, i, line) {
-            const char *why =
-                json_string_value(json_object_get(line, "reason"));
-
-            printf("%s: %s%s\n",
-                   json_string_value(json_object_get(line, "process")),
-                   why ? "not settled: " : "settled", why ? why : "");
-        }
-        return 0;
-    }
-    return ctl_dump(stdout,
-                    json_pack("{s:b, s:O}", "settled", (int)all_settled(lines),
-                              "lines", lines),
-                    JSON_INDENT(2));
+    if (c->json)
+        return ctl_dump(stdout,
+                        json_pack("{s:b, s:O}", "settled",
+                                  (int)all_settled(lines), "lines", lines),
+                        JSON_INDENT(2));
+    JSON_EACH(line, lines)
+        printf("%s: %s%s\n", field_text(line, "process"),
+               field_has(line, "reason") ? "not settled: " : "settled",
+               field_text(line, "reason"));
+    return 0;
 }
 
 int
@@ -280,11 +269,9 @@ ctl_settled(struct ctl *c)
 {
     struct question q = {.began_ms = clock_ms()};
     uint64_t wait_s = c->wait_s ? c->wait_s : PATIENCE_S;
-    json_t *lines = NULL;
-    sigset_t ends;
-    int result;
+    json_auto_t *lines = NULL;
 
-    ctl_hold_signals(&ends);
+    ctl_hold_signals();
     if (!find_devices(c, &q))
         return CTL_CANNOT;
     if (q.ndevices > 0 && !c->wait_s)
@@ -293,18 +280,15 @@ ctl_settled(struct ctl *c)
         json_decref(lines);
         lines = look(c, &q);
     } while (lines && !all_settled(lines) &&
-             clock_ms() < q.began_ms + wait_s * 1000 &&
-             ctl_pause(&ends, LOOK_S));
+             clock_ms() < q.began_ms + wait_s * 1000 && ctl_pause(LOOK_S));
     for (size_t i = 0; i < q.ndevices; i++)
         sweep_cancel(&q.devices[i]);
     free(q.devices);
     if (!lines)
         return CTL_CANNOT;
-    result = all_settled(lines) ? CTL_AS_WANTED : CTL_NOT_AS_WANTED;
     if (json_array_size(lines) == 0 && !c->json)
         ctl_none_found(c, "plugin");
     else if (tell(c, lines) < 0)
-        result = CTL_CANNOT;
-    json_decref(lines);
-    return result;
+        return CTL_CANNOT;
+    return all_settled(lines) ? CTL_AS_WANTED : CTL_NOT_AS_WANTED;
 }

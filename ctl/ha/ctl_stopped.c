@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "lun/paths/report.h"
 #include "lun/state.h"
@@ -105,12 +106,13 @@ examine(const char *path, time_t booted, char *why)
         close(fd);
 }
 
-static int
+static void
 add_line(json_t *lines, const char *path, const char *why)
 {
-    return json_array_append_new(
-        lines, json_pack("{s:o, s:b, s:o}", "process", report_text(path),
-                         "settled", 0, "reason", report_text(why)));
+    json_array_append_new(
+        lines,
+        text_need(json_pack("{s:o, s:b, s:o}", "process", report_text(path),
+                            "settled", 0, "reason", report_text(why))));
 }
 
 json_t *
@@ -119,12 +121,12 @@ ctl_stopped(const struct ctl *c, const char *statedir, time_t booted)
     json_t *lines = json_array();
     char path[PATH_MAX], why[REASON_MAX];
     struct dirent **files = NULL;
-    int n = scandir(statedir, &files, NULL, versionsort), err = 0;
+    int n = scandir(statedir, &files, NULL, versionsort);
 
     if (n < 0 && errno != ENOENT) {
         field_print(why, sizeof why, "cannot list the state files: %s",
                     strerror(errno));
-        err = add_line(lines, statedir, why);
+        add_line(lines, statedir, why);
     }
     for (int i = 0; i < n; i++) {
         const char *name = files[i]->d_name;
@@ -134,12 +136,9 @@ ctl_stopped(const struct ctl *c, const char *statedir, time_t booted)
         if (is_selected(c, name) && !has_answered(c, name))
             examine(path, booted, why);
         if (why[0])
-            err |= add_line(lines, path, why);
+            add_line(lines, path, why);
         free(files[i]);
     }
     free(files);
-    if (err == 0)
-        return lines;
-    json_decref(lines);
-    return NULL;
+    return lines;
 }

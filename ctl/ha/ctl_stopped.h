@@ -17,7 +17,6 @@
  * c->lun and c->client count.  Writes on local paths do not count if they were
  * recorded before the time booted.
  *
- * errors:  NULL: out of memory
  * owns:    a new reference
  */
 json_t *ctl_stopped(const struct ctl *c, const char *statedir, time_t booted);

@@ -58,29 +58,24 @@ ctl_unreachable_hosts(const struct config *c, const struct ctl_proxy *proxies,
 int
 ctl_unreachable(struct ctl *c)
 {
-    const struct config_host *hosts[CONFIG_HOST_MAX];
-    struct ctl_proxy *proxies;
+    const struct config_host *hosts[CONFIG_HOSTS_MAX];
+    struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {0};
     size_t n = 0, found;
-    bool asked;
 
     c->config = config_last_complete(config_load_text, c->config_file, stderr);
     if (!c->config)
         return CTL_CANNOT;
-    proxies = calloc(c->config->nhosts, sizeof *proxies);
-    for (size_t i = 0; proxies && i < c->config->nhosts; i++) {
+    for (size_t i = 0; i < c->config->nhosts; i++) {
         const struct config_host *h = &c->config->hosts[i];
 
         if (h != c->config->self && has_lun(c->config, h))
             proxies[n++].host = h;
     }
-    asked = proxies && ctl_proxies_ask(c->config, NULL, 0, proxies, n) == 0;
-    found = asked ? ctl_unreachable_hosts(c->config, proxies, n, hosts) : 0;
+    ctl_proxies_ask(c->config, NULL, 0, proxies, n);
+    found = ctl_unreachable_hosts(c->config, proxies, n, hosts);
     for (size_t i = 0; i < found; i++)
         puts(hosts[i]->name);
-    if (!asked)
-        fputs("detourctl: out of memory\n", stderr);
     for (size_t i = 0; i < n; i++)
         json_decref(proxies[i].answer);
-    free(proxies);
-    return asked ? CTL_AS_WANTED : CTL_CANNOT;
+    return CTL_AS_WANTED;
 }

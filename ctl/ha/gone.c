@@ -151,13 +151,11 @@ judge_sessions(const struct gone *g, const json_t *sessions, double after_s)
     const char *host = NULL;
     double connections = 0, writes = 0;
     struct finding f;
-    const json_t *s;
-    size_t i;
 
     if (!json_is_array(sessions))
         return not_clear(OTHER_RELEASE,
                          "its proxy's answer cannot be understood");
-    json_array_foreach(sessions, i, s) {
+    JSON_EACH(s, sessions) {
         if (!*field_text(s, "host"))
             return not_clear(
                 OTHER_RELEASE,
@@ -186,7 +184,7 @@ judge_sessions(const struct gone *g, const json_t *sessions, double after_s)
 static bool
 is_settled(const json_t *share)
 {
-    return json_is_true(json_object_get(share, "settled")) ||
+    return field_true(share, "settled") ||
            field_is(share, "state", "serving") ||
            field_is(share, "state", "draining");
 }
@@ -255,7 +253,7 @@ judge_proxy(const struct gone *g, const struct gone_word *w,
     double asked_s = field_number(process, "asked_s", -1);
     struct finding f;
 
-    if (!json_is_true(json_object_get(process, "answers")))
+    if (!field_true(process, "answers"))
         return not_clear(WAIT_OR_OFF, "its proxy does not answer: %s",
                          field_text(process, "error"));
     if (asked_s < 0)
@@ -284,8 +282,7 @@ judge_proxy(const struct gone *g, const struct gone_word *w,
 bool
 gone_needs_health(const struct gone_word *w)
 {
-    return w->proxy ? json_is_true(json_object_get(w->proxy, "legacy"))
-                    : !w->plain;
+    return w->proxy ? field_true(w->proxy, "legacy") : !w->plain;
 }
 
 static struct finding
@@ -331,8 +328,7 @@ judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
         share = field_find(json_object_get(w->proxy, "luns"), "lun", lun);
     if (!share)
         return (struct finding){.clear = true};
-    if (json_is_true(json_object_get(share, "inherited")) &&
-        rule_kept(RULE_DEPARTED))
+    if (field_true(share, "inherited") && rule_kept(RULE_DEPARTED))
         return judge_share(g, share, w->proxy_after_s);
     return judge_sessions(g, json_object_get(share, "sessions"),
                           w->proxy_after_s);
@@ -361,17 +357,15 @@ text_or_null(const char *text)
     return report_text(whole);
 }
 
-static int
-add_line(json_t *lines, const char *peer, const char *lun,
-         const struct finding *f)
+static json_t *
+line_of(const char *peer, const char *lun, const struct finding *f)
 {
-    return json_array_append_new(
-        lines, json_pack("{s:s, s:s, s:b, s:b, s:b, s:o, s:o, s:o*}", "peer",
-                         peer, "lun", lun, "clear", (int)f->clear, "off",
-                         (int)f->off, "stale", (int)f->stale, "reason",
-                         text_or_null(f->clear ? NULL : f->reason), "advice",
-                         text_or_null(f->advice), "unverified",
-                         f->unverified ? json_true() : NULL));
+    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:o, s:o, s:o*}", "peer", peer,
+                     "lun", lun, "clear", (int)f->clear, "off", (int)f->off,
+                     "stale", (int)f->stale, "reason",
+                     text_or_null(f->clear ? NULL : f->reason), "advice",
+                     text_or_null(f->advice), "unverified",
+                     f->unverified ? json_true() : NULL);
 }
 
 json_t *
@@ -391,10 +385,7 @@ gone_lines(const struct gone *g, const struct gone_word *words, size_t n)
                 continue;
             f = concerns_but(g, l, peer) ? judge_word(g, w, l->name)
                                          : judge_known(g, w, l->name);
-            if (add_line(lines, peer->name, l->name, &f) < 0) {
-                json_decref(lines);
-                return NULL;
-            }
+            field_append(&lines, line_of(peer->name, l->name, &f));
         }
     }
     return lines;
@@ -403,11 +394,8 @@ gone_lines(const struct gone *g, const struct gone_word *words, size_t n)
 static bool
 all_are(const json_t *lines, const char *key, bool value)
 {
-    const json_t *line;
-    size_t i;
-
-    json_array_foreach(lines, i, line)
-        if (json_is_true(json_object_get(line, key)) != value)
+    JSON_EACH(line, lines)
+        if (field_true(line, key) != value)
             return false;
     return true;
 }

@@ -4,24 +4,6 @@
 
 #include "health/judge/fields.h"
 
-/* Who may still hold writes, as "h2, h3". */
-static void
-print_suspects(const json_t *suspects, char *why, size_t room)
-{
-    char names[200] = "";
-    const json_t *s;
-    size_t i;
-
-    json_array_foreach(suspects, i, s) {
-        const char *name = json_string_value(s);
-        size_t n = strlen(names);
-
-        field_print(names + n, sizeof names - n, "%s%s", i ? ", " : "",
-                    name ? name : "?");
-    }
-    field_print(why, room, "stale writes may still arrive through %s", names);
-}
-
 bool
 settled(const json_t *answer, double after_ms, bool device, char *why,
         size_t room)
@@ -33,7 +15,9 @@ settled(const json_t *answer, double after_ms, bool device, char *why,
     double oldest_ms = field_number(queue, "oldest_inflight_ms", -1);
     double came_ms = device ? field_number(queue, "oldest_ms", -1) : 0;
     double orphans = field_number(queue, "orphans", -1);
+    char names[200] = "";
 
+    field_join(names, sizeof names, suspects);
     if (!json_is_boolean(given_up) || !json_is_array(suspects) ||
         oldest_ms < 0 || came_ms < 0 || orphans < 0)
         field_print(why, room,
@@ -42,7 +26,8 @@ settled(const json_t *answer, double after_ms, bool device, char *why,
         field_print(why, room, "a request has been in flight for %.1f s",
                     oldest_ms / 1000);
     else if (json_array_size(suspects) > 0)
-        print_suspects(suspects, why, room);
+        field_print(why, room, "stale writes may still arrive through %s",
+                    names);
     else if (json_is_true(given_up) || orphans > 0)
         field_print(why, room, "abandoned writes may still reach the LUN");
     else if (came_ms > after_ms)

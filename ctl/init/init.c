@@ -6,7 +6,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "ctl/commands.h"
 #include "ctl/system/corosync.h"
+#include "health/judge/fields.h"
 
 /* With --undo the arguments name LUNs, and none means all. */
 static struct config *
@@ -55,7 +57,7 @@ make_plan(struct plan *p, const struct ctl *c)
 {
     TEXT *file =
         text_format("%s%s", c->config_named ? "" : p->root, c->config_file);
-    json_auto_t *undone = text_need(json_array());
+    json_auto_t *undone = json_array();
     struct config *config =
         c->undo ? load_for_undo(p, c, file, undone) : init_config(p, c, file);
 
@@ -97,10 +99,7 @@ confirm(const struct ctl *c)
 static int
 print_json(struct plan *p, bool applied)
 {
-    json_t *file;
-    size_t i;
-
-    json_array_foreach(p->files, i, file)
+    JSON_EACH(file, p->files)
         json_object_del(file, "text");
     return ctl_dump(stdout,
                     json_pack("{sb sb sO sO sO sO}", "changes", plan_changes(p),
@@ -155,7 +154,7 @@ ctl_init(struct ctl *c)
     int result = CTL_CANNOT;
     struct plan p;
 
-    if (plan_init(&p, c->sysroot ? c->sysroot : "")) {
+    if (plan_init(&p, c->sysroot)) {
         if (c->yes && c->dry_run)
             plan_fail(&p, "--yes and --dry-run exclude each other");
         else if (*p.root && access(p.root, X_OK) < 0)

@@ -8,11 +8,6 @@
 #include "ctl/ctl.h"
 #include "ctl/init/plan.h"
 
-#define INIT_ARGUMENTS_MAX 4096
-
-/* ctl_init - the command; returns its exit status. */
-int ctl_init(struct ctl *c);
-
 /* init_config - plan file, with sections for those hosts and devices among the
  * arguments of c that it lacks.  What it has is never changed.
  *

@@ -67,8 +67,8 @@ void
 init_own_addresses(struct plan *p, json_t *list, const char *host,
                    const json_t *peers)
 {
-    json_auto_t *named = text_need(json_array());
-    json_auto_t *sources = text_need(json_array());
+    json_auto_t *named = json_array();
+    json_auto_t *sources = json_array();
 
     init_addresses(named, host);
     TEXT_EACH(peer, peers)

@@ -52,8 +52,7 @@ by_name(const void *a, const void *b)
 static const char **
 sorted_keys(json_t *object)
 {
-    const char **keys =
-        text_need(calloc(json_object_size(object) + 1, sizeof *keys));
+    const char **keys = text_array(json_object_size(object), sizeof *keys);
     const char *key;
     json_t *value;
     size_t n = 0;
@@ -79,7 +78,7 @@ check_name(struct plan *p, const char *kind, const char *name)
 static json_t *
 addresses_of(const struct config_host *h)
 {
-    json_t *list = text_need(json_array());
+    json_t *list = json_array();
 
     for (size_t i = 0; i < h->naddresses; i++)
         text_add(list, "%s", h->addresses[i]);
@@ -91,7 +90,7 @@ static void
 take_host(struct draft *d, const char *name, char *addresses)
 {
     const struct config_host *old = d->old ? config_host(d->old, name) : NULL;
-    json_auto_t *list = text_need(json_array());
+    json_auto_t *list = json_array();
     json_auto_t *had = old ? addresses_of(old) : NULL;
     const char *address;
 
@@ -120,7 +119,7 @@ take_host(struct draft *d, const char *name, char *addresses)
 static void
 find_addresses(struct draft *d)
 {
-    json_auto_t *peers = text_need(json_array());
+    json_auto_t *peers = json_array();
     const char *name;
     json_t *list;
 
@@ -144,7 +143,7 @@ find_addresses(struct draft *d)
 static void
 check_numbers(struct draft *d, unsigned last)
 {
-    const char **names = sorted_keys(d->named);
+    FREED const char **names = sorted_keys(d->named);
     bool names_old_hosts =
         json_object_size(d->named) > json_object_size(d->hosts);
 
@@ -164,14 +163,13 @@ check_numbers(struct draft *d, unsigned last)
                  "Copy %s to each new host before you run detourctl init "
                  "there, so that all hosts use the same numbers.",
                  d->file);
-    free(names);
 }
 
 /* The number is part of the host's reservation keys, so none changes. */
 static void
 write_hosts(struct draft *d)
 {
-    const char **names = sorted_keys(d->hosts);
+    FREED const char **names = sorted_keys(d->hosts);
     unsigned number = 0;
 
     find_addresses(d);
@@ -190,7 +188,6 @@ write_hosts(struct draft *d)
         text_append(&d->text, "\n[host %s]\nnumber = %u\naddress = %s\n", *name,
                     ++number, addresses);
     }
-    free(names);
 }
 
 /* ---- LUNs ---------------------------------------------------------------- */
@@ -310,7 +307,7 @@ is_in_use(const struct draft *d, const char *device)
 static void
 write_luns(struct draft *d)
 {
-    const char **names = sorted_keys(d->luns);
+    FREED const char **names = sorted_keys(d->luns);
 
     for (const char **name = names; *name; name++) {
         const char *device = field_text(d->luns, *name);
@@ -331,7 +328,6 @@ write_luns(struct draft *d)
                      *name, *name);
         }
     }
-    free(names);
 }
 
 /* ---- the file ------------------------------------------------------------ */
@@ -403,9 +399,9 @@ write_draft(struct draft *d, const struct ctl *c)
 struct config *
 init_config(struct plan *p, const struct ctl *c, const char *file)
 {
-    json_auto_t *hosts = text_need(json_object());
-    json_auto_t *luns = text_need(json_object());
-    json_auto_t *named = text_need(json_object());
+    json_auto_t *hosts = json_object();
+    json_auto_t *luns = json_object();
+    json_auto_t *named = json_object();
     struct draft d = {p, file, .hosts = hosts, .named = named, .luns = luns};
     struct config *old = NULL, *result = NULL;
     TEXT *path = NULL;

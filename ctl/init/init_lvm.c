@@ -71,10 +71,8 @@ first_wrong(const struct lvm *lvm, const json_t *devices, bool pass)
 {
     json_auto_t *global = lvm_filter(lvm, "global_filter");
     json_auto_t *filter = lvm_filter(lvm, "filter");
-    const json_t *paths;
-    size_t i;
 
-    json_array_foreach(devices, i, paths)
+    JSON_EACH(paths, devices)
         if ((lvm_passes(global, paths) && lvm_passes(filter, paths)) != pass)
             return text_at(paths, 0);
     return NULL;
@@ -259,9 +257,9 @@ move_luns(struct move *m, const struct config *c, const json_t *undone)
 void
 init_lvm(struct plan *p, const struct config *c, const json_t *undone)
 {
-    json_auto_t *patterns = text_need(json_array());
-    json_auto_t *wanted = text_need(json_array());
-    json_auto_t *unwanted = text_need(json_array());
+    json_auto_t *patterns = json_array();
+    json_auto_t *wanted = json_array();
+    json_auto_t *unwanted = json_array();
     struct move m = {p, c, .patterns = patterns, .wanted = wanted,
                      .unwanted = unwanted};
 

@@ -27,10 +27,10 @@ plan_init(struct plan *p, const char *root)
         .root = root,
         .scratch =
             text_format("%s/detourctl.XXXXXX", tmp && *tmp ? tmp : P_tmpdir),
-        .files = text_need(json_array()),
-        .commands = text_need(json_array()),
-        .next = text_need(json_array()),
-        .notes = text_need(json_array()),
+        .files = json_array(),
+        .commands = json_array(),
+        .next = json_array(),
+        .notes = json_array(),
     };
     if (mkdtemp(p->scratch))
         return true;
@@ -43,15 +43,8 @@ plan_init(struct plan *p, const char *root)
 void
 plan_fini(struct plan *p)
 {
-    json_auto_t *files = p->scratch ? text_glob(p->scratch, "/*") : NULL;
-
-    TEXT_EACH(file, files) {
-        TEXT *path = text_format("%s%s", p->scratch, file);
-
-        unlink(path);
-    }
     if (p->scratch)
-        rmdir(p->scratch);
+        text_remove_folder(p->scratch);
     free(p->scratch);
     free(p->error);
     json_decref(p->files);
@@ -181,13 +174,11 @@ plan_own_file(struct plan *p, const char *path, const char *text)
 void
 plan_command(json_t *list, const char *const *argv)
 {
-    json_auto_t *words = text_need(json_array());
-    const json_t *old;
-    size_t i;
+    json_auto_t *words = json_array();
 
     for (; *argv; argv++)
         json_array_append_new(words, json_string_nocheck(*argv));
-    json_array_foreach(list, i, old)
+    JSON_EACH(old, list)
         if (json_equal(old, words))
             return;
     json_array_append(list, words);
@@ -204,11 +195,8 @@ plan_changes(const struct plan *p)
 static void
 show_commands(const char *heading, const json_t *list, FILE *f)
 {
-    const json_t *words;
-    size_t i;
-
-    json_array_foreach(list, i, words) {
-        fprintf(f, "%s   ", i == 0 ? heading : "");
+    JSON_EACH(words, list) {
+        fprintf(f, "%s   ", words_i == 0 ? heading : "");
         TEXT_EACH(word, words)
             fprintf(f, strchr(word, ' ') ? " '%s'" : " %s", word);
         fputc('\n', f);
@@ -218,10 +206,7 @@ show_commands(const char *heading, const json_t *list, FILE *f)
 void
 plan_show(const struct plan *p, FILE *f)
 {
-    const json_t *file;
-    size_t i;
-
-    json_array_foreach(p->files, i, file)
+    JSON_EACH(file, p->files)
         fputs(field_text(file, "diff"), f);
     show_commands("Commands to be run:\n", p->commands, f);
 }
@@ -296,14 +281,11 @@ run(struct plan *p, const json_t *words)
 bool
 plan_apply(struct plan *p)
 {
-    const json_t *item;
-    size_t i;
-
-    json_array_foreach(p->files, i, item)
+    JSON_EACH(item, p->files)
         stage(p, item);
-    json_array_foreach(p->files, i, item)
+    JSON_EACH(item, p->files)
         commit(p, item);
-    json_array_foreach(p->commands, i, item)
+    JSON_EACH(item, p->commands)
         if (!p->error)
             run(p, item);
     return !p->error;

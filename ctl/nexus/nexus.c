@@ -27,10 +27,9 @@ nexus_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX], int *claim,
 }
 
 struct nexus *
-nexus_open(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
-           char why[200])
+nexus_open(const struct lun_options *opt, size_t path, char why[200])
 {
-    return kind_of(opt->device)->open(opt, path, deadline_ms, why);
+    return kind_of(opt->device)->open(opt, path, why);
 }
 
 void
@@ -45,7 +44,6 @@ nexus_done(struct nexus_command *c, int error)
 {
     c->done = true;
     c->error = error;
-    c->done_us = clock_us();
 }
 
 void
@@ -56,7 +54,6 @@ nexus_send(struct nexus *n, struct nexus_command *c)
     c->status = c->key = 0;
     c->code = 0;
     c->got = 0;
-    c->sent_us = clock_us();
     n->kind->send(n, c);
 }
 

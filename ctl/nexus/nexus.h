@@ -38,7 +38,6 @@ struct nexus_command {
     uint8_t key;   /* the sense key; 0: no sense data */
     uint16_t code; /* ASC and ASCQ */
     size_t got;    /* bytes of data that came */
-    uint64_t sent_us, done_us;
 
     void *task; /* the library's own */
 };
@@ -63,7 +62,7 @@ int nexus_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX],
  * owns:    ended with nexus_close; opt and all it points at must live as long
  */
 struct nexus *nexus_open(const struct lun_options *opt, size_t path,
-                         uint64_t deadline_ms, char why[200]);
+                         char why[200]);
 
 /* nexus_close - what is under way is never answered; NULL is fine. */
 void nexus_close(struct nexus *n);

@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <scsi/sg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/scoped.h"
+#include "common/thread.h"
 #include "lun/disk/nvme.h"
 #include "lun/disk/sg.h"
 #include "lun/disk/sysfs.h"
@@ -27,23 +28,21 @@
 #define ALIGN              4096
 
 struct order {
-    struct order *next; /* in disk.answered */
     struct disk *disk;
-    struct nexus_command *command; /* NULL: nobody waits any more */
+    struct nexus_command *command; /* the owner's */
     struct nexus_command answer;   /* the thread's own */
+    /* Set by the thread when it has the answer, and by the owner when it
+     * closes.  Whoever finds it set frees the order. */
+    atomic_bool left;
 };
 
 struct disk {
     struct nexus nexus;
     struct nexus_nvme nvme;
     int fd;
-    int event; /* answered is not empty */
-    pthread_mutex_t lock;
-    /* guarded by lock */
-    unsigned refs; /* the owner's, and one for each order */
-    bool closed;
-    struct order *answered;
-    struct order *open[NEXUS_ORDERS];
+    int event;                        /* an order has its answer */
+    atomic_uint refs;                 /* the owner's, and one for each thread */
+    struct order *open[NEXUS_ORDERS]; /* the owner's only */
 };
 
 /* ---- what a device string names ----------------------------------------- */
@@ -85,15 +84,6 @@ layered_kind(const char *name)
     return sysfs_slaves(name, NULL, 0) > 0 ? "built on other devices" : NULL;
 }
 
-static bool
-is_multipath(const char *name)
-{
-    char uuid[160];
-
-    return sysfs_read(name, "dm/uuid", uuid, sizeof(uuid)) == 0 &&
-           strncmp(uuid, "mpath-", 6) == 0;
-}
-
 /* returns: the number of paths, or -EINVAL and the reason in why */
 static int
 list_multipath(const char *device, const char *map,
@@ -131,7 +121,7 @@ list(const char *device, dev_t number, char names[NEXUS_MAX][LUN_ID_MAX],
     int n = 1;
 
     if (sysfs_name(number, name) == 0)
-        kind = is_multipath(name) ? NULL : layered_kind(name);
+        kind = sysfs_is_multipath(name) ? NULL : layered_kind(name);
     if (kind) {
         snprintf(why, 200,
                  "%.90s: not a whole disk: it is %s; use a spare LUN or its "
@@ -139,7 +129,7 @@ list(const char *device, dev_t number, char names[NEXUS_MAX][LUN_ID_MAX],
                  device, kind);
         return -EINVAL;
     }
-    if (is_multipath(name))
+    if (sysfs_is_multipath(name))
         n = list_multipath(device, name, disks, why);
     else if (nvme_is_head(name))
         n = nexus_nvme_paths(name, disks, why);
@@ -171,16 +161,12 @@ paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX], int *claim,
 /* ---- a command's thread ------------------------------------------------- */
 
 static void
-put_locked(struct disk *d)
+put(struct disk *d)
 {
-    bool last = --d->refs == 0;
-
-    pthread_mutex_unlock(&d->lock);
-    if (!last)
+    if (--d->refs > 0)
         return;
     close(d->fd);
     close(d->event);
-    pthread_mutex_destroy(&d->lock);
     free(d);
 }
 
@@ -243,15 +229,11 @@ work(void *opaque)
 
     o->answer.error = d->nvme.nsid ? nexus_nvme_run(&d->nvme, d->fd, &o->answer)
                                    : carry_out(d->fd, &o->answer);
-    pthread_mutex_lock(&d->lock);
-    if (d->closed) {
+    if (atomic_exchange(&o->left, true))
         free_order(o);
-    } else {
-        o->next = d->answered;
-        d->answered = o;
+    else
         eventfd_write(d->event, 1);
-    }
-    put_locked(d);
+    put(d);
     return NULL;
 }
 
@@ -268,15 +250,13 @@ describe(dev_t device, const char *path)
 }
 
 static struct nexus *
-begin(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
-      char why[200])
+begin(const struct lun_options *opt, size_t path, char why[200])
 {
     char names[NEXUS_MAX][LUN_ID_MAX];
     struct disk *d = calloc(1, sizeof(*d));
     struct stat st;
     int n = -ENODEV;
 
-    (void)deadline_ms;
     snprintf(why, 200, "%.120s: it is gone", opt->device);
     if (stat(opt->device, &st) == 0)
         n = list(opt->device, st.st_rdev, names, why);
@@ -288,7 +268,6 @@ begin(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
     d->nvme = describe(st.st_rdev, names[path]);
     d->nexus.nvme = d->nvme.nsid != 0;
     d->refs = 1;
-    pthread_mutex_init(&d->lock, NULL);
     d->event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     d->fd = open(names[path], O_RDWR | O_NONBLOCK | O_CLOEXEC);
     if (d->fd >= 0 && d->event >= 0 && (d->nexus.nvme || sg_is_scsi(d->fd)))
@@ -296,36 +275,23 @@ begin(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
     snprintf(why, 200, "%.120s: %s", names[path],
              d->fd < 0 ? strerror(errno)
                        : "accepts neither SCSI nor NVMe commands");
-    pthread_mutex_lock(&d->lock);
-    put_locked(d);
+    put(d);
     return NULL;
-}
-
-static void
-forget(struct disk *d, const struct order *o)
-{
-    for (size_t i = 0; i < NEXUS_ORDERS; i++)
-        if (d->open[i] == o)
-            d->open[i] = NULL;
 }
 
 static void
 end(struct nexus *n)
 {
     struct disk *d = (struct disk *)n;
-    struct order *o;
-    struct order *next;
 
-    pthread_mutex_lock(&d->lock);
-    d->closed = true;
-    for (size_t i = 0; i < NEXUS_ORDERS; i++)
-        if (d->open[i])
-            nexus_done(d->open[i]->command, -ENOLINK);
-    for (o = d->answered; o; o = next) {
-        next = o->next;
-        free_order(o);
+    for (size_t i = 0; i < NEXUS_ORDERS; i++) {
+        if (!d->open[i])
+            continue;
+        nexus_done(d->open[i]->command, -ENOLINK);
+        if (atomic_exchange(&d->open[i]->left, true))
+            free_order(d->open[i]);
     }
-    put_locked(d);
+    put(d);
 }
 
 static struct order *
@@ -348,35 +314,21 @@ create_order(struct disk *d, struct nexus_command *c)
     return o;
 }
 
-static bool
-start(struct disk *d, struct order *o)
-{
-    size_t i = 0;
-    pthread_t thread;
-
-    while (i < NEXUS_ORDERS && d->open[i])
-        i++;
-    if (i == NEXUS_ORDERS)
-        return false;
-    LOCKED(&d->lock, d->refs++);
-    if (pthread_create(&thread, NULL, work, o) != 0) {
-        pthread_mutex_lock(&d->lock);
-        put_locked(d);
-        return false;
-    }
-    pthread_detach(thread);
-    d->open[i] = o;
-    return true;
-}
-
 static void
 give(struct nexus *n, struct nexus_command *c)
 {
     struct disk *d = (struct disk *)n;
     struct order *o = create_order(d, c);
+    size_t i = 0;
 
-    if (o && start(d, o))
+    while (i < NEXUS_ORDERS && d->open[i])
+        i++;
+    d->refs++;
+    if (o && i < NEXUS_ORDERS && thread_start(NULL, work, o) == 0) {
+        d->open[i] = o;
         return;
+    }
+    d->refs--;
     if (o)
         free_order(o);
     nexus_done(c, -ENOLINK);
@@ -393,23 +345,24 @@ static void
 serve(struct nexus *n, short events)
 {
     struct disk *d = (struct disk *)n;
-    struct order *o;
-    struct order *next;
     eventfd_t count;
 
     (void)events;
     (void)eventfd_read(d->event, &count);
-    for (o = EXCHANGED(&d->lock, d->answered, NULL); o; o = next) {
-        struct nexus_command *c = o->command;
+    for (size_t i = 0; i < NEXUS_ORDERS; i++) {
+        struct order *o = d->open[i];
+        struct nexus_command *c;
 
-        next = o->next;
+        if (!o || !o->left)
+            continue;
+        c = o->command;
         c->status = o->answer.status;
         c->key = o->answer.key;
         c->code = o->answer.code;
         c->got = o->answer.got;
         if (!c->writes && c->len > 0)
             memcpy(c->data, o->answer.data, c->len);
-        forget(d, o);
+        d->open[i] = NULL;
         nexus_done(c, o->answer.error);
         free_order(o);
     }

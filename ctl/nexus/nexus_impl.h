@@ -11,7 +11,7 @@ struct nexus_kind {
     int (*paths)(const char *device, char names[NEXUS_MAX][LUN_ID_MAX],
                  int *claim, char why[200]);
     struct nexus *(*open)(const struct lun_options *opt, size_t path,
-                          uint64_t deadline_ms, char why[200]);
+                          char why[200]);
     void (*close)(struct nexus *n);
     void (*send)(struct nexus *n, struct nexus_command *c);
     /* what to wait for, and what to do when it is there */

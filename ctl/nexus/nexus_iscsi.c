@@ -69,13 +69,11 @@ prepare(struct session *s, const struct lun_options *opt, size_t path,
 }
 
 static struct nexus *
-begin(const struct lun_options *opt, size_t path, uint64_t deadline_ms,
-      char why[200])
+begin(const struct lun_options *opt, size_t path, char why[200])
 {
     struct session *s = calloc(1, sizeof(*s));
     struct iscsi_path *p;
 
-    (void)deadline_ms; /* each step of a login has its own */
     snprintf(why, 200, "out of memory");
     if (!s)
         return NULL;

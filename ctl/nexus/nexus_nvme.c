@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/bytes.h"
 #include "lun/disk/nvme.h"
 #include "lun/disk/nvme_command.h"
 #include "lun/disk/pr_wire.h"
@@ -111,23 +112,6 @@ nexus_nvme_paths(const char *head, char disks[NEXUS_MAX][SYSFS_NAME_MAX],
 /* ---- bytes ----------------------------------------------------------------
  */
 
-static uint64_t
-get_big(const uint8_t *from, size_t n)
-{
-    uint64_t value = 0;
-
-    for (size_t i = 0; i < n; i++)
-        value = value << 8 | from[i];
-    return value;
-}
-
-static void
-put_big(uint8_t *to, uint64_t value, size_t n)
-{
-    for (; n > 0; value >>= 8)
-        to[--n] = (uint8_t)value;
-}
-
 static void
 put_little(uint8_t *to, uint64_t value, size_t n)
 {
@@ -207,8 +191,8 @@ capacity(const struct call *x)
         return -EOPNOTSUPP;
     for (size_t i = 8; i > 0; i--)
         blocks = blocks << 8 | id[i - 1];
-    put_big(data, blocks - 1, 8);
-    put_big(&data[8], UINT64_C(1) << format[2], 4);
+    bytes_put(data, blocks - 1, 8);
+    bytes_put(&data[8], UINT64_C(1) << format[2], 4);
     return reply(x, data, sizeof(data));
 }
 
@@ -219,13 +203,13 @@ static int
 transfer(const struct call *x, uint8_t opcode)
 {
     struct nexus_command *c = x->c;
-    uint64_t block = get_big(&c->cdb[2], 8);
+    uint64_t block = bytes_get(&c->cdb[2], 8);
     size_t len = opcode == OP_WRITE_ZEROES ? 0 : c->len;
     struct nvme_passthru_cmd io = {
         .opcode = opcode,
         .cdw10 = (uint32_t)block,
         .cdw11 = (uint32_t)(block >> 32),
-        .cdw12 = (uint32_t)(get_big(&c->cdb[10], 4) - 1) |
+        .cdw12 = (uint32_t)(bytes_get(&c->cdb[10], 4) - 1) |
                  (c->cdb[1] & 0x08 ? FUA : 0),
     };
 
@@ -239,8 +223,8 @@ deallocate(const struct call *x)
     const uint8_t *list = x->c->data;
     uint8_t range[16] = {0};
 
-    put_little(&range[4], get_big(&list[16], 4), 4);
-    put_little(&range[8], get_big(&list[8], 8), 8);
+    put_little(&range[4], bytes_get(&list[16], 4), 4);
+    put_little(&range[8], bytes_get(&list[8], 8), 8);
     return send_io(
         x,
         (struct nvme_passthru_cmd){.opcode = OP_DATASET, .cdw11 = DEALLOCATE},
@@ -262,13 +246,13 @@ reserve_in(const struct call *x)
         return err;
     if (x->c->cdb[1] == PR_READ_KEYS) {
         for (size_t i = 0; i < s.n; i++, len += 8)
-            put_big(&data[8 + len], s.keys[i], 8);
+            bytes_put(&data[8 + len], s.keys[i], 8);
     } else if (s.reserved) {
         len = 16;
         data[21] = s.usable ? PR_TYPE_REGISTRANTS : 1;
     }
-    put_big(data, s.generation, 4);
-    put_big(&data[4], len, 4);
+    bytes_put(data, s.generation, 4);
+    bytes_put(&data[4], len, 4);
     return reply(x, data, 8 + len);
 }
 
@@ -278,8 +262,8 @@ send_keys(const struct call *x, uint8_t opcode, uint32_t action)
     const uint8_t *list = x->c->data;
     uint8_t keys[16];
 
-    put_little(keys, get_big(list, 8), 8);
-    put_little(&keys[8], get_big(&list[8], 8), 8);
+    put_little(keys, bytes_get(list, 8), 8);
+    put_little(&keys[8], bytes_get(&list[8], 8), 8);
     return send_io(
         x, (struct nvme_passthru_cmd){.opcode = opcode, .cdw10 = action}, keys,
         opcode == OP_RELEASE ? 8 : sizeof(keys));
@@ -314,7 +298,7 @@ reserve_out(const struct call *x)
         return register_key(x);
     case PR_REGISTER:
         return send_keys(x, OP_REGISTER,
-                         get_big(&list[8], 8) ? REPLACE : UNREGISTER);
+                         bytes_get(&list[8], 8) ? REPLACE : UNREGISTER);
     case PR_RESERVE:
         return send_keys(x, OP_ACQUIRE, ACQUIRE | type);
     case PR_PREEMPT:

@@ -193,16 +193,14 @@ count_late(struct trial *t, struct storm *s)
 static int
 run_storm(struct trial *t, struct storm *s)
 {
-    uint64_t until_ms;
     int err = 0;
 
     memset(s->old_data, LATE, sizeof(s->old_data));
     memset(s->new_data, NEWER, sizeof(s->new_data));
     for (unsigned round = 0; round < TRIAL_ROUNDS && !err; round++)
         err = run_round(t, s, round);
-    until_ms = clock_ms() + TRIAL_LINGER_MS;
-    while (!err && s->open > 0 && clock_ms() < until_ms && !trial_over(t))
-        trial_poll(t, until_ms);
+    if (!err && s->open > 0)
+        trial_pause(t, TRIAL_LINGER_MS);
     for (unsigned round = 0; round < TRIAL_ROUNDS; round++) {
         if (t->parked[round].nexus)
             s->silent += count_silent(s->rounds[round].writes);
@@ -218,7 +216,6 @@ run_storm(struct trial *t, struct storm *s)
     "commands "                                                                \
     "can no longer change data"
 
-static const struct advice none = {NULL, NULL};
 static const struct advice resets = {
     "sends a LUN RESET after each PREEMPT; every host then retries its "
     "commands in flight",
@@ -266,7 +263,7 @@ say_storm(struct trial *t, const struct storm *s, const char *what)
 static void
 try_abort(struct trial *t, struct way *holder)
 {
-    struct storm *s;
+    struct storm s = {.holder = holder};
     int err;
 
     if (quirk_nvme_no_abort(&t->array.names)) {
@@ -282,11 +279,7 @@ try_abort(struct trial *t, struct way *holder)
                   "before the writes are aborted");
         return;
     }
-    s = calloc(1, sizeof(*s));
-    if (!s)
-        return;
-    s->holder = holder;
-    err = run_storm(t, s);
+    err = run_storm(t, &s);
     if (err == -EOPNOTSUPP || err == -EINVAL) /* NVMe has no LUN RESET */
         trial_say(t, t->nvme ? PROVE_FAIL : PROVE_NOTE,
                   t->nvme ? cannot_fence : resets,
@@ -294,8 +287,7 @@ try_abort(struct trial *t, struct way *holder)
     else if (err < 0)
         trial_error(t, "PREEMPT AND ABORT with writes in flight", err);
     else if (err == 0)
-        say_storm(t, s, "PREEMPT AND ABORT");
-    free(s);
+        say_storm(t, &s, "PREEMPT AND ABORT");
 }
 
 void
@@ -314,23 +306,16 @@ rule_abort_other(struct trial *t)
 void
 rule_reset(struct trial *t)
 {
-    struct storm *s = calloc(1, sizeof(*s));
-    int err;
+    struct storm s = {.holder = &t->b, .reset = true};
+    int err = run_storm(t, &s);
 
-    if (!s)
-        return;
-    s->holder = &t->b;
-    s->reset = true;
-    err = run_storm(t, s);
     if (err < 0)
         trial_error(t, "LUN RESET with writes in flight", err);
-    else if (err == 0)
-        say_storm(t, s, "LUN RESET");
-    if (err == 0) {
-        t->reset_open = s->open;
-        t->reset_silent = s->silent;
-    }
-    free(s);
+    if (err != 0)
+        return;
+    say_storm(t, &s, "LUN RESET");
+    t->reset_open = s.open;
+    t->reset_silent = s.silent;
 }
 
 void
@@ -340,8 +325,6 @@ rule_reset_keys(struct trial *t)
     unsigned type = 0;
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     err = lun_reset(t, &t->b);
     if (!err)
         err = pr_keys(t, &t->b, &k);

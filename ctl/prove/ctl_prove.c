@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* detourctl prove: has an array prove itself, and prints what it found. */
-#include "ctl/prove/ctl_prove.h"
+#include "ctl/commands.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -71,27 +71,19 @@ found(void *opaque, const struct prove_finding *f)
 
 /* ---- the end ------------------------------------------------------------- */
 
-static const char *
-verdict(const struct report *r, enum prove_end end)
-{
-    if (r->count[PROVE_FAIL] > 0)
-        return "unfit";
-    return end == PROVE_DONE ? "fit" : "unknown";
-}
-
 static int
 print_end(struct report *r, enum prove_end end, const char *why)
 {
-    const char *word = verdict(r, end);
-    json_t *all;
+    const char *word = r->count[PROVE_FAIL] > 0 ? "unfit"
+                       : end == PROVE_DONE      ? "fit"
+                                                : "unknown";
 
     if (r->json) {
-        all = json_pack("{s:s, s:s?, s:O?, s:O}", "verdict", word, "reason",
-                        end == PROVE_DONE ? NULL : why, "array", r->array,
-                        "rules", r->rules);
-        json_dumpf(all, stdout, JSON_INDENT(2));
-        putchar('\n');
-        json_decref(all);
+        ctl_dump(stdout,
+                 json_pack("{s:s, s:s?, s:O?, s:O}", "verdict", word, "reason",
+                           end == PROVE_DONE ? NULL : why, "array", r->array,
+                           "rules", r->rules),
+                 JSON_INDENT(2));
     } else {
         if (end != PROVE_DONE)
             printf("prove: %s\n", why);
@@ -115,8 +107,7 @@ keep(const struct ctl *c, const struct report *r)
                   : 0;
 
     if (err)
-        fprintf(stderr, "detourctl: prove: %s/" KEPT_FILE ": %s\n", dir,
-                strerror(-err));
+        ctl_fail(c, "%s/" KEPT_FILE ": %s", dir, strerror(-err));
     else if (dir && !r->json)
         printf("prove: result saved in %s/" KEPT_FILE
                ": copy it to the other hosts%s\n",
@@ -151,8 +142,7 @@ log_in_as(struct ctl *c, struct lun_options *opt)
                    : !l && c->config->luns[i].initiator)
             l = &c->config->luns[i];
     if (c->lun && !l) {
-        fprintf(stderr, "detourctl: prove: %s has no LUN %s\n", c->config_file,
-                c->lun);
+        ctl_fail(c, "%s has no LUN %s", c->config_file, c->lun);
         return false;
     }
     if (l) {
@@ -168,7 +158,8 @@ log_in_as(struct ctl *c, struct lun_options *opt)
 int
 ctl_prove(struct ctl *c)
 {
-    struct report r = {.json = c->json, .rules = json_array()};
+    json_auto_t *rules = json_array();
+    struct report r = {.json = c->json, .rules = rules};
     struct prove_options opt = {.lun = {.name = "prove", .device = c->args[0]},
                                 .overwrite = c->overwrite,
                                 .met = met,
@@ -176,15 +167,13 @@ ctl_prove(struct ctl *c)
                                 .opaque = &r};
     char why[PROVE_TEXT] = "";
     enum prove_end end;
-    sigset_t ends;
     bool kept;
-    int result = CTL_CANNOT;
+    int result;
 
     log_init("detourctl", LOG_LEVEL_ERROR);
     if (!log_in_as(c, &opt.lun))
-        goto out;
-    ctl_hold_signals(&ends);
-    opt.stop_fd = signalfd(-1, &ends, SFD_CLOEXEC | SFD_NONBLOCK);
+        return CTL_CANNOT;
+    opt.stop_fd = signalfd(-1, ctl_hold_signals(), SFD_CLOEXEC | SFD_NONBLOCK);
     end = prove_run(&opt, why);
     kept = end != PROVE_DONE || keep(c, &r);
     result = print_end(&r, end, why);
@@ -192,8 +181,6 @@ ctl_prove(struct ctl *c)
         result = CTL_CANNOT;
     if (opt.stop_fd >= 0)
         close(opt.stop_fd);
-out:
     json_decref(r.array);
-    json_decref(r.rules);
     return result;
 }

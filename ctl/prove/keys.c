@@ -9,7 +9,6 @@
 #define OLD 0x11 /* what stands on the LUN before somebody writes */
 #define NEW 0x22
 
-static const struct advice none = {NULL, NULL};
 static const struct advice unfit = {
     "has no workaround: set fence = drain",
     "ask the vendor for persistent reservations that conform to SPC-4"};
@@ -20,8 +19,6 @@ rule_reserve(struct trial *t)
     unsigned type = 0;
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     err = pr_type(t, &t->b, &type);
     if (err)
         trial_error(t, "READ RESERVATION", err);
@@ -51,8 +48,6 @@ rule_key_each(struct trial *t)
         "map the namespace to a second host NQN as well, and connect this host "
         "with it: nvme connect --hostnqn NQN --hostid UUID"};
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     t->alone = t->one_key && !nexus_renews(t->b.nexus);
     if (t->alone)
         trial_say(t, PROVE_NOTE, t->nvme ? one_host_id : alone,
@@ -73,8 +68,6 @@ rule_registered(struct trial *t)
 {
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
     if (!err)
         err = scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW);
@@ -118,8 +111,6 @@ rule_strangers(struct trial *t)
 {
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
     if (!err)
         err = pr_out(t, &t->b, PR_REGISTER, t->b.key, 0);
@@ -136,8 +127,6 @@ rule_cut_off(struct trial *t)
     struct keys k;
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     err = scsi_mark(t, &t->b, TRIAL_MARK_AT, OLD);
     if (!err)
         err = pr_out(t, &t->a, PR_PREEMPT, t->a.key, t->b.key);
@@ -161,8 +150,6 @@ rule_power_loss(struct trial *t)
         "enable persistence through power loss (APTPL), if it has such a "
         "setting"};
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     if (t->no_power)
         trial_say(t, PROVE_NOTE, lost,
                   "keys do not survive a power loss of the array");
@@ -179,8 +166,6 @@ rule_keys_everywhere(struct trial *t)
         "be fenced",
         "must share its registrations among all ports and controllers"};
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     for (size_t i = 0; i < t->array.paths; i++) {
         struct keys k;
         int err = pr_keys(t, &t->paths[i], &k);
@@ -210,8 +195,6 @@ rule_generation(struct trial *t)
     struct keys after;
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     err = pr_keys(t, &t->a, &before);
     if (!err)
         err = trial_register(t, &t->b);
@@ -244,8 +227,6 @@ rule_strangers_zero(struct trial *t)
     int err;
     int kept;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
     if (!err)
         err = pr_out(t, &t->b, PR_REGISTER, t->b.key, 0);
@@ -272,8 +253,6 @@ rule_reservation_stays(struct trial *t)
     unsigned type = 0;
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
     if (!err)
         err = pr_type(t, &t->b, &type);
@@ -294,8 +273,6 @@ rule_fenced_fences(struct trial *t)
     struct keys k;
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
     if (!err) {
         (void)pr_out(t, &t->a, PR_PREEMPT, t->a.key, t->b.key);
@@ -318,8 +295,6 @@ rule_late_preempt(struct trial *t)
     struct keys k;
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     old = t->b.key;
     err = trial_register(t, &t->b);
     if (!err) {
@@ -345,8 +320,6 @@ rule_attention(struct trial *t)
                                        NULL};
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
     if (!err)
         err = scsi_data(t, &t->a, 0, TRIAL_MARK_AT, t->block);
@@ -374,8 +347,6 @@ rule_return(struct trial *t)
     unsigned type = 0;
     int err;
 
-    if (trial_begin(t, &t->a) < 0)
-        return;
     if (!nexus_renews(t->a.nexus)) {
         trial_say(t, PROVE_SKIP, none,
                   "not tested: the kernel owns the session");

@@ -16,7 +16,6 @@
 #define SLOW_TIMES 5
 #define SLOW_US    2000
 
-static const struct advice none = {NULL, NULL};
 static const struct advice other_lun = {
     "uses only the paths to the LUN that it found first",
     "map the same volume to each port"};

@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/timers.h"
 #include "ctl/prove/trial.h"
+#include "ctl/system/text.h"
 #include "lun/disk/kept.h"
 
 #define STEP_MS 10000
@@ -157,19 +158,6 @@ count_late(struct trial *t)
 }
 
 static void
-remove_folder(const char *dir)
-{
-    DIR *d = opendir(dir);
-    const struct dirent *e;
-
-    while (d && (e = readdir(d)) != NULL)
-        (void)unlinkat(dirfd(d), e->d_name, 0);
-    if (d)
-        closedir(d);
-    (void)rmdir(dir);
-}
-
-static void
 say(struct trial *t, int late, uint64_t took_ms)
 {
     static const struct advice ghosts = {"has no workaround: set fence = drain",
@@ -182,7 +170,7 @@ say(struct trial *t, int late, uint64_t took_ms)
                   late);
     else
         trial_say(
-            t, PROVE_PASS, (struct advice){NULL, NULL},
+            t, PROVE_PASS, none,
             "detour fences a host within %llu ms, and no stale write follows",
             (unsigned long long)took_ms);
 }
@@ -200,7 +188,7 @@ rule_detour(struct trial *t)
     if (trial_begin(t, &t->b) < 0)
         return;
     if (!nexus_renews(t->b.nexus)) {
-        trial_say(t, PROVE_SKIP, (struct advice){NULL, NULL},
+        trial_say(t, PROVE_SKIP, none,
                   "not tested: the kernel's paths all belong to one host");
         return;
     }
@@ -223,7 +211,7 @@ rule_detour(struct trial *t)
     }
     end(&a);
     end(&b);
-    remove_folder(dir);
+    text_remove_folder(dir);
     if (err < 0)
         trial_error(t, "fencing by detour", err);
     else

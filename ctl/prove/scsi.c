@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/bytes.h"
 #include "common/clock.h"
 #include "ctl/prove/trial.h"
 #include "lun/disk/sense.h"
@@ -26,42 +27,18 @@
 #define FUA          0x08
 #define CAPACITY_LEN 32
 
-/* ---- big endian ---------------------------------------------------------- */
-
-static void
-put(uint8_t *to, uint64_t value, unsigned bytes)
-{
-    while (bytes-- > 0) {
-        to[bytes] = (uint8_t)value;
-        value >>= 8;
-    }
-}
-
-static uint64_t
-get(const uint8_t *from, unsigned bytes)
-{
-    uint64_t value = 0;
-
-    while (bytes-- > 0)
-        value = value << 8 | *from++;
-    return value;
-}
-
 /* ---- ways ---------------------------------------------------------------- */
 
 int
 way_open(struct trial *t, struct way *w)
 {
-    uint64_t until_ms = clock_ms() + TRIAL_LOGIN_MS;
-
     if (w->nexus)
         return 0;
     if (trial_over(t))
         return -ETIMEDOUT;
     if (t->paths[w->path].shut)
         return -ENOLINK;
-    w->nexus = nexus_open(&t->opt->lun, w->path,
-                          until_ms < t->end_ms ? until_ms : t->end_ms, w->why);
+    w->nexus = nexus_open(&t->opt->lun, w->path, w->why);
     return w->nexus ? 0 : -ENOLINK;
 }
 
@@ -191,8 +168,8 @@ scsi_prepare(const struct trial *t, struct nexus_command *c, unsigned flags,
         .len = count,
         .writes = flags & SCSI_WRITE,
     };
-    put(&c->cdb[2], offset / t->block, 8);
-    put(&c->cdb[10], count / t->block, 4);
+    bytes_put(&c->cdb[2], offset / t->block, 8);
+    bytes_put(&c->cdb[10], count / t->block, 4);
 }
 
 int
@@ -200,7 +177,6 @@ scsi_data(struct trial *t, struct way *w, unsigned flags, uint64_t offset,
           uint32_t count)
 {
     struct nexus_command c;
-
     int err;
 
     scsi_prepare(t, &c, flags, offset, t->buf, count);
@@ -287,9 +263,9 @@ scsi_capacity(struct trial *t, struct way *w, uint64_t *size, uint32_t *block)
         .len = CAPACITY_LEN,
     };
     int err = scsi_run(t, w, &c);
-    uint64_t last = get(&answer[0], 8);
+    uint64_t last = bytes_get(&answer[0], 8);
 
-    *block = (uint32_t)get(&answer[8], 4);
+    *block = (uint32_t)bytes_get(&answer[8], 4);
     if (err)
         return err;
     if (*block < 512 || *block > 4096 || (*block & (*block - 1)) ||
@@ -353,8 +329,8 @@ scsi_unmap(struct trial *t, struct way *w, uint64_t offset)
         .writes = true,
     };
 
-    put(&list[8], offset / t->block, 8);
-    put(&list[16], 1, 4);
+    bytes_put(&list[8], offset / t->block, 8);
+    bytes_put(&list[16], 1, 4);
     return scsi_run(t, w, &c);
 }
 

@@ -13,6 +13,7 @@
 
 #include "common/clock.h"
 #include "common/iscsi_url.h"
+#include "ctl/system/text.h"
 #include "lun/disk/kept.h"
 #include "lun/disk/quirk.h"
 #include "lun/keys/key.h"
@@ -26,45 +27,50 @@
 /* Where whoever begins to use a disk writes first. */
 #define HEAD_CHUNKS ((size_t)16)
 
-static const struct rule rules[] = {
-    {"paths", rule_paths, false, false},
-    {"identity", rule_identity, false, false},
-    {"size", rule_size, false, false},
-    {"same-data", rule_same_data, false, false},
-    {"flush", rule_flush, false, false},
-    {"fua", rule_fua, false, false},
-    {"latency", rule_latency, false, false},
-    {"key-each", rule_key_each, false, false},
-    {"reserve", rule_reserve, false, false},
-    {"power-loss", rule_power_loss, false, false},
-    {"registered", rule_registered, false, false},
-    {"keys-everywhere", rule_keys_everywhere, true, false},
-    {"generation", rule_generation, true, false},
-    {"strangers", rule_strangers, true, false},
-    {"strangers-trim", rule_strangers_zero, true, false},
-    {"cut-off", rule_cut_off, true, false},
-    {"holder-cut-off", rule_reservation_stays, true, false},
-    {"cut-off-harmless", rule_fenced_fences, true, false},
-    {"late-preempt", rule_late_preempt, true, false},
-    {"attention", rule_attention, true, false},
-    {"path-returns", rule_return, true, false},
-    {"abort-holder", rule_abort_holder, true, false},
-    {"abort-other", rule_abort_other, true, false},
-    {"reset", rule_reset, true, true},
-    {"reset-keys", rule_reset_keys, true, true},
-    {"reset-told", rule_reset_told, true, true},
-    {"detour", rule_detour, true, false},
+/* What a rule needs. */
+enum {
+    BEGUN = 1,    /* trial_begin, with a as the holder */
+    TWO_KEYS = 2, /* a registration for each host */
+    RESETS = 4,   /* LUN RESET, which NVMe does not have */
+};
+
+static const struct {
+    const char *name;
+    void (*run)(struct trial *t);
+    unsigned needs;
+} rules[] = {
+    {"paths", rule_paths, 0},
+    {"identity", rule_identity, 0},
+    {"size", rule_size, 0},
+    {"same-data", rule_same_data, 0},
+    {"flush", rule_flush, 0},
+    {"fua", rule_fua, 0},
+    {"latency", rule_latency, 0},
+    {"key-each", rule_key_each, BEGUN},
+    {"reserve", rule_reserve, BEGUN},
+    {"power-loss", rule_power_loss, BEGUN},
+    {"registered", rule_registered, BEGUN},
+    {"keys-everywhere", rule_keys_everywhere, BEGUN | TWO_KEYS},
+    {"generation", rule_generation, BEGUN | TWO_KEYS},
+    {"strangers", rule_strangers, BEGUN | TWO_KEYS},
+    {"strangers-trim", rule_strangers_zero, BEGUN | TWO_KEYS},
+    {"cut-off", rule_cut_off, BEGUN | TWO_KEYS},
+    {"holder-cut-off", rule_reservation_stays, BEGUN | TWO_KEYS},
+    {"cut-off-harmless", rule_fenced_fences, BEGUN | TWO_KEYS},
+    {"late-preempt", rule_late_preempt, BEGUN | TWO_KEYS},
+    {"attention", rule_attention, BEGUN | TWO_KEYS},
+    {"path-returns", rule_return, BEGUN | TWO_KEYS},
+    {"abort-holder", rule_abort_holder, TWO_KEYS},
+    {"abort-other", rule_abort_other, TWO_KEYS},
+    {"reset", rule_reset, TWO_KEYS | RESETS},
+    {"reset-keys", rule_reset_keys, BEGUN | TWO_KEYS | RESETS},
+    {"reset-told", rule_reset_told, TWO_KEYS | RESETS},
+    {"detour", rule_detour, TWO_KEYS},
 };
 
 /* ---- saying -------------------------------------------------------------- */
 
 static const char *running; /* the rule */
-
-static void
-tell(const struct trial *t, const struct prove_finding *f)
-{
-    t->opt->found(t->opt->opaque, f);
-}
 
 void
 trial_say(struct trial *t, enum prove_outcome outcome, struct advice a,
@@ -80,25 +86,18 @@ trial_say(struct trial *t, enum prove_outcome outcome, struct advice a,
     va_start(ap, fmt);
     vsnprintf(f.text, sizeof(f.text), fmt, ap);
     va_end(ap);
-    tell(t, &f);
+    t->opt->found(t->opt->opaque, &f);
 }
 
 void
 trial_error(struct trial *t, const char *what, int err)
 {
-    struct advice none = {NULL, NULL};
-    enum prove_outcome outcome = t->stopped ? PROVE_SKIP : PROVE_FAIL;
-
-    if (err == -ETIMEDOUT)
-        trial_say(t, outcome, none, "%s: no response", what);
-    else if (err == -ENOLINK)
-        trial_say(t, outcome, none, "%s: the path is lost", what);
-    else if (err == -EBADE)
-        trial_say(t, outcome, none, "%s: reservation conflict", what);
-    else if (err == -EPROTO)
-        trial_say(t, outcome, none, "%s: invalid response", what);
-    else
-        trial_say(t, outcome, none, "%s: %s", what, strerror(-err));
+    trial_say(t, t->stopped ? PROVE_SKIP : PROVE_FAIL, none, "%s: %s", what,
+              err == -ETIMEDOUT ? "no response"
+              : err == -ENOLINK ? "the path is lost"
+              : err == -EBADE   ? "reservation conflict"
+              : err == -EPROTO  ? "invalid response"
+                                : strerror(-err));
 }
 
 /* ---- keys ---------------------------------------------------------------- */
@@ -423,7 +422,8 @@ clean_over(struct trial *t, struct way *w)
     return !err && left ? wipe(t, w) : err;
 }
 
-int
+/* No key, no reservation and no data are left; or -errno and why. */
+static int
 trial_clean(struct trial *t, char why[PROVE_TEXT])
 {
     int err = -ENOLINK;
@@ -458,15 +458,14 @@ run_rules(struct trial *t, struct way *w)
         if (trial_over(t) || t->foreign || look_for_newcomer(t, w))
             break;
         running = rules[i].name;
-        if (rules[i].resets && t->nvme)
-            trial_say(t, PROVE_SKIP, (struct advice){NULL, NULL},
-                      "not tested: NVMe has no LUN RESET");
-        else if (!rules[i].two_keys || !t->one_key)
-            rules[i].run(t);
-        else
+        if (rules[i].needs & RESETS && t->nvme)
+            trial_say(t, PROVE_SKIP, none, "not tested: NVMe has no LUN RESET");
+        else if (rules[i].needs & TWO_KEYS && t->one_key)
             trial_say(
-                t, PROVE_SKIP, (struct advice){NULL, NULL},
+                t, PROVE_SKIP, none,
                 "not tested: this needs two hosts, each with its own key");
+        else if (!(rules[i].needs & BEGUN) || trial_begin(t, &t->a) == 0)
+            rules[i].run(t);
     }
 }
 
@@ -534,18 +533,14 @@ run(struct trial *t, char why[PROVE_TEXT])
 enum prove_end
 prove_run(const struct prove_options *opt, char why[PROVE_TEXT])
 {
-    struct trial *t = calloc(1, sizeof(*t));
+    FREED struct trial *t = text_array(0, sizeof *t);
+    FREED uint8_t *buf = text_array(SCSI_CHUNKS, TRIAL_CHUNK);
     enum prove_end end = PROVE_REFUSED;
-    int n = -ENOMEM;
-    int claim = -1;
+    int claim, n = nexus_paths(opt->lun.device, t->names, &claim, why);
 
-    snprintf(why, PROVE_TEXT, "out of memory");
-    if (t)
-        t->buf = malloc((size_t)SCSI_CHUNKS * TRIAL_CHUNK);
-    if (t && t->buf)
-        n = nexus_paths(opt->lun.device, t->names, &claim, why);
     if (n > 0) {
         t->opt = opt;
+        t->buf = buf;
         t->array.paths = (size_t)n;
         for (size_t i = 0; i < t->array.paths; i++)
             t->paths[i].path = i;
@@ -559,8 +554,5 @@ prove_run(const struct prove_options *opt, char why[PROVE_TEXT])
     }
     if (claim >= 0)
         close(claim);
-    if (t)
-        free(t->buf);
-    free(t);
     return end;
 }

@@ -14,8 +14,7 @@
 
 /* ---- the time there is: PROVE_MAX_MS ------------------------------------ */
 
-/* A login, and a command.  Three without an answer, and the array hangs. */
-#define TRIAL_LOGIN_MS   5000
+/* A command.  Three without an answer, and the array hangs. */
 #define TRIAL_COMMAND_MS 10000
 #define TRIAL_SILENCES   3
 /* Rules begin no later than this; then comes what cleans up. */
@@ -154,12 +153,11 @@ int trial_register(struct trial *t, struct way *w);
  */
 int trial_begin(struct trial *t, struct way *holder);
 
-/* trial_clean - no key, no reservation, no data; -errno and why. */
-int trial_clean(struct trial *t, char why[PROVE_TEXT]);
-
 struct advice {
     const char *detour, *array;
 };
+
+static const struct advice none = {NULL, NULL};
 
 /* trial_say - what the rule that runs now has found. */
 void trial_say(struct trial *t, enum prove_outcome outcome, struct advice a,
@@ -172,13 +170,7 @@ int trial_identify(struct trial *t, struct way *w, char id[LUN_ID_MAX]);
 
 /* ---- the rules ----------------------------------------------------------- */
 
-struct rule {
-    const char *name;
-    void (*run)(struct trial *t);
-    bool two_keys; /* of no sense where both hosts have one registration */
-    bool resets;   /* it is about LUN RESET, which NVMe does not have */
-};
-
+/* trial.c has their order, and what each needs. */
 void rule_paths(struct trial *t);
 void rule_identity(struct trial *t);
 void rule_size(struct trial *t);

@@ -6,6 +6,7 @@
 #include <sys/sysmacros.h>
 
 #include "ctl/system/text.h"
+#include "health/judge/fields.h"
 
 static char *
 last_name(const char *path)
@@ -79,7 +80,7 @@ add_entries(json_t *list, const char *root, const char *name,
 json_t *
 disk_parts(const char *root, const char *name)
 {
-    json_t *list = text_need(json_array());
+    json_t *list = json_array();
     TEXT *pattern = text_format("{%s*,holders/*}", name);
 
     text_add(list, "%s", name);
@@ -89,7 +90,7 @@ disk_parts(const char *root, const char *name)
 json_t *
 disk_holders(const char *root, const char *name)
 {
-    return add_entries(text_need(json_array()), root, name, "holders/*", false);
+    return add_entries(json_array(), root, name, "holders/*", false);
 }
 
 json_t *
@@ -97,16 +98,13 @@ disk_links(const char *root)
 {
     json_auto_t *paths =
         text_glob(root, "/dev/{*,block/*,mapper/*,detour/*,disk/*/*}");
-    json_t *links = text_need(json_object());
+    json_t *links = json_object();
 
     TEXT_EACH(path, paths) {
         TEXT *name = disk_name(root, path);
 
-        if (!name)
-            continue;
-        if (!json_object_get(links, name))
-            json_object_set_new_nocheck(links, name, json_array());
-        text_add(json_object_get(links, name), "%s", path);
+        if (name)
+            text_add(field_list(links, name), "%s", path);
     }
     return links;
 }

@@ -51,8 +51,7 @@ lvm_init(struct lvm *l, const char *dir, char **why)
         .lvm_dir = dir};
     int err;
 
-    *l = (struct lvm){.settings = text_need(json_object()),
-                      .all = text_need(json_object())};
+    *l = (struct lvm){.settings = json_object(), .all = json_object()};
     if ((err = ask(l->settings, &set, why)) < 0 ||
         (err = ask(l->all, &all, why)) < 0)
         return err;
@@ -77,7 +76,7 @@ json_t *
 lvm_filter(const struct lvm *l, const char *key)
 {
     json_t *value = json_object_get(l->settings, key);
-    json_t *list = text_need(json_array());
+    json_t *list = json_array();
 
     if (json_is_string(value))
         json_array_append(list, value);
@@ -148,13 +147,12 @@ lvm_scan(struct lvm *l)
     TEXT *text = NULL;
     json_auto_t *all =
         tool_run(&pvs, &text) == 0 ? json_loads(text, 0, NULL) : NULL;
-    json_t *volumes, *pv;
-    size_t i;
+    json_t *volumes;
 
     if (json_unpack(all, "{s[{so}]}", "report", "pv", &volumes) < 0)
         return;
-    l->scan = text_need(json_object());
-    json_array_foreach(volumes, i, pv) {
+    l->scan = json_object();
+    JSON_EACH(pv, volumes) {
         TEXT *name = disk_name("", field_text(pv, "pv_name"));
 
         if (name && *field_text(pv, "pv_uuid"))
@@ -201,8 +199,8 @@ describe(struct lvm_side *s, const char *root, const json_t *links)
 {
     json_auto_t *holders = s->name ? disk_holders(root, s->name) : NULL;
 
-    s->paths = text_need(json_array());
-    s->active = text_need(json_array());
+    s->paths = json_array();
+    s->active = json_array();
     s->id = disk_attribute(root, s->name ? s->name : "", "dm/uuid");
     text_add(s->paths, "%s", s->path);
     if (!s->name)
@@ -255,7 +253,7 @@ lvm_volumes_init(struct lvm_volumes *v, const char *root, const json_t *links,
         disk ? text_glob(root, "/sys/block/%s{,/%sp*}", disk, disk) : NULL;
 
     v->n = 0;
-    v->at = text_need(calloc(json_array_size(directories) + 1, sizeof *v->at));
+    v->at = text_array(json_array_size(directories), sizeof *v->at);
     TEXT_EACH(directory, directories) {
         const char *name = strrchr(directory, '/') + 1;
         const char *number = strchr(name, 'p') ? strchr(name, 'p') + 1 : "";

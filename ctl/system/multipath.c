@@ -18,7 +18,7 @@
 static json_t *
 parse(char *text)
 {
-    json_t *blocks = text_need(json_array()), *block = NULL;
+    json_t *blocks = json_array(), *block = NULL;
     const char *section = "";
     char *line;
 
@@ -106,7 +106,7 @@ after(const char *path, const char *prefix)
 static char *
 multipath_below(const char *root, const char *name)
 {
-    json_auto_t *below = text_need(json_array());
+    json_auto_t *below = json_array();
 
     text_add(below, "%s", name);
     TEXT_EACH(device, below) {
@@ -190,11 +190,9 @@ multipath_get(const json_t *config, const struct multipath_device *d,
     static const char *const weakest_first[] = {"defaults", "devices",
                                                 "overrides", "multipaths"};
     struct multipath_setting found = {"", "defaults"};
-    const json_t *block;
-    size_t i;
 
     for (size_t s = 0; s < sizeof weakest_first / sizeof *weakest_first; s++)
-        json_array_foreach(config, i, block)
+        JSON_EACH(block, config)
             if (field_is(block, SECTION, weakest_first[s]) &&
                 field_has(block, key) && applies(block, d))
                 found = (struct multipath_setting){field_text(block, key),

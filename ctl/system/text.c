@@ -8,6 +8,7 @@
 #include <regex.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <unistd.h>
 
 void *
 text_need(void *memory)
@@ -17,6 +18,12 @@ text_need(void *memory)
         exit(2);
     }
     return memory;
+}
+
+void *
+text_array(size_t n, size_t size)
+{
+    return text_need(calloc(n + 1, size));
 }
 
 /* Formats the arguments that follow fmt into the new string to. */
@@ -50,40 +57,35 @@ text_append(char **text, const char *fmt, ...)
     free(old);
 }
 
+/* In small pieces: /proc/sys refuses a read of 4 MiB. */
 static char *
 read_file(const char *path)
 {
     FILE *f = fopen(path, "re");
-    char *text;
-    size_t len;
+    TEXT *text = NULL;
+    size_t room = 0;
+    ssize_t len;
     int err;
 
     if (!f)
         return NULL;
-    text = text_need(malloc(TEXT_FILE_MAX + 1));
-    len = fread(text, 1, TEXT_FILE_MAX + 1, f);
-    err = ferror(f) ? errno : len > TEXT_FILE_MAX ? EFBIG : 0;
+    len = getdelim(&text, &room, '\0', f);
+    err = ferror(f)             ? errno
+          : len > TEXT_FILE_MAX ? EFBIG
+          : feof(f)             ? 0
+                                : EILSEQ;
     fclose(f);
-    if (!err && memchr(text, '\0', len))
-        err = EILSEQ;
-    if (err) {
-        free(text);
-        errno = err;
-        return NULL;
-    }
-    text[len] = '\0';
-    return text_need(realloc(text, len + 1));
+    errno = err;
+    return err ? NULL : text_format("%s", len < 0 ? "" : text);
 }
 
 char *
 text_read(const char *fmt, ...)
 {
-    char *path, *text;
+    TEXT *path = NULL;
 
     FORMAT(path, fmt);
-    text = read_file(path);
-    free(path); /* keeps errno: POSIX.1-2024, glibc 2.33 */
-    return text;
+    return read_file(path); /* free keeps errno: POSIX.1-2024, glibc 2.33 */
 }
 
 char *
@@ -107,7 +109,7 @@ text_line(const char *fmt, ...)
 json_t *
 text_glob(const char *root, const char *fmt, ...)
 {
-    json_t *list = text_need(json_array());
+    json_t *list = json_array();
     char *pattern = NULL, *below;
     glob_t found;
 
@@ -124,6 +126,19 @@ text_glob(const char *root, const char *fmt, ...)
     free(pattern);
     free(below);
     return list;
+}
+
+void
+text_remove_folder(const char *path)
+{
+    json_auto_t *files = text_glob(path, "/{,.}*");
+
+    TEXT_EACH(file, files) {
+        TEXT *whole = text_format("%s%s", path, file);
+
+        unlink(whole);
+    }
+    rmdir(path);
 }
 
 bool

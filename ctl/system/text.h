@@ -2,7 +2,8 @@
 /* Strings, lists of strings and small files, for commands that run once.
  *
  * These functions exit with status 2 when memory runs out, so no daemon may use
- * them.  A list is a JSON array of strings; NULL is an empty list. */
+ * them.  detourctl has jansson do the same.  A list is a JSON array of strings;
+ * NULL is an empty list. */
 #ifndef DETOUR_CTL_SYSTEM_TEXT_H
 #define DETOUR_CTL_SYSTEM_TEXT_H
 
@@ -15,13 +16,14 @@
 #define TEXT_FORMAT(n) __attribute__((format(printf, n, (n) + 1)))
 
 static inline void
-text_free(char *const *text)
+text_free(void *variable)
 {
-    free(*text);
+    free(*(void **)variable);
 }
 
-/* TEXT - declares a string that is freed at the end of its block. */
-#define TEXT __attribute__((cleanup(text_free))) char
+/* FREED - declares a pointer that is freed at the end of its block. */
+#define FREED __attribute__((cleanup(text_free)))
+#define TEXT  FREED char
 
 /* TEXT_EACH - a loop over a list, with item as a const char *. */
 #define TEXT_EACH(item, list)                                                  \
@@ -43,6 +45,9 @@ text_starts(const char *text, const char *prefix)
 /* text_need - memory, unless it is NULL. */
 void *text_need(void *memory);
 
+/* text_array - n elements and one more, all zero; the caller frees them. */
+void *text_array(size_t n, size_t size);
+
 /* text_format - a new string, which the caller frees. */
 char *text_format(const char *fmt, ...) TEXT_FORMAT(1);
 
@@ -61,6 +66,9 @@ char *text_line(const char *fmt, ...) TEXT_FORMAT(1);
 /* text_glob - the sorted paths below root that match a pattern, which may have
  * braces.  root is taken literally and is not part of the results. */
 json_t *text_glob(const char *root, const char *fmt, ...) TEXT_FORMAT(2);
+
+/* text_remove_folder - remove a directory and the files in it. */
+void text_remove_folder(const char *path);
 
 /* text_exists - does any path below root match that pattern? */
 bool text_exists(const char *root, const char *pattern);

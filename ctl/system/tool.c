@@ -56,16 +56,14 @@ become(const struct tool *t, int out, int err)
     _exit(errno == ENOENT ? NOT_INSTALLED : CANNOT_RUN);
 }
 
-/* Returns its exit status, or -ETIMEDOUT. */
-static int
-wait_for(pid_t pid)
+int
+tool_wait(pid_t pid, pid_t victim, uint64_t deadline_ms)
 {
-    uint64_t deadline_ms = clock_ms() + TOOL_TIMEOUT_MS;
     int status = 0;
 
     while (waitpid(pid, &status, WNOHANG) != pid) {
         if (clock_ms() > deadline_ms) {
-            kill(pid, SIGKILL);
+            kill(victim, SIGKILL);
             return -ETIMEDOUT;
         }
         usleep(2000);
@@ -99,7 +97,7 @@ tool_run(const struct tool *t, char **text)
     if (pid == 0)
         become(t, out, err);
     if (pid > 0)
-        status = wait_for(pid);
+        status = tool_wait(pid, pid, clock_ms() + TOOL_TIMEOUT_MS);
     if (status != 0 && status != t->also_good) {
         *text = explain(t, status, err);
         if (status == NOT_INSTALLED || status == -ETIMEDOUT)

@@ -3,6 +3,9 @@
 #ifndef DETOUR_CTL_SYSTEM_TOOL_H
 #define DETOUR_CTL_SYSTEM_TOOL_H
 
+#include <stdint.h>
+#include <sys/types.h>
+
 #define TOOL_TIMEOUT_MS 10000
 
 #define TOOL_ARGV(...) ((const char *const[]){__VA_ARGS__, NULL})
@@ -24,5 +27,11 @@ struct tool {
  * owns:    the caller frees *text in any case
  */
 int tool_run(const struct tool *t, char **text);
+
+/* tool_wait - the exit status of a child, as a shell reports it.
+ *
+ * errors:  -ETIMEDOUT at the deadline; victim, as in kill(2), was killed
+ */
+int tool_wait(pid_t pid, pid_t victim, uint64_t deadline_ms);
 
 #endif

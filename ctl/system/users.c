@@ -10,6 +10,7 @@
 #include "common/iscsi_url.h"
 #include "ctl/system/disk.h"
 #include "ctl/system/text.h"
+#include "health/judge/fields.h"
 
 struct users {
     const char *root;
@@ -20,11 +21,11 @@ struct users {
 
 /* ---- processes ----------------------------------------------------------- */
 
-static json_t *
-command_line(const struct users *u, const char *pid)
+json_t *
+users_command_line(const char *root, const char *pid)
 {
-    TEXT *path = text_format("%s/proc/%s/cmdline", u->root, pid);
-    json_t *words = text_need(json_array());
+    TEXT *path = text_format("%s/proc/%s/cmdline", root, pid);
+    json_t *words = json_array();
     FILE *f = fopen(path, "re");
     TEXT *word = NULL;
     size_t room = 0;
@@ -39,9 +40,7 @@ command_line(const struct users *u, const char *pid)
 static const char *
 program(const json_t *words)
 {
-    const char *path = text_at(words, 0) ? text_at(words, 0) : "";
-
-    return strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
+    return basename(text_at(words, 0) ? text_at(words, 0) : "");
 }
 
 static bool
@@ -93,9 +92,7 @@ find_writers(struct users *u)
         if (readlink(link, path, sizeof path - 1) < 0 || path[0] != '/' ||
             lstat(link, &st) < 0 || !(st.st_mode & S_IWUSR))
             continue;
-        if (!json_object_get(u->writers, path))
-            json_object_set_new_nocheck(u->writers, path, json_array());
-        text_add(json_object_get(u->writers, path), "%lu",
+        text_add(field_list(u->writers, path), "%lu",
                  strtoul(fd + strlen("/proc/"), NULL, 10));
     }
 }
@@ -104,7 +101,7 @@ static void
 add_writers(json_t *list, const struct users *u, const char *path)
 {
     TEXT_EACH(pid, json_object_get(u->writers, path)) {
-        json_auto_t *words = command_line(u, pid);
+        json_auto_t *words = users_command_line(u->root, pid);
 
         if (json_array_size(words) > 0 && !is_expected(words))
             add_process(list, words, pid);
@@ -139,7 +136,7 @@ add_initiators(json_t *list, const struct users *u, const char *device)
         return;
     TEXT_EACH(process, processes) {
         const char *pid = strrchr(process, '/') + 1;
-        json_auto_t *words = command_line(u, pid);
+        json_auto_t *words = users_command_line(u->root, pid);
 
         for (size_t i = 0; i < url.nportals && is_qemu(words); i++)
             TEXT_EACH(word, words)
@@ -165,9 +162,7 @@ find_mounts(struct users *u, const char *file, bool swap)
 
         if (!name)
             continue;
-        if (!json_object_get(u->mounts, name))
-            json_object_set_new_nocheck(u->mounts, name, json_array());
-        text_add(json_object_get(u->mounts, name), "%s%s",
+        text_add(field_list(u->mounts, name), "%s%s",
                  swap ? "swap" : "file system ",
                  swap ? "" : strsep(&line, " "));
     }
@@ -177,7 +172,7 @@ json_t *
 users_mounts(const struct users *u, const char *name)
 {
     json_auto_t *above = disk_parts(u->root, name);
-    json_t *all = text_need(json_array());
+    json_t *all = json_array();
 
     /* The list grows while it is walked, by each device once. */
     TEXT_EACH(device, above) {
@@ -214,7 +209,7 @@ add_users(json_t *list, const struct users *u, const char *name)
 json_t *
 users_of(const struct users *u, const char *device)
 {
-    json_t *list = text_need(json_array());
+    json_t *list = json_array();
     TEXT *name = NULL;
 
     if (iscsi_url_is(device)) {
@@ -236,8 +231,7 @@ users_create(const char *root)
 {
     struct users *u = text_need(malloc(sizeof *u));
 
-    *u = (struct users){root, text_need(json_object()),
-                        text_need(json_object()), disk_links(root)};
+    *u = (struct users){root, json_object(), json_object(), disk_links(root)};
     find_writers(u);
     find_mounts(u, "mounts", false);
     find_mounts(u, "swaps", true);

@@ -28,4 +28,7 @@ json_t *users_of(const struct users *u, const char *device);
  * on the device with that kernel name, or on anything built on it. */
 json_t *users_mounts(const struct users *u, const char *name);
 
+/* users_command_line - the words with which a process was started. */
+json_t *users_command_line(const char *root, const char *pid);
+
 #endif

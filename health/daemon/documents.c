@@ -5,19 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/control/origin.h"
+#include "common/control/ctl_client.h"
 #include "health/judge/causes.h"
 #include "health/judge/fields.h"
 #include "health/judge/outlook.h"
-
-static json_t *
-age_s(uint64_t then_ms, const struct moment *now)
-{
-    if (then_ms == 0)
-        return json_null();
-    return json_real(then_ms < now->ms ? (double)(now->ms - then_ms) / 1000
-                                       : 0);
-}
 
 /* RFC 3339, in UTC. */
 static json_t *
@@ -32,16 +23,6 @@ time_text(time_t t)
     return json_string(text);
 }
 
-/* All of them must be there; takes its elements. */
-static json_t *
-append(json_t *array, json_t *element)
-{
-    if (json_array_append_new(array, element) == 0)
-        return array;
-    json_decref(array);
-    return NULL;
-}
-
 /* ---- /status ----------------------------------------------------------- */
 
 static json_t *
@@ -53,13 +34,14 @@ processes(const struct picture *p, const struct moment *now)
         const struct picture_source *s = &p->processes[i];
         bool silent = picture_silent(s, PICTURE_SILENT_MS, now->ms);
 
-        a = append(a, json_pack("{s:s, s:b, s:o, s:o, s:o, s:s?, s:s?, s:O?}",
-                                "name", s->name, "answers", (int)!silent,
-                                "age_s", age_s(s->answered_ms, now), "asked_s",
-                                age_s(s->asked_ms, now), "known_s",
-                                age_s(s->since_ms, now), "error",
-                                s->error[0] ? s->error : NULL, "lun",
-                                judge_lun_of(p, s), "answer", s->answer));
+        field_append(&a,
+                     json_pack("{s:s, s:b, s:o, s:o, s:o, s:s?, s:s?, s:O?}",
+                               "name", s->name, "answers", (int)!silent,
+                               "age_s", picture_age(s->answered_ms, now),
+                               "asked_s", picture_age(s->asked_ms, now),
+                               "known_s", picture_age(s->since_ms, now),
+                               "error", s->error[0] ? s->error : NULL, "lun",
+                               judge_lun_of(p, s), "answer", s->answer));
     }
     return a;
 }
@@ -72,13 +54,13 @@ certificates(const struct picture *p)
     for (size_t i = 0; a && i < p->ncerts; i++) {
         const struct cert *c = &p->certs[i];
 
-        a = append(a, json_pack("{s:s, s:s, s:o, s:o, s:s?}", "name", c->name,
-                                "path", c->path, "not_after",
-                                c->not_after ? json_integer(c->not_after)
-                                             : json_null(),
-                                "renew_after",
-                                c->due ? json_integer(c->due) : json_null(),
-                                "error", c->error[0] ? c->error : NULL));
+        field_append(&a, json_pack("{s:s, s:s, s:o, s:o, s:s?}", "name",
+                                   c->name, "path", c->path, "not_after",
+                                   c->not_after ? json_integer(c->not_after)
+                                                : json_null(),
+                                   "renew_after",
+                                   c->due ? json_integer(c->due) : json_null(),
+                                   "error", c->error[0] ? c->error : NULL));
     }
     return a;
 }
@@ -128,12 +110,9 @@ json_t *
 documents_status(const struct picture *p, const struct moment *now)
 {
     json_t *checks = judge(p, now);
-    json_t *luns = checks ? judge_luns(p, checks, now) : NULL;
 
-    if (!luns) {
-        json_decref(checks);
+    if (!checks)
         return NULL;
-    }
     return json_pack(
         "{s:s, s:s, s:s, s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
         "s:f}",
@@ -141,10 +120,11 @@ documents_status(const struct picture *p, const struct moment *now)
         "version", DETOUR_VERSION, "time", time_text(now->wall), "status",
         level_name(judge_worst(checks, NULL)), "causes",
         causes(p, checks, NULL, now), "outlook", outlooks(p, checks, now),
-        "luns", luns, "checks", checks, "processes", processes(p, now),
-        "devices", p->devices ? json_incref(p->devices) : json_array(),
-        "certificates", certificates(p), "carries", carried(p, now),
-        "redirect_alarm_s", p->config->health.redirect_alarm / 1000.0);
+        "luns", judge_luns(p, checks, now), "checks", checks, "processes",
+        processes(p, now), "devices",
+        p->devices ? json_incref(p->devices) : json_array(), "certificates",
+        certificates(p), "carries", carried(p, now), "redirect_alarm_s",
+        p->config->health.redirect_alarm / 1000.0);
 }
 
 /* ---- /health ----------------------------------------------------------- */
@@ -204,40 +184,23 @@ output_of(const json_t *all, const char *status)
     return json_string(text);
 }
 
-static int
-add_check(json_t *grouped, const json_t *check, const struct moment *now)
-{
-    char key[160];
-    json_t *list;
-
-    check_key(check, key, sizeof key);
-    list = json_object_get(grouped, key);
-    if (!list) {
-        list = json_array();
-        if (json_object_set_new(grouped, key, list) < 0)
-            return -1;
-    }
-    return json_array_append_new(list, health_check(check, now));
-}
-
 json_t *
 documents_health(const json_t *status, const struct moment *now)
 {
     const json_t *checks = json_object_get(status, "checks");
     const char *word = field_text(status, "status");
-    json_t *grouped = json_object(), *check;
-    char service[256];
-    size_t i;
+    json_auto_t *grouped = json_object();
+    char service[256], key[160];
 
-    json_array_foreach(checks, i, check) {
-        if (add_check(grouped, check, now) < 0) {
-            json_decref(grouped);
+    JSON_EACH(check, checks) {
+        check_key(check, key, sizeof key);
+        if (json_array_append_new(field_list(grouped, key),
+                                  health_check(check, now)) < 0)
             return NULL;
-        }
     }
     snprintf(service, sizeof service, "detour:%s:%s",
              field_text(status, "cluster"), field_text(status, "host"));
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:o*, s:o}", "status", word,
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:o*, s:O}", "status", word,
                      "version", "1", "releaseId", DETOUR_VERSION, "serviceId",
                      service, "description",
                      "storage paths of a host's virtual machines", "output",
@@ -300,18 +263,16 @@ static json_t *
 matrix_row(const struct picture *p, const struct config_lun *l,
            const json_t *status, const struct moment *now)
 {
-    json_t *cells = json_object();
+    json_auto_t *cells = json_object();
 
-    for (size_t i = 0; cells && i < l->nhosts; i++) {
+    for (size_t i = 0; i < l->nhosts; i++) {
         const char *host = l->hosts[i]->name;
 
         if (json_object_set_new(cells, host,
-                                host_cell(p, status, host, l->name, now)) < 0) {
-            json_decref(cells);
-            cells = NULL;
-        }
+                                host_cell(p, status, host, l->name, now)) < 0)
+            return NULL;
     }
-    return json_pack("{s:s, s:o}", "lun", l->name, "hosts", cells);
+    return json_pack("{s:s, s:O}", "lun", l->name, "hosts", cells);
 }
 
 static json_t *
@@ -320,7 +281,7 @@ matrix(const struct picture *p, const json_t *status, const struct moment *now)
     json_t *rows = json_array();
 
     for (size_t i = 0; rows && i < p->config->nluns; i++)
-        rows = append(rows, matrix_row(p, &p->config->luns[i], status, now));
+        field_append(&rows, matrix_row(p, &p->config->luns[i], status, now));
     return rows;
 }
 
@@ -334,7 +295,7 @@ url_of(const struct config *c, const char *host)
     h = ctl_health_of(c, h);
     if (!h || h->naddresses == 0)
         return json_null();
-    ctl_origin(c, h->addresses[0], origin, sizeof origin);
+    ctl_origin(c, h->addresses[0], origin);
     return json_sprintf("%s/", origin);
 }
 
@@ -347,7 +308,7 @@ member(const struct config *c, const struct picture_source *s,
 
     return json_pack("{s:s, s:o, s:b, s:o, s:s?, s:s, s:O?}", "host", s->name,
                      "url", url_of(c, s->name), "answers", (int)!silent,
-                     "age_s", age_s(s->answered_ms, now), "error",
+                     "age_s", picture_age(s->answered_ms, now), "error",
                      s->error[0] ? s->error : NULL, "status",
                      silent || !*said ? "unknown" : said, "answer", s->answer);
 }
@@ -370,9 +331,9 @@ members(const struct picture *p, const json_t *status, const struct moment *now)
     size_t next = 0;
 
     for (size_t i = 0; a && i < c->nhosts; i++)
-        a = append(a, &c->hosts[i] == c->self
-                          ? own_member(p, status)
-                          : member(c, &p->hosts[next++], now));
+        field_append(&a, &c->hosts[i] == c->self
+                             ? own_member(p, status)
+                             : member(c, &p->hosts[next++], now));
     return a;
 }
 

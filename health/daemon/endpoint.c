@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/control/ctl_client.h"
 #include "common/listen.h"
 #include "common/log.h"
 #include "health/daemon/documents.h"
@@ -105,113 +106,101 @@ plain_text(unsigned status, const char *text)
                                       strdup(text), strlen(text)});
 }
 
-/* Takes j. */
+/* What a page is made from. */
+struct view {
+    const struct picture *p;
+    const struct moment *now;
+    json_t *status; /* as documents_status */
+};
+
 static void
-json_body(struct answer *a, json_t *j, const char *type)
+json_body(struct answer *a, const json_t *j)
 {
-    a->body = j ? json_dumps(j, JSON_AS_SERVED) : NULL;
+    a->body = json_dumps(j, JSON_AS_SERVED);
     a->len = a->body ? strlen(a->body) : 0;
-    a->type = type;
-    json_decref(j);
 }
 
 static void
-make_status(struct answer *a, const struct picture *p, const struct moment *now)
+make_status(struct answer *a, const struct view *v)
 {
-    json_body(a, documents_status(p, now), "application/json");
+    json_body(a, v->status);
 }
 
 static void
-make_health(struct answer *a, const struct picture *p, const struct moment *now)
+make_health(struct answer *a, const struct view *v)
 {
-    json_t *status = documents_status(p, now);
-    json_t *health = status ? documents_health(status, now) : NULL;
+    json_auto_t *health = documents_health(v->status, v->now);
 
     a->status = documents_http_status(health);
-    json_body(a, health, "application/health+json");
-    json_decref(status);
+    json_body(a, health);
 }
 
 static json_t *
-status_for_hosts(const struct picture *p, const struct moment *now)
+status_for_hosts(const struct view *v)
 {
-    json_t *status = documents_status(p, now);
+    json_t *status = json_incref(v->status);
 
-    return summary_needed(p) ? summary_of(status) : status;
+    return summary_needed(v->p) ? summary_of(status) : status;
 }
 
 static void
-make_summary(struct answer *a, const struct picture *p,
-             const struct moment *now)
+make_summary(struct answer *a, const struct view *v)
 {
-    json_body(a, status_for_hosts(p, now), "application/json");
-}
+    json_auto_t *status = status_for_hosts(v);
 
-/* Takes status. */
-static json_t *
-cluster(const struct picture *p, json_t *status, const struct moment *now)
-{
-    json_t *all = status ? documents_cluster(p, status, now) : NULL;
-
-    json_decref(status);
-    return all;
+    json_body(a, status);
 }
 
 static void
-make_cluster(struct answer *a, const struct picture *p,
-             const struct moment *now)
+make_cluster(struct answer *a, const struct view *v)
 {
+    json_auto_t *status = status_for_hosts(v), *all = NULL;
     char why[200];
 
-    if (judge_too_large(p->config, 0, why, sizeof why)) {
+    if (judge_too_large(v->p->config, 0, why, sizeof why)) {
         a->status = MHD_HTTP_SERVICE_UNAVAILABLE;
-        json_body(a, json_pack("{s:s}", "error", why), "application/json");
-    } else {
-        json_body(a, cluster(p, status_for_hosts(p, now), now),
-                  "application/json");
+        all = json_pack("{s:s}", "error", why);
+    } else if (status) {
+        all = documents_cluster(v->p, status, v->now);
     }
+    json_body(a, all);
 }
 
 static void
-make_metrics(struct answer *a, const struct picture *p,
-             const struct moment *now)
+make_metrics(struct answer *a, const struct view *v)
 {
-    json_t *status = documents_status(p, now);
-    FILE *f = status ? open_memstream(&a->body, &a->len) : NULL;
+    FILE *f = open_memstream(&a->body, &a->len);
 
-    a->type = METRICS_CONTENT_TYPE;
     if (f) {
-        metrics_write(f, status);
+        metrics_write(f, v->status);
         fclose(f);
     }
-    json_decref(status);
 }
 
 static void
-make_page(struct answer *a, const struct picture *p, const struct moment *now)
+make_page(struct answer *a, const struct view *v)
 {
-    json_t *all = cluster(p, documents_status(p, now), now);
-    json_t *history = documents_history(p, now);
+    json_auto_t *all = documents_cluster(v->p, v->status, v->now);
+    json_auto_t *history = documents_history(v->p, v->now);
     FILE *f = all && history ? open_memstream(&a->body, &a->len) : NULL;
 
-    a->type = "text/html; charset=utf-8";
     if (f) {
         page_write(f, all, history);
         fclose(f);
     }
-    json_decref(history);
-    json_decref(all);
 }
 
 static const struct {
-    const char *path;
-    void (*make)(struct answer *a, const struct picture *p,
-                 const struct moment *now);
+    const char *path, *type;
+    void (*make)(struct answer *a, const struct view *v);
     bool summary; /* only with "?summary" */
 } pages[PAGES] = {
-    {"/health", make_health, false},   {"/metrics", make_metrics, false},
-    {"/status", make_summary, true},   {"/status", make_status, false},
-    {"/cluster", make_cluster, false}, {"/", make_page, false},
+    {"/health", "application/health+json", make_health, false},
+    {"/metrics", METRICS_CONTENT_TYPE, make_metrics, false},
+    {"/status", "application/json", make_summary, true},
+    {"/status", "application/json", make_status, false},
+    {"/cluster", "application/json", make_cluster, false},
+    {"/", "text/html; charset=utf-8", make_page, false},
 };
 
 /* The page as it is now, or was a moment ago, with a reference for the caller;
@@ -225,7 +214,8 @@ get_page(struct endpoint *e, size_t i, const struct moment *now)
     struct body *b = e->last[i].body;
 
     if (!b || now->ms >= e->last[i].made_ms + shared_ms) {
-        struct answer a = {.status = MHD_HTTP_OK};
+        struct answer a = {.status = MHD_HTTP_OK, .type = pages[i].type};
+        json_t *status;
 
         if (b && b->len > BODY_LARGE && bodies_bytes > BODIES_MAX) {
             gather_unlock(e->gather);
@@ -233,7 +223,10 @@ get_page(struct endpoint *e, size_t i, const struct moment *now)
                               "too many slow clients; try again\n");
         }
         body_put(b);
-        pages[i].make(&a, p, now);
+        status = documents_status(p, now);
+        if (status)
+            pages[i].make(&a, &(struct view){p, now, status});
+        json_decref(status);
         b = e->last[i].body = body_take(&a);
         e->last[i].made_ms = now->ms;
     }
@@ -373,14 +366,11 @@ start_servers(struct endpoint *e, int *fds, size_t n)
 static bool
 start(struct endpoint *e, const struct config *c)
 {
-    struct config_host at = c->health.at;
+    struct config_host at = *ctl_health_of(c, c->self);
     bool good;
     int *fds;
 
-    if (at.naddresses == 0) {
-        at.addresses = c->self->addresses;
-        at.naddresses = c->self->naddresses;
-    }
+    at.port = c->health.at.port;
     e->policy = page_policy();
     if (!e->policy) {
         log_error("cannot hash the page: %s", strerror(errno));

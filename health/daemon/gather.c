@@ -21,7 +21,6 @@
 #include "common/thread.h"
 #include "common/timers.h"
 #include "common/control/ctl_client.h"
-#include "common/control/origin.h"
 #include "health/daemon/summary.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
@@ -40,8 +39,7 @@ struct gather {
     uint64_t certs_ms; /* when they are read next */
 
     /* ask_hosts' only: which of its addresses a host is asked at */
-    size_t *address;
-
+    size_t address[CONFIG_HOSTS_MAX];
     pthread_mutex_t lock;
     /* guarded by lock */
     pthread_cond_t stop_cond; /* stop was set */
@@ -139,8 +137,6 @@ processes_round(struct gather *g)
     for (int i = 0; calls && i < n; i++)
         calls[i] = (struct ctl_call){
             .socket_path = paths[i],
-            .method = "GET",
-            .path = "/status",
             .timeout_ms = PICTURE_ASK_TIMEOUT_MS,
             .parsed = replace_answer,
             .opaque = g,
@@ -162,14 +158,10 @@ static void
 read_file(struct gather *g)
 {
     struct config *newest;
-    FILE *errors;
 
     if (!stamp_renew(&g->file, g->config->file))
         return;
-    errors = fopen("/dev/null", "we");
-    newest = errors ? config_load_text(g->config->file, errors) : NULL;
-    if (errors)
-        fclose(errors);
+    newest = config_load_text(g->config->file, NULL);
     if (!newest)
         return;
     SCOPED_LOCK(&g->lock);
@@ -278,23 +270,19 @@ shorten(struct ctl_call *c, size_t bytes)
 }
 
 static void
-hosts_round(struct gather *g, struct ctl_call *calls,
-            char (*origins)[CTL_ORIGIN_MAX])
+hosts_round(struct gather *g, struct ctl_call *calls)
 {
     size_t n = g->picture.nhosts; /* fixed, and so are their names */
     uint64_t now_ms;
 
-    for (size_t i = 0; i < n; i++) {
-        ctl_origin(g->config, address_of(g, i), origins[i], sizeof origins[i]);
+    for (size_t i = 0; i < n; i++)
         calls[i] = (struct ctl_call){
-            .origin = origins[i],
+            .address = address_of(g, i),
             .config = g->config,
-            .method = "GET",
             .path = "/status?summary",
             .timeout_ms = PICTURE_HOST_TIMEOUT_MS,
             .parsed = shorten,
         };
-    }
     if (ctl_ask(calls, n) < 0)
         return;
     now_ms = clock_ms();
@@ -317,18 +305,16 @@ ask_hosts(void *arg)
     struct gather *g = arg;
     size_t n = g->picture.nhosts;
     struct ctl_call *calls = calloc(n + 1, sizeof *calls);
-    char(*origins)[CTL_ORIGIN_MAX] = calloc(n + 1, sizeof *origins);
 
-    if (!calls || !origins)
+    if (!calls)
         log_error("out of memory: other hosts are not polled");
     else
         do {
-            hosts_round(g, calls, origins);
+            hosts_round(g, calls);
             for (size_t i = 0; i < n; i++)
                 ctl_call_fini(&calls[i]);
         } while (pause_until(g, clock_ms() + PICTURE_HOST_INTERVAL_MS));
     free(calls);
-    free(origins);
     return NULL;
 }
 
@@ -356,10 +342,8 @@ init(struct gather *g, const struct config *c)
     g->config = c;
     pthread_mutex_init(&g->lock, NULL);
     pthread_cond_init(&g->stop_cond, NULL);
-    g->address = calloc(c->nhosts + 1, sizeof *g->address);
-    if (picture_init(&g->picture, c, clock_ms()) < 0 || !g->address)
-        return -ENOMEM;
-    if (curl_global_init(CURL_GLOBAL_DEFAULT))
+    if (picture_init(&g->picture, c, clock_ms()) < 0 ||
+        curl_global_init(CURL_GLOBAL_DEFAULT))
         return -ENOMEM;
     /* Before anybody is answered: an empty picture says that nothing runs. */
     look_around(g);
@@ -395,7 +379,6 @@ gather_stop(struct gather *g)
     picture_fini(&g->picture);
     pthread_cond_destroy(&g->stop_cond);
     pthread_mutex_destroy(&g->lock);
-    free(g->address);
     free(g);
 }
 

@@ -14,23 +14,19 @@ process_info(const struct sample *o, const json_t *a)
     sample_write(o, 1, "version", field_text(a, "version"), NULL);
 }
 
-static const struct metric rows[] = {
+static const struct metric metrics_process[] = {
     {"detour_process_info", "gauge", "Version of the process.",
      METRICS_OF_PROCESS, .write = process_info},
     {"detour_process_uptime_seconds", "gauge",
      "Time since the process started.", METRICS_OF_PROCESS,
      .field = "uptime_s"},
+    {0},
 };
-
-static const struct metrics_table metrics_process = METRICS_TABLE(rows);
 
 static void
 tell_each(const struct sample *o, const struct metric *m, const json_t *list)
 {
-    json_t *e;
-    size_t i;
-
-    json_array_foreach(list, i, e)
+    JSON_EACH(e, list)
         sample_write(o,
                      m->word ? field_is(e, m->field, m->word)
                              : field_number(e, m->field, 0),
@@ -71,10 +67,7 @@ from_plugin(struct sample *o, const struct metric *m, const json_t *answer)
 static void
 from_proxy(struct sample *o, const struct metric *m, const json_t *answer)
 {
-    json_t *share;
-    size_t i;
-
-    json_array_foreach(get(answer, "luns"), i, share) {
+    JSON_EACH(share, get(answer, "luns")) {
         o->labels.lun = field_text(share, "lun");
         if (m->scope == METRICS_OF_SHARE)
             tell(o, m, share);
@@ -86,11 +79,8 @@ from_proxy(struct sample *o, const struct metric *m, const json_t *answer)
 static void
 write_metric(struct sample *o, const struct metric *m, const json_t *processes)
 {
-    json_t *p;
-    size_t i;
-
     sample_begin(o, m->name, m->type, m->help);
-    json_array_foreach(processes, i, p) {
+    JSON_EACH(p, processes) {
         const json_t *answer = get(p, "answer");
 
         if (!json_is_true(get(p, "answers")))
@@ -110,17 +100,14 @@ write_metric(struct sample *o, const struct metric *m, const json_t *processes)
 static void
 write_processes(struct sample *o, const json_t *processes)
 {
-    json_t *p;
-    size_t i;
-
     sample_begin(o, "detour_process_up", "gauge", "1 if the process responds.");
-    json_array_foreach(processes, i, p) {
+    JSON_EACH(p, processes) {
         o->labels.process = field_text(p, "name");
         sample_write(o, json_is_true(get(p, "answers")), NULL);
     }
     sample_begin(o, "detour_process_last_answer_age_seconds", "gauge",
                  "Time since the process last responded.");
-    json_array_foreach(processes, i, p) {
+    JSON_EACH(p, processes) {
         o->labels.process = field_text(p, "name");
         sample_field(o, p, "age_s", 1);
     }
@@ -129,18 +116,15 @@ write_processes(struct sample *o, const json_t *processes)
 static void
 write_certificates(struct sample *o, const json_t *certificates)
 {
-    json_t *c;
-    size_t i;
-
     sample_begin(o, "detour_certificate_not_after_timestamp_seconds", "gauge",
                  "When a certificate or CRL expires.");
-    json_array_foreach(certificates, i, c)
+    JSON_EACH(c, certificates)
         if (json_is_integer(get(c, "not_after")))
             sample_write(o, field_number(c, "not_after", 0), "certificate",
                          field_text(c, "name"), NULL);
     sample_begin(o, "detour_certificate_renewal_timestamp_seconds", "gauge",
                  "When a certificate or CRL is due for renewal.");
-    json_array_foreach(certificates, i, c)
+    JSON_EACH(c, certificates)
         if (json_is_integer(get(c, "renew_after")))
             sample_write(o, field_number(c, "renew_after", 0), "certificate",
                          field_text(c, "name"), NULL);
@@ -151,12 +135,10 @@ write_devices(struct sample *o, const json_t *devices)
 {
     static const char *const states[] = {
         DEVICE_SERVING, DEVICE_WAITING, DEVICE_DISCONNECTED, DEVICE_UNATTENDED};
-    json_t *d;
-    size_t i;
 
     sample_begin(o, "detour_device_state", "gauge",
                  "1 for the state of a block device in /dev/detour.");
-    json_array_foreach(devices, i, d)
+    JSON_EACH(d, devices)
         for (size_t k = 0; k < sizeof states / sizeof states[0]; k++)
             sample_write(o, field_is(d, "state", states[k]), "device",
                          field_text(d, "name"), "state", states[k], NULL);
@@ -166,12 +148,10 @@ static void
 write_luns(struct sample *o, const json_t *luns)
 {
     static const char *const levels[] = {"pass", "warn", "fail", NULL};
-    json_t *l;
-    size_t i;
 
     sample_begin(o, "detour_lun_status", "gauge",
                  "1 for the worst of all checks of a LUN on this host.");
-    json_array_foreach(luns, i, l) {
+    JSON_EACH(l, luns) {
         o->labels.lun = field_text(l, "lun");
         sample_states(o, "status", levels, field_text(l, "status"));
     }
@@ -180,8 +160,8 @@ write_luns(struct sample *o, const json_t *luns)
 void
 metrics_write(FILE *f, const json_t *status)
 {
-    static const struct metrics_table *const tables[] = {
-        &metrics_process, &metrics_plugin, &metrics_lun, &metrics_proxy};
+    static const struct metric *const tables[] = {
+        metrics_process, metrics_plugin, metrics_lun, metrics_proxy};
     const json_t *processes = get(status, "processes");
     struct sample o = {.f = f};
 
@@ -198,6 +178,6 @@ metrics_write(FILE *f, const json_t *status)
     write_processes(&o, processes);
     write_certificates(&o, get(status, "certificates"));
     for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++)
-        for (size_t k = 0; k < tables[i]->n; k++)
-            write_metric(&o, &tables[i]->rows[k], processes);
+        for (const struct metric *m = tables[i]; m->name; m++)
+            write_metric(&o, m, processes);
 }

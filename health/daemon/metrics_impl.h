@@ -37,18 +37,9 @@ struct metric {
     void (*write)(const struct sample *o, const json_t *from);
 };
 
-struct metrics_table {
-    const struct metric *rows;
-    size_t n;
-};
-
-#define METRICS_TABLE(rows)                                                    \
-    {                                                                          \
-        rows, sizeof rows / sizeof rows[0]                                     \
-    }
-
-extern const struct metrics_table metrics_plugin; /* routes and requests */
-extern const struct metrics_table metrics_lun;    /* a LUN's own paths */
-extern const struct metrics_table metrics_proxy;  /* what peers are served */
+/* Each ends with a row without a name. */
+extern const struct metric metrics_plugin[]; /* routes and requests */
+extern const struct metric metrics_lun[];    /* a LUN's own paths */
+extern const struct metric metrics_proxy[];  /* what peers are served */
 
 #endif

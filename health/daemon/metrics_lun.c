@@ -15,13 +15,9 @@ paths_known(const struct sample *o, const json_t *lun)
 static void
 paths_good(const struct sample *o, const json_t *lun)
 {
-    size_t i, n = 0;
-    json_t *p;
-
-    json_array_foreach(get(lun, "paths"), i, p)
-        n += field_is(p, "state", "good");
     if (json_is_array(get(lun, "paths")))
-        sample_write(o, (double)n, NULL);
+        sample_write(o, (double)field_count(get(lun, "paths"), "state", "good"),
+                     NULL);
 }
 
 static const char *const reservations[] = {"reserved", "pending", "disabled",
@@ -40,7 +36,7 @@ orphans(const struct sample *o, const json_t *lun)
                      "read", NULL);
 }
 
-static const struct metric rows[] = {
+const struct metric metrics_lun[] = {
     {"detour_lun_verdict", "gauge", "1 for the state of the local paths.",
      METRICS_OF_LUN, .part = "verdict", .field = "state", .states = verdicts},
     {"detour_paths_known", "gauge", "Local paths, working or not.",
@@ -77,6 +73,5 @@ static const struct metric rows[] = {
      .field = "inflight"},
     {"detour_lun_size_bytes", "gauge", "Size of the LUN.", METRICS_OF_LUN,
      .field = "size"},
+    {0},
 };
-
-const struct metrics_table metrics_lun = METRICS_TABLE(rows);

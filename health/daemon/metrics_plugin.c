@@ -10,11 +10,9 @@ histogram(struct sample o, const json_t *h)
 {
     const char *route = field_text(h, "route");
     const char *operation = field_text(h, "operation");
-    json_t *b;
-    size_t i;
 
     o.suffix = "_bucket";
-    json_array_foreach(get(h, "buckets"), i, b) {
+    JSON_EACH(b, get(h, "buckets")) {
         char le[32];
 
         snprintf(le, sizeof le, "%.9g",
@@ -35,10 +33,7 @@ histogram(struct sample o, const json_t *h)
 static void
 latency(const struct sample *o, const json_t *a)
 {
-    json_t *h;
-    size_t i;
-
-    json_array_foreach(get(a, "latency"), i, h)
+    JSON_EACH(h, get(a, "latency"))
         histogram(*o, h);
 }
 
@@ -46,10 +41,9 @@ static void
 link_failures(const struct sample *o, const json_t *a)
 {
     const char *reason;
-    json_t *p, *n;
-    size_t i;
+    json_t *n;
 
-    json_array_foreach(get(a, "peers"), i, p) {
+    JSON_EACH(p, get(a, "peers")) {
         json_object_foreach((json_t *)get(p, "failed"), reason, n)
             sample_write(o, json_number_value(n), "peer", field_text(p, "host"),
                          "reason", reason, NULL);
@@ -60,30 +54,27 @@ link_failures(const struct sample *o, const json_t *a)
 static void
 link_rtt(const struct sample *o, const json_t *a)
 {
-    json_t *p, *k, *other;
-    size_t i, j, n;
-
-    json_array_foreach(get(a, "peers"), i, p) {
-        json_array_foreach(get(p, "links"), j, k) {
+    JSON_EACH(p, get(a, "peers")) {
+        JSON_EACH(k, get(p, "links")) {
             const char *address = field_text(k, "address");
             double most = 0, rtt;
-            size_t first = j;
+            size_t first = k_i;
 
-            json_array_foreach(get(p, "links"), n, other) {
+            JSON_EACH(other, get(p, "links")) {
                 if (!field_is(other, "address", address))
                     continue;
-                first = n < first ? n : first;
+                first = other_i < first ? other_i : first;
                 rtt = field_number(other, "rtt_us", 0);
                 most = rtt > most ? rtt : most;
             }
-            if (first == j && most > 0)
+            if (first == k_i && most > 0)
                 sample_write(o, most * 1e-6, "peer", field_text(p, "host"),
                              "address", address, NULL);
         }
     }
 }
 
-static const struct metric rows[] = {
+const struct metric metrics_plugin[] = {
     {"detour_route_state", "gauge", "1 for the state of the route.",
      METRICS_OF_PLUGIN, .part = "route", .field = "phase", .states = phases},
     {"detour_route_state_age_seconds", "gauge",
@@ -137,6 +128,5 @@ static const struct metric rows[] = {
     {"detour_link_round_trip_seconds", "gauge",
      "Round trip of a standby connection.", METRICS_OF_PLUGIN,
      .write = link_rtt},
+    {0},
 };
-
-const struct metrics_table metrics_plugin = METRICS_TABLE(rows);

@@ -26,36 +26,22 @@ same_session(const json_t *a, const json_t *b)
            field_is(a, "client", field_text(b, "client"));
 }
 
-static double
-session_sum(const json_t *session, const char *key)
-{
-    double sum = 0;
-    json_t *k;
-    size_t i;
-
-    json_array_foreach(get(session, "connections"), i, k)
-        sum += field_number(k, key, 0);
-    return sum;
-}
-
 /* There may be an old session of a peer's client beside a new one, and any
  * number of plain NBD clients. */
 static void
 session_inflight(const struct sample *o, const json_t *share)
 {
     const json_t *list = get(share, "sessions");
-    json_t *s, *other;
-    size_t i, j;
 
-    json_array_foreach(list, i, s) {
+    JSON_EACH(s, list) {
         double sum = 0;
         bool first = true;
 
-        json_array_foreach(list, j, other) {
+        JSON_EACH(other, list) {
             if (!same_session(s, other))
                 continue;
-            first = first && j >= i;
-            sum += session_sum(other, "inflight");
+            first = first && other_i >= s_i;
+            sum += field_sum(get(other, "connections"), "inflight");
         }
         if (first)
             sample_write(o, sum, "peer", field_text(s, "host"), "peer_client",
@@ -63,7 +49,7 @@ session_inflight(const struct sample *o, const json_t *share)
     }
 }
 
-static const struct metric rows[] = {
+const struct metric metrics_proxy[] = {
     {"detour_proxy_connections", "gauge", "TLS connections of peers.",
      METRICS_OF_PROCESS, .field = "connections"},
     {"detour_proxy_draining", "gauge",
@@ -96,6 +82,5 @@ static const struct metric rows[] = {
      "Bytes that a peer's client has written.", METRICS_OF_SHARE,
      .each = "clients", .field = "bytes_written",
      .by = {{"peer", "host"}, {"peer_client", "client"}}},
+    {0},
 };
-
-const struct metrics_table metrics_proxy = METRICS_TABLE(rows);

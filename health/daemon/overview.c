@@ -29,9 +29,9 @@ add_host(json_t *groups, const json_t *host)
     const json_t *causes =
         json_object_get(json_object_get(host, "answer"), "causes");
     const char *name = field_text(host, "host");
-    json_t *silent;
+    json_auto_t *silent = NULL;
 
-    if (json_is_true(json_object_get(host, "answers"))) {
+    if (field_true(host, "answers")) {
         for (size_t i = 0; i < json_array_size(causes) && i < HOST_CAUSES_MAX;
              i++)
             add_cause(groups, json_array_get(causes, i), name);
@@ -41,27 +41,26 @@ add_host(json_t *groups, const json_t *host)
                        "No response from detour-health.", "advice",
                        "Check the host, the network and the service.");
     add_cause(groups, silent, name);
-    json_decref(silent);
 }
 
 json_t *
 overview_causes(const json_t *cluster)
 {
     const json_t *hosts = json_object_get(cluster, "hosts");
-    json_t *groups = json_object(), *all = json_array(), *one;
-    size_t failures = 0, i;
+    json_auto_t *groups = json_object();
+    json_t *all = json_array(), *one;
+    size_t failures = 0;
     const char *key;
 
     add_host(groups, field_find(hosts, "host", field_text(cluster, "host")));
-    json_array_foreach(hosts, i, one)
-        add_host(groups, one);
+    JSON_EACH(host, hosts)
+        add_host(groups, host);
     json_object_foreach(groups, key, one) {
         if (field_is(json_object_get(one, "cause"), "status", "fail"))
             json_array_insert(all, failures++, one);
         else
             json_array_append(all, one);
     }
-    json_decref(groups);
     return all;
 }
 
@@ -80,15 +79,13 @@ carried_by(const json_t *host, const json_t *luns, char *text)
     const json_t *own =
         json_object_get(json_object_get(host, "answer"), "carries");
     json_auto_t *names = json_array();
-    json_t *one, *cell;
+    json_t *cell;
     const char *name;
-    size_t i;
 
-    json_array_foreach(own, i, one)
-        if (json_is_true(json_object_get(host, "answers")) &&
-            json_is_string(one))
+    JSON_EACH(one, own)
+        if (field_true(host, "answers") && json_is_string(one))
             names_add(names, json_string_value(one));
-    json_array_foreach(luns, i, one)
+    JSON_EACH(one, luns)
         json_object_foreach(json_object_get(one, "hosts"), name, cell)
             if (field_is(cell, "state", "redirected") &&
                 field_is(cell, "peer", field_text(host, "host")))
@@ -114,9 +111,8 @@ static char *
 faults_of(const json_t *one, const json_t *across)
 {
     bool is_host = field_has(one, "host");
-    const json_t *other;
     char *text = NULL, carried[NAMES_TEXT_MAX];
-    size_t len, i;
+    size_t len;
     FILE *f = open_memstream(&text, &len);
 
     if (!f)
@@ -125,12 +121,12 @@ faults_of(const json_t *one, const json_t *across)
         fputs(carried_by(one, across, carried), f);
     if (is_host && is_fault(one))
         fprintf(f, "%s,", field_text(one, "status"));
-    json_array_foreach(across, i, other) {
+    JSON_EACH(other, across) {
         const json_t *cell =
             is_host ? cell_at(other, one) : cell_at(one, other);
 
         if (is_fault(cell))
-            fprintf(f, "%zu %s %s,", i, field_text(cell, "status"),
+            fprintf(f, "%zu %s %s,", other_i, field_text(cell, "status"),
                     field_text(cell, "state"));
     }
     fclose(f);
@@ -141,12 +137,12 @@ faults_of(const json_t *one, const json_t *across)
 static json_t *
 fold(const json_t *list, const char *field, const json_t *across, size_t most)
 {
-    json_t *groups = json_object(), *all = json_array(), *one, *group;
+    json_auto_t *groups = json_object();
+    json_t *all = json_array(), *group;
     bool folds = json_array_size(list) > most;
     const char *key;
-    size_t i;
 
-    json_array_foreach(list, i, one) {
+    JSON_EACH(one, list) {
         char *faults = folds ? faults_of(one, across) : NULL;
 
         key = faults ? faults : field_text(one, field);
@@ -163,7 +159,6 @@ fold(const json_t *list, const char *field, const json_t *across, size_t most)
             json_array_append(all, group);
     if (json_object_get(groups, ""))
         json_array_append(all, json_object_get(groups, ""));
-    json_decref(groups);
     return all;
 }
 
@@ -171,11 +166,10 @@ static json_t *
 joined_cell(const json_t *luns, const json_t *hosts)
 {
     json_t *states = json_array(), *peers = json_array(), *first = NULL;
-    const json_t *lun, *host;
-    size_t count = 0, i, j;
+    size_t count = 0;
 
-    json_array_foreach(luns, i, lun) {
-        json_array_foreach(hosts, j, host) {
+    JSON_EACH(lun, luns) {
+        JSON_EACH(host, hosts) {
             json_t *cell = cell_at(lun, host);
 
             if (!cell)
@@ -198,13 +192,12 @@ overview_matrix(const json_t *cluster)
     const json_t *hosts = json_object_get(cluster, "hosts");
     const json_t *luns = json_object_get(cluster, "luns");
     json_t *columns = fold(hosts, "host", luns, OVERVIEW_COLUMNS);
-    json_t *rows = fold(luns, "lun", hosts, OVERVIEW_ROWS), *row, *column;
-    size_t i, j;
+    json_t *rows = fold(luns, "lun", hosts, OVERVIEW_ROWS);
 
-    json_array_foreach(rows, i, row) {
+    JSON_EACH(row, rows) {
         json_t *cells = json_array();
 
-        json_array_foreach(columns, j, column)
+        JSON_EACH(column, columns)
             json_array_append_new(
                 cells, joined_cell(json_object_get(row, "members"),
                                    json_object_get(column, "members")));

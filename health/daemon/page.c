@@ -210,7 +210,7 @@ write_host_head(FILE *f, const json_t *cluster, const json_t *column)
     if (*overview_carried(cluster, host, carried))
         html(f, "<br><small class=\"text\">carrying the I/O of %s</small>",
              carried);
-    if (single && !json_is_true(json_object_get(host, "answers"))) {
+    if (single && !field_true(host, "answers")) {
         html(f, "<br><small class=\"text\">last response ");
         tell(f, host, field_has(host, "age_s") ? "{age_s} ago" : "never");
         because(f, host, "error");
@@ -222,26 +222,24 @@ write_host_head(FILE *f, const json_t *cluster, const json_t *column)
 static void
 write_matrix(FILE *f, const json_t *cluster)
 {
-    json_t *matrix = overview_matrix(cluster), *row, *cell;
+    json_auto_t *matrix = overview_matrix(cluster);
     const json_t *columns = json_object_get(matrix, "columns");
-    size_t i, j;
 
     html(f, "<h2>LUNs and hosts</h2>\n<div class=\"scroll\">"
             "<table class=\"matrix\">\n<tr><th scope=\"col\">LUN</th>");
-    json_array_foreach(columns, i, cell)
+    JSON_EACH(cell, columns)
         write_host_head(f, cluster, cell);
     html(f, "</tr>\n");
-    json_array_foreach(json_object_get(matrix, "rows"), i, row) {
+    JSON_EACH(row, json_object_get(matrix, "rows")) {
         html(f, "<tr><th scope=\"row\">");
         write_names(f, row, "names");
         write_count(f, row, "LUNs");
         html(f, "</th>");
-        json_array_foreach(json_object_get(row, "cells"), j, cell)
-            write_cell(f, json_array_get(columns, j), cell);
+        JSON_EACH(cell, json_object_get(row, "cells"))
+            write_cell(f, json_array_get(columns, cell_i), cell);
         html(f, "</tr>\n");
     }
     html(f, "</table></div>\n");
-    json_decref(matrix);
 }
 
 /* ---- what is wrong ----------------------------------------------------- */
@@ -289,18 +287,17 @@ write_cause(FILE *f, const json_t *group)
 static void
 write_causes(FILE *f, const json_t *cluster)
 {
-    json_t *causes = overview_causes(cluster), *one;
-    size_t n = json_array_size(causes), i;
+    json_auto_t *causes = overview_causes(cluster);
+    size_t n = json_array_size(causes);
 
-    json_array_foreach(causes, i, one) {
-        if (i == CAUSES_SHOWN)
+    JSON_EACH(one, causes) {
+        if (one_i == CAUSES_SHOWN)
             fprintf(f, "<details id=\"causes\"><summary>%zu more</summary>\n",
-                    n - i);
+                    n - one_i);
         write_cause(f, one);
     }
     if (n > CAUSES_SHOWN)
         html(f, "</details>\n");
-    json_decref(causes);
 }
 
 /* ---- curves ------------------------------------------------------------ */
@@ -309,12 +306,11 @@ write_causes(FILE *f, const json_t *cluster)
 static void
 write_lines(FILE *f, const json_t *values, double most)
 {
-    size_t i, n = json_array_size(values);
+    size_t n = json_array_size(values);
     bool open = false;
-    json_t *v;
 
-    json_array_foreach(values, i, v) {
-        double x = 120.0 - (double)(n - 1 - i);
+    JSON_EACH(v, values) {
+        double x = 120.0 - (double)(n - 1 - v_i);
         double y = 31 - 30 * json_number_value(v) / most;
 
         if (!json_is_number(v)) {
@@ -348,10 +344,8 @@ write_curve(FILE *f, const char *name, const json_t *values, double to_ms,
             double least)
 {
     double most = 0, last = -1;
-    json_t *v;
-    size_t i;
 
-    json_array_foreach(values, i, v) {
+    JSON_EACH(v, values) {
         double value = json_number_value(v);
 
         if (!json_is_number(v))
@@ -387,14 +381,18 @@ write_curves(FILE *f, const json_t *history)
 
 /* ---- one process ------------------------------------------------------- */
 
+/* The row of a path or a peer, whose state should be good. */
 static void
-write_path(FILE *f, const json_t *p)
+write_row(FILE *f, const json_t *o, const char *head, const char *good,
+          const char *more, const char *why)
 {
-    html(f, "<tr><th scope=\"row\">path %s</th><td>", field_text(p, "name"));
-    mark(f, field_is(p, "state", "good") ? "pass" : "warn",
-         field_text(p, "state"));
-    tell(f, p, " for {since_s}");
-    because(f, p, "error");
+    html(f, "<tr><th scope=\"row\">");
+    tell(f, o, head);
+    html(f, "</th><td>");
+    mark(f, field_is(o, "state", good) ? "pass" : "warn",
+         field_text(o, "state"));
+    tell(f, o, more);
+    because(f, o, why);
     html(f, "</td></tr>\n");
 }
 
@@ -407,7 +405,8 @@ write_paths(FILE *f, const json_t *lun)
          "<tr><th scope=\"row\">local paths </th><td>{state} for {since_s}");
     because(f, verdict, "reason");
     html(f, "</td></tr>\n");
-    field_each(f, json_object_get(lun, "paths"), write_path);
+    JSON_EACH(path, json_object_get(lun, "paths"))
+        write_row(f, path, "path {name}", "good", " for {since_s}", "error");
 }
 
 static void
@@ -422,27 +421,16 @@ write_device(FILE *f, const json_t *lun)
 }
 
 static void
-write_peer(FILE *f, const json_t *p)
-{
-    html(f, "<tr><th scope=\"row\">peer %s</th><td>", field_text(p, "host"));
-    mark(f, field_is(p, "state", "ready") ? "pass" : "warn",
-         field_text(p, "state"));
-    tell(f, p, " load {load}");
-    because(f, p, "reason");
-    html(f, "</td></tr>\n");
-}
-
-static void
 write_peers(FILE *f, const json_t *peers)
 {
-    size_t n = json_array_size(peers), hidden = 0, listed = 0, i;
-    const json_t *peer;
+    size_t n = json_array_size(peers), hidden = 0, listed = 0;
 
-    json_array_foreach(peers, i, peer) {
+    JSON_EACH(peer, peers) {
         if (n > PEERS_SHOWN && field_is(peer, "state", "ready"))
             hidden++;
         else if (listed++ < PEERS_SHOWN)
-            write_peer(f, peer);
+            write_row(f, peer, "peer {host}", "ready", " load {load}",
+                      "reason");
     }
     if (n > PEERS_SHOWN)
         fprintf(
@@ -455,10 +443,7 @@ static const json_t *
 find_check(const json_t *checks, const char *source, const char *aspect,
            const char *lun)
 {
-    json_t *c;
-    size_t i;
-
-    json_array_foreach(checks, i, c)
+    JSON_EACH(c, checks)
         if (field_is(c, "source", source) && field_is(c, "aspect", aspect) &&
             (!lun || field_is(c, "lun", lun)))
             return c;
@@ -499,15 +484,13 @@ static void
 write_share(FILE *f, const json_t *share, const json_t *checks)
 {
     const char *lun = field_text(share, "lun");
-    json_t *s;
-    size_t i;
 
     html(f, "<tr><th scope=\"row\"> %s</th><td>", lun);
     mark(f, level(find_check(checks, "proxy", "proxy", lun)),
          field_text(share, "state"));
     tell(f, share, " for {since_s}");
     because(f, share, "reason");
-    json_array_foreach(json_object_get(share, "sessions"), i, s)
+    JSON_EACH(s, json_object_get(share, "sessions"))
         tell(f, s, "<br>{host} <small>{client} for {age_s}</small>");
     html(f, "</td></tr>\n");
 }
@@ -516,15 +499,13 @@ static void
 write_proxy(FILE *f, const json_t *process, const json_t *checks)
 {
     const json_t *answer = json_object_get(process, "answer");
-    bool draining = json_is_true(json_object_get(answer, "draining"));
-    json_t *share;
-    size_t i;
+    bool draining = field_true(answer, "draining");
 
     mark(f, draining ? "warn" : "pass", draining ? "draining" : "running");
     tell(f, answer,
          "</summary>\n<p>serves this host's LUNs to its peers; connections: "
          "{connections}</p>\n<table>\n");
-    json_array_foreach(json_object_get(answer, "luns"), i, share)
+    JSON_EACH(share, json_object_get(answer, "luns"))
         write_share(f, share, checks);
     html(f, "</table>\n");
 }
@@ -536,7 +517,7 @@ write_process(FILE *f, const json_t *process, const json_t *checks,
     const char *name = field_text(process, "name");
 
     html(f, "<article><details id=\"process-%s\"><summary>%s ", name, name);
-    if (!json_is_true(json_object_get(process, "answers"))) {
+    if (!field_true(process, "answers")) {
         /* nothing of what it said before: that may be wrong by now */
         mark(f, "unknown", "unknown");
         html(f, "</summary>\n<p class=\"text\">%s</p>\n",
@@ -554,14 +535,12 @@ static void
 write_processes(FILE *f, const json_t *status, const json_t *history)
 {
     const json_t *checks = json_object_get(status, "checks");
-    json_t *p;
-    size_t i;
 
     fprintf(f,
             "<details id=\"processes\"><summary>Processes on this host "
             "(%zu)</summary>\n<div class=\"cards\">\n",
             json_array_size(json_object_get(status, "processes")));
-    json_array_foreach(json_object_get(status, "processes"), i, p)
+    JSON_EACH(p, json_object_get(status, "processes"))
         write_process(f, p, checks, history);
     html(f, "</div></details>\n");
 }

@@ -23,15 +23,10 @@ summary_needed(const struct picture *p)
 static json_t *
 map(const json_t *array, json_t *(*reduce)(const json_t *one))
 {
-    json_t *all = json_array(), *one;
-    size_t i;
+    json_t *all = json_array();
 
-    json_array_foreach(array, i, one) {
-        if (json_array_append_new(all, reduce(one)) < 0) {
-            json_decref(all);
-            return NULL;
-        }
-    }
+    JSON_EACH(one, array)
+        field_append(&all, reduce(one));
     return all;
 }
 
@@ -54,37 +49,30 @@ process(const json_t *one)
                         "lun", field_text(a, "lun"));
 
     return json_pack("{s:s, s:b, s:O?, s:o}", "name", field_text(one, "name"),
-                     "answers", json_is_true(json_object_get(one, "answers")),
-                     "lun", json_object_get(one, "lun"), "answer", answer);
+                     "answers", field_true(one, "answers"), "lun",
+                     json_object_get(one, "lun"), "answer", answer);
 }
 
 static json_t *
 own_checks(const json_t *checks)
 {
-    json_t *all = json_array(), *check;
-    size_t i;
+    json_t *all = json_array();
 
-    json_array_foreach(checks, i, check) {
-        if (field_is(check, "source", "detour-health") &&
-            json_array_append(all, check) < 0) {
-            json_decref(all);
-            return NULL;
-        }
-    }
+    JSON_EACH(check, checks)
+        if (field_is(check, "source", "detour-health"))
+            field_append(&all, json_incref(check));
     return all;
 }
 
 json_t *
 summary_of(json_t *status)
 {
-    json_t *parts = json_pack(
+    json_auto_t *parts = json_pack(
         "{s:b, s:[], s:[], s:o, s:o}", "summary", 1, "outlook", "devices",
         "checks", own_checks(json_object_get(status, "checks")), "processes",
         map(json_object_get(status, "processes"), process));
-    int err = json_object_update(status, parts);
 
-    json_decref(parts);
-    if (err == 0)
+    if (json_object_update(status, parts) == 0)
         return status;
     json_decref(status);
     return NULL;

@@ -66,10 +66,8 @@ add_proxy(struct grouping *g, const json_t *answer)
 {
     struct effect *e = &g->effects[OUTLOOK_PATHS_DOWN];
     bool join = json_array_size(e->plugins) > 0;
-    json_t *share;
-    size_t i;
 
-    json_array_foreach(json_object_get(answer, "luns"), i, share) {
+    JSON_EACH(share, json_object_get(answer, "luns")) {
         const char *lun = field_text(share, "lun");
 
         if (!is_down(share) || !is_selected(g, share) ||
@@ -240,11 +238,9 @@ group_all(struct grouping *g, const struct picture *p, const json_t *checks,
           const struct moment *now)
 {
     const json_t *proxy = NULL;
-    json_t *check;
-    size_t i;
 
-    for (i = 0; i < p->nprocesses; i++) {
-        const struct picture_source *s = &p->processes[i];
+    for (size_t k = 0; k < p->nprocesses; k++) {
+        const struct picture_source *s = &p->processes[k];
 
         if (picture_silent(s, PICTURE_SILENT_MS, now->ms))
             continue;
@@ -254,7 +250,7 @@ group_all(struct grouping *g, const struct picture *p, const json_t *checks,
             proxy = s->answer;
     }
     add_proxy(g, proxy);
-    json_array_foreach(checks, i, check)
+    JSON_EACH(check, checks)
         if (!field_is(check, "status", "pass") && is_selected(g, check) &&
             !joins_effect(g, check) && !follows_from_paths(g, check))
             add_check(g, check);
@@ -264,10 +260,10 @@ json_t *
 causes(const struct picture *p, const json_t *checks, const char *lun,
        const struct moment *now)
 {
-    struct grouping g = {.only = lun,
-                         .kinds = json_object(),
-                         .down = json_object(),
-                         .groups = json_object()};
+    json_auto_t *kinds = json_object(), *down = json_object(),
+                *groups = json_object();
+    struct grouping g = {
+        .only = lun, .kinds = kinds, .down = down, .groups = groups};
     json_t *all = json_array();
 
     for (size_t k = 0; k < OUTLOOK_FINE; k++)
@@ -279,9 +275,6 @@ causes(const struct picture *p, const json_t *checks, const char *lun,
         json_decref(g.effects[k].plugins);
         json_decref(g.effects[k].luns);
     }
-    json_decref(g.kinds);
-    json_decref(g.down);
-    json_decref(g.groups);
     if (!g.failed)
         return all;
     json_decref(all);

@@ -31,21 +31,56 @@ field_print(char *to, size_t room, const char *fmt, ...)
 json_t *
 field_find(const json_t *array, const char *key, const char *text)
 {
-    json_t *o;
-    size_t i;
-
-    json_array_foreach(array, i, o)
+    JSON_EACH(o, array)
         if (field_is(o, key, text))
             return o;
     return NULL;
 }
 
-void
-field_each(FILE *f, const json_t *array,
-           void (*put)(FILE *f, const json_t *one))
+size_t
+field_count(const json_t *array, const char *key, const char *text)
 {
-    for (size_t i = 0; i < json_array_size(array); i++)
-        put(f, json_array_get(array, i));
+    size_t n = 0;
+
+    JSON_EACH(o, array)
+        n += field_is(o, key, text);
+    return n;
+}
+
+double
+field_sum(const json_t *array, const char *key)
+{
+    double sum = 0;
+
+    JSON_EACH(o, array)
+        sum += field_number(o, key, 0);
+    return sum;
+}
+
+json_t *
+field_list(json_t *o, const char *key)
+{
+    if (!json_object_get(o, key))
+        json_object_set_new_nocheck(o, key, json_array());
+    return json_object_get(o, key);
+}
+
+void
+field_append(json_t **array, json_t *element)
+{
+    if (json_array_append_new(*array, element) < 0) {
+        json_decref(*array);
+        *array = NULL;
+    }
+}
+
+void
+field_join(char *to, size_t room, const json_t *names)
+{
+    JSON_EACH(name, names)
+        field_print(to + strlen(to), room - strlen(to), "%s%s",
+                    name_i ? ", " : "",
+                    json_is_string(name) ? json_string_value(name) : "?");
 }
 
 void

@@ -9,6 +9,13 @@
 #include <stdio.h>
 #include <string.h>
 
+/* JSON_EACH - json_array_foreach that declares its variables: item, and its
+ * index item_i. */
+#define JSON_EACH(item, array)                                                 \
+    for (size_t item##_i = 0, item##_once = 1; item##_once; item##_once = 0)   \
+        for (json_t * (item); ((item) = json_array_get(array, item##_i));      \
+             item##_i++)
+
 /* field_text - a field's text; "" when it is none. */
 static inline const char *
 field_text(const json_t *o, const char *key)
@@ -34,6 +41,13 @@ field_is(const json_t *o, const char *key, const char *text)
     return strcmp(field_text(o, key), text) == 0;
 }
 
+/* field_true - is the field true? */
+static inline bool
+field_true(const json_t *o, const char *key)
+{
+    return json_is_true(json_object_get(o, key));
+}
+
 /* field_has - is there such a field, and not null? */
 static inline bool
 field_has(const json_t *o, const char *key)
@@ -45,6 +59,23 @@ field_has(const json_t *o, const char *key)
 
 /* field_find - the first of an array whose field is this text, or NULL. */
 json_t *field_find(const json_t *array, const char *key, const char *text);
+
+/* field_count - how many of an array have this text in the field. */
+size_t field_count(const json_t *array, const char *key, const char *text);
+
+/* field_sum - the sum of a field over an array. */
+double field_sum(const json_t *array, const char *key);
+
+/* field_list - the array under key, which is added if it is missing; NULL
+ * without memory. */
+json_t *field_list(json_t *o, const char *key);
+
+/* field_append - append element, which is taken.  If it is NULL or memory runs
+ * out, *array is released and becomes NULL: no list has a gap. */
+void field_append(json_t **array, json_t *element);
+
+/* field_join - append an array of names to the text in to: "h2, h3". */
+void field_join(char *to, size_t room, const json_t *names);
 
 /* field_is_time - is it a number of seconds?  Their names end in "_s". */
 static inline bool
@@ -68,10 +99,6 @@ void field_span(FILE *f, double seconds, enum field_spacing spacing);
  * "{pid} on {host}". */
 void field_fill(FILE *f, const json_t *o, const char *text,
                 void (*put)(FILE *f, const json_t *o, const char *key));
-
-/* field_each - put for each element of an array. */
-void field_each(FILE *f, const json_t *array,
-                void (*put)(FILE *f, const json_t *one));
 
 /* field_print - like snprintf, but what has no room never leaves half a
  * character: JSON takes no text that is not UTF-8. */

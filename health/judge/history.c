@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The recent past of one number. */
+#include "health/judge/fields.h"
 #include "health/judge/history.h"
 
 static uint64_t
@@ -39,10 +40,7 @@ history_json(const struct history *h, uint64_t now_ms)
     for (; i <= now; i++) {
         double v = i <= h->last ? h->most[i % HISTORY_STEPS] : -1;
 
-        if (json_array_append_new(a, v < 0 ? json_null() : json_real(v))) {
-            json_decref(a);
-            return NULL;
-        }
+        field_append(&a, v < 0 ? json_null() : json_real(v));
     }
     return a;
 }

@@ -17,12 +17,11 @@
 struct bench {
     const struct picture *p;
     const struct moment *now;
-    json_t *checks;
-    bool failed; /* there was no memory */
+    json_t *checks; /* NULL: there was no memory */
 
     /* of the process that is looked at */
     const char *source;
-    double age_s;
+    uint64_t heard_ms; /* when it answered; 0: never */
 };
 
 struct check {
@@ -31,14 +30,31 @@ struct check {
     json_t *value; /* taken; NULL: none */
     const char *unit, *reason;
     const char *advice; /* or NULL */
-    double since_s;     /* < 0: not known */
+    json_t *since_s;    /* taken; NULL: not known */
     bool later;         /* all works, until something else fails or restarts */
 };
 
+/* A negative time is not known. */
 static json_t *
-number_or_null(double v)
+seconds(double s)
 {
-    return v < 0 ? json_null() : json_real(v);
+    return s < 0 ? NULL : json_real(s);
+}
+
+/* The checks that follow are about this process or file. */
+static void
+turn_to(struct bench *b, const char *source, uint64_t heard_ms)
+{
+    b->source = source;
+    b->heard_ms = heard_ms;
+}
+
+static void
+warn_of(struct check *c, const char *reason, const char *advice)
+{
+    c->level = LEVEL_WARN;
+    c->reason = reason;
+    c->advice = advice;
 }
 
 static void
@@ -46,16 +62,15 @@ add(struct bench *b, const struct check *c)
 {
     const char *reason = c->reason && *c->reason ? c->reason : NULL;
     const char *advice = c->level == LEVEL_PASS ? NULL : c->advice;
-    json_t *o = json_pack(
-        "{s:s?, s:s, s:s, s:s, s:o, s:s?, s:s?, s:s?, s:b, s:o, s:o}", "lun",
-        c->lun, "source", b->source, "aspect", c->aspect, "status",
-        level_name(c->level), "value", c->value ? c->value : json_null(),
-        "unit", c->unit, "reason", reason, "advice", advice, "later",
-        (int)c->later, "since_s", number_or_null(c->since_s), "age_s",
-        number_or_null(b->age_s));
 
-    if (!o || json_array_append_new(b->checks, o) < 0)
-        b->failed = true;
+    field_append(
+        &b->checks,
+        json_pack(
+            "{s:s?, s:s, s:s, s:s, s:o?, s:s?, s:s?, s:s?, s:b, s:o?, s:o}",
+            "lun", c->lun, "source", b->source, "aspect", c->aspect, "status",
+            level_name(c->level), "value", c->value, "unit", c->unit, "reason",
+            reason, "advice", advice, "later", (int)c->later, "since_s",
+            c->since_s, "age_s", picture_age(b->heard_ms, b->now)));
 }
 
 static json_t *
@@ -65,18 +80,6 @@ field_value(const json_t *o, const char *key)
 }
 
 /* ---- what plugin and proxy have in common ------------------------------ */
-
-static size_t
-count_paths(const json_t *paths, const char *state)
-{
-    size_t i, n = 0;
-    json_t *path;
-
-    json_array_foreach(paths, i, path)
-        if (field_is(path, "state", state))
-            n++;
-    return n;
-}
 
 static const char *
 advice_on_paths(const json_t *verdict)
@@ -101,11 +104,11 @@ check_paths(struct bench *b, const char *lun, const json_t *status)
         .unit = "good paths",
         .reason = field_text(verdict, "reason"),
         .advice = advice_on_paths(verdict),
-        .since_s = field_number(verdict, "since_s", -1),
+        .since_s = seconds(field_number(verdict, "since_s", -1)),
     };
 
     if (json_is_array(paths))
-        c.value = json_integer((json_int_t)count_paths(paths, "good"));
+        c.value = json_integer((json_int_t)field_count(paths, "state", "good"));
     add(b, &c);
 }
 
@@ -113,24 +116,17 @@ check_paths(struct bench *b, const char *lun, const json_t *status)
 static void
 check_queueing(struct bench *b, const char *lun, const json_t *status)
 {
-    const json_t *map = json_object_get(status, "map");
+    json_t *queues =
+        json_object_get(json_object_get(status, "map"), "queueing");
     struct check c = {
-        .lun = lun,
-        .aspect = "queueing",
-        .value = field_value(map, "queueing"),
-        .since_s = -1,
-    };
+        .lun = lun, .aspect = "queueing", .later = json_is_true(queues)};
 
-    if (!json_is_boolean(c.value)) {
-        json_decref(c.value);
+    if (!json_is_boolean(queues))
         return;
-    }
-    if (json_is_true(c.value)) {
-        c.level = LEVEL_WARN;
-        c.later = true;
-        c.advice = "Set no_path_retry fail in multipath.conf.";
-        c.reason = "the multipath device queues I/O when all paths are down";
-    }
+    if (json_is_true(queues))
+        warn_of(&c, "the multipath device queues I/O when all paths are down",
+                "Set no_path_retry fail in multipath.conf.");
+    c.value = json_incref(queues);
     add(b, &c);
 }
 
@@ -140,28 +136,22 @@ check_probe(struct bench *b, const char *lun, const json_t *status)
 {
     const json_t *probe = json_object_get(status, "probe");
     double age = field_number(probe, "age_s", -1);
-    double stuck = field_number(probe, "stuck", 0);
-    struct check c = {
-        .lun = lun,
-        .aspect = "probe",
-        .value = field_value(probe, "us"),
-        .unit = "us",
-        .advice = "Check the paths and the array: detourctl paths",
-        .since_s = age,
-    };
+    const char *reason =
+        age < 0 || age > JUDGE_PROBE_WARN_S ? "no probe has completed recently"
+        : field_number(probe, "stuck", 0) > 0 ? "a probe has timed out"
+                                              : NULL;
 
-    if (!probe) {
-        json_decref(c.value);
-        return;
-    }
-    if (age < 0 || age > JUDGE_PROBE_WARN_S) {
-        c.level = LEVEL_WARN;
-        c.reason = "no probe has completed recently";
-    } else if (stuck > 0) {
-        c.level = LEVEL_WARN;
-        c.reason = "a probe has timed out";
-    }
-    add(b, &c);
+    if (probe)
+        add(b, &(struct check){
+                   .lun = lun,
+                   .aspect = "probe",
+                   .level = reason ? LEVEL_WARN : LEVEL_PASS,
+                   .value = field_value(probe, "us"),
+                   .unit = "us",
+                   .reason = reason,
+                   .advice = "Check the paths and the array: detourctl paths",
+                   .since_s = seconds(age),
+               });
 }
 
 /* Without reservations, or on a LUN that is only read, no key is missed. */
@@ -183,19 +173,15 @@ check_registration(struct bench *b, const char *lun, const json_t *status)
         .lun = lun,
         .aspect = "registration",
         .value = field_value(r, "state"),
-        .since_s = -1,
     };
 
-    if (field_is(r, "state", "fenced")) {
-        c.level = LEVEL_WARN;
-        c.reason = "this host was fenced";
-        c.advice = "It registers again when its paths work: detourctl paths";
-    } else if (!field_is(r, "state", "registered") && needs_key(b->p, lun)) {
-        c.level = LEVEL_WARN;
-        c.reason = "fence = pr, but this host's key is not on the LUN";
-        c.advice = "The process logs why the array refuses the key. If the "
-                   "array has no reservations, set fence = drain on all hosts.";
-    }
+    if (field_is(r, "state", "fenced"))
+        warn_of(&c, "this host was fenced",
+                "It registers again when its paths work: detourctl paths");
+    else if (!field_is(r, "state", "registered") && needs_key(b->p, lun))
+        warn_of(&c, "fence = pr, but this host's key is not on the LUN",
+                "The process logs why the array refuses the key. If the "
+                "array has no reservations, set fence = drain on all hosts.");
     add(b, &c);
 }
 
@@ -213,11 +199,8 @@ check_reservation(struct bench *b, const char *lun, const json_t *status)
         .level = LEVEL_WARN,
         .reason = text,
         .advice = advice,
-        .since_s = -1,
         .later = true,
     };
-    json_t *host;
-    size_t i;
 
     if (field_is(r, "state", "disabled") && l &&
         l->reserve != CONFIG_RESERVE_NEVER) {
@@ -231,10 +214,9 @@ check_reservation(struct bench *b, const char *lun, const json_t *status)
     } else if (!field_is(r, "state", "pending")) {
         return;
     }
-    json_array_foreach(missing, i, host)
-        field_print(text + strlen(text), sizeof text - strlen(text), "%s%s",
-                    i ? ", " : "; hosts that have not registered: ",
-                    json_is_string(host) ? json_string_value(host) : "?");
+    if (json_array_size(missing) > 0)
+        strcat(text, "; hosts that have not registered: ");
+    field_join(text, sizeof text, missing);
     field_print(
         advice, sizeof advice, "%s: detourctl reserve %s",
         json_array_size(missing) == 0
@@ -255,15 +237,12 @@ check_orphans(struct bench *b, const char *lun, const json_t *status)
         .aspect = "orphans",
         .value = field_value(status, "orphans"),
         .unit = "requests",
-        .since_s = -1,
     };
 
-    if (field_number(status, "orphans", 0) > 0) {
-        c.level = LEVEL_WARN;
-        c.reason = "timed-out writes may still reach the LUN";
-        c.advice =
-            "Restore the paths, so that the writes complete or are fenced.";
-    }
+    if (field_number(status, "orphans", 0) > 0)
+        warn_of(
+            &c, "timed-out writes may still reach the LUN",
+            "Restore the paths, so that the writes complete or are fenced.");
     add(b, &c);
 }
 
@@ -320,7 +299,7 @@ check_route(struct bench *b, const char *lun, const json_t *plugin)
         .level = judge_route(b, route),
         .value = field_value(route, "phase"),
         .reason = text,
-        .since_s = field_number(route, "since_s", -1),
+        .since_s = seconds(field_number(route, "since_s", -1)),
     };
 
     if (!*field_text(route, "phase"))
@@ -329,9 +308,9 @@ check_route(struct bench *b, const char *lun, const json_t *plugin)
         c.level = LEVEL_FAIL;
         reason = "local paths complete no I/O, and no peer is better off";
     }
-    if (json_is_true(json_object_get(route, "manual")))
+    if (field_true(route, "manual"))
         field_print(how, sizeof how, ", manually");
-    else if (json_is_true(json_object_get(route, "latched")))
+    else if (field_true(route, "latched"))
         field_print(how, sizeof how,
                     ", flap damping after %.0f route changes in an hour",
                     field_number(route, "hour_switches", 0));
@@ -352,8 +331,8 @@ check_queue(struct bench *b, const char *lun, const json_t *q)
         .aspect = "queue",
         .value = field_value(q, "held"),
         .unit = "requests",
-        .since_s = held_ms > 0 ? held_ms / 1000 : -1,
     };
+    double since_s = held_ms > 0 ? held_ms / 1000 : -1;
 
     if (held_ms >= JUDGE_HELD_WARN_MS) {
         c.level = held_ms >= JUDGE_HELD_FAIL_MS ? LEVEL_FAIL : LEVEL_WARN;
@@ -361,8 +340,9 @@ check_queue(struct bench *b, const char *lun, const json_t *q)
     } else if (inflight_ms >= JUDGE_SLOW_WARN_MS) {
         c.level = LEVEL_WARN;
         c.reason = "a request has not completed";
-        c.since_s = inflight_ms / 1000;
+        since_s = inflight_ms / 1000;
     }
+    c.since_s = seconds(since_s);
     add(b, &c);
 }
 
@@ -371,31 +351,28 @@ check_peers(struct bench *b, const char *lun, const json_t *peers)
 {
     const char *stranger = NULL;
     const json_t *misnumbered = field_find(peers, "cause", "numbers");
-    size_t i, ready = 0;
+    size_t ready = 0;
     char text[512];
-    json_t *peer;
     struct check c = {
         .lun = lun,
         .aspect = "peers",
         .unit = "ready peers",
         .reason = "no peer is ready for a failover",
         .advice = "Check the peers' proxies and the network: detourctl peers",
-        .later = true,
-        .since_s = -1};
+        .later = true};
 
     if (json_array_size(peers) == 0)
         return; /* it has no other host */
-    json_array_foreach(peers, i, peer) {
+    JSON_EACH(peer, peers) {
         if (field_is(peer, "same_lun", "another") ||
             field_is(peer, "same_lun", "other identity"))
             stranger = field_text(peer, "host");
         else if (field_is(peer, "state", "ready"))
             ready++;
     }
-    if (stranger)
+    if (stranger) {
         field_print(text, sizeof text, "%s has another LUN under this name",
                     stranger);
-    if (stranger) {
         c.reason = text;
         c.advice = "Correct device in detour.conf on one of the two hosts.";
     } else if (misnumbered) {
@@ -429,11 +406,10 @@ check_plugin(struct bench *b, const json_t *answer)
 json_t *
 judge_carried(const json_t *proxy, const char *lun)
 {
-    json_t *hosts = json_array(), *share, *session;
-    size_t i, j;
+    json_t *hosts = json_array();
 
-    json_array_foreach(json_object_get(proxy, "luns"), i, share)
-        json_array_foreach(json_object_get(share, "sessions"), j, session)
+    JSON_EACH(share, json_object_get(proxy, "luns"))
+        JSON_EACH(session, json_object_get(share, "sessions"))
             if ((!lun || field_is(share, "lun", lun)) &&
                 json_array_size(json_object_get(session, "connections")) > 0)
                 names_add(hosts, field_text(session, "host"));
@@ -443,11 +419,9 @@ judge_carried(const json_t *proxy, const char *lun)
 static void
 check_proxy(struct bench *b, const json_t *answer)
 {
-    bool draining = json_is_true(json_object_get(answer, "draining"));
-    json_t *one;
-    size_t i;
+    bool draining = field_true(answer, "draining");
 
-    json_array_foreach(json_object_get(answer, "luns"), i, one) {
+    JSON_EACH(one, json_object_get(answer, "luns")) {
         const char *lun = field_text(one, "lun");
         bool serving = field_is(one, "state", "serving") && !draining;
         struct check c = {
@@ -456,10 +430,10 @@ check_proxy(struct bench *b, const json_t *answer)
             .level = serving ? LEVEL_PASS : LEVEL_WARN,
             .value = field_value(one, "state"),
             .reason = field_text(one, "reason"),
-            .advice = draining || json_is_true(json_object_get(one, "draining"))
+            .advice = draining || field_true(one, "draining")
                           ? "To serve peers again: detourctl undrain"
                           : "See the proxy's log: journalctl -u detour-proxy",
-            .since_s = field_number(one, "since_s", -1),
+            .since_s = seconds(field_number(one, "since_s", -1)),
         };
 
         if (!serving && (!*c.reason || field_is(one, "state", "serving")))
@@ -506,14 +480,6 @@ judge_lun_by_name(const struct config *c, const char *process)
     return best;
 }
 
-static double
-age_s(uint64_t then_ms, uint64_t now_ms)
-{
-    if (then_ms == 0)
-        return -1;
-    return then_ms < now_ms ? (double)(now_ms - then_ms) / 1000 : 0;
-}
-
 /* Of another release nothing can be said: it may know other keys. */
 static void
 check_configuration(struct bench *b, const char *lun, const json_t *answer)
@@ -528,7 +494,6 @@ check_configuration(struct bench *b, const char *lun, const json_t *answer)
         .advice = "Run systemctl reload for its unit. If the change needs a "
                   "restart, that fails, and this message then says why.",
         .later = true,
-        .since_s = -1,
     };
 
     if (!then || !file->self || !field_is(answer, "version", DETOUR_VERSION))
@@ -551,7 +516,6 @@ static void
 check_process(struct bench *b, const struct picture_source *s)
 {
     bool silent = picture_silent(s, PICTURE_SILENT_MS, b->now->ms);
-    double heard_s = age_s(s->answered_ms, b->now->ms);
     char text[400];
     struct check c = {
         .lun = judge_lun_of(b->p, s),
@@ -560,21 +524,19 @@ check_process(struct bench *b, const struct picture_source *s)
         .value = json_string(silent ? "silent" : "answers"),
         .advice =
             "Check the service and its log. See DIAGNOSTICS in detourctl(8).",
-        .since_s = -1,
     };
 
-    b->source = s->name;
-    b->age_s = heard_s;
+    turn_to(b, s->name, s->answered_ms);
     if (silent) {
         const char *why = s->error[0] ? s->error : "not polled";
 
-        if (heard_s < 0)
+        c.since_s = picture_age(s->answered_ms, b->now);
+        if (s->answered_ms == 0)
             field_print(text, sizeof text, "%s", why);
         else
             field_print(text, sizeof text, "last response %.1f s ago: %s",
-                        heard_s, why);
+                        json_number_value(c.since_s), why);
         c.reason = text;
-        c.since_s = heard_s;
     }
     add(b, &c);
     if (silent)
@@ -586,8 +548,7 @@ check_process(struct bench *b, const struct picture_source *s)
                             .reason = s->outdated,
                             .advice = "Restart its unit. VMs on a plugin's "
                                       "socket need a reconnect delay for that.",
-                            .later = true,
-                            .since_s = -1});
+                            .later = true});
     check_configuration(b, c.lun, s->answer);
     if (is_proxy(s))
         check_proxy(b, s->answer);
@@ -599,25 +560,18 @@ check_process(struct bench *b, const struct picture_source *s)
 static void
 check_proxy_runs(struct bench *b)
 {
-    const struct check c = {
-        .aspect = "process",
-        .level = LEVEL_WARN,
-        .value = json_string("absent"),
-        .reason = "not running, so no peer can fail over through this host",
-        .advice = "Start it: systemctl start detour-proxy",
-        .later = true,
-        .since_s = -1,
-    };
-
-    for (size_t i = 0; i < b->p->nprocesses; i++) {
-        if (is_proxy(&b->p->processes[i])) {
-            json_decref(c.value);
-            return;
-        }
-    }
-    b->source = "proxy";
-    b->age_s = -1;
-    add(b, &c);
+    turn_to(b, "proxy", 0);
+    if (!picture_find(b->p, "proxy"))
+        add(b,
+            &(struct check){
+                .aspect = "process",
+                .level = LEVEL_WARN,
+                .value = json_string("absent"),
+                .reason =
+                    "not running, so no peer can fail over through this host",
+                .advice = "Start it: systemctl start detour-proxy",
+                .later = true,
+            });
 }
 
 /* VMs have no disk, and nobody is there to tell. */
@@ -628,30 +582,27 @@ check_units(struct bench *b)
 
     for (size_t i = 0; i < b->p->nunits; i++) {
         const struct picture_unit *u = &b->p->units[i];
-        const struct check c = {
-            .lun = config_lun(b->p->config, u->name) ? u->name : NULL,
-            .aspect = "process",
-            .level = LEVEL_FAIL,
-            .value = json_string("absent"),
-            .reason = "enabled but not running",
-            .advice = advice,
-            .since_s = age_s(u->missing_ms, b->now->ms),
-        };
 
         if (!u->missing_ms ||
-            b->now->ms - u->missing_ms < JUDGE_UNIT_MISSING_MS) {
-            json_decref(c.value);
+            b->now->ms - u->missing_ms < JUDGE_UNIT_MISSING_MS)
             continue;
-        }
         snprintf(source, sizeof source, "%s%s",
                  strchr(u->name, '@') ? "" : "detour-plugin@", u->name);
         snprintf(advice, sizeof advice,
                  "Start or disable the unit. Its log: journalctl -u %s",
                  source);
-        b->source = source;
-        b->age_s = -1;
-        add(b, &c);
+        turn_to(b, source, 0);
+        add(b, &(struct check){
+                   .lun = config_lun(b->p->config, u->name) ? u->name : NULL,
+                   .aspect = "process",
+                   .level = LEVEL_FAIL,
+                   .value = json_string("absent"),
+                   .reason = "enabled but not running",
+                   .advice = advice,
+                   .since_s = picture_age(u->missing_ms, b->now),
+               });
     }
+    b->source = NULL;
 }
 
 static bool
@@ -675,14 +626,12 @@ check_left(struct bench *b, const char *lun)
         .aspect = "orphans",
         .level = LEVEL_WARN,
         .reason = "a process has exited, and its writes are still in flight",
-        .since_s = -1,
     };
 
     for (size_t i = 0; i < b->p->nprocesses; i++)
         if (may_serve(b->p, &b->p->processes[i], lun))
             return;
-    b->source = "detour-health";
-    b->age_s = age_s(b->p->looked_ms, b->now->ms);
+    turn_to(b, "detour-health", b->p->looked_ms);
     add(b, &c);
 }
 
@@ -693,8 +642,7 @@ check_device(struct bench *b, const json_t *device)
     char source[PATH_MAX];
 
     field_print(source, sizeof source, "/dev/detour/%s", name);
-    b->source = source;
-    b->age_s = -1;
+    turn_to(b, source, 0);
     add(b, &(struct check){
                .lun = config_lun(b->p->config, name) ? name : NULL,
                .aspect = "device",
@@ -705,7 +653,6 @@ check_device(struct bench *b, const json_t *device)
                .value = field_value(device, "state"),
                .reason = field_text(device, "reason"),
                .later = field_is(device, "state", DEVICE_UNATTENDED),
-               .since_s = -1,
            });
     b->source = NULL;
 }
@@ -737,14 +684,12 @@ check_size(struct bench *b)
 
     if (!judge_too_large(p->config, plugins, text, sizeof text))
         return;
-    b->source = "detour.conf";
-    b->age_s = -1;
+    turn_to(b, "detour.conf", 0);
     add(b, &(struct check){.aspect = "size",
                            .level = LEVEL_WARN,
                            .reason = text,
                            .advice = "Split it into several clusters.",
-                           .later = true,
-                           .since_s = -1});
+                           .later = true});
 }
 
 /* Without a look at their folder nobody knows which processes there are. */
@@ -757,11 +702,9 @@ check_sockets(struct bench *b)
         .aspect = "sockets",
         .value = json_integer((json_int_t)p->nprocesses),
         .unit = "processes",
-        .since_s = -1,
     };
 
-    b->source = "detour-health";
-    b->age_s = age_s(p->looked_ms, b->now->ms);
+    turn_to(b, "detour-health", p->looked_ms);
     if (p->error[0] || p->looked_ms + PICTURE_SILENT_MS < b->now->ms) {
         c.level = LEVEL_FAIL;
         field_print(text, sizeof text, "%s: %s", p->config->rundir,
@@ -783,11 +726,9 @@ check_cert(struct bench *b, const struct cert *cert)
         .reason = text,
         .advice = copy.advice,
         .later = true,
-        .since_s = -1,
     };
 
-    b->source = cert->name;
-    b->age_s = -1;
+    turn_to(b, cert->name, 0);
     /* A file that is missing, or half copied: what runs has read it before. */
     if (!cert->not_after && c.level == LEVEL_FAIL)
         c.level = LEVEL_WARN;
@@ -814,9 +755,5 @@ judge(const struct picture *p, const struct moment *now)
             check_left(&b, p->config->luns[i].name);
     for (size_t i = 0; i < p->ncerts; i++)
         check_cert(&b, &p->certs[i]);
-    if (b.failed) {
-        json_decref(b.checks);
-        return NULL;
-    }
     return b.checks;
 }

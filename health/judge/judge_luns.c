@@ -14,12 +14,8 @@ level_of(const json_t *check)
 bool
 judge_as_wanted(const json_t *checks, const char *lun)
 {
-    json_t *c;
-    size_t i;
-
-    json_array_foreach(checks, i, c) {
-        if (level_of(c) != LEVEL_PASS &&
-            !json_is_true(json_object_get(c, "later")) &&
+    JSON_EACH(c, checks) {
+        if (level_of(c) != LEVEL_PASS && !field_true(c, "later") &&
             (!lun || !field_has(c, "lun") || field_is(c, "lun", lun)))
             return false;
     }
@@ -30,10 +26,8 @@ enum level
 judge_vms(const json_t *checks, const char *source)
 {
     enum level worst = LEVEL_PASS;
-    json_t *c;
-    size_t i;
 
-    json_array_foreach(checks, i, c) {
+    JSON_EACH(c, checks) {
         if (field_is(c, "source", source) && judge_is_felt(c))
             worst = level_worse(worst, level_of(c));
     }
@@ -52,10 +46,8 @@ enum level
 judge_worst(const json_t *checks, const char *lun)
 {
     enum level worst = LEVEL_PASS;
-    json_t *c;
-    size_t i;
 
-    json_array_foreach(checks, i, c) {
+    JSON_EACH(c, checks) {
         if (!lun || field_is(c, "lun", lun))
             worst = level_worse(worst, level_of(c));
     }
@@ -68,11 +60,9 @@ find_state(const json_t *checks)
 {
     static const char *const aspects[] = {"route", "process", "proxy"};
     const json_t *best = NULL;
-    json_t *c;
-    size_t i;
 
     for (size_t k = 0; k < 3; k++) {
-        json_array_foreach(checks, i, c) {
+        JSON_EACH(c, checks) {
             if (!field_is(c, "aspect", aspects[k]) ||
                 field_is(c, "value", "answers"))
                 continue;
@@ -99,12 +89,9 @@ proxy_is_silent(const struct picture *p, const struct moment *now)
 static json_t *
 reason_of(const json_t *checks, const json_t *state, enum level level)
 {
-    json_t *c;
-    size_t i;
-
     if (level_of(state) == level)
         return json_object_get(state, "reason");
-    json_array_foreach(checks, i, c)
+    JSON_EACH(c, checks)
         if (level_of(c) == level && field_has(c, "reason"))
             return json_object_get(c, "reason");
     return json_object_get(state, "reason");
@@ -141,35 +128,6 @@ summary(const struct picture *p, const json_t *checks, const char *lun,
                      json_object_get(c, "source"));
 }
 
-/* The checks of each LUN, by its name: to look through all of them for each LUN
- * takes long where there are many.  NULL without memory. */
-static json_t *
-by_lun(const json_t *checks)
-{
-    json_t *all = json_object(), *list, *c;
-    size_t i;
-
-    json_array_foreach(checks, i, c) {
-        const char *lun = field_text(c, "lun");
-
-        if (!*lun)
-            continue;
-        list = json_object_get(all, lun);
-        if (!list) {
-            list = json_array();
-            if (json_object_set_new(all, lun, list) < 0)
-                goto failed;
-        }
-        if (json_array_append(list, c) < 0)
-            goto failed;
-    }
-    return all;
-
-failed:
-    json_decref(all);
-    return NULL;
-}
-
 static bool
 is_ours(const struct config *c, const char *lun)
 {
@@ -183,27 +141,25 @@ judge_luns(const struct picture *p, const json_t *checks,
            const struct moment *now)
 {
     const struct config *c = p->config;
-    json_t *luns = json_array(), *of = by_lun(checks), *its;
+    /* By LUN: a search through all checks for each of many LUNs is slow. */
+    json_auto_t *of = json_object();
+    json_t *luns, *its;
     const char *name;
 
-    if (!of)
-        goto failed;
+    JSON_EACH(check, checks) {
+        name = field_text(check, "lun");
+        if (*name && json_array_append(field_list(of, name), check) < 0)
+            return NULL;
+    }
+    luns = json_array();
     for (size_t i = 0; i < c->nluns; i++) {
         name = c->luns[i].name;
-        if (is_ours(c, name) &&
-            json_array_append_new(
-                luns, summary(p, json_object_get(of, name), name, now)) < 0)
-            goto failed;
+        if (is_ours(c, name))
+            field_append(&luns,
+                         summary(p, json_object_get(of, name), name, now));
     }
     json_object_foreach(of, name, its)
-        if (!is_ours(c, name) &&
-            json_array_append_new(luns, summary(p, its, name, now)) < 0)
-            goto failed;
-    json_decref(of);
+        if (!is_ours(c, name))
+            field_append(&luns, summary(p, its, name, now));
     return luns;
-
-failed:
-    json_decref(of);
-    json_decref(luns);
-    return NULL;
 }

@@ -97,10 +97,8 @@ static struct peers
 count_peers(const json_t *plugin)
 {
     struct peers o = {0};
-    json_t *peer;
-    size_t i;
 
-    json_array_foreach(json_object_get(plugin, "peers"), i, peer) {
+    JSON_EACH(peer, json_object_get(plugin, "peers")) {
         o.n++;
         if (field_is(peer, "state", "ready"))
             o.ready++;
@@ -155,9 +153,9 @@ kind_of_redirect(const json_t *plugin, const json_t *route)
 {
     if (!outlook_has_paths(plugin))
         return OUTLOOK_PATHS_DOWN;
-    if (json_is_true(json_object_get(route, "manual")))
+    if (field_true(route, "manual"))
         return OUTLOOK_MANUAL;
-    if (json_is_true(json_object_get(route, "latched")))
+    if (field_true(route, "latched"))
         return OUTLOOK_DAMPED;
     return field_is(verdict_of(plugin), "state", "slow") ? OUTLOOK_PATHS_SLOW
                                                          : OUTLOOK_FAILBACK_DUE;
@@ -199,10 +197,7 @@ span(double s, const char *before, const char *after)
 static double
 largest(const json_t *plugins, const char *part, const char *key, double least)
 {
-    const json_t *plugin;
-    size_t i;
-
-    json_array_foreach(plugins, i, plugin)
+    JSON_EACH(plugin, plugins)
         if (field_number(json_object_get(plugin, part), key, 0) > least)
             least = field_number(json_object_get(plugin, part), key, 0);
     return least;
@@ -212,14 +207,11 @@ static json_t *
 serving_peers(const json_t *plugins)
 {
     char text[NAMES_TEXT_MAX];
-    json_t *names = json_array(), *plugin;
-    size_t i;
+    json_auto_t *names = json_array();
 
-    json_array_foreach(plugins, i, plugin)
+    JSON_EACH(plugin, plugins)
         names_add(names, field_text(json_object_get(plugin, "route"), "peer"));
-    names_print(names, text);
-    json_decref(names);
-    return json_string(text);
+    return json_string(names_print(names, text));
 }
 
 /* Why no peer serves this plugin. */
@@ -240,11 +232,9 @@ obstacle(const json_t *plugin)
 static json_t *
 hold_down(const json_t *plugins)
 {
-    const json_t *plugin;
     double left_s = 0;
-    size_t i;
 
-    json_array_foreach(plugins, i, plugin) {
+    JSON_EACH(plugin, plugins) {
         double s =
             field_number(json_object_get(plugin, "route"), "hold_down_s", 0) -
             field_number(verdict_of(plugin), "since_s", 0);
@@ -307,14 +297,13 @@ void
 outlook_describe(enum outlook_kind kind, const json_t *plugins,
                  const json_t *luns, struct outlook_words *w)
 {
-    json_t *o = facts(plugins, luns);
+    json_auto_t *o = facts(plugins, luns);
     char advice[sizeof w->advice];
 
     fill(w->text, sizeof w->text, o, messages[kind].text);
     fill(advice, sizeof advice, o, messages[kind].advice);
     names_advise(advice, json_array_size(luns) > 1 ? field_text(o, "lun") : "",
                  w->advice, sizeof w->advice);
-    json_decref(o);
 }
 
 bool
@@ -322,7 +311,7 @@ outlook(const json_t *plugin, char *text, size_t len)
 {
     enum outlook_kind kind = outlook_kind(plugin);
     struct outlook_words w;
-    json_t *plugins, *luns;
+    json_auto_t *plugins = NULL, *luns = NULL;
 
     *text = '\0';
     if (kind == OUTLOOK_FINE)
@@ -331,7 +320,5 @@ outlook(const json_t *plugin, char *text, size_t len)
     luns = json_pack("[s]", field_text(plugin, "lun"));
     outlook_describe(kind, plugins, luns, &w);
     field_print(text, len, "%s %s", w.text, w.advice);
-    json_decref(plugins);
-    json_decref(luns);
     return true;
 }

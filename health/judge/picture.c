@@ -11,17 +11,12 @@
 #include "health/judge/outlook.h"
 
 static void
-source_fini(struct picture_source *s)
-{
-    free(s->name);
-    json_decref(s->answer);
-}
-
-static void
 free_sources(struct picture_source *s, size_t n)
 {
-    for (size_t i = 0; i < n; i++)
-        source_fini(&s[i]);
+    for (size_t i = 0; i < n; i++) {
+        free(s[i].name);
+        json_decref(s[i].answer);
+    }
     free(s);
 }
 
@@ -64,8 +59,7 @@ picture_fini(struct picture *p)
 char *
 picture_name(const char *path)
 {
-    const char *slash = strrchr(path, '/');
-    const char *name = slash ? slash + 1 : path;
+    const char *name = basename(path);
     size_t len = strlen(name);
 
     if (len > 5 && strcmp(name + len - 5, ".sock") == 0)
@@ -220,4 +214,13 @@ picture_silent(const struct picture_source *s, uint64_t limit_ms,
 {
     return s->error[0] || s->answered_ms == 0 ||
            now_ms > s->answered_ms + limit_ms;
+}
+
+json_t *
+picture_age(uint64_t then_ms, const struct moment *now)
+{
+    if (then_ms == 0)
+        return json_null();
+    return json_real(then_ms < now->ms ? (double)(now->ms - then_ms) / 1000
+                                       : 0);
 }

@@ -121,6 +121,9 @@ bool picture_is_calm(const struct picture *p);
 bool picture_silent(const struct picture_source *s, uint64_t limit_ms,
                     uint64_t now_ms);
 
+/* picture_age - the seconds since then_ms, as a new value; null if that is 0. */
+json_t *picture_age(uint64_t then_ms, const struct moment *now);
+
 /* picture_name - "plugin-vm1-a" of "/run/detour/plugin-vm1-a.sock".
  *
  * owns:    the caller frees it; NULL without memory

@@ -105,7 +105,6 @@ measure_disk(struct device *d, const struct stat *st)
 {
     unsigned physical = 0, minimum = 0, optimal = 0;
     int logical = 0, readonly = 0;
-    char uuid[160];
     uint64_t size = 0;
 
     if (ioctl(d->fd, BLKGETSIZE64, &size) < 0 ||
@@ -134,8 +133,7 @@ measure_disk(struct device *d, const struct stat *st)
     d->size = size;
     if (sysfs_name(d->dev, d->name) < 0)
         return -ENODEV;
-    d->multipath = sysfs_read(d->name, "dm/uuid", uuid, sizeof uuid) == 0 &&
-                   strncmp(uuid, "mpath-", 6) == 0;
+    d->multipath = sysfs_is_multipath(d->name);
     d->nvme = nvme_is_head(d->name);
     d->no_cache = writes_through(d->name);
     d->fua = d->no_cache || sysfs_read_number(d->name, "queue/fua") == 1;

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 #include <sys/types.h>
 
 #define SYSFS_NAME_MAX 64 /* of a kernel device, with the NUL */
@@ -36,6 +37,16 @@ int sysfs_read_bytes(const char *name, const char *attribute, void *buf,
 
 /* sysfs_read_number - the same, as a decimal number; 0 when there is none. */
 uint64_t sysfs_read_number(const char *name, const char *attribute);
+
+/* sysfs_is_multipath - is it a dm-multipath map? */
+static inline bool
+sysfs_is_multipath(const char *name)
+{
+    char uuid[sizeof "mpath-"];
+
+    return sysfs_read(name, "dm/uuid", uuid, sizeof uuid) == 0 &&
+           strcmp(uuid, "mpath-") == 0;
+}
 
 /* sysfs_slaves - the devices below one ("sda" and "sdb" below "dm-3").
  *

@@ -128,14 +128,14 @@ assert_refused(void)
 
     assert_int_equal(nexus_paths(options.device, names, &claim, why), -EINVAL);
     assert_int_equal(claim, -1);
-    assert_null(nexus_open(&options, 0, clock_ms() + 1000, why));
+    assert_null(nexus_open(&options, 0, why));
 }
 
 static struct nexus *
 open_path(size_t path)
 {
     char why[200] = "";
-    struct nexus *n = nexus_open(&options, path, clock_ms() + 1000, why);
+    struct nexus *n = nexus_open(&options, path, why);
 
     assert_non_null(n);
     return n;
