@@ -38,7 +38,7 @@ device_record_write(const char *rundir, const struct device_record *r,
     struct flock lock = {.l_type = F_WRLCK};
     char path[PATH_MAX];
     struct draft d;
-    json_t *record = to_json(r);
+    json_auto_t *record = to_json(r);
     int e, fd;
 
     if (!record)
@@ -50,7 +50,6 @@ device_record_write(const char *rundir, const struct device_record *r,
         (fcntl(fd, F_SETLK, &lock) < 0 || json_dumpfd(record, fd, 0) < 0))
         e = -errno;
     e = draft_end(&d, e, DRAFT_KEEP_OPEN);
-    json_decref(record);
     if (e == 0) {
         int old = *held;
 
@@ -113,17 +112,16 @@ read_record(int fd, const char *sysroot)
 {
     char text[RECORD_MAX], advice[200];
     ssize_t n = read(fd, text, sizeof text);
-    json_t *file = n > 0 ? json_loadb(text, (size_t)n, 0, NULL) : NULL;
-    json_t *record = NULL;
+    json_auto_t *file = n > 0 ? json_loadb(text, (size_t)n, 0, NULL) : NULL;
     struct device_record r;
 
     if (json_unpack(file, "{ss ss ss ss ss}", "name", &r.name, "driver",
                     &r.driver, "disk", &r.disk, "state", &r.state, "reason",
                     &r.reason) < 0)
-        goto out;
+        return NULL;
     if (!has_writer(fd)) {
         if (!still_exists(sysroot, &r))
-            goto out;
+            return NULL;
         snprintf(advice, sizeof advice,
                  "detour-device is not running, so I/O will block when the "
                  "plugin restarts. Start detour-device@%s.",
@@ -133,10 +131,7 @@ read_record(int fd, const char *sysroot)
             r.reason = advice;
         }
     }
-    record = to_json(&r);
-out:
-    json_decref(file);
-    return record;
+    return to_json(&r);
 }
 
 static int

@@ -115,10 +115,8 @@ static void
 write_all(const char *line, size_t len)
 {
     while (len > 0) {
-        ssize_t n = write(STDERR_FILENO, line, len);
+        ssize_t n = TEMP_FAILURE_RETRY(write(STDERR_FILENO, line, len));
 
-        if (n < 0 && errno == EINTR)
-            continue;
         if (n <= 0)
             return; /* nobody is left to be told */
         line += n;

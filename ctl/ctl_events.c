@@ -4,6 +4,8 @@
  * An event is {"time", "process", "lun", "what", "state", "reason"}, where lun
  * may be null and what is "process", "route", "verdict", "serving" or
  * "path NAME". */
+#include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "ctl/commands.h"

@@ -154,14 +154,7 @@ void config_destroy(struct config *c);
 const struct config_lun *config_lun(const struct config *c, const char *name);
 const struct config_host *config_host(const struct config *c, const char *name);
 
-/* config_reserve_name - "auto", "manual" or "never". */
-const char *config_reserve_name(enum config_reserve reserve);
-
-/* config_driver_name - "nbd", "ublk" or "auto". */
-const char *config_driver_name(enum config_driver driver);
-
-/* config_driver_parse - the reverse, in any case of letters; false: no such
- * name. */
+/* config_driver_parse - "nbd", "ublk" or "auto", in any case; false: none. */
 bool config_driver_parse(const char *name, enum config_driver *driver);
 
 /* config_lun_has - is h one of the hosts of l? */

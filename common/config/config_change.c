@@ -3,7 +3,6 @@
 #include "common/config/config_change.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "common/config/config_show.h"
 
@@ -14,22 +13,16 @@
     "stop all of detour's processes on this host, and start them again"
 
 static bool
-same(const char *a, const char *b)
-{
-    return a && b ? strcmp(a, b) == 0 : a == b;
-}
-
-static bool
 cluster_stands(const struct config *now, const struct config *next, char *why,
                size_t len)
 {
     if (now->cluster_number != next->cluster_number)
         snprintf(why, len, "the cluster's number was %u: " EVERYWHERE,
                  now->cluster_number);
-    else if (!same(now->self->name, next->self->name))
+    else if (!config_same(now->self->name, next->self->name))
         snprintf(why, len, "this host was %s: " THIS_HOST, now->self->name);
-    else if (!same(now->rundir, next->rundir) ||
-             !same(now->statedir, next->statedir))
+    else if (!config_same(now->rundir, next->rundir) ||
+             !config_same(now->statedir, next->statedir))
         snprintf(why, len, "rundir and statedir were %s and %s: " THIS_HOST,
                  now->rundir, now->statedir);
     else
@@ -74,7 +67,7 @@ lun_stands(const struct config_lun *now, const struct config *next, char *why,
                  "detour on all hosts, release the reservation (detourctl "
                  "release %s, with the old file), and start it again",
                  now->name, now->name);
-    else if (l && !same(l->device, now->device))
+    else if (l && !config_same(l->device, now->device))
         snprintf(why, len,
                  "lun %s: device was %s: stop its plugins here, and restart "
                  "this process",
@@ -99,7 +92,7 @@ config_change(const struct config *now, const struct config *next, char *why,
             !lun_stands(&now->luns[i], next, why, len))
             return CONFIG_REFUSED;
     return config_digest(now, NULL) == config_digest(next, NULL) &&
-                   same(now->health.group, next->health.group)
+                   config_same(now->health.group, next->health.group)
                ? CONFIG_SAME
                : CONFIG_APPLIES;
 }

@@ -237,16 +237,12 @@ check_health(struct config_draft *d, const struct config_section *s)
 static void
 check_certificates(struct config_draft *d, const struct config_section *self)
 {
-    const struct config *c = d->c;
-    const struct {
-        const char *key, *path;
-    } needed[] = {{"ca", c->ca}, {"cert", c->cert}, {"key", c->key}};
+    static const char *const needed[] = {"ca", "cert", "key"};
 
-    for (size_t i = 0; self && c->nhosts > 1 && i < 3; i++)
-        if (!needed[i].path &&
-            config_file_line(self, needed[i].key) == self->line)
+    for (size_t i = 0; self && d->c->nhosts > 1 && i < 3; i++)
+        if (!is_set(self, needed[i]))
             config_file_mistake(d->f, self->line, "[self]: %s is missing",
-                                needed[i].key);
+                                needed[i]);
 }
 
 void

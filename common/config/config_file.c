@@ -129,8 +129,8 @@ config_file_unquote(char *text)
 }
 
 /* Cut off what follows a ';' or '#' that stands at the beginning or behind a
- * blank, outside of quotes.  Returns the comment's text, or NULL. */
-static char *
+ * blank, outside of quotes.  Returns the comment's text, or "". */
+static const char *
 cut_comment(char *text)
 {
     char before = ' ';
@@ -148,7 +148,7 @@ cut_comment(char *text)
         if (end)
             c = end;
     }
-    return NULL;
+    return "";
 }
 
 /* ---- sections ---------------------------------------------------------- */
@@ -159,18 +159,13 @@ add_section(struct reader *r, const char *kind, const char *name)
     struct config_file *f = r->f;
     struct config_section *grown =
         reallocarray(f->sections, f->nsections + 1, sizeof(*f->sections));
-    struct config_section s = {
-        .kind = strdup(kind), .name = strdup(name), .line = r->line};
 
-    if (grown)
-        f->sections = grown;
-    if (!grown || !s.kind || !s.name) {
-        free(s.kind);
-        free(s.name);
+    if (!grown) {
         f->error = -ENOMEM;
         return NULL;
     }
-    f->sections[f->nsections] = s;
+    f->sections = grown;
+    grown[f->nsections] = (struct config_section){kind, name, .line = r->line};
     return &f->sections[f->nsections++];
 }
 
@@ -208,34 +203,27 @@ begin_section(struct reader *r, char *text)
 /* ---- keys and values ----------------------------------------------------- */
 
 static void
-add_entry(struct reader *r, const char *key, const char *value,
-          const char *comment)
+add_entry(struct reader *r, struct config_entry e)
 {
     struct config_section *s = r->section;
     struct config_entry *grown =
         reallocarray(s->entries, s->nentries + 1, sizeof(*s->entries));
-    struct config_entry e = {.key = strdup(key),
-                             .value = strdup(value),
-                             .comment = strdup(comment ? comment : ""),
-                             .line = r->line};
 
-    if (grown)
-        s->entries = grown;
-    if (!grown || !e.key || !e.value || !e.comment) {
-        free(e.key);
-        free(e.value);
-        free(e.comment);
+    if (!grown) {
         r->f->error = -ENOMEM;
         return;
     }
+    s->entries = grown;
     s->entries[s->nentries++] = e;
 }
 
+/* more stands later in the same text, so there is room for it.  The entry keeps
+ * the comment that follows the end of its value. */
 static void
-append(struct reader *r, char **text, const char *more)
+lengthen_entry(struct reader *r, const char *more, const char *comment)
 {
-    size_t len = strlen(*text), added = strlen(more);
-    char *grown;
+    struct config_entry *e = &r->section->entries[r->section->nentries - 1];
+    size_t len = strlen(e->value), added = strlen(more);
 
     if (len + added > LIST_MAX) {
         config_file_mistake(r->f, r->line, "the list is longer than %d KiB",
@@ -243,26 +231,8 @@ append(struct reader *r, char **text, const char *more)
         r->f->error = -EINVAL;
         return;
     }
-    grown = realloc(*text, len + added + 1);
-    if (!grown) {
-        r->f->error = -ENOMEM;
-        return;
-    }
-    memcpy(grown + len, more, added + 1);
-    *text = grown;
-}
-
-/* The entry keeps the comment that follows the end of its value. */
-static void
-lengthen_entry(struct reader *r, const char *more, const char *comment)
-{
-    struct config_section *s = r->section;
-    struct config_entry *e = &s->entries[s->nentries - 1];
-
-    append(r, &e->value, more);
-    e->comment[0] = '\0';
-    if (comment && !r->f->error)
-        append(r, &e->comment, comment);
+    memmove(e->value + len, more, added + 1);
+    e->comment = comment;
 }
 
 /* text is "key = value" or "key: value", or was meant to be. */
@@ -285,7 +255,7 @@ take_entry(struct reader *r, char *text, const char *comment)
     else if (!*key || !*value)
         config_file_mistake(r->f, r->line, "'%s' has no value", key);
     else if (r->section) {
-        add_entry(r, key, value, comment);
+        add_entry(r, (struct config_entry){key, value, comment, r->line});
         r->open_list = value[strlen(value) - 1] == ',';
     }
 }
@@ -304,8 +274,8 @@ take_line(struct reader *r, char *line)
         return;
     r->open_list = false;
     if (goes_on) { /* perhaps with the '[' of an IPv6 address */
-        lengthen_entry(r, text, comment);
         r->open_list = text[strlen(text) - 1] == ',';
+        lengthen_entry(r, text, comment);
     } else if (*text == '[') {
         begin_section(r, text);
     } else {
@@ -337,33 +307,19 @@ int
 config_file_read(struct config_file *f, FILE *stream)
 {
     struct reader r = {.f = f};
-    char *text;
     size_t len;
-    int e = config_text_read(stream, &text, &len);
 
-    if (e < 0)
-        return f->error = e;
-    take_lines(&r, text, len);
-    free(text);
+    f->error = config_text_read(stream, &f->text, &len);
+    if (!f->error)
+        take_lines(&r, f->text, len);
     return f->error;
 }
 
 void
 config_file_fini(struct config_file *f)
 {
-    for (size_t i = 0; i < f->nsections; i++) {
-        struct config_section *s = &f->sections[i];
-
-        for (size_t j = 0; j < s->nentries; j++) {
-            free(s->entries[j].key);
-            free(s->entries[j].value);
-            free(s->entries[j].comment);
-        }
-        free(s->entries);
-        free(s->kind);
-        free(s->name);
-    }
+    for (size_t i = 0; i < f->nsections; i++)
+        free(f->sections[i].entries);
     free(f->sections);
-    f->sections = NULL;
-    f->nsections = 0;
+    free(f->text);
 }

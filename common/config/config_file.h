@@ -8,15 +8,15 @@
 #include <stdio.h>
 
 struct config_entry {
-    char *key;     /* in lower case, '_' for '-' */
-    char *value;   /* never empty */
-    char *comment; /* what followed it in its line, or "" */
+    const char *key;     /* in lower case, '_' for '-' */
+    char *value;         /* never empty */
+    const char *comment; /* what followed it in its line, or "" */
     unsigned line;
 };
 
 struct config_section {
-    char *kind; /* "lun" of [lun vm1] */
-    char *name; /* "vm1", or "" */
+    const char *kind; /* "lun" of [lun vm1] */
+    const char *name; /* "vm1", or "" */
     unsigned line;
     struct config_entry *entries;
     size_t nentries;
@@ -26,7 +26,8 @@ struct config_file {
     const char *path;
     FILE *errors; /* where mistakes are told; or NULL */
     unsigned mistakes;
-    int error; /* -errno that made it impossible to go on, or 0 */
+    int error;  /* -errno that made it impossible to go on, or 0 */
+    char *text; /* holds the strings of all sections and entries */
     struct config_section *sections;
     size_t nsections;
 };

@@ -93,19 +93,14 @@ config_last_refusal(char *why, size_t len)
 /* ---- does a file with errors still mean the same? ------------------------ */
 
 static bool
-same(const char *a, const char *b)
-{
-    return a && b ? strcmp(a, b) == 0 : a == b;
-}
-
-static bool
 lun_agrees(const struct config_lun *last, const struct config *draft)
 {
     const struct config_lun *l = config_lun(draft, last->name);
 
-    if (!l || !same(l->device, last->device) || !same(l->wwid, last->wwid) ||
-        l->fence != last->fence || l->reserve != last->reserve ||
-        l->readonly != last->readonly || l->nhosts != last->nhosts)
+    if (!l || !config_same(l->device, last->device) ||
+        !config_same(l->wwid, last->wwid) || l->fence != last->fence ||
+        l->reserve != last->reserve || l->readonly != last->readonly ||
+        l->nhosts != last->nhosts)
         return false;
     for (size_t i = 0; i < l->nhosts; i++) {
         const struct config_host *h = config_host(draft, last->hosts[i]->name);
@@ -136,7 +131,8 @@ names_other_directory(const char *file, const struct config *last)
             continue;
         path[strcspn(path, " \t\"'")] = '\0';
         found = stat(path, &st) == 0 && S_ISDIR(st.st_mode) &&
-                !same(path, last->statedir) && !same(path, last->rundir);
+                !config_same(path, last->statedir) &&
+                !config_same(path, last->rundir);
     }
     free(text);
     return found;
@@ -145,14 +141,14 @@ names_other_directory(const char *file, const struct config *last)
 static bool
 agrees(const struct config *last, const struct config *draft, const char *lun)
 {
-    if (!draft->self || !same(draft->self->name, last->self->name) ||
+    if (!draft->self || !config_same(draft->self->name, last->self->name) ||
         draft->cluster_number != last->cluster_number ||
-        !same(draft->rundir, last->rundir) ||
-        !same(draft->statedir, last->statedir) ||
+        !config_same(draft->rundir, last->rundir) ||
+        !config_same(draft->statedir, last->statedir) ||
         (lun && !config_lun(last, lun)))
         return false;
     for (size_t i = 0; i < last->nluns; i++)
-        if ((!lun || same(last->luns[i].name, lun)) &&
+        if ((!lun || config_same(last->luns[i].name, lun)) &&
             !lun_agrees(&last->luns[i], draft))
             return false;
     return !names_other_directory(draft->file, last);

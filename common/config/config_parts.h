@@ -4,6 +4,7 @@
 #define DETOUR_CONFIG_PARTS_H
 
 #include <errno.h>
+#include <string.h>
 
 #include "common/config/config.h"
 #include "common/config/config_file.h"
@@ -31,6 +32,13 @@ config_need(struct config_draft *d, void *p)
     if (!p)
         d->f->error = -ENOMEM;
     return p;
+}
+
+/* config_same - are two strings equal, or both NULL? */
+static inline bool
+config_same(const char *a, const char *b)
+{
+    return a && b ? strcmp(a, b) == 0 : a == b;
 }
 
 /* config_read - fill d->c from the sections of d->f.

@@ -14,8 +14,6 @@
 #include "common/link/certs.h"
 #include "common/timers.h"
 
-#define COUNT(array) (sizeof(array) / sizeof(*(array)))
-
 /* Longer than any of the timers makes sense for; fits an int as well. */
 #define DAY_MS 86400000u
 
@@ -29,6 +27,7 @@ static const struct config_key cluster_keys[] = {
      .required = true},
     {"number", config_value_number, offsetof(struct config, cluster_number),
      .max = CONFIG_CLUSTER_MAX, .required = true},
+    {0},
 };
 
 static const struct config_key host_keys[] = {
@@ -37,6 +36,7 @@ static const struct config_key host_keys[] = {
     {"address", config_value_addresses, .required = true},
     {NAMED(struct config_host, port), .read = config_value_port, .min = 1,
      .max = 65535},
+    {0},
 };
 
 static const struct config_key self_keys[] = {
@@ -48,6 +48,7 @@ static const struct config_key self_keys[] = {
     {NAMED(struct config, cert), .read = config_value_path},
     {NAMED(struct config, key), .read = config_value_path},
     {NAMED(struct config, crl), .read = config_value_path},
+    {0},
 };
 
 static const struct config_key health_keys[] = {
@@ -62,6 +63,7 @@ static const struct config_key health_keys[] = {
      .read = config_value_bool},
     {NAMED(struct config_health, redirect_alarm), .read = config_value_time,
      .max = DAY_MS},
+    {0},
 };
 
 #define LUN_KEY(field, reader)                                                 \
@@ -79,14 +81,24 @@ static const struct config_key health_keys[] = {
         .max = DAY_MS, .offset = offsetof(struct config_lun, timers.field)     \
     }
 
+static const struct config_choices fences = {{"pr", "drain"},
+                                             "neither pr nor drain"};
+static const struct config_choices reserves = {{"auto", "manual", "never"},
+                                               "not auto, manual or never"};
+static const struct config_choices drivers = {{"nbd", "ublk", "auto"},
+                                              "not auto, nbd or ublk"};
+
 static const struct config_key lun_keys[] = {
     {NAMED(struct config_lun, device), .read = config_value_device,
      .required = true},
     {.name = "hosts", .read = config_value_hosts},
     LUN_KEY(wwid, config_value_word),
-    LUN_KEY(fence, config_value_fence),
-    LUN_KEY(reserve, config_value_reserve),
-    LUN_KEY(driver, config_value_driver),
+    {NAMED(struct config_lun, fence), .read = config_value_choice,
+     .choices = &fences},
+    {NAMED(struct config_lun, reserve), .read = config_value_choice,
+     .choices = &reserves},
+    {NAMED(struct config_lun, driver), .read = config_value_choice,
+     .choices = &drivers},
     LUN_KEY(readonly, config_value_bool),
     LUN_KEY(chap_user, config_value_word),
     LUN_KEY(chap_secret_file, config_value_path),
@@ -109,6 +121,7 @@ static const struct config_key lun_keys[] = {
     LUN_NUMBER(slow_factor, 0, 1000),
     LUN_TIME(slow_least, 1),
     LUN_TIME(slow_window, 1),
+    {0},
 };
 
 static const struct config_lun lun_defaults = {
@@ -136,16 +149,17 @@ static const struct config_lun lun_defaults = {
     .slow_factor = TIMERS_SLOW_FACTOR,
 };
 
-/* ---- one section --------------------------------------------------------- */
-
-static const struct config_key *
-find_key(const struct config_key *keys, size_t nkeys, const char *name)
+bool
+config_driver_parse(const char *name, enum config_driver *driver)
 {
-    for (size_t i = 0; i < nkeys; i++)
-        if (strcmp(keys[i].name, name) == 0)
-            return &keys[i];
-    return NULL;
+    int i = config_choice(&drivers, name);
+
+    if (i >= 0)
+        *driver = (enum config_driver)i;
+    return i >= 0;
 }
+
+/* ---- one section --------------------------------------------------------- */
 
 static bool
 has_control(const char *text)
@@ -157,12 +171,14 @@ has_control(const char *text)
 
 static void
 read_entry(struct config_draft *d, const struct config_section *s,
-           const struct config_entry *e, const struct config_key *k,
-           void *object)
+           const struct config_entry *e, void *object)
 {
+    const struct config_key *k = config_keys(s->kind);
     unsigned first = config_file_line(s, e->key);
 
-    if (!k)
+    while (k->name && strcmp(k->name, e->key) != 0)
+        k++;
+    if (!k->name)
         config_file_mistake(d->f, e->line, "%s: no such key in [%s]", e->key,
                             s->kind);
     else if (first != e->line)
@@ -177,64 +193,47 @@ read_entry(struct config_draft *d, const struct config_section *s,
         k->read(&(struct config_reading){d, e, k, object});
 }
 
+/* s is of a known kind; NULL: there is none. */
 static void
 read_section(struct config_draft *d, const struct config_section *s,
-             const struct config_key *keys, size_t nkeys, void *object)
+             void *object)
 {
+    if (!s)
+        return;
     for (size_t i = 0; i < s->nentries && !d->f->error; i++)
-        read_entry(d, s, &s->entries[i],
-                   find_key(keys, nkeys, s->entries[i].key), object);
-    for (size_t i = 0; i < nkeys; i++)
-        if (keys[i].required && config_file_line(s, keys[i].name) == s->line)
+        read_entry(d, s, &s->entries[i], object);
+    for (const struct config_key *k = config_keys(s->kind); k->name; k++)
+        if (k->required && config_file_line(s, k->name) == s->line)
             config_file_mistake(d->f, s->line, "[%s%s%s]: %s is missing",
-                                s->kind, *s->name ? " " : "", s->name,
-                                keys[i].name);
+                                s->kind, *s->name ? " " : "", s->name, k->name);
 }
 
 /* ---- the sections -------------------------------------------------------- */
 
-static const struct {
-    const char *kind;
-    bool named; /* by the operator, and there may be many */
-    const struct config_key *keys;
-    size_t nkeys;
-} kinds[] = {
-    {"cluster", false, cluster_keys, COUNT(cluster_keys)},
-    {"self", false, self_keys, COUNT(self_keys)},
-    {"health", false, health_keys, COUNT(health_keys)},
-    {"host", true, host_keys, COUNT(host_keys)},
-    {"lun", true, lun_keys, COUNT(lun_keys)},
-};
-
 const struct config_key *
-config_keys(const char *kind, size_t *n)
+config_keys(const char *kind)
 {
-    for (size_t i = 0; i < COUNT(kinds); i++)
-        if (strcmp(kind, kinds[i].kind) == 0) {
-            *n = kinds[i].nkeys;
-            return kinds[i].keys;
-        }
-    *n = 0;
-    return NULL;
-}
+    static const struct {
+        const char *kind;
+        const struct config_key *keys;
+    } kinds[] = {{"cluster", cluster_keys},
+                 {"self", self_keys},
+                 {"health", health_keys},
+                 {"host", host_keys},
+                 {"lun", lun_keys}};
 
-/* The kind is known; is the name as that kind wants it? */
-static void
-check_name(struct config_draft *d, const struct config_section *s, bool named)
-{
-    if (!named && *s->name)
-        config_file_mistake(d->f, s->line, "[%s] takes no name", s->kind);
-    if (named && !config_value_is_name(s->name))
-        config_file_mistake(d->f, s->line,
-                            "[%s NAME]: a name is 1 to %d letters, digits, "
-                            "'.', '_' and '-' and begins with a letter or "
-                            "a digit",
-                            s->kind, CONFIG_NAME_MAX);
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
+        if (strcmp(kind, kinds[i].kind) == 0)
+            return kinds[i].keys;
+    return NULL;
 }
 
 static void
 check_section(struct config_draft *d, const struct config_section *s)
 {
+    const struct config_key *keys = config_keys(s->kind);
+    bool named = keys == host_keys || keys == lun_keys;
+
     for (const struct config_section *t = d->f->sections; t < s; t++)
         if (strcmp(s->kind, t->kind) == 0 && strcmp(s->name, t->name) == 0) {
             config_file_mistake(d->f, s->line,
@@ -242,15 +241,19 @@ check_section(struct config_draft *d, const struct config_section *s)
                                 s->kind, *s->name ? " " : "", s->name, t->line);
             return;
         }
-    for (size_t i = 0; i < COUNT(kinds); i++)
-        if (strcmp(s->kind, kinds[i].kind) == 0) {
-            check_name(d, s, kinds[i].named);
-            return;
-        }
-    config_file_mistake(d->f, s->line,
-                        "[%s]: no such section; there are cluster, self, "
-                        "health, host NAME and lun NAME",
-                        s->kind);
+    if (!keys)
+        config_file_mistake(d->f, s->line,
+                            "[%s]: no such section; there are cluster, self, "
+                            "health, host NAME and lun NAME",
+                            s->kind);
+    else if (!named && *s->name)
+        config_file_mistake(d->f, s->line, "[%s] takes no name", s->kind);
+    else if (named && !config_value_is_name(s->name))
+        config_file_mistake(d->f, s->line,
+                            "[%s NAME]: a name is 1 to %d letters, digits, "
+                            "'.', '_' and '-' and begins with a letter or "
+                            "a digit",
+                            s->kind, CONFIG_NAME_MAX);
 }
 
 const struct config_section *
@@ -274,28 +277,14 @@ count_sections(const struct config_file *f, const char *kind)
 
 /* [cluster] or [self]: one is needed, and is enough. */
 static void
-read_single(struct config_draft *d, const char *kind,
-            const struct config_key *keys, size_t nkeys)
+read_single(struct config_draft *d, const char *kind)
 {
     const struct config_section *s = config_section(d->f, kind, 0);
 
     if (s)
-        read_section(d, s, keys, nkeys, d->c);
+        read_section(d, s, d->c);
     else
         config_file_mistake(d->f, 0, "there is no [%s]", kind);
-}
-
-/* No [health]: it is not wanted here, or the defaults will do. */
-static void
-read_health(struct config_draft *d)
-{
-    const struct config_section *s = config_section(d->f, "health", 0);
-    struct config_health *h = &d->c->health;
-
-    h->at.port = CONFIG_HEALTH_PORT;
-    h->redirect_alarm = TIMERS_REDIRECT_ALARM_MS;
-    if (s)
-        read_section(d, s, health_keys, COUNT(health_keys), h);
 }
 
 /* All names are in place before any section that may refer to one is read. */
@@ -315,7 +304,7 @@ read_hosts(struct config_draft *d)
         h->port = CONFIG_DEFAULT_PORT;
         h->name = config_need(d, strdup(s->name));
         if (h->name)
-            read_section(d, s, host_keys, COUNT(host_keys), h);
+            read_section(d, s, h);
     }
 }
 
@@ -396,7 +385,7 @@ read_lun(struct config_draft *d, const struct config_section *s,
 {
     *l = lun_defaults;
     l->name = config_need(d, strdup(s->name));
-    read_section(d, s, lun_keys, COUNT(lun_keys), l);
+    read_section(d, s, l);
     if (l->standby_peers == 0) /* allowed once, and then no detour began */
         l->standby_peers = 1;
     if (config_file_line(s, "hosts") == s->line)
@@ -429,20 +418,22 @@ config_read(struct config_draft *d)
                             CONFIG_HOSTS_MAX);
         d->f->error = -EINVAL;
     }
+    c->health.at.port = CONFIG_HEALTH_PORT;
+    c->health.redirect_alarm = TIMERS_REDIRECT_ALARM_MS;
     c->rundir = config_need(d, strdup("/run/detour"));
     c->statedir = config_need(d, strdup("/var/lib/detour"));
     for (size_t i = 0; i < d->f->nsections && !d->f->error; i++)
         check_section(d, &d->f->sections[i]);
     if (!d->f->error)
-        read_single(d, "cluster", cluster_keys, COUNT(cluster_keys));
+        read_single(d, "cluster");
     if (!d->f->error)
         read_hosts(d);
     if (!d->f->error)
-        read_single(d, "self", self_keys, COUNT(self_keys));
+        read_single(d, "self");
     if (!d->f->error)
         default_self(d);
     if (!d->f->error)
-        read_health(d);
+        read_section(d, config_section(d->f, "health", 0), &c->health);
     if (!d->f->error)
         read_luns(d);
 }

@@ -64,17 +64,8 @@ put_value(FILE *f, const struct config_key *k, const void *object)
         return put_time(f, *(const unsigned *)field);
     if (k->read == config_value_bool)
         return fprintf(f, "%s", *(const bool *)field ? "yes" : "no");
-    if (k->read == config_value_fence)
-        return fprintf(f, "%s",
-                       *(const enum config_fence *)field == CONFIG_FENCE_PR
-                           ? "pr"
-                           : "drain");
-    if (k->read == config_value_reserve)
-        return fprintf(
-            f, "%s", config_reserve_name(*(const enum config_reserve *)field));
-    if (k->read == config_value_driver)
-        return fprintf(f, "%s",
-                       config_driver_name(*(const enum config_driver *)field));
+    if (k->choices)
+        return fprintf(f, "%s", k->choices->words[*(const unsigned *)field]);
     if (k->read == config_value_self)
         return fprintf(f, "%s", ((const struct config *)object)->self->name);
     if (k->read == config_value_addresses)
@@ -110,9 +101,9 @@ show_source(const struct shower *s, const struct config_section *section,
 static bool
 is_in_digest(const struct config_key *k, const char *value)
 {
-    if (k->read == config_value_reserve)
-        return strcmp(value, config_reserve_name(CONFIG_RESERVE_AUTO)) != 0;
-    return k->read != config_value_driver;
+    if (strcmp(k->name, "reserve") == 0)
+        return strcmp(value, "auto") != 0;
+    return strcmp(k->name, "driver") != 0;
 }
 
 static void
@@ -121,28 +112,26 @@ show_section(const struct shower *s, const char *kind, size_t n,
 {
     const struct config_section *section =
         s->text ? config_section(s->text, kind, n) : NULL;
-    size_t nkeys;
-    const struct config_key *keys = config_keys(kind, &nkeys);
 
     fprintf(s->f, "%s[%s%s%s]\n", strcmp(kind, "cluster") ? "\n" : "", kind,
             *name ? " " : "", name);
-    for (size_t i = 0; i < nkeys; i++) {
+    for (const struct config_key *k = config_keys(kind); k->name; k++) {
         char *value = NULL;
         size_t len = 0;
         FILE *f = open_memstream(&value, &len);
-        int any = f ? put_value(f, &keys[i], object) : -1;
+        int any = f ? put_value(f, k, object) : -1;
 
         if (!f || fclose(f) == EOF || any < 0)
-            fprintf(s->f, "# %s: out of memory\n", keys[i].name);
-        else if (any > 0 && (s->text || is_in_digest(&keys[i], value))) {
-            int column = fprintf(s->f, "%s = %s", keys[i].name, value);
+            fprintf(s->f, "# %s: out of memory\n", k->name);
+        else if (any > 0 && (s->text || is_in_digest(k, value))) {
+            int column = fprintf(s->f, "%s = %s", k->name, value);
 
             if (s->text)
-                show_source(s, section, keys[i].name, column);
+                show_source(s, section, k->name, column);
             else
                 fputs("\n", s->f);
         } else if (s->text) {
-            fprintf(s->f, "# %s is not set\n", keys[i].name);
+            fprintf(s->f, "# %s is not set\n", k->name);
         }
         free(value);
     }

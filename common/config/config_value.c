@@ -13,25 +13,15 @@
 #include "common/iscsi_url.h"
 #include "common/span.h"
 
-/* The letters and digits of ASCII, whatever the locale says. */
-static bool
-is_alnum(char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-           (c >= '0' && c <= '9');
-}
+/* Those of ASCII, whatever the locale says. */
+#define ALNUM "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
 bool
 config_value_is_name(const char *name)
 {
-    size_t len = strlen(name);
+    size_t len = strspn(name, ALNUM "._-");
 
-    if (len > CONFIG_NAME_MAX || !is_alnum(name[0]))
-        return false;
-    for (size_t i = 0; i < len; i++)
-        if (!is_alnum(name[i]) && !strchr("._-", name[i]))
-            return false;
-    return true;
+    return strspn(name, ALNUM) > 0 && len <= CONFIG_NAME_MAX && !name[len];
 }
 
 /* What is told begins with the key; fmt is a literal. */
@@ -231,70 +221,24 @@ config_value_bool(const struct config_reading *r)
     MISTAKE(r, "'%s' is neither yes nor no", r->e->value);
 }
 
-void
-config_value_fence(const struct config_reading *r)
+int
+config_choice(const struct config_choices *c, const char *word)
 {
-    enum config_fence *fence = field(r);
+    for (int i = 0; c->words[i]; i++)
+        if (strcasecmp(word, c->words[i]) == 0)
+            return i;
+    return -1;
+}
 
-    if (strcasecmp(r->e->value, "pr") == 0)
-        *fence = CONFIG_FENCE_PR;
-    else if (strcasecmp(r->e->value, "drain") == 0)
-        *fence = CONFIG_FENCE_DRAIN;
+void
+config_value_choice(const struct config_reading *r)
+{
+    int i = config_choice(r->k->choices, r->e->value);
+
+    if (i < 0)
+        MISTAKE(r, "'%s' is %s", r->e->value, r->k->choices->wrong);
     else
-        MISTAKE(r, "'%s' is neither pr nor drain", r->e->value);
-}
-
-const char *
-config_reserve_name(enum config_reserve reserve)
-{
-    return reserve == CONFIG_RESERVE_AUTO     ? "auto"
-           : reserve == CONFIG_RESERVE_MANUAL ? "manual"
-                                              : "never";
-}
-
-void
-config_value_reserve(const struct config_reading *r)
-{
-    enum config_reserve *reserve = field(r);
-
-    if (strcasecmp(r->e->value, "auto") == 0)
-        *reserve = CONFIG_RESERVE_AUTO;
-    else if (strcasecmp(r->e->value, "manual") == 0)
-        *reserve = CONFIG_RESERVE_MANUAL;
-    else if (strcasecmp(r->e->value, "never") == 0)
-        *reserve = CONFIG_RESERVE_NEVER;
-    else
-        MISTAKE(r, "'%s' is not auto, manual or never", r->e->value);
-}
-
-static const char *const driver_names[] = {
-    [CONFIG_DRIVER_NBD] = "nbd",
-    [CONFIG_DRIVER_UBLK] = "ublk",
-    [CONFIG_DRIVER_AUTO] = "auto",
-};
-
-const char *
-config_driver_name(enum config_driver driver)
-{
-    return driver_names[driver];
-}
-
-bool
-config_driver_parse(const char *name, enum config_driver *driver)
-{
-    for (size_t i = 0; i < sizeof driver_names / sizeof *driver_names; i++)
-        if (strcasecmp(name, driver_names[i]) == 0) {
-            *driver = (enum config_driver)i;
-            return true;
-        }
-    return false;
-}
-
-void
-config_value_driver(const struct config_reading *r)
-{
-    if (!config_driver_parse(r->e->value, field(r)))
-        MISTAKE(r, "'%s' is not auto, nbd or ublk", r->e->value);
+        *(unsigned *)field(r) = (unsigned)i;
 }
 
 /* ---- hosts -----------------------------------------------------------------

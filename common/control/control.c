@@ -119,17 +119,25 @@ may_command(const struct ucred *cred)
     return cred->uid == 0 || cred->uid == geteuid();
 }
 
-static bool
-peer_allowed(struct control *c, struct MHD_Connection *conn, const char *method)
+/* Returns the connection's socket, or -1. */
+static int
+identify(struct MHD_Connection *conn, struct ucred *cred)
 {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(conn, MHD_CONNECTION_INFO_CONNECTION_FD);
-    struct ucred cred;
 
-    return info && get_peer(info->connect_fd, &cred) &&
-           (may_command(&cred) ||
-            (strcmp(method, "GET") == 0 &&
-             in_group(info->connect_fd, &cred, atomic_load(&c->readers))));
+    *cred = (struct ucred){.uid = (uid_t)-1};
+    return info && get_peer(info->connect_fd, cred) ? info->connect_fd : -1;
+}
+
+static bool
+peer_allowed(struct control *c, struct MHD_Connection *conn, const char *method)
+{
+    struct ucred cred;
+    int fd = identify(conn, &cred);
+
+    return fd >= 0 && (may_command(&cred) || (strcmp(method, "GET") == 0 &&
+                                              in_group(fd, &cred, c->readers)));
 }
 
 /* Who may only read must not keep orders waiting. */
@@ -186,16 +194,6 @@ collect_body(struct request *r, const char *data, size_t *len)
 /* Of the request that this thread hands to a handler. */
 static _Thread_local struct ucred caller;
 
-static void
-remember_caller(struct MHD_Connection *conn)
-{
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(conn, MHD_CONNECTION_INFO_CONNECTION_FD);
-
-    if (!info || !get_peer(info->connect_fd, &caller))
-        caller = (struct ucred){.uid = (uid_t)-1};
-}
-
 void
 control_caller(char *text, size_t len)
 {
@@ -207,7 +205,8 @@ static enum MHD_Result
 run_handler(struct control *c, struct MHD_Connection *conn, const char *method,
             const char *path, const struct request *r)
 {
-    json_t *body = NULL, *reply = NULL;
+    json_auto_t *body = NULL;
+    json_t *reply = NULL;
     json_error_t e;
     unsigned status;
 
@@ -215,15 +214,12 @@ run_handler(struct control *c, struct MHD_Connection *conn, const char *method,
         body = json_loadb(r->body, r->len, JSON_REJECT_DUPLICATES, &e);
         if (!body)
             return answer(conn, MHD_HTTP_BAD_REQUEST, error_object(e.text));
-        if (!json_is_object(body)) {
-            json_decref(body);
+        if (!json_is_object(body))
             return answer(conn, MHD_HTTP_BAD_REQUEST,
                           error_object("the body is not a JSON object"));
-        }
     }
-    remember_caller(conn);
+    identify(conn, &caller);
     status = c->handler(c->opaque, method, path, body, &reply);
-    json_decref(body);
     log_debug("control: %s %s: %u", method, path, status);
     return answer(conn, status, reply ? reply : json_object());
 }
@@ -268,22 +264,19 @@ make_anew(void *opaque)
 {
     struct control *c = opaque;
     unsigned group = atomic_load(&c->readers);
-    char path[PATH_MAX];
-    int fd = -1;
+    struct unix_socket anew;
+    int fd;
 
     SCOPED_LOCK(&c->lock);
-    if (!c->leaving && unix_socket_is_lost(&c->socket)) {
-        struct unix_socket anew;
-
-        strcpy(path, c->socket.path);
-        fd = unix_socket_listen(&anew, path);
-        if (fd >= 0) {
-            c->socket = anew;
-            if (group != NO_GROUP)
-                give_to_readers(path, group);
-            log_warning("%s was removed; created it again", path);
-        }
-    }
+    if (c->leaving || !unix_socket_is_lost(&c->socket))
+        return -1;
+    fd = unix_socket_listen(&anew, c->socket.path);
+    if (fd < 0)
+        return fd;
+    c->socket = anew;
+    if (group != NO_GROUP)
+        give_to_readers(anew.path, group);
+    log_warning("%s was removed; created it again", anew.path);
     return fd;
 }
 
@@ -321,9 +314,7 @@ control_start(const char *socket_path, control_handler handler, void *opaque)
     if (!c->http) {
         int saved = errno;
 
-        unix_socket_remove(&c->socket);
-        pthread_mutex_destroy(&c->lock);
-        free(c);
+        control_stop(c);
         errno = saved;
         return NULL;
     }

@@ -21,8 +21,7 @@
 struct ctl_call {
     /* set by the caller, whose they stay */
     const char *socket_path;
-    const char
-        *address; /* of a detour-health, which is asked instead; or NULL */
+    const char *address; /* of a detour-health to ask instead; or NULL */
     const struct config *config; /* with an address: for port and TLS */
     unsigned timeout_ms;         /* 0: CTL_TIMEOUT_MS */
     const char *method;          /* "GET" or "POST"; NULL: "GET" */

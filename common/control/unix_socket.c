@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #define BACKLOG   128
+#define STREAM    (SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC)
 #define LOCK_NAME ".control.lock"
 #define NEW_NAME  ".control.new" /* until it listens; under the lock */
 
@@ -46,22 +47,11 @@ lock_folder(const struct place *p)
 
     if (fd < 0)
         return -errno;
-    while (flock(fd, LOCK_EX) < 0) {
-        if (errno == EINTR)
-            continue;
-        err = -errno;
-        close(fd);
-        return err;
-    }
-    return fd;
-}
-
-static int
-new_socket(void)
-{
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-
-    return fd < 0 ? -errno : fd;
+    if (TEMP_FAILURE_RETRY(flock(fd, LOCK_EX)) == 0)
+        return fd;
+    err = -errno;
+    close(fd);
+    return err;
 }
 
 /* 0: somebody listens there; EAGAIN is a listener whose queue is full. */
@@ -74,12 +64,10 @@ try_connect(const struct place *p)
 
     if (file < 0)
         return -errno;
-    fd = new_socket();
+    fd = socket(AF_UNIX, STREAM, 0);
     snprintf(addr.sun_path, sizeof addr.sun_path, "/proc/self/fd/%d", file);
-    if (fd < 0)
-        err = fd;
-    else if (connect(fd, (struct sockaddr *)&addr, sizeof addr) < 0 &&
-             errno != EAGAIN)
+    if (fd < 0 || (connect(fd, (struct sockaddr *)&addr, sizeof addr) < 0 &&
+                   errno != EAGAIN))
         err = -errno;
     if (fd >= 0)
         close(fd);
@@ -121,10 +109,10 @@ bind_and_listen(struct unix_socket *u, const struct place *p)
 {
     struct sockaddr_un addr = {.sun_family = AF_UNIX};
     struct stat st;
-    int fd = new_socket(), err;
+    int fd = socket(AF_UNIX, STREAM, 0), err;
 
     if (fd < 0)
-        return fd;
+        return -errno;
     snprintf(addr.sun_path, sizeof addr.sun_path, "/proc/self/fd/%d/" NEW_NAME,
              p->folder);
     unlinkat(p->folder, NEW_NAME, 0); /* of one that was killed just here */

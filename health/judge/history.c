@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The recent past of one number. */
-#include "health/judge/fields.h"
 #include "health/judge/history.h"
+
+#include "health/judge/fields.h"
 
 static uint64_t
 oldest(uint64_t step)

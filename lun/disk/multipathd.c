@@ -103,11 +103,10 @@ static int
 send_some(struct multipathd *m)
 {
     while (m->out_done < m->out_len) {
-        ssize_t n = send(m->fd, m->out + m->out_done, m->out_len - m->out_done,
-                         MSG_NOSIGNAL);
+        ssize_t n =
+            TEMP_FAILURE_RETRY(send(m->fd, m->out + m->out_done,
+                                    m->out_len - m->out_done, MSG_NOSIGNAL));
 
-        if (n < 0 && errno == EINTR)
-            continue;
         if (n < 0)
             return errno == EAGAIN ? 0 : -ECONNRESET;
         m->out_done += (size_t)n;
@@ -121,10 +120,9 @@ static int
 read_some(struct multipathd *m, char *buf, size_t want)
 {
     while (m->in_done < want) {
-        ssize_t n = recv(m->fd, buf + m->in_done, want - m->in_done, 0);
+        ssize_t n = TEMP_FAILURE_RETRY(
+            recv(m->fd, buf + m->in_done, want - m->in_done, 0));
 
-        if (n < 0 && errno == EINTR)
-            continue;
         if (n < 0 && errno == EAGAIN)
             return 0;
         if (n <= 0)
@@ -208,20 +206,17 @@ add_path(const json_t *path, struct multipathd_map *map)
 int
 multipathd_parse_map(const char *json, struct multipathd_map *map)
 {
-    json_t *root = json_loads(json, 0, NULL), *m, *group, *path;
+    json_auto_t *root = json_loads(json, 0, NULL);
+    json_t *m = json_object_get(root, "map"), *group, *path;
     size_t i, j;
 
     *map = (struct multipathd_map){.npaths = 0};
-    m = json_object_get(root, "map");
-    if (!json_is_object(m)) {
-        json_decref(root);
+    if (!json_is_object(m))
         return -EBADMSG;
-    }
     copy_text(m, "queueing", map->queueing, sizeof map->queueing);
     json_array_foreach(json_object_get(m, "path_groups"), i, group) {
         json_array_foreach(json_object_get(group, "paths"), j, path)
             add_path(path, map);
     }
-    json_decref(root);
     return 0;
 }

@@ -6,6 +6,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/bytes.h"
+
 #define RESERVE_IN  0x5E
 #define RESERVE_OUT 0x5F
 #define APTPL       0x01
@@ -38,15 +40,6 @@ pr_wire_out(uint8_t cdb[PR_WIRE_CDB_LEN], uint8_t list[PR_WIRE_LIST_LEN],
     list[20] = registers && c.persists ? APTPL : 0;
 }
 
-static uint64_t
-get64(const uint8_t *at)
-{
-    uint64_t value;
-
-    memcpy(&value, at, sizeof value);
-    return be64toh(value);
-}
-
 int
 pr_wire_keys(const uint8_t *reply, size_t len, uint64_t *keys, size_t max,
              uint32_t *generation)
@@ -55,16 +48,17 @@ pr_wire_keys(const uint8_t *reply, size_t len, uint64_t *keys, size_t max,
 
     if (len < HEADER)
         return -EPROTO;
-    more = (uint32_t)get64(reply);
+    more = (uint32_t)bytes_get(reply + 4, 4);
     if (more / 8 > max)
         return -EOVERFLOW;
     /* No key is 0.  A wrong residual count leaves the end of the list so. */
     if (more > len - HEADER ||
-        (more >= 8 && get64(reply + PR_WIRE_KEYS_LEN(more / 8 - 1)) == 0))
+        (more >= 8 &&
+         bytes_get(reply + PR_WIRE_KEYS_LEN(more / 8 - 1), 8) == 0))
         return -EPROTO;
-    *generation = (uint32_t)(get64(reply) >> 32);
+    *generation = (uint32_t)bytes_get(reply, 4);
     for (size_t i = 0; i < more / 8; i++)
-        keys[i] = get64(reply + PR_WIRE_KEYS_LEN(i));
+        keys[i] = bytes_get(reply + PR_WIRE_KEYS_LEN(i), 8);
     return (int)(more / 8);
 }
 
@@ -75,11 +69,11 @@ pr_wire_reservation(const uint8_t *reply, size_t len,
     *r = (struct pr_wire_reservation){0};
     if (len < HEADER)
         return -EPROTO;
-    if ((uint32_t)get64(reply) < PR_WIRE_RESERVATION_LEN - HEADER)
+    if (bytes_get(reply + 4, 4) < PR_WIRE_RESERVATION_LEN - HEADER)
         return 0;
     if (len < PR_WIRE_RESERVATION_LEN)
         return -EPROTO;
-    r->holder = get64(reply + HEADER);
+    r->holder = bytes_get(reply + HEADER, 8);
     r->type = reply[21] & 0xFU;
     r->usable =
         r->type == PR_TYPE_REGISTRANTS || r->type == PR_TYPE_ALL_REGISTRANTS;

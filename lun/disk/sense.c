@@ -31,34 +31,17 @@ struct rule {
     struct sense_verdict verdict;
 };
 
-#define DONE(text)                                                             \
+#define VERDICT(action, error, news, text)                                     \
     {                                                                          \
-        SENSE_DONE, 0, 0, text                                                 \
+        action, -(error), news, text                                           \
     }
-#define FAIL(error, text)                                                      \
-    {                                                                          \
-        SENSE_FAIL, -(error), 0, text                                          \
-    }
-#define RETRY(error, text)                                                     \
-    {                                                                          \
-        SENSE_RETRY, -(error), 0, text                                         \
-    }
-#define AGAIN(news, text)                                                      \
-    {                                                                          \
-        SENSE_AGAIN, 0, news, text                                             \
-    }
-#define LATER(text)                                                            \
-    {                                                                          \
-        SENSE_LATER, 0, 0, text                                                \
-    }
-#define ABORTED(text)                                                          \
-    {                                                                          \
-        SENSE_ABORTED, -EREMOTEIO, 0, text                                     \
-    }
-#define PATH(error, text)                                                      \
-    {                                                                          \
-        SENSE_PATH, -(error), 0, text                                          \
-    }
+#define DONE(text)         VERDICT(SENSE_DONE, 0, 0, text)
+#define FAIL(error, text)  VERDICT(SENSE_FAIL, error, 0, text)
+#define RETRY(error, text) VERDICT(SENSE_RETRY, error, 0, text)
+#define AGAIN(news, text)  VERDICT(SENSE_AGAIN, 0, news, text)
+#define LATER(text)        VERDICT(SENSE_LATER, 0, 0, text)
+#define ABORTED(text)      VERDICT(SENSE_ABORTED, EREMOTEIO, 0, text)
+#define PATH(error, text)  VERDICT(SENSE_PATH, error, 0, text)
 
 /* The first rule that fits is taken, so the general ones close each key. */
 static const struct rule rules[] = {
@@ -78,11 +61,8 @@ static const struct rule rules[] = {
      PATH(ENOLINK, "target port in standby state")},
     {NOT_READY, 0x04, 0x0C, 0x0C, PATH(ENOLINK, "target port unavailable")},
     {NOT_READY, 0x04, 0x11, 0x11, LATER("waiting to spin up")},
-    {NOT_READY,
-     0x04,
-     0x14,
-     0x14,
-     {SENSE_LATER, -ENOSPC, 0, "space allocation in progress"}},
+    {NOT_READY, 0x04, 0x14, 0x14,
+     VERDICT(SENSE_LATER, ENOSPC, 0, "space allocation in progress")},
     {NOT_READY, 0x04, 0x1A, 0x1B, LATER("an operation is in progress")},
     {NOT_READY, 0x04, 0x1D, 0x1D, LATER("configuration in progress")},
     {NOT_READY, 0x04, 0xA1, 0xA1, LATER("quiescence in progress")},
@@ -195,22 +175,16 @@ struct sense_verdict
 sense_judge_data(const uint8_t *data, size_t len)
 {
     uint8_t code = byte_at(data, len, 0) & 0x7F;
-    bool deferred = code == 0x71 || code == 0x73;
-    uint8_t key;
+    bool fixed = code < 0x72; /* else the descriptor format */
+    uint8_t key = byte_at(data, len, fixed ? 2 : 1) & 0xF;
+    size_t asc_at = fixed ? 12 : 2;
 
-    if (code == 0x70 || code == 0x71) {
-        key = byte_at(data, len, 2) & 0xF;
-        return deferred ? judge_deferred(key)
-                        : sense_judge(key, byte_at(data, len, 12),
-                                      byte_at(data, len, 13));
-    }
-    if (code == 0x72 || code == 0x73) {
-        key = byte_at(data, len, 1) & 0xF;
-        return deferred ? judge_deferred(key)
-                        : sense_judge(key, byte_at(data, len, 2),
-                                      byte_at(data, len, 3));
-    }
-    return (struct sense_verdict)RETRY(EIO, "an error without sense data");
+    if (code < 0x70 || code > 0x73)
+        return (struct sense_verdict)RETRY(EIO, "an error without sense data");
+    if (code == 0x71 || code == 0x73)
+        return judge_deferred(key);
+    return sense_judge(key, byte_at(data, len, asc_at),
+                       byte_at(data, len, asc_at + 1));
 }
 
 struct sense_verdict

@@ -18,7 +18,6 @@ int
 sysfs_name(dev_t dev, char name[SYSFS_NAME_MAX])
 {
     char link[512], target[PATH_MAX];
-    const char *base;
     ssize_t n;
 
     snprintf(link, sizeof link, "%s/dev/block/%u:%u", sysfs_root, major(dev),
@@ -27,11 +26,9 @@ sysfs_name(dev_t dev, char name[SYSFS_NAME_MAX])
     if (n < 0)
         return -errno;
     target[n] = '\0';
-    base = strrchr(target, '/');
-    base = base ? base + 1 : target;
-    if (strlen(base) >= SYSFS_NAME_MAX)
+    if (strlen(basename(target)) >= SYSFS_NAME_MAX)
         return -ENAMETOOLONG;
-    strcpy(name, base);
+    strcpy(name, basename(target));
     return 0;
 }
 
