@@ -2,7 +2,6 @@
 /* What detourctl's commands share: whom to ask, waiting, telling failures. */
 #include "ctl/ctl.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

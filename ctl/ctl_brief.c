@@ -2,9 +2,6 @@
 /* detourctl status --brief: a summary line, the causes, and a row per LUN. */
 #include "ctl/ctl_brief.h"
 
-#include <errno.h>
-#include <stdlib.h>
-
 #include "ctl/ctl_colour.h"
 #include "ctl/ctl_print.h"
 #include "ctl/system/text.h"

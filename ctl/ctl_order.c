@@ -3,7 +3,6 @@
 #include "ctl/commands.h"
 
 #include <stdio.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"

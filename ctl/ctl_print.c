@@ -2,9 +2,6 @@
 /* Status answers as text for people. */
 #include "ctl/ctl_print.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 #include "common/printable.h"
 #include "ctl/ctl_colour.h"
 #include "ctl/system/text.h"

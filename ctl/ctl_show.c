@@ -3,7 +3,6 @@
 #include "ctl/commands.h"
 
 #include <stdio.h>
-#include <string.h>
 #include <sys/time.h>
 #include <time.h>
 #include <unistd.h>

@@ -2,7 +2,6 @@
 /* What will hurt one day: collects the findings of all parts. */
 #include "ctl/check/check.h"
 
-#include <errno.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* /dev/detour/NAME: which disk it is, and whether it is as it should be. */
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "ctl/check/check.h"
 #include "ctl/sweep.h"

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Settings of the host: sysctls, how long transports wait, nbdkit. */
-#include <glob.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Two ways that are one: addresses that the routes lead to over the same
  * network interface although the host has another one there. */
-#include <glob.h>
 #include <string.h>
 
 #include "common/interfaces.h"

@@ -5,7 +5,6 @@
  * versions ask the layer below, but the blocksize filter, which has to stand
  * there, hides the LUN's block size.  An MBR does not record its sector size,
  * so the filter then serves a range that belongs to another partition. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "ctl/check/check.h"

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The processes of detour on this host: what they say of themselves. */
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The findings as text: one entry for each cause, with all that it affects. */
-#include <errno.h>
 
 #include "ctl/check/check.h"
 #include "ctl/ctl_colour.h"

@@ -5,11 +5,8 @@
  * the caller's word that the hosts are off is of that moment. */
 #include "ctl/commands.h"
 
-#include <errno.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/clock.h"

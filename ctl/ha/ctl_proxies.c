@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <libnbd.h>
 #include <pthread.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <unistd.h>
 

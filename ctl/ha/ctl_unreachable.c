@@ -5,8 +5,6 @@
  * to answer for itself: no detour-health reports on its behalf. */
 #include "ctl/ha/ctl_unreachable.h"
 
-#include <stdlib.h>
-
 #include "common/config/config_last.h"
 #include "ctl/ha/ctl_off.h"
 

@@ -3,7 +3,6 @@
 #include "ctl/init/init.h"
 
 #include <errno.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "ctl/commands.h"

@@ -5,7 +5,6 @@
  * their order or on this host's device names.  So the same command writes the
  * same file on every host, or is refused where an existing file prevents that.
  */
-#include <errno.h>
 
 #include "common/config/config_value.h"
 #include "common/iscsi_url.h"

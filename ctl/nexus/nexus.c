@@ -3,7 +3,6 @@
 #include "ctl/nexus/nexus_impl.h"
 
 #include <errno.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "common/iscsi_url.h"

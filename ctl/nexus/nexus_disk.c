@@ -6,7 +6,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <pthread.h>
 #include <scsi/sg.h>
 #include <stdatomic.h>
 #include <stdio.h>

@@ -7,7 +7,6 @@
  * late.
  */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"

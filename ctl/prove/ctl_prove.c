@@ -2,10 +2,8 @@
 /* detourctl prove: has an array prove itself, and prints what it found. */
 #include "ctl/commands.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
@@ -13,7 +11,6 @@
 #include <jansson.h>
 
 #include "common/log.h"
-#include "ctl/ctl_colour.h"
 #include "ctl/prove/prove.h"
 #include "lun/disk/kept.h"
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Rules about keys and the reservation: who is registered may write. */
 #include <errno.h>
-#include <string.h>
 
 #include "ctl/prove/trial.h"
 #include "lun/disk/quirk.h"

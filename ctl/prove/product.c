@@ -2,7 +2,6 @@
 /* The last rule: detour itself, with all that it knows of the array, cuts a
  * host off.  Two hosts of a cluster that nobody has use the LUN through
  * lun/lun.h, as plugin and proxy do. */
-#include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

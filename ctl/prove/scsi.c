@@ -2,7 +2,6 @@
 /* Commands of a proof: SPC-4, SBC-3. */
 #include <errno.h>
 #include <poll.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/bytes.h"

@@ -2,8 +2,6 @@
 /* Which devices LVM uses, according to LVM's own tools. */
 #include "ctl/system/lvm.h"
 
-#include <errno.h>
-
 #include "ctl/system/disk.h"
 #include "ctl/system/text.h"
 #include "ctl/system/tool.h"

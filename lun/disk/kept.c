@@ -12,7 +12,6 @@
 #include <strings.h>
 #include <sys/stat.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "common/config/config_text.h"
 #include "common/file/draft.h"

@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <linux/pr.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/ioctl.h>
 
 #include "lun/disk/nvme_command.h"
