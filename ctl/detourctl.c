@@ -362,6 +362,7 @@ main(int argc, char **argv)
     int result;
 
     daemon_open_stdio();
+    signal(SIGCHLD, SIG_DFL); /* if ignored, no child has an exit status */
     json_set_alloc_funcs(allocate, free);
     result = run(&c, argc, argv);
     ctl_forget(&c);

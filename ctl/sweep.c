@@ -68,7 +68,6 @@ sweep_step(struct sweep *s)
     }
     if (s->reader || s->ended_ms)
         return;
-    signal(SIGCHLD, SIG_DFL); /* our parent may have had it ignored */
     s->began_ms = clock_ms();
     s->reader = fork();
     if (s->reader == 0)

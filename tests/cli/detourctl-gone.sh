@@ -207,6 +207,9 @@ echo "asked: $*"
 END
 chmod 755 "$dir/switch"
 check "its power switch can" three --off-if "$dir/switch --is-off"
+check "also if the caller ignores SIGCHLD" env --ignore-signal=CHLD \
+    "$BUILD/detourctl" --config "$dir/three.conf" gone h2 \
+    --off-if "$dir/switch --is-off"
 three --off-if "$dir/switch --is-off" --json >"$dir/out" 2>"$dir/err"
 check "and what it prints is no part of the answer" \
     jq -e '[.lines[] | select(.off) | .peer, .clear] == ["h3", true]' "$dir/out"
