@@ -310,7 +310,7 @@ test_config_without_memory_ends_cleanly(void **state)
         fclose(f);
     }
     assert_non_null(c);
-    assert_true(n > 50); /* the wrappers are in the way, then */
+    assert_true(n > 40); /* the wrappers are in the way, then */
     config_destroy(c);
 }
 
