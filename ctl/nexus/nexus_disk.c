@@ -160,13 +160,18 @@ paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX], int *claim,
 /* ---- a command's thread ------------------------------------------------- */
 
 static void
-put(struct disk *d)
+destroy(struct disk *d)
 {
-    if (--d->refs > 0)
-        return;
     close(d->fd);
     close(d->event);
     free(d);
+}
+
+static void
+put(struct disk *d)
+{
+    if (--d->refs == 0)
+        destroy(d);
 }
 
 static void
@@ -274,7 +279,7 @@ begin(const struct lun_options *opt, size_t path, char why[200])
     snprintf(why, 200, "%.120s: %s", names[path],
              d->fd < 0 ? strerror(errno)
                        : "accepts neither SCSI nor NVMe commands");
-    put(d);
+    destroy(d);
     return NULL;
 }
 
