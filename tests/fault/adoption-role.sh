@@ -5,12 +5,15 @@
 #
 # Goal: a preview, bad input and a second run change nothing.  A host and a LUN are
 # added and removed, certificates are renewed and the packages upgraded, while a
-# verifying load on h1 sees no error.
+# verifying load on h1 sees no error.  A closed firewall is named, an unwanted block
+# device stops, and vhost-user disks are reloaded and restarted like plugins.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 # shellcheck source=tests/lib/adoption.sh
 . "$LAB_LIB/adoption.sh"
+# shellcheck source=tests/lib/faults.sh
+. "$LAB_LIB/faults.sh"
 adoption_enter "$@"
 
 # describe [H3'S VARIABLES [THE SECOND LUN'S KEYS]] - the inventory.
@@ -53,6 +56,25 @@ sections() {
 sum() { cksum <"$(root_of "$1")/$2"; }
 plugin_pid() { field "plugin-$1-vm" .pid; }
 
+# disk_start HOST LUN - the vhost-user disk vm7.
+disk_start() {
+    on "$1" "mkdir -p /etc/detour/vhost && echo 'lun = $2' >/etc/detour/vhost/vm7.conf &&
+        systemctl start detour-vhost@vm7" && within 30000 test -S "$LAB_RUN/$1/vm7.vhost" && return
+    lab_failed "the vhost-user disk does not start"
+}
+disk_pid() { machine h1 systemctl show --value --property MainPID detour-vhost@vm7; }
+disk_peers() {
+    machine h1 detourctl --json --client vm7 status | jq -r '.processes[].answer.peers[]?.host' | xargs
+}
+
+# disk_user [,OPTION] - a QEMU on h1 connects to vm7, instead of the previous one.
+disk_user() {
+    on h1 "[ ! -e qemu.pid ] || { kill \$(cat qemu.pid) && while [ -e qemu.pid ]; do sleep 0.1; done; }
+        qemu-system-x86_64 -machine none -display none -daemonize -pidfile /root/qemu.pid \
+            -chardev socket,id=disk,path=/run/detour/vm7.vhost${1-}" ||
+        lab_failed "QEMU does not connect to the vhost-user disk"
+}
+
 # newer_packages - the same files under a higher version.
 newer_packages() {
     local package tree=$LAB_DIR/package version
@@ -84,7 +106,14 @@ rm "$old"
 refused "an array's result that is missing" 'not found: /var/lib/detour/arrays' \
     -e detour_arrays_from=h1
 
+filter h2 in net1 tcp dport 10810 drop
+check_fails "a closed firewall is named" 'cannot reach the proxy of h2: open TCP ports' playbook
+filter_off h2
+machine h1 systemctl enable --now --no-block detour-device@vmstore 2>/dev/null
 runs "two hosts are installed"
+is "block_device: false stops and disables that unit" \
+    "$(on h1 'systemctl is-active detour-device@vmstore; systemctl is-enabled detour-device@vmstore' |
+        sed s/failed/inactive/ | xargs)" "inactive disabled"
 is "a missing address is found" \
     "$(machine h1 detourctl config | grep -c '^address = 10.0.1.2 ')" 1
 is "no host's key is on the control node" \
@@ -98,6 +127,8 @@ refused "uninstalling from a reserved LUN" 'is reserved' -e detour_state=absent
 
 vm_start h1 || lab_failed "QEMU does not connect"
 load_start h1 --rate 20 --depth 4
+disk_start h1 vmstore
+disk=$(disk_pid)
 printf 'ACME\tArray\t1.0\tfit\n' >"$(root_of h1)/var/lib/detour/arrays"
 key=$(sum h1 etc/detour/key.pem) certificate=$(sum h1 etc/detour/cert.pem)
 pid=$(plugin_pid h1)
@@ -114,6 +145,7 @@ is "only the LUN's hosts serve it" "$(for h in "${CLUSTER[@]}"; do
     machine "$h" systemctl is-active detour-plugin@second
 done | xargs)" "active active inactive"
 is "the plugin was not restarted" "$(plugin_pid h1)" "$pid"
+is "the vhost-user disk was reloaded" "$(disk_pid) $(disk_peers)" "$disk h2 h3"
 check "the certificate is new" test "$(sum h1 etc/detour/cert.pem)" != "$certificate"
 is "for the same key" "$(sum h1 etc/detour/key.pem)" "$key"
 is "the array's result is copied" "$(sum h3 var/lib/detour/arrays)" \
@@ -123,7 +155,11 @@ describe "detour_state: absent" "state: absent"
 LAB_LUN=second vm_start h2 || lab_failed "QEMU does not connect"
 refused "removing a LUN under a VM" 'VMs use the socket'
 lab_kill vm-h2 TERM
+disk_start h2 second
+refused "or under a vhost-user disk" 'detour-vhost@vm7.service uses this LUN'
+machine h2 systemctl stop detour-vhost@vm7
 runs "both are removed"
+is "the vhost-user disk has forgotten h3" "$(disk_peers)" h2
 is "h1 knows neither" "$(sections h1)" "h1 h2 vmstore"
 is "nothing of detour is left on h3" "$(CLUSTER=(h3) && fingerprint | grep detour)" ""
 check "h3's certificate is revoked" machine h1 sh -c \
@@ -134,9 +170,16 @@ pid=$(plugin_pid h1)
 hook=$(root_of h1)/etc/libvirt/hooks/qemu.d/detour
 check "the libvirt hook is linked" test -L "$hook"
 newer_packages >"$LAB_DIR/log/packages" || lab_failed "no newer packages"
+disk=$(disk_pid)
+disk_user
+check_fails "an upgrade stops at a vhost-user disk that would not reconnect" \
+    'vm7 without a reconnect' playbook
+is "and has restarted no plugin" "$(plugin_pid h1) $(disk_pid)" "$pid $disk"
+disk_user ,reconnect=1
 runs "an upgrade" -e detour_libvirt_hook=false
 check "h1 has the new packages" machine h1 sh -c 'dpkg-query --show detour-proxy | grep "+1$"'
 check "its plugin was restarted" test "$(plugin_pid h1)" != "$pid"
+check "so was its vhost-user disk" test "$(disk_pid)" != "$disk"
 check "h2 stands by for h1" within 30000 peer_serves h1 h2
 check "the hook can be turned off" test ! -L "$hook"
 runs "a preview afterwards" --check --diff -e detour_libvirt_hook=false

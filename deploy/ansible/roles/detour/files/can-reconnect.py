@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""Exits with 1 if a restart of a LUN's plugin would fail a VM's I/O.
+"""Exits with 1 if a restart of a plugin would fail a VM's I/O.
 
-    can-reconnect.py /run/detour/LUN [LIBVIRT'S STATE DIRECTORY]
+    can-reconnect.py /run/detour/LUN-OR-DISK [LIBVIRT'S STATE DIRECTORY]
 
-Each connection of a QEMU process to the LUN's sockets needs a disk with a
+Each connection of a QEMU process to the plugin's sockets needs a disk with a
 reconnect delay.  libvirt's state has the hot-plugged disks too.  A disk that
 was hot-plugged without libvirt counts as having no delay.
 """
@@ -34,20 +34,22 @@ def delays_in_arguments(process: Path, sockets: list[str]) -> int:
     arguments = (process / "cmdline").read_text(errors="replace").split("\0")
     return sum(1 for argument in arguments
                if any(socket in argument for socket in sockets)
-               and re.search(r'reconnect-delay[=": ]+0*[1-9]', argument)
-               and '"node-name":"libvirt-' not in argument)
+               and re.search(r'reconnect(-delay|-ms)?[=": ]+0*[1-9]', argument)
+               and not re.search('"node-name":"libvirt-|,id=chr-vu-', argument))
 
 
 def delays_in_libvirt(process: Path, sockets: list[str], state: Path) -> int:
     domains = [ElementTree.parse(file).getroot() for file in state.glob("*.xml")]
     return sum(1 for domain in domains if domain.get("pid") == process.name
                for source in domain.iterfind("domain/devices/disk//source")
-               if any(host.get("socket") in sockets for host in source.iterfind("host"))
-               and any(int(r.get("delay", 0)) for r in source.iterfind("reconnect")))
+               if (source.get("path") in sockets
+                   or any(host.get("socket") in sockets for host in source.iterfind("host")))
+               and any(int(r.get("delay", 0)) or r.get("enabled") == "yes"
+                       for r in source.iterfind("reconnect")))
 
 
 def main(lun: str, state: str = "/run/libvirt/qemu") -> int:
-    sockets = [lun + ".nbd", lun + ".fast"]
+    sockets = [lun + ".nbd", lun + ".fast", lun + ".vhost"]
     ends, status = clients(sockets), 0
     for process in Path("/proc").glob("[0-9]*"):
         try:

@@ -17,15 +17,25 @@
     enabled: true
   loop: "{{ detour_units }}"
 
+- name: Find the vhost-user disks
+  ansible.builtin.command: systemctl list-units --plain --no-legend --state=active detour-vhost@*
+  register: detour_disks
+  check_mode: false
+  changed_when: false
+
 - name: Find the plugins that run an old version, or know a host that has left
   ansible.builtin.shell: |
-    for lun in {{ detour_wanted | map(attribute='name') | map('quote') | join(' ') }}; do
-        pid=$(systemctl show --value --property MainPID "detour-plugin@$lun")
-        ! grep -qs 'nbdkit-detour-plugin.so.* (deleted)' "/proc/$pid/maps" || echo "$lun"
-        {{ 'echo "$lun"' if detour_needs_restart | bool else ':' }}
+    for plugin in {{ detour_plugins | map('quote') | join(' ') }}; do
+        case $plugin in
+        plugin@*) client=main lun=${plugin#*@} ;;
+        *) client=${plugin#*@} lun= ;;
+        esac
+        pid=$(systemctl show --value --property MainPID "detour-$plugin")
+        ! grep -qs 'nbdkit-detour-plugin.so.* (deleted)' "/proc/$pid/maps" || echo "$plugin"
+        {{ 'echo "$plugin"' if detour_needs_restart | bool else ':' }}
         for host in {{ detour_leaving | map(attribute='name') | map('quote') | join(' ') }}; do
-            ! detourctl --json --client main status "$lun" |
-                grep -qF "\"host\": \"$host\"" || echo "$lun"
+            ! detourctl --json --client "$client" status $lun |
+                grep -qF "\"host\": \"$host\"" || echo "$plugin"
         done
     done | uniq
   register: detour_outdated
@@ -33,9 +43,9 @@
   changed_when: false
 
 - name: Give the other plugins the new configuration
-  ansible.builtin.command: systemctl try-reload-or-restart detour-plugin@{{ item }}
+  ansible.builtin.command: systemctl try-reload-or-restart detour-{{ item }}
   changed_when: true
-  loop: "{{ detour_wanted | map(attribute='name') | list }}"
+  loop: "{{ detour_plugins }}"
   when:
     - detour_needs_reload | bool
     - not (item in detour_outdated.stdout_lines and detour_restart_plugins | bool)
@@ -48,7 +58,7 @@
 
     - name: Refuse a restart that would fail a VM's I/O
       ansible.builtin.script:
-        cmd: can-reconnect.py /run/detour/{{ item }}
+        cmd: can-reconnect.py /run/detour/{{ item.split('@')[1] }}
         executable: "{{ ansible_facts.python.executable }}"
       loop: "{{ detour_outdated.stdout_lines }}"
       check_mode: false
@@ -57,13 +67,13 @@
     # A block device that is in use outlives its service.  The job mode spares
     # the file systems that require that service.
     - name: Restart a block device's service
-      ansible.builtin.command: systemctl try-restart --job-mode=ignore-requirements detour-device@{{ item }}
+      ansible.builtin.command: systemctl try-restart --job-mode=ignore-requirements detour-device@{{ item.split('@')[1] }}
       changed_when: true
-      loop: "{{ detour_outdated.stdout_lines }}"
+      loop: "{{ detour_outdated.stdout_lines | select('match', 'plugin@') | list }}"
 
     - name: Restart a plugin
       ansible.builtin.systemd:
-        name: detour-plugin@{{ item }}
+        name: detour-{{ item }}
         state: restarted
       loop: "{{ detour_outdated.stdout_lines }}"
 

@@ -73,6 +73,11 @@ detour_units: >-
      + detour_wanted | selectattr('block_device') | map(attribute='name')
        | map('regex_replace', '^', 'detour-device@') | list }}
 
+# This host's running plugins: plugin@LUN, and the administrator's vhost@DISK.
+detour_plugins: >-
+  {{ detour_wanted | map(attribute='name') | map('regex_replace', '^', 'plugin@') | list
+     + detour_disks.stdout | default('') | regex_findall('(?m)^detour-(vhost@.+?)[.]service ') }}
+
 detour_package_names:
   - detour-tools
   - detour-proxy
