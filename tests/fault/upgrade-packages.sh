@@ -1,0 +1,112 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# make fault only
+# Packages from the tarball of "make dist" replace those of the last release under
+# load, and are rolled back, with the commands of docs/operations.md.
+#
+# Goal: no VM sees an error.  After each host's turn, its processes have the new
+# version, and its VM can be redirected through the host of the other version.
+
+# shellcheck source=tests/lib/lab.sh
+. "$(dirname "$0")/../lib/lab.sh"
+# shellcheck source=tests/lib/machines.sh
+. "$LAB_LIB/machines.sh"
+# shellcheck source=tests/lib/release.sh
+. "$LAB_LIB/release.sh"
+LAB_HOSTS=(a b)
+
+old=$LAB_TOP/build/packages-$RELEASE
+new=$BUILD/packages-dist
+
+# make_packages DIR - of the tar archive on standard input, whose tree has no git.
+make_packages() {
+    rm -rf "$1" && mkdir -p "$1" && tar -x --strip-components=1 -C "$1" &&
+        env -u BUILD -u MAKEFLAGS -u SANITIZE -u WERROR GIT_CEILING_DIRECTORIES="${1%/*}" \
+            make -C "$1" deb >&2 && return
+    echo "Bail out! no packages in $1"
+    exit 1
+}
+
+if [[ ! ${LAB_DIR-} ]]; then
+    git -C "$LAB_TOP" cat-file -e "$RELEASE^{commit}" 2>/dev/null ||
+        skip_all "release $RELEASE is not in this tree's git history"
+    tarball=$(make -s -C "$LAB_TOP" dist) || skip_all "make dist needs a committed tree"
+    tarball=$(cd "$LAB_TOP" && realpath "${tarball##* }")
+    make_packages "$new" < <(zcat "$tarball")
+    compgen -G "$old/build/deb/*.deb" >/dev/null ||
+        make_packages "$old" < <(git -C "$LAB_TOP" archive --prefix=detour/ "$RELEASE")
+    why=$(machines_possible "$old"/build/deb/*.deb &&
+        machines_possible "$new"/build/deb/*.deb) || skip_all "$why"
+fi
+lab_enter "$@"
+
+# offer HOST TREE - its packages are in /root/build/deb there.
+offer() {
+    local dir=$LAB_DIR/machine-$1/root/root/build/deb
+    rm -rf "$dir" && mkdir -p "$dir" && cp "$2"/build/deb/*.deb "$dir"
+}
+
+# by_the_manual HOST [APT-OPTION] - the commands of the section "Upgrade".  The last
+# one, detourctl status, fails until the route is local again.
+by_the_manual() {
+    machine "$1" bash -exc "cd /root
+        $(sed -n '/^## Upgrade/,/^Continue/s/^    //p' "$LAB_TOP/docs/operations.md" |
+        sed "s/^apt install/& --yes --no-install-recommends ${2-}/; \$d")"
+}
+
+versions() {
+    machine "$1" detourctl --json status | jq -r '.processes[].answer.version' | xargs
+}
+
+# turn HOST PEER TREE VERSION [APT-OPTION]
+turn() {
+    offer "$1" "$3"
+    check "$1 gets $4" by_the_manual "$1" "${5-}"
+    expect_io "$1" 10000
+    check "detourctl status succeeds" within 30000 machine "$1" detourctl status
+    is "plugin and proxy run that version" "$(versions "$1")" "$4 $4"
+    is "the units run, and start with the machine" "$(
+        machine "$1" systemctl is-active "${units[@]}" | uniq
+        machine "$1" systemctl is-enabled "${units[@]}" | uniq
+    )" $'active\nenabled'
+    through "$1" "$2"
+    through "$2" "$1"
+}
+
+# through HOST PEER
+through() {
+    check "$2 stands by for $1" within 30000 peers_serve "$1"
+    machine "$1" detourctl redirect "$LAB_LUN" >/dev/null
+    expect_route "$1" "redirected $2" 30000
+    expect_io "$1" 10000
+    machine "$1" detourctl return "$LAB_LUN" >/dev/null
+    expect_route "$1" local 30000
+}
+
+units=(detour-proxy "detour-plugin@$LAB_LUN" detour-health)
+old_version=$(sed -n 's/^VERSION *:= *//p' "$old/Makefile")
+lab_up
+for h in "${LAB_HOSTS[@]}"; do
+    machine_boot "$h" || lab_failed "machine $h does not start"
+    { offer "$h" "$old" &&
+        machine "$h" sh -c 'apt-get --yes --no-install-recommends install /root/build/deb/*.deb' &&
+        machine_config "$h" && machine "$h" systemctl enable --now "${units[@]}"; } \
+        >"$LAB_DIR/log/apt-$h" 2>&1 || lab_failed "$h does not run the release"
+done
+for h in "${LAB_HOSTS[@]}"; do
+    check "$h has a peer that stands by" within 30000 peers_serve "$h"
+    is "$h runs the release" "$(versions "$h")" "$old_version $old_version"
+    vm_start "$h" || lab_failed "QEMU does not connect"
+    load_start "$h" --rate 100
+done
+
+turn a b "$new" "$(<"$new/.version")"
+turn b a "$new" "$(<"$new/.version")"
+turn a b "$old" "$old_version" --allow-downgrades
+turn b a "$old" "$old_version" --allow-downgrades
+
+for h in "${LAB_HOSTS[@]}"; do
+    expect_no_error "$h"
+done
+machines_off
+lab_end
