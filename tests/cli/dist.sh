@@ -21,14 +21,18 @@ commit() {
     git add . && git -c user.name=test -c user.email=test@example.org commit -q --allow-empty -m "$1"
 }
 short() { git rev-parse HEAD | cut -c 1-7; }
+suffix() { "${1-.}/deploy/version" "$version" --suffix; }
+when() { TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S; }
 
 sed -i '1s/) [^;]*;/) UNRELEASED;/' debian/changelog && commit before
 is "before the release" "$(deploy/version "$version")" "$version~g$(short)"
+is "its packages sort before the release" "$(suffix)" "~$(when)"
 sed -i '1s/UNRELEASED/unstable/' debian/changelog && commit release
-is "the release" "$(deploy/version "$version")" "$version"
+is "the release" "$(deploy/version "$version")$(suffix)" "$version"
 commit later
 later=$version+g$(short)
 is "after it" "$(deploy/version "$version")" "$later"
+is "its packages sort after the release" "$(suffix)" "+$(when)"
 
 check "make dist" make dist
 (umask 077 && git clone -q . "$dir/two" && find "$dir/two" -exec touch -d yesterday {} + &&
@@ -36,6 +40,7 @@ check "make dist" make dist
 check "another clone makes the same tarball" cmp {.,"$dir/two"}/"build/detour-$later.tar.gz"
 tar -x -C "$dir" -f "build/detour-$later.tar.gz"
 is "which knows its version without git" "$("$dir/detour-$later/deploy/version" "$version")" "$later"
+is "and that of its packages" "$(suffix "$dir/detour-$later")" "+$(when)"
 echo >>Makefile
 check_fails "changes that are not committed are refused" 'commit' make dist
 

@@ -64,6 +64,6 @@ is "the units name programs where they are, also with Fedora's /usr/bin" "$(
 check "and nbdkit loads it" \
     nbdkit "$dir/root$plugins/nbdkit-detour-plugin.so" --dump-plugin
 is "they are of one version" \
-    "$(query detour-tools --queryformat '%{VERSION}' | sed 's/~.*//')" "$version"
+    "$(query detour-tools --queryformat '%{VERSION}' | sed 's/[~+].*//')" "$version"
 
 tap_end
