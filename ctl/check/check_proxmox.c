@@ -116,6 +116,23 @@ judge_storage(struct check *k, const char *lun, const json_t *storages,
     return false;
 }
 
+static void
+judge_listed_luns(struct check *k, const char *name, const json_t *storage)
+{
+    TEXT *luns = text_format("%s", field_text(storage, "detour-luns"));
+    char *rest = luns;
+    const char *lun;
+
+    while ((lun = strsep(&rest, ",")))
+        if (*lun && !config_lun(k->config, lun))
+            check_add(k, CHECK_PROBLEM, "proxmox",
+                      "Run detour-proxmox enable, or disable the storage's "
+                      "protection if it has left detour.",
+                      "Proxmox VE storage %s lists LUN %s, which detour.conf "
+                      "lacks, so its guests cannot start.",
+                      name, lun);
+}
+
 /* For each LVM storage on the LUN: does the storage plugin protect it? */
 static json_t *
 judge_storages(struct check *k, const struct check_lun *l, const json_t *groups)
@@ -135,6 +152,8 @@ judge_storages(struct check *k, const struct check_lun *l, const json_t *groups)
                 "Proxmox VE on this node lacks detour's plugin. It cannot "
                 "start the protected guests, and it damages storage.cfg "
                 "when it saves that file.");
+        if (field_is(s, "type", "detour"))
+            judge_listed_luns(k, name, s);
         if (field_is(s, "type", "lvm") &&
             (text_has(groups, field_text(s, "vgname")) || is_based_on(base, l)))
             json_object_set_new(ours, name,

@@ -37,10 +37,11 @@ sub properties {
     };
 }
 
+# Without "disable", which would keep all guests from starting.
 sub options {
     return {
         'detour-luns' => { fixed => 1 },
-        map { $_ => { optional => 1 } } qw(content disable nodes shared),
+        map { $_ => { optional => 1 } } qw(content nodes shared),
     };
 }
 

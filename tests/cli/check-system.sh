@@ -188,7 +188,7 @@ proxmox() {
 }
 # converted [LUNS] - by detour-proxmox enable
 converted() {
-    proxmox "base detour-san:nas:0.0.1.scsi-$WWID\n\ndetour: detour-san\n\tdetour-luns ${1-a,vmstore}"
+    proxmox "base detour-san:nas:0.0.1.scsi-$WWID\n\ndetour: detour-san\n\tdetour-luns ${1-vmstore}"
     put /usr/share/perl5/PVE/Storage/Custom/DetourPlugin.pm ""
 }
 hook='hookscript: local:snippets/detour-vm-hook'
@@ -209,7 +209,9 @@ converted
 sed -i 's/san:nas:.*/san:none/' "$ROOT/etc/pve/storage.cfg"
 expect "no former base" ""
 converted vmstore2
-expect "a LUN that the plugin does not know" '^warning: .*detour-san does not list this LUN'
+expect "a LUN that the plugin does not know" 'warning: .*detour-san does not list this LUN'
+converted a,vmstore
+expect "a listed LUN that was removed" '^problem: [^:]*detour-san lists LUN a,[^:]*$'
 proxmox "base detour-san:none"
 expect "a deleted section" '^problem: .*san has lost its base detour-san'
 proxmox

@@ -68,6 +68,8 @@ check_bad_input() {
     refused "an indented section" 'correct this first: .*line 10' enable san
     edit '1i other: x\n'
     refused "a section of a plugin that this node lacks" 'correct this first: .*line 1' enable san
+    edit '1i dir: san\n\tpath /srv\n'
+    refused "two storages with one name" 'line 13 repeats storage san' enable
     edit '1s/^/\xef\xbb\xbf/'
     refused "a byte order mark" 'correct this first: .*line 1' disable
     edit '1i dir: detour-san\n\tpath /srv\n'
@@ -102,6 +104,14 @@ check_conversion() {
     is "and checked" "$(calls '^detourctl gone --any --lun \(more\|vmstore\)$')" 2
     check "disable" detour-proxmox disable san
     is "the base is restored" "$(pve_setting san base; grep -c detour /etc/pve/storage.cfg)" \
+        "$PVE_BASE"$'\n0'
+
+    detour-proxmox enable san >/dev/null
+    edit 's/^lvm: san/lvm: fast/'
+    detour-proxmox enable >/dev/null
+    is "a renamed storage keeps its former base" "$(pve_setting fast base)" "detour-fast:$PVE_BASE"
+    check "and goes back" detour-proxmox disable
+    is "to that base" "$(pve_setting fast base; grep -c detour /etc/pve/storage.cfg)" \
         "$PVE_BASE"$'\n0'
 
     pve_reset
