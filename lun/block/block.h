@@ -68,6 +68,7 @@ struct block {
     int claim;
     bool told_claimed;
     struct fence own_fence; /* likewise: of the spoiled key; host 0: none */
+    size_t ndisks;          /* likewise: that may have had that key */
     struct job_group *jobs, *registers;
     struct job_group *map_jobs, *order_jobs; /* one may be stuck in each */
     struct job_group *identity_jobs;

@@ -160,6 +160,8 @@ register_anew(struct block *b, uint64_t deadline_ms)
     if (err)
         return err;
     SCOPED_LOCK(&b->lock);
+    if (b->registration_no == 0) /* the new key is not the predecessor's */
+        b->registration_no = b->spoiled_no;
     b->tried = tried;
     b->tried_key = key_of(b, b->opt->host_number, epoch);
     return 0;
@@ -252,15 +254,16 @@ static void
 look_at_target(struct block *b)
 {
     struct device *d = block_device(b);
-    char disk[1][SYSFS_NAME_MAX];
+    char disk[LUN_PATH_MAX][SYSFS_NAME_MAX];
     struct lun_array names = {.vendor = ""};
+    size_t n = d && d->name[0] ? sysfs_disks(d->name, disk, LUN_PATH_MAX) : 0;
 
     if (d && d->name[0])
-        names = nvme_names(sysfs_disks(d->name, disk, 1) > 0 ||
-                                   sysfs_whole_disk(d->name, disk[0])
-                               ? disk[0]
-                               : d->name);
+        names = nvme_names(
+            n > 0 || sysfs_whole_disk(d->name, disk[0]) ? disk[0] : d->name);
     device_put(d);
+    if (!b->spoiled_no || n > b->ndisks)
+        b->ndisks = n;
     if (quirk_nvme_no_abort(&names))
         lun_reservation_useless(b->lun, QUIRK_LINUX_NVME);
 }
@@ -271,7 +274,7 @@ all_paths_work(struct block *b)
     char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
     struct device *d = block_device(b);
     size_t n = d ? sysfs_disks(d->name, disks, LUN_PATH_MAX) : 0;
-    bool all = d && n <= LUN_PATH_MAX;
+    bool all = d && n >= b->ndisks && n <= LUN_PATH_MAX;
 
     device_put(d);
     while (all && n > 0)

@@ -696,6 +696,20 @@ test_proxy_resets_if_another_host_took_the_dead_paths_key(void **state)
     serves_with_new_key(l, old, 0, 1);
 }
 
+static void
+test_proxy_resets_if_linux_has_removed_that_path_too(void **state)
+{
+    struct lun *l = proxy_with_failed_write("transport-offline");
+    uint64_t old = fake.keys[1];
+
+    (void)state;
+    fake_sysfs_remove("class/block/dm-0/slaves/sdb");
+    fake.holder = fake.keys[3];
+    fake.keys[1] = fake.keys[2] = 0;
+    fake.generation++;
+    serves_with_new_key(l, old, 0, 1);
+}
+
 /* The reset waits for the write.  The host's plugin can register meanwhile. */
 static void
 test_proxy_waits_for_its_own_fence_over_several_tries(void **state)
@@ -727,6 +741,19 @@ test_successor_of_a_proxy_fences_the_key_that_it_finds(void **state)
     assert_true(status_of(l).spoiled);
     lun_destroy(l, soon());
     serves_with_new_key(proxy(true), fake.keys[1], 1, 0);
+}
+
+/* Each new key pauses the host's VMs. */
+static void
+test_successor_that_finds_no_key_registers_once(void **state)
+{
+    struct lun *l = proxy(true);
+    uint32_t before = fake.generation;
+
+    (void)state;
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.generation - before, 2); /* one for each path */
+    lun_destroy(l, soon());
 }
 
 /* ---- a key that sessions of an earlier login have left ------------ */
@@ -864,7 +891,9 @@ main(void)
         test(test_proxy_fences_its_old_key_after_a_failed_write),
         test(test_proxy_whose_paths_all_work_only_takes_a_new_key),
         test(test_proxy_resets_if_another_host_took_the_dead_paths_key),
+        test(test_proxy_resets_if_linux_has_removed_that_path_too),
         test(test_proxy_waits_for_its_own_fence_over_several_tries),
+        test(test_successor_that_finds_no_key_registers_once),
         test(test_successor_of_a_proxy_fences_the_key_that_it_finds),
         test(test_full_disk_keeps_nobody_from_serving),
         test(test_nobody_serves_without_a_lock_that_is_forbidden),
