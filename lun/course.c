@@ -41,7 +41,10 @@
  * It is a proof against the request if the route lasts for that pause, and then
  * breaks in half that time.  Each proof doubles the pause, so no periodic fault
  * gives two in a row.  With proofs from the start, the pauses are 0.5, 2, 6 and
- * 16 s, and the sixth broken route fails the request. */
+ * 16 s, and the sixth broken route fails the request.
+ *
+ * Each pause varies by an eighth with the offset.  Otherwise a request that was
+ * in flight beside the culprit would stay in step with it, and fail with it. */
 #define TRIAL_MS     500
 #define TRIAL_MAX_MS 30000 /* before it is doubled */
 #define PROOFS       4
@@ -102,9 +105,12 @@ count_break(struct course *c)
 {
     bool proof = c->steady && 2 * (c->now_ms - c->entered_ms) < c->trial_ms;
     uint64_t ms = (uint64_t)TRIAL_MS * c->breaks++;
+    uint64_t hash = c->offset / 512 * UINT64_C(0x9E3779B97F4A7C15);
+    uint64_t spread = hash << c->breaks % 6 * 8 >> 56; /* 0 to 255 */
 
     c->proofs = proof ? c->proofs + 1 : 0;
     c->trial_ms = (ms < TRIAL_MAX_MS ? ms : TRIAL_MAX_MS) << c->proofs;
+    c->trial_ms = c->trial_ms * (896 + spread) / 1024;
     c->on_trial = ms > 0;
     if (c->proofs == PROOFS)
         course_answer(c, -EIO);

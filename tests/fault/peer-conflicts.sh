@@ -3,9 +3,9 @@
 # A redirected write meets a reservation conflict under every registration.
 #
 # Goal: that write fails once it has proved to be the cause, and no peer is
-# fenced for it.
+# fenced for it.  Writes that are in flight beside it do not fail.
 # Timeline: each conflict costs a peer a new login and registration.  The write
-# pauses for 25 s in all.
+# pauses for about 25 s in all.
 # make fault only
 
 # shellcheck source=tests/lib/lab.sh
@@ -28,4 +28,14 @@ is "the write fails, and the next succeeds" \
 check "it was tried at most 10 times" \
     test "$(array log | grep -c ' 8a0.0*1f40')" -le 10
 is "no peer was fenced" "$(fences)" 0
+
+array rule op=write lba=1600 hold=before for=200 >/dev/null
+vm "import os; signal.alarm(200)
+while not os.path.exists('$LAB_DIR/done'): $(writes 2 200)" >"$LAB_DIR/said" &
+other=$!
+is "it fails again beside another VM's slow writes" \
+    "$(vm "signal.alarm(180); $(writes 1 1000)")" EIO
+: >"$LAB_DIR/done"
+wait "$other"
+is "which all succeed" "$(<"$LAB_DIR/said")" ok
 lab_end

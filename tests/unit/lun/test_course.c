@@ -377,6 +377,43 @@ test_course_routes_that_break_by_themselves_fail_no_request(void **state)
     assert_int_equal(breaks_until_failure(peer, -ESHUTDOWN, 0), NEVER);
 }
 
+/* returns: when c is sent on the route of this serial, which opens at 0 */
+static uint64_t
+sent_ms(struct course *c, uint64_t serial)
+{
+    struct course_route route = peer;
+
+    route.serial = serial;
+    now_ms = c->resume_ms = 0;
+    while (c->state == COURSE_ENTER)
+        enter(c, &route);
+    return now_ms;
+}
+
+/* The other request takes 100 ms, and escapes once it is not in flight when the
+ * culprit is sent. */
+static void
+test_course_request_beside_the_culprit_does_not_fail_with_it(void **state)
+{
+    (void)state;
+    for (uint64_t offset = 4096; offset <= 100 * 4096; offset += 4096) {
+        struct course culprit, other;
+
+        course_begin(&culprit, LUN_WRITE, 0, 0, 4096);
+        course_begin(&other, LUN_WRITE, 0, offset, 4096);
+        for (uint64_t serial = 1;; serial++) {
+            uint64_t other_ms = sent_ms(&other, serial);
+            uint64_t break_ms = sent_ms(&culprit, serial);
+
+            if (break_ms < other_ms || break_ms > other_ms + 100)
+                break;
+            came(&culprit, -EBADE, false, true);
+            came(&other, -ENOTCONN, false, true);
+            assert_int_not_equal(other.state, COURSE_DONE);
+        }
+    }
+}
+
 static void
 test_course_one_failover_costs_no_pause(void **state)
 {
@@ -399,6 +436,8 @@ main(void)
         cmocka_unit_test(
             test_course_a_failed_flush_is_looked_into_before_it_is_told),
         cmocka_unit_test(test_course_doubts_end),
+        cmocka_unit_test(
+            test_course_request_beside_the_culprit_does_not_fail_with_it),
         cmocka_unit_test(test_course_read_fails_over_when_no_block_can_be_read),
         cmocka_unit_test(test_course_final_error_of_a_peer_costs_no_fence),
         cmocka_unit_test(test_course_without_a_final_answer_it_waits_alone),
