@@ -50,7 +50,7 @@
 /* how often a parked connection is asked NBD_OPT_INFO */
 #define TIMERS_STANDBY_INTERVAL_MS 1000
 #define TIMERS_STANDBY_MOST_MS     30000
-/* When nothing has been wrong for this long, standby peers and, in
+/* When nothing has been wrong for this long, standby peers, iSCSI paths and, in
  * detour-health, processes are asked so many times less often.  A plugin without
  * requests also probes less often (lun/paths/monitor.c). */
 #define TIMERS_CALM_MS     60000

@@ -418,8 +418,9 @@ struct iscsi_lun {
     atomic_bool has_abort;   /* it has accepted a PREEMPT AND ABORT */
     atomic_uint late_resets; /* that timed out in a row, on tgt */
     pthread_t keeper;
-    atomic_int save_error; /* of the last try to save keys; 0: none */
-    atomic_uint losses;    /* writes that were acknowledged and lost */
+    atomic_int save_error;    /* of the last try to save keys; 0: none */
+    atomic_uint losses;       /* writes that were acknowledged and lost */
+    _Atomic uint64_t calm_ms; /* from then on, pings are rare: iscsi_watch.c */
 
     pthread_mutex_t lock;
     pthread_cond_t changed; /* anything below */
@@ -684,6 +685,8 @@ bool iscsi_task_function_done(int status, const void *data);
 /* iscsi_watch_completed - the target has carried out t, or failed it for good.
  */
 void iscsi_watch_completed(struct iscsi_path *p, const struct iscsi_task *t);
+/* iscsi_watch_alert - all paths ping at the full rate for TIMERS_CALM_MS. */
+void iscsi_watch_alert(struct iscsi_lun *l, uint64_t now_ms);
 /* iscsi_watch_tend - test a quiet path, and fail it in the end. */
 void iscsi_watch_tend(struct iscsi_path *p, uint64_t now_ms);
 /* iscsi_watch_compare_locked - update p->stalled_ms; true: it has just stalled,

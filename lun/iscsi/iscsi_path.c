@@ -29,6 +29,7 @@
 
 #include "common/log.h"
 #include "common/thread.h"
+#include "common/timers.h"
 #include "lun/disk/kept.h"
 #include "lun/disk/quirk.h"
 #include "lun/flushes.h"
@@ -175,6 +176,16 @@ is_silent(const struct iscsi_path *p, uint64_t now_ms)
     return w.silent_ms >= nop_timeout_ms(p);
 }
 
+static uint64_t
+nop_due_ms(const struct iscsi_path *p)
+{
+    uint64_t rest_ms = p->lun->opt->probe_interval_ms;
+
+    if (p->next_nop_ms < p->lun->calm_ms)
+        return p->next_nop_ms;
+    return p->next_nop_ms + (TIMERS_CALM_FACTOR - 1) * rest_ms;
+}
+
 /* Sends the next NOP-Out, and sees to it that a silent path fails. */
 static void
 probe(struct iscsi_path *p, uint64_t now_ms)
@@ -186,7 +197,7 @@ probe(struct iscsi_path *p, uint64_t now_ms)
                            (unsigned long long)(now_ms - p->heard_ms));
         return;
     }
-    if (p->nop_sent_ms || now_ms < p->next_nop_ms)
+    if (p->nop_sent_ms || now_ms < nop_due_ms(p))
         return;
     if (iscsi_nop_out_async(p->ctx, nop_answered, NULL, 0, p) != 0) {
         iscsi_path_trouble(p, "cannot probe: %s", iscsi_get_error(p->ctx));
@@ -400,7 +411,7 @@ next_ms(struct iscsi_path *p)
 {
     const struct lun_options *opt = p->lun->opt;
     uint64_t now_ms = clock_ms();
-    uint64_t at_ms = p->next_nop_ms;
+    uint64_t at_ms = nop_due_ms(p);
     uint64_t control_ms = iscsi_control_next_ms(p);
 
     if (p->nop_sent_ms) {
@@ -561,6 +572,7 @@ begin_session(struct iscsi_path *p)
     p->abort = (struct iscsi_aborting){0};
     p->watch = (struct iscsi_watch){0};
     p->attempt_ms = p->heard_ms = p->next_nop_ms = clock_ms();
+    iscsi_watch_alert(p->lun, p->attempt_ms);
     TAILQ_INIT(&p->finished);
     TAILQ_INIT(&p->tasks);
     STAILQ_INIT(&p->issued);

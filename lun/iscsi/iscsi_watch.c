@@ -5,6 +5,8 @@
  * A path is quiet while it has work and completes nothing.  With the default
  * timers, from the start of the quiet:
  *
+ *    62 ms   All paths ping at the full rate again.  They ping less often after
+ *            a minute without such a delay and without a login.
  *   250 ms   It sends a TEST UNIT READY, and more at growing intervals.  That
  *            command depends on no block.  It also collects the unit attention
  *            of a reset that has dropped the other commands (TAS = 0).
@@ -19,6 +21,7 @@
 #include <sys/param.h>
 
 #include "common/log.h"
+#include "common/timers.h"
 #include "lun/iscsi/iscsi_impl.h"
 
 /* A path that was stalled is avoided for this many times as long. */
@@ -36,6 +39,17 @@ iscsi_watch_completed(struct iscsi_path *p, const struct iscsi_task *t)
 }
 
 /* ---- testing ------------------------------------------------------------ */
+
+void
+iscsi_watch_alert(struct iscsi_lun *l, uint64_t now_ms)
+{
+    if (atomic_exchange(&l->calm_ms, now_ms + TIMERS_CALM_MS) > now_ms)
+        return;
+    SCOPED_LOCK(&l->lock);
+    for (size_t i = 0; i < l->npaths; i++)
+        if (l->paths[i].nexus)
+            iscsi_path_wake(&l->paths[i]);
+}
 
 static void
 challenge_others(const struct iscsi_path *p)
@@ -85,6 +99,8 @@ iscsi_watch_tend(struct iscsi_path *p, uint64_t now_ms)
         w->quiet_ms = w->first_test_ms = w->overtaken_ms = 0;
     else if (w->quiet_ms == 0)
         w->quiet_ms = now_ms;
+    if (work && now_ms - w->quiet_ms >= p->lun->opt->probe_interval_ms / 4)
+        iscsi_watch_alert(p->lun, now_ms);
     if (work && now_ms - w->quiet_ms >= ISCSI_COMMAND_MS) {
         iscsi_path_trouble(p, "answers pings, but completed no command in %u s",
                            ISCSI_COMMAND_MS / 1000);

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The iscsi backend on an array that is slow, loses commands or fails some:
  * recovery costs no more than it must, and leaves no stale write. */
+#include <iscsi/iscsi.h>
+
+#include "common/timers.h"
 #include "tests/unit/lun/iscsi/array_san.h"
 #include "tests/unit/moved_clock.h"
 
@@ -25,6 +28,21 @@ __wrap_iscsi_set_isid_random(struct iscsi_context *ctx, uint32_t prefix,
     prefixes[i] = prefix & 0xFFFFFF;
     qualifiers[i] = qualifier & 0xFFFF;
     return __real_iscsi_set_isid_random(ctx, prefix, qualifier);
+}
+
+int __real_iscsi_nop_out_async(struct iscsi_context *ctx, iscsi_command_cb done,
+                               unsigned char *data, int size, void *opaque);
+int __wrap_iscsi_nop_out_async(struct iscsi_context *ctx, iscsi_command_cb done,
+                               unsigned char *data, int size, void *opaque);
+
+static atomic_uint pings;
+
+int
+__wrap_iscsi_nop_out_async(struct iscsi_context *ctx, iscsi_command_cb done,
+                           unsigned char *data, int size, void *opaque)
+{
+    pings++;
+    return __real_iscsi_nop_out_async(ctx, done, data, size, opaque);
 }
 
 /* ---- helpers ------------------------------------------------------------ */
@@ -447,6 +465,37 @@ test_array_with_slow_pings_keeps_its_session(void **state)
     host_down(&h);
 }
 
+/* Returns how long the next 10 pings take. */
+static uint64_t
+ten_pings_ms(void)
+{
+    uint64_t began_ms = clock_ms();
+
+    for (unsigned until = pings + 10; pings < until; time_passes(10))
+        assert_true(clock_ms() < began_ms + PATIENT_MS);
+    return clock_ms() - began_ms;
+}
+
+static void
+test_calm_paths_ping_rarely_until_a_request_hangs(void **state)
+{
+    const unsigned rare_ms = 3 * TIMERS_CALM_FACTOR * INTERVAL_MS;
+    struct host h;
+
+    (void)state;
+    up(&h, 1, TWO_PATHS);
+    /* A command that is in flight during the jump looks slow. */
+    for (int tries = 0; ten_pings_ms() < rare_ms; moved_ms += TIMERS_CALM_MS)
+        assert_true(tries++ < 5);
+    array_do("rule name=h op=read hold=before");
+    lun_submit(h.q, make_io(&h, LUN_READ, 0, BLOCK));
+    assert_in_range(ten_pings_ms(), 0, rare_ms);
+    array_do("forget h");
+    array_do("release h");
+    assert_int_equal(result_within(&h, PROMPT_MS), 0);
+    host_down(&h);
+}
+
 /* ---- errors of a request, and of a port --------------------------------- */
 
 static void
@@ -612,6 +661,7 @@ main(int argc, char **argv)
         array_test(test_abandoned_write_costs_no_session),
         array_test(test_slow_array_is_logged_in_to_and_registered_with),
         array_test(test_array_with_slow_pings_keeps_its_session),
+        array_test(test_calm_paths_ping_rarely_until_a_request_hangs),
         array_test(test_block_that_always_fails_costs_only_its_request),
         array_test(test_errors_of_one_port_fail_no_request),
         array_test(test_writes_that_wait_for_space_hold_up_nothing),
