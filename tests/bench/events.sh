@@ -166,13 +166,6 @@ pss_kib() {
     awk '/^Pss:/ { print $2 }' "/proc/$1/smaps_rollup"
 }
 
-# process_ns PID... - CPU time of these processes, to the nanosecond: the clock
-# that clock_getcpuclockid(3) would give.
-process_ns() {
-    python3 -c 'import sys, time
-print(sum(time.clock_gettime_ns((~int(p)) << 3 | 2) for p in sys.argv[1:]))' "$@"
-}
-
 measure_cost() {
     memory_when_busy
     idle_with "${BENCH_IDLE_LUNS:-40}"
@@ -205,14 +198,6 @@ memory_when_busy() {
     servers_down
 }
 
-# wakeups PID... - how often their threads have gone to sleep.
-wakeups() {
-    local pid
-    for pid; do
-        cat "/proc/$pid"/task/*/status
-    done 2>/dev/null | awk '/^voluntary_ctxt/ { n += $2 } END { print n }'
-}
-
 plugin_is_calm() { # HOST CLIENT
     [[ $(field "plugin-$1-$2" '.route.phase == "local" and
         .lun_status.reservation.state == "reserved" and
@@ -222,7 +207,7 @@ plugin_is_calm() { # HOST CLIENT
 # idle_with N - one host of three.  Each runs a proxy, detour-health, and a plugin
 # for each of N LUNs, with two iSCSI paths and fence = pr.
 idle_with() {
-    local n=$1 i h pids=() ns woken ms one=$LAB_LUN
+    local n=$1 i h pids=() one=$LAB_LUN
     LAB_MODE=namespaces
     LAB_DEVICE=()
     LAB_LUN_CONFIG=
@@ -255,14 +240,7 @@ idle_with() {
     done
     LAB_LUN=$one
     nap 75000 # more than TIMERS_CALM_MS
-    ms=$(now_ms) ns=$(process_ns "${pids[@]}") woken=$(wakeups "${pids[@]}")
-    nap $((IDLE_S * 1000))
-    ms=$(($(now_ms) - ms))
-    ns=$(($(process_ns "${pids[@]}") - ns)) woken=$(($(wakeups "${pids[@]}") - woken))
-    note cost "$(jq -n --argjson luns "$n" \
-        --argjson threads "$(ps -o nlwp= -p "${pids[*]}" | jq -s add)" \
-        "{what: \"idle\", \$luns, \$threads, wakeups_per_s: ($woken * 1000 / $ms),
-          percent_each: ($ns / 1e4 / $ms / \$luns)}")"
+    note cost "$("$LAB_TOP/tests/bench/idle.py" "$n" "$IDLE_S" "${pids[@]}")"
     servers_down
     rm -rf "$LAB_DIR/pki"
 }

@@ -118,6 +118,8 @@ as_fio() {
 # cell BENCH JOB SPEC SERVER ROUND - run it and write what came of it.
 cell() {
     local before after pids=${PIDS[$4]-}
+    # A proxy writes with FUA, and would wait for what others left in the cache.
+    [[ $4 != *-peer || $2 == *-read-* ]] || sync "$DEVICE"
     before=$(cpu_ms $pids)
     "${CLIENT-run_fio}" "$4" "$3" || lab_failed "the client fails: $2 at $4"
     after=$(cpu_ms $pids)

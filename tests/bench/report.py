@@ -186,6 +186,22 @@ def driver_goals(goals: Goals, bench: Bench) -> None:
                   note=f"from {min(ratios):.2f} to {max(ratios):.2f}")
 
 
+def multipath_goals(goals: Goals, bench: Bench) -> None:
+    for what, job, ours, other, limit in (
+            ("the nbd driver at depth 32: the plugin's socket, of nbdkit's",
+             "4k-read-qd32", "socket", "detour", 1.0),
+            ("ublk, 4 KiB at depth 32: of the device",
+             "4k-read-qd32", "ublk", "device", 0.65),
+            ("ublk, 128 KiB at depth 8: of the device",
+             "128k-read-qd8", "ublk", "device", 0.7),
+            ("ublk redirected, 4 KiB at depth 32: of the last release",
+             "4k-read-qd32", "ublk-peer", "release-peer", 1.3)):
+        if (job, other) in bench.cells:
+            ratios = bench.ratios(job, ours, other, "iops")
+            goals.add(f"dm-multipath in a guest, {what}", median(ratios), limit,
+                      True, note=f"from {min(ratios):.2f} to {max(ratios):.2f}")
+
+
 def tls_goals(goals, rows):
     bench = Bench(rows, "tls")
     alone = {job: [r for r in rows if r["bench"] == "tls" and
@@ -286,8 +302,9 @@ def guest_text(name: str, bench: Bench) -> list[str]:
              "|---" * (len(bench.servers) + 1) + "|"]
     for job in bench.jobs:
         lines.append(f"| {job} | " + " | ".join(
-            f"{bench.median(job, s, 'iops') / 1000:.1f} k, "
+            f"{bench.median(job, s, 'iops') / 1000:.2f} k, "
             f"{bench.median(job, s, 'cpu_us_op'):.0f}"
+            if (job, s) in bench.cells else "-"
             for s in bench.servers) + " |")
     return lines
 
@@ -351,6 +368,9 @@ def page_text(result, benches, tables, goals, switches):
                              f"{r['percent_each']:.3f} % |")
                 lines.append(f"| wake-ups idle, {r['luns']} LUNs | "
                              f"{r['wakeups_per_s']:.0f}/s |")
+                lines += [f"| {t['threads']} threads {t['name']} | "
+                          f"{t['percent']:.2f} %, {t['wakeups_per_s']:.0f}/s |"
+                          for t in r["by_name"]]
     return lines
 
 
@@ -385,9 +405,7 @@ def judge(rows):
     if drivers := Bench(rows, "drivers"):
         driver_goals(goals, drivers)
     if guest := Bench(rows, "multipath"):
-        goals.add("dm-multipath in a guest, 4 KiB reads at depth 16: the "
-                  "plugin's socket, of nbdkit's", median(guest.ratios(
-                      "4k-read-qd16", "socket", "detour", "iops")), 1.0, True)
+        multipath_goals(goals, guest)
     if "redirected" in tables:
         speed_goals(goals, "redirected", tables["redirected"], 1.5)
     tls_goals(goals, rows)

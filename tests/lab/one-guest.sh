@@ -114,6 +114,7 @@ run_scenario() {
         "GHOST_ROUNDS=${GHOST_ROUNDS:-2} LAB_DRIVER=${LAB_DRIVER-} \
             LAB_SOCKET=${LAB_SOCKET:-both} \
             LAB_KILLS=${LAB_KILLS-} LAB_UPGRADES=${LAB_UPGRADES-} \
+            BENCH_ROUNDS=${BENCH_ROUNDS:-5} \
             sh /lab/tests/lab/inside/run.sh $1 $limit"
     rc=$?
     if ((rc == 255)); then

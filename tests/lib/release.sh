@@ -4,6 +4,7 @@
 #
 #   RELEASE=COMMIT     another one than the last
 #   RELEASE_TREE=DIR   where it is built, or already was
+#   RELEASE_CFLAGS=    optimized as users build it
 
 RELEASE=${RELEASE:-895c6a8}
 export RELEASE_TREE=${RELEASE_TREE:-$LAB_TOP/build/release-$RELEASE}
@@ -17,7 +18,7 @@ release_needed() {
     (
         flock 9 && git -C "$LAB_TOP" archive "$RELEASE" | tar -x -C "$RELEASE_TREE" &&
             env -u BUILD -u MAKEFLAGS -u SANITIZE -u WERROR \
-                make -j2 -C "$RELEASE_TREE" CFLAGS=-Og >&2
+                make -j2 -C "$RELEASE_TREE" CFLAGS="${RELEASE_CFLAGS--Og}" >&2
     ) 9>"$RELEASE_TREE/lock" && return
     rm -rf "$RELEASE_TREE"
     echo "Bail out! release $RELEASE does not build"

@@ -62,13 +62,19 @@ mounted() {
     check "mounted" mount -t ext4 "$disk" "$MNT"
 }
 
-# measure_reads BENCH SERVER DISK DEPTH ROUND - a second of reads, for make bench.
+# measure_reads BENCH KIB DEPTH SERVER... - for make bench: half a second of reads
+# from the DISK of each server in turn, BENCH_ROUNDS times.
+# shellcheck disable=SC2153 # the scenario sets DISK
 measure_reads() {
-    local result
-    result=$(reads "$3" "$4" 1000) || lab_failed "$2"
-    printf '# measured {"bench": "%s", "job": "4k-read-qd%s", ' "$1" "$4"
-    printf '"server": "%s", "round": %s, "iops": %s, "cpu_us_op": %s}\n' \
-        "$2" "$5" "${result% *}" "${result#* }"
+    local result round server
+    for ((round = 1; round <= BENCH_ROUNDS; round++)); do
+        for server in "${@:4}"; do
+            result=$(reads "${DISK[$server]}" "$2" "$3" 500) || lab_failed "$server"
+            printf '# measured {"bench": "%s", "job": "%sk-read-qd%s", ' "$1" "$2" "$3"
+            printf '"server": "%s", "round": %s, "iops": %s, "cpu_us_op": %s}\n' \
+                "$server" $round "${result% *}" "${result#* }"
+        done
+    done
 }
 
 # ---- writers (tests/tools/guestload.c) ------------------------------------------

@@ -3,7 +3,7 @@
 # The nbd driver runs on the plugin's own socket, and as "nbd" on nbdkit's.
 # shellcheck shell=bash
 #
-# Each in turn, five times; what is measured is a line "# measured JSON".
+# What is measured is a line "# measured JSON".
 
 # shellcheck source=tests/lab/inside/guest.sh
 . "$(dirname "$0")/guest.sh"
@@ -24,10 +24,6 @@ LAB_DRIVER=ublk device_start ublk "$(socket a).nbdkit"
 check "a device by ublk beside it" within 20000 test -b "${DISK[ublk]}"
 
 for depth in 1 16; do
-    for round in 1 2 3 4 5; do
-        for server in ublk socket nbd device; do
-            measure_reads drivers $server "${DISK[$server]}" $depth $round
-        done
-    done
+    measure_reads drivers 4 $depth ublk socket nbd device
 done
 lab_end
