@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "common/scoped.h"
 
 #define RELOAD_S 20
 
@@ -131,7 +132,7 @@ daemon_notify(const char *state)
     const char *path = getenv("NOTIFY_SOCKET");
     struct sockaddr_un to = {.sun_family = AF_UNIX};
     socklen_t len;
-    int fd;
+    SCOPED_FD fd = -1;
 
     if (!path || (path[0] != '/' && path[0] != '@') ||
         strlen(path) >= sizeof to.sun_path)
@@ -144,8 +145,6 @@ daemon_notify(const char *state)
     if (fd < 0 || sendto(fd, state, strlen(state), MSG_NOSIGNAL,
                          (struct sockaddr *)&to, len) < 0)
         log_warning("cannot notify systemd: %s", strerror(errno));
-    if (fd >= 0)
-        close(fd);
 }
 
 void

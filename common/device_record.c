@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/file/draft.h"
+#include "common/scoped.h"
 
 #define RECORD_PATH "%s/device-%s.json"
 #define RECORD_MAX  4096 /* bytes */
@@ -76,7 +77,7 @@ still_exists(const char *sysroot, const struct device_record *r)
 {
     char path[PATH_MAX], line[128] = "";
     const char *slash;
-    FILE *f;
+    SCOPED_FILE *f = NULL;
 
     snprintf(path, sizeof path, "%s/sys/block/%s", sysroot, r->disk);
     if (!r->disk[0] || access(path, F_OK) < 0)
@@ -89,8 +90,6 @@ still_exists(const char *sysroot, const struct device_record *r)
     f = fopen(path, "re");
     if (f && !fgets(line, sizeof line, f))
         line[0] = '\0';
-    if (f)
-        fclose(f);
     line[strcspn(line, "\n")] = '\0';
     slash = strrchr(line, '/');
     return slash && strcmp(slash + 1, r->name) == 0;
@@ -149,15 +148,13 @@ device_record_list(const char *rundir, const char *sysroot)
 
     for (int i = 0; i < n; i++) {
         char path[PATH_MAX];
-        int fd;
+        SCOPED_FD fd = -1;
 
         snprintf(path, sizeof path, "%s/%s", rundir, entries[i]->d_name);
         free(entries[i]);
         fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-        if (fd < 0)
-            continue;
-        json_array_append_new(list, read_record(fd, sysroot)); /* not NULL */
-        close(fd);
+        if (fd >= 0) /* a NULL is not appended */
+            json_array_append_new(list, read_record(fd, sysroot));
     }
     free(entries);
     return list;

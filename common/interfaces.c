@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/scoped.h"
+
 struct address {
     int family; /* AF_UNSPEC: none */
     size_t len;
@@ -98,17 +100,13 @@ static int
 setting(const char *sysroot, const char *interface, const char *name)
 {
     char path[PATH_MAX];
-    FILE *f;
-    int value = -1;
+    SCOPED_FILE *f = NULL;
+    int value;
 
     snprintf(path, sizeof path, "%s/proc/sys/net/ipv4/conf/%s/%s", sysroot,
              interface, name);
     f = fopen(path, "re");
-    if (f && fscanf(f, "%d", &value) != 1)
-        value = -1;
-    if (f)
-        fclose(f);
-    return value;
+    return f && fscanf(f, "%d", &value) == 1 ? value : -1;
 }
 
 static int

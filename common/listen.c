@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "common/scoped.h"
 
 #define BACKLOG 512
 
@@ -37,17 +38,14 @@ listen_is_ours(const char *address)
 {
     struct sockaddr_storage a;
     socklen_t len = listen_address(address, 0, &a);
-    int fd, err = 0;
+    SCOPED_FD fd = -1;
 
     if (len == 0)
         return true;
     fd = socket(a.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return errno != EAFNOSUPPORT;
-    if (bind(fd, (struct sockaddr *)&a, len) < 0)
-        err = errno;
-    close(fd);
-    return err != EADDRNOTAVAIL;
+    return bind(fd, (struct sockaddr *)&a, len) == 0 || errno != EADDRNOTAVAIL;
 }
 
 static int

@@ -4,6 +4,27 @@
 #define DETOUR_COMMON_SCOPED_H
 
 #include <pthread.h>
+#include <stdio.h>
+#include <unistd.h>
+
+static inline void
+scoped_fd_end(const int *fd)
+{
+    if (*fd >= 0)
+        close(*fd);
+}
+
+static inline void
+scoped_file_end(FILE *const *f)
+{
+    if (*f)
+        fclose(*f);
+}
+
+/* SCOPED_FD, SCOPED_FILE - declare a descriptor or stream that is closed at the
+ * end of its block, if it is open. */
+#define SCOPED_FD   __attribute__((cleanup(scoped_fd_end))) int
+#define SCOPED_FILE __attribute__((cleanup(scoped_file_end))) FILE
 
 static inline pthread_mutex_t *
 scoped_lock_begin(pthread_mutex_t *lock)

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/file/draft.h"
+#include "common/scoped.h"
 
 /* Bit by bit: a few hundred bytes, seldom. */
 uint32_t
@@ -29,12 +30,9 @@ slots_sum(const char *text)
 int
 slots_sync_folder(const char *folder)
 {
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int r = fd < 0 || fsync(fd) < 0 ? -errno : 0;
+    SCOPED_FD fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-    if (fd >= 0)
-        close(fd);
-    return r;
+    return fd < 0 || fsync(fd) < 0 ? -errno : 0;
 }
 
 /* Leaves the text alone in the slot. */
@@ -86,13 +84,10 @@ slots_load(int fd, const struct slots_kind *kind, uint64_t *sequence)
 char *
 slots_read(const char *path, const struct slots_kind *kind)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    SCOPED_FD fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     uint64_t sequence = 0;
-    char *text = fd < 0 ? NULL : slots_load(fd, kind, &sequence);
 
-    if (fd >= 0)
-        close(fd);
-    return text;
+    return fd < 0 ? NULL : slots_load(fd, kind, &sequence);
 }
 
 int

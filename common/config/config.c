@@ -9,12 +9,14 @@
 #include "common/config/config_parts.h"
 #include "common/config/config_show.h"
 #include "common/config/config_text.h"
+#include "common/scoped.h"
 
-/* From an open file to a configuration; -errno, -EINVAL for mistakes. */
+/* From a file to a configuration; -errno, -EINVAL for mistakes. */
 static int
-load(struct config_draft *d, FILE *stream)
+load(struct config_draft *d)
 {
-    int r = config_file_read(d->f, stream);
+    SCOPED_FILE *stream = fopen(d->f->path, "re");
+    int r = stream ? config_file_read(d->f, stream) : -errno;
 
     if (r < 0)
         return r;
@@ -39,22 +41,14 @@ load_file(const char *file, FILE *errors, struct how how)
     struct config *c = calloc(1, sizeof(*c));
     struct config_draft d = {
         .c = c, .f = &text, .files = how.files, .lun = how.lun};
-    FILE *stream = NULL;
-    int r = -ENOMEM;
+    int r = c && (c->file = strdup(file)) ? load(&d) : -ENOMEM;
 
-    if (!c || !(c->file = strdup(file)))
-        goto out;
-    stream = fopen(file, "re");
-    r = stream ? load(&d, stream) : -errno;
     if (r == 0 && how.shown)
         config_show(c, &text, how.shown);
     if (how.faulty && text.mistakes && !text.error) {
         *how.faulty = true;
         r = 0;
     }
-out:
-    if (stream)
-        fclose(stream);
     config_file_fini(&text);
     if (r == 0)
         return c;

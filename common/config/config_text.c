@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/scoped.h"
+
 /* Two bytes of UTF-16 are at most three of UTF-8. */
 #define GROWTH(len) ((len) / 2 * 3)
 
@@ -146,15 +148,12 @@ config_text_read(FILE *stream, char **text, size_t *len)
 int
 config_text_load(const char *path, char **text, size_t *len)
 {
-    FILE *stream = fopen(path, "re");
-    int r;
+    SCOPED_FILE *stream = fopen(path, "re");
 
     *text = NULL;
     if (!stream)
         return errno ? -errno : -EIO;
-    r = config_text_read(stream, text, len);
-    fclose(stream);
-    return r;
+    return config_text_read(stream, text, len);
 }
 
 size_t

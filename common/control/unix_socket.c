@@ -12,6 +12,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/scoped.h"
+
 #define BACKLOG   128
 #define STREAM    (SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC)
 #define LOCK_NAME ".control.lock"
@@ -24,15 +26,13 @@ struct place {
 };
 
 static int
-open_folder(const char *path, struct place *p)
+open_folder(const char *path)
 {
-    const char *slash = strrchr(path, '/');
+    const char *name = basename(path);
     char folder[PATH_MAX];
 
-    p->name = slash ? slash + 1 : path;
-    snprintf(folder, sizeof folder, "%.*s", (int)(p->name - path), path);
-    p->folder = open(slash ? folder : ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    return p->folder < 0 ? -errno : 0;
+    snprintf(folder, sizeof folder, "%.*s", (int)(name - path), path);
+    return open(*folder ? folder : ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
 }
 
 /* Between finding a file stale and making the new one, nobody else may do the
@@ -59,20 +59,17 @@ static int
 try_connect(const struct place *p)
 {
     struct sockaddr_un addr = {.sun_family = AF_UNIX};
-    int file = openat(p->folder, p->name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    int fd, err = 0;
+    SCOPED_FD file =
+        openat(p->folder, p->name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    SCOPED_FD fd = file < 0 ? -1 : socket(AF_UNIX, STREAM, 0);
 
-    if (file < 0)
+    if (fd < 0)
         return -errno;
-    fd = socket(AF_UNIX, STREAM, 0);
     snprintf(addr.sun_path, sizeof addr.sun_path, "/proc/self/fd/%d", file);
-    if (fd < 0 || (connect(fd, (struct sockaddr *)&addr, sizeof addr) < 0 &&
-                   errno != EAGAIN))
-        err = -errno;
-    if (fd >= 0)
-        close(fd);
-    close(file);
-    return err;
+    if (connect(fd, (struct sockaddr *)&addr, sizeof addr) < 0 &&
+        errno != EAGAIN)
+        return -errno;
+    return 0;
 }
 
 /* Only a refused connection proves that nobody listens. */
@@ -134,24 +131,22 @@ bind_and_listen(struct unix_socket *u, const struct place *p)
 int
 unix_socket_listen(struct unix_socket *u, const char *path)
 {
+    SCOPED_FD folder = -1;
+    SCOPED_FD lock = -1;
     struct place p;
-    int lock, fd;
+    int err;
 
     memset(u, 0, sizeof *u);
     if (strlen(path) >= sizeof u->path)
         return -ENAMETOOLONG;
     strcpy(u->path, path);
-    fd = open_folder(path, &p);
-    if (fd < 0)
-        return fd;
+    folder = open_folder(path);
+    if (folder < 0)
+        return -errno;
+    p = (struct place){folder, basename(path)};
     lock = lock_folder(&p);
-    fd = lock < 0 ? lock : remove_if_stale(&p);
-    if (fd == 0)
-        fd = bind_and_listen(u, &p);
-    if (lock >= 0)
-        close(lock);
-    close(p.folder);
-    return fd;
+    err = lock < 0 ? lock : remove_if_stale(&p);
+    return err ? err : bind_and_listen(u, &p);
 }
 
 bool
@@ -165,19 +160,14 @@ unix_socket_is_lost(const struct unix_socket *u)
 void
 unix_socket_remove(const struct unix_socket *u)
 {
-    struct place p;
+    SCOPED_FD folder = open_folder(u->path);
+    const struct place p = {folder, basename(u->path)};
+    SCOPED_FD lock __attribute__((unused)) = lock_folder(&p);
     struct stat st;
-    int lock;
 
-    if (open_folder(u->path, &p) < 0)
-        return;
-    lock = lock_folder(&p);
     if (fstatat(p.folder, p.name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
         st.st_dev == u->dev && st.st_ino == u->ino)
         unlinkat(p.folder, p.name, 0);
-    if (lock >= 0)
-        close(lock);
-    close(p.folder);
 }
 
 const char *

@@ -6,7 +6,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/scoped.h"
 #include "ctl/check/check.h"
+#include "ctl/system/text.h"
 
 /* As the packaged unit has them. */
 #define READER       "detour-health"
@@ -21,28 +23,22 @@ struct reader {
 static bool
 find_reader(const char *sysroot, struct reader *r)
 {
-    char path[4096];
+    TEXT *users_path = text_format("%s/etc/passwd", sysroot);
+    TEXT *groups_path = text_format("%s/etc/group", sysroot);
+    SCOPED_FILE *users = fopen(users_path, "re");
+    SCOPED_FILE *groups = fopen(groups_path, "re");
     const struct passwd *user = NULL;
     const struct group *group = NULL;
-    FILE *f;
 
-    snprintf(path, sizeof path, "%s/etc/passwd", sysroot);
-    f = fopen(path, "re");
-    while (f && (user = fgetpwent(f)) && strcmp(user->pw_name, READER) != 0)
+    while (users && (user = fgetpwent(users)) &&
+           strcmp(user->pw_name, READER) != 0)
         ;
-    if (user)
-        *r = (struct reader){user->pw_uid, user->pw_gid, user->pw_gid};
-    if (f)
-        fclose(f);
-    snprintf(path, sizeof path, "%s/etc/group", sysroot);
-    f = fopen(path, "re");
-    while (f && (group = fgetgrent(f)) &&
+    while (groups && (group = fgetgrent(groups)) &&
            strcmp(group->gr_name, READER_GROUP) != 0)
         ;
-    if (group)
-        r->group = group->gr_gid;
-    if (f)
-        fclose(f);
+    if (user)
+        *r = (struct reader){user->pw_uid, user->pw_gid,
+                             group ? group->gr_gid : user->pw_gid};
     return user != NULL;
 }
 

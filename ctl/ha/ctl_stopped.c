@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/scoped.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "lun/paths/report.h"
@@ -84,7 +85,7 @@ describe(const struct state *state, bool this_boot, char *why)
 static void
 examine(const char *path, time_t booted, char *why)
 {
-    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    SCOPED_FD fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     struct stat st;
 
     if (fd < 0 || fstat(fd, &st) < 0) {
@@ -102,8 +103,6 @@ examine(const char *path, time_t booted, char *why)
                         "the plugin is not running, and its state file is "
                         "damaged, so its writes are unknown");
     }
-    if (fd >= 0)
-        close(fd);
 }
 
 static void

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "common/listen.h"
+#include "common/scoped.h"
 #include "ctl/init/init.h"
 
 /* Loopback and link-local addresses mean something else on every host. */
@@ -30,14 +31,11 @@ add_source(json_t *list, const char *destination)
 {
     struct sockaddr_storage to, from;
     socklen_t len = listen_address(destination, CONFIG_DEFAULT_PORT, &to);
-    int fd = socket(to.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    SCOPED_FD fd = socket(to.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
-    if (fd < 0)
-        return;
-    if (connect(fd, (struct sockaddr *)&to, len) == 0 &&
+    if (fd >= 0 && connect(fd, (struct sockaddr *)&to, len) == 0 &&
         getsockname(fd, (struct sockaddr *)&from, &len) == 0)
         add_address(list, (struct sockaddr *)&from, len);
-    close(fd);
 }
 
 bool

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/scoped.h"
 #include "ctl/system/tool.h"
 #include "health/judge/fields.h"
 
@@ -86,7 +87,7 @@ static bool
 write_file(struct plan *p, const char *path, const char *text,
            const struct stat *like)
 {
-    FILE *f;
+    SCOPED_FILE *f = NULL;
     bool good;
 
     unlink(path);
@@ -94,11 +95,7 @@ write_file(struct plan *p, const char *path, const char *text,
     good = f && fchmod(fileno(f), like ? like->st_mode & 0777 : 0644) == 0 &&
            (!like || fchown(fileno(f), like->st_uid, like->st_gid) == 0) &&
            fputs(text, f) >= 0 && fflush(f) == 0 && fsync(fileno(f)) == 0;
-    if (!good)
-        plan_fail(p, "cannot write %s: %s", path, strerror(errno));
-    if (f)
-        fclose(f);
-    return good;
+    return good || plan_fail(p, "cannot write %s: %s", path, strerror(errno));
 }
 
 char *

@@ -12,6 +12,7 @@
 
 #include "common/clock.h"
 #include "common/iscsi_url.h"
+#include "common/scoped.h"
 #include "ctl/system/text.h"
 #include "lun/disk/kept.h"
 #include "lun/disk/quirk.h"
@@ -535,7 +536,8 @@ prove_run(const struct prove_options *opt, char why[PROVE_TEXT])
     FREED struct trial *t = text_array(0, sizeof *t);
     FREED uint8_t *buf = text_array(SCSI_CHUNKS, TRIAL_CHUNK);
     enum prove_end end = PROVE_REFUSED;
-    int claim, n = nexus_paths(opt->lun.device, t->names, &claim, why);
+    SCOPED_FD claim = -1;
+    int n = nexus_paths(opt->lun.device, t->names, &claim, why);
 
     if (n > 0) {
         t->opt = opt;
@@ -551,7 +553,5 @@ prove_run(const struct prove_options *opt, char why[PROVE_TEXT])
         for (size_t i = 0; i < t->array.paths; i++)
             way_close(&t->paths[i]);
     }
-    if (claim >= 0)
-        close(claim);
     return end;
 }

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/scoped.h"
 #include "ctl/system/text.h"
 
 /* As in a shell. */
@@ -89,8 +90,8 @@ explain(const struct tool *t, int status, int err)
 int
 tool_run(const struct tool *t, char **text)
 {
-    int out = memfd_create("out", MFD_CLOEXEC);
-    int err = memfd_create("err", MFD_CLOEXEC);
+    SCOPED_FD out = memfd_create("out", MFD_CLOEXEC);
+    SCOPED_FD err = memfd_create("err", MFD_CLOEXEC);
     pid_t pid = out < 0 || err < 0 ? -1 : fork();
     int status = 0, result = -EIO;
 
@@ -107,9 +108,5 @@ tool_run(const struct tool *t, char **text)
     } else {
         *text = text_format("cannot run %s: %s", t->argv[0], strerror(errno));
     }
-    if (out >= 0)
-        close(out);
-    if (err >= 0)
-        close(err);
     return result;
 }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/iscsi_url.h"
+#include "common/scoped.h"
 #include "ctl/system/disk.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
@@ -26,14 +27,12 @@ users_command_line(const char *root, const char *pid)
 {
     TEXT *path = text_format("%s/proc/%s/cmdline", root, pid);
     json_t *words = json_array();
-    FILE *f = fopen(path, "re");
+    SCOPED_FILE *f = fopen(path, "re");
     TEXT *word = NULL;
     size_t room = 0;
 
     while (f && getdelim(&word, &room, '\0', f) > 0)
         json_array_append_new(words, json_string_nocheck(word));
-    if (f)
-        fclose(f);
     return words;
 }
 

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/digits.h"
+#include "common/scoped.h"
 
 #define CONTROL "/dev/mapper/control"
 #define ROOM    16384 /* a path takes some 40 bytes of it */
@@ -152,7 +153,7 @@ union message {
 static int
 talk(union message *u, dev_t dev, unsigned long request, unsigned flags)
 {
-    int fd = open(CONTROL, O_RDWR | O_CLOEXEC), err;
+    SCOPED_FD fd = open(CONTROL, O_RDWR | O_CLOEXEC);
 
     if (fd < 0)
         return -errno;
@@ -161,11 +162,9 @@ talk(union message *u, dev_t dev, unsigned long request, unsigned flags)
     u->io.data_start = sizeof u->io;
     u->io.flags = flags;
     u->io.dev = dev; /* glibc's numbers are the kernel's "huge" ones */
-    err = ioctl(fd, request, u) < 0 ? -errno : 0;
-    close(fd);
-    if (!err && (u->io.flags & DM_BUFFER_FULL_FLAG))
-        err = -EMSGSIZE;
-    return err;
+    if (ioctl(fd, request, u) < 0)
+        return -errno;
+    return u->io.flags & DM_BUFFER_FULL_FLAG ? -EMSGSIZE : 0;
 }
 
 /* The line of the map's one target, if it is of this type. */

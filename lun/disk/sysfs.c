@@ -12,6 +12,8 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "common/scoped.h"
+
 const char *sysfs_root = "/sys";
 
 int
@@ -37,18 +39,13 @@ sysfs_read_bytes(const char *name, const char *attribute, void *buf, size_t len)
 {
     char path[512];
     ssize_t n;
-    int fd;
+    SCOPED_FD fd = -1;
 
     snprintf(path, sizeof path, "%s/class/block/%s/%s", sysfs_root, name,
              attribute);
     fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    n = read(fd, buf, len);
-    if (n < 0)
-        n = -errno;
-    close(fd);
-    return (int)n;
+    n = fd < 0 ? -1 : read(fd, buf, len);
+    return n < 0 ? -errno : (int)n;
 }
 
 int
