@@ -46,44 +46,29 @@ is_connected(int fd)
     return getsockopt(fd, SOL_SOCKET, SO_ERROR, &err, &len) == 0 && err == 0;
 }
 
-/* Looks at those that are ready and closes them; counts the others. */
-static size_t
-look_at(struct pollfd *fds, size_t n, bool *connected)
-{
-    size_t left = 0;
-
-    for (size_t i = 0; i < n; i++) {
-        if (fds[i].fd < 0)
-            continue;
-        if (!fds[i].revents) {
-            left++;
-            continue;
-        }
-        *connected |= is_connected(fds[i].fd);
-        close(fds[i].fd);
-        fds[i].fd = -1;
-    }
-    return left;
-}
-
 bool
 ctl_off_listens(const struct config_host *h)
 {
     struct pollfd fds[CONFIG_ADDRESSES_MAX];
-    uint64_t end_ms = clock_ms() + CONNECT_MS, now_ms;
+    uint64_t end_ms = clock_ms() + CONNECT_MS;
     bool listens = false;
+    size_t n = 0;
 
-    for (size_t i = 0; i < h->naddresses; i++)
-        fds[i] = (struct pollfd){
-            .fd = begin_connect(h->addresses[i], h->port),
-            .events = POLLOUT,
-        };
-    while (look_at(fds, h->naddresses, &listens) > 0 && !listens &&
-           (now_ms = clock_ms()) < end_ms)
-        poll(fds, h->naddresses, (int)(end_ms - now_ms));
-    for (size_t i = 0; i < h->naddresses; i++)
-        if (fds[i].fd >= 0)
-            close(fds[i].fd);
+    for (size_t i = 0; i < h->naddresses; i++) {
+        fds[n] = (struct pollfd){begin_connect(h->addresses[i], h->port),
+                                 POLLOUT, 0};
+        n += fds[n].fd >= 0;
+    }
+    while (n > 0 && !listens &&
+           poll(fds, n, clock_left_ms(end_ms, clock_ms())) > 0)
+        for (size_t i = n; i-- > 0;)
+            if (fds[i].revents) {
+                listens |= is_connected(fds[i].fd);
+                close(fds[i].fd);
+                fds[i] = fds[--n];
+            }
+    while (n > 0)
+        close(fds[--n].fd);
     return listens;
 }
 

@@ -322,9 +322,8 @@ rule_reset_keys(struct trial *t)
 {
     struct keys k;
     unsigned type = 0;
-    int err;
+    int err = lun_reset(t, &t->b);
 
-    err = lun_reset(t, &t->b);
     if (!err)
         err = pr_keys(t, &t->b, &k);
     if (!err)

@@ -16,9 +16,8 @@ void
 rule_reserve(struct trial *t)
 {
     unsigned type = 0;
-    int err;
+    int err = pr_type(t, &t->b, &type);
 
-    err = pr_type(t, &t->b, &type);
     if (err)
         trial_error(t, "READ RESERVATION", err);
     else if (type != PR_TYPE_REGISTRANTS)
@@ -65,9 +64,8 @@ rule_key_each(struct trial *t)
 void
 rule_registered(struct trial *t)
 {
-    int err;
+    int err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
 
-    err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
     if (!err)
         err = scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW);
     if (err) {
@@ -108,9 +106,8 @@ judge_stranger(struct trial *t, const char *who, int written,
 void
 rule_strangers(struct trial *t)
 {
-    int err;
+    int err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
 
-    err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
     if (!err)
         err = pr_out(t, &t->b, PR_REGISTER, t->b.key, 0);
     if (err)
@@ -124,9 +121,8 @@ void
 rule_cut_off(struct trial *t)
 {
     struct keys k;
-    int err;
+    int err = scsi_mark(t, &t->b, TRIAL_MARK_AT, OLD);
 
-    err = scsi_mark(t, &t->b, TRIAL_MARK_AT, OLD);
     if (!err)
         err = pr_out(t, &t->a, PR_PREEMPT, t->a.key, t->b.key);
     if (!err)
@@ -192,9 +188,8 @@ rule_generation(struct trial *t)
     struct keys before;
     struct keys between;
     struct keys after;
-    int err;
+    int err = pr_keys(t, &t->a, &before);
 
-    err = pr_keys(t, &t->a, &before);
     if (!err)
         err = trial_register(t, &t->b);
     if (!err)
@@ -223,10 +218,9 @@ rule_strangers_zero(struct trial *t)
         "effect",
         NULL};
     bool known = quirk_plain_only(t->inquiry, t->inquiry_len);
-    int err;
+    int err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
     int kept;
 
-    err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
     if (!err)
         err = pr_out(t, &t->b, PR_REGISTER, t->b.key, 0);
     if (err) {
@@ -250,9 +244,8 @@ void
 rule_reservation_stays(struct trial *t)
 {
     unsigned type = 0;
-    int err;
+    int err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
 
-    err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
     if (!err)
         err = pr_type(t, &t->b, &type);
     if (err)
@@ -270,9 +263,8 @@ void
 rule_fenced_fences(struct trial *t)
 {
     struct keys k;
-    int err;
+    int err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
 
-    err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
     if (!err) {
         (void)pr_out(t, &t->a, PR_PREEMPT, t->a.key, t->b.key);
         err = pr_keys(t, &t->b, &k);
@@ -290,12 +282,10 @@ rule_fenced_fences(struct trial *t)
 void
 rule_late_preempt(struct trial *t)
 {
-    uint64_t old;
+    uint64_t old = t->b.key;
     struct keys k;
-    int err;
+    int err = trial_register(t, &t->b);
 
-    old = t->b.key;
-    err = trial_register(t, &t->b);
     if (!err) {
         (void)pr_out(t, &t->a, PR_PREEMPT, t->a.key, old);
         err = pr_keys(t, &t->a, &k);
@@ -317,9 +307,8 @@ rule_attention(struct trial *t)
     static const struct advice asks = {"detects the fence by reading the keys "
                                        "every second, or on its next write",
                                        NULL};
-    int err;
+    int err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
 
-    err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
     if (!err)
         err = scsi_data(t, &t->a, 0, TRIAL_MARK_AT, t->block);
     if (err)

@@ -62,7 +62,7 @@ struct endpoint {
     bool client_certificates;
     char *policy;
     const struct credentials *tls;
-    struct http **servers; /* NULL ends them */
+    struct http *servers[CONFIG_ADDRESSES_MAX];
 };
 
 /* ---- bodies ------------------------------------------------------------ */
@@ -348,8 +348,7 @@ start_servers(struct endpoint *e, int *fds, size_t n)
         .opaque = e,
     };
 
-    e->servers = calloc(n + 1, sizeof(struct http *));
-    for (size_t i = 0; e->servers && i < n; i++) {
+    for (size_t i = 0; i < n; i++) {
         int fd = fds[i];
 
         fds[i] = -1;
@@ -360,7 +359,7 @@ start_servers(struct endpoint *e, int *fds, size_t n)
             return false;
         }
     }
-    return e->servers != NULL;
+    return true;
 }
 
 static bool
@@ -408,9 +407,8 @@ endpoint_stop(struct endpoint *e)
 {
     if (!e)
         return;
-    for (size_t i = 0; e->servers && e->servers[i]; i++)
+    for (size_t i = 0; i < CONFIG_ADDRESSES_MAX; i++)
         http_stop(e->servers[i]);
-    free(e->servers);
     for (size_t i = 0; i < PAGES; i++)
         body_put(e->last[i].body);
     free(e->policy);

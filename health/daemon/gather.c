@@ -36,9 +36,12 @@ struct gather {
     /* ask_processes' only */
     struct stamp file; /* the configuration's, when it was last read */
     uint64_t certs_ms; /* when they are read next */
+    char units[UNITS_MAX][UNIT_NAME_MAX];
 
-    /* ask_hosts' only: which of its addresses a host is asked at */
-    size_t address[CONFIG_HOSTS_MAX];
+    /* ask_hosts' only, for each host */
+    size_t address[CONFIG_HOSTS_MAX]; /* the one that it is asked at */
+    struct ctl_call calls[CONFIG_HOSTS_MAX];
+
     pthread_mutex_t lock;
     /* guarded by lock */
     pthread_cond_t stop_cond; /* stop was set */
@@ -110,14 +113,9 @@ tell_blind(struct gather *g, int err)
 static void
 units_round(struct gather *g)
 {
-    char(*names)[UNIT_NAME_MAX] = calloc(UNITS_MAX, sizeof *names);
-    size_t n = names ? units_enabled("", names) : 0;
+    size_t n = units_enabled("", g->units);
 
-    pthread_mutex_lock(&g->lock);
-    if (names)
-        picture_units(&g->picture, names, n, clock_ms());
-    pthread_mutex_unlock(&g->lock);
-    free(names);
+    LOCKED(&g->lock, picture_units(&g->picture, g->units, n, clock_ms()));
 }
 
 static void
@@ -302,18 +300,12 @@ static void *
 ask_hosts(void *arg)
 {
     struct gather *g = arg;
-    size_t n = g->picture.nhosts;
-    struct ctl_call *calls = calloc(n + 1, sizeof *calls);
 
-    if (!calls)
-        log_error("out of memory: other hosts are not polled");
-    else
-        do {
-            hosts_round(g, calls);
-            for (size_t i = 0; i < n; i++)
-                ctl_call_fini(&calls[i]);
-        } while (pause_until(g, clock_ms() + PICTURE_HOST_INTERVAL_MS));
-    free(calls);
+    do {
+        hosts_round(g, g->calls);
+        for (size_t i = 0; i < g->picture.nhosts; i++)
+            ctl_call_fini(&g->calls[i]);
+    } while (pause_until(g, clock_ms() + PICTURE_HOST_INTERVAL_MS));
     return NULL;
 }
 
