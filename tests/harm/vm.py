@@ -150,12 +150,16 @@ class VM:
                       flags: int = 0) -> bytes | None:
         """Returns None if it failed."""
         r = Request(self.name, self.host.name, kind, offset, self.now())
-        if self.disk.writer or self.disk.cookie > BLOCKS + 1:  # else the VM is still starting
+        starting = not self.disk.writer and self.disk.cookie <= BLOCKS + 1  # it may wait
+        if not starting:
             self.record.requests.append(r)
         try:
             r.error, data = await self.disk.request(kind, offset, data, flags)
         finally:
             r.end = self.now()
+        if starting and r.error:
+            r.start = r.end
+            self.record.requests.append(r)
         return None if r.error else data
 
     async def write(self, block: Block, plain: bool = False) -> None:
