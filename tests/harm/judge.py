@@ -30,6 +30,7 @@ class Allowance(Enum):
     CACHE = "The array loses its write cache."
     # Errors
     SHARED_FLUSH = "One failed flush is reported"
+    UNCLEAR_FLUSH = "A flush that gets LOGICAL UNIT COMMUNICATION FAILURE"
     # Waits
     RESTART = "A crash or upgrade of the plugin pauses its VMs"
     PROCESS = "It passes through a user-space process."

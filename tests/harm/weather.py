@@ -102,6 +102,8 @@ async def slow_logins(w: World, dice: Random, seconds: float) -> None:
 async def busy(w: World, dice: Random, seconds: float) -> None:
     answer = dice.choice(["sense=2/04/01", "status=busy", "status=full", "sense=b/44/00",
                           "sense=2/08/00"])
+    if answer == "sense=2/08/00":  # it may end between a flush and its test read
+        w.allow(Allowance.UNCLEAR_FLUSH, w.hosts, flush_errors=2)
     await refuses(w, Refusal(REQUESTS, w.now()), f"{answer} for all I/O", seconds,
                   *(f"op={op} {answer}" for op in DATA))
 
