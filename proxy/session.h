@@ -66,10 +66,10 @@ struct session_client {
     struct session_client *next;
 };
 
-/* The requests of a session at the LUN, from all its connections. */
+/* The requests that all connections of a session took on outside a drain. */
 struct session_load {
-    _Atomic unsigned running;
-    _Atomic uint64_t answered_ms; /* when one last came back */
+    _Atomic unsigned open;
+    _Atomic uint64_t answered_ms; /* when the reply to one last left */
 };
 
 struct session {

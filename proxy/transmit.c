@@ -117,7 +117,7 @@ leave_ms(const struct transmit *t)
 
     if (!t->drain_ms)
         return CLOCK_NEVER;
-    if (load->running > 0)
+    if (load->open > 0)
         return clock_ms() + DRAIN_GRACE_MS;
     return MAX(MIN(grace, most), load->answered_ms + DRAIN_GRACE_MS);
 }
@@ -248,9 +248,9 @@ fini(struct transmit *t)
         if (!t->jobs[i].running)
             lun_io_put(t->jobs[i].io);
         transmit_job_discharge(t, &t->jobs[i]);
+        t->opt->load->open -= t->jobs[i].accepted;
     }
     flushes_leave(lun_flushes(t->opt->lun), t->opt->client);
-    t->opt->load->running -= t->running;
     lun_queue_destroy(t->queue);
     free(t->jobs);
     atomic_store(&t->opt->member->inflight, 0);

@@ -30,6 +30,7 @@ struct job {
     bool reports;         /* flushes_hear is due when its reply has left */
     uint64_t sent_ms;     /* to the LUN; valid while running */
     uint32_t charged;     /* bytes of the host's that are its own */
+    bool accepted;        /* it counts in the session's load */
     bool running;
     TAILQ_ENTRY(job) entry; /* of at_lun */
     struct job *next;       /* of free, or of settling */

@@ -2,6 +2,7 @@
 /* The jobs of one connection: one for each request that it may have open. */
 #include <errno.h>
 
+#include "common/clock.h"
 #include "common/nbd/nbd.h"
 #include "proxy/transmit_impl.h"
 
@@ -18,6 +19,8 @@ transmit_job_take(struct transmit *t, const struct nbd_request *r)
 
     t->free = j->next;
     *j = (struct job){.r = *r, .reply = {.r = &j->r, .opaque = j}};
+    j->accepted = !t->drain_ms;
+    t->opt->load->open += j->accepted;
     t->busy++;
     t->held += transmit_payload(r);
     atomic_store(&t->opt->member->inflight, t->busy);
@@ -46,6 +49,11 @@ transmit_job_gone(struct transmit *t, struct job *j)
         flushes_hear(lun_flushes(t->opt->lun), t->opt->client, j->begun);
     lun_io_put(j->io);
     transmit_job_discharge(t, j);
+    if (j->accepted) {
+        t->opt->load->answered_ms = clock_ms();
+        t->opt->load->open--;
+        j->accepted = false;
+    }
     t->busy--;
     t->held -= transmit_payload(&j->r);
     j->io = NULL;

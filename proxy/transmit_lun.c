@@ -38,7 +38,6 @@ submit(struct transmit *t, struct job *j)
     j->sent_ms = clock_ms();
     TAILQ_INSERT_TAIL(&t->at_lun, j, entry);
     t->running++;
-    t->opt->load->running++;
     tell_oldest(t);
     lun_submit(t->queue, j->io);
     if (c.op == LUN_WRITE)
@@ -190,7 +189,7 @@ transmit_lun_collect(struct transmit *t)
     struct job *j, *next;
 
     if (n > 0)
-        t->opt->member->answered_ms = t->opt->load->answered_ms = clock_ms();
+        atomic_store(&t->opt->member->answered_ms, clock_ms());
     for (size_t i = 0; i < n; i++) {
         j = ios[i]->opaque;
         TAILQ_REMOVE(&t->at_lun, j, entry);
@@ -198,7 +197,6 @@ transmit_lun_collect(struct transmit *t)
         j->running = false;
         tell_oldest(t);
         came_back(t, j);
-        t->opt->load->running--;
     }
     for (j = t->settling, t->settling = NULL; j && !t->ended; j = next) {
         next = j->next;

@@ -96,6 +96,25 @@ test_transmit_drain_refuses_new_and_answers_old(void **state)
 }
 
 static void
+test_transmit_arriving_write_keeps_the_session_in_a_drain(void **state)
+{
+    struct bench *b = *state;
+    char data[512] = {0};
+
+    begin(b);
+    ask(b, NBD_CMD_WRITE, 0, 1, 0, 512);
+    for (unsigned ms = 0; b->load.open == 0 && ms < PATIENCE; ms++)
+        usleep(1000);
+    order(b, SESSION_DRAIN);
+    assert_int_equal(b->load.open, 1);
+    fake.at_once = true;
+    send_all(b, data, 512);
+    expect(b, 1, 0);
+    assert_int_equal(ended(b), TRANSMIT_DRAINED);
+    assert_int_equal(b->load.open, 0);
+}
+
+static void
 test_transmit_drain_taken_back_goes_on(void **state)
 {
     struct bench *b = *state;
@@ -145,6 +164,7 @@ main(void)
         TEST(test_transmit_told_to_abandon_does_not_wait),
         TEST(test_transmit_abandon_ends_a_hung_finish),
         TEST(test_transmit_drain_refuses_new_and_answers_old),
+        TEST(test_transmit_arriving_write_keeps_the_session_in_a_drain),
         TEST(test_transmit_drain_taken_back_goes_on),
         TEST(test_transmit_bad_magic_ends_it),
         TEST(test_transmit_enormous_write_ends_it),
