@@ -458,6 +458,15 @@ test_RESTART_generation_that_comes_round_again_proves_nothing(void **state)
 }
 
 static void
+test_RESTART_lower_generation_ends_the_memory(void **state)
+{
+    (void)state;
+    assert_int_equal(resets_to_fence(H), 0);
+    array.generation = 0;
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+static void
 test_time_without_a_reservation_ends_the_memory(void **state)
 {
     (void)state;
@@ -501,6 +510,7 @@ main(void)
         test(test_FORGET_host_that_had_a_key_since_is_fenced_again),
         test(test_GAP_host_that_may_have_had_a_key_since_is_fenced_again),
         test(test_RESTART_generation_that_comes_round_again_proves_nothing),
+        test(test_RESTART_lower_generation_ends_the_memory),
         test(test_time_without_a_reservation_ends_the_memory),
     };
 
