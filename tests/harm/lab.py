@@ -201,6 +201,9 @@ class Host:
 
     async def power_off(self) -> None:
         self.services.clear()
+        for process in self.processes:  # or they write to the run directory while it goes
+            if not self.has_kernel:
+                process.popen.send_signal(signal.SIGSTOP)
         await shell("power_off", self.name)
         for process in self.processes:
             process.popen.kill()
