@@ -113,6 +113,7 @@ struct link {
      * while a loop leads. */
     int fd;
     enum link_leader leader;
+    bool followed;         /* a second loop relies on the one that leads */
     bool batching, corked; /* polled calls since link_push; TCP_CORK is set */
     char reason[LINK_TEXT_MAX]; /* what libnbd said to a loop that led */
     bool stop, breaking;

@@ -12,6 +12,7 @@
  *   nobody       an event loop polls, something unanswered the loop
  *   a loop       its poll has ended, all are polled        nobody
  *   a loop       its poll has ended, some are not          the thread, woken
+ *   a loop       its poll has ended, another loop sleeps   the thread, woken
  *   a loop       the socket tells of an end, libnbd fails  the thread, woken
  *
  * So there is a leader whenever something is unanswered, or an event loop on
@@ -79,6 +80,7 @@ link_poll_begin(struct link *k, struct pollfd fds[LINK_FDS])
             atomic_load(&k->unanswered) > 0;
     if (leads)
         k->leader = LINK_LED_BY_LOOP;
+    k->followed = !leads && k->leader == LINK_LED_BY_LOOP;
     pthread_mutex_unlock(&k->lock);
     fds[0] = fds[1] = (struct pollfd){.fd = -1};
     if (!leads)
@@ -100,7 +102,8 @@ link_poll_end(struct link *k, const struct pollfd fds[LINK_FDS])
     loop_suffices = act(k, fds);
     SCOPED_LOCK(&k->lock);
     TAILQ_FOREACH(w, &k->waits, entry)
-        loop_suffices &= w->call->polled || atomic_load(&w->ended);
+        loop_suffices &=
+            (w->call->polled && !k->followed) || atomic_load(&w->ended);
     k->leader = loop_suffices ? LINK_LED_BY_NOBODY : LINK_LED_BY_THREAD;
     if (!loop_suffices)
         link_wake(k);

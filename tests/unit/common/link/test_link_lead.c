@@ -57,6 +57,37 @@ test_lead_of_the_thread_lasts_while_something_is_unanswered(void **state)
     assert_int_equal(j[2].result, 0);
 }
 
+static atomic_bool answered;
+
+static void
+note_answer(struct link_call *call, int error, bool sent)
+{
+    (void)call;
+    answered = error == 0 && sent;
+}
+
+/* The loop that leads may never poll again, while the other one sleeps. */
+static void
+test_lead_of_a_loop_is_passed_on_for_a_second_loop(void **state)
+{
+    struct fixture *f = *state;
+    static struct link_call call = {
+        .command.op = LUN_FLUSH, .polled = true, .done = note_answer};
+    struct pollfd first[LINK_FDS] = {0}, second[LINK_FDS] = {0};
+
+    f->peer->on_command = PEER_TICKETS;
+    f->link = live_link(&f->opt);
+    eventually(leader_of(f->link) == LINK_LED_BY_NOBODY);
+    link_start(f->link, &call);
+    link_push(f->link);
+    link_poll_begin(f->link, first);
+    link_poll_begin(f->link, second);
+    assert_int_equal(second[0].fd, -1);
+    link_poll_end(f->link, first);
+    f->peer->tickets = 1;
+    eventually(answered);
+}
+
 static int
 our_socket(struct link *k)
 {
@@ -266,6 +297,7 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         LINK_TEST(test_lead_of_the_thread_lasts_while_something_is_unanswered),
+        LINK_TEST(test_lead_of_a_loop_is_passed_on_for_a_second_loop),
         LINK_TEST(test_lead_sends_the_rest_of_another_command),
         LINK_TEST(test_lead_ends_when_the_link_is_broken),
         LINK_TEST(test_lead_ends_when_the_peer_closes),
