@@ -14,6 +14,7 @@ CONTROL = "plain"
 BLOCK = 4096
 MARGIN_S = 2.0  # over twice the control's wait: noticing a fault, and a failover
 BYSTANDER_S = 1.5  # over the control's wait: what another host's fault may cost
+NOTICE_S = 1.0  # a VM may notice a closed connection after the next plugin was started
 
 Span = tuple[float, float]
 
@@ -151,7 +152,8 @@ def false_errors(record: Record) -> list[str]:
 
     def excused(r: Request) -> bool:
         if r.kind == "disconnect":
-            return any(g.allowance is Allowance.RESTART and g.covers(r) for g in record.graces)
+            return any(g.allowance is Allowance.RESTART and r.host in g.hosts and
+                       g.start <= r.start <= g.end + NOTICE_S for g in record.graces)
         if any(f.real and f.covers(r) for f in record.refusals):
             return True
         for i, g in enumerate(record.graces):
