@@ -48,7 +48,7 @@ is_back() {
 
 # reboot HOST OTHER - its VM runs on OTHER meanwhile.
 reboot() {
-    local vm
+    local vm host
     on "$1" cluster >>"$LAB_DIR/log/cluster" 2>&1
     move "$1" "$2"
     check "$1 is drained" on "$1" drain
@@ -63,7 +63,10 @@ reboot() {
     start_proxy "$1"
     start_plugin "$1"
     start_health "$1"
-    check "$1 is back" within 30000 is_back "$1"
+    for host in a b c; do
+        check "$host has its route and its peers again" within 30000 is_back $host
+    done
+    nap 1000 # drain asks detour-health, which learns of it within 500 ms
     move "$1" "$1"
 }
 
