@@ -52,7 +52,8 @@ router_learn_protection(struct router *r, const struct route_view *view,
     size_t n = peers_count(r->peers);
     uint64_t readonly = 0, writable = 0, lifted;
     bool imposed = r->readonly_at_peers ||
-                   (r->session && peers[r->route.served_by].readonly);
+                   (r->session && r->route.served_by != ROUTE_SELF &&
+                    peers[r->route.served_by].readonly);
 
     for (size_t i = 0; i < n; i++)
         if (peers[i].readonly)
