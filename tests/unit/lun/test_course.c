@@ -396,7 +396,7 @@ static void
 test_course_request_beside_the_culprit_does_not_fail_with_it(void **state)
 {
     (void)state;
-    for (uint64_t offset = 4096; offset <= 100 * 4096; offset += 4096) {
+    for (uint64_t offset = 4096; offset <= 409600; offset += 4096) {
         struct course culprit, other;
 
         course_begin(&culprit, LUN_WRITE, 0, 0, 4096);
