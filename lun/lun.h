@@ -249,7 +249,7 @@ struct lun_io {
     /* set by the library */
     char *data; /* count bytes of LUN_BUFFER_ALIGN-aligned memory */
     int error;  /* valid when it was reaped: 0 or -errno */
-    /* With an error: it is that of a flush; what others have written
+    /* With an error: it is that of a flush, or may be; what others have written
      * may be lost with it (flushes.h).  A LUN_FLUSH, or what LUN_FUA took. */
     bool flush_failed;
     /* With an error: no copy of it can take effect any more.  Otherwise one

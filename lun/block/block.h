@@ -193,15 +193,6 @@ block_request(struct lun_io *io)
     return (struct block_request *)io;
 }
 
-/* block_needs_flush - does LUN_FUA take a flush of its own on d?  RWF_DSYNC
- * would not tell whether the write or that flush has failed. */
-static inline bool
-block_needs_flush(const struct lun_io *io, const struct device *d)
-{
-    return (io->flags & LUN_FUA) && lun_op_writes(io->op) &&
-           (io->op != LUN_WRITE || !d->fua);
-}
-
 static inline void
 block_list_add(struct block_list *l, struct block_request *r)
 {

@@ -270,6 +270,18 @@ conflict_of(const struct block_request *r, int error)
     return error == -EBADE ? r->io.registration_no : 0;
 }
 
+/* RWF_DSYNC does not tell which half has failed, unless there is no room to
+ * write to. */
+static bool
+may_be_flush(const struct block_request *r, int error)
+{
+    const struct device *d = r->q->device;
+
+    return r->where != BLOCK_OWNER && r->io.op == LUN_WRITE &&
+           (r->io.flags & LUN_FUA) && error != 0 && error != -ENOSPC &&
+           error != -EDQUOT && d && !d->fua;
+}
+
 /* A client that reconnects to a proxy has nobody fenced, so the proxy fences
  * its own key: see block_register(). */
 static void
@@ -294,6 +306,7 @@ done_locked(struct block_request *r, int error)
                   (q->b->drains && error == -EIO);
     if (!r->io.ended)
         note_given_up(r, error);
+    r->io.flush_failed |= may_be_flush(r, error);
     r->io.next = NULL;
     r->where = BLOCK_DONE;
     *q->done_end = &r->io;
@@ -531,7 +544,7 @@ start_locked(struct block_queue *q, struct block_request *r)
 
     if (err)
         return err;
-    if (!moves || block_needs_flush(&r->io, d) || q->b->unsure)
+    if (!moves || q->b->unsure)
         return give_locked(r, block_worker_give);
     /* File systems that refuse it (FUSE, tmpfs) complete no I/O in the
      * background: they need a thread for each request. */

@@ -37,7 +37,7 @@ static int
 transfer(struct block_request *r)
 {
     struct lun_io *io = &r->io;
-    int flags = (io->flags & LUN_FUA) && r->device->fua ? RWF_DSYNC : 0;
+    int flags = io->op == LUN_WRITE && (io->flags & LUN_FUA) ? RWF_DSYNC : 0;
 
     while (r->done < io->count && !unwanted(r)) {
         struct iovec v = {io->data + r->done, io->count - r->done};
@@ -164,8 +164,7 @@ carry_out(struct block_request *r)
     switch (r->io.op) {
     case LUN_READ:
     case LUN_WRITE:
-        err = transfer(r);
-        break;
+        return transfer(r);
     case LUN_FLUSH:
         return flush(r);
     case LUN_TRIM:
@@ -175,7 +174,7 @@ carry_out(struct block_request *r)
         err = zero(r);
         break;
     }
-    return !err && block_needs_flush(&r->io, r->device) ? flush(r) : err;
+    return !err && (r->io.flags & LUN_FUA) ? flush(r) : err;
 }
 
 /* ---- the workers ------------------------------------------------- */

@@ -411,41 +411,6 @@ test_error_of_the_device_reaches_the_owner(void **state)
     assert_int_equal(lun_destroy(l, soon()), 0);
 }
 
-static bool
-fails_as_a_flush(struct lun_queue *q, bool bad_block)
-{
-    struct lun_io *io = request(q, LUN_WRITE, 0, 4096, 1);
-    bool flush_failed;
-
-    io->flags = LUN_FUA;
-    tell(bad_block ? "hold\n" : "spoil\n");
-    lun_submit(q, io);
-    if (bad_block) {
-        eventually(lun_reap(q, &io, 1, clock_ms() + 1) == 0 &&
-                   tell("held\n") == 1);
-        tell("fail 61\n");
-    }
-    assert_int_equal(lun_reap(q, &io, 1, soon()), 1);
-    assert_int_not_equal(io->error, 0);
-    flush_failed = io->flush_failed;
-    lun_io_put(io);
-    return flush_failed;
-}
-
-/* A failed flush is reported to every client, a failed write only to its own. */
-static void
-test_write_without_native_fua_tells_which_half_failed(void **state)
-{
-    struct lun *l = fixture_lun_on(device(as_multipath));
-    struct lun_queue *q = lun_queue_create(l);
-
-    (void)state;
-    assert_false(fails_as_a_flush(q, true));
-    assert_true(fails_as_a_flush(q, false));
-    lun_queue_destroy(q);
-    assert_int_equal(lun_destroy(l, soon()), 0);
-}
-
 static void
 test_zeroes_stop_when_abandoned(void **state)
 {
@@ -863,7 +828,6 @@ main(void)
         test(test_thread_can_exit_file),
         test(test_thread_can_exit_loop),
         test(test_unsent_writes_are_never_sent),
-        test(test_write_without_native_fua_tells_which_half_failed),
         test(test_zeroes_stop_when_abandoned),
         test(test_zeroes_are_written_where_fallocate_is_refused),
         test(test_extents_are_all_data_where_nobody_knows),
@@ -879,7 +843,6 @@ main(void)
         test(test_successor_waits_for_its_predecessor_loop),
         multipath(test_many_reads_take_no_thread_each),
         multipath(test_writes_over_the_cap_are_never_sent),
-        multipath(test_write_without_native_fua_tells_which_half_failed),
         multipath(test_error_of_the_device_reaches_the_owner),
         multipath(test_abandoned_write_keeps_its_data_loop),
         multipath(test_orphan_ends_while_its_owner_sleeps_loop),
