@@ -22,9 +22,8 @@ go() {
 # its connection, it repeats the flush on a new one.
 during_flush() {
     local pid
-    array rule name=slow op=flush count=1 sense=3/0c/00 hold=before for=3000 \
-        >/dev/null
     vm "signal.alarm(60)
+array('rule name=slow op=flush count=1 sense=3/0c/00 hold=before for=3000')
 import time
 while True:
     try:
@@ -34,7 +33,7 @@ while True:
         if e.errnum == errno.EIO: raise
         time.sleep(0.05)" >"$LAB_DIR/said" &
     pid=$!
-    within 15000 array_holds slow 1
+    within 60000 array_holds slow 1 || fail "the flush for $1 reaches the array"
     "${@:2}" >/dev/null 2>&1
     wait "$pid"
     is "a flush fails during $1" "$(<"$LAB_DIR/said")" EIO
@@ -67,6 +66,8 @@ touch "$LAB_DIR/go"
 wait "$pid"
 is "the failback's own flush fails, and so does the VM's next one" \
     "$(xargs <"$LAB_DIR/said")" "ok EIO ok"
+check "a has finished flushing at b" \
+    within 10000 logged proxy-b 'a disconnected: client disconnected'
 during_flush "a restart of the plugin" restart_plugin
 check "b stands by" within 10000 peer_serves a b
 check "a is redirected" go redirect "redirected b"
