@@ -238,13 +238,17 @@ test_failure_of_an_abandoned_flush_is_kept(void **state)
     assert_int_equal(host_down(&h), 0);
 }
 
+/* Only new sessions are greeted.  A power-on that answers the probe of a live
+ * session is a real one. */
 static void
 power_on(struct host *h, const char *sessions)
 {
-    array_do("rule name=greeting op=ready sense=6/29/01 count=2");
     for (const char *n = sessions; *n; n++)
         san_mute(*n - '0');
     await(h, st.paths_good == 2 - strlen(sessions));
+    for (const char *n = sessions; *n; n++)
+        array_do("rule name=greeting op=ready port=%d sense=6/29/01 count=1",
+                 *n - '1');
     san_heal();
     await(h, st.paths_good == 2);
     array_do("forget greeting");
