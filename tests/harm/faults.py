@@ -490,13 +490,13 @@ async def flush_fails(w: World, v: Host, dice: Random) -> None:
 @episode(kernel=False, overlaps=[])
 async def cache_lost(w: World, v: Host, dice: Random) -> None:
     """Reported by a deferred error or by POWER ON, which Linux does not pass on."""
-    peer = await fill_cache(w, v, dice, redirected=0.5)
+    await fill_cache(w, v, dice, redirected=0.5)
     first = w.on(v)[0]
     if dice.random() < 0.5:
         w.tell("the array loses its cache, and reports a deferred error")
         w.allow(Allowance.CACHE, [v], flush_errors=1)
         lose_cache(w, v, f"rule name=report op=read lba={first.blocks[0].lba} count=1 "
-                         f"{(peer or v).initiator} sense=3/0c/00 format=71")
+                         "sense=3/0c/00 format=71")
         w.undo.append(lambda: w.array.say("forget report"))
     else:
         w.tell("the array loses power and its cache")
