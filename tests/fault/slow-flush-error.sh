@@ -18,6 +18,20 @@ go() {
     ctl a "$1" disk && within 10000 route_is a "$2"
 }
 
+opened() {
+    grep -c 'a opened the LUN for' "$LAB_DIR/log/proxy-b"
+}
+
+has_opened() {
+    (($(opened) >= $1))
+}
+
+redirect_with_two_connections() {
+    local before
+    before=$(opened)
+    go redirect "redirected b" && within 20000 has_opened $((before + 2))
+}
+
 # during_flush WHAT COMMAND... - a VM flushes while COMMAND runs.  If it loses
 # its connection, it repeats the flush on a new one.
 during_flush() {
@@ -70,8 +84,7 @@ check "a has finished flushing at b" \
     within 10000 logged proxy-b 'a disconnected: client disconnected'
 during_flush "a restart of the plugin" restart_plugin
 check "b stands by" within 10000 peer_serves a b
-check "a is redirected" go redirect "redirected b"
-nap 2000 # the session opens its second connection
+check "a is redirected" redirect_with_two_connections
 fences=$(preempts)
 array rule name=write op=write count=1 hold=before for=900 >/dev/null
 vm "$(writes 9 9)" >"$LAB_DIR/said" &
@@ -93,7 +106,6 @@ array forget hung >/dev/null
 array release >/dev/null
 
 check "b stands by once more" within 60000 peer_serves a b
-check "a is redirected once more" go redirect "redirected b"
-nap 2000
+check "a is redirected once more" redirect_with_two_connections
 during_flush "the stop of the proxy" lab_signal proxy-b TERM
 lab_end
