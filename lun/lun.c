@@ -134,8 +134,8 @@ remember_reservation(struct lun *l)
     return reserve_file_save(l->opt.statedir, l->opt.name, &memory);
 }
 
-/* Keys change often, so the file is replaced only when its witnesses have all
- * been succeeded by others, and when the process ends. */
+/* Keys change often, so the file is replaced only when it is outdated, and when
+ * the process ends. */
 static void
 save_witnesses(struct lun *l, bool ending)
 {
@@ -149,7 +149,7 @@ save_witnesses(struct lun *l, bool ending)
     pthread_mutex_lock(&l->keys_lock);
     w = l->known_keys.witnesses;
     due = ending ? memcmp(&w, &l->saved, sizeof w) != 0
-                 : !witnesses_among(&w, l->saved.keys, l->saved.n);
+                 : witnesses_outdated(&l->saved, &w, l->opt.host_number);
     if (due)
         l->saved = w;
     pthread_mutex_unlock(&l->keys_lock);

@@ -62,6 +62,25 @@ witnesses_add(struct witnesses *w, uint64_t key)
     w->keys[w->n - 1] = key;
 }
 
+bool
+witnesses_outdated(const struct witnesses *saved, const struct witnesses *now,
+                   unsigned host)
+{
+    size_t kept = 0, missing = 0;
+    struct key k;
+
+    for (size_t i = 0; i < now->n; i++) {
+        if (!key_unpack(now->keys[i], &k) || k.host == host)
+            continue;
+        if (key_among(saved->keys, saved->n, now->keys[i]))
+            kept++;
+        else
+            missing++;
+    }
+    return (missing > 0 && missing >= kept) ||
+           !witnesses_among(now, saved->keys, saved->n);
+}
+
 struct witnesses
 witnesses_load(const char *statedir, const char *lun)
 {

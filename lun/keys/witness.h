@@ -52,6 +52,11 @@ void witnesses_follow(struct witnesses *w, const uint64_t *keys, size_t n);
  * registered, while the LUN was reserved. */
 void witnesses_add(struct witnesses *w, uint64_t key);
 
+/* witnesses_outdated - is it time to replace saved by now?  A crash of this
+ * host costs its own keys, so saved should keep most of the other hosts'. */
+bool witnesses_outdated(const struct witnesses *saved,
+                        const struct witnesses *now, unsigned host);
+
 /* witnesses_load - read STATEDIR/LUN@.witnesses, which all processes of the
  * host share.
  *

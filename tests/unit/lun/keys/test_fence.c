@@ -360,6 +360,27 @@ test_DISK_WITNESS_restarted_process_notices_the_loss(void **state)
     assert_int_equal(resets_to_fence(H), 1);
 }
 
+/* B crashes and is fenced, so its own keys are no witnesses at its next start. */
+static void
+test_saved_witnesses_outlast_a_crash_of_their_host(void **state)
+{
+    uint64_t b = new_key(B), h = new_key(H), c = new_key(C);
+    const struct witnesses saved = {3, {b, h, c}};
+    const struct witnesses own_is_new = {3, {new_key(B), h, c}};
+    const struct witnesses one_more = {4, {b, h, c, new_key(C)}};
+    const struct witnesses one_is_fenced = {2, {b, c}};
+    const struct witnesses half_is_new = {3, {b, new_key(H), c}};
+    const struct witnesses alone = {1, {new_key(B)}};
+
+    (void)state;
+    assert_false(witnesses_outdated(&saved, &saved, B));
+    assert_false(witnesses_outdated(&saved, &own_is_new, B));
+    assert_false(witnesses_outdated(&saved, &one_more, B));
+    assert_false(witnesses_outdated(&saved, &one_is_fenced, B));
+    assert_true(witnesses_outdated(&saved, &half_is_new, B));
+    assert_true(witnesses_outdated(&saved, &alone, B));
+}
+
 static void
 test_reset_for_lost_keys_alone_preempts_nobody(void **state)
 {
@@ -502,6 +523,7 @@ main(void)
         test(test_LATE_RESET_counts_only_while_the_host_has_had_no_key),
         test(test_WITNESS_first_fence_after_lost_keys_takes_a_reset),
         test(test_DISK_WITNESS_restarted_process_notices_the_loss),
+        test(test_saved_witnesses_outlast_a_crash_of_their_host),
         test(test_reset_for_lost_keys_alone_preempts_nobody),
         test(test_receipt_of_another_host_saves_the_reset),
         test(test_PAIR_receipt_that_lands_after_the_next_loss_proves_nothing),
