@@ -114,12 +114,16 @@ iscsi_task_unflushed(struct iscsi_lun *l, enum iscsi_unflushed what)
         return;
     snprintf(path, sizeof(path), "%s/%s.%s.unflushed", l->opt->rundir,
              l->opt->name, l->opt->process);
-    if (what == ISCSI_UNFLUSHED_ADD)
-        (void)mknod(path, S_IFREG | 0600, 0);
-    else if (what == ISCSI_UNFLUSHED_INHERIT)
+    if (what == ISCSI_UNFLUSHED_INHERIT)
         f->written += access(path, F_OK) == 0;
-    else if (f->written > 0 && f->flushed == f->written)
+    else if (what == ISCSI_UNFLUSHED_CLOSE && f->written > 0 &&
+             f->flushed == f->written)
         unlink(path);
+    else if (what == ISCSI_UNFLUSHED_ADD &&
+             mknod(path, S_IFREG | 0600, 0) < 0 && errno != EEXIST)
+        log_warning("lun %s: cannot create %s: %s; after a restart, a lost "
+                    "array cache may go unreported",
+                    l->opt->name, path, strerror(errno));
 }
 
 static void
