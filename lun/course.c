@@ -407,7 +407,7 @@ course_note_flushes(const struct course_step *s, struct flushes *f)
     if (s->judges)
         flushes_judge(f, s->flush_error);
     if (s->running)
-        f->running += s->running;
+        flushes_run(f, s->running);
 }
 
 struct lun_command

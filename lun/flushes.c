@@ -86,6 +86,19 @@ flushes_begin(struct flushes *f, struct flush_client *c)
 }
 
 void
+flushes_run(struct flushes *f, int more)
+{
+    if (atomic_fetch_add(&f->running, more) + more == 0)
+        f->gathering = false;
+}
+
+void
+flushes_gather(struct flushes *f)
+{
+    f->gathering = true;
+}
+
+void
 flushes_cover(struct flushes *f, uint64_t written)
 {
     SCOPED_LOCK(&f->lock);
@@ -157,7 +170,7 @@ bool
 flushes_in_doubt(struct flushes *f)
 {
     SCOPED_LOCK(&f->lock);
-    return f->doubts > 0;
+    return f->doubts > 0 || f->gathering;
 }
 
 void

@@ -32,6 +32,7 @@ struct flushes {
     /* Flushes in flight.  A route or process that ends in good order waits for
      * them, for up to FLUSHES_END_MS: the array reports a loss only once. */
     atomic_int running;
+    atomic_bool gathering; /* see flushes_gather */
     /* guarded by lock */
     unsigned doubts;   /* failures that are not judged yet */
     unsigned failures; /* of the LUN's own, ever */
@@ -80,6 +81,14 @@ void flushes_owe(struct flushes *f, struct flush_client *c);
 /* flushes_begin - a flush of c begins; returns what flushes_hear wants of it.
  */
 unsigned flushes_begin(struct flushes *f, struct flush_client *c);
+
+/* flushes_run - so many more flushes are in flight, or fewer. */
+void flushes_run(struct flushes *f, int more);
+
+/* flushes_gather - a flush in flight has failed at a peer.  A proxy reports one
+ * loss to all flushes in flight, so all are in doubt until none is left.  Each
+ * client then gets one error for them. */
+void flushes_gather(struct flushes *f);
 
 /* flushes_cover - so many of f->written need no flush any more. */
 void flushes_cover(struct flushes *f, uint64_t written);

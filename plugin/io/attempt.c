@@ -190,6 +190,8 @@ attempt_step(struct attempt *a, const struct course_event *ev)
     timed.now_ms = clock_ms();
     s = course_next(&a->course, &timed);
     a->rq.not_before_ms = a->course.resume_ms;
+    if (s.flush_error && s.running < 0 && !a->course.route.local)
+        flushes_gather(flushes_of(a));
     course_note_flushes(&s, flushes_of(a));
     if (s.notes)
         gate_note_answer(router_gate(a->router), &a->rq);
@@ -223,8 +225,10 @@ attempt_advance(struct attempt *a, unsigned limit_ms)
         }
     }
     gate_finish(router_gate(a->router), &a->rq);
-    return a->course.op == LUN_FLUSH && a->course.answer == 0 ? ATTEMPT_DOUBTS
-                                                              : ATTEMPT_DONE;
+    if (a->course.op == LUN_FLUSH &&
+        (a->course.answer == 0 || (a->course.lost && flushes_of(a)->gathering)))
+        return ATTEMPT_DOUBTS;
+    return ATTEMPT_DONE;
 }
 
 void

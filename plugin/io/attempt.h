@@ -28,7 +28,7 @@ enum attempt_wait {
     ATTEMPT_PAUSE,  /* advance it again soon; no interrupt will come */
     ATTEMPT_LUN,    /* submit io; then attempt_came or attempt_abandon */
     ATTEMPT_PEER,   /* send attempt_command; then attempt_step */
-    ATTEMPT_DOUBTS, /* a successful flush: until !flushes_in_doubt */
+    ATTEMPT_DOUBTS, /* a completed flush: until !flushes_in_doubt */
     ATTEMPT_DONE,
 };
 

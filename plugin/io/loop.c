@@ -5,7 +5,7 @@
  *   paused    the same, not before course.resume_ms
  *   local     our own LUN
  *   (none)    a peer, whose link keeps it, and tells from loop_poll or a thread
- *   settling  a flush that went well: until no other one's failure is in doubt
+ *   settling  a completed flush: until no other one's failure is in doubt
  *   done      loop_turn's end, where it is answered: never earlier, so that the
  *             caller may submit the next one from there
  */

@@ -36,7 +36,7 @@ flushed(struct link_call *call, int error, bool sent)
     if (!course_flush_lost(error) || !rule_kept(RULE_LAST_FLUSH))
         error = 0;
     flushes_judge(p->flushes, error);
-    p->flushes->running--;
+    flushes_run(p->flushes, -1);
     p->failed = error != 0;
     p->ended = true;
 }
@@ -47,7 +47,7 @@ flush(struct parting *p)
     p->call = (struct link_call){.command.op = LUN_FLUSH, .done = flushed};
     p->ended = false;
     flushes_doubt(p->flushes);
-    p->flushes->running++;
+    flushes_run(p->flushes, 1);
     session_start(p->session, &p->call);
 }
 

@@ -234,6 +234,29 @@ test_request_flush_beside_a_failed_one_waits_for_the_verdict(void **state)
     assert_int_equal((intptr_t)answer, -EIO);
 }
 
+/* The proxy fails another client's flush too, a moment later. */
+static void
+test_request_one_loss_at_a_peer_is_one_error(void **state)
+{
+    pthread_t thread;
+    void *answer;
+
+    (void)state;
+    ROUTES(GATE_PEER);
+    ANSWERS({.error = -EIO});
+    flushes_run(&t.flushes, 1);
+    assert_int_equal(pthread_create(&thread, NULL, flush_aside, &t.client), 0);
+    while (flushes_count(&t.flushes) == 0)
+        sched_yield();
+    usleep(10 * FLUSHES_SETTLE_MS * 1000); /* time for a premature answer */
+    flushes_doubt(&t.flushes);
+    flushes_judge(&t.flushes, -EIO);
+    flushes_run(&t.flushes, -1);
+    pthread_join(thread, &answer);
+    assert_int_equal((intptr_t)answer, -EIO);
+    assert_int_equal(flush_of(&t.client), 0);
+}
+
 int
 main(void)
 {
@@ -250,6 +273,7 @@ main(void)
         TEST(test_request_who_comes_back_hears_what_he_missed),
         TEST(test_request_failure_while_he_was_away_is_none_of_his),
         TEST(test_request_flush_beside_a_failed_one_waits_for_the_verdict),
+        TEST(test_request_one_loss_at_a_peer_is_one_error),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
