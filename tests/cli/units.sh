@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.." || exit 1
 dir=$(mktemp -d "${TMPDIR:-/tmp}/units.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT
 root=$dir/root
-deploy/install-units "$root" /usr || exit 1
+SELINUX=0 deploy/install-units "$root" /usr || exit 1
 units=$root/usr/lib/systemd/system
 
 # without LINE - the units that have no such line; the one that lasts as long as a
@@ -27,8 +27,13 @@ is "the daemons count as started only once they serve" \
 is "libvirtd does not wait for the network, behind the plugin" \
     "$(grep -l '^[^#]*network-online' "$units"/detour-plugin@*)" ""
 
-is "systemd does not execute nbdkit itself, which nbdkit-selinux forbids" \
-    "$(grep -E '^Exec[A-Za-z]*=[^ ]*nbdkit' "$units"/*.service)" ""
+SELINUX=1 deploy/install-units "$dir/selinux" /usr || exit 1
+is "with SELinux, systemd does not execute nbdkit itself, which nbdkit-selinux forbids" \
+    "$(grep -hoE '^Exec[A-Za-z]*=(env )?[^ ]*nbdkit' "$dir"/selinux/usr/lib/systemd/system/*.service |
+        sort -u)" "ExecStart=env nbdkit"
+is "without it, the plugin's command is that of earlier releases" \
+    "$(grep ^ExecStart= "$units/detour-plugin@.service")" \
+    "ExecStart=nbdkit --foreground --unix /run/detour/%i.nbd detour lun=%i"
 
 # ---- the folders that they share ---------------------------------------------
 
