@@ -134,7 +134,8 @@ has_letter(const char *arg, char letter)
 }
 
 /* Was nbdkit started with this option?  It tells plugins nothing of its own,
- * and takes them shortened, too: those asked for here down to two letters. */
+ * and takes them shortened, too: those asked for here down to two letters.
+ * A filter's parameter is given as "KEY=". */
 static bool
 has_option(const char *option, char letter)
 {
@@ -146,8 +147,11 @@ has_option(const char *option, char letter)
     while (f && !found && getdelim(&arg, &room, '\0', f) > 0) {
         size_t len = strcspn(arg, "=");
 
-        found = has_letter(arg, letter) ||
-                (len >= strlen("--xx") && strncmp(arg, option, len) == 0);
+        if (option[0] != '-')
+            found = strncmp(arg, option, strlen(option)) == 0;
+        else
+            found = has_letter(arg, letter) ||
+                    (len >= strlen("--xx") && strncmp(arg, option, len) == 0);
     }
     free(arg);
     if (f)
@@ -447,13 +451,25 @@ get_lun(struct router_lun *l)
     return e < 0 ? -1 : 0;
 }
 
+/* nbdkit's partition filter asks for the size before it reads the table.  It
+ * would serve another partition's blocks: see ctl/check/check_partition.c. */
 static int64_t
 detour_get_size(void *handle)
 {
     struct router_lun l;
 
     (void)handle;
-    return get_lun(&l) < 0 ? -1 : (int64_t)l.size;
+    if (get_lun(&l) < 0)
+        return -1;
+    if (l.block_size > 512 && has_option("partition=", 0) &&
+        !has_option("partition-sectorsize=", 0)) {
+        nbdkit_error("lun %s: the partition filter assumes 512-byte sectors, "
+                     "but the LUN has %u-byte blocks: set partition-sectorsize "
+                     "(nbdkit 1.36), or use the offset filter",
+                     parameters.lun_name, l.block_size);
+        return -1;
+    }
+    return (int64_t)l.size;
 }
 
 static int

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# detourctl check reports nbdkit's partition filter on a LUN with 4096-byte
-# blocks, and the offset filter that replaces it writes to the right place.
+# The plugin refuses nbdkit's partition filter on a LUN with 4096-byte blocks, and
+# detourctl check reports it.  The offset filter writes to the right place.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
@@ -32,11 +32,26 @@ findings() {
             (.text | test("partition filter")))] | length'
 }
 
+# mbr FILE - partition 2 begins at sector 4096, whatever a sector's size is.
+mbr() {
+    printf '\x83\0\0\0\0\x10\0\0\0\x10\0\0' | dd of="$1" bs=1 seek=466 conv=notrunc status=none
+    printf '\x55\xaa' | dd of="$1" bs=1 seek=510 conv=notrunc status=none
+}
+
+vm_writes() {
+    qemu-io -f raw -c 'write -P 7 0 4k' "$(uri a)" >/dev/null 2>&1 && echo served || echo refused
+}
+
+mbr "$LAB_DIR/lun1"
+mbr "$LAB_DIR/lun2"
 partition=(--filter=partition --filter=noextents --filter=blocksize partition=2)
 serve 1 "${partition[@]}" minblock=512
 is "the partition filter is accepted on 512-byte blocks" "$(findings)" 0
+is "and its VM is served" "$(vm_writes)" served
 serve 2 "${partition[@]}" minblock=4096
 is "it is a problem on 4096-byte blocks" "$(findings)" 1
+is "and its VM is refused" "$(vm_writes)" refused
+check "with the reason" within 5000 logged plugin-a-vm 'the LUN has 4096-byte blocks'
 serve 2 --filter=offset offset=128M range=64M
 is "the offset filter is accepted there" "$(findings)" 0
 check "a VM writes its first block" qemu-io -f raw -c 'write -P 7 0 4k' "$(uri a)"
