@@ -544,6 +544,8 @@ start_locked(struct block_queue *q, struct block_request *r)
 
     if (err)
         return err;
+    if (d->own_log && lun_op_writes(r->io.op))
+        r->io.flags |= LUN_FUA;
     if (!moves || q->b->unsure)
         return give_locked(r, block_worker_give);
     /* File systems that refuse it (FUSE, tmpfs) complete no I/O in the

@@ -5,10 +5,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fs.h>
+#include <linux/magic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 #include "lun/disk/identity.h"
@@ -69,6 +71,24 @@ device_pad(const struct device *d, char *data, uint64_t offset, uint64_t count,
     return count;
 }
 
+/* A local or network file system has one log, which a peer's flush commits too.
+ * On a shared disk (OCFS2, GFS2, GPFS) each host has its own. */
+static bool
+has_own_log(int fd)
+{
+    static const uint32_t one_log[] = {
+        EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC,       BTRFS_SUPER_MAGIC, TMPFS_MAGIC,
+        NFS_SUPER_MAGIC,  OVERLAYFS_SUPER_MAGIC, 0x65735546 /* FUSE */};
+    struct statfs fs;
+
+    if (fstatfs(fd, &fs) < 0)
+        return true;
+    for (size_t i = 0; i < sizeof one_log / sizeof one_log[0]; i++)
+        if ((uint32_t)fs.f_type == one_log[i])
+            return false;
+    return true;
+}
+
 static int
 measure_file(struct device *d, const struct stat *st)
 {
@@ -82,6 +102,7 @@ measure_file(struct device *d, const struct stat *st)
     d->preferred = st->st_blksize > 4096 ? (uint32_t)st->st_blksize : 4096;
     d->dev = st->st_dev;
     d->inode = st->st_ino;
+    d->own_log = has_own_log(d->fd);
     d->size = whole_blocks(d, st);
     return 0;
 }

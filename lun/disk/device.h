@@ -22,6 +22,7 @@ struct device {
     bool nvme;            /* an NVMe namespace with paths below it */
     bool no_cache; /* nothing volatile lies between a write and the medium */
     bool fua;      /* a write with RWF_DSYNC ends without a flush */
+    bool own_log;  /* a file whose allocations only this host can flush */
     dev_t dev;     /* of a block device itself, of a file its file system */
     ino_t inode;
     char name[SYSFS_NAME_MAX]; /* kernel device; "" for a file */
