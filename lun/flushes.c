@@ -9,6 +9,8 @@
 #include "common/log.h"
 #include "common/scoped.h"
 
+#define GATHER_MS 1000
+
 void
 flushes_init(struct flushes *f, const char *lun)
 {
@@ -89,13 +91,21 @@ void
 flushes_run(struct flushes *f, int more)
 {
     if (atomic_fetch_add(&f->running, more) + more == 0)
-        f->gathering = false;
+        f->gather_ms = 0;
 }
 
 void
 flushes_gather(struct flushes *f)
 {
-    f->gathering = true;
+    f->gather_ms = clock_ms() + GATHER_MS;
+}
+
+bool
+flushes_gathering(const struct flushes *f)
+{
+    uint64_t until_ms = f->gather_ms;
+
+    return until_ms != 0 && clock_ms() < until_ms;
 }
 
 void
@@ -170,7 +180,7 @@ bool
 flushes_in_doubt(struct flushes *f)
 {
     SCOPED_LOCK(&f->lock);
-    return f->doubts > 0 || f->gathering;
+    return f->doubts > 0 || flushes_gathering(f);
 }
 
 void

@@ -32,7 +32,7 @@ struct flushes {
     /* Flushes in flight.  A route or process that ends in good order waits for
      * them, for up to FLUSHES_END_MS: the array reports a loss only once. */
     atomic_int running;
-    atomic_bool gathering; /* see flushes_gather */
+    _Atomic uint64_t gather_ms; /* until then; see flushes_gather */
     /* guarded by lock */
     unsigned doubts;   /* failures that are not judged yet */
     unsigned failures; /* of the LUN's own, ever */
@@ -86,9 +86,10 @@ unsigned flushes_begin(struct flushes *f, struct flush_client *c);
 void flushes_run(struct flushes *f, int more);
 
 /* flushes_gather - a flush in flight has failed at a peer.  A proxy reports one
- * loss to all flushes in flight, so all are in doubt until none is left.  Each
- * client then gets one error for them. */
+ * loss to all flushes in flight, so all are in doubt until none is left, for up
+ * to a second.  Each client then gets one error for them. */
 void flushes_gather(struct flushes *f);
+bool flushes_gathering(const struct flushes *f);
 
 /* flushes_cover - so many of f->written need no flush any more. */
 void flushes_cover(struct flushes *f, uint64_t written);

@@ -226,7 +226,8 @@ attempt_advance(struct attempt *a, unsigned limit_ms)
     }
     gate_finish(router_gate(a->router), &a->rq);
     if (a->course.op == LUN_FLUSH &&
-        (a->course.answer == 0 || (a->course.lost && flushes_of(a)->gathering)))
+        (a->course.answer == 0 ||
+         (a->course.lost && flushes_gathering(flushes_of(a)))))
         return ATTEMPT_DOUBTS;
     return ATTEMPT_DONE;
 }
