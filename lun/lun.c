@@ -135,9 +135,28 @@ remember_reservation(struct lun *l)
 }
 
 /* Keys change often, so the file is replaced only when it is outdated, and when
- * the process ends. */
+ * the process ends.  A registration has requests waiting for it, so it writes
+ * only a file that would be of no use. */
+enum occasion {
+    REGISTERING,
+    CHECKING,
+    ENDING
+};
+
+static bool
+witnesses_due_locked(const struct lun *l, enum occasion when)
+{
+    const struct witnesses *w = &l->known_keys.witnesses;
+
+    if (when == ENDING)
+        return memcmp(w, &l->saved, sizeof *w) != 0;
+    return !witnesses_among(w, l->saved.keys, l->saved.n) ||
+           (when == CHECKING &&
+            witnesses_outdated(&l->saved, w, l->opt.host_number));
+}
+
 static void
-save_witnesses(struct lun *l, bool ending)
+save_witnesses(struct lun *l, enum occasion when)
 {
     struct witnesses w;
     bool due;
@@ -148,8 +167,7 @@ save_witnesses(struct lun *l, bool ending)
         return;
     pthread_mutex_lock(&l->keys_lock);
     w = l->known_keys.witnesses;
-    due = ending ? memcmp(&w, &l->saved, sizeof w) != 0
-                 : witnesses_outdated(&l->saved, &w, l->opt.host_number);
+    due = witnesses_due_locked(l, when);
     if (due)
         l->saved = w;
     pthread_mutex_unlock(&l->keys_lock);
@@ -206,7 +224,7 @@ lun_close(struct lun *l, uint64_t deadline_ms)
     if (remembers(l) &&
         LOCKED(&l->lock, l->reservation == LUN_RESERVATION_MADE))
         (void)remember_reservation(l);
-    save_witnesses(l, true);
+    save_witnesses(l, ENDING);
     return l->backend->close(l->b, deadline_ms);
 }
 
@@ -509,7 +527,7 @@ lun_register(struct lun *l, uint64_t deadline_ms)
     err = l->backend->do_register(l->b, deadline_ms);
     if (!err && l->opt.fence == LUN_FENCE_DRAIN)
         err = see_unreserved(l, deadline_ms);
-    save_witnesses(l, false);
+    save_witnesses(l, REGISTERING);
     SCOPED_LOCK(&l->lock);
     if (l->opt.fence == LUN_FENCE_DRAIN && !err && !l->drain_ok) {
         l->drain_ok = true;
@@ -539,7 +557,7 @@ lun_check_registration(struct lun *l, uint64_t deadline_ms)
     err = l->backend->check_registration(l->b, deadline_ms);
     if (remembers(l))
         lun_keys_checked(l, err, began_ms, deadline_ms);
-    save_witnesses(l, false);
+    save_witnesses(l, CHECKING);
     return err;
 }
 

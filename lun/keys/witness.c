@@ -77,8 +77,7 @@ witnesses_outdated(const struct witnesses *saved, const struct witnesses *now,
         else
             missing++;
     }
-    return (missing > 0 && missing >= kept) ||
-           !witnesses_among(now, saved->keys, saved->n);
+    return missing > 0 && missing >= kept;
 }
 
 struct witnesses

@@ -370,7 +370,6 @@ test_saved_witnesses_outlast_a_crash_of_their_host(void **state)
     const struct witnesses one_more = {4, {b, h, c, new_key(C)}};
     const struct witnesses one_is_fenced = {2, {b, c}};
     const struct witnesses half_is_new = {3, {b, new_key(H), c}};
-    const struct witnesses alone = {1, {new_key(B)}};
 
     (void)state;
     assert_false(witnesses_outdated(&saved, &saved, B));
@@ -378,7 +377,6 @@ test_saved_witnesses_outlast_a_crash_of_their_host(void **state)
     assert_false(witnesses_outdated(&saved, &one_more, B));
     assert_false(witnesses_outdated(&saved, &one_is_fenced, B));
     assert_true(witnesses_outdated(&saved, &half_is_new, B));
-    assert_true(witnesses_outdated(&saved, &alone, B));
 }
 
 static void
