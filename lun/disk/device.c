@@ -77,8 +77,9 @@ static bool
 has_own_log(int fd)
 {
     static const uint32_t one_log[] = {
-        EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC,       BTRFS_SUPER_MAGIC, TMPFS_MAGIC,
-        NFS_SUPER_MAGIC,  OVERLAYFS_SUPER_MAGIC, 0x65735546 /* FUSE */};
+        EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC,       BTRFS_SUPER_MAGIC,
+        TMPFS_MAGIC,      NFS_SUPER_MAGIC,       OVERLAYFS_SUPER_MAGIC,
+        F2FS_SUPER_MAGIC, 0x65735546 /* FUSE */, 0x2fc12fc1 /* ZFS */};
     struct statfs fs;
 
     if (fstatfs(fd, &fs) < 0)
