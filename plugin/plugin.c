@@ -51,12 +51,47 @@ NBDKIT_DLL_PUBLIC int detour_debug_nowait = 1;
 /* fixed after config_complete, but for what reload() changes behind the door */
 static struct parameters parameters;
 static struct orders orders; /* control's */
+static bool small_sectors;   /* the partition filter counts 512 bytes */
 /* fixed after after_fork */
 static struct control *control;
 static char *control_path;
 static char *clients_path;
 
 /* ---- configuration ----------------------------------------------------- */
+
+/* Does arg hold this letter among nbdkit's short options without a value? */
+static bool
+has_letter(const char *arg, char letter)
+{
+    return letter && arg[0] == '-' &&
+           memchr(arg + 1, letter, strspn(arg + 1, "46fnorsv"));
+}
+
+/* Was nbdkit started with this option?  It tells plugins nothing of its own,
+ * and takes them shortened, too: those asked for here down to two letters.
+ * A filter's parameter is given as "KEY=". */
+static bool
+has_option(const char *option, char letter)
+{
+    FILE *f = fopen("/proc/self/cmdline", "re");
+    char *arg = NULL;
+    size_t room = 0;
+    bool found = false;
+
+    while (f && !found && getdelim(&arg, &room, '\0', f) > 0) {
+        size_t len = strcspn(arg, "=");
+
+        if (option[0] != '-')
+            found = strncmp(arg, option, strlen(option)) == 0;
+        else
+            found = has_letter(arg, letter) ||
+                    (len >= strlen("--xx") && strncmp(arg, option, len) == 0);
+    }
+    free(arg);
+    if (f)
+        fclose(f);
+    return found;
+}
 
 static int
 detour_config(const char *key, const char *value)
@@ -67,6 +102,9 @@ detour_config(const char *key, const char *value)
 static int
 detour_config_complete(void)
 {
+    small_sectors = has_option("partition=", 0) &&
+                    (!has_option("partition-sectorsize=", 0) ||
+                     has_option("partition-sectorsize=512", 0));
     return parameters_complete(&parameters);
 }
 
@@ -123,40 +161,6 @@ start_control(void)
     }
     control_let_read(control, config->health.group);
     return 0;
-}
-
-/* Does arg hold this letter among nbdkit's short options without a value? */
-static bool
-has_letter(const char *arg, char letter)
-{
-    return letter && arg[0] == '-' &&
-           memchr(arg + 1, letter, strspn(arg + 1, "46fnorsv"));
-}
-
-/* Was nbdkit started with this option?  It tells plugins nothing of its own,
- * and takes them shortened, too: those asked for here down to two letters.
- * A filter's parameter is given as "KEY=". */
-static bool
-has_option(const char *option, char letter)
-{
-    FILE *f = fopen("/proc/self/cmdline", "re");
-    char *arg = NULL;
-    size_t room = 0;
-    bool found = false;
-
-    while (f && !found && getdelim(&arg, &room, '\0', f) > 0) {
-        size_t len = strcspn(arg, "=");
-
-        if (option[0] != '-')
-            found = strncmp(arg, option, strlen(option)) == 0;
-        else
-            found = has_letter(arg, letter) ||
-                    (len >= strlen("--xx") && strncmp(arg, option, len) == 0);
-    }
-    free(arg);
-    if (f)
-        fclose(f);
-    return found;
 }
 
 /* The command is started before after_fork, and would wait for ever for a
@@ -461,11 +465,10 @@ detour_get_size(void *handle)
     (void)handle;
     if (get_lun(&l) < 0)
         return -1;
-    if (l.block_size > 512 && has_option("partition=", 0) &&
-        !has_option("partition-sectorsize=", 0)) {
+    if (l.block_size > 512 && small_sectors) {
         nbdkit_error("lun %s: the partition filter assumes 512-byte sectors, "
-                     "but the LUN has %u-byte blocks: set partition-sectorsize "
-                     "(nbdkit 1.36), or use the offset filter",
+                     "but the LUN has %u-byte blocks: see EXAMPLES in "
+                     "nbdkit-detour-plugin(1)",
                      parameters.lun_name, l.block_size);
         return -1;
     }

@@ -37,9 +37,9 @@ check_partition_filter(struct check *k, const char *process,
 
     if (block_size > 512 && assumes_small_sectors(k->sysroot, status))
         check_add(k, CHECK_PROBLEM, field_text(status, "lun"),
-                  "Stop the VM and check the other partitions for damage. Use "
-                  "a partition of /dev/detour/NAME or the offset filter "
-                  "instead: see nbdkit-detour-plugin(1).",
+                  "Stop the VM and check the other partitions for damage. Its "
+                  "data is not where the partition table says: see EXAMPLES in "
+                  "nbdkit-detour-plugin(1).",
                   "%s uses nbdkit's partition filter, which assumes 512-byte "
                   "sectors, on a LUN with %.0f-byte blocks. Its VM can "
                   "overwrite another partition.",
