@@ -307,7 +307,10 @@ async def numbers_differ(w: World, v: Host, dice: Random) -> None:
 async def plugin_dies(w: World, v: Host, dice: Random) -> None:
     trap = Trap(w, w.on(v))
     await trap.hold(v, control_too=True)
-    w.meanwhile(w.restart(v, "plugin", dice.choice([SIGKILL, SIGKILL, SIGKILL, SIGTERM])))
+    number = dice.choice([SIGKILL, SIGKILL, SIGKILL, SIGTERM])
+    dead = dice.choice(["plugin", "plugin", "device", "plugin device"]) if KERNEL else "plugin"
+    for service in dead.split():
+        w.meanwhile(w.restart(v, service, number if service == "plugin" else SIGKILL))
     await trap.spring(WAITS_S + 1)
 
 
