@@ -136,9 +136,10 @@ struct array {
     unsigned nvolumes;
     unsigned luns[ARRAY_LUNS]; /* volume, counted from 1; 0: none */
     char vendor[9], product[17], revision[5];
-    uint32_t tas;     /* aborted commands are answered, with TASK ABORTED */
-    uint32_t by_hba;  /* one key for each initiator name */
-    uint32_t by_port; /* one for each initiator port, on all target ports */
+    uint32_t power_on; /* a new nexus gets POWER ON, not the general reset */
+    uint32_t tas;      /* aborted commands are answered, with TASK ABORTED */
+    uint32_t by_hba;   /* one key for each initiator name */
+    uint32_t by_port;  /* one for each initiator port, on all target ports */
     uint32_t readonly;
     uint64_t reset_ms[ARRAY_LUNS]; /* when a slow reset ends */
     struct rules rules;

@@ -197,12 +197,18 @@ say_lose(const struct say *s)
     uint64_t key = 0;
     unsigned lun;
     struct volume *v = read_lun(s->a, "", &lun);
+    struct nexus *n;
 
+    if (strcmp(s->args[0], "attentions") == 0) {
+        TAILQ_FOREACH(n, &s->a->nexuses, link)
+            n->nattentions = n->talk ? n->nattentions : 0;
+        return NULL;
+    }
     if (v && strcmp(s->args[0], "cache") == 0)
         return volume_lose_cache(v) ? "the file fails" : NULL;
     if (!v || strcmp(s->args[0], "keys") != 0 ||
         (s->args[1][0] && !read_number(s->args[1], 16, UINT64_MAX, &key)))
-        return "wanted: cache, or keys [KEY]";
+        return "wanted: attentions, cache, or keys [KEY]";
     reserve_forget(&v->reserve, key);
     return NULL;
 }
@@ -269,6 +275,7 @@ static const struct setting {
     {"vendor", offsetof(struct array, vendor), 9},
     {"product", offsetof(struct array, product), 17},
     {"revision", offsetof(struct array, revision), 5},
+    {"power-on", offsetof(struct array, power_on), 0},
     {"tas", offsetof(struct array, tas), 0},
     {"by-port", offsetof(struct array, by_port), 0},
     {"by-hba", offsetof(struct array, by_hba), 0},
@@ -326,18 +333,10 @@ static const struct {
     const char *word;
     const char *(*say)(const struct say *s);
 } sayings[] = {
-    {"rule", say_rule},
-    {"forget", say_forget},
-    {"release", say_release},
-    {"held", say_held},
-    {"durable", say_durable},
-    {"attention", say_attention},
-    {"map", say_map},
-    {"lose", say_lose},
-    {"port", say_port},
-    {"keys", say_keys},
-    {"log", say_log},
-    {"set", say_set},
+    {"rule", say_rule}, {"forget", say_forget},   {"release", say_release},
+    {"held", say_held}, {"durable", say_durable}, {"attention", say_attention},
+    {"map", say_map},   {"lose", say_lose},       {"port", say_port},
+    {"keys", say_keys}, {"log", say_log},         {"set", say_set},
 };
 
 /* ---- lines -------------------------------------------------------------- */

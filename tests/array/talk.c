@@ -334,7 +334,7 @@ find_nexus(struct array *a, struct talk *t, const uint8_t *isid)
     TAILQ_INSERT_TAIL(&a->nexuses, n, link);
     for (unsigned lun = 0; lun < ARRAY_LUNS; lun++)
         if (a->luns[lun] > 0)
-            command_attention(a, n, lun, 0x2900); /* power on */
+            command_attention(a, n, lun, a->power_on ? 0x2901 : 0x2900);
     return n;
 }
 

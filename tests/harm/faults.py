@@ -504,8 +504,12 @@ async def cache_lost(w: World, v: Host, dice: Random) -> None:
     else:
         w.tell("the array loses power and its cache")
         w.allow(Allowance.CACHE, w.hosts, flush_errors=1)
-        lose_cache(w, v, "attention 29/01")
+        lose_cache(w, v, "attention 29/01", "set power-on on")
+        w.undo.append(lambda: w.array.say("set power-on off"))
         await w.drop_sessions(None)
+        # Allowance.CACHE: a peer's flush may succeed until the array has reported to v.
+        await asyncio.sleep(0.5)
+        await w.expect(f"{v.name} has its paths again", lambda: w.has_paths(v), 0.1)
     await first.request("read", first.blocks[0].offset)
     await asyncio.gather(*(vm.flush() for vm in w.vms))
     w.resume(w.vms + [w.control])

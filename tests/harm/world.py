@@ -85,8 +85,9 @@ class World:
     async def start(self) -> None:
         """A new cluster on an array without keys."""
         self.tell(f"TAS = {self.tas:d}, switch_limit = {self.switch_limit}")
-        self.array.say("forget all", "release", "lose keys", "set cached 1 on",
-                       f"set tas {'on' if self.tas else 'off'}")
+        # A new session may draw the ISID of an earlier seed, and would get its POWER ON.
+        self.array.say("forget all", "release", "lose keys", "lose attentions", "set cached 1 on",
+                       "set power-on off", f"set tas {'on' if self.tas else 'off'}")
         os.pwrite(self.array.file, bytes((len(self.vms) + 1) * BLOCKS * STRIDE), self.area)
         self.array.news()
         await shell("configure", str(self.switch_limit))
@@ -113,6 +114,10 @@ class World:
                 host.services["device"] = host.services.pop("device")
         stopped = asyncio.gather(*map(stop_host, self.hosts))
         await self.expect("all processes exit on SIGTERM", stopped.done)
+
+    async def has_paths(self, host: Host) -> bool:
+        s = await host.status()
+        return bool(s and [p["state"] for p in s["lun_status"]["paths"]] == ["good"] * 2)
 
     async def is_ready(self, host: Host) -> bool:
         s = await host.status()

@@ -20,6 +20,7 @@
  *   attention ASC/ASCQ [LUN] a unit attention for every initiator
  *   map LUN VOLUME [ASC/ASCQ]   another volume behind a LUN (0: none), and the
  *                            unit attention that tells it
+ *   lose attentions          those of initiators that are not logged in
  *   lose cache               what was written to LUN 1 and not flushed
  *   lose keys [KEY]          registrations of LUN 1, without a word
  *   port N STATE             asymmetric access: 0 optimized, 1 not, 2 standby,
@@ -30,6 +31,7 @@
  *   set id VOLUME DIGITS     32 of them: its NAA designator
  *   set cached VOLUME on|off has it a volatile cache?  (on)
  *   set tas|readonly on|off  as the mode pages have it (off)
+ *   set power-on on|off      new sessions get 29/01 instead of 29/00 (off)
  *   set by-port on|off       one key for each initiator port (name and ISID),
  *                            over whichever target ports it comes
  *   set by-hba on|off        one key for each initiator name

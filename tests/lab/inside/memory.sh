@@ -98,8 +98,8 @@ check "the plugin never waits for memory that only it can free" \
 check "its memory is locked" \
     grep -q 'VmLck:.* [1-9][0-9]* kB' "/proc/${LAB_PID[plugin-a-vm]}/status"
 dmesg -c >/dev/null
-# With 90, Linux 7.3 runs out of memory on the nbd driver: see docs/guarantees.md.
-if [[ $LAB_DRIVER == nbd ]] && kernel_is_at_least 7.0; then unwritten 20; else unwritten 90; fi
+unwritten 90
+nap 1500 # detour-device reads that once a second
 check "all memory but $FREE_MIB MiB is taken" take_memory
 
 most_dirty_mib >/run/lab/most &
