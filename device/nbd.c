@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "device/dirty.h"
 
 /* Of linux/nbd.h, whose other words are libnbd's too. */
 #define CFLAG_DISCONNECT_ON_CLOSE (1 << 1)
@@ -150,6 +151,7 @@ renew(int n, const char *mark, struct served *s)
 {
     int e;
 
+    dirty_limit(n);
     unlimit_buffer(s->fd);
     e = run(&(struct command){NBD_CMD_RECONFIGURE, n, mark, .socket = s,
                               .client_flags = &(uint64_t){0}});
@@ -168,6 +170,7 @@ leave(int n, const char *mark, const struct served_by *by)
     const uint64_t flags = CFLAG_DISCONNECT_ON_CLOSE;
 
     (void)by;
+    dirty_unlimit(n);
     return run(&(struct command){NBD_CMD_RECONFIGURE, n, mark,
                                  .client_flags = &flags});
 }
@@ -176,6 +179,7 @@ static int
 end(int n, const struct served_by *by)
 {
     (void)by;
+    dirty_unlimit(n);
     return run(&(struct command){.what = NBD_CMD_DISCONNECT, .number = n});
 }
 

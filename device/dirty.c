@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A limit on the dirty pages of an nbd device. */
+#include "device/dirty.h"
+
+#include <glob.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/log.h"
+#include "device/driver.h"
+
+#define DEFAULT_RATIO 20
+#define ALL           100
+
+/* In percent of the host's dirty pages.  A process has one device. */
+static unsigned applied = ALL;
+
+static void
+apply(int n, unsigned share)
+{
+    char text[16];
+    int e;
+
+    if (share == applied)
+        return;
+    applied = share;
+    snprintf(text, sizeof text, "%u", share);
+    e = driver_write(&driver_nbd, n, "bdi/max_ratio", text);
+    if (e < 0)
+        log_warning("/dev/nbd%d: cannot limit its dirty pages: %s: lower "
+                    "vm.dirty_ratio",
+                    n, strerror(-e));
+    /* Linux 6.1 does not have that file, and does not need it. */
+    driver_write(&driver_nbd, n, "bdi/strict_limit", share < ALL ? "1" : "0");
+}
+
+static unsigned long
+dirty_ratio(void)
+{
+    FILE *f = fopen("/proc/sys/vm/dirty_ratio", "re");
+    char text[16];
+    unsigned long ratio = 0;
+
+    if (f && fgets(text, sizeof text, f))
+        ratio = strtoul(text, NULL, 10);
+    if (f)
+        fclose(f);
+    return ratio;
+}
+
+/* Only devices that were connected with a name have this file. */
+static size_t
+count_devices(void)
+{
+    glob_t found = {0};
+    size_t n;
+
+    glob("/sys/block/nbd*/backend", GLOB_NOSORT, NULL, &found);
+    n = MAX(found.gl_pathc, 1);
+    globfree(&found);
+    return n;
+}
+
+void
+dirty_limit(int n)
+{
+    unsigned long ratio = dirty_ratio();
+    unsigned long share = ALL;
+
+    if (ratio / 2 > DEFAULT_RATIO)
+        share = share * DEFAULT_RATIO / ratio / count_devices();
+    apply(n, (unsigned)MAX(share, 1));
+}
+
+void
+dirty_unlimit(int n)
+{
+    apply(n, ALL);
+}
