@@ -33,6 +33,7 @@
 #include "plugin/ending.h"
 #include "plugin/front.h"
 #include "plugin/io/request.h"
+#include "plugin/last_reply.h"
 #include "plugin/orders.h"
 #include "plugin/parameters.h"
 #include "plugin/reload.h"
@@ -552,21 +553,6 @@ client_gone(const struct request *q)
     return nbdkit_nanosleep(0, 0) < 0;
 }
 
-#define DROP_APART_MS 20
-
-/* nbdkit before 1.34 may abort when two replies fail at the same time, as those
- * to a client that is gone do.  What was held comes out all at once; the first
- * reply that fails keeps nbdkit from sending the others. */
-static void
-drop_apart(void)
-{
-    static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER;
-    const struct timespec apart = {.tv_nsec = DROP_APART_MS * 1000000};
-
-    SCOPED_LOCK(&turn);
-    nanosleep(&apart, NULL);
-}
-
 static int
 run(void *client, enum lun_op op, void *data, uint32_t count, uint64_t offset,
     uint32_t flags)
@@ -596,7 +582,7 @@ run(void *client, enum lun_op op, void *data, uint32_t count, uint64_t offset,
     if (request_complaint(parameters.lun_name, &q, e, text))
         nbdkit_error("%s", text);
     if (e == -ECANCELED)
-        drop_apart();
+        last_reply_take_turn();
     nbdkit_set_error(e == -ECANCELED ? ESHUTDOWN : wire_errno(-e));
     return -1;
 }
