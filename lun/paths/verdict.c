@@ -163,18 +163,28 @@ late_since_ms(const struct verdict *v, const struct verdict_options *opt,
     return 0;
 }
 
+/* One port that fails commands hits every host, and lets most probes pass. */
+static bool
+may_be_one_port(struct verdict *v, const struct verdict_sample *s)
+{
+    if (s->probe_done)
+        v->failures = s->probe_error == -EREMOTEIO ? v->failures + 1 : 0;
+    return verdict_usable(v) && v->failures > 0 &&
+           v->failures < VERDICT_FAILURES;
+}
+
 /* Sets the reason and the kind of loss if a path has failed. */
 static bool
 has_failed(struct verdict *v, const struct verdict_sample *s, uint64_t now_ms)
 {
-    bool failing = false;
+    bool failing = false, excused = may_be_one_port(v, s);
 
     if (s->wrong_id) {
         say(v, "it is not the LUN that was expected: check the array's LUN "
                "mapping, or set wwid to accept the new LUN");
     } else if (s->paths_known > 0 && s->paths_good == 0) {
         say(v, "no path left (%u known)", s->paths_known);
-    } else if (is_failure(s)) {
+    } else if (is_failure(s) && !excused) {
         say(v, "a probe failed: %s", lun_error_text(s->probe_error));
         failing = s->probe_error == -EREMOTEIO;
     } else if (s->io_path_error) {
@@ -199,6 +209,11 @@ judge_paths(struct verdict *v, const struct verdict_options *opt,
     if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms)) {
         v->good_ms = 0;
         say(v, "a probe timed out, but other commands complete");
+        return VERDICT_DEGRADED;
+    }
+    if (v->failures > 0) {
+        v->good_ms = 0;
+        say(v, "a probe got a target failure");
         return VERDICT_DEGRADED;
     }
     if (v->good_ms == 0 && v->latency_ms >= opt->probe_timeout_ms) {

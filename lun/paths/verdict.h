@@ -27,6 +27,8 @@ enum verdict_loss {
 /* The latency is the longest of this many probes, so that one lucky probe does
  * not make a slow array look fast. */
 #define VERDICT_PROBES 8
+/* Probes in a row with a target failure that make VERDICT_FAILING. */
+#define VERDICT_FAILURES 3
 /* Linux's timeout for a SCSI command (SD_TIMEOUT in drivers/scsi/sd.h). */
 #define VERDICT_PATIENCE_MS 30000
 
@@ -68,6 +70,7 @@ struct verdict {
     uint64_t answer_ms;  /* the last time a probe was answered; 0: never */
     uint64_t trouble_ms; /* what verdict_wait_ms counts from; 0: no trouble */
     uint64_t pending_ms; /* when the oldest probe in flight was sent, or 0 */
+    unsigned failures;   /* probes in a row with a target failure */
     unsigned took_ms[VERDICT_PROBES], probes; /* a ring, and its next index */
 };
 
@@ -98,7 +101,8 @@ void verdict_init(struct verdict *v, uint64_t now_ms);
  *
  * A probe has succeeded when the device answered it, if only with an error
  * of its own: a medium error or a reservation conflict came over a path.  A
- * target failure (EREMOTEIO) of every test block makes VERDICT_FAILING.
+ * target failure (EREMOTEIO) of every test block makes DEGRADED, and
+ * VERDICT_FAILING if it lasts for VERDICT_FAILURES probes.
  *
  * returns: true when v->state changed
  */

@@ -4,7 +4,7 @@
 #
 # Goal: no host fails over to that host, and no VM gets an error, not even its
 # own.
-# Timeline: <= 0.25 s its probes fail; <= 1 s later its peers know, and its
+# Timeline: <= 0.75 s three probes fail; <= 1 s later its peers know, and its
 # own plugin has failed over.
 
 # shellcheck source=tests/lib/lab.sh

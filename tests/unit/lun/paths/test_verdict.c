@@ -157,7 +157,12 @@ test_verdict_target_failure_is_failing_and_not_gone(void **state)
     (void)state;
     verdict_init(&v, 10);
     verdict_step(&v, &o, &s, 20);
-    s.probe_error = -EREMOTEIO;
+    for (unsigned i = 1; i < 3 * VERDICT_FAILURES; i++) { /* as with one port */
+        s.probe_error = i % VERDICT_FAILURES ? -EREMOTEIO : 0;
+        verdict_step(&v, &o, &s, 20 + i);
+        assert_int_equal(v.state,
+                         s.probe_error ? VERDICT_DEGRADED : VERDICT_GOOD);
+    }
     assert_true(verdict_step(&v, &o, &s, 30));
     assert_true(verdict_is(&v, VERDICT_FAILING));
     assert_int_equal(verdict_wait_ms(&v, 530), 500);
