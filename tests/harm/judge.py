@@ -185,7 +185,7 @@ def worst_wait(record: Record, now: float) -> tuple[float, float, str]:
     for r in slow:
         if r.host == CONTROL:
             continue
-        graces = [g for g in record.graces if g.covers(r)]
+        graces = [g for g in record.graces if g.covers(r) and not g.flush_errors]
         waited = outside(span(r), record.pauses + [(g.start, g.end) for g in graces if g.whole])
         control = max((outside(span(c), record.pauses) for c in slow
                        if c.host == CONTROL and c.start <= r.end and r.start <= c.end), default=0)

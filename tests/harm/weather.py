@@ -6,7 +6,7 @@ import math
 from random import Random
 from typing import Any, Callable, Coroutine
 
-from judge import CONTROL, Allowance, Refusal
+from judge import CONTROL, Allowance, Grace, Refusal
 from world import World
 
 DATA = ("read", "write", "flush", "same", "unmap")
@@ -41,6 +41,9 @@ async def refuses(w: World, refusal: Refusal, text: str, seconds: float, *rules:
         refusal.real = failed(refusal, True) or failed(again, True)
         if refusal.real and "flush" in refusal.kinds:
             w.allow(Allowance.SHARED_FLUSH, w.hosts, flush_errors=1).start = refusal.start
+            # A proxy repeats a report in the host's next session, however late that is.
+            w.record.graces += [Grace([h.name], refusal.start, allowance=Allowance.SHARED_FLUSH,
+                                      flush_errors=len(w.others(h))) for h in w.redirected]
 
     w.record.refusals.append(refusal)
     w.undo.insert(0, ask_control)

@@ -161,12 +161,14 @@ class World:
             if asyncio.iscoroutine(result := self.undo.pop()()):
                 await result
 
+    def resets(self) -> int:
+        self.commands += self.array.news()
+        return sum(line.split()[3] == "1" for line in self.commands if line.endswith("task done"))
+
     async def upheaval(self) -> dict[str, int]:
         """Counts of fences, resets and route changes so far."""
-        self.commands += self.array.news()
-        fields = [line.split(" ", 5) for line in self.commands]
-        counts = {"fences": sum(f[4].startswith("5f05") for f in fields),
-                  "resets": sum(f[3] == "1" and f[5] == "task done" for f in fields)}
+        counts = {"resets": self.resets(),
+                  "fences": sum(line.split()[4].startswith("5f05") for line in self.commands)}
         for host in self.hosts:
             status = await host.status()
             counts[f"route changes of {host.name}"] = status["route"]["changes"] if status else 0
@@ -294,12 +296,17 @@ class World:
         self.allow(Allowance.FENCED, [host], self.registers_in())
 
     def lose_keys(self) -> None:
-        """The episode lasts until the LUN RESET that follows is due."""
+        """The episode lasts until the LUN RESET that follows has come.  Hosts send it only
+        after a few prompt key checks, which a busy machine delays."""
+        async def await_reset() -> None:
+            await asyncio.sleep(due - self.now())
+            await until(lambda: self.resets() > before, 30, 0.5)
+
         self.tell("the array forgets its keys")
         self.allow(Allowance.MUST_REGISTER, self.hosts, self.registers_in())
         self.array.say("lose keys")
-        due = self.now() + 6
-        self.undo.insert(0, lambda: asyncio.sleep(due - self.now()))
+        due, before = self.now() + 6, self.resets()
+        self.undo.insert(0, await_reset)
 
 
 class Trap:
