@@ -79,6 +79,14 @@ flushes_owe(struct flushes *f, struct flush_client *c)
     c->owed = true;
 }
 
+void
+flushes_expect(struct flushes *f, struct flush_client *c, unsigned heard)
+{
+    SCOPED_LOCK(&f->lock);
+    c->heard = heard;
+    c->owed = true;
+}
+
 unsigned
 flushes_begin(struct flushes *f, struct flush_client *c)
 {

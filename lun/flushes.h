@@ -78,6 +78,10 @@ unsigned flushes_count(struct flushes *f);
  * predecessor's, if there was none yet. */
 void flushes_owe(struct flushes *f, struct flush_client *c);
 
+/* flushes_expect - c, before it joins, is to hear of all failures but the first
+ * so many. */
+void flushes_expect(struct flushes *f, struct flush_client *c, unsigned heard);
+
 /* flushes_begin - a flush of c begins; returns what flushes_hear wants of it.
  */
 unsigned flushes_begin(struct flushes *f, struct flush_client *c);

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Who is still to hear of a failed flush: a line for each process in a file
- * that is there only while somebody is.  Any thread enters here. */
+ * that is there only while somebody is.  A second file lists all processes that
+ * have connected, because a failure may come before they are back after a
+ * restart.  Any thread enters here. */
 #include "plugin/clients.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -21,6 +24,7 @@ struct client {
     struct flush_client flushes; /* the first: it is what others hold */
     int64_t pid;
     bool here;
+    bool expected;     /* it was our predecessor's, and is not back yet */
     bool owed;         /* what clients_join_lun is to know */
     bool copied;       /* owed only because another connection of pid was */
     unsigned failures; /* copied: how many there had been by then */
@@ -32,6 +36,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct client *first;
 static struct flushes *flushes; /* NULL after clients_fini */
 static const char *path;
+static char connected_path[PATH_MAX];
 
 static bool
 is_alive(int64_t pid)
@@ -52,6 +57,52 @@ add_locked(int64_t pid)
     return c;
 }
 
+static bool
+is_known_locked(int64_t pid)
+{
+    for (const struct client *c = first; c; c = c->next)
+        if (c->pid == pid)
+            return true;
+    return false;
+}
+
+/* own: the failures so far are this process's, not its predecessor's. */
+static void
+load_connected_locked(bool own)
+{
+    FILE *in = fopen(connected_path, "re");
+    char line[32];
+
+    while (in && fgets(line, sizeof line, in)) {
+        int64_t pid = strtoll(line, NULL, 10);
+        struct client *c = pid > 0 && is_alive(pid) && !is_known_locked(pid)
+                               ? add_locked(pid)
+                               : NULL;
+
+        if (c) {
+            c->expected = true;
+            flushes_expect(flushes, &c->flushes,
+                           own ? 0 : flushes_count(flushes));
+        }
+    }
+    if (in)
+        fclose(in);
+}
+
+static void
+save_connected_locked(void)
+{
+    struct draft d;
+    int e = draft_begin(&d, connected_path, 0644);
+
+    for (const struct client *c = first; c && e == 0; c = c->next)
+        if (dprintf(d.fd, "%" PRId64 "\n", c->pid) < 0)
+            e = -errno;
+    e = draft_end(&d, e, 0);
+    if (e < 0)
+        log_warning("%s: cannot write: %s", connected_path, strerror(-e));
+}
+
 /* No request may follow a loss before the process ends, so it is saved now.
  * During a reload it is a loss of the LUN that is being closed. */
 static void
@@ -70,11 +121,13 @@ void
 clients_init(struct flushes *f, const char *file)
 {
     FILE *in = fopen(file, "re");
+    bool own = flushes_count(f) > 0;
     int64_t pid;
 
     pthread_mutex_lock(&lock);
     flushes = f;
     path = file;
+    snprintf(connected_path, sizeof connected_path, "%s-clients", file);
     flushes_watch(f, note_loss);
     while (in && fscanf(in, "%" SCNd64, &pid) == 1) {
         struct client *c = is_alive(pid) ? add_locked(pid) : NULL;
@@ -82,6 +135,7 @@ clients_init(struct flushes *f, const char *file)
         if (c)
             flushes_owe(f, &c->flushes);
     }
+    load_connected_locked(own);
     pthread_mutex_unlock(&lock);
     if (in)
         fclose(in);
@@ -105,7 +159,8 @@ is_owed(const struct client *c)
 static bool
 may_come_back(const struct client *c)
 {
-    return flushes && (flushes_in_doubt(flushes) || is_owed(c)) &&
+    return flushes &&
+           (c->expected || flushes_in_doubt(flushes) || is_owed(c)) &&
            is_alive(c->pid);
 }
 
@@ -151,6 +206,8 @@ clients_join_lun(struct flushes *f)
     for (struct client *c = first; c; c = c->next)
         if (c->here)
             flushes_join(f, &c->flushes);
+        else if (c->expected && !c->owed)
+            flushes_expect(f, &c->flushes, flushes_count(f));
 }
 
 void
@@ -178,10 +235,11 @@ struct flush_client *
 clients_join(int64_t pid)
 {
     struct client *c;
-    bool owed;
+    bool owed, known;
 
     SCOPED_LOCK(&lock);
     forget_locked();
+    known = pid == 0 || is_known_locked(pid);
     owed = is_owed_locked(pid);
     for (c = first; c && (c->here || c->pid != pid); c = c->next)
         ;
@@ -195,7 +253,10 @@ clients_join(int64_t pid)
         flushes_owe(flushes, &c->flushes);
     }
     c->here = true;
+    c->expected = false;
     flushes_join(flushes, &c->flushes);
+    if (!known)
+        save_connected_locked();
     return &c->flushes;
 }
 

@@ -10,7 +10,7 @@
 
 #include "lun/flushes.h"
 
-/* clients_init - read what a predecessor left in path.
+/* clients_init - read what a predecessor left in path and in PATH-clients.
  *
  * owns: f and path stay the caller's, and must outlive clients_fini */
 void clients_init(struct flushes *f, const char *path);

@@ -206,11 +206,51 @@ test_clients_are_counted_whether_their_process_lives_or_not(void **state)
     flushes_fini(&f);
 }
 
+/* Another VM is back first after a restart, and its flush fails. */
+static void
+test_clients_of_the_predecessor_hear_what_they_missed(void **state)
+{
+    const char *tmp = getenv("TMPDIR");
+    struct flush_client *slow, *quick, *stranger;
+    struct flushes before, after;
+    char path[256], list[300];
+
+    (void)state;
+    snprintf(path, sizeof path, "%s/missed.%d", tmp ? tmp : "/tmp", getpid());
+    snprintf(list, sizeof list, "%s-clients", path);
+    flushes_init(&before, "vm");
+    clients_init(&before, path);
+    clients_leave(clients_join(getpid()));
+    clients_fini();
+
+    flushes_init(&after, "vm");
+    clients_init(&after, path);
+    quick = clients_join(INT32_MAX);
+    flushes_doubt(&after);
+    flushes_judge(&after, -EIO);
+    assert_int_equal(flush(&after, quick), -EIO);
+    slow = clients_join(getpid());
+    stranger = clients_join(INT32_MAX - 1);
+    assert_int_equal(flush(&after, slow), -EIO);
+    assert_int_equal(flush(&after, slow), 0);
+    assert_int_equal(flush(&after, stranger), 0);
+
+    clients_leave(quick);
+    clients_leave(slow);
+    clients_leave(stranger);
+    clients_fini();
+    flushes_fini(&after);
+    flushes_fini(&before);
+    unlink(path);
+    assert_int_equal(unlink(list), 0);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_clients_hear_of_a_failure_once_across_luns),
+        cmocka_unit_test(test_clients_of_the_predecessor_hear_what_they_missed),
         cmocka_unit_test(test_clients_second_connection_leaves_no_debt),
         cmocka_unit_test(test_clients_verdict_is_saved_for_a_successor_at_once),
         cmocka_unit_test(
