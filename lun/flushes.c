@@ -73,6 +73,7 @@ flushes_owe(struct flushes *f, struct flush_client *c)
     SCOPED_LOCK(&f->lock);
     if (f->failures == 0) {
         f->failures = 1;
+        f->inherited = true;
         f->error = -EIO;
     }
     c->heard = f->failures - 1;
@@ -80,10 +81,10 @@ flushes_owe(struct flushes *f, struct flush_client *c)
 }
 
 void
-flushes_expect(struct flushes *f, struct flush_client *c, unsigned heard)
+flushes_expect(struct flushes *f, struct flush_client *c)
 {
     SCOPED_LOCK(&f->lock);
-    c->heard = heard;
+    c->heard = f->inherited;
     c->owed = true;
 }
 

@@ -37,6 +37,7 @@ struct flushes {
     unsigned doubts;   /* failures that are not judged yet */
     unsigned failures; /* of the LUN's own, ever */
     int error;         /* of the last one */
+    bool inherited;    /* the first one is our predecessor's */
     bool unheard;      /* the last one has failed no client's flush yet */
     void (*notify)(void);
     struct limit lines; /* in the log: a VM may flush again and again */
@@ -78,9 +79,9 @@ unsigned flushes_count(struct flushes *f);
  * predecessor's, if there was none yet. */
 void flushes_owe(struct flushes *f, struct flush_client *c);
 
-/* flushes_expect - c, before it joins, is to hear of all failures but the first
- * so many. */
-void flushes_expect(struct flushes *f, struct flush_client *c, unsigned heard);
+/* flushes_expect - c, before it joins, is to hear of all failures but our
+ * predecessor's.  Call it after every flushes_owe. */
+void flushes_expect(struct flushes *f, struct flush_client *c);
 
 /* flushes_begin - a flush of c begins; returns what flushes_hear wants of it.
  */

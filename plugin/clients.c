@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Who is still to hear of a failed flush: a line for each process in a file
- * that is there only while somebody is.  A second file lists all processes that
- * have connected, because a failure may come before they are back after a
+ * that is there only while somebody is.  A second file has a line for each
+ * connection, because a failure may come before it is back after a
  * restart.  Any thread enters here. */
 #include "plugin/clients.h"
 
@@ -24,7 +24,7 @@ struct client {
     struct flush_client flushes; /* the first: it is what others hold */
     int64_t pid;
     bool here;
-    bool expected;     /* it was our predecessor's, and is not back yet */
+    bool expected;     /* a restart has cost it its connection */
     bool owed;         /* what clients_join_lun is to know */
     bool copied;       /* owed only because another connection of pid was */
     unsigned failures; /* copied: how many there had been by then */
@@ -37,6 +37,7 @@ static struct client *first;
 static struct flushes *flushes; /* NULL after clients_fini */
 static const char *path;
 static char connected_path[PATH_MAX];
+static bool handing_over;
 
 static bool
 is_alive(int64_t pid)
@@ -57,33 +58,31 @@ add_locked(int64_t pid)
     return c;
 }
 
-static bool
-is_known_locked(int64_t pid)
+/* A connection that is owed a failure has its entry already. */
+static void
+expect_locked(int64_t pid)
 {
-    for (const struct client *c = first; c; c = c->next)
-        if (c->pid == pid)
-            return true;
-    return false;
+    struct client *c = first;
+
+    while (c && (c->expected || c->pid != pid))
+        c = c->next;
+    if (!c && (c = add_locked(pid)))
+        flushes_expect(flushes, &c->flushes);
+    if (c)
+        c->expected = true;
 }
 
-/* own: the failures so far are this process's, not its predecessor's. */
 static void
-load_connected_locked(bool own)
+load_connected_locked(void)
 {
     FILE *in = fopen(connected_path, "re");
     char line[32];
 
     while (in && fgets(line, sizeof line, in)) {
         int64_t pid = strtoll(line, NULL, 10);
-        struct client *c = pid > 0 && is_alive(pid) && !is_known_locked(pid)
-                               ? add_locked(pid)
-                               : NULL;
 
-        if (c) {
-            c->expected = true;
-            flushes_expect(flushes, &c->flushes,
-                           own ? 0 : flushes_count(flushes));
-        }
+        if (pid > 0 && is_alive(pid))
+            expect_locked(pid);
     }
     if (in)
         fclose(in);
@@ -92,15 +91,22 @@ load_connected_locked(bool own)
 static void
 save_connected_locked(void)
 {
+    static bool warned; /* every connection comes here */
     struct draft d;
-    int e = draft_begin(&d, connected_path, 0644);
+    int e;
 
+    if (!first) {
+        unlink(connected_path);
+        return;
+    }
+    e = draft_begin(&d, connected_path, 0644);
     for (const struct client *c = first; c && e == 0; c = c->next)
         if (dprintf(d.fd, "%" PRId64 "\n", c->pid) < 0)
             e = -errno;
     e = draft_end(&d, e, 0);
-    if (e < 0)
+    if (e < 0 && !warned)
         log_warning("%s: cannot write: %s", connected_path, strerror(-e));
+    warned = e < 0;
 }
 
 /* No request may follow a loss before the process ends, so it is saved now.
@@ -121,12 +127,12 @@ void
 clients_init(struct flushes *f, const char *file)
 {
     FILE *in = fopen(file, "re");
-    bool own = flushes_count(f) > 0;
     int64_t pid;
 
     pthread_mutex_lock(&lock);
     flushes = f;
     path = file;
+    handing_over = false;
     snprintf(connected_path, sizeof connected_path, "%s-clients", file);
     flushes_watch(f, note_loss);
     while (in && fscanf(in, "%" SCNd64, &pid) == 1) {
@@ -135,7 +141,7 @@ clients_init(struct flushes *f, const char *file)
         if (c)
             flushes_owe(f, &c->flushes);
     }
-    load_connected_locked(own);
+    load_connected_locked();
     pthread_mutex_unlock(&lock);
     if (in)
         fclose(in);
@@ -207,7 +213,7 @@ clients_join_lun(struct flushes *f)
         if (c->here)
             flushes_join(f, &c->flushes);
         else if (c->expected && !c->owed)
-            flushes_expect(f, &c->flushes, flushes_count(f));
+            flushes_expect(f, &c->flushes);
 }
 
 void
@@ -235,11 +241,10 @@ struct flush_client *
 clients_join(int64_t pid)
 {
     struct client *c;
-    bool owed, known;
+    bool owed;
 
     SCOPED_LOCK(&lock);
     forget_locked();
-    known = pid == 0 || is_known_locked(pid);
     owed = is_owed_locked(pid);
     for (c = first; c && (c->here || c->pid != pid); c = c->next)
         ;
@@ -255,8 +260,7 @@ clients_join(int64_t pid)
     c->here = true;
     c->expected = false;
     flushes_join(flushes, &c->flushes);
-    if (!known)
-        save_connected_locked();
+    save_connected_locked();
     return &c->flushes;
 }
 
@@ -269,7 +273,16 @@ clients_leave(struct flush_client *f)
     if (flushes)
         flushes_leave(flushes, f);
     c->here = false;
+    c->expected = handing_over;
     forget_locked();
+    save_connected_locked();
+}
+
+void
+clients_hand_over(void)
+{
+    SCOPED_LOCK(&lock);
+    handing_over = true;
 }
 
 unsigned

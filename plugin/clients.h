@@ -29,6 +29,10 @@ void clients_join_lun(struct flushes *f);
 struct flush_client *clients_join(int64_t pid);
 void clients_leave(struct flush_client *c);
 
+/* clients_hand_over - this process is about to exit.  Its successor expects the
+ * connections that end from now on. */
+void clients_hand_over(void);
+
 /* clients_count - how many connections are open.  *alive: one of their
  * processes lives.  One that does not may have left its connection to another,
  * or to the kernel, as nbd-client. */

@@ -121,6 +121,7 @@ hand_over(void)
     ending = true;
     flushes = lun_flushes(router_own_lun(own.router));
     pthread_mutex_unlock(&end_lock);
+    clients_hand_over();
     /* VMs that are left without a disk are told of until it is served again. */
     if (clients_count(&alive) > 0)
         control_leave(own.control);

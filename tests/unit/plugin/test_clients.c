@@ -211,7 +211,7 @@ static void
 test_clients_of_the_predecessor_hear_what_they_missed(void **state)
 {
     const char *tmp = getenv("TMPDIR");
-    struct flush_client *slow, *quick, *stranger;
+    struct flush_client *slow, *slower, *quick, *stranger;
     struct flushes before, after;
     char path[256], list[300];
 
@@ -220,7 +220,12 @@ test_clients_of_the_predecessor_hear_what_they_missed(void **state)
     snprintf(list, sizeof list, "%s-clients", path);
     flushes_init(&before, "vm");
     clients_init(&before, path);
-    clients_leave(clients_join(getpid()));
+    slow = clients_join(getpid());
+    slower = clients_join(getpid());
+    clients_leave(clients_join(getppid())); /* for good */
+    clients_hand_over();
+    clients_leave(slow);
+    clients_leave(slower);
     clients_fini();
 
     flushes_init(&after, "vm");
@@ -230,19 +235,23 @@ test_clients_of_the_predecessor_hear_what_they_missed(void **state)
     flushes_judge(&after, -EIO);
     assert_int_equal(flush(&after, quick), -EIO);
     slow = clients_join(getpid());
-    stranger = clients_join(INT32_MAX - 1);
+    stranger = clients_join(getppid());
     assert_int_equal(flush(&after, slow), -EIO);
     assert_int_equal(flush(&after, slow), 0);
     assert_int_equal(flush(&after, stranger), 0);
+    slower = clients_join(getpid()); /* another disk of that VM */
+    assert_int_equal(flush(&after, slower), -EIO);
+    assert_int_equal(flush(&after, slower), 0);
 
     clients_leave(quick);
     clients_leave(slow);
+    clients_leave(slower);
     clients_leave(stranger);
     clients_fini();
     flushes_fini(&after);
     flushes_fini(&before);
     unlink(path);
-    assert_int_equal(unlink(list), 0);
+    assert_int_equal(access(list, F_OK), -1);
 }
 
 int
