@@ -14,18 +14,19 @@
 #define DEFAULT_RATIO 20
 #define ALL           100
 
-/* In percent of the host's dirty pages.  A process has one device. */
-static unsigned applied = ALL;
-
+/* share: in percent of the host's dirty pages */
 static void
 apply(int n, unsigned share)
 {
+    static unsigned applied;
+    static int applied_to = -1;
     char text[16];
     int e;
 
-    if (share == applied)
+    if (share == (n == applied_to ? applied : ALL))
         return;
     applied = share;
+    applied_to = n;
     snprintf(text, sizeof text, "%u", share);
     e = driver_write(&driver_nbd, n, "bdi/max_ratio", text);
     if (e < 0)
@@ -50,7 +51,7 @@ dirty_ratio(void)
     return ratio;
 }
 
-/* Only devices that were connected with a name have this file. */
+/* A device of another program that uses netlink counts too. */
 static size_t
 count_devices(void)
 {
@@ -69,7 +70,7 @@ dirty_limit(int n)
     unsigned long ratio = dirty_ratio();
     unsigned long share = ALL;
 
-    if (ratio / 2 > DEFAULT_RATIO)
+    if (ratio / 2 >= DEFAULT_RATIO)
         share = share * DEFAULT_RATIO / ratio / count_devices();
     apply(n, (unsigned)MAX(share, 1));
 }
