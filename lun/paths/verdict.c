@@ -24,6 +24,7 @@
  *   UNKNOWN  no good answer yet                            UNKNOWN
  *   any      it takes far longer than usual                SLOW
  *   any      paths missing, or a probe is late             DEGRADED
+ *   any      the first target failures of probes           DEGRADED
  *   any      else                                          GOOD
  */
 

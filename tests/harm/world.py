@@ -19,6 +19,8 @@ PATIENCE_S = 90  # then the cluster counts as stuck
 RECOVERY_S = 15 if KERNEL else 5
 # Without TAS, Linux learns of an aborted command only by its timeout.
 TIMEOUT_S = 35
+# A flush has 60 s, and open-iscsi extends a timeout once (iscsi_eh_cmd_timed_out).
+FLUSH_TIMEOUT_S = 120
 
 
 class Stuck(Exception):
@@ -77,8 +79,9 @@ class World:
         self.open_faults.append(fault)
 
     async def expect(self, what: str, condition: Callable[[], Any], step: float = 0.02) -> None:
-        if not await until(condition, PATIENCE_S, step):
-            raise Stuck(f"not within {PATIENCE_S} s: {what}")
+        seconds = PATIENCE_S + (FLUSH_TIMEOUT_S if KERNEL and not self.tas else 0)
+        if not await until(condition, seconds, step):
+            raise Stuck(f"not within {seconds} s: {what}")
 
     # ---- beginning and end ----------------------------------------------------------
 
