@@ -381,6 +381,13 @@ abort_one(struct array *a, struct command *c, const struct command_abort *what)
     }
     if (c->stage != STAGE_QUEUED && c->stage != STAGE_WIRE)
         note(a, c, "aborted");
+    for (size_t i = 0; c->answer.again == 1 && i < a->rules.n; i++) {
+        struct rule *r = &a->rules.rules[i];
+
+        if (r->answer.again == 1 && r->count >= 0 &&
+            strcmp(r->name, c->rule) == 0 && (r->lun < 0 || r->lun == c->lun))
+            r->count++;
+    }
     if (what->how == RULE_ABORT_LATE)
         c->talk = NULL; /* and lands when it is released */
     else

@@ -93,6 +93,7 @@ static const struct word {
     {"response", KIND_HEX, ANSWER_AT(response), nothing},
     {"address", KIND_TEXT, ANSWER_AT(address), nothing},
     {"do", KIND_DECIMAL, ANSWER_AT(carry_out), yes_no},
+    {"again", KIND_DECIMAL, ANSWER_AT(again), yes_no},
     {"check", KIND_DECIMAL, ANSWER_AT(check), yes_no},
     {"cdb", KIND_PATCH, ANSWER_AT(cdb), nothing},
     {"data", KIND_PATCH, ANSWER_AT(data), nothing},

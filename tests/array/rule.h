@@ -14,6 +14,7 @@
  *   initiator=GLOB    the initiator's name
  *   port=N lun=N      counted from 1, and the LUN's number
  *   skip=N count=N    not the first N that fit; only the N behind them
+ *   again=yes         a command that is aborted does not count
  *
  * The answer (left out: as it would be):
  *
@@ -95,6 +96,7 @@ struct rule_answer {
     int64_t carry_out;        /* 1, 0; -1: unless an error is told */
     int64_t check;
     int64_t volume;  /* -1: as it is mapped */
+    int64_t again;   /* 1: an aborted command does not count */
     int64_t hold;    /* enum rule_hold */
     int64_t hold_ms; /* 0: until it is released */
     int64_t abort;   /* enum rule_abort */

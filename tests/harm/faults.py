@@ -472,7 +472,7 @@ async def flush_fails(w: World, v: Host, dice: Random) -> None:
     delay, lost_at = dice.choice([1, 1500, 1500]), w.now()
     w.tell(f"the array loses its cache, and fails one flush after {delay} ms")
     # No other flush succeeds before the report.
-    lose_cache(w, v, *(f"rule name=report lun={lun} op=flush count=1 sense=3/11/00 "
+    lose_cache(w, v, *(f"rule name=report lun={lun} op=flush count=1 again=yes sense=3/11/00 "
                        f"hold=before for={delay}" for lun in (1, 2)),
                f"rule name=report lun=1 op=flush hold=before for={delay}")
 
