@@ -132,6 +132,7 @@ class Grace(Fault):
     seconds: float = 0  # of waiting
     whole: bool = False  # and they may wait from start to end
     flush_errors: int = 0  # for each VM
+    needs_move: bool = False  # only in an episode in which the host's route changes
 
 
 @dataclass
@@ -142,6 +143,7 @@ class Record:
     refusals: list[Refusal] = field(default_factory=list)
     graces: list[Grace] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list)
+    moves: list[Fault] = field(default_factory=list)  # episodes in which a route changed
     pauses: list[Span] = field(default_factory=list)  # of the machine itself
     wrong: list[str] = field(default_factory=list)  # data, found as it is read
 
@@ -156,7 +158,10 @@ def false_errors(record: Record) -> list[str]:
                        g.start <= r.start <= g.end + NOTICE_S for g in record.graces)
         if any(f.real and f.covers(r) for f in record.refusals):
             return True
+        moved = any(m.covers(r) for m in record.moves)
         for i, g in enumerate(record.graces):
+            if g.needs_move and not moved:
+                continue
             if r.kind == "flush" and g.covers(r) and spent.count((r.vm, i)) < g.flush_errors:
                 spent.append((r.vm, i))
                 return True

@@ -43,7 +43,8 @@ async def refuses(w: World, refusal: Refusal, text: str, seconds: float, *rules:
             w.allow(Allowance.SHARED_FLUSH, w.hosts, flush_errors=1).start = refusal.start
             # A proxy repeats a report in the host's next session, however late that is.
             w.record.graces += [Grace([h.name], refusal.start, allowance=Allowance.SHARED_FLUSH,
-                                      flush_errors=len(w.others(h))) for h in w.redirected]
+                                      flush_errors=len(w.others(h)), needs_move=True)
+                                for h in w.redirected]
 
     w.record.refusals.append(refusal)
     w.undo.insert(0, ask_control)

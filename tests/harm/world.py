@@ -48,6 +48,7 @@ class World:
         self.background: list[asyncio.Task[None]] = []
         self.open_faults: list[Fault] = []
         self.redirected: set[Host] = set()
+        self.last_ready: dict[Host, tuple[float, object]] = {}  # when, and after which routes
         self.commands: list[str] = []  # the array's log
         self.weather: Callable[[], Coroutine[Any, Any, None]] | None = None
 
@@ -137,6 +138,7 @@ class World:
         for host in self.hosts:
             await self.expect(f"{host.name} is local, with good paths and ready peers",
                               lambda: self.is_ready(host), 0.3)
+            await self.note_moves(host)
         self.counts["failbacks"] += len(self.redirected)
         self.redirected.clear()
         await self.park(self.vms + [self.control])
@@ -146,6 +148,16 @@ class World:
         for fault in self.open_faults:
             fault.end = min(fault.end, self.now())
         self.open_faults.clear()
+
+    async def note_moves(self, host: Host) -> None:
+        """Records whether its route has changed since it was last ready."""
+        status = await host.status()
+        routes = host.services["plugin"], status and status["route"]["changes"]
+        since, before = self.last_ready.get(host, (0, routes))
+        self.last_ready[host] = self.now(), routes
+        if routes != before:
+            self.record.moves.append(Fault([host.name], since))
+            self.open_faults.append(self.record.moves[-1])
 
     def saw_redirected(self, host: Host) -> None:
         self.counts["failovers"] += host not in self.redirected
@@ -260,6 +272,7 @@ class World:
         """As systemd does.  The process may take long to exit if its I/O hangs."""
         self.tell(f"the {service} of {host.name} gets {number.name}")
         grace = self.allow(Allowance.RESTART, [host] if service == "plugin" else [], 4, True)
+        self.counts[f"{service} restarts"] += 1
         await host.stop(service, number)
         await asyncio.sleep(RESTART_S)
         host.start(service)
