@@ -89,8 +89,9 @@ write /dev/detour/vm7 B
 kill -CONT "${LAB_PID[plugin-a-vm]}"
 wait $question
 is "a device's yes ends with its plugin" "$(<"$LAB_DIR/answer")" "/dev/detour/vm7 1"
-is "its plugin is stopped: no" "$(settled)" "/dev/detour/vm7 1"
-is "it may be any client's" "$(settled --client vm)" "/dev/detour/vm7 1"
+# The default wait leaves 3 s for the 512 reads of the healthy device.
+is "its plugin is stopped: no" "$(settled --wait 20s)" "/dev/detour/vm7 1"
+is "it may be any client's" "$(settled --client vm --wait 20s)" "/dev/detour/vm7 1"
 : >"$LAB_RUN"/a/plugin-vmstore-vm7.sock
 is "until it is known as another one's" "$(settled --client vm --wait 30s)" 0
 rm "$LAB_RUN"/a/plugin-vmstore-vm7.sock
