@@ -254,12 +254,45 @@ test_clients_of_the_predecessor_hear_what_they_missed(void **state)
     assert_int_equal(access(list, F_OK), -1);
 }
 
+/* The flush with which a plugin leaves its peer comes after the VM has gone. */
+static void
+test_clients_hear_of_a_failure_during_the_hand_over(void **state)
+{
+    const char *tmp = getenv("TMPDIR");
+    struct flushes before, after;
+    struct flush_client *vm;
+    char path[256];
+
+    (void)state;
+    snprintf(path, sizeof path, "%s/last.%d", tmp ? tmp : "/tmp", getpid());
+    flushes_init(&before, "vm");
+    clients_init(&before, path);
+    vm = clients_join(getpid());
+    clients_hand_over();
+    clients_leave(vm);
+    flushes_lose(&before, -EIO);
+    clients_fini();
+
+    flushes_init(&after, "vm");
+    clients_init(&after, path);
+    vm = clients_join(getpid());
+    assert_int_equal(flush(&after, vm), -EIO);
+    assert_int_equal(flush(&after, vm), 0);
+
+    clients_leave(vm);
+    clients_fini();
+    flushes_fini(&after);
+    flushes_fini(&before);
+    unlink(path);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_clients_hear_of_a_failure_once_across_luns),
         cmocka_unit_test(test_clients_of_the_predecessor_hear_what_they_missed),
+        cmocka_unit_test(test_clients_hear_of_a_failure_during_the_hand_over),
         cmocka_unit_test(test_clients_second_connection_leaves_no_debt),
         cmocka_unit_test(test_clients_verdict_is_saved_for_a_successor_at_once),
         cmocka_unit_test(
