@@ -566,7 +566,7 @@ router_tend_asides(struct router *r, const struct route_view *view)
         point_pass(POINT_ASIDE);
     if (e != r->register_error)
         log_info("lun %s: registering while redirected: %s", router_lun_name(r),
-                 e ? strerror(-e) : "done");
+                 e ? lun_error_text(e) : "done");
     r->register_error = e;
     r->register_next_ms = clock_ms() + (e < 0 ? REGISTER_MS : 0);
 }
