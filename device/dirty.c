@@ -33,7 +33,7 @@ apply(int n, unsigned share)
         log_warning("/dev/nbd%d: cannot limit its dirty pages: %s: lower "
                     "vm.dirty_ratio",
                     n, strerror(-e));
-    /* Linux 6.1 does not have that file, and does not need it. */
+    /* Linux 6.1 lacks this file.  Its limit begins at a host-wide threshold. */
     driver_write(&driver_nbd, n, "bdi/strict_limit", share < ALL ? "1" : "0");
 }
 

@@ -14,7 +14,7 @@
  * default, the device's settings are left alone. */
 void dirty_limit(int n);
 
-/* dirty_unlimit - undo that, because the device's next user would inherit it. */
+/* dirty_unlimit - undo that once it is unused, or its next user inherits it. */
 void dirty_unlimit(int n);
 
 #endif

@@ -30,6 +30,7 @@
 #include "common/device_record.h"
 #include "common/log.h"
 #include "common/memory.h"
+#include "device/dirty.h"
 #include "device/driver.h"
 #include "device/served.h"
 
@@ -417,6 +418,14 @@ sync_all(const struct device *d)
     return 0;
 }
 
+static void
+note_removal(const struct device *d)
+{
+    if (d->driver == &driver_nbd)
+        dirty_unlimit(d->number);
+    log_info("%s: /dev/%s was removed", d->name, d->mark);
+}
+
 /* The driver itself knows whether anybody has it open, and lets nobody in
  * between the question and the end. */
 static void
@@ -437,7 +446,7 @@ leave(struct device *d)
                   strerror(-e));
     else if (try_for(LEAVE_MS, open_and_close, d) != -ETIMEDOUT &&
              d->driver->find(d->mark) < 0)
-        log_info("%s: /dev/%s was removed", d->name, d->mark);
+        note_removal(d);
     else
         log_warning("%s: /dev/%s is in use. It will be removed when its last "
                     "user closes it.",

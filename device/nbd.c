@@ -170,7 +170,6 @@ leave(int n, const char *mark, const struct served_by *by)
     const uint64_t flags = CFLAG_DISCONNECT_ON_CLOSE;
 
     (void)by;
-    dirty_unlimit(n);
     return run(&(struct command){NBD_CMD_RECONFIGURE, n, mark,
                                  .client_flags = &flags});
 }
