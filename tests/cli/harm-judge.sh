@@ -48,6 +48,11 @@ assert false(request("a", 4, 5, 5), request("a", 1, 2, 5, "read"), plain, refusa
 judge "one lost cache excuses one failed flush of a VM" '
 flush = request("a", 1, 2, 5, "flush")
 assert false(flush, flush, graces=[Grace(["a"], 0, allowance=Allowance.CACHE, flush_errors=1)]) == 1'
+judge "a repeated report is excused only when the route has changed" '
+flush = request("a", 1, 2, 5, "flush")
+graces = [Grace(["a"], 0, allowance=Allowance.SHARED_FLUSH, flush_errors=1, needs_move=True)]
+assert false(flush, graces=graces, moves=[Fault(["b"], 0), Fault(["a"], 3)]) == 1
+assert false(flush, graces=graces, moves=[Fault(["a"], 0, 3)]) == 0'
 judge "a wait is compared with that of the control at the same time" '
 assert stalls(request("a", 1, 5), request(CONTROL, 10, 20))
 assert not stalls(request("a", 1, 5), request(CONTROL, 1, 3), faults=[Fault(["a"], 0)])'
