@@ -19,6 +19,7 @@ export OCF_ROOT=/usr/lib/ocf
 mkdir -p "$dir/bin" "$dir/tmp" "$dir/h1/run"
 cat >"$dir/bin/detourctl" <<END
 #!/bin/sh
+[ -z "\${SILENT-}" ] || { sh -c "\$4 \$SILENT" && echo \$SILENT is off || echo \$SILENT is on; exit 1; }
 [ "\$1 \$2" != 'gone --any' ] || ! echo "\$* \${HELD-}" || exec test -z "\${HELD-}"
 exec "$BUILD/detourctl" --rundir "$dir/h1/run" "\$@"
 END
@@ -199,7 +200,13 @@ ends "it does not start" 1 '^$' start ANSWER=1
 ends "which leaves nothing either" 0 '^$' stop
 rm "$dir/vm"
 ends "a peer holds writes of a failed node: no start" 1 \
-    'failed node: gone --any --off-if true --wait 2s --lun vm1 yes' start HELD=yes
+    'failed node: gone --any --off-if .* --wait 2s --lun vm1 yes' start HELD=yes
+printf '#!/bin/sh\necho "$MEMBERS" | grep .\n' >"$dir/bin/crm_node"
+chmod +x "$dir/bin/crm_node"
+ends "a silent node that is a member may hold writes" 1 'h2 is on' \
+    start SILENT=h2 MEMBERS="h1 h2.example.com h3"
+ends "so may any node if Pacemaker does not answer" 1 'h2 is on' start SILENT=h2 MEMBERS=
+ends "one that has left is off" 1 'h2 is off' start SILENT=h2 MEMBERS="h1 h22 h3"
 check "the real agent is not called" test ! -e "$dir/vm"
 ends "it starts" 0 '^$' start
 ends "it runs" 0 '^$' monitor
