@@ -64,19 +64,22 @@ static json_t *
 share(struct share *s)
 {
     json_t *sessions = json_array(), *clients = json_array();
+    struct lun_status lun = {0};
     struct share_status st;
 
     share_get_status(s, &st);
     share_each_session(s, add_session, sessions);
     share_each_work(s, add_work, clients);
+    if (st.open)
+        lun_get_status(share_lun(s), &lun);
     return json_pack(
-        "{s:s, s:s, s:s, s:o, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o}", "lun",
-        share_config(s)->name, "state", serve_state_name(st.serve.state),
+        "{s:s, s:s, s:s, s:o, s:b, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o}",
+        "lun", share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", st.serve.reason, "since_s",
         report_age(st.serve.since_ms, clock_ms()), "draining", (int)st.drain,
         "settled", (int)st.serve.settled, "inherited", (int)st.inherited,
-        "fences", (json_int_t)st.fences, "fences_failed",
-        (json_int_t)st.fences_failed, "lun_status",
+        "unfenced", (int)lun.spoiled, "fences", (json_int_t)st.fences,
+        "fences_failed", (json_int_t)st.fences_failed, "lun_status",
         st.open ? report_lun(share_lun(s), &st.monitor) : json_null(),
         "sessions", sessions, "clients", clients);
 }
@@ -159,10 +162,11 @@ share_writes(struct share *s)
     if (st.open)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
-        "{s:s, s:s, s:o, s:b, s:b, s:o, s:o*}", "lun", share_config(s)->name,
-        "state", serve_state_name(st.serve.state), "reason",
-        report_text(st.serve.reason), "settled", (int)st.serve.settled,
-        "inherited", (int)st.inherited, "lun_status",
+        "{s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o*}", "lun",
+        share_config(s)->name, "state", serve_state_name(st.serve.state),
+        "reason", report_text(st.serve.reason), "settled",
+        (int)st.serve.settled, "inherited", (int)st.inherited, "unfenced",
+        (int)lun.spoiled, "lun_status",
         st.open ? json_pack("{s:I}", "orphans", (json_int_t)lun.orphans)
                 : json_null(),
         "sessions", hosts);

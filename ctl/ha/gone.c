@@ -9,6 +9,8 @@
  *   submitted                        the session is there, unfinished_writes
  *   given up, the same with a        the same, and orphans
  *     session that has ended
+ *   failed by the peer's kernel,     unfenced
+ *     perhaps still in the array
  *   left by a killed proxy           not settled; orphans (as soon as seen)
  *
  * The dead host opens no new session, so that an answer that was asked for
@@ -216,6 +218,10 @@ judge_share(const struct gone *g, const json_t *share, double after_s)
             "its proxy is %s (%s) and has not served since it started, so "
             "writes of its predecessor may still reach the LUN",
             field_text(share, "state"), field_text(share, "reason"));
+    if (field_true(share, "unfenced"))
+        return not_clear(WAIT_OR_CHECK,
+                         "its kernel failed redirected writes that the array "
+                         "may still hold");
     return f;
 }
 

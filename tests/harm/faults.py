@@ -432,6 +432,27 @@ async def host_dies(w: World, v: Host, dice: Random) -> None:
 
 
 @episode(overlaps=[])
+async def host_dies_peer_isolated(w: World, v: Host, dice: Random) -> None:
+    """The peer then loses its paths.  Its own VMs are idle, so nobody has it fenced."""
+    async def mend_late() -> None:
+        await trap.wait(4 * WAITS_S)
+        await w.mend(peer, PATHS)
+        await trap.spring(WAITS_S)
+
+    peer = await served(w, v, dice, by_order=True)
+    trap = Trap(w, w.on(v))
+    w.hit([peer])
+    await w.park(w.on(peer))
+    await trap.hold(peer)
+    vms = await w.power_off(v)
+    await w.cut(peer, PATHS)
+    w.meanwhile(mend_late())
+    await w.start_vms(vms, w.others(v, peer)[0])
+    await v.boot()
+    w.undo.append(v.start)
+
+
+@episode(overlaps=[])
 async def peer_reboots(w: World, v: Host, dice: Random) -> None:
     peer = await served(w, v, dice)
     trap = Trap(w, w.on(v))

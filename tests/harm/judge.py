@@ -24,7 +24,7 @@ class Allowance(Enum):
 
     # The adversary does not try these.
     ONE_PATH = "One dm-multipath path fails with writes in flight."
-    OWN_WRITES = "A dead host's writes on its own paths"
+    OWN_WRITES = "A dead host's writes on its local paths"
     NO_RESERVATION = "The reservation is cleared by hand, or lost in an array restart."
     KILLED_VM = "A killed VM starts elsewhere too early."
     # It does not try these on kernel hosts; over iscsi:// the flush must fail.

@@ -19,7 +19,7 @@ PATIENCE_S = 90  # then the cluster counts as stuck
 RECOVERY_S = 15 if KERNEL else 5
 # Without TAS, Linux learns of an aborted command only by its timeout.
 TIMEOUT_S = 35
-# A flush has 60 s, and open-iscsi extends a timeout once (iscsi_eh_cmd_timed_out).
+# A flush has 60 s, and open-iscsi may extend a timeout twice (iscsi_eh_cmd_timed_out).
 FLUSH_TIMEOUT_S = 120
 
 

@@ -430,6 +430,21 @@ test_gone_orphans_of_nobodys_session(void **state)
 }
 
 static void
+test_gone_writes_that_the_peers_kernel_failed(void **state)
+{
+    (void)state;
+    assert_not_clear(
+        SAYS("'state': 'waiting', 'settled': true, 'unfenced': true, " QUIET),
+        "its kernel failed redirected writes that the array may still hold",
+        "wait, or restore that peer's paths");
+    /* They delay no start while every host is up. */
+    assert_true(
+        any_is_clear(DIRECT("'settled': true, 'unfenced': true, " QUIET), 0));
+    assert_false(
+        any_is_clear(DIRECT("'settled': true, 'unfenced': true, " QUIET), 1));
+}
+
+static void
 test_gone_proxy_that_waits_and_has_never_served(void **state)
 {
     (void)state;
@@ -673,6 +688,7 @@ main(void)
         T(test_gone_session_that_is_open_with_nothing_unfinished),
         T(test_gone_session_that_ended_with_writes_unfinished),
         T(test_gone_orphans_of_nobodys_session),
+        T(test_gone_writes_that_the_peers_kernel_failed),
         T(test_gone_proxy_that_waits_and_has_never_served),
         T(test_gone_proxy_that_has_served_and_is_empty),
         T(test_gone_proxy_that_lost_its_paths_with_writes_in_them),
