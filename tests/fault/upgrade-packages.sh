@@ -102,7 +102,11 @@ done
 
 turn a b "$new" "$(<"$new/.version")"
 turn b a "$new" "$(<"$new/.version")"
+hook=/etc/libvirt/hooks/qemu.d/detour
+machine a sh -c "mkdir -p ${hook%/*} && ln -s /usr/sbin/detour-vm-hook $hook"
 turn a b "$old" "$old_version" --allow-downgrades
+check "the rollback replaces libvirt's link, which could dangle" machine a test ! -L $hook
+check "by a hook that runs" machine a $hook vm stopped end -
 turn b a "$old" "$old_version" --allow-downgrades
 
 for h in "${LAB_HOSTS[@]}"; do
