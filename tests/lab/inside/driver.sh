@@ -34,6 +34,7 @@ writes() {
 }
 
 stop_device() {
+    udevadm settle # a device that is being probed is in use
     lab_kill device-vmstore TERM
     within 10000 test ! -e "$DEVICE" || lab_failed "the device stays"
 }
