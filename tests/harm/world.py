@@ -21,6 +21,7 @@ RECOVERY_S = 15 if KERNEL else 5
 TIMEOUT_S = 35
 # A flush has 60 s, and open-iscsi may extend a timeout twice (iscsi_eh_cmd_timed_out).
 FLUSH_TIMEOUT_S = 120
+KEY_CHECK_S = 1
 
 
 class Stuck(Exception):
@@ -103,6 +104,8 @@ class World:
         for n, vm in enumerate(self.vms):
             vm.start(self.hosts[n // len(FRONTS)], FRONTS[n % len(FRONTS)])
         await self.calm()
+        # Until a process has seen another host's key, it takes a fence for lost keys.
+        await asyncio.sleep(2 * KEY_CHECK_S)
         self.record.requests[:] = [r for r in self.record.requests if r.error]
 
     async def stop(self) -> None:
@@ -123,11 +126,19 @@ class World:
         s = await host.status()
         return bool(s and [p["state"] for p in s["lun_status"]["paths"]] == ["good"] * 2)
 
+    def is_registered(self, host: Host) -> bool:
+        """An idle process notices a fence only at its next key check.  Over iscsi://,
+        plugin and proxy have a key on each path."""
+        number = self.hosts.index(host) + 1
+        keys = sum(int(key[8:10], 16) == number for key in self.array.say("keys"))
+        return keys >= (1 if KERNEL else 2 * len(PATHS))
+
     async def is_ready(self, host: Host) -> bool:
+        registered = self.is_registered(host)
         s = await host.status()
         if s and s["route"]["phase"] == "redirected":
             self.saw_redirected(host)
-        return bool(s and s["route"]["phase"] == "local" and
+        return bool(registered and s and s["route"]["phase"] == "local" and
                     [p["state"] for p in s["lun_status"]["paths"]] == ["good"] * 2 and
                     [p["state"] for p in s["peers"]] == ["ready"] * 2)
 
