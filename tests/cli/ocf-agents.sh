@@ -201,6 +201,7 @@ ends "which leaves nothing either" 0 '^$' stop
 rm "$dir/vm"
 ends "a peer holds writes of a failed node: no start" 1 \
     'failed node: gone --any --off-if .* --wait 2s --lun vm1 yes' start HELD=yes
+# shellcheck disable=SC2016 # for the stand-in
 printf '#!/bin/sh\necho "$MEMBERS" | grep .\n' >"$dir/bin/crm_node"
 chmod +x "$dir/bin/crm_node"
 ends "a silent node that is a member may hold writes" 1 'h2 is on' \

@@ -215,6 +215,23 @@ async def same_peer(w: World, v: Host, dice: Random) -> None:
     await trap.spring(WAITS_S + 1)
 
 
+@episode(cards=2 if KERNEL else 1, overlaps=[])
+async def same_peer_one_path(w: World, v: Host, dice: Random) -> None:
+    """The only peer loses its paths until its kernel has failed the writes, and gets one
+    back.  Its own VMs are idle, so nobody else has it fenced."""
+    peer = await served(w, v, dice, only_peer=True, by_order=False)
+    trap = Trap(w, w.on(v))
+    w.hit([peer])
+    await w.park(w.on(peer))
+    await trap.hold(peer)
+    grace = w.allow(Allowance.NO_ROUTE, [v], RECOVERY_S + w.registers_in(), whole=True)
+    await w.cut(peer, PATHS)
+    await asyncio.sleep(dice.uniform(8, 10))
+    await w.mend(peer, (dice.choice(PATHS),))
+    grace.end = w.now()
+    await trap.spring(RECOVERY_S)
+
+
 @episode()
 async def proxy_restarts(w: World, v: Host, dice: Random) -> None:
     peer = await served(w, v, dice, only_peer=dice.random() < 0.7)
