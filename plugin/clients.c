@@ -270,9 +270,8 @@ clients_leave(struct flush_client *f)
     struct client *c = (struct client *)f;
 
     SCOPED_LOCK(&lock);
-    /* The last flushes of this process may still fail for it. */
-    if (flushes && !handing_over)
-        flushes_leave(flushes, f);
+    if (flushes)
+        flushes_leave(flushes, f, handing_over);
     c->here = false;
     c->expected = handing_over;
     forget_locked();

@@ -250,7 +250,7 @@ fini(struct transmit *t)
         transmit_job_discharge(t, &t->jobs[i]);
         t->opt->load->open -= t->jobs[i].accepted;
     }
-    flushes_leave(lun_flushes(t->opt->lun), t->opt->client);
+    flushes_leave(lun_flushes(t->opt->lun), t->opt->client, false);
     lun_queue_destroy(t->queue);
     free(t->jobs);
     atomic_store(&t->opt->member->inflight, 0);

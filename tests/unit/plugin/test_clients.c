@@ -286,6 +286,35 @@ test_clients_hear_of_a_failure_during_the_hand_over(void **state)
     unlink(path);
 }
 
+/* The connection broke before the error arrived, so the VM sends the flush again. */
+static void
+test_clients_lost_error_is_repeated_during_the_hand_over(void **state)
+{
+    const char *tmp = getenv("TMPDIR");
+    struct flush_client *vm;
+    struct flushes f;
+    char path[256];
+
+    (void)state;
+    snprintf(path, sizeof path, "%s/again.%d", tmp ? tmp : "/tmp", getpid());
+    flushes_init(&f, "vm");
+    clients_init(&f, path);
+    vm = clients_join(getpid());
+    flushes_lose(&f, -EIO);
+    assert_int_equal(flush(&f, vm), -EIO);
+    clients_hand_over();
+    clients_leave(vm);
+
+    vm = clients_join(getpid());
+    assert_int_equal(flush(&f, vm), -EIO);
+    assert_int_equal(flush(&f, vm), 0);
+
+    clients_leave(vm);
+    clients_fini();
+    flushes_fini(&f);
+    unlink(path);
+}
+
 int
 main(void)
 {
@@ -293,6 +322,8 @@ main(void)
         cmocka_unit_test(test_clients_hear_of_a_failure_once_across_luns),
         cmocka_unit_test(test_clients_of_the_predecessor_hear_what_they_missed),
         cmocka_unit_test(test_clients_hear_of_a_failure_during_the_hand_over),
+        cmocka_unit_test(
+            test_clients_lost_error_is_repeated_during_the_hand_over),
         cmocka_unit_test(test_clients_second_connection_leaves_no_debt),
         cmocka_unit_test(test_clients_verdict_is_saved_for_a_successor_at_once),
         cmocka_unit_test(

@@ -148,7 +148,7 @@ flush(struct host *h)
     if (!err)
         flushes_cover(f, written);
     heard = flushes_hear(f, &client, begun);
-    flushes_leave(f, &client);
+    flushes_leave(f, &client, false);
     return err ? err : heard;
 }
 

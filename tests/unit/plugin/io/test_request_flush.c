@@ -168,7 +168,7 @@ test_request_every_client_hears_of_a_failed_flush_once(void **state)
 static void
 come_back(struct flush_client *c)
 {
-    flushes_leave(&t.flushes, c);
+    flushes_leave(&t.flushes, c, false);
     flushes_join(&t.flushes, c);
 }
 
@@ -198,7 +198,7 @@ test_request_failure_while_he_was_away_is_none_of_his(void **state)
 
     (void)state;
     flushes_join(&t.flushes, &other);
-    flushes_leave(&t.flushes, &other);
+    flushes_leave(&t.flushes, &other, false);
     ROUTES(GATE_LOCAL);
     ANSWERS({.error = -EIO});
     assert_int_equal(flush_of(&t.client), -EIO);
