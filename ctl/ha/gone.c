@@ -17,7 +17,8 @@
  * after its death and shows none of them holds for good: whatever becomes of
  * that proxy later, it has nothing of that host.  Hence no state of the proxy
  * is asked for but "settled", which serving implies: a drained one, or one
- * that has lost its paths with nothing under way, is as good.
+ * that has lost its paths with nothing under way, is as good.  But only one that
+ * registers again fences the writes that its kernel failed.
  *
  * An orphan may be another host's; nobody can tell, so it counts.
  *
@@ -42,6 +43,7 @@
 
 #define WAIT_OR_OFF   "wait, or power that peer off and add it to the command"
 #define WAIT_OR_CHECK "wait, or restore that peer's paths"
+#define UNDRAIN       "restore that peer's paths and undrain it, so that it fences"
 #define COMPARE       "compare the configurations"
 #define OTHER_RELEASE "compare the releases"
 
@@ -219,7 +221,8 @@ judge_share(const struct gone *g, const json_t *share, double after_s)
             "writes of its predecessor may still reach the LUN",
             field_text(share, "state"), field_text(share, "reason"));
     if (field_true(share, "unfenced"))
-        return not_clear(WAIT_OR_CHECK,
+        return not_clear(field_true(share, "draining") ? UNDRAIN
+                                                       : WAIT_OR_CHECK,
                          "its kernel failed redirected writes that the array "
                          "may still hold");
     return f;
