@@ -49,14 +49,17 @@ check_sysctls(struct check *k)
 static const struct transport {
     const char *pattern; /* below /sys/class; seconds, or "off" */
     const char *advice;
+    int login_s; /* after a connection reset, the next login comes so late */
 } transports[] = {
     {"iscsi_session/*/recovery_tmo",
      "Set fast_io_fail_tmo in multipath.conf, or "
-     "node.session.timeo.replacement_timeout in iscsid.conf."},
+     "node.session.timeo.replacement_timeout in iscsid.conf.",
+     2},
     {"fc_remote_ports/*/fast_io_fail_tmo",
-     "Set fast_io_fail_tmo in multipath.conf."},
+     "Set fast_io_fail_tmo in multipath.conf.", 0},
     {"nvme/*/fast_io_fail_tmo",
-     "Use nvme connect --fast_io_fail_tmo, or write the value to that file."},
+     "Use nvme connect --fast_io_fail_tmo, or write the value to that file.",
+     0},
 };
 
 static void
@@ -74,6 +77,11 @@ check_transport(struct check *k, const struct transport *t)
                       "times out after 30 s.",
                       path, value, never ? "indefinitely" : value,
                       never ? "" : " s");
+        else if (*value && t->login_s > 0 && atoi(value) <= t->login_s)
+            check_add(k, CHECK_NOTE, "transport", t->advice,
+                      "%s is %s: a connection reset fails the path before it "
+                      "logs in again. 5 avoids that.",
+                      path, value);
     }
 }
 

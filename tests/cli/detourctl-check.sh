@@ -167,6 +167,10 @@ echo 1 >"$ROOT/proc/sys/kernel/hung_task_panic"
 finds "hung_task_panic" 'sysctl: kernel/hung_task_panic is 1'
 echo 2 >"$ROOT/proc/sys/kernel/io_uring_disabled"
 finds "no io_uring" 'sysctl: kernel/io_uring_disabled is 2'
+echo 2 >"$ROOT/sys/class/iscsi_session/session1/recovery_tmo"
+look
+is "an iSCSI path that fails before its next login is a note" \
+    "$(grep -c '^note: transport: .*recovery_tmo is 2: a connection reset' <<<"$said")" 1
 echo 120 >"$ROOT/sys/class/iscsi_session/session1/recovery_tmo"
 finds "iSCSI waits longer than a guest" \
     'transport: .*session1/recovery_tmo is 120: .* waits 120 s'
