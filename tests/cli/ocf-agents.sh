@@ -19,7 +19,7 @@ export OCF_ROOT=/usr/lib/ocf
 mkdir -p "$dir/bin" "$dir/tmp" "$dir/h1/run"
 cat >"$dir/bin/detourctl" <<END
 #!/bin/sh
-[ -z "\${SILENT-}" ] || { sh -c "\$4 \$SILENT" && echo \$SILENT is off || echo \$SILENT is on; exit 1; }
+[ -z "\${SILENT-}" ] || { sh -c "\$4 \$SILENT" 2>/dev/null && echo \$SILENT is off || echo \$SILENT is on; exit 1; }
 [ "\$1 \$2" != 'gone --any' ] || ! echo "\$* \${HELD-}" || exec test -z "\${HELD-}"
 exec "$BUILD/detourctl" --rundir "$dir/h1/run" "\$@"
 END
@@ -202,12 +202,23 @@ rm "$dir/vm"
 ends "a peer holds writes of a failed node: no start" 1 \
     'failed node: gone --any --off-if .* --wait 2s --lun vm1 yes' start HELD=yes
 # shellcheck disable=SC2016 # for the stand-in
-printf '#!/bin/sh\necho "$MEMBERS" | grep .\n' >"$dir/bin/crm_node"
-chmod +x "$dir/bin/crm_node"
+printf '#!/bin/sh\necho "$MEMBERS"\n' >"$dir/bin/crm_node"
+cat >"$dir/bin/cibadmin" <<'END'
+#!/bin/sh
+echo "<cib><configuration><nodes><node uname='h1'/><node uname='${NODE:-h2}'/></nodes>
+    <resources><primitive id='gone' type='fence_detour'><instance_attributes>
+    <nvpair name='pcmk_host_map' value='${MAP-}'/>
+    </instance_attributes></primitive></resources></configuration></cib>"
+END
+chmod +x "$dir/bin/crm_node" "$dir/bin/cibadmin"
+ln -s "$TOP/deploy/fence_detour" "$dir/bin"
 ends "a silent node that is a member may hold writes" 1 'h2 is on' \
-    start SILENT=h2 MEMBERS="h1 h2.example.com h3"
+    start SILENT=h2 NODE=H2.example.com MEMBERS="h1 H2.example.com h3"
+ends "also under another name" 1 'h2 is on' start SILENT=h2 NODE=n2 MAP=n2:h2 MEMBERS="h1 n2"
+ends "so may a host that is no node" 1 'h2 is on' start SILENT=h2 NODE=n2 MEMBERS="h1 n2"
 ends "so may any node if Pacemaker does not answer" 1 'h2 is on' start SILENT=h2 MEMBERS=
 ends "one that has left is off" 1 'h2 is off' start SILENT=h2 MEMBERS="h1 h22 h3"
+ends "also under another name" 1 'h2 is off' start SILENT=h2 NODE=n2 MAP=n2:h2 MEMBERS=h1
 check "the real agent is not called" test ! -e "$dir/vm"
 ends "it starts" 0 '^$' start
 ends "it runs" 0 '^$' monitor
