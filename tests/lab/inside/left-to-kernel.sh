@@ -29,7 +29,7 @@ write() {
 }
 
 on_lun() {
-    dd if=/dev/vda bs=4k skip=1 count=1 iflag=direct 2>/dev/null | head -c 1 | tr "\0" .
+    dd if=/dev/ram0 bs=4k skip=1 count=1 iflag=direct 2>/dev/null | head -c 1 | tr "\0" .
 }
 
 leave() {
@@ -37,7 +37,10 @@ leave() {
     device_leave
 }
 
-own_disk /dev/vda
+# In memory: the guest's clock runs ahead while it waits for a virtio disk, and a
+# yes takes 512 reads within its wait.
+insmod /modules/brd.ko rd_nr=1 rd_size=65536 || lab_failed "no disk"
+own_disk /dev/ram0
 trap leave EXIT
 device_up
 scheduler=/sys/block/$(basename "$(readlink -f $DEVICE)")/queue/scheduler
