@@ -219,6 +219,10 @@ ends "so may a host that is no node" 1 'h2 is on' start SILENT=h2 NODE=n2 MEMBER
 ends "so may any node if Pacemaker does not answer" 1 'h2 is on' start SILENT=h2 MEMBERS=
 ends "one that has left is off" 1 'h2 is off' start SILENT=h2 MEMBERS="h1 h22 h3"
 ends "also under another name" 1 'h2 is off' start SILENT=h2 NODE=n2 MAP=n2:h2 MEMBERS=h1
+ends "or under its address" 1 'h2 is off' \
+    start SILENT=h2 NODE=192.0.2.2 MAP=192.0.2.2=h2 MEMBERS=192.0.2.1
+ends "a remote node is never a member, so it is not off" 1 'h2 is on' \
+    start SILENT=h2 NODE="h2' type='remote" MEMBERS=h1
 check "the real agent is not called" test ! -e "$dir/vm"
 ends "it starts" 0 '^$' start
 ends "it runs" 0 '^$' monitor
