@@ -43,7 +43,6 @@
 
 #define WAIT_OR_OFF   "wait, or power that peer off and add it to the command"
 #define WAIT_OR_CHECK "wait, or restore that peer's paths"
-#define UNDRAIN       "restore that peer's paths and undrain it, so that it fences"
 #define COMPARE       "compare the configurations"
 #define OTHER_RELEASE "compare the releases"
 
@@ -221,8 +220,7 @@ judge_share(const struct gone *g, const json_t *share, double after_s)
             "writes of its predecessor may still reach the LUN",
             field_text(share, "state"), field_text(share, "reason"));
     if (field_true(share, "unfenced"))
-        return not_clear(field_true(share, "draining") ? UNDRAIN
-                                                       : WAIT_OR_CHECK,
+        return not_clear(WAIT_OR_CHECK "; undrain it if it is drained",
                          "its kernel failed redirected writes that the array "
                          "may still hold");
     return f;

@@ -436,12 +436,7 @@ test_gone_writes_that_the_peers_kernel_failed(void **state)
     assert_not_clear(
         SAYS("'state': 'waiting', 'settled': true, 'unfenced': true, " QUIET),
         "its kernel failed redirected writes that the array may still hold",
-        "wait, or restore that peer's paths");
-    assert_not_clear(
-        SAYS("'state': 'waiting', 'settled': true, 'unfenced': true, "
-             "'draining': true, " QUIET),
-        "its kernel failed redirected writes that the array may still hold",
-        "restore that peer's paths and undrain it, so that it fences");
+        "wait, or restore that peer's paths; undrain it if it is drained");
     /* They delay no start while every host is up. */
     assert_true(
         any_is_clear(DIRECT("'settled': true, 'unfenced': true, " QUIET), 0));
