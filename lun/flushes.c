@@ -39,11 +39,11 @@ flushes_join(struct flushes *f, struct flush_client *c)
 }
 
 void
-flushes_leave(struct flushes *f, struct flush_client *c, bool returns)
+flushes_leave(struct flushes *f, struct flush_client *c, bool expected)
 {
     SCOPED_LOCK(&f->lock);
     if (--c->connections == 0)
-        c->owed = returns || c->heard != f->failures || f->doubts > 0;
+        c->owed = expected || c->heard != f->failures || f->doubts > 0;
 }
 
 bool

@@ -63,9 +63,9 @@ void flushes_fini(struct flushes *f);
  * back does, of those that were before he left, judged or not, and once more if
  * he may not have got the answer.
  *
- * returns: c is expected back, and is to hear of later failures too */
+ * If c is expected back, it is to hear of later failures too */
 void flushes_join(struct flushes *f, struct flush_client *c);
-void flushes_leave(struct flushes *f, struct flush_client *c, bool returns);
+void flushes_leave(struct flushes *f, struct flush_client *c, bool expected);
 
 /* flushes_owed - is c still to hear of a failure? */
 bool flushes_owed(struct flushes *f, const struct flush_client *c);

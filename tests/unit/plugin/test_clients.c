@@ -254,20 +254,27 @@ test_clients_of_the_predecessor_hear_what_they_missed(void **state)
     assert_int_equal(access(list, F_OK), -1);
 }
 
+static struct flush_client *
+first_vm(struct flushes *f, char *path, size_t size, const char *name)
+{
+    const char *tmp = getenv("TMPDIR");
+
+    snprintf(path, size, "%s/%s.%d", tmp ? tmp : "/tmp", name, getpid());
+    flushes_init(f, "vm");
+    clients_init(f, path);
+    return clients_join(getpid());
+}
+
 /* The flush with which a plugin leaves its peer comes after the VM has gone. */
 static void
 test_clients_hear_of_a_failure_during_the_hand_over(void **state)
 {
-    const char *tmp = getenv("TMPDIR");
     struct flushes before, after;
     struct flush_client *vm;
     char path[256];
 
     (void)state;
-    snprintf(path, sizeof path, "%s/last.%d", tmp ? tmp : "/tmp", getpid());
-    flushes_init(&before, "vm");
-    clients_init(&before, path);
-    vm = clients_join(getpid());
+    vm = first_vm(&before, path, sizeof path, "last");
     clients_hand_over();
     clients_leave(vm);
     flushes_lose(&before, -EIO);
@@ -290,16 +297,12 @@ test_clients_hear_of_a_failure_during_the_hand_over(void **state)
 static void
 test_clients_lost_error_is_repeated_during_the_hand_over(void **state)
 {
-    const char *tmp = getenv("TMPDIR");
     struct flush_client *vm;
     struct flushes f;
     char path[256];
 
     (void)state;
-    snprintf(path, sizeof path, "%s/again.%d", tmp ? tmp : "/tmp", getpid());
-    flushes_init(&f, "vm");
-    clients_init(&f, path);
-    vm = clients_join(getpid());
+    vm = first_vm(&f, path, sizeof path, "again");
     flushes_lose(&f, -EIO);
     assert_int_equal(flush(&f, vm), -EIO);
     clients_hand_over();
