@@ -19,7 +19,7 @@ export OCF_ROOT=/usr/lib/ocf
 mkdir -p "$dir/bin" "$dir/tmp" "$dir/h1/run"
 cat >"$dir/bin/detourctl" <<END
 #!/bin/sh
-[ -z "\${SILENT-}" ] || { sh -c "\$4 \$SILENT" 2>/dev/null && echo \$SILENT is off || echo \$SILENT is on; exit 1; }
+[ -z "\${SILENT-}" ] || { sh -c "\$4 \$SILENT" && is=off || is=on; echo "not clear: \$SILENT is \$is"; exit 1; }
 [ "\$1 \$2" != 'gone --any' ] || ! echo "\$* \${HELD-}" || exec test -z "\${HELD-}"
 exec "$BUILD/detourctl" --rundir "$dir/h1/run" "\$@"
 END
@@ -202,7 +202,7 @@ rm "$dir/vm"
 ends "a peer holds writes of a failed node: no start" 1 \
     'failed node: gone --any --off-if .* --wait 2s --lun vm1 yes' start HELD=yes
 # shellcheck disable=SC2016 # for the stand-in
-printf '#!/bin/sh\necho "$MEMBERS"\n' >"$dir/bin/crm_node"
+printf '#!/bin/sh\necho "$MEMBERS"; exit "${STATUS:-0}"\n' >"$dir/bin/crm_node"
 cat >"$dir/bin/cibadmin" <<'END'
 #!/bin/sh
 echo "<cib><configuration><nodes><node uname='h1'/><node uname='${NODE:-h2}'/></nodes>
@@ -217,6 +217,7 @@ ends "a silent node that is a member may hold writes" 1 'h2 is on' \
 ends "also under another name" 1 'h2 is on' start SILENT=h2 NODE=n2 MAP=n2:h2 MEMBERS="h1 n2"
 ends "so may a host that is no node" 1 'h2 is on' start SILENT=h2 NODE=n2 MEMBERS="h1 n2"
 ends "so may any node if Pacemaker does not answer" 1 'h2 is on' start SILENT=h2 MEMBERS=
+ends "or fails" 1 'h2 is on' start SILENT=h2 MEMBERS=h1 STATUS=1
 ends "one that has left is off" 1 'h2 is off' start SILENT=h2 MEMBERS="h1 h22 h3"
 ends "also under another name" 1 'h2 is off' start SILENT=h2 NODE=n2 MAP=n2:h2 MEMBERS=h1
 ends "or under its address" 1 'h2 is off' \
