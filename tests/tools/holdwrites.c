@@ -513,7 +513,9 @@ static void __attribute__((constructor)) start(void)
     snprintf(orders_path, sizeof orders_path, "%s/orders", dir);
     snprintf(path, sizeof path, "%s/events", dir);
     events = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    if (events < 0 || mkfifo(orders_path, 0600) < 0 || !start_thread()) {
+    /* An unpacked tgtd is started by a script, whose shell has come here too. */
+    if (events < 0 || (mkfifo(orders_path, 0600) < 0 && errno != EEXIST) ||
+        !start_thread()) {
         perror("holdwrites");
         abort();
     }
