@@ -475,6 +475,13 @@ bool lun_get_keys(struct lun *l, struct lun_keys *k);
  */
 int lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms);
 
+/* lun_has_fenced - has this host just fenced that one, or is this process doing
+ * so?  Then lun_fence should need no LUN RESET.  It is a hint, and no proof.
+ *
+ * threads: any
+ */
+bool lun_has_fenced(struct lun *l, unsigned host);
+
 /* ---- the last day ------------------------------------------------------ */
 
 /* lun_look - read the keys on the LUN, for lun_get_keys, and whether it is

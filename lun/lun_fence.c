@@ -8,6 +8,7 @@
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
+#include "lun/keys/fence_file.h"
 #include "lun/lun_impl.h"
 
 /* After a command that got no answer, until another path may be there. */
@@ -25,9 +26,22 @@
 void
 lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms)
 {
+    struct fence_result other = fence_file_load(l->opt.rundir, l->opt.name);
+
     keys->asked_ms = asked_ms;
     keys->answered_ms = clock_ms();
-    LOCKED(&l->keys_lock, fence_follow(&l->known_keys, keys));
+    SCOPED_LOCK(&l->keys_lock);
+    fence_follow(&l->known_keys, keys);
+    fence_adopt(&l->known_keys, &other);
+}
+
+bool
+lun_has_fenced(struct lun *l, unsigned host)
+{
+    return host > 0 && host <= KEY_HOST_MAX &&
+           (LOCKED(&l->lock, l->fencing[host]) ||
+            LOCKED(&l->keys_lock, fence_holds(&l->known_keys, host)) ||
+            fence_file_load(l->opt.rundir, l->opt.name).host == host);
 }
 
 bool
@@ -161,6 +175,7 @@ lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
 {
     struct lun_via via = {.deadline_ms = deadline_ms};
     struct fence f = {.host = host};
+    struct fence_result result;
     bool busy;
     int err;
 
@@ -173,6 +188,9 @@ lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
     if (busy)
         return -ETIMEDOUT;
     err = lun_fence_via(l, &f, &via);
+    result = LOCKED(&l->keys_lock, fence_result_of(&f, &l->known_keys));
+    if (!err && result.host)
+        fence_file_save(l->opt.rundir, l->opt.name, &result);
     LOCKED(&l->lock, l->fencing[host] = false;
            pthread_cond_broadcast(&l->fenced));
     return err;

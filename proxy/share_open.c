@@ -171,6 +171,7 @@ share_info(struct share *s, const struct config_host *peer, const char *id,
     info->sessions = n.sessions;
     info->slow = s->slow;
     info->unreserved = lun_lacks_reservation(st);
+    info->fenced = s->open && lun_has_fenced(s->lun, peer->number);
     snprintf(info->id, sizeof info->id, "%s", st->id);
     snprintf(info->state, sizeof info->state, "%s",
              serve_state_name(s->serve.state));

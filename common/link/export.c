@@ -400,6 +400,8 @@ parse_fact(struct span word, struct export_info *i)
         i->conflicts = span_is(value, "1");
     if (span_is(key, "waits"))
         i->waits = span_is(value, "1");
+    if (span_is(key, "fenced"))
+        i->fenced = span_is(value, "1");
     if (span_is(key, "key")) {
         i->tells_keys = true;
         i->key = registration_key(value);
@@ -458,6 +460,8 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
             i->key, i->held_ms, i->yours);
     if (i->unreserved)
         put(&w, " unreserved=1");
+    if (i->fenced)
+        put(&w, " fenced=1");
     if (i->numbers.proxy)
         put(&w, " cluster=%" PRIu64 " me=%" PRIu64 " you=%" PRIu64,
             i->numbers.cluster, i->numbers.proxy, i->numbers.client);

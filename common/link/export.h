@@ -79,9 +79,9 @@ struct export_numbers {
 /* "detour 1 id=<wwid> state=<word> load=<n> sessions=<n>", perhaps " slow=1",
  * " lag=<ms>", " final=1", " conflicts=1" and " waits=1",
  * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
- * " unreserved=1", then " cluster=<n> me=<n> you=<n>", and " pad=<filler>": as
- * much filler as the name that asked had, at the end, so that whoever has no
- * room for it cuts nothing else off */
+ * " unreserved=1" and " fenced=1", then " cluster=<n> me=<n> you=<n>", and
+ * " pad=<filler>": as much filler as the name that asked had, at the end, so that
+ * whoever has no room for it cuts nothing else off */
 struct export_info {
     char id[EXPORT_WORD_MAX];
     char state[32];    /* serving, ... (proxy's words) */
@@ -99,6 +99,7 @@ struct export_info {
     uint64_t key, held_ms, yours;
     bool
         unreserved; /* with tells_keys: it cannot fence without a reservation */
+    bool fenced;    /* its host has fenced the one that asks: lun_has_fenced */
     struct export_numbers numbers;
     unsigned pad; /* characters of filler; not parsed */
 };

@@ -12,6 +12,8 @@
 #define WAIT_MS      20
 #define WAIT_MOST_MS 200
 
+static const struct fence_hosts nobody;
+
 static bool
 is_in(const struct fence_hosts *set, unsigned host)
 {
@@ -66,12 +68,6 @@ has_gap(const struct fence_memory *m, const struct lun_keys *before,
 }
 
 static void
-forget(struct fence_memory *m)
-{
-    m->fenced = m->resetting = (struct fence_hosts){{0}};
-}
-
-static void
 forget_hosts_with_keys(struct fence_memory *m)
 {
     for (size_t i = 0; i < m->keys.n; i++) {
@@ -79,6 +75,7 @@ forget_hosts_with_keys(struct fence_memory *m)
 
         if (host && m->keys.keys[i] != m->reset_key) {
             put(&m->fenced, host, false);
+            put(&m->adopted, host, false);
             put(&m->resetting, host, false);
         }
     }
@@ -88,7 +85,7 @@ void
 fence_follow(struct fence_memory *m, const struct lun_keys *keys)
 {
     if (!keys->reserved || has_gap(m, &m->keys, keys))
-        forget(m);
+        m->fenced = m->adopted = m->resetting = nobody;
     m->keys = *keys;
     forget_hosts_with_keys(m);
     witnesses_follow(&m->witnesses, keys->keys, keys->n);
@@ -158,7 +155,7 @@ fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
     /* Only a later answer on the same nexus proves that the earlier ones came
      * from this LUN. */
     if (nexus != m->nexus)
-        forget(m);
+        m->fenced = m->resetting = nobody;
     if (f->begun && nexus != f->nexus)
         f->accounted = f->was_reset = false;
     m->nexus = f->nexus = nexus;
@@ -173,7 +170,7 @@ fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
         f->accounted |= f->nvictims > 0;
     else if (key_was_taken(f, m, keys))
         f->accounted = false;
-    f->accounted |= f->host == 0 || is_in(&m->fenced, f->host);
+    f->accounted |= f->host == 0 || fence_holds(m, f->host);
     f->begun = true;
     f->expected = *keys;
 
@@ -213,4 +210,35 @@ fence_was_reset(struct fence *f, struct fence_memory *m)
     if (f->reset_no == m->reset_no)
         m->fenced = m->resetting;
     witnesses_add(&m->witnesses, f->own);
+}
+
+bool
+fence_holds(const struct fence_memory *m, unsigned host)
+{
+    return is_in(&m->fenced, host) || is_in(&m->adopted, host);
+}
+
+static uint64_t
+keys_sum(const struct fence_memory *m)
+{
+    uint64_t sum = m->cluster;
+
+    for (size_t i = 0; i < m->keys.n; i++)
+        sum += m->keys.keys[i];
+    return sum;
+}
+
+struct fence_result
+fence_result_of(const struct fence *f, const struct fence_memory *m)
+{
+    return (struct fence_result){is_in(&m->fenced, f->host) ? f->host : 0,
+                                 m->keys.generation, keys_sum(m)};
+}
+
+void
+fence_adopt(struct fence_memory *m, const struct fence_result *r)
+{
+    if (r->host && m->keys.reserved && r->generation == m->keys.generation &&
+        r->keys_sum == keys_sum(m))
+        put(&m->adopted, r->host, true);
 }

@@ -4,7 +4,8 @@
  * A host is fenced when it has no key, and each key that it had was removed by
  * our own PREEMPT AND ABORT or was followed by our own LUN RESET.  A key that
  * is gone for another reason proves nothing, because its abort may not have
- * completed.  docs/fencing.md has the argument.
+ * completed.  "Our own" includes the other processes of this host.
+ * docs/fencing.md has the argument.
  *
  * Pure functions, shared by both backends.  tests/model/lost_keys.pml and
  * memory.pml are the models.
@@ -29,9 +30,18 @@ struct fence_memory {
     struct lun_keys keys;         /* the last reading */
     uint64_t nexus;               /* that sent the aborts and resets below */
     struct fence_hosts fenced;    /* and without a key ever since */
+    struct fence_hosts adopted;   /* likewise, by another process */
     struct fence_hosts resetting; /* without a key since reset_no was chosen */
     unsigned reset_no;
     uint64_t reset_key; /* our key then, which counts as no key above */
+};
+
+/* A completed fence, for the host's other processes. */
+struct fence_result {
+    unsigned host; /* 0: none */
+    /* of a reading at which that host was fenced */
+    uint32_t generation;
+    uint64_t keys_sum;
 };
 
 enum fence_step {
@@ -81,5 +91,16 @@ void fence_preempted(struct fence *f, uint64_t victim, int result);
 
 /* fence_was_reset - the LUN RESET of the last step has completed. */
 void fence_was_reset(struct fence *f, struct fence_memory *m);
+
+/* fence_holds - is host fenced, by the last reading? */
+bool fence_holds(const struct fence_memory *m, unsigned host);
+
+/* fence_result_of - what others may learn from a fence that is done. */
+struct fence_result fence_result_of(const struct fence *f,
+                                    const struct fence_memory *m);
+
+/* fence_adopt - another process's recent result counts, if the last reading
+ * shows the same keys and PRGENERATION. */
+void fence_adopt(struct fence_memory *m, const struct fence_result *r);
 
 #endif

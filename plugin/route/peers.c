@@ -356,6 +356,7 @@ listen_locked(const struct peer *peer, struct route_peer *out)
             out->heard_ms = asked_ms;
             out->lag_ms = info.lag_ms;
             out->readonly = st.flags & NBD_READ_ONLY;
+            out->fenced_us = info.fenced;
         }
     }
     /* Another connection may not know it yet. */

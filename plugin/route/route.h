@@ -75,6 +75,7 @@ struct route_peer {
     bool no_paths;     /* it says that its own paths do not work */
     bool recovering;   /* it says that it is registering again */
     bool readonly;     /* it says that it would serve only reads */
+    bool fenced_us;    /* it says that its host has fenced ours */
     uint64_t heard_ms; /* when it last said that it would serve; 0: never */
     uint64_t lag_ms;   /* how long its commands took then: verdict_lag_ms */
     enum route_reservation reservation;

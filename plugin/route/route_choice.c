@@ -82,6 +82,7 @@ route_choose_peer(const struct route *r, const struct scene *s)
 {
     int found[2][ROUTE_PEERS_MAX];
     unsigned n[2] = {0, 0};
+    int fenced_us = ROUTE_SELF;
 
     if (r->wanted != ROUTE_SELF && may_open(r, s, r->wanted))
         return r->wanted;
@@ -95,8 +96,13 @@ route_choose_peer(const struct route *r, const struct scene *s)
         if ((suspects_peers(s->view->suspects) & route_bit(i)) ||
             i == r->served_by)
             return i;
+        if (s->view->peers[i].fenced_us && r->served_by == ROUTE_SELF)
+            fenced_us = i;
         found[slow][n[slow]++] = i;
     }
+    /* Any other peer would find no key of ours to preempt, and reset the LUN. */
+    if (fenced_us != ROUTE_SELF)
+        return fenced_us;
     for (int slow = 0; slow < 2; slow++)
         if (n[slow] > 0)
             return found[slow][s->opt->spread % n[slow]];

@@ -133,7 +133,7 @@ lost_keys() {
 memory() {
     local model=memory rule
 
-    for rule in GAP RESTART FORGET LATE_RESET; do
+    for rule in GAP RESTART FORGET LATE_RESET SAME_READING EXPIRY; do
         needs memory '' "$rule" 0
     done
 }

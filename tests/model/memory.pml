@@ -4,8 +4,9 @@
  *
  * Host H registers, writes, and loses its key without an abort, again and again.
  * Host C comes and goes.  Peer B reads the keys at any time, and its LUN RESET
- * may take longer than a fence waits.  Checked: when a fence of H completes, H
- * has no write in the array.
+ * may take longer than a fence waits.  Another process of B fences H too, and
+ * saves the result.  Checked: when a fence of H completes, H has no write in the
+ * array.
  */
 #define CHANGES 7 /* of the keys, in one run */
 
@@ -20,9 +21,19 @@ bool fenced, resetting; /* the bits for H in struct fence_memory */
 bool pending;           /* B's newest LUN RESET */
 bool covers;            /* it was sent after H's last write had arrived */
 
+bool result; /* of B's other process */
+byte result_generation;
+
 /* Assumed: B reads the keys before a restarted count has caught up. */
 #define may_change \
-    (changes < CHANGES && (!restarted || generation + 1 < seen_generation))
+    (changes < CHANGES && (!restarted || generation + 1 < seen_generation) && \
+     !result_comes_round)
+/* It has expired by then. */
+#ifdef NO_RULE_EXPIRY
+#define result_comes_round false
+#else
+#define result_comes_round (result && generation + 1 == result_generation)
+#endif
 inline change() { generation++; changes++ }
 
 /* The steps of PRGENERATION that no visible change explains. */
@@ -48,6 +59,11 @@ inline read_keys()
 #ifndef NO_RULE_LATE_RESET
     resetting = resetting && !gap && !key;
 #endif
+#ifdef NO_RULE_SAME_READING
+    fenced = fenced || (result && !key);
+#else
+    fenced = fenced || (result && !key && generation == result_generation);
+#endif
     seen_key = key; same = key; seen_key_of_c = key_of_c;
     seen_generation = generation; restarted = false
 }
@@ -60,6 +76,10 @@ end:
     :: atomic { key -> writing = true; covers = false }
     :: atomic { may_change -> key_of_c = !key_of_c; change() }
     :: atomic { seen_generation > 0 -> generation = 0; restarted = true }
+    :: atomic { key && may_change && !restarted ->
+           key = false; same = false; writing = false; change();
+           result = true; result_generation = generation }
+    :: atomic { result -> result = false }
     od
 }
 

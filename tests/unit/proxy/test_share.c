@@ -48,6 +48,7 @@ int __wrap_lun_register(struct lun *l, uint64_t deadline_ms);
 void __wrap_lun_release(struct lun *l);
 int __wrap_lun_fence(struct lun *l, unsigned host, uint64_t deadline_ms);
 bool __wrap_lun_get_keys(struct lun *l, struct lun_keys *k);
+bool __wrap_lun_has_fenced(struct lun *l, unsigned host);
 struct monitor *__wrap_monitor_start(struct lun *l,
                                      const struct monitor_options *opt);
 void __wrap_monitor_stop(struct monitor *m);
@@ -131,6 +132,14 @@ __wrap_lun_get_keys(struct lun *l, struct lun_keys *k)
     *k = fake.keys;
     pthread_mutex_unlock(&fake.lock);
     return k->n > 0;
+}
+
+bool
+__wrap_lun_has_fenced(struct lun *l, unsigned host)
+{
+    (void)l;
+    (void)host;
+    return false;
 }
 
 struct monitor *

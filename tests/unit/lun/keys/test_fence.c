@@ -496,6 +496,92 @@ test_time_without_a_reservation_ends_the_memory(void **state)
     assert_int_equal(resets_to_fence(H), 1);
 }
 
+/* Another process of B fences H.  Ours only checks the keys. */
+static struct fence_result
+other_process_fences(void)
+{
+    struct fence_memory ours = memory;
+    struct fence_result result;
+
+    assert_int_equal(resets_to_fence(H), 0);
+    result = fence_result_of(&fence, &memory);
+    memory = ours;
+    return result;
+}
+
+static unsigned
+resets_after_adopting(const struct fence_result *result)
+{
+    check_keys();
+    fence_adopt(&memory, result);
+    return resets_to_fence(H);
+}
+
+static void
+test_fence_of_another_process_saves_the_reset(void **state)
+{
+    struct fence_result result = other_process_fences();
+
+    (void)state;
+    assert_int_equal(resets_after_adopting(&result), 0);
+}
+
+static void
+test_SAME_READING_result_counts_only_while_nothing_has_changed(void **state)
+{
+    struct fence_result result = other_process_fences();
+
+    (void)state;
+    remove_key(new_key(H));
+    assert_int_equal(resets_after_adopting(&result), 1);
+}
+
+static void
+test_result_from_another_lun_does_not_count(void **state)
+{
+    struct fence_result result = other_process_fences();
+
+    (void)state;
+    new_key(C);
+    array.generation = result.generation;
+    assert_int_equal(resets_after_adopting(&result), 1);
+}
+
+static void
+test_adopted_fence_ends_like_our_own(void **state)
+{
+    struct fence_result result = other_process_fences();
+
+    (void)state;
+    for (int key_is_seen = 0; key_is_seen < 2; key_is_seen++) {
+        uint64_t key;
+
+        check_keys();
+        fence_adopt(&memory, &result);
+        assert_true(fence_holds(&memory, H));
+        key = new_key(H);
+        if (key_is_seen)
+            check_keys();
+        remove_key(key);
+        check_keys();
+        assert_false(fence_holds(&memory, H));
+        result.generation = array.generation;
+    }
+}
+
+static void
+test_host_that_registers_during_the_reset_gives_no_result(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    preempt(1);
+    assert_int_equal(next(), FENCE_RESET);
+    remove_key(new_key(H));
+    fence_was_reset(&fence, &memory);
+    assert_int_equal(next(), FENCE_DONE);
+    assert_int_equal(fence_result_of(&fence, &memory).host, 0);
+}
+
 #define test(f) cmocka_unit_test_setup(f, setup)
 
 int
@@ -532,6 +618,11 @@ main(void)
         test(test_RESTART_generation_that_comes_round_again_proves_nothing),
         test(test_RESTART_lower_generation_ends_the_memory),
         test(test_time_without_a_reservation_ends_the_memory),
+        test(test_fence_of_another_process_saves_the_reset),
+        test(test_SAME_READING_result_counts_only_while_nothing_has_changed),
+        test(test_result_from_another_lun_does_not_count),
+        test(test_adopted_fence_ends_like_our_own),
+        test(test_host_that_registers_during_the_reset_gives_no_result),
     };
 
     return cmocka_run_group_tests_name("fence", tests, NULL, NULL);

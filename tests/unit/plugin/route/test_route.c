@@ -276,6 +276,20 @@ test_route_luns_are_spread_over_the_peers(void **state)
 }
 
 static void
+test_route_peer_that_has_fenced_us_is_asked_first(void **state)
+{
+    struct world *w = *state;
+
+    peers_ready(w, 7);
+    w->peers[1].fenced_us = w->peers[1].slow = true;
+    own_paths(w, false);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
+    assert_int_equal(w->r.peer, 1);
+    assert_int_equal(step(w, ROUTE_EV_REFUSED, SELF), OPEN);
+    assert_int_equal(w->r.peer, 0);
+}
+
+static void
 test_route_lost_peer_is_asked_again_first(void **state)
 {
     struct world *w = *state;
@@ -533,6 +547,7 @@ main(void)
         ROUTE_TEST(test_route_start_with_silent_suspect_goes_home),
         ROUTE_TEST(test_route_generation_goes_on_from_the_predecessor),
         ROUTE_TEST(test_route_luns_are_spread_over_the_peers),
+        ROUTE_TEST(test_route_peer_that_has_fenced_us_is_asked_first),
         ROUTE_TEST(test_route_lost_peer_is_asked_again_first),
         ROUTE_TEST(test_route_draining_peer_is_left_cleanly_for_another),
         ROUTE_TEST(test_route_all_refuse_then_a_new_round),

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The file is one line: "1 TIME HOST PRGENERATION SUM", in decimal. */
+#include "lun/keys/fence_file.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/digits.h"
+#include "common/file/draft.h"
+#include "common/slots.h"
+
+enum {
+    VERSION,
+    TIME,
+    HOST,
+    GENERATION,
+    SUM,
+    FIELDS
+};
+
+void
+fence_file_save(const char *rundir, const char *lun,
+                const struct fence_result *r)
+{
+    char path[PATH_MAX];
+    struct draft d;
+    int err;
+
+    if (!rundir || slots_path(path, rundir, lun, "fenced") < 0)
+        return;
+    err = draft_begin(&d, path, 0644);
+    if (!err &&
+        dprintf(d.fd, "1 %" PRIu64 " %u %" PRIu32 " %" PRIu64 "\n",
+                clock_real_ms(), r->host, r->generation, r->keys_sum) < 0)
+        err = -1;
+    (void)draft_end(&d, err, 0);
+}
+
+static bool
+parse(const char *line, uint64_t *fields)
+{
+    static const uint64_t most[FIELDS] = {1, UINT64_MAX, KEY_HOST_MAX,
+                                          UINT32_MAX, UINT64_MAX};
+
+    for (size_t i = 0; i < FIELDS; i++) {
+        size_t len = strcspn(line, " \n");
+
+        if (!line[len] || digits_parse(line, len, most[i], &fields[i]))
+            return false;
+        line += len + 1;
+    }
+    return fields[VERSION] == 1;
+}
+
+struct fence_result
+fence_file_load(const char *rundir, const char *lun)
+{
+    char path[PATH_MAX], line[96] = "";
+    uint64_t fields[FIELDS];
+    bool good;
+    int fd = !rundir || slots_path(path, rundir, lun, "fenced") < 0
+                 ? -1
+                 : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+
+    if (fd < 0)
+        return (struct fence_result){0};
+    good = read(fd, line, sizeof line - 1) > 0 && parse(line, fields);
+    close(fd);
+    if (!good || clock_real_ms() - fields[TIME] > FENCE_FILE_MS)
+        return (struct fence_result){0};
+    return (struct fence_result){(unsigned)fields[HOST],
+                                 (uint32_t)fields[GENERATION], fields[SUM]};
+}
