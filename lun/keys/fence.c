@@ -128,6 +128,15 @@ key_was_taken(const struct fence *f, const struct fence_memory *m,
     return has_gap(m, &f->expected, keys);
 }
 
+/* Another thread's older reading may have adopted a result since. */
+static bool
+is_adopted(const struct fence *f, const struct fence_memory *m,
+           const struct lun_keys *keys)
+{
+    return is_in(&m->adopted, f->host) &&
+           keys->generation == m->keys.generation;
+}
+
 /* A reset that outlasts one fence counts for the next, if the host has had no
  * key since.  Bit 0 stands for a reset that only lost keys call for. */
 static enum fence_step
@@ -167,10 +176,10 @@ fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
 
     find_victims(f, m, keys);
     if (!f->begun)
-        f->accounted |= f->nvictims > 0;
+        f->accounted |= f->nvictims > 0 || is_adopted(f, m, keys);
     else if (key_was_taken(f, m, keys))
         f->accounted = false;
-    f->accounted |= f->host == 0 || fence_holds(m, f->host);
+    f->accounted |= f->host == 0 || is_in(&m->fenced, f->host);
     f->begun = true;
     f->expected = *keys;
 

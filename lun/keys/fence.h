@@ -100,7 +100,8 @@ struct fence_result fence_result_of(const struct fence *f,
                                     const struct fence_memory *m);
 
 /* fence_adopt - another process's recent result counts, if the last reading
- * shows the same keys and PRGENERATION. */
+ * shows the same keys and PRGENERATION.  A fence that has begun ignores it,
+ * because it may have seen a key vanish that the other process never saw. */
 void fence_adopt(struct fence_memory *m, const struct fence_result *r);
 
 #endif

@@ -96,7 +96,8 @@ route_choose_peer(const struct route *r, const struct scene *s)
         if ((suspects_peers(s->view->suspects) & route_bit(i)) ||
             i == r->served_by)
             return i;
-        if (s->view->peers[i].fenced_us && r->served_by == ROUTE_SELF)
+        if (s->view->peers[i].fenced_us && r->served_by == ROUTE_SELF &&
+            (fenced_us == ROUTE_SELF || !slow))
             fenced_us = i;
         found[slow][n[slow]++] = i;
     }

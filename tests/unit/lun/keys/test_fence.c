@@ -548,6 +548,52 @@ test_result_from_another_lun_does_not_count(void **state)
 }
 
 static void
+test_result_does_not_count_without_a_reservation(void **state)
+{
+    struct fence_result result = other_process_fences();
+
+    (void)state;
+    array.reserved = false;
+    check_keys();
+    fence_adopt(&memory, &result);
+    assert_false(fence_holds(&memory, H));
+}
+
+static void
+test_late_older_reading_adopts_nothing_for_a_newer_one(void **state)
+{
+    struct fence_result result = other_process_fences();
+    struct lun_keys older = array;
+
+    (void)state;
+    remove_key(new_key(H));
+    check_keys();
+    fence_follow(&memory, &older);
+    fence_adopt(&memory, &result);
+    fence = (struct fence){.host = H};
+    assert_int_equal(fence_next(&fence, &memory, &array, nexus, own),
+                     FENCE_RESET);
+}
+
+static void
+test_TAKEN_result_does_not_cancel_the_reset_of_a_running_fence(void **state)
+{
+    uint64_t taken = new_key(H);
+    struct fence_result result;
+    struct fence ours;
+
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    ours = fence;
+    remove_key(taken);
+    result = other_process_fences();
+    fence = ours;
+    check_keys();
+    fence_adopt(&memory, &result);
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+static void
 test_adopted_fence_ends_like_our_own(void **state)
 {
     struct fence_result result = other_process_fences();
@@ -621,6 +667,9 @@ main(void)
         test(test_fence_of_another_process_saves_the_reset),
         test(test_SAME_READING_result_counts_only_while_nothing_has_changed),
         test(test_result_from_another_lun_does_not_count),
+        test(test_result_does_not_count_without_a_reservation),
+        test(test_late_older_reading_adopts_nothing_for_a_newer_one),
+        test(test_TAKEN_result_does_not_cancel_the_reset_of_a_running_fence),
         test(test_adopted_fence_ends_like_our_own),
         test(test_host_that_registers_during_the_reset_gives_no_result),
     };

@@ -75,7 +75,7 @@ test_result_is_read_as_it_was_saved(void **state)
 }
 
 static void
-test_result_expires_and_does_not_outlast_a_reboot(void **state)
+test_old_or_future_result_is_no_result(void **state)
 {
     (void)state;
     fence_file_save(dir, "disk", &widest);
@@ -106,7 +106,7 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         test(test_result_is_read_as_it_was_saved),
-        test(test_result_expires_and_does_not_outlast_a_reboot),
+        test(test_old_or_future_result_is_no_result),
         test(test_damaged_or_newer_file_is_no_result),
     };
 
