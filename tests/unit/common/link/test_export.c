@@ -283,9 +283,9 @@ test_export_info_survives_a_round_trip(void **state)
                              "load=18446744073709551615 sessions=3");
     assert_int_equal(export_info_parse(buf, &back), 0);
     assert_memory_equal(&i, &back, sizeof(i));
-    i.slow = true;
+    i.slow = i.fenced = true;
     assert_int_equal(export_info_format(&i, buf, sizeof(buf)), 0);
-    assert_non_null(strstr(buf, " sessions=3 slow=1"));
+    assert_non_null(strstr(buf, " sessions=3 slow=1 fenced=1"));
     assert_int_equal(export_info_parse(buf, &back), 0);
     assert_memory_equal(&i, &back, sizeof(i));
 }
