@@ -287,6 +287,9 @@ send_errand(struct router *r, bool fences)
         fences ? suspects_to_fence(&r->suspects, ROUTE_SELF, x->fence) : 0;
     x->insists = r->route.phase == ROUTE_RETURNING && r->route.left;
     x->at = NULL;
+    x->due_ms = clock_ms() + REGISTER_MS +
+                clock_patience_ms(REGISTER_MS, x->late_registers,
+                                  r->opt.lun->timers.open_timeout);
     atomic_store(&x->done, false);
     e = thread_start(&x->thread, run_errand, r);
     x->sent = e == 0;
@@ -306,6 +309,19 @@ hear_errand(struct router *r)
     return r->errand.error;
 }
 
+/* The errand's deadline follows from the latency at its start, which may have
+ * been one slow probe.  Requests wait no longer than the present latency
+ * explains.  The errand goes on, as it would while we are redirected. */
+static bool
+is_overdue(const struct router *r)
+{
+    const struct errand *x = &r->errand;
+    uint64_t commands = TIMERS_REGISTER_COMMANDS + TIMERS_FENCE_COMMANDS;
+
+    return x->insists && x->nfence == 0 &&
+           clock_ms() > x->due_ms + commands * r->latency_ms;
+}
+
 /* We are registered, and have fenced, by an errand of this step; errors as
  * hear_peer. */
 static int
@@ -318,6 +334,8 @@ hear_lun(struct router *r, bool fences, struct news *n)
         e = send_errand(r, fences);
         e = e < 0 ? e : -EINPROGRESS;
     }
+    if (e == -EINPROGRESS && is_overdue(r))
+        e = -ETIMEDOUT;
     if (e == 0 || e == -EINPROGRESS)
         return e;
     if (r->errand.at)
@@ -527,9 +545,12 @@ router_begin_move(struct router *r, enum route_do act)
 bool
 router_move(struct router *r, struct news *n)
 {
+    struct monitor_status m;
     enum move_step before;
     bool over;
 
+    monitor_get(r->monitor, &m);
+    r->latency_ms = m.verdict.latency_ms;
     do {
         before = r->move.step;
         over = before == MOVE_PREPARE         ? prepare(r, n)

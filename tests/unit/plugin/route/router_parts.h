@@ -67,6 +67,7 @@ static struct {
     struct state saved_at_open; /* what was on disk when a peer was asked */
     bool local_usable, local_slow;
     uint64_t probe_ms; /* when one last succeeded */
+    unsigned probe_latency_ms;
     struct lun_status lun;
     int register_result;
     bool register_hangs;
@@ -323,6 +324,7 @@ __wrap_monitor_get(struct monitor *m, struct monitor_status *st)
                                                 : t.local_usable ? VERDICT_GOOD
                                                                  : VERDICT_LOST;
            st->verdict.good_ms = t.local_usable;
+           st->verdict.latency_ms = t.probe_latency_ms;
            st->verdict.answer_ms = t.probe_ms);
 }
 

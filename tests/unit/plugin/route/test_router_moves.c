@@ -149,6 +149,23 @@ test_router_planned_return_registers_while_the_peer_serves(void **state)
     assert_true(saved_local());
 }
 
+static void
+test_router_waits_for_its_key_only_while_the_lun_is_slow(void **state)
+{
+    uint64_t begun = clock_ms();
+
+    (void)state;
+    t.ready[0] = t.register_hangs = true;
+    t.probe_latency_ms = 2000;
+    start();
+    eventually(count(&t.registers) == 1);
+    eventually(clock_ms() > begun + 2500);
+    assert_int_equal(count(&t.opens), 0);
+    LOCKED(t.probe_latency_ms = 0);
+    eventually(where() == GATE_PEER);
+    LOCKED(t.register_hangs = false);
+}
+
 /* Fenced after it registered, and before the last request had left the peer. */
 static void
 test_router_planned_return_fenced_meanwhile_registers_anew(void **state)
@@ -453,6 +470,7 @@ main(void)
         TEST(test_router_planned_move_that_is_refused_goes_on_here),
         TEST(test_router_planned_move_from_peer_to_peer),
         TEST(test_router_planned_return_registers_while_the_peer_serves),
+        TEST(test_router_waits_for_its_key_only_while_the_lun_is_slow),
         TEST(test_router_planned_return_fenced_meanwhile_registers_anew),
         TEST(test_router_planned_moves_that_fail_leave_the_peer_serving),
         TEST(test_router_planned_move_yields_to_a_path_error),
