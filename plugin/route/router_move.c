@@ -311,14 +311,14 @@ hear_errand(struct router *r)
 
 /* The errand's deadline follows from the latency at its start, which may have
  * been one slow probe.  Requests wait no longer than the present latency
- * explains.  The errand goes on, as it would while we are redirected. */
+ * explains.  The errand goes on, and the next move home joins it. */
 static bool
 is_overdue(const struct router *r)
 {
     const struct errand *x = &r->errand;
     uint64_t commands = TIMERS_REGISTER_COMMANDS + TIMERS_FENCE_COMMANDS;
 
-    return x->insists && x->nfence == 0 &&
+    return r->route.left && x->nfence == 0 &&
            clock_ms() > x->due_ms + commands * r->latency_ms;
 }
 
