@@ -167,6 +167,10 @@ void session_poll_end(struct session *s, const struct pollfd *fds, size_t n);
  * why: which and how. */
 bool session_broken(struct session *s, char *why, size_t whylen);
 
+/* session_is_silent - does a request wait on a connection whose address has
+ * stopped responding?  A connection that was closed does not count. */
+bool session_is_silent(struct session *s);
+
 /* session_break - reset its connections: whoever waits gets -ENOTCONN. */
 void session_break(struct session *s);
 

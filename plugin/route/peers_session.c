@@ -359,6 +359,15 @@ is_silent(struct session *s, struct link *k)
 }
 
 bool
+session_is_silent(struct session *s)
+{
+    for (size_t i = 0; i < s->nlinks; i++)
+        if (is_silent(s, s->links[i]))
+            return true;
+    return false;
+}
+
+bool
 session_broken(struct session *s, char *why, size_t whylen)
 {
     /* taken on the word of an identity, and that has been proven wrong? */

@@ -402,7 +402,8 @@ prepare(struct router *r, struct news *n)
 
 /* Is it worth waiting for the requests in flight?  To abandon a write costs a
  * fence, so they get the time that requests have needed lately.  To abandon a
- * flush could lose its error. */
+ * flush could lose its error.  A silent peer is given up as it is between
+ * moves. */
 static bool
 may_still_drain(struct router *r)
 {
@@ -416,7 +417,7 @@ may_still_drain(struct router *r)
         latency_ms = FLUSHES_END_MS / 2;
     return clock_ms() <
                r->move.drain_ms + MIN(2 * latency_ms, VERDICT_PATIENCE_MS) &&
-           !is_lost(r);
+           !is_lost(r) && !(r->session && session_is_silent(r->session));
 }
 
 static bool

@@ -92,6 +92,7 @@ static struct {
     bool open_hangs; /* until it is taken back */
     unsigned opens, closes;
     bool session_broken;
+    bool silent;      /* no connection is answered, and a request waits */
     int flush_result; /* of the session */
     bool flush_hangs; /* until the session is broken */
     struct link_call *hanging;
@@ -409,6 +410,7 @@ __wrap_link_get_status(struct link *k, struct link_status *st)
         .state = k->state,
         .would_serve = t.ready[peer],
         .info_ms = t.ready[peer] || t.answers[peer] ? clock_ms() : 0,
+        .silent = t.silent,
         .size = t.peer_size,
         .flags = t.peers_readonly ? NBD_FLAG_READ_ONLY : 0,
     };
@@ -515,8 +517,11 @@ __wrap_link_start(struct link *k, struct link_call *c)
 uint64_t
 __wrap_link_oldest_ms(struct link *k)
 {
+    bool silent;
+
     (void)k;
-    return 0;
+    LOCKED(silent = t.silent);
+    return silent ? 1 : 0;
 }
 
 /* ---- helpers ------------------------------------------------------------ */

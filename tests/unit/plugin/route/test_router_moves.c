@@ -390,6 +390,29 @@ test_router_drained_peer_may_answer_what_it_has(void **state)
     assert_int_equal(t.asked.name.nfence, 0);
 }
 
+static void
+test_router_drain_ends_when_the_peer_falls_silent(void **state)
+{
+    struct gate_request rq = {.writes = true, .count = 512};
+    struct gate *g;
+
+    (void)state;
+    lun.timers.io_timeout = 3600000;
+    begin_planned_move();
+    LOCKED(t.open_hangs = false);
+    g = router_gate(router);
+    eventually(phase_is("redirected"));
+    assert_int_equal(gate_enter(g, &rq, 0), 0);
+    router_return(router);
+    eventually(where() == GATE_HELD); /* and drains */
+    LOCKED(t.silent = true);
+    eventually(gate_is_cut(g));
+    gate_leave(g, &rq, true);
+    gate_finish(g, &rq);
+    eventually(where() == GATE_LOCAL);
+    assert_int_equal(count(&t.fenced), 1u << 2); /* b */
+}
+
 /* Local paths are on record, so returning to them needs no disk. */
 static void
 test_router_local_paths_serve_again_without_a_disk(void **state)
@@ -480,6 +503,7 @@ main(void)
         TEST(test_router_changes_are_counted_from_zero),
         TEST(test_router_planned_move_does_not_wait_for_a_broken_route),
         TEST(test_router_drained_peer_may_answer_what_it_has),
+        TEST(test_router_drain_ends_when_the_peer_falls_silent),
         TEST(test_router_protection_lifted_before_the_loss_is_noticed_counts),
         TEST(test_router_failover_keeps_a_protection_of_this_host),
     };
