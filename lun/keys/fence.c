@@ -81,9 +81,60 @@ forget_hosts_with_keys(struct fence_memory *m)
     }
 }
 
+/* returns: the host of a->keys[i], if b lacks that key and it is no repetition;
+ *          otherwise 0 */
+static unsigned
+host_if_only_in(const struct fence_memory *m, const struct lun_keys *a,
+                size_t i, const struct lun_keys *b)
+{
+    uint64_t key = a->keys[i];
+
+    return key_among(b->keys, b->n, key) || key_among(a->keys, i, key)
+               ? 0
+               : host_of(m, key);
+}
+
+static bool
+has_lost_a_key(const struct fence_memory *m, unsigned host,
+               const struct lun_keys *before, const struct lun_keys *now)
+{
+    for (size_t i = 0; i < before->n && host; i++)
+        if (host_if_only_in(m, before, i, now) == host)
+            return true;
+    return false;
+}
+
+static uint32_t
+recently_missed(const struct fence_missing *x, const struct lun_keys *now)
+{
+    return now->answered_ms / 1000 <= x->seen_s + FENCE_MISSING_MS / 1000 ? x->n
+                                                                          : 0;
+}
+
+/* A new key replaces a lost one, because a process ends its old sessions before
+ * it registers again.  Entry 0 collects the keys that do not count. */
+static void
+count_missing(struct fence_memory *m, const struct lun_keys *now)
+{
+    for (size_t i = 0; i < m->keys.n; i++) {
+        struct fence_missing *x =
+            &m->missing[host_if_only_in(m, &m->keys, i, now)];
+
+        *x = (struct fence_missing){recently_missed(x, now) + 1,
+                                    (uint32_t)(now->answered_ms / 1000)};
+    }
+    for (size_t i = 0; i < now->n; i++) {
+        struct fence_missing *x =
+            &m->missing[host_if_only_in(m, now, i, &m->keys)];
+
+        x->n -= x->n > 0;
+    }
+}
+
 void
 fence_follow(struct fence_memory *m, const struct lun_keys *keys)
 {
+    count_missing(m, keys);
     if (!keys->reserved || has_gap(m, &m->keys, keys))
         m->fenced = m->adopted = m->resetting = nobody;
     m->keys = *keys;
@@ -121,11 +172,18 @@ static bool
 key_was_taken(const struct fence *f, const struct fence_memory *m,
               const struct lun_keys *keys)
 {
-    for (size_t i = 0; i < f->expected.n; i++)
-        if (host_of(m, f->expected.keys[i]) == f->host &&
-            !key_among(keys->keys, keys->n, f->expected.keys[i]))
-            return true;
-    return has_gap(m, &f->expected, keys);
+    return has_lost_a_key(m, f->host, &f->expected, keys) ||
+           has_gap(m, &f->expected, keys);
+}
+
+/* Will the victims' aborts cover all that the host has sent?  Another thread's
+ * older reading may have brought a missing key back since ours. */
+static bool
+has_all_its_keys(const struct fence *f, const struct fence_memory *m,
+                 const struct lun_keys *keys)
+{
+    return f->nvictims > 0 && !recently_missed(&m->missing[f->host], keys) &&
+           !has_lost_a_key(m, f->host, &m->keys, keys);
 }
 
 /* Another thread's older reading may have adopted a result since. */
@@ -153,6 +211,13 @@ reset(struct fence *f, struct fence_memory *m)
     return FENCE_RESET;
 }
 
+static enum fence_step
+done(const struct fence *f, struct fence_memory *m)
+{
+    m->missing[f->host].n = 0;
+    return FENCE_DONE;
+}
+
 enum fence_step
 fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
            uint64_t nexus, uint64_t own)
@@ -172,11 +237,11 @@ fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
     f->conflict = 0;
     /* A key that the host has registered during the reset has no old write. */
     if (f->was_reset)
-        return FENCE_DONE;
+        return done(f, m);
 
     find_victims(f, m, keys);
     if (!f->begun)
-        f->accounted |= f->nvictims > 0 || is_adopted(f, m, keys);
+        f->accounted |= has_all_its_keys(f, m, keys) || is_adopted(f, m, keys);
     else if (key_was_taken(f, m, keys))
         f->accounted = false;
     f->accounted |= f->host == 0 || is_in(&m->fenced, f->host);
@@ -194,7 +259,7 @@ fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
         return reset(f, m);
     if (keys->generation == m->keys.generation) /* no newer reading */
         put(&m->fenced, f->host, true);
-    return FENCE_DONE;
+    return done(f, m);
 }
 
 void
@@ -248,6 +313,8 @@ void
 fence_adopt(struct fence_memory *m, const struct fence_result *r)
 {
     if (r->host && m->keys.reserved && r->generation == m->keys.generation &&
-        r->keys_sum == keys_sum(m))
+        r->keys_sum == keys_sum(m)) {
         put(&m->adopted, r->host, true);
+        m->missing[r->host].n = 0;
+    }
 }

@@ -22,6 +22,18 @@ struct fence_hosts {
     uint64_t bits[(KEY_HOST_MAX + 64) / 64];
 };
 
+/* A fence suspects a key that vanished this long before it began.  Without a
+ * limit, each host with one dead path would cost a LUN RESET when it lost the
+ * other.  The time is Linux's timeout for a disk command. */
+#define FENCE_MISSING_MS 30000
+
+/* Keys that a host has lost and not replaced.  An iscsi:// host has several
+ * keys, and preempting one aborts nothing that was sent under another. */
+struct fence_missing {
+    uint32_t n;
+    uint32_t seen_s; /* when the last was missed */
+};
+
 /* What a process knows between its fences.  Starts zeroed, but for cluster and
  * witnesses. */
 struct fence_memory {
@@ -34,6 +46,7 @@ struct fence_memory {
     struct fence_hosts resetting; /* without a key since reset_no was chosen */
     unsigned reset_no;
     uint64_t reset_key; /* our key then, which counts as no key above */
+    struct fence_missing missing[KEY_HOST_MAX + 1]; /* by host number */
 };
 
 /* A completed fence, for the host's other processes. */

@@ -245,6 +245,92 @@ test_TAKEN_key_that_a_rival_removes_takes_a_reset(void **state)
 }
 
 static void
+test_MISSING_key_that_a_rival_removed_earlier_takes_a_reset(void **state)
+{
+    (void)state;
+    new_key(H);
+    check_keys();
+    remove_key(first_of_h);
+    check_keys();
+    array.answered_ms += FENCE_MISSING_MS;
+    assert_int_equal(resets_to_fence(H), 1);
+    new_key(H);
+    assert_int_equal(resets_to_fence(H), 0);
+}
+
+static void
+test_MISSING_next_try_remembers_a_taken_key(void **state)
+{
+    (void)state;
+    new_key(H);
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    remove_key(first_of_h);
+    assert_int_equal(next(), FENCE_PREEMPT);
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+static void
+test_MISSING_one_new_key_does_not_replace_two(void **state)
+{
+    uint64_t second = new_key(H);
+
+    (void)state;
+    check_keys();
+    remove_key(first_of_h);
+    remove_key(second);
+    check_keys();
+    new_key(H);
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+static void
+test_late_older_reading_does_not_hide_a_missing_key(void **state)
+{
+    struct lun_keys older;
+
+    (void)state;
+    new_key(H);
+    older = array;
+    remove_key(first_of_h);
+    check_keys();
+    fence_follow(&memory, &older);
+    fence = (struct fence){.host = H};
+    assert_int_equal(fence_next(&fence, &memory, &array, nexus, own),
+                     FENCE_PREEMPT);
+    preempt(0);
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+/* A kernel host, which comes back on one of its two paths. */
+static void
+test_key_that_was_replaced_costs_no_reset(void **state)
+{
+    (void)state;
+    register_key(first_of_h);
+    check_keys();
+    remove_key(first_of_h);
+    check_keys();
+    new_key(H);
+    assert_int_equal(resets_to_fence(H), 0);
+}
+
+static void
+test_key_that_is_long_gone_costs_no_reset(void **state)
+{
+    uint64_t second = new_key(H);
+
+    (void)state;
+    new_key(H);
+    check_keys();
+    remove_key(first_of_h);
+    check_keys();
+    array.answered_ms += FENCE_MISSING_MS + 1000;
+    remove_key(second);
+    new_key(H);
+    assert_int_equal(resets_to_fence(H), 0);
+}
+
+static void
 test_GAP_key_that_comes_and_goes_takes_a_reset(void **state)
 {
     (void)state;
@@ -586,6 +672,7 @@ test_TAKEN_result_does_not_cancel_the_reset_of_a_running_fence(void **state)
     assert_int_equal(begin(H), FENCE_PREEMPT);
     ours = fence;
     remove_key(taken);
+    memory.keys = array; /* the other process has only just started */
     result = other_process_fences();
     fence = ours;
     check_keys();
@@ -644,6 +731,12 @@ main(void)
         test(test_key_that_stays_is_preempted_less_and_less_often),
         test(test_change_of_nexus_voids_what_was_done),
         test(test_TAKEN_key_that_a_rival_removes_takes_a_reset),
+        test(test_MISSING_key_that_a_rival_removed_earlier_takes_a_reset),
+        test(test_MISSING_next_try_remembers_a_taken_key),
+        test(test_MISSING_one_new_key_does_not_replace_two),
+        test(test_late_older_reading_does_not_hide_a_missing_key),
+        test(test_key_that_was_replaced_costs_no_reset),
+        test(test_key_that_is_long_gone_costs_no_reset),
         test(test_GAP_key_that_comes_and_goes_takes_a_reset),
         test(test_GAP_host_that_replaces_its_key_hides_nothing),
         test(test_hosts_that_register_or_leave_meanwhile_cost_no_reset),
