@@ -112,7 +112,8 @@ recently_missed(const struct fence_missing *x, const struct lun_keys *now)
 }
 
 /* A new key replaces a lost one, because a process ends its old sessions before
- * it registers again.  Entry 0 collects the keys that do not count. */
+ * it registers again.  A key on several paths is a kernel device's, and covers
+ * all that its host has sent.  Entry 0 collects the keys that do not count. */
 static void
 count_missing(struct fence_memory *m, const struct lun_keys *now)
 {
@@ -128,6 +129,8 @@ count_missing(struct fence_memory *m, const struct lun_keys *now)
             &m->missing[host_if_only_in(m, now, i, &m->keys)];
 
         x->n -= x->n > 0;
+        if (key_among(now->keys, i, now->keys[i]))
+            m->missing[host_of(m, now->keys[i])].n = 0;
     }
 }
 

@@ -314,6 +314,20 @@ test_key_that_was_replaced_costs_no_reset(void **state)
     assert_int_equal(resets_to_fence(H), 0);
 }
 
+/* A kernel host, whose dead path has kept an older key until it returned. */
+static void
+test_one_key_on_all_paths_replaces_several(void **state)
+{
+    uint64_t second = new_key(H);
+
+    (void)state;
+    check_keys();
+    remove_key(first_of_h);
+    remove_key(second);
+    register_key(new_key(H));
+    assert_int_equal(resets_to_fence(H), 0);
+}
+
 static void
 test_key_that_is_long_gone_costs_no_reset(void **state)
 {
@@ -736,6 +750,7 @@ main(void)
         test(test_MISSING_one_new_key_does_not_replace_two),
         test(test_late_older_reading_does_not_hide_a_missing_key),
         test(test_key_that_was_replaced_costs_no_reset),
+        test(test_one_key_on_all_paths_replaces_several),
         test(test_key_that_is_long_gone_costs_no_reset),
         test(test_GAP_key_that_comes_and_goes_takes_a_reset),
         test(test_GAP_host_that_replaces_its_key_hides_nothing),
