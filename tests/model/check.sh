@@ -138,6 +138,15 @@ memory() {
     done
 }
 
+# A key that vanished before the fence began.
+missing() {
+    local model=missing
+
+    needs missing '' MISSING 0
+    needs missing '' EACH_KEY 0
+    fails adds "missing: the key of a new session hides a lost one" -DADDS
+}
+
 # A proxy's fence of its own old key.
 own_key() {
     local model=own_key rule
@@ -162,6 +171,7 @@ lost-third|lost_keys|-DFAULTS=1 -DTHIRD|the same if another host sends the reset
 lost-orderly|lost_keys|-DFAULTS=1 -DORDERLY|an orderly restart costs no reset
 lost-old|lost_keys|-DFAULTS=3 -DOLD_PEER|a single process is safe with an old peer
 memory|memory||no write survives a fence
+missing|missing||no write survives a fence
 own|own_key||no failed write survives the proxy's next session"
 
 small() {
@@ -183,6 +193,7 @@ small() {
     recovery
     lost_keys
     memory
+    missing
     own_key
     wait
     while IFS='|' read -r name file defines text; do
