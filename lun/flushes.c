@@ -15,6 +15,7 @@ void
 flushes_init(struct flushes *f, const char *lun)
 {
     *f = (struct flushes){.lun = lun, .lines = {.burst = 5, .every_ms = 60000}};
+    TAILQ_INIT(&f->at_peer);
     pthread_mutex_init(&f->lock, NULL);
     pthread_cond_init(&f->judged, NULL);
 }
@@ -115,6 +116,36 @@ flushes_gathering(const struct flushes *f)
     uint64_t until_ms = f->gather_ms;
 
     return until_ms != 0 && clock_ms() < until_ms;
+}
+
+void
+flushes_send(struct flushes *f, struct flush_ticket *t)
+{
+    SCOPED_LOCK(&f->lock);
+    t->number = ++f->tickets;
+    TAILQ_INSERT_TAIL(&f->at_peer, t, entry);
+}
+
+void
+flushes_return(struct flushes *f, struct flush_ticket *t)
+{
+    SCOPED_LOCK(&f->lock);
+    TAILQ_REMOVE(&f->at_peer, t, entry);
+    t->number = 0;
+}
+
+uint64_t
+flushes_sent(struct flushes *f)
+{
+    SCOPED_LOCK(&f->lock);
+    return f->tickets;
+}
+
+bool
+flushes_returned(struct flushes *f, uint64_t n)
+{
+    SCOPED_LOCK(&f->lock);
+    return TAILQ_EMPTY(&f->at_peer) || TAILQ_FIRST(&f->at_peer)->number > n;
 }
 
 void

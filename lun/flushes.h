@@ -17,10 +17,17 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "common/limit.h"
 
 #define FLUSHES_END_MS 20000 /* systemd kills a service after 30 s */
+
+/* A flush that a peer has not answered yet. */
+struct flush_ticket {
+    uint64_t number; /* 0: none */
+    TAILQ_ENTRY(flush_ticket) entry;
+};
 
 struct flushes {
     const char *lun; /* its name, for the log; fixed */
@@ -39,6 +46,8 @@ struct flushes {
     int error;         /* of the last one */
     bool inherited;    /* the first one is our predecessor's */
     bool unheard;      /* the last one has failed no client's flush yet */
+    TAILQ_HEAD(, flush_ticket) at_peer; /* oldest first */
+    uint64_t tickets;                   /* ever */
     void (*notify)(void);
     struct limit lines; /* in the log: a VM may flush again and again */
 };
@@ -98,6 +107,18 @@ void flushes_run(struct flushes *f, int more);
 void flushes_gather(struct flushes *f);
 bool flushes_gathering(const struct flushes *f);
 
+/* flushes_send, flushes_return - a flush goes to a peer, and its answer has been
+ * noted.  A proxy reports a loss once to our whole process, and that answer can
+ * arrive after a later success.  So a success counts only when all flushes that
+ * were sent before it arrived have returned.
+ *
+ * flushes_sent - how many were sent so far.
+ * flushes_returned - have the first n all returned? */
+void flushes_send(struct flushes *f, struct flush_ticket *t);
+void flushes_return(struct flushes *f, struct flush_ticket *t);
+uint64_t flushes_sent(struct flushes *f);
+bool flushes_returned(struct flushes *f, uint64_t n);
+
 /* flushes_cover - so many of f->written need no flush any more. */
 void flushes_cover(struct flushes *f, uint64_t written);
 
@@ -123,7 +144,7 @@ void flushes_watch(struct flushes *f, void (*notify)(void));
 
 /* flushes_in_doubt - must who has flushed well ask again before it says so? */
 bool flushes_in_doubt(struct flushes *f);
-#define FLUSHES_SETTLE_MS 5 /* between two such questions of an event loop */
+#define FLUSHES_SETTLE_MS 1 /* between two such questions of an event loop */
 
 /* flushes_settle - wait until nothing is in doubt. */
 void flushes_settle(struct flushes *f);

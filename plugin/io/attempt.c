@@ -193,6 +193,8 @@ attempt_step(struct attempt *a, const struct course_event *ev)
     if (s.flush_error && s.running < 0 && !a->course.route.local)
         flushes_gather(flushes_of(a));
     course_note_flushes(&s, flushes_of(a));
+    if (a->ticket.number)
+        flushes_return(flushes_of(a), &a->ticket);
     if (s.notes)
         gate_note_answer(router_gate(a->router), &a->rq);
     a->rq.failed_at_peer = s.came_back;
@@ -220,16 +222,30 @@ attempt_advance(struct attempt *a, unsigned limit_ms)
             attempt_step(a, &(struct course_event){.kind = COURSE_STOPPED});
         } else if (!prepare(a) || (a->course.route.local && !make_io(a))) {
             attempt_step(a, &(struct course_event){.kind = COURSE_NO_ROOM});
+        } else if (a->course.route.local) {
+            return ATTEMPT_LUN;
         } else {
-            return a->course.route.local ? ATTEMPT_LUN : ATTEMPT_PEER;
+            if (course_command(&a->course).op == LUN_FLUSH)
+                flushes_send(flushes_of(a), &a->ticket);
+            return ATTEMPT_PEER;
         }
     }
     gate_finish(router_gate(a->router), &a->rq);
     if (a->course.op == LUN_FLUSH &&
         (a->course.answer == 0 ||
-         (a->course.lost && flushes_gathering(flushes_of(a)))))
+         (a->course.lost && flushes_gathering(flushes_of(a))))) {
+        a->follows = a->course.answer == 0 ? flushes_sent(flushes_of(a)) : 0;
         return ATTEMPT_DOUBTS;
+    }
     return ATTEMPT_DONE;
+}
+
+/* In this order, because a failure raises its doubt before it returns. */
+bool
+attempt_is_settled(const struct attempt *a)
+{
+    return flushes_returned(flushes_of(a), a->follows) &&
+           !flushes_in_doubt(flushes_of(a));
 }
 
 void

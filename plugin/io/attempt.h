@@ -5,6 +5,7 @@
 #define DETOUR_PLUGIN_ATTEMPT_H
 
 #include "lun/course.h"
+#include "lun/flushes.h"
 #include "plugin/io/request.h"
 
 struct attempt {
@@ -19,6 +20,8 @@ struct attempt {
     bool entered;     /* the last time that it asked the gate */
     unsigned begun;   /* of a flush: flushes_begin */
     uint64_t written; /* of a flush: flushes.written then */
+    uint64_t follows; /* of a completed flush: flushes_sent then */
+    struct flush_ticket ticket;
     uint64_t begun_us;
 };
 
@@ -28,7 +31,7 @@ enum attempt_wait {
     ATTEMPT_PAUSE,  /* advance it again soon; no interrupt will come */
     ATTEMPT_LUN,    /* submit io; then attempt_came or attempt_abandon */
     ATTEMPT_PEER,   /* send attempt_command; then attempt_step */
-    ATTEMPT_DOUBTS, /* a completed flush: until !flushes_in_doubt */
+    ATTEMPT_DOUBTS, /* a completed flush: until attempt_is_settled */
     ATTEMPT_DONE,
 };
 
@@ -47,6 +50,10 @@ struct lun_command attempt_command(const struct attempt *a);
 void attempt_step(struct attempt *a, const struct course_event *ev);
 void attempt_came(struct attempt *a);
 void attempt_abandon(struct attempt *a);
+
+/* attempt_is_settled - after ATTEMPT_DOUBTS: is it known whether the flushes
+ * beside this one have failed? */
+bool attempt_is_settled(const struct attempt *a);
 
 /* attempt_end - after ATTEMPT_DOUBTS or ATTEMPT_DONE.
  *

@@ -218,9 +218,12 @@ hear_peers(struct loop *l)
 static void
 settle(struct loop *l)
 {
-    if (!TAILQ_EMPTY(&l->settling) &&
-        !flushes_in_doubt(lun_flushes(router_own_lun(l->router))))
-        TAILQ_CONCAT(&l->done, &l->settling, entry);
+    struct loop_request *r;
+
+    while ((r = TAILQ_FIRST(&l->settling)) && attempt_is_settled(&r->attempt)) {
+        TAILQ_REMOVE(&l->settling, r, entry);
+        TAILQ_INSERT_TAIL(&l->done, r, entry);
+    }
 }
 
 static unsigned

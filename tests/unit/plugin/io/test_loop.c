@@ -273,6 +273,56 @@ test_loop_flush_waits_for_a_doubt_without_holding_up_others(void **state)
     assert_int_equal(sent[0].answer, -ENOSPC);
 }
 
+/* Starts a flush, whose answer the caller delivers. */
+static struct link_call *
+flush_at_slow_peer(size_t i)
+{
+    t.peer_is_slow = true;
+    start(i, LUN_FLUSH, 0);
+    return t.call;
+}
+
+static void
+deliver(struct link_call *call, int error)
+{
+    call->done(call, error, true);
+    turn();
+}
+
+/* The proxy has reported the loss once, on another connection. */
+static void
+test_loop_flush_that_overtakes_a_peers_error_fails_too(void **state)
+{
+    struct link_call *first, *second;
+
+    (void)state;
+    ROUTES(GATE_PEER);
+    first = flush_at_slow_peer(0);
+    second = flush_at_slow_peer(1);
+    deliver(first, 0);
+    deliver(second, -EIO);
+    assert_int_equal(sent[0].answer, -EIO);
+    assert_int_equal(sent[1].answer, -EIO);
+}
+
+static void
+test_loop_flush_does_not_wait_for_those_sent_after_its_answer(void **state)
+{
+    struct link_call *first, *second, *third;
+
+    (void)state;
+    ROUTES(GATE_PEER);
+    first = flush_at_slow_peer(0);
+    second = flush_at_slow_peer(1);
+    deliver(first, 0);
+    third = flush_at_slow_peer(2);
+    deliver(second, 0);
+    assert_int_equal(sent[0].answer, 0);
+    deliver(third, 0);
+    assert_int_equal(sent[1].answer, 0);
+    assert_int_equal(sent[2].answer, 0);
+}
+
 /* The process ends, and its successor answers. */
 static void
 test_loop_sealed_answers_no_error(void **state)
@@ -449,6 +499,8 @@ main(void)
         LOOP(test_loop_sleeps_until_there_is_a_route),
         LOOP(test_loop_cut_gives_up_all_that_hang),
         LOOP(test_loop_orphans_hold_their_range),
+        LOOP(test_loop_flush_that_overtakes_a_peers_error_fails_too),
+        LOOP(test_loop_flush_does_not_wait_for_those_sent_after_its_answer),
         LOOP(test_loop_peer_answers_from_a_thread_of_its_own),
         LOOP(test_loop_cut_that_comes_with_an_answer_is_seen),
         LOOP(test_loop_limit_ends_the_wait),

@@ -248,7 +248,7 @@ test_request_one_loss_at_a_peer_is_one_error(void **state)
     assert_int_equal(pthread_create(&thread, NULL, flush_aside, &t.client), 0);
     while (flushes_count(&t.flushes) == 0)
         sched_yield();
-    usleep(10 * FLUSHES_SETTLE_MS * 1000); /* time for a premature answer */
+    usleep(50 * FLUSHES_SETTLE_MS * 1000); /* time for a premature answer */
     flushes_doubt(&t.flushes);
     flushes_judge(&t.flushes, -EIO);
     flushes_run(&t.flushes, -1);
