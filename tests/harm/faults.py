@@ -13,7 +13,7 @@ from typing import Any, Callable, Coroutine
 
 import weather
 from judge import BLOCK, Allowance
-from lab import KERNEL, LUN, Host, shell, until
+from lab import KERNEL, LUN, RESTART_S, Host, shell, until
 from world import NETWORKS, PATHS, RECOVERY_S, Stuck, Trap, World
 
 Episode = Callable[[World, Host, Random], Coroutine[Any, Any, None]]
@@ -296,6 +296,10 @@ async def numbers_differ(w: World, v: Host, dice: Random) -> None:
             await peer.stop(service, SIGTERM)
         with open(peer.config, "w") as f:
             f.write(text)
+        for vm in w.on(peer):  # every block has a request waiting for the new plugin
+            for block in vm.blocks:
+                block.wake.set()
+        await asyncio.sleep(RESTART_S)
         peer.start()
         grace.end = w.now()
 
