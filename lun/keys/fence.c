@@ -111,9 +111,10 @@ recently_missed(const struct fence_missing *x, const struct lun_keys *now)
                                                                           : 0;
 }
 
-/* A new key replaces a lost one, because a process ends its old sessions before
- * it registers again.  A key on several paths is a kernel device's, and covers
- * all that its host has sent.  Entry 0 collects the keys that do not count. */
+/* Two guesses keep resets rare; docs/guarantees.md lists the gap.  A new key is
+ * taken to replace a lost one.  A key on several paths, which is a kernel
+ * device's, is taken to replace all.  Entry 0 collects keys that do not count.
+ */
 static void
 count_missing(struct fence_memory *m, const struct lun_keys *now)
 {
