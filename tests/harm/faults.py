@@ -14,7 +14,7 @@ from typing import Any, Callable, Coroutine
 import weather
 from judge import BLOCK, Allowance
 from lab import KERNEL, LUN, RESTART_S, Host, shell, until
-from world import NETWORKS, PATHS, RECOVERY_S, Stuck, Trap, World
+from world import KEY_CHECK_S, NETWORKS, PATHS, RECOVERY_S, Stuck, Trap, World
 
 Episode = Callable[[World, Host, Random], Coroutine[Any, Any, None]]
 EPISODES: dict[str, Episode] = {}
@@ -22,6 +22,7 @@ WEATHER: dict[str, list[weather.Weather]] = {}  # what may overlap each episode
 DECK: list[str] = []
 PER_SEED = 4
 WAITS_S = 3  # how long the array holds writes for which detour may have to wait
+MISSING_KEY_S = 30  # FENCE_MISSING_MS: how long a fencer remembers a key that has gone
 
 
 def episode(cards: int = 1, kernel: bool = True, overlaps: list[weather.Weather] | None = None
@@ -130,20 +131,41 @@ async def key_lost(w: World, v: Host, dice: Random) -> None:
     await trap.spring(8)
 
 
-@episode(cards=2, kernel=False, overlaps=[])
-async def late_register(w: World, v: Host, dice: Random) -> None:
+async def fail_over_behind_register(w: World, v: Host, port: int,
+                                    log_in: Callable[[], Coroutine[Any, Any, None]]) -> None:
     """A new session's REGISTER hangs in the SAN, and arrives after the host was fenced."""
-    vms, port = w.on(v), dice.randint(1, 2)
+    vms = w.on(v)
     trap = Trap(w, vms)
     await w.park(vms)
     w.array.say(*(f"rule name=trap op=pr-out sa={action} port={port} {v.initiator} hold=wire"
                   for action in (0, 6)))
-    await w.drop_sessions(v, (f"san{port}",))
+    await log_in()
     await until(lambda: w.array.held("trap") >= 2, 3, 0.005)  # the plugin's and the proxy's
     w.array.say("forget trap")
     await trap.watch()
     await w.cut(v, PATHS)
     await trap.spring()
+
+
+@episode(cards=2, kernel=False, overlaps=[])
+async def late_register(w: World, v: Host, dice: Random) -> None:
+    """The fencer has seen the old session's key go, so it resets the LUN."""
+    port = dice.randint(1, 2)
+    await fail_over_behind_register(w, v, port, lambda: w.drop_sessions(v, (f"san{port}",)))
+
+
+@episode(cards=2, kernel=False, overlaps=[])
+async def late_register_after_outage(w: World, v: Host, dice: Random) -> None:
+    """The path was away for so long that no LUN RESET stops the REGISTER."""
+    async def allow_logins() -> None:
+        w.tell(f"{v.name} can log in again")
+        w.array.say("forget login")
+
+    port = dice.randint(1, 2)
+    w.array.say(f"rule name=login first=yes op=login port={port} {v.initiator} response=0301")
+    await w.drop_sessions(v, (f"san{port}",))
+    await asyncio.sleep(MISSING_KEY_S + 3 * KEY_CHECK_S)
+    await fail_over_behind_register(w, v, port, allow_logins)
 
 
 @episode(overlaps=[])
