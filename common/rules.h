@@ -12,9 +12,8 @@
 
 #include <stdbool.h>
 
-/* The names are those of tests/model/ and docs/fencing.md, but for the last
- * two: "every-key", which like "graves" is of the iscsi backend alone, and
- * "vanished". */
+/* A rule that tests/model/ has too has the same name there.  "every-key" and
+ * "graves" are of the iscsi backend alone. */
 enum rule {
     /* "suspect-self": a local write that was abandoned makes us a suspect */
     RULE_SUSPECT_SELF,
