@@ -35,13 +35,22 @@ machines_possible() {
     return 1
 }
 
+# machine_chroot ROOT COMMAND... - with this machine's network.  The test's TMPDIR
+# does not exist there, and packages' scripts would fail without it.
+machine_chroot() {
+    # shellcheck disable=SC2016 # $0 and $@ are the inner shell's
+    cp /etc/resolv.conf "$1/etc" &&
+        env -u TMPDIR DEBIAN_FRONTEND=noninteractive unshare --mount --pid --fork \
+            sh -c 'mount -t proc proc "$0/proc" && chroot "$0" "$@"' "$@"
+}
+
 machine_debian() {
     local root=$MACHINE_CACHE/root
     [[ ! -e $MACHINE_CACHE/complete ]] || return 0
     rm -rf "$root"
     debootstrap --variant=minbase --include=systemd-sysv,dbus,procps,udev \
         "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$root" &&
-        chroot "$root" apt-get --quiet update && touch "$MACHINE_CACHE/complete"
+        machine_chroot "$root" apt-get --quiet update && touch "$MACHINE_CACHE/complete"
 }
 
 # machines_with NAME PACKAGE... - from now on machines have these installed.
@@ -51,24 +60,23 @@ machines_with() {
     MACHINE_CACHE=$bare/$1
     [[ ! -e $MACHINE_CACHE/complete ]] || return 0
     mkdir -p "$MACHINE_CACHE"
-    # shellcheck disable=SC2016 # $0 and $@ are the inner shell's
     (
         root=$MACHINE_CACHE/root
         flock 9 && MACHINE_CACHE=$bare machine_debian || exit 1
         [[ ! -e $MACHINE_CACHE/complete ]] || exit 0
-        rm -rf "$root" && cp -a "$bare/root" "$root" && cp /etc/resolv.conf "$root/etc" &&
-            DEBIAN_FRONTEND=noninteractive unshare --mount --pid --fork sh -c '
-                mount -t proc proc "$0/proc" && chroot "$0" apt-get --quiet --yes \
-                    --no-install-recommends install "$@"' "$root" "${@:2}" &&
+        rm -rf "$root" && cp -a "$bare/root" "$root" &&
+            machine_chroot "$root" apt-get --quiet --yes --no-install-recommends \
+                install "${@:2}" &&
             touch "$MACHINE_CACHE/complete"
     ) 9>"$bare/lock" >"$MACHINE_CACHE/log" 2>&1
 }
 
 machine_fetch() {
     local root=$MACHINE_CACHE/root
+    # shellcheck disable=SC2016 # $@ is the inner shell's
     rm -rf "$root/packages" && mkdir "$root/packages" &&
-        cp "$@" "$root/packages" && cp /etc/resolv.conf "$root/etc" &&
-        chroot "$root" sh -c 'apt-get --quiet --yes --no-install-recommends \
+        cp "$@" "$root/packages" &&
+        machine_chroot "$root" sh -c 'apt-get --quiet --yes --no-install-recommends \
             --download-only install /packages/*.deb "$@"' sh "${MACHINE_ALSO[@]}"
 }
 

@@ -45,13 +45,10 @@ debian_disk() {
         return 0
     rm -rf "$root" && cp -a "$MACHINE_CACHE/root" "$root" || return 1
     modules=$root/lib/modules/$(debian_kernel)
-    # shellcheck disable=SC2016 # $0 is the inner shell's
-    { cp /etc/resolv.conf "$root/etc" &&
-        cp "$LAB_TOP/deploy/install-deps" "$root/root" &&
-        ln -sf /proc/self/fd "$root/dev/" && unshare --mount sh -c '
-            mount -t proc proc "$0/proc" && chroot "$0" sh -c "
-                /root/install-deps run && apt-get --yes --no-install-recommends \
-                    install kmod e2fsprogs"' "$root" &&
+    { cp "$LAB_TOP/deploy/install-deps" "$root/root" &&
+        ln -sf /proc/self/fd "$root/dev/" &&
+        machine_chroot "$root" /root/install-deps run &&
+        machine_chroot "$root" apt-get --yes --no-install-recommends install kmod e2fsprogs &&
         mkdir -p "${modules%/*}" "$root/var/log/journal" &&
         cp -r "$GUEST_MODULES" "$modules" &&
         chroot "$root" depmod "${modules##*/}" &&
