@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Two guards of the Ansible role: the names of variables, and the reconnect delay.
 # tests/fault/adoption-role.sh runs the whole role.
+#
+# Needs $BUILD with the plugin.
 set -u
 
 cd "$(dirname "$0")/../.." || exit 1
@@ -70,5 +72,23 @@ libvirt_state ""
 check_fails "also if libvirt has plugged it" "PID $QEMU_PID " can_reconnect
 libvirt_state "<reconnect delay='60'/>"
 check "unless libvirt gave it a delay" can_reconnect
+
+# The real plugin, because its vhost-user socket is bound under another name.
+sed "s|/tmp/detour-try|$dir|" deploy/examples/try.conf >"$dir/detour.conf"
+truncate -s 8M "$dir/disk"
+nbdkit --exit-with-parent --unix "$dir/lun.nbd" "$BUILD/nbdkit-detour-plugin.so" \
+    "config=$dir/detour.conf" lun=disk "vhost=$dir/lun.vhost" 2>"$dir/log" &
+for _ in {1..200}; do
+    [[ -S $dir/lun.vhost ]] || sleep 0.1
+done
+check "a vhost-user disk without a VM" can_reconnect
+
+qmp '{"execute": "chardev-add", "arguments": {"id": "disk", "backend": {"type": "socket",
+    "data": {"server": false, "addr": {"type": "unix", "data": {"path": "'"$dir"'/lun.vhost"}}}}}}' ||
+    fail "QEMU connects to it"
+for _ in {1..200}; do
+    grep -q 'has connected' "$dir/log" || sleep 0.1
+done
+check_fails "and with one that would not reconnect" "PID $QEMU_PID " can_reconnect
 
 tap_end

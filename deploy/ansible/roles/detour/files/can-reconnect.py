@@ -17,11 +17,17 @@ from xml.etree import ElementTree
 
 
 def clients(sockets: list[str]) -> set[str]:
-    """Returns the client ends of the connections, as /proc/PID/fd shows them."""
-    lines = subprocess.run(["ss", "--unix", "--numeric", "--no-header"], check=True,
+    """Returns the client ends of the connections, as /proc/PID/fd shows them.
+
+    The kernel keeps the name that a socket was bound to.  The vhost-user socket is
+    renamed afterwards, so only its inode, of which ss shows 32 bits, identifies it.
+    """
+    inodes = {os.stat(path).st_ino & 0xFFFFFFFF for path in sockets if os.path.exists(path)}
+    lines = subprocess.run(["ss", "--unix", "--numeric", "--no-header", "--extended"], check=True,
                            stdout=subprocess.PIPE, text=True, errors="replace").stdout
-    rows = [line.split() for line in lines.splitlines()]
-    return {f"socket:[{row[-1]}]" for row in rows if len(row) > 4 and row[4] in sockets}
+    return {f"socket:[{peer}]"
+            for name, peer, inode in re.findall(r" (/\S+) +\d+ +\* +(\d+) .*\bino:(\d+)", lines)
+            if name in sockets or (name.startswith("/proc/self/fd/") and int(inode) in inodes)}
 
 
 def connections(process: Path, ends: set[str]) -> int:
