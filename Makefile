@@ -53,7 +53,9 @@ OPT      ?= -O2 -g
 HARDEN   := $(if $(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,\
             -D_FORTIFY_SOURCE=2) -fstack-protector-strong
 ifneq ($(SANITIZE),)
-OPT      := -O1 -g -fno-omit-frame-pointer
+# At -O1 with the thread sanitizer, gcc 12.2 miscompiles better_locked() in
+# lun/iscsi/iscsi_route.c: it drops one of two bit tests that are compared.
+OPT      := $(if $(findstring thread,$(SANITIZE)),-O2,-O1) -g -fno-omit-frame-pointer
 HARDEN   := -fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined
 endif
 
