@@ -6,6 +6,27 @@
 #include "lun/disk/kept.h"
 #include "tests/unit/lun/iscsi/array_san.h"
 
+/* A host reads the keys by itself after a login and when a path joins.  That
+ * reading would use up a rule that is meant for a fence.  A check waits for all
+ * such work. */
+static void
+await_own_readings(struct host *h)
+{
+    assert_int_equal(lun_check_registration(h->lun, soon()), 0);
+}
+
+static void
+host_up_on_one_path(struct host *h, unsigned number)
+{
+    struct lun_options opt =
+        host_options(h, number, "iscsi://127.0.0.2/" SAN_IQN "/1");
+
+    host_open(h, &opt);
+    await(h, st.paths_good == 1);
+    assert_int_equal(lun_register(h->lun, soon()), 0);
+    await_own_readings(h);
+}
+
 /* Host 1 has a write in the array when host 2 fences it, while the array
  * answers as told.  Host 2 may fail; then it says so. */
 static void
@@ -18,6 +39,8 @@ fence_answered(const char *rule)
 
     host_up(&b, 2, 2); /* makes the reservation */
     host_up(&a, 1, 2);
+    await_own_readings(&b);
+    await_own_readings(&a);
     array_do("rule name=stuck op=write hold=before count=1");
     io = make_io(&a, LUN_WRITE, 0, BLOCK);
     memset(io->data, 1, BLOCK);
@@ -96,16 +119,12 @@ static void
 test_host_that_is_cut_off_costs_no_more_resets(void **state)
 {
     struct host a, b, c;
-    struct lun_options opt =
-        host_options(&a, 1, "iscsi://127.0.0.2/" SAN_IQN "/1");
     uint64_t end_ms = soon();
 
     (void)state;
     host_up(&b, 2, 2);
     host_up(&c, 3, 2);
-    host_open(&a, &opt); /* with one path, so that none joins meanwhile */
-    await(&a, st.paths_good == 1);
-    assert_int_equal(lun_register(a.lun, soon()), 0);
+    host_up_on_one_path(&a, 1); /* so that none joins meanwhile */
     while (keys_over(2, 2) + keys_over(2, 3) < 4) /* all paths join */
         assert_true(clock_ms() < end_ms);
     for (int i = 0; i < 3; i++)
@@ -136,7 +155,8 @@ test_slow_answer_during_a_fence_costs_no_reset(void **state)
     host_up(&a, 1, 2);
     while (keys_over(2, 1) + keys_over(2, 2) < 4) /* all paths join */
         assert_true(clock_ms() < end_ms);
-    usleep(100000); /* for the READ KEYS that end those joins */
+    await_own_readings(&b);
+    await_own_readings(&a);
     array_do("rule op=pr-in sa=0 skip=1 count=1 hold=before for=1500");
     assert_int_equal(resets_to_fence(&b), 0);
     host_down(&a);
@@ -157,22 +177,12 @@ static void
 fence_beside_a_rival(const char *rule, bool after_preempt)
 {
     struct host a, b, c;
-    struct lun_options opt =
-        host_options(&b, 2, "iscsi://127.0.0.2/" SAN_IQN "/1");
     pthread_t thread;
     void *fenced;
 
-    host_open(&b, &opt);
-    await(&b, st.paths_good == 1);
-    assert_int_equal(lun_register(b.lun, soon()), 0);
-    opt = host_options(&a, 1, "iscsi://127.0.0.2/" SAN_IQN "/1");
-    host_open(&a, &opt);
-    await(&a, st.paths_good == 1);
-    assert_int_equal(lun_register(a.lun, soon()), 0);
-    opt = host_options(&c, 3, "iscsi://127.0.0.2/" SAN_IQN "/1");
-    host_open(&c, &opt);
-    await(&c, st.paths_good == 1);
-    assert_int_equal(lun_register(c.lun, soon()), 0);
+    host_up_on_one_path(&b, 2);
+    host_up_on_one_path(&a, 1);
+    host_up_on_one_path(&c, 3);
     array_do("rule name=late count=1 %s", rule);
     assert_int_equal(pthread_create(&thread, NULL, fence_host_1, &b), 0);
     array_await_held("late", 1);
