@@ -133,9 +133,12 @@ lost_keys() {
 memory() {
     local model=memory rule
 
-    for rule in GAP RESTART FORGET LATE_RESET SAME_READING EXPIRY; do
+    for rule in GAP RESTART FORGET UNRESERVED SAME_NEXUS LATE_RESET \
+        SAME_READING EXPIRY; do
         needs memory '' "$rule" 0
     done
+    fails quick "memory: a reservation that returns unnoticed hides a write" \
+        -DQUICK_RESTORE
 }
 
 # A key that vanished before the fence began.

@@ -3,10 +3,11 @@
  * it.
  *
  * Host H registers, writes, and loses its key without an abort, again and again.
- * Host C comes and goes.  Peer B reads the keys at any time, and its LUN RESET
- * may take longer than a fence waits.  Another process of B fences H too, and
- * saves the result.  Checked: when a fence of H completes, H has no write in the
- * array.
+ * Host C comes and goes, and may take the reservation along.  Peer B reads the
+ * keys at any time, and its LUN RESET may take longer than a fence waits.  B's
+ * session may come to lead to another volume.  Another process of B fences H too,
+ * and saves the result.  Checked: when a fence of H completes, H has no write in
+ * the array.
  */
 #define CHANGES 7 /* of the keys, in one run */
 
@@ -14,6 +15,10 @@ bool key, key_of_c, writing;
 bool same; /* H's key is the one that B read last */
 byte generation, changes;
 bool restarted; /* PRGENERATION, since B last read it */
+bool reserved = true;
+bool unnoticed; /* B has not read the keys since the reservation went */
+bool astray;    /* B's session leads to another volume */
+bool new_nexus; /* B has logged in again since its last reading */
 
 bool seen_key, seen_key_of_c;
 byte seen_generation;
@@ -51,6 +56,12 @@ inline change() { generation++; changes++ }
 
 inline read_keys()
 {
+#ifndef NO_RULE_UNRESERVED
+    fenced = fenced && reserved; resetting = resetting && reserved;
+#endif
+#ifndef NO_RULE_SAME_NEXUS
+    fenced = fenced && !new_nexus; resetting = resetting && !new_nexus;
+#endif
 #ifdef NO_RULE_FORGET
     fenced = fenced && !gap;
 #else
@@ -65,7 +76,8 @@ inline read_keys()
     fenced = fenced || (result && !key && generation == result_generation);
 #endif
     seen_key = key; same = key; seen_key_of_c = key_of_c;
-    seen_generation = generation; restarted = false
+    seen_generation = generation; restarted = false;
+    unnoticed = false; new_nexus = false
 }
 
 active proctype others()
@@ -73,10 +85,18 @@ active proctype others()
 end:
     do
     :: atomic { may_change -> key = !key; same = false; change() }
-    :: atomic { key -> writing = true; covers = false }
+    :: atomic { key || !reserved -> writing = true; covers = false }
     :: atomic { may_change -> key_of_c = !key_of_c; change() }
+    :: atomic { may_change && key_of_c ->
+           key_of_c = false; reserved = false; unnoticed = true; change() }
+#ifdef QUICK_RESTORE
+    :: reserved = true
+#else /* Assumed: B reads the keys before the reservation is back. */
+    :: atomic { !unnoticed -> reserved = true }
+#endif
+    :: astray = true
     :: atomic { seen_generation > 0 -> generation = 0; restarted = true }
-    :: atomic { key && may_change && !restarted ->
+    :: atomic { key && reserved && may_change && !restarted ->
            key = false; same = false; writing = false; change();
            result = true; result_generation = generation }
     :: atomic { result -> result = false }
@@ -87,12 +107,14 @@ active proctype peer()
 {
 end:
     do
-    :: atomic { read_keys() }
+    :: atomic { !astray -> read_keys() }
+    /* The next command gets a unit attention, and B ends the session. */
+    :: atomic { astray -> astray = false; pending = false; new_nexus = true }
     /* PREEMPT AND ABORT, which counts if the next reading shows no gap */
-    :: atomic { key && same && may_change ->
+    :: atomic { key && same && reserved && !astray && may_change ->
            key = false; same = false; writing = false; change();
            seen_key = false; seen_generation++; fenced = true }
-    :: atomic { read_keys();
+    :: atomic { reserved && !astray -> read_keys();
            if
            :: !key && fenced -> assert(!writing)
            :: !key && !fenced && !resetting ->
@@ -100,7 +122,7 @@ end:
            :: else
            fi }
     :: atomic { pending ->
-           pending = false; writing = writing && !covers;
+           pending = false; writing = writing && (!covers || astray);
            fenced = fenced || resetting }
     od
 }

@@ -220,7 +220,7 @@ test_key_that_stays_is_preempted_less_and_less_often(void **state)
 }
 
 static void
-test_change_of_nexus_voids_what_was_done(void **state)
+test_SAME_NEXUS_new_session_voids_what_was_done(void **state)
 {
     (void)state;
     assert_int_equal(begin(H), FENCE_PREEMPT);
@@ -586,7 +586,7 @@ test_RESTART_lower_generation_ends_the_memory(void **state)
 }
 
 static void
-test_time_without_a_reservation_ends_the_memory(void **state)
+test_UNRESERVED_time_without_a_reservation_ends_the_memory(void **state)
 {
     (void)state;
     assert_int_equal(resets_to_fence(H), 0);
@@ -743,7 +743,7 @@ main(void)
         test(test_preemption_without_an_answer_proves_nothing),
         test(test_preemption_that_never_arrived_is_repeated_without_a_reset),
         test(test_key_that_stays_is_preempted_less_and_less_often),
-        test(test_change_of_nexus_voids_what_was_done),
+        test(test_SAME_NEXUS_new_session_voids_what_was_done),
         test(test_TAKEN_key_that_a_rival_removes_takes_a_reset),
         test(test_MISSING_key_that_a_rival_removed_earlier_takes_a_reset),
         test(test_MISSING_next_try_remembers_a_taken_key),
@@ -771,7 +771,7 @@ main(void)
         test(test_GAP_host_that_may_have_had_a_key_since_is_fenced_again),
         test(test_RESTART_generation_that_comes_round_again_proves_nothing),
         test(test_RESTART_lower_generation_ends_the_memory),
-        test(test_time_without_a_reservation_ends_the_memory),
+        test(test_UNRESERVED_time_without_a_reservation_ends_the_memory),
         test(test_fence_of_another_process_saves_the_reset),
         test(test_SAME_READING_result_counts_only_while_nothing_has_changed),
         test(test_result_from_another_lun_does_not_count),
