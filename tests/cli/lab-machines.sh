@@ -61,4 +61,18 @@ echo "I/O error" >>"$LAB_DIR/log/console-m"
 check "and still is, whatever its kernel says" machine_booted m
 echo "lab: switched on" >>"$LAB_DIR/log/console-m"
 check "it is not when it was switched on again" eval '! machine_booted m'
+
+# prepared DEBOOTSTRAP STEP - the exit status of a script whose set-up has these.
+prepared() (
+    # shellcheck source=tests/lib/machines.sh
+    . "$TOP/tests/lib/machines.sh"
+    MACHINE_CACHE=$LAB_DIR/cache debootstrap=$1
+    # shellcheck disable=SC2317 # machine_prepare calls it
+    machine_debian() { "$debootstrap"; }
+    (set_up machine_prepare "$2") >/dev/null
+    echo $?
+)
+is "a set-up that works goes on" "$(prepared true true)" 0
+is "without a Debian mirror the script is skipped" "$(prepared false true)" 77
+is "a later step that fails, fails the script" "$(prepared true false)" 1
 tap_end

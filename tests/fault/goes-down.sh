@@ -18,7 +18,7 @@ BOOT=${BOOT:-400000} # ms: every instruction is translated
 LIMIT=120000 # most of it the emulation's; systemd alone would wait for 3 minutes
 if [[ ! ${LAB_DIR-} ]]; then
     [[ ${T-} || ${FAULT_ALL-} ]] || skip_all "some minutes: make fault, or by name"
-    why=$(debian_possible) || skip_all "$why"
+    set_up debian_possible
 fi
 lab_enter "$@"
 

@@ -12,8 +12,8 @@
 . "$LAB_LIB/machines.sh"
 if [[ ! ${LAB_DIR-} ]]; then
     [[ ${T-} || ${FAULT_ALL-} ]] || skip_all "some minutes: make fault, or by name"
-    machine_packages || skip_all "no packages: make deb"
-    why=$(machines_possible "$BUILD"/deb/*.deb) || skip_all "$why"
+    set_up machine_packages
+    set_up machines_possible "$BUILD"/deb/*.deb
 fi
 lab_enter "$@"
 

@@ -23,8 +23,7 @@ make_packages() {
     rm -rf "$1" && mkdir -p "$1" && tar -x --strip-components=1 -C "$1" &&
         env -u BUILD -u MAKEFLAGS -u SANITIZE -u WERROR GIT_CEILING_DIRECTORIES="${1%/*}" \
             make -C "$1" deb >&2 && return
-    echo "Bail out! no packages in $1"
-    exit 1
+    bail_out "no packages in $1"
 }
 
 if [[ ! ${LAB_DIR-} ]]; then
@@ -35,8 +34,8 @@ if [[ ! ${LAB_DIR-} ]]; then
     make_packages "$new" < <(zcat "$tarball")
     compgen -G "$old/build/deb/*.deb" >/dev/null ||
         make_packages "$old" < <(git -C "$LAB_TOP" archive --prefix=detour/ "$RELEASE")
-    why=$(machines_possible "$old"/build/deb/*.deb &&
-        machines_possible "$new"/build/deb/*.deb) || skip_all "$why"
+    set_up machines_possible "$old"/build/deb/*.deb
+    set_up machines_possible "$new"/build/deb/*.deb
 fi
 lab_enter "$@"
 

@@ -18,8 +18,8 @@ MACHINE_ALSO=(libinih1) # for RELEASE=b65dcf5
 
 release_needed
 if [[ ! ${LAB_DIR-} ]]; then
-    machine_packages || skip_all "no packages: make deb"
-    why=$(machines_possible "$BUILD"/deb/*.deb) || skip_all "$why"
+    set_up machine_packages
+    set_up machines_possible "$BUILD"/deb/*.deb
 fi
 lab_enter "$@"
 

@@ -28,15 +28,14 @@ address() {
 
 # adoption_enter ARGUMENTS... - lab_enter, once the packages and Debian are there.
 adoption_enter() {
-    local why
     [[ ${T-} || ${FAULT_ALL-} ]] || skip_all "some minutes: make fault, or by name"
+    [[ ${LAB_DIR-} ]] || set_up machines_possible
     machines_with libvirt libvirt-daemon-system libvirt-clients qemu-system-x86 \
         qemu-block-extra openssh-server iproute2 python3 ansible-core ||
-        skip_all "no Debian with libvirt: see $MACHINE_CACHE/log"
+        bail_out "no Debian with libvirt: see $MACHINE_CACHE/log"
     if [[ ! ${LAB_DIR-} ]]; then
-        command -v dh >/dev/null || skip_all "debhelper is not installed"
-        machine_packages || { echo "Bail out! make deb fails" && exit 1; }
-        why=$(machines_possible "$BUILD"/deb/*.deb) || skip_all "$why"
+        set_up machine_packages
+        set_up machines_possible "$BUILD"/deb/*.deb
     fi
     lab_enter "$@"
 }

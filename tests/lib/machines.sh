@@ -9,15 +9,18 @@ MACHINE_CACHE=$LAB_TOP/build/debian
 MACHINE_ALSO=() # packages of Debian that a script's machines will install too
 
 # machine_packages - make deb, unless they are newer than all that they are made of.
+# This and the functions below return a status for set_up.
 machine_packages() {
     local newer
+    command -v dh >/dev/null || { echo "debhelper is not installed" && return 1; }
     newer=$(cd "$LAB_TOP" && find Makefile NEWS.md README.md common ctl debian deploy \
         device docs health lun plugin proxy \
         -newer "$(echo "$BUILD"/deb/detour-tools_*)" 2>&1)
-    [[ ! $newer ]] || "$LAB_TOP/deploy/make-deb" "$BUILD" >&2
+    [[ ! $newer ]] || "$LAB_TOP/deploy/make-deb" "$BUILD" >&2 ||
+        { echo "make deb fails" && return 2; }
 }
 
-# machines_possible PACKAGE-FILE... - or why not, on standard output.  What these
+# machines_possible [PACKAGE-FILE...] - or why not, on standard output.  What these
 # need is fetched too, since the lab has no network but its own.
 machines_possible() {
     local program
@@ -26,13 +29,20 @@ machines_possible() {
         command -v "$program" >/dev/null ||
             { echo "no $program here: deploy/install-deps" && return 1; }
     done
+    machine_prepare machine_fetch "$@"
+}
+
+# machine_prepare COMMAND... - once the bare Debian is there, which needs a mirror.
+machine_prepare() {
+    local status
     mkdir -p "$MACHINE_CACHE"
     (
-        flock 9 || exit 1 # another run
-        machine_debian && machine_fetch "$@"
+        flock 9 && machine_debian || exit 1 # another run may hold the lock
+        "$@" || exit 2
     ) 9>"$MACHINE_CACHE/lock" >"$MACHINE_CACHE/log" 2>&1 && return
+    status=$?
     echo "no Debian for machines: see $MACHINE_CACHE/log"
-    return 1
+    return $status
 }
 
 # machine_chroot ROOT COMMAND... - with this machine's network.  The test's TMPDIR
@@ -73,6 +83,7 @@ machines_with() {
 
 machine_fetch() {
     local root=$MACHINE_CACHE/root
+    (($# > 0)) || return 0
     # shellcheck disable=SC2016 # $@ is the inner shell's
     rm -rf "$root/packages" && mkdir "$root/packages" &&
         cp "$@" "$root/packages" &&

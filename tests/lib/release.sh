@@ -21,6 +21,5 @@ release_needed() {
                 make -j2 -C "$RELEASE_TREE" CFLAGS="${RELEASE_CFLAGS--Og}" >&2
     ) 9>"$RELEASE_TREE/lock" && return
     rm -rf "$RELEASE_TREE"
-    echo "Bail out! release $RELEASE does not build"
-    exit 1
+    bail_out "release $RELEASE does not build"
 }

@@ -76,6 +76,21 @@ skip_all() {
     exit 77
 }
 
+# bail_out REASON - end the script: it could run here, but its set-up has failed.
+bail_out() {
+    echo "Bail out! $1"
+    exit 1
+}
+
+# set_up COMMAND... - or end the script with its output as the reason.  Status 1
+# means that this machine lacks something, and skips.
+set_up() {
+    local why
+    why=$("$@") && return
+    (($? == 1)) || bail_out "$why"
+    skip_all "$why"
+}
+
 # tap_end - print the plan; the script's last command.
 tap_end() {
     echo "1..$TAP_DONE"

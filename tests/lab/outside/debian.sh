@@ -25,13 +25,7 @@ debian_possible() {
     command -v debootstrap >/dev/null ||
         { echo "no debootstrap here: deploy/install-deps" && return 1; }
     guest_possible || return 1
-    mkdir -p "$MACHINE_CACHE"
-    (
-        flock 9 || exit 1 # another run
-        machine_debian && debian_disk
-    ) 9>"$MACHINE_CACHE/lock" >"$MACHINE_CACHE/log" 2>&1 && return
-    echo "no Debian for machines: see $MACHINE_CACHE/log"
-    return 1
+    machine_prepare debian_disk
 }
 
 debian_kernel() {
