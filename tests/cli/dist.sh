@@ -11,8 +11,9 @@ trap 'rm -rf "$dir"' EXIT
 unset MAKEFLAGS MAKELEVEL BUILD
 version=$(sed -n 's/^VERSION *:= *//p' Makefile)
 
-is "the scripts and debian/changelog have the Makefile's version" \
+is "the scripts, man pages and debian/changelog have the Makefile's version" \
     "$({ deploy/detour-pki --version; deploy/detour-move-vm --version; deploy/check_detour --version
+        sed -n 's/^This page describes \(.* [0-9.]*\)\.$/\1/p' ./*/*.pod
         sed -n '1s/.*(\(.*\)-.*/changelog \1/p' debian/changelog; } | cut -d' ' -f2 | sort -u)" "$version"
 
 mkdir "$dir/one" && cp -r --parents Makefile deploy debian tests/tests.mk .gitignore "$dir/one" &&
@@ -29,9 +30,16 @@ is "before the release" "$(deploy/version "$version")" "$version~g$(short)"
 is "its packages sort before the release" "$(suffix)" "~$(when)"
 sed -i '1s/UNRELEASED/unstable/' debian/changelog && commit release
 is "the release" "$(deploy/version "$version")$(suffix)" "$version"
-commit later
+git tag "v$version"
+git clone -q --depth 1 "file://$PWD" "$dir/tagged"
+is "its shallow clone" "$("$dir/tagged/deploy/version" "$version")" "$version"
+sed -i 's/maintainers@/team@/' debian/changelog && commit later
 later=$version+g$(short)
-is "after it" "$(deploy/version "$version")" "$later"
+is "after it, though the changelog has changed" "$(deploy/version "$version")" "$later"
+git clone -q --depth 1 "file://$PWD" "$dir/shallow"
+is "a shallow clone of that" "$("$dir/shallow/deploy/version" "$version")" "$later"
+git archive --prefix=plain/ HEAD | tar -x -C "$dir"
+is "a plain archive is no release" "$("$dir/plain/deploy/version" "$version")" "$version+unknown"
 is "its packages sort after the release" "$(suffix)" "+$(when)"
 
 check "make dist" make dist
