@@ -21,6 +21,11 @@ without() {
 is "each is started again for as long as it takes" \
     "$(without 'Restart=always'; without 'StartLimitIntervalSec=0')" ""
 
+is "needrestart leaves alone each unit whose restart VMs or mounts would notice" \
+    "$(basename -a "$units"/detour-*.service |
+        perl -ne 'BEGIN { do(shift @ARGV) } for $re (keys %{$nrconf{override_rc}}) { print if /$re/ }' \
+            ./debian/needrestart.conf | xargs)" \
+    "detour-device@.service detour-plugin@.service detour-vhost@.service"
 is "the daemons count as started only once they serve" \
     "$(without Type=notify | grep -v @)" ""
 
