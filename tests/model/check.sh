@@ -148,6 +148,10 @@ missing() {
     needs missing '' MISSING 0
     needs missing '' EACH_KEY 0
     fails adds "missing: the key of a new session hides a lost one" -DADDS
+    needs missing -DMERGES MERGED 0 "a needless reset"
+    fails dead-path "missing: a new key misses a dead path's write" '-DMERGES -DDEAD_PATH'
+    needs missing -DADOPTS FIRST_READING 0
+    fails retries "missing: the next try adopts a blind result" '-DADOPTS -DRETRIES'
 }
 
 # A proxy's fence of its own old key.
@@ -175,6 +179,8 @@ lost-orderly|lost_keys|-DFAULTS=1 -DORDERLY|an orderly restart costs no reset
 lost-old|lost_keys|-DFAULTS=3 -DOLD_PEER|a single process is safe with an old peer
 memory|memory||no write survives a fence
 missing|missing||no write survives a fence
+missing-merged|missing|-DMERGES|the same if a kernel host replaces its keys by one
+missing-adopted|missing|-DADOPTS|the same while another process fences too
 own|own_key||no failed write survives the proxy's next session"
 
 small() {

@@ -6,6 +6,8 @@
  * Checked: when the fence completes, the write has ended.
  *
  * -DADDS: H also starts a third session.
+ * -DMERGES: H has a kernel device, and may put one new key on all its paths.
+ * -DADOPTS: a new process of B fences H too, while B's own fence runs.
  */
 #define KEYS 5 /* that H may register in all */
 
@@ -18,6 +20,8 @@ byte seen;     /* B's last reading */
 byte expected; /* the same, after B's own preemptions */
 byte missing;
 bool fencing, accounted;
+byte merged;  /* a key that is listed for several paths */
+bool adopted; /* the result of B's other process */
 
 #define count(set) \
     ((set & 1) + (set >> 1 & 1) + (set >> 2 & 1) + (set >> 3 & 1) + (set >> 4 & 1))
@@ -37,7 +41,13 @@ inline read_keys()
 #else
     missing = (missing > count(added) -> missing - count(added) : 0);
 #endif
+#ifndef NO_RULE_MERGED
+    missing = (added & merged -> 0 : missing);
+#endif
     accounted = accounted && !(expected & ~keys);
+#ifdef NO_RULE_FIRST_READING
+    accounted = accounted || adopted;
+#endif
     seen = keys; expected = keys
 }
 
@@ -53,10 +63,32 @@ proctype host(byte i)
 end:
     do
     :: atomic { !write && (seen & keys & session[i]) -> write = session[i] }
-    :: atomic { !(keys & session[i]) && registered < KEYS ->
+    :: atomic { !(keys & session[i]) && registered < KEYS && !merged && !adopted ->
            write = (write == session[i] -> 0 : write); register_session(i) }
     :: keys = keys & ~session[i] /* the rival */
     od
+}
+
+/* PREEMPT AND ABORT ends the commands of every path that has the key now. */
+proctype kernel_host()
+{
+end:
+    atomic { !fencing && registered < KEYS ->
+        keys = 0; register_session(0); session[1] = session[0]; merged = keys;
+#ifndef DEAD_PATH
+        write = (write -> merged : 0);
+#endif
+        read_keys();
+        assert(!missing) /* or its next fence would send a needless reset */
+    }
+}
+
+/* It has never read the keys that are gone, so it sends no reset. */
+proctype other_process()
+{
+end:
+    atomic { fencing && keys ->
+        write = (write & keys -> 0 : write); keys = 0; adopted = true }
 }
 
 proctype peer()
@@ -69,10 +101,12 @@ end:
 #ifdef NO_RULE_MISSING
            accounted = keys != 0
 #else
-           accounted = keys != 0 && !missing
+           accounted = (keys != 0 && !missing) || (adopted && !keys)
 #endif
        }
+#if !defined ADOPTS || defined RETRIES
     :: fencing = false /* the try times out */
+#endif
     :: atomic { fencing && (seen & keys & session[0]) -> preempt(session[0]) }
     :: atomic { fencing && (seen & keys & session[1]) -> preempt(session[1]) }
     :: atomic { fencing && (seen & keys & session[2]) -> preempt(session[2]) }
@@ -91,6 +125,10 @@ init
         run host(0); run host(1); run peer();
 #ifdef ADDS
         run host(2)
+#elif defined MERGES
+        run kernel_host()
+#elif defined ADOPTS
+        run other_process()
 #endif
     }
 }
