@@ -15,6 +15,7 @@ import threading
 import time
 
 READ, WRITE, DISC, FLUSH = range(4)
+WRITE_ZEROES = 6
 MIB = 1 << 20
 PATH, PID = sys.argv[2], int(sys.argv[3])
 
@@ -79,6 +80,10 @@ def leaving() -> None:
     s.sendall(b"".join(writes) + request(DISC, 0, 0))
     s.shutdown(socket.SHUT_WR)
     assert [reply(s) for _ in writes] == [(0, 4096)] * 8
+    assert s.recv(1) == b""
+    s = connect()  # a large zero runs in pieces
+    s.sendall(request(WRITE_ZEROES, MIB, 128 * MIB) + request(DISC, 0, 0))
+    assert reply(s) == (0, MIB)
     assert s.recv(1) == b""
 
 

@@ -67,6 +67,21 @@ test_outlook_of_vms_that_wait(void **state)
 }
 
 static void
+test_outlook_follows_a_peers_cause_and_not_its_text(void **state)
+{
+    (void)state;
+    expect("'route': {'phase': 'queueing'}, 'peers': [{'host': 'b', 'cause': "
+           "'no_paths', 'reason': 'any words'}], " LOST,
+           "All paths down for vmstore on every host. I/O is stalled. "
+           "Check the array and the SAN switches.");
+    expect("'route': {'phase': 'queueing'}, 'peers': [{'host': 'b', 'cause': "
+           "'refused', 'reason': 'not serving: no path'}], " LOST,
+           "All paths down for vmstore, and no peer has taken over (b: not "
+           "serving: no path). I/O is stalled. Restore this host's paths "
+           "(detourctl paths) or a peer (detourctl peers).");
+}
+
+static void
 test_outlook_of_vms_that_run(void **state)
 {
     (void)state;
@@ -115,6 +130,7 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_outlook_of_vms_that_wait),
+        cmocka_unit_test(test_outlook_follows_a_peers_cause_and_not_its_text),
         cmocka_unit_test(test_outlook_of_vms_that_run),
         cmocka_unit_test(test_hold_down_counts_down),
         cmocka_unit_test(test_outlook_of_nothing_known),

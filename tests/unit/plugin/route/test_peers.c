@@ -367,11 +367,30 @@ test_peers_refusal_does_not_make_an_old_report_look_new(void **state)
     assert_true(view[0].stalled && !view[0].ready);
 }
 
+/* The route delays the fence of a peer that is recovering. */
+static void
+test_peers_token_of_a_refusal_says_who_is_recovering(void **state)
+{
+    struct route_peer view[PEERS];
+
+    (void)state;
+    peers_tend(peers, &want, 0);
+    t.refuses_at = addresses[0];
+    t.refusal = "[recovering] any words";
+    peers_view(peers, &want, view);
+    assert_true(view[0].recovering);
+
+    t.refusal = "[refused] not serving: recovering";
+    peers_view(peers, &want, view);
+    assert_false(view[0].recovering);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_peers_refusal_does_not_make_an_old_report_look_new),
+        TEST(test_peers_token_of_a_refusal_says_who_is_recovering),
         TEST(test_peers_as_many_as_shall_stand_by),
         TEST(test_peers_the_next_stands_in_until_the_first_is_back),
         TEST(test_peers_who_must_be_kept_is_kept),
