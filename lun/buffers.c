@@ -11,7 +11,7 @@
 #include "lun/lun.h"
 
 static pthread_mutex_t shared_lock = PTHREAD_MUTEX_INITIALIZER;
-static struct buffers_shelf shared; /* guarded by shared_lock */
+static struct buffers shared; /* guarded by shared_lock */
 
 static size_t
 class_size(unsigned class)
@@ -30,7 +30,7 @@ class_of(size_t size)
 }
 
 static void *
-take(struct buffers_shelf *s, unsigned class)
+take(struct buffers *s, unsigned class)
 {
     void *buf = s->idle[class];
 
@@ -43,7 +43,7 @@ take(struct buffers_shelf *s, unsigned class)
 
 /* false: there is no room for it */
 static bool
-lay(struct buffers_shelf *s, unsigned class, void *buf, size_t most)
+lay(struct buffers *s, unsigned class, void *buf, size_t most)
 {
     if (class_size(class) > most - s->kept)
         return false;
@@ -62,7 +62,7 @@ buffers_get(struct buffers *b, size_t size)
     if (size > BUFFERS_MAX)
         return NULL;
     class = class_of(size);
-    buf = size <= BUFFERS_SMALL ? take(&b->own, class)
+    buf = size <= BUFFERS_SMALL ? take(b, class)
                                 : LOCKED(&shared_lock, take(&shared, class));
     if (buf)
         return buf;
@@ -81,7 +81,7 @@ buffers_put(struct buffers *b, void *buf, size_t size)
         return;
     class = class_of(size);
     laid = size <= BUFFERS_SMALL
-               ? lay(&b->own, class, buf, BUFFERS_KEPT)
+               ? lay(b, class, buf, BUFFERS_KEPT)
                : LOCKED(&shared_lock, lay(&shared, class, buf, BUFFERS_SHARED));
     if (!laid)
         free(buf);
@@ -93,7 +93,7 @@ buffers_fini(struct buffers *b)
     for (unsigned class = 0; class < BUFFERS_CLASSES; class ++) {
         void *buf;
 
-        while ((buf = take(&b->own, class)))
+        while ((buf = take(b, class)))
             free(buf);
     }
 }

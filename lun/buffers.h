@@ -17,15 +17,11 @@
 #define BUFFERS_KEPT    (256u * 1024) /* bytes that lie idle in a queue */
 #define BUFFERS_SHARED  (8u << 20)    /* and in the process, at most */
 
-/* Idle buffers; each holds the next one's address. */
-struct buffers_shelf {
+/* Idle buffers; each holds the next one's address.  In place, zeroed to begin
+ * with.  One thread at a time. */
+struct buffers {
     void *idle[BUFFERS_CLASSES];
     size_t kept; /* bytes in idle */
-};
-
-/* In place, zeroed to begin with.  One thread at a time. */
-struct buffers {
-    struct buffers_shelf own;
 };
 
 /* buffers_get - a buffer of at least size bytes, aligned to

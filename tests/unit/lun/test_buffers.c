@@ -50,7 +50,7 @@ test_buffers_small_one_stays_with_its_queue(void **state)
     buffers_put(&other, another, 4096);
     buffers_fini(&one);
     buffers_fini(&other);
-    assert_int_equal(one.own.kept, 0);
+    assert_int_equal(one.kept, 0);
 }
 
 static void
@@ -78,7 +78,7 @@ test_buffers_idle_in_a_queue_are_bounded(void **state)
         bufs[i] = buffers_get(&b, BUFFERS_SMALL);
     for (size_t i = 0; i < n; i++)
         buffers_put(&b, bufs[i], BUFFERS_SMALL);
-    assert_int_equal(b.own.kept, BUFFERS_KEPT);
+    assert_int_equal(b.kept, BUFFERS_KEPT);
     buffers_fini(&b);
 }
 
