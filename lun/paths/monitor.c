@@ -410,7 +410,7 @@ stop_watching(struct monitor *m)
     atomic_store(&m->stopping, true);
     pthread_cond_signal(&m->check_wake);
     pthread_mutex_unlock(&m->lock);
-    prober_interrupt(&m->prober);
+    lun_queue_interrupt(m->prober.queue);
     pthread_join(m->watch_thread, NULL);
 }
 
@@ -431,7 +431,7 @@ start_threads(struct monitor *m)
 static void
 destroy(struct monitor *m)
 {
-    prober_fini(&m->prober);
+    lun_queue_destroy(m->prober.queue);
     pthread_mutex_destroy(&m->lock);
     pthread_cond_destroy(&m->check_wake);
     free(m);
@@ -453,9 +453,8 @@ monitor_start(struct lun *l, const struct monitor_options *opt)
     slow_init(&m->slow, clock_ms());
     lun_get_status(l, &m->now.lun);
     m->published = m->now;
-    err = prober_init(&m->prober, l);
-    if (err == 0)
-        err = start_threads(m);
+    m->prober.queue = lun_queue_create(l);
+    err = m->prober.queue ? start_threads(m) : -errno;
     if (err < 0) {
         destroy(m);
         errno = -err;
@@ -482,7 +481,7 @@ void
 monitor_kick(struct monitor *m)
 {
     if (!atomic_exchange(&m->kicked, true))
-        prober_interrupt(&m->prober);
+        lun_queue_interrupt(m->prober.queue);
 }
 
 void

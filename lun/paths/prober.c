@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <limits.h>
 #include <stddef.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "lun/error.h"
@@ -17,21 +16,6 @@ static uint64_t
 to_ms(uint64_t us)
 {
     return us / 1000 + 1;
-}
-
-int
-prober_init(struct prober *p, struct lun *l)
-{
-    memset(p, 0, sizeof *p);
-    p->queue = lun_queue_create(l);
-    return p->queue ? 0 : -errno;
-}
-
-void
-prober_fini(struct prober *p)
-{
-    lun_queue_destroy(p->queue);
-    memset(p, 0, sizeof *p);
 }
 
 static int
@@ -103,12 +87,6 @@ prober_collect(struct prober *p, struct prober_result *r, uint64_t deadline_ms)
     r->us = us > UINT_MAX ? UINT_MAX : (unsigned)us;
     lun_io_put(io);
     return true;
-}
-
-void
-prober_interrupt(struct prober *p)
-{
-    lun_queue_interrupt(p->queue);
 }
 
 uint64_t

@@ -22,6 +22,8 @@ struct prober_slot {
     unsigned tries; /* blocks that this probe has read */
 };
 
+/* All zeroes at first, but for queue, which the owner creates, interrupts and
+ * destroys.  One thread at a time. */
 struct prober {
     struct lun_queue *queue;
     struct prober_slot slots[PROBER_MAX];
@@ -35,13 +37,6 @@ struct prober_result {
     unsigned us; /* how long it took */
 };
 
-/* prober_init - errors: -errno
- * threads: all calls from one thread at a time */
-int prober_init(struct prober *p, struct lun *l);
-
-/* prober_fini - abandon what is under way; never waits for the device. */
-void prober_fini(struct prober *p);
-
 /* prober_send - errors: -EBUSY PROBER_MAX are under way; -ENOMEM
  *
  * It leaves with the next prober_collect, at the latest. */
@@ -52,10 +47,6 @@ int prober_send(struct prober *p, uint32_t block_size, uint64_t size);
  * that a bad block may cause only when every test block has failed. */
 bool prober_collect(struct prober *p, struct prober_result *r,
                     uint64_t deadline_ms);
-
-/* prober_interrupt - end the prober_collect that waits, or that comes next;
- * threads: any */
-void prober_interrupt(struct prober *p);
 
 /* prober_oldest_ms, prober_newest_ms - when the oldest and the newest that
  * are under way left; 0: none. */
