@@ -94,7 +94,7 @@ requests_median(const struct slow *s, const uint64_t *counts, uint32_t *us)
     uint64_t all = 0, below = 0;
     unsigned i;
 
-    if (!counts || !s->have_counts)
+    if (!s->have_counts)
         return false;
     for (i = 0; i < SLOW_BUCKETS; i++)
         all += counts[i] - s->counts[i];
@@ -122,9 +122,8 @@ requests_contradict(struct slow *s, const struct slow_options *opt,
         quick = us < limit_us(opt, usual_us);
     if (known)
         remember(&s->requests, us);
-    s->have_counts = counts != NULL;
-    if (counts)
-        memcpy(s->counts, counts, sizeof s->counts);
+    s->have_counts = true;
+    memcpy(s->counts, counts, sizeof s->counts);
     return quick;
 }
 

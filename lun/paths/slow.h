@@ -97,7 +97,7 @@ void slow_pause(struct slow *s, uint64_t now_ms);
 
 /* slow_step - judge the window that is over; nothing if none is.
  *
- * counts: SLOW_BUCKETS of them, as they are now; NULL: requests are not told
+ * counts: SLOW_BUCKETS of them, as they are now
  * pending_us: how long the newest probe has been under way; 0: none is
  *
  * returns: true when s->is changed

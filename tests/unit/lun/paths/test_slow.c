@@ -21,7 +21,6 @@ struct device {
     struct slow s;
     uint64_t now;
     uint64_t counts[SLOW_BUCKETS];
-    bool tells_requests;
 };
 
 static void
@@ -53,8 +52,7 @@ window(struct device *d, unsigned n, uint64_t us)
     for (unsigned i = 0; i < n; i++)
         slow_probe(&d->s, us);
     d->now += WINDOW;
-    return slow_step(&d->s, &d->opt, d->tells_requests ? d->counts : NULL, 0,
-                     d->now);
+    return slow_step(&d->s, &d->opt, d->counts, 0, d->now);
 }
 
 static void
@@ -68,7 +66,6 @@ windows(struct device *d, unsigned n, uint64_t us)
 static void
 requests(struct device *d, unsigned n, uint64_t ms)
 {
-    d->tells_requests = true;
     d->counts[slow_bucket(ms)] += n;
 }
 
@@ -207,7 +204,7 @@ test_slow_unanswered_probe_counts_until_now(void **state)
     windows(d, 20, USUAL);
     for (int i = 0; i < 2; i++) {
         d->now += WINDOW;
-        slow_step(&d->s, &d->opt, NULL, 600 * MS, d->now);
+        slow_step(&d->s, &d->opt, d->counts, 600 * MS, d->now);
     }
     assert_true(d->s.is);
     assert_int_equal(d->s.recent_us, 600 * MS);
@@ -233,8 +230,8 @@ test_slow_window_is_judged_when_it_is_over(void **state)
     windows(d, 1, 100 * MS);
     for (int i = 0; i < 20; i++)
         slow_probe(&d->s, 100 * MS);
-    assert_false(slow_step(&d->s, &d->opt, NULL, 0, d->now + WINDOW - 1));
-    assert_true(slow_step(&d->s, &d->opt, NULL, 0, d->now + WINDOW));
+    assert_false(slow_step(&d->s, &d->opt, d->counts, 0, d->now + WINDOW - 1));
+    assert_true(slow_step(&d->s, &d->opt, d->counts, 0, d->now + WINDOW));
 }
 
 /* Lost is another matter, and so is what came of it. */
