@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/digits.h"
+#include "common/scoped.h"
 #include "lun/keys/key.h"
 #include "common/slots.h"
 
@@ -30,18 +31,6 @@ static const struct slots_kind keys_kind = {"detour-keys", KEYS_SIZE};
 
 /* The first epoch is below this, far from coming round to 1 again. */
 #define FIRST_EPOCH_MAX 0x3FFFFFu
-
-static void
-close_fd(const int *fd)
-{
-    int saved = errno;
-
-    if (*fd >= 0)
-        close(*fd);
-    errno = saved;
-}
-
-#define SCOPED_FD __attribute__((cleanup(close_fd))) int
 
 /* Names become file names: one that came from an option must not leave
  * statedir.  A LUN's name may hold dots, a process' may not, so that no two
@@ -107,15 +96,6 @@ write_epoch(int fd, const char *statedir, uint32_t epoch)
     return slots_sync_folder(statedir);
 }
 
-static int
-lock(int fd)
-{
-    while (flock(fd, LOCK_EX) < 0)
-        if (errno != EINTR)
-            return -errno;
-    return 0;
-}
-
 /* Locked until it is closed; or -errno. */
 static int
 open_epoch(const char *statedir, const char *lun, int flags, uint32_t *epoch)
@@ -128,9 +108,8 @@ open_epoch(const char *statedir, const char *lun, int flags, uint32_t *epoch)
     fd = open(path, flags | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    r = lock(fd);
-    if (r == 0)
-        r = read_epoch(fd, epoch);
+    r = (int)TEMP_FAILURE_RETRY(flock(fd, LOCK_EX));
+    r = r < 0 ? -errno : read_epoch(fd, epoch);
     if (r == 0)
         return fd;
     close(fd);
@@ -141,7 +120,7 @@ uint32_t
 epoch_next(const char *statedir, const char *lun)
 {
     uint32_t epoch = 0;
-    SCOPED_FD fd = open_epoch(statedir, lun, O_RDWR | O_CREAT, &epoch);
+    int fd = open_epoch(statedir, lun, O_RDWR | O_CREAT, &epoch);
     int r = fd < 0 ? fd : 0;
 
     if (r == 0 && epoch == 0)
@@ -150,6 +129,8 @@ epoch_next(const char *statedir, const char *lun)
         epoch = key_next_epoch(epoch);
     if (r == 0)
         r = write_epoch(fd, statedir, epoch);
+    if (fd >= 0)
+        close(fd);
     errno = -r;
     return r == 0 ? epoch : 0;
 }
@@ -158,8 +139,10 @@ uint32_t
 epoch_last(const char *statedir, const char *lun)
 {
     uint32_t epoch = 0;
-    SCOPED_FD fd = open_epoch(statedir, lun, O_RDONLY, &epoch);
+    int fd = open_epoch(statedir, lun, O_RDONLY, &epoch);
 
+    if (fd >= 0)
+        close(fd);
     errno = fd < 0 && fd != -ENOENT ? -fd : 0;
     return fd < 0 ? 0 : epoch;
 }
