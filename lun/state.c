@@ -102,32 +102,30 @@ copy_word(char *to, size_t room, const char *from)
 static bool
 from_json(const char *text, struct state *s)
 {
-    json_t *o = json_loads(text, 0, NULL), *peers, *p;
+    json_auto_t *o = json_loads(text, 0, NULL);
     json_int_t generation, size, block_size;
+    json_t *peers, *p;
     const char *id;
     int local;
     size_t i;
-    bool ok;
 
-    ok = o &&
-         json_unpack(o, "{sI sb so ss sI sI}", "generation", &generation,
-                     "local", &local, "peers", &peers, "id", &id, "size", &size,
-                     "block_size", &block_size) == 0 &&
-         json_array_size(peers) <= STATE_HOSTS_MAX &&
-         copy_word(s->id, sizeof s->id, id);
-    if (ok) {
-        s->generation = (uint64_t)generation;
-        s->local = local;
-        s->size = (uint64_t)size;
-        s->block_size = (uint32_t)block_size;
-        s->npeers = json_array_size(peers);
-        json_array_foreach(peers, i, p)
-            ok = ok &&
-                 copy_word(s->peers[i], STATE_NAME_MAX, json_string_value(p));
-        proofs_from_json(o, s);
-    }
-    json_decref(o);
-    return ok;
+    if (!o ||
+        json_unpack(o, "{sI sb so ss sI sI}", "generation", &generation,
+                    "local", &local, "peers", &peers, "id", &id, "size", &size,
+                    "block_size", &block_size) != 0 ||
+        json_array_size(peers) > STATE_HOSTS_MAX ||
+        !copy_word(s->id, sizeof s->id, id))
+        return false;
+    s->generation = (uint64_t)generation;
+    s->local = local;
+    s->size = (uint64_t)size;
+    s->block_size = (uint32_t)block_size;
+    s->npeers = json_array_size(peers);
+    json_array_foreach(peers, i, p)
+        if (!copy_word(s->peers[i], STATE_NAME_MAX, json_string_value(p)))
+            return false;
+    proofs_from_json(o, s);
+    return true;
 }
 
 /* Returns an errno. */
@@ -162,11 +160,9 @@ state_peek(int fd, struct state *s)
 static char *
 to_text(const struct state *s)
 {
-    json_t *o = to_json(s);
-    char *text = o ? json_dumps(o, JSON_COMPACT) : NULL;
+    json_auto_t *o = to_json(s);
 
-    json_decref(o);
-    return text;
+    return o ? json_dumps(o, JSON_COMPACT) : NULL;
 }
 
 /* Peers refuse generations lower than those of a file that was lost.  They grew
@@ -200,25 +196,20 @@ take_lock(int fd, const char *path, uint64_t deadline_ms)
     return e == -ETIMEDOUT ? -EBUSY : e;
 }
 
-/* A descriptor, or -errno. */
+/* Sets f->fd, also after an error. */
 static int
-open_locked(const char *path, const char *folder, uint64_t deadline_ms)
+open_locked(struct state_file *f, const char *path, const char *folder,
+            uint64_t deadline_ms)
 {
-    int fd = open(path, O_RDWR | O_CLOEXEC), e;
+    f->fd = open(path, O_RDWR | O_CLOEXEC);
+    if (f->fd < 0 && errno == ENOENT) {
+        int e = create(path, folder);
 
-    if (fd < 0 && errno == ENOENT) {
-        e = create(path, folder);
         if (e < 0)
             return e;
-        fd = open(path, O_RDWR | O_CLOEXEC);
+        f->fd = open(path, O_RDWR | O_CLOEXEC);
     }
-    if (fd < 0)
-        return -errno;
-    e = take_lock(fd, path, deadline_ms);
-    if (e == 0)
-        return fd;
-    close(fd);
-    return e;
+    return f->fd < 0 ? -errno : take_lock(f->fd, path, deadline_ms);
 }
 
 struct state_file *
@@ -233,8 +224,8 @@ state_open(const char *statedir, const char *lun, const char *client,
     if (!f)
         return NULL;
     snprintf(path, sizeof path, "%s/%s.%s", statedir, lun, client);
-    f->fd = open_locked(path, statedir, deadline_ms);
-    e = f->fd < 0 ? -f->fd : load(f, s);
+    e = open_locked(f, path, statedir, deadline_ms);
+    e = e < 0 ? -e : load(f, s);
     if (e == 0)
         return f;
     if (e == EBUSY)

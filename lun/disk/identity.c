@@ -13,6 +13,7 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
+#include "common/scoped.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/sg.h"
 #include "lun/disk/sysfs.h"
@@ -320,16 +321,13 @@ of_loop(const char *name, char id[LUN_ID_MAX])
 {
     char file[1024];
     struct stat st;
-    int fd, err;
+    SCOPED_FD fd = -1;
+    int err = sysfs_read(name, "loop/backing_file", file, sizeof file);
 
-    err = sysfs_read(name, "loop/backing_file", file, sizeof file);
     if (err)
         return err;
     fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0)
-        return -errno;
-    err = fstat(fd, &st) < 0 ? -errno : of_file(fd, &st, id);
-    close(fd);
+    err = fd < 0 || fstat(fd, &st) < 0 ? -errno : of_file(fd, &st, id);
     if (!err)
         add_offset(id, sysfs_read_number(name, "loop/offset"));
     return err;

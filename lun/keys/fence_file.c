@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/digits.h"
 #include "common/file/draft.h"
+#include "common/scoped.h"
 #include "common/slots.h"
 
 enum {
@@ -61,16 +62,12 @@ fence_file_load(const char *rundir, const char *lun)
 {
     char path[PATH_MAX], line[96] = "";
     uint64_t fields[FIELDS];
-    bool good;
-    int fd = !rundir || slots_path(path, rundir, lun, "fenced") < 0
-                 ? -1
-                 : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    SCOPED_FD fd = !rundir || slots_path(path, rundir, lun, "fenced") < 0
+                       ? -1
+                       : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 
-    if (fd < 0)
-        return (struct fence_result){0};
-    good = read(fd, line, sizeof line - 1) > 0 && parse(line, fields);
-    close(fd);
-    if (!good || clock_real_ms() - fields[TIME] > FENCE_FILE_MS)
+    if (fd < 0 || read(fd, line, sizeof line - 1) <= 0 ||
+        !parse(line, fields) || clock_real_ms() - fields[TIME] > FENCE_FILE_MS)
         return (struct fence_result){0};
     return (struct fence_result){(unsigned)fields[HOST],
                                  (uint32_t)fields[GENERATION], fields[SUM]};

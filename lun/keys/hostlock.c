@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/scoped.h"
 
 /* flock(2) has no deadline, and a blocked one would need a thread and a
  * signal to end it; registrations are rare and not in a hurry. */
@@ -122,7 +123,7 @@ hostlock_drop(const struct hostlock *l)
 void
 hostlock_held(const char *rundir, const char *const *luns, size_t n, bool *held)
 {
-    FILE *f = fopen("/proc/locks", "re");
+    SCOPED_FILE *f = fopen("/proc/locks", "re");
     struct stat *files = calloc(n + 1, sizeof *files);
     unsigned major, minor;
     char path[PATH_MAX], line[200];
@@ -143,6 +144,4 @@ hostlock_held(const char *rundir, const char *const *luns, size_t n, bool *held)
                        files[i].st_dev == makedev(major, minor);
     }
     free(files);
-    if (f)
-        fclose(f);
 }

@@ -75,8 +75,8 @@ load(const struct recorded *r, struct record *rec)
     char path[PATH_MAX], *text;
     const char *id;
     json_int_t device;
-    json_t *o;
-    int chosen, e = -EUCLEAN;
+    json_auto_t *o = NULL;
+    int chosen;
 
     *rec = (struct record){.id = ""};
     record_path(r, path);
@@ -84,16 +84,14 @@ load(const struct recorded *r, struct record *rec)
     if (!text)
         return errno == ENOENT ? 0 : -errno;
     o = json_loads(text, 0, NULL);
-    if (o && json_unpack(o, "{ss sI sb}", "id", &id, "device", &device,
-                         "chosen", &chosen) == 0) {
-        snprintf(rec->id, sizeof rec->id, "%s", id);
-        rec->same_device = has_device(r->lun->device, device);
-        rec->chosen = chosen;
-        e = 0;
-    }
-    json_decref(o);
     free(text);
-    return e;
+    if (!o || json_unpack(o, "{ss sI sb}", "id", &id, "device", &device,
+                          "chosen", &chosen) != 0)
+        return -EUCLEAN;
+    snprintf(rec->id, sizeof rec->id, "%s", id);
+    rec->same_device = has_device(r->lun->device, device);
+    rec->chosen = chosen;
+    return 0;
 }
 
 static int
@@ -101,7 +99,7 @@ store(const struct recorded *r, const char *id, bool chosen)
 {
     char path[PATH_MAX], *text;
     uint32_t device = 0;
-    json_t *o;
+    json_auto_t *o = NULL;
     int e;
 
     record_path(r, path);
@@ -112,7 +110,6 @@ store(const struct recorded *r, const char *id, bool chosen)
     e = text ? slots_make(path, r->cfg->statedir, &kind, text, true) : -ENOMEM;
     if (e == 0)
         (void)chmod(path, 0644); /* a plugin may run as another user */
-    json_decref(o);
     free(text);
     return e;
 }

@@ -70,24 +70,20 @@ report_paths(struct lun *l, uint64_t now_ms)
 {
     struct lun_path paths[LUN_PATH_MAX];
     size_t n = lun_get_paths(l, paths, LUN_PATH_MAX);
-    json_t *array = json_array();
+    json_auto_t *array = json_array();
 
     /* appending fails for a NULL on either side */
     for (size_t i = 0; i < n && i < LUN_PATH_MAX; i++) {
         const struct lun_path *p = &paths[i];
+        json_t *path = json_pack(
+            "{s:o, s:s, s:o, s:o, s:o}", "name", report_text(p->name), "state",
+            path_states[p->state], "since_s", report_age(p->since_ms, now_ms),
+            "error", text_or_null(p->error), "detail", text_or_null(p->detail));
 
-        if (json_array_append_new(
-                array,
-                json_pack("{s:o, s:s, s:o, s:o, s:o}", "name",
-                          report_text(p->name), "state", path_states[p->state],
-                          "since_s", report_age(p->since_ms, now_ms), "error",
-                          text_or_null(p->error), "detail",
-                          text_or_null(p->detail)))) {
-            json_decref(array);
+        if (json_array_append_new(array, path))
             return NULL;
-        }
     }
-    return array;
+    return json_incref(array);
 }
 
 static json_t *
@@ -135,16 +131,13 @@ report_reservation(struct lun *l, const struct lun_status *st)
         [LUN_RESERVATION_MADE] = "reserved",
         [LUN_RESERVATION_DISABLED] = "disabled",
     };
-    json_t *missing = json_array();
+    json_auto_t *missing = json_array();
 
     for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
         if ((st->missing >> i & 1) &&
-            json_array_append_new(missing,
-                                  json_string(lun_member_name(l, i)))) {
-            json_decref(missing);
+            json_array_append_new(missing, json_string(lun_member_name(l, i))))
             return NULL;
-        }
-    return json_pack("{s:s?, s:o}", "state", names[st->reservation], "missing",
+    return json_pack("{s:s?, s:O}", "state", names[st->reservation], "missing",
                      missing);
 }
 
