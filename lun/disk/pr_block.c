@@ -97,25 +97,16 @@ reserve_in(int fd, enum pr_wire_in action, uint8_t *buf, uint16_t len)
 /* ALLOCATION LENGTH has 16 bits: SPC-4 6.15.1. */
 _Static_assert(PR_WIRE_KEYS_LEN(LUN_KEYS_MAX + 1) <= UINT16_MAX, "one command");
 
-/* A list that fills its room may be a part of one: older LIOs tell the length
- * of what they send, not of what there is (core_scsi3_pri_read_keys() in
- * drivers/target/target_core_pr.c). */
-static int
-judge_count(size_t n, size_t room)
-{
-    return n >= room ? -E2BIG : 0;
-}
-
 static int
 ask_kernel(int fd, struct lun_keys *s, uint32_t room)
 {
     struct pr_read_keys in = {.num_keys = room, .keys_ptr = (uintptr_t)s->keys};
     int err = pr_ioctl(fd, IOC_PR_READ_KEYS, &in);
 
-    if (!err)
-        err = judge_count(in.num_keys, room);
     if (err)
         return err;
+    if (in.num_keys >= room) /* see ask_twice */
+        return -E2BIG;
     s->n = in.num_keys;
     s->generation = in.generation;
     return 0;
@@ -128,7 +119,7 @@ ask_target(int fd, struct lun_keys *s, uint32_t room)
     uint8_t *buf = malloc(len);
     int n = buf ? reserve_in(fd, PR_READ_KEYS, buf, len) : -ENOMEM;
 
-    if (n >= 0) /* one less: judge_count */
+    if (n >= 0) /* one less: see ask_twice */
         n = pr_wire_keys(buf, (size_t)n, s->keys, room - 1, &s->generation);
     free(buf);
     if (n < 0)
@@ -137,7 +128,11 @@ ask_target(int fd, struct lun_keys *s, uint32_t room)
     return 0;
 }
 
-/* Once more with all the room there is, where that is needed. */
+/* Once more with all the room there is, where that is needed.
+ *
+ * A list that fills its room may be a part of one: older LIOs tell the length
+ * of what they send, not of what there is (core_scsi3_pri_read_keys() in
+ * drivers/target/target_core_pr.c). */
 static int
 ask_twice(int (*ask)(int, struct lun_keys *, uint32_t), int fd,
           struct lun_keys *s)

@@ -7,24 +7,14 @@
 
 #include "lun/disk/kept.h"
 
-#define VENDOR_AT  8
-#define VENDOR_LEN 8
-#define NAME_LEN   24 /* vendor and product */
+#define VENDOR_AT 8
 
 /* name is that of the vendor, or with the product's behind it. */
 static bool
-is_named(const uint8_t *inquiry, size_t len, const char *name, size_t name_len)
+is_named(const uint8_t *inquiry, size_t len, const char *name)
 {
-    return len >= VENDOR_AT + name_len &&
-           memcmp(inquiry + VENDOR_AT, name, name_len) == 0;
-}
-
-static bool
-is_proven_partial(const uint8_t *inquiry, size_t len, const char *statedir)
-{
-    struct lun_array a = kept_names(inquiry, len);
-
-    return kept_read(statedir, &a).partial_abort;
+    return len >= VENDOR_AT + strlen(name) &&
+           memcmp(inquiry + VENDOR_AT, name, strlen(name)) == 0;
 }
 
 bool
@@ -40,10 +30,11 @@ bool
 quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
                     const char *statedir)
 {
-    return quirk_is_lio("", id) ||
-           is_named(inquiry, len, "LIO-ORG ", VENDOR_LEN) ||
-           is_named(inquiry, len, "SUN     COMSTAR         ", NAME_LEN) ||
-           (statedir && is_proven_partial(inquiry, len, statedir));
+    struct lun_array a = kept_names(inquiry, len);
+
+    return quirk_is_lio("", id) || is_named(inquiry, len, "LIO-ORG ") ||
+           is_named(inquiry, len, "SUN     COMSTAR         ") ||
+           (statedir && kept_read(statedir, &a).partial_abort);
 }
 
 bool
@@ -61,5 +52,5 @@ quirk_nvme_no_abort(const struct lun_array *names)
 bool
 quirk_plain_only(const uint8_t *inquiry, size_t len)
 {
-    return is_named(inquiry, len, "IET     VIRTUAL-DISK    ", NAME_LEN);
+    return is_named(inquiry, len, "IET     VIRTUAL-DISK    ");
 }
