@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <unistd.h>
@@ -141,11 +142,7 @@ measure_disk(struct device *d, const struct stat *st)
     if (ioctl(d->fd, BLKROGET, &readonly) == 0 && readonly)
         d->readonly = d->write_protected = true;
     d->block_size = (uint32_t)logical;
-    d->preferred = 4096;
-    if (physical > d->preferred)
-        d->preferred = physical;
-    if (minimum > d->preferred)
-        d->preferred = minimum;
+    d->preferred = MAX(MAX(physical, minimum), 4096);
     /* Some arrays tell an optimal size that is no power of two; NBD's block
      * size constraints know only those. */
     if (optimal > d->preferred && !(optimal & (optimal - 1)))

@@ -73,21 +73,16 @@ uevent_read(struct uevent *ev,
 const char *
 uevent_kind_name(enum uevent_kind k)
 {
-    switch (k) {
-    case UEVENT_OTHER:
-        break;
-    case UEVENT_DEVICE:
-        return "device";
-    case UEVENT_NVME:
-        return "nvme";
-    case UEVENT_PATH_FAILED:
-        return "path failed";
-    case UEVENT_PATH_REINSTATED:
-        return "path reinstated";
-    case UEVENT_VOLUME:
-        return "another volume?";
-    }
-    return "other";
+    static const char *const names[] = {
+        [UEVENT_OTHER] = "other",
+        [UEVENT_DEVICE] = "device",
+        [UEVENT_NVME] = "nvme",
+        [UEVENT_PATH_FAILED] = "path failed",
+        [UEVENT_PATH_REINSTATED] = "path reinstated",
+        [UEVENT_VOLUME] = "another volume?",
+    };
+
+    return names[k];
 }
 
 /* ---- listening --------------------------------------------------- */

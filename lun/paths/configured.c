@@ -3,8 +3,8 @@
 #include "lun/paths/configured.h"
 
 #include <stdio.h>
-#include <string.h>
 
+#include "common/iscsi_url.h"
 #include "common/link/export.h"
 
 _Static_assert(EXPORT_FENCE_MAX <= LUN_MEMBERS_MAX,
@@ -51,7 +51,7 @@ configured_lun(const struct config *cfg, const struct config_lun *l,
 bool
 configured_final_errors(const struct config_lun *l)
 {
-    return l->device && strncmp(l->device, "iscsi://", 8) == 0;
+    return l->device && iscsi_url_is(l->device);
 }
 
 struct monitor_options
