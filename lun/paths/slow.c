@@ -138,7 +138,7 @@ conclude(struct slow *s, bool far, bool near)
     return s->far >= SLOW_FAR;
 }
 
-bool
+void
 slow_step(struct slow *s, const struct slow_options *opt,
           const uint64_t *counts, uint64_t pending_us, uint64_t now_ms)
 {
@@ -147,7 +147,7 @@ slow_step(struct slow *s, const struct slow_options *opt,
     uint64_t limit;
 
     if (opt->factor == 0 || now_ms < s->since_ms + opt->window_ms)
-        return false;
+        return;
     quick = requests_contradict(s, opt, counts);
     if (pending_us)
         slow_probe(s, pending_us);
@@ -165,5 +165,4 @@ slow_step(struct slow *s, const struct slow_options *opt,
         s->before_us = s->usual_us;
     }
     begin_window(s, now_ms);
-    return s->is != was;
 }

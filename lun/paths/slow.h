@@ -99,10 +99,8 @@ void slow_pause(struct slow *s, uint64_t now_ms);
  *
  * counts: SLOW_BUCKETS of them, as they are now
  * pending_us: how long the newest probe has been under way; 0: none is
- *
- * returns: true when s->is changed
  */
-bool slow_step(struct slow *s, const struct slow_options *opt,
+void slow_step(struct slow *s, const struct slow_options *opt,
                const uint64_t *counts, uint64_t pending_us, uint64_t now_ms);
 
 #endif

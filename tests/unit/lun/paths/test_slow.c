@@ -45,14 +45,17 @@ setup(void **state)
 
 #define SLOW_TEST(test) cmocka_unit_test_setup(test, setup)
 
-/* One window of n probes; did slow_step tell of a change? */
+/* One window of n probes; did it change whether the device is slow? */
 static bool
 window(struct device *d, unsigned n, uint64_t us)
 {
+    bool was = d->s.is;
+
     for (unsigned i = 0; i < n; i++)
         slow_probe(&d->s, us);
     d->now += WINDOW;
-    return slow_step(&d->s, &d->opt, d->counts, 0, d->now);
+    slow_step(&d->s, &d->opt, d->counts, 0, d->now);
+    return d->s.is != was;
 }
 
 static void
@@ -230,8 +233,10 @@ test_slow_window_is_judged_when_it_is_over(void **state)
     windows(d, 1, 100 * MS);
     for (int i = 0; i < 20; i++)
         slow_probe(&d->s, 100 * MS);
-    assert_false(slow_step(&d->s, &d->opt, d->counts, 0, d->now + WINDOW - 1));
-    assert_true(slow_step(&d->s, &d->opt, d->counts, 0, d->now + WINDOW));
+    slow_step(&d->s, &d->opt, d->counts, 0, d->now + WINDOW - 1);
+    assert_false(d->s.is);
+    slow_step(&d->s, &d->opt, d->counts, 0, d->now + WINDOW);
+    assert_true(d->s.is);
 }
 
 /* Lost is another matter, and so is what came of it. */
