@@ -66,7 +66,6 @@ struct link_options {
 
 struct link_status {
     enum link_state state;
-    uint64_t since_ms;     /* of the last change of state */
     char error[256];       /* why it is CONNECTING again or DEAD, or was before
                               it was PARKED and has not answered yet; or "" */
     bool silent;           /* nobody answered, nor has an INFO been since */
@@ -82,7 +81,7 @@ struct link_status {
     unsigned rtt_us;       /* of the last INFO */
     uint64_t size;         /* of the export, when would_serve or LIVE */
     uint16_t flags;        /* its NBD transmission flags */
-    uint32_t block_min, block_preferred, block_max; /* 0: not told */
+    uint32_t block_min, block_max; /* 0: not told */
 };
 
 /* link_create - begin to connect; returns at once.

@@ -487,7 +487,6 @@ link_conn_export(struct link *k, struct link_status *st)
     st->size = size > 0 ? (uint64_t)size : 0;
     st->flags = export_flags(k->nbd);
     st->block_min = block_size(k->nbd, LIBNBD_SIZE_MINIMUM);
-    st->block_preferred = block_size(k->nbd, LIBNBD_SIZE_PREFERRED);
     st->block_max = block_size(k->nbd, LIBNBD_SIZE_MAXIMUM);
 }
 

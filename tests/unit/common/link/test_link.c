@@ -45,11 +45,10 @@ test_link_parks_and_learns_the_export(void **state)
     assert_int_equal(st.size, sizeof f->peer->store);
     assert_int_equal(st.flags, 0x16d);
     assert_int_equal(st.block_min, 512);
-    assert_int_equal(st.block_preferred, 4096);
     assert_int_equal(st.block_max, 1 << 20);
     /* what a peer says cannot break a line of our log */
     assert_string_equal(st.description, "detour 1 state=serving?load=3");
-    assert_true(st.info_ms >= st.since_ms && st.rtt_us > 0);
+    assert_true(st.info_ms > 0 && st.rtt_us > 0);
     assert_string_equal(st.error, "");
     assert_true(changes >= 2);
 }
