@@ -38,20 +38,6 @@ struct tlsdir {
     char told[512];      /* what was wrong at the last look */
 };
 
-static char *
-absolute(const char *file)
-{
-    char *path = NULL, *cwd;
-
-    if (file[0] == '/')
-        return strdup(file);
-    cwd = getcwd(NULL, 0);
-    if (cwd && asprintf(&path, "%s/%s", cwd, file) == -1)
-        path = NULL;
-    free(cwd);
-    return path;
-}
-
 static int
 link_files(struct tlsdir *d)
 {
@@ -98,31 +84,6 @@ refresh(struct tlsdir *d)
                   "version that this process read, if any",
                   why);
     memcpy(d->told, why, sizeof why);
-}
-
-static int
-init_files(struct tlsdir *d, const struct tlsdir_files *f)
-{
-    const char *sources[NNAMES] = {f->ca, f->cert, f->key, f->crl};
-    int r = 0;
-
-    d->config = f->config;
-    for (size_t i = 0; i < NNAMES; i++) {
-        d->files[i].fd = -1;
-        if (sources[i] && !(d->files[i].source = absolute(sources[i])))
-            r = -1;
-    }
-    return r;
-}
-
-static void
-fini_files(struct tlsdir *d)
-{
-    for (size_t i = 0; i < NNAMES; i++) {
-        if (d->files[i].fd >= 0)
-            close(d->files[i].fd);
-        free(d->files[i].source);
-    }
 }
 
 static void
@@ -200,11 +161,13 @@ clean(const char *rundir)
 static int
 fill(struct tlsdir *d, const char *rundir, const struct tlsdir_files *f)
 {
+    const char *sources[NNAMES] = {f->ca, f->cert, f->key, f->crl};
     char why[sizeof d->told];
     int r;
 
-    if (init_files(d, f) == -1)
-        return -1;
+    d->config = f->config;
+    for (size_t i = 0; i < NNAMES; i++)
+        d->files[i] = (struct tlsdir_copy){.source = sources[i], .fd = -1};
     do
         r = try_dir(d, rundir);
     while (r == 0);
@@ -274,7 +237,9 @@ tlsdir_destroy(struct tlsdir *d)
         rmdir(d->path);
         close(d->fd);
     }
-    fini_files(d);
+    for (size_t i = 0; i < NNAMES; i++)
+        if (d->files[i].fd >= 0)
+            close(d->files[i].fd);
     free(d->path);
     free(d);
 }

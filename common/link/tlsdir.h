@@ -26,7 +26,7 @@ struct tlsdir_files {
  * been one; connections fail in that case.  Directories that killed processes
  * left in rundir are removed; a running process holds a lock on its own.
  *
- * shapes:  relative names of files are taken from the current directory
+ * shapes:  the names of the files are absolute, and outlive the directory
  * errors:  NULL and errno
  * owns:    ended with tlsdir_destroy.  Make it after fork and after a change
  *          of user: its mode is 0700.

@@ -20,10 +20,10 @@ enum tlsdir_file {
 #define TLSDIR_FILES 4
 
 struct tlsdir_copy {
-    char *source;      /* the configured file; NULL: there is none */
-    int fd;            /* a memfd with its last good content, or -1 */
-    char path[32];     /* leads to fd, whose number never changes */
-    struct stamp seen; /* of source when it was last judged */
+    const char *source; /* the configured file; NULL: there is none */
+    int fd;             /* a memfd with its last good content, or -1 */
+    char path[32];      /* leads to fd, whose number never changes */
+    struct stamp seen;  /* of source when it was last judged */
     bool judged;
     uint64_t again_ms; /* when a refused version is judged again; 0: never */
 };

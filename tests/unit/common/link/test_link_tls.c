@@ -52,10 +52,13 @@ static const char make_certificates[] =
 static char work[] = "/tmp/test_link_tls.XXXXXX";
 static struct tlsdir *tls; /* ours: CA, CRL and the client's certificate */
 
-static const struct tlsdir_files all_files = {.ca = "ours/cert.pem",
-                                              .cert = "client/cert.pem",
-                                              .key = "client/key.pem",
-                                              .crl = "crl.pem"};
+/* The names of the files must be absolute. */
+#define HERE "/proc/self/cwd/"
+
+static const struct tlsdir_files all_files = {.ca = HERE "ours/cert.pem",
+                                              .cert = HERE "client/cert.pem",
+                                              .key = HERE "client/key.pem",
+                                              .crl = HERE "crl.pem"};
 
 static int
 group_setup(void **state)
@@ -200,9 +203,9 @@ test_link_tls_revoked_certificate_is_refused(void **state)
 static void
 test_link_tls_without_crl_nothing_is_revoked(void **state)
 {
-    static const struct tlsdir_files files = {.ca = "ours/cert.pem",
-                                              .cert = "client/cert.pem",
-                                              .key = "client/key.pem"};
+    static const struct tlsdir_files files = {.ca = HERE "ours/cert.pem",
+                                              .cert = HERE "client/cert.pem",
+                                              .key = HERE "client/key.pem"};
     struct fixture *f = *state;
     struct tlsdir *d = tlsdir_create("run", &files);
 
@@ -216,8 +219,9 @@ test_link_tls_without_crl_nothing_is_revoked(void **state)
     tlsdir_destroy(d);
 }
 
-static const struct tlsdir_files no_crl = {
-    .ca = "ours/cert.pem", .cert = "client/cert.pem", .key = "client/key.pem"};
+static const struct tlsdir_files no_crl = {.ca = HERE "ours/cert.pem",
+                                           .cert = HERE "client/cert.pem",
+                                           .key = HERE "client/key.pem"};
 
 /* A parked connection to a server that is revoked when it is parked. */
 static struct tlsdir *
@@ -314,7 +318,7 @@ test_link_tls_last_good_crl_stays_in_force(void **state)
     struct tlsdir *d;
 
     assert_int_equal(system("cp crl.pem copied.pem"), 0);
-    files.crl = "copied.pem";
+    files.crl = HERE "copied.pem";
     d = tlsdir_create("run", &files);
     assert_int_equal(truncate("copied.pem", 100), 0);
     assert_true(tlsdir_mend(d));
@@ -358,9 +362,9 @@ test_link_tls_missing_key_is_said(void **state)
 static void
 test_link_tls_client_that_the_server_rejects_never_parks(void **state)
 {
-    static const struct tlsdir_files files = {.ca = "ours/cert.pem",
-                                              .cert = "stranger/cert.pem",
-                                              .key = "stranger/key.pem"};
+    static const struct tlsdir_files files = {.ca = HERE "ours/cert.pem",
+                                              .cert = HERE "stranger/cert.pem",
+                                              .key = HERE "stranger/key.pem"};
     struct fixture *f = *state;
     struct tlsdir *d = tlsdir_create("run", &files);
 

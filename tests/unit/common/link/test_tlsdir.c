@@ -107,23 +107,6 @@ test_tlsdir_is_for_its_owner_only(void **state)
 }
 
 static void
-test_tlsdir_relative_file_becomes_absolute(void **state)
-{
-    struct tlsdir_files f = files;
-    char *cwd = getcwd(NULL, 0), *wanted;
-    struct tlsdir *d;
-
-    f.ca = "ca.pem";
-    assert_true(asprintf(&wanted, "%s/ca.pem", cwd) > 0);
-    d = tlsdir_create(*state, &f);
-    assert_non_null(d);
-    leads_to(d, "ca-cert.pem", wanted);
-    tlsdir_destroy(d);
-    free(wanted);
-    free(cwd);
-}
-
-static void
 test_tlsdir_two_do_not_meet_and_leave_nothing(void **state)
 {
     struct tlsdir *a = tlsdir_create(*state, &files);
@@ -222,7 +205,6 @@ main(void)
         CASE(test_tlsdir_links_under_the_names_libnbd_wants),
         CASE(test_tlsdir_without_crl_has_none),
         CASE(test_tlsdir_is_for_its_owner_only),
-        CASE(test_tlsdir_relative_file_becomes_absolute),
         CASE(test_tlsdir_two_do_not_meet_and_leave_nothing),
         CASE(test_tlsdir_of_a_killed_process_is_removed),
         CASE(test_tlsdir_foreign_content_stays),
