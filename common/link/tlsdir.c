@@ -9,6 +9,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +21,7 @@
 #include "common/log.h"
 #include "common/link/tlsdir.h"
 #include "common/link/tlsdir_copy.h"
+#include "common/scoped.h"
 
 #define PREFIX "tls."
 #define DRAFT  "new"
@@ -30,7 +32,7 @@ static const char *const names[] = {"ca-cert.pem", "client-cert.pem",
 #define NNAMES (sizeof names / sizeof names[0])
 
 struct tlsdir {
-    char *path;
+    char path[PATH_MAX];
     struct tlsdir_copy files[NNAMES]; /* with absolute names */
     bool linked[NNAMES]; /* the link leads to the copy, not to the file */
     int fd;              /* holds the lock */
@@ -108,10 +110,9 @@ still_there(const char *path, int fd)
 static int
 try_dir(struct tlsdir *d, const char *rundir)
 {
-    free(d->path);
-    d->path = NULL;
-    if (asprintf(&d->path, "%s/" PREFIX "XXXXXX", rundir) == -1) {
-        d->path = NULL;
+    if (snprintf(d->path, PATH_MAX, "%s/" PREFIX "XXXXXX", rundir) >=
+        PATH_MAX) {
+        errno = ENAMETOOLONG;
         return -1;
     }
     if (mkdtemp(d->path) == NULL)
@@ -131,16 +132,13 @@ try_dir(struct tlsdir *d, const char *rundir)
 static void
 clean_one(int rundir, const char *name)
 {
-    int fd =
+    SCOPED_FD fd =
         openat(rundir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
-    if (fd == -1)
-        return;
-    if (flock(fd, LOCK_EX | LOCK_NB) == 0) {
+    if (fd != -1 && flock(fd, LOCK_EX | LOCK_NB) == 0) {
         empty_dir(fd);
         unlinkat(rundir, name, AT_REMOVEDIR);
     }
-    close(fd);
 }
 
 /* What cannot be removed stays; that harms nobody. */
@@ -240,6 +238,5 @@ tlsdir_destroy(struct tlsdir *d)
     for (size_t i = 0; i < NNAMES; i++)
         if (d->files[i].fd >= 0)
             close(d->files[i].fd);
-    free(d->path);
     free(d);
 }
