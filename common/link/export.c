@@ -283,6 +283,15 @@ put_word(struct writer *w, const char *word)
     }
 }
 
+/* Nothing is written for an empty word. */
+static void
+put_part(struct writer *w, const char *prefix, const char *word)
+{
+    if (*word)
+        put(w, "%s", prefix);
+    put_word(w, word);
+}
+
 static void
 put_pad(struct writer *w, const char *sep, unsigned pad)
 {
@@ -294,44 +303,27 @@ int
 export_name_format(const struct export_name *e, char *buf)
 {
     struct writer w = writer(buf, EXPORT_NAME_MAX + 1);
-    const char *sep = "?";
+    char *first_part;
 
     put_word(&w, e->lun);
-    if (e->client[0]) {
-        put(&w, "%sclient=", sep);
-        put_word(&w, e->client);
-        sep = "&";
-    }
-    if (e->generation) {
-        put(&w, "%sgeneration=%" PRIu64, sep, e->generation);
-        sep = "&";
-    }
-    if (e->id[0]) {
-        put(&w, "%sid=", sep);
-        put_word(&w, e->id);
-        sep = "&";
-    }
+    first_part = buf + w.used;
+    put_part(&w, "&client=", e->client);
+    if (e->generation)
+        put(&w, "&generation=%" PRIu64, e->generation);
+    put_part(&w, "&id=", e->id);
     for (size_t i = 0; i < e->nfence; i++) {
-        if (i == 0)
-            put(&w, "%sfence=", sep);
-        else
-            put(&w, ",");
+        put(&w, "%s", i == 0 ? "&fence=" : ",");
         put_word(&w, e->fence[i]);
-        sep = "&";
     }
-    if (e->ask_writes) {
-        put(&w, "%sask=writes", sep);
-        sep = "&";
-    }
-    if (e->conflicts) {
-        put(&w, "%sconflicts=1", sep);
-        sep = "&";
-    }
-    if (e->waits) {
-        put(&w, "%swaits=1", sep);
-        sep = "&";
-    }
-    put_pad(&w, sep, e->pad);
+    if (e->ask_writes)
+        put(&w, "&ask=writes");
+    if (e->conflicts)
+        put(&w, "&conflicts=1");
+    if (e->waits)
+        put(&w, "&waits=1");
+    put_pad(&w, "&", e->pad);
+    if (*first_part == '&')
+        *first_part = '?';
     return w.full ? -ENAMETOOLONG : 0;
 }
 
@@ -436,14 +428,8 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
     struct writer w = writer(buf, len);
 
     put(&w, "detour 1");
-    if (i->id[0]) {
-        put(&w, " id=");
-        put_word(&w, i->id);
-    }
-    if (i->state[0]) {
-        put(&w, " state=");
-        put_word(&w, i->state);
-    }
+    put_part(&w, " id=", i->id);
+    put_part(&w, " state=", i->state);
     put(&w, " load=%" PRIu64 " sessions=%u", i->load, i->sessions);
     if (i->slow)
         put(&w, " slow=1");
