@@ -7,6 +7,7 @@
  */
 #include "common/nbd/negotiate.h"
 
+#include "common/bytes.h"
 #include "common/nbd/nbd.h"
 
 #define CONTEXT    "base:allocation"
@@ -32,6 +33,19 @@ reply(struct negotiate *n, struct buffer *out, uint32_t type, const void *data,
 {
     reply_head(n, out, type, len);
     buffer_append(out, data, len);
+}
+
+/* A reply that consists of a number of width bytes and a text. */
+static void
+reply_text(struct negotiate *n, struct buffer *out, uint32_t type,
+           uint64_t number, size_t width, const char *text)
+{
+    uint8_t prefix[sizeof number];
+
+    bytes_put(prefix, number, width);
+    reply_head(n, out, type, width + strlen(text));
+    buffer_append(out, prefix, width);
+    buffer_append(out, text, strlen(text));
 }
 
 static enum negotiate_event
@@ -184,9 +198,6 @@ plain_option(struct negotiate *n, size_t len, struct buffer *out)
             return refused(n, out, NBD_REP_ERR_INVALID, "malformed option");
         reply(n, out, NBD_REP_ACK, NULL, 0);
         return NEGOTIATE_STARTTLS;
-    case NBD_OPT_ABORT:
-        reply(n, out, NBD_REP_ACK, NULL, 0);
-        return NEGOTIATE_ABORT;
     case NBD_OPT_EXPORT_NAME:
         return broken(n, "asked for an export without TLS");
     default:
@@ -203,9 +214,6 @@ secure_option(struct negotiate *n, const uint8_t *data, size_t len,
         if (n->local)
             return refused(n, out, NBD_REP_ERR_POLICY, "TLS is not offered");
         return refused(n, out, NBD_REP_ERR_INVALID, "TLS is in use already");
-    case NBD_OPT_ABORT:
-        reply(n, out, NBD_REP_ACK, NULL, 0);
-        return NEGOTIATE_ABORT;
     case NBD_OPT_EXPORT_NAME:
         if (len > EXPORT_NAME_MAX)
             return broken(n, "export name too long");
@@ -294,6 +302,10 @@ negotiate_step(struct negotiate *n, const uint8_t *in, size_t len, size_t *used,
         return broken(n, "too many options");
     if (n->unwanted > 0)
         return skip(n, len - *used, used, out);
+    if (n->option == NBD_OPT_ABORT) {
+        reply(n, out, NBD_REP_ACK, NULL, 0);
+        return NEGOTIATE_ABORT;
+    }
     if (!n->tls && !n->local)
         return plain_option(n, option_len, out);
     return secure_option(n, in + NBD_OPTION_HEADER, option_len, out);
@@ -302,13 +314,7 @@ negotiate_step(struct negotiate *n, const uint8_t *in, size_t len, size_t *used,
 void
 negotiate_list(struct negotiate *n, struct buffer *out, const char *name)
 {
-    size_t len = strlen(name);
-    uint8_t prefix[4];
-
-    nbd_put32(prefix, (uint32_t)len);
-    reply_head(n, out, NBD_REP_SERVER, 4 + len);
-    buffer_append(out, prefix, 4);
-    buffer_append(out, name, len);
+    reply_text(n, out, NBD_REP_SERVER, strlen(name), 4, name);
 }
 
 void
@@ -329,20 +335,6 @@ export_name_reply(struct negotiate *n, struct buffer *out, uint64_t size,
     p = nbd_put16(p, flags);
     if (!n->no_zeroes)
         memset(p, 0, 124);
-}
-
-static void
-info_text(struct negotiate *n, struct buffer *out, uint16_t info,
-          const char *text)
-{
-    uint8_t prefix[2];
-
-    if (!(n->infos & 1u << info))
-        return;
-    nbd_put16(prefix, info);
-    reply_head(n, out, NBD_REP_INFO, 2 + strlen(text));
-    buffer_append(out, prefix, 2);
-    buffer_append(out, text, strlen(text));
 }
 
 void
@@ -374,8 +366,10 @@ negotiate_grant(struct negotiate *n, struct buffer *out,
     p = nbd_put32(p, x->preferred);
     nbd_put32(p, x->max_io);
     reply(n, out, NBD_REP_INFO, info, 14);
-    info_text(n, out, NBD_INFO_NAME, name);
-    info_text(n, out, NBD_INFO_DESCRIPTION, description);
+    if (n->infos & 1u << NBD_INFO_NAME)
+        reply_text(n, out, NBD_REP_INFO, NBD_INFO_NAME, 2, name);
+    if (n->infos & 1u << NBD_INFO_DESCRIPTION)
+        reply_text(n, out, NBD_REP_INFO, NBD_INFO_DESCRIPTION, 2, description);
     reply(n, out, NBD_REP_ACK, NULL, 0);
 }
 
@@ -384,12 +378,9 @@ negotiate_meta(struct negotiate *n, struct buffer *out)
 {
     if (n->wants_allocation) {
         bool set = n->option == NBD_OPT_SET_META_CONTEXT;
-        uint8_t id[4];
 
-        nbd_put32(id, set ? CONTEXT_ID : 0);
-        reply_head(n, out, NBD_REP_META_CONTEXT, 4 + strlen(CONTEXT));
-        buffer_append(out, id, 4);
-        buffer_append(out, CONTEXT, strlen(CONTEXT));
+        reply_text(n, out, NBD_REP_META_CONTEXT, set ? CONTEXT_ID : 0, 4,
+                   CONTEXT);
         if (set) {
             n->base_allocation = true;
             memcpy(n->context_name, n->name, n->name_len);
