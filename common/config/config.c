@@ -9,17 +9,13 @@
 #include "common/config/config_parts.h"
 #include "common/config/config_show.h"
 #include "common/config/config_text.h"
-#include "common/scoped.h"
 
 /* From a file to a configuration; -errno, -EINVAL for mistakes. */
 static int
 load(struct config_draft *d)
 {
-    SCOPED_FILE *stream = fopen(d->f->path, "re");
-    int r = stream ? config_file_read(d->f, stream) : -errno;
-
-    if (r < 0)
-        return r;
+    if (config_file_read(d->f) < 0)
+        return d->f->error;
     config_read(d);
     if (d->f->error)
         return d->f->error;

@@ -304,12 +304,12 @@ take_lines(struct reader *r, char *text, size_t len)
 }
 
 int
-config_file_read(struct config_file *f, FILE *stream)
+config_file_read(struct config_file *f)
 {
     struct reader r = {.f = f};
     size_t len;
 
-    f->error = config_text_read(stream, &f->text, &len);
+    f->error = config_text_load(f->path, &f->text, &len);
     if (!f->error)
         take_lines(&r, f->text, len);
     return f->error;

@@ -32,18 +32,18 @@ struct config_file {
     size_t nsections;
 };
 
-/* config_file_read - read all of stream into f.
+/* config_file_read - read all of the file at f->path into f.
  *
  * f holds path and errors and is zero otherwise.  What is no section, no
  * comment and no "key = value" is a mistake and is left out.  A value may stand
  * in quotes; one that ends in a comma goes on in the next line, if that is
  * indented.
  *
- * errors:  as config_text_read; -EINVAL after so many mistakes that the rest is
+ * errors:  as config_text_load; -EINVAL after so many mistakes that the rest is
  *          not looked at; fewer are only counted
  * owns:    f is ended with config_file_fini in any case
  */
-int config_file_read(struct config_file *f, FILE *stream);
+int config_file_read(struct config_file *f);
 
 /* config_file_fini - free what config_file_read has stored; path and errors
  * are the caller's. */

@@ -8,7 +8,7 @@
 
 /* config_secret_read - read the secret, which is the first line of a file.
  *
- * The file may have any form that config_text_read accepts.  A space at either
+ * The file may have any form that config_text_load accepts.  A space at either
  * end may be part of the secret or left over from pasting, so it is refused
  * unless the secret is in double quotes.  Other quotes are part of the secret.
  *

@@ -14,8 +14,12 @@
 #define GROWTH(len) ((len) / 2 * 3)
 
 static int
-read_all(FILE *stream, uint8_t *bytes, size_t *len)
+read_all(const char *path, uint8_t *bytes, size_t *len)
 {
+    SCOPED_FILE *stream = fopen(path, "re");
+
+    if (!stream)
+        return errno ? -errno : -EIO;
     errno = 0;
     *len = fread(bytes, 1, CONFIG_TEXT_MAX + 1, stream);
     if (ferror(stream))
@@ -107,10 +111,10 @@ tidy(char *text, size_t len)
 }
 
 int
-config_text_read(FILE *stream, char **text, size_t *len)
+config_text_load(const char *path, char **text, size_t *len)
 {
     uint8_t *bytes = malloc(CONFIG_TEXT_MAX + 2);
-    int r = bytes ? read_all(stream, bytes, len) : -ENOMEM;
+    int r = bytes ? read_all(path, bytes, len) : -ENOMEM;
     int high = r == 0 ? high_byte(bytes, *len) : -1;
 
     *text = NULL;
@@ -130,17 +134,6 @@ config_text_read(FILE *stream, char **text, size_t *len)
     *text = (char *)bytes;
     *len = tidy(*text, *len);
     return 0;
-}
-
-int
-config_text_load(const char *path, char **text, size_t *len)
-{
-    SCOPED_FILE *stream = fopen(path, "re");
-
-    *text = NULL;
-    if (!stream)
-        return errno ? -errno : -EIO;
-    return config_text_read(stream, text, len);
 }
 
 size_t

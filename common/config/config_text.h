@@ -9,7 +9,7 @@
 #define CONFIG_TEXT_MAX                                                        \
     (1u << 20) /* bytes; 32 hosts and 1000 LUNs need 100 k */
 
-/* config_text_read - read all of stream.
+/* config_text_load - read all of the file at path.
  *
  * Takes UTF-8 and UTF-16, with and without a byte-order mark, and lines that
  * end as on Unix, Windows or old Macs.  A no-break space, which pages and word
@@ -20,9 +20,6 @@
  *          -ENOMEM; else why it could not be read
  * owns:    the caller frees *text; NULL after an error
  */
-int config_text_read(FILE *stream, char **text, size_t *len);
-
-/* config_text_load - config_text_read for the file at path. */
 int config_text_load(const char *path, char **text, size_t *len);
 
 /* config_text_control - the length in bytes of the control character (C0 except

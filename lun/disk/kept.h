@@ -33,7 +33,7 @@ int kept_write(const char *statedir, const struct lun_array *a, bool fit,
 
 /* kept_read - by vendor, product and revision.
  *
- * The file may have any form that config_text_read accepts, with tabs or
+ * The file may have any form that config_text_load accepts, with tabs or
  * spaces. A file that cannot be read, and lines that are no proofs, say
  * nothing: they are logged.
  */
