@@ -79,8 +79,9 @@ config_load_text(const char *file, FILE *errors)
 struct config *
 config_load_lun(const char *file, const char *lun, FILE *errors)
 {
-    return load_file(file, errors,
-                     (struct how){.files = CONFIG_FILES_LUN, .lun = lun});
+    enum config_files files = lun ? CONFIG_FILES_LUN : CONFIG_FILES_OWN;
+
+    return load_file(file, errors, (struct how){.files = files, .lun = lun});
 }
 
 struct config *

@@ -195,16 +195,10 @@ substitute(struct config *last, struct config *draft, FILE *errors)
     return last;
 }
 
-static struct config *
-load_for(const char *file, const char *lun, FILE *errors)
-{
-    return lun ? config_load_lun(file, lun, errors) : config_load(file, errors);
-}
-
 struct config *
 config_last_serve(const char *file, const char *lun, FILE *errors)
 {
-    struct config *c = load_for(file, lun, errors), *draft;
+    struct config *c = config_load_lun(file, lun, errors), *draft;
     char path[PATH_MAX];
 
     if (c) {
@@ -214,7 +208,7 @@ config_last_serve(const char *file, const char *lun, FILE *errors)
     draft = find_copy(file, path);
     if (!draft)
         return NULL;
-    c = load_for(path, lun, errors);
+    c = config_load_lun(path, lun, errors);
     if (c && !agrees(c, draft, lun)) {
         fprintf(errors,
                 "%s: not used, because the LUN, its hosts or [self] differ\n",

@@ -54,7 +54,7 @@ void config_check(struct config_draft *d);
 const struct config_section *config_section(const struct config_file *f,
                                             const char *kind, size_t n);
 
-/* config_load_lun - config_load with CONFIG_FILES_LUN. */
+/* config_load_lun - config_load with CONFIG_FILES_LUN, unless lun is NULL. */
 struct config *config_load_lun(const char *file, const char *lun, FILE *errors);
 
 /* config_load_draft - what can be read of file, without any message.
