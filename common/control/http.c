@@ -177,23 +177,21 @@ start_daemon(struct http *h, int fd)
 
 /* ---- the thread ---------------------------------------------------------- */
 
-/* returns: whether there is another epoll_fd */
-static bool
+static void
 renew(struct http *h)
 {
     struct MHD_Daemon *old = h->daemon;
     int fd = h->opt.renew ? h->opt.renew(h->opt.opaque) : -1;
 
     if (fd < 0)
-        return false;
+        return;
     if (start_daemon(h, fd) == 0) {
         MHD_stop_daemon(old);
-        return true;
+        return;
     }
     if (h->daemon)
         MHD_stop_daemon(h->daemon);
     h->daemon = old;
-    return false;
 }
 
 static void *
@@ -217,8 +215,8 @@ serve(void *arg)
         if (clock_ms() < renew_ms || p[1].revents)
             continue;
         renew_ms = clock_ms() + HTTP_RENEW_MS;
-        if (renew(h))
-            p[0].fd = h->epoll_fd;
+        renew(h);
+        p[0].fd = h->epoll_fd;
     }
     return NULL;
 }
