@@ -111,6 +111,9 @@ free_crts(struct crts *l)
     gnutls_free(l->crt);
 }
 
+/* Declares a list that is freed at the end of its block. */
+#define SCOPED_CRTS __attribute__((cleanup(free_crts))) struct crts
+
 static void
 free_crls(struct crls *l)
 {
@@ -372,7 +375,7 @@ const struct config_host *
 certs_owner(const struct config *c)
 {
     struct cert cert = {.path = c->cert};
-    struct crts certs = read_crts(&cert);
+    SCOPED_CRTS certs = read_crts(&cert);
     const struct config_host *owner = NULL;
     size_t n = 0;
 
@@ -382,7 +385,6 @@ certs_owner(const struct config *c)
             n++;
         }
     }
-    free_crts(&certs);
     return n == 1 ? owner : NULL;
 }
 
@@ -463,7 +465,7 @@ static void
 read_own(const struct config *cfg, struct cert *ca, struct cert *cert,
          struct cert *crl)
 {
-    struct crts cas = read_crts(ca), certs = read_crts(cert);
+    SCOPED_CRTS cas = read_crts(ca), certs = read_crts(cert);
     struct crls crls = read_crls(crl);
 
     ca->not_after = last_end(&cas);
@@ -471,8 +473,6 @@ read_own(const struct config *cfg, struct cert *ca, struct cert *cert,
     watch_crls(crl, &crls);
     if (certs.n > 0)
         judge_own(cert, ca, crl, &certs, &cas, &crls, cfg);
-    free_crts(&cas);
-    free_crts(&certs);
     free_crls(&crls);
 }
 
@@ -480,7 +480,7 @@ read_own(const struct config *cfg, struct cert *ca, struct cert *cert,
 static void
 read_health(struct cert *ca, struct cert *cert)
 {
-    struct crts cas = read_crts(ca), certs = read_crts(cert);
+    SCOPED_CRTS cas = read_crts(ca), certs = read_crts(cert);
     struct chain c;
 
     ca->minor = cert->minor = true;
@@ -490,8 +490,6 @@ read_health(struct cert *ca, struct cert *cert)
         c = follow(&certs, &cas);
         watch_chain(cert, &c);
     }
-    free_crts(&cas);
-    free_crts(&certs);
 }
 
 size_t
@@ -531,13 +529,11 @@ static void
 judge_key(struct cert *key, const gnutls_datum_t *pem, const char *cert_path)
 {
     struct cert cert = {.path = cert_path};
-    struct crts certs = read_crts(&cert);
+    SCOPED_CRTS certs = read_crts(&cert);
     gnutls_x509_privkey_t k;
 
-    if (gnutls_x509_privkey_init(&k) < 0) {
-        free_crts(&certs);
+    if (gnutls_x509_privkey_init(&k) < 0)
         return;
-    }
     if (memmem(pem->data, pem->size, "ENCRYPTED", 9))
         wrong(key, "remove it with openssl pkey -in FILE -out NEW-FILE",
               "%s has a pass phrase, which detour does not support", key->path);
@@ -548,7 +544,6 @@ judge_key(struct cert *key, const gnutls_datum_t *pem, const char *cert_path)
         wrong(key, "install a matching key and certificate",
               "%s is not the key of %s", key->path, cert_path);
     gnutls_x509_privkey_deinit(k);
-    free_crts(&certs);
 }
 
 bool
