@@ -24,6 +24,7 @@
 #include "common/log.h"
 #include "lun/flushes.h"
 #include "plugin/clients.h"
+#include "plugin/door.h"
 #include "plugin/front.h"
 
 #define NOTICE_MS 200 /* for nbdkit to notice that a client has gone */
@@ -32,11 +33,12 @@
 #define END_S     2 /* then we go, however the route is left: as when killed */
 
 /* fixed after ending_start */
-static struct ending_options own;
+static struct control *control;
+static const char *lun_name;
 static pthread_t end_watcher;
 static bool started;
 static pthread_mutex_t end_lock = PTHREAD_MUTEX_INITIALIZER;
-static bool ending; /* guarded by end_lock, and so is own.router */
+static bool ending; /* guarded by end_lock; once set, the router stays */
 /* by themselves */
 static sem_t end_asked;
 static atomic_bool cleaning;
@@ -48,7 +50,7 @@ let_go(void)
 {
     pthread_mutex_lock(&end_lock);
     if (!ending) /* or the router ends already */
-        router_close(own.router);
+        router_close(door_router());
     ending = true;
     pthread_mutex_unlock(&end_lock);
 }
@@ -119,16 +121,16 @@ hand_over(void)
     alarm(END_S);
     pthread_mutex_lock(&end_lock);
     ending = true;
-    flushes = lun_flushes(router_own_lun(own.router));
+    flushes = lun_flushes(router_own_lun(door_router()));
     pthread_mutex_unlock(&end_lock);
     clients_hand_over();
     /* VMs that are left without a disk are told of until it is served again. */
     if (clients_count(&alive) > 0)
-        control_leave(own.control);
+        control_leave(control);
     else
-        control_stop(own.control);
+        control_stop(control);
     fronts_leave_lun(ANSWER_MS);
-    router_hand_over(own.router);
+    router_hand_over(door_router());
     clients_save(); /* a flush may have failed whose VM gets no answer */
     _exit(EXIT_SUCCESS);
 }
@@ -180,7 +182,7 @@ end_when_asked(void *opaque)
     if (n > 0) {
         log_info("lun %s: stopping with %u open connection%s; clients must "
                  "resend incomplete requests after they reconnect",
-                 own.lun, n, n == 1 ? "" : "s");
+                 lun_name, n, n == 1 ? "" : "s");
         hand_over();
     }
     nbdkit_shutdown();
@@ -193,11 +195,13 @@ end_when_asked(void *opaque)
     return NULL;
 }
 
-static int
-start_end_watcher(void)
+int
+ending_start(struct control *c, const char *lun)
 {
     struct sigaction act = {.sa_handler = ask_for_end, .sa_flags = SA_RESTART};
 
+    control = c;
+    lun_name = lun;
     if (sem_init(&end_asked, 0, 0) < 0 ||
         pthread_create(&end_watcher, NULL, end_when_asked, NULL) != 0) {
         nbdkit_error("cannot start a thread");
@@ -205,25 +209,8 @@ start_end_watcher(void)
     }
     for (size_t i = 0; i < END_SIGNALS; i++)
         sigaction(end_signals[i], &act, &nbdkits_own[i]);
+    started = true;
     return 0;
-}
-
-static void
-stop_end_watcher(void)
-{
-    for (size_t i = 0; i < END_SIGNALS; i++)
-        sigaction(end_signals[i], &nbdkits_own[i], NULL);
-    atomic_store(&cleaning, true);
-    sem_post(&end_asked);
-    pthread_join(end_watcher, NULL);
-}
-
-int
-ending_start(const struct ending_options *opt)
-{
-    own = *opt;
-    started = start_end_watcher() == 0;
-    return started ? 0 : -1;
 }
 
 void
@@ -231,7 +218,11 @@ ending_stop(void)
 {
     if (!started)
         return;
-    stop_end_watcher();
+    for (size_t i = 0; i < END_SIGNALS; i++)
+        sigaction(end_signals[i], &nbdkits_own[i], NULL);
+    atomic_store(&cleaning, true);
+    sem_post(&end_asked);
+    pthread_join(end_watcher, NULL);
     let_go();
     started = false;
 }
@@ -247,8 +238,7 @@ ending_hold(void)
 }
 
 void
-ending_go_on(struct router *r)
+ending_go_on(void)
 {
-    own.router = r;
     pthread_mutex_unlock(&end_lock);
 }

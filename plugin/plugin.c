@@ -278,15 +278,6 @@ start_clients(void)
     return 0;
 }
 
-static int
-start_ending(void)
-{
-    const struct ending_options opt = {door_router(), control,
-                                       parameters.lun_name};
-
-    return ending_start(&opt);
-}
-
 /* Creates the sockets for VMs that a predecessor still had in get_ready. */
 static int
 listen_late(void)
@@ -334,7 +325,7 @@ detour_after_fork(void)
         return stop_router();
     request_reset(router, parameters.lun->timers.queue_limit);
     /* the last one, since nbdkit exits when it cannot be had */
-    if (start_ending() == 0)
+    if (ending_start(control, parameters.lun_name) == 0)
         return start_fronts();
     control_stop(control);
     return stop_router();

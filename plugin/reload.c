@@ -168,7 +168,7 @@ change(struct parameters *p, struct config **next)
               "completed";
     }
     fronts_join_lun(r, p->lun);
-    ending_go_on(r);
+    ending_go_on();
     return why;
 }
 
