@@ -2,13 +2,17 @@
 /* The plugin's side of its control socket: status and orders. */
 #include "plugin/orders.h"
 
-#include <stdbool.h>
 #include <string.h>
 
-#include "common/control/control.h"
-#include "plugin/route/router.h"
+#include "plugin/door.h"
+#include "plugin/reload.h"
 #include "plugin/socket.h"
 #include "plugin/vhost/vhost.h"
+
+/* Fixed after orders_listen.  Only control's thread replaces the router, so it
+ * need not enter the door. */
+static struct parameters *parameters;
+static struct control *control;
 
 static unsigned
 reply_error(json_t **reply, unsigned status, const char *text)
@@ -18,8 +22,9 @@ reply_error(json_t **reply, unsigned status, const char *text)
 }
 
 static unsigned
-confirm_dead(struct router *r, const json_t *body, json_t **reply)
+confirm_dead(const json_t *body, json_t **reply)
 {
+    struct router *r = door_router();
     const json_t *host = body ? json_object_get(body, "host") : NULL;
     char err[256], by[64];
 
@@ -32,21 +37,8 @@ confirm_dead(struct router *r, const json_t *body, json_t **reply)
     return 200;
 }
 
-/* The orders; NULL at the end. */
-static const char *const orders[] = {"/redirect", "/return", "/confirm-dead",
-                                     "/reload", NULL};
-
-static bool
-is_order(const char *path)
-{
-    for (size_t i = 0; orders[i]; i++)
-        if (strcmp(path, orders[i]) == 0)
-            return true;
-    return false;
-}
-
 static unsigned
-redirect(struct router *r, const json_t *body, json_t **reply)
+redirect(const json_t *body, json_t **reply)
 {
     const json_t *peer = json_object_get(body, "peer");
     const json_t *for_s = json_object_get(body, "for_s");
@@ -60,55 +52,74 @@ redirect(struct router *r, const json_t *body, json_t **reply)
         return reply_error(reply, 400,
                            "\"for_s\" must be whole seconds, 1 to 86400");
     order.for_ms = (uint64_t)s * 1000;
-    if (router_redirect(r, &order, err, sizeof err) < 0)
+    if (router_redirect(door_router(), &order, err, sizeof err) < 0)
         return reply_error(reply, 409, err);
     return 200;
 }
 
 static unsigned
-reload(const struct orders *o, json_t **reply)
+fail_back(const json_t *body, json_t **reply)
 {
-    char err[700];
-
-    return o->reload(err, sizeof err) < 0 ? reply_error(reply, 409, err) : 200;
-}
-
-static unsigned
-order(const struct orders *o, const char *path, const json_t *body,
-      json_t **reply)
-{
-    struct router *r = o->router;
-
-    if (strcmp(path, "/reload") == 0)
-        return reload(o, reply);
-    if (strcmp(path, "/redirect") == 0)
-        return redirect(r, body, reply);
-    if (strcmp(path, "/confirm-dead") == 0)
-        return confirm_dead(r, body, reply);
-    router_return(r);
+    (void)body;
+    (void)reply;
+    router_return(door_router());
     return 200;
 }
 
-unsigned
-orders_handle(void *opaque, const char *method, const char *path,
-              const json_t *body, json_t **reply)
+static unsigned
+take_changes(const json_t *body, json_t **reply)
 {
-    const struct orders *o = opaque;
+    char err[700];
 
+    (void)body;
+    if (reload(parameters, err, sizeof err) < 0)
+        return reply_error(reply, 409, err);
+    control_let_read(control, parameters->config->health.group);
+    return 200;
+}
+
+static const struct order {
+    const char *path;
+    unsigned (*run)(const json_t *body, json_t **reply);
+} orders[] = {
+    {"/redirect", redirect},
+    {"/return", fail_back},
+    {"/confirm-dead", confirm_dead},
+    {"/reload", take_changes},
+    {NULL, NULL},
+};
+
+static unsigned
+handle(void *unused, const char *method, const char *path, const json_t *body,
+       json_t **reply)
+{
+    (void)unused;
     if (strcmp(path, "/status") == 0) {
         if (strcmp(method, "GET") != 0)
             return reply_error(reply, 405, "status requires GET");
-        *reply = router_status(o->router);
+        *reply = router_status(door_router());
         json_object_set_new(*reply, "socket", socket_status());
         json_object_set_new(*reply, "vhost", vhost_status());
         return *reply ? 200 : reply_error(reply, 500, "out of memory");
     }
-    if (is_order(path)) {
+    for (const struct order *o = orders; o->path; o++) {
+        if (strcmp(path, o->path) != 0)
+            continue;
         if (strcmp(method, "POST") != 0)
             return reply_error(reply, 405, "commands require POST");
-        return order(o, path, body, reply);
+        return o->run(body, reply);
     }
     return reply_error(reply, 404,
                        "only /status, /redirect, /return, /confirm-dead, "
                        "/reload");
+}
+
+struct control *
+orders_listen(const char *path, struct parameters *p)
+{
+    parameters = p;
+    control = control_start(path, handle, NULL);
+    if (control)
+        control_let_read(control, p->config->health.group);
+    return control;
 }

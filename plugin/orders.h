@@ -3,27 +3,18 @@
 #ifndef DETOUR_PLUGIN_ORDERS_H
 #define DETOUR_PLUGIN_ORDERS_H
 
-#include <jansson.h>
-#include <stddef.h>
+#include "common/control/control.h"
+#include "plugin/parameters.h"
 
-struct router;
-
-struct orders {
-    struct router *router; /* who serves now */
-    /* another configuration: 0, or -errno and a message in err */
-    int (*reload)(char *err, size_t len);
-};
-
-/* orders_handle - GET /status; POST /redirect, /return, /confirm-dead, /reload.
+/* orders_listen - control_start, for the router behind door.h.  It answers
+ * GET /status and POST /redirect, /return, /confirm-dead and /reload with 200,
+ * or with 400, 404, 405, 409 or 500 and {"error": text}.
  *
- * The control_handler of a plugin; opaque is its struct orders.
- *
- * returns: 200; 400, 404, 405, 409, 500 with {"error": text} in *reply
- * owns:    *reply is the caller's
- * threads: control's; never blocks on the device, but for some seconds in
- *          /reload
+ * errors:  NULL and errno
+ * owns:    p, which /reload changes, must stay until control_stop
+ * threads: starts control's, which never blocks on the device, but for some
+ *          seconds in /reload
  */
-unsigned orders_handle(void *opaque, const char *method, const char *path,
-                       const json_t *body, json_t **reply);
+struct control *orders_listen(const char *path, struct parameters *p);
 
 #endif

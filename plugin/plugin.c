@@ -36,7 +36,6 @@
 #include "plugin/last_reply.h"
 #include "plugin/orders.h"
 #include "plugin/parameters.h"
-#include "plugin/reload.h"
 #include "plugin/route/router.h"
 #include "lun/state.h"
 #include "plugin/selinux.h"
@@ -51,8 +50,7 @@ NBDKIT_DLL_PUBLIC int detour_debug_nowait = 1;
 
 /* fixed after config_complete, but for what reload() changes behind the door */
 static struct parameters parameters;
-static struct orders orders; /* control's */
-static bool small_sectors;   /* the partition filter counts 512 bytes */
+static bool small_sectors; /* the partition filter counts 512 bytes */
 /* fixed after after_fork */
 static struct control *control;
 static char *control_path;
@@ -132,35 +130,30 @@ detour_dump_plugin(void)
 
 /* ---- life -------------------------------------------------------------- */
 
-static int
-take_changes(char *err, size_t len)
+/* A file of this plugin in rundir, to be freed; or NULL and a message. */
+static char *
+run_file(const char *suffix)
 {
-    int e = reload(&parameters, err, len);
+    char *path;
 
-    orders.router = door_router();
-    if (e == 0)
-        control_let_read(control, parameters.config->health.group);
-    return e;
+    if (asprintf(&path, "%s/plugin-%s-%s.%s", parameters.config->rundir,
+                 parameters.lun->name, parameters.client, suffix) >= 0)
+        return path;
+    nbdkit_error("asprintf: %m");
+    return NULL;
 }
 
 static int
 start_control(void)
 {
-    const struct config *config = parameters.config;
-
-    if (asprintf(&control_path, "%s/plugin-%s-%s.sock", config->rundir,
-                 parameters.lun->name, parameters.client) < 0) {
-        control_path = NULL;
-        nbdkit_error("asprintf: %m");
+    control_path = run_file("sock");
+    if (!control_path)
         return -1;
-    }
-    orders = (struct orders){door_router(), take_changes};
-    control = control_start(control_path, orders_handle, &orders);
+    control = orders_listen(control_path, &parameters);
     if (!control) {
         nbdkit_error("%s: cannot listen: %m", control_path);
         return -1;
     }
-    control_let_read(control, config->health.group);
     return 0;
 }
 
@@ -267,13 +260,9 @@ stop_router(void)
 static int
 start_clients(void)
 {
-    if (asprintf(&clients_path, "%s/plugin-%s-%s.flushes",
-                 parameters.config->rundir, parameters.lun->name,
-                 parameters.client) < 0) {
-        clients_path = NULL;
-        nbdkit_error("asprintf: %m");
+    clients_path = run_file("flushes");
+    if (!clients_path)
         return -1;
-    }
     clients_init(lun_flushes(router_own_lun(door_router())), clients_path);
     return 0;
 }
