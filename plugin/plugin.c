@@ -430,9 +430,8 @@ get_lun(struct router_lun *l)
         nbdkit_error("lun %s: the size is unknown: all local paths are down "
                      "and no peer has reported it",
                      parameters.lun_name);
-    if (e < 0) {
+    if (e < 0)
         nbdkit_set_error(-e);
-    }
     return e < 0 ? -1 : 0;
 }
 
@@ -488,24 +487,10 @@ yes(void *handle)
 }
 
 static int
-no(void *handle)
-{
-    (void)handle;
-    return 0;
-}
-
-static int
 fua_native(void *handle)
 {
     (void)handle;
     return NBDKIT_FUA_NATIVE;
-}
-
-static int
-cache_nothing(void *handle)
-{
-    (void)handle;
-    return NBDKIT_CACHE_NONE;
 }
 
 /* ---- requests ---------------------------------------------------------- */
@@ -657,14 +642,12 @@ static struct nbdkit_plugin plugin = {
     .block_size = detour_block_size,
     .can_write = detour_can_write,
     .can_flush = yes,
-    .is_rotational = no,
     .can_trim = yes,
     .can_zero = yes,
     /* nbdkit up to 1.32 ends when a client asks for one that was not offered */
     .can_fast_zero = yes,
     .can_fua = fua_native,
     .can_multi_conn = yes,
-    .can_cache = cache_nothing,
     .can_extents = yes,
     .pread = detour_pread,
     .pwrite = detour_pwrite,
