@@ -75,7 +75,7 @@ expect_locked(int64_t pid)
 static void
 load_connected_locked(void)
 {
-    FILE *in = fopen(connected_path, "re");
+    SCOPED_FILE *in = fopen(connected_path, "re");
     char line[32];
 
     while (in && fgets(line, sizeof line, in)) {
@@ -84,8 +84,6 @@ load_connected_locked(void)
         if (pid > 0 && is_alive(pid))
             expect_locked(pid);
     }
-    if (in)
-        fclose(in);
 }
 
 static void
@@ -126,10 +124,10 @@ note_loss(void)
 void
 clients_init(struct flushes *f, const char *file)
 {
-    FILE *in = fopen(file, "re");
+    SCOPED_FILE *in = fopen(file, "re");
     int64_t pid;
 
-    pthread_mutex_lock(&lock);
+    SCOPED_LOCK(&lock);
     flushes = f;
     path = file;
     handing_over = false;
@@ -142,9 +140,6 @@ clients_init(struct flushes *f, const char *file)
             flushes_owe(f, &c->flushes);
     }
     load_connected_locked();
-    pthread_mutex_unlock(&lock);
-    if (in)
-        fclose(in);
 }
 
 /* A copy lasts only as long as its connection.  The original stays owed even

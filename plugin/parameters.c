@@ -12,6 +12,7 @@
 
 #include "common/config/config_last.h"
 #include "common/log.h"
+#include "common/scoped.h"
 #include "plugin/parameters.h"
 
 static int
@@ -99,7 +100,7 @@ trim(char *text)
 static int
 set_from_file(struct parameters *p, const char *file)
 {
-    FILE *f = fopen(file, "re");
+    SCOPED_FILE *f = fopen(file, "re");
     char *line = NULL;
     size_t room = 0;
     int r = 0;
@@ -118,8 +119,6 @@ set_from_file(struct parameters *p, const char *file)
         r = -1;
     }
     free(line);
-    if (f)
-        fclose(f);
     return r;
 }
 

@@ -72,7 +72,7 @@ has_letter(const char *arg, char letter)
 static bool
 has_option(const char *option, char letter)
 {
-    FILE *f = fopen("/proc/self/cmdline", "re");
+    SCOPED_FILE *f = fopen("/proc/self/cmdline", "re");
     char *arg = NULL;
     size_t room = 0;
     bool found = false;
@@ -87,8 +87,6 @@ has_option(const char *option, char letter)
                     (len >= strlen("--xx") && strncmp(arg, option, len) == 0);
     }
     free(arg);
-    if (f)
-        fclose(f);
     return found;
 }
 

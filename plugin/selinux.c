@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "common/scoped.h"
 
 /* A connect needs write access to the file, and connectto on the socket. */
 #define FILE_ATTRIBUTE   "/proc/thread-self/attr/fscreate"
@@ -19,7 +20,7 @@
 static void
 set_label(const char *attribute, const char *label)
 {
-    int fd;
+    SCOPED_FD fd = -1;
 
     if (access("/sys/fs/selinux/enforce", F_OK) < 0)
         return;
@@ -29,8 +30,6 @@ set_label(const char *attribute, const char *label)
         log_warning("cannot use the SELinux label %s: %s; VMs may be denied "
                     "the plugin's sockets",
                     label, strerror(errno));
-    if (fd >= 0)
-        close(fd);
 }
 
 void

@@ -312,19 +312,13 @@ serve(void *unused)
 {
     int e = arrive();
 
-    pthread_mutex_lock(&u.lock);
-    u.begun = e;
-    pthread_cond_broadcast(&u.moved);
-    pthread_mutex_unlock(&u.lock);
+    LOCKED(&u.lock, u.begun = e, pthread_cond_broadcast(&u.moved));
     if (e == 0)
         front_run(&u.front);
     let_go();
     if (e == 0)
         part();
-    pthread_mutex_lock(&u.lock);
-    u.ended = true;
-    pthread_cond_broadcast(&u.moved);
-    pthread_mutex_unlock(&u.lock);
+    LOCKED(&u.lock, u.ended = true, pthread_cond_broadcast(&u.moved));
     return unused;
 }
 

@@ -526,10 +526,8 @@ peers_tend(struct peers *p, const struct peers_lun *want, uint64_t keep)
         for (size_t j = 0; j < LINKS_MAX; j++)
             if (peer->links[j])
                 link_set_calm(peer->links[j], want->calm);
-        pthread_mutex_lock(&p->lock);
-        if (look_locked(p, peer, want, &info, problem, sizeof problem))
-            ready++;
-        pthread_mutex_unlock(&p->lock);
+        SCOPED_LOCK(&p->lock);
+        ready += look_locked(p, peer, want, &info, problem, sizeof problem);
     }
     if (ready >= p->lun->standby_peers)
         p->short_since_ms = 0;
