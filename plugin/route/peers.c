@@ -260,7 +260,7 @@ peers_link_problem(const struct peer *peer, const struct link_status *st,
                "rescan it on the peer";
     if (want->block_size != 0 && st->block_min > want->block_size)
         return "its block size is larger than the one reported to VMs";
-    if ((st->flags & NBD_READ_ONLY) && !want->readonly)
+    if ((st->flags & NBD_FLAG_READ_ONLY) && !want->readonly)
         return "serves the LUN read-only";
     return proof_problem(&peer->proof);
 }
@@ -355,7 +355,7 @@ listen_locked(const struct peer *peer, struct route_peer *out)
             export_info_parse(st.description, &info) == 0) {
             out->heard_ms = asked_ms;
             out->lag_ms = info.lag_ms;
-            out->readonly = st.flags & NBD_READ_ONLY;
+            out->readonly = st.flags & NBD_FLAG_READ_ONLY;
             out->fenced_us = info.fenced;
         }
     }

@@ -8,15 +8,11 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "common/nbd/nbd.h"
 #include "plugin/route/peers.h"
 #include "plugin/route/proof.h"
 
 #define LINKS_MAX 16
-
-/* NBD proto.md, "Transmission flags" */
-#define NBD_READ_ONLY   0x0002u
-#define NBD_SEND_TRIM   0x0020u
-#define NBD_SEND_ZEROES 0x0040u
 
 /* A parked connection whose NBD_OPT_INFO has been unanswered for this long is
  * not asked to serve: its peer, or the network to it, may just have died. */

@@ -65,9 +65,9 @@ limits_of(const struct link_status *st)
     return (struct session_limits){
         .size = st->size,
         .max_io = most != 0 && most < MAX_IO_UNTOLD ? most : MAX_IO_UNTOLD,
-        .readonly = st->flags & NBD_READ_ONLY,
-        .can_trim = st->flags & NBD_SEND_TRIM,
-        .can_zero = st->flags & NBD_SEND_ZEROES,
+        .readonly = st->flags & NBD_FLAG_READ_ONLY,
+        .can_trim = st->flags & NBD_FLAG_SEND_TRIM,
+        .can_zero = st->flags & NBD_FLAG_SEND_WRITE_ZEROES,
         .final_errors = known && info.final_errors,
         .waits = known && info.waits,
     };

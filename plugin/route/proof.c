@@ -2,15 +2,12 @@
 /* Judges by reservation keys whether a peer has the same LUN. */
 #include "plugin/route/proof.h"
 
-#include <stddef.h>
+#include "lun/keys/key.h"
 
 static bool
 is_on_ours(const struct proof_view *v, uint64_t key)
 {
-    for (size_t i = 0; v->keys && i < v->keys->n; i++)
-        if (v->keys->keys[i] == key)
-            return key != 0;
-    return false;
+    return v->keys && key_among(v->keys->keys, v->keys->n, key);
 }
 
 /* Is one of the keys in common? */
