@@ -75,8 +75,10 @@ ublk_parse(const char *name, struct ublk_device *d)
     return strcmp(same, name) == 0;
 }
 
-int
-ublk_translate(const struct ublk_request *r, struct request *q)
+/* What the kernel asks for, as a request; its data and client are left alone.
+ * errors: -EOPNOTSUPP */
+static int
+translate(const struct ublk_request *r, struct request *q)
 {
     switch (r->op & UBLK_OP_MASK) {
     case UBLK_READ:
@@ -230,7 +232,7 @@ begin(struct slot *s)
                           .room = u.device.max_io,
                           .client = u.client,
                           .client_gone = client_gone};
-    e = ublk_translate(&u.asked[s->tag], q);
+    e = translate(&u.asked[s->tag], q);
     if (e < 0)
         tell(s, UBLK_ANSWER, e);
     else

@@ -23,12 +23,6 @@ struct ublk_device {
 /* ublk_parse - an export's name: false: it asks for no device. */
 bool ublk_parse(const char *name, struct ublk_device *d);
 
-/* ublk_translate - what the kernel asks for, as a request; its data and client
- * are left alone.
- *
- * errors:  -EOPNOTSUPP */
-int ublk_translate(const struct ublk_request *r, struct request *q);
-
 /* ublk_serve - serve d; 0, too, if it is served here already.
  *
  * With a depth of 0: serve it no more; what is not answered is dropped here.

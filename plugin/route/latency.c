@@ -5,7 +5,12 @@
  * atomic of its own, and a reader may be between two of them. */
 #include "plugin/route/latency.h"
 
-static const uint64_t bounds_us[LATENCY_BOUNDS] = LATENCY_BOUNDS_US;
+/* The upper ends of the buckets, in microseconds; one more is without end.
+ * From a read out of a cache to what a guest's disk driver forgives. */
+static const uint64_t bounds_us[LATENCY_BOUNDS] = {
+    100,   250,    500,    1000,   2500,    5000,    10000,    25000,
+    50000, 100000, 250000, 500000, 1000000, 5000000, 30000000, 60000000,
+};
 
 static const char *const op_names[LATENCY_OPS] = {
     [LUN_READ] = "read", [LUN_WRITE] = "write", [LUN_FLUSH] = "flush",

@@ -13,14 +13,6 @@
 #define LATENCY_OPS    5 /* of enum lun_op */
 #define LATENCY_BOUNDS 16
 
-/* The upper ends of the buckets, in microseconds; one more is without end.
- * From a read out of a cache to what a guest's disk driver forgives. */
-#define LATENCY_BOUNDS_US                                                      \
-    {                                                                          \
-        100, 250, 500, 1000, 2500, 5000, 10000, 25000, 50000, 100000, 250000,  \
-            500000, 1000000, 5000000, 30000000, 60000000                       \
-    }
-
 struct latency_histogram {
     _Atomic uint64_t buckets[LATENCY_BOUNDS + 1];
     _Atomic uint64_t sum_us, bytes;

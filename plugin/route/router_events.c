@@ -24,8 +24,10 @@ router_poke(void *opaque)
     LOCKED(&r->lock, router_poke_locked(r));
 }
 
-void
-router_post(struct router *r, const struct news *n)
+/* Appends an event for the router's thread.  An order replaces the one that
+ * waits.  A report must not be lost: its sender has held the gate. */
+static void
+post(struct router *r, const struct news *n)
 {
     size_t i = 0;
 
@@ -65,7 +67,7 @@ router_report_error(struct router *r, enum route_event_kind kind,
              has_errno ? lun_error_text(error) : "");
     if (kind != ROUTE_EV_FENCED && error == -EBADE)
         snprintf(n.why, sizeof n.why, "reservation conflict at the peer");
-    router_post(r, &n);
+    post(r, &n);
 }
 
 bool
@@ -87,7 +89,7 @@ router_reopen(struct router *r, const char *why)
     if (!gate_hold_serial(&r->gate, n.serial))
         return false;
     snprintf(n.why, sizeof n.why, "%s", why);
-    router_post(r, &n);
+    post(r, &n);
     return true;
 }
 
@@ -131,7 +133,7 @@ router_redirect(struct router *r, const struct router_order *order, char *err,
                      r->opt.lun->name);
         return -EHOSTUNREACH;
     }
-    router_post(r, &n);
+    post(r, &n);
     return 0;
 }
 
@@ -141,7 +143,7 @@ router_return(struct router *r)
     struct news n = {.ev = {.kind = ROUTE_EV_RETURN, .peer = ROUTE_SELF},
                      .why = "by order"};
 
-    router_post(r, &n);
+    post(r, &n);
 }
 
 /* errors: as router_confirm_dead */

@@ -163,13 +163,6 @@ router_lun_name(const struct router *r)
 
 /* ---- router_events.c ----------------------------------------------------- */
 
-/* router_post - append an event for the router's thread.
- *
- * An order replaces the one that waits.  A report must not be lost: its
- * sender has held the gate.  threads: any; r->lock not held
- */
-void router_post(struct router *r, const struct news *n);
-
 /* router_reopen - hold the gate, and have the route left and opened again,
  * which fences.  The router's thread only.
  *
