@@ -3,8 +3,11 @@
 #include "device/driver.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/scoped.h"
 
 static FILE *
 open_file(const struct driver *d, int n, const char *file, const char *mode)
@@ -15,17 +18,26 @@ open_file(const struct driver *d, int n, const char *file, const char *mode)
     return fopen(path, mode);
 }
 
+bool
+driver_read(const struct driver *d, int n, const char *file, char *line,
+            int len)
+{
+    SCOPED_FILE *f = open_file(d, n, file, "re");
+
+    if (!f || !fgets(line, len, f))
+        return false;
+    line[strcspn(line, "\n")] = '\0';
+    return line[0] != '\0';
+}
+
 uint64_t
 driver_size(const struct driver *d, int n)
 {
-    FILE *f = open_file(d, n, "size", "re");
-    uint64_t sectors = 0;
+    char sectors[32];
 
-    if (f && fscanf(f, "%" SCNu64, &sectors) != 1)
-        sectors = 0;
-    if (f)
-        fclose(f);
-    return sectors * 512;
+    if (!driver_read(d, n, "size", sectors, sizeof sectors))
+        return 0;
+    return strtoull(sectors, NULL, 10) * 512;
 }
 
 int

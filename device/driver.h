@@ -78,6 +78,11 @@ bool driver_ublk_is_complete(void);
 /* driver_size - what the users of d's device n see, in bytes; 0: not known. */
 uint64_t driver_size(const struct driver *d, int n);
 
+/* driver_read - the first line of a file in /sys/block/diskN; false: it is not
+ * there, or empty. */
+bool driver_read(const struct driver *d, int n, const char *file, char *line,
+                 int len);
+
 /* driver_write - change a file in /sys/block/diskN. */
 int driver_write(const struct driver *d, int n, const char *file,
                  const char *line);

@@ -10,7 +10,6 @@
 #include <netlink/genl/genl.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -184,37 +183,19 @@ end(int n, const struct served_by *by)
 
 /* ---- what sysfs tells ---------------------------------------------------- */
 
-/* false: it is not there, or empty. */
-static bool
-read_line(const char *disk, const char *file, char *line, int len)
-{
-    char path[300];
-    FILE *f;
-    bool good;
-
-    snprintf(path, sizeof path, "/sys/block/%s/%s", disk, file);
-    f = fopen(path, "re");
-    good = f && fgets(line, len, f);
-    if (good)
-        line[strcspn(line, "\n")] = '\0';
-    if (f)
-        fclose(f);
-    return good && line[0];
-}
-
 static int
 find(const char *mark)
 {
     DIR *disks = opendir("/sys/block");
     const struct dirent *d;
     char line[128];
-    int found = -ENOENT;
+    int n, found = -ENOENT;
 
     while (disks && found < 0 && (d = readdir(disks)))
-        if (strncmp(d->d_name, "nbd", 3) == 0 &&
-            read_line(d->d_name, "backend", line, sizeof line) &&
+        if (sscanf(d->d_name, "nbd%d", &n) == 1 &&
+            driver_read(&driver_nbd, n, "backend", line, sizeof line) &&
             strcmp(line, mark) == 0)
-            found = (int)strtol(d->d_name + 3, NULL, 10);
+            found = n;
     if (disks)
         closedir(disks);
     return found;
@@ -230,10 +211,9 @@ lingers(int n, const char *mark)
 static bool
 is_connected(int n)
 {
-    char disk[16], line[32];
+    char pid[32];
 
-    snprintf(disk, sizeof disk, "nbd%d", n);
-    return read_line(disk, "pid", line, sizeof line);
+    return driver_read(&driver_nbd, n, "pid", pid, sizeof pid);
 }
 
 /* Returns the number, or -errno. */
