@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/log.h"
+#include "common/scoped.h"
 #include "device/driver.h"
 
 #define DEFAULT_RATIO 20
@@ -40,15 +41,10 @@ apply(int n, unsigned share)
 static unsigned long
 dirty_ratio(void)
 {
-    FILE *f = fopen("/proc/sys/vm/dirty_ratio", "re");
+    SCOPED_FILE *f = fopen("/proc/sys/vm/dirty_ratio", "re");
     char text[16];
-    unsigned long ratio = 0;
 
-    if (f && fgets(text, sizeof text, f))
-        ratio = strtoul(text, NULL, 10);
-    if (f)
-        fclose(f);
-    return ratio;
+    return f && fgets(text, sizeof text, f) ? strtoul(text, NULL, 10) : 0;
 }
 
 /* A device of another program that uses netlink counts too. */

@@ -18,6 +18,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "common/scoped.h"
 #include "common/ublk.h"
 #include "device/driver.h"
 #include "device/users.h"
@@ -88,13 +89,9 @@ order(uint32_t what, int n, uint64_t value, void *addr, size_t len)
         .addr = (uintptr_t)addr,
         .value = value,
     };
-    int e, fd = open("/dev/ublk-control", O_RDWR | O_CLOEXEC);
+    SCOPED_FD fd = open("/dev/ublk-control", O_RDWR | O_CLOEXEC);
 
-    if (fd < 0)
-        return -errno;
-    e = talk(fd, what, &o);
-    close(fd);
-    return e;
+    return fd < 0 ? -errno : talk(fd, what, &o);
 }
 
 static int
@@ -188,12 +185,9 @@ write_name(int n, const char *mark)
 static bool
 is_taken(const char *path)
 {
-    int fd = open(path, O_RDWR | O_CLOEXEC);
-    bool taken = fd < 0 && errno == EBUSY;
+    SCOPED_FD fd = open(path, O_RDWR | O_CLOEXEC);
 
-    if (fd >= 0)
-        close(fd);
-    return taken;
+    return fd < 0 && errno == EBUSY;
 }
 
 /* Have the server take device n; s is the connection then by which it was
