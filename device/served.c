@@ -14,6 +14,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/nbd/nbd.h"
+
 /* The kernel's driver knows simple replies only. */
 static int
 keep_it_simple(struct nbd_handle *h)
@@ -165,17 +167,17 @@ read_first_block(struct nbd_handle *h, int stop)
 }
 
 /* The export's transmission flags (doc/proto.md of NBD), of those that the
- * driver knows. */
+ * driver knows; NBD_FLAG_SEND_WRITE_ZEROES in Linux 6.12 and later. */
 static uint64_t
 flags_of(struct nbd_handle *h)
 {
-    uint64_t flags = SERVED_HAS_FLAGS;
+    uint64_t flags = NBD_FLAG_HAS_FLAGS;
 
-    flags |= nbd_is_read_only(h) == 1 ? SERVED_READ_ONLY : 0;
-    flags |= nbd_can_flush(h) == 1 ? SERVED_CAN_FLUSH : 0;
-    flags |= nbd_can_fua(h) == 1 ? SERVED_CAN_FUA : 0;
-    flags |= nbd_can_trim(h) == 1 ? SERVED_CAN_TRIM : 0;
-    flags |= nbd_can_zero(h) == 1 ? SERVED_CAN_ZERO : 0;
+    flags |= nbd_is_read_only(h) == 1 ? NBD_FLAG_READ_ONLY : 0;
+    flags |= nbd_can_flush(h) == 1 ? NBD_FLAG_SEND_FLUSH : 0;
+    flags |= nbd_can_fua(h) == 1 ? NBD_FLAG_SEND_FUA : 0;
+    flags |= nbd_can_trim(h) == 1 ? NBD_FLAG_SEND_TRIM : 0;
+    flags |= nbd_can_zero(h) == 1 ? NBD_FLAG_SEND_WRITE_ZEROES : 0;
     return flags;
 }
 

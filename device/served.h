@@ -7,14 +7,6 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* NBD_FLAG_* of NBD's proto.md, of those that the kernel's driver knows. */
-#define SERVED_HAS_FLAGS (UINT64_C(1) << 0)
-#define SERVED_READ_ONLY (UINT64_C(1) << 1)
-#define SERVED_CAN_FLUSH (UINT64_C(1) << 2)
-#define SERVED_CAN_FUA   (UINT64_C(1) << 3)
-#define SERVED_CAN_TRIM  (UINT64_C(1) << 5)
-#define SERVED_CAN_ZERO  (UINT64_C(1) << 6) /* Linux 6.12 and later */
-
 /* Where to connect to. */
 struct served_by {
     const char *path; /* a Unix socket */
@@ -28,7 +20,7 @@ struct served {
     uid_t uid;
     uint64_t size;
     uint32_t block_size; /* bytes; the smallest request */
-    uint64_t flags;      /* SERVED_* */
+    uint64_t flags; /* NBD_FLAG_*, of those that the kernel's driver knows */
 };
 
 /* served_open - connect, and ask for export; "": what is there.

@@ -18,6 +18,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "common/nbd/nbd.h"
 #include "common/scoped.h"
 #include "common/ublk.h"
 #include "device/driver.h"
@@ -229,9 +230,9 @@ set_params(int n, const struct served *s)
     uint8_t block = log2_of(s->block_size);
     struct ublk_params p = {
         .len = sizeof p,
-        .types = s->flags & SERVED_CAN_TRIM ? 3 : 1,
+        .types = s->flags & NBD_FLAG_SEND_TRIM ? 3 : 1,
         .attributes = UBLK_VOLATILE_CACHE | UBLK_FUA |
-                      (s->flags & SERVED_READ_ONLY ? UBLK_READ_ONLY : 0),
+                      (s->flags & NBD_FLAG_READ_ONLY ? UBLK_READ_ONLY : 0),
         .logical_shift = block,
         .physical_shift = block,
         .minimal_shift = block,

@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "common/nbd/nbd.h"
 #include "common/ublk.h"
 #include "device/driver.h"
 
@@ -35,7 +36,7 @@ static struct served served = {.fd = -1,
                                .pid = 77,
                                .size = 1 << 20,
                                .block_size = 4096,
-                               .flags = SERVED_CAN_TRIM};
+                               .flags = NBD_FLAG_SEND_TRIM};
 
 int __real_open(const char *path, int flags, ...);
 int __wrap_open(const char *path, int flags, ...);
