@@ -196,12 +196,12 @@ hand_over(struct device *d)
 static bool
 try_to_attach(struct device *d, bool *serves, char *why, size_t len)
 {
-    char error[300] = "";
-    int e = served_open(&d->by, "", false, &d->served, error, sizeof error);
+    int e = served_open(&d->by, "", false, &d->served);
 
     *serves = e == 0;
     if (!*serves) {
-        snprintf(why, len, "waiting for %.120s: %s", d->by.path, error);
+        snprintf(why, len, "waiting for %.120s: %s", d->by.path,
+                 d->served.error);
         return false;
     }
     e = hand_over(d);
@@ -277,9 +277,8 @@ static void
 look_for_growth(struct device *d)
 {
     struct served now;
-    char why[300];
 
-    if (served_open(&d->by, "", false, &now, why, sizeof why) < 0)
+    if (served_open(&d->by, "", false, &now) < 0)
         return;
     if (!same_size(now.size, d->served.size)) {
         if (d->driver->over_socket)
@@ -294,8 +293,7 @@ static bool
 lun_answers(const struct device *d)
 {
     struct served now;
-    char why[300];
-    int e = served_open(&d->by, "", true, &now, why, sizeof why);
+    int e = served_open(&d->by, "", true, &now);
 
     served_close(&now);
     return e == 0;

@@ -197,7 +197,7 @@ fill(struct served *s, struct nbd_handle *h)
 
 int
 served_open(const struct served_by *by, const char *export, bool reads,
-            struct served *s, char *why, unsigned len)
+            struct served *s)
 {
     struct nbd_handle *h = nbd_create();
     int e;
@@ -211,7 +211,7 @@ served_open(const struct served_by *by, const char *export, bool reads,
     if (e == 0)
         e = fill(s, h);
     if (e < 0) {
-        snprintf(why, len, "%s",
+        snprintf(s->error, sizeof s->error, "%s",
                  e == -EIO && nbd_get_error() ? nbd_get_error() : strerror(-e));
         served_close(s);
     }

@@ -20,7 +20,8 @@ struct served {
     uid_t uid;
     uint64_t size;
     uint32_t block_size; /* bytes; the smallest request */
-    uint64_t flags; /* NBD_FLAG_*, of those that the kernel's driver knows */
+    uint64_t flags;  /* NBD_FLAG_*, of those that the kernel's driver knows */
+    char error[300]; /* why served_open failed */
 };
 
 /* served_open - connect, and ask for export; "": what is there.
@@ -30,11 +31,11 @@ struct served {
  * Takes as long as the server does, which may know the LUN's size only when it
  * has found a way to it; or until by->stop can be read.
  *
- * errors:  -EINTR it was stopped; others: a word of what it was in why
+ * errors:  -EINTR it was stopped; others: s->error says what it was
  * owns:    the caller ends it with served_close; what by has must outlive that
  */
 int served_open(const struct served_by *by, const char *export, bool reads,
-                struct served *s, char *why, unsigned len);
+                struct served *s);
 
 /* served_is_alive - is the connection still open at the server's end? */
 bool served_is_alive(const struct served *s);

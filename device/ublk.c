@@ -198,7 +198,7 @@ static int
 ask_server(int n, const struct ublk_info *info, bool reads, struct served *s)
 {
     struct served now;
-    char name[64], path[32], why[300];
+    char name[64], path[32];
     int e;
 
     snprintf(path, sizeof path, "/dev/ublkc%d", n);
@@ -206,7 +206,7 @@ ask_server(int n, const struct ublk_info *info, bool reads, struct served *s)
         return -errno;
     snprintf(name, sizeof name, UBLK_EXPORT, (unsigned)n, info->depth,
              info->max_io);
-    e = served_open(&s->by, name, reads, &now, why, sizeof why);
+    e = served_open(&s->by, name, reads, &now);
     if (e < 0)
         return e;
     served_close(s);
@@ -278,13 +278,13 @@ have_let_go(int n, const char *path)
     const struct itimerspec soon = {.it_value.tv_sec = LET_GO_S};
     struct served_by by = {path, timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC)};
     struct served none;
-    char name[64], why[300];
+    char name[64];
 
     if (by.stop < 0)
         return;
     timerfd_settime(by.stop, 0, &soon, NULL);
     snprintf(name, sizeof name, UBLK_EXPORT, (unsigned)n, 0u, 0u);
-    served_open(&by, name, false, &none, why, sizeof why);
+    served_open(&by, name, false, &none);
     served_close(&none);
     close(by.stop);
 }

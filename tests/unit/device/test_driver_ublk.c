@@ -46,7 +46,7 @@ int __wrap_unlink(const char *path);
 int __wrap_driver_write(const struct driver *d, int n, const char *file,
                         const char *line);
 int __wrap_served_open(const struct served_by *by, const char *export,
-                       bool reads, struct served *s, char *why, unsigned len);
+                       bool reads, struct served *s);
 int __real_io_uring_submit_and_wait(struct io_uring *ring, unsigned n);
 int __wrap_io_uring_submit_and_wait(struct io_uring *ring, unsigned n);
 
@@ -109,11 +109,9 @@ __wrap_driver_write(const struct driver *d, int n, const char *file,
 
 int
 __wrap_served_open(const struct served_by *by, const char *export, bool reads,
-                   struct served *s, char *why, unsigned len)
+                   struct served *s)
 {
     (void)reads;
-    (void)why;
-    (void)len;
     assert_string_equal(by->path, "/run/vms.nbd");
     tell(export);
     *s = served;
