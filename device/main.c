@@ -67,7 +67,7 @@ struct device {
     enum config_driver wanted; /* for a new device */
     const struct driver *driver;
     char mark[80]; /* the driver's; udev makes its link of it */
-    int number;    /* the driver's; -1: there is none yet */
+    int number;    /* the driver's; < 0: there is none yet */
     bool told;     /* that the driver cannot tell of growth */
     /* the kernel's socket is served's; not so when another process made the
      * device, until that socket has ended */
@@ -174,10 +174,10 @@ create(struct device *d)
 static int
 hand_over(struct device *d)
 {
-    int n = d->driver->find(d->mark);
+    int n;
 
-    d->number = n < 0 ? -1 : n;
-    if (n >= 0)
+    d->number = d->driver->find(d->mark);
+    if (d->number >= 0)
         return renew(d);
     n = create(d);
     if (n < 0)
@@ -503,7 +503,6 @@ run(struct device *d)
 {
     struct signalfd_siginfo why;
     sigset_t set;
-    int number;
 
     memory_keep();
     signal(SIGPIPE, SIG_IGN);
@@ -517,9 +516,9 @@ run(struct device *d)
         log_error("signalfd: %s", strerror(errno));
         return 1;
     }
-    number = d->driver->find(d->mark);
-    d->number = number < 0 ? -1 : number;
-    publish(d, number < 0 ? "waiting for the plugin to serve the LUN" : NULL);
+    d->number = d->driver->find(d->mark);
+    publish(d,
+            d->number < 0 ? "waiting for the plugin to serve the LUN" : NULL);
     while (attach(d) && stay(d))
         served_close(&d->served);
     if (read(d->by.stop, &why, sizeof why) == sizeof why &&

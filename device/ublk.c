@@ -214,20 +214,10 @@ ask_server(int n, const struct ublk_info *info, bool reads, struct served *s)
     return is_taken(path) ? 0 : -EPROTO;
 }
 
-static uint8_t
-log2_of(uint32_t n)
-{
-    uint8_t bits = 0;
-
-    while (n >>= 1)
-        bits++;
-    return bits;
-}
-
 static int
 set_params(int n, const struct served *s)
 {
-    uint8_t block = log2_of(s->block_size);
+    uint8_t block = (uint8_t)(31 - __builtin_clz(s->block_size)); /* log2 */
     struct ublk_params p = {
         .len = sizeof p,
         .types = s->flags & NBD_FLAG_SEND_TRIM ? 3 : 1,
