@@ -276,7 +276,8 @@ identify(struct conn *c)
     peer = tls_peer(c->server->config, c->stream.ssl, err, sizeof err);
     if (!peer)
         return not_secure(c, err);
-    if (server_identify(c->server, c, peer, &why))
+    why = server_identify(c->server, c, peer);
+    if (why)
         return refused(c, why);
     /* A reload that came before server_identify has not looked at it. */
     if (!tls_is_current(c->server->tls, c->stream.ssl) &&
@@ -768,7 +769,9 @@ conn_start_take_fd(struct server *s, int fd,
     c->member.at_rest = member_at_rest;
     c->member.address = c->address;
     c->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (c->wake_fd < 0 || server_add(s, c, &why)) {
+    if (c->wake_fd >= 0)
+        why = server_add(s, c);
+    if (why) {
         server_refused(s, c, why);
         conn_free(c, true);
         return;

@@ -30,7 +30,6 @@ enum conn_phase {
 struct conn {
     /* fixed after conn_start_take_fd */
     struct server *server;
-    uint64_t id;
     char ip[64];      /* of the peer */
     bool from_host;   /* ip is an address of a configured host */
     char address[80]; /* with its port */

@@ -9,6 +9,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -174,44 +175,39 @@ no_room_locked(const struct server *s, const struct conn *c)
     return NULL;
 }
 
-int
-server_add(struct server *s, struct conn *c, const char **why)
+const char *
+server_add(struct server *s, struct conn *c)
 {
-    int rc;
+    const char *why;
 
     c->from_host = is_from_host(s->config, c->ip);
     SCOPED_LOCK(&s->lock);
-    *why = no_room_locked(s, c);
-    rc = *why ? -EBUSY : 0;
-    if (!rc) {
-        c->id = ++s->last_id;
-        snprintf(c->name, sizeof c->name, "conn %llu",
-                 (unsigned long long)c->id);
-        c->next = s->conns;
-        s->conns = c;
-        s->nconns++;
-    }
-    return rc;
+    why = no_room_locked(s, c);
+    if (why)
+        return why;
+    snprintf(c->name, sizeof c->name, "conn %" PRIu64, ++s->last_id);
+    c->next = s->conns;
+    s->conns = c;
+    s->nconns++;
+    return NULL;
 }
 
-int
+const char *
 server_identify(struct server *s, struct conn *c,
-                const struct config_host *peer, const char **why)
+                const struct config_host *peer)
 {
     STACK_OF(X509) *chain = SSL_get_peer_cert_chain(c->stream.ssl);
     unsigned same = 0;
 
-    pthread_mutex_lock(&s->lock);
+    SCOPED_LOCK(&s->lock);
     for (const struct conn *o = s->conns; o; o = o->next)
         same += o->peer == peer;
-    if (same < SERVER_HOST_MAX) {
-        c->peer = peer;
-        c->cert = SSL_get1_peer_certificate(c->stream.ssl);
-        c->chain = chain ? X509_chain_up_ref(chain) : NULL;
-    }
-    pthread_mutex_unlock(&s->lock);
-    *why = "too many connections from this host";
-    return same < SERVER_HOST_MAX ? 0 : -EBUSY;
+    if (same >= SERVER_HOST_MAX)
+        return "too many connections from this host";
+    c->peer = peer;
+    c->cert = SSL_get1_peer_certificate(c->stream.ssl);
+    c->chain = chain ? X509_chain_up_ref(chain) : NULL;
+    return NULL;
 }
 
 static void

@@ -89,21 +89,21 @@ void server_reload(struct server *s);
  * once. */
 void server_look(struct server *s);
 
-/* server_add - a stranger's connection begins; gives it its id.
+/* server_add - a stranger's connection begins; gives it its name.
  *
  * Those who connect from anywhere leave room for those who connect from an
  * address of a configured host.
  *
- * errors:  -EBUSY and *why
+ * returns: why it is refused; NULL: it is accepted
  */
-int server_add(struct server *s, struct conn *c, const char **why);
+const char *server_add(struct server *s, struct conn *c);
 
 /* server_identify - the stranger turns out to be a host.
  *
- * errors:  -EBUSY and *why
+ * returns: why it is refused; NULL: it is accepted
  */
-int server_identify(struct server *s, struct conn *c,
-                    const struct config_host *peer, const char **why);
+const char *server_identify(struct server *s, struct conn *c,
+                            const struct config_host *peer);
 
 /* server_remove - the connection has ended, or has no thread; nobody else
  * refers to it now. */

@@ -60,14 +60,13 @@ static const char *
 come(struct server *s, const char *ip)
 {
     struct conn *c = calloc(1, sizeof *c);
-    const char *why = NULL;
+    const char *why;
 
     assert_non_null(c);
     snprintf(c->ip, sizeof c->ip, "%s", ip);
-    if (server_add(s, c, &why) == 0)
-        return NULL;
-    assert_non_null(why);
-    free(c);
+    why = server_add(s, c);
+    if (why)
+        free(c);
     return why;
 }
 
