@@ -211,12 +211,17 @@ reload(struct server *s, int asker)
     return true;
 }
 
-/* Returns when it is time to stop.  fds: the signals, then the listeners. */
+/* Returns when it is time to stop. */
 static void
-serve(struct server *s, struct pollfd *fds, size_t n)
+serve(struct server *s, int signals, const int *listeners)
 {
+    struct pollfd fds[1 + CONFIG_ADDRESSES_MAX] = {
+        {.fd = signals, .events = POLLIN}};
+    size_t n = 1 + s->config->self->naddresses;
     uint64_t looked_ms = clock_ms();
 
+    for (size_t i = 1; i < n; i++)
+        fds[i] = (struct pollfd){.fd = listeners[i - 1], .events = POLLIN};
     for (;;) {
         struct signalfd_siginfo info;
         bool room = true;
@@ -238,23 +243,6 @@ serve(struct server *s, struct pollfd *fds, size_t n)
         if (!room)
             poll(fds, 1, ACCEPT_PAUSE_MS);
     }
-}
-
-static bool
-serve_listeners(struct server *s, const int *listeners, size_t n, int signals)
-{
-    struct pollfd *fds = calloc(n + 1, sizeof *fds);
-
-    if (!fds) {
-        log_error("out of memory");
-        return false;
-    }
-    fds[0] = (struct pollfd){.fd = signals, .events = POLLIN};
-    for (size_t i = 0; i < n; i++)
-        fds[i + 1] = (struct pollfd){.fd = listeners[i], .events = POLLIN};
-    serve(s, fds, n + 1);
-    free(fds);
-    return true;
 }
 
 /* Safe in a signal handler. */
@@ -355,8 +343,8 @@ run(const struct config *c, int signals)
     if (listeners) {
         daemon_notify("READY=1");
         log_info("serving as %s (version %s)", c->self->name, DETOUR_VERSION);
-        if (serve_listeners(s, listeners, c->self->naddresses, signals))
-            status = 0;
+        serve(s, signals, listeners);
+        status = 0;
     }
     listen_close(listeners, c->self->naddresses);
     control_stop(control);

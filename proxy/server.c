@@ -83,14 +83,11 @@ server_create(const struct config *c)
     s->refusals = (struct limit){.burst = 20, .every_ms = 1000};
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->gone, NULL);
-    s->held = calloc(c->nhosts, sizeof *s->held);
-    if (!s->held)
-        log_error("out of memory");
     s->tls = tls_create(c, err, sizeof err);
     if (!s->tls)
         log_error("%s", err);
     certs_log(c);
-    if (!s->held || !s->tls || !create_shares(s)) {
+    if (!s->tls || !create_shares(s)) {
         server_destroy(s, 0);
         return NULL;
     }
@@ -108,7 +105,6 @@ server_destroy(struct server *s, uint64_t deadline_ms)
         share_destroy(s->shares[i]);
     free(s->shares);
     tls_destroy(s->tls);
-    free(s->held);
     pthread_cond_destroy(&s->gone);
     pthread_mutex_destroy(&s->lock);
     free(s);
