@@ -451,12 +451,6 @@ deny_go(struct conn *c, const struct refusal *why)
 
 /* ---- live -------------------------------------------------------------- */
 
-static void
-path_error(void *opaque, int error)
-{
-    share_path_error(opaque, error);
-}
-
 /* Let the peer take in what was sent before the connection goes. */
 static void
 bow_out(struct conn *c)
@@ -497,7 +491,7 @@ transmit(struct conn *c, struct share *s, const struct share_request *r,
         .host_held = &c->server->held[c->peer - c->server->config->hosts],
         .early = c->in,
         .early_len = c->in_len,
-        .path_error = path_error,
+        .path_error = share_path_error,
         .opaque = s,
     };
     char why[256];

@@ -139,21 +139,6 @@ any_hangs(const struct server *s, char *why, size_t len)
     return false;
 }
 
-/* Would both ends of a connection accept this host's certificate?  Plugins
- * verify it with GnuTLS and proxies with OpenSSL.  Logs why not. */
-static bool
-is_accepted(const struct config *c, struct tls *t)
-{
-    char err[512];
-
-    if (!certs_log(c) || !t)
-        return false;
-    if (tls_check_own(t, err, sizeof err) == 0)
-        return true;
-    log_error("%s", err);
-    return false;
-}
-
 /* Could a new process start with next, and would peers accept it?  The old
  * certificate may be bad already; that does not block other changes. */
 static bool
@@ -352,21 +337,26 @@ run(const struct config *c, int signals)
     return status;
 }
 
+/* Would both ends of a connection accept this host's certificate?  Plugins
+ * verify it with GnuTLS and proxies with OpenSSL.  Logs why not. */
 static int
 check(const struct config *c)
 {
     char err[512];
     struct tls *t = tls_create(c, err, sizeof err);
+    bool good;
 
     if (!t)
         log_error("%s", err);
-    if (!is_accepted(c, t)) {
-        tls_destroy(t);
-        return 1;
+    good = certs_log(c) && t;
+    if (good && tls_check_own(t, err, sizeof err) < 0) {
+        log_error("%s", err);
+        good = false;
     }
     tls_destroy(t);
-    printf("%s: good\n", c->file);
-    return 0;
+    if (good)
+        printf("%s: good\n", c->file);
+    return good ? 0 : 1;
 }
 
 int

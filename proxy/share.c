@@ -67,8 +67,10 @@ requests(void *opaque)
 }
 
 void
-share_path_error(struct share *s, int error)
+share_path_error(void *share, int error)
 {
+    struct share *s = share;
+
     /* a member's connection calls this, so the monitor is there */
     monitor_path_error(s->monitor, error);
 }
@@ -422,7 +424,7 @@ share_get_status(struct share *s, struct share_status *st)
     }
     st->drain = s->drain;
     st->inherited = s->marked && !s->serve.settled;
-    st->counts = session_sweep(&s->sessions);
+    session_sweep(&s->sessions);
     st->fences = s->fences;
     st->fences_failed = s->fences_failed;
     pthread_mutex_unlock(&s->lock);

@@ -97,7 +97,7 @@ void share_drain(struct share *s, bool on);
 
 /* share_path_error - a request came back with -errno of class PATH or FENCED:
  * judge at once. */
-void share_path_error(struct share *s, int error);
+void share_path_error(void *share, int error);
 
 /* What is to be shown of a share; reasons are copies. */
 struct share_status {
@@ -106,7 +106,6 @@ struct share_status {
     bool drain;
     bool
         inherited; /* a predecessor had sessions, whose writes may still land */
-    struct session_counts counts;
     unsigned long fences, fences_failed; /* of hosts, for others */
     struct monitor_status monitor;
 };

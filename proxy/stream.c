@@ -108,13 +108,6 @@ gather_ctrl(BIO *bio, int command, long number, void *pointer)
     return send_gathered(BIO_get_data(bio)) ? 1 : gather_failed(bio);
 }
 
-static int
-gather_create(BIO *bio)
-{
-    BIO_set_init(bio, 1);
-    return 1;
-}
-
 static BIO_METHOD *gather_method;
 
 static void
@@ -123,8 +116,7 @@ make_gather_method(void)
     BIO_METHOD *m = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "gather");
 
     if (m && BIO_meth_set_write(m, gather_write) &&
-        BIO_meth_set_ctrl(m, gather_ctrl) &&
-        BIO_meth_set_create(m, gather_create))
+        BIO_meth_set_ctrl(m, gather_ctrl))
         gather_method = m;
 }
 
@@ -136,8 +128,10 @@ gather_new(struct stream *s)
 
     pthread_once(&once, make_gather_method);
     bio = gather_method ? BIO_new(gather_method) : NULL;
-    if (bio)
+    if (bio) {
         BIO_set_data(bio, s);
+        BIO_set_init(bio, 1);
+    }
     return bio;
 }
 
