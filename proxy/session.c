@@ -9,16 +9,6 @@
 #include "common/rules.h"
 
 static void
-client_free(struct session_client *c)
-{
-    if (!c)
-        return;
-    free(c->host);
-    free(c->client);
-    free(c);
-}
-
-static void
 session_free(struct session *s)
 {
     lun_tally_put(s->tally);
@@ -32,7 +22,7 @@ clients_free(struct session_client **list)
         struct session_client *c = *list;
 
         *list = c->next;
-        client_free(c);
+        free(c);
     }
 }
 
@@ -64,6 +54,7 @@ add_client(struct session_table *t, const char *host, const char *client,
            struct session_client **added)
 {
     struct session_client **list = client[0] ? &t->clients : &t->plain, *c;
+    size_t size = strlen(client) + 1;
     unsigned n = 0;
 
     for (c = *list; c; c = c->next)
@@ -71,15 +62,11 @@ add_client(struct session_table *t, const char *host, const char *client,
     /* Forgetting one would let its old generations in again. */
     if (n >= SESSION_CLIENTS_MAX)
         return -ENOSPC;
-    c = calloc(1, sizeof *c);
+    c = calloc(1, sizeof *c + size);
     if (!c)
         return -ENOMEM;
-    c->host = strdup(host);
-    c->client = strdup(client);
-    if (!c->host || !c->client) {
-        client_free(c);
-        return -ENOMEM;
-    }
+    c->host = host;
+    memcpy(c->client, client, size);
     c->next = *list;
     *list = c;
     *added = c;

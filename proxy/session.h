@@ -6,7 +6,8 @@
  * client with connections open or writes not come back; each connection is a
  * member.  Plain NBD clients, without a generation, have a session each.
  *
- * No I/O and no clock.  The owner's lock guards a table and all in it.
+ * No I/O and no clock.  The owner's lock guards a table and all in it.  The
+ * names of hosts are the caller's, and must outlive the table.
  */
 #ifndef DETOUR_PROXY_SESSION_H
 #define DETOUR_PROXY_SESSION_H
@@ -59,11 +60,12 @@ struct session_work {
 };
 
 struct session_client {
-    char *host, *client;         /* client "": all plain ones of host */
+    const char *host;            /* of the certificate */
     uint64_t generation;         /* the highest one seen */
     struct session_work past;    /* on connections that have ended */
     struct flush_client flushes; /* what it has heard of, in any generation */
     struct session_client *next;
+    char client[]; /* "": all plain ones of host */
 };
 
 /* The requests that all connections of a session took on outside a drain. */
