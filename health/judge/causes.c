@@ -36,15 +36,6 @@ is_selected(const struct grouping *g, const json_t *o)
 
 /* ---- effects on VMs ------------------------------------------------------ */
 
-/* Of a plugin's answer, or of one LUN of the proxy's. */
-static bool
-is_down(const json_t *o)
-{
-    return field_is(
-        json_object_get(json_object_get(o, "lun_status"), "verdict"), "state",
-        "lost");
-}
-
 static void
 add_plugin(struct grouping *g, const struct picture_source *s)
 {
@@ -56,7 +47,7 @@ add_plugin(struct grouping *g, const struct picture_source *s)
     note(g, json_array_append(g->effects[kind].plugins, s->answer));
     note(g, names_add(g->effects[kind].luns, lun));
     note(g, json_object_set_new(g->kinds, s->name, json_integer(kind)));
-    if (is_down(s->answer))
+    if (field_is(judge_verdict(s->answer), "state", "lost"))
         note(g, json_object_set_new(g->down, lun, json_true()));
 }
 
@@ -70,8 +61,8 @@ add_proxy(struct grouping *g, const json_t *answer)
     JSON_EACH(share, json_object_get(answer, "luns")) {
         const char *lun = field_text(share, "lun");
 
-        if (!is_down(share) || !is_selected(g, share) ||
-            json_object_get(g->down, lun))
+        if (!field_is(judge_verdict(share), "state", "lost") ||
+            !is_selected(g, share) || json_object_get(g->down, lun))
             continue;
         note(g, json_object_set_new(g->down, lun, json_boolean(join)));
         if (join)

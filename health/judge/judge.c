@@ -258,11 +258,16 @@ check_lun_status(struct bench *b, const char *lun, const json_t *status)
 
 /* ---- a plugin ---------------------------------------------------------- */
 
+const json_t *
+judge_verdict(const json_t *o)
+{
+    return json_object_get(json_object_get(o, "lun_status"), "verdict");
+}
+
 bool
 judge_is_stuck(const json_t *plugin)
 {
-    const json_t *verdict =
-        json_object_get(json_object_get(plugin, "lun_status"), "verdict");
+    const json_t *verdict = judge_verdict(plugin);
 
     return field_is(json_object_get(plugin, "route"), "phase", "local") &&
            field_is(verdict, "state", "lost") &&

@@ -74,6 +74,9 @@ const char *judge_lun_of(const struct picture *p,
  * parts may contain '-', so it is the longest configured name that fits. */
 const char *judge_lun_by_name(const struct config *c, const char *process);
 
+/* judge_verdict - the path state in a plugin's answer or a LUN of the proxy's. */
+const json_t *judge_verdict(const json_t *o);
+
 /* judge_is_stuck - does this plugin's route stay on local paths that are lost?
  * It does when no peer is better off.  A failover that is about to begin does
  * not count. */

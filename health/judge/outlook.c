@@ -110,16 +110,10 @@ count_peers(const json_t *plugin)
     return o;
 }
 
-static const json_t *
-verdict_of(const json_t *plugin)
-{
-    return json_object_get(json_object_get(plugin, "lun_status"), "verdict");
-}
-
 bool
 outlook_has_paths(const json_t *plugin)
 {
-    const json_t *verdict = verdict_of(plugin);
+    const json_t *verdict = judge_verdict(plugin);
 
     return field_is(verdict, "state", "good") ||
            field_is(verdict, "state", "degraded") ||
@@ -157,8 +151,9 @@ kind_of_redirect(const json_t *plugin, const json_t *route)
         return OUTLOOK_MANUAL;
     if (field_true(route, "latched"))
         return OUTLOOK_DAMPED;
-    return field_is(verdict_of(plugin), "state", "slow") ? OUTLOOK_PATHS_SLOW
-                                                         : OUTLOOK_FAILBACK_DUE;
+    return field_is(judge_verdict(plugin), "state", "slow")
+               ? OUTLOOK_PATHS_SLOW
+               : OUTLOOK_FAILBACK_DUE;
 }
 
 enum outlook_kind
@@ -237,7 +232,7 @@ hold_down(const json_t *plugins)
     JSON_EACH(plugin, plugins) {
         double s =
             field_number(json_object_get(plugin, "route"), "hold_down_s", 0) -
-            field_number(verdict_of(plugin), "since_s", 0);
+            field_number(judge_verdict(plugin), "since_s", 0);
 
         left_s = s > left_s ? s : left_s;
     }

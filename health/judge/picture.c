@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "health/judge/fields.h"
+#include "health/judge/judge.h"
 #include "health/judge/outlook.h"
 
 static void
@@ -196,13 +197,12 @@ picture_is_calm(const struct picture *p)
 {
     for (size_t i = 0; i < p->nprocesses; i++) {
         const json_t *a = p->processes[i].answer;
-        const json_t *lun = json_object_get(a, "lun_status");
 
         if (!a || p->processes[i].error[0])
             return false;
         if (field_is(a, "process", "plugin") &&
             (outlook_kind(a) != OUTLOOK_FINE ||
-             !field_is(json_object_get(lun, "verdict"), "state", "good")))
+             !field_is(judge_verdict(a), "state", "good")))
             return false;
     }
     return p->nprocesses > 0;
