@@ -313,27 +313,19 @@ member(const struct config *c, const struct picture_source *s,
                      silent || !*said ? "unknown" : said, "answer", s->answer);
 }
 
-static json_t *
-own_member(const struct picture *p, const json_t *status)
-{
-    return json_pack(
-        "{s:s, s:o, s:b, s:f, s:n, s:s, s:O}", "host", p->config->self->name,
-        "url", url_of(p->config, p->config->self->name), "answers", 1, "age_s",
-        0.0, "error", "status", field_text(status, "status"), "answer", status);
-}
-
 /* In the order of the configuration, the same on every host. */
 static json_t *
-members(const struct picture *p, const json_t *status, const struct moment *now)
+members(const struct picture *p, const struct picture_source *self,
+        const struct moment *now)
 {
     const struct config *c = p->config;
     json_t *a = json_array();
     size_t next = 0;
 
     for (size_t i = 0; a && i < c->nhosts; i++)
-        field_append(&a, &c->hosts[i] == c->self
-                             ? own_member(p, status)
-                             : member(c, &p->hosts[next++], now));
+        field_append(
+            &a,
+            member(c, &c->hosts[i] == c->self ? self : &p->hosts[next++], now));
     return a;
 }
 
@@ -341,14 +333,17 @@ json_t *
 documents_cluster(const struct picture *p, const json_t *status,
                   const struct moment *now)
 {
+    const struct picture_source self = {.name = p->config->self->name,
+                                        .answer = (json_t *)status,
+                                        .answered_ms = now->ms};
     char why[200];
     bool alone = judge_too_large(p->config, 0, why, sizeof why);
 
     return json_pack("{s:s, s:s, s:o, s:o, s:o}", "cluster",
                      p->config->cluster_name, "host", p->config->self->name,
                      "time", time_text(now->wall), "hosts",
-                     alone ? json_pack("[o]", own_member(p, status))
-                           : members(p, status, now),
+                     alone ? json_pack("[o]", member(p->config, &self, now))
+                           : members(p, &self, now),
                      "luns", alone ? json_array() : matrix(p, status, now));
 }
 
