@@ -249,7 +249,7 @@ set_router(struct router *r)
 static int
 stop_router(void)
 {
-    request_reset(NULL, 0);
+    request_reset(NULL);
     router_stop(door_router());
     set_router(NULL);
     return -1;
@@ -310,7 +310,7 @@ detour_after_fork(void)
     fronts_join_lun(router, parameters.lun);
     if (listen_late() < 0 || start_clients() < 0 || start_control() < 0)
         return stop_router();
-    request_reset(router, parameters.lun->timers.queue_limit);
+    request_reset(router);
     /* the last one, since nbdkit exits when it cannot be had */
     if (ending_start(control, parameters.lun_name) == 0)
         return start_fronts();
@@ -410,7 +410,7 @@ detour_close(void *handle)
 {
     struct router *r = door_enter();
 
-    request_reset(r, parameters.lun->timers.queue_limit);
+    request_reset(r);
     clients_leave(handle);
     door_leave();
 }

@@ -120,7 +120,7 @@ replace(struct parameters *p, struct config **next, struct router **r)
 
     /* The peer that was left last may be about to tell of a failed flush. */
     flushes_settle(lun_flushes(router_own_lun(*r)));
-    request_reset(NULL, 0);
+    request_reset(NULL);
     clients_leave_lun();
     router_stop(*r);
     take(p, *next);
@@ -137,7 +137,7 @@ replace(struct parameters *p, struct config **next, struct router **r)
                   p->lun_name);
         _exit(EXIT_FAILURE);
     }
-    request_reset(*r, p->lun->timers.queue_limit);
+    request_reset(*r);
     clients_join_lun(lun_flushes(router_own_lun(*r)));
     if (good)
         *next = old;

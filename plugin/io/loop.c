@@ -74,6 +74,12 @@ loop_create(struct router *r, unsigned limit_ms)
 }
 
 void
+loop_set_limit(struct loop *l, unsigned limit_ms)
+{
+    l->limit_ms = limit_ms;
+}
+
+void
 loop_destroy(struct loop *l)
 {
     if (!l)

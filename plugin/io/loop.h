@@ -38,6 +38,9 @@ struct loop_request {
  * threads: the calls below are made by one thread at a time */
 struct loop *loop_create(struct router *r, unsigned limit_ms);
 
+/* loop_set_limit - another limit_ms, while no request is in flight. */
+void loop_set_limit(struct loop *l, unsigned limit_ms);
+
 /* loop_destroy - nothing may be under way any more; NULL is fine. */
 void loop_destroy(struct loop *l);
 

@@ -48,12 +48,12 @@ take_seat(uint64_t deadline_ms)
 }
 
 static struct seat *
-create_seat(struct router *r, unsigned limit_ms)
+create_seat(struct router *r)
 {
     static _Atomic uint64_t retry_ms; /* each failure is logged */
     struct seat *s = clock_ms() < retry_ms ? NULL : calloc(1, sizeof *s);
 
-    if (!s || (s->loop = loop_create(r, limit_ms)))
+    if (!s || (s->loop = loop_create(r, 0)))
         return s;
     retry_ms = clock_ms() + RETRY_MS;
     free(s);
@@ -70,9 +70,9 @@ vacate(struct seat *s)
 }
 
 void
-request_reset(struct router *r, unsigned limit_ms)
+request_reset(struct router *r)
 {
-    struct seat *fresh = r ? create_seat(r, limit_ms) : NULL, *s;
+    struct seat *fresh = r ? create_seat(r) : NULL, *s;
 
     while ((fresh || !r) && (s = take_seat(0))) {
         loop_destroy(s->loop);
@@ -89,8 +89,9 @@ answered(struct loop_request *r, int answer)
 }
 
 static int
-run_in(struct seat *s, const struct request *q)
+run_in(struct seat *s, const struct request *q, unsigned limit_ms)
 {
+    loop_set_limit(s->loop, limit_ms);
     s->r.request = *q;
     s->r.done = answered;
     s->answer = PENDING;
@@ -109,7 +110,7 @@ request_run(struct router *r, const struct request *q, unsigned limit_ms)
     int answer = 0;
 
     /* This wait is outside the gate, so the gate's rules are applied here. */
-    while (!s && answer == 0 && !(s = create_seat(r, limit_ms))) {
+    while (!s && answer == 0 && !(s = create_seat(r))) {
         s = take_seat(clock_ms() + RETRY_MS);
         if (q->client_gone && q->client_gone(q))
             answer = -ECANCELED;
@@ -118,7 +119,7 @@ request_run(struct router *r, const struct request *q, unsigned limit_ms)
             answer = -EIO;
     }
     if (answer == 0)
-        answer = run_in(s, q);
+        answer = run_in(s, q, limit_ms);
     if (s)
         vacate(s);
     return answer;

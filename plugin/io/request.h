@@ -40,7 +40,7 @@ struct request {
  *          with that of another one, which its client has not heard of
  * owns:    q and its data stay the caller's and are never touched after the
  *          return
- * threads: many at once, with the same r and limit_ms as request_reset
+ * threads: many at once, with the same r as request_reset
  */
 int request_run(struct router *r, const struct request *q, unsigned limit_ms);
 
@@ -65,6 +65,6 @@ int request_extents(struct router *r, uint64_t offset, uint64_t count,
  *
  * r: NULL frees them all, while no request runs, before the router is stopped
  * threads: any */
-void request_reset(struct router *r, unsigned limit_ms);
+void request_reset(struct router *r);
 
 #endif

@@ -471,7 +471,7 @@ teardown(void **state)
     struct gate_stats st;
 
     (void)state;
-    request_reset(NULL, 0);
+    request_reset(NULL);
     gate_get_stats(&t.gate, &st);
     assert_int_equal(st.inside, 0);
     assert_true(TAILQ_EMPTY(&t.gate.requests)); /* every request was finished */

@@ -308,11 +308,11 @@ test_request_reset_never_costs_the_last_loop(void **state)
     for (int i = 0; t.queues_made < 2; i++) {
         assert_true(i < 500); /* an earlier test's failure delays it */
         usleep(10000);
-        request_reset(router, 0);
+        request_reset(router);
     }
     assert_int_equal(t.queues_gone, 1);
     t.no_queues = UINT32_MAX;
-    request_reset(router, 0);
+    request_reset(router);
     assert_int_equal(run(LUN_WRITE, 0, 512), 0);
     assert_int_equal(t.queues_gone, 1);
 }

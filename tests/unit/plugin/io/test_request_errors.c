@@ -112,6 +112,22 @@ test_request_waits_for_a_final_answer_until_queue_limit(void **state)
     assert_false(gate_dirty(&t.gate));
 }
 
+/* The vhost front end reads a partition table without a limit. */
+static void
+test_request_has_its_own_limit_in_a_borrowed_loop(void **state)
+{
+    const struct request q = {.op = LUN_WRITE, .count = 512, .data = buffer};
+
+    (void)state;
+    ROUTES(GATE_LOCAL);
+    assert_int_equal(request_run(router, &q, 1), 0);
+    t.answers[0] = t.answers[1] = (struct answer){-EBUSY, .ended = true};
+    t.nanswers = 2;
+    t.nios = 0;
+    assert_int_equal(request_run(router, &q, 0), 0);
+    assert_int_equal(t.nios, 3);
+}
+
 static void
 test_request_refused_trim_succeeds_on_every_route(void **state)
 {
@@ -190,6 +206,7 @@ main(void)
         TEST(test_request_error_of_own_paths_twice_is_doubted),
         TEST(test_request_path_errors_never_reach_the_vm),
         TEST(test_request_waits_for_a_final_answer_until_queue_limit),
+        TEST(test_request_has_its_own_limit_in_a_borrowed_loop),
         TEST(test_request_write_that_an_older_peer_fails_is_fenced_first),
         TEST(test_request_refused_trim_succeeds_on_every_route),
         TEST(test_request_peers_word_is_passed_at_once),
