@@ -544,8 +544,8 @@ enum iscsi_drop {
 void iscsi_path_drop_locked(struct iscsi_path *p, enum iscsi_drop how,
                             const char *why);
 /* iscsi_path_trouble - from the path's thread: end the session after this
- * round. */
-void iscsi_path_trouble(struct iscsi_path *p, const char *fmt, ...)
+ * round.  Returns -ENOLINK. */
+int iscsi_path_trouble(struct iscsi_path *p, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
 /* iscsi_path_delivers - does the target's kernel acknowledge what we send? */
 bool iscsi_path_delivers(const struct iscsi_path *p);

@@ -77,10 +77,8 @@ create_context(struct iscsi_path *p)
     const struct lun_options *opt = p->lun->opt;
     struct iscsi_context *ctx = iscsi_create_context(opt->initiator);
 
-    if (!ctx) {
-        iscsi_path_trouble(p, "no iSCSI context");
-        return -ENOMEM;
-    }
+    if (!ctx)
+        return iscsi_path_trouble(p, "no iSCSI context");
     p->ctx = ctx;
     iscsi_set_isid_random(ctx, iscsi_session_prefix(opt), p->name.qualifier);
     /* Its reconnecting sends everything under way a second time. */
@@ -103,8 +101,7 @@ set_socket_options(struct iscsi_path *p)
     if (setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger)) == 0 &&
         fcntl(fd, F_SETFD, FD_CLOEXEC) == 0)
         return 0;
-    iscsi_path_trouble(p, "socket options: %s", strerror(errno));
-    return -errno;
+    return iscsi_path_trouble(p, "socket options: %s", strerror(errno));
 }
 
 /* Where several of our interfaces are in the portal's network, the routes know
@@ -140,20 +137,16 @@ iscsi_login_at(struct iscsi_path *p, const char *portal)
         return err;
     choose_interface(p, portal);
     p->connect_status = -1;
-    if (iscsi_connect_async(p->ctx, portal, connected, p) != 0) {
-        iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
-        return -ENOLINK;
-    }
+    if (iscsi_connect_async(p->ctx, portal, connected, p) != 0)
+        return iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
     err = set_socket_options(p);
     if (!err)
         err = iscsi_login_wait(p, network_ms(p), "connect");
     if (err)
         return err;
     p->connect_status = -1;
-    if (iscsi_login_async(p->ctx, connected, p) != 0) {
-        iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
-        return -ENOLINK;
-    }
+    if (iscsi_login_async(p->ctx, connected, p) != 0)
+        return iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
     return iscsi_login_wait(p, ISCSI_LOGIN_MS, "login");
 }
 
@@ -165,10 +158,9 @@ learn_move(struct iscsi_path *p, char portal[ISCSI_URL_PORTAL_MAX])
 
     if (iscsi_url_portal(address, strcspn(address, ","), portal) == 0)
         return 0;
-    iscsi_path_trouble(
+    return iscsi_path_trouble(
         p, "the target has moved to '%.100s', which is not an IP address",
         address);
-    return -ENOLINK;
 }
 
 /* An array with one address for all of its ports sends each login on to the one
@@ -192,8 +184,8 @@ log_in(struct iscsi_path *p)
         log_debug("lun %s: path %s: login redirected to %s", p->lun->opt->name,
                   p->portal, portal);
     }
-    iscsi_path_trouble(p, "too many login redirects, the last to %s", portal);
-    return -ENOLINK;
+    return iscsi_path_trouble(p, "too many login redirects, the last to %s",
+                              portal);
 }
 
 /* A network whose switches drop what its hosts believe to fit (jumbo frames,
@@ -221,10 +213,8 @@ ping(struct iscsi_path *p)
     int err;
 
     p->connect_status = -1;
-    if (iscsi_nop_out_async(p->ctx, pinged, filler, PING, p) != 0) {
-        iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
-        return -ENOLINK;
-    }
+    if (iscsi_nop_out_async(p->ctx, pinged, filler, PING, p) != 0)
+        return iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
     while (p->connect_status < 0 && clock_ms() < until_ms &&
            iscsi_path_poll(p, until_ms) == 0)
         ;

@@ -54,18 +54,19 @@ iscsi_path_drop_locked(struct iscsi_path *p, enum iscsi_drop how,
     iscsi_path_wake(p);
 }
 
-void
+int
 iscsi_path_trouble(struct iscsi_path *p, const char *fmt, ...)
 {
     va_list ap;
 
     if (p->trouble[0] != '\0')
-        return; /* the first cause counts */
+        return -ENOLINK; /* the first cause counts */
     va_start(ap, fmt);
     vsnprintf(p->trouble, sizeof(p->trouble), fmt, ap);
     va_end(ap);
     if (p->trouble[0] == '\0')
         snprintf(p->trouble, sizeof(p->trouble), "unknown error");
+    return -ENOLINK;
 }
 
 /* ---- the session -------------------------------------------------------- */

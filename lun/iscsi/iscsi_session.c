@@ -115,19 +115,15 @@ set_aborted(struct iscsi_context *ctx, int status, void *data, void *opaque)
 static int
 reinstate(struct iscsi_path *p, uint16_t qualifier)
 {
-    int err = lease(p, qualifier);
+    int err;
 
-    if (err) {
-        iscsi_path_trouble(p, "its ISID is not free");
-        return err;
-    }
+    if (lease(p, qualifier) < 0)
+        return iscsi_path_trouble(p, "its ISID is not free");
     err = iscsi_login_at(p, p->portal);
     if (err)
         return err;
-    if (p->connect_status != SCSI_STATUS_GOOD) {
-        iscsi_path_trouble(p, "the login was redirected");
-        return -ENOLINK;
-    }
+    if (p->connect_status != SCSI_STATUS_GOOD)
+        return iscsi_path_trouble(p, "the login was redirected");
     p->connect_status = -1;
     if (iscsi_task_mgmt_async(p->ctx, p->number, ISCSI_TM_ABORT_TASK_SET,
                               0xffffffff, 0, set_aborted, p) != 0)

@@ -105,10 +105,8 @@ ask(struct iscsi_path *p, const struct iscsi_info *like, struct answers *a)
             (q == Q_PROVISIONING && !like->provisioned))
             continue;
         a->to[q] = asked[q] = create(q);
-        if (!asked[q]) {
-            iscsi_path_trouble(p, "out of memory");
-            return -ENOMEM;
-        }
+        if (!asked[q])
+            return iscsi_path_trouble(p, "out of memory");
         asked[q]->optional = q >= Q_LIMITS;
     }
     return iscsi_control_here(p, asked, QUESTIONS);
@@ -145,10 +143,8 @@ learn_identity(struct iscsi_path *p, const struct iscsi_control *c,
     const uint8_t *page = c->in;
     int n = length(c);
 
-    if (n < 4 || identity_from_vpd83(page, (size_t)n, info->id) < 0) {
-        iscsi_path_trouble(p, "the LUN reports no WWID (VPD page 83h)");
-        return -ENXIO;
-    }
+    if (n < 4 || identity_from_vpd83(page, (size_t)n, info->id) < 0)
+        return iscsi_path_trouble(p, "the LUN reports no WWID (VPD page 83h)");
     learn_group(page, (size_t)n, info);
     return 0;
 }
@@ -163,10 +159,9 @@ learn_capacity(struct iscsi_path *p, const struct iscsi_control *c,
     uint64_t last = n < 12 ? 0 : scsi_get_uint64(&a[0]);
 
     if (bytes < 512 || bytes > 65536 || (bytes & (bytes - 1)) != 0 ||
-        last >= INT64_MAX / bytes) {
-        iscsi_path_trouble(p, "READ CAPACITY (16) failed or is not understood");
-        return -ENXIO;
-    }
+        last >= INT64_MAX / bytes)
+        return iscsi_path_trouble(
+            p, "READ CAPACITY (16) failed or is not understood");
     info->block_size = bytes;
     info->size = (last + 1) * bytes;
     info->preferred = bytes << (a[13] & 0xF);
@@ -269,19 +264,18 @@ learn_disk(struct iscsi_path *p, const struct answers *a,
     int ready = p->serving ? 0 : a->to[Q_READY]->error;
     int n = length(a->to[Q_STANDARD]);
 
-    if (ready == -EBADE) {
-        iscsi_path_trouble(p, "another host holds the LUN with RESERVE (6)");
-    } else if (ready < 0 || n < 0) {
-        iscsi_path_trouble(p, "the LUN is not ready");
-    } else if (n < 36 || data[0] != 0) { /* SPC-5 6.6.2: a disk, connected */
-        iscsi_path_trouble(p, "LUN %u is not a disk (peripheral byte 0x%02x)",
-                           p->number & 0x3FFF, data[0]);
-    } else {
-        info->plain_only = quirk_plain_only(data, (size_t)n);
-        memcpy(info->inquiry, data, sizeof(info->inquiry));
-        return 0;
-    }
-    return -ENXIO;
+    if (ready == -EBADE)
+        return iscsi_path_trouble(
+            p, "another host holds the LUN with RESERVE (6)");
+    if (ready < 0 || n < 0)
+        return iscsi_path_trouble(p, "the LUN is not ready");
+    if (n < 36 || data[0] != 0) /* SPC-5 6.6.2: a disk, connected */
+        return iscsi_path_trouble(
+            p, "LUN %u is not a disk (peripheral byte 0x%02x)",
+            p->number & 0x3FFF, data[0]);
+    info->plain_only = quirk_plain_only(data, (size_t)n);
+    memcpy(info->inquiry, data, sizeof(info->inquiry));
+    return 0;
 }
 
 /* Begins with what is known, so that a page that fails once changes nothing. */
