@@ -22,34 +22,27 @@ struct iscsi_control *
 iscsi_control_create(const char *name, const uint8_t *cdb, size_t cdb_len,
                      size_t in_max)
 {
-    struct iscsi_control *c = calloc(1, sizeof(*c));
+    struct iscsi_control *c = calloc(1, sizeof(*c) + in_max);
 
     if (!c)
         return NULL;
     c->name = name;
     c->refs = 1;
     if (cdb_len > 0)
-        memcpy(c->cdb, cdb, cdb_len);
-    c->cdb_len = cdb_len;
+        memcpy(c->command.cdb, cdb, cdb_len);
+    c->command.cdb_len = cdb_len;
+    c->command.dir = in_max > 0 ? SCSI_XFER_READ : SCSI_XFER_NONE;
+    c->command.data = c->in;
+    c->command.len = c->in_max = in_max;
     c->lun_reset = cdb_len == 0;
-    c->in_max = in_max;
-    if (in_max > 0) {
-        c->in = calloc(1, in_max);
-        if (!c->in) {
-            free(c);
-            return NULL;
-        }
-    }
     return c;
 }
 
 static void
 put_locked(struct iscsi_control *c)
 {
-    if (--c->refs > 0)
-        return;
-    free(c->in);
-    free(c);
+    if (--c->refs == 0)
+        free(c);
 }
 
 void
@@ -122,7 +115,8 @@ aborted(struct iscsi_path *p, struct iscsi_control *c)
 {
     enum iscsi_abort why = c->task.abort;
 
-    if (c->once || c->out_len > 0 || why == ISCSI_ABORT_STALLED ||
+    if (c->once || c->command.dir == SCSI_XFER_WRITE ||
+        why == ISCSI_ABORT_STALLED ||
         (why == ISCSI_ABORT_TIMEOUT && (!c->of_path || c->optional)))
         finish(p, c, -ETIMEDOUT);
     else if (why == ISCSI_ABORT_TIMEOUT)
@@ -181,24 +175,6 @@ reset_answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
 
 /* ---- sending, in the path's thread -------------------------------------- */
 
-static int
-send_scsi(struct iscsi_path *p, struct iscsi_control *c)
-{
-    bool writes = c->out_len > 0;
-    struct iscsi_command out = {
-        .cdb_len = c->cdb_len,
-        .dir = writes          ? SCSI_XFER_WRITE
-               : c->in_max > 0 ? SCSI_XFER_READ
-                               : SCSI_XFER_NONE,
-        .data = writes ? c->out : c->in,
-        .len = writes ? c->out_len : c->in_max,
-    };
-
-    memcpy(out.cdb, c->cdb, c->cdb_len);
-    c->task.ended = ended;
-    return iscsi_task_send(p, &c->task, &out);
-}
-
 /* Not libiscsi's own LUN RESET call: that one cancels all other commands of the
  * context, which then count as unanswered for nothing. */
 static int
@@ -220,7 +196,9 @@ iscsi_control_start(struct iscsi_path *p, struct iscsi_control *c)
     STAILQ_INSERT_TAIL(&p->issued, c, link);
     if (c->resume_ms != 0)
         return;
-    err = c->lun_reset ? send_reset(p, c) : send_scsi(p, c);
+    c->task.ended = ended;
+    err = c->lun_reset ? send_reset(p, c)
+                       : iscsi_task_send(p, &c->task, &c->command);
     if (err)
         iscsi_path_trouble(p, "cannot send %s: %s", c->name,
                            iscsi_get_error(p->ctx));

@@ -109,6 +109,16 @@ _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
 
 struct iscsi_path;
 
+/* A CDB with its data, before libiscsi makes a task of it. */
+struct iscsi_command {
+    uint8_t cdb[16];
+    size_t cdb_len;
+    int dir;
+    void *data;
+    size_t len;
+    bool lengthy; /* it gets ISCSI_LENGTHY_MS */
+};
+
 /* Why a command is to be aborted. */
 enum iscsi_abort {
     ISCSI_ABORT_NONE,
@@ -226,11 +236,8 @@ struct iscsi_control {
     bool once;         /* the first answer ends it, whatever it is */
     bool optional;     /* it fails after a few tries, and its path does not */
     unsigned reset_no; /* for iscsi_lun.reset_done; or 0 */
-    uint8_t cdb[16];
-    size_t cdb_len;
+    struct iscsi_command command; /* its data is in or out */
     uint8_t out[32];
-    size_t out_len;
-    uint8_t *in; /* in_max bytes, or NULL */
     size_t in_max;
 
     /* guarded by lock */
@@ -246,6 +253,7 @@ struct iscsi_control {
     int error;    /* 0 or -errno */
     bool refused; /* ILLEGAL REQUEST: the target does not know this */
     struct sense_verdict verdict;
+    uint8_t in[]; /* in_max bytes */
 };
 
 STAILQ_HEAD(iscsi_controls, iscsi_control);
@@ -631,16 +639,6 @@ bool iscsi_setup_same_locked(struct iscsi_path *p,
 int iscsi_setup_mode(const struct lun_via *via);
 
 /* ---- iscsi_task.c: commands in flight; in the path's thread ------------- */
-
-/* A CDB with its data, before libiscsi makes a task of it. */
-struct iscsi_command {
-    uint8_t cdb[16];
-    size_t cdb_len;
-    int dir;
-    void *data;
-    size_t len;
-    bool lengthy; /* it gets ISCSI_LENGTHY_MS */
-};
 
 /* iscsi_command_send - have libiscsi send it, without a deadline, and call cb
  * with the answer; NULL: it does not. */

@@ -102,7 +102,9 @@ post_out(const struct lun_via *via, const char *name, enum pr_wire_out action,
     if (!c)
         return NULL;
     memcpy(c->out, list, sizeof(list));
-    c->out_len = sizeof(list);
+    c->command.dir = SCSI_XFER_WRITE;
+    c->command.data = c->out;
+    c->command.len = sizeof(list);
     iscsi_control_post(via->path, via->nexus, c);
     return c;
 }

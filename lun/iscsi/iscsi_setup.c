@@ -116,9 +116,11 @@ ask(struct iscsi_path *p, const struct iscsi_info *like, struct answers *a)
 static int
 length(const struct iscsi_control *c)
 {
+    const uint8_t *cdb = c->command.cdb;
+
     if (c->error)
         return c->error;
-    if (c->cdb[0] == SCSI_OPCODE_INQUIRY && c->cdb[1] && c->in[1] != c->cdb[2])
+    if (cdb[0] == SCSI_OPCODE_INQUIRY && cdb[1] && c->in[1] != cdb[2])
         return -EPROTO; /* another page */
     return (int)c->in_len;
 }
