@@ -114,12 +114,13 @@ do_work(struct iscsi_lun *l, enum work work, struct lun_via *via)
     return 0;
 }
 
-/* The target answered, and will hardly answer something else in a moment. */
+/* Worth another attempt when something changes, or a little later?  Otherwise
+ * the target answered, and will hardly answer something else in a moment. */
 static bool
-is_refusal(int err)
+passing(int err)
 {
-    return err != -ENOLINK && err != -ETIMEDOUT && err != -EAGAIN &&
-           err != -EBADE;
+    return err == -ENOLINK || err == -EAGAIN || err == -EBADE ||
+           err == -ETIMEDOUT;
 }
 
 static void
@@ -144,7 +145,7 @@ failed_locked(struct iscsi_lun *l, enum work work, const struct lun_via *via,
 {
     if (work == WORK_LOOK || (err == -EBADE && work != WORK_MODE))
         l->check_keys = true;
-    if (work == WORK_BURY && is_refusal(err))
+    if (work == WORK_BURY && !passing(err))
         refused_locked(l, err);
     /* A nexus that answers probes but not this is of no use. */
     if (err == -ETIMEDOUT && iscsi_pr_nexus_locked(via) &&
@@ -232,14 +233,6 @@ await_locked(struct iscsi_lun *l, struct iscsi_errand *e, unsigned run,
         if (l->stopping || !wait_cond(&l->changed, &l->lock, deadline_ms))
             return false;
     return true;
-}
-
-/* Worth another attempt when something changes, or a little later? */
-static bool
-passing(int err)
-{
-    return err == -ENOLINK || err == -EAGAIN || err == -EBADE ||
-           err == -ETIMEDOUT;
 }
 
 /* The result may be that of a run for an earlier call, so what a success

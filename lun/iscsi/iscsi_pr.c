@@ -158,13 +158,19 @@ stands_locked(const struct iscsi_lun *l, const struct lun_keys *keys)
     return false;
 }
 
-/* Fresh logins for all that are not: they are other nexuses. */
-static void
+/* Fresh logins for all that are not: they are other nexuses.
+ * returns: is every nexus that is not fresh a grave already? */
+static bool
 renew_locked(struct iscsi_lun *l, const char *why)
 {
+    bool all_fresh = true;
+
     for (size_t i = 0; i < l->npaths; i++)
-        if (l->paths[i].nexus && !is_fresh(l->paths[i].nexus))
+        if (l->paths[i].nexus && !is_fresh(l->paths[i].nexus)) {
             iscsi_path_drop_locked(&l->paths[i], ISCSI_RENEW, why);
+            all_fresh = false;
+        }
+    return all_fresh;
 }
 
 void
@@ -338,16 +344,6 @@ iscsi_pr_join(struct iscsi_lun *l, struct lun_via *via)
 
 /* ---- registering -------------------------------------------------------- */
 
-/* Is every nexus that is not fresh a grave? */
-static bool
-all_fresh_locked(const struct iscsi_lun *l)
-{
-    for (size_t i = 0; i < l->npaths; i++)
-        if (l->paths[i].nexus && !is_fresh(l->paths[i].nexus))
-            return false;
-    return true;
-}
-
 /* Buries until nothing is left to do; known as for iscsi_fence_graves. */
 static int
 bury_all(struct iscsi_lun *l, const struct lun_via *via,
@@ -432,8 +428,7 @@ register_anew(struct iscsi_lun *l)
     int err;
 
     pthread_mutex_lock(&l->lock);
-    renew_locked(l, "to register again");
-    found = all_fresh_locked(l) &&
+    found = renew_locked(l, "to register again") &&
             iscsi_pr_via_locked(l, ISCSI_FRESH, CLOCK_NEVER, &via);
     pthread_mutex_unlock(&l->lock);
     if (!found)
