@@ -345,7 +345,6 @@ static void
 take_locked(struct iscsi_path *p, struct batch *b)
 {
     struct iscsi_request *r;
-    struct iscsi_control *c;
 
     while (has_room(p, b) && (r = TAILQ_FIRST(&p->inbox))) {
         TAILQ_REMOVE(&p->inbox, r, link);
@@ -354,10 +353,7 @@ take_locked(struct iscsi_path *p, struct batch *b)
         p->nsent++;
         b->start[b->n++] = r;
     }
-    while ((c = STAILQ_FIRST(&p->controls))) {
-        STAILQ_REMOVE_HEAD(&p->controls, link);
-        STAILQ_INSERT_TAIL(&b->controls, c, link);
-    }
+    STAILQ_CONCAT(&b->controls, &p->controls);
     if (p->dropped[0] != '\0')
         iscsi_path_trouble(p, "%s", p->dropped);
 }

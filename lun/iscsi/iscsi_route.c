@@ -295,12 +295,9 @@ iscsi_route_path_lost_locked(struct iscsi_path *p)
 
     iscsi_control_fail_all_locked(p);
     p->nexus = NULL;
+    TAILQ_CONCAT(&p->sent, &p->inbox, link);
     while ((r = TAILQ_FIRST(&p->sent))) {
         TAILQ_REMOVE(&p->sent, r, link);
-        unseat_locked(l, n, r);
-    }
-    while ((r = TAILQ_FIRST(&p->inbox))) {
-        TAILQ_REMOVE(&p->inbox, r, link);
         unseat_locked(l, n, r);
     }
     p->nsent = 0;
@@ -344,7 +341,6 @@ iscsi_route_fenced_locked(struct iscsi_lun *l)
 void
 iscsi_route_settle_locked(struct iscsi_lun *l, struct iscsi_nexus *n)
 {
-    struct iscsi_requests again = TAILQ_HEAD_INITIALIZER(again);
     struct iscsi_ghost *g;
     struct iscsi_request *r;
 
@@ -355,9 +351,8 @@ iscsi_route_settle_locked(struct iscsi_lun *l, struct iscsi_nexus *n)
         free(g);
     }
     /* before what came later, so that a long queue cannot starve them */
-    TAILQ_CONCAT(&again, &n->lost, link);
-    while ((r = TAILQ_LAST(&again, iscsi_requests))) {
-        TAILQ_REMOVE(&again, r, link);
+    while ((r = TAILQ_LAST(&n->lost, iscsi_requests))) {
+        TAILQ_REMOVE(&n->lost, r, link);
         if (!r->queue) {
             iscsi_route_finish_locked(l, r, -ENOLINK);
             continue;
