@@ -107,10 +107,7 @@ init_paths(struct iscsi_lun *l)
         p->complaints = (struct limit){.burst = 10, .every_ms = 1000};
         TAILQ_INIT(&p->inbox);
         TAILQ_INIT(&p->sent);
-        TAILQ_INIT(&p->finished);
-        TAILQ_INIT(&p->tasks);
         STAILQ_INIT(&p->controls);
-        STAILQ_INIT(&p->issued);
     }
 }
 
@@ -151,13 +148,12 @@ free_all(void *b)
 }
 
 static void
-stop_threads(struct iscsi_lun *l, size_t npaths, bool keeper)
+stop_threads(struct iscsi_lun *l, size_t npaths)
 {
     LOCKED(&l->lock, l->stopping = true; pthread_cond_broadcast(&l->changed));
     for (size_t i = 0; i < npaths; i++)
         iscsi_path_stop(&l->paths[i]);
-    if (keeper)
-        pthread_join(l->keeper, NULL);
+    pthread_join(l->keeper, NULL);
 }
 
 static int
@@ -170,7 +166,7 @@ start_threads(struct iscsi_lun *l)
     for (size_t i = 0; i < l->npaths; i++) {
         err = iscsi_path_start(&l->paths[i]);
         if (err) {
-            stop_threads(l, i, true);
+            stop_threads(l, i);
             return err;
         }
     }
@@ -240,7 +236,7 @@ close_lun(void *b, uint64_t deadline_ms)
     pthread_mutex_unlock(&l->lock);
     if (lost == 0)
         iscsi_pr_leave(l, deadline_ms);
-    stop_threads(l, l->npaths, true);
+    stop_threads(l, l->npaths);
     iscsi_inherit_leave(l, lost == 0);
     iscsi_task_unflushed(l, ISCSI_UNFLUSHED_CLOSE);
     if (lost > 0)

@@ -288,7 +288,7 @@ struct iscsi_info {
 
 /* What names a session at the target, apart from the host's number. */
 struct iscsi_name {
-    uint32_t ports;     /* iscsi_session_ports; 0: not known, or redirected */
+    uint32_t ports;     /* hash_ports(); 0: not known, or redirected */
     uint16_t qualifier; /* of the ISID */
 };
 
@@ -601,8 +601,6 @@ void iscsi_login_end(struct iscsi_path *p);
 
 /* iscsi_session_prefix - the 24 bits that all ISIDs of this host share. */
 uint32_t iscsi_session_prefix(const struct lun_options *opt);
-/* iscsi_session_ports - a hash of p's initiator, portal and target; not 0. */
-uint32_t iscsi_session_ports(const struct iscsi_path *p);
 /* iscsi_session_name, iscsi_session_release - p->name for a new session, which
  * no other session of this host gets until it is released. */
 void iscsi_session_name(struct iscsi_path *p);

@@ -562,7 +562,6 @@ static void
 begin_session(struct iscsi_path *p)
 {
     p->trouble[0] = '\0';
-    p->connect_status = -1;
     p->waiting = 0;
     p->nop_sent_ms = 0;
     p->proof_ms = 0;

@@ -173,8 +173,9 @@ renew_locked(struct iscsi_lun *l, const char *why)
     return all_fresh;
 }
 
-void
-iscsi_pr_end_locked(struct iscsi_lun *l, const char *why)
+/* The registration is over. */
+static void
+end_locked(struct iscsi_lun *l, const char *why)
 {
     if (l->registration != LUN_REGISTERED)
         return;
@@ -193,7 +194,7 @@ iscsi_pr_conflict_locked(struct iscsi_path *p)
     struct iscsi_lun *l = p->lun;
 
     if (iscsi_member_locked(l, p->nexus) && l->opt->fence == LUN_FENCE_PR)
-        iscsi_pr_end_locked(l, "a write failed with a reservation conflict");
+        end_locked(l, "a write failed with a reservation conflict");
 }
 
 /* ---- keys --------------------------------------------------------------- */
@@ -295,7 +296,7 @@ look_at_standing(struct iscsi_lun *l, const struct lun_via *via,
     SCOPED_LOCK(&l->lock);
     if (stands_locked(l, keys))
         return 0;
-    iscsi_pr_end_locked(l, "this host's keys were removed from the LUN");
+    end_locked(l, "this host's keys were removed from the LUN");
     return -EBADE;
 }
 
@@ -521,8 +522,8 @@ iscsi_pr_enrol(struct iscsi_lun *l)
 
         if (err != -EBADE)
             return err;
-        LOCKED(&l->lock, iscsi_pr_end_locked(
-                             l, "this host's keys were removed from the LUN"));
+        LOCKED(&l->lock,
+               end_locked(l, "this host's keys were removed from the LUN"));
     }
     return register_anew(l);
 }

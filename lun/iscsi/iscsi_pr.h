@@ -80,8 +80,6 @@ bool iscsi_pr_via_holds_locked(const struct lun_via *via);
  * false: deadline_ms came first. */
 bool iscsi_pr_turn_locked(struct iscsi_lun *l, uint64_t deadline_ms);
 void iscsi_pr_turn_over_locked(struct iscsi_lun *l);
-/* iscsi_pr_end_locked - the registration is over. */
-void iscsi_pr_end_locked(struct iscsi_lun *l, const char *why);
 /* iscsi_pr_conflict_locked - a write met a RESERVATION CONFLICT on p. */
 void iscsi_pr_conflict_locked(struct iscsi_path *p);
 /* iscsi_pr_enrol - one attempt at what lun_register promises; in one's turn. */

@@ -32,9 +32,9 @@ iscsi_session_prefix(const struct lun_options *opt)
     return opt->cluster_number << 12 | opt->host_number;
 }
 
-/* FNV-1a. */
-uint32_t
-iscsi_session_ports(const struct iscsi_path *p)
+/* A hash (FNV-1a) of p's initiator, portal and target; not 0. */
+static uint32_t
+hash_ports(const struct iscsi_path *p)
 {
     const char *const parts[] = {p->lun->opt->initiator, p->portal, p->target};
     uint32_t hash = 2166136261U;
@@ -75,7 +75,7 @@ lease(struct iscsi_path *p, uint16_t qualifier)
 void
 iscsi_session_name(struct iscsi_path *p)
 {
-    p->name.ports = iscsi_session_ports(p);
+    p->name.ports = hash_ports(p);
     for (int i = 0; i < DRAWS_MAX; i++) {
         uint16_t qualifier;
 
@@ -146,7 +146,7 @@ iscsi_session_end(struct iscsi_lun *l, struct iscsi_name name)
                                .over_own = of->own_serves};
         int err;
 
-        if (iscsi_session_ports(of) != name.ports)
+        if (hash_ports(of) != name.ports)
             continue;
         err = reinstate(&p, name.qualifier);
         iscsi_login_end(&p);
