@@ -313,8 +313,7 @@ block_succeed(struct block *b, uint64_t deadline_ms)
             return err;
         b->preceded = err != 0;
         if (err)
-            wait_cond(&b->moved, &b->lock,
-                      again_ms < deadline_ms ? again_ms : deadline_ms);
+            wait_cond(&b->moved, &b->lock, MIN(again_ms, deadline_ms));
     }
     return 0;
 }

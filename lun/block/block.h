@@ -29,6 +29,7 @@
 #include <liburing.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/param.h>
 
 #include "common/scoped.h"
 #include "lun/backend.h"

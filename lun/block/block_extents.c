@@ -23,8 +23,7 @@ add_extent(struct extents_job *j, uint64_t until, bool hole)
 
     /* a file's last, partial block; where data and hole share a block */
     until = hole ? until & ~mask : (until + mask) & ~mask;
-    if (until > j->end)
-        until = j->end;
+    until = MIN(until, j->end);
     if (until <= j->offset)
         return;
     if (j->n > 0 && j->extents[j->n - 1].hole == hole)

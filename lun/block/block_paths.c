@@ -24,15 +24,6 @@ path_state(const char *name, char *why, size_t len)
                : LUN_PATH_FAILED;
 }
 
-/* That there are more the keeper tells (block.c). */
-static size_t
-few_slaves(const struct device *d, char slaves[LUN_PATH_MAX][SYSFS_NAME_MAX])
-{
-    size_t n = sysfs_slaves(d->name, slaves, LUN_PATH_MAX);
-
-    return n < LUN_PATH_MAX ? n : LUN_PATH_MAX;
-}
-
 bool
 block_path_good(const char *name)
 {
@@ -152,8 +143,9 @@ gather_slaves(const struct device *d, const struct dm_map *map,
               const struct multipathd_map *daemon, struct lun_path *paths)
 {
     char slaves[LUN_PATH_MAX][SYSFS_NAME_MAX];
-    size_t n = few_slaves(d, slaves);
+    size_t n = sysfs_slaves(d->name, slaves, LUN_PATH_MAX);
 
+    n = MIN(n, LUN_PATH_MAX); /* the keeper reports more (block.c) */
     for (size_t i = 0; i < n; i++)
         fill_slave(&paths[i], slaves[i], find_in_map(map, slaves[i]),
                    find_in_daemon(daemon, slaves[i]));
@@ -187,8 +179,7 @@ gather_nvme(const struct device *d, struct lun_path *paths)
     struct nvme_path found[LUN_PATH_MAX];
     size_t n = nvme_paths(d->name, found, LUN_PATH_MAX);
 
-    if (n > LUN_PATH_MAX)
-        n = LUN_PATH_MAX;
+    n = MIN(n, LUN_PATH_MAX);
     for (size_t i = 0; i < n; i++)
         fill_nvme(&paths[i], &found[i]);
     return n;
@@ -226,10 +217,8 @@ size_t
 block_get_paths(void *opaque, struct lun_path *paths, size_t max)
 {
     struct block *b = opaque;
-    size_t n;
 
     SCOPED_LOCK(&b->lock);
-    n = b->paths.n;
-    memcpy(paths, b->paths.paths, (n < max ? n : max) * sizeof *paths);
-    return n;
+    memcpy(paths, b->paths.paths, MIN(b->paths.n, max) * sizeof *paths);
+    return b->paths.n;
 }

@@ -209,8 +209,7 @@ round_of(struct block *b, unsigned lock_ms, uint64_t deadline_ms)
     err = call_off(b, key, &s);
     again_ms = clock_ms() + lock_ms;
     if (!err)
-        err = hostlock_exclusive(
-            &b->lock_of_host, again_ms < deadline_ms ? again_ms : deadline_ms);
+        err = hostlock_exclusive(&b->lock_of_host, MIN(again_ms, deadline_ms));
     if (err == -ETIMEDOUT)
         return 1;
     if (!err)

@@ -113,8 +113,7 @@ write_zeroes(struct block_request *r)
 
     while (r->done < r->io.count && !unwanted(r)) {
         uint64_t left = r->io.count - r->done;
-        ssize_t n = pwrite(r->device->fd, zeroes,
-                           left < sizeof zeroes ? left : sizeof zeroes,
+        ssize_t n = pwrite(r->device->fd, zeroes, MIN(left, sizeof zeroes),
                            (off_t)(r->io.offset + r->done));
 
         if (n < 0 && errno == EINTR)

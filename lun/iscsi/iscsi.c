@@ -335,9 +335,7 @@ parse_extents(const struct iscsi_control *c, uint32_t block_size,
 
         if (begin > offset || len == 0 || begin + len <= offset)
             break; /* a gap or nonsense: what we have is enough */
-        len -= offset - begin;
-        if (len > count)
-            len = count;
+        len = MIN(len - (offset - begin), count);
         extents[n++] = (struct lun_extent){
             .count = len, .hole = (d[12] & 0xF) == STATUS_HOLE};
         offset += len;

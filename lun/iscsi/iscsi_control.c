@@ -341,9 +341,8 @@ patience_locked(const struct iscsi_path *p, const struct iscsi_control *c)
 
     if (c->in_max == 0 || ms > ISCSI_COMMAND_MS)
         return CLOCK_NEVER;
-    return clock_ms() +
-           clock_patience_ms(ms > ISCSI_ASK_MS ? (unsigned)ms : ISCSI_ASK_MS,
-                             p->silent, ISCSI_COMMAND_MS);
+    return clock_ms() + clock_patience_ms((unsigned)MAX(ms, ISCSI_ASK_MS),
+                                          p->silent, ISCSI_COMMAND_MS);
 }
 
 int
@@ -357,8 +356,7 @@ iscsi_control_wait(struct iscsi_path *p, struct iscsi_control *c,
     SCOPED_LOCK(&l->lock);
     ask_ms = patience_locked(p, c);
     while (!c->done && !(p->stalled_ms && c->in_max > 0) &&
-           wait_cond(&l->changed, &l->lock,
-                     ask_ms < deadline_ms ? ask_ms : deadline_ms))
+           wait_cond(&l->changed, &l->lock, MIN(ask_ms, deadline_ms)))
         ;
     err = c->done ? c->error : -ETIMEDOUT;
     /* a caller's short deadline says nothing about the path */

@@ -25,6 +25,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 
 #include <iscsi/iscsi.h>

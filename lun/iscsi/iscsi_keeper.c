@@ -131,11 +131,8 @@ refused_locked(struct iscsi_lun *l, int err)
         log_error("lun %s: cannot abort the commands of a lost session, so "
                   "writes to the same blocks wait: the target reports: %s",
                   l->opt->name, strerror(-err));
-    l->bury_backoff_ms *= 2;
-    if (l->bury_backoff_ms < ISCSI_REFUSED_MIN_MS)
-        l->bury_backoff_ms = ISCSI_REFUSED_MIN_MS;
-    if (l->bury_backoff_ms > ISCSI_REFUSED_MAX_MS)
-        l->bury_backoff_ms = ISCSI_REFUSED_MAX_MS;
+    l->bury_backoff_ms = MAX(2 * l->bury_backoff_ms, ISCSI_REFUSED_MIN_MS);
+    l->bury_backoff_ms = MIN(l->bury_backoff_ms, ISCSI_REFUSED_MAX_MS);
     l->bury_ms = clock_ms() + l->bury_backoff_ms;
 }
 
@@ -258,8 +255,7 @@ enrol_locked(struct iscsi_lun *l, uint64_t deadline_ms)
 
         if (!passing(err))
             return err;
-        wait_cond(&l->changed, &l->lock,
-                  until_ms < deadline_ms ? until_ms : deadline_ms);
+        wait_cond(&l->changed, &l->lock, MIN(until_ms, deadline_ms));
         if (clock_ms() >= deadline_ms)
             break;
     }

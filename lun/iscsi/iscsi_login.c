@@ -37,9 +37,7 @@ connected(struct iscsi_context *ctx, int status, void *data, void *opaque)
 static uint64_t
 network_ms(const struct iscsi_path *p)
 {
-    unsigned probe_ms = p->lun->opt->probe_timeout_ms;
-
-    return probe_ms > ISCSI_CONNECT_MS ? probe_ms : ISCSI_CONNECT_MS;
+    return MAX(p->lun->opt->probe_timeout_ms, ISCSI_CONNECT_MS);
 }
 
 int

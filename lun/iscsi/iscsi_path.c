@@ -87,8 +87,7 @@ ask_tcp(const struct iscsi_path *p, uint64_t now_ms)
 
     if (getsockopt(iscsi_get_fd(p->ctx), IPPROTO_TCP, TCP_INFO, &info, &len))
         return w;
-    if (info.tcpi_last_data_recv < w.silent_ms)
-        w.silent_ms = info.tcpi_last_data_recv;
+    w.silent_ms = MIN(w.silent_ms, info.tcpi_last_data_recv);
     /* Queued bytes of which none is in flight cannot be sent at all. */
     w.delivers = ioctl(iscsi_get_fd(p->ctx), SIOCOUTQ, &queued) == 0 &&
                  (queued == 0 || (info.tcpi_unacked && !info.tcpi_retransmits));
@@ -153,11 +152,9 @@ nop_answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
 static uint64_t
 nop_timeout_ms(const struct iscsi_path *p)
 {
-    uint64_t ms =
-        2 * p->nop_ms < ISCSI_LOGIN_MS ? 2 * p->nop_ms : ISCSI_LOGIN_MS;
+    uint64_t ms = MIN(2 * p->nop_ms, ISCSI_LOGIN_MS);
 
-    return ms > p->lun->opt->probe_timeout_ms ? ms
-                                              : p->lun->opt->probe_timeout_ms;
+    return MAX(ms, p->lun->opt->probe_timeout_ms);
 }
 
 /* A target that was late with a ping lately is busy, and gets more time as long
@@ -582,9 +579,7 @@ back_off(struct iscsi_path *p)
     uint64_t until_ms = p->attempt_ms + p->backoff_ms;
     eventfd_t count;
 
-    p->backoff_ms = p->backoff_ms * 2 > ISCSI_BACKOFF_MAX_MS
-                        ? ISCSI_BACKOFF_MAX_MS
-                        : p->backoff_ms * 2;
+    p->backoff_ms = MIN(2 * p->backoff_ms, ISCSI_BACKOFF_MAX_MS);
     while (!p->lun->stopping && clock_ms() < until_ms) {
         poll(&pfd, 1, clock_left_ms(until_ms, clock_ms()));
         eventfd_read(p->fd, &count);

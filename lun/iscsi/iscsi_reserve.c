@@ -253,8 +253,7 @@ iscsi_reserve_preempt_abort(void *b, const struct lun_via *via,
                             const uint64_t *victims, size_t n, int *results)
 {
     for (size_t at = 0; at < n; at += VICTIMS_MAX)
-        preempt_together(b, via, victims + at,
-                         n - at < VICTIMS_MAX ? n - at : VICTIMS_MAX,
+        preempt_together(b, via, victims + at, MIN(n - at, VICTIMS_MAX),
                          results + at);
 }
 
@@ -292,8 +291,7 @@ rest(const struct lun_via *via)
     struct iscsi_path *p = via->path;
     uint64_t until_ms = clock_ms() + ISCSI_REST_MS;
 
-    if (until_ms > via->deadline_ms)
-        until_ms = via->deadline_ms;
+    until_ms = MIN(until_ms, via->deadline_ms);
     SCOPED_LOCK(&p->lun->lock);
     p->resting = true;
     while (iscsi_pr_nexus_locked(via) && p->nsent > 0 && clock_ms() < until_ms)

@@ -53,11 +53,9 @@ takes_locked(const struct iscsi_path *p, bool member)
 void
 iscsi_route_avoid_locked(struct iscsi_path *p, uint64_t for_ms)
 {
-    uint64_t until_ms =
-        clock_ms() + (for_ms < ISCSI_SHUN_MS ? for_ms : ISCSI_SHUN_MS);
+    uint64_t until_ms = clock_ms() + MIN(for_ms, ISCSI_SHUN_MS);
 
-    if (until_ms > p->avoid_ms)
-        p->avoid_ms = until_ms;
+    p->avoid_ms = MAX(p->avoid_ms, until_ms);
 }
 
 static bool

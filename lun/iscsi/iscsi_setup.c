@@ -221,9 +221,7 @@ learn_limits(const struct iscsi_control *c, struct iscsi_info *info)
     info->max_io = transfer < ISCSI_MAX_IO ? (uint32_t)transfer : ISCSI_MAX_IO;
     same = or_else(same < most ? same : most, most);
     /* A long one holds up everything behind it: SBC-4 sets no limit. */
-    info->same_max = same * info->block_size;
-    if (info->same_max > ISCSI_MAX_IO)
-        info->same_max = ISCSI_MAX_IO;
+    info->same_max = MIN(same * info->block_size, ISCSI_MAX_IO);
     info->unmap_max = or_else(unmap, most) * info->block_size;
 }
 
@@ -247,8 +245,7 @@ parse_mode(const uint8_t *header, int n, struct iscsi_info *info)
         return;
     info->readonly = header[2] & 0x80;
     info->fua = header[2] & 0x10;
-    if (n > header[0] + 1)
-        n = header[0] + 1;
+    n = MIN(n, header[0] + 1);
     /* SPC-4 7.5.5 and 7.5.7; SBC-3 6.5.5 */
     for (int at = 4 + header[3]; at + 2 < n; at += 2 + header[at + 1])
         if ((header[at] & 0x7F) == MODE_CACHING)

@@ -18,8 +18,6 @@
  *
  * Everything here runs in the path's thread.
  */
-#include <sys/param.h>
-
 #include "common/log.h"
 #include "common/timers.h"
 #include "lun/iscsi/iscsi_impl.h"
