@@ -349,6 +349,8 @@ void block_paths_gather(const struct device *d, const struct lun_path *whole,
                         const struct multipathd_map *daemon,
                         struct path_set *seen);
 size_t block_get_paths(void *b, struct lun_path *paths, size_t max);
+/* block_slaves_has - is the name in the list? */
+bool block_slaves_has(const struct block_slaves *s, const char *name);
 /* block_path_good - does sysfs say so? */
 bool block_path_good(const char *name);
 

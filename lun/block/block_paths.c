@@ -25,6 +25,15 @@ path_state(const char *name, char *why, size_t len)
 }
 
 bool
+block_slaves_has(const struct block_slaves *s, const char *name)
+{
+    for (size_t i = 0; i < s->n; i++)
+        if (strcmp(s->names[i], name) == 0)
+            return true;
+    return false;
+}
+
+bool
 block_path_good(const char *name)
 {
     char why[64], size[32];

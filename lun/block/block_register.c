@@ -367,15 +367,6 @@ block_release(void *opaque)
 
 /* ---- checking ---------------------------------------------------- */
 
-static bool
-tried_locked(const struct block *b, const char *name)
-{
-    for (size_t i = 0; i < b->tried.n; i++)
-        if (strcmp(b->tried.names[i], name) == 0)
-            return true;
-    return false;
-}
-
 /* returns: false if there is no room for it */
 static bool
 note_tried(struct block *b, const char *name)
@@ -402,8 +393,8 @@ path_lacks_key(struct block *b, uint64_t key, uint64_t deadline_ms)
     for (size_t i = 0; i < good.n; i++) {
         int err;
 
-        if (LOCKED(&b->lock,
-                   b->tried_key != key || tried_locked(b, good.names[i])))
+        if (LOCKED(&b->lock, b->tried_key != key ||
+                                 block_slaves_has(&b->tried, good.names[i])))
             continue;
         /* A path that hangs must not use up the jobs that fences need. */
         if (job_group_stuck(b->jobs) > 0)

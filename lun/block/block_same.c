@@ -44,15 +44,6 @@ find_disks(const struct device *d, struct block_slaves *disks)
     disks->n = 1;
 }
 
-static bool
-among(const struct block_slaves *disks, const char *name)
-{
-    for (size_t i = 0; i < disks->n; i++)
-        if (strcmp(disks->names[i], name) == 0)
-            return true;
-    return false;
-}
-
 struct search {
     const char *address;
     bool found;
@@ -92,7 +83,8 @@ block_same_doubt(struct block *b, const char *address)
     for (size_t i = 0; i < disks.n; i++) {
         if (!has_address(disks.names[i], address))
             continue;
-        if (!among(&b->doubted, disks.names[i]) && b->doubted.n < LUN_PATH_MAX)
+        if (!block_slaves_has(&b->doubted, disks.names[i]) &&
+            b->doubted.n < LUN_PATH_MAX)
             strcpy(b->doubted.names[b->doubted.n++], disks.names[i]);
         b->doubts++;
         b->unsure |= *address != '\0';
@@ -231,8 +223,9 @@ block_same_ask(struct block *b)
         return;
     for (size_t i = 0; i < doubted.n; i++) {
         const char *disk = doubted.names[i];
-        enum answer a = among(&now, disk) ? ask_disk(b, disk)
-                                          : ANSWER_SAME; /* it is gone */
+        enum answer a = block_slaves_has(&now, disk)
+                            ? ask_disk(b, disk)
+                            : ANSWER_SAME; /* it is gone */
 
         other |= a == ANSWER_OTHER;
         silent |= a == ANSWER_NONE;
