@@ -319,13 +319,6 @@ register_pr(struct block *b, uint64_t deadline_ms)
     while (err > 0 && clock_ms() < deadline_ms);
     if (err == 0 && b->spoiled_no)
         err = fence_old_keys(b, deadline_ms);
-    if (err == 0)
-        return 0;
-    SCOPED_LOCK(&b->lock);
-    if (b->registration == LUN_REGISTERED)
-        b->registration = LUN_UNREGISTERED;
-    b->drop_lock = true;
-    block_drop_lock_locked(b);
     return err > 0 ? -ETIMEDOUT : err;
 }
 
@@ -347,7 +340,10 @@ block_register(void *opaque, uint64_t deadline_ms)
         err = register_pr(b, deadline_ms);
     else
         err = hostlock_shared(&b->lock_of_host, deadline_ms);
-    block_changed(b);
+    if (err && b->opt->fence == LUN_FENCE_PR)
+        block_release(b);
+    else
+        block_changed(b);
     return err;
 }
 
