@@ -202,9 +202,9 @@ adopt_locked(struct block *b, struct device *d)
 }
 
 static void
-open_device(struct block *b, bool readonly)
+open_device(struct block *b)
 {
-    struct device *d = device_open(b->path, readonly, b->host_number);
+    struct device *d = device_open(b->path, b->want_readonly, b->host_number);
     int err = d ? 0 : -errno;
     bool few = d && few_enough(b, d);
 
@@ -347,13 +347,12 @@ static void *
 keep(void *opaque)
 {
     struct block *b = opaque;
-    bool readonly = b->want_readonly;
 
     do {
         if (b->device)
             look_at_device(b, b->device);
         else
-            open_device(b, readonly);
+            open_device(b);
         if (b->device)
             block_same_ask(b);
         look_at_predecessor(b);
@@ -547,7 +546,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->size = b->size;
     st->block_size = b->block_size;
     st->preferred = b->preferred;
-    st->max_io = BLOCK_MAX_IO;
+    st->max_io = BUFFERS_MAX;
     st->readonly = b->readonly;
     st->can_trim = b->can_trim;
     st->can_zero = true;

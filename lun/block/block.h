@@ -40,7 +40,6 @@
 #include "lun/keys/hostlock.h"
 
 #define BLOCK_WORKERS_MAX 64
-#define BLOCK_MAX_IO      BUFFERS_MAX
 
 /* The paths of a map that the kernel holds for good. */
 struct block_slaves {

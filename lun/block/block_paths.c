@@ -196,15 +196,6 @@ gather_nvme(const struct device *d, struct lun_path *paths)
 
 /* ---- any --------------------------------------------------------- */
 
-static void
-fill_whole(const struct device *d, struct lun_path *p)
-{
-    char why[64];
-
-    if (!d->file && path_state(d->name, why, sizeof why) == LUN_PATH_FAILED)
-        fail(p, "state", why);
-}
-
 void
 block_paths_gather(const struct device *d, const struct lun_path *whole,
                    const struct dm_map *map,
@@ -215,10 +206,13 @@ block_paths_gather(const struct device *d, const struct lun_path *whole,
     } else if (d && d->nvme) {
         seen->n = gather_nvme(d, seen->paths);
     } else {
+        char why[64];
+
         seen->n = 1;
         seen->paths[0] = *whole;
-        if (d)
-            fill_whole(d, &seen->paths[0]);
+        if (d && !d->file &&
+            path_state(d->name, why, sizeof why) == LUN_PATH_FAILED)
+            fail(&seen->paths[0], "state", why);
     }
 }
 

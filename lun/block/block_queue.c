@@ -108,21 +108,6 @@ warn_of_no_ring(struct block_queue *q, int why)
                   "filter");
 }
 
-static int
-make_waiting(struct block_queue *q)
-{
-    int err;
-
-    q->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (q->wake_fd < 0)
-        return -errno;
-    err = make_ring(q);
-    q->has_ring = err == 0;
-    if (err)
-        warn_of_no_ring(q, err);
-    return 0;
-}
-
 void *
 block_queue_create(void *opaque)
 {
@@ -138,14 +123,19 @@ block_queue_create(void *opaque)
     q->poll_fd = -1;
     q->as_multipath = nowait && strcmp(nowait, "0") == 0;
     q->done_end = &q->done;
-    err = make_waiting(q);
-    if (err) {
+    q->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (q->wake_fd < 0) {
+        err = -errno;
         log_error("lun %s: cannot create an I/O queue: %s", b->name,
                   strerror(-err));
         free(q);
         errno = -err;
         return NULL;
     }
+    err = make_ring(q);
+    q->has_ring = err == 0;
+    if (err)
+        warn_of_no_ring(q, err);
     pthread_mutex_init(&q->lock, NULL);
     block_get(b);
     return q;
@@ -167,13 +157,6 @@ block_queue_put(struct block_queue *q)
     free(q);
 }
 
-static void
-free_request(struct block_request *r)
-{
-    free(r->io.data);
-    free(r);
-}
-
 /* A request that came back and was not reaped, or was never sent. */
 static void
 free_list(struct lun_io *io)
@@ -181,7 +164,8 @@ free_list(struct lun_io *io)
     while (io) {
         struct lun_io *next = io->next;
 
-        free_request(block_request(io));
+        free(io->data);
+        free(io);
         io = next;
     }
 }

@@ -18,11 +18,13 @@
 #define EVENTS 16
 
 /* q holds a reference for the watch from here on. */
-static void
-watch_locked(struct block_queue *q)
+void
+block_reaper_watch_locked(struct block_queue *q)
 {
     struct epoll_event ev = {.events = EPOLLIN | EPOLLET, .data.ptr = q};
 
+    if (q->watched)
+        return;
     if (epoll_ctl(q->b->reaper_epoll, EPOLL_CTL_ADD, q->ring.ring_fd, &ev) <
         0) {
         log_error("lun %s: cannot watch abandoned requests: %s", q->b->name,
@@ -32,13 +34,6 @@ watch_locked(struct block_queue *q)
     q->watched = true;
     q->refs++;
     block_reaper_need(q->b);
-}
-
-void
-block_reaper_watch_locked(struct block_queue *q)
-{
-    if (!q->watched)
-        watch_locked(q);
 }
 
 void

@@ -60,21 +60,15 @@ transfer(struct block_request *r)
     return 0;
 }
 
-static int
-change_range(const struct block_request *r, int mode)
-{
-    return fallocate(r->device->fd, mode | FALLOC_FL_KEEP_SIZE,
-                     (off_t)r->io.offset, (off_t)r->io.count) < 0
-               ? -errno
-               : 0;
-}
-
 /* Do it in one way unless that is known not to work here. */
 static int
 try_range(const struct block_request *r, int mode, atomic_bool *unable)
 {
-    int err = *unable ? -EOPNOTSUPP : change_range(r, mode);
+    int err = 0;
 
+    if (!*unable && fallocate(r->device->fd, mode | FALLOC_FL_KEEP_SIZE,
+                              (off_t)r->io.offset, (off_t)r->io.count) < 0)
+        err = -errno;
     if (err == -EOPNOTSUPP || err == -ENOSYS)
         *unable = true;
     return *unable ? -EOPNOTSUPP : err;
