@@ -34,7 +34,7 @@ struct args {
     char statedir[PATH_MAX]; /* for who asks what was proven */
 
     /* for a reset's turn */
-    char rundir[PATH_MAX], lun[NAME_MAX];
+    char rundir[PATH_MAX];
     uint64_t deadline_ms;
     struct block *b; /* a reference while the job runs; or NULL */
     unsigned reset_no;
@@ -67,12 +67,9 @@ run(struct job_group *group, int (*work)(void *), struct args *a,
 static int
 send_as(const char *disk, int mode, struct args *a)
 {
-    int fd = block_open_disk(disk, mode);
-    int err = fd < 0 ? fd : a->send(fd, a);
+    SCOPED_FD fd = block_open_disk(disk, mode);
 
-    if (fd >= 0)
-        close(fd);
-    return err;
+    return fd < 0 ? fd : a->send(fd, a);
 }
 
 /* Without CAP_SYS_ADMIN the ioctls need a descriptor that is open for writing:
@@ -461,7 +458,7 @@ reset(int fd, struct args *a)
 {
     const struct reset_order order = {
         .rundir = a->rundir,
-        .lun = a->lun,
+        .lun = a->b->name,
         .may_wait = aborts_partly(fd, NULL) != 0, /* or it does not say */
         .number = a->reset_no,
         .done = &a->b->reset_done,
@@ -483,7 +480,6 @@ block_pr_reset(void *opaque, const struct lun_via *via, unsigned number)
     int err;
 
     snprintf(a.rundir, sizeof a.rundir, "%s", b->opt->rundir);
-    snprintf(a.lun, sizeof a.lun, "%s", b->opt->name);
     err = send_once(b, &a, via->deadline_ms);
     if (err == -ETIMEDOUT)
         log_warning("lun %s: LUN RESET timed out: the target may be waiting "

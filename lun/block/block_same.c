@@ -129,13 +129,12 @@ static int
 ask(void *arg)
 {
     struct question *q = arg;
-    bool itself = strcmp(q->disk, q->device->name) == 0;
-    int fd = itself ? q->device->fd : block_open_disk(q->disk, O_RDONLY);
-    int err = fd < 0 ? fd : identity_of_disk(fd, q->id);
+    SCOPED_FD fd = -1;
 
-    if (!itself && fd >= 0)
-        close(fd);
-    return err;
+    if (strcmp(q->disk, q->device->name) == 0)
+        return identity_of_disk(q->device->fd, q->id);
+    fd = block_open_disk(q->disk, O_RDONLY);
+    return fd < 0 ? fd : identity_of_disk(fd, q->id);
 }
 
 static void

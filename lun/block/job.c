@@ -33,7 +33,6 @@ struct running {
     bool done, left;
     int answer;
 
-    size_t size;
     _Alignas(max_align_t) char arg[]; /* the thread's until done */
 };
 
@@ -119,8 +118,7 @@ job_run(struct job_group *g, const struct job *j, uint64_t deadline_ms)
     int err = -ENOMEM;
 
     if (r) {
-        *r = (struct running){
-            .group = g, .work = j->work, .end = j->end, .size = j->size};
+        *r = (struct running){.group = g, .work = j->work, .end = j->end};
         memcpy(r->arg, j->arg, j->size);
         err = start(g, r);
     }

@@ -92,12 +92,10 @@ share_power_on(const struct iscsi_path *p, bool reported)
     snprintf(path, sizeof(path), "%s/%s.power-on", opt->rundir, opt->name);
     clock_gettime(CLOCK_REALTIME, &now);
     if (reported) {
-        int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+        SCOPED_FD fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 
-        if (fd >= 0) {
+        if (fd >= 0)
             (void)futimens(fd, (struct timespec[]){now, now});
-            close(fd);
-        }
     }
     return reported || (p->served_ms && stat(path, &st) == 0 &&
                         ms_of(now) - ms_of(st.st_mtim) <=
