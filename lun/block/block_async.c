@@ -24,7 +24,6 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/thread.h"
 #include "lun/block/block.h"
 
 #define SHARES     128U         /* in the kernel at once, for a LUN */

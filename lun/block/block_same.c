@@ -16,9 +16,7 @@
  * One that has died since holds nobody up, and is asked when it is back. */
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"

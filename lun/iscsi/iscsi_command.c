@@ -11,11 +11,9 @@
  */
 #include <errno.h>
 #include <stddef.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/log.h"
-#include "lun/flushes.h"
 #include "lun/iscsi/iscsi_impl.h"
 
 #define CDB_FUA    0x08 /* byte 1 of READ and WRITE */

@@ -14,7 +14,6 @@
  * what was still queued on our side.
  */
 #include <errno.h>
-#include <stdlib.h>
 
 #include "common/log.h"
 #include "common/rules.h"

@@ -11,7 +11,6 @@
  * So both complete at any latency.
  */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/log.h"

@@ -13,7 +13,6 @@
  * what is queued in it, not even when the process is killed.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>

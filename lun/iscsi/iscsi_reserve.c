@@ -2,7 +2,6 @@
 /* PERSISTENT RESERVE IN and OUT and LUN RESET, one command each: SPC-5 6.13,
  * 6.14, SAM-5 7.7. */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"

@@ -16,7 +16,6 @@
  * its latency once.  Runs in the path's thread.
  */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lun/disk/identity.h"
