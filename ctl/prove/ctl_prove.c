@@ -69,26 +69,26 @@ found(void *opaque, const struct prove_finding *f)
 /* ---- the end ------------------------------------------------------------- */
 
 static int
-print_end(struct report *r, enum prove_end end, const char *why)
+print_end(struct report *r, bool done, const char *why)
 {
     const char *word = r->count[PROVE_FAIL] > 0 ? "unfit"
-                       : end == PROVE_DONE      ? "fit"
+                       : done                   ? "fit"
                                                 : "unknown";
 
     if (r->json) {
         ctl_dump(stdout,
                  json_pack("{s:s, s:s?, s:O?, s:O}", "verdict", word, "reason",
-                           end == PROVE_DONE ? NULL : why, "array", r->array,
-                           "rules", r->rules),
+                           done ? NULL : why, "array", r->array, "rules",
+                           r->rules),
                  JSON_INDENT(2));
     } else {
-        if (end != PROVE_DONE)
+        if (!done)
             printf("prove: %s\n", why);
         printf("prove: %s: %u failed, %u note%s, %u passed\n", word,
                r->count[PROVE_FAIL], r->count[PROVE_NOTE],
                r->count[PROVE_NOTE] == 1 ? "" : "s", r->count[PROVE_PASS]);
     }
-    if (end != PROVE_DONE)
+    if (!done)
         return CTL_CANNOT;
     return r->count[PROVE_FAIL] > 0 ? CTL_NOT_AS_WANTED : CTL_AS_WANTED;
 }
@@ -163,17 +163,16 @@ ctl_prove(struct ctl *c)
                                 .found = found,
                                 .opaque = &r};
     char why[PROVE_TEXT] = "";
-    enum prove_end end;
-    bool kept;
+    bool done, kept;
     int result;
 
     log_init("detourctl", LOG_LEVEL_ERROR);
     if (!log_in_as(c, &opt.lun))
         return CTL_CANNOT;
     opt.stop_fd = signalfd(-1, ctl_hold_signals(), SFD_CLOEXEC | SFD_NONBLOCK);
-    end = prove_run(&opt, why);
-    kept = end != PROVE_DONE || keep(c, &r);
-    result = print_end(&r, end, why);
+    done = prove_run(&opt, why) == 0;
+    kept = !done || keep(c, &r);
+    result = print_end(&r, done, why);
     if (!kept && result == CTL_AS_WANTED)
         result = CTL_CANNOT;
     if (opt.stop_fd >= 0)

@@ -47,22 +47,16 @@ struct prove_options {
     void *opaque;
 };
 
-enum prove_end {
-    PROVE_DONE,
-    PROVE_REFUSED, /* the LUN is not free, or not to be had */
-    PROVE_STOPPED, /* by stop_fd, or for lack of time */
-    PROVE_LEFT,    /* keys, a reservation or data are still on the LUN */
-};
-
 /* prove_run - try all rules, and leave the LUN without keys, reservation and
  * data of ours.
  *
  * Takes at most PROVE_MAX_MS, whatever the array does.
  *
- * returns: how it ended and, unless PROVE_DONE, in why, the reason
+ * errors:  -errno and, in why, the reason: the LUN is not free or cannot be
+ *          reached; the test was stopped; keys or data are still on the LUN
  * threads: none of its own; the caller's signals stay as they are
  */
 #define PROVE_MAX_MS 170000
-enum prove_end prove_run(const struct prove_options *opt, char why[PROVE_TEXT]);
+int prove_run(const struct prove_options *opt, char why[PROVE_TEXT]);
 
 #endif

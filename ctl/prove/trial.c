@@ -469,7 +469,7 @@ run_rules(struct trial *t, struct way *w)
     }
 }
 
-static enum prove_end
+static int
 judge_end(const struct trial *t, char why[PROVE_TEXT])
 {
     if (t->foreign)
@@ -486,72 +486,72 @@ judge_end(const struct trial *t, char why[PROVE_TEXT])
         snprintf(why, PROVE_TEXT, "tests that need two hosts were skipped");
     else
         snprintf(why, PROVE_TEXT, "the LUN is too slow: the test timed out");
-    return PROVE_STOPPED;
+    return -ECANCELED;
 }
 
-static enum prove_end
+static int
 run(struct trial *t, char why[PROVE_TEXT])
 {
     struct way *w = meet(t, why);
-    enum prove_end end = PROVE_DONE;
-    int err;
+    int err, left;
 
     if (!w)
-        return t->stopped ? judge_end(t, why) : PROVE_REFUSED;
+        return t->stopped ? judge_end(t, why) : -ENOLINK;
     t->opt->met(t->opt->opaque, &t->array);
     if (t->array.size < TRIAL_AREA + TRIAL_CHUNK) {
         snprintf(why, PROVE_TEXT,
                  "the LUN is too small: the test needs 32 MiB");
-        return PROVE_REFUSED;
+        return -ENOSPC;
     }
     /* Our keys could not be taken off it again. */
     if (iscsi_url_is(t->opt->lun.device) &&
         quirk_is_lio(t->array.names.vendor, t->array.id)) {
         snprintf(why, PROVE_TEXT, QUIRK_LIO_UNFIT ": " QUIRK_LIO_ADVICE);
-        return PROVE_REFUSED;
+        return -EOPNOTSUPP;
     }
     if (refuse_any(t, w, why) < 0)
-        return t->stopped ? judge_end(t, why) : PROVE_REFUSED;
+        return t->stopped ? judge_end(t, why) : -EBUSY;
     t->touched = true;
     (void)clear(t, w); /* what is wrong with keys is told by a rule */
     err = t->opt->overwrite ? wipe(t, w) : 0;
     if (err) {
         snprintf(why, PROVE_TEXT, "cannot write to the LUN: %s",
                  strerror(-err));
-        return t->stopped ? judge_end(t, why) : PROVE_REFUSED;
+        return t->stopped ? judge_end(t, why) : err;
     }
     run_rules(t, w);
     if (trial_over(t) || t->foreign || t->alone)
-        end = judge_end(t, why);
+        err = judge_end(t, why);
     t->cleaning = true; /* it has its own time */
     t->stopped = false;
     t->silences = 0;
     t->end_ms = clock_ms() + TRIAL_CLEAN_MS;
-    return trial_clean(t, why) ? PROVE_LEFT : end;
+    left = trial_clean(t, why);
+    return left ? left : err;
 }
 
-enum prove_end
+int
 prove_run(const struct prove_options *opt, char why[PROVE_TEXT])
 {
     FREED struct trial *t = text_array(0, sizeof *t);
     FREED uint8_t *buf = text_array(SCSI_CHUNKS, TRIAL_CHUNK);
-    enum prove_end end = PROVE_REFUSED;
     SCOPED_FD claim = -1;
     int n = nexus_paths(opt->lun.device, t->names, &claim, why);
+    int err;
 
-    if (n > 0) {
-        t->opt = opt;
-        t->buf = buf;
-        t->array.paths = (size_t)n;
-        for (size_t i = 0; i < t->array.paths; i++)
-            t->paths[i].path = i;
-        t->b.path = 1 % t->array.paths;
-        t->end_ms = clock_ms() + TRIAL_RULES_MS;
-        end = run(t, why);
-        way_close(&t->a);
-        way_close(&t->b);
-        for (size_t i = 0; i < t->array.paths; i++)
-            way_close(&t->paths[i]);
-    }
-    return end;
+    if (n <= 0)
+        return -EINVAL;
+    t->opt = opt;
+    t->buf = buf;
+    t->array.paths = (size_t)n;
+    for (size_t i = 0; i < t->array.paths; i++)
+        t->paths[i].path = i;
+    t->b.path = 1 % t->array.paths;
+    t->end_ms = clock_ms() + TRIAL_RULES_MS;
+    err = run(t, why);
+    way_close(&t->a);
+    way_close(&t->b);
+    for (size_t i = 0; i < t->array.paths; i++)
+        way_close(&t->paths[i]);
+    return err;
 }
