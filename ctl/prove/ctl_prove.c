@@ -37,7 +37,6 @@ met(void *opaque, const struct prove_array *a)
         printf("%s %s, revision %s; %" PRIu64 " MiB, %zu path%s\n",
                names->vendor, names->product, names->revision, a->size >> 20,
                a->paths, a->paths == 1 ? "" : "s");
-    json_decref(r->array);
     r->array =
         json_pack("{s:s, s:s, s:s, s:I, s:I}", "vendor", names->vendor,
                   "product", names->product, "revision", names->revision,

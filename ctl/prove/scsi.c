@@ -103,8 +103,6 @@ run_once(struct trial *t, struct way *w, struct nexus_command *c,
 static struct sense_verdict
 judge(const struct nexus_command *c)
 {
-    if (c->cdb_len == 0)
-        return sense_judge_status(0);
     return c->status == CHECK_CONDITION
                ? sense_judge(c->key, (uint8_t)(c->code >> 8), (uint8_t)c->code)
                : sense_judge_status(c->status);

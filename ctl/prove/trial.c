@@ -149,10 +149,8 @@ int
 trial_register(struct trial *t, struct way *w)
 {
     uint64_t key = new_key(t);
-    int err;
+    int err = pr_out(t, w, PR_REGISTER_IGNORE, 0, key);
 
-    t->touched = true;
-    err = pr_out(t, w, PR_REGISTER_IGNORE, 0, key);
     if (err == -EINVAL &&
         !t->no_power) { /* as lun/iscsi/iscsi_reserve.c does */
         t->no_power = true;
@@ -428,7 +426,7 @@ trial_clean(struct trial *t, char why[PROVE_TEXT])
 {
     int err = -ENOLINK;
 
-    if (!t->touched || t->foreign)
+    if (t->foreign)
         return 0;
     way_close(&t->a); /* what it had under way goes with it */
     for (size_t i = 0; err && i < t->array.paths && !trial_over(t); i++)
@@ -511,7 +509,6 @@ run(struct trial *t, char why[PROVE_TEXT])
     }
     if (refuse_any(t, w, why) < 0)
         return t->stopped ? judge_end(t, why) : -EBUSY;
-    t->touched = true;
     (void)clear(t, w); /* what is wrong with keys is told by a rule */
     err = t->opt->overwrite ? wipe(t, w) : 0;
     if (err) {

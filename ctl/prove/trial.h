@@ -63,7 +63,6 @@ struct trial {
     uint64_t last_key;
     uint64_t foreign; /* a key of somebody else; 0: none */
     bool newcomer;    /* somebody has begun to write to it */
-    bool touched;     /* something of ours may be on the LUN */
     bool nvme;        /* the LUN is an NVMe namespace */
     bool no_power;    /* REGISTER with APTPL is refused */
     bool alone;       /* and so this host cannot play two */
