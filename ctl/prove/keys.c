@@ -64,10 +64,10 @@ rule_key_each(struct trial *t)
 void
 rule_registered(struct trial *t)
 {
-    int err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
+    int err = scsi_mark(t, &t->a, OLD);
 
     if (!err)
-        err = scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW);
+        err = scsi_mark(t, &t->b, NEW);
     if (err) {
         trial_error(t, "a write by a registered host", err);
         return;
@@ -82,11 +82,12 @@ rule_registered(struct trial *t)
         trial_say(t, PROVE_PASS, none, "a registered host can write");
 }
 
-/* After a's block was OLD, and somebody without a key wrote NEW. */
+/* After a's block was OLD, somebody without a key writes NEW. */
 static void
-judge_stranger(struct trial *t, const char *who, int written,
+judge_stranger(struct trial *t, const char *who, struct way *writer,
                struct way *reader)
 {
+    int written = scsi_mark(t, writer, NEW);
     int kept = scsi_sees(t, reader, TRIAL_MARK_AT, OLD);
 
     if (kept < 0)
@@ -106,22 +107,21 @@ judge_stranger(struct trial *t, const char *who, int written,
 void
 rule_strangers(struct trial *t)
 {
-    int err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
+    int err = scsi_mark(t, &t->a, OLD);
 
     if (!err)
         err = pr_out(t, &t->b, PR_REGISTER, t->b.key, 0);
     if (err)
         trial_error(t, "removing a key", err);
     else
-        judge_stranger(t, "an unregistered host",
-                       scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW), &t->a);
+        judge_stranger(t, "an unregistered host", &t->b, &t->a);
 }
 
 void
 rule_cut_off(struct trial *t)
 {
     struct keys k;
-    int err = scsi_mark(t, &t->b, TRIAL_MARK_AT, OLD);
+    int err = scsi_mark(t, &t->b, OLD);
 
     if (!err)
         err = pr_out(t, &t->a, PR_PREEMPT, t->a.key, t->b.key);
@@ -132,8 +132,7 @@ rule_cut_off(struct trial *t)
     else if (pr_has(&k, t->b.key))
         trial_say(t, PROVE_FAIL, unfit, "PREEMPT does not remove the key");
     else
-        judge_stranger(t, "a preempted host",
-                       scsi_mark(t, &t->b, TRIAL_MARK_AT, NEW), &t->a);
+        judge_stranger(t, "a preempted host", &t->b, &t->a);
 }
 
 void
@@ -218,7 +217,7 @@ rule_strangers_zero(struct trial *t)
         "effect",
         NULL};
     bool known = quirk_plain_only(t->inquiry, t->inquiry_len);
-    int err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
+    int err = scsi_mark(t, &t->a, OLD);
     int kept;
 
     if (!err)
@@ -227,8 +226,8 @@ rule_strangers_zero(struct trial *t)
         trial_error(t, "removing a key", err);
         return;
     }
-    (void)scsi_same(t, &t->b, TRIAL_MARK_AT, NEW);
-    (void)scsi_unmap(t, &t->b, TRIAL_MARK_AT);
+    (void)scsi_same(t, &t->b, NEW);
+    (void)scsi_unmap(t, &t->b);
     kept = scsi_sees(t, &t->a, TRIAL_MARK_AT, OLD);
     if (kept < 0)
         trial_error(t, "READ", kept);
@@ -341,7 +340,7 @@ rule_return(struct trial *t)
         return;
     }
     old = t->a.key;
-    err = scsi_mark(t, &t->a, TRIAL_MARK_AT, OLD);
+    err = scsi_mark(t, &t->a, OLD);
     way_close(&t->a);
     if (!err)
         err = pr_keys(t, &t->b, &k);
@@ -357,6 +356,5 @@ rule_return(struct trial *t)
                   type == PR_TYPE_REGISTRANTS ? "key" : "reservation");
         return;
     }
-    judge_stranger(t, "a session that reconnects without a key",
-                   scsi_mark(t, &t->a, TRIAL_MARK_AT, NEW), &t->b);
+    judge_stranger(t, "a session that reconnects without a key", &t->a, &t->b);
 }

@@ -113,7 +113,7 @@ rule_same_data(struct trial *t)
     for (size_t i = 0; i < t->array.paths; i++) {
         size_t next = (i + 1) % t->array.paths;
         uint8_t byte = (uint8_t)(0x40 + i);
-        int seen = scsi_mark(t, &t->paths[i], TRIAL_MARK_AT, byte);
+        int seen = scsi_mark(t, &t->paths[i], byte);
 
         if (!seen)
             seen = scsi_sees(t, &t->paths[next], TRIAL_MARK_AT, byte);
@@ -151,17 +151,15 @@ rule_fua(struct trial *t)
 {
     static const struct advice flushes = {
         "sends SYNCHRONIZE CACHE after each FUA write", NULL};
-    bool known = false;
-    int err = scsi_knows_fua(t, &t->paths[0], &known);
+    struct way *w = &t->paths[0];
+    int err;
 
-    if (!err && known)
-        err = scsi_data(t, &t->paths[0], SCSI_WRITE | SCSI_FUA, TRIAL_MARK_AT,
-                        t->block);
-    if (err && known)
-        trial_error(t, "a write with FUA, which the array advertises", err);
-    else if (!known)
+    if (!scsi_knows_fua(t, w))
         trial_say(t, PROVE_NOTE, flushes,
                   "the array does not support FUA (DPOFUA is 0)");
+    else if ((err = scsi_data(t, w, SCSI_WRITE | SCSI_FUA, TRIAL_MARK_AT,
+                              t->block)))
+        trial_error(t, "a write with FUA, which the array advertises", err);
     else
         trial_say(t, PROVE_PASS, none, "writes with FUA succeed");
 }

@@ -182,10 +182,10 @@ scsi_data(struct trial *t, struct way *w, unsigned flags, uint64_t offset,
 }
 
 int
-scsi_mark(struct trial *t, struct way *w, uint64_t offset, uint8_t byte)
+scsi_mark(struct trial *t, struct way *w, uint8_t byte)
 {
     memset(t->buf, byte, t->block);
-    return scsi_data(t, w, SCSI_WRITE, offset, t->block);
+    return scsi_data(t, w, SCSI_WRITE, TRIAL_MARK_AT, t->block);
 }
 
 int
@@ -287,8 +287,8 @@ scsi_flush(struct trial *t, struct way *w)
     return scsi_run(t, w, &c);
 }
 
-int
-scsi_knows_fua(struct trial *t, struct way *w, bool *known)
+bool
+scsi_knows_fua(struct trial *t, struct way *w)
 {
     uint8_t header[4] = {0};
     struct nexus_command c = {
@@ -297,25 +297,23 @@ scsi_knows_fua(struct trial *t, struct way *w, bool *known)
         .data = header,
         .len = sizeof(header),
     };
-    int err = scsi_run(t, w, &c);
 
-    *known = !err && c.got > 2 && header[2] & 0x10;
-    return err;
+    return scsi_run(t, w, &c) == 0 && c.got > 2 && header[2] & 0x10;
 }
 
 int
-scsi_same(struct trial *t, struct way *w, uint64_t offset, uint8_t byte)
+scsi_same(struct trial *t, struct way *w, uint8_t byte)
 {
     struct nexus_command c;
 
     memset(t->buf, byte, t->block);
-    scsi_prepare(t, &c, SCSI_WRITE, offset, t->buf, t->block);
+    scsi_prepare(t, &c, SCSI_WRITE, TRIAL_MARK_AT, t->buf, t->block);
     c.cdb[0] = SAME_16;
     return scsi_run(t, w, &c);
 }
 
 int
-scsi_unmap(struct trial *t, struct way *w, uint64_t offset)
+scsi_unmap(struct trial *t, struct way *w)
 {
     uint8_t list[24] = {[1] = sizeof(list) - 2, [3] = 16};
     struct nexus_command c = {
@@ -326,7 +324,7 @@ scsi_unmap(struct trial *t, struct way *w, uint64_t offset)
         .writes = true,
     };
 
-    bytes_put(&list[8], offset / t->block, 8);
+    bytes_put(&list[8], TRIAL_MARK_AT / t->block, 8);
     bytes_put(&list[16], 1, 4);
     return scsi_run(t, w, &c);
 }

@@ -116,9 +116,9 @@ void scsi_prepare(const struct trial *t, struct nexus_command *c,
 #define SCSI_CHUNKS 32
 int scsi_chunks(struct trial *t, struct way *w, unsigned flags,
                 const uint64_t *at, size_t n, uint8_t *data);
-/* scsi_mark, scsi_sees - write a block full of a byte; does one stand there?
- * 1, 0 or -errno. */
-int scsi_mark(struct trial *t, struct way *w, uint64_t offset, uint8_t byte);
+/* scsi_mark, scsi_sees - fill the block at TRIAL_MARK_AT with a byte; does such
+ * a block stand at offset?  1, 0 or -errno. */
+int scsi_mark(struct trial *t, struct way *w, uint8_t byte);
 int scsi_sees(struct trial *t, struct way *w, uint64_t offset, uint8_t byte);
 
 /* scsi_inquire - page 0: standard data; returns bytes that came. */
@@ -128,10 +128,10 @@ int scsi_capacity(struct trial *t, struct way *w, uint64_t *size,
                   uint32_t *block);
 
 int scsi_flush(struct trial *t, struct way *w);
-int scsi_knows_fua(struct trial *t, struct way *w, bool *known);
-/* scsi_same, scsi_unmap - of one block; -EOPNOTSUPP, -EINVAL: unknown. */
-int scsi_same(struct trial *t, struct way *w, uint64_t offset, uint8_t byte);
-int scsi_unmap(struct trial *t, struct way *w, uint64_t offset);
+bool scsi_knows_fua(struct trial *t, struct way *w);
+/* scsi_same, scsi_unmap - of that block; -EOPNOTSUPP, -EINVAL: unknown. */
+int scsi_same(struct trial *t, struct way *w, uint8_t byte);
+int scsi_unmap(struct trial *t, struct way *w);
 
 int pr_keys(struct trial *t, struct way *w, struct keys *k);
 bool pr_has(const struct keys *k, uint64_t key);
