@@ -320,7 +320,7 @@ rule_reset(struct trial *t)
 void
 rule_reset_keys(struct trial *t)
 {
-    struct keys k;
+    struct lun_keys k;
     unsigned type = 0;
     int err = lun_reset(t, &t->b);
 

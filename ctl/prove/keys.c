@@ -120,7 +120,7 @@ rule_strangers(struct trial *t)
 void
 rule_cut_off(struct trial *t)
 {
-    struct keys k;
+    struct lun_keys k;
     int err = scsi_mark(t, &t->b, OLD);
 
     if (!err)
@@ -161,7 +161,7 @@ rule_keys_everywhere(struct trial *t)
         "must share its registrations among all ports and controllers"};
 
     for (size_t i = 0; i < t->array.paths; i++) {
-        struct keys k;
+        struct lun_keys k;
         int err = pr_keys(t, &t->paths[i], &k);
 
         if (err) {
@@ -184,9 +184,9 @@ rule_generation(struct trial *t)
         "on kernel devices, may miss that a fenced host has registered again",
         "must increment PRGENERATION on each REGISTER and PREEMPT (SPC-4 "
         "6.15.2)"};
-    struct keys before;
-    struct keys between;
-    struct keys after;
+    struct lun_keys before;
+    struct lun_keys between;
+    struct lun_keys after;
     int err = pr_keys(t, &t->a, &before);
 
     if (!err)
@@ -261,7 +261,7 @@ rule_reservation_stays(struct trial *t)
 void
 rule_fenced_fences(struct trial *t)
 {
-    struct keys k;
+    struct lun_keys k;
     int err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
 
     if (!err) {
@@ -282,7 +282,7 @@ void
 rule_late_preempt(struct trial *t)
 {
     uint64_t old = t->b.key;
-    struct keys k;
+    struct lun_keys k;
     int err = trial_register(t, &t->b);
 
     if (!err) {
@@ -330,7 +330,7 @@ rule_return(struct trial *t)
         "holder's session; every initiator can then write",
         "must keep registrations after a session closes"};
     uint64_t old;
-    struct keys k;
+    struct lun_keys k;
     unsigned type = 0;
     int err;
 

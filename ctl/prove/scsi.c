@@ -347,7 +347,7 @@ reserve_in(struct trial *t, struct way *w, enum pr_wire_in action,
 }
 
 int
-pr_keys(struct trial *t, struct way *w, struct keys *k)
+pr_keys(struct trial *t, struct way *w, struct lun_keys *k)
 {
     uint8_t answer[PR_WIRE_KEYS_LEN(TRIAL_KEYS)];
     int n = reserve_in(t, w, PR_READ_KEYS, answer, sizeof(answer));
@@ -361,7 +361,7 @@ pr_keys(struct trial *t, struct way *w, struct keys *k)
 }
 
 bool
-pr_has(const struct keys *k, uint64_t key)
+pr_has(const struct lun_keys *k, uint64_t key)
 {
     for (size_t i = 0; i < k->n; i++)
         if (k->keys[i] == key)

@@ -132,7 +132,7 @@ is_made_up(uint64_t raw)
 
 /* Somebody else uses the LUN: then nothing more is done to it. */
 static int
-look_for_others(struct trial *t, struct way *w, struct keys *k)
+look_for_others(struct trial *t, struct way *w, struct lun_keys *k)
 {
     int err = pr_keys(t, w, k);
     bool ours = false;
@@ -164,7 +164,7 @@ trial_register(struct trial *t, struct way *w)
 static int
 clear(struct trial *t, struct way *w)
 {
-    struct keys k;
+    struct lun_keys k;
     int err = look_for_others(t, w, &k);
     unsigned type = 0;
 
@@ -183,7 +183,7 @@ int
 trial_begin(struct trial *t, struct way *holder)
 {
     const char *what = "removing all keys from the LUN";
-    struct keys k;
+    struct lun_keys k;
     int err = clear(t, &t->b);
 
     if (!err) {
@@ -259,7 +259,7 @@ static int
 refuse_used(struct trial *t, struct way *w, uint64_t *data,
             char why[PROVE_TEXT])
 {
-    struct keys k;
+    struct lun_keys k;
     int err = look_for_others(t, w, &k);
     unsigned type = 0;
     bool empty = false;
@@ -406,7 +406,7 @@ wipe(struct trial *t, struct way *w)
 static int
 clean_over(struct trial *t, struct way *w)
 {
-    struct keys k;
+    struct lun_keys k;
     int err = look_for_others(t, w, &k);
     int left = 0;
 

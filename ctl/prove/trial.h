@@ -75,13 +75,7 @@ struct trial {
     uint8_t *buf; /* TRIAL_CHUNK bytes, for whoever needs them now */
 };
 
-#define TRIAL_KEYS 1023
-
-struct keys {
-    uint32_t generation;
-    size_t n;
-    uint64_t keys[TRIAL_KEYS];
-};
+#define TRIAL_KEYS (LUN_KEYS_MAX - 1)
 
 /* ---- scsi.c: one command each; 0 or -errno ------------------------------- */
 
@@ -133,8 +127,9 @@ bool scsi_knows_fua(struct trial *t, struct way *w);
 int scsi_same(struct trial *t, struct way *w, uint8_t byte);
 int scsi_unmap(struct trial *t, struct way *w);
 
-int pr_keys(struct trial *t, struct way *w, struct keys *k);
-bool pr_has(const struct keys *k, uint64_t key);
+/* pr_keys - sets only the keys, their number and the generation. */
+int pr_keys(struct trial *t, struct way *w, struct lun_keys *k);
+bool pr_has(const struct lun_keys *k, uint64_t key);
 /* pr_type - of the reservation; 0: there is none. */
 int pr_type(struct trial *t, struct way *w, unsigned *type);
 int pr_out(struct trial *t, struct way *w, uint8_t action, uint64_t key,
