@@ -200,10 +200,20 @@ scsi_sees(struct trial *t, struct way *w, uint64_t offset, uint8_t byte)
                      memcmp(t->buf, t->buf + 1, t->block - 1) == 0;
 }
 
+static uint64_t
+chunk_at(const struct trial *t, size_t i)
+{
+    uint64_t step = (t->array.size - TRIAL_CHUNK - TRIAL_AREA) / TRIAL_SAMPLES;
+
+    if (i < TRIAL_CHUNKS)
+        return i * TRIAL_CHUNK;
+    return (TRIAL_AREA + step * (i - TRIAL_CHUNKS)) & ~(uint64_t)4095;
+}
+
 /* Several at once: an array may be slow, and need not be waited for in turn. */
 int
-scsi_chunks(struct trial *t, struct way *w, unsigned flags, const uint64_t *at,
-            size_t n, uint8_t *data)
+scsi_chunks(struct trial *t, struct way *w, unsigned flags, size_t first,
+            size_t n)
 {
     struct nexus_command c[SCSI_CHUNKS];
     uint64_t until_ms = clock_ms() + TRIAL_COMMAND_MS;
@@ -211,8 +221,8 @@ scsi_chunks(struct trial *t, struct way *w, unsigned flags, const uint64_t *at,
     bool open = !err;
 
     for (size_t i = 0; i < n && !err; i++) {
-        scsi_prepare(t, &c[i], flags, at[i], data + i * TRIAL_CHUNK,
-                     TRIAL_CHUNK);
+        scsi_prepare(t, &c[i], flags, chunk_at(t, first + i),
+                     t->buf + i * TRIAL_CHUNK, TRIAL_CHUNK);
         nexus_send(w->nexus, &c[i]);
     }
     while (open && clock_ms() < until_ms && !trial_over(t)) {

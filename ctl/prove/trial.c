@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -22,8 +23,6 @@
  * none of detour's own (lun/keys/key.h); 32 of chance; 16 to count. */
 #define MAGIC 0xDE71u
 
-#define AREA_CHUNKS (TRIAL_AREA / TRIAL_CHUNK)
-#define SAMPLES     64 /* chunks that are looked at behind the area */
 /* Where whoever begins to use a disk writes first. */
 #define HEAD_CHUNKS ((size_t)16)
 
@@ -220,21 +219,15 @@ is_empty(const struct trial *t, size_t chunks)
 static int
 look_at_data(struct trial *t, struct way *w, uint64_t *sum, bool *empty)
 {
-    uint64_t rest = t->array.size - TRIAL_CHUNK - TRIAL_AREA;
+    const size_t all = TRIAL_CHUNKS + TRIAL_SAMPLES + 1;
     int err = 0;
 
     *sum = 0;
     *empty = true;
-    for (size_t i = 0; !err && i <= AREA_CHUNKS + SAMPLES;) {
-        uint64_t at[SCSI_CHUNKS];
-        size_t n = 0;
+    for (size_t i = 0; !err && i < all; i += SCSI_CHUNKS) {
+        size_t n = MIN(all - i, SCSI_CHUNKS);
 
-        for (; n < SCSI_CHUNKS && i <= AREA_CHUNKS + SAMPLES; i++, n++)
-            at[n] = (i < AREA_CHUNKS
-                         ? i * TRIAL_CHUNK
-                         : TRIAL_AREA + rest / SAMPLES * (i - AREA_CHUNKS)) &
-                    ~(uint64_t)4095;
-        err = scsi_chunks(t, w, 0, at, n, t->buf);
+        err = scsi_chunks(t, w, 0, i, n);
         *empty &= is_empty(t, n);
         for (size_t k = 0; k < n * TRIAL_CHUNK; k++) /* FNV-1a */
             *sum = (*sum ^ t->buf[k]) * UINT64_C(0x100000001b3);
@@ -338,12 +331,8 @@ refuse_any(struct trial *t, struct way *first, char why[PROVE_TEXT])
 static bool
 look_for_newcomer(struct trial *t, struct way *w)
 {
-    uint64_t at[HEAD_CHUNKS];
-    int err;
+    int err = scsi_chunks(t, w, 0, 0, HEAD_CHUNKS);
 
-    for (size_t i = 0; i < HEAD_CHUNKS; i++)
-        at[i] = i * TRIAL_CHUNK;
-    err = scsi_chunks(t, w, 0, at, HEAD_CHUNKS, t->buf);
     if (err == -ETIMEDOUT && !trial_over(t))
         t->silences++;
     for (size_t i = 0; !err && i < HEAD_CHUNKS * TRIAL_CHUNK; i += 512)
@@ -391,14 +380,9 @@ wipe(struct trial *t, struct way *w)
     int err = 0;
 
     memset(t->buf, 0, (size_t)SCSI_CHUNKS * TRIAL_CHUNK);
-    for (size_t i = 0; !err && i < AREA_CHUNKS;) {
-        uint64_t at[SCSI_CHUNKS];
-        size_t n = 0;
-
-        for (; n < SCSI_CHUNKS && i < AREA_CHUNKS; i++, n++)
-            at[n] = i * TRIAL_CHUNK;
-        err = scsi_chunks(t, w, SCSI_WRITE, at, n, t->buf);
-    }
+    for (size_t i = 0; !err && i < TRIAL_CHUNKS; i += SCSI_CHUNKS)
+        err = scsi_chunks(t, w, SCSI_WRITE, i,
+                          MIN(TRIAL_CHUNKS - i, SCSI_CHUNKS));
     return err;
 }
 

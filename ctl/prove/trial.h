@@ -33,6 +33,8 @@
 #define TRIAL_MARK_AT ((uint64_t)TRIAL_ROUNDS * TRIAL_WRITES * TRIAL_CHUNK)
 #define TRIAL_LUN_AT  (TRIAL_MARK_AT + TRIAL_CHUNK)
 #define TRIAL_AREA    (TRIAL_LUN_AT + (uint64_t)TRIAL_WRITES * TRIAL_CHUNK)
+#define TRIAL_CHUNKS  (TRIAL_AREA / TRIAL_CHUNK)
+#define TRIAL_SAMPLES 64 /* chunks that are looked at behind the area */
 
 /* A path, or a host of the trial. */
 struct way {
@@ -106,10 +108,11 @@ int scsi_data(struct trial *t, struct way *w, unsigned flags, uint64_t offset,
 /* scsi_prepare - the same as a command, to be sent by the caller. */
 void scsi_prepare(const struct trial *t, struct nexus_command *c,
                   unsigned flags, uint64_t offset, void *data, uint32_t count);
-/* scsi_chunks - n of them at once, each from or to its chunk of data. */
+/* scsi_chunks - n chunks at once, from or to t->buf.  Chunks are numbered from
+ * the LUN's start; from TRIAL_CHUNKS on they are the samples. */
 #define SCSI_CHUNKS 32
-int scsi_chunks(struct trial *t, struct way *w, unsigned flags,
-                const uint64_t *at, size_t n, uint8_t *data);
+int scsi_chunks(struct trial *t, struct way *w, unsigned flags, size_t first,
+                size_t n);
 /* scsi_mark, scsi_sees - fill the block at TRIAL_MARK_AT with a byte; does such
  * a block stand at offset?  1, 0 or -errno. */
 int scsi_mark(struct trial *t, struct way *w, uint8_t byte);
