@@ -67,19 +67,21 @@ end(struct side *s)
         lun_destroy(s->lun, clock_ms() + 1000);
 }
 
-static struct lun_io *
-write_of(const struct side *s, uint64_t offset, uint8_t byte, uint32_t count)
+static int
+submit_write(const struct side *s, uint64_t offset, uint8_t byte,
+             uint32_t count)
 {
     struct lun_io *io = lun_io_get(s->queue, count);
 
     if (!io)
-        return NULL;
+        return -ENOMEM;
     io->op = LUN_WRITE;
     io->offset = offset;
     io->count = count;
     io->registration_no = s->status.registration_no;
     memset(io->data, byte, count);
-    return io;
+    lun_submit(s->queue, io);
+    return 0;
 }
 
 static uint64_t
@@ -94,17 +96,12 @@ overwrite(const struct trial *t, const struct side *b)
 {
     struct lun_io *ios[TRIAL_WRITES];
     uint64_t end_ms = soon(t);
-    size_t open = 0;
+    size_t open = TRIAL_WRITES;
     int err = 0;
 
-    for (; open < TRIAL_WRITES; open++) {
-        struct lun_io *io =
-            write_of(b, end_of(t, (unsigned)open), NEWER, t->block);
-
-        if (!io)
+    for (unsigned i = 0; i < TRIAL_WRITES; i++)
+        if (submit_write(b, end_of(t, i), NEWER, t->block) < 0)
             return -ENOMEM;
-        lun_submit(b->queue, io);
-    }
     while (open > 0 && clock_ms() < end_ms) {
         size_t n = lun_reap(b->queue, ios, TRIAL_WRITES, end_ms);
 
@@ -125,14 +122,10 @@ fence(const struct trial *t, const struct side *a, const struct side *b,
     uint64_t began_ms;
     int err;
 
-    for (unsigned i = 0; i < TRIAL_WRITES; i++) {
-        struct lun_io *io = write_of(
-            a, TRIAL_LUN_AT + i * (uint64_t)TRIAL_CHUNK, LATE, TRIAL_CHUNK);
-
-        if (!io)
+    for (unsigned i = 0; i < TRIAL_WRITES; i++)
+        if (submit_write(a, TRIAL_LUN_AT + i * (uint64_t)TRIAL_CHUNK, LATE,
+                         TRIAL_CHUNK) < 0)
             return -ENOMEM;
-        lun_submit(a->queue, io);
-    }
     (void)lun_queue_fd(a->queue); /* they leave now */
     usleep(1000);
     began_ms = clock_ms();
