@@ -3,15 +3,10 @@
 #include "ctl/nexus/nexus_impl.h"
 
 #include <errno.h>
+#include <stdio.h>
 
 #include "common/clock.h"
 #include "common/iscsi_url.h"
-
-static const struct nexus_kind *
-kind_of(const char *device)
-{
-    return DETOUR_ISCSI && iscsi_url_is(device) ? &nexus_iscsi : &nexus_disk;
-}
 
 int
 nexus_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX], int *claim,
@@ -20,15 +15,21 @@ nexus_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX], int *claim,
     struct iscsi_url_parts url;
 
     *claim = -1;
-    if (iscsi_url_is(device) && iscsi_url_parse(device, &url, why, 200) < 0)
+    if (!iscsi_url_is(device))
+        return nexus_disk_paths(device, names, claim, why);
+    if (iscsi_url_parse(device, &url, why, 200) < 0)
         return -EINVAL;
-    return kind_of(device)->paths(device, names, claim, why);
+    for (size_t i = 0; i < url.nportals; i++)
+        snprintf(names[i], LUN_ID_MAX, "%s", url.portals[i]);
+    return (int)url.nportals;
 }
 
 struct nexus *
 nexus_open(const struct lun_options *opt, size_t path, char why[200])
 {
-    return kind_of(opt->device)->open(opt, path, why);
+    if (DETOUR_ISCSI && iscsi_url_is(opt->device))
+        return nexus_iscsi.open(opt, path, why);
+    return nexus_disk.open(opt, path, why);
 }
 
 void

@@ -46,23 +46,6 @@ struct disk {
 
 /* ---- what a device string names ----------------------------------------- */
 
-/* Mounted, or a part of something: only its map may be had. */
-static int
-open_unused(const char *device, struct stat *st, char why[200])
-{
-    int fd = open(device, O_RDONLY | O_EXCL | O_NONBLOCK | O_CLOEXEC);
-
-    if (fd >= 0 && fstat(fd, st) == 0 && S_ISBLK(st->st_mode))
-        return fd;
-    snprintf(why, 200, "%.120s: %s", device,
-             fd >= 0          ? "not a block device"
-             : errno == EBUSY ? "this host uses it"
-                              : strerror(errno));
-    if (fd >= 0)
-        close(fd);
-    return -EINVAL;
-}
-
 /* SG_IO addresses the whole LUN, whichever part of it a device exposes.  So a
  * partition, a logical volume or an md array must never be accepted.
  *
@@ -139,21 +122,26 @@ list(const char *device, dev_t number, char names[NEXUS_MAX][LUN_ID_MAX],
     return n;
 }
 
-static int
-paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX], int *claim,
-      char why[200])
+/* Mounted, or a part of something: only its map may be had. */
+int
+nexus_disk_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX],
+                 int *claim, char why[200])
 {
+    int fd = open(device, O_RDONLY | O_EXCL | O_NONBLOCK | O_CLOEXEC);
     struct stat st;
-    int fd = open_unused(device, &st, why);
-    int n;
+    int n = -EINVAL;
 
-    if (fd < 0)
-        return fd;
-    n = list(device, st.st_rdev, names, why);
-    if (n < 0)
-        close(fd);
+    if (fd >= 0 && fstat(fd, &st) == 0 && S_ISBLK(st.st_mode))
+        n = list(device, st.st_rdev, names, why);
     else
+        snprintf(why, 200, "%.120s: %s", device,
+                 fd >= 0          ? "not a block device"
+                 : errno == EBUSY ? "this host uses it"
+                                  : strerror(errno));
+    if (n >= 0)
         *claim = fd;
+    else if (fd >= 0)
+        close(fd);
     return n;
 }
 
@@ -373,7 +361,6 @@ serve(struct nexus *n, short events)
 }
 
 const struct nexus_kind nexus_disk = {
-    .paths = paths,
     .open = begin,
     .close = end,
     .send = give,

@@ -8,8 +8,6 @@
 #include "ctl/nexus/nexus.h"
 
 struct nexus_kind {
-    int (*paths)(const char *device, char names[NEXUS_MAX][LUN_ID_MAX],
-                 int *claim, char why[200]);
     struct nexus *(*open)(const struct lun_options *opt, size_t path,
                           char why[200]);
     void (*close)(struct nexus *n);
@@ -28,6 +26,10 @@ struct nexus {
 
 extern const struct nexus_kind nexus_iscsi;
 extern const struct nexus_kind nexus_disk;
+
+/* nexus_disk_paths - nexus_paths for a kernel device. */
+int nexus_disk_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX],
+                     int *claim, char why[200]);
 
 /* nexus_done - the command has its answer, or (error) will never have one. */
 void nexus_done(struct nexus_command *c, int error);

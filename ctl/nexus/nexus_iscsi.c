@@ -17,19 +17,6 @@ struct session {
     bool dead;
 };
 
-static int
-paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX], int *claim,
-      char why[200])
-{
-    struct iscsi_url_parts url;
-    int err = iscsi_url_parse(device, &url, why, 200);
-
-    (void)claim;
-    for (size_t i = 0; !err && i < url.nportals; i++)
-        snprintf(names[i], LUN_ID_MAX, "%s", url.portals[i]);
-    return err ? err : (int)url.nportals;
-}
-
 static void
 end(struct nexus *n)
 {
@@ -186,7 +173,6 @@ serve(struct nexus *n, short events)
 }
 
 const struct nexus_kind nexus_iscsi = {
-    .paths = paths,
     .open = begin,
     .close = end,
     .send = give,
