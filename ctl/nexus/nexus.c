@@ -73,15 +73,3 @@ nexus_poll(struct nexus *const *all, size_t n, int fd, uint64_t deadline_ms)
         if (fds[i].revents)
             all[i]->kind->serve(all[i], fds[i].revents);
 }
-
-bool
-nexus_renews(const struct nexus *n)
-{
-    return n->kind->renews;
-}
-
-bool
-nexus_is_nvme(const struct nexus *n)
-{
-    return n->nvme;
-}

@@ -18,7 +18,12 @@
 #define NEXUS_POLL   (LUN_PATH_MAX + 8) /* nexuses at once */
 #define NEXUS_ORDERS 64                 /* commands at once, on each */
 
-struct nexus;
+/* The first member of each kind's own; fixed after nexus_open. */
+struct nexus {
+    const struct nexus_kind *kind;
+    bool renews; /* closing and opening makes another nexus of it */
+    bool nvme; /* its commands are translated to NVMe, which has no LUN RESET */
+};
 
 /* A SCSI command, or a LOGICAL UNIT RESET.  It and its data stay where they are
  * until it is done or its nexus is closed. */
@@ -74,12 +79,5 @@ void nexus_send(struct nexus *n, struct nexus_command *c);
  * (-1: none), or the deadline has come. */
 void nexus_poll(struct nexus *const *all, size_t n, int fd,
                 uint64_t deadline_ms);
-
-/* nexus_renews - does closing and opening make another nexus of it? */
-bool nexus_renews(const struct nexus *n);
-
-/* nexus_is_nvme - are its commands translated to NVMe, which has no LUN RESET?
- */
-bool nexus_is_nvme(const struct nexus *n);
 
 #endif

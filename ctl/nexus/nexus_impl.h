@@ -15,13 +15,6 @@ struct nexus_kind {
     /* what to wait for, and what to do when it is there */
     struct pollfd (*wants)(const struct nexus *n);
     void (*serve)(struct nexus *n, short events);
-    bool renews;
-};
-
-/* The first member of each kind's own. */
-struct nexus {
-    const struct nexus_kind *kind;
-    bool nvme;
 };
 
 extern const struct nexus_kind nexus_iscsi;

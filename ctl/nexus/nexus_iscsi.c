@@ -64,7 +64,7 @@ begin(const struct lun_options *opt, size_t path, char why[200])
     snprintf(why, 200, "out of memory");
     if (!s)
         return NULL;
-    s->nexus.kind = &nexus_iscsi;
+    s->nexus = (struct nexus){.kind = &nexus_iscsi, .renews = true};
     p = &s->lun.paths[0];
     p->fd = p->lease_fd = -1;
     if (prepare(s, opt, path, why) == 0) {
@@ -178,5 +178,4 @@ const struct nexus_kind nexus_iscsi = {
     .send = give,
     .wants = wants,
     .serve = serve,
-    .renews = true,
 };

@@ -131,7 +131,7 @@ leave(struct trial *t, struct storm *s, const struct nexus_command *writes,
 {
     if (!t->a.nexus)
         return err ? err : -ENOLINK;
-    if (nexus_renews(t->a.nexus)) {
+    if (t->a.nexus->renews) {
         t->parked[round] = t->a;
         t->a.nexus = NULL;
         return err;

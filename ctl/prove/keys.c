@@ -46,7 +46,7 @@ rule_key_each(struct trial *t)
         "map the namespace to a second host NQN as well, and connect this host "
         "with it: nvme connect --hostnqn NQN --hostid UUID"};
 
-    t->alone = t->one_key && !nexus_renews(t->b.nexus);
+    t->alone = t->one_key && !t->b.nexus->renews;
     if (t->alone)
         trial_say(t, PROVE_NOTE, t->nvme ? one_host_id : alone,
                   "%s: this host cannot act as two hosts, so tests that need "
@@ -334,7 +334,7 @@ rule_return(struct trial *t)
     unsigned type = 0;
     int err;
 
-    if (!nexus_renews(t->a.nexus)) {
+    if (!t->a.nexus->renews) {
         trial_say(t, PROVE_SKIP, none,
                   "not tested: the kernel owns the session");
         return;

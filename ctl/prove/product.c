@@ -179,7 +179,7 @@ rule_detour(struct trial *t)
 
     if (trial_begin(t, &t->b) < 0)
         return;
-    if (!nexus_renews(t->b.nexus)) {
+    if (!t->b.nexus->renews) {
         trial_say(t, PROVE_SKIP, none,
                   "not tested: the kernel's paths all belong to one host");
         return;

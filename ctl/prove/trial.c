@@ -369,7 +369,7 @@ meet(struct trial *t, char why[PROVE_TEXT])
                                     : "the LUN does not respond");
         return NULL;
     }
-    t->nvme = nexus_is_nvme(found->nexus);
+    t->nvme = found->nexus->nvme;
     t->array.names = kept_names(t->inquiry, t->inquiry_len);
     return found;
 }

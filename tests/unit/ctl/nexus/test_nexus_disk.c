@@ -298,7 +298,7 @@ test_nvme_write_is_translated_and_may_conflict(void **state)
     (void)state;
     nvme_namespace("a");
     n = open_path(0);
-    assert_true(nexus_is_nvme(n));
+    assert_true(n->nvme);
     nvme_status = 0x4083;
     run(n, &c);
     assert_int_equal(c.status, 0x18);
@@ -350,7 +350,7 @@ test_answers_with_data_and_with_sense(void **state)
     assert_int_equal(c.status, 0x02);
     assert_int_equal(c.key, 6);
     assert_int_equal(c.code, 0x2903);
-    assert_false(nexus_renews(n));
+    assert_false(n->renews);
     nexus_close(n);
 }
 
