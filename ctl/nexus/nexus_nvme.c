@@ -7,6 +7,7 @@
  */
 #include "ctl/nexus/nexus_nvme.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -112,13 +113,6 @@ nexus_nvme_paths(const char *head, char disks[NEXUS_MAX][SYSFS_NAME_MAX],
 /* ---- bytes ----------------------------------------------------------------
  */
 
-static void
-put_little(uint8_t *to, uint64_t value, size_t n)
-{
-    for (size_t i = 0; i < n; i++, value >>= 8)
-        to[i] = (uint8_t)value;
-}
-
 static int
 reply(const struct call *x, const void *data, size_t len)
 {
@@ -221,10 +215,10 @@ static int
 deallocate(const struct call *x)
 {
     const uint8_t *list = x->c->data;
-    uint8_t range[16] = {0};
+    /* 32 bits of attributes and 32 of length, then the first block */
+    uint64_t range[2] = {htole64(bytes_get(&list[16], 4) << 32),
+                         htole64(bytes_get(&list[8], 8))};
 
-    put_little(&range[4], bytes_get(&list[16], 4), 4);
-    put_little(&range[8], bytes_get(&list[8], 8), 8);
     return send_io(
         x,
         (struct nvme_passthru_cmd){.opcode = OP_DATASET, .cdw11 = DEALLOCATE},
@@ -260,10 +254,9 @@ static int
 send_keys(const struct call *x, uint8_t opcode, uint32_t action)
 {
     const uint8_t *list = x->c->data;
-    uint8_t keys[16];
+    uint64_t keys[2] = {htole64(bytes_get(list, 8)),
+                        htole64(bytes_get(&list[8], 8))};
 
-    put_little(keys, bytes_get(list, 8), 8);
-    put_little(&keys[8], bytes_get(&list[8], 8), 8);
     return send_io(
         x, (struct nvme_passthru_cmd){.opcode = opcode, .cdw10 = action}, keys,
         opcode == OP_RELEASE ? 8 : sizeof(keys));
