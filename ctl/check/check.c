@@ -44,17 +44,6 @@ check_add(struct check *k, enum check_level level, const char *about,
     k->warnings += level == CHECK_WARNING;
 }
 
-void
-check_move_first(struct check *k, size_t from)
-{
-    for (size_t i = from; i < json_array_size(k->findings); i++) {
-        json_t *finding = json_incref(json_array_get(k->findings, i));
-
-        json_array_remove(k->findings, i);
-        json_array_insert_new(k->findings, i - from, finding);
-    }
-}
-
 /* ---- the configuration --------------------------------------------------- */
 
 typedef struct config *load(const char *file, FILE *errors);

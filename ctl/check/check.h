@@ -47,9 +47,6 @@ void check_add(struct check *k, enum check_level level, const char *about,
                const char *advice, const char *fmt, ...)
     __attribute__((format(printf, 5, 6)));
 
-/* check_move_first - put the findings from this index on before all others. */
-void check_move_first(struct check *k, size_t from);
-
 /* check_report - print the findings as text.  Those that differ only in what
  * they are about, or in a duration, become one entry and count as one.
  */

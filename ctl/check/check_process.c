@@ -147,8 +147,9 @@ look_at(struct check *k, const char *process, const json_t *answer)
 static void
 add_causes(struct check *k, const json_t *causes)
 {
-    size_t first = json_array_size(k->findings);
+    json_auto_t *earlier = json_copy(k->findings);
 
+    json_array_clear(k->findings); /* the causes come first */
     JSON_EACH(cause, causes)
         JSON_EACH(name, json_object_get(cause, "about"))
             check_add(k,
@@ -156,7 +157,7 @@ add_causes(struct check *k, const json_t *causes)
                                                         : CHECK_WARNING,
                       json_string_value(name), field_text(cause, "advice"),
                       "%s", field_text(cause, "text"));
-    check_move_first(k, first);
+    json_array_extend(k->findings, earlier);
 }
 
 void
