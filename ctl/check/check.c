@@ -84,15 +84,6 @@ load_config(struct check *k, const char *file)
     return c;
 }
 
-bool
-check_has_kernel_device(const struct check *k)
-{
-    for (size_t i = 0; i < k->nluns; i++)
-        if (text_starts(k->luns[i].config->device, "/dev/"))
-            return true;
-    return false;
-}
-
 int
 ctl_check(struct ctl *c)
 {
@@ -107,6 +98,8 @@ ctl_check(struct ctl *c)
         for (size_t i = 0; i < k.config->nluns; i++)
             if (config_lun_has(&k.config->luns[i], k.config->self))
                 k.luns[k.nluns++].config = &k.config->luns[i];
+        for (size_t i = 0; i < k.nluns; i++)
+            k.kernel_device |= text_starts(k.luns[i].config->device, "/dev/");
         check_layout(&k);
         check_reader(&k, c->config_file);
         check_timers(&k);

@@ -36,6 +36,9 @@ struct check {
     const struct config *config; /* may be NULL: it cannot be read */
     struct check_lun *luns;
     size_t nluns;
+    /* The host's kernel brings some LUN's I/O to the array.  (Otherwise all are
+     * files, or iSCSI targets of our own.) */
+    bool kernel_device;
     json_t *findings;
     json_t *seen; /* the findings as keys; NULL: repeats are kept */
     unsigned problems, warnings;
@@ -63,10 +66,6 @@ void check_lio(struct check *k, const char *lun, const char *device);
  * behind a partition filter which would miscount the LUN's sectors. */
 void check_partition_filter(struct check *k, const char *process,
                             const json_t *status);
-
-/* check_has_kernel_device - does the host's kernel bring any LUN's I/O to the
- * array?  (Otherwise all are files, or iSCSI targets of our own.) */
-bool check_has_kernel_device(const struct check *k);
 
 /* check_proxmox - Proxmox VE's storages and guests on l, which holds the volume
  * groups in the list groups. */

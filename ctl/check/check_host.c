@@ -111,11 +111,9 @@ check_nbdkit(struct check *k)
 void
 check_host(struct check *k)
 {
-    bool kernel = check_has_kernel_device(k);
-
     check_sysctls(k);
-    for (size_t i = 0; kernel && i < sizeof transports / sizeof transports[0];
-         i++)
-        check_transport(k, &transports[i]);
+    if (k->kernel_device)
+        for (size_t i = 0; i < sizeof transports / sizeof transports[0]; i++)
+            check_transport(k, &transports[i]);
     check_nbdkit(k);
 }

@@ -127,7 +127,7 @@ check_networks(struct check *k)
                   shared);
     for (size_t i = 0; i < k->nluns; i++)
         check_portals(k, k->luns[i].config);
-    if (check_has_kernel_device(k))
+    if (k->kernel_device)
         check_sessions(k);
     for (size_t i = 0; i < c->nhosts; i++)
         if (&c->hosts[i] != c->self)
