@@ -2,12 +2,12 @@
 /* What the configuration says although it has no mistakes: times, names,
  * folders, addresses. */
 #include <errno.h>
-#include <fnmatch.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "common/listen.h"
 #include "ctl/check/check.h"
+#include "ctl/system/text.h"
 
 /* ---- times --------------------------------------------------------------- */
 
@@ -58,22 +58,12 @@ check_timers(struct check *k)
 /* ---- names and hosts ----------------------------------------------------- */
 
 /* Kernel names are given in the order of discovery. */
-static bool
-may_change_name(const char *device)
-{
-    static const char *const names[] = {"/dev/sd[a-z]*", "/dev/dm-[0-9]*",
-                                        "/dev/nvme[0-9]*", "/dev/vd[a-z]*"};
-
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-        if (fnmatch(names[i], device, 0) == 0)
-            return true;
-    return false;
-}
+#define KERNEL_NAME "^/dev/(sd[a-z]|dm-[0-9]|nvme[0-9]|vd[a-z])"
 
 static void
 check_lun_layout(struct check *k, const struct config_lun *l)
 {
-    if (may_change_name(l->device) && !l->wwid)
+    if (text_matches(KERNEL_NAME, l->device) && !l->wwid)
         check_add(
             k, CHECK_WARNING, l->name,
             "Use its name in /dev/mapper or /dev/disk/by-id, and set wwid.",
