@@ -33,7 +33,7 @@
 struct found {
     bool queues; /* the map's table has queue_if_no_path */
     int open_error;
-    bool file, readonly, multipath;
+    bool file;
     char name[SYSFS_NAME_MAX], holder[SYSFS_NAME_MAX], id[LUN_ID_MAX];
     char lun[LUN_ID_MAX]; /* with fence = pr: the WWID of the LUN below it */
     uint64_t size;
@@ -122,12 +122,11 @@ look(int to, const struct config_lun *l, const struct config *c)
         d.open_error = -errno;
     else {
         d.file = device->file;
-        d.multipath = device->multipath;
         d.size = device->size;
         d.paths = device_count_paths(device);
         memcpy(d.name, device->name, sizeof d.name);
         memcpy(d.id, device->id, sizeof d.id);
-        if (!d.file && !d.multipath)
+        if (!d.file && !device->multipath)
             sysfs_each(d.name, "holders", look_at_holder, &d);
         if (!d.file && l->fence == CONFIG_FENCE_PR) {
             if (!sysfs_lun_of(d.name, d.lun, sizeof d.lun))
@@ -259,12 +258,10 @@ check_proof(struct check *k, const struct config_lun *l,
         "copy the file \"" KEPT_FILE "\" from its statedir.";
     static const char copy[] = "Copy the file again, or run detourctl prove.";
     struct kept_proof proof;
-    enum kept_state state;
 
     if (a->vendor[0] == '\0')
         return;
     proof = kept_read(k->config->statedir, a);
-    state = proof.state;
     if (proof.error && proof.error != EACCES)
         check_add(k, CHECK_WARNING, l->name, copy, "%s/" KEPT_FILE ": %s",
                   k->config->statedir, strerror(proof.error));
@@ -272,16 +269,16 @@ check_proof(struct check *k, const struct config_lun *l,
         check_add(k, CHECK_WARNING, l->name, copy,
                   "%s/" KEPT_FILE ":%u: not a result of detourctl prove",
                   k->config->statedir, proof.bad_line);
-    if (state == KEPT_FIT)
+    if (proof.state == KEPT_FIT)
         return;
-    if (state == KEPT_UNFIT)
+    if (proof.state == KEPT_UNFIT)
         check_add(k, CHECK_PROBLEM, l->name,
                   "Run detourctl prove to see what fails, or set fence = drain "
                   "on all hosts.",
                   "detourctl prove found that its array, %s %s, is not fit for "
                   "fence = pr.",
                   a->vendor, a->product);
-    else if (state == KEPT_CHANGED)
+    else if (proof.state == KEPT_CHANGED)
         check_add(k, CHECK_WARNING, l->name, advice,
                   "The firmware of its array, %s %s, has changed to %s since "
                   "the test.",

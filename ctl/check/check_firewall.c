@@ -102,7 +102,7 @@ void
 check_firewall(struct check *k)
 {
     const struct config *c = k->config;
-    const unsigned ports[] = {c->self ? c->self->port : 0, c->health.at.port};
+    const unsigned ports[] = {c->self->port, c->health.at.port};
     json_auto_t *cluster = json_object();
     json_auto_t *host = json_object();
 
