@@ -26,25 +26,20 @@ struct move {
 
 /* ---- filters ------------------------------------------------------------- */
 
-/* A pattern for a path and its partitions' links.  "." stands for whatever
- * could be special to LVM's regular expressions or strings. */
+#define PARTITIONS "(-part[0-9]+)?"
+
+/* A pattern for a path and, with PARTITIONS, their links.  "." stands for
+ * whatever could be special to LVM's regular expressions or strings. */
 static char *
-pattern_for(char verdict, const char *directory, const char *name)
+pattern_for(char verdict, const char *directory, const char *name,
+            const char *suffix)
 {
     TEXT *safe = text_format("%s", name);
 
     for (char *c = safe; *c; c++)
         if (!isalnum((unsigned char)*c) && !strchr("/_:-", *c))
             *c = '.';
-    return text_format("%c|^%s%s$|", verdict, directory, safe);
-}
-
-static char *
-pattern_with_partitions(char verdict, const char *directory, const char *name)
-{
-    TEXT *whole = pattern_for(verdict, directory, name);
-
-    return text_format("%.*s(-part[0-9]+)?$|", (int)strlen(whole) - 2, whole);
+    return text_format("%c|^%s%s%s$|", verdict, directory, safe, suffix);
 }
 
 static void
@@ -52,10 +47,10 @@ add_patterns(struct move *m, const struct config_lun *l, const char *accept)
 {
     TEXT *disk = disk_name(m->p->root, l->device);
     TEXT *wwid = disk ? disk_wwid(m->p->root, disk) : NULL;
-    TEXT *by_path = pattern_with_partitions('r', "", l->device);
+    TEXT *by_path = pattern_for('r', "", l->device, PARTITIONS);
     TEXT *by_wwid =
         wwid ? pattern_for('r', "/dev/disk/by-id/dm-uuid-(part[0-9]+-)?mpath-",
-                           wwid)
+                           wwid, "")
              : NULL;
 
     text_add(m->patterns, "%s", accept);
@@ -185,7 +180,7 @@ static void
 move_lun(struct move *m, const struct config_lun *l, const json_t *links,
          const char *reject)
 {
-    TEXT *accept = pattern_with_partitions('a', "/dev/detour/", l->name);
+    TEXT *accept = pattern_for('a', "/dev/detour/", l->name, PARTITIONS);
     TEXT *disk = disk_of_detour(m->p->root, l->name);
     const char *had = strstr(m->edit.removed, accept);
     bool ours = had != NULL, active = false;
@@ -235,7 +230,7 @@ move_luns(struct move *m, const struct config *c, const json_t *undone)
     TEXT *reject = NULL;
 
     TEXT_EACH(name, undone) {
-        TEXT *pattern = pattern_with_partitions('r', "/dev/detour/", name);
+        TEXT *pattern = pattern_for('r', "/dev/detour/", name, PARTITIONS);
 
         text_append(&reject, "%s\"%s\"", reject ? ", " : "", pattern);
     }
