@@ -9,7 +9,6 @@
 
 #include "common/clock.h"
 #include "common/device_record.h"
-#include "common/printable.h"
 #include "ctl/ctl_print.h"
 #include "ctl/system/text.h"
 #include "health/judge/causes.h"
@@ -220,17 +219,6 @@ ctl_print_json(const struct ctl *c)
                     JSON_INDENT(2) | JSON_REAL_PRECISION(12));
 }
 
-void
-ctl_print_failure(const struct ctl_call *call)
-{
-    char text[sizeof call->error];
-
-    /* a peer's words may be in it */
-    strcpy(text, call->error);
-    printable_make(text);
-    printf("%s: %s\n", basename(call->socket_path), text);
-}
-
 /* ---- commands ------------------------------------------------------------ */
 
 int
@@ -244,6 +232,17 @@ ctl_fail(const struct ctl *c, const char *fmt, ...)
     va_end(ap);
     fputs("\n", stderr);
     return CTL_CANNOT;
+}
+
+int
+ctl_conclude(const struct ctl *c)
+{
+    if (c->json && ctl_print_json(c) < 0)
+        return CTL_CANNOT;
+    for (size_t i = 0; i < c->n; i++)
+        if (c->calls[i].status != 200)
+            return CTL_NOT_AS_WANTED;
+    return CTL_AS_WANTED;
 }
 
 int

@@ -75,6 +75,10 @@ void ctl_forget(struct ctl *c);
  */
 json_t *ctl_diagnose(const struct ctl *c, const struct config *config);
 
+/* ctl_conclude - print the answers if c->json; returns the exit status, which
+ * is CTL_AS_WANTED if every call succeeded. */
+int ctl_conclude(const struct ctl *c);
+
 /* ctl_none_found - tell that there is nobody; returns CTL_NOT_AS_WANTED. */
 int ctl_none_found(const struct ctl *c, const char *what);
 
@@ -86,8 +90,5 @@ int ctl_dump(FILE *f, json_t *o, size_t format);
 
 /* ctl_print_json - the answers; returns negative when they have no JSON. */
 int ctl_print_json(const struct ctl *c);
-
-/* ctl_print_failure - why a process did not answer as it should. */
-void ctl_print_failure(const struct ctl_call *call);
 
 #endif

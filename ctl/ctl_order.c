@@ -180,14 +180,9 @@ order(struct ctl *c, const char *path, json_t *body, outcome *is_done)
 static int
 report(const struct ctl *c, const json_t *lines)
 {
-    if (!lines || (c->json && ctl_print_json(c) < 0))
-        return CTL_CANNOT;
     TEXT_EACH(line, c->json ? NULL : lines)
         puts(line);
-    for (size_t i = 0; i < c->n; i++)
-        if (c->calls[i].status != 200)
-            return CTL_NOT_AS_WANTED;
-    return CTL_AS_WANTED;
+    return lines ? ctl_conclude(c) : CTL_CANNOT;
 }
 
 static int

@@ -219,7 +219,7 @@ print_failed(FILE *f, const json_t *failed)
 }
 
 static void
-print_peer(FILE *f, const json_t *p)
+print_peer(FILE *f, const json_t *p, enum ctl_part part)
 {
     print_label(f, "peer", field_text(p, "host"));
     print(f, p, "{*state}, load {load}");
@@ -227,15 +227,7 @@ print_peer(FILE *f, const json_t *p)
     JSON_EACH(link, json_object_get(p, "links"))
         print_link(f, link);
     /* Counted since the start: beside a ready peer they are only history. */
-    if (!field_is(p, "state", "ready"))
-        print_failed(f, json_object_get(p, "failed"));
-}
-
-static void
-print_peer_with_history(FILE *f, const json_t *p)
-{
-    print_peer(f, p);
-    if (field_is(p, "state", "ready"))
+    if (part == CTL_PEERS || !field_is(p, "state", "ready"))
         print_failed(f, json_object_get(p, "failed"));
 }
 
@@ -267,7 +259,7 @@ print_plugin(FILE *f, const json_t *s)
     print_clients(f, json_object_get(s, "socket"), json_object_get(s, "vhost"));
     print_lun(f, json_object_get(s, "lun_status"));
     JSON_EACH(peer, json_object_get(s, "peers"))
-        print_peer(f, peer);
+        print_peer(f, peer, CTL_ALL);
     print_process(f, s);
 }
 
@@ -332,21 +324,8 @@ print_part(FILE *f, const json_t *s, const json_t *lun, enum ctl_part part)
             print_path(f, path);
     } else {
         JSON_EACH(peer, json_object_get(s, "peers"))
-            print_peer_with_history(f, peer);
+            print_peer(f, peer, part);
     }
-}
-
-void
-ctl_print_part(FILE *f, json_t *status, const char *lun, enum ctl_part part)
-{
-    ctl_scrub(status);
-    if (!field_is(status, "process", "proxy")) {
-        print_part(f, status, status, part);
-        return;
-    }
-    JSON_EACH(one, json_object_get(status, "luns"))
-        if (is_asked_for(one, lun))
-            print_part(f, status, one, part);
 }
 
 void
@@ -366,13 +345,21 @@ ctl_print_causes(FILE *f, const json_t *causes)
 }
 
 void
-ctl_print_status(FILE *f, json_t *status, const char *lun)
+ctl_print_status(FILE *f, json_t *status, const char *lun, enum ctl_part part)
 {
+    bool proxy = field_is(status, "process", "proxy");
+
     ctl_scrub(status);
-    if (field_is(status, "process", "proxy"))
+    if (proxy && part == CTL_ALL)
         print_proxy(f, status, lun);
-    else
+    else if (part == CTL_ALL)
         print_plugin(f, status);
+    else if (!proxy)
+        print_part(f, status, status, part);
+    else
+        JSON_EACH(one, json_object_get(status, "luns"))
+            if (is_asked_for(one, lun))
+                print_part(f, status, one, part);
 }
 
 bool

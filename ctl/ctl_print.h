@@ -7,26 +7,23 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* ctl_print_status - one process' status answer.
+enum ctl_part {
+    CTL_ALL,
+    CTL_PATHS, /* of each LUN */
+    CTL_PEERS  /* of a plugin */
+};
+
+/* ctl_print_status - one process' status answer, or a part of it.
  *
  * Fields that are missing or null are "-"; unknown ones are passed over.
  * lun, if not NULL, leaves out a proxy's other LUNs.  Control characters in
  * strings, which may come from other hosts, are replaced in status.
  */
-void ctl_print_status(FILE *f, json_t *status, const char *lun);
+void ctl_print_status(FILE *f, json_t *status, const char *lun,
+                      enum ctl_part part);
 
 /* ctl_print_causes - each of causes() with its LUNs and its advice. */
 void ctl_print_causes(FILE *f, const json_t *causes);
-
-enum ctl_part {
-    CTL_PATHS,
-    CTL_PEERS
-};
-
-/* ctl_print_part - like ctl_print_status, but only the paths of each LUN, or
- * the peers of a plugin. */
-void ctl_print_part(FILE *f, json_t *status, const char *lun,
-                    enum ctl_part part);
 
 /* ctl_scrub - replaces control characters in every string of j: a peer's words
  * must not move the reader's cursor. */

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/config/config_last.h"
 #include "common/listen.h"
+#include "common/printable.h"
 #include "ctl/ctl_brief.h"
 #include "ctl/ctl_cluster.h"
 #include "ctl/ctl_print.h"
@@ -45,6 +46,19 @@ print_devices(const struct ctl *c, const json_t *devices)
                    *field_text(d, "disk") ? field_text(d, "disk") : "-");
 }
 
+/* Each answer, or why there is none. */
+static void
+print_answers(const struct ctl *c, enum ctl_part part)
+{
+    for (struct ctl_call *call = c->calls; call < c->calls + c->n; call++) {
+        printable_make(call->error); /* a peer's words may be in it */
+        if (call->status == 200)
+            ctl_print_status(stdout, call->reply, c->lun, part);
+        else
+            printf("%s: %s\n", basename(call->socket_path), call->error);
+    }
+}
+
 static void
 print_long(const struct ctl *c, const json_t *diagnosis)
 {
@@ -53,12 +67,7 @@ print_long(const struct ctl *c, const json_t *diagnosis)
     ctl_print_causes(stdout, causes);
     if (json_array_size(causes) > 0)
         puts("");
-    for (size_t i = 0; i < c->n; i++) {
-        if (c->calls[i].status == 200)
-            ctl_print_status(stdout, c->calls[i].reply, c->lun);
-        else
-            ctl_print_failure(&c->calls[i]);
-    }
+    print_answers(c, CTL_ALL);
     print_devices(c, json_object_get(diagnosis, "devices"));
 }
 
@@ -114,24 +123,14 @@ ctl_show_status(struct ctl *c)
 static int
 run_part(struct ctl *c, enum ctl_part part)
 {
-    int result = CTL_AS_WANTED;
-
     if (ctl_gather(c, true, part == CTL_PATHS) < 0)
         return CTL_CANNOT;
     if (c->n == 0)
         return ctl_none_found(c, part == CTL_PATHS ? "process of detour"
                                                    : "plugin");
-    for (size_t i = 0; i < c->n; i++) {
-        bool good = c->calls[i].status == 200;
-
-        if (!good)
-            result = CTL_NOT_AS_WANTED;
-        if (good && !c->json)
-            ctl_print_part(stdout, c->calls[i].reply, c->lun, part);
-        else if (!good && !c->json)
-            ctl_print_failure(&c->calls[i]);
-    }
-    return c->json && ctl_print_json(c) < 0 ? CTL_CANNOT : result;
+    if (!c->json)
+        print_answers(c, part);
+    return ctl_conclude(c);
 }
 
 int
