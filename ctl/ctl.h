@@ -27,7 +27,7 @@ struct ctl {
     const char *client;    /* or NULL */
     bool json, follow;
     bool force;                       /* drain's, reserve's */
-    bool brief, full;                 /* --brief, --long */
+    bool brief;                       /* the short form; never with json */
     bool overwrite;                   /* prove's */
     unsigned for_s;                   /* redirect's; 0: until return */
     unsigned wait_s;                  /* gone's; 0: do not */

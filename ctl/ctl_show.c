@@ -71,12 +71,6 @@ print_long(const struct ctl *c, const json_t *diagnosis)
     print_devices(c, json_object_get(diagnosis, "devices"));
 }
 
-static bool
-is_brief(const struct ctl *c)
-{
-    return !c->json && (c->brief || (!c->full && isatty(STDOUT_FILENO)));
-}
-
 /* Prints what was gathered; before is an earlier ctl_brief_sample, or NULL. */
 static int
 show(struct ctl *c, const json_t *before)
@@ -93,7 +87,7 @@ show(struct ctl *c, const json_t *before)
     diagnosis = text_need(ctl_diagnose(c, c->config));
     if (c->json && ctl_print_json(c) < 0)
         return CTL_CANNOT;
-    if (is_brief(c))
+    if (c->brief)
         ctl_brief_print(stdout, c, diagnosis, before);
     else if (!c->json)
         print_long(c, diagnosis);
@@ -111,7 +105,7 @@ ctl_show_status(struct ctl *c)
     json_auto_t *before = NULL;
     int err = ctl_gather(c, true, true);
 
-    if (err == 0 && c->n > 0 && is_brief(c) &&
+    if (err == 0 && c->n > 0 && c->brief &&
         clock_ms() - began_ms < CTL_TIMEOUT_MS) {
         before = ctl_brief_sample(c);
         usleep(SAMPLE_MS * 1000);
@@ -177,8 +171,7 @@ ctl_show_watch(struct ctl *c)
 int
 ctl_show_cluster(struct ctl *c)
 {
-    json_t *cluster;
-    int result;
+    json_auto_t *cluster = NULL;
 
     /* nobody special may ask: the host's key and devices are not looked at */
     c->config = config_last_observe(config_load_health, c->config_file, stderr);
@@ -186,11 +179,9 @@ ctl_show_cluster(struct ctl *c)
 
     if (!cluster)
         return CTL_CANNOT;
-    result = ctl_cluster_as_wanted(cluster) ? CTL_AS_WANTED : CTL_NOT_AS_WANTED;
-    if (c->json)
-        return ctl_dump(stdout, cluster, JSON_INDENT(2)) < 0 ? CTL_CANNOT
-                                                             : result;
-    ctl_cluster_print(stdout, cluster, is_brief(c));
-    json_decref(cluster);
-    return result;
+    if (!c->json)
+        ctl_cluster_print(stdout, cluster, c->brief);
+    else if (ctl_dump(stdout, json_incref(cluster), JSON_INDENT(2)) < 0)
+        return CTL_CANNOT;
+    return ctl_cluster_as_wanted(cluster) ? CTL_AS_WANTED : CTL_NOT_AS_WANTED;
 }

@@ -206,6 +206,7 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
 {
     int o;
 
+    c->brief = isatty(STDOUT_FILENO);
     while ((o = getopt_long(argc, argv, "hV", options, NULL)) != -1) {
         *given |= (unsigned)o;
         switch (o) {
@@ -222,7 +223,6 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
         case BRIEF:
         case LONG:
             c->brief = o == BRIEF;
-            c->full = o == LONG;
             break;
         case FOR:
             c->for_s = parse_span(optarg);
@@ -259,6 +259,7 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
     }
     c->config_named = *given & CONFIG;
     c->json = *given & JSON;
+    c->brief &= !c->json;
     c->follow = *given & FOLLOW;
     c->any = *given & ANY;
     c->force = *given & FORCE;
