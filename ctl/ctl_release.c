@@ -254,7 +254,6 @@ ctl_release(struct ctl *c)
     c->config = config_load(c->config_file, stderr);
     if (!c->config)
         return CTL_CANNOT;
-    c->lun = c->args[0];
     c->rundir = text_format("%s", c->config->rundir);
     l.lun = config_lun(c->config, c->lun);
     if (!l.lun || !config_lun_has(l.lun, c->config->self))

@@ -292,15 +292,14 @@ choose_rundir(struct ctl *c)
     return true;
 }
 
-/* Which of them is the LUN, and which the host; gone and release take many
- * hosts. */
+/* Which of them is the LUN, and which the host; commands with --lun read their
+ * arguments themselves. */
 static void
 take_args(struct ctl *c, const struct command *command, char **args, int nargs)
 {
     c->args = args;
     c->nargs = nargs;
-    if (command->run == ctl_gone || command->run == ctl_release ||
-        command->run == ctl_prove)
+    if (command->takes & LUN)
         return;
     if (nargs > command->host_first)
         c->lun = args[command->host_first];
