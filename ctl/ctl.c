@@ -119,26 +119,21 @@ ctl_gather(struct ctl *c, bool plugins, bool proxies)
 /* ---- judging ------------------------------------------------------------- */
 
 /* Whoever asks does not want to wait until they are missing for long, nor to
- * hear that one is because it asked for others. */
+ * hear that one is because it asked for others: p gets all processes here. */
 static int
 look_for_units(struct picture *p, const struct ctl *c, uint64_t now_ms)
 {
     static char names[UNITS_MAX][UNIT_NAME_MAX];
-    struct picture all = {0};
     size_t n = 0;
     int err;
 
     while (c->sockets[n])
         n++;
-    err = picture_processes(&all, c->sockets, n, now_ms);
-    if (err == 0)
-        err = picture_units(&all, names, units_enabled(c->sysroot, names),
-                            now_ms - JUDGE_UNIT_MISSING_MS);
-    p->units = all.units;
-    p->nunits = all.nunits;
-    all.units = NULL;
-    picture_fini(&all);
-    return err;
+    err = picture_processes(p, c->sockets, n, now_ms);
+    if (err < 0)
+        return err;
+    return picture_units(p, names, units_enabled(c->sysroot, names),
+                         now_ms - JUDGE_UNIT_MISSING_MS);
 }
 
 /* A rebuild may keep the version, so the process's mapped files count too. */
@@ -171,8 +166,8 @@ ctl_diagnose(const struct ctl *c, const struct config *config)
     for (size_t i = 0; i < c->n; i++)
         paths[i] = (char *)c->calls[i].socket_path;
     if (picture_init(&p, config ? config : &unknown, now.ms) < 0 ||
-        picture_processes(&p, paths, c->n, now.ms) < 0 ||
-        (config && look_for_units(&p, c, now.ms) < 0))
+        (config && look_for_units(&p, c, now.ms) < 0) ||
+        picture_processes(&p, paths, c->n, now.ms) < 0)
         text_need(NULL);
     for (size_t i = 0; i < c->n; i++) {
         picture_heard(&p.processes[i],
