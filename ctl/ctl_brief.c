@@ -48,14 +48,6 @@ ctl_brief_sample(const struct ctl *c)
 
 /* ---- rows ---------------------------------------------------------------- */
 
-static const char *
-phase_of(const json_t *plugin)
-{
-    const char *phase = field_text(json_object_get(plugin, "route"), "phase");
-
-    return *phase ? phase : "unknown";
-}
-
 /* The worst last. */
 static const char *const phases[] = {"local",   "returning", "redirected",
                                      "opening", "queueing",  "unknown"};
@@ -64,9 +56,10 @@ static const char *const phases[] = {"local",   "returning", "redirected",
 static size_t
 rank(const json_t *plugin)
 {
+    const json_t *route = json_object_get(plugin, "route");
     size_t i = 0;
 
-    while (i < PHASES - 1 && strcmp(phases[i], phase_of(plugin)) != 0)
+    while (i < PHASES - 1 && !field_is(route, "phase", phases[i]))
         i++;
     return i;
 }
@@ -112,7 +105,7 @@ add_plugin(struct row *r, const json_t *plugin, const json_t *before)
 }
 
 static void
-collect(struct row *r, const struct ctl *c, const json_t *silent,
+collect(struct row *r, const struct ctl *c, const json_t *checks,
         const json_t *before)
 {
     for (size_t i = 0; i < c->n; i++) {
@@ -125,7 +118,9 @@ collect(struct row *r, const struct ctl *c, const json_t *silent,
                 r, a,
                 json_object_get(before, basename(c->calls[i].socket_path)));
     }
-    r->silent = (size_t)field_number(silent, r->lun, 0);
+    JSON_EACH(check, checks)
+        if (field_is(check, "value", "silent"))
+            r->silent += field_is(check, "lun", r->lun);
 }
 
 /* ---- cells --------------------------------------------------------------- */
@@ -133,7 +128,9 @@ collect(struct row *r, const struct ctl *c, const json_t *silent,
 static void
 fill_route(struct row *r)
 {
-    const char *peer = field_text(json_object_get(r->worst, "route"), "peer");
+    const json_t *route = json_object_get(r->worst, "route");
+    const char *phase = field_text(route, "phase");
+    const char *peer = rank(r->worst) > 0 ? field_text(route, "peer") : "";
     size_t all = r->plugins + r->silent;
     size_t some = r->silent ? r->silent : r->as_bad;
     char part[60] = "";
@@ -144,11 +141,9 @@ fill_route(struct row *r)
         field_print(r->cells[ROUTE], CELL_MAX, "unknown%s", part);
     else if (!r->worst)
         field_print(r->cells[ROUTE], CELL_MAX, "no plugin");
-    else if (*peer && rank(r->worst) > 0)
-        field_print(r->cells[ROUTE], CELL_MAX, "%s via %s%s",
-                    phase_of(r->worst), peer, part);
     else
-        field_print(r->cells[ROUTE], CELL_MAX, "%s%s", phase_of(r->worst),
+        field_print(r->cells[ROUTE], CELL_MAX, "%s%s%s%s",
+                    *phase ? phase : "unknown", *peer ? " via " : "", peer,
                     part);
 }
 
@@ -277,10 +272,9 @@ print_summary(FILE *f, const struct ctl *c, const json_t *causes,
     fputs(".\n", f);
 }
 
-/* Every LUN that a check is about; silent counts its unresponsive plugins. */
+/* Every LUN that a check is about. */
 static void
-list_luns(const struct ctl *c, const json_t *checks, json_t *names,
-          json_t *silent)
+list_luns(const struct ctl *c, const json_t *checks, json_t *names)
 {
     JSON_EACH(check, checks) {
         const char *lun = field_text(check, "lun");
@@ -289,9 +283,6 @@ list_luns(const struct ctl *c, const json_t *checks, json_t *names,
             (field_is(check, "aspect", "process") ||
              field_is(check, "aspect", "proxy")))
             names_add(names, lun);
-        if (field_is(check, "value", "silent"))
-            json_object_set_new(silent, lun,
-                                json_real(field_number(silent, lun, 0) + 1));
     }
 }
 
@@ -300,14 +291,15 @@ ctl_brief_print(FILE *f, const struct ctl *c, const json_t *diagnosis,
                 const json_t *before)
 {
     const json_t *causes = json_object_get(diagnosis, "causes");
-    json_auto_t *names = json_array(), *silent = json_object();
+    const json_t *checks = json_object_get(diagnosis, "checks");
+    json_auto_t *names = json_array();
     FREED struct row *rows = NULL;
 
-    list_luns(c, json_object_get(diagnosis, "checks"), names, silent);
+    list_luns(c, checks, names);
     rows = text_array(json_array_size(names), sizeof *rows);
     TEXT_EACH(lun, names) {
         rows[lun_i].lun = lun;
-        collect(&rows[lun_i], c, silent, before);
+        collect(&rows[lun_i], c, checks, before);
         fill_cells(&rows[lun_i]);
     }
     print_summary(f, c, causes, rows, json_array_size(names));
