@@ -18,11 +18,12 @@ sees_ready_peer(const json_t *plugin, const char *except)
     return false;
 }
 
-/* By a host's /status.  Returns -1 if no plugin of the LUN answers there. */
-static int
-says_so(const json_t *status, const char *lun, const char *self)
+/* By a host's /status; if no plugin of the LUN answers there, by those here. */
+static bool
+has_other_route(const struct ctl *here, const json_t *status, const char *lun,
+                const char *self)
 {
-    int result = -1;
+    bool found = false;
 
     JSON_EACH(process, json_object_get(status, "processes")) {
         const json_t *plugin = json_object_get(process, "answer");
@@ -31,23 +32,13 @@ says_so(const json_t *status, const char *lun, const char *self)
             continue;
         if (field_is(json_object_get(plugin, "route"), "phase", "queueing") ||
             !(outlook_has_paths(plugin) || sees_ready_peer(plugin, self)))
-            return 0;
-        result = 1;
+            return false;
+        found = true;
     }
-    return result;
-}
-
-static bool
-has_other_route(const struct ctl *here, const json_t *status, const char *lun,
-                const char *self)
-{
-    int said = says_so(status, lun, self);
-
-    for (size_t i = 0; said < 0 && i < here->n; i++)
-        if (field_is(here->calls[i].reply, "lun", lun) &&
-            sees_ready_peer(here->calls[i].reply, self))
-            return true;
-    return said > 0;
+    for (size_t i = 0; !found && i < here->n; i++)
+        found = field_is(here->calls[i].reply, "lun", lun) &&
+                sees_ready_peer(here->calls[i].reply, self);
+    return found;
 }
 
 static json_t *
