@@ -190,7 +190,7 @@ judge_answers(struct inquiry *q, struct gone_word *words)
         ask_power(q, words);
     for (size_t i = 0; i < c->nhosts; i++)
         words[i].off = q->off[i];
-    lines = text_need(gone_lines(&q->gone, words, c->nhosts));
+    lines = text_need(gone_lines(&q->gone, words));
     round_fini(&r);
     return lines;
 }

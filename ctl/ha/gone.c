@@ -297,19 +297,18 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
 {
     const json_t *process;
 
-    if (w && w->off)
+    if (w->off)
         return (struct finding){.clear = true, .off = true};
-    if (w && w->proxy && !gone_needs_health(w))
+    if (w->proxy && !gone_needs_health(w))
         return judge_luns(g, w->proxy, lun, w->proxy_after_s);
-    if (w && !w->proxy && w->proxy_error && (w->plain || !w->status))
+    if (!w->proxy && w->proxy_error && (w->plain || !w->status))
         return not_clear(
             "start its proxy, or power it off and add it to the command",
             "its proxy does not answer: %s", w->proxy_error);
-    if (!w || !w->status || !gone_needs_health(w))
+    if (!w->status || !gone_needs_health(w))
         return not_clear("start its detour-health, or power it off and add it "
                          "to the command",
-                         "its detour-health does not answer: %s",
-                         w ? w->error : "not asked");
+                         "its detour-health does not answer: %s", w->error);
     if (!field_is(w->status, "cluster", g->config->cluster_name) ||
         !field_is(w->status, "host", w->peer->name))
         return not_clear(COMPARE, "host %s of cluster %s answers there",
@@ -331,7 +330,7 @@ judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
 {
     const json_t *share = NULL;
 
-    if (w && !gone_needs_health(w))
+    if (!gone_needs_health(w))
         share = field_find(json_object_get(w->proxy, "luns"), "lun", lun);
     if (!share)
         return (struct finding){.clear = true};
@@ -342,15 +341,6 @@ judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
 }
 
 /* ---- all of them --------------------------------------------------------- */
-
-static const struct gone_word *
-word_of(const struct gone_word *words, size_t n, const struct config_host *h)
-{
-    for (size_t i = 0; i < n; i++)
-        if (words[i].peer == h)
-            return &words[i];
-    return NULL;
-}
 
 /* Texts from elsewhere may have been cut within a character. */
 static json_t *
@@ -376,7 +366,7 @@ line_of(const char *peer, const char *lun, const struct finding *f)
 }
 
 json_t *
-gone_lines(const struct gone *g, const struct gone_word *words, size_t n)
+gone_lines(const struct gone *g, const struct gone_word *words)
 {
     json_t *lines = json_array();
 
@@ -385,10 +375,10 @@ gone_lines(const struct gone *g, const struct gone_word *words, size_t n)
 
         for (size_t j = 0; j < l->nhosts; j++) {
             const struct config_host *peer = l->hosts[j];
-            const struct gone_word *w = word_of(words, n, peer);
+            const struct gone_word *w = &words[peer - g->config->hosts];
             struct finding f;
 
-            if (!asks_about(g, l, peer, w && w->alive))
+            if (!asks_about(g, l, peer, w->alive))
                 continue;
             f = concerns_but(g, l, peer) ? judge_word(g, w, l->name)
                                          : judge_known(g, w, l->name);

@@ -70,13 +70,11 @@ bool gone_needs_health(const struct gone_word *w);
  * it lacks the direct query, and only if it agrees with what that proxy does
  * report.  Such a line has "unverified": true.
  *
- * shapes:  words holds one for each other host of the configuration, in any
- *          order; one that is missing has not answered
+ * shapes:  words holds one for each host of the configuration, in its order
  * errors:  NULL when there is no memory
  * owns:    a new reference
  */
-json_t *gone_lines(const struct gone *g, const struct gone_word *words,
-                   size_t n);
+json_t *gone_lines(const struct gone *g, const struct gone_word *words);
 
 /* gone_clear - is every line clear?  Also when there is none. */
 bool gone_clear(const json_t *lines);

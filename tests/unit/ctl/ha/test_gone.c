@@ -78,6 +78,19 @@ parse(const char *text)
     return o;
 }
 
+/* The hosts that have none of these n words were not asked. */
+static json_t *
+lines_of(const struct gone *g, const struct gone_word *words, size_t n)
+{
+    struct gone_word each[sizeof hosts / sizeof hosts[0]];
+
+    for (size_t i = 0; i < config.nhosts; i++)
+        each[i] = (struct gone_word){.peer = &hosts[i], .error = "not asked"};
+    for (size_t i = 0; i < n; i++)
+        each[words[i].peer - hosts] = words[i];
+    return gone_lines(g, each);
+}
+
 /* The line on c's vm1, b being dead; NULL: c said nothing. */
 static json_t *
 line_of(const char *text, double after_s)
@@ -89,7 +102,7 @@ line_of(const char *text, double after_s)
                                 .error = "connection refused",
                                 .after_s = after_s};
 
-    lines = gone_lines(&g, &w, 1);
+    lines = lines_of(&g, &w, 1);
     assert_int_equal(json_array_size(lines), 2);
     line = json_incref(json_array_get(lines, 0));
     assert_true(field_is(line, "peer", "c") && field_is(line, "lun", "vm1"));
@@ -112,7 +125,7 @@ assert_plain(const char *proxy, const char *health, bool clear, bool unverified)
                                 .status = status,
                                 .error = "refused",
                                 .after_s = AFTER_S};
-    json_t *lines = gone_lines(&g, &w, 1), *line = json_array_get(lines, 0);
+    json_t *lines = lines_of(&g, &w, 1), *line = json_array_get(lines, 0);
 
     assert_int_equal(json_is_true(json_object_get(line, "clear")), clear);
     assert_int_equal(field_has(line, "unverified"), unverified);
@@ -142,7 +155,7 @@ any_is_clear(const char *proxy, size_t unreachable)
     bool clear;
 
     on_b.self = &hosts[1];
-    lines = gone_lines(&g, words, 3);
+    lines = lines_of(&g, words, 3);
     clear = gone_clear(lines);
     json_decref(lines);
     json_decref(of_c);
@@ -273,7 +286,7 @@ static void
 test_gone_host_that_was_not_asked(void **state)
 {
     const struct gone g = {&config, dead, 1, "vm2", false};
-    json_t *lines = gone_lines(&g, NULL, 0);
+    json_t *lines = lines_of(&g, NULL, 0);
 
     (void)state;
     assert_int_equal(json_array_size(lines), 1);
@@ -540,7 +553,7 @@ static void
 test_gone_asks_every_member_but_the_dead_about_its_luns(void **state)
 {
     const struct gone g = {&config, dead, 1, NULL, false};
-    json_t *lines = gone_lines(&g, silent, 3), *line;
+    json_t *lines = lines_of(&g, silent, 3), *line;
     const char *want[][2] = {{"c", "vm1"}, {"d", "vm1"}, {"c", "vm2"}};
     size_t i;
 
@@ -558,7 +571,7 @@ static void
 test_gone_of_two_hosts_leaves_the_third(void **state)
 {
     const struct gone g = {&config, dead, 2, NULL, false};
-    json_t *lines = gone_lines(&g, silent, 3);
+    json_t *lines = lines_of(&g, silent, 3);
 
     (void)state;
     assert_int_equal(json_array_size(lines), 2);
@@ -577,7 +590,7 @@ test_gone_host_without_power_has_nothing_left(void **state)
         {.peer = &hosts[2], .error = "-", .off = true},
         {.peer = &hosts[3], .error = "-"},
     };
-    json_t *lines = gone_lines(&g, words, 2);
+    json_t *lines = lines_of(&g, words, 2);
     const json_t *c = json_array_get(lines, 0), *d = json_array_get(lines, 1);
 
     (void)state;
@@ -599,7 +612,7 @@ test_gone_host_that_is_heard_may_hold_what_the_dead_wrote(void **state)
         .peer = &hosts[2], .status = status, .after_s = AFTER_S, .alive = true};
 
     (void)state;
-    lines = gone_lines(&g, &c, 1);
+    lines = lines_of(&g, &c, 1);
     /* vm1 with c and d, vm2 with c; far, which b has not, only with d */
     assert_int_equal(json_array_size(lines), 4);
     assert_true(field_is(json_array_get(lines, 0), "peer", "c"));
@@ -634,7 +647,7 @@ test_gone_session_of_the_second_dead_host_counts(void **state)
         .peer = &hosts[2], .status = status, .after_s = AFTER_S};
 
     (void)state;
-    lines = gone_lines(&g, &w, 1);
+    lines = lines_of(&g, &w, 1);
     assert_int_equal(json_array_size(lines), 1);
     assert_false(gone_clear(lines));
     /* and d's nine writes with b's none */
