@@ -45,6 +45,8 @@
 #define WAIT_OR_CHECK "wait, or restore that peer's paths"
 #define COMPARE       "compare the configurations"
 #define OTHER_RELEASE "compare the releases"
+#define START_OR_OFF                                                           \
+    "start its proxy, or power it off and add it to the command"
 
 #define REASON_MAX 512
 
@@ -182,6 +184,12 @@ judge_sessions(const struct gone *g, const json_t *sessions, double after_s)
     return f;
 }
 
+static const json_t *
+share_of(const json_t *answer, const char *lun)
+{
+    return field_find(json_object_get(answer, "luns"), "lun", lun);
+}
+
 /* Has it waited for what a killed predecessor left?  A release that does not
  * tell serves only if it has. */
 static bool
@@ -202,6 +210,8 @@ judge_share(const struct gone *g, const json_t *share, double after_s)
     double orphans = unopened ? 0 : field_number(lun, "orphans", -1);
     struct finding f;
 
+    if (!share)
+        return not_clear(COMPARE, "its proxy does not know the LUN");
     if (orphans < 0)
         return not_clear(OTHER_RELEASE,
                          "its proxy's answer cannot be understood");
@@ -226,26 +236,11 @@ judge_share(const struct gone *g, const json_t *share, double after_s)
     return f;
 }
 
-static struct finding
-judge_luns(const struct gone *g, const json_t *answer, const char *lun,
-           double after_s)
-{
-    const json_t *share =
-        field_find(json_object_get(answer, "luns"), "lun", lun);
-
-    return share ? judge_share(g, share, after_s)
-                 : not_clear(COMPARE, "its proxy does not know the LUN");
-}
-
 /* An older proxy reports only whether it offers the LUN and to how many
  * sessions.  That exposes an old answer that is sent again. */
 static bool
-legacy_agrees(const json_t *legacy, const json_t *answer, const char *lun)
+legacy_agrees(const json_t *own, const json_t *share)
 {
-    const json_t *share =
-        field_find(json_object_get(answer, "luns"), "lun", lun);
-    const json_t *own = field_find(json_object_get(legacy, "luns"), "lun", lun);
-
     if (!field_has(own, "sessions"))
         return !field_is(share, "state", "serving");
     return field_number(own, "sessions", 0) <=
@@ -257,6 +252,7 @@ judge_proxy(const struct gone *g, const struct gone_word *w,
             const json_t *process, const char *lun)
 {
     const json_t *answer = json_object_get(process, "answer");
+    const json_t *share = share_of(answer, lun);
     double asked_s = field_number(process, "asked_s", -1);
     struct finding f;
 
@@ -275,9 +271,9 @@ judge_proxy(const struct gone *g, const struct gone_word *w,
         f.stale = true;
         return f;
     }
-    f = judge_luns(g, answer, lun, w->after_s - asked_s - SLACK_S);
+    f = judge_share(g, share, w->after_s - asked_s - SLACK_S);
     f.unverified = f.clear && w->plain;
-    if (f.unverified && !legacy_agrees(w->proxy, answer, lun)) {
+    if (f.unverified && !legacy_agrees(share_of(w->proxy, lun), share)) {
         f = not_clear("ask again, and check what listens on the port of its "
                       "detour-health",
                       "its proxy contradicts its detour-health");
@@ -300,11 +296,10 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
     if (w->off)
         return (struct finding){.clear = true, .off = true};
     if (w->proxy && !gone_needs_health(w))
-        return judge_luns(g, w->proxy, lun, w->proxy_after_s);
+        return judge_share(g, share_of(w->proxy, lun), w->proxy_after_s);
     if (!w->proxy && w->proxy_error && (w->plain || !w->status))
-        return not_clear(
-            "start its proxy, or power it off and add it to the command",
-            "its proxy does not answer: %s", w->proxy_error);
+        return not_clear(START_OR_OFF, "its proxy does not answer: %s",
+                         w->proxy_error);
     if (!w->status || !gone_needs_health(w))
         return not_clear("start its detour-health, or power it off and add it "
                          "to the command",
@@ -317,9 +312,7 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
     process =
         field_find(json_object_get(w->status, "processes"), "name", "proxy");
     if (!process)
-        return not_clear(
-            "start its proxy, or power it off and add it to the command",
-            "no proxy runs there");
+        return not_clear(START_OR_OFF, "no proxy runs there");
     return judge_proxy(g, w, process, lun);
 }
 
@@ -328,11 +321,9 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
 static struct finding
 judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
 {
-    const json_t *share = NULL;
+    const json_t *share = share_of(w->proxy, lun);
 
-    if (!gone_needs_health(w))
-        share = field_find(json_object_get(w->proxy, "luns"), "lun", lun);
-    if (!share)
+    if (!share || gone_needs_health(w))
         return (struct finding){.clear = true};
     if (field_true(share, "inherited") && rule_kept(RULE_DEPARTED))
         return judge_share(g, share, w->proxy_after_s);
