@@ -353,15 +353,8 @@ follow(const struct inquiry *q, const json_t *before, json_t *lines)
 
 /* ---- the command --------------------------------------------------------- */
 
-static bool
-mistake(const char *what, const char *name)
-{
-    fprintf(stderr, "detourctl: gone: %s: %s\n", name, what);
-    return false;
-}
-
-/* hosts has room for all that were named. */
-static bool
+/* hosts has room for all that were named.  Returns 0, or the exit status. */
+static int
 understand(struct gone *g, const struct ctl *c,
            const struct config_host **hosts)
 {
@@ -372,23 +365,25 @@ understand(struct gone *g, const struct ctl *c,
         const struct config_host *h = config_host(c->config, c->args[i]);
 
         if (!h)
-            return mistake("no such host in the configuration", c->args[i]);
+            return ctl_fail(c, "%s: no such host in the configuration",
+                            c->args[i]);
         if (h == c->config->self && c->json)
             puts("{\"error\": \"self\"}");
         if (h == c->config->self)
-            return mistake(
-                "it is this very host; run the command on another one",
+            return ctl_fail(
+                c, "%s: it is this very host; run the command on another one",
                 h->name);
         if (!gone_is(g, h))
             hosts[g->nhosts++] = h;
     }
     if (g->lun && !config_lun(c->config, g->lun))
-        return mistake("no such LUN in the configuration", g->lun);
+        return ctl_fail(c, "%s: no such LUN in the configuration", g->lun);
     for (size_t i = 0; i < c->config->nluns; i++)
         concerned |= gone_concerns(g, &c->config->luns[i]);
-    return concerned ||
-           mistake(g->lun ? "not a LUN of that host" : "that host has no LUN",
-                   g->lun ? g->lun : c->args[0]);
+    if (concerned)
+        return 0;
+    return g->lun ? ctl_fail(c, "%s: not a LUN of that host", g->lun)
+                  : ctl_fail(c, "%s: that host has no LUN", c->args[0]);
 }
 
 /* Asks until it is clear, or there is no time left. */
@@ -449,6 +444,7 @@ ctl_gone(struct ctl *c)
     /* A mistake in detour-health's files must not keep every VM from starting. */
     c->config = config_last_complete(
         c->any ? config_load_text : config_load_health, c->config_file, stderr);
-    return c->config && understand(&q.gone, c, q.hosts) ? answer(&q)
-                                                        : CTL_CANNOT;
+    if (!c->config || understand(&q.gone, c, q.hosts) != 0)
+        return CTL_CANNOT;
+    return answer(&q);
 }
