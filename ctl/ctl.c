@@ -71,10 +71,8 @@ may_serve(const struct ctl *c, const struct ctl_call *call)
         return false;
     snprintf(prefix, sizeof prefix, "plugin-%s-", c->lun ? c->lun : "");
     snprintf(suffix, sizeof suffix, "-%s.sock", c->client ? c->client : "");
-    return (!c->lun || strncmp(name, prefix, strlen(prefix)) == 0) &&
-           (!c->client ||
-            (strlen(name) > strlen(suffix) &&
-             strcmp(name + strlen(name) - strlen(suffix), suffix) == 0));
+    return (!c->lun || text_starts(name, prefix)) &&
+           (!c->client || text_ends(name, suffix));
 }
 
 void

@@ -22,28 +22,16 @@
 
 #define REASON_MAX 500
 
-static bool
-has_prefix(const char *name, const char *lun)
-{
-    return strncmp(name, lun, strlen(lun)) == 0 && name[strlen(lun)] == '.';
-}
-
-static bool
-has_suffix(const char *name, const char *client)
-{
-    size_t len = strlen(name), tail = strlen(client);
-
-    return len > tail && name[len - tail - 1] == '.' &&
-           strcmp(name + len - tail, client) == 0;
-}
-
 /* LUN and client names may contain dots; an ambiguous name counts. */
 static bool
 is_selected(const struct ctl *c, const char *name)
 {
+    TEXT *prefix = text_format("%s.", c->lun ? c->lun : "");
+    TEXT *suffix = text_format(".%s", c->client ? c->client : "");
+
     return name[0] != '.' && strchr(name, '.') &&
-           (!c->lun || has_prefix(name, c->lun)) &&
-           (!c->client || has_suffix(name, c->client));
+           (!c->lun || text_starts(name, prefix)) &&
+           (!c->client || text_ends(name, suffix));
 }
 
 static bool
