@@ -169,16 +169,23 @@ scsi_prepare(const struct trial *t, struct nexus_command *c, unsigned flags,
     bytes_put(&c->cdb[10], count / t->block, 4);
 }
 
+/* A short transfer is an error. */
+static int
+run_whole(struct trial *t, struct way *w, struct nexus_command *c)
+{
+    int err = scsi_run(t, w, c);
+
+    return !err && c->got < c->len ? -EIO : err;
+}
+
 int
 scsi_data(struct trial *t, struct way *w, unsigned flags, uint64_t offset,
           uint32_t count)
 {
     struct nexus_command c;
-    int err;
 
     scsi_prepare(t, &c, flags, offset, t->buf, count);
-    err = scsi_run(t, w, &c);
-    return !err && c.got < count ? -EIO : err;
+    return run_whole(t, w, &c);
 }
 
 int
@@ -236,7 +243,7 @@ scsi_chunks(struct trial *t, struct way *w, unsigned flags, size_t first,
         way_close(w);
     for (size_t i = 0; i < n && !err; i++) /* "busy", a unit attention */
         if (c[i].error || c[i].status || c[i].got < TRIAL_CHUNK)
-            err = open ? -ETIMEDOUT : scsi_run(t, w, &c[i]);
+            err = open ? -ETIMEDOUT : run_whole(t, w, &c[i]);
     return err;
 }
 

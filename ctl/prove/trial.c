@@ -494,7 +494,7 @@ run(struct trial *t, char why[PROVE_TEXT])
     if (refuse_any(t, w, why) < 0)
         return t->stopped ? judge_end(t, why) : -EBUSY;
     (void)clear(t, w); /* what is wrong with keys is told by a rule */
-    err = t->opt->overwrite ? wipe(t, w) : 0;
+    err = t->opt->overwrite && !t->foreign ? wipe(t, w) : 0;
     if (err) {
         snprintf(why, PROVE_TEXT, "cannot write to the LUN: %s",
                  strerror(-err));

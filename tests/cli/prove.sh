@@ -184,6 +184,26 @@ check_fails "a LUN that holds data is refused" 'the LUN holds data; --overwrite'
 is "and is as it was" "$(tail -c 1 "$DIR/used.1")" x
 check "unless it may be overwritten" prove --overwrite "$device"
 
+array_up short "rule op=read residual=512"
+printf x | dd of="$DIR/short.1" bs=1 seek=65535 conv=notrunc status=none
+cp "$DIR/short.1" "$DIR/before"
+check_fails "short reads do not make a LUN look empty" 'cannot read the LUN' \
+    prove "$device"
+check "which is as it was" cmp "$DIR/short.1" "$DIR/before"
+
+# A killed proof leaves keys.  One of them looks foreign once each path was checked.
+array_up late "rule name=reserve op=pr-out sa=1 hold=before do=no"
+"$B/detourctl" prove "$device" >/dev/null &
+until [[ $(tell late held reserve) == 1* ]]; do sleep 0.01; done
+{ kill -KILL "$!" && wait "$!"; } 2>/dev/null
+tell late forget all >/dev/null
+tell late "rule op=pr-in sa=0 skip=3 data=8:1234" >/dev/null
+printf x | dd of="$DIR/late.1" bs=1 conv=notrunc status=none
+cp "$DIR/late.1" "$DIR/before"
+check_fails "a key that appears after the checks stops --overwrite" \
+    'another initiator registered the key 1234' prove --overwrite "$device"
+check "before it wipes anything" cmp "$DIR/late.1" "$DIR/before"
+
 array_up lio "set vendor LIO-ORG"
 check_fails "LIO is not tried over iscsi://" 'does not work on LIO.*open-iscsi' \
     prove "$device"
