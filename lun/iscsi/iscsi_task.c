@@ -146,13 +146,14 @@ void
 iscsi_task_vouch(struct iscsi_path *p, uint64_t sent_ms)
 {
     struct iscsi_lun *l = p->lun;
-    struct flushes *f = lun_flushes(l->owner);
+    struct flushes *f;
     bool due;
 
     LOCKED(&l->lock, due = p->vouch_ms && p->vouch_ms < sent_ms,
            p->vouch_ms = due ? 0 : p->vouch_ms);
     if (!due)
         return;
+    f = lun_flushes(l->owner); /* a session of ctl/nexus has no owner */
     if (sent_ms == CLOCK_NEVER && !l->stopping && f->flushed != f->written)
         lose_cache(l, f);
     flushes_judge(f, 0);
