@@ -18,7 +18,6 @@ struct lun_via {
 
 /* Chosen by the device string: "iscsi://" or anything else. */
 struct lun_backend {
-    const char *name;
     size_t io_size; /* of its requests, which begin with a struct lun_io; in
                        zeroed memory, freed together with data */
 

@@ -625,7 +625,6 @@ block_orphan_end(struct block *b, struct block_request *r)
 }
 
 const struct lun_backend lun_backend_block = {
-    .name = "block",
     .io_size = sizeof(struct block_request),
     .create = block_create,
     .close = block_close,

@@ -74,7 +74,7 @@ size_t sysfs_disks(const char *name, char disks[][SYSFS_NAME_MAX], size_t max);
 bool sysfs_lun_of(const char *name, char *wwid, size_t len);
 
 /* sysfs_each - call visit with the name of each thing in a folder of a device
- * ("device" of "nvme0n1"); shorter than SYSFS_NAME_MAX, in no order. */
+ * ("device" of "nvme0n1"); shorter than SYSFS_NAME_MAX, sorted. */
 void sysfs_each(const char *name, const char *folder,
                 void (*visit)(const char *entry, void *opaque), void *opaque);
 

@@ -394,7 +394,6 @@ extents(void *b, uint64_t offset, uint64_t count, struct lun_extent *out,
 }
 
 const struct lun_backend lun_backend_iscsi = {
-    .name = "iscsi",
     .io_size = sizeof(struct iscsi_request),
     .create = create,
     .close = close_lun,
