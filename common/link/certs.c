@@ -15,7 +15,7 @@
 #define DAY_S     86400
 #define CHAIN_MAX 8 /* certificates from a host's to its authority's */
 
-#define RESTORE    "restore the file; detour-pki(8)"
+#define RESTORE "restore the file; detour-pki(8)"
 #define RENEW_CERT                                                             \
     "renew it on the CA's machine: detour-pki -d DIR sign --renew"
 

@@ -37,7 +37,7 @@ struct tlsdir {
     bool linked[NNAMES]; /* the link leads to the copy, not to the file */
     int fd;              /* holds the lock */
     const struct config *config; /* or NULL */
-    char told[512];      /* what was wrong at the last look */
+    char told[512];              /* what was wrong at the last look */
 };
 
 static int
