@@ -29,7 +29,8 @@ make_packages() {
 if [[ ! ${LAB_DIR-} ]]; then
     git -C "$LAB_TOP" cat-file -e "$RELEASE^{commit}" 2>/dev/null ||
         skip_all "release $RELEASE is not in this tree's git history"
-    tarball=$(make -s -C "$LAB_TOP" dist) || skip_all "make dist needs a committed tree"
+    git -C "$LAB_TOP" diff --quiet HEAD || skip_all "make dist needs a committed tree"
+    tarball=$(make -s -C "$LAB_TOP" dist) || bail_out "make dist fails"
     tarball=$(cd "$LAB_TOP" && realpath "${tarball##* }")
     make_packages "$new" < <(zcat "$tarball")
     compgen -G "$old/build/deb/*.deb" >/dev/null ||
