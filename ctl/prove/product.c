@@ -184,6 +184,15 @@ rule_detour(struct trial *t)
                   "not tested: the kernel's paths all belong to one host");
         return;
     }
+    /* The backend would use every path, wherever it leads. */
+    for (size_t i = 0; i < t->array.paths; i++)
+        if (t->paths[i].shut) {
+            trial_say(t, PROVE_SKIP, none,
+                      "not tested: %s was not checked, and may lead to another "
+                      "LUN",
+                      t->names[i]);
+            return;
+        }
     snprintf(dir, sizeof(dir), "%.150s/detour-prove.XXXXXX",
              tmp ? tmp : "/tmp");
     if (!mkdtemp(dir)) {

@@ -25,6 +25,8 @@
 
 /* Where whoever begins to use a disk writes first. */
 #define HEAD_CHUNKS ((size_t)16)
+/* Tries to read there; the last rule may have cost the session. */
+#define LOOKS 3
 
 /* What a rule needs. */
 enum {
@@ -327,8 +329,9 @@ refuse_any(struct trial *t, struct way *first, char why[PROVE_TEXT])
 }
 
 /* Has somebody begun to use it, without a key of his own?  Then there is a
- * label, or a file system's first blocks; ours are all of one byte each. */
-static bool
+ * label, or a file system's first blocks; ours are all of one byte each.
+ * Sets t->newcomer, unless the read fails. */
+static int
 look_for_newcomer(struct trial *t, struct way *w)
 {
     int err = scsi_chunks(t, w, 0, 0, HEAD_CHUNKS);
@@ -337,7 +340,7 @@ look_for_newcomer(struct trial *t, struct way *w)
         t->silences++;
     for (size_t i = 0; !err && i < HEAD_CHUNKS * TRIAL_CHUNK; i += 512)
         t->newcomer |= memcmp(&t->buf[i], &t->buf[i + 1], 511) != 0;
-    return t->newcomer;
+    return err;
 }
 
 /* ---- beginning and ending ------------------------------------------------ */
@@ -392,16 +395,19 @@ clean_over(struct trial *t, struct way *w)
 {
     struct lun_keys k;
     int err = look_for_others(t, w, &k);
-    int left = 0;
+    int unread, left = 0;
 
     if (err)
         return err;
     if (k.n > 0)
         (void)trial_register(t, w);
-    if (!look_for_newcomer(t, w))
+    unread = look_for_newcomer(t, w);
+    if (!unread && !t->newcomer)
         left = wipe(t, w);
     err = clear(t, w);
-    return !err && left ? wipe(t, w) : err;
+    if (err)
+        return err;
+    return left ? wipe(t, w) : unread;
 }
 
 /* No key, no reservation and no data are left; or -errno and why. */
@@ -433,12 +439,19 @@ trial_clean(struct trial *t, char why[PROVE_TEXT])
     return err;
 }
 
-static void
+/* returns: -errno if a newcomer cannot be ruled out, so that rules are left */
+static int
 run_rules(struct trial *t, struct way *w)
 {
     for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
-        if (trial_over(t) || t->foreign || look_for_newcomer(t, w))
+        int err = -EAGAIN;
+
+        for (int n = 0; err && n < LOOKS && !trial_over(t) && !t->foreign; n++)
+            err = look_for_newcomer(t, w);
+        if (trial_over(t) || t->foreign || t->newcomer)
             break;
+        if (err)
+            return err;
         running = rules[i].name;
         if (rules[i].needs & RESETS && t->nvme)
             trial_say(t, PROVE_SKIP, none, "not tested: NVMe has no LUN RESET");
@@ -449,6 +462,7 @@ run_rules(struct trial *t, struct way *w)
         else if (!(rules[i].needs & BEGUN) || trial_begin(t, &t->a) == 0)
             rules[i].run(t);
     }
+    return 0;
 }
 
 static int
@@ -500,7 +514,7 @@ run(struct trial *t, char why[PROVE_TEXT])
                  strerror(-err));
         return t->stopped ? judge_end(t, why) : err;
     }
-    run_rules(t, w);
+    err = cannot_read(run_rules(t, w), why);
     if (trial_over(t) || t->foreign || t->alone)
         err = judge_end(t, why);
     t->cleaning = true; /* it has its own time */

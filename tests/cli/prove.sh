@@ -184,12 +184,19 @@ check_fails "a LUN that holds data is refused" 'the LUN holds data; --overwrite'
 is "and is as it was" "$(tail -c 1 "$DIR/used.1")" x
 check "unless it may be overwritten" prove --overwrite "$device"
 
-array_up short "rule op=read residual=512"
-printf x | dd of="$DIR/short.1" bs=1 seek=65535 conv=notrunc status=none
-cp "$DIR/short.1" "$DIR/before"
-check_fails "short reads do not make a LUN look empty" 'cannot read the LUN' \
-    prove "$device"
-check "which is as it was" cmp "$DIR/short.1" "$DIR/before"
+# libiscsi reports a failure by the response code as a success.
+array_up unread
+printf x | dd of="$DIR/unread.1" bs=1 seek=65535 conv=notrunc status=none
+cp "$DIR/unread.1" "$DIR/before"
+for answer in "op=read residual=512" "op=read response=1" "op=pr-in response=1"; do
+    overwrite=()
+    [[ $answer == op=read* ]] || overwrite=(--overwrite)
+    tell unread forget all >/dev/null
+    tell unread "rule $answer" >/dev/null
+    check_fails "$answer does not make a LUN look unused" 'cannot read the LUN' \
+        prove "${overwrite[@]}" "$device"
+    check "which is as it was" cmp "$DIR/unread.1" "$DIR/before"
+done
 
 # A killed proof leaves keys.  One of them looks foreign once each path was checked.
 array_up late "rule name=reserve op=pr-out sa=1 hold=before do=no"
@@ -225,6 +232,24 @@ tell mixed "rule port=3 volume=2" >/dev/null
 check_fails "also where both have the same identity" 'leads to another LUN' \
     prove --overwrite "$device"
 check "which is as it was" cmp "$DIR/mixed.2" "$DIR/before"
+
+array_up unchecked "rule port=3 op=read count=1000 volume=2 residual=512" \
+    "rule port=3 volume=2" "rule first=yes op=inquiry port=3 volume=1"
+prove "$device" >"$DIR/unchecked.said"
+check "a port that could not be checked keeps detour off the LUN" \
+    grep -q '^skip: detour: .*not checked' "$DIR/unchecked.said"
+
+array_up blind "rule name=now op=flush hold=before"
+prove "$device" >"$DIR/blind.said" &
+until [[ $(tell blind held now) == 1* ]]; do sleep 0.01; done
+printf LABELONE | dd of="$DIR/blind.1" bs=1 seek=512 conv=notrunc status=none
+tell blind "rule op=read lba=0 sense=3/11/00" >/dev/null
+tell blind forget now >/dev/null
+tell blind release >/dev/null
+wait "$!"
+check "a LUN whose first blocks cannot be read" grep -q 'cannot clean up' "$DIR/blind.said"
+is "is not wiped" "$(dd if="$DIR/blind.1" bs=1 skip=512 count=8 status=none)" LABELONE
+is "but loses the keys" "$(tell blind keys | grep -v '^ok$')" ""
 
 # Without a key of his own, so that nothing but his data tells of him.
 array_up newcomer "rule name=now op=flush hold=before"
