@@ -18,6 +18,7 @@ read_all(const char *path, uint8_t *bytes, size_t *len)
 {
     SCOPED_FILE *stream = fopen(path, "re");
 
+    *len = 0;
     if (!stream)
         return errno ? -errno : -EIO;
     errno = 0;

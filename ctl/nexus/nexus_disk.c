@@ -148,13 +148,18 @@ nexus_disk_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX],
 /* ---- a command's thread ------------------------------------------------- */
 
 static void
-put(struct disk *d)
+destroy(struct disk *d)
 {
-    if (--d->refs > 0)
-        return;
     close(d->fd);
     close(d->event);
     free(d);
+}
+
+static void
+put(struct disk *d)
+{
+    if (--d->refs == 0)
+        destroy(d);
 }
 
 static void
@@ -262,7 +267,7 @@ begin(const struct lun_options *opt, size_t path, char why[200])
     snprintf(why, 200, "%.120s: %s", names[path],
              d->fd < 0 ? strerror(errno)
                        : "accepts neither SCSI nor NVMe commands");
-    put(d);
+    destroy(d);
     return NULL;
 }
 
