@@ -389,6 +389,22 @@ wipe(struct trial *t, struct way *w)
     return err;
 }
 
+/* Destroys the user's data, but only if the keys show no other user. */
+static int
+overwrite(struct trial *t, struct way *w, char why[PROVE_TEXT])
+{
+    struct lun_keys k;
+    int err = look_for_others(t, w, &k);
+
+    if (err)
+        return cannot_read(err, why);
+    err = wipe(t, w);
+    if (err)
+        snprintf(why, PROVE_TEXT, "cannot write to the LUN: %s",
+                 strerror(-err));
+    return err;
+}
+
 /* It stays reserved until the data are gone: a newcomer's would go as well. */
 static int
 clean_over(struct trial *t, struct way *w)
@@ -508,12 +524,9 @@ run(struct trial *t, char why[PROVE_TEXT])
     if (refuse_any(t, w, why) < 0)
         return t->stopped ? judge_end(t, why) : -EBUSY;
     (void)clear(t, w); /* what is wrong with keys is told by a rule */
-    err = t->opt->overwrite && !t->foreign ? wipe(t, w) : 0;
-    if (err) {
-        snprintf(why, PROVE_TEXT, "cannot write to the LUN: %s",
-                 strerror(-err));
-        return t->stopped ? judge_end(t, why) : err;
-    }
+    err = t->opt->overwrite ? overwrite(t, w, why) : 0;
+    if (err)
+        return t->stopped || t->foreign ? judge_end(t, why) : err;
     err = cannot_read(run_rules(t, w), why);
     if (trial_over(t) || t->foreign || t->alone)
         err = judge_end(t, why);

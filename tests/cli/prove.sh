@@ -211,6 +211,13 @@ check_fails "a key that appears after the checks stops --overwrite" \
     'another initiator registered the key 1234' prove --overwrite "$device"
 check "before it wipes anything" cmp "$DIR/late.1" "$DIR/before"
 
+array_up keyless "rule op=pr-in sa=0 skip=3 sense=4/44/00"
+printf x | dd of="$DIR/keyless.1" bs=1 conv=notrunc status=none
+cp "$DIR/keyless.1" "$DIR/before"
+check_fails "so do keys that cannot be read after the checks" 'cannot read the LUN' \
+    prove --overwrite "$device"
+check "before it wipes anything" cmp "$DIR/keyless.1" "$DIR/before"
+
 array_up lio "set vendor LIO-ORG"
 check_fails "LIO is not tried over iscsi://" 'does not work on LIO.*open-iscsi' \
     prove "$device"
