@@ -15,26 +15,10 @@
 . "$LAB_LIB/release.sh"
 LAB_HOSTS=(a b)
 
-old=$LAB_TOP/build/packages-$RELEASE
-new=$BUILD/packages-dist
-
-# make_packages DIR - of the tar archive on standard input, whose tree has no git.
-make_packages() {
-    rm -rf "$1" && mkdir -p "$1" && tar -x --strip-components=1 -C "$1" &&
-        env -u BUILD -u MAKEFLAGS -u SANITIZE -u WERROR GIT_CEILING_DIRECTORIES="${1%/*}" \
-            make -C "$1" deb >&2 && return
-    bail_out "no packages in $1"
-}
+old=$RELEASE_PACKAGES new=$DIST_PACKAGES
 
 if [[ ! ${LAB_DIR-} ]]; then
-    git -C "$LAB_TOP" cat-file -e "$RELEASE^{commit}" 2>/dev/null ||
-        skip_all "release $RELEASE is not in this tree's git history"
-    git -C "$LAB_TOP" diff --quiet HEAD || skip_all "make dist needs a committed tree"
-    tarball=$(make -s -C "$LAB_TOP" dist) || bail_out "make dist fails"
-    tarball=$(cd "$LAB_TOP" && realpath "${tarball##* }")
-    make_packages "$new" < <(zcat "$tarball")
-    compgen -G "$old/build/deb/*.deb" >/dev/null ||
-        make_packages "$old" < <(git -C "$LAB_TOP" archive --prefix=detour/ "$RELEASE")
+    set_up release_packages
     set_up machines_possible "$old"/build/deb/*.deb
     set_up machines_possible "$new"/build/deb/*.deb
 fi
@@ -46,14 +30,6 @@ offer() {
     rm -rf "$dir" && mkdir -p "$dir" && cp "$2"/build/deb/*.deb "$dir"
 }
 
-# by_the_manual HOST [APT-OPTION] - the commands of the section "Upgrade".  The last
-# one, detourctl status, fails until the route is local again.
-by_the_manual() {
-    machine "$1" bash -exc "cd /root
-        $(sed -n '/^## Upgrade/,/^Continue/s/^    //p' "$LAB_TOP/docs/operations.md" |
-        sed "s/^apt install/& --yes --no-install-recommends ${2-}/; \$d")"
-}
-
 versions() {
     machine "$1" detourctl --json status | jq -r '.processes[].answer.version' | xargs
 }
@@ -61,7 +37,7 @@ versions() {
 # turn HOST PEER TREE VERSION [APT-OPTION]
 turn() {
     offer "$1" "$3"
-    check "$1 gets $4" by_the_manual "$1" "${5-}"
+    check "$1 gets $4" machine "$1" bash -exc "cd /root && $(upgrade_commands "${5-}")"
     expect_io "$1" 10000
     check "detourctl status succeeds" within 30000 machine "$1" detourctl status
     is "plugin and proxy run that version" "$(versions "$1")" "$4 $4"

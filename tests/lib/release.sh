@@ -23,3 +23,42 @@ release_needed() {
     rm -rf "$RELEASE_TREE"
     bail_out "release $RELEASE does not build"
 }
+
+# ---- packages: in build/deb of these trees -------------------------------------
+
+RELEASE_PACKAGES=$LAB_TOP/build/packages-$RELEASE
+DIST_PACKAGES=$BUILD/packages-dist
+
+# packages_from DIR - of the tar archive on standard input, whose tree has no git.
+packages_from() {
+    rm -rf "$1" && mkdir -p "$1" && tar -x --strip-components=1 -C "$1" &&
+        env -u BUILD -u MAKEFLAGS -u SANITIZE -u WERROR GIT_CEILING_DIRECTORIES="${1%/*}" \
+            make -C "$1" deb >&2 && return
+    rm -rf "$1"
+    echo "no packages in $1"
+    return 2
+}
+
+# release_packages - of the release, and of the tarball of make dist.  For set_up.
+release_packages() {
+    local tarball
+    git -C "$LAB_TOP" cat-file -e "$RELEASE^{commit}" 2>/dev/null ||
+        { echo "release $RELEASE is not in this tree's git history" && return 1; }
+    git -C "$LAB_TOP" diff --quiet HEAD ||
+        { echo "make dist needs a committed tree" && return 1; }
+    tarball=$(make -s -C "$LAB_TOP" dist) || { echo "make dist fails" && return 2; }
+    tarball=$(cd "$LAB_TOP" && realpath "${tarball##* }")
+    if ! cmp -s "$tarball" "$DIST_PACKAGES/tarball"; then
+        packages_from "$DIST_PACKAGES" < <(zcat "$tarball") || return
+        cp "$tarball" "$DIST_PACKAGES/tarball"
+    fi
+    compgen -G "$RELEASE_PACKAGES/build/deb/*.deb" >/dev/null ||
+        packages_from "$RELEASE_PACKAGES" < <(git -C "$LAB_TOP" archive --prefix=detour/ "$RELEASE")
+}
+
+# upgrade_commands [APT-OPTION] - of "Upgrade" in docs/operations.md, on one line.  The
+# last one, detourctl status, is left out: it fails until the route is local again.
+upgrade_commands() {
+    sed -n '/^## Upgrade/,/^Continue/s/^    //p' "$LAB_TOP/docs/operations.md" |
+        sed "s/^apt install/& --yes --no-install-recommends ${1-}/; \$d" | paste -sd ';'
+}
