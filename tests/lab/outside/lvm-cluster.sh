@@ -70,7 +70,7 @@ cluster_up() {
     cluster_boot "${LAB_HOSTS[@]}"
     each "it logs in to the array" "systemd-sysusers && for p in $SAN_PORTALS; do
         iscsiadm -m node -T $LAB_IQN -p \$p --op new; done &&
-        iscsiadm -m node --op update -n node.startup -v automatic && iscsiadm -m node --login &&
+        iscsiadm -m node --login && iscsiadm -m node --op update -n node.startup -v automatic &&
         until [ -e $MULTIPATH ]; do sleep 1; done && udevadm settle"
     must "a creates the volumes" machine_sh a "vgcreate vg $MULTIPATH &&
         for v in ${VOLUMES[*]}; do lvcreate --yes -L 64M -n \$v vg || exit; done"
