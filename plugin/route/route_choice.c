@@ -67,14 +67,22 @@ has_just_recovered(const struct route *r, const struct scene *s, int peer)
 }
 
 static bool
+is_eligible(const struct route *r, const struct scene *s, int peer)
+{
+    const struct route_peer *p = &s->view->peers[peer];
+
+    return p->ready && !(r->tried & route_bit(peer)) && !(r->pace && p->slow) &&
+           is_allowed(s, peer) && !is_spared(r, s, peer) &&
+           !has_just_recovered(r, s, peer);
+}
+
+static bool
 may_open(const struct route *r, const struct scene *s, int peer)
 {
     const struct route_peer *p = &s->view->peers[peer];
     uint64_t age_ms = p->heard_ms < s->now_ms ? s->now_ms - p->heard_ms : 0;
 
-    return p->ready && !(r->tried & route_bit(peer)) && !(r->pace && p->slow) &&
-           is_allowed(s, peer) && is_better(r, s, p->lag_ms, age_ms) &&
-           !is_spared(r, s, peer) && !has_just_recovered(r, s, peer);
+    return is_eligible(r, s, peer) && is_better(r, s, p->lag_ms, age_ms);
 }
 
 int
@@ -91,18 +99,19 @@ route_choose_peer(const struct route *r, const struct scene *s)
     for (int i = 0; i < (int)s->opt->npeers; i++) {
         bool slow = s->view->peers[i].slow;
 
+        if (s->view->peers[i].fenced_us && r->served_by == ROUTE_SELF &&
+            is_eligible(r, s, i) && (fenced_us == ROUTE_SELF || !slow))
+            fenced_us = i;
         if (!may_open(r, s, i))
             continue;
         if ((suspects_peers(s->view->suspects) & route_bit(i)) ||
             i == r->served_by)
             return i;
-        if (s->view->peers[i].fenced_us && r->served_by == ROUTE_SELF &&
-            (fenced_us == ROUTE_SELF || !slow))
-            fenced_us = i;
         found[slow][n[slow]++] = i;
     }
-    /* Any other peer would find no key of ours to preempt, and reset the LUN. */
-    if (fenced_us != ROUTE_SELF)
+    /* Any other peer would find no key of ours to preempt, and reset the LUN.
+     * It only shows that a move helps, even if its report came first. */
+    if (fenced_us != ROUTE_SELF && n[0] + n[1] > 0)
         return fenced_us;
     for (int slow = 0; slow < 2; slow++)
         if (n[slow] > 0)

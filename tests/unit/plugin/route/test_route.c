@@ -290,6 +290,24 @@ test_route_peer_that_has_fenced_us_is_asked_first(void **state)
 }
 
 static void
+test_route_peer_that_has_fenced_us_need_not_report_first(void **state)
+{
+    struct world *w = *state;
+
+    go_local(w);
+    peers_ready(w, 7);
+    for (int i = 0; i < PEERS; i++)
+        w->peers[i].heard_ms = w->now - 500;
+    w->peers[1].fenced_us = true;
+    own_paths(w, false);
+    w->view.local_wait_ms = 750;
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
+    w->peers[0].heard_ms = w->now;
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
+    assert_int_equal(w->r.peer, 1);
+}
+
+static void
 test_route_lost_peer_is_asked_again_first(void **state)
 {
     struct world *w = *state;
@@ -548,6 +566,7 @@ main(void)
         ROUTE_TEST(test_route_generation_goes_on_from_the_predecessor),
         ROUTE_TEST(test_route_luns_are_spread_over_the_peers),
         ROUTE_TEST(test_route_peer_that_has_fenced_us_is_asked_first),
+        ROUTE_TEST(test_route_peer_that_has_fenced_us_need_not_report_first),
         ROUTE_TEST(test_route_lost_peer_is_asked_again_first),
         ROUTE_TEST(test_route_draining_peer_is_left_cleanly_for_another),
         ROUTE_TEST(test_route_all_refuse_then_a_new_round),
