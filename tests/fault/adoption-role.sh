@@ -44,17 +44,9 @@ refused() {
     is "and nothing changed" "$(fingerprint)" "$before"
 }
 
-journals() {
-    local h
-    for h in "${CLUSTER[@]}"; do
-        machine "$h" journalctl --unit 'detour-*' --lines 40 --no-pager
-    done
-}
-
 # runs NAME [OPTION...]
 runs() {
-    playbook "${@:2}" >>"$LAB_DIR/log/ansible" ||
-        lab_failed "the playbook: $1"$'\n'"$(journals)"
+    playbook "${@:2}" >>"$LAB_DIR/log/ansible" || lab_failed "the playbook: $1"
     pass "$1"
 }
 

@@ -67,6 +67,19 @@ adoption_up() {
     equip_admin "$(root_of admin)"
 }
 
+# lab_dump - the lab's logs, and what detour logged on each host.
+lab_dump() {
+    local h log
+    for h in "${CLUSTER[@]}"; do
+        machine "$h" journalctl --unit 'detour-*' --output short-precise --no-hostname \
+            >"$LAB_DIR/log/journal-$h" 2>&1
+    done
+    for log in "$LAB_DIR"/log/*; do
+        diag "---- ${log##*/}"
+        tail -n "${LAB_DUMP_LINES:-100}" "$log" | sed 's/^/# /'
+    done
+}
+
 # on HOST LINE - root types it there.  The output is in $SAID too.
 on() {
     SAID=$LAB_DIR/said
