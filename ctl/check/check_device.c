@@ -143,26 +143,27 @@ look(int to, const struct config_lun *l, const struct config *c)
 /* ---- its parent ---------------------------------------------------------- */
 
 struct child {
-    pid_t pid; /* -1: not started */
-    int fd;
+    pid_t pid; /* -1: not started, because of error */
+    int error, fd;
     uint64_t deadline_ms;
 };
 
 static struct child
 start_child(const struct config_lun *l, const struct config *c)
 {
-    int fds[2];
+    int fds[2], error;
     pid_t pid;
 
     if (l->device[0] != '/' || pipe2(fds, O_CLOEXEC) < 0)
-        return (struct child){.pid = -1};
+        return (struct child){.pid = -1, .error = errno};
     pid = fork();
+    error = errno;
     if (pid == 0)
         look(fds[1], l, c);
     close(fds[1]);
     if (pid < 0)
         close(fds[0]);
-    return (struct child){pid, fds[0], clock_ms() + DEVICE_TIMEOUT_MS};
+    return (struct child){pid, error, fds[0], clock_ms() + DEVICE_TIMEOUT_MS};
 }
 
 static bool
@@ -388,6 +389,11 @@ judge_child(struct check *k, struct check_lun *lun, const struct child *child)
                   l->device);
     if (complete)
         judge_device(k, lun, &d);
+    else if (child->pid < 0)
+        check_add(k, CHECK_PROBLEM, l->name,
+                  "Raise the limit on processes or open files.",
+                  "Cannot start a process to check %s: %s", l->device,
+                  strerror(child->error));
     else
         check_add(k, CHECK_PROBLEM, l->name,
                   "Check its paths with multipath -ll and dmesg.",

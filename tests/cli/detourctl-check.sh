@@ -176,6 +176,8 @@ finds "iSCSI waits longer than a guest" \
     'transport: .*session1/recovery_tmo is 120: .* waits 120 s'
 echo off >"$ROOT/sys/class/fc_remote_ports/rport-1/fast_io_fail_tmo"
 finds "Fibre Channel waits for ever" 'transport: .*fast_io_fail_tmo is off'
+check_fails "a lack of descriptors is not blamed on the device" 'Cannot start a process' \
+    prlimit --nofile=4 "$BUILD/detourctl" --config "$TRY" --sysroot "$ROOT" check
 
 # two cards in one network
 ip link add card1 type veth peer name card2
