@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lun/iscsi/read_mark.h"
 #include "lun/lun.h"
 
 #define NEXUS_MAX    LUN_PATH_MAX       /* ways that a device string names */
@@ -45,6 +46,7 @@ struct nexus_command {
     size_t got;    /* bytes of data that came */
 
     void *task; /* the library's own */
+    struct read_mark mark;
 };
 
 /* nexus_paths - the ways to what the device string names; name them.

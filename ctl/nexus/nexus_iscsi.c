@@ -78,26 +78,11 @@ begin(const struct lun_options *opt, size_t path, char why[200])
 
 /* ---- commands ----------------------------------------------------------- */
 
-/* libiscsi reports a target failure as GOOD without a residual.  As in
- * lun/iscsi/iscsi_task.c, a mark shows whether data has arrived. */
-static const uint64_t mark = UINT64_C(0xD37E0A11C5B2F98D);
-
-/* returns: NULL if c reads too little to be marked */
-static char *
-place_of_mark(const struct nexus_command *c)
-{
-    if (c->writes || c->len < sizeof mark)
-        return NULL;
-    return (char *)c->data +
-           (c->cdb[0] == SCSI_OPCODE_READ16 ? c->len - sizeof mark : 0);
-}
-
 static void
 answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
 {
     struct nexus_command *c = opaque;
     struct scsi_task *task = c->task;
-    char *marked = place_of_mark(c);
 
     (void)ctx;
     (void)data;
@@ -112,10 +97,8 @@ answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
         if (task->residual_status == SCSI_RESIDUAL_UNDERFLOW)
             c->got -= task->residual < c->got ? task->residual : c->got;
     }
-    if (marked && memcmp(marked, &mark, sizeof mark) == 0) {
-        memset(marked, 0, sizeof mark);
+    if (read_mark_take(&c->mark))
         c->got = 0;
-    }
     scsi_free_scsi_task(task);
     nexus_done(c, status >= 0 && status <= 0xFF ? 0 : -ENOLINK);
 }
@@ -144,11 +127,9 @@ send_scsi(const struct iscsi_path *p, struct nexus_command *c)
         .data = c->data,
         .len = c->len,
     };
-    char *marked = place_of_mark(c);
 
-    if (marked)
-        memcpy(marked, &mark, sizeof mark);
     memcpy(out.cdb, c->cdb, c->cdb_len);
+    read_mark_put(&c->mark, &out);
     c->task = iscsi_command_send(p, &out, answered, c);
     return c->task ? 0 : -ENOMEM;
 }

@@ -37,6 +37,7 @@
 #include "common/scoped.h"
 #include "lun/backend.h"
 #include "lun/disk/sense.h"
+#include "lun/iscsi/read_mark.h"
 #include "lun/lun.h"
 
 _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
@@ -143,8 +144,7 @@ struct iscsi_task {
     uint64_t sent_ms, deadline_ms;
     bool writes;
     enum iscsi_abort abort;
-    unsigned char *marked; /* in its buffer, until data arrives; or NULL */
-    uint64_t mark;
+    struct read_mark mark;
 };
 
 TAILQ_HEAD(iscsi_tasks, iscsi_task);

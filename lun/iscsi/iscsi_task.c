@@ -184,31 +184,12 @@ take_news(const struct iscsi_task *t, const struct sense_verdict *v)
                pthread_cond_broadcast(&l->changed));
 }
 
-/* libiscsi ignores the response code of a SCSI Response PDU, so that a target
- * failure looks like GOOD without a residual (RFC 7143 11.4.3).  A mark in the
- * buffer shows whether data has arrived.  It stands at the end of a range of
- * blocks, and at the start of a reply whose length may vary. */
-static void
-mark_buffer(struct iscsi_task *t, const struct iscsi_command *c)
-{
-    t->marked = NULL;
-    if (c->dir != SCSI_XFER_READ || c->len < sizeof(t->mark))
-        return;
-    t->mark = (clock_us() ^ (uintptr_t)t) * UINT64_C(0x9E3779B97F4A7C15);
-    t->marked = c->data;
-    if (c->cdb[0] == SCSI_OPCODE_READ16)
-        t->marked += c->len - sizeof(t->mark);
-    memcpy(t->marked, &t->mark, sizeof(t->mark));
-}
-
 static bool
 lacks_data(const struct iscsi_task *t, const struct scsi_task *scsi)
 {
-    if (!t->marked || memcmp(t->marked, &t->mark, sizeof(t->mark)) != 0)
-        return false;
-    memset(t->marked, 0, sizeof(t->mark));
-    return scsi->residual_status != SCSI_RESIDUAL_UNDERFLOW ||
-           scsi->residual == 0;
+    return read_mark_take(&t->mark) &&
+           (scsi->residual_status != SCSI_RESIDUAL_UNDERFLOW ||
+            scsi->residual == 0);
 }
 
 static void
@@ -281,7 +262,7 @@ int
 iscsi_task_send(struct iscsi_path *p, struct iscsi_task *t,
                 const struct iscsi_command *c)
 {
-    mark_buffer(t, c);
+    read_mark_put(&t->mark, c);
     t->scsi = iscsi_command_send(p, c, ended, t);
     if (!t->scsi)
         return -ENOMEM;
