@@ -115,8 +115,8 @@ for target in "${targets[@]}"; do
 done
 # what malloc keeps varies a little; a leak of an answer would be 50 MiB and more
 for name in health-a proxy-a plugin-a-vm plugin2; do
-    at_most "growth of $name, which has ${before[$name]} KiB" \
-        "$(($(rss "$name") - before[$name]))" 2048 KiB
+    at_most "memory of $name, which had ${before[$name]} KiB" \
+        "$(rss "$name")" $((before[$name] + 2048)) KiB
 done
 expect_stall a polled 100
 
