@@ -85,6 +85,18 @@ may_open(const struct route *r, const struct scene *s, int peer)
     return is_eligible(r, s, peer) && is_better(r, s, p->lag_ms, age_ms);
 }
 
+/* Any other peer would find no key of ours to preempt, and reset the LUN.  So
+ * this one need only be faster than our own paths, by a report of any age. */
+static bool
+has_fenced_us(const struct route *r, const struct scene *s, int peer)
+{
+    const struct route_peer *p = &s->view->peers[peer];
+    uint64_t bar = route_bar_ms(r, s);
+
+    return p->fenced_us && r->served_by == ROUTE_SELF &&
+           is_eligible(r, s, peer) && (bar == 0 || p->lag_ms < bar);
+}
+
 int
 route_choose_peer(const struct route *r, const struct scene *s)
 {
@@ -99,8 +111,7 @@ route_choose_peer(const struct route *r, const struct scene *s)
     for (int i = 0; i < (int)s->opt->npeers; i++) {
         bool slow = s->view->peers[i].slow;
 
-        if (s->view->peers[i].fenced_us && r->served_by == ROUTE_SELF &&
-            is_eligible(r, s, i) && (fenced_us == ROUTE_SELF || !slow))
+        if (has_fenced_us(r, s, i) && (fenced_us == ROUTE_SELF || !slow))
             fenced_us = i;
         if (!may_open(r, s, i))
             continue;
@@ -109,9 +120,7 @@ route_choose_peer(const struct route *r, const struct scene *s)
             return i;
         found[slow][n[slow]++] = i;
     }
-    /* Any other peer would find no key of ours to preempt, and reset the LUN.
-     * It only shows that a move helps, even if its report came first. */
-    if (fenced_us != ROUTE_SELF && n[0] + n[1] > 0)
+    if (fenced_us != ROUTE_SELF && n[0] + n[1] > 0) /* a move does help */
         return fenced_us;
     for (int slow = 0; slow < 2; slow++)
         if (n[slow] > 0)

@@ -308,6 +308,21 @@ test_route_peer_that_has_fenced_us_need_not_report_first(void **state)
 }
 
 static void
+test_route_peer_that_has_fenced_us_loses_if_it_lags_as_we_do(void **state)
+{
+    struct world *w = *state;
+
+    go_local(w);
+    peers_ready(w, 3);
+    w->peers[0].heard_ms = w->peers[1].heard_ms = w->now;
+    w->peers[1].fenced_us = true;
+    own_paths(w, false);
+    w->view.local_wait_ms = w->peers[1].lag_ms = 750;
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
+    assert_int_equal(w->r.peer, 0);
+}
+
+static void
 test_route_lost_peer_is_asked_again_first(void **state)
 {
     struct world *w = *state;
@@ -567,6 +582,8 @@ main(void)
         ROUTE_TEST(test_route_luns_are_spread_over_the_peers),
         ROUTE_TEST(test_route_peer_that_has_fenced_us_is_asked_first),
         ROUTE_TEST(test_route_peer_that_has_fenced_us_need_not_report_first),
+        ROUTE_TEST(
+            test_route_peer_that_has_fenced_us_loses_if_it_lags_as_we_do),
         ROUTE_TEST(test_route_lost_peer_is_asked_again_first),
         ROUTE_TEST(test_route_draining_peer_is_left_cleanly_for_another),
         ROUTE_TEST(test_route_all_refuse_then_a_new_round),
