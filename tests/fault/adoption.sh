@@ -64,6 +64,9 @@ expect_guests "h2 has failed back"
 
 follow "Go back"
 expect_guests "unreserved"
+for h in "${CLUSTER[@]}"; do
+    expect_route "$h" local 60000
+done
 for n in 1 2 3; do
     move "web$n" "h$n" --back
 done

@@ -45,6 +45,16 @@ for h in "${LAB_HOSTS[@]}"; do
 done
 check "detourctl finds all well" within 20000 machine a detourctl status
 
+machine b sed -i.good 's/^fence/fenze/' /etc/detour/detour.conf
+for unit in detour-proxy "detour-plugin@$LAB_LUN" detour-health; do
+    check_fails "a refused reload of $unit fails" '' machine b systemctl reload "$unit"
+    check "it keeps running, and systemctl status has the reason" within 10000 machine b sh -c \
+        "systemctl is-active $unit && systemctl status --full $unit | grep fenze"
+done
+machine b mv /etc/detour/detour.conf{.good,}
+check "the corrected file is loaded" machine b systemctl reload \
+    detour-proxy "detour-plugin@$LAB_LUN" detour-health
+
 vm_start a || lab_failed "QEMU does not connect"
 load_start a
 black_hole a

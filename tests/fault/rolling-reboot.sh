@@ -46,10 +46,15 @@ is_back() {
     on "$1" status --brief | grep -E "^disk +(local|redirected via .) .* $ready/2 "
 }
 
+# shows_carrier HOST - the checklist's first step.
+shows_carrier() {
+    on "$1" cluster | tee -a "$LAB_DIR/log/cluster" | grep -E "via $(field plugin-a-vm .route.peer)\b"
+}
+
 # reboot HOST OTHER - its VM runs on OTHER meanwhile.
 reboot() {
     local vm host
-    on "$1" cluster >>"$LAB_DIR/log/cluster" 2>&1
+    check "cluster on $1 shows who carries a" within 10000 shows_carrier "$1"
     move "$1" "$2"
     check "$1 is drained" on "$1" drain
     stop_plugin "$1"

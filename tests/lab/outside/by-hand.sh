@@ -79,6 +79,13 @@ adopt() {
     expect_writers "reserved"
 }
 
+# require_device - the mounts get the option of detour-device(8).
+require_device() {
+    each "its mount requires detour's device" "sed -i \
+        's/nofail/&,x-systemd.requires=detour-device@$LAB_LUN.service/' /etc/fstab &&
+        systemctl daemon-reload"
+}
+
 # ---- the writers: tests/tools/guestload.c --------------------------------------
 
 writers_start() {

@@ -69,20 +69,24 @@ expect_data() {
 
 # stop_detour HOST - step 1.
 stop_detour() {
-    must "$1: step 1" machine_sh "$1" "bash -xc \"$(step 1)\""
+    must "$1: step 1" machine_sh "$1" "bash -exc \"$(step 1)\""
     must "$1: its VM stops, and its file system is unmounted" machine_sh "$1" \
-        "systemctl stop vm; ! mountpoint /mnt || umount /mnt"
+        "! systemctl is-active vm || systemctl stop vm; ! pgrep -x dd &&
+        { ! mountpoint /mnt || umount /mnt; }"
     must "$1: step 2 finds no process" machine_sh "$1" "! pgrep -a 'nbdkit|detour-'"
 }
 
 # use_bare_lun HOST - steps 4 and 6.
 use_bare_lun() {
     enter "$1" "detourctl init --undo"
+    [[ $1 != b ]] ||
+        must "b: its devices file gets the LUN" machine_sh b "lvm lvmdevices --adddev $MULTIPATH"
     must "$1: its volumes are refreshed" machine_sh "$1" "vgchange --refresh vg && vgchange -ay vg"
     must "$1 has its volumes on $MULTIPATH" volumes_on "$1" "$MULTIPATH"
     expect_data "$1"
     must "$1 mounts its file system, and has its synced file" machine_sh "$1" \
-        "mountpoint /mnt || mount /mnt; cmp /mnt/synced /bin/sh"
+        "sed -i 's/,x-systemd.requires=[^ ]*//' /etc/fstab && systemctl daemon-reload &&
+        systemctl start mnt.mount && cmp /mnt/synced /bin/sh"
 }
 
 [[ ! ${LAB_NO_DEBIAN-} ]] || skip_all "$LAB_NO_DEBIAN"
@@ -97,6 +101,7 @@ for h in "${LAB_HOSTS[@]}"; do
     must "$h starts its VM" vm_run "$h"
 done
 adopt
+require_device
 must "b's peer stands by" within 60000 peers_serve b
 black_hole b
 expect_route b "redirected a" 60000

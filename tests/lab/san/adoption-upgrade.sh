@@ -54,6 +54,7 @@ for h in "${LAB_HOSTS[@]}"; do
     writers_start "$h"
 done
 adopt
+require_device
 
 turn a new
 lose_paths a
