@@ -157,7 +157,8 @@ lab: all rules $(TOOLS) $(SMALL_VM)
 	  BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
 	  LAB_DRIVER=$$driver tests/lab/lab $(T) || status=1; done; \
 	$(if $(T),,BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) LAB_DRIVER=nbd \
-	  tests/lab/lab adoption-by-hand adoption || status=1;) exit $$status
+	  tests/lab/lab adoption-by-hand adoption-upgrade adoption-bypass adoption \
+	  || status=1;) exit $$status
 
 .PHONY: model model-large
 model:
