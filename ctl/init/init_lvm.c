@@ -204,7 +204,7 @@ move_lun(struct move *m, const struct config_lun *l, const json_t *links,
         text_add(m->p->notes,
                  "/dev/detour/%s is missing, so LVM's devices file stays as it "
                  "is. If the LUN holds a volume group of this host, run: lvm "
-                 "lvmdevices --adddev %s",
+                 "lvmdevices --yes --adddev %s",
                  l->name, l->device);
     if (reject)
         return;

@@ -338,6 +338,6 @@ for line in 'ro rd.auto 1' 'rd.auto=1 rd.lvm.vg=system 0' 'rd.auto=0 0'; do
 done
 rm -r "$ROOT/sys/block"
 is "also while the device is missing" "$(planned .changes)" false
-check "--undo then names the entry to add" grep -q "adddev .*$WWID" <(planned .notes --undo)
+check "--undo then names the entry to add" grep -q "yes --adddev .*$WWID" <(planned .notes --undo)
 
 tap_end

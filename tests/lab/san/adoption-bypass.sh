@@ -16,10 +16,11 @@
 . "$LAB_TOP/tests/lab/outside/by-hand.sh"
 
 VOLUMES=(a b vma vmb)
+PAGE=$LAB_TOP/docs/troubleshooting.md
 
 # step N - its indented commands, on one line.
 step() {
-    sed -n '/^## Bypass detour/,$p' "$LAB_TOP/docs/troubleshooting.md" |
+    sed -n '/^## Bypass detour/,$p' "$PAGE" |
         sed -n "/^$1\. /,/^[0-9]\. /s/^       //p" | paste -sd ';'
 }
 
@@ -80,7 +81,8 @@ stop_detour() {
 use_bare_lun() {
     enter "$1" "detourctl init --undo"
     [[ $1 != b ]] ||
-        must "b: its devices file gets the LUN" machine_sh b "lvm lvmdevices --adddev $MULTIPATH"
+        must "b: its devices file gets the LUN" machine_sh b "$(
+            grep -o 'lvm lvmdevices[^`]*' "$PAGE" | sed "s|PV|$MULTIPATH|")"
     must "$1: its volumes are refreshed" machine_sh "$1" "vgchange --refresh vg && vgchange -ay vg"
     must "$1 has its volumes on $MULTIPATH" volumes_on "$1" "$MULTIPATH"
     expect_data "$1"
@@ -131,7 +133,8 @@ heal_paths b
 must "b logs in to the array" machine_sh b "iscsiadm -m node --login;
     until [ -e $MULTIPATH ]; do sleep 1; done && udevadm settle"
 use_bare_lun b
-is "the settings are as before" "$(settings)" "$original"
+is "the settings are as before, but for an unused entry in the devices file" \
+    "$(settings | grep -v IDTYPE=devname)" "$original"
 
 each "detour could run again" "rm /etc/systemd/system/detour-*.d/broken.conf"
 reboot_host a
