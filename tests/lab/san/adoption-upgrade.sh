@@ -17,11 +17,12 @@
 # shellcheck source=tests/lib/release.sh
 . "$LAB_TOP/tests/lib/release.sh"
 
-# with_packages HOST ROOT
+# with_packages HOST ROOT - without detour-proxmox, since the hosts have no Perl.
 with_packages() {
     certified "$@" &&
         install -D -t "$2/root/old/build/deb" "$RELEASE_PACKAGES"/build/deb/*.deb &&
-        install -D -t "$2/root/new/build/deb" "$DIST_PACKAGES"/build/deb/*.deb
+        install -D -t "$2/root/new/build/deb" "$DIST_PACKAGES"/build/deb/*.deb &&
+        rm -f "$2"/root/*/build/deb/detour-proxmox_*
 }
 
 # turn HOST old|new [APT-OPTION]
