@@ -31,8 +31,8 @@ turn() {
     commands=$(upgrade_commands "${3-}")
     must "$1 installs the $2 packages" machine_sh "$1" "cd /root/$2 && ${commands%%;*}"
     expect_writers "$1 has the $2 packages"
-    [[ $2 == old ]] || must "check finds no problem before the restarts" \
-        machine_sh "$1" "detourctl check"
+    [[ $2 == old ]] || is "check finds no problem, and the plugin's old code" \
+        "$(machine_sh "$1" "detourctl check" | grep -cE '^check: 0 problems|Old code in plugin')" 2
     must "$1 restarts its device and plugin" machine_sh "$1" "set -e; ${commands#*;}"
     must "detourctl status succeeds" within 120000 machine_sh "$1" "detourctl status"
     is "plugin and proxy run the $2 version" "$(machine_sh "$1" "detourctl --json status" |
