@@ -123,7 +123,7 @@ must "the LUN is still reserved" reserved
 stop_detour a
 machine_off b
 must "step 3" machine_sh a "set -ex; path=\$(multipath -ll $LAB_LUN | grep -om1 'sd[a-z]');
-    $(step 3 | sed 's/sdX/$path/g')"
+    $(step 3 | sed "s/sdX/\$path/g")"
 is "the LUN has no keys" "$(machine_sh san "array keys")" ""
 use_bare_lun a
 

@@ -36,13 +36,13 @@ turn() {
     must "$1 restarts its device and plugin" machine_sh "$1" "set -e; ${commands#*;}"
     must "detourctl status succeeds" within 120000 machine_sh "$1" "detourctl status"
     is "plugin and proxy run the $2 version" "$(machine_sh "$1" "detourctl --json status" |
-        jq -r '.processes[].answer.version' | xargs)" "${VERSION[$2]} ${VERSION[$2]}"
+        jq -r '.processes[].answer.version' | xargs)" "${WANTED[$2]} ${WANTED[$2]}"
     must "the file system is still mounted" machine_sh "$1" "mountpoint /mnt"
     expect_volumes "$DEVICE" "$1 runs the $2 version"
 }
 
 [[ ! ${LAB_NO_DEBIAN-} ]] || skip_all "$LAB_NO_DEBIAN"
-declare -A VERSION=([old]=$(sed -n 's/^VERSION *:= *//p' "$RELEASE_PACKAGES/Makefile")
+declare -A WANTED=([old]=$(sed -n 's/^VERSION *:= *//p' "$RELEASE_PACKAGES/Makefile")
     [new]=$(<"$DIST_PACKAGES/.version"))
 trap cluster_off EXIT
 debian_with_lvm
