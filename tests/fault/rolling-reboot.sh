@@ -48,7 +48,8 @@ is_back() {
 
 # shows_carrier HOST - the checklist's first step.
 shows_carrier() {
-    on "$1" cluster | tee -a "$LAB_DIR/log/cluster" | grep -E "via $(field plugin-a-vm .route.peer)\b"
+    on "$1" cluster | tee -a "$LAB_DIR/log/cluster" |
+        grep -x "host $(field plugin-a-vm .route.peer) carries the I/O of a"
 }
 
 # reboot HOST OTHER - its VM runs on OTHER meanwhile.
