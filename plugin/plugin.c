@@ -485,10 +485,24 @@ yes(void *handle)
 }
 
 static int
+no(void *handle)
+{
+    (void)handle;
+    return 0;
+}
+
+static int
 fua_native(void *handle)
 {
     (void)handle;
     return NBDKIT_FUA_NATIVE;
+}
+
+static int
+cache_nothing(void *handle)
+{
+    (void)handle;
+    return NBDKIT_CACHE_NONE;
 }
 
 /* ---- requests ---------------------------------------------------------- */
@@ -640,12 +654,14 @@ static struct nbdkit_plugin plugin = {
     .block_size = detour_block_size,
     .can_write = detour_can_write,
     .can_flush = yes,
+    .is_rotational = no,
     .can_trim = yes,
     .can_zero = yes,
     /* nbdkit up to 1.32 ends when a client asks for one that was not offered */
     .can_fast_zero = yes,
     .can_fua = fua_native,
     .can_multi_conn = yes,
+    .can_cache = cache_nothing,
     .can_extents = yes,
     .pread = detour_pread,
     .pwrite = detour_pwrite,

@@ -106,6 +106,8 @@ is "no page names a source file that is gone" \
 says "the configuration it reads" detour_default_config /etc/detour/detour.conf
 says "the backends" detour_backends block,iscsi
 says "the ways to fence" detour_fence pr,drain
+says "a released callback, although it repeats nbdkit's default" has_is_rotational 1
+says "and another" has_can_cache 1
 
 # ---- the end -----------------------------------------------------------------
 
