@@ -44,6 +44,7 @@ kernel_unpack() (
 # kernel_possible - or why not, on standard output.  Needs the real network.
 kernel_possible() {
     local program
+    [[ ! ${SANITIZE-} ]] || { echo "sanitizers do not run under User-Mode Linux" && return 1; }
     for program in apt-get multipathd modprobe /lib/systemd/systemd-udevd; do
         PATH=$PATH:/usr/sbin:/sbin command -v $program >/dev/null ||
             { echo "hosts with kernels need $program" && return 1; }
