@@ -97,17 +97,20 @@ static const int end_signals[] = {SIGTERM, SIGINT, SIGHUP};
 #define END_SIGNALS (sizeof end_signals / sizeof end_signals[0])
 static struct sigaction nbdkits_own[END_SIGNALS];
 
-static const struct flushes *flushes; /* that end_now waits for */
+static const struct flushes *_Atomic flushes; /* that end_now waits for */
 
 static void
 end_now(int signal)
 {
-    static int extensions = FLUSHES_END_MS / 1000 / END_S;
+    static atomic_int extensions = FLUSHES_END_MS / 1000 / END_S;
+    const struct flushes *f = flushes;
+    int saved = errno;
 
     (void)signal;
-    if (!flushes || flushes->running <= 0 || extensions-- == 0)
+    if (!f || f->running <= 0 || extensions-- == 0)
         _exit(EXIT_SUCCESS);
     alarm(END_S);
+    errno = saved;
 }
 
 /* The router may be waiting for an array that is slow to register or fence. */
