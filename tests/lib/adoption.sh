@@ -69,15 +69,12 @@ adoption_up() {
 
 # lab_dump - the lab's logs, and what detour logged on each host.
 lab_dump() {
-    local h log
+    local h
     for h in "${CLUSTER[@]}"; do
         machine "$h" journalctl --unit 'detour-*' --output short-precise --no-hostname \
             >"$LAB_DIR/log/journal-$h" 2>&1
     done
-    for log in "$LAB_DIR"/log/*; do
-        diag "---- ${log##*/}"
-        tail -n "${LAB_DUMP_LINES:-100}" "$log" | sed 's/^/# /'
-    done
+    dump_logs
 }
 
 # on HOST LINE - root types it there.  The output is in $SAID too.

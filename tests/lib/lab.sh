@@ -192,6 +192,10 @@ lab_logs_clean() {
 
 # lab_dump - the end of every log.
 lab_dump() {
+    dump_logs
+}
+
+dump_logs() {
     local log
     for log in "$LAB_DIR"/log/*; do
         diag "---- ${log##*/}" "$(wc -l <"$log") lines"
