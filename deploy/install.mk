@@ -7,6 +7,9 @@ SHARE     = $(DESTDIR)$(PREFIX)/share
 # Installed paths keep working: OLD:NEW, for pages of earlier releases.
 MOVED     = arrays:san multipath:san devices:attaching-vms status:api \
             failures:guarantees scale:performance
+# Scripts that print the version: installed, they report the commit as well.
+STAMPED   = $(SBINDIR)/detour-pki $(SBINDIR)/detour-move-vm \
+            $(PREFIX)/lib/nagios/plugins/check_detour
 .PHONY: install uninstall
 install: all
 	install -D -m 755 $(PLUGIN) $(PLUGINDIR)/nbdkit-detour-plugin.so
@@ -24,6 +27,7 @@ install: all
 	for page in $(MOVED); do echo "See [$${page#*:}.md]($${page#*:}.md)." | \
 	  install -m 644 /dev/stdin $(SHARE)/doc/detour/docs/$${page%:*}.md; done
 	deploy/install-units "$(DESTDIR)" "$(PREFIX)" "$(SBINDIR)"
+	sed -i 's/$(subst .,\.,$(VERSION))/$(REPORTED)/' $(addprefix $(DESTDIR),$(STAMPED))
 
 # What install would put there now; configuration and state stay.
 uninstall: all
