@@ -7,6 +7,9 @@
 # and description.  alertmanager.yml joins them into one notification.
 #
 # The job is called "detour", as in scrape.yml.
+#
+# The address in each runbook_url is a placeholder.  Point it to your copy of the
+# manual, whose page docs/monitoring.md has the runbook.
 
 groups:
   - name: detour
