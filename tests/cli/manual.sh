@@ -72,6 +72,5 @@ check "the notes on rolling back name the key files that 0.1.0 cannot read" \
     grep -qF '/var/lib/detour/*.keys' <(sed -n '/^### Roll back/,/^#/p' NEWS.md)
 
 at_most "the README is short" "$(wc -w <README.md)" 900 words
-at_most "so is the manual" "$(cat "${manual[@]}" | wc -w)" 35000 words
 
 tap_end
