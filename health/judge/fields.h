@@ -57,6 +57,13 @@ field_has(const json_t *o, const char *key)
     return v && !json_is_null(v);
 }
 
+/* field_value - a new reference to a field, or NULL. */
+static inline json_t *
+field_value(const json_t *o, const char *key)
+{
+    return json_incref(json_object_get(o, key));
+}
+
 /* field_find - the first of an array whose field is this text, or NULL. */
 json_t *field_find(const json_t *array, const char *key, const char *text);
 

@@ -1,0 +1,392 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The checks of what a plugin or the proxy reports in its /status. */
+#include "health/judge/judge_answer.h"
+
+#include "health/judge/fields.h"
+#include "health/judge/names.h"
+
+/* A negative time is not known. */
+static json_t *
+seconds(double s)
+{
+    return s < 0 ? NULL : json_real(s);
+}
+
+static void
+warn_of(struct check *c, const char *reason, const char *advice)
+{
+    c->level = LEVEL_WARN;
+    c->reason = reason;
+    c->advice = advice;
+}
+
+/* ---- what plugin and proxy have in common ------------------------------ */
+
+static const char *
+advice_on_paths(const json_t *verdict)
+{
+    if (field_is(verdict, "state", "lost"))
+        return "Check this host's storage ports, cables and switches: "
+               "detourctl paths";
+    if (field_is(verdict, "state", "slow"))
+        return "Check the load on the array and the SAN: detourctl paths";
+    return "Restore the failed path before another one fails: detourctl paths";
+}
+
+static void
+check_paths(struct bench *b, const char *lun, const json_t *status)
+{
+    const json_t *verdict = json_object_get(status, "verdict");
+    const json_t *paths = json_object_get(status, "paths");
+    struct check c = {
+        .lun = lun,
+        .aspect = "paths",
+        .level = field_is(verdict, "state", "good") ? LEVEL_PASS : LEVEL_WARN,
+        .unit = "good paths",
+        .reason = field_text(verdict, "reason"),
+        .advice = advice_on_paths(verdict),
+        .since_s = seconds(field_number(verdict, "since_s", -1)),
+    };
+
+    if (json_is_array(paths))
+        c.value = json_integer((json_int_t)field_count(paths, "state", "good"));
+    bench_add(b, &c);
+}
+
+/* Nothing is said of what is no map, or could not be read. */
+static void
+check_queueing(struct bench *b, const char *lun, const json_t *status)
+{
+    json_t *queues =
+        json_object_get(json_object_get(status, "map"), "queueing");
+    struct check c = {
+        .lun = lun, .aspect = "queueing", .later = json_is_true(queues)};
+
+    if (!json_is_boolean(queues))
+        return;
+    if (json_is_true(queues))
+        warn_of(&c, "the multipath device queues I/O when all paths are down",
+                "Set no_path_retry fail in multipath.conf.");
+    c.value = json_incref(queues);
+    bench_add(b, &c);
+}
+
+/* Who tells of no probe at all is not waited for. */
+static void
+check_probe(struct bench *b, const char *lun, const json_t *status)
+{
+    const json_t *probe = json_object_get(status, "probe");
+    double age = field_number(probe, "age_s", -1);
+    const char *reason =
+        age < 0 || age > JUDGE_PROBE_WARN_S ? "no probe has completed recently"
+        : field_number(probe, "stuck", 0) > 0 ? "a probe has timed out"
+                                              : NULL;
+
+    if (probe)
+        bench_add(
+            b, &(struct check){
+                   .lun = lun,
+                   .aspect = "probe",
+                   .level = reason ? LEVEL_WARN : LEVEL_PASS,
+                   .value = field_value(probe, "us"),
+                   .unit = "us",
+                   .reason = reason,
+                   .advice = "Check the paths and the array: detourctl paths",
+                   .since_s = seconds(age),
+               });
+}
+
+/* Without reservations, or on a LUN that is only read, no key is missed. */
+static bool
+needs_key(const struct picture *p, const char *lun)
+{
+    const struct config_lun *l = config_lun(p->config, lun);
+
+    if (!l && p->newest) /* it was added later */
+        l = config_lun(p->newest, lun);
+    return l && l->fence == CONFIG_FENCE_PR && !l->readonly;
+}
+
+static void
+check_registration(struct bench *b, const char *lun, const json_t *status)
+{
+    const json_t *r = json_object_get(status, "registration");
+    struct check c = {
+        .lun = lun,
+        .aspect = "registration",
+        .value = field_value(r, "state"),
+    };
+
+    if (field_is(r, "state", "fenced"))
+        warn_of(&c, "this host was fenced",
+                "It registers again when its paths work: detourctl paths");
+    else if (!field_is(r, "state", "registered") && needs_key(b->p, lun))
+        warn_of(&c, "fence = pr, but this host's key is not on the LUN",
+                "The process logs why the array refuses the key. If the "
+                "array has no reservations, set fence = drain on all hosts.");
+    bench_add(b, &c);
+}
+
+static void
+check_reservation(struct bench *b, const char *lun, const json_t *status)
+{
+    const json_t *r = json_object_get(status, "reservation");
+    const json_t *missing = json_object_get(r, "missing");
+    const struct config_lun *l = config_lun(b->p->config, lun);
+    char text[2560] = "the LUN is not reserved yet, so failover cannot fence";
+    char advice[200];
+    struct check c = {
+        .lun = lun,
+        .aspect = "reservation",
+        .level = LEVEL_WARN,
+        .reason = text,
+        .advice = advice,
+        .later = true,
+    };
+
+    if (field_is(r, "state", "disabled") && l &&
+        l->reserve != CONFIG_RESERVE_NEVER) {
+        c.reason = "the target cannot abort a fenced host's writes, so "
+                   "failover cannot fence";
+        c.advice = "Set fence = drain on all hosts.";
+    } else if (field_is(r, "state", "disabled")) {
+        c.reason = "reserve = never, so failover cannot fence";
+        c.advice =
+            "Set reserve = auto or manual, unless detour is being removed.";
+    } else if (!field_is(r, "state", "pending")) {
+        return;
+    }
+    if (json_array_size(missing) > 0)
+        strcat(text, "; hosts that have not registered: ");
+    field_join(text, sizeof text, missing);
+    field_print(
+        advice, sizeof advice, "%s: detourctl reserve %s",
+        json_array_size(missing) == 0
+            ? "When no other initiator writes to the LUN"
+        : l && l->reserve == CONFIG_RESERVE_MANUAL
+            ? "Start detour on these hosts, then"
+            : "Start detour on these hosts. If they stay down, add --force to",
+        lun);
+    c.value = field_value(r, "state");
+    bench_add(b, &c);
+}
+
+static void
+check_orphans(struct bench *b, const char *lun, const json_t *status)
+{
+    struct check c = {
+        .lun = lun,
+        .aspect = "orphans",
+        .value = field_value(status, "orphans"),
+        .unit = "requests",
+    };
+
+    if (field_number(status, "orphans", 0) > 0)
+        warn_of(
+            &c, "timed-out writes may still reach the LUN",
+            "Restore the paths, so that the writes complete or are fenced.");
+    bench_add(b, &c);
+}
+
+static void
+check_lun_status(struct bench *b, const char *lun, const json_t *status)
+{
+    check_paths(b, lun, status);
+    check_queueing(b, lun, status);
+    check_probe(b, lun, status);
+    check_registration(b, lun, status);
+    check_reservation(b, lun, status);
+    check_orphans(b, lun, status);
+}
+
+/* ---- a plugin ---------------------------------------------------------- */
+
+const json_t *
+judge_verdict(const json_t *o)
+{
+    return json_object_get(json_object_get(o, "lun_status"), "verdict");
+}
+
+bool
+judge_is_stuck(const json_t *plugin)
+{
+    const json_t *verdict = judge_verdict(plugin);
+
+    return field_is(json_object_get(plugin, "route"), "phase", "local") &&
+           field_is(verdict, "state", "lost") &&
+           field_number(verdict, "since_s", 0) * 1000 >= JUDGE_HELD_WARN_MS;
+}
+
+static enum level
+judge_route(const struct bench *b, const json_t *route)
+{
+    double alarm_s = b->p->config->health.redirect_alarm / 1000.0;
+    double since_s = field_number(route, "since_s", 0);
+
+    if (field_is(route, "phase", "local"))
+        return LEVEL_PASS;
+    if (field_is(route, "phase", "redirected"))
+        return alarm_s > 0 && since_s > alarm_s ? LEVEL_FAIL : LEVEL_WARN;
+    if (field_is(route, "phase", "opening") ||
+        field_is(route, "phase", "returning"))
+        return LEVEL_WARN;
+    return LEVEL_FAIL; /* queueing, and what we do not understand */
+}
+
+static void
+check_route(struct bench *b, const char *lun, const json_t *plugin)
+{
+    const json_t *route = json_object_get(plugin, "route");
+    const char *peer = field_text(route, "peer");
+    const char *reason = field_text(route, "reason");
+    char text[512], how[80] = "";
+    struct check c = {
+        .lun = lun,
+        .aspect = "route",
+        .level = judge_route(b, route),
+        .value = field_value(route, "phase"),
+        .reason = text,
+        .since_s = seconds(field_number(route, "since_s", -1)),
+    };
+
+    if (!*field_text(route, "phase"))
+        reason = "the plugin reports no route";
+    if (judge_is_stuck(plugin)) {
+        c.level = LEVEL_FAIL;
+        reason = "local paths complete no I/O, and no peer is better off";
+    }
+    if (field_true(route, "manual"))
+        field_print(how, sizeof how, ", manually");
+    else if (field_true(route, "latched"))
+        field_print(how, sizeof how,
+                    ", flap damping after %.0f route changes in an hour",
+                    field_number(route, "hour_switches", 0));
+    if (*peer)
+        field_print(text, sizeof text, "through %s%s: %s", peer, how, reason);
+    else
+        field_print(text, sizeof text, "%s", reason);
+    bench_add(b, &c);
+}
+
+static void
+check_queue(struct bench *b, const char *lun, const json_t *q)
+{
+    double held_ms = field_number(q, "oldest_held_ms", 0);
+    double inflight_ms = field_number(q, "oldest_inflight_ms", 0);
+    struct check c = {
+        .lun = lun,
+        .aspect = "queue",
+        .value = field_value(q, "held"),
+        .unit = "requests",
+    };
+    double since_s = held_ms > 0 ? held_ms / 1000 : -1;
+
+    if (held_ms >= JUDGE_HELD_WARN_MS) {
+        c.level = held_ms >= JUDGE_HELD_FAIL_MS ? LEVEL_FAIL : LEVEL_WARN;
+        c.reason = "requests are queued until a route is available";
+    } else if (inflight_ms >= JUDGE_SLOW_WARN_MS) {
+        c.level = LEVEL_WARN;
+        c.reason = "a request has not completed";
+        since_s = inflight_ms / 1000;
+    }
+    c.since_s = seconds(since_s);
+    bench_add(b, &c);
+}
+
+static void
+check_peers(struct bench *b, const char *lun, const json_t *peers)
+{
+    const char *stranger = NULL;
+    const json_t *misnumbered = field_find(peers, "cause", "numbers");
+    size_t ready = 0;
+    char text[512];
+    struct check c = {
+        .lun = lun,
+        .aspect = "peers",
+        .unit = "ready peers",
+        .reason = "no peer is ready for a failover",
+        .advice = "Check the peers' proxies and the network: detourctl peers",
+        .later = true};
+
+    if (json_array_size(peers) == 0)
+        return; /* it has no other host */
+    JSON_EACH(peer, peers) {
+        if (field_is(peer, "same_lun", "another") ||
+            field_is(peer, "same_lun", "other identity"))
+            stranger = field_text(peer, "host");
+        else if (field_is(peer, "state", "ready"))
+            ready++;
+    }
+    if (stranger) {
+        field_print(text, sizeof text, "%s has another LUN under this name",
+                    stranger);
+        c.reason = text;
+        c.advice = "Correct device in detour.conf on one of the two hosts.";
+    } else if (misnumbered) {
+        field_print(text, sizeof text, "peer %s is not used: %s",
+                    field_text(misnumbered, "host"),
+                    field_text(misnumbered, "reason"));
+        c.reason = text;
+        c.advice = "Give the cluster and each host the same number in every "
+                   "detour.conf.";
+    } else if (ready > 0)
+        c.reason = NULL;
+    if (c.reason)
+        c.level = LEVEL_WARN;
+    c.value = json_integer((json_int_t)ready);
+    bench_add(b, &c);
+}
+
+void
+judge_answer_plugin(struct bench *b, const json_t *answer)
+{
+    const char *lun = field_text(answer, "lun");
+
+    check_route(b, lun, answer);
+    check_queue(b, lun, json_object_get(answer, "queue"));
+    check_lun_status(b, lun, json_object_get(answer, "lun_status"));
+    check_peers(b, lun, json_object_get(answer, "peers"));
+}
+
+/* ---- the proxy --------------------------------------------------------- */
+
+json_t *
+judge_carried(const json_t *proxy, const char *lun)
+{
+    json_t *hosts = json_array();
+
+    JSON_EACH(share, json_object_get(proxy, "luns"))
+        JSON_EACH(session, json_object_get(share, "sessions"))
+            if ((!lun || field_is(share, "lun", lun)) &&
+                json_array_size(json_object_get(session, "connections")) > 0)
+                names_add(hosts, field_text(session, "host"));
+    return hosts;
+}
+
+void
+judge_answer_proxy(struct bench *b, const json_t *answer)
+{
+    bool draining = field_true(answer, "draining");
+
+    JSON_EACH(one, json_object_get(answer, "luns")) {
+        const char *lun = field_text(one, "lun");
+        bool serving = field_is(one, "state", "serving") && !draining;
+        struct check c = {
+            .lun = lun,
+            .aspect = "proxy",
+            .level = serving ? LEVEL_PASS : LEVEL_WARN,
+            .value = field_value(one, "state"),
+            .reason = field_text(one, "reason"),
+            .advice = draining || field_true(one, "draining")
+                          ? "To serve peers again: detourctl undrain"
+                          : "See the proxy's log: journalctl -u detour-proxy",
+            .since_s = seconds(field_number(one, "since_s", -1)),
+        };
+
+        if (!serving && (!*c.reason || field_is(one, "state", "serving")))
+            c.reason =
+                draining ? "the proxy is draining" : "no reason is given";
+        bench_add(b, &c);
+        check_lun_status(b, lun, json_object_get(one, "lun_status"));
+    }
+}
