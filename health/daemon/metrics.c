@@ -157,6 +157,29 @@ write_luns(struct sample *o, const json_t *luns)
     }
 }
 
+/* Several processes can report one fault; Prometheus takes a series once. */
+static void
+write_faults(struct sample *o, const json_t *checks)
+{
+    json_auto_t *written = json_object();
+    char key[300];
+
+    sample_begin(o, "detour_fault", "gauge",
+                 "1 for each kind of check that does not pass.");
+    JSON_EACH(c, checks) {
+        const char *aspect = field_text(c, "aspect");
+        const char *level = field_text(c, "status");
+
+        if (strcmp(level, "pass") == 0)
+            continue;
+        o->labels.lun = field_text(c, "lun");
+        field_print(key, sizeof key, "%s %s %s", aspect, level, o->labels.lun);
+        if (!json_object_get(written, key))
+            sample_write(o, 1, "aspect", aspect, "status", level, NULL);
+        json_object_set_new(written, key, json_true());
+    }
+}
+
 void
 metrics_write(FILE *f, const json_t *status)
 {
@@ -174,6 +197,7 @@ metrics_write(FILE *f, const json_t *status)
         "How long I/O may be redirected before health fails; 0: no limit.");
     sample_field(&o, status, "redirect_alarm_s", 1);
     write_luns(&o, get(status, "luns"));
+    write_faults(&o, get(status, "checks"));
     write_devices(&o, get(status, "devices"));
     write_processes(&o, processes);
     write_certificates(&o, get(status, "certificates"));

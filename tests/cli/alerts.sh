@@ -53,7 +53,7 @@ plugin h1 vm1 a local
 proxy h1
 start h1 plugin-vm1-a
 start h1 proxy
-device h1 vm1 serving
+device h1 vm1 waiting # for detour_fault
 start_health h1
 in_time "detour-health has heard all" 5000 h1 /status \
     '[.processes[].answers] == [true, true] and (.certificates | length) == 3 and
@@ -72,6 +72,9 @@ is "the rules look only at what is told" "$(not_told "$dir/rules")" ''
 echo 'detour_nonsense' >"$dir/nonsense"
 is "what is not told is found" "$(not_told "$dir/nonsense")" detour_nonsense
 is "their cases, too" "$(not_told "$cases")" ''
+is "the rules name only aspects that the judge has" "$(
+    grep -oP 'aspect=\K"\w+"' "$rules" | sort -u |
+        grep -vxFf <(grep -ohP '\.aspect = \K"\w+"' "$TOP"/health/judge/*.c))" ''
 
 # ---- the dashboard -----------------------------------------------------------
 

@@ -260,6 +260,23 @@ test_metrics_of_a_silent_process_are_a_gap(void **state)
 }
 
 static void
+test_metrics_fault_of_two_processes_is_one_series(void **state)
+{
+    const char *answer =
+        PLUGIN_OF(LOCAL, QUIET, LUN_STATUS_OF("degraded", "registered"));
+    char *text;
+
+    (void)state;
+    heard("proxy", 100, PROXY);
+    heard("plugin-vm1-a", 100, answer);
+    heard("plugin-vm1-b", 100, answer);
+    text = render_metrics();
+    expect(text, "\ndetour_fault{", 1);
+    expect(text, "{lun=\"vm1\",aspect=\"paths\",status=\"warn\"} 1\n", 1);
+    free(text);
+}
+
+static void
 test_metrics_labels_are_escaped(void **state)
 {
     char *text;
@@ -304,6 +321,7 @@ main(void)
         TEST(test_page_policy_names_hashes),
         TEST(test_metrics_samples),
         TEST(test_metrics_of_a_silent_process_are_a_gap),
+        TEST(test_metrics_fault_of_two_processes_is_one_series),
         TEST(test_metrics_labels_are_escaped),
         TEST(test_metrics_what_is_not_known_is_not_told),
     };
