@@ -63,7 +63,7 @@ static const struct {
         {"no_failover",
          "No failover for {what}: no peer is ready ({obstacle}). I/O stalls if "
          "the local paths fail.",
-         "Check the peers' proxies and the network: detourctl peers"},
+         "{restore_peers}"},
     [OUTLOOK_FINE] = {"fine", "", ""},
 };
 
@@ -209,6 +209,26 @@ serving_peers(const json_t *plugins)
     return json_string(names_print(names, text));
 }
 
+static json_t *
+pathless_peers(const json_t *plugin)
+{
+    char text[NAMES_TEXT_MAX];
+    json_auto_t *names = json_array();
+
+    JSON_EACH(peer, json_object_get(plugin, "peers"))
+        names_add(names, field_text(peer, "host"));
+    return json_sprintf("%s %s no paths", names_print(names, text),
+                        json_array_size(names) == 1 ? "has" : "have");
+}
+
+static const char *
+restore_peers(const json_t *plugin)
+{
+    return count_peers(plugin).blocked
+               ? "Check the peers' proxies and the network: detourctl peers"
+               : "Restore the peers' paths. On each peer, run: detourctl paths";
+}
+
 /* Why no peer serves this plugin. */
 static json_t *
 obstacle(const json_t *plugin)
@@ -217,6 +237,8 @@ obstacle(const json_t *plugin)
 
     if (o.n == 0)
         return json_string("no other host is configured");
+    if (o.down == o.n)
+        return pathless_peers(plugin);
     if (o.blocked)
         return json_sprintf("%s: %s", field_text(o.blocked, "host"),
                             field_text(o.blocked, "reason"));
@@ -255,14 +277,14 @@ facts(const json_t *plugins, const json_t *luns)
 
     names_count(luns, "LUNs", what);
     return json_pack(
-        "{s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o}", "what", what, "lun",
-        json_string_value(json_array_get(luns, 0)), "reason",
+        "{s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s, s:o}", "what", what,
+        "lun", json_string_value(json_array_get(luns, 0)), "reason",
         field_text(json_object_get(first, "route"), "reason"), "since",
         span(largest(plugins, "route", "since_s", 0), "", ""), "hold_down",
         hold_down(plugins), "stall",
         stall_ms > 0 ? span(stall_ms / 1000, " (", ")") : json_string(""),
         "peers", serving_peers(plugins), "obstacle", obstacle(first),
-        "path_error",
+        "restore_peers", restore_peers(first), "path_error",
         json_sprintf("%s: %s", field_text(path, "name"),
                      field_text(path, "error")));
 }

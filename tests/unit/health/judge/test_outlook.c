@@ -108,6 +108,17 @@ test_outlook_of_vms_that_run(void **state)
 }
 
 static void
+test_no_failover_names_the_peer_without_paths(void **state)
+{
+    (void)state;
+    expect("'route': {'phase': 'local', 'reason': 'starting'}, 'peers': [" BLIND
+           "], " GOOD,
+           "No failover for vmstore: no peer is ready (b has no paths). I/O "
+           "stalls if the local paths fail. Restore the peers' paths. On each "
+           "peer, run: detourctl paths");
+}
+
+static void
 test_hold_down_counts_down(void **state)
 {
     (void)state;
@@ -132,6 +143,7 @@ main(void)
         cmocka_unit_test(test_outlook_of_vms_that_wait),
         cmocka_unit_test(test_outlook_follows_a_peers_cause_and_not_its_text),
         cmocka_unit_test(test_outlook_of_vms_that_run),
+        cmocka_unit_test(test_no_failover_names_the_peer_without_paths),
         cmocka_unit_test(test_hold_down_counts_down),
         cmocka_unit_test(test_outlook_of_nothing_known),
     };
