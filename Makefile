@@ -21,18 +21,28 @@ MAKEFLAGS += --no-print-directory
 
 # These goals install the packages that they need.  The rest of this file asks
 # pkg-config for those packages, so a second make runs the goals afterwards.  A
-# test whose package cannot be installed is skipped.
-INSTALLING := check model model-large demo random soak fault harm harm-mutants lab asan tsan \
-              check-valgrind bench lint fuzz
+# test whose package cannot be installed is skipped.  Each goal builds in
+# parallel, but the goals run one after the other.
+IN_LAB     := check-faults ghosts random soak harm harm-mutants asan tsan check-valgrind
+INSTALLING := $(IN_LAB) check check-deploy check-all model model-large demo fault lab \
+              bench lint fuzz
 ifneq ($(and $(filter 0,$(MAKELEVEL)),$(filter $(INSTALLING),$(GOALS))),)
+
+NAMED_TIERS = $(shell grep -s '^. tier: ' tests/*/*.sh | sed -E 's/:. tier:|;.*//g' | \
+	        grep $(patsubst %,-e '%.* ',$(T)) | cut -d ' ' -f 2)
+PURPOSES   := $(filter check demo model bench lint fuzz,$(GOALS:model-large=model)) \
+              $(if $(filter $(IN_LAB) bench,$(GOALS)),check faults) \
+              $(if $(filter check-deploy check-all fault lab,$(GOALS)),test lint) \
+              $(if $(and $(T),$(filter check,$(GOALS))),$(sort \
+                $(subst quick,,$(subst deploy,test,$(NAMED_TIERS:long=test)))))
 
 .PHONY: $(GOALS) after-install-deps
 $(GOALS): after-install-deps
 	@:
 after-install-deps:
-	@deploy/install-deps run build $(filter demo bench lint fuzz,$(GOALS)) \
-	  $(if $(filter-out demo lint,$(GOALS)),test) || :
-	@$(MAKE) $(GOALS)
+	@deploy/install-deps run build $(PURPOSES) || :
+	@for goal in $(GOALS); do \
+	  $(MAKE) $(if $(filter -j%,$(MAKEFLAGS)),,--jobs=$$(nproc)) $$goal || exit; done
 
 else
 
@@ -80,7 +90,7 @@ MINIMUM      := 'libcurl >= 7.66' 'libmicrohttpd >= 0.9.71' 'libnbd >= 1.12' \
 WITHOUT_DEPS := clean help format shellcheck deps deb rpm dist
 # What builds unit tests needs their library too; a host that runs detour should
 # not have to install it, since servers come with the other tests' packages.
-UNIT_TESTED  := $(filter tests check asan tsan check-valgrind,$(GOALS))
+UNIT_TESTED  := $(filter tests check check-all asan tsan check-valgrind,$(GOALS))
 ifneq ($(filter-out $(WITHOUT_DEPS),$(GOALS)),)
 ifneq ($(shell pkg-config --exists $(DEPS_all) \
 	 $(if $(UNIT_TESTED),$(DEPS_tests)) 2>&1 || echo no),)
@@ -215,8 +225,11 @@ help:
 	@echo '                (V=1: print each command; ISCSI=0: without libiscsi)'
 	@echo 'make demo       a SAN and three hosts in network namespaces: lose'
 	@echo '                paths, a peer, a network, under a verifying load'
-	@echo 'make check      all tests but the longest, which make fault has'
-	@echo '                (T=WORD: those whose name holds WORD)'
+	@echo 'make check      unit and CLI tests, and a failover; needs no root'
+	@echo '                (T="WORD...": the tests of any tier with these names)'
+	@echo 'make check-faults  fault scenarios, random seeds and guests'
+	@echo 'make check-deploy  Ansible, Pacemaker, libvirt, Prometheus, packages'
+	@echo 'make check-all  these three, and make model'
 	@echo 'make fault      every fault scenario in full, with real VMs; a table'
 	@echo 'make lab        a SAN and three hosts with kernel multipath, in guests'
 	@echo '                (T="NAME...", LATE=N, LAB_SLOW=N on a busy machine)'
@@ -227,7 +240,7 @@ help:
 	@echo 'make fuzz       libFuzzer on our parsers (T=SECONDS, F="NAME...")'
 	@echo 'make model      the fencing rules, searched by Spin; model-large: more'
 	@echo 'make ghosts     old writes that come out late, 50 rounds of each case'
-	@echo 'make asan tsan  the same under the sanitizers'
+	@echo 'make asan tsan  check and check-faults under the sanitizers'
 	@echo 'make check-valgrind   unit tests under valgrind'
 	@echo 'make bench      speed beside other servers (B=WORD: those whose name'
 	@echo '                holds WORD), into build/bench; under 30 minutes'

@@ -91,62 +91,41 @@ $(BUILD)/tests/bench/%: $(BUILD)/tests/bench/%.o $(BUILD)/libcommon.a
 .PHONY: tests
 tests: all $(UNIT) $(TOOLS) $(SMALL_VM)
 
-# TAP everywhere.  T=PATTERN runs the tests whose file name holds it.
-# The longest, and some that have a near relative: only in make fault, or by name.
-LONG      = $(if $(T),,tests/fault/vm-restart.sh tests/fault/vm-partitions.sh \
-	      tests/fault/many.sh tests/fault/cluster-deaths.sh \
-	      tests/fault/certificates-in-time.sh tests/fault/slow-paths.sh \
-	      tests/fault/random.sh tests/fault/many-luns.sh \
-	      tests/fault/suspended.sh tests/fault/one-way.sh \
-	      tests/fault/plugin-deaths.sh tests/fault/ublk.sh \
-	      tests/fault/ublk-deaths.sh tests/fault/big-packets.sh \
-	      $(shell grep -l '^\# make fault only' tests/fault/*.sh))
-SCRIPTS   = $(sort $(wildcard tests/cli/*.sh tests/fault/*.sh tests/lab/*.sh \
-	      tests/model/*.sh))
-CHECKED   = $(foreach t,$(UNIT) $(filter-out %/lib.sh $(LONG),$(SCRIPTS)),\
-	      $(if $(T),$(if $(findstring $(T),$(t)),$(t)),$(t)))
 # The ghost tests show first that they find a ghost: without the rule.
 GHOSTS    := $(wildcard tests/fault/ghost-*.sh)
-SEAMED    := $(GHOSTS) tests/fault/drain-limit.sh tests/fault/restart-points.sh \
-	     tests/fault/plugin-deaths.sh tests/fault/ublk.sh \
-	     tests/fault/ublk-deaths.sh tests/fault/libvirt-device.sh tests/fault/harm.sh \
-	     tests/fault/libvirt-apparmor.sh tests/fault/selinux.sh \
-	     $(wildcard tests/lab/*.sh tests/fault/kernel-*.sh)
 .PHONY: rules ghosts
 rules:
 	@$(MAKE) BUILD=$(BUILD)/rules RULES=1 all
 ghosts: all rules $(TOOLS)
 	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) TEST_TIMEOUT=7200 \
 	  GHOST_ROUNDS=$(or $(GHOST_ROUNDS),50) \
-	  prove --exec tests/run-one --timer $(PROVE_FLAGS) \
-	  $(foreach t,$(GHOSTS),$(if $(T),$(if $(findstring $(T),$(t)),$(t)),$(t)))
+	  prove --exec tests/run-one --timer $(PROVE_FLAGS) $(call named,$(GHOSTS))
 
-# The unit and CLI tests run side by side, and then the scripts without a time
-# limit, a guest or a container.  The others follow one by one.  health-scale.sh
-# runs alone, because its mock processes miss polls on a busy machine.
-ALONE     := at_most|expect_stall|expect_route|vm_stall|exec bash|one-guest|vm\.sh|machines\.sh|LAB_BACKEND|harm
-TOGETHER  = $(shell grep -LE '$(ALONE)' tests/fault/*.sh)
+# $(call tier,TIER...): the scripts whose "# tier:" line names one of them.
+# $(call named,TEST...): those whose file name contains a word of T.
+SCRIPTS  := $(sort $(wildcard $(patsubst %,tests/%/*.sh,cli fault lab model)))
+tier      = $(shell grep -lw $(patsubst %,-e '^. tier: %',$(1)) $(SCRIPTS) </dev/null)
+named     = $(if $(T),$(sort $(foreach w,$(T),$(foreach t,$(1),\
+	      $(if $(findstring $(w),$(t)),$(t))))),$(1))
+QUICK    := $(call tier,quick) $(UNIT)
+CHECKED  := $(call named,$(if $(T),$(SCRIPTS) $(UNIT),$(QUICK)))
+RUN       = BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/run
 
-.PHONY: check
-check: all $(TOOLS) $(SMALL_VM) $(filter $(UNIT),$(CHECKED)) \
-       $(if $(filter $(SEAMED),$(CHECKED)),rules)
-	@{ printf '%s\n' --- seq: '  - tests/cli/health-scale.sh' '  - par:'; \
-	  printf "      - '%s'\n" 'tests/model/*' '**/unit/*' 'tests/cli/*'; \
-	  echo '  - par:'; printf "      - '%s'\n" $(TOGETHER); \
-	  echo "  - seq: '**'"; } >$(BUILD)/order.yml
-	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
-	  TEST_TIMEOUT=$${TEST_TIMEOUT:-1200} \
-	  HARNESS_RULESFILE=$(BUILD)/order.yml \
-	  prove --jobs=3 --exec tests/run-one --timer $(PROVE_FLAGS) $(CHECKED)
+.PHONY: check check-faults check-deploy check-all
+check: all $(TOOLS) $(filter $(UNIT),$(CHECKED)) \
+       $(if $(filter-out $(QUICK),$(CHECKED)),rules $(SMALL_VM))
+	@$(RUN) $(CHECKED)
+check-faults check-deploy: check-%: all rules $(TOOLS) $(SMALL_VM)
+	@$(RUN) $(call named,$(call tier,$*))
+check-all: tests rules
+	@MODEL_FAULTS=3 $(RUN) $(call named,$(QUICK) $(call tier,faults deploy model))
 
 # Every fault scenario, in full, and a table; T= as for check.
-FAULTS    = $(foreach t,$(sort $(wildcard tests/fault/*.sh)),\
-	      $(if $(T),$(if $(findstring $(T),$(t)),$(t)),$(t)))
 .PHONY: fault
-fault: all $(TOOLS) $(SMALL_VM) $(if $(filter $(SEAMED),$(FAULTS)),rules)
+fault: all rules $(TOOLS) $(SMALL_VM)
 	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) FAULT_ALL=1 \
 	  TEST_TIMEOUT=3600 \
-	  tests/run-faults $(FAULTS)
+	  tests/run-faults $(call named,$(filter tests/fault/%,$(SCRIPTS)))
 
 # A SAN and three hosts with the kernel's multipath, in guests; T="NAME..." runs
 # these scenarios, LATE= how many late writes, LAB_SLOW= for a busy machine.
@@ -162,14 +141,14 @@ lab: all rules $(TOOLS) $(SMALL_VM)
 
 .PHONY: model model-large
 model:
-	MODEL_FAULTS=3 bash tests/model/check.sh
+	@MODEL_FAULTS=3 $(RUN) $(call tier,model)
 model-large:
 	bash tests/model/check.sh large
 
 .PHONY: demo
 demo:
 	@echo 'Building detour and the tools of the demo'
-	@$(MAKE) --silent $(if $(filter -j%,$(MAKEFLAGS)),,--jobs=$$(nproc)) all $(TOOLS)
+	@$(MAKE) --silent all $(TOOLS)
 	@BUILD=$(abspath $(BUILD)) tests/demo/demo
 
 # Faults at random; SEED= repeats a choice, RANDOM_SECONDS= is how long.
@@ -204,12 +183,13 @@ fuzz:
 bench: all rules $(TOOLS) $(BENCH)
 	@BUILD=$(abspath $(BUILD)) tests/bench/bench $(B)
 
+SANITIZED = check T="$(or $(T),/unit/ $(call tier,quick faults))"
 .PHONY: asan tsan check-valgrind
 asan:
-	$(MAKE) BUILD=$(BUILD)/asan SANITIZE=address,undefined check
+	$(MAKE) BUILD=$(BUILD)/asan SANITIZE=address,undefined $(SANITIZED)
 tsan:
 	TSAN_OPTIONS="suppressions=$(CURDIR)/tests/lib/tsan.supp $(TSAN_OPTIONS)" \
-	  $(MAKE) BUILD=$(BUILD)/tsan SANITIZE=thread check
+	  $(MAKE) BUILD=$(BUILD)/tsan SANITIZE=thread $(SANITIZED)
 check-valgrind: tests
 	@BUILD=$(abspath $(BUILD)) VALGRIND=1 \
 	  prove --exec tests/run-one --timer $(PROVE_FLAGS) $(UNIT)

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: prometheus prometheus-alertmanager amtool
 # The alert rules and alertmanager.yml in a real Prometheus and Alertmanager:
 # one cause is one mail, and a silence for one LUN applies to that LUN only.
 set -u
@@ -8,9 +9,6 @@ TOP=$(realpath "$(dirname "$0")/../..")
 # shellcheck source=tests/lib/health.sh
 . "$TOP/tests/lib/health.sh"
 
-for program in prometheus prometheus-alertmanager amtool; do
-    command -v $program >/dev/null || skip_all "$program is not installed"
-done
 check "the example is valid" \
     amtool check-config "$TOP/deploy/prometheus/alertmanager.yml"
 

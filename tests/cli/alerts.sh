@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: promtool
 # The alert rules and the dashboard: promtool's unit tests, every alert has one,
 # and every metric that they look at is one that detour-health really tells.
 set -u
@@ -13,7 +14,6 @@ cases=$dir/cases
 cat "$TOP"/deploy/prometheus/*.test.yml >"$cases"
 board=$TOP/deploy/grafana/detour.json
 
-command -v promtool >/dev/null || skip_all "prometheus is not installed"
 check "promtool likes the rules" promtool check rules "$rules"
 check "each fires when it should, and not before" \
     promtool test rules "$TOP"/deploy/prometheus/*.test.yml
@@ -47,7 +47,7 @@ is "each links to its runbook entry" \
 # ---- the metrics -------------------------------------------------------------
 
 cp "$BUILD/detour-health" "$dir"
-pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 host h1 ''
 plugin h1 vm1 a local
 proxy h1

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: root namespaces ansible-playbook
 # The playbook's preview for good and bad inventories.  The host is this machine,
 # in namespaces with a layer over /etc.
 set -u
@@ -7,7 +8,6 @@ set -u
 cd "$(dirname "$0")/../.." || exit 1
 . tests/lib/tap.sh
 if [[ ! ${INSIDE-} ]]; then
-    command -v ansible-playbook >/dev/null || skip_all "ansible-playbook is not installed"
     unshare --net --mount true 2>/dev/null || skip_all "not root"
     INSIDE=1 exec unshare --net --mount bash "$0"
 fi

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: ansible-playbook qemu-storage-daemon
 # Two guards of the Ansible role: the names of variables, and the reconnect delay.
 # tests/fault/adoption-role.sh runs the whole role.
 #
@@ -8,9 +9,6 @@ set -u
 
 cd "$(dirname "$0")/../.." || exit 1
 . tests/lib/tap.sh
-for program in ansible-playbook qemu-storage-daemon nbdkit ss; do
-    command -v $program >/dev/null || skip_all "$program is not installed"
-done
 dir=$(mktemp -d "${TMPDIR:-/tmp}/role.XXXXXX") || exit 1
 trap 'jobs -p | xargs -r kill; rm -rf "$dir"' EXIT
 

@@ -1,12 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # blockcheck against a server that lies: each lie is found, honesty passes.
 #
 # Needs $BUILD with tests/tools/blockcheck and liar.so, and nbdkit.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
-command -v nbdkit >/dev/null || skip_all "no nbdkit"
 lab_enter_loopback
 mkdir -p "$LAB_RUN"
 sanitizer_wrap

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # make on a host that is to run detour asks for nothing that only tests need.
 set -u
 

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy
 # detour builds with what RHEL lacks: libiscsi (RHEL 10), and the names that
 # libmicrohttpd has gained since 0.9.72 (RHEL 9).
 set -u

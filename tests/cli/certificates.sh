@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: namespaces
 # Certificates as a company's authority makes them: what peers accept the checks
 # call good, and what they refuse is told with its reason.
 

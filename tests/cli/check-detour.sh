@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # check_detour, asked as Nagios asks it: a real detour-health with made-up
 # processes, over HTTP and TLS, and servers that say nothing or nonsense.
 set -u
@@ -7,10 +8,6 @@ set -u
 TOP=$(realpath "$(dirname "$0")/../..")
 # shellcheck source=tests/lib/health.sh
 . "$TOP/tests/lib/health.sh"
-
-for tool in curl jq; do
-    command -v "$tool" >/dev/null || skip_all "$tool is not installed"
-done
 
 # ask OPTION... - what it prints is in $out, its exit status in $rc.
 ask() {
@@ -68,7 +65,7 @@ answers "a certificate wants its key" 3 'used together' -H x --ca y --cert z
 # ---- a host ------------------------------------------------------------------
 
 cp "$BUILD/detour-health" "$dir"
-pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 host h1 'redirect_alarm = 1m'
 at=(-H "$net.1" -p "$port")
 answers "nobody listens: CRITICAL" 2 '^DETOUR CRITICAL - no answer: Failed to' \

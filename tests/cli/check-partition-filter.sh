@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: namespaces
 # The plugin refuses nbdkit's partition filter on a LUN with 4096-byte blocks, and
 # detourctl check reports it.  The offset filter writes to the right place.
 

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # CI repeats a script for a missed time limit, and for nothing else.
 set -u
 

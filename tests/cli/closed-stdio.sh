@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # Programs that are started with descriptors 0 to 2 closed.
 #
 # Goal: no file, socket or LUN gets one of these numbers, and the log with it.

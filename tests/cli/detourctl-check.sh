@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: root namespaces multipath
 # detourctl check: nothing on a good host, and each planted mistake is found.
 #
 # The good host is real: two proxies on loopback that share a LUN, a
@@ -8,17 +9,9 @@ set -u
 
 # /dev/mapper and loopback of our own
 if [[ -z ${CHECK_INSIDE-} ]]; then
-    unshare --mount --net true 2>/dev/null || {
-        echo "1..0 # SKIP no namespaces here: not root"
-        exit 0
-    }
     CHECK_INSIDE=1 exec unshare --mount --net bash "$0" "$@"
 fi
 ip link set lo up || exit 1
-PATH=$PATH:/usr/sbin:/sbin command -v multipath >/dev/null || {
-    echo "1..0 # SKIP multipath-tools is not installed"
-    exit 0
-}
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"

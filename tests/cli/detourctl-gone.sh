@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # detourctl gone against real detour-health processes with made-up proxies:
 # wrong use, what is told, and that no old answer counts.
 #
@@ -11,7 +12,7 @@ TOP=$(realpath "$(dirname "$0")/../..")
 . "$TOP/tests/lib/health.sh"
 
 cp "$BUILD/detour-health" "$dir"
-pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 for h in h1 h2; do
     host $h ''
 done

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # detourctl against processes with made-up answers, dead and hung ones too.
 #
 # Needs $BUILD with detourctl and tests/tools/fake-control.

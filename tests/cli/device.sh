@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # detour-device from outside, as far as it goes without the kernel's nbd driver:
 # tests/lab/device.sh has that.
 set -u

@@ -1,11 +1,11 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: git
 # make dist, and the version before, at and after a release.
 set -u
 
 cd "$(dirname "$0")/../.." || exit 1
 . tests/lib/tap.sh
-command -v git >/dev/null || skip_all "git is not installed"
 dir=$(mktemp -d "${TMPDIR:-/tmp}/dist.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT
 unset MAKEFLAGS MAKELEVEL BUILD

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # fence_detour, called as Pacemaker calls it.  Stand-ins for the cluster's tools and
 # for detourctl: what they answer is made up, what they are told is written down.
 set -u

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy
 # The status page in a real browser: what each state looks like, on a desktop
 # and on a telephone, with and without JavaScript.
 #
@@ -13,9 +14,9 @@ TOP=$(realpath "$(dirname "$0")/../..")
 for program in chromium chromium-browser google-chrome; do
     found=$(command -v "$program") && break
 done
-[[ $found ]] || skip_all "no Chromium is installed"
+[[ $found ]] || skip_all "chromium is not installed"
 cp "$BUILD/detour-health" "$dir"
-pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 shots=$BUILD/screenshots
 mkdir -p "$shots"
 

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: idle
 # detour-health and detourctl at the supported size: 32 hosts with 256 plugins
 # each.  One detour-health is real.  Its plugins are made up and have 31 peers
 # each; the other hosts repeat what it says.
@@ -10,7 +11,7 @@ TOP=$(realpath "$(dirname "$0")/../..")
 . "$TOP/tests/lib/health.sh"
 
 cp "$BUILD/detour-health" "$dir"
-pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 conf=$dir/h1/detour.conf
 host h1 ''
 sed -i '/^\[lun /,$d' "$conf"

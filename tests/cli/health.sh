@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # detour-health on two hosts with made-up processes: every endpoint, processes
 # and hosts that die, hang and come back, hostile texts, TLS.
 #
@@ -17,7 +18,7 @@ if [[ $(id -u) == 0 ]]; then
     as_nobody=(setpriv --reuid=nobody --regid="$GROUP" --clear-groups)
 fi
 cp "$BUILD/detour-health" "$dir"
-pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 host h1 'redirect_alarm = 1m'
 host h2 ''
 

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: namespaces
 # Wrong TLS files and a new host name do not take a host's failover or LUN away.
 
 [[ ${OWN_NAME-} || $EUID != 0 ]] || OWN_NAME=1 exec unshare --uts bash "$0" "$@"

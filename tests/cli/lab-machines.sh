@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # Commands to the lab's machines (tests/lab/outside/machines.sh), a shell in a
 # machine's place: what one command prints is never taken for another's.
 # shellcheck disable=SC2034 # what machines.sh reads

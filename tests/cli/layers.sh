@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # The directories are the architecture: no include runs against the table below,
 # no directory of the product has more than 40 files, and the router is layered.
 set -u

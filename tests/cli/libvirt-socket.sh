@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: root namespaces libvirtd virsh qemu-system-x86_64
 # The manual's <disk type='network'> under real libvirt daemons on two hosts.
 #
 # Goal: a verifying VM sees no error and no wrong data across a restart of the
@@ -11,11 +12,7 @@
 # shellcheck source=tests/lib/libvirt.sh
 . "$LAB_LIB/libvirt.sh"
 if [[ ! ${LAB_DIR-} ]]; then
-    ((EUID == 0)) || skip_all "libvirt's system daemon needs root"
     [[ $(uname -m) == x86_64 ]] || skip_all "the VM needs x86_64"
-    for program in libvirtd virsh qemu-system-x86_64; do
-        command -v $program >/dev/null || skip_all "$program is not installed"
-    done
 fi
 # shellcheck disable=SC2034 # the lab reads them
 LAB_SOCKET=both LAB_LUN_SIZE=16M LAB_LUN_CONFIG+=$'\nqueue_limit = 8s'

@@ -1,15 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: clang-tidy shellcheck mypy
 # make lint looks at files that are not listed, in a tree without git.
 set -u
 
 cd "$(dirname "$0")/../.." || exit 1
 . tests/lib/tap.sh
 
-for program in clang-tidy shellcheck mypy; do
-    command -v "$program" >/dev/null ||
-        { echo "no $program here: deploy/install-deps lint"; exit 77; }
-done
 dir=$(mktemp -d "${TMPDIR:-/tmp}/lint.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT
 cp -r .ci .clang-tidy .shellcheckrc "$dir" && cd "$dir" && mkdir lun build || exit 1

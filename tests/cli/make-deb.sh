@@ -1,14 +1,14 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: dpkg-buildpackage
 # What a Debian maintainer looks at: make deb, lintian, and what is in each.
 set -u
 
 cd "$(dirname "$0")/../.." || exit 1
 . tests/lib/tap.sh
 
-command -v dpkg-buildpackage >/dev/null || skip_all "no dpkg here"
 deploy/install-deps --check build deb 2>/dev/null ||
-    skip_all "nothing to build packages with: deploy/install-deps build deb"
+    skip_all "a build dependency of the packages is not installed"
 dir=$(mktemp -d "${TMPDIR:-/tmp}/make-deb.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT
 

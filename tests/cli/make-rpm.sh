@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: rpmbuild
 # What a Fedora maintainer looks at: deploy/make-rpm, and what is in each.
 #
 # Made of what is built already, by Debian's rpm, which lacks Fedora's macros: here are
@@ -9,7 +10,6 @@ set -u
 cd "$(dirname "$0")/../.." || exit 1
 . tests/lib/tap.sh
 
-command -v rpmbuild >/dev/null || skip_all "no rpmbuild"
 [[ ! ${SANITIZE-} ]] || skip_all "nbdkit does not load a plugin with a sanitizer"
 dir=$(mktemp -d "${TMPDIR:-/tmp}/make-rpm.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # The manual: its links, the commands, options, keys and metrics that it names,
 # the alert runbook and the word limits.
 #

@@ -1,12 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: virsh
 # The definitions that detour-move-vm writes, for VMs of libvirt's test driver.
 # tests/fault/adoption.sh migrates real ones.
 set -u
 
 cd "$(dirname "$0")/../.." || exit 1
 . tests/lib/tap.sh
-command -v virsh >/dev/null || skip_all "virsh is not installed"
 PATH=$(realpath "${BUILD:-build}"):$PATH
 dir=$(mktemp -d "${TMPDIR:-/tmp}/move-vm.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy
 # The resource agents ocf:detour:lun and ocf:detour:VirtualDomain, called as
 # Pacemaker calls them.  Stand-ins: a plugin whose answers are made up, an
 # attrd_updater that writes down what it is told, and ocf:heartbeat:VirtualDomain.

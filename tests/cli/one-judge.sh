@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # One judge: for each state of a host /health, the page and `detourctl check` say
 # the same, `detourctl status` tells whether all works now, and
 # `detour-proxy --check` what the files are like.
@@ -10,7 +11,7 @@ TOP=$(realpath "$(dirname "$0")/../..")
 . "$TOP/tests/lib/health.sh"
 
 cp "$BUILD/detour-health" "$dir"
-pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 host h1 'redirect_alarm = 1m'
 conf=$dir/h1/detour.conf
 version=$("$BUILD/detourctl" --version | cut -d' ' -f2)

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # Goal: detour-pki makes certificates that both OpenSSL and GnuTLS take for
 # what they are meant for and for nothing else, and never destroys a key.
 set -u

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # The plugin's parameters: what --help, the manual page and the program say
 # of them is the same.  And what docs/code.md names is in the source.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # The plugin exits when it has no client and is told to.
 
 # shellcheck source=tests/lib/lab.sh

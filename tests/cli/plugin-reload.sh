@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # A plugin takes a changed detour.conf over under a VM that stays connected, here
 # on one host with a file; tests/fault/plugin-reload.sh has the SAN.
 #

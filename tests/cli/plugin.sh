@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # The plugin on a LUN that only one host has, and clients that ask for what they
 # were not offered: it goes on serving.
 

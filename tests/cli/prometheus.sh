@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: prometheus
 # A real Prometheus scrapes detour-health: it takes every sample, a process that
 # dies is a gap and not old numbers, and in a staged outage the alerts fire and
 # clear.
@@ -9,9 +10,8 @@ TOP=$(realpath "$(dirname "$0")/../..")
 # shellcheck source=tests/lib/health.sh
 . "$TOP/tests/lib/health.sh"
 
-command -v prometheus >/dev/null || skip_all "prometheus is not installed"
 cp "$BUILD/detour-health" "$dir"
-pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 host h1 'redirect_alarm = 1m'
 plugin h1 vm1 a local
 proxy h1

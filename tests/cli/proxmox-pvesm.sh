@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: root namespaces
 # The storage plugin and detour-proxmox with an installed Proxmox VE.  The test has
 # a cluster file system of its own, in local mode; the node's own is not touched.
 set -u
@@ -10,7 +11,7 @@ set -u
 . "$(dirname "$0")/../lib/proxmox/node.sh"
 
 PATH=$PATH:/usr/sbin
-command -v pvesm >/dev/null || skip_all "Proxmox VE is not installed"
+command -v pvesm >/dev/null || skip_all "this machine is no Proxmox VE node"
 pve_enter "$@"
 pve_install
 # shellcheck source=tests/lib/proxmox/checks.sh

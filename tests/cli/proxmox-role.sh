@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: root namespaces ansible-playbook
 # The Ansible role's steps for Proxmox VE, on two hosts that are one stand-in node.
 set -u
 
@@ -8,7 +9,6 @@ set -u
 # shellcheck source=tests/lib/proxmox/node.sh
 . "$(dirname "$0")/../lib/proxmox/node.sh"
 
-command -v ansible-playbook >/dev/null || skip_all "ansible-playbook is not installed"
 pve_enter "$@"
 pve_install
 pve_stand_ins

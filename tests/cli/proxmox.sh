@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: root namespaces
 # The package detour-proxmox against stand-ins for Proxmox VE: the storage plugin
 # in taint mode, and the conversion of a cluster.  Also the example is-off.
 set -u

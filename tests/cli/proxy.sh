@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # A real proxy on loopback, with TLS: what standard clients get from it, and
 # every refusal.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: namespaces
 # The last day: a LUN is given back, so that hosts without detour can write to it.
 #
 # Goal: detourctl release says who uses the LUN as long as anybody does, and leaves

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: namespaces
 # An administrator changes detour.conf later, and reloads.
 #
 # Goal: the running proxy and detour-health take over what can be changed, and go

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # tests/tools/slowclock.c: all that a program knows of time runs slower, and
 # what it waits for takes as much longer.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # A host with 40 LUNs and made-up processes: status, check and /status report
 # each cause once, in natural order.
 set -u
@@ -9,7 +10,7 @@ TOP=$(realpath "$(dirname "$0")/../..")
 . "$TOP/tests/lib/health.sh"
 
 cp "$BUILD/detour-health" "$dir"
-pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 host h1 ''
 sed -i '/^\[lun /,$d' "$dir/h1/detour.conf"
 for i in {1..40}; do

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: namespaces
 # What a host may have around detour's programs.
 #
 # Goal: a group of hundreds of members reads the state; names as long as the

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: root namespaces libvirtd virsh qemu-system-x86_64
 # The hook that keeps a VM from starting too early, under two real libvirt
 # daemons, each in namespaces of its own, and a VM that migrates between them.
 # A stand-in: detourctl, which says that h2 is silent, and not clear.
@@ -8,10 +9,6 @@ set -u
 TOP=$(realpath "$(dirname "$0")/../..")
 # shellcheck source=tests/lib/tap.sh
 . "$TOP/tests/lib/tap.sh"
-((EUID == 0)) || skip_all "libvirt's system daemon needs root"
-for program in libvirtd virsh qemu-system-x86_64 nbdkit; do
-    command -v $program >/dev/null || skip_all "$program is not installed"
-done
 
 dir=$(mktemp -d /tmp/libvirt.XXXXXX) || exit 1
 chmod 755 "$dir"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
 # The hook that keeps a VM from starting too early, called as Proxmox VE and
 # libvirt call theirs.  Stand-ins: these two, and the proxies of the hosts; what
 # detour-health and detourctl say of them is real.
@@ -8,9 +9,8 @@ set -u
 TOP=$(realpath "$(dirname "$0")/../..")
 # shellcheck source=tests/lib/health.sh
 . "$TOP/tests/lib/health.sh"
-command -v jq >/dev/null || skip_all "jq is not installed"
 
-pki_up >"$dir/pki.log" 2>&1 || skip_all "detour-pki: $(tail -1 "$dir/pki.log")"
+pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 cp "$BUILD/detour-health" "$dir"
 mkdir -p "$dir/bin" "$dir/etc" "$dir/var"
 cat >"$dir/bin/detourctl" <<END

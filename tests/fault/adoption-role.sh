@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
+# tier: long; needs: root namespaces
 # The Ansible role from day to day, with Debian's Ansible over ssh.
 #
 # Goal: a preview, bad input and a second run change nothing.  A host and a LUN are

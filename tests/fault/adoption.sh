@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
+# tier: long; needs: root namespaces
 # A running cluster adopts detour as docs/adoption.md says, and gives it up again.
 #
 # Goal: no VM sees an error at any step.  The commands, their output and the

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # What arrays answer that carried a command out only in part, or not at all.
 #
 # Goal: whatever the answer, a VM is told "written" or "flushed" only when that

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: namespaces
 # A LIO under a name of its user's, of before Linux 6.1: PREEMPT AND ABORT ends
 # what the reservation's holder has under way, and nothing of other hosts.
 #

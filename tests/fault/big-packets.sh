@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces idle
 # Networks that are up and drop what is long: jumbo frames over a switch that
 # has none, a tunnel without the ICMP that would tell.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces idle
 # Certificates that run out, are renewed, and change their authority, all while
 # I/O takes a detour.
 #

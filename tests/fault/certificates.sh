@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # Who may talk to whom.
 #
 # Goal: a proxy serves only hosts of the configuration, by a certificate of our

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # The usual NBD clients, against the plugin and against a proxy.
 #
 # Goal: qemu-img, qemu-io, nbdinfo, nbdcopy and libnbd's Python work with both,

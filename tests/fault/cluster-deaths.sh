@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: root namespaces corosync pacemakerd cibadmin
 # Deaths that a plausible fencing agent gets wrong, in a real Pacemaker cluster of
 # five hosts with fence_detour.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: root namespaces corosync pacemakerd cibadmin
 # What a Pacemaker cluster does with a VM when its host loses paths, peers, its
 # plugin, or all of the LUN.  The VM is a stand-in, ocf:pacemaker:Dummy, that may
 # migrate.

@@ -1,11 +1,11 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: kernel-hosts idle
 # The array resets all connections six times, 3 s apart.  The hosts have kernels
 # of their own, and the fast_io_fail_tmo of the example multipath.conf.
 #
 # Goal: open-iscsi logs in again, after 2 s, before any path fails.  No VM stalls
 # longer than twice that time plus 2 s, and the LUN is reset at most once.
-# make fault only
 
 LAB_BACKEND=kernel
 LAB_FAST_IO_FAIL=$(awk '$1 == "fast_io_fail_tmo" { print $2 }' \

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces fuse
 # Without reservations: what overlaps a write that hangs waits, and no more.
 #
 # Goal: with fence = drain a write that hangs in the host's own device, or in a
@@ -12,7 +13,6 @@
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 lab_enter "$@"
-[[ -w /dev/fuse ]] || skip_all "no /dev/fuse here"
 
 LAB_FENCE=drain
 LAB_LUN_CONFIG="io_timeout = 2s

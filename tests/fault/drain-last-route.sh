@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # Maintenance on a host that carries another host's I/O.
 #
 # Goal: status, cluster and the status page name that host.  detourctl drain

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: kernel-hosts
 # A host with a kernel is fenced while its own VM writes.  The array has TAS = 0, so
 # the aborted writes hang until Linux times them out, and the host must fail over.
 #
@@ -7,7 +8,6 @@
 # reset the LUN, which silently aborts the commands of every host.
 # Timeline: c is redirected through a.  Writes hang on a's paths, and its proxy
 # stops.  c's plugin restarts at home and fences a.
-# make fault only
 
 LAB_BACKEND=kernel
 # shellcheck source=tests/lib/lab.sh

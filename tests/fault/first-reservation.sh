@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # detour is installed on a running cluster, host by host, and removed again.
 #
 # Goal: a host without detour can write until every host has registered, or an
@@ -12,7 +13,6 @@
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$(dirname "$0")/../array/san.sh"
-command -v qemu-io >/dev/null || skip_all "no qemu-io"
 lab_up
 
 # A VM on c that does not use detour.

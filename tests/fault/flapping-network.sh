@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
+# tier: long; needs: namespaces
 # A host without paths has networks that drop out for 1.5 s in every 4 s.
 #
 # Goal: the healthy hosts that serve it are never fenced.

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces fuse
 # The LUN fails one flush, and calls the next one a success.
 #
 # Goal: the VM that asked is told, and every other client at its next flush, on
@@ -9,7 +10,6 @@
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 lab_enter "$@"
-[[ -w /dev/fuse ]] || skip_all "no /dev/fuse here"
 # shellcheck source=tests/lib/hang.sh
 . "$(dirname "$0")/../lib/hang.sh"
 

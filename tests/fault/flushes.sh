@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # Flushes as the array sees them: every one.
 #
 # Goal: a SYNCHRONIZE CACHE arrives for each flush, on own paths and through a

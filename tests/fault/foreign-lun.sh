@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A peer that serves another LUN under the same name.
 #
 # Goal: the identities are compared before anything is sent: such a peer is

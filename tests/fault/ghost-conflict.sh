@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A write hangs in the array while its host loses the registration.  The host
 # cannot log in again in time, and fails over.
 #

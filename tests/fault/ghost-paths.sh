@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A write hangs on one of the host's own two paths and is sent again on the
 # other one.
 #

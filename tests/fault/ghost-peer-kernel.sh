@@ -1,12 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: kernel-hosts
 # The serving peer's kernel fails a write that the array still holds on a dead
 # path.  The peer's other path returns, and no other route exists.
 #
 # Goal: the dead path is fenced before the write is sent to that peer again.
 # With RESTART=1 that peer's proxy is killed in between.
 # Timeline: the hosts boot in 15 s; the kernel gives the write up after 5 s.
-# make fault only
 
 LAB_BACKEND=kernel
 # shellcheck source=tests/lib/lab.sh

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A write hangs in a host's dead path while the host is redirected.
 #
 # Goal: the copy that hangs takes no effect after a newer write.

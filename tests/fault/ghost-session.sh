@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A write crawls through the network to a peer that is fenced meanwhile, with
 # nothing of it under way, and registers anew.
 #

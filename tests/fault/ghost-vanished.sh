@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A VM is killed while its write has no route, and started on another host.
 #
 # Goal: what was held for a client that is gone is not sent when its host has a

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: root namespaces
 # A host is rebooted while nobody reaches the LUN, with a file system on its device.
 #
 # Goal: it goes down within two minutes all the same, and its log says what was lost.  What
@@ -17,7 +18,6 @@ LAB_HOSTS=(a b)
 BOOT=${BOOT:-400000} # ms: every instruction is translated
 LIMIT=120000 # most of it the emulation's; systemd alone would wait for 3 minutes
 if [[ ! ${LAB_DIR-} ]]; then
-    [[ ${T-} || ${FAULT_ALL-} ]] || skip_all "some minutes: make fault, or by name"
     set_up debian_possible
 fi
 lab_enter "$@"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A redirected host is reset while its peer holds a write, and boots again.
 #
 # Goal: the VM hook waits for that write whether or not the host responds.  A

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A seed of make harm over iscsi://.  The array holds writes while a host loses its
 # paths, its peer and its plugin.  Without the fence, the judge must object.
 # shellcheck source=tests/harm/tap.sh

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces idle
 # detour-health on every host, while paths are lost, hang and come back.
 #
 # Goal: what it tells is true and in time, and it answers at once while every

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces idle
 # A host loses its paths after a long idle time, when it probes and asks less.
-# make fault only
 #
 # Goal: its VM's first request waits no longer than on a busy host.
 # Timeline: 70 s without a request; a's paths swallow everything and its VM

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
+# tier: long; needs: guest
 # The scenarios of /dev/detour/NAME with the nbd driver, on this kernel, and
 # through nbdkit's socket as with a plugin that has a filter.
 export LAB_KERNEL=6.12 LAB_DRIVER=nbd LAB_SOCKET=nbdkit

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
+# tier: long; needs: guest
 # The scenarios of /dev/detour/NAME with the ublk driver, on the newest kernel.
 export LAB_KERNEL=newest LAB_DRIVER=ublk
 export LAB_SCENARIOS="device resent writers left-to-kernel memory"

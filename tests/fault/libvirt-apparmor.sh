@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
+# tier: long; needs: guest libvirtd virsh
 # Verifying VMs that libvirt confines with AppArmor, through a failover:
 # tests/lab/inside/apparmor.sh.  The guest gets Debian's profiles and our rule.
 top=$(realpath "$(dirname "$0")/../..")

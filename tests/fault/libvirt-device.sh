@@ -1,13 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
+# tier: long; needs: guest libvirtd virsh
 # The manual's <disk type='block'> under real libvirt daemons.  The block device
 # needs a guest's kernel, so libvirtd and QEMU run in there:
 # tests/lab/inside/libvirt.sh.
 top=$(realpath "$(dirname "$0")/../..")
-for program in libvirtd virsh qemu-system-x86_64; do
-    command -v $program >/dev/null || { echo "$program is not installed" && exit 77; }
-done
 shopt -s nullglob
 cat "$top"/{README.md,docs/*.md} >"${TMPDIR:-/tmp}/manual"
 files=("${TMPDIR:-/tmp}/manual:/lab/manual" "$(command -v qemu-system-x86_64)"

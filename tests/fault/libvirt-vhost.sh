@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: root namespaces libvirtd virsh qemu-system-x86_64
 # The manual's <disk type='vhostuser'> under real libvirt daemons on two hosts.
-# make fault only
 #
 # Goal: a verifying VM sees no error and no wrong data across a kill of the plugin
 # with a write in flight, growth, a failover with a held write, live migrations
@@ -12,11 +12,7 @@
 # shellcheck source=tests/lib/libvirt.sh
 . "$LAB_LIB/libvirt.sh"
 if [[ ! ${LAB_DIR-} ]]; then
-    ((EUID == 0)) || skip_all "libvirt's system daemon needs root"
     [[ $(uname -m) == x86_64 ]] || skip_all "the VM needs x86_64"
-    for program in libvirtd virsh qemu-system-x86_64; do
-        command -v $program >/dev/null || skip_all "$program is not installed"
-    done
 fi
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh

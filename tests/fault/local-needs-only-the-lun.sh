@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # Damaged TLS files and typos in detour.conf on host a.
 #
 # Goal: a running plugin keeps its last good TLS files and can still fail over.

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # The array reports by a deferred error that it has lost an acknowledged write.
 #
 # Goal: the VM's next flush fails, once, whatever happens in between: a reload,

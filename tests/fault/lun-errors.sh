@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # Errors that the LUN, or the request, really has.
 #
 # Goal: they are passed to the VM unchanged, local and redirected alike, and

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # The LUN is made larger while a host takes a detour by order, and sees it.
 #
 # Goal: a session carries what it was opened with: a VM that connects now is

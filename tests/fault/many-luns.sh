@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces idle
 # 64 LUNs on one host, and everything that tells of them is asked 50 times a
 # second.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces idle
 # Sixteen hosts on one LUN; four of them lose the SAN at once.
 #
 # Goal: nobody's requests fail; the four, neighbours in the configuration, are

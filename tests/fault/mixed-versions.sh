@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # Hosts of the last release and of this code fail over through each other.
 #
 # Goal: in both directions, a write that the target holds takes no effect after a

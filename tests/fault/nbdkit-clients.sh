@@ -1,5 +1,5 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces
 # clients.sh with clients on nbdkit's socket.
-# make fault only
 LAB_SOCKET=nbdkit exec bash "$(dirname "$0")/clients.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # One host's detour.conf numbers the hosts differently.
 #
 # Goal: it is not used as a peer, because a fence would miss its keys, and status

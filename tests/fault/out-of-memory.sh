@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A plugin and a proxy that get no memory any more.
 #
 # Goal: neither dies nor spins; the VMs wait or go on; all is as before once

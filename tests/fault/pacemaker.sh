@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: root namespaces corosync pacemakerd cibadmin
 # A real Pacemaker cluster starts a dead host's VM elsewhere: not before the
 # writes that the host had left in a peer have ended.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: root namespaces
 # Three bare Debian hosts, and what docs/install.md has an administrator do there.
 #
 # Goal: apt installs the packages, and nothing runs before it is configured; the
@@ -11,7 +12,6 @@
 # shellcheck source=tests/lib/machines.sh
 . "$LAB_LIB/machines.sh"
 if [[ ! ${LAB_DIR-} ]]; then
-    [[ ${T-} || ${FAULT_ALL-} ]] || skip_all "some minutes: make fault, or by name"
     set_up machine_packages
     set_up machines_possible "$BUILD"/deb/*.deb
 fi

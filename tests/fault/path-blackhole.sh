@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces idle
 # Paths that swallow everything, without a word.
 #
 # Goal: no error, no mismatch; I/O goes on within 1.5 s of the cut.

@@ -1,11 +1,11 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces
 # The plugin does not run for 3 s.  Its clock skips that time; the array's and
 # detourctl's do not.
 #
 # Goal: a write that hangs is not reported as settled, and a power loss of the
 # array during the pause fails the next flush.
-# make fault only
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"

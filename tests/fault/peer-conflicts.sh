@@ -1,12 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces
 # A redirected write meets a reservation conflict under every registration.
 #
 # Goal: that write fails once it has proved to be the cause, and no peer is
 # fenced for it.  Writes that are in flight beside it do not fail.
 # Timeline: each conflict costs a peer a new login and registration.  The write
 # pauses for about 25 s in all.
-# make fault only
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"

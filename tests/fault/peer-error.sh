@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces fuse
 # The serving peer's device gives EIO for a write, and works otherwise.
 #
 # Goal: the VM sees no error, since the peer is asked once more; the others'
@@ -10,7 +11,6 @@
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 lab_enter "$@"
-[[ -w /dev/fuse ]] || skip_all "no /dev/fuse here"
 # shellcheck source=tests/lib/hang.sh
 . "$(dirname "$0")/../lib/hang.sh"
 

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces idle
 # A plugin takes a changed detour.conf over, under VMs that stay connected.
 #
 # Goal: no error, nothing unanswered, a pause as of a switch, and the new values

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces idle
 # The plugin is stopped, as for an upgrade, under VMs that stay.
 #
 # Goal: SIGTERM is never an error to a VM.  What has no answer gets none, so that

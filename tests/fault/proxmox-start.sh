@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: root namespaces
 # A guest starts through the storage plugin of Proxmox VE after its node was reset.
 #
 # Goal: the start waits for the dead node's write that a peer holds, also after that
@@ -12,7 +13,6 @@
 . "$(dirname "$0")/../lib/ghost.sh"
 # shellcheck source=tests/lib/proxmox/node.sh
 . "$LAB_LIB/proxmox/node.sh"
-((EUID == 0)) || skip_all "the node's devices need root"
 lab_enter "$@"
 
 # shellcheck disable=SC2034 # the lab reads them

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces
 # Faults at random: paths, networks, single packets, processes, file
 # descriptors, orders and the whole SAN.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # The array maps another volume to host a's LUN number, and detour restarts.
 #
 # Goal: no plugin and no proxy uses the other volume until the administrator

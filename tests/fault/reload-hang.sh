@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces fuse
 # detour.conf is changed and reloaded while one LUN hangs.
 #
 # Goal: the proxy goes on with what it has, and says when to reload again: a new
@@ -8,7 +9,6 @@
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 lab_enter "$@"
-[[ -w /dev/fuse ]] || skip_all "no /dev/fuse here"
 # shellcheck disable=SC2034 # the lab reads it
 LAB_FENCE=drain
 LAB_HOSTS=(a b)

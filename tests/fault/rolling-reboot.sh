@@ -1,10 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces idle
 # Each host is rebooted by the manual's checklist, while a has no paths.
 #
 # Goal: no VM sees an error or a pause above 5 s.  A VM is a verifying load; it moves
 # by stopping on one host and continuing on another.
-# make fault only
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"

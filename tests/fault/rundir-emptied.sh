@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # Something empties /run/detour while all programs run: a cleaner, a script of
 # another package, a hand.  Later the host loses its paths.
 #

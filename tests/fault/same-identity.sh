@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # Two arrays whose LUNs have the same identity, their maker's default, and a
 # host that is on the wrong one.
 #

@@ -1,10 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
+# tier: long; needs: guest secilc
 # A confined QEMU connects to the plugin's sockets under enforcing SELinux, in a
 # guest: tests/lab/inside/selinux.sh.
 top=$(realpath "$(dirname "$0")/../..")
-command -v secilc >/dev/null || { echo "secilc is not installed" && exit 77; }
 policy=${TMPDIR:-/tmp}/policy
 secilc --output="$policy" --filecontext=/dev/null "$top/tests/lab/inside/selinux.cil" || exit 1
 export LAB_SCENARIOS=selinux BOOT_OPTIONS=security=selinux LAB_FILES=$policy:/lab/policy \

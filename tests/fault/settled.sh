@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A VM is killed while its host lives, and is to start on another one.
 #
 # Goal: detourctl settled says no as long as a write of the killed VM may still

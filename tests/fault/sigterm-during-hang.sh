@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces idle
 # SIGTERM while every request hangs.
 #
 # Goal: the plugin and the proxy end within 2 s whatever the array does, and

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # The array fails one flush after a delay, while a route or a process ends in
 # good order.  It reports the loss only once.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces
 # Paths that answer, but take far longer than they did.
 #
 # Goal: the host tells that they are slow; with redirect_when_slow it takes a

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # Requests that wait in the array, on the plugin's own socket.
 #
 # Goal: they hold up no other request, on their connection or another one, and

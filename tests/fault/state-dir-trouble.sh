@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A state directory that was copied from another host, one that holds the record
 # of an old flush failure, and one that can no longer be written.
 #

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
+# tier: deploy; needs: root namespaces
 # Packages from the tarball of "make dist" replace those of the last release under
 # load, and are rolled back, with the commands of docs/operations.md.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: deploy; needs: root namespaces
 # Hosts with the last release, of "make install", get the packages under load.
 #
 # Goal: a has it in /usr, b in /usr/local; each is upgraded as docs/install.md

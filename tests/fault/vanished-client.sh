@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# make fault only
+# tier: long; needs: namespaces strace
 # A client of nbdkit's socket is killed while its requests are queued, on a host
 # that is short of CPU time.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces idle qemu-system-x86_64
 # A running virtual machine moves from host to host and back, in every state of
 # their routes, and while these change.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces idle qemu-system-x86_64
 # Virtual machines of two hosts on one LUN, each in a part of its own.
 #
 # Goal: nbdkit's partition and offset filters give each VM its part and nothing

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: namespaces idle qemu-system-x86_64
 # The plugin beneath a virtual machine is killed, or stopped for an upgrade, and
 # started again.
 #

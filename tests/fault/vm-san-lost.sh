@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces idle qemu-system-x86_64
 # The host of a virtual machine loses the SAN, and gets it back.
 #
 # Goal: the guest sees a pause and nothing else: no I/O error, no hung task, a

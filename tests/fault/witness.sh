@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces idle
 # The instrument that all other scripts trust finds what it must find.
 #
 # Goal: an older write that shows up, foreign data, an error and a standstill

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
 # A host loses its paths while the LUN is write-protected.  Then the array lifts
 # the protection.
 #

@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: guest
 # /dev/detour/NAME on the newest kernel: the choice of the driver, and QEMU's writes
 # through nbd.  tests/fault/kernel-*.sh run all device scenarios on each kernel.
 export LAB_KERNEL=newest LAB_SCENARIOS="writers driver"

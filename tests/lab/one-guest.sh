@@ -1,5 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: guest
 # The block backend on the real thing: dm-multipath, multipathd, LIO, NVMe.
 #
 # One QEMU guest holds the SAN and three hosts; tests/lab/inside/guest.sh draws

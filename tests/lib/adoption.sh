@@ -28,7 +28,6 @@ address() {
 
 # adoption_enter ARGUMENTS... - lab_enter, once the packages and Debian are there.
 adoption_enter() {
-    [[ ${T-} || ${FAULT_ALL-} ]] || skip_all "some minutes: make fault, or by name"
     [[ ${LAB_DIR-} ]] || set_up machines_possible
     machines_with libvirt libvirt-daemon-system libvirt-clients qemu-system-x86 \
         qemu-block-extra openssh-server iproute2 python3 ansible-core ||

@@ -37,10 +37,10 @@ guest_possible() {
     [[ $(uname -m) == x86_64 ]] || { echo "guests need x86_64" && return 1; }
     for program in "$GUEST_QEMU" xz zstd; do
         command -v "$program" >/dev/null ||
-            { echo "no $program here: deploy/install-deps" && return 1; }
+            { echo "$program is not installed" && return 1; }
     done
     guest_kernel || {
-        echo "no kernel for guests: see $GUEST_CACHE/log"
+        echo "the kernel for guests is not installed: see $GUEST_CACHE/log"
         return 1
     }
 }

@@ -47,11 +47,11 @@ kernel_possible() {
     [[ ! ${SANITIZE-} ]] || { echo "sanitizers do not run under User-Mode Linux" && return 1; }
     for program in apt-get multipathd modprobe /lib/systemd/systemd-udevd; do
         PATH=$PATH:/usr/sbin:/sbin command -v $program >/dev/null ||
-            { echo "hosts with kernels need $program" && return 1; }
+            { echo "$program is not installed" && return 1; }
     done
     [[ -w /dev/net/tun ]] || { echo "hosts with kernels need /dev/net/tun" && return 1; }
     kernel_unpack >/dev/null 2>&1 ||
-        { echo "cannot download user-mode-linux and open-iscsi" && return 1; }
+        { echo "user-mode-linux is not installed, and cannot be downloaded" && return 1; }
     [[ -e $KERNEL_PACKAGES/starts ]] && return
     # It panics when its first process exits, and signals its process group.
     TMPDIR=/dev/shm timeout -s KILL 120 setsid --wait "$KERNEL_PACKAGES/usr/bin/linux.uml" \

@@ -22,14 +22,9 @@
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lab.sh"
 
-# cluster_possible - the cluster wants its packages, and real root: its daemons
+# cluster_possible - the cluster wants real root: its daemons
 # run as a user of their own.
 cluster_possible() {
-    local program
-    for program in corosync pacemakerd crm_mon cibadmin; do
-        command -v "$program" >/dev/null ||
-            skip_all "no Pacemaker here: $program is missing"
-    done
     # A user namespace has no other users: its root cannot give files away.
     unshare --mount sh -c 'mount -t tmpfs x /mnt && touch /mnt/x &&
         chown hacluster:haclient /mnt/x' 2>/dev/null ||

@@ -13,12 +13,7 @@ WWID=3600a098038303634722b4d59646c4436
 # sysroot_enter ARGUMENTS... - returns in namespaces of its own, as host h1, with
 # an empty directory DIR.
 sysroot_enter() {
-    local program
     if [[ ! ${SYSROOT_INSIDE-} ]]; then
-        for program in multipath lvm jq; do
-            command -v $program >/dev/null || skip_all "$program is not installed"
-        done
-        unshare --mount --net --uts true 2>/dev/null || skip_all "not root"
         SYSROOT_INSIDE=1 exec unshare --mount --net --uts bash "$0" "$@"
     fi
     hostname h1

@@ -2,8 +2,8 @@
 # TAP for scripts: one line for each check, the plan at the end.
 # shellcheck shell=bash
 
-# Servers that deploy/install-deps has unpacked instead of installing them.
-PATH=$PATH:$(realpath "${BASH_SOURCE[0]%/*}/../..")/build/packages/bin
+# shellcheck source=tests/lib/path.sh
+. "${BASH_SOURCE[0]%/*}/path.sh"
 
 TAP_DONE=0
 TAP_FAILED=0

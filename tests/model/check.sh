@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
+# tier: model; needs: spin
 # The fencing rules of docs/design.md section 5, searched by Spin: no ghost and
 # no client left waiting with all of them, a ghost without any one.
 #
@@ -11,10 +12,6 @@ here=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 . "$here/../lib/tap.sh"
 work=$(mktemp -d "${TMPDIR:-/tmp}/model.XXXXXX") || exit 1
 trap 'rm -rf "$work"' EXIT
-
-for program in spin gcc; do
-    command -v $program >/dev/null || skip_all "$program is not installed"
-done
 
 SEARCHED=0 # states, in all searches that found nothing
 
