@@ -11,7 +11,7 @@ san_up() {
         --port "$(address san san2):3260" \
         --port "$(address san san2):3261,$LAB_IQN:b" \
         "$LAB_DIR/lun1" "$LAB_DIR/lun2"
-    within 5000 array held
+    eventually array held
 }
 
 # array WORD... - tell it something: tests/tools/array.c has the words.

@@ -55,7 +55,7 @@ start h1 plugin-vm1-a
 start h1 proxy
 device h1 vm1 waiting # for detour_fault
 start_health h1
-in_time "detour-health has heard all" 5000 h1 /status \
+in_time "detour-health has heard all" "$PATIENCE_MS" h1 /status \
     '[.processes[].answers] == [true, true] and (.certificates | length) == 3 and
      .devices != []'
 get h1 /metrics

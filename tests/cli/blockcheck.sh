@@ -25,7 +25,7 @@ liar() {
     lab_start liar - "${LAB_WRAP[@]}" nbdkit -f -U "$sock" "${filter[@]}" \
         "$BUILD/tests/tools/liar.so" file="$LAB_DIR/disk" size=16M \
         lie="$1" every="${2-50}" "${@:3}"
-    within 5000 test -S "$sock" || lab_failed "the liar does not start"
+    eventually test -S "$sock" || lab_failed "the liar does not start"
 }
 
 run() {
@@ -172,7 +172,7 @@ stands_still() {
 # it goes on
 freezes_busy() {
     kill -STOP "${LAB_PID[liar]}"
-    within 5000 stands_still || return
+    eventually stands_still || return
     ! awk '/ \.\.\.[A-Z].* return=/ { n-- } / id=.* \.\.\.$/ { n++ }
         END { exit n > 0 }' "$LAB_DIR/asked" && return
     kill -CONT "${LAB_PID[liar]}"
@@ -180,7 +180,7 @@ freezes_busy() {
 }
 
 freeze_busy() {
-    within 10000 freezes_busy || lab_failed "the server is never asked"
+    eventually freezes_busy || lab_failed "the server is never asked"
 }
 
 # begin OPTIONS... - in the background; ended_with judges its end
@@ -188,12 +188,12 @@ begin() {
     : >"$LAB_DIR/log/tool"
     logging
     lab_start tool - "$tool" --time 60 --rate 2000 "$@" "$server"
-    within 10000 answered 500 || lab_failed "blockcheck does not begin"
+    eventually answered 500 || lab_failed "blockcheck does not begin"
 }
 
 ended_with() {
     local rc
-    within 20000 gone tool || lab_kill tool KILL
+    eventually gone tool || lab_kill tool KILL
     wait "${LAB_PID[tool]-}"
     rc=$?
     unset "LAB_PID[tool]"
@@ -215,7 +215,7 @@ ended_with "so does the stop file" 0 "ok, "
 begin --reconnect 10 --stop-file "$LAB_DIR/stop2"
 freeze_busy
 logging # the one before is killed
-within 10000 answered 500
+eventually answered 500
 touch "$LAB_DIR/stop2"
 ended_with "a killed server is survived" 0 "ok, "
 check "what was under way is counted" \

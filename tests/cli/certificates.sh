@@ -105,7 +105,7 @@ accepted() {
     is "$1: detourctl finds nothing" "$(found '.*')" ""
     start_proxy b
     launch_plugin a
-    check "$1: b stands by for a" within 9000 peer_serves a b
+    check "$1: b stands by for a" eventually peer_serves a b
     stop_plugin a
     stop_proxy b
 }

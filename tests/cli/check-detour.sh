@@ -39,7 +39,7 @@ soon() {
         ask "$@"
         [[ $rc == "$want" && $out =~ $pattern ]]
     }
-    within 5000 asked "$@"
+    eventually asked "$@"
     answers "$name" "$want" "$pattern" "$@"
 }
 

@@ -24,7 +24,7 @@ serve() {
     lab_start plugin-a-vm a "${LAB_WRAP[@]}" nbdkit -f -U "$(socket a)" \
         "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" client=vm \
         config="$LAB_DIR/a/detour.conf" "${@:2}"
-    within 20000 route_is a local || lab_failed "the plugin does not start"
+    eventually route_is a local || lab_failed "the plugin does not start"
 }
 
 findings() {
@@ -52,7 +52,7 @@ is "and its VM is served" "$(vm_writes)" served
 serve 2 "${partition[@]}" minblock=4096
 is "it is a problem on 4096-byte blocks" "$(findings)" 1
 is "and its VM is refused" "$(vm_writes)" refused
-check "with the reason" within 5000 logged plugin-a-vm 'the LUN has 4096-byte blocks'
+check "with the reason" eventually logged plugin-a-vm 'the LUN has 4096-byte blocks'
 serve 2 --filter=offset offset=128M range=64M
 is "the offset filter is accepted there" "$(findings)" 0
 check "a VM writes its first block" qemu-io -f raw -c 'write -P 7 0 4k' "$(uri a)"

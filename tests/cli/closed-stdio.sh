@@ -24,7 +24,7 @@ starts_closed() {
     "$BUILD/$1" "${@:2}" <&- >&- 2>&- &
     pid=$!
     LAB_PID[$1]=$pid
-    within 20000 has_socket_or_signalfd $pid
+    eventually has_socket_or_signalfd $pid
     is "$1 opens /dev/null as 0, 1 and 2" \
         "$(readlink "/proc/$pid"/fd/[012] | paste -sd' ')" \
         "/dev/null /dev/null /dev/null"
@@ -40,7 +40,7 @@ mkfifo "$LAB_DIR/fifo"
 "$BUILD/detourctl" --config "$LAB_DIR/fifo" status <&- >&- 2>&- &
 LAB_PID[ctl]=$!
 on_null() { [[ $(readlink "/proc/$1"/fd/[012] | grep -cx /dev/null) == 3 ]]; }
-check "detourctl opens /dev/null as 0, 1 and 2" within 10000 on_null "${LAB_PID[ctl]}"
+check "detourctl opens /dev/null as 0, 1 and 2" eventually on_null "${LAB_PID[ctl]}"
 lab_kill ctl KILL
 
 # nbdkit checks its descriptors before it loads a plugin.

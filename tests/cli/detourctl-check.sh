@@ -97,7 +97,7 @@ $said"
 health() {
     lab_start "health-$1" "$1" "$BUILD/detour-health" \
         --config "$LAB_DIR/$1/detour.conf"
-    within 5000 curl -s -o "$LAB_DIR/out" \
+    eventually curl -s -o "$LAB_DIR/out" \
         "http://$(address "$1" net1):$HEALTH_PORT/status" ||
         lab_failed "detour-health of $1 does not start"
 }
@@ -112,7 +112,7 @@ serves() {
 lab_up
 for h in a b; do
     start_proxy $h
-    within 20000 serves $h || lab_failed "proxy of $h does not serve"
+    eventually serves $h || lab_failed "proxy of $h does not serve"
 done
 health a
 health b
@@ -312,7 +312,7 @@ made_up() {
             {version: $version} | '"$1" >"$LAB_DIR/fake/status.json"
     lab_start fake-proxy a "$BUILD/tests/tools/fake-control" \
         "$LAB_RUN/fake/proxy.sock" "$LAB_DIR/fake"
-    within 5000 test -S "$LAB_RUN/fake/proxy.sock"
+    eventually test -S "$LAB_RUN/fake/proxy.sock"
 }
 proxy_id() {
     curl -s --unix-socket "$LAB_RUN/a/proxy.sock" http://localhost/status |
@@ -394,7 +394,7 @@ peer_has() {
         "$LAB_DIR/fake/status.json" >"$LAB_DIR/fake-plugin/status.json"
     lab_start fake-plugin a "$BUILD/tests/tools/fake-control" \
         "$LAB_RUN/fake/plugin-vmstore-vm.sock" "$LAB_DIR/fake-plugin"
-    within 5000 test -S "$LAB_RUN/fake/plugin-vmstore-vm.sock"
+    eventually test -S "$LAB_RUN/fake/plugin-vmstore-vm.sock"
 }
 peer_has another
 finds "a peer whose keys are not on our LUN" \
@@ -428,7 +428,7 @@ class Clock(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 http.server.HTTPServer((sys.argv[1], int(sys.argv[2])), Clock).serve_forever()
 ' "$(address b net1)" "$HEALTH_PORT" "$("$BUILD/detourctl" --version | cut -d' ' -f2)"
-within 5000 curl -s -o "$LAB_DIR/out" "http://$(address b net1):$HEALTH_PORT/"
+eventually curl -s -o "$LAB_DIR/out" "http://$(address b net1):$HEALTH_PORT/"
 finds "a peer's clock" 'b: The peer.s clock and ours differ by -[0-9]{8}'
 lab_kill clock KILL
 stop_proxy b

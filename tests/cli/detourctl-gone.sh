@@ -85,14 +85,14 @@ took=$((($(date +%s%N) - before) / 1000000))
 is "it waits" "$status" 1
 check "for so long ($took ms)" test "$took" -ge 3000 -a "$took" -lt 9000
 start_health h1
-within 5000 get h1 /status || fail "detour-health answers"
+eventually get h1 /status || fail "detour-health answers"
 ends "detour-health does not replace it" 1 'its proxy does not answer' '^$' h2
 
 # ---- what the proxy has ------------------------------------------------------
 
 has
 start h1 proxy
-in_time "the proxy is seen" 5000 h1 /status '.processes[0].answers'
+in_time "the proxy is seen" "$PATIENCE_MS" h1 /status '.processes[0].answers'
 ends "nothing" 0 '^peer h1, lun vm1: clear
 all clear: no other host holds writes of h2$' '^$' h2
 gone h2 --json
@@ -102,7 +102,7 @@ check "as JSON" jq -e '. == {hosts: ["h2"], alive: [], clear: true, lines: [
 
 # Each time its detour-health knows what was true until a moment ago.
 known() {
-    in_time "that is known" 5000 h1 /status \
+    in_time "that is known" "$PATIENCE_MS" h1 /status \
         ".processes[0].answer.luns[0].sessions | length == $1"
 }
 for round in 1 2 3; do
@@ -142,7 +142,7 @@ broken_off() {
     kill -INT $waiter
     grep -q '^not clear' "$dir/waited"
 }
-check "a wait that is broken off tells what it knows" within 5000 broken_off
+check "a wait that is broken off tells what it knows" eventually broken_off
 wait $waiter
 is "with its exit status" $? 1
 
@@ -155,7 +155,7 @@ told() {
     jq -se '.[0] | .clear == false and .lines[0].clear == false and
         (.lines[0].reason | test("2 writes"))' "$dir/followed"
 }
-check "what is waited for is told at once, for programs" within 10000 told
+check "what is waited for is told at once, for programs" eventually told
 has
 wait $waiter
 is "until it is clear" $? 0
@@ -226,7 +226,7 @@ check "with what it says" test $((SECONDS - began)) -lt 13
 
 has
 start_health h2
-within 5000 get h2 /status || fail "detour-health of h2 answers"
+eventually get h2 /status || fail "detour-health of h2 answers"
 ends "a host that is not off is warned of" 0 'all clear' \
     'warning: the detour-health of h2 answers' h2
 gone h2 --json
@@ -235,7 +235,7 @@ check_fails "and may hold what another dead one wrote" \
     'peer h2, lun vm1: not clear: its proxy does not answer' three h3
 proxy h2
 start h2 proxy
-in_time "h2 reports a proxy that holds nothing of h3" 5000 h2 /status \
+in_time "h2 reports a proxy that holds nothing of h3" "$PATIENCE_MS" h2 /status \
     '.processes[0].answers'
 h2_about_h3() {
     "$BUILD/detourctl" --config "$dir/three.conf" gone h3 --json |
@@ -254,13 +254,13 @@ tls_answers() {
         --cert "$dir/pki/hosts/h1-cert.pem" \
         --key "$dir/pki/hosts/h1-key.pem" "https://$net.1:$port/status"
 }
-check "TLS" within 5000 tls_answers
+check "TLS" eventually tls_answers
 ends "over TLS, with a certificate" 0 'peer h1, lun vm1: clear' '^$' h2
 host h2 "${tls//HOST/h2}"
 start_health h2
 sed "s/^\[self\]/[host h3]\nnumber = 3\naddress = $net.3\n&/" \
     "$dir/h1/detour.conf" >"$dir/three.conf"
-check "a peer's detour-health is believed over TLS" within 10000 \
+check "a peer's detour-health is believed over TLS" eventually \
     h2_about_h3 .clear
 stop h2 health
 stop h2 proxy

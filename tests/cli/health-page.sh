@@ -67,7 +67,7 @@ for h in h1 h2; do
     start $h proxy
     start_health $h
 done
-in_time "both hosts are seen" 8000 h1 /cluster \
+in_time "both hosts are seen" "$PATIENCE_MS" h1 /cluster \
     '[.hosts[].status] == ["pass", "pass"]'
 
 browse size 1280 900 >/dev/null

@@ -75,7 +75,7 @@ async def main():
 asyncio.run(main())
 END
 PIDS[others]=$!
-within 20000 test -s "$dir/ready" || fail "the made-up processes listen"
+eventually test -s "$dir/ready" || fail "the made-up processes listen"
 start_health h1
 
 ctl() {
@@ -126,7 +126,7 @@ python3 "$TOP/tests/lib/mock-proxies.py" "$dir/pki/hosts/peers" \
     --refuse "$net.5=vm100" --other-lun "$net.17=vm256" --shrink "$net.32=vm2" \
     --hang-up "$net.9=vm50" "$net".{2..32} >"$dir/proxies" &
 PIDS[proxies]=$!
-within 20000 test -s "$dir/proxies" || fail "the mock proxies listen"
+eventually test -s "$dir/proxies" || fail "the mock proxies listen"
 mkdir "$dir/root"
 ctl --json --sysroot "$dir/root" check
 is "check finds each fault of a peer, and no other" \

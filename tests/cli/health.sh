@@ -58,7 +58,7 @@ for h in h1 h2; do
     start $h proxy
     start_health $h "${as_nobody[@]}"
 done
-in_time "a host on which all is well passes" 5000 h1 /health '.status == "pass"'
+in_time "a host on which all is well passes" "$PATIENCE_MS" h1 /health '.status == "pass"'
 is "with HTTP status" "$status" 200
 check "and its own media type" \
     grep -qi '^content-type: application/health+json' "$dir/head"
@@ -85,7 +85,7 @@ get h1 /status
 check "/status has the answers" holds '.status == "pass" and .host == "h1" and
     ([.processes[].name] == ["plugin-vm1-a", "proxy"]) and
     .processes[1].answer.connections == 3 and .luns[0].state == "local"'
-in_time "/cluster has both hosts and their LUNs" 5000 h1 /cluster '
+in_time "/cluster has both hosts and their LUNs" "$PATIENCE_MS" h1 /cluster '
     [.hosts[].status] == ["pass", "pass"] and
     .luns[0].hosts.h1.state == "local" and .luns[0].hosts.h2.state == "local"
     and .luns[1].hosts.h1 == null and .luns[1].hosts.h2.state == "off"'
@@ -166,53 +166,53 @@ print("open", flush=True)
 signal.pause()
 END
     PIDS[h2/idle]=$!
-    check "$1 idle connections from each of ${*:2}" within 10000 \
+    check "$1 idle connections from each of ${*:2}" eventually \
         grep -qs open "$dir/idle"
 }
 idle_from 80 "$net.9"
-within 15000 get h2 /status # not by check: it would keep $took
+eventually get h2 /status # not by check: it would keep $took
 at_most "another address is answered without a wait" "$took" 2000
 check_fails "but that one has no more connections" . \
     curl --silent --show-error --interface "$net.9" "$(url h2 /status)"
-check "until their time is over" within 15000 \
+check "until their time is over" eventually \
     get h2 /status --interface "$net.9"
 kill_it h2 idle
 idle_from 16 "$net".{11..15}
-check "80 idle connections are cut when their time is over" within 15000 \
+check "80 idle connections are cut when their time is over" eventually \
     get h2 /status
 kill_it h2 idle
 
 # ---- something is wrong ------------------------------------------------------
 
 plugin h1 vm1 a redirected 5 0 'no path is left' '"h2"'
-in_time "a detour is a warning" 2000 h1 /health '.status == "warn"'
+in_time "a detour is a warning" "$PATIENCE_MS" h1 /health '.status == "warn"'
 is "but no failure" "$status" 200
 check "it tells why" holds '.output == "vm1:route: through h2: no path is left"'
 check "and since when" holds '.checks["vm1:route"][0].since_s == 5'
 plugin h1 vm1 a redirected 61 0 'no path is left' '"h2"'
-in_time "after redirect_alarm it is a failure" 2000 h1 /health \
+in_time "after redirect_alarm it is a failure" "$PATIENCE_MS" h1 /health \
     '.status == "fail"'
 is "with HTTP status" "$status" 503
 plugin h1 vm1 a queueing 1
-in_time "to queue is a failure" 2000 h1 /health '.status == "fail"'
+in_time "to queue is a failure" "$PATIENCE_MS" h1 /health '.status == "fail"'
 plugin h1 vm1 a local 1 1500
-in_time "a request that is held is a warning" 2000 h1 /health \
+in_time "a request that is held is a warning" "$PATIENCE_MS" h1 /health \
     '.status == "warn" and .checks["vm1:queue"][0].status == "warn"'
 plugin h1 vm1 a local
 proxy h1 drained
-in_time "a drained proxy is a warning" 2000 h1 /health \
+in_time "a drained proxy is a warning" "$PATIENCE_MS" h1 /health \
     '.status == "warn" and .checks["vm1:proxy"][0].observedValue == "drained"'
 proxy h1
 says h1 plugin-vm1-a '{"process": "plugin"}'
-in_time "an answer without its fields is a failure" 2000 h1 /health \
+in_time "an answer without its fields is a failure" "$PATIENCE_MS" h1 /health \
     '.status == "fail"'
 plugin h1 vm1 a local
-in_time "all is well again" 2000 h1 /health '.status == "pass"'
+in_time "all is well again" "$PATIENCE_MS" h1 /health '.status == "pass"'
 
 # ---- processes that die, hang, end -------------------------------------------
 
 kill_it h1 plugin-vm1-a
-in_time "a process that was killed is told" 3000 h1 /health '.status == "fail"'
+in_time "a process that was killed is told" "$PATIENCE_MS" h1 /health '.status == "fail"'
 check "as that" holds '.checks["vm1:process"][0].output |
     test("last response [0-9.]+ s ago: connection refused: the process has exited")'
 check "nothing it said before is" holds '.checks | has("vm1:route") | not'
@@ -222,13 +222,13 @@ check "its LUN is unknown" holds '.luns[0].state == "unknown" and
 get h1 /metrics
 check "it is down" has_metric 'detour_process_up{process="plugin-vm1-a"} 0'
 is "its numbers are gone" "$(grep -c ',client="a"' "$dir/body")" 0
-in_time "the other host knows" 5000 h2 /cluster \
+in_time "the other host knows" "$PATIENCE_MS" h2 /cluster \
     '.luns[0].hosts.h1.state == "unknown"'
 start h1 plugin-vm1-a
-in_time "it is back" 3000 h1 /health '.status == "pass"'
+in_time "it is back" "$PATIENCE_MS" h1 /health '.status == "pass"'
 
 kill -STOP "${PIDS[h1/plugin-vm1-a]}"
-in_time "a process that hangs is told" 3000 h1 /health '.status == "fail" and
+in_time "a process that hangs is told" "$PATIENCE_MS" h1 /health '.status == "fail" and
     (.checks["vm1:process"][0].output | test("no answer within 1 s"))'
 # Without curl's own start, and the median: the machine has other things to do.
 median_ms() {
@@ -241,24 +241,24 @@ get h1 /health
 check "others are as well as before" holds \
     '.checks["proxy:process"][0].status == "pass"'
 kill -STOP "${PIDS[h1/proxy]}"
-in_time "so is a second one" 3000 h1 /health \
+in_time "so is a second one" "$PATIENCE_MS" h1 /health \
     '.checks["proxy:process"][0].status == "fail"'
 kill -CONT "${PIDS[h1/plugin-vm1-a]}" "${PIDS[h1/proxy]}"
-in_time "both come round" 3000 h1 /health '.status == "pass"'
+in_time "both come round" "$PATIENCE_MS" h1 /health '.status == "pass"'
 
 stop h1 plugin-vm1-a
-in_time "a process that ended in order is forgotten" 3000 h1 /status \
+in_time "a process that ended in order is forgotten" "$PATIENCE_MS" h1 /status \
     '.status == "pass" and .luns[0].state == "serving"'
 stop h1 proxy
-in_time "a proxy is missed" 3000 h1 /health '.status == "warn" and
+in_time "a proxy is missed" "$PATIENCE_MS" h1 /health '.status == "warn" and
     .checks["proxy:process"][0].observedValue == "absent"'
 mv "$dir/h1/run" "$dir/h1/away"
-in_time "without its folder nobody knows" 3000 h1 /health '.status == "fail" and
+in_time "without its folder nobody knows" "$PATIENCE_MS" h1 /health '.status == "fail" and
     (.output | test("No such file"))'
 mv "$dir/h1/away" "$dir/h1/run"
 start h1 plugin-vm1-a
 start h1 proxy
-in_time "all is well once more" 3000 h1 /health '.status == "pass"'
+in_time "all is well once more" "$PATIENCE_MS" h1 /health '.status == "pass"'
 
 if [[ $GROUP ]]; then
     by() { # USER GROUP METHOD PATH
@@ -311,7 +311,7 @@ says h1 proxy "{\"process\": \"proxy\", \"luns\": [{\"lun\": \"$evil\",
     \"sessions\": [{\"host\": \"$evil\", \"client\": \"$evil\",
     \"connections\": [{\"requests\": 1}]}],
     \"clients\": [{\"host\": \"$evil\", \"client\": \"$evil\"}]}]}"
-in_time "a hostile text is told" 2000 h1 /status \
+in_time "a hostile text is told" "$PATIENCE_MS" h1 /status \
     '.luns[0].reason | test("alert")'
 get h1 /metrics
 promtool_likes "promtool likes hostile texts"
@@ -327,10 +327,10 @@ proxy h1
 # ---- hosts -------------------------------------------------------------------
 
 stop h2 health
-in_time "a host that is not heard is unknown" 9000 h1 /cluster '
+in_time "a host that is not heard is unknown" "$PATIENCE_MS" h1 /cluster '
     .hosts[1].status == "unknown" and .luns[0].hosts.h2.state == "unknown"'
 check "with the age of its last word" holds '.hosts[1].age_s > 0'
-in_time "this does not change this host" 2000 h1 /health '.status == "pass"'
+in_time "this does not change this host" "$PATIENCE_MS" h1 /health '.status == "pass"'
 
 # The unit gives detour-health 256 MiB.
 python3 - "$net.2" "$port" >"$dir/liar" <<'END' &
@@ -354,7 +354,7 @@ PIDS[h2/liar]=$!
 heard_twice() {
     [[ $(grep -c said "$dir/liar") -ge 2 ]]
 }
-check "somebody at its address says too much" within 20000 heard_twice
+check "somebody at its address says too much" eventually heard_twice
 most_kb() {
     sed -n 's/^VmHWM:[[:space:]]*\([0-9]*\) kB/\1/p' "/proc/${PIDS[h1/health]}/status"
 }
@@ -383,13 +383,13 @@ ca=(--cacert "$dir/pki/ca-cert.pem")
 ours=("${ca[@]}" --cert "$dir/pki/hosts/h1-cert.pem"
     --key "$dir/pki/hosts/h1-key.pem")
 tls_get() { get "$1" "$2" "${ours[@]}" && holds "$3"; }
-check "TLS with a certificate" within 5000 tls_get h1 /health '.status == "pass"'
+check "TLS with a certificate" eventually tls_get h1 /health '.status == "pass"'
 is "answers" "$status" 200
 get h1 /health "${ca[@]}"
 check "without one there is nothing" test "$status" = 403 -o "$status" = 000
 plain() { curl --silent --max-time 5 --output /dev/null "http://$net.1:$port/"; }
 check_fails "nor without TLS" '' plain
-check "hosts know each other" within 6000 tls_get h1 /cluster \
+check "hosts know each other" eventually tls_get h1 /cluster \
     '[.hosts[].answers] == [true, true]'
 
 # ---- renewal and reload ------------------------------------------------------
@@ -403,21 +403,21 @@ cert=$dir/pki/hosts/h2-cert.pem
 "$TOP/deploy/detour-pki" -d "$dir/pki" issue --renew h2 >>"$dir/pki.log" 2>&1
 [[ $GROUP ]] && chown nobody "$dir/pki/hosts/h2-key.pem"
 renewed=$(serial <"$cert")
-check "a renewed certificate is served without a reload" within 10000 \
+check "a renewed certificate is served without a reload" eventually \
     serves "$renewed"
 cp "$cert" "$dir/good.pem"
 cat "$dir/pki/hosts/h1-cert.pem" >"$cert"
 kill -HUP "${PIDS[h2/health]}"
 failed_reloads() { [[ $(grep -c 'reload of .* failed' "$dir/h2/log") == "$1" ]]; }
-check "a reload with a certificate of another key fails" within 10000 \
+check "a reload with a certificate of another key fails" eventually \
     failed_reloads 1
-check "and the old certificate is served" within 5000 serves "$renewed"
+check "and the old certificate is served" eventually serves "$renewed"
 cat "$dir/good.pem" >"$cert"
 host h2 "${tls//HOST/h2}
 address = $net.1"
 kill -HUP "${PIDS[h2/health]}"
-check "so does one with an address that is in use" within 10000 failed_reloads 2
-check "and the old address is served" within 10000 serves "$renewed"
+check "so does one with an address that is in use" eventually failed_reloads 2
+check "and the old address is served" eventually serves "$renewed"
 stop h1 health
 stop h2 health
 

@@ -21,10 +21,10 @@ cp -p "$LAB_DIR/good/hosts/b-key.pem" "$other/hosts/a-key.pem"
 reload_proxy() { MAINPID=${LAB_PID[proxy-a]} "$BUILD/detour-proxy" --reload; }
 connects() {
     stop_proxy b
-    within 5000 peer_says a b "connect|closed|reset|refused" || return
+    eventually peer_says a b "connect|closed|reset|refused" || return
     sed -i "s|$LAB_DIR/pki|$LAB_DIR/good|" "$LAB_DIR/b/detour.conf"
     start_proxy b
-    within 15000 peer_serves a b
+    eventually peer_serves a b
 }
 
 # kept WHAT REASON FILE... - with these files of $other in place.
@@ -35,7 +35,7 @@ kept() {
     done
     check_fails "$what: the proxy's reload fails" refused reload_proxy
     check "$what: the proxy logs why" logged proxy-a "remain in use: .*$reason"
-    check "$what: so does the plugin" within 8000 logged plugin-a-vm "$reason"
+    check "$what: so does the plugin" eventually logged plugin-a-vm "$reason"
     check "$what: the proxy still accepts b" in_host b timeout 8 nbdinfo --size \
         "nbds://$(address a net1):$(lab_port)/$LAB_LUN?tls-certificates=$b_files"
     if connects; then
@@ -65,7 +65,7 @@ if [[ ${OWN_NAME-} ]]; then
     sed -i '/^host = /d' "$LAB_DIR/a/detour.conf"
     kill_plugin a
     launch_plugin a
-    check "after a change of the host name the plugin serves" within 15000 route_is a local
+    check "after a change of the host name the plugin serves" eventually route_is a local
     is "as the host of its certificate" "$(field plugin-a-vm .host)" a
     check "and advises the key" logged plugin-a-vm "add host = a"
 fi

@@ -43,18 +43,18 @@ sees_both() {
         | unique | join(" ")') == "[$(address a net1)] [$(address a net2)]" ]]
 }
 
-check "a is local" within 10000 route_is a local
-check "a standard client is served" within 10000 served
-check "a is connected over both networks" within 10000 all_parked
+check "a is local" eventually route_is a local
+check "a standard client is served" eventually served
+check "a is connected over both networks" eventually all_parked
 load_start a
-expect_io a 5000
+expect_io a
 black_hole a
-expect_route a "redirected *" 5000
-expect_io a 3000
+expect_route a "redirected *"
+expect_io a
 peer=$(route_of a)
-check "$peer sees both of a's addresses" within 5000 sees_both
+check "$peer sees both of a's addresses" eventually sees_both
 heal_paths a
-expect_route a local 10000
+expect_route a local
 expect_no_error a
 
 # The network comes up after the proxy.
@@ -62,6 +62,6 @@ stop_proxy b
 ip -n b addr del "$(address b net2)/24" dev net2
 start_proxy b
 ip -n b addr add "$(address b net2)/24" dev net2 nodad
-check "an address that came late is served" within 5000 in_host a timeout 10 \
+check "an address that came late is served" eventually in_host a timeout 10 \
     nbdinfo --size "${uri/"$(address b net1)"/"$(address b net2)"}"
 lab_end

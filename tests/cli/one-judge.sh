@@ -69,7 +69,7 @@ start h1 plugin-vm1-a
 start h1 proxy
 start_health h1
 echo none >"$dir/known"
-within 5000 get h1 /health
+eventually get h1 /health
 findings >"$dir/known.new"
 mv "$dir/known.new" "$dir/known"
 
@@ -118,7 +118,7 @@ files() {
     "$TOP/deploy/detour-pki" -d "$dir/pki" "$@" >>"$dir/pki.log" 2>&1
     stop h1 health
     start_health h1
-    within 5000 get h1 /health
+    eventually get h1 /health
 }
 files issue --renew --not-before '-30 days' --days 5 h1 "$net.1"
 state "a certificate ends soon" warn 0 0

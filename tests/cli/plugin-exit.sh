@@ -31,5 +31,5 @@ is "and logs no error" "$(grep error "$LAB_DIR/log/runs")" ""
 start_plugin a
 kill -QUIT "${LAB_PID[plugin-a-vm]}"
 check "nbdkit's own shutdown runs the plugin's cleanup" \
-    within 10000 test ! -e "$(control_socket plugin-a-vm)"
+    eventually test ! -e "$(control_socket plugin-a-vm)"
 lab_end

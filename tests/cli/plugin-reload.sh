@@ -34,7 +34,7 @@ digest() { ctl --json status | jq -r '.processes[0].answer.configuration.digest'
 # vm TAG ORDER... - a request, and its answer
 vm() {
     echo "$2 $1 ${*:3}" >&"$orders"
-    within 10000 grep -q "^$1 " "$dir/answers" && sed -n "s/^$1 //p" "$dir/answers"
+    eventually grep -q "^$1 " "$dir/answers" && sed -n "s/^$1 //p" "$dir/answers"
 }
 # changed SED-COMMAND - and taken over, or not
 changed() {
@@ -53,13 +53,13 @@ LAB_DIR=$dir sanitizer_wrap
     "$BUILD/nbdkit-detour-plugin.so" \
     config="$conf" lun=disk 2>"$dir/log" &
 nbdkit=$!
-within 10000 test -S "$dir/vm.nbd"
+eventually test -S "$dir/vm.nbd"
 mkfifo "$dir/orders"
 exec {orders}<>"$dir/orders"
 "$BUILD/tests/tools/vmio" "nbd+unix:///?socket=$dir/vm.nbd" <"$dir/orders" \
     >"$dir/answers" &
 vm=$!
-within 10000 grep -q ready "$dir/answers"
+eventually grep -q ready "$dir/answers"
 
 is "a VM writes" "$(vm first write 0 A)" ok
 before=$(digest)
@@ -84,5 +84,5 @@ is "nothing has changed by these" "$(digest)" "$before"
 is "and the VM goes on" "$(vm fifth read 0)" "ok A"
 
 kill "$nbdkit"
-check "it ends as ever" within 5000 grep -q lost "$dir/answers"
+check "it ends as ever" eventually grep -q lost "$dir/answers"
 tap_end

@@ -12,7 +12,7 @@ lab_enter_loopback
 LAB_LUN_CONFIG="hosts = a" LAB_SOCKET=loop
 lab_up
 start_plugin a vm -D detour.nowait=0
-within 3000 route_is a local
+eventually route_is a local
 pid=${LAB_PID[plugin-a-vm]}
 
 # These take 10 s each, so they have plugins of their own.
@@ -75,7 +75,7 @@ other() {
 }
 second=$LAB_RUN/a/other.nbd
 check "a command of --run finds the socket" other "$second"
-check "which is removed at the end" within 3000 test ! -e "$second"
+check "which is removed at the end" eventually test ! -e "$second"
 check_fails "a filter is refused" "filter" other "$second" --filter=offset
 check_fails "--readonly is refused" "readonly" other "$second" --readonly
 check_fails "also as a short option" "readonly" other "$second" -vr

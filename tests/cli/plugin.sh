@@ -26,7 +26,7 @@ except nbd.Error as e:
 LAB_LUN_CONFIG="hosts = a"
 lab_up
 start_plugin a
-within 3000 route_is a local
+eventually route_is a local
 is "a LUN without a peer is served" "$(nbdinfo --size "$(uri a)")" 268435456
 
 is "a zero that must be fast is refused" \
@@ -55,7 +55,7 @@ check_fails "a look under a name that is taken ends" "another process serves" \
     look vm
 check "one under another name is taken" look other
 check "and leaves no control socket" \
-    within 3000 test ! -e "$LAB_RUN/a/plugin-$LAB_LUN-other.sock"
+    eventually test ! -e "$LAB_RUN/a/plugin-$LAB_LUN-other.sock"
 stop_plugin a
 
 # as the manual page of 0.2.0 had it
@@ -65,7 +65,7 @@ printf 'label: gpt\nstart=2048,size=2048\n' | sfdisk -q "$(lun_device 1)"
 lab_start part a "${LAB_WRAP[@]}" nbdkit -f -U "$(socket a part)" $filters \
     "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" client=part \
     config="$LAB_DIR/a/detour.conf" partition=1 minblock=512
-within 5000 test -S "$(socket a part)"
+eventually test -S "$(socket a part)"
 check "a partition's block status is told" nbdinfo --map "$(uri a part)"
 check "and it is served still" nbdinfo --size "$(uri a part)"
 
@@ -75,5 +75,5 @@ told() {
     "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" status | head -1 | grep "$1"
 }
 check "a LUN that cannot be reserved is told of, with what to do" \
-    within 5000 told "no reservations: set fence = drain on all hosts"
+    eventually told "no reservations: set fence = drain on all hosts"
 lab_end

@@ -98,8 +98,8 @@ firing() {
 alerts() {
     local name=$1
     shift
-    if within 15000 firing "$@"; then
-        pass "$name ($took of 15000 ms)"
+    if eventually firing "$@"; then
+        pass "$name ($took of $PATIENCE_MS ms)"
     else
         fail "$name" "firing: $(tr '\n' ' ' <"$dir/body")
 wanted: $*"

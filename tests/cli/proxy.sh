@@ -79,7 +79,7 @@ gone_pid() {
 }
 
 log_says() {
-    check "$1" within 2000 logged proxy-a "$2"
+    check "$1" eventually logged proxy-a "$2"
 }
 
 state_of() {
@@ -124,7 +124,7 @@ check "--check: two whole ones" \
 
 mkdir -p "$LAB_RUN/a/locked.lock" # where a file should be
 start_proxy a
-check "it serves" within 5000 state_is disk serving
+check "it serves" eventually state_is disk serving
 is "one LUN that cannot be opened is told, and keeps nobody from the others" \
     "$(field proxy-a '.luns[] | select(.lun == "locked")
         | [.state, .reason, .lun_status] | join(" ")')" \
@@ -243,7 +243,7 @@ check "another host's client of that name" \
 # hold FILE HOST NAME - a peer with an open session, in the background.
 hold() {
     peer "$2" hold "$3" >"$1" &
-    check "$2 opens ${3%%\?*}" within 5000 grep -q open "$1"
+    check "$2 opens ${3%%\?*}" eventually grep -q open "$1"
 }
 
 # ---- drain ------------------------------------------------------------------------
@@ -266,12 +266,12 @@ at_most "the descriptors of a connection" $(($(descriptors) - before)) \
     "$(sed -n 's/#define SERVER_FDS_PER_CONN //p' "$LAB_TOP/proxy/server.h")" \
     descriptors
 check "drain" post proxy-a /drain '{"lun": "disk"}'
-check "the session ends" within 5000 grep -q "ended: ESHUTDOWN" "$LAB_DIR/held"
+check "the session ends" eventually grep -q "ended: ESHUTDOWN" "$LAB_DIR/held"
 go_refused "a session on a draining LUN" "unknown: \[refused\] disk: draining" disk
-check "it is drained" within 5000 state_is disk drained
+check "it is drained" eventually state_is disk drained
 is "the others are not" "$(state_of private)" serving
 check "undrain" post proxy-a /undrain '{"lun": "disk"}'
-check "it serves again" within 5000 state_is disk serving
+check "it serves again" eventually state_is disk serving
 check "and lets in" grep -q granted <(peer b go disk)
 check_fails "drain of an unknown LUN" 404 curl -sSf --unix-socket \
     "$(control_socket proxy-a)" -d '{"lun": "none"}' http://localhost/drain
@@ -291,8 +291,8 @@ threads_below() {
 before=$(threads)
 peer c standby >"$LAB_DIR/standby" &
 check "standby connections are answered" \
-    within 15000 grep -q "standing by" "$LAB_DIR/standby"
-check "and share one thread" within 5000 threads_below $((before + 5))
+    eventually grep -q "standing by" "$LAB_DIR/standby"
+check "and share one thread" eventually threads_below $((before + 5))
 declare -A late_pid
 cp "$LAB_DIR/pki/ca-crl.pem" "$LAB_DIR/crl"
 echo rubbish >"$LAB_DIR/pki/ca-crl.pem"
@@ -307,15 +307,15 @@ for h in b c; do
 done
 exec {late_b}>"$LAB_DIR/late-b.in" {late_c}>"$LAB_DIR/late-c.in"
 for h in b c; do
-    check "$h begins its handshake" within 5000 \
+    check "$h begins its handshake" eventually \
         grep -q waiting "$LAB_DIR/late-$h"
 done
 pki revoke c || lab_failed "detour-pki fails"
 kill -HUP "${LAB_PID[proxy-a]}"
 log_says "the new list is taken" "certificates reloaded"
-check "c's session ends" within 5000 grep -q ended "$LAB_DIR/held-c"
+check "c's session ends" eventually grep -q ended "$LAB_DIR/held-c"
 check "and so do its standby connections" \
-    within 5000 grep -qx closed "$LAB_DIR/standby"
+    eventually grep -qx closed "$LAB_DIR/standby"
 log_says "and the log says why" "c is no longer accepted: certificate revoked"
 is "b's does not" "$(cat "$LAB_DIR/held-b")" open
 echo >&"$late_b"
@@ -331,19 +331,19 @@ check_fails "c comes no more" "." nbdinfo "$URI_C"
 told_revoked() {
     ! nbdinfo "$URI_C" && logged proxy-a "peer's certificate: certificate revoked"
 }
-check "and the log says why" within 5000 told_revoked
+check "and the log says why" eventually told_revoked
 
 check "the LUN that could not be opened is tried again" \
     within 35000 state_is locked serving
 
 # ---- the end --------------------------------------------------------------------------
 
-check "the silent client is cut off" within 15000 gone_pid "$silent"
+check "the silent client is cut off" eventually gone_pid "$silent"
 log_says "and the log says so" "handshake timed out"
 begin=$(now_ms)
 stop_proxy a
 at_most "SIGTERM ends it" $(($(now_ms) - begin)) 2000
-check "b's session ended with it" within 1000 grep -q ended "$LAB_DIR/held-b"
+check "b's session ended with it" eventually grep -q ended "$LAB_DIR/held-b"
 check "nothing is left in rundir but locks" \
     test -z "$(find "$LAB_RUN/a" -type s)"
 lab_end

@@ -56,7 +56,7 @@ check "while one is silent" release 1 "^c: its detour-health does not answer" di
 check_fails "until then nobody else can write" "write failed" plain_write
 sed -i.pr 's/^fence = pr/fence = drain/' "$LAB_DIR/a/detour.conf"
 launch_plugin a
-check "another way of fencing waits for it, and says so" within 9000 \
+check "another way of fencing waits for it, and says so" eventually \
     logged plugin-a-vm "fence = drain, but .*detourctl release disk"
 stop_plugin a
 mv "$LAB_DIR/a/detour.conf.pr" "$LAB_DIR/a/detour.conf"

@@ -13,7 +13,7 @@ LAB_HOSTS=(a b)
 lab_up
 start_proxy b
 start_plugin a
-check "b stands by for a" within 9000 peer_serves a b
+check "b stands by for a" eventually peer_serves a b
 conf=$LAB_DIR/b/detour.conf
 cp "$conf" "$LAB_DIR/first"
 pid=${LAB_PID[proxy-b]}
@@ -35,16 +35,16 @@ serves() { # LUN
 refused() {
     : >"$LAB_DIR/log/proxy-b"
     ! reloaded proxy-b "${@:2}" || return
-    within 5000 logged proxy-b "is not applied: .*$1" && serves "$LAB_LUN"
+    eventually logged proxy-b "is not applied: .*$1" && serves "$LAB_LUN"
 }
 
 truncate -s 16M "$LAB_DIR/second"
 check "a reload succeeds" reloaded proxy-b "\$a [lun second]\\ndevice = $LAB_DIR/second\\nfence = drain"
-check "a new LUN is served" within 9000 serves second
+check "a new LUN is served" eventually serves second
 check "by the same process" running proxy-b
 is "whose number has not changed" "$(field proxy-b .pid)" "$pid"
 is "nor its name" "$(<"/proc/$pid/comm")" detour-proxy
-check "b stands by for a again" within 15000 peer_serves a b
+check "b stands by for a again" eventually peer_serves a b
 cp "$conf" "$LAB_DIR/first"
 
 check "another way of fencing" refused "fence was pr.*detourctl release" \
@@ -70,16 +70,16 @@ s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
 s.bind("\0notify")
 print("bound")
 print(s.recv(99).decode())'
-within 9000 logged systemd bound
+eventually logged systemd bound
 lab_start health-b b env NOTIFY_SOCKET=@notify "$BUILD/detour-health" --config "$conf"
-check "detour-health reports its start to systemd" within 9000 logged systemd READY=1
+check "detour-health reports its start to systemd" eventually logged systemd READY=1
 redirect_alarm() { # SECONDS
     [[ $(in_host b curl -s "http://$(address b net1):10811/status" |
         jq .redirect_alarm_s) =~ ^$1(\.0)?$ ]]
 }
-check "detour-health answers" within 5000 redirect_alarm 600
+check "detour-health answers" eventually redirect_alarm 600
 check_fails "its reload fails with a bad file" refused reloaded health-b "s/^fence/fenze/"
 check "and succeeds with a good one" reloaded health-b "\$a [health]\\nredirect_alarm = 5m"
-check "detour-health takes a change over" within 5000 redirect_alarm 300
+check "detour-health takes a change over" eventually redirect_alarm 300
 
 lab_end

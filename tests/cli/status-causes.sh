@@ -48,7 +48,7 @@ all() {
 
 # causes NAME JSON - a check: /status has these causes, with so many subjects.
 causes() {
-    in_time "$1" 5000 h1 /status "[.causes[] | [.cause, (.about | length)]] == $2"
+    in_time "$1" "$PATIENCE_MS" h1 /status "[.causes[] | [.cause, (.about | length)]] == $2"
 }
 
 all good local null
@@ -75,10 +75,10 @@ is "without old failures beside a ready peer" "$(lines unreachable)" 0
 
 "$BUILD/detourctl" --config "$dir/h1/detour.conf" --brief watch vm7 >"$dir/out" &
 PIDS[watch]=$!
-within 5000 grep -q '^vm7 ' "$dir/out"
+eventually grep -q '^vm7 ' "$dir/out"
 change plugin-vm7-a '.uptime_s += 2 | .latency[0] |= (.count += 500 | .sum_us += 750000)'
 check "latency and IOPS are those since the last sample" \
-    within 5000 grep -qE '^vm7 .* 1.50 ms +250$' "$dir/out"
+    eventually grep -qE '^vm7 .* 1.50 ms +250$' "$dir/out"
 kill "${PIDS[watch]}"
 wait "${PIDS[watch]}"
 unset 'PIDS[watch]'
@@ -116,7 +116,7 @@ all degraded local null
 causes "plugins and proxy report one failed path" '[["paths", 40]]'
 all lost local null
 change proxy '.luns |= .[:38]'
-in_time "lost paths that the route stays on are a failure" 5000 h1 /health \
+in_time "lost paths that the route stays on are a failure" "$PATIENCE_MS" h1 /health \
     '.status == "fail"'
 
 all good local null

@@ -39,14 +39,14 @@ lab_start plugin-a-vm a "${LAB_WRAP[@]}" nbdkit -f -U "$LAB_RUN/a.nbd" \
     "$BUILD/nbdkit-detour-plugin.so" \
     lun="$LAB_LUN" config="$LAB_DIR/a/detour.conf" client="$client"
 long=$LAB_RUN/a/plugin-$LAB_LUN-$client.sock
-check "a plugin with long names can be asked" within 9000 test -S "$long"
+check "a plugin with long names can be asked" eventually test -S "$long"
 asked() {
     "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" --json status |
         jq -e ".processes[] | select(.answer.client == \"$client\") |
             .answer.$1" >/dev/null
 }
-check "detourctl reads its state" within 5000 asked 'route.phase == "local"'
-check "b stands by for it" within 9000 asked 'peers[0].state == "ready"'
+check "detourctl reads its state" eventually asked 'route.phase == "local"'
+check "b stands by for it" eventually asked 'peers[0].state == "ready"'
 timeout 2 dd if=/dev/zero of="$LAB_DIR/log/plugin-a-vm" bs=4k status=none # until it is full
 black_hole a
 check "a write is answered though nobody reads the log" \
@@ -71,13 +71,13 @@ s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
 s.bind("/dev/log")
 while True: print(s.recv(9999).decode())' >"$LAB_DIR/log/syslog" &
 LAB_PID[syslog]=$!
-within 5000 test -S /dev/log
+eventually test -S /dev/log
 in_host a "${LAB_WRAP[@]}" nbdkit -U "$LAB_RUN/daemon.nbd" -P "$LAB_DIR/pid" \
     "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" \
     config="$LAB_DIR/a/detour.conf" client=vm 2>"$LAB_DIR/log/stderr"
 told() { grep -q "^<30>nbdkit: detour: info: lun .*$1" "$LAB_DIR/log/syslog"; }
-check "from the background it tells syslog" within 9000 told 'route .* -> local'
+check "from the background it tells syslog" eventually told 'route .* -> local'
 kill "$(<"$LAB_DIR/pid")"
-within 9000 test ! -e "/proc/$(<"$LAB_DIR/pid")"
+eventually test ! -e "/proc/$(<"$LAB_DIR/pid")"
 
 lab_end

@@ -78,7 +78,7 @@ other = socket.socket(socket.AF_UNIX)
 other.connect(sys.argv[1])
 assert other.recv(1) == b""
 tell("now")'
-check "status shows a broken queue" within 5000 vhost_is broken_queues 1
+check "status shows a broken queue" eventually vhost_is broken_queues 1
 check "and so does detourctl" grep "vm.vhost: VM process [0-9]*, queues 2, broken 1" \
     <(ctl a status --long)
 go_on "bad descriptors cost a request or a queue, and a second VM is refused"

@@ -67,13 +67,13 @@ has 0
 start h1 proxy
 start_health h1
 start_health h2
-in_time "both hosts answer" 5000 h1 /cluster '[.hosts[].answers] == [true, true]'
+in_time "both hosts answer" "$PATIENCE_MS" h1 /cluster '[.hosts[].answers] == [true, true]'
 proxmox "TLS works with no host: a VM starts" 0 'h2 .* not authenticated'
 libvirt "TLS works with no host: a VM starts" 0 'h2 .* not authenticated'
 stop h1 health
 proxmox "only this host's detour-health is missing: a VM starts" 0 ''
 start_health h1
-in_time "it is back" 5000 h1 /cluster '[.hosts[].answers] == [true, true]'
+in_time "it is back" "$PATIENCE_MS" h1 /cluster '[.hosts[].answers] == [true, true]'
 
 has 2
 proxmox "h2 responds again, and its writes may still come: no start" 1 \

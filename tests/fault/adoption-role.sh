@@ -164,7 +164,7 @@ is "h1 knows neither" "$(sections h1)" "h1 h2 vmstore"
 is "nothing of detour is left on h3" "$(CLUSTER=(h3) && fingerprint | grep detour)" ""
 check "h3's certificate is revoked" machine h1 sh -c \
     'openssl crl -in /etc/detour/ca-crl.pem -noout -text | grep "Serial Number"'
-expect_io h1 20000
+expect_io h1
 
 pid=$(plugin_pid h1)
 hook=$(root_of h1)/etc/libvirt/hooks/qemu.d/detour
@@ -184,7 +184,7 @@ check "h2 stands by for h1" within 30000 peer_serves h1 h2
 check "the hook can be turned off" test ! -L "$hook"
 runs "a preview afterwards" --check --diff -e detour_libvirt_hook=false
 is "it finds nothing to change" "$(changes)" 0
-expect_io h1 20000
+expect_io h1
 expect_no_error h1
 machines_off
 lab_end

@@ -21,21 +21,21 @@ for h in "${LAB_HOSTS[@]}"; do
     black_hole "$h"
 done
 for h in "${LAB_HOSTS[@]}"; do
-    expect_route "$h" queueing 5000
+    expect_route "$h" queueing
 done
 nap 3000 # the outage itself
 for h in "${LAB_HOSTS[@]}"; do
-    check "$h still waits, and says so" within 2000 route_is "$h" queueing
+    check "$h still waits, and says so" eventually route_is "$h" queueing
     is "nothing failed on $h" "$(load_errors "$h")" 0
 done
 for h in "${LAB_HOSTS[@]}"; do
     heal_paths "$h"
 done
 for h in "${LAB_HOSTS[@]}"; do
-    expect_io "$h" 8000
+    expect_io "$h"
 done
 for h in "${LAB_HOSTS[@]}"; do
-    expect_route "$h" local 15000
+    expect_route "$h" local
 done
 
 for h in "${LAB_HOSTS[@]}"; do
@@ -43,7 +43,7 @@ for h in "${LAB_HOSTS[@]}"; do
 done
 freeze_san
 for h in "${LAB_HOSTS[@]}"; do
-    expect_route "$h" queueing 8000
+    expect_route "$h" queueing
 done
 # rests HOST - a condition: it does not ask peers again that are no better off.
 rests() {
@@ -51,11 +51,11 @@ rests() {
         .since_s > 3') == true ]]
 }
 for h in "${LAB_HOSTS[@]}"; do
-    check "$h waits without asking peers in vain" within 8000 rests "$h"
+    check "$h waits without asking peers in vain" eventually rests "$h"
 done
 thaw_san
 for h in "${LAB_HOSTS[@]}"; do
-    expect_io "$h" 10000
+    expect_io "$h"
 done
 for h in "${LAB_HOSTS[@]}"; do
     expect_no_error "$h"

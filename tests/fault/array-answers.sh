@@ -57,12 +57,12 @@ done
 # ---- another volume, for a alone ---------------------------------------------------
 
 # That is told to one command, as unit attentions are: to the write.
-expect_route a local 20000
+expect_route a local
 result=$(vm "array('rule initiator=*:a op=write count=1 sense=6/3f/0e',
       'rule initiator=*:a volume=2')
 $(writes 11 11)")
 is "a's LUN becomes another volume: a write is told as written, and is" \
     "$result $(on_lun 11)" "ok 11"
-expect_route a "redirected b" 10000
+expect_route a "redirected b"
 is "nothing was written to the other volume" "$(stat -c %b "$LAB_DIR/lun2")" 0
 lab_end

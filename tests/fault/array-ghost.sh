@@ -23,12 +23,12 @@ array set id 1 60014050000000000000000000000001
 array rule op=pr-out sa=5 abort=holder >/dev/null
 start_proxy b
 start_plugin b
-check "b is local" within 10000 route_is b local
-check "b serves" within 10000 proxy_is b serving
+check "b is local" eventually route_is b local
+check "b serves" eventually proxy_is b serving
 start_proxy a
 start_plugin a
-check "a is local" within 10000 route_is a local
-check "b stands by for a" within 10000 peer_serves a b
+check "a is local" eventually route_is a local
+check "b stands by for a" eventually peer_serves a b
 check "a warns of LIO over iscsi://" logged plugin-a-vm 'does not work on LIO'
 check_fails "and so does detourctl" '^problem: .* does not work on LIO' \
     in_host a "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" check
@@ -37,9 +37,9 @@ array rule name=stuck op=write initiator="*:a" lba=0 hold=before count=1 \
     >/dev/null
 vm "$(writes 1 0)" >"$LAB_DIR/first" &
 writer=$!
-check "a write of a's hangs in the array" within 15000 array_holds stuck 1
+check "a write of a's hangs in the array" eventually array_holds stuck 1
 black_hole a
-expect_route a "redirected b" 8000
+expect_route a "redirected b"
 wait "$writer"
 is "it is answered, through b, and so is the next one" \
     "$(cat "$LAB_DIR/first") $(vm "$(writes 2 0)")" "ok ok"

@@ -29,7 +29,7 @@ start_hosts
 array rule op=read lba=800 sense=3/11/00 >/dev/null
 is "a bad block: the VM is told, and the next one is fine" \
     "$(vm "h.pread(4096, 409600)" "h.pread(4096, 413696)" | xargs)" "EIO ok"
-expect_route a local 20000
+expect_route a local
 before=$(field plugin-a-vm .route.generation)
 
 array rule name=owner op=write port=1 sense=5/94/01 >/dev/null
@@ -55,7 +55,7 @@ is "neither cost a detour" \
 array rule name=virtual op=login port=1 response=0101 \
     "address=$(address san san2):3260" >/dev/null
 anew "iscsi://$(address san san1):3260/$LAB_IQN/1"
-expect_route a local 10000
+expect_route a local
 is "a virtual portal sends the login on: a write is done" \
     "$(vm "$(writes 6 2)")" ok
 array forget virtual
@@ -63,7 +63,7 @@ array forget virtual
 other=iscsi://$(address san san2):3261/$LAB_IQN:b/1
 anew "iscsi://$(address san san1):3260/$LAB_IQN/1, $other"
 check "each controller is a target of its own: both are paths" \
-    within 10000 paths_are a "good good"
+    eventually paths_are a "good good"
 array rule port=1 sense=2/04/0c >/dev/null
 is "without the first one a write is done" "$(vm "$(writes 7 3)")" ok
 is "over the second one" "$(route_of a) $(on_lun 3)" "local 7"

@@ -24,7 +24,7 @@ release() { # STATUS REGEX
 }
 
 start_proxy b
-check "b has registered" within 9000 proxy_is b serving
+check "b has registered" eventually proxy_is b serving
 reserve_lun b
 stop_proxy b
 array rule name=no op=pr-out sa=3 sense=5/24/00 >/dev/null

@@ -14,17 +14,17 @@ lab_enter "$@"
 
 lab_up
 start_hosts
-check "c stands by for b" within 10000 peer_serves b c
+check "c stands by for b" eventually peer_serves b c
 for h in "${LAB_HOSTS[@]}"; do
     load_start "$h" --rate 200
     blockcheck_start "$h" --rate 200
 done
 black_hole b
-expect_route b "redirected *" 3000
+expect_route b "redirected *"
 
 lab_kill tgtd KILL
 for h in "${LAB_HOSTS[@]}"; do
-    expect_route "$h" queueing 8000
+    expect_route "$h" queueing
 done
 nap 1000
 for h in "${LAB_HOSTS[@]}"; do
@@ -33,15 +33,15 @@ done
 begin=$(now_ms)
 check "the array starts again" san_up
 for h in a c; do
-    expect_route "$h" local 15000
+    expect_route "$h" local
 done
-expect_route b "redirected *" 15000
+expect_route b "redirected *"
 for h in "${LAB_HOSTS[@]}"; do
-    expect_io "$h" 8000
+    expect_io "$h"
 done
 diag "all go on $(($(now_ms) - begin)) ms after the array was started"
 heal_paths b
-expect_route b local 15000
+expect_route b local
 for h in "${LAB_HOSTS[@]}"; do
     blockcheck_ok "$h"
     expect_no_error "$h"

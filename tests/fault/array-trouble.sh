@@ -34,19 +34,19 @@ is "a LUN that is write-protected at start is read-only" \
     "$(vm "assert h.is_read_only()")" ok
 array set readonly off >/dev/null
 array attention 2a/01 >/dev/null
-check "it is writable once the array lifts the protection" within 10000 is_writable
+check "it is writable once the array lifts the protection" eventually is_writable
 
 stop_plugin a >/dev/null
 starts_despite "logins take 1.5 s" op=login hold=before for=1500
 starts_despite "each INQUIRY takes 1.2 s" op=inquiry hold=before for=1200
 
 start_plugin a
-expect_route a local 15000
-check "both paths work" within 10000 paths_are a "good good"
+expect_route a local
+check "both paths work" eventually paths_are a "good good"
 for op in read write flush ready inquiry capacity mode ports pr-in pr-out; do
     array rule "op=$op" port=2 hold=before >/dev/null
 done
 is "writes complete beside a port that completes no commands" \
     "$(vm "for i in range(8): $(writes 2 i)") $(on_lun 7)" "ok 2"
-expect_route a local 15000
+expect_route a local
 lab_end

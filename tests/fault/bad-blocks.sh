@@ -37,7 +37,7 @@ fail_alone() {
     is "$1: the route has not changed" \
         "$(field plugin-a-vm .route.changes)" "$changes"
     check "$1: a is told to $2" ctl a "$2" disk
-    expect_route a "$3" 5000
+    expect_route a "$3"
     array forget passing >/dev/null
     wait "${waiters[@]}"
     is "$1: the waiting writes succeed in the end" \

@@ -36,36 +36,36 @@ stays_calm() {
 
 load_mark a path
 lose_big a san1 1500
-check "path 1 fails its long probe" within 8000 logged plugin-a-vm \
+check "path 1 fails its long probe" eventually logged plugin-a-vm \
     "path $(address san san1).*large packets.*MTU"
-expect_io a 3000
+expect_io a
 expect_stall a path 1500
-expect_route a local 8000
+expect_route a local
 stays_calm path-stays-out 4000
 is "one path is enough" "$(route_of a)" local
 
 load_mark a paths
 lose_big a san2 1500
-expect_route a "redirected *" 3000
-expect_io a 3000
+expect_route a "redirected *"
+expect_io a
 expect_stall a paths 1500
 
 load_mark a network
 lose_big a net1 1500
-check "network 1 fails its long probe" within 8000 logged plugin-a-vm \
+check "network 1 fails its long probe" eventually logged plugin-a-vm \
     "link . 10\.77\.11\..*large packets.*MTU"
-expect_io a 3000
+expect_io a
 expect_stall a network 1500
 stays_calm network-stays-out 3000
 check "a is redirected" route_is a "redirected *"
 
 lose_big a net2 1500
-expect_route a queueing 8000
+expect_route a queueing
 check "and told why" peer_says a b "large packets|not answered|INFO"
 filter_off a
-expect_io a 8000
-expect_route a local 15000
-check "both paths are good" within 10000 paths_are a "good good"
+expect_io a
+expect_route a local
+check "both paths are good" eventually paths_are a "good good"
 peers_stand_by a b c
 blockcheck_ok a
 expect_no_error a

@@ -31,7 +31,7 @@ load_start a --rate 100
 load_start b --rate 100
 black_hole a
 expect_route a "redirected b" 30000
-expect_io a 15000
+expect_io a
 for name in {plugin-{a,b}-vm,proxy-{a,b}}; do
     lab_signal "$name" KILL
     lab_kill "$name" KILL
@@ -65,7 +65,7 @@ for vm in a b; do
     LAB_CHECK_SECONDS=300 check "the data of $vm's VM is intact" load_check $vm b
 done
 load_start b --rate 100
-expect_io b 15000
+expect_io b
 if load_stop b; then
     pass "and a VM runs on it without an error"
 else

@@ -42,7 +42,7 @@ issue() {
 
 # lives_on WHAT - checks: it did not end the session of a.
 lives_on() {
-    expect_io a 3000
+    expect_io a
     is "$1: it is the same session" \
         "$(field plugin-a-vm .route.generation)" "$generation"
 }
@@ -52,7 +52,7 @@ lives_on() {
 connects_anew() {
     check "$1: b's proxy has them" within "$LOOK_MS" \
         logged_after proxy-b "$reloaded" "certificates reloaded"
-    check "$1: b stands by" within 8000 peer_serves a b
+    check "$1: b stands by" eventually peer_serves a b
 }
 
 logged_after() {
@@ -67,11 +67,11 @@ for h in a b; do
     issue "$h" --not-after "@$((until_ms / 1000))"
 done
 start_hosts
-check "b stands by for a" within 8000 peer_serves a b
+check "b stands by for a" eventually peer_serves a b
 load_start a --rate 300
 blockcheck_start a --rate 150
 black_hole a
-expect_route a "redirected b" 3000
+expect_route a "redirected b"
 generation=$(field plugin-a-vm .route.generation)
 (($(now_ms) < until_ms)) || lab_failed "too slow: VALID_S must be longer"
 
@@ -80,10 +80,10 @@ generation=$(field plugin-a-vm .route.generation)
 nap $((until_ms - $(now_ms) + 1000))
 lives_on "certificates have run out"
 kill_proxy b
-expect_route a queueing 8000
+expect_route a queueing
 start_proxy b
-check "b is on its paths" within 10000 proxy_is b serving
-check "a knows why nobody takes it in" within 8000 \
+check "b is on its paths" eventually proxy_is b serving
+check "a knows why nobody takes it in" eventually \
     peer_says a b "certificate|expired|TLS"
 for h in a b; do
     issue "$h"
@@ -91,13 +91,13 @@ done
 begin=$(now_ms)
 expect_route a "redirected *" "$LOOK_MS"
 diag "redirected again after $(($(now_ms) - begin)) ms"
-expect_io a 3000
+expect_io a
 
 # ---- a list of revoked ones that is too old ---------------------------------------
 
-check "b stands by again" within 8000 peer_serves a b
+check "b stands by again" eventually peer_serves a b
 check "a is sent to b" ctl a redirect disk b
-expect_route a "redirected b" 5000
+expect_route a "redirected b"
 generation=$(field plugin-a-vm .route.generation)
 cp "$LAB_CRL" "$LAB_DIR/crl.good"
 reloaded=$(wc -l <"$LAB_DIR/log/proxy-b")
@@ -111,11 +111,11 @@ stop_proxy b
 start_proxy b
 check "after a restart it has only the old list, and accepts nobody" \
     within "$LOOK_MS" logged_after proxy-b "$reloaded" "refused .*CRL has expired"
-check "the plugin says why" within 8000 peer_says a b "certificate|CRL|TLS"
+check "the plugin says why" eventually peer_says a b "certificate|CRL|TLS"
 reloaded=$(wc -l <"$LAB_DIR/log/proxy-b")
 mv "$LAB_DIR/crl.good" "$LAB_CRL"
 connects_anew "a new list"
-expect_route a "redirected b" 8000
+expect_route a "redirected b"
 generation=$(field plugin-a-vm .route.generation)
 lives_on "a new list"
 
@@ -140,15 +140,15 @@ reloaded=$(wc -l <"$LAB_DIR/log/proxy-b")
 load_mark a new
 trust "$LAB_DIR/pki-new"
 connects_anew "the new authority alone"
-check "the old certificate's session is ended" within 5000 \
+check "the old certificate's session is ended" eventually \
     logged_after proxy-b "$reloaded" "a is no longer accepted"
-expect_route a "redirected *" 5000
-expect_io a 3000
+expect_route a "redirected *"
+expect_io a
 expect_stall a new 500
 
 heal_paths a
 check "a comes home" ctl a return disk
-expect_route a local 15000
+expect_route a local
 blockcheck_ok a
 expect_no_error a
 lab_end

@@ -16,7 +16,7 @@ lab_enter "$@"
 LAB_HOSTS=(a b c)
 lab_up
 start_proxy b
-check "b serves" within 10000 proxy_is b serving
+check "b serves" eventually proxy_is b serving
 
 # Certificates that look right, but for one thing.
 net1=$(address a net1)
@@ -43,7 +43,7 @@ refused() {
     local before
     before=$(wc -l <"$LAB_DIR/log/proxy-b")
     check_fails "$1 is refused" "." ask "$2"
-    check "and the log says why" within 2000 \
+    check "and the log says why" eventually \
         log_after "$before" "$net1.*($3)"
 }
 
@@ -58,14 +58,14 @@ refused "an expired certificate" "$(tls_dir expired)" "expired"
 
 # Revoked while in use: SIGHUP brings the new list, and ends what it forbids.
 start_plugin c
-check "c is local" within 10000 route_is c local
-check "b stands by for c" within 10000 peer_serves c b
+check "c is local" eventually route_is c local
+check "b stands by for c" eventually peer_serves c b
 black_hole c
-expect_route c "redirected b" 5000
+expect_route c "redirected b"
 { pki revoke revoked && pki revoke c; } || lab_failed "detour-pki fails"
 kill -HUP "${LAB_PID[proxy-b]}"
-expect_route c queueing 5000
-check "c is told why" within 5000 peer_says c b "revoked|certificate|TLS"
+expect_route c queueing
+check "c is told why" eventually peer_says c b "revoked|certificate|TLS"
 refused "a revoked certificate" "$(tls_dir revoked)" "revoked"
 check "a member is still served" ask "$(tls_dir a)"
 stop_plugin c
@@ -85,7 +85,7 @@ check_fails "no TLS is refused" "." in_host a timeout 8 nbdinfo --size \
 # The other way round: a's plugin and peers that are not what they say.
 stop_proxy b
 start_plugin a
-check "a is local" within 10000 route_is a local
+check "a is local" eventually route_is a local
 
 # failures REASON - of a's connections to b
 failures() {
@@ -104,9 +104,9 @@ impostor() {
     before=$(failures certificate)
     host_config b
     start_proxy b
-    check "$1: b serves" within 10000 proxy_is b serving
+    check "$1: b serves" eventually proxy_is b serving
     check "$1: the plugin refuses its certificate and says why" \
-        within 8000 refused_since "$before" "$2"
+        eventually refused_since "$before" "$2"
     stop_proxy b
 }
 
@@ -128,7 +128,7 @@ unset LAB_CA LAB_CRL LAB_CERT LAB_KEY
 check "and told to people" grep -q 'failed .*certificate [1-9]' <(ctl a peers)
 host_config b
 start_proxy b
-check "the right b is accepted again" within 10000 peer_serves a b
+check "the right b is accepted again" eventually peer_serves a b
 black_hole a
-expect_route a "redirected b" 5000
+expect_route a "redirected b"
 lab_end

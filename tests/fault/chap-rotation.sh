@@ -26,12 +26,12 @@ chap_user = vms
 chap_secret_file = $LAB_DIR/secret"
 host_config a
 start_plugin a
-check "logged in with the first secret" within 9000 paths_are a "good good"
+check "logged in with the first secret" eventually paths_are a "good good"
 secret other-secret-34
 reset_path a 1
 reset_path a 2
-check "the sessions are gone" within 5000 paths_are a "failed failed"
+check "the sessions are gone" eventually paths_are a "failed failed"
 heal_paths a
-check "logged in with the new one" within 15000 paths_are a "good good"
+check "logged in with the new one" eventually paths_are a "good good"
 
 lab_end

@@ -97,7 +97,7 @@ for h in c:
 clients_of plugin "$(uri a)" "$through_plugin" true
 clients_of proxy "$(proxy_uri a b)" "$through_proxy" false
 check "a is told to redirect" post plugin-a-vm /redirect
-expect_route a "redirected *" 3000
+expect_route a "redirected *"
 clients_of redirected "$(uri a)" "$through_plugin" true
 
 check "the proxy lists the LUN" on_a nbdinfo --list --json \
@@ -107,7 +107,7 @@ check_fails "the proxy has no other export" "." on_a nbdinfo \
 
 # Thin, and nobody to be fenced: now a trim reaches the LUN.
 post plugin-a-vm /return >/dev/null
-expect_route a local 5000
+expect_route a local
 for h in "${LAB_HOSTS[@]}"; do
     stop_plugin "$h"
     stop_proxy "$h"
@@ -130,6 +130,6 @@ trims() {
 check "thin: the proxy offers trim" on_a nbdinfo --can trim "$(proxy_uri a b)"
 check "thin, local: what was trimmed reads as zeroes" trims
 check "a is told to redirect" post plugin-a-vm /redirect
-expect_route a "redirected *" 3000
+expect_route a "redirected *"
 check "thin, redirected: what was trimmed reads as zeroes" trims
 lab_end

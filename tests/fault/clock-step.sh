@@ -42,9 +42,9 @@ jump() {
     before=$(changes)
     load_mark a "$2"
     echo "$1" >"$step"
-    expect_io a 3000
+    expect_io a
     nap 1500
-    expect_io a 3000
+    expect_io a
     expect_stall a "$2" 150
     is "$2: no route moved, no connection was lost" "$(changes)" "$before"
 }
@@ -65,16 +65,16 @@ done
 jump 3600 forwards
 load_mark a cut
 black_hole a
-expect_route a "redirected *" 3000
-expect_io a 3000
+expect_route a "redirected *"
+expect_io a
 expect_stall a cut 1500
 knows_a=$(field plugin-a-vm .route.peer)
 jump -3600 backwards
 jump 3600 forwards-redirected
 load_mark a home
 heal_paths a
-expect_route a local 8000
-check "both paths are good" within 5000 paths_are a "good good"
+expect_route a local
+check "both paths are good" eventually paths_are a "good good"
 expect_stall a home 100
 blockcheck_ok a
 expect_no_error a
@@ -89,9 +89,9 @@ stop_plugin a
 rm -rf "${LAB_DIR:?}"/a/state/*
 echo -86400 >"$step"
 plain_start start_plugin a
-expect_route a local 8000
+expect_route a local
 echo 0 >"$step"
-check "$knows_a stands by" within 8000 peer_serves a "$knows_a"
+check "$knows_a stands by" eventually peer_serves a "$knows_a"
 black_hole a
-expect_route a "redirected $knows_a" 3000
+expect_route a "redirected $knows_a"
 lab_end

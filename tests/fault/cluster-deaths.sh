@@ -108,7 +108,7 @@ dies_with_a_write() {
     GHOST_NO=$((GHOST_NO + 1))
     GHOST_AT=$((GHOST_NO * GHOST_STEP))
     listen
-    { within 20000 peer_serves h5 h1 && vm_open h5 && redirect h5 h1 &&
+    { eventually peer_serves h5 h1 && vm_open h5 && redirect h5 h1 &&
         hold_write old medium '' max=1 && vm h5 write old 0 O && caught old &&
         power off h5; } || lab_failed "no write is held: $GHOST_WHY"
     vm_close h5
@@ -286,7 +286,7 @@ configure constraints '<constraints>
 within 30000 at_home || lab_failed "the VMs do not start"
 vms_watch
 for death in $DEATHS; do
-    within 5000 at_home || back "${LAB_HOSTS[@]}"
+    eventually at_home || back "${LAB_HOSTS[@]}"
     "$death"
 done
 check "no VM ever ran twice" vms_watched

@@ -124,18 +124,18 @@ configure constraints '<constraints>
   </rsc_location>
 </constraints>'
 check "the VM starts at home" within 30000 vm_on a
-check "which reaches the LUN in three ways" within 10000 ways a 3
+check "which reaches the LUN in three ways" eventually ways a 3
 
 # ---- paths, and peers -----------------------------------------------------------
 
 black_hole a
-check "its paths are lost, a peer serves" within 10000 route_is a 'redirected *'
-check "that makes two ways" within 10000 ways a 2
+check "its paths are lost, a peer serves" eventually route_is a 'redirected *'
+check "that makes two ways" eventually ways a 2
 check "the VM stays" vm_on a
 heal_paths a
-check "three again" within 20000 ways a 3
+check "three again" eventually ways a 3
 cut_peers a
-check "no peer answers: one" within 20000 ways a 1
+check "no peer answers: one" eventually ways a 1
 check "the VM leaves" within 30000 vm_on b c
 check "live" came_live "$(vm_host)"
 heal_peers a

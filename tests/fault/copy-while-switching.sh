@@ -46,7 +46,7 @@ while_switching() {
     LAB_PID[switch]=$!
     check "$@"
     touch "$LAB_DIR/stop"
-    within 10000 gone switch
+    eventually gone switch
     after=$(field plugin-a-vm .route.generation)
     check "the route changed meanwhile ($((after - before)) times)" \
         test "$after" -gt "$before"
@@ -58,7 +58,7 @@ slow() {
     rm -f "$LAB_RUN/slow.nbd"
     lab_start slow a nbdkit -f -U "$LAB_RUN/slow.nbd" --filter=rate file "$1" \
         rate=240M
-    within 5000 test -S "$LAB_RUN/slow.nbd" || lab_failed "nbdkit fails"
+    eventually test -S "$LAB_RUN/slow.nbd" || lab_failed "nbdkit fails"
 }
 
 slow_uri="nbd+unix:///?socket=$LAB_RUN/slow.nbd"

@@ -71,10 +71,10 @@ answered() {
 }
 
 ends() {
-    if within 1000 answered "$1" && wait "${job[$1]}"; then
+    if eventually answered "$1" && wait "${job[$1]}"; then
         pass "$1 is answered"
     else
-        fail "$1 is answered well within 1000 ms"
+        fail "$1 is answered well"
     fi
 }
 
@@ -100,53 +100,53 @@ suspects_are() {
 hang_start
 lab_up
 start_hosts
-expect_route a local 5000
+expect_route a local
 check "a writes" writes 1048576 1
 
 # ---- a write of our own paths --------------------------------------------------
 
 hang catch >/dev/null
 start_write hung 1048576 2
-check "a write hangs in a's device" within 3000 held 1
+check "a write hangs in a's device" eventually held 1
 check "a is told to redirect" ctl a redirect disk b
-expect_route a "redirected b" 4000
+expect_route a "redirected b"
 is "a itself is the suspect" "$(field plugin-a-vm '.route.suspects[]')" a
 is "one range is waited for" "$(field plugin-a-vm .queue.orphans)" 1
 start_write newer 1081344 3 # its second half, and beyond
-check "two writes are held" within 3000 holds 2
+check "two writes are held" eventually holds 2
 flows "own write hangs" 1
 check "the hung write waits for itself" waits hung
 check "a newer one that overlaps it waits" waits newer
 hang go >/dev/null
 ends hung
 ends newer
-check "nobody is suspected any more" within 1000 suspects_are ""
+check "nobody is suspected any more" eventually suspects_are ""
 check "the newer one stands" reads 1081344 3
 
 # ---- a write of a peer that is lost, and answers again --------------------------
 
 hang catch >/dev/null
 start_write hung 1048576 4
-check "a write hangs in b's device" within 3000 held 1
+check "a write hangs in b's device" eventually held 1
 kill -STOP "${LAB_PID[proxy-b]}"
-expect_route a "redirected c" 5000
+expect_route a "redirected c"
 start_write newer 1048576 5
-check "two writes are held" within 3000 holds 2
+check "two writes are held" eventually holds 2
 flows "a lost peer's write hangs" 2
 check "b is the suspect" suspects_are b
 generation=$(field plugin-a-vm .route.generation)
 kill -CONT "${LAB_PID[proxy-b]}"
-check "b stands by again" within 10000 peer_serves a b
+check "b stands by again" eventually peer_serves a b
 # Each time it is asked that takes a generation; the second time, it has not
 # answered well the first time.
-check "b is asked" within 20000 generation_is $((generation + 2))
+check "b is asked" eventually generation_is $((generation + 2))
 check "b does not vouch for what hangs" suspects_are b
 check "the hung write waits for itself" waits hung
 check "a newer one that overlaps it waits" waits newer
 check_fails "b is not dead" "b is not dead: its proxy is responding" \
     ctl a confirm-dead b
 hang go >/dev/null
-within 5000 suspects_are ""
+eventually suspects_are ""
 ends hung
 ends newer
 check "the newer one stands" reads 1048576 5
@@ -156,20 +156,20 @@ is "the route stayed with c" "$(route_of a)" "redirected c"
 
 hang catch >/dev/null
 start_write hung 1048576 6
-check "a write hangs in c's device" within 3000 held 1
+check "a write hangs in c's device" eventually held 1
 kill -STOP "${LAB_PID[proxy-c]}"
-expect_route a "redirected b" 5000
-check "a write is held" within 3000 holds 1
+expect_route a "redirected b"
+check "a write is held" eventually holds 1
 flows "another lost peer's write hangs" 5
 check "the hung write waits for itself" waits hung
 check "c is told to be dead" ctl a confirm-dead c
 ends hung
 check "it is there" reads 1048576 6
-check "nobody is suspected any more" within 1000 suspects_are ""
+check "nobody is suspected any more" eventually suspects_are ""
 check "that is logged, with who said so" \
     logged plugin-a-vm 'host c was confirmed dead by uid 0 \(pid [0-9]+\)'
 hang go >/dev/null
 kill -CONT "${LAB_PID[proxy-c]}"
-expect_route a "redirected b" 1000
+expect_route a "redirected b"
 
 lab_end

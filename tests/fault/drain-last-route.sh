@@ -23,8 +23,8 @@ is "at once" "$(route_of a)" "redirected b"
 black_hole a
 check "b's status names a" prints '^b: pass.*; carrying the I/O of a\.$' on b status --brief
 check "c, which carries nothing, drains" on c drain
-check "b sees that a and c have no route to offer" within 9000 is_unready b a
-within 5000 is_unready b c
+check "b sees that a and c have no route to offer" eventually is_unready b a
+eventually is_unready b c
 check_fails "b refuses to drain" "the VMs of a would stall.*--force" on b drain
 is "and a stays" "$(route_of a)" "redirected b"
 
@@ -36,23 +36,23 @@ for n in net1 net2; do
     filter c in "$n" ip saddr "$(address a "$n")" drop
 done
 check "c serves again" on c undrain
-check "as b sees" within 9000 peer_serves b c
-check "cluster names a" within 9000 prints '^host b carries the I/O of a$' on b cluster
+check "as b sees" eventually peer_serves b c
+check "cluster names a" eventually prints '^host b carries the I/O of a$' on b cluster
 check "so does the status page" prints 'carrying the I/O of a<' \
     in_host b curl -s "http://$(address b net1):10811/"
-within 9000 prints '^disk +redirected' on b cluster
+eventually prints '^disk +redirected' on b cluster
 check_fails "b refuses while a cannot reach c" "the VMs of a would stall" on b drain
 
 filter_off c
-check "a reaches c" within 9000 peer_serves a c
-check "b drains" within 9000 on b drain
+check "a reaches c" eventually peer_serves a c
+check "b drains" eventually on b drain
 is "and a is through c by then" "$(route_of a)" "redirected c"
 
 check "a forced drain warns" prints "warning: the VMs of a stall" \
     eval 'on c drain --force 2>&1'
-expect_route a queueing 5000
+expect_route a queueing
 check "b serves again" on b undrain
-expect_route a "redirected b" 9000
+expect_route a "redirected b"
 stop_proxy b
 check "a stop goes ahead, and logs the host" logged proxy-b "carrying the I/O of host a"
 lab_end

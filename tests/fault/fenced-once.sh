@@ -20,19 +20,19 @@ start_hosts
 check "the LUN is reserved" within 30000 none_pending
 nap 2000 # until every process has seen the others' keys
 check "c is redirected" ctl c redirect disk a
-expect_route c "redirected a" 10000
+expect_route c "redirected a"
 load_start a --rate 25
 load_mark a fence
 array rule name=hang op=write 'initiator=*:a' hold=before >/dev/null
-check "a write of a hangs" within 5000 eval '! array_holds hang 0'
+check "a write of a hangs" eventually eval '! array_holds hang 0'
 
 lab_signal proxy-a STOP
 kill_plugin c
 start_plugin c
-expect_route c local 20000
+expect_route c local
 check "c has fenced a" logged plugin-c-vm 'host 1 is fenced'
-expect_route a "redirected c" 20000
-expect_io a 10000
+expect_route a "redirected c"
+expect_io a
 load_stop a
 is "the VM of a sees no error" $? 0
 is "the LUN is not reset" "$(array log | grep -c 'task done')" 0

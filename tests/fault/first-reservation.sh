@@ -54,7 +54,7 @@ settled() {
 start_host() {
     start_proxy "$1"
     start_plugin "$1"
-    { within 10000 route_is "$1" local && within 10000 proxy_is "$1" serving; } ||
+    { eventually route_is "$1" local && eventually proxy_is "$1" serving; } ||
         lab_failed "$1 does not become ready"
 }
 
@@ -81,30 +81,30 @@ printf '[health]\n' >>"$LAB_DIR/a/detour.conf"
 start_host a
 start_host b
 lab_start health-a a "$BUILD/detour-health" --config "$LAB_DIR/a/detour.conf"
-check "the plugin names the missing host" within 5000 says plugin-a-vm "pending c"
-check "so does the proxy" within 5000 says proxy-a "pending c"
+check "the plugin names the missing host" eventually says plugin-a-vm "pending c"
+check "so does the proxy" eventually says proxy-a "pending c"
 ctl a status >"$LAB_DIR/said"
 check "and status" grep -q 'not registered: c' "$LAB_DIR/said"
 exits a 1 check >/dev/null
 check "and check" grep -q 'not registered: c' "$LAB_DIR/said"
-check "and /health" within 10000 health_says 'not registered: c'
+check "and /health" eventually health_says 'not registered: c'
 lab_kill health-a TERM
 check "reserve refuses while a host is missing" exits a 1 reserve disk
 check "a host without detour writes" direct_write
 
-within 10000 peer_serves a b || lab_failed "b does not stand by"
+eventually peer_serves a b || lab_failed "b does not stand by"
 array rule name=stuck op=write initiator="*:a" lba=0 hold=before count=1 >/dev/null
 vm "$(writes 1 0)" "$(writes 2 0)" >"$LAB_DIR/first" &
 writer=$!
-within 15000 array_holds stuck 1 || lab_failed "no write is held"
+eventually array_holds stuck 1 || lab_failed "no write is held"
 black_hole a
-expect_route a "redirected b" 8000
+expect_route a "redirected b"
 is "other blocks are written through the peer" "$(vm "$(writes 3 9)")" ok
 is "the held write's block waits" "$(cat "$LAB_DIR/first")" ""
 is "nothing has reserved the LUN" "$(reserves 0)" 0
 
 start_proxy c
-check "the last host's registration reserves it" within 5000 reserved
+check "the last host's registration reserves it" eventually reserved
 wait "$writer"
 is "then the held write is fenced, and its block is written" \
     "$(paste -sd ' ' "$LAB_DIR/first")" "ok ok"
@@ -112,18 +112,18 @@ array release stuck >/dev/null
 is "no stale write lands" "$(on_lun 0)" 2
 check_fails "only registered hosts write now" '' direct_write
 heal_paths a
-expect_route a local 15000
+expect_route a local
 
 # ---- the array loses its keys ----------------------------------------------------
 
 stop_proxy c
 array lose keys
-check "a lost reservation is restored without the missing host" within 5000 reserved
-within 10000 settled || lab_failed "the hosts do not register again"
+check "a lost reservation is restored without the missing host" eventually reserved
+eventually settled || lab_failed "the hosts do not register again"
 stop_hosts b a
 array lose keys
 start_proxy a
-check "also by a process that starts afterwards" within 5000 reserved
+check "also by a process that starts afterwards" eventually reserved
 stop_proxy a
 
 check "the LUN is released" exits a 0 release disk b c
@@ -145,8 +145,8 @@ for h in a b c; do
     configure "$h" pr auto
     check "$h reloads" reload_host "$h"
 done
-check "then it is" within 10000 says plugin-a-vm reserved
-within 10000 none_pending
+check "then it is" eventually says plugin-a-vm reserved
+eventually none_pending
 
 # ---- and back ---------------------------------------------------------------------
 
@@ -154,13 +154,13 @@ check "unreserve needs reserve = never" exits a 1 unreserve disk
 for h in b c a; do
     if [[ $h == a ]]; then
         black_hole a
-        check "peers with reserve = never still fence" within 10000 route_is a 'redirected *'
+        check "peers with reserve = never still fence" eventually route_is a 'redirected *'
         heal_paths a
     fi
     configure "$h" pr never
-    within 10000 route_is "$h" local
+    eventually route_is "$h" local
     reload_host "$h" || lab_failed "$h does not reload"
-    within 10000 says "proxy-$h" disabled || lab_failed "$h's proxy does not reload"
+    eventually says "proxy-$h" disabled || lab_failed "$h's proxy does not reload"
 done
 cp "$LAB_DIR/a/detour.conf" "$LAB_DIR/saved"
 printf '[host d]\nnumber = 4\naddress = %s\n' "$(address h4 net1)" >>"$LAB_DIR/a/detour.conf"
@@ -174,13 +174,13 @@ check "a host writes without detour" direct_write
 
 for h in a b c; do
     configure "$h" pr manual
-    within 10000 route_is "$h" local
+    eventually route_is "$h" local
     reload_host "$h" || lab_failed "$h does not reload"
 done
-check "with manual, all hosts register" within 10000 says proxy-c pending
+check "with manual, all hosts register" eventually says proxy-c pending
 check "and the LUN stays unreserved" direct_write
 check "reserve reserves it" exits b 0 reserve disk
-check "the processes notice" within 5000 says plugin-a-vm reserved
+check "the processes notice" eventually says plugin-a-vm reserved
 check "a second reserve changes nothing" exits b 0 reserve disk
 
 # ---- c leaves the cluster -----------------------------------------------------------
@@ -196,13 +196,13 @@ check "prune succeeds after its removal" exits b 0 prune disk
 is "and has removed its keys only" "$(registered)" "001 002"
 check "the LUN stays reserved" reserved
 configure b pr manual
-expect_io a 10000
+expect_io a
 expect_no_error a
 
 stop_hosts a b
 exits a 0 release disk b c || lab_failed "the LUN is not released"
 start_proxy a
-within 10000 proxy_is a serving
+eventually proxy_is a serving
 kill_proxy a
 rm "$(control_socket proxy-a)"
 mark=$(array log | awk '/^[0-9]/ { n = $1 } END { print n + 1 }')

@@ -22,7 +22,7 @@ start_hosts
 array rule op=write hold=before for=20 >/dev/null
 load_start a --depth 2 --writes 100
 black_hole a
-expect_route a "redirected *" 10000
+expect_route a "redirected *"
 before=$(registrations)
 for _ in {1..6}; do
     cut_network a 1
@@ -32,7 +32,7 @@ for _ in {1..6}; do
     heal_network a 2
     nap 2500
 done
-expect_io a 10000
+expect_io a
 is "b and c kept their registrations" "$(registrations)" "$before"
 expect_no_error a
 lab_end

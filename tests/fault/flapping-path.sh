@@ -27,10 +27,10 @@ done
 load_mark a calm
 diag "four times lost in 16 s: $(load_value a flapping ops) requests in" \
     "$(load_value a flapping ms) ms"
-expect_io a 3000
+expect_io a
 expect_stall a flapping 1500
-expect_route a local 20000
-check "both paths are good" within 10000 paths_are a "good good"
+expect_route a local
+check "both paths are good" eventually paths_are a "good good"
 blockcheck_ok a
 expect_no_error a
 lab_end

@@ -27,8 +27,8 @@ done
 opened=$(($(field plugin-a-vm .route.generation) - generation))
 check "it was redirected at all" test "$opened" -ge 1
 at_most "routes opened during five flaps" "$opened" 4 "routes"
-expect_route a local 20000
-expect_io a 3000
+expect_route a local
+expect_io a
 expect_stall a flapping 1500
 expect_no_error a
 lab_end

@@ -65,12 +65,12 @@ on_this_route() {
 is_told_at_home() {
     local at=$LAB_DIR/home client
     check "c is told to redirect" ctl c redirect disk b
-    expect_route c "redirected b" 4000
+    expect_route c "redirected b"
     say "x.pwrite(b'x' * 4096, 0)" "import os, time" "open('$at', 'w').close()" \
         "while os.path.exists('$at'): time.sleep(0.02)" \
         "${1:+x = client()}" "x.flush()" "x.flush()" >"$at.said" &
     client=$!
-    within 9000 test -e "$at" || fail "the client connects"
+    eventually test -e "$at" || fail "the client connects"
     hang spoil >/dev/null
     check_fails "c's VM is told" "Input/output error" \
         nbd_python 'import sys, nbd
@@ -78,7 +78,7 @@ h = nbd.NBD()
 h.connect_uri(sys.argv[1])
 h.flush()' "$(uri c)"
     check "a is told to return" ctl a return disk
-    expect_route a local 9000
+    expect_route a local
     if [[ ${1-} ]]; then
         stop_plugin a
         start_plugin a
@@ -92,7 +92,7 @@ h.flush()' "$(uri c)"
 # A write that failed has made the route leave; wait until it is back, and has
 # flushed where it was.
 at_home() {
-    expect_route a local 9000
+    expect_route a local
     say "x.flush()" >/dev/null
 }
 
@@ -115,7 +115,7 @@ survives_a_restart() {
         "x, y = client(), client()" "y.flush()" "y.flush()" "x.flush()" \
         "x.flush()" >"$at.said" &
     client=$!
-    within 9000 test -e "$at" || fail "the clients connect"
+    eventually test -e "$at" || fail "the clients connect"
     stop_plugin a
     start_plugin a
     rm "$at"
@@ -132,11 +132,11 @@ on_this_route
 is_connected_anew
 survives_a_restart
 check "a is told to redirect" ctl a redirect disk b
-expect_route a "redirected b" 4000
+expect_route a "redirected b"
 on_this_route
 is_told_at_home
 check "a is told to redirect again" ctl a redirect disk b
-expect_route a "redirected b" 4000
+expect_route a "redirected b"
 is "the peer does not report that failure a second time" "$(say "x.flush()")" ok
 is_told_at_home restarted
 lab_end

@@ -58,6 +58,6 @@ start_hosts
 watch_flushes || lab_failed "nft cannot look into TCP"
 on_this_route
 check "a is told to redirect" post plugin-a-vm /redirect
-expect_route a "redirected *" 3000
+expect_route a "redirected *"
 on_this_route
 lab_end

@@ -18,20 +18,20 @@ LAB_DEVICE[b]=$(lun_device 2)
 host_config b
 start_proxy b
 start_plugin a
-check "a is local" within 10000 route_is a local
-check "b serves its own LUN" within 10000 proxy_is b serving
+check "a is local" eventually route_is a local
+check "b serves its own LUN" eventually proxy_is b serving
 before=$(sha256sum <"$LAB_DIR/lun2")
 load_start a --rate 300
 
 black_hole a
-expect_route a queueing 5000
-check "a says why not b" within 5000 peer_says a b "identi|other LUN|differ"
+expect_route a queueing
+check "a says why not b" eventually peer_says a b "identi|other LUN|differ"
 check "so does the log" logged plugin-a-vm "peer b serves .* the local LUN is"
 start_proxy c
-expect_route a "redirected c" 8000
-expect_io a 3000
+expect_route a "redirected c"
+expect_io a
 heal_paths a
-expect_route a local 8000
+expect_route a local
 is "not one byte was written there" "$(sha256sum <"$LAB_DIR/lun2")" "$before"
 expect_no_error a
 lab_end

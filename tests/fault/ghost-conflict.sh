@@ -22,7 +22,7 @@ overwrite() {
         hold=before >/dev/null
     vm "$(writes 1 "$1")" "$(writes 2 "$1")" >"$LAB_DIR/said" &
     writer=$!
-    check "a write hangs in the array" within 10000 array_holds old 1
+    check "a write hangs in the array" eventually array_holds old 1
     array rule name=login 'initiator=*:a' op=login response=0301 >/dev/null
     array lose keys >/dev/null
     wait "$writer"
@@ -38,8 +38,8 @@ is "the newer data stays" "$(on_lun 7)" 2
 
 stop_plugin a >/dev/null
 DETOUR_LEAVE_OUT=unended BUILD=$BUILD/rules start_plugin a
-expect_route a local 20000
-check "b stands by" within 10000 peer_serves a b
+expect_route a local
+check "b stands by" eventually peer_serves a b
 overwrite 8
 is "without the rule, the old data ends on top" "$(on_lun 8)" 1
 lab_end

@@ -20,7 +20,7 @@ late_trim() {
     vm a trim old 0
     caught old || return
     black_hole a
-    within 5000 paths_are a "failed failed" || not_so "a path is good" || return
+    eventually paths_are a "failed failed" || not_so "a path is good" || return
     heal_paths a
     overtake a old && content a 0
 }

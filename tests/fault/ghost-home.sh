@@ -34,7 +34,7 @@ own_orphan() {
     vm a write old 0 O
     caught old || return
     black_hole a
-    within 5000 paths_are a "failed failed" || not_so "a path is good" || return
+    eventually paths_are a "failed failed" || not_so "a path is good" || return
     heal_paths a
     overtake a old && content a 0
 }

@@ -21,7 +21,7 @@ lab_enter "$@"
 late_register() {
     local i
     reset_path a 2
-    within 5000 paths_are a "good failed" || not_so "path 2 is good" || return
+    eventually paths_are a "good failed" || not_so "path 2 is good" || return
     hold register at=request op=register "from=$(addresses a)" max=1
     heal_path a 2
     caught register || return

@@ -45,7 +45,7 @@ plugin_redirected() {
 proxy() {
     post proxy-c /drain >/dev/null
     black_hole a
-    within 5000 route_is a "redirected b" || not_so "a is not at b" || return
+    eventually route_is a "redirected b" || not_so "a is not at b" || return
     hold_write old request b max=1
     vm a write old 0 O
     caught old || return

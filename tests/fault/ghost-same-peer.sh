@@ -21,8 +21,8 @@ lab_enter "$@"
 at_b() {
     post proxy-c /drain >/dev/null
     black_hole a
-    within 5000 route_is a "redirected b" || not_so "a is not at b" || return
-    within 5000 both_used || not_so "a's second connection does not join"
+    eventually route_is a "redirected b" || not_so "a is not at b" || return
+    eventually both_used || not_so "a's second connection does not join"
 }
 
 # next_connection - on the plugin's own socket, small requests stay on one
@@ -72,7 +72,7 @@ crawling_killed() {
     rm -f "$LAB_DIR/a/state/$LAB_LUN.vm"
     calm || not_so "not ready again" || return
     vm_open a && at_b && crawl || return
-    within 5000 one_answered || not_so "neither of two writes is answered" ||
+    eventually one_answered || not_so "neither of two writes is answered" ||
         return
     kill_plugin a
     vm_close a

@@ -26,7 +26,7 @@ crawling() {
     vm_close a
     start_plugin a
     vm_open a && vm a write new 0 N && answered a new || return
-    within 10000 registered_since b "$before" ||
+    eventually registered_since b "$before" ||
         not_so "b has not registered anew" || return
     hurry_network b 1 2 || return
     settle

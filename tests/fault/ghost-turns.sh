@@ -17,12 +17,12 @@ lab_enter "$@"
 # The second block is b's.
 turns() {
     black_hole a
-    within 5000 route_is a "redirected b" || not_so "a is not at b" || return
+    eventually route_is a "redirected b" || not_so "a is not at b" || return
     hold old at=request op=write "from=$(addresses b)" "offset=$GHOST_AT" \
         count=8192
     vm a write old 0 O
     vm b write old 4096 O
-    within 5000 held_both || not_so "not both are held" || return
+    eventually held_both || not_so "not both are held" || return
     heal_paths a
     black_hole b
     answered a old && vm a write new 0 N && answered a new || return

@@ -16,7 +16,7 @@ lab_enter "$@"
 
 held() {
     isolate a && black_hole a
-    within 5000 route_is a queueing || not_so "a is not queueing" || return
+    eventually route_is a queueing || not_so "a is not queueing" || return
     vm a write old 0 O
     moved
 }
@@ -24,18 +24,18 @@ held() {
 sent_before() {
     isolate a && black_hole a
     vm a write old 0 O
-    within 5000 route_is a queueing || not_so "a is not queueing" || return
+    eventually route_is a queueing || not_so "a is not queueing" || return
     moved
 }
 
 # moved - the VM of a, whose write is held, runs on c from now on.
 moved() {
-    within 5000 holds a 1 || not_so "a does not hold the write" || return
+    eventually holds a 1 || not_so "a does not hold the write" || return
     vm_close a
     vm c write new 0 N && answered c new || return
     heal_network a 1 && heal_network a 2 && heal_paths a
-    within 10000 route_is a local || not_so "a does not come home" || return
-    within 5000 holds a 0 || not_so "a still holds the write" || return
+    eventually route_is a local || not_so "a does not come home" || return
+    eventually holds a 0 || not_so "a still holds the write" || return
     settle && content c 0
 }
 

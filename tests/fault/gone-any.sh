@@ -44,7 +44,7 @@ chmod +x "$LAB_DIR/bin/detourctl"
 silence_at_c() {
     [[ $(field proxy-c '.luns[0].sessions[0].silent_s == 0') == true ]]
 }
-check "an idle session needs no sign of life" within 5000 silence_at_c
+check "an idle session needs no sign of life" eventually silence_at_c
 check "an idle redirected host delays no start" any_says 0 '^all clear'
 hold_write old medium '' max=1
 vm b write old 0 O
@@ -64,13 +64,13 @@ for h in a c; do
     in_host "$h" ip neighbour flush all # b has new MAC addresses
 done
 start_proxy b
-check "b responds again" within 5000 all_respond
+check "b responds again" eventually all_respond
 check "c still has its connection" any_says 1 \
     '^peer c, lun disk: not clear: a session of b is open'
 check "c's own proxy reports the same" any_says 1 'peer c, .*session of b' c
 lab_start hook a env "PATH=$LAB_DIR/bin:$PATH" sh "$LAB_TOP/deploy/ha/vm-hook" \
     100 pre-start
-check "the hook waits, and says why" within 10000 logged hook 'peer c, .*not clear'
+check "the hook waits, and says why" eventually logged hook 'peer c, .*not clear'
 check "it has not let the VM start" running hook
 release old
 check "the write has ended: the hook returns" within 30000 gone hook

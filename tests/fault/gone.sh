@@ -84,7 +84,7 @@ for h in "${LAB_HOSTS[@]}"; do
         --config "$LAB_DIR/$h/detour.conf"
 done
 for h in a b c; do
-    check "the detour-health of $h answers" within 5000 hears a "$h"
+    check "the detour-health of $h answers" eventually hears a "$h"
 done
 { vm_open a && vm_open b; } || lab_failed "no VM: $GHOST_WHY"
 
@@ -111,7 +111,7 @@ in_host a curl -sf "http://$(address c net1):10811/status" |
 stop health-c
 lab_start old-answer c python3 -m http.server --directory "$LAB_DIR" \
     --bind "$(address c net1)" 10811
-within 10000 hears a c || lab_failed "the old answer is not served"
+eventually hears a c || lab_failed "the old answer is not served"
 check "another program on the port of c's detour-health changes nothing" \
     says 1 'peer c, lun disk: not clear: a session of b is open' a b
 lab_kill old-answer TERM
@@ -136,9 +136,9 @@ check "a's VM writes the block against all advice" wrote early E
 finds "it reads what it wrote" E
 
 black_hole c
-check "c has lost its paths" within 10000 proxy_is c waiting
+check "c has lost its paths" eventually proxy_is c waiting
 release old
-check "b's write has taken effect" within 5000 has_landed O
+check "b's write has taken effect" eventually has_landed O
 finds "over the newer one: no was right" O
 check "c cannot know: still no" says 1 'peer c, lun disk: not clear' a b
 check "who waits for a yes waits" running waiter
@@ -148,7 +148,7 @@ check "who waits for a yes waits" running waiter
 heal_paths c
 check "all is clear" says 0 'all clear' a b --wait 30s
 landed=$(landed O)
-check "who waited was told so" within 5000 gone waiter
+check "who waited was told so" eventually gone waiter
 wait "${LAB_PID[waiter]}"
 is "with the exit status" $? 0
 unset "LAB_PID[waiter]"
@@ -160,7 +160,7 @@ is "b's write did not come again" "$(landed O)" "$landed"
 # ---- a peer that cannot say -------------------------------------------------------
 
 post proxy-c /drain >/dev/null
-check "c is drained" within 5000 proxy_is c drained
+check "c is drained" eventually proxy_is c drained
 check "which is as good" says 0 'peer c, lun disk: clear' a b
 kill_proxy c
 check "a proxy that was killed is no proof" says 1 \
@@ -177,7 +177,7 @@ check "a proxy that hangs is no proof" says 1 \
     a b
 stop health-c
 lab_start health-c c "$BUILD/detour-health" --config "$LAB_DIR/c/detour.conf"
-within 10000 hears a c || lab_failed "no detour-health on c"
+eventually hears a c || lab_failed "no detour-health on c"
 is "a detour-health knows of it from its first answer on" \
     "$(hears a c | jq 'any(.processes[]; .name == "proxy")')" true
 kill -CONT "${LAB_PID[proxy-c]}"

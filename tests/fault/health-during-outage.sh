@@ -65,7 +65,7 @@ for h in "${LAB_HOSTS[@]}"; do
         --config "$LAB_DIR/$h/detour.conf"
 done
 load_start a --rate 200
-expect_io a 5000
+expect_io a
 for h in "${LAB_HOSTS[@]}"; do
     told "all is well on $h" 15000 "$h" /health '.status == "pass"' \
         '[.checks[][] | select(.status != "pass")]'
@@ -85,11 +85,11 @@ fi
 has_latency() {
     ask a /metrics | grep -q "^detour_request_duration_seconds_count{.*$1"
 }
-check "redirected requests are counted" within 3000 \
+check "redirected requests are counted" eventually \
     has_latency 'route="redirected"'
 
 for h in b c; do black_hole "$h"; done
-expect_route a queueing 8000
+expect_route a queueing
 told "a waits, and fails" 5000 a /health '.status == "fail"'
 for path in /health /metrics /; do
     at_most "$path while every path hangs" "$(answer_ms a $path)" 100
@@ -102,8 +102,8 @@ told "a host without its endpoint is unknown" 3000 a /cluster \
     '.luns[0].hosts.b.state == "unknown"'
 
 for h in "${LAB_HOSTS[@]}"; do heal_paths "$h"; done
-expect_io a 10000
-expect_route b local 15000
+expect_io a
+expect_route b local
 told "a passes again" 20000 a /health '.status == "pass"' \
     '[.checks[][] | select(.status != "pass")]'
 kill -STOP "${LAB_PID[proxy-a]}"

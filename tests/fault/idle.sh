@@ -20,7 +20,7 @@ lab_up
 start_hosts
 vm_open a || lab_failed "$GHOST_WHY"
 nap 70000 # more than TIMERS_CALM_MS
-check "a probes less often" within 10000 probes_less
+check "a probes less often" eventually probes_less
 black_hole a
 began=$(now_ms)
 vm a write first 0 N

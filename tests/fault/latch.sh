@@ -31,42 +31,42 @@ has_been_good() {
 
 lab_up
 start_hosts
-within 5000 peer_serves a b || lab_failed "b does not stand by"
+eventually peer_serves a b || lab_failed "b does not stand by"
 load_start a --rate 200
 black_hole a
-expect_route a "redirected *" 3000
+expect_route a "redirected *"
 check "one switch is nothing" latched false
 heal_paths a
-expect_route a local 10000
+expect_route a local
 black_hole a
-expect_route a "redirected *" 3000
+expect_route a "redirected *"
 check "the third one latches it" latched true
 is "they are counted" "$(field plugin-a-vm .route.hour_switches)" 3
-check "it is logged, with what to do" within 2000 logged plugin-a-vm \
+check "it is logged, with what to do" eventually logged plugin-a-vm \
     '3 route changes within an hour.*detourctl return'
 heal_paths a
 check "its own paths are good for longer than the hold-down" \
-    within 20000 has_been_good
+    eventually has_been_good
 check "it stays" route_is a "redirected *"
 check "people are told" grep -q 'flap damping (3 route changes' \
     <(ctl a status "$LAB_LUN")
-expect_io a 2000
+expect_io a
 
 stop_proxy b
-check "it goes to the other peer" within 5000 route_is a "redirected c"
+check "it goes to the other peer" eventually route_is a "redirected c"
 check "and stays latched" latched true
 stop_proxy c
-expect_route a local 4000
+expect_route a local
 check "at home it is not latched" latched false
 start_proxy b
-within 10000 peer_serves a b || lab_failed "b does not serve again"
+eventually peer_serves a b || lab_failed "b does not serve again"
 
 black_hole a
-expect_route a "redirected b" 5000
+expect_route a "redirected b"
 check "paths that fail again find it latched" latched true
 heal_paths a
 check "an order" ctl a return "$LAB_LUN"
-expect_route a local 10000
+expect_route a local
 # that it came home once more is perhaps counted: the order may have been early
 at_most "and it is trusted again" "$(field plugin-a-vm .route.hour_switches)" \
     1 "switches"

@@ -25,7 +25,7 @@ cp "$conf" "$LAB_DIR/good.conf"
 start_hosts
 
 writes_work() { timeout 10 qemu-io -f raw -c 'write 0 4k' "$(uri a)"; }
-serves_locally() { within 15000 route_is a local && writes_work; }
+serves_locally() { eventually route_is a local && writes_work; }
 restart() {
     stop_plugin a
     launch_plugin a
@@ -61,9 +61,9 @@ cp "$tls/b-key.pem" "$tls/a-key.pem"
 stop_proxy b
 start_proxy b
 check "an empty CRL, no CA, a wrong key: a connects to b again" \
-    within 15000 peer_serves a b
+    eventually peer_serves a b
 black_hole a
-expect_route a "redirected b" 12000
+expect_route a "redirected b"
 check "and writes through it" writes_work
 heal_paths a
 expect_route a local 30000
@@ -73,10 +73,10 @@ for file in ca-crl ca-cert a-cert a-key; do
     rm "$tls/$file.pem"
     restart
     check "started without $file.pem, a serves its local paths" serves_locally
-    check "and reports that it can use no peer" within 5000 misses_files
+    check "and reports that it can use no peer" eventually misses_files
 done
 restore
-check "failover is back with the file" within 15000 peer_serves a b
+check "failover is back with the file" eventually peer_serves a b
 
 # ---- typos -------------------------------------------------------------------
 
@@ -95,9 +95,9 @@ rm "$LAB_RUN/a/last-good-config" # as after a reboot
 start_proxy a
 restart
 check "the plugin starts with the last good file" serves_locally
-check "and so does the proxy" within 15000 peer_serves b a
+check "and so does the proxy" eventually peer_serves b a
 lab_start health-a a "$BUILD/detour-health" --config "$conf"
-check "and detour-health" within 10000 in_host a \
+check "and detour-health" eventually in_host a \
     curl -fs "http://$(address a net1):10811/status"
 edit "\$a standby_peers = 1"
 check "the corrected file is reloaded" ctl a reload
@@ -107,7 +107,7 @@ refuses() {
     edit "$2
         \$a standby_peer = 1"
     launch_plugin a
-    check "a typo and $1: no start" within 10000 has_exited
+    check "a typo and $1: no start" eventually has_exited
     lab_kill plugin-a-vm KILL
 }
 stop_plugin a

@@ -32,7 +32,7 @@ try: h.pread(512, 0)
 except nbd.Error: h = nbd.NBD(); h.connect_uri(sys.argv[1])" \
         "h.flush()" "h.flush()" >"$LAB_DIR/said" &
     pid=$!
-    within 15000 test -e "$LAB_DIR/lost"
+    eventually test -e "$LAB_DIR/lost"
     "$@" >/dev/null || fail "$what does not come about"
     touch "$LAB_DIR/go"
     wait "$pid"
@@ -47,7 +47,7 @@ reload() {
 restart() { stop_plugin a && start_plugin a; }
 crash() { kill_plugin a; start_plugin a; }
 fail_over() {
-    within 15000 peers_serve a && black_hole a && within 20000 route_is a "redirected b"
+    eventually peers_serve a && black_hole a && eventually route_is a "redirected b"
 }
 fail_back() { heal_paths a && within 30000 route_is a local; }
 

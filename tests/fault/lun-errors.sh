@@ -53,7 +53,7 @@ h.pread(512, 0)')" ok
 
 errors_of local "$(uri a)"
 check "a is told to redirect" post plugin-a-vm /redirect
-expect_route a "redirected *" 3000
+expect_route a "redirected *"
 generation=$(field plugin-a-vm .route.generation)
 errors_of redirected "$(uri a)"
 is "no error changed the route" \
@@ -61,7 +61,7 @@ is "no error changed the route" \
 is "b is still local" "$(route_of b)" local
 tls_dir b >/dev/null
 post plugin-a-vm /return >/dev/null
-expect_route a local 5000
+expect_route a local
 
 # The array turns the LUN read-only; programs that start now see that.
 for h in a b; do
@@ -70,7 +70,7 @@ done
 stop_proxy b
 tgt --op update --mode logicalunit --tid 1 --lun 1 --params readonly=1
 start_plugin a
-expect_route a local 5000
+expect_route a local
 check "a read-only LUN is served" timeout 8 nbdinfo --size "$(uri a)"
 check "and is said to be read-only" \
     timeout 8 nbdinfo --is read-only "$(uri a)"

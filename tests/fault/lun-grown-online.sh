@@ -38,18 +38,18 @@ sees() {
 
 lab_up
 start_hosts
-check "b stands by for a" within 10000 peer_serves a b
+check "b stands by for a" eventually peer_serves a b
 check "a is sent to b" ctl a redirect disk b
-expect_route a "redirected b" 5000
+expect_route a "redirected b"
 is "a VM connects, and writes to the end" "$(last_block a)" 64
 truncate -s 128M "$LAB_DIR/file"
-check "a's own paths know" within 5000 sees 128
+check "a's own paths know" eventually sees 128
 is "a VM that connects now is served up to the end" "$(last_block a)" 64
 check "a returns" ctl a return disk
-expect_route a local 5000
+expect_route a local
 is "a VM that connects at home sees the new size" "$(last_block a)" 128
-check "b stands by for a" within 10000 peer_serves a b
+check "b stands by for a" eventually peer_serves a b
 check "a is sent to b" ctl a redirect disk b
-expect_route a "redirected b" 5000
+expect_route a "redirected b"
 is "and through b, which has seen it too" "$(last_block a)" 128
 lab_end

@@ -27,16 +27,16 @@ load_start a --rate 300
 blockcheck_start a --rate 150
 
 black_hole a
-expect_route a "redirected *" 3000
-check "the LUN is taken away" within 10000 \
+expect_route a "redirected *"
+check "the LUN is taken away" eventually \
     tgt --op delete --mode logicalunit --tid 1 --lun 1
 check "and comes back with 512 MiB" san_lun 1 512M
 for h in b c; do
-    expect_route "$h" local 15000
-    check "$h sees the new size" within 10000 sees "$h" 512
+    expect_route "$h" local
+    check "$h sees the new size" eventually sees "$h" 512
 done
-expect_route a "redirected *" 15000
-expect_io a 5000
+expect_route a "redirected *"
+expect_io a
 check "a tells VMs the size that it knows" sees a 256
 
 peer=$(route_of a)
@@ -44,14 +44,14 @@ peer=${peer#redirected }
 post "proxy-$peer" /drain >/dev/null
 other=b
 [[ $peer != b ]] || other=c
-expect_route a "redirected $other" 8000
-expect_io a 5000
+expect_route a "redirected $other"
+expect_io a
 post "proxy-$peer" /undrain >/dev/null
 
 heal_paths a
-expect_route a local 15000
-check "a sees the new size at home" within 10000 sees a 512
-expect_io a 5000
+expect_route a local
+check "a sees the new size at home" eventually sees a 512
+expect_io a
 check_fails "nobody is blamed for another LUN" "" \
     grep "correct its device" "$LAB_DIR"/log/plugin-*
 blockcheck_ok a

@@ -25,11 +25,11 @@ reservation_is() {
 
 start_proxy b
 reserve_lun a
-check "b records the reservation" within 15000 test -e "$LAB_DIR/b/state/disk@.reserved"
+check "b records the reservation" eventually test -e "$LAB_DIR/b/state/disk@.reserved"
 stop_proxy b
 restart_array
 start_proxy b
-check "a lost reservation is restored" within 15000 reservation_is reserved
+check "a lost reservation is restored" eventually reservation_is reserved
 check "and that is logged" logged proxy-b "reserving it, because it was reserved before"
 
 stop_proxy b
@@ -43,7 +43,7 @@ stop_proxy b
 restart_array
 host_config b
 start_proxy b
-check "added again, it is served" within 15000 proxy_is b serving
+check "added again, it is served" eventually proxy_is b serving
 check "and not reserved" reservation_is pending
 check "so that other initiators can write" in_host a timeout 20 qemu-io -f raw \
     -c "write 1M 4k" "iscsi://$(address san san1)/$LAB_IQN/1"

@@ -91,7 +91,7 @@ start_luns
 lab_start health-a a "$BUILD/detour-health" --config "$LAB_DIR/a/detour.conf"
 within 120000 everything || lab_failed "64 LUNs do not become ready"
 load_start a --rate 200
-expect_io a 5000
+expect_io a
 
 health=$(address a net1):10811
 targets=("$health:/metrics"

@@ -149,7 +149,7 @@ done
 for h in "${LOST[@]}"; do
     black_hole "$h"
 done
-check "all four take a detour" within 20000 all_lost "redirected *"
+check "all four take a detour" eventually all_lost "redirected *"
 for h in "${LOST[@]}"; do
     expect_stall "$h" lost 1500
 done

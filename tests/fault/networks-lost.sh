@@ -31,34 +31,34 @@ blockcheck_start a
 load_start b --rate 100
 
 black_hole a
-expect_route a "redirected *" 3000
+expect_route a "redirected *"
 cut_networks a
-expect_route a queueing 5000
+expect_route a queueing
 is "nothing failed" "$(load_errors a)" 0
 heal_network a 2
-expect_route a "redirected *" 8000
-expect_io a 3000
+expect_route a "redirected *"
+expect_io a
 
 cut_networks a
-expect_route a queueing 5000
+expect_route a queueing
 load_mark a home
 heal_paths a
-expect_route a local 8000
-expect_io a 3000
+expect_route a local
+expect_io a
 heal_network a 1
 heal_network a 2
 for h in b c; do
-    check "$h stands by for a again" within 10000 peer_serves a "$h"
+    check "$h stands by for a again" eventually peer_serves a "$h"
 done
-expect_route b local 8000
+expect_route b local
 
 # Hosts on their own paths do not care.
 for h in "${LAB_HOSTS[@]}"; do
     cut_networks "$h"
 done
 load_mark a islands-seen
-check "a knows that nobody stands by" within 5000 nobody_ready
-expect_io a 2000
+check "a knows that nobody stands by" eventually nobody_ready
+expect_io a
 expect_stall a islands-seen 150
 for h in "${LAB_HOSTS[@]}"; do
     is "$h is local" "$(route_of "$h")" local

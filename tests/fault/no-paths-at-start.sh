@@ -16,26 +16,26 @@ lab_enter "$@"
 # runs_through_a_peer NAME - a has just started without paths
 runs_through_a_peer() {
     check "$1: the size is told" timeout 8 nbdinfo --size "$(uri a)"
-    expect_route a "redirected *" 3000
+    expect_route a "redirected *"
     load_start a
-    expect_io a 5000
+    expect_io a
     heal_paths a
-    expect_route a local 8000
+    expect_route a local
     expect_no_error a
 }
 
 lab_up
 start_proxy b
 start_proxy c
-check "peers serve" within 10000 proxy_is b serving
+check "peers serve" eventually proxy_is b serving
 plain=$LAB_LUN_CONFIG
 
 black_hole a
 start_plugin a
-check "nothing to compare with: a says so" within 8000 peer_says a b "not identified"
-check "and waits" within 2000 route_is a queueing
+check "nothing to compare with: a says so" eventually peer_says a b "not identified"
+check "and waits" eventually route_is a queueing
 heal_paths a
-expect_route a local 8000
+expect_route a local
 stop_plugin a
 
 black_hole a

@@ -23,10 +23,10 @@ start_hosts
 array rule op=write hold=before for=20 >/dev/null
 for h in a b c; do load_start $h --depth 4 --writes 100; done
 black_hole a
-expect_route a "redirected *" 10000
+expect_route a "redirected *"
 heal_paths a
 expect_route a local 30000
-check "a's proxy serves again" within 15000 proxy_is a serving
+check "a's proxy serves again" eventually proxy_is a serving
 is "one host's outage costs no LUN RESET" "$(resets)" 0
 for h in a b c; do
     load_stop $h
@@ -47,7 +47,7 @@ array rule op=reset response=05 >/dev/null
 array rule name=stuck op=write initiator="*:a" hold=before count=1 >/dev/null
 vm "$(writes 1 7)" >"$LAB_DIR/said" &
 writer=$!
-within 15000 array_holds stuck 1 || lab_failed "no write is held"
+eventually array_holds stuck 1 || lab_failed "no write is held"
 black_hole a
 wait "$writer"
 is "so a later failover needs no reset" "$(<"$LAB_DIR/said")" ok

@@ -24,16 +24,16 @@ start_proxy b
 start_proxy c
 start_plugin a
 reserve_lun a
-check "b, whose file has one more host, is ready" within 10000 peer_serves a b
-check "c serves" within 10000 proxy_is c serving
-check "status says why c is not ready" within 10000 says_why status
-check "and so does check" within 10000 says_why check
+check "b, whose file has one more host, is ready" eventually peer_serves a b
+check "c serves" eventually proxy_is c serving
+check "status says why c is not ready" eventually says_why status
+check "and so does check" eventually says_why check
 post plugin-a-vm /redirect '{"peer":"c"}' >/dev/null
-check "a is not redirected through c" within 10000 route_is a local
+check "a is not redirected through c" eventually route_is a local
 is "c has opened no session" "$(field proxy-c '.luns[0].clients | length')" 0
 
 stop_proxy c
 host_config c
 start_proxy c
-check "with the same numbers, c is ready" within 10000 peer_serves a c
+check "with the same numbers, c is ready" eventually peer_serves a c
 lab_end

@@ -44,7 +44,7 @@ END
 in_host b "$LAB_DIR/leave" "$(address san san1):3260" "$LAB_IQN" 1 1 || lab_failed 'b cannot reserve the LUN'
 launch_plugin a
 lines() { grep -vc 'link ' "$LAB_DIR/log/plugin-a-vm"; }
-check "it is told" within 9000 logged plugin-a-vm 'clear that reservation'
+check "it is told" eventually logged plugin-a-vm 'clear that reservation'
 nap 3000
 before=$(lines)
 nap 6000

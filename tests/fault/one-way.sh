@@ -26,20 +26,20 @@ blockcheck_start a
 for way in in out; do
     load_mark a "path-$way"
     lose_all a "$way" san1
-    check "path 1, $way: it fails" within 4000 paths_are a "failed good"
-    expect_io a 3000
+    check "path 1, $way: it fails" eventually paths_are a "failed good"
+    expect_io a
     expect_stall a "path-$way" 1500
     load_mark a "paths-$way"
     lose_all a "$way" san2
-    expect_route a "redirected *" 3000
-    expect_io a 3000
+    expect_route a "redirected *"
+    expect_io a
     expect_stall a "paths-$way" 1500
     filter_off a
-    expect_route a local 15000
+    expect_route a local
 done
 
 check "a is sent to b" ctl a redirect disk b
-expect_route a "redirected b" 5000
+expect_route a "redirected b"
 # net1_is STATE - a condition: all of a's parked connections over network 1.
 net1_is() {
     [[ $(field plugin-a-vm '.peers[].links[] |
@@ -49,19 +49,19 @@ net1_is() {
 for way in in out; do
     load_mark a "net-$way"
     lose_all a "$way" net1
-    check "network 1, $way: its connections fail" within 4000 net1_is connecting
-    expect_io a 4000
+    check "network 1, $way: its connections fail" eventually net1_is connecting
+    expect_io a
     expect_stall a "net-$way" 1500
     filter_off a
-    check "network 1 again" within 8000 net1_is parked
+    check "network 1 again" eventually net1_is parked
 done
 
 # The VMs go before an order: it is home where nobody else answers.
 load_mark a nets
 lose_all a out net1
 lose_all a in net2
-expect_route a local 6000
-expect_io a 3000
+expect_route a local
+expect_io a
 expect_stall a nets 1500
 filter_off a
 
@@ -69,12 +69,12 @@ load_mark a lossy
 for n in san1 san2 net1 net2; do
     lose_some a "$n" 5
 done
-expect_io a 5000
+expect_io a
 nap 2000
-expect_io a 5000
+expect_io a
 filter_off a
 expect_route a local 30000
-check "both paths are good" within 10000 paths_are a "good good"
+check "both paths are good" eventually paths_are a "good good"
 blockcheck_ok a
 expect_no_error a
 lab_end

@@ -33,7 +33,7 @@ no_guest() {
 goes() {
     local where=$1
     shift
-    ctl a "$@" && within 5000 route_is a "$where"
+    ctl a "$@" && eventually route_is a "$where"
 }
 load_mark a orders
 failed=0
@@ -43,7 +43,7 @@ for _ in {1..10}; do
         goes local return disk >>"$LAB_DIR/log/orders" 2>&1 ||
         failed=$((failed + 1))
     # what an order used up stands by again
-    within 5000 peer_serves a b && within 5000 peer_serves a c
+    eventually peer_serves a b && eventually peer_serves a c
 done
 is "ten rounds of orders were carried out" "$failed" 0
 expect_stall a orders 200
@@ -51,11 +51,11 @@ expect_stall a orders 200
 check "a goes to c" goes "redirected c" redirect disk c
 load_mark a drained
 check "c is drained" ctl c drain disk
-expect_route a "redirected b" 5000
-check "c's proxy has no guest" within 5000 no_guest c
+expect_route a "redirected b"
+check "c's proxy has no guest" eventually no_guest c
 check "b is drained" ctl b drain disk
-expect_route a local 5000
-expect_io a 3000
+expect_route a local
+expect_io a
 expect_stall a drained 200
 is "nobody was fenced" "$(fences)" "$fenced"
 for h in b c; do

@@ -24,7 +24,7 @@ load_start a
 blockcheck_start a
 
 check "a is sent to b" ctl a redirect disk b
-expect_route a "redirected b" 5000
+expect_route a "redirected b"
 asked=()
 no_memory proxy-b
 black_hole c
@@ -41,16 +41,16 @@ done
 check "b had no memory for some of twelve connections ($refused)" \
     test "$refused" -ge 1
 check "and says so" logged proxy-b "memory|start a thread|Resource temporarily"
-expect_io a 5000
+expect_io a
 idle proxy-b 700
 memory_back proxy-b
-check "b lives and answers" within 5000 status proxy-b
-check "b would serve a" within 15000 proxy_is b serving
-expect_route c "redirected *" 15000
+check "b lives and answers" eventually status proxy-b
+check "b would serve a" eventually proxy_is b serving
+expect_route c "redirected *"
 heal_paths c
-expect_route c local 15000
+expect_route c local
 check "a comes home" ctl a return disk
-expect_route a local 5000
+expect_route a local
 
 no_memory plugin-a-vm
 reset_path a 1
@@ -60,10 +60,10 @@ check "the plugin lives" running plugin-a-vm
 idle plugin-a-vm 700
 heal_paths a
 memory_back plugin-a-vm
-check "it answers" within 5000 status plugin-a-vm
-expect_io a 15000
+check "it answers" eventually status plugin-a-vm
+expect_io a
 expect_route a local 30000
-check "both paths are good" within 10000 paths_are a "good good"
+check "both paths are good" eventually paths_are a "good good"
 blockcheck_ok a
 expect_no_error a
 lab_end

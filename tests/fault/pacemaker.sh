@@ -79,7 +79,7 @@ is_undone() {
 
 comes_back() {
     power on b && within 60000 online a a b c && within 30000 vm_runs b &&
-        within 20000 peers_serve b
+        eventually peers_serve b
 }
 
 # levels DEVICES - by which all hosts are fenced.

@@ -41,14 +41,14 @@ for h in "${LAB_HOSTS[@]}"; do
         detour-proxy "detour-plugin@$LAB_LUN" detour-health
 done
 for h in "${LAB_HOSTS[@]}"; do
-    check "$h has two peers that stand by" within 20000 peers_serve "$h"
+    check "$h has two peers that stand by" eventually peers_serve "$h"
 done
-check "detourctl finds all well" within 20000 machine a detourctl status
+check "detourctl finds all well" eventually machine a detourctl status
 
 machine b sed -i.good 's/^fence/fenze/' /etc/detour/detour.conf
 for unit in detour-proxy "detour-plugin@$LAB_LUN" detour-health; do
     check_fails "a refused reload of $unit fails" '' machine b systemctl reload "$unit"
-    check "it keeps running, and systemctl status has the reason" within 10000 machine b sh -c \
+    check "it keeps running, and systemctl status has the reason" eventually machine b sh -c \
         "systemctl is-active $unit && systemctl status --full $unit | grep fenze"
 done
 machine b mv /etc/detour/detour.conf{.good,}
@@ -58,11 +58,11 @@ check "the corrected file is loaded" machine b systemctl reload \
 vm_start a || lab_failed "QEMU does not connect"
 load_start a
 black_hole a
-expect_route a "redirected *" 5000
-expect_io a 5000
+expect_route a "redirected *"
+expect_io a
 load_mark a outage
 heal_paths a
-expect_route a local 20000
+expect_route a local
 expect_no_error a
 lab_kill vm-a TERM
 

@@ -19,29 +19,29 @@ load_start b --rate 100 --depth 4
 
 load_mark a one-cut
 cut_path a 1
-check "path 1 is seen as failed" within 3000 paths_are a "failed good"
-expect_io a 3000
+check "path 1 is seen as failed" eventually paths_are a "failed good"
+expect_io a
 is "one path is enough" "$(route_of a)" local
 expect_stall a one-cut 1500
 
 load_mark a both-cut
 cut_path a 2
-expect_route a "redirected *" 3000
-expect_io a 3000
+expect_route a "redirected *"
+expect_io a
 expect_stall a both-cut 1500
 
 load_mark a home
 heal_paths a
-expect_route a local 8000
+expect_route a local
 expect_stall a home 100
 
 load_mark a both-at-once
 black_hole a
-expect_route a "redirected *" 3000
-expect_io a 3000
+expect_route a "redirected *"
+expect_io a
 expect_stall a both-at-once 1500
 heal_paths a
-expect_route a local 15000
+expect_route a local
 is "b never noticed" "$(route_of b)" local
 expect_no_error a
 expect_no_error b

@@ -20,20 +20,20 @@ load_start b --rate 100 --depth 4
 
 load_mark a one-reset
 reset_path a 1
-check "path 1 is seen as failed" within 2000 paths_are a "failed good"
+check "path 1 is seen as failed" eventually paths_are a "failed good"
 is "one path is enough" "$(route_of a)" local
 expect_stall a one-reset 200
 
 load_mark a both-reset
 reset_path a 2
-expect_route a "redirected *" 2000
-expect_io a 3000
+expect_route a "redirected *"
+expect_io a
 expect_stall a both-reset 200
 
 load_mark a home
 heal_paths a
-expect_route a local 6000
-check "both paths are good" within 5000 paths_are a "good good"
+expect_route a local
+check "both paths are good" eventually paths_are a "good good"
 expect_stall a home 100
 expect_no_error a
 expect_no_error b

@@ -34,14 +34,14 @@ power_loss() {
         "signal.alarm(60)"$'\n'"while not os.path.exists('$LAB_DIR/go'): time.sleep(.02)" \
         "h.pread(4096, 0); h.flush()" >"$LAB_DIR/said" &
     writer=$!
-    within 20000 test -e "$LAB_DIR/written" || lab_failed "no write"
+    eventually test -e "$LAB_DIR/written" || lab_failed "no write"
     before=$(greetings)
     kill -STOP "$pid"
     "$@"
     array lose cache >/dev/null
     array rule name=greeting 'initiator=*:a' op=ready count=2 sense=6/29/01 >/dev/null
     in_host san ss -K sport = :3260 >/dev/null 2>&1
-    within 10000 is_greeted "$before" || lab_failed "no unit attention"
+    eventually is_greeted "$before" || lab_failed "no unit attention"
     nap 3000
     kill -CONT "$pid"
     nap 1500

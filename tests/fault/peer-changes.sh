@@ -31,40 +31,40 @@ blockcheck_start a
 load_start b --rate 100
 load_start c --rate 100
 black_hole a
-expect_route a "redirected *" 3000
+expect_route a "redirected *"
 
 p=$(peer_of a)
 load_mark a upgraded
 stop_proxy "$p"
 start_proxy "$p"
-check "the other one than $p serves" within 4000 other_peer "$p"
-expect_io a 3000
+check "the other one than $p serves" eventually other_peer "$p"
+expect_io a
 expect_stall a upgraded 200
-check "$p serves again" within 10000 proxy_is "$p" serving
-check "and stands by" within 10000 peer_serves a "$p"
+check "$p serves again" eventually proxy_is "$p" serving
+check "and stands by" eventually peer_serves a "$p"
 
 q=$(peer_of a)
 load_mark a lost
 black_hole "$q"
-expect_route a "redirected $p" 5000
-expect_route "$q" "redirected $p" 5000
-expect_io a 3000
+expect_route a "redirected $p"
+expect_route "$q" "redirected $p"
+expect_io a
 expect_stall a lost 2500
 heal_paths "$q"
-expect_route "$q" local 15000
+expect_route "$q" local
 for h in b c; do
-    within 10000 proxy_is "$h" serving
+    eventually proxy_is "$h" serving
 done
 
 # ---- a chain -------------------------------------------------------------------
 
 heal_paths a
-expect_route a local 15000
+expect_route a local
 peers_stand_by a b c
 black_hole b
-expect_route b "redirected *" 5000
-check "b's proxy does not serve" within 3000 proxy_is b "[!s]*"
-check "a knows" within 3000 peer_says a b "path|lost|serv"
+expect_route b "redirected *"
+check "b's proxy does not serve" eventually proxy_is b "[!s]*"
+check "a knows" eventually peer_says a b "path|lost|serv"
 load_mark a chain
 # not_with_b - for a second, a is never redirected to b.
 not_with_b() {
@@ -77,24 +77,24 @@ not_with_b() {
 check_fails "an order to go there is refused" "b is not ready" \
     ctl a redirect disk b
 check "an order does not bring a to b" not_with_b
-expect_io a 3000
+expect_io a
 is "b has no guest" "$(field proxy-b '.luns[0].sessions | length')" 0
 expect_stall a chain 200
 check "a returns" ctl a return disk
-expect_route a local 5000
+expect_route a local
 heal_paths b
-expect_route b local 15000
+expect_route b local
 
 # By order b leaves its paths, which its proxy goes on to serve: still one hop.
 check "b is sent to c" ctl b redirect disk c
-expect_route b "redirected c" 5000
+expect_route b "redirected c"
 check "a is sent to b" ctl a redirect disk b
-expect_route a "redirected b" 5000
-expect_io a 3000
-expect_io b 3000
+expect_route a "redirected b"
+expect_io a
+expect_io b
 for h in a b; do
     check "$h returns" ctl "$h" return disk
-    expect_route "$h" local 5000
+    expect_route "$h" local
 done
 blockcheck_ok a
 for h in "${LAB_HOSTS[@]}"; do

@@ -21,7 +21,7 @@ fences() {
 lab_up
 start_hosts
 black_hole a
-expect_route a "redirected *" 10000
+expect_route a "redirected *"
 array rule op=write lba=8000 status=conflict >/dev/null
 is "the write fails, and the next succeeds" \
     "$(vm "signal.alarm(180); $(writes 1 1000)" "$(writes 1 100)" | xargs)" "EIO ok"

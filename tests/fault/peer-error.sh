@@ -40,16 +40,16 @@ assert h.pread(4096, int(sys.argv[2])) == bytes([int(sys.argv[3])]) * 4096' \
 hang_start
 lab_up
 start_hosts
-expect_route a local 5000
-check "b stands by" within 10000 peer_serves a b
+expect_route a local
+check "b stands by" eventually peer_serves a b
 check "a is told to redirect" ctl a redirect disk b
-expect_route a "redirected b" 4000
+expect_route a "redirected b"
 generation=$(field plugin-a-vm .route.generation)
 
 hang catch >/dev/null
 writes 1048576 1 &
 writer=$!
-check "a write hangs in b's device" within 3000 held 1
+check "a write hangs in b's device" eventually held 1
 check "others go on" writes 2097152 2
 hang fail 5 >/dev/null # and does not carry it out
 if wait "$writer"; then
@@ -63,6 +63,6 @@ is "the route has not changed" \
 is "no error counts as one of b's paths" \
     "$(field proxy-b '.luns[0].lun_status.verdict.state')" good
 check "a is told to return" ctl a return disk
-expect_route a local 3000
+expect_route a local
 check "nothing was lost" reads 1048576 1
 lab_end

@@ -18,7 +18,7 @@ start_hosts
 load_start a
 blockcheck_start a
 black_hole a
-expect_route a "redirected *" 3000
+expect_route a "redirected *"
 peer_of_a() {
     route_of a | sed 's/.* //'
 }
@@ -30,33 +30,33 @@ other_peer() {
 p=$(peer_of_a)
 load_mark a killed
 kill_proxy "$p"
-check "another peer took over from $p" within 3000 other_peer "$p"
-expect_io a 3000
+check "another peer took over from $p" eventually other_peer "$p"
+expect_io a
 expect_stall a killed 1500
 start_proxy "$p"
-check "$p stands by again" within 10000 peer_serves a "$p"
+check "$p stands by again" eventually peer_serves a "$p"
 
 p=$(peer_of_a)
 load_mark a stopped
 kill -STOP "${LAB_PID[proxy-$p]}"
-check "another peer took over from $p" within 4000 other_peer "$p"
-expect_io a 3000
+check "another peer took over from $p" eventually other_peer "$p"
+expect_io a
 expect_stall a stopped 1500
 kill -CONT "${LAB_PID[proxy-$p]}"
-check "$p recovers and stands by again" within 10000 peer_serves a "$p"
+check "$p recovers and stands by again" eventually peer_serves a "$p"
 
 p=$(peer_of_a)
 load_mark a drained
 post "proxy-$p" /drain >/dev/null
-check "another peer took over from $p" within 4000 other_peer "$p"
+check "another peer took over from $p" eventually other_peer "$p"
 expect_stall a drained 200
 post "proxy-$p" /undrain >/dev/null
-check "$p stands by again" within 10000 peer_serves a "$p"
+check "$p stands by again" eventually peer_serves a "$p"
 
 p=$(peer_of_a)
 load_mark a one-network
 cut_network "$p" 1
-expect_io a 4000
+expect_io a
 nap 1500 # what is measured: until each link over it must have been missed
 expect_stall a one-network 1500
 heal_network "$p" 1
@@ -64,11 +64,11 @@ heal_network "$p" 1
 p=$(peer_of_a)
 load_mark a power
 power_off "$p"
-check "another peer took over from $p" within 4000 other_peer "$p"
-expect_io a 3000
+check "another peer took over from $p" eventually other_peer "$p"
+expect_io a
 expect_stall a power 1500
 heal_paths a
-expect_route a local 15000
+expect_route a local
 blockcheck_ok a
 expect_no_error a
 lab_end

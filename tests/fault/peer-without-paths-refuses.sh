@@ -18,27 +18,27 @@ start_hosts
 load_start a --rate 300
 
 black_hole b
-expect_route b "redirected *" 3000
-check "b's proxy does not serve" within 3000 proxy_is b "[!s]*"
+expect_route b "redirected *"
+check "b's proxy does not serve" eventually proxy_is b "[!s]*"
 black_hole a
-expect_route a "redirected c" 5000
-expect_io a 3000
-check "a knows why b refuses" within 3000 peer_says a b "path|lost|serv"
+expect_route a "redirected c"
+expect_io a
+check "a knows why b refuses" eventually peer_says a b "path|lost|serv"
 is "b's proxy has no guest" \
     "$(field proxy-b '.luns[0].sessions | length')" 0
-expect_route b "redirected c" 5000
+expect_route b "redirected c"
 
 black_hole c
-expect_route a queueing 5000
-expect_route b queueing 5000
-expect_route c queueing 5000
+expect_route a queueing
+expect_route b queueing
+expect_route c queueing
 heal_paths b
-expect_route b local 8000
-expect_route a "redirected b" 5000
-expect_route c "redirected b" 5000
-expect_io a 3000
+expect_route b local
+expect_route a "redirected b"
+expect_route c "redirected b"
+expect_io a
 heal_paths a
 heal_paths c
-expect_route a local 15000
+expect_route a local
 expect_no_error a
 lab_end

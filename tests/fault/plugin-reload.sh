@@ -43,8 +43,8 @@ check "other times and another host are taken over" changed \
     -e "\$a [host d]\nnumber = 44\naddress = 10.99.1.44"
 check "they are in force" test "$(digest)" != "$first"
 is "in the same process" "$(field plugin-a-vm .pid)" "$pid"
-expect_route a local 5000
-expect_io a 3000
+expect_route a local
+expect_io a
 expect_stall a home 1000
 load_mark a unchanged
 check "what has not changed is as good" ctl a reload
@@ -54,10 +54,10 @@ if [[ ${FAULT_ALL-} ]]; then
     peers_stand_by a b
     cut_path a 1
     cut_path a 2
-    expect_route a "redirected *" 9000
+    expect_route a "redirected *"
     load_mark a away
     refused "a change on the detour" "reload again when" "s/^io_timeout = 4s/io_timeout = 5s/"
-    expect_io a 3000
+    expect_io a
     expect_stall a away 500
     heal_paths a
     expect_route a local 30000
@@ -67,7 +67,7 @@ refused "readonly" "restart this plugin" "/^\[lun disk\]/a readonly = yes"
 refused "another way of fencing" "detourctl release" "s/^fence = pr/fence = drain/"
 refused "mistakes" "it has errors|no such key" "s/^fence/fenze/"
 check "another change at home" changed "s/^io_timeout = 4s/io_timeout = 5s/"
-expect_io a 3000
+expect_io a
 blockcheck_ok a
 expect_no_error a
 lab_end

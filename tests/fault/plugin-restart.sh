@@ -17,21 +17,21 @@ lab_up
 start_hosts
 for where in local redirected redirected; do
     if [[ $where == redirected ]]; then
-        check "peers stand by" within 10000 peers_serve a
+        check "peers stand by" eventually peers_serve a
         black_hole a
-        expect_route a "redirected *" 5000
+        expect_route a "redirected *"
     fi
     load_start a --keep-on-loss --writes 80
-    expect_io a 5000
+    expect_io a
     kill_plugin a
     load_stop a
     begin=$(now_ms)
     start_plugin a
     load_start a --writes 80
-    expect_io a 5000
+    expect_io a
     diag "served again after $(($(now_ms) - begin)) ms"
     expect_no_error a
     heal_paths a
-    expect_route a local 15000
+    expect_route a local
 done
 lab_end

@@ -23,7 +23,7 @@ stops() {
     local begin pid=${LAB_PID[plugin-a-vm]}
     begin=$(now_ms)
     kill -TERM "$pid"
-    within 5000 gone plugin-a-vm
+    eventually gone plugin-a-vm
     at_most "it ends $1" $(($(now_ms) - begin)) "$LIMIT_MS"
     kill -KILL "$pid" 2>/dev/null
     wait "$pid" 2>/dev/null
@@ -38,7 +38,7 @@ vm_begin() {
     exec {VM}<>"$LAB_DIR/orders"
     "$BUILD/tests/tools/vmio" "$(uri a)" <"$LAB_DIR/orders" >"$LAB_DIR/vm" &
     LAB_PID[vmio]=$!
-    within 5000 grep -q ready "$LAB_DIR/vm" || lab_failed "no VM"
+    eventually grep -q ready "$LAB_DIR/vm" || lab_failed "no VM"
 }
 
 vm_over() {
@@ -51,14 +51,14 @@ start_hosts
 
 vm_begin
 echo "write one 4096 A" >&"$VM"
-check "a VM writes" within 5000 grep -q "one ok" "$LAB_DIR/vm"
+check "a VM writes" eventually grep -q "one ok" "$LAB_DIR/vm"
 stops "under a VM that asks nothing"
-check "its connection ends" within 2000 grep -q lost "$LAB_DIR/vm"
+check "its connection ends" eventually grep -q lost "$LAB_DIR/vm"
 vm_over
 check_fails "its VM has no disk now, and that is told" "the process has exited" \
     ctl a status
 start_plugin a
-check "until there is a successor" within 5000 ctl a status
+check "until there is a successor" eventually ctl a status
 
 coproc CALLER {
     exec python3 -c 'import socket, sys
@@ -76,19 +76,19 @@ check "no VM misses it, so nobody is told" ctl a status
 
 start_plugin a
 load_start a --keep-on-loss --depth 16
-expect_io a 5000
+expect_io a
 stops "under load"
 load_stop a
 is "the load saw no error" "$(grep -c 'error' "$LAB_DIR/log/load-a")" 0
 start_plugin a
 load_start a
-expect_io a 5000
+expect_io a
 expect_no_error a
 
 for h in "${LAB_HOSTS[@]}"; do
     black_hole "$h"
 done
-expect_route a queueing 10000
+expect_route a queueing
 vm_begin
 for i in 1 2 3 4 5 6 7 8; do
     echo "write w$i $((i * 8192)) B" >&"$VM"
@@ -96,9 +96,9 @@ done
 held() {
     [[ $(field plugin-a-vm .queue.held) == 8 ]]
 }
-check "its writes wait for a route" within 5000 held
+check "its writes wait for a route" eventually held
 stops "while requests wait"
-check "its connection ends" within 2000 grep -q lost "$LAB_DIR/vm"
+check "its connection ends" eventually grep -q lost "$LAB_DIR/vm"
 is "none of them was answered" "$(grep -c '^w' "$LAB_DIR/vm")" 0
 vm_over
 
@@ -106,10 +106,10 @@ start_plugin a
 for h in "${LAB_HOSTS[@]}"; do
     heal_paths "$h"
 done
-expect_route a local 20000
+expect_route a local
 vm_begin
 echo "write again 8192 C" >&"$VM"
-check "the successor carries it out" within 5000 grep -q "again ok" "$LAB_DIR/vm"
+check "the successor carries it out" eventually grep -q "again ok" "$LAB_DIR/vm"
 vm_over
 check "another host reads it" in_host b qemu-io -r --image-opts \
     "driver=nbd,path=$(socket b)" -c "read -P 0x43 8192 4096"

@@ -69,13 +69,13 @@ is "the guest's write stays" "$GHOST_GOT" N
 
 check "there was no mail while a was local" test ! -e /run/mail
 redirect a c || lab_failed "$GHOST_WHY"
-check "a failover is mailed" within 20000 grep -qs 'pvenode migrateall' /run/mail
-within 5000 test -e "/run/detour-notify/$LAB_LUN"
+check "a failover is mailed" eventually grep -qs 'pvenode migrateall' /run/mail
+eventually test -e "/run/detour-notify/$LAB_LUN"
 lab_kill notify TERM
 in_host a detourctl return "$LAB_LUN" >/dev/null
 lab_start notify a "$LAB_TOP/deploy/proxmox/notify"
 check "and a failback during the notifier's restart" \
-    within 20000 grep -q 'local paths again' /run/mail
+    eventually grep -q 'local paths again' /run/mail
 is "each once" "$(sed -n 's/^Subject: detour: [^ ]* //p' /run/mail)" \
     "is redirected (LUN $LAB_LUN)"$'\n'"has failed back (LUN $LAB_LUN)"
 lab_kill notify TERM

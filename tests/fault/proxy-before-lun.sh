@@ -19,11 +19,11 @@ check_fails "a client is told so" "." \
     in_host a timeout 5 nbdinfo --size "$(proxy_uri a b)"
 check "the plugin is not local" route_is a "[!l]*"
 san_lun 1
-check "the proxy serves by itself" within 8000 proxy_is b serving
+check "the proxy serves by itself" eventually proxy_is b serving
 check "a client is served" \
     in_host a timeout 5 nbdinfo --size "$(proxy_uri a b)"
-expect_route a local 8000
+expect_route a local
 load_start a
-expect_io a 3000
+expect_io a
 expect_no_error a
 lab_end

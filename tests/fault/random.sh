@@ -277,8 +277,8 @@ run_round() {
 take_orders_back() {
     local h
     for h in "${LAB_HOSTS[@]}"; do
-        within 5000 status "proxy-$h"
-        within 5000 status "plugin-$h-vm"
+        eventually status "proxy-$h"
+        eventually status "plugin-$h-vm"
         ctl "$h" return "$LAB_LUN" >>"$LAB_DIR/log/orders" 2>&1
         ctl "$h" undrain >>"$LAB_DIR/log/orders" 2>&1
     done

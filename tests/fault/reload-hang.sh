@@ -22,18 +22,18 @@ state_is() { # LUN STATE
 hang_start
 lab_up
 start_proxy b
-check "b serves" within 9000 proxy_is b serving
+check "b serves" eventually proxy_is b serving
 truncate -s 16M "$LAB_DIR/second"
 printf '\n[lun second]\ndevice = %s\nfence = drain\n' "$LAB_DIR/second" \
     >>"$LAB_DIR/b/detour.conf"
 hang hold >/dev/null
-check "its LUN hangs" within 9000 state_is disk waiting
+check "its LUN hangs" eventually state_is disk waiting
 kill -HUP "${LAB_PID[proxy-b]}"
-check "a reload has to wait" within 5000 \
+check "a reload has to wait" eventually \
     logged proxy-b "not applied: requests of lun disk hang"
 check "and the proxy still answers" state_is disk waiting
 hang go >/dev/null
-check "the LUN is back" within 9000 state_is disk serving
+check "the LUN is back" eventually state_is disk serving
 kill -HUP "${LAB_PID[proxy-b]}"
-check "now a reload adds the other one" within 9000 state_is second serving
+check "now a reload adds the other one" eventually state_is second serving
 lab_end

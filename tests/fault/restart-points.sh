@@ -63,7 +63,7 @@ WAYS="1 plugin away lost left save saved go-sent go-granted opened forget:2
 
 at_b() {
     black_hole a
-    within 8000 route_is a "redirected b" || not_so "a is not redirected"
+    eventually route_is a "redirected b" || not_so "a is not redirected"
 }
 
 # The plugin of a leaves its own paths ...
@@ -74,7 +74,7 @@ away() {
 # ... and comes back.
 home() {
     black_hole a
-    within 8000 route_is a "redirected *" || not_so "a is not redirected" ||
+    eventually route_is a "redirected *" || not_so "a is not redirected" ||
         return
     heal_paths a
 }
@@ -206,7 +206,7 @@ ready() {
 
 # only_b - c does not serve: a has nobody but b.
 only_b() {
-    { post proxy-c /drain >/dev/null && within 5000 c_drains; } ||
+    { post proxy-c /drain >/dev/null && eventually c_drains; } ||
         not_so "c does not drain"
 }
 
@@ -225,7 +225,7 @@ come_to() {
     proxy) hold_one old b || return ;;
     esac
     "$WAY" || return
-    within 10000 died || not_so "a is $(route_of a)"
+    eventually died || not_so "a is $(route_of a)"
 }
 
 # go_on - and all goes on.  SERVED is how long it took, from the death on.

@@ -55,7 +55,7 @@ shows_carrier() {
 # reboot HOST OTHER - its VM runs on OTHER meanwhile.
 reboot() {
     local vm host
-    check "cluster on $1 shows who carries a" within 10000 shows_carrier "$1"
+    check "cluster on $1 shows who carries a" eventually shows_carrier "$1"
     move "$1" "$2"
     check "$1 is drained" on "$1" drain
     stop_plugin "$1"
@@ -82,7 +82,7 @@ for h in a b c; do
     load_start $h --rate 100
 done
 black_hole a
-expect_route a "redirected *" 10000
+expect_route a "redirected *"
 carrier=$(field plugin-a-vm .route.peer)
 [[ $carrier == b ]] && other=c || other=b
 

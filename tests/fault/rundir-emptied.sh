@@ -19,9 +19,9 @@ rm -rf "${LAB_RUN:?}/a/"*
 certificates() {
     compgen -G "$LAB_RUN/a/tls.*/client-cert.pem" >/dev/null
 }
-check "the links to the certificates are made anew" within 3000 certificates
+check "the links to the certificates are made anew" eventually certificates
 black_hole a
 check "the detour is taken" \
-    within 6000 logged plugin-a-vm '-> redirected via b'
-check "the processes can be asked" within 3000 route_is a "redirected b"
+    eventually logged plugin-a-vm '-> redirected via b'
+check "the processes can be asked" eventually route_is a "redirected b"
 lab_end

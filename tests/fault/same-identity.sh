@@ -25,7 +25,7 @@ other_tgt() {
 other_array() {
     TGT_IPC_SOCKET=$LAB_RUN/other.sock lab_start other san tgtd -f -C 2 \
         --iscsi "portal=$(address san san1):3261"
-    within 5000 other_tgt --op show --mode target &&
+    eventually other_tgt --op show --mode target &&
         other_tgt --op new --mode target --tid 1 -T "$LAB_IQN-other" &&
         truncate -s "$LAB_LUN_SIZE" "$LAB_DIR/other" &&
         other_tgt --op new --mode logicalunit --tid 1 --lun 1 \
@@ -52,32 +52,32 @@ check "there is another array" other_array
 LAB_DEVICE[b]=iscsi://$(address san san1):3261/$LAB_IQN-other/1
 host_config b
 start_proxy b
-check "b serves its own LUN" within 10000 proxy_is b serving
+check "b serves its own LUN" eventually proxy_is b serving
 start_plugin a
-check "a is local" within 10000 route_is a local
+check "a is local" eventually route_is a local
 black_hole a
-expect_route a queueing 5000
+expect_route a queueing
 is "both call it the same" "$(field plugin-a-vm .lun_status.id)" \
     "$(field proxy-b '.luns[0].lun_status.id')"
-check "a says why not b" within 10000 refused
+check "a says why not b" eventually refused
 check "so does the log" logged plugin-a-vm "peer b has a different LUN"
 check "a never went there" test "$(field plugin-a-vm '.route.redirected_s == 0')" = true
 
 heal_paths a
-check "a is local again" within 10000 route_is a local
+check "a is local again" eventually route_is a local
 check "and writes" io "write -P 0x77 0 64k"
 black_hole a
-expect_route a queueing 5000
+expect_route a queueing
 kill_plugin a
 start_plugin a
-check "after a restart without paths b is refused" within 10000 refused
+check "after a restart without paths b is refused" eventually refused
 is "and a waits" "$(route_of a)" queueing
 
 stop_proxy b
 unset 'LAB_DEVICE[b]'
 host_config b
 start_proxy b
-expect_route a "redirected b" 10000
+expect_route a "redirected b"
 check "a reads its own data through b" reads_back
 is "b is known to have the same LUN" \
     "$(field plugin-a-vm '.peers[0].same_lun')" proven

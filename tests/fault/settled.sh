@@ -62,8 +62,8 @@ finds "the old write lands on top: no was right" O
 check "a cannot know: still no" settled 1 'not settled' --wait 1s
 heal_network a 1 && heal_network a 2 && heal_paths a
 check "it is settled when a is whole again" settled 0 ': settled$' --wait 20s
-within 20000 route_is a local || lab_failed "a does not come home"
-within 10000 peers_serve a || lab_failed "a has no peers"
+eventually route_is a local || lab_failed "a does not come home"
+eventually peers_serve a || lab_failed "a has no peers"
 
 hangs O || lab_failed "$GHOST_WHY"
 vm_close a
@@ -76,12 +76,12 @@ finds "and finds that" L
 # ---- a stopped plugin beside a running one -----------------------------------
 
 start_plugin a other
-within 20000 route_is a local other || lab_failed "no second plugin"
+eventually route_is a local other || lab_failed "no second plugin"
 stop_plugin a >/dev/null
 check "a plugin that stopped with nothing in flight does not count" \
     settled 0 'other.sock: settled$'
 start_plugin a
-within 20000 route_is a local || lab_failed "the plugin does not start"
+eventually route_is a local || lab_failed "the plugin does not start"
 hangs O || lab_failed "$GHOST_WHY"
 isolate a && black_hole a
 vm_close a
@@ -90,7 +90,7 @@ vm_close a
 disconnected() {
     ! grep -q " 03 .* $(socket a)$" /proc/net/unix
 }
-{ within 20000 route_is a queueing && within 20000 disconnected; } ||
+{ eventually route_is a queueing && eventually disconnected; } ||
     lab_failed "the write is not abandoned"
 stop_plugin a >/dev/null
 check "the stopped plugin has removed its socket" \

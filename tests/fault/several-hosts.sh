@@ -21,7 +21,7 @@ DEAD_MS=${DEAD_MS:-5000}
 lab_up
 start_hosts
 for h in a c; do
-    check "b stands by for $h" within 10000 peer_serves "$h" b
+    check "b stands by for $h" eventually peer_serves "$h" b
 done
 for h in "${LAB_HOSTS[@]}"; do
     load_start "$h" --rate 200
@@ -41,8 +41,8 @@ black_hole c
 nap 700
 black_hole a
 for h in a c; do
-    expect_route "$h" "redirected b" 5000
-    expect_io "$h" 3000
+    expect_route "$h" "redirected b"
+    expect_io "$h"
     # nominally 2 s; with the slack less than a GO may take (open_timeout)
     expect_stall "$h" both 1100
 done
@@ -53,7 +53,7 @@ is "b is local" "$(route_of b)" local
 
 black_hole b
 for h in "${LAB_HOSTS[@]}"; do
-    expect_route "$h" queueing 8000
+    expect_route "$h" queueing
 done
 nap "$DEAD_MS"
 for h in "${LAB_HOSTS[@]}"; do
@@ -63,19 +63,19 @@ done
 
 begin=$(now_ms)
 heal_paths b
-expect_route b local 10000
+expect_route b local
 for h in a c; do
-    expect_route "$h" "redirected b" 10000
+    expect_route "$h" "redirected b"
 done
 for h in "${LAB_HOSTS[@]}"; do
-    expect_io "$h" 5000
+    expect_io "$h"
 done
 diag "all go on $(($(now_ms) - begin)) ms after the SAN is back for b"
 for h in a c; do
     heal_paths "$h"
 done
 for h in "${LAB_HOSTS[@]}"; do
-    expect_route "$h" local 15000
+    expect_route "$h" local
 done
 for h in "${LAB_HOSTS[@]}"; do
     blockcheck_ok "$h"

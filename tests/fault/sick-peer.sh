@@ -23,12 +23,12 @@ load_start b --rate 100
 for op in read write; do
     array rule "name=$op" "initiator=*:b" "op=$op" sense=4/44/00 >/dev/null
 done
-check "a knows that b's probes fail" within 10000 peer_says a b "probe failed"
-expect_route b "redirected *" 10000
+check "a knows that b's probes fail" eventually peer_says a b "probe failed"
+expect_route b "redirected *"
 black_hole a
-expect_route a "redirected c" 10000
-expect_io a 10000
-expect_io b 10000
+expect_route a "redirected c"
+expect_io a
+expect_io b
 expect_no_error a
 expect_no_error b
 lab_end

@@ -40,17 +40,17 @@ hangs() {
 lab_up
 start_hosts
 black_hole b
-expect_route b "redirected *" 5000
+expect_route b "redirected *"
 peer=$(route_of b)
 peer=${peer#redirected }
 load_start a --keep-on-loss
 load_start b --keep-on-loss
-expect_io a 3000
-expect_io b 3000
+expect_io a
+expect_io b
 
 freeze_san
 for h in a b; do
-    check "requests of $h hang" within 5000 hangs "$h" 400
+    check "requests of $h hang" eventually hangs "$h" 400
 done
 ends_within 2000 plugin-a-vm
 ends_within 2000 "proxy-$peer"
@@ -63,12 +63,12 @@ for h in a b; do
     start_plugin "$h"
 done
 start_proxy "$peer"
-expect_route a local 10000
-expect_route b local 10000
-check "the proxy serves again" within 10000 proxy_is "$peer" serving
+expect_route a local
+expect_route b local
+check "the proxy serves again" eventually proxy_is "$peer" serving
 for h in a b; do
     load_start "$h"
-    expect_io "$h" 5000
+    expect_io "$h"
     expect_no_error "$h"
 done
 
@@ -95,11 +95,11 @@ share_is() {
         .state == \"$2\" and .since_s >= $3") == true ]]
 }
 
-check "the proxy serves one LUN" within 10000 share_is other serving 0
-check "and takes long to register another" within 20000 \
+check "the proxy serves one LUN" eventually share_is other serving 0
+check "and takes long to register another" eventually \
     share_is slow registering 2.5
-check "again" within 5000 share_is slow waiting 0
-check "and again" within 5000 share_is slow registering 0
+check "again" eventually share_is slow waiting 0
+check "and again" eventually share_is slow registering 0
 ends_within 2500 "proxy-$peer"
 # first_key FILE - of the newer slot
 first_key() {

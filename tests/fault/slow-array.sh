@@ -46,18 +46,18 @@ slow_for_all local
 # Its registration takes longest when its predecessor's keys are gone.
 kill_plugin a
 array lose keys >/dev/null
-within 20000 logged proxy-b 'registered, number 2' || lab_failed "b does not register again"
+eventually logged proxy-b 'registered, number 2' || lab_failed "b does not register again"
 array rule name=slow op=read hold=before for=400 >/dev/null
 array rule name=slow op=pr-in hold=before for=800 >/dev/null
 array rule name=slow op=pr-out hold=before for=800 >/dev/null
 start_plugin a
-expect_route a local 15000
+expect_route a local
 is "a has asked no peer" "$(field plugin-a-vm .route.changes)" 2
 array forget slow >/dev/null
 
-check "a's paths are good again" within 10000 is_quick plugin-a-vm .lun_status
-check "so are b's" within 10000 is_quick proxy-b '.luns[0].lun_status'
+check "a's paths are good again" eventually is_quick plugin-a-vm .lun_status
+check "so are b's" eventually is_quick proxy-b '.luns[0].lun_status'
 array rule 'initiator=*:a' op=read hold=before for=60000 >/dev/null
-expect_route a "redirected *" 10000
+expect_route a "redirected *"
 slow_for_all redirected
 lab_end

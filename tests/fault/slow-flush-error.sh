@@ -16,7 +16,7 @@ lab_enter "$@"
 LAB_HOSTS=(a b)
 
 go() {
-    ctl a "$1" disk && within 10000 route_is a "$2"
+    ctl a "$1" disk && eventually route_is a "$2"
 }
 
 opened() {
@@ -30,7 +30,7 @@ has_opened() {
 redirect_with_two_connections() {
     local before
     before=$(opened)
-    go redirect "redirected b" && within 20000 has_opened $((before + 2))
+    go redirect "redirected b" && eventually has_opened $((before + 2))
 }
 
 # during_flush WHAT COMMAND... - a VM flushes while COMMAND runs.  If it loses
@@ -75,29 +75,29 @@ import os, time
 while not os.path.exists('$LAB_DIR/go'): time.sleep(0.02)" \
     "h.flush()" "h.flush()" >"$LAB_DIR/said" &
 pid=$!
-within 15000 test -e "$LAB_DIR/written"
+eventually test -e "$LAB_DIR/written"
 check "a fails back" go return local
 touch "$LAB_DIR/go"
 wait "$pid"
 is "the failback's own flush fails, and so does the VM's next one" \
     "$(xargs <"$LAB_DIR/said")" "ok EIO ok"
 check "a has finished flushing at b" \
-    within 10000 logged proxy-b 'a disconnected: client disconnected'
+    eventually logged proxy-b 'a disconnected: client disconnected'
 during_flush "a restart of the plugin" restart_plugin
-check "b stands by" within 10000 peer_serves a b
+check "b stands by" eventually peer_serves a b
 check "a is redirected" redirect_with_two_connections
 fences=$(preempts)
 array rule name=write op=write count=1 hold=before for=900 >/dev/null
 vm "$(writes 9 9)" >"$LAB_DIR/said" &
 pid=$!
-within 15000 array_holds write 1
+eventually array_holds write 1
 post proxy-b /drain >/dev/null
 wait "$pid"
-check "a leaves a peer that drains" within 10000 route_is a local
+check "a leaves a peer that drains" eventually route_is a local
 is "its slow write gets nobody fenced" "$(<"$LAB_DIR/said") $(preempts)" "ok $fences"
 
 post proxy-b /undrain >/dev/null
-check "b stands by again" within 10000 peer_serves a b
+check "b stands by again" eventually peer_serves a b
 check "a is redirected again" go redirect "redirected b"
 array rule name=hung 'initiator=*:b' op=flush hold=before >/dev/null
 check "a fails back while its last flush hangs" go return local

@@ -45,14 +45,14 @@ for _ in 1 2 3; do
     nap 600
 done
 is "three short stops of the array move nothing" "$(changes)" "$before"
-expect_io a 3000
+expect_io a
 
 freeze_san
 nap 2000
 begin=$(now_ms)
 thaw_san
-expect_io a 5000
-expect_route a local 15000
+expect_io a
+expect_route a local
 diag "I/O again and home $(($(now_ms) - begin)) ms after the array goes on"
 blockcheck_ok a
 expect_no_error a

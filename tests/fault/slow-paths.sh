@@ -42,7 +42,7 @@ relay_up() {
         127.0.0.1:3262 "$(address san san2):3260" \
         <"$in" >"$LAB_DIR/log/relay-$1" 2>&1 &
     LAB_PID[relay-$1]=$!
-    within 5000 logged "relay-$1" '^ready' ||
+    eventually logged "relay-$1" '^ready' ||
         lab_failed "the relay of $1 does not start"
 }
 
@@ -73,35 +73,35 @@ done
 load_start a --rate 50
 
 delay a 600
-expect_route a "redirected *" 15000
+expect_route a "redirected *"
 is "why" "$(field plugin-a-vm .route.reason | grep -cE '^probes take [0-9]{3,} ms')" 1
 check "it is slow, not lost" verdict_is plugin-a-vm slow
-check "so says its proxy" within 10000 verdict_is proxy-a slow
+check "so says its proxy" eventually verdict_is proxy-a slow
 slow_peer() {
     [[ $(field "plugin-$1-vm" ".peers[] | select(.host == \"$2\") | .slow") == \
         true ]]
 }
-check "and the peers know" within 5000 slow_peer b a
+check "and the peers know" eventually slow_peer b a
 check "people are told" grep -q 'verdict  *slow for' \
     <(ctl a status "$LAB_LUN")
-expect_io a 2000
+expect_io a
 
 delay a 0
-expect_route a local 20000
+expect_route a local
 check "its verdict is good again" verdict_is plugin-a-vm good
 
 # All of them: there is nowhere to go that would be better.
 for h in "${LAB_HOSTS[@]}"; do delay "$h" 600; done
 for h in b c; do
-    check "$h is slow" within 15000 verdict_is "proxy-$h" slow
-    check "and a knows" within 5000 slow_peer a "$h"
+    check "$h is slow" eventually verdict_is "proxy-$h" slow
+    check "and a knows" eventually slow_peer a "$h"
 done
 # a may have left before it knew, through one that was not slow yet, or is just
 # about to
 settled() {
     [[ $(route_of a) == local || $(route_of a) == redirected* ]]
 }
-check "a is on a route" within 10000 settled
+check "a is on a route" eventually settled
 changes=$(field plugin-a-vm .route.changes)
 was_slow_for() {
     field plugin-a-vm '.lun_status.verdict | .state == "slow" and
@@ -110,7 +110,7 @@ was_slow_for() {
 check "a has been slow for much longer than its hold-down" \
     within 30000 was_slow_for
 is "and its route has not moved" "$(field plugin-a-vm .route.changes)" "$changes"
-expect_io a 2000
+expect_io a
 
 for h in "${LAB_HOSTS[@]}"; do delay "$h" 0; done
 expect_route a local 30000

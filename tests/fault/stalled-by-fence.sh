@@ -25,14 +25,14 @@ array rule name=fence op=pr-out sa=5 hold=before >/dev/null
 array rule name=stuck 'initiator=*:a' op=write hold=before >/dev/null
 vm "$(writes 1 1)" >"$LAB_DIR/said" &
 writer=$!
-within 10000 holds stuck || lab_failed "a does not write"
+eventually holds stuck || lab_failed "a does not write"
 black_hole a
-within 10000 holds fence || lab_failed "b does not fence"
+eventually holds fence || lab_failed "b does not fence"
 array rule name=reads 'initiator=*:b' op=read hold=before >/dev/null
-within 10000 proxy_is b waiting || lab_failed "b does not stall"
+eventually proxy_is b waiting || lab_failed "b does not stall"
 array release fence >/dev/null
 array forget fence >/dev/null
-expect_route a "redirected b" 5000
+expect_route a "redirected b"
 array release reads >/dev/null
 array forget reads >/dev/null
 wait "$writer"

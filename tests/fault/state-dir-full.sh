@@ -28,7 +28,7 @@ mkdir -p "$state"
 mount -t tmpfs -o size=256k tmpfs "$state" || lab_failed "no tmpfs"
 lab_up
 start_hosts
-check "peers stand by" within 10000 peer_serves a b
+check "peers stand by" eventually peer_serves a b
 load_start a
 blockcheck_start a
 
@@ -37,8 +37,8 @@ there() {
     load_mark a "$1"
     reset_path a 1
     reset_path a 2
-    expect_route a "redirected *" 3000
-    expect_io a 3000
+    expect_route a "redirected *"
+    expect_io a
     expect_stall a "$1" 500
 }
 
@@ -46,7 +46,7 @@ fill_up "$state"
 there full
 load_mark a back
 heal_paths a
-expect_route a local 10000
+expect_route a local
 expect_stall a back 500
 rm "$state/ballast"
 
@@ -56,14 +56,14 @@ fill_up "$state"
 there upgraded
 load_mark a wait
 heal_paths a
-check "paths log in again" within 10000 paths_are a "good good"
-check "why it does not come home is logged" within 5000 \
+check "paths log in again" eventually paths_are a "good good"
+check "why it does not come home is logged" eventually \
     logged plugin-a-vm "No space left on device"
 nap 1500
 check "without room for a key it stays with the peer" route_is a "redirected *"
-expect_io a 3000
+expect_io a
 rm "$state/ballast"
-expect_route a local 10000
+expect_route a local
 expect_stall a wait 500
 is "there is room for all keys from now on" "$(stat -c %s "$keys")" 40960
 
@@ -76,28 +76,28 @@ printf '%016x\n' 1 >"$keys"
 fill_up "$state"
 before=$(told plugin-a-vm "cannot save keys")
 check "local with a full disk: a path that fails" reset_path a 1
-check "is told" within 3000 paths_are a "failed good"
-expect_io a 3000
+check "is told" eventually paths_are a "failed good"
+expect_io a
 is "one path is enough" "$(route_of a)" local
 heal_path a 1
 nap 1500
-expect_io a 3000
+expect_io a
 at_most "it is told once, not with each try" \
     $(($(told plugin-a-vm "cannot save keys") - before)) 1 lines
 reset_path a 2
 heal_path a 2
 check "both paths are there, and none may write" \
-    within 5000 paths_are a "good good"
-expect_io a 3000
-expect_route a "redirected *" 3000
+    eventually paths_are a "good good"
+expect_io a
+expect_route a "redirected *"
 rm "$state/ballast"
-check "both paths are good" within 10000 paths_are a "good good"
-expect_route a local 10000
+check "both paths are good" eventually paths_are a "good good"
+expect_route a local
 
 # A name that has no file yet needs room for one.
 fill_up "$state"
 launch_plugin a other
-check "a new plugin without room ends" within 10000 gone plugin-a-other
+check "a new plugin without room ends" eventually gone plugin-a-other
 lab_kill plugin-a-other KILL
 check "and names the directory and the cause" \
     logged plugin-a-other "$state.*No space left"
@@ -110,8 +110,8 @@ mkdir "$LAB_RUN/elsewhere" # for a socket
 load_mark a readonly
 reset_path a 1
 reset_path a 2
-expect_route a "redirected *" 3000
-expect_io a 3000
+expect_route a "redirected *"
+expect_io a
 heal_paths a
 expect_route a local 30000 # after the fourth detour its paths are trusted late
 expect_stall a readonly 500
@@ -120,7 +120,7 @@ lab_start plugin-a-other a "${LAB_WRAP[@]}" \
     nbdkit -f -U "$LAB_RUN/elsewhere/other.nbd" \
     "$BUILD/nbdkit-detour-plugin.so" \
     lun="$LAB_LUN" config="$LAB_DIR/a/detour.conf" client=other
-check "a new plugin ends" within 10000 gone plugin-a-other
+check "a new plugin ends" eventually gone plugin-a-other
 lab_kill plugin-a-other KILL
 check "and names the run directory and the cause" \
     logged plugin-a-other "$LAB_RUN/a.*Read-only"

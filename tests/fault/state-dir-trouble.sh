@@ -25,13 +25,13 @@ lab_up
 
 start_proxy a
 start_plugin a
-within 15000 has_keys 4 || lab_failed "a does not register on both paths"
+eventually has_keys 4 || lab_failed "a does not register on both paths"
 keys >"$LAB_DIR/keys"
 cp -a "$LAB_DIR/a/state/." "$LAB_DIR/b/state"
 start_proxy b
 start_plugin b
-expect_route b local 15000
-check "b's proxy serves" within 15000 proxy_is b serving
+expect_route b local
+check "b's proxy serves" eventually proxy_is b serving
 is "the clone has preempted none of a's keys" \
     "$(keys | comm -23 "$LAB_DIR/keys" -)" ""
 
@@ -59,8 +59,8 @@ is "a flush failure does not come back after a restart" \
 
 # A file system with open files cannot be remounted read-only.  A file size limit
 # of 0 fails the same writes.
-expect_route a local 15000
-check "both paths work" within 10000 paths_are a "good good"
+expect_route a local
+check "both paths work" eventually paths_are a "good good"
 prlimit --pid "${LAB_PID[plugin-a-vm]}" --fsize=0:
 array rule name=pause op=read hold=before >/dev/null
 nap 3000

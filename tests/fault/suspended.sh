@@ -35,18 +35,18 @@ blockcheck_start c --rate 100
 send STOP plugin-a-vm
 nap 3000
 send CONT plugin-a-vm
-expect_io a 4000
-expect_route a local 15000
+expect_io a
+expect_route a local
 
 black_hole a
-expect_route a "redirected *" 3000
+expect_route a "redirected *"
 send STOP plugin-a-vm
 nap 3000
 send CONT plugin-a-vm
-expect_io a 4000
-check "a is redirected" within 5000 route_is a "redirected *"
+expect_io a
+check "a is redirected" eventually route_is a "redirected *"
 for h in b c; do
-    check "$h stands by for a, or serves it" within 10000 peer_serves a "$h"
+    check "$h stands by for a, or serves it" eventually peer_serves a "$h"
 done
 
 load_mark a host
@@ -55,13 +55,13 @@ p=${p#redirected }
 other=b
 [[ $p != b ]] || other=c
 send STOP "plugin-$p-vm" "proxy-$p"
-expect_route a "redirected $other" 4000
-expect_io a 3000
+expect_route a "redirected $other"
+expect_io a
 expect_stall a host 1500
 nap 2000
 send CONT "plugin-$p-vm" "proxy-$p"
-expect_route "$p" local 15000
-check "$p serves again" within 10000 proxy_is "$p" serving
+expect_route "$p" local
+check "$p serves again" eventually proxy_is "$p" serving
 
 all=()
 for h in "${LAB_HOSTS[@]}"; do
@@ -70,10 +70,10 @@ done
 send STOP "${all[@]}"
 nap 2000
 send CONT "${all[@]}"
-expect_io a 8000
+expect_io a
 heal_paths a
 for h in "${LAB_HOSTS[@]}"; do
-    expect_route "$h" local 15000
+    expect_route "$h" local
 done
 for h in "${LAB_HOSTS[@]}"; do
     blockcheck_ok "$h"

@@ -38,7 +38,7 @@ versions() {
 turn() {
     offer "$1" "$3"
     check "$1 gets $4" machine "$1" bash -exc "cd /root && $(upgrade_commands "${5-}")"
-    expect_io "$1" 10000
+    expect_io "$1"
     check "detourctl status succeeds" within 30000 machine "$1" detourctl status
     is "plugin and proxy run that version" "$(versions "$1")" "$4 $4"
     is "the units run, and start with the machine" "$(
@@ -54,7 +54,7 @@ through() {
     check "$2 stands by for $1" within 30000 peers_serve "$1"
     machine "$1" detourctl redirect "$LAB_LUN" >/dev/null
     expect_route "$1" "redirected $2" 30000
-    expect_io "$1" 10000
+    expect_io "$1"
     machine "$1" detourctl return "$LAB_LUN" >/dev/null
     expect_route "$1" local 30000
 }

@@ -58,7 +58,7 @@ check "b has the release in /usr/local" begin_old b /usr/local
 wait "$installing"
 is "a has it in /usr" $? 0
 for h in "${LAB_HOSTS[@]}"; do
-    check "$h has a peer that stands by" within 20000 peers_serve "$h"
+    check "$h has a peer that stands by" eventually peers_serve "$h"
     is "$h runs the release" "$(versions "$h")" "2 $(version_of "$RELEASE_TREE/build")"
     vm_start "$h" || lab_failed "QEMU does not connect"
     load_start "$h"
@@ -68,15 +68,15 @@ check "a gets the packages" packages a
 check "they name the plugin that goes on with the old version" \
     grep -q "^  detour-plugin@$LAB_LUN.service" "$LAB_DIR/log/apt-a"
 check "its plugin is restarted" machine a systemctl restart "detour-plugin@$LAB_LUN"
-expect_io a 10000
+expect_io a
 
 check "b loses what was in /usr/local" in_tree "$LAB_TOP" b uninstall /usr/local
 check "b gets the packages" packages b
 check "its plugin is restarted too" machine b systemctl restart "detour-plugin@$LAB_LUN"
-expect_io b 10000
+expect_io b
 
 for h in "${LAB_HOSTS[@]}"; do
-    check "$h has its peer again" within 20000 peers_serve "$h"
+    check "$h has its peer again" eventually peers_serve "$h"
     is "all of $h is of this version" "$(versions "$h")" "2 $(version_of "$BUILD")"
     is "and starts with the machine" "$(machine "$h" systemctl is-enabled \
         detour-proxy "detour-plugin@$LAB_LUN" detour-health | xargs)" \

@@ -23,18 +23,18 @@ queues() {
 
 lab_up
 start_plugin a
-within 20000 route_is a local || lab_failed "a is not local"
+eventually route_is a local || lab_failed "a is not local"
 black_hole a
-within 20000 route_is a queueing || lab_failed "a does not queue"
+eventually route_is a queueing || lab_failed "a does not queue"
 lab_start client a qemu-io -f raw -c 'aio_write 0 4k' -c 'aio_write 8k 4k' \
     -c 'aio_write 16k 4k' -c 'aio_write 24k 4k' -c aio_flush "$(uri a)"
-check "four writes are queued" within 20000 queues 4
+check "four writes are queued" eventually queues 4
 lab_start strace a strace -f -o /dev/null -e trace=sendto -e inject=sendto:delay_exit=200000 \
     -p "${LAB_PID[plugin-a-vm]}"
-check "strace has attached" within 20000 logged strace attached
+check "strace has attached" eventually logged strace attached
 lab_kill client KILL
-check "a reply fails" within 20000 logged plugin-a-vm 'write reply: .*Broken pipe'
+check "a reply fails" eventually logged plugin-a-vm 'write reply: .*Broken pipe'
 nap 3000
 lab_kill strace TERM
-check "the plugin still runs, and has dropped the writes" within 20000 queues 0
+check "the plugin still runs, and has dropped the writes" eventually queues 0
 lab_end

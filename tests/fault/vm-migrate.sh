@@ -43,7 +43,7 @@ plain_start() {
     VM_SOCKET[2-$1]=$LAB_RUN/$1/plain.nbd
     lab_start "plain-$1" c qemu-nbd -t -k "${VM_SOCKET[2-$1]}" -e 4 \
         --cache=none --image-opts "$iscsi,target=$LAB_IQN,lun=2"
-    within 5000 test -S "${VM_SOCKET[2-$1]}" ||
+    eventually test -S "${VM_SOCKET[2-$1]}" ||
         lab_failed "qemu-nbd does not start"
 }
 
@@ -65,7 +65,7 @@ move() {
 
 # A condition to wait for, not a check: there are many moves.
 vm_goes_on() {
-    within 10000 vm_ops_above "$1" "$(($(vm_ops "$1") + 20))" ||
+    eventually vm_ops_above "$1" "$(($(vm_ops "$1") + 20))" ||
         vm_expect_io "$1" 10000
 }
 
@@ -153,8 +153,8 @@ late() {
 all_home() {
     heal_paths a
     heal_paths b
-    expect_route a local 15000
-    expect_route b local 15000
+    expect_route a local
+    expect_route b local
 }
 
 # disturbed midway|late - moves amid faults, beginning and (FAULT_ALL) ending on a.
@@ -165,7 +165,7 @@ disturbed() {
     "$1" target-loses-san a black_hole a
     all_home
     ctl a redirect "$LAB_LUN" c >/dev/null
-    expect_route a "redirected c" 5000
+    expect_route a "redirected c"
     "$1" peer-killed b kill_proxy c
     start_proxy c
     ctl a return "$LAB_LUN" >/dev/null
@@ -188,11 +188,11 @@ fi
 turns both-local
 if [[ ${FAULT_ALL-} ]]; then
     black_hole a
-    expect_route a "redirected *" 5000
+    expect_route a "redirected *"
     turns a-redirected
     all_home
     black_hole b
-    expect_route b "redirected *" 5000
+    expect_route b "redirected *"
     turns b-redirected
     all_home
 fi

@@ -32,7 +32,7 @@ part_start() {
         nbdkit -f -U "$(socket "$host" "$client")" "${filters[@]}" \
         "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" client="$client" \
         config="$LAB_DIR/$host/detour.conf" "$@"
-    within 5000 test -S "$(socket "$host" "$client")" ||
+    eventually test -S "$(socket "$host" "$client")" ||
         lab_failed "the plugin of $client does not start"
 }
 
@@ -96,18 +96,18 @@ two_is() {
 
 marks a-lost
 black_hole a
-check "VM 1's plugin takes a detour" within 8000 one_is "redirected *"
+check "VM 1's plugin takes a detour" eventually one_is "redirected *"
 expect_both a-lost
 marks both-lost
 black_hole b
-check "VM 2's plugin takes one as well" within 8000 two_is "redirected *"
-check "and VM 1's finds another peer" within 8000 one_is "redirected c"
+check "VM 2's plugin takes one as well" eventually two_is "redirected *"
+check "and VM 1's finds another peer" eventually one_is "redirected c"
 expect_both both-lost
 marks home
 heal_paths a
 heal_paths b
-check "VM 1's plugin comes home" within 15000 one_is local
-check "VM 2's plugin comes home" within 15000 two_is local
+check "VM 1's plugin comes home" eventually one_is local
+check "VM 2's plugin comes home" eventually two_is local
 expect_both home
 
 vm_end 1 a

@@ -23,7 +23,7 @@ restart() {
     local pid=${LAB_PID[plugin-a-vm]} rc
     vm_mark 1 "$2"
     kill "-$1" "$pid"
-    within 10000 gone plugin-a-vm || kill -KILL "$pid"
+    eventually gone plugin-a-vm || kill -KILL "$pid"
     wait "$pid" 2>/dev/null
     rc=$?
     [[ $1 == KILL ]] || is "the plugin ends well on $1, $2" "$rc" 0
@@ -50,28 +50,28 @@ for round in 1 2; do
 done
 
 black_hole a
-expect_route a "redirected *" 5000
+expect_route a "redirected *"
 restart TERM upgrade-redirected
 goes_on upgrade-redirected 4000
 restart KILL kill-redirected
 goes_on kill-redirected 4000
 heal_paths a
-expect_route a local 15000
+expect_route a local
 
 vm_mark 1 queueing
 for h in "${LAB_HOSTS[@]}"; do
     black_hole "$h"
 done
-expect_route a queueing 10000
+expect_route a queueing
 held() {
     [[ $(field plugin-a-vm .queue.held) -gt 0 ]]
 }
-check "the VM's requests wait" within 5000 held
+check "the VM's requests wait" eventually held
 restart TERM upgrade-queueing
 for h in "${LAB_HOSTS[@]}"; do
     heal_paths "$h"
 done
-expect_route a local 20000
+expect_route a local
 goes_on upgrade-queueing 9000
 
 vm_end 1 a b

@@ -26,25 +26,25 @@ load_start c --rate 100
 vm_mark 1 resets
 reset_path a 1
 reset_path a 2
-expect_route a "redirected *" 5000
+expect_route a "redirected *"
 vm_expect_io 1 5000
 vm_expect_stall 1 resets 500
 
 vm_mark 1 return
 heal_paths a
-expect_route a local 15000
+expect_route a local
 vm_expect_io 1 5000
 vm_expect_stall 1 return 500
 
 vm_mark 1 silence
 black_hole a
-expect_route a "redirected *" 5000
+expect_route a "redirected *"
 vm_expect_io 1 5000
 vm_expect_stall 1 silence 1500
 
 vm_mark 1 return-again
 heal_paths a
-expect_route a local 15000
+expect_route a local
 vm_expect_io 1 5000
 vm_expect_stall 1 return-again 500
 

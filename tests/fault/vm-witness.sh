@@ -23,7 +23,7 @@ truncate -s "$LAB_LUN_SIZE" "$LAB_DIR/image"
 net_up || lab_failed "no networks"
 lab_start server a nbdkit -f -U "${VM_SOCKET[1-a]}" --filter=error \
     file "$LAB_DIR/image" error-rate=100% error-file="$LAB_DIR/fail" error=EIO
-within 5000 test -S "${VM_SOCKET[1-a]}" || lab_failed "nbdkit does not start"
+eventually test -S "${VM_SOCKET[1-a]}" || lab_failed "nbdkit does not start"
 vm_format 1 a
 vm_start 1 a
 vm_expect_io 1 5000
@@ -51,17 +51,17 @@ at_most "and not exaggerated" "$stall" 12000
 for _ in 1 2 3 4; do
     within 2000 hung || stand_still
 done
-check "a task that hangs is told" within 2000 hung
+check "a task that hangs is told" eventually hung
 
 dd if=/dev/urandom of="$LAB_DIR/image" bs=1M seek=16 count=32 conv=notrunc \
     status=none
 mismatch() {
     grep -q '^guestload: .*: mismatch at ' "$console"
 }
-check "other data are told" within 20000 mismatch
+check "other data are told" eventually mismatch
 
 touch "$LAB_DIR/fail"
-check "an I/O error is told" within 20000 grep -q 'I/O error' "$console"
+check "an I/O error is told" eventually grep -q 'I/O error' "$console"
 rm "$LAB_DIR/fail"
 check_fails "the kernel's log is not clean" 'I/O error' vm_log_clean 1
 vm_order 1 end

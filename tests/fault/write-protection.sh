@@ -34,26 +34,26 @@ old_vm=$!
 check "a VM is connected" within 30000 test -e "$LAB_DIR/connected"
 
 protect on
-check "a notices the protection" within 10000 is_read_only
+check "a notices the protection" eventually is_read_only
 black_hole a
-expect_route a "redirected b" 15000
+expect_route a "redirected b"
 check "the LUN is read-only through b" is_read_only
 
 protect off
-check "a new connection can write once it is lifted" within 15000 can_write 1
+check "a new connection can write once it is lifted" eventually can_write 1
 touch "$LAB_DIR/lifted"
 wait $old_vm
 is "so can the old one" "$(tail -1 "$LAB_DIR/vm.out") $(on_lun 2)" "ok 2"
-expect_route a "redirected b" 5000
+expect_route a "redirected b"
 is "b has fenced nobody" "$(field proxy-b '.luns[0].fences')" 0
 
 protect on
-check "a learns of a new protection from b" within 15000 is_read_only
+check "a learns of a new protection from b" eventually is_read_only
 lab_kill proxy-b KILL
 start_proxy b
 is "a new session can read" "$(vm "h.pread(4096, 0)")" ok
 protect off
-check "and writes once it is lifted again" within 15000 can_write 4
+check "and writes once it is lifted again" eventually can_write 4
 
 heal_paths a
 expect_route a local 30000

@@ -81,7 +81,7 @@ event() {
 hold() {
     local name=$1.$GHOST_NO
     echo "hold $name ${*:2}" >"$LAB_DIR/hold/orders"
-    within 5000 event "ready $name" || lab_failed "tgtd takes no orders"
+    eventually event "ready $name" || lab_failed "tgtd takes no orders"
 }
 
 # hold_write NAME POINT [HOST] [WORDS...] - writes to this round's block.
@@ -94,7 +94,7 @@ hold_write() {
 
 # caught NAME - a step of a round: something is held.
 caught() {
-    within 5000 event "held $1.$GHOST_NO " || not_so "nothing is held as $1"
+    eventually event "held $1.$GHOST_NO " || not_so "nothing is held as $1"
 }
 
 # release NAME - let all go, and wait until tgtd has gone on with it.
@@ -102,7 +102,7 @@ release() {
     local name=$1.$GHOST_NO
     event "released $name" && return
     echo "release $name" >"$LAB_DIR/hold/orders"
-    within 5000 event "released $name" || lab_failed "tgtd takes no orders"
+    eventually event "released $name" || lab_failed "tgtd takes no orders"
 }
 
 # release_all - whatever is still held.
@@ -120,7 +120,7 @@ disk_that_holds() {
     lab_start disk a env "HOLD_DIR=$LAB_DIR/hold" \
         "LD_PRELOAD=$BUILD/tests/tools/holdwrites.so" \
         nbdkit -f -U /run/lab/disk.sock file /run/lab/disk
-    within 10000 test -S /run/lab/disk.sock &&
+    eventually test -S /run/lab/disk.sock &&
         nbd-client -unix /run/lab/disk.sock /dev/nbd1 -b 512
 }
 
@@ -138,7 +138,7 @@ vm_open() {
         >>"$LAB_DIR/$name.out" 2>>"$LAB_DIR/log/$name" &
     LAB_PID[$name]=$!
     GHOST_VM[$1]=$fd
-    within 10000 grep -q '^ready' "$LAB_DIR/$name.out" ||
+    eventually grep -q '^ready' "$LAB_DIR/$name.out" ||
         not_so "the VM of $1 cannot connect"
 }
 
@@ -228,8 +228,8 @@ settle() {
 
 # redirect HOST PEER - by order, its own paths stay good.
 redirect() {
-    { within 5000 post "plugin-$1-vm" /redirect "{\"peer\":\"$2\"}" &&
-        within 5000 route_is "$1" "redirected $2"; } ||
+    { eventually post "plugin-$1-vm" /redirect "{\"peer\":\"$2\"}" &&
+        eventually route_is "$1" "redirected $2"; } ||
         not_so "$1 is not redirected to $2"
 }
 
@@ -319,7 +319,7 @@ calm() {
     done
     for h in "${GHOST_PLUGINS[@]}"; do
         running "plugin-$h-vm" || start_plugin "$h"
-        within 5000 post "plugin-$h-vm" /return >/dev/null
+        eventually post "plugin-$h-vm" /return >/dev/null
     done
     within "${GHOST_CALM_MS:-20000}" "${GHOST_UNTIL:-ghost_ready}"
 }

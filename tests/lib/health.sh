@@ -224,7 +224,7 @@ within() {
         now=$(date +%s%3N)
         took=$((now - begin))
         ((took < limit)) || return 1
-        sleep 0.02
+        sleep 0.1
     done
     took=$(($(date +%s%3N) - begin))
 }

@@ -4,6 +4,7 @@
 
 LAB_LUN=disk
 LAB_START_MS=30000 # a program starts slowly on a host with its own kernel
+LAB_ASK=$BUILD/tests/tools/ask # scripts change BUILD
 # What a script may set before lab_up or before host_config:
 declare -A LAB_DEVICE # by host, when it is not LUN 1 of the SAN
 LAB_FENCE=            # pr, or drain; default by LAB_MODE
@@ -130,7 +131,7 @@ launch_plugin() {
 # start_plugin HOST [CLIENT [NBDKIT-OPTION...]] - and wait until it listens.
 start_plugin() {
     launch_plugin "$@"
-    { within 5000 test -S "$(socket "$@")" &&
+    { eventually test -S "$(socket "$@")" &&
         within "$LAB_START_MS" status "plugin-$1-${2-vm}"; } ||
         lab_failed "plugin of $1 does not start"
 }
@@ -168,7 +169,7 @@ tls_dir() {
 # nbd_python SCRIPT [ARGUMENTS...] - Python with libnbd's module, as nbdsh has.
 nbd_python() {
     local p
-    for p in python3 /usr/bin/python3; do
+    for p in /usr/bin/python3 python3; do
         if "$p" -c 'import nbd' 2>/dev/null; then
             "$p" -c "$@"
             return
@@ -178,13 +179,13 @@ nbd_python() {
     return 1
 }
 
-# stop NAME - SIGTERM, and SIGKILL when it has not ended after 5 s (a failure).
+# stop NAME - SIGTERM, and SIGKILL when it does not end (a failure).
 stop() {
     local pid=${LAB_PID[$1]-} rc
     [[ -n $pid ]] || return 0
     kill -TERM "$pid" 2>/dev/null
-    if ! within 5000 gone "$1"; then
-        fail "$1 ends on SIGTERM" "still there after 5 s"
+    if ! eventually gone "$1"; then
+        fail "$1 ends on SIGTERM" "still there after $PATIENCE_MS ms"
         lab_kill "$1" KILL
         return 1
     fi
@@ -221,10 +222,10 @@ control_socket() {
     esac
 }
 
-# status NAME - the program's /status, JSON.
+# status NAME [FIELD...] - the program's /status as JSON, or these fields, each on a
+# line (tests/tools/ask.c).  Conditions use fields, because jq is slow to start.
 status() {
-    curl -sf --max-time 2 --unix-socket "$(control_socket "$1")" \
-        http://localhost/status
+    "$LAB_ASK" "$(control_socket "$1")" GET /status "${@:2}" 2>/dev/null
 }
 
 # field NAME JQ - one value of it.
@@ -249,9 +250,10 @@ ctl() {
 # route_of HOST [CLIENT] - local, opening, redirected, returning or queueing,
 # and the peer behind a redirected one.
 route_of() {
-    field "plugin-$1-${2-vm}" \
-        '.route | .phase + (if .phase == "redirected" then " " + .peer
-                            else "" end)'
+    local route
+    route=$(status "plugin-$1-${2-vm}" route.phase route.peer) || return 0
+    [[ $route == redirected* ]] || route=${route%%$'\n'*}
+    echo "${route/$'\n'/ }"
 }
 
 # route_is HOST PATTERN [CLIENT] - a condition for within.
@@ -260,23 +262,23 @@ route_is() {
     [[ $(route_of "$1" "${3-vm}") == $2 ]]
 }
 
-# expect_route HOST PATTERN MS - a check that tells how long it took.
+# expect_route HOST PATTERN [MS] - a check that tells how long it took.
 expect_route() {
     local begin
+    set -- "$1" "$2" "${3-$PATIENCE_MS}"
     begin=$(now_ms)
     if within "$3" route_is "$1" "$2"; then
         pass "$1 is $2 (after $(($(now_ms) - begin)) of $3 ms)"
     else
         fail "$1 is $2 within $3 ms" "it is $(route_of "$1")"$'\n'"$(
-            field "plugin-$1-vm" '.route.reason, .peers'
+            status "plugin-$1-vm" route.reason peers
         )"
     fi
 }
 
 # paths_are HOST STATES - a condition: of both paths in order, "good failed".
 paths_are() {
-    [[ $(field "plugin-$1-vm" '[.lun_status.paths[].state] | join(" ")') == \
-        "$2" ]]
+    [[ $(status "plugin-$1-vm" 'lun_status.paths.*.state') == "$2" ]]
 }
 
 # peer_says HOST PEER REGEX - a condition: why the peer would not serve.
@@ -287,8 +289,13 @@ peer_says() {
 
 # peer_serves HOST PEER - a condition: HOST could be redirected there.
 peer_serves() {
-    [[ $(field "plugin-$1-vm" \
-        ".peers[] | select(.host == \"$2\") | .state") == ready ]]
+    local both hosts states i
+    both=$(status "plugin-$1-vm" 'peers.*.host' 'peers.*.state') || return 1
+    { read -ra hosts && read -ra states; } <<<"${both//not ready/no}"
+    for i in "${!hosts[@]}"; do
+        [[ ${hosts[i]} != "$2" || ${states[i]} != ready ]] || return 0
+    done
+    return 1
 }
 
 # peers_stand_by HOST PEER... - checks: HOST could be redirected to each.
@@ -296,20 +303,19 @@ peers_stand_by() {
     local host=$1 peer
     shift
     for peer; do
-        check "$peer stands by for $host" within 10000 peer_serves "$host" "$peer"
+        check "$peer stands by for $host" eventually peer_serves "$host" "$peer"
     done
 }
 
 # peers_serve HOST - a condition: HOST could be redirected to any other one.
 peers_serve() {
-    [[ $(field "plugin-$1-vm" '.peers | length > 0 and
-        all(.[]; .state == "ready")') == true ]]
+    [[ $(status "plugin-$1-vm" 'peers.*.state') =~ ^ready(\ ready)*$ ]]
 }
 
 # proxy_is HOST STATE - a condition for within: the LUN's state at its proxy.
 proxy_is() {
     # shellcheck disable=SC2053 # it is a pattern
-    [[ $(field "proxy-$1" '.luns[0].state') == $2 ]]
+    [[ $(status "proxy-$1" luns.0.state) == $2 ]]
 }
 
 # logged NAME REGEX - did it say that?
@@ -343,12 +349,12 @@ start_hosts() {
         start_plugin "$h"
     done
     for h in "${LAB_HOSTS[@]}"; do
-        { within 10000 route_is "$h" local &&
-            within 10000 proxy_is "$h" serving; } ||
+        { eventually route_is "$h" local &&
+            eventually proxy_is "$h" serving; } ||
             lab_failed "host $h does not become ready"
     done
     for h in "${LAB_HOSTS[@]}"; do
-        within 10000 peers_serve "$h" ||
+        eventually peers_serve "$h" ||
             lab_failed "not all peers of $h stand by"
     done
     # The last host to register reserves the LUN, unless the script prevents it.

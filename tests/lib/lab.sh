@@ -57,13 +57,13 @@ nap() {
 }
 
 # within MS COMMAND... - repeats the command until it succeeds; fails when it
-# has not after MS.
+# has not after MS.  It asks less often the longer it has waited.
 within() {
-    local end=$(($(now_ms) + $1))
-    shift
-    until "$@" >/dev/null 2>&1; do
-        (($(now_ms) < end)) || return 1
-        nap 20
+    local within_begin=${EPOCHREALTIME/[.,]/} within_ms
+    until "${@:2}" >/dev/null 2>&1; do
+        within_ms=$(((${EPOCHREALTIME/[.,]/} - within_begin) / 1000))
+        ((within_ms < $1)) || return 1
+        nap $((within_ms < 1800 ? 20 + within_ms / 10 : 200))
     done
     return 0
 }
@@ -410,7 +410,7 @@ table ip lab {
 NFT
     TGT_IPC_SOCKET=$LAB_RUN/tgtd.sock lab_start tgtd san "${LAB_TGTD[@]}" -f -C 1 \
         --iscsi "portal=$(address san san1):3260,portal=$(address san san2):3260"
-    within 5000 tgt --op show --mode target || return 1
+    eventually tgt --op show --mode target || return 1
     tgt --op new --mode target --tid 1 -T "$LAB_IQN" || return 1
     for burst in MaxRecvDataSegmentLength MaxXmitDataSegmentLength \
         FirstBurstLength MaxBurstLength; do

@@ -208,7 +208,7 @@ libvirt_story() {
     libvirt_expect_io "after a restart of the plugin"
 
     libvirt_cut_paths a
-    expect_route a "redirected *" 20000
+    expect_route a "redirected *"
     libvirt_expect_io "after a failover"
     libvirt_backup
     libvirt_migrate b "from a redirected host"

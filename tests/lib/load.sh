@@ -28,7 +28,7 @@ load_start() {
         "$(uri "$host")" <"$fifo" >"$out" 2>>"$LAB_DIR/log/$name" &
     LAB_PID[$name]=$!
     LAB_LOAD[$host]=$fd
-    within 10000 grep -q '^ready' "$out" ||
+    eventually grep -q '^ready' "$out" ||
         lab_failed "the load on $host does not start"
 }
 
@@ -37,7 +37,7 @@ load_mark() {
     local out=$LAB_DIR/load-$1.out before
     before=$(grep -c '^window' "$out")
     echo "mark $2" >&"${LAB_LOAD[$1]}"
-    within 5000 load_windows "$out" $((before + 1))
+    eventually load_windows "$out" $((before + 1))
 }
 
 load_windows() {
@@ -80,9 +80,10 @@ expect_stall() {
         "$(($3 * ${LAB_SLACK:-4}))"
 }
 
-# expect_io HOST MS - a check: something is answered that was not before.
+# expect_io HOST [MS] - a check: something is answered that was not before.
 expect_io() {
     local ticks begin
+    set -- "$1" "${2-$PATIENCE_MS}"
     ticks=$(grep -c '^tick' "$LAB_DIR/load-$1.out")
     begin=$(now_ms)
     # the tick that is under way now may have its answers from before
@@ -174,7 +175,7 @@ blockcheck_start() {
         --history "$LAB_DIR/$name.history" "$@" "$(uri "$host")" \
         >"$LAB_DIR/log/$name" 2>&1 </dev/null &
     LAB_PID[$name]=$!
-    within 10000 grep -q '^blockcheck: ready' "$LAB_DIR/log/$name" ||
+    eventually grep -q '^blockcheck: ready' "$LAB_DIR/log/$name" ||
         lab_failed "blockcheck on $host does not start"
 }
 

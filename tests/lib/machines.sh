@@ -163,7 +163,7 @@ vm_start() {
     lab_start "vm-$1" "$1" qemu-nbd --persistent --shared=16 --cache=none \
         --socket="$(socket "$1")" --image-opts \
         "driver=nbd,server.type=unix,server.path=$LAB_RUN/$1/$LAB_LUN.nbd,reconnect-delay=60"
-    within 10000 test -S "$(socket "$1")"
+    eventually test -S "$(socket "$1")"
 }
 socket() {
     echo "$LAB_DIR/vm-$1.nbd"

@@ -175,7 +175,7 @@ configure() {
 # power on|off HOST - as somebody at the switch does it.
 power() {
     echo "$1 $2" >"$LAB_DIR/switch/orders"
-    within 20000 power_is "$1" "$2"
+    eventually power_is "$1" "$2"
 }
 
 # power_is on|off HOST - a condition.

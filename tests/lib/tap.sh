@@ -70,6 +70,15 @@ at_most() {
     fi
 }
 
+# The limit of a wait for a state.  It is generous, yet shorter than a SCSI timeout,
+# which would bring many states about without detour's own reaction.
+PATIENCE_MS=${PATIENCE_MS:-20000}
+
+# eventually COMMAND... - waits until it succeeds, with the lab's within.
+eventually() {
+    within "$PATIENCE_MS" "$@"
+}
+
 # skip_all REASON - end the script: it cannot run here.
 skip_all() {
     echo "$1"

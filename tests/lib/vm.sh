@@ -187,7 +187,7 @@ vm_mark() {
     local out=$LAB_DIR/log/vm-$1 before
     before=$(grep -c '^window' "$out")
     vm_order "$1" "mark $2"
-    within 20000 load_windows "$out" $((before + 1)) ||
+    eventually load_windows "$out" $((before + 1)) ||
         fail "VM $1 answers" "$(tail -n 5 "$out")"
 }
 
@@ -316,7 +316,7 @@ vm_migrate() {
     fi
     # shellcheck disable=SC2034 # for the caller
     VM_MIGRATION=$(qmp "$vm" "$from" query-migrate | jq '."total-time"')
-    within 10000 vm_runs_on "$vm" "$to"
+    eventually vm_runs_on "$vm" "$to"
     # shellcheck disable=SC2034
     VM_DOWNTIME=$(($(vm_event "$vm" "$to" RESUME) -
         $(vm_event "$vm" "$from" STOP)))
