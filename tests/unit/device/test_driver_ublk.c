@@ -17,6 +17,7 @@
 #include "common/nbd/nbd.h"
 #include "common/ublk.h"
 #include "device/driver.h"
+#include "tests/unit/skip.h"
 
 #define KERNEL_ENOTSUPP 524
 
@@ -186,6 +187,7 @@ static int
 begin(void **state)
 {
     (void)state;
+    served.uid = geteuid();
     memset(&kernel, 0, sizeof kernel);
     kernel.server_knows = true;
     kernel.info = (struct ublk_info){
@@ -320,5 +322,7 @@ main(void)
                                begin),
     };
 
+    if (skips_without_io_uring())
+        return 0;
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,6 +24,7 @@
 #include "common/clock.h"
 #include "common/slots.h"
 #include "lun/state.h"
+#include "tests/unit/skip.h"
 
 #define SLOT 4096
 
@@ -620,7 +621,7 @@ test_state_saves_on_a_full_disk(void **state)
         _exit(save_on_full_disk());
     assert_int_equal(waitpid(pid, &status, 0), pid);
     if (WIFEXITED(status) && WEXITSTATUS(status) == 77)
-        skip();
+        skip_because("needs root and a mount namespace");
     assert_true(WIFEXITED(status));
     assert_int_equal(WEXITSTATUS(status), 0);
 }

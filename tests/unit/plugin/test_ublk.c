@@ -18,6 +18,7 @@
 
 #define PATIENCE_MS 10000
 #include "tests/unit/eventually.h"
+#include "tests/unit/skip.h"
 
 #define DEPTH   4
 #define NOT_YET 1000000
@@ -423,5 +424,7 @@ main(void)
         UBLK(test_ublk_zeroes_end_with_the_device),
     };
 
+    if (skips_without_io_uring())
+        return 0;
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

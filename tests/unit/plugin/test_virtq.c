@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "plugin/vhost/vblk.h"
+#include "tests/unit/skip.h"
 
 #define SIZE     16
 #define NEXT     VRING_DESC_F_NEXT
@@ -226,7 +227,7 @@ test_guest_memory_is_neither_locked_nor_dumped(void **state)
     (void)state;
     assert_int_equal(ftruncate(fd, 4096), 0);
     if (mlockall(MCL_FUTURE | MCL_ONFAULT) < 0)
-        skip();
+        skip_because("needs root, or a higher limit of locked memory");
     assert_int_equal(guest_map(&g, 0, fd, 0, 4096), 0);
     while (fgets(line, sizeof line, maps) && !strstr(line, "ram-of-a-guest"))
         ;

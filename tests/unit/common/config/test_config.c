@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The configuration file: what is read, and that every mistake is told. */
 #include "tests/unit/common/config/config_files.h"
+#include "tests/unit/skip.h"
 
 /* ---- what is read -------------------------------------------------------- */
 
@@ -181,7 +182,7 @@ test_config_example_lacks_only_its_files(void **state)
 
     (void)state;
     if (!f)
-        skip(); /* not run from the top of the source */
+        skip_because("needs the top of the source as its directory");
     text[fread(text, 1, sizeof(text) - 1, f)] = '\0';
     fclose(f);
     while ((hit = strstr(text, folder))) {

@@ -5,6 +5,7 @@
 
 #include "common/link/link_impl.h"
 #include "tests/unit/common/link/link_fixture.h"
+#include "tests/unit/skip.h"
 
 static int
 socket_option(int fd, int level, int name)
@@ -59,7 +60,7 @@ lose_network_under_a_write(struct fixture *f, const char *hook)
     uint64_t start_ms;
 
     if (!own_network)
-        skip();
+        skip_because("needs network and mount namespaces");
     f->opt.link_timeout_ms = 1000;
     f->link = live_link(&f->opt);
     start_ms = clock_ms();
@@ -131,7 +132,7 @@ test_link_late_answer_to_a_probe_is_not_lost(void **state)
     uint64_t start_ms;
 
     if (!own_network)
-        skip();
+        skip_because("needs network and mount namespaces");
     f->opt.link_timeout_ms = 1000;
     f->link = live_link(&f->opt);
     f->peer->on_command = PEER_DEAF;
@@ -156,7 +157,7 @@ test_link_network_lost_idle_link_dies_of_keepalive(void **state)
     struct fixture *f = *state;
 
     if (!own_network)
-        skip();
+        skip_because("needs network and mount namespaces");
     f->opt.link_timeout_ms = 1000;
     f->link = live_link(&f->opt);
     swallow(f->peer->port, "input");
@@ -169,7 +170,7 @@ test_link_network_lost_destroy_is_quick(void **state)
 {
     struct fixture *f = *state;
     if (!own_network)
-        skip();
+        skip_because("needs network and mount namespaces");
     f->link = live_link(&f->opt);
     swallow(f->peer->port, "input");
     destroy_in_time(f);

@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 
 #include "tests/unit/lun/lun_fixture.h"
+#include "tests/unit/skip.h"
 
 static struct {
     pid_t pid;
@@ -96,17 +97,13 @@ hang_teardown(void **state)
 static inline const char *
 device(bool loop)
 {
-    if (hang.in < 0) {
-        print_message("# needs root and /dev/fuse\n");
-        skip();
-    }
+    if (hang.in < 0)
+        skip_because("needs root, /dev/fuse and loop devices");
     if (!loop)
         return hang.file;
     hang.loop = loop_attach(hang.file, false);
-    if (hang.loop.fd < 0) {
-        print_message("# no loop device: %s\n", strerror(errno));
-        skip();
-    }
+    if (hang.loop.fd < 0)
+        skip_because("needs root, /dev/fuse and loop devices");
     return hang.loop.path;
 }
 

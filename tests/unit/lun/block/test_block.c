@@ -8,6 +8,7 @@
 #include <sys/eventfd.h>
 
 #include "tests/unit/lun/block/no_ring.h"
+#include "tests/unit/skip.h"
 
 #define MIB (1u << 20)
 
@@ -585,9 +586,8 @@ test_write_protection_is_read_again(void **state)
 
     (void)state;
     if (loop.fd < 0 || ioctl(loop.fd, BLKROSET, &on) < 0) {
-        print_message("# no loop device: %s\n", strerror(errno));
         loop_detach(&loop);
-        skip();
+        skip_because("needs root and loop devices");
     }
     l = fixture_lun(&opt);
     at_first = status_of(l).readonly;
@@ -609,10 +609,8 @@ test_loop_device_keeps_what_was_written(void **state)
     struct lun *l;
 
     (void)state;
-    if (loop.fd < 0) {
-        print_message("# no loop device: %s\n", strerror(errno));
-        skip();
-    }
+    if (loop.fd < 0)
+        skip_because("needs root and loop devices");
     l = fixture_lun(&opt);
     st = status_of(l);
     assert_memory_equal(st.id, "file.", 5); /* that of its file */

@@ -18,6 +18,7 @@
 #include "lun/disk/device.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/uevent.h"
+#include "tests/unit/skip.h"
 
 /* ---- device mapper ----------------------------------------------- */
 
@@ -699,7 +700,7 @@ test_map_that_hangs_when_opened_is_made_to_fail(void **state)
 
     (void)state;
     if (mknod(path, S_IFBLK | 0600, makedev(253, 3)) < 0)
-        skip();
+        skip_because("needs root");
     fake_sysfs_put("class/block/dm-3/dm/uuid", "mpath-36001405aa");
     open_hangs = true;
     dm.map.queues = true;
@@ -718,7 +719,7 @@ test_map_of_another_lun_is_never_ordered(void **state)
 
     (void)state;
     if (mknod(opt.device, S_IFBLK | 0600, makedev(253, 3)) < 0)
-        skip();
+        skip_because("needs root");
     opt.expected_id = "naa.6001405aa";
     open_hangs = true;
     dm.map.queues = true;

@@ -5,6 +5,7 @@
 #include <poll.h>
 
 #include "lun/disk/uevent.h"
+#include "tests/unit/skip.h"
 
 /* ---- properties -------------------------------------------------- */
 
@@ -193,7 +194,7 @@ test_kernel_tells_of_a_loop_device(void **state)
     if (loop.fd < 0 || !u || !provoke(loop.path + 5)) {
         uevents_close(u);
         loop_detach(&loop);
-        skip();
+        skip_because("needs root and loop devices");
     }
     p = (struct pollfd){.fd = uevents_fd(u), .events = POLLIN};
     while (strcmp(ev.name, loop.path + 5) != 0 && clock_ms() < until_ms) {

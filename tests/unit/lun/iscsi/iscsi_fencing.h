@@ -12,6 +12,7 @@
 #include "lun/iscsi/iscsi_pr.h"
 #include "lun/keys/epoch.h"
 #include "tests/unit/lun/iscsi/iscsi_host.h"
+#include "tests/unit/skip.h"
 
 /* ---- reaching in -------------------------------------------------------- */
 
@@ -144,10 +145,8 @@ hang_up(struct hang *g)
     int to[2];
     int from[2];
 
-    if (geteuid() != 0 || access("/dev/fuse", R_OK | W_OK) != 0) {
-        print_message("# needs root and /dev/fuse\n");
-        skip();
-    }
+    if (geteuid() != 0 || access("/dev/fuse", R_OK | W_OK) != 0)
+        skip_because("needs root and /dev/fuse");
     snprintf(g->mount, sizeof(g->mount), "%s/hang", dir);
     snprintf(disk, sizeof(disk), "%s/disk", g->mount);
     snprintf(sandir, sizeof(sandir), "%s/hangsan", dir);

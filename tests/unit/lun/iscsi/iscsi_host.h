@@ -383,8 +383,9 @@ iscsi_tests(const char *name, const char *program,
     if (san_start(&san, sandir, &opts) == 0) {
         failed = _cmocka_run_group_tests(name, tests, n, NULL, NULL);
     } else {
-        printf("1..0 # SKIP tgtd does not start\n");
-        failed = 0;
+        failed = san_run("command -v tgtd >/dev/null") == 0;
+        puts(failed ? "# tgtd does not start"
+                    : "1..0 # SKIP tgtd is not installed");
     }
     san_stop(&san);
     san_run("rm -rf --one-file-system %s", dir);

@@ -3,6 +3,7 @@
  * writes hang inside the target or get lost in its resets. */
 #include "tests/unit/lun/iscsi/iscsi_fencing.h"
 #include "tests/unit/moved_clock.h"
+#include "tests/unit/skip.h"
 
 /* For paths that no moved clock is to end. */
 #define LONG_MS 60000
@@ -52,7 +53,7 @@ fence_while_held(int halfway)
     pthread_t thread;
 
     if (access(tool, X_OK) != 0)
-        skip();
+        skip_because("needs tests/tools/hangfs");
     hang_up(&g);
     host_up(&a, 1, 30);
     host_up(&b, 2, 32);
@@ -106,7 +107,7 @@ test_no_write_passes_one_that_hangs_on_a_dead_path(void **state)
 
     (void)state;
     if (access(tool, X_OK) != 0)
-        skip();
+        skip_because("needs tests/tools/hangfs");
     hang_up(&g);
     host_up(&a, 1, 30);
     hang_write(&g, &a);
@@ -144,7 +145,7 @@ test_fence_stays_with_its_reset(void **state)
 
     (void)state;
     if (access(tool, X_OK) != 0)
-        skip();
+        skip_because("needs tests/tools/hangfs");
     hang_up(&g);
     host_up(&a, 1, 30);
     host_up_with(&b, 2, 32, LONG_MS);
@@ -178,7 +179,7 @@ test_registering_waits_for_what_was_abandoned(void **state)
 
     (void)state;
     if (access(tool, X_OK) != 0)
-        skip();
+        skip_because("needs tests/tools/hangfs");
     hang_up(&g);
     host_up(&h, 1, 30);
     hang_say(&g, "hold");
@@ -210,7 +211,7 @@ test_write_that_hangs_in_the_target_times_out(void **state)
 
     (void)state;
     if (access(tool, X_OK) != 0)
-        skip();
+        skip_because("needs tests/tools/hangfs");
     opt.probe_timeout_ms = LONG_MS;
     hang_up(&g);
     host_open(&h, &opt);

@@ -2,6 +2,7 @@
 /* Tests of what a process leaves behind at an iscsi target (tgtd) for the next
  * one of its name. */
 #include "tests/unit/lun/iscsi/iscsi_fencing.h"
+#include "tests/unit/skip.h"
 
 /* A process that was killed with writes under way, and its successor. */
 static void
@@ -152,7 +153,7 @@ test_successor_without_reservations_waits(void **state)
 
     (void)state;
     if (access(tool, X_OK) != 0)
-        skip();
+        skip_because("needs tests/tools/hangfs");
     hang_up(&g);
     hang_say(&g, "hold");
     child = fork();
