@@ -11,6 +11,7 @@
 #include <jansson.h>
 
 #include "common/log.h"
+#include "ctl/prove/in_use.h"
 #include "ctl/prove/prove.h"
 #include "lun/disk/kept.h"
 
@@ -19,21 +20,21 @@
 static const char *const outcomes[] = {"pass", "note", "fail", "skip"};
 
 struct report {
-    bool json;
+    const struct ctl *ctl;
     struct lun_array met;
     json_t *array, *rules;
     bool partial_abort;
     unsigned count[sizeof(outcomes) / sizeof(outcomes[0])];
 };
 
-static void
-met(void *opaque, const struct prove_array *a)
+static bool
+met(void *opaque, const struct prove_array *a, char why[PROVE_TEXT])
 {
     const struct lun_array *names = &a->names;
     struct report *r = opaque;
 
     r->met = *names;
-    if (!r->json)
+    if (!r->ctl->json)
         printf("%s %s, revision %s; %" PRIu64 " MiB, %zu path%s\n",
                names->vendor, names->product, names->revision, a->size >> 20,
                a->paths, a->paths == 1 ? "" : "s");
@@ -41,6 +42,7 @@ met(void *opaque, const struct prove_array *a)
         json_pack("{s:s, s:s, s:s, s:I, s:I}", "vendor", names->vendor,
                   "product", names->product, "revision", names->revision,
                   "size", (json_int_t)a->size, "paths", (json_int_t)a->paths);
+    return !in_use(r->ctl, r->ctl->args[0], a->id, why);
 }
 
 static void
@@ -50,7 +52,7 @@ found(void *opaque, const struct prove_finding *f)
 
     r->count[f->outcome]++;
     r->partial_abort = f->partial_abort;
-    if (r->json) {
+    if (r->ctl->json) {
         json_array_append_new(
             r->rules, json_pack("{s:s, s:s, s:s, s:s?, s:s?}", "rule", f->rule,
                                 "result", outcomes[f->outcome], "text", f->text,
@@ -74,7 +76,7 @@ print_end(struct report *r, bool done, const char *why)
                        : done                   ? "fit"
                                                 : "unknown";
 
-    if (r->json) {
+    if (r->ctl->json) {
         ctl_dump(stdout,
                  json_pack("{s:s, s:s?, s:O?, s:O}", "verdict", word, "reason",
                            done ? NULL : why, "array", r->array, "rules",
@@ -104,7 +106,7 @@ keep(const struct ctl *c, const struct report *r)
 
     if (err)
         ctl_fail(c, "%s/" KEPT_FILE ": %s", dir, strerror(-err));
-    else if (dir && !r->json)
+    else if (dir && !r->ctl->json)
         printf("prove: result saved in %s/" KEPT_FILE
                ": copy it to the other hosts%s\n",
                dir,
@@ -155,7 +157,7 @@ int
 ctl_prove(struct ctl *c)
 {
     json_auto_t *rules = json_array();
-    struct report r = {.json = c->json, .rules = rules};
+    struct report r = {.ctl = c, .rules = rules};
     struct prove_options opt = {.lun = {.name = "prove", .device = c->args[0]},
                                 .overwrite = c->overwrite,
                                 .met = met,

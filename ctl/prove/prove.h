@@ -41,8 +41,11 @@ struct prove_options {
     struct lun_options lun;
     bool overwrite; /* whatever is on it may go */
     int stop_fd;    /* readable: end now; or -1 */
-    /* What is known of the array, once, and then each finding as it is made. */
-    void (*met)(void *opaque, const struct prove_array *a);
+    /* What is known of the array, before anything is written.  false, and the
+     * reason in why: the LUN must not be tested. */
+    bool (*met)(void *opaque, const struct prove_array *a,
+                char why[PROVE_TEXT]);
+    /* Each finding, as it is made. */
     void (*found)(void *opaque, const struct prove_finding *f);
     void *opaque;
 };

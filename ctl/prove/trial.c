@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "common/iscsi_url.h"
 #include "common/scoped.h"
+#include "ctl/prove/signature.h"
 #include "ctl/system/text.h"
 #include "lun/disk/kept.h"
 #include "lun/disk/quirk.h"
@@ -230,6 +231,8 @@ look_at_data(struct trial *t, struct way *w, uint64_t *sum, bool *empty)
         size_t n = MIN(all - i, SCSI_CHUNKS);
 
         err = scsi_chunks(t, w, 0, i, n);
+        if (i == 0)
+            t->signature = signature_find(t->buf, n * TRIAL_CHUNK);
         *empty &= is_empty(t, n);
         for (size_t k = 0; k < n * TRIAL_CHUNK; k++) /* FNV-1a */
             *sum = (*sum ^ t->buf[k]) * UINT64_C(0x100000001b3);
@@ -277,7 +280,8 @@ refuse_used(struct trial *t, struct way *w, uint64_t *data,
     if (err || empty || k.n > 0 || t->opt->overwrite)
         return cannot_read(err, why);
     snprintf(why, PROVE_TEXT,
-             "the LUN holds data; --overwrite allows its destruction");
+             "the LUN holds %s; --overwrite allows its destruction",
+             t->signature ? t->signature : "data");
     return -ENOTEMPTY;
 }
 
@@ -509,7 +513,8 @@ run(struct trial *t, char why[PROVE_TEXT])
 
     if (!w)
         return t->stopped ? judge_end(t, why) : -ENOLINK;
-    t->opt->met(t->opt->opaque, &t->array);
+    if (!t->opt->met(t->opt->opaque, &t->array, why))
+        return -EBUSY;
     if (t->array.size < TRIAL_AREA + TRIAL_CHUNK) {
         snprintf(why, PROVE_TEXT,
                  "the LUN is too small: the test needs 32 MiB");

@@ -57,7 +57,8 @@ struct trial {
     struct way parked[TRIAL_ROUNDS];
     uint8_t inquiry[96];
     size_t inquiry_len;
-    uint32_t block; /* bytes */
+    const char *signature; /* of the data found on the LUN, or NULL */
+    uint32_t block;        /* bytes */
     uint64_t end_ms;
     unsigned silences; /* commands without an answer */
     bool stopped;      /* by the user */

@@ -8,6 +8,8 @@ set -u
 cd "$(dirname "$0")/../.." || exit 1
 # shellcheck source=tests/lib/tap.sh
 . tests/lib/tap.sh
+# shellcheck source=tests/lib/sanitizer.sh
+. tests/lib/sanitizer.sh
 
 # A network of our own, with loopback only.
 if [[ -z ${PROVE_INSIDE-} ]]; then
@@ -184,6 +186,31 @@ check_fails "a LUN that holds data is refused" 'the LUN holds data; --overwrite'
     prove "$device"
 is "and is as it was" "$(tail -c 1 "$DIR/used.1")" x
 check "unless it may be overwritten" prove --overwrite "$device"
+
+# With fence = drain no key shows that a LUN is served.
+array_up served
+printf LABELONE | dd of="$DIR/served.1" bs=1 seek=512 conv=notrunc status=none
+cp "$DIR/served.1" "$DIR/before"
+check_fails "a signature is named" 'holds an LVM physical volume' prove "$device"
+mkdir "$DIR/run"
+sed "s,/tmp/detour-try\$,$DIR/run," deploy/examples/try.conf >"$DIR/without.conf"
+sed "s|^device *=.*|device = $device|" "$DIR/without.conf" >"$DIR/with.conf"
+check_fails "a configured LUN is not overwritten" 'the LUN is disk in' \
+    prove --config "$DIR/with.conf" --overwrite "$device"
+LAB_DIR=$DIR sanitizer_wrap
+"${LAB_WRAP[@]}" nbdkit -f -U "$DIR/run/nbd" "$B/nbdkit-detour-plugin.so" \
+    config="$DIR/with.conf" lun=disk 2>"$DIR/plugin.log" &
+until [[ -s $DIR/run/disk@wwid && -S $DIR/run/plugin-disk-main.sock ]] ||
+    ! kill -0 "$!"; do sleep 0.05; done
+device=${device/127.1.$NUMBER.1,/}
+check_fails "nor a served LUN under another device name" 'serves the LUN as disk' \
+    prove --config "$DIR/with.conf" --overwrite "$device"
+check_fails "nor one that has left the configuration" 'serves the LUN as disk' \
+    prove --config "$DIR/without.conf" --overwrite "$device"
+{ kill "$!" && wait "$!"; } 2>/dev/null
+check_fails "after a stop the recorded WWID protects it" 'the LUN is disk in' \
+    prove --config "$DIR/with.conf" --overwrite "$device"
+check "its data are unchanged" cmp "$DIR/served.1" "$DIR/before"
 
 # libiscsi reports a failure by the response code as a success.
 array_up unread
