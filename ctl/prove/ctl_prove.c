@@ -23,7 +23,7 @@ struct report {
     const struct ctl *ctl;
     struct lun_array met;
     json_t *array, *rules;
-    bool partial_abort;
+    bool partial_abort, incomplete;
     unsigned count[sizeof(outcomes) / sizeof(outcomes[0])];
 };
 
@@ -51,6 +51,7 @@ found(void *opaque, const struct prove_finding *f)
     struct report *r = opaque;
 
     r->count[f->outcome]++;
+    r->incomplete = f->incomplete;
     r->partial_abort = f->partial_abort;
     if (r->ctl->json) {
         json_array_append_new(
@@ -100,7 +101,8 @@ static bool
 keep(const struct ctl *c, const struct report *r)
 {
     const char *dir = c->config ? c->config->statedir : NULL;
-    int err = dir ? kept_write(dir, &r->met, r->count[PROVE_FAIL] == 0,
+    int err = dir ? kept_write(dir, &r->met,
+                               r->count[PROVE_FAIL] == 0 && !r->incomplete,
                                r->partial_abort)
                   : 0;
 
@@ -164,7 +166,7 @@ ctl_prove(struct ctl *c)
                                 .found = found,
                                 .opaque = &r};
     char why[PROVE_TEXT] = "";
-    bool done, kept;
+    bool done, kept, unproven;
     int result;
 
     log_init("detourctl", LOG_LEVEL_ERROR);
@@ -172,8 +174,14 @@ ctl_prove(struct ctl *c)
         return CTL_CANNOT;
     opt.stop_fd = signalfd(-1, ctl_hold_signals(), SFD_CLOEXEC | SFD_NONBLOCK);
     done = prove_run(&opt, why) == 0;
-    kept = !done || keep(c, &r);
-    result = print_end(&r, done, why);
+    unproven = done && r.incomplete && r.count[PROVE_FAIL] == 0;
+    if (unproven)
+        snprintf(why, sizeof why,
+                 "some rules could not be tested: remove the cause and repeat "
+                 "the test");
+    /* A stale write is recorded in any case, because hosts must act on it. */
+    kept = !done || (unproven && !r.partial_abort) || keep(c, &r);
+    result = print_end(&r, done && !unproven, why);
     if (!kept && result == CTL_AS_WANTED)
         result = CTL_CANNOT;
     if (opt.stop_fd >= 0)

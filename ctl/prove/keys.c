@@ -51,9 +51,9 @@ rule_key_each(struct trial *t)
         trial_say(t, PROVE_NOTE, t->nvme ? one_host_id : alone,
                   "%s: this host cannot act as two hosts, so tests that need "
                   "two are skipped",
-                  t->nvme               ? "its paths have one host ID"
-                  : t->array.paths == 1 ? "there is one path"
-                                        : "its paths share one key");
+                  t->nvme                  ? "its paths have one host ID"
+                  : t->a.path == t->b.path ? "there is one active path"
+                                           : "its paths share one key");
     else if (t->one_key)
         trial_say(t, PROVE_FAIL, one,
                   "a second session of this host replaces the first one's key");

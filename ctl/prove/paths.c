@@ -21,17 +21,22 @@ static const struct advice other_lun = {
 void
 rule_paths(struct trial *t)
 {
-    static const struct advice lost = {
-        "continues on the other paths",
-        "find out why this port rejects the login"};
+    size_t standby = 0;
 
-    for (size_t i = 0; i < t->array.paths; i++)
+    for (size_t i = 0; i < t->array.paths; i++) {
         if (way_open(t, &t->paths[i]) < 0) {
-            trial_say(t, PROVE_FAIL, lost, "%s: %s", t->names[i],
-                      t->paths[i].why);
+            trial_untested(t, t->names[i], t->paths[i].why);
             return;
         }
-    if (t->array.paths == 1 && !t->nvme)
+        standby += t->paths[i].standby;
+    }
+    if (standby > 0)
+        trial_say(
+            t, PROVE_NOTE, none,
+            "%zu of %zu paths in ALUA standby: only identity and keys are "
+            "tested there",
+            standby, t->array.paths);
+    else if (t->array.paths == 1 && !t->nvme)
         trial_say(t, PROVE_NOTE,
                   (struct advice){NULL, "specify a port of each controller"},
                   "there is only one path, so no other path is tested");
@@ -63,6 +68,10 @@ rule_identity(struct trial *t)
     for (size_t i = 0; i < t->array.paths; i++) {
         int err = trial_identify(t, &t->paths[i], id);
 
+        if (err && !trial_is_wrong(err)) {
+            trial_error(t, t->names[i], err);
+            return;
+        }
         if (err) {
             trial_say(t, PROVE_FAIL, nameless, "%s: no identity: %s",
                       t->names[i], strerror(-err));
@@ -84,8 +93,11 @@ rule_size(struct trial *t)
     for (size_t i = 0; i < t->array.paths; i++) {
         uint64_t size = 0;
         uint32_t block;
-        int err = scsi_capacity(t, &t->paths[i], &size, &block);
+        int err;
 
+        if (!way_is_active(&t->paths[i]))
+            continue;
+        err = scsi_capacity(t, &t->paths[i], &size, &block);
         if (err) {
             trial_error(t, "READ CAPACITY (16)", err);
             return;
@@ -111,10 +123,13 @@ rule_same_data(struct trial *t)
         "coherent"};
 
     for (size_t i = 0; i < t->array.paths; i++) {
-        size_t next = (i + 1) % t->array.paths;
+        size_t next = way_next_active(t, i);
         uint8_t byte = (uint8_t)(0x40 + i);
-        int seen = scsi_mark(t, &t->paths[i], byte);
+        int seen;
 
+        if (!way_is_active(&t->paths[i]))
+            continue;
+        seen = scsi_mark(t, &t->paths[i], byte);
         if (!seen)
             seen = scsi_sees(t, &t->paths[next], TRIAL_MARK_AT, byte);
         if (seen < 0) {
@@ -138,10 +153,12 @@ rule_flush(struct trial *t)
     static const struct advice lost = {
         "returns the error, so a VM's file system becomes read-only",
         "must complete SYNCHRONIZE CACHE, even without a write cache"};
-    int err = scsi_flush(t, &t->paths[0]);
+    int err = scsi_flush(t, &t->paths[t->a.path]);
 
-    if (err)
+    if (trial_is_wrong(err))
         trial_say(t, PROVE_FAIL, lost, "SYNCHRONIZE CACHE: %s", strerror(-err));
+    else if (err)
+        trial_error(t, "SYNCHRONIZE CACHE", err);
     else
         trial_say(t, PROVE_PASS, none, "SYNCHRONIZE CACHE succeeds");
 }
@@ -151,7 +168,7 @@ rule_fua(struct trial *t)
 {
     static const struct advice flushes = {
         "sends SYNCHRONIZE CACHE after each FUA write", NULL};
-    struct way *w = &t->paths[0];
+    struct way *w = &t->paths[t->a.path];
     int err;
 
     if (!scsi_knows_fua(t, w))
@@ -206,8 +223,11 @@ rule_latency(struct trial *t)
 
     for (size_t i = 0; i < t->array.paths; i++) {
         uint64_t us = 0;
-        int err = measure(t, &t->paths[i], &us);
+        int err;
 
+        if (!way_is_active(&t->paths[i]))
+            continue;
+        err = measure(t, &t->paths[i], &us);
         if (err) {
             trial_error(t, "READ", err);
             return;

@@ -186,7 +186,7 @@ rule_detour(struct trial *t)
     }
     /* The backend would use every path, wherever it leads. */
     for (size_t i = 0; i < t->array.paths; i++)
-        if (t->paths[i].shut) {
+        if (!way_is_active(&t->paths[i])) {
             trial_say(t, PROVE_SKIP, none,
                       "not tested: %s was not checked, and may lead to another "
                       "LUN",
@@ -196,7 +196,7 @@ rule_detour(struct trial *t)
     snprintf(dir, sizeof(dir), "%.150s/detour-prove.XXXXXX",
              tmp ? tmp : "/tmp");
     if (!mkdtemp(dir)) {
-        trial_error(t, dir, -errno);
+        trial_untested(t, dir, strerror(errno));
         return;
     }
     err = kept_write(dir, &t->array.names, true, t->partial_abort);

@@ -25,6 +25,7 @@ struct prove_finding {
     char text[PROVE_TEXT]; /* what was seen */
     const char *detour;    /* what detour does about it; or NULL */
     const char *array;     /* what to set at the array; or NULL */
+    bool incomplete;       /* this rule or one before could not be tested */
     bool partial_abort;    /* PREEMPT AND ABORT was seen to leave writes under
                               way, by this rule or one before */
 };

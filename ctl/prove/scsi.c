@@ -10,10 +10,12 @@
 #include "lun/disk/sense.h"
 
 #define CHECK_CONDITION 0x02
+#define PORT_IN_STANDBY 0x040B /* ASC and ASCQ */
 #define PAUSE_MS        10
 #define RETRIES         5
 #define ATTENTIONS      16 /* one for each event; more never end */
 
+#define UNIT_READY   0x00
 #define READ_16      0x88
 #define WRITE_16     0x8A
 #define SYNC_16      0x91
@@ -46,6 +48,15 @@ way_close(struct way *w)
 {
     nexus_close(w->nexus);
     w->nexus = NULL;
+}
+
+size_t
+way_next_active(const struct trial *t, size_t path)
+{
+    for (size_t i = 1; i < t->array.paths; i++)
+        if (way_is_active(&t->paths[(path + i) % t->array.paths]))
+            return (path + i) % t->array.paths;
+    return path;
 }
 
 bool
@@ -248,6 +259,14 @@ scsi_chunks(struct trial *t, struct way *w, unsigned flags, size_t first,
 }
 
 /* ---- who are you --------------------------------------------------------- */
+
+bool
+scsi_is_standby(struct trial *t, struct way *w)
+{
+    struct nexus_command c = {.cdb = {UNIT_READY}, .cdb_len = 6};
+
+    return scsi_run(t, w, &c) == -ENOLINK && c.code == PORT_IN_STANDBY;
+}
 
 int
 scsi_inquire(struct trial *t, struct way *w, uint8_t page, uint8_t *buf,

@@ -82,6 +82,7 @@ trial_say(struct trial *t, enum prove_outcome outcome, struct advice a,
                               .outcome = outcome,
                               .detour = a.detour,
                               .array = a.array,
+                              .incomplete = t->incomplete,
                               .partial_abort = t->partial_abort};
     va_list ap;
 
@@ -92,14 +93,32 @@ trial_say(struct trial *t, enum prove_outcome outcome, struct advice a,
 }
 
 void
+trial_untested(struct trial *t, const char *what, const char *why)
+{
+    t->incomplete = true;
+    trial_say(t, PROVE_SKIP, none, "not tested: %s: %s", what, why);
+}
+
+bool
+trial_is_wrong(int err)
+{
+    return err < 0 && err != -ETIMEDOUT && err != -ENOLINK && err != -ENXIO &&
+           err != -ENOSPC && err != -EROFS && err != -ENOMEM;
+}
+
+void
 trial_error(struct trial *t, const char *what, int err)
 {
-    trial_say(t, t->stopped ? PROVE_SKIP : PROVE_FAIL, none, "%s: %s", what,
-              err == -ETIMEDOUT ? "no response"
-              : err == -ENOLINK ? "the path is lost"
-              : err == -EBADE   ? "reservation conflict"
-              : err == -EPROTO  ? "invalid response"
-                                : strerror(-err));
+    const char *why = err == -ETIMEDOUT ? "no response"
+                      : err == -ENOLINK ? "the path is lost"
+                      : err == -EBADE   ? "reservation conflict"
+                      : err == -EPROTO  ? "invalid response"
+                                        : strerror(-err);
+
+    if (trial_is_wrong(err) && !t->stopped)
+        trial_say(t, PROVE_FAIL, none, "%s: %s", what, why);
+    else
+        trial_untested(t, what, why);
 }
 
 /* ---- keys ---------------------------------------------------------------- */
@@ -286,7 +305,8 @@ refuse_used(struct trial *t, struct way *w, uint64_t *data,
 }
 
 /* Does w lead to the LUN that is free, and has those data?  By mistake it may
- * be another one, of the same identity even, which somebody uses. */
+ * be another one, of the same identity even, which somebody uses.  A standby
+ * port shows no data, so it only ever gets commands that change nothing. */
 static int
 refuse_other(struct trial *t, struct way *w, uint64_t data,
              char why[PROVE_TEXT])
@@ -295,11 +315,11 @@ refuse_other(struct trial *t, struct way *w, uint64_t data,
     uint64_t its = 0;
     int err = trial_identify(t, w, id);
 
-    if (err != -ENOLINK && err != -ETIMEDOUT)
+    if (!w->standby && err != -ENOLINK && err != -ETIMEDOUT)
         err = refuse_used(t, w, &its, why);
     if (err && err != -EEXIST && err != -ENOTEMPTY)
         return cannot_read(err, why);
-    if (!err && its == data && strcmp(id, t->array.id) == 0)
+    if (!err && (w->standby || its == data) && strcmp(id, t->array.id) == 0)
         return 0;
     snprintf(why, PROVE_TEXT,
              "%s leads to another LUN than the other paths, or another host "
@@ -323,6 +343,8 @@ refuse_any(struct trial *t, struct way *first, char why[PROVE_TEXT])
         if (w->nexus)
             err = refuse_other(t, w, data, why);
         w->shut = err || !w->nexus;
+        if (!w->nexus && !w->why[0])
+            snprintf(w->why, sizeof(w->why), "no response");
         if (!err || err == -EEXIST)
             continue;
         way_close(w);
@@ -359,7 +381,10 @@ meet(struct trial *t, char why[PROVE_TEXT])
         struct way *w = &t->paths[i];
         int n, err;
 
-        if (way_open(t, w) < 0 || found)
+        if (way_open(t, w) < 0)
+            continue;
+        w->standby = scsi_is_standby(t, w);
+        if (found || w->standby || !w->nexus)
             continue;
         n = scsi_inquire(t, w, 0, t->inquiry, sizeof(t->inquiry));
         if (n < 36 || scsi_capacity(t, w, &t->array.size, &t->block) != 0)
@@ -372,8 +397,10 @@ meet(struct trial *t, char why[PROVE_TEXT])
     }
     if (!found) {
         snprintf(why, PROVE_TEXT, "%s: %s", t->names[0],
-                 t->paths[0].why[0] ? t->paths[0].why
-                                    : "the LUN does not respond");
+                 t->paths[0].standby
+                     ? "the port is in standby, and no other path is active"
+                 : t->paths[0].why[0] ? t->paths[0].why
+                                      : "the LUN does not respond");
         return NULL;
     }
     t->nvme = found->nexus->nvme;
@@ -440,7 +467,8 @@ trial_clean(struct trial *t, char why[PROVE_TEXT])
         return 0;
     way_close(&t->a); /* what it had under way goes with it */
     for (size_t i = 0; err && i < t->array.paths && !trial_over(t); i++)
-        err = clean_over(t, &t->paths[i]);
+        if (way_is_active(&t->paths[i]))
+            err = clean_over(t, &t->paths[i]);
     if (!err && t->newcomer) {
         snprintf(why, PROVE_TEXT,
                  "another host has begun to use the LUN: format it again, "
@@ -528,6 +556,8 @@ run(struct trial *t, char why[PROVE_TEXT])
     }
     if (refuse_any(t, w, why) < 0)
         return t->stopped ? judge_end(t, why) : -EBUSY;
+    t->a.path = w->path;
+    t->b.path = way_next_active(t, w->path);
     (void)clear(t, w); /* what is wrong with keys is told by a rule */
     err = t->opt->overwrite ? overwrite(t, w, why) : 0;
     if (err)
@@ -559,7 +589,6 @@ prove_run(const struct prove_options *opt, char why[PROVE_TEXT])
     t->array.paths = (size_t)n;
     for (size_t i = 0; i < t->array.paths; i++)
         t->paths[i].path = i;
-    t->b.path = 1 % t->array.paths;
     t->end_ms = clock_ms() + TRIAL_RULES_MS;
     err = run(t, why);
     way_close(&t->a);

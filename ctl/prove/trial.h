@@ -44,6 +44,7 @@ struct way {
     unsigned attentions; /* unit attentions of the last command */
     uint16_t attention;  /* ASC and ASCQ of the last one */
     bool shut;           /* of a path: it may lead elsewhere */
+    bool standby;        /* of a path: its port is in ALUA standby */
     char why[200];       /* why it could not be opened */
 };
 
@@ -69,6 +70,7 @@ struct trial {
     bool nvme;        /* the LUN is an NVMe namespace */
     bool no_power;    /* REGISTER with APTPL is refused */
     bool alone;       /* and so this host cannot play two */
+    bool incomplete;  /* a rule could not be tested */
     bool one_key;     /* both hosts have the same registration */
     /* PREEMPT AND ABORT has left writes under way */
     bool partial_abort;
@@ -85,6 +87,17 @@ struct trial {
 /* way_open - log in, unless it is; way_close - what is under way is lost. */
 int way_open(struct trial *t, struct way *w);
 void way_close(struct way *w);
+
+/* way_is_active - may this path carry reads and writes? */
+static inline bool
+way_is_active(const struct way *w)
+{
+    return !w->shut && !w->standby;
+}
+
+/* way_next_active - the first active path after this one, round the end; the
+ * same one if there is no other. */
+size_t way_next_active(const struct trial *t, size_t path);
 
 /* trial_poll - let answers come in; until something happens, or the time. */
 void trial_poll(struct trial *t, uint64_t until_ms);
@@ -119,6 +132,8 @@ int scsi_chunks(struct trial *t, struct way *w, unsigned flags, size_t first,
 int scsi_mark(struct trial *t, struct way *w, uint8_t byte);
 int scsi_sees(struct trial *t, struct way *w, uint64_t offset, uint8_t byte);
 
+/* scsi_is_standby - does the port say so to TEST UNIT READY? */
+bool scsi_is_standby(struct trial *t, struct way *w);
 /* scsi_inquire - page 0: standard data; returns bytes that came. */
 int scsi_inquire(struct trial *t, struct way *w, uint8_t page, uint8_t *buf,
                  uint8_t len);
@@ -160,7 +175,12 @@ static const struct advice none = {NULL, NULL};
 /* trial_say - what the rule that runs now has found. */
 void trial_say(struct trial *t, enum prove_outcome outcome, struct advice a,
                const char *fmt, ...) __attribute__((format(printf, 4, 5)));
-/* trial_error - that something did not work, which says all. */
+/* trial_untested - the rule could not be tested, so the array is not proven. */
+void trial_untested(struct trial *t, const char *what, const char *why);
+/* trial_is_wrong - is err an answer that counts against the array?  No answer
+ * is not, nor is the state of the LUN or of this host. */
+bool trial_is_wrong(int err);
+/* trial_error - a command failed: the rule fails, or could not be tested. */
 void trial_error(struct trial *t, const char *what, int err);
 
 /* trial_identify - what w's LUN calls itself; as identity_from_vpd83. */

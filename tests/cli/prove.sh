@@ -125,6 +125,12 @@ skip strangers-trim skip cut-off skip holder-cut-off skip cut-off-harmless \
 skip late-preempt skip attention skip path-returns skip abort-holder \
 skip abort-other skip reset skip reset-keys skip reset-told skip detour" "set by-hba on"
 
+# A port that carries no data is no fault of the array.
+lie standby "note paths skip detour" "port 1 2" "${SLOW/port=1/port=2}"
+lie standby-keys "note paths fail keys-everywhere skip detour" "port 3 2" \
+    "rule op=pr-in sa=0 port=3 data=4:00000000"
+lie unavailable "skip paths skip identity skip keys-everywhere skip detour" "port 2 3"
+
 # What a busy machine may add to a lie; to all others a latency.
 declare -A BUSY=([many]=nothing [reset-none]="latency|reset-told"
     [reset-refused]="latency|reset-told|detour")
@@ -138,6 +144,7 @@ for name in "${LIES[@]}"; do
     rc=$?
     want=0
     [[ ${WANT[$name]} != *fail* ]] || want=1
+    [[ $name != unavailable ]] || want=2
     is "$name: found" "$rc $(judged "$name" "${BUSY[$name]-latency}")" \
         "$want ${WANT[$name]}"
     is "$name: nothing is left on the LUN" "$(left "$name")" ""
@@ -150,6 +157,8 @@ kept() {
 is "kept: of a good array" "$(kept none)" $'DETOUR\tfit'
 is "kept: of one that takes LUN RESETs" "$(kept abort-none)" $'DETOUR\tfit+reset'
 is "kept: of one that is not fit" "$(kept reset-none)" $'DETOUR\tunfit'
+is "kept: of one with a standby port" "$(kept standby)" $'DETOUR\tfit'
+check "nothing is kept of an incomplete test" test ! -e "$DIR/unavailable.state/arrays"
 
 wait "$silent"
 is "an array that hangs is given up" "$? $(head -n 2 "$DIR/silent.said" | tail -n 1)" \
