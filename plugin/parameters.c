@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/config/config_file.h"
 #include "common/config/config_last.h"
 #include "common/log.h"
-#include "common/scoped.h"
 #include "plugin/parameters.h"
 
 static int
@@ -86,49 +86,6 @@ set(struct parameters *p, const char *key, const char *value)
     return -1;
 }
 
-static char *
-trim(char *text)
-{
-    size_t len = strlen(text);
-
-    while (len > 0 && strchr(" \t\r\n", text[len - 1]))
-        text[--len] = '\0';
-    return text + strspn(text, " \t");
-}
-
-/* A line that is not understood is an error: a VM might get the whole LUN. */
-static int
-set_from_file(struct parameters *p, const char *file)
-{
-    SCOPED_FILE *f = fopen(file, "re");
-    char *line = NULL;
-    size_t room = 0;
-    int r = 0;
-
-    for (unsigned n = 1; f && r == 0 && getline(&line, &room, f) >= 0; n++) {
-        char *value = trim(line), *key = strsep(&value, "=");
-
-        if (*key == '#' || (!*key && !value))
-            continue;
-        r = value ? set(p, trim(key), trim(value)) : -1;
-        if (r < 0)
-            nbdkit_error("%s:%u: expected a valid KEY = VALUE", file, n);
-    }
-    if (!f || ferror(f)) {
-        nbdkit_error("%s: %m", file);
-        r = -1;
-    }
-    free(line);
-    return r;
-}
-
-int
-parameters_set(struct parameters *p, const char *key, const char *value)
-{
-    return strcmp(key, "parameters") == 0 ? set_from_file(p, value)
-                                          : set(p, key, value);
-}
-
 /* Each line that config_load wrote is told by itself: warnings, if the file is
  * usable all the same. */
 static void
@@ -142,6 +99,50 @@ tell_lines(char *text, bool usable)
             log_warning("%s", line);
         else
             nbdkit_error("%s", line);
+}
+
+static void
+set_entry(struct parameters *p, struct config_file *f,
+          const struct config_entry *e)
+{
+    char key[64];
+
+    snprintf(key, sizeof key, "%s", e->key);
+    for (char *c = key; (c = strchr(c, '_'));)
+        *c = '-';
+    if (set(p, key, e->value) < 0)
+        config_file_mistake(f, e->line, "expected a valid KEY = VALUE");
+}
+
+/* A line that is not understood is an error: a VM might get the whole LUN. */
+static int
+set_from_file(struct parameters *p, const char *file)
+{
+    char *text = NULL;
+    size_t len = 0;
+    struct config_file f = {
+        .path = file, .errors = open_memstream(&text, &len), .flat = true};
+
+    if (!f.errors) {
+        nbdkit_error("open_memstream: %m");
+        return -1;
+    }
+    if (config_file_read(&f) < 0 && !f.mistakes)
+        config_file_mistake(&f, 0, "%s", strerror(-f.error));
+    for (size_t i = 0; !f.mistakes && i < f.sections->nentries; i++)
+        set_entry(p, &f, &f.sections->entries[i]);
+    fclose(f.errors);
+    tell_lines(text, false);
+    free(text);
+    config_file_fini(&f);
+    return f.mistakes ? -1 : 0;
+}
+
+int
+parameters_set(struct parameters *p, const char *key, const char *value)
+{
+    return strcmp(key, "parameters") == 0 ? set_from_file(p, value)
+                                          : set(p, key, value);
 }
 
 static int

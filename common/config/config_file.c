@@ -243,7 +243,9 @@ take_entry(struct reader *r, char *text, const char *comment)
     char *key = text, *value;
 
     if (!end) {
-        config_file_mistake(r->f, r->line, "neither [SECTION] nor KEY = VALUE");
+        config_file_mistake(r->f, r->line,
+                            r->f->flat ? "expected KEY = VALUE"
+                                       : "neither [SECTION] nor KEY = VALUE");
         return;
     }
     *end = '\0';
@@ -276,7 +278,7 @@ take_line(struct reader *r, char *line)
     if (goes_on) { /* perhaps with the '[' of an IPv6 address */
         r->open_list = text[strlen(text) - 1] == ',';
         lengthen_entry(r, text, comment);
-    } else if (*text == '[') {
+    } else if (*text == '[' && !r->f->flat) {
         begin_section(r, text);
     } else {
         take_entry(r, text, comment);
@@ -306,10 +308,12 @@ take_lines(struct reader *r, char *text, size_t len)
 int
 config_file_read(struct config_file *f)
 {
-    struct reader r = {.f = f};
+    struct reader r = {.f = f, .any_section = f->flat};
     size_t len;
 
     f->error = config_text_load(f->path, &f->text, &len);
+    if (f->flat)
+        r.section = add_section(&r, "", "");
     if (!f->error)
         take_lines(&r, f->text, len);
     return f->error;

@@ -4,6 +4,7 @@
 #ifndef DETOUR_CONFIG_FILE_H
 #define DETOUR_CONFIG_FILE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 
@@ -25,6 +26,7 @@ struct config_section {
 struct config_file {
     const char *path;
     FILE *errors; /* where mistakes are told; or NULL */
+    bool flat;    /* it has no [SECTION] lines: all keys are in sections[0] */
     unsigned mistakes;
     int error;  /* -errno that made it impossible to go on, or 0 */
     char *text; /* holds the strings of all sections and entries */
@@ -34,7 +36,7 @@ struct config_file {
 
 /* config_file_read - read all of the file at f->path into f.
  *
- * f holds path and errors and is zero otherwise.  What is no section, no
+ * f holds path, errors and flat, and is zero otherwise.  What is no section, no
  * comment and no "key = value" is a mistake and is left out.  A value may stand
  * in quotes; one that ends in a comma goes on in the next line, if that is
  * indented.

@@ -23,7 +23,7 @@ serve() {
     lab_start plugin-a-vm a "${LAB_WRAP[@]}" "${plugin[@]}"
 }
 refused() {
-    printf '%s\n' "lun = $LAB_LUN" "$@" >"$LAB_DIR/vm.conf"
+    printf '%b\n' "lun = $LAB_LUN" "$@" >"$LAB_DIR/vm.conf"
     rm -f "$LAB_RUN/a/vm.nbd"
     in_host a timeout 20 "${LAB_WRAP[@]}" "${plugin[@]}" ${WITH:+"$WITH"} 2>&1
 }
@@ -187,7 +187,7 @@ check "the socket is removed" test ! -e "$socket"
 echo 'label: gpt
 start=2048, size=2048
 start=8192, size=4096' | sfdisk --quiet --no-reread "$LAB_DIR/lun1"
-serve "vhost-partition = 2"
+serve "vhost-partition = '2' # as in detour.conf"
 check "a partition is found" guest '
 vm = VM()
 assert vm.size() == 2 * MIB and vm.write(0, b"\5" * 512) == OK'
@@ -198,6 +198,8 @@ check_fails "a missing partition is refused" "no such" refused "vhost-partition 
 check_fails "so is a range beyond the end" "beyond the end" refused "vhost-size = 1T"
 check_fails "a misaligned one" "block size" refused "vhost-offset = 100"
 check_fails "an empty value" "vm.conf:2" refused "vhost-partition ="
+check_fails "a line that a crash has zeroed" "vm.conf:2: .*NUL" refused '\0\0\0\0'
+WITH=parameters=/dev/zero check_fails "an endless file" "too large" refused
 check_fails "a misspelt key" "unknown parameter" refused "vhost-partiton = 2"
 check_fails "a partition with a size" "cannot be used" refused \
     "vhost-partition = 2" "vhost-size = 1M"
