@@ -66,3 +66,11 @@ rule_kept(enum rule r)
     pthread_once(&once, read_environment);
     return !left_out[r];
 }
+
+void
+rule_check(bool holds, const char *file, int line, const char *condition)
+{
+    if (!holds)
+        log_error("test build: invariant broken: %s:%d: %s", file, line,
+                  condition);
+}

@@ -65,7 +65,15 @@ enum rule {
 #ifdef DETOUR_RULES
 /* rule_kept - false: the test that runs us wants r left out. */
 bool rule_kept(enum rule r);
+
+/* INVARIANT - a test build logs if the condition is false, and tests/harm then
+ * fails without waiting for wrong data.  Other builds do not evaluate it. */
+#define INVARIANT(condition)                                                   \
+    rule_check(condition, __FILE__, __LINE__, #condition)
+void rule_check(bool holds, const char *file, int line, const char *condition);
 #else
+#define INVARIANT(condition) ((void)(false && (condition)))
+
 static inline bool
 rule_kept(enum rule r)
 {
