@@ -127,6 +127,7 @@ struct entry {
     unsigned lun;
     uint8_t cdb[16];
     char result[24];
+    uint64_t preempted; /* the key that it removed; 0: none */
 };
 
 struct array {
@@ -233,8 +234,9 @@ void scsi_carry_out(struct array *a, struct command *c);
 /* scsi_refuse - CHECK CONDITION, ILLEGAL REQUEST. */
 void scsi_refuse(struct command *c, uint16_t code);
 
-/* disk_range - the blocks that a command touches; false: none. */
-bool disk_range(const uint8_t *cdb, uint64_t *lba, uint64_t *blocks);
+/* disk_range - the blocks that a command touches, of an UNMAP its first range;
+ * false: none. */
+bool disk_range(const struct command *c, uint64_t *lba, uint64_t *blocks);
 /* disk_carry_out - the same for commands that move data; false: not one. */
 bool disk_carry_out(const struct array *a, struct volume *v, struct command *c);
 

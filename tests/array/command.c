@@ -208,7 +208,7 @@ find_rule(struct array *a, const struct command *c)
                            .port = c->nexus->port + 1,
                            .lun = c->lun};
 
-    disk_range(c->cdb, &e.lba, &e.blocks);
+    disk_range(c, &e.lba, &e.blocks);
     return rules_match(&a->rules, &e);
 }
 
@@ -323,7 +323,7 @@ command_is_held(const struct command *c, const char *rule, int64_t lba)
     uint64_t first = 0;
     uint64_t blocks = 0;
 
-    disk_range(c->cdb, &first, &blocks);
+    disk_range(c, &first, &blocks);
     return c->stage != STAGE_DATA &&
            (strcmp(rule, "all") == 0 || strcmp(rule, c->rule) == 0) &&
            (lba < 0 || (uint64_t)lba - first < blocks);

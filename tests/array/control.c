@@ -13,7 +13,9 @@
 #define LINE 1024u
 #define ARGS 4
 
-#define ACCESS_CHANGED 0x2A06
+#define RESET_OCCURRED   0x2900
+#define ACCESS_CHANGED   0x2A06
+#define CAPACITY_CHANGED 0x2A09
 
 /* A word with its arguments; missing ones are empty. */
 struct say {
@@ -192,6 +194,20 @@ say_map(const struct say *s)
 }
 
 static const char *
+say_grow(const struct say *s)
+{
+    unsigned lun;
+    struct volume *v = read_lun(s->a, s->args[0], &lun);
+
+    if (!v)
+        return "no such LUN";
+    if (volume_grow(v))
+        return "the file fails, or has shrunk";
+    command_attention(s->a, NULL, lun, CAPACITY_CHANGED);
+    return NULL;
+}
+
+static const char *
 say_lose(const struct say *s)
 {
     uint64_t key = 0;
@@ -230,6 +246,27 @@ say_port(const struct say *s)
 }
 
 static const char *
+say_reboot(const struct say *s)
+{
+    uint64_t port;
+    struct nexus *n;
+
+    if (!read_number(s->args[0], 10, s->a->nports, &port) || port == 0)
+        return "wanted: PORT";
+    TAILQ_FOREACH(n, &s->a->nexuses, link) {
+        for (unsigned lun = 0; n->port + 1 == port && lun < ARRAY_LUNS; lun++) {
+            struct command_abort all = {
+                .by = n, .of = n, .lun = lun, .wire = true};
+
+            command_abort(s->a, &all);
+            if (s->a->luns[lun] > 0)
+                command_attention(s->a, n, lun, RESET_OCCURRED);
+        }
+    }
+    return NULL;
+}
+
+static const char *
 say_keys(const struct say *s)
 {
     unsigned lun;
@@ -263,6 +300,22 @@ say_log(const struct say *s)
             snprintf(&cdb[2 * i], 3, "%02x", e->cdb[i]);
         print(s, "%" PRIu64 " %s %u %u %s %s\n", from, e->nexus->initiator,
               e->nexus->port + 1, e->lun, cdb, e->result);
+    }
+    return NULL;
+}
+
+static const char *
+say_preempts(const struct say *s)
+{
+    const struct array *a = s->a;
+    uint64_t from = a->logged > ARRAY_LOG ? a->logged - ARRAY_LOG : 0;
+
+    for (; from < a->logged; from++) {
+        const struct entry *e = &a->log[from % ARRAY_LOG];
+
+        if (e->preempted)
+            print(s, "%" PRIu64 " %s %016" PRIx64 "\n", from,
+                  e->nexus->initiator, e->preempted);
     }
     return NULL;
 }
@@ -333,10 +386,14 @@ static const struct {
     const char *word;
     const char *(*say)(const struct say *s);
 } sayings[] = {
-    {"rule", say_rule}, {"forget", say_forget},   {"release", say_release},
-    {"held", say_held}, {"durable", say_durable}, {"attention", say_attention},
-    {"map", say_map},   {"lose", say_lose},       {"port", say_port},
-    {"keys", say_keys}, {"log", say_log},         {"set", say_set},
+    {"rule", say_rule},       {"forget", say_forget},
+    {"release", say_release}, {"held", say_held},
+    {"durable", say_durable}, {"attention", say_attention},
+    {"map", say_map},         {"lose", say_lose},
+    {"port", say_port},       {"keys", say_keys},
+    {"log", say_log},         {"set", say_set},
+    {"grow", say_grow},       {"preempts", say_preempts},
+    {"reboot", say_reboot},
 };
 
 /* ---- lines -------------------------------------------------------------- */

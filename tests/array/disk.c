@@ -66,14 +66,19 @@ number(const uint8_t *p, unsigned bytes)
 }
 
 bool
-disk_range(const uint8_t *cdb, uint64_t *lba, uint64_t *blocks)
+disk_range(const struct command *c, uint64_t *lba, uint64_t *blocks)
 {
-    const struct shape *s = shape_of(cdb);
+    const struct shape *s = shape_of(c->cdb);
 
     if (!s)
         return false;
-    *lba = number(&cdb[s->lba], s->lba_bytes);
-    *blocks = number(&cdb[s->blocks], s->blocks_bytes);
+    if (s->verb == VERB_UNMAP && c->out_len >= 24) {
+        *lba = scsi_get_uint64(&c->out[8]);
+        *blocks = scsi_get_uint32(&c->out[16]);
+        return true;
+    }
+    *lba = number(&c->cdb[s->lba], s->lba_bytes);
+    *blocks = number(&c->cdb[s->blocks], s->blocks_bytes);
     return true;
 }
 
@@ -120,19 +125,26 @@ do_write(struct volume *v, struct command *c, uint64_t lba, uint64_t blocks)
     told_errno(c, volume_write(v, lba, c->out, len, fua));
 }
 
-/* One block, again and again. */
+static const uint8_t zeroes[VOLUME_BLOCK];
+
+/* One block, again and again.  Zeroes skip holes, so that gigabytes are cheap. */
 static int
 repeat(struct volume *v, uint64_t lba, uint64_t blocks, const uint8_t *block)
 {
     uint8_t chunk[CHUNK * VOLUME_BLOCK];
+    bool zero = memcmp(block, zeroes, VOLUME_BLOCK) == 0;
     int err = 0;
 
     for (size_t at = 0; at < sizeof(chunk); at += VOLUME_BLOCK)
         memcpy(&chunk[at], block, VOLUME_BLOCK);
     while (!err && blocks > 0) {
         uint64_t n = blocks < CHUNK ? blocks : CHUNK;
+        uint64_t hole = zero ? volume_hole(v, lba) : 0;
 
-        err = volume_write(v, lba, chunk, n * VOLUME_BLOCK, false);
+        if (hole > 0)
+            n = hole < blocks ? hole : blocks;
+        else
+            err = volume_write(v, lba, chunk, n * VOLUME_BLOCK, false);
         lba += n;
         blocks -= n;
     }
@@ -152,7 +164,6 @@ do_same(struct volume *v, struct command *c, uint64_t lba, uint64_t blocks)
 static void
 do_unmap(struct volume *v, struct command *c)
 {
-    static const uint8_t zeroes[VOLUME_BLOCK];
     size_t end = c->out_len < 8 ? 0 : 8u + scsi_get_uint16(&c->out[2]);
 
     if (end > c->out_len || (end > 0 && end % 16 != 8))
@@ -174,7 +185,7 @@ do_range(struct volume *v, struct command *c, enum verb verb)
     uint64_t lba = 0;
     uint64_t blocks = 0;
 
-    disk_range(c->cdb, &lba, &blocks);
+    disk_range(c, &lba, &blocks);
     if (!is_inside(v, lba, blocks)) {
         scsi_refuse(c, LBA_OUT_OF_RANGE);
         return;

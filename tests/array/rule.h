@@ -58,7 +58,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define RULES_MAX      64
+#define RULES_MAX      128
 #define RULE_NAME      32
 #define RULE_PATCH_MAX 64
 

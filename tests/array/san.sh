@@ -5,12 +5,14 @@
 # shellcheck shell=bash
 
 san_up() {
-    truncate -s "$LAB_LUN_SIZE" "$LAB_DIR/lun1" "$LAB_DIR/lun2"
+    local n volumes=()
+    for ((n = 1; n <= ${ARRAY_VOLUMES:-2}; n++)); do volumes+=("$LAB_DIR/lun$n"); done
+    truncate -s "$LAB_LUN_SIZE" "${volumes[@]}"
     lab_start array san "$BUILD/tests/tools/array" --control "$LAB_RUN/array" \
         --target "$LAB_IQN" --port "$(address san san1):3260" \
         --port "$(address san san2):3260" \
         --port "$(address san san2):3261,$LAB_IQN:b" \
-        "$LAB_DIR/lun1" "$LAB_DIR/lun2"
+        "${volumes[@]}"
     eventually array held
 }
 

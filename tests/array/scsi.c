@@ -267,8 +267,8 @@ nexus_of(const struct array *a, uint32_t who)
     const struct nexus *n;
 
     TAILQ_FOREACH(n, &a->nexuses, link)
-    if (n->id == who)
-        return n;
+        if (n->id == who)
+            return n;
     return NULL;
 }
 
@@ -331,8 +331,7 @@ spread(struct array *a, const struct command *c, const struct reserve_news *n)
                   (what.how != RULE_ABORT_HOLDER || n->held);
     struct nexus *each;
 
-    TAILQ_FOREACH(each, &a->nexuses, link)
-    {
+    TAILQ_FOREACH(each, &a->nexuses, link) {
         if (command_who(a, each) != n->who)
             continue;
         command_attention(a, each, c->lun, n->code);
@@ -363,8 +362,11 @@ reserve_write(struct array *a, struct volume *v, struct command *c)
     c->reply.status = result.status;
     c->reply.key = result.key;
     c->reply.code = result.code;
-    for (size_t i = 0; i < result.n; i++)
+    for (size_t i = 0; i < result.n; i++) {
+        if (result.news[i].preempted && c->entry + ARRAY_LOG > a->logged)
+            a->log[c->entry % ARRAY_LOG].preempted = o.action_key;
         spread(a, c, &result.news[i]);
+    }
 }
 
 /* ---- all of them -------------------------------------------------------- */

@@ -28,25 +28,55 @@ transfer(int fd, uint8_t *buf, size_t len, uint64_t at, bool write)
     return 0;
 }
 
+int
+volume_grow(struct volume *v)
+{
+    struct stat st;
+    uint64_t blocks;
+    uint8_t *dirty;
+
+    if (fstat(v->fd, &st) < 0)
+        return -errno;
+    blocks = (uint64_t)st.st_size / VOLUME_BLOCK;
+    if (blocks < v->blocks)
+        return -EINVAL;
+    if (ftruncate(v->old_fd, st.st_size) < 0)
+        return -errno;
+    dirty = calloc(1, blocks / 8 + 1);
+    if (!dirty)
+        return -ENOMEM;
+    if (v->dirty)
+        memcpy(dirty, v->dirty, v->dirty_end / 8 + 1);
+    free(v->dirty);
+    v->dirty = dirty;
+    v->blocks = blocks;
+    return 0;
+}
+
+uint64_t
+volume_hole(const struct volume *v, uint64_t lba)
+{
+    off_t data = lseek(v->fd, (off_t)(lba * VOLUME_BLOCK), SEEK_DATA);
+
+    if (data < 0)
+        return errno == ENXIO ? v->blocks - lba : 0;
+    return (uint64_t)data / VOLUME_BLOCK - lba;
+}
+
 static int
 open_files(struct volume *v, const char *path)
 {
     char old[4096];
-    struct stat st;
 
     v->fd = open(path, O_RDWR | O_CLOEXEC);
-    if (v->fd < 0 || fstat(v->fd, &st) < 0)
+    if (v->fd < 0)
         return -errno;
-    v->blocks = (uint64_t)st.st_size / VOLUME_BLOCK;
-    v->dirty = calloc(1, v->blocks / 8 + 1);
     snprintf(old, sizeof(old), "%.4000s.old", path);
     v->old_fd = open(old, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (v->old_fd < 0)
         return -errno;
     unlink(old);
-    if (!v->dirty)
-        return -ENOMEM;
-    return ftruncate(v->old_fd, st.st_size) < 0 ? -errno : 0;
+    return volume_grow(v);
 }
 
 int
@@ -117,6 +147,8 @@ run_length(const struct volume *v, uint64_t lba, uint64_t end)
 static void
 mark(struct volume *v, uint64_t lba, uint64_t count, bool dirty)
 {
+    if (dirty && lba + count > v->dirty_end)
+        v->dirty_end = lba + count;
     for (uint64_t i = lba; i < lba + count; i++)
         if (dirty)
             v->dirty[i / 8] |= (uint8_t)(1u << (i % 8));
@@ -171,10 +203,12 @@ volume_write(struct volume *v, uint64_t lba, const uint8_t *buf, size_t len,
 void
 volume_flush(struct volume *v, uint64_t lba, uint64_t count)
 {
-    if (lba == 0 && count == v->blocks)
-        memset(v->dirty, 0, v->blocks / 8 + 1);
-    else
+    if (lba == 0 && count == v->blocks) {
+        memset(v->dirty, 0, v->dirty_end / 8 + 1);
+        v->dirty_end = 0;
+    } else {
         mark(v, lba, count, false);
+    }
 }
 
 int
@@ -182,8 +216,8 @@ volume_lose_cache(struct volume *v)
 {
     int err = 0;
 
-    for (uint64_t lba = 0, n; !err && lba < v->blocks; lba += n) {
-        n = run_length(v, lba, v->blocks);
+    for (uint64_t lba = 0, n; !err && lba < v->dirty_end; lba += n) {
+        n = run_length(v, lba, v->dirty_end);
         if (is_dirty(v, lba))
             err = copy_blocks(v->old_fd, v->fd, lba, n);
     }

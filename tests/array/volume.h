@@ -16,9 +16,10 @@ struct volume {
     int fd;
     int old_fd; /* the old contents of dirty blocks, at their place */
     uint64_t blocks;
-    uint8_t *dirty; /* a bit for each block */
-    bool cached;    /* writes are volatile until they are flushed */
-    char id[33];    /* 32 hexadecimal digits: the NAA designator, 6... */
+    uint8_t *dirty;     /* a bit for each block */
+    uint64_t dirty_end; /* no block from here on is dirty */
+    bool cached;        /* writes are volatile until they are flushed */
+    char id[33];        /* 32 hexadecimal digits: the NAA designator, 6... */
     struct reserve reserve;
 };
 
@@ -28,6 +29,12 @@ struct volume {
  */
 int volume_open(struct volume *v, const char *path, const char *id);
 void volume_close(struct volume *v);
+
+/* volume_grow - take the file's new size; -errno, -EINVAL if it has shrunk. */
+int volume_grow(struct volume *v);
+
+/* volume_hole - how many blocks from lba on were never written. */
+uint64_t volume_hole(const struct volume *v, uint64_t lba);
 
 /* volume_read, volume_write - whole blocks.  fua: not only into the cache.
  *

@@ -20,13 +20,16 @@
  *   attention ASC/ASCQ [LUN] a unit attention for every initiator
  *   map LUN VOLUME [ASC/ASCQ]   another volume behind a LUN (0: none), and the
  *                            unit attention that tells it
+ *   grow [LUN]               to its file's new size, with a unit attention
  *   lose attentions          those of initiators that are not logged in
  *   lose cache               what was written to LUN 1 and not flushed
  *   lose keys [KEY]          registrations of LUN 1, without a word
  *   port N STATE             asymmetric access: 0 optimized, 1 not, 2 standby,
  *                            3 unavailable, f in transition
+ *   reboot PORT              it drops its commands, and then reports a reset
  *   keys [LUN]               registrations, with "holds" at the reservation's
  *   log [FROM]               commands: NUMBER INITIATOR PORT LUN CDB ANSWER
+ *   preempts                 those that removed a key: NUMBER INITIATOR KEY
  *   set vendor|product|revision TEXT
  *   set id VOLUME DIGITS     32 of them: its NAA designator
  *   set cached VOLUME on|off has it a volatile cache?  (on)
