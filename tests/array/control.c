@@ -104,6 +104,19 @@ say_forget(const struct say *s)
                : "no such rule";
 }
 
+static const char *
+say_unfired(const struct say *s)
+{
+    const struct rules *rules = &s->a->rules;
+
+    if (rules->unfired[0])
+        print(s, "%s\n", rules->unfired);
+    for (size_t i = 0; i < rules->n; i++)
+        if (!rules->rules[i].fired)
+            print(s, "%s\n", rules->rules[i].text);
+    return NULL;
+}
+
 /* [RULE [LBA]] */
 static const char *
 read_held(const struct say *s, const char **rule, int64_t *lba)
@@ -393,7 +406,7 @@ static const struct {
     {"port", say_port},       {"keys", say_keys},
     {"log", say_log},         {"set", say_set},
     {"grow", say_grow},       {"preempts", say_preempts},
-    {"reboot", say_reboot},
+    {"reboot", say_reboot},   {"unfired", say_unfired},
 };
 
 /* ---- lines -------------------------------------------------------------- */

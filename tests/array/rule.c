@@ -85,6 +85,7 @@ static const struct word {
     {"skip", KIND_DECIMAL, AT(skip), nothing},
     {"count", KIND_DECIMAL, AT(count), nothing},
     {"first", KIND_DECIMAL, AT(in_front), yes_no},
+    {"optional", KIND_DECIMAL, AT(fired), yes_no},
     {"name", KIND_TEXT, AT(name), nothing},
     {"status", KIND_HEX, ANSWER_AT(status), statuses},
     {"sense", KIND_SENSE, ANSWER_AT(sense), nothing},
@@ -265,6 +266,7 @@ rules_add(struct rules *rules, char *line, const char **bad)
 
     rule_answer_init(&r.answer);
     snprintf(r.name, sizeof(r.name), "%u", rules->made + 1);
+    snprintf(r.text, sizeof(r.text), "%s", line);
     for (char *word = strtok_r(line, " ", &rest); word;
          word = strtok_r(NULL, " ", &rest)) {
         const char *why = take_word(&r, word);
@@ -294,6 +296,8 @@ rules_forget(struct rules *rules, const char *name)
     for (size_t i = 0; i < before; i++)
         if (strcmp(name, "all") != 0 && strcmp(name, rules->rules[i].name) != 0)
             rules->rules[kept++] = rules->rules[i];
+        else if (!rules->rules[i].fired)
+            memcpy(rules->unfired, rules->rules[i].text, RULE_TEXT);
     rules->n = kept;
     return (unsigned)(before - kept);
 }
@@ -335,6 +339,7 @@ rules_match(struct rules *rules, const struct rule_event *e)
         }
         if (r->count > 0)
             r->count--;
+        r->fired = 1;
         return r;
     }
     return NULL;

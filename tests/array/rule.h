@@ -49,6 +49,7 @@
  *                     only commands of the reservation's holder; late: they are
  *                     told as aborted, and land when they are released
  *   first=yes         try this rule before all earlier ones
+ *   optional=yes      the test holds even if no command meets this rule
  *   name=NAME         to speak of the rule; left out: its number
  */
 #ifndef DETOUR_TESTS_ARRAY_RULE_H
@@ -60,6 +61,7 @@
 
 #define RULES_MAX      128
 #define RULE_NAME      32
+#define RULE_TEXT      128
 #define RULE_PATCH_MAX 64
 
 #define RULE_AS_IS INT64_MIN
@@ -112,6 +114,8 @@ struct rule {
     char initiator[224];   /* empty: any */
     int64_t skip, in_front;
     int64_t count; /* left; -1: no end */
+    int64_t fired; /* a command has met it, or none has to */
+    char text[RULE_TEXT];
     struct rule_answer answer;
 };
 
@@ -119,6 +123,7 @@ struct rules {
     struct rule rules[RULES_MAX];
     size_t n;
     unsigned made;
+    char unfired[RULE_TEXT]; /* the last one that was forgotten unfired */
 };
 
 /* What came. */

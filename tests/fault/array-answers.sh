@@ -32,10 +32,10 @@ for i in "${!answers[@]}"; do
         "${told[i]-} $(on_lun "$i")" "ok $((i + 1))"
 done
 
-array rule op=read lba=0 count=1 do=no sense=1/17/01 format=71 residual=0 >/dev/null
+array rule op=read lba=8 count=1 do=no sense=1/17/01 format=71 residual=0 >/dev/null
 # A LIO says so of a disk that gives EIO, and the disk has given the data up.
-array rule op=flush count=1 do=no sense=2/08/00 >/dev/null
-mapfile -t told < <(vm "assert h.pread(4096, 0) == bytes([1]) * 4096" \
+array rule 'initiator=*:a' op=flush count=1 do=no sense=2/08/00 >/dev/null
+mapfile -t told < <(vm "assert h.pread(4096, 4096) == bytes([2]) * 4096" \
     "$(writes 1 9); h.flush()")
 is "a read with a deferred error has its own data" "${told[0]-}" ok
 is "a flush that failed once is not asked again elsewhere" "${told[1]-}" EIO

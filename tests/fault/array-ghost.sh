@@ -20,7 +20,7 @@ LAB_HOSTS=(b a) # b comes first, and holds the reservation
 lab_up
 array set vendor ACME
 array set id 1 60014050000000000000000000000001
-array rule op=pr-out sa=5 abort=holder >/dev/null
+array rule op=pr-out sa=5 abort=holder optional=yes >/dev/null
 start_proxy b
 start_plugin b
 check "b is local" eventually route_is b local

@@ -44,9 +44,11 @@ start_plugin a
 expect_route a local
 check "both paths work" eventually paths_are a "good good"
 for op in read write flush ready inquiry capacity mode ports pr-in pr-out; do
-    array rule "op=$op" port=2 hold=before >/dev/null
+    array rule "op=$op" port=2 hold=before name=sick optional=yes >/dev/null
 done
 is "writes complete beside a port that completes no commands" \
     "$(vm "for i in range(8): $(writes 2 i)") $(on_lun 7)" "ok 2"
+sick_port_was_used() { ! array_holds sick 0; }
+check "commands have met that port" eventually sick_port_was_used
 expect_route a local
 lab_end

@@ -33,7 +33,7 @@ black_hole a
 check "a fails over" within 60000 route_is a "redirected b"
 for port in 1 2; do
     array rule "name=old$port" 'initiator=*:b' op=write lba=56 "port=$port" \
-        count=1 hold=before >/dev/null
+        count=1 hold=before optional=yes >/dev/null
 done
 vm "signal.alarm(180); $(writes 1 7)" "$(writes 2 7)" >"$LAB_DIR/said" &
 writer=$!

@@ -43,7 +43,7 @@ start_hosts
 check "after a cold start without keys, a host resets the LUN" within 30000 has_receipt
 nap 1500 # all processes read the keys once a second
 array forget all >/dev/null
-array rule op=reset response=05 >/dev/null
+array rule op=reset response=05 optional=yes >/dev/null
 array rule name=stuck op=write initiator="*:a" hold=before count=1 >/dev/null
 vm "$(writes 1 7)" >"$LAB_DIR/said" &
 writer=$!

@@ -87,7 +87,7 @@ during_flush "a restart of the plugin" restart_plugin
 check "b stands by" eventually peer_serves a b
 check "a is redirected" redirect_with_two_connections
 fences=$(preempts)
-array rule name=write op=write count=1 hold=before for=900 >/dev/null
+array rule name=write op=write lba=72 count=1 hold=before for=900 >/dev/null
 vm "$(writes 9 9)" >"$LAB_DIR/said" &
 pid=$!
 eventually array_holds write 1

@@ -37,7 +37,7 @@ is "the clone has preempted none of a's keys" \
 
 # ---- a flush failure, a second connection and a restart ------------------------
 
-array rule op=flush count=1 sense=3/0c/00 >/dev/null
+array rule 'initiator=*:a' op=flush count=1 sense=3/0c/00 >/dev/null
 vm "h.flush()" "
 other = nbd.NBD(); other.connect_uri(sys.argv[1]); other.shutdown(); del other
 for _ in range(100): $(writes 1 1); h.flush()" "

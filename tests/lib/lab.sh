@@ -180,6 +180,7 @@ lab_end() {
         plugin-* | proxy-*) stop "$name" ;;
         esac
     done
+    ! running array || is "every rule of the array has fired" "$(array unfired)" ""
     check "no program crashed or leaked" lab_logs_clean
     ((TAP_FAILED == 0)) || lab_dump
     tap_end

@@ -14,6 +14,7 @@
  *
  *   rule WORD...             answer some commands otherwise: tests/array/rule.h
  *   forget RULE|all          no longer
+ *   unfired                  rules that no command has met
  *   held [RULE [LBA]]        how many commands a rule holds now
  *   release [RULE [LBA]]     let them go on
  *   durable LBA [LUN]        the first 16 bytes that a cache loss would leave
