@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: faults; needs: guest
-# /dev/detour/NAME on the newest kernel: the choice of the driver, and QEMU's writes
+# /dev/detour/NAME on Linux 7.3: the choice of the driver, and QEMU's writes
 # through nbd.  tests/fault/kernel-*.sh run all device scenarios on each kernel.
-export LAB_KERNEL=newest LAB_SCENARIOS="writers driver"
+export LAB_KERNEL=7.3 LAB_SCENARIOS="writers driver"
 exec bash "$(dirname "$0")/one-guest.sh"
