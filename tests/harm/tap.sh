@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# One seed of make harm as a test of make check.
+# One seed of make harm as a test of make check-faults.
 # shellcheck shell=bash
 
 # shellcheck source=tests/lib/lab.sh

@@ -27,7 +27,7 @@ machines_possible() {
     ((EUID == 0)) || { echo "machines need root" && return 1; }
     for program in debootstrap systemd-nspawn qemu-nbd; do
         command -v "$program" >/dev/null ||
-            { echo "no $program here: deploy/install-deps" && return 1; }
+            { echo "$program is not installed" && return 1; }
     done
     machine_prepare machine_fetch "$@"
 }

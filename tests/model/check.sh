@@ -4,7 +4,7 @@
 # no client left waiting with all of them, a ghost without any one.
 #
 #   check.sh        full searches of a small bound: with MODEL_FAULTS faults, 2
-#                   in `make check` (a minute), 3 in `make model` (some)
+#                   in `make check T=model/` (a minute), 3 in `make model` (some)
 #   check.sh large  a bitstate search of a larger one
 # shellcheck shell=bash disable=SC2034
 here=$(dirname "$(realpath "${BASH_SOURCE[0]}")")

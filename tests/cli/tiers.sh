@@ -1,0 +1,39 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
+# Every script is in a tier, and tests/run hides neither a skip nor a failure.
+set -u
+
+cd "$(dirname "$0")/../.." || exit 1
+. tests/lib/tap.sh
+dir=$(mktemp -d "${TMPDIR:-/tmp}/tiers.XXXXXX") || exit 1
+trap 'rm -rf "$dir"' EXIT
+
+line='^# tier: (quick|faults|deploy|model|long)(; needs:( [a-z0-9_.-]+)+)?$'
+is "every script names its tier in its first three lines" "$(
+    for script in tests/{cli,fault,lab,model}/*.sh; do
+        head -n 3 "$script" | grep -qE "$line" || echo "$script"
+    done
+)" ""
+
+# script NAME NEEDS COMMANDS
+script() {
+    printf '# tier: quick; needs: %s\n. tests/lib/tap.sh\n%s\ntap_end\n' "$2" "$3" >"$dir/$1.sh"
+}
+script good bash "sleep 1; touch $dir/done; pass good"
+script alone idle "check 'runs last' test -e $dir/done"
+script lacking "bash frobnicate" "fail ran"
+script bad idle "fail bad"
+
+out=$(tests/run "$dir"/{alone,good,lacking}.sh 2>&1)
+is "a missing program is a skip, and an idle test runs last" \
+    "$? ${out##*$'\n'}" "0 2 passed, 0 failed, 1 skipped"
+check "the end says why, and how to run it" \
+    grep -Pz 'frobnicate is not installed.*install-deps.*\n +make check T=.*lacking' <(echo "$out")
+check_fails "in CI it is a failure" '^FAILED: .*lacking' \
+    env NEED_PACKAGES=1 tests/run "$dir/lacking.sh"
+check_fails "a failure in a later group counts" '^1 passed, 1 failed' \
+    tests/run "$dir"/{good,bad}.sh
+check_fails "a name that matches nothing is an error" 'no test matches' tests/run
+
+tap_end
