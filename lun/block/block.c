@@ -35,6 +35,7 @@ block_put(void *opaque)
 
     if (--b->refs > 0)
         return;
+    block_same_fini(b);
     device_put(b->device);
     job_group_destroy(b->jobs);
     job_group_destroy(b->registers);
@@ -186,7 +187,7 @@ adopt_locked(struct block *b, struct device *d)
     snprintf(b->id, sizeof b->id, "%s", d->id);
     b->device = d;
     b->generation++;
-    block_same_learn_locked(b);
+    block_same_open_locked(b);
     b->map = (struct lun_map){.read_ms = 0};
     b->size = d->size;
     b->block_size = d->block_size;
@@ -334,6 +335,8 @@ pause_keeper(struct block *b)
     SCOPED_LOCK(&b->lock);
     if (b->preceded)
         until_ms = clock_ms() + PRECEDED_INTERVAL_MS;
+    if (b->unsure)
+        until_ms = clock_ms() + DOUBT_SOON_MS;
     while (!b->stop && !b->look_now && wait_cond(&b->moved, &b->lock, until_ms))
         ;
     b->look_now = false;
@@ -354,7 +357,7 @@ keep(void *opaque)
         else
             open_device(b);
         if (b->device)
-            block_same_ask(b);
+            block_same_tend(b);
         look_at_predecessor(b);
         block_reaper_retry(b);
     } while (pause_keeper(b));
@@ -397,7 +400,7 @@ prepare(struct block *b, const struct lun_options *opt)
     snprintf(b->path_state.name, sizeof b->path_state.name, "%s", b->path);
     b->path_state.since_ms = clock_ms();
     begin_paths_locked(b);
-    return 0;
+    return block_same_init(b, opt->probe_timeout_ms);
 }
 
 static int

@@ -33,6 +33,7 @@
 
 #include "common/scoped.h"
 #include "lun/backend.h"
+#include "lun/block/doubt.h"
 #include "lun/block/job.h"
 #include "lun/block/path_set.h"
 #include "lun/buffers.h"
@@ -72,6 +73,7 @@ struct block {
     struct job_group *jobs, *registers;
     struct job_group *map_jobs, *order_jobs; /* one may be stuck in each */
     struct job_group *identity_jobs;
+    struct block_answers *answers; /* block_same.c */
     int reaper_epoll, reaper_wake;
     int watch_wake;            /* eventfd */
     struct block_watch *watch; /* the watcher's own; it frees it */
@@ -102,15 +104,13 @@ struct block {
     unsigned notifying;    /* threads inside lun_changed */
     struct device *device; /* NULL: not there (any more) */
     char id[LUN_ID_MAX];   /* of the first device seen; "" before */
-    char told[LUN_ID_MAX]; /* what its disks called themselves then; keeper
-                              writes; "" when they have no names */
-    struct block_slaves doubted; /* disks that are to tell it again */
-    unsigned doubts;             /* how often one was added */
-    struct lun_path path_state;  /* of the device as a whole */
-    struct path_set paths;       /* below it; n 0: not looked at yet */
-    struct lun_map map;          /* name "": there is none, or not read yet */
-    bool fail_queued;            /* the own paths are given up */
-    bool look_now;               /* at the device, before its time */
+    char told[LUN_ID_MAX]; /* the name of its first disks; "": none so far */
+    struct doubts doubts;  /* disks that are to tell it again */
+    struct lun_path path_state; /* of the device as a whole */
+    struct path_set paths;      /* below it; n 0: not looked at yet */
+    struct lun_map map;         /* name "": there is none, or not read yet */
+    bool fail_queued;           /* the own paths are given up */
+    bool look_now;              /* at the device, before its time */
     uint64_t size;
     uint32_t block_size, preferred;
     bool readonly, can_trim, wrong_id;
@@ -354,11 +354,12 @@ bool block_slaves_has(const struct block_slaves *s, const char *name);
 bool block_path_good(const char *name);
 
 /* block_good_disks - the disks at the bottom of d that are good: where what is
- * about reservations has to go.
+ * about reservations has to go.  None that block_same_avoids.  No lock.
  *
  * returns: false when d is no map, but a disk itself
  */
-bool block_good_disks(const struct device *d, struct block_slaves *good);
+bool block_good_disks(struct block *b, const struct device *d,
+                      struct block_slaves *good);
 
 /* block_open_disk - a disk that dm may hold; a descriptor or -errno.
  *
@@ -368,17 +369,27 @@ int block_open_disk(const char *name, int mode);
 
 /* ---- block_same.c ------------------------------------------------ */
 
+/* block_same_init - errors: -ENOMEM.  After block_same_fini, which also follows
+ * a failed init, no question in flight touches b. */
+int block_same_init(struct block *b, unsigned probe_timeout_ms);
+void block_same_fini(struct block *b);
+
 /* block_same_doubt - the disk at this address ("3:0:0:1"), if it is one of
  * ours, may be another volume; "3:0:0:": all of that target.  "": any may, as
  * events were lost, which closes nothing until one has shown it. */
 void block_same_doubt(struct block *b, const char *address);
 
-/* block_same_learn_locked - keep what the new device's disks are called;
+/* block_same_open_locked - the disks of a new device must confirm;
  * block_same_lose_locked - it is gone: the next one is asked if it was doubted;
- * block_same_ask - ask those that are doubted.  Keeper only. */
-void block_same_learn_locked(struct block *b);
+ * block_same_tend - ask the doubted disks, and act on answers and silence.
+ * Keeper only. */
+void block_same_open_locked(struct block *b);
 void block_same_lose_locked(struct block *b);
-void block_same_ask(struct block *b);
+void block_same_tend(struct block *b);
+
+/* block_same_avoids - does I/O continue without this disk, which may be another
+ * volume?  It must get no reservation command or reset either.  No lock. */
+bool block_same_avoids(struct block *b, const char *disk);
 
 /* block_same_wait - until it is sure which volume the device is.
  *

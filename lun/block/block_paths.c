@@ -45,7 +45,8 @@ block_path_good(const char *name)
 }
 
 bool
-block_good_disks(const struct device *d, struct block_slaves *good)
+block_good_disks(struct block *b, const struct device *d,
+                 struct block_slaves *good)
 {
     char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
     size_t n = sysfs_disks(d->name, disks, LUN_PATH_MAX);
@@ -54,7 +55,7 @@ block_good_disks(const struct device *d, struct block_slaves *good)
 
     good->n = 0;
     for (size_t i = 0; i < some; i++)
-        if (block_path_good(disks[i]))
+        if (block_path_good(disks[i]) && !block_same_avoids(b, disks[i]))
             strcpy(good->names[good->n++], disks[i]);
     /* a volume on a map that has lost its paths is no disk either */
     return n > 0 || d->multipath ||

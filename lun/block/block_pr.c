@@ -28,7 +28,8 @@ struct args {
     uint64_t own, victim;
     bool patient;    /* a path that does not answer is not left for the next */
     bool lost_write; /* sg_take_lost_write */
-    struct block_slaves slaves;
+    bool is_map;     /* block_good_disks, for a REGISTER */
+    struct block_slaves good, slaves;
     struct lun_keys state;
     char statedir[PATH_MAX]; /* for who asks what was proven */
 
@@ -156,7 +157,7 @@ send_once(struct block *b, struct args *a, uint64_t deadline_ms)
     a->device = block_device(b);
     if (!a->device)
         return -ENOLINK;
-    err = block_good_disks(a->device, &paths)
+    err = block_good_disks(b, a->device, &paths)
               ? try_paths(b, a, &paths, deadline_ms)
               : run(b->jobs, send_down, a, deadline_ms);
     device_put(a->device);
@@ -273,11 +274,10 @@ static int
 send_register(void *arg)
 {
     struct args *a = arg;
-    struct block_slaves good;
 
-    if (!block_good_disks(a->device, &good))
+    if (!a->is_map)
         return register_key(a->device->fd, a);
-    return one_lun(a->device) ? register_paths(a, &good) : -EOPNOTSUPP;
+    return one_lun(a->device) ? register_paths(a, &a->good) : -EOPNOTSUPP;
 }
 
 int
@@ -289,6 +289,7 @@ block_pr_register(struct block *b, uint64_t key, struct block_slaves *tried,
                      .send = register_key,
                      .own = key};
 
+    a.is_map = a.device && block_good_disks(b, a.device, &a.good);
     if (!err)
         err = a.device ? run(b->registers, send_register, &a, deadline_ms)
                        : -ENOLINK;
@@ -327,7 +328,7 @@ block_pr_add_receipt(void *opaque, uint64_t key, uint64_t deadline_ms)
     struct device *d = block_device(opaque);
     struct block_slaves good = {0};
 
-    if (d && !d->nvme && block_good_disks(d, &good) && good.n > 1) {
+    if (d && !d->nvme && block_good_disks(opaque, d, &good) && good.n > 1) {
         order_paths(opaque, &good);
         (void)block_pr_replace(opaque, good.names[good.n - 1], key,
                                witness_receipt(key), deadline_ms);

@@ -276,8 +276,8 @@ all_paths_work(struct block *b)
     bool all = d && n >= b->ndisks && n <= LUN_PATH_MAX;
 
     device_put(d);
-    while (all && n > 0)
-        all = block_path_good(disks[--n]);
+    while (all && n-- > 0)
+        all = block_path_good(disks[n]) && !block_same_avoids(b, disks[n]);
     return all;
 }
 
@@ -384,7 +384,7 @@ path_lacks_key(struct block *b, uint64_t key, uint64_t deadline_ms)
     struct block_slaves good = {0};
 
     if (d)
-        block_good_disks(d, &good);
+        block_good_disks(b, d, &good);
     device_put(d);
     for (size_t i = 0; i < good.n; i++) {
         int err;

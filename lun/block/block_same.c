@@ -4,27 +4,26 @@
  * The kernel repeats what a unit attention has failed, and maps no LUN anew:
  * after "reported LUNs data has changed" its disk may write to another volume.
  * All it does is tell, by an event of the disk: scsi_report_sense() in
- * drivers/scsi/scsi_error.c.  From then on nothing more is sent until the disk
- * itself has said who it is, since /sys has the answer of the last scan.
+ * drivers/scsi/scsi_error.c.  That disk is then asked for its identity, since
+ * /sys has the answer of the last scan.  doubt.h decides what I/O does
+ * meanwhile.
  *
- *   sure    --event-->                        unsure: requests wait, unsent
- *   unsure  --the disk says that it is the LUN-->  sure
- *   unsure  --it says something else-->       other: as if there were no device
- *   other   --it is the LUN again, or gone-->  sure
- *
- * Only the disk that met the unit attention is asked, for it has just answered.
- * One that has died since holds nobody up, and is asked when it is back. */
+ * Threads: the watcher raises doubts and the keeper acts on them.  Each question
+ * has its own thread, so a silent disk delays no other, and no answer is late. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread.h"
 #include "lun/block/block.h"
+#include "lun/disk/dm.h"
 #include "lun/disk/identity.h"
 
-#define ANSWER_MS 1000 /* for a disk to say who it is */
+#define DM_MS           200 /* for an ioctl of device mapper */
+#define PATIENCE_MIN_MS 250
 
 /* ---- which disks ------------------------------------------------- */
 
@@ -67,6 +66,43 @@ has_address(const char *disk, const char *address)
     return s.found;
 }
 
+static void
+wake_keeper_locked(struct block *b)
+{
+    b->look_now = true;
+    pthread_cond_broadcast(&b->moved);
+}
+
+/* A map may have had no disks when it was opened. */
+static void
+learn_name_locked(struct block *b, const struct block_slaves *disks)
+{
+    uint8_t page[4096];
+
+    for (size_t i = 0; i < disks->n && !b->told[0]; i++) {
+        int n = sysfs_read_bytes(disks->names[i], "device/vpd_pg83", page,
+                                 sizeof page);
+
+        if (n < 0 || identity_from_vpd83(page, (size_t)n, b->told) < 0)
+            b->told[0] = '\0';
+    }
+}
+
+/* Disks without a name have nothing to confirm. */
+static void
+raise_locked(struct block *b, const struct block_slaves *disks,
+             const char *address, enum doubt_reason why)
+{
+    learn_name_locked(b, disks);
+    for (size_t i = 0; i < disks->n && b->told[0]; i++) {
+        if (!has_address(disks->names[i], address))
+            continue;
+        doubt_raise(&b->doubts, disks->names[i], why, clock_ms());
+        b->unsure |= !b->other && doubt_holds_io(&b->doubts);
+        wake_keeper_locked(b);
+    }
+}
+
 void
 block_same_doubt(struct block *b, const char *address)
 {
@@ -78,35 +114,18 @@ block_same_doubt(struct block *b, const char *address)
         find_disks(d, &disks);
     device_put(d);
     SCOPED_LOCK(&b->lock);
-    for (size_t i = 0; i < disks.n; i++) {
-        if (!has_address(disks.names[i], address))
-            continue;
-        if (!block_slaves_has(&b->doubted, disks.names[i]) &&
-            b->doubted.n < LUN_PATH_MAX)
-            strcpy(b->doubted.names[b->doubted.n++], disks.names[i]);
-        b->doubts++;
-        b->unsure |= *address != '\0';
-        b->look_now = true;
-        pthread_cond_broadcast(&b->moved);
-    }
+    if (b->device)
+        raise_locked(b, &disks, address,
+                     *address ? DOUBT_REPORTED : DOUBT_EVENTS_LOST);
 }
 
-/* ---- who they are ------------------------------------------------ */
-
 void
-block_same_learn_locked(struct block *b)
+block_same_open_locked(struct block *b)
 {
     struct block_slaves disks;
-    uint8_t page[4096];
 
     find_disks(b->device, &disks);
-    for (size_t i = 0; i < disks.n && !b->told[0]; i++) {
-        int n = sysfs_read_bytes(disks.names[i], "device/vpd_pg83", page,
-                                 sizeof page);
-
-        if (n < 0 || identity_from_vpd83(page, (size_t)n, b->told) < 0)
-            b->told[0] = '\0';
-    }
+    raise_locked(b, &disks, "", b->other ? DOUBT_REPORTED : DOUBT_OPENED);
 }
 
 void
@@ -114,19 +133,97 @@ block_same_lose_locked(struct block *b)
 {
     b->other |= b->unsure;
     b->unsure = false;
-    b->doubted.n = 0;
+    b->doubts.n = 0;
 }
 
+bool
+block_same_avoids(struct block *b, const char *disk)
+{
+    const struct doubt *d;
+
+    SCOPED_LOCK(&b->lock);
+    d = doubt_find(&b->doubts, disk);
+    return d && (d->other || (d->reported && !d->holds));
+}
+
+/* ---- questions --------------------------------------------------- */
+
+/* Where answers arrive.  A question that hangs holds this and not the backend,
+ * whose file locks a successor waits for. */
+struct block_answers {
+    pthread_mutex_t lock; /* taken before b->lock */
+    unsigned refs;
+    struct block *b; /* NULL: it was destroyed */
+};
+
 struct question {
-    struct device *device;
+    struct block_answers *answers; /* a reference */
+    struct device *device;         /* a reference */
+    uint64_t number;
     char disk[SYSFS_NAME_MAX];
     char id[LUN_ID_MAX];
 };
 
-static int
-ask(void *arg)
+static void
+put_answers(struct block_answers *a)
 {
-    struct question *q = arg;
+    if (LOCKED(&a->lock, --a->refs) > 0)
+        return;
+    pthread_mutex_destroy(&a->lock);
+    free(a);
+}
+
+int
+block_same_init(struct block *b, unsigned probe_timeout_ms)
+{
+    /* The pause ends before a probe that waits in it times out. */
+    b->doubts.patience_ms = MAX(probe_timeout_ms / 2, PATIENCE_MIN_MS);
+    b->answers = malloc(sizeof *b->answers);
+    if (!b->answers)
+        return -ENOMEM;
+    *b->answers = (struct block_answers){.refs = 1, .b = b};
+    pthread_mutex_init(&b->answers->lock, NULL);
+    return 0;
+}
+
+void
+block_same_fini(struct block *b)
+{
+    if (!b->answers)
+        return;
+    LOCKED(&b->answers->lock, b->answers->b = NULL);
+    put_answers(b->answers);
+}
+
+static enum doubt_answer
+judge_locked(const struct block *b, const struct question *q, int err)
+{
+    if (err == -ENOTTY) /* not SCSI */
+        return DOUBT_SAME;
+    if (err == -EOPNOTSUPP || err == -ENOENT || err == -EINVAL)
+        return DOUBT_NO_LUN;
+    if (err)
+        return DOUBT_NO_ANSWER;
+    /* The kernel's scan may be older than our opening. */
+    if (strcmp(q->id, b->told) == 0 || strcmp(q->id, q->device->id) == 0)
+        return DOUBT_SAME;
+    if (!b->other)
+        log_error("lun %s: disk %s is %s now, not %s: not used", b->name,
+                  q->disk, q->id, b->told);
+    return DOUBT_OTHER;
+}
+
+static void
+deliver(struct block *b, const struct question *q, int err)
+{
+    SCOPED_LOCK(&b->lock);
+    doubt_answered(&b->doubts, q->number, judge_locked(b, q, err), clock_ms());
+    wake_keeper_locked(b);
+}
+
+static int
+inquire(struct question *q)
+{
     SCOPED_FD fd = -1;
 
     if (strcmp(q->disk, q->device->name) == 0)
@@ -136,63 +233,149 @@ ask(void *arg)
 }
 
 static void
-end(void *arg)
+finish(struct question *q, int err)
 {
-    struct question *q = arg;
-
+    pthread_mutex_lock(&q->answers->lock);
+    if (q->answers->b)
+        deliver(q->answers->b, q, err);
+    pthread_mutex_unlock(&q->answers->lock);
+    put_answers(q->answers);
     device_put(q->device);
+    free(q);
 }
 
-enum answer {
-    ANSWER_SAME,
-    ANSWER_OTHER,
-    ANSWER_NO_LUN, /* so that it can write to none */
-    ANSWER_NONE
+static void *
+ask(void *question)
+{
+    finish(question, inquire(question));
+    return NULL;
+}
+
+static bool
+take_question(struct block *b, struct question *q)
+{
+    const struct doubt *d;
+
+    SCOPED_LOCK(&b->lock);
+    d = doubt_next_question(&b->doubts, clock_ms());
+    if (d) {
+        q->number = d->question;
+        strcpy(q->disk, d->disk);
+    }
+    return d;
+}
+
+static void
+send_questions(struct block *b)
+{
+    for (int i = 0; i < LUN_PATH_MAX; i++) {
+        struct question *q = calloc(1, sizeof *q);
+
+        if (!q || !take_question(b, q)) {
+            free(q);
+            return;
+        }
+        q->device = device_get(b->device);
+        q->answers = b->answers;
+        LOCKED(&q->answers->lock, q->answers->refs++);
+        if (thread_start(NULL, ask, q) < 0)
+            finish(q, -EAGAIN);
+    }
+}
+
+/* ---- device mapper ----------------------------------------------- */
+
+struct table {
+    dev_t dev;
+    struct dm_map map;
 };
 
-static enum answer
-ask_disk(struct block *b, const char *disk)
+static int
+read_table(void *arg)
 {
-    struct question q = {.device = device_get(b->device)};
-    struct job j = {ask, end, &q, sizeof q};
-    int err;
+    struct table *t = arg;
 
-    strcpy(q.disk, disk);
-    err = job_run(b->identity_jobs, &j, clock_ms() + ANSWER_MS);
-    if (err == -ENOTTY || !b->told[0]) /* not SCSI; or it never had a name */
-        return ANSWER_SAME;
-    if (err == -EOPNOTSUPP || err == -ENOENT || err == -EINVAL)
-        return ANSWER_NO_LUN;
-    if (err)
-        return ANSWER_NONE;
-    /* The kernel's scan may be older than our opening. */
-    if (strcmp(q.id, b->told) == 0 || strcmp(q.id, b->device->id) == 0)
-        return ANSWER_SAME;
-    if (!b->other)
-        log_error("lun %s: disk %s is %s now, not %s: not used", b->name, disk,
-                  q.id, b->told);
-    return ANSWER_OTHER;
+    return dm_read(t->dev, &t->map);
 }
 
-/* left: the disks that have not shown that they are the LUN. */
+/* The device may be a volume on the multipath device, so the search for the
+ * table begins at the disk.  last: the table of the previous disk. */
 static void
-decide(struct block *b, unsigned doubts, const struct block_slaves *left,
-       bool other, bool wait)
+describe_disk(struct block *b, struct doubt_disk *disk, struct table *last)
 {
-    bool news = false;
+    struct job j = {read_table, NULL, last, sizeof *last};
+    dev_t map = sysfs_multipath_of(disk->name);
+    char access[32];
+
+    disk->dev = sysfs_dev(disk->name);
+    disk->used = block_path_good(disk->name);
+    disk->standby = sysfs_read(disk->name, "device/access_state", access,
+                               sizeof access) == 0 &&
+                    strncmp(access, "active", 6) != 0;
+    if (map != last->dev) {
+        last->dev = map;
+        if (!map || job_run(b->identity_jobs, &j, clock_ms() + DM_MS) < 0)
+            last->map.npaths = 0;
+    }
+    for (size_t i = 0; i < last->map.npaths; i++)
+        if (last->map.paths[i].dev == disk->dev) {
+            disk->map = map;
+            disk->used &= last->map.paths[i].active;
+        }
+}
+
+static int
+fail_path(void *arg)
+{
+    const struct doubt_disk *disk = arg;
+
+    return dm_fail_path(disk->map, disk->dev);
+}
+
+/* multipathd reinstates the path when its own test passes. */
+static void
+handle_silence(struct block *b, struct doubt_disk *disk)
+{
+    struct job j = {fail_path, NULL, disk, sizeof *disk};
+    bool failed =
+        disk->fail && job_run(b->identity_jobs, &j, clock_ms() + DM_MS) == 0;
+    struct doubt *d;
+
+    SCOPED_LOCK(&b->lock);
+    b->look_now |= failed;
+    d = doubt_find(&b->doubts, disk->name);
+    if (!d || d->logged)
+        return;
+    d->logged = true;
+    log_warning("lun %s: disk %s has not confirmed the LUN's identity after a "
+                "unit attention: %s",
+                b->name, disk->name,
+                failed ? "failing this path until it does"
+                       : "local I/O waits for it");
+}
+
+/* ---- the keeper's round ------------------------------------------ */
+
+static void
+decide(struct block *b, struct doubt_view *view)
+{
+    bool holds, other, news, resume;
 
     pthread_mutex_lock(&b->lock);
-    if (b->doubts == doubts) { /* else one is to be asked again */
-        news = b->other != other;
-        b->doubted = *left;
-        b->other = other;
-        b->wrong_id = other;
-        b->generation += news;
-        b->unsure = b->unsure && wait && !other;
-        pthread_cond_broadcast(&b->moved);
-    }
+    doubt_step(&b->doubts, view, clock_ms());
+    holds = doubt_holds_io(&b->doubts);
+    /* Once it was another volume, silence is no proof that it is not. */
+    other = doubt_found_other(&b->doubts) || (b->other && holds);
+    news = b->other != other;
+    resume = b->unsure && (other || !holds);
+    b->other = other;
+    b->wrong_id = other;
+    b->generation += news;
+    b->unsure = holds && !other;
+    pthread_cond_broadcast(&b->moved);
     pthread_mutex_unlock(&b->lock);
-    block_worker_resume(b);
+    if (resume)
+        block_worker_resume(b);
     if (news && !other)
         log_info("lun %s: %s is the LUN again", b->name, b->path);
     if (news)
@@ -200,38 +383,32 @@ decide(struct block *b, unsigned doubts, const struct block_slaves *left,
 }
 
 void
-block_same_ask(struct block *b)
+block_same_tend(struct block *b)
 {
-    struct block_slaves doubted, now, left = {.n = 0};
-    bool other = false, silent = false, wait = false;
-    unsigned doubts;
+    struct doubt_view view = {.n = 0};
+    struct table table = {.dev = 0};
+    struct block_slaves disks = {.n = 0};
+    bool doubted, named;
 
     pthread_mutex_lock(&b->lock);
-    doubted = b->doubted;
-    doubts = b->doubts;
+    view.serial = b->doubts.serial;
+    doubted = b->doubts.n > 0;
+    named = b->told[0] || b->device->file;
     pthread_mutex_unlock(&b->lock);
-    if (doubted.n == 0 && !b->other)
-        return;
-    find_disks(b->device, &now);
-    /* What has come in the place of another volume has to say who it is. */
-    if (doubted.n == 0)
-        doubted = now;
-    if (doubted.n == 0)
-        return;
-    for (size_t i = 0; i < doubted.n; i++) {
-        const char *disk = doubted.names[i];
-        enum answer a = block_slaves_has(&now, disk)
-                            ? ask_disk(b, disk)
-                            : ANSWER_SAME; /* it is gone */
-
-        other |= a == ANSWER_OTHER;
-        silent |= a == ANSWER_NONE;
-        wait |= a == ANSWER_NONE && block_path_good(disk);
-        if (a != ANSWER_SAME)
-            strcpy(left.names[left.n++], disk);
+    if (doubted || !named) {
+        send_questions(b);
+        find_disks(b->device, &disks);
+        LOCKED(&b->lock, learn_name_locked(b, &disks));
     }
-    /* Once it was another volume, silence is no proof that it is not. */
-    decide(b, doubts, &left, other || (b->other && silent), wait);
+    for (; doubted && view.n < disks.n; view.n++) {
+        strcpy(view.disks[view.n].name, disks.names[view.n]);
+        describe_disk(b, &view.disks[view.n], &table);
+    }
+    if (doubted || b->unsure || b->other)
+        decide(b, &view);
+    for (size_t i = 0; i < view.n; i++)
+        if (view.disks[i].overdue)
+            handle_silence(b, &view.disks[i]);
 }
 
 int

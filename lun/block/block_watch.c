@@ -110,6 +110,9 @@ hear(struct block *b, struct block_watch *w)
         }
         if (ev.kind == UEVENT_VOLUME)
             block_same_doubt(b, ev.name);
+        /* A doubted disk may be in use again, also in a map below ours. */
+        if (ev.kind == UEVENT_PATH_REINSTATED || ev.kind == UEVENT_DEVICE)
+            look |= LOCKED(&b->lock, b->doubts.n > 0);
         if (!concerns(b, &ev, &device))
             continue;
         log_debug("lun %s: event %s of %s %s", b->name,

@@ -225,14 +225,28 @@ dm_read_start(dev_t dev, uint64_t *start)
     return 0;
 }
 
-int
-dm_fail_queued(dev_t dev)
+static int
+send_message(dev_t dev, const char *text)
 {
-    static const char order[] = "fail_if_no_path";
     union message u;
 
     memset(&u, 0, sizeof u);
-    memcpy(u.room + sizeof u.io + offsetof(struct dm_target_msg, message),
-           order, sizeof order);
+    memcpy(u.room + sizeof u.io + offsetof(struct dm_target_msg, message), text,
+           strlen(text) + 1);
     return talk(&u, dev, DM_TARGET_MSG, 0);
+}
+
+int
+dm_fail_queued(dev_t dev)
+{
+    return send_message(dev, "fail_if_no_path");
+}
+
+int
+dm_fail_path(dev_t dev, dev_t path)
+{
+    char text[48];
+
+    snprintf(text, sizeof text, "fail_path %u:%u", major(path), minor(path));
+    return send_message(dev, text);
 }

@@ -60,4 +60,11 @@ int dm_read_start(dev_t dev, uint64_t *start);
  */
 int dm_fail_queued(dev_t dev);
 
+/* dm_fail_path - map dev sends no new request to the disk with number path,
+ * until multipathd reinstates it.  May block as dm_read does.
+ *
+ * errors:  as dm_read; -EBUSY the map is suspended
+ */
+int dm_fail_path(dev_t dev, dev_t path);
+
 #endif

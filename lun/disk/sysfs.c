@@ -95,6 +95,32 @@ sysfs_each(const char *name, const char *folder,
     free(entries);
 }
 
+dev_t
+sysfs_dev(const char *name)
+{
+    char text[32];
+    unsigned ma, mi;
+
+    sysfs_read(name, "dev", text, sizeof text);
+    return sscanf(text, "%u:%u", &ma, &mi) == 2 ? makedev(ma, mi) : 0;
+}
+
+static void
+note_multipath(const char *holder, void *dev)
+{
+    if (sysfs_is_multipath(holder))
+        *(dev_t *)dev = sysfs_dev(holder);
+}
+
+dev_t
+sysfs_multipath_of(const char *disk)
+{
+    dev_t dev = 0;
+
+    sysfs_each(disk, "holders", note_multipath, &dev);
+    return dev;
+}
+
 struct names {
     char (*to)[SYSFS_NAME_MAX];
     size_t max, n;

@@ -48,6 +48,12 @@ sysfs_is_multipath(const char *name)
            strcmp(uuid, "mpath-") == 0;
 }
 
+/* sysfs_dev - the number of a block device; 0: there is no such device. */
+dev_t sysfs_dev(const char *name);
+
+/* sysfs_multipath_of - the number of the map that has disk as a path, or 0. */
+dev_t sysfs_multipath_of(const char *disk);
+
 /* sysfs_slaves - the devices below one ("sda" and "sdb" below "dm-3").
  *
  * returns: how many there are; names of max of them are stored

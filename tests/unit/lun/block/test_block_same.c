@@ -7,8 +7,10 @@
 #include "tests/unit/lun/disk/fake_uevents.h"
 
 #include <stdatomic.h>
+#include <sys/sysmacros.h>
 
 #include "lun/disk/device.h"
+#include "lun/disk/dm.h"
 #include "lun/disk/identity.h"
 
 #define MIB   (1u << 20)
@@ -22,7 +24,31 @@ static struct {
     unsigned asked[2];
 } disks = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-static atomic_bool gone; /* once */
+static atomic_bool gone;      /* once */
+static atomic_bool failed[2]; /* in the map */
+static atomic_bool hangs[2];  /* its answer is delayed */
+
+int __wrap_dm_read(dev_t dev, struct dm_map *m);
+int __wrap_dm_fail_path(dev_t dev, dev_t path);
+
+int
+__wrap_dm_read(dev_t dev, struct dm_map *m)
+{
+    (void)dev;
+    *m = (struct dm_map){.npaths = 2};
+    m->paths[0] = (struct dm_path){.dev = makedev(8, 16), .active = !failed[0]};
+    m->paths[1] = (struct dm_path){.dev = makedev(8, 32), .active = !failed[1]};
+    return 0;
+}
+
+int
+__wrap_dm_fail_path(dev_t dev, dev_t path)
+{
+    if (dev != makedev(253, 3))
+        return -ENXIO;
+    failed[path == makedev(8, 32)] = true;
+    return 0;
+}
 
 struct device *__real_device_open(const char *path, bool readonly,
                                   unsigned host);
@@ -78,6 +104,8 @@ __wrap_identity_of_disk(int fd, char id[LUN_ID_MAX])
     disks.asked[which]++;
     told = disks.id[which];
     pthread_mutex_unlock(&disks.lock);
+    while (hangs[which])
+        usleep(1000);
     if (!told)
         return -ENOLINK;
     if (!*told)
@@ -126,11 +154,31 @@ put_page(const char *disk)
 static struct lun *l;
 static struct lun_queue *q;
 
+static void
+open_lun(void)
+{
+    struct lun_options opt = fixture_options(fixture_file("disk", MIB));
+
+    fake_uevents_start();
+    opt.multipathd = "nobody-listens-here";
+    l = lun_create(&opt);
+    assert_non_null(l);
+    eventually(status_of(l).size > 0);
+    q = lun_queue_create(l);
+    assert_non_null(q);
+}
+
+static void
+close_lun(void)
+{
+    lun_queue_destroy(q);
+    lun_destroy(l, soon());
+    close(heard.fd);
+}
+
 static int
 setup(void **state)
 {
-    struct lun_options opt;
-
     if (fixture_setup(state) != 0)
         return -1;
     fake_sysfs_use();
@@ -138,27 +186,31 @@ setup(void **state)
     fake_sysfs_path("dm-3", "sdc", "8:32", "running");
     fake_sysfs_put("class/block/sdb/device/scsi_device/3:0:0:1/x", "");
     fake_sysfs_put("class/block/sdc/device/scsi_device/4:0:0:1/x", "");
+    fake_sysfs_put("class/block/dm-3/dm/uuid", "mpath-3");
+    fake_sysfs_put("class/block/dm-3/dev", "253:3");
+    fake_sysfs_put("class/block/sdb/dev", "8:16");
+    fake_sysfs_put("class/block/sdc/dev", "8:32");
+    fake_sysfs_put("class/block/sdb/holders/dm-3", "");
+    fake_sysfs_put("class/block/sdc/holders/dm-3", "");
     put_page("sdb");
     put_page("sdc");
     fixture_file("sdb", MIB);
     fixture_file("sdc", MIB);
     disks.asked[0] = disks.asked[1] = 0;
     disks.id[0] = disks.id[1] = OURS;
-    fake_uevents_start();
-    opt = fixture_options(fixture_file("disk", MIB));
-    opt.multipathd = "nobody-listens-here";
-    l = fixture_lun(&opt);
-    q = lun_queue_create(l);
-    assert_non_null(q);
+    failed[0] = failed[1] = false;
+    open_lun();
+    eventually(asked(0) == 1 && asked(1) == 1);
+    assert_int_equal(carry_out(q, LUN_READ, 0, 4096, 0), 0);
+    disks.asked[0] = disks.asked[1] = 0;
     return 0;
 }
 
 static int
 teardown(void **state)
 {
-    lun_queue_destroy(q);
-    lun_destroy(l, soon());
-    close(heard.fd);
+    hangs[0] = hangs[1] = false;
+    close_lun();
     return fixture_teardown(state);
 }
 
@@ -195,11 +247,12 @@ test_reset_of_the_same_volume_is_no_trouble(void **state)
 }
 
 static void
-test_nothing_is_sent_until_the_disk_has_said_who_it_is(void **state)
+test_nothing_is_sent_until_the_last_path_has_confirmed(void **state)
 {
     struct lun_io *io = request(q, LUN_WRITE, 0, 4096, 'x'), *done;
 
     (void)state;
+    failed[1] = true;
     set_id(0, NULL);
     tell(UEVENT_VOLUME, "3:0:0:1", "");
     eventually(asked(0) > 0);
@@ -311,6 +364,78 @@ test_lost_events_may_have_told_of_it(void **state)
     eventually(status_of(l).wrong_id);
 }
 
+static void
+test_silent_disk_that_dm_has_failed_holds_nobody_up(void **state)
+{
+    (void)state;
+    failed[0] = true;
+    set_id(0, NULL);
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) > 0);
+    assert_int_equal(write_block(), 0);
+}
+
+static void
+test_silent_disk_is_failed_each_time_it_is_reinstated(void **state)
+{
+    (void)state;
+    hangs[0] = true;
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) > 0);
+    assert_int_equal(write_block(), 0);
+    assert_true(failed[0]);
+    failed[0] = false;
+    tell(UEVENT_PATH_REINSTATED, "dm-3", "8:16");
+    eventually(failed[0]);
+    assert_int_equal(write_block(), 0);
+    assert_false(failed[1]);
+    assert_int_equal(asked(0), 1);
+}
+
+static void
+test_late_answer_counts_and_a_standby_path_is_no_substitute(void **state)
+{
+    struct lun_io *io = request(q, LUN_WRITE, 0, 4096, 'x'), *done;
+
+    (void)state;
+    fake_sysfs_put("class/block/sdc/device/access_state", "standby");
+    hangs[0] = true;
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) > 0);
+    set_id(0, NULL); /* a second question would get no answer */
+    lun_submit(q, io);
+    assert_int_equal(lun_reap(q, &done, 1, clock_ms() + 1500), 0);
+    hangs[0] = false;
+    assert_int_equal(lun_reap(q, &done, 1, soon()), 1);
+    assert_int_equal(done->error, 0);
+    assert_false(failed[0]);
+    lun_io_put(done);
+}
+
+static void
+test_remap_before_the_start_is_noticed(void **state)
+{
+    (void)state;
+    close_lun();
+    set_id(1, OTHER);
+    open_lun();
+    eventually(status_of(l).wrong_id);
+}
+
+static void
+test_map_that_was_opened_without_disks_is_checked(void **state)
+{
+    (void)state;
+    close_lun();
+    fake_sysfs_remove("class/block/dm-3/slaves/sdb");
+    fake_sysfs_remove("class/block/dm-3/slaves/sdc");
+    open_lun();
+    fake_sysfs_path("dm-3", "sdb", "8:16", "running");
+    set_id(0, OTHER);
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(status_of(l).wrong_id);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int
@@ -318,7 +443,7 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_reset_of_the_same_volume_is_no_trouble),
-        TEST(test_nothing_is_sent_until_the_disk_has_said_who_it_is),
+        TEST(test_nothing_is_sent_until_the_last_path_has_confirmed),
         TEST(test_another_volume_is_not_used_until_the_lun_is_back),
         TEST(test_new_mapping_concerns_all_of_a_target),
         TEST(test_disk_that_is_taken_away_is_no_trouble_any_more),
@@ -326,6 +451,11 @@ main(void)
         TEST(test_device_that_comes_in_its_place_is_asked),
         TEST(test_disk_that_died_meanwhile_holds_nobody_up),
         TEST(test_lost_events_may_have_told_of_it),
+        TEST(test_silent_disk_that_dm_has_failed_holds_nobody_up),
+        TEST(test_silent_disk_is_failed_each_time_it_is_reinstated),
+        TEST(test_late_answer_counts_and_a_standby_path_is_no_substitute),
+        TEST(test_remap_before_the_start_is_noticed),
+        TEST(test_map_that_was_opened_without_disks_is_checked),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
