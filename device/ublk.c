@@ -29,8 +29,10 @@
 #define DEPTH  128
 #define MAX_IO (256u * 1024)
 
-#define MAX_DISCARD (1u << 30) /* bytes at a time */
-#define MAX_ZEROES  (32u << 20)
+/* Bytes in one request.  Larger ones take fewer tags.  But a job that still
+ * takes all tags makes other I/O wait until some of its requests complete. */
+#define MAX_DISCARD (1u << 30)
+#define MAX_ZEROES  (256u << 20)
 
 #define LET_GO_S 2 /* for a server to do so */
 

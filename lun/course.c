@@ -121,12 +121,15 @@ count_break(struct course *c)
 static void
 send_from(struct course *c, uint64_t offset)
 {
-    uint64_t left = c->offset + c->count - offset, most = c->route.max_io;
+    struct lun_pieces p = {.most = c->route.max_io};
 
     if (c->writes_zeroes)
-        most = most != 0 && most < COURSE_ZEROES_MAX ? most : COURSE_ZEROES_MAX;
+        p.most = p.most != 0 && p.most < COURSE_ZEROES_MAX ? p.most
+                                                           : COURSE_ZEROES_MAX;
+    else if (lun_op_is_bulk(c->op) && c->route.bulk.most != 0)
+        p = c->route.bulk;
     c->piece_offset = offset;
-    c->piece_count = most != 0 && left > most ? most : left;
+    c->piece_count = lun_piece(p, offset, c->offset + c->count - offset);
     c->state = COURSE_SEND;
 }
 

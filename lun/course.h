@@ -27,6 +27,7 @@ struct course_route {
     uint64_t size;           /* local: bytes of the LUN */
     uint32_t test_size;      /* local: bytes of a test block */
     uint64_t max_io;         /* bytes in one piece; 0: no limit is known */
+    struct lun_pieces bulk;  /* of a trim or zero; most 0: as max_io */
     bool can_trim, can_zero; /* of a peer */
     bool final_errors;       /* of a peer: as in export_info */
     bool waits;              /* likewise */

@@ -83,6 +83,8 @@ look_locked(struct lun *l, struct lun_status *st)
     l->has_paths = st->paths_good > 0;
     l->block_size = st->block_size;
     l->max_io = st->max_io;
+    l->max_trim = st->max_trim;
+    l->max_zero = st->max_zero;
     l->size = st->size;
     l->readonly = st->readonly;
     l->can_trim = st->can_trim;
@@ -270,10 +272,15 @@ lun_member_name(struct lun *l, size_t i)
     return l->opt.members[i].name;
 }
 
-uint32_t
-lun_max_io(struct lun *l)
+struct lun_pieces
+lun_pieces(struct lun *l, enum lun_op op)
 {
-    return l->known ? l->max_io : 0;
+    if (!l->known)
+        return (struct lun_pieces){0};
+    if (!lun_op_is_bulk(op))
+        return (struct lun_pieces){.most = l->max_io};
+    return (struct lun_pieces){op == LUN_TRIM ? l->max_trim : l->max_zero,
+                               l->block_size};
 }
 
 size_t
@@ -375,7 +382,8 @@ check_range(struct lun *l, const struct lun_io *io)
     bool moves = io->op == LUN_READ || io->op == LUN_WRITE;
 
     if (io->count == 0 || ((io->offset | io->count) & mask) ||
-        io->count > l->max_io || (moves && io->count > io->room))
+        io->count > (moves ? l->max_io : LUN_BULK_MAX) ||
+        (moves && io->count > io->room))
         return -EINVAL;
     if (io->offset <= size && io->count <= size - io->offset)
         return 0;

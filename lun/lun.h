@@ -157,6 +157,8 @@ struct lun_array {
     char vendor[9], product[17], revision[5];
 };
 
+#define LUN_BULK_PATIENCE_MS 5000
+
 struct lun_status {
     /* fixed once known, but for size, which may grow, and for readonly: a
      * target may tell that only when we have registered */
@@ -165,7 +167,7 @@ struct lun_status {
     uint64_t size;       /* bytes */
     uint32_t block_size; /* bytes; all offsets and counts are multiples */
     uint32_t preferred;  /* bytes; I/O of this size is no read-modify-write */
-    uint32_t max_io;     /* bytes in one request; larger ones are -EINVAL */
+    uint32_t max_io;     /* bytes in one read or write; more is -EINVAL */
     bool readonly;       /* device or options say so */
     bool can_trim, can_zero;
     bool write_cache;       /* volatile: a write is lost until it is flushed */
@@ -187,6 +189,11 @@ struct lun_status {
                           and REGISTERs given up; and one as long as
                           a killed process of our name may have any */
     unsigned orphan_reads;
+    uint32_t max_trim, max_zero; /* bytes that one request should have */
+    /* Until then a large trim or zero of ours was in the device, and may have
+     * delayed other commands.  For one in flight it is LUN_BULK_PATIENCE_MS
+     * after its start.  0: never. */
+    uint64_t bulk_ms;
 };
 
 /* lun_get_status - what is known now; never blocks on the device. */
@@ -203,8 +210,9 @@ lun_lacks_reservation(const struct lun_status *st)
 /* lun_member_name - of options.members[i]; lent until lun_destroy. */
 const char *lun_member_name(struct lun *l, size_t i);
 
-/* lun_max_io - status.max_io alone, without a lock; 0: nothing is known yet. */
-uint32_t lun_max_io(struct lun *l);
+/* lun_pieces - how a request is to be cut; takes no lock.  All zeroes: nothing is
+ * known yet. */
+struct lun_pieces lun_pieces(struct lun *l, enum lun_op op);
 
 /* lun_get_paths - copy up to max paths; returns how many there are. */
 size_t lun_get_paths(struct lun *l, struct lun_path *paths, size_t max);
@@ -245,6 +253,9 @@ struct lun_io {
     unsigned pause_ms;       /* after -EBUSY: it is sent only after so long */
     struct lun_tally *tally; /* or NULL; the request holds a reference */
     void *opaque;            /* the caller's own */
+    /* It waits only for the first request in each queue of ours.  So it hangs if
+     * that queue hangs, but does not measure its length. */
+    bool probe;
 
     /* set by the library */
     char *data; /* count bytes of LUN_BUFFER_ALIGN-aligned memory */

@@ -65,7 +65,8 @@ transmit_lun_run(struct transmit *t, struct job *j)
                                        .serial = 1,
                                        .size = x->size,
                                        .test_size = x->block_size,
-                                       .max_io = x->max_io};
+                                       .max_io = x->max_io,
+                                       .bulk = lun_pieces(t->opt->lun, c.op)};
 
     /* Nothing that we have carried depends on a later flush, whose error could
      * be lost with this process or connection. */

@@ -559,6 +559,8 @@ block_get_status(void *opaque, struct lun_status *st)
     st->registration = st->spoiled ? LUN_UNREGISTERED : b->registration;
     st->registration_no = b->registration_no;
     st->key = b->key;
+    st->max_trim = st->max_zero = LUN_BULK_MAX;
+    st->bulk_ms = b->bulk_ms;
     st->inflight = b->inflight;
     st->orphans = b->orphans + job_group_stuck(b->registers) + b->preceded;
     st->orphan_reads = b->orphan_reads;

@@ -41,6 +41,7 @@
 #include "lun/keys/hostlock.h"
 
 #define BLOCK_WORKERS_MAX 64
+#define BLOCK_ZEROES      (128U << 10) /* bytes in one write of zeroes */
 
 /* The paths of a map that the kernel holds for good. */
 struct block_slaves {
@@ -82,7 +83,8 @@ struct block {
 
     atomic_uint refs;
     atomic_uint inflight;
-    atomic_uint generation; /* of device */
+    _Atomic uint64_t bulk_ms; /* as in lun_status */
+    atomic_uint generation;   /* of device */
     /* The registration under which the kernel has given up a carried write,
      * until its key is fenced; 0: none. */
     _Atomic uint64_t spoiled_no;
@@ -131,6 +133,8 @@ struct block {
     pthread_cond_t worker_wanted, submitter_wanted;
     /* guarded by worker_lock */
     struct block_list waiting; /* for a worker */
+    struct block_list bulk;    /* trims and zeroes, for their turn */
+    bool bulk_busy;            /* a worker has one of those */
     unsigned workers, workers_idle;
     bool worker_stop;
     struct block_list capped; /* for the submitter */
@@ -200,6 +204,25 @@ block_list_add(struct block_list *l, struct block_request *r)
     *(l->first ? &l->last->next : &l->first) = &r->io;
     l->last = &r->io;
     l->n++;
+}
+
+/* block_list_enqueue - as block_list_add, but see lun_io.probe. */
+static inline void
+block_list_enqueue(struct block_list *l, struct block_request *r)
+{
+    if (!r->io.probe || l->n < 2) {
+        block_list_add(l, r);
+        return;
+    }
+    r->io.next = l->first->next;
+    l->first->next = &r->io;
+    l->n++;
+}
+
+static inline bool
+block_unwanted(const struct block_request *r)
+{
+    return r->abandoned || r->q->dead;
 }
 
 /* block_list_take - remove the oldest request; NULL: there is none. */
@@ -297,6 +320,17 @@ struct lun_io *block_worker_take_back(struct block *b, struct block_queue *q,
 void block_worker_resume(struct block *b);
 /* block_worker_stop - idle workers end. */
 void block_worker_stop(struct block *b);
+
+/* ---- block_bulk.c ------------------------------------------------ */
+
+/* block_bulk_limit - the bytes that one call for r, a trim or zero, may cover. */
+uint64_t block_bulk_limit(const struct block_request *r);
+
+/* These act on count bytes from r->done on, and may block for ever.  A device
+ * that cannot trim is no error. */
+int block_bulk_trim(const struct block_request *r, uint64_t count);
+int block_bulk_zero(const struct block_request *r, uint64_t count);
+int block_bulk_write_zeroes(const struct block_request *r, uint64_t count);
 
 /* ---- block_async.c ----------------------------------------------- */
 

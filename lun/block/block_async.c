@@ -15,10 +15,7 @@
  * Writes never use AIO; they go on to workers.  A killed process must keep its
  * locks until its writes have completed.  AIO is awaited by whoever drops the
  * last reference on the memory (exit_aio() in __mmput(), kernel/fork.c).  That
- * may be a reader of /proc/PID, and then the locks would be released early.
- *
- * Probes wait behind the other requests.  Otherwise the paths would look good
- * while one hung path holds all that the cap allows. */
+ * may be a reader of /proc/PID, and then the locks would be released early. */
 #include <errno.h>
 #include <linux/aio_abi.h>
 #include <sys/syscall.h>
@@ -168,7 +165,7 @@ block_async_give(struct block *b, struct block_request *r)
     if (!b->has_submitter && block_thread(b, run_submitter) < 0)
         return -EAGAIN;
     b->has_submitter = true;
-    block_list_add(&b->capped, r);
+    block_list_enqueue(&b->capped, r);
     pthread_cond_signal(&b->submitter_wanted);
     return 0;
 }

@@ -1,10 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Requests that may block, carried out by threads of the library. */
 #include <errno.h>
-#include <fcntl.h>
-#include <linux/falloc.h>
-#include <linux/fs.h>
-#include <sys/ioctl.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -17,20 +13,16 @@
  * requests wait, and are taken back unsent when they are abandoned.
  *
  * On a dm-multipath map the reads and writes of owners that wait for one
- * request at a time come here too (block_async.c has the others).  A probe
- * waits with the others, and must: were it let past them while one path holds
- * all workers, the paths would look good, and the VMs would wait for the kernel
- * instead of going on through a peer. */
+ * request at a time come here too (block_async.c has the others).
+ *
+ * Trims and zeroes have a list of their own and occupy one worker, because the
+ * kernel would run them one by one anyway.  They take turns, one system call
+ * each (block_bulk.c). */
 
-#define IDLE_MS 10000 /* then a worker ends */
+#define IDLE_MS     10000 /* then a worker ends */
+#define BULK_GAP_MS 100   /* between two calls of one job */
 
 /* ---- the work ---------------------------------------------------- */
-
-static bool
-unwanted(const struct block_request *r)
-{
-    return r->abandoned || r->q->dead;
-}
 
 static int
 transfer(struct block_request *r)
@@ -38,7 +30,7 @@ transfer(struct block_request *r)
     struct lun_io *io = &r->io;
     int flags = io->op == LUN_WRITE && (io->flags & LUN_FUA) ? RWF_DSYNC : 0;
 
-    while (r->done < io->count && !unwanted(r)) {
+    while (r->done < io->count && !block_unwanted(r)) {
         struct iovec v = {io->data + r->done, io->count - r->done};
         off_t at = (off_t)(io->offset + r->done);
         ssize_t n = io->op == LUN_READ
@@ -59,83 +51,6 @@ transfer(struct block_request *r)
     return 0;
 }
 
-/* Do it in one way unless that is known not to work here. */
-static int
-try_range(const struct block_request *r, int mode, atomic_bool *unable)
-{
-    int err = 0;
-
-    if (!*unable && fallocate(r->device->fd, mode | FALLOC_FL_KEEP_SIZE,
-                              (off_t)r->io.offset, (off_t)r->io.count) < 0)
-        err = -errno;
-    if (err == -EOPNOTSUPP || err == -ENOSYS)
-        *unable = true;
-    return *unable ? -EOPNOTSUPP : err;
-}
-
-static int
-discard(const struct block_request *r)
-{
-    uint64_t range[2] = {r->io.offset, r->io.count};
-
-    if (r->device->no_discard)
-        return -EOPNOTSUPP;
-    if (ioctl(r->device->fd, BLKDISCARD, range) == 0)
-        return 0;
-    if (errno == EOPNOTSUPP)
-        r->device->no_discard = true;
-    return -errno;
-}
-
-/* A trim is a hint: not being able to is no error. */
-static int
-trim(const struct block_request *r)
-{
-    struct device *d = r->device;
-    int err =
-        d->file ? try_range(r, FALLOC_FL_PUNCH_HOLE, &d->no_punch) : discard(r);
-
-    return err == -EOPNOTSUPP ? 0 : err;
-}
-
-static int
-write_zeroes(struct block_request *r)
-{
-    static const char zeroes[128 * 1024]
-        __attribute__((aligned(LUN_BUFFER_ALIGN)));
-
-    while (r->done < r->io.count && !unwanted(r)) {
-        uint64_t left = r->io.count - r->done;
-        ssize_t n = pwrite(r->device->fd, zeroes, MIN(left, sizeof zeroes),
-                           (off_t)(r->io.offset + r->done));
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0)
-            return n < 0 ? -errno : -ENOSPC;
-        r->done += (uint64_t)n;
-    }
-    return 0;
-}
-
-/* On a block device PUNCH_HOLE means "zero it, unmapping where that leaves
- * zeroes, never by writing", ZERO_RANGE "zero it without unmapping":
- * blkdev_fallocate() in block/fops.c. */
-static int
-zero(struct block_request *r)
-{
-    struct device *d = r->device;
-    int err = -EOPNOTSUPP;
-
-    if (!(r->io.flags & LUN_NO_HOLE))
-        err = try_range(r, FALLOC_FL_PUNCH_HOLE, &d->no_punch);
-    if (err == -EOPNOTSUPP)
-        err = try_range(r, FALLOC_FL_ZERO_RANGE, &d->no_zero_range);
-    if (err == -EOPNOTSUPP)
-        err = write_zeroes(r);
-    return err;
-}
-
 /* What a file system says of a flush has no path in it: whatever the errno,
  * pages are lost. */
 static int
@@ -149,53 +64,157 @@ flush(struct block_request *r)
 }
 
 static int
+flush_if_asked(struct block_request *r, int err)
+{
+    return !err && (r->io.flags & LUN_FUA) ? flush(r) : err;
+}
+
+static int
 carry_out(struct block_request *r)
 {
-    int err = 0;
+    if (r->io.op == LUN_ZERO)
+        return flush_if_asked(r, block_bulk_write_zeroes(r, r->io.count));
+    return r->io.op == LUN_FLUSH ? flush(r) : transfer(r);
+}
 
-    switch (r->io.op) {
-    case LUN_READ:
-    case LUN_WRITE:
-        return transfer(r);
-    case LUN_FLUSH:
-        return flush(r);
-    case LUN_TRIM:
-        err = trim(r);
-        break;
-    case LUN_ZERO:
-        err = zero(r);
-        break;
+/* ---- trims and zeroes -------------------------------------------- */
+
+static bool
+is_plain_trim(const struct block_request *r)
+{
+    return r->io.op == LUN_TRIM && r->io.flags == 0 && r->done == 0;
+}
+
+/* Takes the waiting trims that continue r; returns the bytes of all, with r.
+ * Zeroes are not joined, because one's final error would fail the others. */
+static uint64_t
+join_trims(struct block *b, const struct block_request *r, uint64_t most,
+           struct block_list *joined)
+{
+    uint64_t count = r->io.count, before;
+    struct block_request *next;
+
+    SCOPED_LOCK(&b->worker_lock);
+    do {
+        struct block_list kept = {0};
+
+        before = count;
+        while ((next = block_list_take(&b->bulk))) {
+            bool joins = is_plain_trim(next) && next->device == r->device &&
+                         next->io.offset == r->io.offset + count &&
+                         count + next->io.count <= most;
+
+            block_list_add(joins ? joined : &kept, next);
+            count += joins ? next->io.count : 0;
+        }
+        b->bulk = kept;
+    } while (count > before);
+    return count;
+}
+
+static int
+call_bulk(struct block *b, const struct block_request *r, uint64_t count)
+{
+    int err;
+
+    if (b->other)
+        return -ENOLINK;
+    if (count > LUN_BULK_SMALL)
+        b->bulk_ms = clock_ms() + LUN_BULK_PATIENCE_MS;
+    err = r->io.op == LUN_TRIM ? block_bulk_trim(r, count)
+                               : block_bulk_zero(r, count);
+    if (count > LUN_BULK_SMALL)
+        b->bulk_ms = clock_ms();
+    return err;
+}
+
+/* returns: true if r needs another turn */
+static bool
+take_turn(struct block *b, struct block_request *r)
+{
+    struct lun_pieces pieces = {block_bulk_limit(r), r->device->block_size};
+    uint64_t count =
+        lun_piece(pieces, r->io.offset + r->done, r->io.count - r->done);
+    struct block_list joined = {0};
+    int err;
+
+    if (block_unwanted(r)) {
+        block_queue_returned(r, 0);
+        return false;
     }
-    return !err && (r->io.flags & LUN_FUA) ? flush(r) : err;
+    if (is_plain_trim(r) && count == r->io.count)
+        count = join_trims(b, r, pieces.most, &joined);
+    err = call_bulk(b, r, count);
+    r->done += count;
+    if (!err && r->done < r->io.count && !block_unwanted(r))
+        return true;
+    block_queue_returned(r, flush_if_asked(r, err));
+    while ((r = block_list_take(&joined)))
+        block_queue_returned(r, err);
+    return false;
+}
+
+/* QEMU turns a guest's writes of zeroes into zero requests.  These must not wait
+ * for a volume to be wiped, so they are written as data meanwhile. */
+static bool
+takes_turns(const struct block *b, const struct lun_io *io)
+{
+    return io->op == LUN_TRIM ||
+           (io->op == LUN_ZERO && (io->count > BLOCK_ZEROES ||
+                                   b->bulk_ms + BULK_GAP_MS <= clock_ms()));
 }
 
 /* ---- the workers ------------------------------------------------- */
 
-static struct block_request *
-next_locked(struct block *b)
+static bool
+bulk_is_due_locked(const struct block *b)
+{
+    return b->bulk.first && !b->bulk_busy;
+}
+
+/* Requests that a worker could take now. */
+static unsigned
+due_locked(const struct block *b)
+{
+    return b->waiting.n + bulk_is_due_locked(b);
+}
+
+/* returns: false: the worker is to end */
+static bool
+await_work_locked(struct block *b)
 {
     uint64_t deadline_ms = clock_ms() + IDLE_MS;
     bool more = true;
 
     b->workers_idle++;
-    while (!b->worker_stop && (b->unsure || (!b->waiting.first && more)))
+    while (!b->worker_stop && (b->unsure || (due_locked(b) == 0 && more)))
         more = wait_cond(&b->worker_wanted, &b->worker_lock,
                          b->unsure ? CLOCK_NEVER : deadline_ms);
     b->workers_idle--;
-    return block_list_take(&b->waiting);
+    return due_locked(b) > 0;
 }
 
 static void *
 work(void *opaque)
 {
     struct block *b = opaque;
-    struct block_request *r;
 
     pthread_mutex_lock(&b->worker_lock);
-    while ((r = next_locked(b))) {
+    while (await_work_locked(b)) {
+        bool bulk = bulk_is_due_locked(b), again = false;
+        struct block_request *r =
+            block_list_take(bulk ? &b->bulk : &b->waiting);
+
+        b->bulk_busy |= bulk;
         pthread_mutex_unlock(&b->worker_lock);
-        block_queue_returned(r, b->other ? -ENOLINK : carry_out(r));
+        if (bulk)
+            again = take_turn(b, r);
+        else
+            block_queue_returned(r, b->other ? -ENOLINK : carry_out(r));
         pthread_mutex_lock(&b->worker_lock);
+        b->bulk_busy &= !bulk;
+        if (again)
+            block_list_add(&b->bulk, r);
     }
     b->workers--;
     pthread_mutex_unlock(&b->worker_lock);
@@ -207,7 +226,7 @@ work(void *opaque)
 static bool
 provide_worker_locked(struct block *b)
 {
-    if (b->workers_idle > b->waiting.n) { /* not all of them spoken for */
+    if (b->workers_idle > due_locked(b)) { /* not all of them spoken for */
         pthread_cond_signal(&b->worker_wanted);
         return true;
     }
@@ -219,10 +238,13 @@ provide_worker_locked(struct block *b)
 int
 block_worker_give(struct block *b, struct block_request *r)
 {
+    bool bulk = takes_turns(b, &r->io), provided;
+
     SCOPED_LOCK(&b->worker_lock);
-    if (!provide_worker_locked(b))
+    provided = bulk && (b->bulk_busy || b->bulk.first);
+    if (!provided && !provide_worker_locked(b))
         return -EAGAIN;
-    block_list_add(&b->waiting, r);
+    block_list_enqueue(bulk ? &b->bulk : &b->waiting, r);
     return 0;
 }
 
@@ -246,6 +268,7 @@ block_worker_take_back(struct block *b, struct block_queue *q,
 
     SCOPED_LOCK(&b->worker_lock);
     take_back_from(&b->waiting, q, r, &taken);
+    take_back_from(&b->bulk, q, r, &taken);
     take_back_from(&b->capped, q, r, &taken);
     if (b->capped.first) /* a smaller request may be the first now */
         pthread_cond_signal(&b->submitter_wanted);

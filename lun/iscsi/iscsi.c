@@ -286,6 +286,10 @@ get_status(void *b, struct lun_status *st)
     st->can_trim = info->unmap && guarded;
     st->can_zero = true;
     st->write_cache = info->write_cache;
+    /* The commands of one request are sent one after the other. */
+    st->max_trim =
+        (uint32_t)MIN(MAX(info->unmap_max, ISCSI_MAX_ASKED), LUN_BULK_MAX);
+    st->max_zero = ISCSI_MAX_ASKED;
     st->paths_known = (unsigned)l->npaths;
     st->paths_watched = true;
     st->paths_good = shut_out_locked(l) ? 0 : iscsi_route_good_locked(l);

@@ -337,12 +337,28 @@ recall_locked(struct iscsi_path *p)
             iscsi_task_abort(&r->task, ISCSI_ABORT_ABANDONED);
 }
 
+/* Trims and zeroes get half of a path's depth. */
+static bool
+has_room_for_bulk_locked(const struct iscsi_path *p)
+{
+    const struct iscsi_request *r;
+    unsigned n = 0;
+
+    TAILQ_FOREACH(r, &p->sent, link)
+        n += lun_op_is_bulk(r->io.op) && r->resume_ms == 0;
+    return n < ISCSI_DEPTH / 2;
+}
+
 static void
 take_locked(struct iscsi_path *p, struct batch *b)
 {
     struct iscsi_request *r;
+    struct iscsi_request *next;
 
-    while (has_room(p, b) && (r = TAILQ_FIRST(&p->inbox))) {
+    for (r = TAILQ_FIRST(&p->inbox); r && has_room(p, b); r = next) {
+        next = TAILQ_NEXT(r, link);
+        if (lun_op_is_bulk(r->io.op) && !has_room_for_bulk_locked(p))
+            continue;
         TAILQ_REMOVE(&p->inbox, r, link);
         TAILQ_INSERT_TAIL(&p->sent, r, link);
         r->place = ISCSI_SENT;

@@ -220,13 +220,18 @@ iscsi_route_locked(struct iscsi_lun *l, struct iscsi_request *r)
     }
     p = write && meets_grave_locked(l, &r->io) ? NULL : choose_locked(l, r);
     if (p) {
+        struct iscsi_request *first = TAILQ_FIRST(&p->inbox);
+
         l->next_path = (p->index + 1) % (unsigned)l->npaths;
         r->tries = 0;
         r->place = ISCSI_INBOX;
         r->path = p;
-        if (TAILQ_EMPTY(&p->inbox))
+        if (!first || lun_op_is_bulk(first->io.op)) /* r may pass it */
             iscsi_path_wake(p);
-        TAILQ_INSERT_TAIL(&p->inbox, r, link);
+        if (r->io.probe && first)
+            TAILQ_INSERT_AFTER(&p->inbox, first, r, link);
+        else
+            TAILQ_INSERT_TAIL(&p->inbox, r, link);
     } else if (iscsi_route_good_locked(l) > 0) {
         hold_locked(l, r);
     } else {

@@ -60,12 +60,24 @@ struct monitor {
 
 /* ---- judging ------------------------------------------------------------- */
 
+/* Some targets execute a session's commands in order, so a probe's time counts
+ * only from the end of our own large trim or zero.  0 stays 0. */
+static uint64_t
+counts_from_ms(const struct monitor *m, uint64_t sent_ms)
+{
+    bool excused = sent_ms && sent_ms < m->now.lun.bulk_ms &&
+                   verdict_usable(&m->now.verdict);
+
+    return excused ? m->now.lun.bulk_ms : sent_ms;
+}
+
 /* Only of a device that answers: one that is lost is not slow, nor are those
  * probes that waited for it to come back. */
 static void
 judge_pace(struct monitor *m)
 {
-    uint64_t now_ms = clock_ms(), newest = prober_newest_ms(&m->prober);
+    uint64_t now_ms = clock_ms();
+    uint64_t newest = counts_from_ms(m, prober_newest_ms(&m->prober));
     uint64_t pending_us = newest > m->unusable_ms && newest < now_ms
                               ? (now_ms - newest) * 1000
                               : 0;
@@ -95,7 +107,7 @@ judge(struct monitor *m, const struct prober_result *done)
         .known = lun->known,
         .wrong_id = lun->wrong_id,
         .probe_done = done != NULL,
-        .probe_sent_ms = prober_oldest_ms(&m->prober),
+        .probe_sent_ms = counts_from_ms(m, prober_oldest_ms(&m->prober)),
         .io_sent_ms = m->requests.oldest_ms,
         .io_done_ms = m->requests.answered_ms,
         .io_path_error = atomic_exchange(&m->path_error, 0) != 0,
@@ -210,7 +222,7 @@ send_probe(struct monitor *m, bool hurry)
         return;
     /* -EBUSY: both are stuck; -ENOMEM: the next interval tries again */
     prober_send(&m->prober, m->now.lun.block_size, m->now.lun.size);
-    m->now.verdict.pending_ms = prober_oldest_ms(&m->prober);
+    m->now.verdict.pending_ms = counts_from_ms(m, prober_oldest_ms(&m->prober));
     m->next_probe_ms = now_ms + pause_ms;
 }
 
@@ -310,7 +322,9 @@ look(struct monitor *m, const struct prober_result *done)
         m->now.probe_ms = clock_ms();
         m->now.probe_us = done->us;
         if (lun_error_class(done->error) == LUN_CLASS_OK &&
-            verdict_usable(&m->now.verdict) && done->sent_ms >= m->unusable_ms)
+            verdict_usable(&m->now.verdict) &&
+            done->sent_ms >= m->unusable_ms &&
+            done->sent_ms >= m->now.lun.bulk_ms)
             slow_probe(&m->slow, done->us);
         news |= judge(m, done);
         done = prober_collect(&m->prober, &r, 0) ? &r : NULL;

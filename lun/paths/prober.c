@@ -28,6 +28,7 @@ submit(struct prober *p, struct prober_slot *slot, uint64_t block_size)
     io->offset = lun_test_offset(p->block, p->size);
     io->count = block_size;
     io->opaque = slot;
+    io->probe = true;
     io->pause_ms = slot->tries < LUN_TEST_BLOCKS ? 0 : BUSY_PAUSE_MS;
     slot->io = io;
     slot->tries++;

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/rules.h"
@@ -31,6 +32,26 @@ flushes_of(const struct attempt *a)
     return lun_flushes(router_own_lun(a->router));
 }
 
+/* A peer has the same LUN.  If we have never seen it, the peer cuts our pieces
+ * further. */
+static struct lun_pieces
+bulk_pieces(const struct attempt *a)
+{
+    struct lun_pieces p = lun_pieces(router_own_lun(a->router), a->q->op);
+
+    return p.most ? p : (struct lun_pieces){LUN_BULK_MAX, PACE_LEAST};
+}
+
+static struct lun_pieces
+paced_pieces(const struct attempt *a)
+{
+    uint64_t window = gate_window(router_gate(a->router), &a->rq);
+    struct lun_pieces p = bulk_pieces(a);
+
+    p.most = MIN(p.most, window);
+    return p;
+}
+
 void
 attempt_begin(struct attempt *a)
 {
@@ -50,6 +71,9 @@ attempt_begin(struct attempt *a)
     a->rq.writes = lun_op_writes(q->op);
     a->rq.offset = q->offset;
     a->rq.count = q->count;
+    a->rq.op = q->op;
+    if (lun_op_is_bulk(q->op))
+        a->rq.piece = MIN(q->count, bulk_pieces(a).most);
 }
 
 static struct course_route
@@ -62,7 +86,7 @@ describe(const struct attempt *a)
             .local = true,
             .size = a->rq.facts.size,
             .test_size = LUN_BUFFER_ALIGN,
-            .max_io = lun_max_io(router_own_lun(a->router)),
+            .max_io = lun_pieces(router_own_lun(a->router), LUN_WRITE).most,
             .failing = a->rq.facts.failing,
             .serial = a->rq.route.serial,
         };
@@ -90,7 +114,7 @@ enter(struct attempt *a, bool pauses, unsigned limit_ms)
 {
     int e = gate_try(router_gate(a->router), &a->rq, limit_ms);
 
-    if ((e == 0 || e == -EAGAIN) && has_vanished(a))
+    if ((e == 0 || (e == -EAGAIN && !a->rq.deferred)) && has_vanished(a))
         e = -ECANCELED;
     if (e == -EAGAIN && pauses && limit_ms &&
         clock_ms() >= a->course.waits_ms + limit_ms)
@@ -169,9 +193,25 @@ may_start(const struct attempt *a)
 static bool
 goes_on_for_long(const struct course *c)
 {
-    return c->state == COURSE_SEND &&
-           (c->op == LUN_ZERO || c->op == LUN_TRIM) &&
+    return c->state == COURSE_SEND && lun_op_is_bulk(c->op) &&
            (c->writes_zeroes || c->piece_offset > c->offset);
+}
+
+/* Sizes the piece of a trim or zero that follows ev. */
+static void
+pace(struct attempt *a, struct course_event *ev)
+{
+    struct course *c = &a->course;
+
+    if (ev->kind == COURSE_ENTERED) {
+        ev->route.bulk = paced_pieces(a);
+    } else if (ev->kind == COURSE_CAME && ev->error == 0 &&
+               c->state == COURSE_SEND) {
+        const struct lun_command piece = course_command(c);
+
+        gate_note_piece(router_gate(a->router), &a->rq, &piece);
+        c->route.bulk = paced_pieces(a);
+    }
 }
 
 void
@@ -188,6 +228,8 @@ attempt_step(struct attempt *a, const struct course_event *ev)
     struct course_step s;
 
     timed.now_ms = clock_ms();
+    if (lun_op_is_bulk(a->course.op))
+        pace(a, &timed);
     s = course_next(&a->course, &timed);
     a->rq.not_before_ms = a->course.resume_ms;
     if (s.flush_error && s.running < 0 && !a->course.route.local)
@@ -218,7 +260,8 @@ attempt_advance(struct attempt *a, unsigned limit_ms)
 
             if (!enter(a, pauses, limit_ms))
                 return pauses ? ATTEMPT_PAUSE : ATTEMPT_GATE;
-        } else if (a->course.route.local && !may_start(a)) {
+        } else if ((a->course.route.local || goes_on_for_long(&a->course)) &&
+                   !may_start(a)) {
             attempt_step(a, &(struct course_event){.kind = COURSE_STOPPED});
         } else if (!prepare(a) || (a->course.route.local && !make_io(a))) {
             attempt_step(a, &(struct course_event){.kind = COURSE_NO_ROOM});

@@ -70,6 +70,36 @@ overlapped_locked(const struct gate *g, const struct gate_request *rq)
     return false;
 }
 
+static struct pace *
+pace_of(struct gate *g, const struct gate_request *rq)
+{
+    return rq->op == LUN_TRIM ? &g->trims : &g->zeroes;
+}
+
+/* Do older requests fill the window?  Much larger ones do not count, so a VM's
+ * trim does not wait until a whole volume is discarded. */
+static bool
+must_defer_locked(struct gate *g, const struct gate_request *rq)
+{
+    const struct gate_request *o = rq;
+    uint64_t bytes = 0, window;
+    unsigned n = 0;
+
+    if (!lun_op_is_bulk(rq->op) || g->route.where == GATE_HELD ||
+        g->route.where == GATE_CLOSED)
+        return false;
+    window = pace_window(pace_of(g, rq), clock_ms());
+    while ((o = TAILQ_PREV(o, gate_requests, write))) {
+        if (o->op != rq->op || !(o->inside || o->deferred) ||
+            o->count / 2 > rq->count)
+            continue;
+        bytes += o->piece;
+        if (++n == PACE_REQUESTS || bytes >= window)
+            return true;
+    }
+    return false;
+}
+
 /* Wakes the loops of the requests that are inside, or of the others. */
 static void
 wake_locked(const struct gate *g, bool inside)
@@ -139,7 +169,7 @@ arrive_locked(struct gate *g, struct gate_request *rq)
 static int
 end_wait_locked(struct gate *g, struct gate_request *rq, int r)
 {
-    rq->held = false;
+    rq->held = rq->deferred = false;
     g->held--;
     if (r == 0) {
         g->inside++;
@@ -159,7 +189,8 @@ gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms)
     SCOPED_LOCK(&g->lock);
     if (!rq->held)
         arrive_locked(g, rq);
-    if (!g->sealed) {
+    rq->deferred = must_defer_locked(g, rq);
+    if (!g->sealed && !rq->deferred) {
         uint64_t limit = limit_locked(g, rq, limit_ms);
 
         r = ask_locked(g, rq);
@@ -231,6 +262,29 @@ note_latency_locked(struct gate *g, uint64_t entered_ms, uint64_t now_ms)
 }
 
 uint64_t
+gate_window(struct gate *g, const struct gate_request *rq)
+{
+    SCOPED_LOCK(&g->lock);
+    return pace_window(pace_of(g, rq), clock_ms());
+}
+
+void
+gate_note_piece(struct gate *g, struct gate_request *rq,
+                const struct lun_command *piece)
+{
+    uint64_t now_ms = clock_ms();
+
+    SCOPED_LOCK(&g->lock);
+    pace_note(pace_of(g, rq), piece, rq->entered_ms, now_ms);
+    if (piece->offset + piece->count == rq->offset + rq->count)
+        return;
+    if (rq->route.where == GATE_LOCAL)
+        gate_note_answer(g, rq);
+    note_latency_locked(g, rq->entered_ms, now_ms);
+    rq->entered_ms = now_ms;
+}
+
+uint64_t
 gate_latency_ms(struct gate *g)
 {
     SCOPED_LOCK(&g->lock);
@@ -283,6 +337,7 @@ open_to(struct gate *g, const struct gate_route *to)
         g->route = *to;
         g->route.serial = serial;
         g->unfinished = (struct unfinished){0};
+        g->trims = g->zeroes = (struct pace){0};
         g->cut = false;
         g->facts.stalled_ms = 0;
         wake_locked(g, false);
@@ -472,7 +527,10 @@ gate_get_stats(struct gate *g, struct gate_stats *st)
             rq->inside ? &st->oldest_inside_ms : &st->oldest_held_ms;
         uint64_t since_ms = rq->inside ? rq->entered_ms : rq->begun_ms;
 
-        *oldest = MAX(*oldest, age_ms(rq, since_ms, now));
+        if (rq->deferred)
+            st->held--;
+        else
+            *oldest = MAX(*oldest, age_ms(rq, since_ms, now));
         st->oldest_ms = MAX(st->oldest_ms, age_ms(rq, rq->begun_ms, now));
     }
     st->longest_wait_ms = MAX(g->longest_wait_ms, st->oldest_held_ms);

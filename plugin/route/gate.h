@@ -13,6 +13,9 @@
  * The gate also counts the writes that leave a route unfinished.  After the
  * first, no write enters that route any more, because only the opening of the
  * next one fences.
+ *
+ * Trims and zeroes wait here for their turn (pace.h), where they hold nothing
+ * that other requests need, on this host or at a peer.
  */
 #ifndef DETOUR_PLUGIN_GATE_H
 #define DETOUR_PLUGIN_GATE_H
@@ -27,6 +30,7 @@
 #include "lun/paths/monitor.h"
 #include "lun/lun.h"
 #include "plugin/route/orphans.h"
+#include "plugin/route/pace.h"
 #include "plugin/route/suspects.h"
 
 struct session; /* peers.h */
@@ -59,6 +63,9 @@ struct gate_request {
     /* set by the caller before gate_try, first time zeroed */
     bool writes; /* WRITE, TRIM, ZERO */
     uint64_t offset, count;
+    enum lun_op op;
+    uint64_t
+        piece; /* of a trim or zero: the most bytes that it sends at once */
     uint64_t not_before_ms;  /* it is held until then, without an interrupt */
     struct lun_queue *queue; /* interrupted when there is news; or NULL */
     /* fence = drain, and it writes: what becomes of it when gate_leave is told
@@ -70,9 +77,10 @@ struct gate_request {
     TAILQ_ENTRY(gate_request) entry; /* in requests */
     TAILQ_ENTRY(gate_request) write; /* in writes */
     bool listed, held, inside;
+    bool deferred;       /* it is held for its turn */
     uint64_t begun_ms;   /* first gate_try: how long the VM waits */
     uint64_t lag_ms;     /* of clock_ms behind clock_real_ms, then */
-    uint64_t entered_ms; /* last entry into the route */
+    uint64_t entered_ms; /* last entry into the route, or last piece */
     /* read by the caller after gate_try */
     struct gate_route route;
     struct gate_facts facts;
@@ -95,6 +103,7 @@ struct gate {
     struct gate_requests requests; /* every one of a VM, oldest first */
     struct gate_requests writes;   /* those among them, likewise */
     struct orphans orphans;
+    struct pace trims, zeroes;
     unsigned inside, held;
     struct unfinished unfinished; /* since the last opening */
     bool cut; /* since the last opening: whoever waits shall give up */
@@ -125,6 +134,14 @@ void gate_fini(struct gate *g);
  * threads: any; rq belongs to the gate until gate_finish
  */
 int gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms);
+
+/* gate_window - pace_window for rq, a trim or zero. */
+uint64_t gate_window(struct gate *g, const struct gate_request *rq);
+
+/* gate_note_piece - a piece of rq, a trim or zero, has succeeded.  If another
+ * one follows, rq's time in the route begins again. */
+void gate_note_piece(struct gate *g, struct gate_request *rq,
+                     const struct lun_command *piece);
 
 /* gate_is_open_to - may rq, which is inside, start something?  false: its route
  * is being left. */
@@ -227,7 +244,7 @@ void gate_note_answer(struct gate *g, const struct gate_request *rq);
 struct monitor_requests gate_local_requests(struct gate *g);
 
 struct gate_stats {
-    unsigned inside, held;
+    unsigned inside, held; /* without those that wait for their turn */
     uint64_t oldest_inside_ms, oldest_held_ms; /* ages; 0: nobody */
     uint64_t oldest_ms; /* of either kind, since it came */
     uint64_t longest_wait_ms;

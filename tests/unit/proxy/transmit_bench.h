@@ -56,6 +56,7 @@ int __wrap_lun_queue_fd(struct lun_queue *q);
 struct lun_io *__wrap_lun_io_get(struct lun_queue *q, size_t room);
 void __wrap_lun_io_put(struct lun_io *io);
 void __wrap_lun_submit(struct lun_queue *q, struct lun_io *io);
+struct lun_pieces __wrap_lun_pieces(struct lun *l, enum lun_op op);
 struct flushes *__wrap_lun_flushes(struct lun *l);
 size_t __wrap_lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
                        uint64_t deadline_ms);
@@ -97,6 +98,14 @@ __wrap_lun_queue_destroy(struct lun_queue *q)
     fake.under_way = 0;
     pthread_cond_broadcast(&fake.changed);
     pthread_mutex_unlock(&fake.lock);
+}
+
+struct lun_pieces
+__wrap_lun_pieces(struct lun *l, enum lun_op op)
+{
+    (void)l;
+    (void)op;
+    return (struct lun_pieces){.most = MAX_IO};
 }
 
 struct flushes *

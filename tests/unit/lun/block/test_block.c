@@ -204,7 +204,7 @@ test_wrong_requests_are_refused(void **state)
         {LUN_WRITE, 0, UINT64_MAX - 4095, 4096, -ENOSPC},
         {LUN_ZERO, 0, MIB, 4096, -ENOSPC},
         {LUN_TRIM, 0, MIB, 4096, -EINVAL},
-        {LUN_ZERO, 0, 0, 64 * MIB, -EINVAL},
+        {LUN_ZERO, 0, 0, LUN_BULK_MAX + MIB, -EINVAL},
         {(enum lun_op)99, 0, 0, 4096, -EINVAL},
     };
     struct lun *l = fixture_lun_on(fixture_file("disk", MIB));

@@ -513,6 +513,22 @@ test_monitor_path_error_is_lost_until_a_later_probe(void **state)
 }
 
 static void
+test_monitor_times_a_probe_from_the_end_of_a_large_trim(void **state)
+{
+    uint64_t end_ms;
+
+    (void)state;
+    start(10, 100, 200);
+    eventually(verdict_now() == VERDICT_GOOD);
+    end_ms = clock_ms() + 500;
+    SET(st.bulk_ms, end_ms);
+    SET(hang, true);
+    eventually(verdict_now() != VERDICT_GOOD);
+    assert_in_range(clock_ms(), end_ms + 100, end_ms + 200);
+    assert_int_equal(verdict_now(), VERDICT_LOST);
+}
+
+static void
 test_monitor_other_errors_change_nothing(void **state)
 {
     unsigned changes, answered_before;
@@ -850,6 +866,7 @@ main(void)
         TEST(test_monitor_without_a_path_probes_rarely),
         TEST(test_monitor_kick_judges_at_once),
         TEST(test_monitor_path_error_is_lost_until_a_later_probe),
+        TEST(test_monitor_times_a_probe_from_the_end_of_a_large_trim),
         TEST(test_monitor_other_errors_change_nothing),
         TEST(test_monitor_kicks_in_crowds_are_no_crowd_of_probes),
         TEST(test_monitor_slow_request_is_not_lost),

@@ -180,7 +180,7 @@ void __wrap_lun_submit(struct lun_queue *q, struct lun_io *io);
 size_t __wrap_lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
                        uint64_t deadline_ms);
 void __wrap_lun_abandon(struct lun_io *io);
-uint32_t __wrap_lun_max_io(struct lun *l);
+struct lun_pieces __wrap_lun_pieces(struct lun *l, enum lun_op op);
 struct flushes *__wrap_lun_flushes(struct lun *l);
 int __wrap_lun_extents(struct lun *l, uint64_t offset, uint64_t count,
                        struct lun_extent *extents, size_t max,
@@ -369,11 +369,12 @@ __wrap_lun_abandon(struct lun_io *io)
     free_io(io);
 }
 
-uint32_t
-__wrap_lun_max_io(struct lun *l)
+struct lun_pieces
+__wrap_lun_pieces(struct lun *l, enum lun_op op)
 {
     (void)l;
-    return t.max_io;
+    (void)op;
+    return (struct lun_pieces){.most = t.max_io};
 }
 
 struct flushes *

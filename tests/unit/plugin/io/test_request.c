@@ -341,8 +341,8 @@ test_request_large_ones_are_split(void **state)
     assert_int_equal(t.ncommands, 3);
     assert_int_equal(t.commands[2].count, 12 * KiB);
 
-    assert_int_equal(run(LUN_TRIM, 0, 40 * KiB), 0);
-    assert_int_equal(t.ncommands, 5);
+    assert_int_equal(run(LUN_TRIM, 0, 40 * KiB), 0); /* in the LUN's pieces */
+    assert_int_equal(t.ncommands, 6);
 }
 
 static void

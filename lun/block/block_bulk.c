@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Trims and zeroes as system calls, in a worker's thread.
+ *
+ * Linux runs one such call per device at a time (filemap_invalidate_lock() in
+ * blkdev_fallocate() and blk_ioctl_discard()), but sends all commands of a call
+ * together.  So a call covers many commands, though never enough to fill a
+ * path's queue. */
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/falloc.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include "lun/block/block.h"
+
+#define COMMANDS 24 /* in one call; open-iscsi queues 32 on a path */
+
+/* Linux lowers the limits when the array refuses a command, without an event.
+ */
+uint64_t
+block_bulk_limit(const struct block_request *r)
+{
+    const char *name = r->device->name;
+    uint64_t command;
+
+    if (r->io.count <= LUN_BULK_SMALL)
+        return LUN_BULK_SMALL;
+    if (r->device->file) /* writes wait for the file's lock meanwhile */
+        return BUFFERS_MAX;
+    command = sysfs_read_number(name, r->io.op == LUN_TRIM
+                                          ? "queue/discard_max_bytes"
+                                          : "queue/write_zeroes_max_bytes");
+    return MAX(COMMANDS * MIN(command, LUN_BULK_MAX), LUN_BULK_SMALL);
+}
+
+/* Does it in one way, unless that is known not to work here. */
+static int
+try_range(const struct block_request *r, uint64_t count, int mode,
+          atomic_bool *unable)
+{
+    off_t at = (off_t)(r->io.offset + r->done);
+
+    if (*unable)
+        return -EOPNOTSUPP;
+    if (fallocate(r->device->fd, mode | FALLOC_FL_KEEP_SIZE, at,
+                  (off_t)count) == 0)
+        return 0;
+    if (errno != EOPNOTSUPP && errno != ENOSYS)
+        return -errno;
+    *unable = true;
+    return -EOPNOTSUPP;
+}
+
+static int
+discard(const struct block_request *r, uint64_t count)
+{
+    uint64_t range[2] = {r->io.offset + r->done, count};
+
+    if (r->device->no_discard)
+        return -EOPNOTSUPP;
+    if (ioctl(r->device->fd, BLKDISCARD, range) == 0)
+        return 0;
+    if (errno == EOPNOTSUPP)
+        r->device->no_discard = true;
+    return -errno;
+}
+
+int
+block_bulk_trim(const struct block_request *r, uint64_t count)
+{
+    struct device *d = r->device;
+    int err = d->file ? try_range(r, count, FALLOC_FL_PUNCH_HOLE, &d->no_punch)
+                      : discard(r, count);
+
+    return err == -EOPNOTSUPP ? 0 : err;
+}
+
+int
+block_bulk_write_zeroes(const struct block_request *r, uint64_t count)
+{
+    static const char zeroes[BLOCK_ZEROES]
+        __attribute__((aligned(LUN_BUFFER_ALIGN)));
+    uint64_t at = r->io.offset + r->done;
+    uint64_t end = at + count;
+
+    while (at < end && !block_unwanted(r)) {
+        ssize_t n = pwrite(r->device->fd, zeroes, MIN(end - at, sizeof zeroes),
+                           (off_t)at);
+
+        if (n < 0 && errno == EINTR)
+            continue;
+        if (n <= 0)
+            return n < 0 ? -errno : -ENOSPC;
+        at += (uint64_t)n;
+    }
+    return 0;
+}
+
+/* On a block device PUNCH_HOLE means "zero it, unmapping where that leaves
+ * zeroes, never by writing", ZERO_RANGE "zero it without unmapping":
+ * blkdev_fallocate() in block/fops.c. */
+int
+block_bulk_zero(const struct block_request *r, uint64_t count)
+{
+    struct device *d = r->device;
+    int err = -EOPNOTSUPP;
+
+    if (!(r->io.flags & LUN_NO_HOLE))
+        err = try_range(r, count, FALLOC_FL_PUNCH_HOLE, &d->no_punch);
+    if (err == -EOPNOTSUPP)
+        err = try_range(r, count, FALLOC_FL_ZERO_RANGE, &d->no_zero_range);
+    if (err == -EOPNOTSUPP)
+        err = block_bulk_write_zeroes(r, count);
+    return err;
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The window doubles with each window of quick pieces, and halves with each
+ * window of slow ones. */
+#include "plugin/route/pace.h"
+
+#include <sys/param.h>
+
+/* Both are below the default probe_timeout and io_timeout. */
+#define QUICK_MS 300
+#define SLOW_MS  600
+
+#define EXPIRES_MS 5000 /* the next job may meet other data, or another load */
+
+#define TRIM_MOST (UINT64_C(16) << 30)
+#define ZERO_MOST (UINT64_C(256) << 20) /* an array may have to write it all */
+
+uint64_t
+pace_window(const struct pace *p, uint64_t now_ms)
+{
+    return PACE_LEAST + (now_ms < p->until_ms ? p->extra : 0);
+}
+
+void
+pace_note(struct pace *p, const struct lun_command *piece, uint64_t sent_ms,
+          uint64_t now_ms)
+{
+    uint64_t most = piece->op == LUN_TRIM ? TRIM_MOST : ZERO_MOST;
+
+    if (piece->count <= LUN_BULK_SMALL) /* it says nothing about large ones */
+        return;
+    if (now_ms >= p->until_ms)
+        p->extra = 0;
+    if (now_ms - sent_ms < QUICK_MS)
+        p->extra = MIN(p->extra + piece->count, most - PACE_LEAST);
+    else if (now_ms - sent_ms > SLOW_MS)
+        p->extra -= MIN(p->extra, piece->count / 2);
+    p->until_ms = now_ms + EXPIRES_MS;
+}

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Trims and zeroes on a file whose fallocate waits until the test allows it. */
+#include "tests/unit/lun/lun_fixture.h"
+
+#include <stdatomic.h>
+
+#include "lun/block/block.h"
+
+#define MIB   (UINT64_C(1) << 20)
+#define CALLS 256
+
+static struct {
+    atomic_bool hold;
+    atomic_int error;
+    atomic_uint n;
+    uint64_t offsets[CALLS], counts[CALLS];
+} calls;
+static struct lun *l;
+static struct lun_queue *q;
+
+int __real_fallocate(int fd, int mode, off_t at, off_t count);
+int __wrap_fallocate(int fd, int mode, off_t at, off_t count);
+
+int
+__wrap_fallocate(int fd, int mode, off_t at, off_t count)
+{
+    unsigned i = calls.n++ % CALLS;
+
+    calls.offsets[i] = (uint64_t)at;
+    calls.counts[i] = (uint64_t)count;
+    while (calls.hold)
+        usleep(1000);
+    errno = calls.error;
+    return calls.error ? -1 : __real_fallocate(fd, mode, at, count);
+}
+
+static struct lun_io *
+submit(enum lun_op op, uint64_t offset, uint64_t count)
+{
+    struct lun_io *io = request(q, op, offset, count, 0);
+
+    lun_submit(q, io);
+    eventually(calls.n > 0);
+    return io;
+}
+
+static void
+complete(unsigned n, int error)
+{
+    struct lun_io *io;
+
+    calls.error = -error;
+    calls.hold = false;
+    while (n-- > 0) {
+        assert_int_equal(lun_reap(q, &io, 1, soon()), 1);
+        assert_int_equal(io->error, error);
+        assert_int_equal(io->ended, error == 0);
+        lun_io_put(io);
+    }
+}
+
+static void
+test_a_flush_passes_more_zeroes_than_there_are_workers(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 2 * BLOCK_WORKERS_MAX; i++)
+        submit(LUN_ZERO, i * MIB, MIB);
+    assert_int_equal(carry_out(q, LUN_FLUSH, 0, 0, 0), 0);
+    assert_int_equal(calls.n, 1);
+    complete(2 * BLOCK_WORKERS_MAX, 0);
+}
+
+static void
+test_a_small_zero_passes_a_large_one(void **state)
+{
+    SCOPED_FD fd = open(fixture_path("disk"), O_RDONLY | O_CLOEXEC);
+    char edge[2];
+
+    (void)state;
+    assert_int_equal(carry_out(q, LUN_WRITE, 0, 8192, 7), 0);
+    submit(LUN_ZERO, 32 * MIB, 32 * MIB);
+    assert_true(status_of(l).bulk_ms > clock_ms());
+    assert_int_equal(carry_out(q, LUN_ZERO, 0, 4096, 0), 0);
+    assert_int_equal(pread(fd, edge, 2, 4095), 2);
+    assert_memory_equal(edge, "\0\7", 2);
+    complete(1, 0);
+    assert_in_range(status_of(l).bulk_ms, 1, clock_ms());
+}
+
+static void
+test_a_long_request_takes_turns_with_others(void **state)
+{
+    const uint64_t offsets[] = {0, 100 * MIB, 32 * MIB, 64 * MIB};
+    const uint64_t counts[] = {32 * MIB, MIB, 32 * MIB, MIB};
+
+    (void)state;
+    submit(LUN_ZERO, 0, 65 * MIB);
+    submit(LUN_TRIM, 100 * MIB, MIB);
+    complete(2, 0);
+    assert_int_equal(calls.n, 4);
+    assert_memory_equal(calls.offsets, offsets, sizeof offsets);
+    assert_memory_equal(calls.counts, counts, sizeof counts);
+}
+
+static void
+test_an_abandoned_request_gets_no_more_turns(void **state)
+{
+    struct lun_io *running = submit(LUN_TRIM, 0, 96 * MIB);
+
+    (void)state;
+    lun_abandon(submit(LUN_TRIM, 100 * MIB, MIB));
+    lun_abandon(running);
+    assert_int_equal(status_of(l).orphans, 1);
+    calls.hold = false;
+    eventually(status_of(l).orphans == 0);
+    assert_int_equal(calls.n, 1);
+}
+
+static void
+test_only_adjacent_trims_share_a_call_and_its_error(void **state)
+{
+    const uint64_t offsets[] = {0, 10 * MIB, 14 * MIB, 13 * MIB};
+    const uint64_t counts[] = {MIB, 3 * MIB, MIB, MIB};
+
+    (void)state;
+    submit(LUN_TRIM, 0, MIB);
+    submit(LUN_TRIM, 10 * MIB, MIB);
+    submit(LUN_TRIM, 12 * MIB, MIB);
+    submit(LUN_TRIM, 14 * MIB, MIB);
+    submit(LUN_TRIM, 11 * MIB, MIB);
+    submit(LUN_ZERO, 13 * MIB, MIB);
+    complete(6, -ENOLINK);
+    assert_int_equal(calls.n, 4);
+    assert_memory_equal(calls.offsets, offsets, sizeof offsets);
+    assert_memory_equal(calls.counts, counts, sizeof counts);
+}
+
+static void
+test_a_probe_waits_only_for_the_first_request(void **state)
+{
+    struct block_request r[4] = {[3].io.probe = true};
+    const unsigned order[] = {0, 3, 1, 2};
+    struct block_list list = {0};
+
+    (void)state;
+    for (unsigned i = 0; i < 4; i++)
+        block_list_enqueue(&list, &r[i]);
+    for (unsigned i = 0; i < 4; i++)
+        assert_ptr_equal(block_list_take(&list), &r[order[i]]);
+    assert_int_equal(list.n, 0);
+}
+
+static int
+setup(void **state)
+{
+    int err = fixture_setup(state);
+
+    l = fixture_lun_on(fixture_file("disk", 128 * MIB));
+    q = lun_queue_create(l);
+    calls.n = 0;
+    calls.error = 0;
+    calls.hold = true;
+    return err;
+}
+
+static int
+teardown(void **state)
+{
+    calls.hold = false;
+    lun_queue_destroy(q);
+    lun_destroy(l, soon());
+    return fixture_teardown(state);
+}
+
+#define test(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
+int
+main(void)
+{
+    const struct CMUnitTest tests[] = {
+        test(test_a_flush_passes_more_zeroes_than_there_are_workers),
+        test(test_a_small_zero_passes_a_large_one),
+        test(test_a_long_request_takes_turns_with_others),
+        test(test_an_abandoned_request_gets_no_more_turns),
+        test(test_only_adjacent_trims_share_a_call_and_its_error),
+        test(test_a_probe_waits_only_for_the_first_request),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
