@@ -55,7 +55,8 @@ judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
                   lvm->devices
                       ? "Unless it belongs to a guest, add it with lvmdevices "
                         "--adddev."
-                      : "Put \"a|^/dev/detour/|\" first in the filter. If the "
+                      : "Put \"a|^/dev/detour/|\" first in the filter, and "
+                        "check that scan includes that directory. If the "
                         "volume group belongs to a guest, reject this device "
                         "by its name in /dev/detour instead.",
                   "LVM finds no volume group on %s: its %s excludes both that "
@@ -68,6 +69,31 @@ judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
                   "the LUN's own device.",
                   moves_entries(lvm));
     return detour && !direct;
+}
+
+static void
+judge_copies(struct check *k, const char *lun, const struct lvm *lvm,
+             const struct lvm_volume *v)
+{
+    TEXT *rules = text_read("%s" LVM_RULES_FILE, k->sysroot);
+    const char *name;
+    json_t *pv;
+
+    json_object_foreach(lvm->scan, name, pv)
+        if (field_is(pv, "pv_uuid", v->uuid) &&
+            strcmp(name, v->detour.name) != 0)
+            check_add(k, CHECK_PROBLEM, lun,
+                      "If it is a snapshot or clone, unmap it, or give it new "
+                      "UUIDs with vgimportclone. Otherwise reject it in LVM's "
+                      "filter.",
+                      "%s has the same LVM physical volume UUID as %s. LVM "
+                      "activates no volume of that group while it sees both.",
+                      field_text(pv, "pv_name"), v->detour.path);
+    if (rules && !strstr(rules, v->uuid))
+        check_add(k, CHECK_WARNING, lun, INIT_ADVICE,
+                  "The udev rules lack the physical volume on %s. At boot, LVM "
+                  "could activate its volumes on a snapshot of the LUN.",
+                  v->detour.path);
 }
 
 /* The initramfs has a copy of /etc/lvm, and activates volumes by it. */
@@ -106,10 +132,12 @@ judge_initramfs(struct check *k, const struct lvm *lvm)
 static void
 add_groups(json_t *groups, const struct lvm *lvm, const struct lvm_side *s)
 {
+    const json_t *pv = json_object_get(lvm->scan, s->name);
+
     TEXT_EACH(group, s->active)
         text_add(groups, "%s", group);
-    if (s->name && *field_text(lvm->scan, s->name))
-        text_add(groups, "%s", field_text(lvm->scan, s->name));
+    if (*field_text(pv, "vg_name"))
+        text_add(groups, "%s", field_text(pv, "vg_name"));
 }
 
 /* Returns 1, or -errno. */
@@ -126,7 +154,7 @@ ask_lvm(struct check *k, struct lvm *lvm)
         return -ENOENT;
     err = lvm_init(lvm, dir, &why);
     if (err == 0 && !*k->sysroot)
-        lvm_scan(lvm);
+        lvm->scan = lvm_scan(NULL);
     if (err < 0 && (err != -ENOENT || *k->sysroot))
         check_add(k, CHECK_WARNING, "lvm", "Check that lvm config works.",
                   "The LVM settings were not checked: %s", why);
@@ -139,18 +167,27 @@ check_lvm(struct check *k)
     json_auto_t *links = disk_links(k->sysroot);
     struct lvm lvm = {0};
     bool in_use = false;
-    int asked = 0;
+    int asked = 0, err = 0;
 
     for (size_t i = 0; i < k->nluns; i++) {
         const struct config_lun *l = k->luns[i].config;
         json_auto_t *groups = json_array();
-        struct lvm_volumes v;
+        struct lvm_volumes v = {0};
 
-        lvm_volumes_init(&v, k->sysroot, links, l);
-        if (v.n > 0 && asked == 0)
+        /* In an outage, each further LUN would take as long. */
+        if (err != -ETIMEDOUT &&
+            (err = lvm_volumes_init(&v, k->sysroot, links, l)) < 0)
+            check_add(k, CHECK_WARNING, l->name,
+                      "Run this as root, and see detourctl status.",
+                      "LVM was not checked: cannot read /dev/detour/%s: %s",
+                      l->name, strerror(-err));
+        if (v.labelled && asked == 0)
             asked = ask_lvm(k, &lvm);
-        for (size_t j = 0; j < v.n && asked > 0; j++) {
-            in_use |= judge_volume(k, l->name, &lvm, &v.at[j]);
+        for (size_t j = 0; j < v.n && v.labelled && asked > 0; j++) {
+            if (judge_volume(k, l->name, &lvm, &v.at[j])) {
+                judge_copies(k, l->name, &lvm, &v.at[j]);
+                in_use = true;
+            }
             add_groups(groups, &lvm, &v.at[j].direct);
             add_groups(groups, &lvm, &v.at[j].detour);
         }

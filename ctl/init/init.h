@@ -54,12 +54,15 @@ void init_lvm(struct plan *p, const struct config *c, const json_t *undone);
 /* init_udev_has - did an earlier run write udev rules for that LUN? */
 bool init_udev_has(const struct plan *p, const char *lun);
 
-/* init_udev_add - append the rules for the physical volumes of l to *rules. */
+/* init_udev_add - append the rules for the physical volumes of l to *rules.
+ *
+ * uuids lists them; NULL keeps those of the last run. */
 void init_udev_add(const struct plan *p, char **rules,
-                   const struct config_lun *l);
+                   const struct config_lun *l, const json_t *uuids);
 
-/* init_udev_plan - plan the file with those rules; NULL plans its removal. */
-void init_udev_plan(struct plan *p, const char *rules);
+/* init_udev_plan - plan the file with those rules; NULL plans its removal.
+ * Returns whether the file changes. */
+bool init_udev_plan(struct plan *p, const char *rules);
 
 /* init_check_direct - may active volumes move from detour to lun's own device?
  *

@@ -2,8 +2,9 @@
 /* Points LVM from a LUN's own device to /dev/detour/LUN, and back.
  *
  * That happens only once detour's device exists, so that the volume group is
- * never invisible, and only for physical volumes that LVM uses now.  Others
- * belong to guests, and must stay hidden from the host. */
+ * never invisible, and only where LVM accepts the LUN's own device.  Other LUNs
+ * belong to guests, and must stay hidden from the host.  An empty LUN moves too,
+ * because any host can make it a physical volume later. */
 #include <ctype.h>
 
 #include "ctl/init/init.h"
@@ -20,6 +21,7 @@ struct move {
     char *rules;          /* for udev; or NULL */
     json_t *wanted;       /* the paths of each device that must pass it */
     json_t *unwanted;     /* and of each that must not */
+    json_t *moved;        /* kernel names of physical volumes: [own, ours] */
     bool both;            /* an earlier run needed both filters */
     bool listed;          /* the devices file names a device of detour */
 };
@@ -42,6 +44,20 @@ pattern_for(char verdict, const char *directory, const char *name,
     return text_format("%c|^%s%s%s$|", verdict, directory, safe, suffix);
 }
 
+/* A pattern or an entry has no effect on a name that LVM does not find. */
+static void
+check_searched(struct move *m, const char *path)
+{
+    json_auto_t *paths = json_pack("[o]", json_string_nocheck(path));
+    json_auto_t *searched = lvm_searched(&m->edit.lvm, paths);
+
+    if (json_array_size(searched) == 0)
+        plan_fail(m->p,
+                  "LVM would not find %s: add \"%.*s\" to scan in the devices "
+                  "section of lvm.conf",
+                  path, (int)(strrchr(path, '/') - path), path);
+}
+
 static void
 add_patterns(struct move *m, const struct config_lun *l, const char *accept)
 {
@@ -53,6 +69,7 @@ add_patterns(struct move *m, const struct config_lun *l, const char *accept)
                            wwid, "")
              : NULL;
 
+    check_searched(m, l->device);
     text_add(m->patterns, "%s", accept);
     if (!wwid || !strstr(l->device, "/dm-uuid-mpath-"))
         text_add(m->patterns, "%s", by_path);
@@ -64,11 +81,8 @@ add_patterns(struct move *m, const struct config_lun *l, const char *accept)
 static const char *
 first_wrong(const struct lvm *lvm, const json_t *devices, bool pass)
 {
-    json_auto_t *global = lvm_filter(lvm, "global_filter");
-    json_auto_t *filter = lvm_filter(lvm, "filter");
-
     JSON_EACH(paths, devices)
-        if ((lvm_passes(global, paths) && lvm_passes(filter, paths)) != pass)
+        if (lvm_accepts(lvm, paths) != pass)
             return text_at(paths, 0);
     return NULL;
 }
@@ -96,6 +110,24 @@ write_filters(struct move *m)
                   "name: remove the pattern that does, such as \"a|.*|\", from "
                   "one of them",
                   misjudged(m));
+}
+
+/* LVM has more reasons to ignore a device than lvm_accepts knows.  So it scans
+ * with the planned files, and must not lose a physical volume by them. */
+static void
+rehearse(struct move *m)
+{
+    json_auto_t *before = lvm_scan(NULL);
+    json_auto_t *after = before ? lvm_scan(m->p->scratch) : NULL;
+
+    JSON_EACH(names, after ? m->moved : NULL)
+        if (field_has(before, text_at(names, 0)) &&
+            !field_has(after, text_at(names, 1)))
+            plan_fail(m->p,
+                      "LVM would not find the physical volume of /dev/%s on "
+                      "detour's device: lvm pvs --devices /dev/%s /dev/%s says "
+                      "why",
+                      text_at(names, 0), text_at(names, 1), text_at(names, 1));
 }
 
 /* ---- one physical volume ------------------------------------------------- */
@@ -144,6 +176,10 @@ check_mounts(struct plan *p, const struct lvm_side *direct)
 static void
 adopt(struct move *m, const struct lvm_volume *v)
 {
+    check_searched(m, v->detour.path);
+    if (*v->uuid && v->direct.name)
+        json_array_append_new(
+            m->moved, json_pack("[ss]", v->direct.name, v->detour.name));
     if (json_array_size(v->direct.active) > 0)
         check_mounts(m->p, &v->direct);
     if (m->edit.lvm.devices) {
@@ -184,13 +220,19 @@ move_lun(struct move *m, const struct config_lun *l, const json_t *links,
     TEXT *disk = disk_of_detour(m->p->root, l->name);
     const char *had = strstr(m->edit.removed, accept);
     bool ours = had != NULL, active = false;
+    json_auto_t *uuids = disk ? json_array() : NULL;
     struct lvm_volumes v;
+    int err = lvm_volumes_init(&v, m->p->root, links, l);
 
-    lvm_volumes_init(&v, m->p->root, links, l);
+    if (err < 0 && !reject)
+        plan_fail(m->p, "cannot read /dev/detour/%s: %s; see detourctl status",
+                  l->name, strerror(-err));
     for (size_t i = 0; i < v.n; i++) {
         if (!had && !is_the_hosts(m, &v.at[i]))
             continue;
         ours = true;
+        if (v.labelled)
+            text_add(uuids, "%s", v.at[i].uuid);
         active |= json_array_size(v.at[i].detour.active) > 0;
         if (reject)
             give_back(m, &v.at[i], reject);
@@ -212,13 +254,13 @@ move_lun(struct move *m, const struct config_lun *l, const json_t *links,
     if (ours && !m->edit.lvm.devices)
         add_patterns(m, l, accept);
     if (ours || (!disk && init_udev_has(m->p, l->name)))
-        init_udev_add(m->p, &m->rules, l);
+        init_udev_add(m->p, &m->rules, l, uuids);
     if (disk || had)
         return;
     /* The devices file may name the device that is missing now. */
     m->listed |= strstr(m->edit.removed, "search_for_devnames") != NULL;
     text_add(m->p->notes,
-             "If LUN %s holds a volume group, run detourctl init again after: "
+             "If LUN %s is for LVM, run detourctl init again after: "
              "systemctl enable --now detour-device@%s",
              l->name, l->name);
 }
@@ -234,7 +276,7 @@ move_luns(struct move *m, const struct config *c, const json_t *undone)
 
         text_append(&reject, "%s\"%s\"", reject ? ", " : "", pattern);
     }
-    for (size_t i = 0; i < c->nluns; i++) {
+    for (size_t i = 0; i < c->nluns && !m->p->error; i++) {
         const struct config_lun *l = &c->luns[i];
 
         if (config_lun_has(l, c->self) && text_starts(l->device, "/dev/"))
@@ -255,8 +297,14 @@ init_lvm(struct plan *p, const struct config *c, const json_t *undone)
     json_auto_t *patterns = json_array();
     json_auto_t *wanted = json_array();
     json_auto_t *unwanted = json_array();
-    struct move m = {p, c, .patterns = patterns, .wanted = wanted,
-                     .unwanted = unwanted};
+    json_auto_t *moved = json_array();
+    struct move m = {p,
+                     c,
+                     .patterns = patterns,
+                     .wanted = wanted,
+                     .unwanted = unwanted,
+                     .moved = moved};
+    bool changes = false;
 
     /* Debian keeps /etc/lvm when the package is removed. */
     if (!text_exists(p->root, *p->root ? "/etc/lvm" : "{/usr,}/{s,}bin/lvm"))
@@ -264,12 +312,16 @@ init_lvm(struct plan *p, const struct config *c, const json_t *undone)
     if (lvm_edit_init(&m.edit, p)) {
         /* An entry by device name is out of date until LVM has looked. */
         if (m.edit.lvm.devices && !*p->root)
-            lvm_scan(&m.edit.lvm);
+            m.edit.lvm.scan = lvm_scan(NULL);
         move_luns(&m, c, undone);
-        init_udev_plan(p, m.rules);
+        changes = init_udev_plan(p, m.rules);
     }
-    if (!p->error &&
-        (lvm_edit_plan(&m.edit) || json_array_size(p->commands) > 0) &&
+    if (!p->error && lvm_edit_plan(&m.edit)) {
+        changes = true;
+        if (!*p->root && !m.edit.lvm.devices && json_array_size(moved) > 0)
+            rehearse(&m);
+    }
+    if (!p->error && (changes || json_array_size(p->commands) > 0) &&
         lvm_initramfs_command(p->root))
         plan_command(p->next, lvm_initramfs_command(p->root));
     if (m.listed && lvm_initramfs_activates_all(p->root))

@@ -12,11 +12,10 @@
 
 #include "ctl/init/init.h"
 #include "ctl/system/disk.h"
+#include "ctl/system/lvm.h"
 
-/* After the rules that probe a device, and before 69-lvm.rules. */
-#define RULES_FILE "/etc/udev/rules.d/68-detour-lvm.rules"
-#define IS_PV      "ENV{ID_FS_TYPE}==\"LVM2_member\", "
-#define HIDE       IS_PV "ENV{ID_FS_TYPE}=\"detour_member\"\n"
+#define IS_PV "ENV{ID_FS_TYPE}==\"LVM2_member\", "
+#define HIDE  IS_PV "ENV{ID_FS_TYPE}=\"detour_member\"\n"
 
 /* "?" stands for whatever could be special to udev's patterns or strings. */
 static char *
@@ -33,14 +32,33 @@ glob_for(const char *name)
 bool
 init_udev_has(const struct plan *p, const char *lun)
 {
-    TEXT *text = text_read("%s" RULES_FILE, p->root);
+    TEXT *text = text_read("%s" LVM_RULES_FILE, p->root);
     TEXT *device = text_format("\"detour/%s\"", lun);
 
     return text && strstr(text, device);
 }
 
+/* A snapshot of the LUN has the same UUIDs.  Until detour's device appears, LVM
+ * would see no duplicate, and activate the volumes on the snapshot. */
+static void
+hide_copies(const struct plan *p, char **rules, const char *lun,
+            const json_t *uuids)
+{
+    TEXT *other = text_format("ENV{DETOUR_DEVICE}!=\"detour/%s\", ", lun);
+    TEXT *old = uuids ? NULL : text_read("%s" LVM_RULES_FILE, p->root);
+    char *rest = old;
+    const char *line;
+
+    TEXT_EACH(uuid, uuids)
+        text_append(rules, "%sENV{ID_FS_UUID}==\"%s\", " HIDE, other, uuid);
+    while ((line = strsep(&rest, "\n")))
+        if (text_starts(line, other))
+            text_append(rules, "%s\n", line);
+}
+
 void
-init_udev_add(const struct plan *p, char **rules, const struct config_lun *l)
+init_udev_add(const struct plan *p, char **rules, const struct config_lun *l,
+              const json_t *uuids)
 {
     TEXT *disk = disk_name(p->root, l->device);
     TEXT *wwid = disk ? disk_wwid(p->root, disk) : NULL;
@@ -51,6 +69,7 @@ init_udev_add(const struct plan *p, char **rules, const struct config_lun *l)
                     own, own);
     else
         text_append(rules, "SYMLINK==\"%s|%s-part*\", " HIDE, own, own);
+    hide_copies(p, rules, l->name, uuids);
     /* This runs when the device's links exist. */
     text_append(rules,
                 "ACTION==\"add\", ENV{DETOUR_DEVICE}==\"detour/%s\", " IS_PV
@@ -61,13 +80,13 @@ init_udev_add(const struct plan *p, char **rules, const struct config_lun *l)
                 l->name);
 }
 
-void
+bool
 init_udev_plan(struct plan *p, const char *rules)
 {
-    TEXT *path = text_format("%s" RULES_FILE, p->root);
+    TEXT *path = text_format("%s" LVM_RULES_FILE, p->root);
     TEXT *text = text_format(
         "# LVM activates volumes on detour's device, not on the LUN's own.\n%s",
         rules ? rules : "");
 
-    plan_own_file(p, path, rules ? text : NULL);
+    return plan_own_file(p, path, rules ? text : NULL);
 }

@@ -2,6 +2,8 @@
 /* Which devices LVM uses, according to LVM's own tools. */
 #include "ctl/system/lvm.h"
 
+#include <errno.h>
+
 #include "ctl/system/disk.h"
 #include "ctl/system/text.h"
 #include "ctl/system/tool.h"
@@ -112,6 +114,36 @@ lvm_passes(const json_t *patterns, const json_t *paths)
     return !rejected;
 }
 
+json_t *
+lvm_searched(const struct lvm *l, const json_t *paths)
+{
+    json_auto_t *directories = lvm_filter(l, "scan");
+    json_t *found = json_array();
+
+    if (json_array_size(directories) == 0)
+        text_add(directories, "/dev");
+    TEXT_EACH(directory, directories) {
+        TEXT *prefix = text_format("%s%s", directory,
+                                   text_ends(directory, "/") ? "" : "/");
+
+        TEXT_EACH(path, paths)
+            if (text_starts(path, prefix))
+                text_add(found, "%s", path);
+    }
+    return found;
+}
+
+bool
+lvm_accepts(const struct lvm *l, const json_t *paths)
+{
+    json_auto_t *global = lvm_filter(l, "global_filter");
+    json_auto_t *filter = lvm_filter(l, "filter");
+    json_auto_t *known = lvm_searched(l, paths);
+
+    return json_array_size(known) > 0 && lvm_passes(global, known) &&
+           lvm_passes(filter, known);
+}
+
 /* An entry names its device by IDNAME; DEVNAME is where LVM last saw it. */
 static bool
 is_listed(const char *devices, const struct lvm_side *s)
@@ -134,44 +166,43 @@ is_listed(const char *devices, const struct lvm_side *s)
 
 /* With search_for_devnames = "all" the scan itself could move an entry of the
  * devices file to a multipath device.  --all includes duplicates. */
-void
-lvm_scan(struct lvm *l)
+json_t *
+lvm_scan(const char *dir)
 {
     const struct tool pvs = {
         .argv = TOOL_ARGV("lvm", "pvs", "--all", "--nolocking", "--foreign",
                           "--shared", "--reportformat", "json", "--config",
                           "devices { search_for_devnames = \"auto\" }",
-                          "--options", "pv_name,pv_uuid,vg_name")};
+                          "--options", "pv_name,pv_uuid,vg_name"),
+        .lvm_dir = dir};
     TEXT *text = NULL;
     json_auto_t *all =
         tool_run(&pvs, &text) == 0 ? json_loads(text, 0, NULL) : NULL;
-    json_t *volumes;
+    json_t *volumes, *scan;
 
     if (json_unpack(all, "{s[{so}]}", "report", "pv", &volumes) < 0)
-        return;
-    l->scan = json_object();
+        return NULL;
+    scan = json_object();
     JSON_EACH(pv, volumes) {
         TEXT *name = disk_name("", field_text(pv, "pv_name"));
 
         if (name && *field_text(pv, "pv_uuid"))
-            json_object_set(l->scan, name, json_object_get(pv, "vg_name"));
+            json_object_set(scan, name, pv);
     }
+    return scan;
 }
 
 bool
 lvm_uses(const struct lvm *l, const struct lvm_side *s)
 {
-    json_auto_t *global = lvm_filter(l, "global_filter");
-    json_auto_t *filter = lvm_filter(l, "filter");
-
     if (l->scan && s->name && json_object_get(l->scan, s->name))
         return true;
     /* A device without paths is missing from the scan, and used again later. */
-    if (l->scan && text_starts(s->path, "/dev/detour/"))
+    if (l->scan && s->labelled && text_starts(s->path, "/dev/detour/"))
         return false;
     if (l->devices)
         return is_listed(l->devices, s);
-    return lvm_passes(global, s->paths) && lvm_passes(filter, s->paths);
+    return lvm_accepts(l, s->paths);
 }
 
 /* ---- physical volumes ---------------------------------------------------- */
@@ -231,16 +262,25 @@ direct_side(const char *root, const char *device, unsigned partition)
     return (struct lvm_side){.name = whole, .path = text_format("%s", device)};
 }
 
-static bool
-is_physical_volume(const char *root, const char *directory)
+/* Fills in one UUID for each of these directories of sysfs. */
+static int
+read_labels(struct lvm_volumes *v, const char *root, const json_t *directories)
 {
-    TEXT *number = text_line("%s%s/dev", root, directory);
-    TEXT *record = text_read("%s/run/udev/data/b%s", root, number);
+    bool found = false;
 
-    return record && strstr(record, "E:ID_FS_TYPE=LVM2_member\n");
+    TEXT_EACH(directory, directories) {
+        TEXT *path = text_format("%s/dev%s", root, strrchr(directory, '/'));
+        int err = lvm_label_read(path, v->at[directory_i].uuid);
+
+        if (err < 0 && err != -ENOENT)
+            return err;
+        found |= *v->at[directory_i].uuid != '\0';
+    }
+    v->labelled = found;
+    return 0;
 }
 
-void
+int
 lvm_volumes_init(struct lvm_volumes *v, const char *root, const json_t *links,
                  const struct config_lun *lun)
 {
@@ -249,15 +289,18 @@ lvm_volumes_init(struct lvm_volumes *v, const char *root, const json_t *links,
                      : NULL;
     json_auto_t *directories =
         disk ? text_glob(root, "/sys/block/%s{,/%sp*}", disk, disk) : NULL;
+    int err;
 
-    v->n = 0;
-    v->at = text_array(json_array_size(directories), sizeof *v->at);
+    *v = (struct lvm_volumes){
+        .at = text_array(json_array_size(directories), sizeof *v->at)};
+    err = read_labels(v, root, directories);
     TEXT_EACH(directory, directories) {
         const char *name = strrchr(directory, '/') + 1;
         const char *number = strchr(name, 'p') ? strchr(name, 'p') + 1 : "";
         struct lvm_volume *pv = &v->at[v->n];
 
-        if (!is_physical_volume(root, directory))
+        memmove(pv->uuid, v->at[directory_i].uuid, sizeof pv->uuid);
+        if (v->labelled && !*pv->uuid)
             continue;
         v->n++;
         pv->detour.name = text_format("%s", name);
@@ -267,7 +310,9 @@ lvm_volumes_init(struct lvm_volumes *v, const char *root, const json_t *links,
             direct_side(root, lun->device, (unsigned)strtoul(number, NULL, 10));
         describe(&pv->detour, root, links);
         describe(&pv->direct, root, links);
+        pv->direct.labelled = pv->detour.labelled = v->labelled;
     }
+    return err;
 }
 
 static void

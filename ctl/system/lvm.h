@@ -10,12 +10,17 @@
 #include <stdbool.h>
 
 #include "common/config/config.h"
+#include "ctl/system/lvm_label.h"
+
+/* Written by init.  It sorts after the rules that probe a device, and before
+ * 69-lvm.rules. */
+#define LVM_RULES_FILE "/etc/udev/rules.d/68-detour-lvm.rules"
 
 struct lvm {
     json_t *settings; /* those of devices { } that the files set, merged */
     json_t *all;      /* the same with LVM's defaults */
     char *devices;    /* the devices file; NULL: none is in use */
-    json_t *scan;     /* kernel name: volume group; NULL without lvm_scan */
+    json_t *scan;     /* a result of lvm_scan for lvm_uses; or NULL */
 };
 
 /* One of the two devices that show a physical volume. */
@@ -25,15 +30,18 @@ struct lvm_side {
     json_t *paths;  /* all that lead to it */
     char *id;       /* its device-mapper UUID, or "" */
     json_t *active; /* volume groups with volumes that are active on it */
+    bool labelled;  /* it is a physical volume already */
 };
 
 struct lvm_volume {
     struct lvm_side direct, detour;
+    char uuid[LVM_UUID_SIZE]; /* "": not a physical volume yet */
 };
 
 struct lvm_volumes {
     struct lvm_volume *at;
     size_t n;
+    bool labelled; /* all of them are physical volumes; else none is */
 };
 
 /* lvm_init - read the configuration in dir through "lvm config".
@@ -46,9 +54,12 @@ void lvm_fini(struct lvm *l);
 
 /* lvm_scan - ask "lvm pvs" about this host's devices, without taking a lock.
  *
- * If that fails or hangs, lvm_uses goes on judging by the configuration.
+ * dir holds the configuration; NULL is the host's own.
+ *
+ * returns: a new object with {pv_name, pv_uuid, vg_name} for the kernel name of
+ *          each physical volume; NULL if LVM fails or hangs
  */
-void lvm_scan(struct lvm *l);
+json_t *lvm_scan(const char *dir);
 
 /* lvm_filter - the patterns of "filter" or "global_filter", as a new list. */
 json_t *lvm_filter(const struct lvm *l, const char *key);
@@ -60,16 +71,28 @@ json_t *lvm_filter(const struct lvm *l, const char *key);
  */
 bool lvm_passes(const json_t *patterns, const json_t *paths);
 
-/* lvm_uses - does LVM see the physical volume on that side? */
+/* lvm_searched - those of the paths that are in the directories of
+ * devices/scan, as a new list.  LVM knows a device by no other. */
+json_t *lvm_searched(const struct lvm *l, const json_t *paths);
+
+/* lvm_accepts - does LVM find a device with these paths, and do both filters
+ * pass it? */
+bool lvm_accepts(const struct lvm *l, const json_t *paths);
+
+/* lvm_uses - does LVM see a physical volume on that side, or would it? */
 bool lvm_uses(const struct lvm *l, const struct lvm_side *s);
 
-/* lvm_volumes_init - the physical volumes that udev has found on
- * /dev/detour/LUN and its partitions; none while that device is missing.
+/* lvm_volumes_init - the physical volumes on /dev/detour/LUN and its
+ * partitions.  If there is none, all of these devices, since each can become
+ * one.  Nothing while the device is missing.
  *
  * links is the result of disk_links(root).
+ *
+ * errors:  those of lvm_label_read; v is then as without a physical volume
+ * owns:    lvm_volumes_fini in any case
  */
-void lvm_volumes_init(struct lvm_volumes *v, const char *root,
-                      const json_t *links, const struct config_lun *lun);
+int lvm_volumes_init(struct lvm_volumes *v, const char *root,
+                     const json_t *links, const struct config_lun *lun);
 void lvm_volumes_fini(struct lvm_volumes *v);
 
 /* lvm_initramfs_command - what rebuilds the initramfs with its copy of

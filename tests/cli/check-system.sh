@@ -113,8 +113,14 @@ lvm_has 'global_filter = [ "r|^/dev/mapper/vmstore$|" ]' nbd1000 2
 mapped dm-4 vmstore-part2 "part2-mpath-$WWID" dm-3
 expect "a partition that the filter misses" 'on /dev/mapper/vmstore-part2 too'
 lvm_has ""
-put /run/udev/data/b43:96 E:ID_FS_TYPE=ext4
-expect "no physical volume" ""
+put /dev/nbd1000 data
+put /run/udev/data/b43:96 E:ID_FS_TYPE=LVM2_member
+expect "no physical volume, whatever udev remembers" ""
+lvm_has "scan = [ \"/dev/mapper\" ] global_filter = [ $map ]"
+expect "LVM does not search /dev/detour" '^warning: LVM finds no volume group'
+lvm_has "global_filter = [ $map ]"
+put /etc/udev/rules.d/68-detour-lvm.rules '# from before pvcreate'
+expect "udev rules that lack the physical volume" '^warning: .*on a snapshot'
 lvm_has "global_filter = [ $map ]"
 put /etc/lvm/lvmlocal.conf 'devices { use_devicesfile = 1 }'
 listed "IDTYPE=mpath_uuid IDNAME=mpath-$WWID DEVNAME=/dev/mapper/mpatha"

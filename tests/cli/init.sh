@@ -314,6 +314,37 @@ put /etc/lvm/lvm.conf 'devices { global_filter = [ "a|^/dev/sda|", "r|.*|" ] }'
 is "a volume group that the host ignores stays ignored" \
     "$(planned '[.files[].path | select(test("lvm"))]' "${HOSTS[@]}")" "[]"
 
+rules=$ROOT/etc/udev/rules.d/68-detour-lvm.rules
+put /dev/nbd1000 ""
+is "and so does an empty LUN" "$(planned '[.files[].path | select(test("lvm"))]' "${HOSTS[@]}")" "[]"
+put /etc/lvm/lvm.conf 'devices { global_filter = [ "r|/dev/nbd.*|" ] }'
+apply "${HOSTS[@]}"
+label nbd1000 "${PV_UUID//-/}"
+is "an empty LUN that LVM accepts is on detour once it is a physical volume" \
+    "$(findings 'LVM finds')" ""
+apply
+check "the next run hides its snapshots from autoactivation" grep "!=.*$PV_UUID.*detour_member" "$rules"
+# shellcheck disable=SC2016
+DESTDIR=$DIR/initramfs unshare --mount sh -c 'mount --bind "$1/etc" /etc && "$2"' - \
+    "$ROOT" "$TOP/deploy/initramfs/detour"
+check "also in the initramfs" cmp "$rules" "$DIR/initramfs${rules#"$ROOT"}"
+label nbd1000 'a"bcdefghijklmnopqrstuvwxyz01234'
+apply
+is "a malformed UUID gets no rule" "$(grep -c 'ID_FS_UUID}==' "$rules")" 0
+rm "$ROOT/dev/nbd1000" && mkdir "$ROOT/dev/nbd1000"
+refused "a device that cannot be read" 'cannot read /dev/detour/vmstore'
+check "but --undo works" init --yes --undo
+
+sysroot_new
+detour_device nbd1000
+put /etc/lvm/lvm.conf 'devices { scan = [ "/dev/disk/by-id" ] }'
+refused "scan without detour's directory" 'add "/dev/detour" to scan' "${HOSTS[@]}"
+put /etc/lvm/lvm.conf 'devices { scan = [ "/dev/mapper", "/dev/detour" ] }'
+refused "scan without the name that the filter rejects" 'add "/dev/disk/by-id" to scan' "${HOSTS[@]}"
+put /etc/lvm/lvm.conf 'devices { scan = [ "/dev/disk/by-id/", "/dev/detour" ] }'
+apply "${HOSTS[@]}"
+is "scan with both" "$(lvm_findings)" ""
+
 # ---- a devices file ----------------------------------------------------------
 
 put /etc/lvm/lvm.conf 'devices { use_devicesfile = 1 search_for_devnames = "all" }'

@@ -7,6 +7,7 @@ TOP=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 BUILD=$(realpath "${BUILD:-$TOP/build}")
 PATH=$PATH:/usr/sbin:/sbin
 WWID=3600a098038303634722b4d59646c4436
+PV_UUID=Qm3xTe-0aZk-7Hc1-pLw9-Ud2s-Vb8n-Ry5fGj
 # shellcheck source=tests/lib/tap.sh
 . "$TOP/tests/lib/tap.sh"
 
@@ -56,6 +57,11 @@ sysroot_new() {
     mkdir -p "$ROOT/etc/lvm"
 }
 
+# label NAME UUID - the device has LVM's label in its second sector.
+label() {
+    printf '%512sLABELONE%16sLVM2 001%s' '' '' "$2" >"$ROOT/dev/$1"
+}
+
 # detour_device NAME [PARTITION] - /dev/detour/vmstore, with a physical volume on
 # it or on that partition.
 detour_device() {
@@ -64,8 +70,8 @@ detour_device() {
     else
         put "/run/detour/$1" DETOUR_DEVICE=detour/vmstore
     fi
-    put "/dev/$1${2:+p$2}" data
+    put "/dev/$1" data
+    label "$1${2:+p$2}" "${PV_UUID//-/}"
     link "/dev/detour/vmstore${2:+-part$2}" "$1${2:+p$2}"
     put "/sys/block/$1${2:+/$1p$2}/dev" 43:96
-    put /run/udev/data/b43:96 E:ID_FS_TYPE=LVM2_member
 }
