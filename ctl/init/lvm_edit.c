@@ -2,6 +2,7 @@
 /* Adds settings to LVM's configuration files, and takes them out again. */
 #include "ctl/init/lvm_edit.h"
 
+#include <errno.h>
 #include <regex.h>
 #include <unistd.h>
 
@@ -160,9 +161,11 @@ try_insert(struct lvm_edit *e, int file, size_t offset, const char *words,
                              e->texts[file] + offset);
     TEXT *why = NULL;
     struct lvm lvm;
+    int err = evaluate(e, file, text, &lvm, &why);
 
-    if (evaluate(e, file, text, &lvm, &why) < 0 ||
-        !json_equal(lvm.settings, wanted)) {
+    if (err == -ETIMEDOUT)
+        plan_fail(e->p, "%s", why);
+    if (err < 0 || !json_equal(lvm.settings, wanted)) {
         lvm_fini(&lvm);
         free(text);
         return false;
