@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/daemon.h"
 #include "common/printable.h"
 #include "ctl/ctl_stranded.h"
 #include "ctl/system/text.h"
@@ -21,6 +22,11 @@
 #define POLL_MS    50
 /* By then, what hosts report about each other includes the drain. */
 #define NEWS_S 2
+/* By then, a host without a route has reconnected after an undrain. */
+#define RECONNECT_S 10
+/* As the proxy's ExecStop=, each attempt asks systemd for this time.  A
+ * long TimeoutStopSec= would also delay the restart of a hung proxy. */
+#define MORE_TIME "EXTEND_TIMEOUT_USEC=90000000"
 
 /* Has the process with this status done it?  Either way *text is its state. */
 typedef bool outcome(const struct ctl *c, const json_t *status, char **text);
@@ -270,40 +276,70 @@ refuses(struct ctl *c, const json_t *proxy, json_t *silent, json_t *lines)
     return true;
 }
 
+enum attempt {
+    ATTEMPT_FINAL,
+    ATTEMPT_UNANSWERED,
+    ATTEMPT_REFUSED,
+    ATTEMPT_UNDONE,
+};
+
 /* Two hosts that drain at once each count on the other.  So the question is
  * asked again afterwards, and the drain is undone if the answer has changed. */
+static enum attempt
+try_drain(struct ctl *c, json_t *body, json_t **lines)
+{
+    json_auto_t *silent = json_array();
+    json_auto_t *before = json_incref(c->calls[0].reply);
+    json_auto_t *carried = judge_carried(before, c->lun);
+    struct ctl_call undo = {.socket_path = c->calls[0].socket_path,
+                            .method = "POST",
+                            .path = "/undrain",
+                            .body = body};
+
+    if (c->calls[0].status != 200 && !c->force) {
+        text_add(*lines, "proxy: not drained: %s", c->calls[0].error);
+        return ATTEMPT_UNANSWERED;
+    }
+    if (refuses(c, before, silent, *lines))
+        return ATTEMPT_REFUSED;
+    ctl_hold_signals();
+    json_decref(*lines);
+    *lines = order(c, "/drain", body, is_drained);
+    if (!*lines || c->force || json_array_size(carried) == 0)
+        return ATTEMPT_FINAL;
+    ctl_pause(NEWS_S);
+    if (!refuses(c, before, silent, *lines))
+        return ATTEMPT_FINAL;
+    ctl_ask(&undo, 1);
+    ctl_call_fini(&undo);
+    return ATTEMPT_UNDONE;
+}
+
 int
 ctl_order_drain(struct ctl *c)
 {
     json_auto_t *body = json_pack("{s:s*}", "lun", c->lun);
-    json_auto_t *silent = json_array(), *lines = json_array();
-    json_auto_t *before = NULL, *carried = NULL;
+    uint64_t end_ms = clock_ms() + (uint64_t)c->wait_s * 1000;
 
-    if (ctl_gather(c, false, true) < 0)
-        return CTL_CANNOT;
-    if (c->n == 0)
-        return ctl_none_found(c, "proxy");
-    if (c->calls[0].status != 200 && !c->force) {
-        text_add(lines, "proxy: not drained: %s", c->calls[0].error);
-        return report(c, lines);
-    }
-    before = json_incref(c->calls[0].reply);
-    if (refuses(c, before, silent, lines))
-        return report(c, lines);
-    ctl_hold_signals();
-    json_decref(lines);
-    lines = order(c, "/drain", body, is_drained);
-    carried = judge_carried(before, c->lun);
-    if (lines && !c->force && json_array_size(carried) > 0) {
-        struct ctl_call undo = {.socket_path = c->calls[0].socket_path,
-                                .method = "POST",
-                                .path = "/undrain",
-                                .body = body};
+    for (bool first = true;; first = false) {
+        json_auto_t *lines = json_array();
+        enum attempt result;
 
-        ctl_pause(NEWS_S);
-        if (refuses(c, before, silent, lines))
-            ctl_ask(&undo, 1);
-        ctl_call_fini(&undo);
+        if (ctl_gather(c, false, true) < 0)
+            return CTL_CANNOT;
+        if (c->n == 0)
+            return ctl_none_found(c, "proxy");
+        if (c->wait_s > 0)
+            daemon_notify(MORE_TIME);
+        result = try_drain(c, body, &lines);
+        if (result == ATTEMPT_FINAL || clock_ms() >= end_ms ||
+            (first && result == ATTEMPT_UNANSWERED))
+            return report(c, lines);
+        if (first)
+            fprintf(stderr, "detourctl: waiting up to %u s: %s\n", c->wait_s,
+                    c->calls[0].error);
+        ctl_hold_signals();
+        if (!ctl_pause(result == ATTEMPT_UNDONE ? RECONNECT_S : NEWS_S))
+            return report(c, lines);
     }
-    return report(c, lines);
 }

@@ -75,7 +75,7 @@ static const struct command {
     {"redirect", ctl_order_redirect, 1, 2, PLUGINS | FOR, false},
     {"return", ctl_order_return, 1, 1, PLUGINS, false},
     {"reload", ctl_order_reload, 0, 1, PLUGINS, false},
-    {"drain", ctl_order_drain, 0, 1, PROCESSES | FORCE, false},
+    {"drain", ctl_order_drain, 0, 1, PROCESSES | FORCE | WAIT, false},
     {"undrain", ctl_order_undrain, 0, 1, PROCESSES, false},
     {"confirm-dead", ctl_order_confirm_dead, 1, 2, PLUGINS, true},
     {"gone", ctl_gone, 1, HOSTS_MAX, JSON | FOLLOW | WAIT | OFF_IF | LUN | ANY,
@@ -165,7 +165,7 @@ static const char usage[] =
     "  --follow             events: keep printing changes;\n"
     "                       gone: print each change while waiting\n"
     "  --lun NAME           gone: only this LUN; prove: use its login\n"
-    "  --wait TIME          gone, settled: how long to wait (30s, 10m, 2h)\n"
+    "  --wait TIME          drain, gone, settled: how long (30s, 10m, 2h)\n"
     "  --any                gone: instead of HOSTs, any host that died or "
     "restarted\n"
     "  --off-if COMMAND     gone: HOST is powered off if COMMAND HOST "

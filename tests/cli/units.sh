@@ -110,6 +110,10 @@ check "and spares the command that removes its device" \
 check "LVM volumes are deactivated before their device goes" \
     grep -qx 'Before=blk-availability.service' "$units/detour-device@.service"
 
+for unit in libvirt-guests pacemaker pve-guests pve-ha-lrm; do
+    check "the proxy stops after $unit" grep -q "^Before=.*\b$unit.service" "$units/detour-proxy.service"
+done
+
 # ---- the commands of docs/install.md, "Uninstall" -----------------------------
 
 enabled() {

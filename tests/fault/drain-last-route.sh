@@ -43,9 +43,15 @@ check "so does the status page" prints 'carrying the I/O of a<' \
 eventually prints '^disk +redirected' on b cluster
 check_fails "b refuses while a cannot reach c" "the VMs of a would stall" on b drain
 
+check_fails "a wait for another route ends" "the VMs of a would stall" on b drain --wait 1s
+lab_start drain b "$BUILD/detourctl" --config "$LAB_DIR/b/detour.conf" drain --wait 5m
+check "a longer one names the host" eventually logged drain 'waiting up to 300 s: .* of a '
+is "which keeps its route" "$(route_of a)" "redirected b"
+
 filter_off c
 check "a reaches c" eventually peer_serves a c
-check "b drains" eventually on b drain
+check "b drains" eventually logged drain "^proxy: drained"
+lab_kill drain TERM
 is "and a is through c by then" "$(route_of a)" "redirected c"
 
 check "a forced drain warns" prints "warning: the VMs of a stall" \
