@@ -6,6 +6,7 @@
 #include "ctl/check/check.h"
 #include "ctl/system/disk.h"
 #include "ctl/system/lvm.h"
+#include "ctl/system/multipath.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 
@@ -129,6 +130,61 @@ judge_initramfs(struct check *k, const struct lvm *lvm)
     }
 }
 
+static bool
+is_lun(const struct check *k, const char *disk)
+{
+    for (size_t i = 0; i < k->nluns; i++) {
+        TEXT *name = disk_name(k->sysroot, k->luns[i].config->device);
+
+        if (name && strcmp(name, disk) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool
+queues(const char *root, const json_t *multipath, char *path)
+{
+    struct multipath_device d;
+    const char *retry, *features;
+
+    if (!multipath_device_init(&d, root, &(struct config_lun){.device = path}))
+        return false;
+    retry = multipath_get(multipath, &d, "no_path_retry").value;
+    features = multipath_get(multipath, &d, "features").value;
+    multipath_device_fini(&d);
+    return *retry ? text_matches("^(queue|[1-9])", retry)
+                  : strstr(features, "queue_if_no_path") != NULL;
+}
+
+/* LVM's commands read every device that they accept, whatever their group. */
+static void
+judge_other_luns(struct check *k, const struct lvm *lvm, json_t *links)
+{
+    TEXT *why = NULL; /* check_multipath reports it */
+    json_auto_t *multipath = multipath_files(k->sysroot, &why);
+    const char *disk;
+    json_t *paths;
+
+    json_object_foreach(links, disk, paths) {
+        TEXT *id = disk_attribute(k->sysroot, disk, "dm/uuid");
+        TEXT *alias = disk_attribute(k->sysroot, disk, "dm/name");
+        TEXT *path = text_format("/dev/mapper/%s", alias);
+        json_auto_t *users =
+            text_glob(k->sysroot, "/sys/class/block/%s/holders/*", disk);
+        const struct lvm_side side = {.path = path, .paths = paths, .id = id};
+
+        /* A device in use, such as the boot disk, may have to queue. */
+        if (multipath && text_starts(id, "mpath-") && !is_lun(k, disk) &&
+            lvm_uses(lvm, &side) && queues(k->sysroot, multipath, path))
+            check_add(k, json_array_size(users) ? CHECK_NOTE : CHECK_WARNING,
+                      "lvm", "Add it to detour, hide it from LVM, or unmap it.",
+                      "LVM reads %s, which queues I/O without paths. Commands "
+                      "such as lvcreate hang while this host has lost the SAN.",
+                      path);
+    }
+}
+
 static void
 add_groups(json_t *groups, const struct lvm *lvm, const struct lvm_side *s)
 {
@@ -194,7 +250,9 @@ check_lvm(struct check *k)
         check_proxmox(k, &k->luns[i], groups);
         lvm_volumes_fini(&v);
     }
-    if (in_use)
+    if (in_use) {
         judge_initramfs(k, &lvm);
+        judge_other_luns(k, &lvm, links);
+    }
     lvm_fini(&lvm);
 }

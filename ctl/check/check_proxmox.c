@@ -58,6 +58,14 @@ is_based_on(const char *base, const struct check_lun *l)
            (l->config->wwid && identity_is(l->config->wwid, id));
 }
 
+/* The default content of an iSCSI storage is "images". */
+static bool
+offers_images(const json_t *storage)
+{
+    return field_is(storage, "type", "iscsi") &&
+           !field_is(storage, "content", "none");
+}
+
 /* base is "detour-NAME:none" or "detour-NAME:FORMER-STORAGE:VOLUME". */
 static void
 judge_former_base(struct check *k, const char *lun, const json_t *storages,
@@ -76,6 +84,33 @@ judge_former_base(struct check *k, const char *lun, const json_t *storages,
                   "Proxmox VE storage %s has lost its former base %s, which "
                   "logs in to the LUN after a reboot.",
                   name, former);
+    else if (offers_images(json_object_get(storages, former)))
+        check_add(
+            k, CHECK_WARNING, lun,
+            "Unless a guest uses one of its LUNs, run pvesm set STORAGE "
+            "--content none.",
+            "Proxmox VE storage %s has \"Use LUNs directly\" on. Commands "
+            "that list all disks, such as qm rescan, fail on a "
+            "redirected node.",
+            former);
+}
+
+/* Is base enabled on all nodes of storage?  No list means every node. */
+static bool
+covers_nodes(const json_t *base, const json_t *storage)
+{
+    TEXT *allowed = text_format(",%s,", field_text(base, "nodes"));
+    TEXT *nodes = text_format("%s", field_text(storage, "nodes"));
+    char *rest = nodes;
+    const char *node;
+
+    while (field_has(base, "nodes") && (node = strsep(&rest, ","))) {
+        TEXT *item = text_format(",%s,", node);
+
+        if (!strstr(allowed, item))
+            return false;
+    }
+    return true;
 }
 
 /* Returns whether the storage plugin protects the LVM storage on this LUN. */
@@ -90,6 +125,11 @@ judge_storage(struct check *k, const char *lun, const json_t *storages,
 
     if (field_is(below, "type", "detour") && strstr(luns, item)) {
         judge_former_base(k, lun, storages, name, base);
+        if (!covers_nodes(below, json_object_get(storages, name)))
+            check_add(k, CHECK_PROBLEM, lun, "Run detour-proxmox enable.",
+                      "Proxmox VE storage %s has nodes that its base %s lacks, "
+                      "so its guests cannot start there.",
+                      name, base_name);
         return true;
     }
     if (field_is(below, "type", "detour"))

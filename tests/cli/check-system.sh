@@ -133,6 +133,21 @@ listed "IDTYPE=devname IDNAME=/dev/nbd1000 DEVNAME=/dev/nbd1000"
 expect "search_for_devnames = all" '^warning: .*search_for_devnames'
 lvm_has "global_filter = [ $map"
 expect "a file that LVM cannot read" '^warning: .*not checked'
+# spare NO_PATH_RETRY [PATTERN] - a second multipath device, which is not detour's.
+spare() {
+    lvm_has "global_filter = [ $map ${2:+, \"$2\"} ]"
+    mapped dm-5 spare mpath-3600b sdc
+    put /etc/multipath.conf "defaults {\n no_path_retry $1\n}"
+}
+spare queue
+expect "a spare LUN that queues" '^warning: LVM reads /dev/mapper/spare[^:]*$'
+spare 12
+mapped dm-6 system-root LVM-x dm-5
+expect "one that is in use" '^note: LVM reads /dev/mapper/spare'
+spare fail
+expect "one that does not queue" ""
+spare queue 'r|spare|'
+expect "one that LVM rejects" ""
 for age in '-1 hour' '+1 hour'; do
     lvm_has "global_filter = [ $map ]"
     put /usr/share/initramfs-tools/hooks/lvm2 ""
@@ -191,7 +206,7 @@ proxmox() {
     lvm_has "global_filter = [ $map ]"
     mapped dm-9 my--vg-vm--100--disk--0 LVM-x nbd1000
     put /etc/pve/storage.cfg "lvm: other\n\tvgname my\n\tbase nas:0.0.0.scsi-3600b
-\nlvm: san\n\tvgname my-vg\n\t${1-shared 1}\n\niscsi: nas\n\tportal 192.0.2.9"
+\nlvm: san\n\tvgname my-vg\n\t${1-shared 1}\n\niscsi: nas\n\tportal 192.0.2.9\n\tcontent none"
 }
 # converted [LUNS] - by detour-proxmox enable
 converted() {
@@ -215,6 +230,16 @@ expect "a former base that was removed" '^warning: .*san has lost its former bas
 converted
 sed -i 's/san:nas:.*/san:none/' "$ROOT/etc/pve/storage.cfg"
 expect "no former base" ""
+for edit in 's/content none/content images/' '/content none/d'; do
+    converted
+    sed -i "$edit" "$ROOT/etc/pve/storage.cfg"
+    expect "a former base that offers its LUNs: $edit" '^warning: .*nas has "Use LUNs directly"'
+done
+converted 'vmstore\n\tnodes n1,n2'
+expect "a base on fewer nodes" '^problem: .*nodes that its base detour-san lacks'
+converted 'vmstore\n\tnodes n1,n2'
+sed -i '/vgname my-vg/a \\tnodes n2,n1' "$ROOT/etc/pve/storage.cfg"
+expect "a base on the same nodes" ""
 converted vmstore2
 expect "a LUN that the plugin does not know" 'warning: .*detour-san does not list this LUN'
 converted a,vmstore
