@@ -11,16 +11,22 @@ use strict;
 use warnings;
 
 use base 'PVE::Storage::Plugin';
-use List::Util qw(min);
 use PVE::RESTEnvironment;
 use PVE::Tools;
 
-my $NEWEST_API = 15;    # that was tested; a higher one than the node's is refused
+my $TESTED_API = 15;
 my $BOOT_WAIT_S = 300;  # for the device, and for the services that detourctl asks
 my $GONE_WAIT = '30m';  # the HA manager gives up on a guest that fails too often
 my $IS_OFF = '/etc/detour/is-off';
 
-sub api { return min(PVE::Storage::APIVER(), $NEWEST_API) }
+# Every command warns about any version but the node's own.  APIAGE says how many
+# earlier versions the node still supports; beyond that, it refuses this plugin.
+sub api {
+    my $node = PVE::Storage::APIVER();
+
+    return $node - PVE::Storage::APIAGE() <= $TESTED_API ? $node : $TESTED_API;
+}
+
 sub type { return 'detour' }
 
 sub plugindata {

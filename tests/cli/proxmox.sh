@@ -19,11 +19,12 @@ mkdir -p /etc/pve/{qemu-server,lxc}
 
 check_single_node
 
-is "the API version is the node's, up to the newest that was tested" "$(
-    for version in 10 15 16; do
-        APIVER=$version perl -MPVE::Storage -le 'print PVE::Storage::Custom::DetourPlugin->api'
+is "the API version is the node's, while that supports the tested one" "$(
+    for version in 10/1 15/6 17/8 17/2 17/1; do
+        APIVER=${version%/*} APIAGE=${version#*/} \
+            perl -MPVE::Storage -le 'print PVE::Storage::Custom::DetourPlugin->api'
     done | xargs
-)" "10 15 15"
+)" "10 15 17 17 15"
 
 pve_reset
 detour-proxmox enable >/dev/null
@@ -65,6 +66,11 @@ refused "another node has another LUN" 'different LUNs .*: more on n3; vmstore o
 : >/run/pvsn3
 edit '/vgname/a \\tnodes n1,n2'
 check "a node that may not use the storage needs no volume group" detour-proxmox enable san
+is "the base inherits the nodes" "$(pve_setting detour-san nodes)" n1,n2
+rm /run/pvsn3
+edit '/^lvm/,$ { /nodes/d }'
+detour-proxmox enable >/dev/null
+is "and follows a change" "$(pve_setting detour-san nodes)" ""
 sed -i 's/n3 1/n3 0/' /run/members
 check "one storage goes back while a node is offline" detour-proxmox disable san
 sed -i 's/0$/1/' /run/members

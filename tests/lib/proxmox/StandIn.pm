@@ -11,11 +11,21 @@ package PVE::INotify {
 package PVE::Cluster {
     sub cfs_update { }
 
+    sub log_msg {
+        open my $file, '>>:utf8', '/run/cluster-log' or die $!;
+        print $file "$PVE::SafeSyslog::tag @_\n";
+    }
+
     # /run/members has a line "NODE 1" or "NODE 0" for each node of a cluster.
     sub get_members {
         open my $file, '<', '/run/members' or return undef;
         return { map { /(\S+) (\d)/ ? ($1 => { online => $2 }) : () } <$file> };
     }
+}
+
+package PVE::SafeSyslog {
+    our $tag = 'unknown';
+    sub initlog { $tag = $_[0] }
 }
 
 package PVE::SSHInfo {
@@ -83,6 +93,7 @@ package PVE::Storage {
     my $FILE = '/etc/pve/storage.cfg';
 
     sub APIVER { return $ENV{APIVER} // 12 }
+    *APIAGE = sub { return $ENV{APIAGE} // APIVER() - 9 } if !defined &APIAGE;
     sub lock_storage_config { alarm 60; $_[0]->(); alarm 0 }
     sub path { return $_[1] =~ s{^local:}{/var/lib/vz/}r }
 
