@@ -196,7 +196,7 @@ ctl_dump(FILE *f, json_t *o, size_t format)
 }
 
 int
-ctl_print_json(const struct ctl *c)
+ctl_print_json(const struct ctl *c, json_t *causes)
 {
     json_t *all = json_array();
 
@@ -207,8 +207,9 @@ ctl_print_json(const struct ctl *c)
                            "error", call->error[0] ? call->error : NULL,
                            "answer", call->reply));
     return ctl_dump(stdout,
-                    json_pack("{s:o, s:o}", "processes", all, "devices",
-                              device_record_list(c->rundir, "")),
+                    json_pack("{s:o, s:o, s:O*}", "processes", all, "devices",
+                              device_record_list(c->rundir, ""), "causes",
+                              causes),
                     JSON_INDENT(2) | JSON_REAL_PRECISION(12));
 }
 
@@ -230,7 +231,7 @@ ctl_fail(const struct ctl *c, const char *fmt, ...)
 int
 ctl_conclude(const struct ctl *c)
 {
-    if (c->json && ctl_print_json(c) < 0)
+    if (c->json && ctl_print_json(c, NULL) < 0)
         return CTL_CANNOT;
     for (size_t i = 0; i < c->n; i++)
         if (c->calls[i].status != 200)
@@ -245,7 +246,7 @@ ctl_none_found(const struct ctl *c, const char *what)
         c->lun ? config_load_text(c->config_file, NULL) : NULL;
 
     if (c->json)
-        ctl_print_json(c);
+        ctl_print_json(c, NULL);
     if (config && !config_lun(config, c->lun))
         fprintf(stderr, "detourctl: %s has no LUN %s\n", c->config_file,
                 c->lun);

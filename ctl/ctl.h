@@ -30,7 +30,7 @@ struct ctl {
     bool brief;                       /* the short form; never with json */
     bool overwrite;                   /* prove's */
     unsigned for_s;                   /* redirect's; 0: until return */
-    unsigned wait_s;                  /* gone's; 0: do not */
+    unsigned wait_s;                  /* --wait; 0: do not */
     bool any;                         /* gone's */
     const char *off_if;               /* gone's; or NULL */
     const char *command, *lun, *host; /* the latter two or NULL */
@@ -88,7 +88,8 @@ int ctl_none_found(const struct ctl *c, const char *what);
  * owns:    takes o */
 int ctl_dump(FILE *f, json_t *o, size_t format);
 
-/* ctl_print_json - the answers; returns negative when they have no JSON. */
-int ctl_print_json(const struct ctl *c);
+/* ctl_print_json - the answers, with causes unless that is NULL; returns
+ * negative when they have no JSON. */
+int ctl_print_json(const struct ctl *c, json_t *causes);
 
 #endif

@@ -85,7 +85,7 @@ show(struct ctl *c, const json_t *before)
             ctl_scrub(c->calls[i].reply);
     }
     diagnosis = text_need(ctl_diagnose(c, c->config));
-    if (c->json && ctl_print_json(c) < 0)
+    if (c->json && ctl_print_json(c, json_object_get(diagnosis, "causes")) < 0)
         return CTL_CANNOT;
     if (c->brief)
         ctl_brief_print(stdout, c, diagnosis, before);

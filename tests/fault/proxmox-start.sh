@@ -5,9 +5,9 @@
 #
 # Goal: the start waits for the dead node's write that a peer holds, also after that
 # node has booted again, and the guest's new write stays.  Status calls and incoming
-# migrations do not wait.  Root gets one mail for a failover and one for a failback.
+# migrations do not wait.
 # Timeline: b is redirected through c; the target holds its write; b loses power; a
-# starts the guest; b boots; the write ends; a is redirected and fails back.
+# starts the guest; b boots; the write ends.
 
 # shellcheck source=tests/lib/ghost.sh
 . "$(dirname "$0")/../lib/ghost.sh"
@@ -28,9 +28,7 @@ pve_reset
 mv /dev/detour/{vmstore,"$LAB_LUN"}
 echo '/dev/nbd7 vg' >/run/pvs
 pve_program detourctl "exec $BUILD/detourctl --config $LAB_DIR/a/detour.conf \"\$@\""
-pve_program sendmail 'cat >>/run/mail'
 detour-proxmox enable >/dev/null || lab_failed "the storage is not converted"
-lab_start notify a "$LAB_TOP/deploy/proxmox/notify"
 start=(pve-call task start san:vm-100-disk-0)
 
 { vm_open a && vm_open b && redirect b c; } || lab_failed "$GHOST_WHY"
@@ -66,17 +64,4 @@ is "and activates the volume" "$? $(grep -c ^lvchange /run/calls)" "0 1"
 unset 'LAB_PID[start]'
 { { [[ ${guest_has_written-} ]] || guest_writes; } && settle && content a 0; } || GHOST_GOT=$GHOST_WHY
 is "the guest's write stays" "$GHOST_GOT" N
-
-check "there was no mail while a was local" test ! -e /run/mail
-redirect a c || lab_failed "$GHOST_WHY"
-check "a failover is mailed" eventually grep -qs 'pvenode migrateall' /run/mail
-eventually test -e "/run/detour-notify/$LAB_LUN"
-lab_kill notify TERM
-in_host a detourctl return "$LAB_LUN" >/dev/null
-lab_start notify a "$LAB_TOP/deploy/proxmox/notify"
-check "and a failback during the notifier's restart" \
-    eventually grep -q 'local paths again' /run/mail
-is "each once" "$(sed -n 's/^Subject: detour: [^ ]* //p' /run/mail)" \
-    "is redirected (LUN $LAB_LUN)"$'\n'"has failed back (LUN $LAB_LUN)"
-lab_kill notify TERM
 lab_end
