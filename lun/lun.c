@@ -87,6 +87,7 @@ look_locked(struct lun *l, struct lun_status *st)
     l->max_zero = st->max_zero;
     l->size = st->size;
     l->readonly = st->readonly;
+    l->write_cache = st->write_cache;
     l->can_trim = st->can_trim;
     l->can_zero = st->can_zero;
     l->registration_no =
@@ -257,6 +258,12 @@ lun_changed(struct lun *l)
     pthread_mutex_unlock(&l->lock);
     if (created && l->opt.notify)
         l->opt.notify(l->opt.opaque);
+}
+
+bool
+lun_has_write_cache(struct lun *l)
+{
+    return l->write_cache;
 }
 
 void

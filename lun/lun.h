@@ -21,6 +21,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/topology.h"
 #include "common/command.h"
 
 struct lun;
@@ -160,8 +161,7 @@ struct lun_array {
 #define LUN_BULK_PATIENCE_MS 5000
 
 struct lun_status {
-    /* fixed once known, but for size, which may grow, and for readonly: a
-     * target may tell that only when we have registered */
+    /* id and block_size are fixed once known; the rest follows the LUN */
     bool known;          /* identity and size have been read */
     char id[LUN_ID_MAX]; /* "naa.6001...", "file.<fs>.<inode>", ... */
     uint64_t size;       /* bytes */
@@ -169,12 +169,14 @@ struct lun_status {
     uint32_t preferred;  /* bytes; I/O of this size is no read-modify-write */
     uint32_t max_io;     /* bytes in one read or write; more is -EINVAL */
     bool readonly;       /* device or options say so */
+    struct topology topology; /* as reported, unchecked */
     bool can_trim, can_zero;
     bool write_cache;       /* volatile: a write is lost until it is flushed */
     bool wrong_id;          /* expected_id differs: nothing is served */
     struct lun_array array; /* iscsi */
 
     unsigned paths_good, paths_known;
+    bool no_disks;      /* the kernel has removed every path of the device */
     bool paths_watched; /* one that falls silent fails by itself, within
                            probe_interval and probe_timeout */
     bool spoiled;       /* the array may hold a peer's write that the kernel has
@@ -195,6 +197,9 @@ struct lun_status {
      * after its start.  0: never. */
     uint64_t bulk_ms;
 };
+
+/* lun_has_write_cache - status.write_cache alone, without a lock. */
+bool lun_has_write_cache(struct lun *l);
 
 /* lun_get_status - what is known now; never blocks on the device. */
 void lun_get_status(struct lun *l, struct lun_status *st);

@@ -38,7 +38,7 @@ struct lun {
     pthread_cond_t fenced;          /* one has ended */
 
     /* copies; known is written last and read first */
-    atomic_bool known, wrong_id, readonly, can_trim, can_zero;
+    atomic_bool known, wrong_id, readonly, can_trim, can_zero, write_cache;
     _Atomic uint32_t block_size, max_io, max_trim, max_zero;
     _Atomic uint64_t size;
     atomic_uint outages;              /* how often the last path was lost */

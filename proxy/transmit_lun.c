@@ -70,7 +70,8 @@ transmit_lun_run(struct transmit *t, struct job *j)
 
     /* Nothing that we have carried depends on a later flush, whose error could
      * be lost with this process or connection. */
-    if (t->opt->durable && (c.op == LUN_WRITE || c.op == LUN_ZERO))
+    if (t->opt->durable && (c.op == LUN_WRITE || c.op == LUN_ZERO) &&
+        lun_has_write_cache(t->opt->lun))
         c.flags |= LUN_FUA;
     course_begin(&j->course, c.op, c.flags, c.offset, c.count);
     step(t, j, (struct course_event){.kind = COURSE_ENTERED, .route = route});

@@ -191,9 +191,8 @@ adopt_locked(struct block *b, struct device *d)
     b->map = (struct lun_map){.read_ms = 0};
     b->size = d->size;
     b->block_size = d->block_size;
-    b->preferred = d->preferred;
+    b->facts = d->facts;
     b->readonly = d->readonly;
-    b->can_trim = device_can_trim(d);
     set_path_state_locked(b, LUN_PATH_GOOD, "");
     snprintf(b->path_state.name, sizeof b->path_state.name, "%s",
              d->file ? b->path : d->name);
@@ -265,6 +264,7 @@ open_again(struct block *b, struct device *old)
     pthread_mutex_lock(&b->lock);
     b->device = d;
     b->generation++;
+    b->facts = d->facts;
     b->readonly = d->readonly;
     pthread_mutex_unlock(&b->lock);
     log_info("lun %s: %s is %s now", b->name, b->path,
@@ -276,18 +276,17 @@ open_again(struct block *b, struct device *old)
 static void
 look_at_device(struct block *b, struct device *d)
 {
-    bool grown, trim = device_can_trim(d);
-    bool news;
+    bool grown, news;
 
     if (device_refresh(d, b->path, &grown) < 0) {
         lose_device(b, d);
         return;
     }
     few_enough(b, d);
+    news = device_read_facts(d) || grown;
     pthread_mutex_lock(&b->lock);
     b->size = d->size;
-    news = grown || b->can_trim != trim;
-    b->can_trim = trim;
+    b->facts = d->facts;
     pthread_mutex_unlock(&b->lock);
     if (grown)
         log_info("lun %s: grew to %llu bytes", b->name,
@@ -548,12 +547,14 @@ block_get_status(void *opaque, struct lun_status *st)
     memcpy(st->id, b->id, sizeof st->id);
     st->size = b->size;
     st->block_size = b->block_size;
-    st->preferred = b->preferred;
+    st->preferred = b->facts.preferred;
+    st->topology = b->facts.topology;
     st->max_io = BUFFERS_MAX;
     st->readonly = b->readonly;
-    st->can_trim = b->can_trim;
+    st->can_trim = b->facts.can_trim;
     st->can_zero = true;
-    st->write_cache = !b->device || !b->device->no_cache;
+    st->write_cache = !b->device || b->facts.write_cache;
+    st->no_disks = b->device && b->facts.no_disks;
     st->wrong_id = b->wrong_id;
     st->spoiled = b->spoiled_no != 0;
     st->registration = st->spoiled ? LUN_UNREGISTERED : b->registration;

@@ -114,8 +114,9 @@ struct block {
     bool fail_queued;           /* the own paths are given up */
     bool look_now;              /* at the device, before its time */
     uint64_t size;
-    uint32_t block_size, preferred;
-    bool readonly, can_trim, wrong_id;
+    uint32_t block_size;
+    struct device_facts facts; /* of the last device */
+    bool readonly, wrong_id;
     bool stop;
     bool drop_lock;   /* as soon as nothing of ours may still take effect */
     unsigned threads; /* of the backend, all kinds */

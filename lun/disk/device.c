@@ -101,7 +101,8 @@ measure_file(struct device *d, const struct stat *st)
     if (align > LARGEST_ALIGN)
         return -EINVAL;
     d->block_size = align < 512 ? 512 : align;
-    d->preferred = st->st_blksize > 4096 ? (uint32_t)st->st_blksize : 4096;
+    d->facts.preferred =
+        st->st_blksize > 4096 ? (uint32_t)st->st_blksize : 4096;
     d->dev = st->st_dev;
     d->inode = st->st_ino;
     d->own_log = has_own_log(d->fd);
@@ -122,10 +123,59 @@ writes_through(const char *name)
            strncmp(cache, "write through", 13) == 0;
 }
 
+static uint32_t
+read_size(const char *name, const char *attribute)
+{
+    return (uint32_t)sysfs_read_number(name, attribute);
+}
+
+/* A directory that cannot be listed is not empty. */
+static bool
+has_no_disks(const struct device *d, const char *name)
+{
+    if (!d->multipath && sysfs_slaves(name, NULL, 0) == 0)
+        return false;
+    errno = 0;
+    return sysfs_disks(name, NULL, 0) == 0 && errno != EMFILE &&
+           errno != ENFILE && errno != ENOMEM;
+}
+
+/* Device mapper reports "write through" and no discard for a map without disks,
+ * which says nothing about the LUN. */
+static void
+read_disk_facts(struct device *d)
+{
+    struct device_facts *f = &d->facts;
+    struct topology t;
+    char disk[SYSFS_NAME_MAX];
+
+    if (!sysfs_whole_disk(d->name, disk))
+        strcpy(disk, d->name);
+    t.physical = read_size(disk, "queue/physical_block_size");
+    if (t.physical == 0)
+        return;
+    f->no_disks = has_no_disks(d, disk);
+    if (f->no_disks)
+        return;
+    t.optimal = read_size(disk, "queue/optimal_io_size");
+    t.discard = read_size(disk, "queue/discard_granularity");
+    f->topology = t;
+    f->preferred = read_size(disk, "queue/minimum_io_size");
+    f->preferred = MAX(MAX(t.physical, f->preferred), 4096);
+    /* Some arrays tell an optimal size that is no power of two; NBD's block
+     * size constraints know only those. */
+    if (t.optimal > f->preferred && !(t.optimal & (t.optimal - 1)))
+        f->preferred = t.optimal;
+    f->write_cache = !writes_through(disk);
+    f->can_trim = sysfs_read_number(disk, "queue/discard_max_bytes") > 0;
+    d->fua = !f->write_cache || sysfs_read_number(disk, "queue/fua") == 1;
+    d->no_discard = !f->can_trim;
+    d->no_punch = d->no_zero_range = false;
+}
+
 static int
 measure_disk(struct device *d, const struct stat *st)
 {
-    unsigned physical = 0, minimum = 0, optimal = 0;
     int logical = 0, readonly = 0;
     uint64_t size = 0;
 
@@ -136,26 +186,15 @@ measure_disk(struct device *d, const struct stat *st)
         return -EINVAL;
     if (size == 0)
         return -ENOMEDIUM;
-    (void)ioctl(d->fd, BLKPBSZGET, &physical);
-    (void)ioctl(d->fd, BLKIOMIN, &minimum);
-    (void)ioctl(d->fd, BLKIOOPT, &optimal);
     if (ioctl(d->fd, BLKROGET, &readonly) == 0 && readonly)
         d->readonly = d->write_protected = true;
     d->block_size = (uint32_t)logical;
-    d->preferred = MAX(MAX(physical, minimum), 4096);
-    /* Some arrays tell an optimal size that is no power of two; NBD's block
-     * size constraints know only those. */
-    if (optimal > d->preferred && !(optimal & (optimal - 1)))
-        d->preferred = optimal;
     d->dev = st->st_rdev;
     d->size = size;
     if (sysfs_name(d->dev, d->name) < 0)
         return -ENODEV;
     d->multipath = sysfs_is_multipath(d->name);
     d->nvme = nvme_is_head(d->name);
-    d->no_cache = writes_through(d->name);
-    d->fua = d->no_cache || sysfs_read_number(d->name, "queue/fua") == 1;
-    d->no_discard = sysfs_read_number(d->name, "queue/discard_max_bytes") == 0;
     return 0;
 }
 
@@ -170,8 +209,12 @@ measure(struct device *d, unsigned host)
     d->file = S_ISREG(st.st_mode);
     if (!d->file && !S_ISBLK(st.st_mode))
         return -ENOTBLK;
+    d->facts = (struct device_facts){.preferred = 4096, .write_cache = true};
     err = d->file ? measure_file(d, &st) : measure_disk(d, &st);
-    return err ? err : identity_of_fd(d->fd, host, d->id);
+    if (err)
+        return err;
+    device_read_facts(d);
+    return identity_of_fd(d->fd, host, d->id);
 }
 
 /* ---- both -------------------------------------------------------- */
@@ -231,6 +274,7 @@ device_refresh(struct device *d, const char *path, bool *grown)
 {
     struct stat st;
     uint64_t size = 0;
+    int logical = 0;
 
     *grown = false;
     if (stat(path, &st) == 0 &&
@@ -241,7 +285,9 @@ device_refresh(struct device *d, const char *path, bool *grown)
         if (fstat(d->fd, &st) < 0 || st.st_nlink == 0)
             return -ENODEV;
         size = whole_blocks(d, &st);
-    } else if (ioctl(d->fd, BLKGETSIZE64, &size) < 0 || size == 0) {
+    } else if (ioctl(d->fd, BLKGETSIZE64, &size) < 0 || size == 0 ||
+               ioctl(d->fd, BLKSSZGET, &logical) < 0 ||
+               (uint32_t)logical != d->block_size) {
         return -ENODEV;
     }
     /* A LUN that shrinks answers for itself, by errors past its new end. */
@@ -270,7 +316,16 @@ device_count_paths(const struct device *d)
 }
 
 bool
-device_can_trim(const struct device *d)
+device_read_facts(struct device *d)
 {
-    return d->file ? !d->no_punch : !d->no_discard;
+    const struct device_facts old = d->facts, *now = &d->facts;
+
+    if (d->file)
+        d->facts.can_trim = !d->no_punch;
+    else
+        read_disk_facts(d);
+    return old.preferred != now->preferred ||
+           memcmp(&old.topology, &now->topology, sizeof old.topology) != 0 ||
+           old.write_cache != now->write_cache ||
+           old.can_trim != now->can_trim || old.no_disks != now->no_disks;
 }

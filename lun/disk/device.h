@@ -11,6 +11,15 @@
 #include "lun/disk/sysfs.h"
 #include "lun/lun.h"
 
+/* What a LUN reports besides its identity, size and write protection. */
+struct device_facts {
+    uint32_t preferred; /* bytes; as in struct lun_status */
+    struct topology topology;
+    bool write_cache; /* volatile; true while that is not known */
+    bool can_trim;
+    bool no_disks; /* a map that has none; the rest is from earlier disks */
+};
+
 /* Shared by whoever has requests or ioctls under way on it, so that its
  * descriptor never comes to mean something else. */
 struct device {
@@ -20,17 +29,19 @@ struct device {
     bool write_protected; /* the kernel said so */
     bool multipath;       /* a dm-multipath map */
     bool nvme;            /* an NVMe namespace with paths below it */
-    bool no_cache; /* nothing volatile lies between a write and the medium */
-    bool fua;      /* a write with RWF_DSYNC ends without a flush */
-    bool own_log;  /* a file whose allocations only this host can flush */
-    dev_t dev;     /* of a block device itself, of a file its file system */
+    bool own_log; /* a file whose allocations only this host can flush */
+    dev_t dev;    /* of a block device itself, of a file its file system */
     ino_t inode;
     char name[SYSFS_NAME_MAX]; /* kernel device; "" for a file */
     char id[LUN_ID_MAX];
-    uint32_t block_size, preferred;
+    uint32_t block_size;
+
+    struct device_facts facts; /* for the thread that calls device_read_facts */
+    atomic_bool fua;           /* a write with RWF_DSYNC ends without a flush */
 
     _Atomic uint64_t size;
-    /* Learned from -EOPNOTSUPP, then never tried again. */
+    /* Learned from -EOPNOTSUPP, then not tried again.  On a disk,
+     * device_read_facts resets the last three. */
     atomic_bool no_nowait; /* RWF_NOWAIT: requests go to threads at once */
     atomic_bool no_punch, no_discard, no_zero_range;
 
@@ -54,9 +65,17 @@ void device_put(struct device *d);
  *
  * May block.  *grown tells whether the size is another one now.
  *
- * errors:  -ENODEV it is gone, or path leads to another one
+ * errors:  -ENODEV it is gone, path leads to another one, or its block size
+ *                  has changed
  */
 int device_refresh(struct device *d, const char *path, bool *grown);
+
+/* device_read_facts - read d->facts again, as a whole.  The kernel changes them
+ * at a rescan, and when disks join a map.  Reads sysfs only.
+ *
+ * returns: whether they have changed
+ */
+bool device_read_facts(struct device *d);
 
 /* device_protection_changed - has the kernel set or lifted write protection
  * since device_open?  It learns that from the LUN at each rescan. */
@@ -72,8 +91,5 @@ uint64_t device_pad(const struct device *d, char *data, uint64_t offset,
 /* device_count_paths - how many paths the kernel has below it; 0: none of its
  * own.  Reads sysfs only. */
 size_t device_count_paths(const struct device *d);
-
-/* device_can_trim - is trimming worth a request? */
-bool device_can_trim(const struct device *d);
 
 #endif

@@ -280,6 +280,7 @@ get_status(void *b, struct lun_status *st)
     memcpy(st->id, info->id, sizeof(st->id));
     st->size = info->size;
     st->block_size = info->block_size;
+    st->topology = info->topology;
     st->preferred = info->preferred;
     st->max_io = ISCSI_MAX_ASKED;
     st->readonly = info->readonly || l->opt->readonly;

@@ -267,6 +267,7 @@ struct iscsi_info {
     uint64_t size;
     uint32_t block_size;
     uint32_t preferred;
+    struct topology topology;
     uint32_t max_io;
     bool mode_known; /* the next three were told; see iscsi_setup_mode */
     bool readonly;

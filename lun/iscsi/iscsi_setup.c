@@ -168,6 +168,7 @@ learn_capacity(struct iscsi_path *p, const struct iscsi_control *c,
     info->preferred = bytes << (a[13] & 0xF);
     if (info->preferred > 65536 || info->preferred < bytes)
         info->preferred = bytes;
+    info->topology.physical = info->preferred;
     info->provisioned = a[14] & 0x80;
     info->reads_zeroes = a[14] & 0x40;
     return 0;
@@ -196,6 +197,15 @@ or_else(uint64_t value, uint64_t when_zero)
     return value ? value : when_zero;
 }
 
+/* A 32-bit count of blocks, in bytes; 0 if it does not fit. */
+static uint32_t
+bytes_of(const uint8_t *field, const struct iscsi_info *info)
+{
+    uint64_t bytes = (uint64_t)scsi_get_uint32(field) * info->block_size;
+
+    return bytes <= UINT32_MAX ? (uint32_t)bytes : 0;
+}
+
 /* SBC-4 6.6.4 and 6.6.6; a target without these pages has no limits that it
  * would tell, and no thin provisioning. */
 static void
@@ -210,6 +220,8 @@ learn_limits(const struct iscsi_control *c, struct iscsi_info *info)
 
     if (n < 0 && info->max_io != 0)
         return; /* what was read before stays */
+    info->topology.optimal = n >= 16 ? bytes_of(&a[12], info) : 0;
+    info->topology.discard = n >= 32 ? bytes_of(&a[28], info) : 0;
     if (n >= 16)
         transfer = scsi_get_uint32(&a[8]);
     if (n >= 44) {

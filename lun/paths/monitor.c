@@ -104,6 +104,7 @@ judge(struct monitor *m, const struct prober_result *done)
     struct verdict_sample s = {
         .paths_good = lun->paths_good,
         .paths_known = lun->paths_known,
+        .no_disks = lun->no_disks,
         .known = lun->known,
         .wrong_id = lun->wrong_id,
         .probe_done = done != NULL,
@@ -139,8 +140,9 @@ static bool
 lun_differs(const struct lun_status *a, const struct lun_status *b)
 {
     return a->known != b->known || a->wrong_id != b->wrong_id ||
-           a->size != b->size || a->readonly != b->readonly ||
-           a->paths_good != b->paths_good || a->paths_known != b->paths_known ||
+           a->no_disks != b->no_disks || a->size != b->size ||
+           a->readonly != b->readonly || a->paths_good != b->paths_good ||
+           a->paths_known != b->paths_known ||
            a->registration != b->registration ||
            a->registration_no != b->registration_no || a->key != b->key ||
            a->orphans != b->orphans || strcmp(a->id, b->id) != 0;
@@ -174,7 +176,7 @@ probe_is_due(struct monitor *m, uint64_t now_ms)
 static bool
 is_pathless(const struct lun_status *l)
 {
-    return l->paths_known > 0 && l->paths_good == 0;
+    return l->no_disks || (l->paths_known > 0 && l->paths_good == 0);
 }
 
 /* Requests that complete quickly prove the paths as well as a probe does.  The

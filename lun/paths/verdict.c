@@ -183,6 +183,8 @@ has_failed(struct verdict *v, const struct verdict_sample *s, uint64_t now_ms)
     if (s->wrong_id) {
         say(v, "it is not the LUN that was expected: check the array's LUN "
                "mapping, or set wwid to accept the new LUN");
+    } else if (s->no_disks) {
+        say(v, "no path left (the multipath device has no disks)");
     } else if (s->paths_known > 0 && s->paths_good == 0) {
         say(v, "no path left (%u known)", s->paths_known);
     } else if (is_failure(s) && !excused) {

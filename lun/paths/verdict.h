@@ -35,6 +35,7 @@ enum verdict_loss {
 /* Samples come from the monitor; times are on one monotonic clock, in ms. */
 struct verdict_sample {
     unsigned paths_good, paths_known; /* 0 known: paths cannot be told */
+    bool no_disks;                    /* as in struct lun_status */
     bool known;                       /* identity and size have been read */
     bool wrong_id;                    /* it is not the LUN that was expected */
     bool probe_done;        /* a probe finished since the last sample */

@@ -471,6 +471,21 @@ test_monitor_without_a_path_probes_rarely(void **state)
     eventually(verdict_now() == VERDICT_DEGRADED);
 }
 
+static void
+test_monitor_map_without_disks_is_lost_and_probed_rarely(void **state)
+{
+    (void)state;
+    SET(st.paths_good, 0);
+    SET(st.paths_known, 0);
+    SET(st.no_disks, true);
+    start(5, 200, 400);
+    eventually(verdict_now() == VERDICT_LOST);
+    time_passes(300);
+    assert_true(counted(&dev.sent) <= 1);
+    SET(st.no_disks, false);
+    eventually(verdict_now() == VERDICT_GOOD);
+}
+
 /* ---- kicks --------------------------------------------------------------- */
 
 /* No probe and no tick can do it: the next are an hour away. */
@@ -864,6 +879,7 @@ main(void)
         TEST(test_monitor_probe_error_is_lost),
         TEST(test_monitor_no_single_block_decides),
         TEST(test_monitor_without_a_path_probes_rarely),
+        TEST(test_monitor_map_without_disks_is_lost_and_probed_rarely),
         TEST(test_monitor_kick_judges_at_once),
         TEST(test_monitor_path_error_is_lost_until_a_later_probe),
         TEST(test_monitor_times_a_probe_from_the_end_of_a_large_trim),
