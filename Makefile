@@ -140,7 +140,8 @@ obj       = $(patsubst %.c,$(BUILD)/%.o,$(1))
 # Programs are one file of their folder; the rest of the folder is a library,
 # so that unit tests link the very same objects.
 MAINS     := plugin/plugin.c proxy/main.c device/main.c \
-             ctl/detourctl.c health/daemon/detour-health.c
+             ctl/detourctl.c health/daemon/detour-health.c \
+             plugin/vhost/detour-keeper.c
 # RULES=1: programs for tests only, which leave rules out (common/rules.h) and
 # die where they are told to (common/point.h).
 SEAM      := $(if $(RULES),,common/rules.c common/point.c)
@@ -154,7 +155,8 @@ PROXY     := $(BUILD)/detour-proxy
 CTL       := $(BUILD)/detourctl
 HEALTH    := $(BUILD)/detour-health
 DEVICE    := $(BUILD)/detour-device
-PROGRAMS  := $(PLUGIN) $(PROXY) $(CTL) $(HEALTH) $(DEVICE)
+KEEPER    := $(BUILD)/detour-keeper
+PROGRAMS  := $(PLUGIN) $(PROXY) $(CTL) $(HEALTH) $(DEVICE) $(KEEPER)
 PODS      := $(foreach d,$(PARTS) deploy docs,$(call below,$(d),*.[1578].pod))
 PAGES     := $(patsubst %.pod,$(BUILD)/man/%,$(notdir $(PODS)))
 
@@ -202,6 +204,9 @@ $(HEALTH): $(BUILD)/health/daemon/detour-health.o $(BUILD)/libhealth.a \
 
 $(DEVICE): $(BUILD)/device/main.o $(BUILD)/libdevice.a $(BUILD)/libcommon.a
 	$(call step,LD) $(LINK) -o $@ $^ $(call pkg_libs,$(DEPS_device) $(DEPS_common))
+
+$(KEEPER): $(BUILD)/plugin/vhost/detour-keeper.o $(BUILD)/libplugin.a $(BUILD)/libcommon.a
+	$(call step,LD) $(LINK) -o $@ $^
 
 # The status page becomes part of it.
 $(BUILD)/health/daemon/page.o: health/daemon/page.html

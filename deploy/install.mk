@@ -14,7 +14,7 @@ STAMPED   = $(SBINDIR)/detour-pki $(SBINDIR)/detour-move-vm \
 install: all
 	install -D -m 755 $(PLUGIN) $(PLUGINDIR)/nbdkit-detour-plugin.so
 	install -D -m 755 -t $(DESTDIR)$(SBINDIR) \
-	  $(PROXY) $(DEVICE) $(HEALTH) $(CTL) deploy/detour-pki
+	  $(PROXY) $(DEVICE) $(KEEPER) $(HEALTH) $(CTL) deploy/detour-pki
 	install -D -m 644 -t $(SHARE)/bash-completion/completions \
 	  deploy/completion/detourctl
 	install -D -m 644 -t $(SHARE)/zsh/site-functions deploy/completion/_detourctl

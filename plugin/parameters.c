@@ -4,7 +4,9 @@
 
 #include <nbdkit-plugin.h>
 
+#include <ctype.h>
 #include <limits.h>
+#include <linux/virtio_blk.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -66,6 +68,42 @@ set_range(struct parameters *p, const char *key, const char *value)
     return twice ? -1 : 0;
 }
 
+static bool
+name_is_plain(const char *name)
+{
+    return name[0] != '\0' && strlen(name) < 64 &&
+           name[strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuv"
+                             "wxyz0123456789_-")] == '\0';
+}
+
+static int
+set_uuid(struct range *r, const char *key, const char *value)
+{
+    size_t len = strspn(value, "0123456789abcdefABCDEF-");
+
+    if (*r->uuid) {
+        nbdkit_error("%s= was given twice", key);
+        return -1;
+    }
+    if (len == 0 || len > RANGE_UUID_MAX || value[len]) {
+        nbdkit_error("%s= must be a UUID as partx prints it", key);
+        return -1;
+    }
+    for (size_t i = 0; i < len; i++)
+        r->uuid[i] = (char)tolower((unsigned char)value[i]);
+    return 0;
+}
+
+static int
+set_serial(struct parameters *p, const char *key, const char *value)
+{
+    if (name_is_plain(value) && strlen(value) <= VIRTIO_BLK_ID_BYTES)
+        return set_once(&p->serial, key, value);
+    nbdkit_error("%s= takes up to %d letters, digits, '_' and '-'", key,
+                 VIRTIO_BLK_ID_BYTES);
+    return -1;
+}
+
 static int
 set(struct parameters *p, const char *key, const char *value)
 {
@@ -82,6 +120,10 @@ set(struct parameters *p, const char *key, const char *value)
     if (strcmp(key, "vhost-offset") == 0 || strcmp(key, "vhost-size") == 0 ||
         strcmp(key, "vhost-partition") == 0)
         return set_range(p, key, value);
+    if (strcmp(key, "vhost-partuuid") == 0)
+        return set_uuid(&p->range, key, value);
+    if (strcmp(key, "vhost-serial") == 0)
+        return set_serial(p, key, value);
     nbdkit_error("unknown parameter '%s': see nbdkit detour --help", key);
     return -1;
 }
@@ -166,14 +208,6 @@ load_config(struct parameters *p)
     return p->config ? 0 : -1;
 }
 
-static bool
-name_is_plain(const char *name)
-{
-    return name[0] != '\0' && strlen(name) < 64 &&
-           name[strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuv"
-                             "wxyz0123456789_-")] == '\0';
-}
-
 /* By the proxy, which is a process of this host as well, and by what lies in
  * statedir beside LUN.CLIENT. */
 static bool
@@ -203,14 +237,22 @@ parameters_complete(struct parameters *p)
                      p->client);
         return -1;
     }
-    if ((p->has_offset || p->range.size || p->range.partition) && !p->vhost) {
-        nbdkit_error("vhost-offset=, vhost-size= and vhost-partition= need "
+    if ((p->has_offset || p->range.size || range_is_partition(&p->range) ||
+         p->serial) &&
+        !p->vhost) {
+        nbdkit_error("the parameters that begin with vhost- need "
                      "vhost=; for NBD, use nbdkit's offset filter");
         return -1;
     }
     if (p->range.partition && (p->has_offset || p->range.size)) {
         nbdkit_error("vhost-partition= cannot be used with vhost-offset= or "
                      "vhost-size=");
+        return -1;
+    }
+    if (*p->range.uuid &&
+        (p->range.partition || p->has_offset || p->range.size)) {
+        nbdkit_error("vhost-partuuid= cannot be used with vhost-partition=, "
+                     "vhost-offset= or vhost-size=");
         return -1;
     }
     if (load_config(p) < 0)
@@ -237,5 +279,6 @@ parameters_fini(struct parameters *p)
     free(p->file);
     free(p->socket);
     free(p->vhost);
+    free(p->serial);
     free(p->client);
 }

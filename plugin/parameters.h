@@ -14,6 +14,7 @@ struct parameters {
     char *lun_name, *file, *client; /* as given; NULL: not */
     char *socket;                   /* absolute; NULL: not given */
     char *vhost;                    /* likewise */
+    char *serial;                   /* of the vhost-user disk, or NULL */
     struct range range;             /* of the vhost-user disk */
     bool has_offset;
     /* after parameters_complete; client is set then as well */

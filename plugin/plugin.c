@@ -112,9 +112,11 @@ detour_config_complete(void)
     "              default 'main'\n"                                           \
     "socket=PATH   also serve NBD on this Unix socket, from an event loop\n"   \
     "vhost=PATH    also serve one VM by vhost-user-blk on this socket\n"       \
-    "vhost-partition=N  give that VM only this partition\n"                    \
+    "vhost-partuuid=UUID  give that VM only this partition\n"                  \
+    "vhost-partition=N  or the one with this number\n"                         \
     "vhost-offset=BYTES  or a range that begins here\n"                        \
     "vhost-size=BYTES  and has this size\n"                                    \
+    "vhost-serial=TEXT  the disk's serial number; default: client=\n"          \
     "parameters=FILE  more parameters, one KEY = VALUE per line"
 
 static void
@@ -280,7 +282,9 @@ listen_late(void)
 static int
 start_fronts(void)
 {
-    const struct vhost_options opt = {parameters.vhost, parameters.client,
+    const struct vhost_options opt = {parameters.vhost, parameters.lun_name,
+                                      parameters.serial ? parameters.serial
+                                                        : parameters.client,
                                       parameters.range};
     int e = vhost_start(&opt);
 

@@ -62,7 +62,7 @@ $(BUILD)/tests/tools/steppedclock.so: \
 
 # Runs in a plain nbdkit, so without a sanitizer.
 $(BUILD)/tests/vhost/nbdkit-vhost-plugin.so: $(wildcard tests/vhost/*.[ch]) \
-	  $(addprefix plugin/vhost/,guest.c virtq.c vblk.c vuser.c vuser.h)
+	  $(addprefix plugin/vhost/,vuser_message.c vuser_message.h)
 	@mkdir -p $(@D)
 	$(call step,CC) $(CC) $(DEFINES) -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread \
 	  -shared -o $@ $(filter %.c,$^)

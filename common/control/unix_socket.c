@@ -54,22 +54,39 @@ lock_folder(const struct place *p)
     return err;
 }
 
-/* 0: somebody listens there; EAGAIN is a listener whose queue is full. */
 static int
-try_connect(const struct place *p)
+connect_to(const struct place *p)
 {
     struct sockaddr_un addr = {.sun_family = AF_UNIX};
     SCOPED_FD file =
         openat(p->folder, p->name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    SCOPED_FD fd = file < 0 ? -1 : socket(AF_UNIX, STREAM, 0);
+    int fd = file < 0 ? -1 : socket(AF_UNIX, STREAM, 0), err;
 
     if (fd < 0)
         return -errno;
     snprintf(addr.sun_path, sizeof addr.sun_path, "/proc/self/fd/%d", file);
-    if (connect(fd, (struct sockaddr *)&addr, sizeof addr) < 0 &&
-        errno != EAGAIN)
-        return -errno;
-    return 0;
+    if (connect(fd, (struct sockaddr *)&addr, sizeof addr) == 0)
+        return fd;
+    err = -errno;
+    close(fd);
+    return err;
+}
+
+int
+unix_socket_connect(const char *path)
+{
+    const struct place p = {AT_FDCWD, path};
+
+    return connect_to(&p);
+}
+
+/* 0: somebody listens there; EAGAIN is a listener whose queue is full. */
+static int
+try_connect(const struct place *p)
+{
+    SCOPED_FD fd = connect_to(p);
+
+    return fd >= 0 || fd == -EAGAIN ? 0 : fd;
 }
 
 /* Only a refused connection proves that nobody listens. */

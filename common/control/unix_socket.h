@@ -28,6 +28,10 @@ struct unix_socket {
  */
 int unix_socket_listen(struct unix_socket *u, const char *path);
 
+/* unix_socket_connect - connect to such a file, without waiting.
+ * returns: the socket, non-blocking and close-on-exec; or -errno */
+int unix_socket_connect(const char *path);
+
 /* unix_socket_remove_stale - unlink path if it is a socket that nobody listens
  * on.  errors: -EADDRINUSE, -ENOTSOCK and others, as unix_socket_listen */
 int unix_socket_remove_stale(const char *path);

@@ -5,6 +5,7 @@
 #include <blkid.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -36,22 +37,36 @@ copy_ends(const struct router_lun *lun, range_read *read)
 
 /* Only the top table counts: a VM can write another one into its partition. */
 static bool
+matches(blkid_partlist list, blkid_partition p, const struct range *r)
+{
+    const char *uuid = blkid_partition_get_uuid(p);
+
+    return blkid_partition_is_primary(p) &&
+           blkid_partition_get_table(p) == blkid_partlist_get_table(list) &&
+           blkid_partition_get_size(p) > 0 &&
+           (*r->uuid ? uuid && strcasecmp(uuid, r->uuid) == 0
+                     : blkid_partition_get_partno(p) == (int)r->partition);
+}
+
+/* returns: how many match */
+static int
 find_partition(int fd, uint32_t block_size, struct range *r)
 {
     blkid_probe probe = blkid_new_probe();
     blkid_partlist list = NULL;
-    blkid_partition p = NULL;
-    bool found;
+    int found = 0;
 
     if (probe && blkid_probe_set_device(probe, fd, 0, 0) == 0 &&
         blkid_probe_set_sectorsize(probe, block_size) == 0)
         list = blkid_probe_get_partitions(probe);
-    if (list)
-        p = blkid_partlist_get_partition_by_partno(list, (int)r->partition);
-    found = p && blkid_partition_is_primary(p) &&
-            blkid_partition_get_table(p) == blkid_partlist_get_table(list) &&
-            blkid_partition_get_size(p) > 0;
-    if (found) { /* libblkid always counts in units of 512 bytes */
+    for (int i = 0; list && i < blkid_partlist_numof_partitions(list); i++) {
+        blkid_partition p = blkid_partlist_get_partition(list, i);
+
+        if (!matches(list, p, r))
+            continue;
+        found++;
+        r->partition = (unsigned)blkid_partition_get_partno(p);
+        /* libblkid always counts in units of 512 bytes */
         r->offset = (uint64_t)blkid_partition_get_start(p) * 512;
         r->size = (uint64_t)blkid_partition_get_size(p) * 512;
     }
@@ -59,29 +74,38 @@ find_partition(int fd, uint32_t block_size, struct range *r)
     return found;
 }
 
-const char *
-range_locate(const struct range *asked, const struct router_lun *lun,
-             range_read *read, struct vblk_disk *d)
+bool
+range_is_partition(const struct range *r)
 {
-    struct range r = *asked;
+    return r->partition || *r->uuid;
+}
 
-    if (r.partition) {
-        int fd = copy_ends(lun, read);
-        bool found = fd >= 0 && find_partition(fd, lun->block_size, &r);
+bool
+range_continues(const struct range_grant *before, const struct range_grant *now)
+{
+    return strncmp(before->lun, now->lun, sizeof now->lun) == 0 &&
+           before->offset == now->offset && before->size <= now->size;
+}
+
+const char *
+range_locate(struct range *r, const struct router_lun *lun, range_read *read)
+{
+    if (range_is_partition(r)) {
+        int fd = copy_ends(lun, read), found;
 
         if (fd < 0)
             return "the partition table cannot be read";
+        found = find_partition(fd, lun->block_size, r);
         close(fd);
-        if (!found)
-            return "the LUN has no such GPT or primary partition";
+        if (found != 1)
+            return found ? "several partitions have this PARTUUID"
+                         : "the LUN has no such GPT or primary partition";
     }
-    if (r.offset >= lun->size || r.size > lun->size - r.offset)
+    if (r->offset >= lun->size || r->size > lun->size - r->offset)
         return "the range goes beyond the end of the LUN";
-    if (r.offset % lun->block_size || r.size % lun->block_size)
+    if (r->offset % lun->block_size || r->size % lun->block_size)
         return "offset and size must be multiples of the LUN's block size";
-    d->offset = r.offset;
-    d->size = r.size ? r.size : lun->size - r.offset;
-    d->block_size = lun->block_size;
-    d->readonly = lun->readonly;
+    if (!r->size)
+        r->size = lun->size - r->offset;
     return NULL;
 }

@@ -3,6 +3,7 @@
 #include "plugin/vhost/vhost.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -16,13 +17,14 @@
 #include "common/limit.h"
 #include "common/log.h"
 #include "common/thread.h"
-#include "plugin/door.h"
 #include "plugin/selinux.h"
+#include "plugin/vhost/kept.h"
 #include "plugin/vhost/vhost_impl.h"
 
 #define RETRY_MS  100
-#define MESSAGE_S 10    /* for the rest of a message that has begun */
-#define SILENT_MS 10000 /* before a connection's first message */
+#define LOOK_MS   1000
+#define KEEPER_MS 10000 /* for the keeper to answer at the start */
+#define SILENT_MS 10000 /* for a VM to reconnect, or to start the disk */
 
 struct vhost vhost = {.turnstile = PTHREAD_MUTEX_INITIALIZER,
                       .lock = PTHREAD_MUTEX_INITIALIZER,
@@ -32,59 +34,17 @@ static struct {
     pthread_t thread; /* for messages; it alone changes vhost.vm */
     int stop;         /* an eventfd */
     atomic_bool stops;
-    bool vm_spoke;  /* that thread's own */
+    atomic_bool has_keeper;
+    /* Since when a VM is expected to send its first message; 0: none is. */
+    _Atomic uint64_t expected_ms;
     bool loop_runs; /* guarded by vhost.lock */
 } s;
 
-_Noreturn static void
-give_up(const char *why)
+void
+vhost_give_up(const char *why)
 {
     log_error("vhost=%s: %s", vhost.opt.path, why);
     _exit(EXIT_FAILURE);
-}
-
-/* ---- the disk ------------------------------------------------------------ */
-
-static int
-read_lun(void *buf, uint64_t offset, uint64_t count)
-{
-    const struct request q = {
-        .op = LUN_READ, .offset = offset, .count = count, .data = buf};
-    int e = request_run(door_enter(), &q, 0);
-
-    door_leave();
-    return e;
-}
-
-/* returns: false: the plugin is stopping */
-static bool
-locate_disk(void)
-{
-    struct vblk_disk disk = {0};
-    struct router_lun lun;
-    const char *why;
-    int e;
-
-    do {
-        e = router_get_lun(door_enter(), &lun, RETRY_MS);
-        door_leave();
-    } while (e == -EIO);
-    if (e < 0)
-        return false;
-    why = range_locate(&vhost.opt.range, &lun, read_lun, &disk);
-    if (why) {
-        e = router_get_lun(door_enter(), &lun, RETRY_MS);
-        door_leave();
-        if (e == -ESHUTDOWN)
-            return false;
-        give_up(why);
-    }
-    memcpy(disk.serial, vhost.opt.serial,
-           strnlen(vhost.opt.serial, sizeof disk.serial));
-    vhost_lock();
-    vhost.disk = disk;
-    vhost_unlock();
-    return true;
 }
 
 /* ---- the connection ------------------------------------------------------ */
@@ -99,17 +59,32 @@ warn(const char *what, const char *why)
         log_warning("%s: %s: %s", vhost.opt.path, what, why);
 }
 
+/* returns: NULL before the connection's first message, or without one */
+static struct range_grant *
+grant(void)
+{
+    return kept_socket() >= 0 && kept_grant()->size ? kept_grant() : NULL;
+}
+
+static bool
+has_hung_up(void)
+{
+    struct pollfd fd = {.fd = kept_socket(), .events = POLLRDHUP};
+
+    return poll(&fd, 1, 0) > 0;
+}
+
+/* The connection stays open. */
 static void
-close_vm(void)
+suspend_vm(void)
 {
     struct vhost_vm *vm = vhost.vm;
 
     if (!vm)
         return;
-    log_info("%s: the VM has disconnected", vhost.opt.path);
     vhost_lock();
     vuser_fini(&vhost.device);
-    close(vm->fd);
+    epoll_ctl(vhost.epoll, EPOLL_CTL_DEL, vm->fd, NULL);
     vm->fd = -1;
     vm->gone = true;
     vhost.vm = NULL;
@@ -117,33 +92,74 @@ close_vm(void)
     eventfd_write(vhost.bell, 1);
 }
 
-static int
-open_vm(int fd)
+static void
+close_vm(void)
 {
-    const struct timeval patience = {.tv_sec = MESSAGE_S};
+    suspend_vm();
+    if (grant()) {
+        log_info("%s: the VM has disconnected", vhost.opt.path);
+        vhost_disk_release();
+    }
+    kept_end();
+}
+
+static int
+open_vm(void)
+{
     struct epoll_event end = {.events = EPOLLRDHUP | EPOLLET};
+    uint64_t known_size = kept_grant()->size;
+    int fd = kept_socket(), e;
     struct ucred peer = {0};
     socklen_t len = sizeof peer;
     struct vhost_vm *vm;
 
-    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) < 0 ||
-        setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) <
-            0 ||
-        epoll_ctl(vhost.epoll, EPOLL_CTL_ADD, fd, &end) < 0)
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) < 0)
         return -errno;
+    if (known_size && (e = vhost_disk_grant(kept_grant(), peer.pid)) < 0)
+        return e;
     vm = calloc(1, sizeof *vm);
-    if (!vm)
+    if (!vm || epoll_ctl(vhost.epoll, EPOLL_CTL_ADD, fd, &end) < 0) {
+        free(vm);
         return -ENOMEM;
+    }
     vm->fd = fd;
     vm->pid = peer.pid;
     vhost_lock();
     vuser_init(&vhost.device, &vhost.disk, vhost.epoll);
     LIST_INSERT_HEAD(&vhost.vms, vm, entry);
     vhost.vm = vm;
+    e = vhost_is_gone(vm) ? -ECONNRESET : kept_replay(&vhost.device);
+    vm->gone = e < 0;
+    vhost.device.announced_size = known_size;
     vhost_unlock();
     eventfd_write(vhost.bell, 1);
-    log_info("%s: process %d has connected", vhost.opt.path, (int)peer.pid);
-    return 0;
+    if (e == 0)
+        log_info("%s: process %d %s", vhost.opt.path, (int)peer.pid,
+                 known_size ? "is served again" : "has connected");
+    return e;
+}
+
+/* Only the VM's own errors end its connection. */
+static void
+fail(const char *what, int e)
+{
+    if (e != -ECONNRESET && e != -ESHUTDOWN)
+        warn(what, e == -ENXIO && vhost.range_error ? vhost.range_error
+                                                    : strerror(-e));
+    if ((e == -ESHUTDOWN || e == -ENOMEM) && !has_hung_up())
+        suspend_vm();
+    else
+        close_vm();
+}
+
+/* Serves a connection that is new, a predecessor's, or suspended. */
+static void
+resume_vm(void)
+{
+    int e = vhost.vm || kept_socket() < 0 ? 0 : open_vm();
+
+    if (e < 0)
+        fail("cannot serve the VM", e);
 }
 
 /* A second VM is refused, because it would stall if it were left waiting.  A
@@ -151,22 +167,21 @@ open_vm(int fd)
 static void
 accept_vm(int listener)
 {
-    int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
-    int e = fd < 0 ? -errno : -EBUSY;
+    int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC), e = -EBUSY;
 
-    if (fd >= 0 && !(vhost.vm && s.vm_spoke)) {
-        close_vm();
-        s.vm_spoke = false;
-        e = open_vm(fd);
-    }
-    if (e == 0)
-        return;
-    warn("refused a connection",
-         e == -EBUSY ? "another VM uses this disk" : strerror(-e));
-    if (fd >= 0)
-        close(fd);
-    else
+    if (fd < 0) {
+        e = -errno;
         poll(NULL, 0, RETRY_MS);
+    } else if (grant() && !has_hung_up()) {
+        close(fd);
+    } else {
+        close_vm();
+        e = kept_take_socket(fd);
+        resume_vm();
+    }
+    if (e < 0)
+        warn("refused a connection",
+             e == -EBUSY ? "another VM uses this disk" : strerror(-e));
 }
 
 static int
@@ -177,7 +192,7 @@ handle(struct vuser_message *m)
     vhost_lock();
     eventfd_write(vhost.bell, 1); /* a queue that stops may have requests */
     while (e == -EAGAIN) {
-        e = s.stops || vhost_is_gone(vhost.vm) ? -ECONNRESET
+        e = s.stops || vhost_is_gone(vhost.vm) ? -ESHUTDOWN
                                                : vuser_handle(&vhost.device, m);
         if (e == -EAGAIN)
             wait_cond(&vhost.moved, &vhost.lock, clock_ms() + RETRY_MS);
@@ -192,55 +207,100 @@ handle(struct vuser_message *m)
 static void
 answer_message(void)
 {
-    struct vuser_message m;
+    struct vuser_message m, reply = {0};
     char what[64];
-    int e = vuser_receive(vhost.vm->fd, &m);
+    int e = kept_receive(&m);
 
-    s.vm_spoke = true;
+    if (e == 0 && !grant())
+        e = vhost_disk_grant(kept_grant(), vhost.vm->pid);
     if (e == 0)
-        e = handle(&m);
-    if (e > 0)
-        e = vuser_send(vhost.vm->fd, &m);
+        e = vuser_message_copy(&reply, &m);
+    if (e == 0)
+        e = handle(&reply);
+    if (e >= 0)
+        e = kept_commit(&m, e > 0 ? &reply : NULL);
     vuser_message_fini(&m);
+    vuser_message_fini(&reply);
     if (e == 0)
         return;
     snprintf(what, sizeof what, "cannot handle the VM's message %u",
              m.header.request);
-    if (e != -ECONNRESET)
-        warn(what, strerror(-e));
-    close_vm();
+    fail(e == -ENXIO ? "refused the VM" : what, e);
+}
+
+static void
+tend(void)
+{
+    bool suspended;
+
+    vhost_lock();
+    suspended = vhost.vm && vhost.vm->gone;
+    vhost_unlock();
+    if (suspended)
+        suspend_vm();
+    resume_vm();
+    vhost_disk_tend(grant());
+    if (vhost.vm ? grant() != NULL : !vhost.absent_pid && !grant())
+        s.expected_ms = 0;
+    else if (!s.expected_ms)
+        s.expected_ms = clock_ms();
+}
+
+/* A VM that the keeper holds comes before any other.
+ * returns: false: the plugin is stopping */
+static bool
+prepare(void)
+{
+    struct pollfd fds[] = {{kept_find_keeper(vhost.opt.path), POLLIN, 0},
+                           {s.stop, POLLIN, 0}};
+    int e;
+
+    if (fds[0].fd >= 0 && poll(fds, 2, KEEPER_MS) > 0 && fds[0].revents)
+        kept_hear_keeper();
+    s.has_keeper = kept_has_keeper();
+    e = grant() ? 0 : vhost_disk_locate();
+    if (e == -ENXIO)
+        vhost_give_up(vhost.range_error);
+    return e == 0;
 }
 
 static void *
 serve_messages(void *unused)
 {
     struct unix_socket file;
+    uint64_t look_ms = 0;
     int listener;
 
     guest_guard(&vhost.device.guest);
-    if (!locate_disk())
+    if (!prepare())
         return unused;
     selinux_label_for_vms();
     listener = unix_socket_listen(&file, vhost.opt.path);
     selinux_label_by_policy();
     if (listener < 0 || chmod(vhost.opt.path, 0660) < 0)
-        give_up(unix_socket_strerror(listener < 0 ? listener : -errno));
+        vhost_give_up(unix_socket_strerror(listener < 0 ? listener : -errno));
     while (!s.stops) {
-        struct pollfd fds[] = {{vhost.vm ? vhost.vm->fd : -1, POLLIN, 0},
+        struct pollfd fds[] = {{kept_find_keeper(vhost.opt.path), POLLIN, 0},
+                               {vhost.vm ? vhost.vm->fd : -1, POLLIN, 0},
                                {listener, POLLIN, 0},
                                {s.stop, POLLIN, 0}};
 
-        if (poll(fds, 3, vhost.vm && !s.vm_spoke ? SILENT_MS : -1) == 0)
-            warn("QEMU has connected, but does not start the disk",
-                 "run virsh suspend and virsh resume");
-        if (vhost.vm && fds[0].revents)
+        poll(fds, 4, look_ms ? LOOK_MS : 0);
+        if (fds[0].revents)
+            kept_hear_keeper();
+        else if (vhost.vm && fds[1].revents)
             answer_message();
-        else if (fds[1].revents)
+        else if (fds[2].revents)
             accept_vm(listener);
+        s.has_keeper = kept_has_keeper();
+        if (s.stops || clock_ms() < look_ms)
+            continue;
+        look_ms = clock_ms() + LOOK_MS / 2;
+        tend();
     }
     unix_socket_remove(&file);
     close(listener);
-    close_vm();
+    fail("stopping", -ESHUTDOWN);
     return unused;
 }
 
@@ -251,7 +311,7 @@ serve_requests(void *unused)
 {
     vhost_serve_requests();
     if (!vhost.front.stops) /* the VM would wait for ever */
-        give_up("cannot serve the disk: exiting, to be restarted");
+        vhost_give_up("cannot serve the disk: exiting, to be restarted");
     vhost_lock();
     s.loop_runs = false;
     pthread_cond_broadcast(&vhost.moved);
@@ -281,9 +341,25 @@ vhost_start(const struct vhost_options *opt)
     return e < 0 ? e : thread_start(&s.thread, serve_messages, NULL);
 }
 
+/* The range as the parameters name it, for comparison with other hosts. */
+static json_t *
+describe_range(const struct range *r)
+{
+    if (*r->uuid)
+        return json_sprintf("PARTUUID %s", r->uuid);
+    if (r->partition)
+        return json_sprintf("partition %u", r->partition);
+    if (r->size)
+        return json_sprintf("%" PRIu64 " bytes at %" PRIu64, r->size,
+                            r->offset);
+    return r->offset ? json_sprintf("all from byte %" PRIu64, r->offset)
+                     : json_string("the whole LUN");
+}
+
 json_t *
 vhost_status(void)
 {
+    uint64_t expected_ms = s.expected_ms;
     int queues = 0, stopped = 0;
     json_t *status = NULL;
 
@@ -293,11 +369,18 @@ vhost_status(void)
         stopped += vhost.device.queues[i].q.broken != NULL;
     }
     if (vhost.opt.path)
-        status = json_pack("{ss? sI sI so si si}", "path", vhost.opt.path,
-                           "offset", (json_int_t)vhost.disk.offset, "size",
-                           (json_int_t)vhost.disk.size, "vm_pid",
-                           vhost.vm ? json_integer(vhost.vm->pid) : json_null(),
-                           "queues", queues, "broken_queues", stopped);
+        status = json_pack(
+            "{ss? sI sI so si si so si si ss# ss? sb sb}", "path",
+            vhost.opt.path, "offset", (json_int_t)vhost.disk.offset, "size",
+            (json_int_t)vhost.disk.size, "vm_pid",
+            vhost.vm ? json_integer(vhost.vm->pid) : json_null(), "queues",
+            queues, "broken_queues", stopped, "range",
+            describe_range(&vhost.opt.range), "partition", (int)vhost.partition,
+            "block_size", (int)vhost.disk.block_size, "serial",
+            vhost.opt.serial,
+            (int)strnlen(vhost.opt.serial, sizeof vhost.disk.serial),
+            "range_error", vhost.range_error, "keeper", (int)s.has_keeper,
+            "stalled", expected_ms && clock_ms() >= expected_ms + SILENT_MS);
     vhost_unlock();
     return status;
 }

@@ -11,6 +11,7 @@
 
 struct vhost_options {
     const char *path; /* of the socket; NULL: there is no such disk */
+    const char *lun;  /* its name */
     const char *serial;
     struct range range;
 };
@@ -29,7 +30,7 @@ int vhost_start(const struct vhost_options *opt);
 /* vhost_status - for GET /status; NULL without such a disk.  threads: any */
 json_t *vhost_status(void);
 
-/* vhost_stop - disconnect the VM and remove the socket.  The router must be
+/* vhost_stop - stop serving the VM and remove the socket.  The router must be
  * closed, so that no request waits. */
 void vhost_stop(void);
 

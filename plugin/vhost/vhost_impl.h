@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What the two threads of the vhost-user disk share, for vhost*.c only.
  *
- * vhost.c answers the VM's process in a thread that never waits for the LUN or
- * for a reload.  vhost_requests.c runs the guest's requests on an event loop. */
+ * vhost.c answers the VM's process.  Its thread waits for the LUN only to look
+ * up the range (vhost_disk.c) and to stop a queue.  vhost_requests.c runs the
+ * guest's requests on an event loop. */
 #ifndef DETOUR_PLUGIN_VHOST_IMPL_H
 #define DETOUR_PLUGIN_VHOST_IMPL_H
 
@@ -15,7 +16,7 @@
 /* A connection.  The event loop frees it when it is closed and has no jobs. */
 struct vhost_vm {
     LIST_ENTRY(vhost_vm) entry;
-    int fd; /* -1: closed */
+    int fd; /* kept_socket(); -1: closed */
     int64_t pid;
     bool gone; /* the guest's memory must not be touched for it any more */
     struct flush_client *client; /* NULL until the event loop has seen it */
@@ -33,9 +34,13 @@ struct vhost {
     pthread_mutex_t lock;
     pthread_cond_t moved; /* a queue may have become idle, or a thread ended */
     /* guarded by lock */
-    struct vblk_disk disk; /* its size is 0 until the socket exists */
-    struct vhost_vm *vm;   /* the open connection, or NULL */
-    struct vuser device;   /* of that */
+    struct vblk_disk disk;   /* its size is 0 until the socket exists */
+    unsigned partition;      /* the disk's number in the table, or 0 */
+    bool grows;              /* the disk ends where the LUN does */
+    const char *range_error; /* of the last look-up, or NULL */
+    int64_t absent_pid;  /* a predecessor's VM that has not reconnected, or 0 */
+    struct vhost_vm *vm; /* the open connection, or NULL */
+    struct vuser device; /* of that */
     LIST_HEAD(, vhost_vm) vms;
 };
 
@@ -58,6 +63,26 @@ vhost_unlock(void)
 /* vhost_is_gone - has vm closed its connection, or have we?  Asks the kernel.
  * The lock must be held. */
 bool vhost_is_gone(struct vhost_vm *vm);
+
+/* vhost_give_up - log why, and exit. */
+_Noreturn void vhost_give_up(const char *why);
+
+/* The functions of vhost_disk.c are for the thread of vhost.c, without the
+ * lock.  Those that look up the range may wait for a route.
+ * errors:  -ESHUTDOWN; -ENXIO see vhost.range_error */
+
+/* vhost_disk_locate - look up the range while no VM has the disk. */
+int vhost_disk_locate(void);
+
+/* vhost_disk_grant - look up the range for process pid, and note it in g.  If g
+ * has a range already, the disk keeps those blocks and can only grow. */
+int vhost_disk_grant(struct range_grant *g, int64_t pid);
+
+/* vhost_disk_release - the VM that had a grant has disconnected. */
+void vhost_disk_release(void);
+
+/* vhost_disk_tend - call it every second, with the VM's grant or NULL. */
+void vhost_disk_tend(struct range_grant *g);
 
 /* vhost_serve_requests - run the event loop until front_stop. */
 void vhost_serve_requests(void);

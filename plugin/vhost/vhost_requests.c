@@ -5,7 +5,7 @@
  * the guest has reused, and an abandoned write could carry their new content.
  *
  * A request that we cannot answer is left in the in-flight record, and is sent
- * again after QEMU has reconnected.  The gate then holds it until the earlier
+ * again when the connection is resumed.  The gate then holds it until the earlier
  * copy has completed or was fenced, whichever process sent that. */
 #include <errno.h>
 #include <stdlib.h>
@@ -77,6 +77,17 @@ disconnect(struct vhost_vm *vm, const char *why)
     shutdown(vm->fd, SHUT_RDWR);
 }
 
+/* For a failure of our own.  QEMU must not notice it (kept.h), so the
+ * connection stays open.  vhost.c or the next plugin resumes it. */
+static void
+suspend(struct vhost_vm *vm, int error)
+{
+    if (!vm->gone && error != ESHUTDOWN)
+        log_warning("%s: suspended the disk: %s", vhost.opt.path,
+                    strerror(error));
+    vm->gone = true;
+}
+
 /* Clients can join and leave only while there is a router. */
 static void
 tend_connections(void)
@@ -86,7 +97,7 @@ tend_connections(void)
     for (; vm; vm = next) {
         next = LIST_NEXT(vm, entry);
         if (!vm->gone && !vm->client && !(vm->client = clients_join(vm->pid)))
-            disconnect(vm, strerror(ENOMEM));
+            suspend(vm, ENOMEM);
         if (vm->fd >= 0 || vm->jobs > 0)
             continue;
         if (vm->client)
@@ -151,7 +162,7 @@ completed(struct front_request *r, int answer)
     bool good;
 
     if (answer == -ESHUTDOWN || answer == -ENOMEM || answer == -ECANCELED)
-        disconnect(j->vm, strerror(-answer));
+        suspend(j->vm, -answer);
     good = answer == 0 && !j->vm->gone &&
            (q->op != LUN_READ ||
             virtq_copy(&vhost.device.guest, &j->chain, VBLK_READ_AT + j->done,
@@ -173,7 +184,7 @@ start_job(struct virtq *queue, const struct virtq_chain *chain,
 
     if (!j || (room > 0 && !data)) {
         free(j);
-        disconnect(vhost.vm, strerror(ENOMEM));
+        suspend(vhost.vm, ENOMEM);
         return;
     }
     j->vm = vhost.vm;
@@ -290,7 +301,6 @@ report_broken_queues(void)
 static void
 follow_lun(void)
 {
-    const struct range *r = &vhost.opt.range;
     struct vblk_disk *d = &vhost.disk;
     struct router_lun lun;
 
@@ -300,7 +310,7 @@ follow_lun(void)
     if (router_get_lun(vhost.front.router, &lun, 1) < 0)
         return;
     d->readonly = lun.readonly;
-    if (!r->partition && !r->size && lun.size > d->offset + d->size)
+    if (vhost.grows && lun.size > d->offset + d->size)
         d->size = lun.size - d->offset;
 }
 

@@ -101,6 +101,8 @@ virtq_start(struct virtq *q, struct virtq_record *record)
     if (q->broken)
         return 0;
     q->used = q->announced = le16toh(LOAD(q->ring.used->idx));
+    /* A predecessor may have died between a completion and its log entry. */
+    guest_log(q->guest, q->used_log_address, 6 + 8 * (uint64_t)q->size);
     if (record)
         recover(q);
     return 0;

@@ -14,7 +14,6 @@
 
 #define BIT(n) (UINT64_C(1) << (n))
 
-#define VERSION         1U
 #define VERSION_MASK    3U
 #define FLAG_REPLY      4U
 #define FLAG_NEED_REPLY 8U
@@ -27,93 +26,9 @@
  * and requests in flight would find no memory in between. */
 #define PROTOCOL (BIT(0) | BIT(1) | BIT(3) | BIT(5) | BIT(9) | BIT(12))
 
-#define QUEUE_MASK    0xffU
 #define CONFIG_HEADER 12U
 
 #define BACKEND_CONFIG_CHANGE 2
-
-/* ---- the socket ---------------------------------------------------------- */
-
-union control {
-    struct cmsghdr header;
-    char bytes[CMSG_SPACE(GUEST_REGIONS * sizeof(int))];
-};
-
-static void
-keep_fds(struct vuser_message *m, const struct cmsghdr *c)
-{
-    if (!c || c->cmsg_level != SOL_SOCKET || c->cmsg_type != SCM_RIGHTS)
-        return;
-    for (size_t at = 0; CMSG_LEN(at) < c->cmsg_len; at += sizeof(int)) {
-        int fd;
-
-        memcpy(&fd, CMSG_DATA(c) + at, sizeof fd);
-        if (m->nfds < GUEST_REGIONS)
-            m->fds[m->nfds++] = fd;
-        else
-            close(fd);
-    }
-}
-
-static int
-receive_all(int socket, struct vuser_message *m, void *to, size_t size)
-{
-    struct iovec part = {to, size};
-
-    while (part.iov_len > 0) {
-        union control control;
-        struct msghdr h = {.msg_iov = &part,
-                           .msg_iovlen = 1,
-                           .msg_control = &control,
-                           .msg_controllen = sizeof control};
-        ssize_t n = recvmsg(socket, &h, MSG_CMSG_CLOEXEC);
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0)
-            return n < 0 ? -errno : -ECONNRESET;
-        keep_fds(m, CMSG_FIRSTHDR(&h));
-        part.iov_base = (char *)part.iov_base + n;
-        part.iov_len -= (size_t)n;
-    }
-    return 0;
-}
-
-int
-vuser_receive(int socket, struct vuser_message *m)
-{
-    int e;
-
-    memset(m, 0, sizeof *m);
-    e = receive_all(socket, m, &m->header, sizeof m->header);
-    if (e == 0 && m->header.size > sizeof m->body)
-        return -EMSGSIZE;
-    return e < 0 ? e : receive_all(socket, m, &m->body, m->header.size);
-}
-
-/* Only a peer that reads nothing lets the socket fill. */
-int
-vuser_send(int socket, struct vuser_message *m)
-{
-    struct iovec parts[] = {{&m->header, sizeof m->header},
-                            {&m->body, m->header.size}};
-    struct msghdr h = {.msg_iov = parts, .msg_iovlen = 2};
-    union control control = {
-        .header = {.cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS}};
-    size_t size = m->nfds * sizeof(int);
-    ssize_t n;
-
-    if (size > 0) {
-        control.header.cmsg_len = CMSG_LEN(size);
-        memcpy(control.bytes + CMSG_LEN(0), m->fds, size);
-        h.msg_control = &control;
-        h.msg_controllen = CMSG_SPACE(size);
-    }
-    n = sendmsg(socket, &h, MSG_NOSIGNAL | MSG_DONTWAIT);
-    if (n < 0)
-        return errno == EPIPE ? -ECONNRESET : -errno;
-    return (size_t)n == sizeof m->header + m->header.size ? 0 : -ENOBUFS;
-}
 
 /* Closes *to, and moves the message's descriptor there if there is one. */
 static void
@@ -128,18 +43,11 @@ replace_fd(int *to, struct vuser_message *m)
     }
 }
 
-void
-vuser_message_fini(struct vuser_message *m)
-{
-    while (m->nfds > 0)
-        replace_fd(&m->fds[--m->nfds], NULL);
-}
-
 static int
 reply(struct vuser_message *m, size_t size)
 {
     vuser_message_fini(m);
-    m->header.flags = VERSION | FLAG_REPLY;
+    m->header.flags = VUSER_VERSION | FLAG_REPLY;
     m->header.size = (uint32_t)size;
     return 1;
 }
@@ -394,7 +302,7 @@ dispatch(struct vuser *v, struct vuser_message *m)
         return is_started(v) ? -EBUSY : map_area(v, GUEST_RECORD, m);
     case VUSER_SET_VRING_KICK:
     case VUSER_SET_VRING_CALL:
-        return handle_queue(v, m, m->body.number & QUEUE_MASK);
+        return handle_queue(v, m, m->body.number & VUSER_QUEUE_MASK);
     case VUSER_SET_VRING_NUM:
     case VUSER_SET_VRING_BASE:
     case VUSER_SET_VRING_ADDR:
@@ -411,7 +319,7 @@ vuser_handle(struct vuser *v, struct vuser_message *m)
 {
     int e;
 
-    if ((m->header.flags & VERSION_MASK) != VERSION ||
+    if ((m->header.flags & VERSION_MASK) != VUSER_VERSION ||
         m->header.size < size_for(m->header.request))
         return -EPROTO;
     e = dispatch(v, m);
@@ -435,7 +343,7 @@ vuser_notify(struct vuser *v)
     if (v->announced_size != v->disk->size && v->channel >= 0 &&
         is_started(v)) {
         struct vuser_message m = {
-            .header = {BACKEND_CONFIG_CHANGE, VERSION, 0}};
+            .header = {BACKEND_CONFIG_CHANGE, VUSER_VERSION, 0}};
 
         v->announced_size = v->disk->size;
         vuser_send(v->channel, &m);

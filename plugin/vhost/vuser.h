@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The vhost-user protocol: its messages, and the device that they set up.
+/* The device that vhost-user messages set up.
  * Everything parsed here came from the VM's process.
  *
  * source: QEMU's docs/interop/vhost-user.rst and hw/block/vhost-user-blk.c */
@@ -7,62 +7,7 @@
 #define DETOUR_PLUGIN_VHOST_VUSER_H
 
 #include "plugin/vhost/vblk.h"
-
-#define VUSER_QUEUES 256 /* the protocol's limit; QEMU wants one per vCPU */
-
-enum vuser_request {
-    VUSER_GET_FEATURES = 1,
-    VUSER_SET_FEATURES = 2,
-    VUSER_SET_OWNER = 3,
-    VUSER_RESET_OWNER = 4,
-    VUSER_SET_MEM_TABLE = 5,
-    VUSER_SET_LOG_BASE = 6,
-    VUSER_SET_VRING_NUM = 8,
-    VUSER_SET_VRING_ADDR = 9,
-    VUSER_SET_VRING_BASE = 10,
-    VUSER_GET_VRING_BASE = 11,
-    VUSER_SET_VRING_KICK = 12,
-    VUSER_SET_VRING_CALL = 13,
-    VUSER_SET_VRING_ERR = 14,
-    VUSER_GET_PROTOCOL_FEATURES = 15,
-    VUSER_SET_PROTOCOL_FEATURES = 16,
-    VUSER_GET_QUEUE_NUM = 17,
-    VUSER_SET_VRING_ENABLE = 18,
-    VUSER_SET_BACKEND_REQ_FD = 21,
-    VUSER_GET_CONFIG = 24,
-    VUSER_GET_INFLIGHT_FD = 31,
-    VUSER_SET_INFLIGHT_FD = 32,
-};
-
-struct vuser_message {
-    struct vuser_header {
-        uint32_t request, flags, size;
-    } header;
-    union vuser_body {
-        uint64_t number;
-        struct {
-            uint32_t index, number;
-        } state;
-        struct {
-            uint32_t index, flags;
-            uint64_t desc, used, avail, log;
-        } addresses;
-        struct {
-            uint32_t n, padding;
-            struct guest_region regions[GUEST_REGIONS];
-        } memory;
-        struct {
-            uint32_t offset, size, flags;
-            uint8_t bytes[256];
-        } config;
-        struct {
-            uint64_t size, offset;
-            uint16_t queues, queue_size; /* only of the in-flight record */
-        } area;
-    } body;
-    int fds[GUEST_REGIONS]; /* the message's own; -1: taken */
-    size_t nfds;
-};
+#include "plugin/vhost/vuser_message.h"
 
 struct vuser_queue {
     struct virtq q;
@@ -87,14 +32,6 @@ void vuser_init(struct vuser *v, const struct vblk_disk *disk, int epoll);
 /* vuser_fini - forget the VM.  Its requests must not be completed afterwards.
  */
 void vuser_fini(struct vuser *v);
-
-/* vuser_receive, vuser_send - one whole message, with its descriptors.
- *
- * errors:  -ECONNRESET closed; -EMSGSIZE too long; others of the socket
- * owns:    call vuser_message_fini afterwards, also after an error */
-int vuser_receive(int socket, struct vuser_message *m);
-int vuser_send(int socket, struct vuser_message *m);
-void vuser_message_fini(struct vuser_message *m);
 
 /* vuser_handle - carry out m.
  *

@@ -60,7 +60,7 @@ is "the units name programs where they are, also with Fedora's /usr/bin" "$(
         sort -u | while read -r program; do
             [[ -x $dir/root$program ]] && echo "$program" || echo "missing:$program"
         done | xargs
-)" "/usr/bin/detour-device /usr/bin/detour-health /usr/bin/detour-proxy /usr/bin/detourctl"
+)" "/usr/bin/detour-device /usr/bin/detour-health /usr/bin/detour-keeper /usr/bin/detour-proxy /usr/bin/detourctl"
 check "and nbdkit loads it" \
     nbdkit "$dir/root$plugins/nbdkit-detour-plugin.so" --dump-plugin
 is "they are of one version" \

@@ -26,7 +26,10 @@ is "needrestart leaves alone each unit whose restart VMs or mounts would notice"
     "$(basename -a "$units"/detour-*.service |
         perl -ne 'BEGIN { do(shift @ARGV) } for $re (keys %{$nrconf{override_rc}}) { print if /$re/ }' \
             ./debian/needrestart.conf | xargs)" \
-    "detour-device@.service detour-plugin@.service detour-vhost@.service"
+    "detour-device@.service detour-keeper@.service detour-plugin@.service detour-vhost@.service"
+is "a vhost-user disk starts its keeper first, and does not restart it" \
+    "$(grep -hE '^[A-Za-z]+=detour-(keeper|vhost)' "$units"/detour-{keeper,vhost}@.service | xargs)" \
+    "Wants=detour-keeper@%i.service After=detour-keeper@%i.service"
 is "the daemons count as started only once they serve" \
     "$(without Type=notify | grep -v @)" ""
 

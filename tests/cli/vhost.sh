@@ -6,48 +6,9 @@
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 lab_enter "$@"
-# shellcheck source=tests/array/san.sh
-. "$LAB_TOP/tests/array/san.sh"
+# shellcheck source=tests/vhost/lab.sh
+. "$LAB_TOP/tests/vhost/lab.sh"
 
-# shellcheck disable=SC2034 # the lab reads them
-LAB_HOSTS=(a b) LAB_LUN_CONFIG=$'probe_timeout = 10s\nio_timeout = 10s'
-lab_up
-socket=$LAB_RUN/a/vm.vhost
-plugin=(nbdkit -f -U "$LAB_RUN/a/vm.nbd" "$BUILD/nbdkit-detour-plugin.so" client=vm
-    "config=$LAB_DIR/a/detour.conf" "vhost=$socket" "parameters=$LAB_DIR/vm.conf")
-
-# serve LINE... - of the VM's file
-serve() {
-    printf '%s\n' "# a comment" "" "lun = $LAB_LUN" "$@" >"$LAB_DIR/vm.conf"
-    rm -f "$LAB_RUN/a/vm.nbd"
-    lab_start plugin-a-vm a "${LAB_WRAP[@]}" "${plugin[@]}"
-}
-refused() {
-    printf '%b\n' "lun = $LAB_LUN" "$@" >"$LAB_DIR/vm.conf"
-    rm -f "$LAB_RUN/a/vm.nbd"
-    in_host a timeout 20 "${LAB_WRAP[@]}" "${plugin[@]}" ${WITH:+"$WITH"} 2>&1
-}
-guest() {
-    python3 "$LAB_TOP/tests/cli/vhost-client.py" "$socket" "$LAB_RUN/array" "$1"
-}
-# A guest in the background says tell("now"), and waits for go_on.
-start_guest() {
-    guest "$1" >"$LAB_DIR/log/guest" 2>&1 &
-    guest=$!
-    within 30000 test -e "$LAB_RUN/a/now" || lab_failed "the guest is stuck"
-}
-go_on() {
-    rm "$LAB_RUN/a/now"
-    wait "$guest"
-    is "$1" "$?$(<"$LAB_DIR/log/guest")" 0
-}
-vhost_is() {
-    [[ $(field plugin-a-vm ".vhost.$1") == "$2" ]]
-}
-
-start_proxy a
-start_proxy b
-start_plugin b
 serve "vhost-offset = 1M" "vhost-size = 200M"
 check "reads, writes, zeroes, discards and flushes stay within the range" guest '
 vm = VM()
@@ -179,23 +140,54 @@ vm.connect()
 assert vm.do(FLUSH) == IOERR and vm.do(FLUSH) == OK'
 is "another client's flush fails" "$(vm 'h.flush()')" EIO
 stop_plugin a
-serve
+serve "vhost-offset = 1M"
 go_on "the VM gets that error too, also from the next plugin"
 
 stop_plugin a
 check "the socket is removed" test ! -e "$socket"
-echo 'label: gpt
-start=2048, size=2048
-start=8192, size=4096' | sfdisk --quiet --no-reread "$LAB_DIR/lun1"
+uuid=7a110000-0000-4000-8000-00000000000b
+# table START... - partitions of 2 MiB; the last one has the UUID
+table() {
+    { echo -n 'label: gpt' && printf '\nstart=%sMiB, size=2MiB' "$@" && echo ", uuid=$uuid"; } |
+        sfdisk --quiet --no-reread --no-tell-kernel "$LAB_DIR/lun1"
+}
+table 1 4
 serve "vhost-partition = '2' # as in detour.conf"
 check "a partition is found" guest '
 vm = VM()
 assert vm.size() == 2 * MIB and vm.write(0, b"\5" * 512) == OK'
 is "and written to" "$(on_lun 1024)" 5
+table 4 20
+guest 'VM().write(0, b"\6" * 512)'
+is "it is looked up again for the next VM" "$(on_lun 1024) $(on_lun 5120)" "5 6"
+table 20
+check_fails "which is refused if the partition is gone" "in connect" guest 'VM()'
+check "and the log says why" logged plugin-a-vm "refused the VM: .*no such"
+stop_plugin a
+serve "vhost-partuuid = ${uuid^^}" "vhost-serial = web-2"
+start_guest '
+vm = VM()
+assert vm.read(0, 512) == b"\6" * 512
+assert vm.do(GET_ID, 0, 20) == OK and vm.ram[DATA:DATA + 6] == b"web-2\0"
+tell("now")
+try:
+    vm.connect()
+    print("accepted")
+except (OSError, struct.error):
+    pass'
+check "a PARTUUID finds it under another number" vhost_is partition 1
+table 20 30
+kill_plugin a
+serve "vhost-partuuid = $uuid"
+go_on "a VM that reconnects is refused if its partition has moved"
 stop_plugin a
 
 check_fails "a missing partition is refused" "no such" refused "vhost-partition = 3"
 check_fails "so is a range beyond the end" "beyond the end" refused "vhost-size = 1T"
+check_fails "an unknown PARTUUID" "no such" refused "vhost-partuuid = ${uuid%b}"
+check_fails "a PARTUUID with a number" "cannot be used" refused \
+    "vhost-partuuid = $uuid" "vhost-partition = 1"
+check_fails "a long serial number" "up to 20" refused "vhost-serial = $uuid"
 check_fails "a misaligned one" "block size" refused "vhost-offset = 100"
 check_fails "an empty value" "vm.conf:2" refused "vhost-partition ="
 check_fails "a line that a crash has zeroed" "vm.conf:2: .*NUL" refused '\0\0\0\0'

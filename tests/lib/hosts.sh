@@ -92,6 +92,15 @@ start_proxy() {
 # Fault scripts use the .fast socket, as VMs should; LAB_SOCKET=nbdkit: nbdkit's.
 [[ ! $0 -ef $LAB_TOP/tests/fault/${0##*/} ]] || : "${LAB_SOCKET=loop}"
 
+# start_keeper HOST [CLIENT] - unless it runs, or that release has none.
+start_keeper() {
+    local name=keeper-$1-${2-vm} path=$LAB_RUN/$1/${2-vm}.vhost
+    [[ -x $BUILD/detour-keeper ]] && ! running "$name" || return 0
+    rm -f "$path-keeper"
+    lab_start "$name" "$1" "$BUILD/detour-keeper" "$path"
+    eventually in_host "$1" test -S "$path-keeper" || lab_failed "keeper of $1 does not start"
+}
+
 # launch_plugin HOST [CLIENT [NBDKIT-OPTION...]] - nobody waits for it.
 # LAB_PARAMETERS: one more KEY=VALUE for the plugin.  LAB_VHOST=1: it also serves
 # CLIENT.vhost.
@@ -122,6 +131,7 @@ launch_plugin() {
         own_socket=("socket=${sock%.nbd}.fast")
     fi
     [[ ! ${LAB_VHOST-} ]] || own_socket+=("vhost=$LAB_RUN/$host/$client.vhost")
+    [[ ${own_socket[*]} != *vhost=* ]] || start_keeper "$host" "$client"
     lab_start "plugin-$host-$client" "$host" "${LAB_WRAP[@]}" \
         nbdkit -f -U "$sock" "$@" "$BUILD/nbdkit-detour-plugin.so" \
         lun="$LAB_LUN" config="$LAB_DIR/$host/detour.conf" client="$client" \

@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Which blocks the VM gets.  The range is looked up for each connection, and
+ * never moves or shrinks under a running VM.
+ *
+ * The range in use is noted with the connection, and in a file beside the
+ * socket.  That file is for a VM that has to reconnect, for lack of a keeper. */
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/file/draft.h"
+#include "common/log.h"
+#include "common/scoped.h"
+#include "plugin/door.h"
+#include "plugin/vhost/vhost_impl.h"
+
+#define RETRY_MS 100
+#define AGAIN_MS 10000 /* after a failed look-up */
+
+#define MOVED "the range has moved or shrunk since the VM started"
+
+static uint64_t again_ms;
+
+/* ---- the file ------------------------------------------------------------ */
+
+static const char *
+grant_path(void)
+{
+    static char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s-range", vhost.opt.path);
+    return path;
+}
+
+static void
+save_grant(const struct range_grant *g)
+{
+    struct draft d;
+    int e = draft_begin(&d, grant_path(), 0600);
+
+    if (e == 0 && write(d.fd, g, sizeof *g) != sizeof *g)
+        e = -ENOSPC;
+    e = draft_end(&d, e, 0);
+    if (e < 0)
+        log_warning("%s: cannot write: %s", grant_path(), strerror(-e));
+}
+
+/* returns: all zeroes, unless that VM's process still runs */
+static struct range_grant
+load_grant(void)
+{
+    SCOPED_FD fd = open(grant_path(), O_RDONLY | O_CLOEXEC);
+    struct range_grant g;
+
+    if (fd >= 0 && read(fd, &g, sizeof g) == sizeof g && g.pid > 0 &&
+        (kill((pid_t)g.pid, 0) == 0 || errno != ESRCH))
+        return g;
+    if (fd >= 0)
+        vhost_disk_release();
+    return (struct range_grant){0};
+}
+
+void
+vhost_disk_release(void)
+{
+    unlink(grant_path());
+}
+
+/* ---- the look-up --------------------------------------------------------- */
+
+struct found {
+    struct router_lun lun;
+    struct range range;
+    const char *error;
+};
+
+static int
+read_lun(void *buf, uint64_t offset, uint64_t count)
+{
+    const struct request q = {
+        .op = LUN_READ, .offset = offset, .count = count, .data = buf};
+    int e = request_run(door_enter(), &q, 0);
+
+    door_leave();
+    return e;
+}
+
+static int
+get_lun(struct router_lun *lun)
+{
+    int e;
+
+    do {
+        e = router_get_lun(door_enter(), lun, RETRY_MS);
+        door_leave();
+    } while (e == -EIO);
+    return e;
+}
+
+static int
+look_up(struct found *f)
+{
+    int e = get_lun(&f->lun);
+
+    if (e < 0)
+        return e;
+    f->range = vhost.opt.range;
+    f->error = range_locate(&f->range, &f->lun, read_lun);
+    again_ms = clock_ms() + AGAIN_MS;
+    return f->error ? get_lun(&f->lun) : 0; /* the plugin may be stopping */
+}
+
+static bool
+ends_with_lun(void)
+{
+    return !range_is_partition(&vhost.opt.range) && !vhost.opt.range.size;
+}
+
+static int
+refuse(const char *why)
+{
+    vhost_lock();
+    vhost.range_error = why;
+    vhost_unlock();
+    return -ENXIO;
+}
+
+static int
+use(const struct found *f)
+{
+    vhost_lock();
+    vhost.disk = (struct vblk_disk){.offset = f->range.offset,
+                                    .size = f->range.size,
+                                    .block_size = f->lun.block_size,
+                                    .readonly = f->lun.readonly};
+    memcpy(vhost.disk.serial, vhost.opt.serial,
+           strnlen(vhost.opt.serial, sizeof vhost.disk.serial));
+    vhost.partition = f->range.partition;
+    vhost.grows = ends_with_lun() && !f->error;
+    vhost.range_error = f->error;
+    vhost_unlock();
+    return 0;
+}
+
+int
+vhost_disk_locate(void)
+{
+    struct found f;
+    int e = look_up(&f);
+
+    if (e < 0)
+        return e;
+    return f.error ? refuse(f.error) : use(&f);
+}
+
+/* A process that reconnects may have unplugged its disk and now want another
+ * one.  So it is refused where a kept connection goes on with its old range. */
+int
+vhost_disk_grant(struct range_grant *g, int64_t pid)
+{
+    struct range_grant before = g->size ? *g : load_grant(), now = {.pid = pid};
+    struct found f;
+    int e = look_up(&f);
+
+    if (e < 0)
+        return e;
+    snprintf(now.lun, sizeof now.lun, "%s", vhost.opt.lun);
+    now.offset = f.range.offset;
+    now.size = f.range.size;
+    if (!f.error && before.size && before.pid == pid &&
+        !range_continues(&before, &now))
+        f.error = MOVED;
+    if (f.error && !g->size)
+        return refuse(f.error);
+    if (f.error) {
+        if (strcmp(g->lun, now.lun) != 0)
+            vhost_give_up("the running VM's disk is on another LUN: restore "
+                          "lun=, or stop the VM");
+        log_warning("%s: the VM keeps its old range: %s", vhost.opt.path,
+                    f.error);
+        f.range = (struct range){.offset = g->offset, .size = g->size};
+        now = *g;
+    }
+    /* The size comes last, because it makes g valid for the next plugin. */
+    memcpy(g, &now, offsetof(struct range_grant, size));
+    __atomic_store_n(&g->size, now.size, __ATOMIC_RELEASE);
+    save_grant(g);
+    return use(&f);
+}
+
+void
+vhost_disk_tend(struct range_grant *g)
+{
+    int64_t absent_pid = g ? 0 : load_grant().pid;
+    uint64_t size;
+
+    vhost_lock();
+    vhost.absent_pid = absent_pid;
+    size = vhost.disk.size;
+    vhost_unlock();
+    if (g && g->size < size) {
+        g->size = size;
+        save_grant(g);
+    }
+    if (!g && !absent_pid && vhost.range_error && clock_ms() >= again_ms)
+        vhost_disk_locate();
+}

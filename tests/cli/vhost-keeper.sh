@@ -1,0 +1,116 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: namespaces
+# With detour-keeper, a scripted VM never has to reconnect.
+
+# shellcheck source=tests/lib/lab.sh
+. "$(dirname "$0")/../lib/lab.sh"
+lab_enter "$@"
+# shellcheck source=tests/vhost/lab.sh
+. "$LAB_TOP/tests/vhost/lab.sh"
+
+range=("vhost-offset = 1M" "vhost-size = 16M")
+start_keeper a
+serve "${range[@]}"
+
+for end in kill stop; do
+    start_guest '
+vm = VM()
+fd, log = shared(MEMORY // 4096 // 8)
+vm.ask(6, struct.pack("QQ", len(log), 0), fd)
+vm.tell(2, struct.pack("Q", FEATURES | LOG_ALL))
+array("rule name='$end' op=write lba=2048 hold=before count=1")
+vm.ram[DATA:DATA + 512] = b"\1" * 512
+vm.send(2, OUT, 0, 512)
+until(lambda: array("held '$end'") == "1")
+assert vm.read(MIB, 512)
+vm.tell(11, struct.pack("II", 0, 0))
+assert vm.is_silent()
+log[:] = bytes(len(log))
+tell("now")
+assert vm.hear()[0] == struct.pack("II", 0, 2) and vm.status(2) == OK
+assert vm.index(0, USED) == 2
+assert all(log[at >> 15] >> (at >> 12) % 8 & 1 for at in (HEADS, USED, RING + USED))'
+    "${end}_plugin" a
+    serve "${range[@]}"
+    go_on "after a $end, the next plugin completes and logs the write that a migration waits for"
+    guest 'VM().write(0, b"\2" * 512)'
+    array release $end >/dev/null
+    is "and the old copy does not land" "$(on_lun 256)" 2
+done
+
+start_guest '
+vm = VM()
+assert vm.read(0, 512) and vm.ask(11, bytes(8)) == struct.pack("II", 0, 1)
+vm.send(2, OUT, 0, 512)
+tell("now")
+vm.send(1, IN, 0, 512)
+assert vm.wait(1) == OK and vm.ask(11, bytes(8)) == struct.pack("II", 0, 1)
+assert vm.status(2) == 255'
+lab_kill keeper-a-vm KILL
+check "the plugin notices that its keeper has died" eventually vhost_is keeper false
+start_keeper a
+check "and finds the next one" eventually vhost_is keeper true
+kill_plugin a
+serve "${range[@]}"
+go_on "which keeps the connection too; a stopped queue stays stopped"
+
+# The size of each reply tells which message it answers.
+start_guest '
+vm = VM()
+tell("now")
+while not os.path.exists(sys.argv[1] + "-enough"):
+    for n in range(100):
+        vm.tell(24, struct.pack("III", 0, n, 0) + bytes(n))
+    assert [len(vm.hear()[0]) - 12 for _ in range(100)] == list(range(100))
+assert vm.is_silent() and vm.read(0, 512)'
+rm "$LAB_RUN/a/now"
+for _ in {1..40}; do
+    kill_plugin a
+    serve "${range[@]}"
+    eventually vhost_is queues 2 || break
+done
+touch "$socket-enough" "$LAB_RUN/a/now"
+go_on "each message is answered exactly once across 40 kills"
+
+start_guest '
+vm = VM()
+tell("now")
+assert vm.size() == 16 * MIB and vm.write(0, b"\3" * 512) == OK'
+stop_plugin a
+serve "vhost-offset = 32M"
+check "a range that moves under the VM is reported" eventually logged plugin-a-vm "keeps its old range"
+go_on "the VM goes on"
+guest 'VM().write(0, b"\4" * 512)'
+is "with its old blocks, and the next VM gets the new ones" "$(on_lun 256) $(on_lun 8192)" "3 4"
+
+start_guest '
+vm = VM()
+tell("now")
+vm.send(0, OUT, 0, 512)'
+kill_plugin a
+go_on "a VM dies with a write in its queue while no plugin runs"
+holds_nothing() { [[ ! $(find "/proc/${LAB_PID["keeper-a-vm"]}/fd" -lname '/memfd:*') ]]; }
+check "the keeper frees its memory" eventually holds_nothing
+serve "vhost-offset = 32M"
+check "and the write is not sent" guest 'assert VM().read(0, 512) == b"\4" * 512'
+
+check "a message may come in pieces" guest '
+vm = VM()
+vm.s.send(struct.pack("III", 11, 1, 8))
+assert vm.is_silent()
+vm.s.send(bytes(8))
+assert vm.hear()[0] == bytes(8) and vm.size()'
+
+start_guest '
+vm = VM()
+tell("now")
+assert vm.s.recv(1) == b""
+vm.connect()
+assert vm.read(0, 512)'
+stop_plugin a
+touch "$LAB_RUN/a/hidden" && mv "$LAB_RUN/a/hidden" "$socket-keeper"
+serve "vhost-offset = 32M"
+go_on "the keeper lets the VM reconnect to a plugin that does not use it"
+
+lab_end
