@@ -16,4 +16,7 @@
 void selinux_label_for_vms(void);
 void selinux_label_by_policy(void);
 
+/* selinux_label_memory - give a memfd the label of those files. */
+void selinux_label_memory(int fd);
+
 #endif

@@ -217,6 +217,8 @@ answer_message(void)
         e = vuser_message_copy(&reply, &m);
     if (e == 0)
         e = handle(&reply);
+    if (e > 0 && reply.nfds > 0) /* the in-flight record */
+        selinux_label_memory(reply.fds[0]);
     if (e >= 0)
         e = kept_commit(&m, e > 0 ? &reply : NULL);
     vuser_message_fini(&m);

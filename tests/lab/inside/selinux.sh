@@ -42,6 +42,16 @@ lab_start bridge a "${confined[@]}" nbdkit -f -U "$LAB_RUN/bridge" \
     "$BUILD/tests/vhost/nbdkit-vhost-plugin.so" "vhost=$vhost"
 within 20000 test -S "$LAB_RUN/bridge"
 check "a confined VM uses the vhost-user socket" use "$LAB_RUN/bridge"
+lab_start user a qemu-io -f raw "nbd+unix:///?socket=$LAB_RUN/bridge" -c 'sleep 600000'
+record_is_labelled() {
+    local fd
+    for fd in "/proc/${LAB_PID[bridge]}"/fd/*; do
+        [[ $(readlink "$fd") == *in-flight* && $(stat -L -c %C "$fd") == *:svirt_image_t:* ]] && return
+    done
+    return 1
+}
+check "its in-flight record has the label of the sockets" eventually record_is_labelled
+lab_kill user KILL
 lab_kill bridge KILL
 is "no thread keeps the labels" \
     "$(cat "/proc/${LAB_PID[plugin-a-vm]}"/task/*/attr/{fscreate,sockcreate} | tr -d '\0')" ""
