@@ -14,6 +14,7 @@
 #include "health/judge/causes.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
+#include "health/judge/judge_vhost.h"
 
 /* ---- waiting ------------------------------------------------------------- */
 
@@ -152,6 +153,24 @@ note_old_code(struct picture_source *s)
                     "its program was replaced or removed after it started");
 }
 
+/* Only this host's detour-health knows the other hosts' vhost-user disks. */
+static void
+add_vhost_causes(const struct ctl *c, const struct config *config,
+                 json_t *causes)
+{
+    struct ctl_call call = {.config = config, .path = "/status?summary"};
+
+    for (size_t i = 0; config && i < c->n; i++)
+        if (field_has(c->calls[i].reply, "vhost") && config->nhosts > 1)
+            call.address = ctl_health_of(config, config->self)->addresses[0];
+    if (!call.address || ctl_ask(&call, 1) < 0)
+        return;
+    JSON_EACH(cause, json_object_get(call.reply, "causes"))
+        if (field_is(cause, "cause", JUDGE_VHOST_HOSTS))
+            json_array_append(causes, cause);
+    ctl_call_fini(&call);
+}
+
 json_t *
 ctl_diagnose(const struct ctl *c, const struct config *config)
 {
@@ -178,6 +197,7 @@ ctl_diagnose(const struct ctl *c, const struct config *config)
     checks = judge(&p, &now);
     all = json_pack("{s:o, s:o, s:O}", "checks", checks, "causes",
                     causes(&p, checks, c->lun, &now), "devices", p.devices);
+    add_vhost_causes(c, config, json_object_get(all, "causes"));
     ctl_scrub(all);
     picture_fini(&p);
     return all;

@@ -121,6 +121,19 @@ judge_host(struct check *k, const char *process, const json_t *answer)
 }
 
 static void
+judge_vhost_disk(const struct speaker *s, const json_t *vhost)
+{
+    double block_size = field_number(vhost, "block_size", 0);
+
+    if (block_size > 512)
+        check_add(s->k, CHECK_NOTE, s->lun,
+                  "Attach such an image through the block device.",
+                  "Guests see %.0f-byte sectors on this LUN's vhost-user "
+                  "disks. An image with 512-byte sectors does not boot.",
+                  block_size);
+}
+
+static void
 look_at(struct check *k, const char *process, const json_t *answer)
 {
     const struct speaker plugin = {k, process, field_text(answer, "lun")};
@@ -132,6 +145,7 @@ look_at(struct check *k, const char *process, const json_t *answer)
         if (l)
             judge_peers(&plugin, l, json_object_get(answer, "peers"));
         check_partition_filter(k, process, answer);
+        judge_vhost_disk(&plugin, json_object_get(answer, "vhost"));
     }
     JSON_EACH(one, json_object_get(answer, "luns")) {
         const struct speaker s = {k, process, field_text(one, "lun")};

@@ -259,6 +259,32 @@ groups:
             No peer can fail over through this host. Start detour-proxy.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourproxyabsent
 
+      - alert: DetourVhostDiskStopped
+        expr: max by (job, instance, lun) (detour_fault{aspect="vhost"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          cause: Stopped disk
+          summary: >-
+            Stopped disk for {{ $labels.lun }} on {{ $labels.instance }}
+          description: >-
+            A VM's vhost-user disk completes no writes. Run `detourctl status`
+            on the host for the cause.
+          runbook_url: https://example.org/detour/docs/monitoring.md#detourvhostdiskstopped
+
+      - alert: DetourVhostDiskUnsafe
+        expr: max by (job, instance, lun) (detour_fault{aspect=~"vhost_setup|vhost_hosts"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          cause: Misconfigured disk
+          summary: >-
+            Misconfigured disk for {{ $labels.lun }} on {{ $labels.instance }}
+          description: >-
+            A vhost-user disk overlaps another, differs between hosts, or is
+            otherwise unsafe. Run `detourctl status` on the host.
+          runbook_url: https://example.org/detour/docs/monitoring.md#detourvhostdiskunsafe
+
       - alert: DetourDeviceDisconnected
         expr: detour_device_state{state="disconnected"} == 1
         labels: {severity: critical}

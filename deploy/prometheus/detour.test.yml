@@ -325,6 +325,38 @@ tests:
               runbook_url: https://example.org/detour/docs/monitoring.md#detourlinkrefused
       - {alertname: DetourLinkRefused, eval_time: 17m, exp_alerts: []}
 
+  - name: Stopped disk
+    interval: 5s
+    input_series:
+      - {series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="vhost"}', values: "1x20"}
+    alert_rule_test:
+      - {alertname: DetourVhostDiskStopped, eval_time: 5s, exp_alerts: []}
+      - alertname: DetourVhostDiskStopped
+        eval_time: 90s
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, lun: v}
+            exp_annotations:
+              cause: Stopped disk
+              summary: "Stopped disk for v on h1"
+              description: "A VM's vhost-user disk completes no writes. Run `detourctl status` on the host for the cause."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourvhostdiskstopped
+
+  - name: Misconfigured disk
+    interval: 5s
+    input_series:
+      - {series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="vhost_hosts"}', values: "1x20"}
+    alert_rule_test:
+      - {alertname: DetourVhostDiskUnsafe, eval_time: 5s, exp_alerts: []}
+      - alertname: DetourVhostDiskUnsafe
+        eval_time: 90s
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
+            exp_annotations:
+              cause: Misconfigured disk
+              summary: "Misconfigured disk for v on h1"
+              description: "A vhost-user disk overlaps another, differs between hosts, or is otherwise unsafe. Run `detourctl status` on the host."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourvhostdiskunsafe
+
   - name: a route that stays on lost paths is stalled
     interval: 5s
     input_series:

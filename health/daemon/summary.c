@@ -3,6 +3,7 @@
 #include "health/daemon/summary.h"
 
 #include "health/judge/fields.h"
+#include "health/judge/judge_vhost.h"
 
 /* Bytes of /status, checks included. */
 #define PLUGIN_BYTES 6000
@@ -45,8 +46,9 @@ process(const json_t *one)
         : field_is(a, "process", "proxy")
             ? json_pack("{s:s, s:o}", "process", "proxy", "luns",
                         map(json_object_get(a, "luns"), share))
-            : json_pack("{s:s, s:s}", "process", field_text(a, "process"),
-                        "lun", field_text(a, "lun"));
+            : json_pack("{s:s, s:s, s:o*}", "process", field_text(a, "process"),
+                        "lun", field_text(a, "lun"), "vhost",
+                        judge_vhost_summary(json_object_get(a, "vhost")));
 
     return json_pack("{s:s, s:b, s:O?, s:o}", "name", field_text(one, "name"),
                      "answers", field_true(one, "answers"), "lun",

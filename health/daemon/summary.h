@@ -22,6 +22,7 @@ bool summary_needed(const struct picture *p);
 /* summary_of - a /status, of any release, with "summary": true and
  *
  *   - of each process only name, answers, lun and, in answer, which LUNs it has
+ *     and where its vhost-user disk is
  *   - of checks only those of detour-health itself
  *   - no outlook and no devices; causes has their faults
  *

@@ -156,6 +156,9 @@ title(const json_t *check)
         {"configuration", "Outdated configuration for "},
         {"version", "Old code in "},
         {"certificate", "TLS file "},
+        {"vhost", "Stopped disk on "},
+        {"vhost_setup", "Misconfigured disk on "},
+        {"vhost_hosts", "Hosts disagree about a disk on "},
     };
 
     if (field_is(check, "value", "silent"))

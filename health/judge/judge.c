@@ -11,6 +11,7 @@
 #include "common/device_record.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge_answer.h"
+#include "health/judge/judge_vhost.h"
 
 /* The checks that follow are about this process or file. */
 static void
@@ -327,6 +328,7 @@ judge(const struct picture *p, const struct moment *now)
     check_proxy_runs(&b);
     check_units(&b);
     check_size(&b);
+    judge_vhost(&b);
     for (size_t i = 0; i < json_array_size(p->devices); i++)
         check_device(&b, json_array_get(p->devices, i));
     for (size_t i = 0; i < p->config->nluns; i++)
