@@ -9,8 +9,8 @@
 # lab_signal for SIGSTOP and SIGKILL, because LAB_PID holds a stand-in.
 #
 # A host sees the machine's files, except for /etc, /run, /dev and /var/lib.  It
-# has one processor, and no NVMe or ublk.  Starting a program there
-# is slow, so keep loads and judges outside.
+# has one processor, and no NVMe.  Starting a program there is slow, so keep loads
+# and judges outside.  KERNEL_UBLK=1 gives it Debian 13's kernel with ublk.
 
 LAB_BACKEND=${LAB_BACKEND:-iscsi}
 # A host that is the control has no detour: it has LUN 2, open-iscsi's default
@@ -19,6 +19,8 @@ LAB_CONTROL=${LAB_CONTROL-}
 # shellcheck disable=SC2034 # for lab.sh and the scripts
 KERNEL_DEVICE=/dev/mapper/mpatha
 KERNEL_PACKAGES=${KERNEL_PACKAGES:-$LAB_TOP/build/kernel-host}
+KERNEL_LINUX=$KERNEL_PACKAGES # holds the kernel and its modules
+[[ ! ${KERNEL_UBLK-} ]] || KERNEL_LINUX=${KERNEL_PACKAGES%/*}/kernel-ublk
 KERNEL_CABLES=(san1 san2 net1 net2 admin) # admin is the test's, and is never cut
 AGENT=$BUILD/tests/tools/agent
 
@@ -43,7 +45,7 @@ kernel_unpack() (
 
 # kernel_possible - or why not, on standard output.  Needs the real network.
 kernel_possible() {
-    local program
+    local program why
     [[ ! ${SANITIZE-} ]] || { echo "sanitizers do not run under User-Mode Linux" && return 1; }
     for program in apt-get multipathd modprobe /lib/systemd/systemd-udevd; do
         PATH=$PATH:/usr/sbin:/sbin command -v $program >/dev/null ||
@@ -52,14 +54,16 @@ kernel_possible() {
     [[ -w /dev/net/tun ]] || { echo "hosts with kernels need /dev/net/tun" && return 1; }
     kernel_unpack >/dev/null 2>&1 ||
         { echo "user-mode-linux is not installed, and cannot be downloaded" && return 1; }
-    [[ -e $KERNEL_PACKAGES/starts ]] && return
+    [[ -d $KERNEL_LINUX ]] || why=$("$LAB_TOP/tests/lib/kernel-ublk" "$KERNEL_LINUX" 2>&1) ||
+        { echo "cannot build the ublk driver: ${why##*$'\n'}" && return 1; }
+    [[ -e $KERNEL_LINUX/starts ]] && return
     # It panics when its first process exits, and signals its process group.
-    TMPDIR=/dev/shm timeout -s KILL 120 setsid --wait "$KERNEL_PACKAGES/usr/bin/linux.uml" \
+    TMPDIR=/dev/shm timeout -s KILL 120 setsid --wait "$KERNEL_LINUX/usr/bin/linux.uml" \
         mem=64M rootfstype=hostfs ro con=null con0=null,fd:1 \
         "uml_dir=$KERNEL_PACKAGES" init=/bin/true </dev/null 2>&1 |
         grep -a 'kill init! exitcode=0x00000000' >/dev/null ||
         { echo "User-Mode Linux does not start on this machine" && return 1; }
-    : >"$KERNEL_PACKAGES/starts"
+    : >"$KERNEL_LINUX/starts"
 }
 
 # kernel_agent HOST - the address of its agent.
@@ -91,6 +95,7 @@ kernel_files() {
     } >"$dir/network"
     printf '%s=%q\n' NAME "$1" TOP "$LAB_TOP" PACKAGES "$KERNEL_PACKAGES" AGENT "$AGENT" \
         ADDRESS "$(kernel_agent "$1")" RUNDIR "$LAB_RUN/$1" TARGET "$LAB_IQN" LUN "$lun" \
+        LINUX "$KERNEL_LINUX" UBLK "${KERNEL_UBLK-}" \
         PORTALS "$(address san san1) $(address san san2)" >"$dir/settings"
     printf 'exec 3>>%q\n' "$LAB_DIR/log/init-$1" >>"$dir/settings"
 }
@@ -106,7 +111,7 @@ kernel_boot() {
         printf '%s\n' "tuntap add $cable mode tap" \
             "link set $cable master ${KERNEL_CABLES[i]} up" | ip -batch - || return 1
     done
-    TMPDIR=/dev/shm setsid "$KERNEL_PACKAGES/usr/bin/linux.uml" mem=256M rootfstype=hostfs \
+    TMPDIR=/dev/shm setsid "$KERNEL_LINUX/usr/bin/linux.uml" mem=384M rootfstype=hostfs \
         rootflags=/ rw "init=$LAB_TOP/tests/lib/kernel-init" "${options[@]}" con=null \
         con0=null,fd:1 nbd.nbds_max=0 "uml_dir=$LAB_DIR/kernel-$1" "DIR=$LAB_DIR/kernel-$1" \
         >>"$LAB_DIR/log/kernel-$1" 2>&1 </dev/null &
