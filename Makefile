@@ -32,6 +32,7 @@ NAMED_TIERS = $(shell grep -s '^. tier: ' tests/*/*.sh | sed -E 's/:. tier:|;.*/
 	        grep $(patsubst %,-e '%.* ',$(T)) | cut -d ' ' -f 2)
 PURPOSES   := $(filter check demo model bench lint fuzz,$(GOALS:model-large=model)) \
               $(if $(filter $(IN_LAB) bench,$(GOALS)),check faults) \
+              $(if $(filter harm harm-mutants,$(GOALS)),harm) \
               $(if $(filter check-deploy check-all fault lab,$(GOALS)),test lint) \
               $(if $(and $(T),$(filter check,$(GOALS))),$(sort \
                 $(subst quick,,$(subst deploy,test,$(NAMED_TIERS:long=test)))))
@@ -240,7 +241,7 @@ help:
 	@echo '                (T="NAME...", LATE=N, LAB_SLOW=N on a busy machine)'
 	@echo 'make random     ten minutes of random faults (SEED=N, RANDOM_SECONDS=N)'
 	@echo 'make soak       the same: T=SECONDS, SEED=N'
-	@echo 'make harm       search for wrong data and stalls (BACKEND=kernel, SEEDS=N, SEED=N)'
+	@echo 'make harm       search for wrong data and stalls (BACKEND=kernel|ublk, SEEDS=N, SEED=N)'
 	@echo 'make harm-mutants  show that the search notices each missing safety rule'
 	@echo 'make fuzz       libFuzzer on our parsers (T=SECONDS, F="NAME...")'
 	@echo 'make model      the fencing rules, searched by Spin; model-large: more'

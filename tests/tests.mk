@@ -160,13 +160,13 @@ random soak: all $(TOOLS)
 	  RANDOM_SECONDS=$(or $(RANDOM_SECONDS),600) TEST_TIMEOUT=86400 \
 	  prove --exec tests/run-one --timer --verbose tests/fault/random.sh
 
-# The search for wrong data: SEEDS= seeds from SEED= on, with BACKEND=iscsi or
-# kernel.  harm-mutants leaves out each rule, or those of T="RULE...".
+# The search for wrong data: SEEDS= seeds from SEED= on, with BACKEND=iscsi,
+# kernel or ublk.  harm-mutants leaves out each rule, or those of T="RULE...".
 HARM = BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/harm/harm \
 	  $(addprefix --backend=,$(BACKEND)) $(addprefix --seed=,$(SEED)) \
 	  $(addprefix --seeds=,$(SEEDS)) $(addprefix --labs=,$(LABS)) --episodes $(EPISODES)
 .PHONY: harm harm-mutants
-harm: all $(TOOLS)
+harm: all rules $(TOOLS)
 	@$(HARM)
 harm-mutants: all rules $(TOOLS)
 	@$(HARM) --mutants $(T)

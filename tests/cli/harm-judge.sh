@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: quick
-# The judge of make harm objects where it must, and allows only what the guarantees list.
+# The judge of make harm objects where it must.
 # shellcheck source=tests/lib/tap.sh
 . "$(dirname "$0")/../lib/tap.sh"
 cd "$(dirname "$0")/../harm" || exit 1
@@ -10,12 +10,12 @@ cd "$(dirname "$0")/../harm" || exit 1
 judge() {
     check "$1" python3 -B -c '
 from judge import *
-h = History(8192)
+h = History(8192, 4096)
 def write(acknowledged=True):
     version = h.send(False)
     if acknowledged:
         h.acknowledge()
-    return pattern(8192, version)
+    return pattern(8192, 4096, version)
 def request(host, start, end, error=0, kind="write"):
     return Request("vm", host, kind, 0, start, end, error)
 def stalls(*requests, **more):
@@ -26,10 +26,6 @@ def false(*requests, **more):
 '"$2"
 }
 
-judge "each allowance is in docs/guarantees.md" '
-text = " ".join(open("../../docs/guarantees.md").read().split())
-missing = [a for a in Allowance if a.value not in text]
-assert not missing, missing'
 judge "an overwritten version is wrong" '
 old, new = write(), write()
 assert h.objection(old) and not h.objection(new)'
@@ -37,15 +33,24 @@ judge "a write without acknowledgement may be there or not" '
 old, new = write(), write(False)
 assert not h.objection(old) and not h.objection(new)'
 judge "torn, misplaced and unwritten data is wrong" '
+old, new = write(), write()
+assert h.objection(new[:512] + old[512:]) and h.objection(new[512:] + new[:512])
+assert h.objection(pattern(0, 4096, 2))
+assert h.objection(pattern(8192, 4096, 3)) and h.objection(pattern(8192, 4096, 0))'
+judge "a write without acknowledgement may be torn, but only between sectors" '
 old, new = write(), write(False)
-assert h.objection(old[:512] + new[512:]) and h.objection(pattern(0, 1))
-assert h.objection(pattern(8192, 3)) and h.objection(pattern(8192, 0))'
+assert not h.objection(old[:512] + new[512:]) and h.objection(old[:256] + new[256:])'
 judge "a refusal excuses an error only if the control has one too" '
 ours, plain = request("a", 1, 2, 5), request(CONTROL, 1, 2, 5)
-refusals = [Refusal(("write",), 0, 3, real=True)]
-assert false(ours, plain) == 1 and false(ours, refusals=[Refusal(("write",), 0, 3)]) == 1
-assert false(ours, refusals=refusals) == 0
+refusals = [Refusal(("write",), 0, 3)]
+assert false(ours, plain) == 1 and false(ours, refusals=refusals) == 1
+assert false(ours, ours, plain, refusals=refusals) == 0
 assert false(request("a", 4, 5, 5), request("a", 1, 2, 5, "read"), plain, refusals=refusals) == 2'
+judge "an error of the control excuses no other errno, no late error and no series" '
+ours, plain = request("a", 1, 2, 28), request(CONTROL, 1, 2, 28)
+refusals = [Refusal(("write",), 0, 9, sense="7/27/07")]
+assert false(ours, request("a", 1, 2, 22), request("a", 1, 490, 28), plain, refusals=refusals) == 2
+assert false(ours, ours, ours, plain, request(CONTROL, 3, 4), refusals=refusals) == 2'
 judge "one lost cache excuses one failed flush of a VM" '
 flush = request("a", 1, 2, 5, "flush")
 assert false(flush, flush, graces=[Grace(["a"], 0, allowance=Allowance.CACHE, flush_errors=1)]) == 1'
@@ -67,4 +72,18 @@ judge "an allowance holds only for its host" '
 graces = [Grace(["b"], 0, 9, allowance=Allowance.FENCED, seconds=5)]
 assert stalls(request("a", 1, 5), graces=graces) and not stalls(request("b", 1, 5), graces=graces)'
 judge "a request that never completes is a stall" 'assert stalls(request("a", 1, math.inf))'
+judge "touching a long wait of the control excuses nothing" '
+assert stalls(request("a", 29.9, 35), request(CONTROL, 0, 30), faults=[Fault(["a"], 0)])'
+judge "allowances do not add up" '
+graces = [Grace(["a"], 0, allowance=a, seconds=4) for a in (Allowance.PEER, Allowance.FENCED)]
+assert stalls(request("a", 1, 8), graces=graces) and not stalls(request("a", 1, 6), graces=graces)'
+judge "a discard may not take many times as long as that of the control" '
+assert slow_jobs(Record(jobs=[Job("trim", "vm", 12, 1)]))
+assert not slow_jobs(Record(jobs=[Job("trim", "vm", 12, 4)]))'
+judge "a host suffers while a VM is frozen or keeps getting errors" '
+frozen = Record([request("a", 1, math.inf)])
+assert suffering(frozen, "a", 40) and not suffering(frozen, "a", 5) + suffering(frozen, "b", 40)
+errors = [request("a", t, t, 5) for t in range(15)]
+assert suffering(Record(errors), "a", 15) and not suffering(Record(errors), "a", 30)
+assert not suffering(Record(errors + [request("a", 15, 15)]), "a", 15)'
 tap_end

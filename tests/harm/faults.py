@@ -12,8 +12,8 @@ from signal import SIGCONT, SIGHUP, SIGKILL, SIGSTOP, SIGTERM
 from typing import Any, Callable, Coroutine
 
 import weather
-from judge import BLOCK, Allowance
-from lab import KERNEL, LUN, RESTART_S, Host, shell, until
+from judge import Allowance
+from lab import DIR, KERNEL, LUN, RESTART_S, Host, shell, until
 from world import KEY_CHECK_S, NETWORKS, PATHS, RECOVERY_S, Stuck, Trap, World
 
 Episode = Callable[[World, Host, Random], Coroutine[Any, Any, None]]
@@ -22,6 +22,7 @@ WEATHER: dict[str, list[weather.Weather]] = {}  # what may overlap each episode
 DECK: list[str] = []
 PER_SEED = 4
 WAITS_S = 3  # how long the array holds writes for which detour may have to wait
+LEASE_S = 60  # the shortest of o2cb, sanlock and Proxmox VE
 MISSING_KEY_S = 30  # FENCE_MISSING_MS: how long a fencer remembers a key that has gone
 
 
@@ -74,6 +75,24 @@ async def paths_lost(w: World, v: Host, dice: Random) -> None:
     await trap.hold(v, dice.choice(["before", "before", "wire"]))
     await w.cut(v, PATHS)
     await trap.spring()
+
+
+@episode(cards=2, overlaps=[])
+async def array_lost(w: World, v: Host, dice: Random) -> None:
+    """By all hosts, until the victim's kernel has failed its writes.  The victim is the
+    first to get a path back, so nobody else fences it."""
+    trap = Trap(w, w.on(v))
+    w.hit(w.hosts)
+    grace = w.allow(Allowance.NO_ROUTE, w.hosts, RECOVERY_S + w.registers_in(), whole=True)
+    await trap.hold(v)
+    for host in w.others(v) + [v]:
+        await w.cut(host, PATHS)
+    await asyncio.sleep(dice.uniform(8, 10))
+    if dice.random() < 0.3:
+        w.meanwhile(w.restart(v, "plugin", dice.choice([SIGKILL, SIGTERM])))
+    await w.mend(v, (dice.choice(PATHS),))
+    grace.end = w.now()
+    await trap.spring(2 * RECOVERY_S)
 
 
 @episode()
@@ -456,7 +475,7 @@ async def vm_killed(w: World, v: Host, dice: Random) -> None:
 
 @episode(cards=2, overlaps=[])
 async def host_dies(w: World, v: Host, dice: Random) -> None:
-    """Allowance.OWN_WRITES: the held writes are in its peer."""
+    """The held writes are in its peer."""
     peer = await served(w, v, dice, by_order=True)
     trap = Trap(w, w.on(v))
     await trap.hold(peer, control_too=True)
@@ -471,6 +490,50 @@ async def host_dies(w: World, v: Host, dice: Random) -> None:
     w.meanwhile(trap.spring(2 * WAITS_S))
     await w.start_vms(vms, dice.choice(w.others(v)))
     await booted
+    w.undo.append(v.start)
+
+
+@episode(cards=2, overlaps=[])
+async def local_host_dies(w: World, v: Host, dice: Random) -> None:
+    """The held writes are on its own paths, and it stays off."""
+    trap = Trap(w, w.on(v))
+    await trap.hold(v, dice.choice(["before", "before", "wire"]))
+    await w.start_vms(await w.power_off(v), dice.choice(w.others(v)))
+    await trap.spring()
+    await v.boot()
+    w.undo.append(v.start)
+
+
+@episode(cards=2, overlaps=[])
+async def local_host_reboots(w: World, v: Host, dice: Random) -> None:
+    """The same, but it is back before its VMs start."""
+    trap = Trap(w, w.on(v))
+    await trap.hold(v)
+    vms = await w.power_off(v)
+    await v.boot()
+    w.tell(f"{v.name} is back")
+    v.start()
+    if dice.random() < 0.5:
+        w.move(vms, v)
+    else:
+        await w.start_vms(vms, dice.choice(w.others(v)))
+    await trap.spring(2 * RECOVERY_S)
+
+
+@episode(overlaps=[])
+async def lease_expires(w: World, v: Host, dice: Random) -> None:
+    """A lock manager restarts a dead host's VMs without the hook.  Their writes are in its
+    peer, and the array holds every retry too."""
+    peer = await served(w, v, dice, by_order=True)
+    trap = Trap(w, w.on(v))
+    await trap.hold(peer)
+    trap.rules(trap.vms, f"{peer.initiator} hold=before")
+    w.may_be_fenced(peer)
+    vms = await w.power_off(v)
+    await asyncio.gather(v.boot(), asyncio.sleep(LEASE_S))
+    w.array.say("forget trap")
+    w.move(vms, w.others(v, peer)[0])
+    await trap.spring()
     w.undo.append(v.start)
 
 
@@ -516,16 +579,16 @@ async def fill_cache(w: World, v: Host, dice: Random, redirected: float) -> Host
     loss to one host.  With that chance the victim is redirected between two of them."""
     await w.park(w.vms + [w.control])
     w.array.say("set cached 1 on")  # flushes
-    await asyncio.gather(*(vm.write(vm.blocks[0], plain=True) for vm in w.on(v)))
+    await asyncio.gather(*(vm.write(vm.blocks[0], "write") for vm in w.on(v)))
     peer = await served(w, v, dice, by_order=True) if dice.random() < redirected else None
-    await asyncio.gather(*(vm.write(vm.blocks[1], plain=True) for vm in w.on(v)))
+    await asyncio.gather(*(vm.write(vm.blocks[1], "write") for vm in w.on(v)))
     return peer
 
 
 def lose_cache(w: World, v: Host, *report: str) -> None:
     w.array.say("lose cache", *report)
     for vm in w.on(v):
-        vm.lost = any([b.lose(os.pread(w.array.file, BLOCK, b.offset)) for b in vm.blocks])
+        vm.lost = any([b.lose(os.pread(w.array.file, b.size, b.offset)) for b in vm.blocks])
         w.counts["VMs that lost cached writes"] += vm.lost
 
 
@@ -541,7 +604,7 @@ async def flush_fails(w: World, v: Host, dice: Random) -> None:
                f"rule name=report lun=1 op=flush hold=before for={delay}")
 
     async def flush_control() -> None:
-        await w.control.write(w.control.blocks[0], plain=True)
+        await w.control.write(w.control.blocks[0], "write")
         if not await w.control.flush():
             w.allow(Allowance.SHARED_FLUSH, [v], flush_errors=1).start = lost_at
 
@@ -574,9 +637,36 @@ async def cache_lost(w: World, v: Host, dice: Random) -> None:
         # Allowance.CACHE: a peer's flush may succeed until the array has reported to v.
         await asyncio.sleep(0.5)
         await w.expect(f"{v.name} has its paths again", lambda: w.has_paths(v), 0.1)
-    await first.request("read", first.blocks[0].offset)
+    await first.request("read", first.blocks[0])
     await asyncio.gather(*(vm.flush() for vm in w.vms))
     w.resume(w.vms + [w.control])
+
+
+@episode(cards=0, overlaps=[])
+async def lun_replaced(w: World, v: Host, dice: Random) -> None:
+    """By mistake, and the array reports it.  Allowance.REMAP: the VMs are idle until the
+    hosts have had that report."""
+    def all_are_told() -> bool:
+        w.commands += w.array.news()
+        told = {line.split()[1] for line in w.commands[before:] if line.endswith("6/3f/0e")}
+        return len(told) >= len(w.hosts)
+
+    await w.park(w.vms)
+    w.commands += w.array.news()
+    before = len(w.commands)
+    grace = w.allow(Allowance.NO_ROUTE, w.hosts, RECOVERY_S, whole=True)
+    w.tell("the LUN's number leads to another volume")
+    w.array.say("map 1 3 3f/0e")
+    await w.expect("the hosts get the unit attention", all_are_told, 0.2)
+    await asyncio.sleep(8)
+    w.resume(w.vms)
+    await asyncio.sleep(4)
+    with open(f"{DIR}/lun3", "rb") as other:
+        for vm in w.vms:
+            if any(any(os.pread(other.fileno(), b.size, b.offset)) for b in vm.blocks):
+                vm.check("a write has reached", "another volume")
+    w.array.say("map 1 1 3f/0e")
+    grace.end = w.now()
 
 
 @episode(overlaps=weather.ANYTIME)

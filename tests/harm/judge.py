@@ -1,37 +1,43 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""Whether a seed showed wrong data, a false error or a needless stall.  No I/O.
+"""Whether a seed showed wrong data, a false error, a needless stall or a false status.  No I/O.
 
 Wrong data has no excuse.  An error is excused by the control's error for the same
 cause.  A wait is compared with the control's, less the machine's own lateness.
 Anything beyond that needs an Allowance.
 """
+import collections
+import errno
+import functools
 import math
 import struct
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 
 CONTROL = "plain"
-BLOCK = 4096
+SECTOR = 512
+CHANGES = ("write", "zero", "trim")
 MARGIN_S = 2.0  # over twice the control's wait: noticing a fault, and a failover
 BYSTANDER_S = 1.5  # over the control's wait: what another host's fault may cost
 NOTICE_S = 1.0  # a VM may notice a closed connection after the next plugin was started
+LATE_ERROR_S = 10.0  # from the array's last refusal to the VM, through a paused process
+FAILING_S, FROZEN_S = 10.0, 35.0  # after so long, the status must not pass
+ERRNOS = {"7/27/07": errno.ENOSPC, "7/27/00": errno.EPERM}  # by sense; some front ends say EIO
 
 Span = tuple[float, float]
 
 
 class Allowance(Enum):
-    """Where detour may do worse than the control, in the words of docs/guarantees.md."""
+    """Where detour may do worse than the control.  docs/guarantees.md lists each."""
 
     # The adversary does not try these.
     ONE_PATH = "One dm-multipath path fails with writes in flight."
-    OWN_WRITES = "A dead host's writes on its local paths"
     NO_RESERVATION = "The reservation is cleared by hand, or lost in an array restart."
     KILLED_VM = "A killed VM starts elsewhere too early."
+    REMAP = "The array maps another volume to the LUN number."
     # It does not try these on kernel hosts; over iscsi:// the flush must fail.
     CACHE = "The array loses its write cache."
     # Errors
     SHARED_FLUSH = "One failed flush is reported"
-    UNCLEAR_FLUSH = "A flush that gets LOGICAL UNIT COMMUNICATION FAILURE"
     # Waits
     RESTART = "A crash or upgrade of the plugin pauses its VMs"
     PROCESS = "It passes through a user-space process."
@@ -44,16 +50,24 @@ class Allowance(Enum):
     NO_ROUTE = "requests wait until a route returns"
 
 
-def pattern(offset: int, version: int) -> bytes:
+@functools.lru_cache(maxsize=256)
+def pattern(offset: int, size: int, version: int) -> bytes:
     """What a write puts into a block.  Version 0 is zeroes."""
-    return struct.pack(">QQ", offset if version else 0, version) * (BLOCK // 16)
+    return b"".join(struct.pack(">QQ", at if version else 0, version) * (SECTOR // 16)
+                    for at in range(offset, offset + size, SECTOR))
+
+
+def version_at(data: bytes, at: int) -> int:
+    return int.from_bytes(data[at + 8:at + 16], "big")
 
 
 class History:
-    """The writes to one block.  Only one is in flight at a time."""
+    """The writes to one block.  Only one is in flight at a time.
 
-    def __init__(self, offset: int) -> None:
-        self.offset = offset
+    A trim is a write of zeroes that is never acknowledged, because it need not do anything."""
+
+    def __init__(self, offset: int, size: int) -> None:
+        self.offset, self.size = offset, size
         self.versions = [0]  # in the order in which they were sent
         self.acknowledged = 0  # index of the newest such version
 
@@ -68,26 +82,31 @@ class History:
         """The array has lost its cache, and has this now.  Was a write lost?"""
         if not self.objection(data):
             return False
-        self.versions.append(struct.unpack(">QQ", data[:16])[1])
-        self.acknowledge()
+        self.acknowledged = len(self.versions)
+        self.versions += {version_at(data, at) for at in range(0, len(data), SECTOR)}
         return True
 
-    def objection(self, data: bytes, since: int | None = None) -> str:
-        """Empty if data is the acknowledged write (or write `since`), or a later one."""
+    def objection(self, data: bytes, since: int | None = None, skip: int = 0) -> str:
+        """Empty if each sector is of the acknowledged write (or write `since`), or a later one.
+        The data begins `skip` bytes into the block."""
         since = self.acknowledged if since is None else since
-        version = struct.unpack(">QQ", data[:16])[1]
-        if version not in self.versions or not pattern(self.offset, version).startswith(data):
-            return f"foreign data {data[:16].hex()} at {self.offset}"
-        if version in self.versions[since:]:
+        if pattern(self.offset, self.size, self.versions[-1]).startswith(data, skip):
             return ""
-        return f"version {version} at {self.offset} after version {self.versions[since]}"
+        for at in range(0, len(data), SECTOR):
+            version, where = version_at(data, at), self.offset + skip + at
+            if version not in self.versions or not pattern(
+                    self.offset, self.size, version).startswith(data[at:at + SECTOR], skip + at):
+                return f"foreign data {data[at:at + 16].hex()} at {where}"
+            if version not in self.versions[since:]:
+                return f"version {version} at {where} after version {self.versions[since]}"
+        return ""
 
 
 @dataclass
 class Request:
     vm: str
     host: str
-    kind: str  # read, write, zero or flush; or disconnect, which is no request
+    kind: str  # read, write, zero, trim or flush; or disconnect, which is no request
     offset: int
     start: float
     end: float = math.inf
@@ -105,11 +124,22 @@ class Refusal:
     start: float
     end: float = math.inf
     offsets: tuple[int, ...] = ()  # empty: all
-    real: bool = False  # the same rule has failed a request of the control
+    sense: str = ""
+    replay: Span | None = None  # when the control alone met it again
 
     def covers(self, r: Request) -> bool:
         return (r.kind in self.kinds and r.start <= self.end and self.start <= r.end and
                 (not self.offsets or r.offset in self.offsets))
+
+    def errors_allowed(self, requests: list[Request]) -> float:
+        """For each VM: as many as the control got, or all if it got nothing else."""
+        errors, successes = 0, 0
+        for start, end in [(self.start, self.end)] + ([self.replay] if self.replay else []):
+            for r in filter(replace(self, start=start, end=end).covers, requests):
+                if r.host == CONTROL and r.kind != "trim":
+                    errors += bool(r.error)
+                    successes += not r.error and start < r.start and r.end < end - NOTICE_S
+        return math.inf if errors and not successes else errors
 
 
 @dataclass
@@ -136,6 +166,16 @@ class Grace(Fault):
 
 
 @dataclass
+class Job:
+    """A bulk job, and the same on the control."""
+
+    kind: str
+    vm: str
+    ours: float  # seconds
+    plain: float
+
+
+@dataclass
 class Record:
     """What was seen in one seed.  Times are seconds since it began."""
 
@@ -144,6 +184,7 @@ class Record:
     graces: list[Grace] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list)
     moves: list[Fault] = field(default_factory=list)  # episodes in which a route changed
+    jobs: list[Job] = field(default_factory=list)
     pauses: list[Span] = field(default_factory=list)  # of the machine itself
     wrong: list[str] = field(default_factory=list)  # data, found as it is read
 
@@ -151,13 +192,19 @@ class Record:
 def false_errors(record: Record) -> list[str]:
     failed = [r for r in record.requests if r.error]
     spent: list[tuple[str, int]] = []  # a VM and the index of a grace
+    allowed = [f.errors_allowed(record.requests) for f in record.refusals]
+    refused: collections.Counter[tuple[str, int]] = collections.Counter()  # the same of a refusal
 
     def excused(r: Request) -> bool:
         if r.kind == "disconnect":
             return any(g.allowance is Allowance.RESTART and r.host in g.hosts and
                        g.start <= r.start <= g.end + NOTICE_S for g in record.graces)
-        if any(f.real and f.covers(r) for f in record.refusals):
-            return True
+        for i, f in enumerate(record.refusals):
+            if (f.covers(r) and r.error in (errno.EIO, ERRNOS.get(f.sense)) and
+                    refused[r.vm, i] < allowed[i] and
+                    outside((f.end, r.end), record.pauses) < LATE_ERROR_S):
+                refused[r.vm, i] += 1
+                return True
         moved = any(m.covers(r) for m in record.moves)
         for i, g in enumerate(record.graces):
             if g.needs_move and not moved:
@@ -181,7 +228,9 @@ def outside(span: Span, others: list[Span]) -> float:
 
 
 def worst_wait(record: Record, now: float) -> tuple[float, float, str]:
-    """The wait that comes closest to its limit or exceeds it most, and that limit."""
+    """The wait that comes closest to its limit or exceeds it most, and that limit.
+
+    Only the time for which the control waited too counts, and only the largest allowance."""
     def span(r: Request) -> Span:
         return r.start, min(r.end, now)
 
@@ -192,9 +241,10 @@ def worst_wait(record: Record, now: float) -> tuple[float, float, str]:
             continue
         graces = [g for g in record.graces if g.covers(r) and not g.flush_errors]
         waited = outside(span(r), record.pauses + [(g.start, g.end) for g in graces if g.whole])
-        control = max((outside(span(c), record.pauses) for c in slow
+        control = max((outside((max(r.start, c.start), min(r.end, c.end, now)), record.pauses)
+                       for c in slow
                        if c.host == CONTROL and c.start <= r.end and r.start <= c.end), default=0)
-        limit = 2 * control + MARGIN_S + sum(g.seconds for g in graces)
+        limit = 2 * control + MARGIN_S + max((g.seconds for g in graces), default=0)
         if not graces and not any(f.covers(r) for f in record.faults):
             limit = control + BYSTANDER_S
         if waited - limit > worst[0] - worst[1]:
@@ -202,3 +252,31 @@ def worst_wait(record: Record, now: float) -> tuple[float, float, str]:
             worst = waited, limit, (f"{r} waited {waited:.1f} of {limit:.1f} s "
                                     f"(control {control:.1f} s; allowances: {names})")
     return worst
+
+
+def slow_jobs(record: Record) -> list[str]:
+    """A discard may take three times as long as the control's."""
+    return [f"the discard beside {job.vm} took {job.ours:.1f} s (control {job.plain:.1f} s)"
+            for job in record.jobs if job.kind == "trim" and job.ours > 3 * job.plain + MARGIN_S]
+
+
+def suffering(record: Record, host: str, now: float) -> str:
+    """Why the host's status must not pass now; or empty.  A new plugin counts from its start."""
+    since = max((g.end for g in record.graces
+                 if g.allowance is Allowance.RESTART and host in g.hosts), default=0)
+    failing: dict[tuple[str, str, int], Span] = {}
+    for r in record.requests:
+        if r.host != host or r.end < since or r.kind == "disconnect":
+            continue
+        key = r.vm, r.kind, r.offset
+        if r.end > now:
+            if now - max(r.start, since) > FROZEN_S:
+                return f"the {r} still waits"
+        elif r.error:
+            failing[key] = failing.get(key, (r.end,))[0], r.end
+        else:
+            failing.pop(key, None)
+    for (vm, kind, _), (first, last) in failing.items():
+        if last - first > FAILING_S and now - last < MARGIN_S:
+            return f"each {kind} of {vm} has failed since {first:.1f} s"
+    return ""

@@ -16,6 +16,8 @@ from judge import CONTROL
 BUILD, TOP = os.environ["BUILD"], os.environ["LAB_TOP"]
 DIR, RUN = os.environ["LAB_DIR"], os.environ["LAB_RUN"]
 KERNEL = os.environ["LAB_BACKEND"] == "kernel"
+UBLK = bool(os.environ.get("KERNEL_UBLK"))
+PRODUCT = f"{BUILD}/rules"  # it checks invariants, and can leave rules out
 AGENT = f"{BUILD}/tests/tools/agent"
 LUN = "disk"
 NUMBERS = {"a": 1, "b": 2, "c": 3, CONTROL: 99}  # as in tests/lib/lab.sh
@@ -109,7 +111,6 @@ class Host:
         self.run_dir = f"{RUN}/{name}"
         self.config = f"{DIR}/{name}/detour.conf"
         self.initiator = f"initiator=*:{name}"  # for a rule of the array
-        self.product = BUILD
         self.environment: list[str] = []
         self.services: dict[str, Process] = {}  # those that should be running
         self.processes: list[Process] = []
@@ -131,13 +132,14 @@ class Host:
         """With the command lines of the units."""
         socket_path = f"{self.run_dir}/{LUN}"
         commands = {
-            "proxy": [f"{self.product}/detour-proxy", "--config", self.config],
+            "proxy": [f"{PRODUCT}/detour-proxy", "--config", self.config],
             "plugin": ["sh", "-c", 'rm -f "$0"; exec "$@"', f"{socket_path}.nbd", *sys.argv[2:],
                        "nbdkit", "-f", "-U", f"{socket_path}.nbd",
-                       f"{self.product}/nbdkit-detour-plugin.so", f"lun={LUN}",
+                       f"{PRODUCT}/nbdkit-detour-plugin.so", f"lun={LUN}",
                        f"config={self.config}", f"socket={socket_path}.fast",
                        f"vhost={socket_path}.vhost"],
-            "device": [f"{self.product}/detour-device", "--config", self.config,
+            "device": [f"{PRODUCT}/detour-device", "--config", self.config,
+                       "--driver", "ublk" if UBLK else "nbd",
                        "--socket", f"{socket_path}.nbd", LUN],
         }
         for name in services or ["proxy", "plugin"] + ["device"] * self.has_kernel:
@@ -148,14 +150,17 @@ class Host:
         return await self.services.pop(service).end(number)
 
     async def ctl(self, *words: str) -> int:
-        return await self.spawn("detourctl", f"{self.product}/detourctl",
+        return await self.spawn("detourctl", f"{PRODUCT}/detourctl",
                                 "--config", self.config, *words).wait()
+
+    async def disks(self, *words: str) -> bool:
+        return await self.spawn("disks", f"{TOP}/tests/harm/disks", *words).wait() == 0
 
     async def hook(self) -> int:
         """What Proxmox VE runs before it starts a VM here."""
         wrapper = f"{DIR}/{self.name}/detourctl"
         with open(wrapper, "w") as f:
-            f.write(f'#!/bin/sh\nexec {self.product}/detourctl --config {self.config} "$@"\n')
+            f.write(f'#!/bin/sh\nexec {PRODUCT}/detourctl --config {self.config} "$@"\n')
         os.chmod(wrapper, 0o755)
         return await self.spawn("hook", f"PATH={DIR}/{self.name}:/usr/bin:/bin", "sh",
                                 f"{TOP}/deploy/ha/vm-hook", "100", "pre-start").wait()

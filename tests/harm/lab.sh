@@ -13,7 +13,7 @@ LAB_CONTROL=plain
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$LAB_TOP/tests/array/san.sh"
-LAB_LUN_SIZE=64M
+LAB_LUN_SIZE=6G ARRAY_VOLUMES=3
 
 # configure SWITCH-LIMIT - the default timers, but a short hold-down.
 configure() {
@@ -65,8 +65,13 @@ unjam() {
     nft delete table bridge jam
 }
 
-# boot HOST - power_on, without waiting.
+# boot HOST - power_on, without waiting.  A kernel logs in in another order each time, so
+# that its new sessions do not end the old ones.
+declare -A BOOTS
 boot() {
+    local LAB_PORTALS first=$((1 + ++BOOTS[$1] % 2))
+    # shellcheck disable=SC2034 # for kernel.sh
+    LAB_PORTALS="$(address san "san$first") $(address san "san$((3 - first))")"
     mkdir -p "$LAB_RUN/$1"
     if has_kernel "$1"; then
         kernel_boot "$1"
@@ -75,11 +80,30 @@ boot() {
     fi
 }
 
-# A slow local disk would be a fault that the control does not have.
-for h in "${LAB_HOSTS[@]}"; do
-    mkdir -p "$LAB_DIR/$h/state" && mount -t tmpfs state "$LAB_DIR/$h/state"
-done
+# root_up HOST - in memory, because a slow local disk would be a fault that the control
+# does not have.  btrfs, where possible, needs free space even to overwrite a file.
+root_up() {
+    local root=/run/root-$1
+    mkdir -p "$root" "$LAB_DIR/$1/state" && truncate -s 128M "$root.img" || return
+    { mkfs.btrfs -q "$root.img" && mount -o loop "$root.img" "$root"; } &>/dev/null ||
+        mount -t tmpfs -o size=16M root "$root" || return
+    mkdir "$root/state" && mount --bind "$root/state" "$LAB_DIR/$1/state"
+}
+
+# fill_root HOST, free_root HOST - each sync can free a little more.
+fill_root() {
+    local size
+    for size in 1M 4k 4k 4k; do
+        dd if=/dev/zero "of=/run/root-$1/ballast" bs=$size oflag=append conv=notrunc 2>/dev/null
+        sync -f "/run/root-$1"
+    done
+}
+free_root() { rm "/run/root-$1/ballast" && sync -f "/run/root-$1"; }
+
 trap 'umount -l "$LAB_DIR"/*/state; rm -rf "$LAB_DIR"' EXIT
+for h in "${LAB_HOSTS[@]}"; do
+    root_up "$h" || lab_failed "no file system for $h"
+done
 lab_up
 
 mkfifo "$LAB_DIR/commands" "$LAB_DIR/done"

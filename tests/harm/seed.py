@@ -18,37 +18,67 @@ from typing import Any
 
 import faults
 import judge
-from lab import BUILD, DIR, Array, Host, LabError
+import life
+from day import Day
+from lab import DIR, Array, Host, LabError
 from world import Stuck, World
 
-AREA = 1 << 20  # each seed has its own, out of reach of the previous seed's writes
+AREA = 16 << 20  # each seed has its own, out of reach of the previous seed's writes
 AREAS = 60
-CRASH = re.compile(rb"Sanitizer|runtime error:|[Aa]ssertion|Kernel panic")
-LOGS = ["plugin", "proxy", "device", "vm", "detourctl", "hook"]
+CRASH = re.compile(rb"Sanitizer|runtime error:|[Aa]ssertion|Kernel panic|invariant broken")
+LOGS = ["plugin", "proxy", "device", "vm", "detourctl", "hook", "disks"]
+
+
+def draw(seed: int) -> list[str]:
+    """Some disasters and one ordinary day, each as EPISODE+INGREDIENT+..."""
+    dice = Random(f"{seed} life")
+    episodes = [f"{name}+{dice.choice(life.HARMLESS)}" if dice.random() < 0.2 else name
+                for name in faults.draw(seed)]
+    episodes.append("+".join(["day", *life.draw(dice)]))
+    # Last, so that it meets whatever the hosts have come to believe about the LUN.
+    return episodes + ["lun_replaced"] * (dice.random() < 0.5)
+
+
+async def play_episode(w: World, episode: str, seed: str) -> None:
+    name, *names = episode.split("+")
+    dice = Random(seed)
+    victim = dice.choice([h for h in w.hosts if len(w.on(h)) > 1])
+    w.tell(f"== {episode}, victim {victim.name}")
+    w.hit([victim])
+    day = Day(w, victim, dice)
+    if name == "day" and not names:
+        names = life.draw(dice)
+    ingredients = [life.INGREDIENTS[each](w, day, Random(f"{seed} {each}"))
+                   for each in names if each != "restarts"]
+    if name == "day":
+        await day.live(list(ingredients), "restarts" in names)
+    else:
+        for steps in ingredients:
+            await anext(steps)
+        if faults.WEATHER[name] and dice.random() < 0.4:
+            kind, seconds = dice.choice(faults.WEATHER[name]), dice.uniform(1, 4)
+            w.weather = lambda: kind(w, Random(f"{seed} array"), seconds)
+        await faults.EPISODES[name](w, victim, dice)
+    await w.heal()
+    await w.calm()
+    for steps in ingredients:  # a disaster's last until the cluster has recovered
+        async for _ in steps:
+            pass
 
 
 async def play(w: World, seed: int, episodes: list[str]) -> None:
     await w.start()
-    for n, name in enumerate(episodes):
-        dice = Random(f"{seed} {n}")
-        victim = dice.choice([h for h in w.hosts if len(w.on(h)) > 1])
-        if faults.WEATHER[name] and dice.random() < 0.4:
-            kind, seconds = dice.choice(faults.WEATHER[name]), dice.uniform(1, 4)
-            w.weather = lambda: kind(w, Random(f"{seed} {n} array"), seconds)
-        w.tell(f"== {name}, victim {victim.name}")
-        w.hit([victim])
-        await faults.EPISODES[name](w, victim, dice)
-        await w.heal()
-        await w.calm()
-        if w.record.wrong:
-            break
+    for n, episode in enumerate(episodes):
+        await play_episode(w, episode, f"{seed} {n}")
+    await asyncio.gather(*(w.expect_status(host, passes=True) for host in w.hosts))
     await w.stays_quiet(1)
     await w.stop()
 
 
 async def supervise(w: World, game: asyncio.Task[None]) -> None:
-    """Notes the machine's own pauses, and ends the seed at a crash."""
-    while not game.done() and not w.crashes:
+    """Notes the machine's own pauses, and ends the seed at a crash or at wrong data."""
+    watcher = asyncio.create_task(w.watch_status())
+    while not game.done() and not w.crashes and not w.record.wrong:
         due = w.now() + 0.05
         await asyncio.sleep(0.05)
         late = max([w.now() - due] + [h.lateness() for h in w.hosts if h.has_kernel])
@@ -62,6 +92,8 @@ async def supervise(w: World, game: asyncio.Task[None]) -> None:
             for task in vm.tasks:
                 if task.done():
                     task.result()  # raises
+    if not watcher.cancel():
+        watcher.result()
 
 
 def keep_logs(w: World, to: str) -> None:
@@ -78,9 +110,9 @@ async def run(job: dict[str, Any], w: World) -> dict[str, Any]:
         for path in glob.glob(f"{DIR}/log/{log}-*"):
             os.unlink(path)
     for host in w.hosts:
-        host.product = f"{BUILD}/rules" if job["without"] else BUILD
         host.environment = [f"DETOUR_LEAVE_OUT={job['without']}"] if job["without"] else []
-    episodes = job["episodes"] or faults.draw(job["seed"])
+    # Only a disaster holds the writes that show a missing rule.
+    episodes = job["episodes"] or (faults.draw if job["without"] else draw)(job["seed"])
     game = asyncio.create_task(play(w, job["seed"], episodes))
     await supervise(w, game)
     stuck, broken = [], []
@@ -97,8 +129,8 @@ async def run(job: dict[str, Any], w: World) -> dict[str, Any]:
                           for line in f if CRASH.search(line)]
     waited, limit, wait = judge.worst_wait(w.record, w.now())
     failures = {"wrong data": w.record.wrong, "false error": judge.false_errors(w.record),
-                "crash": w.crashes, "stuck": stuck, "unrest": w.unrest, "lab": broken,
-                "stall": [wait] if waited > limit else []}
+                "crash": w.crashes, "stuck": stuck, "lab": broken, **w.complaints,
+                "stall": [wait] * (waited > limit) + judge.slow_jobs(w.record)}
     result = {"failures": {kind: texts for kind, texts in failures.items() if texts},
               "episodes": episodes, "counts": w.counts, "story": w.story,
               "waited_ms": round(waited * 1000), "limit_ms": round(limit * 1000),

@@ -19,7 +19,7 @@ harm_says() {
 harm_passes() {
     local kind what
     harm_run --backend "$1" --episodes "${@:2}"
-    for kind in "wrong data" "false error" crash stuck unrest lab; do
+    for kind in "wrong data" "false error" "false status" crash stuck unrest lab; do
         is "no failure of the kind: $kind" "$(harm_says ".failures[\"$kind\"][:3][]?")" ""
     done
     for what in "held writes" overwritten failovers failbacks; do

@@ -1,17 +1,16 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """Faults of the array itself.  They hit the control too, and end by themselves."""
 import asyncio
-import dataclasses
-import math
+import collections
 from random import Random
 from typing import Any, Callable, Coroutine
 
-from judge import CONTROL, Allowance, Grace, Refusal
+from judge import CHANGES, CONTROL, Allowance, Grace, Refusal
 from world import World
 
 DATA = ("read", "write", "flush", "same", "unmap")
 OTHER = ("inquiry", "ready", "capacity", "mode", "ports", "pr-in", "pr-out")
-REQUESTS = ("read", "write", "zero", "flush")
+REQUESTS = ("read", "flush", *CHANGES)
 # What a failover or a new registration sends in sequence.  The control needs none.
 FENCE_COMMANDS = 6
 
@@ -26,20 +25,21 @@ async def lasts(w: World, text: str, seconds: float, *rules: str) -> None:
     w.array.say("forget weather")
 
 
-async def refuses(w: World, refusal: Refusal, text: str, seconds: float, *rules: str) -> None:
-    def failed(f: Refusal, control: bool) -> bool:
-        return any(r.error and f.covers(r) and (r.host == CONTROL) == control
-                   for r in w.record.requests)
-
+def expect_errors(w: World, refusal: Refusal, text: str, *rules: str) -> None:
+    """The rules that the caller sets may fail requests, as far as they fail the control's."""
     async def ask_control() -> None:
         """Other faults may have kept the control from meeting this one."""
-        again = dataclasses.replace(refusal, start=w.now(), end=math.inf)
-        if failed(refusal, False) and not failed(refusal, True):
+        requests = w.record.requests
+        errors = collections.Counter(r.vm for r in filter(refusal.covers, requests)
+                                     if r.error and r.host != CONTROL)
+        if max(errors.values(), default=0) > refusal.errors_allowed(requests):
             await w.park([w.control])
             w.resume([w.control])
-            await lasts(w, f"{text}, for the control", seconds, *(f"lun=2 {r}" for r in rules))
-        refusal.real = failed(refusal, True) or failed(again, True)
-        if refusal.real and "flush" in refusal.kinds:
+            start = w.now()
+            await lasts(w, f"{text}, for the control", min(20, refusal.end - refusal.start),
+                        *(f"lun=2 {r}" for r in rules))
+            refusal.replay = start, w.now()
+        if "flush" in refusal.kinds and refusal.errors_allowed(requests):
             w.allow(Allowance.SHARED_FLUSH, w.hosts, flush_errors=1).start = refusal.start
             # A proxy repeats a report in the host's next session, however late that is.
             w.record.graces += [Grace([h.name], refusal.start, allowance=Allowance.SHARED_FLUSH,
@@ -48,6 +48,10 @@ async def refuses(w: World, refusal: Refusal, text: str, seconds: float, *rules:
 
     w.record.refusals.append(refusal)
     w.undo.insert(0, ask_control)
+
+
+async def refuses(w: World, refusal: Refusal, text: str, seconds: float, *rules: str) -> None:
+    expect_errors(w, refusal, text, *rules)
     await lasts(w, text, seconds, *rules)
     refusal.end = w.now()
 
@@ -59,19 +63,27 @@ async def blocks_recovery(w: World, allowance: Allowance, text: str, seconds: fl
     grace.end = w.now()
 
 
+async def delays(w: World, allowance: Allowance, ms: int, text: str, seconds: float,
+                 *rules: str) -> None:
+    """ms: what it may cost a request."""
+    grace = w.allow(allowance, w.hosts, ms / 1000)
+    await lasts(w, text, seconds, *rules)
+    grace.end = w.now() + ms / 1000
+
+
 async def latency(w: World, dice: Random, seconds: float) -> None:
     ms = round(100 * (4 * seconds) ** dice.random())
     ops = DATA + dice.choice([(), OTHER])
-    w.allow(Allowance.SLOW_ARRAY, w.hosts, (FENCE_COMMANDS if "pr-out" in ops else 1) * ms / 1000)
-    await lasts(w, f"{ms} ms for each {', '.join(ops)}", seconds,
-                *(f"op={op} hold=before for={ms}" for op in ops))
+    await delays(w, Allowance.SLOW_ARRAY, (FENCE_COMMANDS if "pr-out" in ops else 1) * ms,
+                 f"{ms} ms for each {', '.join(ops)}", seconds,
+                 *(f"op={op} hold=before for={ms}" for op in ops))
 
 
 async def slow_reservations(w: World, dice: Random, seconds: float) -> None:
     ms, when = dice.randint(200, 1500), dice.choice(["before", "after"])
-    w.allow(Allowance.SLOW_ARRAY, w.hosts, FENCE_COMMANDS * ms / 1000)
-    await lasts(w, f"reservation commands wait {ms} ms {when} they take effect", seconds,
-                *(f"op={op} hold={when} for={ms}" for op in ("pr-in", "pr-out")))
+    await delays(w, Allowance.SLOW_ARRAY, FENCE_COMMANDS * ms,
+                 f"reservation commands wait {ms} ms {when} they take effect", seconds,
+                 *(f"op={op} hold={when} for={ms}" for op in ("pr-in", "pr-out")))
 
 
 async def refused_reservations(w: World, dice: Random, seconds: float) -> None:
@@ -87,9 +99,8 @@ async def no_preempt_and_abort(w: World, dice: Random, seconds: float) -> None:
 
 async def slow_task_management(w: World, dice: Random, seconds: float) -> None:
     ms = dice.randint(1000, 5000)
-    w.allow(Allowance.RESET, w.hosts, ms / 1000)
-    await lasts(w, f"{ms} ms for each abort and LUN RESET", seconds,
-                *(f"op={op} hold=before for={ms}" for op in ("abort", "reset")))
+    await delays(w, Allowance.RESET, ms, f"{ms} ms for each abort and LUN RESET", seconds,
+                 *(f"op={op} hold=before for={ms}" for op in ("abort", "reset")))
 
 
 async def refused_task_management(w: World, dice: Random, seconds: float) -> None:
@@ -99,15 +110,13 @@ async def refused_task_management(w: World, dice: Random, seconds: float) -> Non
 
 async def slow_logins(w: World, dice: Random, seconds: float) -> None:
     ms = dice.randint(1000, 4000)
-    w.allow(Allowance.SLOW_ARRAY, w.hosts, ms / 1000)
-    await lasts(w, f"{ms} ms for each login", seconds, f"op=login hold=before for={ms}")
+    await delays(w, Allowance.SLOW_ARRAY, ms, f"{ms} ms for each login", seconds,
+                 f"op=login hold=before for={ms}")
 
 
 async def busy(w: World, dice: Random, seconds: float) -> None:
     answer = dice.choice(["sense=2/04/01", "status=busy", "status=full", "sense=b/44/00",
                           "sense=2/08/00"])
-    if answer == "sense=2/08/00":  # it may end between a flush and its test read
-        w.allow(Allowance.UNCLEAR_FLUSH, w.hosts, flush_errors=2)
     await refuses(w, Refusal(REQUESTS, w.now()), f"{answer} for all I/O", seconds,
                   *(f"op={op} {answer}" for op in DATA))
 
@@ -118,10 +127,10 @@ async def bad_blocks(w: World, dice: Random, seconds: float) -> None:
                              ("write", "4/44/00"), ("write", "7/27/07"), ("write", "7/27/00")])
     blocks = [vm.blocks[0] for vm in dice.sample(w.vms, 3) + [w.control]]
     # A device without WRITE SAME gets its zeroes by a write.
-    kinds = ("read",) if op == "read" else ("write", "zero")
+    kinds = ("read",) if op == "read" else CHANGES
     ops = ("read",) if op == "read" else ("write", "same")
     ranges = [str(block.lba) for block in blocks] + dice.choice([[], ["0-63"]])  # and the probes'
-    await refuses(w, Refusal(kinds, w.now(), offsets=tuple(b.offset for b in blocks)),
+    await refuses(w, Refusal(kinds, w.now(), offsets=tuple(b.offset for b in blocks), sense=sense),
                   f"sense {sense} for each {op} of sectors {', '.join(ranges)}", max(seconds, 2),
                   *(f"op={op} lba={lbas} sense={sense}" for op in ops for lbas in ranges))
 

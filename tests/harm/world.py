@@ -5,15 +5,16 @@ import collections
 import os
 import random
 import signal
+import sys
 import time
 from typing import Any, Callable, Coroutine
 
-from judge import CONTROL, Allowance, Fault, Grace, Record
-from lab import DIR, KERNEL, LUN, RESTART_S, Array, Host, shell, until
+from judge import CONTROL, Allowance, Fault, Grace, Record, suffering
+from lab import DIR, KERNEL, LUN, NUMBERS, RESTART_S, Array, Host, LabError, shell, until
 from vm import BLOCKS, STRIDE, VM, Block
 
 PATHS, NETWORKS = ("san1", "san2"), ("net1", "net2")
-FRONTS = ["fast", "nbdkit", "device" if KERNEL else "vhost"]  # of each host's VMs
+FRONTS = ["fast", "nbdkit", "vhost"] + ["device"] * KERNEL  # of each host's VMs
 PATIENCE_S = 90  # then the cluster counts as stuck
 # Linux uses a path again after a login timeout and a retry, and multipathd's check.
 RECOVERY_S = 15 if KERNEL else 5
@@ -37,14 +38,14 @@ class World:
         self.story: list[str] = []
         self.counts: collections.Counter[str] = collections.Counter()
         self.crashes: list[str] = []
-        self.unrest: list[str] = []
+        self.complaints: dict[str, list[str]] = {}  # by kind of failure
         self.tas = dice.random() < (0.8 if KERNEL else 0.5)
         self.switch_limit = dice.choice([0, 60])
         self.control_host = control
         self.control, *self.vms = (
             VM(n, area + n * BLOCKS * STRIDE, self.record, array, self.now,
                random.Random(dice.random())) for n in range(1 + len(hosts) * len(FRONTS)))
-        self.area = area
+        self.dice = dice
         self.undo: list[Callable[[], Any]] = []
         self.background: list[asyncio.Task[None]] = []
         self.open_faults: list[Fault] = []
@@ -58,6 +59,12 @@ class World:
 
     def tell(self, text: str) -> None:
         self.story.append(f"{time.strftime('%T')} {self.now():5.1f} s  {text}")
+        if os.environ.get("V") == "1":
+            print(self.story[-1], file=sys.stderr, flush=True)
+
+    def complain(self, kind: str, text: str) -> None:
+        self.complaints.setdefault(kind, []).append(f"at {self.now():.1f} s: {text}")
+        self.tell(f"! {text}")
 
     def on(self, host: Host) -> list[VM]:
         return [vm for vm in self.vms if vm.tasks and vm.host is host]
@@ -74,6 +81,11 @@ class World:
         self.open_faults.append(grace)
         return grace
 
+    def end_graces(self, *allowances: Allowance) -> None:
+        for grace in self.record.graces:
+            if grace.allowance in allowances:
+                grace.end = min(grace.end, self.now())
+
     def hit(self, hosts: list[Host]) -> None:
         """These hosts are no bystanders until the cluster is calm again."""
         fault = Fault([h.name for h in hosts], self.now())
@@ -85,6 +97,34 @@ class World:
         if not await until(condition, seconds, step):
             raise Stuck(f"not within {seconds} s: {what}")
 
+    async def expect_of_control(self, otherwise: str, condition: Callable[[], Any]) -> None:
+        if not await until(condition, 2 * FLUSH_TIMEOUT_S, 1):
+            raise LabError(f"the control {otherwise}")
+
+    async def vms_work(self, since: float) -> None:
+        for vm in self.vms:
+            await self.expect(f"{vm.name} on {vm.host.name} reads, writes and flushes",
+                              lambda: vm.has_worked(since))
+
+    async def expect_status(self, host: Host, passes: bool) -> None:
+        async def is_right() -> bool:
+            return await host.ctl("status") == (0 if passes else 1)
+
+        if not await until(is_right, PATIENCE_S if passes else 30, 1):
+            self.complain("false status", f"the status of {host.name} " +
+                          ("does not pass, although all is well" if passes else "hides a dead path"))
+
+    async def watch_status(self) -> None:
+        """Runs throughout, and asks only a host whose VMs fail or are frozen."""
+        while "false status" not in self.complaints:
+            await asyncio.sleep(2)
+            for host in self.hosts:
+                if why := suffering(self.record, host.name, self.now()):
+                    self.counts["status checks in trouble"] += 1
+                    if (await host.ctl("status") == 0 and
+                            suffering(self.record, host.name, self.now())):
+                        self.complain("false status", f"the status of {host.name} passes, but {why}")
+
     # ---- beginning and end ----------------------------------------------------------
 
     async def start(self) -> None:
@@ -93,7 +133,8 @@ class World:
         # A new session may draw the ISID of an earlier seed, and would get its POWER ON.
         self.array.say("forget all", "release", "lose keys", "lose attentions", "set cached 1 on",
                        "set power-on off", f"set tas {'on' if self.tas else 'off'}")
-        os.pwrite(self.array.file, bytes((len(self.vms) + 1) * BLOCKS * STRIDE), self.area)
+        for vm in self.vms:
+            vm.format()
         self.array.news()
         await shell("configure", str(self.switch_limit))
         await asyncio.gather(*(h.spawn("boot", "find", h.run_dir, f"{DIR}/{h.name}/state",
@@ -129,8 +170,7 @@ class World:
     def is_registered(self, host: Host) -> bool:
         """An idle process notices a fence only at its next key check.  Over iscsi://,
         plugin and proxy have a key on each path."""
-        number = self.hosts.index(host) + 1
-        keys = sum(int(key[8:10], 16) == number for key in self.array.say("keys"))
+        keys = sum(self.owner(key) == host.name for key in self.array.say("keys"))
         return keys >= (1 if KERNEL else 2 * len(PATHS))
 
     async def is_ready(self, host: Host) -> bool:
@@ -180,7 +220,9 @@ class World:
         for host in self.hosts:
             if host.services and await host.route() in [h.name for h in self.hosts]:
                 self.saw_redirected(host)
-        await asyncio.gather(*self.background)
+        ended = asyncio.gather(*self.background)
+        await self.expect("all restarts, commands and jobs end", ended.done)
+        ended.result()
         self.background.clear()
         self.tell("all faults end")
         while self.undo:
@@ -191,10 +233,18 @@ class World:
         self.commands += self.array.news()
         return sum(line.split()[3] == "1" for line in self.commands if line.endswith("task done"))
 
+    def fences(self) -> dict[str, str]:
+        """Preempts of another host's key, by their number in the array's log."""
+        preempts = [(n, initiator.rpartition(":")[2], self.owner(key))
+                    for n, initiator, key in map(str.split, self.array.say("preempts"))]
+        return {n: f"{by} fenced {whom}" for n, by, whom in preempts if by != whom}
+
+    def owner(self, key: str) -> str:
+        return {n: name for name, n in NUMBERS.items()}.get(int(key[8:10], 16), key)
+
     async def upheaval(self) -> dict[str, int]:
         """Counts of fences, resets and route changes so far."""
-        counts = {"resets": self.resets(),
-                  "fences": sum(line.split()[4].startswith("5f05") for line in self.commands)}
+        counts = {"resets": self.resets(), "fences": len(self.fences())}
         for host in self.hosts:
             status = await host.status()
             counts[f"route changes of {host.name}"] = status["route"]["changes"] if status else 0
@@ -206,13 +256,14 @@ class World:
         await asyncio.sleep(seconds)
         for what, count in (await self.upheaval()).items():
             if count - before[what] > (2 if what.startswith("route") else 0):
-                self.unrest.append(f"{count - before[what]} {what} in the {seconds} s before "
-                                   f"{self.now():.1f} s, when nothing had changed")
+                self.complain("unrest", f"{count - before[what]} {what} in {seconds} s "
+                                        "in which nothing had changed")
 
     # ---- moves ----------------------------------------------------------------------
 
-    def meanwhile(self, work: Coroutine[Any, Any, None]) -> None:
+    def meanwhile(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         self.background.append(asyncio.create_task(work))
+        return self.background[-1]
 
     def begin_weather(self) -> None:
         """The array's own fault begins with the first blow, so that it hits the recovery."""
@@ -301,7 +352,7 @@ class World:
         return vms
 
     async def start_vms(self, vms: list[VM], host: Host) -> None:
-        """Through the hook.  A VM that moves uses a socket: a host has one device VM."""
+        """Through the hook.  A VM that moves uses a socket: a host has one VM on the others."""
         self.tell(f"the hook runs on {host.name}")
         hook = asyncio.create_task(host.hook())
         await self.expect(f"the hook on {host.name} ends", hook.done)
@@ -312,7 +363,7 @@ class World:
     def move(self, vms: list[VM], host: Host) -> None:
         self.tell(f"{len(vms)} VMs start on {host.name}")
         for vm in vms:
-            taken = vm.front == FRONTS[-1] and vm.host is not host  # by that host's own VM
+            taken = vm.front in FRONTS[2:] and vm.host is not host  # by that host's own VM
             vm.start(host, "fast" if taken else vm.front)
 
     def registers_in(self) -> float:
@@ -337,19 +388,23 @@ class World:
 
 
 class Trap:
-    """Holds one write to each block of some VMs, and releases it at the worst moment:
+    """Holds a write, zero or trim of each block of some VMs, and releases it at the worst moment:
     when a newer write to that block has been acknowledged."""
 
     def __init__(self, w: World, vms: list[VM]) -> None:
         self.w, self.vms = w, vms
         self.blocks = [block for vm in vms for block in vm.blocks]
+        self.kind = w.dice.choice(["write"] * 4 + ["zero", "trim"])
 
     def rules(self, vms: list[VM], words: str) -> None:
-        self.w.array.say(*(f"rule name=trap first=yes op=write {words} "
-                           f"lba={vm.blocks[0].lba}-{vm.blocks[-1].lba}" for vm in vms))
+        self.w.array.say(*(f"rule name=trap first=yes op={op} {words} "
+                           f"lba={vm.blocks[0].lba}-{vm.blocks[-1].last_lba}"
+                           for vm in vms for op in ("write", "same", "unmap")))
 
     async def watch(self) -> None:
         """The parked VMs write, and these writes are the old ones."""
+        for block in self.blocks:
+            block.next_kind = self.kind
         self.w.resume(self.vms)
         await until(lambda: not any(vm.parked for vm in self.vms), 1, 0)
         for block in self.blocks:
@@ -363,6 +418,7 @@ class Trap:
         if control_too:
             self.rules([w.control], f"{w.control_host.initiator} hold=before")
             for block in w.control.blocks:
+                block.next_kind = self.kind
                 block.wake.set()
             await until(lambda: any(w.array.held(f"trap {b.lba}") for b in w.control.blocks), 5)
         await self.watch()
@@ -374,7 +430,7 @@ class Trap:
             if how == "before":
                 block.overtaken = self.release
         w.counts["held writes"] += len(held)
-        w.tell(f"{len(held)} writes of {sender.name} hang "
+        w.tell(f"{len(held)} {self.kind} commands of {sender.name} hang "
                f"in the {'array' if how == 'before' else 'SAN'}")
         w.begin_weather()
 
