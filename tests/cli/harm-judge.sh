@@ -86,4 +86,9 @@ assert suffering(frozen, "a", 40) and not suffering(frozen, "a", 5) + suffering(
 errors = [request("a", t, t, 5) for t in range(15)]
 assert suffering(Record(errors), "a", 15) and not suffering(Record(errors), "a", 30)
 assert not suffering(Record(errors + [request("a", 15, 15)]), "a", 15)'
+judge "only a VM on vhost-user-blk may wait for a full pool" '
+full = [Refusal(CHANGES, 0, 20, sense=POOL_FULL)]
+assert not stalls(Request("vm/vhost", "a", "write", 0, 1, 21), refusals=full)
+assert stalls(Request("vm/vhost", "a", "write", 0, 1, 30), refusals=full)
+assert stalls(request("a", 1, 21), refusals=full)'
 tap_end

@@ -21,7 +21,8 @@ BYSTANDER_S = 1.5  # over the control's wait: what another host's fault may cost
 NOTICE_S = 1.0  # a VM may notice a closed connection after the next plugin was started
 LATE_ERROR_S = 10.0  # from the array's last refusal to the VM, through a paused process
 FAILING_S, FROZEN_S = 10.0, 35.0  # after so long, the status must not pass
-ERRNOS = {"7/27/07": errno.ENOSPC, "7/27/00": errno.EPERM}  # by sense; some front ends say EIO
+POOL_FULL = "7/27/07"
+ERRNOS = {POOL_FULL: errno.ENOSPC, "7/27/00": errno.EPERM}  # by sense; some front ends say EIO
 
 Span = tuple[float, float]
 
@@ -47,6 +48,7 @@ class Allowance(Enum):
     MUST_REGISTER = "A host that must register has no local I/O"
     PEER = "Redirected VMs depend on the peer and the network"
     BREAKING = "A host whose peer connections keep breaking"
+    NO_SPACE = "On vhost-user-blk, a write to a full pool waits, as QEMU would pause the VM."
     NO_ROUTE = "requests wait until a route returns"
 
 
@@ -130,6 +132,9 @@ class Refusal:
     def covers(self, r: Request) -> bool:
         return (r.kind in self.kinds and r.start <= self.end and self.start <= r.end and
                 (not self.offsets or r.offset in self.offsets))
+
+    def pauses(self, vm: str) -> bool:
+        return self.sense == POOL_FULL and vm.endswith("/vhost")
 
     def errors_allowed(self, requests: list[Request]) -> float:
         """For each VM: as many as the control got, or all if it got nothing else."""
@@ -240,6 +245,8 @@ def worst_wait(record: Record, now: float) -> tuple[float, float, str]:
         if r.host == CONTROL:
             continue
         graces = [g for g in record.graces if g.covers(r) and not g.flush_errors]
+        graces += [Grace([r.host], f.start, f.end, allowance=Allowance.NO_SPACE, seconds=2,
+                         whole=True) for f in record.refusals if f.pauses(r.vm) and f.covers(r)]
         waited = outside(span(r), record.pauses + [(g.start, g.end) for g in graces if g.whole])
         control = max((outside((max(r.start, c.start), min(r.end, c.end, now)), record.pauses)
                        for c in slow

@@ -12,7 +12,7 @@ from typing import Callable
 import bulk
 import weather
 from day import Day, Steps
-from judge import CHANGES, FAILING_S, FROZEN_S, NOTICE_S, Allowance, Refusal
+from judge import CHANGES, FAILING_S, FROZEN_S, NOTICE_S, POOL_FULL, Allowance, Refusal
 from lab import KERNEL, LUN, shell
 from world import PATHS, World
 
@@ -163,7 +163,7 @@ async def writes_fail(w: World, text: str, sense: str) -> Steps:
 
 @ingredient("writes")
 def pool_full(w: World, day: Day, dice: Random) -> Steps:
-    return writes_fail(w, "the thin pool is full", "7/27/07")
+    return writes_fail(w, "the thin pool is full", POOL_FULL)
 
 
 @ingredient("writes disks")

@@ -103,6 +103,8 @@ class World:
 
     async def vms_work(self, since: float) -> None:
         for vm in self.vms:
+            if any(f.pauses(vm.name) and f.end > since for f in self.record.refusals):
+                continue
             await self.expect(f"{vm.name} on {vm.host.name} reads, writes and flushes",
                               lambda: vm.has_worked(since))
 
