@@ -60,7 +60,7 @@ rm "$LAB_DIR/log/plugin-a-vm"
 
 # ---- in the background -------------------------------------------------------
 dev=$LAB_RUN/dev # a /dev of our own, for its log
-mkdir "$dev" && mount -t tmpfs dev "$dev"
+mkdir "$dev" && mount -t tmpfs -o mode=755 dev "$dev"
 for n in null zero full random urandom; do
     touch "$dev/$n" && mount --bind "/dev/$n" "$dev/$n"
 done
