@@ -86,6 +86,18 @@ groups:
             time out. Check the array and the SAN.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourrequestunanswered
 
+      - alert: DetourRequestErrors
+        expr: max by (job, instance, lun) (detour_fault{aspect="errors"})
+        labels: {severity: critical}
+        annotations:
+          cause: I/O errors
+          summary: >-
+            I/O errors for {{ $labels.lun }} on {{ $labels.instance }}
+          description: >-
+            A VM got an error within the last 15 minutes, and may be paused. Run
+            `detourctl status` on the host for the cause.
+          runbook_url: https://example.org/detour/docs/monitoring.md#detourrequesterrors
+
       - alert: DetourFlapping
         expr: >-
           sum without (state, cause)

@@ -301,6 +301,23 @@ tests:
               runbook_url: https://example.org/detour/docs/monitoring.md#detourprocesssilent
       - {alertname: DetourProcessSilent, eval_time: 1m30s, exp_alerts: []}
 
+  - name: I/O errors
+    interval: 5s
+    input_series:
+      - {series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="errors",status="fail"}', values: "1x10 stale"}
+      - {series: 'detour_fault{job="detour",instance="h1",lun="w",aspect="probe",status="warn"}', values: "1x20"}
+    alert_rule_test:
+      - alertname: DetourRequestErrors
+        eval_time: 30s
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, lun: v}
+            exp_annotations:
+              cause: I/O errors
+              summary: "I/O errors for v on h1"
+              description: "A VM got an error within the last 15 minutes, and may be paused. Run `detourctl status` on the host for the cause."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourrequesterrors
+      - {alertname: DetourRequestErrors, eval_time: 1m, exp_alerts: []}
+
   - name: peers whose certificates are not accepted
     interval: 5s
     input_series:

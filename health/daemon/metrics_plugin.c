@@ -116,6 +116,8 @@ const struct metric metrics_plugin[] = {
      .scale = 1e-3},
     {"detour_requests_total", "counter", "Completed requests.",
      METRICS_OF_PLUGIN, .part = "queue", .field = "answered"},
+    {"detour_request_errors_total", "counter", "Errors returned to VMs.",
+     METRICS_OF_PLUGIN, .part = "errors", .field = "count"},
     {"detour_peer_ready", "gauge", "1 if the peer is ready for a failover.",
      METRICS_OF_PLUGIN, .each = "peers", .field = "state", .word = "ready",
      .by = {{"peer", "host"}}},

@@ -145,6 +145,7 @@ title(const json_t *check)
     static const char *const titles[][2] = {
         {"route", "Route change for "},
         {"queue", "Slow I/O on "},
+        {"errors", "I/O errors on "},
         {"paths", "Path fault on "},
         {"probe", "Slow probes on "},
         {"queueing", "Multipath queueing on "},

@@ -14,6 +14,10 @@
 #define JUDGE_HELD_FAIL_MS 5000
 /* What a Linux guest's SCSI disk forgives. */
 #define JUDGE_SLOW_WARN_MS 30000
+/* After an error was returned to a VM.  QEMU pauses a VM at the first ENOSPC,
+ * so the error must stay visible although no further one follows. */
+#define JUDGE_ERROR_FAIL_S 30
+#define JUDGE_ERROR_WARN_S 900
 /* A plugin that systemd starts anew is back sooner. */
 #define JUDGE_UNIT_MISSING_MS 10000
 /* A verdict whose probe is older than this says little. */

@@ -293,6 +293,46 @@ check_queue(struct bench *b, const char *lun, const json_t *q)
     bench_add(b, &c);
 }
 
+static const struct error_words {
+    const char *errors, *meaning, *advice;
+} error_words[] = {
+    {"ENOSPC EDQUOT", "the storage is out of space",
+     "Extend the array's pool or free space in it, then resume paused VMs."},
+    {"EROFS EPERM", "the LUN is write-protected",
+     "Check the LUN's access mode and its pool on the array."},
+    {"ENODATA EILSEQ", "the array reports a medium or integrity error",
+     "Check the array's log. The plugin's log has the offsets."},
+    {NULL, "the storage returned an error, or queue_limit expired",
+     "Check the logs of the plugin, the kernel and the array."},
+};
+
+static void
+check_errors(struct bench *b, const char *lun, const json_t *errors)
+{
+    const char *error = field_text(errors, "error");
+    const struct error_words *w = error_words;
+    double age_s = field_number(errors, "age_s", -1);
+    bool past = age_s >= JUDGE_ERROR_FAIL_S;
+    char text[200];
+
+    if (age_s < 0 || age_s >= JUDGE_ERROR_WARN_S)
+        return;
+    while (w->errors && !(*error && strstr(w->errors, error)))
+        w++;
+    field_print(text, sizeof text, "a VM's %s failed with %s %.0f s ago: %s",
+                field_text(errors, "operation"), error, age_s, w->meaning);
+    bench_add(b, &(struct check){
+                     .lun = lun,
+                     .aspect = "errors",
+                     .level = past ? LEVEL_WARN : LEVEL_FAIL,
+                     .value = field_value(errors, "count"),
+                     .unit = "requests",
+                     .reason = text,
+                     .advice = w->advice,
+                     .later = past,
+                 });
+}
+
 static void
 check_peers(struct bench *b, const char *lun, const json_t *peers)
 {
@@ -344,6 +384,7 @@ judge_answer_plugin(struct bench *b, const json_t *answer)
 
     check_route(b, lun, answer);
     check_queue(b, lun, json_object_get(answer, "queue"));
+    check_errors(b, lun, json_object_get(answer, "errors"));
     check_lun_status(b, lun, json_object_get(answer, "lun_status"));
     check_peers(b, lun, json_object_get(answer, "peers"));
 }

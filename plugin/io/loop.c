@@ -11,12 +11,14 @@
  */
 #include "plugin/io/loop.h"
 
+#include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
 
 #include "common/clock.h"
 #include "common/scoped.h"
 #include "plugin/route/peers.h"
+#include "plugin/io/failures.h"
 
 #define REAP_MAX 64 /* at once */
 
@@ -246,6 +248,9 @@ answer(struct loop *l)
         /* The last words of a process that ends are not the LUN's. */
         if (e < 0 && !r->attempt.course.lost && gate_is_sealed(l->gate))
             continue;
+        /* A misaligned request is the client's own mistake. */
+        if (e < 0 && (e != -EINVAL || r->attempt.entered))
+            failures_note(r->attempt.course.op, e);
         r->done(r, e);
         n++;
     }

@@ -130,10 +130,6 @@ bool
 request_complaint(const char *lun, const struct request *q, int e,
                   char text[REQUEST_COMPLAINT_MAX])
 {
-    static const char *const names[] = {
-        [LUN_READ] = "read", [LUN_WRITE] = "write", [LUN_FLUSH] = "flush",
-        [LUN_TRIM] = "trim", [LUN_ZERO] = "zero",
-    };
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     static struct limit lines = {.burst = 20, .every_ms = 1000};
     unsigned withheld = 0;
@@ -145,8 +141,9 @@ request_complaint(const char *lun, const struct request *q, int e,
         snprintf(more, sizeof more, "; %u more failures were not logged",
                  withheld);
     snprintf(text, REQUEST_COMPLAINT_MAX,
-             "lun %s: %s of %llu bytes at %llu: %s%s", lun, names[q->op],
-             (unsigned long long)q->count, (unsigned long long)q->offset,
+             "lun %s: %s of %llu bytes at %llu: %s%s", lun,
+             latency_op_name(q->op), (unsigned long long)q->count,
+             (unsigned long long)q->offset,
              e == -ECANCELED
                  ? "dropped: the request was queued, and its client is gone"
                  : strerror(-e),

@@ -17,6 +17,12 @@ static const char *const op_names[LATENCY_OPS] = {
     [LUN_TRIM] = "trim", [LUN_ZERO] = "zero",
 };
 
+const char *
+latency_op_name(enum lun_op op)
+{
+    return op_names[op];
+}
+
 void
 latency_note(struct latency *l, bool redirected, enum lun_op op, uint64_t us,
              uint64_t bytes)

@@ -23,6 +23,9 @@ struct latency {
     struct latency_histogram of[2][LATENCY_OPS]; /* [redirected][operation] */
 };
 
+/* latency_op_name - "read", "write", "flush", "trim" or "zero". */
+const char *latency_op_name(enum lun_op op);
+
 /* latency_note - a request was answered after us microseconds.
  *
  * redirected: by a peer; threads: any */

@@ -445,6 +445,21 @@ test_judge_lun_that_is_not_configured_is_told_all_the_same(void **state)
 #define TEST(f)                                                                \
     cmocka_unit_test_setup_teardown(f, picture_setup, picture_teardown)
 
+static void
+test_judge_error_fails_then_warns_then_is_forgotten(void **state)
+{
+    (void)state;
+#define FAILED(error, age)                                                     \
+    "{'lun': 'vm1', 'errors': {'operation': 'write', 'error': '" error         \
+    "', 'age_s': " age "}}"
+    heard("plugin-vm1-a", 100, FAILED("ENOSPC", "29"));
+    expect("plugin-vm1-a", "errors", "fail", "out of space");
+    heard("plugin-vm1-a", 100, FAILED("EIO", "30"));
+    expect("plugin-vm1-a", "errors", "warn", "write failed with EIO 30 s ago");
+    heard("plugin-vm1-a", 100, FAILED("EIO", "900"));
+    expect("plugin-vm1-a", "errors", NULL, NULL);
+}
+
 int
 main(void)
 {
@@ -470,6 +485,7 @@ main(void)
         TEST(test_judge_lun_is_as_its_worst_plugin),
         TEST(test_judge_lun_is_unknown_when_only_a_silent_proxy_could_tell),
         TEST(test_judge_lun_that_is_not_configured_is_told_all_the_same),
+        TEST(test_judge_error_fails_then_warns_then_is_forgotten),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
