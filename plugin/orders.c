@@ -6,6 +6,7 @@
 
 #include "plugin/door.h"
 #include "plugin/io/failures.h"
+#include "plugin/listeners.h"
 #include "plugin/reload.h"
 #include "plugin/socket.h"
 #include "plugin/vhost/vhost.h"
@@ -100,6 +101,7 @@ handle(void *unused, const char *method, const char *path, const json_t *body,
             return reply_error(reply, 405, "status requires GET");
         *reply = router_status(door_router());
         json_object_set_new(*reply, "errors", failures_status());
+        json_object_set_new(*reply, "lost_sockets", listeners_lost());
         json_object_set_new(*reply, "socket", socket_status());
         json_object_set_new(*reply, "vhost", vhost_status());
         return *reply ? 200 : reply_error(reply, 500, "out of memory");

@@ -34,6 +34,7 @@
 #include "plugin/front.h"
 #include "plugin/io/request.h"
 #include "plugin/last_reply.h"
+#include "plugin/listeners.h"
 #include "plugin/orders.h"
 #include "plugin/parameters.h"
 #include "plugin/route/router.h"
@@ -276,6 +277,7 @@ listen_late(void)
     selinux_label_for_vms();
     e = socket_listen(parameters.socket);
     selinux_label_by_policy();
+    listeners_find();
     return check_socket(e);
 }
 

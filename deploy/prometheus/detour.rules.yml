@@ -98,6 +98,19 @@ groups:
             `detourctl status` on the host for the cause.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourrequesterrors
 
+      - alert: DetourSocketMissing
+        expr: max by (job, instance, lun) (detour_fault{aspect="listeners"})
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          cause: Missing socket
+          summary: >-
+            Missing socket for {{ $labels.lun }} on {{ $labels.instance }}
+          description: >-
+            The file of a plugin's socket was removed, so no VM can connect.
+            Restart the plugin's unit.
+          runbook_url: https://example.org/detour/docs/monitoring.md#detoursocketmissing
+
       - alert: DetourFlapping
         expr: >-
           sum without (state, cause)

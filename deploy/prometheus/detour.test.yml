@@ -318,6 +318,23 @@ tests:
               runbook_url: https://example.org/detour/docs/monitoring.md#detourrequesterrors
       - {alertname: DetourRequestErrors, eval_time: 1m, exp_alerts: []}
 
+  - name: Missing socket
+    interval: 5s
+    input_series:
+      - {series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="listeners",status="fail"}', values: "1x10 stale"}
+      - {series: 'detour_fault{job="detour",instance="h1",lun="w",aspect="probe",status="warn"}', values: "1x20"}
+    alert_rule_test:
+      - alertname: DetourSocketMissing
+        eval_time: 30s
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, lun: v}
+            exp_annotations:
+              cause: Missing socket
+              summary: "Missing socket for v on h1"
+              description: "The file of a plugin's socket was removed, so no VM can connect. Restart the plugin's unit."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detoursocketmissing
+      - {alertname: DetourSocketMissing, eval_time: 1m, exp_alerts: []}
+
   - name: peers whose certificates are not accepted
     interval: 5s
     input_series:

@@ -146,6 +146,7 @@ title(const json_t *check)
         {"route", "Route change for "},
         {"queue", "Slow I/O on "},
         {"errors", "I/O errors on "},
+        {"listeners", "Missing socket for "},
         {"paths", "Path fault on "},
         {"probe", "Slow probes on "},
         {"queueing", "Multipath queueing on "},

@@ -334,6 +334,25 @@ check_errors(struct bench *b, const char *lun, const json_t *errors)
 }
 
 static void
+check_listeners(struct bench *b, const char *lun, const json_t *lost)
+{
+    char text[600] =
+        "no VM can connect, because these files were removed or replaced: ";
+
+    if (json_array_size(lost) == 0)
+        return;
+    field_join(text, sizeof text, lost);
+    bench_add(b, &(struct check){
+                     .lun = lun,
+                     .aspect = "listeners",
+                     .level = LEVEL_FAIL,
+                     .reason = text,
+                     .advice = "Restart the plugin's unit. VMs on its sockets "
+                               "need a reconnect delay for that.",
+                 });
+}
+
+static void
 check_peers(struct bench *b, const char *lun, const json_t *peers)
 {
     const char *stranger = NULL;
@@ -385,6 +404,7 @@ judge_answer_plugin(struct bench *b, const json_t *answer)
     check_route(b, lun, answer);
     check_queue(b, lun, json_object_get(answer, "queue"));
     check_errors(b, lun, json_object_get(answer, "errors"));
+    check_listeners(b, lun, json_object_get(answer, "lost_sockets"));
     check_lun_status(b, lun, json_object_get(answer, "lun_status"));
     check_peers(b, lun, json_object_get(answer, "peers"));
 }

@@ -17,6 +17,7 @@
 #include "common/limit.h"
 #include "common/log.h"
 #include "common/thread.h"
+#include "plugin/listeners.h"
 #include "plugin/selinux.h"
 #include "plugin/vhost/kept.h"
 #include "plugin/vhost/vhost_impl.h"
@@ -281,6 +282,7 @@ serve_messages(void *unused)
     selinux_label_by_policy();
     if (listener < 0 || chmod(vhost.opt.path, 0660) < 0)
         vhost_give_up(unix_socket_strerror(listener < 0 ? listener : -errno));
+    listeners_watch(vhost.opt.path);
     while (!s.stops) {
         struct pollfd fds[] = {{kept_find_keeper(vhost.opt.path), POLLIN, 0},
                                {vhost.vm ? vhost.vm->fd : -1, POLLIN, 0},

@@ -36,4 +36,10 @@ array rule op=write lba=8 sense=7/27/07 >/dev/null
 check_fails "a write to a full pool fails" ENOSPC write_at 4096
 check_fails "status fails" 'I/O errors on disk' detourctl status --brief
 check "and gives the cause" shows 'write failed with ENOSPC .* out of space'
+
+is "no socket is missing" "$(field plugin-a-vm '.lost_sockets | length')" 0
+for name in vm.nbd vm.fast; do
+    rm "$LAB_RUN/a/$name"
+    check "status reports that $name is gone" shows "fail: Missing socket for disk: .*/$name"
+done
 lab_end
