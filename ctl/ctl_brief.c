@@ -157,7 +157,7 @@ protection(const json_t *lun)
     if (field_is(reservation, "state", "pending"))
         return "pending";
     if (field_is(reservation, "state", "disabled"))
-        return "none";
+        return field_true(reservation, "held") ? "held" : "none";
     if (!field_is(r, "state", "registered"))
         return field_text(r, "state");
     return field_has(r, "key") ? "reserved" : "drain";

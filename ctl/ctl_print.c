@@ -122,6 +122,8 @@ print_reservation(FILE *f, const json_t *reservation)
         return;
     print_label(f, "reservation", "");
     print(f, reservation, "{*state}, failover cannot fence");
+    if (field_true(reservation, "held"))
+        fputs("; the array still holds a reservation", f);
     print_names(f, "; hosts that have not registered: ",
                 json_object_get(reservation, "missing"));
 }

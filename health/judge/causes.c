@@ -163,6 +163,8 @@ title(const json_t *check)
         {"vhost_hosts", "Hosts disagree about a disk on "},
     };
 
+    if (field_is(check, "value", "disabled"))
+        return "Reservation disabled on ";
     if (field_is(check, "value", "silent"))
         return "No response from ";
     for (size_t i = 0; i < sizeof titles / sizeof titles[0]; i++)

@@ -149,6 +149,11 @@ check_reservation(struct bench *b, const char *lun, const json_t *status)
         c.reason = "the target cannot abort a fenced host's writes, so "
                    "failover cannot fence";
         c.advice = "Set fence = drain on all hosts.";
+    } else if (field_is(r, "state", "disabled") && field_true(r, "held")) {
+        c.reason = "reserve = never, but the array still holds the reservation "
+                   "and rejects writes of hosts without a key";
+        c.advice = "To remove it, run detourctl unreserve. To keep it, set "
+                   "reserve = auto or manual.";
     } else if (field_is(r, "state", "disabled")) {
         c.reason = "reserve = never, so failover cannot fence";
         c.advice =

@@ -132,13 +132,16 @@ report_reservation(struct lun *l, const struct lun_status *st)
         [LUN_RESERVATION_DISABLED] = "disabled",
     };
     json_auto_t *missing = json_array();
+    struct lun_keys keys;
 
     for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
         if ((st->missing >> i & 1) &&
             json_array_append_new(missing, json_string(lun_member_name(l, i))))
             return NULL;
-    return json_pack("{s:s?, s:O}", "state", names[st->reservation], "missing",
-                     missing);
+    return json_pack("{s:s?, s:O, s:o}", "state", names[st->reservation],
+                     "missing", missing, "held",
+                     lun_get_keys(l, &keys) ? json_boolean(keys.reserved)
+                                            : json_null());
 }
 
 static json_t *

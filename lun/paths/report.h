@@ -16,7 +16,7 @@
  *    "map": {"name", "queueing", "age_s", "orders", "multipathd"},
  *    "probe": {"age_s", "us", "stuck", "recent_us", "usual_us"},
  *    "registration": {"state", "number", "key"},
- *    "reservation": {"state", "missing": [host]},
+ *    "reservation": {"state", "missing": [host], "held"},
  *    "inflight", "orphans", "orphan_reads"}
  *
  * Ages are seconds before now as numbers; a key is a string of 16 hex digits;

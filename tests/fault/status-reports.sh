@@ -30,6 +30,14 @@ h.pwrite(bytes(4096), int(sys.argv[2]))' "$(uri a)" "$1"
 
 check "status passes" eventually detourctl status
 
+check "the LUN is reserved" eventually shows '[0-9] reserved '
+sed -i 's/^reserve = .*/reserve = never/' "$LAB_DIR/a/detour.conf"
+check "reserve = never is applied" eventually detourctl reload disk
+check "PROTECTION shows that the reservation remains" eventually shows ' held '
+check "so does the message" shows 'still holds the reservation'
+check "it is removed" detourctl unreserve disk
+check "PROTECTION follows" eventually shows ' none '
+
 check_fails "a misaligned write fails" EINVAL write_at 1
 is "and is not counted" "$(field plugin-a-vm .errors.count)" 0
 array rule op=write lba=8 sense=7/27/07 >/dev/null

@@ -62,6 +62,16 @@ __wrap_lun_member_name(struct lun *l, size_t i)
     return names[i];
 }
 
+bool __wrap_lun_get_keys(struct lun *l, struct lun_keys *k);
+
+bool
+__wrap_lun_get_keys(struct lun *l, struct lun_keys *k)
+{
+    (void)l;
+    k->reserved = false;
+    return npaths > 0;
+}
+
 static void *
 failing_malloc(size_t size)
 {
@@ -170,7 +180,8 @@ test_report_tells_what_is_known(void **state)
                 "         'orders': 4, 'multipathd': 'answers'},"
                 " 'probe': {'age_s': 0.1, 'us': 312, 'stuck': 1,"
                 "           'recent_us': 300, 'usual_us': 280},"
-                " 'reservation': {'state': 'pending', 'missing': ['h0', 'h2']},"
+                " 'reservation': {'state': 'pending', 'missing': ['h0', 'h2'],"
+                "  'held': false},"
                 " 'registration': {'state': 'registered', 'number': 3,"
                 "  'key': 'de70001000000003'},"
                 " 'inflight': 7, 'orphans': 1, 'orphan_reads': 2}");
@@ -190,7 +201,7 @@ test_report_is_null_where_nothing_is_known(void **state)
                 " 'paths': [], 'map': null,"
                 " 'probe': {'age_s': null, 'us': null, 'stuck': 0,"
                 "           'recent_us': null, 'usual_us': null},"
-                " 'reservation': {'state': null, 'missing': []},"
+                " 'reservation': {'state': null, 'missing': [], 'held': null},"
                 " 'registration': {'state': 'unregistered', 'number': null,"
                 "  'key': null},"
                 " 'inflight': 0, 'orphans': 0, 'orphan_reads': 0}");
