@@ -169,14 +169,16 @@ fill_cells(struct row *r)
     const json_t *lun =
         json_object_get(r->worst ? r->worst : r->share, "lun_status");
     const json_t *paths = json_object_get(lun, "paths");
-    const char *state = field_text(json_object_get(lun, "verdict"), "state");
+    const json_t *verdict = json_object_get(lun, "verdict");
+    const char *state = field_text(verdict, "state");
 
     field_print(r->cells[LUN], CELL_MAX, "%s", r->lun);
     fill_route(r);
     if (json_array_size(paths) > 0)
-        field_print(r->cells[PATHS], CELL_MAX, "%s %zu/%zu", state,
+        field_print(r->cells[PATHS], CELL_MAX, "%s %zu/%.0f", state,
                     field_count(paths, "state", "good"),
-                    json_array_size(paths));
+                    (double)json_array_size(paths) +
+                        field_number(verdict, "paths_removed", 0));
     else
         field_print(r->cells[PATHS], CELL_MAX, "%s", state);
     if (r->worst)

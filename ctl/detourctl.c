@@ -77,6 +77,7 @@ static const struct command {
     {"reload", ctl_order_reload, 0, 1, PLUGINS, false},
     {"drain", ctl_order_drain, 0, 1, PROCESSES | FORCE | WAIT, false},
     {"undrain", ctl_order_undrain, 0, 1, PROCESSES, false},
+    {"accept-paths", ctl_accept_paths, 0, 1, 0, false},
     {"confirm-dead", ctl_order_confirm_dead, 1, 2, PLUGINS, true},
     {"gone", ctl_gone, 1, HOSTS_MAX, JSON | FOLLOW | WAIT | OFF_IF | LUN | ANY,
      true},
@@ -135,6 +136,7 @@ static const char usage[] =
     "  reload [LUN]         reload the configuration of the plugins\n"
     "  drain [LUN]          stop serving peers\n"
     "  undrain [LUN]        resume serving peers\n"
+    "  accept-paths [LUN]   stop reporting paths that were removed on purpose\n"
     "  confirm-dead HOST [LUN]\n"
     "                       declare HOST powered off: stop waiting for its "
     "writes\n"

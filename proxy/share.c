@@ -84,6 +84,7 @@ start_monitor(struct share *s)
     struct monitor *m;
 
     opt.requests = requests;
+    opt.paths_expected = &s->recorded.paths.expected;
     opt.changed = kick;
     opt.opaque = s;
     m = monitor_start(s->lun, &opt);

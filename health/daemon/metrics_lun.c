@@ -9,7 +9,10 @@ static void
 paths_known(const struct sample *o, const json_t *lun)
 {
     if (json_is_array(get(lun, "paths")))
-        sample_write(o, (double)json_array_size(get(lun, "paths")), NULL);
+        sample_write(o,
+                     (double)json_array_size(get(lun, "paths")) +
+                         field_number(get(lun, "verdict"), "paths_removed", 0),
+                     NULL);
 }
 
 static void

@@ -30,6 +30,9 @@ advice_on_paths(const json_t *verdict)
                "detourctl paths";
     if (field_is(verdict, "state", "slow"))
         return "Check the load on the array and the SAN: detourctl paths";
+    if (field_has(verdict, "paths_removed"))
+        return "Restore the missing paths. If they were removed on purpose: "
+               "detourctl accept-paths";
     return "Restore the failed path before another one fails: detourctl paths";
 }
 

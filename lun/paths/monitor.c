@@ -105,6 +105,7 @@ judge(struct monitor *m, const struct prober_result *done)
         .paths_good = lun->paths_good,
         .paths_known = lun->paths_known,
         .no_disks = lun->no_disks,
+        .paths_expected = m->opt.paths_expected ? *m->opt.paths_expected : 0,
         .known = lun->known,
         .wrong_id = lun->wrong_id,
         .probe_done = done != NULL,

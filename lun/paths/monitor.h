@@ -3,6 +3,7 @@
 #ifndef DETOUR_HEALTH_MONITOR_H
 #define DETOUR_HEALTH_MONITOR_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -30,6 +31,7 @@ struct monitor_options {
     bool check_registration; /* look for our key about once a second */
     /* Called from the monitor's thread; must not block. */
     struct monitor_requests (*requests)(void *opaque);
+    const atomic_uint *paths_expected; /* see path_count.h; or NULL */
     struct slow_options slow;
     /* The verdict, the registration or the LUN's status changed.  Called
      * from the monitor's thread without locks; must not block. */

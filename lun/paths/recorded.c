@@ -170,6 +170,9 @@ recorded_update(struct recorded *r, const struct lun_status *st)
     bool chosen;
     int e;
 
+    /* The paths of iscsi:// are those of the configuration, and never vanish. */
+    if (r->cfg->statedir && !iscsi_url_is(r->lun->device))
+        path_count_update(&r->paths, r->cfg->statedir, r->lun->name, st);
     if (st->wrong_id && r->source[0] && !r->refusal_logged) {
         r->refusal_logged = true;
         log_error("lun %s: the device is not %s, the WWID recorded in %s, so "

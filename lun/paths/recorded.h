@@ -14,6 +14,7 @@
 
 #include "common/config/config.h"
 #include "lun/lun.h"
+#include "lun/paths/path_count.h"
 
 struct recorded {
     const struct config *cfg;
@@ -22,6 +23,7 @@ struct recorded {
     char source[PATH_MAX]; /* the file that id is from; "": configuration */
     bool done;             /* the record needs no update */
     bool refusal_logged;
+    struct path_count paths;
 };
 
 /* What a plugin's own state file says about the LUN. */
@@ -49,7 +51,7 @@ void recorded_init(struct recorded *r, const struct config *cfg,
 const char *recorded_expected(const struct recorded *r);
 
 /* recorded_update - record the identity once it is known, or log once how to
- * accept a LUN that was refused.  May block on the state directory; a failure
+ * accept a LUN that was refused; and update r->paths.  May block on the state directory; a failure
  * to write there is logged and stops nothing. */
 void recorded_update(struct recorded *r, const struct lun_status *st);
 

@@ -89,9 +89,11 @@ report_paths(struct lun *l, uint64_t now_ms)
 static json_t *
 report_verdict(const struct verdict *v, uint64_t now_ms)
 {
-    return json_pack("{s:s, s:o, s:o}", "state", verdict_state_name(v->state),
-                     "reason", report_text(v->reason), "since_s",
-                     report_age(v->since_ms, now_ms));
+    return json_pack("{s:s, s:o, s:o, s:o*}", "state",
+                     verdict_state_name(v->state), "reason",
+                     report_text(v->reason), "since_s",
+                     report_age(v->since_ms, now_ms), "paths_removed",
+                     v->paths_removed ? json_integer(v->paths_removed) : NULL);
 }
 
 static json_t *

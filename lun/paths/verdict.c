@@ -223,6 +223,11 @@ judge_paths(struct verdict *v, const struct verdict_options *opt,
         say(v, "probes take up to %u ms", v->latency_ms);
         return VERDICT_DEGRADED;
     }
+    if (v->paths_removed > 0) {
+        say(v, "%u of %u paths work, and the kernel no longer lists %u",
+            s->paths_good, s->paths_expected, v->paths_removed);
+        return VERDICT_DEGRADED;
+    }
     if (s->paths_good < s->paths_known) {
         say(v, "%u of %u paths work", s->paths_good, s->paths_known);
         return VERDICT_DEGRADED;
@@ -264,6 +269,9 @@ judge(struct verdict *v, const struct verdict_options *opt,
     unsigned patience_ms =
         (unsigned)MAX(opt->probe_timeout_ms, 2 * (uint64_t)v->latency_ms);
 
+    v->paths_removed = s->paths_known > 0 && s->paths_expected > s->paths_known
+                           ? s->paths_expected - s->paths_known
+                           : 0;
     v->pending_ms = s->probe_sent_ms;
     if (answered)
         note_answer(v, s, now_ms);

@@ -10,7 +10,7 @@
 enum verdict_state {
     VERDICT_UNKNOWN,  /* nothing was heard yet */
     VERDICT_GOOD,     /* every path that is known works */
-    VERDICT_DEGRADED, /* it works, over fewer paths than known */
+    VERDICT_DEGRADED, /* it works, over fewer paths than expected */
     VERDICT_SLOW,     /* it works, but takes far longer than lately (slow.h) */
     VERDICT_LOST,     /* no path works */
 };
@@ -35,6 +35,7 @@ enum verdict_loss {
 /* Samples come from the monitor; times are on one monotonic clock, in ms. */
 struct verdict_sample {
     unsigned paths_good, paths_known; /* 0 known: paths cannot be told */
+    unsigned paths_expected;          /* with those that Linux removed, or 0 */
     bool no_disks;                    /* as in struct lun_status */
     bool known;                       /* identity and size have been read */
     bool wrong_id;                    /* it is not the LUN that was expected */
@@ -64,6 +65,7 @@ struct verdict {
     char reason[160];  /* for people; never empty */
     enum verdict_loss loss; /* valid in VERDICT_LOST */
     unsigned latency_ms;    /* of recent probes */
+    unsigned paths_removed; /* expected, and not even known */
 
     /* verdict_step's own memory */
     uint64_t bad_ms;     /* the last time a path failed; 0: never */

@@ -62,6 +62,7 @@ start_monitor(struct router *r)
 
     opt.requests_prove = true;
     opt.requests = local_requests;
+    opt.paths_expected = &r->recorded.paths.expected;
     opt.changed = router_poke;
     opt.opaque = r;
     return monitor_start(r->lun, &opt);

@@ -432,6 +432,19 @@ test_verdict_names(void **state)
     assert_string_equal(verdict_state_name(VERDICT_LOST), "lost");
 }
 
+static void
+test_verdict_removed_path_degrades_and_allows_failback(void **state)
+{
+    (void)state;
+    PLAY(1000,
+         {1010,
+          {QUIET, PROBE(1005, 0), .paths_expected = 2},
+          VERDICT_GOOD,
+          1010},
+         {1020, {QUIET, .paths_expected = 4}, VERDICT_DEGRADED, 1010},
+         {1030, {NO_PATHS_TOLD, .paths_expected = 4}, VERDICT_GOOD, 1010});
+}
+
 int
 main(void)
 {
@@ -472,6 +485,8 @@ main(void)
         cmocka_unit_test(test_verdict_slow_tells_how_slow_and_what_else),
         cmocka_unit_test(test_verdict_lost_outweighs_slow),
         cmocka_unit_test(test_verdict_names),
+        cmocka_unit_test(
+            test_verdict_removed_path_degrades_and_allows_failback),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
