@@ -98,8 +98,6 @@ ctl_check(struct ctl *c)
         for (size_t i = 0; i < k.config->nluns; i++)
             if (config_lun_has(&k.config->luns[i], k.config->self))
                 k.luns[k.nluns++].config = &k.config->luns[i];
-        for (size_t i = 0; i < k.nluns; i++)
-            k.kernel_device |= text_starts(k.luns[i].config->device, "/dev/");
         check_layout(&k);
         check_reader(&k, c->config_file);
         check_timers(&k);

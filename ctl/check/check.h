@@ -38,7 +38,6 @@ struct check {
     size_t nluns;
     /* The host's kernel brings some LUN's I/O to the array.  (Otherwise all are
      * files, or iSCSI targets of our own.) */
-    bool kernel_device;
     json_t *findings;
     json_t *seen; /* the findings as keys; NULL: repeats are kept */
     unsigned problems, warnings;
@@ -104,5 +103,9 @@ void check_users(struct check *k);
 void check_disks(struct check *k);
 /* check_peers - each peer, over each network, for each LUN; and its clock. */
 void check_peers(struct check *k);
+
+/* check_parents - a new list of the devices above the LUNs' disks in sysfs, such
+ * as "session1", "rport-7:0-2" and "nvme2". */
+json_t *check_parents(const struct check *k);
 
 #endif

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "ctl/check/check.h"
+#include "ctl/system/disk.h"
 #include "ctl/system/text.h"
 
 /* nbdkit before it aborts when a client vanishes amid replies. */
@@ -47,27 +48,67 @@ check_sysctls(struct check *k)
 /* ---- transports ---------------------------------------------------------- */
 
 static const struct transport {
-    const char *pattern; /* below /sys/class; seconds, or "off" */
+    const char *class, *timer; /* in /sys/class; seconds, or "off" */
     const char *advice;
     int login_s; /* after a connection reset, the next login comes so late */
 } transports[] = {
-    {"iscsi_session/*/recovery_tmo",
+    {"iscsi_session", "recovery_tmo",
      "Set fast_io_fail_tmo in multipath.conf, or "
      "node.session.timeo.replacement_timeout in iscsid.conf.",
      2},
-    {"fc_remote_ports/*/fast_io_fail_tmo",
+    {"fc_remote_ports", "fast_io_fail_tmo",
      "Set fast_io_fail_tmo in multipath.conf.", 0},
-    {"nvme/*/fast_io_fail_tmo",
+    {"nvme", "fast_io_fail_tmo",
      "Use nvme connect --fast_io_fail_tmo, or write the value to that file.",
      0},
 };
 
+/* Adds the names of the devices above a disk in /sys/devices.  Its session,
+ * remote port or controller is one of them.  An NVMe multipath device has a
+ * hidden disk below each of its controllers instead. */
 static void
-check_transport(struct check *k, const struct transport *t)
+add_parents(json_t *names, const char *root, const char *disk)
 {
-    json_auto_t *paths = text_glob(k->sysroot, "/sys/class/%s", t->pattern);
+    TEXT *link = text_format("%s/sys/class/block/%s", root, disk);
+    TEXT *real = realpath(link, NULL);
+    json_auto_t *hidden = NULL;
+    char *rest = real;
+    const char *name;
 
-    TEXT_EACH(path, paths) {
+    while ((name = strsep(&rest, "/"))) {
+        text_add(names, "%s", name);
+        if (!hidden && text_matches("^nvme[0-9]+n[0-9]+$", name))
+            hidden = text_glob(root, "/sys/class/nvme/*/%.*sc*%s",
+                               (int)(strrchr(name, 'n') - name), name,
+                               strrchr(name, 'n'));
+    }
+    TEXT_EACH(path, hidden) {
+        name = path + strlen("/sys/class/nvme/");
+        text_add(names, "%.*s", (int)strcspn(name, "/"), name);
+    }
+}
+
+json_t *
+check_parents(const struct check *k)
+{
+    json_t *names = json_array();
+
+    for (size_t i = 0; i < k->nluns; i++) {
+        TEXT *top = disk_name(k->sysroot, k->luns[i].config->device);
+        json_auto_t *disks = top ? disk_below(k->sysroot, top) : NULL;
+
+        TEXT_EACH(disk, disks)
+            add_parents(names, k->sysroot, disk);
+    }
+    return names;
+}
+
+static void
+check_transport(struct check *k, const struct transport *t, const json_t *names)
+{
+    TEXT_EACH(name, names) {
+        TEXT *path =
+            text_format("/sys/class/%s/%s/%s", t->class, name, t->timer);
         TEXT *value = text_line("%s%s", k->sysroot, path);
         bool never = strcmp(value, "off") == 0 || value[0] == '-';
 
@@ -111,9 +152,10 @@ check_nbdkit(struct check *k)
 void
 check_host(struct check *k)
 {
+    json_auto_t *parents = check_parents(k);
+
     check_sysctls(k);
-    if (k->kernel_device)
-        for (size_t i = 0; i < sizeof transports / sizeof transports[0]; i++)
-            check_transport(k, &transports[i]);
+    for (size_t i = 0; i < sizeof transports / sizeof transports[0]; i++)
+        check_transport(k, &transports[i], parents);
     check_nbdkit(k);
 }

@@ -62,20 +62,24 @@ check_portals(struct check *k, const struct config_lun *l)
 
 /* ---- the kernel's own sessions ------------------------------------------- */
 
-/* Of a connection's folder, ".../connection3:0": its session is bound to no
- * interface, and there are several. */
+/* Of a connection's folder, ".../connection3:0": its session carries a LUN, is
+ * bound to no interface, and there are several. */
 static bool
-left_to_routes(const struct check *k, const char *connection,
-               struct interfaces *near)
+left_to_routes(const struct check *k, const json_t *parents,
+               const char *connection, struct interfaces *near)
 {
     TEXT *address = text_line("%s%s/address", k->sysroot, connection);
     TEXT *iface = NULL;
+    TEXT *name = NULL;
     unsigned session;
 
     if (sscanf(basename(connection), "connection%u:", &session) != 1)
         return false;
-    iface = text_line("%s/sys/class/iscsi_session/session%u/ifacename",
-                      k->sysroot, session);
+    name = text_format("session%u", session);
+    if (!text_has(parents, name))
+        return false;
+    iface =
+        text_line("%s/sys/class/iscsi_session/%s/ifacename", k->sysroot, name);
     interfaces_near(address, near);
     return strcmp(iface, "default") == 0 && near->n >= 2;
 }
@@ -83,12 +87,13 @@ left_to_routes(const struct check *k, const char *connection,
 static void
 check_sessions(struct check *k)
 {
+    json_auto_t *parents = check_parents(k);
     json_auto_t *connections =
         text_glob(k->sysroot, "/sys/class/iscsi_connection/*");
     struct interfaces near;
 
     TEXT_EACH(connection, connections)
-        if (left_to_routes(k, connection, &near))
+        if (left_to_routes(k, parents, connection, &near))
             check_add(k, CHECK_WARNING, "transport",
                       "Create an iface for each with iscsiadm -m iface, and "
                       "log in through them.",
@@ -127,8 +132,7 @@ check_networks(struct check *k)
                   shared);
     for (size_t i = 0; i < k->nluns; i++)
         check_portals(k, k->luns[i].config);
-    if (k->kernel_device)
-        check_sessions(k);
+    check_sessions(k);
     for (size_t i = 0; i < c->nhosts; i++)
         if (&c->hosts[i] != c->self)
             check_host_addresses(k, &c->hosts[i]);

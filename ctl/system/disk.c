@@ -94,6 +94,22 @@ disk_holders(const char *root, const char *name)
 }
 
 json_t *
+disk_below(const char *root, const char *name)
+{
+    json_t *below = json_array();
+
+    text_add(below, "%s", name);
+    TEXT_EACH(device, below) {
+        json_auto_t *slaves =
+            text_glob(root, "/sys/class/block/%s/slaves/*", device);
+
+        TEXT_EACH(slave, slaves)
+            text_add(below, "%s", strrchr(slave, '/') + 1);
+    }
+    return below;
+}
+
+json_t *
 disk_links(const char *root)
 {
     json_auto_t *paths =

@@ -29,6 +29,9 @@ json_t *disk_parts(const char *root, const char *name);
  * partitions. */
 json_t *disk_holders(const char *root, const char *name);
 
+/* disk_below - a list of name and all that it is built on, from the top. */
+json_t *disk_below(const char *root, const char *name);
+
 /* disk_links - an object with the list of paths below /dev for each name. */
 json_t *disk_links(const char *root);
 

@@ -106,18 +106,13 @@ after(const char *path, const char *prefix)
 static char *
 multipath_below(const char *root, const char *name)
 {
-    json_auto_t *below = json_array();
+    json_auto_t *below = disk_below(root, name);
 
-    text_add(below, "%s", name);
     TEXT_EACH(device, below) {
-        json_auto_t *slaves =
-            text_glob(root, "/sys/class/block/%s/slaves/*", device);
         TEXT *wwid = disk_wwid(root, device);
 
         if (wwid)
             return text_format("%s", device);
-        TEXT_EACH(slave, slaves)
-            text_add(below, "%s", strrchr(slave, '/') + 1);
     }
     return NULL;
 }

@@ -33,6 +33,61 @@ expect() {
 }
 new
 
+# ---- transports --------------------------------------------------------------
+
+topic='^/sys/class/'
+# below DISK DIRECTORY - where the disk lies in /sys/devices
+below() {
+    mkdir -p "$ROOT/sys/devices/$2" "$ROOT/sys/class/block/$1"
+    mv "$ROOT/sys/class/block/$1" "$ROOT/sys/devices/$2"
+    ln -sr "$ROOT/sys/devices/$2/$1" "$ROOT/sys/class/block"
+}
+iscsi() {
+    below sdb platform/host3/session1/target3:0:0/3:0:0:1/block
+    put /sys/class/iscsi_session/session1/recovery_tmo "$1"
+    put /sys/class/iscsi_session/session2/recovery_tmo 120
+}
+fibre_channel() {
+    below sdb pci0000:00/host7/rport-7:0-2/target7:0:0/7:0:0:1/block
+    put /sys/class/fc_remote_ports/rport-7:0-2/fast_io_fail_tmo "$1"
+    put /sys/class/fc_remote_ports/rport-7:0-0/fast_io_fail_tmo off
+}
+fabrics() {
+    device=/dev/nvme1n1
+    put $device data
+    below nvme1n1 virtual/nvme-subsystem/nvme-subsys1
+    put /sys/class/nvme/nvme2/fast_io_fail_tmo "$1"
+    put /sys/class/nvme/nvme1/fast_io_fail_tmo off
+    mkdir "$ROOT"/sys/class/nvme/{nvme2/nvme1c2n1,nvme1/nvme1c1n11}
+}
+for transport in iscsi fibre_channel fabrics; do
+    $transport 5
+    expect "$transport: what carries no path of the LUN is ignored" ""
+done
+iscsi 2
+expect "an iSCSI path fails before its next login" '^note: .*recovery_tmo is 2: a connection reset'
+iscsi 120
+expect "iSCSI waits longer than a guest" '^warning: .*session1/recovery_tmo is 120: .* waits 120 s'
+fibre_channel off
+expect "Fibre Channel waits for ever" '^warning: .*rport-7:0-2/fast_io_fail_tmo is off'
+fabrics off
+expect "so does NVMe" '^warning: .*nvme2/fast_io_fail_tmo is off'
+
+topic='iSCSI sessions'
+ip link add card1 type veth peer name card2
+ip addr add 198.51.100.1/24 dev card1
+ip addr add 198.51.100.2/24 dev card2
+unbound() {
+    iscsi 5
+    put "/sys/class/iscsi_connection/connection$1:0/address" 198.51.100.99
+    put "/sys/class/iscsi_session/session$1/ifacename" default
+}
+unbound 1
+expect "iSCSI sessions that share one cable" '^warning: card[12] and card[12] are in the same network'
+unbound 2
+expect "but not those of another array" ""
+ip link del card1
+
 # ---- multipath ---------------------------------------------------------------
 
 topic='^multipath|multipath settings'

@@ -51,13 +51,10 @@ PATH=$LAB_DIR/bin:$PATH
 # good_root - what stands in /etc, /proc and /sys of a good host.
 good_root() {
     rm -rf "$ROOT"
-    mkdir -p "$ROOT"/{etc/multipath/conf.d,proc/sys/kernel} \
-        "$ROOT"/sys/class/{iscsi_session/session1,fc_remote_ports/rport-1}
+    mkdir -p "$ROOT"/{etc/multipath/conf.d,proc/sys/kernel}
     cp "$LAB_TOP/deploy/examples/multipath.conf" "$ROOT/etc/"
     echo 0 >"$ROOT/proc/sys/kernel/hung_task_panic"
     echo 0 >"$ROOT/proc/sys/kernel/io_uring_disabled"
-    echo 5 >"$ROOT/sys/class/iscsi_session/session1/recovery_tmo"
-    echo 5 >"$ROOT/sys/class/fc_remote_ports/rport-1/fast_io_fail_tmo"
 }
 
 # nbdkit_says TEXT - the nbdkit in PATH
@@ -160,15 +157,6 @@ echo 1 >"$ROOT/proc/sys/kernel/hung_task_panic"
 finds "hung_task_panic" 'sysctl: kernel/hung_task_panic is 1'
 echo 2 >"$ROOT/proc/sys/kernel/io_uring_disabled"
 finds "no io_uring" 'sysctl: kernel/io_uring_disabled is 2'
-echo 2 >"$ROOT/sys/class/iscsi_session/session1/recovery_tmo"
-look
-is "an iSCSI path that fails before its next login is a note" \
-    "$(grep -c '^note: transport: .*recovery_tmo is 2: a connection reset' <<<"$said")" 1
-echo 120 >"$ROOT/sys/class/iscsi_session/session1/recovery_tmo"
-finds "iSCSI waits longer than a guest" \
-    'transport: .*session1/recovery_tmo is 120: .* waits 120 s'
-echo off >"$ROOT/sys/class/fc_remote_ports/rport-1/fast_io_fail_tmo"
-finds "Fibre Channel waits for ever" 'transport: .*fast_io_fail_tmo is off'
 check_fails "a lack of descriptors is not blamed on the device" 'Cannot start a process' \
     prlimit --nofile=4 "$BUILD/detourctl" --config "$TRY" --sysroot "$ROOT" check
 
@@ -176,11 +164,6 @@ check_fails "a lack of descriptors is not blamed on the device" 'Cannot start a 
 ip link add card1 type veth peer name card2
 ip addr add 198.51.100.1/24 dev card1
 ip addr add 198.51.100.2/24 dev card2
-mkdir -p "$ROOT/sys/class/iscsi_connection/connection1:0"
-echo 198.51.100.99 >"$ROOT/sys/class/iscsi_connection/connection1:0/address"
-echo default >"$ROOT/sys/class/iscsi_session/session1/ifacename"
-finds "iSCSI sessions of which one cable is enough" \
-    'transport: card[12] and card[12] are in the same network, and iSCSI sessions'
 sed -i 's/^address = 127.77.11.12, .*/address = 198.51.100.11, 198.51.100.12/' \
     "$TRY"
 finds "a peer's addresses of which one cable is enough" \
