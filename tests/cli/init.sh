@@ -179,9 +179,12 @@ refused "reservation_key" reservation_key "${HOSTS[@]}"
 
 # ---- multipath's drop-ins ------------------------------------------------------
 
-in_effect() {
+multipath_settings() {
     # shellcheck disable=SC2016
-    unshare --mount sh -c 'mount --bind "$1/etc" /etc && multipath -t' - "$ROOT" 2>/dev/null |
+    unshare --mount sh -c 'mount --bind "$1/etc" /etc && multipath -t' - "$ROOT" 2>/dev/null
+}
+in_effect() {
+    multipath_settings |
         sed -En '/^multipaths/,/^}/s/^\s*(alias|no_path_retry) //p' | tr -d '"' | sort -u | xargs
 }
 for name in detour pve-multipath zz-detour zzz; do
@@ -198,6 +201,25 @@ sysroot_new
 put /etc/multipath/conf.d/detour.conf '# Written by detourctl init, which replaces this file.'
 apply "${HOSTS[@]}"
 is "the drop-in of 0.2.0 is replaced" "$(ls "$ROOT/etc/multipath/conf.d")" zz-detour.conf
+
+# keeps NAME VENDOR MULTIPATH.CONF DEV_LOSS_TMO - what init adds for that array
+keeps() {
+    sysroot_new
+    put /sys/class/block/sdb/device/vendor "$2"
+    put /etc/multipath.conf "$3"
+    apply "${HOSTS[@]}"
+    is "dev_loss_tmo: $1" "$(multipath_settings | sed -n '/product "^Array\$"/,/}/p' |
+        awk '$1 == "dev_loss_tmo" { print $2 }' | xargs) $(planned .changes)" "$4 false"
+}
+keeps "a built-in no_path_retry 12" LIO-ORG '' 60
+keeps "the LUN's own queue" ACME \
+    "multipaths {\n multipath {\n  wwid $WWID\n  no_path_retry queue\n }\n}" infinity
+rm "$ROOT/sys/class/block/dm-3/slaves/sdb"
+is "it stays while the paths are gone" "$(planned .changes)" false
+keeps "a longer one is not lowered" LIO-ORG 'defaults {\n dev_loss_tmo 600\n}' ''
+keeps "an array that does not queue needs none" ACME '' ''
+keeps "overrides cannot be beaten" LIO-ORG 'overrides {\n dev_loss_tmo 20\n}' ''
+is "which is noted" "$(planned '.notes | any(test("dev_loss_tmo .* is 20"))')" true
 
 # A multipath that reads no drop-ins.
 mkdir "$DIR/bin"
