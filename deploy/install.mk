@@ -9,7 +9,9 @@ MOVED     = arrays:san multipath:san devices:attaching-vms status:api \
             failures:guarantees scale:performance
 # Scripts that print the version: installed, they report the commit as well.
 STAMPED   = $(SBINDIR)/detour-pki $(SBINDIR)/detour-move-vm \
-            $(PREFIX)/lib/nagios/plugins/check_detour
+            $(PREFIX)/lib/nagios/plugins/check_detour $(PREFIX)/share/detour/vm-hook \
+            $(addprefix $(or $(filter /usr/bin,$(SBINDIR)),/usr/sbin)/,\
+              detour-vm-hook fence_detour)
 .PHONY: install uninstall
 install: all
 	install -D -m 755 $(PLUGIN) $(PLUGINDIR)/nbdkit-detour-plugin.so

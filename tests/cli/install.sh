@@ -37,10 +37,12 @@ before=$(there)
 check "make install" to_root install
 is "with the licence and the manual" \
     "$(there | grep -cE '/doc/detour/(LICENSE|README.md|docs/install.md)$')" 3
-is "the scripts report the version of the compiled programs" \
-    "$(for program in sbin/detour{ctl,-pki,-move-vm} lib/nagios/plugins/check_detour; do
-        "$dir/root/usr/local/$program" --version
-    done | cut -d' ' -f2 | uniq -c | awk '{ print $1 }')" 4
+version=$("$dir/root/usr/local/sbin/detourctl" --version | cut -d' ' -f2)
+for program in "$dir"/root/usr/{sbin,local/sbin,local/lib/nagios/plugins}/*detour*; do
+    is "${program##*/} reports the version" "$("$program" --version)" "${program##*/} $version"
+done
+is "so does detour-proxmox, without the commit" \
+    "$(deploy/proxmox/detour-proxmox --version)" "detour-proxmox ${version%%[~+]*}"
 rm -r "$dir/root/usr/local/share/doc/detour/docs" # as an older version has it
 hook=$dir/root/etc/libvirt/hooks/qemu.d/detour
 mkdir -p "${hook%/*}" && ln -s /usr/sbin/detour-vm-hook "$hook"
