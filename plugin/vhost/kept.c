@@ -268,7 +268,7 @@ mirror(void)
 
     if (e == 0)
         e = store_send_all(&store, keeper);
-    page->mirrored = e == 0;
+    page->mirrored = e == 0 && !page->removed.request; /* see kept_receive */
     return e;
 }
 

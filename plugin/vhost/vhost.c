@@ -185,18 +185,33 @@ accept_vm(int listener)
              e == -EBUSY ? "another VM uses this disk" : strerror(-e));
 }
 
+static void
+follow_keeper(int wait_ms)
+{
+    struct pollfd fds[] = {{kept_find_keeper(vhost.opt.path), POLLIN, 0},
+                           {s.stop, POLLIN, 0}};
+
+    if (fds[0].fd >= 0 && poll(fds, 2, wait_ms) > 0 && fds[0].revents)
+        kept_hear_keeper();
+    s.has_keeper = kept_has_keeper();
+}
+
 static int
 handle(struct vuser_message *m)
 {
-    int e = -EAGAIN;
+    int e;
 
     vhost_lock();
     eventfd_write(vhost.bell, 1); /* a queue that stops may have requests */
-    while (e == -EAGAIN) {
+    for (;;) {
         e = s.stops || vhost_is_gone(vhost.vm) ? -ESHUTDOWN
                                                : vuser_handle(&vhost.device, m);
-        if (e == -EAGAIN)
-            wait_cond(&vhost.moved, &vhost.lock, clock_ms() + RETRY_MS);
+        if (e != -EAGAIN)
+            break;
+        wait_cond(&vhost.moved, &vhost.lock, clock_ms() + RETRY_MS);
+        vhost_unlock();
+        follow_keeper(0); /* a migration that waits here needs it most */
+        vhost_lock();
     }
     if (e < 0)
         vhost.vm->gone = true;
@@ -254,13 +269,9 @@ tend(void)
 static bool
 prepare(void)
 {
-    struct pollfd fds[] = {{kept_find_keeper(vhost.opt.path), POLLIN, 0},
-                           {s.stop, POLLIN, 0}};
     int e;
 
-    if (fds[0].fd >= 0 && poll(fds, 2, KEEPER_MS) > 0 && fds[0].revents)
-        kept_hear_keeper();
-    s.has_keeper = kept_has_keeper();
+    follow_keeper(KEEPER_MS);
     e = grant() ? 0 : vhost_disk_locate();
     if (e == -ENXIO)
         vhost_give_up(vhost.range_error);

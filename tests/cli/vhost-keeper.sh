@@ -9,6 +9,13 @@ lab_enter "$@"
 # shellcheck source=tests/vhost/lab.sh
 . "$LAB_TOP/tests/vhost/lab.sh"
 
+restart_keeper() {
+    lab_kill keeper-a-vm KILL
+    check "the plugin notices that its keeper has died" eventually vhost_is keeper false
+    start_keeper a
+    check "and finds the next one" eventually vhost_is keeper true
+}
+
 range=("vhost-offset = 1M" "vhost-size = 16M")
 start_keeper a
 serve "${range[@]}"
@@ -31,6 +38,7 @@ tell("now")
 assert vm.hear()[0] == struct.pack("II", 0, 2) and vm.status(2) == OK
 assert vm.index(0, USED) == 2
 assert all(log[at >> 15] >> (at >> 12) % 8 & 1 for at in (HEADS, USED, RING + USED))'
+    [[ $end != kill ]] || restart_keeper
     "${end}_plugin" a
     serve "${range[@]}"
     go_on "after a $end, the next plugin completes and logs the write that a migration waits for"
@@ -47,10 +55,7 @@ tell("now")
 vm.send(1, IN, 0, 512)
 assert vm.wait(1) == OK and vm.ask(11, bytes(8)) == struct.pack("II", 0, 1)
 assert vm.status(2) == 255'
-lab_kill keeper-a-vm KILL
-check "the plugin notices that its keeper has died" eventually vhost_is keeper false
-start_keeper a
-check "and finds the next one" eventually vhost_is keeper true
+restart_keeper
 kill_plugin a
 serve "${range[@]}"
 go_on "which keeps the connection too; a stopped queue stays stopped"
