@@ -89,12 +89,21 @@ flushes_expect(struct flushes *f, struct flush_client *c)
     c->owed = true;
 }
 
-unsigned
-flushes_begin(struct flushes *f, struct flush_client *c)
+void
+flushes_begin(struct flushes *f, struct flush *x, struct flush_client *c)
 {
     SCOPED_LOCK(&f->lock);
+    *x = (struct flush){.client = c,
+                        .failures = f->failures,
+                        .written = f->written,
+                        .owed = c->heard != f->failures};
     c->heard = c->told;
-    return f->failures;
+}
+
+bool
+flushes_in_flight(const struct flushes *f)
+{
+    return f->running > 0;
 }
 
 void
@@ -110,8 +119,8 @@ flushes_gather(struct flushes *f)
     f->gather_ms = clock_ms() + GATHER_MS;
 }
 
-bool
-flushes_gathering(const struct flushes *f)
+static bool
+is_gathering(const struct flushes *f)
 {
     uint64_t until_ms = f->gather_ms;
 
@@ -119,33 +128,39 @@ flushes_gathering(const struct flushes *f)
 }
 
 void
-flushes_send(struct flushes *f, struct flush_ticket *t)
+flushes_send(struct flushes *f, struct flush *x)
 {
     SCOPED_LOCK(&f->lock);
-    t->number = ++f->tickets;
-    TAILQ_INSERT_TAIL(&f->at_peer, t, entry);
+    x->ticket = ++f->tickets;
+    TAILQ_INSERT_TAIL(&f->at_peer, x, entry);
 }
 
 void
-flushes_return(struct flushes *f, struct flush_ticket *t)
+flushes_return(struct flushes *f, struct flush *x)
 {
+    if (x->ticket == 0)
+        return;
     SCOPED_LOCK(&f->lock);
-    TAILQ_REMOVE(&f->at_peer, t, entry);
-    t->number = 0;
-}
-
-uint64_t
-flushes_sent(struct flushes *f)
-{
-    SCOPED_LOCK(&f->lock);
-    return f->tickets;
+    TAILQ_REMOVE(&f->at_peer, x, entry);
+    x->ticket = 0;
 }
 
 bool
-flushes_returned(struct flushes *f, uint64_t n)
+flushes_complete(struct flushes *f, struct flush *x, int error)
 {
     SCOPED_LOCK(&f->lock);
-    return TAILQ_EMPTY(&f->at_peer) || TAILQ_FIRST(&f->at_peer)->number > n;
+    x->follows = error ? 0 : f->tickets;
+    return !error || is_gathering(f);
+}
+
+/* A failure raises its doubt before it returns. */
+bool
+flushes_is_settled(struct flushes *f, const struct flush *x)
+{
+    SCOPED_LOCK(&f->lock);
+    return f->doubts == 0 && !is_gathering(f) &&
+           (TAILQ_EMPTY(&f->at_peer) ||
+            TAILQ_FIRST(&f->at_peer)->ticket > x->follows);
 }
 
 void
@@ -220,7 +235,7 @@ bool
 flushes_in_doubt(struct flushes *f)
 {
     SCOPED_LOCK(&f->lock);
-    return f->doubts > 0 || flushes_gathering(f);
+    return f->doubts > 0 || is_gathering(f);
 }
 
 void
@@ -232,14 +247,21 @@ flushes_settle(struct flushes *f)
 }
 
 int
-flushes_hear(struct flushes *f, struct flush_client *c, unsigned begun)
+flushes_end(struct flushes *f, const struct flush *x, bool covers)
 {
+    void (*notify)(void);
     int error = 0;
 
-    SCOPED_LOCK(&f->lock);
-    if (c->told != f->failures || begun != f->failures)
+    if (covers)
+        flushes_cover(f, x->written);
+    pthread_mutex_lock(&f->lock);
+    if (x->client->told != f->failures || x->failures != f->failures)
         error = f->error;
-    c->told = f->failures;
+    x->client->told = f->failures;
     f->unheard &= error == 0;
+    notify = x->owed ? f->notify : NULL;
+    pthread_mutex_unlock(&f->lock);
+    if (notify)
+        notify();
     return error;
 }

@@ -7,6 +7,13 @@
  * failure is kept here until every client has heard of it in the answer to a
  * flush of its own, as Linux keeps it for every open file.
  *
+ * Only the LUN's own word makes a failure: a flush that lun/course.c has judged,
+ * or a loss that a backend reports.  A flush without an answer is sent again,
+ * however its route or process ends.
+ *
+ * This module owns that record and the answer to every flush.  Plugin and proxy
+ * only mark a flush's steps, from flushes_begin to flushes_end.
+ *
  * source:  Linux lib/errseq.c, mm/filemap.c file_check_and_advance_wb_err(),
  *          block/blk-flush.c flush_end_io()
  */
@@ -23,10 +30,15 @@
 
 #define FLUSHES_END_MS 20000 /* systemd kills a service after 30 s */
 
-/* A flush that a peer has not answered yet. */
-struct flush_ticket {
-    uint64_t number; /* 0: none */
-    TAILQ_ENTRY(flush_ticket) entry;
+/* One flush of a client; zeroes before flushes_begin. */
+struct flush {
+    struct flush_client *client;
+    unsigned failures; /* when it began */
+    uint64_t written;  /* likewise */
+    bool owed;         /* its client was, then */
+    uint64_t ticket;   /* while a peer has it; else 0 */
+    uint64_t follows;  /* the last ticket when it succeeded */
+    TAILQ_ENTRY(flush) entry;
 };
 
 struct flushes {
@@ -46,8 +58,8 @@ struct flushes {
     int error;         /* of the last one */
     bool inherited;    /* the first one is our predecessor's */
     bool unheard;      /* the last one has failed no client's flush yet */
-    TAILQ_HEAD(, flush_ticket) at_peer; /* oldest first */
-    uint64_t tickets;                   /* ever */
+    TAILQ_HEAD(, flush) at_peer; /* oldest first */
+    uint64_t tickets;            /* ever */
     void (*notify)(void);
     struct limit lines; /* in the log: a VM may flush again and again */
 };
@@ -79,7 +91,7 @@ void flushes_leave(struct flushes *f, struct flush_client *c, bool expected);
 /* flushes_owed - is c still to hear of a failure? */
 bool flushes_owed(struct flushes *f, const struct flush_client *c);
 
-/* flushes_pending - the -errno that flushes_hear would return now, or 0.  It
+/* flushes_pending - the -errno that flushes_end would return now, or 0.  It
  * does not count as reported. */
 int flushes_pending(struct flushes *f, const struct flush_client *c);
 
@@ -94,30 +106,32 @@ void flushes_owe(struct flushes *f, struct flush_client *c);
  * predecessor's.  Call it after every flushes_owe. */
 void flushes_expect(struct flushes *f, struct flush_client *c);
 
-/* flushes_begin - a flush of c begins; returns what flushes_hear wants of it.
- */
-unsigned flushes_begin(struct flushes *f, struct flush_client *c);
+/* flushes_begin - c asks for the flush x. */
+void flushes_begin(struct flushes *f, struct flush *x, struct flush_client *c);
 
 /* flushes_run - so many more flushes are in flight, or fewer. */
 void flushes_run(struct flushes *f, int more);
+
+/* flushes_in_flight - is there any?  May be called in a signal handler. */
+bool flushes_in_flight(const struct flushes *f);
 
 /* flushes_gather - a flush in flight has failed at a peer.  A proxy reports one
  * loss to all flushes in flight, so all are in doubt until none is left, for up
  * to a second.  Each client then gets one error for them. */
 void flushes_gather(struct flushes *f);
-bool flushes_gathering(const struct flushes *f);
 
-/* flushes_send, flushes_return - a flush goes to a peer, and its answer has been
- * noted.  A proxy reports a loss once to our whole process, and that answer can
- * arrive after a later success.  So a success counts only when all flushes that
- * were sent before it arrived have returned.
+/* flushes_send, flushes_return - x goes to a peer, and its answer has been
+ * noted.  The latter does nothing if x is not there. */
+void flushes_send(struct flushes *f, struct flush *x);
+void flushes_return(struct flushes *f, struct flush *x);
+
+/* flushes_complete - the LUN has answered x with 0 or -errno.
  *
- * flushes_sent - how many were sent so far.
- * flushes_returned - have the first n all returned? */
-void flushes_send(struct flushes *f, struct flush_ticket *t);
-void flushes_return(struct flushes *f, struct flush_ticket *t);
-uint64_t flushes_sent(struct flushes *f);
-bool flushes_returned(struct flushes *f, uint64_t n);
+ * returns: true: the reply must wait until flushes_is_settled.  A proxy reports
+ *          a loss once to our whole process, and that answer can arrive after a
+ *          later success. */
+bool flushes_complete(struct flushes *f, struct flush *x, int error);
+bool flushes_is_settled(struct flushes *f, const struct flush *x);
 
 /* flushes_cover - so many of f->written need no flush any more. */
 void flushes_cover(struct flushes *f, uint64_t written);
@@ -138,8 +152,8 @@ void flushes_judge(struct flushes *f, int error);
  */
 void flushes_lose(struct flushes *f, int error);
 
-/* flushes_watch - have notify called after each failure, in its thread and
- * without the lock of f.  It must not call into the LUN. */
+/* flushes_watch - have notify called when flushes_owed may have changed, without
+ * the lock of f.  It must not call into the LUN. */
 void flushes_watch(struct flushes *f, void (*notify)(void));
 
 /* flushes_in_doubt - must who has flushed well ask again before it says so? */
@@ -149,12 +163,12 @@ bool flushes_in_doubt(struct flushes *f);
 /* flushes_settle - wait until nothing is in doubt. */
 void flushes_settle(struct flushes *f);
 
-/* flushes_hear - c is answered a flush that went well, or failed by the LUN's
- * own fault.
+/* flushes_end - the client of x gets its reply.  covers: earlier writes need no
+ * flush any more.
  *
- * returns: 0, or the -errno of a failure that c has not heard of, or that came
- *          while this flush was under way
+ * returns: 0, or the -errno of a failure that the client has not heard of, or
+ *          that came while x was in flight
  */
-int flushes_hear(struct flushes *f, struct flush_client *c, unsigned begun);
+int flushes_end(struct flushes *f, const struct flush *x, bool covers);
 
 #endif

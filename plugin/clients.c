@@ -110,7 +110,7 @@ save_connected_locked(void)
 /* No request may follow a loss before the process ends, so it is saved now.
  * During a reload it is a loss of the LUN that is being closed. */
 static void
-note_loss(void)
+note_change(void)
 {
     pthread_mutex_lock(&lock);
     for (struct client *c = first; c && !flushes; c = c->next) {
@@ -132,7 +132,7 @@ clients_init(struct flushes *f, const char *file)
     path = file;
     handing_over = false;
     snprintf(connected_path, sizeof connected_path, "%s-clients", file);
-    flushes_watch(f, note_loss);
+    flushes_watch(f, note_change);
     while (in && fscanf(in, "%" SCNd64, &pid) == 1) {
         struct client *c = is_alive(pid) ? add_locked(pid) : NULL;
 
@@ -196,7 +196,7 @@ clients_join_lun(struct flushes *f)
 {
     SCOPED_LOCK(&lock);
     flushes = f;
-    flushes_watch(f, note_loss);
+    flushes_watch(f, note_change);
     /* The failure first, or it would be news to those who join before it. */
     for (struct client *c = first; c; c = c->next) {
         c->flushes = (struct flush_client){0};

@@ -38,8 +38,8 @@ void clients_hand_over(void);
  * or to the kernel, as nbd-client. */
 unsigned clients_count(bool *alive);
 
-/* clients_save - put in path who is still to hear of a failure.  Call it after
- * the flush of such a client; a new failure is saved by itself. */
+/* clients_save - put in path who is still to hear of a failure.  A new failure,
+ * and the flush of such a client, are saved without this call. */
 void clients_save(void);
 
 #endif

@@ -107,7 +107,7 @@ end_now(int signal)
     int saved = errno;
 
     (void)signal;
-    if (!f || f->running <= 0 || extensions-- == 0)
+    if (!f || !flushes_in_flight(f) || extensions-- == 0)
         _exit(EXIT_SUCCESS);
     alarm(END_S);
     errno = saved;

@@ -11,7 +11,6 @@
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "lun/buffers.h"
-#include "plugin/clients.h"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t moved = PTHREAD_COND_INITIALIZER;
@@ -30,8 +29,6 @@ completed(struct loop_request *done, int answer)
     char text[REQUEST_COMPLAINT_MAX];
 
     f->in_flight--;
-    if (r->owed)
-        clients_save();
     if (answer < 0 && request_complaint(f->lun->name, q, answer, text))
         log_error("%s", text);
     f->completed(r, answer);
@@ -40,12 +37,8 @@ completed(struct loop_request *done, int answer)
 void
 front_submit(struct front *f, struct front_request *r)
 {
-    const struct request *q = &r->r.request;
-
     r->front = f;
     r->r.done = completed;
-    r->owed = q->op == LUN_FLUSH &&
-              flushes_owed(lun_flushes(router_own_lun(f->router)), q->client);
     f->in_flight++;
     loop_submit(f->loop, &r->r);
 }

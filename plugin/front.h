@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A front end: a thread that takes clients' requests and runs them on an event
- * loop (plugin/io/loop.h).  The rules for reload, shutdown and failed flushes
- * are here, so that they are the same for the NBD socket, ublk and vhost. */
+ * loop (plugin/io/loop.h).  The rules for reload and shutdown are here, so
+ * that they are the same for the NBD socket, ublk and vhost. */
 #ifndef DETOUR_PLUGIN_FRONT_H
 #define DETOUR_PLUGIN_FRONT_H
 
@@ -20,7 +20,6 @@ enum front_order {
 struct front_request {
     struct loop_request r; /* the caller sets r.request */
     struct front *front;
-    bool owed; /* a flush that may report an earlier failure */
 };
 
 struct front {

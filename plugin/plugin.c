@@ -552,13 +552,9 @@ run(void *client, enum lun_op op, void *data, uint32_t count, uint64_t offset,
         .client = client,
     };
     struct router *r = door_enter();
-    struct flushes *f = lun_flushes(router_own_lun(r));
-    bool owed = op == LUN_FLUSH && flushes_owed(f, client);
     char text[REQUEST_COMPLAINT_MAX];
     int e = request_run(r, &q, parameters.lun->timers.queue_limit);
 
-    if (owed)
-        clients_save();
     door_leave();
     if (e == 0)
         return 0;

@@ -399,7 +399,7 @@ bool
 share_is_flushing(struct share *s)
 {
     SCOPED_LOCK(&s->lock);
-    return s->open && !s->stalled && lun_flushes(s->lun)->running > 0;
+    return s->open && !s->stalled && flushes_in_flight(lun_flushes(s->lun));
 }
 
 void

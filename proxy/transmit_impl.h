@@ -25,12 +25,11 @@ struct job {
     struct reply reply;
     struct lun_io *io;    /* ours unless running; or NULL */
     struct course course; /* from transmit_lun_run on */
-    unsigned begun;       /* of a flush: flushes_begin */
-    uint64_t written;     /* of a flush: flushes.written then */
-    bool reports;         /* flushes_hear is due when its reply has left */
-    uint64_t sent_ms;     /* to the LUN; valid while running */
-    uint32_t charged;     /* bytes of the host's that are its own */
-    bool accepted;        /* it counts in the session's load */
+    struct flush flush;
+    bool reports;     /* flushes_end is due when its reply has left */
+    uint64_t sent_ms; /* to the LUN; valid while running */
+    uint32_t charged; /* bytes of the host's that are its own */
+    bool accepted;    /* it counts in the session's load */
     bool running;
     TAILQ_ENTRY(job) entry; /* of at_lun */
     struct job *next;       /* of free, or of settling */
@@ -45,7 +44,7 @@ struct transmit {
     bool ended;
 
     struct job *jobs, *free;
-    struct job *settling;     /* flushes that wait for !flushes_in_doubt */
+    struct job *settling;     /* flushes that wait for flushes_is_settled */
     TAILQ_HEAD(, job) at_lun; /* oldest first */
     unsigned busy;            /* not free */
     unsigned running;         /* at the LUN */

@@ -46,7 +46,7 @@ void
 transmit_job_gone(struct transmit *t, struct job *j)
 {
     if (j->reports)
-        flushes_hear(lun_flushes(t->opt->lun), t->opt->client, j->begun);
+        flushes_end(lun_flushes(t->opt->lun), &j->flush, false);
     lun_io_put(j->io);
     transmit_job_discharge(t, j);
     if (j->accepted) {

@@ -96,14 +96,12 @@ answer(struct transmit *t, struct job *j, int error)
     if (j->r.type == NBD_CMD_FLUSH) {
         int heard;
 
-        if (!error && flushes_in_doubt(f)) {
+        if (!error && !flushes_is_settled(f, &j->flush)) {
             j->next = t->settling;
             t->settling = j;
             return;
         }
-        if (!error)
-            flushes_cover(f, j->written);
-        heard = flushes_hear(f, t->opt->client, j->begun);
+        heard = flushes_end(f, &j->flush, !error);
         if (heard && (!error || error == -EBADE || error == -EBUSY))
             error = heard; /* it counts as reported */
     }

@@ -86,8 +86,7 @@ refusal(const struct transmit *t, struct job *j)
     int error = t->drain_ms ? 0 : request_check(r, &t->opt->export);
 
     if (!error && r->type == NBD_CMD_FLUSH) {
-        j->begun = flushes_begin(f, t->opt->client);
-        j->written = f->written;
+        flushes_begin(f, &j->flush, t->opt->client);
         error = flushes_pending(f, t->opt->client);
         j->reports = error != 0;
     }

@@ -17,6 +17,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "lun/block/block.h"
+#include "lun/disk/quirk.h"
 #include "lun/error.h"
 
 /* The owner fills the ring's submission side without a lock.  Completions
@@ -254,6 +255,15 @@ conflict_of(const struct block_request *r, int error)
     return error == -EBADE ? r->io.registration_no : 0;
 }
 
+/* dm-multipath passes a path error up only when it has no path left.  That says
+ * nothing about the data, unless it is how LIO reports a failure of its disk. */
+static bool
+is_no_answer(const struct device *d, int error)
+{
+    return d && d->multipath && lun_error_class(error) == LUN_CLASS_PATH &&
+           !quirk_is_lio("", d->id);
+}
+
 /* RWF_DSYNC does not tell which half has failed, unless there is no room to
  * write to. */
 static bool
@@ -291,6 +301,7 @@ done_locked(struct block_request *r, int error)
     if (!r->io.ended)
         note_given_up(r, error);
     r->io.flush_failed |= may_be_flush(r, error);
+    r->io.flush_failed &= !is_no_answer(q->device, error);
     r->io.next = NULL;
     r->where = BLOCK_DONE;
     *q->done_end = &r->io;

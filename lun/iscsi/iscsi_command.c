@@ -14,6 +14,8 @@
 #include <string.h>
 
 #include "common/log.h"
+#include "lun/disk/kept.h"
+#include "lun/disk/quirk.h"
 #include "lun/iscsi/iscsi_impl.h"
 
 #define CDB_FUA    0x08 /* byte 1 of READ and WRITE */
@@ -205,12 +207,18 @@ substitute(struct iscsi_path *p, struct iscsi_request *r,
 }
 
 /* Is it an answer that dm-multipath passes up?  LIO's error for any failure of
- * its disk is none, but a flush that gets it may have lost data. */
+ * its disk is none, but a flush that gets it from LIO may have lost data. */
 static bool
 is_final(const struct iscsi_request *r, const struct sense_verdict *v)
 {
-    if (v->error == -EIO)
-        return r->syncing && v->action == SENSE_FAIL;
+    const struct iscsi_info *info = &r->path->info;
+
+    if (v->error == -EIO) {
+        struct lun_array a = kept_names(info->inquiry, sizeof(info->inquiry));
+
+        return r->syncing && v->action == SENSE_FAIL &&
+               quirk_is_lio(a.vendor, info->id);
+    }
     return v->action == SENSE_FAIL || v->action == SENSE_RETRY;
 }
 

@@ -64,10 +64,8 @@ attempt_begin(struct attempt *a)
         course_answer(&a->course, e);
         return;
     }
-    if (q->op == LUN_FLUSH) {
-        a->begun = flushes_begin(flushes_of(a), q->client);
-        a->written = flushes_of(a)->written;
-    }
+    if (q->op == LUN_FLUSH)
+        flushes_begin(flushes_of(a), &a->flush, q->client);
     a->rq.writes = lun_op_writes(q->op);
     a->rq.offset = q->offset;
     a->rq.count = q->count;
@@ -235,8 +233,7 @@ attempt_step(struct attempt *a, const struct course_event *ev)
     if (s.flush_error && s.running < 0 && !a->course.route.local)
         flushes_gather(flushes_of(a));
     course_note_flushes(&s, flushes_of(a));
-    if (a->ticket.number)
-        flushes_return(flushes_of(a), &a->ticket);
+    flushes_return(flushes_of(a), &a->flush);
     if (s.notes)
         gate_note_answer(router_gate(a->router), &a->rq);
     a->rq.failed_at_peer = s.came_back;
@@ -269,26 +266,22 @@ attempt_advance(struct attempt *a, unsigned limit_ms)
             return ATTEMPT_LUN;
         } else {
             if (course_command(&a->course).op == LUN_FLUSH)
-                flushes_send(flushes_of(a), &a->ticket);
+                flushes_send(flushes_of(a), &a->flush);
             return ATTEMPT_PEER;
         }
     }
     gate_finish(router_gate(a->router), &a->rq);
     if (a->course.op == LUN_FLUSH &&
-        (a->course.answer == 0 ||
-         (a->course.lost && flushes_gathering(flushes_of(a))))) {
-        a->follows = a->course.answer == 0 ? flushes_sent(flushes_of(a)) : 0;
+        (a->course.answer == 0 || a->course.lost) &&
+        flushes_complete(flushes_of(a), &a->flush, a->course.answer))
         return ATTEMPT_DOUBTS;
-    }
     return ATTEMPT_DONE;
 }
 
-/* In this order, because a failure raises its doubt before it returns. */
 bool
 attempt_is_settled(const struct attempt *a)
 {
-    return flushes_returned(flushes_of(a), a->follows) &&
-           !flushes_in_doubt(flushes_of(a));
+    return flushes_is_settled(flushes_of(a), &a->flush);
 }
 
 void
@@ -338,8 +331,7 @@ hear_of_flushes(struct attempt *a)
 
     if (c->op != LUN_FLUSH || (c->answer < 0 && !c->lost))
         return;
-    flushes_cover(flushes_of(a), a->written);
-    e = flushes_hear(flushes_of(a), a->q->client, a->begun);
+    e = flushes_end(flushes_of(a), &a->flush, true);
     c->lost = e < 0;
     if (c->answer == 0)
         c->answer = e;

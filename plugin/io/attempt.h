@@ -17,11 +17,8 @@ struct attempt {
     struct gate_request rq;
     struct lun_io *io; /* valid with ATTEMPT_LUN */
     /* its own */
-    bool entered;     /* the last time that it asked the gate */
-    unsigned begun;   /* of a flush: flushes_begin */
-    uint64_t written; /* of a flush: flushes.written then */
-    uint64_t follows; /* of a completed flush: flushes_sent then */
-    struct flush_ticket ticket;
+    bool entered; /* the last time that it asked the gate */
+    struct flush flush;
     uint64_t begun_us;
 };
 

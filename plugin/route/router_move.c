@@ -413,7 +413,7 @@ may_still_drain(struct router *r)
         r->move.drain_ms = clock_ms() + r->opt.lun->timers.io_timeout;
     if (!r->session && r->latency_ms > latency_ms)
         latency_ms = r->latency_ms;
-    if (lun_flushes(r->lun)->running > 0)
+    if (flushes_in_flight(lun_flushes(r->lun)))
         latency_ms = FLUSHES_END_MS / 2;
     return clock_ms() <
                r->move.drain_ms + MIN(2 * latency_ms, VERDICT_PATIENCE_MS) &&
@@ -593,22 +593,15 @@ router_tend_asides(struct router *r, const struct route_view *view)
     r->register_next_ms = clock_ms() + (e < 0 ? REGISTER_MS : 0);
 }
 
-/* A flush that outlasts the wait counts as failed: nobody will get its result.
- */
+/* A flush that outlasts the wait is sent again by its VM, to our successor. */
 static void
 await_flushes(struct router *r)
 {
     static const struct timespec moment = {.tv_nsec = 2000000};
-    struct flushes *f = lun_flushes(r->lun);
 
-    while (f->running > 0 && !is_lost(r)) {
-        if (clock_ms() >= r->closing_ms + FLUSHES_END_MS) {
-            flushes_doubt(f);
-            flushes_judge(f, -EIO);
-            return;
-        }
+    while (flushes_in_flight(lun_flushes(r->lun)) && !is_lost(r) &&
+           clock_ms() < r->closing_ms + FLUSHES_END_MS)
         nanosleep(&moment, NULL);
-    }
 }
 
 void

@@ -33,8 +33,7 @@ for i in "${!answers[@]}"; do
 done
 
 array rule op=read lba=8 count=1 do=no sense=1/17/01 format=71 residual=0 >/dev/null
-# A LIO says so of a disk that gives EIO, and the disk has given the data up.
-array rule 'initiator=*:a' op=flush count=1 do=no sense=2/08/00 >/dev/null
+array rule 'initiator=*:a' op=flush count=1 do=no sense=3/0c/00 >/dev/null
 mapfile -t told < <(vm "assert h.pread(4096, 4096) == bytes([2]) * 4096" \
     "$(writes 1 9); h.flush()")
 is "a read with a deferred error has its own data" "${told[0]-}" ok

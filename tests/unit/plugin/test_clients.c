@@ -19,7 +19,10 @@
 static int
 flush(struct flushes *f, struct flush_client *c)
 {
-    return flushes_hear(f, c, flushes_begin(f, c));
+    struct flush x;
+
+    flushes_begin(f, &x, c);
+    return flushes_end(f, &x, true);
 }
 
 static void

@@ -143,7 +143,6 @@ end_device(void)
 
 struct flush_client *__wrap_clients_join(int64_t pid);
 void __wrap_clients_leave(struct flush_client *c);
-void __wrap_clients_save(void);
 
 struct flush_client *
 __wrap_clients_join(int64_t pid)
@@ -160,8 +159,8 @@ __wrap_clients_leave(struct flush_client *c)
     atomic_fetch_sub(&connections, 1);
 }
 
-void
-__wrap_clients_save(void)
+static void
+save(void)
 {
     atomic_fetch_add(&saved, 1);
 }
@@ -246,7 +245,7 @@ test_ublk_errors_are_the_block_layers(void **state)
     assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), -EIO);
     assert_int_equal(answer_to(0, UBLK_WRITE, 0, KiB), -ENOSPC);
     assert_int_equal(answer_to(0, UBLK_FLUSH, 0, 0), -ENOSPC);
-    assert_int_equal(atomic_load(&saved), 0);
+    flushes_watch(&t.flushes, save);
     assert_int_equal(answer_to(0, UBLK_FLUSH, 0, 0), 0); /* it has heard */
     assert_int_equal(atomic_load(&saved), 1);
 }

@@ -432,7 +432,7 @@ test_transmit_failed_flush_outlives_its_connection(void **state)
     finish(0, 0);
     assert_int_equal(ended(b), TRANSMIT_BROKEN);
     flushes_join(&fake.flushes, &b->client);
-    assert_int_equal(flushes_hear(&fake.flushes, &b->client, 1), -EIO);
+    assert_int_equal(flushes_pending(&fake.flushes, &b->client), -EIO);
 }
 
 /* The same, of a flush that comes back when nobody is there any more. */
@@ -455,7 +455,7 @@ test_transmit_flush_that_fails_late_is_told(void **state)
         }
         assert_int_equal(ended(b), TRANSMIT_BROKEN);
         flushes_join(&fake.flushes, &b->client);
-        assert_int_equal(flushes_hear(&fake.flushes, &b->client, 1), errors[i]);
+        assert_int_equal(flushes_pending(&fake.flushes, &b->client), errors[i]);
         teardown(state);
         assert_int_equal(setup(state), 0);
         b = *state;

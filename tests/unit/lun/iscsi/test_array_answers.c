@@ -138,16 +138,13 @@ flush(struct host *h)
 {
     struct flushes *f = lun_flushes(h->lun);
     struct flush_client client = {0};
-    uint64_t written = f->written;
-    unsigned begun;
+    struct flush x;
     int err, heard;
 
     flushes_join(f, &client);
-    begun = flushes_begin(f, &client);
+    flushes_begin(f, &x, &client);
     err = run_io(h, make_io(h, LUN_FLUSH, 0, 0));
-    if (!err)
-        flushes_cover(f, written);
-    heard = flushes_hear(f, &client, begun);
+    heard = flushes_end(f, &x, !err);
     flushes_leave(f, &client, false);
     return err ? err : heard;
 }
@@ -176,6 +173,21 @@ test_flush_is_believed_only_when_it_was_done(void **state)
             fail_msg("%s: flushed, and not on the LUN", answers[i]);
     }
     assert_int_equal(host_down(&h), 0);
+}
+
+static void
+test_communication_failure_fails_a_flush_only_on_lio(void **state)
+{
+    struct host h;
+
+    (void)state;
+    for (int lio = 0; lio < 2; lio++) {
+        array_do("set vendor %s", lio ? "LIO-ORG" : "OTHER");
+        host_up(&h, 1, 1);
+        array_do("rule op=flush count=1 do=no sense=2/08/00");
+        assert_int_equal(flush(&h), lio ? -EIO : -EBUSY); /* to be repeated */
+        assert_int_equal(host_down(&h), 0);
+    }
 }
 
 /* The array has given the data up: to ask again would hide that. */
@@ -417,6 +429,7 @@ main(int argc, char **argv)
         array_test(test_short_write_is_sent_again),
         array_test(test_zeroes_are_there_when_they_are_told),
         array_test(test_flush_is_believed_only_when_it_was_done),
+        array_test(test_communication_failure_fails_a_flush_only_on_lio),
         array_test(test_flush_that_failed_once_is_an_error),
         array_test(test_write_lost_from_the_cache_fails_the_next_flush),
         array_test(test_failure_of_an_abandoned_flush_is_kept),

@@ -2,6 +2,8 @@
 /* The router's end: whatever hangs or waits, and what the successor learns. */
 #include "tests/unit/plugin/route/router_parts.h"
 
+#include "tests/unit/moved_clock.h"
+
 static void
 stop_in_time(void)
 {
@@ -55,6 +57,19 @@ test_router_close_lets_go_of_who_waits(void **state)
 }
 
 static void
+test_router_unanswered_flush_is_no_failure(void **state)
+{
+    (void)state;
+    start();
+    eventually(where() == GATE_LOCAL);
+    flushes_run(&t.flushes, 1);
+    router_close(router);
+    moved_ms += FLUSHES_END_MS;
+    stop_in_time();
+    assert_int_equal(flushes_count(&t.flushes), 0);
+}
+
+static void
 test_router_successor_learns_of_orphans(void **state)
 {
     (void)state;
@@ -97,6 +112,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_router_stops_while_registering_hangs),
         TEST(test_router_close_lets_go_of_who_waits),
+        TEST(test_router_unanswered_flush_is_no_failure),
         TEST(test_router_successor_learns_of_orphans),
         TEST(test_router_successor_knows_the_block_size),
         TEST(test_router_clean_end_leaves_no_suspicion),
