@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/ballast.h"
 #include "common/file/draft.h"
 #include "common/scoped.h"
 
@@ -90,6 +91,15 @@ slots_read(const char *path, const struct slots_kind *kind)
     return fd < 0 ? NULL : slots_load(fd, kind, &sequence);
 }
 
+static int
+write_synced(int fd, const char *bytes, size_t n, off_t where)
+{
+    errno = ENOSPC; /* why a write to a file ends early */
+    if (pwrite(fd, bytes, n, where) != (ssize_t)n)
+        return -errno;
+    return fdatasync(fd) < 0 ? -errno : 0;
+}
+
 int
 slots_save(int fd, const struct slots_kind *kind, uint64_t sequence,
            const char *text)
@@ -106,14 +116,12 @@ slots_save(int fd, const struct slots_kind *kind, uint64_t sequence,
         free(slot);
         return -EOVERFLOW;
     }
-    errno = EIO; /* of a write that ends early */
-    if (pwrite(fd, slot, kind->size, where) != (ssize_t)kind->size ||
-        fdatasync(fd) < 0) {
+    e = write_synced(fd, slot, kind->size, where);
+    if (ballast_make_room(fd, e))
+        e = write_synced(fd, slot, kind->size, where);
+    /* it may be read back and yet not be on disk: the next goes here too */
+    if (e && pwrite(fd, "", 1, where) < 0)
         e = -errno;
-        /* it may be read back and yet not be on disk: the next goes here too */
-        if (pwrite(fd, "", 1, where) < 0)
-            e = -errno;
-    }
     free(slot);
     return e;
 }

@@ -9,7 +9,7 @@
 
 /* The file has two slots, each "NAME SEQUENCE CRC32\n", the text, zero bytes.
  * They are allocated when it is made and written in turn, so that saving works
- * on a full disk and a torn write leaves the older slot. */
+ * on a full disk (or see ballast.h), and a torn write leaves the older slot. */
 struct slots_kind {
     const char *name;
     size_t size; /* of a slot: whole blocks of 4 KiB */

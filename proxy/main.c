@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/ballast.h"
 #include "common/clock.h"
 #include "common/config/config.h"
 #include "common/config/config_change.h"
@@ -317,6 +318,8 @@ run(const struct config *c, int signals)
     if (!s)
         return 1;
     reserve_file_forget_others(c);
+    if (ballast_keep(c->statedir) < 0)
+        log_warning("%s: cannot set space aside", c->statedir);
     snprintf(path, sizeof path, "%s/proxy.sock", c->rundir);
     control = control_start(path, status_handle, s);
     if (!control)

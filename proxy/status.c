@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/ballast.h"
 #include "common/clock.h"
 #include "common/link/export.h"
 #include "common/log.h"
@@ -106,6 +107,7 @@ status(struct server *s, json_t **reply)
                   (json_int_t)atomic_load(&s->refused), "tls_errors",
                   (json_int_t)atomic_load(&s->tls_errors), "luns", luns,
                   "configuration", report_configuration(s->config, NULL));
+    json_object_set_new(*reply, "statedir_low", json_boolean(ballast_is_low()));
     return 200;
 }
 

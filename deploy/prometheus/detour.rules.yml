@@ -378,6 +378,17 @@ groups:
             connections then fail, and so does failover. Renew it now.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateends
 
+      - alert: DetourStateDirectory
+        expr: max by (job, instance) (detour_fault{aspect="statedir"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The state directory on {{ $labels.instance }} is nearly full or unwritable
+          description: >-
+            Failover must write to it. Run `detourctl status` on the host.
+          runbook_url: https://example.org/detour/docs/monitoring.md#detourstatedirectory
+
       - alert: DetourTLSErrors
         expr: increase(detour_proxy_tls_errors_total[5m]) > 0
         for: 5m

@@ -391,6 +391,21 @@ tests:
               description: "A vhost-user disk overlaps another, differs between hosts, or is otherwise unsafe. Run `detourctl status` on the host."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourvhostdiskunsafe
 
+  - name: the state directory is nearly full
+    interval: 5s
+    input_series:
+      - {series: 'detour_fault{job="detour",instance="h1",aspect="statedir",status="warn"}', values: "1x20"}
+    alert_rule_test:
+      - {alertname: DetourStateDirectory, eval_time: 30s, exp_alerts: []}
+      - alertname: DetourStateDirectory
+        eval_time: 90s
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h1}
+            exp_annotations:
+              summary: "The state directory on h1 is nearly full or unwritable"
+              description: "Failover must write to it. Run `detourctl status` on the host."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourstatedirectory
+
   - name: a route that stays on lost paths is stalled
     interval: 5s
     input_series:

@@ -156,6 +156,7 @@ title(const json_t *check)
         {"peers", "Peer fault on "},
         {"proxy", "The proxy does not serve "},
         {"configuration", "Outdated configuration for "},
+        {"statedir", "State directory of "},
         {"version", "Old code in "},
         {"certificate", "TLS file "},
         {"vhost", "Stopped disk on "},

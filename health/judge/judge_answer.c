@@ -404,12 +404,32 @@ check_peers(struct bench *b, const char *lun, const json_t *peers)
     bench_add(b, &c);
 }
 
+static void
+check_saving(struct bench *b, const char *lun, const json_t *route)
+{
+    char text[256];
+
+    if (!field_has(route, "save_error"))
+        return;
+    field_print(text, sizeof text,
+                "failover and failback are blocked, because this host cannot "
+                "save the route: %s",
+                field_text(route, "save_error"));
+    bench_add(b, &(struct check){.lun = lun,
+                                 .aspect = "statedir",
+                                 .level = LEVEL_WARN,
+                                 .reason = text,
+                                 .advice = "Free space on the file system of "
+                                           "statedir, or make it writable."});
+}
+
 void
 judge_answer_plugin(struct bench *b, const json_t *answer)
 {
     const char *lun = field_text(answer, "lun");
 
     check_route(b, lun, answer);
+    check_saving(b, lun, json_object_get(answer, "route"));
     check_queue(b, lun, json_object_get(answer, "queue"));
     check_errors(b, lun, json_object_get(answer, "errors"));
     check_listeners(b, lun, json_object_get(answer, "lost_sockets"));
@@ -437,6 +457,14 @@ judge_answer_proxy(struct bench *b, const json_t *answer)
 {
     bool draining = field_true(answer, "draining");
 
+    if (field_true(answer, "statedir_low"))
+        bench_add(b, &(struct check){
+                         .aspect = "statedir",
+                         .level = LEVEL_WARN,
+                         .reason = "its file system is nearly full, and "
+                                   "failover needs space there",
+                         .advice = "Free space on the file system of statedir.",
+                         .later = true});
     JSON_EACH(one, json_object_get(answer, "luns")) {
         const char *lun = field_text(one, "lun");
         bool serving = field_is(one, "state", "serving") && !draining;

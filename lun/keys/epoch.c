@@ -14,6 +14,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "common/ballast.h"
 #include "common/digits.h"
 #include "common/scoped.h"
 #include "lun/keys/key.h"
@@ -127,8 +128,11 @@ epoch_next(const char *statedir, const char *lun)
         r = first_epoch(&epoch);
     else if (r == 0)
         epoch = key_next_epoch(epoch);
-    if (r == 0)
+    if (r == 0) {
         r = write_epoch(fd, statedir, epoch);
+        if (ballast_make_room(fd, r))
+            r = write_epoch(fd, statedir, epoch);
+    }
     if (fd >= 0)
         close(fd);
     errno = -r;

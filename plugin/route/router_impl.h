@@ -117,8 +117,9 @@ struct router {
     struct parting *parting;   /* sessions that were left; see parting.h */
     struct state state;
     struct recorded recorded;
-    bool local_on_disk; /* whatever a successor finds, it has local set */
-    int save_error;     /* of the last try to put state on disk; 0: none */
+    bool local_on_disk;    /* whatever a successor finds, it has local set */
+    atomic_int save_error; /* of the last try to save state; any thread reads */
+    uint64_t save_ms;      /* of that try */
     struct drain drain;
     /* Peers that were read-only, and those of them that became writable at
      * lifted_ms, with no local probe since. */

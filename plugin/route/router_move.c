@@ -187,8 +187,14 @@ hear_peer(struct router *r, struct news *n)
 
     if (!r->move.asked)
         e = ask(r);
-    if (e == 0)
-        e = session_answer(r->move.asked, why, sizeof why);
+    if (e < 0) { /* the fault is this host's */
+        failed(n, ROUTE_EV_REFUSED, "%s: %s",
+               e == r->save_error ? "cannot save state"
+                                  : "cannot prepare a failover",
+               strerror(-e));
+        return e;
+    }
+    e = session_answer(r->move.asked, why, sizeof why);
     if (e == 0 || e == -EINPROGRESS)
         return e;
     refusal = session_refusal(r->move.asked);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What the router answers to GET /status. */
+#include <string.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -76,12 +77,13 @@ manual_left_s(const struct route *t)
 static json_t *
 report_route(struct router *r, const struct route *t)
 {
+    int e = r->save_error;
     json_t *peer = t->peer == ROUTE_SELF
                        ? json_null()
                        : json_string(peers_host(r->peers, t->peer)->name);
 
     return json_pack(
-        "{ss sf so so sI sb so sb sI so sI so sf sf}", "phase",
+        "{ss sf so so sI sb so sb sI so sI so sf sf ss?}", "phase",
         route_phase_name(t->phase), "since_s",
         (double)(clock_ms() - t->since_ms) / 1000, "reason", reason(r, t),
         "peer", peer, "generation", (json_int_t)t->generation, "manual",
@@ -89,7 +91,8 @@ report_route(struct router *r, const struct route *t)
         "hour_switches", (json_int_t)latch_count(&t->latch, clock_ms()),
         "suspects", suspects(r), "changes", (json_int_t)t->changes, "entered",
         entered(t), "redirected_s", redirected_s(t), "hold_down_s",
-        (double)route_hold_down_ms(t, &r->route_opt) / 1000);
+        (double)route_hold_down_ms(t, &r->route_opt) / 1000, "save_error",
+        e ? strerror(-e) : NULL);
 }
 
 json_t *

@@ -10,7 +10,8 @@
 #include "common/rules.h"
 #include "plugin/route/router_impl.h"
 
-#define DRAIN_RETRY_MS 1000 /* between two questions to peers */
+#define DRAIN_RETRY_MS 1000  /* between two questions to peers */
+#define SAVE_RETRY_MS  10000 /* so that status notices a repaired disk */
 
 static struct suspect
 describe(const char *name, const struct config_host *host, int peer)
@@ -60,6 +61,7 @@ save(struct router *r, bool local, const int *to)
                   "is not possible until the directory is writable again",
                   router_lun_name(r), r->opt.cfg->statedir, strerror(-e));
     r->save_error = e;
+    r->save_ms = clock_ms();
     return e;
 }
 
@@ -244,6 +246,8 @@ router_tend_suspects(struct router *r, const struct route_view *view)
 
     choose_fencing(r, view);
     forget_dead(r);
+    if (r->save_error && clock_ms() >= r->save_ms + SAVE_RETRY_MS)
+        save_now(r);
     if (r->suspects.fences)
         return;
     /* A predecessor's writes have no ranges: the next arrival judges those. */

@@ -151,6 +151,18 @@ test_judge_queue(void **state)
 }
 
 static void
+test_judge_state_directory_without_space(void **state)
+{
+    (void)state;
+    heard("proxy", 100, "{'process': 'proxy', 'statedir_low': true}");
+    heard("plugin-vm1-a", 100,
+          PLUGIN_OF("{'phase': 'local', 'save_error': 'No space'}", QUIET,
+                    LUN_STATUS));
+    expect("proxy", "statedir", "warn", "nearly full");
+    expect("plugin-vm1-a", "statedir", "warn", "the route: No space");
+}
+
+static void
 test_judge_lun_status(void **state)
 {
     (void)state;
@@ -469,6 +481,7 @@ main(void)
         TEST(test_judge_no_alarm_when_it_is_off),
         TEST(test_judge_queue),
         TEST(test_judge_lun_status),
+        TEST(test_judge_state_directory_without_space),
         TEST(test_judge_writes_of_a_process_that_has_ended),
         TEST(test_judge_map_that_queues_is_a_warning),
         TEST(test_judge_missing_key_is_told_where_one_is_needed),
