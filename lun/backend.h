@@ -73,6 +73,16 @@ struct lun_backend {
 extern const struct lun_backend lun_backend_block;
 extern const struct lun_backend lun_backend_iscsi;
 
+/* lun_bulk_unit - where trims and zeroes are cut.  A granularity that would force
+ * very long commands is ignored. */
+static inline uint32_t
+lun_bulk_unit(struct topology t, uint32_t block_size)
+{
+    return block_size && t.discard <= LUN_BULK_MAX / 4
+               ? topology_checked(t, block_size).discard
+               : block_size;
+}
+
 /* lun_changed - a backend tells that lun_get_status has news; any thread,
  * holding no lock of its own.  What requests are checked against (size,
  * limits, registration) is read anew by this call, so that a backend

@@ -83,6 +83,7 @@ look_locked(struct lun *l, struct lun_status *st)
     l->has_paths = st->paths_good > 0;
     l->block_size = st->block_size;
     l->max_io = st->max_io;
+    l->bulk_unit = lun_bulk_unit(st->topology, st->block_size);
     l->max_trim = st->max_trim;
     l->max_zero = st->max_zero;
     l->size = st->size;
@@ -287,7 +288,7 @@ lun_pieces(struct lun *l, enum lun_op op)
     if (!lun_op_is_bulk(op))
         return (struct lun_pieces){.most = l->max_io};
     return (struct lun_pieces){op == LUN_TRIM ? l->max_trim : l->max_zero,
-                               l->block_size};
+                               l->bulk_unit};
 }
 
 size_t

@@ -39,7 +39,7 @@ struct lun {
 
     /* copies; known is written last and read first */
     atomic_bool known, wrong_id, readonly, can_trim, can_zero, write_cache;
-    _Atomic uint32_t block_size, max_io, max_trim, max_zero;
+    _Atomic uint32_t block_size, max_io, max_trim, max_zero, bulk_unit;
     _Atomic uint64_t size;
     atomic_uint outages;              /* how often the last path was lost */
     _Atomic uint64_t registration_no; /* 0: not registered now */

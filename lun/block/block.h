@@ -324,8 +324,8 @@ void block_worker_stop(struct block *b);
 
 /* ---- block_bulk.c ------------------------------------------------ */
 
-/* block_bulk_limit - the bytes that one call for r, a trim or zero, may cover. */
-uint64_t block_bulk_limit(const struct block_request *r);
+/* block_bulk_pieces - how r, a trim or zero, is cut into calls.  No lock. */
+struct lun_pieces block_bulk_pieces(const struct block_request *r);
 
 /* These act on count bytes from r->done on, and may block for ever.  A device
  * that cannot trim is no error. */

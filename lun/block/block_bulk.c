@@ -18,8 +18,8 @@
 
 /* Linux lowers the limits when the array refuses a command, without an event.
  */
-uint64_t
-block_bulk_limit(const struct block_request *r)
+static uint64_t
+call_limit(const struct block_request *r)
 {
     const char *name = r->device->name;
     uint64_t command;
@@ -32,6 +32,16 @@ block_bulk_limit(const struct block_request *r)
                                           ? "queue/discard_max_bytes"
                                           : "queue/write_zeroes_max_bytes");
     return MAX(COMMANDS * MIN(command, LUN_BULK_MAX), LUN_BULK_SMALL);
+}
+
+struct lun_pieces
+block_bulk_pieces(const struct block_request *r)
+{
+    struct block *b = r->q->b;
+    struct topology t = LOCKED(&b->lock, b->facts.topology);
+
+    return (struct lun_pieces){call_limit(r),
+                               lun_bulk_unit(t, r->device->block_size)};
 }
 
 /* Does it in one way, unless that is known not to work here. */

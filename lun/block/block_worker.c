@@ -132,7 +132,7 @@ call_bulk(struct block *b, const struct block_request *r, uint64_t count)
 static bool
 take_turn(struct block *b, struct block_request *r)
 {
-    struct lun_pieces pieces = {block_bulk_limit(r), r->device->block_size};
+    struct lun_pieces pieces = block_bulk_pieces(r);
     uint64_t count =
         lun_piece(pieces, r->io.offset + r->done, r->io.count - r->done);
     struct block_list joined = {0};

@@ -130,6 +130,19 @@ test_zeroes_are_there_when_they_are_told(void **state)
     assert_int_equal(host_down(&h), 0);
 }
 
+/* Its block limits have an unmap granularity of 42 MiB. */
+static void
+test_trims_are_cut_as_the_array_asks(void **state)
+{
+    struct host h;
+
+    (void)state;
+    array_do("rule op=12 sa=1 data=28:00015000");
+    host_up(&h, 1, 2);
+    assert_int_equal(lun_pieces(h.lun, LUN_TRIM).unit, 42 << 20);
+    assert_int_equal(host_down(&h), 0);
+}
+
 /* ---- what a flush makes durable ----------------------------------------- */
 
 /* As plugin and proxy answer a client's flush. */
@@ -183,8 +196,8 @@ test_communication_failure_fails_a_flush_only_on_lio(void **state)
     (void)state;
     for (int lio = 0; lio < 2; lio++) {
         array_do("set vendor %s", lio ? "LIO-ORG" : "OTHER");
-        host_up(&h, 1, 1);
-        array_do("rule op=flush count=1 do=no sense=2/08/00");
+        host_up(&h, 1, 2);
+        array_do("rule op=flush do=no sense=2/08/00");
         assert_int_equal(flush(&h), lio ? -EIO : -EBUSY); /* to be repeated */
         assert_int_equal(host_down(&h), 0);
     }
@@ -428,6 +441,7 @@ main(int argc, char **argv)
         array_test(test_write_without_sense_is_not_acknowledged),
         array_test(test_short_write_is_sent_again),
         array_test(test_zeroes_are_there_when_they_are_told),
+        array_test(test_trims_are_cut_as_the_array_asks),
         array_test(test_flush_is_believed_only_when_it_was_done),
         array_test(test_communication_failure_fails_a_flush_only_on_lio),
         array_test(test_flush_that_failed_once_is_an_error),
