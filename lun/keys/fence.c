@@ -12,6 +12,9 @@
 #define WAIT_MS      20
 #define WAIT_MOST_MS 200
 
+/* In place of a host number, for the keys of other clusters and programs. */
+#define FOREIGN (KEY_HOST_MAX + 1)
+
 static const struct fence_hosts nobody;
 
 static bool
@@ -27,18 +30,80 @@ put(struct fence_hosts *set, unsigned host, bool in)
     set->bits[host / 64] |= (uint64_t)in << host % 64;
 }
 
-/* returns: 0 for a key of another cluster or program */
+/* ---- comparing two readings ---------------------------------------------- */
+
 static unsigned
 host_of(const struct fence_memory *m, uint64_t key)
 {
     struct key k;
 
-    return key_unpack(key, &k) && k.cluster == m->cluster ? k.host : 0;
+    return key_unpack(key, &k) && k.cluster == m->cluster ? k.host : FOREIGN;
 }
 
-/* Could a key have come and gone between two readings?  That takes two steps of
- * PRGENERATION more than the visible changes need at least.  Fewer steps than
- * those mean that the array has lost keys or restarted its count.
+/* A host on a kernel device has one key, which is listed once for each path. */
+static bool
+is_repetition(const struct lun_keys *k, size_t i)
+{
+    return key_among(k->keys, i, k->keys[i]);
+}
+
+/* Is a->keys[i] the first listing of a key that b lacks? */
+static bool
+is_only_in(const struct lun_keys *a, size_t i, const struct lun_keys *b)
+{
+    return !key_among(b->keys, b->n, a->keys[i]) && !is_repetition(a, i);
+}
+
+static size_t
+registrations_of(const struct fence_memory *m, unsigned host,
+                 const struct lun_keys *k)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < k->n; i++)
+        n += host_of(m, k->keys[i]) == host;
+    return n;
+}
+
+static bool
+has_lost_a_key(const struct fence_memory *m, unsigned host,
+               const struct lun_keys *before, const struct lun_keys *now)
+{
+    for (size_t i = 0; i < before->n; i++)
+        if (host_of(m, before->keys[i]) == host && is_only_in(before, i, now))
+            return true;
+    return false;
+}
+
+/* The fewest commands that lead from one reading to the other: a REGISTER for
+ * each new registration, and a PREEMPT for each key that no REGISTER of its
+ * host can have replaced. */
+static size_t
+fewest_commands(const struct fence_memory *m, const struct lun_keys *before,
+                const struct lun_keys *now)
+{
+    struct lun_keys gone = *before;
+    struct lun_keys added = {.n = 0};
+    size_t preempts = 0;
+
+    for (size_t i = 0; i < now->n; i++) {
+        size_t at = key_find(gone.keys, gone.n, now->keys[i]);
+
+        if (at < gone.n)
+            gone.keys[at] = gone.keys[--gone.n];
+        else
+            added.keys[added.n++] = now->keys[i];
+    }
+    for (size_t i = 0; i < gone.n; i++)
+        if (!is_repetition(&gone, i) &&
+            registrations_of(m, host_of(m, gone.keys[i]), &added) == 0)
+            preempts++;
+    return added.n + preempts;
+}
+
+/* Could a key have come and gone between two readings?  That takes two more
+ * commands than the visible changes.  If PRGENERATION has counted too few, the
+ * array has lost keys or restarted its count, and anything may have happened.
  *
  * source:  SPC-4 6.15.2: each REGISTER and PREEMPT increments PRGENERATION, as
  *          in tgt's spc.c; LIO's target_core_pr.c skips an unregistration */
@@ -46,25 +111,19 @@ static bool
 has_gap(const struct fence_memory *m, const struct lun_keys *before,
         const struct lun_keys *now)
 {
-    struct lun_keys gone = *before;
-    struct fence_hosts registered = {{0}};
-    uint32_t steps = now->generation - before->generation;
+    int64_t counted = (int64_t)now->generation - before->generation;
+    int64_t visible = (int64_t)fewest_commands(m, before, now);
 
-    for (size_t i = 0; i < now->n; i++) {
-        size_t at = key_find(gone.keys, gone.n, now->keys[i]);
+    return counted < visible || counted >= visible + 2;
+}
 
-        if (at < gone.n) {
-            gone.keys[at] = gone.keys[--gone.n];
-        } else {
-            put(&registered, host_of(m, now->keys[i]), true);
-            steps--;
-        }
-    }
-    /* One PREEMPT removes all copies of a key, and a REGISTER may replace it. */
-    for (size_t i = 0; i < gone.n; i++)
-        steps -= !key_among(gone.keys, i, gone.keys[i]) &&
-                 !is_in(&registered, host_of(m, gone.keys[i]));
-    return steps >= 2;
+/* ---- between fences ------------------------------------------------------ */
+
+static void
+forget_own_commands(struct fence_memory *m)
+{
+    m->fenced = m->resetting = nobody;
+    m->reset_counts = false;
 }
 
 static void
@@ -73,7 +132,7 @@ forget_hosts_with_keys(struct fence_memory *m)
     for (size_t i = 0; i < m->keys.n; i++) {
         unsigned host = host_of(m, m->keys.keys[i]);
 
-        if (host && m->keys.keys[i] != m->reset_key) {
+        if (host != FOREIGN && m->keys.keys[i] != m->reset_key) {
             put(&m->fenced, host, false);
             put(&m->adopted, host, false);
             put(&m->resetting, host, false);
@@ -81,94 +140,92 @@ forget_hosts_with_keys(struct fence_memory *m)
     }
 }
 
-/* returns: the host of a->keys[i], if b lacks that key and it is no repetition;
- *          otherwise 0 */
-static unsigned
-host_if_only_in(const struct fence_memory *m, const struct lun_keys *a,
-                size_t i, const struct lun_keys *b)
-{
-    uint64_t key = a->keys[i];
-
-    return key_among(b->keys, b->n, key) || key_among(a->keys, i, key)
-               ? 0
-               : host_of(m, key);
-}
-
-static bool
-has_lost_a_key(const struct fence_memory *m, unsigned host,
-               const struct lun_keys *before, const struct lun_keys *now)
-{
-    for (size_t i = 0; i < before->n && host; i++)
-        if (host_if_only_in(m, before, i, now) == host)
-            return true;
-    return false;
-}
-
 static uint32_t
 recently_missed(const struct fence_missing *x, const struct lun_keys *now)
 {
-    return now->answered_ms / 1000 <= x->seen_s + FENCE_MISSING_MS / 1000 ? x->n
-                                                                          : 0;
+    bool recent =
+        now->answered_ms / 1000 <= x->seen_s + FENCE_MISSING_MS / 1000;
+
+    return recent ? x->n : 0;
 }
 
-/* Two guesses keep resets rare; docs/guarantees.md lists the gap.  A new key is
- * taken to replace a lost one.  A key on several paths, which is a kernel
- * device's, is taken to replace all.  Entry 0 collects keys that do not count.
- */
 static void
-count_missing(struct fence_memory *m, const struct lun_keys *now)
+count_lost_keys(struct fence_memory *m, const struct lun_keys *now)
 {
     for (size_t i = 0; i < m->keys.n; i++) {
-        struct fence_missing *x =
-            &m->missing[host_if_only_in(m, &m->keys, i, now)];
+        unsigned host = host_of(m, m->keys.keys[i]);
 
-        *x = (struct fence_missing){recently_missed(x, now) + 1,
-                                    (uint32_t)(now->answered_ms / 1000)};
+        if (host == FOREIGN || !is_only_in(&m->keys, i, now))
+            continue;
+        m->missing[host].n = recently_missed(&m->missing[host], now) + 1;
+        m->missing[host].seen_s = (uint32_t)(now->answered_ms / 1000);
     }
-    for (size_t i = 0; i < now->n; i++) {
-        struct fence_missing *x =
-            &m->missing[host_if_only_in(m, now, i, &m->keys)];
+}
 
-        x->n -= x->n > 0;
-        if (key_among(now->keys, i, now->keys[i]))
-            m->missing[host_of(m, now->keys[i])].n = 0;
+/* A guess keeps resets rare, and docs/guarantees.md lists the gap: each
+ * registration of a new key is taken to replace one lost key.
+ *
+ * A host with fewer registrations than before has not replaced them all.  It may
+ * have preempted its own old key on a dead path, and that abort may still wait.
+ */
+static void
+count_replaced_keys(struct fence_memory *m, const struct lun_keys *now)
+{
+    const struct lun_keys *before = &m->keys;
+
+    for (size_t i = 0; i < now->n; i++) {
+        unsigned host = host_of(m, now->keys[i]);
+        bool has_fewer;
+
+        if (host == FOREIGN || key_among(before->keys, before->n, now->keys[i]))
+            continue;
+        has_fewer =
+            registrations_of(m, host, now) < registrations_of(m, host, before);
+        if (m->missing[host].n > (has_fewer ? 1 : 0))
+            m->missing[host].n--;
     }
 }
 
 void
 fence_follow(struct fence_memory *m, const struct lun_keys *keys)
 {
-    count_missing(m, keys);
-    if (!keys->reserved || has_gap(m, &m->keys, keys))
-        m->fenced = m->adopted = m->resetting = nobody;
+    count_lost_keys(m, keys);
+    count_replaced_keys(m, keys);
+    if (!keys->reserved || has_gap(m, &m->keys, keys)) {
+        forget_own_commands(m);
+        m->adopted = nobody;
+    }
     m->keys = *keys;
     forget_hosts_with_keys(m);
     witnesses_follow(&m->witnesses, keys->keys, keys->n);
 }
 
-/* A host on a kernel device has one key, which is listed once for each path. */
+/* ---- one fence ----------------------------------------------------------- */
+
 static void
 find_victims(struct fence *f, const struct fence_memory *m,
              const struct lun_keys *keys)
 {
-    uint64_t sum = 0;
+    uint64_t found[LUN_KEYS_MAX];
+    bool any_new = false;
+    size_t n = 0;
 
-    f->nvictims = 0;
-    for (size_t i = 0; i < keys->n && f->host; i++) {
+    for (size_t i = 0; i < keys->n; i++) {
         uint64_t key = keys->keys[i];
 
-        if (host_of(m, key) == f->host && key != f->own &&
-            !key_among(f->victims, f->nvictims, key)) {
-            f->victims[f->nvictims++] = key;
-            sum += key;
-        }
+        if (host_of(m, key) != f->host || key == f->own ||
+            is_repetition(keys, i))
+            continue;
+        found[n++] = key;
+        any_new |= !key_among(f->victims, f->nvictims, key);
     }
-    if (!rule_kept(RULE_EVERY_KEY) && f->nvictims > 0) {
-        f->victims[0] = f->victims[f->nvictims - 1];
+    f->repeats = any_new || n != f->nvictims ? 0 : f->repeats + 1;
+    memcpy(f->victims, found, n * sizeof *found);
+    f->nvictims = n;
+    if (!rule_kept(RULE_EVERY_KEY) && n > 0) {
+        f->victims[0] = found[n - 1];
         f->nvictims = !f->begun;
     }
-    f->repeats = sum == f->victims_sum ? f->repeats + 1 : 0;
-    f->victims_sum = sum;
 }
 
 /* May the host have lost a key to something other than our own abort? */
@@ -177,7 +234,7 @@ key_was_taken(const struct fence *f, const struct fence_memory *m,
               const struct lun_keys *keys)
 {
     return has_lost_a_key(m, f->host, &f->expected, keys) ||
-           has_gap(m, &f->expected, keys);
+           (!f->no_new_keys && has_gap(m, &f->expected, keys));
 }
 
 /* Will the victims' aborts cover all that the host has sent?  Another thread's
@@ -199,13 +256,29 @@ is_adopted(const struct fence *f, const struct fence_memory *m,
            keys->generation == m->keys.generation;
 }
 
-/* A reset that outlasts one fence counts for the next, if the host has had no
- * key since.  Bit 0 stands for a reset that only lost keys call for. */
+/* Keeps f->accounted true to this reading. */
+static void
+account(struct fence *f, const struct fence_memory *m,
+        const struct lun_keys *keys)
+{
+    if (f->host == FENCE_NO_HOST || is_in(&m->fenced, f->host))
+        f->accounted = true;
+    else if (!f->begun)
+        f->accounted |= has_all_its_keys(f, m, keys) || is_adopted(f, m, keys);
+    else if (key_was_taken(f, m, keys))
+        f->accounted = false;
+}
+
+/* A reset that outlasts one fence counts for the next, if only lost keys call
+ * for it, or if the host has had no key since. */
 static enum fence_step
 reset(struct fence *f, struct fence_memory *m)
 {
-    if (m->reset_key != f->own ||
-        !is_in(&m->resetting, f->accounted ? 0 : f->host)) {
+    bool reuse = m->reset_counts && m->reset_key == f->own &&
+                 (f->accounted || is_in(&m->resetting, f->host));
+
+    if (!reuse) {
+        m->reset_counts = true;
         memset(&m->resetting, 0xFF, sizeof m->resetting);
         m->reset_key = f->own;
         forget_hosts_with_keys(m);
@@ -226,14 +299,17 @@ enum fence_step
 fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
            uint64_t nexus, uint64_t own)
 {
-    if (!key_among(keys->keys, keys->n, own) ||
-        (key_among(keys->keys, keys->n, f->conflict) && nexus == f->nexus &&
-         keys->generation == f->expected.generation))
+    /* A PREEMPT conflicts if its victim is gone, or its sender has no key. */
+    bool refused = key_among(keys->keys, keys->n, f->conflict) &&
+                   nexus == f->nexus &&
+                   keys->generation == f->expected.generation;
+
+    if (refused || !key_among(keys->keys, keys->n, own))
         return FENCE_UNREGISTERED;
     /* Only a later answer on the same nexus proves that the earlier ones came
      * from this LUN. */
     if (nexus != m->nexus)
-        m->fenced = m->resetting = nobody;
+        forget_own_commands(m);
     if (f->begun && nexus != f->nexus)
         f->accounted = f->was_reset = false;
     m->nexus = f->nexus = nexus;
@@ -244,15 +320,12 @@ fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
         return done(f, m);
 
     find_victims(f, m, keys);
-    if (!f->begun)
-        f->accounted |= has_all_its_keys(f, m, keys) || is_adopted(f, m, keys);
-    else if (key_was_taken(f, m, keys))
-        f->accounted = false;
-    f->accounted |= f->host == 0 || is_in(&m->fenced, f->host);
+    account(f, m, keys);
     f->begun = true;
     f->expected = *keys;
 
-    /* A new key is preempted at once, or the host would register once more. */
+    /* A new key is preempted at once, or the host would register once more.
+     * Keys that stay are preempted again after a pause. */
     if (f->nvictims > 0) {
         f->wait_ms = clock_patience_ms(WAIT_MS, f->repeats / 2, WAIT_MOST_MS);
         return f->repeats > 0 && f->repeats % 2 == 0 ? FENCE_WAIT
@@ -296,6 +369,10 @@ fence_holds(const struct fence_memory *m, unsigned host)
     return is_in(&m->fenced, host) || is_in(&m->adopted, host);
 }
 
+/* ---- sharing a result with the host's other processes -------------------- */
+
+/* PRGENERATION identifies a reading.  This checksum only adds a guard against a
+ * count that has restarted; its form is fixed by lun/keys/fence_file.h. */
 static uint64_t
 keys_sum(const struct fence_memory *m)
 {
@@ -309,15 +386,16 @@ keys_sum(const struct fence_memory *m)
 struct fence_result
 fence_result_of(const struct fence *f, const struct fence_memory *m)
 {
-    return (struct fence_result){is_in(&m->fenced, f->host) ? f->host : 0,
+    return (struct fence_result){is_in(&m->fenced, f->host) ? f->host
+                                                            : FENCE_NO_HOST,
                                  m->keys.generation, keys_sum(m)};
 }
 
 void
 fence_adopt(struct fence_memory *m, const struct fence_result *r)
 {
-    if (r->host && m->keys.reserved && r->generation == m->keys.generation &&
-        r->keys_sum == keys_sum(m)) {
+    if (r->host != FENCE_NO_HOST && m->keys.reserved &&
+        r->generation == m->keys.generation && r->keys_sum == keys_sum(m)) {
         put(&m->adopted, r->host, true);
         m->missing[r->host].n = 0;
     }

@@ -17,6 +17,9 @@
 #include "lun/keys/witness.h"
 #include "lun/lun.h"
 
+/* Host numbers begin with 1. */
+#define FENCE_NO_HOST 0
+
 /* A bit for each host number. */
 struct fence_hosts {
     uint64_t bits[(KEY_HOST_MAX + 64) / 64];
@@ -45,13 +48,14 @@ struct fence_memory {
     struct fence_hosts adopted;   /* likewise, by another process */
     struct fence_hosts resetting; /* without a key since reset_no was chosen */
     unsigned reset_no;
+    bool reset_counts;  /* no gap or other nexus since then */
     uint64_t reset_key; /* our key then, which counts as no key above */
     struct fence_missing missing[KEY_HOST_MAX + 1]; /* by host number */
 };
 
 /* A completed fence, for the host's other processes. */
 struct fence_result {
-    unsigned host; /* 0: none */
+    unsigned host; /* or FENCE_NO_HOST */
     /* of a reading at which that host was fenced */
     uint32_t generation;
     uint64_t keys_sum;
@@ -65,10 +69,11 @@ enum fence_step {
     FENCE_UNREGISTERED, /* the nexus has no key, so it cannot fence */
 };
 
-/* One fence.  Starts zeroed, but for the first two fields. */
+/* One fence.  Starts zeroed, but for the first three fields. */
 struct fence {
-    unsigned host;  /* 0: none; only the reset after lost keys is wanted */
-    bool accounted; /* every key that the host has lost was aborted by us */
+    unsigned host;    /* FENCE_NO_HOST: only the reset after lost keys */
+    bool accounted;   /* every key that the host has lost was aborted by us */
+    bool no_new_keys; /* the caller keeps the host from registering */
 
     /* the arguments of the last step */
     uint64_t victims[LUN_KEYS_MAX];
@@ -80,8 +85,7 @@ struct fence {
     struct lun_keys expected; /* the last reading, after our own preemptions */
     uint64_t nexus, own;
     uint64_t conflict; /* a victim whose PREEMPT met a reservation conflict */
-    uint64_t victims_sum;
-    unsigned repeats; /* readings in a row with the same victims */
+    unsigned repeats;  /* readings in a row with the same victims */
     bool begun, was_reset;
 };
 

@@ -7,6 +7,7 @@
  *
  * -DADDS: H also starts a third session.
  * -DMERGES: H has a kernel device, and may put one new key on all its paths.
+ * -DOWN: that host fences its own old key on a dead path, and the abort waits.
  * -DADOPTS: a new process of B fences H too, while B's own fence runs.
  */
 #define KEYS 5 /* that H may register in all */
@@ -20,13 +21,24 @@ byte seen;     /* B's last reading */
 byte expected; /* the same, after B's own preemptions */
 byte missing;
 bool fencing, accounted;
-byte merged;  /* a key that is listed for several paths */
+byte merged;  /* the new key of a kernel host */
+byte doubled; /* a key that is listed for two paths */
 bool adopted; /* the result of B's other process */
 
 #define count(set) \
     ((set & 1) + (set >> 1 & 1) + (set >> 2 & 1) + (set >> 3 & 1) + (set >> 4 & 1))
 #define lost  (seen & ~keys)
 #define added (keys & ~seen)
+#ifdef NO_RULE_MERGED
+#define listed(set) count(set)
+#else
+#define listed(set) (count(set) + (set & doubled -> 1 : 0))
+#endif
+#ifdef NO_RULE_FEWER
+#define least 0
+#else
+#define least (listed(keys) < listed(seen) -> 1 : 0)
+#endif
 
 inline register_session(i)
 {
@@ -39,10 +51,7 @@ inline read_keys()
 #ifdef NO_RULE_EACH_KEY
     missing = (added -> 0 : missing);
 #else
-    missing = (missing > count(added) -> missing - count(added) : 0);
-#endif
-#ifndef NO_RULE_MERGED
-    missing = (added & merged -> 0 : missing);
+    missing = (missing > listed(added) -> missing - listed(added) : least);
 #endif
     accounted = accounted && !(expected & ~keys);
 #ifdef NO_RULE_FIRST_READING
@@ -75,6 +84,7 @@ proctype kernel_host()
 end:
     atomic { !fencing && registered < KEYS ->
         keys = 0; register_session(0); session[1] = session[0]; merged = keys;
+        doubled = keys;
 #ifndef DEAD_PATH
         write = (write -> merged : 0);
 #endif
@@ -121,6 +131,10 @@ end:
 init
 {
     atomic {
+#ifdef OWN
+        register_session(0); seen = keys; doubled = keys; write = keys;
+        keys = 0; register_session(0); run peer()
+#else
         register_session(0); register_session(1); seen = keys;
         run host(0); run host(1); run peer();
 #ifdef ADDS
@@ -129,6 +143,7 @@ init
         run kernel_host()
 #elif defined ADOPTS
         run other_process()
+#endif
 #endif
     }
 }

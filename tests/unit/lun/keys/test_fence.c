@@ -328,6 +328,32 @@ test_one_key_on_all_paths_replaces_several(void **state)
     assert_int_equal(resets_to_fence(H), 0);
 }
 
+/* Of four paths two are dead.  H has preempted its old key there. */
+static void
+test_FEWER_host_that_is_fencing_itself_costs_a_reset(void **state)
+{
+    (void)state;
+    register_key(register_key(register_key(first_of_h)));
+    check_keys();
+    register_key(new_key(H));
+    remove_key(first_of_h);
+    check_keys();
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+/* After an outage of the array, they all do so at once. */
+static void
+test_hosts_that_fence_themselves_cost_each_other_no_reset(void **state)
+{
+    (void)state;
+    own = new_key(B);
+    fence = (struct fence){.host = B, .no_new_keys = true};
+    assert_int_equal(next(), FENCE_PREEMPT);
+    preempt(0);
+    remove_key(new_key(C));
+    assert_int_equal(next(), FENCE_DONE);
+}
+
 static void
 test_key_that_is_long_gone_costs_no_reset(void **state)
 {
@@ -780,6 +806,8 @@ main(void)
         test(test_TAKEN_result_does_not_cancel_the_reset_of_a_running_fence),
         test(test_adopted_fence_ends_like_our_own),
         test(test_host_that_registers_during_the_reset_gives_no_result),
+        test(test_FEWER_host_that_is_fencing_itself_costs_a_reset),
+        test(test_hosts_that_fence_themselves_cost_each_other_no_reset),
     };
 
     return cmocka_run_group_tests_name("fence", tests, NULL, NULL);
