@@ -28,6 +28,8 @@ static const char *const names[RULE_COUNT] = {
     [RULE_LAST_FLUSH] = "last-flush",
     [RULE_NUMBERS] = "numbers",
     [RULE_DEPARTED] = "departed",
+    [RULE_OWN_KEY] = "own-key",
+    [RULE_OWN_BOOT] = "own-boot",
 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;

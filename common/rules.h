@@ -49,7 +49,7 @@ enum rule {
     /* "vanished": what was held is not sent for a client that is gone */
     RULE_VANISHED,
     /* "unended": a write that fails with a conflict while a copy of it may be
-     * in the array counts as unfinished, as does one that a proxy's kernel fails */
+     * in the array counts as unfinished */
     RULE_UNENDED,
     /* "last-flush": the result of the last flush at a peer reaches the VMs */
     RULE_LAST_FLUSH,
@@ -59,6 +59,11 @@ enum rule {
     /* "departed": a VM waits for the writes of every client that has gone or
      * restarted, also if its host responds again (detourctl gone --any) */
     RULE_DEPARTED,
+    /* "own-key": after a failed write or a crash, a host fences its own old key
+     * before it writes again (block) */
+    RULE_OWN_KEY,
+    /* "own-boot": so does a host that has not shut down cleanly */
+    RULE_OWN_BOOT,
     RULE_COUNT
 };
 

@@ -48,6 +48,7 @@ struct lun_backend {
                    uint64_t deadline_ms);
     int (*do_register)(void *b, uint64_t deadline_ms);
     void (*release)(void *b); /* NULL: nothing is held for other processes */
+    void (*note_fence)(void *b, enum lun_fence_news news);
     int (*check_registration)(void *b, uint64_t deadline_ms);
     int (*look)(void *b, struct lun_keys *keys, uint64_t deadline_ms);
     int (*clear)(void *b, uint64_t deadline_ms); /* lun.c checks the result */

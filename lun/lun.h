@@ -179,8 +179,8 @@ struct lun_status {
     bool no_disks;      /* the kernel has removed every path of the device */
     bool paths_watched; /* one that falls silent fails by itself, within
                            probe_interval and probe_timeout */
-    bool spoiled;       /* the array may hold a peer's write that the kernel has
-                     failed; lun_register fences it */
+    bool spoiled; /* the array may hold a write that the kernel has failed, or
+                     one from before a crash; lun_register fences it */
     enum lun_registration registration;
     uint64_t registration_no; /* of the present or last one; 0: never */
     uint64_t key;             /* newest key of ours; 0: none */
@@ -426,6 +426,9 @@ int lun_extents(struct lun *l, uint64_t offset, uint64_t count,
  * the answers. If the present registration still stands it is kept, number and
  * all.  With LUN_FENCE_DRAIN it waits for the orphans and does nothing else.
  *
+ * With status.spoiled it also fences the host's old keys, and may then outlast
+ * deadline_ms by 3 s.
+ *
  * errors:  -ETIMEDOUT  deadline_ms came first; what is under way goes on
  *          -ENOLINK    no path
  *          -EBUSY      the LUN carries a reservation that is not ours in type,
@@ -443,6 +446,20 @@ int lun_register(struct lun *l, uint64_t deadline_ms);
  * next lun_register; drops the host's shared lock (block), so that other
  * processes of the host may register anew.  The key stays on the LUN. */
 void lun_release(struct lun *l);
+
+enum lun_fence_news {
+    /* Its PREEMPT may arrive at any time, so the next lun_register takes a new
+     * key.  The caller sends no write until then. */
+    LUN_FENCE_REQUESTED,
+    /* The last request has succeeded, so this host need not fence itself. */
+    LUN_FENCE_CONFIRMED,
+};
+
+/* lun_note_fence - the caller has asked a peer to fence this host.
+ *
+ * threads: any
+ */
+void lun_note_fence(struct lun *l, enum lun_fence_news news);
 
 /* lun_check_registration - look for our key and the reservation on the LUN.
  *

@@ -23,6 +23,22 @@
 #define CHECKS_FOR_PLUGIN 4
 #define PROMPT_MS         500
 
+/* After an outage all hosts may replace their keys between two readings of this
+ * process.  That is no loss of keys if another process has followed it. */
+static void
+borrow_witnesses(struct lun *l, const struct lun_keys *keys)
+{
+    struct witnesses *ours = &l->known_keys.witnesses;
+    struct witnesses saved;
+
+    if (!l->opt.statedir ||
+        !LOCKED(&l->keys_lock, witnesses_gone(ours, keys->keys, keys->n)))
+        return;
+    saved = witnesses_load(l->opt.statedir, l->opt.name);
+    if (witnesses_among(&saved, keys->keys, keys->n))
+        LOCKED(&l->keys_lock, *ours = saved);
+}
+
 void
 lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms)
 {
@@ -30,9 +46,16 @@ lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms)
 
     keys->asked_ms = asked_ms;
     keys->answered_ms = clock_ms();
+    borrow_witnesses(l, keys);
     SCOPED_LOCK(&l->keys_lock);
     fence_follow(&l->known_keys, keys);
     fence_adopt(&l->known_keys, &other);
+}
+
+void
+lun_note_fence(struct lun *l, enum lun_fence_news news)
+{
+    l->backend->note_fence(l->b, news);
 }
 
 bool
@@ -189,7 +212,7 @@ lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
         return -ETIMEDOUT;
     err = lun_fence_via(l, &f, &via);
     result = LOCKED(&l->keys_lock, fence_result_of(&f, &l->known_keys));
-    if (!err && result.host)
+    if (!err && result.host != FENCE_NO_HOST)
         fence_file_save(l->opt.rundir, l->opt.name, &result);
     LOCKED(&l->lock, l->fencing[host] = false;
            pthread_cond_broadcast(&l->fenced));
@@ -238,7 +261,7 @@ lun_keys_checked(struct lun *l, int err, uint64_t began_ms,
     l->checks = due ? 0 : l->checks;
     pthread_mutex_unlock(&l->keys_lock);
     if (due && l->backend->reset_saves_one(l->b, deadline_ms))
-        err = lun_fence_in_turn(l, 0, deadline_ms);
+        err = lun_fence_in_turn(l, FENCE_NO_HOST, deadline_ms);
     if (due && err && err != -ETIMEDOUT)
         log_warning("lun %s: the array may have lost its keys, and the LUN "
                     "RESET failed: %s; the next fence needs that reset",

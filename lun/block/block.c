@@ -60,6 +60,7 @@ block_put(void *opaque)
     pthread_mutex_destroy(&b->worker_lock);
     pthread_cond_destroy(&b->moved);
     pthread_mutex_destroy(&b->lock);
+    free(b->own.statedir);
     free(b->name);
     free(b->path);
     free(b->expected_id);
@@ -358,6 +359,7 @@ keep(void *opaque)
         if (b->device)
             block_same_tend(b);
         look_at_predecessor(b);
+        block_own_tend(b);
         block_reaper_retry(b);
     } while (pause_keeper(b));
     block_thread_end(b);
@@ -381,9 +383,6 @@ prepare(struct block *b, const struct lun_options *opt)
     b->want_readonly = opt->readonly;
     b->host_number = opt->host_number;
     b->drains = opt->fence == LUN_FENCE_DRAIN;
-    b->carries =
-        !b->drains && opt->process && strcmp(opt->process, "proxy") == 0;
-    b->spoiled_no = b->carries && opt->spoiled; /* the key that we find */
     b->name = strdup(opt->name);
     b->path = strdup(opt->device);
     b->expected_id = opt->expected_id ? strdup(opt->expected_id) : NULL;
@@ -492,6 +491,8 @@ block_create(struct lun *l, const struct lun_options *opt)
     if (!err)
         err = block_reaper_init(b);
     if (!err)
+        err = block_own_init(b);
+    if (!err)
         err = block_watch_start(b);
     if (!err)
         err = block_thread(b, keep);
@@ -522,6 +523,8 @@ block_close(void *opaque, uint64_t deadline_ms)
         ;
     lost = b->orphans;
     pthread_mutex_unlock(&b->lock);
+    if (lost == 0 && !LOCKED(&b->lock, b->preceded))
+        block_own_leave(b, b->opt->process);
     stop_threads(b);
     pthread_mutex_lock(&b->lock);
     forget_lun_locked(b);
@@ -556,7 +559,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->write_cache = !b->device || b->facts.write_cache;
     st->no_disks = b->device && b->facts.no_disks;
     st->wrong_id = b->wrong_id;
-    st->spoiled = b->spoiled_no != 0;
+    st->spoiled = block_own_owes(b);
     st->registration = st->spoiled ? LUN_UNREGISTERED : b->registration;
     st->registration_no = b->registration_no;
     st->key = b->key;
@@ -649,6 +652,7 @@ const struct lun_backend lun_backend_block = {
     .extents = block_extents,
     .do_register = block_register,
     .release = block_release,
+    .note_fence = block_own_note_fence,
     .check_registration = block_check_registration,
     .look = block_pr_look,
     .clear = block_clear,

@@ -33,6 +33,7 @@
 
 #include "common/scoped.h"
 #include "lun/backend.h"
+#include "lun/block/block_own.h"
 #include "lun/block/doubt.h"
 #include "lun/block/job.h"
 #include "lun/block/path_set.h"
@@ -59,7 +60,6 @@ struct block {
     /* fixed after block_create */
     const struct lun_options *opt; /* not after block_close */
     bool drains;                   /* LUN_FENCE_DRAIN */
-    bool carries;                  /* the writes of peers, with LUN_FENCE_PR */
     char *name, *path, *expected_id;
     bool want_readonly;
     unsigned host_number;
@@ -69,8 +69,7 @@ struct block {
     /* lun_register's own: claim.h; -1: none yet */
     int claim;
     bool told_claimed;
-    struct fence own_fence; /* likewise: of the spoiled key; host 0: none */
-    size_t ndisks;          /* likewise: that may have had that key */
+    struct block_own own;
     struct job_group *jobs, *registers;
     struct job_group *map_jobs, *order_jobs; /* one may be stuck in each */
     struct job_group *identity_jobs;
@@ -85,9 +84,6 @@ struct block {
     atomic_uint inflight;
     _Atomic uint64_t bulk_ms; /* as in lun_status */
     atomic_uint generation;   /* of device */
-    /* The registration under which the kernel has given up a carried write,
-     * until its key is fenced; 0: none. */
-    _Atomic uint64_t spoiled_no;
     atomic_uint
         reset_done; /* the number of the last LUN RESET that completed */
     atomic_bool needs_reaper, has_reaper;
@@ -446,6 +442,13 @@ int block_extents(void *b, uint64_t offset, uint64_t count,
                   struct lun_extent *extents, size_t max, uint64_t deadline_ms);
 
 /* ---- block_register.c -------------------------------------------- */
+
+/* block_host_key - the key that the host's processes agree on now; 0: there is
+ * none yet.
+ *
+ * errors:  -errno it cannot be read, which says nothing of it
+ */
+int block_host_key(const struct block *b, uint64_t *key);
 
 int block_register(void *b, uint64_t deadline_ms);
 void block_release(void *b);

@@ -211,6 +211,23 @@ register_key(int fd, struct args *a)
     return pr_block_register(fd, a->own);
 }
 
+/* When LIO removes a dead session's key, it also blocks the session that has
+ * replaced it (DEF_PR_REG_ACTIVE in drivers/target/target_core_pr.c).  Only a
+ * new registration ends that; a changed key does not.  The holder is never
+ * blocked, and must stay registered: RESERVE conflicts on all other paths. */
+static int
+register_afresh(int fd, struct args *a)
+{
+    char id[LUN_ID_MAX];
+    int err = register_key(fd, a);
+
+    if (err || identity_of_disk(fd, id) != 0 || !quirk_is_lio("", id) ||
+        pr_block_reserve(fd, a->own) != -EBADE)
+        return err;
+    err = pr_block_replace(fd, a->own, 0);
+    return err ? err : register_key(fd, a);
+}
+
 /* One that fails as a path is left out, and conflicts when it is back. */
 static int
 register_paths(struct args *a, const struct block_slaves *good)
@@ -276,17 +293,17 @@ send_register(void *arg)
     struct args *a = arg;
 
     if (!a->is_map)
-        return register_key(a->device->fd, a);
+        return a->send(a->device->fd, a);
     return one_lun(a->device) ? register_paths(a, &a->good) : -EOPNOTSUPP;
 }
 
 int
-block_pr_register(struct block *b, uint64_t key, struct block_slaves *tried,
-                  uint64_t deadline_ms)
+block_pr_register(struct block *b, uint64_t key, bool blocked,
+                  struct block_slaves *tried, uint64_t deadline_ms)
 {
     int err = block_same_wait(b, deadline_ms);
     struct args a = {.device = err ? NULL : block_device(b),
-                     .send = register_key,
+                     .send = blocked ? register_afresh : register_key,
                      .own = key};
 
     a.is_map = a.device && block_good_disks(b, a.device, &a.good);

@@ -25,9 +25,11 @@
 int block_pr_look(void *b, struct lun_keys *keys, uint64_t deadline_ms);
 
 /* block_pr_register - REGISTER on the device, or on each good path below it;
- * *tried tells on which.  One left behind counts as stuck in b->registers. */
-int block_pr_register(struct block *b, uint64_t key, struct block_slaves *tried,
-                      uint64_t deadline_ms);
+ * *tried tells on which.  One left behind counts as stuck in b->registers.
+ *
+ * blocked: the LUN is reserved, and may refuse our writes despite our old key */
+int block_pr_register(struct block *b, uint64_t key, bool blocked,
+                      struct block_slaves *tried, uint64_t deadline_ms);
 
 /* block_pr_replace - pr_block_replace on one path below the device. */
 int block_pr_replace(struct block *b, const char *path, uint64_t key,

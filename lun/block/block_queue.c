@@ -276,14 +276,13 @@ may_be_flush(const struct block_request *r, int error)
            error != -EDQUOT && d && !d->fua;
 }
 
-/* A client that reconnects to a proxy has nobody fenced, so the proxy fences
- * its own key: see block_register(). */
+/* The array may still hold it: lun/block/block_own.h. */
 static void
 note_given_up(const struct block_request *r, int error)
 {
-    if (r->q->b->carries && lun_op_writes(r->io.op) && error < 0 &&
+    if (!r->q->b->drains && lun_op_writes(r->io.op) && error < 0 &&
         lun_error_class(error) == LUN_CLASS_PATH)
-        r->q->b->spoiled_no = r->io.registration_no;
+        r->q->b->own.failed_no = r->io.registration_no;
 }
 
 /* It has come back to an owner who wants it. */

@@ -31,7 +31,10 @@
  *   came back that is not registered           stale for the others, who
  *                                              drain and come here as well
  *
- * The last goes for RESERVE and PREEMPT too: after a new login the key
+ * A key that may have a write in the array is replaced in the same way, and is
+ * then fenced: lun/block/block_own.h.
+ *
+ * The last row goes for RESERVE and PREEMPT too: after a new login the key
  * may be that of sessions which are gone, and no write may have shown it.
  *
  * A late path is not simply registered with the present key: a fence may
@@ -47,10 +50,8 @@ key_of(const struct block *b, unsigned host, uint32_t epoch)
     return key_pack((struct key){b->opt->cluster_number, host, epoch});
 }
 
-/* The key that the host's processes agree on now; 0: there is none yet.
- * errors:  -errno it cannot be read, which says nothing of it */
-static int
-host_key(const struct block *b, uint64_t *key)
+int
+block_host_key(const struct block *b, uint64_t *key)
 {
     uint32_t epoch = epoch_last(b->opt->statedir, b->opt->name);
 
@@ -86,7 +87,7 @@ static int
 call_off(struct block *b, uint64_t key, const struct lun_keys *s)
 {
     uint64_t agreed;
-    int err = host_key(b, &agreed);
+    int err = block_host_key(b, &agreed);
 
     if (err || key != agreed || !has_key(s, key))
         return err; /* they see that for themselves */
@@ -125,12 +126,9 @@ provide_reservation(struct block *b, const struct lun_keys *s, uint64_t key,
 static bool
 keepable(struct block *b, uint64_t key, const struct lun_keys *s)
 {
-    bool spoiled;
-
     SCOPED_LOCK(&b->lock);
-    spoiled = b->registration == LUN_FENCED ||
-              (b->spoiled_no && b->spoiled_no == b->registration_no);
-    return !(spoiled && b->key == key) && has_key(s, key);
+    return has_key(s, key) && !block_own_forbids_locked(b, key) &&
+           !(b->registration == LUN_FENCED && b->key == key);
 }
 
 /* Under the exclusive lock.
@@ -141,11 +139,12 @@ register_anew(struct block *b, uint64_t deadline_ms)
     struct lun_keys s;
     struct block_slaves tried;
     uint32_t epoch;
+    bool blocked;
     uint64_t key;
     int err = block_pr_look(b, &s, deadline_ms);
 
     if (!err)
-        err = host_key(b, &key);
+        err = block_host_key(b, &key);
     if (err)
         return err;
     if (keepable(b, key, &s))
@@ -155,13 +154,13 @@ register_anew(struct block *b, uint64_t deadline_ms)
     epoch = epoch_next(b->opt->statedir, b->opt->name);
     if (epoch == 0)
         return -errno;
-    err = block_pr_register(b, key_of(b, b->opt->host_number, epoch), &tried,
-                            deadline_ms);
+    blocked = s.reserved && LOCKED(&b->lock, b->registration == LUN_FENCED &&
+                                                 has_key(&s, b->key));
+    err = block_pr_register(b, key_of(b, b->opt->host_number, epoch), blocked,
+                            &tried, deadline_ms);
     if (err)
         return err;
     SCOPED_LOCK(&b->lock);
-    if (b->registration_no == 0) /* the new key is not the predecessor's */
-        b->registration_no = b->spoiled_no;
     b->tried = tried;
     b->tried_key = key_of(b, b->opt->host_number, epoch);
     return 0;
@@ -195,16 +194,17 @@ round_of(struct block *b, unsigned lock_ms, uint64_t deadline_ms)
     int err = hostlock_shared(&b->lock_of_host, deadline_ms);
 
     if (!err)
-        err = host_key(b, &key);
+        err = block_host_key(b, &key);
     if (!err)
         err = block_pr_look(b, &s, deadline_ms);
     if (err)
         return err;
+    block_own_review(b, key, &s, deadline_ms);
     if (keepable(b, key, &s)) {
         err = provide_reservation(b, &s, key, deadline_ms);
         if (!err)
             adopt_key(b, key);
-        return err ? err : b->spoiled_no == b->registration_no;
+        return err;
     }
     err = call_off(b, key, &s);
     again_ms = clock_ms() + lock_ms;
@@ -261,47 +261,10 @@ look_at_target(struct block *b)
         names = nvme_names(
             n > 0 || sysfs_whole_disk(d->name, disk[0]) ? disk[0] : d->name);
     device_put(d);
-    if (!b->spoiled_no || n > b->ndisks)
-        b->ndisks = n;
+    if (!block_own_owes(b) || n > b->own.ndisks)
+        b->own.ndisks = n;
     if (quirk_nvme_no_abort(&names))
         lun_reservation_useless(b->lun, QUIRK_LINUX_NVME);
-}
-
-static bool
-all_paths_work(struct block *b)
-{
-    char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
-    struct device *d = block_device(b);
-    size_t n = d ? sysfs_disks(d->name, disks, LUN_PATH_MAX) : 0;
-    bool all = d && n >= b->ndisks && n <= LUN_PATH_MAX;
-
-    device_put(d);
-    while (all && n-- > 0)
-        all = block_path_good(disks[n]) && !block_same_avoids(b, disks[n]);
-    return all;
-}
-
-/* The paths that work have a new key by now, and the initiator has ended their
- * old commands.  A dead path may have the write, even if its key is gone.
- *
- * Each try goes on with the same fence: a new one would not know of an abort
- * or a reset that is still waiting for that write. */
-static int
-fence_old_keys(struct block *b, uint64_t deadline_ms)
-{
-    struct lun_via via = {.deadline_ms = deadline_ms};
-    struct lun_status st;
-    int err = 0;
-
-    if (!b->own_fence.host)
-        b->own_fence = (struct fence){.host = b->host_number,
-                                      .accounted = all_paths_work(b)};
-    lun_get_status(b->lun, &st);
-    if (!lun_lacks_reservation(&st) && rule_kept(RULE_UNENDED))
-        err = lun_fence_via(b->lun, &b->own_fence, &via);
-    if (!err)
-        b->spoiled_no = b->own_fence.host = 0;
-    return err;
 }
 
 static int
@@ -317,8 +280,8 @@ register_pr(struct block *b, uint64_t deadline_ms)
             b, clock_patience_ms(LOOK_AGAIN_MS, round++, LOOK_AGAIN_MOST_MS),
             deadline_ms);
     while (err > 0 && clock_ms() < deadline_ms);
-    if (err == 0 && b->spoiled_no)
-        err = fence_old_keys(b, deadline_ms);
+    if (err == 0)
+        err = block_own_fence(b, deadline_ms);
     return err > 0 ? -ETIMEDOUT : err;
 }
 
@@ -423,7 +386,7 @@ block_check_registration(void *opaque, uint64_t deadline_ms)
     if (!err && !has_key(&s, key))
         err = -EBADE;
     if (!err)
-        err = host_key(b, &agreed);
+        err = block_host_key(b, &agreed);
     if (!err && (key != agreed || path_lacks_key(b, key, deadline_ms)))
         err = -EBADE;
     if (err == -EBADE)

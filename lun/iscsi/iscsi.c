@@ -414,6 +414,7 @@ const struct lun_backend lun_backend_iscsi = {
     .abandon = iscsi_queue_abandon,
     .extents = extents,
     .do_register = iscsi_keeper_register,
+    .note_fence = iscsi_pr_note_fence,
     .check_registration = iscsi_keeper_check,
     .look = iscsi_look,
     .clear = iscsi_clear,

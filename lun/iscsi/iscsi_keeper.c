@@ -239,8 +239,9 @@ take_enrolment_locked(struct iscsi_lun *l)
     l->enrol_taken = l->enrol.ended;
     if (l->enrol.error)
         return l->enrol.error;
-    return l->registration == LUN_REGISTERED && l->abandoned_writes == 0 &&
-                   !iscsi_route_any_dirty_locked(l)
+    return l->registration == LUN_REGISTERED &&
+                   l->registration_no != l->retired_no &&
+                   l->abandoned_writes == 0 && !iscsi_route_any_dirty_locked(l)
                ? 0
                : -EAGAIN;
 }

@@ -514,9 +514,22 @@ keep_registration(struct iscsi_lun *l)
     return err ? err : bury_all(l, &via, NULL);
 }
 
+void
+iscsi_pr_note_fence(void *b, enum lun_fence_news news)
+{
+    struct iscsi_lun *l = b;
+
+    if (news == LUN_FENCE_REQUESTED)
+        LOCKED(&l->lock, l->retired_no = l->registration_no);
+}
+
 int
 iscsi_pr_enrol(struct iscsi_lun *l)
 {
+    pthread_mutex_lock(&l->lock);
+    if (l->registration_no == l->retired_no)
+        end_locked(l, "a peer was asked to remove this host's keys");
+    pthread_mutex_unlock(&l->lock);
     if (LOCKED(&l->lock, l->registration == LUN_REGISTERED)) {
         int err = keep_registration(l);
 

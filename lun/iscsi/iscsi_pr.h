@@ -84,6 +84,9 @@ void iscsi_pr_turn_over_locked(struct iscsi_lun *l);
 void iscsi_pr_conflict_locked(struct iscsi_path *p);
 /* iscsi_pr_enrol - one attempt at what lun_register promises; in one's turn. */
 int iscsi_pr_enrol(struct iscsi_lun *l);
+
+/* iscsi_pr_note_fence - as lun_note_fence. */
+void iscsi_pr_note_fence(void *b, enum lun_fence_news news);
 /* iscsi_pr_join - make a fresh nexus a member; in one's turn.
  *
  * errors:  -EBADE the registration is over; else as iscsi_control_run

@@ -291,6 +291,8 @@ reset(struct fence *f, struct fence_memory *m)
 static enum fence_step
 done(const struct fence *f, struct fence_memory *m)
 {
+    INVARIANT(f->was_reset || (f->accounted && f->nvictims == 0) ||
+              !rule_kept(RULE_ABORT));
     m->missing[f->host].n = 0;
     return FENCE_DONE;
 }

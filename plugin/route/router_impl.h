@@ -72,6 +72,7 @@ struct move {
     enum move_step step;
     bool prepared;         /* before the old route is left */
     struct session *asked; /* to a peer; NULL: not yet */
+    bool fences_us;        /* that peer was asked to fence this host */
     bool renumbered;       /* it knew a higher generation, once */
     bool sent;             /* this step's errand is */
     uint64_t drain_ms;     /* what is under way may take so long; 0: not yet */

@@ -160,6 +160,11 @@ ask(struct router *r)
     point_pass(POINT_SAVED);
     if (e < 0)
         return e;
+    r->move.fences_us = false;
+    for (size_t i = 0; i < rq.nfence; i++)
+        r->move.fences_us |= hosts[i] == r->opt.cfg->self;
+    if (r->move.fences_us)
+        lun_note_fence(r->lun, LUN_FENCE_REQUESTED);
     r->move.asked = peers_ask(r->peers, &rq);
     return r->move.asked ? 0 : -errno;
 }
@@ -488,6 +493,8 @@ arrive_at_peer(struct router *r, struct news *n)
 
     if (e < 0)
         return e != -EINPROGRESS;
+    if (r->move.fences_us)
+        lun_note_fence(r->lun, LUN_FENCE_CONFIRMED);
     s = r->session = r->move.asked;
     r->move.asked = NULL;
     LOCKED(&r->lock, r->session_size = session_limits(s)->size);

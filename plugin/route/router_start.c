@@ -49,6 +49,7 @@ start_lun(struct router *r)
     struct lun_options opt =
         configured_lun(r->opt.cfg, r->opt.lun, r->opt.client);
 
+    opt.spoiled = r->state.local;
     opt.notify = lun_news;
     opt.opaque = r;
     opt.expected_id = recorded_expected(&r->recorded);

@@ -58,8 +58,8 @@ suspects_left(struct suspects *s, const struct suspect *carrier,
         add(s, carrier)->failed |= unfinished.failed > 0;
 }
 
-/* The carrier has waited for its own writes, and a fence has ended all others.
- */
+/* The carrier has waited for its own writes, or has fenced its old key.  A
+ * fence has ended all others. */
 void
 suspects_arrived(struct suspects *s, int carrier, unsigned local_orphans)
 {

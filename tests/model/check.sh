@@ -147,17 +147,19 @@ missing() {
     fails adds "missing: the key of a new session hides a lost one" -DADDS
     needs missing -DMERGES MERGED 0 "a needless reset"
     fails dead-path "missing: a new key misses a dead path's write" '-DMERGES -DDEAD_PATH'
+    needs missing -DOWN FEWER 0
     needs missing -DADOPTS FIRST_READING 0
     fails retries "missing: the next try adopts a blind result" '-DADOPTS -DRETRIES'
 }
 
-# A proxy's fence of its own old key.
+# A host's fence of its own old key.
 own_key() {
     local model=own_key rule
 
-    for rule in OWN_KEY OWN_MARK MARK_STAYS OWN_RESET; do
+    for rule in OWN_KEY OWN_MARK MARK_STAYS OWN_RESET OWN_BOOT BEGUN CONFIRMED; do
         needs own '' "$rule" 0
     done
+    needs own '' RETIRE 0 "a needless fence"
 }
 
 # The searches with all rules: NAME|MODEL|DEFINES|TEXT
@@ -178,7 +180,8 @@ memory|memory||no write survives a fence
 missing|missing||no write survives a fence
 missing-merged|missing|-DMERGES|the same if a kernel host replaces its keys by one
 missing-adopted|missing|-DADOPTS|the same while another process fences too
-own|own_key||no failed write survives the proxy's next session"
+missing-own|missing|-DOWN|the same while a host fences its own old key
+own|own_key||no old write survives until the host writes again"
 
 small() {
     local name file defines text level

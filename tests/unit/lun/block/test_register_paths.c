@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Reservations of a multipath map, path by path, while they break and come
  * back. */
+#include <glob.h>
 #include <stdatomic.h>
 
 #include "tests/unit/lun/disk/fake_sysfs.h"
@@ -615,25 +616,24 @@ test_lost_path_of_another_array_is_not_waited_for(void **state)
     lun_destroy(l, soon());
 }
 
-/* ---- a proxy's own old key ---------------------------------------- */
+/* ---- a host's own old key ----------------------------------------- */
 
 static struct lun *
-proxy(bool spoiled)
+process(const char *name, bool spoiled)
 {
     struct lun_options opt = fixture_options(fixture_file("map", MIB));
 
     opt.fence = LUN_FENCE_PR;
     opt.multipathd = "nobody-listens-here";
-    opt.process = "proxy";
+    opt.process = name;
     opt.spoiled = spoiled;
     return fixture_lun(&opt);
 }
 
-/* The array may still hold that write on sdb, which is in this state now. */
 static struct lun *
-proxy_with_failed_write(const char *sdb)
+with_failed_write(const char *name)
 {
-    struct lun *l = proxy(false);
+    struct lun *l = process(name, false);
     struct lun_queue *q = lun_queue_create(l);
     struct lun_io *io = lun_io_get(q, 0);
 
@@ -647,6 +647,16 @@ proxy_with_failed_write(const char *sdb)
     assert_int_equal(status_of(l).registration, LUN_UNREGISTERED);
     lun_io_put(io);
     lun_queue_destroy(q);
+    lun_release(l);
+    return l;
+}
+
+/* The array may still hold that write on sdb, which is in this state now. */
+static struct lun *
+proxy_with_failed_write(const char *sdb)
+{
+    struct lun *l = with_failed_write("proxy");
+
     fake_sysfs_put("class/block/sdb/device/state", sdb);
     return l;
 }
@@ -740,19 +750,158 @@ test_successor_of_a_proxy_fences_the_key_that_it_finds(void **state)
     (void)state;
     assert_true(status_of(l).spoiled);
     lun_destroy(l, soon());
-    serves_with_new_key(proxy(true), fake.keys[1], 1, 0);
+    serves_with_new_key(process("proxy", true), fake.keys[1], 1, 0);
 }
 
 /* Each new key pauses the host's VMs. */
 static void
 test_successor_that_finds_no_key_registers_once(void **state)
 {
-    struct lun *l = proxy(true);
+    struct lun *l = process("proxy", true);
     uint32_t before = fake.generation;
 
     (void)state;
     assert_int_equal(lun_register(l, soon()), 0);
     assert_int_equal(fake.generation - before, 2); /* one for each path */
+    lun_destroy(l, soon());
+}
+
+static void
+test_plugins_share_one_fence_of_the_old_key(void **state)
+{
+    struct lun *first = with_failed_write("one");
+    struct lun *second = with_failed_write("two");
+    uint64_t old = fake.keys[1];
+
+    (void)state;
+    fake_sysfs_put("class/block/sdb/device/state", "transport-offline");
+    serves_with_new_key(first, old, 1, 0);
+    serves_with_new_key(second, old, 1, 0);
+}
+
+/* An ordinary failback, over one of two paths. */
+static void
+test_fence_that_a_peer_confirmed_is_not_repeated(void **state)
+{
+    struct lun *l = proxy_with_failed_write("transport-offline");
+    uint64_t old = fake.keys[1];
+
+    (void)state;
+    lun_note_fence(l, LUN_FENCE_REQUESTED);
+    assert_true(status_of(l).spoiled);
+    fake.keys[1] = fake.keys[2] = 0;
+    lun_note_fence(l, LUN_FENCE_CONFIRMED);
+    serves_with_new_key(l, old, 0, 0);
+}
+
+static void
+test_key_is_replaced_after_a_fence_was_requested(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    lun_note_fence(l, LUN_FENCE_REQUESTED);
+    serves_with_new_key(l, fake.keys[1], 0, 0);
+}
+
+static void
+test_crash_with_all_paths_working_pauses_no_other_process(void **state)
+{
+    struct lun *other = beside_another_host();
+    struct lun *l = process("crashed", true);
+
+    (void)state;
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(status_of(l).registration, LUN_REGISTERED);
+    assert_int_equal(lun_check_registration(other, soon()), 0);
+    lun_destroy(l, soon());
+    lun_destroy(other, soon());
+}
+
+static void
+test_successor_fences_a_session_that_was_replaced(void **state)
+{
+    (void)state;
+    lun_destroy(beside_another_host(), soon());
+    fake.keys[4] = fake.keys[2];
+    fake.keys[2] = 0;
+    serves_with_new_key(process("crashed", true), fake.keys[1], 1, 0);
+}
+
+/* The mark, if there is one, is that of an earlier boot.  sdb is not back. */
+static void
+reboot_after(struct lun *l)
+{
+    glob_t marks;
+
+    lun_destroy(l, soon());
+    if (glob(fixture_path("*.boot"), 0, NULL, &marks) == 0)
+        assert_int_equal(
+            rename(marks.gl_pathv[0], fixture_path("vm1@gone.1234.boot")), 0);
+    globfree(&marks);
+    fake_sysfs_remove("class/block/dm-0/slaves/sdb");
+}
+
+static void
+test_any_process_fences_the_keys_of_an_unclean_boot(void **state)
+{
+    struct lun *idle;
+
+    (void)state;
+    reboot_after(with_failed_write("gone"));
+    idle = process("proxy", false);
+    assert_true(status_of(idle).spoiled);
+    serves_with_new_key(process("new", false), fake.keys[1], 1, 0);
+    eventually(!status_of(idle).spoiled);
+    lun_destroy(idle, soon());
+}
+
+static void
+test_clean_reboot_fences_nothing(void **state)
+{
+    struct lun *l;
+
+    (void)state;
+    reboot_after(beside_another_host());
+    l = map();
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(status_of(l).key, fake.keys[2]);
+    lun_destroy(l, soon());
+}
+
+/* The second process sees no old key and no dead path. */
+static void
+test_unfinished_fence_of_another_process_takes_a_reset(void **state)
+{
+    struct lun *first, *second;
+    uint64_t old;
+
+    (void)state;
+    reboot_after(with_failed_write("gone"));
+    old = fake.keys[1];
+    first = process("one", false);
+    second = process("two", false);
+    fake.refuses_abort = true;
+    fake.reset_error = EIO;
+    assert_int_equal(lun_register(first, soon()), -EIO);
+    fake.reset_error = 0;
+    serves_with_new_key(second, old, 0, 2);
+    serves_with_new_key(first, old, 0, 2);
+}
+
+static void
+test_new_keys_that_another_process_followed_are_no_loss(void **state)
+{
+    struct lun *l = beside_another_host();
+    struct witnesses followed = {1, {fake.keys[3] + 1}};
+
+    (void)state;
+    fake.keys[1] = fake.keys[2] = 0;
+    fake.keys[3] = followed.keys[0];
+    assert_int_equal(witnesses_save(fixture_dir, "vm1", &followed), 0);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.resets, 0);
     lun_destroy(l, soon());
 }
 
@@ -923,6 +1072,15 @@ main(void)
         test(test_host_that_cannot_fence_registers_anew),
         test(test_host_that_cannot_reserve_registers_anew),
         test(test_fence_that_cannot_reserve_ends),
+        test(test_plugins_share_one_fence_of_the_old_key),
+        test(test_fence_that_a_peer_confirmed_is_not_repeated),
+        test(test_key_is_replaced_after_a_fence_was_requested),
+        test(test_crash_with_all_paths_working_pauses_no_other_process),
+        test(test_successor_fences_a_session_that_was_replaced),
+        test(test_any_process_fences_the_keys_of_an_unclean_boot),
+        test(test_clean_reboot_fences_nothing),
+        test(test_unfinished_fence_of_another_process_takes_a_reset),
+        test(test_new_keys_that_another_process_followed_are_no_loss),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

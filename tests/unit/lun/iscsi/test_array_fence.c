@@ -27,6 +27,24 @@ host_up_on_one_path(struct host *h, unsigned number)
     await_own_readings(h);
 }
 
+static void
+test_key_is_replaced_after_a_fence_was_requested(void **state)
+{
+    struct lun_status before;
+    struct lun_status after;
+    struct host a;
+
+    (void)state;
+    host_up_on_one_path(&a, 1);
+    lun_get_status(a.lun, &before);
+    lun_note_fence(a.lun, LUN_FENCE_REQUESTED);
+    assert_int_equal(lun_register(a.lun, soon()), 0);
+    lun_get_status(a.lun, &after);
+    assert_int_not_equal(after.key, before.key);
+    assert_int_equal(write_byte(&a, 0, 2), 0);
+    host_down(&a);
+}
+
 /* Host 1 has a write in the array when host 2 fences it, while the array
  * answers as told.  Host 2 may fail; then it says so. */
 static void
@@ -443,6 +461,7 @@ main(int argc, char **argv)
         array_test(test_clear_leaves_no_key),
         array_test(test_register_says_that_the_array_is_full),
         array_test(test_drain_sees_the_reservation_later),
+        array_test(test_key_is_replaced_after_a_fence_was_requested),
     };
 
     (void)argc;

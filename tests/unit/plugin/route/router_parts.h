@@ -72,7 +72,8 @@ static struct {
     int register_result;
     bool register_hangs;
     unsigned registers, fenced, releases;
-    unsigned takes_ms; /* registering, and fencing */
+    unsigned fence_news[2]; /* by enum lun_fence_news */
+    unsigned takes_ms;      /* registering, and fencing */
     bool ready[PEERS];
     bool peers_readonly;
     int open_result;
@@ -212,7 +213,7 @@ json_t *__wrap_report_lun(struct lun *l, const struct monitor_status *m);
 struct lun *
 __wrap_lun_create(const struct lun_options *opt)
 {
-    (void)opt;
+    LOCKED(t.lun.spoiled = opt->spoiled);
     return (struct lun *)(void *)&t;
 }
 
@@ -256,6 +257,15 @@ __wrap_lun_release(struct lun *l)
 {
     (void)l;
     LOCKED(t.releases++);
+}
+
+void __wrap_lun_note_fence(struct lun *l, enum lun_fence_news news);
+
+void
+__wrap_lun_note_fence(struct lun *l, enum lun_fence_news news)
+{
+    (void)l;
+    LOCKED(t.fence_news[news]++);
 }
 
 int

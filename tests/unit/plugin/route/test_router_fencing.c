@@ -93,6 +93,30 @@ test_reserve_never_believes_no_peer(void **state)
     assert_int_equal(orphans(), 1);
 }
 
+static void
+test_lun_learns_of_a_crash_and_of_a_peers_fence(void **state)
+{
+    (void)state;
+    t.on_disk.local = t.open_hangs = t.ready[0] = true;
+    t.local_usable = false;
+    start();
+    assert_true(t.lun.spoiled);
+    eventually(count(&t.fence_news[LUN_FENCE_REQUESTED]) > 0);
+    assert_int_equal(count(&t.fence_news[LUN_FENCE_CONFIRMED]), 0);
+    LOCKED(t.open_hangs = false);
+    news();
+    eventually(count(&t.fence_news[LUN_FENCE_CONFIRMED]) == 1);
+}
+
+static void
+test_redirect_without_a_fence_keeps_the_key(void **state)
+{
+    (void)state;
+    start_and_go_to_b();
+    assert_int_equal(count(&t.fence_news[LUN_FENCE_REQUESTED]), 0);
+    assert_int_equal(count(&t.fence_news[LUN_FENCE_CONFIRMED]), 0);
+}
+
 #define test(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int
@@ -103,6 +127,8 @@ main(void)
         test(test_write_sent_without_a_key_is_never_left_to_a_fence),
         test(test_successor_does_not_fence_such_a_write_either),
         test(test_reserve_never_believes_no_peer),
+        test(test_lun_learns_of_a_crash_and_of_a_peers_fence),
+        test(test_redirect_without_a_fence_keeps_the_key),
     };
 
     return cmocka_run_group_tests_name("router_fencing", tests, NULL, NULL);

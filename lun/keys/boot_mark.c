@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Makes, finds and removes the marks of processes that may be writing. */
+#include "lun/keys/boot_mark.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/scoped.h"
+#include "common/slots.h"
+
+#define BOOT_ID_LEN 36
+
+static int
+read_boot_id(char id[BOOT_ID_LEN + 1])
+{
+    SCOPED_FD fd =
+        open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
+
+    id[BOOT_ID_LEN] = '\0';
+    return fd >= 0 && read(fd, id, BOOT_ID_LEN) == BOOT_ID_LEN ? 0 : -ENODATA;
+}
+
+static int
+path_of(char path[PATH_MAX], const char *statedir, const char *lun,
+        const char *process)
+{
+    char id[BOOT_ID_LEN + 1];
+    int err = read_boot_id(id);
+
+    if (!err && snprintf(path, PATH_MAX, "%s/%s@%s.%s.boot", statedir, lun,
+                         process, id) >= PATH_MAX)
+        err = -ENAMETOOLONG;
+    return err;
+}
+
+int
+boot_mark_set(const char *statedir, const char *lun, const char *process)
+{
+    char path[PATH_MAX];
+    int err = path_of(path, statedir, lun, process);
+
+    if (err)
+        return err;
+
+    SCOPED_FD fd =
+        open(path, O_RDONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+
+    return fd < 0 ? -errno : slots_sync_folder(statedir);
+}
+
+void
+boot_mark_clear(const char *statedir, const char *lun, const char *process)
+{
+    char path[PATH_MAX];
+
+    if (path_of(path, statedir, lun, process) == 0)
+        unlink(path);
+}
+
+/* returns: the name of the LUN's next mark that lacks boot_id, or NULL */
+static const char *
+next_old(DIR *dir, const char *lun, const char *boot_id)
+{
+    size_t len = strlen(lun);
+
+    for (const struct dirent *e; (e = readdir(dir));)
+        if (strncmp(e->d_name, lun, len) == 0 &&
+            fnmatch("@*.*.boot", e->d_name + len, 0) == 0 &&
+            !strstr(e->d_name, boot_id))
+            return e->d_name;
+    return NULL;
+}
+
+bool
+boot_mark_any_old(const char *statedir, const char *lun)
+{
+    char id[BOOT_ID_LEN + 1];
+    DIR *dir = opendir(statedir);
+    bool any;
+
+    if (!dir)
+        return true;
+    /* Without our boot ID every mark counts: no name has a slash. */
+    any = next_old(dir, lun, read_boot_id(id) == 0 ? id : "/") != NULL;
+    closedir(dir);
+    return any;
+}
+
+void
+boot_mark_clear_old(const char *statedir, const char *lun)
+{
+    char id[BOOT_ID_LEN + 1];
+    DIR *dir = read_boot_id(id) == 0 ? opendir(statedir) : NULL;
+
+    if (!dir)
+        return;
+    for (const char *name; (name = next_old(dir, lun, id));)
+        unlinkat(dirfd(dir), name, 0);
+    closedir(dir);
+}

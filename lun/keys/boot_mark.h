@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* STATEDIR/LUN@PROCESS.BOOT_ID.boot: an empty file that exists while a process
+ * may have writes in the array.  One of an earlier boot shows that the host did
+ * not shut down cleanly, even if that process never starts again. */
+#ifndef DETOUR_LUN_BOOT_MARK_H
+#define DETOUR_LUN_BOOT_MARK_H
+
+#include <stdbool.h>
+
+/* boot_mark_set - the mark is on disk when this returns 0; errors: -errno. */
+int boot_mark_set(const char *statedir, const char *lun, const char *process);
+
+/* boot_mark_clear - the process ends, and all its writes have ended. */
+void boot_mark_clear(const char *statedir, const char *lun,
+                     const char *process);
+
+/* boot_mark_any_old - has an earlier boot left a mark?  Also true if statedir
+ * cannot be read. */
+bool boot_mark_any_old(const char *statedir, const char *lun);
+
+/* boot_mark_clear_old - the keys of all earlier boots are fenced. */
+void boot_mark_clear_old(const char *statedir, const char *lun);
+
+#endif
