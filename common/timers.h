@@ -78,7 +78,7 @@
 #define TIMERS_REDIRECT_ALARM_MS 600000
 
 /* A registration or a fence may send this many commands in sequence.  Their
- * deadlines grow by that many times the latency of the LUN. */
+ * deadlines grow by that many times monitor_reserve_ms. */
 #define TIMERS_FENCE_COMMANDS 8
 /* After a crash and a loss of all keys a registration takes 13 commands, one
  * more for each path's old key, and repeats after unit attentions. */

@@ -20,6 +20,8 @@ lun_error_text(int error)
         return "no working path";
     if (error == -EBADE)
         return "reservation conflict";
+    if (error == -ENOKEY)
+        return "the array refuses to register a path that is in use";
     if (error == -EUSERS)
         return "the array has no room for another registration";
     return text ? text : "unknown error";

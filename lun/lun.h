@@ -123,6 +123,7 @@ enum lun_path_state {
 struct lun_path {
     char name[128]; /* kernel device or portal */
     enum lun_path_state state;
+    bool spare;        /* its priority group gets no I/O at present */
     uint64_t since_ms; /* of the last change of state */
     char error[160];   /* why it failed; "" while good */
     char detail[160];  /* what else is known, for people; or "" */
@@ -184,6 +185,8 @@ struct lun_status {
     enum lun_registration registration;
     uint64_t registration_no; /* of the present or last one; 0: never */
     uint64_t key;             /* newest key of ours; 0: none */
+    unsigned keys_ms;         /* that the last reading of the keys took */
+    char keyless_path[64];    /* why lun_register gives -ENOKEY; or "" */
     enum lun_reservation reservation;
     uint32_t missing;  /* while pending, bit i: members[i] has no key */
     unsigned inflight; /* requests submitted and not come back */
@@ -434,6 +437,8 @@ int lun_extents(struct lun *l, uint64_t offset, uint64_t count,
  *          -EBUSY      the LUN carries a reservation that is not ours in type,
  *                      or with LUN_FENCE_DRAIN one of detour's
  *          -EOPNOTSUPP the target knows no persistent reservations
+ *          -EACCES     this process may not send such commands (block)
+ *          -ENOKEY     the array refuses to register a path in use (block)
  *          -EEXIST     another section has registered on the same LUN (block)
  *          -ESTALE     it is not the LUN that was expected
  * threads: one at a time for a LUN

@@ -93,8 +93,6 @@ release_when_idle(struct serve *s, const struct serve_sample *w)
 static const char *
 must_close(const struct serve *s, const struct serve_sample *w)
 {
-    if (w->arbiter && w->registration == LUN_FENCED)
-        return "fenced by another host";
     if (w->arbiter && (w->registration != LUN_REGISTERED ||
                        w->registration_no != s->registration_no))
         return "registration lost";

@@ -204,7 +204,7 @@ look_locked(struct share *s, struct monitor_status *seen,
     s->slow = seen->verdict.state == VERDICT_SLOW;
     s->stalled = verdict_is(&seen->verdict, VERDICT_STALLED);
     s->pathless = !verdict_usable(&seen->verdict) && !st.wrong_id;
-    s->latency_ms = seen->verdict.latency_ms;
+    s->latency_ms = monitor_reserve_ms(seen);
     share_find_key_locked(s, &k); /* so that it is known how long it stands */
     *w = (struct serve_sample){
         .usable = verdict_usable(&seen->verdict) && st.known && !st.wrong_id,

@@ -41,7 +41,7 @@ struct share {
     bool slow;            /* our own paths, when the keeper last looked */
     bool stalled;         /* likewise: sessions stay, and none is accepted */
     bool pathless;        /* likewise: no path works */
-    unsigned latency_ms;  /* likewise */
+    unsigned latency_ms;  /* likewise: of a reservation command */
     uint64_t key, key_ms; /* of this host, on the LUN since then; 0: none */
     bool marked;          /* the file of share_mark_locked exists */
     bool register_done;

@@ -119,9 +119,19 @@ check_registration(struct bench *b, const char *lun, const json_t *status)
         .aspect = "registration",
         .value = field_value(r, "state"),
     };
+    const char *path = json_string_value(json_object_get(r, "keyless_path"));
+    char text[160];
 
-    if (field_is(r, "state", "fenced"))
-        warn_of(&c, "this host was fenced",
+    field_print(text, sizeof text,
+                "the array refuses to register path %s, so the local paths "
+                "cannot be used",
+                path ? path : "");
+    if (path)
+        warn_of(&c, text,
+                "Check the array's limit on registrations, or remove that "
+                "path: multipathd del path NAME");
+    else if (field_is(r, "state", "fenced"))
+        warn_of(&c, "this host was fenced, or a path lacks its key",
                 "It registers again when its paths work: detourctl paths");
     else if (!field_is(r, "state", "registered") && needs_key(b->p, lun))
         warn_of(&c, "fence = pr, but this host's key is not on the LUN",

@@ -563,6 +563,8 @@ block_get_status(void *opaque, struct lun_status *st)
     st->registration = st->spoiled ? LUN_UNREGISTERED : b->registration;
     st->registration_no = b->registration_no;
     st->key = b->key;
+    st->keys_ms = b->keys_ms;
+    snprintf(st->keyless_path, sizeof st->keyless_path, "%s", b->keyless.path);
     st->max_trim = st->max_zero = LUN_BULK_MAX;
     st->bulk_ms = b->bulk_ms;
     st->inflight = b->inflight;
@@ -573,7 +575,7 @@ block_get_status(void *opaque, struct lun_status *st)
 }
 
 void
-block_fenced(struct block *b, uint64_t no)
+block_fenced(struct block *b, uint64_t no, const char *why)
 {
     bool news;
 
@@ -584,9 +586,8 @@ block_fenced(struct block *b, uint64_t no)
     pthread_mutex_unlock(&b->lock);
     if (!news)
         return;
-    log_warning("lun %s: another host fenced this host: no writes until it "
-                "registers again",
-                b->name);
+    log_warning("lun %s: %s: no local writes until it registers again", b->name,
+                why);
     block_changed(b);
 }
 

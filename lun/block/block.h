@@ -33,6 +33,7 @@
 
 #include "common/scoped.h"
 #include "lun/backend.h"
+#include "lun/block/block_keyless.h"
 #include "lun/block/block_own.h"
 #include "lun/block/doubt.h"
 #include "lun/block/job.h"
@@ -70,6 +71,7 @@ struct block {
     int claim;
     bool told_claimed;
     struct block_own own;
+    struct block_keyless keyless;
     struct job_group *jobs, *registers;
     struct job_group *map_jobs, *order_jobs; /* one may be stuck in each */
     struct job_group *identity_jobs;
@@ -94,6 +96,7 @@ struct block {
     atomic_bool other;  /* it is another volume */
     /* said: each fence takes a LUN RESET; there is no io_uring */
     atomic_bool warned_reset, warned_ring;
+    atomic_bool warned_denied; /* of reservation commands */
 
     pthread_mutex_t lock;
     pthread_cond_t moved; /* something below changed */
@@ -124,6 +127,8 @@ struct block {
     struct block_queue *handed_over; /* to the reaper */
     struct block_slaves tried;       /* paths our REGISTER was sent on */
     uint64_t tried_key;              /* with this key */
+    unsigned keys_ms;                /* as in lun_status */
+    uint64_t keys_sent_ms;           /* of that reading */
     char answered[SYSFS_NAME_MAX];   /* the path that did, last; "": none yet */
 
     pthread_mutex_t worker_lock;
@@ -253,8 +258,11 @@ void block_changed(struct block *b);
  * another volume. */
 struct device *block_device(struct block *b);
 
-/* block_fenced - a conflict under registration no: it is gone; no lock. */
-void block_fenced(struct block *b, uint64_t no);
+/* block_fenced - registration no has ended; why is for the log.  No lock. */
+void block_fenced(struct block *b, uint64_t no, const char *why);
+#define BLOCK_CONFLICT                                                         \
+    "reservation conflict (a path lacks its key, or another host fenced this " \
+    "host)"
 
 /* block_succeed - wait until what a predecessor of our name left in the kernel
  * has come back; deadline_ms as hostlock_exclusive's.  No lock.

@@ -135,6 +135,7 @@ fill_slave(struct lun_path *p, const char *name, const struct dm_path *dm,
     snprintf(p->name, sizeof p->name, "%s", name);
     if (path_state(name, why, sizeof why) == LUN_PATH_FAILED)
         fail(p, "state", why);
+    p->spare = dm && dm->spare;
     if (dm && !dm->active)
         fail(p, "failed", "in the map");
     if (dm)

@@ -23,6 +23,7 @@
  * when the command has come back, however late. */
 struct args {
     struct device *device;
+    struct block *b; /* likewise; or NULL */
     int (*send)(int fd, struct args *a);
     char path[SYSFS_NAME_MAX]; /* below the device; "": the device itself */
     uint64_t own, victim;
@@ -36,7 +37,6 @@ struct args {
     /* for a reset's turn */
     char rundir[PATH_MAX];
     uint64_t deadline_ms;
-    struct block *b; /* a reference while the job runs; or NULL */
     unsigned reset_no;
 };
 
@@ -50,15 +50,21 @@ end(void *arg)
         block_put(a->b);
 }
 
+static struct job
+job_of(int (*work)(void *), struct args *a)
+{
+    device_get(a->device);
+    if (a->b)
+        block_get(a->b);
+    return (struct job){work, end, a, sizeof *a};
+}
+
 static int
 run(struct job_group *group, int (*work)(void *), struct args *a,
     uint64_t deadline_ms)
 {
-    struct job j = {work, end, a, sizeof *a};
+    struct job j = job_of(work, a);
 
-    device_get(a->device);
-    if (a->b)
-        block_get(a->b);
     return job_run(group, &j, deadline_ms);
 }
 
@@ -118,31 +124,88 @@ worse(int a, int b)
     return a == -EBADE || b == -EBADE ? -EBADE : b;
 }
 
-/* Each path but the last gets half of the time that is left. */
+/* One command, on the paths that have not answered yet. */
+struct race {
+    struct job_call *calls[LUN_PATH_MAX];
+    size_t n;
+    int error; /* 0: a path has done it, and its results are in the args */
+};
+
+static void
+finish_call(struct race *r, size_t i, struct args *a)
+{
+    struct args result = {.lost_write = false};
+    const struct job into = {.arg = &result, .size = sizeof result};
+    int err = job_finish(r->calls[i], &into);
+    bool lost_write = a->lost_write || result.lost_write;
+
+    r->calls[i] = r->calls[--r->n];
+    if (r->error && !err)
+        *a = result;
+    r->error = r->error && err ? worse(r->error, err) : 0;
+    a->lost_write = lost_write;
+}
+
+/* returns: false if no path has answered by until_ms */
+static bool
+await_call(struct block *b, struct race *r, struct args *a, uint64_t until_ms)
+{
+    size_t i = job_wait(b->jobs, r->calls, r->n, until_ms);
+
+    if (i == r->n)
+        return false;
+    finish_call(r, i, a);
+    return true;
+}
+
+/* The next path is asked when one fails, or has taken half of the time that was
+ * left.  A slow path's answer still counts until the deadline. */
 static int
 try_paths(struct block *b, struct args *a, struct block_slaves *paths,
           uint64_t deadline_ms)
 {
-    int err = -ENOLINK;
+    struct race r = {.error = -ENOLINK};
 
     order_paths(b, paths);
-    for (size_t i = 0; i < paths->n; i++) {
+    for (size_t i = 0; i < paths->n && r.error && !(a->patient && r.n); i++) {
         uint64_t now_ms = clock_ms(), until_ms = deadline_ms;
-        int this;
+        struct job j = job_of(send_down, a);
+        int err;
 
-        if (!a->patient && i + 1 < paths->n && now_ms < deadline_ms)
+        if (!a->patient && now_ms < deadline_ms)
             until_ms = now_ms + (deadline_ms - now_ms) / 2;
         strcpy(a->path, paths->names[i]);
-        this = run(b->jobs, send_down, a, until_ms);
-        if (this == 0) {
-            LOCKED(&b->lock, strcpy(b->answered, a->path));
-            return 0;
+        err = job_start(b->jobs, &j, &r.calls[r.n]);
+        if (err) {
+            r.error = worse(r.error, err);
+        } else {
+            r.n++;
+            await_call(b, &r, a, until_ms);
         }
-        if (a->patient && this == -ETIMEDOUT)
-            return this;
-        err = worse(err, this);
     }
-    return err;
+    while (r.error && r.n > 0 && await_call(b, &r, a, deadline_ms))
+        ;
+    if (r.error && r.n > 0 && a->patient)
+        r.error = -ETIMEDOUT; /* whatever an earlier path has said */
+    while (r.n > 0)
+        finish_call(&r, 0, a);
+    if (!r.error)
+        LOCKED(&b->lock, strcpy(b->answered, a->path));
+    return r.error;
+}
+
+/* To lun_fence, -EPERM means that the LUN is not reserved. */
+static int
+explain_denial(struct block *b, int err)
+{
+    if (err != -EPERM && err != -EACCES)
+        return err;
+    if (!b->drains && !atomic_exchange(&b->warned_denied, true))
+        log_error("lun %s: this process may not send reservation commands: it "
+                  "needs CAP_SYS_RAWIO, CAP_SYS_ADMIN and access to the disks "
+                  "of %s",
+                  b->name, b->path);
+    return -EACCES;
 }
 
 /* Sends it where it is to be carried out once, by whichever path. */
@@ -163,7 +226,7 @@ send_once(struct block *b, struct args *a, uint64_t deadline_ms)
     device_put(a->device);
     if (a->lost_write)
         flushes_lose(lun_flushes(b->lun), -EREMOTEIO);
-    return err;
+    return explain_denial(b, err);
 }
 
 /* The same for a command that returns no data. */
@@ -179,19 +242,29 @@ ask(struct block *b, int (*send)(int, struct args *), uint64_t own,
 
 /* ---- looking ----------------------------------------------------- */
 
+/* A reading that nobody waits for any more is too old to use, but shows how
+ * much time the next one needs. */
 static int
 look(int fd, struct args *a)
 {
+    uint64_t sent_ms = clock_ms();
     int err = pr_block_read_keys(fd, &a->state);
 
-    return err ? err : pr_block_read_reservation(fd, &a->state);
+    if (!err)
+        err = pr_block_read_reservation(fd, &a->state);
+    SCOPED_LOCK(&a->b->lock);
+    if (!err && sent_ms >= a->b->keys_sent_ms) {
+        a->b->keys_sent_ms = sent_ms;
+        a->b->keys_ms = (unsigned)(clock_ms() - sent_ms);
+    }
+    return err;
 }
 
 int
 block_pr_look(void *opaque, struct lun_keys *keys, uint64_t deadline_ms)
 {
     struct block *b = opaque;
-    struct args a = {.send = look};
+    struct args a = {.send = look, .b = b};
     uint64_t asked_ms = clock_ms();
     int err = send_once(b, &a, deadline_ms);
 
@@ -312,21 +385,32 @@ block_pr_register(struct block *b, uint64_t key, bool blocked,
                        : -ENOLINK;
     device_put(a.device);
     *tried = a.slaves;
-    return err;
+    return explain_denial(b, err);
 }
 
+/* A path that has the key is not asked again, however late it answers. */
 static int
 replace(int fd, struct args *a)
 {
-    return pr_block_replace(fd, a->own, a->victim);
+    struct block_slaves *tried = &a->b->tried;
+    int err = pr_block_replace(fd, a->own, a->victim);
+
+    SCOPED_LOCK(&a->b->lock);
+    if (!err && a->own == a->b->tried_key && tried->n < LUN_PATH_MAX &&
+        !block_slaves_has(tried, a->path))
+        strcpy(tried->names[tried->n++], a->path);
+    return err;
 }
 
 int
 block_pr_replace(struct block *b, const char *path, uint64_t key, uint64_t by,
                  uint64_t deadline_ms)
 {
-    struct args a = {
-        .device = block_device(b), .send = replace, .own = key, .victim = by};
+    struct args a = {.device = block_device(b),
+                     .send = replace,
+                     .own = key,
+                     .victim = by,
+                     .b = b};
     int err;
 
     if (!a.device)
@@ -388,7 +472,7 @@ aborts_partly(int fd, const char *statedir)
     int n = sg_inquire(fd, data), err;
 
     /* a SCSI disk that may not be asked who it is, is trusted with nothing */
-    if (n == -ENOTTY || n == -EOPNOTSUPP)
+    if (n == -ENOTTY || n == -EPERM || n == -EOPNOTSUPP)
         return sg_is_scsi(fd);
     if (n < 0)
         return n;

@@ -410,8 +410,10 @@ block_queue_settle(struct block *b, struct lun_io *orphans, uint64_t conflict)
         block_orphan_end(b, block_request(orphans));
         orphans = next;
     }
-    if (conflict)
-        block_fenced(b, conflict);
+    if (conflict) {
+        b->keyless.conflict = true;
+        block_fenced(b, conflict, BLOCK_CONFLICT);
+    }
 }
 
 void

@@ -127,7 +127,8 @@ static bool
 keepable(struct block *b, uint64_t key, const struct lun_keys *s)
 {
     SCOPED_LOCK(&b->lock);
-    return has_key(s, key) && !block_own_forbids_locked(b, key) &&
+    return has_key(s, key) && key != b->keyless.key &&
+           !block_own_forbids_locked(b, key) &&
            !(b->registration == LUN_FENCED && b->key == key);
 }
 
@@ -203,11 +204,17 @@ round_of(struct block *b, unsigned lock_ms, uint64_t deadline_ms)
     if (keepable(b, key, &s)) {
         err = provide_reservation(b, &s, key, deadline_ms);
         if (!err)
+            err = block_keyless_check(b, key, &s, deadline_ms);
+        if (!err)
             adopt_key(b, key);
         return err;
     }
+    if (b->keyless.conflict && key == b->key && has_key(&s, key))
+        log_info("lun %s: this host was not fenced: a path lacks its key",
+                 b->name);
     err = call_off(b, key, &s);
-    again_ms = clock_ms() + lock_ms;
+    /* the others hold the lock while they read the keys */
+    again_ms = clock_ms() + lock_ms + (s.answered_ms - s.asked_ms);
     if (!err)
         err = hostlock_exclusive(&b->lock_of_host, MIN(again_ms, deadline_ms));
     if (err == -ETIMEDOUT)
@@ -273,6 +280,8 @@ register_pr(struct block *b, uint64_t deadline_ms)
     unsigned round = 0;
     int err;
 
+    if (block_keyless_waits(b))
+        return -ENOKEY;
     look_at_target(b);
     do /* less and less often: whoever looks keeps the others from registering
         */
@@ -326,17 +335,6 @@ block_release(void *opaque)
 
 /* ---- checking ---------------------------------------------------- */
 
-/* returns: false if there is no room for it */
-static bool
-note_tried(struct block *b, const char *name)
-{
-    SCOPED_LOCK(&b->lock);
-    if (b->tried.n == LUN_PATH_MAX)
-        return false;
-    strcpy(b->tried.names[b->tried.n++], name);
-    return true;
-}
-
 /* Does a path lack the key?  Only those are asked that were not good when we
  * registered.  One that has merely got another name, as after dev_loss_tmo, is
  * the same nexus and still has it.  One that does not answer is asked again. */
@@ -360,10 +358,18 @@ path_lacks_key(struct block *b, uint64_t key, uint64_t deadline_ms)
             return false;
         err = block_pr_replace(b, good.names[i], key, key, deadline_ms);
         if (err == -EBADE || err == -EIO ||
-            (!err && !note_tried(b, good.names[i])))
-            return true;
+            (!err &&
+             !LOCKED(&b->lock, block_slaves_has(&b->tried, good.names[i]))))
+            return true; /* or the list is full, which a new key ends too */
     }
     return false;
+}
+
+static int
+lose_key(struct block *b, uint64_t no, const char *why)
+{
+    block_fenced(b, no, why);
+    return -EBADE;
 }
 
 int
@@ -383,15 +389,19 @@ block_check_registration(void *opaque, uint64_t deadline_ms)
     if (!registered)
         return -EBADE;
     err = block_pr_look(b, &s, deadline_ms);
-    if (!err && !has_key(&s, key))
-        err = -EBADE;
-    if (!err)
-        err = block_host_key(b, &agreed);
-    if (!err && (key != agreed || path_lacks_key(b, key, deadline_ms)))
-        err = -EBADE;
-    if (err == -EBADE)
-        block_fenced(b, no);
-    return err ? err : provide_reservation(b, &s, key, deadline_ms);
+    if (err)
+        return err == -EBADE ? lose_key(b, no, BLOCK_CONFLICT) : err;
+    if (!has_key(&s, key))
+        return lose_key(
+            b, no, "another host fenced this host, or the array lost its key");
+    err = block_host_key(b, &agreed);
+    if (err)
+        return err;
+    if (key != agreed)
+        return lose_key(b, no, "this host is replacing its key");
+    if (path_lacks_key(b, key, deadline_ms))
+        return lose_key(b, no, "a path has returned without this host's key");
+    return provide_reservation(b, &s, key, deadline_ms);
 }
 
 /* ---- fencing another host ---------------------------------------- */
@@ -418,8 +428,7 @@ block_read_keys(void *opaque, struct lun_via *via, struct lun_keys *keys)
 int
 block_unregistered(void *opaque, const struct lun_via *via)
 {
-    block_fenced(opaque, via->nexus);
-    return -EBADE;
+    return lose_key(opaque, via->nexus, BLOCK_CONFLICT);
 }
 
 /* ---- the last day -------------------------------------------------------- */

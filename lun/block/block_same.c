@@ -198,7 +198,7 @@ block_same_fini(struct block *b)
 static enum doubt_answer
 judge_locked(const struct block *b, const struct question *q, int err)
 {
-    if (err == -ENOTTY) /* not SCSI */
+    if (err == -ENOTTY || err == -EPERM) /* not SCSI, or not ours to ask */
         return DOUBT_SAME;
     if (err == -EOPNOTSUPP || err == -ENOENT || err == -EINVAL)
         return DOUBT_NO_LUN;

@@ -24,7 +24,7 @@ struct job_group {
     unsigned stuck; /* left behind */
 };
 
-struct running {
+struct job_call {
     struct job_group *group;
     int (*work)(void *arg);
     void (*end)(void *arg);
@@ -70,7 +70,7 @@ job_group_destroy(struct job_group *g)
 static void *
 run(void *opaque)
 {
-    struct running *r = opaque;
+    struct job_call *r = opaque;
     struct job_group *g = r->group;
     int answer = r->work(r->arg);
     bool left;
@@ -93,7 +93,7 @@ run(void *opaque)
 
 /* Make the job's thread; it owns a reference on the group from here on. */
 static int
-start(struct job_group *g, struct running *r)
+start(struct job_group *g, struct job_call *r)
 {
     int err = 0;
 
@@ -112,13 +112,13 @@ start(struct job_group *g, struct running *r)
 }
 
 int
-job_run(struct job_group *g, const struct job *j, uint64_t deadline_ms)
+job_start(struct job_group *g, const struct job *j, struct job_call **call)
 {
-    struct running *r = calloc(1, sizeof *r + j->size);
+    struct job_call *r = calloc(1, sizeof *r + j->size);
     int err = -ENOMEM;
 
     if (r) {
-        *r = (struct running){.group = g, .work = j->work, .end = j->end};
+        *r = (struct job_call){.group = g, .work = j->work, .end = j->end};
         memcpy(r->arg, j->arg, j->size);
         err = start(g, r);
     }
@@ -126,22 +126,53 @@ job_run(struct job_group *g, const struct job *j, uint64_t deadline_ms)
         if (j->end)
             j->end(j->arg);
         free(r);
-        return err;
     }
-    pthread_mutex_lock(&g->lock);
-    while (!r->done && wait_cond(&g->moved, &g->lock, deadline_ms))
-        ;
-    if (!r->done) {
-        r->left = true;
-        g->stuck++;
-        pthread_mutex_unlock(&g->lock);
-        return -ETIMEDOUT;
-    }
-    pthread_mutex_unlock(&g->lock);
-    err = r->answer;
-    memcpy(j->arg, r->arg, j->size);
-    free(r);
+    *call = err ? NULL : r;
     return err;
+}
+
+size_t
+job_wait(struct job_group *g, struct job_call *const *calls, size_t n,
+         uint64_t deadline_ms)
+{
+    SCOPED_LOCK(&g->lock);
+    do
+        for (size_t i = 0; i < n; i++)
+            if (calls[i]->done)
+                return i;
+    while (wait_cond(&g->moved, &g->lock, deadline_ms));
+    return n;
+}
+
+int
+job_finish(struct job_call *call, const struct job *j)
+{
+    struct job_group *g = call->group;
+    bool left;
+    int err;
+
+    pthread_mutex_lock(&g->lock);
+    left = call->left = !call->done;
+    g->stuck += left;
+    pthread_mutex_unlock(&g->lock);
+    if (left)
+        return -ETIMEDOUT;
+    err = call->answer;
+    memcpy(j->arg, call->arg, j->size);
+    free(call);
+    return err;
+}
+
+int
+job_run(struct job_group *g, const struct job *j, uint64_t deadline_ms)
+{
+    struct job_call *call;
+    int err = job_start(g, j, &call);
+
+    if (err)
+        return err;
+    job_wait(g, &call, 1, deadline_ms);
+    return job_finish(call, j);
 }
 
 unsigned

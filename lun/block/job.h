@@ -42,6 +42,18 @@ void job_group_destroy(struct job_group *g);
  */
 int job_run(struct job_group *g, const struct job *j, uint64_t deadline_ms);
 
+/* The steps of job_run, for a caller with several jobs at once.
+ *
+ * job_start   returns 0 and sets *call, or job_run's -EAGAIN or -ENOMEM
+ * job_wait    returns the index of a call that is done; n at the deadline
+ * job_finish  never waits; takes the call, and has the results of job_run
+ */
+struct job_call;
+int job_start(struct job_group *g, const struct job *j, struct job_call **call);
+size_t job_wait(struct job_group *g, struct job_call *const *calls, size_t n,
+                uint64_t deadline_ms);
+int job_finish(struct job_call *call, const struct job *j);
+
 /* job_group_stuck - how many were left behind and have not come back. */
 unsigned job_group_stuck(struct job_group *g);
 

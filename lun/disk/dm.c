@@ -80,10 +80,8 @@ take_dev(const char **line)
 
 /* "8:16 A 3", and what the selector says of it. */
 static void
-take_path(const char **line, unsigned group, unsigned nargs, struct dm_map *m)
+take_path(const char **line, struct dm_path p, unsigned nargs, struct dm_map *m)
 {
-    struct dm_path p = {.group = group};
-
     p.dev = take_dev(line);
     p.active = take_letter(line, "AF") == 'A';
     p.failures = take_number(line);
@@ -97,14 +95,15 @@ take_path(const char **line, unsigned group, unsigned nargs, struct dm_map *m)
 static void
 take_group(const char **line, unsigned group, struct dm_map *m)
 {
+    struct dm_path p = {.group = group};
     unsigned npaths, nargs;
 
-    take_letter(line, "ADE");
+    p.spare = take_letter(line, "ADE") != 'A';
     skip_words(line, take_number(line));
     npaths = take_number(line);
     nargs = take_number(line);
     while (*line && npaths-- > 0)
-        take_path(line, group, nargs, m);
+        take_path(line, p, nargs, m);
 }
 
 int

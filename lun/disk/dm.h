@@ -14,6 +14,7 @@
 struct dm_path {
     dev_t dev;
     bool active;
+    bool spare;        /* its group is not the current one */
     unsigned failures; /* since the table was loaded */
     unsigned group;    /* of priority, from 1; what it is worth, others know */
 };

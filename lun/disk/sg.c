@@ -74,7 +74,7 @@ sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf, unsigned len)
 
         memset(buf, 0, len);
         if (ioctl(fd, SG_IO, &h) < 0)
-            return errno == EINVAL || errno == EPERM ? -ENOTTY : -errno;
+            return errno == EINVAL ? -ENOTTY : -errno;
         err = judge(&h, &key);
         if (!err)
             return (int)len - h.resid;

@@ -12,6 +12,7 @@
  * Repeats it a few times on UNIT ATTENTION.
  *
  * errors:  bytes that came; -ENOTTY   not a SCSI device
+ *          -EPERM   this command needs CAP_SYS_RAWIO
  *          -EBADE   reservation conflict
  *          -EOPNOTSUPP  ILLEGAL REQUEST: the device does not know it
  *          -ENOLINK  the transport failed;  -EIO  anything else

@@ -295,6 +295,7 @@ get_status(void *b, struct lun_status *st)
     st->paths_watched = true;
     st->paths_good = shut_out_locked(l) ? 0 : iscsi_route_good_locked(l);
     st->registration = l->registration;
+    st->keys_ms = l->keys_ms;
     st->registration_no = l->registration_no;
     st->key = l->key;
     st->inflight = l->inflight;

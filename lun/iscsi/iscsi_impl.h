@@ -426,6 +426,7 @@ struct iscsi_lun {
      * outlive a power loss */
     atomic_bool same_refused, sync16_refused, aptpl_refused;
     atomic_bool has_abort;   /* it has accepted a PREEMPT AND ABORT */
+    atomic_uint keys_ms;     /* as in lun_status */
     atomic_uint late_resets; /* that timed out in a row, on tgt */
     pthread_t keeper;
     atomic_int save_error;    /* of the last try to save keys; 0: none */

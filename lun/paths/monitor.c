@@ -376,8 +376,8 @@ wait_for_check_locked(struct monitor *m)
     m->check_now = false;
 }
 
-/* A check reads the keys and the reservation, and a kernel device gives its
- * first path only half of the time.  So it needs that of four commands.  It
+/* A check reads the keys and the reservation, and a kernel device asks a
+ * second path after half of the time.  So it needs that of four commands.  It
  * gets that only after a check that was slow, because monitor_stop waits for
  * it. */
 static unsigned
@@ -402,7 +402,7 @@ check(void *arg)
             break;
         if (!worth_checking(&m->published))
             continue;
-        ms = check_timeout_ms(m->published.verdict.latency_ms, late);
+        ms = check_timeout_ms(monitor_reserve_ms(&m->published), late);
         pthread_mutex_unlock(&m->lock);
         began_ms = clock_ms();
         err = lun_check_registration(m->lun, began_ms + ms);

@@ -84,4 +84,16 @@ void monitor_path_error(struct monitor *m, int error);
  * st->lun is lun_get_status of this moment, the rest of the last judgement. */
 void monitor_get(struct monitor *m, struct monitor_status *st);
 
+/* monitor_reserve_ms - the time to allow for one reservation command.  Many
+ * arrays take far longer for those than for a read. */
+static inline unsigned
+monitor_reserve_ms(const struct monitor_status *st)
+{
+    unsigned ms = st->lun.keys_ms / 2; /* a reading is two commands */
+
+    if (ms > VERDICT_PATIENCE_MS)
+        ms = VERDICT_PATIENCE_MS;
+    return ms > st->verdict.latency_ms ? ms : st->verdict.latency_ms;
+}
+
 #endif

@@ -414,7 +414,7 @@ may_return(const struct route *r, const struct scene *s)
 static enum route_do
 step_local(struct route *r, const struct scene *s)
 {
-    const char *fenced = "fenced by another host";
+    const char *fenced = "this host must register again";
 
     switch (s->ev->kind) {
     case ROUTE_EV_LOCAL_ERROR:

@@ -95,6 +95,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .suspects = &r->suspects,
     };
     r->latency_ms = m->verdict.latency_ms;
+    r->reserve_ms = monitor_reserve_ms(m);
     router_learn_protection(r, view, &m->verdict);
 }
 

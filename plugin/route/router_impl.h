@@ -130,6 +130,7 @@ struct router {
     /* suspects_always_fenced: writes need not be tracked */
     atomic_bool always_fences;
     _Atomic unsigned latency_ms; /* of local probes */
+    _Atomic unsigned reserve_ms; /* monitor_reserve_ms */
     _Atomic uint32_t block_size; /* of the LUN; 0: nobody was told yet */
     /* of the gate's opening that own paths failed in last */
     _Atomic uint64_t failed_serial;

@@ -40,7 +40,7 @@ static unsigned
 patience_ms(const struct router *r, unsigned late, unsigned most_ms)
 {
     return clock_patience_ms(REGISTER_MS, late, most_ms) +
-           TIMERS_FENCE_COMMANDS * r->latency_ms;
+           TIMERS_FENCE_COMMANDS * r->reserve_ms;
 }
 
 /* ---- leaving a route --------------------------------------------------- */
@@ -134,6 +134,16 @@ failed(struct news *n, enum route_event_kind kind, const char *fmt, ...)
     return true;
 }
 
+/* A peer reports the latency of its reads.  What reservation commands take
+ * beyond that is the array's time, and so the same as here. */
+static uint64_t
+peer_reserve_ms(const struct router *r)
+{
+    return MIN(r->shown_peers[r->route.peer].lag_ms +
+                   (r->reserve_ms - r->latency_ms),
+               VERDICT_PATIENCE_MS);
+}
+
 /* GO for route.peer, with the suspects of this moment. */
 static int
 ask(struct router *r)
@@ -143,10 +153,8 @@ ask(struct router *r)
         .generation = r->route.generation,
         .id = r->want.id, /* these are written by this thread only */
         .size = r->want.size,
-        .deadline_ms =
-            clock_ms() + r->opt.lun->timers.open_timeout +
-            TIMERS_FENCE_COMMANDS *
-                MIN(r->shown_peers[r->route.peer].lag_ms, VERDICT_PATIENCE_MS),
+        .deadline_ms = clock_ms() + r->opt.lun->timers.open_timeout +
+                       TIMERS_FENCE_COMMANDS * peer_reserve_ms(r),
     };
     const struct config_host *hosts[SUSPECTS_MAX];
     int e;
@@ -240,17 +248,20 @@ paths_are_usable(struct router *r)
 static int
 register_patiently(struct router *r, const struct errand *x)
 {
-    unsigned ms =
-        patience_ms(r, x->late_registers, r->opt.lun->timers.open_timeout);
-    uint64_t until_ms =
-        clock_ms() + (uint64_t)TIMERS_REGISTER_COMMANDS * r->latency_ms;
+    unsigned most_ms = r->opt.lun->timers.open_timeout;
+    uint64_t began_ms = clock_ms(),
+             all_ms = (uint64_t)TIMERS_REGISTER_COMMANDS * r->reserve_ms;
     int e;
 
-    do
+    do {
+        unsigned ms = patience_ms(r, x->late_registers, most_ms);
+
         e = router_is_closing(r) ? -ESHUTDOWN
                                  : lun_register(r->lun, clock_ms() + ms);
-    while (e == -ETIMEDOUT && x->insists && clock_ms() < until_ms &&
-           paths_are_usable(r));
+        all_ms =
+            MAX(all_ms, (uint64_t)TIMERS_REGISTER_COMMANDS * r->reserve_ms);
+    } while (e == -ETIMEDOUT && x->insists && clock_ms() < began_ms + all_ms &&
+             paths_are_usable(r));
     return e;
 }
 
@@ -330,7 +341,7 @@ is_overdue(const struct router *r)
     uint64_t commands = TIMERS_REGISTER_COMMANDS + TIMERS_FENCE_COMMANDS;
 
     return r->route.left && x->nfence == 0 &&
-           clock_ms() > x->due_ms + commands * r->latency_ms;
+           clock_ms() > x->due_ms + commands * r->reserve_ms;
 }
 
 /* We are registered, and have fenced, by an errand of this step; errors as
@@ -565,6 +576,7 @@ router_move(struct router *r, struct news *n)
 
     monitor_get(r->monitor, &m);
     r->latency_ms = m.verdict.latency_ms;
+    r->reserve_ms = monitor_reserve_ms(&m);
     do {
         before = r->move.step;
         over = before == MOVE_PREPARE         ? prepare(r, n)

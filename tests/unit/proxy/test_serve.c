@@ -143,7 +143,7 @@ test_serve_fenced_cuts_sessions(void **state)
 
     (void)state;
     w.registration = LUN_FENCED;
-    assert_closes(w, "fenced by another host");
+    assert_closes(w, "registration lost");
 }
 
 static void

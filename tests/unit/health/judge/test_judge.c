@@ -231,6 +231,11 @@ test_judge_missing_key_is_told_where_one_is_needed(void **state)
     picture.newest = &newest;
     expect("plugin-vm1-a", "registration", "warn", "not on the LUN");
     picture.newest = NULL;
+    heard("plugin-vm1-b", 100,
+          PLUGIN_OF(
+              LOCAL, QUIET,
+              "{'registration': {'state': 'fenced', 'keyless_path': 'sdb'}}"));
+    expect("plugin-vm1-b", "registration", "warn", "register path sdb");
 }
 
 static void

@@ -46,7 +46,7 @@ static struct {
     int reset_error;    /* 0: it works */
     unsigned deferred_errors; /* to come, to PERSISTENT RESERVE IN */
     unsigned attentions;      /* UNIT ATTENTIONs to come */
-    bool hold_registers, hold_resets;
+    bool hold_registers, hold_resets, hold_aborts;
     unsigned comebacks; /* so often a preempted host has a new key at once */
     unsigned dropped;   /* this nexus has lost its session */
 
@@ -56,16 +56,20 @@ static struct {
 
     uint64_t keys[FAKE_NEXUSES]; /* of each nexus; 0: none */
     uint64_t holder;
-    unsigned type;       /* the kernel's number; 0: no reservation */
-    uint32_t generation; /* PRGENERATION */
-    unsigned conflict;   /* how the kernel tells of one; 0: FAKE_CONFLICT */
-    unsigned attention;  /* and of an ioctl's UNIT ATTENTION; 0: FAKE_CHECK */
-    unsigned read_ms;    /* READ KEYS takes that, to twice as long */
-    unsigned dying;      /* this nexus' path dies at the next PREEMPT, which is
+    unsigned type;         /* the kernel's number; 0: no reservation */
+    uint32_t generation;   /* PRGENERATION */
+    unsigned conflict;     /* how the kernel tells of one; 0: FAKE_CONFLICT */
+    unsigned attention;    /* and of an ioctl's UNIT ATTENTION; 0: FAKE_CHECK */
+    unsigned read_ms;      /* READ KEYS takes that, to twice as long */
+    unsigned full;         /* there is no room to register this nexus */
+    bool denied;           /* SG_IO needs a capability */
+    unsigned unregistered; /* bit i: nexus i has removed its own key */
+    unsigned holding;      /* the only nexus that RESERVE succeeds on; 0: any */
+    unsigned dying;  /* this nexus' path dies at the next PREEMPT, which is
                             carried out */
-    unsigned silent;     /* this one's path does not answer */
+    unsigned silent; /* this one's path does not answer */
     unsigned registers, preempts, aborts, resets, waiting, reserve_ins;
-    unsigned preempts_in_vain, resets_sent, silenced;
+    unsigned preempts_in_vain, preempts_too_late, resets_sent, silenced;
 } fake = {.lock = PTHREAD_MUTEX_INITIALIZER, .moved = PTHREAD_COND_INITIALIZER};
 
 static inline void
@@ -127,6 +131,9 @@ fake_register_locked(unsigned nexus, const struct pr_registration *r)
     if ((!(r->flags & PR_FL_IGNORE_KEY) && r->old_key != fake.keys[nexus]) ||
         (fake.nvme && (r->old_key != 0) != (fake.keys[nexus] != 0)))
         return fake_conflict();
+    if (fake.full == nexus)
+        return FAKE_CHECK;
+    fake.unregistered |= (unsigned)!r->new_key << nexus;
     fake.keys[nexus] = r->new_key;
     fake.generation++;
     return 0;
@@ -135,6 +142,8 @@ fake_register_locked(unsigned nexus, const struct pr_registration *r)
 static inline int
 fake_reserve_locked(unsigned nexus, const struct pr_reservation *r)
 {
+    if (fake.holding)
+        return fake.holding == nexus ? 0 : fake_conflict();
     if (fake.lio && fake.keys[nexus] == 0)
         return FAKE_CHECK;
     if (fake.keys[nexus] != r->key || (fake.type && fake.holder != r->key))
@@ -164,6 +173,7 @@ fake_preempt_locked(unsigned nexus, const struct pr_preempt *p, bool abort)
             fake.keys[i] = fake.comebacks ? p->new_key + 1 : 0;
             found = true;
         }
+    fake.preempts_too_late += !found;
     if (!found)
         return fake_conflict();
     fake.comebacks -= fake.comebacks > 0;
@@ -171,6 +181,8 @@ fake_preempt_locked(unsigned nexus, const struct pr_preempt *p, bool abort)
     if (fake.holder == p->new_key)
         fake.holder = p->old_key;
     ++*(abort ? &fake.aborts : &fake.preempts);
+    while (fake.hold_aborts)
+        pthread_cond_wait(&fake.moved, &fake.lock);
     if (fake.dying == nexus)
         return FAKE_PATH_FAILED;
     return 0;
@@ -354,8 +366,8 @@ fake_answer_locked(unsigned nexus, unsigned long request, void *arg)
         errno = EIO;
         return -1;
     }
-    if (fake.nvme && request == SG_IO) {
-        errno = ENOTTY;
+    if ((fake.nvme || fake.denied) && request == SG_IO) {
+        errno = fake.denied ? EPERM : ENOTTY;
         return -1;
     }
     if (request == NVME_IOCTL_IO_CMD)

@@ -64,7 +64,7 @@ __wrap_open(const char *path, int flags, ...)
     return -1;
 }
 
-static atomic_bool writes_fail;
+static atomic_int writes_fail; /* with this errno */
 
 int __real_fallocate(int fd, int mode, off_t offset, off_t len);
 int __wrap_fallocate(int fd, int mode, off_t offset, off_t len);
@@ -72,7 +72,7 @@ int __wrap_fallocate(int fd, int mode, off_t offset, off_t len);
 int
 __wrap_fallocate(int fd, int mode, off_t offset, off_t len)
 {
-    errno = EIO;
+    errno = writes_fail;
     return writes_fail ? -1 : __real_fallocate(fd, mode, offset, len);
 }
 
@@ -630,23 +630,31 @@ process(const char *name, bool spoiled)
     return fixture_lun(&opt);
 }
 
+static void
+fail_a_write(struct lun *l, int error)
+{
+    struct lun_queue *q = lun_queue_create(l);
+    struct lun_io *io = lun_io_get(q, 0);
+
+    lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = 4096}, 1);
+    writes_fail = error;
+    assert_true(lun_run(q, io, soon()));
+    writes_fail = 0;
+    assert_int_equal(io->ended, error == EBADE);
+    eventually(status_of(l).registration != LUN_REGISTERED);
+    lun_io_put(io);
+    lun_queue_destroy(q);
+}
+
 static struct lun *
 with_failed_write(const char *name)
 {
     struct lun *l = process(name, false);
-    struct lun_queue *q = lun_queue_create(l);
-    struct lun_io *io = lun_io_get(q, 0);
 
     fake.keys[3] = key_pack((struct key){7, 2, 1});
     assert_int_equal(lun_register(l, soon()), 0);
-    lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = 4096}, 1);
-    writes_fail = true;
-    assert_true(lun_run(q, io, soon()));
-    writes_fail = false;
-    assert_false(io->ended);
+    fail_a_write(l, EIO);
     assert_int_equal(status_of(l).registration, LUN_UNREGISTERED);
-    lun_io_put(io);
-    lun_queue_destroy(q);
     lun_release(l);
     return l;
 }
@@ -963,6 +971,121 @@ test_fence_that_cannot_reserve_ends(void **state)
     lun_destroy(l, soon());
 }
 
+/* ---- paths that cannot write --------------------------------------- */
+
+static void
+test_conflict_on_lio_renews_all_registrations_but_the_holders(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    fake.lio = true;
+    fake.holding = 1;
+    fail_a_write(l, EBADE);
+    serves_with_new_key(l, fake.keys[1], 0, 0);
+    assert_int_equal(fake.unregistered, 1 << 2);
+    assert_int_equal(fake.keys[2], fake.keys[1]);
+}
+
+static struct lun *
+with_no_room_for_sdb(void)
+{
+    struct lun *l = map();
+
+    fake.full = 2;
+    assert_int_equal(lun_register(l, soon()), 0);
+    eventually(status_of(l).paths_good == 2);
+    fail_a_write(l, EBADE);
+    assert_int_equal(lun_register(l, soon()), -ENOKEY);
+    assert_int_not_equal(status_of(l).registration, LUN_REGISTERED);
+    assert_string_equal(status_of(l).keyless_path, "sdb");
+    return l;
+}
+
+static void
+test_host_is_unregistered_until_the_array_has_room(void **state)
+{
+    struct lun *l = with_no_room_for_sdb();
+
+    (void)state;
+    fake.full = 0;
+    moved_ms += 1000;
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.keys[2], status_of(l).key);
+    assert_string_equal(status_of(l).keyless_path, "");
+    lun_destroy(l, soon());
+}
+
+static void
+test_host_registers_once_the_keyless_path_is_out_of_use(void **state)
+{
+    struct lun *l = with_no_room_for_sdb();
+
+    (void)state;
+    fake_sysfs_remove("class/block/dm-0/slaves/sdb");
+    eventually(status_of(l).paths_good == 1);
+    assert_int_equal(lun_register(l, soon()), 0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_missing_capability_is_not_taken_for_the_arrays_refusal(void **state)
+{
+    struct lun *l = map();
+
+    (void)state;
+    fake.denied = true;
+    assert_int_equal(lun_register(l, soon()), -EACCES);
+    lun_destroy(l, soon());
+}
+
+/* ---- slow commands ------------------------------------------------- */
+
+static void
+test_late_reading_tells_how_long_the_next_one_needs(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    fake_sysfs_put("class/block/sdb/device/state", "offline");
+    silence(1);
+    assert_int_equal(lun_check_registration(l, clock_ms()), -ETIMEDOUT);
+    eventually(LOCKED(&fake.lock, fake.silenced) > 0);
+    moved_ms += 8000;
+    silence(0);
+    eventually(status_of(l).keys_ms >= 8000);
+    lun_destroy(l, soon());
+}
+
+static void *
+fence_host_2_within_a_minute(void *l)
+{
+    return lun_fence(l, 2, clock_ms() + 60000) == 0 ? l : NULL;
+}
+
+/* The second path is asked too, and finds the key gone. */
+static void
+test_slow_abort_costs_no_reset(void **state)
+{
+    struct lun *l = beside_another_host();
+    pthread_t fence;
+    void *fenced;
+
+    (void)state;
+    fake.hold_aborts = true;
+    assert_int_equal(
+        pthread_create(&fence, NULL, fence_host_2_within_a_minute, l), 0);
+    eventually(LOCKED(&fake.lock, fake.aborts) == 1);
+    moved_ms += 31000;
+    eventually(LOCKED(&fake.lock, fake.preempts_too_late) > 0);
+    LOCKED(&fake.lock, fake.hold_aborts = false;
+           pthread_cond_broadcast(&fake.moved));
+    pthread_join(fence, &fenced);
+    assert_non_null(fenced);
+    assert_int_equal(fake.resets, 0);
+    lun_destroy(l, soon());
+}
+
 /* ---- trouble for all hosts ---------------------------------------- */
 
 static void
@@ -1081,6 +1204,12 @@ main(void)
         test(test_clean_reboot_fences_nothing),
         test(test_unfinished_fence_of_another_process_takes_a_reset),
         test(test_new_keys_that_another_process_followed_are_no_loss),
+        test(test_conflict_on_lio_renews_all_registrations_but_the_holders),
+        test(test_host_is_unregistered_until_the_array_has_room),
+        test(test_host_registers_once_the_keyless_path_is_out_of_use),
+        test(test_missing_capability_is_not_taken_for_the_arrays_refusal),
+        test(test_late_reading_tells_how_long_the_next_one_needs),
+        test(test_slow_abort_costs_no_reset),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -178,6 +178,17 @@ test_router_registering_and_fencing_get_more_time(void **state)
     assert_int_equal(count(&t.fenced), 1u << 4);
 }
 
+/* Reads are fast, and doubling alone would stop at open_timeout. */
+static void
+test_router_deadlines_follow_slow_readings_of_the_keys(void **state)
+{
+    (void)state;
+    t.lun.keys_ms = 4000;
+    t.takes_ms = 12000;
+    start();
+    eventually(where() == GATE_LOCAL);
+}
+
 static void
 test_router_stray_host_is_fenced_by_the_peer(void **state)
 {
@@ -376,6 +387,7 @@ main(void)
         TEST(test_router_queueing_tells_of_its_own_lost_write),
         TEST(test_router_held_route_stays_on_disk),
         TEST(test_router_held_peer_stays_on_disk),
+        TEST(test_router_deadlines_follow_slow_readings_of_the_keys),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
