@@ -224,7 +224,8 @@ lab_start() {
     local name=$1 host=$2 enter=()
     shift 2
     [[ $LAB_MODE != namespaces ]] || enter=(nsenter "--net=/run/netns/$host" --)
-    ! has_kernel "$host" || enter=("$AGENT" run "$(kernel_agent "$host")")
+    ! has_kernel "$host" ||
+        enter=("$AGENT" run "$(kernel_agent "$host")" "DETOUR_LEAVE_OUT=${DETOUR_LEAVE_OUT-}")
     "${enter[@]}" "$@" >>"$LAB_DIR/log/$name" 2>&1 </dev/null &
     LAB_PID[$name]=$!
 }
