@@ -249,7 +249,8 @@ answer(struct loop *l)
         if (e < 0 && !r->attempt.course.lost && gate_is_sealed(l->gate))
             continue;
         /* A misaligned request is the client's own mistake. */
-        if (e < 0 && (e != -EINVAL || r->attempt.entered))
+        if (e < 0 && (e != -EINVAL || r->attempt.entered) &&
+            (e != -ENOSPC || !r->request.waits_for_space))
             failures_note(r->attempt.course.op, e);
         r->done(r, e);
         n++;

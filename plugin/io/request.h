@@ -21,7 +21,8 @@ struct request {
      * by another such buffer; or by NULL, and the request fails with -ENOMEM.
      */
     bool lends;
-    size_t room; /* lends: bytes of such a buffer; 0: count */
+    bool waits_for_space; /* the caller repeats it after -ENOSPC */
+    size_t room;          /* lends: bytes of such a buffer; 0: count */
     /* has the client gone that asked for it?  Called by the thread that runs
      * the request; NULL: nobody can tell */
     bool (*client_gone)(const struct request *q);

@@ -385,7 +385,7 @@ vhost_status(void)
     }
     if (vhost.opt.path)
         status = json_pack(
-            "{ss? sI sI so si si so si si ss# ss? sb sb}", "path",
+            "{ss? sI sI so si si so si si ss# ss? sb si sb}", "path",
             vhost.opt.path, "offset", (json_int_t)vhost.disk.offset, "size",
             (json_int_t)vhost.disk.size, "vm_pid",
             vhost.vm ? json_integer(vhost.vm->pid) : json_null(), "queues",
@@ -395,7 +395,8 @@ vhost_status(void)
             vhost.opt.serial,
             (int)strnlen(vhost.opt.serial, sizeof vhost.disk.serial),
             "range_error", vhost.range_error, "keeper", (int)s.has_keeper,
-            "stalled", expected_ms && clock_ms() >= expected_ms + SILENT_MS);
+            "waiting_for_space", (int)vhost.without_space, "stalled",
+            expected_ms && clock_ms() >= expected_ms + SILENT_MS);
     vhost_unlock();
     return status;
 }

@@ -38,9 +38,10 @@ struct vhost {
     unsigned partition;      /* the disk's number in the table, or 0 */
     bool grows;              /* the disk ends where the LUN does */
     const char *range_error; /* of the last look-up, or NULL */
-    int64_t absent_pid;  /* a predecessor's VM that has not reconnected, or 0 */
-    struct vhost_vm *vm; /* the open connection, or NULL */
-    struct vuser device; /* of that */
+    int64_t absent_pid; /* a predecessor's VM that has not reconnected, or 0 */
+    unsigned without_space; /* writes that wait because the LUN is full */
+    struct vhost_vm *vm;    /* the open connection, or NULL */
+    struct vuser device;    /* of that */
     LIST_HEAD(, vhost_vm) vms;
 };
 

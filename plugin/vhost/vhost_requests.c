@@ -30,6 +30,7 @@
 #define PIECE_MAX (4U << 20)
 #define RETRY_MS  100  /* while a request waits for memory */
 #define LOOK_MS   1000 /* has the LUN grown? */
+#define FULL_MS   1000 /* between attempts on a full LUN */
 
 struct job {
     struct front_request r; /* the first: front.h hands it back */
@@ -39,6 +40,8 @@ struct job {
     uint64_t done; /* bytes of it before the present piece */
     size_t room;   /* bytes of its buffer */
     unsigned period;
+    uint64_t full_ms; /* since when it waits for space; 0: it does not */
+    struct job *next_parked;
     struct virtq_chain chain;
     struct virtq_part parts[];
 };
@@ -52,6 +55,8 @@ static struct {
     size_t next_queue; /* the first to be served, so that none starves */
     uint64_t turn_ms;  /* the next turn is due */
     uint64_t look_ms;
+    struct job *parked; /* writes that found the LUN full */
+    uint64_t unpark_ms;
     bool reported[VUSER_QUEUES]; /* that it is broken */
 } own = {.pool.bytes = SET_ASIDE, .allowance.pool = &own.pool};
 
@@ -127,6 +132,7 @@ end_job(struct job *j, int status)
     allowance_give(&own.allowance, j->room, j->period);
     j->vm->jobs--;
     own.jobs--;
+    vhost.without_space -= j->full_ms != 0;
     free(j);
 }
 
@@ -153,6 +159,41 @@ start_piece(struct job *j)
         front_submit(&vhost.front, &j->r);
 }
 
+/* QEMU would pause the VM, but this disk has no error policy.  An error could
+ * damage the guest's file systems, so the write waits, up to queue_limit. */
+static void
+park(struct job *j)
+{
+    if (!j->full_ms) {
+        j->full_ms = clock_ms();
+        vhost.without_space++;
+    }
+    if (!own.parked)
+        own.unpark_ms = clock_ms() + FULL_MS;
+    j->next_parked = own.parked;
+    own.parked = j;
+}
+
+static void
+unpark(void)
+{
+    struct job *j = own.parked, *next;
+
+    for (own.parked = NULL; j; j = next) {
+        unsigned limit_ms;
+
+        next = j->next_parked;
+        if (vhost_is_gone(j->vm)) {
+            end_job(j, VIRTIO_BLK_S_IOERR);
+            continue;
+        }
+        limit_ms = vhost.front.lun->timers.queue_limit;
+        if (limit_ms && clock_ms() >= j->full_ms + limit_ms)
+            j->r.r.request.waits_for_space = false;
+        start_piece(j);
+    }
+}
+
 /* A failure of the plugin itself is not reported as one of the LUN. */
 static void
 completed(struct front_request *r, int answer)
@@ -161,6 +202,10 @@ completed(struct front_request *r, int answer)
     const struct request *q = &r->r.request;
     bool good;
 
+    if (answer == -ENOSPC && q->waits_for_space) {
+        park(j);
+        return;
+    }
     if (answer == -ESHUTDOWN || answer == -ENOMEM || answer == -ECANCELED)
         suspend(j->vm, -answer);
     good = answer == 0 && !j->vm->gone &&
@@ -198,6 +243,8 @@ start_job(struct virtq *queue, const struct virtq_chain *chain,
                                       .flags = c->flags,
                                       .data = data,
                                       .lends = data != NULL,
+                                      .waits_for_space = c->op == LUN_WRITE ||
+                                                         c->op == LUN_ZERO,
                                       .room = room,
                                       .client_gone = client_gone,
                                       .client = j->vm->client};
@@ -340,6 +387,8 @@ turn(enum front_order order)
     wait_for_news();
     tend_connections();
     follow_lun();
+    if (own.parked && order == FRONT_SERVE && clock_ms() >= own.unpark_ms)
+        unpark();
     serves = order == FRONT_SERVE && vhost.vm && vuser_may_run(&vhost.device);
     own.turn_ms = serves ? take_requests() : CLOCK_NEVER;
     if (loop_turn(vhost.front.loop, 0) > 0 && own.turn_ms != CLOCK_NEVER)
@@ -367,7 +416,9 @@ vhost_serve_requests(void)
     vhost.front.completed = completed;
     front_run(&vhost.front);
     vhost_lock();
-    if (vhost.front.stops)
+    if (vhost.front.stops) { /* every VM is gone by now */
+        unpark();
         tend_connections();
+    }
     vhost_unlock();
 }

@@ -87,6 +87,21 @@ peak=$(awk '/^VmHWM/ { print int($2 / 1024) }' "/proc/$pid/status")
 [[ ${SANITIZE-} ]] ||
     check "the plugin never used more than 64 MiB ($peak)" test "$peak" -le 64
 
+start_guest '
+vm = VM()
+array("rule name=thin op=write lba=2056 sense=7/27/07")
+vm.ram[DATA:DATA + 512] = b"\10" * 512
+vm.send(2, OUT, 4096, 512)
+tell("now")
+assert vm.read(0, 512) and vm.status(2) == 255
+array("forget thin")
+assert vm.wait(2) == OK and vm.read(4096, 512) == b"\10" * 512'
+eventually vhost_is waiting_for_space 1
+check_fails "status reports a write that waits for space" "LUN is full" ctl a status
+go_on "it completes when the LUN has space again"
+check "and waits no more" vhost_is waiting_for_space 0
+is "no error is counted for it" "$(field plugin-a-vm .errors.count)" 0
+
 check "a truncated memory file ends only the connection" guest '
 vm = VM()
 array("rule name=t op=read lba=30720-30720 hold=before count=1")
@@ -179,6 +194,7 @@ check "a PARTUUID finds it under another number" vhost_is partition 1
 table 20 30
 kill_plugin a
 serve "vhost-partuuid = $uuid"
+check "a VM that does not reconnect is reported" eventually vhost_is stalled true
 go_on "a VM that reconnects is refused if its partition has moved"
 stop_plugin a
 
@@ -196,6 +212,14 @@ check_fails "a misspelt key" "unknown parameter" refused "vhost-partiton = 2"
 check_fails "a partition with a size" "cannot be used" refused \
     "vhost-partition = 2" "vhost-size = 1M"
 WITH=--readonly check_fails "and an option that the VM would bypass" readonly refused
+
+LAB_LUN_CONFIG=$'probe_timeout = 3s\nio_timeout = 3s\nqueue_limit = 9s' host_config a
+serve
+expect_route a local
+check "queue_limit ends the wait for space" guest '
+array("rule op=write lba=8 sense=7/27/07")
+assert VM().write(4096, bytes(512)) == IOERR'
+stop_plugin a
 
 stop_proxy a
 truncate -s 16M "$LAB_DIR/file"
