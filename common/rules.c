@@ -30,6 +30,8 @@ static const char *const names[RULE_COUNT] = {
     [RULE_DEPARTED] = "departed",
     [RULE_OWN_KEY] = "own-key",
     [RULE_OWN_BOOT] = "own-boot",
+    [RULE_GONE_FENCE] = "gone-fence",
+    [RULE_LEFT_BEHIND] = "left-behind",
 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;

@@ -64,6 +64,11 @@ enum rule {
     RULE_OWN_KEY,
     /* "own-boot": so does a host that has not shut down cleanly */
     RULE_OWN_BOOT,
+    /* "gone-fence": before a VM starts, dead and silent hosts are fenced */
+    RULE_GONE_FENCE,
+    /* "left-behind": a proxy that holds a departed client's writes has its own
+     * host fenced */
+    RULE_LEFT_BEHIND,
     RULE_COUNT
 };
 

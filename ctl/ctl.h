@@ -26,7 +26,7 @@ struct ctl {
     struct config *config; /* NULL: without one, as with --rundir */
     const char *client;    /* or NULL */
     bool json, follow;
-    bool force;                       /* drain's, reserve's */
+    bool force;                       /* drain's, reserve's, gone's */
     bool brief;                       /* the short form; never with json */
     bool overwrite;                   /* prove's */
     unsigned for_s;                   /* redirect's; 0: until return */

@@ -10,6 +10,7 @@
 #include "common/printable.h"
 #include "ctl/ctl_stranded.h"
 #include "ctl/system/text.h"
+#include "ctl/ha/ctl_unreachable.h"
 #include "health/judge/judge.h"
 #include "health/judge/fields.h"
 #include "health/judge/names.h"
@@ -222,7 +223,14 @@ int
 ctl_order_confirm_dead(struct ctl *c)
 {
     json_auto_t *body = json_pack("{s:s}", "host", c->host);
+    const struct config_host *h =
+        c->config ? config_host(c->config, c->host) : NULL;
 
+    if (h && h != c->config->self && ctl_unreachable_accepts(c->config, h))
+        fprintf(stderr,
+                "detourctl: warning: %s accepts connections: unless it has "
+                "restarted, its writes can still destroy data\n",
+                h->name);
     return run(c, "/confirm-dead", body, is_cleared);
 }
 

@@ -79,8 +79,8 @@ static const struct command {
     {"undrain", ctl_order_undrain, 0, 1, PROCESSES, false},
     {"accept-paths", ctl_accept_paths, 0, 1, 0, false},
     {"confirm-dead", ctl_order_confirm_dead, 1, 2, PLUGINS, true},
-    {"gone", ctl_gone, 1, HOSTS_MAX, JSON | FOLLOW | WAIT | OFF_IF | LUN | ANY,
-     true},
+    {"gone", ctl_gone, 1, HOSTS_MAX,
+     JSON | FOLLOW | WAIT | OFF_IF | LUN | ANY | FORCE, true},
     {"unreachable", ctl_unreachable, 0, 0, 0, false},
     {"settled", ctl_settled, 0, 1, PLUGINS | WAIT, false},
     {"init", ctl_init, 0, INIT_ARGUMENTS_MAX,
@@ -140,8 +140,8 @@ static const char usage[] =
     "  confirm-dead HOST [LUN]\n"
     "                       declare HOST powered off: stop waiting for its "
     "writes\n"
-    "  gone HOST...         check that no peer holds writes of powered-off "
-    "hosts\n"
+    "  gone HOST...         fence powered-off hosts and wait for their "
+    "writes\n"
     "  unreachable          list the hosts whose proxy does not respond\n"
     "  settled [LUN]        wait for this host's in-flight writes to complete\n"
     "  init [HOST[=ADDRESS,...]]... [[NAME=]DEVICE]...\n"
@@ -166,14 +166,15 @@ static const char usage[] =
     "  --for TIME           redirect: duration (30s, 10m, 2h)\n"
     "  --follow             events: keep printing changes;\n"
     "                       gone: print each change while waiting\n"
-    "  --lun NAME           gone: only this LUN; prove: use its login\n"
     "  --wait TIME          drain, gone, settled: how long (30s, 10m, 2h)\n"
+    "  --lun NAME           gone: only these LUNs (a,b); prove: use its login\n"
     "  --any                gone: instead of HOSTs, any host that died or "
     "restarted\n"
     "  --off-if COMMAND     gone: HOST is powered off if COMMAND HOST "
     "succeeds\n"
     "  --force              drain, reserve: also if VMs may stall or get "
-    "errors\n"
+    "errors;\n"
+    "                       gone: let VMs start although peers are not clear\n"
     "  --overwrite          prove: allow the LUN's data to be destroyed\n"
     "  --yes                init: apply the changes without asking\n"
     "  --dry-run            init: only show the changes\n"

@@ -732,6 +732,17 @@ lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
 }
 
 int
+lun_fence_lost_keys(struct lun *l, uint64_t deadline_ms)
+{
+    int err;
+
+    if (l->opt.fence == LUN_FENCE_DRAIN)
+        return -EOPNOTSUPP;
+    err = l->registration_no ? check_reserved(l, deadline_ms) : -EBADE;
+    return err ? err : lun_fence_in_turn(l, 0, deadline_ms);
+}
+
+int
 lun_look(struct lun *l, bool *reserved, uint64_t deadline_ms)
 {
     struct lun_keys keys;

@@ -513,6 +513,10 @@ bool lun_get_keys(struct lun *l, struct lun_keys *k);
  */
 int lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms);
 
+/* lun_fence_lost_keys - a fence of no host: read the keys, for lun_get_keys, and
+ * reset the LUN only if the array has lost them.  Errors as lun_fence. */
+int lun_fence_lost_keys(struct lun *l, uint64_t deadline_ms);
+
 /* lun_has_fenced - has this host just fenced that one, or is this process doing
  * so?  Then lun_fence should need no LUN RESET.  It is a hint, and no proof.
  *

@@ -340,7 +340,7 @@ find_share(struct conn *c, struct export_name *name, struct share **share,
     if (export_name_parse((const char *)c->negotiate.name,
                           c->negotiate.name_len, name, err, sizeof err))
         return deny(why, NBD_REP_ERR_INVALID, err);
-    if (name->ask_writes)
+    if (name->ask)
         return deny(why, NBD_REP_ERR_INVALID, "ask is only for NBD_OPT_INFO");
     *share = server_share(c->server, name->lun);
     if (!*share)
@@ -379,7 +379,7 @@ describe(struct conn *c, struct share *s, const char *id, unsigned pad,
 /* Any host of the cluster may ask, in any state of the LUN: a refusal tells
  * the peer that this release lacks the query.  false: it is not that query. */
 static bool
-answer_writes(struct conn *c)
+answer_query(struct conn *c)
 {
     char text[EXPORT_NAME_MAX + 1];
     struct export_name name;
@@ -392,9 +392,12 @@ answer_writes(struct conn *c)
 
     if (export_name_parse((const char *)c->negotiate.name,
                           c->negotiate.name_len, &name, text, sizeof text) ||
-        !name.ask_writes)
+        !name.ask)
         return false;
-    status_writes(c->server, name.lun, text);
+    if (name.ask == EXPORT_ASK_WRITES)
+        status_writes(c->server, name.lun, text);
+    else
+        status_fence(c->server, c->peer, &name, text);
     negotiate_grant(&c->negotiate, &c->out, &export, name.lun, text);
     return true;
 }
@@ -410,6 +413,7 @@ info(struct conn *c)
     char text[EXPORT_NAME_MAX + 1];
     int rc = find_share(c, &name, &s, &why);
 
+    c->server->heard_ms[c->peer - c->server->config->hosts] = clock_ms();
     if (!rc)
         rc = describe(c, s, name.id, name.pad, &st, text, sizeof text, &why);
     if (rc) {
@@ -577,7 +581,7 @@ option(struct conn *c, enum negotiate_event event)
         list(c);
         return END_GO_ON;
     case NEGOTIATE_INFO:
-        return answer_writes(c) ? END_GO_ON : info(c);
+        return answer_query(c) ? END_GO_ON : info(c);
     case NEGOTIATE_META:
         return meta(c);
     case NEGOTIATE_GO:

@@ -36,7 +36,8 @@ struct server {
     size_t nshares;
     uint64_t started_ms;
     unsigned max_conns;
-    _Atomic uint64_t held[CONFIG_HOSTS_MAX]; /* bytes of payload, by host */
+    _Atomic uint64_t held[CONFIG_HOSTS_MAX];     /* bytes of payload, by host */
+    _Atomic uint64_t heard_ms[CONFIG_HOSTS_MAX]; /* its last heartbeat */
     _Atomic uint64_t refused;    /* connections and requests for a LUN */
     _Atomic uint64_t tls_errors; /* of these, for TLS or a certificate */
 

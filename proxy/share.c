@@ -31,6 +31,8 @@
 #define REGISTER_MS 500
 /* How often a LUN that could not be opened is tried again. */
 #define OPEN_AGAIN_MS 30000
+/* A start that still waits reports that again within this time. */
+#define BLOCKED_MS 30000
 
 /* ---- what others tell -------------------------------------------------- */
 
@@ -205,6 +207,7 @@ look_locked(struct share *s, struct monitor_status *seen,
     s->stalled = verdict_is(&seen->verdict, VERDICT_STALLED);
     s->pathless = !verdict_usable(&seen->verdict) && !st.wrong_id;
     s->latency_ms = monitor_reserve_ms(seen);
+    share_left_tend_locked(s, &st);
     share_find_key_locked(s, &k); /* so that it is known how long it stands */
     *w = (struct serve_sample){
         .usable = verdict_usable(&seen->verdict) && st.known && !st.wrong_id,
@@ -305,6 +308,8 @@ keep(void *arg)
             wait_cond(&s->changed, &s->lock,
                       serve_due_ms(&s->serve, clock_ms()));
     }
+    while (s->fencing || s->behind.asking) /* both have deadlines */
+        wait_cond(&s->changed, &s->lock, CLOCK_NEVER);
     pthread_mutex_unlock(&s->lock);
     close_lun(s, s->close_by_ms);
     return NULL;
@@ -323,6 +328,7 @@ share_create(const struct config *c, const struct config_lun *l)
         return NULL;
     s->config = l;
     s->hosts = c;
+    s->left_ms = clock_ms();
     mark_path(s, mark);
     s->marked = access(mark, F_OK) == 0;
     pthread_mutex_init(&s->lock, NULL);
@@ -412,6 +418,14 @@ share_drain(struct share *s, bool on)
 }
 
 void
+share_note_start(struct share *s, const char *blocked)
+{
+    SCOPED_LOCK(&s->lock);
+    snprintf(s->blocked, sizeof s->blocked, "%s", blocked);
+    s->blocked_ms = clock_ms();
+}
+
+void
 share_get_status(struct share *s, struct share_status *st)
 {
     pthread_mutex_lock(&s->lock);
@@ -425,7 +439,10 @@ share_get_status(struct share *s, struct share_status *st)
     }
     st->drain = s->drain;
     st->inherited = s->marked && !s->serve.settled;
-    session_sweep(&s->sessions);
+    st->idle_ms =
+        session_sweep(&s->sessions).members ? 0 : clock_ms() - s->left_ms;
+    snprintf(st->blocked, sizeof st->blocked, "%s",
+             clock_ms() < s->blocked_ms + BLOCKED_MS ? s->blocked : "");
     st->fences = s->fences;
     st->fences_failed = s->fences_failed;
     pthread_mutex_unlock(&s->lock);

@@ -95,6 +95,9 @@ bool share_is_flushing(struct share *s);
 /* share_drain - stop, or begin again, to serve peers. */
 void share_drain(struct share *s, bool on);
 
+/* share_note_start - the peer that a start on this host waits for, or "". */
+void share_note_start(struct share *s, const char *blocked);
+
 /* share_path_error - a request came back with -errno of class PATH or FENCED:
  * judge at once. */
 void share_path_error(void *share, int error);
@@ -107,6 +110,8 @@ struct share_status {
     bool
         inherited; /* a predecessor had sessions, whose writes may still land */
     unsigned long fences, fences_failed; /* of hosts, for others */
+    uint64_t idle_ms; /* since it last had a connection, or began */
+    char blocked[CONFIG_NAME_MAX + 1]; /* of a recent share_note_start */
     struct monitor_status monitor;
 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The inside of a share, for share.c and share_open.c only. */
+/* The inside of a share, for share.c and share_*.c only. */
 #ifndef DETOUR_PROXY_SHARE_IMPL_H
 #define DETOUR_PROXY_SHARE_IMPL_H
 
@@ -9,6 +9,7 @@
 #include "common/thread.h"
 #include "lun/paths/recorded.h"
 #include "proxy/share.h"
+#include "proxy/share_fence.h"
 
 struct share {
     /* fixed after share_create */
@@ -48,7 +49,21 @@ struct share {
     int register_error;
     char told[256]; /* the last state that was logged */
     unsigned long fences, fences_failed;
+    uint64_t left_ms; /* when a connection last ended, or the share began */
+    struct share_fence requested[SHARE_FENCES];
+    struct share_fence *fencing; /* the one of them that runs, or NULL */
+    uint64_t unfinished_ms[LUN_MEMBERS_MAX]; /* share_fence_host, by member */
+    char blocked[CONFIG_NAME_MAX + 1];       /* share_note_start */
+    uint64_t blocked_ms;                     /* when that was reported */
+    struct {
+        uint64_t since_ms; /* it has held a departed client's writes; or 0 */
+        uint64_t ask_ms;   /* when peers are asked next */
+        bool asking;       /* that thread runs */
+    } behind;
 };
+
+/* share_left_tend_locked - for the keeper: share_left.c.  Never blocks. */
+void share_left_tend_locked(struct share *s, const struct lun_status *st);
 
 /* share_mark_locked - keep a file in rundir for as long as writes of sessions
  * may land.  A successor that finds it fences the host's key. */

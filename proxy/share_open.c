@@ -299,10 +299,10 @@ fence_hosts(struct share *s, const struct share_request *r, struct refusal *why)
         const char *host = r->name->fence[i];
         unsigned number = number_of(s->hosts, &host);
         unsigned other = other_number_of(s->hosts, host, number);
-        int rc = lun_fence(s->lun, number, r->deadline_ms);
+        int rc = share_fence_host(s, number, r->deadline_ms);
 
         if (!rc && other)
-            rc = lun_fence(s->lun, other, r->deadline_ms);
+            rc = share_fence_host(s, other, r->deadline_ms);
         pthread_mutex_lock(&s->lock);
         if (rc)
             s->fences_failed++;
@@ -394,6 +394,7 @@ share_leave(struct share *s, struct session_member *m)
 {
     SCOPED_LOCK(&s->lock);
     session_leave(&s->sessions, m);
+    s->left_ms = clock_ms();
     share_mark_locked(s);
     s->kicked = true;
     pthread_cond_broadcast(&s->changed);

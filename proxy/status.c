@@ -16,6 +16,7 @@
 #include "common/link/export.h"
 #include "common/log.h"
 #include "lun/paths/report.h"
+#include "proxy/share_fence.h"
 
 static json_t *
 member(const struct session_member *m, uint64_t now_ms)
@@ -74,7 +75,8 @@ share(struct share *s)
     if (st.open)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
-        "{s:s, s:s, s:s, s:o, s:b, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o}",
+        "{s:s, s:s, s:s, s:o, s:b, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o,"
+        " s:f, s:o*}",
         "lun", share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", st.serve.reason, "since_s",
         report_age(st.serve.since_ms, clock_ms()), "draining", (int)st.drain,
@@ -82,7 +84,9 @@ share(struct share *s)
         "unfenced", (int)lun.spoiled, "fences", (json_int_t)st.fences,
         "fences_failed", (json_int_t)st.fences_failed, "lun_status",
         st.open ? report_lun(share_lun(s), &st.monitor) : json_null(),
-        "sessions", sessions, "clients", clients);
+        "sessions", sessions, "clients", clients, "idle_s",
+        (double)st.idle_ms / 1000, "start_waits_for",
+        st.blocked[0] ? report_text(st.blocked) : NULL);
 }
 
 static unsigned
@@ -164,14 +168,14 @@ share_writes(struct share *s)
     if (st.open)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
-        "{s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o*}", "lun",
+        "{s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o*, s:f}", "lun",
         share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", report_text(st.serve.reason), "settled",
         (int)st.serve.settled, "inherited", (int)st.inherited, "unfenced",
         (int)lun.spoiled, "lun_status",
         st.open ? json_pack("{s:I}", "orphans", (json_int_t)lun.orphans)
                 : json_null(),
-        "sessions", hosts);
+        "sessions", hosts, "idle_s", (double)st.idle_ms / 1000);
 }
 
 void
@@ -188,6 +192,28 @@ status_writes(struct server *s, const char *lun, char *text)
         len = json_dumpb(all, text, EXPORT_NAME_MAX, format);
     text[len <= EXPORT_NAME_MAX ? len : 0] = '\0';
     json_decref(all);
+}
+
+static json_t *
+ask_fence(struct server *s, const struct config_host *asker,
+          const struct export_name *name)
+{
+    struct share *found = server_share(s, name->lun);
+
+    if (!found || !config_lun_has(share_config(found), asker))
+        return json_pack("{s:s}", "unable", "only a member of the LUN may ask");
+    return share_fence_ask(found, name, s->heard_ms);
+}
+
+void
+status_fence(struct server *s, const struct config_host *asker,
+             const struct export_name *name, char *text)
+{
+    json_auto_t *answer = ask_fence(s, asker, name);
+    size_t len = json_dumpb(answer, text, EXPORT_NAME_MAX,
+                            JSON_COMPACT | JSON_REAL_PRECISION(7));
+
+    text[len <= EXPORT_NAME_MAX ? len : 0] = '\0';
 }
 
 static unsigned
@@ -214,6 +240,32 @@ drain(struct server *s, const json_t *body, bool on, json_t **reply)
     return 200;
 }
 
+static unsigned
+fence(struct server *s, const json_t *body, json_t **reply)
+{
+    const char *text = json_string_value(json_object_get(body, "export"));
+    struct export_name name;
+    char err[200];
+
+    if (!text || export_name_parse(text, strlen(text), &name, err, sizeof err))
+        return mistake(reply, 400, "export: not an export name");
+    *reply = ask_fence(s, s->config->self, &name);
+    return 200;
+}
+
+static unsigned
+starts(struct server *s, const json_t *body)
+{
+    for (size_t i = 0; i < s->nshares; i++) {
+        const char *why = json_string_value(
+            json_object_get(body, share_config(s->shares[i])->name));
+
+        if (why)
+            share_note_start(s->shares[i], why);
+    }
+    return 200;
+}
+
 unsigned
 status_handle(void *opaque, const char *method, const char *path,
               const json_t *body, json_t **reply)
@@ -224,5 +276,9 @@ status_handle(void *opaque, const char *method, const char *path,
         return drain(opaque, body, true, reply);
     if (strcmp(method, "POST") == 0 && strcmp(path, "/undrain") == 0)
         return drain(opaque, body, false, reply);
+    if (strcmp(method, "POST") == 0 && strcmp(path, "/fence") == 0)
+        return fence(opaque, body, reply);
+    if (strcmp(method, "POST") == 0 && strcmp(path, "/starts") == 0)
+        return starts(opaque, body);
     return mistake(reply, 404, "GET /status, POST /drain, POST /undrain");
 }

@@ -11,6 +11,8 @@
  *
  *   GET /status            everything, below
  *   POST /drain, /undrain  body empty, or {"lun": NAME}
+ *   POST /fence            {"export": NAME}, answered like status_fence
+ *   POST /starts           {LUN: the peer that a start waits for, or ""}
  *
  *   {"process": "proxy", "pid", "version", "host", "uptime_s", "draining",
  *    "connections", "refused", "tls_errors",
@@ -47,5 +49,9 @@ unsigned status_handle(void *opaque, const char *method, const char *path,
  * threads: any
  */
 void status_writes(struct server *s, const char *lun, char *text);
+
+/* status_fence - share_fence_ask for a member of the LUN; text as above. */
+void status_fence(struct server *s, const struct config_host *asker,
+                  const struct export_name *name, char *text);
 
 #endif

@@ -152,6 +152,22 @@ parse_pad(struct span value, struct export_name *e)
     return NULL;
 }
 
+static const char *const asks[] = {
+    [EXPORT_ASK_NOTHING] = "",
+    [EXPORT_ASK_WRITES] = "writes",
+    [EXPORT_ASK_FENCED] = "fenced",
+    [EXPORT_ASK_FENCE] = "fence",
+};
+
+static const char *
+parse_ask(struct span value, struct export_name *e)
+{
+    for (size_t i = 0; i < sizeof asks / sizeof *asks; i++)
+        if (span_is(value, asks[i]))
+            e->ask = (enum export_ask)i;
+    return e->ask ? NULL : "is not known";
+}
+
 /* One "key=value".  Emptiness tells whether a key was there before, since no
  * value may be empty or zero. */
 static int
@@ -180,9 +196,15 @@ parse_part(struct span part, struct export_name *e, char *err, size_t errlen)
         twice = e->pad;
         wrong = parse_pad(value, e);
     } else if (span_is(key, "ask")) {
-        twice = e->ask_writes;
-        e->ask_writes = true;
-        wrong = span_is(value, "writes") ? NULL : "is not known";
+        twice = e->ask;
+        wrong = parse_ask(value, e);
+    } else if (span_is(key, "off")) {
+        twice = e->noff;
+        wrong = digits_parse(value.at, value.len, EXPORT_FENCE_MAX, &e->noff);
+    } else if (span_is(key, "keyless")) {
+        twice = e->keyless;
+        e->keyless = true;
+        wrong = span_is(value, "1") ? NULL : "is not known";
     } else if (span_is(key, "conflicts")) {
         twice = e->conflicts;
         e->conflicts = true;
@@ -315,8 +337,11 @@ export_name_format(const struct export_name *e, char *buf)
         put(&w, "%s", i == 0 ? "&fence=" : ",");
         put_word(&w, e->fence[i]);
     }
-    if (e->ask_writes)
-        put(&w, "&ask=writes");
+    put_part(&w, "&ask=", asks[e->ask]);
+    if (e->noff)
+        put(&w, "&off=%" PRIu64, e->noff);
+    if (e->keyless)
+        put(&w, "&keyless=1");
     if (e->conflicts)
         put(&w, "&conflicts=1");
     if (e->waits)

@@ -26,6 +26,14 @@
 /* A proxy probes the client of a quiet session this often. */
 #define EXPORT_KEEPALIVE_S 1
 
+/* "ask=WORD", for NBD_OPT_INFO only: the description is to be JSON. */
+enum export_ask {
+    EXPORT_ASK_NOTHING,
+    EXPORT_ASK_WRITES, /* "writes": proxy/status.h */
+    EXPORT_ASK_FENCED, /* "fenced": proxy/share_fence.h */
+    EXPORT_ASK_FENCE,  /* "fence": the same, and fence those hosts */
+};
+
 /* <lun>?client=<name>&generation=<n>&id=<wwid>&fence=<host>,<host>&pad=<filler>
  *
  * Every part behind the LUN's name may be missing, in any order, none twice.
@@ -41,9 +49,11 @@ struct export_name {
     char fence[EXPORT_FENCE_MAX][EXPORT_WORD_MAX];
     size_t nfence;
     unsigned pad; /* characters of filler; 0: none */
-    /* "ask=writes", for NBD_OPT_INFO only: the description is to be the JSON
-     * of status_writes() in proxy/status.h. */
-    bool ask_writes;
+    enum export_ask ask;
+    /* With ask.  "off=N": the first N hosts are said to be powered off.
+     * "keyless=1": fence hosts without a key too, which takes a LUN RESET. */
+    uint64_t noff;
+    bool keyless;
     /* "conflicts=1": report a reservation conflict as NBD_EOVERFLOW, which has
      * no other use between plugin and proxy, instead of NBD_ESHUTDOWN.  Only
      * for a proxy whose description offers it. */

@@ -7,11 +7,15 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <syslog.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/config/config_last.h"
+#include "common/link/query.h"
 #include "ctl/ctl_print.h"
+#include "ctl/ha/ctl_blocked.h"
+#include "ctl/ha/ctl_fence.h"
 #include "ctl/ha/ctl_off.h"
 #include "ctl/ha/ctl_proxies.h"
 #include "ctl/ha/ctl_unreachable.h"
@@ -28,6 +32,10 @@
 #define FRESH_MS (PICTURE_SILENT_MS + 1000)
 /* Management controllers are slow, and not to be asked each second. */
 #define POWER_INTERVAL_MS 10000
+/* Even without --wait, a fence is waited for this long. */
+#define FENCE_MS 12000
+/* The usual start after a death raises no alert. */
+#define ALERT_MS 15000
 
 /* One command; its arrays are as those of the configuration's hosts. */
 struct inquiry {
@@ -39,6 +47,8 @@ struct inquiry {
     bool alive[CONFIG_HOSTS_MAX]; /* said to be off, and answers */
     uint64_t power_ms;            /* when switches were last asked; 0: never */
     uint64_t power_took_ms;       /* in all */
+    struct ctl_fence fence;
+    bool fencing; /* the last round has left a fence to come */
 };
 
 /* A call for each address of some hosts; opaque is the host. */
@@ -163,7 +173,8 @@ ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies)
         if (gone_concerns(&q->gone, &c->luns[i]))
             luns[nluns++] = c->luns[i].name;
     for (size_t i = 0; i < c->nhosts; i++)
-        if (&c->hosts[i] != c->self && !q->off[i] && is_asked(q, &c->hosts[i]))
+        if (&c->hosts[i] != c->self && !q->off[i] &&
+            (q->alive[i] || is_asked(q, &c->hosts[i])))
             proxies[n++].host = &c->hosts[i];
     ctl_proxies_ask(c, luns, nluns, proxies, n);
     if (is_asked(q, c->self)) {
@@ -196,13 +207,17 @@ judge_answers(struct inquiry *q, struct gone_word *words)
 }
 
 static void
-find_unreachable(struct inquiry *q, const struct ctl_proxy *proxies, size_t n)
+find_unreachable(struct inquiry *q, const struct ctl_proxy *proxies, size_t n,
+                 struct gone_word *words)
 {
     const struct config *c = q->gone.config;
+    const struct config_host *found[CONFIG_HOSTS_MAX];
+    size_t nfound = ctl_unreachable_hosts(c, proxies, n, found);
 
-    q->gone.nhosts = ctl_unreachable_hosts(c, proxies, n, q->hosts);
+    for (size_t i = 0; i < nfound; i++)
+        words[found[i] - c->hosts].unreachable = true;
     for (size_t i = 0; i < c->nhosts; i++)
-        if (q->off[i])
+        if (q->gone.any && (words[i].unreachable || q->off[i]))
             q->hosts[q->gone.nhosts++] = &c->hosts[i];
 }
 
@@ -212,15 +227,14 @@ ask_others(struct inquiry *q)
     const struct config *c = q->gone.config;
     struct gone_word words[CONFIG_HOSTS_MAX];
     struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {0};
-    double after_s = (double)(clock_ms() - q->began_ms) / 1000;
+    uint64_t asked_ms = clock_ms();
+    double after_s = (double)(asked_ms - q->began_ms) / 1000;
     json_t *lines;
     size_t n;
 
     if (q->gone.any)
         q->gone.nhosts = 0;
     n = ask_proxies(q, proxies);
-    if (q->gone.any)
-        find_unreachable(q, proxies, n);
     for (size_t i = 0; i < c->nhosts; i++)
         words[i] = (struct gone_word){.peer = &c->hosts[i],
                                       .proxy_after_s = after_s,
@@ -231,8 +245,13 @@ ask_others(struct inquiry *q)
 
         w->proxy = proxies[i].answer;
         w->proxy_error = proxies[i].error;
+        w->failed_ms = proxies[i].failed_ms;
+        w->timed_out = w->failed_ms >= asked_ms + QUERY_TIMEOUT_MS;
     }
+    find_unreachable(q, proxies, n, words);
     lines = judge_answers(q, words);
+    q->fencing = ctl_fence(&q->fence, &q->gone, words, asked_ms, lines);
+    ctl_blocked_lift(c, lines);
     for (size_t i = 0; i < n; i++)
         json_decref(proxies[i].answer);
     return lines;
@@ -298,20 +317,24 @@ static void
 print_lines(const struct gone *g, const json_t *lines)
 {
     JSON_EACH(line, lines) {
-        if (g->any && field_true(line, "clear"))
+        if (g->any && field_true(line, "clear") && !field_has(line, "warning"))
             continue;
         printf("peer %s, lun %s: ", field_text(line, "peer"),
                field_text(line, "lun"));
-        if (field_true(line, "off"))
+        if (!field_true(line, "clear"))
+            printf("not clear: %s; %s\n", field_text(line, "reason"),
+                   field_text(line, "advice"));
+        else if (field_has(line, "warning"))
+            printf("clear, but %s\n", field_text(line, "warning"));
+        else if (field_true(line, "off"))
             puts("clear: it is powered off");
+        else if (field_true(line, "fenced"))
+            puts("clear: it is fenced");
         else if (field_has(line, "unverified"))
             puts("clear, according to plain HTTP: upgrade that host to have "
                  "its answer authenticated");
-        else if (field_true(line, "clear"))
-            puts("clear");
         else
-            printf("not clear: %s; %s\n", field_text(line, "reason"),
-                   field_text(line, "advice"));
+            puts("clear");
     }
 }
 
@@ -358,6 +381,7 @@ static int
 understand(struct gone *g, const struct ctl *c,
            const struct config_host **hosts)
 {
+    TEXT *luns = c->lun ? text_format("%s", c->lun) : NULL;
     bool concerned = c->any;
 
     *g = (struct gone){c->config, hosts, .lun = c->lun, .any = c->any};
@@ -376,8 +400,9 @@ understand(struct gone *g, const struct ctl *c,
         if (!gone_is(g, h))
             hosts[g->nhosts++] = h;
     }
-    if (g->lun && !config_lun(c->config, g->lun))
-        return ctl_fail(c, "%s: no such LUN in the configuration", g->lun);
+    for (char *rest = luns, *lun; (lun = strsep(&rest, ","));)
+        if (!config_lun(c->config, lun))
+            return ctl_fail(c, "%s: no such LUN in the configuration", lun);
     for (size_t i = 0; i < c->config->nluns; i++)
         concerned |= gone_concerns(g, &c->config->luns[i]);
     if (concerned)
@@ -403,8 +428,12 @@ ask_in_time(struct inquiry *q)
         now_ms = clock_ms();
         again = !gone_clear(lines) &&
                 (now_ms < end_ms ||
+                 (q->fencing &&
+                  now_ms < q->began_ms + FENCE_MS + q->power_took_ms) ||
                  (gone_stale(lines) &&
                   now_ms < q->began_ms + FRESH_MS + q->power_took_ms));
+        if (q->ctl->wait_s && now_ms >= q->began_ms + ALERT_MS)
+            ctl_blocked_report(&q->gone, lines);
         if (again)
             follow(q, before, lines);
         soon = again && !before && q->gone.any && gone_stale(lines);
@@ -427,6 +456,14 @@ answer(struct inquiry *q)
         json_decref(lines);
         lines = ask_in_time(q);
     }
+    if (q->ctl->force && ctl_blocked_force(q->ctl, lines) != 0)
+        return CTL_CANNOT;
+    /* libvirt and Pacemaker discard the output of a success. */
+    JSON_EACH(line, lines)
+        if (field_has(line, "warning"))
+            syslog(LOG_DAEMON | LOG_WARNING, "peer %s, lun %s: clear, but %s",
+                   field_text(line, "peer"), field_text(line, "lun"),
+                   field_text(line, "warning"));
     if (!q->ctl->json) {
         print_lines(&q->gone, lines);
         print_verdict(&q->gone, lines);
@@ -441,6 +478,7 @@ ctl_gone(struct ctl *c)
 {
     struct inquiry q = {.ctl = c, .began_ms = clock_ms()};
 
+    q.fence.began_ms = q.began_ms;
     /* A mistake in detour-health's files must not keep every VM from starting. */
     c->config = config_last_complete(
         c->any ? config_load_text : config_load_health, c->config_file, stderr);

@@ -4,13 +4,10 @@
 #define DETOUR_HEALTH_CTL_PROXIES_H
 
 #include <jansson.h>
-#include <stdatomic.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "common/config/config.h"
-
-/* For the connection with its handshake, and for each answer. */
-#define CTL_PROXY_TIMEOUT_MS 3000
 
 struct ctl_proxy {
     /* set by the caller */
@@ -24,8 +21,8 @@ struct ctl_proxy {
      *
      * where sessions is a count, and is missing if the LUN is not offered. */
     json_t *answer;
-    char error[300];      /* why there is no answer */
-    atomic_bool answered; /* at any of its addresses */
+    char error[300];    /* why there is no answer */
+    uint64_t failed_ms; /* as in struct query */
 };
 
 /* ctl_proxies_ask - ask n proxies at once, each at all its addresses.
@@ -35,5 +32,13 @@ struct ctl_proxy {
  */
 void ctl_proxies_ask(const struct config *c, const char *const *luns,
                      size_t nluns, struct ctl_proxy *proxies, size_t n);
+
+/* ctl_proxies_post - POST to this host's own proxy.
+ *
+ * returns: its reply, or NULL unless the status is 200
+ * owns:    takes body; the reply is a new reference
+ */
+json_t *ctl_proxies_post(const struct config *c, const char *path,
+                         json_t *body);
 
 #endif

@@ -17,8 +17,8 @@ has_lun(const struct config *c, const struct config_host *h)
     return false;
 }
 
-static bool
-accepts_connections(const struct config *c, const struct config_host *h)
+bool
+ctl_unreachable_accepts(const struct config *c, const struct config_host *h)
 {
     struct config_host health = *h;
 
@@ -42,7 +42,7 @@ ctl_unreachable_hosts(const struct config *c, const struct ctl_proxy *proxies,
 
         if (proxies[i].answer)
             continue;
-        if (tls_works || h == c->self || !accepts_connections(c, h))
+        if (tls_works || h == c->self || !ctl_unreachable_accepts(c, h))
             hosts[found++] = h;
         else
             fprintf(stderr,

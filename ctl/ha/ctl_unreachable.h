@@ -6,6 +6,10 @@
 #include "ctl/ctl.h"
 #include "ctl/ha/ctl_proxies.h"
 
+/* ctl_unreachable_accepts - does h's proxy or health port accept a connection? */
+bool ctl_unreachable_accepts(const struct config *c,
+                             const struct config_host *h);
+
 /* ctl_unreachable_hosts - which of the n proxies that were asked count as
  * unreachable.  Warns about the others that gave no answer.
  *

@@ -11,7 +11,7 @@
  *     session that has ended
  *   failed by the peer's kernel,     unfenced
  *     perhaps still in the array
- *   left by a killed proxy           not settled; orphans (as soon as seen)
+ *   left by a killed proxy           inherited; orphans (as soon as seen)
  *
  * The dead host opens no new session, so that an answer that was asked for
  * after its death and shows none of them holds for good: whatever becomes of
@@ -25,6 +25,8 @@
  * A dead host may boot again and open new sessions.  --any therefore judges each
  * session by itself: a client that has sent a packet on it since the question
  * was asked is not the one that died before.
+ *
+ * Hosts that cannot answer, or cannot end their writes, are fenced: gone_fence.h.
  */
 #include "ctl/ha/gone.h"
 
@@ -47,6 +49,8 @@
 #define OTHER_RELEASE "compare the releases"
 #define START_OR_OFF                                                           \
     "start its proxy, or power it off and add it to the command"
+#define RESTORE_OR_FORCE                                                       \
+    "restore that peer, or power it off and run detourctl gone --any --force"
 
 #define REASON_MAX 512
 
@@ -76,10 +80,21 @@ concerns_but(const struct gone *g, const struct config_lun *l,
     return false;
 }
 
+static bool
+is_listed(const char *list, const char *name)
+{
+    for (size_t len; *list; list += len + (list[len] == ',')) {
+        len = strcspn(list, ",");
+        if (len == strlen(name) && memcmp(list, name, len) == 0)
+            return true;
+    }
+    return false;
+}
+
 bool
 gone_concerns(const struct gone *g, const struct config_lun *l)
 {
-    if (g->lun && strcmp(g->lun, l->name) != 0)
+    if (g->lun && !is_listed(g->lun, l->name))
         return false;
     return g->any ? config_lun_has(l, g->config->self)
                   : concerns_but(g, l, NULL);
@@ -223,7 +238,8 @@ judge_share(const struct gone *g, const json_t *share, double after_s)
             WAIT_OR_OFF,
             "%.0f abandoned writes of unknown origin may still reach the LUN",
             orphans);
-    if (!is_settled(share))
+    if (!is_settled(share) &&
+        !json_is_false(json_object_get(share, "inherited")))
         return not_clear(
             WAIT_OR_OFF,
             "its proxy is %s (%s) and has not served since it started, so "
@@ -325,10 +341,51 @@ judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
 
     if (!share || gone_needs_health(w))
         return (struct finding){.clear = true};
-    if (field_true(share, "inherited") && rule_kept(RULE_DEPARTED))
+    if ((field_true(share, "inherited") || field_true(share, "unfenced")) &&
+        rule_kept(RULE_DEPARTED))
         return judge_share(g, share, w->proxy_after_s);
     return judge_sessions(g, json_object_get(share, "sessions"),
                           w->proxy_after_s);
+}
+
+/* ---- whom to fence ------------------------------------------------------- */
+
+/* A proxy that tries to register is fencing its own keys.  A second fence could
+ * miss a key whose abort is still waiting. */
+static bool
+is_stuck(const json_t *share, bool blocks)
+{
+    if (field_is(share, "state", "drained"))
+        return blocks && field_has(share, "idle_s");
+    if (!field_is(share, "state", "waiting") ||
+        strstr(field_text(share, "reason"), "cannot register"))
+        return false;
+    /* A host that has booted without paths cannot fence its old keys. */
+    return blocks || (!is_settled(share) && field_has(share, "lun_status"));
+}
+
+bool
+gone_target_of(const struct gone *g, const struct gone_word *w, const char *lun,
+               const json_t *line, struct gone_target *t)
+{
+    const json_t *share = share_of(w->proxy, lun);
+
+    *t = (struct gone_target){
+        .host = w->peer,
+        .cause = GONE_STUCK,
+        .blocks =
+            line && !field_true(line, "clear") && !field_true(line, "stale"),
+        .idle_s = field_number(share, "idle_s", 0),
+    };
+    if (w->proxy)
+        return is_stuck(share, t->blocks);
+    if (!g->any && gone_is(g, w->peer) && !w->alive) {
+        t->cause = GONE_OFF;
+        return true;
+    }
+    t->cause = w->timed_out || w->off ? GONE_SILENT : GONE_REFUSES;
+    return w->off || (w->unreachable &&
+                      (t->blocks || (g->any && w->peer != g->config->self)));
 }
 
 /* ---- all of them --------------------------------------------------------- */
@@ -357,6 +414,12 @@ line_of(const char *peer, const char *lun, const struct finding *f)
 }
 
 json_t *
+gone_clear_line(const char *peer, const char *lun)
+{
+    return line_of(peer, lun, &(struct finding){.clear = true});
+}
+
+json_t *
 gone_lines(const struct gone *g, const struct gone_word *words)
 {
     json_t *lines = json_array();
@@ -373,6 +436,8 @@ gone_lines(const struct gone *g, const struct gone_word *words)
                 continue;
             f = concerns_but(g, l, peer) ? judge_word(g, w, l->name)
                                          : judge_known(g, w, l->name);
+            if (g->any && f.advice && strstr(f.advice, "add it to the command"))
+                f.advice = RESTORE_OR_FORCE;
             field_append(&lines, line_of(peer->name, l->name, &f));
         }
     }

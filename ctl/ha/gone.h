@@ -9,13 +9,14 @@
 #include <stddef.h>
 
 #include "common/config/config.h"
+#include "ctl/ha/gone_fence.h"
 
 /* What is asked. */
 struct gone {
     const struct config *config;
     const struct config_host *const *hosts; /* that are off */
     size_t nhosts;
-    const char *lun; /* only this one; or NULL */
+    const char *lun; /* only these, separated by commas; or NULL */
     /* Ask about every client that has gone or restarted, on this host's LUNs.
      * hosts are then the unreachable ones, which may include this one. */
     bool any;
@@ -35,6 +36,9 @@ struct gone_word {
     double after_s;       /* how long after the beginning it was asked for */
     bool off;             /* so it was since the beginning, and kept nothing */
     bool alive;           /* said to be off, and was heard */
+    bool unreachable;     /* ctl_unreachable.h */
+    bool timed_out;       /* its proxy, at every address */
+    uint64_t failed_ms;   /* when there was no answer; or 0 */
 };
 
 /* gone_is - is this host one of those that are off? */
@@ -62,9 +66,9 @@ bool gone_needs_health(const struct gone_word *w);
  * nothing, ask again.  reason and advice are null when it is clear.
  *
  * With g->any, a session counts unless its client has shown since the beginning
- * that it is alive, or it holds no request.  Peers that do not answer, abandoned
- * writes of unknown origin and a proxy that has never registered count only
- * while another member of the LUN is unreachable.
+ * that it is alive, or it holds no request.  Peers that do not answer, and
+ * abandoned writes of unknown origin, count only while another member of the LUN
+ * is unreachable.
  *
  * An answer over plain HTTP counts only for a peer whose proxy has shown that
  * it lacks the direct query, and only if it agrees with what that proxy does
@@ -75,6 +79,17 @@ bool gone_needs_health(const struct gone_word *w);
  * owns:    a new reference
  */
 json_t *gone_lines(const struct gone *g, const struct gone_word *words);
+
+/* gone_clear_line - a new line that is clear; NULL without memory. */
+json_t *gone_clear_line(const char *peer, const char *lun);
+
+/* gone_target_of - may w's host have writes in the array that only a fence by
+ * another host ends?  If so, *t describes it, but for seen_s.
+ *
+ * shapes:  line is that host's line for the LUN, or NULL if it has none
+ */
+bool gone_target_of(const struct gone *g, const struct gone_word *w,
+                    const char *lun, const json_t *line, struct gone_target *t);
 
 /* gone_clear - is every line clear?  Also when there is none. */
 bool gone_clear(const json_t *lines);

@@ -208,6 +208,18 @@ groups:
           runbook_url: https://example.org/detour/docs/monitoring.md#detourfencefailed
 
       # This and the next one are expected while all paths are down.
+      - alert: DetourStartBlocked
+        expr: detour_fault{aspect="starts"} > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          cause: VM starts are blocked
+          summary: VMs cannot start from {{ $labels.lun }} on {{ $labels.instance }}
+          description: >-
+            A failed host's writes may still be in flight. Run
+            `detourctl gone --any` on the host.
+          runbook_url: https://example.org/detour/docs/monitoring.md#detourstartblocked
+
       - alert: DetourFenced
         expr: >-
           max by (job, instance, lun)

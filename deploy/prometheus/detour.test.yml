@@ -406,6 +406,22 @@ tests:
               description: "Failover must write to it. Run `detourctl status` on the host."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourstatedirectory
 
+  - name: a start that stays blocked
+    interval: 5s
+    input_series:
+      - {series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="starts",status="warn"}', values: "1x10"}
+    alert_rule_test:
+      - {alertname: DetourStartBlocked, eval_time: 25s, exp_alerts: []}
+      - alertname: DetourStartBlocked
+        eval_time: 30s
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, lun: v, aspect: starts, status: warn}
+            exp_annotations:
+              cause: VM starts are blocked
+              summary: "VMs cannot start from v on h1"
+              description: "A failed host's writes may still be in flight. Run `detourctl gone --any` on the host."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourstartblocked
+
   - name: a route that stays on lost paths is stalled
     interval: 5s
     input_series:

@@ -155,6 +155,7 @@ title(const json_t *check)
         {"orphans", "Abandoned writes on "},
         {"peers", "Peer fault on "},
         {"proxy", "The proxy does not serve "},
+        {"starts", "VM starts are blocked on "},
         {"configuration", "Outdated configuration for "},
         {"statedir", "State directory of "},
         {"version", "Old code in "},

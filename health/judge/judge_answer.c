@@ -462,6 +462,19 @@ judge_carried(const json_t *proxy, const char *lun)
     return hosts;
 }
 
+static void
+check_starts(struct bench *b, const char *lun, const char *peer)
+{
+    char text[160];
+    struct check c = {.lun = lun, .aspect = "starts"};
+
+    if (!*peer)
+        return;
+    field_print(text, sizeof text, "%s may still have writes in flight", peer);
+    warn_of(&c, text, "For the reason and the next step: detourctl gone --any");
+    bench_add(b, &c);
+}
+
 void
 judge_answer_proxy(struct bench *b, const json_t *answer)
 {
@@ -494,6 +507,7 @@ judge_answer_proxy(struct bench *b, const json_t *answer)
             c.reason =
                 draining ? "the proxy is draining" : "no reason is given";
         bench_add(b, &c);
+        check_starts(b, lun, field_text(one, "start_waits_for"));
         check_lun_status(b, lun, json_object_get(one, "lun_status"));
     }
 }

@@ -162,6 +162,22 @@ is "until it is clear" $? 0
 check "the last line has the verdict" jq -se 'length == 2 and .[-1].clear' \
     "$dir/followed"
 
+has "$of_h2"
+start_wait
+ends "--force overrides a peer, and says so" 0 \
+    'clear, but only by --force: 2 writes of h2' '^$' h2 --force
+wait $waiter
+is "also for a command that waits" $? 0
+touch -c -d '11 minutes ago' "$dir"/h1/run/*.forced
+ends "for ten minutes" 1 'not clear' '^$' h2
+gone h2 --force
+has
+gone h2
+has "$of_h2"
+ends "or until that peer has been clear" 1 'not clear' '^$' h2
+ends "several LUNs in one question" 1 'lun vm1: not clear' '^$' h2 --lun vm2,vm1
+ends "each must exist" 2 '^$' 'vm9: no such LUN' h2 --lun vm1,vm9
+
 has "{\"host\": \"h2\", \"connections\": [],
       \"unfinished_writes\": 1e300}"
 gone h2
@@ -229,6 +245,8 @@ start_health h2
 eventually get h2 /status || fail "detour-health of h2 answers"
 ends "a host that is not off is warned of" 0 'all clear' \
     'warning: the detour-health of h2 answers' h2
+check_fails "by confirm-dead too" 'warning: h2 accepts connections' \
+    "$BUILD/detourctl" --config "$dir/h1/detour.conf" confirm-dead h2
 gone h2 --json
 check "in JSON as well" jq -e '.alive == ["h2"]' "$dir/out"
 check_fails "and may hold what another dead one wrote" \

@@ -140,16 +140,10 @@ shut_down() {
     check "and leaves the cluster" within 30000 online h1 h1 h2 h3 h4
     orders=$(grep -c ' off h5' "$LAB_DIR/log/switch")
     power off h5
-    listen
     power off h4
-    check "h4 dies: h5 is silent, which is told" within 60000 heard \
-        'h4 is off, its resources wait for peer h5.* does not answer'
-    nap 5000
-    check_fails "nothing starts" '' vm_on vm4 h1 h2 h3
+    check "h4 dies with h5 silent: its VM runs elsewhere" within 60000 vm_on vm4 h1 h2 h3
     is "nobody but us has switched h5 off" \
         "$(grep -c ' off h5' "$LAB_DIR/log/switch")" $((orders + 1))
-    check "what to do is done" on_node h1 stonith_admin --fence h5
-    check "and the VM starts" within 60000 vm_on vm4 h1 h2 h3
     power on h5
     within 60000 online h1 h1 h2 h3 h5 || lab_failed "h5 does not come back"
     on_node h1 crm_attribute --node h5 --name standby --delete >/dev/null

@@ -66,7 +66,7 @@ done
 start_proxy b
 check "b responds again" eventually all_respond
 check "c still has its connection" any_says 1 \
-    '^peer c, lun disk: not clear: a session of b is open'
+    'peer c, lun disk: not clear: a session of b is open'
 check "c's own proxy reports the same" any_says 1 'peer c, .*session of b' c
 lab_start hook a env "PATH=$LAB_DIR/bin:$PATH" sh "$LAB_TOP/deploy/ha/vm-hook" \
     100 pre-start
@@ -82,11 +82,15 @@ vm a write new 0 N
 is "its write stays" "$GHOST_GOT" N
 
 redirect a c || lab_failed "$GHOST_WHY"
+post proxy-a /drain >/dev/null # so that no host can fence c
 black_hole c
 kill_proxy c
 start_proxy c
 check "a killed proxy's sessions count until its successor has registered" \
-    any_says 1 '^peer c, lun disk: not clear'
+    any_says 1 'peer c, lun disk: not clear'
+post proxy-a /undrain >/dev/null
+check "or is fenced" eventually any_says 0 '^all clear'
 heal_paths c
-check "and no longer" within 30000 any_says 0 '^all clear'
+check "c serves again" eventually proxy_is c serving
+check "and is clear" within 30000 any_says 0 '^all clear'
 lab_end

@@ -24,17 +24,11 @@ switch_limit = 0"
 san_that_holds
 GHOST_AT=1048576
 
-# asks HOST ARGUMENTS... - detourctl gone on that host.
-asks() {
-    in_host "$1" "$BUILD/detourctl" --config "$LAB_DIR/$1/detour.conf" \
-        gone "${@:2}"
-}
-
 # says STATUS REGEX HOST ARGUMENTS... - detourctl gone on that host ends so, and
 # a line of what it says is that.
 says() {
     local want=$1 line=$2 host=$3 rc
-    asks "$host" "${@:4}" >"$LAB_DIR/said" 2>&1
+    ask_gone "$host" "${@:4}" >"$LAB_DIR/said" 2>&1
     rc=$?
     cat "$LAB_DIR/said"
     ((rc == want)) || echo "exit status $rc, not $want"
@@ -130,11 +124,13 @@ check "nobody answers there" silent_of warning
 check "what is not to be done is told" grep -qx \
     'not clear: do not restart the VMs of b' "$LAB_DIR/said"
 check "for this LUN" says 1 'not clear' a b --lun disk
-asks a b --wait 2m >"$LAB_DIR/waited" 2>&1 &
+ask_gone a b --wait 2m >"$LAB_DIR/waited" 2>&1 &
 LAB_PID[waiter]=$! # itself, or a shell that ends with it
 check "a's VM writes the block against all advice" wrote early E
 finds "it reads what it wrote" E
 
+# From here on no host can fence c; gone-fences.sh has the case that one can.
+post proxy-a /drain >/dev/null
 black_hole c
 check "c has lost its paths" eventually proxy_is c waiting
 release old
@@ -142,6 +138,8 @@ check "b's write has taken effect" eventually has_landed O
 finds "over the newer one: no was right" O
 check "c cannot know: still no" says 1 'peer c, lun disk: not clear' a b
 check "who waits for a yes waits" running waiter
+start_is_blocked() { ctl a status --brief | grep 'starts are blocked'; }
+check "which the status shows" eventually start_is_blocked
 
 # ---- c heals ---------------------------------------------------------------------
 
@@ -152,6 +150,7 @@ check "who waited was told so" eventually gone waiter
 wait "${LAB_PID[waiter]}"
 is "with the exit status" $? 0
 unset "LAB_PID[waiter]"
+check_fails "and the alert has ended" '' start_is_blocked
 check "a's VM writes" wrote late L
 settle
 finds "and finds that" L
@@ -184,7 +183,6 @@ kill -CONT "${LAB_PID[proxy-c]}"
 power_off c
 check "nor is a host that does not answer" says 1 \
     'peer c, lun disk: not clear: its proxy does not answer' a b
-# c had lost its paths and went through a, which must notice its death.
 check "one that is off as well is named" says 0 'writes of b, c$' a b c --wait 1m
 stop health-a # a failure is told
 lab_end

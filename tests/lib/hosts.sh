@@ -257,6 +257,11 @@ ctl() {
     "${enter[@]}" "$BUILD/detourctl" --rundir "$LAB_RUN/$host" "$@"
 }
 
+# ask_gone HOST ARGUMENTS... - detourctl gone on that host.
+ask_gone() {
+    in_host "$1" "$BUILD/detourctl" --config "$LAB_DIR/$1/detour.conf" gone "${@:2}"
+}
+
 # route_of HOST [CLIENT] - local, opening, redirected, returning or queueing,
 # and the peer behind a redirected one.
 route_of() {

@@ -199,7 +199,8 @@ test_gone_any_ignores_a_host_that_booted_without_paths(void **state)
     (void)state;
     assert_true(any_is_clear(UNSETTLED("false"), 0));
     assert_false(any_is_clear(UNSETTLED("true"), 0));
-    assert_false(any_is_clear(UNSETTLED("false"), 1));
+    assert_true(any_is_clear(UNSETTLED("false"), 1));
+    assert_false(any_is_clear(UNSETTLED("true"), 1));
 }
 
 static void
@@ -450,8 +451,8 @@ test_gone_writes_that_the_peers_kernel_failed(void **state)
         SAYS("'state': 'waiting', 'settled': true, 'unfenced': true, " QUIET),
         "its kernel failed redirected writes that the array may still hold",
         "wait, or restore that peer's paths; undrain it if it is drained");
-    /* They delay no start while every host is up. */
-    assert_true(
+    /* Their client may have died and booted again. */
+    assert_false(
         any_is_clear(DIRECT("'settled': true, 'unfenced': true, " QUIET), 0));
     assert_false(
         any_is_clear(DIRECT("'settled': true, 'unfenced': true, " QUIET), 1));
@@ -675,6 +676,46 @@ test_gone_is_clear_when_every_line_is(void **state)
     json_decref(none);
 }
 
+/* Is c, which answers so about vm1, to be fenced? */
+static bool
+is_target(const char *proxy, const char *line_text)
+{
+    const struct gone g = {&config, dead, 1, "vm1", false};
+    json_auto_t *answer = parse(proxy), *line = parse(line_text);
+    const struct gone_word w = {.peer = &hosts[2], .proxy = answer};
+    struct gone_target t;
+
+    return gone_target_of(&g, &w, "vm1", line, &t);
+}
+
+#define PATHLESS "'state': 'waiting', 'reason': 'no path', "
+
+static void
+test_gone_fences_a_peer_that_answers_only_if_it_is_stuck(void **state)
+{
+    const char *holds = "{'clear': false}", *clear = "{'clear': true}";
+
+    (void)state;
+    assert_true(is_target(DIRECT(PATHLESS "'settled': true"), holds));
+    assert_true(is_target(DIRECT(PATHLESS QUIET), clear));
+    assert_false(is_target(DIRECT(PATHLESS "'settled': true, " QUIET), clear));
+    assert_false(
+        is_target(DIRECT(PATHLESS "'settled': true"), "{'stale': true}"));
+    assert_false(is_target(DIRECT(SERVING), holds));
+    assert_false(is_target(
+        DIRECT("'state': 'waiting', 'reason': 'cannot register: x'"), holds));
+}
+
+static void
+test_gone_takes_a_list_of_luns(void **state)
+{
+    const struct gone g = {&config, dead, 2, "vm,far,vm11,vm2", false};
+
+    (void)state;
+    assert_false(gone_concerns(&g, &luns[0]));
+    assert_true(gone_concerns(&g, &luns[1]) && gone_concerns(&g, &luns[2]));
+}
+
 int
 main(void)
 {
@@ -684,6 +725,8 @@ main(void)
         T(test_gone_host_that_was_not_asked),
         T(test_gone_answer_of_another_cluster_or_host),
         T(test_gone_no_proxy),
+        T(test_gone_fences_a_peer_that_answers_only_if_it_is_stuck),
+        T(test_gone_takes_a_list_of_luns),
         T(test_gone_any_waits_unless_the_client_was_heard_since),
         T(test_gone_any_judges_an_older_proxy_by_its_connections),
         T(test_gone_any_ignores_a_host_that_booted_without_paths),

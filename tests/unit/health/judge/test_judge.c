@@ -345,6 +345,11 @@ test_judge_proxy(void **state)
     heard("proxy", 100, PROXY_OF("drained"));
     expect("proxy", "process", "pass", "");
     expect("proxy", "proxy", "warn", "so");
+    expect("proxy", "starts", NULL, NULL);
+    heard("proxy", 100,
+          "{'process': 'proxy', 'luns': [{'lun': 'vm1', 'start_waits_for': "
+          "'h3'}]}");
+    expect("proxy", "starts", "warn", "h3 may still have writes");
 }
 
 /* The machine has begun without it, or it has ended for good. */

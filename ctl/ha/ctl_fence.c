@@ -1,0 +1,279 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Has the hosts fenced that detourctl gone would otherwise wait for. */
+#include "ctl/ha/ctl_fence.h"
+
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/link/query.h"
+#include "common/timers.h"
+#include "ctl/ha/ctl_proxies.h"
+#include "ctl/ha/gone_fence.h"
+#include "ctl/system/text.h"
+#include "health/judge/fields.h"
+
+/* The next round would wait for the silent hosts again. */
+#define POLL_FOR_MS 3000
+#define POLL_US     100000
+/* By this much a heartbeat may be late. */
+#define QUIET_SLACK_MS 1500
+
+/* A LUN with targets. */
+struct task {
+    const struct config_lun *lun;
+    struct gone_view view;
+    struct gone_decision decision;
+};
+
+struct round {
+    struct ctl_fence *f;
+    const struct gone *g;
+    const struct gone_word *words;
+    json_t *lines;
+    uint64_t asked_ms;
+    bool is_target[CONFIG_HOSTS_MAX];
+    struct task *tasks;
+    struct export_name *names; /* the query of each task */
+    size_t n;
+};
+
+static json_t *
+find_line(const json_t *lines, const struct config_lun *l,
+          const struct config_host *h)
+{
+    JSON_EACH(line, lines)
+        if (field_is(line, "peer", h->name) && field_is(line, "lun", l->name))
+            return line;
+    return NULL;
+}
+
+/* ---- whom ---------------------------------------------------------------- */
+
+static void
+add_targets(struct round *r, bool off)
+{
+    struct task *task = &r->tasks[r->n];
+    struct export_name *name = &r->names[r->n];
+
+    for (size_t i = 0; i < task->lun->nhosts; i++) {
+        const struct config_host *h = task->lun->hosts[i];
+        size_t at = (size_t)(h - r->g->config->hosts);
+        const struct gone_word *w = &r->words[at];
+        uint64_t seen_ms = MAX(r->asked_ms, w->failed_ms);
+        struct gone_target t;
+
+        if (!gone_target_of(r->g, w, task->lun->name,
+                            find_line(r->lines, task->lun, h), &t) ||
+            (t.cause == GONE_OFF) != off)
+            continue;
+        if (!r->f->since_ms[at])
+            r->f->since_ms[at] = r->asked_ms;
+        r->is_target[at] = true;
+        t.seen_s = w->off ? GONE_ALONE_S
+                          : (double)(seen_ms - r->f->since_ms[at]) / 1000;
+        task->view.targets[task->view.ntargets++] = t;
+        snprintf(name->fence[name->nfence++], EXPORT_WORD_MAX, "%u:%s",
+                 h->number, h->name);
+        name->noff += off;
+    }
+}
+
+static void
+add_task(struct round *r, const struct config_lun *l)
+{
+    const struct config *c = r->g->config;
+    struct task *task = &r->tasks[r->n];
+    unsigned heartbeat_ms = MIN(l->timers.standby_interval * TIMERS_CALM_FACTOR,
+                                TIMERS_STANDBY_MOST_MS);
+
+    task->lun = l;
+    task->view.quiet_s = (heartbeat_ms + QUIET_SLACK_MS) / 1000.0;
+    task->view.alone = true;
+    for (size_t i = 0; i < c->nhosts; i++)
+        task->view.alone &= !r->words[i].proxy || &c->hosts[i] == c->self;
+    snprintf(r->names[r->n].lun, EXPORT_WORD_MAX, "%s", l->name);
+    r->names[r->n].ask = EXPORT_ASK_FENCED;
+    add_targets(r, true);
+    add_targets(r, false);
+    r->n += task->view.ntargets > 0;
+}
+
+/* ---- asking -------------------------------------------------------------- */
+
+static json_t *
+ask_own_proxy(const struct config *c, const struct export_name *name)
+{
+    char text[EXPORT_NAME_MAX + 1];
+
+    if (export_name_format(name, text) < 0)
+        return NULL;
+    return ctl_proxies_post(c, "/fence", json_pack("{s:s}", "export", text));
+}
+
+static void
+take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
+{
+    const struct config *c = r->g->config;
+    struct gone_view *v = &r->tasks[i].view;
+    const struct config_lun *l = r->tasks[i].lun;
+
+    v->id = "";
+    for (size_t m = 0; m < l->nhosts; m++) {
+        json_decref(v->answers[m]);
+        v->answers[m] = NULL;
+        for (size_t k = 0; k < n; k++)
+            if (queries[k].host == l->hosts[m])
+                v->answers[m] = query_json(&queries[k], i);
+        if (l->hosts[m] == c->self && r->words[c->self - c->hosts].proxy) {
+            v->answers[m] = ask_own_proxy(c, &r->names[i]);
+            v->id = field_text(v->answers[m], "id");
+        }
+    }
+}
+
+static void
+look(struct round *r)
+{
+    const struct config *c = r->g->config;
+    FREED struct query *queries = text_array(c->nhosts, sizeof *queries);
+    double after_s = (double)(clock_ms() - r->f->began_ms) / 1000;
+    size_t n = 0;
+
+    for (size_t i = 0; i < c->nhosts; i++)
+        if (r->words[i].proxy && &c->hosts[i] != c->self)
+            queries[n++] = (struct query){
+                .host = &c->hosts[i], .names = r->names, .nnames = r->n};
+    query_ask(c, queries, n);
+    for (size_t i = 0; i < r->n; i++) {
+        take_answers(r, i, queries, n);
+        r->tasks[i].view.after_s = after_s;
+        r->tasks[i].decision = gone_fence_decide(&r->tasks[i].view);
+    }
+    for (size_t i = 0; i < n; i++)
+        json_decref(queries[i].texts);
+}
+
+/* The next look shows what has come of it. */
+static void
+order(const struct round *r, const struct config_host *fencer)
+{
+    const struct config *c = r->g->config;
+    FREED struct export_name *names = text_array(r->n, sizeof *names);
+    struct query q = {.host = fencer, .names = names};
+
+    for (size_t i = 0; i < r->n; i++) {
+        const struct gone_decision *d = &r->tasks[i].decision;
+        struct export_name *name = &names[q.nnames];
+
+        if (d->step != GONE_ORDER ||
+            r->tasks[i].lun->hosts[d->fencer] != fencer)
+            continue;
+        *name = r->names[i];
+        name->ask = EXPORT_ASK_FENCE;
+        name->keyless = d->keyless;
+        if (fencer == c->self)
+            json_decref(ask_own_proxy(c, name));
+        else
+            q.nnames++;
+    }
+    query_ask(c, &q, q.nnames > 0);
+    json_decref(q.texts);
+}
+
+static bool
+any_is(const struct round *r, enum gone_step step)
+{
+    for (size_t i = 0; i < r->n; i++)
+        if (r->tasks[i].decision.step == step)
+            return true;
+    return false;
+}
+
+static void
+run_tasks(struct round *r)
+{
+    const struct config *c = r->g->config;
+    uint64_t end_ms;
+
+    look(r);
+    end_ms = clock_ms() + POLL_FOR_MS;
+    while ((any_is(r, GONE_ORDER) || any_is(r, GONE_RUNNING)) &&
+           clock_ms() < end_ms) {
+        for (size_t i = 0; i < c->nhosts; i++)
+            order(r, &c->hosts[i]);
+        usleep(POLL_US);
+        look(r);
+    }
+}
+
+/* ---- the result ---------------------------------------------------------- */
+
+static json_t *
+changes(const struct task *task, const struct gone_target *t,
+        const json_t *line)
+{
+    const struct gone_decision *d = &task->decision;
+    TEXT *failure = NULL;
+
+    if (d->step == GONE_FENCED)
+        return json_pack("{s:b, s:b, s:b, s:n, s:n}", "clear", 1, "fenced", 1,
+                         "stale", 0, "reason", "advice");
+    if (d->step != GONE_FAILED)
+        return json_pack("{s:b, s:s, s:s}", "clear", 0, "reason",
+                         t->blocks ? field_text(line, "reason")
+                                   : "the array may still hold its writes",
+                         "advice", "wait until it is fenced");
+    failure = text_format("%s cannot fence it (%s)",
+                          task->lun->hosts[d->fencer]->name, d->why);
+    if (t->blocks)
+        return json_pack("{s:s++}", "reason", field_text(line, "reason"),
+                         ", and ", failure);
+    return json_pack("{s:s+}", "warning", failure,
+                     ": the array may still hold its last writes");
+}
+
+static void
+report(const struct task *task, json_t *lines)
+{
+    for (size_t i = 0; i < task->view.ntargets; i++) {
+        const struct gone_target *t = &task->view.targets[i];
+        json_t *line = find_line(lines, task->lun, t->host);
+        json_auto_t *changed = text_need(changes(task, t, line));
+
+        if (!line) {
+            line = text_need(gone_clear_line(t->host->name, task->lun->name));
+            json_array_append_new(lines, line);
+        }
+        json_object_update(line, changed);
+    }
+}
+
+bool
+ctl_fence(struct ctl_fence *f, const struct gone *g,
+          const struct gone_word *words, uint64_t asked_ms, json_t *lines)
+{
+    const struct config *c = g->config;
+    FREED struct task *tasks = text_array(c->nluns, sizeof *tasks);
+    FREED struct export_name *names = text_array(c->nluns, sizeof *names);
+    struct round r = {
+        f, g, words, lines, asked_ms, .tasks = tasks, .names = names};
+
+    for (size_t i = 0; i < c->nluns; i++)
+        if (gone_concerns(g, &c->luns[i]) &&
+            c->luns[i].fence == CONFIG_FENCE_PR)
+            add_task(&r, &c->luns[i]);
+    for (size_t i = 0; i < c->nhosts; i++)
+        if (!r.is_target[i])
+            f->since_ms[i] = 0;
+    if (r.n > 0)
+        run_tasks(&r);
+    for (size_t i = 0; i < r.n; i++) {
+        if (tasks[i].decision.step != GONE_NOTHING)
+            report(&tasks[i], lines);
+        for (size_t m = 0; m < LUN_MEMBERS_MAX; m++)
+            json_decref(tasks[i].view.answers[m]);
+    }
+    return any_is(&r, GONE_WATCH) || any_is(&r, GONE_ORDER) ||
+           any_is(&r, GONE_RUNNING);
+}

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Has the hosts fenced that detourctl gone would otherwise wait for. */
+#ifndef DETOUR_CTL_HA_CTL_FENCE_H
+#define DETOUR_CTL_HA_CTL_FENCE_H
+
+#include <stdint.h>
+
+#include "ctl/ha/gone.h"
+
+/* What one command keeps between its rounds.  Starts zeroed, but for began_ms. */
+struct ctl_fence {
+    uint64_t began_ms;
+    uint64_t
+        since_ms[CONFIG_HOSTS_MAX]; /* a target in each round since; or 0 */
+};
+
+/* ctl_fence - request the fences that gone_fence.h calls for, and wait a moment
+ * for them.  Their results change lines, or add to them:
+ *
+ *   "fenced": true   the host is clear because it is fenced
+ *   "warning"        it is clear, but its own writes could not be fenced
+ *
+ * shapes:  words and lines as in gone_lines, asked for at asked_ms
+ * returns: whether a fence is still to come
+ */
+bool ctl_fence(struct ctl_fence *f, const struct gone *g,
+               const struct gone_word *words, uint64_t asked_ms, json_t *lines);
+
+#endif

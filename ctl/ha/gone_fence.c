@@ -1,0 +1,178 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* When detourctl gone has hosts fenced, and by which proxy. */
+#include "ctl/ha/gone_fence.h"
+
+#include <math.h>
+#include <sys/param.h>
+
+#include "common/rules.h"
+#include "health/judge/fields.h"
+
+#define NEVER_S ((double)INFINITY)
+
+/* What all proxies together know about a target. */
+struct facts {
+    bool key, fenced;
+    double heard_s, unfinished_s;
+};
+
+static const json_t *
+answer_of(const struct gone_view *v, size_t member)
+{
+    const json_t *answer = v->answers[member];
+    const char *id = field_text(answer, "id");
+
+    return *id && *v->id && strcmp(id, v->id) != 0 ? NULL : answer;
+}
+
+static struct facts
+facts_of(const struct gone_view *v, size_t fencer, size_t target)
+{
+    struct facts f = {.heard_s = NEVER_S, .unfinished_s = NEVER_S};
+
+    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++) {
+        const json_t *h =
+            json_array_get(json_object_get(answer_of(v, i), "hosts"), target);
+
+        f.key |= i == fencer && field_true(h, "key");
+        f.fenced |= field_true(h, "fenced");
+        f.heard_s = MIN(f.heard_s, field_number(h, "heard_s", NEVER_S));
+        f.unfinished_s =
+            MIN(f.unfinished_s, field_number(h, "unfinished_s", NEVER_S));
+    }
+    return f;
+}
+
+static bool
+fence_is(const json_t *answer, const char *state)
+{
+    return field_is(json_object_get(answer, "fence"), "state", state);
+}
+
+static int
+fitness(const json_t *answer)
+{
+    if (!json_is_array(json_object_get(answer, "hosts")) ||
+        field_has(answer, "unable"))
+        return field_has(answer, "unable");
+    return (field_true(answer, "ready") ? 4 : 2) + fence_is(answer, "running");
+}
+
+/* All askers choose the same proxy.  Two would each see the other take a key,
+ * and reset the LUN. */
+static size_t
+choose_fencer(const struct gone_view *v)
+{
+    size_t best = 0;
+
+    for (size_t i = 1; i < LUN_MEMBERS_MAX; i++)
+        if (fitness(answer_of(v, i)) > fitness(answer_of(v, best)))
+            best = i;
+    return best;
+}
+
+/* How long ago the last completed fence of all targets began. */
+static double
+last_fence_s(const struct gone_view *v)
+{
+    double age_s = NEVER_S;
+
+    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++) {
+        const json_t *fence = json_object_get(answer_of(v, i), "fence");
+
+        if (field_is(fence, "state", "done"))
+            age_s = MIN(age_s, field_number(fence, "age_s", NEVER_S));
+    }
+    return age_s;
+}
+
+enum need {
+    NEED_NONE,
+    NEED_UNCLEAR, /* it was heard a moment ago, and may be heard again */
+    NEED_FENCE,
+};
+
+static enum need
+unless_heard(const struct gone_view *v, const struct facts *f)
+{
+    if (f->heard_s <= v->after_s)
+        return NEED_NONE;
+    return f->heard_s < v->quiet_s ? NEED_UNCLEAR : NEED_FENCE;
+}
+
+/* Does the fence of fence_s ago fall short because of this target?  One that
+ * has no key counts too, since it may have written through another target. */
+static enum need
+need_of(const struct gone_view *v, const struct gone_target *t,
+        const struct facts *f, double fence_s)
+{
+    if (t->cause == GONE_REFUSES && !t->blocks && v->ntargets == 1 &&
+        isinf(fence_s))
+        return unless_heard(v, f); /* perhaps only its proxy is stopped */
+    if (isinf(fence_s) || (t->cause == GONE_OFF && f->key))
+        return NEED_FENCE;
+    if (t->cause == GONE_STUCK)
+        return t->idle_s < fence_s ? NEED_FENCE : NEED_NONE;
+    return f->heard_s < fence_s ? unless_heard(v, f) : NEED_NONE;
+}
+
+/* Is there a sign that writes have outlived the target's key? */
+static bool
+is_in_doubt(const struct gone_target *t, const struct facts *f, double fence_s)
+{
+    return f->unfinished_s < fence_s ||
+           (t->cause == GONE_STUCK && t->blocks && !f->key && !f->fenced &&
+            t->idle_s < fence_s);
+}
+
+static enum gone_step
+step_for_targets(const struct gone_view *v, double fence_s,
+                 struct gone_decision *d)
+{
+    double patience_s =
+        v->alone && v->ntargets > 1 ? GONE_ALONE_S : GONE_PATIENCE_S;
+    enum need need = NEED_NONE;
+    bool keys = false, early = false;
+
+    for (size_t i = 0; i < v->ntargets; i++) {
+        const struct gone_target *t = &v->targets[i];
+        struct facts f = facts_of(v, d->fencer, i);
+        bool doubt = is_in_doubt(t, &f, fence_s);
+
+        need = MAX(need, doubt ? NEED_FENCE : need_of(v, t, &f, fence_s));
+        early |= f.key && t->cause != GONE_OFF && t->seen_s < patience_s;
+        early |= doubt && t->seen_s < GONE_PATIENCE_S;
+        keys |= f.key;
+        d->keyless |= doubt;
+    }
+    if (!keys && !d->keyless)
+        return GONE_ORDER; /* it costs one reading of the keys */
+    if (need == NEED_NONE)
+        return isinf(fence_s) ? GONE_NOTHING : GONE_FENCED;
+    return need == NEED_UNCLEAR || early ? GONE_WATCH : GONE_ORDER;
+}
+
+struct gone_decision
+gone_fence_decide(const struct gone_view *v)
+{
+    struct gone_decision d = {.fencer = choose_fencer(v)};
+    const json_t *answer = answer_of(v, d.fencer);
+    double fence_s = last_fence_s(v);
+
+    if (v->ntargets == 0 || fitness(answer) == 0) {
+        d.step = GONE_NOTHING;
+    } else if (fence_s <= v->after_s || !rule_kept(RULE_GONE_FENCE)) {
+        d.step = GONE_FENCED;
+    } else if (field_has(answer, "unable")) {
+        d.step = GONE_FAILED;
+        d.why = field_text(answer, "unable");
+    } else if (fence_is(answer, "failed")) {
+        d.step = GONE_FAILED;
+        d.why = field_text(json_object_get(answer, "fence"), "error");
+    } else if (fence_is(answer, "running")) {
+        d.step = GONE_RUNNING;
+    } else {
+        d.step = step_for_targets(v, fence_s, &d);
+    }
+    return d;
+}

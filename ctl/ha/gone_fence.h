@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* When detourctl gone has hosts fenced, and by which proxy.  Pure functions;
+ * tests/model/gone.pml is the model.
+ *
+ * A fence that began after the question ends every older write of its hosts.
+ * But a silent host may be alive, and must not be paused at every start.  So an
+ * earlier fence counts too, unless a host may have died since: one more is
+ * silent, one is said to be off, or one was heard again and has gone quiet. */
+#ifndef DETOUR_CTL_HA_GONE_FENCE_H
+#define DETOUR_CTL_HA_GONE_FENCE_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "common/config/config.h"
+#include "lun/lun.h"
+
+/* A proxy that restarts, or registers again, is back within this time. */
+#define GONE_PATIENCE_S 2.5
+/* If no other host answers, this host's own network may still be starting. */
+#define GONE_ALONE_S 15.0
+
+enum gone_cause {
+    GONE_OFF,     /* the caller says that it is powered off */
+    GONE_SILENT,  /* its proxy times out */
+    GONE_REFUSES, /* its proxy is stopped, or cannot be connected to */
+    GONE_STUCK,   /* its proxy answers, but cannot end its writes */
+};
+
+/* A host that may have writes in the array. */
+struct gone_target {
+    const struct config_host *host;
+    enum gone_cause cause;
+    bool blocks;   /* it may hold another host's writes, not only its own */
+    double seen_s; /* how long the command has seen it so */
+    double idle_s; /* GONE_STUCK: since it last had a session */
+};
+
+/* What is known about one LUN. */
+struct gone_view {
+    struct gone_target targets[LUN_MEMBERS_MAX];
+    size_t ntargets;
+    /* Of each member, about the targets: proxy/share_fence.h.  NULL: none. */
+    json_t *answers[LUN_MEMBERS_MAX];
+    const char *id; /* the LUN's identity on this host, or "" */
+    double after_s; /* they were asked for this long after the question */
+    double quiet_s; /* a plugin that runs is heard more often than this */
+    bool alone;     /* no other host answers */
+};
+
+enum gone_step {
+    GONE_NOTHING, /* no fence is wanted, or no proxy knows the request */
+    GONE_WATCH,   /* ask the targets again first */
+    GONE_ORDER,   /* request the fence */
+    GONE_RUNNING,
+    GONE_FENCED,
+    GONE_FAILED,
+};
+
+struct gone_decision {
+    enum gone_step step;
+    size_t fencer;   /* the member that orders go to, or that has failed */
+    bool keyless;    /* GONE_ORDER: as in export_name */
+    const char *why; /* GONE_FAILED; lent from the answers */
+};
+
+/* gone_fence_decide - the next step for one LUN. */
+struct gone_decision gone_fence_decide(const struct gone_view *v);
+
+#endif

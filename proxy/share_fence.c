@@ -1,0 +1,280 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Fences hosts on request.  One such fence runs at a time, in a thread of its
+ * own, which the keeper waits for before it closes the LUN. */
+#include "proxy/share_fence.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/log.h"
+#include "common/timers.h"
+#include "lun/error_text.h"
+#include "lun/keys/key.h"
+#include "proxy/share_impl.h"
+
+/* Requests that were sent before a fence ended arrive within this time. */
+#define REPEAT_MS 1000
+
+static bool
+has_key(struct share *s, unsigned number)
+{
+    struct lun_keys k;
+
+    lun_get_keys(s->lun, &k);
+    return key_newest(k.keys, k.n, s->hosts->cluster_number, number) != 0;
+}
+
+static void
+note_unfinished(struct share *s, unsigned number, uint64_t began_ms)
+{
+    SCOPED_LOCK(&s->lock);
+    for (size_t i = 0; i < s->config->nhosts; i++)
+        if (s->config->hosts[i]->number == number)
+            s->unfinished_ms[i] = began_ms;
+}
+
+int
+share_fence_host(struct share *s, unsigned number, uint64_t deadline_ms)
+{
+    int err;
+
+    note_unfinished(s, number, clock_ms());
+    err = lun_fence(s->lun, number, deadline_ms);
+    if (!err)
+        note_unfinished(s, number, 0);
+    return err;
+}
+
+/* ---- the thread --------------------------------------------------------- */
+
+static uint64_t
+members_with_keys(struct share *s)
+{
+    uint64_t set = 0;
+
+    for (size_t i = 0; i < s->config->nhosts; i++)
+        set |= (uint64_t)has_key(s, s->config->hosts[i]->number) << i;
+    return set;
+}
+
+/* As much time as a failover's fence has. */
+static uint64_t
+try_deadline_ms(struct share *s)
+{
+    return clock_ms() + s->config->timers.open_timeout +
+           (uint64_t)TIMERS_FENCE_COMMANDS * LOCKED(&s->lock, s->latency_ms);
+}
+
+/* A host without a key has stopped in good order or was fenced before, and
+ * lun_fence would reset the LUN for it.  *due collects the other hosts, and
+ * those that are fenced leave *left. */
+static int
+try_fence(struct share *s, uint64_t *left, uint64_t *due)
+{
+    int err = lun_fence_lost_keys(s->lun, try_deadline_ms(s));
+
+    if (!err)
+        *due |= *left & members_with_keys(s);
+    for (size_t i = 0; !err && i < s->config->nhosts; i++) {
+        const struct config_host *h = s->config->hosts[i];
+
+        if (!((*left & *due) >> i & 1))
+            continue;
+        if (LOCKED(&s->lock, s->stop))
+            return -ESHUTDOWN;
+        err = share_fence_host(s, h->number, try_deadline_ms(s));
+        LOCKED(&s->lock, s->fences += !err, s->fences_failed += err != 0);
+        if (!err) {
+            *left &= ~(UINT64_C(1) << i);
+            log_info("lun %s: fenced %s, which may have left writes in flight",
+                     s->config->name, h->name);
+        }
+    }
+    return err;
+}
+
+static bool
+pause_for_retry(struct share *s, const struct share_fence *f, int err)
+{
+    uint64_t until_ms = clock_ms() + SERVE_RETRY_MS;
+
+    if (err != -EBADE && err != -ENOLINK && err != -EAGAIN && err != -ETIMEDOUT)
+        return false;
+    SCOPED_LOCK(&s->lock);
+    while (!s->stop && wait_cond(&s->changed, &s->lock, until_ms))
+        ;
+    return !s->stop && until_ms < f->began_ms + SHARE_FENCE_MS;
+}
+
+/* A key that vanishes after the request counts: its abort may be waiting. */
+static void *
+run(void *opaque)
+{
+    struct share *s = opaque;
+    struct share_fence *f = LOCKED(&s->lock, s->fencing);
+    uint64_t left = f->hosts;
+    uint64_t due = f->keyless ? left : left & members_with_keys(s);
+    int err;
+
+    do
+        err = try_fence(s, &left, &due);
+    while (pause_for_retry(s, f, err));
+    SCOPED_LOCK(&s->lock);
+    f->error = err;
+    f->sent = due != 0;
+    f->ended_ms = clock_ms();
+    s->fencing = NULL;
+    pthread_cond_broadcast(&s->changed);
+    return NULL;
+}
+
+/* ---- requests ----------------------------------------------------------- */
+
+static bool
+covers(const struct share_fence *f, const struct share_fence *other)
+{
+    return !(other->hosts & ~f->hosts) && !(other->off & ~f->off);
+}
+
+static const struct share_fence *
+last_locked(const struct share *s, const struct share_fence *wanted)
+{
+    const struct share_fence *last = NULL;
+
+    for (size_t i = 0; i < SHARE_FENCES; i++) {
+        const struct share_fence *f = &s->requested[i];
+
+        if (covers(f, wanted) && (!last || f->began_ms > last->began_ms))
+            last = f;
+    }
+    if (last && last->ended_ms &&
+        clock_ms() - last->ended_ms >
+            (last->error ? SHARE_FENCE_MS : SHARE_FENCE_KEPT_MS))
+        return NULL;
+    return last;
+}
+
+static void
+begin_locked(struct share *s, const struct share_fence *wanted)
+{
+    const struct share_fence *last = last_locked(s, wanted);
+    struct share_fence *f = s->requested;
+
+    if (s->fencing || s->stop ||
+        (last && last->sent && clock_ms() < last->ended_ms + REPEAT_MS))
+        return;
+    /* It replaces one that it covers, or else the oldest. */
+    for (size_t i = 1; i < SHARE_FENCES && !covers(wanted, f); i++)
+        if (covers(wanted, &s->requested[i]) ||
+            s->requested[i].began_ms < f->began_ms)
+            f = &s->requested[i];
+    *f = *wanted;
+    f->began_ms = clock_ms();
+    f->error = thread_start(NULL, run, s);
+    if (f->error)
+        f->ended_ms = f->began_ms;
+    else
+        s->fencing = f;
+}
+
+/* Name and number must both match.  returns: -1 if it is no member */
+static int
+member_of(const struct share *s, const char *word)
+{
+    char own[EXPORT_WORD_MAX];
+
+    for (size_t i = 0; i < s->config->nhosts; i++) {
+        const struct config_host *h = s->config->hosts[i];
+
+        snprintf(own, sizeof own, "%u:%s", h->number, h->name);
+        if (strcmp(own, word) == 0)
+            return (int)i;
+    }
+    return -1;
+}
+
+static const char *
+why_unable_locked(const struct share *s, const struct lun_status *st)
+{
+    if (!s->open || st->wrong_id || s->config->readonly)
+        return "it cannot write to the LUN";
+    if (s->config->fence != CONFIG_FENCE_PR || lun_lacks_reservation(st))
+        return "the LUN is not reserved";
+    return s->drain ? "it is drained" : NULL;
+}
+
+/* returns: NULL if it never happened, or too long ago to matter */
+static json_t *
+age(uint64_t then_ms, uint64_t most_ms)
+{
+    uint64_t ms = clock_ms() - then_ms;
+
+    return then_ms && ms <= most_ms ? json_real((double)ms / 1000) : NULL;
+}
+
+static json_t *
+report_host_locked(struct share *s, int member,
+                   const _Atomic uint64_t *heard_ms)
+{
+    const struct config_host *h = s->config->hosts[member];
+    struct lun_keys k;
+    bool known = share_find_key_locked(s, &k);
+
+    return json_pack(
+        "{s:b, s:b, s:o*, s:o*}", "key", !known || has_key(s, h->number),
+        "fenced", known && lun_has_fenced(s->lun, h->number), "heard_s",
+        age(heard_ms[h - s->hosts->hosts], CLOCK_NEVER), "unfinished_s",
+        age(s->unfinished_ms[member], SHARE_FENCE_KEPT_MS));
+}
+
+static json_t *
+report_fence(const struct share_fence *f)
+{
+    if (!f)
+        return NULL;
+    return json_pack("{s:s, s:o, s:s*}", "state",
+                     !f->ended_ms ? "running"
+                     : f->error   ? "failed"
+                                  : "done",
+                     "age_s", age(f->began_ms, CLOCK_NEVER), "error",
+                     f->error ? lun_error_text(f->error) : NULL);
+}
+
+json_t *
+share_fence_ask(struct share *s, const struct export_name *e,
+                const _Atomic uint64_t *heard_ms)
+{
+    struct share_fence wanted = {.keyless = e->keyless};
+    json_auto_t *hosts = json_array();
+    struct lun_status st = {0};
+    const char *unable;
+
+    if (e->nfence == 0)
+        return json_pack("{s:s}", "unable", "no host is named");
+    SCOPED_LOCK(&s->lock);
+    if (s->open)
+        lun_get_status(s->lun, &st);
+    unable = why_unable_locked(s, &st);
+    for (size_t i = 0; i < e->nfence; i++) {
+        int member = member_of(s, e->fence[i]);
+
+        if (member < 0)
+            return json_pack("{s:s}", "unable", "its configuration differs");
+        if (s->config->hosts[member] == s->hosts->self)
+            unable = "it is to be fenced itself";
+        wanted.hosts |= UINT64_C(1) << member;
+        wanted.off |= (uint64_t)(i < e->noff) << member;
+        if (json_array_append_new(hosts,
+                                  report_host_locked(s, member, heard_ms)) < 0)
+            return NULL;
+    }
+    if (e->ask == EXPORT_ASK_FENCE && !unable)
+        begin_locked(s, &wanted);
+    /* Its own LUN RESET may stall it. */
+    return json_pack("{s:s, s:b, s:s*, s:O, s:o*}", "id", st.id, "ready",
+                     !unable && s->serve.state == SERVE_SERVING &&
+                         (!s->stalled || s->fencing),
+                     "unable", unable, "hosts", hosts, "fence",
+                     report_fence(last_locked(s, &wanted)));
+}

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Fences hosts on request, outside any session: "ask=fence" and "ask=fenced" of
+ * common/link/export.h.  The asker decides; see ctl/ha/gone_fence.h. */
+#ifndef DETOUR_PROXY_SHARE_FENCE_H
+#define DETOUR_PROXY_SHARE_FENCE_H
+
+#include <jansson.h>
+
+#include "proxy/share.h"
+
+/* A requested fence is tried for this long, and a failure is reported for as
+ * long again.  It is Linux's timeout for a disk command. */
+#define SHARE_FENCE_MS 30000
+/* A completed one is reported for this long, which limits how often a silent
+ * host that lives is paused. */
+#define SHARE_FENCE_KEPT_MS 600000
+/* Askers that reach different hosts request different fences. */
+#define SHARE_FENCES 4
+
+/* One requested fence.  Bit i of a set is the LUN's i-th member. */
+struct share_fence {
+    uint64_t hosts, off;
+    uint64_t began_ms;
+    uint64_t ended_ms; /* 0: it is running */
+    bool keyless;      /* as in export_name */
+    bool sent;         /* there was something to fence */
+    int error;
+};
+
+/* share_fence_ask - report on the hosts in e->fence, and with EXPORT_ASK_FENCE
+ * begin to fence them, unless a requested fence is running.  Never blocks.
+ *
+ *   {"id": the LUN's identity, "ready": it can fence now,
+ *    "unable": why it will not fence; or missing,
+ *    "hosts": [{"key": it has one, or that is not known,
+ *               "fenced": lun_has_fenced,
+ *               "heard_s": since its last query; or missing,
+ *               "unfinished_s": since a fence of it began that has not
+ *                               completed; or missing}],
+ *    "fence": the last one of at least these hosts, or missing:
+ *             {"state": "running", "done" or "failed", "age_s", "error"}}
+ *
+ * shapes:  heard_ms has an entry for each host of the configuration
+ * errors:  NULL without memory
+ * owns:    a new reference
+ * threads: any
+ */
+json_t *share_fence_ask(struct share *s, const struct export_name *e,
+                        const _Atomic uint64_t *heard_ms);
+
+/* share_fence_host - lun_fence, and remember it until it has completed.  Its
+ * key may be gone before its writes are. */
+int share_fence_host(struct share *s, unsigned number, uint64_t deadline_ms);
+
+#endif
