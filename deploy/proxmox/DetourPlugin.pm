@@ -76,6 +76,29 @@ sub only_reads {
     return 0;
 }
 
+# A guest that runs here has passed the check, so its backup or snapshot need not
+# wait.  These functions take the guest's number at the given position.
+my %GUEST_AT = (
+    'PVE::AbstractConfig::snapshot_create' => 1,
+    'PVE::VZDump::LXC::prepare' => 2,
+    'PVE::VZDump::LXC::snapshot' => 2,
+    'PVE::VZDump::QemuServer::archive' => 2,
+    'PVE::VZDump::QemuServer::prepare' => 2,
+);
+
+sub serves_running_guest {
+    for (my $depth = 1; my $function = (caller $depth)[3]; $depth++) {
+        my $at = $GUEST_AT{$function} // next;
+        # Only in the package DB does caller report the arguments.
+        my $vmid = do { package DB; my @frame = caller $depth; $DB::args[$at] };
+
+        return 0 if ($vmid // '') !~ /^\d+$/;
+        return eval { PVE::QemuServer::Helpers::vm_running_locally($vmid) }
+            || eval { PVE::LXC::check_running($vmid) };
+    }
+    return 0;
+}
+
 # An API request times out, and so does a task that holds a cluster lock, which
 # Proxmox VE limits with an alarm.
 sub may_wait {
@@ -108,26 +131,24 @@ sub try_activate {
         return "$device does not exist: run detourctl status";
     }
     # The source of a live migration has completed all of the guest's writes.
-    return if $ENV{PVE_MIGRATED_FROM};
+    return if $ENV{PVE_MIGRATED_FROM} || serves_running_guest();
 
-    for my $lun (luns($scfg)) {
-        my @said;
-        my $status = PVE::Tools::run_command(
-            [
-                qw(detourctl gone --any --lun), $lun,
-                $wait ? ('--follow', '--wait', $GONE_WAIT) : (),
-                -x $IS_OFF ? ('--off-if', $IS_OFF) : (),
-            ],
-            outfunc => sub { $wait ? print "$_[0]\n" : push @said, $_[0] },
-            errfunc => sub { push @said, $_[0] },
-            noerr => 1,
-        );
-        next if $status == 0;
-        return join '; ', "cannot ask the peers about LUN $lun", @said if $status == 2;
-        die join('; ', "storage '$storeid': a failed node's writes to LUN $lun may still be "
-            . "in flight", @said) . "\n";
-    }
-    return;
+    my $luns = join ',', luns($scfg);
+    my @said;
+    my $status = PVE::Tools::run_command(
+        [
+            qw(detourctl gone --any --lun), $luns,
+            $wait ? ('--follow', '--wait', $GONE_WAIT) : (),
+            -x $IS_OFF ? ('--off-if', $IS_OFF) : (),
+        ],
+        outfunc => sub { $wait ? print "$_[0]\n" : push @said, $_[0] },
+        errfunc => sub { push @said, $_[0] },
+        noerr => 1,
+    );
+    return if $status == 0;
+    return join '; ', "cannot ask the peers about LUN $luns", @said if $status == 2;
+    die join('; ', "storage '$storeid': a failed node's writes to LUN $luns may still be "
+        . "in flight", @said) . "\n";
 }
 
 # Proxmox VE starts guests one after another, so all tasks share one time limit.

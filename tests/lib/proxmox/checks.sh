@@ -101,7 +101,7 @@ check_conversion() {
     is "both LUNs are listed" "$(pve_setting detour-san detour-luns)" more,vmstore
     gone_says 0
     pve-call start $VOLUME
-    is "and checked" "$(calls '^detourctl gone --any --lun \(more\|vmstore\)$')" 2
+    is "and checked in one call" "$(calls '^detourctl gone --any --lun more,vmstore$')" 1
     check "disable" detour-proxmox disable san
     is "the base is restored" "$(pve_setting san base; grep -c detour /etc/pve/storage.cfg)" \
         "$PVE_BASE"$'\n0'
@@ -157,6 +157,8 @@ check_waiting() {
     check "pvesm list does not wait" timeout 30 pvesm list san
     check "nor does a task that lists volumes" timeout 30 pve-call task scan san
     check "nor an incoming migration" env PVE_MIGRATED_FROM=n2 timeout 30 pve-call task start $VOLUME
+    check "nor the backup of a running guest" timeout 30 pve-call task backup 100
+    check "nor its snapshot" timeout 30 pve-call task snapshot 100
     is "none of them asks detourctl" "$(calls ^detourctl)" 0
 
     : >/run/calls
@@ -164,6 +166,8 @@ check_waiting() {
         timeout 30 pvesm alloc san 100 vm-100-disk-1 4M
     check_fails "so does a task that holds a cluster lock" 'in flight; peer n3' \
         timeout 30 pve-call task locked start $VOLUME
+    check_fails "a stopped guest's backup is checked" 'in flight; peer n3' \
+        timeout 30 pve-call backup 101
     gone_says 3
     check_fails "any other failure of detourctl refuses a start" 'may still be in flight' \
         timeout 30 pve-call task start $VOLUME
