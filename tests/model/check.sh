@@ -162,6 +162,18 @@ own_key() {
     needs own '' RETIRE 0 "a needless fence"
 }
 
+# The start of a dead host's VM.
+starts() {
+    local model=gone rule
+
+    for rule in GONE_FENCE NEW_HOST HEARD IN_DOUBT CLOSE; do
+        needs gone '' "$rule" 0
+    done
+    needs gone '' SPARE 0 "a series of fences"
+    needs gone -DLEASE LEFT_BEHIND 0
+    fails unheard "gone: a silent host that dies after its fence is missed" -DUNHEARD
+}
+
 # The searches with all rules: NAME|MODEL|DEFINES|TEXT
 FULL="block|fencing|-DFAULTS=${MODEL_FAULTS:-2}|no ghost, everybody is served
 dead|fencing|-DFAULTS=2 -DDEATHS|also with paths lost for good
@@ -176,6 +188,8 @@ lost-rival|lost_keys|-DFAULTS=3 -DRIVAL|the same while another host fences too
 lost-third|lost_keys|-DFAULTS=1 -DTHIRD|the same if another host sends the reset
 lost-orderly|lost_keys|-DFAULTS=1 -DORDERLY|an orderly restart costs no reset
 lost-old|lost_keys|-DFAULTS=3 -DOLD_PEER|a single process is safe with an old peer
+gone|gone||no write survives a start, one fence for each fault
+gone-lease|gone|-DLEASE|no write in a peer survives a lease
 memory|memory||no write survives a fence
 missing|missing||no write survives a fence
 missing-merged|missing|-DMERGES|the same if a kernel host replaces its keys by one
@@ -202,6 +216,7 @@ small() {
     recovery
     lost_keys
     memory
+    starts
     missing
     own_key
     wait
