@@ -739,7 +739,7 @@ lun_fence_lost_keys(struct lun *l, uint64_t deadline_ms)
     if (l->opt.fence == LUN_FENCE_DRAIN)
         return -EOPNOTSUPP;
     err = l->registration_no ? check_reserved(l, deadline_ms) : -EBADE;
-    return err ? err : lun_fence_in_turn(l, 0, deadline_ms);
+    return err ? err : lun_fence_in_turn(l, FENCE_NO_HOST, deadline_ms);
 }
 
 int

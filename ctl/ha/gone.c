@@ -53,6 +53,8 @@
     "restore that peer, or power it off and run detourctl gone --any --force"
 
 #define REASON_MAX 512
+/* A host that has rebooted gets this long to fence its old keys itself. */
+#define OWN_FENCE_S 30
 
 struct finding {
     bool clear, stale, off, unverified;
@@ -215,6 +217,23 @@ is_settled(const json_t *share)
            field_is(share, "state", "draining");
 }
 
+/* It has served no peer since its host booted, or since an orderly restart. */
+static bool
+is_unused(const json_t *share)
+{
+    return !is_settled(share) &&
+           json_is_false(json_object_get(share, "inherited"));
+}
+
+/* Such a host is then treated like a dead one: it is fenced, but an array that
+ * refuses that blocks no start. */
+static bool
+is_overdue(const json_t *share)
+{
+    return is_unused(share) && field_true(share, "unfenced") &&
+           field_number(share, "idle_s", 0) > OWN_FENCE_S;
+}
+
 static struct finding
 judge_share(const struct gone *g, const json_t *share, double after_s)
 {
@@ -238,13 +257,18 @@ judge_share(const struct gone *g, const json_t *share, double after_s)
             WAIT_OR_OFF,
             "%.0f abandoned writes of unknown origin may still reach the LUN",
             orphans);
-    if (!is_settled(share) &&
-        !json_is_false(json_object_get(share, "inherited")))
+    if (!is_settled(share) && !is_unused(share))
         return not_clear(
             WAIT_OR_OFF,
             "its proxy is %s (%s) and has not served since it started, so "
             "writes of its predecessor may still reach the LUN",
             field_text(share, "state"), field_text(share, "reason"));
+    if (is_overdue(share))
+        return f;
+    if (field_true(share, "unfenced") && is_unused(share))
+        return not_clear(
+            WAIT_OR_CHECK,
+            "it has restarted, and has not fenced its old keys yet");
     if (field_true(share, "unfenced"))
         return not_clear(WAIT_OR_CHECK "; undrain it if it is drained",
                          "its kernel failed redirected writes that the array "
@@ -355,6 +379,8 @@ judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
 static bool
 is_stuck(const json_t *share, bool blocks)
 {
+    if (is_overdue(share))
+        return true;
     if (field_is(share, "state", "drained"))
         return blocks && field_has(share, "idle_s");
     if (!field_is(share, "state", "waiting") ||

@@ -706,6 +706,20 @@ test_gone_fences_a_peer_that_answers_only_if_it_is_stuck(void **state)
         DIRECT("'state': 'waiting', 'reason': 'cannot register: x'"), holds));
 }
 
+#define REBOOTED(s)                                                            \
+    DIRECT("'state': 'registering', 'inherited': false, 'unfenced': true, "    \
+           "'idle_s': " s ", " QUIET)
+
+static void
+test_gone_waits_only_briefly_for_a_rebooted_hosts_own_fence(void **state)
+{
+    (void)state;
+    assert_false(any_is_clear(REBOOTED("5"), 0));
+    assert_false(is_target(REBOOTED("5"), "{'clear': false}"));
+    assert_true(any_is_clear(REBOOTED("40"), 0));
+    assert_true(is_target(REBOOTED("40"), "{'clear': true}"));
+}
+
 static void
 test_gone_takes_a_list_of_luns(void **state)
 {
@@ -726,6 +740,7 @@ main(void)
         T(test_gone_answer_of_another_cluster_or_host),
         T(test_gone_no_proxy),
         T(test_gone_fences_a_peer_that_answers_only_if_it_is_stuck),
+        T(test_gone_waits_only_briefly_for_a_rebooted_hosts_own_fence),
         T(test_gone_takes_a_list_of_luns),
         T(test_gone_any_waits_unless_the_client_was_heard_since),
         T(test_gone_any_judges_an_older_proxy_by_its_connections),
