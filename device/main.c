@@ -32,12 +32,14 @@
 #include "common/memory.h"
 #include "device/dirty.h"
 #include "device/driver.h"
+#include "device/protection.h"
 #include "device/served.h"
 
 #define RETRY_MS     100   /* between two tries to reach the plugin */
 #define TELL_MS      5000  /* it was not reached for so long */
 #define TEND_MS      1000  /* between two looks at the device */
 #define LOOK_MS      20000 /* how often the plugin is asked for the LUN's size */
+#define LOOK_RO_MS   2000  /* the same while the LUN is write-protected */
 #define LEAVE_MS     2000  /* for the device to go, unless it is in use */
 #define SYNC_MS      10000 /* for what is not written yet, before --end */
 #define SILENT_MS    10000 /* a host that goes down waits so long for the LUN */
@@ -270,21 +272,23 @@ retire_socket(const struct device *d)
         ;
 }
 
-/* nbdkit tells a client the size when it connects, and refuses what lies behind
- * it: so a LUN that has grown takes a new connection.  The kernel sends again
- * what has no answer then. */
+/* nbdkit tells a client size and write protection when it connects, and keeps
+ * to them: so a change takes a new connection.  The kernel sends again what has
+ * no answer then.  A plugin's own socket needs none, and is therefore taken as
+ * soon as it appears: a successor could not replace the kernel's. */
 static void
-look_for_growth(struct device *d)
+look_at_lun(struct device *d)
 {
     struct served now;
 
     if (served_open(&d->by, "", false, &now) < 0)
         return;
-    if (!same_size(now.size, d->served.size)) {
-        if (d->driver->over_socket)
-            retire_socket(d);
-        d->served.size = now.size;
-    }
+    if (d->driver->over_socket && d->knows && !d->served.follows &&
+        (now.follows || !same_size(now.size, d->served.size) ||
+         (d->served.readonly && !now.readonly)))
+        retire_socket(d);
+    d->served.size = now.size;
+    d->served.readonly = now.readonly;
     served_close(&now);
 }
 
@@ -307,10 +311,17 @@ tend(struct device *d)
 {
     int e = renew(d);
 
-    if (e < 0 || !d->knows || d->told ||
+    if (e < 0 || d->told ||
         same_size(driver_size(d->driver, d->number), d->served.size) ||
         !lun_answers(d))
         return e;
+    if (d->driver->over_socket && !d->knows && !d->served.follows) {
+        log_warning("/dev/%s: the LUN has grown to %llu bytes. Restart the "
+                    "plugin to resize the device.",
+                    d->mark, (unsigned long long)d->served.size);
+        d->told = true;
+        return 0;
+    }
     e = d->driver->resize(d->number, d->mark, d->served.size);
     if (e == 0)
         log_info("/dev/%s was resized to %llu bytes", d->mark,
@@ -335,6 +346,7 @@ stay(struct device *d)
     uint64_t looked_ms = clock_ms();
 
     for (;;) {
+        protection_follow(d->driver, d->number, d->rundir, d->served.readonly);
         if (poll(fds, 2, TEND_MS) < 0)
             continue;
         if (fds[0].revents)
@@ -342,12 +354,14 @@ stay(struct device *d)
         if (fds[1].revents || tend(d) < 0)
             break;
         publish(d, NULL);
-        if (d->knows && clock_ms() - looked_ms >= LOOK_MS) {
-            look_for_growth(d);
+        if (clock_ms() - looked_ms >=
+            (d->served.readonly ? LOOK_RO_MS : LOOK_MS)) {
+            look_at_lun(d);
             looked_ms = clock_ms();
         }
     }
     d->knows = true;
+    d->told = false;
     return true;
 }
 
@@ -419,8 +433,10 @@ sync_all(const struct device *d)
 static void
 note_removal(const struct device *d)
 {
-    if (d->driver == &driver_nbd)
+    if (d->driver == &driver_nbd) {
         dirty_unlimit(d->number);
+        protection_follow(d->driver, d->number, d->rundir, false);
+    }
     log_info("%s: /dev/%s was removed", d->name, d->mark);
 }
 

@@ -9,6 +9,7 @@
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -136,7 +137,8 @@ negotiate(struct nbd_handle *h, const struct served *s, const char *export)
 {
     int e = 0, fd;
 
-    if (keep_it_simple(h) == -1 || nbd_set_export_name(h, export) == -1)
+    if (keep_it_simple(h) == -1 || nbd_set_export_name(h, export) == -1 ||
+        nbd_set_full_info(h, true) == -1)
         return -EIO;
     fd = fcntl(s->fd, F_DUPFD_CLOEXEC, 0); /* libnbd closes it */
     if (fd < 0)
@@ -181,6 +183,17 @@ flags_of(struct nbd_handle *h)
     return flags;
 }
 
+static bool
+read_description(struct nbd_handle *h, struct topology *t)
+{
+    char *text = nbd_get_export_description(h);
+    bool ours = text && sscanf(text, TOPOLOGY_DESCRIPTION, &t->physical,
+                               &t->optimal, &t->discard) == 3;
+
+    free(text);
+    return ours;
+}
+
 static int
 fill(struct served *s, struct nbd_handle *h)
 {
@@ -192,6 +205,12 @@ fill(struct served *s, struct nbd_handle *h)
     s->size = (uint64_t)size;
     s->block_size = block < 512 ? 512 : (uint32_t)block;
     s->flags = flags_of(h);
+    s->readonly = s->flags & NBD_FLAG_READ_ONLY;
+    s->follows = read_description(h, &s->topology);
+    if (s->follows && s->readonly) /* see protection.h */
+        s->flags = NBD_FLAG_HAS_FLAGS | NBD_FLAG_SEND_FLUSH |
+                   NBD_FLAG_SEND_FUA | NBD_FLAG_SEND_TRIM |
+                   NBD_FLAG_SEND_WRITE_ZEROES;
     return 0;
 }
 

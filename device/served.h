@@ -7,6 +7,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "common/topology.h"
+
 /* Where to connect to. */
 struct served_by {
     const char *path; /* a Unix socket */
@@ -19,8 +21,11 @@ struct served {
     pid_t pid; /* of the process that serves this connection */
     uid_t uid;
     uint64_t size;
-    uint32_t block_size; /* bytes; the smallest request */
-    uint64_t flags;  /* NBD_FLAG_*, of those that the kernel's driver knows */
+    uint32_t block_size;      /* bytes; the smallest request */
+    struct topology topology; /* unchecked */
+    bool readonly;            /* the LUN is, at present */
+    bool follows;   /* the connection follows growth and write protection */
+    uint64_t flags; /* NBD_FLAG_* for a new device, which keeps them for good */
     char error[300]; /* why served_open failed */
 };
 

@@ -216,22 +216,29 @@ ask_server(int n, const struct ublk_info *info, bool reads, struct served *s)
     return is_taken(path) ? 0 : -EPROTO;
 }
 
+/* The exponent of the largest power of two that divides size. */
+static uint8_t
+shift_of(uint32_t size)
+{
+    return (uint8_t)__builtin_ctz(size);
+}
+
 static int
 set_params(int n, const struct served *s)
 {
-    uint8_t block = (uint8_t)(31 - __builtin_clz(s->block_size)); /* log2 */
+    struct topology t = topology_checked(s->topology, s->block_size);
     struct ublk_params p = {
         .len = sizeof p,
         .types = s->flags & NBD_FLAG_SEND_TRIM ? 3 : 1,
         .attributes = UBLK_VOLATILE_CACHE | UBLK_FUA |
                       (s->flags & NBD_FLAG_READ_ONLY ? UBLK_READ_ONLY : 0),
-        .logical_shift = block,
-        .physical_shift = block,
-        .minimal_shift = block,
-        .optimal_shift = block,
+        .logical_shift = shift_of(s->block_size),
+        .physical_shift = shift_of(t.physical),
+        .minimal_shift = shift_of(t.physical),
+        .optimal_shift = shift_of(t.optimal ? t.optimal : t.physical),
         .max_sectors = MAX_IO / 512,
         .sectors = s->size / 512,
-        .discard_granularity = s->block_size,
+        .discard_granularity = t.discard,
         .max_discard_sectors = MAX_DISCARD / 512,
         .max_zeroes_sectors = MAX_ZEROES / 512,
         .max_discard_segments = 1,

@@ -61,13 +61,31 @@ refuse(struct connection *c, struct buffer *out, const char *why)
         socket_close(c, why);
 }
 
+#define WRITABLE                                                               \
+    (NBD_FLAG_SEND_FUA | NBD_FLAG_SEND_TRIM | NBD_FLAG_SEND_WRITE_ZEROES |     \
+     NBD_FLAG_SEND_FAST_ZERO)
+
+void
+socket_follow_lun(struct connection *c)
+{
+    struct request_export *x = &c->export;
+    struct router_lun l;
+
+    if (router_get_lun(s.front.router, &l, 1) < 0)
+        return;
+    if (l.size > x->size)
+        x->size = l.size;
+    if (!l.readonly)
+        x->flags = (uint16_t)((x->flags | WRITABLE) & ~NBD_FLAG_READ_ONLY);
+}
+
 static void
 grant(struct connection *c, struct buffer *out, const struct router_lun *l)
 {
-    const unsigned writable = NBD_FLAG_SEND_FUA | NBD_FLAG_SEND_TRIM |
-                              NBD_FLAG_SEND_WRITE_ZEROES |
-                              NBD_FLAG_SEND_FAST_ZERO;
+    char description[80];
 
+    snprintf(description, sizeof description, TOPOLOGY_DESCRIPTION,
+             l->topology.physical, l->topology.optimal, l->topology.discard);
     c->export = (struct request_export){
         .size = l->size,
         .block_size = l->block_size,
@@ -75,9 +93,10 @@ grant(struct connection *c, struct buffer *out, const struct router_lun *l)
         .max_io = l->max_io,
         .flags = (uint16_t)(NBD_FLAG_HAS_FLAGS | NBD_FLAG_SEND_FLUSH |
                             NBD_FLAG_CAN_MULTI_CONN |
-                            (l->readonly ? NBD_FLAG_READ_ONLY : writable)),
+                            (l->readonly ? NBD_FLAG_READ_ONLY : WRITABLE)),
     };
-    negotiate_grant(&c->negotiate, out, &c->export, s.front.lun->name, "");
+    negotiate_grant(&c->negotiate, out, &c->export, s.front.lun->name,
+                    description);
 }
 
 static void

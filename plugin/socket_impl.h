@@ -44,6 +44,10 @@ struct connection {
 /* socket_init - prepare a zeroed connection for requests. */
 void socket_init(struct connection *c);
 
+/* socket_follow_lun - widen c->export if the LUN has grown or become writable.
+ * NBD cannot announce that, but detour-device tells the kernel's client. */
+void socket_follow_lun(struct connection *c);
+
 /* socket_wants_input - can more of c's requests be read now? */
 bool socket_wants_input(const struct connection *c);
 

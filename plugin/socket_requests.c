@@ -324,11 +324,20 @@ begin_piece(struct job *j)
                  piece_count(j));
 }
 
+static int
+check(struct connection *c, const struct nbd_request *r)
+{
+    if (request_check(r, &c->export) == 0)
+        return 0;
+    socket_follow_lun(c);
+    return request_check(r, &c->export);
+}
+
 /* returns: false: r has to wait, or the connection was closed */
 static bool
 take(struct connection *c, const struct nbd_request *r)
 {
-    int error = request_check(r, &c->export);
+    int error = check(c, r);
     size_t wanted = error ? 0 : room_for(c, r);
     size_t room = grant(c, wanted > 0 ? wanted : 1);
     struct job *j;

@@ -60,6 +60,7 @@ const char *router_must_stay(struct router *r);
 struct router_lun {
     uint64_t size;
     uint32_t block_size, preferred, max_io;
+    struct topology topology; /* checked; only local paths report it */
     bool readonly;
 };
 

@@ -107,6 +107,7 @@ fill_lun(struct router *r, struct router_lun *l)
     l->block_size = r->want.block_size ? r->want.block_size : 512;
     l->preferred = export_preferred_size(
         st.known && st.preferred ? st.preferred : 4096, l->block_size, MAX_IO);
+    l->topology = topology_checked(st.topology, l->block_size);
     l->max_io = MAX_IO;
 }
 
