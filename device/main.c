@@ -26,6 +26,7 @@
 
 #include "common/clock.h"
 #include "common/config/config.h"
+#include "common/config/config_value.h"
 #include "common/daemon.h"
 #include "common/device_record.h"
 #include "common/log.h"
@@ -35,16 +36,15 @@
 #include "device/protection.h"
 #include "device/served.h"
 
-#define RETRY_MS     100   /* between two tries to reach the plugin */
-#define TELL_MS      5000  /* it was not reached for so long */
-#define TEND_MS      1000  /* between two looks at the device */
-#define LOOK_MS      20000 /* how often the plugin is asked for the LUN's size */
-#define LOOK_RO_MS   2000  /* the same while the LUN is write-protected */
-#define LEAVE_MS     2000  /* for the device to go, unless it is in use */
-#define SYNC_MS      10000 /* for what is not written yet, before --end */
-#define SILENT_MS    10000 /* a host that goes down waits so long for the LUN */
-#define END_MS       5000  /* for the driver to end a device */
-#define NAME_MAX_LEN 63
+#define RETRY_MS   100   /* between two tries to reach the plugin */
+#define TELL_MS    5000  /* it was not reached for so long */
+#define TEND_MS    1000  /* between two looks at the device */
+#define LOOK_MS    20000 /* how often the plugin is asked for the LUN's size */
+#define LOOK_RO_MS 2000  /* the same while the LUN is write-protected */
+#define LEAVE_MS   2000  /* for the device to go, unless it is in use */
+#define SYNC_MS    10000 /* for what is not written yet, before --end */
+#define SILENT_MS  10000 /* a host that goes down waits so long for the LUN */
+#define END_MS     5000  /* for the driver to end a device */
 
 static const char usage[] =
     "Usage: detour-device [--config FILE] [--driver DRIVER] [--socket PATH] "
@@ -556,13 +556,16 @@ misused(const char *why)
     return 2;
 }
 
-/* It becomes a file's name. */
+/* As in detour.conf.  Released versions also allow a leading '_' or '-'. */
 static bool
-is_plain(const char *name)
+is_name(const char *name)
 {
-    return name[0] && strlen(name) <= NAME_MAX_LEN &&
-           name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_-"
-                             "ABCDEFGHIJKLMNOPQRSTUVWXYZ")] == '\0';
+    char copy[CONFIG_NAME_MAX + 2];
+
+    snprintf(copy, sizeof copy, "%s", name);
+    if (copy[0] == '_' || copy[0] == '-')
+        copy[0] = 'x';
+    return config_value_is_name(copy);
 }
 
 /* A mistake in the configuration must not keep an existing device from being
@@ -657,8 +660,9 @@ main(int argc, char **argv)
     if (argc - optind != 1)
         return misused("exactly one LUN name is required");
     d.name = argv[optind];
-    if (!is_plain(d.name))
-        return misused("NAME: up to 63 letters, digits, '_' and '-'");
+    if (!is_name(d.name))
+        return misused(
+            "NAME: up to 63 letters, digits, '.', '_' and '-'; no leading '.'");
     log_init("detour-device", LOG_LEVEL_INFO);
     snprintf(d.mark, sizeof d.mark, "detour/%s", d.name);
     snprintf(socket, sizeof socket, "/run/detour/%s.nbd", d.name);
