@@ -38,7 +38,7 @@ struct driver {
      *
      * returns: the number
      * errors:  -ENOENT the kernel has no such driver, or it is not loaded;
-     *          -EOPNOTSUPP it is too old
+     *          -EOPNOTSUPP it is too old; -EUSERS it allows no more devices
      * owns:    s stays the caller's; it may be another connection to the same
      *          server afterwards */
     int (*attach)(const char *mark, struct served *s);

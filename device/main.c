@@ -149,6 +149,14 @@ renew(struct device *d)
     return e;
 }
 
+static const char *
+driver_error(int e)
+{
+    return e == -EUSERS
+               ? "too many devices: raise ublks_max of the module ublk_drv"
+               : strerror(-e);
+}
+
 /* Returns the new device's number, or -errno. */
 static int
 create(struct device *d)
@@ -166,7 +174,7 @@ create(struct device *d)
             return n;
         log_info("%s: cannot use the ublk driver with this plugin: %s. Using "
                  "nbd.",
-                 d->name, strerror(-n));
+                 d->name, driver_error(n));
     }
     d->driver = &driver_nbd;
     return d->driver->attach(d->mark, &d->served);
@@ -217,7 +225,7 @@ try_to_attach(struct device *d, bool *serves, char *why, size_t len)
                  d->driver->name, d->driver->module);
     else
         snprintf(why, len, "waiting for the kernel's %s driver: %s",
-                 d->driver->name, strerror(-e));
+                 d->driver->name, driver_error(e));
     return false;
 }
 

@@ -36,7 +36,8 @@
 
 #define LET_GO_S 2 /* for a server to do so */
 
-#define DELETE_S 1 /* for UBLK_DELETE_WAIT */
+#define DELETE_S   1 /* for UBLK_DELETE_WAIT */
+#define RECOVERY_S 5 /* for UBLK_END_RECOVERY */
 
 /* What older drivers return for a command that they do not know. */
 #define KERNEL_ENOTSUPP 524
@@ -51,12 +52,15 @@
 /* ---- orders -------------------------------------------------------------- */
 
 /* UBLK_DELETE_WAIT removes the device at once, but returns only when its last
- * user has closed it.  Closing the ring interrupts that wait. */
+ * user has closed it.  UBLK_END_RECOVERY waits for a server that may have
+ * died.  Closing the ring interrupts these waits. */
 static int
 talk(int fd, uint32_t what, const struct ublk_order *o)
 {
-    struct __kernel_timespec limit = {.tv_sec = DELETE_S};
-    bool limited = what == UBLK_DELETE_WAIT;
+    bool deletes = what == UBLK_DELETE_WAIT;
+    bool limited = deletes || what == UBLK_END_RECOVERY;
+    struct __kernel_timespec limit = {.tv_sec =
+                                          deletes ? DELETE_S : RECOVERY_S};
     struct io_uring ring;
     struct io_uring_cqe *cqe;
     struct io_uring_sqe *sqe;
@@ -77,7 +81,9 @@ talk(int fd, uint32_t what, const struct ublk_order *o)
         e = cqe->res;
     io_uring_queue_exit(&ring);
     if (limited && e == -ETIME)
-        return 0;
+        return deletes ? 0 : -ETIMEDOUT;
+    if (what == UBLK_ADD && e == -EACCES) /* ublks_max */
+        return -EUSERS;
     return e == -KERNEL_ENOTSUPP ? -EOPNOTSUPP : e;
 }
 

@@ -27,8 +27,8 @@ static struct {
     struct ublk_info info;
     struct ublk_params params;
     uint64_t features;
-    int recovery_error, served_error, delete_error;
-    bool in_use; /* UBLK_DELETE_WAIT does not return */
+    int add_error, recovery_error, served_error, delete_error;
+    bool in_use; /* UBLK_DELETE_WAIT and UBLK_END_RECOVERY do not return */
     bool server_knows;
 } kernel;
 
@@ -129,7 +129,7 @@ obey(uint32_t what, const struct ublk_order *o)
         memcpy(&kernel.info, data, o->len);
         kernel.info.device = 5;
         memcpy(data, &kernel.info, o->len);
-        return 0;
+        return kernel.add_error;
     }
     if (what == UBLK_GET_FEATURES) {
         memcpy(data, &kernel.features, o->len);
@@ -171,7 +171,8 @@ __wrap_io_uring_submit_and_wait(struct io_uring *ring, unsigned n)
 
     assert_int_equal(sqe->opcode, IORING_OP_URING_CMD);
     memcpy(&o, sqe->cmd, sizeof o);
-    if (what == UBLK_DELETE_WAIT && kernel.in_use) {
+    if ((what == UBLK_DELETE_WAIT || what == UBLK_END_RECOVERY) &&
+        kernel.in_use) {
         assert_int_equal(n, 0);
         return obey(what, &o);
     }
@@ -306,10 +307,34 @@ test_ublk_that_cannot_resize_is_not_complete(void **state)
     assert_true(driver_ublk_is_complete());
 }
 
+static void
+test_ublk_recovery_has_a_deadline(void **state)
+{
+    struct served s = served;
+
+    (void)state;
+    kernel.info.state = UBLK_QUIESCED;
+    kernel.in_use = true;
+    assert_int_equal(driver_ublk.renew(5, "detour/vmstore", &s), -ETIMEDOUT);
+}
+
+static void
+test_ublk_device_limit_is_no_permission_error(void **state)
+{
+    struct served s = served;
+
+    (void)state;
+    kernel.add_error = -EACCES;
+    assert_int_equal(driver_ublk.attach("detour/vmstore", &s), -EUSERS);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_ublk_recovery_has_a_deadline, begin),
+        cmocka_unit_test_setup(test_ublk_device_limit_is_no_permission_error,
+                               begin),
         cmocka_unit_test_setup(test_ublk_starts_when_the_server_has_taken_it,
                                begin),
         cmocka_unit_test_setup(test_ublk_starts_nothing_with_another_server,
