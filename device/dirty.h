@@ -3,7 +3,9 @@
  *
  * With a high vm.dirty_ratio, writeback through the socket falls behind until
  * the OOM killer runs (seen on Linux 7.3).  All of detour's nbd devices together
- * then get no more dirty pages than the default ratio would allow.
+ * then get no more dirty pages than the default ratio would allow.  The kernel
+ * throttles by the topmost device, so logical volumes escape the limit, and
+ * "detourctl check" warns.
  *
  * source:  Linux Documentation/ABI/testing/sysfs-class-bdi
  */

@@ -13,6 +13,9 @@
 
 /* ---- sysctls ------------------------------------------------------------- */
 
+/* Twice the default.  The limit of device/dirty.h does not apply under LVM. */
+#define HIGH_DIRTY_RATIO 40
+
 static const struct sysctl {
     const char *name; /* below /proc/sys */
     const char *bad;
@@ -35,6 +38,15 @@ static const struct sysctl {
 static void
 check_sysctls(struct check *k)
 {
+    TEXT *ratio = text_line("%s/proc/sys/vm/dirty_ratio", k->sysroot);
+
+    if (strtol(ratio, NULL, 10) >= HIGH_DIRTY_RATIO)
+        check_add(k, CHECK_WARNING, "sysctl",
+                  "Set vm.dirty_ratio=20 with sysctl and in /etc/sysctl.d.",
+                  "vm/dirty_ratio is %s: buffered writes to logical volumes on "
+                  "detour's block device can use up the memory that is needed "
+                  "to write them",
+                  ratio);
     for (size_t i = 0; i < sizeof sysctls / sizeof sysctls[0]; i++) {
         const struct sysctl *s = &sysctls[i];
         TEXT *value = text_line("%s/proc/sys/%s", k->sysroot, s->name);

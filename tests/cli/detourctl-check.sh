@@ -155,6 +155,8 @@ good
 
 echo 1 >"$ROOT/proc/sys/kernel/hung_task_panic"
 finds "hung_task_panic" 'sysctl: kernel/hung_task_panic is 1'
+mkdir -p "$ROOT/proc/sys/vm" && echo 40 >"$ROOT/proc/sys/vm/dirty_ratio"
+finds "a high dirty ratio" 'sysctl: vm/dirty_ratio is 40'
 echo 2 >"$ROOT/proc/sys/kernel/io_uring_disabled"
 finds "no io_uring" 'sysctl: kernel/io_uring_disabled is 2'
 check_fails "a lack of descriptors is not blamed on the device" 'Cannot start a process' \
