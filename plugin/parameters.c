@@ -41,6 +41,15 @@ set_path(char **to, const char *key, const char *value)
 }
 
 static int
+set_flag(bool *to, const char *value)
+{
+    int on = nbdkit_parse_bool(value);
+
+    *to = on == 1;
+    return on < 0 ? -1 : 0;
+}
+
+static int
 set_range(struct parameters *p, const char *key, const char *value)
 {
     struct range *r = &p->range;
@@ -117,6 +126,8 @@ set(struct parameters *p, const char *key, const char *value)
         return set_path(&p->socket, key, value);
     if (strcmp(key, "vhost") == 0)
         return set_path(&p->vhost, key, value);
+    if (strcmp(key, "vhost-topology") == 0)
+        return set_flag(&p->shows_topology, value);
     if (strcmp(key, "vhost-offset") == 0 || strcmp(key, "vhost-size") == 0 ||
         strcmp(key, "vhost-partition") == 0)
         return set_range(p, key, value);

@@ -16,7 +16,7 @@ struct parameters {
     char *vhost;                    /* likewise */
     char *serial;                   /* of the vhost-user disk, or NULL */
     struct range range;             /* of the vhost-user disk */
-    bool has_offset;
+    bool has_offset, shows_topology;
     /* after parameters_complete; client is set then as well */
     struct config *config;
     const struct config_lun *lun; /* of config */

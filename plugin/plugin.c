@@ -118,6 +118,7 @@ detour_config_complete(void)
     "vhost-offset=BYTES  or a range that begins here\n"                        \
     "vhost-size=BYTES  and has this size\n"                                    \
     "vhost-serial=TEXT  the disk's serial number; default: client=\n"          \
+    "vhost-topology=BOOL  show that VM the physical block size\n"              \
     "parameters=FILE  more parameters, one KEY = VALUE per line"
 
 static void
@@ -284,10 +285,10 @@ listen_late(void)
 static int
 start_fronts(void)
 {
-    const struct vhost_options opt = {parameters.vhost, parameters.lun_name,
-                                      parameters.serial ? parameters.serial
-                                                        : parameters.client,
-                                      parameters.range};
+    const struct vhost_options opt = {
+        parameters.vhost, parameters.lun_name,
+        parameters.serial ? parameters.serial : parameters.client,
+        parameters.range, parameters.shows_topology};
     int e = vhost_start(&opt);
 
     if (e == 0)

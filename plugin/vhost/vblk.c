@@ -22,20 +22,28 @@ vblk_features(const struct vblk_disk *d)
     return BIT(VIRTIO_BLK_F_SEG_MAX) | BIT(VIRTIO_BLK_F_BLK_SIZE) |
            BIT(VIRTIO_BLK_F_FLUSH) | BIT(VIRTIO_BLK_F_MQ) |
            BIT(VIRTIO_BLK_F_DISCARD) | BIT(VIRTIO_BLK_F_WRITE_ZEROES) |
+           (d->shows_topology ? BIT(VIRTIO_BLK_F_TOPOLOGY) : 0) |
            (d->readonly ? BIT(VIRTIO_BLK_F_RO) : 0);
 }
 
 struct virtio_blk_config
 vblk_config(const struct vblk_disk *d, uint16_t queues)
 {
+    struct topology t = topology_checked(d->topology, d->block_size);
+    uint32_t blocks = t.physical / d->block_size;
+
     return (struct virtio_blk_config){
         .capacity = htole64(d->size / SECTOR),
         .seg_max = htole32(SEGMENTS_MAX),
         .blk_size = htole32(d->block_size),
+        .physical_block_exp = (uint8_t)__builtin_ctz(blocks),
+        .alignment_offset = (uint8_t)(-d->offset % t.physical / d->block_size),
+        .min_io_size = htole16((uint16_t)blocks),
+        .opt_io_size = htole32(t.optimal / d->block_size),
         .num_queues = htole16(queues),
         .max_discard_sectors = htole32(DISCARD_MAX / SECTOR),
         .max_discard_seg = htole32(1),
-        .discard_sector_alignment = htole32(d->block_size / SECTOR),
+        .discard_sector_alignment = htole32(t.discard / SECTOR),
         .max_write_zeroes_sectors = htole32(ZEROES_MAX / SECTOR),
         .max_write_zeroes_seg = htole32(1),
         .write_zeroes_may_unmap = 1,

@@ -7,6 +7,7 @@
 
 #include <linux/virtio_blk.h>
 
+#include "common/topology.h"
 #include "common/command.h"
 #include "plugin/vhost/virtq.h"
 
@@ -14,6 +15,8 @@
 struct vblk_disk {
     uint64_t offset, size; /* bytes; multiples of block_size */
     uint32_t block_size;
+    struct topology topology; /* of the LUN */
+    bool shows_topology;      /* VIRTIO_BLK_F_TOPOLOGY is offered */
     bool readonly;
     char serial[VIRTIO_BLK_ID_BYTES]; /* padded with zeroes */
 };

@@ -14,6 +14,7 @@ struct vhost_options {
     const char *lun;  /* its name */
     const char *serial;
     struct range range;
+    bool shows_topology; /* offer VIRTIO_BLK_F_TOPOLOGY */
 };
 
 /* vhost_start - serve with the router of fronts_join_lun and of door.h.

@@ -133,6 +133,8 @@ use(const struct found *f)
     vhost.disk = (struct vblk_disk){.offset = f->range.offset,
                                     .size = f->range.size,
                                     .block_size = f->lun.block_size,
+                                    .topology = f->lun.topology,
+                                    .shows_topology = vhost.opt.shows_topology,
                                     .readonly = f->lun.readonly};
     memcpy(vhost.disk.serial, vhost.opt.serial,
            strnlen(vhost.opt.serial, sizeof vhost.disk.serial));

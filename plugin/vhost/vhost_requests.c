@@ -357,6 +357,7 @@ follow_lun(void)
     if (router_get_lun(vhost.front.router, &lun, 1) < 0)
         return;
     d->readonly = lun.readonly;
+    d->topology = lun.topology;
     if (vhost.grows && lun.size > d->offset + d->size)
         d->size = lun.size - d->offset;
 }

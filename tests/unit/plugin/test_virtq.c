@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A virtqueue and its block requests, with a guest that is played here. */
+#include <endian.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -241,12 +242,30 @@ test_guest_memory_is_neither_locked_nor_dumped(void **state)
     assert_null(strstr(line, " lo"));
 }
 
+static void
+test_guest_sees_the_request_sizes_of_the_lun(void **state)
+{
+    struct vblk_disk d = {
+        .offset = 512, .block_size = 512, .topology = {4096, 1 << 20, 65536}};
+    struct virtio_blk_config c = vblk_config(&d, 1);
+
+    (void)state;
+    assert_int_equal(c.physical_block_exp, 3);
+    assert_int_equal(c.alignment_offset, 7);
+    assert_int_equal(le32toh(c.opt_io_size), 2048);
+    assert_int_equal(le32toh(c.discard_sector_alignment), 128);
+    assert_false(vblk_features(&d) & 1 << VIRTIO_BLK_F_TOPOLOGY);
+    d.shows_topology = true;
+    assert_true(vblk_features(&d) & 1 << VIRTIO_BLK_F_TOPOLOGY);
+}
+
 #define TEST(f) cmocka_unit_test_setup(f, setup)
 
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_guest_sees_the_request_sizes_of_the_lun),
         TEST(test_successor_resends_in_order_what_was_not_completed),
         TEST(test_death_within_a_completion_repeats_nothing),
         TEST(test_indices_wrap_and_events_are_kept),
