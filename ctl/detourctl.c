@@ -17,6 +17,7 @@
 #include "ctl/commands.h"
 #include "ctl/ctl_reserve.h"
 #include "ctl/ha/ctl_unreachable.h"
+#include "ctl/help.h"
 #include "ctl/system/text.h"
 
 #define DEFAULT_RUNDIR     "/run/detour"
@@ -119,69 +120,29 @@ static const struct option options[] = {
 
 /* ---- the command line ---------------------------------------------------- */
 
-static const char usage[] =
-    "usage: detourctl [OPTIONS] COMMAND\n"
-    "\n"
-    "commands:\n"
-    "  status [LUN]         show routes, paths and faults on this host\n"
-    "  cluster              show all hosts and their LUNs\n"
-    "  watch [LUN]          repeat status every second\n"
-    "  paths [LUN]          show the local paths\n"
-    "  peers [LUN]          show which peers are ready for a failover\n"
-    "  events [LUN]         show state changes and their reasons\n"
-    "  check                check the host's setup and suggest fixes\n"
-    "  config               print the configuration with all defaults\n"
-    "  redirect LUN [PEER]  fail over manually, until return\n"
-    "  return LUN           fail back to the local paths\n"
-    "  reload [LUN]         reload the configuration of the plugins\n"
-    "  drain [LUN]          stop serving peers\n"
-    "  undrain [LUN]        resume serving peers\n"
-    "  accept-paths [LUN]   stop reporting paths that were removed on purpose\n"
-    "  confirm-dead HOST [LUN]\n"
-    "                       declare HOST powered off: stop waiting for its "
-    "writes\n"
-    "  gone HOST...         fence powered-off hosts and wait for their "
-    "writes\n"
-    "  unreachable          list the hosts whose proxy does not respond\n"
-    "  settled [LUN]        wait for this host's in-flight writes to complete\n"
-    "  init [HOST[=ADDRESS,...]]... [[NAME=]DEVICE]...\n"
-    "                       configure detour, multipath and LVM on this host\n"
-    "  reserve LUN          make the LUN's first reservation\n"
-    "  unreserve LUN        remove its reservation while detour runs\n"
-    "  prune LUN            remove the keys of hosts that have left\n"
-    "  release LUN [HOST...]\n"
-    "                       remove keys and reservation; HOSTs are powered "
-    "off\n"
-    "  prove DEVICE         test an unused LUN's array for fence = pr\n"
-    "\n"
-    "options:\n"
-    "  --config FILE        configuration (" CONFIG_DEFAULT_FILE ")\n"
-    "  --rundir DIR         directory of the control sockets\n"
-    "  --client NAME        only the plugin process of this client\n"
-    "  --json               print JSON\n"
-    "  --brief              status, watch, cluster: short (default on a "
-    "terminal)\n"
-    "  --long               the same commands: all details (default in a "
-    "pipe)\n"
-    "  --for TIME           redirect: duration (30s, 10m, 2h)\n"
-    "  --follow             events: keep printing changes;\n"
-    "                       gone: print each change while waiting\n"
-    "  --wait TIME          drain, gone, settled: how long (30s, 10m, 2h)\n"
-    "  --lun NAME           gone: only these LUNs (a,b); prove: use its login\n"
-    "  --any                gone: instead of HOSTs, any host that died or "
-    "restarted\n"
-    "  --off-if COMMAND     gone: HOST is powered off if COMMAND HOST "
-    "succeeds\n"
-    "  --force              drain, reserve: also if VMs may stall or get "
-    "errors;\n"
-    "                       gone: let VMs start although peers are not clear\n"
-    "  --overwrite          prove: allow the LUN's data to be destroyed\n"
-    "  --yes                init: apply the changes without asking\n"
-    "  --dry-run            init: only show the changes\n"
-    "  --undo               init: remove the multipath and LVM settings\n"
-    "  --cluster NAME       init: the name of a new cluster\n"
-    "  --sysroot DIR        check, init: use DIR in place of /\n"
-    "  --help, --version    (-h, -V)\n";
+static int
+help(const struct command *command)
+{
+    if (!command) {
+        help_all();
+        return CTL_AS_WANTED;
+    }
+    help_command(command->name);
+    for (const struct option *o = options; o->name; o++)
+        if ((command->takes | CONFIG) & (unsigned)o->val)
+            help_option(o->name);
+    return CTL_AS_WANTED;
+}
+
+/* name may be NULL. */
+static const struct command *
+find_command(const char *name)
+{
+    for (size_t i = 0; name && i < sizeof commands / sizeof commands[0]; i++)
+        if (strcmp(commands[i].name, name) == 0)
+            return &commands[i];
+    return NULL;
+}
 
 static int
 misused(const char *text, const char *what)
@@ -207,6 +168,7 @@ parse_span(const char *text)
 static int
 parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
 {
+    bool helps = false;
     int o;
 
     c->brief = isatty(STDOUT_FILENO);
@@ -250,8 +212,8 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
             c->sysroot = optarg;
             break;
         case 'h':
-            fputs(usage, stdout);
-            return CTL_AS_WANTED;
+            helps = true;
+            break;
         case 'V':
             puts("detourctl " DETOUR_VERSION);
             return CTL_AS_WANTED;
@@ -260,6 +222,8 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
             return CTL_CANNOT;
         }
     }
+    if (helps)
+        return help(find_command(argv[optind]));
     c->config_named = *given & CONFIG;
     c->json = *given & JSON;
     c->brief &= !c->json;
@@ -323,13 +287,9 @@ run(struct ctl *c, int argc, char **argv)
     if (optind == argc)
         return misused("a command is missing", "");
     c->command = argv[optind];
-    if (strcmp(c->command, "help") == 0) {
-        fputs(usage, stdout);
-        return CTL_AS_WANTED;
-    }
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
-        if (strcmp(commands[i].name, c->command) == 0)
-            command = &commands[i];
+    if (strcmp(c->command, "help") == 0)
+        return help(find_command(argv[optind + 1]));
+    command = find_command(c->command);
     if (!command)
         return misused("unknown command: ", c->command);
     nargs = argc - optind - 1;

@@ -180,6 +180,21 @@ same_commands() {
 }
 ok "manual page and help have the same commands" same_commands
 
+# Without a configuration, an example fails after its arguments were accepted.
+has_example() {
+    local words
+    read -ra words < <("$ctl" "$1" --help | grep -A1 '^example:' | tail -n 1)
+    [[ ${words[1]-} == "$1" ]] || return
+    [[ $1 != init ]] || return 0 # it needs none, and would look up the hosts
+    ! "$ctl" "${words[@]:1}" --config "$dir/none/conf" 2>&1 | grep 'try detourctl --help'
+}
+while read -r name; do
+    ok "$name --help has a valid example" has_example "$name" </dev/null
+done < <(sed -n 's/^  \([a-z][a-z-]*\) .*/\1/p' "$dir/out")
+ask redirect --help
+ok "and only the command's own options" \
+    test "$(words "$dir/out" | xargs)" = "--client --config --for --json --rundir"
+
 # ---- status -----------------------------------------------------------------
 
 ask status
