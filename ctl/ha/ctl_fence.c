@@ -233,7 +233,8 @@ changes(const struct task *task, const struct gone_target *t,
                      ": the array may still hold its last writes");
 }
 
-static void
+/* returns: how many lines now wait for the fence */
+static size_t
 report(const struct task *task, json_t *lines)
 {
     for (size_t i = 0; i < task->view.ntargets; i++) {
@@ -247,6 +248,10 @@ report(const struct task *task, json_t *lines)
         }
         json_object_update(line, changed);
     }
+    return task->decision.step == GONE_FENCED ||
+                   task->decision.step == GONE_FAILED
+               ? 0
+               : task->view.ntargets;
 }
 
 bool
@@ -258,6 +263,7 @@ ctl_fence(struct ctl_fence *f, const struct gone *g,
     FREED struct export_name *names = text_array(c->nluns, sizeof *names);
     struct round r = {
         f, g, words, lines, asked_ms, .tasks = tasks, .names = names};
+    size_t pending = 0, unclear = 0;
 
     for (size_t i = 0; i < c->nluns; i++)
         if (gone_concerns(g, &c->luns[i]) &&
@@ -270,10 +276,11 @@ ctl_fence(struct ctl_fence *f, const struct gone *g,
         run_tasks(&r);
     for (size_t i = 0; i < r.n; i++) {
         if (tasks[i].decision.step != GONE_NOTHING)
-            report(&tasks[i], lines);
+            pending += report(&tasks[i], lines);
         for (size_t m = 0; m < LUN_MEMBERS_MAX; m++)
             json_decref(tasks[i].view.answers[m]);
     }
-    return any_is(&r, GONE_WATCH) || any_is(&r, GONE_ORDER) ||
-           any_is(&r, GONE_RUNNING);
+    JSON_EACH(line, lines)
+        unclear += !field_true(line, "clear") && !field_true(line, "stale");
+    return pending > 0 && unclear <= pending;
 }

@@ -21,7 +21,7 @@ struct ctl_fence {
  *   "warning"        it is clear, but its own writes could not be fenced
  *
  * shapes:  words and lines as in gone_lines, asked for at asked_ms
- * returns: whether a fence is still to come
+ * returns: whether a fence is still to come, and nothing else is waited for
  */
 bool ctl_fence(struct ctl_fence *f, const struct gone *g,
                const struct gone_word *words, uint64_t asked_ms, json_t *lines);

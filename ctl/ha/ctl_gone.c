@@ -33,7 +33,7 @@
 /* Management controllers are slow, and not to be asked each second. */
 #define POWER_INTERVAL_MS 10000
 /* Even without --wait, a fence is waited for this long. */
-#define FENCE_MS 12000
+#define FENCE_MS 8000
 /* The usual start after a death raises no alert. */
 #define ALERT_MS 15000
 
@@ -48,7 +48,7 @@ struct inquiry {
     uint64_t power_ms;            /* when switches were last asked; 0: never */
     uint64_t power_took_ms;       /* in all */
     struct ctl_fence fence;
-    bool fencing; /* the last round has left a fence to come */
+    bool fencing; /* the last round waited only for fences */
 };
 
 /* A call for each address of some hosts; opaque is the host. */

@@ -125,12 +125,21 @@ is_in_doubt(const struct gone_target *t, const struct facts *f, double fence_s)
             t->idle_s < fence_s);
 }
 
+static double
+patience_of(const struct gone_view *v)
+{
+    size_t unexplained = 0;
+
+    for (size_t i = 0; i < v->ntargets; i++)
+        unexplained += v->targets[i].cause != GONE_OFF;
+    return v->alone && unexplained > 1 ? GONE_ALONE_S : GONE_PATIENCE_S;
+}
+
 static enum gone_step
 step_for_targets(const struct gone_view *v, double fence_s,
                  struct gone_decision *d)
 {
-    double patience_s =
-        v->alone && v->ntargets > 1 ? GONE_ALONE_S : GONE_PATIENCE_S;
+    double patience_s = patience_of(v);
     enum need need = NEED_NONE;
     bool keys = false, early = false;
 

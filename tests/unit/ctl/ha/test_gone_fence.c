@@ -82,6 +82,9 @@ test_host_that_reaches_nobody_waits_longer(void **state)
     v.alone = true;
     v.targets[v.ntargets++] = v.targets[0];
     assert_step(GONE_WATCH);
+    v.targets[1].cause = GONE_OFF;
+    assert_step(GONE_ORDER);
+    v.targets[1].cause = GONE_SILENT;
     v.targets[0].seen_s = GONE_ALONE_S;
     assert_step(GONE_ORDER);
 }
