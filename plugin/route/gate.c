@@ -11,6 +11,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/rules.h"
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "plugin/route/route.h"
@@ -165,6 +166,20 @@ arrive_locked(struct gate *g, struct gate_request *rq)
         pthread_cond_broadcast(&g->drained);
 }
 
+/* For an invariant, so it shares nothing with overlapped_locked. */
+static bool
+writes_alone_locked(const struct gate *g, const struct gate_request *rq)
+{
+    const struct gate_request *o;
+
+    TAILQ_FOREACH(o, &g->requests, entry)
+        if (o->inside && o->writes &&
+            MAX(o->offset, rq->offset) <
+                MIN(o->offset + o->count, rq->offset + rq->count))
+            return false;
+    return g->unfinished.writes == 0;
+}
+
 /* It waits no longer; r: 0 if it goes inside. */
 static int
 end_wait_locked(struct gate *g, struct gate_request *rq, int r)
@@ -172,6 +187,8 @@ end_wait_locked(struct gate *g, struct gate_request *rq, int r)
     rq->held = rq->deferred = false;
     g->held--;
     if (r == 0) {
+        INVARIANT(g->route.where == GATE_LOCAL || g->route.where == GATE_PEER);
+        INVARIANT(!rq->writes || writes_alone_locked(g, rq));
         g->inside++;
         rq->inside = true;
         rq->entered_ms = clock_ms();
@@ -228,6 +245,7 @@ keep_orphan_locked(struct gate *g, struct gate_request *rq)
 static void
 leave_locked(struct gate *g, struct gate_request *rq, bool dirty)
 {
+    INVARIANT(rq->inside && rq->route.serial == g->route.serial);
     rq->inside = false;
     g->unfinished.writes += dirty;
     g->unfinished.failed += dirty && rq->failed_at_peer;
@@ -334,6 +352,7 @@ open_to(struct gate *g, const struct gate_route *to)
     if (g->route.where != GATE_CLOSED && !g->sealed) {
         uint64_t serial = g->route.serial + 1;
 
+        INVARIANT(g->inside == 0);
         g->route = *to;
         g->route.serial = serial;
         g->unfinished = (struct unfinished){0};

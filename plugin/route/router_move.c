@@ -23,6 +23,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/point.h"
+#include "common/rules.h"
 #include "common/thread.h"
 #include "lun/flushes.h"
 #include "plugin/route/parting.h"
@@ -80,6 +81,8 @@ leave_now(struct router *r, bool orderly)
     }
     unfinished = gate_unfinished(&r->gate);
     LOCKED(&r->lock, suspects_left(&r->suspects, &carrier, unfinished));
+    INVARIANT(!gate_dirty(&r->gate) ||
+              suspects_find(&r->suspects, carrier.name));
     route_left(&r->route);
     r->session = NULL;
     if (!s)
@@ -510,6 +513,8 @@ arrive_at_peer(struct router *r, struct news *n)
     r->move.asked = NULL;
     LOCKED(&r->lock, r->session_size = session_limits(s)->size);
     release_ranges(r, r->route.peer);
+    INVARIANT(r->state.generation == r->route.generation &&
+              r->state.npeers > 0);
     gate_open_peer(&r->gate, r->route.peer, s);
     point_pass(POINT_OPENED);
     *n = (struct news){.ev = {.kind = ROUTE_EV_OPENED}};
@@ -541,6 +546,7 @@ arrive_home(struct router *r, struct news *n)
         return true;
     point_pass(POINT_HOME_SAVED);
     release_ranges(r, ROUTE_SELF);
+    INVARIANT(r->local_on_disk);
     gate_open_local(&r->gate, st.registration_no);
     point_pass(POINT_HOME_OPENED);
     *n = (struct news){.ev = {.kind = ROUTE_EV_HOME}};
