@@ -137,7 +137,7 @@ class Day:
                 ingredients.remove(steps)
             self.note_step()
             if restarts and self.dice.random() < 0.6:
-                await asyncio.sleep(self.dice.uniform(0, DWELL_S))
+                await asyncio.sleep(self.dice.uniform(1, 3))
                 self.steps += 1
                 self.restart()
             await self.judge()

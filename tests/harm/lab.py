@@ -108,6 +108,7 @@ class Host:
     def __init__(self, name: str) -> None:
         self.name = name
         self.has_kernel = KERNEL or name == CONTROL
+        self.has_keeper = name != "c"  # without it, a VM on vhost-user-blk reconnects
         self.run_dir = f"{RUN}/{name}"
         self.config = f"{DIR}/{name}/detour.conf"
         self.initiator = f"initiator=*:{name}"  # for a rule of the array
@@ -133,6 +134,7 @@ class Host:
         socket_path = f"{self.run_dir}/{LUN}"
         commands = {
             "proxy": [f"{PRODUCT}/detour-proxy", "--config", self.config],
+            "keeper": [f"{PRODUCT}/detour-keeper", f"{socket_path}.vhost"],
             "plugin": ["sh", "-c", 'rm -f "$0"; exec "$@"', f"{socket_path}.nbd", *sys.argv[2:],
                        "nbdkit", "-f", "-U", f"{socket_path}.nbd",
                        f"{PRODUCT}/nbdkit-detour-plugin.so", f"lun={LUN}",
@@ -142,7 +144,8 @@ class Host:
                        "--driver", "ublk" if UBLK else "nbd",
                        "--socket", f"{socket_path}.nbd", LUN],
         }
-        for name in services or ["proxy", "plugin"] + ["device"] * self.has_kernel:
+        usual = ["keeper"] * self.has_keeper + ["proxy", "plugin"] + ["device"] * self.has_kernel
+        for name in services or usual:
             if name not in self.services:
                 self.services[name] = self.spawn(name, *commands[name])
 

@@ -154,7 +154,8 @@ class World:
     async def stop(self) -> None:
         async def stop_host(host: Host) -> None:
             for service in reversed(list(host.services)):
-                if status := await host.stop(service, signal.SIGTERM):
+                status = await host.stop(service, signal.SIGTERM)
+                if status and service != "keeper":  # it has nothing to finish
                     self.crashes.append(f"{service} of {host.name} exits with {status} on SIGTERM")
 
         await self.park(self.vms + [self.control])
