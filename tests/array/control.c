@@ -2,6 +2,7 @@
 /* What a test says to the array while it runs: a line for each word, on a Unix
  * socket.  The answer is any number of lines, and "ok" or "error: WHY". */
 #include <ctype.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -280,6 +281,21 @@ say_reboot(const struct say *s)
 }
 
 static const char *
+say_retire(const struct say *s)
+{
+    const char *why = "no such initiator";
+    struct nexus *n;
+
+    TAILQ_FOREACH(n, &s->a->nexuses, link) {
+        if (fnmatch(s->args[0], n->initiator, 0) != 0)
+            continue;
+        n->isid[0] = 0xFF; /* a reserved format: RFC 7143, 11.12.5 */
+        why = NULL;
+    }
+    return why;
+}
+
+static const char *
 say_keys(const struct say *s)
 {
     unsigned lun;
@@ -406,7 +422,8 @@ static const struct {
     {"port", say_port},       {"keys", say_keys},
     {"log", say_log},         {"set", say_set},
     {"grow", say_grow},       {"preempts", say_preempts},
-    {"reboot", say_reboot},   {"unfired", say_unfired},
+    {"reboot", say_reboot},   {"retire", say_retire},
+    {"unfired", say_unfired},
 };
 
 /* ---- lines -------------------------------------------------------------- */

@@ -510,6 +510,8 @@ async def local_host_reboots(w: World, v: Host, dice: Random) -> None:
     trap = Trap(w, w.on(v))
     await trap.hold(v)
     vms = await w.power_off(v)
+    if KERNEL:  # open-iscsi's ISIDs depend on the order of its logins
+        w.array.say(f"retire *:{v.name}")
     await v.boot()
     w.tell(f"{v.name} is back")
     v.start()

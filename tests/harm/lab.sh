@@ -65,13 +65,8 @@ unjam() {
     nft delete table bridge jam
 }
 
-# boot HOST - power_on, without waiting.  A kernel logs in in another order each time, so
-# that its new sessions do not end the old ones.
-declare -A BOOTS
+# boot HOST - power_on, without waiting.
 boot() {
-    local LAB_PORTALS first=$((1 + ++BOOTS[$1] % 2))
-    # shellcheck disable=SC2034 # for kernel.sh
-    LAB_PORTALS="$(address san "san$first") $(address san "san$((3 - first))")"
     mkdir -p "$LAB_RUN/$1"
     if has_kernel "$1"; then
         kernel_boot "$1"

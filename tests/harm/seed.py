@@ -34,9 +34,10 @@ def draw(seed: int) -> list[str]:
     dice = Random(f"{seed} life")
     episodes = [f"{name}+{dice.choice(life.HARMLESS)}" if dice.random() < 0.2 else name
                 for name in faults.draw(seed)]
-    episodes.append("+".join(["day", *life.draw(dice)]))
-    # Last, so that it meets whatever the hosts have come to believe about the LUN.
-    return episodes + ["lun_replaced"] * (dice.random() < 0.5)
+    # A replaced LUN shows what the day has made the hosts believe about theirs.
+    day = ["+".join(["day", *life.draw(dice)])] + ["lun_replaced"] * (dice.random() < 0.5)
+    at = dice.randint(0, len(episodes))
+    return episodes[:at] + day + episodes[at:]
 
 
 async def play_episode(w: World, episode: str, seed: str) -> None:

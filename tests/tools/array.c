@@ -28,6 +28,7 @@
  *   port N STATE             asymmetric access: 0 optimized, 1 not, 2 standby,
  *                            3 unavailable, f in transition
  *   reboot PORT              it drops its commands, and then reports a reset
+ *   retire INITIATOR         a glob; no login reinstates its present sessions
  *   keys [LUN]               registrations, with "holds" at the reservation's
  *   log [FROM]               commands: NUMBER INITIATOR PORT LUN CDB ANSWER
  *   preempts                 those that removed a key: NUMBER INITIATOR KEY
