@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""bulk.py DEVICE zero|discard GIB: does that from 1 GiB on, beside a writer of 4 KiB.
+"""bulk.py DEVICE zero|discard|idle GIB: does that from 1 GiB on, beside a writer of 4 KiB.
 
 Prints the job's time and the writer's longest wait, both in ms."""
 import fcntl
@@ -15,7 +15,10 @@ IOCTLS = {"discard": 0x1277, "zero": 0x127F}  # BLKDISCARD, BLKZEROOUT
 
 def job(fd: int, kind: str, gib: int) -> float:
     began = time.monotonic()
-    fcntl.ioctl(fd, IOCTLS[kind], struct.pack("QQ", 1 << 30, gib << 30))
+    if kind == "idle":  # the machine's own noise
+        time.sleep(3)
+    else:
+        fcntl.ioctl(fd, IOCTLS[kind], struct.pack("QQ", 1 << 30, gib << 30))
     return time.monotonic() - began
 
 

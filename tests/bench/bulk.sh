@@ -5,6 +5,7 @@
 #
 # The array takes BENCH_ARRAY_MS (25) for each WRITE SAME or UNMAP, and works on
 # many at once.  A job zeroes BENCH_ZERO_GIB (8) or discards BENCH_DISCARD_GIB (64).
+# KERNEL_UBLK=1 takes a current kernel with ublk.
 
 : "${BENCH_ROUNDS=5}" "${BENCH_ARRAY_MS=25}" "${BENCH_ZERO_GIB=8}" "${BENCH_DISCARD_GIB=64}"
 LAB_BACKEND=kernel LAB_SOCKET=both LAB_LUN_SIZE=$((BENCH_ZERO_GIB + BENCH_DISCARD_GIB + 1))G
@@ -15,7 +16,7 @@ lab_enter "$@"
 . "$(dirname "$0")/../array/san.sh"
 LAB_HOSTS=(a b)
 device=/dev/detour/$LAB_LUN
-declare -A gib=([zero]=$BENCH_ZERO_GIB [discard]=$BENCH_DISCARD_GIB)
+declare -A gib=([idle]=0 [zero]=$BENCH_ZERO_GIB [discard]=$BENCH_DISCARD_GIB)
 
 # measure NAME DEVICE ROUTE
 measure() {
@@ -37,13 +38,14 @@ median() {
 
 lab_up
 start_hosts
-lab_start device-a a "$BUILD/detour-device" --config "$LAB_DIR/a/detour.conf" --socket "$(socket a)" "$LAB_LUN"
+lab_start device-a a "$BUILD/detour-device" --config "$LAB_DIR/a/detour.conf" --socket "$(socket a)" \
+    ${KERNEL_UBLK:+--driver ublk} "$LAB_LUN"
 eventually in_host a test -b "$device" || lab_failed "$device does not appear"
 disk=$(basename "$(in_host a readlink -f "$device")")
-kinds=(discard zero)
+kinds=(idle discard zero)
 if (($(in_host a cat "/sys/block/$disk/queue/write_zeroes_max_bytes") == 0)); then
     echo "# $disk has no zero requests on this kernel: zeroing is left out"
-    kinds=(discard)
+    kinds=(idle discard)
 fi
 for op in same unmap; do
     array rule "op=$op" do=no status=good hold=before "for=$BENCH_ARRAY_MS" optional=yes >/dev/null
