@@ -20,8 +20,9 @@ job_hangs() {
 
 # beside_a_job ROUTE
 beside_a_job() {
-    local job
+    local job changes
     expect_route a "$1"
+    changes=$(field plugin-a-vm .route.changes)
     rm -f "$LAB_DIR/sent"
     array rule op=same do=no status=good hold=before name=job >/dev/null
     array rule op=unmap do=no status=good hold=before name=job optional=yes >/dev/null
@@ -37,7 +38,8 @@ for cookie in sent: h.aio_command_completed(cookie)" >"$LAB_DIR/said" &
     array forget job >/dev/null
     array release >/dev/null
     wait "$job"
-    is "$1: the job completes on the same route" "$(<"$LAB_DIR/said") $(route_of a)" "ok $1"
+    is "$1: the job completes without a route change" \
+        "$(<"$LAB_DIR/said") $(field plugin-a-vm .route.changes)" "ok $changes"
 }
 
 lab_up
