@@ -9,9 +9,11 @@
 #include <stdatomic.h>
 #include <sys/sysmacros.h>
 
+#include "lun/block/block.h"
 #include "lun/disk/device.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/identity.h"
+#include "lun/lun_impl.h"
 
 #define MIB   (1u << 20)
 #define OURS  "naa.60000000000000000000000000000001"
@@ -393,6 +395,22 @@ test_silent_disk_is_failed_each_time_it_is_reinstated(void **state)
 }
 
 static void
+test_silent_disk_gets_no_reservation_commands(void **state)
+{
+    struct device *d = block_device(l->b);
+    struct block_slaves good;
+
+    (void)state;
+    set_id(0, NULL);
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(block_good_disks(l->b, d, &good) && good.n == 1);
+    assert_string_equal(good.names[0], "sdc");
+    set_id(0, OURS);
+    eventually(block_good_disks(l->b, d, &good) && good.n == 2);
+    device_put(d);
+}
+
+static void
 test_late_answer_counts_and_a_standby_path_is_no_substitute(void **state)
 {
     struct lun_io *io = request(q, LUN_WRITE, 0, 4096, 'x'), *done;
@@ -453,6 +471,7 @@ main(void)
         TEST(test_lost_events_may_have_told_of_it),
         TEST(test_silent_disk_that_dm_has_failed_holds_nobody_up),
         TEST(test_silent_disk_is_failed_each_time_it_is_reinstated),
+        TEST(test_silent_disk_gets_no_reservation_commands),
         TEST(test_late_answer_counts_and_a_standby_path_is_no_substitute),
         TEST(test_remap_before_the_start_is_noticed),
         TEST(test_map_that_was_opened_without_disks_is_checked),
