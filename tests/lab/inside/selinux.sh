@@ -43,14 +43,16 @@ lab_start bridge a "${confined[@]}" nbdkit -f -U "$LAB_RUN/bridge" \
 within 20000 test -S "$LAB_RUN/bridge"
 check "a confined VM uses the vhost-user socket" use "$LAB_RUN/bridge"
 lab_start user a qemu-io -f raw "nbd+unix:///?socket=$LAB_RUN/bridge" -c 'sleep 600000'
-record_is_labelled() {
+record_label() {
     local fd
     for fd in "/proc/${LAB_PID[bridge]}"/fd/*; do
-        [[ $(readlink "$fd") == *in-flight* && $(stat -L -c %C "$fd") == *:svirt_image_t:* ]] && return
+        [[ $(readlink "$fd") == *in-flight* ]] && /lab/stat -L -c %C "$fd" && return
     done
     return 1
 }
-check "its in-flight record has the label of the sockets" eventually record_is_labelled
+eventually record_label
+is "its in-flight record has the label of the sockets" "$(record_label 2>&1)" \
+    system_u:object_r:svirt_image_t:s0
 lab_kill user KILL
 lab_kill bridge KILL
 is "no thread keeps the labels" \
