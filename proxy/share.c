@@ -22,6 +22,7 @@
 #include "common/timers.h"
 #include "lun/flushes.h"
 #include "lun/paths/configured.h"
+#include "lun/keys/boot_mark.h"
 #include "lun/keys/key.h"
 #include "proxy/share_impl.h"
 
@@ -446,6 +447,8 @@ share_get_status(struct share *s, struct share_status *st)
     st->fences = s->fences;
     st->fences_failed = s->fences_failed;
     pthread_mutex_unlock(&s->lock);
+    st->rebooted = !st->open && s->config->fence == CONFIG_FENCE_PR &&
+                   boot_mark_any_old(s->hosts->statedir, s->config->name);
     if (st->open)
         monitor_get(s->monitor, &st->monitor);
 }

@@ -81,7 +81,7 @@ share(struct share *s)
         "reason", st.serve.reason, "since_s",
         report_age(st.serve.since_ms, clock_ms()), "draining", (int)st.drain,
         "settled", (int)st.serve.settled, "inherited", (int)st.inherited,
-        "unfenced", (int)lun.spoiled, "fences", (json_int_t)st.fences,
+        "unfenced", lun.spoiled || st.rebooted, "fences", (json_int_t)st.fences,
         "fences_failed", (json_int_t)st.fences_failed, "lun_status",
         st.open ? report_lun(share_lun(s), &st.monitor) : json_null(),
         "sessions", sessions, "clients", clients, "idle_s",
@@ -172,7 +172,7 @@ share_writes(struct share *s)
         share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", report_text(st.serve.reason), "settled",
         (int)st.serve.settled, "inherited", (int)st.inherited, "unfenced",
-        (int)lun.spoiled, "lun_status",
+        lun.spoiled || st.rebooted, "lun_status",
         st.open ? json_pack("{s:I}", "orphans", (json_int_t)lun.orphans)
                 : json_null(),
         "sessions", hosts, "idle_s", (double)st.idle_ms / 1000);

@@ -386,8 +386,12 @@ is_stuck(const json_t *share, bool blocks)
     if (!field_is(share, "state", "waiting") ||
         strstr(field_text(share, "reason"), "cannot register"))
         return false;
-    /* A host that has booted without paths cannot fence its old keys. */
-    return blocks || (!is_settled(share) && field_has(share, "lun_status"));
+    /* A host that has booted without paths cannot fence its old keys.  Over
+     * iSCSI they count as orphans.  A proxy without idle_s is too old to tell. */
+    return blocks || (!is_settled(share) && field_has(share, "lun_status") &&
+                      (!field_has(share, "idle_s") ||
+                       field_number(json_object_get(share, "lun_status"),
+                                    "orphans", 0) > 0));
 }
 
 bool

@@ -150,6 +150,9 @@ step_for_targets(const struct gone_view *v, double fence_s,
 
         need = MAX(need, doubt ? NEED_FENCE : need_of(v, t, &f, fence_s));
         early |= f.key && t->cause != GONE_OFF && t->seen_s < patience_s;
+        /* A host that is heard lives, and its proxy may only be busy. */
+        early |= t->cause == GONE_SILENT && f.heard_s <= v->after_s &&
+                 t->seen_s < 2 * GONE_PATIENCE_S;
         early |= doubt && t->seen_s < GONE_PATIENCE_S;
         keys |= f.key;
         d->keyless |= doubt;

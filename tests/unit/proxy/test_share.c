@@ -186,6 +186,7 @@ static struct config config = {
     .hosts = hosts,
     .nhosts = 3,
     .self = &hosts[0],
+    .statedir = (char *)"/dev/null",
 };
 
 struct peer {
@@ -710,6 +711,7 @@ test_share_that_cannot_be_opened_says_so(void **state)
     assert_true(state_is(s, SERVE_WAITING));
     share_get_status(s, &st);
     assert_false(st.open);
+    assert_true(st.rebooted); /* since its state directory is unreadable */
     share_stop(s, 0);
     share_destroy(s);
 }

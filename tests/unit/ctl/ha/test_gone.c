@@ -701,6 +701,9 @@ test_gone_fences_a_peer_that_answers_only_if_it_is_stuck(void **state)
     assert_false(is_target(DIRECT(PATHLESS "'settled': true, " QUIET), clear));
     assert_false(
         is_target(DIRECT(PATHLESS "'settled': true"), "{'stale': true}"));
+    assert_false(is_target(DIRECT(PATHLESS "'idle_s': 9, " QUIET), clear));
+    assert_true(is_target(
+        DIRECT(PATHLESS "'idle_s': 9, 'lun_status': {'orphans': 1}"), clear));
     assert_false(is_target(DIRECT(SERVING), holds));
     assert_false(is_target(
         DIRECT("'state': 'waiting', 'reason': 'cannot register: x'"), holds));

@@ -76,6 +76,16 @@ test_brief_silence_costs_no_fence(void **state)
 }
 
 static void
+test_host_that_is_heard_is_asked_twice(void **state)
+{
+    (void)state;
+    knows(1, "heard_s", json_real(1));
+    assert_step(GONE_WATCH);
+    v.targets[0].seen_s = 7;
+    assert_step(GONE_ORDER);
+}
+
+static void
 test_host_that_reaches_nobody_waits_longer(void **state)
 {
     (void)state;
@@ -187,6 +197,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         T(test_silent_host_is_fenced_once),
         T(test_brief_silence_costs_no_fence),
+        T(test_host_that_is_heard_is_asked_twice),
         T(test_host_that_reaches_nobody_waits_longer),
         T(test_host_that_returned_and_died_is_fenced_again),
         T(test_named_host_with_a_new_key_is_fenced_again),
