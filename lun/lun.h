@@ -195,8 +195,8 @@ struct lun_status {
                           a killed process of our name may have any */
     unsigned orphan_reads;
     uint32_t max_trim, max_zero; /* bytes that one request should have */
-    /* Until then a large trim or zero of ours was in the device, and may have
-     * delayed other commands.  For one in flight it is LUN_BULK_PATIENCE_MS
+    /* Until then a large trim or zero of this host was in the device, and may
+     * have delayed other commands.  For one in flight it is LUN_BULK_PATIENCE_MS
      * after its start.  0: never. */
     uint64_t bulk_ms;
 };

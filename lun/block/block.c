@@ -566,7 +566,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->keys_ms = b->keys_ms;
     snprintf(st->keyless_path, sizeof st->keyless_path, "%s", b->keyless.path);
     st->max_trim = st->max_zero = LUN_BULK_MAX;
-    st->bulk_ms = b->bulk_ms;
+    st->bulk_ms = block_bulk_ms(b);
     st->inflight = b->inflight;
     st->orphans = b->orphans + job_group_stuck(b->registers) + b->preceded;
     st->orphan_reads = b->orphan_reads;

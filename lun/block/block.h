@@ -84,7 +84,7 @@ struct block {
 
     atomic_uint refs;
     atomic_uint inflight;
-    _Atomic uint64_t bulk_ms; /* as in lun_status */
+    _Atomic uint64_t bulk_ms; /* what this process has announced */
     atomic_uint generation;   /* of device */
     atomic_uint
         reset_done; /* the number of the last LUN RESET that completed */
@@ -330,6 +330,11 @@ void block_worker_stop(struct block *b);
 
 /* block_bulk_pieces - how r, a trim or zero, is cut into calls.  No lock. */
 struct lun_pieces block_bulk_pieces(const struct block_request *r);
+
+/* block_bulk_announce - a large call may delay commands for so many more ms.
+ * block_bulk_ms - lun_status.bulk_ms, from what the host's processes announced. */
+void block_bulk_announce(struct block *b, unsigned ms);
+uint64_t block_bulk_ms(const struct block *b);
 
 /* These act on count bytes from r->done on, and may block for ever.  A device
  * that cannot trim is no error. */

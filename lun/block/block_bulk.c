@@ -10,11 +10,57 @@
 #include <linux/falloc.h>
 #include <linux/fs.h>
 #include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "lun/block/block.h"
 
 #define COMMANDS 24 /* in one call; open-iscsi queues 32 on a path */
+
+static int64_t
+ms_of(struct timespec t)
+{
+    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
+}
+
+static int64_t
+wall_ms(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_REALTIME, &now);
+    return ms_of(now);
+}
+
+/* The host's processes share the kernel's sessions, so they share this too, as
+ * the time of their lock file in rundir. */
+void
+block_bulk_announce(struct block *b, unsigned ms)
+{
+    int64_t until_ms = wall_ms() + ms;
+    const struct timespec t = {until_ms / 1000, until_ms % 1000 * 1000000};
+
+    b->bulk_ms = clock_ms() + ms;
+    if (b->lock_of_host.fds[0] >= 0)
+        (void)futimens(b->lock_of_host.fds[0], (struct timespec[]){t, t});
+}
+
+uint64_t
+block_bulk_ms(const struct block *b)
+{
+    int64_t now_ms = (int64_t)clock_ms();
+    uint64_t own_ms = b->bulk_ms;
+    int64_t ahead_ms;
+    struct stat st;
+
+    if (b->lock_of_host.fds[0] < 0 || fstat(b->lock_of_host.fds[0], &st) < 0)
+        return own_ms;
+    ahead_ms = ms_of(st.st_mtim) - wall_ms();
+    if (ahead_ms > LUN_BULK_PATIENCE_MS || ahead_ms < -now_ms)
+        return own_ms; /* the clock was set */
+    return MAX(own_ms, (uint64_t)(now_ms + ahead_ms));
+}
 
 /* Linux lowers the limits when the array refuses a command, without an event.
  */

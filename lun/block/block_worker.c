@@ -120,11 +120,11 @@ call_bulk(struct block *b, const struct block_request *r, uint64_t count)
     if (b->other)
         return -ENOLINK;
     if (count > LUN_BULK_SMALL)
-        b->bulk_ms = clock_ms() + LUN_BULK_PATIENCE_MS;
+        block_bulk_announce(b, LUN_BULK_PATIENCE_MS);
     err = r->io.op == LUN_TRIM ? block_bulk_trim(r, count)
                                : block_bulk_zero(r, count);
     if (count > LUN_BULK_SMALL)
-        b->bulk_ms = clock_ms();
+        block_bulk_announce(b, 0);
     return err;
 }
 

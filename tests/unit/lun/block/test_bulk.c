@@ -84,7 +84,24 @@ test_a_small_zero_passes_a_large_one(void **state)
     assert_int_equal(pread(fd, edge, 2, 4095), 2);
     assert_memory_equal(edge, "\0\7", 2);
     complete(1, 0);
-    assert_in_range(status_of(l).bulk_ms, 1, clock_ms());
+}
+
+static void
+test_other_processes_of_the_host_know_of_a_large_trim(void **state)
+{
+    struct lun_options opt = fixture_options(fixture_path("disk"));
+    struct lun *other;
+    uint64_t ms;
+
+    (void)state;
+    opt.process = "other";
+    other = fixture_lun(&opt);
+    submit(LUN_TRIM, 0, 32 * MIB);
+    assert_true(status_of(other).bulk_ms > clock_ms());
+    complete(1, 0);
+    ms = status_of(other).bulk_ms;
+    assert_in_range(ms, 1, clock_ms() + 1); /* two clocks are rounded */
+    lun_destroy(other, soon());
 }
 
 static void
@@ -180,6 +197,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         test(test_a_flush_passes_more_zeroes_than_there_are_workers),
         test(test_a_small_zero_passes_a_large_one),
+        test(test_other_processes_of_the_host_know_of_a_large_trim),
         test(test_a_long_request_takes_turns_with_others),
         test(test_an_abandoned_request_gets_no_more_turns),
         test(test_only_adjacent_trims_share_a_call_and_its_error),
