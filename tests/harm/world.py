@@ -114,7 +114,7 @@ class World:
 
         if not await until(is_right, PATIENCE_S if passes else 30, 1):
             self.complain("false status", f"the status of {host.name} " +
-                          ("does not pass, although all is well" if passes else "hides a dead path"))
+                          ("does not pass when all is well" if passes else "hides a dead path"))
 
     async def watch_status(self) -> None:
         """Runs throughout, and asks only a host whose VMs fail or are frozen."""
@@ -125,7 +125,8 @@ class World:
                     self.counts["status checks in trouble"] += 1
                     if (await host.ctl("status") == 0 and
                             suffering(self.record, host.name, self.now())):
-                        self.complain("false status", f"the status of {host.name} passes, but {why}")
+                        self.complain("false status",
+                                      f"the status of {host.name} passes, but {why}")
 
     # ---- beginning and end ----------------------------------------------------------
 
