@@ -68,6 +68,8 @@ package PVE::Tools {
 package PVE::Storage::Plugin {
     sub lookup { return { detour => 'PVE::Storage::Custom::DetourPlugin' }->{ $_[1] } }
 
+    sub cluster_lock_storage { local $ENV{LOCKED} = "$_[1] shared=$_[2]"; $_[4]->() }
+
     sub parse_config {
         my ($class, $name, $text) = @_;
         my (%storages, $storage, $number);
