@@ -20,6 +20,9 @@
 #define CANNOT_RUN    126
 #define NOT_INSTALLED 127
 
+/* On a slow host, frequent polls would take the processor from the tool. */
+#define PAUSE_MAX_US 100000
+
 /* multipath has no option for another configuration directory. */
 static bool
 replace_etc(const char *etc)
@@ -60,6 +63,7 @@ become(const struct tool *t, int out, int err)
 int
 tool_wait(pid_t pid, pid_t victim, uint64_t deadline_ms)
 {
+    unsigned pause_us = 2000;
     int status = 0;
 
     while (waitpid(pid, &status, WNOHANG) != pid) {
@@ -67,7 +71,9 @@ tool_wait(pid_t pid, pid_t victim, uint64_t deadline_ms)
             kill(victim, SIGKILL);
             return -ETIMEDOUT;
         }
-        usleep(2000);
+        usleep(pause_us);
+        if (pause_us < PAUSE_MAX_US)
+            pause_us += pause_us / 4;
     }
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
