@@ -88,7 +88,7 @@ judge_copies(struct check *k, const char *lun, const struct lvm *lvm,
                       "UUIDs with vgimportclone. Otherwise reject it in LVM's "
                       "filter.",
                       "%s has the same LVM physical volume UUID as %s. LVM "
-                      "activates no volume of that group while it sees both.",
+                      "can refuse to activate volumes while it sees both.",
                       field_text(pv, "pv_name"), v->detour.path);
     if (rules && !strstr(rules, v->uuid))
         check_add(k, CHECK_WARNING, lun, INIT_ADVICE,
