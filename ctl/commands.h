@@ -31,6 +31,10 @@ int ctl_gone(struct ctl *c);
 int ctl_settled(struct ctl *c);
 int ctl_init(struct ctl *c);
 
+/* ctl_grow - returns CTL_AS_WANTED if all hosts have the same size of c->lun
+ * after a rescan. */
+int ctl_grow(struct ctl *c);
+
 /* ctl_release - args: the LUN, then hosts that are off.
  *
  * returns: CTL_AS_WANTED: no key and no reservation is left on the LUN

@@ -86,6 +86,7 @@ static const struct command {
     {"settled", ctl_settled, 0, 1, PLUGINS | WAIT, false},
     {"init", ctl_init, 0, INIT_ARGUMENTS_MAX,
      JSON | SYSROOT | YES | DRY_RUN | UNDO | CLUSTER, false},
+    {"grow", ctl_grow, 1, 1, FORCE | WAIT, false},
     {"reserve", ctl_reserve, 1, 1, FORCE, false},
     {"unreserve", ctl_unreserve, 1, 1, 0, false},
     {"prune", ctl_prune, 1, 1, 0, false},

@@ -49,6 +49,8 @@ static const struct entry {
     {"check", "", "check the host's setup and suggest fixes", "check", NULL},
     {"config", "", "print the configuration with all defaults",
      "config --config /etc/detour/detour.conf.new", NULL},
+    {"grow", "LUN", "rescan a LUN that has grown, on all hosts", "grow vmstore",
+     NULL},
     {"reserve", "LUN", "make the LUN's first reservation", "reserve vmstore",
      "for reservations"},
     {"unreserve", "LUN", "remove the LUN's reservation while detour runs",
@@ -74,14 +76,14 @@ static const char options[] =
     "  --for TIME           redirect: duration (30s, 10m, 2h)\n"
     "  --follow             events: keep printing changes;\n"
     "                       gone: print each change while waiting\n"
-    "  --wait TIME          drain, gone, settled: how long (30s, 10m, 2h)\n"
+    "  --wait TIME          drain, gone, grow, settled: how long (30s, 10m, "
+    "2h)\n"
     "  --lun NAME           gone: only these LUNs (a,b); prove: use its login\n"
     "  --any                gone: instead of HOSTs, any host that died or "
     "restarted\n"
     "  --off-if COMMAND     gone: HOST is powered off if COMMAND HOST "
     "succeeds\n"
-    "  --force              drain, reserve: also if VMs may stall or get "
-    "errors;\n"
+    "  --force              drain, grow, reserve: despite the risk to VMs;\n"
     "                       gone: let VMs start although peers are not clear\n"
     "  --overwrite          prove: allow the LUN's data to be destroyed\n"
     "  --yes                init: apply the changes without asking\n"

@@ -397,7 +397,7 @@ answer_query(struct conn *c)
     if (name.ask == EXPORT_ASK_WRITES)
         status_writes(c->server, name.lun, text);
     else
-        status_fence(c->server, c->peer, &name, text);
+        status_query(c->server, c->peer, &name, text);
     negotiate_grant(&c->negotiate, &c->out, &export, name.lun, text);
     return true;
 }

@@ -17,6 +17,7 @@
 #include "common/log.h"
 #include "lun/paths/report.h"
 #include "proxy/share_fence.h"
+#include "proxy/share_size.h"
 
 static json_t *
 member(const struct session_member *m, uint64_t now_ms)
@@ -195,21 +196,23 @@ status_writes(struct server *s, const char *lun, char *text)
 }
 
 static json_t *
-ask_fence(struct server *s, const struct config_host *asker,
+ask_share(struct server *s, const struct config_host *asker,
           const struct export_name *name)
 {
     struct share *found = server_share(s, name->lun);
 
     if (!found || !config_lun_has(share_config(found), asker))
         return json_pack("{s:s}", "unable", "only a member of the LUN may ask");
+    if (name->ask == EXPORT_ASK_SIZE || name->ask == EXPORT_ASK_RESCAN)
+        return share_size_ask(found, name->ask == EXPORT_ASK_RESCAN);
     return share_fence_ask(found, name, s->heard_ms);
 }
 
 void
-status_fence(struct server *s, const struct config_host *asker,
+status_query(struct server *s, const struct config_host *asker,
              const struct export_name *name, char *text)
 {
-    json_auto_t *answer = ask_fence(s, asker, name);
+    json_auto_t *answer = ask_share(s, asker, name);
     size_t len = json_dumpb(answer, text, EXPORT_NAME_MAX,
                             JSON_COMPACT | JSON_REAL_PRECISION(7));
 
@@ -241,7 +244,7 @@ drain(struct server *s, const json_t *body, bool on, json_t **reply)
 }
 
 static unsigned
-fence(struct server *s, const json_t *body, json_t **reply)
+ask(struct server *s, const json_t *body, json_t **reply)
 {
     const char *text = json_string_value(json_object_get(body, "export"));
     struct export_name name;
@@ -249,7 +252,7 @@ fence(struct server *s, const json_t *body, json_t **reply)
 
     if (!text || export_name_parse(text, strlen(text), &name, err, sizeof err))
         return mistake(reply, 400, "export: not an export name");
-    *reply = ask_fence(s, s->config->self, &name);
+    *reply = ask_share(s, s->config->self, &name);
     return 200;
 }
 
@@ -276,8 +279,8 @@ status_handle(void *opaque, const char *method, const char *path,
         return drain(opaque, body, true, reply);
     if (strcmp(method, "POST") == 0 && strcmp(path, "/undrain") == 0)
         return drain(opaque, body, false, reply);
-    if (strcmp(method, "POST") == 0 && strcmp(path, "/fence") == 0)
-        return fence(opaque, body, reply);
+    if (strcmp(method, "POST") == 0 && strcmp(path, "/ask") == 0)
+        return ask(opaque, body, reply);
     if (strcmp(method, "POST") == 0 && strcmp(path, "/starts") == 0)
         return starts(opaque, body);
     return mistake(reply, 404, "GET /status, POST /drain, POST /undrain");

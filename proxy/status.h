@@ -11,7 +11,7 @@
  *
  *   GET /status            everything, below
  *   POST /drain, /undrain  body empty, or {"lun": NAME}
- *   POST /fence            {"export": NAME}, answered like status_fence
+ *   POST /ask              {"export": NAME}, answered like status_query
  *   POST /starts           {LUN: the peer that a start waits for, or ""}
  *
  *   {"process": "proxy", "pid", "version", "host", "uptime_s", "draining",
@@ -50,8 +50,9 @@ unsigned status_handle(void *opaque, const char *method, const char *path,
  */
 void status_writes(struct server *s, const char *lun, char *text);
 
-/* status_fence - share_fence_ask for a member of the LUN; text as above. */
-void status_fence(struct server *s, const struct config_host *asker,
+/* status_query - share_fence_ask or share_size_ask, for a member of the LUN; text
+ * as above. */
+void status_query(struct server *s, const struct config_host *asker,
                   const struct export_name *name, char *text);
 
 #endif

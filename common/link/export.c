@@ -153,10 +153,9 @@ parse_pad(struct span value, struct export_name *e)
 }
 
 static const char *const asks[] = {
-    [EXPORT_ASK_NOTHING] = "",
-    [EXPORT_ASK_WRITES] = "writes",
-    [EXPORT_ASK_FENCED] = "fenced",
-    [EXPORT_ASK_FENCE] = "fence",
+    [EXPORT_ASK_NOTHING] = "",      [EXPORT_ASK_WRITES] = "writes",
+    [EXPORT_ASK_FENCED] = "fenced", [EXPORT_ASK_FENCE] = "fence",
+    [EXPORT_ASK_SIZE] = "size",     [EXPORT_ASK_RESCAN] = "rescan",
 };
 
 static const char *

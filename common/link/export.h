@@ -32,6 +32,8 @@ enum export_ask {
     EXPORT_ASK_WRITES, /* "writes": proxy/status.h */
     EXPORT_ASK_FENCED, /* "fenced": proxy/share_fence.h */
     EXPORT_ASK_FENCE,  /* "fence": the same, and fence those hosts */
+    EXPORT_ASK_SIZE,   /* "size": proxy/share_size.h */
+    EXPORT_ASK_RESCAN, /* "rescan": the same, and start a rescan */
 };
 
 /* <lun>?client=<name>&generation=<n>&id=<wwid>&fence=<host>,<host>&pad=<filler>

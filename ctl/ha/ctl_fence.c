@@ -101,16 +101,6 @@ add_task(struct round *r, const struct config_lun *l)
 
 /* ---- asking -------------------------------------------------------------- */
 
-static json_t *
-ask_own_proxy(const struct config *c, const struct export_name *name)
-{
-    char text[EXPORT_NAME_MAX + 1];
-
-    if (export_name_format(name, text) < 0)
-        return NULL;
-    return ctl_proxies_post(c, "/fence", json_pack("{s:s}", "export", text));
-}
-
 static void
 take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
 {
@@ -126,7 +116,7 @@ take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
             if (queries[k].host == l->hosts[m])
                 v->answers[m] = query_json(&queries[k], i);
         if (l->hosts[m] == c->self && r->words[c->self - c->hosts].proxy) {
-            v->answers[m] = ask_own_proxy(c, &r->names[i]);
+            v->answers[m] = ctl_proxies_ask_own(c, &r->names[i]);
             v->id = field_text(v->answers[m], "id");
         }
     }
@@ -173,7 +163,7 @@ order(const struct round *r, const struct config_host *fencer)
         name->ask = EXPORT_ASK_FENCE;
         name->keyless = d->keyless;
         if (fencer == c->self)
-            json_decref(ask_own_proxy(c, name));
+            json_decref(ctl_proxies_ask_own(c, name));
         else
             q.nnames++;
     }

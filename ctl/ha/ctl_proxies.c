@@ -104,3 +104,13 @@ ctl_proxies_post(const struct config *c, const char *path, json_t *body)
     json_decref(body);
     return reply;
 }
+
+json_t *
+ctl_proxies_ask_own(const struct config *c, const struct export_name *name)
+{
+    char text[EXPORT_NAME_MAX + 1];
+
+    if (export_name_format(name, text) < 0)
+        return NULL;
+    return ctl_proxies_post(c, "/ask", json_pack("{s:s}", "export", text));
+}

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/config/config.h"
+#include "common/link/export.h"
 
 struct ctl_proxy {
     /* set by the caller */
@@ -40,5 +41,9 @@ void ctl_proxies_ask(const struct config *c, const char *const *luns,
  */
 json_t *ctl_proxies_post(const struct config *c, const char *path,
                          json_t *body);
+
+/* ctl_proxies_ask_own - the same with a query that peers get by query_ask. */
+json_t *ctl_proxies_ask_own(const struct config *c,
+                            const struct export_name *name);
 
 #endif
