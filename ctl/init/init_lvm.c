@@ -125,9 +125,9 @@ rehearse(struct move *m)
             !field_has(after, text_at(names, 1)))
             plan_fail(m->p,
                       "LVM would not find the physical volume of /dev/%s on "
-                      "detour's device: lvm pvs --devices /dev/%s /dev/%s says "
-                      "why",
-                      text_at(names, 0), text_at(names, 1), text_at(names, 1));
+                      "/dev/%s: check its link in /dev/detour, and the devices "
+                      "section of lvm.conf",
+                      text_at(names, 0), text_at(names, 1));
 }
 
 /* ---- one physical volume ------------------------------------------------- */
