@@ -533,6 +533,11 @@ block_close(void *opaque, uint64_t deadline_ms)
            wait_cond(&b->moved, &b->lock, floor_ms))
         ;
     pthread_mutex_unlock(&b->lock);
+    /* A reading of the keys that hangs must not hold up the successor. */
+    if (lost == 0 && b->inflight == 0 && job_group_stuck(b->registers) == 0) {
+        hostlock_drop(&b->lock_of_host);
+        hostlock_drop(&b->lock_of_process);
+    }
     if (lost > 0)
         log_warning("lun %s: %u writes never completed", b->name, lost);
     return lost;

@@ -40,7 +40,7 @@ find_keyless(struct block *b, const struct block_slaves *good, uint64_t key,
     size_t listed = 0;
 
     for (size_t i = 0; i < keys->n; i++)
-        listed += keys->keys[i] == key;
+        listed += keys->keys[i] == key || keys->keys[i] == witness_receipt(key);
     for (size_t i = 0; i < good->n && listed < good->n; i++) {
         const char *name = good->names[i];
         int err = is_in_use(b, name)

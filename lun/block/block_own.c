@@ -204,7 +204,6 @@ fence_in_turn(struct block *b, const struct hostlock *turn, struct record r,
     struct lun_via via = {.deadline_ms = deadline_ms};
     struct block_slaves good;
     struct lun_keys keys;
-    bool has_work;
     int err;
 
     INVARIANT(b->registration_no != o->failed_no);
@@ -216,16 +215,18 @@ fence_in_turn(struct block *b, const struct hostlock *turn, struct record r,
         o->fence.accounted = false;
     }
     lun_get_keys(b->lun, &keys);
-    has_work = r.begun || !o->fence.accounted || count_ours(b, &keys, key) > 0;
-    if (has_work && !o->fencing)
+    /* All paths work and have the new key.  If the array has lost its keys, the
+     * hosts take turns at that reset, and no write waits for it. */
+    if (!o->fencing && o->fence.accounted && count_ours(b, &keys, key) == 0)
+        return 0;
+    if (!o->fencing)
         log_warning("lun %s: fencing this host's old key: a failed path may "
                     "hold stale writes",
                     b->name);
     o->fencing = true;
-    if (has_work)
-        save(b, turn, (struct record){.begun = key});
+    save(b, turn, (struct record){.begun = key});
     err = lun_fence_via(b->lun, &o->fence, &via);
-    if (has_work && !err)
+    if (!err)
         save(b, turn, (struct record){.done = key});
     return err;
 }

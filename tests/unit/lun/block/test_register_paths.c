@@ -1086,6 +1086,34 @@ test_slow_abort_costs_no_reset(void **state)
     lun_destroy(l, soon());
 }
 
+static void
+test_array_restart_with_all_paths_back_needs_no_reset(void **state)
+{
+    struct lun *l = proxy_with_failed_write("running");
+    uint64_t old = fake.keys[1];
+
+    (void)state;
+    fake_reset();
+    fake.reset_error = EIO;
+    serves_with_new_key(l, old, 0, 0);
+}
+
+static void
+test_hung_reading_does_not_hold_up_a_successor(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    silence(1);
+    (void)lun_check_registration(l, clock_ms());
+    eventually(LOCKED(&fake.lock, fake.silenced) > 0);
+    lun_destroy(l, soon());
+    l = map();
+    assert_int_equal(status_of(l).orphans, 0);
+    silence(0);
+    lun_destroy(l, soon());
+}
+
 /* ---- trouble for all hosts ---------------------------------------- */
 
 static void
@@ -1210,6 +1238,8 @@ main(void)
         test(test_missing_capability_is_not_taken_for_the_arrays_refusal),
         test(test_late_reading_tells_how_long_the_next_one_needs),
         test(test_slow_abort_costs_no_reset),
+        test(test_array_restart_with_all_paths_back_needs_no_reset),
+        test(test_hung_reading_does_not_hold_up_a_successor),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
