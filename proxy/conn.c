@@ -528,6 +528,10 @@ live(struct conn *c, struct share *s, const struct share_request *r)
         text[0] = '\0';
     request_export_init(&x, &r->status);
     x.for_plugin = name->client[0] != '\0';
+    /* The array may enable UNMAP during the session.  Until then it refuses
+     * trims, which only a plugin takes for success. */
+    if (x.for_plugin && !r->status.readonly)
+        x.flags |= NBD_FLAG_SEND_TRIM;
     negotiate_grant(&c->negotiate, &c->out, &x, share_config(s)->name, text);
     consume(c);
     if (name->client[0])

@@ -32,7 +32,7 @@ request_export_init(struct request_export *x, const struct lun_status *st)
 
     if (st->readonly)
         flags |= NBD_FLAG_READ_ONLY;
-    if (!st->readonly) /* the array may enable UNMAP during the session */
+    if (st->can_trim && !st->readonly)
         flags |= NBD_FLAG_SEND_TRIM;
     if (st->can_zero && !st->readonly)
         flags |= NBD_FLAG_SEND_WRITE_ZEROES;
