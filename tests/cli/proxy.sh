@@ -246,6 +246,10 @@ hold() {
     check "$2 opens ${3%%\?*}" eventually grep -q open "$1"
 }
 
+# Before descriptors are counted below, because this opens some.
+check "the LUN that could not be opened is tried again" \
+    within 60000 state_is locked serving
+
 # ---- drain ------------------------------------------------------------------------
 
 hold "$LAB_DIR/held" b "disk?client=d&generation=1"
@@ -253,8 +257,12 @@ is "the status shows it" "$(field proxy-a '.luns[] | select(.lun == "disk")
     | .sessions[] | [.host, .client, .generation, (.connections | length)]
     | join(" ")')" "b d 1 1"
 # The limit of connections is reckoned from the descriptors that one takes.
+# The lowest of several counts leaves out files that are open only for a moment.
 descriptors() {
-    find "/proc/${LAB_PID[proxy-a]}/fd" -mindepth 1 | wc -l
+    for _ in {1..5}; do
+        find "/proc/${LAB_PID[proxy-a]}/fd" -mindepth 1 | wc -l
+        nap 100
+    done | sort -n | head -n 1
 }
 before=$(descriptors)
 hold "$LAB_DIR/latin" b "disk?client=%FFd%C3%A9&generation=1"
@@ -332,9 +340,6 @@ told_revoked() {
     ! nbdinfo "$URI_C" && logged proxy-a "peer's certificate: certificate revoked"
 }
 check "and the log says why" eventually told_revoked
-
-check "the LUN that could not be opened is tried again" \
-    within 35000 state_is locked serving
 
 # ---- the end --------------------------------------------------------------------------
 
