@@ -9,7 +9,8 @@ cd "$(dirname "$0")/../.." || exit 1
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/lint.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT
-cp -r .ci .clang-tidy .shellcheckrc "$dir" && cd "$dir" && mkdir lun build || exit 1
+cp --parents .ci/{lint,unlinted,cmocka.h} .clang-tidy .shellcheckrc "$dir" &&
+    cd "$dir" && mkdir lun build || exit 1
 
 write() {
     cat >"lun/late.$1"

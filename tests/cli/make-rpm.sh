@@ -41,7 +41,7 @@ is "the plugin lies where this nbdkit looks" \
 is "each daemon has its unit" \
     "$(for p in nbdkit-detour-plugin detour-proxy detour-health; do
         query "$p" --list | grep -c '/systemd/system/detour-.*\.service$'
-    done | xargs)" "4 1 1"
+    done | xargs)" "5 1 1"
 is "an upgrade restarts what VMs do not notice" \
     "$(for p in "$dir"/rpm/*."$(uname -m)".rpm; do
         rpm --query --package --scripts "$p" | grep '^restart'
