@@ -81,8 +81,10 @@ turn b a "$new" "$(<"$new/.version")"
 hook=/etc/libvirt/hooks/qemu.d/detour
 machine a sh -c "mkdir -p ${hook%/*} && ln -s /usr/sbin/detour-vm-hook $hook"
 turn a b "$old" "$old_version" --allow-downgrades
-check "the rollback replaces libvirt's link, which could dangle" machine a test ! -L $hook
-check "by a hook that runs" machine a $hook vm stopped end -
+if [[ $old_version == 0.[12].* ]]; then # these may lack the link's target
+    check "the rollback replaces libvirt's link, which could dangle" machine a test ! -L $hook
+fi
+check "libvirt's hook runs after the rollback" machine a $hook vm stopped end -
 turn b a "$old" "$old_version" --allow-downgrades
 
 for h in "${LAB_HOSTS[@]}"; do

@@ -53,7 +53,15 @@ release_packages() {
         cp "$tarball" "$DIST_PACKAGES/tarball"
     fi
     compgen -G "$RELEASE_PACKAGES/build/deb/*.deb" >/dev/null ||
-        packages_from "$RELEASE_PACKAGES" < <(git -C "$LAB_TOP" archive --prefix=detour/ "$RELEASE")
+        packages_from "$RELEASE_PACKAGES" < <(release_tarball)
+}
+
+# release_tarball - with the file that names its version, as make dist adds it.
+release_tarball() {
+    local version
+    version=$(git -C "$LAB_TOP" show "$RELEASE:Makefile" | sed -n 's/^VERSION *:= *//p')
+    git -C "$LAB_TOP" archive --prefix=detour/ \
+        "--add-virtual-file=detour/.version:$version" "$RELEASE"
 }
 
 # upgrade_commands [APT-OPTION] - of "Upgrade" in docs/operations.md, on one line.  The
