@@ -24,7 +24,7 @@ measure() {
     eventually route_is a "$3" || lab_failed "a is not $3"
     changes=$(field plugin-a-vm .route.changes)
     for kind in "${kinds[@]}"; do
-        in_host a /usr/bin/python3 "$LAB_TOP/tests/bench/bulk.py" "$2" "$kind" "${gib[$kind]}" \
+        in_host a /usr/bin/python3 "$LAB_TOP/tests/bench/bulk_jobs.py" "$2" "$kind" "${gib[$kind]}" \
             >>"$LAB_DIR/$kind.$1" || lab_failed "$kind fails on $1"
     done
     [[ $1 == multipath || $(field plugin-a-vm .route.changes) == "$changes" ]] ||

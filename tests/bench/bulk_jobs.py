@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""bulk.py DEVICE zero|discard|idle GIB: does that from 1 GiB on, beside a writer of 4 KiB.
+"""bulk_jobs.py DEVICE zero|discard|idle GIB: does that from 1 GiB on, beside a writer of 4 KiB.
 
 Prints the job's time and the writer's longest wait, both in ms."""
 import fcntl
