@@ -6,6 +6,7 @@
 
 #include <libgen.h>
 #include <signal.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 
 #include "tests/unit/lun/lun_fixture.h"
@@ -68,12 +69,20 @@ stop_hangfs(void)
     waitpid(hang.pid, NULL, 0);
 }
 
+/* A container's root may not.  Where it may, a mount needs a type. */
+static inline bool
+may_mount(void)
+{
+    return syscall(SYS_mount, NULL, fixture_dir, NULL, 0UL, NULL) < 0 &&
+           errno == EINVAL;
+}
+
 static inline int
 hang_setup(void **state)
 {
     if (fixture_setup(state) != 0)
         return -1;
-    if (geteuid() != 0 || access("/dev/fuse", R_OK | W_OK) != 0)
+    if (!may_mount() || access("/dev/fuse", R_OK | W_OK) != 0)
         return 0; /* the tests skip */
     snprintf(hang.dir, sizeof hang.dir, "%s/hang", fixture_dir);
     snprintf(hang.file, sizeof hang.file, "%s/disk", hang.dir);
