@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -36,6 +37,19 @@ daemon_open_stdio(void)
     }
 }
 
+/* The daemon may have become another user.  With that real user ID, signals pass
+ * both ways without CAP_KILL. */
+static void
+join_user_of(long pid)
+{
+    char path[32];
+    struct stat st;
+
+    snprintf(path, sizeof path, "/proc/%ld", pid);
+    if (geteuid() == 0 && stat(path, &st) == 0 && st.st_uid != 0)
+        (void)!setresuid(st.st_uid, (uid_t)-1, (uid_t)-1);
+}
+
 /* SIGHUP carries the PID that waits for the result.  The reply is SIGURG, which
  * cannot harm a later process with that PID. */
 static int
@@ -52,6 +66,7 @@ ask_to_reload(const char *name)
                 name, name);
         return 2;
     }
+    join_user_of(pid);
     sigemptyset(&set);
     sigaddset(&set, SIGURG);
     sigprocmask(SIG_BLOCK, &set, NULL);

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/file/draft.h"
+#include "common/file/shared.h"
 #include "common/scoped.h"
 
 #define RECORD_PATH "%s/device-%s.json"
@@ -87,7 +88,7 @@ still_exists(const char *sysroot, const struct device_record *r)
                  r->disk);
     else
         snprintf(path, sizeof path, "%s/run/detour/%s", sysroot, r->disk);
-    f = fopen(path, "re");
+    f = shared_fopen(path);
     if (f && !fgets(line, sizeof line, f))
         line[0] = '\0';
     line[strcspn(line, "\n")] = '\0';
@@ -152,7 +153,7 @@ device_record_list(const char *rundir, const char *sysroot)
 
         snprintf(path, sizeof path, "%s/%s", rundir, entries[i]->d_name);
         free(entries[i]);
-        fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+        fd = shared_open_trusted(path);
         if (fd >= 0) /* a NULL is not appended */
             json_array_append_new(list, read_record(fd, sysroot));
     }

@@ -12,6 +12,7 @@
 
 #include "common/ballast.h"
 #include "common/file/draft.h"
+#include "common/file/shared.h"
 #include "common/scoped.h"
 
 /* Bit by bit: a few hundred bytes, seldom. */
@@ -85,7 +86,7 @@ slots_load(int fd, const struct slots_kind *kind, uint64_t *sequence)
 char *
 slots_read(const char *path, const struct slots_kind *kind)
 {
-    SCOPED_FD fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    SCOPED_FD fd = shared_open(path, O_RDONLY, 0);
     uint64_t sequence = 0;
 
     return fd < 0 ? NULL : slots_load(fd, kind, &sequence);

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
 #include "common/log.h"
 
 /* In the child; returns its exit status, an errno. */
@@ -21,7 +22,7 @@ set_flag(const char *disk, const char *mark, int readonly)
     int fd;
 
     closefrom(STDERR_FILENO + 1);
-    if (readonly && open(mark, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) < 0)
+    if (readonly && shared_open(mark, O_WRONLY | O_CREAT, 0600) < 0)
         return errno;
     fd = open(disk, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 || ioctl(fd, BLKROSET, &readonly) < 0)
@@ -38,6 +39,7 @@ protection_follow(const struct driver *d, int n, const char *rundir,
     static pid_t child;
     static bool warned;
     char disk[32], mark[PATH_MAX], flag[4];
+    struct stat st;
     int status = 0;
 
     if (child > 0 && waitpid(child, &status, WNOHANG) == 0)
@@ -54,7 +56,8 @@ protection_follow(const struct driver *d, int n, const char *rundir,
         return;
     if (!readonly && flag[0] == '0')
         unlink(mark);
-    if (readonly ? flag[0] != '0' : access(mark, F_OK) < 0)
+    if (readonly ? flag[0] != '0'
+                 : lstat(mark, &st) < 0 || !shared_is_trusted(&st))
         return;
     child = fork();
     if (child == 0)

@@ -18,6 +18,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "common/scoped.h"
 #include "common/ublk.h"
@@ -180,7 +181,8 @@ write_name(int n, const char *mark)
 
     mkdir(NAMES, 0755); /* or it is there */
     snprintf(path, sizeof path, NAMES "/ublkb%d", n);
-    f = fopen(path, "we");
+    unlink(path); /* the plugins' user may have put a link there */
+    f = fopen(path, "wxe");
     good = f && fprintf(f, "DETOUR_DEVICE=%s\n", mark) > 0;
     if (f && fclose(f) != 0)
         good = false;
@@ -270,6 +272,12 @@ start(int n, const char *mark, const struct ublk_info *info, struct served *s)
         e = order(UBLK_START, n, (uint64_t)s->pid, NULL, 0);
     if (e == 0)
         e = driver_write(&driver_ublk, n, "queue/io_timeout", DRIVER_NOTICE_MS);
+    if (e == 0 && s->uid != geteuid())
+        log_warning(
+            "/dev/%s shows no partitions, because its plugin is not root: "
+            "if you need them, set driver = ublk in detour.conf, and "
+            "restart the plugin and then this device",
+            mark);
     if (e == 0) /* 60-detour.rules waits for that */
         e = driver_write(&driver_ublk, n, "uevent", "change");
     return e;

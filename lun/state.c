@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/file/shared.h"
 #include "common/log.h"
 #include "lun/keys/hostlock.h"
 #include "common/slots.h"
@@ -201,13 +202,13 @@ static int
 open_locked(struct state_file *f, const char *path, const char *folder,
             uint64_t deadline_ms)
 {
-    f->fd = open(path, O_RDWR | O_CLOEXEC);
+    f->fd = shared_open(path, O_RDWR, 0);
     if (f->fd < 0 && errno == ENOENT) {
         int e = create(path, folder);
 
         if (e < 0)
             return e;
-        f->fd = open(path, O_RDWR | O_CLOEXEC);
+        f->fd = shared_open(path, O_RDWR, 0);
     }
     return f->fd < 0 ? -errno : take_lock(f->fd, path, deadline_ms);
 }

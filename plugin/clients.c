@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/file/draft.h"
+#include "common/file/shared.h"
 #include "common/log.h"
 #include "common/scoped.h"
 
@@ -75,7 +76,7 @@ expect_locked(int64_t pid)
 static void
 load_connected_locked(void)
 {
-    SCOPED_FILE *in = fopen(connected_path, "re");
+    SCOPED_FILE *in = shared_fopen(connected_path);
     char line[32];
 
     while (in && fgets(line, sizeof line, in)) {
@@ -124,7 +125,7 @@ note_change(void)
 void
 clients_init(struct flushes *f, const char *file)
 {
-    SCOPED_FILE *in = fopen(file, "re");
+    SCOPED_FILE *in = shared_fopen(file);
     int64_t pid;
 
     SCOPED_LOCK(&lock);

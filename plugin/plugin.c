@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -37,6 +38,7 @@
 #include "plugin/listeners.h"
 #include "plugin/orders.h"
 #include "plugin/parameters.h"
+#include "plugin/privileges.h"
 #include "plugin/route/router.h"
 #include "lun/state.h"
 #include "plugin/selinux.h"
@@ -52,6 +54,9 @@ NBDKIT_DLL_PUBLIC int detour_debug_nowait = 1;
 /* fixed after config_complete, but for what reload() changes behind the door */
 static struct parameters parameters;
 static bool small_sectors; /* the partition filter counts 512 bytes */
+/* fixed after get_ready */
+static const char *late_socket; /* socket=, if a predecessor still has it */
+static mode_t nbdkits_umask;
 /* fixed after after_fork */
 static struct control *control;
 static char *control_path;
@@ -148,9 +153,6 @@ run_file(const char *suffix)
 static int
 start_control(void)
 {
-    control_path = run_file("sock");
-    if (!control_path)
-        return -1;
     control = orders_listen(control_path, &parameters);
     if (!control) {
         nbdkit_error("%s: cannot listen: %m", control_path);
@@ -239,7 +241,13 @@ detour_get_ready(void)
     /* The socket is there before nbdkit's, unless a killed predecessor is stuck
      * with it.  Then after_fork waits for that one, and listens afterwards. */
     e = socket_listen(parameters.socket);
-    return e == -EADDRINUSE && !runs ? 0 : check_socket(e);
+    late_socket = e == -EADDRINUSE && !runs ? parameters.socket : NULL;
+    /* Until after_fork, for nbdkit's own socket.  A chmod in the unit would
+     * follow a link that the unprivileged user has put in its place. */
+    nbdkits_umask = umask(0117);
+    if (!getenv("DETOUR_SOCKET"))
+        umask(nbdkits_umask);
+    return late_socket ? 0 : check_socket(e);
 }
 
 static void
@@ -307,7 +315,13 @@ detour_after_fork(void)
 
     log_forked();
     selinux_label_by_policy();
+    umask(nbdkits_umask);
     memory_keep();
+    control_path = run_file("sock");
+    if (!control_path ||
+        !privileges_drop(&parameters,
+                         (const char *[]){control_path, late_socket}))
+        return -1;
     router = router_start(&opt, err, sizeof err);
     if (!router) {
         nbdkit_error("%s", err);

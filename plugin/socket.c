@@ -14,6 +14,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "common/thread.h"
@@ -434,9 +435,12 @@ socket_listen(const char *path)
     fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return -errno;
-    if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0 ||
-        chmod(path, 0660) < 0 || listen(fd, SOMAXCONN) < 0) {
+    e = bind(fd, (struct sockaddr *)&address, sizeof address) < 0
+            ? -errno
+            : shared_socket_allow(path, SHARED_UNIT_GROUP);
+    if (e == 0 && listen(fd, SOMAXCONN) < 0)
         e = -errno;
+    if (e < 0) {
         close(fd);
         return e;
     }

@@ -2,6 +2,7 @@
 /* detour-proxy: serves this host's LUNs to authenticated peers. */
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -19,10 +20,12 @@
 #include "common/config/config_change.h"
 #include "common/config/config_last.h"
 #include "common/daemon.h"
+#include "common/file/shared.h"
 #include "common/listen.h"
 #include "common/log.h"
 #include "common/link/certs.h"
 #include "common/control/control.h"
+#include "lun/helper/separate.h"
 #include "lun/keys/reserve_file.h"
 #include "lun/flushes.h"
 #include "proxy/conn.h"
@@ -73,7 +76,7 @@ lock_host(const struct config *c)
         return false;
     }
     snprintf(path, sizeof path, "%s/proxy.lock", c->rundir);
-    fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    fd = shared_open(path, O_RDWR | O_CREAT, 0600);
     if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0)
         return true;
     if (fd >= 0 && errno == EWOULDBLOCK)
@@ -340,6 +343,24 @@ run(const struct config *c, int signals)
     return status;
 }
 
+static bool
+drop_privileges(const struct config *c)
+{
+    char path[4096];
+    struct user u;
+
+    if (!separate_is_wanted(c, &u))
+        return true;
+    if (c->self->port < IPPORT_RESERVED) {
+        log_warning("running as root, because port %u is privileged",
+                    c->self->port);
+        return true;
+    }
+    snprintf(path, sizeof path, "%s/proxy.sock", c->rundir);
+    shared_reclaim_socket(path, u.uid);
+    return separate(c, NULL, &u);
+}
+
 /* Would both ends of a connection accept this host's certificate?  Plugins
  * verify it with GnuTLS and proxies with OpenSSL.  Logs why not. */
 static int
@@ -373,6 +394,8 @@ main(int argc, char **argv)
         return status;
     arguments = argv;
     log_init("detour-proxy", o.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO);
+    if (!separate_resume())
+        return 1;
     c = o.check ? config_load(o.config, stderr)
                 : config_last_serve(o.config, NULL, stderr);
     if (!c)
@@ -382,6 +405,8 @@ main(int argc, char **argv)
         status = 1;
     } else if (o.check) {
         status = check(c);
+    } else if (!drop_privileges(c)) {
+        status = 1;
     } else {
         signals = block_signals();
         status = 1;

@@ -11,7 +11,7 @@
 
 #include "common/log.h"
 #include "common/thread.h"
-#include "lun/disk/rescan.h"
+#include "lun/disk/disk.h"
 #include "lun/disk/sysfs.h"
 
 struct record {
@@ -20,7 +20,8 @@ struct record {
     char disk[SYSFS_NAME_MAX];
     /* guarded by lock */
     bool running;
-    char error[200];
+    struct disk to; /* fixed while running */
+    char error[DISK_WHY_MAX];
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -31,8 +32,11 @@ run(void *record)
 {
     struct record *r = record;
     char why[sizeof r->error] = "";
+    int err = disk_query(&r->to, DISK_RESCAN, why);
 
-    rescan_disk(r->disk, why, sizeof why);
+    if (err && !*why)
+        snprintf(why, sizeof why, "cannot rescan %s: %s", r->disk,
+                 strerror(-err));
     pthread_mutex_lock(&lock);
     memcpy(r->error, why, sizeof why);
     r->running = false;
@@ -56,11 +60,13 @@ find_locked(const char *disk)
 }
 
 static void
-start_locked(struct record *r, const char *lun)
+start_locked(struct record *r, const struct config_lun *l)
 {
-    int err = thread_start(NULL, run, r);
+    int err;
 
-    log_info("lun %s: rescanning %s for detourctl grow", lun, r->disk);
+    r->to = disk_at_path(l->device, sysfs_dev(r->disk));
+    err = thread_start(NULL, run, r);
+    log_info("lun %s: rescanning %s for detourctl grow", l->name, r->disk);
     r->running = err == 0;
     snprintf(r->error, sizeof r->error, "%s", err ? strerror(-err) : "");
 }
@@ -112,7 +118,7 @@ share_size_ask(struct share *s, bool rescan)
     pthread_mutex_lock(&lock);
     r = find_locked(disk);
     if (r && rescan && *disk && !r->running && !*obstacle(&st))
-        start_locked(r, l->name);
+        start_locked(r, l);
     now = r ? *r : (struct record){.error = "out of memory"};
     pthread_mutex_unlock(&lock);
 

@@ -17,6 +17,7 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include "common/file/guarded.h"
 #include "common/file/stamp.h"
 #include "common/link/certs.h"
 #include "common/scoped.h"
@@ -46,6 +47,15 @@ failed(char *err, size_t errlen, const char *what, const char *file)
     return false;
 }
 
+/* If it cannot be read, OpenSSL reports that. */
+static const char *
+readable(const char *file, struct guarded_copy *copy)
+{
+    const char *path = guarded_path(file, copy);
+
+    return path ? path : file;
+}
+
 /* Was the end of the file what ended the reading, and not a list that is cut
  * off?  PEM_read tells that there is no more by an error. */
 static bool
@@ -63,7 +73,8 @@ static bool
 load_crl(SSL_CTX *ctx, const char *file, char *err, size_t errlen)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(ctx);
-    BIO *bio = BIO_new_file(file, "r");
+    GUARDED_COPY(copy);
+    BIO *bio = BIO_new_file(readable(file, &copy), "r");
     unsigned lists = 0;
     X509_CRL *crl;
     bool ok = true;
@@ -97,20 +108,22 @@ static bool
 load_files(SSL_CTX *ctx, const struct config *c, char *err, size_t errlen)
 {
     STACK_OF(X509_NAME) * names;
+    GUARDED_COPY(copy);
 
     /* ca may hold the issuing authority alone: GnuTLS, with which plugins judge
      * us, is content with that. */
-    if (SSL_CTX_load_verify_file(ctx, c->ca) != 1 ||
+    if (SSL_CTX_load_verify_file(ctx, readable(c->ca, &copy)) != 1 ||
         X509_STORE_set_flags(SSL_CTX_get_cert_store(ctx),
                              X509_V_FLAG_PARTIAL_CHAIN) != 1)
         return failed(err, errlen, "ca", c->ca);
-    if (SSL_CTX_use_certificate_chain_file(ctx, c->cert) != 1)
+    if (SSL_CTX_use_certificate_chain_file(ctx, readable(c->cert, &copy)) != 1)
         return failed(err, errlen, "cert", c->cert);
-    if (SSL_CTX_use_PrivateKey_file(ctx, c->key, SSL_FILETYPE_PEM) != 1 ||
+    if (SSL_CTX_use_PrivateKey_file(ctx, readable(c->key, &copy),
+                                    SSL_FILETYPE_PEM) != 1 ||
         SSL_CTX_check_private_key(ctx) != 1)
         return failed(err, errlen, "key", c->key);
     /* Tells clients that hold several certificates which one to send. */
-    names = SSL_load_client_CA_file(c->ca);
+    names = SSL_load_client_CA_file(readable(c->ca, &copy));
     if (!names)
         return failed(err, errlen, "ca", c->ca);
     SSL_CTX_set_client_CA_list(ctx, names);

@@ -8,6 +8,7 @@
 #include "common/config/config_parts.h"
 #include "common/config/config_secret.h"
 #include "common/config/config_value.h"
+#include "common/file/guarded.h"
 #include "common/iscsi_url.h"
 #include "common/link/export.h"
 #include "common/timers.h"
@@ -24,11 +25,12 @@ check_file(struct config_draft *d, const struct config_section *s,
     /* Local paths need none of the TLS files. */
     bool needed = d->files != CONFIG_FILES_LUN || strcmp(s->kind, "self") != 0;
     const char *wrong, *colon = "";
+    GUARDED_COPY(copy);
     struct stat st;
 
     if (!path)
         return true;
-    if (stat(path, &st) < 0 || access(path, R_OK) < 0) {
+    if (guarded_stat(path, &st) < 0 || !guarded_path(path, &copy)) {
         colon = ":";
         wrong = strerror(errno);
     } else if (!S_ISREG(st.st_mode)) {

@@ -14,6 +14,7 @@
 #include "common/config/config_show.h"
 #include "common/config/config_text.h"
 #include "common/file/draft.h"
+#include "common/helper/helper.h"
 #include "common/scoped.h"
 
 /* ---- saving -------------------------------------------------------------- */
@@ -46,7 +47,7 @@ is_good(const char *path, const struct config *c)
 static void
 save_in(const char *dir, const struct config *c, const char *text, size_t len)
 {
-    char path[PATH_MAX];
+    char path[PATH_MAX], written[32];
     struct draft d;
     struct stat st;
     bool good;
@@ -59,7 +60,8 @@ save_in(const char *dir, const struct config *c, const char *text, size_t len)
     /* It may be read by whoever may read the original. */
     if (good && fchown(d.fd, (uid_t)-1, st.st_gid) == 0)
         (void)fchmod(d.fd, st.st_mode & 0644);
-    draft_end(&d, good && is_good(d.name, c) ? 0 : -EINVAL, DRAFT_SYNC);
+    snprintf(written, sizeof written, "/proc/self/fd/%d", d.fd);
+    draft_end(&d, good && is_good(written, c) ? 0 : -EINVAL, DRAFT_SYNC);
 }
 
 void
@@ -68,6 +70,13 @@ config_last_save(const struct config *c)
     char *text;
     size_t len;
 
+    if (helper_is_used()) { /* root trusts only its own copy */
+        struct helper_request r = {.op = HELPER_SAVE_CONFIG,
+                                   .args = {config_digest(c, NULL)}};
+
+        helper_call(&(struct helper_call){.request = r});
+        return;
+    }
     if (config_text_load(c->file, &text, &len) < 0)
         return;
     save_in(c->statedir, c, text, len);

@@ -8,24 +8,26 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/config/config_last.h"
+#include "common/file/guarded.h"
+#include "common/file/shared.h"
 #include "common/scoped.h"
 
 /* Two bytes of UTF-16 are at most three of UTF-8. */
 #define GROWTH(len) ((len) / 2 * 3)
 
 static int
-read_all(const char *path, uint8_t *bytes, size_t *len)
+read_all(int fd, uint8_t *bytes, size_t *len)
 {
-    SCOPED_FILE *stream = fopen(path, "re");
+    for (*len = 0; *len <= CONFIG_TEXT_MAX;) {
+        ssize_t n = TEMP_FAILURE_RETRY(
+            read(fd, bytes + *len, CONFIG_TEXT_MAX + 1 - *len));
 
-    *len = 0;
-    if (!stream)
-        return errno ? -errno : -EIO;
-    errno = 0;
-    *len = fread(bytes, 1, CONFIG_TEXT_MAX + 1, stream);
-    if (ferror(stream))
-        return errno ? -errno : -EIO;
-    return *len > CONFIG_TEXT_MAX ? -EFBIG : 0;
+        if (n <= 0)
+            return n < 0 ? -errno : 0;
+        *len += (size_t)n;
+    }
+    return -EFBIG;
 }
 
 /* ---- UTF-16 -------------------------------------------------------------- */
@@ -112,10 +114,10 @@ tidy(char *text, size_t len)
 }
 
 int
-config_text_load(const char *path, char **text, size_t *len)
+config_text_read(int fd, char **text, size_t *len)
 {
     uint8_t *bytes = malloc(CONFIG_TEXT_MAX + 2);
-    int r = bytes ? read_all(path, bytes, len) : -ENOMEM;
+    int r = bytes ? read_all(fd, bytes, len) : -ENOMEM;
     int high = r == 0 ? high_byte(bytes, *len) : -1;
 
     *text = NULL;
@@ -135,6 +137,18 @@ config_text_load(const char *path, char **text, size_t *len)
     *text = (char *)bytes;
     *len = tidy(*text, *len);
     return 0;
+}
+
+int
+config_text_load(const char *path, char **text, size_t *len)
+{
+    SCOPED_FD fd = strcmp(basename(path), CONFIG_LAST_FILE) == 0
+                       ? shared_open_trusted(path)
+                       : guarded_open(path);
+
+    *text = NULL;
+    *len = 0;
+    return fd < 0 ? -errno : config_text_read(fd, text, len);
 }
 
 size_t

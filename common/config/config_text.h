@@ -17,10 +17,14 @@
  *
  * shapes:  *text has *len bytes, lines end in '\n', and a NUL follows
  * errors:  -EFBIG more than CONFIG_TEXT_MAX; -EILSEQ it is broken UTF-16;
+ *          -EPERM a last good configuration of another user than root;
  *          -ENOMEM; else why it could not be read
  * owns:    the caller frees *text; NULL after an error
  */
 int config_text_load(const char *path, char **text, size_t *len);
+
+/* config_text_read - the same for an open file. */
+int config_text_read(int fd, char **text, size_t *len);
 
 /* config_text_control - the length in bytes of the control character (C0 except
  * tab, DEL, or C1 in UTF-8) at the start of text; 0 if there is none. */

@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/control/http.h"
@@ -250,13 +251,6 @@ on_completed(void *cls, struct MHD_Connection *conn, void **slot,
 
 /* ---- the socket's file --------------------------------------------------- */
 
-static int
-give_to_readers(const char *path, gid_t group)
-{
-    return chown(path, (uid_t)-1, group) < 0 || chmod(path, 0660) < 0 ? -errno
-                                                                      : 0;
-}
-
 /* Somebody has emptied the run directory: without its file nobody can ask us.
  */
 static int
@@ -275,7 +269,7 @@ make_anew(void *opaque)
         return fd;
     c->socket = anew;
     if (group != NO_GROUP)
-        give_to_readers(anew.path, group);
+        shared_socket_allow(anew.path, group);
     log_warning("%s was removed; created it again", anew.path);
     return fd;
 }
@@ -341,9 +335,9 @@ control_let_read(struct control *c, const char *group)
     if (!g)
         log_warning("%s: group %s: %s", path, group,
                     err ? strerror(err) : "no such group");
-    else if (give_to_readers(path, g->gr_gid) < 0)
+    else if ((err = shared_socket_allow(path, g->gr_gid)) < 0)
         log_warning("%s: cannot change its group to %s: %s", path, group,
-                    strerror(errno));
+                    strerror(-err));
     else
         atomic_store(&c->readers, g->gr_gid);
     free(buf);

@@ -12,6 +12,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
 #include "common/scoped.h"
 
 #define BACKLOG   128
@@ -41,10 +42,11 @@ open_folder(const char *path)
 static int
 lock_folder(const struct place *p)
 {
-    int fd = openat(p->folder, LOCK_NAME,
-                    O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    int err;
+    const int flags = O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC;
+    int fd = openat(p->folder, LOCK_NAME, flags, 0600), err;
 
+    if (fd < 0 && shared_reclaimed())
+        fd = openat(p->folder, LOCK_NAME, flags, 0600);
     if (fd < 0)
         return -errno;
     if (TEMP_FAILURE_RETRY(flock(fd, LOCK_EX)) == 0)

@@ -9,13 +9,24 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
+
+static int
+create(struct draft *d)
+{
+    if (snprintf(d->name, sizeof d->name, "%s.XXXXXX", d->path) < PATH_MAX)
+        return mkostemp(d->name, O_CLOEXEC);
+    errno = ENAMETOOLONG;
+    return -1;
+}
+
 int
 draft_begin(struct draft *d, const char *path, mode_t mode)
 {
-    *d = (struct draft){.fd = -1, .path = path};
-    if (snprintf(d->name, sizeof d->name, "%s.XXXXXX", path) >= PATH_MAX)
-        return -ENAMETOOLONG;
-    d->fd = mkostemp(d->name, O_CLOEXEC);
+    d->path = path;
+    d->fd = create(d);
+    if (d->fd < 0 && shared_reclaimed())
+        d->fd = create(d);
     return d->fd < 0 || fchmod(d->fd, mode) < 0 ? -errno : 0;
 }
 

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/file/guarded.h"
+
 /* All zeroes: there is no such file.  It has no padding. */
 struct stamp {
     uint64_t device, inode, mode, size, changed_ns;
@@ -19,7 +21,7 @@ stamp_of(const char *path)
 {
     struct stat st;
 
-    if (!path || stat(path, &st) < 0)
+    if (!path || guarded_stat(path, &st) < 0)
         return (struct stamp){0};
     return (struct stamp){st.st_dev, st.st_ino, st.st_mode,
                           (uint64_t)st.st_size,

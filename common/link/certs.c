@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/file/guarded.h"
 #include "common/log.h"
 
 #define DAY_S     86400
@@ -49,7 +50,9 @@ wrong(struct cert *c, const char *advice, const char *fmt, ...)
 static bool
 load(struct cert *c, gnutls_datum_t *pem)
 {
-    FILE *f = c->path ? fopen(c->path, "re") : NULL; /* for its errno */
+    GUARDED_COPY(copy);
+    const char *path = c->path ? guarded_path(c->path, &copy) : NULL;
+    FILE *f = path ? fopen(path, "re") : NULL; /* for its errno */
     int r;
 
     if (!c->path)
@@ -61,7 +64,7 @@ load(struct cert *c, gnutls_datum_t *pem)
         return false;
     }
     fclose(f);
-    r = gnutls_load_file(c->path, pem);
+    r = gnutls_load_file(path, pem);
     if (r < 0)
         wrong(c, RESTORE, "%s: %s", c->path, gnutls_strerror(r));
     return r >= 0;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/file/guarded.h"
 #include "common/link/tlsdir.h"
 #include "common/thread.h"
 
@@ -146,10 +147,11 @@ make_tls_dir(const struct config *c, char *error, size_t room)
 {
     const struct tlsdir_files files = {c->ca, c->cert, c->key, c->crl, c};
     const char *paths[] = {c->ca, c->cert, c->key, c->crl};
+    GUARDED_COPY(copy);
     struct tlsdir *d;
 
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        if (paths[i] && access(paths[i], R_OK) < 0) {
+        if (paths[i] && !guarded_path(paths[i], &copy)) {
             snprintf(error, room, "this host cannot read %s: %s", paths[i],
                      strerror(errno));
             return NULL;

@@ -23,8 +23,9 @@
 #include "common/link/tlsdir_copy.h"
 #include "common/scoped.h"
 
-#define PREFIX "tls."
-#define DRAFT  "new"
+#define PREFIX       "tls."
+#define DRAFT        "new"
+#define ROOTS_PARENT "/run/detour-tls"
 
 /* In the order of enum tlsdir_file. */
 static const char *const names[] = {"ca-cert.pem", "client-cert.pem",
@@ -201,6 +202,18 @@ tlsdir_mend(struct tlsdir *d)
     return link_files(d) == 0;
 }
 
+/* The owner of rundir could replace root's directory, and with it the CA. */
+static const char *
+safe_parent(const char *rundir)
+{
+    struct stat st;
+
+    if (geteuid() != 0 || stat(rundir, &st) < 0 || st.st_uid == 0)
+        return rundir;
+    (void)mkdir(ROOTS_PARENT, 0700);
+    return access(ROOTS_PARENT, W_OK) == 0 ? ROOTS_PARENT : P_tmpdir;
+}
+
 struct tlsdir *
 tlsdir_create(const char *rundir, const struct tlsdir_files *f)
 {
@@ -210,6 +223,7 @@ tlsdir_create(const char *rundir, const struct tlsdir_files *f)
     if (d == NULL)
         return NULL;
     d->fd = -1;
+    rundir = safe_parent(rundir);
     clean(rundir);
     if (fill(d, rundir, f) == 0)
         return d;

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/file/guarded.h"
 #include "common/link/certs.h"
 
 /* Larger than the CRL of a large company's CA. */
@@ -36,11 +37,16 @@ has_changed(struct tlsdir_copy *c)
 static const char *
 load(struct tlsdir_copy *c, gnutls_datum_t *pem)
 {
-    if (access(c->source, R_OK) < 0)
+    GUARDED_COPY(copy);
+    const char *path = guarded_path(c->source, &copy);
+
+    if (!path) {
+        c->judged = errno == ENOENT || errno == EACCES; /* or try again */
         return strerror(errno);
+    }
     if (!S_ISREG(c->seen.mode) || c->seen.size > FILE_MAX)
         return "not a regular file of at most 64 MiB";
-    if (gnutls_load_file(c->source, pem) == 0)
+    if (gnutls_load_file(path, pem) == 0)
         return NULL;
     c->judged = false; /* out of descriptors or memory: try again */
     return "cannot be read";

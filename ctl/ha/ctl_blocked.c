@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
 #include "ctl/ha/ctl_proxies.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
@@ -68,9 +69,9 @@ ctl_blocked_lift(const struct config *c, json_t *lines)
         TEXT *path = path_of(c, line);
         struct stat st;
 
-        if (stat(path, &st) < 0)
+        if (lstat(path, &st) < 0)
             continue;
-        if (field_true(line, "clear") ||
+        if (field_true(line, "clear") || !shared_is_trusted(&st) ||
             llabs(time(NULL) - st.st_mtime) > FORCED_S)
             unlink(path);
         else

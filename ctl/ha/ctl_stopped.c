@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
 #include "common/scoped.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
@@ -73,7 +74,7 @@ describe(const struct state *state, bool this_boot, char *why)
 static void
 examine(const char *path, time_t booted, char *why)
 {
-    SCOPED_FD fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    SCOPED_FD fd = shared_open(path, O_RDONLY, 0);
     struct stat st;
 
     if (fd < 0 || fstat(fd, &st) < 0) {

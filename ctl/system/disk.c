@@ -5,6 +5,8 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
+#include "common/file/shared.h"
+#include "common/scoped.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 
@@ -132,7 +134,9 @@ find_file(const char *root, const char *pattern, const char *want)
     json_auto_t *paths = text_glob(root, "%s", pattern);
 
     TEXT_EACH(path, paths) {
-        TEXT *line = text_line("%s%s", root, path);
+        TEXT *whole = text_format("%s%s", root, path);
+        SCOPED_FD fd = shared_open_trusted(whole);
+        TEXT *line = text_line("/proc/self/fd/%d", fd);
 
         if (strcmp(line, want) == 0)
             return text_format("%s", path);

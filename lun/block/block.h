@@ -405,12 +405,6 @@ bool block_path_good(const char *name);
 bool block_good_disks(struct block *b, const struct device *d,
                       struct block_slaves *good);
 
-/* block_open_disk - a disk that dm may hold; a descriptor or -errno.
- *
- * mode: O_RDONLY wherever that will do.  Closing a disk that was open for
- * writing makes udev run its rules, and a write-protected one refuses it. */
-int block_open_disk(const char *name, int mode);
-
 /* ---- block_same.c ------------------------------------------------ */
 
 /* block_same_init - errors: -ENOMEM.  After block_same_fini, which also follows

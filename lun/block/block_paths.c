@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The paths below a block device, put together from all who know of them. */
 #include <errno.h>
-#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -60,18 +59,6 @@ block_good_disks(struct block *b, const struct device *d,
     /* a volume on a map that has lost its paths is no disk either */
     return n > 0 || d->multipath ||
            sysfs_read(d->name, "dm/uuid", uuid, sizeof uuid) == 0;
-}
-
-int
-block_open_disk(const char *name, int mode)
-{
-    char path[SYSFS_NAME_MAX + 8];
-    int fd;
-
-    /* Without O_EXCL a path may be opened although dm holds it. */
-    snprintf(path, sizeof path, "/dev/%s", name);
-    fd = open(path, mode | O_NONBLOCK | O_CLOEXEC, 0);
-    return fd < 0 ? -errno : fd;
 }
 
 /* ---- words ------------------------------------------------------- */

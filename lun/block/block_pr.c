@@ -12,7 +12,7 @@
 #include "common/log.h"
 #include "common/rules.h"
 #include "lun/block/reset.h"
-#include "lun/disk/identity.h"
+#include "lun/disk/disk.h"
 #include "lun/disk/quirk.h"
 #include "lun/disk/sg.h"
 #include "lun/flushes.h"
@@ -23,8 +23,8 @@
  * when the command has come back, however late. */
 struct args {
     struct device *device;
-    struct block *b; /* likewise; or NULL */
-    int (*send)(int fd, struct args *a);
+    struct block *b; /* likewise */
+    int (*send)(const struct disk *disk, struct args *a);
     char path[SYSFS_NAME_MAX]; /* below the device; "": the device itself */
     uint64_t own, victim;
     bool patient;    /* a path that does not answer is not left for the next */
@@ -46,16 +46,14 @@ end(void *arg)
     struct args *a = arg;
 
     device_put(a->device);
-    if (a->b)
-        block_put(a->b);
+    block_put(a->b);
 }
 
 static struct job
 job_of(int (*work)(void *), struct args *a)
 {
     device_get(a->device);
-    if (a->b)
-        block_get(a->b);
+    block_get(a->b);
     return (struct job){work, end, a, sizeof *a};
 }
 
@@ -70,12 +68,19 @@ run(struct job_group *group, int (*work)(void *), struct args *a,
 
 /* ---- one path after the other ------------------------------------ */
 
+/* name: "" for the device itself.  If this process is killed, its locks must
+ * last until the command has ended, or a late REGISTER could undo a fence. */
 static int
-send_as(const char *disk, int mode, struct args *a)
+send_as(const char *name, int mode, struct args *a)
 {
-    SCOPED_FD fd = block_open_disk(disk, mode);
+    SCOPED_DISK disk = disk_at(a->device, 0);
+    int err = *name ? disk_open(&disk, name, mode) : 0;
 
-    return fd < 0 ? fd : a->send(fd, a);
+    for (int i = 0; i < 2; i++) {
+        disk_hold(&disk, a->b->lock_of_host.fds[i]);
+        disk_hold(&disk, a->b->lock_of_process.fds[i]);
+    }
+    return err ? err : a->send(&disk, a);
 }
 
 /* Without CAP_SYS_ADMIN the ioctls need a descriptor that is open for writing:
@@ -85,14 +90,14 @@ send_to(const char *disk, struct args *a)
 {
     int err = send_as(disk, O_RDONLY, a);
 
-    return err == -EPERM ? send_as(disk, O_RDWR, a) : err;
+    return err == -EPERM && *disk ? send_as(disk, O_RDWR, a) : err;
 }
 
 static int
 send_down(void *arg)
 {
     struct args *a = arg;
-    int err = a->path[0] ? send_to(a->path, a) : a->send(a->device->fd, a);
+    int err = send_to(a->path, a);
 
     a->lost_write |= sg_take_lost_write();
     return err;
@@ -217,6 +222,7 @@ send_once(struct block *b, struct args *a, uint64_t deadline_ms)
 
     if (err)
         return err;
+    a->b = b;
     a->device = block_device(b);
     if (!a->device)
         return -ENOLINK;
@@ -231,8 +237,8 @@ send_once(struct block *b, struct args *a, uint64_t deadline_ms)
 
 /* The same for a command that returns no data. */
 static int
-ask(struct block *b, int (*send)(int, struct args *), uint64_t own,
-    uint64_t victim, uint64_t deadline_ms)
+ask(struct block *b, int (*send)(const struct disk *, struct args *),
+    uint64_t own, uint64_t victim, uint64_t deadline_ms)
 {
     struct args a = {.send = send, .own = own, .victim = victim};
 
@@ -245,13 +251,11 @@ ask(struct block *b, int (*send)(int, struct args *), uint64_t own,
 /* A reading that nobody waits for any more is too old to use, but shows how
  * much time the next one needs. */
 static int
-look(int fd, struct args *a)
+look(const struct disk *disk, struct args *a)
 {
     uint64_t sent_ms = clock_ms();
-    int err = pr_block_read_keys(fd, &a->state);
+    int err = disk_query(disk, DISK_READ_KEYS, &a->state);
 
-    if (!err)
-        err = pr_block_read_reservation(fd, &a->state);
     SCOPED_LOCK(&a->b->lock);
     if (!err && sent_ms >= a->b->keys_sent_ms) {
         a->b->keys_sent_ms = sent_ms;
@@ -279,9 +283,9 @@ block_pr_look(void *opaque, struct lun_keys *keys, uint64_t deadline_ms)
 /* ---- registering ------------------------------------------------- */
 
 static int
-register_key(int fd, struct args *a)
+register_key(const struct disk *disk, struct args *a)
 {
-    return pr_block_register(fd, a->own);
+    return disk_command(disk, DISK_REGISTER, a->own, 0);
 }
 
 /* When LIO removes a dead session's key, it also blocks the session that has
@@ -289,16 +293,17 @@ register_key(int fd, struct args *a)
  * new registration ends that; a changed key does not.  The holder is never
  * blocked, and must stay registered: RESERVE conflicts on all other paths. */
 static int
-register_afresh(int fd, struct args *a)
+register_afresh(const struct disk *disk, struct args *a)
 {
     char id[LUN_ID_MAX];
-    int err = register_key(fd, a);
+    int err = register_key(disk, a);
 
-    if (err || identity_of_disk(fd, id) != 0 || !quirk_is_lio("", id) ||
-        pr_block_reserve(fd, a->own) != -EBADE)
+    if (err || disk_query(disk, DISK_IDENTIFY, id) != 0 ||
+        !quirk_is_lio("", id) ||
+        disk_command(disk, DISK_RESERVE, a->own, 0) != -EBADE)
         return err;
-    err = pr_block_replace(fd, a->own, 0);
-    return err ? err : register_key(fd, a);
+    err = disk_command(disk, DISK_REPLACE, a->own, 0);
+    return err ? err : register_key(disk, a);
 }
 
 /* One that fails as a path is left out, and conflicts when it is back. */
@@ -366,7 +371,7 @@ send_register(void *arg)
     struct args *a = arg;
 
     if (!a->is_map)
-        return a->send(a->device->fd, a);
+        return send_to("", a);
     return one_lun(a->device) ? register_paths(a, &a->good) : -EOPNOTSUPP;
 }
 
@@ -377,7 +382,8 @@ block_pr_register(struct block *b, uint64_t key, bool blocked,
     int err = block_same_wait(b, deadline_ms);
     struct args a = {.device = err ? NULL : block_device(b),
                      .send = blocked ? register_afresh : register_key,
-                     .own = key};
+                     .own = key,
+                     .b = b};
 
     a.is_map = a.device && block_good_disks(b, a.device, &a.good);
     if (!err)
@@ -390,10 +396,10 @@ block_pr_register(struct block *b, uint64_t key, bool blocked,
 
 /* A path that has the key is not asked again, however late it answers. */
 static int
-replace(int fd, struct args *a)
+replace(const struct disk *disk, struct args *a)
 {
     struct block_slaves *tried = &a->b->tried;
-    int err = pr_block_replace(fd, a->own, a->victim);
+    int err = disk_command(disk, DISK_REPLACE, a->own, a->victim);
 
     SCOPED_LOCK(&a->b->lock);
     if (!err && a->own == a->b->tried_key && tried->n < LUN_PATH_MAX &&
@@ -438,9 +444,9 @@ block_pr_add_receipt(void *opaque, uint64_t key, uint64_t deadline_ms)
 }
 
 static int
-reserve(int fd, struct args *a)
+reserve(const struct disk *disk, struct args *a)
 {
-    return pr_block_reserve(fd, a->own);
+    return disk_command(disk, DISK_RESERVE, a->own, 0);
 }
 
 int
@@ -450,9 +456,9 @@ block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms)
 }
 
 static int
-clear(int fd, struct args *a)
+clear(const struct disk *disk, struct args *a)
 {
-    return pr_block_clear(fd, a->own);
+    return disk_command(disk, DISK_CLEAR, a->own, 0);
 }
 
 int
@@ -465,44 +471,44 @@ block_pr_clear(struct block *b, uint64_t own, uint64_t deadline_ms)
 
 /* errors:  1 yes; 0 no, or no SCSI; -errno */
 static int
-aborts_partly(int fd, const char *statedir)
+aborts_partly(const struct disk *disk, const char *statedir)
 {
     char id[LUN_ID_MAX] = "";
     uint8_t data[SG_INQUIRY_LEN];
-    int n = sg_inquire(fd, data), err;
+    int n = disk_query(disk, DISK_INQUIRE, data), err;
 
     /* a SCSI disk that may not be asked who it is, is trusted with nothing */
     if (n == -ENOTTY || n == -EPERM || n == -EOPNOTSUPP)
-        return sg_is_scsi(fd);
+        return disk_command(disk, DISK_IS_SCSI, 0, 0);
     if (n < 0)
         return n;
-    err = identity_of_disk(fd, id);
+    err = disk_query(disk, DISK_IDENTIFY, id);
     if (err && err != -EOPNOTSUPP && err != -EINVAL && err != -ENOENT)
         return err; /* and not: it is nobody's that is known */
     return quirk_partial_abort(data, (size_t)n, id, statedir);
 }
 
 static int
-preempt_abort(int fd, struct args *a)
+preempt_abort(const struct disk *disk, struct args *a)
 {
-    int partly = aborts_partly(fd, a->statedir);
+    int partly = aborts_partly(disk, a->statedir);
 
     if (partly)
         return partly < 0 ? partly : -EOPNOTSUPP;
-    return pr_block_preempt(fd, a->own, a->victim, true);
+    return disk_command(disk, DISK_PREEMPT_ABORT, a->own, a->victim);
 }
 
 static int
-preempt(int fd, struct args *a)
+preempt(const struct disk *disk, struct args *a)
 {
-    return pr_block_preempt(fd, a->own, a->victim, false);
+    return disk_command(disk, DISK_PREEMPT, a->own, a->victim);
 }
 
 static int
-can_reset(int fd, struct args *a)
+can_reset(const struct disk *disk, struct args *a)
 {
     (void)a;
-    return sg_reset_lun(fd, true);
+    return disk_command(disk, DISK_CAN_RESET, 0, 0);
 }
 
 static int
@@ -540,9 +546,9 @@ block_pr_preempt(void *b, const struct lun_via *via, const uint64_t *victims,
 /* ---- resetting --------------------------------------------------- */
 
 static int
-aborts_and_resets(int fd, struct args *a)
+aborts_and_resets(const struct disk *disk, struct args *a)
 {
-    return aborts_partly(fd, a->statedir) ? -EOPNOTSUPP : can_reset(fd, a);
+    return aborts_partly(disk, a->statedir) ? -EOPNOTSUPP : can_reset(disk, a);
 }
 
 bool
@@ -555,17 +561,17 @@ block_pr_reset_saves_one(void *opaque, uint64_t deadline_ms)
 }
 
 static int
-reset(int fd, struct args *a)
+reset(const struct disk *disk, struct args *a)
 {
     const struct reset_order order = {
         .rundir = a->rundir,
         .lun = a->b->name,
-        .may_wait = aborts_partly(fd, NULL) != 0, /* or it does not say */
+        .may_wait = aborts_partly(disk, NULL) != 0, /* or it does not say */
         .number = a->reset_no,
         .done = &a->b->reset_done,
     };
 
-    return reset_in_turn(fd, &order, a->deadline_ms);
+    return reset_in_turn(*disk, &order, a->deadline_ms);
 }
 
 int

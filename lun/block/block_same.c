@@ -19,10 +19,9 @@
 #include "common/log.h"
 #include "common/thread.h"
 #include "lun/block/block.h"
-#include "lun/disk/dm.h"
+#include "lun/block/map_job.h"
 #include "lun/disk/identity.h"
 
-#define DM_MS           200 /* for an ioctl of device mapper */
 #define PATIENCE_MIN_MS 250
 
 /* ---- which disks ------------------------------------------------- */
@@ -224,12 +223,12 @@ deliver(struct block *b, const struct question *q, int err)
 static int
 inquire(struct question *q)
 {
-    SCOPED_FD fd = -1;
+    SCOPED_DISK disk = disk_at(q->device, 0);
+    int err = strcmp(q->disk, q->device->name) == 0
+                  ? 0
+                  : disk_open(&disk, q->disk, O_RDONLY);
 
-    if (strcmp(q->disk, q->device->name) == 0)
-        return identity_of_disk(q->device->fd, q->id);
-    fd = block_open_disk(q->disk, O_RDONLY);
-    return fd < 0 ? fd : identity_of_disk(fd, q->id);
+    return err ? err : disk_query(&disk, DISK_IDENTIFY, q->id);
 }
 
 static void
@@ -285,25 +284,11 @@ send_questions(struct block *b)
 
 /* ---- device mapper ----------------------------------------------- */
 
-struct table {
-    dev_t dev;
-    struct dm_map map;
-};
-
-static int
-read_table(void *arg)
-{
-    struct table *t = arg;
-
-    return dm_read(t->dev, &t->map);
-}
-
 /* The device may be a volume on the multipath device, so the search for the
  * table begins at the disk.  last: the table of the previous disk. */
 static void
-describe_disk(struct block *b, struct doubt_disk *disk, struct table *last)
+describe_disk(struct block *b, struct doubt_disk *disk, struct map_job *last)
 {
-    struct job j = {read_table, NULL, last, sizeof *last};
     dev_t map = sysfs_multipath_of(disk->name);
     char access[32];
 
@@ -312,9 +297,9 @@ describe_disk(struct block *b, struct doubt_disk *disk, struct table *last)
     disk->standby = sysfs_read(disk->name, "device/access_state", access,
                                sizeof access) == 0 &&
                     strncmp(access, "active", 6) != 0;
-    if (map != last->dev) {
-        last->dev = map;
-        if (!map || job_run(b->identity_jobs, &j, clock_ms() + DM_MS) < 0)
+    if (map != last->to.dev) {
+        last->to.dev = map;
+        if (!map || map_job_run(b->identity_jobs, last, DISK_READ_MAP) < 0)
             last->map.npaths = 0;
     }
     for (size_t i = 0; i < last->map.npaths; i++)
@@ -324,21 +309,15 @@ describe_disk(struct block *b, struct doubt_disk *disk, struct table *last)
         }
 }
 
-static int
-fail_path(void *arg)
-{
-    const struct doubt_disk *disk = arg;
-
-    return dm_fail_path(disk->map, disk->dev);
-}
-
 /* multipathd reinstates the path when its own test passes. */
 static void
 handle_silence(struct block *b, struct doubt_disk *disk)
 {
-    struct job j = {fail_path, NULL, disk, sizeof *disk};
+    struct map_job j = {.device = b->device,
+                        .to = disk_at(b->device, disk->map),
+                        .path = disk->dev};
     bool failed =
-        disk->fail && job_run(b->identity_jobs, &j, clock_ms() + DM_MS) == 0;
+        disk->fail && map_job_run(b->identity_jobs, &j, DISK_FAIL_PATH) == 0;
     struct doubt *d;
 
     SCOPED_LOCK(&b->lock);
@@ -386,7 +365,7 @@ void
 block_same_tend(struct block *b)
 {
     struct doubt_view view = {.n = 0};
-    struct table table = {.dev = 0};
+    struct map_job table = {.device = b->device, .to = disk_at(b->device, 0)};
     struct block_slaves disks = {.n = 0};
     bool doubted, named;
 

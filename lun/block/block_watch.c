@@ -21,6 +21,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "lun/block/block.h"
+#include "lun/block/map_job.h"
 #include "lun/block/queueing.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/identity.h"
@@ -30,7 +31,6 @@
 #define LOOK_MS   250   /* sysfs; the map too while it is to queue no more */
 #define MAP_MS    1000  /* the map's table */
 #define SHOW_MS   10000 /* what multipathd shows; at once when paths change */
-#define JOB_MS    200   /* for an ioctl of dm */
 #define STALE_MS  3000  /* what was read of a map that hangs counts so long */
 #define DAEMON_MS 1000  /* for an answer of multipathd */
 
@@ -127,25 +127,10 @@ hear(struct block *b, struct block_watch *w)
 
 /* ---- the map ----------------------------------------------------- */
 
-struct map_job {
-    dev_t dev;
-    struct dm_map map;
-};
-
-static int
-read_map(void *arg)
+static struct disk
+map_of(const struct block *b, const struct subject *s, dev_t dev)
 {
-    struct map_job *j = arg;
-
-    return dm_read(j->dev, &j->map);
-}
-
-static int
-give_order(void *arg)
-{
-    struct map_job *j = arg;
-
-    return dm_fail_queued(j->dev);
+    return s->device ? disk_at(s->device, dev) : disk_at_path(b->path, dev);
 }
 
 /* The map's number: that of the device or, when opening it hangs, of what
@@ -170,12 +155,12 @@ find_map(struct block *b, const struct subject *s, dev_t *dev)
 }
 
 static void
-look_at_map(struct block *b, struct block_watch *w, dev_t dev)
+look_at_map(struct block *b, struct block_watch *w, const struct subject *s,
+            dev_t dev)
 {
-    struct map_job args = {.dev = dev};
-    struct job j = {read_map, NULL, &args, sizeof args};
+    struct map_job args = {.device = s->device, .to = map_of(b, s, dev)};
     uint64_t now_ms = clock_ms();
-    int err = job_run(b->map_jobs, &j, now_ms + JOB_MS);
+    int err = map_job_run(b->map_jobs, &args, DISK_READ_MAP);
 
     /* one left behind is followed by -EAGAIN until it comes back */
     if (err == -EAGAIN)
@@ -199,11 +184,11 @@ look_at_map(struct block *b, struct block_watch *w, dev_t dev)
 }
 
 static void
-order(struct block *b, struct block_watch *w, dev_t dev)
+order(struct block *b, struct block_watch *w, const struct subject *s,
+      dev_t dev)
 {
-    struct map_job args = {.dev = dev};
-    struct job j = {give_order, NULL, &args, sizeof args};
-    int err = job_run(b->order_jobs, &j, clock_ms() + JOB_MS);
+    struct map_job args = {.device = s->device, .to = map_of(b, s, dev)};
+    int err = map_job_run(b->order_jobs, &args, DISK_FAIL_QUEUED);
 
     if (!w->ordered && err)
         log_warning("lun %s: cannot disable queueing on %s: %s; retrying",
@@ -216,19 +201,26 @@ order(struct block *b, struct block_watch *w, dev_t dev)
 }
 
 /* By the kernel's name: no quoting, and it outlives a renaming. */
-static void
-ask(struct block_watch *w, enum asked what, dev_t dev)
+static int
+ask_to_show(struct block_watch *w, dev_t dev)
 {
     char command[96], name[SYSFS_NAME_MAX];
     int err = sysfs_name(dev, name);
 
-    if (!err) {
-        snprintf(command, sizeof command,
-                 what == ASKED_SHOW ? "show map %.32s json"
-                                    : "disablequeueing map %.32s",
-                 name);
-        err = multipathd_ask(&w->daemon, command, clock_ms() + DAEMON_MS);
-    }
+    if (err)
+        return err;
+    snprintf(command, sizeof command, "show map %.32s json", name);
+    return multipathd_ask(&w->daemon, command, clock_ms() + DAEMON_MS);
+}
+
+static void
+ask(struct block_watch *w, enum asked what, struct disk map)
+{
+    int err =
+        what == ASKED_SHOW
+            ? ask_to_show(w, map.dev)
+            : disk_disable_queueing(&map, &w->daemon, clock_ms() + DAEMON_MS);
+
     w->asked = err ? ASKED_NOTHING : what;
     if (!err)
         return;
@@ -254,9 +246,9 @@ tend_queueing(struct block *b, struct block_watch *w, const struct subject *s,
         log_info("lun %s: multipath device %s no longer queues I/O", b->name,
                  w->map.name);
     if (todo & QUEUEING_ORDER)
-        order(b, w, dev);
+        order(b, w, s, dev);
     if (todo & QUEUEING_ASK)
-        ask(w, ASKED_DISABLE, dev);
+        ask(w, ASKED_DISABLE, map_of(b, s, dev));
     if (!s->fail)
         w->ordered = w->complained = false;
 }
@@ -437,11 +429,11 @@ look(struct block *b, struct block_watch *w, bool news)
         begin_anew(w, s.generation);
     if (find_map(b, &s, &dev)) {
         if (news || s.fail || now_ms >= w->map_ms)
-            look_at_map(b, w, dev);
+            look_at_map(b, w, &s, dev);
         tend_queueing(b, w, &s, dev);
         publish(b, w, &s);
         if (now_ms >= w->show_ms && w->asked == ASKED_NOTHING) {
-            ask(w, ASKED_SHOW, dev);
+            ask(w, ASKED_SHOW, map_of(b, &s, dev));
             w->show_ms = now_ms + SHOW_MS;
         }
     } else {

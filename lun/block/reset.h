@@ -13,6 +13,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "lun/disk/disk.h"
+
 /* A reset that fails later than this has been waiting at the target. */
 #define RESET_SLOW_MS 1000
 /* Its path is waited for so long, since it may have died of something else.
@@ -35,6 +37,7 @@ struct reset_order {
  * errors:  -ETIMEDOUT nothing was sent; those of sg_reset_lun
  * threads: any, of any process
  */
-int reset_in_turn(int fd, const struct reset_order *o, uint64_t deadline_ms);
+int reset_in_turn(struct disk disk, const struct reset_order *o,
+                  uint64_t deadline_ms);
 
 #endif

@@ -14,6 +14,7 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
+#include "common/helper/helper.h"
 #include "lun/disk/identity.h"
 #include "lun/disk/nvme.h"
 
@@ -214,7 +215,7 @@ measure(struct device *d, unsigned host)
     if (err)
         return err;
     device_read_facts(d);
-    return identity_of_fd(d->fd, host, d->id);
+    return d->id[0] ? 0 : identity_of_fd(d->fd, host, d->id);
 }
 
 /* ---- both -------------------------------------------------------- */
@@ -230,6 +231,21 @@ open_direct(const char *path, bool *readonly)
         *readonly = true;
         fd = open(path, flags | O_RDONLY);
     }
+    return fd < 0 ? -errno : fd;
+}
+
+/* Reading the identity can need privileges too. */
+static int
+open_by_helper(struct device *d)
+{
+    struct helper_call c = {.request = {.op = HELPER_OPEN_LUN,
+                                        .name = d->helper_name,
+                                        .args = {d->readonly}},
+                            .data = d->id,
+                            .len = sizeof d->id};
+    int fd = helper_call(&c);
+
+    d->readonly = fd >= 0 && (fcntl(fd, F_GETFL) & O_ACCMODE) == O_RDONLY;
     return fd;
 }
 
@@ -243,8 +259,10 @@ device_open(const char *path, bool readonly, unsigned host)
         return NULL;
     d->refs = 1;
     d->readonly = readonly;
-    d->fd = open_direct(path, &d->readonly);
-    err = d->fd < 0 ? -errno : measure(d, host);
+    d->helper_name = helper_name(path);
+    d->fd =
+        helper_is_used() ? open_by_helper(d) : open_direct(path, &d->readonly);
+    err = d->fd < 0 ? d->fd : measure(d, host);
     if (!err)
         return d;
     device_put(d);

@@ -24,7 +24,8 @@ struct device_facts {
  * descriptor never comes to mean something else. */
 struct device {
     /* fixed after device_open */
-    int fd; /* O_DIRECT */
+    int fd;               /* O_DIRECT */
+    uint64_t helper_name; /* of its path */
     bool file, readonly;
     bool write_protected; /* the kernel said so */
     bool multipath;       /* a dm-multipath map */

@@ -5,6 +5,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +16,9 @@
 
 #include "common/config/config_text.h"
 #include "common/file/draft.h"
+#include "common/file/shared.h"
 #include "common/log.h"
+#include "common/scoped.h"
 
 #define HEAD "# Results of detourctl prove. Copy this file to every host.\n"
 
@@ -166,6 +169,19 @@ learn(enum line_kind kind, const struct kept_proof *p, struct kept_proof *found)
 
 /* ---- the file ------------------------------------------------------------ */
 
+static int
+read_linked(const char *path, char **text, size_t *size)
+{
+    SCOPED_FD fd = open(path, O_PATH | O_CLOEXEC);
+    struct stat st;
+    char link[32];
+
+    if (fd < 0 || fstat(fd, &st) < 0)
+        return -errno;
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return S_ISREG(st.st_mode) ? config_text_load(link, text, size) : -ELOOP;
+}
+
 /* Read the file at path.  If others is not NULL, all lines except those of the
  * array with this revision are copied to it. */
 static struct kept_proof
@@ -174,9 +190,13 @@ scan(const char *path, const struct lun_array *a, FILE *others)
     struct kept_proof found = {.state = KEPT_NEVER};
     unsigned number = 0;
     size_t size = 0, len;
-    char *text;
-    int r = config_text_load(path, &text, &size);
+    char *text = NULL;
+    SCOPED_FD fd = shared_open(path, O_RDONLY, 0);
+    int r = fd < 0 ? -errno : config_text_read(fd, &text, &size);
 
+    /* A link may lead to a copy for all hosts, but also to a secret or a device. */
+    if (r == -ELOOP && !others)
+        r = read_linked(path, &text, &size);
     if (r == -ENOENT && others)
         fputs(HEAD, others);
     if (r < 0) {

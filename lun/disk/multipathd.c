@@ -13,6 +13,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/clock.h"
+
 /* ---- talking ----------------------------------------------------- */
 
 void
@@ -84,6 +86,18 @@ multipathd_ask(struct multipathd *m, const char *command, uint64_t deadline_ms)
     if (err)
         hang_up(m);
     return err;
+}
+
+int
+multipathd_take_fd(struct multipathd *m, int fd, uint64_t deadline_ms)
+{
+    multipathd_fini(m);
+    if (fd < 0)
+        return fd;
+    m->fd = fd;
+    m->out_len = m->out_done = m->in_len = m->in_done = 0;
+    m->deadline_ms = deadline_ms;
+    return 0;
 }
 
 int
@@ -175,6 +189,19 @@ multipathd_go_on(struct multipathd *m, uint64_t now_ms)
         hang_up(m);
     if (got < 0)
         multipathd_fini(m);
+    return got;
+}
+
+int
+multipathd_wait(struct multipathd *m)
+{
+    int got = 0;
+
+    while (got == 0 && m->fd >= 0) {
+        poll(&(struct pollfd){m->fd, multipathd_events(m), 0}, 1,
+             clock_left_ms(m->deadline_ms, clock_ms()));
+        got = multipathd_go_on(m, clock_ms());
+    }
     return got;
 }
 

@@ -45,6 +45,10 @@ void multipathd_fini(struct multipathd *m);
 int multipathd_ask(struct multipathd *m, const char *command,
                    uint64_t deadline_ms);
 
+/* multipathd_take_fd - expect the reply to another process's command on fd, which
+ * does not block.  Returns fd if that is negative, or else 0. */
+int multipathd_take_fd(struct multipathd *m, int fd, uint64_t deadline_ms);
+
 /* multipathd_fd, multipathd_events - for poll(); -1: nothing is under way. */
 int multipathd_fd(const struct multipathd *m);
 short multipathd_events(const struct multipathd *m);
@@ -57,6 +61,9 @@ short multipathd_events(const struct multipathd *m);
  *          -ETIMEDOUT, -ECONNRESET it ended, -EBADMSG, -ENOMEM
  */
 int multipathd_go_on(struct multipathd *m, uint64_t now_ms);
+
+/* multipathd_wait - multipathd_go_on until the command that was begun has ended. */
+int multipathd_wait(struct multipathd *m);
 
 /* ---- the answer to "show map NAME json" -------------------------- */
 

@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <poll.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -15,7 +14,6 @@
 #include "lun/disk/sysfs.h"
 
 #define RESIZE_MS 30000
-#define POLL_MS   1000
 
 /* Only a SCSI disk has this attribute.  The write returns after the rescan. */
 static int
@@ -46,11 +44,8 @@ ask_to_resize(const char *name)
     snprintf(command, sizeof command, "resize map %s", name);
     multipathd_init(&m, NULL);
     result = multipathd_ask(&m, command, clock_ms() + RESIZE_MS);
-    while (result == 0) {
-        poll(&(struct pollfd){multipathd_fd(&m), multipathd_events(&m), 0}, 1,
-             POLL_MS);
-        result = multipathd_go_on(&m, clock_ms());
-    }
+    if (result == 0)
+        result = multipathd_wait(&m);
     multipathd_fini(&m);
     return result;
 }

@@ -95,6 +95,12 @@ sg_take_lost_write(void)
     return lost;
 }
 
+void
+sg_note_lost_write(void)
+{
+    lost_write = true;
+}
+
 int
 sg_inquire(int fd, uint8_t data[SG_INQUIRY_LEN])
 {

@@ -26,6 +26,9 @@ int sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
  * reports it once. */
 bool sg_take_lost_write(void);
 
+/* sg_note_lost_write - the helper has met one for this thread. */
+void sg_note_lost_write(void);
+
 /* sg_inquire - standard INQUIRY data (SPC-4 6.6.2); errors as sg_read. */
 #define SG_INQUIRY_LEN 36
 int sg_inquire(int fd, uint8_t data[SG_INQUIRY_LEN]);

@@ -200,6 +200,28 @@ sysfs_disks(const char *name, char disks[][SYSFS_NAME_MAX], size_t max)
     return found.n;
 }
 
+static void
+clear_if_found(const char *name, void *opaque)
+{
+    const char **below = opaque;
+
+    if (*below && sysfs_rests_on(name, *below))
+        *below = NULL;
+}
+
+bool
+sysfs_rests_on(const char *name, const char *below)
+{
+    char disk[SYSFS_NAME_MAX];
+
+    if (strcmp(name, below) == 0)
+        return true;
+    if (sysfs_whole_disk(name, disk))
+        return sysfs_rests_on(disk, below);
+    sysfs_each(name, "slaves", clear_if_found, &below);
+    return !below;
+}
+
 bool
 sysfs_lun_of(const char *name, char *wwid, size_t len)
 {

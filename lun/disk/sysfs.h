@@ -73,6 +73,10 @@ bool sysfs_whole_disk(const char *name, char disk[SYSFS_NAME_MAX]);
  */
 size_t sysfs_disks(const char *name, char disks[][SYSFS_NAME_MAX], size_t max);
 
+/* sysfs_rests_on - is name the device below, a partition of it, or a map that
+ * leads to it? */
+bool sysfs_rests_on(const char *name, const char *below);
+
 /* sysfs_lun_of - the kernel's WWID of the LUN that name is, or is a part of.
  *
  * returns: false: no disk at the bottom has one

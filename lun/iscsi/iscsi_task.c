@@ -26,6 +26,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
 #include "common/log.h"
 #include "lun/flushes.h"
 #include "lun/iscsi/iscsi_pr.h"
@@ -92,7 +93,7 @@ share_power_on(const struct iscsi_path *p, bool reported)
     snprintf(path, sizeof(path), "%s/%s.power-on", opt->rundir, opt->name);
     clock_gettime(CLOCK_REALTIME, &now);
     if (reported) {
-        SCOPED_FD fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+        SCOPED_FD fd = shared_open(path, O_WRONLY | O_CREAT, 0644);
 
         if (fd >= 0)
             (void)futimens(fd, (struct timespec[]){now, now});

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
 #include "common/scoped.h"
 #include "common/slots.h"
 
@@ -48,8 +49,7 @@ boot_mark_set(const char *statedir, const char *lun, const char *process)
     if (err)
         return err;
 
-    SCOPED_FD fd =
-        open(path, O_RDONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    SCOPED_FD fd = shared_open(path, O_RDONLY | O_CREAT, 0600);
 
     return fd < 0 ? -errno : slots_sync_folder(statedir);
 }

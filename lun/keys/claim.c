@@ -11,6 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
+
 static int
 lock(int fd, short type)
 {
@@ -33,7 +35,7 @@ open_claim(const char *rundir, const char *wwid)
     if (snprintf(path, sizeof(path), "%s/@%s.claim", rundir, plain) >=
         (int)sizeof(path))
         return -ENAMETOOLONG;
-    fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    fd = shared_open(path, O_RDWR | O_CREAT, 0600);
     return fd < 0 ? -errno : fd;
 }
 

@@ -16,6 +16,7 @@
 
 #include "common/ballast.h"
 #include "common/digits.h"
+#include "common/file/shared.h"
 #include "common/scoped.h"
 #include "lun/keys/key.h"
 #include "common/slots.h"
@@ -106,7 +107,7 @@ open_epoch(const char *statedir, const char *lun, int flags, uint32_t *epoch)
 
     if (r < 0)
         return r;
-    fd = open(path, flags | O_CLOEXEC, 0600);
+    fd = shared_open(path, flags, 0600);
     if (fd < 0)
         return -errno;
     r = (int)TEMP_FAILURE_RETRY(flock(fd, LOCK_EX));
@@ -169,7 +170,7 @@ epoch_save_keys(const char *statedir, const char *lun, const char *process,
         sprintf(text + i * (KEY_DIGITS + 1), "%0*" PRIx64 "\n", KEY_DIGITS,
                 keys[i]);
 
-    SCOPED_FD fd = open(path, O_RDWR | O_CLOEXEC);
+    SCOPED_FD fd = shared_open(path, O_RDWR, 0);
 
     former = fd < 0 ? NULL : slots_load(fd, &keys_kind, &sequence);
     if (!former && errno != ENOENT && errno != EUCLEAN)
@@ -224,7 +225,7 @@ epoch_load_keys(const char *statedir, const char *lun, const char *process,
     if (r < 0)
         return r;
 
-    SCOPED_FD fd = open(path, O_RDONLY | O_CLOEXEC);
+    SCOPED_FD fd = shared_open(path, O_RDONLY, 0);
 
     if (fd < 0)
         return errno == ENOENT ? 0 : -errno;

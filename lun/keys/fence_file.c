@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/digits.h"
 #include "common/file/draft.h"
+#include "common/file/shared.h"
 #include "common/scoped.h"
 #include "common/slots.h"
 
@@ -64,7 +65,7 @@ fence_file_load(const char *rundir, const char *lun)
     uint64_t fields[FIELDS];
     SCOPED_FD fd = !rundir || slots_path(path, rundir, lun, "fenced") < 0
                        ? -1
-                       : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+                       : shared_open(path, O_RDONLY, 0);
 
     if (fd < 0 || read(fd, line, sizeof line - 1) <= 0 ||
         !parse(line, fields) || clock_real_ms() - fields[TIME] > FENCE_FILE_MS)

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/file/shared.h"
 #include "common/scoped.h"
 
 /* flock(2) has no deadline, and a blocked one would need a thread and a
@@ -29,7 +30,7 @@ open_in(int *fd, const char *folder, const char *lun, const char *rest)
 
     if (n < 0 || (size_t)n >= sizeof path)
         return -ENAMETOOLONG;
-    *fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    *fd = shared_open(path, O_RDWR | O_CREAT, 0600);
     return *fd < 0 ? -errno : 0;
 }
 

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/file/draft.h"
+#include "common/file/shared.h"
 #include "common/scoped.h"
 #include "common/slots.h"
 
@@ -18,7 +19,7 @@ load(const char *statedir, const char *lun, const char *id)
 {
     char path[PATH_MAX], line[LUN_ID_MAX + 16], *rest;
     SCOPED_FILE *f =
-        slots_path(path, statedir, lun, "paths") ? NULL : fopen(path, "re");
+        slots_path(path, statedir, lun, "paths") ? NULL : shared_fopen(path);
     unsigned long count;
 
     if (!f || !fgets(line, sizeof line, f))

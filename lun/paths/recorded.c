@@ -12,8 +12,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/file/shared.h"
 #include "common/iscsi_url.h"
 #include "common/log.h"
+#include "common/scoped.h"
 #include "lun/disk/identity.h"
 #include "common/slots.h"
 
@@ -99,6 +101,7 @@ store(const struct recorded *r, const char *id, bool chosen)
 {
     char path[PATH_MAX], *text;
     uint32_t device = 0;
+    SCOPED_FD fd = -1;
     json_auto_t *o = NULL;
     int e;
 
@@ -108,8 +111,8 @@ store(const struct recorded *r, const char *id, bool chosen)
                   "chosen", chosen);
     text = o ? json_dumps(o, JSON_COMPACT) : NULL;
     e = text ? slots_make(path, r->cfg->statedir, &kind, text, true) : -ENOMEM;
-    if (e == 0)
-        (void)chmod(path, 0644); /* a plugin may run as another user */
+    if (e == 0 && (fd = shared_open(path, O_RDONLY, 0)) >= 0)
+        (void)fchmod(fd, 0644); /* a plugin may run as another user */
     free(text);
     return e;
 }

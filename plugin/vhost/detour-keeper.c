@@ -2,12 +2,15 @@
 /* detour-keeper: holds a VM's vhost-user connection open between two plugins.
  * It never reads from the VM or writes to it, and maps none of its memory. */
 #include <errno.h>
+#include <libgen.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/control/unix_socket.h"
 #include "common/daemon.h"
+#include "common/file/shared.h"
+#include "common/helper/user.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "plugin/vhost/store.h"
@@ -92,15 +95,34 @@ follow_plugin(void)
         close_plugin();
 }
 
+/* It keeps the unit's group, with which it connects to a plugin that is root. */
+static int
+drop_privileges(const char *socket)
+{
+    char copy[PATH_MAX];
+    const char *directory;
+    struct user u;
+
+    snprintf(copy, sizeof copy, "%s", vm_path);
+    directory = dirname(copy);
+    if (!user_find(&u) || !user_owns(&u, directory))
+        return 0;
+    shared_reclaim(directory, u.uid);
+    shared_reclaim_socket(socket, u.uid);
+    u.gid = getegid() == 0 ? u.gid : getegid();
+    return user_become(&u);
+}
+
 static int
 keep(void)
 {
     char path[PATH_MAX + sizeof STORE_SUFFIX];
     struct unix_socket file;
-    int listener, again;
+    int listener, again, e;
 
     snprintf(path, sizeof path, "%s" STORE_SUFFIX, vm_path);
-    listener = unix_socket_listen(&file, path);
+    e = drop_privileges(path);
+    listener = e < 0 ? e : unix_socket_listen(&file, path);
     if (listener < 0) {
         log_error("%s: %s", path, unix_socket_strerror(listener));
         return 1;

@@ -14,6 +14,7 @@
 
 #include "common/clock.h"
 #include "common/control/unix_socket.h"
+#include "common/file/shared.h"
 #include "common/limit.h"
 #include "common/log.h"
 #include "common/thread.h"
@@ -283,7 +284,7 @@ serve_messages(void *unused)
 {
     struct unix_socket file;
     uint64_t look_ms = 0;
-    int listener;
+    int listener, e;
 
     guest_guard(&vhost.device.guest);
     if (!prepare())
@@ -291,8 +292,10 @@ serve_messages(void *unused)
     selinux_label_for_vms();
     listener = unix_socket_listen(&file, vhost.opt.path);
     selinux_label_by_policy();
-    if (listener < 0 || chmod(vhost.opt.path, 0660) < 0)
-        vhost_give_up(unix_socket_strerror(listener < 0 ? listener : -errno));
+    e = listener < 0 ? listener
+                     : shared_socket_allow(vhost.opt.path, SHARED_UNIT_GROUP);
+    if (e < 0)
+        vhost_give_up(unix_socket_strerror(e));
     listeners_watch(vhost.opt.path);
     while (!s.stops) {
         struct pollfd fds[] = {{kept_find_keeper(vhost.opt.path), POLLIN, 0},

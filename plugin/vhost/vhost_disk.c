@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/file/draft.h"
+#include "common/file/shared.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "plugin/door.h"
@@ -50,7 +51,7 @@ save_grant(const struct range_grant *g)
 static struct range_grant
 load_grant(void)
 {
-    SCOPED_FD fd = open(grant_path(), O_RDONLY | O_CLOEXEC);
+    SCOPED_FD fd = shared_open(grant_path(), O_RDONLY, 0);
     struct range_grant g;
 
     if (fd >= 0 && read(fd, &g, sizeof g) == sizeof g && g.pid > 0 &&

@@ -15,6 +15,7 @@ layers='
 common/
 lun/disk        lun/lun.h
 lun/keys        lun/lun.h
+lun/helper      lun/disk
 lun             lun/disk lun/keys
 lun/block       lun lun/disk lun/keys
 lun/iscsi       lun lun/disk lun/keys
