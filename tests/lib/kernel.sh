@@ -100,10 +100,17 @@ kernel_files() {
     printf 'exec 3>>%q\n' "$LAB_DIR/log/init-$1" >>"$dir/settings"
 }
 
+# kernel_system HOST - prints the options for its memory, root and first process.
+kernel_system() {
+    printf '%s\n' mem=384M rootflags=/ "init=$LAB_TOP/tests/lib/kernel-init"
+}
+
 # kernel_boot HOST - with its cables; nobody waits for it.
 kernel_boot() {
-    local i cable mac options=()
+    local i cable mac system options
     kernel_files "$1"
+    system=$(kernel_system "$1") || return 1
+    mapfile -t options <<<"$system"
     for i in "${!KERNEL_CABLES[@]}"; do
         cable=$1-${KERNEL_CABLES[i]}
         printf -v mac '02:00:00:00:%02x:%02x' "$i" "$(host_number "$1")"
@@ -111,8 +118,8 @@ kernel_boot() {
         printf '%s\n' "tuntap add $cable mode tap" \
             "link set $cable master ${KERNEL_CABLES[i]} up" | ip -batch - || return 1
     done
-    TMPDIR=/dev/shm setsid "$KERNEL_LINUX/usr/bin/linux.uml" mem=384M rootfstype=hostfs \
-        rootflags=/ rw "init=$LAB_TOP/tests/lib/kernel-init" "${options[@]}" con=null \
+    TMPDIR=/dev/shm setsid "$KERNEL_LINUX/usr/bin/linux.uml" rootfstype=hostfs rw \
+        "${options[@]}" con=null \
         con0=null,fd:1 nbd.nbds_max=0 "uml_dir=$LAB_DIR/kernel-$1" "DIR=$LAB_DIR/kernel-$1" \
         >>"$LAB_DIR/log/kernel-$1" 2>&1 </dev/null &
     LAB_PID["kernel-$1"]=$!

@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Hosts with kernels (kernel.sh) that boot the bare Debian of machines.sh.  systemd
+# runs Debian's units for udev, open-iscsi, multipathd and LVM, and ours.
+# shellcheck shell=bash
+#
+#     LAB_BACKEND=kernel; . lab.sh; . servers.sh; servers_enter "$@"; lab_up
+#
+# detour is then installed, but not configured.  A server does not see the machine's
+# files; the script sees a server's below server_root.  The journal is in
+# log/kernel-HOST.  A server keeps its disk from power_off to power_on.
+
+# shellcheck source=tests/lib/machines.sh
+. "$LAB_LIB/machines.sh"
+
+# A newer User-Mode Linux, laid out like build/kernel-ublk, starts programs much faster.
+KERNEL_LINUX=${SERVER_LINUX:-$KERNEL_LINUX}
+SERVER_MEMORY=512M
+SERVER_PACKAGES=(lvm2 multipath-tools open-iscsi iproute2 kmod openssl perl qemu-utils nbdkit libnbd0
+    libjansson4 liburing2 libiscsi7 libmicrohttpd12 libcurl4 libcurl3-gnutls libnl-genl-3-200)
+
+# servers_enter ARGUMENTS... - in place of lab_enter.
+servers_enter() {
+    [[ ${LAB_DIR-} ]] || set_up machines_possible
+    machines_with server "${SERVER_PACKAGES[@]}" ||
+        bail_out "no Debian for servers: see $MACHINE_CACHE/log"
+    lab_enter "$@"
+}
+
+# server_root HOST
+server_root() {
+    echo "$LAB_DIR/machine-$1/root"
+}
+
+# server_prepare HOST ROOT - a script's own changes before the first boot.
+server_prepare() { :; }
+
+# The agent outlives all other units.  It does not wait for the login to the array.
+server_units() {
+    local units=$1/etc/systemd/system unit
+    cat >"$units/lab.service" <<END
+[Unit]
+DefaultDependencies=no
+Wants=network.target iscsid.service
+Before=network.target network-online.target iscsid.service
+[Service]
+ExecStartPre=ip -batch /etc/lab-network
+ExecStart=/usr/local/bin/agent serve $2
+Environment=HOME=/root LVM_SUPPRESS_FD_WARNINGS=1
+END
+    ln -s ../lab.service "$units/multi-user.target.wants/"
+    for unit in {getty,timers}.target {e2scrub_reap,ldconfig}.service; do
+        ln -s /dev/null "$units/$unit"
+    done
+    printf '%s\n' Storage=volatile ForwardToConsole=yes >>"$1/etc/systemd/journald.conf"
+}
+
+# server_new HOST - its disk.  The mount is outside LAB_DIR, which is removed.
+server_new() (
+    local dir=$LAB_DIR/machine-$1 from=$LAB_DIR/kernel-$1 root=$LAB_RUN/root-$1
+    umask 022
+    mkdir -p "$dir"/{upper,work} "$root" && ln -s "$root" "$dir/root" &&
+        mount -t overlay "server-$1" -o "lowerdir=$MACHINE_CACHE/root" \
+            -o "upperdir=$dir/upper,workdir=$dir/work" "$root" &&
+        mkdir -p "$root/lib/modules" &&
+        mount --bind -o ro "$KERNEL_LINUX/lib/modules" "$root/lib/modules" &&
+        MAKELEVEL=1 MAKEFLAGS='' make -s -C "$LAB_TOP" -o all install "BUILD=$BUILD" \
+            "DESTDIR=$root" PREFIX=/usr &&
+        systemd-sysusers "--root=$root" || exit
+    echo "$1" >"$root/etc/hostname"
+    systemd-id128 new >"$root/etc/machine-id"
+    printf '%s\n' iscsi_tcp sd_mod sg dm-multipath dm-round-robin >"$root/etc/modules"
+    cp "$AGENT" "$root/usr/local/bin"
+    cp "$from/network" "$root/etc/lab-network"
+    grep -v uid_attribute "$from/multipath.conf" >"$root/etc/multipath.conf"
+    cp "$from"/{iscsid.conf,initiatorname.iscsi} "$root/etc/iscsi"
+    for cable in san1 san2; do
+        { printf 'node.%s\n' "name = $LAB_IQN" "conn[0].address = $(address san $cable)" 'conn[0].port = 3260' &&
+            echo 'iface.transport_name = tcp' &&
+            sed 's/startup = manual/startup = automatic/; s/scan = manual/scan = auto/' "$from/iscsid.conf"; } |
+            install -D /dev/stdin "$root/etc/iscsi/nodes/$LAB_IQN/$(address san $cable),3260"
+    done
+    # The records have moved between Debian 12 and 13.
+    mkdir -p "$root/var/lib/iscsi" && cp -r "$root/etc/iscsi/nodes" "$root/var/lib/iscsi"
+    server_units "$root" "$(kernel_agent "$1")" && server_prepare "$1" "$root"
+)
+
+kernel_system() {
+    [[ -e $LAB_DIR/machine-$1 ]] || server_new "$1" >>"$LAB_DIR/log/init-$1" 2>&1 || return 1
+    printf '%s\n' "mem=$SERVER_MEMORY" "rootflags=$LAB_RUN/root-$1" init=/lib/systemd/systemd \
+        systemd.show_status=no systemd.default_timeout_start_sec=300 net.ifnames=0 seccomp=auto
+}
+
+# server HOST LINE - root types it there; it stops at the first error.
+server() {
+    in_host "$1" bash -ec "$2"
+}
+
+# server_booted HOST - waits for the end of the boot, and for LUN 1.
+server_booted() {
+    in_host "$1" timeout 300 sh -c "until [ -b $KERNEL_DEVICE ]; do sleep 2; done
+        systemctl is-system-running --wait >/dev/null; udevadm settle"
+}
+
+# server_forward HOST - makes route_of, peers_serve and the like work for LAB_LUN.
+server_forward() {
+    local name path
+    for name in "proxy-$1" "plugin-$1-vm"; do
+        path=$(control_socket "$name")
+        ! running "forward-$1-${path##*/}" || continue
+        rm -f "$path"
+        "$AGENT" forward "$path" "$(kernel_agent "$1")" "/run/detour/${path##*/}" &
+        LAB_PID["forward-$1-${path##*/}"]=$!
+    done
+}
