@@ -35,6 +35,10 @@ int ctl_init(struct ctl *c);
  * after a rescan. */
 int ctl_grow(struct ctl *c);
 
+/* ctl_can_host - CTL_NOT_AS_WANTED if all routes of a host to a LUN lead
+ * through peers that are shutting down. */
+int ctl_can_host(struct ctl *c);
+
 /* ctl_release - args: the LUN, then hosts that are off.
  *
  * returns: CTL_AS_WANTED: no key and no reservation is left on the LUN

@@ -82,6 +82,7 @@ static const struct command {
     {"confirm-dead", ctl_order_confirm_dead, 1, 2, PLUGINS, true},
     {"gone", ctl_gone, 1, HOSTS_MAX,
      JSON | FOLLOW | WAIT | OFF_IF | LUN | ANY | FORCE, true},
+    {"can-host", ctl_can_host, 0, 1, RUNDIR | LUN, true},
     {"unreachable", ctl_unreachable, 0, 0, 0, false},
     {"settled", ctl_settled, 0, 1, PLUGINS | WAIT, false},
     {"init", ctl_init, 0, INIT_ARGUMENTS_MAX,

@@ -27,6 +27,8 @@ static const struct entry {
     {"return", "LUN", "fail back to the local paths", "return vmstore", NULL},
     {"drain", "[LUN]", "stop serving peers", "drain", NULL},
     {"undrain", "[LUN]", "resume serving peers", "undrain", NULL},
+    {"can-host", "[HOST]", "fail if the host's last route is shutting down",
+     "can-host h2 --lun vmstore", NULL},
     {"reload", "[LUN]", "reload the configuration of the plugins",
      "reload vmstore", NULL},
     {"accept-paths", "[LUN]",
@@ -78,7 +80,8 @@ static const char options[] =
     "                       gone: print each change while waiting\n"
     "  --wait TIME          drain, gone, grow, settled: how long (30s, 10m, "
     "2h)\n"
-    "  --lun NAME           gone: only these LUNs (a,b); prove: use its login\n"
+    "  --lun NAME           gone: only these LUNs (a,b); prove: use its login;\n"
+    "                       can-host: only this LUN\n"
     "  --any                gone: instead of HOSTs, any host that died or "
     "restarted\n"
     "  --off-if COMMAND     gone: HOST is powered off if COMMAND HOST "

@@ -31,6 +31,7 @@
 #include "common/device_record.h"
 #include "common/log.h"
 #include "common/memory.h"
+#include "common/control/shutdown.h"
 #include "device/dirty.h"
 #include "device/driver.h"
 #include "device/protection.h"
@@ -45,6 +46,10 @@
 #define SYNC_MS    10000 /* for what is not written yet, before --end */
 #define SILENT_MS  10000 /* a host that goes down waits so long for the LUN */
 #define END_MS     5000  /* for the driver to end a device */
+
+/* SILENT_MS while the host's VMs stop or migrate: an array's controller
+ * failover must not take their disks. */
+#define VMS_SILENT_MS 180000
 
 static const char usage[] =
     "Usage: detour-device [--config FILE] [--driver DRIVER] [--socket PATH] "
@@ -512,9 +517,14 @@ end(struct device *d)
 static void
 go_down(struct device *d)
 {
+    uint64_t heard_ms = clock_ms();
+
     while ((d->number = d->driver->find(d->mark)) >= 0 &&
            !asked_to_stop(d, TEND_MS)) {
-        if (try_for(SILENT_MS, read_a_block, d) == -ETIMEDOUT) {
+        if (try_for(SILENT_MS, read_a_block, d) != -ETIMEDOUT) {
+            heard_ms = clock_ms();
+        } else if (shutdown_phase(d->rundir) != SHUTDOWN_VMS ||
+                   clock_ms() - heard_ms >= VMS_SILENT_MS) {
             take(d, -ETIMEDOUT);
             d->number = -1;
             return;

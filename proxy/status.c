@@ -15,6 +15,7 @@
 #include "common/clock.h"
 #include "common/link/export.h"
 #include "common/log.h"
+#include "common/control/shutdown.h"
 #include "lun/paths/report.h"
 #include "proxy/share_fence.h"
 #include "proxy/share_size.h"
@@ -187,8 +188,11 @@ status_writes(struct server *s, const char *lun, char *text)
     json_t *all =
         json_pack("{s:s, s:[o*]}", "host", s->config->self->name, "luns", one);
     size_t format = JSON_COMPACT | JSON_REAL_PRECISION(7);
-    size_t len = json_dumpb(all, text, EXPORT_NAME_MAX, format);
+    size_t len;
 
+    if (shutdown_phase(s->config->rundir) != SHUTDOWN_NONE)
+        json_object_set_new(one, "shutting_down", json_true());
+    len = json_dumpb(all, text, EXPORT_NAME_MAX, format);
     if (len > EXPORT_NAME_MAX && json_object_del(one, "sessions") == 0)
         len = json_dumpb(all, text, EXPORT_NAME_MAX, format);
     text[len <= EXPORT_NAME_MAX ? len : 0] = '\0';

@@ -36,10 +36,10 @@ end
 
 complete -c detourctl -f
 complete -c detourctl -n '__detourctl_at /0' -a '(__detourctl_commands)'
-complete -c detourctl -n '__detourctl_at "redirect/2|confirm-dead/1|gone/.*|release/[2-9].*"' \
+complete -c detourctl -n '__detourctl_at "redirect/2|can-host/1|confirm-dead/1|gone/.*|release/[2-9].*"' \
     -a '(__detourctl_names host)'
 complete -c detourctl -a '(__detourctl_names lun)' \
-    -n '__detourctl_at "confirm-dead/2|[^/]+/1"; and not __detourctl_at "(cluster|check|config|gone|confirm-dead|prove|unreachable)/1"'
+    -n '__detourctl_at "confirm-dead/2|[^/]+/1"; and not __detourctl_at "(can-host|cluster|check|config|gone|confirm-dead|prove|unreachable)/1"'
 detourctl --help | sed -nE '/^options/,$ {
     s/^  --([a-z-]+) ([A-Z]+) +(.*)/\1\t\2\t\3/p
     s/^  --([a-z-]+)  +(.*)/\1\t\t\2/p }' | while read -l -d \t name value text

@@ -20,6 +20,7 @@ export OCF_ROOT=/usr/lib/ocf
 mkdir -p "$dir/bin" "$dir/tmp" "$dir/h1/run"
 cat >"$dir/bin/detourctl" <<END
 #!/bin/sh
+[ "\$1" != can-host ] || { echo "\$*"; exit "\${CAN_HOST:-0}"; }
 [ -z "\${SILENT-}" ] || { sh -c "\$4 \$SILENT" && is=off || is=on; echo "not clear: \$SILENT is \$is"; exit 1; }
 [ "\$1 \$2" != 'gone --any' ] || ! echo "\$* \${HELD-}" || exec test -z "\${HELD-}"
 exec "$BUILD/detourctl" --rundir "$dir/h1/run" "\$@"
@@ -225,6 +226,9 @@ ends "or under its address" 1 'h2 is off' \
     start SILENT=h2 NODE=192.0.2.2 MAP=192.0.2.2=h2 MEMBERS=192.0.2.1
 ends "a remote node is never a member, so it is not off" 1 'h2 is on' \
     start SILENT=h2 NODE="h2' type='remote" MEMBERS=h1
+ends "no migration to a node whose last route is shutting down" 1 'can-host --lun vm1 h2' \
+    migrate_to CAN_HOST=1 OCF_RESKEY_CRM_meta_migrate_target=h2
+ends "and no start there" 1 can-host start CAN_HOST=1
 check "the real agent is not called" test ! -e "$dir/vm"
 ends "it starts" 0 '^$' start
 ends "it runs" 0 '^$' monitor
@@ -237,7 +241,7 @@ has '.queue.given_up = true'
 ends "it comes by live migration" 0 '^$' migrate_from HELD=yes
 ends "it does not go" 1 '^$' migrate_to ANSWER=1
 ends "so that it must be stopped with a proof" 1 'its writes have not' stop
-ends "it goes by live migration" 0 '^$' migrate_to
+ends "it goes by live migration, also if the target's routes are unknown" 0 '^$' migrate_to CAN_HOST=2
 ends "and needs none" 0 '^$' stop
 ends "a VM that was there before its agent" 0 '^$' monitor
 ends "needs it as well" 1 'its writes have not' stop

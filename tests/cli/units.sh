@@ -49,7 +49,7 @@ is "without it, the plugin's command is that of earlier releases" \
 # systemd.exec(5): when the owner of such a folder is not the unit's user and
 # group, all that is in it is given to them.
 is "no unit takes the others' sockets for its group" \
-    "$(grep -El '^(Runtime|State)Directory=' "$units"/*.service)" ""
+    "$(grep -El '^(Runtime|State)Directory=(.* )?detour( |/|$)' "$units"/*.service)" ""
 is "those that write there make the folders" \
     "$(without 'ExecStartPre=+systemd-tmpfiles --create detour.conf')" \
     "detour-health.service"
@@ -115,6 +115,7 @@ check "LVM volumes are deactivated before their device goes" \
 
 for unit in libvirt-guests pacemaker pve-guests pve-ha-lrm; do
     check "the proxy stops after $unit" grep -q "^Before=.*\b$unit.service" "$units/detour-proxy.service"
+    check "and the devices are patient until then" grep -q "list-jobs .*$unit.service" "$units/detour-down.service"
 done
 
 # ---- the commands of docs/install.md, "Uninstall" -----------------------------

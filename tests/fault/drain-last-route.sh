@@ -4,7 +4,8 @@
 # Maintenance on a host that carries another host's I/O.
 #
 # Goal: status, cluster and the status page name that host.  detourctl drain
-# refuses to take its last route unless forced, with and without detour-health.
+# refuses to take its last route unless forced, with and without detour-health.  No
+# VM moves to a host whose last route is shutting down.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
@@ -43,6 +44,21 @@ check "so does the status page" prints 'carrying the I/O of a<' \
 eventually prints '^disk +redirected' on b cluster
 check_fails "b refuses while a cannot reach c" "the VMs of a would stall" on b drain
 
+# The hook finds this detourctl.
+mkdir /run/bin
+# shellcheck disable=SC2016 # for that script
+printf '#!/bin/sh\nexec %s --config %s/$HOST/detour.conf "$@"\n' "$BUILD/detourctl" "$LAB_DIR" |
+    install /dev/stdin /run/bin/detourctl
+hook() { HOST=a PATH=/run/bin:$PATH in_host a "$LAB_TOP/deploy/ha/vm-hook" vm7 "$1"; }
+migrate() { hook migrate && hook prepare; }
+leaving='stall on a: .* through b, which is shutting down'
+check "a VM may migrate to a" migrate
+mkdir "$LAB_RUN/b-down"
+check_fails "but not while b shuts down" "$leaving" migrate
+PVE_MIGRATED_FROM=b check_fails "nor under Proxmox VE" "$leaving" hook pre-start
+check_fails "b knows that too" "$leaving" on b can-host a --lun disk
+check "a host with paths takes VMs" on c can-host
+
 check_fails "a wait for another route ends" "the VMs of a would stall" on b drain --wait 1s
 lab_start drain b "$BUILD/detourctl" --config "$LAB_DIR/b/detour.conf" drain --wait 5m
 check "a longer one names the host" eventually logged drain 'waiting up to 300 s: .* of a '
@@ -50,6 +66,7 @@ is "which keeps its route" "$(route_of a)" "redirected b"
 
 filter_off c
 check "a reaches c" eventually peer_serves a c
+check "and takes VMs again" migrate
 check "b drains" eventually logged drain "^proxy: drained"
 lab_kill drain TERM
 is "and a is through c by then" "$(route_of a)" "redirected c"
