@@ -48,7 +48,8 @@ ExecStart=/usr/local/bin/agent serve $2
 Environment=HOME=/root LVM_SUPPRESS_FD_WARNINGS=1
 END
     ln -s ../lab.service "$units/multi-user.target.wants/"
-    for unit in {getty,timers}.target {e2scrub_reap,ldconfig}.service; do
+    # On a busy machine, logind can miss the bus and delay the boot for minutes.
+    for unit in {getty,timers}.target {e2scrub_reap,systemd-logind,ldconfig}.service; do
         ln -s /dev/null "$units/$unit"
     done
     printf '%s\n' Storage=volatile ForwardToConsole=yes >>"$1/etc/systemd/journald.conf"
