@@ -46,6 +46,9 @@ enum rule {
     RULE_GRAVES,
     /* "every-key": all keys of a host are preempted, of all its processes */
     RULE_EVERY_KEY,
+    /* "helper": a privileged helper exits with its client, and holds the
+     * client's locks until then (block) */
+    RULE_HELPER,
     /* "vanished": what was held is not sent for a client that is gone */
     RULE_VANISHED,
     /* "unended": a write that fails with a conflict while a copy of it may be

@@ -160,7 +160,7 @@ call_of(const struct disk *to, enum disk_command command)
         .fds = {to->lun_fd},
         .nfds = to->lun_fd >= 0};
 
-    if (command >= DISK_FIRST_FENCING)
+    if (command >= DISK_FIRST_FENCING && rule_kept(RULE_HELPER))
         for (size_t i = 0; i < to->nlocks; i++)
             c.fds[c.nfds++] = to->locks[i];
     return c;

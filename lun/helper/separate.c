@@ -15,6 +15,7 @@
 #include "common/helper/helper.h"
 #include "common/log.h"
 #include "common/memory.h"
+#include "common/rules.h"
 #include "common/thread.h"
 #include "lun/helper/requests.h"
 
@@ -72,6 +73,10 @@ run_helper(int socket, const struct config *c, const char *lun, uid_t user)
     while (TEMP_FAILURE_RETRY(poll(&client, 1, -1)) > 0 &&
            client.revents == POLLIN)
         take_request();
+    for (int i = 0; i < 100 && !rule_kept(RULE_HELPER); i++) {
+        take_request();
+        poll(NULL, 0, 50);
+    }
     _exit(EXIT_SUCCESS);
 }
 

@@ -377,6 +377,74 @@ async def plugin_dies(w: World, v: Host, dice: Random) -> None:
 
 
 @episode(cards=2)
+async def helper_dies(w: World, v: Host, dice: Random) -> None:
+    """That of v's plugin, or of the proxy that serves v."""
+    host, service = (v, "plugin") if dice.random() < 0.5 else (await served(w, v, dice), "proxy")
+    helper = await host.helper_of(service)
+    trap = Trap(w, w.on(v))
+    await trap.hold(host, control_too=True)
+    if host is not v:
+        loses_peer(w, v, host)
+    w.meanwhile(w.restart(host, service, SIGKILL, helper))
+    await trap.spring(WAITS_S + 1)
+
+
+async def strand_register(w: World, v: Host) -> str:
+    """Kills v's plugin while its REGISTER for the second path waits for its paused helper.
+    Returns that helper; v's plugin and proxy are stopped."""
+    for service in "plugin", "proxy":
+        await v.stop(service, SIGTERM)
+    keys = {line.split()[0] for line in w.array.say("keys") if w.owner(line) == v.name}
+    w.array.say(*(f"lose keys {key}" for key in keys),
+                f"rule name=register first=yes op=pr-out sa=6 {v.initiator} hold=before")
+    v.start("plugin")
+    await w.expect(f"{v.name} registers", lambda: w.array.held("register"))
+    await w.expect(f"the plugin of {v.name} answers", v.status)
+    helper = await v.helper_of("plugin")
+    v.services["plugin"].send(SIGSTOP)
+    await asyncio.sleep(0.5)
+    w.array.say("forget register", "release register")
+    await asyncio.sleep(0.5)
+    await v.kill(helper, SIGSTOP)
+    v.services["plugin"].send(SIGCONT)
+    await asyncio.sleep(1)
+    await v.stop("plugin", SIGKILL)
+    w.tell(f"the plugin of {v.name} is killed, and its paused helper has a REGISTER to send")
+    return helper
+
+
+@episode(cards=2 * KERNEL, overlaps=[])
+async def helper_is_late(w: World, v: Host, dice: Random) -> None:
+    """Its REGISTER would undo a fence of v, whose paused proxy has a client's writes.  So v must
+    not serve until that helper has exited."""
+    async def is_served() -> bool:
+        await w.redirect(client, v)
+        return await client.route() == v.name
+
+    client = max(dice.sample(w.others(v), 2), key=lambda host: len(w.on(host)))
+    w.hit(w.hosts)
+    w.allow(Allowance.MUST_REGISTER, w.hosts, w.registers_in())
+    w.allow(Allowance.RESTART, [v], whole=True)
+    helper = await strand_register(w, v)
+    v.start("proxy")
+    if await until(is_served, 20, 3):
+        trap = Trap(w, w.on(client))
+        await w.park(trap.vms)
+        loses_peer(w, client, v)
+        w.pause(v, "proxy")
+        await asyncio.sleep(0.1)
+        await trap.watch()
+        await asyncio.sleep(0.1)
+        await w.cut(v, NETWORKS)
+        await trap.wait(20)
+    await v.kill(helper, SIGCONT)
+    await asyncio.sleep(1)
+    v.services["proxy"].send(SIGCONT)
+    await asyncio.sleep(1)
+    v.start("plugin")
+
+
+@episode(cards=2)
 async def plugin_dies_redirected(w: World, v: Host, dice: Random) -> None:
     peer = await served(w, v, dice)
     trap = Trap(w, w.on(v))

@@ -152,6 +152,18 @@ class Host:
     async def stop(self, service: str, number: signal.Signals) -> int:
         return await self.services.pop(service).end(number)
 
+    async def helper_of(self, service: str) -> str:
+        """The PID, on this host, of the privileged helper of "plugin" or "proxy"."""
+        name = f"plugin-{LUN}-main" if service == "plugin" else service
+        status = await self.get_status(f"{self.run_dir}/{name}.sock")
+        if await self.spawn("helper", "pgrep", "--parent", str(status["pid"])).wait() != 0:
+            raise LabError(f"the {service} of {self.name} has no helper")
+        with open(f"{DIR}/log/helper-{self.name}") as f:
+            return f.read().split()[-1]
+
+    async def kill(self, pid: str, number: signal.Signals) -> None:
+        await self.spawn("kill", "kill", f"-{number.value}", pid).wait()
+
     async def ctl(self, *words: str) -> int:
         return await self.spawn("detourctl", f"{PRODUCT}/detourctl",
                                 "--config", self.config, *words).wait()

@@ -112,6 +112,9 @@ async def run(job: dict[str, Any], w: World) -> dict[str, Any]:
             os.unlink(path)
     for host in w.hosts:
         host.environment = [f"DETOUR_LEAVE_OUT={job['without']}"] if job["without"] else []
+        # With helpers and without capabilities.  A user namespace has no other user, and the
+        # files of a kernel host cannot belong to one.
+        host.environment.append("DETOUR_USER=root")
     # Only a disaster holds the writes that show a missing rule.
     episodes = job["episodes"] or (faults.draw if job["without"] else draw)(job["seed"])
     game = asyncio.create_task(play(w, job["seed"], episodes))

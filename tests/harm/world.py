@@ -334,12 +334,18 @@ class World:
         process.send(signal.SIGSTOP)
         self.undo.append(lambda: process.send(signal.SIGCONT))
 
-    async def restart(self, host: Host, service: str, number: signal.Signals) -> None:
-        """As systemd does.  The process may take long to exit if its I/O hangs."""
-        self.tell(f"the {service} of {host.name} gets {number.name}")
+    async def restart(self, host: Host, service: str, number: signal.Signals,
+                      helper: str = "") -> None:
+        """As systemd does.  The process may take long to exit if its I/O hangs.
+
+        helper: the PID of its helper, which gets the signal instead."""
+        self.tell(f"the {'helper of the ' * bool(helper)}{service} of {host.name} gets {number.name}")
         grace = self.allow(Allowance.RESTART, [host] if service == "plugin" else [], 4, True)
         self.counts[f"{service} restarts"] += 1
-        await host.stop(service, number)
+        if helper:
+            await asyncio.gather(host.services.pop(service).wait(), host.kill(helper, number))
+        else:
+            await host.stop(service, number)
         await asyncio.sleep(RESTART_S)
         host.start(service)
         grace.end = self.now()
