@@ -33,6 +33,7 @@ static const char *const names[RULE_COUNT] = {
     [RULE_OWN_BOOT] = "own-boot",
     [RULE_GONE_FENCE] = "gone-fence",
     [RULE_LEFT_BEHIND] = "left-behind",
+    [RULE_PATH_FENCE] = "path-fence",
 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;

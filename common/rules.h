@@ -72,6 +72,9 @@ enum rule {
     /* "left-behind": a proxy that holds a departed client's writes has its own
      * host fenced */
     RULE_LEFT_BEHIND,
+    /* "path-fence": a write that dm-multipath may have repeated completes only
+     * after the failed path is fenced */
+    RULE_PATH_FENCE,
     RULE_COUNT
 };
 

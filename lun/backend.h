@@ -31,6 +31,7 @@ struct lun_backend {
     void (*destroy)(void *b); /* after close */
     void (*get_status)(void *b, struct lun_status *st);
     size_t (*get_paths)(void *b, struct lun_path *paths, size_t max);
+    uint64_t (*read_paths)(void *b);               /* NULL: no path_fence */
     bool (*get_map)(void *b, struct lun_map *map); /* NULL: never one */
     void (*fail_queued)(void *b, bool fail);       /* NULL: nothing queues */
 
@@ -96,6 +97,7 @@ void lun_changed(struct lun *l);
  * commands that left at asked_ms.  Sets the times in keys.
  * lun_was_reset - a LUN RESET has completed that was sent after key was
  * registered, while the LUN was reserved.
+ * lun_key_replaced - the last REGISTER of key has named old, and succeeded.
  * lun_fence_via - carry out f, or go on with it after an error.  With our own
  * number it fences all keys but via's.
  *
@@ -103,6 +105,7 @@ void lun_changed(struct lun *l);
  */
 void lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms);
 void lun_was_reset(struct lun *l, uint64_t key);
+void lun_key_replaced(struct lun *l, uint64_t old, uint64_t key);
 int lun_fence_via(struct lun *l, struct fence *f, struct lun_via *via);
 
 /* lun_reservation_check - a registered backend has read these keys.

@@ -297,6 +297,12 @@ lun_get_paths(struct lun *l, struct lun_path *paths, size_t max)
     return l->backend->get_paths(l->b, paths, max);
 }
 
+uint64_t
+lun_read_paths(struct lun *l)
+{
+    return l->backend->read_paths ? l->backend->read_paths(l->b) : 0;
+}
+
 bool
 lun_get_map(struct lun *l, struct lun_map *map)
 {

@@ -70,6 +70,7 @@ struct lun_options {
     struct lun_member members[LUN_MEMBERS_MAX]; /* this host included */
     size_t nmembers;
     bool readonly;
+    bool path_fence;         /* block: lun/block/path_fence.h is wanted */
     bool spoiled;            /* block: as in lun_status, but of a predecessor */
     const char *expected_id; /* or NULL; another identity: never usable */
     const char *initiator;   /* iscsi: our IQN */
@@ -180,6 +181,7 @@ struct lun_status {
     bool no_disks;      /* the kernel has removed every path of the device */
     bool paths_watched; /* one that falls silent fails by itself, within
                            probe_interval and probe_timeout */
+    bool path_fence;    /* the kernel retries on another path, and we fence */
     bool spoiled; /* the array may hold a write that the kernel has failed, or
                      one from before a crash; lun_register fences it */
     enum lun_registration registration;
@@ -224,6 +226,14 @@ struct lun_pieces lun_pieces(struct lun *l, enum lun_op op);
 
 /* lun_get_paths - copy up to max paths; returns how many there are. */
 size_t lun_get_paths(struct lun *l, struct lun_path *paths, size_t max);
+
+/* lun_read_paths - with status.path_fence: collect the reads that earlier calls
+ * have sent on each path, and send the next ones.  Never blocks.
+ *
+ * returns: when a path has answered, if another one is silent; or 0
+ * threads: one at a time
+ */
+uint64_t lun_read_paths(struct lun *l);
 
 /* lun_get_map - the map below the LUN; false: there is none.  Never blocks. */
 bool lun_get_map(struct lun *l, struct lun_map *map);

@@ -91,6 +91,14 @@ lun_was_reset(struct lun *l, uint64_t key)
     witnesses_add(&l->known_keys.witnesses, key);
 }
 
+void
+lun_key_replaced(struct lun *l, uint64_t old, uint64_t key)
+{
+    SCOPED_LOCK(&l->keys_lock);
+    if (witnesses_among(&l->known_keys.witnesses, &old, 1))
+        witnesses_add(&l->known_keys.witnesses, key);
+}
+
 /* ---- one fence ---------------------------------------------------------- */
 
 /* The next reading shows whether another try has a chance. */

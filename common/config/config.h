@@ -81,6 +81,7 @@ struct config_lun {
     unsigned switch_limit; /* within an hour; 0: none */
     unsigned slow_factor;  /* 0: never slow */
     bool redirect_when_slow;
+    bool path_fence;
 };
 
 /* Of detour-health, which runs on a host if it has this section. */

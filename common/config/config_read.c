@@ -99,6 +99,7 @@ static const struct config_key lun_keys[] = {
      .choices = &reserves},
     {NAMED(struct config_lun, driver), .read = config_value_choice,
      .choices = &drivers},
+    LUN_KEY(path_fence, config_value_bool),
     LUN_KEY(readonly, config_value_bool),
     LUN_KEY(chap_user, config_value_word),
     LUN_KEY(chap_secret_file, config_value_path),
@@ -126,6 +127,7 @@ static const struct config_key lun_keys[] = {
 
 static const struct config_lun lun_defaults = {
     .fence = CONFIG_FENCE_PR,
+    .path_fence = true,
     .driver = CONFIG_DRIVER_NBD,
     .timers =
         {

@@ -270,6 +270,14 @@ check_proof(struct check *k, const struct config_lun *l,
         check_add(k, CHECK_WARNING, l->name, copy,
                   "%s/" KEPT_FILE ":%u: not a result of detourctl prove",
                   k->config->statedir, proof.bad_line);
+    if (proof.state == KEPT_FIT && l->path_fence && !proof.path_fence &&
+        !proof.partial_abort && l->device[0] == '/' &&
+        strcmp(a->vendor, "NVMe") != 0 && !quirk_is_lio(a->vendor, ""))
+        check_add(k, CHECK_NOTE, l->name,
+                  "Repeat detourctl prove, or set path_fence = no.",
+                  "Single failed paths are not fenced: its array, %s %s, has "
+                  "not passed the rule path-fence.",
+                  a->vendor, a->product);
     if (proof.state == KEPT_FIT)
         return;
     if (proof.state == KEPT_UNFIT)

@@ -23,7 +23,7 @@ struct report {
     const struct ctl *ctl;
     struct lun_array met;
     json_t *array, *rules;
-    bool partial_abort, incomplete;
+    bool partial_abort, path_fence, incomplete;
     unsigned count[sizeof(outcomes) / sizeof(outcomes[0])];
 };
 
@@ -53,6 +53,8 @@ found(void *opaque, const struct prove_finding *f)
     r->count[f->outcome]++;
     r->incomplete = f->incomplete;
     r->partial_abort = f->partial_abort;
+    r->path_fence |=
+        f->outcome == PROVE_PASS && strcmp(f->rule, "path-fence") == 0;
     if (r->ctl->json) {
         json_array_append_new(
             r->rules, json_pack("{s:s, s:s, s:s, s:s?, s:s?}", "rule", f->rule,
@@ -101,10 +103,13 @@ static bool
 keep(const struct ctl *c, const struct report *r)
 {
     const char *dir = c->config ? c->config->statedir : NULL;
-    int err = dir ? kept_write(dir, &r->met,
-                               r->count[PROVE_FAIL] == 0 && !r->incomplete,
-                               r->partial_abort)
-                  : 0;
+    enum kept_abort aborts = r->partial_abort ? KEPT_ABORT_PARTIAL
+                             : r->path_fence  ? KEPT_ABORT_PATH_FENCE
+                                              : KEPT_ABORT_USUAL;
+    int err =
+        dir ? kept_write(dir, &r->met,
+                         r->count[PROVE_FAIL] == 0 && !r->incomplete, aborts)
+            : 0;
 
     if (err)
         ctl_fail(c, "%s/" KEPT_FILE ": %s", dir, strerror(-err));

@@ -199,7 +199,8 @@ rule_detour(struct trial *t)
         trial_untested(t, dir, strerror(errno));
         return;
     }
-    err = kept_write(dir, &t->array.names, true, t->partial_abort);
+    err = kept_write(dir, &t->array.names, true,
+                     t->partial_abort ? KEPT_ABORT_PARTIAL : KEPT_ABORT_USUAL);
     if (!err)
         err = begin(t, &a, TRIAL_HOST_A, dir);
     if (!err)

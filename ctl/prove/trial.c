@@ -68,6 +68,7 @@ static const struct {
     {"reset-keys", rule_reset_keys, BEGUN | TWO_KEYS | RESETS},
     {"reset-told", rule_reset_told, TWO_KEYS | RESETS},
     {"detour", rule_detour, TWO_KEYS},
+    {"path-fence", rule_path_fence, TWO_KEYS},
 };
 
 /* ---- saying -------------------------------------------------------------- */

@@ -74,6 +74,7 @@ struct trial {
     bool one_key;     /* both hosts have the same registration */
     /* PREEMPT AND ABORT has left writes under way */
     bool partial_abort;
+    unsigned aborts_passed; /* rules */
     /* writes that were under way when the LUN was reset, and those of them
      * that were never answered */
     unsigned reset_open, reset_silent;
@@ -214,6 +215,7 @@ void rule_return(struct trial *t);
 
 void rule_abort_holder(struct trial *t);
 void rule_abort_other(struct trial *t);
+void rule_path_fence(struct trial *t);
 void rule_reset(struct trial *t);
 void rule_reset_keys(struct trial *t);
 void rule_reset_told(struct trial *t);

@@ -37,6 +37,9 @@ block_put(void *opaque)
         return;
     block_same_fini(b);
     device_put(b->device);
+    path_reads_fini(b);
+    job_group_destroy(b->read_jobs);
+    job_group_destroy(b->path_jobs);
     job_group_destroy(b->jobs);
     job_group_destroy(b->registers);
     job_group_destroy(b->map_jobs);
@@ -388,12 +391,14 @@ prepare(struct block *b, const struct lun_options *opt)
     b->expected_id = opt->expected_id ? strdup(opt->expected_id) : NULL;
     b->jobs = job_group_create(JOBS_STUCK_MAX);
     b->registers = job_group_create(JOBS_STUCK_MAX);
+    b->path_jobs = job_group_create(1);
+    b->read_jobs = job_group_create(1);
     b->map_jobs = job_group_create(1);
     b->order_jobs = job_group_create(1);
     b->identity_jobs = job_group_create(JOBS_STUCK_MAX);
     if (!b->name || !b->path || (opt->expected_id && !b->expected_id) ||
         !b->jobs || !b->registers || !b->map_jobs || !b->order_jobs ||
-        !b->identity_jobs)
+        !b->identity_jobs || !b->path_jobs || !b->read_jobs)
         return -ENOMEM;
     snprintf(b->path_state.name, sizeof b->path_state.name, "%s", b->path);
     b->path_state.since_ms = clock_ms();
@@ -564,6 +569,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->write_cache = !b->device || b->facts.write_cache;
     st->no_disks = b->device && b->facts.no_disks;
     st->wrong_id = b->wrong_id;
+    st->path_fence = b->path_fence.on;
     st->spoiled = block_own_owes(b);
     st->registration = st->spoiled ? LUN_UNREGISTERED : b->registration;
     st->registration_no = b->registration_no;
@@ -646,6 +652,7 @@ const struct lun_backend lun_backend_block = {
     .destroy = block_put,
     .get_status = block_get_status,
     .get_paths = block_get_paths,
+    .read_paths = path_reads_step,
     .get_map = block_get_map,
     .fail_queued = block_fail_queued,
     .queue_create = block_queue_create,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The block backend's insides, shared by block*.c only.
  *
- * Threads.  Owners submit and reap on their queues.  Five kinds of threads
+ * Threads.  Owners submit and reap on their queues.  Six kinds of threads
  * belong to the backend; each may be stuck in the kernel for ever, so that
  * all are detached and hold a reference on struct block, which lun_destroy
  * leaves to them when they do not end in time:
@@ -11,6 +11,7 @@
  *   workers  carry out what io_uring could only do in a kernel thread
  *            (block_worker.c)
  *   submitter  starts reads with Linux AIO (block_async.c)
+ *   holder   keeps slow writes until failed paths are fenced (path_fence.c)
  * Locks, in the order they are taken: queue, worker, block.
  *
  * Why workers.  A request that io_uring cannot start without waiting (flush,
@@ -37,6 +38,8 @@
 #include "lun/block/block_own.h"
 #include "lun/block/doubt.h"
 #include "lun/block/job.h"
+#include "lun/block/path_fence.h"
+#include "lun/block/path_reads.h"
 #include "lun/block/path_set.h"
 #include "lun/buffers.h"
 #include "lun/disk/device.h"
@@ -72,6 +75,9 @@ struct block {
     bool told_claimed;
     struct block_own own;
     struct block_keyless keyless;
+    struct path_fence path_fence;
+    struct path_reads path_reads;
+    struct job_group *path_jobs, *read_jobs; /* of these two */
     struct job_group *jobs, *registers;
     struct job_group *map_jobs, *order_jobs; /* one may be stuck in each */
     struct job_group *identity_jobs;
@@ -142,6 +148,7 @@ struct block {
     struct block_list capped; /* for the submitter */
     unsigned shares;          /* of the cap, in use */
     bool has_submitter;
+    struct block_list slow; /* completed writes, for path_fence.c */
 };
 
 enum block_where {
@@ -155,6 +162,7 @@ struct block_request {
     struct lun_io io;
     struct block_queue *q;
     uint64_t done;          /* bytes read or written so far */
+    uint64_t sent_ms;       /* clock_real_ms; 0: it needs no path fence */
     struct device *device;  /* while with a worker */
     unsigned shares;        /* of the cap, while it is in the kernel */
     enum block_where where; /* guarded by q->lock */
@@ -396,6 +404,8 @@ size_t block_get_paths(void *b, struct lun_path *paths, size_t max);
 bool block_slaves_has(const struct block_slaves *s, const char *name);
 /* block_path_good - does sysfs say so? */
 bool block_path_good(const char *name);
+/* block_path_failed - by sysfs, or by the map as last read.  No lock. */
+bool block_path_failed(struct block *b, const char *name);
 
 /* block_good_disks - the disks at the bottom of d that are good: where what is
  * about reservations has to go.  None that block_same_avoids.  No lock.

@@ -23,6 +23,7 @@ struct block_keyless {
     uint64_t key;              /* that it lacks, and that is to be replaced */
     unsigned tries;
     uint64_t retry_ms;
+    uint64_t fail_again_ms; /* no path is failed in its map before */
 };
 
 /* block_keyless_waits - is it too early to try another key?  Each one pauses
@@ -31,7 +32,8 @@ bool block_keyless_waits(struct block *b);
 
 /* block_keyless_check - may key, which is among keys, be adopted?
  *
- * errors:  -ENOKEY a path in use lacks it
+ * returns: 0 yes; 1 a path in use lacks it: take another key at once
+ * errors:  -ENOKEY a path lacks that one too
  */
 int block_keyless_check(struct block *b, uint64_t key,
                         const struct lun_keys *keys, uint64_t deadline_ms);

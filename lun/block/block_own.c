@@ -110,6 +110,8 @@ struct record {
     uint64_t done;  /* that of the last one that has */
 };
 
+_Static_assert(sizeof(struct record) == BLOCK_OWN_RECORD, "the file is shared");
+
 /* Where rundir takes no file, every process gets its turn and an empty record.
  * The turn ends with hostlock_close, also after an error. */
 static int
@@ -118,7 +120,7 @@ take_turn(struct block *b, struct hostlock *turn, struct record *r,
 {
     int err = 0;
 
-    if (hostlock_open(turn, b->opt->rundir, NULL, b->name, "@own") == 0)
+    if (hostlock_open(turn, b->opt->rundir, NULL, b->name, BLOCK_OWN_TURN) == 0)
         err = hostlock_exclusive(turn, deadline_ms);
     if (pread(turn->fds[0], r, sizeof *r, 0) != sizeof *r)
         *r = (struct record){0};
@@ -198,12 +200,11 @@ block_own_review(struct block *b, uint64_t key, const struct lun_keys *keys,
  */
 static int
 fence_in_turn(struct block *b, const struct hostlock *turn, struct record r,
-              uint64_t key, uint64_t deadline_ms)
+              uint64_t key, const struct lun_keys *keys, uint64_t deadline_ms)
 {
     struct block_own *o = &b->own;
     struct lun_via via = {.deadline_ms = deadline_ms};
     struct block_slaves good;
-    struct lun_keys keys;
     int err;
 
     INVARIANT(b->registration_no != o->failed_no);
@@ -214,10 +215,9 @@ fence_in_turn(struct block *b, const struct hostlock *turn, struct record r,
     } else if (r.begun && !o->fence.begun) {
         o->fence.accounted = false;
     }
-    lun_get_keys(b->lun, &keys);
     /* All paths work and have the new key.  If the array has lost its keys, the
      * hosts take turns at that reset, and no write waits for it. */
-    if (!o->fencing && o->fence.accounted && count_ours(b, &keys, key) == 0)
+    if (!o->fencing && o->fence.accounted && count_ours(b, keys, key) == 0)
         return 0;
     if (!o->fencing)
         log_warning("lun %s: fencing this host's old key: a failed path may "
@@ -232,7 +232,8 @@ fence_in_turn(struct block *b, const struct hostlock *turn, struct record r,
 }
 
 int
-block_own_fence(struct block *b, uint64_t deadline_ms)
+block_own_fence(struct block *b, const struct lun_keys *keys,
+                uint64_t deadline_ms)
 {
     struct block_own *o = &b->own;
     struct lun_status st;
@@ -245,7 +246,7 @@ block_own_fence(struct block *b, uint64_t deadline_ms)
         return 0;
     err = take_turn(b, &turn, &r, deadline_ms);
     if (!err && st.spoiled && r.done != st.key && !lun_lacks_reservation(&st))
-        err = fence_in_turn(b, &turn, r, st.key, deadline_ms);
+        err = fence_in_turn(b, &turn, r, st.key, keys, deadline_ms);
     else if (!err && r.begun && r.begun == o->fence.own)
         save(b, &turn, (struct record){0}); /* a peer has completed it */
     if (!err) {

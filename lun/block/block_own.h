@@ -16,6 +16,11 @@
 
 #include "lun/keys/fence.h"
 
+/* The lock by which a host's processes take turns at fencing its keys, and the
+ * bytes of that file that block_own.c uses. */
+#define BLOCK_OWN_TURN   "@own"
+#define BLOCK_OWN_RECORD 16
+
 struct block;
 
 struct block_own {
@@ -68,10 +73,12 @@ bool block_own_forbids_locked(const struct block *b, uint64_t key);
 /* block_own_fence - fence all keys of this host but the one that was just
  * adopted, if that is owed.  A first try may outlast deadline_ms by 3 s.
  *
+ * shapes:  keys is the reading in which that key was found
  * errors:  those of lun_fence
  * threads: lun_register
  */
-int block_own_fence(struct block *b, uint64_t deadline_ms);
+int block_own_fence(struct block *b, const struct lun_keys *keys,
+                    uint64_t deadline_ms);
 
 /* block_own_note_fence - as lun_note_fence. */
 void block_own_note_fence(void *opaque, enum lun_fence_news news);

@@ -44,6 +44,18 @@ block_path_good(const char *name)
 }
 
 bool
+block_path_failed(struct block *b, const char *name)
+{
+    const struct lun_path *p;
+
+    if (!block_path_good(name))
+        return true;
+    SCOPED_LOCK(&b->lock);
+    p = path_set_find(&b->paths, name);
+    return p && p->state == LUN_PATH_FAILED;
+}
+
+bool
 block_good_disks(struct block *b, const struct device *d,
                  struct block_slaves *good)
 {

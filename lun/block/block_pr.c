@@ -13,6 +13,7 @@
 #include "common/rules.h"
 #include "lun/block/reset.h"
 #include "lun/disk/disk.h"
+#include "lun/disk/kept.h"
 #include "lun/disk/quirk.h"
 #include "lun/disk/sg.h"
 #include "lun/flushes.h"
@@ -32,6 +33,8 @@ struct args {
     bool is_map;     /* block_good_disks, for a REGISTER */
     struct block_slaves good, slaves;
     struct lun_keys state;
+    struct lun_array array;
+    bool replaced; /* the last REGISTER has found victim on its path */
     char statedir[PATH_MAX]; /* for who asks what was proven */
 
     /* for a reset's turn */
@@ -103,18 +106,18 @@ send_down(void *arg)
     return err;
 }
 
-/* The path that answered last goes first, so that one that is silent costs its
- * time once. */
+/* Moves the path that answered last to place at.  If it goes first, one that is
+ * silent costs its time once. */
 static void
-order_paths(struct block *b, struct block_slaves *paths)
+order_paths(struct block *b, struct block_slaves *paths, size_t at)
 {
     char swap[SYSFS_NAME_MAX];
 
     SCOPED_LOCK(&b->lock);
-    for (size_t i = 1; i < paths->n; i++)
-        if (strcmp(paths->names[i], b->answered) == 0) {
-            strcpy(swap, paths->names[0]);
-            strcpy(paths->names[0], paths->names[i]);
+    for (size_t i = 0; i < paths->n; i++)
+        if (i != at && strcmp(paths->names[i], b->answered) == 0) {
+            strcpy(swap, paths->names[at]);
+            strcpy(paths->names[at], paths->names[i]);
             strcpy(paths->names[i], swap);
         }
 }
@@ -171,7 +174,7 @@ try_paths(struct block *b, struct args *a, struct block_slaves *paths,
 {
     struct race r = {.error = -ENOLINK};
 
-    order_paths(b, paths);
+    order_paths(b, paths, 0);
     for (size_t i = 0; i < paths->n && r.error && !(a->patient && r.n); i++) {
         uint64_t now_ms = clock_ms(), until_ms = deadline_ms;
         struct job j = job_of(send_down, a);
@@ -280,12 +283,42 @@ block_pr_look(void *opaque, struct lun_keys *keys, uint64_t deadline_ms)
     return 0;
 }
 
+static int
+inquire(const struct disk *disk, struct args *a)
+{
+    uint8_t data[SG_INQUIRY_LEN];
+    int n = disk_query(disk, DISK_INQUIRE, data);
+
+    if (n >= 0)
+        a->array = kept_names(data, (size_t)n);
+    return n >= 0 || n == -ENOTTY ? 0 : n;
+}
+
+int
+block_pr_array(struct block *b, struct lun_array *array, uint64_t deadline_ms)
+{
+    struct args a = {.send = inquire, .b = b};
+    int err = send_once(b, &a, deadline_ms);
+
+    *array = a.array;
+    return err;
+}
+
 /* ---- registering ------------------------------------------------- */
 
 static int
 register_key(const struct disk *disk, struct args *a)
 {
     return disk_command(disk, DISK_REGISTER, a->own, 0);
+}
+
+/* When a fenced path returns, all hosts may replace their keys at once.  That
+ * would look like an array that has lost them: lun/keys/witness.h. */
+static int
+register_in_place(const struct disk *disk, struct args *a)
+{
+    a->replaced = disk_command(disk, DISK_REPLACE, a->victim, a->own) == 0;
+    return a->replaced ? 0 : register_key(disk, a);
 }
 
 /* When LIO removes a dead session's key, it also blocks the session that has
@@ -314,8 +347,11 @@ register_paths(struct args *a, const struct block_slaves *good)
     bool any = false;
 
     for (size_t i = 0; i < good->n; i++) {
-        int err = send_to(good->names[i], a);
+        int err;
 
+        if (a->victim && i == good->n - 1)
+            a->send = register_in_place;
+        err = send_to(good->names[i], a);
         if (!err)
             any = true;
         else
@@ -386,11 +422,17 @@ block_pr_register(struct block *b, uint64_t key, bool blocked,
                      .b = b};
 
     a.is_map = a.device && block_good_disks(b, a.device, &a.good);
+    if (b->path_fence.on && a.good.n > 0) {
+        a.victim = LOCKED(&b->lock, b->key);
+        order_paths(b, &a.good, a.good.n - 1);
+    }
     if (!err)
         err = a.device ? run(b->registers, send_register, &a, deadline_ms)
                        : -ENOLINK;
     device_put(a.device);
     *tried = a.slaves;
+    if (a.replaced)
+        lun_key_replaced(b->lun, a.victim, key);
     return explain_denial(b, err);
 }
 
@@ -436,7 +478,7 @@ block_pr_add_receipt(void *opaque, uint64_t key, uint64_t deadline_ms)
     struct block_slaves good = {0};
 
     if (d && !d->nvme && block_good_disks(opaque, d, &good) && good.n > 1) {
-        order_paths(opaque, &good);
+        order_paths(opaque, &good, 0);
         (void)block_pr_replace(opaque, good.names[good.n - 1], key,
                                witness_receipt(key), deadline_ms);
     }
@@ -502,6 +544,26 @@ static int
 preempt(const struct disk *disk, struct args *a)
 {
     return disk_command(disk, DISK_PREEMPT, a->own, a->victim);
+}
+
+static int
+abort_only(const struct disk *disk, struct args *a)
+{
+    return disk_command(disk, DISK_PREEMPT_ABORT, a->own, a->victim);
+}
+
+int
+block_pr_abort(struct block *b, const char *path, uint64_t own, uint64_t victim)
+{
+    struct args a = {.send = abort_only,
+                     .own = own,
+                     .victim = victim,
+                     .b = b,
+                     .device = block_device(b)};
+    int err = a.device ? send_to(path, &a) : -ENOLINK;
+
+    device_put(a.device);
+    return err;
 }
 
 static int

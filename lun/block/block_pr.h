@@ -35,6 +35,15 @@ int block_pr_register(struct block *b, uint64_t key, bool blocked,
 int block_pr_replace(struct block *b, const char *path, uint64_t key,
                      uint64_t by, uint64_t deadline_ms);
 
+/* block_pr_abort - PREEMPT AND ABORT on one path, with no substitute for it.  It
+ * waits for as long as Linux does. */
+int block_pr_abort(struct block *b, const char *path, uint64_t own,
+                   uint64_t victim);
+
+/* block_pr_array - from INQUIRY; empty if the device is not SCSI. */
+int block_pr_array(struct block *b, struct lun_array *array,
+                   uint64_t deadline_ms);
+
 int block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms);
 
 /* block_pr_clear - no key and no reservation is left. */

@@ -16,6 +16,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rules.h"
 #include "lun/block/block.h"
 #include "lun/disk/quirk.h"
 #include "lun/error.h"
@@ -332,6 +333,21 @@ give_locked(struct block_request *r,
     return err;
 }
 
+/* dm-multipath may have repeated a slow write: lun/block/path_fence.h.  One that
+ * was abandoned counts too, because its end lets newer writes pass.
+ *
+ * returns: true if r comes back later, by block_queue_returned */
+static bool
+hold_locked(struct block_request *r, int error)
+{
+    if (!r->sent_ms || clock_real_ms() < r->sent_ms + PATH_FENCE_SLOW_MS ||
+        lun_error_class(error) == LUN_CLASS_PATH || !rule_kept(RULE_PATH_FENCE))
+        return false;
+    r->sent_ms = 0;
+    r->io.error = error;
+    return give_locked(r, path_fence_give) == 0;
+}
+
 /* The kernel's answer to a read or write that is wanted.
  * returns: the registration that met a conflict, or 0 */
 static uint64_t
@@ -364,7 +380,7 @@ answer_locked(struct block_request *r, int res)
         if (!err)
             return 0;
     }
-    return done_locked(r, err);
+    return hold_locked(r, err) ? 0 : done_locked(r, err);
 }
 
 uint64_t
@@ -388,6 +404,8 @@ block_queue_drain_locked(struct block_queue *q, struct lun_io **orphans)
         if (r->abandoned || q->dead) {
             if (r->abandoned)
                 q->given_up--;
+            if (hold_locked(r, MIN(res, 0)))
+                continue;
             note_given_up(r, res);
             c = conflict_of(r, res);
             r->io.next = *orphans;
@@ -426,6 +444,11 @@ block_queue_returned(struct block_request *r, int error)
     device_put(r->device);
     r->device = NULL;
     pthread_mutex_lock(&q->lock);
+    if (hold_locked(r, error)) {
+        pthread_mutex_unlock(&q->lock);
+        block_queue_put(q);
+        return;
+    }
     orphan = r->abandoned || q->dead;
     if (!orphan) { /* the owner's from here on */
         conflict = done_locked(r, error);
@@ -564,6 +587,8 @@ block_submit(void *opaque, struct lun_io *io)
 
     r->q = q;
     r->done = 0;
+    r->sent_ms =
+        lun_op_writes(io->op) && q->b->path_fence.on ? clock_real_ms() : 0;
     lun_tally_begin(io);
     q->b->inflight++;
     pthread_mutex_lock(&q->lock);

@@ -41,6 +41,8 @@
  * have taken that key away meanwhile, and the REGISTER would give it back to
  * what the fence was for (NO_RULE_LATE_PATH in tests/model/). */
 
+#define REPLACING "this host is replacing its key"
+
 #define LOOK_AGAIN_MS      100
 #define LOOK_AGAIN_MOST_MS 10000
 
@@ -89,7 +91,7 @@ call_off(struct block *b, uint64_t key, const struct lun_keys *s)
     uint64_t agreed;
     int err = block_host_key(b, &agreed);
 
-    if (err || key != agreed || !has_key(s, key))
+    if (err || key != agreed || !key_standing(s->keys, s->n, key))
         return err; /* they see that for themselves */
     return epoch_next(b->opt->statedir, b->opt->name) ? 0 : -errno;
 }
@@ -187,34 +189,34 @@ adopt_key(struct block *b, uint64_t key)
  * registered in our place.
  * errors:  1 go round again */
 static int
-round_of(struct block *b, unsigned lock_ms, uint64_t deadline_ms)
+round_of(struct block *b, struct lun_keys *s, unsigned lock_ms,
+         uint64_t deadline_ms)
 {
     uint64_t again_ms;
-    struct lun_keys s;
     uint64_t key;
     int err = hostlock_shared(&b->lock_of_host, deadline_ms);
 
     if (!err)
         err = block_host_key(b, &key);
     if (!err)
-        err = block_pr_look(b, &s, deadline_ms);
+        err = block_pr_look(b, s, deadline_ms);
     if (err)
         return err;
-    block_own_review(b, key, &s, deadline_ms);
-    if (keepable(b, key, &s)) {
-        err = provide_reservation(b, &s, key, deadline_ms);
+    block_own_review(b, key, s, deadline_ms);
+    if (keepable(b, key, s)) {
+        err = provide_reservation(b, s, key, deadline_ms);
         if (!err)
-            err = block_keyless_check(b, key, &s, deadline_ms);
+            err = block_keyless_check(b, key, s, deadline_ms);
         if (!err)
             adopt_key(b, key);
         return err;
     }
-    if (b->keyless.conflict && key == b->key && has_key(&s, key))
+    if (b->keyless.conflict && key == b->key && has_key(s, key))
         log_info("lun %s: this host was not fenced: a path lacks its key",
                  b->name);
-    err = call_off(b, key, &s);
+    err = call_off(b, key, s);
     /* the others hold the lock while they read the keys */
-    again_ms = clock_ms() + lock_ms + (s.answered_ms - s.asked_ms);
+    again_ms = clock_ms() + lock_ms + (s->answered_ms - s->asked_ms);
     if (!err)
         err = hostlock_exclusive(&b->lock_of_host, MIN(again_ms, deadline_ms));
     if (err == -ETIMEDOUT)
@@ -277,6 +279,7 @@ look_at_target(struct block *b)
 static int
 register_pr(struct block *b, uint64_t deadline_ms)
 {
+    struct lun_keys keys;
     unsigned round = 0;
     int err;
 
@@ -286,11 +289,12 @@ register_pr(struct block *b, uint64_t deadline_ms)
     do /* less and less often: whoever looks keeps the others from registering
         */
         err = round_of(
-            b, clock_patience_ms(LOOK_AGAIN_MS, round++, LOOK_AGAIN_MOST_MS),
+            b, &keys,
+            clock_patience_ms(LOOK_AGAIN_MS, round++, LOOK_AGAIN_MOST_MS),
             deadline_ms);
     while (err > 0 && clock_ms() < deadline_ms);
     if (err == 0)
-        err = block_own_fence(b, deadline_ms);
+        err = block_own_fence(b, &keys, deadline_ms);
     return err > 0 ? -ETIMEDOUT : err;
 }
 
@@ -357,6 +361,8 @@ path_lacks_key(struct block *b, uint64_t key, uint64_t deadline_ms)
         if (job_group_stuck(b->jobs) > 0)
             return false;
         err = block_pr_replace(b, good.names[i], key, key, deadline_ms);
+        if (err == -EIO && b->path_fence.on)
+            continue; /* its port is starting; else a write will conflict */
         if (err == -EBADE || err == -EIO ||
             (!err &&
              !LOCKED(&b->lock, block_slaves_has(&b->tried, good.names[i]))))
@@ -377,7 +383,7 @@ block_check_registration(void *opaque, uint64_t deadline_ms)
 {
     struct block *b = opaque;
     struct lun_keys s;
-    uint64_t no, key, agreed;
+    uint64_t no, key, agreed, standing;
     bool registered;
     int err;
 
@@ -388,20 +394,27 @@ block_check_registration(void *opaque, uint64_t deadline_ms)
     pthread_mutex_unlock(&b->lock);
     if (!registered)
         return -EBADE;
+    /* First, because the host's other processes are waiting. */
+    if (block_host_key(b, &agreed) == 0 && key != agreed)
+        return lose_key(b, no, REPLACING);
     err = block_pr_look(b, &s, deadline_ms);
     if (err)
         return err == -EBADE ? lose_key(b, no, BLOCK_CONFLICT) : err;
-    if (!has_key(&s, key))
+    standing = key_standing(s.keys, s.n, key);
+    if (!standing)
         return lose_key(
             b, no, "another host fenced this host, or the array lost its key");
     err = block_host_key(b, &agreed);
     if (err)
         return err;
     if (key != agreed)
-        return lose_key(b, no, "this host is replacing its key");
-    if (path_lacks_key(b, key, deadline_ms))
+        return lose_key(b, no, REPLACING);
+    if (path_lacks_key(b, standing, deadline_ms))
         return lose_key(b, no, "a path has returned without this host's key");
-    return provide_reservation(b, &s, key, deadline_ms);
+    err = provide_reservation(b, &s, standing, deadline_ms);
+    if (!err)
+        path_fence_review(b, deadline_ms);
+    return err;
 }
 
 /* ---- fencing another host ---------------------------------------- */
@@ -420,8 +433,9 @@ block_read_keys(void *opaque, struct lun_via *via, struct lun_keys *keys)
     }
     pthread_mutex_unlock(&b->lock);
     err = via->nexus ? block_pr_look(b, keys, via->deadline_ms) : -EBADE;
-    if (err || !has_key(keys, via->key))
+    if (err || !key_standing(keys->keys, keys->n, via->key))
         return err;
+    via->key = key_standing(keys->keys, keys->n, via->key);
     return provide_reservation(b, keys, via->key, via->deadline_ms);
 }
 

@@ -4,6 +4,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include "common/helper/helper.h"
@@ -71,14 +73,19 @@ read_keys(int fd, struct lun_keys *keys)
     return err ? err : pr_block_read_reservation(fd, keys);
 }
 
+/* Linux would repeat an ordinary read for minutes while a port is starting. */
 static int
 probe(int fd)
 {
+    static const uint8_t read_10[10] = {0x28, [8] = 1};
     _Alignas(LUN_BUFFER_ALIGN) char block[LUN_BUFFER_ALIGN];
+    unsigned size = 0;
+    int n;
 
-    if (fcntl(fd, F_SETFL, O_DIRECT | O_NONBLOCK) < 0)
-        return -errno;
-    return pread(fd, block, sizeof block, 0) > 0 ? 0 : -EIO;
+    if (ioctl(fd, BLKSSZGET, &size) < 0 || size > sizeof block)
+        return -EOPNOTSUPP;
+    n = sg_read(fd, read_10, sizeof read_10, block, size);
+    return n < 0 ? n : 0;
 }
 
 static int

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A line for each array and revision: vendor, product, revision, verdict, and
- * the day, with tabs between them.  Other lines stay as they are. */
+ * the day, with tabs between them.  PATH_FENCE may follow, which 0.3.0 ignores.
+ * Other lines stay as they are. */
 #include "lun/disk/kept.h"
 
 #include <ctype.h>
@@ -20,7 +21,8 @@
 #include "common/log.h"
 #include "common/scoped.h"
 
-#define HEAD "# Results of detourctl prove. Copy this file to every host.\n"
+#define PATH_FENCE "path-fence"
+#define HEAD       "# Results of detourctl prove. Copy this file to every host.\n"
 
 /* By fit and partial_abort.  One word: a line that was cut short has no day,
  * and is no proof. */
@@ -94,6 +96,7 @@ parse_verdict(const char *word, struct kept_proof *p)
                 strncasecmp(word, verdicts[fit][partial], len) == 0) {
                 p->state = fit ? KEPT_FIT : KEPT_UNFIT;
                 p->partial_abort = partial;
+                p->path_fence = fit && strstr(word, " " PATH_FENCE " ");
                 return isdigit((unsigned char)word[len + 1]);
             }
     return false;
@@ -160,6 +163,7 @@ learn(enum line_kind kind, const struct kept_proof *p, struct kept_proof *found)
         found->partial_abort =
             p->partial_abort || (is_proven(found) && found->partial_abort);
         found->state = p->state;
+        found->path_fence = p->path_fence && !found->partial_abort;
     } else if (kind == LINE_OTHER_REVISION && !is_proven(found)) {
         /* so far it is as bad as the worst one */
         found->partial_abort |= p->partial_abort;
@@ -240,7 +244,7 @@ kept_read(const char *statedir, const struct lun_array *a)
 
 int
 kept_write(const char *statedir, const struct lun_array *a, bool fit,
-           bool partial_abort)
+           enum kept_abort aborts)
 {
     struct kept_proof old;
     bool partial;
@@ -261,9 +265,11 @@ kept_write(const char *statedir, const struct lun_array *a, bool fit,
     if (gmtime_r(&now, &tm))
         strftime(day, sizeof(day), "%Y-%m-%d", &tm);
     old = scan(path, a, f);
-    partial = partial_abort || (is_proven(&old) && old.partial_abort);
-    fprintf(f, "%s\t%s\t%s\t%s\t%s\n", a->vendor, a->product, a->revision,
-            verdicts[fit][partial], day);
+    partial =
+        aborts == KEPT_ABORT_PARTIAL || (is_proven(&old) && old.partial_abort);
+    fprintf(f, "%s\t%s\t%s\t%s\t%s%s\n", a->vendor, a->product, a->revision,
+            verdicts[fit][partial], day,
+            aborts == KEPT_ABORT_PATH_FENCE ? "\t" PATH_FENCE : "");
     err = draft_end(&d, fflush(f) != 0 ? -errno : -old.error,
                     DRAFT_SYNC | DRAFT_KEEP_OPEN);
     fclose(f);

@@ -19,8 +19,16 @@ struct kept_proof {
     enum kept_state state;
     bool partial_abort; /* PREEMPT AND ABORT was seen to leave writes under way:
                            with this revision or, with KEPT_CHANGED, another */
+    bool path_fence;    /* it is fit, and has passed the rule of that name */
     int error;          /* errno if the file exists but cannot be read, or 0 */
     unsigned bad_line;  /* the first line that was not understood, or 0 */
+};
+
+/* What a proof has seen of PREEMPT AND ABORT. */
+enum kept_abort {
+    KEPT_ABORT_USUAL,
+    KEPT_ABORT_PARTIAL,    /* kept_proof.partial_abort */
+    KEPT_ABORT_PATH_FENCE, /* kept_proof.path_fence */
 };
 
 /* kept_write - what a proof of the array found, in place of an older one with
@@ -29,7 +37,7 @@ struct kept_proof {
  * errors:  -errno, and the file is as it was
  */
 int kept_write(const char *statedir, const struct lun_array *a, bool fit,
-               bool partial_abort);
+               enum kept_abort aborts);
 
 /* kept_read - by vendor, product and revision.
  *

@@ -38,6 +38,23 @@ key_among(const uint64_t *keys, size_t n, uint64_t key)
     return key != 0 && key_find(keys, n, key) < n;
 }
 
+/* key_twin - the key that stands in for key while its host fences a single path:
+ * lun/block/path_fence.h.  Each of the two is the other's twin. */
+static inline uint64_t
+key_twin(uint64_t key)
+{
+    return key ^ 0x400000;
+}
+
+/* key_standing - key if it is among n keys, else its twin if that is; else 0. */
+static inline uint64_t
+key_standing(const uint64_t *keys, size_t n, uint64_t key)
+{
+    if (key == 0 || key_among(keys, n, key))
+        return key;
+    return key_among(keys, n, key_twin(key)) ? key_twin(key) : 0;
+}
+
 /* key_next_epoch - the one after epoch; 0 gives 1; never 0. */
 uint32_t key_next_epoch(uint32_t epoch);
 

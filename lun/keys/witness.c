@@ -19,7 +19,7 @@ bool
 witnesses_among(const struct witnesses *w, const uint64_t *keys, size_t n)
 {
     for (size_t i = 0; i < w->n; i++)
-        if (key_among(keys, n, w->keys[i]))
+        if (key_standing(keys, n, w->keys[i]))
             return true;
     return false;
 }

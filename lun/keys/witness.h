@@ -8,7 +8,8 @@
  * A witness is a key that was on the LUN at a time when no such reset was due.
  * A key is never registered again once it is gone.  So if a witness is still
  * on the LUN, the array has not lost its keys since.  An outdated set of
- * witnesses is safe, and costs at most one reset.
+ * witnesses is safe, and costs at most one reset.  A key and its twin (key.h)
+ * count as one, because each only ever replaces a key that is still there.
  *
  * The host that has sent the reset tells all others by a receipt: a second key
  * that differs from its own in the top bit of the epoch.  While both are on the

@@ -12,6 +12,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -46,6 +47,7 @@ struct monitor {
     struct prober prober;
     struct monitor_requests requests; /* as of this look */
     uint64_t next_probe_ms;
+    uint64_t next_read_ms, path_answer_ms; /* of lun_read_paths */
     bool given_up; /* lun/ was told that the own paths are */
     struct slow slow;
     uint64_t unusable_ms;      /* the last time it was found not to be usable */
@@ -92,6 +94,28 @@ judge_pace(struct monitor *m)
     m->now.usual_us = m->slow.usual_us;
 }
 
+/* While a probe is late, each path is asked three times per probe_timeout. */
+static void
+read_paths(struct monitor *m)
+{
+    uint64_t sent_ms = prober_oldest_ms(&m->prober), now_ms = clock_ms();
+    unsigned pause_ms = m->opt.probe_timeout_ms / 3;
+    uint64_t answer_ms;
+
+    if (!m->now.lun.path_fence || !sent_ms ||
+        now_ms >= sent_ms + VERDICT_PATIENCE_MS) {
+        m->next_read_ms = 0;
+        return;
+    }
+    m->next_read_ms = MAX(m->next_read_ms, sent_ms + pause_ms);
+    if (now_ms < m->next_read_ms)
+        return;
+    m->next_read_ms = now_ms + pause_ms;
+    answer_ms = lun_read_paths(m->lun);
+    if (answer_ms) /* our own pause is no silence of that path */
+        m->path_answer_ms = MIN(answer_ms + pause_ms, now_ms);
+}
+
 /* Judges once; done is a probe that finished, or NULL. */
 static bool
 judge(struct monitor *m, const struct prober_result *done)
@@ -112,6 +136,7 @@ judge(struct monitor *m, const struct prober_result *done)
         .probe_sent_ms = counts_from_ms(m, prober_oldest_ms(&m->prober)),
         .io_sent_ms = m->requests.oldest_ms,
         .io_done_ms = m->requests.answered_ms,
+        .path_answer_ms = m->path_answer_ms,
         .io_path_error = atomic_exchange(&m->path_error, 0) != 0,
     };
     const struct verdict *v = &m->now.verdict;
@@ -255,6 +280,7 @@ next_wake_ms(struct monitor *m)
     if (probe_is_due(m, now_ms))
         return 0;
     earlier(&wake_ms, m->next_probe_ms, now_ms);
+    earlier(&wake_ms, m->next_read_ms, now_ms);
     if (m->now.verdict.state == VERDICT_UNKNOWN)
         earlier(&wake_ms, m->now.verdict.since_ms + m->opt.io_timeout_ms,
                 now_ms);
@@ -332,6 +358,7 @@ look(struct monitor *m, const struct prober_result *done)
         news |= judge(m, done);
         done = prober_collect(&m->prober, &r, 0) ? &r : NULL;
     }
+    read_paths(m);
     judge_pace(m);
     news |= judge(m, NULL);
     tell_lun(m);

@@ -137,13 +137,19 @@ note_answer(struct verdict *v, const struct verdict_sample *s, uint64_t now_ms)
         v->latency_ms = (unsigned)MAX(v->latency_ms, v->took_ms[i]);
 }
 
+static uint64_t
+last_answer_ms(const struct verdict *v, const struct verdict_sample *s)
+{
+    return MAX(v->answer_ms, MAX(s->io_done_ms, s->path_answer_ms));
+}
+
 /* Has nothing completed for timeout_ms, although a probe is in flight? */
 static bool
 is_silent(const struct verdict *v, const struct verdict_options *opt,
           const struct verdict_sample *s, unsigned timeout_ms, uint64_t now_ms)
 {
     if (!overdue(s->probe_sent_ms, timeout_ms, now_ms) ||
-        heard_within(MAX(v->answer_ms, s->io_done_ms), timeout_ms, now_ms))
+        heard_within(last_answer_ms(v, s), timeout_ms, now_ms))
         return false;
     return s->io_done_ms != 0 || s->io_sent_ms == 0 ||
            overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms);
@@ -157,10 +163,11 @@ late_since_ms(const struct verdict *v, const struct verdict_options *opt,
               const struct verdict_sample *s, uint64_t now_ms)
 {
     if (is_silent(v, opt, s, opt->probe_timeout_ms, now_ms))
-        return MAX(s->probe_sent_ms, MAX(v->answer_ms, s->io_done_ms));
+        return MAX(s->probe_sent_ms, last_answer_ms(v, s));
     if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms) &&
         overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms))
-        return MAX(s->probe_sent_ms, s->io_sent_ms) + opt->probe_timeout_ms;
+        return MAX(MAX(s->probe_sent_ms, s->io_sent_ms), s->path_answer_ms) +
+               opt->probe_timeout_ms;
     return 0;
 }
 

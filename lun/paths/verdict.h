@@ -46,7 +46,8 @@ struct verdict_sample {
     uint64_t io_sent_ms; /* when the oldest unanswered request left; 0: none */
     uint64_t io_done_ms; /* when a request was last answered, with whatever
                             but a path error; 0: never, or not told */
-    bool io_path_error;  /* a request came back with a path error */
+    uint64_t path_answer_ms; /* the latest of lun_read_paths; 0: none */
+    bool io_path_error;      /* a request came back with a path error */
     /* by slow.h: how long probes take, and what was usual; 0: not slow */
     unsigned slow_us, usual_us;
 };
@@ -92,6 +93,9 @@ void verdict_init(struct verdict *v, uint64_t now_ms);
  * state.  A constant latency therefore never makes the paths LOST twice.  Where
  * answers are not told (io_done_ms 0), a request that is not overdue yet counts
  * as one.
+ *
+ * One path's answer counts too while another is silent, and then no request is
+ * late: Linux will give that path up and repeat its requests.
  *
  * DEGRADED when paths are missing or a probe takes longer than probe_timeout.
  *

@@ -26,12 +26,16 @@
 #include "common/rules.h"
 #include "common/thread.h"
 #include "lun/flushes.h"
+#include "lun/keys/key.h"
 #include "plugin/route/parting.h"
 #include "plugin/route/router_impl.h"
 #include "lun/error_text.h"
 
 /* the first try to register or fence; a stop waits for it */
 #define REGISTER_MS 1000
+/* The host's other processes notice within a second that it replaces its key,
+ * and then drain. */
+#define REPLACE_MS 4000
 /* A fence cannot go on where the last try ended, so its time keeps doubling. */
 #define FENCE_MOST_MS 32000
 #define CLOSING_MS    1000 /* for what is under way, once we are told to end */
@@ -263,7 +267,8 @@ register_patiently(struct router *r, const struct errand *x)
                                  : lun_register(r->lun, clock_ms() + ms);
         all_ms =
             MAX(all_ms, (uint64_t)TIMERS_REGISTER_COMMANDS * r->reserve_ms);
-    } while (e == -ETIMEDOUT && x->insists && clock_ms() < began_ms + all_ms &&
+    } while (e == -ETIMEDOUT && x->insists &&
+             clock_ms() < began_ms + x->least_ms + all_ms &&
              paths_are_usable(r));
     return e;
 }
@@ -302,6 +307,19 @@ run_errand(void *opaque)
     return NULL;
 }
 
+/* Nobody has fenced this host: a path has returned without its key. */
+static bool
+only_replaces_key(struct router *r)
+{
+    struct lun_status st;
+    struct lun_keys keys;
+
+    lun_get_status(r->lun, &st);
+    return r->route.served_by == ROUTE_SELF && st.path_fence && !st.spoiled &&
+           lun_get_keys(r->lun, &keys) &&
+           key_standing(keys.keys, keys.n, st.key);
+}
+
 static int
 send_errand(struct router *r, bool fences)
 {
@@ -312,7 +330,8 @@ send_errand(struct router *r, bool fences)
         fences ? suspects_to_fence(&r->suspects, ROUTE_SELF, x->fence) : 0;
     x->insists = r->route.phase == ROUTE_RETURNING && r->route.left;
     x->at = NULL;
-    x->due_ms = clock_ms() + REGISTER_MS +
+    x->least_ms = only_replaces_key(r) ? REPLACE_MS : 0;
+    x->due_ms = clock_ms() + x->least_ms + REGISTER_MS +
                 clock_patience_ms(REGISTER_MS, x->late_registers,
                                   r->opt.lun->timers.open_timeout);
     atomic_store(&x->done, false);

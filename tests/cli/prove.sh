@@ -71,8 +71,9 @@ left() {
 # ---- lies ------------------------------------------------------------------------
 
 # So that writes of the first host are under way when it is cut off: three times
-# four rounds of 32.  The time is less than a proof waits for what comes late.
-SLOW='rule op=write port=1 lba=0-16383 count=384 hold=before for=1300'
+# four rounds of 32, and two more.
+# The time is less than a proof waits for what comes late.
+SLOW='rule op=write port=1 lba=0-16383 count=448 hold=before for=1300'
 
 # lie NAME WANT SAY... - begin with one; WANT is what it must be judged.
 declare -A WANT PID
@@ -112,18 +113,20 @@ fail keys-everywhere fail generation fail strangers-trim fail cut-off note reset
 lie strangers "fail same-data fail strangers fail cut-off fail path-returns" \
     "rule op=read port=3 $mark skip=1 count=1 volume=2" "rule op=write $mark check=no"
 # LUN RESETs help where the abort lies, and the last rule is detour with them.
-lie abort-none "note abort-holder note abort-other" \
+lie abort-none "note abort-holder note abort-other skip path-fence" \
     "rule op=pr-out sa=5 abort=none" \
     "rule op=write lba=16512-20607 count=32 hold=before for=1300"
-lie abort-holder "note abort-other" "rule op=pr-out sa=5 abort=holder"
-lie abort-late "note abort-holder note abort-other" "rule op=pr-out sa=5 abort=late"
-lie reset-none "note abort-holder note abort-other fail reset" \
+lie abort-holder "note abort-other skip path-fence" "rule op=pr-out sa=5 abort=holder"
+lie abort-late "note abort-holder note abort-other skip path-fence" "rule op=pr-out sa=5 abort=late"
+lie reset-none "note abort-holder note abort-other fail reset skip path-fence" \
     "rule op=pr-out sa=5 sense=5/24/00" "rule op=reset abort=none"
+# The array ends the working path's writes too.
+lie path-hurts "note path-fence" "rule op=write port=2 lba=16512 initiator=*:prove status=aborted"
 lie reset-refused "fail reset fail reset-keys" "rule op=reset response=5"
 lie key-by-hba "fail key-each skip keys-everywhere skip generation skip strangers \
 skip strangers-trim skip cut-off skip holder-cut-off skip cut-off-harmless \
 skip late-preempt skip attention skip path-returns skip abort-holder \
-skip abort-other skip reset skip reset-keys skip reset-told skip detour" "set by-hba on"
+skip abort-other skip reset skip reset-keys skip reset-told skip detour skip path-fence" "set by-hba on"
 
 # A port that carries no data is no fault of the array.
 lie standby "note paths skip detour" "port 1 2" "${SLOW/port=1/port=2}"
@@ -152,12 +155,13 @@ done
 
 # kept NAME - what hosts are told of the array.
 kept() {
-    sed '/^#/d' "$DIR/$1.state/arrays" | cut -f 1,4
+    sed '/^#/d' "$DIR/$1.state/arrays" | cut -f 1,4,6
 }
-is "kept: of a good array" "$(kept none)" $'DETOUR\tfit'
+is "kept: of a good array" "$(kept none)" $'DETOUR\tfit\tpath-fence'
+is "kept: of one that cannot fence a single path" "$(kept path-hurts)" $'DETOUR\tfit'
 is "kept: of one that takes LUN RESETs" "$(kept abort-none)" $'DETOUR\tfit+reset'
 is "kept: of one that is not fit" "$(kept reset-none)" $'DETOUR\tunfit'
-is "kept: of one with a standby port" "$(kept standby)" $'DETOUR\tfit'
+is "kept: of one with a standby port" "$(kept standby)" $'DETOUR\tfit\tpath-fence'
 check "nothing is kept of an incomplete test" test ! -e "$DIR/unavailable.state/arrays"
 
 wait "$silent"
@@ -182,7 +186,7 @@ if command -v tgtd >/dev/null; then
     tgtd_up 127.2.0.1:3260 127.2.0.2:3260
     prove iscsi://127.2.0.1,127.2.0.2/iqn.2026-11.test:tgt/1 >"$DIR/tgtd.said"
     is "tgtd passes, with what is known of it" "$? $(judged tgtd)" \
-        "0 note power-loss note strangers-trim note abort-holder note abort-other"
+        "0 note power-loss note strangers-trim note abort-holder note abort-other skip path-fence"
 else
     diag "no tgtd here"
 fi

@@ -75,7 +75,7 @@ read_arrays(void)
     const struct lun_array array = {"ACME", "Disk Array", "1.0"};
 
     kept_read(fuzz_directory(), &array);
-    if (kept_write(fuzz_directory(), &array, true, true) == 0)
+    if (kept_write(fuzz_directory(), &array, true, KEPT_ABORT_PARTIAL) == 0)
         must(kept_read(fuzz_directory(), &array).partial_abort);
 }
 

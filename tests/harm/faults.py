@@ -11,8 +11,10 @@ from random import Random
 from signal import SIGCONT, SIGHUP, SIGKILL, SIGSTOP, SIGTERM
 from typing import Any, Callable, Coroutine
 
+import life
 import weather
-from judge import Allowance
+from day import Day
+from judge import CONTROL, Allowance
 from lab import DIR, KERNEL, LUN, RESTART_S, Host, shell, until
 from world import KEY_CHECK_S, NETWORKS, PATHS, RECOVERY_S, Stuck, Trap, World
 
@@ -29,8 +31,7 @@ MISSING_KEY_S = 30  # FENCE_MISSING_MS: how long a fencer remembers a key that h
 def episode(cards: int = 1, kernel: bool = True, overlaps: list[weather.Weather] | None = None
             ) -> Callable[[Episode], Episode]:
     """cards: how often it is in the deck; kernel: also on that backend."""
-    # With a write held, Allowance.ONE_PATH rules out faults of one port on kernel hosts.
-    usual = weather.ANYTIME + ([] if KERNEL else weather.ONE_PORT)
+    usual = weather.ANYTIME + weather.ONE_PORT
 
     def register(f: Episode) -> Episode:
         EPISODES[f.__name__] = f
@@ -105,16 +106,16 @@ async def logins_refused(w: World, v: Host, dice: Random) -> None:
     await trap.spring()
 
 
-@episode(overlaps=weather.ANYTIME)
+@episode(cards=1 + KERNEL, overlaps=weather.ANYTIME)
 async def one_path_lost(w: World, v: Host, dice: Random) -> None:
     path = (dice.choice(PATHS),)
-    if KERNEL:  # Allowance.ONE_PATH: nothing is held
-        await w.cut(w.control_host, path)
-        await w.cut(v, path)
-        w.begin_weather()
-        await asyncio.sleep(8)
-        return
     trap = Trap(w, w.on(v))
+    if KERNEL:  # dm-multipath repeats the writes when Linux has given the path up
+        await w.cut(w.control_host, path)
+        await trap.hold(v, port=PATHS.index(path[0]) + 1)
+        await w.cut(v, path)
+        await trap.spring()
+        return
     await trap.hold(v, control_too=True)
     await w.cut(v, path)
     await trap.spring(WAITS_S)
@@ -192,8 +193,7 @@ async def commands_lost(w: World, v: Host, dice: Random) -> None:
     """The initiator has to abort them after 30 s."""
     trap = Trap(w, w.on(v))
     await trap.hold(v, control_too=True)
-    # Allowance.ONE_PATH: Linux gives up a path whose aborts fail.
-    trouble = [weather.slow_task_management] + [weather.refused_task_management] * (not KERNEL)
+    trouble = [weather.slow_task_management, weather.refused_task_management]
     await asyncio.sleep(28)
     w.meanwhile(dice.choice(trouble)(w, dice, 5))
     await trap.spring(15)
@@ -575,6 +575,10 @@ async def local_host_dies(w: World, v: Host, dice: Random) -> None:
 @episode(cards=2, overlaps=[])
 async def local_host_reboots(w: World, v: Host, dice: Random) -> None:
     """The same, but it is back before its VMs start."""
+    async def is_offered() -> bool:
+        return any(p["host"] == v.name and p["state"] == "ready"
+                   for p in (await w.others(v)[0].status() or {"peers": []})["peers"])
+
     trap = Trap(w, w.on(v))
     await trap.hold(v)
     vms = await w.power_off(v)
@@ -582,10 +586,13 @@ async def local_host_reboots(w: World, v: Host, dice: Random) -> None:
         w.array.say(f"retire *:{v.name}")
     await v.boot()
     w.tell(f"{v.name} is back")
-    v.start()
-    if dice.random() < 0.5:
+    if dice.random() < 0.3:
+        v.start()
         w.move(vms, v)
-    else:
+    else:  # the plugin, whose own state would have it fence, is slower to start
+        v.start("proxy")
+        w.undo.append(v.start)
+        await w.expect(f"the proxy of {v.name} serves", is_offered, 0.3)
         await w.start_vms(vms, dice.choice(w.others(v)))
     await trap.spring(2 * RECOVERY_S)
 
@@ -753,6 +760,29 @@ async def cold_start(w: World, v: Host, dice: Random) -> None:
         await asyncio.sleep(0.3)
         host.start()
     grace.end = w.now()
+
+
+@episode(cards=0, overlaps=[])
+async def rolling_reboot(w: World, v: Host, dice: Random) -> None:
+    """Of both controllers, with nothing else going on, so the limits are tighter."""
+    def failovers() -> int:
+        return sum(open(f"{DIR}/log/plugin-{h.name}").read().count("-> opening") for h in w.hosts)
+
+    def longest_wait(control: bool) -> float:
+        spans = [(r.start, min(r.end, w.now())) for r in w.record.requests
+                 if r.start >= began and (r.host == CONTROL) == control]
+        return max(end - start for start, end in spans)
+
+    day, began = Day(w, v, dice), w.now()
+    before = failovers(), w.resets()
+    await day.live([life.reboot_ports(w, day, dice, dice.sample([1, 2], 2))], restarts=False)
+    await asyncio.sleep(8 * KEY_CHECK_S)  # until the reset after lost keys would come
+    if (after := (failovers(), w.resets())) != before:
+        w.complain("unrest", f"failovers and LUN RESETs went from {before} to {after}")
+    ours, plain = longest_wait(False), longest_wait(True)
+    w.tell(f"the longest pause was {ours:.1f} s, and the control's {plain:.1f} s")
+    if ours > plain + 3:
+        w.complain("long pause", f"{ours:.1f} s, and {plain:.1f} s on the control")
 
 
 @episode(cards=2, overlaps=[])

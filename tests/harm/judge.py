@@ -31,7 +31,6 @@ class Allowance(Enum):
     """Where detour may do worse than the control.  docs/guarantees.md lists each."""
 
     # The adversary does not try these.
-    ONE_PATH = "One dm-multipath path fails with writes in flight."
     NO_RESERVATION = "The reservation is cleared by hand, or lost in an array restart."
     KILLED_VM = "A killed VM starts elsewhere too early."
     REMAP = "The array maps another volume to the LUN number."

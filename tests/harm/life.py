@@ -48,9 +48,13 @@ def draw(dice: Random) -> list[str]:
 
 
 @ingredient("ports", cards=3)
-async def controllers_reboot(w: World, day: Day, dice: Random) -> Steps:
-    """One or both in turn.  A booting port accepts logins long before it serves."""
-    for port in dice.sample([1, 2], dice.randint(1, 2)):
+def controllers_reboot(w: World, day: Day, dice: Random) -> Steps:
+    return reboot_ports(w, day, dice, dice.sample([1, 2], dice.randint(1, 2)))
+
+
+async def reboot_ports(w: World, day: Day, dice: Random, ports: list[int]) -> Steps:
+    """In turn.  A booting port accepts logins long before it serves."""
+    for port in ports:
         cable = PATHS[port - 1]
         paths = [(host, cable) for host in day.everybody]
         w.tell(f"the controller of port {port} goes down")

@@ -23,6 +23,7 @@ TIMEOUT_S = 35
 # A flush has 60 s, and open-iscsi may extend a timeout twice (iscsi_eh_cmd_timed_out).
 FLUSH_TIMEOUT_S = 120
 KEY_CHECK_S = 1
+PROVEN = "DETOUR\ttest array\t1\tfit\t2026-12-30\tpath-fence\n"  # as in tests/cli/prove.sh
 
 
 class Stuck(Exception):
@@ -143,6 +144,8 @@ class World:
         await asyncio.gather(*(h.spawn("boot", "find", h.run_dir, f"{DIR}/{h.name}/state",
                                        "-mindepth", "1", "-delete").wait() for h in self.hosts))
         for host in self.hosts:
+            with open(f"{DIR}/{host.name}/state/arrays", "w") as f:
+                f.write(PROVEN)
             host.start()
         self.control.start(self.control_host, CONTROL)
         for n, vm in enumerate(self.vms):
@@ -420,11 +423,12 @@ class Trap:
         for block in self.blocks:
             block.held = len(block.versions) - 1
 
-    async def hold(self, sender: Host, how: str = "before", control_too: bool = False) -> None:
+    async def hold(self, sender: Host, how: str = "before", control_too: bool = False,
+                   port: int = 0) -> None:
         """control_too: detour may wait for these writes, so the control has to as well."""
         w = self.w
         await w.park(self.vms)
-        self.rules(self.vms, f"{sender.initiator} hold={how}")
+        self.rules(self.vms, f"{sender.initiator} hold={how}" + f" port={port}" * bool(port))
         if control_too:
             self.rules([w.control], f"{w.control_host.initiator} hold=before")
             for block in w.control.blocks:

@@ -162,6 +162,17 @@ own_key() {
     needs own '' RETIRE 0 "a needless fence"
 }
 
+# The fence of a single failed path.
+one_path() {
+    local model=one_path rule
+
+    for rule in PATH_FENCE CONDITIONAL; do
+        needs path '' "$rule" 0
+    done
+    needs path '' TWIN 0 "a live path without a key"
+    needs path '' PATH_TURN 0 "a live path without a key"
+}
+
 # The start of a dead host's VM.
 starts() {
     local model=gone rule
@@ -195,6 +206,7 @@ missing|missing||no write survives a fence
 missing-merged|missing|-DMERGES|the same if a kernel host replaces its keys by one
 missing-adopted|missing|-DADOPTS|the same while another process fences too
 missing-own|missing|-DOWN|the same while a host fences its own old key
+path|one_path||no copy survives, and no fence of the host is undone
 own|own_key||no old write survives until the host writes again"
 
 small() {
@@ -219,6 +231,7 @@ small() {
     starts
     missing
     own_key
+    one_path
     wait
     while IFS='|' read -r name file defines text; do
         holds "$name-full" "$name: $text"

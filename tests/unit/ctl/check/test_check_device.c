@@ -213,8 +213,10 @@ setup(void **state)
                        .nluns = 1,
                        .findings = json_array()};
     other.revision[0] = '\0';
-    return k.findings && kept_write(statedir, &other, true, false) == 0 &&
-                   kept_write(statedir, &linux_target, true, false) == 0
+    return k.findings &&
+                   kept_write(statedir, &other, true, KEPT_ABORT_USUAL) == 0 &&
+                   kept_write(statedir, &linux_target, true,
+                              KEPT_ABORT_USUAL) == 0
                ? 0
                : -1;
 }
@@ -297,7 +299,7 @@ static void
 test_proof_tells_what_a_fence_costs(void **state)
 {
     (void)state;
-    assert_int_equal(kept_write(statedir, &other, true, true), 0);
+    assert_int_equal(kept_write(statedir, &other, true, KEPT_ABORT_PARTIAL), 0);
     assert_resets("note", "All hosts then retry");
 }
 
@@ -308,13 +310,14 @@ test_array_that_was_not_proven(void **state)
     forget_proofs();
     assert_resets("note", "not been tested on its array, OTHER");
     strcpy(other.revision, "0.9");
-    assert_int_equal(kept_write(statedir, &other, true, false), 0);
+    assert_int_equal(kept_write(statedir, &other, true, KEPT_ABORT_USUAL), 0);
     assert_resets("warning", "The firmware");
     other.revision[0] = '\0';
-    assert_int_equal(kept_write(statedir, &other, false, false), 0);
+    assert_int_equal(kept_write(statedir, &other, false, KEPT_ABORT_USUAL), 0);
     assert_problem("is not fit for fence = pr");
     json_array_clear(k.findings);
-    assert_int_equal(kept_write(statedir, &linux_target, true, false), 0);
+    assert_int_equal(
+        kept_write(statedir, &linux_target, true, KEPT_ABORT_USUAL), 0);
     assert_int_equal(kept_read(statedir, &other).state, KEPT_UNFIT);
 }
 
@@ -328,11 +331,11 @@ test_array_over_iscsi_that_was_not_proven(void **state)
     lun.device = iscsi_device;
     check_processes(&k);
     assert_found("note", "not been tested on its array, OTHER DISK");
-    assert_int_equal(kept_write(statedir, &array, true, false), 0);
+    assert_int_equal(kept_write(statedir, &array, true, KEPT_ABORT_USUAL), 0);
     check_processes(&k);
     assert_found("warning", "has changed to 1.0");
     strcpy(array.revision, "1.0");
-    assert_int_equal(kept_write(statedir, &array, false, false), 0);
+    assert_int_equal(kept_write(statedir, &array, false, KEPT_ABORT_USUAL), 0);
     check_processes(&k);
     assert_found("problem", "is not fit for fence = pr");
     lun.fence = CONFIG_FENCE_DRAIN;

@@ -806,11 +806,11 @@ test_partial_abort_that_was_proven_is_not_relied_on(void **state)
     (void)state;
     fake.stranger = true;
     snprintf(folder, sizeof folder, "%s/host1", fixture_dir);
-    assert_int_equal(kept_write(folder, &array, true, false), 0);
+    assert_int_equal(kept_write(folder, &array, true, KEPT_ABORT_USUAL), 0);
     fence_again(a, b);
     assert_int_equal(fake.aborts, 1);
     assert_int_equal(fake.resets, 0);
-    assert_int_equal(kept_write(folder, &array, true, true), 0);
+    assert_int_equal(kept_write(folder, &array, true, KEPT_ABORT_PARTIAL), 0);
     fence_again(a, b);
     assert_int_equal(fake.aborts, 1);
     assert_int_equal(fake.preempts, 1);

@@ -9,6 +9,7 @@
 #include "common/scoped.h"
 #include "lun/block/reset.h"
 #include "lun/disk/device.h"
+#include "lun/disk/kept.h"
 #include "lun/keys/hostlock.h"
 #include "lun/keys/key.h"
 #include "lun/keys/witness.h"
@@ -65,6 +66,7 @@ __wrap_open(const char *path, int flags, ...)
 }
 
 static atomic_int writes_fail; /* with this errno */
+static atomic_uint writes_take_ms;
 
 int __real_fallocate(int fd, int mode, off_t offset, off_t len);
 int __wrap_fallocate(int fd, int mode, off_t offset, off_t len);
@@ -72,6 +74,7 @@ int __wrap_fallocate(int fd, int mode, off_t offset, off_t len);
 int
 __wrap_fallocate(int fd, int mode, off_t offset, off_t len)
 {
+    moved_ms += atomic_exchange(&writes_take_ms, 0);
     errno = writes_fail;
     return writes_fail ? -1 : __real_fallocate(fd, mode, offset, len);
 }
@@ -627,6 +630,7 @@ process(const char *name, bool spoiled)
     opt.multipathd = "nobody-listens-here";
     opt.process = name;
     opt.spoiled = spoiled;
+    opt.path_fence = strcmp(name, "no-path-fence") != 0;
     return fixture_lun(&opt);
 }
 
@@ -1028,6 +1032,26 @@ test_host_registers_once_the_keyless_path_is_out_of_use(void **state)
     lun_destroy(l, soon());
 }
 
+/* Another process has registered while the path was still away. */
+static void
+test_path_that_returns_after_the_register_is_not_refused(void **state)
+{
+    struct lun *l = beside_another_host(), *other = process("other", false);
+
+    (void)state;
+    eventually(status_of(l).paths_good == 2);
+    fail_a_write(l, EBADE);
+    lun_release(l);
+    fake.keys[1] = fake.keys[2] = 0;
+    fake.full = 2;
+    assert_int_equal(lun_register(other, soon()), 0);
+    lun_destroy(other, soon());
+    fake.full = 0;
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.keys[2], status_of(l).key);
+    lun_destroy(l, soon());
+}
+
 static void
 test_missing_capability_is_not_taken_for_the_arrays_refusal(void **state)
 {
@@ -1181,6 +1205,185 @@ test_host_that_lost_all_paths_meanwhile_preempts_nobody(void **state)
 
 #define test(f) cmocka_unit_test_setup_teardown(f, setup, fixture_teardown)
 
+/* ---- a single path ------------------------------------------------ */
+
+static struct lun *
+on_proven_array(const char *name, enum kept_abort aborts)
+{
+    const struct lun_array array = {"OTHER", "DISK", ""};
+    struct lun *l = process(name, false);
+
+    fake.stranger = true;
+    assert_int_equal(
+        kept_write(fixture_options("").statedir, &array, true, aborts), 0);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    return l;
+}
+
+static struct lun *
+with_failed_path(void)
+{
+    struct lun *l = on_proven_array("one", KEPT_ABORT_PATH_FENCE);
+
+    fake_sysfs_put("class/block/sdb/device/state", "transport-offline");
+    return l;
+}
+
+static struct lun_io *
+start_write(struct lun *l, unsigned takes_ms)
+{
+    struct lun_io *io = lun_io_get(lun_queue_create(l), 0);
+
+    lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = 4096},
+               status_of(l).registration_no);
+    writes_take_ms = takes_ms;
+    lun_submit(io->queue, io);
+    return io;
+}
+
+static void
+succeeds(struct lun_io *io)
+{
+    struct lun_queue *q = io->queue;
+
+    assert_int_equal(lun_reap(q, &io, 1, soon()), 1);
+    assert_int_equal(io->error, 0);
+    lun_io_put(io);
+    lun_queue_destroy(q);
+}
+
+static void
+release_aborts(void)
+{
+    LOCKED(&fake.lock, fake.hold_aborts = false;
+           pthread_cond_broadcast(&fake.moved));
+}
+
+static void
+test_slow_write_fences_the_failed_path_once(void **state)
+{
+    struct lun *other = on_proven_array("two", KEPT_ABORT_PATH_FENCE);
+    struct lun *l = with_failed_path();
+    unsigned sent = fake.registers;
+
+    (void)state;
+    succeeds(start_write(l, 1000));
+    assert_int_equal(fake.keys[1], status_of(l).key);
+    assert_int_equal(fake.keys[2], 0);
+    succeeds(start_write(other, 1000));
+    assert_int_equal(fake.registers, sent + 2);
+    assert_int_equal(fake.aborts, 1);
+    assert_int_equal(fake.resets_sent, 0);
+    assert_int_equal(lun_check_registration(other, soon()), 0);
+    lun_destroy(other, soon());
+    lun_destroy(l, soon());
+}
+
+static void
+test_removed_path_with_the_receipt_is_fenced(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    fake.keys[2] = witness_receipt(fake.keys[1]);
+    fake_sysfs_remove("class/block/dm-0/slaves/sdb");
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    succeeds(start_write(l, 1000));
+    assert_int_equal(fake.keys[2], 0);
+    lun_destroy(l, soon());
+}
+
+static void
+sends_no_register(struct lun *l)
+{
+    unsigned sent = fake.registers;
+
+    succeeds(start_write(l, 1000));
+    assert_int_equal(fake.registers, sent);
+    lun_destroy(l, soon());
+}
+
+static void
+test_path_fence_needs_a_failed_path_the_option_and_a_proof(void **state)
+{
+    (void)state;
+    sends_no_register(on_proven_array("one", KEPT_ABORT_PATH_FENCE));
+    fake_sysfs_put("class/block/sdb/device/state", "transport-offline");
+    sends_no_register(on_proven_array("no-path-fence", KEPT_ABORT_PATH_FENCE));
+    sends_no_register(on_proven_array("one", KEPT_ABORT_USUAL));
+}
+
+static void
+test_refused_path_fence_costs_no_key_and_no_reset(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    fake.refuses_abort = true;
+    succeeds(start_write(l, 1000));
+    assert_int_equal(fake.keys[1], status_of(l).key);
+    assert_int_equal(fake.preempts + fake.resets_sent, 0);
+    sends_no_register(l);
+}
+
+static void
+test_hung_path_fence_is_waited_for_only_briefly(void **state)
+{
+    struct lun *l = with_failed_path();
+    struct lun_io *io;
+
+    (void)state;
+    fake.hold_aborts = true;
+    io = start_write(l, 1000);
+    eventually(LOCKED(&fake.lock, fake.aborts) == 1);
+    assert_int_equal(lun_reap(io->queue, &io, 1, 0), 0);
+    moved_ms += 3000;
+    succeeds(io);
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    assert_int_equal(lun_fence_lost_keys(l, soon()), 0);
+    assert_int_equal(fake.resets_sent, 0);
+    release_aborts();
+    eventually(LOCKED(&fake.lock, fake.keys[1]) == status_of(l).key);
+    lun_destroy(l, soon());
+}
+
+static void
+test_path_fence_does_not_undo_the_fence_of_the_host(void **state)
+{
+    struct lun *l = with_failed_path();
+    struct lun_io *io;
+
+    (void)state;
+    fake.hold_aborts = true;
+    io = start_write(l, 1000);
+    eventually(LOCKED(&fake.lock, fake.aborts) == 1);
+    lun_queue_destroy(io->queue);
+    assert_int_equal(status_of(l).orphans, 1);
+    LOCKED(&fake.lock, fake.keys[1] = 0);
+    release_aborts();
+    eventually(status_of(l).orphans == 0);
+    assert_int_equal(fake.keys[1], 0);
+    lun_destroy(l, soon());
+}
+
+/* No key survives on the LUN, as when all hosts do this at once. */
+static void
+test_fenced_path_returns_without_a_reset(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    succeeds(start_write(l, 1000));
+    fake_sysfs_put("class/block/sdb/device/state", "running");
+    assert_int_equal(lun_check_registration(l, soon()), -EBADE);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.keys[2], status_of(l).key);
+    assert_int_equal(lun_fence_lost_keys(l, soon()), 0);
+    assert_int_equal(fake.resets_sent, 0);
+    lun_destroy(l, soon());
+}
+
 int
 main(void)
 {
@@ -1240,6 +1443,14 @@ main(void)
         test(test_slow_abort_costs_no_reset),
         test(test_array_restart_with_all_paths_back_needs_no_reset),
         test(test_hung_reading_does_not_hold_up_a_successor),
+        test(test_path_that_returns_after_the_register_is_not_refused),
+        test(test_slow_write_fences_the_failed_path_once),
+        test(test_removed_path_with_the_receipt_is_fenced),
+        test(test_path_fence_needs_a_failed_path_the_option_and_a_proof),
+        test(test_refused_path_fence_costs_no_key_and_no_reset),
+        test(test_hung_path_fence_is_waited_for_only_briefly),
+        test(test_path_fence_does_not_undo_the_fence_of_the_host),
+        test(test_fenced_path_returns_without_a_reset),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

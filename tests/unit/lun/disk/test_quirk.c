@@ -105,7 +105,10 @@ prove(const char *inquiry, bool partial_abort)
 {
     struct lun_array a = kept_names((const uint8_t *)inquiry, 36);
 
-    assert_int_equal(kept_write(statedir, &a, true, partial_abort), 0);
+    assert_int_equal(
+        kept_write(statedir, &a, true,
+                   partial_abort ? KEPT_ABORT_PARTIAL : KEPT_ABORT_USUAL),
+        0);
 }
 
 static const char *

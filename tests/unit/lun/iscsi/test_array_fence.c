@@ -333,7 +333,7 @@ test_array_that_lies_is_reset_once_it_was_proven(void **state)
 
     array = status_of(&b).array;
     assert_string_equal(array.vendor, "DETOUR");
-    assert_int_equal(kept_write(b.state, &array, true, true), 0);
+    assert_int_equal(kept_write(b.state, &array, true, KEPT_ABORT_PARTIAL), 0);
     assert_int_equal(fence_under_a_write(&a, &b, &resets), 2);
     assert_in_range(resets, 1, 2); /* a path may join meanwhile */
     assert_int_equal(lun_register(a.lun, soon()), 0); /* it has seen its end */

@@ -445,6 +445,25 @@ test_verdict_removed_path_degrades_and_allows_failback(void **state)
          {1030, {NO_PATHS_TOLD, .paths_expected = 4}, VERDICT_GOOD, 1010});
 }
 
+/* A wait of 1 ms makes no peer look better. */
+static void
+test_verdict_one_silent_path_is_no_loss(void **state)
+{
+    struct verdict_sample s = {QUIET, .probe_sent_ms = 10, .io_sent_ms = 10,
+                               .io_done_ms = 9, .path_answer_ms = 4800};
+    struct verdict v;
+
+    (void)state;
+    verdict_init(&v, 1);
+    verdict_step(&v, &opt, &(struct verdict_sample){QUIET, PROBE(1, 0)}, 2);
+    verdict_step(&v, &opt, &s, 5000);
+    assert_int_equal(v.state, VERDICT_DEGRADED);
+    assert_in_range(verdict_wait_ms(&v, 5000), 0, 1);
+    verdict_step(&v, &opt, &s, 5600); /* the other path has stopped too */
+    assert_true(verdict_is(&v, VERDICT_STALLED));
+    assert_int_equal(verdict_wait_ms(&v, 5600), 800);
+}
+
 int
 main(void)
 {
@@ -487,6 +506,7 @@ main(void)
         cmocka_unit_test(test_verdict_names),
         cmocka_unit_test(
             test_verdict_removed_path_degrades_and_allows_failback),
+        cmocka_unit_test(test_verdict_one_silent_path_is_no_loss),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

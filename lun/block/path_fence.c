@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Holds slow writes until the host's failed paths are fenced.
+ *
+ * One thread runs while writes are held.  The fence is a job of that thread, and
+ * runs to its end even if the writes stop waiting. */
+#include "lun/block/path_fence.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "lun/block/block_pr.h"
+#include "lun/disk/kept.h"
+#include "lun/error_text.h"
+
+#define REVIEW_MS 60000
+#define TURN_MS   60000 /* for another process's fence */
+#define RETRY_MS  30000 /* after a fence that has failed */
+
+void
+path_fence_review(struct block *b, uint64_t deadline_ms)
+{
+    struct path_fence *p = &b->path_fence;
+    struct lun_array array = {.vendor = ""};
+    struct stat st = {0};
+    char path[PATH_MAX];
+    bool exists, same, on;
+
+    snprintf(path, sizeof path, "%s/" KEPT_FILE, b->opt->statedir);
+    exists = b->opt->path_fence && stat(path, &st) == 0;
+    same = memcmp(&st.st_ctim, &p->recorded, sizeof p->recorded) == 0;
+    if ((same && clock_ms() < p->review_ms) ||
+        (exists && block_pr_array(b, &array, deadline_ms) < 0))
+        return;
+    p->review_ms = clock_ms() + REVIEW_MS;
+    if (same && memcmp(&array, &p->array, sizeof array) == 0)
+        return;
+    p->recorded = st.st_ctim;
+    p->array = array;
+    on = array.vendor[0] && kept_read(b->opt->statedir, &array).path_fence;
+    if (atomic_exchange(&p->on, on) != on)
+        log_info("lun %s: single failed paths are %s", b->name,
+                 on ? "fenced" : "no longer fenced: repeat detourctl prove");
+}
+
+/* ---- the fence ----------------------------------------------------------- */
+
+struct order {
+    struct block *b; /* a reference */
+    /* Of this host, each once.  The first is the present one; a path may have
+     * its receipt, or an older key. */
+    uint64_t keys[LUN_PATH_MAX];
+    size_t nkeys;
+    char rundir[PATH_MAX];
+};
+
+/* The host's last fence, which serves all its processes. */
+struct outcome {
+    uint64_t key;
+    uint64_t until_ms; /* clock_real_ms; it is not repeated before */
+    struct block_slaves working;
+};
+
+/* returns: how many disks there are, working or not */
+static size_t
+find_working(struct block *b, struct block_slaves *working)
+{
+    char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
+    struct device *d = block_device(b);
+    size_t n = 0;
+
+    memset(working, 0, sizeof *working);
+    if (d && block_good_disks(b, d, working))
+        n = sysfs_disks(d->name, disks, LUN_PATH_MAX);
+    device_put(d);
+    return n;
+}
+
+/* errors:  -EBADE the path has no key, so it carries no write */
+static int
+take_twin(const struct order *o, const char *path)
+{
+    uint64_t twin = key_twin(o->keys[0]);
+    int err = -EBADE;
+
+    for (size_t i = 0; i <= o->nkeys && err == -EBADE; i++)
+        err = block_pr_replace(o->b, path, i < o->nkeys ? o->keys[i] : twin,
+                               twin, CLOCK_NEVER);
+    return err;
+}
+
+/* A conflict means that no path has the victim, or that the host is fenced. */
+static int
+abort_keys(const struct order *o, const char *path)
+{
+    for (size_t i = 0; i < o->nkeys; i++) {
+        int err = block_pr_abort(o->b, path, key_twin(o->keys[0]), o->keys[i]);
+
+        if (!err)
+            log_info("lun %s: fenced this host's failed paths", o->b->name);
+        else if (err != -EBADE)
+            return err;
+    }
+    return 0;
+}
+
+static int
+fence(const struct order *o, const struct block_slaves *working)
+{
+    const char *moved[LUN_PATH_MAX];
+    size_t n = 0;
+    int err = 0;
+
+    for (size_t i = 0; i < working->n && !err; i++) {
+        const char *path = working->names[i];
+
+        err = take_twin(o, path);
+        if (!err)
+            moved[n++] = path;
+        else if (err == -EBADE || block_path_failed(o->b, path))
+            err = 0;
+    }
+    if (!err)
+        err = n > 0 ? abort_keys(o, moved[0]) : -EBADE;
+    o->b->path_fence.aborted = !err;
+    /* A path that keeps the twin can still write. */
+    for (size_t i = 0; i < n; i++)
+        (void)block_pr_replace(o->b, moved[i], key_twin(o->keys[0]), o->keys[0],
+                               CLOCK_NEVER);
+    return err;
+}
+
+/* The key check then asks each other path for the key when it returns. */
+static void
+expect_keyless_paths(struct block *b, uint64_t key)
+{
+    struct block_slaves working;
+
+    find_working(b, &working);
+    SCOPED_LOCK(&b->lock);
+    if (b->key == key) {
+        b->tried = working;
+        b->tried_key = key;
+    }
+}
+
+/* A fenced path carries no write until the host has another key. */
+static int
+fence_once(const struct order *o, int record)
+{
+    struct outcome last, now = {.key = o->keys[0]};
+    int err;
+
+    find_working(o->b, &now.working);
+    if (pread(record, &last, sizeof last, BLOCK_OWN_RECORD) == sizeof last &&
+        last.key == now.key && clock_real_ms() < last.until_ms &&
+        memcmp(&last.working, &now.working, sizeof now.working) == 0)
+        return 0;
+    err = fence(o, &now.working);
+    now.until_ms = err ? clock_real_ms() + RETRY_MS : CLOCK_NEVER;
+    (void)!pwrite(record, &now, sizeof now, BLOCK_OWN_RECORD);
+    expect_keyless_paths(o->b, now.key);
+    return err;
+}
+
+static int
+fence_in_turn(void *arg)
+{
+    const struct order *o = arg;
+    struct hostlock turn;
+    int err = hostlock_open(&turn, o->rundir, NULL, o->b->name, BLOCK_OWN_TURN);
+
+    if (!err)
+        err = hostlock_exclusive(&turn, clock_ms() + TURN_MS);
+    if (!err)
+        err = fence_once(o, turn.fds[0]);
+    hostlock_close(&turn);
+    return err;
+}
+
+static void
+end_order(void *arg)
+{
+    block_put(((struct order *)arg)->b);
+}
+
+/* ---- the writes ---------------------------------------------------------- */
+
+/* The last reading will do: the host takes no new key while a write is held.
+ *
+ * returns: how many registrations the host has; 0 if no fence is possible */
+static size_t
+prepare(struct block *b, struct order *o)
+{
+    struct lun_keys keys;
+    size_t n = 0;
+
+    SCOPED_LOCK(&b->lock);
+    if (!b->lun || !lun_get_keys(b->lun, &keys) || !keys.reserved)
+        return 0;
+    snprintf(o->rundir, sizeof o->rundir, "%s", b->opt->rundir);
+    o->keys[o->nkeys++] = b->key;
+    for (size_t i = 0; i < keys.n; i++) {
+        uint64_t key = keys.keys[i];
+
+        if (!key_newest(&key, 1, b->opt->cluster_number, b->host_number))
+            continue;
+        n++;
+        if (key != key_twin(b->key) && !key_among(o->keys, o->nkeys, key) &&
+            o->nkeys < LUN_PATH_MAX)
+            o->keys[o->nkeys++] = key;
+    }
+    return n;
+}
+
+/* The initiator has ended the old commands of each path that works.  A disk that
+ * Linux has removed shows only by its registration. */
+static void
+fence_failed_paths(struct block *b, uint64_t deadline_ms)
+{
+    struct order o = {.b = b};
+    struct job j = {fence_in_turn, end_order, &o, sizeof o};
+    struct block_slaves working;
+    size_t disks = find_working(b, &working), registered = prepare(b, &o);
+    int err;
+
+    if (working.n == 0 || registered == 0 ||
+        working.n >= MAX(disks, registered) ||
+        job_group_stuck(b->path_jobs) > 0)
+        return;
+    block_get(b);
+    b->path_fence.aborted = false;
+    err = job_run(b->path_jobs, &j, deadline_ms);
+    if (err && !b->path_fence.aborted)
+        log_warning("lun %s: cannot fence a failed path: %s; I/O continues as "
+                    "with plain multipath, and the array may hold stale writes",
+                    b->name, lun_error_text(err));
+}
+
+static void *
+serve(void *opaque)
+{
+    struct block *b = opaque;
+
+    pthread_mutex_lock(&b->worker_lock);
+    while (b->slow.first) {
+        struct block_list held = b->slow;
+        unsigned ms = MIN(PATH_FENCE_WAIT_MS + 2 * LOCKED(&b->lock, b->keys_ms),
+                          PATH_FENCE_WAIT_MOST_MS);
+
+        b->slow = (struct block_list){0};
+        pthread_mutex_unlock(&b->worker_lock);
+        fence_failed_paths(b, clock_ms() + ms);
+        for (struct block_request *r; (r = block_list_take(&held));)
+            block_queue_returned(r, r->io.error);
+        pthread_mutex_lock(&b->worker_lock);
+    }
+    b->path_fence.running = false;
+    pthread_mutex_unlock(&b->worker_lock);
+    block_thread_end(b);
+    return NULL;
+}
+
+int
+path_fence_give(struct block *b, struct block_request *r)
+{
+    SCOPED_LOCK(&b->worker_lock);
+    if (!b->path_fence.running && block_thread(b, serve) < 0)
+        return -EAGAIN;
+    b->path_fence.running = true;
+    block_list_add(&b->slow, r);
+    return 0;
+}
