@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/log.h"
 #include "common/timers.h"
@@ -22,7 +23,7 @@ has_key(struct share *s, unsigned number)
     struct lun_keys k;
 
     lun_get_keys(s->lun, &k);
-    return key_newest(k.keys, k.n, s->hosts->cluster_number, number) != 0;
+    return key_may_write(k.keys, k.n, s->hosts->cluster_number, number);
 }
 
 static void
@@ -160,6 +161,7 @@ begin_locked(struct share *s, const struct share_fence *wanted)
 {
     const struct share_fence *last = last_locked(s, wanted);
     struct share_fence *f = s->requested;
+    unsigned repeats = last ? last->repeats + last->sent : 0;
 
     if (s->fencing || s->stop ||
         (last && last->sent && clock_ms() < last->ended_ms + REPEAT_MS))
@@ -170,6 +172,7 @@ begin_locked(struct share *s, const struct share_fence *wanted)
             s->requested[i].began_ms < f->began_ms)
             f = &s->requested[i];
     *f = *wanted;
+    f->repeats = repeats;
     f->began_ms = clock_ms();
     f->error = thread_start(NULL, run, s);
     if (f->error)
@@ -233,7 +236,8 @@ report_fence(const struct share_fence *f)
 {
     if (!f)
         return NULL;
-    return json_pack("{s:s, s:o, s:s*}", "state",
+    return json_pack("{s:I, s:s, s:o, s:s*}", "repeats", (json_int_t)f->repeats,
+                     "state",
                      !f->ended_ms ? "running"
                      : f->error   ? "failed"
                                   : "done",
@@ -248,6 +252,7 @@ share_fence_ask(struct share *s, const struct export_name *e,
     struct share_fence wanted = {.keyless = e->keyless};
     json_auto_t *hosts = json_array();
     struct lun_status st = {0};
+    const struct share_fence *last;
     const char *unable;
 
     if (e->nfence == 0)
@@ -271,10 +276,14 @@ share_fence_ask(struct share *s, const struct export_name *e,
     }
     if (e->ask == EXPORT_ASK_FENCE && !unable)
         begin_locked(s, &wanted);
+    last = last_locked(s, &wanted);
+    for (size_t i = 0; last && i < e->nfence; i++)
+        if (last->off >> MAX(member_of(s, e->fence[i]), 0) & 1)
+            json_object_set_new(json_array_get(hosts, i), "off", json_true());
     /* Its own LUN RESET may stall it. */
     return json_pack("{s:s, s:b, s:s*, s:O, s:o*}", "id", st.id, "ready",
                      !unable && s->serve.state == SERVE_SERVING &&
                          (!s->stalled || s->fencing),
                      "unable", unable, "hosts", hosts, "fence",
-                     report_fence(last_locked(s, &wanted)));
+                     report_fence(last));
 }

@@ -24,6 +24,8 @@ struct share_fence {
     uint64_t ended_ms; /* 0: it is running */
     bool keyless;      /* as in export_name */
     bool sent;         /* there was something to fence */
+    unsigned repeats;  /* earlier ones of these hosts, each within
+ SHARE_FENCE_KEPT_MS of the next */
     int error;
 };
 
@@ -32,13 +34,15 @@ struct share_fence {
  *
  *   {"id": the LUN's identity, "ready": it can fence now,
  *    "unable": why it will not fence; or missing,
- *    "hosts": [{"key": it has one, or that is not known,
+ *    "hosts": [{"key": key_may_write, or that is not known,
+ *               "off": "fence" was requested with it powered off,
  *               "fenced": lun_has_fenced,
  *               "heard_s": since its last query; or missing,
  *               "unfinished_s": since a fence of it began that has not
  *                               completed; or missing}],
  *    "fence": the last one of at least these hosts, or missing:
- *             {"state": "running", "done" or "failed", "age_s", "error"}}
+ *             {"state": "running", "done" or "failed", "age_s", "error",
+ *              "repeats"}}
  *
  * shapes:  heard_ms has an entry for each host of the configuration
  * errors:  NULL without memory

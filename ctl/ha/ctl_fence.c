@@ -19,6 +19,11 @@
 /* By this much a heartbeat may be late. */
 #define QUIET_SLACK_MS 1500
 
+#define SPACED                                                                 \
+    "it may have written since its last fence: restore the silent hosts, "     \
+    "name those that are powered off in detourctl gone, or wait up to 8 "      \
+    "minutes for the next fence"
+
 /* A LUN with targets. */
 struct task {
     const struct config_lun *lun;
@@ -65,7 +70,7 @@ add_targets(struct round *r, bool off)
 
         if (!gone_target_of(r->g, w, task->lun->name,
                             find_line(r->lines, task->lun, h), &t) ||
-            (t.cause == GONE_OFF) != off)
+            (t.cause == GONE_OFF || w->off) != off)
             continue;
         if (!r->f->since_ms[at])
             r->f->since_ms[at] = r->asked_ms;
@@ -109,6 +114,7 @@ take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
     const struct config_lun *l = r->tasks[i].lun;
 
     v->id = "";
+    v->self = LUN_MEMBERS_MAX;
     for (size_t m = 0; m < l->nhosts; m++) {
         json_decref(v->answers[m]);
         v->answers[m] = NULL;
@@ -117,6 +123,7 @@ take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
                 v->answers[m] = query_json(&queries[k], i);
         if (l->hosts[m] == c->self && r->words[c->self - c->hosts].proxy) {
             v->answers[m] = ctl_proxies_ask_own(c, &r->names[i]);
+            v->self = m;
             v->id = field_text(v->answers[m], "id");
         }
     }
@@ -213,7 +220,9 @@ changes(const struct task *task, const struct gone_target *t,
         return json_pack("{s:b, s:s, s:s}", "clear", 0, "reason",
                          t->blocks ? field_text(line, "reason")
                                    : "the array may still hold its writes",
-                         "advice", "wait until it is fenced");
+                         "advice",
+                         d->step == GONE_SPACED ? SPACED
+                                                : "wait until it is fenced");
     failure = text_format("%s cannot fence it (%s)",
                           task->lun->hosts[d->fencer]->name, d->why);
     if (t->blocks)
@@ -239,6 +248,7 @@ report(const struct task *task, json_t *lines)
         json_object_update(line, changed);
     }
     return task->decision.step == GONE_FENCED ||
+                   task->decision.step == GONE_SPACED ||
                    task->decision.step == GONE_FAILED
                ? 0
                : task->view.ntargets;

@@ -5,6 +5,7 @@
 #include <math.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/rules.h"
 #include "health/judge/fields.h"
 
@@ -13,6 +14,8 @@
 /* What all proxies together know about a target. */
 struct facts {
     bool key, fenced;
+    bool was_off;    /* at the last fence */
+    bool heard_here; /* lately, by the proxy of this host */
     double heard_s, unfinished_s;
 };
 
@@ -25,6 +28,33 @@ answer_of(const struct gone_view *v, size_t member)
     return *id && *v->id && strcmp(id, v->id) != 0 ? NULL : answer;
 }
 
+static bool
+fence_is(const json_t *answer, const char *state)
+{
+    return field_is(json_object_get(answer, "fence"), "state", state);
+}
+
+static double
+fence_age_s(const json_t *answer)
+{
+    return fence_is(answer, "done")
+               ? field_number(json_object_get(answer, "fence"), "age_s",
+                              NEVER_S)
+               : NEVER_S;
+}
+
+/* The answer with the last completed fence of all targets, or NULL. */
+static const json_t *
+last_fence(const struct gone_view *v)
+{
+    const json_t *last = NULL;
+
+    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
+        if (fence_age_s(answer_of(v, i)) < fence_age_s(last))
+            last = answer_of(v, i);
+    return last;
+}
+
 static struct facts
 facts_of(const struct gone_view *v, size_t fencer, size_t target)
 {
@@ -35,18 +65,15 @@ facts_of(const struct gone_view *v, size_t fencer, size_t target)
             json_array_get(json_object_get(answer_of(v, i), "hosts"), target);
 
         f.key |= i == fencer && field_true(h, "key");
+        f.was_off |= field_true(h, "off") && answer_of(v, i) == last_fence(v);
+        f.heard_here |=
+            i == v->self && field_number(h, "heard_s", NEVER_S) < v->quiet_s;
         f.fenced |= field_true(h, "fenced");
         f.heard_s = MIN(f.heard_s, field_number(h, "heard_s", NEVER_S));
         f.unfinished_s =
             MIN(f.unfinished_s, field_number(h, "unfinished_s", NEVER_S));
     }
     return f;
-}
-
-static bool
-fence_is(const json_t *answer, const char *state)
-{
-    return field_is(json_object_get(answer, "fence"), "state", state);
 }
 
 static int
@@ -71,21 +98,6 @@ choose_fencer(const struct gone_view *v)
     return best;
 }
 
-/* How long ago the last completed fence of all targets began. */
-static double
-last_fence_s(const struct gone_view *v)
-{
-    double age_s = NEVER_S;
-
-    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++) {
-        const json_t *fence = json_object_get(answer_of(v, i), "fence");
-
-        if (field_is(fence, "state", "done"))
-            age_s = MIN(age_s, field_number(fence, "age_s", NEVER_S));
-    }
-    return age_s;
-}
-
 enum need {
     NEED_NONE,
     NEED_UNCLEAR, /* it was heard a moment ago, and may be heard again */
@@ -106,9 +118,12 @@ static enum need
 need_of(const struct gone_view *v, const struct gone_target *t,
         const struct facts *f, double fence_s)
 {
-    if (t->cause == GONE_REFUSES && !t->blocks && v->ntargets == 1 &&
-        isinf(fence_s))
-        return unless_heard(v, f); /* perhaps only its proxy is stopped */
+    /* Perhaps only its proxy is stopped, or only this host cannot reach it. */
+    bool may_be_well =
+        t->cause == GONE_REFUSES || (t->cause == GONE_SILENT && !f->heard_here);
+
+    if (may_be_well && !t->blocks && v->ntargets == 1 && isinf(fence_s))
+        return unless_heard(v, f);
     if (isinf(fence_s) || (t->cause == GONE_OFF && f->key))
         return NEED_FENCE;
     if (t->cause == GONE_STUCK)
@@ -123,6 +138,33 @@ is_in_doubt(const struct gone_target *t, const struct facts *f, double fence_s)
     return f->unfinished_s < fence_s ||
            (t->cause == GONE_STUCK && t->blocks && !f->key && !f->fenced &&
             t->idle_s < fence_s);
+}
+
+/* May a target other than this one have died since the last fence? */
+static bool
+other_may_have_died(const struct gone_view *v, size_t fencer, size_t target)
+{
+    for (size_t i = 0; i < v->ntargets; i++) {
+        struct facts f = facts_of(v, fencer, i);
+        bool lives =
+            v->targets[i].cause == GONE_STUCK || f.heard_s <= v->after_s;
+
+        if (i != target && !lives && (!f.was_off || f.key))
+            return true;
+    }
+    return false;
+}
+
+static double
+spacing_s(const struct gone_view *v)
+{
+    double repeats =
+        field_number(json_object_get(last_fence(v), "fence"), "repeats", 0);
+
+    return clock_patience_ms(GONE_SPACING_MS,
+                             (unsigned)MIN(MAX(repeats, 0), 32),
+                             GONE_SPACING_MOST_MS) /
+           1000.0;
 }
 
 static double
@@ -141,7 +183,7 @@ step_for_targets(const struct gone_view *v, double fence_s,
 {
     double patience_s = patience_of(v);
     enum need need = NEED_NONE;
-    bool keys = false, early = false;
+    bool keys = false, early = false, carried = false;
 
     for (size_t i = 0; i < v->ntargets; i++) {
         const struct gone_target *t = &v->targets[i];
@@ -155,11 +197,15 @@ step_for_targets(const struct gone_view *v, double fence_s,
                  t->seen_s < 2 * GONE_PATIENCE_S;
         early |= doubt && t->seen_s < GONE_PATIENCE_S;
         keys |= f.key;
+        carried |= f.key && t->blocks && t->cause != GONE_STUCK &&
+                   other_may_have_died(v, d->fencer, i);
         d->keyless |= doubt;
     }
     if (!keys && !d->keyless)
         return GONE_ORDER; /* it costs one reading of the keys */
-    if (need == NEED_NONE)
+    if (need == NEED_NONE && carried && fence_s < spacing_s(v))
+        return GONE_SPACED;
+    if (need == NEED_NONE && !carried)
         return isinf(fence_s) ? GONE_NOTHING : GONE_FENCED;
     return need == NEED_UNCLEAR || early ? GONE_WATCH : GONE_ORDER;
 }
@@ -169,7 +215,7 @@ gone_fence_decide(const struct gone_view *v)
 {
     struct gone_decision d = {.fencer = choose_fencer(v)};
     const json_t *answer = answer_of(v, d.fencer);
-    double fence_s = last_fence_s(v);
+    double fence_s = fence_age_s(last_fence(v));
 
     if (v->ntargets == 0 || fitness(answer) == 0) {
         d.step = GONE_NOTHING;

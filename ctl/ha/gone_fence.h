@@ -5,7 +5,12 @@
  * A fence that began after the question ends every older write of its hosts.
  * But a silent host may be alive, and must not be paused at every start.  So an
  * earlier fence counts too, unless a host may have died since: one more is
- * silent, one is said to be off, or one was heard again and has gone quiet. */
+ * silent, one is said to be off, or one was heard again and has gone quiet.
+ *
+ * That is a guess, and good enough only for a host's own writes.  A silent peer
+ * that has registered again may have carried writes for a second silent host,
+ * whose death nobody would see.  A start then needs a new fence, and waits for
+ * it if the last one is recent. */
 #ifndef DETOUR_CTL_HA_GONE_FENCE_H
 #define DETOUR_CTL_HA_GONE_FENCE_H
 
@@ -20,6 +25,9 @@
 #define GONE_PATIENCE_S 2.5
 /* If no other host answers, this host's own network may still be starting. */
 #define GONE_ALONE_S 15.0
+/* Between two such fences.  It doubles each time. */
+#define GONE_SPACING_MS      60000
+#define GONE_SPACING_MOST_MS 480000
 
 enum gone_cause {
     GONE_OFF,     /* the caller says that it is powered off */
@@ -43,6 +51,7 @@ struct gone_view {
     size_t ntargets;
     /* Of each member, about the targets: proxy/share_fence.h.  NULL: none. */
     json_t *answers[LUN_MEMBERS_MAX];
+    size_t self;    /* this host among them; or LUN_MEMBERS_MAX */
     const char *id; /* the LUN's identity on this host, or "" */
     double after_s; /* they were asked for this long after the question */
     double quiet_s; /* a plugin that runs is heard more often than this */
@@ -52,6 +61,7 @@ struct gone_view {
 enum gone_step {
     GONE_NOTHING, /* no fence is wanted, or no proxy knows the request */
     GONE_WATCH,   /* ask the targets again first */
+    GONE_SPACED,  /* a fence is needed, but the last one is too recent */
     GONE_ORDER,   /* request the fence */
     GONE_RUNNING,
     GONE_FENCED,

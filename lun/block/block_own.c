@@ -11,9 +11,11 @@
 #include "common/rules.h"
 #include "lun/block/block_pr.h"
 #include "lun/keys/boot_mark.h"
+#include "lun/keys/epoch.h"
 
 /* A PREEMPT AND ABORT that is not waited for costs every host a LUN RESET. */
 #define FIRST_TRY_MS 3000
+#define LEAVE_MS     1000
 
 /* ---- what is owed -------------------------------------------------------- */
 
@@ -40,13 +42,6 @@ block_own_init(struct block *b)
                     "power loss, this host may not fence its old writes",
                     b->name, o->statedir, strerror(-err));
     return 0;
-}
-
-void
-block_own_leave(struct block *b, const char *process)
-{
-    if (!b->drains && !block_own_owes(b))
-        boot_mark_clear(b->own.statedir, b->name, process);
 }
 
 bool
@@ -255,4 +250,41 @@ block_own_fence(struct block *b, const struct lun_keys *keys,
     }
     hostlock_close(&turn);
     return err;
+}
+
+/* ---- a clean stop -------------------------------------------------------- */
+
+/* The key must stay, because it may hold the reservation.  The epoch goes first,
+ * so that no process of any release writes with that key again. */
+static void
+mark_stopped(struct block *b, uint64_t deadline_ms)
+{
+    const char *statedir = b->own.statedir;
+    struct block_slaves good;
+    struct lun_keys keys;
+    uint64_t key;
+
+    if (boot_mark_any(statedir, b->name) || job_group_stuck(b->jobs) > 0 ||
+        !all_paths_work(b, &good) || good.n < 2 ||
+        !lun_get_keys(b->lun, &keys) || !keys.reserved ||
+        !block_pr_needs_reset(b, deadline_ms) ||
+        hostlock_exclusive(&b->lock_of_host, deadline_ms) < 0)
+        return;
+    if (block_host_key(b, &key) == 0 && key_among(keys.keys, keys.n, key) &&
+        !boot_mark_any(statedir, b->name) && epoch_next(statedir, b->name))
+        (void)block_pr_replace(b, good.names[0], key, key_stopped(key),
+                               deadline_ms);
+    hostlock_drop(&b->lock_of_host);
+}
+
+void
+block_own_leave(struct block *b, const char *process)
+{
+    if (b->drains || block_own_owes(b))
+        return;
+    boot_mark_clear(b->own.statedir, b->name, process);
+    /* A REGISTER in flight needs the lock that this process holds. */
+    if (job_group_stuck(b->registers) == 0 &&
+        b->inflight == LOCKED(&b->lock, b->orphan_reads))
+        mark_stopped(b, clock_ms() + LEAVE_MS);
 }

@@ -48,7 +48,9 @@ struct block_own {
  */
 int block_own_init(struct block *b);
 
-/* block_own_leave - the process ends with no write in the kernel. */
+/* block_own_leave - the process ends with no write in the kernel.  Where a
+ * fence would cost a LUN RESET, the host's last process registers key_stopped,
+ * which can take a second. */
 void block_own_leave(struct block *b, const char *process);
 
 /* block_own_owes - is a fence owed?  Any thread, with or without a lock. */

@@ -610,7 +610,18 @@ block_pr_preempt(void *b, const struct lun_via *via, const uint64_t *victims,
 static int
 aborts_and_resets(const struct disk *disk, struct args *a)
 {
-    return aborts_partly(disk, a->statedir) ? -EOPNOTSUPP : can_reset(disk, a);
+    int partly = aborts_partly(disk, a->statedir);
+
+    if (partly)
+        return partly < 0 ? partly : -EOPNOTSUPP;
+    return can_reset(disk, a) ? -ENOTTY : 0;
+}
+
+bool
+block_pr_needs_reset(struct block *b, uint64_t deadline_ms)
+{
+    return b->warned_reset ||
+           ask(b, aborts_and_resets, 0, 0, deadline_ms) == -EOPNOTSUPP;
 }
 
 bool

@@ -77,19 +77,32 @@ next_old(DIR *dir, const char *lun, const char *boot_id)
     return NULL;
 }
 
-bool
-boot_mark_any_old(const char *statedir, const char *lun)
+static bool
+any_but(const char *statedir, const char *lun, const char *boot_id)
 {
-    char id[BOOT_ID_LEN + 1];
     DIR *dir = opendir(statedir);
     bool any;
 
     if (!dir)
         return true;
-    /* Without our boot ID every mark counts: no name has a slash. */
-    any = next_old(dir, lun, read_boot_id(id) == 0 ? id : "/") != NULL;
+    any = next_old(dir, lun, boot_id) != NULL;
     closedir(dir);
     return any;
+}
+
+bool
+boot_mark_any(const char *statedir, const char *lun)
+{
+    return any_but(statedir, lun, "/"); /* no name has a slash */
+}
+
+bool
+boot_mark_any_old(const char *statedir, const char *lun)
+{
+    char id[BOOT_ID_LEN + 1];
+
+    return read_boot_id(id) == 0 ? any_but(statedir, lun, id)
+                                 : boot_mark_any(statedir, lun);
 }
 
 void

@@ -18,6 +18,9 @@ void boot_mark_clear(const char *statedir, const char *lun,
  * cannot be read. */
 bool boot_mark_any_old(const char *statedir, const char *lun);
 
+/* boot_mark_any - the same for any boot, including this one. */
+bool boot_mark_any(const char *statedir, const char *lun);
+
 /* boot_mark_clear_old - the keys of all earlier boots are fenced. */
 void boot_mark_clear_old(const char *statedir, const char *lun);
 

@@ -44,6 +44,16 @@ key_newest(const uint64_t *keys, size_t n, unsigned cluster, unsigned host)
     return newest;
 }
 
+bool
+key_may_write(const uint64_t *keys, size_t n, unsigned cluster, unsigned host)
+{
+    for (size_t i = 0; i < n; i++)
+        if (key_newest(&keys[i], 1, cluster, host) &&
+            !key_among(keys, n, key_stopped(keys[i])))
+            return true;
+    return false;
+}
+
 size_t
 key_find(const uint64_t *keys, size_t n, uint64_t key)
 {

@@ -55,6 +55,18 @@ key_standing(const uint64_t *keys, size_t n, uint64_t key)
     return key_among(keys, n, key_twin(key)) ? key_twin(key) : 0;
 }
 
+/* key_stopped - what a host registers beside key when it has stopped with no
+ * write in flight.  It takes a new key before it writes again. */
+static inline uint64_t
+key_stopped(uint64_t key)
+{
+    return key ^ 0x200000;
+}
+
+/* key_may_write - has the host a key among these n, other than such pairs? */
+bool key_may_write(const uint64_t *keys, size_t n, unsigned cluster,
+                   unsigned host);
+
 /* key_next_epoch - the one after epoch; 0 gives 1; never 0. */
 uint32_t key_next_epoch(uint32_t epoch);
 

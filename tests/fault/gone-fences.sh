@@ -4,8 +4,8 @@
 # Of five hosts one is shut down, and one dies with a write in the array.
 #
 # Goal: a VM starts without a power switch or a LUN RESET, and its data stays.  A
-# silent host that lives is fenced once in twenty starts.  An array that refuses
-# the fence blocks only the starts that would wait without it.
+# silent host that lives is not fenced again in twenty starts.  An array that
+# refuses the fence blocks only the starts that would wait without it.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
@@ -22,6 +22,8 @@ keys_of() { array keys | grep -Ec "^de70.{3}00$(host_number "$1")"; }
 has_keys() { (($(keys_of "$1") == $2)); }
 preempts_of() { array preempts | grep -Ec " de70.{3}00$(host_number "$1")"; }
 resets() { array log | grep -c 'task done'; }
+
+start_waits() { [[ $(ask_gone a --any) == *"peer c, "*"since its last fence"*"not clear"* ]]; }
 
 five_starts() {
     local host pid pids=()
@@ -55,13 +57,20 @@ is "the LUN was not reset" "$(resets)" 0
 keys=$(keys_of c)
 cut_network c 1
 cut_network c 2
+check "c is silent too: a VM starts" ask_gone a --any --wait 60s
+check "c registers again" eventually has_keys c "$keys"
+check "c may carry the other two now, so the next start waits" start_waits
+check "until they are named as powered off" ask_gone a h4 h5 --wait 60s
+eventually has_keys c "$keys"
+fences=$(grep -c 'fenced c,' "$LAB_DIR/log/proxy-b")
 for starts in 5 10 15 20; do
-    check "c is silent too: $starts VMs have started" five_starts
+    check "$starts VMs have started" five_starts
     check "c has registered again" eventually has_keys c "$keys"
     : "${first:=$(preempts_of c) $(resets)}"
 done
 check "c was fenced" test "$(preempts_of c)" -ge "$keys"
-is "once" "$(grep -c 'fenced c,' "$LAB_DIR/log/proxy-b")" 1
+is "for the first start and the named hosts only" \
+    "$fences $(grep -c 'fenced c,' "$LAB_DIR/log/proxy-b")" '2 2'
 is "the hosts that answer were not" "$(preempts_of a) $(preempts_of b)" '0 0'
 is "the later starts cost no preempt or reset" "$(preempts_of c) $(resets)" "$first"
 

@@ -177,12 +177,13 @@ one_path() {
 starts() {
     local model=gone rule
 
-    for rule in GONE_FENCE NEW_HOST HEARD IN_DOUBT CLOSE; do
+    for rule in GONE_FENCE NEW_HOST HEARD IN_DOUBT CLOSE CARRIED; do
         needs gone '' "$rule" 0
     done
     needs gone '' SPARE 0 "a series of fences"
+    needs gone '' SPACED 0 "a series of fences"
     needs gone -DLEASE LEFT_BEHIND 0
-    fails unheard "gone: a silent host that dies after its fence is missed" -DUNHEARD
+    fails unheard "gone: the local writes of a silent host that dies after its fence are missed" -DUNHEARD
 }
 
 # The searches with all rules: NAME|MODEL|DEFINES|TEXT

@@ -5,7 +5,8 @@
  * and alive.  Other VMs start at any time, and their fences are remembered.
  *
  * With LEASE the VM starts without a question, once the proxy's timer has run
- * out (proxy/share_left.c).  With UNHEARD, H may fall silent before it dies. */
+ * out (proxy/share_left.c).  H may fall silent before it dies.  Its own writes
+ * can then outlast a start, as with plain multipath, and UNHEARD shows that. */
 
 #define H 0
 #define X 1
@@ -19,7 +20,9 @@ bool session;      /* the one that queued it is still valid */
 bool unfinished;   /* another fence took H's key, and its abort waits */
 bool covered[2];   /* by the last fence */
 bool heard;        /* H, since then */
-bool news = true;  /* a fault since then */
+bool news = true;  /* a fault since then, or the pause between fences is over */
+bool was_off;      /* H, at that fence, by the power switch */
+bool unheard;      /* H has been silent while it lived */
 
 #ifdef NO_RULE_NEW_HOST
 #define COVERS (covered[H] || covered[X])
@@ -41,6 +44,16 @@ bool news = true;  /* a fault since then */
 #else
 #define DUE (!COVERS || RETURNED || DOUBT)
 #endif
+#ifdef NO_RULE_CARRIED
+#define CARRIED false
+#else
+#define CARRIED (silent[H] && silent[X] && key[X] && !was_off)
+#endif
+#ifdef NO_RULE_SPACED
+#define WAITS false
+#else
+#define WAITS (CARRIED && !DUE && !news)
+#endif
 #define X_HOLDS (in_array[X] || (queued && session))
 
 inline fence(host)
@@ -56,11 +69,12 @@ inline start()
 {
     if
 #ifndef NO_RULE_GONE_FENCE
-    :: (silent[H] || silent[X]) && DUE ->
+    :: (silent[H] || silent[X]) && (DUE || CARRIED) ->
        assert(news); /* no series of fences */
        if :: silent[H] -> fence(H); unfinished = false :: else fi;
        if :: silent[X] -> fence(X) :: else fi;
        covered[H] = silent[H]; covered[X] = silent[X];
+       if :: was_off = !alive :: was_off = false fi;
        heard = false; news = false
 #endif
     :: else
@@ -83,8 +97,11 @@ end:
     :: atomic { !silent[X] -> silent[X] = true; news = true }
     :: atomic { alive -> alive = false; silent[H] = true; news = true }
     :: atomic { !alive -> alive = true; silent[H] = false; heard = true }
+    :: news = true
 #ifdef UNHEARD
     :: atomic { !silent[H] -> silent[H] = true; news = true }
+#else
+    :: atomic { !silent[H] -> silent[H] = true; news = true; unheard = true }
 #endif
 #ifdef LEASE
     :: atomic { !alive ->
@@ -93,10 +110,10 @@ end:
 #endif
            assert(!X_HOLDS) }
 #else
-    :: atomic { alive -> start() }
+    :: atomic { alive && !WAITS -> start() }
     /* A proxy that answers is waited for. */
-    :: atomic { !alive && (silent[X] || !X_HOLDS) ->
-           start(); assert(!in_array[H] && !X_HOLDS) }
+    :: atomic { !alive && !WAITS && (silent[X] || !X_HOLDS) ->
+           start(); assert((!in_array[H] || unheard) && !X_HOLDS) }
 #endif
     od
 }

@@ -79,7 +79,7 @@ static void
 test_host_that_is_heard_is_asked_twice(void **state)
 {
     (void)state;
-    knows(1, "heard_s", json_real(1));
+    knows(v.self, "heard_s", json_real(1));
     assert_step(GONE_WATCH);
     v.targets[0].seen_s = 7;
     assert_step(GONE_ORDER);
@@ -190,6 +190,54 @@ test_fence_on_another_lun_does_not_count(void **state)
     assert_int_equal(gone_fence_decide(&v).fencer, 1);
 }
 
+static void
+test_host_that_only_others_hear_is_spared(void **state)
+{
+    (void)state;
+    v.targets[0].seen_s = 7;
+    knows(1, "heard_s", json_real(1));
+    assert_step(GONE_NOTHING);
+    knows(1, "heard_s", json_real(8));
+    assert_step(GONE_ORDER);
+}
+
+/* The first has no key.  The second has registered again, and may carry it. */
+static void
+two_were_fenced(double age_s)
+{
+    v.targets[0].blocks = true;
+    v.targets[v.ntargets++] = v.targets[0];
+    knows(0, "key", json_false());
+    json_array_append_new(json_object_get(v.answers[0], "hosts"),
+                          json_pack("{s:b}", "key", 1));
+    fence(0, "done", age_s);
+}
+
+static void
+test_old_fence_does_not_cover_what_a_silent_peer_carries(void **state)
+{
+    (void)state;
+    two_were_fenced(30);
+    assert_step(GONE_SPACED);
+    fence(0, "done", 70);
+    assert_step(GONE_ORDER);
+    json_object_set_new(json_object_get(v.answers[0], "fence"), "repeats",
+                        json_integer(1));
+    assert_step(GONE_SPACED);
+}
+
+static void
+test_old_fence_counts_if_the_other_host_was_off_or_lives(void **state)
+{
+    (void)state;
+    two_were_fenced(30);
+    knows(0, "off", json_true());
+    assert_step(GONE_FENCED);
+    knows(0, "off", json_false());
+    knows(1, "heard_s", json_real(1));
+    assert_step(GONE_FENCED);
+}
+
 int
 main(void)
 {
@@ -207,6 +255,9 @@ main(void)
         T(test_failure_stands_unless_the_fencer_has_lost_its_paths),
         T(test_second_asker_waits_for_the_running_fence),
         T(test_fence_on_another_lun_does_not_count),
+        T(test_host_that_only_others_hear_is_spared),
+        T(test_old_fence_does_not_cover_what_a_silent_peer_carries),
+        T(test_old_fence_counts_if_the_other_host_was_off_or_lives),
     };
 
     cmocka_set_message_output(CM_OUTPUT_TAP);

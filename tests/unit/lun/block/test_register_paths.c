@@ -881,6 +881,42 @@ test_clean_reboot_fences_nothing(void **state)
     lun_destroy(l, soon());
 }
 
+static bool
+needs_a_fence(void)
+{
+    return key_may_write(fake.keys, FAKE_NEXUSES, 7, 1);
+}
+
+static void
+test_clean_stop_on_lio_needs_no_fence_until_the_next_start(void **state)
+{
+    struct lun *l = beside_another_host(), *last = process("last", false);
+
+    (void)state;
+    fake.lio = true;
+    assert_int_equal(lun_register(last, soon()), 0);
+    lun_destroy(l, soon());
+    assert_true(needs_a_fence());
+    lun_destroy(last, soon());
+    assert_false(needs_a_fence());
+    l = map();
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_true(needs_a_fence());
+    lun_destroy(l, soon());
+}
+
+static void
+test_stop_after_a_failed_write_of_another_process_is_not_clean(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    fake.lio = true;
+    lun_destroy(with_failed_write("other"), soon());
+    lun_destroy(l, soon());
+    assert_true(needs_a_fence());
+}
+
 /* The second process sees no old key and no dead path. */
 static void
 test_unfinished_fence_of_another_process_takes_a_reset(void **state)
@@ -988,7 +1024,7 @@ test_conflict_on_lio_renews_all_registrations_but_the_holders(void **state)
     fail_a_write(l, EBADE);
     serves_with_new_key(l, fake.keys[1], 0, 0);
     assert_int_equal(fake.unregistered, 1 << 2);
-    assert_int_equal(fake.keys[2], fake.keys[1]);
+    assert_int_equal(key_stopped(fake.keys[2]), fake.keys[1]);
 }
 
 static struct lun *
@@ -1451,6 +1487,8 @@ main(void)
         test(test_hung_path_fence_is_waited_for_only_briefly),
         test(test_path_fence_does_not_undo_the_fence_of_the_host),
         test(test_fenced_path_returns_without_a_reset),
+        test(test_clean_stop_on_lio_needs_no_fence_until_the_next_start),
+        test(test_stop_after_a_failed_write_of_another_process_is_not_clean),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
