@@ -6,6 +6,7 @@ set -u
 
 cd "$(dirname "$0")/../.." || exit 1
 . tests/lib/tap.sh
+. tests/lib/sanitizer.sh
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/units.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT
@@ -51,7 +52,7 @@ is "without it, the plugin's command is that of earlier releases" \
 is "no unit takes the others' sockets for its group" \
     "$(grep -El '^(Runtime|State)Directory=(.* )?detour( |/|$)' "$units"/*.service)" ""
 is "those that write there make the folders" \
-    "$(without 'ExecStartPre=+systemd-tmpfiles --create detour.conf')" \
+    "$(without 'ExecStartPre=-+systemd-tmpfiles --create detour.conf')" \
     "detour-health.service"
 
 make_folders() {
@@ -61,7 +62,12 @@ modes() {
     (cd "$root" && stat -c '%a %g %n' run/detour run/detour/* var/lib/detour)
 }
 if [[ $(id -u) = 0 ]] && command -v systemd-tmpfiles >/dev/null; then
-    check "the folders are made" make_folders
+    make_folders 2>/dev/null
+    check "the folders are made without the user" test -d "$root/run/detour" -a -d "$root/var/lib/detour"
+    systemd-sysusers --root="$root" 2>/dev/null
+    check "and with it" make_folders
+    is "who then owns them" "$(stat -c %u "$root"/{run,var/lib}/detour | uniq)" \
+        "$(awk -F: '$1 == "detour" { print $3 }' "$root/etc/passwd")"
     touch "$root/run/detour/vms.nbd" "$root/run/detour/proxy.sock"
     chmod 660 "$root"/run/detour/*
     chgrp 7 "$root/run/detour/vms.nbd"
@@ -82,7 +88,11 @@ after_start() {
         "$units/detour-plugin@.service")
     MAINPID=$1 timeout 20 bash -c "$command"
 }
-nbdkit --foreground --unix "$dir/vms.nbd" memory 1M 2>"$dir/log" &
+LAB_DIR=$dir sanitizer_wrap
+truncate -s 1M "$dir/disk"
+sed "s|/tmp/detour-try|$dir|" deploy/examples/try.conf >"$dir/conf"
+DETOUR_SOCKET=$dir/vms.fast "${LAB_WRAP[@]}" nbdkit --foreground --unix "$dir/vms.nbd" \
+    "${BUILD:-build}/nbdkit-detour-plugin.so" "config=$dir/conf" lun=disk 2>"$dir/log" &
 nbdkit=$!
 check "the unit waits for the socket" after_start "$nbdkit"
 is "its group may connect, and nobody else" "$(stat -c %a "$dir/vms.nbd")" 660
@@ -141,7 +151,7 @@ verify() {
 }
 exposed() {
     local unit
-    for unit in "$units"/detour-*.service; do
+    for unit in "$units"/detour-*.service debian/*notify.service; do
         systemd-analyze security --offline=yes --threshold=31 "$unit" >/dev/null 2>&1 ||
             echo "${unit##*/}"
     done

@@ -47,6 +47,9 @@ ExecStartPre=ip -batch /etc/lab-network
 ExecStart=/usr/local/bin/agent serve $2
 Environment=HOME=/root LVM_SUPPRESS_FD_WARNINGS=1
 END
+    # On hostfs every new file belongs to root, so the services must stay root.
+    mkdir "$units/detour-.service.d"
+    printf '%s\n' '[Service]' Environment=DETOUR_USER= >"$units/detour-.service.d/root.conf"
     ln -s ../lab.service "$units/multi-user.target.wants/"
     # On a busy machine, logind can miss the bus and delay the boot for minutes.
     for unit in {getty,timers}.target {e2scrub_reap,systemd-logind,ldconfig}.service; do

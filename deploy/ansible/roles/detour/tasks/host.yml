@@ -36,12 +36,21 @@
   register: detour_config
 
 - name: Copy the result of detourctl prove
-  ansible.builtin.copy:
-    content: "{{ detour_arrays.content | b64decode }}"
-    dest: /var/lib/detour/arrays
-    owner: root
-    mode: "0644"
-    backup: true
+  # The directory belongs to the user detour, so no link is followed.
+  ansible.builtin.shell: |
+    set -e
+    cd /var/lib/detour
+    new=$(cat)
+    [ "$new" != "$(dd if=arrays iflag=nofollow,nonblock status=none | base64)" ] || exit 0
+    [ ! -d arrays ]
+    rm -f arrays-new
+    umask 022
+    echo "$new" | base64 --decode | dd of=arrays-new conv=excl,fsync status=none
+    mv --verbose --backup=simple --no-target-directory arrays-new arrays
+  args:
+    stdin: "{{ detour_arrays.stdout }}"
+  register: detour_arrays_copied
+  changed_when: detour_arrays_copied.stdout | length > 0
   when: detour_arrays_from is truthy and detour_arrays_from != inventory_hostname
 
 # With --check, a new host has nothing that these tasks could ask.

@@ -193,8 +193,14 @@
       LUN's device in the inventory, and this host's paths with multipath -ll.
 
 - name: Read the result of detourctl prove
-  ansible.builtin.slurp:
-    src: /var/lib/detour/arrays
+  # The directory belongs to the user detour, so no link is followed.
+  ansible.builtin.shell: |
+    set -o pipefail
+    dd if=/var/lib/detour/arrays iflag=nofollow,nonblock status=none | base64
+  args:
+    executable: /bin/bash
+  check_mode: false
+  changed_when: false
   delegate_to: "{{ detour_arrays_from or inventory_hostname }}"
   run_once: true
   register: detour_arrays
