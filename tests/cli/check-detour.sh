@@ -30,7 +30,7 @@ $out"
     fi
 }
 
-# soon NAME STATUS PATTERN OPTION... - the same, within 5 s.
+# soon NAME STATUS PATTERN OPTION... - the same, eventually.
 soon() {
     local name=$1 want=$2 pattern=$3
     shift 3

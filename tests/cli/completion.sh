@@ -28,15 +28,18 @@ in_fish() {
 # zsh completes for people only: the list of a terminal, without its colours
 in_zsh() {
     # shellcheck disable=SC2016 # zsh expands it
-    zsh -f -c 'zmodload zsh/zpty
+    timeout 20 zsh -f -c 'zmodload zsh/zpty
         zpty shell zsh -f -i
         zpty -w shell "PS1= ; stty -echo; fpath=(deploy/completion \$fpath)
             autoload -U compinit; compinit -u -D; bindkey ^I list-choices
+            mark() { print \"\\ndetourctl\" listed }; zle -N mark; bindkey ^T mark
             echo compl\ete"
         zpty -r shell out "*complete*"
         zpty -w -n shell "$1"$'\''\t'\''
-        sleep 2
-        while zpty -r -t shell out; do print -rn -- $out; done' zsh "$1" |
+        zpty -r shell first "*detourctl*"$'\''\n'\''"*"
+        zpty -w -n shell $'\''\C-T'\''
+        zpty -r shell out "*detourctl listed*"
+        print -rn -- $first$out' zsh "$1" |
         sed 's/\x1b\[[0-9;?]*[a-zA-Z]//g' | tr '\r' '\n' |
         grep -v detourctl | sed 's/ -- .*//' | tr -s ' ' '\n' | grep '..'
 }

@@ -50,14 +50,13 @@ exit_of() {
     echo $?
 }
 
+health_is() { get h1 /health && holds ".status == \"$1\""; }
+
 # state NAME LEVEL STATUS CHECK - what /health, the page and check say, how
 # status ends, how detour-proxy --check does
 state() {
-    local said i
-    for ((i = 0; i < 50; i++)); do
-        get h1 /health && holds ".status == \"$2\"" && break
-        sleep 0.1
-    done
+    local said
+    eventually health_is "$2"
     said=$(worst)
     is "$1" "$(jq -r .status "$dir/body") $(page) ${said:-pass} $(
         exit_of "$BUILD/detourctl" --config "$conf" status) $(

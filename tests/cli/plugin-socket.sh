@@ -25,7 +25,7 @@ python3 "$(dirname "$0")/socket-client.py" paused "$(socket a paused)" \
 paused=$!
 
 offers() {
-    nbdinfo --json "$1" | jq -cS '.exports[0] |
+    nbdinfo --no-content --json "$1" | jq -cS '.exports[0] |
         del(.uri, ."export-name", .description)'
 }
 is "both sockets offer the same" "$(offers "$(uri a)")" \

@@ -551,6 +551,8 @@ test_control_answers_while_others_do_not_read(void **state)
     for (int i = 0; i < 8; i++) {
         fd[i] = dial();
         say(fd[i], text, sizeof text - 1);
+        assert_int_equal(
+            poll(&(struct pollfd){fd[i], POLLIN, 0}, 1, PATIENCE_MS), 1);
     }
     assert_still_answers();
     for (int i = 0; i < 8; i++)
