@@ -51,6 +51,7 @@ struct lun_backend {
     void (*release)(void *b); /* NULL: nothing is held for other processes */
     void (*note_fence)(void *b, enum lun_fence_news news);
     int (*check_registration)(void *b, uint64_t deadline_ms);
+    void (*check_epoch)(void *b); /* NULL: processes share no key */
     int (*look)(void *b, struct lun_keys *keys, uint64_t deadline_ms);
     int (*clear)(void *b, uint64_t deadline_ms); /* lun.c checks the result */
 

@@ -568,6 +568,13 @@ lun_release(struct lun *l)
     renew_locked(l);
 }
 
+void
+lun_check_epoch(struct lun *l)
+{
+    if (l->backend->check_epoch)
+        l->backend->check_epoch(l->b);
+}
+
 int
 lun_check_registration(struct lun *l, uint64_t deadline_ms)
 {

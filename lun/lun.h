@@ -486,6 +486,10 @@ void lun_note_fence(struct lun *l, enum lun_fence_news news);
  */
 int lun_check_registration(struct lun *l, uint64_t deadline_ms);
 
+/* lun_check_epoch - the part of that check that sends no command: end the
+ * registration if another process waits to replace the host's key. */
+void lun_check_epoch(struct lun *l);
+
 #define LUN_KEYS_MAX 1024 /* registrations on the LUN, of all hosts */
 
 /* The keys that stood on the LUN at some moment between the two times. */

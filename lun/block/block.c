@@ -667,6 +667,7 @@ const struct lun_backend lun_backend_block = {
     .release = block_release,
     .note_fence = block_own_note_fence,
     .check_registration = block_check_registration,
+    .check_epoch = block_check_epoch,
     .look = block_pr_look,
     .clear = block_clear,
     .read_keys = block_read_keys,

@@ -469,6 +469,7 @@ int block_host_key(const struct block *b, uint64_t *key);
 
 int block_register(void *b, uint64_t deadline_ms);
 void block_release(void *b);
+void block_check_epoch(void *b);
 int block_check_registration(void *b, uint64_t deadline_ms);
 int block_read_keys(void *b, struct lun_via *via, struct lun_keys *keys);
 int block_unregistered(void *b, const struct lun_via *via);

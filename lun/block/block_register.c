@@ -378,6 +378,17 @@ lose_key(struct block *b, uint64_t no, const char *why)
     return -EBADE;
 }
 
+void
+block_check_epoch(void *opaque)
+{
+    struct block *b = opaque;
+    uint64_t no, key, agreed;
+
+    LOCKED(&b->lock, no = b->registration_no, key = b->key);
+    if (block_host_key(b, &agreed) == 0 && key != agreed)
+        block_fenced(b, no, REPLACING);
+}
+
 int
 block_check_registration(void *opaque, uint64_t deadline_ms)
 {
@@ -394,9 +405,6 @@ block_check_registration(void *opaque, uint64_t deadline_ms)
     pthread_mutex_unlock(&b->lock);
     if (!registered)
         return -EBADE;
-    /* First, because the host's other processes are waiting. */
-    if (block_host_key(b, &agreed) == 0 && key != agreed)
-        return lose_key(b, no, REPLACING);
     err = block_pr_look(b, &s, deadline_ms);
     if (err)
         return err == -EBADE ? lose_key(b, no, BLOCK_CONFLICT) : err;

@@ -23,6 +23,8 @@
 #include "lun/error.h"
 
 #define CHECK_INTERVAL_MS 1000
+#define EPOCH_INTERVAL_MS 125
+#define EPOCH_AFTER_MS    5000
 #define CHECK_TIMEOUT_MS  500
 /* When something happened while the LUN is not usable, a probe goes out
  * before its time, but not sooner after another than this. */
@@ -391,6 +393,16 @@ worth_checking(const struct monitor_status *st)
            verdict_usable(&st->verdict);
 }
 
+/* When a fenced path returns, the host's I/O pauses until each of its processes
+ * has noticed that the key is to be replaced. */
+static bool
+path_may_return(const struct monitor_status *st)
+{
+    return st->lun.path_fence && worth_checking(st) &&
+           (st->verdict.state != VERDICT_GOOD ||
+            clock_ms() < st->verdict.since_ms + EPOCH_AFTER_MS);
+}
+
 /* Returns holding the lock: at the next check's time, or when stopping. */
 static void
 wait_for_check_locked(struct monitor *m)
@@ -398,8 +410,18 @@ wait_for_check_locked(struct monitor *m)
     uint64_t until_ms = clock_ms() + CHECK_INTERVAL_MS;
 
     while (!atomic_load(&m->stopping) && !m->check_now &&
-           wait_cond(&m->check_wake, &m->lock, until_ms))
-        ;
+           clock_ms() < until_ms) {
+        bool often = path_may_return(&m->published);
+
+        wait_cond(&m->check_wake, &m->lock,
+                  often ? MIN(until_ms, clock_ms() + EPOCH_INTERVAL_MS)
+                        : until_ms);
+        if (often) {
+            pthread_mutex_unlock(&m->lock);
+            lun_check_epoch(m->lun);
+            pthread_mutex_lock(&m->lock);
+        }
+    }
     m->check_now = false;
 }
 

@@ -10,6 +10,7 @@
 #include "lun/block/reset.h"
 #include "lun/disk/device.h"
 #include "lun/disk/kept.h"
+#include "lun/keys/epoch.h"
 #include "lun/keys/hostlock.h"
 #include "lun/keys/key.h"
 #include "lun/keys/witness.h"
@@ -1420,6 +1421,23 @@ test_fenced_path_returns_without_a_reset(void **state)
     lun_destroy(l, soon());
 }
 
+static void
+test_other_process_notices_the_new_epoch_without_a_command(void **state)
+{
+    struct lun *l = beside_another_host(), *other = process("other", false);
+
+    (void)state;
+    assert_int_equal(lun_register(other, soon()), 0);
+    lun_check_epoch(other);
+    assert_int_equal(status_of(other).registration, LUN_REGISTERED);
+    assert_int_not_equal(
+        epoch_next(fixture_options("").statedir, fixture_options("").name), 0);
+    lun_check_epoch(other);
+    assert_int_equal(status_of(other).registration, LUN_FENCED);
+    lun_destroy(other, soon());
+    lun_destroy(l, soon());
+}
+
 int
 main(void)
 {
@@ -1489,6 +1507,7 @@ main(void)
         test(test_fenced_path_returns_without_a_reset),
         test(test_clean_stop_on_lio_needs_no_fence_until_the_next_start),
         test(test_stop_after_a_failed_write_of_another_process_is_not_clean),
+        test(test_other_process_notices_the_new_epoch_without_a_command),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
