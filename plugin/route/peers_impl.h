@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 
 #include "common/nbd/nbd.h"
+#include "plugin/route/lanes.h"
 #include "plugin/route/peers.h"
 #include "plugin/route/proof.h"
 
@@ -79,6 +80,7 @@ struct session {
     struct link *joining[LINKS_MAX];
     size_t njoining;
     atomic_uint turn;
+    struct lanes lanes;
 };
 
 /* peers_link_problem - why a parked connection to peer would not do; NULL: it

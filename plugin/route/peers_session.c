@@ -299,8 +299,14 @@ session_start(struct session *s, struct link_call *c)
 {
     /* Polled commands stay on one link until session_push finds it busy. */
     unsigned turn = c->polled ? s->turn : s->turn++;
+    bool large = lanes_is_large(&c->command);
+    uint64_t now_ms = clock_ms();
+    struct link *k =
+        s->links[lanes_choose(&s->lanes, large, turn, s->nlinks, now_ms)];
 
-    link_start(s->links[turn % s->nlinks], c);
+    if (large)
+        lanes_note_queue(&s->lanes, link_oldest_ms(k), now_ms);
+    link_start(k, c);
 }
 
 void
