@@ -339,9 +339,11 @@ void block_worker_stop(struct block *b);
 /* block_bulk_pieces - how r, a trim or zero, is cut into calls.  No lock. */
 struct lun_pieces block_bulk_pieces(const struct block_request *r);
 
-/* block_bulk_announce - a large call may delay commands for so many more ms.
+/* block_bulk_announce - a large call begins, and may delay commands.  Returns
+ * the ticket for block_bulk_withdraw, which follows the call.
  * block_bulk_ms - lun_status.bulk_ms, from what the host's processes announced. */
-void block_bulk_announce(struct block *b, unsigned ms);
+int64_t block_bulk_announce(struct block *b);
+void block_bulk_withdraw(struct block *b, int64_t ticket);
 uint64_t block_bulk_ms(const struct block *b);
 
 /* These act on count bytes from r->done on, and may block for ever.  A device

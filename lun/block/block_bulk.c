@@ -35,15 +35,44 @@ wall_ms(void)
 
 /* The host's processes share the kernel's sessions, so they share this too, as
  * the time of their lock file in rundir. */
-void
-block_bulk_announce(struct block *b, unsigned ms)
+static void
+publish(const struct block *b, int64_t until_ms)
 {
-    int64_t until_ms = wall_ms() + ms;
     const struct timespec t = {until_ms / 1000, until_ms % 1000 * 1000000};
 
-    b->bulk_ms = clock_ms() + ms;
     if (b->lock_of_host.fds[0] >= 0)
         (void)futimens(b->lock_of_host.fds[0], (struct timespec[]){t, t});
+}
+
+/* returns: 0 without a lock file */
+static int64_t
+published_ms(const struct block *b)
+{
+    int fd = b->lock_of_host.fds[0];
+    struct stat st;
+
+    return fd < 0 || fstat(fd, &st) < 0 ? 0 : ms_of(st.st_mtim);
+}
+
+int64_t
+block_bulk_announce(struct block *b)
+{
+    int64_t until_ms = wall_ms() + LUN_BULK_PATIENCE_MS;
+
+    if (until_ms == published_ms(b)) /* tickets must differ */
+        until_ms--;
+    b->bulk_ms = clock_ms() + LUN_BULK_PATIENCE_MS;
+    publish(b, until_ms);
+    return until_ms;
+}
+
+/* Another process's call may have waited for ours, and runs now. */
+void
+block_bulk_withdraw(struct block *b, int64_t ticket)
+{
+    b->bulk_ms = clock_ms();
+    if (published_ms(b) == ticket)
+        publish(b, wall_ms());
 }
 
 uint64_t
@@ -51,14 +80,11 @@ block_bulk_ms(const struct block *b)
 {
     int64_t now_ms = (int64_t)clock_ms();
     uint64_t own_ms = b->bulk_ms;
-    int64_t ahead_ms;
-    struct stat st;
+    int64_t until_ms = published_ms(b);
+    int64_t ahead_ms = until_ms - wall_ms();
 
-    if (b->lock_of_host.fds[0] < 0 || fstat(b->lock_of_host.fds[0], &st) < 0)
-        return own_ms;
-    ahead_ms = ms_of(st.st_mtim) - wall_ms();
     if (ahead_ms > LUN_BULK_PATIENCE_MS || ahead_ms < -now_ms)
-        return own_ms; /* the clock was set */
+        return own_ms; /* there is none, or the clock was set */
     return MAX(own_ms, (uint64_t)(now_ms + ahead_ms));
 }
 

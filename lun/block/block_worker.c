@@ -115,16 +115,17 @@ join_trims(struct block *b, const struct block_request *r, uint64_t most,
 static int
 call_bulk(struct block *b, const struct block_request *r, uint64_t count)
 {
+    int64_t ticket = 0;
     int err;
 
     if (b->other)
         return -ENOLINK;
     if (count > LUN_BULK_SMALL)
-        block_bulk_announce(b, LUN_BULK_PATIENCE_MS);
+        ticket = block_bulk_announce(b);
     err = r->io.op == LUN_TRIM ? block_bulk_trim(r, count)
                                : block_bulk_zero(r, count);
     if (count > LUN_BULK_SMALL)
-        block_bulk_announce(b, 0);
+        block_bulk_withdraw(b, ticket);
     return err;
 }
 

@@ -105,6 +105,24 @@ test_other_processes_of_the_host_know_of_a_large_trim(void **state)
 }
 
 static void
+test_the_end_of_a_trim_keeps_another_process_s_announcement(void **state)
+{
+    SCOPED_FD fd = open(fixture_path("disk"), O_RDONLY | O_CLOEXEC);
+    struct block first = {.lock_of_host.fds = {fd, -1}};
+    struct block second = {.lock_of_host.fds = {fd, -1}};
+    int64_t running = block_bulk_announce(&first);
+    int64_t waiting = block_bulk_announce(&second);
+    uint64_t ms;
+
+    (void)state;
+    block_bulk_withdraw(&first, running);
+    assert_true(block_bulk_ms(&first) > clock_ms() + 1);
+    block_bulk_withdraw(&second, waiting);
+    ms = block_bulk_ms(&first);
+    assert_in_range(ms, 1, clock_ms() + 1);
+}
+
+static void
 test_a_long_request_takes_turns_with_others(void **state)
 {
     const uint64_t offsets[] = {0, 100 * MIB, 32 * MIB, 64 * MIB};
@@ -198,6 +216,7 @@ main(void)
         test(test_a_flush_passes_more_zeroes_than_there_are_workers),
         test(test_a_small_zero_passes_a_large_one),
         test(test_other_processes_of_the_host_know_of_a_large_trim),
+        test(test_the_end_of_a_trim_keeps_another_process_s_announcement),
         test(test_a_long_request_takes_turns_with_others),
         test(test_an_abandoned_request_gets_no_more_turns),
         test(test_only_adjacent_trims_share_a_call_and_its_error),
