@@ -2,9 +2,16 @@
 /* Memory of a process on which other memory waits. */
 #include "common/memory.h"
 
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <unistd.h>
+
+#include "common/scoped.h"
 
 #ifndef PR_SET_IO_FLUSHER
 #define PR_SET_IO_FLUSHER 57
@@ -20,4 +27,22 @@ memory_keep(void)
     if (getrlimit(RLIMIT_MEMLOCK, &limit) == 0 &&
         limit.rlim_cur == RLIM_INFINITY)
         mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
+}
+
+uint64_t
+memory_available(void)
+{
+    static const char key[] = "MemAvailable:"; /* the third line */
+    SCOPED_FD fd = open("/proc/meminfo", O_RDONLY | O_CLOEXEC);
+    char text[256] = "";
+    const char *line;
+    uint64_t kib;
+
+    if (fd < 0 || read(fd, text, sizeof text - 1) < 0)
+        return 0;
+    line = strstr(text, key);
+    if (!line)
+        return 0;
+    kib = strtoull(line + strlen(key), NULL, 10);
+    return MAX(kib * 1024, 1);
 }

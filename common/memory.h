@@ -3,6 +3,8 @@
 #ifndef DETOUR_COMMON_MEMORY_H
 #define DETOUR_COMMON_MEMORY_H
 
+#include <stdint.h>
+
 /* memory_keep - be able to write for a host that is short of memory.
  *
  * A block device's pages are freed when they were written, by the process that
@@ -14,5 +16,9 @@
  * threads: before it has others
  */
 void memory_keep(void);
+
+/* memory_available - the host's MemAvailable in bytes, and at least 1; 0 if it
+ * cannot be read. */
+uint64_t memory_available(void);
 
 #endif

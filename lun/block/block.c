@@ -212,6 +212,8 @@ open_device(struct block *b)
     int err = d ? 0 : -errno;
     bool few = d && few_enough(b, d);
 
+    if (d)
+        block_async_measure(b, d);
     pthread_mutex_lock(&b->lock);
     if (err) {
         if (b->path_state.state != LUN_PATH_FAILED)
@@ -287,6 +289,7 @@ look_at_device(struct block *b, struct device *d)
         return;
     }
     few_enough(b, d);
+    block_async_measure(b, d);
     news = device_read_facts(d) || grown;
     pthread_mutex_lock(&b->lock);
     b->size = d->size;

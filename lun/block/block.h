@@ -36,6 +36,7 @@
 #include "lun/backend.h"
 #include "lun/block/block_keyless.h"
 #include "lun/block/block_own.h"
+#include "lun/block/cap.h"
 #include "lun/block/doubt.h"
 #include "lun/block/job.h"
 #include "lun/block/path_fence.h"
@@ -146,7 +147,7 @@ struct block {
     unsigned workers, workers_idle;
     bool worker_stop;
     struct block_list capped; /* for the submitter */
-    unsigned shares;          /* of the cap, in use */
+    struct cap cap, charged;  /* the limit, and what is in the kernel */
     bool has_submitter;
     struct block_list slow; /* completed writes, for path_fence.c */
 };
@@ -353,6 +354,9 @@ int block_bulk_zero(const struct block_request *r, uint64_t count);
 int block_bulk_write_zeroes(const struct block_request *r, uint64_t count);
 
 /* ---- block_async.c ----------------------------------------------- */
+
+/* block_async_measure - set the cap for d and the free memory.  No lock. */
+void block_async_measure(struct block *b, const struct device *d);
 
 /* block_async_admit - may r go to the device now, without passing requests that
  * wait at the cap?  With charge it then counts until block_async_release. */

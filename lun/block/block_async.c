@@ -5,8 +5,7 @@
  * Submitting to it blocks while it has no free tag, so no owner of a queue may
  * submit itself.  An event loop has a kernel thread do it (IOSQE_ASYNC,
  * block_queue.c).  A process cannot exit while that thread is blocked, so the
- * requests in the kernel are capped for each LUN, below the usual nr_requests
- * of 256.
+ * requests in the kernel are capped for each LUN: cap.h.
  *
  * Requests over the cap, and an event loop's reads where io_uring is disabled,
  * wait here in order of arrival, and can still be taken back.  One thread
@@ -21,29 +20,53 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "common/memory.h"
 #include "lun/block/block.h"
 
-#define SHARES     128U         /* in the kernel at once, for a LUN */
-#define SHARE_SIZE (256U << 10) /* the kernel may split what is larger */
-#define BATCH      32
+#define AIO_DEPTH 128U /* of fs.aio-max-nr, which QEMU needs too */
+#define BATCH     32
 
-static unsigned
-shares_of(const struct lun_io *io)
+static uint64_t
+path_depths(const struct device *d)
 {
-    return (unsigned)((io->count + SHARE_SIZE - 1) / SHARE_SIZE);
+    char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
+    size_t n = sysfs_disks(d->name, disks, LUN_PATH_MAX);
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < MIN(n, LUN_PATH_MAX); i++)
+        sum += sysfs_read_number(disks[i], "device/queue_depth");
+    return sum;
+}
+
+void
+block_async_measure(struct block *b, const struct device *d)
+{
+    struct cap_facts f = {0};
+
+    if (d->multipath) {
+        f.available = memory_available();
+        f.nr_requests = sysfs_read_number(d->name, "queue/nr_requests");
+    }
+    if (f.nr_requests / 2 > CAP_USUAL_SHARES)
+        f.path_depths = path_depths(d);
+    SCOPED_LOCK(&b->worker_lock);
+    b->cap = cap_for(f);
+    if (b->capped.first)
+        pthread_cond_signal(&b->submitter_wanted);
 }
 
 static bool
 fits_locked(const struct block *b, const struct lun_io *io)
 {
-    return b->shares == 0 || b->shares + shares_of(io) <= SHARES;
+    return cap_admits(b->cap, b->charged, io->count);
 }
 
 static void
 charge_locked(struct block *b, struct block_request *r)
 {
-    r->shares = shares_of(&r->io);
-    b->shares += r->shares;
+    r->shares = cap_shares(r->io.count);
+    b->charged.shares += r->shares;
+    b->charged.bytes += r->io.count;
 }
 
 bool
@@ -63,7 +86,8 @@ block_async_release(struct block *b, struct block_request *r)
     if (r->shares == 0)
         return;
     SCOPED_LOCK(&b->worker_lock);
-    b->shares -= r->shares;
+    b->charged.shares -= r->shares;
+    b->charged.bytes -= r->io.count;
     r->shares = 0;
     if (b->capped.first)
         pthread_cond_signal(&b->submitter_wanted);
@@ -150,7 +174,7 @@ run_submitter(void *opaque)
     long n;
 
     block_reaper_need(b);
-    if (syscall(SYS_io_setup, SHARES, &context) == 0)
+    if (syscall(SYS_io_setup, AIO_DEPTH, &context) == 0)
         b->aio = context;
     while ((n = take_batch(b, batch)) > 0)
         submit(b, batch, n);
@@ -188,17 +212,19 @@ complete(struct block *b, const struct io_event *ev)
 void
 block_async_collect(struct block *b)
 {
-    struct io_event events[SHARES];
+    struct io_event events[BATCH];
     struct timespec now = {0};
-    long n = b->aio ? syscall(SYS_io_getevents, (aio_context_t)b->aio, 0L,
-                              (long)SHARES, events, &now)
-                    : 0;
+    long n = BATCH;
 
-    /* The thread sanitizer does not see the order that the kernel ensures. */
-    if (n > 0)
-        b->aio_order++;
-    for (long i = 0; i < n; i++)
-        complete(b, &events[i]);
+    while (b->aio && n == BATCH) {
+        n = syscall(SYS_io_getevents, (aio_context_t)b->aio, 0L, (long)BATCH,
+                    events, &now);
+        /* The thread sanitizer does not see the kernel's ordering. */
+        if (n > 0)
+            b->aio_order++;
+        for (long i = 0; i < n; i++)
+            complete(b, &events[i]);
+    }
 }
 
 void
