@@ -11,7 +11,7 @@
 
 /* The device works. */
 #define DEVICE_SERVING "serving"
-/* The plugin or the kernel driver has not been available for some seconds.
+/* The plugin or the kernel driver is not available.
  * I/O blocks, or the device does not exist yet. */
 #define DEVICE_WAITING "waiting"
 /* The device was disconnected while in use.  Its users get I/O errors until

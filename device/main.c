@@ -553,8 +553,11 @@ run(struct device *d)
     d->number = d->driver->find(d->mark);
     publish(d,
             d->number < 0 ? "waiting for the plugin to serve the LUN" : NULL);
-    while (attach(d) && stay(d))
+    while (attach(d) && stay(d)) {
         served_close(&d->served);
+        /* At once, because the next attempt may block. */
+        publish(d, "waiting for the plugin to serve the device again");
+    }
     if (read(d->by.stop, &why, sizeof why) == sizeof why &&
         why.ssi_signo == SIGUSR1)
         go_down(d);

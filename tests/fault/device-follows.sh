@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: kernel-hosts
 # The block device is created on a write-protected LUN, and adopted by a second
-# detour-device.  Then the LUN grows and becomes writable.
+# detour-device.  Then the LUN grows and becomes writable, and the plugin restarts.
 #
 # Goal: the device follows while it is in use.  With KERNEL_UBLK=1 it is a ublk
 # device, which also has the LUN's request sizes.
@@ -37,6 +37,8 @@ write_block() {
         [[ $(on_lun "$1") == 65 ]]
 }
 
+state_is() { [[ $(in_host a cat "$LAB_RUN/a/device-$LAB_LUN.json" | jq -r .state) == "$1" ]]; }
+
 can_grow() {
     [[ $driver == nbd ]] || printf '%s\n' 6.16 "$(in_host a uname -r)" | sort -VC
 }
@@ -66,4 +68,14 @@ if can_grow; then
     check "it has grown" within 60000 reports "$device" $((256 << 20)) --getsize64
     check "its last block can be written" write_block 65535
 fi
+
+lab_signal device-a STOP
+stop_plugin a
+start_plugin a
+lab_signal plugin-a-vm STOP
+lab_signal device-a CONT
+check "while a new plugin is silent, the device is reported as waiting" eventually state_is waiting
+lab_signal plugin-a-vm CONT
+check "then it serves again" within 60000 state_is serving
+check "and can be written" write_block 2
 lab_end
