@@ -134,8 +134,8 @@ judge_storage(struct check *k, const char *lun, const json_t *storages,
     }
     if (field_is(below, "type", "detour"))
         check_add(k, CHECK_WARNING, lun, "Run detour-proxmox enable.",
-                  "Proxmox VE storage %s does not list this LUN, so guests can "
-                  "start while a dead host's writes to it are in flight.",
+                  "Proxmox VE storage %s does not list this LUN, so its status "
+                  "and the check before a migration ignore it.",
                   base_name);
     else if (!below && text_starts(base, "detour-"))
         check_add(k, CHECK_PROBLEM, lun, ENABLE_ADVICE,

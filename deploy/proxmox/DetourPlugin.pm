@@ -11,6 +11,8 @@ use strict;
 use warnings;
 
 use base 'PVE::Storage::Plugin';
+use Cwd ();
+use JSON::PP qw(decode_json);
 use PVE::RESTEnvironment;
 use PVE::Tools;
 
@@ -55,13 +57,89 @@ sub options {
 sub luns { return $_[0]{'detour-luns'} =~ /(\w[\w.-]*)/ag }
 
 sub missing_devices {
-    return grep { !-e } map { "/dev/detour/$_" } luns(@_);
+    return grep { !-e } map { "/dev/detour/$_" } @_;
 }
 
+# ask COMMAND... - its exit status and its output.
+sub ask {
+    my $output = '';
+    my $status = PVE::Tools::run_command([@_],
+        outfunc => sub { $output .= "$_[0]\n" }, errfunc => sub { }, noerr => 1);
+
+    return ($status, $output);
+}
+
+# The storages that have this one as their base.
+sub users_of {
+    my ($storeid) = @_;
+
+    return grep { ($_->{base} // '') =~ /^\Q$storeid\E:/ } values PVE::Storage::config()->{ids}->%*;
+}
+
+# The listed LUNs, and those that vgextend has added since.  LVM is asked only if
+# the node has other LUNs.  A missing physical volume may be on any missing device.
+sub group_luns {
+    my ($storeid, $scfg) = @_;
+    my %luns = map { $_ => 1 } luns($scfg);
+    my @others = grep { !$luns{$_} } map { /\@(\w[\w.-]*)\.service\z/a }
+        glob '/etc/systemd/system/*.wants/detour-device@*.service';
+
+    return luns($scfg) if !@others;
+    my %groups = map { $_->{vgname} // '' => 1 } users_of($storeid);
+    my ($failed, $volumes) = ask(qw(pvs --noheadings --options), 'pv_name,vg_name');
+
+    return luns($scfg), grep { !missing_devices($_) } @others if $failed;
+    for (split /\n/, $volumes) {
+        my ($volume, $group) = split;
+
+        next if !$group || !$groups{$group};
+        my $device = (Cwd::realpath($volume) // '') =~ s/(?<=\d)p\d+$//r;
+
+        $luns{$_} = 1 for grep {
+            $volume =~ m{^/} ? (Cwd::realpath("/dev/detour/$_") // '-') eq $device : missing_devices($_)
+        } @others;
+    }
+    return sort keys %luns;
+}
+
+# route LUN... - the worst on this node: "no_route" while the array may serve others,
+# "stalled", "unknown", "redirected" or "local".  It never waits for a LUN.
+sub route {
+    my %phase = map { $_ => 'unknown' } @_;
+    my (undef, $text) = ask(qw(detourctl --json --client main status));
+    my $status = eval { decode_json($text) } // return 'unknown';
+    my %causes = map { $_->{cause} => 1 }
+        grep { grep { $phase{$_} } $_->{about}->@* } ($status->{causes} // [])->@*;
+
+    return 'no_route' if $causes{no_route};
+    return 'stalled' if grep { $causes{$_} } qw(array_down never_opened hung queued);
+    for my $plugin (grep { $_ && $_->{route} } map { $_->{answer} } $status->{processes}->@*) {
+        $phase{ $plugin->{lun} } &&= $plugin->{route}{phase};
+    }
+    return 'unknown' if grep { $_ eq 'unknown' } values %phase;
+    return (grep { $_ ne 'local' } values %phase) ? 'redirected' : 'local';
+}
+
+# refusal LUN... - why a guest that migrates to this node would stall; or false.
+sub refusal {
+    my @luns = @_;
+    my $route = route(@luns);
+
+    return 'this node has no route to the storage: run detourctl status' if $route eq 'no_route';
+    for my $lun ($route eq 'redirected' ? @luns : ()) {
+        my ($status, $reason) = ask(qw(detourctl can-host --lun), $lun);
+
+        return $reason =~ s/\n//gr if $status == 1;
+    }
+    return '';
+}
+
+# This storage holds no volumes, so Proxmox VE only displays its status.
 sub status {
     my ($class, $storeid, $scfg) = @_;
+    my @luns = luns($scfg);
 
-    return (0, 0, 0, missing_devices($scfg) ? 0 : 1);
+    return (0, 0, 0, !missing_devices(@luns) && route(@luns) eq 'local' ? 1 : 0);
 }
 
 sub list_images { return [] }
@@ -77,10 +155,11 @@ sub only_reads {
 }
 
 # A guest that runs here has passed the check, so its backup or snapshot need not
-# wait.  These functions take the guest's number at the given position.
+# wait.  These functions take the guest's number at the given position, in
+# Proxmox VE 8.0 as in 9.2.  A renamed function only makes its task wait.
 my %GUEST_AT = (
     'PVE::AbstractConfig::snapshot_create' => 1,
-    'PVE::VZDump::LXC::prepare' => 2,
+    'PVE::AbstractConfig::snapshot_delete' => 1,
     'PVE::VZDump::LXC::snapshot' => 2,
     'PVE::VZDump::QemuServer::archive' => 2,
     'PVE::VZDump::QemuServer::prepare' => 2,
@@ -114,9 +193,9 @@ sub log_in {
     my ($storeid) = @_;
     my $cfg = PVE::Storage::config();
 
-    for my $user (values $cfg->{ids}->%*) {
-        next if ($user->{base} // '') !~ /^\Q$storeid\E:([^:]+):/;
-        my $former = $1;
+    for my $user (users_of($storeid)) {
+        my ($former) = $user->{base} =~ /:([^:]+):/ or next;
+
         eval { PVE::Storage::activate_storage($cfg, $former) };
         die $@ if $@ =~ /^received interrupt/;    # the task was stopped
     }
@@ -126,14 +205,20 @@ sub log_in {
 sub try_activate {
     my ($storeid, $scfg, $wait) = @_;
 
-    if (my ($device) = missing_devices($scfg)) {
+    # Before LVM is asked, which would hang without a route.
+    if (my $reason = $ENV{PVE_MIGRATED_FROM} && refusal(luns($scfg))) {
+        return $reason;
+    }
+    my @luns = missing_devices(luns($scfg)) ? luns($scfg) : group_luns($storeid, $scfg);
+
+    if (my ($device) = missing_devices(@luns)) {
         log_in($storeid) if $wait;
         return "$device does not exist: run detourctl status";
     }
     # The source of a live migration has completed all of the guest's writes.
     return if $ENV{PVE_MIGRATED_FROM} || serves_running_guest();
 
-    my $luns = join ',', luns($scfg);
+    my $luns = join ',', @luns;
     my @said;
     my $status = PVE::Tools::run_command(
         [

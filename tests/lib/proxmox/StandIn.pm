@@ -10,6 +10,7 @@ package PVE::INotify {
 
 package PVE::Cluster {
     sub cfs_update { }
+    sub get_config { open my $file, '<', "/etc/pve/$_[0]" or return undef; return join '', <$file> }
 
     sub log_msg {
         open my $file, '>>:utf8', '/run/cluster-log' or die $!;
@@ -49,6 +50,9 @@ package PVE::Tools {
     use IPC::Open3;
 
     sub upid_read_status { return 'OK' }    # a task that fails here has died
+
+    sub shellquote { return $_[0] =~ m{^[\w\@=/:,.-]+\z} ? $_[0] : "'" . $_[0] =~ s/'/'\\''/gr . "'" }
+    sub file_set_contents { open my $file, '>', $_[0] or die $!; print $file $_[1] }
 
     sub run_command {
         my ($command, %option) = @_;

@@ -5,13 +5,23 @@
 
 VOLUME=san:vm-100-disk-0
 
-# It exits with the status in /run/gone.  With --wait, it waits while that is 1.
+# gone exits with the status in /run/gone.  With --wait, it waits while that is 1.
 # shellcheck disable=SC2016 # for the stand-in
 pve_program detourctl '
+    [[ $* != *status ]] || exec cat "/run/status-${NODE-n1}"
+    [[ $1 != can-host ]] || { ! cat "/run/leaving-${NODE-n1}" 2>/dev/null; exit; }
     [[ $(</run/gone) != 1 ]] || echo "peer n3: a write of n2 is in flight"
     [[ $(</run/gone) != 2 ]] || echo "detour-health does not respond" >&2
     while [[ $* == *--wait* && $(</run/gone) == 1 ]]; do sleep 0.05; done
     exit "$(</run/gone)"'
+
+# routed NODE PHASE [CAUSE] - what detourctl status says there.
+routed() {
+    printf '{"causes": [{"cause": "%s", "about": ["vmstore"]}, {"cause": "no_route", "about": ["other"]}],
+        "processes": [{"answer": null}, {"answer": {"lun": "vmstore", "route": {"phase": "%s"}}}]}' \
+        "${3-probe}" "$2" >"/run/status-$1"
+}
+routed n1 local
 
 gone_says() {
     echo "$1" >/run/gone.new && mv /run/gone.new /run/gone
@@ -97,9 +107,18 @@ check_conversion() {
         detour-proxmox enable
     touch /dev/ublkb1{,p2} && ln -sf ../ublkb1 /dev/detour/more
     echo '/dev/ublkb1p2 vg' >>/run/pvs
-    check "and follows the volume group to a second LUN" detour-proxmox enable san
-    is "both LUNs are listed" "$(pve_setting detour-san detour-luns)" more,vmstore
+    mkdir -p /etc/systemd/system/multi-user.target.wants
+    touch /etc/systemd/system/multi-user.target.wants/detour-device@{more,late}.service
     gone_says 0
+    pve-call start $VOLUME
+    is "a start also checks a LUN that only vgextend has added" "$(calls 'gone --any --lun more,vmstore$')" 1
+    echo '[unknown] vg' >>/run/pvs
+    check_fails "and needs its device" 'late does not exist' pve-call start $VOLUME
+    sed -i '$d' /run/pvs
+    rm /etc/systemd/system/multi-user.target.wants/detour-device@{more,late}.service
+    : >/run/calls
+    check "enable follows the volume group to a second LUN" detour-proxmox enable san
+    is "both LUNs are listed" "$(pve_setting detour-san detour-luns)" more,vmstore
     pve-call start $VOLUME
     is "and checked in one call" "$(calls '^detourctl gone --any --lun more,vmstore$')" 1
     check "disable" detour-proxmox disable san
@@ -159,7 +178,7 @@ check_waiting() {
     check "nor an incoming migration" env PVE_MIGRATED_FROM=n2 timeout 30 pve-call task start $VOLUME
     check "nor the backup of a running guest" timeout 30 pve-call task backup 100
     check "nor its snapshot" timeout 30 pve-call task snapshot 100
-    is "none of them asks detourctl" "$(calls ^detourctl)" 0
+    is "none of them asks the peers" "$(calls '^detourctl [^-]')" 0
 
     : >/run/calls
     check_fails "pvesm alloc checks once" "storage 'detour-san': .*in flight; peer n3" \
@@ -179,6 +198,23 @@ check_waiting() {
     is "is-off is passed on" "$(calls 'vmstore --off-if /etc/detour/is-off$')" 1
     rm /etc/detour/is-off
     is "a redirected node does not need the iSCSI portal" "$(calls ^iscsiadm)" 0
+}
+
+check_routes() {
+    local migrate=(env PVE_MIGRATED_FROM=n2 timeout 30 pve-call task start "$VOLUME")
+    routed n1 redirected paths_down
+    is "a redirected node shows its base as inactive" \
+        "$(pvesm status | awk '/san/ { print $1, $3 }' | xargs)" "detour-san inactive san active"
+    check "it still starts guests" pve-call start $VOLUME
+    check "and receives them" "${migrate[@]}"
+    echo 'n2 is shutting down' >/run/leaving-n1
+    check_fails "unless its last route is leaving" 'n2 is shutting down' "${migrate[@]}"
+    rm /run/leaving-n1
+    routed n1 queueing no_route
+    check_fails "or gone" 'has no route' "${migrate[@]}"
+    routed n1 queueing array_down
+    check "a pause of the array fails no migration" "${migrate[@]}"
+    routed n1 local
 }
 
 check_boot() {
@@ -261,6 +297,7 @@ check_single_node() {
     check_bad_input
     check_conversion
     check_waiting
+    check_routes
     check_boot
     check_cloud_init
     check_hookscripts

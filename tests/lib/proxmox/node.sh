@@ -46,6 +46,7 @@ pve_install() {
     mkdir -p /etc/{pve,detour} /var/lib/vz/snippets
     rm -f /etc/detour/is-off
     install -D -m 644 -t "$PVE_MODULES/Storage/Custom" "$PVE_TOP/deploy/proxmox/DetourPlugin.pm"
+    install -D -m 644 -t /usr/share/perl5/Detour "$PVE_TOP"/deploy/proxmox/Detour/*.pm
     install -t /usr/sbin "$PVE_TOP"/{deploy/proxmox/detour-proxmox,tests/lib/proxmox/pve-call}
     PATH=/usr/sbin:$PATH
 
