@@ -31,6 +31,10 @@
 #include "plugin/door.h"
 #include "plugin/front.h"
 
+#ifndef MADV_POPULATE_WRITE
+#define MADV_POPULATE_WRITE 23
+#endif
+
 #define DEPTH_MAX 4096        /* the driver's */
 #define IO_MAX    (32u << 20) /* ours: lun_io_get */
 
@@ -347,7 +351,10 @@ make_slots(void)
             return -ENOMEM;
         }
         u.slots[i].tag = (uint16_t)i;
-        u.slots[i].r.r.request.data = memset(data, 0, u.device.max_io);
+        u.slots[i].r.r.request.data = data;
+        /* One call instead of a fault for each page: requests are waiting. */
+        if (madvise(data, u.device.max_io, MADV_POPULATE_WRITE) < 0)
+            memset(data, 0, u.device.max_io);
     }
     return u.slots ? 0 : -ENOMEM;
 }
