@@ -80,10 +80,12 @@ check_probe(struct bench *b, const char *lun, const json_t *status)
 {
     const json_t *probe = json_object_get(status, "probe");
     double age = field_number(probe, "age_s", -1);
+    bool lost = field_is(json_object_get(status, "verdict"), "state", "lost");
     const char *reason =
         age < 0 || age > JUDGE_PROBE_WARN_S ? "no probe has completed recently"
         : field_number(probe, "stuck", 0) > 0 ? "a probe has timed out"
-                                              : NULL;
+        : lost ? "no probe has succeeded since the paths were lost"
+               : NULL;
 
     if (probe)
         bench_add(

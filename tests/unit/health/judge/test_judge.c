@@ -175,6 +175,11 @@ test_judge_lun_status(void **state)
     expect("plugin-vm1-a", "probe", "warn", "no probe has completed");
     expect("plugin-vm1-a", "registration", "warn", "was fenced");
     expect("plugin-vm1-a", "orphans", "warn", "timed-out writes");
+    heard("plugin-vm1-a", 100,
+          PLUGIN_OF(LOCAL, QUIET,
+                    "{'verdict': {'state': 'lost', 'reason': 'all cut'},"
+                    " 'probe': {'age_s': 0.1, 'stuck': 0}}"));
+    expect("plugin-vm1-a", "probe", "warn", "no probe has succeeded");
 }
 
 static void
