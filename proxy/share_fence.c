@@ -231,6 +231,18 @@ report_host_locked(struct share *s, int member,
         age(s->unfinished_ms[member], SHARE_FENCE_KEPT_MS));
 }
 
+static bool
+was_off_locked(const struct share *s, struct share_fence wanted, int member,
+               const _Atomic uint64_t *heard_ms)
+{
+    const struct share_fence *f;
+
+    wanted.off = UINT64_C(1) << member;
+    f = last_locked(s, &wanted);
+    return f && f->ended_ms && !f->error &&
+           heard_ms[s->config->hosts[member] - s->hosts->hosts] < f->began_ms;
+}
+
 static json_t *
 report_fence(const struct share_fence *f)
 {
@@ -252,7 +264,6 @@ share_fence_ask(struct share *s, const struct export_name *e,
     struct share_fence wanted = {.keyless = e->keyless};
     json_auto_t *hosts = json_array();
     struct lun_status st = {0};
-    const struct share_fence *last;
     const char *unable;
 
     if (e->nfence == 0)
@@ -276,14 +287,14 @@ share_fence_ask(struct share *s, const struct export_name *e,
     }
     if (e->ask == EXPORT_ASK_FENCE && !unable)
         begin_locked(s, &wanted);
-    last = last_locked(s, &wanted);
-    for (size_t i = 0; last && i < e->nfence; i++)
-        if (last->off >> MAX(member_of(s, e->fence[i]), 0) & 1)
+    for (size_t i = 0; i < e->nfence; i++)
+        if (was_off_locked(s, wanted, MAX(member_of(s, e->fence[i]), 0),
+                           heard_ms))
             json_object_set_new(json_array_get(hosts, i), "off", json_true());
     /* Its own LUN RESET may stall it. */
     return json_pack("{s:s, s:b, s:s*, s:O, s:o*}", "id", st.id, "ready",
                      !unable && s->serve.state == SERVE_SERVING &&
                          (!s->stalled || s->fencing),
                      "unable", unable, "hosts", hosts, "fence",
-                     report_fence(last));
+                     report_fence(last_locked(s, &wanted)));
 }

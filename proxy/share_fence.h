@@ -35,7 +35,8 @@ struct share_fence {
  *   {"id": the LUN's identity, "ready": it can fence now,
  *    "unable": why it will not fence; or missing,
  *    "hosts": [{"key": key_may_write, or that is not known,
- *               "off": "fence" was requested with it powered off,
+ *               "off": it was powered off at a fence of all these hosts,
+ *                      and has not been heard since,
  *               "fenced": lun_has_fenced,
  *               "heard_s": since its last query; or missing,
  *               "unfinished_s": since a fence of it began that has not

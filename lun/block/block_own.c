@@ -174,6 +174,11 @@ block_own_review(struct block *b, uint64_t key, const struct lun_keys *keys,
     struct record r;
     bool clean;
 
+    if (atomic_exchange(&o->conflict_no, 0) &&
+        key_standing(keys->keys, keys->n, b->key))
+        o->failed_no = b->registration_no;
+    if (o->failed_no == b->registration_no)
+        o->failed_key = b->key;
     block_own_tend(b);
     if (!o->crashed || o->rebooted || key != o->inherited_key ||
         !key_among(keys->keys, keys->n, key))
@@ -203,6 +208,12 @@ fence_in_turn(struct block *b, const struct hostlock *turn, struct record r,
     int err;
 
     INVARIANT(b->registration_no != o->failed_no);
+    /* The dead paths were fenced before, and have had no key since. */
+    if (!o->fencing && !r.begun && !o->rebooted &&
+        count_ours(b, keys, key) == 0 &&
+        path_fence_covers(b, turn->fds[0],
+                          o->crashed ? o->inherited_key : o->failed_key))
+        return 0;
     if (!o->fencing) {
         o->fence = (struct fence){.host = b->host_number, .no_new_keys = true};
         o->fence.accounted = !r.begun && all_paths_work(b, &good);

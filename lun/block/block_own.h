@@ -29,16 +29,18 @@ struct block_own {
     uint64_t inherited_key; /* the host's key when this process started */
 
     /* any thread; registrations by number, 0: none */
-    _Atomic uint64_t failed_no;  /* the last one with a failed write */
-    _Atomic uint64_t retired_no; /* the last one whose fence was requested */
-    _Atomic uint64_t fenced_no;  /* this and all earlier ones are fenced */
-    atomic_bool crashed;         /* a predecessor may have left writes */
-    atomic_bool rebooted;        /* an earlier boot may have */
+    _Atomic uint64_t failed_no;   /* the last one with a failed write */
+    _Atomic uint64_t conflict_no; /* the same, if its key is still there */
+    _Atomic uint64_t retired_no;  /* the last one whose fence was requested */
+    _Atomic uint64_t fenced_no;   /* this and all earlier ones are fenced */
+    atomic_bool crashed;          /* a predecessor may have left writes */
+    atomic_bool rebooted;         /* an earlier boot may have */
 
     /* lun_register only */
     bool fencing; /* fence has begun, and the next try goes on with it */
     struct fence fence;
-    size_t ndisks; /* that may have had the old key */
+    uint64_t failed_key; /* of failed_no */
+    size_t ndisks;       /* that may have had the old key */
 };
 
 /* block_own_init - learn what earlier processes and boots have left.
@@ -61,7 +63,7 @@ bool block_own_owes(const struct block *b);
 void block_own_tend(struct block *b);
 
 /* block_own_review - drop what is owed for a predecessor, if keys and paths
- * show that it cannot have left a write.
+ * show that it cannot have left a write.  Also settles conflict_no.
  *
  * shapes:  key is the host's; keys were read under the host's lock
  * threads: lun_register

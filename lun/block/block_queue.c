@@ -298,6 +298,7 @@ done_locked(struct block_request *r, int error)
     r->io.ended = r->where == BLOCK_OWNER ||
                   lun_error_class(error) != LUN_CLASS_PATH ||
                   (q->b->drains && error == -EIO);
+    r->io.ended &= !r->has_copy;
     if (!r->io.ended)
         note_given_up(r, error);
     r->io.flush_failed |= may_be_flush(r, error);
@@ -587,6 +588,7 @@ block_submit(void *opaque, struct lun_io *io)
 
     r->q = q;
     r->done = 0;
+    r->has_copy = false;
     r->sent_ms =
         lun_op_writes(io->op) && q->b->path_fence.on ? clock_real_ms() : 0;
     lun_tally_begin(io);

@@ -22,6 +22,9 @@
 #define TURN_MS   60000 /* for another process's fence */
 #define RETRY_MS  30000 /* after a fence that has failed */
 
+#define ABORT_TRIES    3
+#define ABORT_PAUSE_US 400000
+
 void
 path_fence_review(struct block *b, uint64_t deadline_ms)
 {
@@ -62,7 +65,8 @@ struct order {
 /* The host's last fence, which serves all its processes. */
 struct outcome {
     uint64_t key;
-    uint64_t until_ms; /* clock_real_ms; it is not repeated before */
+    uint64_t until_ms; /* clock_real_ms; it is not repeated before.
+ CLOCK_NEVER: it has completed */
     struct block_slaves working;
 };
 
@@ -94,45 +98,79 @@ take_twin(const struct order *o, const char *path)
     return err;
 }
 
-/* A conflict means that no path has the victim, or that the host is fenced. */
-static int
-abort_keys(const struct order *o, const char *path)
-{
-    for (size_t i = 0; i < o->nkeys; i++) {
-        int err = block_pr_abort(o->b, path, key_twin(o->keys[0]), o->keys[i]);
+/* One run of the steps. */
+struct steps {
+    const struct order *order;
+    const char *paths[LUN_PATH_MAX]; /* that have taken the twin */
+    size_t n;
+    bool in_doubt; /* an abort was sent, and its result is unknown */
+};
 
-        if (!err)
-            log_info("lun %s: fenced this host's failed paths", o->b->name);
-        else if (err != -EBADE)
-            return err;
+/* A conflict means that no path has the victim, or that the host is fenced.  But
+ * an abort with an unknown result may have taken that key, and still wait. */
+static int
+abort_key(struct steps *s, uint64_t own, uint64_t victim)
+{
+    struct block *b = s->order->b;
+    int err = 0;
+
+    for (unsigned i = 0; i < ABORT_TRIES; i++) {
+        usleep(i * ABORT_PAUSE_US);
+        err = block_pr_abort(b, s->paths[i % s->n], own, victim);
+        if (err == -EBADE)
+            return 0;
+        s->in_doubt = err != 0;
+        if (!err) {
+            log_info("lun %s: fenced this host's failed paths", b->name);
+            break;
+        }
     }
-    return 0;
+    return err;
+}
+
+/* A path that keeps the twin can still write.  One that has failed is left out. */
+static int
+return_twin(struct steps *s)
+{
+    const struct order *o = s->order;
+    int result = 0;
+
+    for (size_t i = s->n; i-- > 0;) {
+        int err = block_pr_replace(o->b, s->paths[i], key_twin(o->keys[0]),
+                                   o->keys[0], CLOCK_NEVER);
+
+        if (err && s->n > 1 && block_path_failed(o->b, s->paths[i]))
+            s->paths[i] = s->paths[--s->n];
+        else if (err)
+            result = err;
+    }
+    return result;
 }
 
 static int
-fence(const struct order *o, const struct block_slaves *working)
+fence(const struct order *o, const struct block_slaves *working, bool in_doubt)
 {
-    const char *moved[LUN_PATH_MAX];
-    size_t n = 0;
-    int err = 0;
+    struct steps s = {.order = o, .in_doubt = in_doubt};
+    uint64_t twin = key_twin(o->keys[0]);
+    int err = 0, returned;
 
     for (size_t i = 0; i < working->n && !err; i++) {
         const char *path = working->names[i];
 
         err = take_twin(o, path);
         if (!err)
-            moved[n++] = path;
+            s.paths[s.n++] = path;
         else if (err == -EBADE || block_path_failed(o->b, path))
             err = 0;
     }
+    if (s.n == 0)
+        return err ? err : -EBADE;
+    for (size_t i = 0; i < o->nkeys && !err; i++)
+        err = abort_key(&s, twin, o->keys[i]);
+    returned = return_twin(&s);
     if (!err)
-        err = n > 0 ? abort_keys(o, moved[0]) : -EBADE;
-    o->b->path_fence.aborted = !err;
-    /* A path that keeps the twin can still write. */
-    for (size_t i = 0; i < n; i++)
-        (void)block_pr_replace(o->b, moved[i], key_twin(o->keys[0]), o->keys[0],
-                               CLOCK_NEVER);
-    return err;
+        err = returned ? returned : abort_key(&s, o->keys[0], twin);
+    return !err && s.in_doubt ? -ECANCELED : err;
 }
 
 /* The key check then asks each other path for the key when it returns. */
@@ -149,19 +187,42 @@ expect_keyless_paths(struct block *b, uint64_t key)
     }
 }
 
-/* A fenced path carries no write until the host has another key. */
+static bool
+load(int record, uint64_t key, struct outcome *last)
+{
+    return pread(record, last, sizeof *last, BLOCK_OWN_RECORD) ==
+               sizeof *last &&
+           last->key == key;
+}
+
+bool
+path_fence_covers(struct block *b, int record, uint64_t key)
+{
+    struct block_slaves working;
+    struct outcome last;
+
+    find_working(b, &working);
+    return load(record, key, &last) && last.until_ms == CLOCK_NEVER &&
+           memcmp(&last.working, &working, sizeof working) == 0;
+}
+
+/* A fenced path carries no write until the host has another key.
+ *
+ * errors:  -EALREADY it has just failed, and that was logged */
 static int
 fence_once(const struct order *o, int record)
 {
     struct outcome last, now = {.key = o->keys[0]};
+    bool known = load(record, now.key, &last);
     int err;
 
     find_working(o->b, &now.working);
-    if (pread(record, &last, sizeof last, BLOCK_OWN_RECORD) == sizeof last &&
-        last.key == now.key && clock_real_ms() < last.until_ms &&
+    if (known && clock_real_ms() < last.until_ms &&
         memcmp(&last.working, &now.working, sizeof now.working) == 0)
-        return 0;
-    err = fence(o, &now.working);
+        return last.until_ms == CLOCK_NEVER ? 0 : -EALREADY;
+    /* This process may be killed. */
+    (void)!pwrite(record, &now, sizeof now, BLOCK_OWN_RECORD);
+    err = fence(o, &now.working, known && last.until_ms != CLOCK_NEVER);
     now.until_ms = err ? clock_real_ms() + RETRY_MS : CLOCK_NEVER;
     (void)!pwrite(record, &now, sizeof now, BLOCK_OWN_RECORD);
     expect_keyless_paths(o->b, now.key);
@@ -220,26 +281,39 @@ prepare(struct block *b, struct order *o)
 
 /* The initiator has ended the old commands of each path that works.  A disk that
  * Linux has removed shows only by its registration. */
-static void
+static int
 fence_failed_paths(struct block *b, uint64_t deadline_ms)
 {
     struct order o = {.b = b};
     struct job j = {fence_in_turn, end_order, &o, sizeof o};
     struct block_slaves working;
     size_t disks = find_working(b, &working), registered = prepare(b, &o);
-    int err;
+    int err = -ETIMEDOUT;
 
     if (working.n == 0 || registered == 0 ||
-        working.n >= MAX(disks, registered) ||
-        job_group_stuck(b->path_jobs) > 0)
-        return;
-    block_get(b);
-    b->path_fence.aborted = false;
-    err = job_run(b->path_jobs, &j, deadline_ms);
-    if (err && !b->path_fence.aborted)
+        working.n >= MAX(disks, registered))
+        return 0;
+    if (job_group_wait(b->path_jobs, deadline_ms)) {
+        block_get(b);
+        err = job_run(b->path_jobs, &j, deadline_ms);
+    }
+    if (err && err != -EALREADY)
         log_warning("lun %s: cannot fence a failed path: %s; I/O continues as "
                     "with plain multipath, and the array may hold stale writes",
                     b->name, lun_error_text(err));
+    return err;
+}
+
+/* A write that has conflicted is sent again by us, so it cannot pass unfenced. */
+static void
+release(struct block *b, struct block_list *held, int fence_error)
+{
+    for (struct block_request *r; (r = block_list_take(held));) {
+        r->has_copy = fence_error && r->io.error == -EBADE;
+        if (r->has_copy)
+            b->own.conflict_no = r->io.registration_no;
+        block_queue_returned(r, r->io.error);
+    }
 }
 
 static void *
@@ -255,9 +329,7 @@ serve(void *opaque)
 
         b->slow = (struct block_list){0};
         pthread_mutex_unlock(&b->worker_lock);
-        fence_failed_paths(b, clock_ms() + ms);
-        for (struct block_request *r; (r = block_list_take(&held));)
-            block_queue_returned(r, r->io.error);
+        release(b, &held, fence_failed_paths(b, clock_ms() + ms));
         pthread_mutex_lock(&b->worker_lock);
     }
     b->path_fence.running = false;

@@ -8,6 +8,7 @@
  *   1. Each working path replaces the host's key by its twin (lun/keys/key.h).
  *   2. The key, which only failed paths have now, is preempted and aborted.
  *   3. Each working path replaces the twin by the key.
+ *   4. The twin is preempted and aborted, in case a path has failed with it.
  *
  * The working paths are registered throughout, so all other I/O continues.
  * Each command names the key that its path must have.  However late it arrives,
@@ -34,7 +35,6 @@ struct block_request;
 struct path_fence {
     atomic_bool on; /* it is configured, and prove has recorded that it works */
     bool running;   /* a thread serves block.slow; guarded by worker_lock */
-    atomic_bool aborted; /* the present fence has completed step 2 */
 
     /* path_fence_review only */
     struct timespec recorded; /* when prove's file was changed */
@@ -47,6 +47,10 @@ struct path_fence {
  * threads: lun_check_registration
  */
 void path_fence_review(struct block *b, uint64_t deadline_ms);
+
+/* path_fence_covers - has a completed fence taken key from all paths that do not
+ * work now?  record is the locked file of BLOCK_OWN_TURN. */
+bool path_fence_covers(struct block *b, int record, uint64_t key);
 
 /* path_fence_give - as block_worker_give, for a slow write that the kernel has
  * completed with r->io.error.  It is returned with that result. */

@@ -166,7 +166,7 @@ own_key() {
 one_path() {
     local model=one_path rule
 
-    for rule in PATH_FENCE CONDITIONAL; do
+    for rule in PATH_FENCE CONDITIONAL TWIN_LEFT; do
         needs path '' "$rule" 0
     done
     needs path '' TWIN 0 "a live path without a key"

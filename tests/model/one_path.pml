@@ -12,7 +12,7 @@
 byte dead = KEY, live[2] = KEY; /* each path's registration */
 bool in_array = true;        /* the first copy of w1 */
 bool other_write[2];
-bool turn;
+bool turn, began;
 bool peer_began, peer_done;
 
 inline preempt(victim)
@@ -34,6 +34,7 @@ inline replace(from, to)
 
 active [2] proctype process()
 {
+    began = true;
 #ifndef NO_RULE_PATH_TURN
     atomic { !turn -> turn = true }
 #endif
@@ -45,6 +46,9 @@ active [2] proctype process()
     atomic { if :: live[0] == TWIN -> preempt(KEY) :: else fi }
 #endif
     replace(TWIN, KEY);
+#ifndef NO_RULE_TWIN_LEFT
+    atomic { if :: live[0] == KEY -> preempt(TWIN) :: else fi }
+#endif
 #endif
     turn = false;
     /* w1 is acknowledged.  If the PREEMPT conflicted, the peer is fencing H. */
@@ -55,6 +59,8 @@ active proctype world()
 {
 end:
     do
+    /* The path has died during an earlier fence. */
+    :: atomic { !began && !peer_began -> dead = TWIN }
     :: atomic { live[0] != NONE -> other_write[0] = true }
     :: atomic { live[1] != NONE -> other_write[1] = true }
     /* The peer preempts what it has read at any earlier time. */

@@ -640,12 +640,13 @@ fail_a_write(struct lun *l, int error)
 {
     struct lun_queue *q = lun_queue_create(l);
     struct lun_io *io = lun_io_get(q, 0);
+    bool ends = error == EBADE && writes_take_ms == 0;
 
     lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = 4096}, 1);
     writes_fail = error;
     assert_true(lun_run(q, io, soon()));
     writes_fail = 0;
-    assert_int_equal(io->ended, error == EBADE);
+    assert_int_equal(io->ended, ends);
     eventually(status_of(l).registration != LUN_REGISTERED);
     lun_io_put(io);
     lun_queue_destroy(q);
@@ -1438,6 +1439,56 @@ test_other_process_notices_the_new_epoch_without_a_command(void **state)
     lun_destroy(l, soon());
 }
 
+static void
+test_write_that_is_repeated_on_a_fenced_path_owes_a_fence(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    succeeds(start_write(l, 1000));
+    fake_sysfs_put("class/block/sdb/device/state", "running");
+    fake_sysfs_put("class/block/sda/device/state", "transport-offline");
+    writes_take_ms = 1000;
+    fail_a_write(l, EBADE);
+    serves_with_new_key(l, fake.keys[1], 2, 0);
+}
+
+static void
+test_path_that_failed_with_the_twin_is_fenced(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    fake.keys[2] = key_twin(fake.keys[1]);
+    succeeds(start_write(l, 1000));
+    assert_int_equal(fake.keys[1], status_of(l).key);
+    assert_int_equal(fake.keys[2], 0);
+    lun_destroy(l, soon());
+}
+
+static void
+test_fenced_path_costs_the_fence_of_the_old_key_no_reset(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    succeeds(start_write(l, 1000));
+    fail_a_write(l, EIO);
+    serves_with_new_key(l, fake.keys[1], 1, 0);
+}
+
+static void
+test_path_fence_with_a_lost_answer_proves_nothing(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    fake.dying = 1;
+    succeeds(start_write(l, 1000));
+    fail_a_write(l, EIO);
+    serves_with_new_key(l, fake.keys[1], 1, 1);
+}
+
 int
 main(void)
 {
@@ -1508,6 +1559,10 @@ main(void)
         test(test_clean_stop_on_lio_needs_no_fence_until_the_next_start),
         test(test_stop_after_a_failed_write_of_another_process_is_not_clean),
         test(test_other_process_notices_the_new_epoch_without_a_command),
+        test(test_write_that_is_repeated_on_a_fenced_path_owes_a_fence),
+        test(test_path_that_failed_with_the_twin_is_fenced),
+        test(test_fenced_path_costs_the_fence_of_the_old_key_no_reset),
+        test(test_path_fence_with_a_lost_answer_proves_nothing),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
