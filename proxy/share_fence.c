@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "common/log.h"
 #include "common/timers.h"
@@ -237,6 +236,8 @@ was_off_locked(const struct share *s, struct share_fence wanted, int member,
 {
     const struct share_fence *f;
 
+    if (member < 0)
+        return false;
     wanted.off = UINT64_C(1) << member;
     f = last_locked(s, &wanted);
     return f && f->ended_ms && !f->error &&
@@ -288,8 +289,7 @@ share_fence_ask(struct share *s, const struct export_name *e,
     if (e->ask == EXPORT_ASK_FENCE && !unable)
         begin_locked(s, &wanted);
     for (size_t i = 0; i < e->nfence; i++)
-        if (was_off_locked(s, wanted, MAX(member_of(s, e->fence[i]), 0),
-                           heard_ms))
+        if (was_off_locked(s, wanted, member_of(s, e->fence[i]), heard_ms))
             json_object_set_new(json_array_get(hosts, i), "off", json_true());
     /* Its own LUN RESET may stall it. */
     return json_pack("{s:s, s:b, s:s*, s:O, s:o*}", "id", st.id, "ready",
