@@ -169,7 +169,8 @@ create(struct device *d)
     bool automatic = d->wanted == CONFIG_DRIVER_AUTO;
     int n;
 
-    if (automatic ? driver_ublk_is_complete()
+    /* ublk shows no partitions for a plugin without privileges. */
+    if (automatic ? d->served.uid == 0 && driver_ublk_is_complete()
                   : d->wanted == CONFIG_DRIVER_UBLK) {
         d->driver = &driver_ublk;
         n = d->driver->attach(d->mark, &d->served);

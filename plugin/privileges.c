@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <string.h>
 #include <sys/utsname.h>
+#include <unistd.h>
 
 #include "common/file/shared.h"
 #include "common/log.h"
@@ -14,16 +15,28 @@
 
 #define AUTO_UBLK_RELEASE "6.16" /* the first with driver_ublk_is_complete */
 
+static bool
+has_ublk_device(const char *lun)
+{
+    char link[PATH_MAX], disk[64] = "";
+
+    snprintf(link, sizeof link, "/dev/detour/%s", lun);
+    return readlink(link, disk, sizeof disk - 1) > 0 && strstr(disk, "ublkb");
+}
+
 /* The driver cannot be asked, because it may be loaded after the plugin starts. */
 static bool
 may_serve_ublk(const struct parameters *p)
 {
     struct utsname host;
 
-    if (p->vhost || p->lun->driver == CONFIG_DRIVER_NBD)
+    if (p->vhost)
         return false;
-    return p->lun->driver == CONFIG_DRIVER_UBLK || uname(&host) < 0 ||
-           strverscmp(host.release, AUTO_UBLK_RELEASE) >= 0;
+    if (p->lun->driver == CONFIG_DRIVER_UBLK || has_ublk_device(p->lun_name))
+        return true;
+    return p->lun->driver == CONFIG_DRIVER_AUTO &&
+           (uname(&host) < 0 ||
+            strverscmp(host.release, AUTO_UBLK_RELEASE) >= 0);
 }
 
 static bool

@@ -71,7 +71,9 @@ lock_host(const struct config *c)
     char path[4096];
     int fd;
 
-    if (mkdir(c->rundir, 0755) < 0 && errno != EEXIST) {
+    if (mkdir(c->rundir, 0755) == 0) {
+        (void)chmod(c->rundir, 0755); /* despite the unit's umask */
+    } else if (errno != EEXIST) {
         log_error("rundir %s: %s", c->rundir, strerror(errno));
         return false;
     }

@@ -18,6 +18,7 @@
 #include "common/config/config_text.h"
 #include "common/file/draft.h"
 #include "common/file/shared.h"
+#include "common/helper/helper.h"
 #include "common/log.h"
 #include "common/scoped.h"
 
@@ -173,6 +174,23 @@ learn(enum line_kind kind, const struct kept_proof *p, struct kept_proof *found)
 
 /* ---- the file ------------------------------------------------------------ */
 
+static bool
+is_roots_link(const char *path)
+{
+    struct stat st;
+
+    return lstat(path, &st) == 0 && S_ISLNK(st.st_mode) && st.st_uid == 0;
+}
+
+bool
+kept_is_roots_link(const char *statedir)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof(path), "%s/" KEPT_FILE, statedir);
+    return is_roots_link(path);
+}
+
 static int
 read_linked(const char *path, char **text, size_t *size)
 {
@@ -199,7 +217,7 @@ scan(const char *path, const struct lun_array *a, FILE *others)
     int r = fd < 0 ? -errno : config_text_read(fd, &text, &size);
 
     /* A link may lead to a copy for all hosts, but also to a secret or a device. */
-    if (r == -ELOOP && !others)
+    if (r == -ELOOP && (!others || is_roots_link(path)))
         r = read_linked(path, &text, &size);
     if (r == -ENOENT && others)
         fputs(HEAD, others);
@@ -232,6 +250,8 @@ kept_read(const char *statedir, const struct lun_array *a)
 
     snprintf(path, sizeof(path), "%s/" KEPT_FILE, statedir);
     found = scan(path, a, NULL);
+    /* Root could have read it, and fencing must not be weaker than root's. */
+    found.partial_abort |= found.error == EACCES && helper_is_used();
     if (found.error)
         log_warning("%s: cannot read the results of detourctl prove: %s", path,
                     strerror(found.error));

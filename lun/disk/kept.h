@@ -47,6 +47,9 @@ int kept_write(const char *statedir, const struct lun_array *a, bool fit,
  */
 struct kept_proof kept_read(const char *statedir, const struct lun_array *a);
 
+/* kept_is_roots_link - has root made the file in statedir a symbolic link? */
+bool kept_is_roots_link(const char *statedir);
+
 /* kept_names - vendor, product and revision of standard INQUIRY data; all
  * empty when len is too short. */
 struct lun_array kept_names(const uint8_t *inquiry, size_t len);

@@ -17,6 +17,7 @@
 #include "common/memory.h"
 #include "common/rules.h"
 #include "common/thread.h"
+#include "lun/disk/kept.h"
 #include "lun/helper/requests.h"
 
 #define SOCKET_VARIABLE "DETOUR_HELPER_FD"
@@ -85,8 +86,14 @@ run_helper(int socket, const struct config *c, const char *lun, uid_t user)
 bool
 separate_is_wanted(const struct config *c, struct user *u)
 {
-    return !helper_is_used() && user_find(u) && user_owns(u, c->rundir) &&
-           user_owns(u, c->statedir);
+    if (helper_is_used() || !user_find(u))
+        return false;
+    if (!kept_is_roots_link(c->statedir))
+        return user_owns(u, c->rundir) && user_owns(u, c->statedir);
+    log_warning("running as root, because %s/" KEPT_FILE
+                " is a link: replace it with a copy",
+                c->statedir);
+    return false;
 }
 
 static int

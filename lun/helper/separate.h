@@ -10,7 +10,7 @@
 #include "common/config/config.h"
 #include "common/helper/user.h"
 
-/* separate_is_wanted - user_find, and does that user own c's directories? */
+/* separate_is_wanted - user_find, and can that user use c's directories? */
 bool separate_is_wanted(const struct config *c, struct user *u);
 
 /* separate - fork the helper and become u.  lun: a plugin's; NULL for the proxy,

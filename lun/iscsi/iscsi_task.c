@@ -119,7 +119,9 @@ iscsi_task_unflushed(struct iscsi_lun *l, enum iscsi_unflushed what)
              f->flushed == f->written)
         unlink(path);
     else if (what == ISCSI_UNFLUSHED_ADD &&
-             mknod(path, S_IFREG | 0600, 0) < 0 && errno != EEXIST)
+             mknod(path, S_IFREG | 0600, 0) < 0 &&
+             (!shared_reclaimed() || mknod(path, S_IFREG | 0600, 0) < 0) &&
+             errno != EEXIST)
         log_warning("lun %s: cannot create %s: %s; after a restart, a lost "
                     "array cache may go unreported",
                     l->opt->name, path, strerror(errno));

@@ -59,7 +59,8 @@ boot_mark_clear(const char *statedir, const char *lun, const char *process)
 {
     char path[PATH_MAX];
 
-    if (path_of(path, statedir, lun, process) == 0)
+    if (path_of(path, statedir, lun, process) == 0 && unlink(path) < 0 &&
+        shared_reclaimed())
         unlink(path);
 }
 

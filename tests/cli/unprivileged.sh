@@ -25,7 +25,10 @@ state=$LAB_RUN/a-state conf=$LAB_DIR/a/detour.conf
 uid_of() { awk '/^Uid/ { print $3 }' "/proc/${LAB_PID[$1]}/status"; }
 owner() { stat -c %u "$1"; }
 
+rmdir "$LAB_RUN/b" && umask 077
 DETOUR_USER=no-such-user start_proxy b
+umask 022
+is "the proxy creates rundir for all users" "$(stat -c %a "$LAB_RUN/b")" 755
 check "without the user, the proxy serves as root" logged proxy-b 'as root, .* no user no-such-user'
 export DETOUR_USER=nobody
 start_plugin a
@@ -36,6 +39,11 @@ kill_plugin a
 
 chown nobody "$LAB_RUN"/[ab]{,-state}
 echo secret >/run/secret && echo linked >/run/linked && chmod 600 /run/{secret,linked}
+ln -s /run/secret "$LAB_RUN/b-state/arrays"
+start_proxy b
+is "it stays root to read a linked result of prove" "$(uid_of proxy-b)" 0
+kill_proxy b
+rm "$LAB_RUN/b-state/arrays"
 ln -s /run/secret "$state/link" && ln /run/linked "$state/hard-link"
 start_proxy b
 DETOUR_SOCKET=$LAB_RUN/a/vm.fast start_plugin a
