@@ -51,6 +51,8 @@ struct block_watch {
     bool have_map; /* map was read, and not too long ago */
     uint64_t read_ms;
     struct dm_map map;
+    struct job_call *reading; /* of the map, since asked_ms; or NULL */
+    uint64_t asked_ms;
     int map_error; /* of that try; logged when it changes */
     struct queueing queueing;
 
@@ -154,25 +156,51 @@ find_map(struct block *b, const struct subject *s, dev_t *dev)
     return !s->id[0] || strcmp(s->id, id) == 0;
 }
 
+/* errors:  -ETIMEDOUT w->reading is still in flight, and counts when it ends */
+static int
+collect_map(struct block *b, struct block_watch *w, uint64_t deadline_ms)
+{
+    struct map_job args = {0};
+    int err;
+
+    if (job_wait(b->map_jobs, &w->reading, 1, deadline_ms) != 0)
+        return -ETIMEDOUT;
+    err = map_job_finish(&w->reading, &args);
+    if (!err) {
+        w->have_map = true;
+        w->map = args.map;
+        w->read_ms = w->asked_ms;
+    }
+    return err;
+}
+
+static int
+read_map(struct block *b, struct block_watch *w, struct map_job *args)
+{
+    int err;
+
+    if (w->reading && collect_map(b, w, 0) == -ETIMEDOUT)
+        return -ETIMEDOUT;
+    w->asked_ms = clock_ms();
+    err = map_job_start(b->map_jobs, args, DISK_READ_MAP, &w->reading);
+    return err ? err : collect_map(b, w, w->asked_ms + MAP_JOB_MS);
+}
+
 static void
 look_at_map(struct block *b, struct block_watch *w, const struct subject *s,
             dev_t dev)
 {
     struct map_job args = {.device = s->device, .to = map_of(b, s, dev)};
     uint64_t now_ms = clock_ms();
-    int err = map_job_run(b->map_jobs, &args, DISK_READ_MAP);
+    int err = read_map(b, w, &args);
 
     /* one left behind is followed by -EAGAIN until it comes back */
     if (err == -EAGAIN)
         err = -ETIMEDOUT;
     w->map_ms = now_ms + MAP_MS;
-    if (!err) {
-        w->have_map = true;
-        w->map = args.map;
-        w->read_ms = now_ms;
-    } else if (err != -ETIMEDOUT || now_ms >= w->read_ms + STALE_MS) {
-        w->have_map = false;
-    }
+    if (err == -ETIMEDOUT && w->have_map && now_ms < w->read_ms + STALE_MS)
+        err = 0;
+    w->have_map = !err;
     if (err != w->map_error && err)
         log_warning("lun %s: cannot read the multipath table: %s; using only "
                     "sysfs for path states",
@@ -400,6 +428,7 @@ static void
 begin_anew(struct block_watch *w, unsigned generation)
 {
     multipathd_fini(&w->daemon);
+    map_job_finish(&w->reading, &(struct map_job){0});
     w->generation = generation;
     w->asked = ASKED_NOTHING;
     w->have_map = w->have_said = false;
@@ -493,6 +522,7 @@ watch(void *opaque)
         due = wait_for_news(b, w, &news);
     } while (!LOCKED(&b->lock, b->stop));
     look(b, w, true); /* fail_queued may have been set for the end */
+    map_job_finish(&w->reading, &(struct map_job){0});
     multipathd_fini(&w->daemon);
     uevents_close(w->events);
     free(w);

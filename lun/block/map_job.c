@@ -2,9 +2,9 @@
 /* Runs a command for device mapper on a thread that holds the device. */
 #include "lun/block/map_job.h"
 
-#include "common/clock.h"
+#include <errno.h>
 
-#define WAIT_MS 200
+#include "common/clock.h"
 
 static int
 work(void *arg)
@@ -22,14 +22,38 @@ end(void *arg)
     device_put(((struct map_job *)arg)->device);
 }
 
+static struct job
+prepare(struct map_job *j, enum disk_command command)
+{
+    j->command = command;
+    if (j->device)
+        device_get(j->device);
+    return (struct job){work, end, j, sizeof *j};
+}
+
 int
 map_job_run(struct job_group *group, struct map_job *j,
             enum disk_command command)
 {
-    const struct job job = {work, end, j, sizeof *j};
+    const struct job job = prepare(j, command);
 
-    j->command = command;
-    if (j->device)
-        device_get(j->device);
-    return job_run(group, &job, clock_ms() + WAIT_MS);
+    return job_run(group, &job, clock_ms() + MAP_JOB_MS);
+}
+
+int
+map_job_start(struct job_group *group, struct map_job *j,
+              enum disk_command command, struct job_call **call)
+{
+    const struct job job = prepare(j, command);
+
+    return job_start(group, &job, call);
+}
+
+int
+map_job_finish(struct job_call **call, struct map_job *j)
+{
+    struct job_call *c = *call;
+
+    *call = NULL;
+    return c ? job_finish(c, &(struct job){work, end, j, sizeof *j}) : -ENOENT;
 }

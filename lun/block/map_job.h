@@ -6,6 +6,8 @@
 #include "lun/block/job.h"
 #include "lun/disk/disk.h"
 
+#define MAP_JOB_MS 200
+
 struct map_job {
     struct device *device; /* that to refers to, or NULL */
     struct disk to;
@@ -14,11 +16,17 @@ struct map_job {
     enum disk_command command;
 };
 
-/* map_job_run - run command in group, and wait for a fraction of a second.
+/* map_job_run - run command in group, and wait for MAP_JOB_MS.
  *
  * errors:  as job_run
  */
 int map_job_run(struct job_group *group, struct map_job *j,
                 enum disk_command command);
+
+/* map_job_start, map_job_finish - as job_start and job_finish.  The latter sets
+ * *call to NULL, and returns -ENOENT if it was NULL. */
+int map_job_start(struct job_group *group, struct map_job *j,
+                  enum disk_command command, struct job_call **call);
+int map_job_finish(struct job_call **call, struct map_job *j);
 
 #endif

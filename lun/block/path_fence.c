@@ -65,8 +65,8 @@ struct order {
 /* The host's last fence, which serves all its processes. */
 struct outcome {
     uint64_t key;
-    uint64_t until_ms; /* clock_real_ms; it is not repeated before.
- CLOCK_NEVER: it has completed */
+    /* By clock_real_ms; it is not repeated before.  CLOCK_NEVER: completed. */
+    uint64_t until_ms;
     struct block_slaves working;
 };
 

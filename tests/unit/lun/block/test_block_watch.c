@@ -28,7 +28,7 @@ static struct {
     /* guarded by lock */
     struct dm_map map;
     int error;
-    bool hangs;
+    bool hangs, slow;
     unsigned reads, orders, inside;
     dev_t dev; /* that was asked last */
 } dm = {.lock = PTHREAD_MUTEX_INITIALIZER, .moved = PTHREAD_COND_INITIALIZER};
@@ -49,6 +49,7 @@ enter_locked(dev_t dev)
 int
 __wrap_dm_read(dev_t dev, struct dm_map *m)
 {
+    bool slow;
     int err;
 
     pthread_mutex_lock(&dm.lock);
@@ -56,7 +57,10 @@ __wrap_dm_read(dev_t dev, struct dm_map *m)
     enter_locked(dev);
     *m = dm.map;
     err = dm.error;
+    slow = dm.slow;
     pthread_mutex_unlock(&dm.lock);
+    if (slow)
+        usleep(500 * 1000);
     return err;
 }
 
@@ -254,7 +258,7 @@ setup(void **state)
                   {.dev = makedev(8, 32), .active = true, .group = 2}}};
     dm.reads = dm.orders = 0;
     dm.error = 0;
-    dm.hangs = false;
+    dm.hangs = dm.slow = false;
     pthread_mutex_unlock(&dm.lock);
     gone = open_hangs = false;
     kind = A_MAP;
@@ -540,6 +544,22 @@ test_removed_device_is_noticed_by_its_event(void **state)
 }
 
 /* ---- those who hang ---------------------------------------------- */
+
+static void
+test_slow_answers_of_device_mapper_count(void **state)
+{
+    uint64_t until_ms;
+
+    (void)state;
+    start_map();
+    until_ms = hold_clock() + 30000;
+    SET_DM(slow, true);
+    SET_DM(map.paths[1].active, false);
+    while (path_of("sdc").state != LUN_PATH_FAILED) {
+        assert_true(clock_ms() < until_ms);
+        usleep(10 * 1000);
+    }
+}
 
 static void
 test_hanging_device_mapper_leaves_sysfs(void **state)
@@ -885,6 +905,7 @@ main(void)
         TEST(test_no_events_to_be_had_is_no_trouble),
         TEST(test_renamed_map_is_followed),
         TEST(test_removed_device_is_noticed_by_its_event),
+        TEST(test_slow_answers_of_device_mapper_count),
         TEST(test_hanging_device_mapper_leaves_sysfs),
         TEST(test_hanging_device_mapper_does_not_keep_the_lun),
         TEST(test_absent_multipathd_is_told),
