@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -22,37 +23,57 @@
 
 #define SOCKET_VARIABLE "DETOUR_HELPER_FD"
 #define CHANNEL         STDIN_FILENO /* in the helper */
+#define IDLE_MAX        3
 
 /* ---- the helper ---------------------------------------------------------- */
 
-struct received {
-    struct helper_message message;
-    struct helper_request request;
-};
+static atomic_uint idle; /* threads that wait for a request */
 
-static void *
-answer(void *received)
+static bool
+client_has_exited(int wait_ms)
 {
-    requests_answer(&((struct received *)received)->message);
-    free(received);
-    return NULL;
+    struct pollfd client = {.fd = CHANNEL, .events = POLLRDHUP};
+
+    return TEMP_FAILURE_RETRY(poll(&client, 1, wait_ms)) != 0;
 }
 
-/* Each request has a thread, so a path that hangs delays no other.  A request
- * that is dropped fails in the client, whose reply socket closes. */
-static void
-take_request(void)
-{
-    struct received dropped, *kept = malloc(sizeof *kept);
-    struct received *r = kept ? kept : &dropped;
+static void *serve(void *unused);
 
-    r->message = (struct helper_message){.head = &r->request,
-                                         .head_len = sizeof r->request};
-    if (helper_receive(CHANNEL, &r->message) == 0 && r->message.nfds > 0 &&
-        kept && thread_start(NULL, answer, kept) == 0)
-        return;
-    helper_close(&r->message, 0);
-    free(kept);
+/* One thread is always idle, so a path that hangs delays no other.
+ *
+ * returns: false if the caller is the last one and has no successor */
+static bool
+leave_idle(void)
+{
+    unsigned n = idle;
+
+    while (n > 1)
+        if (atomic_compare_exchange_weak(&idle, &n, n - 1))
+            return true;
+    return thread_start(NULL, serve, NULL) == 0; /* it takes over our count */
+}
+
+/* A request that is dropped fails in the client, whose reply socket closes. */
+static void *
+serve(void *unused)
+{
+    for (;;) {
+        struct helper_request request;
+        struct helper_message m = {.head = &request,
+                                   .head_len = sizeof request};
+        int err = helper_receive(CHANNEL, &m);
+
+        if (client_has_exited(0) && (err || rule_kept(RULE_HELPER)))
+            return unused;
+        if (err || m.nfds == 0 || !leave_idle()) {
+            helper_close(&m, 0);
+            continue;
+        }
+        requests_answer(&m);
+        if (idle >= IDLE_MAX)
+            return unused;
+        idle++;
+    }
 }
 
 /* systemd sends SIGTERM to both processes, and the client needs the helper while
@@ -60,7 +81,6 @@ take_request(void)
 static _Noreturn void
 run_helper(int socket, const struct config *c, const char *lun, uid_t user)
 {
-    struct pollfd client = {.fd = CHANNEL, .events = POLLIN | POLLRDHUP};
     sigset_t all;
 
     sigfillset(&all);
@@ -71,13 +91,12 @@ run_helper(int socket, const struct config *c, const char *lun, uid_t user)
     closefrom(STDERR_FILENO + 1);
     memory_keep();
     requests_init(c, lun, user);
-    while (TEMP_FAILURE_RETRY(poll(&client, 1, -1)) > 0 &&
-           client.revents == POLLIN)
-        take_request();
-    for (int i = 0; i < 100 && !rule_kept(RULE_HELPER); i++) {
-        take_request();
-        poll(NULL, 0, 50);
-    }
+    idle = 1;
+    if (thread_start(NULL, serve, NULL) < 0)
+        _exit(EXIT_FAILURE);
+    client_has_exited(-1);
+    if (!rule_kept(RULE_HELPER))
+        sleep(5);
     _exit(EXIT_SUCCESS);
 }
 
