@@ -91,6 +91,14 @@ machine_fetch() {
             --download-only install /packages/*.deb "$@"' sh "${MACHINE_ALSO[@]}"
 }
 
+# machine_cgroup HOST - in a shared control group, one machine's systemd would wait for
+# the services of another, or kill them.
+machine_cgroup() {
+    local root=/sys/fs/cgroup
+    [[ ! -d $root/unified ]] || root+=/unified
+    echo "$root$(sed -n 's/^0:://p' /proc/self/cgroup)/${LAB_DIR##*/}-$1"
+}
+
 # machine_boot HOST - with nothing of ours installed.  bpf: or systemd could not
 # enforce a unit's list of devices.
 machine_boot() {
@@ -100,7 +108,9 @@ machine_boot() {
             -o "upperdir=$dir/upper,workdir=$dir/work" "$dir/root" || return 1
     echo "$host" >"$dir/root/etc/hostname"
     systemd-id128 new >"$dir/upper/id" && mv "$dir/upper/id" "$dir/root/etc/machine-id"
+    # shellcheck disable=SC2016 # for sh
     SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 lab_start "machine-$host" "$host" \
+        sh -c 'mkdir -p "$0" && echo 0 >"$0/cgroup.procs"; exec "$@"' "$(machine_cgroup "$host")" \
         systemd-nspawn --directory="$dir/root" --machine="$host" --boot \
         --register=no --keep-unit --console=pipe --capability=CAP_BPF \
         --system-call-filter=bpf
@@ -115,6 +125,8 @@ machines_off() {
     for host in "${LAB_HOSTS[@]}"; do
         lab_kill "machine-$host" KILL
         umount --lazy "$LAB_DIR/machine-$host/root"
+        echo 1 2>/dev/null >"$(machine_cgroup "$host")/cgroup.kill"
+        within 2000 find /sys/fs/cgroup -type d -path "*/${LAB_DIR##*/}-$host*" -delete || :
     done
 }
 
