@@ -211,6 +211,9 @@ image_make() {
     cp -r "$IMAGE_TOP/tests/lib" "$IMAGE_TOP/tests/lab" "$root/lab/tests/"
     mkdir -p "$root/lab/udev"
     cp "$IMAGE_TOP"/deploy/udev/*.rules "$root/lab/udev/"
+    # BusyBox's dd lacks iflag=nofollow.
+    image_add "$root" "$(command -v dd)" lab/dd
+    sed -i "s|'dd |'/lab/dd |" "$root/lab/udev/60-detour.rules"
     cp -r "$pki" "$root/lab/pki"
     mkdir -p "$root/etc/multipath"
     [[ ! -e $IMAGE_INSIDE/multipath.conf ]] ||
