@@ -24,8 +24,8 @@ struct share_fence {
     uint64_t ended_ms; /* 0: it is running */
     bool keyless;      /* as in export_name */
     bool sent;         /* there was something to fence */
-    unsigned repeats;  /* earlier ones of these hosts, each within
- SHARE_FENCE_KEPT_MS of the next */
+    /* Earlier ones of these hosts, each within SHARE_FENCE_KEPT_MS of the next. */
+    unsigned repeats;
     int error;
 };
 
