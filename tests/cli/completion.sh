@@ -28,7 +28,7 @@ in_fish() {
 # zsh completes for people only: the list of a terminal, without its colours
 in_zsh() {
     # shellcheck disable=SC2016 # zsh expands it
-    timeout 20 zsh -f -c 'zmodload zsh/zpty
+    TERM=xterm timeout 20 zsh -f -c 'zmodload zsh/zpty
         zpty shell zsh -f -i
         zpty -w shell "PS1= ; stty -echo; fpath=(deploy/completion \$fpath)
             autoload -U compinit; compinit -u -D; bindkey ^I list-choices
