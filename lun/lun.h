@@ -182,6 +182,7 @@ struct lun_status {
     bool paths_watched; /* one that falls silent fails by itself, within
                            probe_interval and probe_timeout */
     bool path_fence;    /* the kernel retries on another path, and we fence */
+    bool unfenced_path; /* writes have stopped waiting for that fence */
     bool spoiled; /* the array may hold a write that the kernel has failed, or
                      one from before a crash; lun_register fences it */
     enum lun_registration registration;

@@ -573,6 +573,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->no_disks = b->device && b->facts.no_disks;
     st->wrong_id = b->wrong_id;
     st->path_fence = b->path_fence.on;
+    st->unfenced_path = b->path_fence.missed;
     st->spoiled = block_own_owes(b);
     st->registration = st->spoiled ? LUN_UNREGISTERED : b->registration;
     st->registration_no = b->registration_no;

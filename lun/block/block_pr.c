@@ -530,6 +530,20 @@ aborts_partly(const struct disk *disk, const char *statedir)
     return quirk_partial_abort(data, (size_t)n, id, statedir);
 }
 
+/* During a path fence a reading can show both our key and its twin, but not
+ * which of them this path has: lun/block/path_fence.h. */
+static int
+remove_victim(const struct disk *disk, enum disk_command how,
+              const struct args *a)
+{
+    int err = disk_command(disk, how, a->own, a->victim);
+    uint64_t twin = key_twin(a->own);
+
+    return err == -EBADE && a->b->path_fence.on && twin != a->victim
+               ? disk_command(disk, how, twin, a->victim)
+               : err;
+}
+
 static int
 preempt_abort(const struct disk *disk, struct args *a)
 {
@@ -537,13 +551,13 @@ preempt_abort(const struct disk *disk, struct args *a)
 
     if (partly)
         return partly < 0 ? partly : -EOPNOTSUPP;
-    return disk_command(disk, DISK_PREEMPT_ABORT, a->own, a->victim);
+    return remove_victim(disk, DISK_PREEMPT_ABORT, a);
 }
 
 static int
 preempt(const struct disk *disk, struct args *a)
 {
-    return disk_command(disk, DISK_PREEMPT, a->own, a->victim);
+    return remove_victim(disk, DISK_PREEMPT, a);
 }
 
 static int

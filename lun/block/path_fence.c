@@ -25,8 +25,8 @@
 #define ABORT_TRIES    3
 #define ABORT_PAUSE_US 400000
 
-void
-path_fence_review(struct block *b, uint64_t deadline_ms)
+static void
+follow_proof(struct block *b, uint64_t deadline_ms)
 {
     struct path_fence *p = &b->path_fence;
     struct lun_array array = {.vendor = ""};
@@ -240,6 +240,8 @@ fence_in_turn(void *arg)
         err = hostlock_exclusive(&turn, clock_ms() + TURN_MS);
     if (!err)
         err = fence_once(o, turn.fds[0]);
+    if (!err)
+        o->b->path_fence.missed = false;
     hostlock_close(&turn);
     return err;
 }
@@ -297,11 +299,27 @@ fence_failed_paths(struct block *b, uint64_t deadline_ms)
         block_get(b);
         err = job_run(b->path_jobs, &j, deadline_ms);
     }
+    b->path_fence.missed = err != 0;
     if (err && err != -EALREADY)
         log_warning("lun %s: cannot fence a failed path: %s; I/O continues as "
                     "with plain multipath, and the array may hold stale writes",
                     b->name, lun_error_text(err));
     return err;
+}
+
+void
+path_fence_review(struct block *b, uint64_t deadline_ms)
+{
+    struct block_slaves working;
+    size_t disks, registered;
+
+    follow_proof(b, deadline_ms);
+    if (!b->path_fence.missed)
+        return;
+    disks = find_working(b, &working);
+    registered = prepare(b, &(struct order){.b = b});
+    if (working.n >= MAX(disks, registered))
+        b->path_fence.missed = false;
 }
 
 /* A write that has conflicted is sent again by us, so it cannot pass unfenced. */

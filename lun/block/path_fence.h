@@ -35,6 +35,9 @@ struct block_request;
 struct path_fence {
     atomic_bool on; /* it is configured, and prove has recorded that it works */
     bool running;   /* a thread serves block.slow; guarded by worker_lock */
+    /* A write was acknowledged without the fence.  Ends when a fence completes,
+     * or the path returns. */
+    atomic_bool missed;
 
     /* path_fence_review only */
     struct timespec recorded; /* when prove's file was changed */
@@ -42,7 +45,8 @@ struct path_fence {
     uint64_t review_ms; /* when the array's revision is read again */
 };
 
-/* path_fence_review - follow prove's record and the array's revision.
+/* path_fence_review - follow prove's record, the array's revision, and the paths
+ * that a fence has missed.
  *
  * threads: lun_check_registration
  */

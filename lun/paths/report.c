@@ -118,13 +118,14 @@ report_registration(const struct lun_status *st)
     char key[17];
 
     snprintf(key, sizeof key, "%016" PRIx64, st->key);
-    return json_pack("{s:s, s:o, s:s?, s:s*}", "state",
+    return json_pack("{s:s, s:o, s:s?, s:s*, s:o*}", "state",
                      registrations[st->registration], "number",
                      st->registration_no
                          ? json_integer((json_int_t)st->registration_no)
                          : json_null(),
                      "key", st->key ? key : NULL, "keyless_path",
-                     st->keyless_path[0] ? st->keyless_path : NULL);
+                     st->keyless_path[0] ? st->keyless_path : NULL,
+                     "unfenced_path", st->unfenced_path ? json_true() : NULL);
 }
 
 static json_t *

@@ -1366,6 +1366,38 @@ test_refused_path_fence_costs_no_key_and_no_reset(void **state)
 }
 
 static void
+test_unfenced_path_is_reported_until_it_returns(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    fake.refuses_abort = true;
+    assert_false(status_of(l).unfenced_path);
+    succeeds(start_write(l, 1000));
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    assert_true(status_of(l).unfenced_path);
+    fake_sysfs_put("class/block/sdb/device/state", "running");
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    assert_false(status_of(l).unfenced_path);
+    lun_destroy(l, soon());
+}
+
+static void
+test_host_fences_a_peer_during_its_own_path_fence(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    fake.keys[1] = key_twin(fake.keys[1]);
+    fake.keys[3] = key_pack((struct key){7, 2, 1});
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    assert_int_equal(fake.keys[3], 0);
+    assert_int_equal(fake.resets_sent, 0);
+    assert_int_equal(status_of(l).registration, LUN_REGISTERED);
+    lun_destroy(l, soon());
+}
+
+static void
 test_hung_path_fence_is_waited_for_only_briefly(void **state)
 {
     struct lun *l = with_failed_path();
@@ -1381,8 +1413,10 @@ test_hung_path_fence_is_waited_for_only_briefly(void **state)
     assert_int_equal(lun_check_registration(l, soon()), 0);
     assert_int_equal(lun_fence_lost_keys(l, soon()), 0);
     assert_int_equal(fake.resets_sent, 0);
+    assert_true(status_of(l).unfenced_path);
     release_aborts();
     eventually(LOCKED(&fake.lock, fake.keys[1]) == status_of(l).key);
+    eventually(!status_of(l).unfenced_path);
     lun_destroy(l, soon());
 }
 
@@ -1553,6 +1587,8 @@ main(void)
         test(test_removed_path_with_the_receipt_is_fenced),
         test(test_path_fence_needs_a_failed_path_the_option_and_a_proof),
         test(test_refused_path_fence_costs_no_key_and_no_reset),
+        test(test_unfenced_path_is_reported_until_it_returns),
+        test(test_host_fences_a_peer_during_its_own_path_fence),
         test(test_hung_path_fence_is_waited_for_only_briefly),
         test(test_path_fence_does_not_undo_the_fence_of_the_host),
         test(test_fenced_path_returns_without_a_reset),
