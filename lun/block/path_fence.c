@@ -32,7 +32,8 @@ follow_proof(struct block *b, uint64_t deadline_ms)
     struct lun_array array = {.vendor = ""};
     struct stat st = {0};
     char path[PATH_MAX];
-    bool exists, same, on;
+    struct kept_proof proof = {0};
+    bool exists, same;
 
     snprintf(path, sizeof path, "%s/" KEPT_FILE, b->opt->statedir);
     exists = b->opt->path_fence && stat(path, &st) == 0;
@@ -44,11 +45,18 @@ follow_proof(struct block *b, uint64_t deadline_ms)
     if (same && memcmp(&array, &p->array, sizeof array) == 0)
         return;
     p->recorded = st.st_ctim;
-    p->array = array;
-    on = array.vendor[0] && kept_read(b->opt->statedir, &array).path_fence;
-    if (atomic_exchange(&p->on, on) != on)
-        log_info("lun %s: single failed paths are %s", b->name,
-                 on ? "fenced" : "no longer fenced: repeat detourctl prove");
+    if (array.vendor[0])
+        proof = kept_read(b->opt->statedir, &array);
+    /* After an error, the next review reads the file again. */
+    p->array = proof.error ? (struct lun_array){.vendor = ""} : array;
+    if (atomic_exchange(&p->on, proof.path_fence) == proof.path_fence)
+        return;
+    if (proof.path_fence)
+        log_info("lun %s: single failed paths are fenced", b->name);
+    else
+        log_warning("lun %s: single failed paths are no longer fenced: repeat "
+                    "detourctl prove",
+                    b->name);
 }
 
 /* ---- the fence ----------------------------------------------------------- */

@@ -242,6 +242,15 @@ scan(const char *path, const struct lun_array *a, FILE *others)
     return found;
 }
 
+/* A good file may ask for a LUN RESET, and fencing must not be weaker because
+ * this process is short of something, or is no longer root. */
+static bool
+may_hide_a_proof(int error)
+{
+    return error == EMFILE || error == ENFILE || error == ENOMEM ||
+           error == EIO || (error == EACCES && helper_is_used());
+}
+
 struct kept_proof
 kept_read(const char *statedir, const struct lun_array *a)
 {
@@ -250,8 +259,7 @@ kept_read(const char *statedir, const struct lun_array *a)
 
     snprintf(path, sizeof(path), "%s/" KEPT_FILE, statedir);
     found = scan(path, a, NULL);
-    /* Root could have read it, and fencing must not be weaker than root's. */
-    found.partial_abort |= found.error == EACCES && helper_is_used();
+    found.partial_abort |= may_hide_a_proof(found.error);
     if (found.error)
         log_warning("%s: cannot read the results of detourctl prove: %s", path,
                     strerror(found.error));

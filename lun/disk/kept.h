@@ -43,7 +43,8 @@ int kept_write(const char *statedir, const struct lun_array *a, bool fit,
  *
  * The file may have any form that config_text_load accepts, with tabs or
  * spaces. A file that cannot be read, and lines that are no proofs, say
- * nothing: they are logged.
+ * nothing: they are logged.  If the fault is this process's or the disk's,
+ * partial_abort is set.
  */
 struct kept_proof kept_read(const char *statedir, const struct lun_array *a);
 

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -271,6 +272,22 @@ test_file_that_cannot_be_read(void **state)
     assert_true(known("........SUN     COMSTAR         1.0 "));
 }
 
+static void
+test_process_without_descriptors_still_distrusts_the_array(void **state)
+{
+    struct rlimit usual;
+    bool distrusted;
+
+    (void)state;
+    prove(LIAR, true);
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &usual), 0);
+    assert_int_equal(
+        setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, usual.rlim_max}), 0);
+    distrusted = known(LIAR);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &usual), 0);
+    assert_true(distrusted);
+}
+
 int
 main(void)
 {
@@ -294,6 +311,8 @@ main(void)
         cmocka_unit_test_teardown(test_utf16_file_with_spaces_in_names, forget),
         cmocka_unit_test_teardown(test_bad_line_is_named, forget),
         cmocka_unit_test_teardown(test_file_that_cannot_be_read, forget),
+        cmocka_unit_test_teardown(
+            test_process_without_descriptors_still_distrusts_the_array, forget),
     };
     int failed;
 
