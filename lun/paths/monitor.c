@@ -211,7 +211,7 @@ is_pathless(const struct lun_status *l)
  * probe then waits until they have paused for half an interval, so that a hang
  * is found as early as without this.
  *
- * On an idle LUN the probe waits for the first request, which is noticed within
+ * On a calm LUN the probe waits for the next request, which is noticed within
  * an interval.  That request therefore waits no longer either. */
 static bool
 defer_probe(struct monitor *m, uint64_t now_ms)
@@ -222,7 +222,7 @@ defer_probe(struct monitor *m, uint64_t now_ms)
     if (!m->opt.requests_prove || m->now.verdict.state != VERDICT_GOOD ||
         now_ms >= m->now.probe_ms + (uint64_t)DEFER_INTERVALS * interval_ms)
         return false;
-    if (!sent_ms && done_ms + TIMERS_CALM_MS <= now_ms &&
+    if (!sent_ms && done_ms + interval_ms <= now_ms &&
         m->now.verdict.since_ms + TIMERS_CALM_MS <= now_ms) {
         m->next_probe_ms = now_ms + interval_ms;
         return true;

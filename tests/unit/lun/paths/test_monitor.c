@@ -642,6 +642,10 @@ test_monitor_idle_lun_is_probed_less_until_its_first_request(void **state)
     sent = counted(&dev.sent);
     time_passes(5000);
     assert_in_range(counted(&dev.sent) - sent, 4, 6); /* not 20 */
+    sent = counted(&dev.sent);
+    atomic_store(&own.answered, clock_ms());
+    time_passes(5000);
+    assert_in_range(counted(&dev.sent) - sent, 4, 7);
     for (sent = counted(&dev.sent); counted(&dev.sent) == sent;)
         time_passes(10);
     SET(hang, true);
