@@ -571,10 +571,10 @@ link_conn_pump(struct link *k)
     direction = nbd_aio_get_direction(k->nbd);
     if ((direction & LIBNBD_AIO_DIRECTION_READ) &&
         (ended || (k->revents & POLLIN)))
-        r = nbd_aio_notify_read(k->nbd);
+        r = link_io_receive(k);
     else if ((direction & LIBNBD_AIO_DIRECTION_WRITE) &&
              (ended || (k->revents & POLLOUT)))
-        r = nbd_aio_notify_write(k->nbd);
+        r = link_io_send(k);
     else if (direction == 0 && ended)
         fail_socket(k, "the peer closed the connection");
     k->revents = 0;

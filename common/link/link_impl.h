@@ -172,6 +172,13 @@ void link_conn_export(struct link *k, struct link_status *st);
  * threads: any */
 short link_conn_events(unsigned direction);
 
+/* link_io_receive, link_io_send - the socket is readable, or writable: let libnbd
+ * go on, with several TLS records of a large command.
+ * returns: as nbd_aio_notify_read
+ * threads: the leader, without k->lock */
+int link_io_receive(struct link *k);
+int link_io_send(struct link *k);
+
 /* link_conn_note_reason - keep what libnbd said in this thread when the
  * connection broke; the first reason counts.
  * threads: any, without k->lock */

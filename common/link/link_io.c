@@ -15,10 +15,17 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/point.h"
 #include "common/link/link_impl.h"
+
+/* libnbd returns after each TLS record.  The limit keeps the leader's other work
+ * from waiting for more than a fraction of a millisecond. */
+#define RECORD_SIZE      16384
+#define RECORDS_PER_POLL 16
 
 /* Whoever is the last to use w says that it has ended. */
 static void
@@ -181,6 +188,41 @@ link_push(struct link *k)
     k->batching = false;
     cork_locked(k, 0);
     return full;
+}
+
+int
+link_io_receive(struct link *k)
+{
+    int r = nbd_aio_notify_read(k->nbd), queued = 0;
+
+    if (r == -1 || nbd_aio_is_processing(k->nbd) != 1 ||
+        ioctl(k->fd, FIONREAD, &queued) < 0)
+        return r;
+    for (int n = MIN(queued / RECORD_SIZE, RECORDS_PER_POLL);
+         n > 0 && r == 0 && !link_conn_ended(k); n--)
+        r = nbd_aio_notify_read(k->nbd);
+    return r;
+}
+
+static bool
+has_more_to_send(struct link *k)
+{
+    return nbd_aio_is_processing(k->nbd) == 1 &&
+           (nbd_aio_get_direction(k->nbd) & LIBNBD_AIO_DIRECTION_WRITE);
+}
+
+int
+link_io_send(struct link *k)
+{
+    int r = nbd_aio_notify_write(k->nbd);
+
+    if (r == -1 || !has_more_to_send(k))
+        return r;
+    LOCKED(&k->lock, cork_locked(k, 1));
+    for (int n = 0; n < RECORDS_PER_POLL && r == 0 && has_more_to_send(k); n++)
+        r = nbd_aio_notify_write(k->nbd);
+    LOCKED(&k->lock, cork_locked(k, 0));
+    return r;
 }
 
 static bool

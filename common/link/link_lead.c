@@ -62,9 +62,9 @@ act(struct link *k, const struct pollfd fds[LINK_FDS])
     if (fds[0].revents & ~(POLLIN | POLLOUT))
         return false;
     if (fds[0].revents & POLLIN)
-        r = nbd_aio_notify_read(k->nbd);
+        r = link_io_receive(k);
     else if (fds[0].revents & POLLOUT)
-        r = nbd_aio_notify_write(k->nbd);
+        r = link_io_send(k);
     if (r == -1)
         link_conn_note_reason(k);
     return r == 0 && nbd_aio_get_direction(k->nbd) != 0;
