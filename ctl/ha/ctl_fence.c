@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/control/ctl_client.h"
 #include "common/link/query.h"
 #include "common/timers.h"
 #include "ctl/ha/ctl_proxies.h"
@@ -106,6 +107,19 @@ add_task(struct round *r, const struct config_lun *l)
 
 /* ---- asking -------------------------------------------------------------- */
 
+/* A proxy that does not know the query refuses it at once. */
+static void
+take_own_answer(struct round *r, size_t i, size_t member)
+{
+    struct gone_view *v = &r->tasks[i].view;
+    uint64_t late_ms = clock_ms() + CTL_TIMEOUT_MS / 2;
+
+    v->answers[member] = ctl_proxies_ask_own(r->g->config, &r->names[i]);
+    v->incomplete |= !v->answers[member] && clock_ms() >= late_ms;
+    v->self = member;
+    v->id = field_text(v->answers[member], "id");
+}
+
 static void
 take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
 {
@@ -115,17 +129,17 @@ take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
 
     v->id = "";
     v->self = LUN_MEMBERS_MAX;
+    v->incomplete = false;
     for (size_t m = 0; m < l->nhosts; m++) {
         json_decref(v->answers[m]);
         v->answers[m] = NULL;
         for (size_t k = 0; k < n; k++)
-            if (queries[k].host == l->hosts[m])
+            if (queries[k].host == l->hosts[m]) {
                 v->answers[m] = query_json(&queries[k], i);
-        if (l->hosts[m] == c->self && r->words[c->self - c->hosts].proxy) {
-            v->answers[m] = ctl_proxies_ask_own(c, &r->names[i]);
-            v->self = m;
-            v->id = field_text(v->answers[m], "id");
-        }
+                v->incomplete |= !queries[k].texts;
+            }
+        if (l->hosts[m] == c->self && r->words[c->self - c->hosts].proxy)
+            take_own_answer(r, i, m);
     }
 }
 

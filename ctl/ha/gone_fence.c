@@ -217,7 +217,9 @@ gone_fence_decide(const struct gone_view *v)
     const json_t *answer = answer_of(v, d.fencer);
     double fence_s = fence_age_s(last_fence(v));
 
-    if (v->ntargets == 0 || fitness(answer) == 0) {
+    if (v->incomplete && v->after_s < MIN(fence_s, GONE_ANSWERS_S)) {
+        d.step = GONE_WATCH;
+    } else if (v->ntargets == 0 || fitness(answer) == 0) {
         d.step = GONE_NOTHING;
     } else if (fence_s <= v->after_s || !rule_kept(RULE_GONE_FENCE)) {
         d.step = GONE_FENCED;

@@ -25,6 +25,8 @@
 #define GONE_PATIENCE_S 2.5
 /* If no other host answers, this host's own network may still be starting. */
 #define GONE_ALONE_S 15.0
+/* So long after the question, the answers that have come must do. */
+#define GONE_ANSWERS_S 20.0
 /* Between two such fences.  It doubles each time. */
 #define GONE_SPACING_MS      60000
 #define GONE_SPACING_MOST_MS 480000
@@ -56,6 +58,9 @@ struct gone_view {
     double after_s; /* they were asked for this long after the question */
     double quiet_s; /* a plugin that runs is heard more often than this */
     bool alone;     /* no other host answers */
+    /* A proxy that answered a moment ago has not now.  It may be the fencer, or
+     * the only one that hears a target or knows of a fence. */
+    bool incomplete;
 };
 
 enum gone_step {

@@ -238,6 +238,22 @@ test_old_fence_counts_if_the_other_host_was_off_or_lives(void **state)
     assert_step(GONE_FENCED);
 }
 
+static void
+test_missing_answer_decides_nothing_for_a_while(void **state)
+{
+    (void)state;
+    v.incomplete = true;
+    json_object_clear(v.answers[0]);
+    assert_step(GONE_WATCH);
+    v.after_s = GONE_ANSWERS_S;
+    assert_step(GONE_ORDER);
+    v.after_s = 3;
+    fence(1, "done", 1);
+    assert_step(GONE_FENCED);
+    json_object_clear(v.answers[1]);
+    assert_step(GONE_WATCH);
+}
+
 int
 main(void)
 {
@@ -258,6 +274,7 @@ main(void)
         T(test_host_that_only_others_hear_is_spared),
         T(test_old_fence_does_not_cover_what_a_silent_peer_carries),
         T(test_old_fence_counts_if_the_other_host_was_off_or_lives),
+        T(test_missing_answer_decides_nothing_for_a_while),
     };
 
     cmocka_set_message_output(CM_OUTPUT_TAP);
