@@ -25,6 +25,7 @@
 
 #define RETRY_MS  100
 #define LOOK_MS   1000
+#define TABLE_MS  5000
 #define KEEPER_MS 10000 /* for the keeper to answer at the start */
 #define SILENT_MS 10000 /* for a VM to reconnect, or to start the disk */
 
@@ -33,8 +34,9 @@ struct vhost vhost = {.turnstile = PTHREAD_MUTEX_INITIALIZER,
                       .moved = PTHREAD_COND_INITIALIZER};
 
 static struct {
-    pthread_t thread; /* for messages; it alone changes vhost.vm */
-    int stop;         /* an eventfd */
+    pthread_t thread;  /* for messages; it alone changes vhost.vm */
+    pthread_t watcher; /* only for a partition */
+    int stop;          /* an eventfd */
     atomic_bool stops;
     atomic_bool has_keeper;
     /* Since when a VM is expected to send its first message; 0: none is. */
@@ -94,11 +96,12 @@ suspend_vm(void)
     eventfd_write(vhost.bell, 1);
 }
 
+/* A VM that we disconnect still runs: it is expected back, on the same range. */
 static void
 close_vm(void)
 {
     suspend_vm();
-    if (grant()) {
+    if (grant() && has_hung_up()) {
         log_info("%s: the VM has disconnected", vhost.opt.path);
         vhost_disk_release();
     }
@@ -337,6 +340,16 @@ serve_requests(void *unused)
     return unused;
 }
 
+static void *
+watch_table(void *unused)
+{
+    struct pollfd stop = {s.stop, POLLIN, 0};
+
+    while (poll(&stop, 1, TABLE_MS) <= 0)
+        vhost_disk_watch();
+    return unused;
+}
+
 int
 vhost_start(const struct vhost_options *opt)
 {
@@ -356,6 +369,8 @@ vhost_start(const struct vhost_options *opt)
     s.loop_runs = true;
     vhost_unlock();
     e = thread_start(NULL, serve_requests, NULL); /* see lun_queue_fd */
+    if (e == 0 && range_is_partition(&opt->range))
+        e = thread_start(&s.watcher, watch_table, NULL);
     return e < 0 ? e : thread_start(&s.thread, serve_messages, NULL);
 }
 
@@ -412,6 +427,8 @@ vhost_stop(void)
     s.stops = true;
     eventfd_write(s.stop, 1);
     pthread_join(s.thread, NULL);
+    if (range_is_partition(&vhost.opt.range))
+        pthread_join(s.watcher, NULL);
     front_stop(&vhost.front);
     vhost_lock();
     while (s.loop_runs)

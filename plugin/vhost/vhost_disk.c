@@ -19,9 +19,13 @@
 #define RETRY_MS 100
 #define AGAIN_MS 10000 /* after a failed look-up */
 
+#define TABLE_BYTES (32U << 10) /* an MBR, and a GPT with 128 entries */
+
 #define MOVED "the range has moved or shrunk since the VM started"
+#define KEEPS "%s: the VM keeps its old range: %s"
 
 static uint64_t again_ms;
+static unsigned uses; /* of a look-up's result; guarded by vhost.lock */
 
 /* ---- the file ------------------------------------------------------------ */
 
@@ -108,7 +112,6 @@ look_up(struct found *f)
         return e;
     f->range = vhost.opt.range;
     f->error = range_locate(&f->range, &f->lun, read_lun);
-    again_ms = clock_ms() + AGAIN_MS;
     return f->error ? get_lun(&f->lun) : 0; /* the plugin may be stopping */
 }
 
@@ -121,7 +124,9 @@ ends_with_lun(void)
 static int
 refuse(const char *why)
 {
+    again_ms = clock_ms() + AGAIN_MS;
     vhost_lock();
+    uses++;
     vhost.range_error = why;
     vhost_unlock();
     return -ENXIO;
@@ -131,6 +136,7 @@ static int
 use(const struct found *f)
 {
     vhost_lock();
+    uses++;
     vhost.disk = (struct vblk_disk){.offset = f->range.offset,
                                     .size = f->range.size,
                                     .block_size = f->lun.block_size,
@@ -180,8 +186,7 @@ vhost_disk_grant(struct range_grant *g, int64_t pid)
         if (strcmp(g->lun, now.lun) != 0)
             vhost_give_up("the running VM's disk is on another LUN: restore "
                           "lun=, or stop the VM");
-        log_warning("%s: the VM keeps its old range: %s", vhost.opt.path,
-                    f.error);
+        log_warning(KEEPS, vhost.opt.path, f.error);
         f.range = (struct range){.offset = g->offset, .size = g->size};
         now = *g;
     }
@@ -208,4 +213,46 @@ vhost_disk_tend(struct range_grant *g)
     }
     if (!g && !absent_pid && vhost.range_error && clock_ms() >= again_ms)
         vhost_disk_locate();
+}
+
+/* ---- the table under a running VM ---------------------------------------- */
+
+static bool
+has_route(void)
+{
+    bool held = gate_is_held(router_gate(door_enter()));
+
+    door_leave();
+    return !held;
+}
+
+/* A look-up reads much more than the table, so it follows only a change. */
+void
+vhost_disk_watch(void)
+{
+    static char table[TABLE_BYTES], good_table[TABLE_BYTES];
+    static unsigned good_uses;
+    struct found f;
+    unsigned before;
+
+    vhost_lock();
+    before = vhost.device.nqueues > 0 ? uses : 0;
+    vhost_unlock();
+    if (!before || !has_route() || read_lun(table, 0, sizeof table) < 0 ||
+        (good_uses == before && memcmp(table, good_table, sizeof table) == 0) ||
+        look_up(&f) < 0)
+        return;
+    vhost_lock();
+    if (!f.error &&
+        (f.range.offset != vhost.disk.offset || f.range.size < vhost.disk.size))
+        f.error = MOVED;
+    if (uses == before) {
+        if (f.error && !vhost.range_error)
+            log_warning(KEEPS, vhost.opt.path, f.error);
+        vhost.range_error = f.error;
+        vhost.partition = f.error ? 0 : f.range.partition;
+    }
+    vhost_unlock();
+    good_uses = f.error ? 0 : before;
+    memcpy(good_table, table, sizeof table);
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* What the two threads of the vhost-user disk share, for vhost*.c only.
+/* What the threads of the vhost-user disk share, for vhost*.c only.
  *
  * vhost.c answers the VM's process.  Its thread waits for the LUN only to look
  * up the range (vhost_disk.c) and to stop a queue.  vhost_requests.c runs the
- * guest's requests on an event loop. */
+ * guest's requests on an event loop.  A third thread watches the partition
+ * table. */
 #ifndef DETOUR_PLUGIN_VHOST_IMPL_H
 #define DETOUR_PLUGIN_VHOST_IMPL_H
 
@@ -84,6 +85,11 @@ void vhost_disk_release(void);
 
 /* vhost_disk_tend - call it every second, with the VM's grant or NULL. */
 void vhost_disk_tend(struct range_grant *g);
+
+/* vhost_disk_watch - note in vhost.range_error whether the partition table still
+ * gives the VM its blocks.  If not, it would get others when it migrates.
+ * threads: one of its own, because QEMU's messages must not wait for the LUN */
+void vhost_disk_watch(void);
 
 /* vhost_serve_requests - run the event loop until front_stop. */
 void vhost_serve_requests(void);

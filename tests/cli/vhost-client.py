@@ -29,8 +29,8 @@ HEADS, DATA = 0x10000, MIB
 USER = 0x7F0000000000  # where the memory is in "QEMU"
 
 
-def until(condition: Callable[[], object]) -> None:
-    end = time.monotonic() + 30
+def until(condition: Callable[[], object], seconds: int = 30) -> None:
+    end = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < end, "timed out"
         time.sleep(0.005)
@@ -160,7 +160,7 @@ def tell(name: str) -> None:
     path = os.path.join(os.path.dirname(sys.argv[1]), name)
     with open(path, "w", encoding="ascii"):
         pass
-    until(lambda: not os.path.exists(path))
+    until(lambda: not os.path.exists(path), 120)
 
 
 exec(sys.argv[3])

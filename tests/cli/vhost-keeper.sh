@@ -107,6 +107,39 @@ assert vm.is_silent()
 vm.s.send(bytes(8))
 assert vm.hear()[0] == bytes(8) and vm.size()'
 
+stop_plugin a
+table 40 44
+serve "vhost-partition = 2"
+start_guest '
+vm = VM()
+tell("now")
+assert vm.write(0, b"\5" * 512) == OK'
+table 44 40
+check "a partition that is renumbered under the VM is noticed" eventually vhost_is partition 0
+check_fails "and status warns against a migration" "Do not migrate" ctl a status
+kill_plugin a
+serve "vhost-partition = 2"
+eventually vhost_is queues 2
+check "the next plugin keeps the old blocks" vhost_is offset $((44 << 20))
+table 40 44
+check "the warning ends when the change is undone" eventually vhost_is range_error null
+go_on "the VM goes on"
+is "in its own partition" "$(on_lun 11264) $(on_lun 10240)" "5 0"
+
+start_guest '
+vm = VM()
+vm.tell(99, bytes(8))
+assert select.select([vm.s], [], [], 30)[0]
+tell("now")
+try:
+    vm.connect()
+    print("accepted")
+except (OSError, struct.error):
+    pass'
+check "a VM that the plugin has disconnected is reported" eventually vhost_is stalled true
+table 44 40
+go_on "and cannot reconnect to other blocks"
+
 start_guest '
 vm = VM()
 tell("now")

@@ -160,12 +160,6 @@ go_on "the VM gets that error too, also from the next plugin"
 
 stop_plugin a
 check "the socket is removed" test ! -e "$socket"
-uuid=7a110000-0000-4000-8000-00000000000b
-# table START... - partitions of 2 MiB; the last one has the UUID
-table() {
-    { echo -n 'label: gpt' && printf '\nstart=%sMiB, size=2MiB' "$@" && echo ", uuid=$uuid"; } |
-        sfdisk --quiet --no-reread --no-tell-kernel "$LAB_DIR/lun1"
-}
 table 1 4
 serve "vhost-partition = '2' # as in detour.conf"
 check "a partition is found" guest '

@@ -40,6 +40,12 @@ go_on() {
 vhost_is() {
     [[ $(field plugin-a-vm ".vhost.$1") == "$2" ]]
 }
+uuid=7a110000-0000-4000-8000-00000000000b
+# table START... - partitions of 2 MiB; the last one has the UUID
+table() {
+    { echo -n 'label: gpt' && printf '\nstart=%sMiB, size=2MiB' "$@" && echo ", uuid=$uuid"; } |
+        sfdisk --quiet --no-reread --no-tell-kernel "$LAB_DIR/lun1"
+}
 
 start_proxy a
 start_proxy b
