@@ -23,6 +23,7 @@
 #include "plugin/vhost/kept.h"
 #include "plugin/vhost/vhost_impl.h"
 
+#define ROUTE_MS  20
 #define RETRY_MS  100
 #define LOOK_MS   1000
 #define TABLE_MS  5000
@@ -108,6 +109,30 @@ close_vm(void)
     kept_end();
 }
 
+static void
+follow_keeper(int wait_ms)
+{
+    struct pollfd fds[] = {{kept_find_keeper(vhost.opt.path), POLLIN, 0},
+                           {s.stop, POLLIN, 0}};
+
+    if (fds[0].fd >= 0 && poll(fds, 2, wait_ms) > 0 && fds[0].revents)
+        kept_hear_keeper();
+    s.has_keeper = kept_has_keeper();
+}
+
+/* During an outage, the keeper may be restarted and the VM powered off. */
+static int
+grant_range(int64_t pid)
+{
+    while (!s.stops && !vhost_disk_is_reachable()) {
+        if (has_hung_up())
+            return -ECONNRESET;
+        follow_keeper(0);
+        poll(NULL, 0, ROUTE_MS);
+    }
+    return vhost_disk_grant(kept_grant(), pid);
+}
+
 static int
 open_vm(void)
 {
@@ -120,7 +145,7 @@ open_vm(void)
 
     if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) < 0)
         return -errno;
-    if (known_size && (e = vhost_disk_grant(kept_grant(), peer.pid)) < 0)
+    if (known_size && (e = grant_range(peer.pid)) < 0)
         return e;
     vm = calloc(1, sizeof *vm);
     if (!vm || epoll_ctl(vhost.epoll, EPOLL_CTL_ADD, fd, &end) < 0) {
@@ -189,17 +214,6 @@ accept_vm(int listener)
              e == -EBUSY ? "another VM uses this disk" : strerror(-e));
 }
 
-static void
-follow_keeper(int wait_ms)
-{
-    struct pollfd fds[] = {{kept_find_keeper(vhost.opt.path), POLLIN, 0},
-                           {s.stop, POLLIN, 0}};
-
-    if (fds[0].fd >= 0 && poll(fds, 2, wait_ms) > 0 && fds[0].revents)
-        kept_hear_keeper();
-    s.has_keeper = kept_has_keeper();
-}
-
 static int
 handle(struct vuser_message *m)
 {
@@ -232,7 +246,7 @@ answer_message(void)
     int e = kept_receive(&m);
 
     if (e == 0 && !grant())
-        e = vhost_disk_grant(kept_grant(), vhost.vm->pid);
+        e = grant_range(vhost.vm->pid);
     if (e == 0)
         e = vuser_message_copy(&reply, &m);
     if (e == 0)

@@ -103,6 +103,19 @@ get_lun(struct router_lun *lun)
     return e;
 }
 
+bool
+vhost_disk_is_reachable(void)
+{
+    struct router *r = door_enter();
+    struct router_lun lun;
+    bool waits =
+        router_get_lun(r, &lun, 1) == -EIO ||
+        (range_is_partition(&vhost.opt.range) && gate_is_held(router_gate(r)));
+
+    door_leave();
+    return !waits;
+}
+
 static int
 look_up(struct found *f)
 {
@@ -217,15 +230,6 @@ vhost_disk_tend(struct range_grant *g)
 
 /* ---- the table under a running VM ---------------------------------------- */
 
-static bool
-has_route(void)
-{
-    bool held = gate_is_held(router_gate(door_enter()));
-
-    door_leave();
-    return !held;
-}
-
 /* A look-up reads much more than the table, so it follows only a change. */
 void
 vhost_disk_watch(void)
@@ -238,7 +242,8 @@ vhost_disk_watch(void)
     vhost_lock();
     before = vhost.device.nqueues > 0 ? uses : 0;
     vhost_unlock();
-    if (!before || !has_route() || read_lun(table, 0, sizeof table) < 0 ||
+    if (!before || !vhost_disk_is_reachable() ||
+        read_lun(table, 0, sizeof table) < 0 ||
         (good_uses == before && memcmp(table, good_table, sizeof table) == 0) ||
         look_up(&f) < 0)
         return;

@@ -73,6 +73,9 @@ _Noreturn void vhost_give_up(const char *why);
  * lock.  Those that look up the range may wait for a route.
  * errors:  -ESHUTDOWN; -ENXIO see vhost.range_error */
 
+/* vhost_disk_is_reachable - false: a look-up would wait for a route. */
+bool vhost_disk_is_reachable(void);
+
 /* vhost_disk_locate - look up the range while no VM has the disk. */
 int vhost_disk_locate(void);
 

@@ -95,8 +95,8 @@ tell("now")
 vm.send(0, OUT, 0, 512)'
 kill_plugin a
 go_on "a VM dies with a write in its queue while no plugin runs"
-holds_nothing() { [[ ! $(find "/proc/${LAB_PID["keeper-a-vm"]}/fd" -lname '/memfd:*') ]]; }
-check "the keeper frees its memory" eventually holds_nothing
+holds_nothing() { [[ ! $(find "/proc/${LAB_PID[$1]}/fd" -lname '/memfd:guest*') ]]; }
+check "the keeper frees its memory" eventually holds_nothing keeper-a-vm
 serve "vhost-offset = 32M"
 check "and the write is not sent" guest 'assert VM().read(0, 512) == b"\4" * 512'
 
@@ -139,6 +139,19 @@ except (OSError, struct.error):
 check "a VM that the plugin has disconnected is reported" eventually vhost_is stalled true
 table 44 40
 go_on "and cannot reconnect to other blocks"
+
+start_guest 'vm = VM(); tell("now")'
+kill_plugin a
+stop_proxy b
+black_hole a
+serve "vhost-partition = 2"
+check "a plugin starts without a route" eventually vhost_is keeper true
+restart_keeper
+go_on "its VM is powered off"
+check "and its memory is freed" eventually holds_nothing plugin-a-vm
+heal_paths a
+start_proxy b
+expect_route a local
 
 start_guest '
 vm = VM()
