@@ -19,13 +19,15 @@ struct range {
 struct range_grant {
     int64_t pid; /* of the VM's process */
     char lun[128];
+    uint64_t ends_with_lun; /* 1: it has neither a size nor a partition */
     uint64_t offset, size; /* bytes; size 0: nothing */
 };
 
 /* range_is_partition - is r looked up in the partition table? */
 bool range_is_partition(const struct range *r);
 
-/* range_continues - may a running VM that had before go on with now? */
+/* range_continues - may a running VM that had before go on with now?  A range
+ * may grow, but not lose its end, as it would with a line of the disk's file. */
 bool range_continues(const struct range_grant *before,
                      const struct range_grant *now);
 

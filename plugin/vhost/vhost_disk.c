@@ -21,7 +21,7 @@
 
 #define TABLE_BYTES (32U << 10) /* an MBR, and a GPT with 128 entries */
 
-#define MOVED "the range has moved or shrunk since the VM started"
+#define MOVED "the range has changed since the VM started"
 #define KEEPS "%s: the VM keeps its old range: %s"
 
 static uint64_t again_ms;
@@ -188,6 +188,7 @@ vhost_disk_grant(struct range_grant *g, int64_t pid)
     if (e < 0)
         return e;
     snprintf(now.lun, sizeof now.lun, "%s", vhost.opt.lun);
+    now.ends_with_lun = ends_with_lun();
     now.offset = f.range.offset;
     now.size = f.range.size;
     if (!f.error && before.size && before.pid == pid &&

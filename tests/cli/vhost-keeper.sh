@@ -83,8 +83,13 @@ vm = VM()
 tell("now")
 assert vm.size() == 16 * MIB and vm.write(0, b"\3" * 512) == OK'
 stop_plugin a
+serve "${range[0]}"
+eventually vhost_is queues 2
+check "a file that has lost its size does not widen the VM's disk" vhost_is size $((16 << 20))
+stop_plugin a
 serve "vhost-offset = 32M"
-check "a range that moves under the VM is reported" eventually logged plugin-a-vm "keeps its old range"
+check "a range that moves under the VM is reported" \
+    eventually vhost_is range_error "the range has changed since the VM started"
 go_on "the VM goes on"
 guest 'VM().write(0, b"\4" * 512)'
 is "with its old blocks, and the next VM gets the new ones" "$(on_lun 256) $(on_lun 8192)" "3 4"
