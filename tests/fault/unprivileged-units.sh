@@ -147,7 +147,9 @@ check "the helpers rescan a grown LUN" server a "detourctl grow $LAB_LUN"
 server a "sed -i 's/no_path_retry fail/no_path_retry queue/' /etc/multipath.conf; multipathd reconfigure" >&2
 check "the multipath device queues" eventually logged kernel-a 'queues I/O when all paths'
 fails_over "the upgraded host" "$DEVICE" "$VHOST"
-check "a helper has had multipathd stop queueing" logged kernel-a 'disabled queueing on'
+black_hole a # a failover can end before Linux has given the paths up
+check "a helper has had multipathd stop queueing" eventually logged kernel-a 'disabled queueing on'
+heal_paths a
 
 check "a is rolled back" install_on_a "$RELEASE_TREE" build
 fails_over "a new plugin" "$DEVICE" "$VHOST"
