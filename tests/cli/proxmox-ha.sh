@@ -16,7 +16,7 @@ pve_stand_ins
 # shellcheck source=tests/lib/proxmox/checks.sh
 . "$PVE_TOP/tests/lib/proxmox/checks.sh"
 mkdir -p /etc/pve/{ha,qemu-server}
-STATUS=/etc/pve/ha/manager_status
+STATUS=/etc/pve/ha/manager_status QUEUE=/etc/pve/ha/crm_commands
 pve_reset
 detour-proxmox enable >/dev/null
 printf 'n%d 1\n' 1 2 3 >/run/members
@@ -57,6 +57,19 @@ evacuated() {
     manager n1 && after 0 >/dev/null
 }
 
+# begins COMMAND... - n1 asks for the mode, and one command runs each second.
+# Then the mode begins, and n1 fails back.
+begins() {
+    outage && after 300 >/dev/null
+    echo 'enable-node-maintenance n1' >$QUEUE
+    manager n1 && mv $STATUS /run/requested && manager ''
+    printf '%s\n' "$@" ": >$QUEUE; sed 's/\"n1\":\"online/\"n1\":\"maintenance/' /run/requested >$STATUS" >/run/steps
+    requests 'open my $steps, "<", "/run/steps"; my $looks; no warnings;
+        *Time::HiRes::sleep = sub { system scalar <$steps> if ++$looks % 20 == 0 };
+        Detour::Evacuate::await_mode()' >/dev/null
+    rm $QUEUE && manager n1 && routed n1 local
+}
+
 # ---- evacuation ----------------------------------------------------------------
 
 outage
@@ -94,9 +107,9 @@ is "the last node takes guests again" "$(after 0)" "disable n1"
 
 outage && manager n1 && after 300 >/dev/null && routed n1 local
 is "an administrator's earlier maintenance mode stays" "$(after 9999)" ""
-outage && echo 'enable-node-maintenance n1' >/etc/pve/ha/crm_commands
+outage && echo 'enable-node-maintenance n1' >$QUEUE
 is "so does one that is still queued" "$(after 300)" ""
-rm /etc/pve/ha/crm_commands
+rm $QUEUE
 evacuated && routed n1 local
 echo 'ignoring crm command - node n1 is already in maintenance state' >/run/journal-n2
 is "and a later one" "$(after 9999)" ""
@@ -104,6 +117,10 @@ evacuated && routed n1 local
 echo "node 'n1': state changed from 'maintenance' => 'online'" >/run/journal-n2
 is "and one that has replaced ours unseen" "$(after 9999)" ""
 rm /run/journal-n2
+taken=": >$QUEUE; cp /run/requested $STATUS" again="echo enable-node-maintenance n1 >>$QUEUE"
+is "and one that is queued with ours" "$(begins "$again" "$taken"; after 9999)" ""
+is "or before ours has begun" "$(begins "$taken" "$again"; after 9999)" ""
+is "which ours alone is not mistaken for" "$(begins true "$taken"; after 9999)" "disable n1"
 outage && touch /run/no-quorum && after 300 >/dev/null && rm /run/no-quorum
 manager n1 && routed n1 local
 is "and one after a failed request" "$(after 9999)" ""

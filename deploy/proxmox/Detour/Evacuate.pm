@@ -5,6 +5,7 @@
 #   idle    redirected for the delay, and HA uses the node   enter    asked
 #   asked   the manager has the request                      confirm  ours
 #   asked   it has ignored the request                       yield    done
+#   asked   an administrator sends a command too                      done
 #   ours    an administrator has ended the mode              yield    done
 #   ours    local for the delay, or no other node is left    leave    done
 #   done    local for the delay                              rearm    idle
@@ -20,6 +21,7 @@ use Detour::HA;
 use Detour::Nodes qw(ask_node is_on_node online_nodes read_file run_on);
 
 my $INTERVAL_S = 5;    # the manager takes commands every 10 s
+my $POLLS_PER_S = 20;
 my $RETRY_S = 60;
 my $ANSWER_S = 300;    # a new manager needs two minutes to take over
 my $REPEAT_S = 86400;  # after a second evacuation within this time,
@@ -71,11 +73,12 @@ sub check_targets {
     die "it needs $needed other nodes with local paths, and finds $local\n" if $local < $needed;
 }
 
-# A command passes through this file on its way to the status, so read it first.
-sub is_queued {
+# The number of commands for this node's mode.  They pass through this file on their
+# way to the status, so read it first to miss none, and last to count none twice.
+sub queued {
     my $node = PVE::INotify::nodename();
 
-    return scalar((read_file('/etc/pve/ha/crm_commands') // '') =~ /-node-maintenance \Q$node\E$/m);
+    return scalar(() = (read_file('/etc/pve/ha/crm_commands') // '') =~ /-node-maintenance \Q$node\E$/mg);
 }
 
 sub set_mode {
@@ -88,7 +91,7 @@ sub enter {
     my $node = PVE::INotify::nodename();
 
     check_targets(Detour::HA::status());
-    return if is_queued();    # since the decision
+    return if queued();    # since the decision
     my $status = Detour::HA::status();
     my @containers = grep { /^ct:/ } Detour::HA::running_here($status);
 
@@ -102,7 +105,7 @@ sub enter {
     if (!eval { set_mode('enable'); 1 }) {
         my $error = $@;
 
-        Detour::HA::save('evacuation', $record) if !is_queued();
+        Detour::HA::save('evacuation', $record) if !queued();
         die $error;
     }
     Detour::HA::announce('warning', 'This node is redirected. It enters maintenance mode until failback.');
@@ -132,12 +135,32 @@ sub leave {
     my ($record) = @_;
     my $stays = was_requested_again(@_);
 
-    return if is_queued();
+    return if queued();
     set_mode('disable') if !$stays;
     set_state($record, 'done');
     Detour::HA::announce('info', $stays
         ? 'This node stays in maintenance mode, which an administrator has also requested.'
         : 'This node leaves maintenance mode.');
+}
+
+# Until the mode has begun, the manager does not log a second request.  Its only trace
+# is the queue.
+sub await_mode {
+    my ($record, $node) = (Detour::HA::load('evacuation'), PVE::INotify::nodename());
+
+    while (($record->{state} // '') eq 'asked' && abs(time - $record->{asked_s}) <= $ANSWER_S) {
+        my $status = Detour::HA::status();
+        my $ours = Detour::HA::in_maintenance($status, $node) ? 0 : 1;
+
+        return if ($status->{node_status}{$node} // '') eq 'maintenance';
+        for (1 .. $POLLS_PER_S) {
+            if (queued() > $ours) {
+                set_state($record, 'done');
+                return Detour::HA::announce('info', 'An administrator has taken over the maintenance mode.');
+            }
+            Time::HiRes::sleep(1 / $POLLS_PER_S);
+        }
+    }
 }
 
 my %ACTIONS = (
@@ -154,7 +177,7 @@ my %ACTIONS = (
 # step MEMORY DELAY_S - MEMORY begins empty.  A failed action is announced once.
 sub step {
     my ($memory, $delay_s) = @_;
-    my $queued = is_queued();
+    my $queued = queued();
     my ($status, $route) = (Detour::HA::status(), Detour::HA::route());
     my ($node, $clock_s) = (PVE::INotify::nodename(), clock_gettime(CLOCK_MONOTONIC));
     my $record = Detour::HA::load('evacuation');
@@ -188,7 +211,7 @@ sub watch {
     die "the delay is a number of minutes from 1 to 9999, not $minutes\n" if $minutes !~ /^[1-9]\d{0,3}\z/a;
     local $Detour::Nodes::LIMIT_S = 60;
     while (1) {
-        eval { step($memory, $minutes * 60) };
+        eval { step($memory, $minutes * 60); await_mode() };
         warn $@ if $@ && $@ ne $last;
         $last = $@;
         sleep $INTERVAL_S;
