@@ -126,6 +126,9 @@ manager n1 && routed n1 local
 is "and one after a failed request" "$(after 9999)" ""
 evacuated && manager ''
 is "an evacuation that an administrator ends is not repeated" "$(after 9999)" ""
+is "a command that takes too long is reported as such" \
+    "$(requests '$Detour::Nodes::LIMIT_S = 0.1; Detour::Nodes::run_on(qw(n1 failed tail -f /dev/null))')" \
+    "node n1: failed: timed out"
 check_fails "the delay is in minutes" 'number of minutes' detour-proxmox evacuate 5m
 
 # ---- shutdown ------------------------------------------------------------------

@@ -13,6 +13,7 @@ our @EXPORT_OK = qw(ask_node ask_nodes is_on_node online_nodes read_file run run
 
 # The time limit of run_on, for callers that no administrator can interrupt.
 our $LIMIT_S;
+my $TIMED_OUT = 124;    # the exit status of timeout(1)
 
 sub read_file {
     open my $file, '<', $_[0] // '' or return undef;
@@ -23,14 +24,15 @@ sub read_file {
 # run WHAT COMMAND... - its output; if it fails, WHAT begins the message.
 sub run {
     my ($what, @command) = @_;
-    my ($output, $error) = ('', 'no message');
-
-    PVE::Tools::run_command(
+    my ($output, $error) = ('');
+    my $status = PVE::Tools::run_command(
         \@command,
         outfunc => sub { $output .= "$_[0]\n" },
         errfunc => sub { $error = $_[0] =~ s/^detour-proxmox: //r },
         noerr => 1,
-    ) == 0 or die "$what: $error\n";
+    );
+
+    die "$what: " . ($status == $TIMED_OUT ? 'timed out' : $error // "exit status $status") . "\n" if $status;
     return $output;
 }
 
