@@ -571,7 +571,7 @@ link_conn_pump(struct link *k)
     direction = nbd_aio_get_direction(k->nbd);
     if ((direction & LIBNBD_AIO_DIRECTION_READ) &&
         (ended || (k->revents & POLLIN)))
-        r = link_io_receive(k);
+        r = nbd_aio_notify_read(k->nbd);
     else if ((direction & LIBNBD_AIO_DIRECTION_WRITE) &&
              (ended || (k->revents & POLLOUT)))
         r = link_io_send(k);

@@ -15,8 +15,6 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
-#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/point.h"
@@ -24,7 +22,6 @@
 
 /* libnbd returns after each TLS record.  The limit keeps the leader's other work
  * from waiting for more than a fraction of a millisecond. */
-#define RECORD_SIZE      16384
 #define RECORDS_PER_POLL 16
 
 /* Whoever is the last to use w says that it has ended. */
@@ -188,20 +185,6 @@ link_push(struct link *k)
     k->batching = false;
     cork_locked(k, 0);
     return full;
-}
-
-int
-link_io_receive(struct link *k)
-{
-    int r = nbd_aio_notify_read(k->nbd), queued = 0;
-
-    if (r == -1 || nbd_aio_is_processing(k->nbd) != 1 ||
-        ioctl(k->fd, FIONREAD, &queued) < 0)
-        return r;
-    for (int n = MIN(queued / RECORD_SIZE, RECORDS_PER_POLL);
-         n > 0 && r == 0 && !link_conn_ended(k); n--)
-        r = nbd_aio_notify_read(k->nbd);
-    return r;
 }
 
 static bool

@@ -62,7 +62,7 @@ act(struct link *k, const struct pollfd fds[LINK_FDS])
     if (fds[0].revents & ~(POLLIN | POLLOUT))
         return false;
     if (fds[0].revents & POLLIN)
-        r = link_io_receive(k);
+        r = nbd_aio_notify_read(k->nbd);
     else if (fds[0].revents & POLLOUT)
         r = link_io_send(k);
     if (r == -1)
