@@ -149,6 +149,7 @@ look(struct round *r)
     const struct config *c = r->g->config;
     FREED struct query *queries = text_array(c->nhosts, sizeof *queries);
     double after_s = (double)(clock_ms() - r->f->began_ms) / 1000;
+    uint64_t since_ms = r->f->incomplete_ms ? r->f->incomplete_ms : clock_ms();
     size_t n = 0;
 
     for (size_t i = 0; i < c->nhosts; i++)
@@ -156,10 +157,16 @@ look(struct round *r)
             queries[n++] = (struct query){
                 .host = &c->hosts[i], .names = r->names, .nnames = r->n};
     query_ask(c, queries, n);
+    r->f->incomplete_ms = 0;
     for (size_t i = 0; i < r->n; i++) {
+        struct gone_view *v = &r->tasks[i].view;
+
         take_answers(r, i, queries, n);
-        r->tasks[i].view.after_s = after_s;
-        r->tasks[i].decision = gone_fence_decide(&r->tasks[i].view);
+        if (v->incomplete)
+            r->f->incomplete_ms = since_ms;
+        v->incomplete_s = (double)(clock_ms() - since_ms) / 1000;
+        v->after_s = after_s;
+        r->tasks[i].decision = gone_fence_decide(v);
     }
     for (size_t i = 0; i < n; i++)
         json_decref(queries[i].texts);

@@ -10,6 +10,7 @@
 /* What one command keeps between its rounds.  Starts zeroed, but for began_ms. */
 struct ctl_fence {
     uint64_t began_ms;
+    uint64_t incomplete_ms; /* an answer was missing in each look since; or 0 */
     uint64_t
         since_ms[CONFIG_HOSTS_MAX]; /* a target in each round since; or 0 */
 };

@@ -25,7 +25,7 @@
 #define GONE_PATIENCE_S 2.5
 /* If no other host answers, this host's own network may still be starting. */
 #define GONE_ALONE_S 15.0
-/* So long after the question, the answers that have come must do. */
+/* When answers have been missing for so long, the others must do. */
 #define GONE_ANSWERS_S 20.0
 /* Between two such fences.  It doubles each time. */
 #define GONE_SPACING_MS      60000
@@ -61,6 +61,7 @@ struct gone_view {
     /* A proxy that answered a moment ago has not now.  It may be the fencer, or
      * the only one that hears a target or knows of a fence. */
     bool incomplete;
+    double incomplete_s; /* how long each look has been so */
 };
 
 enum gone_step {

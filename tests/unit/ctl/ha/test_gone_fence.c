@@ -245,9 +245,9 @@ test_missing_answer_decides_nothing_for_a_while(void **state)
     v.incomplete = true;
     json_object_clear(v.answers[0]);
     assert_step(GONE_WATCH);
-    v.after_s = GONE_ANSWERS_S;
+    v.after_s = v.incomplete_s = GONE_ANSWERS_S;
     assert_step(GONE_ORDER);
-    v.after_s = 3;
+    v.incomplete_s = 3;
     fence(1, "done", 1);
     assert_step(GONE_FENCED);
     json_object_clear(v.answers[1]);
