@@ -49,7 +49,8 @@ follow_proof(struct block *b, uint64_t deadline_ms)
         proof = kept_read(b->opt->statedir, &array);
     /* After an error, the next review reads the file again. */
     p->array = proof.error ? (struct lun_array){.vendor = ""} : array;
-    if (atomic_exchange(&p->on, proof.path_fence) == proof.path_fence)
+    if (proof.error ||
+        atomic_exchange(&p->on, proof.path_fence) == proof.path_fence)
         return;
     if (proof.path_fence)
         log_info("lun %s: single failed paths are fenced", b->name);
