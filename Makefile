@@ -6,6 +6,10 @@
 # is picked up by itself.  Variants (asan, tsan) are this same Makefile with
 # another BUILD and SANITIZE.  V=1 prints each command.
 
+ifneq ($(word 2,$(CURDIR))$(word 2,$(BUILD)),)
+$(error make cannot build in a path with a space: move the tree, or change BUILD)
+endif
+
 VERSION  := 0.3.0
 REPORTED := $(shell deploy/version $(VERSION))
 PREFIX   ?= /usr/local

@@ -109,6 +109,10 @@ named     = $(if $(T),$(sort $(foreach w,$(T),$(foreach t,$(1),\
 	      $(if $(findstring $(w),$(t)),$(t))))),$(1))
 QUICK    := $(call tier,quick) $(UNIT)
 CHECKED  := $(call named,$(if $(T),$(SCRIPTS) $(UNIT),$(QUICK)))
+UNMATCHED = $(strip $(foreach w,$(T),$(if $(findstring $(w),$(CHECKED)),,$(w))))
+ifneq ($(and $(filter check,$(GOALS)),$(UNMATCHED)),)
+$(error no test matches: $(UNMATCHED))
+endif
 RUN       = BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/run
 
 .PHONY: check check-faults check-deploy check-all

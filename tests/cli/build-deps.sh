@@ -28,6 +28,10 @@ check "it installs" would_make install
 check_fails "unit tests want all that is missing" \
     'deploy/install-deps installs' would_make tests
 check_fails "so does make check" 'deploy/install-deps installs' would_make check
+check_fails "a mistyped test is named before anything is built" 'no test matches: nosuch' \
+    env -u MAKEFLAGS MAKELEVEL=1 make --dry-run "BUILD=$dir/build" check T="test_quirk nosuch"
+mkdir "$dir/my tree" && cp Makefile "$dir/my tree"
+check_fails "a path with a space is refused" 'path with a space' make -C "$dir/my tree"
 
 for goal in bench lint fuzz; do
     is "install-deps knows the packages of make $goal" \
