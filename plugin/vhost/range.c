@@ -83,8 +83,7 @@ range_is_partition(const struct range *r)
 bool
 range_continues(const struct range_grant *before, const struct range_grant *now)
 {
-    return (before->ends_with_lun || !now->ends_with_lun) &&
-           strncmp(before->lun, now->lun, sizeof now->lun) == 0 &&
+    return strncmp(before->lun, now->lun, sizeof now->lun) == 0 &&
            before->offset == now->offset && before->size <= now->size;
 }
 

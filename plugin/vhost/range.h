@@ -26,8 +26,7 @@ struct range_grant {
 /* range_is_partition - is r looked up in the partition table? */
 bool range_is_partition(const struct range *r);
 
-/* range_continues - may a running VM that had before go on with now?  A range
- * may grow, but not lose its end, as it would with a line of the disk's file. */
+/* range_continues - may a running VM that had before go on with now? */
 bool range_continues(const struct range_grant *before,
                      const struct range_grant *now);
 

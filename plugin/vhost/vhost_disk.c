@@ -182,6 +182,7 @@ int
 vhost_disk_grant(struct range_grant *g, int64_t pid)
 {
     struct range_grant before = g->size ? *g : load_grant(), now = {.pid = pid};
+    bool same_vm = before.size && before.pid == pid;
     struct found f;
     int e = look_up(&f);
 
@@ -191,18 +192,20 @@ vhost_disk_grant(struct range_grant *g, int64_t pid)
     now.ends_with_lun = ends_with_lun();
     now.offset = f.range.offset;
     now.size = f.range.size;
-    if (!f.error && before.size && before.pid == pid &&
-        !range_continues(&before, &now))
+    if (!f.error && same_vm && !range_continues(&before, &now))
         f.error = MOVED;
     if (f.error && !g->size)
         return refuse(f.error);
+    /* The disk's file may have lost a line, which is no growth. */
+    if (!f.error && same_vm && now.ends_with_lun && !before.ends_with_lun)
+        f.error = MOVED;
     if (f.error) {
-        if (strcmp(g->lun, now.lun) != 0)
+        if (strcmp(before.lun, now.lun) != 0)
             vhost_give_up("the running VM's disk is on another LUN: restore "
                           "lun=, or stop the VM");
         log_warning(KEEPS, vhost.opt.path, f.error);
-        f.range = (struct range){.offset = g->offset, .size = g->size};
-        now = *g;
+        f.range = (struct range){.offset = before.offset, .size = before.size};
+        now = before;
     }
     /* The size comes last, because it makes g valid for the next plugin. */
     memcpy(g, &now, offsetof(struct range_grant, size));
