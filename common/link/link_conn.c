@@ -574,7 +574,7 @@ link_conn_pump(struct link *k)
         r = nbd_aio_notify_read(k->nbd);
     else if ((direction & LIBNBD_AIO_DIRECTION_WRITE) &&
              (ended || (k->revents & POLLOUT)))
-        r = link_io_send(k);
+        r = nbd_aio_notify_write(k->nbd);
     else if (direction == 0 && ended)
         fail_socket(k, "the peer closed the connection");
     k->revents = 0;

@@ -172,13 +172,6 @@ void link_conn_export(struct link *k, struct link_status *st);
  * threads: any */
 short link_conn_events(unsigned direction);
 
-/* link_io_send - the socket is writable: send several TLS records of a large
- * command.  Reads are not repeated like this, because after one
- * nbd_aio_notify_read too many, libnbd 1.14 does not resume a half-sent write.
- * returns: as nbd_aio_notify_write
- * threads: the leader, without k->lock */
-int link_io_send(struct link *k);
-
 /* link_conn_note_reason - keep what libnbd said in this thread when the
  * connection broke; the first reason counts.
  * threads: any, without k->lock */

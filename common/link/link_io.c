@@ -20,10 +20,6 @@
 #include "common/point.h"
 #include "common/link/link_impl.h"
 
-/* libnbd returns after each TLS record.  The limit keeps the leader's other work
- * from waiting for more than a fraction of a millisecond. */
-#define RECORDS_PER_POLL 16
-
 /* Whoever is the last to use w says that it has ended. */
 static void
 tell(struct link_wait *w, int error, bool sent)
@@ -185,27 +181,6 @@ link_push(struct link *k)
     k->batching = false;
     cork_locked(k, 0);
     return full;
-}
-
-static bool
-has_more_to_send(struct link *k)
-{
-    return nbd_aio_is_processing(k->nbd) == 1 &&
-           (nbd_aio_get_direction(k->nbd) & LIBNBD_AIO_DIRECTION_WRITE);
-}
-
-int
-link_io_send(struct link *k)
-{
-    int r = nbd_aio_notify_write(k->nbd);
-
-    if (r == -1 || !has_more_to_send(k))
-        return r;
-    LOCKED(&k->lock, cork_locked(k, 1));
-    for (int n = 0; n < RECORDS_PER_POLL && r == 0 && has_more_to_send(k); n++)
-        r = nbd_aio_notify_write(k->nbd);
-    LOCKED(&k->lock, cork_locked(k, 0));
-    return r;
 }
 
 static bool

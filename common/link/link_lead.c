@@ -64,7 +64,7 @@ act(struct link *k, const struct pollfd fds[LINK_FDS])
     if (fds[0].revents & POLLIN)
         r = nbd_aio_notify_read(k->nbd);
     else if (fds[0].revents & POLLOUT)
-        r = link_io_send(k);
+        r = nbd_aio_notify_write(k->nbd);
     if (r == -1)
         link_conn_note_reason(k);
     return r == 0 && nbd_aio_get_direction(k->nbd) != 0;
