@@ -85,6 +85,7 @@ kernel_files() {
         "$multipath" '}' >"$dir/multipath.conf"
     sed 's/scan = auto/scan = manual/' "$LAB_TOP/tests/lab/machine/iscsid-$timers.conf" \
         >"$dir/iscsid.conf"
+    echo "${KERNEL_ISCSID-}" >>"$dir/iscsid.conf" # a test's own settings
     echo "InitiatorName=iqn.2026-11.test.lab:$1" >"$dir/initiatorname.iscsi"
     {
         echo "link set lo up"
