@@ -146,6 +146,7 @@ watch() {
 migrating() { manager '' && sed -i 's/"state":"started"/"state":"migrate","target":"n2","uid":"x"/' $STATUS; }
 
 pve_program systemd-run
+pve_program systemctl 'echo "${JOB-7 shutdown.target start waiting}"'
 outage && manager '' vm:101 vm:102
 printf 'vm: %s\n\tstate started\n\n' 100 101 102 >/etc/pve/ha/resources.cfg
 echo "scsi0: $VOLUME" | tee /etc/pve/qemu-server/{100,101}.conf >/dev/null
@@ -158,7 +159,10 @@ is "and no guest is stopped" "$(stuck)" ""
 echo 'n1 is shutting down' >/run/leaving-n2
 is "if one does, the guests on the storage get another target" "$(prepare)" \
     "crm-command migrate vm:100 n3 crm-command migrate vm:101 n3"
-is "they have time to leave" "$(watch 8)" ""
+is "but not outside a shutdown" "$(JOB='' prepare; calls ^systemd-run)" $'\n0'
+check "a shutdown during the start of the guests is covered" \
+    grep '^ExecStopPost=.* shutdown$' "$PVE_TOP/deploy/proxmox/pve-guests.service.d/detour.conf"
+is "the guests have time to leave" "$(watch 8)" ""
 is "a long migration has more" "$(migrating && watch 20)" ""
 is "one that keeps failing ends with a stop" \
     "$(migrating && MEANWHILE="sed -i 's/\"x/&x/' $STATUS" watch 9)" "set vm:100 --state stopped"

@@ -94,6 +94,8 @@ sub prepare {
     return if !Detour::HA::running_here($status) || !Detour::HA::storages()->%*;
     return if !Detour::HA::in_maintenance($status, PVE::INotify::nodename())
         && (read_file('/etc/pve/datacenter.cfg') // '') !~ /^ha:.*\bshutdown_policy=migrate\b/m;
+    # A failed start of pve-guests.service also leads here.
+    return if run('systemctl failed', qw(systemctl list-jobs --no-legend shutdown.target)) !~ /\bstart\b/;
     choose_targets($status);
     run('systemd-run failed', qw(systemd-run --no-block --unit detour-ha-shutdown),
         qw(--property DefaultDependencies=no /usr/sbin/detour-proxmox watch-shutdown));
