@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: kernel-hosts
+# tier: faults; needs: kernel-hosts idle
 # A seed of make harm on dm-multipath.  The array holds writes while a host loses its
 # paths, and then its peer.
 # shellcheck source=tests/harm/tap.sh
