@@ -70,8 +70,9 @@ struct lun_options {
     struct lun_member members[LUN_MEMBERS_MAX]; /* this host included */
     size_t nmembers;
     bool readonly;
-    bool path_fence;         /* block: lun/block/path_fence.h is wanted */
-    bool spoiled;            /* block: as in lun_status, but of a predecessor */
+    bool path_fence; /* block: lun/block/path_fence.h is wanted */
+    bool spoiled;    /* block: as in lun_status, but of a predecessor */
+    bool heir;       /* iscsi: it fences for all processes of an unclean boot */
     const char *expected_id; /* or NULL; another identity: never usable */
     const char *initiator;   /* iscsi: our IQN */
     const char *chap_user;   /* iscsi: or NULL */

@@ -104,6 +104,7 @@ open_parts(struct share *s)
     recorded_init(&s->recorded, s->hosts, s->config, NULL);
     opt.expected_id = recorded_expected(&s->recorded);
     opt.spoiled = s->marked;
+    opt.heir = true;
     opt.notify = lun_news;
     opt.opaque = s;
     s->lun = lun_create(&opt);
@@ -447,7 +448,7 @@ share_get_status(struct share *s, struct share_status *st)
     st->fences = s->fences;
     st->fences_failed = s->fences_failed;
     pthread_mutex_unlock(&s->lock);
-    st->rebooted = !st->open && s->config->fence == CONFIG_FENCE_PR &&
+    st->rebooted = !st->serve.settled && s->config->fence == CONFIG_FENCE_PR &&
                    boot_mark_any_old(s->hosts->statedir, s->config->name);
     if (st->open)
         monitor_get(s->monitor, &st->monitor);

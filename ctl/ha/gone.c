@@ -250,8 +250,12 @@ judge_share(const struct gone *g, const json_t *share, double after_s)
         return not_clear(OTHER_RELEASE,
                          "its proxy's answer cannot be understood");
     f = judge_sessions(g, sessions, after_s);
-    if (!f.clear)
+    if (!f.clear || is_overdue(share))
         return f;
+    if (field_true(share, "unfenced") && is_unused(share))
+        return not_clear(
+            WAIT_OR_CHECK,
+            "it has restarted, and has not fenced its old keys yet");
     if (orphans > 0)
         return not_clear(
             WAIT_OR_OFF,
@@ -263,12 +267,6 @@ judge_share(const struct gone *g, const json_t *share, double after_s)
             "its proxy is %s (%s) and has not served since it started, so "
             "writes of its predecessor may still reach the LUN",
             field_text(share, "state"), field_text(share, "reason"));
-    if (is_overdue(share))
-        return f;
-    if (field_true(share, "unfenced") && is_unused(share))
-        return not_clear(
-            WAIT_OR_CHECK,
-            "it has restarted, and has not fenced its old keys yet");
     if (field_true(share, "unfenced"))
         return not_clear(WAIT_OR_CHECK "; undrain it if it is drained",
                          "its kernel failed redirected writes that the array "

@@ -36,11 +36,7 @@ block_own_init(struct block *b)
     err = block_own_owes(b) ? block_host_key(b, &o->inherited_key) : 0;
     if (err && err != -EUCLEAN) /* a damaged epoch is never used again */
         return err;
-    err = boot_mark_set(o->statedir, b->name, b->opt->process);
-    if (err)
-        log_warning("lun %s: cannot record this process in %s: %s; after a "
-                    "power loss, this host may not fence its old writes",
-                    b->name, o->statedir, strerror(-err));
+    boot_mark_set(o->statedir, b->name, b->opt->process);
     return 0;
 }
 
@@ -78,7 +74,7 @@ settle(struct block *b, uint64_t no)
     struct block_own *o = &b->own;
 
     if (o->rebooted)
-        boot_mark_clear_old(o->statedir, b->name);
+        boot_mark_clear_old(o->statedir, b->name, NULL);
     SCOPED_LOCK(&b->lock);
     if (no > o->fenced_no)
         o->fenced_no = no;

@@ -5,7 +5,12 @@
  * The file holds a key to a line.  It is written before each REGISTER, and
  * once more, led by CLEAN_MARK, by a process that left nothing behind.  A line
  * with NAME_MARK holds the session name of the key before it; an older version
- * takes that for one more key that is gone. */
+ * takes that for one more key that is gone.
+ *
+ * After an unclean boot a plugin may start late or never, while its VMs start
+ * on other hosts.  The proxy, which answers "detourctl gone", therefore takes
+ * over the keys of every process that has left a boot mark.  If such a process
+ * is just registering, its new key may be among them; it then takes another. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +18,7 @@
 #include "common/log.h"
 #include "common/rules.h"
 #include "lun/iscsi/iscsi_pr.h"
+#include "lun/keys/boot_mark.h"
 #include "lun/keys/epoch.h"
 #include "lun/keys/key.h"
 
@@ -98,8 +104,12 @@ is_foreign(const struct lun_options *opt, uint64_t raw)
 static int
 inherit_grave(struct iscsi_lun *l, uint64_t key, uint64_t next, bool clean)
 {
-    struct iscsi_nexus *grave = calloc(1, sizeof(*grave));
+    struct iscsi_nexus *grave;
 
+    TAILQ_FOREACH(grave, &l->graves, link)
+        if (grave->key == key)
+            return 0;
+    grave = calloc(1, sizeof(*grave));
     if (!grave)
         return -ENOMEM;
     if (next >> 48 == NAME_MARK)
@@ -114,21 +124,21 @@ inherit_grave(struct iscsi_lun *l, uint64_t key, uint64_t next, bool clean)
     return 0;
 }
 
-int
-iscsi_inherit_load(struct iscsi_lun *l)
+static int
+inherit_from(void *lun, const char *process)
 {
+    struct iscsi_lun *l = lun;
     const struct lun_options *opt = l->opt;
-    const uint64_t in_use = IN_USE_MARK;
     uint64_t keys[OWN_KEYS_MAX + 1];
     bool clean, foreign = false;
     int n;
 
-    n = epoch_load_keys(opt->statedir, opt->name, opt->process, keys,
+    n = epoch_load_keys(opt->statedir, opt->name, process, keys,
                         OWN_KEYS_MAX + 1);
     if (n < 0) {
         log_error("lun %s: cannot read the previous process's reservation keys "
-                  "in %s: %s",
-                  opt->name, opt->statedir, strerror(-n));
+                  "in %s/%s.%s.keys: %s",
+                  opt->name, opt->statedir, opt->name, process, strerror(-n));
         return n;
     }
     clean = n > 0 && keys[0] == CLEAN_MARK;
@@ -146,8 +156,34 @@ iscsi_inherit_load(struct iscsi_lun *l)
         log_warning("lun %s: %s records reservation keys of another host or "
                     "cluster number; they are left alone",
                     opt->name, opt->statedir);
-    /* There is no REGISTER to save this before. */
-    return opt->fence == LUN_FENCE_DRAIN ? save_file(l, &in_use, 1) : 0;
+    return 0;
+}
+
+int
+iscsi_inherit_load(struct iscsi_lun *l)
+{
+    const struct lun_options *opt = l->opt;
+    const uint64_t in_use = IN_USE_MARK;
+    int err = inherit_from(l, opt->process);
+
+    if (err)
+        return err;
+    if (opt->fence == LUN_FENCE_DRAIN) /* no REGISTER will save the file */
+        return save_file(l, &in_use, 1);
+    if (opt->heir && rule_kept(RULE_OWN_BOOT))
+        err = boot_mark_each_old(opt->statedir, opt->name, inherit_from, l);
+    if (!err)
+        boot_mark_set(opt->statedir, opt->name, opt->process);
+    return err;
+}
+
+void
+iscsi_inherit_fenced(const struct iscsi_lun *l)
+{
+    const struct lun_options *opt = l->opt;
+
+    boot_mark_clear_old(opt->statedir, opt->name,
+                        opt->heir ? NULL : opt->process);
 }
 
 bool
@@ -174,4 +210,5 @@ iscsi_inherit_leave(struct iscsi_lun *l, bool clean)
     n = collect_locked(l, false, keys + 1);
     if (n > 0 || l->key != 0 || opt->fence == LUN_FENCE_DRAIN)
         save_file(l, keys, n + 1);
+    boot_mark_clear(opt->statedir, opt->name, opt->process);
 }

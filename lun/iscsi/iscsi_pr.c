@@ -441,6 +441,8 @@ register_anew(struct iscsi_lun *l)
         err = reserve_and_look(l, &via, &keys);
     if (!err)
         err = bury_all(l, &via, &keys);
+    if (!err && LOCKED(&l->lock, l->registration_no == 0))
+        iscsi_inherit_fenced(l);
     if (!err && !LOCKED(&l->lock, l->info.mode_known))
         err = iscsi_setup_mode(&via);
     if (!err)

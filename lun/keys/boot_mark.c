@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/file/shared.h"
+#include "common/log.h"
 #include "common/scoped.h"
 #include "common/slots.h"
 
@@ -40,18 +41,19 @@ path_of(char path[PATH_MAX], const char *statedir, const char *lun,
     return err;
 }
 
-int
+void
 boot_mark_set(const char *statedir, const char *lun, const char *process)
 {
     char path[PATH_MAX];
     int err = path_of(path, statedir, lun, process);
+    SCOPED_FD fd = err ? -1 : shared_open(path, O_RDONLY | O_CREAT, 0600);
 
+    if (!err)
+        err = fd < 0 ? -errno : slots_sync_folder(statedir);
     if (err)
-        return err;
-
-    SCOPED_FD fd = shared_open(path, O_RDONLY | O_CREAT, 0600);
-
-    return fd < 0 ? -errno : slots_sync_folder(statedir);
+        log_warning("lun %s: cannot record this process in %s: %s; after a "
+                    "power loss, this host may not fence its old writes",
+                    lun, statedir, strerror(-err));
 }
 
 void
@@ -106,15 +108,47 @@ boot_mark_any_old(const char *statedir, const char *lun)
                                  : boot_mark_any(statedir, lun);
 }
 
-void
-boot_mark_clear_old(const char *statedir, const char *lun)
+/* name is that of a mark of lun.  A process has no dot in its name. */
+static const char *
+process_of(const char *name, const char *lun, char process[NAME_MAX])
 {
+    const char *start = name + strlen(lun) + 1;
+
+    snprintf(process, NAME_MAX, "%.*s", (int)strcspn(start, "."), start);
+    return process;
+}
+
+int
+boot_mark_each_old(const char *statedir, const char *lun,
+                   int (*f)(void *opaque, const char *process), void *opaque)
+{
+    char id[BOOT_ID_LEN + 1];
+    char process[NAME_MAX];
+    DIR *dir;
+    int err = 0;
+
+    if (read_boot_id(id) < 0)
+        return 0; /* then no process has made a mark either */
+    dir = opendir(statedir);
+    if (!dir)
+        return errno == ENOENT ? 0 : -errno;
+    for (const char *name; !err && (name = next_old(dir, lun, id));)
+        err = f(opaque, process_of(name, lun, process));
+    closedir(dir);
+    return err;
+}
+
+void
+boot_mark_clear_old(const char *statedir, const char *lun, const char *process)
+{
+    char owner[NAME_MAX];
     char id[BOOT_ID_LEN + 1];
     DIR *dir = read_boot_id(id) == 0 ? opendir(statedir) : NULL;
 
     if (!dir)
         return;
     for (const char *name; (name = next_old(dir, lun, id));)
-        unlinkat(dirfd(dir), name, 0);
+        if (!process || strcmp(process_of(name, lun, owner), process) == 0)
+            unlinkat(dirfd(dir), name, 0);
     closedir(dir);
 }

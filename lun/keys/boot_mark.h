@@ -7,8 +7,8 @@
 
 #include <stdbool.h>
 
-/* boot_mark_set - the mark is on disk when this returns 0; errors: -errno. */
-int boot_mark_set(const char *statedir, const char *lun, const char *process);
+/* boot_mark_set - the mark is on disk when this returns; a failure is logged. */
+void boot_mark_set(const char *statedir, const char *lun, const char *process);
 
 /* boot_mark_clear - the process ends, and all its writes have ended. */
 void boot_mark_clear(const char *statedir, const char *lun,
@@ -21,7 +21,16 @@ bool boot_mark_any_old(const char *statedir, const char *lun);
 /* boot_mark_any - the same for any boot, including this one. */
 bool boot_mark_any(const char *statedir, const char *lun);
 
-/* boot_mark_clear_old - the keys of all earlier boots are fenced. */
-void boot_mark_clear_old(const char *statedir, const char *lun);
+/* boot_mark_each_old - call f for each mark of an earlier boot.
+ *
+ * errors:  -errno, or the first result of f that is not 0 */
+int boot_mark_each_old(const char *statedir, const char *lun,
+                       int (*f)(void *opaque, const char *process),
+                       void *opaque);
+
+/* boot_mark_clear_old - the keys that process had in earlier boots are fenced;
+ * NULL: those of all processes. */
+void boot_mark_clear_old(const char *statedir, const char *lun,
+                         const char *process);
 
 #endif

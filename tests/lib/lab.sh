@@ -376,7 +376,13 @@ power_off() {
     for name in "${!LAB_PID[@]}"; do
         [[ $name != *-"$1" && $name != *-"$1"-* ]] || lab_kill "$name" KILL
     done
-    has_kernel "$1" || ip netns del "$1"
+    if ! has_kernel "$1"; then
+        ip netns del "$1"
+        # It will keep the machine's boot ID, so its marks get another one.
+        for name in "$LAB_DIR/$1"/state/*.boot; do
+            [[ ! -e $name ]] || mv "$name" "${name%.*.boot}.$RANDOM$RANDOM.boot"
+        done
+    fi
     rm -rf "${LAB_RUN:?}/$1"
 }
 

@@ -3,6 +3,7 @@
  * key, and host 2 fences it.  The write must not land afterwards. */
 #include <pthread.h>
 
+#include "lun/keys/boot_mark.h"
 #include "lun/keys/witness.h"
 #include "tests/unit/lun/iscsi/array_san.h"
 
@@ -17,6 +18,7 @@ start_on(struct host *h, unsigned number, const char *process,
     struct lun_options opt = host_options(h, number, device);
 
     opt.process = process;
+    opt.heir = strcmp(process, "proxy") == 0;
     opt.reserve = LUN_RESERVE_AUTO;
     opt.members[opt.nmembers++].number = number;
     opt.probe_timeout_ms = 5000;
@@ -88,6 +90,68 @@ test_key_of_another_process_does_not_hide_the_write(void **state)
     assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
     assert_int_equal(resets(), 1);
     host_down(&a);
+    host_down(&b);
+}
+
+static void
+reboot_host_1(void)
+{
+    assert_int_equal(
+        san_run("cd %s/host1 && mv t@vm.*.boot t@vm.earlier.boot", dir), 0);
+}
+
+/* The plugin does not start before its VM runs on host 2. */
+static void
+proxy_starts_first(bool keys_lost)
+{
+    struct host proxy;
+    struct host plugin;
+    struct host b;
+
+    leave_a_write(&b);
+    reboot_host_1();
+    if (keys_lost)
+        array_do("lose keys");
+    start(&proxy, 1, "proxy");
+    register_again(&b);
+    assert_no_stale_write(&b);
+    start(&plugin, 1, "vm");
+    assert_int_equal(resets(), 0);
+    host_down(&plugin);
+    host_down(&proxy);
+    host_down(&b);
+    assert_false(boot_mark_any(proxy.state, "t"));
+}
+
+static void
+test_proxy_fences_a_plugin_of_the_last_boot(void **state)
+{
+    (void)state;
+    proxy_starts_first(false);
+}
+
+static void
+test_proxy_ends_a_keyless_session_of_the_last_boot(void **state)
+{
+    (void)state;
+    proxy_starts_first(true);
+}
+
+static void
+test_proxy_spares_a_plugin_that_has_started_first(void **state)
+{
+    struct host proxy;
+    struct host plugin;
+    struct host b;
+
+    (void)state;
+    leave_a_write(&b);
+    reboot_host_1();
+    start(&plugin, 1, "vm");
+    start(&proxy, 1, "proxy");
+    assert_no_stale_write(&plugin);
+    host_down(&plugin);
+    host_down(&proxy);
     host_down(&b);
 }
 
@@ -423,6 +487,9 @@ main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         array_test(test_key_of_another_process_does_not_hide_the_write),
+        array_test(test_proxy_fences_a_plugin_of_the_last_boot),
+        array_test(test_proxy_ends_a_keyless_session_of_the_last_boot),
+        array_test(test_proxy_spares_a_plugin_that_has_started_first),
         array_test(test_host_that_registers_during_the_reset_keeps_its_key),
         array_test(test_reset_in_place_of_an_abort_spares_a_new_key_too),
         array_test(test_peer_that_was_stopped_notices_the_loss),
