@@ -138,7 +138,9 @@ repeat(struct volume *v, uint64_t lba, uint64_t blocks, const uint8_t *block)
     for (size_t at = 0; at < sizeof(chunk); at += VOLUME_BLOCK)
         memcpy(&chunk[at], block, VOLUME_BLOCK);
     while (!err && blocks > 0) {
-        uint64_t n = blocks < CHUNK ? blocks : CHUNK;
+        /* A chunk that ended inside a page would keep a hole from following. */
+        uint64_t room = CHUNK - lba % CHUNK;
+        uint64_t n = blocks < room ? blocks : room;
         uint64_t hole = zero ? volume_hole(v, lba) : 0;
 
         if (hole > 0)
