@@ -266,6 +266,12 @@ judge_usable(struct verdict *v, const struct verdict_options *opt,
     return VERDICT_SLOW;
 }
 
+static unsigned
+patience_of(const struct verdict *v, const struct verdict_options *opt)
+{
+    return MAX(opt->probe_timeout_ms, 2 * v->latency_ms);
+}
+
 static enum verdict_state
 judge(struct verdict *v, const struct verdict_options *opt,
       const struct verdict_sample *s, uint64_t now_ms)
@@ -273,8 +279,7 @@ judge(struct verdict *v, const struct verdict_options *opt,
     bool grace = v->state == VERDICT_UNKNOWN &&
                  age_ms(v->since_ms, now_ms) < opt->io_timeout_ms;
     bool answered = s->known && s->probe_done && is_answer(s->probe_error);
-    unsigned patience_ms =
-        (unsigned)MAX(opt->probe_timeout_ms, 2 * (uint64_t)v->latency_ms);
+    unsigned patience_ms = patience_of(v, opt);
 
     v->paths_removed = s->paths_known > 0 && s->paths_expected > s->paths_known
                            ? s->paths_expected - s->paths_known
@@ -316,6 +321,11 @@ verdict_step(struct verdict *v, const struct verdict_options *opt,
 {
     enum verdict_state next = judge(v, opt, s, now_ms);
 
+    if (next == VERDICT_LOST || next == VERDICT_UNKNOWN || v->failures > 0 ||
+        overdue(s->probe_sent_ms, patience_of(v, opt), now_ms))
+        v->steady_ms = 0;
+    else if (v->steady_ms == 0)
+        v->steady_ms = now_ms;
     if (next == v->state)
         return false;
     v->state = next;

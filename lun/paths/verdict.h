@@ -59,11 +59,12 @@ struct verdict_options {
 
 struct verdict {
     enum verdict_state state;
-    uint64_t since_ms; /* of the last change of state */
-    uint64_t good_ms;  /* start of the present run of good answers; 0: none.
+    uint64_t since_ms;  /* of the last change of state */
+    uint64_t good_ms;   /* start of the present run of good answers; 0: none.
                           An overdue probe ends a run, whatever the state */
-    uint64_t slow_ms;  /* the last time it was slow; 0: never */
-    char reason[160];  /* for people; never empty */
+    uint64_t steady_ms; /* the same, but probes may take twice latency_ms */
+    uint64_t slow_ms;   /* the last time it was slow; 0: never */
+    char reason[160];   /* for people; never empty */
     enum verdict_loss loss; /* valid in VERDICT_LOST */
     unsigned latency_ms;    /* of recent probes */
     unsigned paths_removed; /* expected, and not even known */

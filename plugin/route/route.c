@@ -392,11 +392,24 @@ order_return(struct route *r, const struct scene *s)
     return come_home(r, s, s->ev->why);
 }
 
+/* Since when the local paths have been fit for a failback; 0: they are not.
+ * Late probes do not count against them if the peer's are about as late. */
+static uint64_t
+fit_ms(const struct route *r, const struct scene *s)
+{
+    const struct route_view *v = s->view;
+    const struct route_peer *p = &v->peers[r->peer];
+    bool shared = p->ready && v->local_lag_ms >= s->opt->probe_timeout_ms &&
+                  3 * p->lag_ms > 2 * v->local_lag_ms;
+
+    return shared && !v->local_slow ? v->local_steady_ms : v->local_good_ms;
+}
+
 /* The earliest moment of a return without an order. */
 static uint64_t
 return_ms(const struct route *r, const struct scene *s)
 {
-    uint64_t from = s->view->local_good_ms;
+    uint64_t from = fit_ms(r, s);
 
     if (r->starting && from < r->started_ms + ROUTE_LOGIN_MS)
         return from;
@@ -407,7 +420,7 @@ static bool
 may_return(const struct route *r, const struct scene *s)
 {
     return !r->manual && !r->latch.shut && may_go_home(s) &&
-           s->view->local_registered && s->view->local_good_ms != 0 &&
+           s->view->local_registered && fit_ms(r, s) != 0 &&
            s->now_ms >= return_ms(r, s);
 }
 

@@ -89,8 +89,9 @@ struct route_view {
     bool local_slow;        /* usable, and a peer that is not slow is better */
     uint64_t local_good_ms; /* since when it has been usable, and not slow where
                                that counts; 0: it is not */
-    unsigned local_orphans; /* writes of ours that have not come back */
-    bool local_registered;  /* we could write there at once */
+    uint64_t local_steady_ms; /* the same at any constant latency */
+    unsigned local_orphans;   /* writes of ours that have not come back */
+    bool local_registered;    /* we could write there at once */
     bool local_failing;     /* lost, but the target answers: VERDICT_FAILING */
     uint64_t local_wait_ms; /* verdict_wait_ms; 0 with local_lost: gone */
     uint64_t local_lag_ms;  /* verdict_lag_ms */

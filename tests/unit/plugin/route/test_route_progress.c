@@ -114,6 +114,7 @@ look(struct cluster *c)
     w->view.local_usable = w->view.local_registered = verdict_usable(v);
     w->view.local_lost = v->state == VERDICT_LOST;
     w->view.local_good_ms = v->good_ms;
+    w->view.local_steady_ms = v->steady_ms;
     w->view.local_wait_ms = verdict_wait_ms(v, w->now);
     w->view.local_lag_ms = verdict_lag_ms(v, w->now);
     w->view.oldest_ms = w->r.peer == SELF ? 0 : c->hosts[w->r.peer].latency_ms;
@@ -200,6 +201,28 @@ carrier_latency(const struct cluster *c)
     if (route_holds(c->w.r.phase))
         return HANGS;
     return c->hosts[c->w.r.peer == SELF ? HERE : c->w.r.peer].latency_ms;
+}
+
+static void
+test_progress_slow_paths_fail_back_only_from_a_slow_peer(void **state)
+{
+    struct cluster c;
+
+    (void)state;
+    for (unsigned seed = 1; seed <= SEEDS; seed++) {
+        unsigned latency_ms;
+
+        begin(&c, seed);
+        latency_ms = draw(&c, TIMEOUT + STEP_MS, 5000);
+        c.hosts[HERE].latency_ms = GONE;
+        run(&c, 3000);
+        c.hosts[HERE].latency_ms = latency_ms;
+        run(&c, 60000);
+        CHECK(&c, c.w.r.phase == REDIRECTED && c.arrived == 1);
+        slow_for_all(&c, latency_ms);
+        run(&c, 120000);
+        CHECK(&c, c.w.r.phase == LOCAL && c.arrived == 2 && c.fences == 0);
+    }
 }
 
 static void
@@ -562,6 +585,7 @@ int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        ROUTE_TEST(test_progress_slow_paths_fail_back_only_from_a_slow_peer),
         ROUTE_TEST(test_progress_shared_latency_moves_no_route),
         ROUTE_TEST(test_progress_host_that_hangs_alone_fails_over_in_a_second),
         ROUTE_TEST(test_progress_outage_of_all_peers_fences_none),
