@@ -26,6 +26,7 @@ struct client {
     int64_t pid;
     bool here;
     bool expected;     /* a restart has cost it its connection */
+    bool returned;     /* it was expected when it joined */
     bool owed;         /* what clients_join_lun is to know */
     bool copied;       /* owed only because another connection of pid was */
     unsigned failures; /* copied: how many there had been by then */
@@ -254,10 +255,17 @@ clients_join(int64_t pid)
         flushes_owe(flushes, &c->flushes);
     }
     c->here = true;
+    c->returned = c->expected;
     c->expected = false;
     flushes_join(flushes, &c->flushes);
     save_connected_locked();
     return &c->flushes;
+}
+
+bool
+clients_has_returned(const struct flush_client *f)
+{
+    return ((const struct client *)f)->returned;
 }
 
 void

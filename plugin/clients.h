@@ -29,6 +29,13 @@ void clients_join_lun(struct flushes *f);
 struct flush_client *clients_join(int64_t pid);
 void clients_leave(struct flush_client *c);
 
+/* clients_has_returned - does c replace a connection to our predecessor?
+ *
+ * Such a VM is not told that the array protects the LUN; its writes just fail.
+ * QEMU would refuse to reconnect to a read-only export, and nbdkit would keep
+ * the connection read-only after the protection has ended. */
+bool clients_has_returned(const struct flush_client *c);
+
 /* clients_hand_over - this process is about to exit.  Its successor expects the
  * connections that end from now on. */
 void clients_hand_over(void);

@@ -494,8 +494,10 @@ detour_can_write(void *handle)
 {
     struct router_lun l;
 
-    (void)handle;
-    return get_lun(&l) < 0 ? -1 : !l.readonly;
+    if (get_lun(&l) < 0)
+        return -1;
+    return !(clients_has_returned(handle) ? parameters.lun->readonly
+                                          : l.readonly);
 }
 
 static int

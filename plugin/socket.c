@@ -146,9 +146,11 @@ describe_lun(struct connection *c, struct buffer *out, bool go)
                e == -EIO ? "the size of the LUN is unknown: no path and no peer"
                          : "the plugin is stopping");
     } else {
-        grant(c, out, &l);
         if (go)
             begin_requests(c);
+        if (c->client && clients_has_returned(c->client))
+            l.readonly = s.front.lun->readonly;
+        grant(c, out, &l);
     }
     return true;
 }

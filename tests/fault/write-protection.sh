@@ -58,4 +58,23 @@ check "and writes once it is lifted again" eventually can_write 4
 heal_paths a
 expect_route a local 30000
 check "the LUN stays writable after the failback" can_write 3
+
+await_file() { echo "while not os.path.exists('$LAB_DIR/$1'): signal.alarm(15); time.sleep(0.1)"; }
+vm "import os, time" "os.mkdir('$LAB_DIR/running')" "$(await_file restarted)" \
+    "h = nbd.NBD(); h.connect_uri(sys.argv[1])" "$(writes 5 5)" "os.mkdir('$LAB_DIR/back')" \
+    "$(await_file lifted-again)" "$(writes 5 5)" >"$LAB_DIR/vm.out" &
+old_vm=$!
+check "another VM is connected" eventually test -e "$LAB_DIR/running"
+protect on
+lab_kill plugin-a-vm KILL
+start_plugin a
+check "a restarted plugin is read-only for new VMs" eventually is_read_only
+touch "$LAB_DIR/restarted"
+check "that VM reconnects" eventually test -e "$LAB_DIR/back"
+protect off
+check "the protection is lifted" eventually can_write 6
+touch "$LAB_DIR/lifted-again"
+wait $old_vm
+is "its write fails only while the LUN is protected" \
+    "$(sed -n '5p;8p' "$LAB_DIR/vm.out" | xargs) $(on_lun 5)" "EPERM ok 5"
 lab_end
