@@ -21,6 +21,8 @@ KERNEL_DEVICE=/dev/mapper/mpatha
 KERNEL_PACKAGES=${KERNEL_PACKAGES:-$LAB_TOP/build/kernel-host}
 KERNEL_LINUX=$KERNEL_PACKAGES # holds the kernel and its modules
 [[ ! ${KERNEL_UBLK-} ]] || KERNEL_LINUX=${KERNEL_PACKAGES%/*}/kernel-ublk
+# A newer User-Mode Linux, laid out like build/kernel-ublk, needs much less CPU time.
+KERNEL_LINUX=${LAB_LINUX:-$KERNEL_LINUX}
 KERNEL_CABLES=(san1 san2 net1 net2 admin) # admin is the test's, and is never cut
 AGENT=$BUILD/tests/tools/agent
 
@@ -120,7 +122,7 @@ kernel_boot() {
             "link set $cable master ${KERNEL_CABLES[i]} up" | ip -batch - || return 1
     done
     TMPDIR=/dev/shm setsid "$KERNEL_LINUX/usr/bin/linux.uml" rootfstype=hostfs rw \
-        "${options[@]}" con=null \
+        "${options[@]}" seccomp=auto con=null \
         con0=null,fd:1 nbd.nbds_max=0 "uml_dir=$LAB_DIR/kernel-$1" "DIR=$LAB_DIR/kernel-$1" \
         >>"$LAB_DIR/log/kernel-$1" 2>&1 </dev/null &
     LAB_PID["kernel-$1"]=$!
