@@ -156,7 +156,7 @@ arrive_locked(struct gate *g, struct gate_request *rq)
 {
     rq->waited = rq->listed;
     if (!rq->listed) {
-        rq->begun_ms = clock_ms();
+        rq->begun_ms = rq->progress_ms = clock_ms();
         rq->lag_ms = clock_real_ms() - rq->begun_ms;
         list_locked(g, rq);
     }
@@ -206,6 +206,8 @@ gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms)
     SCOPED_LOCK(&g->lock);
     if (!rq->held)
         arrive_locked(g, rq);
+    if (rq->deferred)
+        rq->progress_ms = clock_ms();
     rq->deferred = must_defer_locked(g, rq);
     if (!g->sealed && !rq->deferred) {
         uint64_t limit = limit_locked(g, rq, limit_ms);
@@ -299,7 +301,7 @@ gate_note_piece(struct gate *g, struct gate_request *rq,
     if (rq->route.where == GATE_LOCAL)
         gate_note_answer(g, rq);
     note_latency_locked(g, rq->entered_ms, now_ms);
-    rq->entered_ms = now_ms;
+    rq->entered_ms = rq->progress_ms = now_ms;
 }
 
 uint64_t
@@ -550,6 +552,9 @@ gate_get_stats(struct gate *g, struct gate_stats *st)
             st->held--;
         else
             *oldest = MAX(*oldest, age_ms(rq, since_ms, now));
+        if (rq->inside)
+            st->stalled_ms =
+                MAX(st->stalled_ms, age_ms(rq, rq->progress_ms, now));
         st->oldest_ms = MAX(st->oldest_ms, age_ms(rq, rq->begun_ms, now));
     }
     st->longest_wait_ms = MAX(g->longest_wait_ms, st->oldest_held_ms);

@@ -77,10 +77,11 @@ struct gate_request {
     TAILQ_ENTRY(gate_request) entry; /* in requests */
     TAILQ_ENTRY(gate_request) write; /* in writes */
     bool listed, held, inside;
-    bool deferred;       /* it is held for its turn */
-    uint64_t begun_ms;   /* first gate_try: how long the VM waits */
-    uint64_t lag_ms;     /* of clock_ms behind clock_real_ms, then */
-    uint64_t entered_ms; /* last entry into the route, or last piece */
+    bool deferred;        /* it is held for its turn */
+    uint64_t begun_ms;    /* first gate_try: how long the VM waits */
+    uint64_t lag_ms;      /* of clock_ms behind clock_real_ms, then */
+    uint64_t entered_ms;  /* last entry into the route, or last piece */
+    uint64_t progress_ms; /* its arrival, its turn, or its last piece */
     /* read by the caller after gate_try */
     struct gate_route route;
     struct gate_facts facts;
@@ -246,7 +247,8 @@ struct monitor_requests gate_local_requests(struct gate *g);
 struct gate_stats {
     unsigned inside, held; /* without those that wait for their turn */
     uint64_t oldest_inside_ms, oldest_held_ms; /* ages; 0: nobody */
-    uint64_t oldest_ms; /* of either kind, since it came */
+    uint64_t stalled_ms; /* as oldest_inside_ms, but with earlier attempts */
+    uint64_t oldest_ms;  /* of either kind, since it came */
     uint64_t longest_wait_ms;
     unsigned long answered;
     unsigned orphans; /* ranges that writes wait for */

@@ -116,7 +116,7 @@ router_status(struct router *r)
         report_route(r, &t), "queue", "held", (json_int_t)g.held, "oldest_ms",
         (json_int_t)g.oldest_ms, "oldest_held_ms", (json_int_t)g.oldest_held_ms,
         "inflight", (json_int_t)g.inside, "oldest_inflight_ms",
-        (json_int_t)g.oldest_inside_ms, "longest_stall_ms",
+        (json_int_t)g.stalled_ms, "longest_stall_ms",
         (json_int_t)g.longest_wait_ms, "answered", (json_int_t)g.answered,
         "orphans", (json_int_t)g.orphans, "given_up", g.dirty, "latency",
         latency_json(&r->latency), "lun_status", report_lun(r->lun, &m),

@@ -422,6 +422,11 @@ test_gate_tells_the_oldest_on_own_paths(void **state)
     assert_int_equal(st.inside, 2);
     assert_in_range(st.oldest_inside_ms, 300, 59999);
     assert_true(st.oldest_ms >= 60000);
+    one.progress_ms -= 40000;
+    gate_leave(g, &one, false); /* to be sent again */
+    assert_int_equal(gate_enter(g, &one, 0), 0);
+    gate_get_stats(g, &st);
+    assert_true(st.stalled_ms >= 40000);
     leave_and_finish(g, &one);
     assert_int_equal(gate_local_requests(g).oldest_ms, two.entered_ms);
     leave_and_finish(g, &two);
