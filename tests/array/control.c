@@ -165,11 +165,10 @@ say_durable(const struct say *s)
 {
     uint8_t block[VOLUME_BLOCK];
     uint64_t lba;
-    unsigned lun;
-    struct volume *v = read_lun(s->a, s->args[1], &lun);
+    struct volume *v = &s->a->volumes[0];
 
-    if (!v || !read_number(s->args[0], 10, v->blocks - 1, &lba))
-        return "wanted: LBA [LUN]";
+    if (!read_number(s->args[0], 10, v->blocks - 1, &lba))
+        return "wanted: LBA";
     if (volume_read_durable(v, lba, block))
         return "the file fails";
     for (size_t i = 0; i < 16; i++)

@@ -87,7 +87,12 @@ root_up() {
 
 # fill_root HOST, free_root HOST - each sync can free a little more.
 fill_root() {
-    local size
+    local size spare=$LAB_DIR/$1/state/@ballast
+    # A kernel host sees hostfs instead of btrfs, so its proxy sets no space aside.
+    if has_kernel "$1" && [[ $(stat -f -c %T "/run/root-$1") == btrfs ]]; then
+        mkdir -p "$spare" && head -c 1M /dev/urandom | tee "$spare"/{1..31} >"$spare/0"
+        sync -f "$spare"
+    fi
     for size in 1M 4k 4k 4k; do
         dd if=/dev/zero "of=/run/root-$1/ballast" bs=$size oflag=append conv=notrunc 2>/dev/null
         sync -f "/run/root-$1"

@@ -17,7 +17,8 @@
  *   unfired                  rules that no command has met
  *   held [RULE [LBA]]        how many commands a rule holds now
  *   release [RULE [LBA]]     let them go on
- *   durable LBA [LUN]        the first 16 bytes that a cache loss would leave
+ *   durable LBA              the first 16 bytes that a cache loss would leave on
+ *                            volume 1, however that is mapped
  *   attention ASC/ASCQ [LUN] a unit attention for every initiator
  *   map LUN VOLUME [ASC/ASCQ]   another volume behind a LUN (0: none), and the
  *                            unit attention that tells it
