@@ -34,7 +34,9 @@ async def run(w: World, vm: VM, kind: str, start: int, end: int, depth: int) -> 
                 await request("write", offset, length, data)
 
     # A kernel cuts requests to size itself.
-    piece = MIB if kind == "copy" else (1024 if vm.front in ("device", CONTROL) else 32) * MIB
+    piece = (1024 if vm.front in ("device", CONTROL) else 32) * MIB
+    if kind == "copy":
+        piece = COPY_SIZE // depth
     offsets = iter(range(start, end, piece))
     disk, began = Disk(vm.disk.address, lambda: None), w.now()
     serving = asyncio.create_task(disk.serve())
@@ -50,7 +52,8 @@ async def beside_control(w: World, vm: VM, dice: Random) -> Job:
         kind = "trim"
     start = START + dice.choice([0, dice.randrange(0, MIB, SECTOR)])
     end = start + (COPY_SIZE if kind == "copy" else SIZE - dice.randrange(0, MIB, SECTOR))
-    depth, ms = 8 if kind == "copy" else dice.choice([16, 120]), dice.choice([25, 100])
+    depth = dice.choice([2, 24] if kind == "copy" else [16, 120])
+    ms = dice.choice([25, 100])
     inside = [start, end - SECTOR] + [dice.randrange(start, end, SECTOR) for _ in range(30)]
     expected = {start - SECTOR: MARK, end: MARK}
     for offset in inside + list(expected):

@@ -455,6 +455,33 @@ async def plugin_dies_redirected(w: World, v: Host, dice: Random) -> None:
     await trap.spring()
 
 
+@episode(cards=3, overlaps=[])
+async def fence_interrupted(w: World, v: Host, dice: Random) -> None:
+    """A second fault hits the fence of the host that holds the victim's writes."""
+    sender = await served(w, v, dice) if dice.random() < 0.5 else v
+    blow = dice.choice(["array", "plugin", "proxy"])
+    trap = Trap(w, w.on(v))
+    await trap.hold(sender)
+    w.hit(w.hosts)
+    w.allow(Allowance.RESET, w.hosts, 4 + w.registers_in())
+    answer = "do=yes abort=none sense=4/44/00" if blow == "array" else "hold=before"
+    w.tell(f"PREEMPT AND ABORT: {answer}")
+    w.array.say(f"rule name=fence first=yes op=pr-out sa=5 count=4 {answer}")
+    grace = w.allow(Allowance.SLOW_ARRAY, [v], whole=blow != "array")
+    await w.cut(sender, PATHS if sender is v else NETWORKS)
+    if blow == "array":
+        w.undo.append(lambda: w.array.say("forget fence"))
+    else:
+        await until(lambda: w.array.held("fence"), 10)
+        w.array.say("forget fence")
+        for host in [v] if blow == "plugin" else w.others(v, sender):
+            w.meanwhile(w.restart(host, blow, SIGKILL))
+        await asyncio.sleep(WAITS_S)
+        w.array.say("release fence")
+    grace.end = w.now()
+    await trap.spring()
+
+
 @episode()
 async def starved(w: World, v: Host, dice: Random) -> None:
     """A process runs a tenth of the time or not at all, while the victim loses its paths."""
@@ -478,7 +505,7 @@ async def starved(w: World, v: Host, dice: Random) -> None:
 async def operate(w: World, v: Host, peer: Host | None, dice: Random) -> None:
     """An orderly end of the victim's route or of a process on it."""
     target = dice.choice(w.others(v, *[peer] if peer else []))
-    deed = dice.choice(["redirect", "reload", "restart"] +
+    deed = dice.choice(["redirect", "redirect", "reload", "restart"] +
                        (["return", "return", "return", "drain", "reload proxy"] if peer else []))
     if deed == "redirect":
         await w.redirect(v, target)
@@ -493,7 +520,7 @@ async def operate(w: World, v: Host, peer: Host | None, dice: Random) -> None:
         await w.order(v, deed, LUN)
 
 
-@episode()
+@episode(cards=3)
 async def operator(w: World, v: Host, dice: Random) -> None:
     peer = await served(w, v, dice, by_order=True) if dice.random() < 0.6 else None
     trap = Trap(w, w.on(v))
@@ -658,7 +685,14 @@ async def fill_cache(w: World, v: Host, dice: Random, redirected: float) -> Host
     w.array.say("set cached 1 on")  # flushes
     await asyncio.gather(*(vm.write(vm.blocks[0], "write") for vm in w.on(v)))
     peer = await served(w, v, dice, by_order=True) if dice.random() < redirected else None
-    await asyncio.gather(*(vm.write(vm.blocks[1], "write") for vm in w.on(v)))
+    flushes = []
+    if dice.random() < 0.4:  # a flush is answered after writes that it does not cover
+        w.array.say("rule name=early first=yes lun=1 op=flush count=1 hold=after for=500")
+        flushes.append(asyncio.create_task(w.on(v)[0].flush()))
+        await until(lambda: w.array.held("early"), 2, 0.005)
+        w.array.say("forget early")
+    kind = dice.choice(["write", "write", "zero"])
+    await asyncio.gather(*flushes, *(vm.write(vm.blocks[1], kind) for vm in w.on(v)))
     return peer
 
 
@@ -694,7 +728,7 @@ async def flush_fails(w: World, v: Host, dice: Random) -> None:
     w.resume(w.vms + [w.control])
 
 
-@episode(kernel=False, overlaps=[])
+@episode(cards=3, kernel=False, overlaps=[])
 async def cache_lost(w: World, v: Host, dice: Random) -> None:
     """Reported by a deferred error or by POWER ON, which Linux does not pass on."""
     await fill_cache(w, v, dice, redirected=0.5)
