@@ -85,13 +85,14 @@ is_plain_trim(const struct block_request *r)
     return r->io.op == LUN_TRIM && r->io.flags == 0 && r->done == 0;
 }
 
-/* Takes the waiting trims that continue r; returns the bytes of all, with r.
+/* Takes the waiting trims that adjoin *lowest, on either side: nbdkit's threads
+ * and a peer's connections reorder them.  Returns the bytes of all.
  * Zeroes are not joined, because one's final error would fail the others. */
 static uint64_t
-join_trims(struct block *b, const struct block_request *r, uint64_t most,
+join_trims(struct block *b, const struct block_request **lowest, uint64_t most,
            struct block_list *joined)
 {
-    uint64_t count = r->io.count, before;
+    uint64_t count = (*lowest)->io.count, before;
     struct block_request *next;
 
     SCOPED_LOCK(&b->worker_lock);
@@ -100,12 +101,17 @@ join_trims(struct block *b, const struct block_request *r, uint64_t most,
 
         before = count;
         while ((next = block_list_take(&b->bulk))) {
-            bool joins = is_plain_trim(next) && next->device == r->device &&
-                         next->io.offset == r->io.offset + count &&
-                         count + next->io.count <= most;
+            const struct block_request *r = *lowest;
+            bool precedes = next->io.offset + next->io.count == r->io.offset;
+            bool joins =
+                is_plain_trim(next) && next->device == r->device &&
+                (precedes || next->io.offset == r->io.offset + count) &&
+                count + next->io.count <= most;
 
             block_list_add(joins ? joined : &kept, next);
             count += joins ? next->io.count : 0;
+            if (joins && precedes)
+                *lowest = next;
         }
         b->bulk = kept;
     } while (count > before);
@@ -137,6 +143,7 @@ take_turn(struct block *b, struct block_request *r)
     uint64_t count =
         lun_piece(pieces, r->io.offset + r->done, r->io.count - r->done);
     struct block_list joined = {0};
+    const struct block_request *lowest = r;
     int err;
 
     if (block_unwanted(r)) {
@@ -144,8 +151,8 @@ take_turn(struct block *b, struct block_request *r)
         return false;
     }
     if (is_plain_trim(r) && count == r->io.count)
-        count = join_trims(b, r, pieces.most, &joined);
-    err = call_bulk(b, r, count);
+        count = join_trims(b, &lowest, pieces.most, &joined);
+    err = call_bulk(b, lowest, count);
     r->done += count;
     if (!err && r->done < r->io.count && !block_unwanted(r))
         return true;

@@ -154,17 +154,18 @@ test_an_abandoned_request_gets_no_more_turns(void **state)
 static void
 test_only_adjacent_trims_share_a_call_and_its_error(void **state)
 {
-    const uint64_t offsets[] = {0, 10 * MIB, 14 * MIB, 13 * MIB};
-    const uint64_t counts[] = {MIB, 3 * MIB, MIB, MIB};
+    const uint64_t offsets[] = {0, 9 * MIB, 14 * MIB, 13 * MIB};
+    const uint64_t counts[] = {MIB, 4 * MIB, MIB, MIB};
 
     (void)state;
     submit(LUN_TRIM, 0, MIB);
-    submit(LUN_TRIM, 10 * MIB, MIB);
+    submit(LUN_TRIM, 11 * MIB, MIB);
+    submit(LUN_TRIM, 9 * MIB, MIB);
     submit(LUN_TRIM, 12 * MIB, MIB);
     submit(LUN_TRIM, 14 * MIB, MIB);
-    submit(LUN_TRIM, 11 * MIB, MIB);
+    submit(LUN_TRIM, 10 * MIB, MIB);
     submit(LUN_ZERO, 13 * MIB, MIB);
-    complete(6, -ENOLINK);
+    complete(7, -ENOLINK);
     assert_int_equal(calls.n, 4);
     assert_memory_equal(calls.offsets, offsets, sizeof offsets);
     assert_memory_equal(calls.counts, counts, sizeof counts);
