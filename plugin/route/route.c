@@ -392,17 +392,27 @@ order_return(struct route *r, const struct scene *s)
     return come_home(r, s, s->ev->why);
 }
 
-/* Since when the local paths have been fit for a failback; 0: they are not.
- * Late probes do not count against them if the peer's are about as late. */
+static void
+note_shared_lag(struct route *r, const struct scene *s)
+{
+    const struct route_view *v = s->view;
+    const struct route_peer *p =
+        r->phase == ROUTE_REDIRECTED ? &v->peers[r->peer] : NULL;
+
+    if (!p || !p->ready || 3 * p->lag_ms <= 2 * v->local_lag_ms ||
+        v->local_lag_ms < s->opt->probe_timeout_ms || !v->local_steady_ms ||
+        v->local_slow)
+        r->both_late_ms = 0;
+    else
+        r->both_late_ms = MAX(r->both_late_ms ? r->both_late_ms : s->now_ms,
+                              v->local_steady_ms);
+}
+
+/* Since when the local paths have been fit for a failback; 0: they are not. */
 static uint64_t
 fit_ms(const struct route *r, const struct scene *s)
 {
-    const struct route_view *v = s->view;
-    const struct route_peer *p = &v->peers[r->peer];
-    bool shared = p->ready && v->local_lag_ms >= s->opt->probe_timeout_ms &&
-                  3 * p->lag_ms > 2 * v->local_lag_ms;
-
-    return shared && !v->local_slow ? v->local_steady_ms : v->local_good_ms;
+    return r->both_late_ms ? r->both_late_ms : s->view->local_good_ms;
 }
 
 /* The earliest moment of a return without an order. */
@@ -459,7 +469,7 @@ step_local(struct route *r, const struct scene *s)
 static enum route_do
 tick_redirected(struct route *r, const struct scene *s)
 {
-    latch_tick(&r->latch, s->view->local_good_ms, s->now_ms);
+    latch_tick(&r->latch, fit_ms(r, s), s->now_ms);
     if (order_is_over(r, s)) {
         drop_order(r);
         r->ordered = true;
@@ -670,6 +680,7 @@ route_step(struct route *r, const struct route_options *opt,
         r->ordered =
             ev->kind == ROUTE_EV_REDIRECT || ev->kind == ROUTE_EV_RETURN;
     note_trouble(r, &s);
+    note_shared_lag(r, &s);
     act = steps[before](r, &s);
     if (r->phase != before)
         r->entered[r->phase][ev->kind]++;

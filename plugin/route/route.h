@@ -170,6 +170,9 @@ struct route {
     int fencer; /* asked again before others: route_event.fencing; or ROUTE_SELF */
     bool shared; /* the last failover followed an outage of that peer too */
     uint64_t hold_down_ms;
+    /* Since when the local paths have been late but steady, and the serving
+     * peer's about as late; or 0. */
+    uint64_t both_late_ms;
     uint64_t home_ms;        /* of the start or the last failback; 0: none */
     uint64_t home_failed_ms; /* when a return last failed; 0: never */
     bool starting; /* the local paths may still be logging in: no hold-down */

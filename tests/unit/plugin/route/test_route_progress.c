@@ -218,6 +218,11 @@ test_progress_slow_paths_fail_back_only_from_a_slow_peer(void **state)
         run(&c, 3000);
         c.hosts[HERE].latency_ms = latency_ms;
         run(&c, 60000);
+        slow_for_all(&c, latency_ms); /* for less than the hold-down */
+        run(&c, latency_ms + 1000);
+        slow_for_all(&c, 1);
+        c.hosts[HERE].latency_ms = latency_ms;
+        run(&c, 30000);
         CHECK(&c, c.w.r.phase == REDIRECTED && c.arrived == 1);
         slow_for_all(&c, latency_ms);
         run(&c, 120000);
