@@ -123,7 +123,7 @@ preempt_graves(const struct lun_via *via, struct lun_keys *keys,
         if (g->present)
             err = g->dirty ? preempt_abort(via, g->nexus->key)
                            : iscsi_reserve_preempt(via, g->nexus->key);
-        else if (g->dirty)
+        else if (g->dirty && !g->nexus->fenced)
             err = *reset ? 1 : end_session(via, g);
         changed |= g->present || err > 0;
         *reset |= err > 0;
@@ -220,7 +220,7 @@ iscsi_fence_keyless(struct iscsi_lun *l, const struct lun_via *via)
     for (size_t i = 0; i < n && !err; i++) {
         const struct grave *g = &graves[i];
 
-        if (!g->dirty || g->nexus->reinstated ||
+        if (!g->dirty || g->nexus->reinstated || g->nexus->fenced ||
             iscsi_reserve_has(&keys, g->nexus->key))
             continue;
         if (left == 0 && iscsi_session_end(l, g->nexus->name) == 0)

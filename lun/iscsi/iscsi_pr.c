@@ -421,9 +421,21 @@ reserve_and_look(struct iscsi_lun *l, const struct lun_via *via,
 /* The reservation comes before the graves: while there is none, anybody may
  * write, and a late write of ours would land behind its fence. */
 static int
-register_anew(struct iscsi_lun *l)
+register_and_bury(struct iscsi_lun *l, struct lun_via *via)
 {
     struct lun_keys keys;
+    int err = via->key == 0 ? iscsi_fence_keyless(l, via) : 0;
+
+    if (!err)
+        err = register_nexus(l, via);
+    if (!err)
+        err = reserve_and_look(l, via, &keys);
+    return err ? err : bury_all(l, via, &keys);
+}
+
+static int
+register_anew(struct iscsi_lun *l)
+{
     struct lun_via via;
     bool found;
     int err;
@@ -434,15 +446,9 @@ register_anew(struct iscsi_lun *l)
     pthread_mutex_unlock(&l->lock);
     if (!found)
         return -ENOLINK;
-    err = via.key == 0 ? iscsi_fence_keyless(l, &via) : 0;
-    if (!err)
-        err = register_nexus(l, &via);
-    if (!err)
-        err = reserve_and_look(l, &via, &keys);
-    if (!err)
-        err = bury_all(l, &via, &keys);
-    if (!err && LOCKED(&l->lock, l->registration_no == 0))
-        iscsi_inherit_fenced(l);
+    err = LOCKED(&l->lock, l->registration_no == 0)
+              ? iscsi_inherit_fence(l, &via, register_and_bury)
+              : register_and_bury(l, &via);
     if (!err && !LOCKED(&l->lock, l->info.mode_known))
         err = iscsi_setup_mode(&via);
     if (!err)

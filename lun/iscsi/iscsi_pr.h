@@ -103,8 +103,10 @@ int iscsi_pr_look(struct iscsi_lun *l, const struct lun_via *via);
  * errors:  -errno, said with log_error
  */
 int iscsi_inherit_load(struct iscsi_lun *l);
-/* iscsi_inherit_fenced - all of those keys are fenced. */
-void iscsi_inherit_fenced(const struct iscsi_lun *l);
+/* iscsi_inherit_fence - run bury, which fences all graves if it returns 0, in
+ * turn with the host's other processes.  Returns its result. */
+int iscsi_inherit_fence(struct iscsi_lun *l, struct lun_via *via,
+                        int (*bury)(struct iscsi_lun *l, struct lun_via *via));
 /* iscsi_inherit_save - on disk before a REGISTER with a new key leaves. */
 int iscsi_inherit_save(struct iscsi_lun *l);
 /* iscsi_inherit_due_locked - is what it may have left not fenced yet? */

@@ -23,8 +23,6 @@
 #include "lun/iscsi/iscsi_impl.h"
 
 #define DRAWS_MAX 8
-/* After a reboot, proxy and plugin may end the same session in turn. */
-#define TURN_MS 3000
 
 /* ---- names -------------------------------------------------------------- */
 
@@ -117,13 +115,9 @@ set_aborted(struct iscsi_context *ctx, int status, void *data, void *opaque)
 static int
 reinstate(struct iscsi_path *p, uint16_t qualifier)
 {
-    uint64_t until_ms = clock_ms() + TURN_MS;
     int err;
 
-    while ((err = lease(p, qualifier)) == -EADDRINUSE && !p->lun->stopping &&
-           clock_ms() < until_ms)
-        usleep(ISCSI_PAUSE_MS * 1000);
-    if (err)
+    if (lease(p, qualifier) < 0)
         return iscsi_path_trouble(p, "its ISID is not free");
     err = iscsi_login_at(p, p->portal);
     if (err)

@@ -115,7 +115,8 @@ proxy_starts_first(bool keys_lost)
     start(&proxy, 1, "proxy");
     register_again(&b);
     assert_no_stale_write(&b);
-    start(&plugin, 1, "vm");
+    /* On this port it could end its old session only by a reset. */
+    start_on(&plugin, 1, "vm", "iscsi://127.0.0.3/" SAN_IQN "/1");
     assert_int_equal(resets(), 0);
     host_down(&plugin);
     host_down(&proxy);
@@ -151,6 +152,22 @@ test_proxy_spares_a_plugin_that_has_started_first(void **state)
     start(&proxy, 1, "proxy");
     assert_no_stale_write(&plugin);
     host_down(&plugin);
+    host_down(&proxy);
+    host_down(&b);
+}
+
+static void
+test_proxy_starts_beside_a_plugins_damaged_file(void **state)
+{
+    struct host proxy;
+    struct host b;
+
+    (void)state;
+    leave_a_write(&b);
+    reboot_host_1();
+    san_run("echo damaged >%s/host1/t.vm.keys", dir);
+    start(&proxy, 1, "proxy");
+    assert_false(boot_mark_any_old(proxy.state, "t"));
     host_down(&proxy);
     host_down(&b);
 }
@@ -489,6 +506,7 @@ main(int argc, char **argv)
         array_test(test_key_of_another_process_does_not_hide_the_write),
         array_test(test_proxy_fences_a_plugin_of_the_last_boot),
         array_test(test_proxy_ends_a_keyless_session_of_the_last_boot),
+        array_test(test_proxy_starts_beside_a_plugins_damaged_file),
         array_test(test_proxy_spares_a_plugin_that_has_started_first),
         array_test(test_host_that_registers_during_the_reset_keeps_its_key),
         array_test(test_reset_in_place_of_an_abort_spares_a_new_key_too),
