@@ -45,7 +45,7 @@ lab_up
 start_hosts
 printf 'DETOUR\ttest array\t1\tfit\t2026-12-30\tpath-fence\n' >"$LAB_DIR/a/state/arrays"
 check "the result of prove needs no restart" eventually has_logged 'paths are fenced' 1
-failovers=$(logged '-> opening')
+failovers=$(logged '-> opening') blamed=$(logged ': another host fenced')
 lose_path 7
 is "the newer data stays" "$(on_lun 7)" 2
 
@@ -59,6 +59,7 @@ check "a path that cannot register yet is failed again" eventually write_fails_t
 array forget all >/dev/null
 array release >/dev/null
 check "the path gets a key again" within 60000 is_whole
+is "the log blames no other host" "$(logged ': another host fenced')" "$blamed"
 is "there was no failover" "$(logged '-> opening')" "$failovers"
 is "and no LUN RESET" "$(array log | grep -c 'task done')" 0
 
