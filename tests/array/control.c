@@ -377,6 +377,11 @@ set_volume(const struct say *s)
         volume_flush(v, 0, v->blocks);
         return NULL;
     }
+    if (strcmp(s->args[0], "transfer") == 0)
+        return read_number(s->args[2], 10, ARRAY_TRANSFER / VOLUME_BLOCK,
+                           &v->transfer)
+                   ? NULL
+                   : "wanted: BLOCKS";
     if (strlen(s->args[2]) != 32 ||
         strspn(s->args[2], "0123456789abcdef") != 32)
         return "wanted: 32 hexadecimal digits";
@@ -389,7 +394,8 @@ say_set(const struct say *s)
 {
     const char *value = s->args[1];
 
-    if (strcmp(s->args[0], "id") == 0 || strcmp(s->args[0], "cached") == 0)
+    if (strcmp(s->args[0], "id") == 0 || strcmp(s->args[0], "cached") == 0 ||
+        strcmp(s->args[0], "transfer") == 0)
         return set_volume(s);
     for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
         const struct setting *set = &settings[i];

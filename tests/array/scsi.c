@@ -117,7 +117,8 @@ vital_page(const struct volume *v, const struct command *c, uint8_t *d)
     case 0x83:
         return identification(v, c->nexus->port, d);
     case 0xB0:
-        scsi_set_uint32(&d[8], ARRAY_TRANSFER / VOLUME_BLOCK);
+        scsi_set_uint32(&d[8], v->transfer ? (uint32_t)v->transfer
+                                           : ARRAY_TRANSFER / VOLUME_BLOCK);
         scsi_set_uint32(&d[20], ARRAY_TRANSFER / VOLUME_BLOCK);
         scsi_set_uint32(&d[24], 16);
         scsi_set_uint64(&d[36], ARRAY_TRANSFER / VOLUME_BLOCK);

@@ -18,6 +18,7 @@ struct volume {
     uint64_t blocks;
     uint8_t *dirty;     /* a bit for each block */
     uint64_t dirty_end; /* no block from here on is dirty */
+    uint64_t transfer;  /* blocks that it asks for in a command; 0: any */
     bool cached;        /* writes are volatile until they are flushed */
     char id[33];        /* 32 hexadecimal digits: the NAA designator, 6... */
     struct reserve reserve;

@@ -455,26 +455,30 @@ async def plugin_dies_redirected(w: World, v: Host, dice: Random) -> None:
     await trap.spring()
 
 
-@episode(cards=3, overlaps=[])
+@episode(cards=5, overlaps=[])
 async def fence_interrupted(w: World, v: Host, dice: Random) -> None:
-    """A second fault hits the fence of the host that holds the victim's writes."""
-    sender = await served(w, v, dice) if dice.random() < 0.5 else v
-    blow = dice.choice(["array", "plugin", "proxy"])
+    """A second fault hits the fence of the host that holds the victim's writes.  The fence
+    is a peer's, or the victim's own at its failback."""
+    sender, fails_back = v, dice.random() < 0.35
+    if fails_back or dice.random() < 0.4:
+        sender = await served(w, v, dice, only_peer=fails_back, by_order=fails_back)
+    blow = dice.choice(["error", "delay", "plugin", "delay" if fails_back else "proxy"])
     trap = Trap(w, w.on(v))
     await trap.hold(sender)
     w.hit(w.hosts)
     w.allow(Allowance.RESET, w.hosts, 4 + w.registers_in())
-    answer = "do=yes abort=none sense=4/44/00" if blow == "array" else "hold=before"
+    answer = "count=4 do=yes abort=none sense=4/44/00" if blow == "error" else "hold=before"
     w.tell(f"PREEMPT AND ABORT: {answer}")
-    w.array.say(f"rule name=fence first=yes op=pr-out sa=5 count=4 {answer}")
-    grace = w.allow(Allowance.SLOW_ARRAY, [v], whole=blow != "array")
+    w.array.say(f"rule name=fence first=yes op=pr-out sa=5 {answer}")
+    grace = w.allow(Allowance.SLOW_ARRAY, [v], whole=blow != "error")
     await w.cut(sender, PATHS if sender is v else NETWORKS)
-    if blow == "array":
+    if blow == "error":
         w.undo.append(lambda: w.array.say("forget fence"))
     else:
         await until(lambda: w.array.held("fence"), 10)
+        await asyncio.sleep(2 * WAITS_S if blow == "delay" else 0)
         w.array.say("forget fence")
-        for host in [v] if blow == "plugin" else w.others(v, sender):
+        for host in {"plugin": [v], "proxy": w.others(v, sender), "delay": []}[blow]:
             w.meanwhile(w.restart(host, blow, SIGKILL))
         await asyncio.sleep(WAITS_S)
         w.array.say("release fence")
@@ -566,6 +570,17 @@ async def vm_killed(w: World, v: Host, dice: Random) -> None:
     if await w.order(v, "settled", "--wait", "90s") != 0:
         raise Stuck(f"{v.name} does not settle")
     w.move(trap.vms, dice.choice(w.others(v)))
+
+
+@episode(cards=2)
+async def vm_restarts(w: World, v: Host, dice: Random) -> None:
+    """At once and on the same host, whose plugin must order the old and the new writes."""
+    peer = await served(w, v, dice) if dice.random() < 0.3 else None
+    trap = Trap(w, [vm for vm in w.on(v) if vm.front != "device"])
+    await trap.hold(peer or v, control_too=True)
+    await asyncio.gather(*(vm.kill() for vm in trap.vms))
+    w.move(trap.vms, v)
+    await trap.spring(WAITS_S)
 
 
 @episode(cards=2, overlaps=[])
@@ -680,18 +695,19 @@ async def peer_reboots(w: World, v: Host, dice: Random) -> None:
 
 async def fill_cache(w: World, v: Host, dice: Random, redirected: float) -> Host | None:
     """Parks all VMs.  Only the victim's have unflushed writes, because the array reports a
-    loss to one host.  With that chance the victim is redirected between two of them."""
+    loss to one host.  With that chance the victim is redirected before the last ones."""
     await w.park(w.vms + [w.control])
     w.array.say("set cached 1 on")  # flushes
-    await asyncio.gather(*(vm.write(vm.blocks[0], "write") for vm in w.on(v)))
+    both = dice.random() < 0.6
+    await asyncio.gather(*(vm.write(vm.blocks[0], "write") for vm in w.on(v) if both))
     peer = await served(w, v, dice, by_order=True) if dice.random() < redirected else None
     flushes = []
-    if dice.random() < 0.4:  # a flush is answered after writes that it does not cover
+    if not peer and dice.random() < 0.4:  # a flush is answered after writes that it does not cover
         w.array.say("rule name=early first=yes lun=1 op=flush count=1 hold=after for=500")
         flushes.append(asyncio.create_task(w.on(v)[0].flush()))
         await until(lambda: w.array.held("early"), 2, 0.005)
         w.array.say("forget early")
-    kind = dice.choice(["write", "write", "zero"])
+    kind = dice.choice(["write", "zero"])
     await asyncio.gather(*flushes, *(vm.write(vm.blocks[1], kind) for vm in w.on(v)))
     return peer
 
@@ -728,12 +744,18 @@ async def flush_fails(w: World, v: Host, dice: Random) -> None:
     w.resume(w.vms + [w.control])
 
 
-@episode(cards=3, kernel=False, overlaps=[])
+@episode(cards=5, kernel=False, overlaps=[])
 async def cache_lost(w: World, v: Host, dice: Random) -> None:
     """Reported by a deferred error or by POWER ON, which Linux does not pass on."""
-    await fill_cache(w, v, dice, redirected=0.5)
+    peer = await fill_cache(w, v, dice, redirected=0.5)
+    if dice.random() < 0.6:  # what a process knows of unflushed writes must outlast it
+        host, service = (peer, "proxy") if peer and dice.random() < 0.7 else (v, "plugin")
+        loses_peer(w, v, host)
+        await w.restart(host, service, dice.choice([SIGKILL, SIGKILL, SIGTERM]))
+        await w.expect(f"{host.name} registers", lambda: w.is_registered(host))
+        await asyncio.gather(asyncio.sleep(1), *(vm.request("read", vm.blocks[0]) for vm in w.on(v)))
     first = w.on(v)[0]
-    if dice.random() < 0.5:
+    if dice.random() < 0.3:
         w.tell("the array loses its cache, and reports a deferred error")
         w.allow(Allowance.CACHE, [v], flush_errors=1)
         lose_cache(w, v, f"rule name=report op=read lba={first.blocks[0].lba} count=1 "

@@ -116,7 +116,7 @@ async def slow_logins(w: World, dice: Random, seconds: float) -> None:
 
 async def busy(w: World, dice: Random, seconds: float) -> None:
     answer = dice.choice(["sense=2/04/01", "status=busy", "status=full", "sense=b/44/00",
-                          "sense=2/08/00"])
+                          "sense=2/08/00", "status=aborted"])
     await refuses(w, Refusal(REQUESTS, w.now()), f"{answer} for all I/O", seconds,
                   *(f"op={op} {answer}" for op in DATA))
 

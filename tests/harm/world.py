@@ -47,6 +47,7 @@ class World:
             VM(n, area + n * BLOCKS * STRIDE, self.record, array, self.now,
                random.Random(dice.random())) for n in range(1 + len(hosts) * len(FRONTS)))
         self.dice = dice
+        self.transfer = 0 if KERNEL else dice.choice([0, 512])  # Linux reads it only once
         self.undo: list[Callable[[], Any]] = []
         self.background: list[asyncio.Task[None]] = []
         self.open_faults: list[Fault] = []
@@ -133,7 +134,9 @@ class World:
 
     async def start(self) -> None:
         """A new cluster on an array without keys."""
-        self.tell(f"TAS = {self.tas:d}, switch_limit = {self.switch_limit}")
+        self.tell(f"TAS = {self.tas:d}, switch_limit = {self.switch_limit}, "
+                  f"transfer limit = {self.transfer}")
+        self.array.say(f"set transfer 1 {self.transfer}")
         # A new session may draw the ISID of an earlier seed, and would get its POWER ON.
         self.array.say("forget all", "release", "lose keys", "lose attentions", "set cached 1 on",
                        "set power-on off", f"set tas {'on' if self.tas else 'off'}")

@@ -36,6 +36,7 @@
  *   set vendor|product|revision TEXT
  *   set id VOLUME DIGITS     32 of them: its NAA designator
  *   set cached VOLUME on|off has it a volatile cache?  (on)
+ *   set transfer VOLUME BLOCKS   the longest read or write that it announces
  *   set tas|readonly on|off  as the mode pages have it (off)
  *   set power-on on|off      new sessions get 29/01 instead of 29/00 (off)
  *   set by-port on|off       one key for each initiator port (name and ISID),
