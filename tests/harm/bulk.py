@@ -37,6 +37,8 @@ async def run(w: World, vm: VM, kind: str, start: int, end: int, depth: int) -> 
     piece = (1024 if vm.front in ("device", CONTROL) else 32) * MIB
     if kind == "copy":
         piece = COPY_SIZE // depth
+    elif kind == "zero" and vm.front in ("fast", "nbdkit"):  # the plugin has to split these
+        piece = 100 * MIB
     offsets = iter(range(start, end, piece))
     disk, began = Disk(vm.disk.address, lambda: None), w.now()
     serving = asyncio.create_task(disk.serve())
@@ -79,3 +81,7 @@ async def beside_control(w: World, vm: VM, dice: Random) -> Job:
         if os.pread(w.array.file, len(data), offset) != data:
             vm.check(f"the {kind} from {start} to {end} left", f"other data at {offset}")
     return Job(kind, vm.name, ours, plain)
+
+
+async def untimed(w: World, vm: VM, dice: Random) -> None:
+    await beside_control(w, vm, dice)

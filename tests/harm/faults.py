@@ -11,6 +11,7 @@ from random import Random
 from signal import SIGCONT, SIGHUP, SIGKILL, SIGSTOP, SIGTERM
 from typing import Any, Callable, Coroutine
 
+import bulk
 import life
 import weather
 from day import Day
@@ -23,6 +24,7 @@ EPISODES: dict[str, Episode] = {}
 WEATHER: dict[str, list[weather.Weather]] = {}  # what may overlap each episode
 DECK: list[str] = []
 PER_SEED = 4
+HUNG_FENCE: list[weather.Weather] = [weather.hung_fence]
 WAITS_S = 3  # how long the array holds writes for which detour may have to wait
 LEASE_S = 60  # the shortest of o2cb, sanlock and Proxmox VE
 MISSING_KEY_S = 30  # FENCE_MISSING_MS: how long a fencer remembers a key that has gone
@@ -31,7 +33,7 @@ MISSING_KEY_S = 30  # FENCE_MISSING_MS: how long a fencer remembers a key that h
 def episode(cards: int = 1, kernel: bool = True, overlaps: list[weather.Weather] | None = None
             ) -> Callable[[Episode], Episode]:
     """cards: how often it is in the deck; kernel: also on that backend."""
-    usual = weather.ANYTIME + weather.ONE_PORT
+    usual = weather.ANYTIME + weather.ONE_PORT + 3 * HUNG_FENCE
 
     def register(f: Episode) -> Episode:
         EPISODES[f.__name__] = f
@@ -119,6 +121,34 @@ async def one_path_lost(w: World, v: Host, dice: Random) -> None:
     await trap.hold(v, control_too=True)
     await w.cut(v, path)
     await trap.spring(WAITS_S)
+
+
+@episode(cards=2, kernel=False, overlaps=[])
+async def paths_lost_in_turn(w: World, v: Host, dice: Random) -> None:
+    """The victim's own abort for the first path has taken the key, and waits for the writes."""
+    first, second = dice.sample(PATHS, 2)
+    trap = Trap(w, w.on(v))
+    await trap.hold(v, control_too=True)
+    w.array.say(f"rule name=abort first=yes op=pr-out sa=5 {v.initiator} abort=none hold=after")
+    await w.cut(v, (first,))
+    await until(lambda: w.array.held("abort"), WAITS_S)
+    await asyncio.sleep(dice.uniform(0, 2 * KEY_CHECK_S))
+    await w.cut(v, (second,))
+    await trap.spring()
+    w.array.say("forget abort", "release abort")
+
+
+@episode(cards=3, overlaps=[])
+async def bulk_job_interrupted(w: World, v: Host, dice: Random) -> None:
+    """The victim's route changes in the middle of it."""
+    peer = await served(w, v, dice, by_order=True) if dice.random() < 0.4 else None
+    job = w.meanwhile(bulk.untimed(w, dice.choice(w.on(v)), Random(dice.random())))
+    await asyncio.sleep(dice.uniform(0.1, 0.6))
+    w.allow(Allowance.BULK, [v], 5)
+    if peer:
+        loses_peer(w, v, peer)
+    await w.cut(peer or v, NETWORKS if peer else PATHS)
+    await w.expect("the bulk job ends", job.done)
 
 
 @episode()
@@ -603,7 +633,7 @@ async def host_dies(w: World, v: Host, dice: Random) -> None:
     w.undo.append(v.start)
 
 
-@episode(cards=2, overlaps=[])
+@episode(cards=3, overlaps=HUNG_FENCE)
 async def local_host_dies(w: World, v: Host, dice: Random) -> None:
     """The held writes are on its own paths, and it stays off."""
     trap = Trap(w, w.on(v))
@@ -614,7 +644,7 @@ async def local_host_dies(w: World, v: Host, dice: Random) -> None:
     w.undo.append(v.start)
 
 
-@episode(cards=2, overlaps=[])
+@episode(cards=3, overlaps=HUNG_FENCE)
 async def local_host_reboots(w: World, v: Host, dice: Random) -> None:
     """The same, but it is back before its VMs start."""
     async def is_offered() -> bool:
@@ -697,6 +727,7 @@ async def fill_cache(w: World, v: Host, dice: Random, redirected: float) -> Host
     """Parks all VMs.  Only the victim's have unflushed writes, because the array reports a
     loss to one host.  With that chance the victim is redirected before the last ones."""
     await w.park(w.vms + [w.control])
+    await asyncio.gather(*(vm.flush() for vm in w.on(v)))
     w.array.say("set cached 1 on")  # flushes
     both = dice.random() < 0.6
     await asyncio.gather(*(vm.write(vm.blocks[0], "write") for vm in w.on(v) if both))

@@ -47,6 +47,7 @@ class Allowance(Enum):
     MUST_REGISTER = "A host that must register has no local I/O"
     PEER = "Redirected VMs depend on the peer and the network"
     BREAKING = "A host whose peer connections keep breaking"
+    BULK = "During a large trim or zero, silent paths are noticed"
     NO_SPACE = "On vhost-user-blk, a write to a full pool waits, as QEMU would pause the VM."
     NO_ROUTE = "requests wait until a route returns"
 

@@ -6,6 +6,7 @@ from random import Random
 from typing import Any, Callable, Coroutine
 
 from judge import CHANGES, CONTROL, Allowance, Grace, Refusal
+from lab import until
 from world import World
 
 DATA = ("read", "write", "flush", "same", "unmap")
@@ -84,6 +85,18 @@ async def slow_reservations(w: World, dice: Random, seconds: float) -> None:
     await delays(w, Allowance.SLOW_ARRAY, FENCE_COMMANDS * ms,
                  f"reservation commands wait {ms} ms {when} they take effect", seconds,
                  *(f"op={op} hold={when} for={ms}" for op in ("pr-in", "pr-out")))
+
+
+async def hung_fence(w: World, dice: Random, seconds: float) -> None:
+    """It lasts from the first PREEMPT AND ABORT, whenever that comes."""
+    w.tell(f"PREEMPT AND ABORT hangs for {2 * seconds:.1f} s")
+    w.hit(w.hosts)
+    w.array.say("rule name=weather op=pr-out sa=5 hold=before")
+    if await until(lambda: w.array.held("weather"), 10):
+        grace = w.allow(Allowance.SLOW_ARRAY, w.hosts, w.registers_in(), whole=True)
+        await asyncio.sleep(2 * seconds)
+        grace.end = w.now()
+    w.array.say("forget weather", "release weather")
 
 
 async def refused_reservations(w: World, dice: Random, seconds: float) -> None:

@@ -411,6 +411,7 @@ class Trap:
         self.w, self.vms = w, vms
         self.blocks = [block for vm in vms for block in vm.blocks]
         self.kind = w.dice.choice(["write"] * 4 + ["zero", "trim"])
+        self.longer_s = 0
 
     def rules(self, vms: list[VM], words: str) -> None:
         self.w.array.say(*(f"rule name=trap first=yes op={op} {words} "
@@ -433,6 +434,7 @@ class Trap:
         await w.park(self.vms)
         self.rules(self.vms, f"{sender.initiator} hold={how}" + f" port={port}" * bool(port))
         if control_too:
+            self.longer_s = w.dice.choice([0, 6])  # than detour's deadlines
             self.rules([w.control], f"{w.control_host.initiator} hold=before")
             for block in w.control.blocks:
                 block.next_kind = self.kind
@@ -464,5 +466,5 @@ class Trap:
             block.held, block.overtaken = None, lambda _: None
 
     async def spring(self, seconds: float = 20) -> None:
-        await self.wait(seconds)
+        await self.wait(seconds + self.longer_s)
         self.w.array.say("release trap")
