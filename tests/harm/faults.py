@@ -564,6 +564,46 @@ async def operator(w: World, v: Host, dice: Random) -> None:
     await trap.spring(WAITS_S)
 
 
+@episode(cards=12, overlaps=[])
+async def blows(w: World, v: Host, dice: Random) -> None:
+    """Two or three in any order, on the victim or on the host that holds its writes."""
+    async def restart(host: Host, service: str) -> None:
+        w.meanwhile(w.restart(host, service, dice.choice([SIGKILL, SIGKILL, SIGTERM])))
+
+    async def order(*words: str) -> None:
+        await w.order(v, *words)
+
+    async def move() -> None:
+        w.meanwhile(order("redirect", LUN, third.name) if sender is v or dice.random() < 0.5
+                    else order("return", LUN))
+        w.undo.append(lambda: order("return", LUN))
+
+    async def lock_out() -> None:
+        w.array.say(f"rule name=login first=yes op=login {sender.initiator} response=0301")
+        w.undo.append(lambda: w.array.say("forget login"))
+        await w.drop_sessions(sender)
+
+    sender = await served(w, v, dice) if dice.random() < 0.5 else v
+    third = dice.choice(w.others(v, sender))
+    choices: list[Callable[[], Coroutine[Any, Any, None]]] = [
+        lambda: w.cut(sender, PATHS), lambda: w.cut(sender, (dice.choice(PATHS),)),
+        lambda: w.drop_sessions(sender), lock_out, move,
+        lambda: restart(third if sender is v else sender, "proxy"),
+        lambda: w.cut(sender, tuple(dice.sample(NETWORKS, dice.randint(1, 2))))]
+    drawn = dice.sample(choices, dice.randint(1, 2))
+    if len(drawn) == 1 or dice.random() < 0.3:
+        drawn.insert(dice.randint(0, len(drawn)), lambda: restart(v, "plugin"))
+    trap = Trap(w, w.on(v))
+    await trap.hold(sender, control_too=True)
+    w.hit(w.hosts)
+    w.allow(Allowance.NO_ROUTE, [v, sender], whole=True)
+    w.may_be_fenced(third)
+    for blow in drawn:
+        await blow()
+        await asyncio.sleep(dice.choice([0, 0.3, 1.2]))
+    await trap.spring(RECOVERY_S)
+
+
 # ---- VMs that start again -----------------------------------------------------------
 
 
@@ -610,6 +650,11 @@ async def vm_restarts(w: World, v: Host, dice: Random) -> None:
     await trap.hold(peer or v, control_too=True)
     await asyncio.gather(*(vm.kill() for vm in trap.vms))
     w.move(trap.vms, v)
+    if dice.random() < 0.5:  # the new writes overlap only a part of the old ones
+        for vm in trap.vms:
+            vm.park()
+            for block in vm.blocks:
+                w.meanwhile(vm.write_sector(block))
     await trap.spring(WAITS_S)
 
 
@@ -802,6 +847,8 @@ async def cache_lost(w: World, v: Host, dice: Random) -> None:
         await asyncio.sleep(0.5)
         await w.expect(f"{v.name} has its paths again", lambda: w.has_paths(v), 0.1)
     await first.request("read", first.blocks[0])
+    if not peer and dice.random() < 0.4:
+        await w.restart(v, "plugin", dice.choice([SIGKILL, SIGTERM]))
     await asyncio.gather(*(vm.flush() for vm in w.vms))
     w.resume(w.vms + [w.control])
 

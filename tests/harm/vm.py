@@ -210,6 +210,17 @@ class VM:
             block.overtaken(block)
         return True
 
+    async def write_sector(self, block: Block) -> None:
+        """The first or last one of a parked block.  The adversary then releases what it holds."""
+        skip = self.dice.choice([0, block.size - SECTOR])
+        data = pattern(block.offset + skip, SECTOR, block.send(zeroes=False))
+        error, _ = await self.disk.request("write", block.offset + skip, SECTOR, data)
+        block.overtaken(block)
+        await asyncio.sleep(0.1)
+        if not error:
+            found = os.pread(self.array.file, SECTOR, block.offset + skip)
+            self.check("the LUN has", block.objection(found, len(block.versions) - 1, skip))
+
     async def flush(self) -> bool:
         before = [block.acknowledged for block in self.blocks]
         lost = self.lost
