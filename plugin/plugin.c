@@ -573,12 +573,12 @@ run(void *client, enum lun_op op, void *data, uint32_t count, uint64_t offset,
     int e = request_run(r, &q, parameters.lun->timers.queue_limit);
 
     door_leave();
+    if (e == -ECANCELED || client_gone(&q))
+        last_reply_take_turn();
     if (e == 0)
         return 0;
     if (request_complaint(parameters.lun_name, &q, e, text))
         nbdkit_error("%s", text);
-    if (e == -ECANCELED)
-        last_reply_take_turn();
     nbdkit_set_error(e == -ECANCELED ? ESHUTDOWN : wire_errno(-e));
     return -1;
 }
