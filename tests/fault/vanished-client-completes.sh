@@ -13,7 +13,7 @@ export LAB_SOCKET=nbdkit
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$(dirname "$0")/../array/san.sh"
-LAB_HOSTS=(a)
+LAB_HOSTS=(a b)
 
 lab_up
 start_hosts
