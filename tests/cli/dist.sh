@@ -13,7 +13,7 @@ version=$(sed -n 's/^VERSION *:= *//p' Makefile)
 
 is "the scripts, man pages and debian/changelog have the Makefile's version" \
     "$({ for script in detour-pki detour-move-vm check_detour ha/{lun,VirtualDomain} proxmox/notify; do
-            timeout 60 "deploy/$script" --version || echo "$script fails"
+            timeout 60 "deploy/$script" --version | grep . || echo "$script fails"
         done
         sed -n 's/^This page describes \(.* [0-9.]*\)\.$/\1/p' ./*/*.pod
         sed -n '1s/.*(\(.*\)-.*/changelog \1/p' debian/changelog; } | cut -d' ' -f2 | sort -u)" "$version"
