@@ -49,7 +49,7 @@ power_on b
 start_proxy b
 start_plugin b
 check "b responds again" test -z "$(in_host a detourctl unreachable)"
-check_fails "an allocation is still refused" 'may still be in flight; peer c' \
+check_fails "an allocation is still refused" 'may still be in flight; .*peer c, lun disk: not clear' \
     in_host a pvesm alloc san
 check "and the start still waits" running start
 is "nothing has reached LVM" "$(grep -c ^lv /run/calls)" 0
