@@ -508,7 +508,7 @@ async def fence_interrupted(w: World, v: Host, dice: Random) -> None:
         await until(lambda: w.array.held("fence"), 10)
         await asyncio.sleep(2 * WAITS_S if blow == "delay" else 0)
         w.array.say("forget fence")
-        for host in {"plugin": [v], "proxy": w.others(v, sender), "delay": []}[blow]:
+        for host in {"plugin": [v], "proxy": w.others(v, sender)}.get(blow, []):
             w.meanwhile(w.restart(host, blow, SIGKILL))
         await asyncio.sleep(WAITS_S)
         w.array.say("release fence")
