@@ -8,6 +8,7 @@
  * A key that is gone already proves nothing.  Its nexus is then ended by a login
  * under its name (iscsi_session.c), which no other host notices.  Where that
  * fails or the array's aborts are not trusted, it takes a LUN RESET too.
+ * Neither is needed if a peer or another process has confirmed its own fence.
  *
  * Without reservations (LUN_FENCE_DRAIN) a LUN RESET is all there is: it ends
  * what is in the target, while the RST of the dead session has thrown away
@@ -57,6 +58,7 @@ gather_locked(struct iscsi_lun *l, struct grave *graves)
     TAILQ_FOREACH(n, &l->graves, link) {
         if (count == GRAVES_MAX || !due_locked(n))
             continue;
+        n->fenced |= n->registration_no < l->unfenced_no;
         graves[count++] = (struct grave){
             .nexus = n,
             .dirty = iscsi_route_dirty_locked(n) || n->inherited,

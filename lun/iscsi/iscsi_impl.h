@@ -451,10 +451,11 @@ struct iscsi_lun {
     uint64_t last_nexus; /* the newest id */
     enum lun_registration registration;
     uint64_t registration_no;
-    uint64_t retired_no; /* the last one that a peer was asked to fence */
-    uint64_t key;        /* the newest */
-    uint64_t next_key;   /* for the next REGISTER; 0: any */
-    bool check_keys;     /* for the keeper */
+    uint64_t retired_no;  /* the last one that a peer was asked to fence */
+    uint64_t unfenced_no; /* a peer has fenced all registrations before it */
+    uint64_t key;         /* the newest */
+    uint64_t next_key;    /* for the next REGISTER; 0: any */
+    bool check_keys;      /* for the keeper */
     struct iscsi_errand enrol, check; /* lun_register, lun_check_registration */
     unsigned enrol_taken;  /* enrol.ended when a caller last took the result */
     uint64_t mode_ms;      /* the mode page is not read again before */

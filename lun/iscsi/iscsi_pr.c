@@ -529,6 +529,8 @@ iscsi_pr_note_fence(void *b, enum lun_fence_news news)
 
     if (news == LUN_FENCE_REQUESTED)
         LOCKED(&l->lock, l->retired_no = l->registration_no);
+    else
+        LOCKED(&l->lock, l->unfenced_no = l->retired_no + 1);
 }
 
 int

@@ -24,8 +24,9 @@ array rule op=write hold=before for=20 >/dev/null
 for h in a b c; do load_start $h --depth 4 --writes 100; done
 black_hole a
 expect_route a "redirected *"
-heal_paths a
+heal_path a 1 # so it cannot end its old session on the other port
 expect_route a local 30000
+heal_path a 2
 check "a's proxy serves again" eventually proxy_is a serving
 is "one host's outage costs no LUN RESET" "$(resets)" 0
 for h in a b c; do

@@ -172,6 +172,36 @@ test_proxy_starts_beside_a_plugins_damaged_file(void **state)
     host_down(&b);
 }
 
+/* Its old session was on the other port. */
+static void
+test_only_a_confirmed_fence_spares_the_reset(void **state)
+{
+    struct lun_options opt;
+    struct host a;
+    struct host b;
+
+    (void)state;
+    for (unsigned confirmed = 0; confirmed < 2; confirmed++) {
+        unsigned before;
+
+        leave_a_write(&b);
+        opt = host_options(&a, 1, "iscsi://127.0.0.3/" SAN_IQN "/1");
+        opt.process = "vm";
+        opt.probe_timeout_ms = 5000;
+        host_open(&a, &opt);
+        lun_note_fence(a.lun, LUN_FENCE_REQUESTED);
+        assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+        if (confirmed)
+            lun_note_fence(a.lun, LUN_FENCE_CONFIRMED);
+        before = resets();
+        assert_int_equal(lun_register(a.lun, soon()), 0);
+        assert_int_equal(resets() - before, !confirmed);
+        assert_no_stale_write(&a);
+        host_down(&a);
+        host_down(&b);
+    }
+}
+
 static void *
 fence_host_1(void *lun)
 {
@@ -507,6 +537,7 @@ main(int argc, char **argv)
         array_test(test_proxy_fences_a_plugin_of_the_last_boot),
         array_test(test_proxy_ends_a_keyless_session_of_the_last_boot),
         array_test(test_proxy_starts_beside_a_plugins_damaged_file),
+        array_test(test_only_a_confirmed_fence_spares_the_reset),
         array_test(test_proxy_spares_a_plugin_that_has_started_first),
         array_test(test_host_that_registers_during_the_reset_keeps_its_key),
         array_test(test_reset_in_place_of_an_abort_spares_a_new_key_too),
