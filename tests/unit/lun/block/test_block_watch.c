@@ -655,6 +655,8 @@ test_queueing_map_is_told_and_left_alone(void **state)
 static void
 test_given_up_paths_make_the_map_fail(void **state)
 {
+    unsigned reads;
+
     (void)state;
     dm.map.queues = true;
     start_map();
@@ -672,6 +674,8 @@ test_given_up_paths_make_the_map_fail(void **state)
     eventually(!map_now().queues);
     /* and not when the paths are in use again */
     lun_fail_queued(l, false);
+    reads = dm_count(&dm.reads); /* a look that has begun may not know that */
+    eventually(dm_count(&dm.reads) > reads + 1);
     SET_DM(map.queues, true);
     eventually(map_now().queues);
     assert_int_equal(dm_count(&dm.orders), 2);
