@@ -564,6 +564,25 @@ async def operator(w: World, v: Host, dice: Random) -> None:
     await trap.spring(WAITS_S)
 
 
+@episode(cards=5, overlaps=HUNG_FENCE)
+async def planned_move(w: World, v: Host, dice: Random) -> None:
+    """Away from a healthy route, whose writes hang for longer than the move waits."""
+    reason = dice.choice(["paths", "paths", "return", "return", "drain", "other peer", "redirect"])
+    sender = v if reason == "redirect" else await served(w, v, dice, by_order=reason != "paths")
+    trap = Trap(w, w.on(v))
+    await trap.hold(sender, control_too=True)
+    w.may_be_fenced(sender)
+    if reason == "paths":
+        await w.mend(v, PATHS)
+    elif reason == "drain":
+        w.meanwhile(w.drain(sender))
+    elif reason == "return":
+        w.meanwhile(w.order(v, "return", LUN))
+    else:
+        w.meanwhile(w.redirect(v, dice.choice(w.others(v, sender))))
+    await trap.spring(3 * WAITS_S)
+
+
 @episode(cards=12, overlaps=[])
 async def blows(w: World, v: Host, dice: Random) -> None:
     """Two or three in any order, on the victim or on the host that holds its writes."""
@@ -768,22 +787,43 @@ async def peer_reboots(w: World, v: Host, dice: Random) -> None:
 # ---- the array ----------------------------------------------------------------------
 
 
+@episode(cards=3, overlaps=[])
+async def commands_refused(w: World, v: Host, dice: Random) -> None:
+    """Single ones of each kind, with answers after which Linux repeats a command."""
+    answers = ["status=busy", "status=full", "status=aborted", "sense=b/47/00", "sense=6/2a/01",
+               "sense=6/38/07", "sense=2/04/01"]
+    sender = await served(w, v, dice, by_order=True) if dice.random() < 0.4 else v
+    await w.park(w.on(v))
+    for answer in dice.sample(answers, 4):
+        vm, kind = dice.choice(w.on(v)), dice.choice(["write", "zero"])
+        block = dice.choice(vm.blocks)
+        w.tell(f"{answer} for one {kind}, flush and read of {vm.name}")
+        w.array.say(f"rule name=once op=flush {sender.initiator} count=1 {answer}",
+                    *(f"rule name=once op={op} lba={block.lba}-{block.last_lba} count=1 {answer}"
+                      for op in ("write", "same", "read")))
+        await vm.write(block, kind)
+        await vm.flush()
+        await vm.read(block)
+        w.array.say("forget once")
+    w.resume(w.on(v))
+
+
 async def fill_cache(w: World, v: Host, dice: Random, redirected: float) -> Host | None:
     """Parks all VMs.  Only the victim's have unflushed writes, because the array reports a
     loss to one host.  With that chance the victim is redirected before the last ones."""
     await w.park(w.vms + [w.control])
     await asyncio.gather(*(vm.flush() for vm in w.on(v)))
     w.array.say("set cached 1 on")  # flushes
-    both = dice.random() < 0.6
-    await asyncio.gather(*(vm.write(vm.blocks[0], "write") for vm in w.on(v) if both))
-    peer = await served(w, v, dice, by_order=True) if dice.random() < redirected else None
+    kind, moves = dice.choice(["write", "zero"]), dice.random() < redirected
+    if moves or dice.random() < 0.5:  # a proxy leaves nothing in the cache
+        await asyncio.gather(*(vm.write(vm.blocks[0], kind) for vm in w.on(v)))
+    peer = await served(w, v, dice, by_order=True) if moves else None
     flushes = []
     if not peer and dice.random() < 0.4:  # a flush is answered after writes that it does not cover
         w.array.say("rule name=early first=yes lun=1 op=flush count=1 hold=after for=500")
         flushes.append(asyncio.create_task(w.on(v)[0].flush()))
         await until(lambda: w.array.held("early"), 2, 0.005)
         w.array.say("forget early")
-    kind = dice.choice(["write", "zero"])
     await asyncio.gather(*flushes, *(vm.write(vm.blocks[1], kind) for vm in w.on(v)))
     return peer
 

@@ -34,6 +34,8 @@ def draw(seed: int) -> list[str]:
     dice = Random(f"{seed} life")
     episodes = [f"{name}+{dice.choice(life.HARMLESS)}" if dice.random() < 0.2 else name
                 for name in faults.draw(seed)]
+    if dice.random() < 0.5:
+        episodes[dice.randrange(len(episodes))] += "+twice"
     # A replaced LUN shows what the day has made the hosts believe about theirs.
     day = ["+".join(["day", *life.draw(dice)])] + ["lun_replaced"] * (dice.random() < 0.5)
     at = dice.randint(0, len(episodes))
@@ -43,7 +45,12 @@ def draw(seed: int) -> list[str]:
 async def play_episode(w: World, episode: str, seed: str) -> None:
     name, *names = episode.split("+")
     dice = Random(seed)
-    victim = dice.choice([h for h in w.hosts if len(w.on(h)) > 1])
+    candidates = [h for h in w.hosts if len(w.on(h)) > 1]
+    victim = dice.choice(candidates)
+    # What the hosts remember of an earlier fault must not weaken the next recovery.
+    if w.victim in candidates and Random(f"{seed} victim").random() < 0.6:
+        victim = w.victim
+    w.victim = victim
     w.tell(f"== {episode}, victim {victim.name}")
     w.hit([victim])
     day = Day(w, victim, dice)
@@ -70,7 +77,8 @@ async def play_episode(w: World, episode: str, seed: str) -> None:
 async def play(w: World, seed: int, episodes: list[str]) -> None:
     await w.start()
     for n, episode in enumerate(episodes):
-        await play_episode(w, episode, f"{seed} {n}")
+        for _ in range(1 + episode.endswith("+twice")):
+            await play_episode(w, episode.removesuffix("+twice"), f"{seed} {n}")
     await asyncio.gather(*(w.expect_status(host, passes=True) for host in w.hosts))
     await w.stays_quiet(1)
     await w.stop()

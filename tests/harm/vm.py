@@ -186,6 +186,10 @@ class VM:
             self.record.requests.append(r)
         return None if r.error else data
 
+    async def read(self, block: Block) -> None:
+        data = await self.request("read", block)
+        self.check("a read returned", block.objection(data) if data else "")
+
     async def write(self, block: Block, kind: str = "") -> bool:
         """Without a kind, it draws one and its flags.  Returns False if it failed."""
         self.check_lun(block)
@@ -235,8 +239,7 @@ class VM:
 
     async def rewrite(self, block: Block) -> None:
         while True:
-            data = await self.request("read", block)
-            self.check("a read returned", block.objection(data) if data else "")
+            await self.read(block)
             self.parked += 1
             while not self.running.is_set():
                 await self.running.wait()

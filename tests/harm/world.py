@@ -47,6 +47,7 @@ class World:
             VM(n, area + n * BLOCKS * STRIDE, self.record, array, self.now,
                random.Random(dice.random())) for n in range(1 + len(hosts) * len(FRONTS)))
         self.dice = dice
+        self.victim: Host | None = None  # of the last episode
         self.transfer = 0 if KERNEL else dice.choice([0, 512])  # Linux reads it only once
         self.undo: list[Callable[[], Any]] = []
         self.background: list[asyncio.Task[None]] = []
@@ -271,7 +272,7 @@ class World:
 
     # ---- moves ----------------------------------------------------------------------
 
-    def meanwhile(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def meanwhile(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[None]:
         self.background.append(asyncio.create_task(work))
         return self.background[-1]
 
