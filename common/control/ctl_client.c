@@ -200,17 +200,19 @@ read_answer(struct ctl_call *c, struct exchange *x)
     curl_easy_getinfo(x->curl, CURLINFO_RESPONSE_CODE, &status);
     c->status = (unsigned)status;
     fflush(x->answer);
-    if (!has_too_many_values(x))
+    c->error[0] = '\0';
+    if (!has_too_many_values(x)) {
+        if (status == 200 && c->defer && c->defer(c, x->text, x->len))
+            return;
         c->reply = json_loadb(x->text, x->len, 0, NULL);
+    }
     if (!json_is_object(c->reply)) {
         json_decref(c->reply);
         c->reply = NULL;
         c->status = 0;
-        snprintf(c->error, sizeof c->error,
-                 "the response is not valid detour JSON");
+        snprintf(c->error, sizeof c->error, CTL_INVALID);
         return;
     }
-    c->error[0] = '\0';
     if (status == 200 && c->parsed)
         c->parsed(c, x->len);
     if (status == 200)

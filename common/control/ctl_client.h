@@ -4,6 +4,7 @@
 #define DETOUR_HEALTH_CTL_CLIENT_H
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/config/config.h"
@@ -14,6 +15,8 @@
 #define CTL_REPLY_MAX (4u << 20)
 /* Enough for /cluster and a whole /status at the supported size. */
 #define CTL_LARGE_REPLY_MAX (16u << 20)
+
+#define CTL_INVALID "the response is not valid detour JSON"
 
 /* Room for "https://[address]:port". */
 #define CTL_ORIGIN_MAX 96
@@ -32,6 +35,9 @@ struct ctl_call {
      * parsed, to keep memory low; it may replace c->reply.  Or NULL. */
     void (*parsed)(struct ctl_call *c, size_t bytes);
     void *opaque;
+    /* Called with the text of an answer of status 200.  If it returns true, the
+     * text is not parsed, and reply stays NULL.  Or NULL. */
+    bool (*defer)(struct ctl_call *c, const char *text, size_t bytes);
 
     /* the answer */
     unsigned status; /* HTTP's; 0: there was no answer */

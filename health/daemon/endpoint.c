@@ -21,6 +21,7 @@
 #include "health/daemon/metrics.h"
 #include "health/daemon/page.h"
 #include "health/daemon/summary.h"
+#include "health/judge/judge_vhost.h"
 
 #define CLIENTS        64u /* at once, for each address */
 #define CLIENTS_PER_IP 16u /* or one machine could keep all others waiting */
@@ -194,13 +195,14 @@ static const struct {
     const char *path, *type;
     void (*make)(struct answer *a, const struct view *v);
     bool summary; /* only with "?summary" */
+    bool hosts;   /* shows the other hosts */
 } pages[PAGES] = {
-    {"/health", "application/health+json", make_health, false},
-    {"/metrics", METRICS_CONTENT_TYPE, make_metrics, false},
-    {"/status", "application/json", make_summary, true},
-    {"/status", "application/json", make_status, false},
-    {"/cluster", "application/json", make_cluster, false},
-    {"/", "text/html; charset=utf-8", make_page, false},
+    {"/health", "application/health+json", make_health, .hosts = false},
+    {"/metrics", METRICS_CONTENT_TYPE, make_metrics, .hosts = false},
+    {"/status", "application/json", make_summary, .summary = true},
+    {"/status", "application/json", make_status, .hosts = false},
+    {"/cluster", "application/json", make_cluster, .hosts = true},
+    {"/", "text/html; charset=utf-8", make_page, .hosts = true},
 };
 
 /* The page as it is now, or was a moment ago, with a reference for the caller;
@@ -223,6 +225,8 @@ get_page(struct endpoint *e, size_t i, const struct moment *now)
                               "too many slow clients; try again\n");
         }
         body_put(b);
+        if (pages[i].hosts || judge_vhost_needs_hosts(p))
+            gather_read_hosts(e->gather);
         status = documents_status(p, now);
         if (status)
             pages[i].make(&a, &(struct view){p, now, status});

@@ -47,6 +47,10 @@ struct gather {
     pthread_cond_t stop_cond; /* stop was set */
     bool stop;
     struct picture picture;
+    struct unread {
+        char *text; /* NULL: the picture has this host's last answer */
+        uint64_t heard_ms;
+    } unread[CONFIG_HOSTS_MAX];
 };
 
 /* Until deadline_ms; false: it is time to end. */
@@ -249,13 +253,13 @@ address_of(const struct gather *g, size_t i)
 
 /* What says it is another host, or none of ours, is not that host. */
 static const char *
-not_its_word(const struct gather *g, const char *host, const struct ctl_call *c)
+not_its_word(const struct gather *g, const char *host, const json_t *reply)
 {
-    if (c->status != 200)
-        return c->error;
-    if (!field_is(c->reply, "cluster", g->config->cluster_name))
+    if (!reply)
+        return CTL_INVALID;
+    if (!field_is(reply, "cluster", g->config->cluster_name))
         return "answered for another cluster";
-    return field_is(c->reply, "host", host) ? NULL : "answered as another host";
+    return field_is(reply, "host", host) ? NULL : "answered as another host";
 }
 
 /* An older release ignores the request for a summary. */
@@ -264,6 +268,53 @@ shorten(struct ctl_call *c, size_t bytes)
 {
     if (bytes > SUMMARY_CLUSTER_BYTES / c->config->nhosts)
         c->reply = summary_of(c->reply);
+}
+
+/* Most answers are replaced before anybody needs them.  So one that begins as
+ * that host's /status does is kept as text, unless it must be shortened. */
+static bool
+keep_unread(struct ctl_call *c, const char *text, size_t bytes)
+{
+    struct gather *g = c->opaque;
+    size_t i = (size_t)(c - g->calls);
+    char start[256], *copy;
+
+    snprintf(start, sizeof start, "{\"cluster\":\"%s\",\"host\":\"%s\",",
+             g->config->cluster_name, g->picture.hosts[i].name);
+    if (bytes > SUMMARY_CLUSTER_BYTES / g->config->nhosts ||
+        strncmp(text, start, strlen(start)) != 0)
+        return false;
+    copy = strdup(text);
+    if (!copy)
+        return false;
+    SCOPED_LOCK(&g->lock);
+    free(g->unread[i].text);
+    g->unread[i] = (struct unread){copy, clock_ms()};
+    return true;
+}
+
+static void
+read_host_locked(struct gather *g, size_t i)
+{
+    struct picture_source *s = &g->picture.hosts[i];
+    struct unread *u = &g->unread[i];
+    json_auto_t *reply = NULL;
+    const char *why;
+
+    if (!u->text)
+        return;
+    reply = json_loads(u->text, 0, NULL);
+    why = not_its_word(g, s->name, reply);
+    picture_heard(s, why ? NULL : json_incref(reply), why, u->heard_ms);
+    free(u->text);
+    u->text = NULL;
+}
+
+void
+gather_read_hosts(struct gather *g)
+{
+    for (size_t i = 0; i < g->picture.nhosts; i++)
+        read_host_locked(g, i);
 }
 
 static void
@@ -279,16 +330,23 @@ hosts_round(struct gather *g, struct ctl_call *calls)
             .path = "/status?summary",
             .timeout_ms = PICTURE_HOST_TIMEOUT_MS,
             .parsed = shorten,
+            .defer = keep_unread,
+            .opaque = g,
         };
     if (ctl_ask(calls, n) < 0)
         return;
     now_ms = clock_ms();
     for (size_t i = 0; i < n; i++) {
         struct picture_source *s = &g->picture.hosts[i];
-        const char *why = not_its_word(g, s->name, &calls[i]);
+        bool good = calls[i].status == 200;
+        const char *why;
 
-        LOCKED(&g->lock,
-               picture_heard(s, why ? NULL : calls[i].reply, why, now_ms));
+        if (good && !calls[i].reply) /* keep_unread has it */
+            continue;
+        why = good ? not_its_word(g, s->name, calls[i].reply) : calls[i].error;
+        SCOPED_LOCK(&g->lock);
+        read_host_locked(g, i); /* the older answer comes first */
+        picture_heard(s, why ? NULL : calls[i].reply, why, now_ms);
         if (why)
             g->address[i]++; /* perhaps over another network */
         else
@@ -367,6 +425,8 @@ gather_stop(struct gather *g)
         pthread_join(g->processes, NULL);
     if (g->has_hosts)
         pthread_join(g->hosts, NULL);
+    for (size_t i = 0; i < g->picture.nhosts; i++)
+        free(g->unread[i].text);
     picture_fini(&g->picture);
     pthread_cond_destroy(&g->stop_cond);
     pthread_mutex_destroy(&g->lock);

@@ -29,4 +29,11 @@ void gather_stop(struct gather *g);
 const struct picture *gather_lock(struct gather *g);
 void gather_unlock(struct gather *g);
 
+/* gather_read_hosts - bring the picture's hosts up to date.  Without this call
+ * their answers may be of any age.
+ *
+ * threads: between gather_lock and gather_unlock
+ */
+void gather_read_hosts(struct gather *g);
+
 #endif

@@ -214,6 +214,17 @@ add_host(struct disks *to, const struct picture_source *host)
                                json_object_get(process, "answer"));
 }
 
+bool
+judge_vhost_needs_hosts(const struct picture *p)
+{
+    struct disk d;
+
+    for (size_t i = 0; i < p->nprocesses; i++)
+        if (read_disk(&d, &p->processes[i], p->processes[i].answer))
+            return true;
+    return false;
+}
+
 void
 judge_vhost(struct bench *b)
 {

@@ -12,6 +12,9 @@
  * compared with each other, and with those of the hosts in the picture. */
 void judge_vhost(struct bench *b);
 
+/* judge_vhost_needs_hosts - can judge_vhost's result depend on p's hosts? */
+bool judge_vhost_needs_hosts(const struct picture *p);
+
 /* judge_vhost_summary - what other hosts need of a plugin's "vhost".
  * returns: a new object; NULL if vhost is NULL, or without memory */
 json_t *judge_vhost_summary(const json_t *vhost);

@@ -332,6 +332,15 @@ in_time "a host that is not heard is unknown" "$PATIENCE_MS" h1 /cluster '
 check "with the age of its last word" holds '.hosts[1].age_s > 0'
 in_time "this does not change this host" "$PATIENCE_MS" h1 /health '.status == "pass"'
 
+mkdir "$dir/broken"
+printf '{"cluster":"lab","host":"h2","luns":[' >"$dir/broken/status"
+python3 -m http.server --bind "$net.2" --directory "$dir/broken" "$port" &>/dev/null &
+PIDS[h2/broken]=$!
+in_time "an answer that only begins well is invalid" "$PATIENCE_MS" h1 /cluster '
+    .hosts[1] | .status == "unknown" and (.error | test("not valid"))'
+kill "${PIDS[h2/broken]}" && wait "${PIDS[h2/broken]}"
+unset "PIDS[h2/broken]"
+
 # The unit gives detour-health 256 MiB.
 python3 - "$net.2" "$port" >"$dir/liar" <<'END' &
 import http.server
