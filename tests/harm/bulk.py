@@ -12,6 +12,7 @@ from world import World
 MIB = 1 << 20
 START, SIZE = 1024 * MIB, 4096 * MIB  # behind the VMs' blocks
 COPY_SIZE = 24 * MIB
+LARGE_ZERO = 100 * MIB  # the plugin has to split it
 MARK = b"\xb7" * SECTOR
 
 
@@ -37,8 +38,8 @@ async def run(w: World, vm: VM, kind: str, start: int, end: int, depth: int) -> 
     piece = (1024 if vm.front in ("device", CONTROL) else 32) * MIB
     if kind == "copy":
         piece = COPY_SIZE // depth
-    elif kind == "zero" and vm.front in ("fast", "nbdkit"):  # the plugin has to split these
-        piece = 100 * MIB
+    elif kind == "zero" and vm.front in ("fast", "nbdkit") and depth * LARGE_ZERO < SIZE:
+        piece = LARGE_ZERO
     offsets = iter(range(start, end, piece))
     disk, began = Disk(vm.disk.address, lambda: None), w.now()
     serving = asyncio.create_task(disk.serve())
