@@ -22,6 +22,8 @@ RECOVERY_S = 15 if KERNEL else 5
 TIMEOUT_S = 35
 # A flush has 60 s, and open-iscsi may extend a timeout twice (iscsi_eh_cmd_timed_out).
 FLUSH_TIMEOUT_S = 120
+# The same for WRITE SAME, which has 120 s (SD_WRITE_SAME_TIMEOUT).
+ZERO_TIMEOUT_S = 300
 KEY_CHECK_S = 1
 PROVEN = "DETOUR\ttest array\t1\tfit\t2026-12-30\tpath-fence\n"  # as in tests/cli/prove.sh
 
@@ -96,7 +98,7 @@ class World:
         self.open_faults.append(fault)
 
     async def expect(self, what: str, condition: Callable[[], Any], step: float = 0.02) -> None:
-        seconds = PATIENCE_S + (FLUSH_TIMEOUT_S if KERNEL and not self.tas else 0)
+        seconds = PATIENCE_S + (ZERO_TIMEOUT_S if KERNEL and not self.tas else 0)
         if not await until(condition, seconds, step):
             raise Stuck(f"not within {seconds} s: {what}")
 
