@@ -49,12 +49,6 @@ clock_real_ms(void)
     return (now_us + lag_us) / 1000 + 1;
 }
 
-uint64_t
-clock_tick_ms(uint64_t now_ms, unsigned period_ms)
-{
-    return now_ms + period_ms - (now_ms + skipped_us / 1000) % period_ms;
-}
-
 struct timespec
 clock_deadline(uint64_t deadline_ms)
 {

@@ -47,11 +47,6 @@ clock_ms(void)
  * those of other processes. */
 uint64_t clock_real_ms(void);
 
-/* clock_tick_ms - when to repeat periodic work: after now_ms, and at most
- * period_ms (> 0) later.  All processes of a host get the same moments, because
- * waking an idle processor costs more than most of that work. */
-uint64_t clock_tick_ms(uint64_t now_ms, unsigned period_ms);
-
 /* clock_deadline - deadline_ms on CLOCK_MONOTONIC, if no pause comes first. */
 struct timespec clock_deadline(uint64_t deadline_ms);
 

@@ -71,7 +71,7 @@ wait_until_asked(void)
         struct timespec next;
 
         clock_beat();
-        next = clock_deadline(clock_tick_ms(clock_ms(), CLOCK_BEAT_MS));
+        next = clock_deadline(clock_ms() + CLOCK_BEAT_MS);
         asked = sem_clockwait(&end_asked, CLOCK_MONOTONIC, &next) == 0;
     } while (!asked && nbdkit_nanosleep(0, 0) == 0);
     clock_skip_pauses(); /* what follows can block */

@@ -336,7 +336,7 @@ look_at_predecessor(struct block *b)
 static bool
 pause_keeper(struct block *b)
 {
-    uint64_t until_ms = clock_tick_ms(clock_ms(), LOOK_INTERVAL_MS);
+    uint64_t until_ms = clock_ms() + LOOK_INTERVAL_MS;
 
     SCOPED_LOCK(&b->lock);
     if (b->preceded)

@@ -197,7 +197,7 @@ look_at_map(struct block *b, struct block_watch *w, const struct subject *s,
     /* one left behind is followed by -EAGAIN until it comes back */
     if (err == -EAGAIN)
         err = -ETIMEDOUT;
-    w->map_ms = clock_tick_ms(now_ms, MAP_MS);
+    w->map_ms = now_ms + MAP_MS;
     if (err == -ETIMEDOUT && w->have_map && now_ms < w->read_ms + STALE_MS)
         err = 0;
     w->have_map = !err;
@@ -471,10 +471,8 @@ look(struct block *b, struct block_watch *w, bool news)
     /* Below a file there is nothing; block_watch_kick tells when it goes. */
     if (s.device && s.device->file && !s.device->multipath)
         w->look_ms = CLOCK_NEVER;
-    else if (is_quiet(b, w, &s))
-        w->look_ms = clock_tick_ms(clock_ms(), MAP_MS);
     else
-        w->look_ms = clock_ms() + LOOK_MS;
+        w->look_ms = clock_ms() + (is_quiet(b, w, &s) ? MAP_MS : LOOK_MS);
     device_put(s.device);
 }
 

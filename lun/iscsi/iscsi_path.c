@@ -176,12 +176,11 @@ is_silent(const struct iscsi_path *p, uint64_t now_ms)
 static uint64_t
 nop_due_ms(const struct iscsi_path *p)
 {
-    unsigned rest_ms = p->lun->opt->probe_interval_ms;
+    uint64_t rest_ms = p->lun->opt->probe_interval_ms;
 
     if (p->next_nop_ms < p->lun->calm_ms)
         return p->next_nop_ms;
-    return clock_tick_ms(p->next_nop_ms - rest_ms,
-                         TIMERS_CALM_FACTOR * rest_ms);
+    return p->next_nop_ms + (TIMERS_CALM_FACTOR - 1) * rest_ms;
 }
 
 /* Sends the next NOP-Out, and sees to it that a silent path fails. */

@@ -207,13 +207,6 @@ is_pathless(const struct lun_status *l)
     return l->no_disks || (l->paths_known > 0 && l->paths_good == 0);
 }
 
-static bool
-is_calm(const struct monitor *m, uint64_t now_ms)
-{
-    return m->now.verdict.state == VERDICT_GOOD &&
-           m->now.verdict.since_ms + TIMERS_CALM_MS <= now_ms;
-}
-
 /* Requests that complete quickly prove the paths as well as a probe does.  The
  * probe then waits until they have paused for half an interval, so that a hang
  * is found as early as without this.
@@ -229,8 +222,9 @@ defer_probe(struct monitor *m, uint64_t now_ms)
     if (!m->opt.requests_prove || m->now.verdict.state != VERDICT_GOOD ||
         now_ms >= m->now.probe_ms + (uint64_t)DEFER_INTERVALS * interval_ms)
         return false;
-    if (!sent_ms && done_ms + interval_ms <= now_ms && is_calm(m, now_ms)) {
-        m->next_probe_ms = clock_tick_ms(now_ms, interval_ms);
+    if (!sent_ms && done_ms + interval_ms <= now_ms &&
+        m->now.verdict.since_ms + TIMERS_CALM_MS <= now_ms) {
+        m->next_probe_ms = now_ms + interval_ms;
         return true;
     }
     if (done_ms + half_ms <= now_ms || (sent_ms && sent_ms + half_ms <= now_ms))
@@ -259,8 +253,7 @@ send_probe(struct monitor *m, bool hurry)
     /* -EBUSY: both are stuck; -ENOMEM: the next interval tries again */
     prober_send(&m->prober, m->now.lun.block_size, m->now.lun.size);
     m->now.verdict.pending_ms = counts_from_ms(m, prober_oldest_ms(&m->prober));
-    m->next_probe_ms = is_calm(m, now_ms) ? clock_tick_ms(now_ms, pause_ms)
-                                          : now_ms + pause_ms;
+    m->next_probe_ms = now_ms + pause_ms;
 }
 
 /* ---- the watch thread ---------------------------------------------------- */

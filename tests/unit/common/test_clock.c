@@ -81,26 +81,12 @@ test_clock_deadline_does_not_expire_during_a_pause(void **state)
     waitpid(child, NULL, 0);
 }
 
-/* The tests before this one have put the clock behind. */
-static void
-test_clock_ticks_are_the_hosts_and_never_late(void **state)
-{
-    uint64_t now_ms = clock_ms();
-    struct timespec real = clock_deadline(clock_tick_ms(now_ms, 250));
-
-    (void)state;
-    assert_int_equal(real.tv_nsec % 250000000, 0);
-    for (uint64_t ms = now_ms; ms <= now_ms + 250; ms++)
-        assert_in_range(clock_tick_ms(ms, 250), ms + 1, ms + 250);
-}
-
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_clock_skips_a_pause_and_never_goes_back),
         cmocka_unit_test(test_clock_deadline_does_not_expire_during_a_pause),
-        cmocka_unit_test(test_clock_ticks_are_the_hosts_and_never_late),
     };
     int status = 0;
     /* A shell would take the stop of its own child for a suspended job. */

@@ -654,27 +654,6 @@ test_monitor_idle_lun_is_probed_less_until_its_first_request(void **state)
     assert_int_equal(verdict_now(), VERDICT_LOST);
 }
 
-static void
-test_monitor_calm_proxy_probes_at_each_tick(void **state)
-{
-    unsigned sent;
-
-    (void)state;
-    time_passes((unsigned)(clock_tick_ms(clock_ms(), 250) - clock_ms()) + 100);
-    start(250, 750, 1000);
-    eventually(verdict_now() == VERDICT_GOOD);
-    time_passes(TIMERS_CALM_MS + 500);
-    sent = counted(&dev.sent);
-    time_passes(5000);
-    assert_int_equal(counted(&dev.sent) - sent, 20);
-    for (sent = counted(&dev.sent); counted(&dev.sent) == sent;)
-        time_passes(1);
-    assert_in_range(clock_ms() % 250, 0, 2);
-    SET(hang, true);
-    time_passes(250 + 750 + 1);
-    assert_int_equal(verdict_now(), VERDICT_LOST);
-}
-
 /* One of two paths has fallen silent with a probe; the other takes the next. */
 static void
 test_monitor_one_silent_path_is_not_the_lun(void **state)
@@ -914,7 +893,6 @@ main(void)
         TEST(test_monitor_answered_requests_contradict_a_hung_probe),
         TEST(test_monitor_requests_that_complete_replace_probes),
         TEST(test_monitor_idle_lun_is_probed_less_until_its_first_request),
-        TEST(test_monitor_calm_proxy_probes_at_each_tick),
         TEST(test_monitor_one_silent_path_is_not_the_lun),
         TEST(test_monitor_tells_what_changed_on_the_lun),
         TEST(test_monitor_checks_only_a_registration_that_can_be_seen),
