@@ -2,6 +2,8 @@
 /* The checks of what a plugin or the proxy reports in its /status. */
 #include "health/judge/judge_answer.h"
 
+#include <sys/param.h>
+
 #include "health/judge/fields.h"
 #include "health/judge/names.h"
 
@@ -74,6 +76,16 @@ check_queueing(struct bench *b, const char *lun, const json_t *status)
     bench_add(b, &c);
 }
 
+/* An idle or busy plugin lets up to five intervals pass between two probes. */
+static double
+probe_limit_s(const struct bench *b, const char *lun)
+{
+    const struct config_lun *l = lun ? config_lun(b->p->config, lun) : NULL;
+
+    return MAX(JUDGE_PROBE_WARN_S,
+               l ? 6 * (l->timers.probe_interval / 1000.0) : 0);
+}
+
 /* Who tells of no probe at all is not waited for. */
 static void
 check_probe(struct bench *b, const char *lun, const json_t *status)
@@ -82,7 +94,8 @@ check_probe(struct bench *b, const char *lun, const json_t *status)
     double age = field_number(probe, "age_s", -1);
     bool lost = field_is(json_object_get(status, "verdict"), "state", "lost");
     const char *reason =
-        age < 0 || age > JUDGE_PROBE_WARN_S ? "no probe has completed recently"
+        age < 0 || age > probe_limit_s(b, lun)
+            ? "no probe has completed recently"
         : field_number(probe, "stuck", 0) > 0 ? "a probe has timed out"
         : lost ? "no probe has succeeded since the paths were lost"
                : NULL;
