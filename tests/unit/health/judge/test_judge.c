@@ -183,7 +183,7 @@ test_judge_lun_status(void **state)
     luns[0].timers.probe_interval = 2000;
     heard("plugin-vm1-a", 100,
           PLUGIN_OF(LOCAL, QUIET, "{'probe': {'age_s': 10, 'stuck': 0}}"));
-    expect("plugin-vm1-a", "probe", "pass", NULL);
+    expect("plugin-vm1-a", "probe", "pass", "");
     luns[0].timers.probe_interval = 0;
 }
 
