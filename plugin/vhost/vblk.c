@@ -23,7 +23,7 @@ vblk_features(const struct vblk_disk *d)
            BIT(VIRTIO_BLK_F_FLUSH) | BIT(VIRTIO_BLK_F_MQ) |
            BIT(VIRTIO_BLK_F_DISCARD) | BIT(VIRTIO_BLK_F_WRITE_ZEROES) |
            (d->shows_topology ? BIT(VIRTIO_BLK_F_TOPOLOGY) : 0) |
-           (d->readonly ? BIT(VIRTIO_BLK_F_RO) : 0);
+           (d->readonly || d->write_protected ? BIT(VIRTIO_BLK_F_RO) : 0);
 }
 
 struct virtio_blk_config

@@ -17,7 +17,9 @@ struct vblk_disk {
     uint32_t block_size;
     struct topology topology; /* of the LUN */
     bool shows_topology;      /* VIRTIO_BLK_F_TOPOLOGY is offered */
-    bool readonly;
+    bool readonly;            /* by configuration */
+    /* By the array, a moment ago.  Whether a write fails is left to the LUN. */
+    bool write_protected;
     char serial[VIRTIO_BLK_ID_BYTES]; /* padded with zeroes */
 };
 

@@ -356,7 +356,7 @@ follow_lun(void)
     own.look_ms = clock_ms() + LOOK_MS;
     if (router_get_lun(vhost.front.router, &lun, 1) < 0)
         return;
-    d->readonly = lun.readonly;
+    d->write_protected = lun.readonly;
     d->topology = lun.topology;
     if (vhost.grows && lun.size > d->offset + d->size)
         d->size = lun.size - d->offset;

@@ -191,6 +191,8 @@ test_request_stays_within_the_disk(void **state)
                      VIRTIO_BLK_S_IOERR);
     assert_int_equal(parse(out, 1, 4096, 0), VIRTIO_BLK_S_IOERR);
     assert_int_equal(parse(out, 0, 512, 0), VIRTIO_BLK_S_IOERR);
+    disk.write_protected = true; /* perhaps no longer */
+    assert_int_equal(parse(out, 0, 4096, 0), VBLK_SUBMIT);
     disk.readonly = true;
     assert_int_equal(parse(out, 0, 4096, 0), VIRTIO_BLK_S_IOERR);
 }
