@@ -881,7 +881,8 @@ async def cache_lost(w: World, v: Host, dice: Random) -> None:
         w.tell("the array loses power and its cache")
         w.allow(Allowance.CACHE, w.hosts, flush_errors=1)
         lose_cache(w, v, "attention 29/01", "set power-on on")
-        w.undo.append(lambda: w.array.say("set power-on off"))
+        # A later session may draw an old one's ISID, and would get its POWER ON.
+        w.undo.append(lambda: w.array.say("set power-on off", "lose attentions"))
         await w.drop_sessions(None)
         # Allowance.CACHE: a peer's flush may succeed until the array has reported to v.
         await asyncio.sleep(0.5)

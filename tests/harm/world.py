@@ -20,10 +20,10 @@ PATIENCE_S = 90  # then the cluster counts as stuck
 RECOVERY_S = 15 if KERNEL else 5
 # Without TAS, Linux learns of an aborted command only by its timeout.
 TIMEOUT_S = 35
-# A flush has 60 s, and open-iscsi may extend a timeout twice (iscsi_eh_cmd_timed_out).
-FLUSH_TIMEOUT_S = 120
-# The same for WRITE SAME, which has 120 s (SD_WRITE_SAME_TIMEOUT).
+# WRITE SAME has 120 s, and open-iscsi may extend a timeout twice (iscsi_eh_cmd_timed_out).
 ZERO_TIMEOUT_S = 300
+# Linux repeats a command on a port that is becoming ready, for six times its timeout.
+NOT_READY_S = 6 * 120
 KEY_CHECK_S = 1
 PROVEN = "DETOUR\ttest array\t1\tfit\t2026-12-30\tpath-fence\n"  # as in tests/cli/prove.sh
 
@@ -103,7 +103,7 @@ class World:
             raise Stuck(f"not within {seconds} s: {what}")
 
     async def expect_of_control(self, otherwise: str, condition: Callable[[], Any]) -> None:
-        if not await until(condition, 2 * FLUSH_TIMEOUT_S, 1):
+        if not await until(condition, NOT_READY_S + PATIENCE_S, 1):
             raise LabError(f"the control {otherwise}")
 
     async def vms_work(self, since: float) -> None:
