@@ -2,10 +2,10 @@
 /* From process to process: the keys that one had on the LUN, and whether it
  * may have left writes under way, kept on the host's disk for the next.
  *
- * The file holds a key to a line.  It is written before each REGISTER, and
- * once more, led by CLEAN_MARK, by a process that left nothing behind.  A line
- * with NAME_MARK holds the session name of the key before it; an older version
- * takes that for one more key that is gone.
+ * The file holds a key to a line.  It is written before each REGISTER, after
+ * a fence of dead sessions, and once more, led by CLEAN_MARK, by a process that
+ * left nothing behind.  A line with NAME_MARK holds the session name of the key
+ * before it; an older version takes that for one more key that is gone.
  *
  * After an unclean boot a plugin may start late or never, while its VMs start
  * on other hosts.  The proxy, which answers "detourctl gone", therefore takes

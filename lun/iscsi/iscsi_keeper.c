@@ -91,12 +91,22 @@ next_work_ms_locked(const struct iscsi_lun *l, uint64_t now_ms)
     return at_ms;
 }
 
+/* A successor that found a fenced key in the file would end its session again.
+ * While that session's port is down, this takes a LUN RESET. */
+static int
+forget_fenced(struct iscsi_lun *l, int err)
+{
+    if (!err && l->opt->fence == LUN_FENCE_PR)
+        (void)iscsi_inherit_save(l);
+    return err;
+}
+
 static int
 do_work(struct iscsi_lun *l, enum work work, struct lun_via *via)
 {
     switch (work) {
     case WORK_ENROL:
-        return iscsi_pr_enrol(l);
+        return forget_fenced(l, iscsi_pr_enrol(l));
     case WORK_CHECK:
         return via->path ? iscsi_pr_look(l, via) : -ENOLINK;
     case WORK_MODE:
@@ -104,7 +114,7 @@ do_work(struct iscsi_lun *l, enum work work, struct lun_via *via)
     case WORK_JOIN:
         return iscsi_pr_join(l, via);
     case WORK_BURY:
-        return iscsi_fence_graves(l, via, NULL);
+        return forget_fenced(l, iscsi_fence_graves(l, via, NULL));
     case WORK_LOOK:
         return iscsi_pr_look(l, via);
     case WORK_NONE:

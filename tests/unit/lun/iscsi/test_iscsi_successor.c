@@ -115,6 +115,24 @@ test_unclean_end_is_passed_on(void **state)
     assert_int_equal(keys[0], key);
 }
 
+static void
+test_fenced_session_is_not_passed_on(void **state)
+{
+    struct host h;
+    uint64_t keys[8];
+
+    (void)state;
+    host_up(&h, 1, 2);
+    await_keys(1, 2);
+    /* Each key is followed by the name of its session. */
+    assert_int_equal(epoch_load_keys(h.state, "t", "test", keys, 8), 4);
+    san_reset(3);
+    await(&h, st.paths_good == 1 &&
+                  epoch_load_keys(h.state, "t", "test", keys, 8) == 2);
+    await_keys(1, 1);
+    assert_int_equal(host_down(&h), 0);
+}
+
 /* So many that failed attempts to register have left. */
 static void
 test_many_keys_left_are_no_obstacle(void **state)
@@ -214,6 +232,7 @@ main(int argc, char **argv)
         iscsi_test(test_clean_end_is_noted_for_the_successor),
         iscsi_test(test_reservation_outlives_a_clean_end),
         iscsi_test(test_unclean_end_is_passed_on),
+        iscsi_test(test_fenced_session_is_not_passed_on),
         iscsi_test(test_many_keys_left_are_no_obstacle),
         iscsi_test(test_successor_without_reservations_waits),
         iscsi_test(test_queues_outlive_a_closed_lun),
