@@ -177,6 +177,7 @@ struct lun_status {
     bool write_cache;       /* volatile: a write is lost until it is flushed */
     bool wrong_id;          /* expected_id differs: nothing is served */
     struct lun_array array; /* iscsi */
+    bool logged_in;         /* iscsi: the array has ever accepted a login */
 
     unsigned paths_good, paths_known;
     bool no_disks;      /* the kernel has removed every path of the device */

@@ -437,7 +437,8 @@ struct iscsi_lun {
     pthread_mutex_t lock;
     pthread_cond_t changed; /* anything below */
 
-    atomic_bool stopping; /* set under lock */
+    atomic_bool stopping;  /* set under lock */
+    atomic_bool logged_in; /* as in struct lun_status */
 
     /* guarded by lock */
     bool known, wrong_id;

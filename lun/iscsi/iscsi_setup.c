@@ -345,6 +345,8 @@ iscsi_setup(struct iscsi_path *p, struct iscsi_info *info)
     struct iscsi_control *first = create(Q_READY);
     int err = iscsi_login(p);
 
+    if (!err)
+        p->lun->logged_in = true;
     if (!err && first) {
         first->once = true;
         err = iscsi_control_here(p, &first, 1);

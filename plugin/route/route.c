@@ -501,14 +501,38 @@ step_redirected(struct route *r, const struct scene *s)
     }
 }
 
+/* Are there ready peers, and do all of them wait for the array as we do? */
+static bool
+peers_wait_too(const struct scene *s, uint64_t waited_ms)
+{
+    bool any = false;
+
+    for (size_t i = 0; i < s->opt->npeers; i++) {
+        const struct route_peer *p = &s->view->peers[i];
+
+        if (p->ready && p->lag_ms <= waited_ms / 2)
+            return false;
+        any |= p->ready;
+    }
+    return any;
+}
+
 /* At start our own paths get a little time before a peer is asked, unless a
- * predecessor left orphans at one. */
+ * predecessor left orphans at one.  They get more if the array is only slow and
+ * that peer would have to fence this host. */
 static bool
 still_settling(const struct route *r, const struct scene *s)
 {
-    return r->home_ms == 0 && r->changes == 0 && !s->view->local_usable &&
-           !s->view->local_lost && suspects_peers(s->view->suspects) == 0 &&
-           s->now_ms - r->started_ms < s->opt->settle_ms;
+    const struct route_view *v = s->view;
+    uint64_t age_ms = s->now_ms - r->started_ms;
+
+    if (r->home_ms || r->changes || v->local_usable ||
+        suspects_peers(v->suspects))
+        return false;
+    if (!v->local_lost && age_ms < s->opt->settle_ms)
+        return true;
+    return v->local_logged_in && v->suspects->n > 0 &&
+           (age_ms < ROUTE_SETUP_MS || peers_wait_too(s, age_ms));
 }
 
 static enum route_do

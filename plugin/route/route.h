@@ -32,6 +32,8 @@ route_bit(int peer)
 /* Paths that first work this soon after the start were logging in, and have not
  * failed.  A login may take 15 s. */
 #define ROUTE_LOGIN_MS 20000
+/* For the commands between a login and the first probe, on a slow array. */
+#define ROUTE_SETUP_MS 5000
 
 struct suspects;
 
@@ -92,6 +94,7 @@ struct route_view {
     uint64_t local_steady_ms; /* the same at any constant latency */
     unsigned local_orphans;   /* writes of ours that have not come back */
     bool local_registered;    /* we could write there at once */
+    bool local_logged_in;     /* lun_status.logged_in */
     bool local_failing;     /* lost, but the target answers: VERDICT_FAILING */
     uint64_t local_wait_ms; /* verdict_wait_ms; 0 with local_lost: gone */
     uint64_t local_lag_ms;  /* verdict_lag_ms */

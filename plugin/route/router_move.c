@@ -320,6 +320,17 @@ only_replaces_key(struct router *r)
            key_standing(keys.keys, keys.n, st.key);
 }
 
+/* Over iscsi:// the first registration fences the predecessor's sessions.  A peer
+ * that interrupted this would find keys missing, and reset the LUN. */
+static bool
+fences_predecessor(struct router *r)
+{
+    struct lun_status st;
+
+    lun_get_status(r->lun, &st);
+    return st.logged_in && st.registration_no == 0 && st.orphans > 0;
+}
+
 static int
 send_errand(struct router *r, bool fences)
 {
@@ -330,7 +341,8 @@ send_errand(struct router *r, bool fences)
         fences ? suspects_to_fence(&r->suspects, ROUTE_SELF, x->fence) : 0;
     x->insists = r->route.phase == ROUTE_RETURNING && r->route.left;
     x->at = NULL;
-    x->least_ms = only_replaces_key(r) ? REPLACE_MS : 0;
+    x->least_ms =
+        only_replaces_key(r) || fences_predecessor(r) ? REPLACE_MS : 0;
     x->due_ms = clock_ms() + x->least_ms + REGISTER_MS +
                 clock_patience_ms(REGISTER_MS, x->late_registers,
                                   r->opt.lun->timers.open_timeout);

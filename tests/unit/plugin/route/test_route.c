@@ -194,6 +194,25 @@ test_route_start_with_lost_paths_asks_at_once(void **state)
 }
 
 static void
+test_route_start_on_a_slow_array_is_not_fenced_at_once(void **state)
+{
+    struct world *w = *state;
+
+    peers_ready(w, 7);
+    inherit(w, SELF);
+    own_paths(w, false);
+    w->view.local_logged_in = true;
+    w->now += ROUTE_SETUP_MS - 1;
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
+    w->now++;
+    for (size_t i = 0; i < w->opt.npeers; i++)
+        w->peers[i].lag_ms = ROUTE_SETUP_MS;
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
+    w->now += ROUTE_SETUP_MS;
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
+}
+
+static void
 test_route_start_with_slow_login_fails_back_at_once(void **state)
 {
     struct world *w = *state;
@@ -575,6 +594,7 @@ main(void)
         ROUTE_TEST(test_route_counts_what_led_where_and_for_how_long),
         ROUTE_TEST(test_route_start_gives_own_paths_time),
         ROUTE_TEST(test_route_start_with_lost_paths_asks_at_once),
+        ROUTE_TEST(test_route_start_on_a_slow_array_is_not_fenced_at_once),
         ROUTE_TEST(test_route_start_with_slow_login_fails_back_at_once),
         ROUTE_TEST(test_route_start_with_suspect_peer_asks_it_first),
         ROUTE_TEST(test_route_start_with_silent_suspect_goes_home),
