@@ -8,7 +8,7 @@ set -u
 TOP=$(realpath "$(dirname "$0")/../..")
 # shellcheck source=tests/lib/tap.sh
 . "$TOP/tests/lib/tap.sh"
-[[ -x /usr/bin/python3 ]] || skip_all "no /usr/bin/python3"
+[[ -x /usr/bin/python3 ]] || skip_all "/usr/bin/python3 is not installed"
 dir=$(mktemp -d) || exit 1
 trap 'rm -rf "$dir"' EXIT
 

@@ -12,7 +12,7 @@ helper=/usr/lib/libvirt/virt-aa-helper
 work=$(mktemp -d "${TMPDIR:-/tmp}/apparmor.XXXXXX") && cd "$work" || exit 1
 # The profiles are in libvirt-daemon-system or in the driver, by the release.
 guest_apt apt-get download apparmor libvirt-daemon-{system,driver-qemu} >/dev/null ||
-    { echo "apt-get cannot download AppArmor" && exit 77; }
+    { echo "AppArmor is not installed, and cannot be downloaded" && exit 77; }
 for package in *.deb; do
     dpkg-deb --extract "$package" root
 done

@@ -12,7 +12,7 @@ export LAB_SOCKET=nbdkit
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 lab_enter "$@"
-strace -o /dev/null true 2>/dev/null || skip_all "needs strace, and the right to use it"
+strace -o /dev/null true 2>/dev/null || skip_all "needs the right to trace processes"
 LAB_HOSTS=(a)
 # shellcheck disable=SC2034 # the lab reads it
 LAB_LUN_CONFIG="hosts = a"

@@ -41,7 +41,7 @@ machine_prepare() {
         "$@" || exit 2
     ) 9>"$MACHINE_CACHE/lock" >"$MACHINE_CACHE/log" 2>&1 && return
     status=$?
-    echo "no Debian for machines: see $MACHINE_CACHE/log"
+    echo "Debian for machines is not installed: see $MACHINE_CACHE/log"
     return $status
 }
 

@@ -23,7 +23,7 @@ DEBIAN_CABLES=(san1 san2 net1 net2)
 debian_possible() {
     ((EUID == 0)) || { echo "such a machine needs root" && return 1; }
     command -v debootstrap >/dev/null ||
-        { echo "no debootstrap here: deploy/install-deps" && return 1; }
+        { echo "debootstrap is not installed" && return 1; }
     guest_possible || return 1
     machine_prepare debian_disk
 }

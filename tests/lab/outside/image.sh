@@ -30,7 +30,7 @@ IMAGE_MODULES=(virtio_pci virtio_console crc32c_intel sd_mod sg dm_multipath
     disk:virtio_blk disk:bfq bench:brd nvme:nvme_tcp nvme:nvmet_tcp
     array:nbd array:target_core_iblock array:iscsi_target_mod array:iscsi_tcp)
 # Those that not every kernel has (LAB_KERNEL).
-IMAGE_MODULES_IF_THERE=(ublk:ublk_drv ublk:ext4)
+IMAGE_MODULES_IF_THERE=(ublk:ublk_drv ublk:ext4 latency:null_blk)
 
 # What is taken from the packages: FILE[:PATH in the guest].
 IMAGE_TOOLS=(sbin/multipathd sbin/multipath bin/udevadm lib/udev/scsi_id
@@ -60,10 +60,10 @@ image_possible() {
     guest_possible || return 1
     for program in "${IMAGE_PROGRAMS[@]}" openssl; do
         command -v "$program" >/dev/null ||
-            { echo "no $program here: deploy/install-deps" && return 1; }
+            { echo "$program is not installed" && return 1; }
     done
     image_tools || {
-        echo "no multipath-tools for the guest: see $IMAGE_CACHE/log"
+        echo "multipath-tools for the guest is not installed: see $IMAGE_CACHE/log"
         return 1
     }
 }
