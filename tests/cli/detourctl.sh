@@ -557,9 +557,12 @@ ok "completion knows what --help tells" same_completion
 # ---- the dead and the hung --------------------------------------------------
 
 kill -STOP "$plugin_pid"
+# A slow clock leaves more room between one timeout and two.  Sanitizers forbid it.
+factor=4 preload=$BUILD/tests/tools/slowclock.so
+[[ ! ${SANITIZE-} ]] || factor=1 preload=''
 before=$(date +%s%N)
-ask status
-took_ms=$((($(date +%s%N) - before) / 1000000))
+SLOW_CLOCK="$factor $EPOCHSECONDS" LD_PRELOAD=$preload ask status
+took_ms=$((($(date +%s%N) - before) / 1000000 / factor))
 ok "a hung process is not as wanted" exits 1
 ok "and is told" says '^plugin-vm1-a.sock: no answer within 2 s$'
 ok "the others are shown" says '^plugin lun vm2 client a: local'

@@ -171,7 +171,8 @@ END
 }
 idle_from 80 "$net.9"
 eventually get h2 /status # not by check: it would keep $took
-at_most "another address is answered without a wait" "$took" 2000
+# Idle connections are cut after 10 s.
+at_most "another address is answered without a wait" "$took" 8000
 check_fails "but that one has no more connections" . \
     curl --silent --show-error --interface "$net.9" "$(url h2 /status)"
 check "until their time is over" eventually \
@@ -236,7 +237,8 @@ median_ms() {
         curl --silent --output /dev/null --write-out '%{time_total}\n' "$@"
     done | sort -n | awk 'NR == 6 { printf "%.0f\n", $1 * 1000 }'
 }
-at_most "/health answers while it hangs" "$(median_ms "$(url h1 /health)")" 100
+# A request that waited for the process would take 1 s.
+at_most "/health answers while it hangs" "$(median_ms "$(url h1 /health)")" 900
 get h1 /health
 check "others are as well as before" holds \
     '.checks["proxy:process"][0].status == "pass"'

@@ -68,7 +68,7 @@ destroy_in_time(struct fixture *f)
 
     link_destroy(f->link);
     f->link = NULL;
-    assert_true(clock_ms() - start_ms <= (getenv("VALGRIND") ? 5000 : 500));
+    assert_true(clock_ms() - start_ms < PROMPT_MS);
 }
 
 /* A network of the program's own, where nobody else takes the peers' ports; can

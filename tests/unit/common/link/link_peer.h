@@ -468,6 +468,9 @@ options_for(uint16_t port)
                                  .changed = count_change};
 }
 
+/* With those options a link wakes by itself after link_timeout_ms / 4. */
+#define PROMPT_MS 4500
+
 static struct link_status
 status_of(struct link *k)
 {

@@ -552,7 +552,7 @@ test_link_tls_stopped_server_destroy_is_quick(void **state)
     start_ms = clock_ms();
     link_destroy(f->link);
     f->link = NULL;
-    assert_true(clock_ms() - start_ms <= (getenv("VALGRIND") ? 5000 : 500));
+    assert_true(clock_ms() - start_ms < PROMPT_MS);
 }
 
 /* ---- many threads, every byte looked at ---- */

@@ -12,8 +12,9 @@
 #include "tests/unit/lun/block/hang_fixture.h"
 #include "tests/unit/lun/block/no_ring.h"
 
-#define MIB       (1u << 20)
-#define PROMPT_MS 2000 /* what must not wait for the device ends before */
+#define MIB (1u << 20)
+/* What must not wait for the device ends before.  It hangs until told "go". */
+#define PROMPT_MS PATIENCE_MS
 
 #ifdef __SANITIZE_THREAD__
 /* Children that start threads are forked while the parent has some. */

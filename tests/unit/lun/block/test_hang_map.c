@@ -8,7 +8,7 @@
 #include "lun/disk/device.h"
 #include "lun/disk/dm.h"
 
-#define PROMPT_MS 2000
+#define PROMPT_MS (PATIENCE_MS - 1000) /* before the deadline of soon() */
 
 /* ---- a map that queues as long as it is not told otherwise -------- */
 

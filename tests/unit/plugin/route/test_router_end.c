@@ -11,7 +11,7 @@ stop_in_time(void)
 
     router_stop(router);
     router = NULL;
-    assert_true(clock_ms() - begun < (getenv("VALGRIND") ? 10000 : 2000));
+    assert_true(clock_ms() - begun < FLUSHES_END_MS / 2);
 }
 
 static void
