@@ -19,7 +19,7 @@ left_s() {
 lab_up
 start_hosts
 load_start a --rate 200
-within 5000 peer_serves a b || lab_failed "b does not stand by"
+eventually peer_serves a b || lab_failed "b does not stand by"
 
 begin=$(now_ms)
 check "an order for 3 s" ctl a --for 3s redirect "$LAB_LUN" b

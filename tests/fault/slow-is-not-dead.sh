@@ -29,9 +29,9 @@ for n in 1 2; do
     slow a "san$n" 8mbit || lab_failed "no tbf"
 done
 nap 4000
+check "both paths are good" eventually paths_are a "good good"
 is "slow paths are no reason to leave" "$(route_of a)" local
 is "and the route never moved" "$(changes)" "$before"
-check "both paths are good" within 1000 paths_are a "good good"
 for n in 1 2; do
     slow_off a "san$n"
 done

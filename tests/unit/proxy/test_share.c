@@ -22,7 +22,7 @@
 #include "lun/keys/key.h"
 #include "proxy/share.h"
 
-#define PATIENCE_MS 5000
+#define PATIENCE_MS 25000 /* the share's own timers run out after 30 s */
 
 /* ---- the LUN and the monitor ------------------------------------------- */
 

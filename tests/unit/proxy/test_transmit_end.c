@@ -103,8 +103,7 @@ test_transmit_arriving_write_keeps_the_session_in_a_drain(void **state)
 
     begin(b);
     ask(b, NBD_CMD_WRITE, 0, 1, 0, 512);
-    for (unsigned ms = 0; b->load.open == 0 && ms < PATIENCE; ms++)
-        usleep(1000);
+    eventually(b->load.open != 0);
     order(b, SESSION_DRAIN);
     assert_int_equal(b->load.open, 1);
     fake.at_once = true;

@@ -24,11 +24,11 @@
 #include "common/clock.h"
 #include "common/nbd/nbd.h"
 #include "proxy/transmit.h"
+#include "tests/unit/eventually.h"
 
 #define SIZE     (1u << 20)
 #define MAX_IO   65536u
 #define REQUESTS 8
-#define PATIENCE 5000 /* ms, before a test is lost */
 
 /* ---- the LUN ------------------------------------------------------------ */
 
@@ -234,7 +234,7 @@ await_submitted(unsigned n)
     struct timespec until;
 
     clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += PATIENCE / 1000;
+    until.tv_sec += PATIENCE_MS / 1000;
     pthread_mutex_lock(&fake.lock);
     while (fake.submitted < n)
         assert_int_equal(
@@ -294,7 +294,7 @@ run(void *opaque)
 static inline int
 setup(void **state)
 {
-    const struct timeval patience = {.tv_sec = PATIENCE / 1000};
+    const struct timeval patience = {.tv_sec = PATIENCE_MS / 1000};
     struct bench *b = calloc(1, sizeof *b);
     int fds[2];
 
