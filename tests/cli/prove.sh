@@ -26,13 +26,14 @@ ip link set lo up || exit 1
 B=${BUILD:-$PWD/build}
 DIR=$(mktemp -d "${TMPDIR:-/tmp}/prove.XXXXXX") || exit 1
 trap '{ kill -KILL $(jobs -p); wait; rm -rf "$DIR"; } 2>/dev/null' EXIT
-NUMBER=0
+NUMBER=0 ARRAYS=()
 
 # array_up NAME SAY... - an array with three ports; its device is in $device.
 array_up() {
     local name=$1 say
     shift
     NUMBER=$((NUMBER + 1))
+    ARRAYS+=("$name")
     device=iscsi://127.1.$NUMBER.1,127.1.$NUMBER.2,127.1.$NUMBER.3/iqn.2026-11.test:prove/1
     truncate -s 40M "$DIR/$name.1" "$DIR/$name.2"
     "$B/tests/tools/array" --control "$DIR/$name" --target iqn.2026-11.test:prove \
@@ -129,7 +130,7 @@ skip late-preempt skip attention skip path-returns skip abort-holder \
 skip abort-other skip reset skip reset-keys skip reset-told skip detour skip path-fence" "set by-hba on"
 
 # A port that carries no data is no fault of the array.
-lie standby "note paths skip detour" "port 1 2" "${SLOW/port=1/port=2}"
+SLOW=${SLOW/port=1/port=2} lie standby "note paths skip detour" "port 1 2"
 lie standby-keys "note paths fail keys-everywhere skip detour" "port 3 2" \
     "rule op=pr-in sa=0 port=3 data=4:00000000"
 lie unavailable "skip paths skip identity skip keys-everywhere skip detour" "port 2 3"
@@ -188,7 +189,7 @@ if command -v tgtd >/dev/null; then
     is "tgtd passes, with what is known of it" "$? $(judged tgtd)" \
         "0 note power-loss note strangers-trim note abort-holder note abort-other skip path-fence"
 else
-    diag "no tgtd here"
+    pass "tgtd passes # SKIP tgtd is not installed"
 fi
 
 # ---- who uses it -----------------------------------------------------------------
@@ -322,4 +323,7 @@ is "as JSON" "$(jq -r '[.verdict, .reason, .array.vendor] | join(", ")' "$DIR/js
     "unknown, stopped, DETOUR"
 tell stopped forget all >/dev/null
 is "nothing is left on the LUN" "$(left stopped)" ""
+
+is "every rule of the arrays has fired" \
+    "$(for name in "${ARRAYS[@]}"; do tell "$name" unfired 2>&1 | sed "s/^/$name: /"; done)" ""
 tap_end

@@ -57,7 +57,7 @@ assert pages == [USED >> 12, HEADS >> 12, 1280, 1281, 1282], pages'
 
 check "messages are answered while a write hangs, but a queue stops after it" guest '
 vm = VM()
-array("rule name=h op=write hold=before count=1")
+array("rule name=h op=write lba=2048 hold=before count=1")
 vm.send(2, OUT, 0, 512)
 until(lambda: array("held h") == "1")
 vm.share_memory()
@@ -128,7 +128,7 @@ go_on "a write that a dead VM left in its queue is not sent"
 
 start_guest '
 vm = VM()
-array("rule name=s op=write hold=before count=1")
+array("rule name=s op=write lba=2048 hold=before count=1")
 vm.ram[DATA:DATA + 512] = b"\1" * 512
 vm.send(2, OUT, 0, 512)
 until(lambda: array("held s") == "1")
@@ -148,7 +148,7 @@ is "the newer write stays" "$(on_lun 256)" 2
 
 start_guest '
 vm = VM()
-array("rule op=flush sense=3/0c/00 count=1")
+array("rule initiator=*:a op=flush sense=3/0c/00 count=1")
 assert vm.write(0, bytes(512)) == OK
 tell("now")
 vm.connect()

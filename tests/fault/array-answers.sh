@@ -23,7 +23,7 @@ answers=("sense=1/17/01 format=71" "sense=3/0c/00 format=73" sense=none
     sense=0/00/00 residual=512)
 statements=()
 for i in "${!answers[@]}"; do
-    statements+=("array('rule op=write count=1 do=no ${answers[i]}')
+    statements+=("array('rule op=write lba=$((i * 8)) count=1 do=no ${answers[i]}')
 $(writes $((i + 1)) "$i")")
 done
 mapfile -t told < <(vm "${statements[@]}")

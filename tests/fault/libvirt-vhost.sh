@@ -31,9 +31,9 @@ serve() {
     LAB_PARAMETERS=parameters=$LAB_DIR/$1/vm7.conf start_plugin "$1"
 }
 
-# hold NAME - the VM's next write stays in the array.
+# hold NAME - the VM's next write on a stays in the array.
 hold() {
-    array rule "name=$1" op=write hold=before count=1 >/dev/null
+    array rule "name=$1" 'initiator=*:a*' op=write hold=before count=1 >/dev/null
     check "a write is in flight" within 30000 array_holds "$1" 1
 }
 

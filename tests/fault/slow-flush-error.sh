@@ -33,12 +33,12 @@ redirect_with_two_connections() {
     go redirect "redirected b" && eventually has_opened $((before + 2))
 }
 
-# during_flush WHAT COMMAND... - a VM flushes while COMMAND runs.  If it loses
-# its connection, it repeats the flush on a new one.
+# during_flush HOST WHAT COMMAND... - a VM flushes through HOST while COMMAND runs.
+# If it loses its connection, it repeats the flush on a new one.
 during_flush() {
     local pid
     vm "signal.alarm(60)
-array('rule name=slow op=flush count=1 sense=3/0c/00 hold=before for=3000')
+array('rule name=slow initiator=*:$1 op=flush count=1 sense=3/0c/00 hold=before for=3000')
 import time
 while True:
     try:
@@ -48,10 +48,10 @@ while True:
         if e.errnum == errno.EIO: raise
         time.sleep(0.05)" >"$LAB_DIR/said" &
     pid=$!
-    within 60000 array_holds slow 1 || fail "the flush for $1 reaches the array"
-    "${@:2}" >/dev/null 2>&1
+    within 60000 array_holds slow 1 || fail "the flush for $2 reaches the array"
+    "${@:3}" >/dev/null 2>&1
     wait "$pid"
-    is "a flush fails during $1" "$(<"$LAB_DIR/said")" EIO
+    is "a flush fails during $2" "$(<"$LAB_DIR/said")" EIO
 }
 
 preempts() {
@@ -66,10 +66,10 @@ restart_plugin() {
 
 lab_up
 start_hosts
-during_flush "a manual redirect" go redirect "redirected b"
+during_flush a "a manual redirect" go redirect "redirected b"
 is "a redirected write survives the loss of the array's cache" \
     "$(vm "$(writes 5 5); array('lose cache')") $(on_lun 5)" "ok 5"
-array rule op=flush count=1 sense=3/0c/00 hold=before for=1500 >/dev/null
+array rule 'initiator=*:b' op=flush count=1 sense=3/0c/00 hold=before for=1500 >/dev/null
 vm "$(writes 7 7); open('$LAB_DIR/written', 'w').close()
 import os, time
 while not os.path.exists('$LAB_DIR/go'): time.sleep(0.02)" \
@@ -83,7 +83,7 @@ is "the failback's own flush fails, and so does the VM's next one" \
     "$(xargs <"$LAB_DIR/said")" "ok EIO ok"
 check "a has finished flushing at b" \
     eventually logged proxy-b 'a disconnected: client disconnected'
-during_flush "a restart of the plugin" restart_plugin
+during_flush a "a restart of the plugin" restart_plugin
 check "b stands by" eventually peer_serves a b
 check "a is redirected" redirect_with_two_connections
 fences=$(preempts)
@@ -108,5 +108,5 @@ array release >/dev/null
 
 check "b stands by once more" within 60000 peer_serves a b
 check "a is redirected once more" redirect_with_two_connections
-during_flush "the stop of the proxy" lab_signal proxy-b TERM
+during_flush b "the stop of the proxy" lab_signal proxy-b TERM
 lab_end
