@@ -12,6 +12,7 @@
 #   unset    that of this machine's release
 #   X.Y      the latest X.Y of Debian 12, Debian 13 or its backports, such as 6.1,
 #            6.12 (the first with the ublk driver) or 6.17
+#   X.Y+     the same, or the oldest later series once Debian has dropped X.Y
 #   newest   the newest of Debian 13's backports when the cache was filled
 #
 # DEBIAN_MIRROR replaces http://deb.debian.org/debian.
@@ -84,12 +85,26 @@ guest_use_suite() {
 # guest_image_package - the kernel that LAB_KERNEL asks for, if guest_apt knows
 # one.  The name holds the version: linux-image-6.1.0-56-amd64.
 guest_image_package() {
-    if [[ ${LAB_KERNEL:-newest} == newest ]]; then
+    local series=${LAB_KERNEL:-newest}
+    [[ $series != *+ ]] || series=$(guest_series_from "${series%+}") || return 1
+    if [[ $series == newest ]]; then
         guest_apt apt-cache depends --important linux-image-amd64
     else
-        guest_apt apt-cache pkgnames "linux-image-$LAB_KERNEL."
-    fi | grep -oE 'linux-image-[0-9.]+(-[0-9]+|\+deb[0-9.+]+)-amd64$' |
-        sort --version-sort | tail -n 1 | grep .
+        guest_apt apt-cache pkgnames "linux-image-$series."
+    fi | guest_images | tail -n 1 | grep .
+}
+
+# guest_images - the plain kernels among the packages on standard input, oldest first.
+guest_images() {
+    grep -oE 'linux-image-[0-9.]+(-[0-9]+|\+deb[0-9.+]+)-amd64$' | sort --version-sort
+}
+
+# guest_series_from X.Y - the oldest series from X.Y on that guest_apt knows.
+guest_series_from() {
+    guest_apt apt-cache pkgnames linux-image- | guest_images |
+        awk -F '[-.]' -v x="${1%.*}" -v y="${1#*.}" '
+            !found && ($3 > x || ($3 == x && $4 >= y)) { print $3 "." $4; found = 1 }
+            END { exit !found }'
 }
 
 guest_download() {
