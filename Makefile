@@ -36,10 +36,10 @@ NAMED_TIERS = $(shell grep -s '^. tier: ' tests/*/*.sh | sed -E 's/:. tier:|;.*/
 	        grep $(patsubst %,-e '%.* ',$(T)) | cut -d ' ' -f 2)
 PURPOSES   := $(filter check demo model bench lint fuzz,$(GOALS:model-large=model)) \
               $(if $(filter $(IN_LAB) bench,$(GOALS)),check faults) \
-              $(if $(filter harm harm-mutants,$(GOALS)),harm) \
+              $(if $(filter harm harm-mutants fault,$(GOALS)),harm) \
               $(if $(filter check-deploy check-all fault lab,$(GOALS)),test lint) \
               $(if $(and $(T),$(filter check,$(GOALS))),$(sort \
-                $(subst quick,,$(subst deploy,test,$(NAMED_TIERS:long=test)))))
+                $(subst quick,,$(subst deploy,test,$(subst long,test harm,$(NAMED_TIERS))))))
 
 .PHONY: $(GOALS) after-install-deps
 $(GOALS): after-install-deps
