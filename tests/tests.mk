@@ -99,7 +99,7 @@ rules:
 ghosts: all rules $(TOOLS)
 	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) TEST_TIMEOUT=7200 \
 	  GHOST_ROUNDS=$(or $(GHOST_ROUNDS),50) \
-	  prove --exec tests/run-one --timer $(PROVE_FLAGS) $(call named,$(GHOSTS))
+	  prove --exec tests/run-one --timer $(PROVE_FLAGS) $(TESTS_$@)
 
 # $(call tier,TIER...): the scripts whose "# tier:" line names one of them.
 # $(call named,TEST...): those whose file name contains a word of T.
@@ -109,8 +109,16 @@ named     = $(if $(T),$(sort $(foreach w,$(T),$(foreach t,$(1),\
 	      $(if $(findstring $(w),$(t)),$(t))))),$(1))
 QUICK    := $(call tier,quick) $(UNIT)
 CHECKED  := $(call named,$(if $(T),$(SCRIPTS) $(UNIT),$(QUICK)))
-UNMATCHED = $(strip $(foreach w,$(T),$(if $(findstring $(w),$(CHECKED)),,$(w))))
-ifneq ($(and $(filter check,$(GOALS)),$(UNMATCHED)),)
+# What each goal runs.  Every word of T must match one of these tests.
+TESTS_check        = $(CHECKED)
+TESTS_check-faults = $(call named,$(call tier,faults))
+TESTS_check-deploy = $(call named,$(call tier,deploy))
+TESTS_check-all    = $(call named,$(QUICK) $(call tier,faults deploy model))
+TESTS_fault        = $(call named,$(filter tests/fault/%,$(SCRIPTS)))
+TESTS_ghosts       = $(call named,$(GHOSTS))
+UNMATCHED := $(strip $(foreach g,$(GOALS),$(if $(value TESTS_$(g)),\
+	       $(foreach w,$(T),$(if $(findstring $(w),$(TESTS_$(g))),,$(w))))))
+ifneq ($(UNMATCHED),)
 $(error no test matches: $(UNMATCHED))
 endif
 RUN       = BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/run
@@ -119,17 +127,17 @@ RUN       = BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/run
 check: all $(TOOLS) $(filter $(UNIT),$(CHECKED)) \
        $(if $(filter-out $(QUICK),$(CHECKED)),rules $(SMALL_VM))
 	@$(RUN) $(CHECKED)
-check-faults check-deploy: check-%: all rules $(TOOLS) $(SMALL_VM)
-	@$(RUN) $(call named,$(call tier,$*))
+check-faults check-deploy: all rules $(TOOLS) $(SMALL_VM)
+	@$(RUN) $(TESTS_$@)
 check-all: tests rules
-	@MODEL_FAULTS=3 $(RUN) $(call named,$(QUICK) $(call tier,faults deploy model))
+	@MODEL_FAULTS=3 $(RUN) $(TESTS_$@)
 
 # Every fault scenario, in full, and a table; T= as for check.
 .PHONY: fault
 fault: all rules $(TOOLS) $(SMALL_VM)
 	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) FAULT_ALL=1 \
 	  TEST_TIMEOUT=3600 \
-	  tests/run-faults $(call named,$(filter tests/fault/%,$(SCRIPTS)))
+	  tests/run-faults $(TESTS_$@)
 
 # A SAN and three hosts with the kernel's multipath, in guests; T="NAME..." runs
 # these scenarios, LATE= how many late writes, LAB_SLOW= for a busy machine.

@@ -28,8 +28,10 @@ check "it installs" would_make install
 check_fails "unit tests want all that is missing" \
     'deploy/install-deps installs' would_make tests
 check_fails "so does make check" 'deploy/install-deps installs' would_make check
-check_fails "a mistyped test is named before anything is built" 'no test matches: nosuch' \
-    env -u MAKEFLAGS MAKELEVEL=1 make --dry-run "BUILD=$dir/build" check T="test_quirk nosuch"
+for goal in check check-faults check-all fault ghosts; do
+    check_fails "make $goal names a mistyped test before it builds" 'no test matches: nosuch' \
+        env -u MAKEFLAGS MAKELEVEL=1 make --dry-run "BUILD=$dir/build" $goal T="ghost- nosuch"
+done
 mkdir "$dir/my tree" && cp Makefile "$dir/my tree"
 check_fails "a path with a space is refused" 'path with a space' make -C "$dir/my tree"
 
