@@ -15,7 +15,7 @@ is "the scripts, man pages and debian/changelog have the Makefile's version" \
     "$({ for script in detour-pki detour-move-vm check_detour ha/{lun,VirtualDomain} proxmox/notify; do
             timeout 60 "deploy/$script" --version | grep . || echo "$script fails"
         done
-        sed -n 's/^This page describes \(.* [0-9.]*\)\.$/\1/p' ./*/*.pod
+        sed -sn '/^=head1 VERSION/,/^=/p' ./*/*.pod | grep -oE '[a-z]+ [0-9]+(\.[0-9]+)+'
         sed -n '1s/.*(\(.*\)-.*/changelog \1/p' debian/changelog; } | cut -d' ' -f2 | sort -u)" "$version"
 
 mkdir "$dir/one" && cp -r --parents Makefile deploy debian tests/tests.mk .gitignore "$dir/one" &&

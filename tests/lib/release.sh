@@ -64,9 +64,10 @@ release_tarball() {
         "--add-virtual-file=detour/.version:$version" "$RELEASE"
 }
 
-# upgrade_commands [APT-OPTION] - of "Upgrade" in docs/operations.md, on one line.  The
-# last one, detourctl status, is left out: it fails until the route is local again.
+# upgrade_commands [APT-OPTION] - the first block of "Upgrade" in docs/operations.md, on one
+# line.  The last command, detourctl status, is left out: it fails until the route is local.
 upgrade_commands() {
-    sed -n '/^## Upgrade/,/^Continue/s/^    //p' "$LAB_TOP/docs/operations.md" |
+    awk '/^## Upgrade/ { here = 1 } here && sub(/^    /, "") { print; began = 1; next }
+        began { exit }' "$LAB_TOP/docs/operations.md" |
         sed "s/^apt install/& --yes --no-install-recommends ${1-}/; \$d" | paste -sd ';'
 }
