@@ -348,6 +348,11 @@ int64_t block_bulk_announce(struct block *b);
 void block_bulk_withdraw(struct block *b, int64_t ticket);
 uint64_t block_bulk_ms(const struct block *b);
 
+/* block_bulk_mark - this process begins or ends a call of any size.
+ * block_bulk_elsewhere - is another process of the host in such a call? */
+void block_bulk_mark(const struct block *b, bool in_call);
+bool block_bulk_elsewhere(const struct block *b);
+
 /* These act on count bytes from r->done on, and may block for ever.  A device
  * that cannot trim is no error. */
 int block_bulk_trim(const struct block_request *r, uint64_t count);

@@ -88,6 +88,25 @@ block_bulk_ms(const struct block *b)
     return MAX(own_ms, (uint64_t)(now_ms + ahead_ms));
 }
 
+/* A record lock is independent of the flock() locks on the same file, and ends
+ * with its process. */
+void
+block_bulk_mark(const struct block *b, bool in_call)
+{
+    struct flock mark = {.l_type = in_call ? F_RDLCK : F_UNLCK};
+
+    (void)fcntl(b->lock_of_host.fds[0], F_OFD_SETLK, &mark);
+}
+
+bool
+block_bulk_elsewhere(const struct block *b)
+{
+    struct flock mark = {.l_type = F_WRLCK};
+
+    return fcntl(b->lock_of_host.fds[0], F_OFD_GETLK, &mark) == 0 &&
+           mark.l_type != F_UNLCK;
+}
+
 /* Linux lowers the limits when the array refuses a command, without an event.
  */
 static uint64_t

@@ -19,8 +19,7 @@
  * kernel would run them one by one anyway.  They take turns, one system call
  * each (block_bulk.c). */
 
-#define IDLE_MS     10000 /* then a worker ends */
-#define BULK_GAP_MS 100   /* between two calls of one job */
+#define IDLE_MS 10000 /* then a worker ends */
 
 /* ---- the work ---------------------------------------------------- */
 
@@ -128,8 +127,10 @@ call_bulk(struct block *b, const struct block_request *r, uint64_t count)
         return -ENOLINK;
     if (count > LUN_BULK_SMALL)
         ticket = block_bulk_announce(b);
+    block_bulk_mark(b, true);
     err = r->io.op == LUN_TRIM ? block_bulk_trim(r, count)
                                : block_bulk_zero(r, count);
+    block_bulk_mark(b, false);
     if (count > LUN_BULK_SMALL)
         block_bulk_withdraw(b, ticket);
     return err;
@@ -163,13 +164,15 @@ take_turn(struct block *b, struct block_request *r)
 }
 
 /* QEMU turns a guest's writes of zeroes into zero requests.  These must not wait
- * for a volume to be wiped, so they are written as data meanwhile. */
+ * for another trim or zero, which may be slow or hang, so they are written as
+ * data meanwhile. */
 static bool
-takes_turns(const struct block *b, const struct lun_io *io)
+takes_turns_locked(const struct block *b, const struct lun_io *io)
 {
-    return io->op == LUN_TRIM ||
-           (io->op == LUN_ZERO && (io->count > BLOCK_ZEROES ||
-                                   b->bulk_ms + BULK_GAP_MS <= clock_ms()));
+    if (io->op != LUN_ZERO)
+        return io->op == LUN_TRIM;
+    return io->count > BLOCK_ZEROES ||
+           !(b->bulk_busy || b->bulk.first || block_bulk_elsewhere(b));
 }
 
 /* ---- the workers ------------------------------------------------- */
@@ -246,9 +249,10 @@ provide_worker_locked(struct block *b)
 int
 block_worker_give(struct block *b, struct block_request *r)
 {
-    bool bulk = takes_turns(b, &r->io), provided;
+    bool bulk, provided;
 
     SCOPED_LOCK(&b->worker_lock);
+    bulk = takes_turns_locked(b, &r->io);
     provided = bulk && (b->bulk_busy || b->bulk.first);
     if (!provided && !provide_worker_locked(b))
         return -EAGAIN;

@@ -87,6 +87,29 @@ test_a_small_zero_passes_a_large_one(void **state)
 }
 
 static void
+test_a_small_zero_passes_a_hung_trim_of_any_process(void **state)
+{
+    struct lun_options opt = fixture_options(fixture_path("disk"));
+    struct lun_queue *others;
+    struct lun *other;
+
+    (void)state;
+    opt.process = "other";
+    other = fixture_lun(&opt);
+    others = lun_queue_create(other);
+    submit(LUN_TRIM, MIB, 4096);
+    assert_int_equal(carry_out(q, LUN_ZERO, 0, 4096, 0), 0);
+    assert_int_equal(carry_out(others, LUN_ZERO, 0, 4096, 0), 0);
+    assert_int_equal(calls.n, 1);
+    complete(1, 0);
+    /* Now it can free the blocks again. */
+    assert_int_equal(carry_out(others, LUN_ZERO, 0, 4096, 0), 0);
+    assert_int_equal(calls.n, 2);
+    lun_queue_destroy(others);
+    lun_destroy(other, soon());
+}
+
+static void
 test_other_processes_of_the_host_know_of_a_large_trim(void **state)
 {
     struct lun_options opt = fixture_options(fixture_path("disk"));
@@ -216,6 +239,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         test(test_a_flush_passes_more_zeroes_than_there_are_workers),
         test(test_a_small_zero_passes_a_large_one),
+        test(test_a_small_zero_passes_a_hung_trim_of_any_process),
         test(test_other_processes_of_the_host_know_of_a_large_trim),
         test(test_the_end_of_a_trim_keeps_another_process_s_announcement),
         test(test_a_long_request_takes_turns_with_others),
