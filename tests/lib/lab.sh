@@ -401,13 +401,9 @@ tgt() {
     TGT_IPC_SOCKET=$LAB_RUN/tgtd.sock tgtadm -C 1 --lld iscsi "$@"
 }
 
-san_up() {
-    local burst
-    # tgtd 1.0.85 spins when a host that it sends to vanishes with its send
-    # buffer full (fixed in 1.0.89): let the buffer never be full.
-    nsenter --net=/run/netns/san sh -c \
-        'echo 4096 67108864 134217728 >/proc/sys/net/ipv4/tcp_wmem' || return 1
-    nsenter --net=/run/netns/san nft -f - <<'NFT' || return 1
+# resets_up - prepares the SAN for reset_path.
+resets_up() {
+    nsenter --net=/run/netns/san nft -f - <<'NFT'
 table ip lab {
     set resets { type ipv4_addr; }
     chain in {
@@ -416,6 +412,15 @@ table ip lab {
     }
 }
 NFT
+}
+
+san_up() {
+    local burst
+    # tgtd 1.0.85 spins when a host that it sends to vanishes with its send
+    # buffer full (fixed in 1.0.89): let the buffer never be full.
+    nsenter --net=/run/netns/san sh -c \
+        'echo 4096 67108864 134217728 >/proc/sys/net/ipv4/tcp_wmem' || return 1
+    resets_up || return 1
     TGT_IPC_SOCKET=$LAB_RUN/tgtd.sock lab_start tgtd san "${LAB_TGTD[@]}" -f -C 1 \
         --iscsi "portal=$(address san san1):3260,portal=$(address san san2):3260"
     eventually tgt --op show --mode target || return 1
