@@ -89,6 +89,9 @@ struct block {
     bool many_paths;           /* the keeper's: it said that there are more than
                                   can be used */
 
+    uint64_t blocked_ms; /* block_bulk_call's: since when other processes'
+                            calls have kept it waiting; 0: they have not */
+
     atomic_uint refs;
     atomic_uint inflight;
     _Atomic uint64_t bulk_ms; /* what this process has announced */
@@ -302,6 +305,13 @@ size_t block_reap(void *q, struct lun_io **ios, size_t max,
                   uint64_t deadline_ms);
 void block_abandon(void *q, struct lun_io *io);
 
+/* block_ring_keep_locks - if the process is killed, its locks last until the
+ * ring's requests have completed.  Every ring that writes needs this.
+ *
+ * errors:  -errno
+ */
+int block_ring_keep_locks(const struct block *b, struct io_uring *ring);
+
 /* block_queue_drain_locked - take what is finished out of the ring.
  *
  * Abandoned requests are put in *orphans, to be ended without locks.
@@ -348,15 +358,13 @@ int64_t block_bulk_announce(struct block *b);
 void block_bulk_withdraw(struct block *b, int64_t ticket);
 uint64_t block_bulk_ms(const struct block *b);
 
-/* block_bulk_mark - this process begins or ends a call of any size.
- * block_bulk_elsewhere - is another process of the host in such a call? */
-void block_bulk_mark(const struct block *b, bool in_call);
+/* block_bulk_elsewhere - is another process of the host in a call of any size? */
 bool block_bulk_elsewhere(const struct block *b);
 
-/* These act on count bytes from r->done on, and may block for ever.  A device
- * that cannot trim is no error. */
-int block_bulk_trim(const struct block_request *r, uint64_t count);
-int block_bulk_zero(const struct block_request *r, uint64_t count);
+/* These act on count bytes from r->done on, and may block for ever.  Only the
+ * worker that has set bulk_busy may use block_bulk_call.  A device that cannot
+ * trim is no error. */
+int block_bulk_call(const struct block_request *r, uint64_t count);
 int block_bulk_write_zeroes(const struct block_request *r, uint64_t count);
 
 /* ---- block_async.c ----------------------------------------------- */

@@ -4,7 +4,8 @@
  * Linux runs one such call per device at a time (filemap_invalidate_lock() in
  * blkdev_fallocate() and blk_ioctl_discard()), but sends all commands of a call
  * together.  So a call covers many commands, though never enough to fill a
- * path's queue. */
+ * path's queue.  A small request avoids that lock if another process keeps it,
+ * because that process's call may hang. */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/falloc.h>
@@ -16,7 +17,12 @@
 #include "common/clock.h"
 #include "lun/block/block.h"
 
-#define COMMANDS 24 /* in one call; open-iscsi queues 32 on a path */
+#define COMMANDS    24         /* in one call; open-iscsi queues 32 on a path */
+#define SMALL       (1U << 20) /* bytes of a request that may avoid the lock */
+#define PATIENCE_MS 250        /* before it does */
+
+/* <linux/blkdev.h> of Linux 6.12 */
+#define URING_CMD_DISCARD _IO(0x12, 0)
 
 static int64_t
 ms_of(struct timespec t)
@@ -90,21 +96,42 @@ block_bulk_ms(const struct block *b)
 
 /* A record lock is independent of the flock() locks on the same file, and ends
  * with its process. */
-void
-block_bulk_mark(const struct block *b, bool in_call)
+static void
+mark(const struct block *b, bool in_call)
 {
-    struct flock mark = {.l_type = in_call ? F_RDLCK : F_UNLCK};
+    struct flock lock = {.l_type = in_call ? F_RDLCK : F_UNLCK};
 
-    (void)fcntl(b->lock_of_host.fds[0], F_OFD_SETLK, &mark);
+    (void)fcntl(b->lock_of_host.fds[0], F_OFD_SETLK, &lock);
 }
 
 bool
 block_bulk_elsewhere(const struct block *b)
 {
-    struct flock mark = {.l_type = F_WRLCK};
+    struct flock lock = {.l_type = F_WRLCK};
 
-    return fcntl(b->lock_of_host.fds[0], F_OFD_GETLK, &mark) == 0 &&
-           mark.l_type != F_UNLCK;
+    return fcntl(b->lock_of_host.fds[0], F_OFD_GETLK, &lock) == 0 &&
+           lock.l_type != F_UNLCK;
+}
+
+/* Marks a call once no other process is in one.  It marks before it looks, so
+ * two processes never both succeed.
+ * returns: false: others have been in calls for PATIENCE_MS; nothing is marked */
+static bool
+await_turn(struct block *b)
+{
+    for (;;) {
+        mark(b, true);
+        if (!block_bulk_elsewhere(b)) {
+            b->blocked_ms = 0;
+            return true;
+        }
+        mark(b, false);
+        if (!b->blocked_ms)
+            b->blocked_ms = clock_real_ms();
+        if (clock_real_ms() >= b->blocked_ms + PATIENCE_MS)
+            return false;
+        usleep(500);
+    }
 }
 
 /* Linux lowers the limits when the array refuses a command, without an event.
@@ -167,8 +194,38 @@ discard(const struct block_request *r, uint64_t count)
     return -errno;
 }
 
-int
-block_bulk_trim(const struct block_request *r, uint64_t count)
+/* io_uring's discard takes no lock: blkdev_cmd_discard() in block/ioctl.c.  The
+ * ring serves one request, because early versions read the SQE late.
+ * returns: false: nothing was sent, as before Linux 6.12 */
+static bool
+discard_without_lock(const struct block_request *r, uint64_t count, int *err)
+{
+    struct io_uring ring;
+    struct io_uring_sqe *sqe;
+    struct io_uring_cqe *cqe;
+
+    if (io_uring_queue_init(1, &ring, 0) < 0)
+        return false;
+    sqe = io_uring_get_sqe(&ring);
+    io_uring_prep_rw(IORING_OP_URING_CMD, sqe, r->device->fd, NULL, 0, 0);
+    sqe->flags = IOSQE_ASYNC; /* dm-multipath refuses REQ_NOWAIT */
+    sqe->cmd_op = URING_CMD_DISCARD;
+    sqe->addr = r->io.offset + r->done;
+    sqe->addr3 = count;
+    *err = -EOPNOTSUPP;
+    if (block_ring_keep_locks(r->q->b, &ring) == 0 &&
+        io_uring_submit(&ring) == 1) {
+        while (io_uring_wait_cqe(&ring, &cqe) < 0)
+            usleep(1000);
+        *err = cqe->res;
+    }
+    io_uring_queue_exit(&ring);
+    return *err != -EOPNOTSUPP && *err != -EINVAL && *err != -EACCES &&
+           *err != -ECANCELED && *err != -EAGAIN && *err != -ENOMEM;
+}
+
+static int
+trim(const struct block_request *r, uint64_t count)
 {
     struct device *d = r->device;
     int err = d->file ? try_range(r, count, FALLOC_FL_PUNCH_HOLE, &d->no_punch)
@@ -201,8 +258,8 @@ block_bulk_write_zeroes(const struct block_request *r, uint64_t count)
 /* On a block device PUNCH_HOLE means "zero it, unmapping where that leaves
  * zeroes, never by writing", ZERO_RANGE "zero it without unmapping":
  * blkdev_fallocate() in block/fops.c. */
-int
-block_bulk_zero(const struct block_request *r, uint64_t count)
+static int
+zero(const struct block_request *r, uint64_t count)
 {
     struct device *d = r->device;
     int err = -EOPNOTSUPP;
@@ -213,5 +270,32 @@ block_bulk_zero(const struct block_request *r, uint64_t count)
         err = try_range(r, count, FALLOC_FL_ZERO_RANGE, &d->no_zero_range);
     if (err == -EOPNOTSUPP)
         err = block_bulk_write_zeroes(r, count);
+    return err;
+}
+
+int
+block_bulk_call(const struct block_request *r, uint64_t count)
+{
+    struct block *b = r->q->b;
+    bool trims = r->io.op == LUN_TRIM;
+    bool blocked = count <= SMALL && !await_turn(b);
+    int64_t ticket = 0;
+    int err;
+
+    if (b->other) {
+        mark(b, false);
+        return -ENOLINK;
+    }
+    if (blocked && !trims)
+        return block_bulk_write_zeroes(r, count);
+    if (blocked && discard_without_lock(r, count, &err))
+        return err;
+    if (count > LUN_BULK_SMALL)
+        ticket = block_bulk_announce(b);
+    mark(b, true);
+    err = trims ? trim(r, count) : zero(r, count);
+    mark(b, false);
+    if (count > LUN_BULK_SMALL)
+        block_bulk_withdraw(b, ticket);
     return err;
 }

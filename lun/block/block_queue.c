@@ -29,7 +29,6 @@
 
 #define RING_ENTRIES 128
 #define SLOT_DEVICE  0 /* of the ring's registered files; then the locks' */
-#define SLOTS        5
 #define DATA_WAKE    0 /* user_data of the poll on wake_fd */
 
 /* Kernel threads that submit for an owner.  One takes a whole batch for one
@@ -54,6 +53,18 @@ rings_in_order(void)
  * flocks of a killed process, until the ring's last request has come back:
  * io_ring_ctx_free() in io_uring/io_uring.c.  (A worker stuck in the kernel
  * keeps the process' own descriptors open just as long.) */
+int
+block_ring_keep_locks(const struct block *b, struct io_uring *ring)
+{
+    const int files[] = {
+        [SLOT_DEVICE] = -1,        b->lock_of_host.fds[0],
+        b->lock_of_host.fds[1],    b->lock_of_process.fds[0],
+        b->lock_of_process.fds[1],
+    };
+
+    return io_uring_register_files(ring, files, sizeof files / sizeof *files);
+}
+
 static int
 make_ring(struct block_queue *q)
 {
@@ -64,11 +75,6 @@ make_ring(struct block_queue *q)
     /* Bounded and unbounded workers.  Linux 6.17 counts a request on a
      * registered file as unbounded: io_prep_async_work(). */
     unsigned threads[2] = {ASYNC_THREADS, ASYNC_THREADS};
-    const int files[SLOTS] = {
-        [SLOT_DEVICE] = -1,           q->b->lock_of_host.fds[0],
-        q->b->lock_of_host.fds[1],    q->b->lock_of_process.fds[0],
-        q->b->lock_of_process.fds[1],
-    };
     int err;
 
     rings_in_order();
@@ -81,7 +87,7 @@ make_ring(struct block_queue *q)
         !(q->ring.features & IORING_FEAT_NODROP))
         err = -ENOSYS; /* before Linux 5.11 */
     else
-        err = io_uring_register_files(&q->ring, files, SLOTS);
+        err = block_ring_keep_locks(q->b, &q->ring);
     /* Linux before 5.15 refuses the limit, and gets no ring.  A queue moves
      * between threads, and 5.12 and 5.13 hold back the completions of a thread
      * that has exited: io_req_task_work_add_fallback() in fs/io_uring.c. */

@@ -117,25 +117,6 @@ join_trims(struct block *b, const struct block_request **lowest, uint64_t most,
     return count;
 }
 
-static int
-call_bulk(struct block *b, const struct block_request *r, uint64_t count)
-{
-    int64_t ticket = 0;
-    int err;
-
-    if (b->other)
-        return -ENOLINK;
-    if (count > LUN_BULK_SMALL)
-        ticket = block_bulk_announce(b);
-    block_bulk_mark(b, true);
-    err = r->io.op == LUN_TRIM ? block_bulk_trim(r, count)
-                               : block_bulk_zero(r, count);
-    block_bulk_mark(b, false);
-    if (count > LUN_BULK_SMALL)
-        block_bulk_withdraw(b, ticket);
-    return err;
-}
-
 /* returns: true if r needs another turn */
 static bool
 take_turn(struct block *b, struct block_request *r)
@@ -153,7 +134,7 @@ take_turn(struct block *b, struct block_request *r)
     }
     if (is_plain_trim(r) && count == r->io.count)
         count = join_trims(b, &lowest, pieces.most, &joined);
-    err = call_bulk(b, lowest, count);
+    err = block_bulk_call(lowest, count);
     r->done += count;
     if (!err && r->done < r->io.count && !block_unwanted(r))
         return true;

@@ -100,6 +100,7 @@ test_a_small_zero_passes_a_hung_trim_of_any_process(void **state)
     submit(LUN_TRIM, MIB, 4096);
     assert_int_equal(carry_out(q, LUN_ZERO, 0, 4096, 0), 0);
     assert_int_equal(carry_out(others, LUN_ZERO, 0, 4096, 0), 0);
+    assert_int_equal(carry_out(others, LUN_ZERO, 0, MIB, 0), 0);
     assert_int_equal(calls.n, 1);
     complete(1, 0);
     /* Now it can free the blocks again. */
