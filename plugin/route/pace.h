@@ -16,8 +16,9 @@
 
 /* Of one operation on one route; begins as zeroes. */
 struct pace {
-    uint64_t extra;    /* bytes above PACE_LEAST */
-    uint64_t until_ms; /* when that expires */
+    uint64_t extra;      /* bytes above PACE_LEAST */
+    uint64_t fastest_ms; /* the time of the fastest piece */
+    uint64_t until_ms;   /* when both expire */
 };
 
 /* pace_window - the bytes that may be in flight, and in one piece. */

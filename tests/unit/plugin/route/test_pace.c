@@ -30,6 +30,34 @@ test_the_window_follows_the_speed_of_the_array(void **state)
 }
 
 static void
+test_a_slow_array_gets_more_while_it_works_in_parallel(void **state)
+{
+    struct pace p = {0};
+
+    (void)state;
+    assert_int_equal(after(&p, LUN_TRIM, 1000), 64 * MIB);
+    assert_int_equal(after(&p, LUN_TRIM, 1100), 128 * MIB);
+    assert_int_equal(after(&p, LUN_TRIM, 1500), 128 * MIB);
+    assert_int_equal(after(&p, LUN_TRIM, 2000), 64 * MIB);
+}
+
+static void
+test_no_piece_of_a_serial_array_outlasts_the_probes_patience(void **state)
+{
+    (void)state;
+    for (unsigned ms = 10; ms < LUN_BULK_PATIENCE_MS; ms += 10) {
+        struct pace p = {0};
+
+        for (int i = 0; i < 20; i++) {
+            uint64_t took_ms = ms * pace_window(&p, NOW) / PACE_LEAST;
+
+            assert_in_range(took_ms, 0, LUN_BULK_PATIENCE_MS - 1);
+            after(&p, LUN_TRIM, (unsigned)took_ms);
+        }
+    }
+}
+
+static void
 test_the_window_has_a_limit(void **state)
 {
     struct pace trims = {0};
@@ -104,6 +132,8 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_the_window_follows_the_speed_of_the_array),
+        TEST(test_a_slow_array_gets_more_while_it_works_in_parallel),
+        TEST(test_no_piece_of_a_serial_array_outlasts_the_probes_patience),
         TEST(test_the_window_has_a_limit),
         TEST(test_pieces_end_between_the_units_of_the_array),
         TEST(test_a_large_trim_waits_its_turn_and_a_small_one_passes),
