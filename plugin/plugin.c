@@ -294,9 +294,12 @@ static int
 start_fronts(void)
 {
     const struct vhost_options opt = {
-        parameters.vhost, parameters.lun_name,
-        parameters.serial ? parameters.serial : parameters.client,
-        parameters.range, parameters.shows_topology};
+        .path = parameters.vhost,
+        .lun = parameters.lun_name,
+        .serial = parameters.serial ? parameters.serial : parameters.client,
+        .range = parameters.range,
+        .shows_topology = parameters.shows_topology,
+        .readonly = parameters.lun->readonly};
     int e = vhost_start(&opt);
 
     if (e == 0)

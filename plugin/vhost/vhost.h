@@ -15,6 +15,7 @@ struct vhost_options {
     const char *serial;
     struct range range;
     bool shows_topology; /* offer VIRTIO_BLK_F_TOPOLOGY */
+    bool readonly;       /* by configuration, which a reload cannot change */
 };
 
 /* vhost_start - serve with the router of fronts_join_lun and of door.h.

@@ -155,7 +155,7 @@ use(const struct found *f)
                                     .block_size = f->lun.block_size,
                                     .topology = f->lun.topology,
                                     .shows_topology = vhost.opt.shows_topology,
-                                    .readonly = vhost.front.lun->readonly,
+                                    .readonly = vhost.opt.readonly,
                                     .write_protected = f->lun.readonly};
     memcpy(vhost.disk.serial, vhost.opt.serial,
            strnlen(vhost.opt.serial, sizeof vhost.disk.serial));

@@ -42,7 +42,7 @@ assert all(log[at >> 15] >> (at >> 12) % 8 & 1 for at in (HEADS, USED, RING + US
     "${end}_plugin" a
     serve "${range[@]}"
     go_on "after a $end, the next plugin completes and logs the write that a migration waits for"
-    guest 'VM().write(0, b"\2" * 512)'
+    check "the next VM writes" guest 'assert VM().write(0, b"\2" * 512) == OK'
     array release $end >/dev/null
     is "and the old copy does not land" "$(on_lun 256)" 2
 done
