@@ -431,6 +431,7 @@ struct iscsi_lun {
     atomic_uint late_resets; /* that timed out in a row, on tgt */
     pthread_t keeper;
     atomic_int save_error;    /* of the last try to save keys; 0: none */
+    atomic_size_t saved_keys; /* how many the last successful one wrote */
     atomic_uint losses;       /* writes that were acknowledged and lost */
     _Atomic uint64_t calm_ms; /* from then on, pings are rare: iscsi_watch.c */
 

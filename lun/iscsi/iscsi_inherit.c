@@ -79,6 +79,8 @@ save_file(struct iscsi_lun *l, const uint64_t *keys, size_t n)
         log_info("lun %s: keys can be saved in %s again", opt->name,
                  opt->statedir);
     l->save_error = err;
+    if (!err)
+        l->saved_keys = n;
     return err;
 }
 
@@ -94,6 +96,16 @@ iscsi_inherit_save(struct iscsi_lun *l)
               "which is too many",
               l->opt->name, OWN_KEYS_MAX);
     return -ENOSPC;
+}
+
+/* A new key is saved before it is used, so the count shows every change. */
+void
+iscsi_inherit_forget(struct iscsi_lun *l)
+{
+    uint64_t keys[OWN_KEYS_MAX];
+
+    if (LOCKED(&l->lock, collect_locked(l, true, keys)) != l->saved_keys)
+        (void)iscsi_inherit_save(l);
 }
 
 /* A state directory that was copied from another host names that host's keys.

@@ -97,7 +97,7 @@ static int
 forget_fenced(struct iscsi_lun *l, int err)
 {
     if (!err && l->opt->fence == LUN_FENCE_PR)
-        (void)iscsi_inherit_save(l);
+        iscsi_inherit_forget(l);
     return err;
 }
 

@@ -109,6 +109,8 @@ int iscsi_inherit_fence(struct iscsi_lun *l, struct lun_via *via,
                         int (*bury)(struct iscsi_lun *l, struct lun_via *via));
 /* iscsi_inherit_save - on disk before a REGISTER with a new key leaves. */
 int iscsi_inherit_save(struct iscsi_lun *l);
+/* iscsi_inherit_forget - remove fenced keys from the file, if it has any. */
+void iscsi_inherit_forget(struct iscsi_lun *l);
 /* iscsi_inherit_due_locked - is what it may have left not fenced yet? */
 bool iscsi_inherit_due_locked(const struct iscsi_lun *l);
 /* iscsi_inherit_leave - all threads are gone: note whether all came back. */
