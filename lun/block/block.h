@@ -48,6 +48,7 @@
 
 #define BLOCK_WORKERS_MAX 64
 #define BLOCK_ZEROES      (128U << 10) /* bytes in one write of zeroes */
+#define BLOCK_BYPASS      (1U << 20)   /* most bytes that avoid a hung call */
 
 /* The paths of a map that the kernel holds for good. */
 struct block_slaves {
@@ -88,9 +89,6 @@ struct block {
     struct block_watch *watch; /* the watcher's own; it frees it */
     bool many_paths;           /* the keeper's: it said that there are more than
                                   can be used */
-
-    uint64_t blocked_ms; /* block_bulk_call's: since when other processes'
-                            calls have kept it waiting; 0: they have not */
 
     atomic_uint refs;
     atomic_uint inflight;
@@ -361,10 +359,15 @@ uint64_t block_bulk_ms(const struct block *b);
 /* block_bulk_elsewhere - is another process of the host in a call of any size? */
 bool block_bulk_elsewhere(const struct block *b);
 
-/* These act on count bytes from r->done on, and may block for ever.  Only the
- * worker that has set bulk_busy may use block_bulk_call.  A device that cannot
- * trim is no error. */
-int block_bulk_call(const struct block_request *r, uint64_t count);
+/* block_bulk_await_turn - wait for the calls that other processes are in now.
+ * returns: false: one of them has lasted so long that it may be hung */
+bool block_bulk_await_turn(const struct block *b);
+
+/* These act on count bytes from r->done on, and may block for ever.  A device
+ * that cannot trim is no error.  Only the worker that has set bulk_busy may use
+ * block_bulk_call.  blocked: avoid the device's lock if possible. */
+int block_bulk_call(const struct block_request *r, uint64_t count,
+                    bool blocked);
 int block_bulk_write_zeroes(const struct block_request *r, uint64_t count);
 
 /* ---- block_async.c ----------------------------------------------- */

@@ -4,8 +4,8 @@
  * Linux runs one such call per device at a time (filemap_invalidate_lock() in
  * blkdev_fallocate() and blk_ioctl_discard()), but sends all commands of a call
  * together.  So a call covers many commands, though never enough to fill a
- * path's queue.  A small request avoids that lock if another process keeps it,
- * because that process's call may hang. */
+ * path's queue.  A small request avoids that lock if another process's call
+ * keeps it for long, because that call may hang. */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/falloc.h>
@@ -17,9 +17,8 @@
 #include "common/clock.h"
 #include "lun/block/block.h"
 
-#define COMMANDS    24         /* in one call; open-iscsi queues 32 on a path */
-#define SMALL       (1U << 20) /* bytes of a request that may avoid the lock */
-#define PATIENCE_MS 250        /* before it does */
+#define COMMANDS    24  /* in one call; open-iscsi queues 32 on a path */
+#define PATIENCE_MS 250 /* then another process's call may be hung */
 
 /* <linux/blkdev.h> of Linux 6.12 */
 #define URING_CMD_DISCARD _IO(0x12, 0)
@@ -94,44 +93,47 @@ block_bulk_ms(const struct block *b)
     return MAX(own_ms, (uint64_t)(now_ms + ahead_ms));
 }
 
-/* A record lock is independent of the flock() locks on the same file, and ends
- * with its process. */
+/* A call is marked by a record lock on the byte whose offset is the call's start
+ * time.  That lock is independent of the flock() locks on the same file.  After
+ * a kill it ends with those. */
 static void
 mark(const struct block *b, bool in_call)
 {
-    struct flock lock = {.l_type = in_call ? F_RDLCK : F_UNLCK};
+    struct flock lock = {.l_type = F_UNLCK};
 
+    if (in_call)
+        lock = (struct flock){
+            .l_type = F_RDLCK, .l_start = (off_t)clock_real_ms(), .l_len = 1};
     (void)fcntl(b->lock_of_host.fds[0], F_OFD_SETLK, &lock);
 }
 
-bool
-block_bulk_elsewhere(const struct block *b)
+/* Is another process in a call that began before that time?  0: in any call */
+static bool
+is_marked(const struct block *b, int64_t before_ms)
 {
-    struct flock lock = {.l_type = F_WRLCK};
+    struct flock lock = {.l_type = F_WRLCK, .l_len = before_ms};
 
     return fcntl(b->lock_of_host.fds[0], F_OFD_GETLK, &lock) == 0 &&
            lock.l_type != F_UNLCK;
 }
 
-/* Marks a call once no other process is in one.  It marks before it looks, so
- * two processes never both succeed.
- * returns: false: others have been in calls for PATIENCE_MS; nothing is marked */
-static bool
-await_turn(struct block *b)
+bool
+block_bulk_elsewhere(const struct block *b)
 {
-    for (;;) {
-        mark(b, true);
-        if (!block_bulk_elsewhere(b)) {
-            b->blocked_ms = 0;
-            return true;
-        }
-        mark(b, false);
-        if (!b->blocked_ms)
-            b->blocked_ms = clock_real_ms();
-        if (clock_real_ms() >= b->blocked_ms + PATIENCE_MS)
+    return is_marked(b, 0);
+}
+
+bool
+block_bulk_await_turn(const struct block *b)
+{
+    int64_t arrived_ms = (int64_t)clock_real_ms();
+
+    while (is_marked(b, arrived_ms + 1)) {
+        if (is_marked(b, (int64_t)clock_real_ms() - PATIENCE_MS))
             return false;
         usleep(500);
     }
+    return true;
 }
 
 /* Linux lowers the limits when the array refuses a command, without an event.
@@ -274,21 +276,17 @@ zero(const struct block_request *r, uint64_t count)
 }
 
 int
-block_bulk_call(const struct block_request *r, uint64_t count)
+block_bulk_call(const struct block_request *r, uint64_t count, bool blocked)
 {
     struct block *b = r->q->b;
     bool trims = r->io.op == LUN_TRIM;
-    bool blocked = count <= SMALL && !await_turn(b);
     int64_t ticket = 0;
     int err;
 
-    if (b->other) {
-        mark(b, false);
-        return -ENOLINK;
-    }
-    if (blocked && !trims)
-        return block_bulk_write_zeroes(r, count);
-    if (blocked && discard_without_lock(r, count, &err))
+    if (blocked && trims && discard_without_lock(r, count, &err))
+        return err;
+    if (blocked && !trims &&
+        (err = block_bulk_write_zeroes(r, count)) != -ENOSPC)
         return err;
     if (count > LUN_BULK_SMALL)
         ticket = block_bulk_announce(b);

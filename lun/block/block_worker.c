@@ -126,15 +126,19 @@ take_turn(struct block *b, struct block_request *r)
         lun_piece(pieces, r->io.offset + r->done, r->io.count - r->done);
     struct block_list joined = {0};
     const struct block_request *lowest = r;
+    bool blocked = count <= BLOCK_BYPASS && !block_bulk_await_turn(b);
     int err;
 
     if (block_unwanted(r)) {
         block_queue_returned(r, 0);
         return false;
     }
+    if (b->unsure)
+        return true;
     if (is_plain_trim(r) && count == r->io.count)
-        count = join_trims(b, &lowest, pieces.most, &joined);
-    err = block_bulk_call(lowest, count);
+        count = join_trims(b, &lowest, blocked ? LUN_BULK_SMALL : pieces.most,
+                           &joined);
+    err = b->other ? -ENOLINK : block_bulk_call(lowest, count, blocked);
     r->done += count;
     if (!err && r->done < r->io.count && !block_unwanted(r))
         return true;
@@ -186,6 +190,19 @@ await_work_locked(struct block *b)
     return due_locked(b) > 0;
 }
 
+/* returns: true if r is a zero that needs a turn after all, because a full thin
+ * pool has room only for zeroes that unmap */
+static bool
+serve(struct block *b, struct block_request *r)
+{
+    int err = b->other ? -ENOLINK : carry_out(r);
+
+    if (err == -ENOSPC && r->io.op == LUN_ZERO && !r->io.flush_failed)
+        return true;
+    block_queue_returned(r, err);
+    return false;
+}
+
 static void *
 work(void *opaque)
 {
@@ -193,16 +210,13 @@ work(void *opaque)
 
     pthread_mutex_lock(&b->worker_lock);
     while (await_work_locked(b)) {
-        bool bulk = bulk_is_due_locked(b), again = false;
+        bool bulk = bulk_is_due_locked(b), again;
         struct block_request *r =
             block_list_take(bulk ? &b->bulk : &b->waiting);
 
         b->bulk_busy |= bulk;
         pthread_mutex_unlock(&b->worker_lock);
-        if (bulk)
-            again = take_turn(b, r);
-        else
-            block_queue_returned(r, b->other ? -ENOLINK : carry_out(r));
+        again = bulk ? take_turn(b, r) : serve(b, r);
         pthread_mutex_lock(&b->worker_lock);
         b->bulk_busy &= !bulk;
         if (again)

@@ -37,6 +37,10 @@ hang_trim a 1024
 
 is "b's VM trims and zeroes" "$(VM_HOST=b vm 'h.trim(4096, 4096); h.zero(1 << 20, 1 << 20)')" ok
 is "exactly these blocks are cleared" "$(on_lun 1) $(on_lun 2) $(on_lun 256)" "0 1 0"
+is "adjacent trims do not add up to a large one" "$(VM_HOST=b vm '
+sent = [h.aio_trim(1 << 20, i << 20) for i in range(16, 24)]
+while h.aio_in_flight(): h.poll(-1)
+for cookie in sent: h.aio_command_completed(cookie)')" ok
 check "while the trim of a still hangs" holds a
 
 hang_trim b 3

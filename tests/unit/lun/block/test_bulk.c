@@ -11,6 +11,7 @@
 
 static struct {
     atomic_bool hold;
+    atomic_bool full; /* the next pwrite fails */
     atomic_int error;
     atomic_uint n;
     uint64_t offsets[CALLS], counts[CALLS];
@@ -32,6 +33,18 @@ __wrap_fallocate(int fd, int mode, off_t at, off_t count)
         usleep(1000);
     errno = calls.error;
     return calls.error ? -1 : __real_fallocate(fd, mode, at, count);
+}
+
+ssize_t __real_pwrite(int fd, const void *buf, size_t count, off_t at);
+ssize_t __wrap_pwrite(int fd, const void *buf, size_t count, off_t at);
+
+ssize_t
+__wrap_pwrite(int fd, const void *buf, size_t count, off_t at)
+{
+    if (!atomic_exchange(&calls.full, false))
+        return __real_pwrite(fd, buf, count, at);
+    errno = ENOSPC;
+    return -1;
 }
 
 static struct lun_io *
@@ -84,6 +97,18 @@ test_a_small_zero_passes_a_large_one(void **state)
     assert_int_equal(pread(fd, edge, 2, 4095), 2);
     assert_memory_equal(edge, "\0\7", 2);
     complete(1, 0);
+}
+
+static void
+test_a_small_zero_waits_its_turn_if_the_pool_is_full(void **state)
+{
+    (void)state;
+    submit(LUN_TRIM, MIB, 4096);
+    calls.full = true;
+    submit(LUN_ZERO, 0, 4096);
+    eventually(!calls.full);
+    complete(2, 0);
+    assert_int_equal(calls.n, 2);
 }
 
 static void
@@ -240,6 +265,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         test(test_a_flush_passes_more_zeroes_than_there_are_workers),
         test(test_a_small_zero_passes_a_large_one),
+        test(test_a_small_zero_waits_its_turn_if_the_pool_is_full),
         test(test_a_small_zero_passes_a_hung_trim_of_any_process),
         test(test_other_processes_of_the_host_know_of_a_large_trim),
         test(test_the_end_of_a_trim_keeps_another_process_s_announcement),
