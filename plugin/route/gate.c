@@ -78,27 +78,28 @@ pace_of(struct gate *g, const struct gate_request *rq)
 }
 
 /* Do older requests fill the window?  Much larger ones do not count, so a VM's
- * trim does not wait until a whole volume is discarded. */
+ * trim does not wait until a whole volume is discarded.  Each waiting request
+ * asks at every turn of its loop, so the clock is read last. */
 static bool
 must_defer_locked(struct gate *g, const struct gate_request *rq)
 {
     const struct gate_request *o = rq;
-    uint64_t bytes = 0, window;
+    const struct pace *pace = pace_of(g, rq);
+    uint64_t bytes = 0;
     unsigned n = 0;
 
     if (!lun_op_is_bulk(rq->op) || g->route.where == GATE_HELD ||
         g->route.where == GATE_CLOSED)
         return false;
-    window = pace_window(pace_of(g, rq), clock_ms());
     while ((o = TAILQ_PREV(o, gate_requests, write))) {
         if (o->op != rq->op || !(o->inside || o->deferred) ||
             o->count / 2 > rq->count)
             continue;
         bytes += o->piece;
-        if (++n == PACE_REQUESTS || bytes >= window)
+        if (++n == PACE_REQUESTS || bytes >= pace_widest(pace))
             return true;
     }
-    return false;
+    return bytes >= pace_window(pace, clock_ms());
 }
 
 /* Wakes the loops of the requests that are inside, or of the others. */
@@ -202,13 +203,15 @@ int
 gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms)
 {
     int r = -EAGAIN;
+    bool deferred;
 
     SCOPED_LOCK(&g->lock);
     if (!rq->held)
         arrive_locked(g, rq);
-    if (rq->deferred)
+    deferred = must_defer_locked(g, rq);
+    if (rq->deferred && !deferred)
         rq->progress_ms = clock_ms();
-    rq->deferred = must_defer_locked(g, rq);
+    rq->deferred = deferred;
     if (!g->sealed && !rq->deferred) {
         uint64_t limit = limit_locked(g, rq, limit_ms);
 

@@ -19,9 +19,15 @@
 #define ZERO_MOST (UINT64_C(256) << 20) /* an array may have to write it all */
 
 uint64_t
+pace_widest(const struct pace *p)
+{
+    return PACE_LEAST + p->extra;
+}
+
+uint64_t
 pace_window(const struct pace *p, uint64_t now_ms)
 {
-    return PACE_LEAST + (now_ms < p->until_ms ? p->extra : 0);
+    return now_ms < p->until_ms ? pace_widest(p) : PACE_LEAST;
 }
 
 void

@@ -24,6 +24,9 @@ struct pace {
 /* pace_window - the bytes that may be in flight, and in one piece. */
 uint64_t pace_window(const struct pace *p, uint64_t now_ms);
 
+/* pace_widest - what pace_window returns at most, at any time. */
+uint64_t pace_widest(const struct pace *p);
+
 /* pace_note - a piece that was sent at sent_ms has succeeded. */
 void pace_note(struct pace *p, const struct lun_command *piece,
                uint64_t sent_ms, uint64_t now_ms);
