@@ -32,6 +32,8 @@ check "the end says why, and how to run it" \
     grep -Pz 'frobnicate is not installed.*install-deps.*\n +make check T=.*lacking' <(echo "$out")
 check_fails "in CI it is a failure" '^FAILED: .*lacking' \
     env NEED_PACKAGES=1 tests/run "$dir/lacking.sh"
+check_fails "the end names the failed check" 'bad.sh: not ok 1 - bad$' \
+    tests/run "$dir/bad.sh"
 check_fails "a failure in a later group counts" '^1 passed, 1 failed' \
     tests/run "$dir"/{good,bad}.sh
 check_fails "a name that matches nothing is an error" 'no test matches' tests/run
