@@ -12,7 +12,7 @@ lab_enter "$@"
 
 plugin+=("socket=$LAB_RUN/a/vm.fast")
 for late in 0 1; do
-    LATE_THREADS=$late LD_PRELOAD=$BUILD/tests/tools/latethreads.so serve
+    LATE_THREADS=$late LD_PRELOAD=$BUILD/tests/tools/latethreads.so serve "vhost-offset = 1M"
     check "a VM writes and reads with LATE_THREADS=$late" guest '
 vm = VM()
 assert vm.write(0, b"\1" * 512) == OK and vm.read(0, 512) == b"\1" * 512'
