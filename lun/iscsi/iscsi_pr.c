@@ -188,6 +188,17 @@ end_locked(struct iscsi_lun *l, const char *why)
     pthread_cond_broadcast(&l->changed);
 }
 
+/* returns: true if a peer was asked to fence the registration, which is over */
+static bool
+end_if_retired(struct iscsi_lun *l)
+{
+    SCOPED_LOCK(&l->lock);
+    if (l->registration_no != l->retired_no)
+        return false;
+    end_locked(l, "a peer was asked to remove this host's keys");
+    return true;
+}
+
 void
 iscsi_pr_conflict_locked(struct iscsi_path *p)
 {
@@ -331,8 +342,12 @@ int
 iscsi_pr_join(struct iscsi_lun *l, struct lun_via *via)
 {
     struct lun_keys keys;
-    int err = look_at_standing(l, via, &keys); /* step 1 */
+    int err;
 
+    /* The nexus stays fresh, so the next registration needs no new login. */
+    if (end_if_retired(l))
+        return -EBADE;
+    err = look_at_standing(l, via, &keys); /* step 1 */
     if (!err)
         err = register_nexus(l, via);
     if (!err)
@@ -536,10 +551,7 @@ iscsi_pr_note_fence(void *b, enum lun_fence_news news)
 int
 iscsi_pr_enrol(struct iscsi_lun *l)
 {
-    pthread_mutex_lock(&l->lock);
-    if (l->registration_no == l->retired_no)
-        end_locked(l, "a peer was asked to remove this host's keys");
-    pthread_mutex_unlock(&l->lock);
+    end_if_retired(l);
     if (LOCKED(&l->lock, l->registration == LUN_REGISTERED)) {
         int err = keep_registration(l);
 

@@ -45,6 +45,28 @@ test_key_is_replaced_after_a_fence_was_requested(void **state)
     host_down(&a);
 }
 
+/* If it joined the old registration, it would have to log in once more. */
+static void
+test_new_session_registers_once_after_a_fence_was_requested(void **state)
+{
+    unsigned before;
+    struct host a;
+
+    (void)state;
+    host_up_on_one_path(&a, 1);
+    san_cut(2);
+    await(&a, st.paths_good == 0);
+    lun_note_fence(a.lun, LUN_FENCE_REQUESTED);
+    before = array_count(" 5f00");
+    san_heal();
+    await(&a, st.paths_good == 1);
+    (void)lun_check_registration(a.lun, soon()); /* as await_own_readings */
+    assert_int_equal(lun_register(a.lun, soon()), 0);
+    assert_int_equal(array_count(" 5f00") - before, 1);
+    assert_int_equal(write_byte(&a, 0, 2), 0);
+    host_down(&a);
+}
+
 /* Host 1 has a write in the array when host 2 fences it, while the array
  * answers as told.  Host 2 may fail; then it says so. */
 static void
@@ -462,6 +484,7 @@ main(int argc, char **argv)
         array_test(test_register_says_that_the_array_is_full),
         array_test(test_drain_sees_the_reservation_later),
         array_test(test_key_is_replaced_after_a_fence_was_requested),
+        array_test(test_new_session_registers_once_after_a_fence_was_requested),
     };
 
     (void)argc;
