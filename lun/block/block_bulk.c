@@ -5,7 +5,8 @@
  * blkdev_fallocate() and blk_ioctl_discard()), but sends all commands of a call
  * together.  So a call covers many commands, though never enough to fill a
  * path's queue.  A small request avoids that lock if another process's call
- * keeps it for long, because that call may hang. */
+ * has kept it for long, because that call may be hung.  It can still queue behind
+ * a call that begins after its arrival. */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/falloc.h>
