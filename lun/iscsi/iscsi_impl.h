@@ -666,6 +666,7 @@ void iscsi_task_cleared(struct iscsi_path *p, uint64_t number,
 enum iscsi_unflushed {
     ISCSI_UNFLUSHED_INHERIT, /* after the first login, which may be greeted */
     ISCSI_UNFLUSHED_ADD,
+    ISCSI_UNFLUSHED_SEEN, /* all power losses until now are accounted for */
     ISCSI_UNFLUSHED_CLOSE,
 };
 void iscsi_task_unflushed(struct iscsi_lun *l, enum iscsi_unflushed what);
@@ -673,6 +674,10 @@ void iscsi_task_unflushed(struct iscsi_lun *l, enum iscsi_unflushed what);
 /* iscsi_task_power_on - fail the next flush if a power-on may have lost writes.
  * reported: to this session; else only the host's other sessions count. */
 void iscsi_task_power_on(struct iscsi_path *p, bool reported);
+
+/* iscsi_task_logged_in - the same for a power-on that p's new session may have
+ * missed, also one from before the process had any session. */
+void iscsi_task_logged_in(struct iscsi_path *p);
 
 /* iscsi_task_vouch - p has answered a ping of sent_ms; CLOCK_NEVER: its session
  * has ended.  Decides on a power-on that was reported on another path. */

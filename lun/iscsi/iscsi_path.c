@@ -502,7 +502,7 @@ become_good(struct iscsi_path *p, const struct iscsi_info *info)
         iscsi_path_trouble(p, "out of memory");
         return false;
     }
-    iscsi_task_power_on(p, false);
+    iscsi_task_logged_in(p);
     n->name = p->name;
     TAILQ_INIT(&n->lost);
     SLIST_INIT(&n->ghosts);
@@ -615,6 +615,8 @@ path_main(void *opaque)
 
             serve(p);
             p->served_ms = real_ms + p->heard_ms - good_ms;
+            if (p->lun->stopping)
+                iscsi_task_unflushed(p->lun, ISCSI_UNFLUSHED_SEEN);
             p->attempt_ms = clock_ms();
             if (p->attempt_ms - good_ms >= ISCSI_BACKOFF_MAX_MS)
                 p->backoff_ms = ISCSI_BACKOFF_MIN_MS;

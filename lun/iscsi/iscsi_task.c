@@ -103,6 +103,19 @@ share_power_on(const struct iscsi_path *p, bool reported)
                             (int64_t)(clock_real_ms() - p->served_ms) + 2);
 }
 
+static void
+name_unflushed(const struct lun_options *opt, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/%s.%s.unflushed", opt->rundir, opt->name,
+             opt->process);
+}
+
+static void
+name_power_loss(const struct lun_options *opt, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/%s.power-loss", opt->rundir, opt->name);
+}
+
 void
 iscsi_task_unflushed(struct iscsi_lun *l, enum iscsi_unflushed what)
 {
@@ -111,10 +124,11 @@ iscsi_task_unflushed(struct iscsi_lun *l, enum iscsi_unflushed what)
 
     if ((what == ISCSI_UNFLUSHED_ADD && f->written++ > 0) || !l->opt->rundir)
         return;
-    snprintf(path, sizeof(path), "%s/%s.%s.unflushed", l->opt->rundir,
-             l->opt->name, l->opt->process);
+    name_unflushed(l->opt, path);
     if (what == ISCSI_UNFLUSHED_INHERIT)
         f->written += access(path, F_OK) == 0;
+    else if (what == ISCSI_UNFLUSHED_SEEN)
+        (void)utimensat(AT_FDCWD, path, NULL, AT_SYMLINK_NOFOLLOW);
     else if (what == ISCSI_UNFLUSHED_CLOSE && f->written > 0 &&
              f->flushed == f->written)
         unlink(path);
@@ -135,11 +149,74 @@ lose_cache(struct iscsi_lun *l, struct flushes *f)
     flushes_lose(f, -EREMOTEIO);
 }
 
+static bool
+has_session(struct iscsi_lun *l)
+{
+    SCOPED_LOCK(&l->lock);
+    for (size_t i = 0; i < l->npaths; i++)
+        if (l->paths[i].nexus)
+            return true;
+    return false;
+}
+
+/* A starting process cannot tell a power loss from a greeting.  A process that
+ * has lost its sessions to it can, and records when the array last answered. */
+static void
+record_power_loss(const struct iscsi_path *p)
+{
+    char path[PATH_MAX];
+    struct timespec t;
+    int64_t ms;
+    int fd;
+
+    if (!p->lun->opt->rundir ||
+        (!p->serving && (!p->served_ms || has_session(p->lun))))
+        return;
+    clock_gettime(CLOCK_REALTIME, &t);
+    ms =
+        ms_of(t) - (p->serving ? 0 : (int64_t)(clock_real_ms() - p->served_ms));
+    t = (struct timespec){ms / 1000, ms % 1000 * 1000000};
+    name_power_loss(p->lun->opt, path);
+    fd = shared_open(path, O_WRONLY | O_CREAT, 0644);
+    if (fd < 0)
+        return;
+    (void)futimens(fd, (struct timespec[]){t, t});
+    close(fd);
+}
+
+/* Was a loss recorded after the predecessor last knew that the array ran? */
+static bool
+missed_power_loss(struct iscsi_lun *l)
+{
+    char path[PATH_MAX];
+    struct stat unflushed, loss;
+
+    if (!l->opt->rundir || LOCKED(&l->lock, l->known))
+        return false;
+    name_unflushed(l->opt, path);
+    if (stat(path, &unflushed) < 0)
+        return false;
+    name_power_loss(l->opt, path);
+    return stat(path, &loss) == 0 &&
+           ms_of(loss.st_mtim) > ms_of(unflushed.st_mtim);
+}
+
+void
+iscsi_task_logged_in(struct iscsi_path *p)
+{
+    if (missed_power_loss(p->lun))
+        lose_cache(p->lun, lun_flushes(p->lun->owner));
+    iscsi_task_power_on(p, false);
+    iscsi_task_unflushed(p->lun, ISCSI_UNFLUSHED_SEEN);
+}
+
 void
 iscsi_task_power_on(struct iscsi_path *p, bool reported)
 {
     struct flushes *f = lun_flushes(p->lun->owner);
 
+    if (reported)
+        record_power_loss(p);
     if (share_power_on(p, reported) && f->flushed != f->written &&
         !find_older_session(p, f))
         lose_cache(p->lun, f);

@@ -330,6 +330,33 @@ test_power_on_fails_a_flush_of_the_predecessors_writes(void **state)
 }
 
 static void
+test_power_loss_before_the_first_login_fails_one_flush(void **state)
+{
+    struct host h;
+    struct host proxy;
+    struct lun_options opt;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    assert_int_equal(write_byte(&h, 0, 1), 0);
+    assert_int_equal(host_down(&h), 0);
+    usleep(20000); /* more than the precision of file times */
+    opt = host_options(&proxy, 1, "iscsi://127.0.0.2,127.0.0.3/" SAN_IQN "/1");
+    opt.process = "proxy";
+    opt.rundir = opt.statedir;
+    host_open(&proxy, &opt);
+    await(&proxy, st.paths_good == 2);
+    power_on(&proxy, "23");
+    host_up(&h, 1, 2);
+    assert_int_not_equal(flush(&h), 0);
+    assert_int_equal(write_byte(&h, 0, 2), 0);
+    restart(&h); /* that loss was reported */
+    assert_int_equal(flush(&h), 0);
+    assert_int_equal(host_down(&h), 0);
+    assert_int_equal(host_down(&proxy), 0);
+}
+
+static void
 test_power_on_that_another_process_has_seen_fails_a_flush(void **state)
 {
     struct host h;
@@ -449,6 +476,7 @@ main(int argc, char **argv)
         array_test(test_failure_of_an_abandoned_flush_is_kept),
         array_test(test_power_on_fails_a_flush_if_writes_may_be_lost),
         array_test(test_power_on_fails_a_flush_of_the_predecessors_writes),
+        array_test(test_power_loss_before_the_first_login_fails_one_flush),
         array_test(test_read_with_a_target_failure_has_its_own_data),
         array_test(test_power_on_that_another_process_has_seen_fails_a_flush),
         array_test(test_lost_writes_do_not_fill_the_log),
