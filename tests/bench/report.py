@@ -254,6 +254,8 @@ def cost_goals(goals, rows):
             goals.add("40 idle LUNs: threads", r["threads"], 700, False,
                       str(r["threads"]))
     for r in cost:
+        if r["what"] == "quiet plugin with ublk":
+            goals.add("memory of a quiet plugin with ublk, MiB", r["kib"] / 1024, 12, False)
         if r["what"] == "plugin at its peak":
             goals.add("memory of the busy plugin, MiB", r["kib"] / 1024, 64,
                       False, note="8 connections with 32 requests of 1 MiB")
@@ -348,7 +350,7 @@ def page_text(result, benches, tables, goals, switches):
                             others)
         if name == "vhost":
             lines += added_latency(result["benches"][name])
-    for name in ("drivers", "multipath"):
+    for name in ("drivers", "multipath", "latency"):
         if guest := Bench(result["rows"], name):
             lines += guest_text(name, guest)
     if switches:
@@ -406,6 +408,10 @@ def judge(rows):
         driver_goals(goals, drivers)
     if guest := Bench(rows, "multipath"):
         multipath_goals(goals, guest)
+    if guest := Bench(rows, "latency"):
+        for depth, limit in ((1, 0.95), (32, 0.85)):
+            goals.add(f"ublk at 1 ms and depth {depth}: of the multipath device", median(
+                guest.ratios(f"4k-read-qd{depth}", "ublk", "device", "iops")), limit, True)
     if "redirected" in tables:
         speed_goals(goals, "redirected", tables["redirected"], 1.5)
     tls_goals(goals, rows)
