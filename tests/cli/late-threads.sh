@@ -16,7 +16,7 @@ for late in 0 1; do
     check "a VM writes and reads with LATE_THREADS=$late" guest '
 vm = VM()
 assert vm.write(0, b"\1" * 512) == OK and vm.read(0, 512) == b"\1" * 512'
-    check "and the threads were delayed" grep -q latethreads "/proc/${LAB_PID[plugin-a-vm]}/maps"
+    check "the library that delays threads was loaded" grep -q latethreads "/proc/${LAB_PID[plugin-a-vm]}/maps"
     stop_plugin a
 done
 lab_end
