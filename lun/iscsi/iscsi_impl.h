@@ -346,6 +346,10 @@ struct iscsi_path {
     struct iscsi_controls controls; /* not taken by the thread yet */
     unsigned nsent;
     uint64_t written;    /* flushes.written when nexus began to serve */
+    uint64_t login_ms;   /* clock_real_ms then */
+    /* By clock_real_ms, the last session that served has answered until then at
+     * least; 0: none.  Written by its thread. */
+    uint64_t served_ms;
     uint64_t vouch_ms;   /* it must answer a later ping, or the array has lost
                             its cache; holds a flushes_doubt; 0: no */
     bool indirect;       /* another path is better, if it is good */
@@ -358,8 +362,6 @@ struct iscsi_path {
     unsigned strangers;  /* of iscsi_lun's, those that this path knows of */
 
     /* the path's thread only */
-    uint64_t served_ms; /* by clock_real_ms, the last session that served has
-                           answered until then at least; 0: none */
     struct limit complaints; /* about requests, which a VM may send many of */
     struct iscsi_context *ctx;
     int connect_status; /* of connecting, logging in, the ping; -1: not known */

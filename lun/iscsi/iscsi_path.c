@@ -512,6 +512,7 @@ become_good(struct iscsi_path *p, const struct iscsi_info *info)
     if (ok) {
         p->nexus = n;
         p->written = lun_flushes(l->owner)->written;
+        p->login_ms = clock_real_ms();
         learn_locked(l, info);
         p->indirect = info->indirect;
         p->dropped[0] = '\0';
@@ -614,7 +615,8 @@ path_main(void *opaque)
             uint64_t real_ms = clock_real_ms(), good_ms = clock_ms();
 
             serve(p);
-            p->served_ms = real_ms + p->heard_ms - good_ms;
+            LOCKED(&p->lun->lock,
+                   p->served_ms = real_ms + p->heard_ms - good_ms);
             if (p->lun->stopping)
                 iscsi_task_unflushed(p->lun, ISCSI_UNFLUSHED_SEEN);
             p->attempt_ms = clock_ms();

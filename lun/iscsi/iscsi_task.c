@@ -77,6 +77,26 @@ ms_of(struct timespec t)
     return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
+static int64_t
+wall_ms(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_REALTIME, &now);
+    return ms_of(now);
+}
+
+/* Creates the file if necessary, and sets its time. */
+static void
+stamp(const char *path, int64_t ms)
+{
+    struct timespec t = {ms / 1000, ms % 1000 * 1000000};
+    SCOPED_FD fd = shared_open(path, O_WRONLY | O_CREAT, 0644);
+
+    if (fd >= 0)
+        (void)futimens(fd, (struct timespec[]){t, t});
+}
+
 /* An array may report a power-on to only one session of a host, so the time of
  * the last report is that of a file.  It concerns p if it is not older than the
  * last answer on p's previous session. */
@@ -85,21 +105,15 @@ share_power_on(const struct iscsi_path *p, bool reported)
 {
     const struct lun_options *opt = p->lun->opt;
     char path[PATH_MAX];
-    struct timespec now;
     struct stat st;
 
     if (!opt->rundir)
         return reported;
     snprintf(path, sizeof(path), "%s/%s.power-on", opt->rundir, opt->name);
-    clock_gettime(CLOCK_REALTIME, &now);
-    if (reported) {
-        SCOPED_FD fd = shared_open(path, O_WRONLY | O_CREAT, 0644);
-
-        if (fd >= 0)
-            (void)futimens(fd, (struct timespec[]){now, now});
-    }
+    if (reported)
+        stamp(path, wall_ms());
     return reported || (p->served_ms && stat(path, &st) == 0 &&
-                        ms_of(now) - ms_of(st.st_mtim) <=
+                        wall_ms() - ms_of(st.st_mtim) <=
                             (int64_t)(clock_real_ms() - p->served_ms) + 2);
 }
 
@@ -149,14 +163,20 @@ lose_cache(struct iscsi_lun *l, struct flushes *f)
     flushes_lose(f, -EREMOTEIO);
 }
 
-static bool
-has_session(struct iscsi_lun *l)
+/* returns: by clock_real_ms, the last answer on any session that has ended; 0 if
+ * there is none, or a session from before then is still there */
+static uint64_t
+outage_ms(struct iscsi_lun *l)
 {
+    uint64_t ms = 0;
+
     SCOPED_LOCK(&l->lock);
     for (size_t i = 0; i < l->npaths; i++)
-        if (l->paths[i].nexus)
-            return true;
-    return false;
+        ms = MAX(ms, l->paths[i].served_ms);
+    for (size_t i = 0; i < l->npaths; i++)
+        if (l->paths[i].nexus && l->paths[i].login_ms <= ms)
+            return 0;
+    return ms;
 }
 
 /* A starting process cannot tell a power loss from a greeting.  A process that
@@ -164,24 +184,17 @@ has_session(struct iscsi_lun *l)
 static void
 record_power_loss(const struct iscsi_path *p)
 {
+    uint64_t answered_ms = p->serving ? clock_real_ms() : outage_ms(p->lun);
     char path[PATH_MAX];
-    struct timespec t;
+    struct stat st;
     int64_t ms;
-    int fd;
 
-    if (!p->lun->opt->rundir ||
-        (!p->serving && (!p->served_ms || has_session(p->lun))))
+    if (!p->lun->opt->rundir || answered_ms == 0)
         return;
-    clock_gettime(CLOCK_REALTIME, &t);
-    ms =
-        ms_of(t) - (p->serving ? 0 : (int64_t)(clock_real_ms() - p->served_ms));
-    t = (struct timespec){ms / 1000, ms % 1000 * 1000000};
+    ms = wall_ms() - (int64_t)(clock_real_ms() - answered_ms);
     name_power_loss(p->lun->opt, path);
-    fd = shared_open(path, O_WRONLY | O_CREAT, 0644);
-    if (fd < 0)
-        return;
-    (void)futimens(fd, (struct timespec[]){t, t});
-    close(fd);
+    if (stat(path, &st) < 0 || ms_of(st.st_mtim) < ms)
+        stamp(path, ms);
 }
 
 /* Was a loss recorded after the predecessor last knew that the array ran? */

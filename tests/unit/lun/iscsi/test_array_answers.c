@@ -356,6 +356,44 @@ test_power_loss_before_the_first_login_fails_one_flush(void **state)
     assert_int_equal(host_down(&proxy), 0);
 }
 
+/* The proxy's first new session is on a path that was down before the writes. */
+static void
+test_power_loss_is_dated_by_the_last_path(void **state)
+{
+    struct host h;
+    struct host proxy;
+    struct lun_options opt;
+
+    (void)state;
+    host_up(&h, 1, 2);
+    opt = host_options(&proxy, 1, "iscsi://127.0.0.2,127.0.0.3/" SAN_IQN "/1");
+    opt.process = "proxy";
+    opt.rundir = opt.statedir;
+    host_open(&proxy, &opt);
+    await(&proxy, st.paths_good == 2);
+    san_mute(2);
+    await(&proxy, st.paths_good == 1);
+    await(&h, st.paths_good == 1);
+    assert_int_equal(lun_register(h.lun, soon()), 0);
+    assert_int_equal(write_byte(&h, 0, 1), 0);
+    assert_int_equal(host_down(&h), 0);
+    usleep(20000); /* more than the precision of file times */
+    assert_int_equal(lun_look(proxy.lun, &(bool){false}, soon()), 0);
+    san_mute(3);
+    await(&proxy, st.paths_good == 0);
+    array_do("rule name=late optional=yes op=login port=2 response=0301");
+    array_do("rule name=greeting op=ready port=1 sense=6/29/01 count=1");
+    san_heal();
+    await(&proxy, st.paths_good == 1);
+    array_do("rule name=greeting op=ready port=2 sense=6/29/01 count=1");
+    array_do("forget late");
+    await(&proxy, st.paths_good == 2);
+    host_up(&h, 1, 2);
+    assert_int_not_equal(flush(&h), 0);
+    assert_int_equal(host_down(&h), 0);
+    assert_int_equal(host_down(&proxy), 0);
+}
+
 static void
 test_power_on_that_another_process_has_seen_fails_a_flush(void **state)
 {
@@ -477,6 +515,7 @@ main(int argc, char **argv)
         array_test(test_power_on_fails_a_flush_if_writes_may_be_lost),
         array_test(test_power_on_fails_a_flush_of_the_predecessors_writes),
         array_test(test_power_loss_before_the_first_login_fails_one_flush),
+        array_test(test_power_loss_is_dated_by_the_last_path),
         array_test(test_read_with_a_target_failure_has_its_own_data),
         array_test(test_power_on_that_another_process_has_seen_fails_a_flush),
         array_test(test_lost_writes_do_not_fill_the_log),
