@@ -190,7 +190,7 @@ struct lun_status {
     enum lun_registration registration;
     uint64_t registration_no; /* of the present or last one; 0: never */
     uint64_t key;             /* newest key of ours; 0: none */
-    unsigned keys_ms;         /* that the last reading of the keys took */
+    unsigned keys_ms;         /* for the two commands of the last reading */
     char keyless_path[64];    /* why lun_register gives -ENOKEY; or "" */
     enum lun_reservation reservation;
     uint32_t missing;  /* while pending, bit i: members[i] has no key */

@@ -20,6 +20,9 @@
 #include "lun/keys/key.h"
 #include "lun/keys/witness.h"
 
+/* VMs wait for several readings of the keys during a registration or a fence. */
+#define SLOW_READING_MS 20
+
 /* What a job is given and gives back; the device is a reference, let go of
  * when the command has come back, however late. */
 struct args {
@@ -257,12 +260,14 @@ static int
 look(const struct disk *disk, struct args *a)
 {
     uint64_t sent_ms = clock_ms();
-    int err = disk_query(disk, DISK_READ_KEYS, &a->state);
+    bool at_once = LOCKED(&a->b->lock, a->b->keys_sent_ms == 0 ||
+                                           a->b->keys_ms >= SLOW_READING_MS);
+    int err = disk_read_keys(disk, &a->state, at_once);
 
     SCOPED_LOCK(&a->b->lock);
     if (!err && sent_ms >= a->b->keys_sent_ms) {
         a->b->keys_sent_ms = sent_ms;
-        a->b->keys_ms = (unsigned)(clock_ms() - sent_ms);
+        a->b->keys_ms = (unsigned)(clock_ms() - sent_ms) * (at_once ? 2 : 1);
     }
     return err;
 }

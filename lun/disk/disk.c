@@ -65,14 +65,6 @@ disk_hold(struct disk *to, int fd)
 
 /* ---- in this process ----------------------------------------------------- */
 
-static int
-read_keys(int fd, struct lun_keys *keys)
-{
-    int err = pr_block_read_keys(fd, keys);
-
-    return err ? err : pr_block_read_reservation(fd, keys);
-}
-
 /* Linux would repeat an ordinary read for minutes while a port is starting. */
 static int
 probe(int fd)
@@ -120,7 +112,7 @@ disk_run(const struct disk *to, const struct helper_request *r, void *data)
     case DISK_IS_SCSI:
         return sg_is_scsi(fd);
     case DISK_READ_KEYS:
-        return read_keys(fd, data);
+        return pr_block_read_both(fd, data, r->args[0]);
     case DISK_REGISTER:
         return pr_block_register(fd, r->args[0]);
     case DISK_REPLACE:
@@ -202,6 +194,17 @@ disk_query(const struct disk *to, enum disk_command command, void *data)
 
     c.data = data;
     c.len = disk_data_len(command);
+    return run(to, &c);
+}
+
+int
+disk_read_keys(const struct disk *to, struct lun_keys *keys, bool at_once)
+{
+    struct helper_call c = call_of(to, DISK_READ_KEYS);
+
+    c.request.args[0] = at_once;
+    c.data = keys;
+    c.len = sizeof *keys;
     return run(to, &c);
 }
 

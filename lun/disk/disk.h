@@ -22,7 +22,7 @@ enum disk_command {
     DISK_IDENTIFY,  /* identity_of_disk */
     DISK_PROBE,     /* read the first block, and return no data */
     DISK_IS_SCSI,   /* sg_is_scsi */
-    DISK_READ_KEYS, /* pr_block_read_keys and pr_block_read_reservation */
+    DISK_READ_KEYS, /* pr_block_read_both */
     DISK_CAN_RESET, /* sg_reset_lun, dry */
 
     DISK_REGISTER,      /* pr_block_register */
@@ -90,6 +90,9 @@ void disk_hold(struct disk *to, int fd);
 int disk_command(const struct disk *to, enum disk_command command,
                  uint64_t first, uint64_t second);
 int disk_query(const struct disk *to, enum disk_command command, void *data);
+
+/* disk_read_keys - disk_query for DISK_READ_KEYS, which has an argument. */
+int disk_read_keys(const struct disk *to, struct lun_keys *keys, bool at_once);
 
 /* disk_disable_queueing - multipathd_ask for that command, which needs root. */
 int disk_disable_queueing(const struct disk *map, struct multipathd *m,

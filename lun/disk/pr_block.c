@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/ioctl.h>
 
+#include "common/thread.h"
 #include "lun/disk/nvme_command.h"
 #include "lun/disk/pr_wire.h"
 #include "lun/disk/sg.h"
@@ -157,43 +158,97 @@ pr_block_read_keys(int fd, struct lun_keys *s)
                 : ask_twice(ask_target, fd, s);
 }
 
-/* The keys in s stay those that the caller has read. */
+struct reservation {
+    int fd;
+    int error;
+    bool reserved, usable;
+    uint32_t generation; /* Linux may leave it 0 if there is no reservation */
+    bool lost_write;     /* sg_take_lost_write, of a thread of its own */
+};
+
 static int
-ask_namespace(int fd, uint32_t nsid, struct lun_keys *s)
+ask_namespace(struct reservation *r, uint32_t nsid)
 {
     struct lun_keys now = {.reserved = false};
-    int err = nvme_command_report(fd, nsid, &now);
+    int err = nvme_command_report(r->fd, nsid, &now);
 
-    s->reserved = now.reserved;
-    s->usable = now.usable;
+    r->reserved = now.reserved;
+    r->usable = now.usable;
+    r->generation = now.generation;
     return err;
+}
+
+static int
+read_reservation(struct reservation *r)
+{
+    struct pr_read_reservation in = {0};
+    uint8_t buf[PR_WIRE_RESERVATION_LEN];
+    struct pr_wire_reservation wire;
+    uint32_t nsid;
+    int err = pr_ioctl(r->fd, IOC_PR_READ_RESERVATION, &in);
+
+    if (!err) {
+        r->reserved = in.type != 0;
+        r->usable = in.type == PR_WRITE_EXCLUSIVE_REG_ONLY ||
+                    in.type == PR_WRITE_EXCLUSIVE_ALL_REGS;
+        r->generation = in.generation;
+    }
+    if (err != -EOPNOTSUPP)
+        return err;
+    nsid = nvme_command_namespace(r->fd);
+    if (nsid)
+        return ask_namespace(r, nsid);
+    err = reserve_in(r->fd, PR_READ_RESERVATION, buf, sizeof buf);
+    if (err < 0)
+        return err;
+    if (pr_wire_reservation(buf, (size_t)err, &wire) < 0)
+        return -EIO;
+    r->reserved = wire.type != 0;
+    r->usable = wire.usable;
+    r->generation = wire.generation;
+    return 0;
 }
 
 int
 pr_block_read_reservation(int fd, struct lun_keys *s)
 {
-    struct pr_read_reservation in = {0};
-    uint8_t buf[PR_WIRE_RESERVATION_LEN];
-    struct pr_wire_reservation r;
-    uint32_t nsid;
-    int err = pr_ioctl(fd, IOC_PR_READ_RESERVATION, &in);
+    struct reservation r = {.fd = fd};
+    int err = read_reservation(&r);
 
-    if (!err) {
-        s->reserved = in.type != 0;
-        s->usable = in.type == PR_WRITE_EXCLUSIVE_REG_ONLY ||
-                    in.type == PR_WRITE_EXCLUSIVE_ALL_REGS;
-    }
-    if (err != -EOPNOTSUPP)
+    s->reserved = r.reserved;
+    s->usable = r.usable;
+    return err;
+}
+
+static void *
+read_beside(void *opaque)
+{
+    struct reservation *r = opaque;
+
+    r->error = read_reservation(r);
+    r->lost_write = sg_take_lost_write();
+    return NULL;
+}
+
+/* The array may execute the two commands in either order.  With equal
+ * generations no key has changed between them, so the order does not matter. */
+int
+pr_block_read_both(int fd, struct lun_keys *s, bool at_once)
+{
+    struct reservation r = {.fd = fd};
+    pthread_t thread;
+    bool beside = at_once && thread_start(&thread, read_beside, &r) == 0;
+    int err = pr_block_read_keys(fd, s);
+
+    if (beside)
+        pthread_join(thread, NULL);
+    if (r.lost_write)
+        sg_note_lost_write();
+    if (err)
         return err;
-    nsid = nvme_command_namespace(fd);
-    if (nsid)
-        return ask_namespace(fd, nsid, s);
-    err = reserve_in(fd, PR_READ_RESERVATION, buf, sizeof buf);
-    if (err < 0)
-        return err;
-    if (pr_wire_reservation(buf, (size_t)err, &r) < 0)
-        return -EIO;
-    s->reserved = r.type != 0;
+    if (!beside || r.error || r.generation != s->generation)
+        return pr_block_read_reservation(fd, s);
+    s->reserved = r.reserved;
     s->usable = r.usable;
     return 0;
 }

@@ -19,6 +19,10 @@
 int pr_block_read_keys(int fd, struct lun_keys *s);
 int pr_block_read_reservation(int fd, struct lun_keys *s);
 
+/* pr_block_read_both - as those two in that order.  at_once sends them side by
+ * side, which costs a thread and halves the time on a slow array. */
+int pr_block_read_both(int fd, struct lun_keys *s, bool at_once);
+
 /* pr_block_register - REGISTER AND IGNORE EXISTING KEY. */
 int pr_block_register(int fd, uint64_t key);
 

@@ -69,6 +69,7 @@ pr_wire_reservation(const uint8_t *reply, size_t len,
     *r = (struct pr_wire_reservation){0};
     if (len < HEADER)
         return -EPROTO;
+    r->generation = (uint32_t)bytes_get(reply, 4);
     if (bytes_get(reply + 4, 4) < PR_WIRE_RESERVATION_LEN - HEADER)
         return 0;
     if (len < PR_WIRE_RESERVATION_LEN)

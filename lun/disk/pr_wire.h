@@ -43,6 +43,7 @@ struct pr_wire_command {
 };
 
 struct pr_wire_reservation {
+    uint32_t generation;
     unsigned type; /* 0: there is none */
     uint64_t holder;
     bool usable; /* every registrant may write, and nobody else */
