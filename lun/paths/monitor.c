@@ -42,7 +42,7 @@ struct monitor {
     pthread_t watch_thread, check_thread;
 
     /* any thread */
-    atomic_bool kicked, stopping;
+    atomic_bool kicked, stopping, keys_wanted;
     atomic_int path_error; /* -errno; 0: none since the last judgement */
 
     /* watch thread only */
@@ -439,7 +439,7 @@ static void *
 check(void *arg)
 {
     struct monitor *m = arg;
-    bool late = false;
+    bool late = false, whole, reserved;
     uint64_t began_ms;
     unsigned ms;
     int err;
@@ -449,12 +449,14 @@ check(void *arg)
         wait_for_check_locked(m);
         if (atomic_load(&m->stopping))
             break;
-        if (!worth_checking(&m->published))
+        whole = worth_checking(&m->published);
+        if (!atomic_exchange(&m->keys_wanted, false) && !whole)
             continue;
         ms = check_timeout_ms(monitor_reserve_ms(&m->published), late);
         pthread_mutex_unlock(&m->lock);
         began_ms = clock_ms();
-        err = lun_check_registration(m->lun, began_ms + ms);
+        err = whole ? lun_check_registration(m->lun, began_ms + ms)
+                    : lun_look(m->lun, &reserved, began_ms + ms);
         late = clock_ms() - began_ms >= CHECK_TIMEOUT_MS / 2;
         if (err < 0) {
             log_debug("lun %s: looking for our registration: %s", m->opt.name,
@@ -465,6 +467,12 @@ check(void *arg)
     }
     pthread_mutex_unlock(&m->lock);
     return NULL;
+}
+
+void
+monitor_read_keys(struct monitor *m)
+{
+    atomic_store(&m->keys_wanted, true);
 }
 
 /* ---- start and stop ------------------------------------------------------ */

@@ -79,6 +79,10 @@ void monitor_kick(struct monitor *m);
 /* monitor_path_error - a request came back with a path error (-errno). */
 void monitor_path_error(struct monitor *m, int error);
 
+/* monitor_read_keys - have the next check refresh lun_get_keys, even if this
+ * process is not registered then.  Never blocks. */
+void monitor_read_keys(struct monitor *m);
+
 /* monitor_get - copy what is known; never blocks on the device.
  *
  * st->lun is lun_get_status of this moment, the rest of the last judgement. */

@@ -511,8 +511,23 @@ gate_note_answer(struct gate *g, const struct gate_request *rq)
     uint64_t now = clock_ms();
 
     atomic_store_explicit(&g->local_answer_ms, now, memory_order_relaxed);
+    if (rq->op == LUN_WRITE)
+        atomic_store_explicit(&g->local_write_ms, now, memory_order_relaxed);
     atomic_fetch_add_explicit(&g->local_took[slow_bucket(now - rq->entered_ms)],
                               1, memory_order_relaxed);
+}
+
+bool
+gate_writes_stall(struct gate *g, unsigned ms)
+{
+    uint64_t now = clock_ms(), oldest_ms = now;
+    const struct gate_request *rq;
+
+    SCOPED_LOCK(&g->lock);
+    TAILQ_FOREACH(rq, &g->writes, write)
+        if (rq->inside && rq->entered_ms < oldest_ms)
+            oldest_ms = rq->entered_ms;
+    return now >= oldest_ms + ms && g->local_write_ms < oldest_ms + ms;
 }
 
 struct monitor_requests

@@ -113,6 +113,7 @@ struct gate {
     unsigned long answered;
     /* by itself */
     atomic_uint_fast64_t local_answer_ms;          /* 0: never */
+    atomic_uint_fast64_t local_write_ms;           /* the same for LUN_WRITE */
     atomic_uint_fast64_t local_took[SLOW_BUCKETS]; /* answers, by slow_bucket */
 };
 
@@ -240,6 +241,10 @@ bool gate_is_sealed(struct gate *g);
 /* gate_note_answer - our own LUN answered rq, which is inside, and not with a
  * path error. */
 void gate_note_answer(struct gate *g, const struct gate_request *rq);
+
+/* gate_writes_stall - has a write been inside for ms, with no write answered
+ * since it reached that age?  For the local route. */
+bool gate_writes_stall(struct gate *g, unsigned ms);
 
 /* gate_local_requests - those answers, and what is still inside. */
 struct monitor_requests gate_local_requests(struct gate *g);

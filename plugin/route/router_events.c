@@ -71,6 +71,16 @@ router_report_error(struct router *r, enum route_event_kind kind,
 }
 
 bool
+router_has_order(struct router *r)
+{
+    SCOPED_LOCK(&r->lock);
+    for (size_t i = 0; i < r->nevents; i++)
+        if (r->events[i].ev.kind == ROUTE_EV_REDIRECT)
+            return true;
+    return false;
+}
+
+bool
 router_is_closing(struct router *r)
 {
     SCOPED_LOCK(&r->lock);

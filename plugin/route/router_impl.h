@@ -76,6 +76,7 @@ struct move {
     bool renumbered;       /* it knew a higher generation, once */
     bool sent;             /* this step's errand is */
     uint64_t drain_ms;     /* what is under way may take so long; 0: not yet */
+    uint64_t stalled_ms;   /* when it last saw gate_writes_stall; 0: never */
 };
 
 /* Our own LUN is asked to register us, and then to fence the suspects that are
@@ -172,6 +173,9 @@ router_lun_name(const struct router *r)
  *
  * returns: false: the gate was not open */
 bool router_reopen(struct router *r, const char *why);
+
+/* router_has_order - does an order to redirect wait for the end of a move? */
+bool router_has_order(struct router *r);
 
 /* router_is_closing - are we told to end?  threads: any */
 bool router_is_closing(struct router *r);

@@ -39,6 +39,10 @@
 /* A fence cannot go on where the last try ended, so its time keeps doubling. */
 #define FENCE_MOST_MS 32000
 #define CLOSING_MS    1000 /* for what is under way, once we are told to end */
+/* After so long without a completed write, the array counts as paused.  A host
+ * that needs a new key waits this long for the pause to end. */
+#define STALL_MS      500
+#define STALL_MOST_MS 60000U
 
 /* The time for a registration or a fence, after late timeouts in a row. */
 static unsigned
@@ -456,6 +460,40 @@ prepare(struct router *r, struct news *n)
     return e < 0 && e != -EINPROGRESS;
 }
 
+/* With queue_limit, a failover must still fit in before requests fail. */
+static unsigned
+stall_most_ms(const struct config_timers *t)
+{
+    return t->queue_limit ? MIN(t->queue_limit - t->open_timeout, STALL_MOST_MS)
+                          : STALL_MOST_MS;
+}
+
+/* A new key needs the old one's writes to have ended.  While the array completes
+ * no write, a peer would be no faster, and would have to fence this host.
+ *
+ * The stall must be older than the drain, during which no newer write could show
+ * that the array has lost just one.  A fence with TAS = 0 shows only in the keys. */
+static bool
+array_keeps_writes(struct router *r, bool first)
+{
+    const struct config_timers *t = &r->opt.lun->timers;
+    uint64_t now_ms = clock_ms();
+
+    if ((!first && !r->move.stalled_ms) || r->move.act != ROUTE_DO_HOME ||
+        !only_replaces_key(r) || router_has_order(r) ||
+        now_ms + t->io_timeout >= r->move.drain_ms + stall_most_ms(t))
+        return false;
+    if (gate_writes_stall(&r->gate, STALL_MS)) {
+        if (first)
+            log_warning("lun %s: the array completes no writes: all I/O waits "
+                        "for them, because this host needs a new key",
+                        router_lun_name(r));
+        r->move.stalled_ms = now_ms;
+        monitor_read_keys(r->monitor);
+    }
+    return r->move.stalled_ms && now_ms < r->move.stalled_ms + t->io_timeout;
+}
+
 /* Is it worth waiting for the requests in flight?  To abandon a write costs a
  * fence, so they get the time that requests have needed lately.  To abandon a
  * flush could lose its error.  A silent peer is given up as it is between
@@ -464,15 +502,17 @@ static bool
 may_still_drain(struct router *r)
 {
     uint64_t latency_ms = gate_latency_ms(&r->gate);
+    bool first = !r->move.drain_ms;
 
-    if (!r->move.drain_ms)
+    if (first)
         r->move.drain_ms = clock_ms() + r->opt.lun->timers.io_timeout;
     if (!r->session && r->latency_ms > latency_ms)
         latency_ms = r->latency_ms;
     if (flushes_in_flight(lun_flushes(r->lun)))
         latency_ms = FLUSHES_END_MS / 2;
-    return clock_ms() <
-               r->move.drain_ms + MIN(2 * latency_ms, VERDICT_PATIENCE_MS) &&
+    return (array_keeps_writes(r, first) ||
+            clock_ms() <
+                r->move.drain_ms + MIN(2 * latency_ms, VERDICT_PATIENCE_MS)) &&
            !is_lost(r) && !(r->session && session_is_silent(r->session));
 }
 
