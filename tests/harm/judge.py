@@ -240,17 +240,19 @@ def worst_wait(record: Record, now: float) -> tuple[float, float, str]:
         return r.start, min(r.end, now)
 
     slow = [r for r in record.requests if span(r)[1] - r.start > 0.1]
+    controls = [c for c in slow if c.host == CONTROL]
     worst = (0.0, BYSTANDER_S, "")
     for r in slow:
-        if r.host == CONTROL:
+        # No limit is below BYSTANDER_S.  On a busy machine, this saves minutes.
+        if r.host == CONTROL or span(r)[1] - r.start - BYSTANDER_S <= worst[0] - worst[1]:
             continue
+        pauses = [p for p in record.pauses if p[0] < r.end and r.start < p[1]]
         graces = [g for g in record.graces if g.covers(r) and not g.flush_errors]
         graces += [Grace([r.host], f.start, f.end, allowance=Allowance.NO_SPACE, seconds=2,
                          whole=True) for f in record.refusals if f.pauses(r.vm) and f.covers(r)]
-        waited = outside(span(r), record.pauses + [(g.start, g.end) for g in graces if g.whole])
-        control = max((outside((max(r.start, c.start), min(r.end, c.end, now)), record.pauses)
-                       for c in slow
-                       if c.host == CONTROL and c.start <= r.end and r.start <= c.end), default=0)
+        waited = outside(span(r), pauses + [(g.start, g.end) for g in graces if g.whole])
+        control = max((outside((max(r.start, c.start), min(r.end, c.end, now)), pauses)
+                       for c in controls if c.start <= r.end and r.start <= c.end), default=0)
         limit = 2 * control + MARGIN_S + max((g.seconds for g in graces), default=0)
         if not graces and not any(f.covers(r) for f in record.faults):
             limit = control + BYSTANDER_S
@@ -272,7 +274,10 @@ def suffering(record: Record, host: str, now: float) -> str:
     since = max((g.end for g in record.graces
                  if g.allowance is Allowance.RESTART and host in g.hosts), default=0)
     failing: dict[tuple[str, str, int], Span] = {}
-    for r in record.requests:
+    # Successes matter only if something has just failed.
+    unwell = [r for r in record.requests if r.error or r.end > now]
+    fails = any(r.error and now - r.end < MARGIN_S for r in unwell)
+    for r in record.requests if fails else unwell:
         if r.host != host or r.end < since or r.kind == "disconnect":
             continue
         key = r.vm, r.kind, r.offset
