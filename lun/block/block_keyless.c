@@ -42,7 +42,8 @@ fail_path(struct block *b, const char *name)
 
     if (j.device && map && LOCKED(&b->lock, strcmp(name, b->answered) != 0)) {
         j.to = disk_at(j.device, map);
-        failed = map_job_run(b->identity_jobs, &j, DISK_FAIL_PATH) == 0;
+        failed = map_job_run(b->identity_jobs, &j, DISK_FAIL_PATH,
+                             MAP_JOB_PATIENT_MS) == 0;
     }
     device_put(j.device);
     return failed;

@@ -299,7 +299,8 @@ describe_disk(struct block *b, struct doubt_disk *disk, struct map_job *last)
                     strncmp(access, "active", 6) != 0;
     if (map != last->to.dev) {
         last->to.dev = map;
-        if (!map || map_job_run(b->identity_jobs, last, DISK_READ_MAP) < 0)
+        if (!map || map_job_run(b->identity_jobs, last, DISK_READ_MAP,
+                                MAP_JOB_PATIENT_MS) < 0)
             last->map.npaths = 0;
     }
     for (size_t i = 0; i < last->map.npaths; i++)
@@ -317,7 +318,8 @@ handle_silence(struct block *b, struct doubt_disk *disk)
                         .to = disk_at(b->device, disk->map),
                         .path = disk->dev};
     bool failed =
-        disk->fail && map_job_run(b->identity_jobs, &j, DISK_FAIL_PATH) == 0;
+        disk->fail && map_job_run(b->identity_jobs, &j, DISK_FAIL_PATH,
+                                  MAP_JOB_PATIENT_MS) == 0;
     struct doubt *d;
 
     SCOPED_LOCK(&b->lock);

@@ -216,7 +216,7 @@ order(struct block *b, struct block_watch *w, const struct subject *s,
       dev_t dev)
 {
     struct map_job args = {.device = s->device, .to = map_of(b, s, dev)};
-    int err = map_job_run(b->order_jobs, &args, DISK_FAIL_QUEUED);
+    int err = map_job_run(b->order_jobs, &args, DISK_FAIL_QUEUED, MAP_JOB_MS);
 
     if (!w->ordered && err)
         log_warning("lun %s: cannot disable queueing on %s: %s; retrying",

@@ -33,11 +33,11 @@ prepare(struct map_job *j, enum disk_command command)
 
 int
 map_job_run(struct job_group *group, struct map_job *j,
-            enum disk_command command)
+            enum disk_command command, unsigned ms)
 {
     const struct job job = prepare(j, command);
 
-    return job_run(group, &job, clock_ms() + MAP_JOB_MS);
+    return job_run(group, &job, clock_ms() + ms);
 }
 
 int

@@ -6,7 +6,10 @@
 #include "lun/block/job.h"
 #include "lun/disk/disk.h"
 
-#define MAP_JOB_MS 200
+/* How long a command is waited for: if it will be repeated anyway, and if all I/O
+ * stops without its answer.  On a busy host the first may never be enough. */
+#define MAP_JOB_MS         200
+#define MAP_JOB_PATIENT_MS 3000
 
 struct map_job {
     struct device *device; /* that to refers to, or NULL */
@@ -16,12 +19,12 @@ struct map_job {
     enum disk_command command;
 };
 
-/* map_job_run - run command in group, and wait for MAP_JOB_MS.
+/* map_job_run - run command in group, and wait for it for ms.
  *
  * errors:  as job_run
  */
 int map_job_run(struct job_group *group, struct map_job *j,
-                enum disk_command command);
+                enum disk_command command, unsigned ms);
 
 /* map_job_start, map_job_finish - as job_start and job_finish.  The latter sets
  * *call to NULL, and returns -ENOENT if it was NULL. */

@@ -11,6 +11,7 @@
 
 #include "lun/block/block.h"
 #include "lun/disk/device.h"
+#include "lun/block/map_job.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/identity.h"
 #include "lun/lun_impl.h"
@@ -29,6 +30,7 @@ static struct {
 static atomic_bool gone;      /* once */
 static atomic_bool failed[2]; /* in the map */
 static atomic_bool hangs[2];  /* its answer is delayed */
+static atomic_uint map_ms;    /* that a reading of the map takes */
 
 int __wrap_dm_read(dev_t dev, struct dm_map *m);
 int __wrap_dm_fail_path(dev_t dev, dev_t path);
@@ -37,6 +39,7 @@ int
 __wrap_dm_read(dev_t dev, struct dm_map *m)
 {
     (void)dev;
+    usleep(map_ms * 1000);
     *m = (struct dm_map){.npaths = 2};
     m->paths[0] = (struct dm_path){.dev = makedev(8, 16), .active = !failed[0]};
     m->paths[1] = (struct dm_path){.dev = makedev(8, 32), .active = !failed[1]};
@@ -378,6 +381,14 @@ test_silent_disk_that_dm_has_failed_holds_nobody_up(void **state)
 }
 
 static void
+test_slow_reading_of_the_map_still_counts(void **state)
+{
+    map_ms = 2 * MAP_JOB_MS;
+    test_silent_disk_that_dm_has_failed_holds_nobody_up(state);
+    map_ms = 0;
+}
+
+static void
 test_silent_disk_is_failed_each_time_it_is_reinstated(void **state)
 {
     (void)state;
@@ -470,6 +481,7 @@ main(void)
         TEST(test_disk_that_died_meanwhile_holds_nobody_up),
         TEST(test_lost_events_may_have_told_of_it),
         TEST(test_silent_disk_that_dm_has_failed_holds_nobody_up),
+        TEST(test_slow_reading_of_the_map_still_counts),
         TEST(test_silent_disk_is_failed_each_time_it_is_reinstated),
         TEST(test_silent_disk_gets_no_reservation_commands),
         TEST(test_late_answer_counts_and_a_standby_path_is_no_substitute),
