@@ -284,6 +284,24 @@ send_questions(struct block *b)
 
 /* ---- device mapper ----------------------------------------------- */
 
+/* Without the table, a path that dm has failed would hold all I/O.  So a slow
+ * reading is waited for, but only while a disk has yet to confirm. */
+static int
+read_map(struct block *b, struct map_job *j)
+{
+    struct job_group *jobs = b->identity_jobs;
+    uint64_t until_ms = clock_ms() + MAP_JOB_PATIENT_MS;
+    struct job_call *call;
+    int err = map_job_start(jobs, j, DISK_READ_MAP, &call);
+
+    if (err)
+        return err;
+    while (job_wait(jobs, &call, 1, clock_ms() + DOUBT_SOON_MS) != 0 &&
+           clock_ms() < until_ms && LOCKED(&b->lock, b->doubts.n > 0))
+        send_questions(b);
+    return map_job_finish(&call, j);
+}
+
 /* The device may be a volume on the multipath device, so the search for the
  * table begins at the disk.  last: the table of the previous disk. */
 static void
@@ -299,8 +317,7 @@ describe_disk(struct block *b, struct doubt_disk *disk, struct map_job *last)
                     strncmp(access, "active", 6) != 0;
     if (map != last->to.dev) {
         last->to.dev = map;
-        if (!map || map_job_run(b->identity_jobs, last, DISK_READ_MAP,
-                                MAP_JOB_PATIENT_MS) < 0)
+        if (!map || read_map(b, last) < 0)
             last->map.npaths = 0;
     }
     for (size_t i = 0; i < last->map.npaths; i++)

@@ -31,6 +31,7 @@ static atomic_bool gone;      /* once */
 static atomic_bool failed[2]; /* in the map */
 static atomic_bool hangs[2];  /* its answer is delayed */
 static atomic_uint map_ms;    /* that a reading of the map takes */
+static atomic_uint slow_begun, slow_ended; /* such readings */
 
 int __wrap_dm_read(dev_t dev, struct dm_map *m);
 int __wrap_dm_fail_path(dev_t dev, dev_t path);
@@ -38,8 +39,12 @@ int __wrap_dm_fail_path(dev_t dev, dev_t path);
 int
 __wrap_dm_read(dev_t dev, struct dm_map *m)
 {
+    unsigned ms = map_ms;
+
     (void)dev;
-    usleep(map_ms * 1000);
+    slow_begun += ms > 0;
+    usleep(ms * 1000);
+    slow_ended += ms > 0;
     *m = (struct dm_map){.npaths = 2};
     m->paths[0] = (struct dm_path){.dev = makedev(8, 16), .active = !failed[0]};
     m->paths[1] = (struct dm_path){.dev = makedev(8, 32), .active = !failed[1]};
@@ -386,6 +391,22 @@ test_slow_reading_of_the_map_still_counts(void **state)
     map_ms = 2 * MAP_JOB_MS;
     test_silent_disk_that_dm_has_failed_holds_nobody_up(state);
     map_ms = 0;
+    eventually(slow_ended == slow_begun);
+}
+
+static void
+test_confirmed_disk_does_not_wait_for_the_map(void **state)
+{
+    unsigned before = slow_ended;
+
+    (void)state;
+    map_ms = MAP_JOB_PATIENT_MS - MAP_JOB_MS;
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) > 0);
+    assert_int_equal(write_block(), 0);
+    map_ms = 0;
+    assert_int_equal(slow_ended, before);
+    eventually(slow_ended == slow_begun);
 }
 
 static void
@@ -482,6 +503,7 @@ main(void)
         TEST(test_lost_events_may_have_told_of_it),
         TEST(test_silent_disk_that_dm_has_failed_holds_nobody_up),
         TEST(test_slow_reading_of_the_map_still_counts),
+        TEST(test_confirmed_disk_does_not_wait_for_the_map),
         TEST(test_silent_disk_is_failed_each_time_it_is_reinstated),
         TEST(test_silent_disk_gets_no_reservation_commands),
         TEST(test_late_answer_counts_and_a_standby_path_is_no_substitute),
