@@ -42,7 +42,7 @@
 /* After so long without a completed write, the array counts as paused.  A host
  * that needs a new key waits this long for the pause to end. */
 #define STALL_MS      500
-#define STALL_MOST_MS 60000U
+#define STALL_MOST_MS 60000
 
 /* The time for a registration or a fence, after late timeouts in a row. */
 static unsigned
@@ -460,16 +460,9 @@ prepare(struct router *r, struct news *n)
     return e < 0 && e != -EINPROGRESS;
 }
 
-/* With queue_limit, a failover must still fit in before requests fail. */
-static unsigned
-stall_most_ms(const struct config_timers *t)
-{
-    return t->queue_limit ? MIN(t->queue_limit - t->open_timeout, STALL_MOST_MS)
-                          : STALL_MOST_MS;
-}
-
 /* A new key needs the old one's writes to have ended.  While the array completes
- * no write, a peer would be no faster, and would have to fence this host.
+ * no write, a peer would be no faster, and would have to fence this host.  With
+ * queue_limit, a failover needs the time that requests have.
  *
  * The stall must be older than the drain, during which no newer write could show
  * that the array has lost just one.  A fence with TAS = 0 shows only in the keys. */
@@ -480,13 +473,13 @@ array_keeps_writes(struct router *r, bool first)
     uint64_t now_ms = clock_ms();
 
     if ((!first && !r->move.stalled_ms) || r->move.act != ROUTE_DO_HOME ||
-        !only_replaces_key(r) || router_has_order(r) ||
-        now_ms + t->io_timeout >= r->move.drain_ms + stall_most_ms(t))
+        t->queue_limit || !only_replaces_key(r) || router_has_order(r) ||
+        now_ms >= r->move.drain_ms + STALL_MOST_MS)
         return false;
     if (gate_writes_stall(&r->gate, STALL_MS)) {
         if (first)
-            log_warning("lun %s: the array completes no writes: all I/O waits "
-                        "for them, because this host needs a new key",
+            log_warning("lun %s: this host needs a new key, but its writes do "
+                        "not complete: all I/O waits for them",
                         router_lun_name(r));
         r->move.stalled_ms = now_ms;
         monitor_read_keys(r->monitor);
