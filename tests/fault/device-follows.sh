@@ -67,6 +67,8 @@ check "the adopted device can be written" within 60000 write_block 1
 if can_grow; then
     check "it has grown" within 60000 reports "$device" $((256 << 20)) --getsize64
     check "its last block can be written" write_block 65535
+else
+    pass "it has grown # SKIP ublk cannot grow before Linux 6.16: set LAB_LINUX"
 fi
 
 lab_signal device-a STOP
