@@ -14,6 +14,8 @@ lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$LAB_TOP/tests/array/san.sh"
 LAB_LUN_SIZE=6G ARRAY_VOLUMES=3
+# shellcheck disable=SC2034 # kernel.sh reads it
+KERNEL_POLLING='' # multipathd's default, as in the manual and on the control
 
 # configure SWITCH-LIMIT - the default timers, but a short hold-down.
 configure() {

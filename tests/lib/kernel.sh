@@ -76,8 +76,9 @@ kernel_agent() {
 # kernel_files HOST - what kernel-init reads.
 kernel_files() {
     local dir=$LAB_DIR/kernel-$1 lun=1 timers=recommended i
-    local multipath=$'polling_interval 1\nmax_polling_interval 2\nno_path_retry fail\nfast_io_fail_tmo '
-    multipath+=${LAB_FAST_IO_FAIL:-2} # shorter than the manual's, to save time
+    # These timers are shorter than the manual's, to save time.
+    local multipath=${KERNEL_POLLING-$'polling_interval 1\nmax_polling_interval 2'}
+    multipath+=$'\nno_path_retry fail\nfast_io_fail_tmo '${LAB_FAST_IO_FAIL:-2}
     [[ $1 != "$LAB_CONTROL" ]] || lun=2 timers=default multipath='no_path_retry queue'
     mkdir -p "$dir"
     # With the default selector a light load would use one path only.  Without
