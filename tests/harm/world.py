@@ -258,9 +258,14 @@ class World:
     async def upheaval(self) -> dict[str, int]:
         """Counts of fences, resets and route changes so far."""
         counts = {"resets": self.resets(), "fences": len(self.fences())}
+
+        async def has_counted(host: Host) -> bool:
+            if status := await host.status():
+                counts[f"route changes of {host.name}"] = status["route"]["changes"]
+            return bool(status)
+
         for host in self.hosts:
-            status = await host.status()
-            counts[f"route changes of {host.name}"] = status["route"]["changes"] if status else 0
+            await self.expect(f"the plugin of {host.name} answers", lambda: has_counted(host), 0.3)
         return counts
 
     async def stays_quiet(self, seconds: float) -> None:
