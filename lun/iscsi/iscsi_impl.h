@@ -345,8 +345,8 @@ struct iscsi_path {
     struct iscsi_requests inbox, sent;
     struct iscsi_controls controls; /* not taken by the thread yet */
     unsigned nsent;
-    uint64_t written;    /* flushes.written when nexus began to serve */
-    uint64_t login_ms;   /* clock_real_ms then */
+    uint64_t written;  /* flushes.written when nexus began to serve */
+    uint64_t login_ms; /* clock_real_ms then */
     /* By clock_real_ms, the last session that served has answered until then at
      * least; 0: none.  Written by its thread. */
     uint64_t served_ms;

@@ -27,10 +27,10 @@ static struct {
     unsigned asked[2];
 } disks = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-static atomic_bool gone;      /* once */
-static atomic_bool failed[2]; /* in the map */
-static atomic_bool hangs[2];  /* its answer is delayed */
-static atomic_uint map_ms;    /* that a reading of the map takes */
+static atomic_bool gone;                   /* once */
+static atomic_bool failed[2];              /* in the map */
+static atomic_bool hangs[2];               /* its answer is delayed */
+static atomic_uint map_ms;                 /* that a reading of the map takes */
 static atomic_uint slow_begun, slow_ended; /* such readings */
 
 int __wrap_dm_read(dev_t dev, struct dm_map *m);
