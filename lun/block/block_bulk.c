@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/wall_clock.h"
 #include "lun/block/block.h"
 
 #define COMMANDS    24  /* in one call; open-iscsi queues 32 on a path */
@@ -23,21 +24,6 @@
 
 /* <linux/blkdev.h> of Linux 6.12 */
 #define URING_CMD_DISCARD _IO(0x12, 0)
-
-static int64_t
-ms_of(struct timespec t)
-{
-    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
-
-static int64_t
-wall_ms(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    return ms_of(now);
-}
 
 /* The host's processes share the kernel's sessions, so they share this too, as
  * the time of their lock file in rundir. */
@@ -57,7 +43,7 @@ published_ms(const struct block *b)
     int fd = b->lock_of_host.fds[0];
     struct stat st;
 
-    return fd < 0 || fstat(fd, &st) < 0 ? 0 : ms_of(st.st_mtim);
+    return fd < 0 || fstat(fd, &st) < 0 ? 0 : wall_ms_of(st.st_mtim);
 }
 
 int64_t

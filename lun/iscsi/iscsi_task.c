@@ -28,6 +28,7 @@
 
 #include "common/file/shared.h"
 #include "common/log.h"
+#include "common/wall_clock.h"
 #include "lun/flushes.h"
 #include "lun/iscsi/iscsi_pr.h"
 
@@ -71,21 +72,6 @@ find_older_session(const struct iscsi_path *p, struct flushes *f)
     return false;
 }
 
-static int64_t
-ms_of(struct timespec t)
-{
-    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
-
-static int64_t
-wall_ms(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    return ms_of(now);
-}
-
 /* Creates the file if necessary, and sets its time. */
 static void
 stamp(const char *path, int64_t ms)
@@ -113,7 +99,7 @@ share_power_on(const struct iscsi_path *p, bool reported)
     if (reported)
         stamp(path, wall_ms());
     return reported || (p->served_ms && stat(path, &st) == 0 &&
-                        wall_ms() - ms_of(st.st_mtim) <=
+                        wall_ms() - wall_ms_of(st.st_mtim) <=
                             (int64_t)(clock_real_ms() - p->served_ms) + 2);
 }
 
@@ -193,7 +179,7 @@ record_power_loss(const struct iscsi_path *p)
         return;
     ms = wall_ms() - (int64_t)(clock_real_ms() - answered_ms);
     name_power_loss(p->lun->opt, path);
-    if (stat(path, &st) < 0 || ms_of(st.st_mtim) < ms)
+    if (stat(path, &st) < 0 || wall_ms_of(st.st_mtim) < ms)
         stamp(path, ms);
 }
 
@@ -211,7 +197,7 @@ missed_power_loss(struct iscsi_lun *l)
         return false;
     name_power_loss(l->opt, path);
     return stat(path, &loss) == 0 &&
-           ms_of(loss.st_mtim) > ms_of(unflushed.st_mtim);
+           wall_ms_of(loss.st_mtim) > wall_ms_of(unflushed.st_mtim);
 }
 
 void
