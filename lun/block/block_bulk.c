@@ -16,8 +16,8 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/wall_clock.h"
 #include "lun/block/block.h"
+#include "lun/wall_clock.h"
 
 #define COMMANDS    24  /* in one call; open-iscsi queues 32 on a path */
 #define PATIENCE_MS 250 /* then another process's call may be hung */

@@ -28,9 +28,9 @@
 
 #include "common/file/shared.h"
 #include "common/log.h"
-#include "common/wall_clock.h"
 #include "lun/flushes.h"
 #include "lun/iscsi/iscsi_pr.h"
+#include "lun/wall_clock.h"
 
 /* ---- completion --------------------------------------------------------- */
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The wall clock, for comparison with the times of files.  It can step, so
- * deadlines use clock.h. */
-#ifndef DETOUR_WALL_CLOCK_H
-#define DETOUR_WALL_CLOCK_H
+ * deadlines use common/clock.h. */
+#ifndef DETOUR_LUN_WALL_CLOCK_H
+#define DETOUR_LUN_WALL_CLOCK_H
 
 #include <stdint.h>
 #include <time.h>
