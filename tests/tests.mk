@@ -5,7 +5,7 @@
 UNIT_SRC  := $(call below,tests/unit,test_*.c)
 unit      = $(BUILD)/tests/unit/$(basename $(notdir $(1)))
 UNIT      := $(foreach c,$(UNIT_SRC),$(call unit,$(c)))
-LOADED    := tests/tools/liar.c tests/tools/holdwrites.c \
+LOADED    := tests/tools/liar.c tests/tools/holdwrites.c tests/tools/fastclock.c \
              tests/tools/slowclock.c tests/tools/steppedclock.c tests/tools/latethreads.c
 TOOLS     := $(patsubst %.c,$(BUILD)/%,$(filter-out $(LOADED),\
              $(wildcard tests/tools/*.c))) $(patsubst %.c,$(BUILD)/%.so,$(LOADED))
@@ -54,7 +54,7 @@ $(BUILD)/tests/tools/%.so: $(BUILD)/tests/tools/%.o
 
 # Into programs that are not ours, or before a sanitizer of theirs: without one.
 $(BUILD)/tests/tools/holdwrites.so $(BUILD)/tests/tools/slowclock.so \
-$(BUILD)/tests/tools/latethreads.so \
+$(BUILD)/tests/tools/latethreads.so $(BUILD)/tests/tools/fastclock.so \
 $(BUILD)/tests/tools/steppedclock.so: \
 	  $(BUILD)/tests/tools/%.so: tests/tools/%.c
 	@mkdir -p $(@D)

@@ -16,6 +16,8 @@ lab_enter "$@"
 LAB_LUN_SIZE=6G ARRAY_VOLUMES=3
 # shellcheck disable=SC2034 # kernel.sh reads it
 KERNEL_POLLING='' # multipathd's default, as in the manual and on the control
+# shellcheck disable=SC2034 # likewise
+KERNEL_PRELOAD=$BUILD/tests/tools/fastclock.so
 
 # configure SWITCH-LIMIT - the default timers, but a short hold-down.
 configure() {

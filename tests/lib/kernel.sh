@@ -99,7 +99,7 @@ kernel_files() {
     } >"$dir/network"
     printf '%s=%q\n' NAME "$1" TOP "$LAB_TOP" PACKAGES "$KERNEL_PACKAGES" AGENT "$AGENT" \
         ADDRESS "$(kernel_agent "$1")" RUNDIR "$LAB_RUN/$1" TARGET "$LAB_IQN" LUN "$lun" \
-        LINUX "$KERNEL_LINUX" UBLK "${KERNEL_UBLK-}" \
+        LINUX "$KERNEL_LINUX" UBLK "${KERNEL_UBLK-}" PRELOAD "${KERNEL_PRELOAD-}" \
         PORTALS "$(address san san1) $(address san san2)" >"$dir/settings"
     printf 'exec 3>>%q\n' "$LAB_DIR/log/init-$1" >>"$dir/settings"
 }
