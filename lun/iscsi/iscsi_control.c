@@ -333,11 +333,12 @@ iscsi_control_post(struct iscsi_path *p, uint64_t nexus,
     iscsi_path_wake(p);
 }
 
-/* What only reads waits for no disk, and may be asked elsewhere. */
+/* What only reads waits for no disk, and may be asked elsewhere.  Reading the
+ * keys can take far longer than the path's last command. */
 static uint64_t
 patience_locked(const struct iscsi_path *p, const struct iscsi_control *c)
 {
-    uint64_t ms = 3 * p->control_ms;
+    uint64_t ms = 3 * MAX(p->control_ms, p->lun->keys_ms / 2);
 
     if (c->in_max == 0 || ms > ISCSI_COMMAND_MS)
         return CLOCK_NEVER;

@@ -57,6 +57,8 @@
 
 /* Rounds of burying in one attempt: keys may change under it. */
 #define BURY_ROUNDS 3
+/* The longest wait for the end of another host's fence. */
+#define YIELD_MOST_MS 2000
 
 /* ---- turns and ways ----------------------------------------------------- */
 
@@ -183,6 +185,9 @@ end_locked(struct iscsi_lun *l, const char *why)
                 " is no longer valid",
                 l->opt->name, why, l->registration_no);
     l->registration = LUN_FENCED;
+    /* A fence that this process has requested is normally over by now. */
+    if (l->registration_no != l->retired_no)
+        l->fenced_ms = clock_ms();
     renew_locked(l, "fenced");
     iscsi_route_fenced_locked(l);
     pthread_cond_broadcast(&l->changed);
@@ -407,10 +412,13 @@ begin(struct iscsi_lun *l, const struct lun_via *via)
 static void
 give_up_nexus(struct iscsi_lun *l, const struct lun_via *via, int err)
 {
+    bool fenced = err == -EBADE || err == -EAGAIN;
+
     SCOPED_LOCK(&l->lock);
+    if (fenced)
+        l->fenced_ms = clock_ms();
     if (iscsi_pr_nexus_locked(via) &&
-        (err == -EBADE || err == -EAGAIN ||
-         (err == -ETIMEDOUT && via->path->silent >= ISCSI_DEAF)))
+        (fenced || (err == -ETIMEDOUT && via->path->silent >= ISCSI_DEAF)))
         iscsi_path_drop_locked(via->path, ISCSI_RENEW, "to register again");
 }
 
@@ -433,6 +441,24 @@ reserve_and_look(struct iscsi_lun *l, const struct lun_via *via,
     return err || iscsi_reserve_has(keys, via->key) ? err : -EAGAIN;
 }
 
+/* The host that has fenced this one still has to read the keys.  It would preempt
+ * a new key too, and both would begin again.  So the REGISTER waits for a little
+ * longer than a reading takes, counted from before the new login.  Nobody
+ * fences on an unreserved LUN. */
+static void
+let_fence_finish(struct iscsi_lun *l)
+{
+    unsigned reading_ms = l->keys_ms / 2;
+    unsigned ms = MIN(reading_ms + reading_ms / 4, YIELD_MOST_MS);
+    struct lun_keys keys;
+
+    if (!lun_get_keys(l->owner, &keys) || !keys.reserved)
+        return;
+    SCOPED_LOCK(&l->lock);
+    while (!l->stopping && wait_cond(&l->changed, &l->lock, l->fenced_ms + ms))
+        ;
+}
+
 /* The reservation comes before the graves: while there is none, anybody may
  * write, and a late write of ours would land behind its fence. */
 static int
@@ -441,8 +467,10 @@ register_and_bury(struct iscsi_lun *l, struct lun_via *via)
     struct lun_keys keys;
     int err = via->key == 0 ? iscsi_fence_keyless(l, via) : 0;
 
-    if (!err)
-        err = register_nexus(l, via);
+    if (err)
+        return err;
+    let_fence_finish(l);
+    err = register_nexus(l, via);
     if (!err)
         err = reserve_and_look(l, via, &keys);
     return err ? err : bury_all(l, via, &keys);

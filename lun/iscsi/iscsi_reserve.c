@@ -72,7 +72,8 @@ look(const struct lun_via *via, struct lun_keys *keys,
     keys->n = (size_t)n;
     keys->reserved = r->type != 0;
     keys->usable = r->usable;
-    via->path->lun->keys_ms = (unsigned)(clock_ms() - asked_ms);
+    /* The two commands ran side by side. */
+    via->path->lun->keys_ms = 2 * (unsigned)(clock_ms() - asked_ms);
     lun_keys_read(via->path->lun->owner, keys, asked_ms);
     return 0;
 }

@@ -211,6 +211,49 @@ fence_host_1(void *host)
     return lun_fence(h->lun, 1, soon()) == 0 ? host : NULL;
 }
 
+/* A write tells a of the fence at once.  A new key in b's last reading would
+ * be preempted too, and so on for as long as a is faster. */
+static void
+test_fenced_host_lets_a_slow_fence_finish(void **state)
+{
+    struct host a, b;
+    pthread_t thread;
+    void *fenced;
+
+    (void)state;
+    host_up_on_one_path(&b, 2);
+    host_up_on_one_path(&a, 1);
+    array_do("rule name=slow op=pr-in hold=before for=1200");
+    await_own_readings(&a);
+    assert_int_equal(pthread_create(&thread, NULL, fence_host_1, &b), 0);
+    for (uint64_t until_ms = soon(); write_byte(&a, 0, 1) == 0; usleep(10000))
+        assert_true(clock_ms() < until_ms);
+    assert_int_equal(lun_register(a.lun, soon()), 0);
+    assert_int_equal(pthread_join(thread, &fenced), 0);
+    assert_non_null(fenced);
+    assert_int_equal(array_count(" 5f05"), 1);
+    array_do("forget slow");
+    assert_int_equal(write_byte(&a, 0, 2), 0);
+    host_down(&a);
+    host_down(&b);
+}
+
+/* Deadlines allow half of keys_ms for each command. */
+static void
+test_commands_sent_together_each_count_in_full(void **state)
+{
+    struct lun_status st;
+    struct host a;
+
+    (void)state;
+    host_up_on_one_path(&a, 1);
+    array_do("rule name=slow op=pr-in hold=before for=310");
+    await_own_readings(&a);
+    lun_get_status(a.lun, &st);
+    assert_true(st.keys_ms >= 2 * 300);
+    host_down(&a);
+}
+
 /* While the rule holds a command of b's fence, a writes and c removes a's keys.
  * c's abort never takes effect, so b has to end that write. */
 static void
@@ -474,6 +517,8 @@ main(int argc, char **argv)
         array_test(test_key_that_stays_is_not_preempted_without_end),
         array_test(test_host_that_is_cut_off_costs_no_more_resets),
         array_test(test_slow_answer_during_a_fence_costs_no_reset),
+        array_test(test_fenced_host_lets_a_slow_fence_finish),
+        array_test(test_commands_sent_together_each_count_in_full),
         array_test(test_key_that_vanishes_before_the_preempt_proves_nothing),
         array_test(test_key_that_comes_and_goes_during_a_fence_is_noticed),
         array_test(test_key_on_two_paths_costs_no_reset),
