@@ -207,12 +207,29 @@ is_pathless(const struct lun_status *l)
     return l->no_disks || (l->paths_known > 0 && l->paths_good == 0);
 }
 
+/* The paths have long been good, and no request has used them for an interval. */
+static bool
+is_calm(const struct monitor *m, uint64_t now_ms)
+{
+    return m->opt.requests_prove && m->now.verdict.state == VERDICT_GOOD &&
+           m->now.verdict.since_ms + TIMERS_CALM_MS <= now_ms &&
+           !m->requests.oldest_ms &&
+           m->requests.answered_ms + m->opt.probe_interval_ms <= now_ms;
+}
+
+static uint64_t
+latest_probe_ms(const struct monitor *m)
+{
+    return m->now.probe_ms +
+           (uint64_t)DEFER_INTERVALS * m->opt.probe_interval_ms;
+}
+
 /* Requests that complete quickly prove the paths as well as a probe does.  The
  * probe then waits until they have paused for half an interval, so that a hang
  * is found as early as without this.
  *
- * On a calm LUN the probe waits for the next request, which is noticed within
- * an interval.  That request therefore waits no longer either. */
+ * On a calm LUN the probe waits for the next request, and follows it within an
+ * interval.  That request therefore waits no longer either. */
 static bool
 defer_probe(struct monitor *m, uint64_t now_ms)
 {
@@ -220,10 +237,9 @@ defer_probe(struct monitor *m, uint64_t now_ms)
     uint64_t done_ms = m->requests.answered_ms, sent_ms = m->requests.oldest_ms;
 
     if (!m->opt.requests_prove || m->now.verdict.state != VERDICT_GOOD ||
-        now_ms >= m->now.probe_ms + (uint64_t)DEFER_INTERVALS * interval_ms)
+        now_ms >= latest_probe_ms(m))
         return false;
-    if (!sent_ms && done_ms + interval_ms <= now_ms &&
-        m->now.verdict.since_ms + TIMERS_CALM_MS <= now_ms) {
+    if (is_calm(m, now_ms)) {
         m->next_probe_ms = now_ms + interval_ms;
         return true;
     }
@@ -265,8 +281,8 @@ earlier(uint64_t *wake_ms, uint64_t then_ms, uint64_t now_ms)
         *wake_ms = then_ms;
 }
 
-/* When time alone may change something: never later than one interval.  A
- * time that is 0, none, gives one that has long passed. */
+/* When time alone may change something: never later than one interval, unless
+ * the LUN is calm.  A time that is 0, none, gives one that has long passed. */
 static uint64_t
 next_wake_ms(struct monitor *m)
 {
@@ -281,6 +297,12 @@ next_wake_ms(struct monitor *m)
 
     if (probe_is_due(m, now_ms))
         return 0;
+    if (!oldest && is_calm(m, now_ms) && wake_ms < latest_probe_ms(m) &&
+        m->opt.kick_on_request(m->opt.opaque)) {
+        wake_ms = latest_probe_ms(m);
+        earlier(&wake_ms, m->slow.since_ms + m->opt.slow.window_ms, now_ms);
+        return wake_ms;
+    }
     earlier(&wake_ms, m->next_probe_ms, now_ms);
     earlier(&wake_ms, m->next_read_ms, now_ms);
     if (m->now.verdict.state == VERDICT_UNKNOWN)

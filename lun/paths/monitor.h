@@ -31,6 +31,9 @@ struct monitor_options {
     bool check_registration; /* look for our key about once a second */
     /* Called from the monitor's thread; must not block. */
     struct monitor_requests (*requests)(void *opaque);
+    /* Likewise, and needed with requests_prove: have the next request call
+     * monitor_kick.  false: a request is in flight already. */
+    bool (*kick_on_request)(void *opaque);
     const atomic_uint *paths_expected; /* see path_count.h; or NULL */
     struct slow_options slow;
     /* The verdict, the registration or the LUN's status changed.  Called

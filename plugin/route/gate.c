@@ -195,6 +195,10 @@ end_wait_locked(struct gate *g, struct gate_request *rq, int r)
         rq->entered_ms = clock_ms();
         rq->route = g->route;
         rq->facts = g->facts;
+        if (g->watched && g->route.where == GATE_LOCAL) {
+            g->watched = false;
+            g->entered(g->opaque);
+        }
     }
     return r;
 }
@@ -544,6 +548,14 @@ gate_local_requests(struct gate *g)
             (r.oldest_ms == 0 || rq->entered_ms < r.oldest_ms))
             r.oldest_ms = rq->entered_ms;
     return r;
+}
+
+bool
+gate_watch(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    g->watched = g->inside == 0;
+    return g->watched;
 }
 
 void

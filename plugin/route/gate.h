@@ -95,6 +95,7 @@ struct gate {
     pthread_cond_t drained; /* nobody is inside; sealed: one less goes on */
     /* fixed: told, with lock held, that nobody is inside a gate that is held */
     void (*emptied)(void *opaque);
+    void (*entered)(void *opaque); /* likewise: see gate_watch */
     void *opaque;
     /* guarded by lock */
     struct gate_route route;
@@ -109,6 +110,7 @@ struct gate {
     struct unfinished unfinished; /* since the last opening */
     bool cut; /* since the last opening: whoever waits shall give up */
     bool sealed;
+    bool watched;             /* see gate_watch */
     uint64_t longest_wait_ms; /* of any request, ever */
     unsigned long answered;
     /* by itself */
@@ -248,6 +250,12 @@ bool gate_writes_stall(struct gate *g, unsigned ms);
 
 /* gate_local_requests - those answers, and what is still inside. */
 struct monitor_requests gate_local_requests(struct gate *g);
+
+/* gate_watch - call g->entered once, when a request enters the local route.
+ *
+ * returns: false if a request is inside; there will be no call then
+ */
+bool gate_watch(struct gate *g);
 
 struct gate_stats {
     unsigned inside, held; /* without those that wait for their turn */

@@ -41,6 +41,12 @@ local_requests(void *opaque)
     return gate_local_requests(router_gate(opaque));
 }
 
+static bool
+kick_on_request(void *opaque)
+{
+    return gate_watch(router_gate(opaque));
+}
+
 /* ---- the parts ----------------------------------------------------------- */
 
 static struct lun *
@@ -63,6 +69,7 @@ start_monitor(struct router *r)
 
     opt.requests_prove = true;
     opt.requests = local_requests;
+    opt.kick_on_request = kick_on_request;
     opt.paths_expected = &r->recorded.paths.expected;
     opt.changed = router_poke;
     opt.opaque = r;
@@ -187,6 +194,7 @@ router_start(const struct router_options *opt, char *err, size_t errlen)
     pthread_cond_init(&r->known, NULL);
     gate_init(&r->gate);
     r->gate.emptied = router_poke;
+    r->gate.entered = lun_news;
     r->gate.opaque = r;
     set_options(r);
     err[0] = '\0';

@@ -237,6 +237,8 @@ static struct {
     struct slow_options slow;
     bool requests_prove;
     struct monitor *m;
+    atomic_bool watched;   /* the next request must kick */
+    atomic_bool overtaken; /* a request comes just before kick_on_request */
 } own;
 
 static struct monitor_requests
@@ -249,6 +251,18 @@ requests(void *opaque)
     own.counts[slow_bucket(0)] += atomic_load(&own.quick) ? 1000 : 0;
     memcpy(r.took, own.counts, sizeof own.counts);
     return r;
+}
+
+static bool
+kick_on_request(void *opaque)
+{
+    assert_ptr_equal(opaque, &own);
+    if (own.overtaken) {
+        SET(hang, true);
+        own.oldest = clock_ms();
+    }
+    own.watched = !own.oldest;
+    return own.watched;
 }
 
 static void
@@ -268,6 +282,7 @@ start(unsigned interval_ms, unsigned probe_timeout_ms, unsigned io_timeout_ms)
         .io_timeout_ms = io_timeout_ms,
         .check_registration = true,
         .requests = requests,
+        .kick_on_request = kick_on_request,
         .slow = own.slow,
         .requests_prove = own.requests_prove,
         .changed = changed,
@@ -630,15 +645,21 @@ test_monitor_requests_that_complete_replace_probes(void **state)
 }
 
 static void
+start_calm(void)
+{
+    own.requests_prove = true;
+    start(250, 750, 1000);
+    eventually(verdict_now() == VERDICT_GOOD);
+    time_passes(TIMERS_CALM_MS);
+}
+
+static void
 test_monitor_idle_lun_is_probed_less_until_its_first_request(void **state)
 {
     unsigned sent;
 
     (void)state;
-    own.requests_prove = true;
-    start(250, 750, 1000);
-    eventually(verdict_now() == VERDICT_GOOD);
-    time_passes(TIMERS_CALM_MS);
+    start_calm();
     sent = counted(&dev.sent);
     time_passes(5000);
     assert_in_range(counted(&dev.sent) - sent, 4, 6); /* not 20 */
@@ -650,6 +671,32 @@ test_monitor_idle_lun_is_probed_less_until_its_first_request(void **state)
         time_passes(10);
     SET(hang, true);
     atomic_store(&own.oldest, clock_ms());
+    assert_true(own.watched);
+    monitor_kick(own.m);
+    time_passes(250 + 750 + 1);
+    assert_int_equal(verdict_now(), VERDICT_LOST);
+}
+
+static void
+test_monitor_calm_lun_wakes_only_for_probes(void **state)
+{
+    unsigned looks;
+
+    (void)state;
+    start_calm();
+    looks = counted(&dev.looks);
+    time_passes(10000);
+    assert_in_range(counted(&dev.looks) - looks, 18, 24); /* not 50 */
+}
+
+static void
+test_monitor_request_just_before_its_sleep_keeps_it_awake(void **state)
+{
+    (void)state;
+    start_calm();
+    own.overtaken = true;
+    for (unsigned i = 0; i < 200 && !own.oldest; i++)
+        time_passes(10);
     time_passes(250 + 750 + 1);
     assert_int_equal(verdict_now(), VERDICT_LOST);
 }
@@ -893,6 +940,8 @@ main(void)
         TEST(test_monitor_answered_requests_contradict_a_hung_probe),
         TEST(test_monitor_requests_that_complete_replace_probes),
         TEST(test_monitor_idle_lun_is_probed_less_until_its_first_request),
+        TEST(test_monitor_calm_lun_wakes_only_for_probes),
+        TEST(test_monitor_request_just_before_its_sleep_keeps_it_awake),
         TEST(test_monitor_one_silent_path_is_not_the_lun),
         TEST(test_monitor_tells_what_changed_on_the_lun),
         TEST(test_monitor_checks_only_a_registration_that_can_be_seen),

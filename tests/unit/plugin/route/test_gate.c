@@ -443,6 +443,32 @@ test_gate_tells_the_oldest_on_own_paths(void **state)
     leave_and_finish(g, &one);
 }
 
+static void
+count_call(void *calls)
+{
+    ++*(unsigned *)calls;
+}
+
+static void
+test_gate_watched_reports_only_the_next_request(void **state)
+{
+    struct gate *g = *state;
+    struct gate_request one = a_read(0, 512), two = a_read(0, 512);
+    static unsigned calls;
+
+    g->entered = count_call;
+    g->opaque = &calls;
+    open_local(g);
+    assert_true(gate_watch(g));
+    assert_int_equal(gate_enter(g, &one, 0), 0);
+    assert_int_equal(calls, 1);
+    assert_int_equal(gate_enter(g, &two, 0), 0);
+    assert_int_equal(calls, 1);
+    assert_false(gate_watch(g));
+    leave_and_finish(g, &one);
+    leave_and_finish(g, &two);
+}
+
 int
 main(void)
 {
@@ -468,6 +494,7 @@ main(void)
         TEST(test_gate_held_route_takes_no_new_start),
         TEST(test_gate_remembers_an_unanswered_write),
         TEST(test_gate_tells_the_oldest_on_own_paths),
+        TEST(test_gate_watched_reports_only_the_next_request),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
