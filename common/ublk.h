@@ -39,6 +39,11 @@ struct ublk_order {
  * again. */
 #define UBLK_RECOVERS (UINT64_C(1) << 3 | UINT64_C(1) << 4)
 
+/* The server copies a request's data itself, with pread or pwrite at this
+ * offset of /dev/ublkcN.  Its commands carry no address. */
+#define UBLK_USER_COPY    (UINT64_C(1) << 7)
+#define UBLK_DATA_AT(tag) (INT64_C(0x80000000) + ((int64_t)(tag) << 25))
+
 /* Of UBLK_GET_FEATURES: the driver knows UBLK_UPDATE_SIZE. */
 #define UBLK_RESIZES (UINT64_C(1) << 10)
 
@@ -114,5 +119,9 @@ struct ublk_request {
  * that connection when the other one ends.  With zeroes for the last two: serve
  * it no more; that is never granted, but done. */
 #define UBLK_EXPORT "ublk/%u/%u/%u"
+
+/* A device with at least this depth is deep: it has UBLK_USER_COPY.  The driver
+ * refuses UBLK_FETCH from a server that assumes otherwise, as 0.3.0 does. */
+#define UBLK_DEEP 1024
 
 #endif

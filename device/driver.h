@@ -75,6 +75,9 @@ extern const struct driver driver_nbd, driver_ublk;
  * false, too, if the module is not loaded or io_uring is disabled. */
 bool driver_ublk_is_complete(void);
 
+/* driver_ublk_set_deep - whether attach creates deep devices: common/ublk.h. */
+void driver_ublk_set_deep(bool wanted);
+
 /* driver_size - what the users of d's device n see, in bytes; 0: not known. */
 uint64_t driver_size(const struct driver *d, int n);
 

@@ -613,6 +613,7 @@ configure(struct device *d, const char *file, bool has_driver)
         lun = config_lun(c, d->name);
     if (lun && !has_driver)
         d->wanted = lun->driver;
+    driver_ublk_set_deep(lun && lun->ublk_deep);
     snprintf(socket, sizeof socket, "%s", d->by.path);
     snprintf(d->rundir, sizeof d->rundir, "%s",
              c ? c->rundir : dirname(socket));

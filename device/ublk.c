@@ -35,6 +35,10 @@
 #define MAX_DISCARD (1u << 30)
 #define MAX_ZEROES  (256u << 20)
 
+/* Linux counts a request's bytes in 32 bits.  Discards stay at the size of the
+ * plugin's pieces, because it can join only adjacent ones. */
+#define DEEP_MAX_ZEROES (4064u << 20)
+
 #define LET_GO_S 2 /* for a server to do so */
 
 #define DELETE_S   1 /* for UBLK_DELETE_WAIT */
@@ -49,6 +53,14 @@
 /* Names of devices, for udev: it has no file of the device's to read a mark
  * from. */
 #define NAMES "/run/detour"
+
+static bool deep; /* for a new device */
+
+void
+driver_ublk_set_deep(bool wanted)
+{
+    deep = wanted;
+}
 
 /* ---- orders -------------------------------------------------------------- */
 
@@ -248,7 +260,7 @@ set_params(int n, const struct served *s)
         .sectors = s->size / 512,
         .discard_granularity = t.discard,
         .max_discard_sectors = MAX_DISCARD / 512,
-        .max_zeroes_sectors = MAX_ZEROES / 512,
+        .max_zeroes_sectors = (deep ? DEEP_MAX_ZEROES : MAX_ZEROES) / 512,
         .max_discard_segments = 1,
     };
 
@@ -323,10 +335,10 @@ attach(const char *mark, struct served *s)
 {
     struct ublk_info info = {
         .queues = 1,
-        .depth = DEPTH,
+        .depth = deep ? UBLK_DEEP : DEPTH,
         .max_io = MAX_IO,
         .device = UINT32_MAX,
-        .flags = UBLK_RECOVERS,
+        .flags = UBLK_RECOVERS | (deep ? UBLK_USER_COPY : 0),
         .mark = number_of(mark),
     };
     int n, e = order(UBLK_ADD, -1, 0, &info, sizeof info);

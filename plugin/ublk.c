@@ -7,7 +7,12 @@
  *
  * That ring never carries I/O of the LUN, and the device's descriptor is in no
  * other one: the next process can have the device only when this one has let go
- * of both, and I/O may hang for ever. */
+ * of both, and I/O may hang for ever.
+ *
+ * On an ordinary device the driver copies a write before it reports it, so each
+ * slot has a resident buffer.  On a deep one, requests wait for a shared buffer.
+ * They start strictly in order: when a read of ctl/sweep.h has completed, the
+ * gate must know all older writes. */
 #include "plugin/ublk.h"
 
 #include <errno.h>
@@ -19,24 +24,23 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
-#include "lun/buffers.h"
 #include "lun/error.h"
 #include "plugin/clients.h"
 #include "plugin/door.h"
 #include "plugin/front.h"
-
-#ifndef MADV_POPULATE_WRITE
-#define MADV_POPULATE_WRITE 23
-#endif
+#include "plugin/ublk_pool.h"
 
 #define DEPTH_MAX 4096        /* the driver's */
 #define IO_MAX    (32u << 20) /* ours: lun_io_get */
+
+#define SMALL_IO (UBLK_POOL_MOST / UBLK_DEEP) /* each slot can have one */
 
 /* Who asks lives as long as the host does, and so does process 1. */
 #define HOST_PID 1
@@ -44,6 +48,8 @@
 struct slot {
     struct front_request r; /* the first: front.h hands it back */
     uint16_t tag;
+    struct ublk_pool *pool; /* of its buffer; NULL: it has its own, or none */
+    STAILQ_ENTRY(slot) entry;
 };
 
 static struct {
@@ -59,8 +65,10 @@ static struct {
     struct io_uring ring;
     int fd; /* -1: it has let go of the device */
     const struct ublk_request *asked;
-    struct slot *slots; /* each request keeps its buffer for the next one */
-    unsigned lost;      /* slots that the driver has taken back */
+    struct slot *slots;
+    STAILQ_HEAD(, slot) waiting;   /* taken from the ring, and not started */
+    struct ublk_pool small, large; /* of a deep device */
+    unsigned lost;                 /* slots that the driver has taken back */
 } u = {.lock = PTHREAD_MUTEX_INITIALIZER,
        .moved = PTHREAD_COND_INITIALIZER,
        .fd = -1};
@@ -73,7 +81,8 @@ ublk_parse(const char *name, struct ublk_device *d)
     char same[64];
 
     if (sscanf(name, UBLK_EXPORT, &d->number, &d->depth, &d->max_io) != 3 ||
-        d->depth > DEPTH_MAX || d->max_io > IO_MAX)
+        d->depth > DEPTH_MAX || d->max_io > IO_MAX ||
+        (d->depth >= UBLK_DEEP && d->max_io < SMALL_IO))
         return false;
     snprintf(same, sizeof same, UBLK_EXPORT, d->number, d->depth, d->max_io);
     return strcmp(same, name) == 0;
@@ -203,19 +212,51 @@ result_of(const struct request *q, int answer)
     return answer == -ENOSPC || answer == -EOPNOTSUPP ? answer : -EIO;
 }
 
+static bool
+is_deep(void)
+{
+    return u.device.depth >= UBLK_DEEP;
+}
+
+/* A write's data from a deep device, or a read's data to it. */
+static int
+copy(const struct slot *s)
+{
+    const struct request *q = &s->r.r.request;
+    ssize_t n = q->op == LUN_WRITE
+                    ? pread(u.fd, q->data, q->count, UBLK_DATA_AT(s->tag))
+                    : pwrite(u.fd, q->data, q->count, UBLK_DATA_AT(s->tag));
+
+    if (n == (ssize_t)q->count)
+        return 0;
+    log_error("/dev/ublkb%u: cannot copy the data of a request: %s",
+              u.device.number, strerror(n < 0 ? errno : EFAULT));
+    return -EIO;
+}
+
 /* The buffer is a new one if the request was abandoned on the way.  The driver
  * takes a read's data from the address in the answer. */
 static void
 answered(struct front_request *r, int answer)
 {
-    if (!r->r.request.data) { /* the driver resends it to our successor */
+    struct slot *s = (struct slot *)r;
+    struct request *q = &r->r.request;
+
+    if (q->lends && !q->data) { /* the driver resends it to our successor */
         log_error("/dev/ublkb%u: out of memory: exiting, to be restarted",
                   u.device.number);
         _exit(EXIT_FAILURE);
     }
+    if (s->pool) {
+        if (answer == 0 && q->op == LUN_READ && !has_left())
+            answer = copy(s);
+        ublk_pool_put(s->pool, q->data);
+        s->pool = NULL;
+        q->data = NULL;
+    }
     /* These are the plugin's words, not the LUN's: its successor answers. */
     if (!has_left() && answer != -ESHUTDOWN && answer != -ECANCELED)
-        tell((struct slot *)r, UBLK_ANSWER, result_of(&r->r.request, answer));
+        tell(s, UBLK_ANSWER, result_of(q, answer));
 }
 
 static bool
@@ -225,25 +266,35 @@ client_gone(const struct request *q)
     return has_left();
 }
 
-static void
+/* returns: false: it must wait for a buffer */
+static bool
 begin(struct slot *s)
 {
     struct request *q = &s->r.r.request;
     int e;
 
     *q = (struct request){.data = q->data,
-                          .lends = true,
                           .room = u.device.max_io,
                           .client = u.client,
                           .client_gone = client_gone};
     e = translate(&u.asked[s->tag], q);
+    if (e == 0 && is_deep() && (q->op == LUN_READ || q->op == LUN_WRITE)) {
+        s->pool = q->count <= SMALL_IO ? &u.small : &u.large;
+        q->data = ublk_pool_get(s->pool, clock_ms());
+        if (!q->data)
+            return false;
+        if (q->op == LUN_WRITE)
+            e = copy(s);
+    }
+    q->lends = q->data != NULL;
     if (e < 0)
-        tell(s, UBLK_ANSWER, e);
+        answered(&s->r, e);
     else
         front_submit(&u.front, &s->r);
+    return true;
 }
 
-/* returns: how many */
+/* returns: 0: none has come or started */
 static unsigned
 take_requests(void)
 {
@@ -256,9 +307,13 @@ take_requests(void)
         if (cqe->res < 0) /* the device is being ended */
             u.lost++;
         else
-            begin(&u.slots[cqe->user_data]);
+            STAILQ_INSERT_TAIL(&u.waiting, &u.slots[cqe->user_data], entry);
     }
     io_uring_cq_advance(&u.ring, n);
+    while (!STAILQ_EMPTY(&u.waiting) && begin(STAILQ_FIRST(&u.waiting))) {
+        STAILQ_REMOVE_HEAD(&u.waiting, entry);
+        n++;
+    }
     return n;
 }
 
@@ -269,6 +324,17 @@ send_answers(void)
 {
     if (!has_left() && io_uring_sq_ready(&u.ring) > 0)
         io_uring_submit(&u.ring);
+}
+
+/* returns: when to do it again */
+static uint64_t
+trim_pools(void)
+{
+    uint64_t now_ms = clock_ms();
+    uint64_t small_ms = ublk_pool_trim(&u.small, now_ms);
+    uint64_t large_ms = ublk_pool_trim(&u.large, now_ms);
+
+    return MIN(small_ms, large_ms);
 }
 
 /* The depth limits how many turns in a row can go without a poll. */
@@ -282,7 +348,7 @@ turn(enum front_order order)
     if (order == FRONT_SERVE)
         fds[0].fd = u.ring.ring_fd;
     if (order != FRONT_SERVE || take_requests() == 0)
-        loop_poll(u.front.loop, fds, 1, CLOCK_NEVER);
+        loop_poll(u.front.loop, fds, 1, is_deep() ? trim_pools() : CLOCK_NEVER);
     loop_turn(u.front.loop, 0);
     send_answers();
     if (u.lost == u.device.depth)
@@ -336,27 +402,40 @@ free_slots(void)
     for (unsigned i = 0; i < u.device.depth; i++)
         free(u.slots[i].r.r.request.data);
     free(u.slots);
+    ublk_pool_fini(&u.small);
+    ublk_pool_fini(&u.large);
 }
 
-/* Touched now, since there may be no memory when it is written to. */
+/* Resident now, since there may be no memory when they are written to. */
+static bool
+make_buffers(void)
+{
+    size_t room = u.device.max_io;
+
+    if (is_deep())
+        return ublk_pool_init(&u.small, room, SMALL_IO) == 0 &&
+               ublk_pool_init(&u.large, room, room) == 0;
+    for (unsigned i = 0; i < u.device.depth; i++) {
+        u.slots[i].r.r.request.data = ublk_pool_allocate(room, room);
+        if (!u.slots[i].r.r.request.data)
+            return false;
+    }
+    return true;
+}
+
 static int
 make_slots(void)
 {
     u.slots = calloc(u.device.depth, sizeof *u.slots);
-    for (unsigned i = 0; u.slots && i < u.device.depth; i++) {
-        char *data = buffers_get(&(struct buffers){0}, u.device.max_io);
-
-        if (!data) {
-            free_slots();
-            return -ENOMEM;
-        }
+    if (!u.slots)
+        return -ENOMEM;
+    for (unsigned i = 0; i < u.device.depth; i++)
         u.slots[i].tag = (uint16_t)i;
-        u.slots[i].r.r.request.data = data;
-        /* One call instead of a fault for each page: requests are waiting. */
-        if (madvise(data, u.device.max_io, MADV_POPULATE_WRITE) < 0)
-            memset(data, 0, u.device.max_io);
-    }
-    return u.slots ? 0 : -ENOMEM;
+    STAILQ_INIT(&u.waiting);
+    if (make_buffers())
+        return 0;
+    free_slots();
+    return -ENOMEM;
 }
 
 static void

@@ -68,6 +68,7 @@ struct config_lun {
     enum config_fence fence;
     enum config_reserve reserve;
     enum config_driver driver;
+    bool ublk_deep;
     bool readonly;
     char *chap_user;        /* iscsi only, or NULL */
     char *chap_secret_file; /* iscsi only, or NULL */

@@ -99,6 +99,7 @@ static const struct config_key lun_keys[] = {
      .choices = &reserves},
     {NAMED(struct config_lun, driver), .read = config_value_choice,
      .choices = &drivers},
+    LUN_KEY(ublk_deep, config_value_bool),
     LUN_KEY(path_fence, config_value_bool),
     LUN_KEY(readonly, config_value_bool),
     LUN_KEY(chap_user, config_value_word),

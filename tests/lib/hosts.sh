@@ -59,7 +59,8 @@ crl = ${LAB_CRL:-$LAB_DIR/pki/ca-crl.pem}
 [lun $LAB_LUN]
 device = ${LAB_DEVICE[$host]-$(lun_device 1)}
 fence = $fence
-$LAB_LUN_CONFIG
+$LAB_LUN_CONFIG${LAB_UBLK_DEEP:+
+ublk_deep = yes}
 EOF
     } >"$dir/detour.conf"
 }

@@ -15,6 +15,7 @@
 #include "plugin/ending.h"
 #include "plugin/front.h"
 #include "plugin/ublk.h"
+#include "plugin/ublk_pool.h"
 
 #define PATIENCE_MS 10000
 #include "tests/unit/eventually.h"
@@ -31,6 +32,7 @@ static struct {
     atomic_int result[DEPTH];
     unsigned fetched_at_once;
     atomic_bool refuses; /* each fetch, with EBADF */
+    int file;            /* the data of a deep device */
 } driver;
 
 static atomic_int connections, saved;
@@ -39,6 +41,8 @@ static char lun_name[] = "disk";
 static const struct config_lun section = {.name = lun_name};
 
 static const struct ublk_device device = {3, DEPTH, 16 * KiB};
+/* Its reserve has one large buffer.  Only DEPTH slots are played. */
+static const struct ublk_device deep = {3, UBLK_DEEP, UBLK_POOL_RESERVE};
 
 /* ---- the driver ---------------------------------------------------------- */
 
@@ -56,7 +60,7 @@ __wrap_open(const char *path, int flags, ...)
 {
     if (strcmp(path, "/dev/ublkc3") != 0)
         return __real_open(path, flags, 0);
-    return __real_open("/dev/zero", O_RDWR | O_CLOEXEC);
+    return fcntl(driver.file, F_DUPFD_CLOEXEC, 0);
 }
 
 void *
@@ -96,7 +100,12 @@ __wrap_io_uring_submit(struct io_uring *ring)
 
         assert_int_equal(sqe->opcode, IORING_OP_URING_CMD);
         memcpy(&c, sqe->cmd, sizeof c);
-        assert_in_range(c.tag, 0, DEPTH - 1);
+        if (c.tag >= DEPTH) {
+            assert_int_equal(c.addr, 0);
+            *sqe = (struct io_uring_sqe){.opcode = IORING_OP_NOP,
+                                         .flags = IOSQE_CQE_SKIP_SUCCESS};
+            continue;
+        }
         wait_for_request(sqe, &c);
         driver.data[c.tag] = (char *)(uintptr_t)c.addr;
         if (answers)
@@ -143,6 +152,15 @@ end_device(void)
 
 struct flush_client *__wrap_clients_join(int64_t pid);
 void __wrap_clients_leave(struct flush_client *c);
+uint64_t __wrap_memory_available(void);
+
+static uint64_t available;
+
+uint64_t
+__wrap_memory_available(void)
+{
+    return available;
+}
 
 struct flush_client *
 __wrap_clients_join(int64_t pid)
@@ -171,6 +189,8 @@ setup_device(void **state)
     int e = setup(state);
 
     memset(&driver, 0, sizeof driver);
+    driver.file = memfd_create("ublkc3", MFD_CLOEXEC);
+    available = 60 << 20;
     atomic_store(&saved, 0);
     for (unsigned i = 0; i < DEPTH; i++) {
         int pair[2];
@@ -193,6 +213,7 @@ teardown_device(void **state)
         close(driver.ours[i]);
         close(driver.theirs[i]);
     }
+    close(driver.file);
     return teardown(state);
 }
 
@@ -215,6 +236,7 @@ test_ublk_name_of_export_is_strict(void **state)
     assert_false(ublk_parse("ublk/-3/64/262144", &d));
     assert_false(ublk_parse("ublk/3/64/4294967295", &d));
     assert_false(ublk_parse("ublk/3/4097/512", &d));
+    assert_false(ublk_parse("ublk/3/1024/0", &d));
 }
 
 static void
@@ -402,6 +424,77 @@ test_ublk_zeroes_end_with_the_device(void **state)
     assert_int_equal(t.ncommands, 1);
 }
 
+static void
+test_ublk_deep_write_without_all_its_data_fails(void **state)
+{
+    (void)state;
+    assert_int_equal(ftruncate(driver.file, UBLK_DATA_AT(1) + 512), 0);
+    assert_int_equal(ublk_serve(&deep), 0);
+    assert_int_equal(answer_to(1, UBLK_WRITE, 0, KiB), -EIO);
+    assert_null(driver.data[1]);
+    assert_int_equal(t.nios, 0);
+}
+
+/* The read has a free buffer, but detourctl settled needs the order. */
+static void
+test_ublk_deep_read_stays_behind_a_write_without_a_buffer(void **state)
+{
+    char byte = 0;
+
+    (void)state;
+    assert_int_equal(ftruncate(driver.file, UBLK_DATA_AT(DEPTH)), 0);
+    assert_int_equal(pwrite(driver.file, "x", 1, UBLK_DATA_AT(1)), 1);
+    gate_hold(&t.gate);
+    assert_int_equal(ublk_serve(&deep), 0);
+    ask(0, UBLK_WRITE, 0, 64 * KiB);
+    eventually(LOCKED(&t.gate.lock, t.gate.held) == 1);
+    ask(1, UBLK_WRITE, 0, 64 * KiB);
+    eventually(atomic_load(driver.tail) == 2);
+    ask(2, UBLK_READ, 0, KiB);
+    eventually(atomic_load(driver.tail) == 3);
+    usleep(20000);
+    assert_int_equal(LOCKED(&t.gate.lock, t.gate.held), 1);
+    gate_open_local(&t.gate, 1);
+    eventually(atomic_load(&driver.result[2]) == KiB);
+    assert_int_equal(pread(driver.file, &byte, 1, UBLK_DATA_AT(2)), 1);
+    assert_int_equal(byte, 'x');
+}
+
+/* returns: how many buffers p gives at once */
+static size_t
+exhaust(struct ublk_pool *p, uint64_t now_ms)
+{
+    void *taken[UBLK_DEEP];
+    size_t n = 0;
+
+    while (n < UBLK_DEEP && (taken[n] = ublk_pool_get(p, now_ms)))
+        n++;
+    for (size_t i = 0; i < n; i++)
+        ublk_pool_put(p, taken[i]);
+    return n;
+}
+
+static void
+test_ublk_pool_follows_the_memory_and_the_load(void **state)
+{
+    struct ublk_pool p;
+    uint64_t due_ms;
+
+    (void)state;
+    assert_int_equal(ublk_pool_init(&p, 1 << 20, 1 << 20), 0);
+    available = 1;
+    assert_int_equal(exhaust(&p, 0), 2);
+    available = 256 << 20;
+    assert_int_equal(exhaust(&p, 1000), 8);
+    available = UINT64_MAX;
+    assert_int_equal(exhaust(&p, 2000), 32);
+    due_ms = ublk_pool_trim(&p, 2000);
+    assert_int_equal(p.all, 32);
+    assert_int_equal(ublk_pool_trim(&p, due_ms), CLOCK_NEVER);
+    assert_int_equal(p.all, 2);
+    ublk_pool_fini(&p);
+}
+
 #define UBLK(name)                                                             \
     cmocka_unit_test_setup_teardown(name, setup_device, teardown_device)
 
@@ -421,6 +514,9 @@ main(void)
         UBLK(test_ublk_driver_that_refuses_is_left),
         UBLK(test_ublk_held_is_dropped_with_the_device),
         UBLK(test_ublk_zeroes_end_with_the_device),
+        UBLK(test_ublk_deep_write_without_all_its_data_fails),
+        UBLK(test_ublk_deep_read_stays_behind_a_write_without_a_buffer),
+        cmocka_unit_test(test_ublk_pool_follows_the_memory_and_the_load),
     };
 
     if (skips_without_io_uring())
