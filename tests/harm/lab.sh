@@ -25,7 +25,8 @@ configure() {
     LAB_LUN_CONFIG=$'failback_after = 1s\nfailback_max = 2s\nfailback_jitter = 100ms'
     LAB_LUN_CONFIG+=$'\nswitch_limit = '$1
     for h in "${LAB_HOSTS[@]}"; do
-        host_config "$h"
+        # Host c has the ordinary kind of ublk device.
+        LAB_UBLK_DEEP=${KERNEL_UBLK:+${h#c}} host_config "$h"
     done
 }
 
