@@ -338,7 +338,8 @@ iscsi_control_post(struct iscsi_path *p, uint64_t nexus,
 static uint64_t
 patience_locked(const struct iscsi_path *p, const struct iscsi_control *c)
 {
-    uint64_t ms = 3 * MAX(p->control_ms, p->lun->keys_ms / 2);
+    unsigned keys_ms = MIN(3 * (p->lun->keys_ms / 2), ISCSI_SLOW_KEYS_MS);
+    uint64_t ms = MAX(3 * p->control_ms, keys_ms);
 
     if (c->in_max == 0 || ms > ISCSI_COMMAND_MS)
         return CLOCK_NEVER;

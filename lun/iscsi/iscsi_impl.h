@@ -88,6 +88,8 @@ _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
  * (31 s) the session is of no use. */
 #define ISCSI_ASK_MS 1000
 #define ISCSI_DEAF   5
+/* The longest wait that one slow reading of the keys can justify. */
+#define ISCSI_SLOW_KEYS_MS 10000
 /* For so long a path gets no requests if others are good: after it has said
  * that it cannot serve the LUN, and after another path has completed a request
  * that it had failed. */
@@ -455,7 +457,7 @@ struct iscsi_lun {
     uint64_t last_nexus; /* the newest id */
     enum lun_registration registration;
     uint64_t registration_no;
-    uint64_t fenced_ms;   /* when a fence was last noticed */
+    uint64_t yield_ms;    /* the next one sends no REGISTER before */
     uint64_t retired_no;  /* the last one that a peer was asked to fence */
     uint64_t unfenced_no; /* a peer has fenced all registrations before it */
     uint64_t key;         /* the newest */

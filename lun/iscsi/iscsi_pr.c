@@ -57,8 +57,9 @@
 
 /* Rounds of burying in one attempt: keys may change under it. */
 #define BURY_ROUNDS 3
-/* The longest wait for the end of another host's fence. */
-#define YIELD_MOST_MS 2000
+/* The longest first wait for the end of another host's fence.  The last reading
+ * of the keys may have been slow only because the array had paused. */
+#define YIELD_FIRST_MS 2000
 
 /* ---- turns and ways ----------------------------------------------------- */
 
@@ -175,6 +176,17 @@ renew_locked(struct iscsi_lun *l, const char *why)
     return all_fresh;
 }
 
+/* The host that has fenced this one still has to read the keys.  It would preempt
+ * a new key too, and both would begin again.  So the next REGISTER waits for a
+ * little longer than a reading takes.  The new login runs meanwhile. */
+static void
+yield_locked(struct iscsi_lun *l, unsigned most_ms)
+{
+    unsigned reading_ms = l->keys_ms / 2;
+
+    l->yield_ms = clock_ms() + MIN(reading_ms + reading_ms / 4, most_ms);
+}
+
 /* The registration is over. */
 static void
 end_locked(struct iscsi_lun *l, const char *why)
@@ -187,7 +199,7 @@ end_locked(struct iscsi_lun *l, const char *why)
     l->registration = LUN_FENCED;
     /* A fence that this process has requested is normally over by now. */
     if (l->registration_no != l->retired_no)
-        l->fenced_ms = clock_ms();
+        yield_locked(l, YIELD_FIRST_MS);
     renew_locked(l, "fenced");
     iscsi_route_fenced_locked(l);
     pthread_cond_broadcast(&l->changed);
@@ -416,7 +428,7 @@ give_up_nexus(struct iscsi_lun *l, const struct lun_via *via, int err)
 
     SCOPED_LOCK(&l->lock);
     if (fenced)
-        l->fenced_ms = clock_ms();
+        yield_locked(l, ISCSI_SLOW_KEYS_MS);
     if (iscsi_pr_nexus_locked(via) &&
         (fenced || (err == -ETIMEDOUT && via->path->silent >= ISCSI_DEAF)))
         iscsi_path_drop_locked(via->path, ISCSI_RENEW, "to register again");
@@ -441,21 +453,16 @@ reserve_and_look(struct iscsi_lun *l, const struct lun_via *via,
     return err || iscsi_reserve_has(keys, via->key) ? err : -EAGAIN;
 }
 
-/* The host that has fenced this one still has to read the keys.  It would preempt
- * a new key too, and both would begin again.  So the REGISTER waits for a little
- * longer than a reading takes, counted from before the new login.  Nobody
- * fences on an unreserved LUN. */
+/* Nobody fences on an unreserved LUN. */
 static void
 let_fence_finish(struct iscsi_lun *l)
 {
-    unsigned reading_ms = l->keys_ms / 2;
-    unsigned ms = MIN(reading_ms + reading_ms / 4, YIELD_MOST_MS);
     struct lun_keys keys;
 
     if (!lun_get_keys(l->owner, &keys) || !keys.reserved)
         return;
     SCOPED_LOCK(&l->lock);
-    while (!l->stopping && wait_cond(&l->changed, &l->lock, l->fenced_ms + ms))
+    while (!l->stopping && wait_cond(&l->changed, &l->lock, l->yield_ms))
         ;
 }
 
