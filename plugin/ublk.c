@@ -11,8 +11,8 @@
  *
  * On an ordinary device the driver copies a write before it reports it, so each
  * slot has a resident buffer.  On a deep one, requests wait for a shared buffer.
- * They start strictly in order: when a read of ctl/sweep.h has completed, the
- * gate must know all older writes. */
+ * Small ones pass large ones that wait.  A read of sector 0 passes nothing: when
+ * such a read of ctl/sweep.h has completed, the gate must know all older writes. */
 #include "plugin/ublk.h"
 
 #include <errno.h>
@@ -67,6 +67,7 @@ static struct {
     const struct ublk_request *asked;
     struct slot *slots;
     STAILQ_HEAD(, slot) waiting;   /* taken from the ring, and not started */
+    STAILQ_HEAD(, slot) aside;     /* older ones that the waiting may pass */
     struct ublk_pool small, large; /* of a deep device */
     unsigned lost;                 /* slots that the driver has taken back */
 } u = {.lock = PTHREAD_MUTEX_INITIALIZER,
@@ -294,6 +295,35 @@ begin(struct slot *s)
     return true;
 }
 
+static bool
+may_be_passed(const struct slot *s)
+{
+    struct request q = {0};
+
+    return is_deep() && translate(&u.asked[s->tag], &q) == 0 &&
+           (q.op == LUN_READ || q.op == LUN_WRITE) &&
+           (q.count > SMALL_IO || (q.op == LUN_READ && q.offset == 0));
+}
+
+/* returns: false: all have started, or must wait for a buffer */
+static bool
+advance_one(void)
+{
+    struct slot *s = STAILQ_FIRST(&u.waiting);
+
+    if (!STAILQ_EMPTY(&u.aside) && begin(STAILQ_FIRST(&u.aside))) {
+        STAILQ_REMOVE_HEAD(&u.aside, entry);
+    } else if (s && may_be_passed(s)) {
+        STAILQ_REMOVE_HEAD(&u.waiting, entry);
+        STAILQ_INSERT_TAIL(&u.aside, s, entry);
+    } else if (s && begin(s)) {
+        STAILQ_REMOVE_HEAD(&u.waiting, entry);
+    } else {
+        return false;
+    }
+    return true;
+}
+
 /* returns: 0: none has come or started */
 static unsigned
 take_requests(void)
@@ -310,10 +340,8 @@ take_requests(void)
             STAILQ_INSERT_TAIL(&u.waiting, &u.slots[cqe->user_data], entry);
     }
     io_uring_cq_advance(&u.ring, n);
-    while (!STAILQ_EMPTY(&u.waiting) && begin(STAILQ_FIRST(&u.waiting))) {
-        STAILQ_REMOVE_HEAD(&u.waiting, entry);
+    while (advance_one())
         n++;
-    }
     return n;
 }
 
@@ -432,6 +460,7 @@ make_slots(void)
     for (unsigned i = 0; i < u.device.depth; i++)
         u.slots[i].tag = (uint16_t)i;
     STAILQ_INIT(&u.waiting);
+    STAILQ_INIT(&u.aside);
     if (make_buffers())
         return 0;
     free_slots();

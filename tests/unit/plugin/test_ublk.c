@@ -435,9 +435,9 @@ test_ublk_deep_write_without_all_its_data_fails(void **state)
     assert_int_equal(t.nios, 0);
 }
 
-/* The read has a free buffer, but detourctl settled needs the order. */
+/* Both reads have a free buffer, but detourctl settled needs the first one's order. */
 static void
-test_ublk_deep_read_stays_behind_a_write_without_a_buffer(void **state)
+test_ublk_deep_only_the_sweep_waits_behind_a_large_write(void **state)
 {
     char byte = 0;
 
@@ -454,6 +454,8 @@ test_ublk_deep_read_stays_behind_a_write_without_a_buffer(void **state)
     eventually(atomic_load(driver.tail) == 3);
     usleep(20000);
     assert_int_equal(LOCKED(&t.gate.lock, t.gate.held), 1);
+    ask(3, UBLK_READ, 4 * KiB, KiB);
+    eventually(LOCKED(&t.gate.lock, t.gate.held) == 2);
     gate_open_local(&t.gate, 1);
     eventually(atomic_load(&driver.result[2]) == KiB);
     assert_int_equal(pread(driver.file, &byte, 1, UBLK_DATA_AT(2)), 1);
@@ -515,7 +517,7 @@ main(void)
         UBLK(test_ublk_held_is_dropped_with_the_device),
         UBLK(test_ublk_zeroes_end_with_the_device),
         UBLK(test_ublk_deep_write_without_all_its_data_fails),
-        UBLK(test_ublk_deep_read_stays_behind_a_write_without_a_buffer),
+        UBLK(test_ublk_deep_only_the_sweep_waits_behind_a_large_write),
         cmocka_unit_test(test_ublk_pool_follows_the_memory_and_the_load),
     };
 
