@@ -16,7 +16,8 @@ LARGE_ZERO = 100 * MIB  # the plugin has to split it
 MARK = b"\xb7" * SECTOR
 
 
-async def run(w: World, vm: VM, kind: str, start: int, end: int, depth: int) -> float:
+async def run(w: World, vm: VM, kind: str, start: int, end: int, depth: int,
+              backwards: bool) -> float:
     """On another connection to the VM's process; returns the seconds that it took.
     A copy reads from behind its target."""
     async def request(kind: str, offset: int, length: int, data: bytes = b"") -> bytes:
@@ -40,7 +41,7 @@ async def run(w: World, vm: VM, kind: str, start: int, end: int, depth: int) -> 
         piece = COPY_SIZE // depth
     elif kind == "zero" and vm.front in ("fast", "nbdkit") and depth * LARGE_ZERO < SIZE:
         piece = LARGE_ZERO
-    offsets = iter(range(start, end, piece))
+    offsets = iter(sorted(range(start, end, piece), reverse=backwards))
     disk, began = Disk(vm.disk.address, lambda: None), w.now()
     serving = asyncio.create_task(disk.serve())
     await asyncio.gather(*(work() for _ in range(depth)))
@@ -67,12 +68,14 @@ async def beside_control(w: World, vm: VM, dice: Random) -> Job:
     elif kind == "zero":
         expected.update((offset, bytes(SECTOR)) for offset in inside)
 
-    w.tell(f"{kind} of {(end - start) // MIB} MiB beside {vm.name}, at depth {depth} and {ms} ms")
+    backwards = dice.random() < 0.5
+    w.tell(f"{kind} of {(end - start) // MIB} MiB{' backwards' * backwards} beside {vm.name}, "
+           f"at depth {depth} and {ms} ms")
     w.array.say(*(f"rule name=bulk op={op} lba={start // SECTOR}-{end // SECTOR} "
                   f"hold=before for={ms}" for op in ("write", "same", "unmap")))
     # Linux serializes zeroes and trims per device.  Real VMs have logical volumes of their own.
     vm.only_writes, w.control.only_writes = vm.front == "device", True
-    ours, plain = await asyncio.gather(*(run(w, each, kind, start, end, depth)
+    ours, plain = await asyncio.gather(*(run(w, each, kind, start, end, depth, backwards)
                                          for each in (vm, w.control)))
     vm.only_writes = w.control.only_writes = False
     w.array.say("forget bulk")

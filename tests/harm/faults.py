@@ -24,6 +24,7 @@ EPISODES: dict[str, Episode] = {}
 WEATHER: dict[str, list[weather.Weather]] = {}  # what may overlap each episode
 DECK: list[str] = []
 PER_SEED = 4
+RECURRING = {"one_path_lost"}  # as with a bad cable: always played twice
 HUNG_FENCE: list[weather.Weather] = [weather.hung_fence]
 WAITS_S = 3  # how long the array holds writes for which detour may have to wait
 LEASE_S = 60  # the shortest of o2cb, sanlock and Proxmox VE
@@ -108,7 +109,7 @@ async def logins_refused(w: World, v: Host, dice: Random) -> None:
     await trap.spring()
 
 
-@episode(cards=1 + KERNEL, overlaps=weather.ANYTIME)
+@episode(cards=6 if KERNEL else 3, overlaps=weather.ANYTIME)
 async def one_path_lost(w: World, v: Host, dice: Random) -> None:
     path = (dice.choice(PATHS),)
     trap = Trap(w, w.on(v))
@@ -564,9 +565,12 @@ async def operator(w: World, v: Host, dice: Random) -> None:
     await trap.spring(WAITS_S)
 
 
-@episode(cards=5, overlaps=HUNG_FENCE)
+@episode(cards=7, overlaps=HUNG_FENCE)
 async def planned_move(w: World, v: Host, dice: Random) -> None:
     """Away from a healthy route, whose writes hang for longer than the move waits."""
+    async def is_moving() -> bool:
+        return await v.route() in ("opening", "returning")
+
     reason = dice.choice(["paths", "paths", "return", "return", "drain", "other peer", "redirect"])
     sender = v if reason == "redirect" else await served(w, v, dice, by_order=reason != "paths")
     trap = Trap(w, w.on(v))
@@ -580,6 +584,10 @@ async def planned_move(w: World, v: Host, dice: Random) -> None:
         w.meanwhile(w.order(v, "return", LUN))
     else:
         w.meanwhile(w.redirect(v, dice.choice(w.others(v, sender))))
+    if dice.random() < 0.4:  # the next plugin must know of both routes
+        await until(is_moving, 3 * WAITS_S, 0.1)
+        await asyncio.sleep(dice.uniform(0.1, 0.6))
+        w.meanwhile(w.restart(v, "plugin", SIGKILL))
     await trap.spring(3 * WAITS_S)
 
 
@@ -819,7 +827,7 @@ async def fill_cache(w: World, v: Host, dice: Random, redirected: float) -> Host
         await asyncio.gather(*(vm.write(vm.blocks[0], kind) for vm in w.on(v)))
     peer = await served(w, v, dice, by_order=True) if moves else None
     flushes = []
-    if not peer and dice.random() < 0.4:  # a flush is answered after writes that it does not cover
+    if not peer and dice.random() < 0.7:  # a flush is answered after writes that it does not cover
         w.array.say("rule name=early first=yes lun=1 op=flush count=1 hold=after for=500")
         flushes.append(asyncio.create_task(w.on(v)[0].flush()))
         await until(lambda: w.array.held("early"), 2, 0.005)

@@ -29,17 +29,18 @@ CRASH = re.compile(rb"Sanitizer|runtime error:|[Aa]ssertion|Kernel panic|invaria
 LOGS = ["plugin", "proxy", "device", "vm", "detourctl", "hook", "disks"]
 
 
-def draw(seed: int) -> list[str]:
+def draw(seed: int, with_day: bool = True) -> list[str]:
     """Some disasters and one ordinary day, each as EPISODE+INGREDIENT+..."""
     dice = Random(f"{seed} life")
     episodes = [f"{name}+{dice.choice(life.HARMLESS)}" if dice.random() < 0.2 else name
                 for name in faults.draw(seed)]
-    if dice.random() < 0.5:
-        episodes[dice.randrange(len(episodes))] += "+twice"
+    repeated = dice.randrange(len(episodes)) if dice.random() < 0.5 else None
+    episodes = [episode + "+twice" * (n == repeated or episode in faults.RECURRING)
+                for n, episode in enumerate(episodes)]
     # A replaced LUN shows what the day has made the hosts believe about theirs.
     day = ["+".join(["day", *life.draw(dice)])] + ["lun_replaced"] * (dice.random() < 0.5)
     at = dice.randint(0, len(episodes))
-    return episodes[:at] + day + episodes[at:]
+    return episodes[:at] + day * with_day + episodes[at:]
 
 
 async def play_episode(w: World, episode: str, seed: str) -> None:
@@ -124,7 +125,7 @@ async def run(job: dict[str, Any], w: World) -> dict[str, Any]:
         # files of a kernel host cannot belong to one.
         host.environment.append("DETOUR_USER=root")
     # Only a disaster holds the writes that show a missing rule.
-    episodes = job["episodes"] or (faults.draw if job["without"] else draw)(job["seed"])
+    episodes = job["episodes"] or draw(job["seed"], with_day=not job["without"])
     game = asyncio.create_task(play(w, job["seed"], episodes))
     await supervise(w, game)
     stuck, broken = [], []
