@@ -110,6 +110,8 @@ for h in "${LAB_HOSTS[@]}"; do
     root_up "$h" || lab_failed "no file system for $h"
 done
 lab_up
+# A real array has processors of its own.  Without root this fails, and changes nothing.
+renice -n -15 "${LAB_PID[array]}" &>/dev/null
 
 mkfifo "$LAB_DIR/commands" "$LAB_DIR/done"
 export LAB_BACKEND LAB_DIR LAB_RUN LAB_TOP KERNEL_DEVICE
