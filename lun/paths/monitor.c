@@ -50,7 +50,9 @@ struct monitor {
     struct monitor_requests requests; /* as of this look */
     uint64_t next_probe_ms;
     uint64_t next_read_ms, path_answer_ms; /* of lun_read_paths */
-    bool given_up; /* lun/ was told that the own paths are */
+    uint64_t path_failed_ms; /* when a path was last seen to fail */
+    uint64_t prompt_ms; /* when the last probe left that succeeded in time */
+    bool given_up;      /* lun/ was told that the own paths are */
     struct slow slow;
     uint64_t unusable_ms;      /* the last time it was found not to be usable */
     struct monitor_status now; /* what the next judgement begins with */
@@ -249,6 +251,29 @@ defer_probe(struct monitor *m, uint64_t now_ms)
     return true;
 }
 
+/* Linux can keep a read on a failed path for minutes, as when its port is
+ * starting.  Such a probe says nothing about the remaining paths.  So the newer of
+ * two makes room, and the older one counts until a later probe has succeeded in
+ * time, because the whole array may have paused instead.
+ *
+ * A request may hang there too.  Then the probes stay, so that a failover can
+ * rescue it. */
+static void
+abandon_stranded_probe(struct monitor *m)
+{
+    uint64_t oldest = prober_oldest_ms(&m->prober);
+    uint64_t newest = prober_newest_ms(&m->prober);
+
+    if (!oldest || oldest > m->path_failed_ms || m->requests.oldest_ms ||
+        is_pathless(&m->now.lun) ||
+        clock_ms() < m->path_failed_ms + m->opt.probe_timeout_ms)
+        return;
+    if (m->prompt_ms > m->path_failed_ms)
+        prober_abandon(&m->prober, oldest);
+    else if (newest != oldest && newest <= m->path_failed_ms)
+        prober_abandon(&m->prober, newest);
+}
+
 /* hurry: something happened. */
 static void
 send_probe(struct monitor *m, bool hurry)
@@ -369,11 +394,15 @@ look(struct monitor *m, const struct prober_result *done)
     m->requests = m->opt.requests(m->opt.opaque);
     lun_get_status(m->lun, &m->now.lun);
     news = differs = lun_differs(&before, &m->now.lun);
+    if (m->now.lun.paths_good < before.paths_good)
+        m->path_failed_ms = clock_ms();
     if (!was_usable)
         judge_pace(m); /* before a late answer makes it usable */
     while (done) {
         m->now.probe_ms = clock_ms();
         m->now.probe_us = done->us;
+        if (!done->error && done->us / 1000 < m->opt.probe_timeout_ms)
+            m->prompt_ms = done->sent_ms;
         if (lun_error_class(done->error) == LUN_CLASS_OK &&
             verdict_usable(&m->now.verdict) &&
             done->sent_ms >= m->unusable_ms &&
@@ -382,6 +411,7 @@ look(struct monitor *m, const struct prober_result *done)
         news |= judge(m, done);
         done = prober_collect(&m->prober, &r, 0) ? &r : NULL;
     }
+    abandon_stranded_probe(m);
     read_paths(m);
     judge_pace(m);
     news |= judge(m, NULL);

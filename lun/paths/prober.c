@@ -112,6 +112,16 @@ prober_newest_ms(const struct prober *p)
     return us ? to_ms(us) : 0;
 }
 
+void
+prober_abandon(struct prober *p, uint64_t sent_ms)
+{
+    for (size_t i = 0; i < PROBER_MAX; i++)
+        if (p->slots[i].io && to_ms(p->slots[i].sent_us) == sent_ms) {
+            lun_abandon(p->slots[i].io);
+            p->slots[i].io = NULL;
+        }
+}
+
 unsigned
 prober_overdue(const struct prober *p, unsigned timeout_ms, uint64_t now_ms)
 {

@@ -53,6 +53,9 @@ bool prober_collect(struct prober *p, struct prober_result *r,
 uint64_t prober_oldest_ms(const struct prober *p);
 uint64_t prober_newest_ms(const struct prober *p);
 
+/* prober_abandon - give up the probes that left at sent_ms. */
+void prober_abandon(struct prober *p, uint64_t sent_ms);
+
 /* prober_overdue - how many left timeout_ms or longer before now_ms? */
 unsigned prober_overdue(const struct prober *p, unsigned timeout_ms,
                         uint64_t now_ms);

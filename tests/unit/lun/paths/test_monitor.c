@@ -54,6 +54,7 @@ void __wrap_lun_queue_destroy(struct lun_queue *q);
 void __wrap_lun_queue_interrupt(struct lun_queue *q);
 struct lun_io *__wrap_lun_io_get(struct lun_queue *q, size_t room);
 void __wrap_lun_io_put(struct lun_io *io);
+void __wrap_lun_abandon(struct lun_io *io);
 void __wrap_lun_submit(struct lun_queue *q, struct lun_io *io);
 size_t __wrap_lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
                        uint64_t deadline_ms);
@@ -116,6 +117,17 @@ __wrap_lun_io_put(struct lun_io *io)
     dev.allocated--;
     pthread_mutex_unlock(&dev.lock);
     free(io);
+}
+
+void
+__wrap_lun_abandon(struct lun_io *io)
+{
+    pthread_mutex_lock(&dev.lock);
+    for (unsigned i = 0; i < dev.nheld; i++)
+        if (dev.held[i] == io)
+            dev.held[i] = dev.held[--dev.nheld];
+    pthread_mutex_unlock(&dev.lock);
+    __wrap_lun_io_put(io);
 }
 
 static void
@@ -411,6 +423,55 @@ test_monitor_leaves_two_hung_probes_and_sends_no_third(void **state)
     let_go(2);
     eventually(verdict_now() == VERDICT_GOOD);
     eventually((monitor_get(own.m, &st), st.probes_stuck == 0));
+}
+
+static void
+lose_a_path_behind_two_probes(void)
+{
+    start(50, 150, 200);
+    time_passes(200);
+    SET(hang, true);
+    time_passes(500);
+    assert_int_equal(counted(&dev.nheld), 2);
+    SET(st.paths_good, 1);
+}
+
+static void
+test_monitor_probes_on_a_failed_path_do_not_condemn_the_other(void **state)
+{
+    struct monitor_status st;
+
+    (void)state;
+    lose_a_path_behind_two_probes();
+    SET(hang, false);
+    own.oldest = clock_ms();
+    time_passes(500);
+    assert_int_equal(verdict_now(), VERDICT_LOST);
+    own.oldest = 0;
+    time_passes(500);
+    monitor_get(own.m, &st);
+    assert_string_equal(st.verdict.reason, "1 of 2 paths work");
+    assert_int_not_equal(st.verdict.good_ms, 0);
+    assert_int_equal(st.probes_stuck, 0);
+}
+
+/* Peers would take this host for a better route. */
+static void
+test_monitor_failed_path_does_not_hide_a_paused_array(void **state)
+{
+    struct monitor_status before, st;
+    unsigned sent;
+
+    (void)state;
+    lose_a_path_behind_two_probes();
+    monitor_get(own.m, &before);
+    sent = counted(&dev.sent);
+    time_passes(1000);
+    monitor_get(own.m, &st);
+    assert_int_equal(st.verdict.state, VERDICT_LOST);
+    assert_int_equal(st.verdict.since_ms, before.verdict.since_ms);
+    assert_int_equal(st.verdict.pending_ms, before.verdict.pending_ms);
+    assert_int_equal(counted(&dev.sent), sent + 1);
 }
 
 static void
@@ -926,6 +987,8 @@ main(void)
         TEST(test_monitor_sends_nothing_before_the_lun_is_known),
         TEST(test_monitor_lost_paths_fail_what_the_map_queues),
         TEST(test_monitor_leaves_two_hung_probes_and_sends_no_third),
+        TEST(test_monitor_probes_on_a_failed_path_do_not_condemn_the_other),
+        TEST(test_monitor_failed_path_does_not_hide_a_paused_array),
         TEST(test_monitor_hung_device_is_lost_in_time),
         TEST(test_monitor_probe_error_is_lost),
         TEST(test_monitor_no_single_block_decides),
