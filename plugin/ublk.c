@@ -11,8 +11,9 @@
  *
  * On an ordinary device the driver copies a write before it reports it, so each
  * slot has a resident buffer.  On a deep one, requests wait for a shared buffer.
- * Small ones pass large ones that wait.  A read of sector 0 passes nothing: when
- * such a read of ctl/sweep.h has completed, the gate must know all older writes. */
+ * Small ones pass large ones that wait, unless they overlap: the gate orders writes
+ * as it gets them.  A read of sector 0 passes nothing: when such a read of
+ * ctl/sweep.h has completed, the gate must know all older writes. */
 #include "plugin/ublk.h"
 
 #include <errno.h>
@@ -296,13 +297,31 @@ begin(struct slot *s)
 }
 
 static bool
-may_be_passed(const struct slot *s)
+overlaps_one_aside(const struct ublk_request *r)
+{
+    const struct slot *s;
+
+    STAILQ_FOREACH(s, &u.aside, entry) {
+        const struct ublk_request *older = &u.asked[s->tag];
+
+        if (older->first_sector < r->first_sector + r->sectors &&
+            r->first_sector < older->first_sector + older->sectors)
+            return true;
+    }
+    return false;
+}
+
+static bool
+belongs_aside(const struct slot *s)
 {
     struct request q = {0};
 
-    return is_deep() && translate(&u.asked[s->tag], &q) == 0 &&
-           (q.op == LUN_READ || q.op == LUN_WRITE) &&
-           (q.count > SMALL_IO || (q.op == LUN_READ && q.offset == 0));
+    if (!is_deep() || translate(&u.asked[s->tag], &q) < 0 || q.op == LUN_FLUSH)
+        return false;
+    if (q.op == LUN_READ)
+        return q.count > SMALL_IO || q.offset == 0;
+    return (q.op == LUN_WRITE && q.count > SMALL_IO) ||
+           overlaps_one_aside(&u.asked[s->tag]);
 }
 
 /* returns: false: all have started, or must wait for a buffer */
@@ -313,7 +332,7 @@ advance_one(void)
 
     if (!STAILQ_EMPTY(&u.aside) && begin(STAILQ_FIRST(&u.aside))) {
         STAILQ_REMOVE_HEAD(&u.aside, entry);
-    } else if (s && may_be_passed(s)) {
+    } else if (s && belongs_aside(s)) {
         STAILQ_REMOVE_HEAD(&u.waiting, entry);
         STAILQ_INSERT_TAIL(&u.aside, s, entry);
     } else if (s && begin(s)) {

@@ -435,13 +435,10 @@ test_ublk_deep_write_without_all_its_data_fails(void **state)
     assert_int_equal(t.nios, 0);
 }
 
-/* Both reads have a free buffer, but detourctl settled needs the first one's order. */
+/* The gate holds slot 0.  Slot 1 waits for a buffer, to write "x" to sector 0. */
 static void
-test_ublk_deep_only_the_sweep_waits_behind_a_large_write(void **state)
+queue_a_write_without_a_buffer(void)
 {
-    char byte = 0;
-
-    (void)state;
     assert_int_equal(ftruncate(driver.file, UBLK_DATA_AT(DEPTH)), 0);
     assert_int_equal(pwrite(driver.file, "x", 1, UBLK_DATA_AT(1)), 1);
     gate_hold(&t.gate);
@@ -450,6 +447,35 @@ test_ublk_deep_only_the_sweep_waits_behind_a_large_write(void **state)
     eventually(LOCKED(&t.gate.lock, t.gate.held) == 1);
     ask(1, UBLK_WRITE, 0, 64 * KiB);
     eventually(atomic_load(driver.tail) == 2);
+}
+
+/* The older write may be that of a killed VM. */
+static void
+test_ublk_deep_small_write_passes_none_that_it_overlaps(void **state)
+{
+    char byte = 0;
+
+    (void)state;
+    queue_a_write_without_a_buffer();
+    assert_int_equal(pwrite(driver.file, "y", 1, UBLK_DATA_AT(2)), 1);
+    ask(2, UBLK_WRITE, 0, KiB);
+    eventually(atomic_load(driver.tail) == 3);
+    usleep(20000);
+    gate_open_local(&t.gate, 1);
+    eventually(driver.result[1] == 64 * KiB && driver.result[2] == KiB);
+    assert_int_equal(answer_to(3, UBLK_READ, 0, KiB), KiB);
+    assert_int_equal(pread(driver.file, &byte, 1, UBLK_DATA_AT(3)), 1);
+    assert_int_equal(byte, 'y');
+}
+
+/* Both reads have a free buffer, but detourctl settled needs the first one's order. */
+static void
+test_ublk_deep_only_the_sweep_waits_behind_a_large_write(void **state)
+{
+    char byte = 0;
+
+    (void)state;
+    queue_a_write_without_a_buffer();
     ask(2, UBLK_READ, 0, KiB);
     eventually(atomic_load(driver.tail) == 3);
     usleep(20000);
@@ -517,6 +543,7 @@ main(void)
         UBLK(test_ublk_held_is_dropped_with_the_device),
         UBLK(test_ublk_zeroes_end_with_the_device),
         UBLK(test_ublk_deep_write_without_all_its_data_fails),
+        UBLK(test_ublk_deep_small_write_passes_none_that_it_overlaps),
         UBLK(test_ublk_deep_only_the_sweep_waits_behind_a_large_write),
         cmocka_unit_test(test_ublk_pool_follows_the_memory_and_the_load),
     };
