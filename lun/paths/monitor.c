@@ -51,8 +51,8 @@ struct monitor {
     uint64_t next_probe_ms;
     uint64_t next_read_ms, path_answer_ms; /* of lun_read_paths */
     uint64_t path_failed_ms; /* when a path was last seen to fail */
-    uint64_t prompt_ms; /* when the last probe left that succeeded in time */
-    bool given_up;      /* lun/ was told that the own paths are */
+    uint64_t proven_ms;      /* when the last probe left that succeeded */
+    bool given_up;           /* lun/ was told that the own paths are */
     struct slow slow;
     uint64_t unusable_ms;      /* the last time it was found not to be usable */
     struct monitor_status now; /* what the next judgement begins with */
@@ -253,22 +253,23 @@ defer_probe(struct monitor *m, uint64_t now_ms)
 
 /* Linux can keep a read on a failed path for minutes, as when its port is
  * starting.  Such a probe says nothing about the remaining paths.  So the newer of
- * two makes room, and the older one counts until a later probe has succeeded in
- * time, because the whole array may have paused instead.
+ * two makes room, and the older one counts until a later probe has succeeded,
+ * because the whole array may have paused instead.
  *
- * A request may hang there too.  Then the probes stay, so that a failover can
+ * An earlier request may hang there too.  Then the probes stay, so that a failover can
  * rescue it. */
 static void
 abandon_stranded_probe(struct monitor *m)
 {
     uint64_t oldest = prober_oldest_ms(&m->prober);
     uint64_t newest = prober_newest_ms(&m->prober);
+    uint64_t request = m->requests.oldest_ms;
 
-    if (!oldest || oldest > m->path_failed_ms || m->requests.oldest_ms ||
-        is_pathless(&m->now.lun) ||
+    if (!oldest || oldest > m->path_failed_ms ||
+        (request && request <= m->path_failed_ms) || is_pathless(&m->now.lun) ||
         clock_ms() < m->path_failed_ms + m->opt.probe_timeout_ms)
         return;
-    if (m->prompt_ms > m->path_failed_ms)
+    if (m->proven_ms > m->path_failed_ms)
         prober_abandon(&m->prober, oldest);
     else if (newest != oldest && newest <= m->path_failed_ms)
         prober_abandon(&m->prober, newest);
@@ -401,8 +402,8 @@ look(struct monitor *m, const struct prober_result *done)
     while (done) {
         m->now.probe_ms = clock_ms();
         m->now.probe_us = done->us;
-        if (!done->error && done->us / 1000 < m->opt.probe_timeout_ms)
-            m->prompt_ms = done->sent_ms;
+        if (!done->error)
+            m->proven_ms = done->sent_ms;
         if (lun_error_class(done->error) == LUN_CLASS_OK &&
             verdict_usable(&m->now.verdict) &&
             done->sent_ms >= m->unusable_ms &&

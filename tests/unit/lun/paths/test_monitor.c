@@ -447,7 +447,7 @@ test_monitor_probes_on_a_failed_path_do_not_condemn_the_other(void **state)
     own.oldest = clock_ms();
     time_passes(500);
     assert_int_equal(verdict_now(), VERDICT_LOST);
-    own.oldest = 0;
+    own.oldest = clock_ms(); /* too new to be on that path */
     time_passes(500);
     monitor_get(own.m, &st);
     assert_string_equal(st.verdict.reason, "1 of 2 paths work");
