@@ -457,7 +457,7 @@ struct iscsi_lun {
     uint64_t last_nexus; /* the newest id */
     enum lun_registration registration;
     uint64_t registration_no;
-    uint64_t yield_ms;    /* the next one sends no REGISTER before */
+    uint64_t yield_ms;    /* the next one sends no REGISTER before; or 0 */
     uint64_t retired_no;  /* the last one that a peer was asked to fence */
     uint64_t unfenced_no; /* a peer has fenced all registrations before it */
     uint64_t key;         /* the newest */

@@ -180,8 +180,9 @@ renew_locked(struct iscsi_lun *l, const char *why)
  * a new key too, and both would begin again.  So the next REGISTER waits for a
  * little longer than a reading takes.  The new login runs meanwhile. */
 static void
-yield_locked(struct iscsi_lun *l, unsigned most_ms)
+yield_locked(struct iscsi_lun *l)
 {
+    unsigned most_ms = l->yield_ms ? ISCSI_SLOW_KEYS_MS : YIELD_FIRST_MS;
     unsigned reading_ms = l->keys_ms / 2;
 
     l->yield_ms = clock_ms() + MIN(reading_ms + reading_ms / 4, most_ms);
@@ -199,7 +200,7 @@ end_locked(struct iscsi_lun *l, const char *why)
     l->registration = LUN_FENCED;
     /* A fence that this process has requested is normally over by now. */
     if (l->registration_no != l->retired_no)
-        yield_locked(l, YIELD_FIRST_MS);
+        yield_locked(l);
     renew_locked(l, "fenced");
     iscsi_route_fenced_locked(l);
     pthread_cond_broadcast(&l->changed);
@@ -408,6 +409,7 @@ begin(struct iscsi_lun *l, const struct lun_via *via)
     if (n) {
         l->registration = LUN_REGISTERED;
         n->registration_no = ++l->registration_no;
+        l->yield_ms = 0;
         iscsi_route_held_locked(l);
         pthread_cond_broadcast(&l->changed);
     }
@@ -428,7 +430,7 @@ give_up_nexus(struct iscsi_lun *l, const struct lun_via *via, int err)
 
     SCOPED_LOCK(&l->lock);
     if (fenced)
-        yield_locked(l, ISCSI_SLOW_KEYS_MS);
+        yield_locked(l);
     if (iscsi_pr_nexus_locked(via) &&
         (fenced || (err == -ETIMEDOUT && via->path->silent >= ISCSI_DEAF)))
         iscsi_path_drop_locked(via->path, ISCSI_RENEW, "to register again");
