@@ -141,6 +141,7 @@ for name in "${!LAB_PID[@]}"; do
 done
 touch "$LAB_DIR"/bare.{a,b}
 if [[ $kind == kernel ]]; then
+    nap 10000 # until the helpers and the workers of udev have exited
     measure bare
 else
     for host in a b; do

@@ -42,6 +42,14 @@ zram_device() {
     echo "/dev/zram$n"
 }
 
+# lun_in_memory - on zram, or on a tmpfs, which has direct I/O from Linux 6.6.
+lun_in_memory() {
+    DISK=$(zram_device) && return
+    DISK=$LAB_RUN/disk
+    dd if=/dev/urandom of="$DISK" bs=1M count="$SIZE" oflag=direct status=none ||
+        lab_failed "there is neither zram nor a tmpfs with direct I/O"
+}
+
 swap_down() {
     servers_down
     zram_down
@@ -185,9 +193,8 @@ listening() {
 up_nbdkit_tls() {
     serve nbdkit-tls.back nbdkit -f -i "$(address b net1)" -p 10901 \
         --tls=require --tls-certificates="$(server_creds)" --tls-verify-peer \
-        file "$LAB_DIR/buffered" cache=none
+        file "$DISK" cache=none
     bridge nbdkit-tls 10901
-    BUFFERED[nbdkit-tls]=1
 }
 
 up_qemu_tls() {
