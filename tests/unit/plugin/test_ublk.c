@@ -480,7 +480,7 @@ test_ublk_deep_only_the_sweep_waits_behind_a_large_write(void **state)
     eventually(atomic_load(driver.tail) == 3);
     usleep(20000);
     assert_int_equal(LOCKED(&t.gate.lock, t.gate.held), 1);
-    ask(3, UBLK_READ, 4 * KiB, KiB);
+    ask(3, UBLK_READ, KiB, KiB);
     eventually(LOCKED(&t.gate.lock, t.gate.held) == 2);
     gate_open_local(&t.gate, 1);
     eventually(atomic_load(&driver.result[2]) == KiB);
