@@ -34,6 +34,11 @@ compare() {
     "$witness" --state "$LAB_DIR/state" --check "nbd+unix:///?socket=$sock"
 }
 
+# Its workers go on until the thread that gets the signal has run.
+is_stopped() {
+    ! grep -qv ') T ' "/proc/${LAB_PID[server]}"/task/*/stat
+}
+
 truncate -s 1M "$image"
 serve file "$image"
 check "a right server is not blamed" run
@@ -66,6 +71,7 @@ serve file "$image"
 out=$({
     nap 300
     kill -STOP "${LAB_PID[server]}"
+    eventually is_stopped >&2
     nap 700
     kill -CONT "${LAB_PID[server]}"
     nap 200
