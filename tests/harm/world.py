@@ -159,7 +159,8 @@ class World:
         await self.calm()
         # Until a process has seen another host's key, it takes a fence for lost keys.
         await asyncio.sleep(2 * KEY_CHECK_S)
-        self.record.requests[:] = [r for r in self.record.requests if r.error]
+        # Requests in flight stay on record, because the first fault can hit them.
+        self.record.requests[:] = [r for r in self.record.requests if r.error or r.end > self.now()]
 
     async def stop(self) -> None:
         async def stop_host(host: Host) -> None:
