@@ -24,6 +24,7 @@ KERNEL_LINUX=$KERNEL_PACKAGES # holds the kernel and its modules
 # A newer User-Mode Linux, laid out like build/kernel-ublk, needs much less CPU time.
 KERNEL_LINUX=${LAB_LINUX:-$KERNEL_LINUX}
 KERNEL_CABLES=(san1 san2 net1 net2 admin) # admin is the test's, and is never cut
+KERNEL_TURN=$SRANDOM # hosts take the processors in turn; each lab begins at random
 AGENT=$BUILD/tests/tools/agent
 
 # has_kernel HOST
@@ -109,6 +110,17 @@ kernel_system() {
     printf '%s\n' mem=384M rootflags=/ "init=$LAB_TOP/tests/lib/kernel-init"
 }
 
+# kernel_processor - one of those that this test may use.  A host's kernel and its
+# programs wake each other all the time, which is slower across processors.
+kernel_processor() {
+    local range ranges allowed=()
+    read -ra ranges < <(sed -n 's/,/ /g; s/^Cpus_allowed_list://p' /proc/self/status)
+    for range in "${ranges[@]}"; do
+        mapfile -t -O ${#allowed[@]} allowed < <(seq "${range%-*}" "${range#*-}")
+    done
+    echo "${allowed[KERNEL_TURN % ${#allowed[@]}]}"
+}
+
 # kernel_boot HOST - with its cables; nobody waits for it.
 kernel_boot() {
     local i cable mac system options
@@ -122,7 +134,9 @@ kernel_boot() {
         printf '%s\n' "tuntap add $cable mode tap" \
             "link set $cable master ${KERNEL_CABLES[i]} up" | ip -batch - || return 1
     done
-    TMPDIR=/dev/shm setsid "$KERNEL_LINUX/usr/bin/linux.uml" rootfstype=hostfs rw \
+    KERNEL_TURN=$((KERNEL_TURN + 1))
+    TMPDIR=/dev/shm taskset --cpu-list "$(kernel_processor)" \
+        setsid "$KERNEL_LINUX/usr/bin/linux.uml" rootfstype=hostfs rw \
         "${options[@]}" seccomp=auto con=null \
         con0=null,fd:1 nbd.nbds_max=0 "uml_dir=$LAB_DIR/kernel-$1" "DIR=$LAB_DIR/kernel-$1" \
         >>"$LAB_DIR/log/kernel-$1" 2>&1 </dev/null &
