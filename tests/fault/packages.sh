@@ -11,7 +11,10 @@
 . "$(dirname "$0")/../lib/lab.sh"
 # shellcheck source=tests/lib/machines.sh
 . "$LAB_LIB/machines.sh"
-if [[ ! ${LAB_DIR-} ]]; then
+if [[ ! ${LAB_DIR-} && ${MACHINE_SUITE-} ]]; then
+    set_up machine_packages_from_git "$MACHINE_CACHE/deb"
+    set_up machines_possible "$MACHINE_CACHE"/deb/*.deb
+elif [[ ! ${LAB_DIR-} ]]; then
     set_up machine_packages
     set_up machines_possible "$BUILD"/deb/*.deb
 fi

@@ -4,8 +4,9 @@
 # shellcheck shell=bash
 #
 # debootstrap fetches it once, into build/debian; a machine's changes are its own.
+# MACHINE_SUITE names another Debian release, such as trixie.
 
-MACHINE_CACHE=$LAB_TOP/build/debian
+MACHINE_CACHE=$LAB_TOP/build/debian${MACHINE_SUITE:+-$MACHINE_SUITE}
 MACHINE_ALSO=() # packages of Debian that a script's machines will install too
 
 # machine_packages - make deb, unless they are newer than all that they are made of.
@@ -18,6 +19,26 @@ machine_packages() {
         -newer "$(echo "$BUILD"/deb/detour-tools_*)" 2>&1)
     [[ ! $newer ]] || "$LAB_TOP/deploy/make-deb" "$BUILD" >&2 ||
         { echo "make deb fails" && return 2; }
+}
+
+# machine_packages_from_git DIR - make deb on the machines' bare Debian, in a clone of
+# this tree's last commit.
+machine_packages_from_git() {
+    git -C "$LAB_TOP" rev-parse --verify --quiet HEAD >/dev/null 2>&1 ||
+        { echo "this tree has no git history" && return 1; }
+    machines_possible && machine_prepare machine_build "$1"
+}
+
+machine_build() {
+    local root=$MACHINE_CACHE/builder
+    rm -rf --one-file-system "$root" "$1" && cp -a "$MACHINE_CACHE/root" "$root" &&
+        git clone --quiet --bare --depth=2 "file://$LAB_TOP" "$root/detour.git" &&
+        echo 'APT::Get::Assume-Yes "true";' >"$root/etc/apt/apt.conf.d/yes" &&
+        machine_chroot "$root" env -u BUILD -u MAKEFLAGS -u SANITIZE sh -ec "
+            apt-get --quiet --no-install-recommends install gcc make git
+            git clone file:///detour.git /detour
+            make -C /detour deb" &&
+        mv "$root/detour/build/deb" "$1" && rm -rf --one-file-system "$root"
 }
 
 # machines_possible [PACKAGE-FILE...] - or why not, on standard output.  What these
@@ -46,21 +67,24 @@ machine_prepare() {
 }
 
 # machine_chroot ROOT COMMAND... - with this machine's network.  The test's TMPDIR
-# does not exist there, and packages' scripts would fail without it.
+# does not exist there, and packages' scripts would fail without it.  /proc is read-only,
+# or they could change the settings of this machine's kernel.
 machine_chroot() {
     # shellcheck disable=SC2016 # $0 and $@ are the inner shell's
     cp /etc/resolv.conf "$1/etc" &&
         env -u TMPDIR DEBIAN_FRONTEND=noninteractive unshare --mount --pid --fork \
-            sh -c 'mount -t proc proc "$0/proc" && chroot "$0" "$@"' "$@"
+            sh -c 'mount -rt proc proc "$0/proc" && chroot "$0" "$@"' "$@"
 }
 
 machine_debian() {
     local root=$MACHINE_CACHE/root
     [[ ! -e $MACHINE_CACHE/complete ]] || return 0
     rm -rf "$root"
-    debootstrap --variant=minbase --include=systemd-sysv,dbus,procps,udev \
-        "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$root" &&
-        machine_chroot "$root" apt-get --quiet update && touch "$MACHINE_CACHE/complete"
+    debootstrap --variant=minbase --include=systemd-sysv,dbus,udev \
+        "${MACHINE_SUITE:-$(. /etc/os-release && echo "$VERSION_CODENAME")}" "$root" &&
+        machine_chroot "$root" apt-get --quiet update &&
+        machine_chroot "$root" apt-get --quiet --yes --no-install-recommends install procps &&
+        touch "$MACHINE_CACHE/complete"
 }
 
 # machines_with NAME PACKAGE... - from now on machines have these installed.
