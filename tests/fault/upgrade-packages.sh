@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: deploy; needs: root namespaces
 # Packages from the tarball of "make dist" replace those of the last release under
-# load, and are rolled back, with the commands of docs/operations.md.
+# load, and are rolled back, with the commands of docs/operations.md and NEWS.md.  Then
+# one host is upgraded again.
 #
 # Goal: no VM sees an error.  After each host's turn, its processes have the new
 # version, and its VM can be redirected through the host of the other version.
@@ -38,6 +39,9 @@ versions() {
 turn() {
     offer "$1" "$3"
     check "$1 gets $4" machine "$1" bash -exc "cd /root && $(upgrade_commands "${5-}")"
+    [[ $4 != 0.[123].* ]] || check "root gets the directories back" machine "$1" sh -ec \
+        "systemctl stop 'detour-keeper@*'; chown -hR root /run/detour /var/lib/detour
+        rm -f /var/lib/detour/*.boot"
     expect_io "$1"
     check "detourctl status succeeds" within 30000 machine "$1" detourctl status
     is "plugin and proxy run that version" "$(versions "$1")" "$4 $4"
@@ -86,6 +90,7 @@ if [[ $old_version == 0.[12].* ]]; then # these may lack the link's target
 fi
 check "libvirt's hook runs after the rollback" machine a $hook vm stopped end -
 turn b a "$old" "$old_version" --allow-downgrades
+turn a b "$new" "$(<"$new/.version")"
 
 for h in "${LAB_HOSTS[@]}"; do
     expect_no_error "$h"
