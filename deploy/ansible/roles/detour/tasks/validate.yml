@@ -196,6 +196,10 @@
   # The directory belongs to the user detour, so no link is followed.
   ansible.builtin.shell: |
     set -o pipefail
+    if [ ! -e /var/lib/detour/arrays ]; then
+      echo "not found: /var/lib/detour/arrays. Run detourctl prove on the host in detour_arrays_from." >&2
+      exit 1
+    fi
     dd if=/var/lib/detour/arrays iflag=nofollow,nonblock status=none | base64
   args:
     executable: /bin/bash
