@@ -70,7 +70,9 @@ disk_peers() {
 # disk_user [,OPTION] - a QEMU on h1 connects to vm7, instead of the previous one.
 disk_user() {
     on h1 "[ ! -e qemu.pid ] || { kill \$(cat qemu.pid) && while [ -e qemu.pid ]; do sleep 0.1; done; }
-        qemu-system-x86_64 -machine none -display none -daemonize -pidfile /root/qemu.pid \
+        qemu-system-x86_64 -S -nodefaults -display none -daemonize -pidfile /root/qemu.pid \
+            -object memory-backend-memfd,id=ram,size=128M,share=on -machine memory-backend=ram \
+            -device vhost-user-blk-pci,chardev=disk \
             -chardev socket,id=disk,path=/run/detour/vm7.vhost${1-}" ||
         lab_failed "QEMU does not connect to the vhost-user disk"
 }
@@ -129,7 +131,7 @@ vm_start h1 || lab_failed "QEMU does not connect"
 load_start h1 --rate 20 --depth 4
 disk_start h1 vmstore
 disk=$(disk_pid)
-printf 'ACME\tArray\t1.0\tfit\n' >"$(root_of h1)/var/lib/detour/arrays"
+printf 'ACME\tArray\t1.0\tfit\t2026-12-30\n' >"$(root_of h1)/var/lib/detour/arrays"
 key=$(sum h1 etc/detour/key.pem) certificate=$(sum h1 etc/detour/cert.pem)
 pid=$(plugin_pid h1)
 describe "detour_state: present" "state: present"
