@@ -262,7 +262,7 @@ help:
 	@echo 'make lint       clang-tidy, shellcheck and mypy on newer files'
 	@echo 'make format shellcheck clean help'
 
--include $(shell find $(BUILD) -path $(BUILD)/debian -prune -o \
+-include $(shell find $(addprefix $(BUILD)/,$(PARTS) tests) \
 	   -name '*.d' -type f -print 2>/dev/null)
 .SECONDARY:
 
