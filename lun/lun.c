@@ -297,6 +297,12 @@ lun_get_paths(struct lun *l, struct lun_path *paths, size_t max)
     return l->backend->get_paths(l->b, paths, max);
 }
 
+bool
+lun_paths_are_down(struct lun *l)
+{
+    return l->backend->paths_are_down && l->backend->paths_are_down(l->b);
+}
+
 uint64_t
 lun_read_paths(struct lun *l)
 {

@@ -230,6 +230,15 @@ struct lun_pieces lun_pieces(struct lun *l, enum lun_op op);
 /* lun_get_paths - copy up to max paths; returns how many there are. */
 size_t lun_get_paths(struct lun *l, struct lun_path *paths, size_t max);
 
+/* lun_paths_are_down - does the kernel report every path as down right now?
+ *
+ * lun_get_status can be a second behind, because a blocked path sends no event.
+ * Sends no command.
+ *
+ * threads: any
+ */
+bool lun_paths_are_down(struct lun *l);
+
 /* lun_read_paths - with status.path_fence: collect the reads that earlier calls
  * have sent on each path, and send the next ones.  Never blocks.
  *

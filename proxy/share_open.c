@@ -231,6 +231,19 @@ check_name(struct share *s, const struct export_name *e, struct refusal *why)
     return 0;
 }
 
+/* What took the peer's paths may have taken ours in the same moment.  Its
+ * writes would then hang here, and it would have to fence this host. */
+static int
+check_paths(struct share *s, struct refusal *why)
+{
+    if (!LOCKED(&s->lock, s->serve.state == SERVE_SERVING) ||
+        !lun_paths_are_down(s->lun))
+        return 0;
+    return because(why, EXPORT_NO_PATHS,
+                   refuse(why, NBD_REP_ERR_UNKNOWN,
+                          "%s: not serving: no path left", s->config->name));
+}
+
 /* Step 2, and the first half of 3: lower generations are told to end. */
 static int
 claim_locked(struct share *s, const struct share_request *r,
@@ -361,6 +374,8 @@ share_open(struct share *s, struct share_request *r, struct refusal *why)
     const struct export_name *e = r->name;
     int rc = check_name(s, e, why);
 
+    if (!rc)
+        rc = check_paths(s, why);
     if (rc)
         return rc;
     point_pass(POINT_GO_RECEIVED);

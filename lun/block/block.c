@@ -656,6 +656,7 @@ const struct lun_backend lun_backend_block = {
     .destroy = block_put,
     .get_status = block_get_status,
     .get_paths = block_get_paths,
+    .paths_are_down = block_paths_are_down,
     .read_paths = path_reads_step,
     .get_map = block_get_map,
     .fail_queued = block_fail_queued,

@@ -473,6 +473,7 @@ int block_same_wait(struct block *b, uint64_t deadline_ms);
 /* block_watch_start - errors: -errno. */
 int block_watch_start(struct block *b);
 void block_watch_kick(struct block *b);
+bool block_paths_are_down(void *b);
 bool block_get_map(void *b, struct lun_map *map);
 void block_fail_queued(void *b, bool fail);
 

@@ -551,6 +551,21 @@ block_watch_start(struct block *b)
 /* ---- from outside ------------------------------------------------ */
 
 bool
+block_paths_are_down(void *opaque)
+{
+    struct block *b = opaque;
+    struct subject s = choose_subject(b);
+    struct path_set seen;
+
+    block_paths_gather(s.device, &s.whole, NULL, NULL, &seen);
+    device_put(s.device);
+    if (seen.n == 0 || path_set_good(&seen) > 0)
+        return false;
+    block_watch_kick(b);
+    return true;
+}
+
+bool
 block_get_map(void *opaque, struct lun_map *map)
 {
     struct block *b = opaque;

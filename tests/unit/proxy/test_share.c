@@ -32,6 +32,7 @@ static struct fake {
     struct lun_status st;
     struct lun_keys keys;
     bool usable;
+    bool blocked; /* in the kernel; the monitor has not noticed */
     unsigned registers, releases, fences;
     int create_error, register_error, fence_error;
     unsigned register_takes_ms;
@@ -49,6 +50,7 @@ void __wrap_lun_release(struct lun *l);
 int __wrap_lun_fence(struct lun *l, unsigned host, uint64_t deadline_ms);
 bool __wrap_lun_get_keys(struct lun *l, struct lun_keys *k);
 bool __wrap_lun_has_fenced(struct lun *l, unsigned host);
+bool __wrap_lun_paths_are_down(struct lun *l);
 struct monitor *__wrap_monitor_start(struct lun *l,
                                      const struct monitor_options *opt);
 void __wrap_monitor_stop(struct monitor *m);
@@ -132,6 +134,13 @@ __wrap_lun_get_keys(struct lun *l, struct lun_keys *k)
     *k = fake.keys;
     pthread_mutex_unlock(&fake.lock);
     return k->n > 0;
+}
+
+bool
+__wrap_lun_paths_are_down(struct lun *l)
+{
+    (void)l;
+    return fake.blocked;
 }
 
 bool
@@ -663,6 +672,21 @@ test_share_tells_its_successor_of_a_failed_write(void **state)
 }
 
 static void
+test_share_refuses_as_soon_as_its_paths_are_blocked(void **state)
+{
+    struct share *s = *state;
+    struct peer p = {0};
+
+    fake.blocked = true;
+    assert_refused(s, 1, NULL, NBD_REP_ERR_UNKNOWN, "no path");
+    assert_refused(s, 1, "c", NBD_REP_ERR_UNKNOWN, "no path");
+    assert_int_equal(fake.fences, 0);
+    fake.blocked = false;
+    assert_int_equal(come(s, &p, 1, NULL, NULL), 0);
+    share_leave(s, &p.member);
+}
+
+static void
 test_share_drain_refuses_and_undrain_serves(void **state)
 {
     struct share *s = *state;
@@ -747,6 +771,7 @@ main(void)
         TEST(test_share_lost_paths_cut_and_release),
         TEST(test_share_lost_while_it_waits_refuses),
         TEST(test_share_tells_its_successor_of_a_failed_write),
+        TEST(test_share_refuses_as_soon_as_its_paths_are_blocked),
         TEST(test_share_drain_refuses_and_undrain_serves),
         TEST(test_share_tells_the_monitor_of_the_oldest_request),
         TEST(test_share_that_cannot_be_opened_says_so),

@@ -465,6 +465,19 @@ test_sysfs_speaks_against_a_path_too(void **state)
 }
 
 static void
+test_blocked_paths_are_known_before_the_next_look(void **state)
+{
+    (void)state;
+    start_map();
+    fake_sysfs_put("class/block/sdb/device/state", "blocked");
+    assert_false(lun_paths_are_down(l));
+    fake_sysfs_put("class/block/sdc/device/state", "blocked");
+    assert_true(lun_paths_are_down(l));
+    fake_sysfs_put("class/block/sdb/device/state", "running");
+    assert_false(lun_paths_are_down(l));
+}
+
+static void
 test_path_list_changes_under_us(void **state)
 {
     (void)state;
@@ -904,6 +917,7 @@ main(void)
         TEST(test_events_in_the_wrong_order_change_nothing),
         TEST(test_no_path_in_the_map_is_told_though_disks_run),
         TEST(test_sysfs_speaks_against_a_path_too),
+        TEST(test_blocked_paths_are_known_before_the_next_look),
         TEST(test_path_list_changes_under_us),
         TEST(test_path_that_takes_another_ones_name_is_looked_up_by_number),
         TEST(test_no_events_to_be_had_is_no_trouble),
