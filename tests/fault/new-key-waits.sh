@@ -20,7 +20,7 @@ logged() { grep -c -- "$1" "$LAB_DIR/log/plugin-a-vm"; }
 has_logged() { (($(logged "$1") >= $2)); }
 key_of_a() { field plugin-a-vm .lun_status.registration.key; }
 path_has_failed() { [[ $(in_host a dmsetup status mpatha) == *" F "* ]]; }
-nothing_in_flight() { ! in_host a cat /sys/block/dm-0/inflight | grep -q '[1-9]'; }
+nothing_in_flight() { [[ $(in_host a cat /sys/block/dm-0/inflight | xargs) == "0 0" ]]; }
 
 # return_path N - for the Nth time, port 1 is fenced, and returns while a write hangs.
 return_path() {
