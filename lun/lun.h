@@ -233,7 +233,7 @@ size_t lun_get_paths(struct lun *l, struct lun_path *paths, size_t max);
 /* lun_paths_are_down - does the kernel report every path as down right now?
  *
  * lun_get_status can be a second behind, because a blocked path sends no event.
- * Sends no command.
+ * Sends no command.  The paths below a partition or volume are not seen.
  *
  * threads: any
  */

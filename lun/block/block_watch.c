@@ -559,10 +559,18 @@ block_paths_are_down(void *opaque)
 
     block_paths_gather(s.device, &s.whole, NULL, NULL, &seen);
     device_put(s.device);
-    if (seen.n == 0 || path_set_good(&seen) > 0)
-        return false;
+    SCOPED_LOCK(&b->lock);
+    for (size_t i = 0; i < seen.n; i++) {
+        /* Only the last look knows which paths dm has failed. */
+        const struct lun_path *last =
+            path_set_find(&b->paths, seen.paths[i].name);
+
+        if (seen.paths[i].state == LUN_PATH_GOOD &&
+            (!last || last->state != LUN_PATH_FAILED))
+            return false;
+    }
     block_watch_kick(b);
-    return true;
+    return seen.n > 0;
 }
 
 bool

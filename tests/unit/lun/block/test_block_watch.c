@@ -474,7 +474,20 @@ test_blocked_paths_are_known_before_the_next_look(void **state)
     fake_sysfs_put("class/block/sdc/device/state", "blocked");
     assert_true(lun_paths_are_down(l));
     fake_sysfs_put("class/block/sdb/device/state", "running");
+    eventually(!lun_paths_are_down(l));
+}
+
+static void
+test_path_that_dm_has_failed_does_not_replace_a_blocked_one(void **state)
+{
+    (void)state;
+    start_map();
+    SET_DM(map.paths[0].active, false);
+    tell(UEVENT_PATH_FAILED, "dm-3", "8:16");
+    eventually(path_of("sdb").state == LUN_PATH_FAILED);
     assert_false(lun_paths_are_down(l));
+    fake_sysfs_put("class/block/sdc/device/state", "blocked");
+    assert_true(lun_paths_are_down(l));
 }
 
 static void
@@ -918,6 +931,7 @@ main(void)
         TEST(test_no_path_in_the_map_is_told_though_disks_run),
         TEST(test_sysfs_speaks_against_a_path_too),
         TEST(test_blocked_paths_are_known_before_the_next_look),
+        TEST(test_path_that_dm_has_failed_does_not_replace_a_blocked_one),
         TEST(test_path_list_changes_under_us),
         TEST(test_path_that_takes_another_ones_name_is_looked_up_by_number),
         TEST(test_no_events_to_be_had_is_no_trouble),
