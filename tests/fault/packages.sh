@@ -12,6 +12,7 @@
 # shellcheck source=tests/lib/machines.sh
 . "$LAB_LIB/machines.sh"
 if [[ ! ${LAB_DIR-} && ${MACHINE_SUITE-} ]]; then
+    set_up machines_possible
     set_up machine_packages_from_git "$MACHINE_CACHE/deb"
     set_up machines_possible "$MACHINE_CACHE"/deb/*.deb
 elif [[ ! ${LAB_DIR-} ]]; then

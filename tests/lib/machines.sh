@@ -26,7 +26,7 @@ machine_packages() {
 machine_packages_from_git() {
     git -C "$LAB_TOP" rev-parse --verify --quiet HEAD >/dev/null 2>&1 ||
         { echo "this tree has no git history" && return 1; }
-    machines_possible && machine_prepare machine_build "$1"
+    machine_prepare machine_build "$1"
 }
 
 machine_build() {
