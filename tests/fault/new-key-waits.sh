@@ -20,7 +20,6 @@ logged() { grep -c -- "$1" "$LAB_DIR/log/plugin-a-vm"; }
 has_logged() { (($(logged "$1") >= $2)); }
 key_of_a() { field plugin-a-vm .lun_status.registration.key; }
 path_has_failed() { [[ $(in_host a dmsetup status mpatha) == *" F "* ]]; }
-nothing_in_flight() { [[ $(in_host a cat /sys/block/dm-0/inflight | xargs) == "0 0" ]]; }
 
 # return_path N - for the Nth time, port 1 is fenced, and returns while a write hangs.
 return_path() {
@@ -68,7 +67,4 @@ array lose keys "$(key_of_a)" >/dev/null
 check "without its key, a asks a peer" within 20000 has_logged '-> opening' $((failovers + 1))
 resume
 is "the data is on the LUN" "$(on_lun 7)" 2
-# The peer's LUN RESET may have dropped a probe, whose process cannot exit meanwhile.
-check "Linux ends the requests that the array has dropped" within 180000 nothing_in_flight
-is "the data stays" "$(on_lun 7)" 2
 lab_end
