@@ -128,7 +128,6 @@ static const struct config_key lun_keys[] = {
 
 static const struct config_lun lun_defaults = {
     .fence = CONFIG_FENCE_PR,
-    .path_fence = true,
     .driver = CONFIG_DRIVER_NBD,
     .timers =
         {

@@ -13,7 +13,7 @@ LAB_BACKEND=kernel
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$(dirname "$0")/../array/san.sh"
-LAB_HOSTS=(a b) LAB_LUN_CONFIG=
+LAB_HOSTS=(a b) LAB_LUN_CONFIG='path_fence = yes'
 PAUSE_S=20 # longer than a drain and a registration together
 
 logged() { grep -c -- "$1" "$LAB_DIR/log/plugin-a-vm"; }

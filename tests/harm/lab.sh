@@ -23,7 +23,7 @@ KERNEL_PRELOAD=$BUILD/tests/tools/fastclock.so
 configure() {
     local h
     LAB_LUN_CONFIG=$'failback_after = 1s\nfailback_max = 2s\nfailback_jitter = 100ms'
-    LAB_LUN_CONFIG+=$'\nswitch_limit = '$1
+    LAB_LUN_CONFIG+=$'\npath_fence = yes\nswitch_limit = '$1
     for h in "${LAB_HOSTS[@]}"; do
         # Host c has the ordinary kind of ublk device.
         LAB_UBLK_DEEP=${KERNEL_UBLK:+${h#c}} host_config "$h"
