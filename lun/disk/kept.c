@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A line for each array and revision: vendor, product, revision, verdict, and
- * the day, with tabs between them.  PATH_FENCE may follow, which 0.3.0 ignores.
- * Other lines stay as they are. */
+ * the day, with tabs between them.  Words such as PATH_FENCE may follow; a
+ * release ignores those that it does not know.  Other lines stay as they are. */
 #include "lun/disk/kept.h"
 
 #include <ctype.h>
@@ -23,6 +23,7 @@
 #include "common/scoped.h"
 
 #define PATH_FENCE "path-fence"
+#define ANSWERED   "aborts-answered"
 #define HEAD       "# Results of detourctl prove. Copy this file to every host.\n"
 
 /* By fit and partial_abort.  One word: a line that was cut short has no day,
@@ -98,6 +99,7 @@ parse_verdict(const char *word, struct kept_proof *p)
                 p->state = fit ? KEPT_FIT : KEPT_UNFIT;
                 p->partial_abort = partial;
                 p->path_fence = fit && strstr(word, " " PATH_FENCE " ");
+                p->aborts_answered = fit && strstr(word, " " ANSWERED " ");
                 return isdigit((unsigned char)word[len + 1]);
             }
     return false;
@@ -165,6 +167,7 @@ learn(enum line_kind kind, const struct kept_proof *p, struct kept_proof *found)
             p->partial_abort || (is_proven(found) && found->partial_abort);
         found->state = p->state;
         found->path_fence = p->path_fence && !found->partial_abort;
+        found->aborts_answered = p->aborts_answered;
     } else if (kind == LINE_OTHER_REVISION && !is_proven(found)) {
         /* so far it is as bad as the worst one */
         found->partial_abort |= p->partial_abort;
@@ -272,7 +275,7 @@ kept_read(const char *statedir, const struct lun_array *a)
 
 int
 kept_write(const char *statedir, const struct lun_array *a, bool fit,
-           enum kept_abort aborts)
+           unsigned aborts)
 {
     struct kept_proof old;
     bool partial;
@@ -294,10 +297,11 @@ kept_write(const char *statedir, const struct lun_array *a, bool fit,
         strftime(day, sizeof(day), "%Y-%m-%d", &tm);
     old = scan(path, a, f);
     partial =
-        aborts == KEPT_ABORT_PARTIAL || (is_proven(&old) && old.partial_abort);
-    fprintf(f, "%s\t%s\t%s\t%s\t%s%s\n", a->vendor, a->product, a->revision,
+        (aborts & KEPT_ABORT_PARTIAL) || (is_proven(&old) && old.partial_abort);
+    fprintf(f, "%s\t%s\t%s\t%s\t%s%s%s\n", a->vendor, a->product, a->revision,
             verdicts[fit][partial], day,
-            aborts == KEPT_ABORT_PATH_FENCE ? "\t" PATH_FENCE : "");
+            aborts & KEPT_ABORT_PATH_FENCE ? "\t" PATH_FENCE : "",
+            aborts & KEPT_ABORT_ANSWERED ? "\t" ANSWERED : "");
     err = draft_end(&d, fflush(f) != 0 ? -errno : -old.error,
                     DRAFT_SYNC | DRAFT_KEEP_OPEN);
     fclose(f);

@@ -20,15 +20,19 @@ struct kept_proof {
     bool partial_abort; /* PREEMPT AND ABORT was seen to leave writes under way:
                            with this revision or, with KEPT_CHANGED, another */
     bool path_fence;    /* it is fit, and has passed the rule of that name */
-    int error;          /* errno if the file exists but cannot be read, or 0 */
-    unsigned bad_line;  /* the first line that was not understood, or 0 */
+    /* It is fit, and was seen to answer the commands that another host aborts.
+     * Otherwise a fence may stall a live host until its commands time out. */
+    bool aborts_answered;
+    int error;         /* errno if the file exists but cannot be read, or 0 */
+    unsigned bad_line; /* the first line that was not understood, or 0 */
 };
 
-/* What a proof has seen of PREEMPT AND ABORT. */
+/* What a proof has seen of PREEMPT AND ABORT: bits. */
 enum kept_abort {
-    KEPT_ABORT_USUAL,
-    KEPT_ABORT_PARTIAL,    /* kept_proof.partial_abort */
-    KEPT_ABORT_PATH_FENCE, /* kept_proof.path_fence */
+    KEPT_ABORT_USUAL = 0,
+    KEPT_ABORT_PARTIAL = 1,    /* kept_proof.partial_abort */
+    KEPT_ABORT_PATH_FENCE = 2, /* kept_proof.path_fence */
+    KEPT_ABORT_ANSWERED = 4,   /* kept_proof.aborts_answered */
 };
 
 /* kept_write - what a proof of the array found, in place of an older one with
@@ -37,7 +41,7 @@ enum kept_abort {
  * errors:  -errno, and the file is as it was
  */
 int kept_write(const char *statedir, const struct lun_array *a, bool fit,
-               enum kept_abort aborts);
+               unsigned aborts);
 
 /* kept_read - by vendor, product and revision.
  *
