@@ -23,6 +23,8 @@ KERNEL_LINUX=$KERNEL_PACKAGES # holds the kernel and its modules
 [[ ! ${KERNEL_UBLK-} ]] || KERNEL_LINUX=${KERNEL_PACKAGES%/*}/kernel-ublk
 # A newer User-Mode Linux, laid out like build/kernel-ublk, needs much less CPU time.
 KERNEL_LINUX=${LAB_LINUX:-$KERNEL_LINUX}
+# multipath's default, service-time, avoids a path on which a request hangs.
+KERNEL_SELECTOR=${KERNEL_SELECTOR:-round-robin}
 KERNEL_CABLES=(san1 san2 net1 net2 admin) # admin is the test's, and is never cut
 KERNEL_TURN=$SRANDOM # hosts take the processors in turn; each lab begins at random
 AGENT=$BUILD/tests/tools/agent
@@ -82,10 +84,9 @@ kernel_files() {
     multipath+=$'\nno_path_retry fail\nfast_io_fail_tmo '${LAB_FAST_IO_FAIL:-2}
     [[ $1 != "$LAB_CONTROL" ]] || lun=2 timers=default multipath='no_path_retry queue'
     mkdir -p "$dir"
-    # With the default selector a light load would use one path only.  Without
-    # uid_attribute, multipathd reads the WWID from sysfs.
+    # Without uid_attribute, multipathd reads the WWID from sysfs.
     printf '%s\n' 'defaults {' 'user_friendly_names yes' 'find_multipaths no' \
-        'path_grouping_policy multibus' 'path_selector "round-robin 0"' 'uid_attribute ""' \
+        'path_grouping_policy multibus' "path_selector \"$KERNEL_SELECTOR 0\"" 'uid_attribute ""' \
         "$multipath" '}' >"$dir/multipath.conf"
     sed 's/scan = auto/scan = manual/' "$LAB_TOP/tests/lab/machine/iscsid-$timers.conf" \
         >"$dir/iscsid.conf"
