@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/device_record.h"
@@ -246,6 +247,23 @@ ctl_fail(const struct ctl *c, const char *fmt, ...)
     va_end(ap);
     fputs("\n", stderr);
     return CTL_CANNOT;
+}
+
+bool
+ctl_confirm(const struct ctl *c, const char *question, const char *verb)
+{
+    char answer[16];
+
+    if (c->yes)
+        return true;
+    if (c->json || !isatty(STDIN_FILENO)) {
+        ctl_fail(c, "nothing was changed; add --yes to %s", verb);
+        return false;
+    }
+    printf("%s [y/N] ", question);
+    fflush(stdout);
+    return fgets(answer, sizeof answer, stdin) &&
+           text_matches("^ *[Yy]([Ee][Ss])?[ \r]*\n$", answer);
 }
 
 int

@@ -75,6 +75,10 @@ void ctl_forget(struct ctl *c);
  */
 json_t *ctl_diagnose(const struct ctl *c, const struct config *config);
 
+/* ctl_confirm - true with --yes, or if the user agrees on a terminal.  Without
+ * one it prints "add --yes to VERB". */
+bool ctl_confirm(const struct ctl *c, const char *question, const char *verb);
+
 /* ctl_conclude - print the answers if c->json; returns the exit status, which
  * is CTL_AS_WANTED if every call succeeded. */
 int ctl_conclude(const struct ctl *c);

@@ -2,12 +2,13 @@
 /* detourctl events: what changed, when and why, from what processes say now.
  *
  * An event is {"time", "process", "lun", "what", "state", "reason"}, where lun
- * may be null and what is "process", "route", "verdict", "serving" or
- * "path NAME". */
+ * may be null and what is "process", "route", "verdict", "serving",
+ * "path NAME" or "incident".  Incidents come from files, and have more fields. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "common/file/incident_file.h"
 #include "ctl/commands.h"
 #include "ctl/ctl_colour.h"
 #include "ctl/ctl_print.h"
@@ -82,6 +83,27 @@ add_process(const struct source *s, const json_t *status, const char *lun)
     }
 }
 
+/* Without a configuration, a process must name the state directory. */
+static void
+add_incidents(const struct ctl *c, json_t *all)
+{
+    const char *dir = c->config ? c->config->statedir : "";
+    json_auto_t *files = NULL;
+
+    for (size_t i = 0; !*dir && i < c->n; i++)
+        dir = field_text(json_object_get(c->calls[i].reply, "configuration"),
+                         "statedir");
+    if (*dir)
+        files = text_glob(dir, "/" INCIDENT_FILE, c->lun ? c->lun : "*",
+                          c->client ? c->client : "*");
+    TEXT_EACH(file, files) {
+        TEXT *path = text_format("%s%s", dir, file);
+        json_auto_t *incidents = incident_file_read(path);
+
+        json_array_extend(all, incidents);
+    }
+}
+
 static json_t *
 events_now(const struct ctl *c)
 {
@@ -99,6 +121,7 @@ events_now(const struct ctl *c)
         else
             add(&s, NULL, "process", "silent", 0, c->calls[i].error);
     }
+    add_incidents(c, all);
     ctl_scrub(all);
     return all;
 }
@@ -117,8 +140,10 @@ by_time(const void *a, const void *b)
 static bool
 is_news(json_t *seen, json_t *e)
 {
-    TEXT *key = text_format("%s/%s/%s", field_text(e, "process"),
-                            field_text(e, "lun"), field_text(e, "what"));
+    double which =
+        field_is(e, "what", "incident") ? field_number(e, "time", 0) : 0;
+    TEXT *key = text_format("%s/%s/%s/%f", field_text(e, "process"),
+                            field_text(e, "lun"), field_text(e, "what"), which);
     const json_t *old = json_object_get(seen, key);
     bool news = !field_is(old, "state", field_text(e, "state")) ||
                 !field_is(old, "reason", field_text(e, "reason"));
@@ -172,9 +197,9 @@ ctl_show_events(struct ctl *c)
 
         if (ctl_gather(c, true, true) < 0)
             return CTL_CANNOT;
-        if (c->n == 0 && !c->follow)
-            return ctl_none_found(c, "process of detour");
         news = find_news(c, seen);
+        if (c->n == 0 && !c->follow && json_array_size(news) == 0)
+            return ctl_none_found(c, "process of detour");
         if (c->json && !c->follow)
             ctl_dump(stdout, json_pack("{s:O}", "events", news),
                      JSON_INDENT(2));
@@ -186,5 +211,5 @@ ctl_show_events(struct ctl *c)
         if (fflush(stdout) != 0 || ferror(stdout))
             return CTL_CANNOT;
     } while (c->follow && ctl_pause(FOLLOW_INTERVAL_S));
-    return CTL_AS_WANTED;
+    return c->n > 0 || c->follow ? CTL_AS_WANTED : CTL_NOT_AS_WANTED;
 }

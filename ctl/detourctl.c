@@ -75,6 +75,7 @@ static const struct command {
     {"config", run_config, 0, 0, 0, false},
     {"redirect", ctl_order_redirect, 1, 2, PLUGINS | FOR, false},
     {"return", ctl_order_return, 1, 1, PLUGINS, false},
+    {"drill", ctl_drill, 1, 2, JSON | YES, false},
     {"reload", ctl_order_reload, 0, 1, PLUGINS, false},
     {"drain", ctl_order_drain, 0, 1, PROCESSES | FORCE | WAIT, false},
     {"undrain", ctl_order_undrain, 0, 1, PROCESSES, false},

@@ -25,6 +25,8 @@ static const struct entry {
     {"redirect", "LUN [PEER]", "fail over manually, until return",
      "redirect vmstore h2 --for 30m", "for maintenance"},
     {"return", "LUN", "fail back to the local paths", "return vmstore", NULL},
+    {"drill", "LUN [PEER]", "rehearse a failover, with a real fence",
+     "drill vmstore", NULL},
     {"drain", "[LUN]", "stop serving peers", "drain", NULL},
     {"undrain", "[LUN]", "resume serving peers", "undrain", NULL},
     {"can-host", "[HOST]", "fail if the host's last route is shutting down",
@@ -80,7 +82,8 @@ static const char options[] =
     "                       gone: print each change while waiting\n"
     "  --wait TIME          drain, gone, grow, settled: how long (30s, 10m, "
     "2h)\n"
-    "  --lun NAME           gone: only these LUNs (a,b); prove: use its login;\n"
+    "  --lun NAME           gone: only these LUNs (a,b); prove: use its "
+    "login;\n"
     "                       can-host: only this LUN\n"
     "  --any                gone: instead of HOSTs, any host that died or "
     "restarted\n"
@@ -89,7 +92,7 @@ static const char options[] =
     "  --force              drain, grow, reserve: despite the risk to VMs;\n"
     "                       gone: let VMs start although peers are not clear\n"
     "  --overwrite          prove: allow the LUN's data to be destroyed\n"
-    "  --yes                init: apply the changes without asking\n"
+    "  --yes                drill, init: do not ask for confirmation\n"
     "  --dry-run            init: only show the changes\n"
     "  --undo               init: remove the multipath and LVM settings\n"
     "  --cluster NAME       init: the name of a new cluster\n"

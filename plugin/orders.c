@@ -7,6 +7,7 @@
 #include "plugin/door.h"
 #include "plugin/io/failures.h"
 #include "plugin/listeners.h"
+#include "plugin/recorder.h"
 #include "plugin/reload.h"
 #include "plugin/socket.h"
 #include "plugin/vhost/vhost.h"
@@ -45,7 +46,11 @@ redirect(const json_t *body, json_t **reply)
     const json_t *peer = json_object_get(body, "peer");
     const json_t *for_s = json_object_get(body, "for_s");
     json_int_t s = json_integer_value(for_s);
-    struct router_order order = {.peer = json_string_value(peer)};
+    struct router_order order = {
+        .peer = json_string_value(peer),
+        .drill = json_is_true(json_object_get(body, "drill")),
+        .fence = json_is_true(json_object_get(body, "fence")),
+    };
     char err[256];
 
     if (peer && !json_is_string(peer) && !json_is_null(peer))
@@ -53,6 +58,9 @@ redirect(const json_t *body, json_t **reply)
     if (for_s && (s < 1 || s > ROUTER_ORDER_MAX_S))
         return reply_error(reply, 400,
                            "\"for_s\" must be whole seconds, 1 to 86400");
+    if (order.drill ? !order.peer || !for_s : order.fence)
+        return reply_error(reply, 400,
+                           "a drill needs \"drill\", \"peer\" and \"for_s\"");
     order.for_ms = (uint64_t)s * 1000;
     if (router_redirect(door_router(), &order, err, sizeof err) < 0)
         return reply_error(reply, 409, err);
@@ -101,6 +109,7 @@ handle(void *unused, const char *method, const char *path, const json_t *body,
             return reply_error(reply, 405, "status requires GET");
         *reply = router_status(door_router());
         json_object_set_new(*reply, "errors", failures_status());
+        json_object_set_new(*reply, "incident", recorder_last());
         json_object_set_new(*reply, "lost_sockets", listeners_lost());
         json_object_set_new(*reply, "socket", socket_status());
         json_object_set_new(*reply, "vhost", vhost_status());

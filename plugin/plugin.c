@@ -39,6 +39,7 @@
 #include "plugin/orders.h"
 #include "plugin/parameters.h"
 #include "plugin/privileges.h"
+#include "plugin/recorder.h"
 #include "plugin/route/router.h"
 #include "lun/state.h"
 #include "plugin/selinux.h"
@@ -261,6 +262,7 @@ set_router(struct router *r)
 static int
 stop_router(void)
 {
+    recorder_stop();
     request_reset(NULL);
     router_stop(door_router());
     set_router(NULL);
@@ -325,6 +327,7 @@ detour_after_fork(void)
         !privileges_drop(&parameters,
                          (const char *[]){control_path, late_socket}))
         return -1;
+    recorder_init(&parameters, control_path);
     router = router_start(&opt, err, sizeof err);
     if (!router) {
         nbdkit_error("%s", err);
@@ -335,6 +338,7 @@ detour_after_fork(void)
     if (listen_late() < 0 || start_clients() < 0 || start_control() < 0)
         return stop_router();
     request_reset(router);
+    recorder_start();
     /* the last one, since nbdkit exits when it cannot be had */
     if (ending_start(control, parameters.lun_name) == 0)
         return start_fronts();

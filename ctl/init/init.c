@@ -77,24 +77,6 @@ make_plan(struct plan *p, const struct ctl *c)
     config_destroy(config);
 }
 
-static bool
-confirm(const struct ctl *c)
-{
-    char answer[16];
-
-    if (c->yes)
-        return true;
-    if (c->json || !isatty(STDIN_FILENO)) {
-        fputs("detourctl: init: nothing was changed; add --yes to apply\n",
-              stderr);
-        return false;
-    }
-    fputs("Apply these changes? [y/N] ", stdout);
-    fflush(stdout);
-    return fgets(answer, sizeof answer, stdin) &&
-           text_matches("^ *[Yy]([Ee][Ss])?[ \r]*\n$", answer);
-}
-
 static int
 print_json(struct plan *p, bool applied)
 {
@@ -133,7 +115,8 @@ carry_out(struct plan *p, const struct ctl *c)
     if (!c->json)
         plan_show(p, stdout);
     fflush(stdout);
-    applied = wanted && confirm(c) && plan_apply(p) && verify(p, c);
+    applied = wanted && ctl_confirm(c, "Apply these changes?", "apply") &&
+              plan_apply(p) && verify(p, c);
     if (p->error || (c->json && print_json(p, applied) < 0))
         return CTL_CANNOT;
     if (wanted && !applied)

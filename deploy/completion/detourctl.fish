@@ -36,7 +36,7 @@ end
 
 complete -c detourctl -f
 complete -c detourctl -n '__detourctl_at /0' -a '(__detourctl_commands)'
-complete -c detourctl -n '__detourctl_at "redirect/2|can-host/1|confirm-dead/1|gone/.*|release/[2-9].*"' \
+complete -c detourctl -n '__detourctl_at "redirect/2|drill/2|can-host/1|confirm-dead/1|gone/.*|release/[2-9].*"' \
     -a '(__detourctl_names host)'
 complete -c detourctl -a '(__detourctl_names lun)' \
     -n '__detourctl_at "confirm-dead/2|[^/]+/1"; and not __detourctl_at "(can-host|cluster|check|config|gone|confirm-dead|prove|unreachable)/1"'

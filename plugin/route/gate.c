@@ -341,9 +341,13 @@ gate_finish(struct gate *g, struct gate_request *rq)
     if (rq->held) /* given up */
         end_wait_locked(g, rq, -ECANCELED);
     if (rq->listed) {
+        uint64_t real_ms = clock_real_ms();
+
         unlist_locked(g, rq);
         g->longest_wait_ms =
-            MAX(g->longest_wait_ms, age_ms(rq, rq->begun_ms, clock_real_ms()));
+            MAX(g->longest_wait_ms, age_ms(rq, rq->begun_ms, real_ms));
+        g->recent_wait_ms =
+            MAX(g->recent_wait_ms, age_ms(rq, rq->progress_ms, real_ms));
         if (rq->entered_ms)
             note_latency_locked(g, rq->entered_ms, clock_ms());
         g->answered++;
@@ -408,6 +412,18 @@ gate_hold(struct gate *g)
 {
     SCOPED_LOCK(&g->lock);
     hold_locked(g);
+}
+
+bool
+gate_resume(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    if (g->route.where != GATE_HELD || g->route.peer != ROUTE_SELF ||
+        g->inside == 0 || g->unfinished.writes > 0 || g->cut || g->sealed)
+        return false;
+    g->route.where = GATE_LOCAL;
+    wake_locked(g, false);
+    return true;
 }
 
 bool
@@ -556,6 +572,12 @@ gate_watch(struct gate *g)
     SCOPED_LOCK(&g->lock);
     g->watched = g->inside == 0;
     return g->watched;
+}
+
+uint64_t
+gate_take_wait_ms(struct gate *g)
+{
+    return EXCHANGED(&g->lock, g->recent_wait_ms, 0);
 }
 
 void

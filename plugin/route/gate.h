@@ -112,6 +112,7 @@ struct gate {
     bool sealed;
     bool watched;             /* see gate_watch */
     uint64_t longest_wait_ms; /* of any request, ever */
+    uint64_t recent_wait_ms;  /* gate_take_wait_ms */
     unsigned long answered;
     /* by itself */
     atomic_uint_fast64_t local_answer_ms;          /* 0: never */
@@ -192,6 +193,12 @@ gate_settle(struct gate *g)
 /* gate_hold - let nobody in; returns at once. */
 void gate_hold(struct gate *g);
 
+/* gate_resume - undo gate_hold of the local route, if requests are still inside
+ * and none was abandoned.
+ *
+ * returns: whether it is open again */
+bool gate_resume(struct gate *g);
+
 /* gate_hold_serial - the same, if the opening is still the one of serial.
  *
  * returns: true: it was and it was open
@@ -256,6 +263,10 @@ struct monitor_requests gate_local_requests(struct gate *g);
  * returns: false if a request is inside; there will be no call then
  */
 bool gate_watch(struct gate *g);
+
+/* gate_take_wait_ms - the longest wait of the requests that were answered since
+ * the last call.  Of a trim or zero, only the last piece counts. */
+uint64_t gate_take_wait_ms(struct gate *g);
 
 struct gate_stats {
     unsigned inside, held; /* without those that wait for their turn */

@@ -633,7 +633,7 @@ step_opening(struct route *r, const struct scene *s)
         note_refusal(r, s);
         if (!still_served(r, s))
             return next_route(r, s, s->ev->why, false);
-        if (r->served_by == ROUTE_SELF && !s->view->held)
+        if (r->served_by == ROUTE_SELF && !s->view->held && !s->ev->drill)
             peer = route_choose_peer(r, s); /* another one will do as well */
         return peer == ROUTE_SELF ? stay(r, s)
                                   : open_peer(r, s, peer, s->ev->why);

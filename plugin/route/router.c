@@ -19,6 +19,7 @@
 #include "common/point.h"
 #include "common/thread.h"
 #include "lun/paths/configured.h"
+#include "plugin/incident/incident.h"
 
 #define REST_MS 5000 /* between two looks without news, when all is well */
 
@@ -140,6 +141,23 @@ tell(struct router *r, enum route_phase before, bool was_shut)
 }
 
 static void
+record(struct router *r, const struct route_event *ev)
+{
+    const struct route *t = &r->route;
+    struct incident_route now = {.open = !route_holds(t->phase)};
+
+    if (t->phase == ROUTE_REDIRECTED)
+        now.peer = peers_host(r->peers, t->peer)->name;
+    if (t->phase == ROUTE_LOCAL && t->stalled_ms)
+        now.cause = ev->why ? ev->why : "the local paths are stalled";
+    else if (t->phase != ROUTE_LOCAL && t->home_ms)
+        now.cause = t->reason;
+    else if (t->peer != ROUTE_SELF)
+        now.cause = "the plugin started without usable local paths";
+    incident_note_route(&now);
+}
+
+static void
 publish(struct router *r, const struct route_view *view)
 {
     SCOPED_LOCK(&r->lock);
@@ -163,6 +181,7 @@ handle(struct router *r, const struct route_event *ev,
         LOCKED(&r->lock, suspects_arrived(&r->suspects, r->route.peer,
                                           view->local_orphans));
     tell(r, before, was_shut);
+    record(r, ev);
     if (before == ROUTE_LOCAL && r->route.phase != before)
         point_pass(POINT_LOST);
     tell_requests(r, view);
@@ -281,7 +300,8 @@ router_thread(void *opaque)
         while (!router_is_closing(r) && next_event(r, &m, &ticked, &n)) {
             if (moved)
                 look(r, &view, peers, &m);
-            handle(r, &n.ev, &view);
+            if (router_drill_note(r, &n.ev, &view))
+                handle(r, &n.ev, &view);
             moved = r->move.act != ROUTE_DO_NOTHING;
         }
         if (r->move.act != ROUTE_DO_NOTHING)

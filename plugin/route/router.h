@@ -96,6 +96,10 @@ void router_report_error(struct router *r, enum route_event_kind kind,
 struct router_order {
     const char *peer; /* NULL: any that is ready */
     uint64_t for_ms;  /* then as by router_return; 0: until router_return */
+    /* Leave only healthy local paths, for the named peer, and abandon no
+     * request.  The result is "drill" in router_status. */
+    bool drill;
+    bool fence; /* with drill: the peer fences this host */
 };
 
 /* router_redirect - send the I/O through a peer.  In place of an order that

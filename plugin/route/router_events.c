@@ -109,7 +109,9 @@ router_redirect(struct router *r, const struct router_order *order, char *err,
 {
     struct news n = {.ev = {.kind = ROUTE_EV_REDIRECT,
                             .peer = ROUTE_SELF,
-                            .for_ms = order->for_ms},
+                            .for_ms = order->for_ms,
+                            .drill = order->drill,
+                            .fence = order->fence},
                      .why = "by order"};
     const char *peer = order->peer;
     bool ready = false;

@@ -7,6 +7,7 @@
  *   router_status.c    answers status queries
  *   router.c           the router's thread: passes events to route.c
  *   router_move.c      leaves one route and opens the next
+ *   router_drill.c     admits a drill, and keeps its result
  *   router_suspects.c  saves, asks and forgets suspects
  *   router_lun.c       the LUN's size, identity and write protection
  *   router_events.c    errors and commands from other threads
@@ -97,6 +98,15 @@ struct errand {
     atomic_bool done;
 };
 
+struct drill {
+    /* router's thread only */
+    bool moving, fences; /* the present move is a drill's; with a fence */
+    int peer;
+    /* guarded by router.lock */
+    unsigned count;  /* of orders that have ended */
+    char error[320]; /* of the last one; "": it passed */
+};
+
 struct router {
     struct router_options opt;
     struct route_options route_opt;
@@ -109,6 +119,7 @@ struct router {
     struct tlsdir *tls_dir;
     pthread_t thread;
     bool have_thread;
+    struct drill drill;
 
     /* router's thread only */
     struct route route;
@@ -217,6 +228,18 @@ void router_end_moves(struct router *r);
  * without reservations only a suspect itself can clear the suspicion, an
  * order names one, and a last flush must not wait for a dead one. */
 uint64_t router_peers_to_keep(struct router *r);
+
+/* ---- router_drill.c ------------------------------------------------------ */
+
+/* router_drill_note - sees each event before the route does, and marks those of
+ * a drill.  The router's thread only.
+ *
+ * returns: false: ev orders a drill that is refused, and must be dropped */
+bool router_drill_note(struct router *r, struct route_event *ev,
+                       const struct route_view *view);
+
+/* router_drill_status - {"count", "error"}.  threads: any */
+json_t *router_drill_status(struct router *r);
 
 /* ---- router_lun.c -------------------------------------------------------- */
 

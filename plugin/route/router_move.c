@@ -27,6 +27,7 @@
 #include "common/thread.h"
 #include "lun/flushes.h"
 #include "lun/keys/key.h"
+#include "plugin/incident/incident.h"
 #include "plugin/route/parting.h"
 #include "plugin/route/router_impl.h"
 #include "lun/error_text.h"
@@ -171,6 +172,8 @@ ask(struct router *r)
     int e;
 
     rq.nfence = suspects_to_fence(&r->suspects, rq.peer, hosts);
+    if (r->drill.fences && rq.nfence == 0)
+        hosts[rq.nfence++] = r->opt.cfg->self;
     if (rq.nfence > EXPORT_FENCE_MAX)
         return -E2BIG;
     memcpy(rq.fence, hosts, rq.nfence * sizeof *hosts);
@@ -520,6 +523,11 @@ leave(struct router *r, struct news *n)
         gate_hold(&r->gate);
         if (!gate_drain(&r->gate, 0) && may_still_drain(r))
             return false;
+        if (r->drill.moving && !is_lost(r) && gate_resume(&r->gate)) {
+            stop_asking(r);
+            return failed(n, ROUTE_EV_REFUSED,
+                          "requests in flight did not complete in time");
+        }
     }
     /* Nothing in flight is abandoned for a peer that cannot be recorded. */
     if (!home && !r->route.left && !r->session && !r->move.asked &&
@@ -553,6 +561,17 @@ leave(struct router *r, struct news *n)
     return false;
 }
 
+static void
+record_fences(struct router *r, int to)
+{
+    const struct config_host *hosts[SUSPECTS_MAX];
+
+    for (size_t i = suspects_to_fence(&r->suspects, to, hosts); i-- > 0;)
+        incident_note_fence(hosts[i]->name);
+    if (r->move.fences_us)
+        incident_note_fence(r->opt.cfg->self->name);
+}
+
 /* No write has to wait for those that were fenced, nor for those that the new
  * route's proxy has waited for. */
 static void
@@ -576,6 +595,7 @@ arrive_at_peer(struct router *r, struct news *n)
     s = r->session = r->move.asked;
     r->move.asked = NULL;
     LOCKED(&r->lock, r->session_size = session_limits(s)->size);
+    record_fences(r, r->route.peer);
     release_ranges(r, r->route.peer);
     INVARIANT(r->state.generation == r->route.generation &&
               r->state.npeers > 0);
@@ -609,6 +629,7 @@ arrive_home(struct router *r, struct news *n)
     if (!r->move.prepared && save_home(r, n) < 0)
         return true;
     point_pass(POINT_HOME_SAVED);
+    record_fences(r, ROUTE_SELF);
     release_ranges(r, ROUTE_SELF);
     INVARIANT(r->local_on_disk);
     gate_open_local(&r->gate, st.registration_no);
@@ -620,7 +641,7 @@ arrive_home(struct router *r, struct news *n)
 void
 router_begin_move(struct router *r, enum route_do act)
 {
-    bool prepared = may_prepare(r, act) && !is_lost(r);
+    bool prepared = may_prepare(r, act) && !is_lost(r) && !r->drill.fences;
 
     r->move = (struct move){
         .act = act,

@@ -108,7 +108,8 @@ router_status(struct router *r)
     monitor_get(r->monitor, &m);
     router_want(r, &m, &keys, &want);
     return json_pack(
-        "{ss si ss ss ss ss sf so s{sI sI sI sI sI sI sI sI sb} so so so so}",
+        "{ss si ss ss ss ss sf so s{sI sI sI sI sI sI sI sI sb} so so so so "
+        "so}",
         "process", "plugin", "pid", (int)getpid(), "version", DETOUR_VERSION,
         "host", r->opt.cfg->self->name, "lun", r->opt.lun->name, "client",
         r->opt.client, "uptime_s",
@@ -121,7 +122,8 @@ router_status(struct router *r)
         "orphans", (json_int_t)g.orphans, "given_up", g.dirty, "latency",
         latency_json(&r->latency), "lun_status", report_lun(r->lun, &m),
         "peers", peers_report(r->peers, &want), "configuration",
-        report_configuration(r->opt.cfg, r->opt.lun));
+        report_configuration(r->opt.cfg, r->opt.lun), "drill",
+        router_drill_status(r));
 }
 
 const char *

@@ -22,7 +22,8 @@ lun/iscsi       lun lun/disk lun/keys
 lun/paths       lun/
 health/judge    lun/
 health/daemon   lun/ health/
-plugin/route    lun/
+plugin/incident
+plugin/route    lun/ plugin/incident
 plugin/io       lun/ plugin/route
 plugin          lun/ plugin/
 plugin/vhost    lun/ plugin/

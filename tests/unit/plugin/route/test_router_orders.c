@@ -105,6 +105,77 @@ test_router_must_stay_while_reads_hang(void **state)
     assert_null(router_must_stay(router));
 }
 
+static void
+start_reserved(void)
+{
+    t.lun.reservation = LUN_RESERVATION_MADE;
+    t.ready[0] = t.ready[1] = true;
+    start();
+    eventually(where() == GATE_LOCAL);
+    look_again();
+}
+
+static void
+order_drill(void)
+{
+    const struct router_order order = {
+        .peer = "b", .for_ms = 50, .drill = true, .fence = true};
+    char err[256];
+
+    eventually(router_redirect(router, &order, err, sizeof err) == 0);
+}
+
+/* error: a part of it, or NULL for none. */
+static bool
+drill_ended_with(const char *error)
+{
+    json_auto_t *status = router_status(router);
+    const json_t *drill = json_object_get(status, "drill");
+    const char *text = json_string_value(json_object_get(drill, "error"));
+
+    return json_integer_value(json_object_get(drill, "count")) == 1 &&
+           (error ? text && strstr(text, error) : !text);
+}
+
+static void
+test_drill_has_this_host_fenced_and_ends_by_itself(void **state)
+{
+    (void)state;
+    start_reserved();
+    order_drill();
+    eventually(drill_ended_with(NULL) && where() == GATE_LOCAL);
+    assert_int_equal(t.asked.name.nfence, 1);
+    assert_int_equal(count(&t.fence_news[LUN_FENCE_CONFIRMED]), 1);
+}
+
+static void
+test_drill_is_given_up_rather_than_a_write(void **state)
+{
+    struct gate_request rq = {.writes = true, .count = 512};
+
+    (void)state;
+    start_reserved();
+    assert_int_equal(gate_enter(router_gate(router), &rq, 0), 0);
+    order_drill();
+    eventually(drill_ended_with("did not complete"));
+    look_again();
+    assert_int_equal(where(), GATE_LOCAL);
+    assert_false(gate_is_cut(router_gate(router)));
+    assert_int_equal(count(&t.opens), 0);
+    assert_false(manual());
+    gate_finish(router_gate(router), &rq);
+}
+
+static void
+test_drill_leaves_a_redirected_host_alone(void **state)
+{
+    (void)state;
+    start_and_go_to_b();
+    order_drill();
+    eventually(drill_ended_with("not on healthy local paths"));
+    assert_true(manual() && manual_left_s() == 0);
+}
+
 int
 main(void)
 {
@@ -113,6 +184,9 @@ main(void)
         TEST(test_router_return_without_paths_waits_for_them),
         TEST(test_router_order_for_a_time_ends_by_itself),
         TEST(test_router_must_stay_while_reads_hang),
+        TEST(test_drill_has_this_host_fenced_and_ends_by_itself),
+        TEST(test_drill_is_given_up_rather_than_a_write),
+        TEST(test_drill_leaves_a_redirected_host_alone),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A plugin's recent incidents: a JSON array in statedir, the oldest first.
+ * docs/api.md lists the fields, under detourctl events. */
+#ifndef DETOUR_COMMON_INCIDENT_FILE_H
+#define DETOUR_COMMON_INCIDENT_FILE_H
+
+#include <jansson.h>
+
+/* The file's name, from LUN and client. */
+#define INCIDENT_FILE      "%s@%s.incidents"
+#define INCIDENT_FILE_KEEP 50
+
+/* incident_file_read - a new array; empty if the file is missing or damaged. */
+json_t *incident_file_read(const char *path);
+
+/* incident_file_add - append one, and drop the oldest beyond the limit.
+ *
+ * errors:  -errno
+ * threads: one writer per file; it waits for the disk */
+int incident_file_add(const char *path, json_t *incident);
+
+#endif

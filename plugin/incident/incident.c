@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Collects the facts of the present incident: no I/O, no thread. */
+#include "plugin/incident/incident.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/scoped.h"
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct incident present; /* guarded by lock */
+
+static void
+begin_locked(uint64_t began_ms, const char *cause)
+{
+    if (present.began_ms)
+        return;
+    present.began_ms = began_ms;
+    snprintf(present.cause, sizeof present.cause, "%s", cause);
+}
+
+/* Each name is listed once, if it fits. */
+static void
+add_name(char *list, size_t room, const char *name)
+{
+    size_t used = strlen(list), len = strlen(name);
+
+    for (const char *at = list; *at; at += *at == ',') {
+        if (strcspn(at, ",") == len && strncmp(at, name, len) == 0)
+            return;
+        at += strcspn(at, ",");
+    }
+    if (used + 1 + len < room)
+        snprintf(list + used, room - used, "%s%s", used ? "," : "", name);
+}
+
+void
+incident_note_route(const struct incident_route *r)
+{
+    uint64_t now_ms = clock_real_ms();
+
+    SCOPED_LOCK(&lock);
+    if (present.absent_ms && r->open) {
+        present.wait_ms = MAX(present.wait_ms, now_ms - present.absent_ms);
+        present.absent_ms = 0;
+    }
+    if (r->open && !r->cause) {
+        if (present.began_ms && !present.ended_ms)
+            present.ended_ms = now_ms;
+        return;
+    }
+    if (r->cause)
+        begin_locked(now_ms, r->cause);
+    present.ended_ms = 0;
+    if (r->peer)
+        add_name(present.peers, sizeof present.peers, r->peer);
+}
+
+void
+incident_note_fence(const char *host)
+{
+    SCOPED_LOCK(&lock);
+    begin_locked(clock_real_ms(), "the previous plugin left writes in flight");
+    add_name(present.fenced, sizeof present.fenced, host);
+}
+
+void
+incident_inherit(const struct incident *old, uint64_t ran_ms)
+{
+    SCOPED_LOCK(&lock);
+    present = *old;
+    present.cause[sizeof present.cause - 1] = '\0';
+    present.peers[sizeof present.peers - 1] = '\0';
+    present.fenced[sizeof present.fenced - 1] = '\0';
+    present.ended_ms = 0;
+    if (!present.absent_ms)
+        present.absent_ms = ran_ms;
+    begin_locked(ran_ms, "the plugin was restarted");
+}
+
+bool
+incident_poll(uint64_t answered_ms, uint64_t waiting_ms, struct incident *i)
+{
+    uint64_t now_ms = clock_real_ms();
+    bool over;
+
+    SCOPED_LOCK(&lock);
+    if (!present.began_ms && answered_ms >= INCIDENT_WAIT_MS) {
+        begin_locked(now_ms - answered_ms, "a request completed late");
+        present.ended_ms = now_ms;
+    }
+    if (present.began_ms)
+        present.wait_ms = MAX(present.wait_ms, MAX(answered_ms, waiting_ms));
+    over = present.ended_ms && present.ended_ms + waiting_ms <= now_ms;
+    *i = present;
+    if (over)
+        present = (struct incident){0};
+    return over;
+}
