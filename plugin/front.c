@@ -84,6 +84,7 @@ serve_router(struct front *f)
         if (now != FRONT_SERVE && f->in_flight == 0)
             return;
         f->turn(now);
+        atomic_store_explicit(&f->woken, false, memory_order_relaxed);
     }
 }
 
@@ -107,6 +108,18 @@ wake_all_locked(void)
     pthread_cond_broadcast(&moved);
     LIST_FOREACH(f, &joined, entry)
     lun_queue_interrupt(loop_queue(f->loop));
+}
+
+bool
+fronts_have_run(void)
+{
+    bool all = true;
+
+    SCOPED_LOCK(&lock);
+    for (struct front *f = LIST_FIRST(&joined); f; f = LIST_NEXT(f, entry))
+        all &= !atomic_exchange(&f->woken, true);
+    wake_all_locked();
+    return all;
 }
 
 void

@@ -25,6 +25,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/memory.h"
+#include "common/control/watchdog.h"
 #include "common/scoped.h"
 #include "common/control/control.h"
 #include "common/control/unix_socket.h"
@@ -327,6 +328,7 @@ detour_after_fork(void)
         !privileges_drop(&parameters,
                          (const char *[]){control_path, late_socket}))
         return -1;
+    watchdog_start(fronts_have_run);
     recorder_init(&parameters, control_path);
     router = router_start(&opt, err, sizeof err);
     if (!router) {

@@ -23,6 +23,7 @@
 #include "common/file/shared.h"
 #include "common/listen.h"
 #include "common/log.h"
+#include "common/control/watchdog.h"
 #include "common/link/certs.h"
 #include "common/control/control.h"
 #include "lun/helper/separate.h"
@@ -410,6 +411,7 @@ main(int argc, char **argv)
     } else if (!drop_privileges(c)) {
         status = 1;
     } else {
+        watchdog_start(NULL);
         signals = block_signals();
         status = 1;
         if (signals < 0)

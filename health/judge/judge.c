@@ -89,6 +89,17 @@ check_configuration(struct bench *b, const char *lun, const json_t *answer)
     bench_add(b, &c);
 }
 
+/* The same for all LUNs, so that they share one cause. */
+static const char *
+advice_if_silent(const char *process)
+{
+    if (strcmp(process, "proxy") == 0)
+        return "Peers cannot fail over through a proxy that is stopped or "
+               "hangs. Check it: systemctl status detour-proxy";
+    return "VMs wait while their plugin is stopped or hangs. Check it: "
+           "systemctl status detour-plugin@LUN, or detour-vhost@DISK";
+}
+
 static void
 check_process(struct bench *b, const struct picture_source *s)
 {
@@ -99,8 +110,7 @@ check_process(struct bench *b, const struct picture_source *s)
         .aspect = "process",
         .level = silent ? LEVEL_FAIL : LEVEL_PASS,
         .value = json_string(silent ? "silent" : "answers"),
-        .advice =
-            "Check the service and its log. See DIAGNOSTICS in detourctl(8).",
+        .advice = advice_if_silent(s->name),
     };
 
     turn_to(b, s->name, s->answered_ms);

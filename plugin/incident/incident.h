@@ -24,9 +24,10 @@ struct incident {
 };
 
 struct incident_route {
-    bool open;         /* the route takes requests */
-    const char *peer;  /* that carries them; or NULL */
-    const char *cause; /* NULL: the local paths serve, or are being opened for the
+    bool open;        /* the route takes requests */
+    const char *peer; /* that carries them; or NULL */
+    const char
+        *cause; /* NULL: the local paths serve, or are being opened for the
                           first time */
 };
 
