@@ -5,6 +5,7 @@
 #ifndef DETOUR_LUN_BACKEND_H
 #define DETOUR_LUN_BACKEND_H
 
+#include "lun/keys/aborts.h"
 #include "lun/keys/fence.h"
 #include "lun/lun.h"
 
@@ -60,11 +61,15 @@ struct lun_backend {
      *
      * read_keys     chooses via, or keeps it, and restores a lost reservation
      * preempt       gives a result for each victim, as fence_preempted takes it
-     * reset         waits for an earlier reset of the same number, if there is
+     * await_abort   aborts_result, after waiting for a running abort
+     * reset         waits for an earlier reset of the same number, if there is;
+     *               returns 1 if it has only waited for other hosts' aborts
      * unregistered  via has no key; returns the fence's error */
     int (*read_keys)(void *b, struct lun_via *via, struct lun_keys *keys);
     void (*preempt)(void *b, const struct lun_via *via, const uint64_t *victims,
                     size_t n, int *results);
+    int (*await_abort)(void *b, uint64_t victim, uint64_t seen_ms,
+                       uint64_t deadline_ms);
     int (*reset)(void *b, const struct lun_via *via, unsigned number);
     int (*unregistered)(void *b, const struct lun_via *via);
 

@@ -58,6 +58,7 @@ static void
 free_lun(struct lun *l)
 {
     flushes_fini(&l->flushes);
+    lun_fences_fini(l);
     map_strings(&l->opt, free_string);
     pthread_cond_destroy(&l->fenced);
     pthread_mutex_destroy(&l->keys_lock);

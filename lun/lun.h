@@ -509,6 +509,10 @@ struct lun_keys {
     uint64_t asked_ms, answered_ms;
     uint32_t generation;   /* PRGENERATION */
     bool reserved, usable; /* by whomever; with a type that detour can use */
+    /* How the target fences. */
+    bool abort_only; /* NVMe: an abort covers all that the key's host has sent,
+                        and nothing can replace an abort that has failed */
+    bool skips_replace; /* generation does not count a replaced key */
     size_t n;
     uint64_t
         keys[LUN_KEYS_MAX + 1]; /* the last shows that there are too many */
@@ -525,16 +529,18 @@ bool lun_get_keys(struct lun *l, struct lun_keys *k);
 /* lun_fence - cut a host off: nothing it sent takes effect afterwards.
  *
  * Preempts every key of that host, and resets the LUN where no abort of ours
- * has ended its commands: lun/keys/fence.h.  A device that has no LUN RESET
- * (NVMe) does without one.  A reset that outlasts deadline_ms counts for the
- * next call.
+ * has ended its commands: lun/keys/fence.h.  An abort or a reset that outlasts
+ * deadline_ms counts for the next call.
  *
  * errors:  -EBADE we are not registered ourselves; -EOPNOTSUPP with
  *          LUN_FENCE_DRAIN; -EPERM the first reservation is pending, the
  *          target cannot fence, or with LUN_RESERVE_NEVER the LUN is not
  *          reserved before or after the fence;
  *          path errors, -EAGAIN, -ETIMEDOUT: assume nothing.
- *          -ENOLINK also if all paths were down at some time during the call
+ *          -ENOLINK also if all paths were down at some time during the call.
+ *          Without a LUN RESET (NVMe): -ENOTRECOVERABLE our abort has failed or
+ *          is late; -EIDRM something else has removed the key.  A fence is
+ *          possible again when that host has a new key.
  * threads: any
  */
 int lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms);

@@ -2,6 +2,7 @@
 /* Carries out the steps of lun/keys/fence.h on either backend, and resets the
  * LUN after the array has lost its keys.  Any thread enters here. */
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
@@ -12,7 +13,8 @@
 #include "lun/lun_impl.h"
 
 /* After a command that got no answer, until another path may be there. */
-#define RETRY_MS 20
+#define RETRY_MS      20
+#define RETRY_MOST_MS 160
 
 /* The reset after lost keys waits for this many prompt key checks in a row.  A
  * failover that needs a reset anyway then comes first, and a slow array gets no
@@ -58,11 +60,51 @@ lun_note_fence(struct lun *l, enum lun_fence_news news)
     l->backend->note_fence(l->b, news);
 }
 
+/* A fence that has failed is kept, so that its aborts count for the next. */
+struct fence_try {
+    struct fence fence;
+    struct lun_via via;
+    uint64_t registration_no;
+    struct fence_try *next;
+};
+
+static struct fence_try **
+failed_fence_locked(struct lun *l, unsigned host)
+{
+    struct fence_try **at = &l->failed_fences;
+
+    while (*at && (*at)->fence.host != host)
+        at = &(*at)->next;
+    return at;
+}
+
+void
+lun_fences_fini(struct lun *l)
+{
+    for (struct fence_try *t; (t = l->failed_fences); free(t))
+        l->failed_fences = t->next;
+}
+
+/* Is the abort of a failed fence still running, or has it just succeeded? */
+static bool
+is_aborting(struct lun *l, unsigned host)
+{
+    uint64_t now_ms = clock_ms(), victim;
+    const struct fence_try *t;
+
+    pthread_mutex_lock(&l->lock);
+    t = *failed_fence_locked(l, host);
+    victim = t && t->fence.nvictims > 0 ? t->fence.victims[0] : 0;
+    pthread_mutex_unlock(&l->lock);
+    return victim && l->backend->await_abort(
+                         l->b, victim, now_ms - FENCE_FILE_MS, 0) != -ENOENT;
+}
+
 bool
 lun_has_fenced(struct lun *l, unsigned host)
 {
     return host > 0 && host <= KEY_HOST_MAX &&
-           (LOCKED(&l->lock, l->fencing[host]) ||
+           (LOCKED(&l->lock, l->fencing[host]) || is_aborting(l, host) ||
             LOCKED(&l->keys_lock, fence_holds(&l->known_keys, host)) ||
             fence_file_load(l->opt.rundir, l->opt.name).host == host);
 }
@@ -129,9 +171,11 @@ reset(struct lun *l, struct fence *f, const struct lun_via *via)
 {
     int err = l->backend->reset(l->b, via, f->reset_no);
 
-    if (err)
+    if (err < 0)
         return err;
-    if (f->accounted)
+    if (err)
+        log_debug("lun %s: all earlier aborts have completed", l->opt.name);
+    else if (f->accounted)
         log_info("lun %s: the array may have lost its keys: sent a LUN RESET",
                  l->opt.name);
     else
@@ -153,6 +197,30 @@ pause_for(struct lun *l, unsigned ms, uint64_t deadline_ms)
         ;
 }
 
+/* A key that our own abort has removed calls for no reset, however long that
+ * abort takes.
+ *
+ * returns: 0 go on with keys; 1 they are outdated by the wait; -ETIMEDOUT */
+static int
+await_aborts(struct lun *l, struct fence *f, const struct lun_keys *keys,
+             uint64_t deadline_ms)
+{
+    bool waited = false;
+
+    for (uint64_t victim; (victim = fence_next_vanished(f, keys));) {
+        uint64_t seen_ms = f->expected.asked_ms;
+        int err = l->backend->await_abort(l->b, victim, seen_ms, 0);
+
+        waited |= err != -ENOENT;
+        if (err == -EINPROGRESS)
+            err = l->backend->await_abort(l->b, victim, seen_ms, deadline_ms);
+        if (err)
+            return err == -EINPROGRESS ? -ETIMEDOUT : waited;
+        fence_aborted_late(f, victim);
+    }
+    return waited;
+}
+
 /* A host that has lost all its paths meanwhile cannot serve the client that
  * asked.  Its fence would only cost the next peer a LUN RESET.
  *
@@ -164,14 +232,21 @@ take_step(struct lun *l, struct fence *f, struct lun_via *via, unsigned outages)
     enum fence_step step;
     int err = l->backend->read_keys(l->b, via, &keys);
 
+    /* A busy array does not end the fence: the next peer would find no key. */
+    if (f->preempted && (err == -EIO || err == -EAGAIN))
+        return -ERESTART;
+    if (!err)
+        err = await_aborts(l, f, &keys, via->deadline_ms);
     if (err)
-        return err;
+        return err < 0 ? err : 0;
     step = LOCKED(&l->keys_lock,
                   fence_next(f, &l->known_keys, &keys, via->nexus, via->key));
     if (step == FENCE_DONE)
         return 1;
     if (step == FENCE_UNREGISTERED)
         return l->backend->unregistered(l->b, via);
+    if (step == FENCE_IMPOSSIBLE)
+        return -EIDRM;
     if (l->outages != outages)
         return -ENOLINK;
     if (step == FENCE_PREEMPT)
@@ -186,16 +261,64 @@ int
 lun_fence_via(struct lun *l, struct fence *f, struct lun_via *via)
 {
     unsigned outages = l->outages;
+    unsigned restarts = 0;
 
     do {
         int err = take_step(l, f, via, outages);
 
         if (err == -ERESTART)
-            pause_for(l, RETRY_MS, via->deadline_ms);
+            pause_for(
+                l, clock_patience_ms(RETRY_MS, restarts++ / 4, RETRY_MOST_MS),
+                via->deadline_ms);
         else if (err)
             return err < 0 ? err : 0;
     } while (clock_ms() < via->deadline_ms);
     return -ETIMEDOUT;
+}
+
+/* returns: NULL without memory */
+static struct fence_try *
+begin_try_locked(struct lun *l, unsigned host)
+{
+    struct fence_try **at = failed_fence_locked(l, host);
+    struct fence_try *t = *at;
+
+    if (t)
+        *at = t->next;
+    if (t && t->registration_no == l->registration_no) {
+        fence_resume(&t->fence);
+        return t;
+    }
+    free(t);
+    t = calloc(1, sizeof *t);
+    if (t) {
+        t->fence.host = host;
+        t->registration_no = l->registration_no;
+    }
+    return t;
+}
+
+static int
+try_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
+{
+    struct fence_try *t = LOCKED(&l->lock, begin_try_locked(l, host));
+    struct fence_result result;
+    int err;
+
+    if (!t)
+        return -ENOMEM;
+    t->via.deadline_ms = deadline_ms;
+    err = lun_fence_via(l, &t->fence, &t->via);
+    if (err && t->fence.preempted && err != -EOPNOTSUPP) {
+        err = t->fence.expected.abort_only ? -ENOTRECOVERABLE : err;
+        LOCKED(&l->lock, t->next = l->failed_fences, l->failed_fences = t);
+        return err;
+    }
+    result = LOCKED(&l->keys_lock, fence_result_of(&t->fence, &l->known_keys));
+    if (!err && result.host != FENCE_NO_HOST)
+        fence_file_save(l->opt.rundir, l->opt.name, &result);
+    free(t);
+    return err;
 }
 
 /* All plugins of a host ask for its fence at the same moment.  Side by side,
@@ -204,9 +327,6 @@ lun_fence_via(struct lun *l, struct fence *f, struct lun_via *via)
 int
 lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
 {
-    struct lun_via via = {.deadline_ms = deadline_ms};
-    struct fence f = {.host = host};
-    struct fence_result result;
     bool busy;
     int err;
 
@@ -217,11 +337,10 @@ lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
     l->fencing[host] = true;
     pthread_mutex_unlock(&l->lock);
     if (busy)
-        return -ETIMEDOUT;
-    err = lun_fence_via(l, &f, &via);
-    result = LOCKED(&l->keys_lock, fence_result_of(&f, &l->known_keys));
-    if (!err && result.host != FENCE_NO_HOST)
-        fence_file_save(l->opt.rundir, l->opt.name, &result);
+        return LOCKED(&l->keys_lock, l->known_keys.keys.abort_only)
+                   ? -ENOTRECOVERABLE
+                   : -ETIMEDOUT;
+    err = try_fence(l, host, deadline_ms);
     LOCKED(&l->lock, l->fencing[host] = false;
            pthread_cond_broadcast(&l->fenced));
     return err;

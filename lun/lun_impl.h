@@ -32,10 +32,11 @@ struct lun {
     uint64_t drain_no;  /* and how often that was news */
     enum lun_reservation reservation;
     uint32_t missing;
-    bool reserve_due;               /* it was due once, and stays so */
-    struct reserve_memory memory;   /* of an earlier process */
-    bool fencing[KEY_HOST_MAX + 1]; /* a fence of that host is running */
-    pthread_cond_t fenced;          /* one has ended */
+    bool reserve_due;                /* it was due once, and stays so */
+    struct reserve_memory memory;    /* of an earlier process */
+    bool fencing[KEY_HOST_MAX + 1];  /* a fence of that host is running */
+    pthread_cond_t fenced;           /* one has ended */
+    struct fence_try *failed_fences; /* a list; at most one for each host */
 
     /* copies; known is written last and read first */
     atomic_bool known, wrong_id, readonly, can_trim, can_zero, write_cache;
@@ -55,6 +56,9 @@ struct lun {
 
 /* lun_fence_in_turn - lun_fence_via, after other fences of the same host. */
 int lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms);
+
+/* lun_fences_fini - free failed_fences. */
+void lun_fences_fini(struct lun *l);
 
 /* lun_keys_checked - a key check that began at began_ms has ended with err.
  * Sends the reset after lost keys, or its receipt, if that is due. */

@@ -677,6 +677,7 @@ const struct lun_backend lun_backend_block = {
     .clear = block_clear,
     .read_keys = block_read_keys,
     .preempt = block_pr_preempt,
+    .await_abort = block_pr_await_abort,
     .reset = block_pr_reset,
     .unregistered = block_unregistered,
     .reset_saves_one = block_pr_reset_saves_one,

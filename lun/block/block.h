@@ -108,6 +108,7 @@ struct block {
 
     pthread_mutex_t lock;
     pthread_cond_t moved; /* something below changed */
+    struct aborts aborts; /* guarded by lock */
     /* guarded by lock */
     struct lun *lun;       /* NULL: destroyed, tell nobody */
     unsigned notifying;    /* threads inside lun_changed */

@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rules.h"
+#include "common/thread.h"
 #include "lun/block/reset.h"
 #include "lun/disk/disk.h"
 #include "lun/disk/kept.h"
@@ -31,6 +32,7 @@ struct args {
     int (*send)(const struct disk *disk, struct args *a);
     char path[SYSFS_NAME_MAX]; /* below the device; "": the device itself */
     uint64_t own, victim;
+    uint64_t asked_ms; /* when the first path was tried */
     bool patient;    /* a path that does not answer is not left for the next */
     bool lost_write; /* sg_take_lost_write */
     bool is_map;     /* block_good_disks, for a REGISTER */
@@ -246,7 +248,8 @@ static int
 ask(struct block *b, int (*send)(const struct disk *, struct args *),
     uint64_t own, uint64_t victim, uint64_t deadline_ms)
 {
-    struct args a = {.send = send, .own = own, .victim = victim};
+    struct args a = {
+        .send = send, .own = own, .victim = victim, .asked_ms = clock_ms()};
 
     snprintf(a.statedir, sizeof a.statedir, "%s", b->opt->statedir);
     return send_once(b, &a, deadline_ms);
@@ -549,14 +552,39 @@ remove_victim(const struct disk *disk, enum disk_command how,
                : err;
 }
 
+/* An abort on another path has not completed.  Either that path is silent, or
+ * the array is working on it.  Only the first case calls for another command.
+ *
+ * errors:  -ETIMEDOUT the first abort has removed the key */
+static int
+check_earlier_abort(const struct disk *disk, struct args *a)
+{
+    int err = block_pr_await_abort(a->b, a->victim, a->asked_ms, 0);
+
+    if (err == -ENOENT)
+        return 0;
+    err = disk_read_keys(disk, &a->state, false);
+    if (err)
+        return err;
+    return key_among(a->state.keys, a->state.n, a->victim) ? 0 : -ETIMEDOUT;
+}
+
 static int
 preempt_abort(const struct disk *disk, struct args *a)
 {
-    int partly = aborts_partly(disk, a->statedir);
+    struct block *b = a->b;
+    int err = aborts_partly(disk, a->statedir);
 
-    if (partly)
-        return partly < 0 ? partly : -EOPNOTSUPP;
-    return remove_victim(disk, DISK_PREEMPT_ABORT, a);
+    if (!err)
+        err = check_earlier_abort(disk, a);
+    if (err)
+        return err < 0 ? err : -EOPNOTSUPP;
+    LOCKED(&b->lock, aborts_sent(&b->aborts, a->victim, clock_ms()));
+    err = remove_victim(disk, DISK_PREEMPT_ABORT, a);
+    SCOPED_LOCK(&b->lock);
+    aborts_ended(&b->aborts, a->victim, err, clock_ms());
+    pthread_cond_broadcast(&b->moved);
+    return err;
 }
 
 static int
@@ -624,6 +652,20 @@ block_pr_preempt(void *b, const struct lun_via *via, const uint64_t *victims,
     }
 }
 
+int
+block_pr_await_abort(void *opaque, uint64_t victim, uint64_t seen_ms,
+                     uint64_t deadline_ms)
+{
+    struct block *b = opaque;
+    int err;
+
+    SCOPED_LOCK(&b->lock);
+    do
+        err = aborts_result(&b->aborts, victim, seen_ms, clock_ms());
+    while (err == -EINPROGRESS && wait_cond(&b->moved, &b->lock, deadline_ms));
+    return err;
+}
+
 /* ---- resetting --------------------------------------------------- */
 
 static int
@@ -666,6 +708,21 @@ reset(const struct disk *disk, struct args *a)
     return reset_in_turn(*disk, &order, a->deadline_ms);
 }
 
+/* Linux's NVMe target runs one preempt at a time, and its aborts never fail
+ * (pr_sem in drivers/nvme/target/pr.c).  A preempt of a key that nobody has
+ * therefore waits for all earlier aborts.  Other NVMe targets have
+ * lun_keys.abort_only, and never get here. */
+static int
+await_other_aborts(const struct disk *disk, struct args *a)
+{
+    int err = disk_command(disk, DISK_IS_SCSI, 0, 0);
+
+    if (err)
+        return err < 0 ? err : -EIDRM;
+    err = disk_command(disk, DISK_PREEMPT_ABORT, a->own, a->victim);
+    return err == -EBADE ? 0 : err;
+}
+
 int
 block_pr_reset(void *opaque, const struct lun_via *via, unsigned number)
 {
@@ -686,8 +743,7 @@ block_pr_reset(void *opaque, const struct lun_via *via, unsigned number)
                     b->name);
     if (err != -EOPNOTSUPP)
         return err;
-    /* Without a LUN RESET (NVMe), hosts remove a key with an abort or not at
-     * all.  A key that nobody has shows whether the target knows that abort. */
-    err = ask(b, preempt_abort, via->key, key_pack(nobody), via->deadline_ms);
-    return err == -EBADE ? 0 : err;
+    err = ask(b, await_other_aborts, via->key, key_pack(nobody),
+              via->deadline_ms);
+    return err ? err : 1;
 }

@@ -56,6 +56,8 @@ int block_pr_clear(struct block *b, uint64_t own, uint64_t deadline_ms);
  * it is silent (lun/block/reset.h). */
 void block_pr_preempt(void *b, const struct lun_via *via,
                       const uint64_t *victims, size_t n, int *results);
+int block_pr_await_abort(void *b, uint64_t victim, uint64_t seen_ms,
+                         uint64_t deadline_ms);
 int block_pr_reset(void *b, const struct lun_via *via, unsigned number);
 bool block_pr_reset_saves_one(void *b, uint64_t deadline_ms);
 void block_pr_add_receipt(void *b, uint64_t key, uint64_t deadline_ms);

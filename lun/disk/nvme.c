@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 /* sysfs, for namespace 1 of subsystem 0 and its controllers 0 and 1:
  *
@@ -137,4 +138,15 @@ nvme_names(const char *name)
         len = 4;
     snprintf(a.revision, sizeof a.revision, "%.4s", firmware + len - 4);
     return a;
+}
+
+struct lun_array
+nvme_names_of(int fd)
+{
+    char name[SYSFS_NAME_MAX], disk[SYSFS_NAME_MAX];
+    struct stat st;
+
+    if (fstat(fd, &st) < 0 || sysfs_name(st.st_rdev, name) < 0)
+        return (struct lun_array){.vendor = ""};
+    return nvme_names(sysfs_whole_disk(name, disk) ? disk : name);
 }

@@ -42,4 +42,7 @@ bool nvme_path_usable(const struct nvme_path *p);
  * target its start, the kernel's version.  All empty if it is no namespace. */
 struct lun_array nvme_names(const char *name);
 
+/* nvme_names_of - the same for an open namespace, or a partition of one. */
+struct lun_array nvme_names_of(int fd);
+
 #endif

@@ -7,8 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define RESERVATION_REPORT 0x0E
-#define REGISTRANTS_ONLY   3
+#define RESERVATION_REGISTER 0x0D
+#define REGISTER_REPLACE     2
+#define REGISTER_IGNORE_KEY  8
+#define RESERVATION_REPORT   0x0E
+#define REGISTRANTS_ONLY     3
 
 /* The status code and, from bit 8, its type. */
 enum {
@@ -64,6 +67,22 @@ nvme_command_run(int fd, unsigned long request, struct nvme_passthru_cmd *c)
         return (status & STATUS_MASK) >> 8 == STATUS_TYPE_PATH ? -ENOLINK
                                                                : -EIO;
     }
+}
+
+int
+nvme_command_register(int fd, uint32_t nsid, const struct pr_registration *r)
+{
+    uint64_t keys[2] = {htole64(r->old_key), htole64(r->new_key)};
+    struct nvme_passthru_cmd c = {
+        .opcode = RESERVATION_REGISTER,
+        .nsid = nsid,
+        .addr = (uintptr_t)keys,
+        .data_len = sizeof keys,
+        .cdw10 = (r->old_key ? REGISTER_REPLACE : 0) |
+                 (r->flags & PR_FL_IGNORE_KEY ? REGISTER_IGNORE_KEY : 0),
+    };
+
+    return nvme_command_run(fd, NVME_IOCTL_IO_CMD, &c);
 }
 
 static int

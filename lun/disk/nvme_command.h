@@ -5,6 +5,7 @@
 #define DETOUR_LUN_NVME_COMMAND_H
 
 #include <linux/nvme_ioctl.h>
+#include <linux/pr.h>
 #include <stdint.h>
 #include <sys/ioctl.h>
 
@@ -33,5 +34,14 @@ int nvme_command_run(int fd, unsigned long request,
  * source:  NVMe Base Specification 2.0, 7.5
  */
 int nvme_command_report(int fd, uint32_t nsid, struct lun_keys *s);
+
+/* nvme_command_register - a Reservation Register as Linux makes it of r, but
+ * without asking the target to keep it through a power loss.
+ *
+ * errors:  as nvme_command_run
+ * source:  NVMe Base Specification 2.0, 7.3
+ */
+int nvme_command_register(int fd, uint32_t nsid,
+                          const struct pr_registration *r);
 
 #endif

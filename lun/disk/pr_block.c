@@ -7,10 +7,14 @@
 #include <stdlib.h>
 #include <sys/ioctl.h>
 
+#include "common/clock.h"
 #include "common/thread.h"
+#include "lun/disk/nvme.h"
 #include "lun/disk/nvme_command.h"
 #include "lun/disk/pr_wire.h"
+#include "lun/disk/quirk.h"
 #include "lun/disk/sg.h"
+#include "lun/keys/key.h"
 
 /* linux/pr.h of Linux 6.19 */
 #ifndef IOC_PR_READ_KEYS
@@ -43,6 +47,7 @@ struct pr_read_reservation {
 #define STATUS_MASK                 0xff
 #define DRIVER_MASK                 (0x7f << 24)
 #define NVME_CONFLICT               0x83 /* no SCSI status is odd */
+#define NVME_DO_NOT_RETRY           0x4000
 #define NVME_STATUS_MASK            0x7ff
 
 /* The kernel does not tell what the CHECK CONDITION was; mostly it is one
@@ -55,17 +60,17 @@ judge(int answer)
     if ((answer & STATUS_MASK) == STATUS_RESERVATION_CONFLICT ||
         (answer & NVME_STATUS_MASK) == NVME_CONFLICT)
         return -EBADE;
-    if (answer == STATUS_CHECK_CONDITION || answer == STATUS_TARGET_FAILURE)
+    if (answer == STATUS_TARGET_FAILURE)
         return -EIO;
-    return answer & ~STATUS_MASK ? -ENOLINK : -EIO;
+    return answer & ~(STATUS_MASK | NVME_DO_NOT_RETRY) ? -ENOLINK : -EIO;
 }
 
 static int
-pr_ioctl(int fd, unsigned long request, void *arg)
+try_ioctl(int fd, unsigned long request, void *arg, int tries)
 {
     int ret = 0;
 
-    for (int i = 0; i < TRIES; i++) {
+    for (int i = 0; i < tries; i++) {
         ret = ioctl(fd, request, arg);
         if (ret > 0)
             ret &= ~DRIVER_MASK;
@@ -75,6 +80,42 @@ pr_ioctl(int fd, unsigned long request, void *arg)
     if (ret < 0)
         return errno == ENOTTY || errno == EINVAL ? -EOPNOTSUPP : -errno;
     return ret == 0 ? 0 : judge(ret);
+}
+
+static int
+pr_ioctl(int fd, unsigned long request, void *arg)
+{
+    return try_ioctl(fd, request, arg, TRIES);
+}
+
+/* Unlike the ioctls, this shows why a command has failed.  errors: sg_write */
+static int
+reserve_out(int fd, struct pr_wire_command c)
+{
+    uint8_t cdb[PR_WIRE_CDB_LEN], list[PR_WIRE_LIST_LEN];
+
+    pr_wire_out(cdb, list, c);
+    return sg_write(fd, cdb, sizeof cdb, list, sizeof list);
+}
+
+enum target {
+    TARGET_SCSI,
+    TARGET_NVME,
+    TARGET_LINUX_NVME,
+    TARGET_SPDK,
+};
+
+static enum target
+target_of(int fd)
+{
+    struct lun_array names;
+
+    if (!nvme_command_namespace(fd))
+        return TARGET_SCSI;
+    names = nvme_names_of(fd);
+    if (quirk_is_spdk(&names))
+        return TARGET_SPDK;
+    return quirk_is_linux_nvme(&names) ? TARGET_LINUX_NVME : TARGET_NVME;
 }
 
 /* PERSISTENT RESERVE IN; returns the bytes that came. */
@@ -146,10 +187,13 @@ ask_twice(int (*ask)(int, struct lun_keys *, uint32_t), int fd,
 int
 pr_block_read_keys(int fd, struct lun_keys *s)
 {
+    enum target target = target_of(fd);
     uint32_t nsid;
     int err;
 
     s->n = 0;
+    s->abort_only = target == TARGET_NVME || target == TARGET_SPDK;
+    s->skips_replace = target == TARGET_SPDK;
     err = ask_twice(ask_kernel, fd, s);
     if (err != -EOPNOTSUPP)
         return err;
@@ -253,11 +297,35 @@ pr_block_read_both(int fd, struct lun_keys *s, bool at_once)
     return 0;
 }
 
+/* Linux always sets APTPL, which tgt and FreeBSD's ctld refuse as an invalid
+ * field.  No other failure may drop that bit, because the last REGISTER of any
+ * host decides it for all keys.  On NVMe the setting is left as it is. */
+static int
+send_register(int fd, struct pr_registration *r)
+{
+    struct pr_wire_command c = {r->flags & PR_FL_IGNORE_KEY ? PR_REGISTER_IGNORE
+                                                            : PR_REGISTER,
+                                r->old_key, r->new_key, .persists = true};
+    int first = pr_ioctl(fd, IOC_PR_REGISTER, r), err;
+    uint32_t nsid;
+
+    if (first != -EIO && first != -EOPNOTSUPP)
+        return first;
+    nsid = nvme_command_namespace(fd);
+    err = nsid ? nvme_command_register(fd, nsid, r) : reserve_out(fd, c);
+    c.persists = false;
+    if (!nsid && err == -EINVAL)
+        err = reserve_out(fd, c);
+    if (err == -EAGAIN || err == -EUSERS)
+        return -EIO;
+    return !err || err == -EBADE ? err : first;
+}
+
 int
 pr_block_register(int fd, uint64_t key)
 {
     struct pr_registration out = {.new_key = key, .flags = PR_FL_IGNORE_KEY};
-    int err = pr_ioctl(fd, IOC_PR_REGISTER, &out);
+    int err = send_register(fd, &out);
 
     if (err != -EBADE)
         return err;
@@ -266,7 +334,7 @@ pr_block_register(int fd, uint64_t key)
      * drivers/nvme/host/pr.c).  That alone will not do: Linux's target long
      * refused it to a host that has none. */
     out.old_key = key;
-    return pr_ioctl(fd, IOC_PR_REGISTER, &out);
+    return send_register(fd, &out);
 }
 
 int
@@ -274,25 +342,27 @@ pr_block_replace(int fd, uint64_t key, uint64_t by)
 {
     struct pr_registration out = {.old_key = key, .new_key = by};
 
-    return pr_ioctl(fd, IOC_PR_REGISTER, &out);
+    return send_register(fd, &out);
 }
 
 /* Both types let write who is registered.  Where one host holds the reservation
  * and preempts another's key, Linux's own NVMe target says that it was done and
  * keeps the key: nvmet_pr_preempt() in drivers/nvme/target/pr.c, before "nvmet:
  * fix preempt of another registrant by the reservation holder" of 2026.  All it
- * does is to change the type, so that the next PREEMPT works. */
+ * does is to change the type, so that the next PREEMPT works.  SPDK cannot
+ * restore the other type: lun/disk/quirk.h. */
 static enum pr_type
-type_for(int fd)
+type_for(enum target target)
 {
-    return nvme_command_namespace(fd) ? PR_WRITE_EXCLUSIVE_ALL_REGS
-                                      : PR_WRITE_EXCLUSIVE_REG_ONLY;
+    return target == TARGET_SCSI || target == TARGET_SPDK
+               ? PR_WRITE_EXCLUSIVE_REG_ONLY
+               : PR_WRITE_EXCLUSIVE_ALL_REGS;
 }
 
 int
 pr_block_reserve(int fd, uint64_t key)
 {
-    struct pr_reservation out = {.key = key, .type = type_for(fd)};
+    struct pr_reservation out = {.key = key, .type = type_for(target_of(fd))};
 
     return pr_ioctl(fd, IOC_PR_RESERVE, &out);
 }
@@ -305,13 +375,41 @@ pr_block_clear(int fd, uint64_t own)
     return pr_ioctl(fd, IOC_PR_CLEAR, &out);
 }
 
+/* SPDK also reports success if another host's abort has removed the key and then
+ * failed.  That cannot have happened this soon after the key was seen. */
+static int
+abort_on_spdk(int fd, struct pr_preempt *out)
+{
+    uint64_t until_ms = clock_real_ms() + QUIRK_SPDK_ABORT_MS * 99 / 100;
+    struct lun_keys keys;
+    int err = pr_block_read_keys(fd, &keys);
+
+    if (!err && !key_among(keys.keys, keys.n, out->new_key))
+        err = -EBADE;
+    if (!err)
+        err = try_ioctl(fd, IOC_PR_PREEMPT_ABORT, out, 1);
+    return !err && clock_real_ms() >= until_ms ? -EIO : err;
+}
+
 int
 pr_block_preempt(int fd, uint64_t own, uint64_t victim, bool abort)
 {
+    enum target target = target_of(fd);
     struct pr_preempt out = {
-        .old_key = own, .new_key = victim, .type = type_for(fd)};
-    int err = pr_ioctl(fd, abort ? IOC_PR_PREEMPT_ABORT : IOC_PR_PREEMPT, &out);
+        .old_key = own, .new_key = victim, .type = type_for(target)};
+    const struct pr_wire_command again = {.action = abort ? PR_PREEMPT_ABORT
+                                                          : PR_PREEMPT,
+                                          .key = own,
+                                          .other = victim};
+    /* NVMe has no unit attentions, and a second try would hide a failure. */
+    int err = abort && target == TARGET_SPDK
+                  ? abort_on_spdk(fd, &out)
+                  : try_ioctl(fd, abort ? IOC_PR_PREEMPT_ABORT : IOC_PR_PREEMPT,
+                              &out, target == TARGET_SCSI ? TRIES : 1);
 
-    /* an ILLEGAL REQUEST looks like any other CHECK CONDITION here */
-    return abort && err == -EIO ? -EOPNOTSUPP : err;
+    if (err != -EIO)
+        return err;
+    /* Only the sense data tell a refusal from a port that is not ready. */
+    err = target == TARGET_SCSI ? reserve_out(fd, again) : -EAGAIN;
+    return err == -EINVAL || err == -ENOTTY ? -EOPNOTSUPP : err;
 }

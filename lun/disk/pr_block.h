@@ -23,7 +23,8 @@ int pr_block_read_reservation(int fd, struct lun_keys *s);
  * side, which costs a thread and halves the time on a slow array. */
 int pr_block_read_both(int fd, struct lun_keys *s, bool at_once);
 
-/* pr_block_register - REGISTER AND IGNORE EXISTING KEY. */
+/* pr_block_register - REGISTER AND IGNORE EXISTING KEY.  The key is to
+ * survive a power loss (APTPL), unless the target refuses that. */
 int pr_block_register(int fd, uint64_t key);
 
 /* pr_block_replace - change the key of this nexus, perhaps to the same one.
@@ -33,8 +34,8 @@ int pr_block_register(int fd, uint64_t key);
  */
 int pr_block_replace(int fd, uint64_t key, uint64_t by);
 
-/* pr_block_reserve - RESERVE, write exclusive, registrants only; on NVMe all of
- * them hold it. */
+/* pr_block_reserve - RESERVE, write exclusive, registrants only; on most NVMe targets
+ * all of them hold it. */
 int pr_block_reserve(int fd, uint64_t key);
 
 /* pr_block_clear - CLEAR: no key and no reservation is left. */
@@ -44,6 +45,7 @@ int pr_block_clear(int fd, uint64_t own);
  * without; the kernel calls our own key old and the victim's new.
  *
  * errors:  -EOPNOTSUPP the target refuses this form
+ *          -EAGAIN it has failed for now, perhaps with the key removed
  */
 int pr_block_preempt(int fd, uint64_t own, uint64_t victim, bool abort);
 

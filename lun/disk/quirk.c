@@ -38,14 +38,27 @@ quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
 }
 
 bool
+quirk_is_linux_nvme(const struct lun_array *names)
+{
+    return strcmp(names->vendor, "NVMe") == 0 &&
+           strcmp(names->product, "Linux") == 0;
+}
+
+bool
+quirk_is_spdk(const struct lun_array *names)
+{
+    return strcmp(names->vendor, "NVMe") == 0 &&
+           strncmp(names->product, "SPDK", 4) == 0;
+}
+
+bool
 quirk_nvme_no_abort(const struct lun_array *names)
 {
     char *dot;
     unsigned long major = strtoul(names->revision, &dot, 10);
     unsigned long minor = *dot == '.' ? strtoul(dot + 1, NULL, 10) : 0;
 
-    return strcmp(names->vendor, "NVMe") == 0 &&
-           strcmp(names->product, "Linux") == 0 &&
+    return quirk_is_linux_nvme(names) &&
            (major < 7 || (major == 7 && minor < 3));
 }
 

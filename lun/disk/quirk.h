@@ -76,6 +76,26 @@ bool quirk_nvme_no_abort(const struct lun_array *names);
 #define QUIRK_LINUX_NVME                                                       \
     "before Linux 7.3 its NVMe target does not abort a fenced host's writes"
 
+/* quirk_is_linux_nvme, quirk_is_spdk - by their default model names.
+ *
+ * SPDK's NVMe target:
+ *
+ * - keeps the key that made an all-registrants reservation in its ptpl_file, and
+ *   refuses to load the namespace once that key is gone;
+ * - under a registrants-only reservation, completes the preempt of a key that
+ *   nobody has, even if it was queued behind an abort of that key that failed;
+ * - fails an abort after QUIRK_SPDK_ABORT_MS, with the key removed;
+ * - does not count a replaced key in its generation.
+ *
+ * shapes:  names as nvme_names has them
+ * source:  nvmf_ns_reservation_restore(), _acquire() and _register() in
+ *          lib/nvmf/subsystem.c, SPDK 26.05
+ */
+bool quirk_is_linux_nvme(const struct lun_array *names);
+bool quirk_is_spdk(const struct lun_array *names);
+
+#define QUIRK_SPDK_ABORT_MS 10000
+
 /* quirk_plain_only - do reservations guard plain WRITEs only?
  *
  * With LUN_FENCE_PR such a target gets no UNMAP and no WRITE SAME, since those

@@ -52,8 +52,10 @@ judge(const struct sg_io_hdr *h, unsigned *key)
     return h->status ? -EIO : 0;
 }
 
-int
-sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf, unsigned len)
+/* *verdict: of the last CHECK CONDITION, if there was one. */
+static int
+run(int fd, int direction, const uint8_t *cdb, uint8_t cdb_len, void *buf,
+    unsigned len, struct sense_verdict *verdict)
 {
     unsigned key = 0;
     int err = 0;
@@ -62,7 +64,7 @@ sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf, unsigned len)
         uint8_t sense[64] = {0};
         struct sg_io_hdr h = {
             .interface_id = 'S',
-            .dxfer_direction = SG_DXFER_FROM_DEV,
+            .dxfer_direction = direction,
             .cmd_len = cdb_len,
             .cmdp = (uint8_t *)cdb,
             .dxfer_len = len,
@@ -72,18 +74,41 @@ sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf, unsigned len)
             .timeout = COMMAND_TIMEOUT_MS,
         };
 
-        memset(buf, 0, len);
+        if (direction == SG_DXFER_FROM_DEV)
+            memset(buf, 0, len);
         if (ioctl(fd, SG_IO, &h) < 0)
             return errno == EINVAL ? -ENOTTY : -errno;
         err = judge(&h, &key);
         if (!err)
             return (int)len - h.resid;
-        if (sense_judge_data(sense, h.sb_len_wr).news & SENSE_LOST)
+        *verdict = sense_judge_data(sense, h.sb_len_wr);
+        if (verdict->news & SENSE_LOST)
             lost_write = true; /* and this command was not carried out */
         else if (key != SENSE_UNIT_ATTENTION)
             break;
     }
     return err;
+}
+
+int
+sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf, unsigned len)
+{
+    struct sense_verdict v;
+
+    return run(fd, SG_DXFER_FROM_DEV, cdb, cdb_len, buf, len, &v);
+}
+
+int
+sg_write(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf, unsigned len)
+{
+    struct sense_verdict v = {.action = SENSE_PATH};
+    int n = run(fd, SG_DXFER_TO_DEV, cdb, cdb_len, buf, len, &v);
+
+    if (n != -EIO && n != -EOPNOTSUPP)
+        return n < 0 ? n : 0;
+    if (v.action != SENSE_FAIL || v.error == -EIO)
+        return v.action == SENSE_PATH ? -ENOLINK : -EAGAIN;
+    return v.error == -EINVAL || v.error == -EUSERS ? v.error : -EOPNOTSUPP;
 }
 
 bool

@@ -21,6 +21,15 @@
 int sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
             unsigned len);
 
+/* sg_write - send a command that takes data, and judge it by lun/disk/sense.h.
+ *
+ * errors:  -EINVAL  an invalid field;  -EUSERS  no room for a registration
+ *          -EOPNOTSUPP  any other final answer;  -EAGAIN  not now
+ *          -ENOTTY, -EPERM, -EBADE, -ENOLINK  as sg_read
+ */
+int sg_write(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
+             unsigned len);
+
 /* sg_take_lost_write - has a command of this thread met a deferred error since
  * the last call?  It says that an acknowledged write was lost, and the array
  * reports it once. */

@@ -422,6 +422,7 @@ const struct lun_backend lun_backend_iscsi = {
     .clear = iscsi_clear,
     .read_keys = iscsi_fence_read_keys,
     .preempt = iscsi_reserve_preempt_abort,
+    .await_abort = iscsi_reserve_await_abort,
     .reset = iscsi_reserve_lun_reset,
     .unregistered = iscsi_fence_unregistered,
     .reset_saves_one = iscsi_fence_reset_saves_one,

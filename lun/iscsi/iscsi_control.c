@@ -63,6 +63,8 @@ done_locked(struct iscsi_path *p, struct iscsi_control *c, int error)
         p->lun->reset_open = 0;
     if (c->reset_no && !error)
         p->lun->reset_done = c->reset_no;
+    if (c->victim)
+        aborts_ended(&p->lun->aborts, c->victim, error, clock_ms());
     c->error = error;
     c->done = true;
     pthread_cond_broadcast(&p->lun->changed);
@@ -328,6 +330,8 @@ iscsi_control_post(struct iscsi_path *p, uint64_t nexus,
     }
     if (c->reset_no)
         p->lun->reset_open = c->reset_no;
+    if (c->victim)
+        aborts_sent(&p->lun->aborts, c->victim, clock_ms());
     c->refs++;
     STAILQ_INSERT_TAIL(&p->controls, c, link);
     iscsi_path_wake(p);

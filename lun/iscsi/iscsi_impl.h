@@ -238,6 +238,7 @@ struct iscsi_control {
     bool of_path;      /* its path's own: sent also while that is unsure */
     bool once;         /* the first answer ends it, whatever it is */
     bool optional;     /* it fails after a few tries, and its path does not */
+    uint64_t victim;   /* of a PREEMPT AND ABORT; or 0 */
     unsigned reset_no; /* for iscsi_lun.reset_done; or 0 */
     struct iscsi_command command; /* its data is in or out */
     uint8_t out[32];
@@ -469,6 +470,7 @@ struct iscsi_lun {
     unsigned strangers;    /* how often a path came to show another LUN */
     struct limit refusals; /* of registrations: they are tried for ever */
     unsigned reset_open, reset_done; /* numbers of LUN RESETs; or 0 */
+    struct aborts aborts;
     bool clearing; /* lun_clear has chosen the nexus of its fence */
     bool no_abort; /* PREEMPT AND ABORT is of no use, and we said so */
     bool no_reset; /* the last LUN RESET was refused, and we said so */

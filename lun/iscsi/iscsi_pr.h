@@ -51,6 +51,10 @@ bool iscsi_reserve_aborts(struct iscsi_lun *l);
  * times out is kept, and the next call with that number waits for it. */
 int iscsi_reserve_lun_reset(void *b, const struct lun_via *via,
                             unsigned number);
+
+/* iscsi_reserve_await_abort - as in lun/backend.h. */
+int iscsi_reserve_await_abort(void *b, uint64_t victim, uint64_t seen_ms,
+                              uint64_t deadline_ms);
 /* iscsi_reserve_clear - no key and no reservation is left. */
 int iscsi_reserve_clear(const struct lun_via *via);
 

@@ -72,6 +72,7 @@ look(const struct lun_via *via, struct lun_keys *keys,
     keys->n = (size_t)n;
     keys->reserved = r->type != 0;
     keys->usable = r->usable;
+    keys->abort_only = keys->skips_replace = false;
     /* The two commands ran side by side. */
     via->path->lun->keys_ms = 2 * (unsigned)(clock_ms() - asked_ms);
     lun_keys_read(via->path->lun->owner, keys, asked_ms);
@@ -106,6 +107,7 @@ post_out(const struct lun_via *via, const char *name, enum pr_wire_out action,
     c->command.dir = SCSI_XFER_WRITE;
     c->command.data = c->out;
     c->command.len = sizeof(list);
+    c->victim = action == PR_PREEMPT_ABORT ? other : 0;
     iscsi_control_post(via->path, via->nexus, c);
     return c;
 }
@@ -256,6 +258,21 @@ iscsi_reserve_preempt_abort(void *b, const struct lun_via *via,
     for (size_t at = 0; at < n; at += VICTIMS_MAX)
         preempt_together(b, via, victims + at, MIN(n - at, VICTIMS_MAX),
                          results + at);
+}
+
+int
+iscsi_reserve_await_abort(void *opaque, uint64_t victim, uint64_t seen_ms,
+                          uint64_t deadline_ms)
+{
+    struct iscsi_lun *l = opaque;
+    int err;
+
+    SCOPED_LOCK(&l->lock);
+    do
+        err = aborts_result(&l->aborts, victim, seen_ms, clock_ms());
+    while (err == -EINPROGRESS &&
+           wait_cond(&l->changed, &l->lock, deadline_ms));
+    return err;
 }
 
 int

@@ -84,7 +84,7 @@ fewest_commands(const struct fence_memory *m, const struct lun_keys *before,
 {
     struct lun_keys gone = *before;
     struct lun_keys added = {.n = 0};
-    size_t preempts = 0;
+    size_t preempts = 0, uncounted = 0;
 
     for (size_t i = 0; i < now->n; i++) {
         size_t at = key_find(gone.keys, gone.n, now->keys[i]);
@@ -94,11 +94,15 @@ fewest_commands(const struct fence_memory *m, const struct lun_keys *before,
         else
             added.keys[added.n++] = now->keys[i];
     }
-    for (size_t i = 0; i < gone.n; i++)
-        if (!is_repetition(&gone, i) &&
-            registrations_of(m, host_of(m, gone.keys[i]), &added) == 0)
+    for (size_t i = 0; i < gone.n; i++) {
+        if (is_repetition(&gone, i))
+            continue;
+        if (registrations_of(m, host_of(m, gone.keys[i]), &added) == 0)
             preempts++;
-    return added.n + preempts;
+        else
+            uncounted += now->skips_replace && uncounted < added.n;
+    }
+    return added.n - uncounted + preempts;
 }
 
 /* Could a key have come and gone between two readings?  That takes two more
@@ -186,9 +190,22 @@ count_replaced_keys(struct fence_memory *m, const struct lun_keys *now)
     }
 }
 
+/* Two threads' readings can complete in either order.  The older one would look
+ * like a restart of PRGENERATION, and cost the next fence a LUN RESET.  A real
+ * restart shows in the next reading. */
+static bool
+is_overtaken(const struct fence_memory *m, const struct lun_keys *keys)
+{
+    return keys->reserved && keys->generation < m->keys.generation &&
+           keys->asked_ms < m->keys.answered_ms;
+}
+
 void
 fence_follow(struct fence_memory *m, const struct lun_keys *keys)
 {
+    if (is_overtaken(m, keys))
+        return;
+    m->lapses += !keys->reserved || keys->generation < m->keys.generation;
     count_lost_keys(m, keys);
     count_replaced_keys(m, keys);
     if (!keys->reserved || has_gap(m, &m->keys, keys)) {
@@ -261,12 +278,13 @@ static void
 account(struct fence *f, const struct fence_memory *m,
         const struct lun_keys *keys)
 {
+    if (f->begun &&
+        (key_was_taken(f, m, keys) || (f->resumed && f->lapses != m->lapses)))
+        f->accounted = false;
     if (f->host == FENCE_NO_HOST || is_in(&m->fenced, f->host))
         f->accounted = true;
-    else if (!f->begun)
+    else if (!f->begun || f->resumed)
         f->accounted |= has_all_its_keys(f, m, keys) || is_adopted(f, m, keys);
-    else if (key_was_taken(f, m, keys))
-        f->accounted = false;
 }
 
 /* A reset that outlasts one fence counts for the next, if only lost keys call
@@ -297,6 +315,13 @@ done(const struct fence *f, struct fence_memory *m)
     return FENCE_DONE;
 }
 
+/* A host cannot abort its own commands: docs/guarantees.md lists that gap. */
+static enum fence_step
+do_without_reset(const struct fence *f)
+{
+    return f->aborted || f->no_new_keys ? FENCE_DONE : FENCE_IMPOSSIBLE;
+}
+
 enum fence_step
 fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
            uint64_t nexus, uint64_t own)
@@ -313,17 +338,25 @@ fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
     if (nexus != m->nexus)
         forget_own_commands(m);
     if (f->begun && nexus != f->nexus)
-        f->accounted = f->was_reset = false;
+        f->accounted = f->was_reset = f->aborted = false;
     m->nexus = f->nexus = nexus;
     f->own = own;
     f->conflict = 0;
     /* A key that the host has registered during the reset has no old write. */
     if (f->was_reset)
         return done(f, m);
+    /* The memory is of another reading.  That only matters for the last step. */
+    if (is_overtaken(m, keys) &&
+        (fence_holds(m, f->host) || registrations_of(m, f->host, keys) == 0)) {
+        f->wait_ms = 0;
+        return FENCE_WAIT;
+    }
 
     find_victims(f, m, keys);
     account(f, m, keys);
     f->begun = true;
+    f->resumed = false;
+    f->lapses = m->lapses;
     f->expected = *keys;
 
     /* A new key is preempted at once, or the host would register once more.
@@ -333,7 +366,9 @@ fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
         return f->repeats > 0 && f->repeats % 2 == 0 ? FENCE_WAIT
                                                      : FENCE_PREEMPT;
     }
-    if (rule_kept(RULE_ABORT) &&
+    if (keys->abort_only && !f->accounted && rule_kept(RULE_ABORT))
+        return do_without_reset(f);
+    if (!keys->abort_only && rule_kept(RULE_ABORT) &&
         (!f->accounted || witnesses_gone(&m->witnesses, keys->keys, keys->n)))
         return reset(f, m);
     if (keys->generation == m->keys.generation) /* no newer reading */
@@ -348,12 +383,42 @@ fence_preempted(struct fence *f, uint64_t victim, int result)
 
     if (result == -EBADE)
         f->conflict = victim;
+    else
+        f->preempted = true;
     if (result < 0) /* the next reading shows whether the key is gone */
         return;
     f->accounted &= result == 0;
+    if (result == 0 && e->abort_only)
+        f->accounted = f->aborted = true;
     e->generation++;
     for (size_t at; (at = key_find(e->keys, e->n, victim)) < e->n;)
         e->keys[at] = e->keys[--e->n];
+}
+
+uint64_t
+fence_next_vanished(const struct fence *f, const struct lun_keys *keys)
+{
+    for (size_t i = 0; i < f->nvictims; i++)
+        if (key_among(f->expected.keys, f->expected.n, f->victims[i]) &&
+            !key_among(keys->keys, keys->n, f->victims[i]))
+            return f->victims[i];
+    return 0;
+}
+
+/* The abort may be older than the request, so the keys must confirm it. */
+void
+fence_aborted_late(struct fence *f, uint64_t victim)
+{
+    fence_preempted(f, victim, 0);
+    f->aborted = false;
+}
+
+void
+fence_resume(struct fence *f)
+{
+    f->resumed = true;
+    f->was_reset = f->aborted = false;
+    f->conflict = f->repeats = 0;
 }
 
 void

@@ -7,6 +7,9 @@
  * completed.  "Our own" includes the other processes of this host.
  * docs/fencing.md has the argument.
  *
+ * NVMe has no LUN RESET, but its abort covers all commands of the key's host.
+ * One abort of ours is therefore enough there, and nothing else is.
+ *
  * Pure functions, shared by both backends.  tests/model/lost_keys.pml and
  * memory.pml are the models.
  */
@@ -47,6 +50,7 @@ struct fence_memory {
     struct fence_hosts fenced;    /* and without a key ever since */
     struct fence_hosts adopted;   /* likewise, by another process */
     struct fence_hosts resetting; /* without a key since reset_no was chosen */
+    unsigned lapses; /* times that reservation or PRGENERATION were lost */
     unsigned reset_no;
     bool reset_counts;  /* no gap or other nexus since then */
     uint64_t reset_key; /* our key then, which counts as no key above */
@@ -67,6 +71,7 @@ enum fence_step {
     FENCE_WAIT,    /* for wait_ms */
     FENCE_DONE,
     FENCE_UNREGISTERED, /* the nexus has no key, so it cannot fence */
+    FENCE_IMPOSSIBLE,   /* it would take a LUN RESET, and there is none */
 };
 
 /* One fence.  Starts zeroed, but for the first three fields. */
@@ -86,10 +91,14 @@ struct fence {
     uint64_t nexus, own;
     uint64_t conflict; /* a victim whose PREEMPT met a reservation conflict */
     unsigned repeats;  /* readings in a row with the same victims */
-    bool begun, was_reset;
+    unsigned lapses;
+    bool begun, resumed, was_reset;
+    bool preempted; /* a preemption was sent that did not meet a conflict */
+    bool aborted;   /* an abort has succeeded, on a target with abort_only */
 };
 
-/* fence_follow - take note of a reading, whoever asked for it. */
+/* fence_follow - take note of a reading, whoever asked for it.  One that a
+ * newer reading has overtaken is ignored. */
 void fence_follow(struct fence_memory *m, const struct lun_keys *keys);
 
 /* fence_next - the next step.  Every step but FENCE_DONE is followed by
@@ -105,6 +114,18 @@ enum fence_step fence_next(struct fence *f, struct fence_memory *m,
 /* fence_preempted - result: 0 the key was removed and its commands aborted,
  * 1 it was only removed, -EBADE conflict, any other -errno unknown. */
 void fence_preempted(struct fence *f, uint64_t victim, int result);
+
+/* fence_next_vanished - a victim of the last step that keys lacks, although its
+ * preemption was not reported as done; or 0.  Ask lun/keys/aborts.h about it
+ * before fence_next.
+ * fence_aborted_late - our abort of that victim has succeeded after all. */
+uint64_t fence_next_vanished(const struct fence *f,
+                             const struct lun_keys *keys);
+void fence_aborted_late(struct fence *f, uint64_t victim);
+
+/* fence_resume - f has failed, and is to serve a new request for its host.  Its
+ * aborts still count if that host has lost no other key since. */
+void fence_resume(struct fence *f);
 
 /* fence_was_reset - the LUN RESET of the last step has completed. */
 void fence_was_reset(struct fence *f, struct fence_memory *m);

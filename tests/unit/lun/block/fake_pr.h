@@ -68,6 +68,8 @@ static struct {
     unsigned dying;  /* this nexus' path dies at the next PREEMPT, which is
                             carried out */
     unsigned silent; /* this one's path does not answer */
+    /* A test's own target, in place of fake_answer_locked; or NULL. */
+    int (*target)(unsigned nexus, unsigned long request, void *arg);
     unsigned registers, preempts, aborts, resets, waiting, reserve_ins;
     unsigned preempts_in_vain, preempts_too_late, resets_sent, silenced;
 } fake = {.lock = PTHREAD_MUTEX_INITIALIZER, .moved = PTHREAD_COND_INITIALIZER};
@@ -432,7 +434,8 @@ fake_pr_ioctl(int fd, unsigned long request, void *arg, int *ret)
     fake.silenced += fake.silent == nexus;
     while (fake.silent == nexus)
         pthread_cond_wait(&fake.moved, &fake.lock);
-    *ret = fake_answer_locked(nexus, request, arg);
+    *ret =
+        (fake.target ? fake.target : fake_answer_locked)(nexus, request, arg);
     pthread_mutex_unlock(&fake.lock);
     return true;
 }

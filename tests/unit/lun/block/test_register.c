@@ -882,20 +882,15 @@ test_missing_key_proves_nothing(void **state)
     lun_destroy(a, soon());
 }
 
-/* Where there is no LUN RESET (NVMe), a host of ours takes a key with the
- * abort or not at all. */
+/* The abort that has removed it may have failed. */
 static void
 test_missing_key_without_a_reset_to_have(void **state)
 {
     struct lun *a = registered(1);
 
     (void)state;
-    fake.refuses_reset = true;
-    assert_int_equal(lun_fence(a, 2, soon()), 0);
-    assert_int_equal(fake.aborts, 0);
-    fake.refuses_abort = true;
-    fake.generation += 2; /* a key may have come and gone */
-    assert_int_equal(lun_fence(a, 2, soon()), -EOPNOTSUPP);
+    fake.nvme = fake.refuses_reset = true;
+    assert_int_equal(lun_fence(a, 2, soon()), -EIDRM);
     lun_destroy(a, soon());
 }
 

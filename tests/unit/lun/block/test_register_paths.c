@@ -1125,12 +1125,13 @@ fence_host_2_within_a_minute(void *l)
     return lun_fence(l, 2, clock_ms() + 60000) == 0 ? l : NULL;
 }
 
-/* The second path is asked too, and finds the key gone. */
+/* The second path reads the keys, finds the key gone, and sends no abort. */
 static void
 test_slow_abort_costs_no_reset(void **state)
 {
     struct lun *l = beside_another_host();
     pthread_t fence;
+    unsigned readings;
     void *fenced;
 
     (void)state;
@@ -1138,13 +1139,15 @@ test_slow_abort_costs_no_reset(void **state)
     assert_int_equal(
         pthread_create(&fence, NULL, fence_host_2_within_a_minute, l), 0);
     eventually(LOCKED(&fake.lock, fake.aborts) == 1);
+    readings = LOCKED(&fake.lock, fake.reserve_ins);
     moved_ms += 31000;
-    eventually(LOCKED(&fake.lock, fake.preempts_too_late) > 0);
+    eventually(LOCKED(&fake.lock, fake.reserve_ins) >= readings + 2);
     LOCKED(&fake.lock, fake.hold_aborts = false;
            pthread_cond_broadcast(&fake.moved));
     pthread_join(fence, &fenced);
     assert_non_null(fenced);
     assert_int_equal(fake.resets, 0);
+    assert_int_equal(fake.preempts_too_late, 0);
     lun_destroy(l, soon());
 }
 

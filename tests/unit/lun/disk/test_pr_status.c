@@ -7,7 +7,10 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <scsi/sg.h>
+#include <sys/ioctl.h>
 
+#include "common/bytes.h"
 #include "lun/disk/pr_block.h"
 
 static int answer;
@@ -18,9 +21,15 @@ int
 __wrap_ioctl(int fd, unsigned long request, void *arg)
 {
     (void)fd;
-    (void)request;
-    (void)arg;
-    return answer;
+    if (request == SG_IO) { /* ILLEGAL REQUEST, INVALID FIELD IN CDB */
+        struct sg_io_hdr *h = arg;
+
+        h->status = 2;
+        h->sb_len_wr = 4;
+        bytes_put(h->sbp, 0x72052400, 4);
+        return 0;
+    }
+    return _IOC_TYPE(request) == 'p' ? answer : -1;
 }
 
 /* Linux 6.1 adds its own "target failure" to the CHECK CONDITION. */

@@ -203,6 +203,28 @@ test_slow_answer_during_a_fence_costs_no_reset(void **state)
     host_down(&b);
 }
 
+static void
+test_abort_that_outlasts_its_fence_costs_no_reset(void **state)
+{
+    struct host a, b;
+
+    (void)state;
+    host_up(&b, 2, 2);
+    host_up(&a, 1, 2);
+    for (uint64_t end_ms = soon(); keys_over(2, 1) + keys_over(2, 2) < 4;)
+        assert_true(clock_ms() < end_ms);
+    await_own_readings(&b);
+    await_own_readings(&a);
+    array_do("rule name=slow op=pr-out sa=5 count=1 hold=after");
+    assert_int_equal(lun_fence(b.lun, 1, clock_ms() + SLACK_MS), -ETIMEDOUT);
+    array_await_held("slow", 1);
+    assert_int_equal(lun_fence(b.lun, 1, clock_ms() + 200), -ETIMEDOUT);
+    array_do("release slow");
+    assert_int_equal(resets_to_fence(&b), 0);
+    host_down(&a);
+    host_down(&b);
+}
+
 static void *
 fence_host_1(void *host)
 {
@@ -517,6 +539,7 @@ main(int argc, char **argv)
         array_test(test_key_that_stays_is_not_preempted_without_end),
         array_test(test_host_that_is_cut_off_costs_no_more_resets),
         array_test(test_slow_answer_during_a_fence_costs_no_reset),
+        array_test(test_abort_that_outlasts_its_fence_costs_no_reset),
         array_test(test_fenced_host_lets_a_slow_fence_finish),
         array_test(test_commands_sent_together_each_count_in_full),
         array_test(test_key_that_vanishes_before_the_preempt_proves_nothing),

@@ -622,6 +622,58 @@ test_UNRESERVED_time_without_a_reservation_ends_the_memory(void **state)
     assert_int_equal(resets_to_fence(H), 1);
 }
 
+static void
+test_overtaken_reading_costs_no_reset(void **state)
+{
+    struct lun_keys older = array;
+
+    (void)state;
+    array.asked_ms = array.answered_ms = 1;
+    assert_int_equal(resets_to_fence(H), 0);
+    fence_follow(&memory, &older);
+    fence = (struct fence){.host = H};
+    assert_int_equal(fence_next(&fence, &memory, &older, nexus, own),
+                     FENCE_WAIT);
+    assert_int_equal(next(), FENCE_DONE);
+}
+
+static void
+time_out_after_the_abort(void)
+{
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    preempt(-ETIMEDOUT);
+    fence_resume(&fence);
+    fence_aborted_late(&fence, fence_next_vanished(&fence, &array));
+}
+
+static void
+test_resumed_fence_keeps_its_abort(void **state)
+{
+    (void)state;
+    time_out_after_the_abort();
+    assert_int_equal(next(), FENCE_DONE);
+}
+
+static void
+test_resumed_fence_notices_a_key_that_came_and_went(void **state)
+{
+    (void)state;
+    time_out_after_the_abort();
+    remove_key(new_key(H));
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+static void
+test_resumed_fence_notices_a_time_without_a_reservation(void **state)
+{
+    (void)state;
+    time_out_after_the_abort();
+    array.reserved = false;
+    check_keys();
+    array.reserved = true;
+    assert_int_equal(next(), FENCE_RESET);
+}
+
 /* Another process of B fences H.  Ours only checks the keys. */
 static struct fence_result
 other_process_fences(void)
@@ -798,6 +850,10 @@ main(void)
         test(test_RESTART_generation_that_comes_round_again_proves_nothing),
         test(test_RESTART_lower_generation_ends_the_memory),
         test(test_UNRESERVED_time_without_a_reservation_ends_the_memory),
+        test(test_overtaken_reading_costs_no_reset),
+        test(test_resumed_fence_keeps_its_abort),
+        test(test_resumed_fence_notices_a_key_that_came_and_went),
+        test(test_resumed_fence_notices_a_time_without_a_reservation),
         test(test_fence_of_another_process_saves_the_reset),
         test(test_SAME_READING_result_counts_only_while_nothing_has_changed),
         test(test_result_from_another_lun_does_not_count),
