@@ -25,24 +25,24 @@ has_key(struct share *s, unsigned number)
     return key_may_write(k.keys, k.n, s->hosts->cluster_number, number);
 }
 
-static void
+/* returns: the time that was noted before */
+static uint64_t
 note_unfinished(struct share *s, unsigned number, uint64_t began_ms)
 {
-    SCOPED_LOCK(&s->lock);
     for (size_t i = 0; i < s->config->nhosts; i++)
         if (s->config->hosts[i]->number == number)
-            s->unfinished_ms[i] = began_ms;
+            return EXCHANGED(&s->lock, s->unfinished_ms[i], began_ms);
+    return 0;
 }
 
 int
 share_fence_host(struct share *s, unsigned number, uint64_t deadline_ms)
 {
-    int err;
+    uint64_t before_ms = note_unfinished(s, number, clock_ms());
+    int err = lun_fence(s->lun, number, deadline_ms);
 
-    note_unfinished(s, number, clock_ms());
-    err = lun_fence(s->lun, number, deadline_ms);
-    if (!err)
-        note_unfinished(s, number, 0);
+    if (!err || err == -EIDRM) /* or it has removed no key */
+        note_unfinished(s, number, err ? before_ms : 0);
     return err;
 }
 
@@ -99,7 +99,8 @@ pause_for_retry(struct share *s, const struct share_fence *f, int err)
 {
     uint64_t until_ms = clock_ms() + SERVE_RETRY_MS;
 
-    if (err != -EBADE && err != -ENOLINK && err != -EAGAIN && err != -ETIMEDOUT)
+    if (err != -EBADE && err != -ENOLINK && err != -EAGAIN &&
+        err != -ETIMEDOUT && err != -ENOTRECOVERABLE)
         return false;
     SCOPED_LOCK(&s->lock);
     while (!s->stop && wait_cond(&s->changed, &s->lock, until_ms))

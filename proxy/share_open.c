@@ -326,9 +326,10 @@ fence_hosts(struct share *s, const struct share_request *r, struct refusal *why)
             log_warning("lun %s: cannot fence %s for %s: %s", s->config->name,
                         host, r->peer->name, lun_error_text(rc));
             return because(why,
-                           rc == -ETIMEDOUT ? EXPORT_FENCING
-                           : rc == -ENOLINK ? EXPORT_NO_PATHS
-                                            : EXPORT_REFUSES,
+                           rc == -ETIMEDOUT            ? EXPORT_FENCING
+                           : rc == -ENOLINK            ? EXPORT_NO_PATHS
+                           : lun_error_is_unfenced(rc) ? EXPORT_UNFENCED
+                                                       : EXPORT_REFUSES,
                            refuse(why, NBD_REP_ERR_UNKNOWN,
                                   "%s: cannot fence %s: %s", s->config->name,
                                   host,

@@ -485,6 +485,7 @@ static const char *const causes[] = {
     [EXPORT_REFUSES] = "refused",       [EXPORT_STALLED] = "stalled",
     [EXPORT_RECOVERING] = "recovering", [EXPORT_NO_PATHS] = "no_paths",
     [EXPORT_FENCING] = "fencing",       [EXPORT_STALE] = "stale",
+    [EXPORT_UNFENCED] = "unfenced",
 };
 
 const char *

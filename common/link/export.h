@@ -129,7 +129,8 @@ enum export_cause {
     EXPORT_RECOVERING, /* it lost its registration and will serve again */
     EXPORT_NO_PATHS,   /* its own paths do not work */
     EXPORT_FENCING,    /* its fence has timed out, and may still complete */
-    EXPORT_STALE,      /* it has seen a higher generation of this client */
+    EXPORT_UNFENCED, /* its fence has failed, and no LUN RESET can replace it */
+    EXPORT_STALE,    /* it has seen a higher generation of this client */
 };
 
 struct export_refusal {

@@ -32,6 +32,13 @@ static const struct {
          "Correct device in detour.conf, or bring the device online."},
     [OUTLOOK_HUNG] = {"hung", "I/O to {what} does not complete{stall}.",
                       "Check the array and the SAN switches."},
+    [OUTLOOK_UNFENCED] =
+        {"queued",
+         "Writes to {what} are stalled{stall}: the target may still hold older "
+         "writes of host {unfenced}, and has not confirmed their abort.",
+         "Restore that host's paths; the fence is then repeated. Or make sure "
+         "on the target that its commands have ended, and run: detourctl "
+         "confirm-dead {unfenced} {lun}"},
     [OUTLOOK_QUEUED] =
         {"queued",
          "I/O to {what} is stalled{stall} although local paths work: {reason}.",
@@ -135,6 +142,9 @@ kind_of_stall(const json_t *plugin)
 {
     const struct peers o = count_peers(plugin);
 
+    if (*field_text(json_object_get(plugin, "route"), "unfenced") &&
+        (outlook_has_paths(plugin) || o.down < o.n))
+        return OUTLOOK_UNFENCED;
     if (outlook_has_paths(plugin))
         return OUTLOOK_QUEUED;
     if (never_reached(plugin))
@@ -277,7 +287,7 @@ facts(const json_t *plugins, const json_t *luns)
 
     names_count(luns, "LUNs", what);
     return json_pack(
-        "{s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s, s:o}", "what", what,
+        "{s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:s}", "what", what,
         "lun", json_string_value(json_array_get(luns, 0)), "reason",
         field_text(json_object_get(first, "route"), "reason"), "since",
         span(largest(plugins, "route", "since_s", 0), "", ""), "hold_down",
@@ -286,7 +296,8 @@ facts(const json_t *plugins, const json_t *luns)
         "peers", serving_peers(plugins), "obstacle", obstacle(first),
         "restore_peers", restore_peers(first), "path_error",
         json_sprintf("%s: %s", field_text(path, "name"),
-                     field_text(path, "error")));
+                     field_text(path, "error")),
+        "unfenced", field_text(json_object_get(first, "route"), "unfenced"));
 }
 
 static void

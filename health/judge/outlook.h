@@ -15,6 +15,7 @@ enum outlook_kind {
     OUTLOOK_NO_ROUTE,     /* stalled: no path, and no peer takes over */
     OUTLOOK_NEVER_OPENED, /* stalled: the device was never reached */
     OUTLOOK_HUNG,         /* stalled: requests were sent and do not complete */
+    OUTLOOK_UNFENCED,     /* stalled: the target has not completed a fence */
     OUTLOOK_QUEUED,       /* stalled although local paths work */
     OUTLOOK_PATHS_DOWN,   /* redirected, since all paths are down */
     OUTLOOK_PATHS_SLOW,   /* redirected, since the paths are slow */

@@ -239,11 +239,16 @@ gate_is_open_to(struct gate *g, const struct gate_request *rq)
 static void
 keep_orphan_locked(struct gate *g, struct gate_request *rq)
 {
-    struct orphan *o = rq->orphan;
+    struct orphan *o = g->facts.fenced ? orphan_create_untallied() : rq->orphan;
 
-    if (rq->route.peer == ROUTE_SELF && lun_tally_count(o->tally) == 0)
+    g->unfinished.listed += o && !o->tally;
+    if (!o)
+        return;
+    if (o->tally && rq->route.peer == ROUTE_SELF &&
+        lun_tally_count(o->tally) == 0)
         return; /* it came back, though with a path error */
-    rq->orphan = NULL;
+    if (o == rq->orphan)
+        rq->orphan = NULL;
     o->offset = rq->offset;
     o->count = rq->count;
     o->carrier = rq->route.peer;
@@ -259,7 +264,7 @@ leave_locked(struct gate *g, struct gate_request *rq, bool dirty)
     g->unfinished.writes += dirty;
     g->unfinished.failed += dirty && rq->failed_at_peer;
     rq->failed_at_peer = false;
-    if (dirty && rq->orphan)
+    if (dirty)
         keep_orphan_locked(g, rq);
     if (--g->inside > 0)
         return;

@@ -47,6 +47,8 @@ struct gate_facts {
     uint64_t size;       /* of the LUN, bytes */
     uint64_t stalled_ms; /* since when the open route completes nothing; or 0 */
     bool failing; /* local paths fail all probes, and no peer is better */
+    bool
+        fenced; /* suspects_always_fenced: ranges are kept in case a fence fails */
 };
 
 /* What the gate is open to. */

@@ -7,9 +7,15 @@
 #include "plugin/route/route.h"
 
 struct orphan *
+orphan_create_untallied(void)
+{
+    return calloc(1, sizeof(struct orphan));
+}
+
+struct orphan *
 orphan_create(void)
 {
-    struct orphan *o = calloc(1, sizeof *o);
+    struct orphan *o = orphan_create_untallied();
 
     if (!o)
         return NULL;
@@ -51,8 +57,8 @@ orphans_overlap(const struct orphans *set, uint64_t offset, uint64_t count)
 static bool
 has_ended(const struct orphan *o, uint64_t serial)
 {
-    return o->serial <= serial ||
-           (o->carrier == ROUTE_SELF && lun_tally_count(o->tally) == 0);
+    return o->serial <= serial || (o->carrier == ROUTE_SELF && o->tally &&
+                                   lun_tally_count(o->tally) == 0);
 }
 
 unsigned

@@ -20,7 +20,8 @@
 /* One write, trim or zero.  Made before it is sent, since nothing may fail
  * once it is lost. */
 struct orphan {
-    struct lun_tally *tally; /* counts it on our own paths; never NULL */
+    struct lun_tally
+        *tally; /* counts it on our own paths; NULL: only a fence ends it */
     /* set by orphans_add */
     uint64_t offset, count; /* bytes */
     int carrier;            /* the peer's index, or ROUTE_SELF */
@@ -36,6 +37,9 @@ struct orphans {
 
 /* orphan_create - errors: NULL, errno ENOMEM */
 struct orphan *orphan_create(void);
+
+/* orphan_create_untallied - the same without a tally. */
+struct orphan *orphan_create_untallied(void);
 
 /* orphan_destroy - NULL is fine. */
 void orphan_destroy(struct orphan *o);

@@ -95,7 +95,9 @@ struct peers_request {
     const struct config_host *fence[EXPORT_FENCE_MAX];
     size_t nfence;
     uint64_t deadline_ms;
-    bool aside; /* its answer is all that is wanted: one connection will do */
+    /* Its answer is all that is wanted: one connection will do.  With hosts to
+     * fence it goes under another client name, and so closes no session. */
+    bool aside;
 };
 
 /* peers_ask - begin a session: GO on the first of the peer's parked

@@ -21,7 +21,8 @@ name_export(const struct peers *p, const struct peers_request *rq,
     *name =
         (struct export_name){.generation = rq->generation, .conflicts = true};
     snprintf(name->lun, sizeof name->lun, "%s", p->lun->name);
-    snprintf(name->client, sizeof name->client, "%s", p->client);
+    snprintf(name->client, sizeof name->client,
+             rq->aside && rq->nfence ? "%.100s.fence" : "%s", p->client);
     snprintf(name->id, sizeof name->id, "%s", rq->id);
     for (size_t i = 0; i < rq->nfence; i++)
         snprintf(name->fence[name->nfence++], EXPORT_WORD_MAX, "%u:%s",

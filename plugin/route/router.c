@@ -108,6 +108,7 @@ tell_requests(struct router *r, const struct route_view *view)
     const struct gate_facts facts = {
         .size = r->want.size,
         .stalled_ms = r->route.stalled_ms,
+        .fenced = suspects_always_fenced(&r->suspects),
         .failing = route_is_last_resort(&r->route_opt, view),
     };
 
@@ -308,7 +309,9 @@ router_thread(void *opaque)
             continue;
         router_keep_proofs(r);
         router_ask_suspects(r, &view);
+        router_retry_fences(r, &view);
     } while (wait_for_news(r, clock_ms() + rest_ms(r, &view)));
     router_end_moves(r);
+    router_end_retries(r);
     return NULL;
 }

@@ -163,7 +163,12 @@ static int
 may_be_dead(struct router *r, const char *host, char *err, size_t len)
 {
     int peer = peers_find(r->peers, host);
+    const struct suspect *who;
 
+    /* Its writes are in the target, so its power does not matter. */
+    if (LOCKED(&r->lock,
+               (who = suspects_find(&r->suspects, host)) && who->unfenced))
+        return 0;
     if (strcmp(host, r->opt.cfg->self->name) == 0) {
         snprintf(err, len, "%s is the local host", host);
         return -EINVAL;

@@ -62,6 +62,18 @@ struct drain {
     uint64_t next_ms; /* not again before */
 };
 
+/* Another try to fence an unfenced suspect, beside the route. */
+struct retry {
+    const struct config_host *host; /* NULL: none is running */
+    struct session *asked;          /* NULL: a thread tries the local paths */
+    pthread_t thread;
+    atomic_int error; /* of that thread; -EINPROGRESS */
+    bool disturbs;    /* the host is alive, so that a fence pauses its VMs */
+    uint64_t serial;  /* of the last opening whose writes this try covers */
+    uint64_t began_ms, next_ms;
+    unsigned turn, failures;
+};
+
 /* A move of the route that is under way. */
 enum move_step {
     MOVE_PREPARE,
@@ -135,6 +147,7 @@ struct router {
     atomic_int save_error; /* of the last try to save state; any thread reads */
     uint64_t save_ms;      /* of that try */
     struct drain drain;
+    struct retry retry;
     /* Peers that were read-only, and those of them that became writable at
      * lifted_ms, with no local probe since. */
     uint64_t were_readonly, lifted, lifted_ms;
@@ -289,5 +302,19 @@ void router_tend_suspects(struct router *r, const struct route_view *view);
 /* router_ask_suspects - without reservations: ask a suspect that the route
  * does not lead to whether our writes have come back. */
 void router_ask_suspects(struct router *r, const struct route_view *view);
+
+/* router_writes_ended - the writes that went to the named host in the opening
+ * serial, or before, have ended.  So have a predecessor's. */
+void router_writes_ended(struct router *r, const char *name, uint64_t serial);
+
+/* ---- router_unfenced.c; the router's thread only ------------------------- */
+
+/* router_fence_failed - suspects_fence_failed, logged and saved. */
+bool router_fence_failed(struct router *r, int to);
+
+/* router_retry_fences - between two moves: try to fence deferred suspects.
+ * router_end_retries - stop that. */
+void router_retry_fences(struct router *r, const struct route_view *view);
+void router_end_retries(struct router *r);
 
 #endif

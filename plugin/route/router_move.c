@@ -241,6 +241,8 @@ hear_peer(struct router *r, struct news *n)
            why[0] ? why : strerror(-e));
     n->ev.unanswered = e == -EAGAIN;
     n->ev.fencing = refusal.cause == EXPORT_FENCING;
+    if (refusal.cause == EXPORT_UNFENCED) /* it is asked again at once */
+        n->ev.unanswered = router_fence_failed(r, r->route.peer);
     log_warning("lun %s: route to %s refused (generation %llu): %s",
                 router_lun_name(r), asked_host(r),
                 (unsigned long long)r->route.generation, n->why);
@@ -401,6 +403,8 @@ hear_lun(struct router *r, bool fences, struct news *n)
         e = -ETIMEDOUT;
     if (e == 0 || e == -EINPROGRESS)
         return e;
+    if (r->errand.at && lun_error_is_unfenced(e))
+        router_fence_failed(r, ROUTE_SELF);
     if (r->errand.at)
         failed(n, ROUTE_EV_HOME_FAILED, "cannot fence host %s: %s",
                r->errand.at->name, lun_error_text(e));
@@ -577,9 +581,13 @@ record_fences(struct router *r, int to)
 static void
 release_ranges(struct router *r, int to)
 {
-    for (int i = ROUTE_SELF; i < (int)r->route_opt.npeers; i++)
-        if (r->suspects.fences || (i == to && i != ROUTE_SELF))
+    for (int i = ROUTE_SELF; i < (int)r->route_opt.npeers; i++) {
+        struct suspect host = router_host(r, i);
+
+        if ((r->suspects.fences || (i == to && i != ROUTE_SELF)) &&
+            !suspects_is_deferred(suspects_find(&r->suspects, host.name)))
             gate_clear(&r->gate, i, gate_serial(&r->gate));
+    }
 }
 
 static bool

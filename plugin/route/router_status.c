@@ -19,6 +19,16 @@ suspects(struct router *r)
 }
 
 static json_t *
+unfenced(struct router *r)
+{
+    SCOPED_LOCK(&r->lock);
+    for (size_t i = 0; i < r->suspects.n; i++)
+        if (r->suspects.list[i].unfenced)
+            return json_string(r->suspects.list[i].name);
+    return json_null();
+}
+
+static json_t *
 reason(struct router *r, const struct route *t)
 {
     const struct suspects *s = &r->suspects;
@@ -83,7 +93,7 @@ report_route(struct router *r, const struct route *t)
                        : json_string(peers_host(r->peers, t->peer)->name);
 
     return json_pack(
-        "{ss sf so so sI sb so sb sI so sI so sf sf ss?}", "phase",
+        "{ss sf so so sI sb so sb sI so sI so sf sf ss? so}", "phase",
         route_phase_name(t->phase), "since_s",
         (double)(clock_ms() - t->since_ms) / 1000, "reason", reason(r, t),
         "peer", peer, "generation", (json_int_t)t->generation, "manual",
@@ -92,7 +102,7 @@ report_route(struct router *r, const struct route *t)
         "suspects", suspects(r), "changes", (json_int_t)t->changes, "entered",
         entered(t), "redirected_s", redirected_s(t), "hold_down_s",
         (double)route_hold_down_ms(t, &r->route_opt) / 1000, "save_error",
-        e ? strerror(-e) : NULL);
+        e ? strerror(-e) : NULL, "unfenced", unfenced(r));
 }
 
 json_t *
@@ -137,8 +147,8 @@ router_must_stay(struct router *r)
     if (LOCKED(&r->lock, r->shown.phase) != ROUTE_LOCAL)
         return "I/O is not on the local paths: reload again when detourctl "
                "status shows the route as local";
-    if (LOCKED(&r->lock, !r->suspects.fences &&
-                             (g.orphans > 0 || g.dirty || r->suspects.n > 0)))
+    if (LOCKED(&r->lock, r->suspects.n > 0 || (!r->suspects.fences &&
+                                               (g.orphans > 0 || g.dirty))))
         return "abandoned writes may still reach the LUN: reload again when "
                "detourctl status shows no suspects and no orphans";
     /* a read too keeps the lock that a successor waits for: block_succeed */

@@ -86,13 +86,14 @@ save_now(struct router *r)
 }
 
 static void
-inherit(struct router *r, const char *name)
+inherit(struct router *r, const char *name, bool as_peer)
 {
     struct suspect who = describe(name, config_host(r->opt.cfg, name),
                                   peers_find(r->peers, name));
 
     if (who.peer == ROUTE_SELF && strcmp(name, r->opt.cfg->self->name) != 0)
         who.peer = SUSPECT_STRAY;
+    who.unfenced = as_peer && who.peer == ROUTE_SELF;
     suspects_inherit(&r->suspects, &who, r->state.keyless);
     if (suspects_is_unreachable(&r->suspects, &who))
         log_error("lun %s: host %s may hold stale writes and cannot be fenced "
@@ -112,21 +113,21 @@ router_inherit_suspects(struct router *r)
 
     suspects_init(&r->suspects, r->opt.lun->fence == CONFIG_FENCE_PR);
     if (s->local)
-        inherit(r, r->opt.cfg->self->name);
+        inherit(r, r->opt.cfg->self->name, false);
     for (size_t i = 0; i < s->npeers && rule_kept(RULE_DISK_SUSPECTS); i++)
-        inherit(r, s->peers[i]);
+        inherit(r, s->peers[i], true);
 }
 
 /* ---- without fences: wait and ask ---------------------------------------- */
 
-/* The writes that went to a host in the opening serial, or before, have ended.
- * So have a predecessor's, which are older still. */
-static void
-ended(struct router *r, const char *name, uint64_t serial)
+void
+router_writes_ended(struct router *r, const char *name, uint64_t serial)
 {
+    const struct suspect *who = suspects_find(&r->suspects, name);
     int peer = peers_find(r->peers, name);
-    unsigned newer =
-        peer == ROUTE_SELF ? 0 : gate_clear(&r->gate, peer, serial);
+    bool has_ranges =
+        peer != ROUTE_SELF || (who && who->peer == ROUTE_SELF && who->unfenced);
+    unsigned newer = has_ranges ? gate_clear(&r->gate, peer, serial) : 0;
 
     LOCKED(&r->lock, suspects_ended(&r->suspects, name, newer));
     save_now(r);
@@ -154,7 +155,7 @@ hear_answer(struct router *r)
     }
     log_info("lun %s: all writes sent to %s have completed", router_lun_name(r),
              host);
-    ended(r, host, r->drain.serial);
+    router_writes_ended(r, host, r->drain.serial);
 }
 
 /* Under a generation of its own, as if it were a new route; but the old one
@@ -212,7 +213,7 @@ forget_dead(struct router *r)
     log_warning("lun %s: host %s was confirmed dead by %s: assuming that it "
                 "holds no stale writes",
                 router_lun_name(r), name, by);
-    ended(r, name, gate_serial(&r->gate));
+    router_writes_ended(r, name, gate_serial(&r->gate));
 }
 
 /* ---- between two moves --------------------------------------------------- */
@@ -253,6 +254,6 @@ router_tend_suspects(struct router *r, const struct route_view *view)
     /* A predecessor's writes have no ranges: the next arrival judges those. */
     self = suspects_find(&r->suspects, name);
     if (gate_settle(&r->gate) == 0 && self && !self->inherited)
-        ended(r, name, 0);
+        router_writes_ended(r, name, 0);
     hear_answer(r);
 }

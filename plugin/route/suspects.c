@@ -43,7 +43,10 @@ drop(struct suspects *s, size_t i)
 void
 suspects_inherit(struct suspects *s, const struct suspect *who, bool keyless)
 {
-    add(s, who)->inherited = true;
+    struct suspect *added = add(s, who);
+
+    added->inherited = true;
+    added->unfenced |= who->unfenced;
     s->keyless_inherited = keyless;
 }
 
@@ -54,8 +57,31 @@ suspects_left(struct suspects *s, const struct suspect *carrier,
     bool local = carrier->peer == ROUTE_SELF;
 
     if (unfinished.writes > 0 &&
-        rule_kept(local ? RULE_SUSPECT_SELF : RULE_SUSPECT_PEER))
-        add(s, carrier)->failed |= unfinished.failed > 0;
+        rule_kept(local ? RULE_SUSPECT_SELF : RULE_SUSPECT_PEER)) {
+        struct suspect *who = add(s, carrier);
+
+        who->failed |= unfinished.failed > 0;
+        who->unlisted |= unfinished.listed < unfinished.writes;
+    }
+}
+
+bool
+suspects_is_deferred(const struct suspect *who)
+{
+    return who && who->unfenced && !who->inherited && !who->unlisted;
+}
+
+bool
+suspects_fence_failed(struct suspects *s, int to)
+{
+    bool fewer = false;
+
+    for (size_t i = 0; i < s->n; i++)
+        if (s->list[i].peer != to && !s->list[i].unfenced) {
+            s->list[i].unfenced = true;
+            fewer |= suspects_is_deferred(&s->list[i]);
+        }
+    return fewer;
 }
 
 /* The carrier has waited for its own writes, or has fenced its old key.  A
@@ -66,6 +92,8 @@ suspects_arrived(struct suspects *s, int carrier, unsigned local_orphans)
     for (size_t i = s->n; i-- > 0;) {
         int peer = s->list[i].peer;
 
+        if (suspects_is_deferred(&s->list[i]))
+            continue;
         if (s->fences || peer == carrier ||
             (peer == ROUTE_SELF && local_orphans == 0))
             drop(s, i);
@@ -155,7 +183,8 @@ forbids(const struct suspects *s, const struct suspect *who, int to,
     if (suspects_is_unreachable(s, who))
         return true;
     if (s->fences)
-        return who->peer == to && who->failed;
+        return who->peer == to && (who->failed || who->unfenced) &&
+               !suspects_is_deferred(who);
     if (who->peer == ROUTE_SELF)
         return local_orphans > 0 && (who->inherited || to == ROUTE_SELF);
     return who->inherited && who->peer != to;
@@ -179,7 +208,7 @@ suspects_to_fence(const struct suspects *s, int to,
     if (!s->fences || (to == ROUTE_SELF && !rule_kept(RULE_HOME_FENCE)))
         return 0;
     for (size_t i = 0; i < s->n; i++)
-        if (s->list[i].peer != to)
+        if (s->list[i].peer != to && !suspects_is_deferred(&s->list[i]))
             hosts[n++] = s->list[i].host;
     return n;
 }
@@ -187,10 +216,9 @@ suspects_to_fence(const struct suspects *s, int to,
 static bool
 record(struct state *state, const struct suspect *who)
 {
-    if (who->peer == ROUTE_SELF) {
-        state->local = true;
+    state->local |= who->peer == ROUTE_SELF;
+    if (who->peer == ROUTE_SELF && !who->unfenced)
         return true;
-    }
     for (size_t i = 0; i < state->npeers; i++)
         if (strcmp(state->peers[i], who->name) == 0)
             return true;

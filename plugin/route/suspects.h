@@ -20,7 +20,12 @@
  *
  * Until the last row is reached the gate records the range of every unfinished
  * write, so the rule may change in either direction between two moves.
- * tests/model/first.pml is the model. */
+ * tests/model/first.pml is the model.
+ *
+ * On NVMe a fence can fail for good, until its victim has a new key.  Such a
+ * suspect is unfenced.  If the gate knows the ranges of its writes, routes open
+ * without that fence and overlapping writes wait.  Its own word does not clear
+ * it, because its kernel has failed the writes that the target still holds. */
 #ifndef DETOUR_PLUGIN_SUSPECTS_H
 #define DETOUR_PLUGIN_SUSPECTS_H
 
@@ -37,6 +42,7 @@
 struct unfinished {
     unsigned writes;
     unsigned failed; /* of these, how many a peer answered with an error */
+    unsigned listed; /* of these, how many the gate keeps until a fence */
 };
 
 struct suspect {
@@ -45,6 +51,8 @@ struct suspect {
     int peer;                       /* index, ROUTE_SELF or SUSPECT_STRAY */
     bool inherited; /* it may hold a predecessor's writes, of unknown ranges */
     bool failed;    /* its proxy has lost track of a write, so cannot wait */
+    bool unlisted;  /* the gate lacks the range of one of its writes */
+    bool unfenced;  /* see above */
 };
 
 /* Others may read the fields; only suspects.c writes them. */
@@ -80,6 +88,15 @@ void suspects_arrived(struct suspects *s, int carrier, unsigned local_orphans);
 /* suspects_ended - the writes that the named host held when it was asked have
  * ended.  newer: how many it has been left with since. */
 void suspects_ended(struct suspects *s, const char *name, unsigned newer);
+
+/* suspects_fence_failed - the hosts of suspects_to_fence are unfenced.
+ *
+ * returns: whether a route through to now needs fewer fences */
+bool suspects_fence_failed(struct suspects *s, int to);
+
+/* suspects_is_deferred - is who unfenced, while routes open without its fence?
+ * who may be NULL. */
+bool suspects_is_deferred(const struct suspect *who);
 
 /* suspects_choose - set s->fences by the table above.
  *
@@ -118,6 +135,7 @@ size_t suspects_to_fence(const struct suspects *s, int to,
                          const struct config_host **hosts);
 
 /* suspects_record - set local, peers and keyless of *state, for a successor.
+ * This host is among the peers if it is unfenced.
  *
  * used:    the n hosts that carry the I/O or are about to
  * errors:  -E2BIG more hosts than the file holds */

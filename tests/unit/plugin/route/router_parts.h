@@ -77,6 +77,7 @@ static struct {
     bool ready[PEERS];
     bool peers_readonly;
     int open_result;
+    bool cannot_fence;  /* an abort has failed, on NVMe */
     uint32_t own_epoch; /* of our key; 0: the keys are not known */
     uint64_t newest;    /* generation that the peer has seen of us */
     unsigned views;     /* times the router looked at the LUN and its peers */
@@ -271,9 +272,12 @@ __wrap_lun_note_fence(struct lun *l, enum lun_fence_news news)
 int
 __wrap_lun_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
 {
-    bool in_time;
+    bool in_time, cannot;
 
     (void)l;
+    LOCKED(cannot = t.cannot_fence);
+    if (cannot)
+        return -EIDRM;
     LOCKED(in_time = clock_ms() + t.takes_ms <= deadline_ms;
            if (in_time) t.fenced |= 1u << host);
     return in_time ? 0 : -ETIMEDOUT;
@@ -353,7 +357,7 @@ struct link {
     int peer;
     const char *address;
     enum link_state state;
-    bool aside, granted;
+    bool aside, granted, fences;
     uint64_t generation, deadline_ms; /* of GO */
     char refusal[256];
 };
@@ -454,6 +458,7 @@ __wrap_link_go_begin(struct link *k, const char *name, uint64_t deadline_ms)
     pthread_mutex_lock(&t.lock);
     k->state = LINK_GOING;
     k->aside = t.is_asked_aside[k->peer];
+    k->fences = go.name.nfence > 0;
     k->generation = go.name.generation;
     k->deadline_ms = deadline_ms;
     t.saved_at_open = t.on_disk;
@@ -480,6 +485,9 @@ __wrap_link_go_result(struct link *k)
     } else if (k->generation < t.newest) {
         snprintf(k->refusal, sizeof k->refusal, "[stale=%" PRIu64 "] old",
                  t.newest);
+        e = -EACCES;
+    } else if (k->fences && t.cannot_fence) {
+        strcpy(k->refusal, "[unfenced] no key");
         e = -EACCES;
     } else if (t.open_hangs) {
         e = clock_ms() < k->deadline_ms ? -EINPROGRESS : -ETIMEDOUT;
