@@ -72,11 +72,6 @@ struct lun_backend {
                        uint64_t deadline_ms);
     int (*reset)(void *b, const struct lun_via *via, unsigned number);
     int (*unregistered)(void *b, const struct lun_via *via);
-
-    /* After lost keys: would a LUN RESET now save the next fence one? */
-    bool (*reset_saves_one)(void *b, uint64_t deadline_ms);
-    /* Tries to register the receipt for key (lun/keys/witness.h) on one path. */
-    void (*add_receipt)(void *b, uint64_t key, uint64_t deadline_ms);
 };
 
 extern const struct lun_backend lun_backend_block;

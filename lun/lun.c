@@ -585,14 +585,11 @@ lun_check_epoch(struct lun *l)
 int
 lun_check_registration(struct lun *l, uint64_t deadline_ms)
 {
-    uint64_t began_ms = clock_ms();
     int err;
 
     if (l->opt.fence == LUN_FENCE_DRAIN)
         return 0;
     err = l->backend->check_registration(l->b, deadline_ms);
-    if (remembers(l))
-        lun_keys_checked(l, err, began_ms, deadline_ms);
     save_witnesses(l, CHECKING);
     return err;
 }

@@ -126,6 +126,7 @@ struct lun_path {
     char name[128]; /* kernel device or portal */
     enum lun_path_state state;
     bool spare;        /* its priority group gets no I/O at present */
+    bool given_up;     /* dm-multipath has failed it */
     uint64_t since_ms; /* of the last change of state */
     char error[160];   /* why it failed; "" while good */
     char detail[160];  /* what else is known, for people; or "" */
@@ -185,8 +186,9 @@ struct lun_status {
                            probe_interval and probe_timeout */
     bool path_fence;    /* the kernel retries on another path, and we fence */
     bool unfenced_path; /* writes have stopped waiting for that fence */
-    bool spoiled; /* the array may hold a write that the kernel has failed, or
+    bool spoiled;   /* the array may hold a write that the kernel has failed, or
                      one from before a crash; lun_register fences it */
+    bool replacing; /* block: the key stands, so a new one needs no fence */
     enum lun_registration registration;
     uint64_t registration_no; /* of the present or last one; 0: never */
     uint64_t key;             /* newest key of ours; 0: none */
@@ -491,8 +493,7 @@ void lun_note_fence(struct lun *l, enum lun_fence_news news);
 /* lun_check_registration - look for our key and the reservation on the LUN.
  *
  * For the monitor's tick.  A lost key ends the registration (LUN_FENCED,
- * notify); a reservation that is lost or has become due is made.  A few calls
- * after the array has lost its keys, one host resets the LUN.
+ * notify); a reservation that is lost or has become due is made.
  *
  * errors:  -EBADE fenced; path errors as lun_register
  */
@@ -525,6 +526,15 @@ struct lun_keys {
  * threads: any
  */
 bool lun_get_keys(struct lun *l, struct lun_keys *k);
+
+/* lun_is_witness - does key, while it is on the LUN, prove that no LUN RESET is due
+ * for lost keys?  See lun/keys/witness.h.
+ * lun_adopt_witness - another host says so of key.
+ *
+ * threads: any; neither sends a command
+ */
+bool lun_is_witness(struct lun *l, uint64_t key);
+void lun_adopt_witness(struct lun *l, uint64_t key);
 
 /* lun_fence - cut a host off: nothing it sent takes effect afterwards.
  *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Carries out the steps of lun/keys/fence.h on either backend, and resets the
- * LUN after the array has lost its keys.  Any thread enters here. */
+/* Carries out the steps of lun/keys/fence.h on either backend, and follows
+ * the witnesses.  Any thread enters here. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,29 +16,35 @@
 #define RETRY_MS      20
 #define RETRY_MOST_MS 160
 
-/* The reset after lost keys waits for this many prompt key checks in a row.  A
- * failover that needs a reset anyway then comes first, and a slow array gets no
- * extra work.  Hosts take turns by number, and a host's proxy goes first, so
- * that all others see the first one's receipt (lun/keys/witness.h). */
-#define CHECKS_FIRST      3
-#define CHECKS_PER_HOST   8
-#define CHECKS_FOR_PLUGIN 4
-#define PROMPT_MS         500
-
 /* After an outage all hosts may replace their keys between two readings of this
  * process.  That is no loss of keys if another process has followed it. */
 static void
-borrow_witnesses(struct lun *l, const struct lun_keys *keys)
+borrow_witnesses(struct lun *l, const char *dir, const struct lun_keys *keys)
 {
     struct witnesses *ours = &l->known_keys.witnesses;
     struct witnesses saved;
 
-    if (!l->opt.statedir ||
+    if (!dir ||
         !LOCKED(&l->keys_lock, witnesses_gone(ours, keys->keys, keys->n)))
         return;
-    saved = witnesses_load(l->opt.statedir, l->opt.name);
+    saved = witnesses_load(dir, l->opt.name);
     if (witnesses_among(&saved, keys->keys, keys->n))
         LOCKED(&l->keys_lock, *ours = saved);
+}
+
+/* The host's other processes must learn of it before their next reading, and
+ * requests must not wait for a disk.  So this copy is in rundir. */
+static void
+add_witness(struct lun *l, uint64_t key)
+{
+    struct witnesses w;
+
+    pthread_mutex_lock(&l->keys_lock);
+    witnesses_add(&l->known_keys.witnesses, key);
+    w = l->known_keys.witnesses;
+    pthread_mutex_unlock(&l->keys_lock);
+    if (l->opt.rundir)
+        (void)witnesses_save(l->opt.rundir, l->opt.name, &w);
 }
 
 void
@@ -48,7 +54,8 @@ lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms)
 
     keys->asked_ms = asked_ms;
     keys->answered_ms = clock_ms();
-    borrow_witnesses(l, keys);
+    borrow_witnesses(l, l->opt.rundir, keys);
+    borrow_witnesses(l, l->opt.statedir, keys);
     SCOPED_LOCK(&l->keys_lock);
     fence_follow(&l->known_keys, keys);
     fence_adopt(&l->known_keys, &other);
@@ -116,29 +123,37 @@ lun_get_keys(struct lun *l, struct lun_keys *k)
     return k->answered_ms != 0;
 }
 
-static bool
-keys_lost_locked(const struct fence_memory *m)
-{
-    return witnesses_gone(&m->witnesses, m->keys.keys, m->keys.n);
-}
-
 void
 lun_was_reset(struct lun *l, uint64_t key)
 {
     if (LOCKED(&l->lock, l->reservation == LUN_RESERVATION_PENDING))
         return; /* sessions without a key can still write */
+    add_witness(l, key);
+}
+
+bool
+lun_is_witness(struct lun *l, uint64_t key)
+{
     SCOPED_LOCK(&l->keys_lock);
-    if (keys_lost_locked(&l->known_keys))
-        l->receipt_for = key;
-    witnesses_add(&l->known_keys.witnesses, key);
+    return witnesses_among(&l->known_keys.witnesses, &key, 1);
+}
+
+void
+lun_adopt_witness(struct lun *l, uint64_t key)
+{
+    const struct lun_keys *k = &l->known_keys.keys;
+
+    if (LOCKED(&l->keys_lock,
+               key_among(k->keys, k->n, key) &&
+                   witnesses_gone(&l->known_keys.witnesses, k->keys, k->n)))
+        add_witness(l, key);
 }
 
 void
 lun_key_replaced(struct lun *l, uint64_t old, uint64_t key)
 {
-    SCOPED_LOCK(&l->keys_lock);
-    if (witnesses_among(&l->known_keys.witnesses, &old, 1))
-        witnesses_add(&l->known_keys.witnesses, key);
+    if (lun_is_witness(l, old) || lun_is_witness(l, key))
+        add_witness(l, key);
 }
 
 /* ---- one fence ---------------------------------------------------------- */
@@ -344,56 +359,4 @@ lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
     LOCKED(&l->lock, l->fencing[host] = false;
            pthread_cond_broadcast(&l->fenced));
     return err;
-}
-
-/* ---- the reset after lost keys ------------------------------------------ */
-
-static unsigned
-checks_before_reset_locked(const struct lun *l)
-{
-    const struct lun_keys *k = &l->known_keys.keys;
-    unsigned checks = CHECKS_FIRST;
-
-    if (!l->opt.process || strcmp(l->opt.process, "proxy") != 0)
-        checks += CHECKS_FOR_PLUGIN;
-    for (size_t i = 0; i < l->opt.nmembers; i++) {
-        unsigned host = l->opt.members[i].number;
-
-        if (host < l->opt.host_number &&
-            key_newest(k->keys, k->n, l->opt.cluster_number, host))
-            checks += CHECKS_PER_HOST;
-    }
-    return clock_patience_ms(checks, l->reset_tries - (l->reset_tries > 0),
-                             UINT16_MAX);
-}
-
-void
-lun_keys_checked(struct lun *l, int err, uint64_t began_ms,
-                 uint64_t deadline_ms)
-{
-    bool prompt = !err && clock_ms() - began_ms < PROMPT_MS;
-    struct lun_status st;
-    uint64_t key;
-    bool due;
-
-    lun_get_status(l, &st);
-    /* A receipt takes a second path. */
-    prompt &= st.reservation == LUN_RESERVATION_MADE && st.paths_good > 1;
-    pthread_mutex_lock(&l->keys_lock);
-    due = keys_lost_locked(&l->known_keys);
-    l->reset_tries = due ? l->reset_tries : 0;
-    l->checks = due && prompt ? l->checks + 1 : 0;
-    due = due && l->checks >= checks_before_reset_locked(l);
-    l->reset_tries += due;
-    l->checks = due ? 0 : l->checks;
-    pthread_mutex_unlock(&l->keys_lock);
-    if (due && l->backend->reset_saves_one(l->b, deadline_ms))
-        err = lun_fence_in_turn(l, FENCE_NO_HOST, deadline_ms);
-    if (due && err && err != -ETIMEDOUT)
-        log_warning("lun %s: the array may have lost its keys, and the LUN "
-                    "RESET failed: %s; the next fence needs that reset",
-                    l->opt.name, strerror(-err));
-    key = prompt ? EXCHANGED(&l->keys_lock, l->receipt_for, 0) : 0;
-    if (key)
-        l->backend->add_receipt(l->b, key, deadline_ms);
 }

@@ -49,9 +49,6 @@ struct lun {
     /* guarded by keys_lock */
     struct fence_memory known_keys;
     struct witnesses saved; /* last read from the file or written to it */
-    unsigned checks;        /* prompt ones in a row since the keys were lost */
-    unsigned reset_tries;
-    uint64_t receipt_for; /* our key, whose receipt is to be added; or 0 */
 };
 
 /* lun_fence_in_turn - lun_fence_via, after other fences of the same host. */
@@ -59,10 +56,5 @@ int lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms);
 
 /* lun_fences_fini - free failed_fences. */
 void lun_fences_fini(struct lun *l);
-
-/* lun_keys_checked - a key check that began at began_ms has ended with err.
- * Sends the reset after lost keys, or its receipt, if that is due. */
-void lun_keys_checked(struct lun *l, int err, uint64_t began_ms,
-                      uint64_t deadline_ms);
 
 #endif

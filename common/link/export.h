@@ -91,7 +91,8 @@ struct export_numbers {
 /* "detour 1 id=<wwid> state=<word> load=<n> sessions=<n>", perhaps " slow=1",
  * " lag=<ms>", " final=1", " conflicts=1" and " waits=1",
  * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
- * " unreserved=1" and " fenced=1", then " cluster=<n> me=<n> you=<n>", and
+ * " witness=1", " unreserved=1" and " fenced=1",
+ * then " cluster=<n> me=<n> you=<n>", and
  * " pad=<filler>": as much filler as the name that asked had, at the end, so that
  * whoever has no room for it cuts nothing else off */
 struct export_info {
@@ -109,6 +110,7 @@ struct export_info {
      * of its own, there for at least held_ms, and one of the host that asks.
      * 0: none. */
     uint64_t key, held_ms, yours;
+    bool witness; /* lun_is_witness of key */
     bool
         unreserved; /* with tells_keys: it cannot fence without a reservation */
     bool fenced;    /* its host has fenced the one that asks: lun_has_fenced */

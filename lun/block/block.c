@@ -39,9 +39,8 @@ block_put(void *opaque)
     device_put(b->device);
     path_reads_fini(b);
     job_group_destroy(b->read_jobs);
-    job_group_destroy(b->path_jobs);
     job_group_destroy(b->jobs);
-    job_group_destroy(b->registers);
+    key_owner_destroy(b->key);
     job_group_destroy(b->map_jobs);
     job_group_destroy(b->order_jobs);
     job_group_destroy(b->identity_jobs);
@@ -61,9 +60,10 @@ block_put(void *opaque)
     block_async_fini(b);
     pthread_cond_destroy(&b->worker_wanted);
     pthread_mutex_destroy(&b->worker_lock);
+    pthread_mutex_destroy(&b->path_fence.lock);
     pthread_cond_destroy(&b->moved);
     pthread_mutex_destroy(&b->lock);
-    free(b->own.statedir);
+    free(b->statedir);
     free(b->name);
     free(b->path);
     free(b->expected_id);
@@ -90,21 +90,27 @@ block_thread_end(struct block *b)
     block_put(b);
 }
 
+bool
+block_enter(struct block *b)
+{
+    SCOPED_LOCK(&b->lock);
+    b->notifying += !b->stop;
+    return !b->stop;
+}
+
+void
+block_leave(struct block *b)
+{
+    LOCKED(&b->lock, b->notifying--; pthread_cond_broadcast(&b->moved));
+}
+
 void
 block_changed(struct block *b)
 {
-    struct lun *l;
-
-    pthread_mutex_lock(&b->lock);
-    l = b->lun;
-    b->notifying += l != NULL;
-    pthread_mutex_unlock(&b->lock);
-    if (!l)
+    if (!block_enter(b))
         return;
-    lun_changed(l);
-    SCOPED_LOCK(&b->lock);
-    b->notifying--;
-    pthread_cond_broadcast(&b->moved);
+    lun_changed(b->lun);
+    block_leave(b);
 }
 
 struct device *
@@ -365,7 +371,7 @@ keep(void *opaque)
         if (b->device)
             block_same_tend(b);
         look_at_predecessor(b);
-        block_own_tend(b);
+        block_key_tend(b);
         block_reaper_retry(b);
     } while (pause_keeper(b));
     block_thread_end(b);
@@ -379,6 +385,7 @@ prepare(struct block *b, const struct lun_options *opt)
 {
     pthread_mutex_init(&b->lock, NULL);
     pthread_mutex_init(&b->worker_lock, NULL);
+    pthread_mutex_init(&b->path_fence.lock, NULL);
     pthread_cond_init(&b->moved, NULL);
     pthread_cond_init(&b->worker_wanted, NULL);
     pthread_cond_init(&b->submitter_wanted, NULL);
@@ -389,19 +396,19 @@ prepare(struct block *b, const struct lun_options *opt)
     b->want_readonly = opt->readonly;
     b->host_number = opt->host_number;
     b->drains = opt->fence == LUN_FENCE_DRAIN;
+    b->path_fence.wanted = opt->path_fence && !b->drains;
     b->name = strdup(opt->name);
     b->path = strdup(opt->device);
     b->expected_id = opt->expected_id ? strdup(opt->expected_id) : NULL;
     b->jobs = job_group_create(JOBS_STUCK_MAX);
-    b->registers = job_group_create(JOBS_STUCK_MAX);
-    b->path_jobs = job_group_create(1);
+    b->key = key_owner_create(b);
     b->read_jobs = job_group_create(1);
     b->map_jobs = job_group_create(1);
     b->order_jobs = job_group_create(1);
     b->identity_jobs = job_group_create(JOBS_STUCK_MAX);
     if (!b->name || !b->path || (opt->expected_id && !b->expected_id) ||
-        !b->jobs || !b->registers || !b->map_jobs || !b->order_jobs ||
-        !b->identity_jobs || !b->path_jobs || !b->read_jobs)
+        !b->jobs || !b->key || !b->map_jobs || !b->order_jobs ||
+        !b->identity_jobs || !b->read_jobs)
         return -ENOMEM;
     snprintf(b->path_state.name, sizeof b->path_state.name, "%s", b->path);
     b->path_state.since_ms = clock_ms();
@@ -459,6 +466,7 @@ static void
 stop_threads(struct block *b)
 {
     LOCKED(&b->lock, b->stop = true; pthread_cond_broadcast(&b->moved));
+    key_owner_close(b->key);
     block_worker_stop(b);
     block_reaper_kick(b);
     block_watch_kick(b);
@@ -468,10 +476,10 @@ stop_threads(struct block *b)
 static void
 forget_lun_locked(struct block *b)
 {
-    b->lun = NULL;
-    b->opt = NULL;
     while (b->notifying > 0)
         pthread_cond_wait(&b->moved, &b->lock);
+    b->lun = NULL;
+    b->opt = NULL;
 }
 
 /* Reads count where a map queued them: they would keep the process. */
@@ -499,7 +507,7 @@ block_create(struct lun *l, const struct lun_options *opt)
     if (!err)
         err = block_reaper_init(b);
     if (!err)
-        err = block_own_init(b);
+        err = block_key_start(b);
     if (!err)
         err = block_watch_start(b);
     if (!err)
@@ -532,7 +540,7 @@ block_close(void *opaque, uint64_t deadline_ms)
     lost = b->orphans;
     pthread_mutex_unlock(&b->lock);
     if (lost == 0 && !LOCKED(&b->lock, b->preceded))
-        block_own_leave(b, b->opt->process);
+        block_key_stop(b);
     stop_threads(b);
     pthread_mutex_lock(&b->lock);
     forget_lun_locked(b);
@@ -542,7 +550,7 @@ block_close(void *opaque, uint64_t deadline_ms)
         ;
     pthread_mutex_unlock(&b->lock);
     /* A reading of the keys that hangs must not hold up the successor. */
-    if (lost == 0 && b->inflight == 0 && job_group_stuck(b->registers) == 0) {
+    if (lost == 0 && b->inflight == 0 && !key_owner_view(b->key).registering) {
         hostlock_drop(&b->lock_of_host);
         hostlock_drop(&b->lock_of_process);
     }
@@ -573,37 +581,15 @@ block_get_status(void *opaque, struct lun_status *st)
     st->no_disks = b->device && b->facts.no_disks;
     st->wrong_id = b->wrong_id;
     st->path_fence = b->path_fence.on;
-    st->unfenced_path = b->path_fence.missed;
-    st->spoiled = block_own_owes(b);
-    st->registration = st->spoiled ? LUN_UNREGISTERED : b->registration;
-    st->registration_no = b->registration_no;
-    st->key = b->key;
     st->keys_ms = b->keys_ms;
-    snprintf(st->keyless_path, sizeof st->keyless_path, "%s", b->keyless.path);
     st->max_trim = st->max_zero = LUN_BULK_MAX;
     st->bulk_ms = block_bulk_ms(b);
     st->inflight = b->inflight;
-    st->orphans = b->orphans + job_group_stuck(b->registers) + b->preceded;
+    st->orphans = b->orphans + b->preceded;
+    key_owner_status(b->key, st);
     st->orphan_reads = b->orphan_reads;
     st->paths_good = path_set_good(&b->paths);
     st->paths_known = (unsigned)b->paths.n;
-}
-
-void
-block_fenced(struct block *b, uint64_t no, const char *why)
-{
-    bool news;
-
-    pthread_mutex_lock(&b->lock);
-    news = b->registration == LUN_REGISTERED && b->registration_no == no;
-    if (news)
-        b->registration = LUN_FENCED;
-    pthread_mutex_unlock(&b->lock);
-    if (!news)
-        return;
-    log_warning("lun %s: %s: no local writes until it registers again", b->name,
-                why);
-    block_changed(b);
 }
 
 void
@@ -617,7 +603,7 @@ block_orphans_begin(struct block *b, unsigned writes, unsigned others)
 void
 block_drop_lock_locked(struct block *b)
 {
-    if (!b->drop_lock || b->orphans > 0 || job_group_stuck(b->registers) > 0)
+    if (!b->drop_lock || b->orphans > 0 || key_owner_view(b->key).needs_lock)
         return;
     hostlock_drop(&b->lock_of_host);
     b->drop_lock = false;
@@ -670,16 +656,14 @@ const struct lun_backend lun_backend_block = {
     .extents = block_extents,
     .do_register = block_register,
     .release = block_release,
-    .note_fence = block_own_note_fence,
+    .note_fence = block_note_fence,
     .check_registration = block_check_registration,
     .check_epoch = block_check_epoch,
-    .look = block_pr_look,
+    .look = block_look,
     .clear = block_clear,
     .read_keys = block_read_keys,
     .preempt = block_pr_preempt,
     .await_abort = block_pr_await_abort,
     .reset = block_pr_reset,
     .unregistered = block_unregistered,
-    .reset_saves_one = block_pr_reset_saves_one,
-    .add_receipt = block_pr_add_receipt,
 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The block backend's insides, shared by block*.c only.
  *
- * Threads.  Owners submit and reap on their queues.  Six kinds of threads
+ * Threads.  Owners submit and reap on their queues.  Seven kinds of threads
  * belong to the backend; each may be stuck in the kernel for ever, so that
  * all are detached and hold a reference on struct block, which lun_destroy
  * leaves to them when they do not end in time:
@@ -12,7 +12,8 @@
  *            (block_worker.c)
  *   submitter  starts reads with Linux AIO (block_async.c)
  *   holder   keeps slow writes until failed paths are fenced (path_fence.c)
- * Locks, in the order they are taken: queue, worker, block.
+ *   key      registers and fences this host's keys (key/owner.c)
+ * Locks, in the order they are taken: queue, worker, block, key.
  *
  * Why workers.  A request that io_uring cannot start without waiting (flush,
  * trim, zero, a file system that must allocate, a device without free tags)
@@ -34,11 +35,10 @@
 
 #include "common/scoped.h"
 #include "lun/backend.h"
-#include "lun/block/block_keyless.h"
-#include "lun/block/block_own.h"
 #include "lun/block/cap.h"
 #include "lun/block/doubt.h"
 #include "lun/block/job.h"
+#include "lun/block/key/owner.h"
 #include "lun/block/path_fence.h"
 #include "lun/block/path_reads.h"
 #include "lun/block/path_set.h"
@@ -49,12 +49,6 @@
 #define BLOCK_WORKERS_MAX 64
 #define BLOCK_ZEROES      (128U << 10) /* bytes in one write of zeroes */
 #define BLOCK_BYPASS      (1U << 20)   /* most bytes that avoid a hung call */
-
-/* The paths of a map that the kernel holds for good. */
-struct block_slaves {
-    size_t n;
-    char names[LUN_PATH_MAX][SYSFS_NAME_MAX];
-};
 
 /* Requests in order of arrival, linked by io.next; zeroed when empty. */
 struct block_list {
@@ -75,12 +69,11 @@ struct block {
     /* lun_register's own: claim.h; -1: none yet */
     int claim;
     bool told_claimed;
-    struct block_own own;
-    struct block_keyless keyless;
+    char *statedir; /* NULL with LUN_FENCE_DRAIN */
+    struct key_owner *key;
     struct path_fence path_fence;
     struct path_reads path_reads;
-    struct job_group *path_jobs, *read_jobs; /* of these two */
-    struct job_group *jobs, *registers;
+    struct job_group *jobs, *read_jobs;
     struct job_group *map_jobs, *order_jobs; /* one may be stuck in each */
     struct job_group *identity_jobs;
     struct block_answers *answers; /* block_same.c */
@@ -111,7 +104,7 @@ struct block {
     struct aborts aborts; /* guarded by lock */
     /* guarded by lock */
     struct lun *lun;       /* NULL: destroyed, tell nobody */
-    unsigned notifying;    /* threads inside lun_changed */
+    unsigned notifying;    /* threads between block_enter and block_leave */
     struct device *device; /* NULL: not there (any more) */
     char id[LUN_ID_MAX];   /* of the first device seen; "" before */
     char told[LUN_ID_MAX]; /* the name of its first disks; "": none so far */
@@ -128,14 +121,10 @@ struct block {
     bool stop;
     bool drop_lock;   /* as soon as nothing of ours may still take effect */
     unsigned threads; /* of the backend, all kinds */
-    enum lun_registration registration;
-    uint64_t registration_no, key;
     unsigned orphans, orphan_reads;
     bool preceded; /* by a process whose writes may be in the kernel still:
                       lock_of_process is not held yet; never set again */
     struct block_queue *handed_over; /* to the reaper */
-    struct block_slaves tried;       /* paths our REGISTER was sent on */
-    uint64_t tried_key;              /* with this key */
     unsigned keys_ms;                /* as in lun_status */
     uint64_t keys_sent_ms;           /* of that reading */
     char answered[SYSFS_NAME_MAX];   /* the path that did, last; "": none yet */
@@ -266,15 +255,17 @@ void block_thread_end(struct block *b);
  * lock. */
 void block_changed(struct block *b);
 
+/* block_enter - keep b->lun and b->opt until block_leave, for a thread of the
+ * backend.  lun_close waits for that.  No lock.
+ *
+ * returns: false if they are gone
+ */
+bool block_enter(struct block *b);
+void block_leave(struct block *b);
+
 /* block_device - a reference on the device; NULL: there is none now, or it is
  * another volume. */
 struct device *block_device(struct block *b);
-
-/* block_fenced - registration no has ended; why is for the log.  No lock. */
-void block_fenced(struct block *b, uint64_t no, const char *why);
-#define BLOCK_CONFLICT                                                         \
-    "reservation conflict (a path lacks its key, or another host fenced this " \
-    "host)"
 
 /* block_succeed - wait until what a predecessor of our name left in the kernel
  * has come back; deadline_ms as hostlock_exclusive's.  No lock.
@@ -428,8 +419,6 @@ size_t block_get_paths(void *b, struct lun_path *paths, size_t max);
 bool block_slaves_has(const struct block_slaves *s, const char *name);
 /* block_path_good - does sysfs say so? */
 bool block_path_good(const char *name);
-/* block_path_failed - by sysfs, or by the map as last read.  No lock. */
-bool block_path_failed(struct block *b, const char *name);
 
 /* block_good_disks - the disks at the bottom of d that are good: where what is
  * about reservations has to go.  None that block_same_avoids.  No lock.
@@ -485,13 +474,23 @@ int block_extents(void *b, uint64_t offset, uint64_t count,
 
 /* ---- block_register.c -------------------------------------------- */
 
-/* block_host_key - the key that the host's processes agree on now; 0: there is
- * none yet.
+/* block_key_start - learn what earlier processes and boots have left.
  *
- * errors:  -errno it cannot be read, which says nothing of it
+ * errors:  -errno
  */
-int block_host_key(const struct block *b, uint64_t *key);
+int block_key_start(struct block *b);
 
+/* block_key_tend - notice that another process has fenced the earlier boots. */
+void block_key_tend(struct block *b);
+
+/* block_key_stop - the process ends with no write in the kernel.  Where a fence
+ * would cost a LUN RESET, the host's last process registers key_stopped, which
+ * can take a second. */
+void block_key_stop(struct block *b);
+
+/* As in lun/backend.h. */
+void block_note_fence(void *b, enum lun_fence_news news);
+int block_look(void *b, struct lun_keys *keys, uint64_t deadline_ms);
 int block_register(void *b, uint64_t deadline_ms);
 void block_release(void *b);
 void block_check_epoch(void *b);

@@ -44,18 +44,6 @@ block_path_good(const char *name)
 }
 
 bool
-block_path_failed(struct block *b, const char *name)
-{
-    const struct lun_path *p;
-
-    if (!block_path_good(name))
-        return true;
-    SCOPED_LOCK(&b->lock);
-    p = path_set_find(&b->paths, name);
-    return p && p->state == LUN_PATH_FAILED;
-}
-
-bool
 block_good_disks(struct block *b, const struct device *d,
                  struct block_slaves *good)
 {
@@ -135,7 +123,8 @@ fill_slave(struct lun_path *p, const char *name, const struct dm_path *dm,
     if (path_state(name, why, sizeof why) == LUN_PATH_FAILED)
         fail(p, "state", why);
     p->spare = dm && dm->spare;
-    if (dm && !dm->active)
+    p->given_up = dm && !dm->active;
+    if (p->given_up)
         fail(p, "failed", "in the map");
     if (dm)
         add(p->detail, sizeof p->detail, "group %u", dm->group);

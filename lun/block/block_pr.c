@@ -19,10 +19,10 @@
 #include "lun/disk/sg.h"
 #include "lun/flushes.h"
 #include "lun/keys/key.h"
-#include "lun/keys/witness.h"
 
 /* VMs wait for several readings of the keys during a registration or a fence. */
 #define SLOW_READING_MS 20
+#define IDENTITY_MS     5000 /* for a check of the LUN's identity in progress */
 
 /* What a job is given and gives back; the device is a reference, let go of
  * when the command has come back, however late. */
@@ -35,11 +35,9 @@ struct args {
     uint64_t asked_ms; /* when the first path was tried */
     bool patient;    /* a path that does not answer is not left for the next */
     bool lost_write; /* sg_take_lost_write */
-    bool is_map;     /* block_good_disks, for a REGISTER */
-    struct block_slaves good, slaves;
+    enum disk_command command; /* of block_pr_send */
     struct lun_keys state;
     struct lun_array array;
-    bool replaced; /* the last REGISTER has found victim on its path */
     char statedir[PATH_MAX]; /* for who asks what was proven */
 
     /* for a reset's turn */
@@ -111,19 +109,15 @@ send_down(void *arg)
     return err;
 }
 
-/* Moves the path that answered last to place at.  If it goes first, one that is
- * silent costs its time once. */
+/* The path that answered last goes first, so a silent one costs its time once. */
 static void
-order_paths(struct block *b, struct block_slaves *paths, size_t at)
+order_paths(struct block *b, struct block_slaves *paths)
 {
-    char swap[SYSFS_NAME_MAX];
-
     SCOPED_LOCK(&b->lock);
-    for (size_t i = 0; i < paths->n; i++)
-        if (i != at && strcmp(paths->names[i], b->answered) == 0) {
-            strcpy(swap, paths->names[at]);
-            strcpy(paths->names[at], paths->names[i]);
-            strcpy(paths->names[i], swap);
+    for (size_t i = 1; i < paths->n; i++)
+        if (strcmp(paths->names[i], b->answered) == 0) {
+            strcpy(paths->names[i], paths->names[0]);
+            strcpy(paths->names[0], b->answered);
         }
 }
 
@@ -179,7 +173,7 @@ try_paths(struct block *b, struct args *a, struct block_slaves *paths,
 {
     struct race r = {.error = -ENOLINK};
 
-    order_paths(b, paths, 0);
+    order_paths(b, paths);
     for (size_t i = 0; i < paths->n && r.error && !(a->patient && r.n); i++) {
         uint64_t now_ms = clock_ms(), until_ms = deadline_ms;
         struct job j = job_of(send_down, a);
@@ -314,65 +308,6 @@ block_pr_array(struct block *b, struct lun_array *array, uint64_t deadline_ms)
 
 /* ---- registering ------------------------------------------------- */
 
-static int
-register_key(const struct disk *disk, struct args *a)
-{
-    return disk_command(disk, DISK_REGISTER, a->own, 0);
-}
-
-/* When a fenced path returns, all hosts may replace their keys at once.  That
- * would look like an array that has lost them: lun/keys/witness.h. */
-static int
-register_in_place(const struct disk *disk, struct args *a)
-{
-    a->replaced = disk_command(disk, DISK_REPLACE, a->victim, a->own) == 0;
-    return a->replaced ? 0 : register_key(disk, a);
-}
-
-/* When LIO removes a dead session's key, it also blocks the session that has
- * replaced it (DEF_PR_REG_ACTIVE in drivers/target/target_core_pr.c).  Only a
- * new registration ends that; a changed key does not.  The holder is never
- * blocked, and must stay registered: RESERVE conflicts on all other paths. */
-static int
-register_afresh(const struct disk *disk, struct args *a)
-{
-    char id[LUN_ID_MAX];
-    int err = register_key(disk, a);
-
-    if (err || disk_query(disk, DISK_IDENTIFY, id) != 0 ||
-        !quirk_is_lio("", id) ||
-        disk_command(disk, DISK_RESERVE, a->own, 0) != -EBADE)
-        return err;
-    err = disk_command(disk, DISK_REPLACE, a->own, 0);
-    return err ? err : register_key(disk, a);
-}
-
-/* One that fails as a path is left out, and conflicts when it is back. */
-static int
-register_paths(struct args *a, const struct block_slaves *good)
-{
-    int first = -ENOLINK;
-    bool any = false;
-
-    for (size_t i = 0; i < good->n; i++) {
-        int err;
-
-        if (a->victim && i == good->n - 1)
-            a->send = register_in_place;
-        err = send_to(good->names[i], a);
-        if (!err)
-            any = true;
-        else
-            first = err;
-        if (err == -EBADE || err == -EOPNOTSUPP)
-            return err;
-        /* one that broke meanwhile is to be news when it is back */
-        if (!err || block_path_good(good->names[i]))
-            strcpy(a->slaves.names[a->slaves.n++], good->names[i]);
-    }
-    return any ? 0 : first;
-}
-
 static void
 look_for_lost_map(const char *name, void *lost)
 {
@@ -409,88 +344,60 @@ one_lun(const struct device *d)
     return true;
 }
 
-static int
-send_register(void *arg)
+int
+block_pr_one_lun(struct block *b)
 {
-    struct args *a = arg;
+    struct device *d = block_device(b);
+    int err = !d ? -ENOLINK : !d->name[0] || one_lun(d) ? 0 : -EOPNOTSUPP;
 
-    if (!a->is_map)
-        return send_to("", a);
-    return one_lun(a->device) ? register_paths(a, &a->good) : -EOPNOTSUPP;
+    device_put(d);
+    return err;
 }
 
-int
-block_pr_register(struct block *b, uint64_t key, bool blocked,
-                  struct block_slaves *tried, uint64_t deadline_ms)
+static int
+send_and_wait(struct block *b, const char *path, struct args *a)
 {
-    int err = block_same_wait(b, deadline_ms);
-    struct args a = {.device = err ? NULL : block_device(b),
-                     .send = blocked ? register_afresh : register_key,
-                     .own = key,
-                     .b = b};
+    int err = block_same_wait(b, clock_ms() + IDENTITY_MS);
 
-    a.is_map = a.device && block_good_disks(b, a.device, &a.good);
-    if (b->path_fence.on && a.good.n > 0) {
-        a.victim = LOCKED(&b->lock, b->key);
-        order_paths(b, &a.good, a.good.n - 1);
-    }
-    if (!err)
-        err = a.device ? run(b->registers, send_register, &a, deadline_ms)
-                       : -ENOLINK;
-    device_put(a.device);
-    *tried = a.slaves;
-    if (a.replaced)
-        lun_key_replaced(b->lun, a.victim, key);
+    if (err)
+        return err;
+    a->b = b;
+    a->device = block_device(b);
+    err =
+        a->device && !block_same_avoids(b, path) ? send_to(path, a) : -ENOLINK;
+    device_put(a->device);
     return explain_denial(b, err);
 }
 
-/* A path that has the key is not asked again, however late it answers. */
 static int
-replace(const struct disk *disk, struct args *a)
+command(const struct disk *disk, struct args *a)
 {
-    struct block_slaves *tried = &a->b->tried;
-    int err = disk_command(disk, DISK_REPLACE, a->own, a->victim);
-
-    SCOPED_LOCK(&a->b->lock);
-    if (!err && a->own == a->b->tried_key && tried->n < LUN_PATH_MAX &&
-        !block_slaves_has(tried, a->path))
-        strcpy(tried->names[tried->n++], a->path);
-    return err;
+    return disk_command(disk, a->command, a->own, a->victim);
 }
 
 int
-block_pr_replace(struct block *b, const char *path, uint64_t key, uint64_t by,
-                 uint64_t deadline_ms)
+block_pr_send(struct block *b, const char *path, enum disk_command what,
+              uint64_t first, uint64_t second)
 {
-    struct args a = {.device = block_device(b),
-                     .send = replace,
-                     .own = key,
-                     .victim = by,
-                     .b = b};
-    int err;
+    struct args a = {
+        .send = command, .command = what, .own = first, .victim = second};
 
-    if (!a.device)
-        return -ENOLINK;
-    snprintf(a.path, sizeof a.path, "%s", path);
-    err = run(b->jobs, send_down, &a, deadline_ms);
-    device_put(a.device);
-    return err;
+    return send_and_wait(b, path, &a);
 }
 
-/* The last path is the least likely to carry our reservation commands.  It can
- * still write, and a fence removes its key like any other of this host. */
-void
-block_pr_add_receipt(void *opaque, uint64_t key, uint64_t deadline_ms)
+static int
+is_lio(const struct disk *disk, struct args *a)
 {
-    struct device *d = block_device(opaque);
-    struct block_slaves good = {0};
+    char id[LUN_ID_MAX];
 
-    if (d && !d->nvme && block_good_disks(opaque, d, &good) && good.n > 1) {
-        order_paths(opaque, &good, 0);
-        (void)block_pr_replace(opaque, good.names[good.n - 1], key,
-                               witness_receipt(key), deadline_ms);
-    }
-    device_put(d);
+    (void)a;
+    return disk_query(disk, DISK_IDENTIFY, id) == 0 && quirk_is_lio("", id);
+}
+
+bool
+block_pr_is_lio(struct block *b, const char *path)
+{
+    return send_and_wait(b, path, &(struct args){.send = is_lio}) == 1;
 }
 
 static int
@@ -539,7 +446,7 @@ aborts_partly(const struct disk *disk, const char *statedir)
 }
 
 /* During a path fence a reading can show both our key and its twin, but not
- * which of them this path has: lun/block/path_fence.h. */
+ * which of them this path has: lun/block/key/machine_paths.c. */
 static int
 remove_victim(const struct disk *disk, enum disk_command how,
               const struct args *a)
@@ -591,26 +498,6 @@ static int
 preempt(const struct disk *disk, struct args *a)
 {
     return remove_victim(disk, DISK_PREEMPT, a);
-}
-
-static int
-abort_only(const struct disk *disk, struct args *a)
-{
-    return disk_command(disk, DISK_PREEMPT_ABORT, a->own, a->victim);
-}
-
-int
-block_pr_abort(struct block *b, const char *path, uint64_t own, uint64_t victim)
-{
-    struct args a = {.send = abort_only,
-                     .own = own,
-                     .victim = victim,
-                     .b = b,
-                     .device = block_device(b)};
-    int err = a.device ? send_to(path, &a) : -ENOLINK;
-
-    device_put(a.device);
-    return err;
 }
 
 static int
@@ -669,29 +556,18 @@ block_pr_await_abort(void *opaque, uint64_t victim, uint64_t seen_ms,
 /* ---- resetting --------------------------------------------------- */
 
 static int
-aborts_and_resets(const struct disk *disk, struct args *a)
+aborts_fully(const struct disk *disk, struct args *a)
 {
     int partly = aborts_partly(disk, a->statedir);
 
-    if (partly)
-        return partly < 0 ? partly : -EOPNOTSUPP;
-    return can_reset(disk, a) ? -ENOTTY : 0;
+    return partly > 0 ? -EOPNOTSUPP : partly;
 }
 
 bool
 block_pr_needs_reset(struct block *b, uint64_t deadline_ms)
 {
     return b->warned_reset ||
-           ask(b, aborts_and_resets, 0, 0, deadline_ms) == -EOPNOTSUPP;
-}
-
-bool
-block_pr_reset_saves_one(void *opaque, uint64_t deadline_ms)
-{
-    struct block *b = opaque;
-
-    return !b->warned_reset &&
-           ask(b, aborts_and_resets, 0, 0, deadline_ms) == 0;
+           ask(b, aborts_fully, 0, 0, deadline_ms) == -EOPNOTSUPP;
 }
 
 static int

@@ -11,6 +11,7 @@
 #define DETOUR_LUN_BLOCK_PR_H
 
 #include "lun/block/block.h"
+#include "lun/disk/disk.h"
 #include "lun/disk/pr_block.h"
 
 /* All return 0 or -errno: those of pr_block.h, -ENOLINK without a device or a
@@ -24,21 +25,16 @@
 /* block_pr_look - the keys and the reservation. */
 int block_pr_look(void *b, struct lun_keys *keys, uint64_t deadline_ms);
 
-/* block_pr_register - REGISTER on the device, or on each good path below it;
- * *tried tells on which.  One left behind counts as stuck in b->registers.
+/* block_pr_one_lun - errors: -EOPNOTSUPP the device spans several LUNs. */
+int block_pr_one_lun(struct block *b);
+
+/* block_pr_send - disk_command on one path, or with "" on the device itself.
+ * block_pr_is_lio - does that path lead to Linux's SCSI target?
  *
- * blocked: the LUN is reserved, and may refuse our writes despite our old key */
-int block_pr_register(struct block *b, uint64_t key, bool blocked,
-                      struct block_slaves *tried, uint64_t deadline_ms);
-
-/* block_pr_replace - pr_block_replace on one path below the device. */
-int block_pr_replace(struct block *b, const char *path, uint64_t key,
-                     uint64_t by, uint64_t deadline_ms);
-
-/* block_pr_abort - PREEMPT AND ABORT on one path, with no substitute for it.  It
- * waits for as long as Linux does. */
-int block_pr_abort(struct block *b, const char *path, uint64_t own,
-                   uint64_t victim);
+ * Neither is a job: they wait for as long as Linux does. */
+int block_pr_send(struct block *b, const char *path, enum disk_command what,
+                  uint64_t first, uint64_t second);
+bool block_pr_is_lio(struct block *b, const char *path);
 
 /* block_pr_array - from INQUIRY; empty if the device is not SCSI. */
 int block_pr_array(struct block *b, struct lun_array *array,
@@ -59,7 +55,5 @@ void block_pr_preempt(void *b, const struct lun_via *via,
 int block_pr_await_abort(void *b, uint64_t victim, uint64_t seen_ms,
                          uint64_t deadline_ms);
 int block_pr_reset(void *b, const struct lun_via *via, unsigned number);
-bool block_pr_reset_saves_one(void *b, uint64_t deadline_ms);
-void block_pr_add_receipt(void *b, uint64_t key, uint64_t deadline_ms);
 
 #endif

@@ -283,13 +283,15 @@ may_be_flush(const struct block_request *r, int error)
            error != -EDQUOT && d && !d->fua;
 }
 
-/* The array may still hold it: lun/block/block_own.h. */
+/* The array may still hold it: lun/block/key/machine.h. */
 static void
 note_given_up(const struct block_request *r, int error)
 {
     if (!r->q->b->drains && lun_op_writes(r->io.op) && error < 0 &&
         lun_error_class(error) == LUN_CLASS_PATH)
-        r->q->b->own.failed_no = r->io.registration_no;
+        key_owner_note(r->q->b->key,
+                       (struct key_event){.kind = KEY_EV_WRITE_FAILED,
+                                          .no = r->io.registration_no});
 }
 
 /* It has come back to an owner who wants it. */
@@ -435,10 +437,10 @@ block_queue_settle(struct block *b, struct lun_io *orphans, uint64_t conflict)
         block_orphan_end(b, block_request(orphans));
         orphans = next;
     }
-    if (conflict) {
-        b->keyless.conflict = true;
-        block_fenced(b, conflict, BLOCK_CONFLICT);
-    }
+    if (conflict)
+        key_owner_tell(b->key,
+                       (struct key_event){.kind = KEY_EV_WRITE_CONFLICTED,
+                                          .no = conflict});
 }
 
 void
@@ -596,7 +598,7 @@ block_submit(void *opaque, struct lun_io *io)
     r->done = 0;
     r->has_copy = false;
     r->sent_ms =
-        lun_op_writes(io->op) && q->b->path_fence.on ? clock_real_ms() : 0;
+        lun_op_writes(io->op) && q->b->path_fence.wanted ? clock_real_ms() : 0;
     lun_tally_begin(io);
     q->b->inflight++;
     pthread_mutex_lock(&q->lock);

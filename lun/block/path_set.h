@@ -3,7 +3,14 @@
 #ifndef DETOUR_LUN_PATH_SET_H
 #define DETOUR_LUN_PATH_SET_H
 
+#include "lun/disk/sysfs.h"
 #include "lun/lun.h"
+
+/* The paths of a map that the kernel holds for good. */
+struct block_slaves {
+    size_t n;
+    char names[LUN_PATH_MAX][SYSFS_NAME_MAX];
+};
 
 struct path_set {
     size_t n;

@@ -425,6 +425,4 @@ const struct lun_backend lun_backend_iscsi = {
     .await_abort = iscsi_reserve_await_abort,
     .reset = iscsi_reserve_lun_reset,
     .unregistered = iscsi_fence_unregistered,
-    .reset_saves_one = iscsi_fence_reset_saves_one,
-    .add_receipt = iscsi_fence_add_receipt,
 };

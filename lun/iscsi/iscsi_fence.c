@@ -296,32 +296,6 @@ iscsi_fence_unregistered(void *b, const struct lun_via *via)
     return -ERESTART;
 }
 
-bool
-iscsi_fence_reset_saves_one(void *b, uint64_t deadline_ms)
-{
-    (void)deadline_ms;
-    return iscsi_reserve_aborts(b);
-}
-
-/* Another path logs in again, and joins with the receipt as its key. */
-void
-iscsi_fence_add_receipt(void *b, uint64_t key, uint64_t deadline_ms)
-{
-    struct iscsi_lun *l = b;
-
-    (void)deadline_ms;
-    if (!iscsi_reserve_aborts(l)) /* a new login could cost another reset */
-        return;
-    SCOPED_LOCK(&l->lock);
-    l->next_key = witness_receipt(key);
-    for (size_t i = l->npaths; i-- > 0;)
-        if (l->paths[i].nexus && l->paths[i].nexus->key != key) {
-            iscsi_path_drop_locked(&l->paths[i], ISCSI_RENEW,
-                                   "to tell other hosts of the LUN RESET");
-            return;
-        }
-}
-
 /* ---- the last day -------------------------------------------------------- */
 
 int

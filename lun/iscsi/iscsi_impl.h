@@ -462,7 +462,6 @@ struct iscsi_lun {
     uint64_t retired_no;  /* the last one that a peer was asked to fence */
     uint64_t unfenced_no; /* a peer has fenced all registrations before it */
     uint64_t key;         /* the newest */
-    uint64_t next_key;    /* for the next REGISTER; 0: any */
     bool check_keys;      /* for the keeper */
     struct iscsi_errand enrol, check; /* lun_register, lun_check_registration */
     unsigned enrol_taken;  /* enrol.ended when a caller last took the result */

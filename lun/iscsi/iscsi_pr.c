@@ -281,8 +281,7 @@ register_nexus(struct iscsi_lun *l, struct lun_via *via)
 
     if (via->key != 0)
         return 0;
-    key = EXCHANGED(&l->lock, l->next_key, 0);
-    err = key ? 0 : make_key(l, &key);
+    err = make_key(l, &key);
     if (err)
         return err;
     pthread_mutex_lock(&l->lock);

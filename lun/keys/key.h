@@ -39,7 +39,7 @@ key_among(const uint64_t *keys, size_t n, uint64_t key)
 }
 
 /* key_twin - the key that stands in for key while its host fences a single path:
- * lun/block/path_fence.h.  Each of the two is the other's twin. */
+ * lun/block/key/machine_paths.c.  Each of the two is the other's twin. */
 static inline uint64_t
 key_twin(uint64_t key)
 {

@@ -11,8 +11,12 @@
  * witnesses is safe, and costs at most one reset.  A key and its twin (key.h)
  * count as one, because each only ever replaces a key that is still there.
  *
- * The host that has sent the reset tells all others by a receipt: a second key
- * that differs from its own in the top bit of the epoch.  While both are on the
+ * A key that has replaced a witness on its path is one too, so hosts that all
+ * take new keys see no loss.  A proxy tells its peers whether its key is a
+ * witness, so one reset serves the cluster, and a host that was away needs none.
+ *
+ * Hosts of older releases announce their reset by a receipt: a second key that
+ * differs from their own in the top bit of the epoch.  While both are on the
  * LUN, that key is a witness for every host.
  *
  * tests/model/lost_keys.pml is the model.

@@ -92,6 +92,7 @@ router_want(struct router *r, const struct monitor_status *m,
 void
 router_keep_proofs(struct router *r)
 {
+    lun_adopt_witness(r->lun, peers_witness(r->peers));
     if (peers_note(r->peers, &r->state) && r->save_error == 0)
         state_save(r->state_file, &r->state);
 }

@@ -26,7 +26,6 @@
 #include "common/rules.h"
 #include "common/thread.h"
 #include "lun/flushes.h"
-#include "lun/keys/key.h"
 #include "plugin/incident/incident.h"
 #include "plugin/route/parting.h"
 #include "plugin/route/router_impl.h"
@@ -321,12 +320,9 @@ static bool
 only_replaces_key(struct router *r)
 {
     struct lun_status st;
-    struct lun_keys keys;
 
     lun_get_status(r->lun, &st);
-    return r->route.served_by == ROUTE_SELF && st.path_fence && !st.spoiled &&
-           lun_get_keys(r->lun, &keys) &&
-           key_standing(keys.keys, keys.n, st.key);
+    return r->route.served_by == ROUTE_SELF && st.replacing;
 }
 
 /* Over iscsi:// the first registration fences the predecessor's sessions.  A peer

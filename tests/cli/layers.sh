@@ -17,7 +17,7 @@ lun/disk        lun/lun.h
 lun/keys        lun/lun.h
 lun/helper      lun/disk
 lun             lun/disk lun/keys
-lun/block       lun lun/disk lun/keys
+lun/block/      lun lun/block/ lun/disk lun/keys
 lun/iscsi       lun lun/disk lun/keys
 lun/paths       lun/
 health/judge    lun/

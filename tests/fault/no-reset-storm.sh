@@ -5,7 +5,7 @@
 # hosts' commands.  One host loses its paths once; later all hosts start cold.
 #
 # Goal: the array honours PREEMPT AND ABORT, so no failover sends a LUN RESET.  Lost
-# keys cost one, which one host sends a few seconds after the start.
+# keys cost one, at the first fence that follows, whichever hosts fence later.
 # Timeline: a is redirected within 1 s, and fails back 1 s after its paths return.
 
 # shellcheck source=tests/lib/lab.sh
@@ -15,8 +15,17 @@ lab_enter "$@"
 . "$(dirname "$0")/../array/san.sh"
 
 resets() { array log | grep -c 'task done'; }
-# Epochs begin below 400000h, and a receipt has the top bit set.
-has_receipt() { array keys | grep -qiE '^de70.{6}[89ab]'; }
+
+# fail_over HOST - with a write in the array.
+fail_over() {
+    array rule "name=stuck$1" op=write "initiator=*:$1" hold=before count=1 >/dev/null
+    load_start "$1" --depth 1 --writes 100
+    eventually array_holds "stuck$1" 1 || lab_failed "no write is held"
+    black_hole "$1"
+    expect_route "$1" "redirected *" 30000
+    load_stop "$1"
+    is "no error and no mismatch on $1" $? 0
+}
 
 lab_up
 start_hosts
@@ -41,16 +50,18 @@ for h in a b c; do
 done
 array lose keys >/dev/null
 start_hosts
-check "after a cold start without keys, a host resets the LUN" within 30000 has_receipt
-nap 1500 # all processes read the keys once a second
+nap 5000
+is "lost keys alone cost no LUN RESET" "$(resets)" "$before"
 array forget all >/dev/null
+fail_over a
+is "the next failover sends one" "$(resets)" $((before + 1))
+route_is a "redirected b" && fencer=b || fencer=c
+heal_path a 1
+heal_path a 2
+expect_route a local 30000
 array rule op=reset response=05 optional=yes >/dev/null
-array rule name=stuck op=write initiator="*:a" hold=before count=1 >/dev/null
-vm "$(writes 1 7)" >"$LAB_DIR/said" &
-writer=$!
-eventually array_holds stuck 1 || lab_failed "no write is held"
-black_hole a
-wait "$writer"
-is "so a later failover needs no reset" "$(<"$LAB_DIR/said")" ok
+eventually peers_serve $fencer || lab_failed "$fencer has no peer"
+nap 6000 # until each host has heard from its standby peers
+fail_over $fencer
 is "and one has served all hosts" "$(resets)" $((before + 1))
 lab_end

@@ -119,6 +119,7 @@ lost_keys() {
     needs lost '' CONFIRM 1
     needs lost '' RESET_LAST 1 "a needless preemption"
     needs lost '' RECEIPT_LAST 1
+    needs lost '' IN_PLACE 1
     needs lost '' PAIR 1
     needs lost '' HOLDER_STAYS 0 "a needless reset"
     needs lost -DNO_ABORT KEYLESS_FIRST 0
@@ -198,6 +199,7 @@ lost|lost_keys|-DFAULTS=3|no write survives a fence, one reset for each fault
 lost-reset|lost_keys|-DFAULTS=3 -DNO_ABORT|the same without PREEMPT AND ABORT
 lost-rival|lost_keys|-DFAULTS=3 -DRIVAL|the same while another host fences too
 lost-third|lost_keys|-DFAULTS=1 -DTHIRD|the same if another host sends the reset
+lost-replace|lost_keys|-DFAULTS=1 -DREPLACE|the same if the fencer replaces its key
 lost-orderly|lost_keys|-DFAULTS=1 -DORDERLY|an orderly restart costs no reset
 lost-old|lost_keys|-DFAULTS=3 -DOLD_PEER|a single process is safe with an old peer
 gone|gone||no write survives a start, one fence for each fault

@@ -9,12 +9,15 @@
  * -DNO_ABORT: the array has only PREEMPT, so every fence needs a reset.
  * -DRIVAL: during the fence another host removes keys of H, and aborts late.
  * -DTHIRD: host C may send the reset in B's place, and a receipt for it.
+ * -DREPLACE: B may replace its key, and the new one becomes a witness.
  * -DORDERLY: the whole cluster may restart in good order.
  */
 #if defined NO_RULE_PAIR || defined NO_RULE_RECEIPT_LAST
 #define THIRD
 #elif defined NO_RULE_HOLDER_STAYS
 #define ORDERLY
+#elif defined NO_RULE_IN_PLACE
+#define REPLACE
 #endif
 #ifndef FAULTS
 #define FAULTS 3
@@ -148,9 +151,17 @@ inline accept()
 
 proctype peer()
 {
-    bool restarted;
+    bool restarted, replaced;
 end:
     do
+#ifdef REPLACE
+    :: atomic { !replaced && step == IDLE && (witnesses & own)
+#ifndef NO_RULE_IN_PLACE
+                && (keys & own)
+#endif
+           -> replaced = true; keys = (keys & ~own) | unused;
+           own = unused; unused = unused << 1; witnesses = witnesses | own }
+#endif
 #ifdef ORDERLY
     /* all hosts stop, and H starts first; its first key holds the reservation */
     :: atomic { !restarted && step == IDLE && (keys & FIRST_OF_H) ->

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* A host's fence of its own old key: lun/block/block_own.h.
+/* A host's fence of its own old key: lun/block/key/machine_register.c.
  *
  * A plugin or proxy of H has sent w1 on a path that has died, and the array
  * holds it.  H's other path works, and H is to write there again. */

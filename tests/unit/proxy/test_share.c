@@ -143,6 +143,15 @@ __wrap_lun_paths_are_down(struct lun *l)
     return fake.blocked;
 }
 
+bool __wrap_lun_is_witness(struct lun *l, uint64_t key);
+
+bool
+__wrap_lun_is_witness(struct lun *l, uint64_t key)
+{
+    (void)l;
+    return key != 0;
+}
+
 bool
 __wrap_lun_has_fenced(struct lun *l, unsigned host)
 {

@@ -989,7 +989,6 @@ test_host_that_cannot_reserve_registers_anew(void **state)
 
         fake.lio = lio;
         fake.type = 0;
-        assert_int_equal(lun_register(l, soon()), lio ? -EIO : -EAGAIN);
         assert_int_equal(lun_register(l, soon()), 0);
         assert_int_equal(fake.holder, fake.keys[1]);
         lun_destroy(l, soon());
@@ -1182,7 +1181,7 @@ test_hung_reading_does_not_hold_up_a_successor(void **state)
 /* ---- trouble for all hosts ---------------------------------------- */
 
 static void
-test_reset_after_lost_keys_leaves_a_receipt_on_one_path(void **state)
+test_lost_keys_cost_no_reset_before_a_fence(void **state)
 {
     struct lun_options opt = fixture_options(fixture_file("map", MIB));
     struct lun *l;
@@ -1199,9 +1198,8 @@ test_reset_after_lost_keys_leaves_a_receipt_on_one_path(void **state)
     assert_int_equal(lun_register(l, soon()), 0);
     for (int i = 0; i < 50; i++)
         assert_int_equal(lun_check_registration(l, soon()), 0);
-    assert_int_equal(fake.resets, 1);
-    assert_int_equal(fake.keys[1], status_of(l).key);
-    assert_int_equal(fake.keys[2], witness_receipt(fake.keys[1]));
+    assert_int_equal(fake.resets_sent, 0);
+    assert_int_equal(fake.keys[2], status_of(l).key);
     fake.keys[3] = key_pack((struct key){7, 2, 1});
     assert_int_equal(lun_fence(l, 2, soon()), 0);
     assert_int_equal(fake.resets, 1);
@@ -1356,16 +1354,22 @@ test_path_fence_needs_a_failed_path_the_option_and_a_proof(void **state)
 }
 
 static void
-test_refused_path_fence_costs_no_key_and_no_reset(void **state)
+test_refused_path_fence_is_repeated_without_a_reset(void **state)
 {
     struct lun *l = with_failed_path();
 
     (void)state;
     fake.refuses_abort = true;
     succeeds(start_write(l, 1000));
+    eventually(LOCKED(&fake.lock, fake.keys[1]) == status_of(l).key);
+    assert_true(status_of(l).unfenced_path);
+    LOCKED(&fake.lock, fake.refuses_abort = false);
+    moved_ms += 30000;
+    eventually(!status_of(l).unfenced_path);
     assert_int_equal(fake.keys[1], status_of(l).key);
+    assert_int_equal(fake.keys[2], 0);
     assert_int_equal(fake.preempts + fake.resets_sent, 0);
-    sends_no_register(l);
+    lun_destroy(l, soon());
 }
 
 static void
@@ -1381,7 +1385,7 @@ test_unfenced_path_is_reported_until_it_returns(void **state)
     assert_true(status_of(l).unfenced_path);
     fake_sysfs_put("class/block/sdb/device/state", "running");
     assert_int_equal(lun_check_registration(l, soon()), 0);
-    assert_false(status_of(l).unfenced_path);
+    eventually(!status_of(l).unfenced_path);
     lun_destroy(l, soon());
 }
 
@@ -1526,6 +1530,118 @@ test_path_fence_with_a_lost_answer_proves_nothing(void **state)
     serves_with_new_key(l, fake.keys[1], 1, 1);
 }
 
+static void
+test_blocked_path_is_not_fenced(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    fake_sysfs_put("class/block/sdb/device/state", "blocked");
+    sends_no_register(l);
+}
+
+static void
+test_first_write_of_a_process_has_the_path_fence(void **state)
+{
+    struct lun *other = with_failed_path(), *l = process("new", false);
+
+    (void)state;
+    assert_int_equal(lun_register(l, soon()), 0);
+    succeeds(start_write(l, 1000));
+    assert_int_equal(fake.keys[2], 0);
+    lun_destroy(l, soon());
+    lun_destroy(other, soon());
+}
+
+static void
+test_fenced_host_reports_no_unfenced_path(void **state)
+{
+    struct lun *l = with_failed_path();
+
+    (void)state;
+    fake.keys[1] = fake.keys[2] = 0;
+    succeeds(start_write(l, 1000));
+    assert_false(status_of(l).unfenced_path);
+    lun_destroy(l, soon());
+}
+
+/* ---- resets that nobody needs ------------------------------------- */
+
+/* keyless: a nexus that has lost its key before; 0: none */
+static void
+all_hosts_take_new_keys(unsigned keyless)
+{
+    struct lun *other = beside_another_host();
+    struct lun *l = with_failed_write("no-path-fence");
+
+    assert_int_equal(lun_check_registration(other, soon()), 0);
+    lun_release(other);
+    fake.keys[keyless] = 0;
+    fake.keys[3]++;
+    assert_int_equal(lun_register(l, clock_ms() + 60000), 0);
+    fake.keys[3]++;
+    assert_int_equal(lun_register(other, soon()), 0);
+    assert_int_equal(lun_fence_lost_keys(other, soon()), 0);
+    assert_int_equal(fake.resets_sent, 0);
+    lun_destroy(l, soon());
+    lun_destroy(other, soon());
+}
+
+static void
+test_new_keys_of_all_hosts_are_no_loss(void **state)
+{
+    (void)state;
+    all_hosts_take_new_keys(0);
+}
+
+static void
+test_new_keys_are_no_loss_if_the_last_path_had_none(void **state)
+{
+    (void)state;
+    all_hosts_take_new_keys(2);
+}
+
+static void
+test_path_that_never_had_the_key_costs_an_outage_no_reset(void **state)
+{
+    struct lun *l = registered_without_sdb("transport-offline");
+
+    (void)state;
+    fail_a_write(l, EIO);
+    serves_with_new_key(l, fake.keys[1], 0, 0);
+}
+
+static void
+test_path_that_never_had_the_key_costs_a_crash_no_new_key(void **state)
+{
+    struct lun *other = registered_without_sdb("transport-offline");
+    struct lun *l = process("crashed", true);
+
+    (void)state;
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(lun_check_registration(other, soon()), 0);
+    assert_int_equal(fake.resets_sent, 0);
+    lun_destroy(l, soon());
+    lun_destroy(other, soon());
+}
+
+/* Another process has taken the new key while sdb was still down. */
+static void
+test_path_that_returns_before_the_fence_is_not_aborted(void **state)
+{
+    struct lun *other = beside_another_host();
+    struct lun *l = proxy_with_failed_write("transport-offline");
+    uint64_t old = fake.keys[1];
+
+    (void)state;
+    lun_note_fence(other, LUN_FENCE_REQUESTED);
+    assert_int_equal(lun_register(other, soon()), 0);
+    fake_sysfs_put("class/block/sdb/device/state", "running");
+    serves_with_new_key(l, old, 0, 0);
+    assert_int_equal(fake.keys[2], fake.keys[1]);
+    lun_destroy(other, soon());
+}
+
 int
 main(void)
 {
@@ -1563,7 +1679,7 @@ main(void)
         test(test_path_that_stays_lost_holds_no_reset_up_for_ever),
         test(test_lost_path_of_another_array_is_not_waited_for),
         test(test_reset_longer_than_a_fence_may_wait_is_sent_once),
-        test(test_reset_after_lost_keys_leaves_a_receipt_on_one_path),
+        test(test_lost_keys_cost_no_reset_before_a_fence),
         test(test_host_that_lost_all_paths_meanwhile_preempts_nobody),
         test(test_host_that_cannot_fence_registers_anew),
         test(test_host_that_cannot_reserve_registers_anew),
@@ -1589,7 +1705,7 @@ main(void)
         test(test_slow_write_fences_the_failed_path_once),
         test(test_removed_path_with_the_receipt_is_fenced),
         test(test_path_fence_needs_a_failed_path_the_option_and_a_proof),
-        test(test_refused_path_fence_costs_no_key_and_no_reset),
+        test(test_refused_path_fence_is_repeated_without_a_reset),
         test(test_unfenced_path_is_reported_until_it_returns),
         test(test_host_fences_a_peer_during_its_own_path_fence),
         test(test_hung_path_fence_is_waited_for_only_briefly),
@@ -1602,6 +1718,14 @@ main(void)
         test(test_path_that_failed_with_the_twin_is_fenced),
         test(test_fenced_path_costs_the_fence_of_the_old_key_no_reset),
         test(test_path_fence_with_a_lost_answer_proves_nothing),
+        test(test_blocked_path_is_not_fenced),
+        test(test_first_write_of_a_process_has_the_path_fence),
+        test(test_fenced_host_reports_no_unfenced_path),
+        test(test_new_keys_of_all_hosts_are_no_loss),
+        test(test_new_keys_are_no_loss_if_the_last_path_had_none),
+        test(test_path_that_never_had_the_key_costs_an_outage_no_reset),
+        test(test_path_that_never_had_the_key_costs_a_crash_no_new_key),
+        test(test_path_that_returns_before_the_fence_is_not_aborted),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

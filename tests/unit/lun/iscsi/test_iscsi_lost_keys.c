@@ -442,19 +442,6 @@ check_keys(struct host *h, unsigned times)
         (void)lun_check_registration(h->lun, soon());
 }
 
-static bool
-sees_a_receipt(struct host *h)
-{
-    struct lun_keys k;
-
-    check_keys(h, 1);
-    lun_get_keys(h->lun, &k);
-    for (size_t i = 0; i < k.n; i++)
-        if (key_among(k.keys, k.n, witness_receipt(k.keys[i])))
-            return true;
-    return false;
-}
-
 static void
 lose_keys_of_two_hosts(struct host *a, struct host *b)
 {
@@ -474,14 +461,18 @@ test_one_reset_after_lost_keys_serves_all_hosts(void **state)
 {
     struct host a;
     struct host b;
-    uint64_t until_ms = soon();
+    struct lun_keys k;
 
     (void)state;
     lose_keys_of_two_hosts(&a, &b);
-    while (!sees_a_receipt(&a))
-        assert_true(clock_ms() < until_ms);
+    check_keys(&a, 20);
+    assert_int_equal(resets(), 0);
+    assert_int_equal(lun_fence_lost_keys(a.lun, soon()), 0);
     assert_int_equal(array_do("held stuck"), 0);
-    check_keys(&b, 50);
+    check_keys(&b, 1);
+    lun_get_keys(a.lun, &k);
+    assert_true(lun_is_witness(a.lun, k.keys[0]));
+    lun_adopt_witness(b.lun, k.keys[0]);
     array_do("rule op=reset response=05");
     assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
     assert_no_stale_write(&b);
@@ -491,17 +482,19 @@ test_one_reset_after_lost_keys_serves_all_hosts(void **state)
 }
 
 static void
-test_refused_reset_earns_no_receipt_and_is_tried_less_often(void **state)
+test_refused_reset_makes_no_witness(void **state)
 {
+    struct lun_keys k;
     struct host a;
     struct host b;
 
     (void)state;
     lose_keys_of_two_hosts(&a, &b);
     array_do("rule op=reset response=05");
-    check_keys(&a, 100);
-    assert_false(sees_a_receipt(&a));
-    assert_in_range(array_count("task refused"), 1, 6);
+    assert_int_equal(lun_fence_lost_keys(a.lun, soon()), -EOPNOTSUPP);
+    lun_get_keys(a.lun, &k);
+    for (size_t i = 0; i < k.n; i++)
+        assert_false(lun_is_witness(a.lun, k.keys[i]));
     assert_int_equal(lun_fence(b.lun, 1, soon()), -EOPNOTSUPP);
     host_down(&a);
     host_down(&b);
@@ -550,7 +543,7 @@ main(int argc, char **argv)
         array_test(test_reset_comes_before_register_where_the_login_fails),
         array_test(test_orderly_restart_is_not_taken_for_lost_keys),
         array_test(test_one_reset_after_lost_keys_serves_all_hosts),
-        array_test(test_refused_reset_earns_no_receipt_and_is_tried_less_often),
+        array_test(test_refused_reset_makes_no_witness),
         array_test(test_registering_after_lost_keys_reads_the_keys_once),
     };
 

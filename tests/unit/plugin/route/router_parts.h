@@ -283,6 +283,15 @@ __wrap_lun_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
     return in_time ? 0 : -ETIMEDOUT;
 }
 
+void __wrap_lun_adopt_witness(struct lun *l, uint64_t key);
+
+void
+__wrap_lun_adopt_witness(struct lun *l, uint64_t key)
+{
+    (void)l;
+    (void)key;
+}
+
 bool
 __wrap_lun_get_keys(struct lun *l, struct lun_keys *k)
 {

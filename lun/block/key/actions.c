@@ -1,0 +1,360 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The commands, locks and files behind each action of the key's machine. */
+#include "lun/block/key/actions.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "lun/block/block_pr.h"
+#include "lun/block/map_job.h"
+#include "lun/keys/boot_mark.h"
+#include "lun/keys/epoch.h"
+
+#define EPOCH_EVERY_MS 40 /* while other processes hold the host's lock */
+
+/* ---- looking ------------------------------------------------------------- */
+
+static void
+sample_path(struct block *b, const struct block_slaves *good,
+            struct key_path *p)
+{
+    const struct lun_path *seen;
+    char state[32];
+
+    pthread_mutex_lock(&b->lock);
+    seen = path_set_find(&b->paths, p->name);
+    p->in_use = seen && seen->state == LUN_PATH_GOOD && !seen->spare;
+    p->given_up = seen && seen->given_up;
+    pthread_mutex_unlock(&b->lock);
+    if (block_slaves_has(good, p->name))
+        p->link = KEY_LINK_UP;
+    else if (!p->given_up && !block_same_avoids(b, p->name) &&
+             sysfs_read(p->name, "device/state", state, sizeof state) == 0 &&
+             (strcmp(state, "blocked") == 0 || strcmp(state, "running") == 0))
+        p->link = KEY_LINK_BLOCKED;
+}
+
+void
+key_sample_paths(struct block *b, struct key_table *t)
+{
+    char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
+    struct device *d = block_device(b);
+    struct block_slaves good;
+
+    *t = (struct key_table){0};
+    if (d && block_good_disks(b, d, &good)) {
+        size_t n = sysfs_disks(d->name, disks, LUN_PATH_MAX);
+
+        for (; t->n < MIN(n, LUN_PATH_MAX); t->n++) {
+            strcpy(t->paths[t->n].name, disks[t->n]);
+            sample_path(b, &good, &t->paths[t->n]);
+        }
+    } else if (d) {
+        t->paths[t->n++].link = KEY_LINK_UP;
+    }
+    device_put(d);
+}
+
+/* epoch: 0 with errno, as epoch.h gives it */
+static int
+pack(const struct block *b, uint32_t epoch, uint64_t *key)
+{
+    const struct key k = {b->opt->cluster_number, b->host_number, epoch};
+
+    *key = epoch ? key_pack(k) : 0;
+    return epoch ? 0 : -errno;
+}
+
+int
+key_of_epoch(const struct block *b, uint64_t *key)
+{
+    return pack(b, epoch_last(b->opt->statedir, b->name), key);
+}
+
+static int
+next_epoch(const struct block *b, uint64_t *key)
+{
+    return pack(b, epoch_next(b->opt->statedir, b->name), key);
+}
+
+static struct key_listing
+listing_of(const struct block *b, const struct lun_keys *keys, uint64_t key)
+{
+    return key_listing_of(keys, b->opt->cluster_number, b->host_number, key);
+}
+
+static int
+read_keys(struct block *b, struct key_actions *x, const struct key_action *a,
+          struct key_listing *listing)
+{
+    uint64_t key;
+    int err = hostlock_shared(&b->lock_of_host, a->deadline_ms);
+
+    if (!err)
+        err = key_of_epoch(b, &key);
+    if (!err)
+        err = block_pr_look(b, &x->keys, a->deadline_ms);
+    if (!err)
+        *listing = listing_of(b, &x->keys, key);
+    return err;
+}
+
+int
+key_reserve(struct block *b, const struct lun_keys *keys, uint64_t key,
+            uint64_t deadline_ms)
+{
+    struct lun_keys now;
+    int err = lun_reservation_check(b->lun, keys);
+
+    if (err <= 0)
+        return err;
+    err = block_pr_reserve(b, key, deadline_ms);
+    if (!err)
+        lun_reservation_seen(b->lun);
+    /* Another host was quicker, or none of our paths has the key, which to LIO
+     * is no conflict but a failure: core_scsi3_pro_reserve(). */
+    if (err != -EBADE && err != -EIO)
+        return err;
+    err = block_pr_look(b, &now, deadline_ms);
+    if (err)
+        return err;
+    return now.reserved ? lun_reservation_check(b->lun, &now) : -EKEYREJECTED;
+}
+
+/* ---- the host's other processes ------------------------------------------ */
+
+/* returns: 0 if key is still the last epoch's; 1 if not; or -errno */
+static int
+compare_epoch(const struct block *b, uint64_t key)
+{
+    uint64_t last;
+    int err = key_of_epoch(b, &last);
+
+    return err ? err : last != key;
+}
+
+/* Under the shared lock, so that it cannot outdate a key that is being made. */
+static int
+announce(struct block *b, uint64_t *key, uint64_t deadline_ms)
+{
+    int err = hostlock_shared(&b->lock_of_host, deadline_ms);
+
+    if (!err)
+        err = compare_epoch(b, *key);
+    return err ? err : next_epoch(b, key);
+}
+
+/* Each registration raises the epoch, so this wait needs no command. */
+static int
+lock_exclusively(struct block *b, const struct key_action *a)
+{
+    int busy = hostlock_exclusive(&b->lock_of_host, 0);
+    uint64_t key = a->key;
+    int err = busy && (a->options & KEY_ANNOUNCE)
+                  ? announce(b, &key, a->deadline_ms)
+                  : compare_epoch(b, key);
+
+    while (!err && busy == -ETIMEDOUT && clock_ms() < a->deadline_ms) {
+        uint64_t until_ms = clock_ms() + EPOCH_EVERY_MS;
+
+        busy =
+            hostlock_exclusive(&b->lock_of_host, MIN(until_ms, a->deadline_ms));
+        err = compare_epoch(b, key);
+    }
+    return err ? err : busy;
+}
+
+static int
+drain(struct block *b, struct key_actions *x, const struct key_action *a,
+      uint64_t *key)
+{
+    int err = block_pr_one_lun(b);
+
+    if (!err)
+        err = lock_exclusively(b, a);
+    if (!err && (a->options & KEY_GIVE_WAY))
+        err = block_pr_look(b, &x->keys, a->deadline_ms);
+    return err ? err : next_epoch(b, key);
+}
+
+/* Where rundir takes no file, each process gets its turn and an empty record. */
+static int
+take_turn(struct block *b, struct key_actions *x, const struct key_action *a,
+          struct key_record *record)
+{
+    int err = 0;
+
+    if (!hostlock_open(&x->turn, b->opt->rundir, NULL, b->name,
+                       KEY_RECORD_LOCK))
+        err = hostlock_exclusive(&x->turn, a->deadline_ms);
+    if (err)
+        hostlock_close(&x->turn);
+    *record = x->saved = key_record_load(x->turn.fds[0]);
+    return err;
+}
+
+void
+key_actions_record(struct block *b, struct key_actions *x,
+                   const struct key_record *record, bool keep_turn)
+{
+    int err = 0;
+
+    if (x->turn.fds[0] >= 0 && memcmp(record, &x->saved, sizeof *record) != 0)
+        err = key_record_save(x->turn.fds[0], record);
+    if (err)
+        log_warning("lun %s: cannot record this host's own fence in the run "
+                    "directory: %s",
+                    b->name, strerror(-err));
+    x->saved = *record;
+    if (!keep_turn)
+        hostlock_close(&x->turn);
+}
+
+/* ---- commands ------------------------------------------------------------ */
+
+static int
+change(struct block *b, const struct key_action *a)
+{
+    int err = -EBADE;
+
+    for (size_t i = 0; i < a->nfrom && err == -EBADE; i++)
+        err = block_pr_send(b, a->path, DISK_REPLACE, a->from[i], a->key);
+    return err;
+}
+
+/* When LIO removes a dead session's key, it also blocks the session that has
+ * replaced it (DEF_PR_REG_ACTIVE in drivers/target/target_core_pr.c).  Only a
+ * new registration ends that; a changed key does not.  The holder is never
+ * blocked, and must stay registered: RESERVE conflicts on all other paths. */
+static bool
+may_be_blocked(struct block *b, const struct key_action *a)
+{
+    return (a->options & KEY_UNBLOCK) && block_pr_is_lio(b, a->path) &&
+           block_pr_send(b, a->path, DISK_RESERVE, a->key, 0) == -EBADE;
+}
+
+static int
+register_path(struct block *b, const struct key_action *a)
+{
+    int err = change(b, a);
+    bool in_place = !err;
+
+    if (err == -EBADE || err == -EIO || err == -EOPNOTSUPP)
+        err = block_pr_send(b, a->path, DISK_REGISTER, a->key, 0);
+    if (err || !may_be_blocked(b, a))
+        return err ? err : in_place;
+    err = block_pr_send(b, a->path, DISK_REPLACE, a->key, 0);
+    return err ? err : block_pr_send(b, a->path, DISK_REGISTER, a->key, 0);
+}
+
+static int
+abort_key(struct block *b, const struct key_action *a)
+{
+    int err = block_pr_send(b, a->path, DISK_PREEMPT_ABORT, a->key, a->from[0]);
+
+    if (!err)
+        log_info("lun %s: fenced this host's failed paths", b->name);
+    return err;
+}
+
+static int
+fence(struct block *b, struct key_actions *x, const struct key_action *a,
+      struct key_listing *listing)
+{
+    struct lun_via via = {.deadline_ms = a->deadline_ms};
+    int err;
+
+    if (!(a->options & KEY_RESUME)) {
+        x->fence = (struct fence){.host = b->host_number,
+                                  .accounted = a->options & KEY_ACCOUNTED,
+                                  .no_new_keys = true};
+        log_warning("lun %s: fencing this host's old key: a failed path may "
+                    "hold stale writes",
+                    b->name);
+    } else if (!x->fence.begun) { /* another process may have preempted since */
+        x->fence.accounted = false;
+    }
+    err = lun_fence_via(b->lun, &x->fence, &via);
+    lun_get_keys(b->lun, &x->keys);
+    *listing = listing_of(b, &x->keys, a->key);
+    return err;
+}
+
+/* Never the path that has just read the keys. */
+static int
+fail_path(struct block *b, const char *name)
+{
+    struct map_job j = {.device = block_device(b), .path = sysfs_dev(name)};
+    dev_t map = sysfs_multipath_of(name);
+    int err = -EBUSY;
+
+    if (j.device && map && LOCKED(&b->lock, strcmp(name, b->answered) != 0)) {
+        j.to = disk_at(j.device, map);
+        err = map_job_run(b->identity_jobs, &j, DISK_FAIL_PATH,
+                          MAP_JOB_PATIENT_MS);
+    }
+    device_put(j.device);
+    if (!err)
+        log_warning("lun %s: failing path %s: its port does not accept a key "
+                    "yet",
+                    b->name, name);
+    return err;
+}
+
+/* The epoch goes first, so that no process of any release writes with the marked
+ * key again. */
+static int
+retire(struct block *b, struct key_actions *x, const struct key_action *a,
+       uint64_t *key)
+{
+    const char *statedir = b->opt->statedir;
+    uint64_t next;
+    int err;
+
+    if (boot_mark_any(statedir, b->name) || job_group_stuck(b->jobs) > 0 ||
+        !lun_get_keys(b->lun, &x->keys) || !x->keys.reserved ||
+        !block_pr_needs_reset(b, a->deadline_ms))
+        return -ECANCELED;
+    err = hostlock_exclusive(&b->lock_of_host, a->deadline_ms);
+    if (!err)
+        err = key_of_epoch(b, key);
+    if (!err && (!key_among(x->keys.keys, x->keys.n, *key) ||
+                 boot_mark_any(statedir, b->name)))
+        err = -ECANCELED;
+    return err ? err : next_epoch(b, &next);
+}
+
+int
+key_actions_run(struct block *b, struct key_actions *x,
+                const struct key_action *a, struct key_result *r)
+{
+    switch (a->what) {
+    case KEY_DO_CHANGE:
+        return change(b, a);
+    case KEY_DO_REGISTER:
+        return register_path(b, a);
+    case KEY_DO_ABORT:
+        return abort_key(b, a);
+    case KEY_DO_READ:
+        return read_keys(b, x, a, &r->listing);
+    case KEY_DO_DRAIN:
+        return drain(b, x, a, &r->listing.key);
+    case KEY_DO_INHERIT:
+        lun_key_replaced(b->lun, a->from[0], a->key);
+        return 0;
+    case KEY_DO_RESERVE:
+        return key_reserve(b, &x->keys, a->key, a->deadline_ms);
+    case KEY_DO_TAKE_TURN:
+        return take_turn(b, x, a, &r->record);
+    case KEY_DO_FENCE:
+        return fence(b, x, a, &r->listing);
+    case KEY_DO_FAIL_PATH:
+        return fail_path(b, a->path);
+    case KEY_DO_RETIRE:
+        return retire(b, x, a, &r->listing.key);
+    default:
+        return 0;
+    }
+}

@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Runs the key's state machine. */
+#include "lun/block/key/owner.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/log.h"
+#include "common/thread.h"
+#include "lun/block/block.h"
+#include "lun/block/key/actions.h"
+
+struct key_owner {
+    struct block *b;
+    struct key_actions actions; /* the thread's own */
+
+    pthread_mutex_t lock;
+    pthread_cond_t moved;
+    /* guarded by lock */
+    struct key_machine m;
+    unsigned told, stepped; /* events so far, and until the last step */
+    bool running;           /* the thread */
+    bool closed;
+};
+
+struct key_owner *
+key_owner_create(struct block *b)
+{
+    struct key_owner *k = calloc(1, sizeof *k);
+
+    if (!k)
+        return NULL;
+    k->b = b;
+    k->actions.turn = (struct hostlock){{-1, -1}};
+    pthread_mutex_init(&k->lock, NULL);
+    pthread_cond_init(&k->moved, NULL);
+    return k;
+}
+
+void
+key_owner_destroy(struct key_owner *k)
+{
+    if (!k)
+        return;
+    pthread_cond_destroy(&k->moved);
+    pthread_mutex_destroy(&k->lock);
+    free(k);
+}
+
+/* ---- reporting ----------------------------------------------------------- */
+
+struct outline {
+    enum key_state state;
+    enum lun_registration registration;
+    bool refused;
+};
+
+static struct outline
+outline_of(const struct key_machine *m)
+{
+    return (struct outline){m->state, m->registration, m->search.path[0]};
+}
+
+/* returns: whether the LUN's user has to be notified */
+static bool
+log_changes_locked(const struct key_owner *k, struct outline before)
+{
+    const struct key_machine *m = &k->m;
+    const char *lun = k->b->name;
+    bool changed = m->registration != before.registration;
+
+    if (m->state != before.state)
+        log_debug("lun %s: key: %s -> %s", lun, key_state_name(before.state),
+                  key_state_name(m->state));
+    if (changed && m->registration == LUN_FENCED)
+        log_warning("lun %s: %s: no local writes until it registers again", lun,
+                    m->lost);
+    if (changed && m->registration == LUN_REGISTERED)
+        log_info("lun %s: registered with key %016llx", lun,
+                 (unsigned long long)m->key);
+    if (before.state == KEY_READING && m->state == KEY_DRAINING &&
+        m->search.round && m->listing.key == m->key && m->listing.with_key)
+        log_info("lun %s: this host was not fenced: a path lacks its key", lun);
+    if (m->search.path[0] && !before.refused)
+        log_error("lun %s: the array refuses to register path %s, so the local "
+                  "paths cannot be used: check the array's limit on "
+                  "registrations, or run: multipathd del path %s",
+                  lun, m->search.path, m->search.path);
+    return changed || (before.state == KEY_REGISTERING && m->state == KEY_IDLE);
+}
+
+/* ---- the thread ---------------------------------------------------------- */
+
+/* A slow write must be judged by the paths as they are after it.
+ *
+ * returns: whether the LUN's user has to be notified */
+static bool
+step_locked(struct key_owner *k, struct key_result *r)
+{
+    struct outline before;
+
+    do {
+        k->stepped = k->told;
+        pthread_mutex_unlock(&k->lock);
+        key_sample_paths(k->b, &r->paths);
+        pthread_mutex_lock(&k->lock);
+    } while (k->stepped != k->told);
+    r->path_fence = k->b->path_fence.on;
+    r->now_ms = clock_ms();
+    before = outline_of(&k->m);
+    key_machine_step(&k->m, r);
+    key_actions_record(k->b, &k->actions, &k->m.record, k->m.run.has_turn);
+    pthread_cond_broadcast(&k->moved);
+    return log_changes_locked(k, before);
+}
+
+static void
+act(struct key_owner *k, const struct key_action *a, struct key_result *r)
+{
+    struct lun_status st;
+
+    if (key_action_is_command(a)) {
+        r->error = key_actions_run(k->b, &k->actions, a, r);
+    } else if (block_enter(k->b)) {
+        r->error = key_actions_run(k->b, &k->actions, a, r);
+        lun_get_status(k->b->lun, &st);
+        r->unreserved = lun_lacks_reservation(&st);
+        block_leave(k->b);
+    } else {
+        r->error = -ESHUTDOWN;
+    }
+}
+
+/* After the close, only a fence of single paths goes on, to restore the key. */
+static bool
+may_act_locked(const struct key_owner *k)
+{
+    return !k->closed ||
+           (key_action_is_command(&k->m.action) && k->m.state >= KEY_TO_TWIN);
+}
+
+static void *
+serve(void *opaque)
+{
+    struct block *b = opaque;
+    struct key_owner *k = b->key;
+    struct key_result r = {0};
+
+    pthread_mutex_lock(&k->lock);
+    while (key_machine_has_work(&k->m)) {
+        bool news = step_locked(k, &r);
+        struct key_action a = k->m.action;
+
+        if (!may_act_locked(k))
+            break;
+        pthread_mutex_unlock(&k->lock);
+        LOCKED(&b->lock, block_drop_lock_locked(b));
+        if (news)
+            block_changed(b);
+        act(k, &a, &r);
+        pthread_mutex_lock(&k->lock);
+        while (a.what == KEY_DO_WAIT && k->stepped == k->told && !k->closed &&
+               wait_cond(&k->moved, &k->lock, a.deadline_ms))
+            ;
+    }
+    hostlock_close(&k->actions.turn);
+    k->running = false;
+    pthread_mutex_unlock(&k->lock);
+    block_thread_end(b);
+    return NULL;
+}
+
+/* ---- events -------------------------------------------------------------- */
+
+void
+key_owner_note(struct key_owner *k, struct key_event ev)
+{
+    LOCKED(&k->lock, key_machine_event(&k->m, &ev));
+}
+
+/* If no thread can be started, the next event tries again. */
+void
+key_owner_tell(struct key_owner *k, struct key_event ev)
+{
+    struct outline before;
+    bool news, start;
+
+    pthread_mutex_lock(&k->lock);
+    before = outline_of(&k->m);
+    ev.now_ms = clock_ms();
+    key_machine_event(&k->m, &ev);
+    news = log_changes_locked(k, before);
+    k->told += news || ev.deadline_ms;
+    start = !k->running && !k->closed && key_machine_has_work(&k->m);
+    k->running |= start;
+    pthread_cond_broadcast(&k->moved);
+    pthread_mutex_unlock(&k->lock);
+    if (start && block_thread(k->b, serve) < 0)
+        LOCKED(&k->lock, k->running = false);
+    if (news)
+        block_changed(k->b);
+}
+
+/* returns: -EINPROGRESS while it is worth waiting */
+static int
+outcome(const struct key_machine *m, const struct key_event *ev)
+{
+    const struct key_retry *retry = &m->debt.path;
+
+    switch (ev->kind) {
+    case KEY_EV_REGISTER:
+        return m->wish == KEY_WANTS_REGISTRATION ? -EINPROGRESS : m->result;
+    case KEY_EV_STOP:
+        return m->wish == KEY_WANTS_TO_STOP ? -EINPROGRESS : 0;
+    case KEY_EV_WRITE_SLOW:
+        if (!(m->debt.causes & KEY_OWES_PATH))
+            return 0;
+        /* After a conflict, only a new key helps. */
+        return retry->error == -EBADE || retry->again_ms >= ev->deadline_ms
+                   ? retry->error
+                   : -EINPROGRESS;
+    default:
+        return m->check_due ? -EINPROGRESS : 0;
+    }
+}
+
+int
+key_owner_ask(struct key_owner *k, struct key_event ev)
+{
+    int err;
+
+    key_owner_tell(k, ev);
+    SCOPED_LOCK(&k->lock);
+    while ((err = outcome(&k->m, &ev)) == -EINPROGRESS) {
+        bool fences =
+            ev.kind == KEY_EV_REGISTER && k->m.action.what == KEY_DO_FENCE;
+
+        if (k->closed || (!fences && clock_ms() >= ev.deadline_ms))
+            return -ETIMEDOUT;
+        wait_cond(&k->moved, &k->lock, fences ? CLOCK_NEVER : ev.deadline_ms);
+    }
+    return err;
+}
+
+void
+key_owner_close(struct key_owner *k)
+{
+    if (k)
+        LOCKED(&k->lock, k->closed = true; pthread_cond_broadcast(&k->moved));
+}
+
+/* ---- status -------------------------------------------------------------- */
+
+struct key_view
+key_owner_view(struct key_owner *k)
+{
+    const struct key_machine *m = &k->m;
+
+    SCOPED_LOCK(&k->lock);
+    return (struct key_view){
+        .no = m->no,
+        .key = m->registration == LUN_REGISTERED ? m->key : 0,
+        .causes = m->debt.causes,
+        .needs_lock = key_machine_needs_lock(m),
+        .registering = m->state == KEY_REGISTERING,
+    };
+}
+
+void
+key_owner_status(struct key_owner *k, struct lun_status *st)
+{
+    LOCKED(&k->lock, key_machine_status(&k->m, st));
+}

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Reads and writes the record of a host's own fences. */
+#include "lun/block/key/record.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+#define VERSION  2
+#define COMPLETE UINT64_MAX
+
+/* In the host's byte order.  Version 1 ends before its version, or earlier.
+ * Processes that know only version 1 rewrite their fields in place. */
+struct stored {
+    uint64_t begun, done;
+    uint64_t key;
+    uint64_t progress; /* only with COMPLETE are paths the carriers of key */
+    struct block_slaves paths;
+    uint64_t version;
+};
+
+_Static_assert(LUN_PATH_MAX == 32 && SYSFS_NAME_MAX == 64, "the file's layout");
+
+struct key_record
+key_record_load(int fd)
+{
+    struct stored s = {0};
+    struct key_record r = {0};
+
+    if (pread(fd, &s, sizeof s, 0) < 0)
+        return r;
+    if (s.version > VERSION)
+        return (struct key_record){.begun = UINT64_MAX};
+    r.begun = s.begun;
+    r.done = s.done;
+    r.carriers.key = s.key;
+    if (s.progress == COMPLETE && s.paths.n <= LUN_PATH_MAX)
+        r.carriers.paths = s.paths;
+    for (size_t i = 0; i < r.carriers.paths.n; i++)
+        r.carriers.paths.names[i][SYSFS_NAME_MAX - 1] = '\0';
+    return r;
+}
+
+int
+key_record_save(int fd, const struct key_record *r)
+{
+    const struct stored s = {
+        .begun = r->begun,
+        .done = r->done,
+        .key = r->carriers.key,
+        .progress = r->carriers.paths.n > 0 ? COMPLETE : 0,
+        .paths = r->carriers.paths,
+        .version = VERSION,
+    };
+
+    errno = ENOSPC; /* of a short write */
+    return pwrite(fd, &s, sizeof s, 0) == sizeof s ? 0 : -errno;
+}
