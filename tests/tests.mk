@@ -184,6 +184,8 @@ harm: all rules $(TOOLS)
 harm-mutants: all rules $(TOOLS)
 	@$(HARM) --mutants $(T)
 
+include tests/sim/sim.mk
+
 # Each target for T= seconds, all side by side; F="NAME..." runs only those.
 .PHONY: fuzz
 fuzz:

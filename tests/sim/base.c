@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Chance and memory. */
+#include "tests/sim/base.h"
+
+static uint64_t state;
+
+/* SplitMix64 */
+static uint64_t
+next(void)
+{
+    uint64_t z = state += 0x9E3779B97F4A7C15;
+
+    z = (z ^ z >> 30) * 0xBF58476D1CE4E5B9;
+    z = (z ^ z >> 27) * 0x94D049BB133111EB;
+    return z ^ z >> 31;
+}
+
+void
+dice_seed(uint64_t seed)
+{
+    state = seed;
+    state = next();
+}
+
+unsigned
+dice(uint64_t n)
+{
+    return (unsigned)((next() >> 32) * n >> 32);
+}
+
+void *
+resize(void *memory, size_t size)
+{
+    memory = realloc(memory, MAX(size, 1));
+    if (!memory)
+        abort();
+    return memory;
+}
+
+void *
+zalloc(size_t size)
+{
+    return memset(resize(NULL, size), 0, size);
+}

@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Plays the story.  Most faults only raise a counter in a host and its paths,
+ * which the kernel and the array consult. */
+#include "common/point.h"
+#include "tests/sim/judge/judge.h"
+#include "tests/sim/net/tcp.h"
+#include "tests/sim/san/array.h"
+#include "tests/sim/vm.h"
+
+#define STEP_PATIENCE (12 * SECOND)
+
+static unsigned steps;
+
+void
+fault_step(void)
+{
+    steps++;
+    wake(&steps);
+    sleep_for(100);
+}
+
+#ifdef DETOUR_RULES
+REPLACE(void, point_pass, enum point p)
+{
+    if (p != POINT_LINK_WRITTEN && (p < POINT_WRITE_SENT || p > POINT_ANSWERED))
+        fault_step();
+}
+#endif
+
+static void
+block_network(const struct fault *f, const struct host *h, int change)
+{
+    EACH_HOST(other) {
+        bool named = f->hosts & other->bit;
+
+        if (f->kind == ISOLATE || named == (f->kind == SPLIT))
+            tcp_block(h, other, change);
+    }
+}
+
+static void
+count(const struct fault *f, struct host *h, int change)
+{
+    h->faults[f->kind] += change;
+    wake(h);
+    EACH_PATH(p, h) {
+        if (f->paths & BIT(p->index))
+            p->faults[f->kind] += change;
+        path_changed(p);
+    }
+    if (BIT(f->kind) & KINDS(ISOLATE, SPLIT))
+        block_network(f, h, change);
+    array_changed();
+}
+
+/* One fault on one host. */
+struct blow {
+    struct fault *fault;
+    struct host *host;
+};
+
+static void
+pause_for(struct process *p, uint64_t time)
+{
+    if (!p)
+        return;
+    p->pauses++;
+    sleep_for(time);
+    p->pauses--;
+    wake(p);
+}
+
+static void
+strike(const struct fault *f, struct host *h)
+{
+    struct service *s = f->kind < KILL_PROXY ? h->plugins : &h->proxy;
+
+    switch (f->kind) {
+    case KILL_PLUGIN:
+    case KILL_PROXY:
+        if (s->process)
+            process_kill(s->process);
+        break;
+    case STOP_PLUGIN:
+    case STOP_PROXY:
+        service_stop(s);
+        break;
+    case PAUSE_PLUGIN:
+    case PAUSE_PROXY:
+        pause_for(s->process, f->length);
+        break;
+    case REBOOT:
+    case DEATH:
+    case VANISH:
+        host_power_off(h);
+        vm_lose_host(h, f->kind);
+        break;
+    case RESET_TCP:
+        tcp_reset_all(h);
+        break;
+    case REDIRECT:
+        detourctl(h, "redirect " LUN_NAME " --for %.0fs",
+                  1 + seconds(f->length));
+        break;
+    case DRAIN:
+        detourctl(h, "drain --force");
+        break;
+    case DRILL:
+        detourctl(h, "drill " LUN_NAME);
+        break;
+    case START_VM:
+        detourctl(h, "gone --any --wait 30s");
+        break;
+    case KILL_VM:
+        vm_kill(h);
+        break;
+    default:
+        break;
+    }
+}
+
+static void *
+play_blow(void *arg)
+{
+    const struct fault *f = ((struct blow *)arg)->fault;
+    struct host *h = ((struct blow *)arg)->host;
+
+    count(f, h, 1);
+    strike(f, h);
+    sleep_for(MAX(f->began + f->length, now + MS) - now);
+    count(f, h, -1);
+    if (!h->on && !h->faults[REBOOT] && !h->faults[DEATH] && !h->faults[VANISH])
+        host_boot(h);
+    while (f->kind == DRAIN && detourctl(h, "undrain") != 0)
+        sleep_for(SECOND);
+    return NULL;
+}
+
+static void *
+play_fault(void *arg)
+{
+    struct fault *f = arg;
+    struct blow blows[HOSTS_MAX];
+    struct thread *threads[HOSTS_MAX];
+    size_t n = 0;
+
+    sleep_for(f->start);
+    if (f->steps) {
+        unsigned wanted = steps + f->steps;
+
+        for (uint64_t until = now + STEP_PATIENCE;
+             steps < wanted && wait_on(&steps, until);)
+            ;
+    } else {
+        vm_hurry();
+        sleep_for(dice(site.io_us + 200));
+    }
+    trace("FAULT %s", fault_text(f));
+    f->began = now;
+    EACH_HOST(h) {
+        if (f->hosts & h->bit) {
+            blows[n] = (struct blow){f, h};
+            threads[n] = thread_create(&world, play_blow, &blows[n]);
+            n++;
+        }
+    }
+    array_suffer(f->kind);
+    while (n > 0)
+        thread_join(threads[--n], NULL, NEVER);
+    if (f->length)
+        trace("END OF %s", fault_text(f));
+    f->ended = now;
+    return NULL;
+}
+
+void
+story_play(void)
+{
+    struct thread *threads[STORY_MAX];
+    size_t n = story.n;
+
+    for (size_t i = 0; i < n; i++)
+        threads[i] = thread_create(&world, play_fault, &story.faults[i]);
+    for (size_t i = 0; i < n; i++)
+        thread_join(threads[i], NULL, NEVER);
+}

@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Installs, boots and powers off hosts. */
+#include "tests/sim/host.h"
+#include "tests/sim/net/tcp.h"
+#include "tests/sim/os/fs.h"
+#include "tests/sim/san/device.h"
+
+struct host hosts[HOSTS_MAX];
+
+static void
+write_config(struct host *h)
+{
+    char text[4000], *at = text;
+
+    at += sprintf(
+        at,
+        "[cluster]\nname = sim\nnumber = %d\n"
+        "[self]\nhost = %s\nrundir = " RUNDIR "\nstatedir = " STATEDIR "\n"
+        "ca = /simulated/tls\ncert = /simulated/tls\nkey = /simulated/tls\n"
+        "[lun " LUN_NAME "]\ndevice = /dev/%s\nfence = %s\npath_fence = %s\n",
+        1 + (site.misnumbered && h->index == 1), h->name, map_name(),
+        site.fence == FENCE_PR ? "pr" : "drain",
+        site.path_fence ? "yes" : "no");
+    for (unsigned i = 1; i <= site.hosts; i++)
+        at += sprintf(
+            at, "[host h%u]\nnumber = %u\naddress = " ADDRESS_PREFIX "%u\n", i,
+            i, i);
+    fs_put(h, CONFIG_FILE, S_IFREG | 0644, text);
+    fs_put(h, "/simulated/tls", S_IFREG | 0600, "none");
+}
+
+static void
+write_proof(struct host *h)
+{
+    char text[200];
+
+    snprintf(text, sizeof text, "%s\tARRAY\t0001\t%s\t2027-01-01%s%s\n",
+             site.transport == NVME ? "NVMe" : "SIM",
+             site.preempt == PREEMPT_PARTIAL ? "fit+reset" : "fit",
+             site.transport == SCSI && !site_needs_reset() ? "\tpath-fence"
+                                                           : "",
+             site.aborts == ABORTS_ANSWERED ? "\taborts-answered" : "");
+    fs_put(h, STATEDIR "/arrays", S_IFREG | 0644, text);
+}
+
+void
+hosts_start(void)
+{
+    EACH_HOST(h) {
+        h->index = (unsigned)(h - hosts);
+        h->bit = BIT(h->index);
+        snprintf(h->name, sizeof h->name, "h%hhu", h->index + 1);
+        fs_put(h, RUNDIR, S_IFDIR | 0755, "");
+        fs_put(h, STATEDIR, S_IFDIR | 0700, "");
+        write_config(h);
+        if (site.proven)
+            write_proof(h);
+        host_boot(h);
+        h->proxy = (struct service){h, .name = "proxy"};
+        service_start(&h->proxy);
+        EACH_PLUGIN(s, h) {
+            s->host = h;
+            snprintf(s->name, sizeof s->name, "plugin%hhu",
+                     (unsigned)(s - h->plugins + 1));
+            service_start(s);
+        }
+    }
+}
+
+void
+host_boot(struct host *h)
+{
+    char id[40];
+
+    h->on = true;
+    h->booted = now;
+    h->has_map = false;
+    h->bulk_lock = 0;
+    h->kernel = process_create(h, "kernel", false);
+    snprintf(id, sizeof id, "%036d\n", h->kernel->pid);
+    fs_put(h, "/proc/sys/kernel/random/boot_id", S_IFREG | 0444, id);
+    EACH_PATH(p, h) {
+        path_boot(p, h);
+    }
+    wake(h);
+}
+
+void
+host_power_off(struct host *h)
+{
+    h->on = false;
+    process_power_off(h);
+    tcp_reset_all(h);
+    fs_power_off(h);
+    EACH_PATH(p, h) {
+        path_power_off(p);
+    }
+}

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* No lost and no stale write.  A write counts as stale as soon as the array
+ * could still execute it after a newer one was acknowledged. */
+#include "tests/sim/judge/judge.h"
+#include "tests/sim/san/array.h"
+#include "tests/sim/vm.h"
+
+#define VOLUME_SIZE BIT(28)
+#define FAR_APART   (20 * BIT(20))
+#define EACH_CELL(i, stamp)                                                    \
+    for (unsigned i = (stamp)->first; i < (stamp)->end; i++)
+
+struct volume volumes[HOSTS_MAX * PLUGINS_MAX];
+
+/* The start of a written sector. */
+struct label {
+    uint64_t offset, version;
+};
+
+static int
+number_of(const struct volume *v)
+{
+    return (int)(v - volumes) + 1;
+}
+
+uint64_t
+data_offset(const struct volume *v, unsigned cell)
+{
+    return (uint64_t)number_of(v) * VOLUME_SIZE + (1 + cell) * SECTOR +
+           (cell < NEAR_CELLS ? 0 : (cell - NEAR_CELLS + 1) * FAR_APART);
+}
+
+struct stamp
+data_range(uint64_t offset, uint64_t count)
+{
+    struct stamp s = {0};
+
+    if (offset / VOLUME_SIZE - 1 >= COUNT(volumes))
+        return s;
+    s.volume = &volumes[offset / VOLUME_SIZE - 1];
+    for (unsigned i = 0; i < CELLS; i++) {
+        s.first += data_offset(s.volume, i) < offset;
+        s.end += data_offset(s.volume, i) < offset + count;
+    }
+    return s;
+}
+
+/* Zeroes have no label, so they count as the newest that were asked for. */
+static struct stamp
+parse(uint64_t offset, uint64_t count, const char *data)
+{
+    struct stamp s = data_range(offset, count);
+
+    if (!s.volume)
+        judge_fail(WRONG_DATA, "a write outside every volume");
+    s.zeroes = true;
+    EACH_CELL(i, &s) {
+        uint64_t at = data_offset(s.volume, i);
+        struct label label = {0};
+
+        if (data)
+            memcpy(&label, data + (at - offset), sizeof label);
+        if (label.version && label.offset != at)
+            judge_fail(WRONG_DATA, "cell %u of vm%d gets foreign data", i,
+                       number_of(s.volume));
+        s.zeroes &= !label.version;
+        s.versions[i] = (uint32_t)label.version ?: s.volume->cells[i].zeroed;
+    }
+    return s;
+}
+
+struct stamp
+data_stamp(uint64_t offset, uint64_t count, const void *data)
+{
+    struct stamp s = parse(offset, count, data);
+
+    EACH_CELL(i, &s) {
+        s.volume->cells[i].sent = MAX(s.volume->cells[i].sent, s.versions[i]);
+    }
+    return s;
+}
+
+bool
+data_was_sent(const struct stamp *s)
+{
+    EACH_CELL(i, s) {
+        const struct cell *c = &s->volume->cells[i];
+
+        if (c->sent > c->acknowledged)
+            return true;
+    }
+    return s->zeroes; /* they may wait for their turn */
+}
+
+void
+data_fill(const struct stamp *s, uint64_t offset, uint64_t count, void *data)
+{
+    memset(data, 0, count);
+    EACH_CELL(i, s) {
+        struct label label = {data_offset(s->volume, i), s->versions[i]};
+
+        memcpy((char *)data + (label.offset - offset), &label, sizeof label);
+    }
+}
+
+/* ---- the array ---- */
+
+void
+data_read(struct stamp *s)
+{
+    EACH_CELL(i, s) {
+        const struct cell *c = &s->volume->cells[i];
+
+        s->versions[i] = c->is_zero ? 0 : c->stored;
+    }
+}
+
+static void
+check_age(const struct task *t, unsigned cell)
+{
+    const struct stamp *s = &t->command.stamp;
+    const struct cell *c = &s->volume->cells[cell];
+
+    if (s->versions[cell] < c->acknowledged &&
+        !allow(stale_allowance(t, c->writer)))
+        judge_fail(WRONG_DATA,
+                   "stale write: version %u of vm%d is acknowledged, but the "
+                   "array has yet to write version %u, sent at %.3f on %s %s",
+                   c->acknowledged, number_of(s->volume), s->versions[cell],
+                   seconds(t->command.began) - seconds(STORY_START),
+                   t->path->host->name, t->path->name);
+}
+
+/* An allowed stale write is dropped, so that it hides no other. */
+void
+data_write(const struct task *t)
+{
+    const struct stamp *s = &t->command.stamp;
+
+    EACH_CELL(i, s) {
+        struct cell *c = &s->volume->cells[i];
+
+        check_age(t, i);
+        if (s->versions[i] < c->acknowledged ||
+            (s->versions[i] < c->stored && !task_is_connected(t)))
+            continue;
+        c->stored = s->versions[i];
+        c->is_zero = s->zeroes;
+        c->writer = t->path->host;
+        if (t->command.fua || !site.cache)
+            c->durable = c->stored;
+    }
+}
+
+void
+data_flush(void)
+{
+    EACH_VM(v) {
+        for (size_t i = 0; i < CELLS; i++)
+            v->volume->cells[i].durable = v->volume->cells[i].stored;
+    }
+}
+
+/* ---- the VM ---- */
+
+void
+data_begin(struct vm_request *r)
+{
+    const struct request *q = &r->request;
+    struct volume *v = r->vm->volume;
+    struct stamp *s = &r->stamp;
+
+    *s = q->op == LUN_FLUSH ? (struct stamp){v, .end = CELLS}
+                            : data_range(q->offset, q->count);
+    s->zeroes = q->op == LUN_ZERO || q->op == LUN_TRIM;
+    v->version++;
+    EACH_CELL(i, s) {
+        s->versions[i] =
+            lun_op_writes(q->op) ? v->version : v->cells[i].acknowledged;
+        if (s->zeroes)
+            v->cells[i].zeroed = v->version;
+    }
+    if (q->op == LUN_WRITE)
+        data_fill(s, q->offset, q->count, q->data);
+    else
+        memset(r->data, 0xFF, sizeof r->data);
+    trace_detail("vm%d: %s of cells %u to %u, version %u", number_of(v),
+                 judge_op_name(r), s->first, s->end - 1, v->version);
+}
+
+static void
+require(const struct vm_request *r, unsigned cell, const char *where,
+        uint32_t found)
+{
+    if (found < r->stamp.versions[cell])
+        judge_fail(WRONG_DATA,
+                   "lost write: after a %s of vm%d, cell %u has version %u %s "
+                   "instead of %u",
+                   judge_op_name(r), number_of(r->stamp.volume), cell, found,
+                   where, r->stamp.versions[cell]);
+}
+
+void
+data_end(const struct vm_request *r)
+{
+    const struct request *q = &r->request;
+    const struct stamp *s = &r->stamp;
+    const struct task *t;
+
+    if (q->op == LUN_TRIM) /* it need not do anything */
+        return;
+    EACH_CELL(i, s) {
+        struct cell *c = &s->volume->cells[i];
+
+        require(r, i, "in the array", c->stored);
+        if (q->op == LUN_READ)
+            require(r, i, "in the buffer",
+                    parse(q->offset, q->count, q->data).versions[i]);
+        if (q->op == LUN_FLUSH || (q->flags & LUN_FUA))
+            require(r, i, "on the medium", c->durable);
+        c->acknowledged = MAX(c->acknowledged, s->versions[i]);
+    }
+    TAILQ_FOREACH(t, &tasks, entry)
+        if (t->command.op == OP_WRITE && t->admitted && !t->ended &&
+            t->command.stamp.volume == s->volume)
+            EACH_CELL(i, &t->command.stamp) {
+                check_age(t, i);
+            }
+}

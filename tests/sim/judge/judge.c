@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* One run from start to end: recovery must end, and status must be true. */
+#include <unistd.h>
+
+#include "tests/sim/judge/judge.h"
+#include "tests/sim/net/tcp.h"
+#include "tests/sim/san/array.h"
+#include "tests/sim/vm.h"
+
+/* The hold-down before a failback doubles up to five minutes. */
+#define RECOVERY_LIMIT (420 * SECOND)
+#define STORY_LIMIT    (1200 * SECOND)
+#define QUIET          (3 * SECOND)
+
+/* After so long, status must not pass. */
+#define FROZEN    (35 * SECOND)
+#define PATH_DOWN (6 * SECOND)
+
+struct result *result;
+uint64_t judge_ignores;
+
+/* NULL unless coverage is measured. */
+__attribute__((weak)) void __gcov_dump(void);
+
+_Noreturn static void
+finish(void)
+{
+    result->hash = trace_hash() ^ dice(BIT(32));
+    result->duration = now - MIN(now, STORY_START);
+    if (__gcov_dump)
+        __gcov_dump();
+    _exit(0);
+}
+
+static void
+note_finding(enum finding f, const char *format, va_list ap)
+{
+    if ((judge_ignores & BIT(f)) || (result->finding && f > CRASH))
+        return;
+    result->finding = f;
+    vsnprintf(result->text, sizeof result->text, format, ap);
+    trace_print("FAILED: %s", result->text);
+}
+
+void
+judge_fail(enum finding f, const char *format, ...)
+{
+    va_list ap;
+
+    va_start(ap, format);
+    note_finding(f, format, ap);
+    va_end(ap);
+    finish();
+}
+
+void
+judge_object(enum finding f, const char *format, ...)
+{
+    va_list ap;
+
+    va_start(ap, format);
+    note_finding(f, format, ap);
+    va_end(ap);
+}
+
+bool
+allow(enum allowance a)
+{
+    result->allowances |= BIT(a);
+    return a != NOT_ALLOWED;
+}
+
+static bool
+has_waited(const struct host *h, uint64_t time)
+{
+    EACH_VM(v) {
+        EACH_REQUEST(r, v) {
+            if (v->plugin->host == h && !v->killed &&
+                r->state != REQUEST_FREE && now > r->began + time)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* returns: what status must report, or NULL */
+static const char *
+trouble_of(struct host *h)
+{
+    EACH_PATH(p, h) {
+        if (p->state == PATH_OFFLINE)
+            return "a path is down";
+    }
+    return has_waited(h, FROZEN) &&
+                   !story_count(HOST_FAULTS, h->bit, now - FROZEN)
+               ? "a VM is frozen"
+               : NULL;
+}
+
+static void *
+watch_status(void *host)
+{
+    struct host *h = host;
+
+    for (unsigned troubled_s = 0;; sleep_for(SECOND)) {
+        troubled_s =
+            trouble_of(h) && !story_count(HOST_FAULTS, h->bit, now - SECOND)
+                ? troubled_s + 1
+                : 0;
+        if (troubled_s == PATH_DOWN / SECOND && detourctl(h, "status") == 0 &&
+            trouble_of(h))
+            judge_object(FALSE_STATUS, "status passes on %s, but %s", h->name,
+                         trouble_of(h));
+    }
+    return NULL;
+}
+
+/* returns: why the host has not recovered, or NULL */
+static const char *
+unrest_of(struct host *h)
+{
+    EACH_PATH(p, h) {
+        if (p->state != PATH_RUNNING || p->in_map[DETOUR].failed)
+            return "a path is down";
+        if (site.fence == FENCE_PR && (!keys_of(p) || !reservations.type))
+            return "a key or the reservation is missing";
+    }
+    EACH_PLUGIN(s, h) {
+        if (!s->router || judge_is_redirected(s))
+            return "a plugin does not use the local paths";
+    }
+    EACH_VM(v) {
+        if (v->killed && v->plugin->host == h)
+            return "a VM cannot be restarted";
+    }
+    if (now < judge_last(h, CHANGED_KEY) + QUIET)
+        return "its key keeps changing";
+    return has_waited(h, 200 * MS) ? "a request waits" : NULL;
+}
+
+static bool
+has_recovered(bool must)
+{
+    EACH_HOST(h) {
+        if (unrest_of(h) && must) {
+            detourctl(h, "status --long");
+            judge_fail(STUCK, "%s does not recover: %s", h->name,
+                       unrest_of(h) ?: "");
+        }
+        if (unrest_of(h))
+            return false;
+    }
+    EACH_HOST(h) {
+        if (detourctl(h, must ? "status --long" : "status") == 0)
+            continue;
+        if (must)
+            judge_fail(FALSE_STATUS, "status does not pass on %s", h->name);
+        return false;
+    }
+    return true;
+}
+
+static void *
+limit_story(void *unused UNUSED)
+{
+    uint64_t end = 0;
+
+    for (size_t i = 0; i < story.n; i++)
+        end = MAX(end, story.faults[i].start + story.faults[i].length);
+    sleep_for(end + STORY_LIMIT);
+    judge_fail(STUCK, "a command of detourctl does not succeed");
+}
+
+void *
+judge_run(void *unused UNUSED)
+{
+    struct volume *volume = volumes;
+    uint64_t ended;
+
+    tcp_start();
+    hosts_start();
+    sleep_for(STORY_START - SECOND);
+    EACH_HOST(h) {
+        EACH_PLUGIN(s, h) {
+            vm_start(volume++, s);
+        }
+        spawn(&world, watch_status, h);
+    }
+    sleep_for(SECOND);
+    *result = (struct result){0};
+    waits_start();
+    spawn(&world, limit_story, NULL);
+    story_play();
+    ended = now;
+    do
+        sleep_for(SECOND + (now - ended) / 16);
+    while (!has_recovered(now > ended + RECOVERY_LIMIT));
+    finish();
+}

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Counts failovers, fences, new keys and resets, and asks for their causes.
+ * A fault that all hosts share is no cause to set one host against another. */
+#include "tests/sim/judge/judge.h"
+
+#define ORDERS (BIT(REDIRECT) | BIT(DRILL))
+
+static uint64_t events[HOSTS_MAX][EVENT_KINDS];
+static uint64_t carriers[HOSTS_MAX];
+
+static struct route_seen {
+    const struct process *process;
+    unsigned connections;
+    unsigned long long generation;
+} routes[HOSTS_MAX][PLUGINS_MAX];
+
+void
+judge_note(const struct host *h, enum event_kind e)
+{
+    events[h->index][e] = now > STORY_START ? now : 0;
+}
+
+uint64_t
+judge_last(const struct host *h, enum event_kind e)
+{
+    return events[h->index][e];
+}
+
+uint64_t
+judge_carriers(const struct host *h)
+{
+    return carriers[h->index];
+}
+
+void
+judge_command(const struct command *c)
+{
+    result->commands++;
+    result->pr_in += c->op == OP_PR_IN;
+    result->pr_out += c->op == OP_PR_OUT;
+}
+
+static bool
+keys_were_lost(void)
+{
+    return story_count(BIT(FORGET) |
+                           (site.aptpl == APTPL_KEEPS ? 0 : BIT(RESTART)),
+                       ANY_HOST, 0);
+}
+
+/* Has anything happened that sets this host apart from the others? */
+static bool
+is_hit(const struct host *h)
+{
+    return story_count_own(PATH_FAULTS | HOST_FAULTS | ORDERS, h->bit, 0) ||
+           judge_last(h, WAS_FENCED) || result->resets;
+}
+
+/* ---- failovers ---- */
+
+static struct route_seen *
+route_of(const struct service *plugin)
+{
+    struct route_seen *r =
+        &routes[plugin->host->index][plugin - plugin->host->plugins];
+
+    if (r->process != plugin->process)
+        *r = (struct route_seen){.process = plugin->process};
+    return r;
+}
+
+void
+judge_session_opened(struct host *peer, const char *export_name)
+{
+    struct route_seen *r = route_of(current->service);
+    const char *word = strstr(export_name, "generation=");
+    unsigned long long generation =
+        word ? strtoull(strchr(word, '=') + 1, NULL, 10) : 0;
+    struct host *h = current->host;
+
+    r->connections++;
+    if (generation == r->generation)
+        return;
+    r->generation = generation;
+    result->failovers++;
+    carriers[h->index] |= peer->bit;
+    if (!is_hit(h))
+        judge_object(NEEDLESS, "failover of %s to %s", h->name, peer->name);
+    judge_note(h, FAILED_OVER);
+    judge_note(peer, CARRIED);
+}
+
+void
+judge_session_closed(void)
+{
+    route_of(current->service)->connections--;
+}
+
+bool
+judge_is_redirected(const struct service *plugin)
+{
+    return route_of(plugin)->connections > 0;
+}
+
+/* ---- keys ---- */
+
+void
+judge_key(struct host *h, uint64_t key)
+{
+    static uint64_t latest[HOSTS_MAX];
+
+    result->new_keys += key != latest[h->index];
+    latest[h->index] = key;
+    judge_note(h, CHANGED_KEY);
+    if (now > STORY_START && !is_hit(h) && !keys_were_lost() &&
+        !judge_last(h, REQUEST_FAILED) &&
+        !(site_fences_paths() && judge_last(h, PATH_FAILED)))
+        judge_object(NEEDLESS,
+                     "new key of %s, whose kernel has failed no request",
+                     h->name);
+}
+
+static bool
+may_fence(const struct host *victim)
+{
+    bool starts =
+        story_count(BIT(START_VM) | BIT(DEATH) | BIT(VANISH), ANY_HOST, 0);
+    unsigned outages = story_count(NETWORK_FAULTS | HOST_FAULTS, ANY_HOST, 0);
+
+    if (is_hit(victim))
+        return true;
+    if (judge_last(victim, CARRIED) && story_count(ANY_FAULT, ANY_HOST, 0) > 1)
+        return allow(ALLOW_FENCED_HOST);
+    return starts && outages &&
+           (outages > 1 || site.aborts == ABORTS_ANSWERED) &&
+           allow(ALLOW_START_FENCES);
+}
+
+void
+judge_fence(struct host *by, struct host *victim)
+{
+    if (by == victim) {
+        result->own_fences++;
+        return;
+    }
+    result->fences++;
+    if (!may_fence(victim))
+        judge_object(NEEDLESS, "fence of %s by %s", victim->name, by->name);
+    judge_note(victim, WAS_FENCED);
+}
+
+/* It takes two faults to fence a host that has just lost a key. */
+void
+judge_reset(struct host *by)
+{
+    unsigned losses =
+        story_count(ANY_FAULT & ~(BIT(BUSY) | BIT(SLOW) | BIT(FULL) |
+                                  BIT(BAD_FLUSH) | BIT(TRANSITION)),
+                    ANY_HOST, 0);
+
+    result->resets++;
+    if (site_needs_reset() || site.preempt == PREEMPT_FAILS ||
+        keys_were_lost() || losses > 1)
+        allow(ALLOW_RESET);
+    else
+        judge_object(NEEDLESS, "LUN RESET by %s", by->name);
+}

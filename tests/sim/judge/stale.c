@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Which stale writes the guarantees allow. */
+#include "tests/sim/judge/judge.h"
+#include "tests/sim/san/array.h"
+
+/* The fence of a single path may take so long, when nothing disturbs it. */
+#define PATH_FENCE_LIMIT (12 * SECOND)
+
+static bool
+is_path_error(int error)
+{
+    return error == EIO || error == ENOLINK;
+}
+
+void
+judge_returned(struct host *h, const struct command *c, int error)
+{
+    struct task *t;
+
+    if (is_path_error(error) || error == EBADE)
+        judge_note(h, REQUEST_FAILED);
+    if (c->op == OP_FLUSH && error == ENODATA)
+        judge_flush_failed();
+    if (c->op != OP_WRITE)
+        return;
+    TAILQ_FOREACH(t, &tasks, entry)
+        if (t->command.id == c->id && !t->ended) {
+            trace("a write returns (%s), but the array holds its copy from %s",
+                  strerror(error), t->path->name);
+            t->returned = now;
+            t->error = error;
+        }
+}
+
+/* Was the fence of the path refused, interrupted or slow? */
+static bool
+path_fence_may_miss(const struct task *t)
+{
+    uint64_t host = t->path->host->bit;
+    uint64_t lately = now - MIN(now, PATH_FENCE_LIMIT);
+
+    if (t->returned < t->command.began + 600 * MS || t->aborted ||
+        site.preempt == PREEMPT_FAILS ||
+        story_count(HOST_FAULTS, host, t->command.began))
+        return true;
+    if (now > t->returned + 2500 * MS && t->returned > lately)
+        return true;
+    return story_count(PATH_FAULTS | ARRAY_FAULTS, host, lately) > 1;
+}
+
+enum allowance
+stale_allowance(const struct task *t, const struct host *newer)
+{
+    bool given_up = !task_is_connected(t);
+    bool repeated = t->returned && !is_path_error(t->error);
+
+    if (site.fence == FENCE_DRAIN)
+        return given_up && (t->returned ||
+                            story_count(POWER_FAULTS, t->path->host->bit,
+                                        t->command.began))
+                   ? ALLOW_DRAIN_RETURNED
+                   : NOT_ALLOWED;
+    if (t->unreserved)
+        return ALLOW_UNRESERVED;
+    if (repeated && !site_fences_paths())
+        return ALLOW_ONE_PATH;
+    if (repeated && path_fence_may_miss(t))
+        return ALLOW_PATH_FENCE_MISSED;
+    if (site.transport == NVME && given_up && newer == t->path->host &&
+        !t->abort_failed)
+        return ALLOW_NVME_OWN;
+    return NOT_ALLOWED;
+}

@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Compares waits with those of plain multipath.
+ *
+ * Each host also writes to the control LUN.  A VM's request is charged for the
+ * time in which the control does not wait, and no allowance applies.
+ */
+#include "tests/sim/judge/judge.h"
+#include "tests/sim/san/array.h"
+#include "tests/sim/vm.h"
+
+#define TICK          (100 * MS)
+#define CONTROL_DEPTH 8
+
+#define BYSTANDER_LIMIT (1500 * MS)
+#define FAULT_LIMIT     (4 * SECOND) /* for each fault: notice it, and recover */
+
+static struct control_host {
+    const struct process *kernel;
+    uint64_t began[CONTROL_DEPTH]; /* 0: free */
+} controls[HOSTS_MAX];
+
+/* What holds in this tick: sets of hosts. */
+struct moment {
+    uint64_t control_waits;
+    uint64_t dropped; /* the array has aborted a command silently */
+    bool reserving;   /* it works on a reservation command or a reset */
+};
+
+static void *
+write_control(void *slot)
+{
+    uint64_t *began = slot,
+             *longest = &result->longest[CONTROL][current->host->index];
+
+    multipath_execute(current->host,
+                      &(struct command){.op = OP_WRITE, .lun = CONTROL});
+    *longest = MAX(*longest, now - *began);
+    *began = 0;
+    return NULL;
+}
+
+/* returns: whether a request has waited since the last tick */
+static bool
+run_control(struct host *h)
+{
+    struct control_host *c = &controls[h->index];
+    uint64_t *free_slot = NULL;
+    bool waits = false;
+
+    if (!h->on)
+        return true;
+    if (c->kernel != h->kernel)
+        *c = (struct control_host){.kernel = h->kernel};
+    for (size_t i = 0; i < CONTROL_DEPTH; i++)
+        if (c->began[i])
+            waits = true;
+        else
+            free_slot = &c->began[i];
+    if (free_slot && story_count(PATH_FAULTS | ARRAY_FAULTS, h->bit, 0)) {
+        *free_slot = now;
+        spawn(h->kernel, write_control, free_slot);
+    }
+    return waits;
+}
+
+static enum allowance
+excuse(const struct vm *v, const struct moment *m)
+{
+    struct host *h = v->plugin->host;
+    uint64_t peers = judge_carriers(h);
+
+    if (!service_runs(v->plugin) || !v->plugin->router)
+        return ALLOW_PLUGIN_DOWN;
+    if (m->dropped & (h->bit | peers))
+        return ALLOW_RESET;
+    if (m->reserving)
+        return ALLOW_SLOW_ARRAY;
+    if (h->faults[BUSY])
+        return ALLOW_MUST_REGISTER;
+    if (h->faults[SLOW_DISK] || h->faults[BAD_DISK])
+        return ALLOW_STATE_DIRECTORY;
+    if (m->control_waits & peers)
+        return ALLOW_PEER;
+    if (site.fence == FENCE_DRAIN && peers &&
+        story_count(ANY_FAULT, peers | h->bit, now))
+        return ALLOW_DRAIN_WAITS;
+    return NOT_ALLOWED;
+}
+
+static uint64_t
+limit_of(const struct host *h)
+{
+    unsigned faults = story_count(ANY_FAULT, h->bit | judge_carriers(h), 0) +
+                      (judge_last(h, WAS_FENCED) != 0);
+
+    return faults ? faults * FAULT_LIMIT : BYSTANDER_LIMIT;
+}
+
+/* A host that alone has lost all its paths must not wait like the control. */
+static bool
+must_fail_over(const struct host *h)
+{
+    const struct fault *f = story.faults;
+
+    return story.n == 1 && f->kind <= DROP && f->hosts == h->bit &&
+           f->paths == BIT(site.paths) - 1 && site.fence == FENCE_PR &&
+           site.preempt != PREEMPT_FAILS;
+}
+
+static void
+charge(struct vm *v, const struct moment *m)
+{
+    const struct host *h = v->plugin->host;
+
+    if (v->killed || ((m->control_waits & h->bit) && !must_fail_over(h)))
+        return;
+    EACH_REQUEST(r, v) {
+        if (r->state == REQUEST_FREE || now < r->began + TICK ||
+            allow(excuse(v, m)))
+            continue;
+        r->excess += TICK;
+        if (r->excess > limit_of(h))
+            judge_object(
+                STALLED,
+                "a %s on %s has waited %.1f s, %.1f s of it without a reason",
+                judge_op_name(r), h->name, seconds(now - r->began),
+                seconds(r->excess));
+    }
+}
+
+static void *
+watch(void *unused)
+{
+    for (;; sleep_for(TICK)) {
+        struct moment m = {0};
+        const struct task *t;
+
+        EACH_HOST(h) {
+            m.control_waits |= run_control(h) ? h->bit : 0;
+        }
+        TAILQ_FOREACH(t, &tasks, entry) {
+            m.reserving |=
+                t->command.op >= OP_PR_OUT && t->admitted && !t->ended;
+            if (t->ended && !t->answered && task_is_connected(t))
+                m.dropped |= t->path->host->bit;
+        }
+        EACH_VM(v) {
+            charge(v, &m);
+        }
+    }
+    return unused;
+}
+
+void
+waits_start(void)
+{
+    spawn(&world, watch, NULL);
+}

@@ -1,0 +1,241 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The command line.  Each run is a child process, so it starts from scratch. */
+#include <inttypes.h>
+#include <malloc.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tests/sim/judge/judge.h"
+
+#define CPU_LIMIT_S 120 /* a run that takes longer is in an endless loop */
+
+static const char usage[] =
+    "Usage: sim [NAME=VALUE]...\n\n"
+    " seed=N       the first seed (default: 1)\n"
+    " seeds=N      how many to run (default: 1)\n"
+    " story=FAULTS play these faults on the default site; draw neither\n"
+    " trace=1|2    print what happens; 2 adds requests and debug messages\n"
+    " report=1     print the figures of each seed (default with story=)\n"
+    " failures=N   stop after so many (default: 1, and print its trace)\n"
+    " shrink=0     do not search for the fewest faults\n"
+    " ignore=A,B   of data, error, crash, stuck, stall, needless, status\n"
+    " without=RULE leave out a rule of common/rules.h\n"
+    " allowances   list them, each with its row in the guarantees\n\n"
+    "A fault is KIND[:HOSTS][/PATHS][@START][^STEPS][+LENGTH], in seconds.\n"
+    "Hosts count from 1, paths from 0; the default is all.  ^STEPS delays it\n"
+    "for so many steps of a recovery.\n"
+    "Example: story='cut:1-3,5/0+20 busy@1+5'\n\n";
+
+static const char *const findings[FINDINGS] = {
+    "ok", "data", "error", "crash", "stuck", "stall", "needless", "status"};
+
+#define AS_TEXT(name, row) {#name, row},
+static const struct {
+    const char *name, *row;
+} allowances[] = {{"", ""}, ALLOWANCES(AS_TEXT)};
+
+static uint64_t seed = 1, seeds = 1, level, reports, most_failures = 1,
+                shrinks = 1;
+static const char *program, *script, *ignored, *without;
+
+static struct result
+run(unsigned verbosity)
+{
+    int status = 0;
+    pid_t child;
+
+    *result = (struct result){0};
+    fflush(stdout);
+    child = fork();
+    if (child == 0) {
+        setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_LIMIT_S, CPU_LIMIT_S + 1});
+        trace_level = verbosity;
+        trace_start();
+        dice_seed(~seed);
+        sched_run(judge_run);
+    }
+    if (child < 0 || waitpid(child, &status, 0) < 0) {
+        perror("sim: cannot run a seed");
+        exit(2);
+    }
+    if (status != 0) {
+        result->finding = CRASH;
+        snprintf(result->text, sizeof result->text, "%s",
+                 WIFSIGNALED(status) ? strsignal(WTERMSIG(status))
+                                     : "it has exited");
+    }
+    return *result;
+}
+
+/* Removes faults until each of the others is needed for the finding. */
+static struct result
+shrink(struct result failed)
+{
+    for (size_t i = story.n; i-- > 0 && story.n > 1;) {
+        struct story whole = story;
+        struct result r;
+
+        story.n--;
+        memmove(story.faults + i, story.faults + i + 1,
+                (story.n - i) * sizeof *story.faults);
+        r = run(0);
+        if (r.finding == failed.finding) {
+            failed = r;
+            i = story.n;
+        } else {
+            story = whole;
+        }
+    }
+    return failed;
+}
+
+static void
+explain(struct result r)
+{
+    if (shrinks && !script)
+        r = shrink(r);
+    if (most_failures == 1 && !script && !level)
+        run(1);
+    printf("FAILED %s: %s\n  %s trace=1 seed=%" PRIu64, findings[r.finding],
+           r.text, program, seed);
+    if (ignored)
+        printf(" ignore=%s", ignored);
+    if (without)
+        printf(" without=%s", without);
+    site_print(stdout);
+    printf(" story='");
+    story_print(stdout);
+    puts("'");
+}
+
+static double
+longest(const uint64_t *waits, uint64_t among)
+{
+    uint64_t most = 0;
+
+    for (unsigned i = 0; i < site.hosts; i++)
+        if (among & BIT(i))
+            most = MAX(most, waits[i]);
+    return seconds(most);
+}
+
+static void
+report(const struct result *r)
+{
+    uint64_t hit = 0;
+
+    for (size_t i = 0; i < story.n; i++)
+        hit |= story.faults[i].hosts;
+    printf("seed=%" PRIu64
+           " result=%s wait=%.2f control=%.2f others=%.2f others_control=%.2f",
+           seed, findings[r->finding], longest(r->longest[DETOUR], hit),
+           longest(r->longest[CONTROL], hit), longest(r->longest[DETOUR], ~hit),
+           longest(r->longest[CONTROL], ~hit));
+    printf(" failovers=%u fences=%u own_fences=%u new_keys=%u resets=%u",
+           r->failovers, r->fences, r->own_fences, r->new_keys, r->resets);
+    printf(" pr_out=%u pr_in=%u commands=%u requests=%u seconds=%.0f",
+           r->pr_out, r->pr_in, r->commands, r->requests, seconds(r->duration));
+    for (unsigned i = 0; i < site.hosts; i++)
+        printf("%s%.1f", i ? "," : " waits=", seconds(r->longest[DETOUR][i]));
+    for (unsigned a = 1, n = 0; a < ALLOWANCE_COUNT; a++)
+        if (r->allowances & BIT(a))
+            printf("%s%s", n++ ? "," : " allowed=", allowances[a].name);
+    printf(" hash=%016" PRIx64 "\n", r->hash);
+}
+
+static bool
+take_text(const char *arg, const char *name, const char **value)
+{
+    if (strncmp(arg, name, strlen(name)) != 0)
+        return false;
+    *value = arg + strlen(name);
+    return true;
+}
+
+static bool
+take_number(const char *arg, const char *name, uint64_t *value)
+{
+    char *end;
+
+    if (!take_text(arg, name, &arg))
+        return false;
+    *value = strtoull(arg, &end, 10);
+    return *arg >= '0' && !*end;
+}
+
+static void
+take_argument(const char *arg)
+{
+    if (strcmp(arg, "--help") == 0) {
+        fputs(usage, stdout);
+        story_help(stdout);
+        puts("\nThese pin the site.  The first value is the default.\n");
+        site_help(stdout);
+        exit(0);
+    }
+    if (strcmp(arg, "allowances") == 0) {
+        for (size_t i = 1; i < ALLOWANCE_COUNT; i++)
+            printf("%-18s %s\n", allowances[i].name, allowances[i].row);
+        exit(0);
+    }
+    if (take_number(arg, "seed=", &seed) ||
+        take_number(arg, "seeds=", &seeds) ||
+        take_number(arg, "trace=", &level) ||
+        take_number(arg, "report=", &reports) ||
+        take_number(arg, "failures=", &most_failures) ||
+        take_number(arg, "shrink=", &shrinks) ||
+        take_text(arg, "story=", &script) ||
+        take_text(arg, "ignore=", &ignored) ||
+        take_text(arg, "without=", &without) || site_pin(arg))
+        return;
+    fprintf(stderr, "sim: cannot use %s; try --help\n", arg);
+    exit(2);
+}
+
+int
+main(int argc, char **argv)
+{
+    uint64_t failures = 0, done = 0;
+
+    program = argv[0];
+    for (int i = 1; i < argc; i++)
+        take_argument(argv[i]);
+    for (unsigned f = 1; ignored && f < FINDINGS; f++)
+        judge_ignores |= strstr(ignored, findings[f]) ? BIT(f) : 0;
+    setenv("DETOUR_LEAVE_OUT", without ?: "", 1);
+    setenv("TZ", "UTC", 1);
+    tzset();
+    mallopt(M_TRIM_THRESHOLD, -1);
+    mallopt(M_TOP_PAD, 16 << 20);
+    result = mmap(NULL, sizeof *result, PROT_READ | PROT_WRITE,
+                  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (result == MAP_FAILED)
+        abort();
+    for (; done < seeds && failures < most_failures; done++, seed++) {
+        struct result r;
+
+        dice_seed(seed);
+        site_draw(script != NULL);
+        story_draw();
+        if (script && !story_parse(script)) {
+            fprintf(stderr,
+                    "sim: cannot use fault %zu of the story; try --help\n",
+                    story.n);
+            return 2;
+        }
+        r = run((unsigned)level);
+        if (reports || script)
+            report(&r);
+        if (r.finding)
+            explain(r);
+        failures += r.finding != PASSED;
+    }
+    if (!script)
+        printf("%" PRIu64 " of %" PRIu64 " seeds from %" PRIu64
+               " have failed\n",
+               failures, done, seed - done);
+    return failures > 0;
+}

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A cluster manager, which restarts VMs as the manual requires. */
+#include "tests/sim/judge/judge.h"
+#include "tests/sim/vm.h"
+
+static struct host *
+other_than(const struct host *h)
+{
+    return &hosts[(h->index + 1 + dice(site.hosts - 1)) % site.hosts];
+}
+
+static void
+restart(const struct vm *old, struct host *h, enum fault_kind cause)
+{
+    trace("vm%td starts on %s", old->volume - volumes + 1, h->name);
+    old->volume->restarts |= BIT(cause);
+    vm_start(old->volume,
+             h->plugins + (old->plugin - old->plugin->host->plugins));
+}
+
+static void
+recover(const struct vm *v, enum fault_kind cause)
+{
+    const struct host *dead = v->plugin->host;
+    struct host *h;
+
+    do {
+        sleep_for(dice(one_in(3) ? 10 * SECOND : SECOND));
+        h = other_than(dead);
+    } while (detourctl(h, "gone %s --wait 60s",
+                       cause == DEATH ? dead->name : "--any") != 0);
+    restart(v, h, cause);
+}
+
+static void *
+after_death(void *vm)
+{
+    recover(vm, DEATH);
+    return NULL;
+}
+
+static void *
+after_vanishing(void *vm)
+{
+    recover(vm, VANISH);
+    return NULL;
+}
+
+void
+vm_lose_host(struct host *h, enum fault_kind how)
+{
+    EACH_VM(v) {
+        if (v->plugin->host != h || v->killed)
+            continue;
+        v->killed = true;
+        if (how == REBOOT)
+            restart(v, h, how);
+        else
+            spawn(&world, how == DEATH ? after_death : after_vanishing, v);
+    }
+}
+
+/* A plugin must drop the requests that it has queued for a dead client. */
+static bool
+has_only_queued(struct vm *v)
+{
+    bool any = false;
+
+    EACH_REQUEST(r, v) {
+        if (r->state == REQUEST_FREE)
+            continue;
+        if (now < r->began + SECOND || data_was_sent(&r->stamp))
+            return false;
+        any = true;
+    }
+    return any;
+}
+
+void
+vm_kill(struct host *h)
+{
+    EACH_VM(v) {
+        bool moves = !one_in(3);
+
+        if (v->plugin->host != h || v->killed)
+            continue;
+        v->killed = true;
+        if (moves && !has_only_queued(v))
+            while (detourctl(h, "settled --wait 60s") != 0)
+                sleep_for(SECOND);
+        sleep_for(50 * MS);
+        restart(v, moves ? other_than(h) : h, KILL_VM);
+        return;
+    }
+}

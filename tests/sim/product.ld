@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Gathers the variables of which each simulated process has a copy.  Those of
+ * detourctl and of coverage counters are shared. */
+SECTIONS
+{
+    /* Large, and the same in each process. */
+    .bss : { *(.bss.zeroes.* .bss.kept_in) }
+    process_data : ALIGN(64)
+    {
+        EXCLUDE_FILE(*libctl.a:* *libhealth.a:* *detourctl.o *rules.o)
+            *(.bss.[a-z]* .data.[a-qs-z]* .data.r[!e]* .data.re[!l]*
+              .data.rel.local.[a-z]*)
+        . = ALIGN(64);
+    }
+}

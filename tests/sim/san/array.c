@@ -1,0 +1,332 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The life of a command in the array.
+ *
+ * The array is an adversary.  It keeps a write whose connection was lost until
+ * an abort, a reset or the path's next login ends it.
+ */
+#include "tests/sim/judge/judge.h"
+#include "tests/sim/san/array.h"
+#include "tests/sim/vm.h"
+
+#define ABORT_LIMIT (10 * SECOND) /* of preempt=fails */
+
+struct tasks tasks = TAILQ_HEAD_INITIALIZER(tasks);
+
+static unsigned owner;               /* the controller */
+static const struct task *reserving; /* the one PERSISTENT RESERVE OUT */
+static unsigned gathering;
+
+void
+array_changed(void)
+{
+    wake(&tasks);
+}
+
+bool
+array_is_optimized(const struct path *p)
+{
+    return site.alua == ALUA_NONE || site.paths == 1 || p->index % 2 == owner;
+}
+
+void
+array_suffer(enum fault_kind kind)
+{
+    if (kind == TRANSITION)
+        owner = !owner;
+    if (kind == RESTART)
+        keys_restart();
+    if (kind == FORGET)
+        reserve_forget(&reservations, 0);
+}
+
+static bool
+hangs(const struct task *t)
+{
+    const int *faults = t->path->faults;
+
+    return faults[STALL] ||
+           (t->command.op == OP_WRITE &&
+            (faults[CUT] || faults[HANG] ||
+             (!task_is_connected(t) && t->command.lun == DETOUR)));
+}
+
+/* ---- aborts ---- */
+
+static void
+abort_by(struct task *t, uint64_t time)
+{
+    t->aborted = true;
+    t->ends = MIN(t->ends, time);
+    wake(t);
+}
+
+static bool
+is_stuck(const struct task *t)
+{
+    return t->admitted && t->command.op == OP_WRITE && hangs(t);
+}
+
+void
+array_abort_task(struct task *t)
+{
+    abort_by(t, now + (is_stuck(t) ? dice(site.abort_ms * MS) : 0));
+}
+
+void
+array_end_session(const struct path *p)
+{
+    struct task *t;
+
+    TAILQ_FOREACH(t, &tasks, entry)
+        if (t->path == p)
+            abort_by(t, now);
+}
+
+bool
+array_abort(const struct task *by, const bool *nexuses)
+{
+    bool may_fail = nexuses && site.preempt == PREEMPT_FAILS, ended = true;
+    uint64_t until = may_fail ? now + ABORT_LIMIT : NEVER;
+    struct task *t, **victims = NULL;
+    size_t n = 0;
+
+    TAILQ_FOREACH(t, &tasks, entry) {
+        if (t == by || !t->arrived || t->command.op == OP_RESET ||
+            (nexuses && !nexuses[keys_nexus(t->path)]))
+            continue;
+        /* The initiator fails its own commands after its reset. */
+        if (t->ended && !nexuses && t->path == by->path) {
+            t->answered = true;
+            wake(t);
+        }
+        if (t->ended)
+            continue;
+        t->silenced = site.aborts == ABORTS_SILENT && t->path != by->path;
+        if (!may_fail || !is_stuck(t))
+            array_abort_task(t);
+        if (t->command.op != OP_WRITE)
+            continue;
+        t->refs++;
+        victims = resize(victims, (n + 1) * sizeof(void *));
+        victims[n++] = t;
+    }
+    while (n > 0) {
+        t = victims[--n];
+        while (!t->ended && wait_on(t, until))
+            ;
+        t->abort_failed = !t->ended;
+        ended &= t->ended;
+        task_put(t);
+    }
+    free(victims);
+    return ended;
+}
+
+/* ---- one task ---- */
+
+/* Each returns false if an abort has ended the task. */
+static bool
+spend(struct task *t, uint64_t time)
+{
+    for (uint64_t until = now + time; wait_on(t, MIN(until, t->ends));)
+        ;
+    return now < t->ends;
+}
+
+static bool
+wait_while(struct task *t, bool (*condition)(const struct task *))
+{
+    while (now < t->ends && condition(t))
+        wait_any((const void *[]){t, &tasks}, 2, t->ends);
+    return now < t->ends;
+}
+
+static bool
+is_on_cable(const struct task *t)
+{
+    return task_is_connected(t) && t->path->silent_since &&
+           (t->path->faults[UNPLUG] || t->command.op != OP_WRITE);
+}
+
+static bool
+is_queued(const struct task *t)
+{
+    const struct task *other;
+
+    if (t->command.lun == CONTROL || t->command.op == OP_RESET)
+        return false;
+    if (t->command.op != OP_PR_OUT)
+        return reserving && site.pr_order == PR_EXCLUSIVE &&
+               t->command.op != OP_INQUIRY;
+    for (other = TAILQ_FIRST(&tasks); other != t;
+         other = TAILQ_NEXT(other, entry))
+        if (other->command.op == OP_PR_OUT && other->arrived && !other->ended &&
+            !hangs(other))
+            break;
+    return hangs(t) ||
+           (site.pr_order != PR_PARALLEL && (reserving || other != t));
+}
+
+static bool
+is_held(const struct task *t)
+{
+    return t->command.op != OP_PR_OUT &&
+           (hangs(t) || (gathering && t->command.op <= OP_FLUSH &&
+                         t->command.lun == DETOUR));
+}
+
+static enum outcome
+admit(struct task *t)
+{
+    static const uint8_t write_10[10] = {0x2A};
+    const struct path *p = t->path;
+    enum op op = t->command.op;
+
+    if (op == OP_INQUIRY || op == OP_RESET)
+        return GOOD;
+    if (p->faults[TRANSITION] || (p->faults[BUSY] && op == OP_PR_OUT))
+        return IN_TRANSITION;
+    if (op <= OP_FLUSH && array_is_standby(p))
+        return ON_STANDBY;
+    if (t->command.lun == CONTROL)
+        return GOOD;
+    t->unreserved = reservations.type == RESERVE_NONE;
+    if ((op == OP_WRITE || op == OP_FLUSH) &&
+        !reserve_allows(&reservations, keys_nexus(p), write_10))
+        return CONFLICT;
+    if (op == OP_WRITE && p->faults[FULL] && !t->command.stamp.zeroes)
+        return NO_SPACE;
+    return keys_take_attention(p);
+}
+
+/* Busy VMs always have a command in the array.  To simulate fewer requests,
+ * they send one just before each abort. */
+static void
+gather_victims(void)
+{
+    gathering++;
+    vm_hurry();
+    sleep_for(MS);
+    gathering--;
+    array_changed();
+}
+
+static enum outcome
+execute(struct task *t)
+{
+    struct command *c = &t->command;
+
+    switch (c->op) {
+    case OP_READ:
+        data_read(&c->stamp);
+        break;
+    case OP_WRITE:
+        data_write(t);
+        break;
+    case OP_FLUSH:
+        if (t->path->faults[BAD_FLUSH] && one_in(3))
+            return WRITE_ERROR;
+        data_flush();
+        break;
+    case OP_INQUIRY:
+        break;
+    case OP_PR_IN:
+        c->reply = zalloc(PR_IN_MAX);
+        c->reply_len =
+            reserve_in(&reservations, c->order.action, c->reply, PR_IN_MAX);
+        return c->reply_len ? GOOD : INVALID_CDB;
+    case OP_PR_OUT:
+    case OP_RESET:
+        if (c->op == OP_RESET || c->order.action == RESERVE_PREEMPT_ABORT)
+            gather_victims();
+        return now < t->ends ? keys_execute(t) : ABORTED;
+    }
+    return GOOD;
+}
+
+static uint64_t
+duration_of(const struct task *t)
+{
+    uint64_t time = site.io_us / 2 + dice(site.io_us);
+
+    if (t->path->faults[SLOW])
+        time += 900 * MS + dice(200 * MS);
+    if (t->command.op >= OP_PR_OUT && now > STORY_START)
+        time += site.pr_ms * MS;
+    return time;
+}
+
+static enum outcome
+serve(struct task *t)
+{
+    enum outcome refusal;
+
+    if (!wait_while(t, is_on_cable) || !task_is_connected(t) || t->path->broken)
+        return ABORTED;
+    t->arrived = true;
+    if (!wait_while(t, is_queued))
+        return ABORTED;
+    refusal = admit(t);
+    if (refusal != GOOD)
+        return spend(t, 200) ? refusal : ABORTED;
+    t->admitted = true;
+    if (t->command.op == OP_PR_OUT)
+        reserving = t;
+    if (!spend(t, duration_of(t)) || !wait_while(t, is_held)) {
+        /* An aborted write may have reached the medium. */
+        if (t->command.op == OP_WRITE && one_in(2))
+            data_write(t);
+        return ABORTED;
+    }
+    return t->command.lun == DETOUR ? execute(t) : GOOD;
+}
+
+static void *
+run_task(void *arg)
+{
+    struct task *t = arg;
+
+    t->outcome = serve(t);
+    t->ended = true;
+    t->answered = t->outcome != ABORTED || !t->silenced;
+    if (!t->answered && task_is_connected(t))
+        trace("the array drops a command of %s %s", t->path->host->name,
+              t->path->name);
+    if (reserving == t)
+        reserving = NULL;
+    if (t->command.op >= OP_PR_OUT) {
+        array_changed();
+        fault_step();
+    }
+    wake(t);
+    task_put(t);
+    return NULL;
+}
+
+struct task *
+array_submit(struct path *p, const struct command *c)
+{
+    struct task *t = NEW(struct task);
+
+    *t = (struct task){.refs = 2,
+                       .command = *c,
+                       .path = p,
+                       .connection = p->connection,
+                       .ends = NEVER};
+    if (c->lun == DETOUR) {
+        TAILQ_INSERT_TAIL(&tasks, t, entry);
+        judge_command(c);
+    }
+    spawn(&world, run_task, t);
+    return t;
+}
+
+void
+task_put(struct task *t)
+{
+    if (--t->refs > 0)
+        return;
+    if (t->command.lun == DETOUR)
+        TAILQ_REMOVE(&tasks, t, entry);
+    free(t);
+}

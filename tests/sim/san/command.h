@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A command on its way from a system call to the array, and back. */
+#ifndef DETOUR_TESTS_SIM_SAN_COMMAND_H
+#define DETOUR_TESTS_SIM_SAN_COMMAND_H
+
+#include "tests/array/reserve.h"
+#include "tests/sim/judge/data.h"
+
+/* The control is a second LUN behind the same sessions, without detour. */
+enum {
+    DETOUR,
+    CONTROL,
+    LUNS
+};
+
+enum op {
+    OP_READ,
+    OP_WRITE,
+    OP_FLUSH,
+    OP_INQUIRY,
+    OP_PR_IN,
+    OP_PR_OUT,
+    OP_RESET
+};
+
+/* From SENSE on, CHECK CONDITION: sense key, ASC and ASCQ. */
+enum outcome {
+    GOOD,
+    CONFLICT,
+    ABORTED,
+    DISRUPTED, /* the connection was lost */
+    OFFLINE,   /* the kernel has given the path up */
+    TIMED_OUT,
+    SENSE = 0x010000,
+    IN_TRANSITION = 0x02040A,
+    ON_STANDBY = 0x02040B,
+    WRITE_ERROR = 0x030C00,
+    INTERNAL_ERROR = 0x044400,
+    INVALID_CDB = 0x052400,
+    INVALID_PARAMETER = 0x052600,
+    ATTENTION = 0x060000,
+    WAS_RESET = 0x062900,
+    NO_SPACE = 0x072707,
+};
+
+#define PR_IN_MAX (8 + 8 * HOSTS_MAX * PATHS_MAX)
+
+struct command {
+    enum op op;
+    unsigned lun;
+    uint64_t id; /* shared by the copies of one request; 0: passthrough */
+    uint64_t began;
+    bool fua;
+    struct stamp stamp;         /* what is written, or was read */
+    struct reserve_order order; /* of OP_PR_IN only the action */
+    uint8_t *reply; /* OP_PR_IN: PR_IN_MAX bytes, which the caller frees */
+    size_t reply_len;
+};
+
+#endif

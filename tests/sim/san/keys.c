@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Reservation commands and resets, with the traits of real arrays. */
+#include <inttypes.h>
+
+#include "tests/sim/judge/judge.h"
+#include "tests/sim/san/array.h"
+
+#define STATUS_CONFLICT 0x18
+
+struct reserve reservations;
+
+static enum outcome attentions[NEXUSES];
+static uint64_t reserving_key;
+
+uint32_t
+keys_nexus(const struct path *p)
+{
+    return 1 + p->host->index * PATHS_MAX +
+           (site.transport == SCSI ? p->index : 0);
+}
+
+uint64_t
+keys_of(const struct path *p)
+{
+    for (size_t i = 0; i < reservations.n; i++)
+        if (reservations.entries[i].who == keys_nexus(p))
+            return reservations.entries[i].key;
+    return 0;
+}
+
+enum outcome
+keys_take_attention(const struct path *p)
+{
+    enum outcome attention = attentions[keys_nexus(p)];
+
+    attentions[keys_nexus(p)] = GOOD;
+    return site.transport == SCSI ? attention : GOOD;
+}
+
+static void
+report_reset(void)
+{
+    for (size_t i = 0; i < NEXUSES; i++)
+        attentions[i] = WAS_RESET;
+}
+
+void
+keys_restart(void)
+{
+    bool restorable = !site.spdk || reservations.type != RESERVE_WRITE_ALL;
+
+    for (size_t i = 0; i < reservations.n; i++)
+        restorable |= reservations.entries[i].key == reserving_key;
+    if (!restorable)
+        judge_fail(STUCK,
+                   "SPDK cannot restore a reservation whose key is gone");
+    if (site.aptpl != APTPL_KEEPS || !reservations.aptpl)
+        reserve_forget(&reservations, 0);
+    reservations.generation = 0;
+    report_reset();
+}
+
+static enum outcome
+change(const struct task *t, bool *preempted)
+{
+    static struct reserve_result answer;
+    const struct reserve_order *o = &t->command.order;
+    uint64_t old_key = keys_of(t->path), victims = 0;
+
+    if (o->aptpl && site.aptpl == APTPL_REFUSED)
+        return INVALID_PARAMETER;
+    if (o->action == RESERVE_PREEMPT_ABORT && site.preempt == PREEMPT_REFUSED)
+        return INVALID_CDB;
+    /* NVMe's "register" does not replace a key. */
+    if (site.transport == NVME && o->action == RESERVE_REGISTER_IGNORE &&
+        !o->key && old_key && old_key != o->action_key)
+        return CONFLICT;
+    reserve_out(&reservations, keys_nexus(t->path), o, &answer);
+    if (answer.status)
+        return answer.status == STATUS_CONFLICT ? CONFLICT : INVALID_PARAMETER;
+    for (const struct reserve_news *n = answer.news; n < answer.news + answer.n;
+         n++) {
+        attentions[n->who] = attentions[n->who] ?: ATTENTION | n->code;
+        preempted[n->who] |= n->preempted;
+        victims |= n->preempted ? BIT((n->who - 1) / PATHS_MAX) : 0;
+    }
+    if (o->action == RESERVE_RESERVE)
+        reserving_key = o->key;
+    if (keys_of(t->path) && keys_of(t->path) != old_key) {
+        reservations.generation -= site.spdk && old_key;
+        judge_key(t->path->host, keys_of(t->path));
+    }
+    EACH_HOST(h) {
+        if (victims & h->bit)
+            judge_fence(t->path->host, h);
+    }
+    return GOOD;
+}
+
+enum outcome
+keys_execute(const struct task *t)
+{
+    static const char *const names[] = {"REGISTER",
+                                        "RESERVE",
+                                        "RELEASE",
+                                        "CLEAR",
+                                        "PREEMPT",
+                                        "PREEMPT AND ABORT",
+                                        "REGISTER AND IGNORE",
+                                        "MOVE"};
+    const struct reserve_order *o = &t->command.order;
+    const struct path *p = t->path;
+    bool preempted[NEXUSES] = {false};
+    enum outcome outcome = GOOD;
+    uint64_t began = now;
+
+    if (t->command.op == OP_RESET) {
+        trace("ARRAY %s %s: LUN RESET", p->host->name, p->name);
+        judge_reset(p->host);
+        report_reset();
+        array_abort(t, NULL);
+    } else {
+        trace("ARRAY %s %s: %s %" PRIx64 " %" PRIx64, p->host->name, p->name,
+              names[o->action % COUNT(names)], o->key, o->action_key);
+        outcome = change(t, preempted);
+        if (outcome == GOOD && o->action == RESERVE_PREEMPT_ABORT &&
+            site.preempt != PREEMPT_PARTIAL && !array_abort(t, preempted))
+            outcome = INTERNAL_ERROR;
+    }
+    if (outcome != GOOD || now > began + MS)
+        trace("ARRAY %s %s: that has %s", p->host->name, p->name,
+              outcome == GOOD       ? "completed"
+              : outcome == CONFLICT ? "met a conflict"
+                                    : "failed");
+    return outcome;
+}

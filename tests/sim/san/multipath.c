@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* dm-multipath with multipathd, and NVMe's own multipath.  detour's LUN fails
+ * requests when it has no path, and the control's queues them. */
+#include "tests/sim/judge/judge.h"
+#include "tests/sim/san/array.h"
+#include "tests/sim/san/device.h"
+
+void
+multipath_set(struct path *p, unsigned lun, bool failed)
+{
+    if (p->in_map[lun].failed == failed || site.transport == NVME)
+        return;
+    p->in_map[lun].failed = failed;
+    p->in_map[lun].failures += failed;
+    wake(p->host);
+    if (lun == CONTROL)
+        return;
+    trace("dm %s %s", failed ? "fails" : "reinstates", p->name);
+    if (failed)
+        judge_note(p->host, PATH_FAILED);
+    uevent_send(p, failed ? UEVENT_PATH_FAILED : UEVENT_PATH_REINSTATED);
+}
+
+/* A blocked or silent path stays as it is. */
+void *
+multipath_check(void *path)
+{
+    struct path *p = path;
+
+    sleep_for(dice(site.polling_s) * SECOND + dice(SECOND));
+    for (;;) {
+        bool works = p->state == PATH_RUNNING && !p->silent_since;
+
+        for (unsigned lun = 0; lun < LUNS; lun++)
+            if (works || p->state == PATH_OFFLINE)
+                multipath_set(p, lun, !works);
+        sleep_for(site.polling_s * SECOND);
+    }
+    return NULL;
+}
+
+static bool
+is_usable(const struct path *p, unsigned lun)
+{
+    if (site.transport == NVME)
+        return p->state == PATH_RUNNING && !p->faults[TRANSITION] &&
+               !array_is_standby(p);
+    return p->state != PATH_ABSENT && !p->in_map[lun].failed;
+}
+
+static bool
+is_better(const struct path *p, const struct path *than, unsigned lun)
+{
+    if (array_is_optimized(p) != array_is_optimized(than))
+        return array_is_optimized(p);
+    if (site.selector == SERVICE_TIME && site.transport == NVME)
+        return p->in_map[lun].turn > than->in_map[lun].turn;
+    if (site.selector == SERVICE_TIME &&
+        p->in_map[lun].in_flight != than->in_map[lun].in_flight)
+        return p->in_map[lun].in_flight < than->in_map[lun].in_flight;
+    return p->in_map[lun].turn < than->in_map[lun].turn;
+}
+
+struct path *
+multipath_choose(struct host *h, unsigned lun)
+{
+    static uint64_t turn;
+    struct path *best = NULL;
+
+    EACH_PATH(p, h) {
+        if (is_usable(p, lun) && (!best || is_better(p, best, lun)))
+            best = p;
+    }
+    if (best)
+        best->in_map[lun].turn = ++turn;
+    return best;
+}
+
+static bool
+queues(struct host *h, unsigned lun)
+{
+    EACH_PATH(p, h) {
+        if (site.transport == NVME &&
+            (p->state == PATH_RUNNING || p->state == PATH_BLOCKED))
+            return true;
+    }
+    return lun == CONTROL;
+}
+
+static int
+try_paths(struct host *h, struct command *c)
+{
+    for (int error = EIO;;) {
+        struct path *p = multipath_choose(h, c->lun);
+        enum outcome outcome;
+
+        if (!p && !queues(h, c->lun))
+            return error;
+        if (!p) {
+            wait_on(h, NEVER);
+            continue;
+        }
+        p->in_map[c->lun].in_flight++;
+        outcome = path_execute(p, c, SD_RETRIES);
+        p->in_map[c->lun].in_flight--;
+        switch (outcome) {
+        case GOOD:
+            return 0;
+        case CONFLICT:
+            return EBADE;
+        case NO_SPACE:
+            return ENOSPC;
+        case WRITE_ERROR:
+            return ENODATA;
+        default:
+            error =
+                outcome == OFFLINE && site.transport == SCSI ? ENOLINK : EIO;
+            multipath_set(p, c->lun, true);
+        }
+    }
+}
+
+int
+multipath_execute(struct host *h, struct command *c)
+{
+    static uint64_t id;
+    int error;
+
+    c->id = ++id;
+    c->began = now;
+    error = try_paths(h, c);
+    if (c->lun == DETOUR)
+        judge_returned(h, c, error);
+    return error;
+}

@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The ioctls that send one command: SG_IO, IOC_PR_* and SG_SCSI_RESET. */
+#include <linux/nvme_ioctl.h>
+#include <linux/pr.h>
+#include <scsi/sg.h>
+#include <sys/ioctl.h>
+
+#include "common/bytes.h"
+#include "tests/sim/san/device.h"
+
+/* Of newer kernels' linux/pr.h. */
+struct keys_in {
+    uint32_t generation, n;
+    uint64_t keys;
+};
+struct reservation_in {
+    uint64_t key;
+    uint32_t generation, type;
+};
+#define READ_KEYS        _IOWR('p', 206, struct keys_in)
+#define READ_RESERVATION _IOR('p', 207, struct reservation_in)
+
+enum {
+    STATUS_CHECK = 0x02,
+    STATUS_CONFLICT = 0x18,
+    STATUS_ABORTED = 0x40
+};
+enum {
+    DID_NO_CONNECT = 1,
+    DID_TIME_OUT = 3,
+    DID_DISRUPTED = 14,
+    DID_FAILFAST
+};
+
+/* In production the helper sends these commands, and keeps the process's locks
+ * during those that change something.  Here the process itself lasts that long. */
+static enum outcome
+send(struct path *p, struct command *c, unsigned retries)
+{
+    enum outcome outcome;
+
+    if (c->op >= OP_PR_OUT)
+        kernel_enter();
+    outcome = path_execute(p, c, site.transport == SCSI ? retries : 0);
+    kernel_leave();
+    return outcome;
+}
+
+/* ---- linux/pr.h ---- */
+
+/* sd_scsi_to_pr_err() and nvme_status_to_pr_err() */
+static int
+pr_result(enum outcome outcome)
+{
+    switch (outcome) {
+    case GOOD:
+        return 0;
+    case CONFLICT:
+        return STATUS_CONFLICT;
+    case INVALID_CDB:
+    case INVALID_PARAMETER:
+        return fail_with(EINVAL);
+    case DISRUPTED:
+        return site.transport == NVME ? fail_with(EINTR) : DID_DISRUPTED << 16;
+    case OFFLINE:
+        return DID_FAILFAST << 16;
+    case IN_TRANSITION:
+        return site.transport == NVME ? DID_NO_CONNECT << 16 : STATUS_CHECK;
+    default:
+        return STATUS_CHECK;
+    }
+}
+
+static int
+pr_out(struct path *p, uint8_t action, uint64_t key, uint64_t other,
+       uint32_t type)
+{
+    struct command c = {OP_PR_OUT,
+                        .order = {.action = action,
+                                  .type = type == PR_WRITE_EXCLUSIVE_ALL_REGS
+                                              ? RESERVE_WRITE_ALL
+                                              : RESERVE_WRITE_REGISTRANTS,
+                                  .key = key,
+                                  .action_key = other,
+                                  .aptpl = action == RESERVE_REGISTER ||
+                                           action == RESERVE_REGISTER_IGNORE}};
+
+    return pr_result(send(p, &c, SD_RETRIES));
+}
+
+static int
+pr_in(struct path *p, struct keys_in *keys, struct reservation_in *reservation)
+{
+    struct command c = {OP_PR_IN, .order.action = !keys};
+    int result =
+        site.pr_ioctls ? pr_result(send(p, &c, SD_RETRIES)) : fail_with(ENOTTY);
+
+    if (!c.reply)
+        return result;
+    if (keys) {
+        uint32_t room = keys->n;
+
+        keys->generation = (uint32_t)bytes_get(c.reply, 4);
+        keys->n = (uint32_t)bytes_get(c.reply + 4, 4) / 8;
+        for (size_t i = 0; i < MIN(room, keys->n); i++)
+            ((uint64_t *)(uintptr_t)keys->keys)[i] =
+                bytes_get(c.reply + 8 + 8 * i, 8);
+    } else if (reservation && c.reply[21]) {
+        *reservation = (struct reservation_in){
+            bytes_get(c.reply + 8, 8), (uint32_t)bytes_get(c.reply, 4),
+            c.reply[21] == RESERVE_WRITE_ALL ? PR_WRITE_EXCLUSIVE_ALL_REGS
+                                             : PR_WRITE_EXCLUSIVE_REG_ONLY};
+    }
+    free(c.reply);
+    return result;
+}
+
+static int
+pr_ioctl(struct path *p, unsigned long request, void *arg)
+{
+    const struct pr_registration *registration = arg;
+    const struct pr_reservation *reservation = arg;
+    const struct pr_preempt *preemption = arg;
+
+    switch (request) {
+    case IOC_PR_REGISTER:
+        return pr_out(
+            p, registration->flags ? RESERVE_REGISTER_IGNORE : RESERVE_REGISTER,
+            registration->old_key, registration->new_key, 0);
+    case IOC_PR_RESERVE:
+        return pr_out(p, RESERVE_RESERVE, reservation->key, 0,
+                      reservation->type);
+    case IOC_PR_PREEMPT:
+    case IOC_PR_PREEMPT_ABORT:
+        return pr_out(
+            p,
+            request == IOC_PR_PREEMPT ? RESERVE_PREEMPT : RESERVE_PREEMPT_ABORT,
+            preemption->old_key, preemption->new_key, preemption->type);
+    case READ_KEYS:
+        return pr_in(p, arg, NULL);
+    case READ_RESERVATION:
+        return pr_in(p, NULL, arg);
+    default:
+        return fail_with(ENOTTY);
+    }
+}
+
+/* ---- scsi/sg.h ---- */
+
+static struct command
+decode(const uint8_t *cdb, const uint8_t *data)
+{
+    switch (cdb[0]) {
+    case 0x12:
+        return (struct command){.op = OP_INQUIRY};
+    case 0x5E:
+        return (struct command){OP_PR_IN, .order.action = cdb[1]};
+    case 0x5F:
+        return (struct command){OP_PR_OUT,
+                                .order = {.action = cdb[1],
+                                          .type = cdb[2],
+                                          .key = bytes_get(data, 8),
+                                          .action_key = bytes_get(data + 8, 8),
+                                          .aptpl = data[20] & 1}};
+    default:
+        return (struct command){.op = OP_READ};
+    }
+}
+
+static void
+give(struct sg_io_hdr *h, const void *data, size_t size)
+{
+    size = MIN(size, h->dxfer_len);
+    memcpy(h->dxferp, data, size);
+    h->resid = (int)(h->dxfer_len - size);
+}
+
+/* sg_io() in drivers/scsi/scsi_ioctl.c allows no retry. */
+static int
+sg_io(struct path *p, struct sg_io_hdr *h)
+{
+    struct command c = decode(h->cmdp, h->dxferp);
+    enum outcome o = send(p, &c, 0);
+
+    h->status = o >= SENSE      ? STATUS_CHECK
+                : o == CONFLICT ? STATUS_CONFLICT
+                : o == ABORTED  ? STATUS_ABORTED
+                                : 0;
+    h->host_status = o == DISRUPTED   ? DID_DISRUPTED
+                     : o == OFFLINE   ? DID_FAILFAST
+                     : o == TIMED_OUT ? DID_TIME_OUT
+                                      : 0;
+    if (o >= SENSE) {
+        const uint8_t sense[18] = {0x70,
+                                   0,
+                                   (uint8_t)(o >> 16),
+                                   [7] = 10,
+                                   [12] = (uint8_t)(o >> 8),
+                                   (uint8_t)o};
+
+        memcpy(h->sbp, sense, h->sb_len_wr = sizeof sense);
+    }
+    if (c.reply)
+        give(h, c.reply, c.reply_len);
+    else if (o == GOOD && c.op == OP_INQUIRY && h->cmdp[1])
+        give(h, VPD_83, sizeof VPD_83 - 1);
+    else if (o == GOOD && c.op == OP_INQUIRY)
+        give(h, INQUIRY_DATA, sizeof INQUIRY_DATA - 1);
+    free(c.reply);
+    return 0;
+}
+
+static int
+scsi_ioctl(struct path *p, unsigned long request, void *arg)
+{
+    switch (request) {
+    case SG_IO:
+        return sg_io(p, arg);
+    case SG_GET_VERSION_NUM:
+        return 0;
+    case SG_SCSI_RESET:
+        return *(int *)arg == SG_SCSI_RESET_NOTHING ||
+                       send(p, &(struct command){.op = OP_RESET}, 0) == GOOD
+                   ? 0
+                   : fail_with(EIO);
+    default:
+        return fail_with(ENOTTY);
+    }
+}
+
+int
+passthrough_ioctl(struct path *path, unsigned long request, void *arg)
+{
+    bool nvme = site.transport == NVME;
+    struct path *p = path ?: multipath_choose(current->host, DETOUR);
+
+    if (!p)
+        return fail_with(nvme ? EWOULDBLOCK : EIO);
+    if (_IOC_TYPE(request) == 'p')
+        return pr_ioctl(p, request, arg);
+    if (nvme)
+        return request == NVME_IOCTL_ID ? 1 : fail_with(ENOTTY);
+    return scsi_ioctl(p, request, arg);
+}

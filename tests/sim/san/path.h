@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* One path as Linux sees it: an iSCSI session or an NVMe controller. */
+#ifndef DETOUR_TESTS_SIM_SAN_PATH_H
+#define DETOUR_TESTS_SIM_SAN_PATH_H
+
+#include "tests/sim/san/command.h"
+#include "tests/sim/story.h"
+
+enum path_state {
+    PATH_ABSENT,
+    PATH_RUNNING,
+    PATH_BLOCKED,
+    PATH_OFFLINE
+};
+
+/* Its address is woken when anything changes. */
+struct path {
+    struct host *host;
+    unsigned index;
+    char name[16];
+    int faults[FAULT_KINDS];
+    enum path_state state;
+    unsigned connection;   /* counts those that were lost */
+    uint64_t heard;        /* the array's last packet */
+    uint64_t silent_since; /* 0: it responds */
+    bool broken;           /* the connection is to be dropped */
+    struct {
+        bool failed;
+        unsigned failures, in_flight;
+        uint64_t turn;
+    } in_map[LUNS];
+};
+
+void path_boot(struct path *p, struct host *h);
+void path_power_off(struct path *p);
+
+/* path_changed - call it after a change of p->faults. */
+void path_changed(struct path *p);
+
+/* path_execute - send a command and wait, with Linux's timeouts and at most so
+ * many retries. */
+enum outcome path_execute(struct path *p, struct command *c, unsigned retries);
+
+#define SD_RETRIES 5
+
+/* multipath_choose - the path for the next request; NULL: there is none. */
+struct path *multipath_choose(struct host *h, unsigned lun);
+
+/* multipath_execute - a request to the multipath device; 0 or an errno. */
+int multipath_execute(struct host *h, struct command *c);
+
+/* multipath_set - fail or reinstate a path. */
+void multipath_set(struct path *p, unsigned lun, bool failed);
+
+/* multipath_check - multipathd's thread for the path. */
+void *multipath_check(void *path);
+
+#endif

@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Builds the simulator, $(BUILD)/sim/sim; tests/tests.mk includes it.
+
+.PHONY: sim simulator
+sim: simulator
+	@$(BUILD)/sim/sim seed=$(or $(SEED),$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')) \
+	  seeds=$(or $(SEEDS),$(if $(SEED),1,500)) $(SIM)
+
+# The product is compiled once more: with its invariants, with libc's plain
+# function names, and with its variables where os/context.c can switch them.
+SIM_FLAGS := -U_FORTIFY_SOURCE -U_FILE_OFFSET_BITS -U_TIME_BITS -fdata-sections -fPIE \
+             -fno-lto -include tests/sim/os/thread_local.h
+simulator:
+	@$(MAKE) BUILD=$(BUILD)/sim RULES=1 ISCSI=0 SIMULATED=1 \
+	  CFLAGS='$(CFLAGS) $(SIM_FLAGS)' $(BUILD)/sim/sim
+
+ifdef SIMULATED
+SIM_OBJ := $(call obj,$(call src,tests/sim))
+
+# Only the product's calls go to the simulator's __wrap_ functions.
+$(BUILD)/product.o: tests/sim/product.ld $(SIM_OBJ) $(BUILD)/ctl/detourctl.o \
+	  $(filter-out %/libdevice.a,$(LIBS))
+	$(call step,LD) $(LD) -r -T $< -o $@ \
+	  $$(nm $(SIM_OBJ) | sed -n 's/.* T __wrap_/--wrap=/p; s/^ * U /-u /p' | sort -u) \
+	  $(BUILD)/ctl/detourctl.o --start-group $(filter %.a,$^) --end-group
+	@objcopy --redefine-sym main=detourctl_main $@
+
+$(BUILD)/sim: $(SIM_OBJ) $(BUILD)/product.o $(BUILD)/tests/array/reserve.o
+	$(call step,LD) $(LINK) -o $@ $^ \
+	  $(call pkg_libs,$(filter-out nbdkit libnbd,$(DEPS_all)) libiscsi)
+endif

@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Draws, parses and prints the site. */
+#include "tests/sim/site.h"
+
+struct site site;
+
+/* Each value is drawn as often as its weight says.  The first is the default. */
+static struct setting {
+    const char *name;
+    unsigned *value;
+    const char *help;
+    struct {
+        unsigned value, weight;
+    } draws[8];
+    const char *words[4]; /* by value; none for a number */
+    bool pinned;
+} settings[] = {
+#define SETTING(member, text) #member, &site.member, text, .draws =
+#define NO_YES                .words = {"no", "yes"}
+    /* clang-format off */
+    {SETTING(hosts, "2 to 32")
+     {{3, 700}, {2, 160}, {4, 90}, {6, 35}, {9, 10}, {16, 4}, {32, 1}}},
+    {SETTING(paths, "of each host, 1 to 4; the odd ones are controller B's")
+     {{2, 12}, {1, 2}, {3, 1}, {4, 3}}},
+    {SETTING(plugins, "of each host, 1 to 3, with one VM each")
+     {{1, 16}, {2, 3}, {3, 1}}},
+    {SETTING(idle, "percentage of VMs that send a request only every 10 s")
+     {{0, 3}, {40, 1}}},
+    {SETTING(think_ms, "a busy VM's mean time between requests")
+     {{100, 1}, {300, 4}}},
+    {SETTING(fence, "as in detour.conf")
+     {{0, 7}, {1, 1}}, .words = {"pr", "drain"}},
+    {SETTING(path_fence, "as in detour.conf") {{0, 2}, {1, 1}}, NO_YES},
+    {SETTING(proven, "the hosts have a result of detourctl prove")
+     {{1, 7}, {0, 1}}, NO_YES},
+    {SETTING(misnumbered, "host 2 has a wrong cluster number")
+     {{0, 1}}, NO_YES},
+    {SETTING(transport, "dm-multipath on open-iscsi, or NVMe multipath")
+     {{0, 5}, {1, 1}}, .words = {"scsi", "nvme"}},
+    {SETTING(selector, "for NVMe, service-time stands for numa")
+     {{0, 1}, {1, 1}}, .words = {"service-time", "round-robin"}},
+    {SETTING(alua, "one controller owns the LUN")
+     {{0, 2}, {1, 1}}, .words = {"no", "optimized", "standby"}},
+    {SETTING(io_uring, "is available") {{1, 3}, {0, 1}}, NO_YES},
+    {SETTING(pr_ioctls, "Linux has IOC_PR_READ_KEYS")
+     {{1, 1}, {0, 1}}, NO_YES},
+    {SETTING(noop_s, "until Linux drops a silent connection")
+     {{10, 1}, {5, 3}}},
+    {SETTING(fast_io_fail_s, "and then until it fails the I/O")
+     {{5, 6}, {2, 3}, {25, 1}}},
+    {SETTING(dev_loss_s, "and then until it removes the disk; 0: never")
+     {{0, 7}, {10, 1}}},
+    {SETTING(polling_s, "multipathd's polling_interval") {{5, 1}, {1, 1}}},
+    {SETTING(io_us, "the array's latency") {{500, 3}, {8000, 1}}},
+    {SETTING(cache, "the array's write cache is volatile")
+     {{0, 1}, {1, 1}}, NO_YES},
+    {SETTING(pr_ms, "duration of PERSISTENT RESERVE OUT")
+     {{0, 5}, {20, 2}, {100, 3}, {300, 1}, {500, 1}}},
+    {SETTING(pr_order, "exclusive: it stops all other commands, as on SCST")
+     {{0, 2}, {1, 2}, {2, 1}}, .words = {"parallel", "serial", "exclusive"}},
+    {SETTING(aborts, "silent: TAS = 0")
+     {{0, 3}, {1, 1}}, .words = {"answered", "silent"}},
+    {SETTING(abort_ms, "longest time to abort a hung write")
+     {{0, 6}, {1500, 2}, {15000, 1}}},
+    {SETTING(preempt, "PREEMPT AND ABORT as in SPC, on LIO, on tgt, on SPDK")
+     {{0, 12}, {1, 1}, {2, 1}, {3, 2}},
+     .words = {"aborts", "partial", "refused", "fails"}},
+    {SETTING(aptpl, "what a restart does to keys; refused: as on tgt")
+     {{0, 4}, {1, 1}}, .words = {"keeps", "forgets", "refused"}},
+    {SETTING(spdk, "SPDK's generation count, and its fault at a restart")
+     {{0, 1}}, NO_YES},
+    /* clang-format on */
+};
+
+#define EACH_SETTING(s)                                                        \
+    for (struct setting *s = settings; s < settings + COUNT(settings); s++)
+
+static bool
+parse(struct setting *s, const char *text)
+{
+    unsigned most = s->value == &site.hosts     ? HOSTS_MAX
+                    : s->value == &site.paths   ? PATHS_MAX
+                    : s->value == &site.plugins ? PLUGINS_MAX
+                                                : 1000000;
+    unsigned least = s->value == &site.hosts
+                         ? 2
+                         : most < HOSTS_MAX || s->value == &site.noop_s ||
+                               s->value == &site.polling_s ||
+                               s->value == &site.think_ms;
+    char *end;
+    unsigned long n = strtoul(text, &end, 10);
+
+    for (unsigned i = 0; i < COUNT(s->words) && s->words[i]; i++)
+        if (strcmp(text, s->words[i]) == 0) {
+            *s->value = i;
+            return true;
+        }
+    *s->value = (unsigned)n;
+    return !s->words[0] && *text && !*end && n >= least && n <= most;
+}
+
+bool
+site_pin(const char *setting)
+{
+    EACH_SETTING(s) {
+        size_t len = strlen(s->name);
+
+        if (strncmp(setting, s->name, len) == 0 && setting[len] == '=')
+            return s->pinned = parse(s, setting + len + 1);
+    }
+    return false;
+}
+
+static unsigned
+draw(const struct setting *s)
+{
+    unsigned total = 0, value = 0;
+
+    for (size_t i = 0; i < COUNT(s->draws); i++) {
+        total += s->draws[i].weight;
+        if (dice(total) < s->draws[i].weight)
+            value = s->draws[i].value;
+    }
+    return value;
+}
+
+/* Combinations that do not exist, or that the manual rules out. */
+static bool
+must_be_default(const unsigned *value, unsigned drawn)
+{
+    if (site.transport == NVME)
+        return value == &site.pr_ioctls || value == &site.cache ||
+               value == &site.aborts || value == &site.dev_loss_s ||
+               (value == &site.preempt && drawn != PREEMPT_FAILS);
+    return value == &site.preempt && drawn == PREEMPT_PARTIAL && !site.proven;
+}
+
+void
+site_draw(bool defaults)
+{
+    EACH_SETTING(s) {
+        unsigned value = draw(s);
+
+        if (defaults || must_be_default(s->value, value))
+            value = s->draws[0].value;
+        if (!s->pinned)
+            *s->value = value;
+    }
+}
+
+static void
+print_setting(FILE *f, const struct setting *s, unsigned value)
+{
+    if (s->words[0])
+        fprintf(f, " %s=%s", s->name, s->words[value]);
+    else
+        fprintf(f, " %s=%u", s->name, value);
+}
+
+void
+site_print(FILE *f)
+{
+    EACH_SETTING(s) {
+        if (*s->value != s->draws[0].value)
+            print_setting(f, s, *s->value);
+    }
+}
+
+void
+site_help(FILE *f)
+{
+    EACH_SETTING(s) {
+        print_setting(f, s, s->draws[0].value);
+        for (unsigned i = 0; i < COUNT(s->words) && s->words[i]; i++)
+            if (i != s->draws[0].value)
+                fprintf(f, "|%s", s->words[i]);
+        fprintf(f, "  (%s)\n", s->help);
+    }
+}

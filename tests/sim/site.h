@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The hosts, their settings and the array.  site.c describes each member. */
+#ifndef DETOUR_TESTS_SIM_SITE_H
+#define DETOUR_TESTS_SIM_SITE_H
+
+#include "tests/sim/base.h"
+
+enum {
+    SCSI,
+    NVME
+};
+enum {
+    SERVICE_TIME,
+    ROUND_ROBIN
+};
+enum {
+    ALUA_NONE,
+    ALUA_OPTIMIZED,
+    ALUA_STANDBY
+};
+enum {
+    FENCE_PR,
+    FENCE_DRAIN
+};
+enum {
+    PR_PARALLEL,
+    PR_SERIAL,
+    PR_EXCLUSIVE
+};
+enum {
+    ABORTS_ANSWERED,
+    ABORTS_SILENT
+};
+enum {
+    PREEMPT_ABORTS,
+    PREEMPT_PARTIAL,
+    PREEMPT_REFUSED,
+    PREEMPT_FAILS
+};
+enum {
+    APTPL_KEEPS,
+    APTPL_FORGETS,
+    APTPL_REFUSED
+};
+
+extern struct site {
+    unsigned hosts, paths, plugins, idle, think_ms;
+    unsigned fence, path_fence, proven, misnumbered;
+    unsigned transport, selector, alua, io_uring, pr_ioctls;
+    unsigned noop_s, fast_io_fail_s, dev_loss_s, polling_s;
+    unsigned io_us, cache, pr_ms, pr_order, aborts, abort_ms, preempt, aptpl,
+        spdk;
+} site;
+
+/* site_pin - take a setting, "NAME=VALUE".  false: there is no such. */
+bool site_pin(const char *setting);
+
+/* site_draw - choose the other settings at random, or take their defaults. */
+void site_draw(bool defaults);
+
+/* site_print - the settings that are not the defaults, as site_pin takes them.
+ * site_help - all settings. */
+void site_print(FILE *f);
+void site_help(FILE *f);
+
+static inline bool
+site_needs_reset(void)
+{
+    return site.preempt == PREEMPT_PARTIAL || site.preempt == PREEMPT_REFUSED;
+}
+
+static inline bool
+site_fences_paths(void)
+{
+    return site.path_fence && site.proven && site.fence == FENCE_PR &&
+           site.transport == SCSI && !site_needs_reset();
+}
+
+#endif

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The faults of one run.  story.c describes each kind. */
+#ifndef DETOUR_TESTS_SIM_STORY_H
+#define DETOUR_TESTS_SIM_STORY_H
+
+#include "tests/sim/base.h"
+
+#define STORY_START (4 * SECOND) /* the cluster starts before that */
+#define STORY_MAX   32
+
+enum fault_kind {
+    CUT,
+    UNPLUG,
+    DROP,
+    HANG,
+    STALL,
+    TRANSITION,
+    BUSY,
+    SLOW,
+    RESTART,
+    FORGET,
+    FULL,
+    BAD_FLUSH,
+    KILL_PLUGIN,
+    STOP_PLUGIN,
+    PAUSE_PLUGIN,
+    KILL_PROXY,
+    STOP_PROXY,
+    PAUSE_PROXY,
+    SLOW_DISK,
+    BAD_DISK,
+    REBOOT,
+    DEATH,
+    VANISH,
+    ISOLATE,
+    PARTITION,
+    SPLIT,
+    RESET_TCP,
+    REDIRECT,
+    DRAIN,
+    DRILL,
+    START_VM,
+    KILL_VM,
+    CALM,
+    FAULT_KINDS
+};
+
+/* Sets of kinds. */
+#define KINDS(first, last) (BIT((last) + 1) - BIT(first))
+#define ANY_FAULT          KINDS(CUT, KILL_VM)
+#define PATH_FAULTS        KINDS(CUT, STALL)
+#define ARRAY_FAULTS       KINDS(TRANSITION, BAD_FLUSH)
+#define HOST_FAULTS        KINDS(KILL_PLUGIN, VANISH)
+#define POWER_FAULTS       KINDS(REBOOT, VANISH)
+#define NETWORK_FAULTS     KINDS(ISOLATE, RESET_TCP)
+
+struct fault {
+    enum fault_kind kind;
+    uint64_t hosts, paths;  /* sets */
+    uint64_t start, length; /* start counts from STORY_START */
+    unsigned steps;         /* after start, wait for so many of fault_step() */
+    uint64_t began, ended;  /* 0: not yet */
+};
+
+extern struct story {
+    size_t n;
+    struct fault faults[STORY_MAX];
+} story;
+
+/* story_parse, story_draw - fill the story, for the present site. */
+bool story_parse(const char *text);
+void story_draw(void);
+void story_print(FILE *f);
+void story_help(FILE *f);
+const char *fault_text(const struct fault *f);
+
+/* story_play - returns when every fault has ended. */
+void story_play(void);
+
+/* fault_step - a recovery has taken a step; a fault may strike here. */
+void fault_step(void);
+
+/* story_count - how many faults of these kinds have hit any of these hosts, and
+ * had not ended by that time.
+ * story_count_own - the same without the faults of the SAN that all share. */
+#define ANY_HOST UINT64_MAX
+unsigned story_count(uint64_t kinds, uint64_t hosts, uint64_t since);
+unsigned story_count_own(uint64_t kinds, uint64_t hosts, uint64_t since);
+
+#endif

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A guest that draws requests, and the front end that passes them to the
+ * plugin's event loop. */
+#include "tests/sim/judge/judge.h"
+#include "tests/sim/vm.h"
+
+struct vm *vms[HOSTS_MAX * PLUGINS_MAX];
+
+/* ---- the front end ---- */
+
+static bool
+client_gone(const struct request *q)
+{
+    return ((const struct vm_request *)q)->vm->killed;
+}
+
+static void
+completed(struct loop_request *done, int answer)
+{
+    struct vm_request *r = (struct vm_request *)done;
+
+    r->state = REQUEST_FREE;
+    if (!r->vm->killed)
+        judge_answer(r, -answer);
+}
+
+static struct vm_request *
+oldest_new(struct vm *v)
+{
+    struct vm_request *oldest = NULL;
+
+    EACH_REQUEST(r, v) {
+        if (r->state == REQUEST_NEW && (!oldest || r->began < oldest->began))
+            oldest = r;
+    }
+    return v->killed || v->plugin->stopping ? NULL : oldest;
+}
+
+static void *
+run_front_end(void *arg)
+{
+    struct vm *v = arg;
+    struct router *router = v->plugin->router;
+    struct pollfd fds[1 + LOOP_FDS] = {{event_create(), POLLIN, 0}};
+    struct loop *loop;
+
+    if (router_get_lun(router, &(struct router_lun){0}, 0) < 0)
+        return NULL;
+    loop = loop_create(router, 0);
+    v->client = (struct flush_client){0};
+    flushes_join(lun_flushes(router_own_lun(router)), &v->client);
+    v->owed_error = 0;
+    v->server = current;
+    v->doorbell = file_of(fds[0].fd, NULL);
+    EACH_REQUEST(r, v) {
+        if (r->state == REQUEST_SENT)
+            r->state = REQUEST_NEW;
+    }
+    for (;;) {
+        event_set(v->doorbell, false);
+        for (struct vm_request *r; (r = oldest_new(v));) {
+            r->state = REQUEST_SENT;
+            r->loop = (struct loop_request){r->request, .done = completed};
+            loop_submit(loop, &r->loop);
+        }
+        loop_turn(loop, 0);
+        loop_poll(loop, fds, 1, UINT64_MAX);
+    }
+}
+
+void
+vm_connect_all(struct service *plugin)
+{
+    EACH_VM(v) {
+        if (v->plugin == plugin && !v->killed)
+            spawn(plugin->process, run_front_end, v);
+    }
+}
+
+/* ---- the guest ---- */
+
+static void
+draw_request(struct vm *v, struct vm_request *r)
+{
+    static const enum lun_op ops[] = {
+        LUN_WRITE, LUN_WRITE, LUN_WRITE, LUN_WRITE, LUN_WRITE, LUN_WRITE,
+        LUN_WRITE, LUN_READ,  LUN_READ,  LUN_FLUSH, LUN_ZERO,  LUN_TRIM};
+    enum lun_op op = ops[dice(COUNT(ops))];
+    bool bulk = op == LUN_ZERO || op == LUN_TRIM;
+    unsigned cells = bulk && one_in(8) ? CELLS : NEAR_CELLS;
+    unsigned first = dice(cells),
+             last = first + (one_in(2) ? dice(cells - first) : 0);
+    struct request *q = &r->request;
+
+    *q = (struct request){
+        .op = op, .client_gone = client_gone, .client = &v->client};
+    if (op != LUN_FLUSH) {
+        q->offset = data_offset(v->volume, first);
+        q->count = data_offset(v->volume, last) + SECTOR - q->offset;
+        q->flags = op != LUN_READ && one_in(6) ? LUN_FUA : 0;
+        q->data = bulk ? NULL : r->data;
+    }
+    r->vm = v;
+    r->state = REQUEST_NEW;
+    r->began = now;
+    r->excess = 0;
+    data_begin(r);
+}
+
+static void *
+run_guest(void *arg)
+{
+    struct vm *v = arg;
+
+    while (!v->killed) {
+        EACH_REQUEST(r, v) {
+            if (r->state == REQUEST_FREE) {
+                draw_request(v, r);
+                break;
+            }
+        }
+        if (v->server && v->server->state == PROCESS_ALIVE)
+            event_set(v->doorbell, true);
+        if (v->idle)
+            sleep_for(dice(20 * SECOND));
+        else
+            wait_on(vms, now + dice(one_in(5) ? site.io_us
+                                              : 2 * MS * site.think_ms));
+    }
+    return NULL;
+}
+
+void
+vm_hurry(void)
+{
+    wake(vms);
+}
+
+void
+vm_start(struct volume *volume, struct service *plugin)
+{
+    struct vm *v = vms[volume - volumes] = NEW(struct vm);
+
+    v->volume = volume;
+    v->plugin = plugin;
+    v->idle = now < STORY_START && dice(100) < site.idle;
+    spawn(&world, run_guest, v);
+    if (plugin->router)
+        spawn(plugin->process, run_front_end, v);
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* VMs: their requests, and where they run. */
+#ifndef DETOUR_TESTS_SIM_VM_H
+#define DETOUR_TESTS_SIM_VM_H
+
+#include "plugin/io/loop.h"
+#include "tests/sim/host.h"
+
+#define VM_DEPTH 4
+
+struct vm_request {
+    struct loop_request loop;
+    struct vm *vm;
+    enum {
+        REQUEST_FREE,
+        REQUEST_NEW,
+        REQUEST_SENT
+    } state;
+    struct request request;
+    struct stamp stamp; /* what it writes, or the least that it must find */
+    uint64_t began;
+    uint64_t excess; /* waiting that nothing excuses */
+    char data[NEAR_CELLS * SECTOR];
+};
+
+/* One run of a VM, until it is killed.  Never freed. */
+struct vm {
+    struct volume *volume;
+    struct service *plugin;
+    bool idle, killed;
+    struct process *server; /* the process that it is connected to */
+    struct file *doorbell;  /* in that process */
+    struct flush_client client;
+    uint64_t owed_error;   /* a flush that begins later must fail; 0: none */
+    uint64_t flush_failed; /* its last error */
+    struct vm_request requests[VM_DEPTH];
+};
+
+/* The latest run of each. */
+extern struct vm *vms[HOSTS_MAX * PLUGINS_MAX];
+
+#define EACH_VM(v)                                                             \
+    for (struct vm **at_ = vms, *v; at_ < vms + COUNT(vms) && (v = *at_); at_++)
+#define EACH_REQUEST(r, v)                                                     \
+    for (struct vm_request *r = (v)->requests; r < (v)->requests + VM_DEPTH;   \
+         r++)
+
+/* vm_start - run a VM on this volume. */
+void vm_start(struct volume *volume, struct service *plugin);
+
+/* vm_connect_all - a new plugin process serves its VMs.  They send their
+ * unanswered requests again. */
+void vm_connect_all(struct service *plugin);
+
+/* vm_hurry - every busy VM sends a request now. */
+void vm_hurry(void);
+
+/* ---- manager.c ---- */
+
+/* vm_lose_host - restart the VMs of a host that has lost power. */
+void vm_lose_host(struct host *h, enum fault_kind how);
+
+/* vm_kill - kill one of the host's VMs, and restart it. */
+void vm_kill(struct host *h);
+
+#endif
