@@ -14,7 +14,6 @@
 #include "lun/disk/pr_wire.h"
 #include "lun/disk/quirk.h"
 #include "lun/disk/sg.h"
-#include "lun/keys/key.h"
 
 /* linux/pr.h of Linux 6.19 */
 #ifndef IOC_PR_READ_KEYS
@@ -383,8 +382,11 @@ abort_on_spdk(int fd, struct pr_preempt *out)
     uint64_t until_ms = clock_real_ms() + QUIRK_SPDK_ABORT_MS * 99 / 100;
     struct lun_keys keys;
     int err = pr_block_read_keys(fd, &keys);
+    bool present = false;
 
-    if (!err && !key_among(keys.keys, keys.n, out->new_key))
+    for (size_t i = 0; !err && i < keys.n; i++)
+        present |= keys.keys[i] == out->new_key;
+    if (!err && !present)
         err = -EBADE;
     if (!err)
         err = try_ioctl(fd, IOC_PR_PREEMPT_ABORT, out, 1);
