@@ -549,8 +549,9 @@ block_close(void *opaque, uint64_t deadline_ms)
            wait_cond(&b->moved, &b->lock, floor_ms))
         ;
     pthread_mutex_unlock(&b->lock);
-    /* A reading of the keys that hangs must not hold up the successor. */
-    if (lost == 0 && b->inflight == 0 && !key_owner_view(b->key).registering) {
+    /* A hung read, of data or of the keys, must not hold up the successor. */
+    if (lost == 0 && LOCKED(&b->lock, b->inflight == b->orphan_reads) &&
+        !key_owner_view(b->key).registering) {
         hostlock_drop(&b->lock_of_host);
         hostlock_drop(&b->lock_of_process);
     }

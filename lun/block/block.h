@@ -295,6 +295,11 @@ size_t block_reap(void *q, struct lun_io **ios, size_t max,
                   uint64_t deadline_ms);
 void block_abandon(void *q, struct lun_io *io);
 
+/* block_rings_in_order - call it before making a ring, and after ending one.
+ * The thread sanitizer does not see liburing unmap, and would take a new ring
+ * at an old one's address for the same memory. */
+void block_rings_in_order(void);
+
 /* block_ring_keep_locks - if the process is killed, its locks last until the
  * ring's requests have completed.  Every ring that writes needs this.
  *

@@ -37,10 +37,8 @@
 
 /* ---- life -------------------------------------------------------- */
 
-/* liburing maps and unmaps behind the thread sanitizer's back: to it, a ring
- * that comes to lie where one lay before is the same memory still. */
-static void
-rings_in_order(void)
+void
+block_rings_in_order(void)
 {
 #ifdef __SANITIZE_THREAD__
     static atomic_uint order;
@@ -77,7 +75,7 @@ make_ring(struct block_queue *q)
     unsigned threads[2] = {ASYNC_THREADS, ASYNC_THREADS};
     int err;
 
-    rings_in_order();
+    block_rings_in_order();
     err = io_uring_queue_init(RING_ENTRIES, &q->ring, flags);
     if (err == -EINVAL) /* before Linux 5.19 */
         err = io_uring_queue_init(RING_ENTRIES, &q->ring, IORING_SETUP_CLAMP);
@@ -157,7 +155,7 @@ block_queue_put(struct block_queue *q)
         return;
     if (q->has_ring)
         io_uring_queue_exit(&q->ring);
-    rings_in_order();
+    block_rings_in_order();
     close(q->wake_fd);
     device_put(q->device);
     pthread_mutex_destroy(&q->lock);

@@ -6,6 +6,7 @@
 
 #include "common/thread.h"
 #include "lun/block/block.h"
+#include "lun/block/reader.h"
 #include "lun/error.h"
 
 /* Any thread gives work; workers take it.  There are as many as were needed
@@ -23,8 +24,17 @@
 
 /* ---- the work ---------------------------------------------------- */
 
+static ssize_t
+read_some(const struct block_request *r, struct reader *reader,
+          const struct iovec *v, off_t at)
+{
+    return r->q->has_ring && !r->device->file
+               ? reader_read(reader, r->device->fd, v, at)
+               : preadv2(r->device->fd, v, 1, at, 0);
+}
+
 static int
-transfer(struct block_request *r)
+transfer(struct block_request *r, struct reader *reader)
 {
     struct lun_io *io = &r->io;
     int flags = io->op == LUN_WRITE && (io->flags & LUN_FUA) ? RWF_DSYNC : 0;
@@ -33,7 +43,7 @@ transfer(struct block_request *r)
         struct iovec v = {io->data + r->done, io->count - r->done};
         off_t at = (off_t)(io->offset + r->done);
         ssize_t n = io->op == LUN_READ
-                        ? preadv2(r->device->fd, &v, 1, at, 0)
+                        ? read_some(r, reader, &v, at)
                         : pwritev2(r->device->fd, &v, 1, at, flags);
 
         if (n < 0 && errno == EINTR)
@@ -69,11 +79,11 @@ flush_if_asked(struct block_request *r, int err)
 }
 
 static int
-carry_out(struct block_request *r)
+carry_out(struct block_request *r, struct reader *reader)
 {
     if (r->io.op == LUN_ZERO)
         return flush_if_asked(r, block_bulk_write_zeroes(r, r->io.count));
-    return r->io.op == LUN_FLUSH ? flush(r) : transfer(r);
+    return r->io.op == LUN_FLUSH ? flush(r) : transfer(r, reader);
 }
 
 /* ---- trims and zeroes -------------------------------------------- */
@@ -193,9 +203,9 @@ await_work_locked(struct block *b)
 /* returns: true if r is a zero that needs a turn after all, because a full thin
  * pool has room only for zeroes that unmap */
 static bool
-serve(struct block *b, struct block_request *r)
+serve(struct block *b, struct block_request *r, struct reader *reader)
 {
-    int err = b->other ? -ENOLINK : carry_out(r);
+    int err = b->other ? -ENOLINK : carry_out(r, reader);
 
     if (err == -ENOSPC && r->io.op == LUN_ZERO && !r->io.flush_failed)
         return true;
@@ -207,6 +217,7 @@ static void *
 work(void *opaque)
 {
     struct block *b = opaque;
+    struct reader reader = {0};
 
     pthread_mutex_lock(&b->worker_lock);
     while (await_work_locked(b)) {
@@ -216,7 +227,7 @@ work(void *opaque)
 
         b->bulk_busy |= bulk;
         pthread_mutex_unlock(&b->worker_lock);
-        again = bulk ? take_turn(b, r) : serve(b, r);
+        again = bulk ? take_turn(b, r) : serve(b, r, &reader);
         pthread_mutex_lock(&b->worker_lock);
         b->bulk_busy &= !bulk;
         if (again)
@@ -224,6 +235,7 @@ work(void *opaque)
     }
     b->workers--;
     pthread_mutex_unlock(&b->worker_lock);
+    reader_fini(&reader);
     block_thread_end(b);
     return NULL;
 }

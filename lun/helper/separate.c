@@ -76,7 +76,7 @@ serve(void *unused)
     }
 }
 
-/* systemd sends SIGTERM to both processes, and the client needs the helper while
+/* A SIGTERM may reach both processes, and the client needs the helper while
  * it stops.  PR_SET_PDEATHSIG would not work: the client may not signal root. */
 static _Noreturn void
 run_helper(int socket, const struct config *c, const char *lun, uid_t user)
