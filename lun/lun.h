@@ -177,7 +177,7 @@ struct lun_status {
     bool can_trim, can_zero;
     bool write_cache;       /* volatile: a write is lost until it is flushed */
     bool wrong_id;          /* expected_id differs: nothing is served */
-    struct lun_array array; /* iscsi */
+    struct lun_array array;
     bool logged_in;         /* iscsi: the array has ever accepted a login */
 
     unsigned paths_good, paths_known;

@@ -10,6 +10,7 @@
 #include "health/judge/picture.h"
 #include "lun/disk/identity.h"
 #include "lun/disk/quirk.h"
+#include "lun/paths/report.h"
 
 /* Of whom a finding is, and of which LUN. */
 struct speaker {
@@ -56,15 +57,10 @@ static void
 judge_array(const struct speaker *s, const struct check_lun *l,
             const json_t *array)
 {
-    struct lun_array a;
+    struct lun_array a = report_read_array(array);
 
     if (l->config->device[0] == '/' || l->config->fence != CONFIG_FENCE_PR)
         return;
-    field_print(a.vendor, sizeof a.vendor, "%s", field_text(array, "vendor"));
-    field_print(a.product, sizeof a.product, "%s",
-                field_text(array, "product"));
-    field_print(a.revision, sizeof a.revision, "%s",
-                field_text(array, "revision"));
     if (quirk_is_lio(a.vendor, l->id))
         check_add(s->k, CHECK_PROBLEM, s->lun, QUIRK_LIO_ADVICE,
                   QUIRK_LIO_UNFIT);

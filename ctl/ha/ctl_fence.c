@@ -13,6 +13,8 @@
 #include "ctl/ha/gone_fence.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
+#include "lun/disk/quirk.h"
+#include "lun/paths/report.h"
 
 /* The next round would wait for the silent hosts again. */
 #define POLL_FOR_MS 3000
@@ -24,6 +26,12 @@
     "it may have written since its last fence: restore the silent hosts, "     \
     "name those that are powered off in detourctl gone, or wait up to 8 "      \
     "minutes for the next fence"
+#define ALONE                                                                  \
+    "no other host responds: restore this host's network, or name the "        \
+    "hosts that are powered off in detourctl gone"
+#define SPARED                                                                 \
+    "it does not respond and was not fenced, because it may be running VMs: "  \
+    "before you restart one of those, power it off and run detourctl gone "
 
 /* A LUN with targets. */
 struct task {
@@ -52,6 +60,19 @@ find_line(const json_t *lines, const struct config_lun *l,
         if (field_is(line, "peer", h->name) && field_is(line, "lun", l->name))
             return line;
     return NULL;
+}
+
+static void
+update_line(json_t *lines, const struct config_lun *l,
+            const struct config_host *h, json_t *changes)
+{
+    json_t *line = find_line(lines, l, h);
+
+    if (!line) {
+        line = text_need(gone_clear_line(h->name, l->name));
+        json_array_append_new(lines, line);
+    }
+    json_object_update_new(line, text_need(changes));
 }
 
 /* ---- whom ---------------------------------------------------------------- */
@@ -85,6 +106,19 @@ add_targets(struct round *r, bool off)
     }
 }
 
+static bool
+aborts_are_cheap(const struct round *r, const struct config_lun *l)
+{
+    const struct config *c = r->g->config;
+    const json_t *own = r->words[c->self - c->hosts].proxy;
+    const json_t *status = json_object_get(
+        field_find(json_object_get(own, "luns"), "lun", l->name), "lun_status");
+    struct lun_array array =
+        report_read_array(json_object_get(status, "array"));
+
+    return quirk_cheap_abort(&array, field_text(status, "id"), c->statedir);
+}
+
 static void
 add_task(struct round *r, const struct config_lun *l)
 {
@@ -102,7 +136,33 @@ add_task(struct round *r, const struct config_lun *l)
     r->names[r->n].ask = EXPORT_ASK_FENCED;
     add_targets(r, true);
     add_targets(r, false);
-    r->n += task->view.ntargets > 0;
+    if (task->view.ntargets == 0)
+        return;
+    task->view.cheap = aborts_are_cheap(r, l);
+    r->n++;
+}
+
+/* Leaves a spared host out of a fence that other targets may still need.
+ * returns: whether there was one, so that the answers no longer fit */
+static bool
+drop_spared(struct round *r, size_t i)
+{
+    struct task *task = &r->tasks[i];
+    struct gone_view *v = &task->view;
+    struct export_name *name = &r->names[i];
+    size_t at = task->decision.spared;
+
+    if (task->decision.step != GONE_SPARED)
+        return false;
+    update_line(
+        r->lines, task->lun, v->targets[at].host,
+        json_pack("{s:s+}", "warning", SPARED, v->targets[at].host->name));
+    task->decision.step = GONE_NOTHING;
+    if (v->ntargets == 1)
+        return false;
+    v->targets[at] = v->targets[--v->ntargets];
+    memmove(name->fence[at], name->fence[--name->nfence], EXPORT_WORD_MAX);
+    return true;
 }
 
 /* ---- asking -------------------------------------------------------------- */
@@ -144,7 +204,7 @@ take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
 }
 
 static void
-look(struct round *r)
+look_once(struct round *r)
 {
     const struct config *c = r->g->config;
     FREED struct query *queries = text_array(c->nhosts, sizeof *queries);
@@ -170,6 +230,17 @@ look(struct round *r)
     }
     for (size_t i = 0; i < n; i++)
         json_decref(queries[i].texts);
+}
+
+static void
+look(struct round *r)
+{
+    for (bool again = true; again;) {
+        look_once(r);
+        again = false;
+        for (size_t i = 0; i < r->n; i++)
+            again |= drop_spared(r, i);
+    }
 }
 
 /* The next look shows what has come of it. */
@@ -242,8 +313,9 @@ changes(const struct task *task, const struct gone_target *t,
                          t->blocks ? field_text(line, "reason")
                                    : "the array may still hold its writes",
                          "advice",
-                         d->step == GONE_SPACED ? SPACED
-                                                : "wait until it is fenced");
+                         d->step == GONE_SPACED  ? SPACED
+                         : d->step == GONE_ALONE ? ALONE
+                                                 : "wait until it is fenced");
     failure = text_format("%s cannot fence it (%s)",
                           task->lun->hosts[d->fencer]->name, d->why);
     if (t->blocks)
@@ -259,17 +331,13 @@ report(const struct task *task, json_t *lines)
 {
     for (size_t i = 0; i < task->view.ntargets; i++) {
         const struct gone_target *t = &task->view.targets[i];
-        json_t *line = find_line(lines, task->lun, t->host);
-        json_auto_t *changed = text_need(changes(task, t, line));
 
-        if (!line) {
-            line = text_need(gone_clear_line(t->host->name, task->lun->name));
-            json_array_append_new(lines, line);
-        }
-        json_object_update(line, changed);
+        update_line(lines, task->lun, t->host,
+                    changes(task, t, find_line(lines, task->lun, t->host)));
     }
     return task->decision.step == GONE_FENCED ||
                    task->decision.step == GONE_SPACED ||
+                   task->decision.step == GONE_ALONE ||
                    task->decision.step == GONE_FAILED
                ? 0
                : task->view.ntargets;

@@ -123,7 +123,7 @@ take_status(struct gone_word *w, const struct round *r)
 }
 
 /* What a silent host held for the dead died with its power, so that nobody need
- * ask about it twice. */
+ * ask about it twice.  A single silent host may need the answer to be fenced. */
 static void
 ask_power(struct inquiry *q, struct gone_word *words)
 {
@@ -135,7 +135,9 @@ ask_power(struct inquiry *q, struct gone_word *words)
 
     for (size_t i = 0; i < c->nhosts; i++)
         if (!words[i].proxy && !words[i].status && !q->off[i] &&
-            &c->hosts[i] != c->self && is_asked(q, &c->hosts[i]))
+            &c->hosts[i] != c->self &&
+            (is_asked(q, &c->hosts[i]) ||
+             (q->gone.any && words[i].unreachable)))
             silent[n++] = &c->hosts[i];
     if (n > 0)
         ctl_off_ask(q->ctl->off_if, silent, n, off);

@@ -403,6 +403,7 @@ gone_target_of(const struct gone *g, const struct gone_word *w, const char *lun,
         .cause = GONE_STUCK,
         .blocks =
             line && !field_true(line, "clear") && !field_true(line, "stale"),
+        .off = w->off,
         .idle_s = field_number(share, "idle_s", 0),
     };
     if (w->proxy)

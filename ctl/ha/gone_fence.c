@@ -167,21 +167,45 @@ spacing_s(const struct gone_view *v)
            1000.0;
 }
 
-static double
-patience_of(const struct gone_view *v)
+static bool
+is_only_silent(const struct gone_target *t)
 {
-    size_t unexplained = 0;
+    return (t->cause == GONE_SILENT || t->cause == GONE_REFUSES) && !t->off;
+}
+
+/* Is this host's own network the likelier cause? */
+static bool
+is_isolated(const struct gone_view *v)
+{
+    size_t silent = 0;
 
     for (size_t i = 0; i < v->ntargets; i++)
-        unexplained += v->targets[i].cause != GONE_OFF;
-    return v->alone && unexplained > 1 ? GONE_ALONE_S : GONE_PATIENCE_S;
+        silent += is_only_silent(&v->targets[i]);
+    return v->alone && silent > 1;
+}
+
+/* The step towards a fence, unless that could stall a host that is well. */
+static enum gone_step
+unless_costly(const struct gone_view *v, enum gone_step step,
+              struct gone_decision *d)
+{
+    for (size_t i = 0; i < v->ntargets && !v->cheap; i++) {
+        if (!is_only_silent(&v->targets[i]) || !facts_of(v, d->fencer, i).key)
+            continue;
+        d->spared = i;
+        if (!v->targets[i].blocks)
+            return GONE_SPARED;
+        if (is_isolated(v))
+            return GONE_ALONE;
+    }
+    return step;
 }
 
 static enum gone_step
 step_for_targets(const struct gone_view *v, double fence_s,
                  struct gone_decision *d)
 {
-    double patience_s = patience_of(v);
+    double patience_s = is_isolated(v) ? GONE_ALONE_S : GONE_PATIENCE_S;
     enum need need = NEED_NONE;
     bool keys = false, early = false, carried = false;
 
@@ -207,7 +231,8 @@ step_for_targets(const struct gone_view *v, double fence_s,
         return GONE_SPACED;
     if (need == NEED_NONE && !carried)
         return isinf(fence_s) ? GONE_NOTHING : GONE_FENCED;
-    return need == NEED_UNCLEAR || early ? GONE_WATCH : GONE_ORDER;
+    return unless_costly(
+        v, need == NEED_UNCLEAR || early ? GONE_WATCH : GONE_ORDER, d);
 }
 
 struct gone_decision

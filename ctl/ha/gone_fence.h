@@ -10,7 +10,12 @@
  * That is a guess, and good enough only for a host's own writes.  A silent peer
  * that has registered again may have carried writes for a second silent host,
  * whose death nobody would see.  A start then needs a new fence, and waits for
- * it if the last one is recent. */
+ * it if the last one is recent.
+ *
+ * Unless aborts are known to be cheap, a fence can stop a live host's VMs for a
+ * minute.  Silence alone then fences no host for its own writes, which leaves the
+ * gap of plain multipath.  Nor does a host that reaches nobody fence the rest of
+ * the cluster: its starts wait. */
 #ifndef DETOUR_CTL_HA_GONE_FENCE_H
 #define DETOUR_CTL_HA_GONE_FENCE_H
 
@@ -43,6 +48,7 @@ struct gone_target {
     const struct config_host *host;
     enum gone_cause cause;
     bool blocks;   /* it may hold another host's writes, not only its own */
+    bool off;      /* by --off-if */
     double seen_s; /* how long the command has seen it so */
     double idle_s; /* GONE_STUCK: since it last had a session */
 };
@@ -58,6 +64,7 @@ struct gone_view {
     double after_s; /* they were asked for this long after the question */
     double quiet_s; /* a plugin that runs is heard more often than this */
     bool alone;     /* no other host answers */
+    bool cheap;     /* quirk_cheap_abort */
     /* A proxy that answered a moment ago has not now.  It may be the fencer, or
      * the only one that hears a target or knows of a fence. */
     bool incomplete;
@@ -68,6 +75,8 @@ enum gone_step {
     GONE_NOTHING, /* no fence is wanted, or no proxy knows the request */
     GONE_WATCH,   /* ask the targets again first */
     GONE_SPACED,  /* a fence is needed, but the last one is too recent */
+    GONE_SPARED,  /* one target may be well: go on without it */
+    GONE_ALONE,   /* all may be well, and none is clear */
     GONE_ORDER,   /* request the fence */
     GONE_RUNNING,
     GONE_FENCED,
@@ -77,6 +86,7 @@ enum gone_step {
 struct gone_decision {
     enum gone_step step;
     size_t fencer;   /* the member that orders go to, or that has failed */
+    size_t spared;   /* GONE_SPARED: that target */
     bool keyless;    /* GONE_ORDER: as in export_name */
     const char *why; /* GONE_FAILED; lent from the answers */
 };

@@ -19,7 +19,7 @@ use PVE::Tools;
 my $TESTED_API = 15;
 my $BOOT_WAIT_S = 300;  # for the device, and for the services that detourctl asks
 my $GONE_WAIT = '30m';  # the HA manager gives up on a guest that fails too often
-my $IS_OFF = '/etc/detour/is-off';
+my $IS_OFF = '/usr/libexec/detour/node-is-off';
 
 # Every command warns about any version but the node's own.  APIAGE says how many
 # earlier versions the node still supports; beyond that, it refuses this plugin.
@@ -224,7 +224,7 @@ sub try_activate {
         [
             qw(detourctl gone --any --lun), $luns,
             $wait ? ('--follow', '--wait', $GONE_WAIT) : (),
-            -x $IS_OFF ? ('--off-if', $IS_OFF) : (),
+            '--off-if', $IS_OFF,
         ],
         outfunc => sub { $wait ? print "$_[0]\n" : push @said, $_[0] },
         errfunc => sub { push @said, $_[0] },

@@ -573,6 +573,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->size = b->size;
     st->block_size = b->block_size;
     st->preferred = b->facts.preferred;
+    st->array = b->facts.array;
     st->topology = b->facts.topology;
     st->max_io = BUFFERS_MAX;
     st->readonly = b->readonly;

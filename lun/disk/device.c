@@ -16,6 +16,7 @@
 
 #include "common/helper/helper.h"
 #include "lun/disk/identity.h"
+#include "lun/disk/kept.h"
 #include "lun/disk/nvme.h"
 
 #define LARGEST_ALIGN 4096
@@ -141,6 +142,17 @@ has_no_disks(const struct device *d, const char *name)
            errno != ENFILE && errno != ENOMEM;
 }
 
+static struct lun_array
+read_names(const char *name)
+{
+    char below[1][SYSFS_NAME_MAX];
+    const char *disk = sysfs_disks(name, below, 1) > 0 ? below[0] : name;
+    uint8_t inquiry[96];
+    int n = sysfs_read_bytes(disk, "device/inquiry", inquiry, sizeof inquiry);
+
+    return n > 0 ? kept_names(inquiry, (size_t)n) : nvme_names(disk);
+}
+
 /* Device mapper reports "write through" and no discard for a map without disks,
  * which says nothing about the LUN. */
 static void
@@ -158,6 +170,8 @@ read_disk_facts(struct device *d)
     f->no_disks = has_no_disks(d, disk);
     if (f->no_disks)
         return;
+    if (!f->array.vendor[0])
+        f->array = read_names(disk);
     t.optimal = read_size(disk, "queue/optimal_io_size");
     t.discard = read_size(disk, "queue/discard_granularity");
     f->topology = t;

@@ -15,6 +15,7 @@
 struct device_facts {
     uint32_t preferred; /* bytes; as in struct lun_status */
     struct topology topology;
+    struct lun_array array;
     bool write_cache; /* volatile; true while that is not known */
     bool can_trim;
     bool no_disks; /* a map that has none; the rest is from earlier disks */

@@ -26,14 +26,30 @@ quirk_is_lio(const char *vendor, const char *id)
            strcmp(vendor, "LIO-ORG") == 0;
 }
 
+static bool
+is_known_partial(const struct lun_array *a, const char *id)
+{
+    return quirk_is_lio(a->vendor, id) || (strcmp(a->vendor, "SUN") == 0 &&
+                                           strcmp(a->product, "COMSTAR") == 0);
+}
+
+bool
+quirk_cheap_abort(const struct lun_array *names, const char *id,
+                  const char *statedir)
+{
+    struct kept_proof proof = kept_read(statedir, names);
+
+    return proof.aborts_answered && !proof.partial_abort &&
+           !is_known_partial(names, id);
+}
+
 bool
 quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
                     const char *statedir)
 {
     struct lun_array a = kept_names(inquiry, len);
 
-    return quirk_is_lio("", id) || is_named(inquiry, len, "LIO-ORG ") ||
-           is_named(inquiry, len, "SUN     COMSTAR         ") ||
+    return is_known_partial(&a, id) || is_named(inquiry, len, "LIO-ORG ") ||
            (statedir && kept_read(statedir, &a).partial_abort);
 }
 

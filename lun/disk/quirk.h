@@ -39,6 +39,11 @@
 bool quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
                          const char *statedir);
 
+/* quirk_cheap_abort - is a fence known to pause a live host only briefly?  The
+ * array has answered aborted commands in a proof, and needs no LUN RESET. */
+bool quirk_cheap_abort(const struct lun_array *names, const char *id,
+                       const char *statedir);
+
 /* quirk_is_lio - is it Linux's target, by the signs above?
  *
  * That is unfit for LUN_FENCE_PR over iscsi://.  It has a key for each session,

@@ -158,6 +158,20 @@ report_array(const struct lun_array *a)
                : json_null();
 }
 
+struct lun_array
+report_read_array(const json_t *array)
+{
+    const char *vendor = "", *product = "", *revision = "";
+    struct lun_array a;
+
+    json_unpack((json_t *)array, "{s?s, s?s, s?s}", "vendor", &vendor,
+                "product", &product, "revision", &revision);
+    snprintf(a.vendor, sizeof a.vendor, "%s", vendor);
+    snprintf(a.product, sizeof a.product, "%s", product);
+    snprintf(a.revision, sizeof a.revision, "%s", revision);
+    return a;
+}
+
 json_t *
 report_lun(struct lun *l, const struct monitor_status *st)
 {

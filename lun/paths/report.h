@@ -45,4 +45,8 @@ json_t *report_text(const char *s);
  */
 json_t *report_age(uint64_t then_ms, uint64_t now_ms);
 
+/* report_read_array - the names in the field "array" of report_lun; empty if
+ * it has none. */
+struct lun_array report_read_array(const json_t *array);
+
 #endif

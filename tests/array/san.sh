@@ -65,3 +65,8 @@ for statement in sys.argv[3:]:
 writes() {
     echo "h.pwrite(bytes([$1]) * 4096, $2 * 4096)"
 }
+
+# array_is_proven HOST WORD - the host has a result of detourctl prove with that finding.
+array_is_proven() {
+    printf 'DETOUR\ttest array\t1\tfit\t2026-12-30\t%s\n' "$2" >"$LAB_DIR/$1/state/arrays"
+}

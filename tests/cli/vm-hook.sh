@@ -20,7 +20,7 @@ END
 chmod +x "$dir/bin/detourctl"
 # The same hook, with folders of ours and less patience.
 sed "s|/etc/detour|$dir/etc|g; s|/run/detour|$dir/var/detour|
-    s|/dev/detour|$dir/dev|
+    s|/dev/detour|$dir/dev|; s|/usr/libexec/detour|$dir/libexec|
     s/-ge 600 /-ge 0 /
     s/patience=300s/patience=60s/; t
     s/patience=.*/patience=1s/" "$TOP/deploy/ha/vm-hook" >"$dir/hook"

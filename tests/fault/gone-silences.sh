@@ -4,7 +4,7 @@
 # Twenty VMs start on a, while c is silent for one reason after another.  Each fence
 # on this array takes a LUN RESET.
 #
-# Goal: no fence for a host that is well or was shut down, and one for any other.
+# Goal: no fence for a host that may be well or was shut down, and one if it is off.
 
 LAB_BACKEND=kernel
 # shellcheck source=tests/lib/lab.sh
@@ -20,12 +20,12 @@ open_timeout = 15s"
 
 resets() { array log | grep -c 'task done'; }
 
-# costs RESETS REASON - four starts at a time, as Proxmox VE has it.
+# costs RESETS REASON [OPTION...] - four starts at a time, as Proxmox VE has it.
 costs() {
     local before started
     before=$(resets)
     started=$(for _ in {1..5}; do
-        for _ in {1..4}; do ask_gone a --any --wait 60s & done
+        for _ in {1..4}; do ask_gone a --any --wait 60s "${@:3}" & done
         wait
     done | grep -c '^all clear')
     is "$2: starts and resets" "$started $(($(resets) - before))" "20 $1"
@@ -52,17 +52,18 @@ nft delete table bridge apart
 stop_proxy c >/dev/null
 costs 0 "its proxy is stopped"
 stop_plugin c >/dev/null
-costs 0 "it is shut down"
+costs 0 "it is shut down" --off-if true
 
 start_proxy c
 start_plugin c
 begin_again
 lab_signal proxy-c STOP
-costs 1 "its proxy is frozen"
+costs 0 "its proxy is frozen"
 lab_signal proxy-c CONT
 
 begin_again
 cut_network c 1
 cut_network c 2
-costs 1 "it has no network"
+costs 0 "it has no network"
+costs 1 "it is said to be off" --off-if true
 lab_end

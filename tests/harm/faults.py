@@ -710,7 +710,10 @@ async def local_host_dies(w: World, v: Host, dice: Random) -> None:
     """The held writes are on its own paths, and it stays off."""
     trap = Trap(w, w.on(v))
     await trap.hold(v, dice.choice(["before", "before", "wire"]))
-    await w.start_vms(await w.power_off(v), dice.choice(w.others(v)))
+    vms, heir = await w.power_off(v), dice.choice(w.others(v))
+    if not w.tas:  # Allowance.NOT_NAMED
+        await w.order(heir, "gone", v.name, "--wait", "90s")
+    await w.start_vms(vms, heir)
     await trap.spring()
     await v.boot()
     w.undo.append(v.start)

@@ -33,6 +33,7 @@ class Allowance(Enum):
     # The adversary does not try these.
     NO_RESERVATION = "The reservation is cleared by hand, or lost in an array restart."
     KILLED_VM = "A killed VM starts elsewhere too early."
+    NOT_NAMED = "nobody has reported that host as off"
     REMAP = "The array maps another volume to the LUN number."
     # It does not try these on kernel hosts; over iscsi:// the flush must fail.
     CACHE = "The array loses its write cache."

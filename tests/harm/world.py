@@ -25,7 +25,7 @@ ZERO_TIMEOUT_S = 300
 # Linux repeats a command on a port that is becoming ready, for six times its timeout.
 NOT_READY_S = 6 * 120
 KEY_CHECK_S = 1
-PROVEN = "DETOUR\ttest array\t1\tfit\t2026-12-30\tpath-fence\n"  # as in tests/cli/prove.sh
+PROVEN = "DETOUR\ttest array\t1\tfit\t2026-12-30\tpath-fence"  # as in tests/cli/prove.sh
 
 
 class Stuck(Exception):
@@ -151,7 +151,7 @@ class World:
                                        "-mindepth", "1", "-delete").wait() for h in self.hosts))
         for host in self.hosts:
             with open(f"{DIR}/{host.name}/state/arrays", "w") as f:
-                f.write(PROVEN)
+                print(PROVEN + "\taborts-answered" * self.tas, file=f)
             host.start()
         self.control.start(self.control_host, CONTROL)
         for n, vm in enumerate(self.vms):

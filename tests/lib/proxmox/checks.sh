@@ -111,7 +111,7 @@ check_conversion() {
     touch /etc/systemd/system/multi-user.target.wants/detour-device@{more,late}.service
     gone_says 0
     pve-call start $VOLUME
-    is "a start also checks a LUN that only vgextend has added" "$(calls 'gone --any --lun more,vmstore$')" 1
+    is "a start also checks a LUN that only vgextend has added" "$(calls 'gone --any --lun more,vmstore ')" 1
     echo '[unknown] vg' >>/run/pvs
     check_fails "and needs its device" 'late does not exist' pve-call start $VOLUME
     sed -i '$d' /run/pvs
@@ -120,7 +120,7 @@ check_conversion() {
     check "enable follows the volume group to a second LUN" detour-proxmox enable san
     is "both LUNs are listed" "$(pve_setting detour-san detour-luns)" more,vmstore
     pve-call start $VOLUME
-    is "and checked in one call" "$(calls '^detourctl gone --any --lun more,vmstore$')" 1
+    is "and checked in one call" "$(calls '^detourctl gone --any --lun more,vmstore ')" 1
     check "disable" detour-proxmox disable san
     is "the base is restored" "$(pve_setting san base; grep -c detour /etc/pve/storage.cfg)" \
         "$PVE_BASE"$'\n0'
@@ -166,7 +166,8 @@ check_waiting() {
         waits "${call%% *}" 'a write of n2' "gone_says 0" $call
     done
     is "for up to 30 minutes" \
-        "$(grep -m1 ^detourctl /run/calls)" "detourctl gone --any --lun vmstore --follow --wait 30m"
+        "$(grep -m1 ^detourctl /run/calls)" \
+        "detourctl gone --any --lun vmstore --follow --wait 30m --off-if /usr/libexec/detour/node-is-off"
 
     gone_says 1
     : >/run/calls
@@ -193,10 +194,8 @@ check_waiting() {
     is "none of them reaches LVM" "$(calls '^lv')" 0
 
     gone_says 0
-    install /bin/true /etc/detour/is-off
     check "pvesm alloc succeeds when all is clear" pvesm alloc san 100 vm-100-disk-1 4M
-    is "is-off is passed on" "$(calls 'vmstore --off-if /etc/detour/is-off$')" 1
-    rm /etc/detour/is-off
+    is "node-is-off is asked" "$(grep ^detourctl /run/calls | tail -n 1 | grep -c 'off-if .*/node-is-off$')" 1
     is "a redirected node does not need the iSCSI portal" "$(calls ^iscsiadm)" 0
 }
 

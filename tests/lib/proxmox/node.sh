@@ -44,10 +44,10 @@ pve_install() {
     [[ ! -e /dev/fuse ]] || cp -a /dev/fuse /run/pve/dev
     mount --bind /run/pve/dev /dev || exit 1
     mkdir -p /etc/{pve,detour} /var/lib/vz/snippets
-    rm -f /etc/detour/is-off
     install -D -m 644 -t "$PVE_MODULES/Storage/Custom" "$PVE_TOP/deploy/proxmox/DetourPlugin.pm"
     install -D -m 644 -t /usr/share/perl5/Detour "$PVE_TOP"/deploy/proxmox/Detour/*.pm
     install -t /usr/sbin "$PVE_TOP"/{deploy/proxmox/detour-proxmox,tests/lib/proxmox/pve-call}
+    install -D -t /usr/libexec/detour "$PVE_TOP/deploy/proxmox/node-is-off"
     PATH=/usr/sbin:$PATH
 
     for program in lvchange lvcreate lvremove lvrename vgscan /usr/bin/udevadm; do

@@ -9,7 +9,7 @@
 #include "ctl/ha/gone_fence.h"
 
 /* The question is 3 s old.  Members 0 and 1 can fence, and see the key of one
- * silent host. */
+ * silent host.  Aborts are cheap. */
 static struct gone_view v;
 
 static int
@@ -17,7 +17,7 @@ set_up(void **state)
 {
     (void)state;
     v = (struct gone_view){
-        .ntargets = 1, .id = "x", .after_s = 3, .quiet_s = 7};
+        .ntargets = 1, .id = "x", .after_s = 3, .quiet_s = 7, .cheap = true};
     v.targets[0] = (struct gone_target){.cause = GONE_SILENT, .seen_s = 3};
     for (size_t i = 0; i < 2; i++)
         v.answers[i] = json_pack("{s:s, s:b, s:[{s:b}]}", "id", "x", "ready", 1,
@@ -63,6 +63,49 @@ test_silent_host_is_fenced_once(void **state)
     assert_step(GONE_FENCED);
     fence(0, "done", 100);
     assert_step(GONE_FENCED);
+}
+
+static void
+test_costly_fence_needs_more_than_silence(void **state)
+{
+    (void)state;
+    v.cheap = false;
+    assert_step(GONE_SPARED);
+    v.targets[0].cause = GONE_REFUSES;
+    assert_step(GONE_SPARED);
+    v.targets[0].blocks = true;
+    assert_step(GONE_ORDER);
+    v.targets[0] =
+        (struct gone_target){.cause = GONE_SILENT, .off = true, .seen_s = 3};
+    assert_step(GONE_ORDER);
+    v.targets[0] = (struct gone_target){.cause = GONE_OFF};
+    assert_step(GONE_ORDER);
+}
+
+static void
+test_costly_fence_of_a_stuck_peer_leaves_a_silent_host_out(void **state)
+{
+    (void)state;
+    v.cheap = false;
+    v.targets[v.ntargets++] =
+        (struct gone_target){.cause = GONE_STUCK, .blocks = true, .seen_s = 3};
+    assert_step(GONE_SPARED);
+    assert_int_equal(gone_fence_decide(&v).spared, 0);
+}
+
+static void
+test_host_that_reaches_nobody_sends_no_costly_fence(void **state)
+{
+    (void)state;
+    v.cheap = false;
+    v.targets[0].blocks = true;
+    v.targets[0].seen_s = GONE_ALONE_S;
+    v.targets[v.ntargets++] = v.targets[0];
+    assert_step(GONE_ORDER);
+    v.alone = true;
+    assert_step(GONE_ALONE);
+    v.targets[1].off = true;
+    assert_step(GONE_ORDER);
 }
 
 static void
@@ -260,6 +303,9 @@ main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         T(test_silent_host_is_fenced_once),
+        T(test_costly_fence_needs_more_than_silence),
+        T(test_costly_fence_of_a_stuck_peer_leaves_a_silent_host_out),
+        T(test_host_that_reaches_nobody_sends_no_costly_fence),
         T(test_brief_silence_costs_no_fence),
         T(test_host_that_is_heard_is_asked_twice),
         T(test_host_that_reaches_nobody_waits_longer),
