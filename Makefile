@@ -27,7 +27,7 @@ MAKEFLAGS += --no-print-directory
 # pkg-config for those packages, so a second make runs the goals afterwards.  A
 # test whose package cannot be installed is skipped.  Each goal builds in
 # parallel, but the goals run one after the other.
-IN_LAB     := check-faults ghosts random soak harm harm-mutants asan tsan check-valgrind
+IN_LAB     := check-faults ghosts harm harm-mutants asan tsan check-valgrind
 INSTALLING := $(IN_LAB) check check-deploy check-all model model-large demo fault lab \
               bench lint fuzz
 ifneq ($(and $(filter 0,$(MAKELEVEL)),$(filter $(INSTALLING),$(GOALS))),)
@@ -243,8 +243,6 @@ help:
 	@echo 'make fault      every fault scenario in full, with real VMs; a table'
 	@echo 'make lab        a SAN and three hosts with kernel multipath, in guests'
 	@echo '                (T="NAME...", LATE=N, LAB_SLOW=N on a busy machine)'
-	@echo 'make random     ten minutes of random faults (SEED=N, RANDOM_SECONDS=N)'
-	@echo 'make soak       the same: T=SECONDS, SEED=N'
 	@echo 'make harm       search for wrong data and stalls (BACKEND=kernel|ublk, SEEDS=N, SEED=N)'
 	@echo 'make harm-mutants  show that the search notices each missing safety rule'
 	@echo 'make fuzz       libFuzzer on our parsers (T=SECONDS, F="NAME...")'

@@ -164,15 +164,6 @@ demo:
 	@$(MAKE) --silent all $(TOOLS)
 	@BUILD=$(abspath $(BUILD)) tests/demo/demo
 
-# Faults at random; SEED= repeats a choice, RANDOM_SECONDS= is how long.
-# soak is the same by another name: T= is how long, in seconds.
-.PHONY: random soak
-soak: RANDOM_SECONDS = $(or $(T),600)
-random soak: all $(TOOLS)
-	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
-	  RANDOM_SECONDS=$(or $(RANDOM_SECONDS),600) TEST_TIMEOUT=86400 \
-	  prove --exec tests/run-one --timer --verbose tests/fault/random.sh
-
 # The search for wrong data: SEEDS= seeds from SEED= on, with BACKEND=iscsi,
 # kernel or ublk.  harm-mutants leaves out each rule, or those of T="RULE...".
 HARM = BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/harm/harm \

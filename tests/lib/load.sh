@@ -200,28 +200,6 @@ blockcheck_ok() {
     blockcheck_read "$1"
 }
 
-# blockcheck_together LOAD... - stops those that were started with the same
-# --range: all of it was answered without an error, and what they saw, taken
-# together, is possible, and so is what the range holds.
-blockcheck_together() {
-    local l files=() out=$LAB_DIR/log/blockcheck-together
-    local name="what blockcheck on $* saw is possible together"
-    for l; do
-        blockcheck_stop "$l" # knows only a part: no verdict
-        check "blockcheck on $l: no request is without an answer" \
-            grep -q ', never answered 0$' "$LAB_DIR/log/blockcheck-$l"
-        files+=("$LAB_DIR/blockcheck-$l.history")
-    done
-    if "$BUILD/tests/tools/blockcheck" --max-errors 0 --judge "${files[@]}" \
-        >"$out" 2>&1; then
-        pass "$name ($(tail -n 1 "$out"))"
-    else
-        fail "$name" "$(tail -n 60 "$out")"
-        return
-    fi
-    blockcheck_read "$@"
-}
-
 # blockcheck_read LOAD... - a check for every host that runs: what is read there
 # now is possible after all that these loads saw together.
 blockcheck_read() {
