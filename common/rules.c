@@ -76,7 +76,11 @@ rule_kept(enum rule r)
 void
 rule_check(bool holds, const char *file, int line, const char *condition)
 {
-    if (!holds)
-        log_error("test build: invariant broken: %s:%d: %s", file, line,
-                  condition);
+    if (holds)
+        return;
+    pthread_once(&once, read_environment);
+    log_error("test build: invariant broken: %s:%d: %s (%s)", file, line,
+              condition,
+              memchr(left_out, true, sizeof left_out) ? "a rule is left out"
+                                                      : "assertion failed");
 }

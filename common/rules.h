@@ -82,8 +82,9 @@ enum rule {
 /* rule_kept - false: the test that runs us wants r left out. */
 bool rule_kept(enum rule r);
 
-/* INVARIANT - a test build logs if the condition is false, and tests/harm then
- * fails without waiting for wrong data.  Other builds do not evaluate it. */
+/* INVARIANT - a test build logs a false condition as a failed assertion, which
+ * fails the test in every lab, unless that process was told to leave a rule out.
+ * Other builds do not evaluate it. */
 #define INVARIANT(condition)                                                   \
     rule_check(condition, __FILE__, __LINE__, #condition)
 void rule_check(bool holds, const char *file, int line, const char *condition);
