@@ -4,7 +4,7 @@ import asyncio
 import os
 from random import Random
 
-from judge import CONTROL, SECTOR, Job, Request
+from judge import SECTOR, Job, Request
 from lab import UBLK
 from vm import VM, Disk
 from world import World
@@ -16,7 +16,15 @@ LARGE_ZERO = 100 * MIB  # the plugin has to split it
 MARK = b"\xb7" * SECTOR
 
 
-async def run(w: World, vm: VM, kind: str, start: int, end: int, depth: int,
+def request_size(vm: VM, kind: str, depth: int) -> int:
+    if kind == "copy":
+        return COPY_SIZE // depth
+    if kind == "zero" and vm.front in ("fast", "nbdkit") and depth * LARGE_ZERO < SIZE:
+        return LARGE_ZERO
+    return (1024 if vm.front == "device" else 32) * MIB  # a kernel cuts requests to size itself
+
+
+async def run(w: World, vm: VM, kind: str, start: int, end: int, depth: int, piece: int,
               backwards: bool) -> float:
     """On another connection to the VM's process; returns the seconds that it took.
     A copy reads from behind its target."""
@@ -35,12 +43,6 @@ async def run(w: World, vm: VM, kind: str, start: int, end: int, depth: int,
             elif data := await request("read", offset + 2 * COPY_SIZE, length):
                 await request("write", offset, length, data)
 
-    # A kernel cuts requests to size itself.
-    piece = (1024 if vm.front in ("device", CONTROL) else 32) * MIB
-    if kind == "copy":
-        piece = COPY_SIZE // depth
-    elif kind == "zero" and vm.front in ("fast", "nbdkit") and depth * LARGE_ZERO < SIZE:
-        piece = LARGE_ZERO
     offsets = iter(sorted(range(start, end, piece), reverse=backwards))
     disk, began = Disk(vm.disk.address, lambda: None), w.now()
     serving = asyncio.create_task(disk.serve())
@@ -75,7 +77,8 @@ async def beside_control(w: World, vm: VM, dice: Random) -> Job:
                   f"hold=before for={ms}" for op in ("write", "same", "unmap")))
     # Linux serializes zeroes and trims per device.  Real VMs have logical volumes of their own.
     vm.only_writes, w.control.only_writes = vm.front == "device", True
-    ours, plain = await asyncio.gather(*(run(w, each, kind, start, end, depth, backwards)
+    piece = request_size(vm, kind, depth)
+    ours, plain = await asyncio.gather(*(run(w, each, kind, start, end, depth, piece, backwards)
                                          for each in (vm, w.control)))
     vm.only_writes = w.control.only_writes = False
     w.array.say("forget bulk")

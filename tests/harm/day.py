@@ -25,6 +25,7 @@ class Day:
         self.w, self.victim, self.dice = w, victim, dice
         self.everybody = w.hosts + [w.control_host]
         self.broken: list[Path] = []  # once for each cause
+        self.unplugged: list[Path] = []  # those whose cause is a cable
         self.standby: list[Path] = []
         self.paused = False  # the array
         self.moved = False  # the victim, by the operator
@@ -48,10 +49,30 @@ class Day:
         self.unusable.update(self.broken, self.standby)
         cut_off = [h for h in w.hosts if all((h, path) in self.unusable for path in PATHS)]
         self.may_fence |= bool(cut_off) or self.moved
+        # Without the fence of single paths, one host's silent cable is a reason to fail over.
+        self.may_fence |= KERNEL and not w.path_fence and any(
+            len({(h, path) in self.unusable for h in w.hosts}) > 1 for path in PATHS)
         if not any(map(self.paths, w.hosts)):
             self.outage = self.outage or w.allow(Allowance.NO_ROUTE, w.hosts, RECOVERY_S, True)
         elif self.outage:
             self.outage.end, self.outage = w.now(), None
+
+    async def expose_control(self, cable: str) -> None:
+        """A port is about to fail.  The control must meet that if any host does."""
+        w, control = self.w, self.w.control_host
+        if (control, cable) not in self.unplugged or all(
+                (host, cable) in self.unplugged for host in w.hosts):
+            return
+        self.unplugged.remove((control, cable))
+        self.broken.remove((control, cable))
+        await w.mend(control, (cable,))
+        if not self.paused:
+            await self.control_has_its_paths()
+
+    async def control_has_its_paths(self) -> None:
+        control = self.w.control_host
+        await self.w.expect_of_control(
+            "lacks a path", lambda: control.disks("active", str(self.paths(control))))
 
     def restart(self) -> None:
         """It may take until the array answers again, so the day goes on meanwhile."""
@@ -104,8 +125,7 @@ class Day:
             await w.expect_of_control("does not work", lambda: w.control.has_worked(since))
         if any(path[0] is w.control_host for path in
                self.unusable.difference(self.broken, self.standby)):
-            await w.expect_of_control("lacks a path", lambda: w.control_host.disks(
-                "active", str(self.paths(w.control_host))))
+            await self.control_has_its_paths()
         await w.vms_work(since)
         for host in w.hosts:
             if self.paths(host):

@@ -115,6 +115,10 @@ async def one_path_lost(w: World, v: Host, dice: Random) -> None:
     trap = Trap(w, w.on(v))
     if KERNEL:  # dm-multipath repeats the writes when Linux has given the path up
         await w.cut(w.control_host, path)
+        if not w.path_fence:  # Allowance.ONE_PATH
+            await w.cut(v, path)
+            await asyncio.sleep(RECOVERY_S)
+            return
         await trap.hold(v, port=PATHS.index(path[0]) + 1)
         await w.cut(v, path)
         await trap.spring()
@@ -613,7 +617,9 @@ async def blows(w: World, v: Host, dice: Random) -> None:
     sender = await served(w, v, dice) if dice.random() < 0.5 else v
     third = dice.choice(w.others(v, sender))
     choices: list[Callable[[], Coroutine[Any, Any, None]]] = [
-        lambda: w.cut(sender, PATHS), lambda: w.cut(sender, (dice.choice(PATHS),)),
+        lambda: w.cut(sender, PATHS),
+        # Allowance.ONE_PATH
+        lambda: w.cut(sender, (dice.choice(PATHS),) if w.path_fence or not KERNEL else PATHS),
         lambda: w.drop_sessions(sender), lock_out, move,
         lambda: restart(third if sender is v else sender, "proxy"),
         lambda: w.cut(sender, tuple(dice.sample(NETWORKS, dice.randint(1, 2))))]

@@ -37,6 +37,8 @@ class Allowance(Enum):
     REMAP = "The array maps another volume to the LUN number."
     # It does not try these on kernel hosts; over iscsi:// the flush must fail.
     CACHE = "The array loses its write cache."
+    # Nor this with path_fence = no.
+    ONE_PATH = "The kernel retries on another path without a fence"
     # Errors
     SHARED_FLUSH = "One failed flush is reported"
     # Waits

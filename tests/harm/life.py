@@ -57,13 +57,15 @@ async def reboot_ports(w: World, day: Day, dice: Random, ports: list[int]) -> St
     for port in ports:
         cable = PATHS[port - 1]
         paths = [(host, cable) for host in day.everybody]
-        w.tell(f"the controller of port {port} goes down")
-        day.broken += paths
-        w.array.say(f"rule name=boot first=yes op=login port={port} response=0301")
-        if dice.random() < 0.5:
-            await w.drop_sessions(None, (cable,))
-        await shell("cut", "san", cable)
-        w.array.say(f"reboot {port}")
+        await day.expose_control(cable)
+        async with w.between_checks(cable):
+            w.tell(f"the controller of port {port} goes down")
+            day.broken += paths
+            w.array.say(f"rule name=boot first=yes op=login port={port} response=0301")
+            if dice.random() < 0.5:
+                await w.drop_sessions(None, (cable,))
+            await shell("cut", "san", cable)
+            w.array.say(f"reboot {port}")
         yield
         answer = dice.choice(["sense=2/04/01", "sense=2/04/01", "sense=2/04/0c"])
         spared = dice.choice(["", "", "inquiry"])
@@ -85,9 +87,11 @@ async def reboot_ports(w: World, day: Day, dice: Random, ports: list[int]) -> St
 @ingredient("ports")
 async def standby_port(w: World, day: Day, dice: Random) -> Steps:
     port = dice.randint(1, 2)
-    w.tell(f"port {port} is on standby")
-    day.standby = [(host, PATHS[port - 1]) for host in day.everybody]
-    w.array.say(f"port {port} 2")
+    await day.expose_control(PATHS[port - 1])
+    async with w.between_checks(PATHS[port - 1]):
+        w.tell(f"port {port} is on standby")
+        day.standby = [(host, PATHS[port - 1]) for host in day.everybody]
+        w.array.say(f"port {port} 2")
     yield
     w.tell(f"port {port} is active")
     day.standby = []
@@ -101,10 +105,12 @@ async def cables_fail(w: World, day: Day, dice: Random) -> Steps:
     hosts = [day.victim] if dice.random() < 0.7 else list(w.hosts)
     if len(cables) == 1 or len(hosts) > 1:  # otherwise detour must do better
         hosts.append(w.control_host)
-    paths = [(host, cable) for host in hosts for cable in cables]
-    day.broken += paths
-    for host in hosts:
-        await w.cut(host, cables)
+    working = [cable for cable in cables if (day.victim, cable) not in day.broken + day.standby]
+    async with w.between_checks(*working):
+        day.unplugged = [(host, cable) for host in hosts for cable in cables]
+        day.broken += day.unplugged
+        for host in hosts:
+            await w.cut(host, cables)
     yield
     # With no_path_retry queue, the control keeps its disks.
     vanish = [h for h in hosts if h in w.hosts] if KERNEL and dice.random() < 0.7 else []
@@ -117,8 +123,8 @@ async def cables_fail(w: World, day: Day, dice: Random) -> Steps:
     for host in vanish:
         for cable in cables:
             w.meanwhile(day.find_disk(host, cable))
-    for path in paths:
-        day.broken.remove(path)
+    while day.unplugged:
+        day.broken.remove(day.unplugged.pop())
 
 
 # ---- LUNs ---------------------------------------------------------------------------

@@ -9,6 +9,7 @@
 harm_run() {
     HARM_RESULT=$(BUILD=$BUILD "$LAB_TOP/tests/harm/harm" --json --seed 1 --seeds 1 "$@")
     (($? != 77)) || skip_all "$HARM_RESULT"
+    harm_says '.once[]? | "# did not recur: " + .'
 }
 
 harm_says() {

@@ -6,14 +6,14 @@ from random import Random
 from typing import Any, Callable, Coroutine
 
 from judge import CHANGES, CONTROL, Allowance, Grace, Refusal
-from lab import until
+from lab import KERNEL, until
 from world import World
 
 DATA = ("read", "write", "flush", "same", "unmap")
 OTHER = ("inquiry", "ready", "capacity", "mode", "ports", "pr-in", "pr-out")
 REQUESTS = ("read", "flush", *CHANGES)
 # What a failover or a new registration sends in sequence.  The control needs none.
-FENCE_COMMANDS = 6
+FENCE_COMMANDS = 10 if KERNEL else 6
 
 Weather = Callable[[World, Random, float], Coroutine[Any, Any, None]]
 

@@ -2,12 +2,13 @@
 """The cluster during one seed, and the moves that all faults are made of."""
 import asyncio
 import collections
+import contextlib
 import os
 import random
 import signal
 import sys
 import time
-from typing import Any, Callable, Coroutine
+from typing import Any, AsyncIterator, Callable, Coroutine
 
 from judge import CONTROL, Allowance, Fault, Grace, Record, suffering
 from lab import DIR, KERNEL, LUN, NUMBERS, RESTART_S, Array, Host, LabError, shell, until
@@ -25,6 +26,7 @@ ZERO_TIMEOUT_S = 300
 # Linux repeats a command on a port that is becoming ready, for six times its timeout.
 NOT_READY_S = 6 * 120
 KEY_CHECK_S = 1
+PATH_CHECK_S = 3  # multipathd collects the result of a check at its next tick
 PROVEN = "DETOUR\ttest array\t1\tfit\t2026-12-30\tpath-fence"  # as in tests/cli/prove.sh
 
 
@@ -34,8 +36,8 @@ class Stuck(Exception):
 
 class World:
     def __init__(self, hosts: list[Host], control: Host, array: Array, area: int,
-                 dice: random.Random) -> None:
-        self.hosts, self.array = hosts, array
+                 dice: random.Random, path_fence: bool) -> None:
+        self.hosts, self.array, self.path_fence = hosts, array, path_fence
         self.zero = time.monotonic()
         self.record = Record()
         self.story: list[str] = []
@@ -138,7 +140,8 @@ class World:
     async def start(self) -> None:
         """A new cluster on an array without keys."""
         self.tell(f"TAS = {self.tas:d}, switch_limit = {self.switch_limit}, "
-                  f"transfer limit = {self.transfer}")
+                  f"transfer limit = {self.transfer}, path_fence = {self.path_fence:d}, "
+                  f"path_selector = {os.environ['KERNEL_SELECTOR']}")
         self.array.say(f"set transfer 1 {self.transfer}")
         # A new session may draw the ISID of an earlier seed, and would get its POWER ON.
         self.array.say("forget all", "release", "lose keys", "lose attentions", "set cached 1 on",
@@ -146,7 +149,7 @@ class World:
         for vm in self.vms:
             vm.format()
         self.array.news()
-        await shell("configure", str(self.switch_limit))
+        await shell("configure", str(self.switch_limit), "yes" if self.path_fence else "no")
         await asyncio.gather(*(h.spawn("boot", "find", h.run_dir, f"{DIR}/{h.name}/state",
                                        "-mindepth", "1", "-delete").wait() for h in self.hosts))
         for host in self.hosts:
@@ -298,6 +301,18 @@ class World:
     def resume(self, vms: list[VM]) -> None:
         for vm in vms:
             vm.running.set()
+
+    @contextlib.asynccontextmanager
+    async def between_checks(self, *cables: str) -> AsyncIterator[None]:
+        """For the failure of working ports.  multipathd would reinstate a path because of a
+        check from before it, and chance would decide on which host."""
+        self.array.say(*(f"rule name=check first=yes op=ready port={PATHS.index(cable) + 1} "
+                         f"{host.initiator} hold=before" for cable in cables
+                         for host in self.hosts + [self.control_host] if host.has_kernel))
+        await asyncio.sleep(PATH_CHECK_S)
+        yield
+        if cables:
+            self.array.say("forget check", "release check")
 
     async def cut(self, host: Host, cables: tuple[str, ...]) -> None:
         self.tell(f"{host.name} loses {' and '.join(cables)}")
