@@ -276,7 +276,7 @@ static int
 register_nexus(struct iscsi_lun *l, struct lun_via *via)
 {
     struct iscsi_nexus *n;
-    uint64_t key;
+    uint64_t key = 0;
     int err;
 
     if (via->key != 0)

@@ -303,11 +303,27 @@ assume_table(struct key_machine *m)
     }
 }
 
+static size_t
+paths_with_key(const struct key_machine *m)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < m->table.n; i++)
+        n += m->table.paths[i].holds == KEY_HOLDS_KEY;
+    return n;
+}
+
+/* A peer's fence between two REGISTERs leaves the key on only some of the paths.
+ * The next check then asks them all. */
 static void
 adopt(struct key_machine *m)
 {
     if (m->table.key != m->listing.key)
         assume_table(m);
+    else if (m->key != m->listing.key &&
+             m->listing.with_key < paths_with_key(m))
+        for (size_t i = 0; i < m->table.n; i++)
+            m->table.paths[i].holds = KEY_HOLDS_UNKNOWN;
     m->no += m->key != m->listing.key;
     m->key = m->listing.key;
     m->registration = LUN_REGISTERED;
@@ -376,10 +392,8 @@ verifying(struct key_machine *m, const struct key_step *s)
 static bool
 dead_paths_have_no_key(const struct key_machine *m)
 {
-    size_t registered = 0;
+    size_t registered = paths_with_key(m);
 
-    for (size_t i = 0; i < m->table.n; i++)
-        registered += m->table.paths[i].holds == KEY_HOLDS_KEY;
     return m->listing.reserved && m->listing.total == registered &&
            m->listing.with_key == registered && paths_up(m) < m->table.n;
 }

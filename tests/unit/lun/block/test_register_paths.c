@@ -23,6 +23,7 @@
 
 /* sdb breaks when a REGISTER is to go over it. */
 static bool sdb_breaks;
+static atomic_bool fenced_before_sdb; /* sda loses its key at that moment */
 static atomic_uint opened_for_writing; /* paths */
 static atomic_int no_lock; /* why the state folder takes none; 0: it does */
 static const char *name_of_map = "dm-0";
@@ -59,6 +60,8 @@ __wrap_open(const char *path, int flags, ...)
         return __real_open(fixture_path("disk1"), flags);
     if (strcmp(path, "/dev/sdb") != 0)
         return __real_open(path, flags, 0600);
+    if (atomic_exchange(&fenced_before_sdb, false))
+        LOCKED(&fake.lock, fake.keys[1] = 0);
     if (!sdb_breaks)
         return __real_open(fixture_path("disk2"), flags);
     fake_sysfs_put("class/block/sdb/device/state", broken_state);
@@ -153,6 +156,20 @@ test_path_that_still_has_the_key_ends_no_registration(void **state)
     assert_int_equal(lun_check_registration(l, soon()), 0);
     assert_int_equal(fake.registers, sent);
     assert_int_equal(status_of(l).registration_no, 1);
+    lun_destroy(l, soon());
+}
+
+static void
+test_fence_between_two_registers_is_noticed(void **state)
+{
+    struct lun *l = map();
+
+    (void)state;
+    fenced_before_sdb = true;
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(lun_check_registration(l, soon()), -EBADE);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.keys[1], status_of(l).key);
     lun_destroy(l, soon());
 }
 
@@ -1648,6 +1665,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         test(test_path_that_broke_is_registered_when_it_is_back),
         test(test_path_that_still_has_the_key_ends_no_registration),
+        test(test_fence_between_two_registers_is_noticed),
         test(test_paths_are_not_opened_for_writing),
         test(test_proxy_fences_its_old_key_after_a_failed_write),
         test(test_proxy_whose_paths_all_work_only_takes_a_new_key),
