@@ -1,24 +1,29 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Draws a story.  No combination of faults is written down here.  Faults only
- * tend to hit one host and its peer, and to begin while another is handled. */
+/* Draws a story.  No particular combination of faults is written down here.
+ * Faults tend to hit one host, the focus, and the peer that it prefers. */
 #include "tests/sim/site.h"
 #include "tests/sim/story.h"
 
 static const uint8_t weights[FAULT_KINDS] = {
-    [CUT] = 30,        [UNPLUG] = 8,      [DROP] = 10,        [HANG] = 10,
+    [CUT] = 20,        [UNPLUG] = 8,      [DROP] = 10,        [HANG] = 10,
     [STALL] = 3,       [TRANSITION] = 2,  [BUSY] = 4,         [SLOW] = 2,
     [RESTART] = 2,     [FORGET] = 2,      [FULL] = 2,         [BAD_FLUSH] = 3,
     [KILL_PLUGIN] = 8, [STOP_PLUGIN] = 3, [PAUSE_PLUGIN] = 2, [KILL_PROXY] = 6,
     [STOP_PROXY] = 3,  [PAUSE_PROXY] = 5, [SLOW_DISK] = 2,    [BAD_DISK] = 2,
-    [REBOOT] = 5,      [DEATH] = 4,       [VANISH] = 4,       [ISOLATE] = 5,
-    [PARTITION] = 1,   [SPLIT] = 3,       [RESET_TCP] = 5,    [REDIRECT] = 8,
-    [DRAIN] = 2,       [DRILL] = 2,       [START_VM] = 4,     [KILL_VM] = 4,
+    [REBOOT] = 5,      [DEATH] = 4,       [VANISH] = 4,       [LEASE] = 1,
+    [CRAWL] = 5,       [ISOLATE] = 5,     [PARTITION] = 1,    [SPLIT] = 3,
+    [RESET_TCP] = 5,   [REDIRECT] = 8,    [DRAIN] = 2,        [DRILL] = 2,
+    [START_VM] = 4,    [KILL_VM] = 4,
 };
 
 #define INSTANT (BIT(FORGET) | BIT(RESET_TCP) | KINDS(DRILL, KILL_VM))
 #define RESTARTS                                                               \
     (KINDS(KILL_PLUGIN, STOP_PLUGIN) | KINDS(KILL_PROXY, STOP_PROXY))
 #define PROXY_FAULTS KINDS(KILL_PROXY, PAUSE_PROXY)
+
+#define HOLDS (BIT(CUT) | BIT(HANG))
+
+static uint64_t focus, peer; /* sets of one host */
 
 static enum fault_kind
 draw_kind(uint64_t among)
@@ -33,22 +38,21 @@ draw_kind(uint64_t among)
 }
 
 static uint64_t
-draw_hosts(enum fault_kind kind, unsigned focus)
+draw_hosts(enum fault_kind kind)
 {
     uint64_t all = BIT(site.hosts) - 1;
-    uint64_t peer = BIT((focus + site.hosts / 2) % site.hosts);
 
     if ((BIT(kind) & ARRAY_FAULTS) ||
         ((BIT(kind) & PATH_FAULTS) &&
          one_in(kind == CUT || kind == HANG ? 8 : 2)))
         return all;
     if (kind == SPLIT)
-        return BIT(focus) | peer;
+        return focus | peer;
     if (kind == PARTITION || (kind < REDIRECT && one_in(10)))
-        return dice(all) | BIT(focus);
+        return dice(all) | focus;
     if (one_in(6))
         return BIT(dice(site.hosts));
-    return one_in(3) != ((BIT(kind) & PROXY_FAULTS) != 0) ? peer : BIT(focus);
+    return one_in(3) != ((BIT(kind) & PROXY_FAULTS) != 0) ? peer : focus;
 }
 
 static uint64_t
@@ -62,12 +66,13 @@ draw_paths(enum fault_kind kind)
 static uint64_t
 draw_length(enum fault_kind kind)
 {
-    static const unsigned most_ms[] = {1000, 4000, 10000, 20000, 20000, 45000};
+    static const unsigned most_ms[] = {1000,  3000,  6000,  6000,
+                                       12000, 12000, 16000, 40000};
 
     if ((BIT(kind) & INSTANT) || ((BIT(kind) & RESTARTS) && !one_in(4)))
         return 0;
     return (dice(most_ms[dice(COUNT(most_ms))]) +
-            (BIT(kind) & POWER_FAULTS ? 3000 : 1)) *
+            (BIT(kind) & POWER_FAULTS ? 1000 : 1)) *
            MS;
 }
 
@@ -92,26 +97,99 @@ draw_start(struct fault *f, const struct fault *other)
         f->steps = 1 + dice(16);
 }
 
+static struct fault *
+add(uint64_t among)
+{
+    struct fault *f = &story.faults[story.n++];
+
+    *f = (struct fault){.kind = draw_kind(among)};
+    f->hosts = draw_hosts(f->kind);
+    f->paths = draw_paths(f->kind);
+    f->length = draw_length(f->kind);
+    return f;
+}
+
+/* Any faults, each during or right after another. */
+static void
+draw_day(void)
+{
+    static const unsigned sizes[] = {1, 1, 1, 2, 2, 2, 3, 3, 4, 6};
+
+    add(one_in(2) ? PATH_FAULTS : ANY_FAULT);
+    for (size_t n = sizes[dice(COUNT(sizes))]; story.n < n;) {
+        const struct fault *other = &story.faults[dice(story.n)];
+
+        draw_start(add(ANY_FAULT), other);
+    }
+}
+
+/* Something holds the focus's writes, at home or at its peer.  Other faults
+ * strike, and the writes stay until the recovery may have overtaken them. */
+static void
+draw_disaster(void)
+{
+    struct fault *away = one_in(2) ? add(BIT(UNPLUG) | BIT(REDIRECT)) : NULL;
+    struct fault *hold =
+        add(HOLDS | (away ? BIT(CRAWL) | BIT(PAUSE_PROXY) : 0));
+    uint64_t giving_up = (site.noop_s + site.fast_io_fail_s) * SECOND;
+    uint64_t end = hold->start = away ? 1500 * MS : 0;
+
+    if (away || !one_in(4))
+        hold->hosts = away ? peer : focus;
+    for (unsigned n = 1 + dice(3); n > 0; n--) {
+        struct fault *f =
+            add(one_in(2) ? ANY_FAULT : HOST_FAULTS | NETWORK_FAULTS);
+
+        f->start =
+            hold->start + dice(one_in(3) ? giving_up / MS + 2000 : 900) * MS;
+        f->steps = one_in(4) ? 1 + dice(12) : 0;
+        f->length = MIN(f->length, 9 * SECOND);
+        end = MAX(end, f->start + (f->kind == LEASE ? LEASE_TIME : f->length));
+    }
+    hold->length =
+        MAX(end - hold->start, dice(2) * giving_up) + (1000 + dice(6000)) * MS;
+    if (away) {
+        away->hosts = focus;
+        away->paths = BIT(site.paths) - 1;
+        away->length = hold->start + dice(2 * hold->length / MS) * MS;
+    }
+}
+
+/* One path of a fault returns later than the others. */
+static void
+draw_straggler(struct fault *f)
+{
+    uint64_t path = BIT(dice(site.paths));
+    struct fault *late = &story.faults[story.n];
+
+    if (f->kind != CUT || !(f->paths & path) || f->paths == path)
+        return;
+    *late = *f;
+    late->paths = path;
+    late->length += dice(8000) * MS;
+    f->paths &= ~path;
+    story.n++;
+}
+
 void
 story_draw(void)
 {
-    static const unsigned sizes[] = {1, 1, 2, 2, 3, 3, 3, 4, 4, 5, 6, 8};
-    unsigned focus = dice(site.hosts);
+    unsigned host = dice(site.hosts);
+    /* A cluster that has been calm for a minute asks less often. */
+    uint64_t start = dice(1000) * MS + (one_in(40) ? 65 * SECOND : 0);
 
-    story.n = sizes[dice(COUNT(sizes))];
-    for (size_t i = 0; i < story.n; i++) {
-        struct fault *f = &story.faults[i];
-        bool redirects = i == 0 && story.n > 2 && one_in(2);
-
-        *f = (struct fault){
-            .kind = draw_kind(redirects ? KINDS(CUT, DROP) | BIT(REDIRECT)
-                                        : ANY_FAULT)};
-        f->hosts = redirects ? BIT(focus) : draw_hosts(f->kind, focus);
-        f->paths = redirects ? BIT(site.paths) - 1 : draw_paths(f->kind);
-        f->length = draw_length(f->kind) + (redirects ? 5 * SECOND : 0);
-        if (i > 0)
-            draw_start(f, one_in(2) ? f - 1 : &story.faults[dice(i)]);
-        else /* A calm cluster asks less often. */
-            f->start = dice(1000) * MS + (one_in(25) ? 65 * SECOND : 0);
+    focus = BIT(host);
+    peer = BIT((host + site.hosts / 2) % site.hosts);
+    story.n = 0;
+    if (site.misnumbered)
+        add(BIT(REDIRECT))->hosts = BIT(dice(2));
+    else if (dice(5) < 2)
+        draw_day();
+    else
+        draw_disaster();
+    for (size_t i = story.n; i-- > 0;) {
+        story.faults[i].start += start;
+        if (one_in(2))
+            draw_straggler(&story.faults[i]);
     }
 }

@@ -16,6 +16,8 @@ fault_step(void)
 {
     steps++;
     wake(&steps);
+    if (one_in(site.hosts))
+        vm_hurry();
     sleep_for(100);
 }
 
@@ -92,8 +94,12 @@ strike(const struct fault *f, struct host *h)
     case REBOOT:
     case DEATH:
     case VANISH:
+    case LEASE:
         host_power_off(h);
         vm_lose_host(h, f->kind);
+        break;
+    case CRAWL:
+        tcp_delay_all(h, now + f->length);
         break;
     case RESET_TCP:
         tcp_reset_all(h);
@@ -129,7 +135,8 @@ play_blow(void *arg)
     strike(f, h);
     sleep_for(MAX(f->began + f->length, now + MS) - now);
     count(f, h, -1);
-    if (!h->on && !h->faults[REBOOT] && !h->faults[DEATH] && !h->faults[VANISH])
+    if (!h->on && !h->faults[REBOOT] && !h->faults[DEATH] &&
+        !h->faults[VANISH] && !h->faults[LEASE])
         host_boot(h);
     while (f->kind == DRAIN && detourctl(h, "undrain") != 0)
         sleep_for(SECOND);
@@ -152,8 +159,7 @@ play_fault(void *arg)
              steps < wanted && wait_on(&steps, until);)
             ;
     } else {
-        vm_hurry();
-        sleep_for(dice(site.io_us + 200));
+        array_gather();
     }
     trace("FAULT %s", fault_text(f));
     f->began = now;

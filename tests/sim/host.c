@@ -14,17 +14,17 @@ write_config(struct host *h)
 
     at += sprintf(
         at,
-        "[cluster]\nname = sim\nnumber = %d\n"
+        "[cluster]\nname = sim\nnumber = 1\n"
         "[self]\nhost = %s\nrundir = " RUNDIR "\nstatedir = " STATEDIR "\n"
         "ca = /simulated/tls\ncert = /simulated/tls\nkey = /simulated/tls\n"
-        "[lun " LUN_NAME "]\ndevice = /dev/%s\nfence = %s\npath_fence = %s\n",
-        1 + (site.misnumbered && h->index == 1), h->name, map_name(),
-        site.fence == FENCE_PR ? "pr" : "drain",
-        site.path_fence ? "yes" : "no");
+        "[lun " LUN_NAME "]\ndevice = /dev/%s\nfence = %s\npath_fence = %s\n"
+        "connections = %u\nfailback_after = %us\n",
+        h->name, map_name(), site.fence == FENCE_PR ? "pr" : "drain",
+        site.path_fence ? "yes" : "no", site.connections, site.failback_s);
     for (unsigned i = 1; i <= site.hosts; i++)
         at += sprintf(
             at, "[host h%u]\nnumber = %u\naddress = " ADDRESS_PREFIX "%u\n", i,
-            i, i);
+            site.misnumbered && i == 2 && h == &hosts[1] ? 99 : i, i);
     fs_put(h, CONFIG_FILE, S_IFREG | 0644, text);
     fs_put(h, "/simulated/tls", S_IFREG | 0600, "none");
 }
@@ -34,12 +34,12 @@ write_proof(struct host *h)
 {
     char text[200];
 
-    snprintf(text, sizeof text, "%s\tARRAY\t0001\t%s\t2027-01-01%s%s\n",
-             site.transport == NVME ? "NVMe" : "SIM",
-             site.preempt == PREEMPT_PARTIAL ? "fit+reset" : "fit",
-             site.transport == SCSI && !site_needs_reset() ? "\tpath-fence"
-                                                           : "",
-             site.aborts == ABORTS_ANSWERED ? "\taborts-answered" : "");
+    snprintf(
+        text, sizeof text, "%s\t%s\t0001\t%s\t2027-01-01%s%s\n",
+        site.transport == NVME ? "NVMe" : "SIM", site.spdk ? "SPDK" : "ARRAY",
+        site.preempt == PREEMPT_PARTIAL ? "fit+reset" : "fit",
+        site.transport == SCSI && !site_needs_reset() ? "\tpath-fence" : "",
+        site.aborts == ABORTS_ANSWERED ? "\taborts-answered" : "");
     fs_put(h, STATEDIR "/arrays", S_IFREG | 0644, text);
 }
 

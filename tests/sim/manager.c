@@ -18,31 +18,21 @@ restart(const struct vm *old, struct host *h, enum fault_kind cause)
              h->plugins + (old->plugin - old->plugin->host->plugins));
 }
 
-static void
-recover(const struct vm *v, enum fault_kind cause)
+static void *
+recover(void *vm)
 {
+    const struct vm *v = vm;
     const struct host *dead = v->plugin->host;
     struct host *h;
 
     do {
-        sleep_for(dice(one_in(3) ? 10 * SECOND : SECOND));
+        sleep_for(v->fate == LEASE ? LEASE_TIME
+                                   : dice(one_in(3) ? 6 * SECOND : SECOND));
         h = other_than(dead);
-    } while (detourctl(h, "gone %s --wait 60s",
-                       cause == DEATH ? dead->name : "--any") != 0);
-    restart(v, h, cause);
-}
-
-static void *
-after_death(void *vm)
-{
-    recover(vm, DEATH);
-    return NULL;
-}
-
-static void *
-after_vanishing(void *vm)
-{
-    recover(vm, VANISH);
+    } while (v->fate != LEASE &&
+             detourctl(h, "gone %s --wait 60s",
+                       v->fate == DEATH ? dead->name : "--any") != 0);
+    restart(v, h, v->fate);
     return NULL;
 }
 
@@ -53,10 +43,11 @@ vm_lose_host(struct host *h, enum fault_kind how)
         if (v->plugin->host != h || v->killed)
             continue;
         v->killed = true;
+        v->fate = how;
         if (how == REBOOT)
             restart(v, h, how);
         else
-            spawn(&world, how == DEATH ? after_death : after_vanishing, v);
+            spawn(&world, recover, v);
     }
 }
 

@@ -4,7 +4,7 @@
 SECTIONS
 {
     /* Large, and the same in each process. */
-    .bss : { *(.bss.zeroes.* .bss.kept_in) }
+    .bss : { *(.bss.zeroes.* .bss.kept_in .bss.*_path) }
     process_data : ALIGN(64)
     {
         EXCLUDE_FILE(*libctl.a:* *libhealth.a:* *detourctl.o *rules.o)

@@ -27,7 +27,12 @@ start_daemon(void)
 
     if (!c)
         abort();
-    clock_skip_pauses();
+    for (size_t i = 0; i < story.n; i++)
+        if (story.faults[i].kind == PAUSE_PLUGIN ||
+            story.faults[i].kind == PAUSE_PROXY) {
+            clock_skip_pauses(); /* its thread does nothing otherwise */
+            break;
+        }
     return c;
 }
 

@@ -17,6 +17,8 @@ simulator:
 ifdef SIMULATED
 SIM_OBJ := $(call obj,$(call src,tests/sim))
 
+$(SIM_OBJ): COMPILE += $(if $(SANITIZE),,-O2)
+
 # Only the product's calls go to the simulator's __wrap_ functions.
 $(BUILD)/product.o: tests/sim/product.ld $(SIM_OBJ) $(BUILD)/ctl/detourctl.o \
 	  $(filter-out %/libdevice.a,$(LIBS))

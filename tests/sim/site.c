@@ -19,7 +19,7 @@ static struct setting {
 #define NO_YES                .words = {"no", "yes"}
     /* clang-format off */
     {SETTING(hosts, "2 to 32")
-     {{3, 700}, {2, 160}, {4, 90}, {6, 35}, {9, 10}, {16, 4}, {32, 1}}},
+     {{3, 1400}, {2, 400}, {4, 140}, {6, 45}, {9, 10}, {16, 4}, {32, 1}}},
     {SETTING(paths, "of each host, 1 to 4; the odd ones are controller B's")
      {{2, 12}, {1, 2}, {3, 1}, {4, 3}}},
     {SETTING(plugins, "of each host, 1 to 3, with one VM each")
@@ -27,14 +27,16 @@ static struct setting {
     {SETTING(idle, "percentage of VMs that send a request only every 10 s")
      {{0, 3}, {40, 1}}},
     {SETTING(think_ms, "a busy VM's mean time between requests")
-     {{100, 1}, {300, 4}}},
+     {{100, 1}, {500, 9}}},
     {SETTING(fence, "as in detour.conf")
      {{0, 7}, {1, 1}}, .words = {"pr", "drain"}},
     {SETTING(path_fence, "as in detour.conf") {{0, 2}, {1, 1}}, NO_YES},
+    {SETTING(connections, "as in detour.conf") {{2, 1}, {1, 2}}},
+    {SETTING(failback_s, "failback_after") {{10, 1}, {2, 4}}},
     {SETTING(proven, "the hosts have a result of detourctl prove")
      {{1, 7}, {0, 1}}, NO_YES},
-    {SETTING(misnumbered, "host 2 has a wrong cluster number")
-     {{0, 1}}, NO_YES},
+    {SETTING(misnumbered, "host 2 has another number for itself")
+     {{0, 100}, {1, 1}}, NO_YES},
     {SETTING(transport, "dm-multipath on open-iscsi, or NVMe multipath")
      {{0, 5}, {1, 1}}, .words = {"scsi", "nvme"}},
     {SETTING(selector, "for NVMe, service-time stands for numa")
@@ -45,12 +47,12 @@ static struct setting {
     {SETTING(pr_ioctls, "Linux has IOC_PR_READ_KEYS")
      {{1, 1}, {0, 1}}, NO_YES},
     {SETTING(noop_s, "until Linux drops a silent connection")
-     {{10, 1}, {5, 3}}},
+     {{10, 1}, {5, 3}, {2, 4}}},
     {SETTING(fast_io_fail_s, "and then until it fails the I/O")
-     {{5, 6}, {2, 3}, {25, 1}}},
+     {{5, 8}, {2, 8}, {25, 1}}},
     {SETTING(dev_loss_s, "and then until it removes the disk; 0: never")
      {{0, 7}, {10, 1}}},
-    {SETTING(polling_s, "multipathd's polling_interval") {{5, 1}, {1, 1}}},
+    {SETTING(polling_s, "multipathd's polling_interval") {{5, 1}, {1, 3}}},
     {SETTING(io_us, "the array's latency") {{500, 3}, {8000, 1}}},
     {SETTING(cache, "the array's write cache is volatile")
      {{0, 1}, {1, 1}}, NO_YES},
@@ -66,9 +68,9 @@ static struct setting {
      {{0, 12}, {1, 1}, {2, 1}, {3, 2}},
      .words = {"aborts", "partial", "refused", "fails"}},
     {SETTING(aptpl, "what a restart does to keys; refused: as on tgt")
-     {{0, 4}, {1, 1}}, .words = {"keeps", "forgets", "refused"}},
+     {{0, 6}, {1, 1}, {2, 1}}, .words = {"keeps", "forgets", "refused"}},
     {SETTING(spdk, "SPDK's generation count, and its fault at a restart")
-     {{0, 1}}, NO_YES},
+     {{0, 2}, {1, 1}}, NO_YES},
     /* clang-format on */
 };
 
@@ -132,7 +134,8 @@ must_be_default(const unsigned *value, unsigned drawn)
         return value == &site.pr_ioctls || value == &site.cache ||
                value == &site.aborts || value == &site.dev_loss_s ||
                (value == &site.preempt && drawn != PREEMPT_FAILS);
-    return value == &site.preempt && drawn == PREEMPT_PARTIAL && !site.proven;
+    return value == &site.spdk ||
+           (value == &site.preempt && drawn == PREEMPT_PARTIAL && !site.proven);
 }
 
 void

@@ -45,7 +45,7 @@ enum {
 
 extern struct site {
     unsigned hosts, paths, plugins, idle, think_ms;
-    unsigned fence, path_fence, proven, misnumbered;
+    unsigned fence, path_fence, proven, connections, failback_s, misnumbered;
     unsigned transport, selector, alua, io_uring, pr_ioctls;
     unsigned noop_s, fast_io_fail_s, dev_loss_s, polling_s;
     unsigned io_us, cache, pr_ms, pr_order, aborts, abort_ms, preempt, aptpl,

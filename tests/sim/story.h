@@ -7,6 +7,7 @@
 
 #define STORY_START (4 * SECOND) /* the cluster starts before that */
 #define STORY_MAX   32
+#define LEASE_TIME  (30 * SECOND)
 
 enum fault_kind {
     CUT,
@@ -32,9 +33,11 @@ enum fault_kind {
     REBOOT,
     DEATH,
     VANISH,
+    LEASE,
     ISOLATE,
     PARTITION,
     SPLIT,
+    CRAWL,
     RESET_TCP,
     REDIRECT,
     DRAIN,
@@ -50,8 +53,8 @@ enum fault_kind {
 #define ANY_FAULT          KINDS(CUT, KILL_VM)
 #define PATH_FAULTS        KINDS(CUT, STALL)
 #define ARRAY_FAULTS       KINDS(TRANSITION, BAD_FLUSH)
-#define HOST_FAULTS        KINDS(KILL_PLUGIN, VANISH)
-#define POWER_FAULTS       KINDS(REBOOT, VANISH)
+#define HOST_FAULTS        KINDS(KILL_PLUGIN, LEASE)
+#define POWER_FAULTS       KINDS(REBOOT, LEASE)
 #define NETWORK_FAULTS     KINDS(ISOLATE, RESET_TCP)
 
 struct fault {

@@ -80,12 +80,12 @@ vm_connect_all(struct service *plugin)
 /* ---- the guest ---- */
 
 static void
-draw_request(struct vm *v, struct vm_request *r)
+draw_request(struct vm *v, struct vm_request *r, bool writes)
 {
     static const enum lun_op ops[] = {
         LUN_WRITE, LUN_WRITE, LUN_WRITE, LUN_WRITE, LUN_WRITE, LUN_WRITE,
         LUN_WRITE, LUN_READ,  LUN_READ,  LUN_FLUSH, LUN_ZERO,  LUN_TRIM};
-    enum lun_op op = ops[dice(COUNT(ops))];
+    enum lun_op op = writes ? LUN_WRITE : ops[dice(COUNT(ops))];
     bool bulk = op == LUN_ZERO || op == LUN_TRIM;
     unsigned cells = bulk && one_in(8) ? CELLS : NEAR_CELLS;
     unsigned first = dice(cells),
@@ -112,10 +112,10 @@ run_guest(void *arg)
 {
     struct vm *v = arg;
 
-    while (!v->killed) {
+    for (bool hurried = false; !v->killed;) {
         EACH_REQUEST(r, v) {
             if (r->state == REQUEST_FREE) {
-                draw_request(v, r);
+                draw_request(v, r, hurried && !one_in(4));
                 break;
             }
         }
@@ -124,8 +124,9 @@ run_guest(void *arg)
         if (v->idle)
             sleep_for(dice(20 * SECOND));
         else
-            wait_on(vms, now + dice(one_in(5) ? site.io_us
-                                              : 2 * MS * site.think_ms));
+            hurried =
+                wait_on(vms, now + dice(one_in(5) ? site.io_us
+                                                  : 2 * MS * site.think_ms));
     }
     return NULL;
 }

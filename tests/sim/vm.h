@@ -28,6 +28,7 @@ struct vm {
     struct volume *volume;
     struct service *plugin;
     bool idle, killed;
+    enum fault_kind fate;   /* how its host has lost power */
     struct process *server; /* the process that it is connected to */
     struct file *doorbell;  /* in that process */
     struct flush_client client;

@@ -8,6 +8,7 @@
 
 /* clang-format off */
 #define ALLOWANCES(X) \
+    X(EARLY_START, "A dead host's VMs start elsewhere too early") \
     X(ONE_PATH, "The kernel retries on another path without a fence") \
     X(PATH_FENCE_MISSED, "The write is acknowledged, as with plain multipath") \
     X(DRAIN_RETURNED, "The kernel fails a write that the array still holds") \

@@ -151,7 +151,8 @@ has_recovered(bool must)
             return false;
     }
     EACH_HOST(h) {
-        if (detourctl(h, must ? "status --long" : "status") == 0)
+        if (site.misnumbered ||
+            detourctl(h, must ? "status --long" : "status") == 0)
             continue;
         if (must)
             judge_fail(FALSE_STATUS, "status does not pass on %s", h->name);
@@ -194,6 +195,7 @@ judge_run(void *unused UNUSED)
     ended = now;
     do
         sleep_for(SECOND + (now - ended) / 16);
-    while (!has_recovered(now > ended + RECOVERY_LIMIT));
+    while (!(judge_ignores & BIT(STUCK) && now > ended + QUIET) &&
+           !has_recovered(now > ended + RECOVERY_LIMIT));
     finish();
 }

@@ -78,6 +78,11 @@ judge_session_opened(struct host *peer, const char *export_name)
         word ? strtoull(strchr(word, '=') + 1, NULL, 10) : 0;
     struct host *h = current->host;
 
+    if (site.misnumbered && site.fence == FENCE_PR &&
+        (h == &hosts[1] || peer == &hosts[1]))
+        judge_fail(WRONG_DATA,
+                   "%s uses %s, but a fence would miss the keys of h2", h->name,
+                   peer->name);
     r->connections++;
     if (generation == r->generation)
         return;

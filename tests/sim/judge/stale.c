@@ -48,12 +48,28 @@ path_fence_may_miss(const struct task *t)
     return story_count(PATH_FAULTS | ARRAY_FAULTS, host, lately) > 1;
 }
 
+/* Without gone, only a peer's writes end: it has a third host fence it. */
+static bool
+outlasts_lease(const struct task *t, const struct host *newer)
+{
+    uint64_t host = t->path->host->bit;
+
+    return (t->command.stamp.volume->restarts & BIT(LEASE)) &&
+           (story_count(BIT(LEASE), host, 0) || site.fence == FENCE_DRAIN ||
+            site.hosts == 2 || site.preempt == PREEMPT_FAILS || t->aborted ||
+            story_count(ANY_FAULT & ~BIT(REDIRECT), ~host, 0) > 1 ||
+            story_count(ANY_FAULT & ~PATH_FAULTS, host, 0) ||
+            story_count(BIT(LEASE), newer->bit, 0));
+}
+
 enum allowance
 stale_allowance(const struct task *t, const struct host *newer)
 {
     bool given_up = !task_is_connected(t);
     bool repeated = t->returned && !is_path_error(t->error);
 
+    if (outlasts_lease(t, newer))
+        return ALLOW_EARLY_START;
     if (site.fence == FENCE_DRAIN)
         return given_up && (t->returned ||
                             story_count(POWER_FAULTS, t->path->host->bit,

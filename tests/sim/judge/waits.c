@@ -102,9 +102,9 @@ must_fail_over(const struct host *h)
 {
     const struct fault *f = story.faults;
 
-    return story.n == 1 && f->kind <= DROP && f->hosts == h->bit &&
-           f->paths == BIT(site.paths) - 1 && site.fence == FENCE_PR &&
-           site.preempt != PREEMPT_FAILS;
+    return story.n == 1 && !site.misnumbered && f->kind <= DROP &&
+           f->hosts == h->bit && f->paths == BIT(site.paths) - 1 &&
+           site.fence == FENCE_PR && site.preempt != PREEMPT_FAILS;
 }
 
 static void

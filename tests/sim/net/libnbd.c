@@ -387,8 +387,14 @@ REPLACE(int, nbd_poll, struct nbd_handle *h, int timeout_ms)
 
 REPLACE(int, nbd_set_export_name, struct nbd_handle *h, const char *name)
 {
+    /* Packets of any size pass here, so the filler would only cost time. */
+    const char *pad = strstr(name, "&pad=") ?: strstr(name, "?pad=");
+
     free(h->name);
     h->name = strdup(name);
+    if (pad)
+        strcpy(h->name + (pad - name) + strlen("&pad=x"),
+               strchrnul(pad + 1, '&'));
     return 0;
 }
 

@@ -30,6 +30,7 @@ struct socket {
     bool sent_fin, got_fin, resets_at_close;
     uint8_t *input; /* what the other end has sent */
     size_t sent, arrived;
+    uint64_t delayed_until;
     uint64_t heard;          /* the last packet */
     uint64_t unacknowledged; /* since then; 0: nothing is */
     uint64_t user_timeout, keep_idle, keep_interval;
@@ -99,7 +100,7 @@ transmit(struct socket *s)
 {
     struct socket *to = s->other;
 
-    if (!s->remote || !tcp_reaches(s->host, s->remote))
+    if (s->delayed_until || !s->remote || !tcp_reaches(s->host, s->remote))
         return;
     s->unacknowledged = 0;
     s->heard = now;
@@ -148,8 +149,15 @@ run_timers(void *unused)
     for (;;) {
         sleep_for(TICK);
         for (struct socket *next, *s = TAILQ_FIRST(&sockets); s; s = next) {
-            if (s->state != CLOSED && (s->unacknowledged || probes_of(s)))
+            if (s->state == OPEN && s->delayed_until &&
+                now >= s->delayed_until) {
+                s->delayed_until = 0;
+                s->arrived = s->sent;
+                file_changed(&s->file);
+            } else if (s->state != CLOSED &&
+                       (s->unacknowledged || probes_of(s))) {
                 transmit(s);
+            }
             if (has_timed_out(s))
                 end(s, ETIMEDOUT);
             next = TAILQ_NEXT(s, entry);
@@ -181,6 +189,16 @@ tcp_reset_all(const struct host *h)
     TAILQ_FOREACH(s, &sockets, entry)
         if (s->host == h)
             reset(s);
+}
+
+void
+tcp_delay_all(const struct host *h, uint64_t until)
+{
+    struct socket *s;
+
+    TAILQ_FOREACH(s, &sockets, entry)
+        if (s->state == OPEN && (s->host == h || s->remote == h))
+            s->delayed_until = until;
 }
 
 static void

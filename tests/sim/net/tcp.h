@@ -23,6 +23,10 @@ void tcp_block(const struct host *a, const struct host *b, int change);
 /* tcp_reset_all - reset each connection of the host, at both ends. */
 void tcp_reset_all(const struct host *h);
 
+/* tcp_delay_all - the host's present connections carry nothing until then.
+ * What was sent still arrives, even if its sender has given up. */
+void tcp_delay_all(const struct host *h, uint64_t until);
+
 /* tcp_listen, tcp_accept - for the proxy.  Neither blocks. */
 int tcp_listen(void);
 int tcp_accept(int listener, struct sockaddr_storage *from);

@@ -14,7 +14,7 @@ struct tasks tasks = TAILQ_HEAD_INITIALIZER(tasks);
 
 static unsigned owner;               /* the controller */
 static const struct task *reserving; /* the one PERSISTENT RESERVE OUT */
-static unsigned gathering;
+static uint64_t gathering_until;
 
 void
 array_changed(void)
@@ -170,9 +170,7 @@ is_queued(const struct task *t)
 static bool
 is_held(const struct task *t)
 {
-    return t->command.op != OP_PR_OUT &&
-           (hangs(t) || (gathering && t->command.op <= OP_FLUSH &&
-                         t->command.lun == DETOUR));
+    return t->command.op != OP_PR_OUT && hangs(t);
 }
 
 static enum outcome
@@ -199,16 +197,12 @@ admit(struct task *t)
     return keys_take_attention(p);
 }
 
-/* Busy VMs always have a command in the array.  To simulate fewer requests,
- * they send one just before each abort. */
-static void
-gather_victims(void)
+void
+array_gather(void)
 {
-    gathering++;
+    gathering_until = now + 1200;
     vm_hurry();
     sleep_for(MS);
-    gathering--;
-    array_changed();
 }
 
 static enum outcome
@@ -238,7 +232,7 @@ execute(struct task *t)
     case OP_PR_OUT:
     case OP_RESET:
         if (c->op == OP_RESET || c->order.action == RESERVE_PREEMPT_ABORT)
-            gather_victims();
+            array_gather();
         return now < t->ends ? keys_execute(t) : ABORTED;
     }
     return GOOD;
@@ -253,7 +247,7 @@ duration_of(const struct task *t)
         time += 900 * MS + dice(200 * MS);
     if (t->command.op >= OP_PR_OUT && now > STORY_START)
         time += site.pr_ms * MS;
-    return time;
+    return MAX(now + time, gathering_until) - now;
 }
 
 static enum outcome

@@ -50,6 +50,10 @@ void array_end_session(const struct path *p);
 void array_changed(void);
 void array_suffer(enum fault_kind kind);
 
+/* array_gather - real VMs always have writes in the array.  To simulate fewer
+ * requests, busy ones send a write just before each fault and abort. */
+void array_gather(void);
+
 bool array_is_optimized(const struct path *p);
 
 static inline bool

@@ -6,6 +6,7 @@
 #include <sys/ioctl.h>
 
 #include "common/bytes.h"
+#include "tests/sim/san/array.h"
 #include "tests/sim/san/device.h"
 
 /* Of newer kernels' linux/pr.h. */
@@ -30,6 +31,11 @@ enum {
     DID_TIME_OUT = 3,
     DID_DISRUPTED = 14,
     DID_FAILFAST
+};
+enum {
+    NVME_INVALID_OPCODE = 1,
+    NVME_CONFLICT = 0x83,
+    NVME_PATH_ERROR = 0x370
 };
 
 /* In production the helper sends these commands, and keeps the process's locks
@@ -145,6 +151,30 @@ pr_ioctl(struct path *p, unsigned long request, void *arg)
     }
 }
 
+/* Of NVMe's own commands only Reservation Register, which leaves PTPL alone. */
+static int
+nvme_register(struct path *p, const struct nvme_passthru_cmd *n)
+{
+    const uint64_t *keys = (const uint64_t *)(uintptr_t)n->addr;
+    struct command c = {.op = OP_PR_OUT};
+
+    if (n->opcode != 0x0D)
+        return NVME_INVALID_OPCODE;
+    c.order = (struct reserve_order){
+        .action = n->cdw10 & 8 ? RESERVE_REGISTER_IGNORE : RESERVE_REGISTER,
+        .key = le64toh(keys[0]),
+        .action_key = le64toh(keys[1]),
+        .aptpl = reservations.aptpl};
+    switch (send(p, &c, 0)) {
+    case GOOD:
+        return 0;
+    case CONFLICT:
+        return NVME_CONFLICT;
+    default:
+        return NVME_PATH_ERROR;
+    }
+}
+
 /* ---- scsi/sg.h ---- */
 
 static struct command
@@ -238,6 +268,8 @@ passthrough_ioctl(struct path *path, unsigned long request, void *arg)
         return fail_with(nvme ? EWOULDBLOCK : EIO);
     if (_IOC_TYPE(request) == 'p')
         return pr_ioctl(p, request, arg);
+    if (nvme && request == NVME_IOCTL_IO_CMD)
+        return nvme_register(p, arg);
     if (nvme)
         return request == NVME_IOCTL_ID ? 1 : fail_with(ENOTTY);
     return scsi_ioctl(p, request, arg);

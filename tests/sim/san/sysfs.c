@@ -99,7 +99,7 @@ of_map(const char *name)
     ATTRIBUTE("nsid", "1");
     ATTRIBUTE("device/iopolicy",
               site.selector == ROUND_ROBIN ? "round-robin" : "numa");
-    ATTRIBUTE("device/model", site.spdk ? "SPDK bdev Controller" : "ARRAY");
+    ATTRIBUTE("device/model", site.spdk ? "SPDK" : "ARRAY");
     ATTRIBUTE("device/firmware_rev", "0001");
     return controller_in(name)
                ? of_controller(controller_in(name), strrchr(name, '/') + 1)
