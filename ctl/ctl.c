@@ -16,6 +16,7 @@
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/judge_vhost.h"
+#include "health/judge/survey.h"
 
 /* ---- waiting ------------------------------------------------------------- */
 
@@ -195,6 +196,11 @@ ctl_diagnose(const struct ctl *c, const struct config *config)
         note_old_code(&p.processes[i]);
     }
     p.devices = device_record_list(c->rundir, c->sysroot);
+    p.saved = survey_saved(c->rundir);
+    if (config) {
+        p.ncerts = certs_read(config, p.certs);
+        p.bypass = survey_bypass(config);
+    }
     checks = judge(&p, &now);
     all = json_pack("{s:o, s:o, s:O}", "checks", checks, "causes",
                     causes(&p, checks, c->lun, &now), "devices", p.devices);

@@ -28,6 +28,7 @@ struct ctl {
     bool json, follow;
     bool force;                       /* drain's, reserve's, gone's */
     bool brief;                       /* the short form; never with json */
+    bool save;                        /* check's */
     bool overwrite;                   /* prove's */
     unsigned for_s;                   /* redirect's; 0: until return */
     unsigned wait_s;                  /* --wait; 0: do not */

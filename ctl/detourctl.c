@@ -54,6 +54,7 @@ enum {
     CLUSTER = 1 << 23,
     BRIEF = 1 << 28,
     LONG = 1 << 29,
+    SAVE = 1 << 30,
     PROCESSES = RUNDIR | JSON,
     PLUGINS = PROCESSES | CLIENT,
 };
@@ -71,7 +72,7 @@ static const struct command {
     {"paths", ctl_show_paths, 0, 1, PLUGINS, false},
     {"peers", ctl_show_peers, 0, 1, PLUGINS, false},
     {"events", ctl_show_events, 0, 1, PLUGINS | FOLLOW, false},
-    {"check", ctl_check, 0, 0, JSON | SYSROOT, false},
+    {"check", ctl_check, 0, 0, JSON | SYSROOT | SAVE, false},
     {"config", run_config, 0, 0, 0, false},
     {"redirect", ctl_order_redirect, 1, 2, PLUGINS | FOR, false},
     {"return", ctl_order_return, 1, 1, PLUGINS, false},
@@ -115,6 +116,7 @@ static const struct option options[] = {
     {"cluster", required_argument, NULL, CLUSTER},
     {"force", no_argument, NULL, FORCE},
     {"overwrite", no_argument, NULL, OVERWRITE},
+    {"save", no_argument, NULL, SAVE},
     {"lun", required_argument, NULL, LUN},
     {"help", no_argument, NULL, 'h'},
     {"version", no_argument, NULL, 'V'},
@@ -234,6 +236,7 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
     c->any = *given & ANY;
     c->force = *given & FORCE;
     c->overwrite = *given & OVERWRITE;
+    c->save = *given & SAVE;
     c->yes = *given & YES;
     c->dry_run = *given & DRY_RUN;
     c->undo = *given & UNDO;
@@ -309,7 +312,7 @@ run(struct ctl *c, int argc, char **argv)
             return misused(wrong, c->command);
         }
     take_args(c, command, argv + optind + 1, nargs);
-    if ((command->takes & RUNDIR) && !c->rundir && !choose_rundir(c))
+    if ((command->takes & RUNDIR || c->save) && !c->rundir && !choose_rundir(c))
         return CTL_CANNOT;
     ctl_colour_choose(stdout);
     return command->run(c);

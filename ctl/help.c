@@ -96,6 +96,8 @@ static const char options[] =
     "  --dry-run            init: only show the changes\n"
     "  --undo               init: remove the multipath and LVM settings\n"
     "  --cluster NAME       init: the name of a new cluster\n"
+    "  --save               check: save the result for status, and print "
+    "nothing\n"
     "  --sysroot DIR        check, init: use DIR in place of /\n"
     "  --help, --version    (-h, -V)\n";
 

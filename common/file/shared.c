@@ -16,7 +16,7 @@
 
 /* What root reads only while it is the owner, and the drafts of that. */
 #define ROOTS_FILES                                                            \
-    "@(" CONFIG_LAST_FILE "|device-*.json|*@*.forced|"                         \
+    "@(" CONFIG_LAST_FILE "|check.json|device-*.json|*@*.forced|"              \
     "@(nbd|ublkb)+([0-9])?(.readonly))?(.?????[!.])"
 
 /* ---- opening ------------------------------------------------------------- */

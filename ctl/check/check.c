@@ -15,7 +15,11 @@
 
 #define TEXT_MAX 700
 
-static const char *const level_names[] = {"note", "warning", "problem"};
+static const char *const level_names[] = {
+    [CHECK_NOTE] = "note",       [CHECK_WARNING] = "warning",
+    [CHECK_RISK] = "warning",    [CHECK_BYPASS] = "warning",
+    [CHECK_PROBLEM] = "problem", [CHECK_UNSAVED] = "problem",
+};
 
 /* ---- findings ------------------------------------------------------------ */
 
@@ -40,8 +44,10 @@ check_add(struct check *k, enum check_level level, const char *about,
         return;
     json_object_set_new(k->seen, key, json_true());
     json_array_append(k->findings, finding);
-    k->problems += level == CHECK_PROBLEM;
-    k->warnings += level == CHECK_WARNING;
+    k->problems += field_is(finding, "level", "problem");
+    k->warnings += field_is(finding, "level", "warning");
+    if (level == CHECK_RISK || level == CHECK_BYPASS || level == CHECK_PROBLEM)
+        json_array_append_new(k->to_save, json_pack("[iO]", level, finding));
 }
 
 /* ---- the configuration --------------------------------------------------- */
@@ -84,6 +90,75 @@ load_config(struct check *k, const char *file)
     return c;
 }
 
+/* The caller frees the result, which is k->config, and k->luns. */
+static struct config *
+run_parts(struct check *k, const char *file)
+{
+    struct config *config = load_config(k, file);
+
+    log_init("detourctl", LOG_LEVEL_ERROR);
+    if (!config)
+        return NULL;
+    k->config = config;
+    k->luns = text_array(k->config->nluns, sizeof *k->luns);
+    for (size_t i = 0; i < k->config->nluns; i++)
+        if (config_lun_has(&k->config->luns[i], k->config->self))
+            k->luns[k->nluns++].config = &k->config->luns[i];
+    check_layout(k);
+    check_reader(k, file);
+    check_timers(k);
+    check_certs(k);
+    check_multipath(k);
+    check_host(k);
+    check_parts(k);
+    check_units(k);
+    check_networks(k);
+    check_firewall(k);
+    check_devices(k);
+    check_processes(k);
+    check_lvm(k);
+    check_users(k);
+    check_disks(k);
+    check_peers(k);
+    return config;
+}
+
+/* What is not about one LUN counts as soon as it does for any. */
+static enum check_stage
+stage_of(const struct check *k, const char *about)
+{
+    enum check_stage furthest = k->config ? CHECK_ADOPTING : CHECK_ADOPTED;
+
+    for (size_t i = 0; i < k->nluns; i++) {
+        if (strcmp(k->luns[i].config->name, about) == 0)
+            return k->luns[i].stage;
+        if (k->luns[i].stage > furthest)
+            furthest = k->luns[i].stage;
+    }
+    return furthest;
+}
+
+json_t *
+check_once(const char *config_file, const char *sysroot)
+{
+    json_auto_t *to_save = json_array(), *seen = json_object();
+    struct check k = {.sysroot = sysroot, .seen = seen, .to_save = to_save};
+    struct config *config = run_parts(&k, config_file);
+    json_t *findings = json_array();
+
+    JSON_EACH(pair, to_save) {
+        json_int_t level = json_integer_value(json_array_get(pair, 0));
+        json_t *finding = json_array_get(pair, 1);
+
+        if (stage_of(&k, field_text(finding, "about")) >=
+            (level == CHECK_BYPASS ? CHECK_ADOPTED : CHECK_SERVED))
+            json_array_append(findings, finding);
+    }
+    free(k.luns);
+    config_destroy(config);
+    return findings;
+}
+
 int
 ctl_check(struct ctl *c)
 {
@@ -91,29 +166,9 @@ ctl_check(struct ctl *c)
     struct check k = {
         .sysroot = c->sysroot, .findings = findings, .seen = seen};
 
-    k.config = c->config = load_config(&k, c->config_file);
-    log_init("detourctl", LOG_LEVEL_ERROR);
-    if (k.config) {
-        k.luns = text_array(k.config->nluns, sizeof *k.luns);
-        for (size_t i = 0; i < k.config->nluns; i++)
-            if (config_lun_has(&k.config->luns[i], k.config->self))
-                k.luns[k.nluns++].config = &k.config->luns[i];
-        check_layout(&k);
-        check_reader(&k, c->config_file);
-        check_timers(&k);
-        check_certs(&k);
-        check_multipath(&k);
-        check_host(&k);
-        check_parts(&k);
-        check_networks(&k);
-        check_firewall(&k);
-        check_devices(&k);
-        check_processes(&k);
-        check_lvm(&k);
-        check_users(&k);
-        check_disks(&k);
-        check_peers(&k);
-    }
+    if (c->save)
+        return check_save(c);
+    c->config = run_parts(&k, c->config_file);
     if (c->json)
         ctl_dump(stdout,
                  json_pack("{s:O, s:i, s:i}", "findings", findings, "problems",

@@ -17,10 +17,24 @@
 /* VMs or volumes that one finding names; the rest are counted. */
 #define CHECK_NAMED_MAX 8
 
+/* A saved finding becomes a cause in status and in every other view.  Save what
+ * would make a failover fail or lets a guest bypass detour.  Do not save what
+ * judge() sees by itself, what passes by itself, or what the administrator chose
+ * in detour.conf: nobody could end that alarm. */
 enum check_level {
     CHECK_NOTE,    /* good to know; counts for nothing */
     CHECK_WARNING, /* it works, but an outage may become worse by it */
-    CHECK_PROBLEM, /* it does not work, or will not when it is needed */
+    CHECK_RISK,    /* a warning that is saved */
+    CHECK_BYPASS,  /* a warning that is saved once the LUN is adopted */
+    CHECK_PROBLEM, /* it does not work, or will not when it is needed; saved */
+    CHECK_UNSAVED, /* a problem that is not saved */
+};
+
+/* How far a LUN's adoption has come. */
+enum check_stage {
+    CHECK_ADOPTING, /* not served, or not reserved: nothing is saved */
+    CHECK_SERVED,   /* it needs no reservation, so guests may still be moving */
+    CHECK_ADOPTED,  /* reserved; or served, and init has moved LVM */
 };
 
 /* One LUN that this host is a member of. */
@@ -29,6 +43,10 @@ struct check_lun {
     char id[LUN_ID_MAX];          /* "": not known */
     char reserved_as[LUN_ID_MAX]; /* the LUN that its keys go to; or "" */
     uint64_t size;                /* 0: not known */
+    /* known after check_processes */
+    enum check_stage stage;
+    bool has_standby; /* a plugin reports a ready peer */
+    bool bypassed;    /* judge() reports volumes on its own device */
 };
 
 struct check {
@@ -39,7 +57,8 @@ struct check {
     /* The host's kernel brings some LUN's I/O to the array.  (Otherwise all are
      * files, or iSCSI targets of our own.) */
     json_t *findings;
-    json_t *seen; /* the findings as keys; NULL: repeats are kept */
+    json_t *seen;    /* the findings as keys; NULL: repeats are kept */
+    json_t *to_save; /* an array of [level, finding]; or NULL */
     unsigned problems, warnings;
 };
 
@@ -48,6 +67,16 @@ struct check {
 void check_add(struct check *k, enum check_level level, const char *about,
                const char *advice, const char *fmt, ...)
     __attribute__((format(printf, 5, 6)));
+
+/* check_once - run all parts with that configuration file.
+ *
+ * returns: a new array of the findings that are to be saved
+ */
+json_t *check_once(const char *config_file, const char *sysroot);
+
+/* check_save - "detourctl check --save"; returns the exit status. */
+struct ctl;
+int check_save(struct ctl *c);
 
 /* check_report - print the findings as text.  Those that differ only in what
  * they are about, or in a duration, become one entry and count as one.
@@ -87,6 +116,8 @@ void check_multipath(struct check *k);
 void check_host(struct check *k);
 /* check_parts - the installed files, links and sockets that a VM needs. */
 void check_parts(struct check *k);
+/* check_units - services that run, but would not after a reboot. */
+void check_units(struct check *k);
 /* check_networks - several ways that lead over one network interface. */
 void check_networks(struct check *k);
 /* check_firewall - does Proxmox VE's firewall let peers reach this host? */

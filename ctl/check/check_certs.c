@@ -9,9 +9,13 @@
 static enum check_level
 level_of(const struct cert *c, enum level l)
 {
-    if (c->closed && strcmp(c->name, "key") == 0)
+    bool key = strcmp(c->name, "key") == 0; /* judge() reads the other files */
+
+    if (c->closed && key)
         return CHECK_NOTE;
-    return l == LEVEL_FAIL ? CHECK_PROBLEM : CHECK_WARNING;
+    if (l != LEVEL_FAIL)
+        return CHECK_WARNING;
+    return key ? CHECK_PROBLEM : CHECK_UNSAVED;
 }
 
 /* openssl crl shows only the first entry of a bundle, so an administrator does

@@ -31,14 +31,14 @@ check_timers(struct check *k)
         unsigned ms = longest_switch_ms(&l->timers);
 
         if (ms > CHECK_GUEST_MS)
-            check_add(k, CHECK_PROBLEM, l->name,
+            check_add(k, CHECK_UNSAVED, l->name,
                       "Lower open_timeout, io_timeout or probe_timeout. The "
                       "defaults give 11 s.",
                       "Failover to a second peer may take %u s. A Linux guest "
                       "fails its disk after 30 s.",
                       ms / 1000);
         if (l->timers.link_timeout > CHECK_GUEST_MS)
-            check_add(k, CHECK_PROBLEM, l->name, "Lower link_timeout.",
+            check_add(k, CHECK_UNSAVED, l->name, "Lower link_timeout.",
                       "A dead peer is detected after %u s. A Linux guest fails "
                       "its disk after 30 s.",
                       l->timers.link_timeout / 1000);
@@ -65,11 +65,11 @@ check_lun_layout(struct check *k, const struct config_lun *l)
 {
     if (text_matches(KERNEL_NAME, l->device) && !l->wwid)
         check_add(
-            k, CHECK_WARNING, l->name,
+            k, CHECK_RISK, l->name,
             "Use its name in /dev/mapper or /dev/disk/by-id, and set wwid.",
             "%s may be another disk after a reboot.", l->device);
     if (l->nhosts < 2)
-        check_add(k, CHECK_WARNING, l->name,
+        check_add(k, CHECK_RISK, l->name,
                   "List the hosts that share the LUN in its hosts key.",
                   "No other host shares this LUN, so it cannot fail over.");
 }

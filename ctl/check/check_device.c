@@ -210,7 +210,7 @@ judge_reservation(struct check *k, const struct config_lun *l,
         check_add(k, CHECK_WARNING, l->name, "Run the check as root.",
                   "Permission to read the reservations was denied.");
     else if (d->pr_error)
-        check_add(k, CHECK_PROBLEM, l->name, "Check the paths and the array.",
+        check_add(k, CHECK_UNSAVED, l->name, "Check the paths and the array.",
                   "The reservations of %s cannot be read: %s", l->device,
                   strerror(-d->pr_error));
     else if (d->wrong_type)
@@ -264,10 +264,10 @@ check_proof(struct check *k, const struct config_lun *l,
         return;
     proof = kept_read(k->config->statedir, a);
     if (proof.error && proof.error != EACCES)
-        check_add(k, CHECK_WARNING, l->name, copy, "%s/" KEPT_FILE ": %s",
+        check_add(k, CHECK_RISK, l->name, copy, "%s/" KEPT_FILE ": %s",
                   k->config->statedir, strerror(proof.error));
     if (proof.bad_line)
-        check_add(k, CHECK_WARNING, l->name, copy,
+        check_add(k, CHECK_RISK, l->name, copy,
                   "%s/" KEPT_FILE ":%u: not a result of detourctl prove",
                   k->config->statedir, proof.bad_line);
     if (proof.state == KEPT_FIT && l->path_fence && !proof.path_fence &&
@@ -389,7 +389,7 @@ judge_child(struct check *k, struct check_lun *lun, const struct child *child)
     if (l->device[0] != '/')
         return; /* iscsi: those who are logged in tell */
     if (d.queues)
-        check_add(k, CHECK_PROBLEM, l->name,
+        check_add(k, CHECK_UNSAVED, l->name,
                   "Set no_path_retry fail in multipath.conf. For now, run "
                   "multipathd disablequeueing map NAME.",
                   "%s currently has queue_if_no_path. With all paths down, I/O "
@@ -398,12 +398,12 @@ judge_child(struct check *k, struct check_lun *lun, const struct child *child)
     if (complete)
         judge_device(k, lun, &d);
     else if (child->pid < 0)
-        check_add(k, CHECK_PROBLEM, l->name,
+        check_add(k, CHECK_UNSAVED, l->name,
                   "Raise the limit on processes or open files.",
                   "Cannot start a process to check %s: %s", l->device,
                   strerror(child->error));
     else
-        check_add(k, CHECK_PROBLEM, l->name,
+        check_add(k, CHECK_UNSAVED, l->name,
                   "Check its paths with multipath -ll and dmesg.",
                   "%s does not respond within %d s.", l->device,
                   DEVICE_TIMEOUT_MS / 1000);

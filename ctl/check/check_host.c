@@ -118,6 +118,12 @@ check_parents(const struct check *k)
 static void
 check_transport(struct check *k, const struct transport *t, const json_t *names)
 {
+    enum check_level level = CHECK_WARNING;
+
+    /* Without a fence, a failover waits for the writes on the dead paths. */
+    for (size_t i = 0; i < k->nluns; i++)
+        if (k->luns[i].config->fence == CONFIG_FENCE_DRAIN)
+            level = CHECK_RISK;
     TEXT_EACH(name, names) {
         TEXT *path =
             text_format("/sys/class/%s/%s/%s", t->class, name, t->timer);
@@ -125,7 +131,7 @@ check_transport(struct check *k, const struct transport *t, const json_t *names)
         bool never = strcmp(value, "off") == 0 || value[0] == '-';
 
         if (never || atoi(value) * 1000L > CHECK_GUEST_MS)
-            check_add(k, CHECK_WARNING, "transport", t->advice,
+            check_add(k, level, "transport", t->advice,
                       "%s is %s: I/O on a dead path waits %s%s. A Linux guest "
                       "times out after 30 s.",
                       path, value, never ? "indefinitely" : value,

@@ -13,15 +13,16 @@
 static const struct setting {
     const char *name; /* of a session's attribute */
     long least, most; /* what hurts */
+    enum check_level level;
     const char *hurts, *advice;
 } settings[] = {
-    {"immediate_data", 1, 1,
+    {"immediate_data", 1, 1, CHECK_RISK,
      "a fence during a long write can take more than a minute",
      "Set ImmediateData=No on the target or on all hosts, and log in again."},
-    {"fast_abort", 1, 1,
+    {"fast_abort", 1, 1, CHECK_WARNING,
      "a fence during a write fails one of this host's paths",
      "Set node.session.iscsi.FastAbort = No, and log in again."},
-    {"lu_reset_tmo", 1, 9,
+    {"lu_reset_tmo", 1, 9, CHECK_WARNING,
      "a fence that waits for an unresponsive host fails one of this host's "
      "paths",
      "Set node.session.err_timeo.lu_reset_timeout = 15, and log in again."},
@@ -61,7 +62,7 @@ check_settings(struct check *k, const char *lun, const struct session *session)
             continue;
         value = strtol(text, NULL, 10);
         if (value >= s->least && value <= s->most)
-            check_add(k, CHECK_WARNING, lun, s->advice,
+            check_add(k, s->level, lun, s->advice,
                       "%s of a session with LIO is %ld: %s", s->name, value,
                       s->hurts);
     }
@@ -101,7 +102,7 @@ check_lio(struct check *k, const char *lun, const char *device)
     }
     if (shared)
         check_add(
-            k, CHECK_WARNING, lun,
+            k, CHECK_RISK, lun,
             "Give each path its own portal group on the target.",
             "Two paths share a portal group of LIO. After a fence, registering "
             "one path lets stale writes through on the other.");

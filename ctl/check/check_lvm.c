@@ -46,13 +46,12 @@ judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
     const char *by = lvm->devices ? "devices file" : "filter";
 
     if (direct)
-        check_add(k, CHECK_WARNING, lun, INIT_ADVICE,
+        check_add(k, CHECK_BYPASS, lun, INIT_ADVICE,
                   "LVM finds the physical volume of %s on %s%s. Volumes that "
                   "are activated there have no failover.",
                   v->detour.path, v->direct.path, detour ? " too" : " only");
     else if (!detour)
-        check_add(k, is_hidden_on_purpose(lvm) ? CHECK_NOTE : CHECK_WARNING,
-                  lun,
+        check_add(k, is_hidden_on_purpose(lvm) ? CHECK_NOTE : CHECK_BYPASS, lun,
                   lvm->devices
                       ? "Unless it belongs to a guest, add it with lvmdevices "
                         "--adddev."
@@ -64,7 +63,7 @@ judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
                   "device and %s.",
                   v->detour.path, by, v->direct.path);
     else if (lvm->devices && moves_entries(lvm))
-        check_add(k, CHECK_WARNING, lun, INIT_ADVICE,
+        check_add(k, CHECK_BYPASS, lun, INIT_ADVICE,
                   "LVM has %s. An LVM command that runs while detour's device "
                   "is missing can move the entry in the devices file back to "
                   "the LUN's own device.",
@@ -91,7 +90,7 @@ judge_copies(struct check *k, const char *lun, const struct lvm *lvm,
                       "can refuse to activate volumes while it sees both.",
                       field_text(pv, "pv_name"), v->detour.path);
     if (rules && !strstr(rules, v->uuid))
-        check_add(k, CHECK_WARNING, lun, INIT_ADVICE,
+        check_add(k, CHECK_BYPASS, lun, INIT_ADVICE,
                   "The udev rules lack the physical volume on %s. At boot, LVM "
                   "could activate its volumes on a snapshot of the LUN.",
                   v->detour.path);
@@ -111,8 +110,7 @@ judge_initramfs(struct check *k, const struct lvm *lvm)
     struct stat made, changed;
 
     if (lvm->devices && lvm_initramfs_activates_all(k->sysroot))
-        check_add(k, CHECK_WARNING, "lvm", LVM_RD_AUTO_ADVICE,
-                  LVM_RD_AUTO_RISK);
+        check_add(k, CHECK_BYPASS, "lvm", LVM_RD_AUTO_ADVICE, LVM_RD_AUTO_RISK);
     if (json_array_size(images) > 0)
         image = text_format("%s%s", k->sysroot, text_at(images, 0));
     if (!command || !image || stat(image, &made) < 0)
@@ -123,7 +121,7 @@ judge_initramfs(struct check *k, const struct lvm *lvm)
         TEXT *path = text_format("%s%s", k->sysroot, file);
 
         if (stat(path, &changed) == 0 && changed.st_mtime > made.st_mtime)
-            check_add(k, CHECK_WARNING, "lvm", advice,
+            check_add(k, CHECK_BYPASS, "lvm", advice,
                       "%s is newer than the initramfs. At boot, LVM may use "
                       "the old filter and bypass detour.",
                       file);
@@ -212,7 +210,7 @@ ask_lvm(struct check *k, struct lvm *lvm)
     if (err == 0 && !*k->sysroot)
         lvm->scan = lvm_scan(NULL);
     if (err < 0 && (err != -ENOENT || *k->sysroot))
-        check_add(k, CHECK_WARNING, "lvm", "Check that lvm config works.",
+        check_add(k, CHECK_BYPASS, "lvm", "Check that lvm config works.",
                   "The LVM settings were not checked: %s", why);
     return err < 0 ? err : 1;
 }

@@ -46,7 +46,7 @@ judge_queueing(const struct subject *s)
     else if (!*retry.value && strstr(features.value, "queue_if_no_path"))
         report(s, CHECK_PROBLEM, QUEUE_ADVICE, "features", features, queues);
     else if (strtol(retry.value, NULL, 10) > 0)
-        report(s, CHECK_WARNING, QUEUE_ADVICE, "no_path_retry", retry, queues);
+        report(s, CHECK_RISK, QUEUE_ADVICE, "no_path_retry", retry, queues);
     else if (!s->device->vendor && strcmp(retry.section, "defaults") == 0)
         check_add(s->k, CHECK_WARNING, s->lun,
                   s->advice ? s->advice : QUEUE_ADVICE,
@@ -115,12 +115,12 @@ check_multipath(struct check *k)
         multipath_device_fini(&d);
     }
     if (why)
-        check_add(k, CHECK_WARNING, "multipath",
+        check_add(k, CHECK_RISK, "multipath",
                   "Run this as root, with multipath-tools installed, and check "
                   "that multipath -t works.",
                   "The multipath settings were not checked: %s", why);
     if (why_not_running)
-        check_add(k, CHECK_WARNING, "multipath",
+        check_add(k, CHECK_RISK, "multipath",
                   "Check systemctl status multipathd. Without it, failed paths "
                   "do not come back.",
                   "The running multipath settings were not checked: %s",

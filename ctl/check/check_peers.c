@@ -125,7 +125,8 @@ wait_for_all(struct questions *q)
 
 /* ---- judging ------------------------------------------------------------- */
 
-static void
+/* Returns whether the peer would serve the LUN. */
+static bool
 judge_link(struct check *k, struct question *one, const struct check_lun *l)
 {
     const char *name = l->config->name, *host = one->peer->name;
@@ -138,36 +139,39 @@ judge_link(struct check *k, struct question *one, const struct check_lun *l)
         one->down = true;
         if (one->link)
             link_end(one->link); /* or it would keep reconnecting */
-        check_add(k, CHECK_PROBLEM, host,
+        check_add(k, CHECK_UNSAVED, host,
                   "Check that the host and its detour-proxy are running. Then "
                   "check the network, the firewall and the certificates.",
                   "Cannot connect to %s port %u: %s", one->address,
                   one->peer->port, st.error[0] ? st.error : "no answer");
     } else if (!st.would_serve)
-        check_add(k, CHECK_PROBLEM, name, "Run detourctl check on that host.",
+        check_add(k, CHECK_UNSAVED, name, "Run detourctl check on that host.",
                   "Peer %s cannot serve this LUN: %s", host, st.refusal);
     else if (export_info_parse(st.description, &info) < 0)
-        check_add(k, CHECK_PROBLEM, name,
+        check_add(k, CHECK_UNSAVED, name,
                   "Correct the peer's address and port.",
                   "The server at the address of peer %s is not a detour-proxy.",
                   host);
     else if (l->id[0] && strcmp(info.id, l->id) != 0)
-        check_add(k, CHECK_PROBLEM, name,
+        check_add(k, CHECK_UNSAVED, name,
                   "Correct the device key on one of the two hosts.",
                   "Peer %s has %s under this name, but this host has %s.", host,
                   info.id, l->id);
     else if (l->size && st.size != l->size)
-        check_add(k, CHECK_PROBLEM, name,
+        check_add(k, CHECK_UNSAVED, name,
                   "Rescan the device on the host where it is smaller.",
                   "The LUN has %" PRIu64 " bytes on peer %s, but %" PRIu64
                   " here.",
                   st.size, host, l->size);
+    return has_answer(&st) && st.would_serve;
 }
 
 static void
 ask_lun(struct check *k, struct questions *q, const struct check_lun *l,
         const char *tls_dir)
 {
+    bool served = false;
+
     for (size_t i = 0; i < q->n; i++) {
         struct question *one = &q->all[i];
 
@@ -178,7 +182,14 @@ ask_lun(struct check *k, struct questions *q, const struct check_lun *l,
     wait_for_all(q);
     for (size_t i = 0; i < q->n; i++)
         if (q->all[i].asked)
-            judge_link(k, &q->all[i], l);
+            served |= judge_link(k, &q->all[i], l);
+    /* One peer that is down must not raise an alarm on every other host. */
+    if (!served && l->has_standby)
+        check_add(k, CHECK_PROBLEM, l->config->name,
+                  "Check firewalls, addresses and certificates. For each "
+                  "peer's error: detourctl check",
+                  "No peer serves a new connection. Failover ends when the "
+                  "present connections close, as at a restart.");
 }
 
 static void
@@ -231,7 +242,7 @@ judge_clock(struct check *k, const char *host, const json_t *status)
     off = (long)(timegm(&tm) - time(NULL));
     if (labs(off) > CLOCK_WARN_S)
         check_add(k,
-                  labs(off) > CLOCK_PROBLEM_S ? CHECK_PROBLEM : CHECK_WARNING,
+                  labs(off) > CLOCK_PROBLEM_S ? CHECK_UNSAVED : CHECK_WARNING,
                   host, "Run chronyd or another NTP client on all hosts.",
                   "The peer's clock and ours differ by %ld s. Certificates may "
                   "be rejected, and logs cannot be compared.",

@@ -5,6 +5,7 @@
 
 #include "ctl/check/check.h"
 #include "ctl/ctl.h"
+#include "ctl/system/lvm.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/picture.h"
@@ -18,7 +19,18 @@ struct speaker {
     const char *process, *lun;
 };
 
-static const struct check_lun *
+static enum check_stage
+stage_by_status(const struct check *k, const char *lun, const json_t *st)
+{
+    const json_t *r = json_object_get(st, "reservation");
+
+    if (field_has(r, "state"))
+        return field_is(r, "state", "reserved") ? CHECK_ADOPTED
+                                                : CHECK_ADOPTING;
+    return lvm_rules_have(k->sysroot, lun) ? CHECK_ADOPTED : CHECK_SERVED;
+}
+
+static struct check_lun *
 learn(struct check *k, const char *name, const json_t *st)
 {
     for (size_t i = 0; i < k->nluns; i++) {
@@ -30,6 +42,8 @@ learn(struct check *k, const char *name, const json_t *st)
             field_print(l->id, sizeof l->id, "%s", field_text(st, "id"));
             l->size = (uint64_t)field_number(st, "size", 0);
         }
+        if (l->stage == CHECK_ADOPTING)
+            l->stage = stage_by_status(k, name, st);
         return l;
     }
     return NULL;
@@ -68,16 +82,16 @@ judge_array(const struct speaker *s, const struct check_lun *l,
         check_proof(s->k, l->config, &a);
 }
 
-static const struct check_lun *
+static struct check_lun *
 look_at_lun(const struct speaker *s, const json_t *st)
 {
-    const struct check_lun *l = learn(s->k, s->lun, st);
+    struct check_lun *l = learn(s->k, s->lun, st);
 
     if (l) {
         judge_identity(s, l, st);
         judge_array(s, l, json_object_get(st, "array"));
     } else {
-        check_add(s->k, CHECK_WARNING, s->lun,
+        check_add(s->k, CHECK_RISK, s->lun,
                   "Restart the process, or restore the LUN's section.",
                   "%s serves this LUN, but the configuration no longer lists "
                   "it for this host.",
@@ -88,12 +102,12 @@ look_at_lun(const struct speaker *s, const json_t *st)
 
 /* One finding for each LUN, however many peers and plugins it has. */
 static void
-judge_peers(const struct speaker *s, const struct check_lun *l,
-            const json_t *peers)
+judge_peers(const struct speaker *s, struct check_lun *l, const json_t *peers)
 {
     bool drain = l->config->fence == CONFIG_FENCE_DRAIN;
 
     JSON_EACH(peer, peers) {
+        l->has_standby |= field_is(peer, "state", "ready");
         if (field_is(peer, "same_lun", "unproven") &&
             field_is(peer, "state", "ready"))
             check_add(
@@ -133,7 +147,7 @@ static void
 look_at(struct check *k, const char *process, const json_t *answer)
 {
     const struct speaker plugin = {k, process, field_text(answer, "lun")};
-    const struct check_lun *l;
+    struct check_lun *l;
 
     judge_host(k, process, answer);
     if (field_is(answer, "process", "plugin")) {
@@ -160,13 +174,23 @@ add_causes(struct check *k, const json_t *causes)
     json_auto_t *earlier = json_copy(k->findings);
 
     json_array_clear(k->findings); /* the causes come first */
-    JSON_EACH(cause, causes)
-        JSON_EACH(name, json_object_get(cause, "about"))
+    JSON_EACH(cause, causes) {
+        const json_t *about = json_object_get(cause, "about");
+
+        for (size_t i = 0; field_is(cause, "cause", "bypass") && i < k->nluns;
+             i++)
+            k->luns[i].bypassed |= text_has(about, k->luns[i].config->name);
+        /* The other parts find these again. */
+        if (text_matches("^(setup|bypass|certificate)$",
+                         field_text(cause, "cause")))
+            continue;
+        JSON_EACH(name, about)
             check_add(k,
-                      field_is(cause, "status", "fail") ? CHECK_PROBLEM
+                      field_is(cause, "status", "fail") ? CHECK_UNSAVED
                                                         : CHECK_WARNING,
                       json_string_value(name), field_text(cause, "advice"),
                       "%s", field_text(cause, "text"));
+    }
     json_array_extend(k->findings, earlier);
 }
 

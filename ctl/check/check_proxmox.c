@@ -78,7 +78,7 @@ judge_former_base(struct check *k, const char *lun, const json_t *storages,
         return;
     former = text_format("%.*s", (int)strcspn(rest, ":"), rest);
     if (!json_object_get(storages, former))
-        check_add(k, CHECK_WARNING, lun,
+        check_add(k, CHECK_BYPASS, lun,
                   "Add that storage again. If the nodes log in without it, run "
                   "detour-proxmox disable and then enable.",
                   "Proxmox VE storage %s has lost its former base %s, which "
@@ -133,7 +133,7 @@ judge_storage(struct check *k, const char *lun, const json_t *storages,
         return true;
     }
     if (field_is(below, "type", "detour"))
-        check_add(k, CHECK_WARNING, lun, "Run detour-proxmox enable.",
+        check_add(k, CHECK_BYPASS, lun, "Run detour-proxmox enable.",
                   "Proxmox VE storage %s does not list this LUN, so its status "
                   "and the check before a migration ignore it.",
                   base_name);
@@ -276,7 +276,7 @@ judge_guests(struct check *k, const char *lun, const json_t *storages)
     unhooked_ids = text_join(unhooked, CHECK_NAMED_MAX);
     passing_ids = text_join(passing, CHECK_NAMED_MAX);
     if (*unhooked_ids)
-        check_add(k, CHECK_WARNING, lun,
+        check_add(k, CHECK_BYPASS, lun,
                   ENABLE_ADVICE " Only a guest with a disk in /dev/detour then "
                                 "needs the hook script.",
                   "Proxmox VE guests without detour's hook script: %s. After a "

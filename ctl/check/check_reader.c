@@ -67,12 +67,12 @@ check_reader(struct check *k, const char *file)
     snprintf(folder, sizeof folder, "%.*s", slash ? (int)(slash - file) : 1,
              slash ? file : ".");
     if (!may(&r, file, S_IRUSR))
-        check_add(k, CHECK_PROBLEM, READER,
+        check_add(k, CHECK_UNSAVED, READER,
                   "Run chmod 644 on it. The file holds no secrets.",
                   "The service cannot start, because its user cannot read %s.",
                   file);
     else if (*folder && !may(&r, folder, S_IXUSR))
-        check_add(k, CHECK_PROBLEM, READER, "Run chmod 755 on it.",
+        check_add(k, CHECK_UNSAVED, READER, "Run chmod 755 on it.",
                   "The service cannot start, because its user cannot enter %s.",
                   folder);
 }

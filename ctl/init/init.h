@@ -51,9 +51,6 @@ void init_multipath(struct plan *p, const struct config *c,
                     const json_t *undone);
 void init_lvm(struct plan *p, const struct config *c, const json_t *undone);
 
-/* init_udev_has - did an earlier run write udev rules for that LUN? */
-bool init_udev_has(const struct plan *p, const char *lun);
-
 /* init_udev_add - append the rules for the physical volumes of l to *rules.
  *
  * uuids lists them; NULL keeps those of the last run. */

@@ -253,7 +253,7 @@ move_lun(struct move *m, const struct config_lun *l, const json_t *links,
     m->both |= had && !disk && strstr(had + 1, accept);
     if (ours && !m->edit.lvm.devices)
         add_patterns(m, l, accept);
-    if (ours || (!disk && init_udev_has(m->p, l->name)))
+    if (ours || (!disk && lvm_rules_have(m->p->root, l->name)))
         init_udev_add(m->p, &m->rules, l, uuids);
     if (disk || had)
         return;

@@ -29,15 +29,6 @@ glob_for(const char *name)
     return glob;
 }
 
-bool
-init_udev_has(const struct plan *p, const char *lun)
-{
-    TEXT *text = text_read("%s" LVM_RULES_FILE, p->root);
-    TEXT *device = text_format("\"detour/%s\"", lun);
-
-    return text && strstr(text, device);
-}
-
 /* A snapshot of the LUN has the same UUIDs.  Until detour's device appears, LVM
  * would see no duplicate, and activate the volumes on the snapshot. */
 static void

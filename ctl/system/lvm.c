@@ -335,6 +335,15 @@ lvm_volumes_fini(struct lvm_volumes *v)
     free(v->at);
 }
 
+bool
+lvm_rules_have(const char *root, const char *lun)
+{
+    TEXT *text = text_read("%s" LVM_RULES_FILE, root);
+    TEXT *device = text_format("\"detour/%s\"", lun);
+
+    return text && strstr(text, device);
+}
+
 /* ---- the initramfs ------------------------------------------------------- */
 
 static bool

@@ -95,6 +95,9 @@ int lvm_volumes_init(struct lvm_volumes *v, const char *root,
                      const json_t *links, const struct config_lun *lun);
 void lvm_volumes_fini(struct lvm_volumes *v);
 
+/* lvm_rules_have - has init moved LVM to /dev/detour/LUN, by LVM_RULES_FILE? */
+bool lvm_rules_have(const char *root, const char *lun);
+
 /* lvm_initramfs_command - what rebuilds the initramfs with its copy of
  * /etc/lvm, as an argv; NULL if this host has no such initramfs. */
 const char *const *lvm_initramfs_command(const char *root);

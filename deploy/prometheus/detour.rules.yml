@@ -282,7 +282,29 @@ groups:
             failover. Set no_path_retry fail in multipath.conf.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourmapqueues
 
+      - alert: DetourBypassed
+        expr: max by (job, instance, lun) (detour_fault{aspect="bypass"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          cause: Volumes bypass detour
+          summary: >-
+            Volumes bypass detour for {{ $labels.lun }} on {{ $labels.instance }}
+          description: >-
+            They get I/O errors when the paths fail. Run `detourctl init` on the host.
+          runbook_url: https://example.org/detour/docs/monitoring.md#detourbypassed
+
       # ---- alerts about hosts and certificates -----------------------------
+      - alert: DetourSetupFault
+        expr: max by (job, instance) (detour_fault{aspect="setup"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Setup fault on {{ $labels.instance }}
+          description: >-
+            The next failover or restart may fail. Run `detourctl status` on the host.
+          runbook_url: https://example.org/detour/docs/monitoring.md#detoursetupfault
+
       - alert: DetourProxyAbsent
         expr: >-
           detour_build_info unless on (job, instance)
@@ -429,3 +451,15 @@ groups:
             rejects this host's, or is not a proxy. files: this host's TLS files
             are unreadable. Run `detourctl peers` on the host.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourlinkrefused
+
+      # Whatever keeps a host from passing has an alert.
+      - alert: DetourOtherFault
+        expr: >-
+          max by (job, instance, aspect) (detour_fault) unless on (job, instance)
+          ALERTS{alertname=~"Detour.+", alertname!="DetourOtherFault"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The check "{{ $labels.aspect }}" does not pass on {{ $labels.instance }}
+          description: Run `detourctl status` on the host for the cause.
+          runbook_url: https://example.org/detour/docs/monitoring.md#detourotherfault

@@ -437,3 +437,38 @@ tests:
               summary: "I/O is stalled for v on h1"
               description: "Neither the local paths nor a peer can reach the LUNs. VMs hang until one of them recovers. Run `detourctl status` on the host."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourqueueing
+
+  - name: each fault has one alert
+    interval: 1m
+    input_series:
+      - {series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="bypass",status="warn"}', values: "1x10"}
+      - {series: 'detour_fault{job="detour",instance="h2",lun="v",aspect="setup",status="warn"}', values: "1x10"}
+      - {series: 'detour_fault{job="detour",instance="h3",aspect="certificate",status="fail"}', values: "1x10"}
+    alert_rule_test:
+      - alertname: DetourBypassed
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, lun: v}
+            exp_annotations:
+              cause: Volumes bypass detour
+              summary: Volumes bypass detour for v on h1
+              description: "They get I/O errors when the paths fail. Run `detourctl init` on the host."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourbypassed
+      - {alertname: DetourSetupFault, eval_time: 1m, exp_alerts: []}
+      - alertname: DetourSetupFault
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h2}
+            exp_annotations:
+              summary: Setup fault on h2
+              description: "The next failover or restart may fail. Run `detourctl status` on the host."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detoursetupfault
+      - {alertname: DetourOtherFault, eval_time: 9m, exp_alerts: []}
+      - alertname: DetourOtherFault
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h3, aspect: certificate}
+            exp_annotations:
+              summary: The check "certificate" does not pass on h3
+              description: "Run `detourctl status` on the host for the cause."
+              runbook_url: https://example.org/detour/docs/monitoring.md#detourotherfault

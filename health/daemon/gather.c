@@ -23,9 +23,10 @@
 #include "health/daemon/summary.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
+#include "health/judge/survey.h"
 #include "lun/keys/hostlock.h"
 
-#define CERTS_INTERVAL_MS 60000
+#define SETUP_INTERVAL_MS 10000
 
 struct gather {
     /* fixed after gather_start */
@@ -35,7 +36,7 @@ struct gather {
 
     /* ask_processes' only */
     struct stamp file; /* the configuration's, when it was last read */
-    uint64_t certs_ms; /* when they are read next */
+    uint64_t setup_ms; /* when read_setup runs next */
     char units[UNITS_MAX][UNIT_NAME_MAX];
 
     /* ask_hosts' only, for each host */
@@ -188,22 +189,28 @@ locks_round(struct gather *g)
 }
 
 static void
-read_devices(struct gather *g)
+read_records(struct gather *g)
 {
     json_t *devices = device_record_list(g->config->rundir, "");
+    json_t *saved = survey_saved(g->config->rundir);
 
     SCOPED_LOCK(&g->lock);
+    json_decref(g->picture.saved);
+    g->picture.saved = saved;
     json_decref(g->picture.devices);
     g->picture.devices = devices;
 }
 
 static void
-read_certs(struct gather *g)
+read_setup(struct gather *g)
 {
     struct cert certs[CERTS_MAX];
     size_t n = certs_read(g->config, certs);
+    json_t *bypass = survey_bypass(g->config);
 
     SCOPED_LOCK(&g->lock);
+    json_decref(g->picture.bypass);
+    g->picture.bypass = bypass;
     memcpy(g->picture.certs, certs, n * sizeof certs[0]);
     g->picture.ncerts = n;
 }
@@ -211,15 +218,15 @@ read_certs(struct gather *g)
 static void
 look_around(struct gather *g)
 {
-    if (clock_ms() >= g->certs_ms) {
-        read_certs(g);
-        g->certs_ms = clock_ms() + CERTS_INTERVAL_MS;
+    if (clock_ms() >= g->setup_ms) {
+        read_setup(g);
+        g->setup_ms = clock_ms() + SETUP_INTERVAL_MS;
     }
     locks_round(g); /* first: who takes one has a socket by then */
     read_file(g);
     processes_round(g);
     units_round(g);
-    read_devices(g);
+    read_records(g);
 }
 
 static void *

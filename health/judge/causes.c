@@ -160,6 +160,8 @@ title(const json_t *check)
         {"statedir", "State directory of "},
         {"version", "Old code in "},
         {"certificate", "TLS file "},
+        {"setup", "Setup fault in "},
+        {"bypass", "Volumes bypass detour on "},
         {"vhost", "Stopped disk on "},
         {"vhost_setup", "Misconfigured disk on "},
         {"vhost_hosts", "Hosts disagree about a disk on "},
@@ -204,7 +206,8 @@ group_message(const json_t *group)
     struct outlook_words w;
 
     if (field_is(check, "aspect", "certificate") ||
-        field_is(check, "aspect", "device"))
+        field_is(check, "aspect", "device") ||
+        (field_is(check, "aspect", "setup") && !is_about_lun(check)))
         names_print(about, what);
     else
         names_count(about, is_about_lun(check) ? "LUNs" : "processes", what);

@@ -11,6 +11,7 @@
 #include "common/device_record.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge_answer.h"
+#include "health/judge/judge_setup.h"
 #include "health/judge/judge_vhost.h"
 
 /* The checks that follow are about this process or file. */
@@ -346,5 +347,6 @@ judge(const struct picture *p, const struct moment *now)
             check_left(&b, p->config->luns[i].name);
     for (size_t i = 0; i < p->ncerts; i++)
         check_cert(&b, &p->certs[i]);
+    judge_setup(&b);
     return b.checks;
 }

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "health/judge/fields.h"
+#include "health/judge/judge_setup.h"
 #include "health/judge/names.h"
 
 /* A negative time is not known. */
@@ -236,6 +237,7 @@ check_lun_status(struct bench *b, const char *lun, const json_t *status)
     check_registration(b, lun, status);
     check_reservation(b, lun, status);
     check_orphans(b, lun, status);
+    judge_setup_bypass(b, lun, status);
 }
 
 /* ---- a plugin ---------------------------------------------------------- */

@@ -51,6 +51,8 @@ picture_fini(struct picture *p)
     free_sources(p->processes, p->nprocesses);
     free_sources(p->hosts, p->nhosts);
     json_decref(p->devices);
+    json_decref(p->saved);
+    json_decref(p->bypass);
     free(p->units);
     free(p->held);
     config_destroy(p->newest);

@@ -70,7 +70,8 @@ struct picture {
     size_t nunits;
     struct picture_source *hosts; /* as in config, but for this one */
     size_t nhosts;
-    json_t *devices; /* as device_record_list has them; NULL: none */
+    json_t *devices;        /* as device_record_list has them; NULL: none */
+    json_t *saved, *bypass; /* as in survey.h; NULL: none */
     struct cert certs[CERTS_MAX];
     size_t ncerts;
     bool *held; /* as the LUNs in config: a process, or the kernel for one that

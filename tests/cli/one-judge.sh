@@ -50,17 +50,18 @@ exit_of() {
     echo $?
 }
 
+causes() { "$BUILD/detourctl" --config "$conf" --json status | jq .causes; }
 health_is() { get h1 /health && holds ".status == \"$1\""; }
 
-# state NAME LEVEL STATUS CHECK - what /health, the page and check say, how
+# state NAME LEVEL STATUS CHECK - what /health, the page, check and status say, how
 # status ends, how detour-proxy --check does
 state() {
     local said
     eventually health_is "$2"
     said=$(worst)
-    is "$1" "$(jq -r .status "$dir/body") $(page) ${said:-pass} $(
+    is "$1" "$(jq -r .status "$dir/body") $(page) ${said:-pass} $(causes | jq -r '.[0].status // "pass"') $(
         exit_of "$BUILD/detourctl" --config "$conf" status) $(
-        exit_of "$BUILD/detour-proxy" --config "$conf" --check)" "$2 $2 $2 $3 $4"
+        exit_of "$BUILD/detour-proxy" --config "$conf" --check)" "$2 $2 $2 $2 $3 $4"
 }
 
 well
@@ -111,6 +112,36 @@ well
 stop h1 proxy
 state "no proxy runs" warn 0 0
 start h1 proxy
+
+# ---- the periodic check: this host lacks the LUN's device ---------------------
+
+save() { "$BUILD/detourctl" --config "$conf" check --save || fail "check --save"; }
+saved() { causes | jq -r '.[] | select(.cause == "setup").text'; }
+reservation() {
+    change plugin-vm1-a ".lun_status.reservation.state = \"$1\""
+    change proxy ".luns[0].lun_status.reservation.state = \"$1\""
+}
+reservation pending && save
+is "an adoption raises no alarm" "$(saved)" ""
+well && VERDICT=lost plugin h1 vm1 a local && save
+is "an outage adds no finding" "$(saved)" ""
+well && save
+check "status reports the device" grep -q "vm1: the LUN's own device: No such file" <(saved)
+check "and a standby peer that refuses new connections" grep -q 'new connection' <(saved)
+state_of() { get h1 /status && [[ $(jq .causes "$dir/body") == "$(causes)" ]]; }
+check "detour-health has the same causes" eventually state_of
+before=$(saved)
+VERDICT=lost plugin h1 vm1 a local && save
+is "an outage removes no finding" "$(saved)" "$before"
+well
+for content in '{"monotonic_ms": -600000, "findings": []}' '[{'; do
+    echo "$content" >"$dir/h1/run/check.json"
+    change proxy '.uptime_s = 5'
+    is "an old or damaged result is no fault after a start" "$(saved)" ""
+    change proxy '.uptime_s = 700'
+    check "but later" grep -q 'no recent result' <(saved)
+done
+rm "$dir/h1/run/check.json"
 
 # files DETOUR-PKI-ARGUMENT... - others, which detour-health reads as it begins
 files() {

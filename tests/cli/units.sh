@@ -14,10 +14,9 @@ root=$dir/root
 SELINUX=0 deploy/install-units "$root" /usr || exit 1
 units=$root/usr/lib/systemd/system
 
-# without LINE - the units that have no such line; the one that lasts as long as a
-# shutdown has other things to do
+# without LINE - the units that have no such line; those that run once are left out
 without() {
-    (cd "$units" && grep -Lx -- "$1" detour-*.service | grep -v detour-down)
+    (cd "$units" && grep -Lx -- "$1" detour-*.service | grep -vE 'detour-(down|check)')
 }
 
 is "each is started again for as long as it takes" \

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The checks of the host's setup, from the facts of survey.h. */
+#include "health/judge/judge_setup.h"
+
+#include "health/judge/fields.h"
+#include "health/judge/names.h"
+
+/* detour-check.timer runs every minute, and a run may take five. */
+#define OVERDUE_S 600
+
+static void
+add_finding(struct bench *b, const char *about, const char *text,
+            const char *advice)
+{
+    const struct config_lun *l = config_lun(b->p->config, about);
+    char reason[700];
+
+    /* Without the device's name, many LUNs have one cause. */
+    names_mask(text, l ? l->device : "", "the LUN's own device", reason,
+               sizeof reason);
+    b->source = l ? "detour-check" : about;
+    b->heard_ms = 0;
+    bench_add(b, &(struct check){.lun = l ? about : NULL,
+                                 .aspect = "setup",
+                                 .level = LEVEL_WARN,
+                                 .reason = reason,
+                                 .advice = advice,
+                                 .later = true});
+}
+
+void
+judge_setup(struct bench *b)
+{
+    const struct picture_source *proxy = picture_find(b->p, "proxy");
+    double age_s = field_number(b->p->saved, "age_s", -1);
+
+    JSON_EACH(f, json_object_get(b->p->saved, "findings"))
+        add_finding(b, field_text(f, "about"), field_text(f, "text"),
+                    field_text(f, "advice"));
+    /* The timer starts with the proxy. */
+    if (b->p->saved && (age_s < 0 || age_s > OVERDUE_S) && proxy &&
+        field_number(proxy->answer, "uptime_s", 0) > OVERDUE_S)
+        add_finding(b, "detour-check",
+                    "The periodic check has no recent result, so wrong "
+                    "settings go unnoticed.",
+                    "See why: systemctl status detour-check.timer "
+                    "detour-check.service");
+}
+
+void
+judge_setup_bypass(struct bench *b, const char *lun, const json_t *status)
+{
+    const json_t *volumes = json_object_get(b->p->bypass, lun);
+    char names[NAMES_TEXT_MAX], text[NAMES_TEXT_MAX + 100];
+
+    if (json_array_size(volumes) == 0 ||
+        !field_is(json_object_get(status, "reservation"), "state", "reserved"))
+        return;
+    field_print(text, sizeof text,
+                "they get I/O errors when the paths fail or this host is "
+                "fenced: %s",
+                names_print(volumes, names));
+    bench_add(b,
+              &(struct check){
+                  .lun = lun,
+                  .aspect = "bypass",
+                  .level = LEVEL_WARN,
+                  .value = json_integer((json_int_t)json_array_size(volumes)),
+                  .unit = "volumes",
+                  .reason = text,
+                  .advice = "Run detourctl init, and then the commands that "
+                            "it prints. The volumes can stay in use.",
+              });
+}
