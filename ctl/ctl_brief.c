@@ -158,6 +158,10 @@ protection(const json_t *lun)
         return "pending";
     if (field_is(reservation, "state", "disabled"))
         return field_true(reservation, "held") ? "held" : "none";
+    /* Without paths, a missing key is part of the failover. */
+    if (field_is(reservation, "state", "reserved") &&
+        field_is(json_object_get(lun, "verdict"), "state", "lost"))
+        return "reserved";
     if (!field_is(r, "state", "registered"))
         return field_text(r, "state");
     return field_has(r, "key") ? "reserved" : "drain";

@@ -43,6 +43,8 @@ is_redirected(const struct ctl *c, const json_t *status, char **text)
     if (field_is(route, "phase", "redirected") && field_true(route, "manual") &&
         (!c->host || strcmp(c->host, peer) == 0)) {
         *text = text_format("redirected through %s", peer);
+        if (c->for_s)
+            text_append(text, "; this ends by itself in %u s", c->for_s);
         return true;
     }
     *text =

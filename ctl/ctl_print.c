@@ -147,7 +147,11 @@ print_lun(FILE *f, const json_t *lun)
     fprintf(f, "\n");
     print_label(f, "registration", "");
     print(f, json_object_get(lun, "registration"),
-          "{*state}, number {number}, key {key}\n");
+          "{*state}, number {number}, key {key}");
+    if (field_is(verdict, "state", "lost") &&
+        !field_is(json_object_get(lun, "registration"), "state", "registered"))
+        fputs(" (expected while all paths are down)", f);
+    fputc('\n', f);
     print_reservation(f, json_object_get(lun, "reservation"));
     print_label(f, "device", "");
     print(f, lun,

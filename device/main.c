@@ -465,10 +465,9 @@ leave(struct device *d)
         return;
     e = d->driver->leave(d->number, d->mark, &d->by);
     if (e == -EBUSY)
-        log_warning(
-            "%s: /dev/%s is in use and was not removed. Remove it later "
-            "with detour-device --end %s.",
-            d->name, d->mark, d->name);
+        log_warning("%s: /dev/%s is in use and was not removed. The next start "
+                    "of this service takes it over.",
+                    d->name, d->mark);
     else if (e < 0)
         log_error("%s: cannot remove /dev/%s: %s", d->name, d->mark,
                   strerror(-e));

@@ -273,12 +273,13 @@ settle_info(struct link *k, uint64_t now)
     }
     if (now >= k->deadline_ms) {
         k->kind = LINK_FAIL_UNREACHABLE;
-        set_failure(k,
-                    k->proven
-                        ? "NBD_OPT_INFO was not answered"
-                        : "connected, but large packets appear to be dropped "
-                          "(compare the MTUs): NBD_OPT_INFO was not answered",
-                    k->opt.link_timeout_ms);
+        set_failure(
+            k,
+            k->proven
+                ? "NBD_OPT_INFO was not answered"
+                : "connected, but the peer may be overloaded, or large packets "
+                  "may be dropped (MTU): NBD_OPT_INFO was not answered",
+            k->opt.link_timeout_ms);
     }
     k->wake_ms = k->deadline_ms;
     return false;

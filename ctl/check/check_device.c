@@ -214,11 +214,11 @@ judge_reservation(struct check *k, const struct config_lun *l,
                   "The reservations of %s cannot be read: %s", l->device,
                   strerror(-d->pr_error));
     else if (d->wrong_type)
-        check_add(
-            k, CHECK_PROBLEM, l->name,
-            "Find out which initiator holds it. sg_persist --clear removes it.",
-            "%s has a reservation of a type that detour cannot use.",
-            l->device);
+        check_add(k, CHECK_PROBLEM, l->name,
+                  "Find out which initiator holds it, and release it there. "
+                  "Another cluster may depend on it.",
+                  "%s has a reservation of a type that detour cannot use.",
+                  l->device);
     else if (d->foreign_key)
         check_add(k, CHECK_PROBLEM, l->name,
                   "Find out what else uses reservations on the LUN, such as "

@@ -83,9 +83,9 @@ judge_copies(struct check *k, const char *lun, const struct lvm *lvm,
         if (field_is(pv, "pv_uuid", v->uuid) &&
             strcmp(name, v->detour.name) != 0)
             check_add(k, CHECK_PROBLEM, lun,
-                      "If it is a snapshot or clone, unmap it, or give it new "
-                      "UUIDs with vgimportclone. Otherwise reject it in LVM's "
-                      "filter.",
+                      "If it has the LUN's WWID, reject it in LVM's filter. "
+                      "Only if it is a snapshot or clone, unmap it, or give it "
+                      "new UUIDs with vgimportclone.",
                       "%s has the same LVM physical volume UUID as %s. LVM "
                       "can refuse to activate volumes while it sees both.",
                       field_text(pv, "pv_name"), v->detour.path);

@@ -191,7 +191,7 @@ groups:
           summary: >-
             All paths down for {{ $labels.lun }} on {{ $labels.instance }}
           description: >-
-            Check the host's storage ports, cables and switches with `detourctl paths`.
+            Check the host's links, its mapping on the array and its initiator name: `detourctl paths`.
             DetourQueueing fires as well if VMs are stalled.
           runbook_url: https://example.org/detour/docs/monitoring.md#detourpathslost
 

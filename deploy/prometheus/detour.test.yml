@@ -191,7 +191,7 @@ tests:
             exp_annotations:
               cause: All paths down
               summary: "All paths down for v on h1"
-              description: "Check the host's storage ports, cables and switches with `detourctl paths`. DetourQueueing fires as well if VMs are stalled."
+              description: "Check the host's links, its mapping on the array and its initiator name: `detourctl paths`. DetourQueueing fires as well if VMs are stalled."
               runbook_url: https://example.org/detour/docs/monitoring.md#detourpathslost
       - {alertname: DetourPathsLost, eval_time: 3m, exp_alerts: []}
 

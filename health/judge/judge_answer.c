@@ -7,6 +7,7 @@
 #include "health/judge/fields.h"
 #include "health/judge/judge_setup.h"
 #include "health/judge/names.h"
+#include "health/judge/outlook.h"
 
 /* A negative time is not known. */
 static json_t *
@@ -26,16 +27,15 @@ warn_of(struct check *c, const char *reason, const char *advice)
 /* ---- what plugin and proxy have in common ------------------------------ */
 
 static const char *
-advice_on_paths(const json_t *verdict)
+advice_on_paths(const json_t *verdict, const json_t *paths)
 {
     if (field_is(verdict, "state", "lost"))
-        return "Check this host's storage ports, cables and switches: "
-               "detourctl paths";
-    if (field_is(verdict, "state", "slow"))
-        return "Check the load on the array and the SAN: detourctl paths";
+        return OUTLOOK_CHECK_PATHS;
     if (field_has(verdict, "paths_removed"))
         return "Restore the missing paths. If they were removed on purpose: "
                "detourctl accept-paths";
+    if (!field_find(paths, "state", "failed"))
+        return OUTLOOK_CHECK_LOAD;
     return "Restore the failed path before another one fails: detourctl paths";
 }
 
@@ -50,7 +50,7 @@ check_paths(struct bench *b, const char *lun, const json_t *status)
         .level = field_is(verdict, "state", "good") ? LEVEL_PASS : LEVEL_WARN,
         .unit = "good paths",
         .reason = field_text(verdict, "reason"),
-        .advice = advice_on_paths(verdict),
+        .advice = advice_on_paths(verdict, paths),
         .since_s = seconds(field_number(verdict, "since_s", -1)),
     };
 
@@ -151,7 +151,7 @@ check_registration(struct bench *b, const char *lun, const json_t *status)
                 "It registers again when its paths work: detourctl paths");
     else if (!field_is(r, "state", "registered") && needs_key(b->p, lun))
         warn_of(&c, "fence = pr, but this host's key is not on the LUN",
-                "The process logs why the array refuses the key. If the "
+                "If this lasts, the process logs why. Only if the "
                 "array has no reservations, set fence = drain on all hosts.");
     else if (field_true(r, "unfenced_path") &&
              !field_is(json_object_get(status, "verdict"), "state", "good"))

@@ -9,9 +9,6 @@
 #include "health/judge/judge.h"
 #include "health/judge/names.h"
 
-#define CHECK_PATHS                                                            \
-    "Check this host's storage ports, cables and switches: detourctl paths"
-
 /* Fields in braces are those of facts(). */
 static const struct {
     const char *name, *text, *advice;
@@ -19,7 +16,8 @@ static const struct {
     [OUTLOOK_ARRAY_DOWN] =
         {"array_down",
          "All paths down for {what} on every host. I/O is stalled{stall}.",
-         "Check the array and the SAN switches."},
+         "Check the array and the SAN switches, and that no two hosts have the "
+         "same initiator name."},
     [OUTLOOK_NO_ROUTE] =
         {"no_route",
          "All paths down for {what}, and no peer has taken over ({obstacle}). "
@@ -47,11 +45,11 @@ static const struct {
         {"paths_down",
          "All paths down for {what} ({since}). I/O is redirected through "
          "{peers}.",
-         CHECK_PATHS},
+         OUTLOOK_CHECK_PATHS},
     [OUTLOOK_PATHS_SLOW] =
         {"paths_slow",
          "Slow paths to {what}. I/O is redirected through {peers} ({since}).",
-         CHECK_PATHS},
+         OUTLOOK_CHECK_LOAD},
     [OUTLOOK_DAMPED] =
         {"damped",
          "Flap damping prevents failback of {what}. I/O is redirected through "
@@ -60,7 +58,7 @@ static const struct {
     [OUTLOOK_MANUAL] =
         {"manual",
          "I/O to {what} is redirected manually through {peers} ({since}).",
-         "To fail back: detourctl return {lun}"},
+         "{expiry}To fail back: detourctl return {lun}"},
     [OUTLOOK_FAILBACK_DUE] =
         {"failback_due",
          "I/O to {what} is redirected through {peers} ({since}), and local "
@@ -274,6 +272,17 @@ hold_down(const json_t *plugins)
     return span(left_s, "Failback is automatic in ", " if the paths stay up.");
 }
 
+/* Of manual redirects; nothing unless all of them have a time limit. */
+static json_t *
+expiry(const json_t *plugins)
+{
+    JSON_EACH(plugin, plugins)
+        if (!field_has(json_object_get(plugin, "route"), "manual_left_s"))
+            return json_string("");
+    return span(largest(plugins, "route", "manual_left_s", 0),
+                "The redirect ends by itself in ", ". ");
+}
+
 /* Durations are the longest of the group; reasons are those of its first. */
 static json_t *
 facts(const json_t *plugins, const json_t *luns)
@@ -287,8 +296,9 @@ facts(const json_t *plugins, const json_t *luns)
 
     names_count(luns, "LUNs", what);
     return json_pack(
-        "{s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:s}", "what", what,
-        "lun", json_string_value(json_array_get(luns, 0)), "reason",
+        "{s:o, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:s}",
+        "expiry", expiry(plugins), "what", what, "lun",
+        json_string_value(json_array_get(luns, 0)), "reason",
         field_text(json_object_get(first, "route"), "reason"), "since",
         span(largest(plugins, "route", "since_s", 0), "", ""), "hold_down",
         hold_down(plugins), "stall",

@@ -9,6 +9,13 @@
 
 #define OUTLOOK_MAX 1100
 
+/* The advice for paths that are down, and for those that are slow. */
+#define OUTLOOK_CHECK_PATHS                                                    \
+    "Check this host's links, its mapping on the array, and that its "         \
+    "initiator name is unique: detourctl paths"
+#define OUTLOOK_CHECK_LOAD                                                     \
+    "Check the load on the array and the SAN: detourctl paths"
+
 /* The worst first. */
 enum outlook_kind {
     OUTLOOK_ARRAY_DOWN,   /* stalled: no host has a path */

@@ -217,8 +217,8 @@ ping(struct iscsi_path *p)
            iscsi_path_poll(p, until_ms) == 0)
         ;
     err = iscsi_login_wait(p, iscsi_path_delivers(p) ? ISCSI_BUSY_NOP_MS : 0,
-                           "large packets appear to be dropped (compare the "
-                           "MTUs): ping of 4096 bytes");
+                           "the target may be overloaded, or large packets may "
+                           "be dropped (MTU): ping of 4096 bytes");
     if (!err)
         iscsi_path_pinged(p, sent_ms);
     return err;

@@ -98,6 +98,20 @@ kill -STOP "${PIDS[h1/plugin-vm1-a]}"
 state "a process hangs" fail 1 0
 kill -CONT "${PIDS[h1/plugin-vm1-a]}"
 
+# ---- advice ------------------------------------------------------------------
+
+brief() { "$BUILD/detourctl" --config "$conf" --brief status; }
+VERDICT=degraded plugin h1 vm1 a local
+check "without a failed path, none is to be restored" grep -q 'Check the load' <(brief)
+change plugin-vm1-a '.lun_status.paths[0].state = "failed"'
+check "with one, it is" grep -q 'Restore the failed path' <(brief)
+VERDICT=lost plugin h1 vm1 a redirected 5 0 cut '"h2"'
+change plugin-vm1-a '.lun_status.registration.state = "unregistered"'
+check "a failover shows no second fault" grep -q '^vm1 .* reserved ' <(brief)
+plugin h1 vm1 a redirected 5 0 order '"h2"'
+change plugin-vm1-a '.route += {manual: true, manual_left_s: 30}'
+check "a timed redirect says when it ends" grep -q 'by itself in 30 s' <(brief)
+
 # ---- what is felt later ------------------------------------------------------
 
 PEER_STATE='not ready' plugin h1 vm1 a local

@@ -276,6 +276,7 @@ test_link_info_unanswered_reconnects(void **state)
     eventually(state_of(f->link) == LINK_PARKED);
     assert_int_equal(status_of(f->link).info_ms, 0);
     assert_non_null(strstr(status_of(f->link).error, "large packets"));
+    assert_non_null(strstr(status_of(f->link).error, "overloaded"));
     assert_true(status_of(f->link).silent);
     f->peer->on_info = PEER_ANSWERS;
     eventually(status_of(f->link).would_serve);

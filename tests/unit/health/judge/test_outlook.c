@@ -42,11 +42,13 @@ test_outlook_of_vms_that_wait(void **state)
     expect("'route': {'phase': 'opening'}, 'queue': {'oldest_held_ms': 19600}, "
            "'peers': [" BLIND "], " LOST,
            "All paths down for vmstore on every host. I/O is stalled (20 s). "
-           "Check the array and the SAN switches.");
+           "Check the array and the SAN switches, and that no two hosts have "
+           "the same initiator name.");
     expect("'route': {'phase': 'queueing'}, 'peers': [{'host': 'b', 'reason': "
            "'not serving: a request failed with a path error'}], " LOST,
            "All paths down for vmstore on every host. I/O is stalled. "
-           "Check the array and the SAN switches.");
+           "Check the array and the SAN switches, and that no two hosts have "
+           "the same initiator name.");
     expect("'route': {'phase': 'queueing'}, 'queue': {'oldest_held_ms': 1500}, "
            "'peers': [" BLIND ", " GONE "], " LOST,
            "All paths down for vmstore, and no peer has taken over (c: not "
@@ -73,7 +75,8 @@ test_outlook_follows_a_peers_cause_and_not_its_text(void **state)
     expect("'route': {'phase': 'queueing'}, 'peers': [{'host': 'b', 'cause': "
            "'no_paths', 'reason': 'any words'}], " LOST,
            "All paths down for vmstore on every host. I/O is stalled. "
-           "Check the array and the SAN switches.");
+           "Check the array and the SAN switches, and that no two hosts have "
+           "the same initiator name.");
     expect("'route': {'phase': 'queueing'}, 'peers': [{'host': 'b', 'cause': "
            "'refused', 'reason': 'not serving: no path'}], " LOST,
            "All paths down for vmstore, and no peer has taken over (b: not "
@@ -95,8 +98,8 @@ test_outlook_of_vms_that_run(void **state)
         "'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 190}, " READY
         ", " LOST,
         "All paths down for vmstore (3 min). I/O is redirected through b. "
-        "Check this host's storage ports, cables and switches: detourctl "
-        "paths");
+        "Check this host's links, its mapping on the array, and that its "
+        "initiator name is unique: detourctl paths");
     expect("'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5, "
            "'manual': true}, " READY ", " GOOD,
            "I/O to vmstore is redirected manually through b (5.0 s). To fail "
@@ -104,7 +107,7 @@ test_outlook_of_vms_that_run(void **state)
     expect("'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5}, " READY
            ", 'lun_status': {'verdict': {'state': 'slow'}}",
            "Slow paths to vmstore. I/O is redirected through b (5.0 s). Check "
-           "this host's storage ports, cables and switches: detourctl paths");
+           "the load on the array and the SAN: detourctl paths");
 }
 
 static void
