@@ -14,6 +14,7 @@ int ctl_show_watch(struct ctl *c);
 int ctl_show_cluster(struct ctl *c);
 int ctl_show_events(struct ctl *c);
 int ctl_check(struct ctl *c);
+int ctl_report(struct ctl *c);
 
 /* These make processes act, and wait for the result. */
 int ctl_order_redirect(struct ctl *c);

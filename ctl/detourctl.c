@@ -73,6 +73,7 @@ static const struct command {
     {"peers", ctl_show_peers, 0, 1, PLUGINS, false},
     {"events", ctl_show_events, 0, 1, PLUGINS | FOLLOW, false},
     {"check", ctl_check, 0, 0, JSON | SYSROOT | SAVE, false},
+    {"report", ctl_report, 0, 1, 0, false},
     {"config", run_config, 0, 0, 0, false},
     {"redirect", ctl_order_redirect, 1, 2, PLUGINS | FOR, false},
     {"return", ctl_order_return, 1, 1, PLUGINS, false},

@@ -22,6 +22,8 @@ static const struct entry {
      "peers vmstore", NULL},
     {"events", "[LUN]", "show state changes and their reasons",
      "events --follow", NULL},
+    {"report", "[FILE]", "write one file for a bug report",
+     "report /tmp/h1.txt", NULL},
     {"redirect", "LUN [PEER]", "fail over manually, until return",
      "redirect vmstore h2 --for 30m", "for maintenance"},
     {"return", "LUN", "fail back to the local paths", "return vmstore", NULL},

@@ -34,8 +34,8 @@ replace_etc(const char *etc)
                  NULL) == 0;
 }
 
-static void
-become(const struct tool *t, int out, int err)
+void
+tool_exec(const struct tool *t, int out, int err)
 {
     const char *path = getenv("PATH");
     int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
@@ -102,7 +102,7 @@ tool_run(const struct tool *t, char **text)
     int status = 0, result = -EIO;
 
     if (pid == 0)
-        become(t, out, err);
+        tool_exec(t, out, err);
     if (pid > 0)
         status = tool_wait(pid, pid, clock_ms() + TOOL_TIMEOUT_MS);
     if (status != 0 && status != t->also_good) {

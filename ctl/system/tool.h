@@ -28,6 +28,10 @@ struct tool {
  */
 int tool_run(const struct tool *t, char **text);
 
+/* tool_exec - in a child: become t, with these descriptors as its standard
+ * output and error.  It exits with 127 if t is not installed. */
+_Noreturn void tool_exec(const struct tool *t, int out, int err);
+
 /* tool_wait - the exit status of a child, as a shell reports it.
  *
  * errors:  -ETIMEDOUT at the deadline; victim, as in kill(2), was killed
