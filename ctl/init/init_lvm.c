@@ -22,7 +22,7 @@ struct move {
     json_t *wanted;       /* the paths of each device that must pass it */
     json_t *unwanted;     /* and of each that must not */
     json_t *moved;        /* kernel names of physical volumes: [own, ours] */
-    bool both;            /* an earlier run needed both filters */
+    bool both;            /* the patterns go into both filters */
     bool listed;          /* the devices file names a device of detour */
 };
 
@@ -186,6 +186,10 @@ adopt(struct move *m, const struct lvm_volume *v)
         swap_entry(m, &v->direct, &v->detour);
         m->listed = true;
     }
+    /* The second filter survives a replaced lvm.conf.  But Proxmox VE would
+     * reject nbd devices again, and the volume group would then vanish. */
+    m->both |= !text_starts(v->detour.name, "nbd") ||
+               lvm_accepts(&m->edit.lvm, v->detour.paths);
     json_array_append(m->wanted, v->detour.paths);
     json_array_append(m->unwanted, v->direct.paths);
     TEXT_EACH(group, v->direct.active)

@@ -195,13 +195,24 @@ try_lists(struct lvm_edit *e, int file, const char *key, const char *words,
 }
 
 static bool
-try_section(struct lvm_edit *e, int file, const char *key, const json_t *wanted)
+try_section(struct lvm_edit *e, int file, const char *key,
+            const json_t *setting, const json_t *wanted)
 {
-    TEXT *value =
-        text_need(json_dumps(json_object_get(wanted, key), JSON_ENCODE_ANY));
+    TEXT *value = text_need(json_dumps(setting, JSON_ENCODE_ANY));
     TEXT *line = text_format("\ndevices { %s = %s }" MARK "\n", key, value);
 
     return try_insert(e, file, strlen(e->texts[file]), line, wanted);
+}
+
+/* LVM warns in every command about a key that one file sets twice. */
+static bool
+try_local(struct lvm_edit *e, const char *key, const json_t *setting,
+          const json_t *wanted)
+{
+    TEXT *assignment = text_format("(^|\n)[^#\n]*\\<%s", key);
+
+    return !text_matches(assignment, e->texts[LVM_EDIT_LOCAL]) &&
+           try_section(e, LVM_EDIT_LOCAL, key, setting, wanted);
 }
 
 bool
@@ -216,11 +227,14 @@ lvm_edit_prepend(struct lvm_edit *e, const char *key, const json_t *patterns)
 
     json_array_extend(list, old);
     json_object_set(wanted, key, list);
+    /* LVM joins the two files' filter, but not their global_filter. */
+    if (strcmp(key, "filter") == 0 && try_local(e, key, patterns, wanted))
+        return true;
     if (json_object_get(e->lvm.settings, key))
         done = try_lists(e, LVM_EDIT_LOCAL, key, first, wanted) ||
                try_lists(e, LVM_EDIT_MAIN, key, first, wanted);
     else
-        done = try_section(e, LVM_EDIT_MAIN, key, wanted);
+        done = try_section(e, LVM_EDIT_MAIN, key, patterns, wanted);
     return done || plan_fail(e->p,
                              "cannot extend LVM's %s: make it a list in "
                              "brackets that begins with %s",
@@ -231,13 +245,10 @@ bool
 lvm_edit_set(struct lvm_edit *e, const char *key, const char *value)
 {
     json_auto_t *wanted = text_need(json_deep_copy(e->lvm.settings));
-    TEXT *assignment = text_format("(^|\n)[^#\n]*%s", key);
 
     json_object_set_new(wanted, key, json_loads(value, JSON_DECODE_ANY, NULL));
-    /* LVM warns in every command about a key that one file sets twice. */
     return json_equal(wanted, e->lvm.settings) ||
-           (!text_matches(assignment, e->texts[LVM_EDIT_LOCAL]) &&
-            try_section(e, LVM_EDIT_LOCAL, key, wanted)) ||
+           try_local(e, key, json_object_get(wanted, key), wanted) ||
            plan_fail(e->p, "set %s = %s in /etc/lvm/%s first", key, value,
                      names[LVM_EDIT_LOCAL]);
 }

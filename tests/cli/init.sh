@@ -272,8 +272,12 @@ cp "$ROOT/etc/lvm/lvm.conf" "$DIR/one-line"
 for edit in 's/global_filter.*/global_filter = [ "r|rbd|" ]/' 's/global_filter/# &/'; do
     sed "$edit" "$DIR/one-line" >"$ROOT/etc/lvm/lvm.conf"
     check "lvm.conf stays valid after $edit" lvm config --config 'log { verbose = 0 }'
-    check "check reports the lost filter" grep -q 'no failover' <(lvm_findings)
+    is "and lvmlocal.conf keeps LVM on detour" "$(lvm_findings)" ""
 done
+put /etc/lvm/lvm.conf 'devices { filter = [ "r|later|" ] }'
+check "it hides no filter of lvm.conf" grep -q 'detour.*later' <(lvm config --mergedconfig devices/filter)
+rm "$ROOT/etc/lvm/lvmlocal.conf"
+check "check reports the loss of both" grep -q 'no failover' <(lvm_findings)
 sed 's/\[ \(.*\), "r|zd|"/[\n\t\t\1, # detourctl init\n "r|zd|"/' "$DIR/one-line" >"$ROOT/etc/lvm/lvm.conf"
 apply
 check "the three lines of 0.2.0 become one" cmp "$DIR/one-line" "$ROOT/etc/lvm/lvm.conf"
