@@ -67,6 +67,23 @@ largest(json_t *answers)
     return size;
 }
 
+/* Linux resizes an NVMe namespace by itself, so some sizes may be new already. */
+static double
+smallest(json_t *answers, double size)
+{
+    const char *host;
+    json_t *a;
+
+    json_object_foreach(answers, host, a) {
+        double lun = field_number(a, "size", 0);
+        double device = field_number(a, "device", 0);
+
+        size = MIN(size, lun > 0 ? lun : size);
+        size = MIN(size, device > 0 ? device : size);
+    }
+    return size;
+}
+
 /* What a host still lacks for that size, or "". */
 static const char *
 lag(const json_t *answer, double size)
@@ -168,7 +185,11 @@ ctl_grow(struct ctl *c)
                l->name);
         return CTL_NOT_AS_WANTED;
     }
-    printf("%s: %.0f MiB on all hosts (before: %.0f MiB)\n", l->name,
-           size / MIB, largest(before) / MIB);
+    if (smallest(before, size) < size)
+        printf("%s: %.0f MiB on all hosts (before: %.0f MiB)\n", l->name,
+               size / MIB, smallest(before, size) / MIB);
+    else
+        printf("%s: %.0f MiB on all hosts (they had this size already)\n",
+               l->name, size / MIB);
     return CTL_AS_WANTED;
 }

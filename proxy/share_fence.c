@@ -122,7 +122,8 @@ run(void *opaque)
         err = try_fence(s, &left, &due);
     while (pause_for_retry(s, f, err));
     SCOPED_LOCK(&s->lock);
-    f->error = err;
+    /* Without a path this host is unregistered, which is no conflict. */
+    f->error = err == -EBADE && s->pathless ? -ENOLINK : err;
     f->sent = due != 0;
     f->ended_ms = clock_ms();
     s->fencing = NULL;
@@ -256,7 +257,9 @@ report_fence(const struct share_fence *f)
                      : f->error   ? "failed"
                                   : "done",
                      "age_s", age(f->began_ms, CLOCK_NEVER), "error",
-                     f->error ? lun_error_text(f->error) : NULL);
+                     f->error == -EBADE ? "its own key is not registered"
+                     : f->error         ? lun_error_text(f->error)
+                                        : NULL);
 }
 
 json_t *

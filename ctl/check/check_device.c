@@ -42,6 +42,7 @@ struct found {
     bool wrong_type; /* reserved, in a way that is not ours */
     bool resets;     /* each fence takes a LUN RESET */
     bool mute;       /* which tells nobody whose commands it has ended */
+    bool cached;     /* it has a volatile write cache */
     uint64_t foreign_key;
     struct lun_array array;
 };
@@ -97,7 +98,8 @@ look_at_resets(struct found *d, int fd, const char *statedir)
     uint8_t data[255];
     int n = sg_inquire(fd, data);
 
-    d->array = n > 0 ? kept_names(data, (size_t)n) : nvme_names(d->name);
+    if (n > 0)
+        d->array = kept_names(data, (size_t)n);
     d->resets = n > 0 && quirk_partial_abort(data, (size_t)n, d->id, statedir);
     n = sg_read(fd, sense, sizeof sense, data, sizeof data);
     d->mute = n >= 4 + 6 && (data[4] & 0x3f) == 0x0a && !(data[4 + 5] & 0x40);
@@ -126,6 +128,8 @@ look(int to, const struct config_lun *l, const struct config *c)
         d.paths = device_count_paths(device);
         memcpy(d.name, device->name, sizeof d.name);
         memcpy(d.id, device->id, sizeof d.id);
+        d.cached = device->facts.write_cache;
+        d.array = nvme_names(d.name);
         if (!d.file && !device->multipath)
             sysfs_each(d.name, "holders", look_at_holder, &d);
         if (!d.file && l->fence == CONFIG_FENCE_PR) {
@@ -232,7 +236,8 @@ static void
 judge_resets(struct check *k, const struct config_lun *l, const struct found *d)
 {
     static const char mute_advice[] =
-        "Set TAS in the Control mode page, on the array or with sdparm. "
+        "Set TAS in the Control mode page, on the array or with sdparm --set "
+        "TAS=1 --save. "
         "Otherwise lower /sys/block/sd*/device/timeout.";
 
     if (d->resets)
@@ -278,6 +283,14 @@ check_proof(struct check *k, const struct config_lun *l,
                   "Single failed paths are not fenced: its array, %s %s, has "
                   "not passed the rule path-fence.",
                   a->vendor, a->product);
+    if (proof.no_aptpl)
+        check_add(
+            k, CHECK_NOTE, l->name,
+            "Enable persistent reservations through power loss (APTPL), if the "
+            "array has such a setting.",
+            "Its array, %s %s, loses all keys when it restarts. Fenced hosts "
+            "can then write until detour has reserved the LUN again.",
+            a->vendor, a->product);
     if (proof.state == KEPT_FIT)
         return;
     if (proof.state == KEPT_UNFIT)
@@ -313,6 +326,27 @@ judge_fence(struct check *k, const struct config_lun *l, const struct found *d)
     if (quirk_is_lio(d->array.vendor, d->id))
         check_lio(k, l->name, d->name);
     check_proof(k, l, &d->array);
+}
+
+/* Linux's target and SPDK always report a cache, and flush the whole device below
+ * the namespace. */
+static void
+judge_cache(struct check *k, const struct config_lun *l, const struct found *d)
+{
+    if (!d->cached || strcmp(d->array.vendor, "NVMe") != 0)
+        return;
+    if (quirk_is_linux_nvme(&d->array) || quirk_is_spdk(&d->array))
+        check_add(k, CHECK_NOTE, l->name, "",
+                  "%s reports a volatile write cache. On this target a flush "
+                  "covers the writes of all hosts, as a failover requires.",
+                  l->device);
+    else
+        check_add(k, CHECK_WARNING, l->name,
+                  "Disable the cache on the array, or ask the vendor whether a "
+                  "flush covers all controllers.",
+                  "%s has a volatile write cache. A flush after a failover may "
+                  "miss earlier writes.",
+                  l->device);
 }
 
 static void
@@ -353,6 +387,7 @@ judge_device(struct check *k, struct check_lun *lun, const struct found *d)
             "Remove paths, in the zoning or on the array.",
             "%s has %zu paths. detour does not use a device with more than %d.",
             l->device, d->paths, LUN_PATH_MAX);
+    judge_cache(k, l, d);
     judge_fence(k, l, d);
 }
 

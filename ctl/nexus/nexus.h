@@ -35,6 +35,9 @@ struct nexus_command {
     void *data;
     size_t len;
     bool writes; /* data goes to the LUN */
+    /* A SCSI disk of the kernel's gets PERSISTENT RESERVE OUT through the calls
+     * that detour makes (lun/disk/pr_block.h), unless this is set. */
+    bool verbatim;
 
     /* the answer */
     bool done;
@@ -58,6 +61,11 @@ struct nexus_command {
  */
 int nexus_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX],
                 int *claim, char why[200]);
+
+/* nexus_url - the iscsi:// device for one of those names; "" if it is no disk of
+ * open-iscsi. */
+#define NEXUS_URL_MAX 320
+void nexus_url(const char *path, char url[NEXUS_URL_MAX]);
 
 /* nexus_open - over the path of that number, from 0.
  *

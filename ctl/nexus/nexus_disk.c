@@ -16,14 +16,19 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/bytes.h"
 #include "common/thread.h"
 #include "lun/disk/nvme.h"
+#include "lun/disk/pr_block.h"
+#include "lun/disk/pr_wire.h"
 #include "lun/disk/sg.h"
 #include "lun/disk/sysfs.h"
 #include "ctl/nexus/nexus_impl.h"
 #include "ctl/nexus/nexus_nvme.h"
 
 #define COMMAND_TIMEOUT_MS 8000 /* then the kernel aborts it */
+#define RESERVE_OUT        0x5F
+#define STATUS_CONFLICT    0x18
 #define ALIGN              4096
 
 struct order {
@@ -145,6 +150,49 @@ nexus_disk_paths(const char *device, char names[NEXUS_MAX][LUN_ID_MAX],
     return n;
 }
 
+static void
+note_entry(const char *entry, void *name)
+{
+    snprintf(name, SYSFS_NAME_MAX, "%s", entry);
+}
+
+static bool
+read_connection(const char *disk, const char *session, const char *name,
+                char *value, size_t len)
+{
+    const char *number = session + strcspn(session, "0123456789");
+    char attribute[4 * SYSFS_NAME_MAX];
+
+    snprintf(
+        attribute, sizeof attribute,
+        "device/../../connection%.10s:0/iscsi_connection/connection%.10s:0/%s",
+        number, number, name);
+    return sysfs_read(disk, attribute, value, len) == 0;
+}
+
+void
+nexus_url(const char *path, char url[NEXUS_URL_MAX])
+{
+    const char *disk = path + strlen("/dev/"), *lun;
+    char session[SYSFS_NAME_MAX] = "", unit[SYSFS_NAME_MAX] = "";
+    char attribute[4 * SYSFS_NAME_MAX], target[224], address[48], port[8];
+
+    sysfs_each(disk, "device/../../iscsi_session", note_entry, session);
+    sysfs_each(disk, "device/scsi_device", note_entry, unit); /* "2:0:0:7" */
+    lun = strrchr(unit, ':');
+    snprintf(attribute, sizeof attribute,
+             "device/../../iscsi_session/%s/targetname", session);
+    url[0] = '\0';
+    if (lun && sysfs_read(disk, attribute, target, sizeof target) == 0 &&
+        read_connection(disk, session, "persistent_address", address,
+                        sizeof address) &&
+        read_connection(disk, session, "persistent_port", port, sizeof port))
+        snprintf(url, NEXUS_URL_MAX,
+                 strchr(address, ':') ? "iscsi://[%s]:%s/%s/%.10s"
+                                      : "iscsi://%s:%s/%s/%.10s",
+                 address, port, target, lun + 1);
+}
+
 /* ---- a command's thread ------------------------------------------------- */
 
 static void
@@ -183,6 +231,26 @@ read_sense(const uint8_t *sense, unsigned len, struct nexus_command *c)
 }
 
 static int
+reserve_as_detour(int fd, const struct nexus_command *c)
+{
+    const uint8_t *list = c->data;
+    uint64_t key = bytes_get(list, 8), other = bytes_get(&list[8], 8);
+
+    switch (c->cdb[1]) {
+    case PR_REGISTER_IGNORE:
+        return pr_block_register(fd, other);
+    case PR_REGISTER:
+        return pr_block_replace(fd, key, other);
+    case PR_RESERVE:
+        return pr_block_reserve(fd, key);
+    case PR_CLEAR:
+        return pr_block_clear(fd, key);
+    default:
+        return pr_block_preempt(fd, key, other, c->cdb[1] == PR_PREEMPT_ABORT);
+    }
+}
+
+static int
 carry_out(int fd, struct nexus_command *c)
 {
     uint8_t sense[64] = {0};
@@ -202,6 +270,16 @@ carry_out(int fd, struct nexus_command *c)
 
     if (c->cdb_len == 0)
         return sg_reset_lun(fd, false);
+    if (c->cdb[0] == RESERVE_OUT && !c->verbatim) {
+        int err = reserve_as_detour(fd, c);
+
+        c->status = err == -EBADE ? STATUS_CONFLICT : 0;
+        if (!err || err == -EBADE)
+            return 0;
+        /* For the sense data of a failure, the command is sent again. */
+        if (err != -EIO && err != -EAGAIN)
+            return err == -EOPNOTSUPP ? err : -ENOLINK;
+    }
     if (ioctl(fd, SG_IO, &h) < 0)
         return -ENOLINK;
     if (h.host_status != 0)

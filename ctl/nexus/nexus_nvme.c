@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Translates the SCSI commands of detourctl prove to NVMe, so that one set of
- * rules tests both.  Reservations are "write exclusive, all registrants", as in
+ * rules tests both.  Reservations have the same type as in
  * lun/disk/pr_block.c, and are shown as PR_TYPE_REGISTRANTS.
  *
  * source:  NVMe Base Specification 2.0, 5.17 and 7; NVM Command Set 1.0, 3.2
@@ -16,6 +16,7 @@
 #include "lun/disk/nvme.h"
 #include "lun/disk/nvme_command.h"
 #include "lun/disk/pr_wire.h"
+#include "lun/disk/quirk.h"
 
 enum {
     OP_FLUSH = 0x00,
@@ -262,29 +263,32 @@ send_keys(const struct call *x, uint8_t opcode, uint32_t action)
         opcode == OP_RELEASE ? 8 : sizeof(keys));
 }
 
-/* Like Linux, it always asks for persistence.  Linux's own target accepts that
- * without having it, so the namespace's capabilities answer for APTPL. */
+/* Linux's own target accepts a request for persistence without having it, so the
+ * namespace's capabilities answer for APTPL too. */
 static int
 register_key(const struct call *x)
 {
     const uint8_t *list = x->c->data;
+    uint32_t flags = IGNORE_KEY | (list[20] & 1 ? PERSIST : 0);
     uint8_t id[IDENTIFY_LEN] = {0};
-    int err = list[20] & 1 ? identify(x, id) : 0;
+    int err = flags & PERSIST ? identify(x, id) : 0;
 
-    if (!err && (list[20] & 1) && !(id[RESERVATION_CAPABILITIES] & 1))
+    if (!err && (flags & PERSIST) && !(id[RESERVATION_CAPABILITIES] & 1))
         err = -EINVAL;
     if (!err)
-        err = send_keys(x, OP_REGISTER, REGISTER | IGNORE_KEY | PERSIST);
-    return err == -EBADE
-               ? send_keys(x, OP_REGISTER, REPLACE | IGNORE_KEY | PERSIST)
-               : err;
+        err = send_keys(x, OP_REGISTER, REGISTER | flags);
+    if (err == -EBADE)
+        err = send_keys(x, OP_REGISTER, REPLACE | flags);
+    return err == -EOPNOTSUPP ? -EINVAL : err;
 }
 
 static int
 reserve_out(const struct call *x)
 {
     const uint8_t *list = x->c->data;
-    const uint32_t type = NVME_ALL_REGISTRANTS << 8;
+    const uint32_t type = (quirk_is_spdk(&x->ns->names) ? NVME_REGISTRANTS_ONLY
+                                                        : NVME_ALL_REGISTRANTS)
+                          << 8;
 
     switch (x->c->cdb[1]) {
     case PR_REGISTER_IGNORE:

@@ -21,16 +21,25 @@
 /* So long a's writes have to get into the array, unless one is done before. */
 #define HEAD_START_MS 5
 /* rule_path_fence: each path holds the reservation once.  With TAS = 0, a round
- * takes a command's timeout. */
+ * takes a command's timeout.  rule_detour needs time after it. */
 #define PATH_ROUNDS  2
-#define PATH_RULE_MS ((uint64_t)PATH_ROUNDS * TRIAL_COMMAND_MS)
+#define PATH_RULE_MS ((uint64_t)(PATH_ROUNDS + 2) * TRIAL_COMMAND_MS)
 #define SPARED       8 /* writes on the working path */
 
+/* A write without an answer was dropped after so long.  Linux begins to abort it
+ * a little later, and may take this long for that. */
+#define DROPPED_MS  7000
+#define RECOVERY_MS 40000
+
+#define STATUS_TASK_ABORTED  0x40
+#define KEY_ABORTED_COMMAND  0x0B
 #define STATUS_BUSY          0x08
 #define STATUS_TASK_SET_FULL 0x28
 
 struct storm {
-    bool reset;         /* by PREEMPT and LUN RESET, else PREEMPT AND ABORT */
+    bool reset; /* by PREEMPT and LUN RESET, else PREEMPT AND ABORT */
+    int (*fence)(void *opaque); /* or by this, in one round that has begun */
+    void *opaque;
     struct way *holder; /* who has the reservation */
     unsigned open;      /* of a's writes, before a was cut off; all rounds */
     unsigned silent;    /* of these: never answered */
@@ -114,6 +123,8 @@ cut_off(struct trial *t, const struct storm *s)
 {
     int err;
 
+    if (s->fence)
+        return s->fence(s->opaque);
     if (!s->reset)
         return pr_out(t, &t->b, PR_PREEMPT_ABORT, t->b.key, t->a.key);
     err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
@@ -164,15 +175,18 @@ begin_again(struct trial *t, const struct storm *s)
     return err ? err : trial_register(t, &t->b);
 }
 
-/* How many were never answered, but given up by the kernel or by us. */
-static unsigned
-count_silent(const struct nexus_command *c)
+/* Counts those that were never answered, and those reported as aborted. */
+static void
+count_answers(struct trial *t, struct storm *s, const struct nexus_command *c)
 {
-    unsigned n = 0;
+    for (unsigned i = 0; i < WRITES; i++) {
+        bool silent = !c[i].done || c[i].error;
 
-    for (unsigned i = 0; i < WRITES; i++)
-        n += !c[i].done || c[i].error;
-    return n;
+        s->silent += silent;
+        t->dropped += silent;
+        t->aborted += !silent && (c[i].status == STATUS_TASK_ABORTED ||
+                                  c[i].key == KEY_ABORTED_COMMAND);
+    }
 }
 
 /* a leaves its session, as it was: with it the array might drop what it should
@@ -189,8 +203,14 @@ leave(struct trial *t, struct storm *s, const struct nexus_command *writes,
         t->a.nexus = NULL;
         return err;
     }
-    wait_until(t, writes, clock_ms() + TRIAL_COMMAND_MS);
-    s->silent += count_silent(writes);
+    wait_until(t, writes,
+               clock_ms() + (s->silent ? TRIAL_LINGER_MS : DROPPED_MS));
+    count_answers(t, s, writes);
+    /* Linux returns a session's commands when its own LUN RESET completes.
+     * Their timeout would take far longer, because open-iscsi extends it. */
+    if (count_open(writes) > 0)
+        (void)lun_reset(t, &t->a);
+    wait_until(t, writes, clock_ms() + RECOVERY_MS);
     if (count_open(writes) == 0)
         return err;
     way_close(&t->a);
@@ -203,7 +223,9 @@ run_round(struct trial *t, struct storm *s, unsigned round)
 {
     struct nexus_command *writes = s->rounds[round].writes;
     uint64_t until_ms;
-    int err = round == 0 ? trial_begin(t, s->holder) : begin_again(t, s);
+    int err = s->fence     ? 0
+              : round == 0 ? trial_begin(t, s->holder)
+                           : begin_again(t, s);
 
     if (err)
         return round == 0 ? 1 : err;
@@ -250,21 +272,30 @@ count_late(struct trial *t, struct storm *s)
 static int
 run_storm(struct trial *t, struct storm *s)
 {
-    unsigned rounds = s->one_host ? PATH_ROUNDS : TRIAL_ROUNDS;
+    unsigned rounds = s->fence ? 1 : s->one_host ? PATH_ROUNDS : TRIAL_ROUNDS;
     int err = 0;
 
     memset(s->old_data, LATE, sizeof(s->old_data));
     memset(s->new_data, NEWER, sizeof(s->new_data));
     for (unsigned round = 0; round < rounds && !err; round++)
         err = run_round(t, s, round);
-    if (!err && s->open > 0)
+    if (s->open > 0) /* after an error too, or they land during the next rule */
         trial_pause(t, TRIAL_LINGER_MS);
     for (unsigned round = 0; round < TRIAL_ROUNDS; round++) {
-        if (t->parked[round].nexus)
-            s->silent += count_silent(s->rounds[round].writes);
+        if (!err && t->parked[round].nexus)
+            count_answers(t, s, s->rounds[round].writes);
         way_close(&t->parked[round]);
     }
     return err ? err : count_late(t, s);
+}
+
+int
+trial_storm(struct trial *t, int (*fence)(void *opaque), void *opaque)
+{
+    struct storm s = {.fence = fence, .opaque = opaque};
+    int err = run_storm(t, &s);
+
+    return err ? err : (int)s.late;
 }
 
 /* ---- the rules ----------------------------------------------------------- */
@@ -273,6 +304,10 @@ run_storm(struct trial *t, struct storm *s)
     "ask the vendor: SPC-4 lets an abort complete only when the aborted "      \
     "commands "                                                                \
     "can no longer change data"
+
+#define SET_TAS                                                                \
+    "make it report commands that another host aborts: set TAS = 1 in the "    \
+    "array's host settings, or for each LUN with sdparm --set TAS=1 --save"
 
 static const struct advice resets = {
     "sends a LUN RESET after each PREEMPT; every host then retries its "
@@ -429,6 +464,38 @@ rule_reset_keys(struct trial *t)
         trial_say(t, PROVE_PASS, none, "keys survive a LUN RESET");
 }
 
+static struct advice
+for_target(const struct trial *t, struct advice a)
+{
+    if (quirk_is_scst(t->array.names.vendor))
+        a.array = "has no setting for this over iSCSI, where SCST ignores TAS";
+    return a;
+}
+
+/* What all fences have shown. */
+void
+rule_abort_told(struct trial *t)
+{
+    static const struct advice silent = {
+        "avoids fencing a host that may be healthy, because its VMs could "
+        "stall for a minute",
+        SET_TAS};
+
+    if (t->dropped > 0)
+        trial_say(t, PROVE_NOTE, for_target(t, silent),
+                  "aborts are silent: a fenced host got no answer to %u writes",
+                  t->dropped);
+    else if (t->aborted > 0 || t->nvme)
+        trial_say(t, PROVE_PASS, none,
+                  "a fenced host gets an answer to each write, and can resume "
+                  "at once");
+    else
+        trial_say(
+            t, PROVE_PASS,
+            (struct advice){"assumes that aborts may be silent", NULL},
+            "a fenced host got an answer to each write, but none was aborted");
+}
+
 /* What rule_reset has seen. */
 void
 rule_reset_told(struct trial *t)
@@ -436,13 +503,11 @@ rule_reset_told(struct trial *t)
     static const struct advice silent = {
         "retries after 5 s over iscsi://; kernel devices retry after their "
         "command timeout of 30 s, when guests time out too",
-        "make it report commands that another host aborts: set TAS = 1 in the "
-        "Control mode page (sdparm --set TAS=1), or in the array's host "
-        "settings"};
+        SET_TAS};
 
     if (t->reset_silent > 0)
         trial_say(
-            t, PROVE_NOTE, silent,
+            t, PROVE_NOTE, for_target(t, silent),
             "%u of %u writes of another host never completed after a LUN RESET",
             t->reset_silent, t->reset_open);
     else if (t->reset_open == 0)

@@ -13,6 +13,7 @@
 #include "common/log.h"
 #include "ctl/prove/in_use.h"
 #include "ctl/prove/prove.h"
+#include "ctl/system/text.h"
 #include "lun/disk/kept.h"
 
 #define INITIATOR "iqn.2026-11.detour:prove"
@@ -24,6 +25,9 @@ struct report {
     struct lun_array met;
     json_t *array, *rules;
     bool partial_abort, path_fence, incomplete;
+    unsigned seen;
+    char untested[PROVE_TEXT]; /* the first such rule, and why */
+    struct prove_advice next;
     unsigned count[sizeof(outcomes) / sizeof(outcomes[0])];
 };
 
@@ -51,7 +55,11 @@ found(void *opaque, const struct prove_finding *f)
     struct report *r = opaque;
 
     r->count[f->outcome]++;
+    if (f->incomplete && !r->incomplete)
+        snprintf(r->untested, PROVE_TEXT, "the rule %.20s was %.360s", f->rule,
+                 f->text);
     r->incomplete = f->incomplete;
+    r->seen = f->seen;
     r->partial_abort = f->partial_abort;
     r->path_fence |=
         f->outcome == PROVE_PASS && strcmp(f->rule, "path-fence") == 0;
@@ -78,16 +86,20 @@ print_end(struct report *r, bool done, const char *why)
     const char *word = r->count[PROVE_FAIL] > 0 ? "unfit"
                        : done                   ? "fit"
                                                 : "unknown";
+    TEXT *next =
+        text_format("%s, then run: detourctl prove %s", r->next.first,
+                    r->next.device[0] ? r->next.device : r->ctl->args[0]);
 
     if (r->ctl->json) {
         ctl_dump(stdout,
-                 json_pack("{s:s, s:s?, s:O?, s:O}", "verdict", word, "reason",
-                           done ? NULL : why, "array", r->array, "rules",
-                           r->rules),
+                 json_pack("{s:s, s:s?, s:o?, s:O?, s:O}", "verdict", word,
+                           "reason", done ? NULL : why, "next",
+                           done ? NULL : json_string(next), "array", r->array,
+                           "rules", r->rules),
                  JSON_INDENT(2));
     } else {
         if (!done)
-            printf("prove: %s\n", why);
+            printf("prove: %s\nprove: next: %s\n", why, next);
         printf("prove: %s: %u failed, %u note%s, %u passed\n", word,
                r->count[PROVE_FAIL], r->count[PROVE_NOTE],
                r->count[PROVE_NOTE] == 1 ? "" : "s", r->count[PROVE_PASS]);
@@ -106,10 +118,10 @@ keep(const struct ctl *c, const struct report *r)
     enum kept_abort aborts = r->partial_abort ? KEPT_ABORT_PARTIAL
                              : r->path_fence  ? KEPT_ABORT_PATH_FENCE
                                               : KEPT_ABORT_USUAL;
-    int err =
-        dir ? kept_write(dir, &r->met,
-                         r->count[PROVE_FAIL] == 0 && !r->incomplete, aborts)
-            : 0;
+    int err = dir ? kept_write(dir, &r->met,
+                               r->count[PROVE_FAIL] == 0 && !r->incomplete,
+                               aborts | r->seen)
+                  : 0;
 
     if (err)
         ctl_fail(c, "%s/" KEPT_FILE ": %s", dir, strerror(-err));
@@ -178,12 +190,10 @@ ctl_prove(struct ctl *c)
     if (!log_in_as(c, &opt.lun))
         return CTL_CANNOT;
     opt.stop_fd = signalfd(-1, ctl_hold_signals(), SFD_CLOEXEC | SFD_NONBLOCK);
-    done = prove_run(&opt, why) == 0;
+    done = prove_run(&opt, why, &r.next) == 0;
     unproven = done && r.incomplete && r.count[PROVE_FAIL] == 0;
     if (unproven)
-        snprintf(why, sizeof why,
-                 "some rules could not be tested: remove the cause and repeat "
-                 "the test");
+        memcpy(why, r.untested, sizeof why);
     /* A stale write is recorded in any case, because hosts must act on it. */
     kept = !done || (unproven && !r.partial_abort) || keep(c, &r);
     result = print_end(&r, done && !unproven, why);

@@ -38,9 +38,7 @@ rule_key_each(struct trial *t)
         "must keep one registration per session (I_T nexus); otherwise use a "
         "kernel device"};
     static const struct advice alone = {
-        "registers all of a device's paths with the same key",
-        "if it supports iSCSI, test it over iscsi://, where each session acts "
-        "as a host"};
+        "registers all of a device's paths with the same key", NULL};
     static const struct advice one_host_id = {
         "uses one registration per host for all paths",
         "map the namespace to a second host NQN as well, and connect this host "
@@ -139,21 +137,32 @@ void
 rule_power_loss(struct trial *t)
 {
     static const struct advice lost = {
-        "reserves the LUN again after the array restarts; until then every "
+        "registers without APTPL, and reserves the LUN again after the array "
+        "restarts; until then every "
         "initiator can write",
         "enable persistence through power loss (APTPL), if it has such a "
         "setting"};
+    const struct advice spdk = {lost.detour,
+                                "add the namespace with a ptpl_file"};
+    int err;
 
-    if (t->no_power)
-        trial_say(t, PROVE_NOTE, lost,
+    t->verbatim = true; /* detour's own call would hide a refusal */
+    err = trial_register(t, &t->b);
+    t->verbatim = false;
+    if (err)
+        trial_error(t, "REGISTER", err);
+    else if (t->no_power)
+        trial_say(t, PROVE_NOTE, quirk_is_spdk(&t->array.names) ? spdk : lost,
                   "keys do not survive a power loss of the array");
     else
         trial_say(t, PROVE_PASS, none,
-                  "the array reports that keys survive a power loss");
+                  "the array accepts APTPL, so keys survive a power loss");
 }
 
-void
-rule_keys_everywhere(struct trial *t)
+/* Does every path show the key of a, and that of b unless it was preempted?  If
+ * not, the rule has been told. */
+static bool
+paths_agree(struct trial *t, bool preempted)
 {
     static const struct advice apart = {
         "rejects a peer whose keys are not visible, because that peer cannot "
@@ -166,14 +175,33 @@ rule_keys_everywhere(struct trial *t)
 
         if (err) {
             trial_error(t, "READ KEYS", err);
-            return;
+            return false;
         }
-        if (!pr_has(&k, t->a.key) || !pr_has(&k, t->b.key)) {
-            trial_say(t, PROVE_FAIL, apart,
-                      "%s does not report every key of the LUN", t->names[i]);
-            return;
+        if (!pr_has(&k, t->a.key) || pr_has(&k, t->b.key) == preempted) {
+            trial_say(t, PROVE_FAIL, apart, "%s %s", t->names[i],
+                      preempted ? "reports the wrong keys after a PREEMPT"
+                                : "does not report every key of the LUN");
+            return false;
         }
     }
+    return true;
+}
+
+/* FreeBSD's second controller removes all keys but the preempted one:
+ * ctl_pro_preempt_other() in sys/cam/ctl/ctl.c. */
+void
+rule_keys_everywhere(struct trial *t)
+{
+    int err;
+
+    if (!paths_agree(t, false))
+        return;
+    err = pr_out(t, &t->a, PR_PREEMPT, t->a.key, t->b.key);
+    if (err)
+        trial_error(t, "PREEMPT", err);
+    if (err || !paths_agree(t, true))
+        return;
+    t->keys_everywhere = true;
     trial_say(t, PROVE_PASS, none, "every path reports the same keys");
 }
 
@@ -187,8 +215,12 @@ rule_generation(struct trial *t)
     struct lun_keys before;
     struct lun_keys between;
     struct lun_keys after;
-    int err = pr_keys(t, &t->a, &before);
+    /* The fence allows for it: lun_keys.skips_replace. */
+    bool skips = quirk_is_spdk(&t->array.names);
+    int err = skips ? pr_out(t, &t->b, PR_REGISTER, t->b.key, 0) : 0;
 
+    if (!err)
+        err = pr_keys(t, &t->a, &before);
     if (!err)
         err = trial_register(t, &t->b);
     if (!err)
@@ -204,8 +236,8 @@ rule_generation(struct trial *t)
         trial_say(t, PROVE_FAIL, still,
                   "the keys changed, and PRGENERATION did not");
     else
-        trial_say(t, PROVE_PASS, none,
-                  "PRGENERATION counts every change of the keys");
+        trial_say(t, PROVE_PASS, none, "PRGENERATION counts every %s",
+                  skips ? "new and every removed key" : "change of the keys");
 }
 
 /* UNMAP and WRITE SAME, which write as well. */
@@ -304,7 +336,7 @@ void
 rule_attention(struct trial *t)
 {
     static const struct advice asks = {"detects the fence by reading the keys "
-                                       "every second, or on its next write",
+                                       "regularly, or on its next write",
                                        NULL};
     int err = pr_out(t, &t->b, PR_PREEMPT, t->b.key, t->a.key);
 

@@ -192,6 +192,13 @@ by_size(const void *a, const void *b)
     return *x < *y ? -1 : *x > *y;
 }
 
+uint64_t
+trial_median(uint64_t *values, size_t n)
+{
+    qsort(values, n, sizeof *values, by_size);
+    return values[n / 2];
+}
+
 static int
 measure(struct trial *t, struct way *w, uint64_t *median_us)
 {
@@ -205,8 +212,7 @@ measure(struct trial *t, struct way *w, uint64_t *median_us)
             return err;
         us[i] = clock_us() - began_us;
     }
-    qsort(us, READS, sizeof(us[0]), by_size);
-    *median_us = us[READS / 2];
+    *median_us = trial_median(us, READS);
     return 0;
 }
 

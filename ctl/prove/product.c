@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The last rule: detour itself, with all that it knows of the array, cuts a
  * host off.  Two hosts of a cluster that nobody has use the LUN through
- * lun/lun.h, as plugin and proxy do. */
+ * lun/lun.h, as plugin and proxy do.  A kernel device is only one host to detour,
+ * so one of its paths plays the other. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +14,8 @@
 #include "ctl/prove/trial.h"
 #include "ctl/system/text.h"
 #include "lun/disk/kept.h"
+#include "lun/disk/quirk.h"
+#include "lun/keys/key.h"
 
 #define STEP_MS 10000
 #define NAP_US  20000
@@ -50,9 +53,10 @@ begin(struct trial *t, struct side *s, unsigned host, const char *dir)
     s->queue = s->lun ? lun_queue_create(s->lun) : NULL;
     if (!s->queue)
         return -ENOMEM;
-    while (err == -ENOLINK && clock_ms() < end_ms) { /* it logs in */
+    while ((err == -ENOLINK || err == -EAGAIN) &&
+           clock_ms() < end_ms) { /* it logs in */
         err = lun_register(s->lun, end_ms);
-        if (err == -ENOLINK)
+        if (err)
             usleep(NAP_US);
     }
     lun_get_status(s->lun, &s->status);
@@ -149,6 +153,88 @@ count_late(struct trial *t)
     return late;
 }
 
+/* returns: stale writes, or -errno */
+static int
+fence_sessions(struct trial *t, const char *dir, uint64_t *took_ms)
+{
+    struct side a = {.lun = NULL};
+    struct side b = {.lun = NULL};
+    int err = begin(t, &a, TRIAL_HOST_A, dir);
+
+    if (!err)
+        err = begin(t, &b, TRIAL_HOST_B, dir);
+    if (!err)
+        err = fence(t, &a, &b, took_ms);
+    if (!err) { /* a's session stays for as long: it is given a chance */
+        trial_pause(t, TRIAL_LINGER_MS);
+        err = count_late(t);
+    }
+    end(&a);
+    end(&b);
+    return err;
+}
+
+/* ---- on a kernel device -------------------------------------------------- */
+
+struct fencer {
+    const struct trial *trial;
+    struct side side;
+    uint64_t took_ms;
+};
+
+static int
+fence_path(void *opaque)
+{
+    struct fencer *f = opaque;
+    uint64_t began_ms = clock_ms();
+    int err = lun_fence(f->side.lun, TRIAL_HOST_A, soon(f->trial));
+
+    f->took_ms = clock_ms() - began_ms;
+    return err;
+}
+
+/* Gives t->a the key of host A.  On SCSI detour has registered all paths.  On NVMe
+ * it has the host ID of the path that Linux has chosen, and a needs the other. */
+static int
+split_off_host(struct trial *t)
+{
+    struct lun_keys keys;
+    int err = pr_keys(t, &t->b, &keys);
+
+    if (!err && pr_has(&keys, t->b.key)) {
+        struct way other = t->b;
+
+        t->b = t->a;
+        t->a = other;
+    }
+    t->a.key = key_pack((struct key){TRIAL_CLUSTER, TRIAL_HOST_A, 1});
+    return err ? err : pr_out(t, &t->a, PR_REGISTER_IGNORE, 0, t->a.key);
+}
+
+/* returns: as fence_sessions */
+static int
+fence_on_device(struct trial *t, const char *dir, uint64_t *took_ms)
+{
+    struct fencer f = {.trial = t};
+    int err = begin(t, &f.side, TRIAL_HOST_B, dir);
+
+    if (!err)
+        err = overwrite(t, &f.side);
+    if (!err)
+        err = count_late(t);
+    if (err > 0) /* what detour has written is not there */
+        err = -EIO;
+    if (!err)
+        err = split_off_host(t);
+    if (!err)
+        err = trial_storm(t, fence_path, &f);
+    end(&f.side);
+    *took_ms = f.took_ms;
+    return err;
+}
+
+/* ---- the rule ------------------------------------------------------------ */
+
 static void
 say(struct trial *t, int late, uint64_t took_ms)
 {
@@ -161,32 +247,29 @@ say(struct trial *t, int late, uint64_t took_ms)
                   "afterwards",
                   late);
     else
-        trial_say(
-            t, PROVE_PASS, none,
-            "detour fences a host within %llu ms, and no stale write follows",
-            (unsigned long long)took_ms);
+        trial_say(t, PROVE_PASS, none,
+                  "detour registers, writes, and fences a host within %llu ms, "
+                  "and no stale write follows",
+                  (unsigned long long)took_ms);
 }
 
 void
 rule_detour(struct trial *t)
 {
     const char *tmp = getenv("TMPDIR");
-    struct side a = {.lun = NULL};
-    struct side b = {.lun = NULL};
     uint64_t took_ms = 0;
     char dir[200];
     int err;
 
     if (trial_begin(t, &t->b) < 0)
         return;
-    if (!t->b.nexus->renews) {
-        trial_say(t, PROVE_SKIP, none,
-                  "not tested: the kernel's paths all belong to one host");
+    if (quirk_nvme_no_abort(&t->array.names)) {
+        trial_say(t, PROVE_SKIP, none, "not tested: " QUIRK_LINUX_NVME);
         return;
     }
     /* The backend would use every path, wherever it leads. */
     for (size_t i = 0; i < t->array.paths; i++)
-        if (!way_is_active(&t->paths[i])) {
+        if (!way_is_active(&t->paths[i]) && !t->keys_everywhere) {
             trial_say(t, PROVE_SKIP, none,
                       "not tested: %s was not checked, and may lead to another "
                       "LUN",
@@ -201,20 +284,16 @@ rule_detour(struct trial *t)
     }
     err = kept_write(dir, &t->array.names, true,
                      t->partial_abort ? KEPT_ABORT_PARTIAL : KEPT_ABORT_USUAL);
+    t->made_up = true;
     if (!err)
-        err = begin(t, &a, TRIAL_HOST_A, dir);
-    if (!err)
-        err = begin(t, &b, TRIAL_HOST_B, dir);
-    if (!err)
-        err = fence(t, &a, &b, &took_ms);
-    if (!err) { /* a's session stays for as long: it is given a chance */
-        trial_pause(t, TRIAL_LINGER_MS);
-        err = count_late(t);
-    }
-    end(&a);
-    end(&b);
+        err = t->b.nexus->renews ? fence_sessions(t, dir, &took_ms)
+                                 : fence_on_device(t, dir, &took_ms);
     text_remove_folder(dir);
-    if (err < 0)
+    if (err == -EBADE && t->nvme)
+        trial_untested(t, "Linux has used both host IDs for detour's commands",
+                       "set the subsystem's iopolicy to numa, and run prove "
+                       "under taskset 1");
+    else if (err < 0)
         trial_error(t, "fencing by detour", err);
     else
         say(t, err, took_ms);

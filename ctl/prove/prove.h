@@ -28,6 +28,7 @@ struct prove_finding {
     bool incomplete;       /* this rule or one before could not be tested */
     bool partial_abort;    /* PREEMPT AND ABORT was seen to leave writes under
                               way, by this rule or one before */
+    unsigned seen;         /* so far: bits of enum kept_abort, for kept_write */
 };
 
 struct prove_array {
@@ -51,16 +52,23 @@ struct prove_options {
     void *opaque;
 };
 
+/* For a test without a verdict. */
+struct prove_advice {
+    char first[PROVE_TEXT];  /* what to do before the next test */
+    char device[PROVE_TEXT]; /* to test then; "": the same */
+};
+
 /* prove_run - try all rules, and leave the LUN without keys, reservation and
  * data of ours.
  *
- * Takes at most PROVE_MAX_MS, whatever the array does.
+ * Takes at most PROVE_MAX_MS, whatever the array does.  Always sets *next.
  *
  * errors:  -errno and, in why, the reason: the LUN is not free or cannot be
  *          reached; the test was stopped; keys or data are still on the LUN
  * threads: none of its own; the caller's signals stay as they are
  */
 #define PROVE_MAX_MS 170000
-int prove_run(const struct prove_options *opt, char why[PROVE_TEXT]);
+int prove_run(const struct prove_options *opt, char why[PROVE_TEXT],
+              struct prove_advice *next);
 
 #endif

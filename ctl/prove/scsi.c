@@ -418,20 +418,30 @@ pr_type(struct trial *t, struct way *w, unsigned *type)
     return err;
 }
 
+void
+pr_prepare(const struct trial *t, struct nexus_command *c,
+           uint8_t list[PR_WIRE_LIST_LEN], struct pr_wire_command out)
+{
+    *c = (struct nexus_command){
+        .cdb_len = PR_WIRE_CDB_LEN,
+        .data = list,
+        .len = PR_WIRE_LIST_LEN,
+        .writes = true,
+        .verbatim = t->verbatim,
+    };
+    out.persists = !t->no_power;
+    pr_wire_out(c->cdb, list, out);
+}
+
 int
 pr_out(struct trial *t, struct way *w, uint8_t action, uint64_t key,
        uint64_t other)
 {
-    uint8_t out[PR_WIRE_LIST_LEN];
-    struct nexus_command c = {
-        .cdb_len = PR_WIRE_CDB_LEN,
-        .data = out,
-        .len = sizeof(out),
-        .writes = true,
-    };
+    uint8_t list[PR_WIRE_LIST_LEN];
+    struct nexus_command c;
 
-    pr_wire_out(c.cdb, out,
-                (struct pr_wire_command){action, key, other, !t->no_power});
+    pr_prepare(t, &c, list,
+               (struct pr_wire_command){action, key, .other = other});
     return scsi_run(t, w, &c);
 }
 

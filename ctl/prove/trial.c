@@ -67,13 +67,26 @@ static const struct {
     {"reset", rule_reset, TWO_KEYS | RESETS},
     {"reset-keys", rule_reset_keys, BEGUN | TWO_KEYS | RESETS},
     {"reset-told", rule_reset_told, TWO_KEYS | RESETS},
-    {"detour", rule_detour, TWO_KEYS},
+    {"abort-told", rule_abort_told, TWO_KEYS},
+    {"fence-cost", rule_fence_cost, BEGUN | TWO_KEYS},
     {"path-fence", rule_path_fence, TWO_KEYS},
+    {"detour", rule_detour, TWO_KEYS},
 };
 
 /* ---- saying -------------------------------------------------------------- */
 
 static const char *running; /* the rule */
+
+/* An NVMe target completes every command. */
+static unsigned
+seen(const struct trial *t)
+{
+    unsigned bits = t->no_power ? KEPT_NO_APTPL : 0;
+
+    if (t->dropped > 0)
+        return bits | KEPT_ABORT_SILENT;
+    return t->aborted > 0 || t->nvme ? bits | KEPT_ABORT_ANSWERED : bits;
+}
 
 void
 trial_say(struct trial *t, enum prove_outcome outcome, struct advice a,
@@ -84,6 +97,7 @@ trial_say(struct trial *t, enum prove_outcome outcome, struct advice a,
                               .detour = a.detour,
                               .array = a.array,
                               .incomplete = t->incomplete,
+                              .seen = seen(t),
                               .partial_abort = t->partial_abort};
     va_list ap;
 
@@ -157,7 +171,7 @@ static int
 look_for_others(struct trial *t, struct way *w, struct lun_keys *k)
 {
     int err = pr_keys(t, w, k);
-    bool ours = false;
+    bool ours = t->made_up;
 
     for (size_t i = 0; !err && i < k->n; i++)
         ours |= is_ours(k->keys[i]);
@@ -284,8 +298,12 @@ refuse_used(struct trial *t, struct way *w, uint64_t *data,
 
     if (err == -EEXIST) {
         snprintf(why, PROVE_TEXT,
-                 "the key %016" PRIx64 " is registered, so the LUN is in use",
-                 t->foreign);
+                 "the key %016" PRIx64 " is registered, so the LUN is in use%s",
+                 t->foreign,
+                 is_made_up(t->foreign)
+                     ? ", unless a killed test has left that key: then clear "
+                       "the reservation with sg_persist or nvme resv-release"
+                     : "");
         return err;
     }
     if (!err && k.n == 0)
@@ -528,7 +546,9 @@ judge_end(const struct trial *t, char why[PROVE_TEXT])
         snprintf(why, PROVE_TEXT, "the LUN did not respond to %u commands",
                  t->silences);
     else if (t->alone)
-        snprintf(why, PROVE_TEXT, "tests that need two hosts were skipped");
+        snprintf(why, PROVE_TEXT,
+                 "tests that need two hosts were skipped, because this host "
+                 "has only one registration");
     else
         snprintf(why, PROVE_TEXT, "the LUN is too slow: the test timed out");
     return -ECANCELED;
@@ -574,8 +594,34 @@ run(struct trial *t, char why[PROVE_TEXT])
     return left ? left : err;
 }
 
+static void
+advise(const struct trial *t, int err, struct prove_advice *next)
+{
+    const char *first =
+        "make sure that all paths work and that the array is not busy";
+
+    if (t->alone && !t->nvme && DETOUR_ISCSI &&
+        !quirk_is_lio(t->array.names.vendor, t->array.id))
+        nexus_url(t->names[t->a.path], next->device);
+    if (next->device[0]) {
+        snprintf(next->first, PROVE_TEXT,
+                 "give the initiator %s access to the LUN",
+                 t->opt->lun.initiator);
+        return;
+    }
+    if (t->alone)
+        first =
+            t->nvme
+                ? "connect with a second --hostnqn and --hostid"
+                : "add a path from another port of this host to an active port";
+    else if (err && err != -ENOLINK && err != -ETIMEDOUT && err != -ECANCELED)
+        first = "correct that, or choose another unused LUN";
+    snprintf(next->first, PROVE_TEXT, "%s", first);
+}
+
 int
-prove_run(const struct prove_options *opt, char why[PROVE_TEXT])
+prove_run(const struct prove_options *opt, char why[PROVE_TEXT],
+          struct prove_advice *next)
 {
     FREED struct trial *t = text_array(0, sizeof *t);
     FREED uint8_t *buf = text_array(SCSI_CHUNKS, TRIAL_CHUNK);
@@ -583,6 +629,7 @@ prove_run(const struct prove_options *opt, char why[PROVE_TEXT])
     int n = nexus_paths(opt->lun.device, t->names, &claim, why);
     int err;
 
+    *next = (struct prove_advice){.first = "correct the device"};
     if (n <= 0)
         return -EINVAL;
     t->opt = opt;
@@ -592,6 +639,7 @@ prove_run(const struct prove_options *opt, char why[PROVE_TEXT])
         t->paths[i].path = i;
     t->end_ms = clock_ms() + TRIAL_RULES_MS;
     err = run(t, why);
+    advise(t, err, next);
     way_close(&t->a);
     way_close(&t->b);
     for (size_t i = 0; i < t->array.paths; i++)

@@ -74,6 +74,11 @@ struct trial {
     bool one_key;     /* both hosts have the same registration */
     /* PREEMPT AND ABORT has left writes under way */
     bool partial_abort;
+    bool verbatim;        /* nexus_command.verbatim, for pr_out */
+    bool keys_everywhere; /* so every path leads to this LUN */
+    bool made_up;         /* rule_detour has begun to register its hosts */
+    /* writes that a fence has aborted: with a status, and without any answer */
+    unsigned aborted, dropped;
     unsigned aborts_passed; /* rules */
     /* writes that were under way when the LUN was reset, and those of them
      * that were never answered */
@@ -152,6 +157,9 @@ int pr_keys(struct trial *t, struct way *w, struct lun_keys *k);
 bool pr_has(const struct lun_keys *k, uint64_t key);
 /* pr_type - of the reservation; 0: there is none. */
 int pr_type(struct trial *t, struct way *w, unsigned *type);
+/* pr_prepare - the command of pr_out, to be sent by the caller. */
+void pr_prepare(const struct trial *t, struct nexus_command *c,
+                uint8_t list[PR_WIRE_LIST_LEN], struct pr_wire_command out);
 int pr_out(struct trial *t, struct way *w, uint8_t action, uint64_t key,
            uint64_t other);
 int lun_reset(struct trial *t, struct way *w);
@@ -219,6 +227,16 @@ void rule_path_fence(struct trial *t);
 void rule_reset(struct trial *t);
 void rule_reset_keys(struct trial *t);
 void rule_reset_told(struct trial *t);
+void rule_abort_told(struct trial *t);
+void rule_fence_cost(struct trial *t);
+
+/* trial_storm - a has writes in flight, fence cuts it off, and b overwrites them.
+ *
+ * returns: how many of a's writes landed after that; or -errno */
+int trial_storm(struct trial *t, int (*fence)(void *opaque), void *opaque);
+
+/* trial_median - of n values, which it sorts. */
+uint64_t trial_median(uint64_t *values, size_t n);
 
 /* Keys of detour's own are a proof's where one of ours is beside them. */
 #define TRIAL_CLUSTER 4095

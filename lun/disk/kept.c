@@ -21,9 +21,12 @@
 #include "common/helper/helper.h"
 #include "common/log.h"
 #include "common/scoped.h"
+#include "lun/disk/quirk.h"
 
 #define PATH_FENCE "path-fence"
 #define ANSWERED   "aborts-answered"
+#define SILENT     "aborts-silent"
+#define NO_APTPL   "no-aptpl"
 #define HEAD       "# Results of detourctl prove. Copy this file to every host.\n"
 
 /* By fit and partial_abort.  One word: a line that was cut short has no day,
@@ -63,6 +66,7 @@ enum line_kind {
     LINE_UNRELATED, /* empty, a comment, or another array */
     LINE_OTHER_REVISION,
     LINE_SAME_REVISION,
+    LINE_OTHER_LUN, /* of the same revision; earlier releases still need it */
 };
 
 /* Copy text with one space after each word and no other white space.  Pasting
@@ -100,6 +104,8 @@ parse_verdict(const char *word, struct kept_proof *p)
                 p->partial_abort = partial;
                 p->path_fence = fit && strstr(word, " " PATH_FENCE " ");
                 p->aborts_answered = fit && strstr(word, " " ANSWERED " ");
+                p->aborts_silent = strstr(word, " " SILENT " ");
+                p->no_aptpl = strstr(word, " " NO_APTPL " ");
                 return isdigit((unsigned char)word[len + 1]);
             }
     return false;
@@ -124,6 +130,22 @@ compare_names(const char *names, const struct lun_array *a)
                                               : LINE_OTHER_REVISION;
 }
 
+/* The same for an array whose product name says nothing. */
+static enum line_kind
+compare_without_product(const char *names, const struct lun_array *a)
+{
+    size_t len = strlen(a->vendor);
+    char revision[LINE_LEN];
+    const char *last;
+
+    if (strncasecmp(names, a->vendor, len) != 0 || names[len] != ' ' ||
+        !squeeze(revision, a->revision, strlen(a->revision)))
+        return LINE_UNRELATED;
+    last = memrchr(names, ' ', strlen(names) - 1);
+    return last && strcmp(last + 1, revision) == 0 ? LINE_OTHER_LUN
+                                                   : LINE_OTHER_REVISION;
+}
+
 /* What a line of len bytes says about the array a; the verdict goes to *p. */
 static enum line_kind
 parse(const char *line, size_t len, const struct lun_array *a,
@@ -138,8 +160,13 @@ parse(const char *line, size_t len, const struct lun_array *a,
         return LINE_BAD;
     for (char *word = words; *word; word += strcspn(word, " ") + 1)
         if (parse_verdict(word, p)) {
+            enum line_kind kind;
+
             *word = '\0';
-            return compare_names(words, a);
+            kind = compare_names(words, a);
+            return kind != LINE_SAME_REVISION && quirk_is_scst(a->vendor)
+                       ? compare_without_product(words, a)
+                       : kind;
         }
     return LINE_BAD;
 }
@@ -162,12 +189,14 @@ is_proven(const struct kept_proof *p)
 static void
 learn(enum line_kind kind, const struct kept_proof *p, struct kept_proof *found)
 {
-    if (kind == LINE_SAME_REVISION) {
+    if (kind == LINE_SAME_REVISION || kind == LINE_OTHER_LUN) {
         found->partial_abort =
             p->partial_abort || (is_proven(found) && found->partial_abort);
         found->state = p->state;
         found->path_fence = p->path_fence && !found->partial_abort;
         found->aborts_answered = p->aborts_answered;
+        found->aborts_silent = p->aborts_silent;
+        found->no_aptpl = p->no_aptpl;
     } else if (kind == LINE_OTHER_REVISION && !is_proven(found)) {
         /* so far it is as bad as the worst one */
         found->partial_abort |= p->partial_abort;
@@ -298,10 +327,12 @@ kept_write(const char *statedir, const struct lun_array *a, bool fit,
     old = scan(path, a, f);
     partial =
         (aborts & KEPT_ABORT_PARTIAL) || (is_proven(&old) && old.partial_abort);
-    fprintf(f, "%s\t%s\t%s\t%s\t%s%s%s\n", a->vendor, a->product, a->revision,
-            verdicts[fit][partial], day,
+    fprintf(f, "%s\t%s\t%s\t%s\t%s%s%s%s%s\n", a->vendor, a->product,
+            a->revision, verdicts[fit][partial], day,
             aborts & KEPT_ABORT_PATH_FENCE ? "\t" PATH_FENCE : "",
-            aborts & KEPT_ABORT_ANSWERED ? "\t" ANSWERED : "");
+            aborts & KEPT_ABORT_ANSWERED ? "\t" ANSWERED : "",
+            aborts & KEPT_ABORT_SILENT ? "\t" SILENT : "",
+            aborts & KEPT_NO_APTPL ? "\t" NO_APTPL : "");
     err = draft_end(&d, fflush(f) != 0 ? -errno : -old.error,
                     DRAFT_SYNC | DRAFT_KEEP_OPEN);
     fclose(f);

@@ -23,16 +23,20 @@ struct kept_proof {
     /* It is fit, and was seen to answer the commands that another host aborts.
      * Otherwise a fence may stall a live host until its commands time out. */
     bool aborts_answered;
-    int error;         /* errno if the file exists but cannot be read, or 0 */
-    unsigned bad_line; /* the first line that was not understood, or 0 */
+    bool aborts_silent; /* it was seen to drop them without an answer */
+    bool no_aptpl;      /* its keys do not survive a power loss */
+    int error;          /* errno if the file exists but cannot be read, or 0 */
+    unsigned bad_line;  /* the first line that was not understood, or 0 */
 };
 
-/* What a proof has seen of PREEMPT AND ABORT: bits. */
+/* What a proof has seen of aborts and keys: bits. */
 enum kept_abort {
     KEPT_ABORT_USUAL = 0,
     KEPT_ABORT_PARTIAL = 1,    /* kept_proof.partial_abort */
     KEPT_ABORT_PATH_FENCE = 2, /* kept_proof.path_fence */
     KEPT_ABORT_ANSWERED = 4,   /* kept_proof.aborts_answered */
+    KEPT_ABORT_SILENT = 8,     /* kept_proof.aborts_silent */
+    KEPT_NO_APTPL = 16,        /* kept_proof.no_aptpl */
 };
 
 /* kept_write - what a proof of the array found, in place of an older one with
@@ -43,7 +47,8 @@ enum kept_abort {
 int kept_write(const char *statedir, const struct lun_array *a, bool fit,
                unsigned aborts);
 
-/* kept_read - by vendor, product and revision.
+/* kept_read - by vendor, product and revision.  SCST names the product after the
+ * LUN, so there the last result for any product counts.
  *
  * The file may have any form that config_text_load accepts, with tabs or
  * spaces. A file that cannot be read, and lines that are no proofs, say

@@ -11,7 +11,6 @@
 #define REGISTER_REPLACE     2
 #define REGISTER_IGNORE_KEY  8
 #define RESERVATION_REPORT   0x0E
-#define REGISTRANTS_ONLY     3
 
 /* The status code and, from bit 8, its type. */
 enum {
@@ -99,7 +98,7 @@ parse_report(const uint8_t *report, const struct layout *layout, size_t room,
     s->generation = le32toh(generation);
     s->reserved = report[4] != 0;
     s->usable =
-        report[4] == REGISTRANTS_ONLY || report[4] == NVME_ALL_REGISTRANTS;
+        report[4] == NVME_REGISTRANTS_ONLY || report[4] == NVME_ALL_REGISTRANTS;
     for (size_t i = 0; i < n; i++) {
         uint64_t key;
 

@@ -11,8 +11,9 @@
 
 #include "lun/disk/pr_block.h"
 
-/* Reservation type "write exclusive, all registrants". */
-#define NVME_ALL_REGISTRANTS 5
+/* The reservation types "write exclusive" under which registrants write. */
+#define NVME_REGISTRANTS_ONLY 3
+#define NVME_ALL_REGISTRANTS  5
 
 /* nvme_command_namespace - the namespace ID of fd; 0: it is no namespace. */
 uint32_t nvme_command_namespace(int fd);

@@ -61,6 +61,12 @@ quirk_is_linux_nvme(const struct lun_array *names)
 }
 
 bool
+quirk_is_scst(const char *vendor)
+{
+    return strcmp(vendor, "SCST_FIO") == 0 || strcmp(vendor, "SCST_BIO") == 0;
+}
+
+bool
 quirk_is_spdk(const struct lun_array *names)
 {
     return strcmp(names->vendor, "NVMe") == 0 &&

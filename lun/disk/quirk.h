@@ -101,6 +101,15 @@ bool quirk_is_spdk(const struct lun_array *names);
 
 #define QUIRK_SPDK_ABORT_MS 10000
 
+/* quirk_is_scst - by its default vendor names.
+ *
+ * Its product name is that of the LUN, unless one was set.  It runs no other
+ * command of a LUN during PERSISTENT RESERVE OUT.
+ *
+ * source:  vdev_create_node() in scst_vdisk.c; SCST_SERIALIZED in scst_lib.c
+ */
+bool quirk_is_scst(const char *vendor);
+
 /* quirk_plain_only - do reservations guard plain WRITEs only?
  *
  * With LUN_FENCE_PR such a target gets no UNMAP and no WRITE SAME, since those

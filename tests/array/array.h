@@ -97,7 +97,7 @@ enum stage {
     STAGE_DATA,   /* not all that it writes is here */
     STAGE_HELD,   /* before it is carried out */
     STAGE_KNOWN,  /* carried out, and not told */
-    STAGE_QUEUED, /* not looked at: the LUN is being reset */
+    STAGE_QUEUED, /* not looked at: the LUN is being reset, or is serial */
     STAGE_WIRE,   /* not looked at: as if it were still in the network */
     STAGE_TASK,   /* a task management function whose response is held */
 };
@@ -137,6 +137,8 @@ struct array {
     unsigned nvolumes;
     unsigned luns[ARRAY_LUNS]; /* volume, counted from 1; 0: none */
     char vendor[9], product[17], revision[5];
+    uint32_t no_aptpl, serial, lun_names,
+        skips_replace; /* tests/tools/array.c */
     uint32_t power_on; /* a new nexus gets POWER ON, not the general reset */
     uint32_t tas;      /* aborted commands are answered, with TASK ABORTED */
     uint32_t by_hba;   /* one key for each initiator name */

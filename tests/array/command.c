@@ -12,6 +12,7 @@
 #include "tests/array/array.h"
 
 #define COMMANDS_CLEARED 0x2F00
+#define SERIAL_MS        10 /* until a queued command is looked at again */
 #define RESET_OCCURRED   0x2903
 
 /* ---- coming and going --------------------------------------------------- */
@@ -224,6 +225,18 @@ stays_on_wire(struct command *c)
     return true;
 }
 
+static bool
+holds_reserve_out(const struct array *a, unsigned lun)
+{
+    const struct command *c;
+
+    TAILQ_FOREACH(c, &a->commands, link)
+        if (c->lun == lun && c->cdb[0] == SCSI_OPCODE_PERSISTENT_RESERVE_OUT &&
+            (c->stage == STAGE_HELD || c->stage == STAGE_KNOWN))
+            return true;
+    return false;
+}
+
 void
 command_ready(struct array *a, struct command *c)
 {
@@ -235,6 +248,11 @@ command_ready(struct array *a, struct command *c)
     if (c->lun < ARRAY_LUNS && a->reset_ms[c->lun] > clock_ms()) {
         c->stage = STAGE_QUEUED;
         c->due_ms = a->reset_ms[c->lun];
+        return;
+    }
+    if (a->serial && holds_reserve_out(a, c->lun)) {
+        c->stage = STAGE_QUEUED;
+        c->due_ms = clock_ms() + SERIAL_MS;
         return;
     }
     c->due_ms = CLOCK_NEVER;

@@ -59,7 +59,7 @@ put_padded(uint8_t *to, const char *text, size_t len)
 }
 
 static size_t
-standard_inquiry(const struct array *a, uint8_t *d)
+standard_inquiry(const struct array *a, unsigned lun, uint8_t *d)
 {
     d[2] = 6;    /* SPC-4 */
     d[3] = 0x12; /* HiSup, this format */
@@ -68,6 +68,8 @@ standard_inquiry(const struct array *a, uint8_t *d)
     d[7] = 0x02; /* CmdQue */
     put_padded(&d[8], a->vendor, 8);
     put_padded(&d[16], a->product, 16);
+    if (a->lun_names)
+        d[31] = (uint8_t)('0' + lun);
     put_padded(&d[32], a->revision, 4);
     return 36;
 }
@@ -140,10 +142,10 @@ inquiry(const struct array *a, const struct volume *v, struct command *c,
 
     if (!v) {
         d[0] = 0x7F; /* nothing there */
-        return standard_inquiry(a, d);
+        return standard_inquiry(a, c->lun, d);
     }
     if (!(c->cdb[1] & 1) && c->cdb[2] == 0)
-        return standard_inquiry(a, d);
+        return standard_inquiry(a, c->lun, d);
     len = c->cdb[1] & 1 ? vital_page(v, c, d) : 0;
     if (len == 0) {
         scsi_refuse(c, INVALID_FIELD);
@@ -346,6 +348,8 @@ static void
 reserve_write(struct array *a, struct volume *v, struct command *c)
 {
     struct reserve_result result;
+    uint32_t generation = v->reserve.generation;
+    size_t keys = v->reserve.n;
     struct reserve_order o = {.action = c->cdb[1] & 0x1F,
                               .scope = c->cdb[2] >> 4,
                               .type = c->cdb[2] & 0xF};
@@ -359,7 +363,13 @@ reserve_write(struct array *a, struct volume *v, struct command *c)
     o.spec_i_pt = c->out[20] & 0x08;
     o.all_tg_pt = c->out[20] & 0x04;
     o.aptpl = c->out[20] & 0x01;
+    if (o.aptpl && a->no_aptpl) {
+        scsi_refuse(c, INVALID_FIELD);
+        return;
+    }
     reserve_out(&v->reserve, command_who(a, c->nexus), &o, &result);
+    if (a->skips_replace && v->reserve.n == keys)
+        v->reserve.generation = generation;
     c->reply.status = result.status;
     c->reply.key = result.key;
     c->reply.code = result.code;

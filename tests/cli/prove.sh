@@ -59,7 +59,7 @@ prove() {
 # judged NAME [RULE|...] - what was not passed: "fail strangers note flush"; these
 # rules are left out.
 judged() {
-    grep -Ev "^[a-z]+: (${2-latency}):" "$DIR/$1.said" |
+    grep -Ev "^[a-z]+: (${2-latency}|fence-cost):" "$DIR/$1.said" |
         sed -nE 's/^(fail|note|skip): ([a-z-]+): .*/\1 \2/p' | paste -sd ' '
 }
 
@@ -99,7 +99,7 @@ lie none ""
 # Hosts use ports 1 and 2.  What is said about port 3 concerns one rule only, not the
 # look at the LUN over each port before anything is written (skip=1).
 lie many "fail identity fail size fail flush note fua note latency note power-loss \
-fail keys-everywhere fail generation fail strangers-trim fail cut-off note reset-told" \
+fail keys-everywhere fail generation fail strangers-trim fail cut-off note reset-told note abort-told" \
     "rule op=inquiry port=3 skip=1 count=1 data=20:ff" \
     "rule op=capacity port=3 count=1 data=6:0000" \
     "rule op=flush sense=5/20/00" \
@@ -127,17 +127,22 @@ lie reset-refused "fail reset fail reset-keys" "rule op=reset response=5"
 lie key-by-hba "fail key-each skip keys-everywhere skip generation skip strangers \
 skip strangers-trim skip cut-off skip holder-cut-off skip cut-off-harmless \
 skip late-preempt skip attention skip path-returns skip abort-holder \
-skip abort-other skip reset skip reset-keys skip reset-told skip detour skip path-fence" "set by-hba on"
+skip abort-other skip reset skip reset-keys skip reset-told skip abort-told \
+skip path-fence skip detour" "set by-hba on"
+
+lie slow-keys "" "rule op=pr-out sa=6 hold=before for=100"
+lie serial "note power-loss" "set serial on" "set no-aptpl on" "rule op=pr-out sa=6 hold=before for=100"
+lie uncounted "fail generation" "set skips-replace on"
 
 # A port that carries no data is no fault of the array.
-SLOW=${SLOW/port=1/port=2} lie standby "note paths skip detour" "port 1 2"
+SLOW=${SLOW/port=1/port=2} lie standby "note paths" "port 1 2"
 lie standby-keys "note paths fail keys-everywhere skip detour" "port 3 2" \
     "rule op=pr-in sa=0 port=3 data=4:00000000"
 lie unavailable "skip paths skip identity skip keys-everywhere skip detour" "port 2 3"
 
 # What a busy machine may add to a lie; to all others a latency.
-declare -A BUSY=([many]=nothing [reset-none]="latency|reset-told"
-    [reset-refused]="latency|reset-told|detour")
+declare -A BUSY=([many]=nothing [reset-none]="latency|reset-told|abort-told"
+    [reset-refused]="latency|reset-told|abort-told|detour")
 
 array_up silent "rule op=read hold=before"
 prove "$device" >"$DIR/silent.said" &
@@ -156,13 +161,20 @@ done
 
 # kept NAME - what hosts are told of the array.
 kept() {
-    sed '/^#/d' "$DIR/$1.state/arrays" | cut -f 1,4,6
+    sed '/^#/d' "$DIR/$1.state/arrays" | cut -f 1,4,6- | sed 's/\taborts-answered//'
 }
 is "kept: of a good array" "$(kept none)" $'DETOUR\tfit\tpath-fence'
 is "kept: of one that cannot fence a single path" "$(kept path-hurts)" $'DETOUR\tfit'
 is "kept: of one that takes LUN RESETs" "$(kept abort-none)" $'DETOUR\tfit+reset'
 is "kept: of one that is not fit" "$(kept reset-none)" $'DETOUR\tunfit'
 is "kept: of one with a standby port" "$(kept standby)" $'DETOUR\tfit\tpath-fence'
+check "kept: that aborts are answered" grep -q 'aborts-answered$' "$DIR/none.state/arrays"
+check "kept: silent aborts, and no APTPL" grep -q $'aborts-silent\tno-aptpl$' "$DIR/many.state/arrays"
+check "slow reservation commands are timed" \
+    grep -Eq '^note: fence-cost: .*REGISTER [0-9]{3}.* continues' "$DIR/slow-keys.said"
+check "and it is noticed if all hosts wait" grep -q '^note: fence-cost: .*all hosts waits' "$DIR/serial.said"
+check "an incomplete test names its cause" grep -q '^prove: the rule paths was not tested' "$DIR/unavailable.said"
+check "and the next command" grep -q '^prove: next: .*detourctl prove iscsi:' "$DIR/unavailable.said"
 check "nothing is kept of an incomplete test" test ! -e "$DIR/unavailable.state/arrays"
 
 wait "$silent"

@@ -25,7 +25,7 @@ in_host a sh -c 'echo 1 | tee /sys/block/sd*/device/rescan; multipathd resize ma
 start_hosts
 lab_start device a "$BUILD/detour-device" --config "$LAB_DIR/a/detour.conf" --socket "$(socket a)" "$LAB_LUN"
 eventually in_host a test -b "$DEVICE" || lab_failed "no block device"
-is "too early, the command shows the old size" "$(grow --wait 2m)" "$LAB_LUN: 128 MiB on all hosts (before: 128 MiB)"
+is "too early, the command shows the old size" "$(grow --wait 2m)" "$LAB_LUN: 128 MiB on all hosts (they had this size already)"
 
 array forget small >/dev/null
 stop_proxy b

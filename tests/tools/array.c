@@ -42,6 +42,14 @@
  *   set by-port on|off       one key for each initiator port (name and ISID),
  *                            over whichever target ports it comes
  *   set by-hba on|off        one key for each initiator name
+ *   set no-aptpl on|off      refuse APTPL, like tgt
+ *   set serial on|off        all commands of a LUN wait while a PERSISTENT
+ *                            RESERVE OUT is held, like SCST
+ *   set lun-names on|off     each LUN has its own product name, like SCST
+ *   set skips-replace on|off PRGENERATION ignores a replaced key, like SPDK
+ *
+ * An abort that waits for a write is "rule op=pr-out sa=5 abort=none hold=after".
+ * With "do=yes sense=b/00/00" it then fails, like SPDK's.
  */
 #include <errno.h>
 #include <getopt.h>

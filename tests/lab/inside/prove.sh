@@ -15,6 +15,7 @@ lab_up
 proved() {
     timeout 180 "$BUILD/detourctl" --overwrite prove "$1" >"$LAB_DIR/said" 2>&1
     echo "$? $(sed -nE 's/^(fail|note|skip): ([a-z-]+): .*/\1 \2/p' "$LAB_DIR/said" |
+        grep -v fence-cost |
         paste -sd ' ')"
 }
 
@@ -29,7 +30,7 @@ is "data outside the volume are unchanged" \
 within 5000 dmsetup remove vg-scratch
 
 is "LIO passes over a map" "$(proved "$(host_device a)")" \
-    "0 skip path-returns note abort-holder note abort-other skip detour skip path-fence"
+    "0 skip path-returns note abort-holder note abort-other skip path-fence"
 is "no key is left" "$(keys)" ""
 proved "$(host_device c)" >/dev/null
 is "over one path nothing is shown" "$(tail -n 1 "$LAB_DIR/said" | cut -d: -f1,2)" \

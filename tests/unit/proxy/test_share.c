@@ -21,6 +21,8 @@
 #include "lun/backend.h"
 #include "lun/keys/key.h"
 #include "proxy/share.h"
+#include "proxy/share_fence.h"
+#include "tests/unit/moved_clock.h"
 
 #define PATIENCE_MS 25000 /* the share's own timers run out after 30 s */
 
@@ -193,7 +195,11 @@ static struct config_host hosts[] = {
     {.name = (char *)"c", .number = 3},
 };
 
+static const struct config_host *members[] = {hosts, hosts + 1, hosts + 2};
+
 static struct config_lun lun = {
+    .hosts = members,
+    .nhosts = 3,
     .name = (char *)"vm1",
     .device = (char *)"none",
     .fence = CONFIG_FENCE_PR,
@@ -582,6 +588,38 @@ test_share_failed_fence_refuses(void **state)
     assert_fences(s, 0, 1);
 }
 
+int __wrap_lun_fence_lost_keys(struct lun *l, uint64_t deadline_ms);
+
+/* As without a registration, until the fence's time is over. */
+int
+__wrap_lun_fence_lost_keys(struct lun *l, uint64_t deadline_ms)
+{
+    (void)l, (void)deadline_ms;
+    moved_ms += SHARE_FENCE_MS;
+    return -EBADE;
+}
+
+static void
+test_share_fence_without_paths_blames_no_conflict(void **state)
+{
+    struct export_name e = {
+        .fence = {"3:c"}, .nfence = 1, .ask = EXPORT_ASK_FENCE};
+    static const _Atomic uint64_t heard_ms[3];
+    json_auto_t *answer = NULL;
+    const char *error = "";
+
+    change(LUN_UNREGISTERED, false);
+    time_passes(2000);
+    for (int i = 0; i < 500 && !*error; i++) {
+        json_decref(answer);
+        answer = share_fence_ask(*state, &e, heard_ms);
+        json_unpack(answer, "{s:{s:s}}", "fence", "error", &error);
+        e.ask = EXPORT_ASK_FENCED;
+        time_passes(50);
+    }
+    assert_string_equal(error, "no working path");
+}
+
 static void
 test_share_fenced_cuts_and_registers_anew(void **state)
 {
@@ -775,6 +813,7 @@ main(void)
         TEST(test_share_hung_old_write_refuses_in_time),
         TEST(test_share_old_connection_that_stays_refuses_in_time),
         TEST(test_share_failed_fence_refuses),
+        TEST(test_share_fence_without_paths_blames_no_conflict),
         TEST(test_share_fenced_cuts_and_registers_anew),
         TEST(test_share_registering_gets_more_time),
         TEST(test_share_lost_paths_cut_and_release),

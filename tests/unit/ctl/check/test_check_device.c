@@ -30,6 +30,16 @@ static bool unkillable;         /* the child outlives SIGKILL, as in state D */
 static const char *holder_uuid; /* of the device above it; NULL: none */
 static size_t paths;            /* below the device */
 static bool lio, tas;
+static struct lun_array namespace;
+
+struct lun_array __wrap_nvme_names(const char *name);
+
+struct lun_array
+__wrap_nvme_names(const char *name)
+{
+    (void)name;
+    return namespace;
+}
 
 struct device *__wrap_device_open(const char *path, bool readonly,
                                   unsigned host);
@@ -202,6 +212,7 @@ setup(void **state)
     pr_error = 0;
     hangs = unkillable = lio = false;
     holder_uuid = NULL;
+    namespace = (struct lun_array){.vendor = ""};
     tas = true;
     paths = 0;
     lun = (struct config_lun){
@@ -301,6 +312,26 @@ test_proof_tells_what_a_fence_costs(void **state)
     (void)state;
     assert_int_equal(kept_write(statedir, &other, true, KEPT_ABORT_PARTIAL), 0);
     assert_resets("note", "All hosts then retry");
+}
+
+static void
+test_array_without_aptpl_has_a_cost(void **state)
+{
+    (void)state;
+    assert_int_equal(kept_write(statedir, &other, true, KEPT_NO_APTPL), 0);
+    assert_resets("note", "loses all keys");
+}
+
+static void
+test_write_cache_on_nvme_is_reported(void **state)
+{
+    (void)state;
+    lun.fence = CONFIG_FENCE_DRAIN;
+    device.facts.write_cache = true;
+    namespace = (struct lun_array){"NVMe", "OTHER", "1"};
+    assert_resets("warning", "volatile write cache");
+    strcpy(namespace.product, "Linux");
+    assert_resets("note", "volatile write cache");
 }
 
 static void
@@ -486,6 +517,8 @@ main(void)
         T(test_what_a_fence_costs_the_other_hosts),
         T(test_proof_tells_what_a_fence_costs),
         T(test_array_that_was_not_proven),
+        T(test_array_without_aptpl_has_a_cost),
+        T(test_write_cache_on_nvme_is_reported),
         T(test_array_over_iscsi_that_was_not_proven),
         T(test_target_that_refuses_reservations),
         T(test_disk_without_a_name),

@@ -138,6 +138,28 @@ forget(void **state)
     return remove(file());
 }
 
+/* Earlier releases find a result only by the LUN's own name. */
+static void
+test_scst_result_covers_other_luns_and_keeps_their_lines(void **state)
+{
+    struct lun_array a = {"SCST_BIO", "vm store", "3110"};
+    struct stat before, after;
+
+    (void)state;
+    put("SCST_BIO\tscratch lun\t3110\tfit\t2026-12-30\taborts-silent\n");
+    assert_int_equal(kept_read(statedir, &a).state, KEPT_FIT);
+    assert_true(kept_read(statedir, &a).aborts_silent);
+    assert_int_equal(stat(file(), &before), 0);
+    assert_int_equal(kept_write(statedir, &a, false, KEPT_ABORT_USUAL), 0);
+    assert_int_equal(kept_read(statedir, &a).state, KEPT_UNFIT);
+    assert_int_equal(stat(file(), &after), 0);
+    assert_true(after.st_size > before.st_size);
+    strcpy(a.revision, "3120");
+    assert_int_equal(kept_read(statedir, &a).state, KEPT_CHANGED);
+    strcpy(a.vendor, "SCST_FIO");
+    assert_int_equal(kept_read(statedir, &a).state, KEPT_NEVER);
+}
+
 static void
 test_proof_adds_an_array(void **state)
 {
@@ -298,6 +320,8 @@ main(void)
         cmocka_unit_test(test_linux_target_is_known_by_its_identity),
         cmocka_unit_test(test_reservations_of_tgt_guard_plain_writes),
         cmocka_unit_test(test_short_inquiry_tells_nothing),
+        cmocka_unit_test_teardown(
+            test_scst_result_covers_other_luns_and_keeps_their_lines, forget),
         cmocka_unit_test_teardown(test_proof_adds_an_array, forget),
         cmocka_unit_test_teardown(
             test_new_firmware_is_as_bad_until_it_is_proven, forget),
