@@ -33,7 +33,7 @@ struct lun_backend {
     void (*get_status)(void *b, struct lun_status *st);
     size_t (*get_paths)(void *b, struct lun_path *paths, size_t max);
     bool (*paths_are_down)(void *b);               /* NULL: no kernel paths */
-    uint64_t (*read_paths)(void *b);               /* NULL: no path_fence */
+    struct lun_path_reads (*read_paths)(void *b, bool send); /* likewise */
     bool (*get_map)(void *b, struct lun_map *map); /* NULL: never one */
     void (*fail_queued)(void *b, bool fail);       /* NULL: nothing queues */
 

@@ -304,10 +304,11 @@ lun_paths_are_down(struct lun *l)
     return l->backend->paths_are_down && l->backend->paths_are_down(l->b);
 }
 
-uint64_t
-lun_read_paths(struct lun *l)
+struct lun_path_reads
+lun_read_paths(struct lun *l, bool send)
 {
-    return l->backend->read_paths ? l->backend->read_paths(l->b) : 0;
+    return l->backend->read_paths ? l->backend->read_paths(l->b, send)
+                                  : (struct lun_path_reads){0};
 }
 
 bool

@@ -241,13 +241,21 @@ size_t lun_get_paths(struct lun *l, struct lun_path *paths, size_t max);
  */
 bool lun_paths_are_down(struct lun *l);
 
-/* lun_read_paths - with status.path_fence: collect the reads that earlier calls
- * have sent on each path, and send the next ones.  Never blocks.
+/* What reads on the single disks of a multipath device have shown. */
+struct lun_path_reads {
+    uint64_t answer_ms; /* a path answered then, and another is silent; or 0 */
+    /* When the oldest read was sent that a path in use has not completed; or 0 */
+    uint64_t pending_ms;
+    bool refused; /* such a path has failed its read */
+};
+
+/* lun_read_paths - collect the reads that earlier calls have sent on each path,
+ * and with send start the next ones.  Never blocks.  Only dm-multipath has paths
+ * that can be read.
  *
- * returns: when a path has answered, if another one is silent; or 0
  * threads: one at a time
  */
-uint64_t lun_read_paths(struct lun *l);
+struct lun_path_reads lun_read_paths(struct lun *l, bool send);
 
 /* lun_get_map - the map below the LUN; false: there is none.  Never blocks. */
 bool lun_get_map(struct lun *l, struct lun_map *map);
@@ -482,6 +490,9 @@ enum lun_fence_news {
     LUN_FENCE_REQUESTED,
     /* The last request has succeeded, so this host need not fence itself. */
     LUN_FENCE_CONFIRMED,
+    /* The last request was refused before its fence began, so it costs no key.
+     * Earlier requests still do. */
+    LUN_FENCE_WITHDRAWN,
 };
 
 /* lun_note_fence - the caller has asked a peer to fence this host.

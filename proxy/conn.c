@@ -323,7 +323,8 @@ deny(struct refusal *why, uint32_t code, const char *text)
 static bool
 send_refusal(struct conn *c, const struct refusal *why)
 {
-    const struct export_refusal r = {why->cause, why->newest, why->text};
+    const struct export_refusal r = {why->cause, why->newest, why->text,
+                                     why->early};
     char message[sizeof why->text + 32];
 
     export_refusal_format(&r, message, sizeof message);
@@ -364,13 +365,14 @@ list(struct conn *c)
 }
 
 static int
-describe(struct conn *c, struct share *s, const char *id, unsigned pad,
+describe(struct conn *c, struct share *s, const struct export_name *name,
          struct lun_status *st, char *text, size_t len, struct refusal *why)
 {
     struct export_info info = {0};
-    int rc = share_info(s, c->peer, id, st, &info, why);
+    int rc = share_info(s, c->peer, name->id, st, &info, why);
 
-    info.pad = pad;
+    share_evidence(s, name, &info);
+    info.pad = name->pad;
     if (!rc && export_info_format(&info, text, len))
         text[0] = '\0';
     return rc;
@@ -415,7 +417,7 @@ info(struct conn *c)
 
     c->server->heard_ms[c->peer - c->server->config->hosts] = clock_ms();
     if (!rc)
-        rc = describe(c, s, name.id, name.pad, &st, text, sizeof text, &why);
+        rc = describe(c, s, &name, &st, text, sizeof text, &why);
     if (rc) {
         log_debug("%s: INFO refused: %s", c->name, why.text);
         send_refusal(c, &why);
@@ -524,7 +526,8 @@ live(struct conn *c, struct share *s, const struct share_request *r)
     struct refusal why;
 
     /* The answer was given by share_open: this is for the text only. */
-    if (describe(c, s, "", 0, &st, text, sizeof text, &why))
+    if (describe(c, s, &(struct export_name){.pad = 0}, &st, text, sizeof text,
+                 &why))
         text[0] = '\0';
     request_export_init(&x, &r->status);
     x.for_plugin = name->client[0] != '\0';

@@ -21,6 +21,7 @@ struct refusal {
     uint32_t code; /* NBD_REP_ERR_* */
     enum export_cause cause;
     uint64_t newest; /* as in export_refusal */
+    bool early;      /* likewise */
     char text[320];
 };
 
@@ -62,6 +63,11 @@ bool share_hangs(struct share *s);
 int share_info(struct share *s, const struct config_host *peer, const char *id,
                struct lun_status *st, struct export_info *info,
                struct refusal *why);
+
+/* share_evidence - add the lag to info, and what else name->need asks for.  The
+ * probe that this starts shows in a later answer.  Never blocks. */
+void share_evidence(struct share *s, const struct export_name *name,
+                    struct export_info *info);
 
 /* What a peer asks for, and what it got. */
 struct share_request {

@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -26,8 +27,6 @@
 #include "lun/keys/key.h"
 #include "proxy/share_impl.h"
 #include "lun/error_text.h"
-
-#define LAG_LEAST_MS 50
 
 static int __attribute__((format(printf, 3, 4)))
 refuse(struct refusal *why, uint32_t code, const char *fmt, ...)
@@ -137,21 +136,37 @@ name_keys_locked(struct share *s, const struct config_host *peer,
 /* A lag that matters to nobody is left out, so that the description of a
  * healthy LUN stays the same and wakes no peer. */
 static uint64_t
-lag_ms(struct share *s)
+lag_ms(const struct share *s, const struct monitor_status *seen,
+       enum export_need need, uint64_t now_ms)
+{
+    uint64_t ms = verdict_lag_ms(&seen->verdict, now_ms);
+    uint64_t due_ms = seen->probe_ms + s->config->timers.probe_interval;
+
+    /* An older plugin takes the lag for the result of a recent probe. */
+    if (need == EXPORT_NEED_PROBES && seen->probe_ms && due_ms + ms < now_ms)
+        ms = now_ms - due_ms;
+    return ms < EXPORT_LAG_LEAST_MS ? 0 : MIN(ms, UINT32_MAX);
+}
+
+void
+share_evidence(struct share *s, const struct export_name *name,
+               struct export_info *info)
 {
     struct monitor_status seen;
-    uint64_t now_ms, due_ms, ms;
+    uint64_t now_ms;
 
     if (!LOCKED(&s->lock, s->open))
-        return 0;
+        return;
     monitor_get(s->monitor, &seen);
     now_ms = clock_ms();
-    ms = verdict_lag_ms(&seen.verdict, now_ms);
-    /* A probe that is due and was not sent, on a busy host, proves nothing. */
-    due_ms = seen.probe_ms + s->config->timers.probe_interval;
-    if (seen.probe_ms && due_ms + ms < now_ms)
-        ms = now_ms - due_ms;
-    return ms < LAG_LEAST_MS ? 0 : ms < UINT32_MAX ? ms : UINT32_MAX;
+    info->gives_evidence = true;
+    info->lag_ms = lag_ms(s, &seen, name->need, now_ms);
+    if (name->need != EXPORT_NEED_EVIDENCE)
+        return;
+    for (size_t i = 0; i < EVIDENCE_KINDS; i++)
+        if (seen.evidence_ms[i])
+            info->age_ms[i] = now_ms - MIN(seen.evidence_ms[i], now_ms - 1);
+    monitor_gather_evidence(s->monitor);
 }
 
 int
@@ -161,7 +176,6 @@ share_info(struct share *s, const struct config_host *peer, const char *id,
     struct session_counts n;
     int rc;
 
-    info->lag_ms = lag_ms(s);
     info->final_errors = configured_final_errors(s->config);
     info->conflicts = info->waits = true;
     info->numbers = (struct export_numbers){
@@ -379,6 +393,7 @@ share_open(struct share *s, struct share_request *r, struct refusal *why)
 
     if (!rc)
         rc = check_paths(s, why);
+    why->early = rc != 0;
     if (rc)
         return rc;
     point_pass(POINT_GO_RECEIVED);
@@ -393,6 +408,7 @@ share_open(struct share *s, struct share_request *r, struct refusal *why)
             rc = wait_older_locked(s, r, why);
         point_pass(POINT_OLDER_GONE);
     }
+    why->early = rc != 0;
     if (!rc && e->nfence > 0 && rule_kept(RULE_FENCE)) {
         pthread_mutex_unlock(&s->lock);
         rc = fence_hosts(s, r, why);

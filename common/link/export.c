@@ -140,7 +140,7 @@ parse_fence(struct span value, struct export_name *e)
     return NULL;
 }
 
-/* Whatever it is made of, nobody looks at it. */
+/* It may be made of anything. */
 static const char *
 parse_pad(struct span value, struct export_name *e)
 {
@@ -149,6 +149,10 @@ parse_pad(struct span value, struct export_name *e)
     if (value.len > EXPORT_PAD)
         return "is too long";
     e->pad = (unsigned)value.len;
+    if (value.at[value.len - 1] == '0' + EXPORT_NEED_NOTHING)
+        e->need = EXPORT_NEED_NOTHING;
+    if (value.at[value.len - 1] == '0' + EXPORT_NEED_EVIDENCE)
+        e->need = EXPORT_NEED_EVIDENCE;
     return NULL;
 }
 
@@ -314,10 +318,10 @@ put_part(struct writer *w, const char *prefix, const char *word)
 }
 
 static void
-put_pad(struct writer *w, const char *sep, unsigned pad)
+put_pad(struct writer *w, const char *sep, unsigned pad, int last)
 {
     if (pad > 0)
-        put(w, "%spad=%0*d", sep, (int)pad, 0);
+        put(w, "%spad=%0*d", sep, (int)pad, last);
 }
 
 int
@@ -345,13 +349,20 @@ export_name_format(const struct export_name *e, char *buf)
         put(&w, "&conflicts=1");
     if (e->waits)
         put(&w, "&waits=1");
-    put_pad(&w, "&", e->pad);
+    put_pad(&w, "&", e->pad, (int)e->need);
     if (*first_part == '&')
         *first_part = '?';
     return w.full ? -ENAMETOOLONG : 0;
 }
 
 /* ---- export descriptions ------------------------------------------------ */
+
+static const char *const evidence_words[EVIDENCE_KINDS] = {
+    [EVIDENCE_PROBED] = "probed",
+    [EVIDENCE_WHOLE] = "whole",
+    [EVIDENCE_IMPAIRED] = "impaired",
+    [EVIDENCE_OUTAGE] = "outage",
+};
 
 /* A registration's key; one that was cut off at the end of the text is none. */
 static uint64_t
@@ -402,6 +413,11 @@ parse_fact(struct span word, struct export_info *i)
     }
     if (span_is(key, "lag"))
         return digits_parse(value.at, value.len, UINT32_MAX, &i->lag_ms);
+    for (size_t e = 0; e < EVIDENCE_KINDS; e++)
+        if (span_is(key, evidence_words[e]))
+            return digits_parse(value.at, value.len, UINT64_MAX, &i->age_ms[e]);
+    if (span_is(key, "evidence"))
+        i->gives_evidence = span_is(value, "1");
     if (span_is(key, "cluster"))
         return digits_parse(value.at, value.len, UINT32_MAX,
                             &i->numbers.cluster);
@@ -467,6 +483,11 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
         put(&w, " conflicts=1");
     if (i->waits)
         put(&w, " waits=1");
+    if (i->gives_evidence)
+        put(&w, " evidence=1");
+    for (size_t e = 0; e < EVIDENCE_KINDS; e++)
+        if (i->age_ms[e])
+            put(&w, " %s=%" PRIu64, evidence_words[e], i->age_ms[e]);
     if (i->tells_keys)
         put(&w, " key=%016" PRIx64 " held=%" PRIu64 " yours=%016" PRIx64,
             i->key, i->held_ms, i->yours);
@@ -479,7 +500,7 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
     if (i->numbers.proxy)
         put(&w, " cluster=%" PRIu64 " me=%" PRIu64 " you=%" PRIu64,
             i->numbers.cluster, i->numbers.proxy, i->numbers.client);
-    put_pad(&w, " ", i->pad);
+    put_pad(&w, " ", i->pad, 0);
     return w.full ? -ENAMETOOLONG : 0;
 }
 
@@ -504,7 +525,8 @@ export_refusal_format(const struct export_refusal *r, char *buf, size_t size)
     if (r->cause == EXPORT_STALE)
         snprintf(buf, size, "[stale=%" PRIu64 "] %s", r->newest, r->text);
     else
-        snprintf(buf, size, "[%s] %s", causes[r->cause], r->text);
+        snprintf(buf, size, "[%s%s] %s", causes[r->cause],
+                 r->early ? "=early" : "", r->text);
 }
 
 /* At most half of what a state file can hold: there is always a next one. */
@@ -569,6 +591,7 @@ export_refusal_parse(const char *message)
             r.cause = (enum export_cause)i;
     if (r.cause == EXPORT_STALE)
         r.newest = usable_generation(value);
+    r.early = r.cause == EXPORT_STALE || span_is(value, "early");
     r.text = end + 2;
     return r;
 }

@@ -10,6 +10,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/link/evidence.h"
+
 #define EXPORT_NAME_MAX  4096 /* NBD proto.md, string length limit */
 #define EXPORT_WORD_MAX  128  /* a LUN's, client's or host's name, an id */
 #define EXPORT_FENCE_MAX 32
@@ -36,6 +38,17 @@ enum export_ask {
     EXPORT_ASK_RESCAN, /* "rescan": the same, and start a rescan */
 };
 
+/* What a heartbeat needs.  It is the last digit of the filler, because an older
+ * proxy refuses a parameter that it does not know. */
+enum export_need {
+    EXPORT_NEED_PROBES,   /* an older plugin: a probe in every interval */
+    EXPORT_NEED_NOTHING,  /* it has no fault */
+    EXPORT_NEED_EVIDENCE, /* probe now, and report export_info.age_ms */
+};
+
+/* A shorter lag is not reported. */
+#define EXPORT_LAG_LEAST_MS 50
+
 /* <lun>?client=<name>&generation=<n>&id=<wwid>&fence=<host>,<host>&pad=<filler>
  *
  * Every part behind the LUN's name may be missing, in any order, none twice.
@@ -51,6 +64,7 @@ struct export_name {
     char fence[EXPORT_FENCE_MAX][EXPORT_WORD_MAX];
     size_t nfence;
     unsigned pad; /* characters of filler; 0: none */
+    enum export_need need; /* with pad */
     enum export_ask ask;
     /* With ask.  "off=N": the first N hosts are said to be powered off.
      * "keyless=1": fence hosts without a key too, which takes a LUN RESET. */
@@ -89,7 +103,8 @@ struct export_numbers {
 };
 
 /* "detour 1 id=<wwid> state=<word> load=<n> sessions=<n>", perhaps " slow=1",
- * " lag=<ms>", " final=1", " conflicts=1" and " waits=1",
+ * " lag=<ms>", " final=1", " conflicts=1" and " waits=1", " evidence=1" and perhaps
+ * " probed=<ms>", " whole=<ms>", " impaired=<ms>" and " outage=<ms>",
  * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
  * " witness=1", " unreserved=1" and " fenced=1",
  * then " cluster=<n> me=<n> you=<n>", and
@@ -105,6 +120,8 @@ struct export_info {
     bool final_errors; /* a write that it fails is not in flight any more */
     bool conflicts;    /* it knows export_name.conflicts */
     bool waits;        /* and export_name.waits */
+    bool gives_evidence;             /* and export_name.need */
+    uint64_t age_ms[EVIDENCE_KINDS]; /* how long ago; 0: never, or not asked */
     bool tells_keys;   /* the next three are told; older peers do not */
     /* Registered on its LUN, which it saw no longer than EXPORT_KEY_MS ago: one
      * of its own, there for at least held_ms, and one of the host that asks.
@@ -123,8 +140,8 @@ struct export_info {
 int export_info_parse(const char *text, struct export_info *i);
 int export_info_format(const struct export_info *i, char *buf, size_t len);
 
-/* Why a proxy refuses.  Its message begins with "[CAUSE] ", or with
- * "[stale=NEWEST] "; the rest is for people. */
+/* Why a proxy refuses.  Its message begins with "[CAUSE] ", with
+ * "[CAUSE=early] " or with "[stale=NEWEST] "; the rest is for people. */
 enum export_cause {
     EXPORT_REFUSES,    /* for any other reason */
     EXPORT_STALLED,    /* it keeps its sessions, but no command completes */
@@ -139,6 +156,7 @@ struct export_refusal {
     enum export_cause cause;
     uint64_t newest;  /* EXPORT_STALE: that generation; 0: not usable */
     const char *text; /* for people */
+    bool early;       /* a GO was refused before any fence began */
 };
 
 /* export_refusal_format - the message to send.  Cut off at size bytes. */

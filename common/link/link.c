@@ -241,10 +241,13 @@ take_info(struct link *k)
 static void
 ask_info(struct link *k, uint64_t now)
 {
+    bool refresh = k->opt.refresh_name && LOCKED(&k->lock, k->refresh);
+
     LOCKED(&k->lock, k->status.info_sent_ms = now);
     k->deadline_ms = now + k->opt.link_timeout_ms;
     k->next_ms = now + k->opt.standby_interval_ms;
-    if (link_conn_ask(k, LINK_ASKS_INFO, k->opt.info_name) == -1)
+    if (link_conn_ask(k, LINK_ASKS_INFO,
+                      refresh ? k->opt.refresh_name : k->opt.info_name) == -1)
         link_text(k->failure, k->peer_text);
 }
 

@@ -52,6 +52,8 @@ struct link_options {
                               perhaps ca-crl.pem; NULL: no TLS (tests only) */
     const char *info_name; /* export name asked for in NBD_OPT_INFO; long
                               enough to show that data would come through */
+    /* In its place after link_refresh, or NULL; must outlive the link. */
+    const char *refresh_name;
     unsigned link_timeout_ms;     /* unacknowledged data, late INFO answer */
     unsigned open_timeout_ms;     /* connect up to LINK_PARKED; GO */
     unsigned standby_interval_ms; /* between two NBD_OPT_INFO */

@@ -10,6 +10,9 @@
 #include "lun/block/block.h"
 #include "lun/disk/disk.h"
 
+/* An older result is left over from an earlier fault. */
+#define RECENT_MS 1000
+
 struct args {
     struct device *device; /* a reference */
     char disk[SYSFS_NAME_MAX];
@@ -45,10 +48,20 @@ finish(struct path_reads *all, size_t i, struct args *a)
     return err;
 }
 
+static bool
+is_in_use(struct block *b, const char *disk)
+{
+    const struct lun_path *p;
+
+    SCOPED_LOCK(&b->lock);
+    p = path_set_find(&b->paths, disk);
+    return p && p->state != LUN_PATH_FAILED && !p->spare;
+}
+
 /* A path that is merely as slow as the others is not silent.  One that refuses
  * the read is, because Linux repeats its requests there. */
 static uint64_t
-collect(struct block *b)
+collect(struct block *b, bool *refused)
 {
     struct path_reads *all = &b->path_reads;
     uint64_t answer_ms = 0, took_ms = 0, silent_ms = 0;
@@ -56,9 +69,12 @@ collect(struct block *b)
     for (size_t i = all->n; i-- > 0;) {
         uint64_t sent_ms = all->of[i].sent_ms;
         struct args a = {.done_ms = 0};
+        bool in_use = is_in_use(b, all->of[i].disk);
         bool done = job_wait(b->read_jobs, &all->of[i].call, 1, 0) == 0;
         int err = done ? finish(all, i, &a) : -EINPROGRESS;
 
+        *refused |= in_use && (err == -EIO || err == -ENOLINK) &&
+                    clock_ms() < a.done_ms + RECENT_MS;
         if (err == -EINPROGRESS || err == -EIO) {
             silent_ms = MAX(silent_ms, clock_ms() - sent_ms);
         } else if (!err && (!answer_ms || a.done_ms - sent_ms < took_ms)) {
@@ -99,19 +115,27 @@ start(struct block *b, struct device *d, const char *disk)
         all->of[all->n++] = r;
 }
 
-uint64_t
-path_reads_step(void *opaque)
+struct lun_path_reads
+path_reads_step(void *opaque, bool send)
 {
     struct block *b = opaque;
     char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
-    struct device *d = block_device(b);
+    struct device *d = send ? block_device(b) : NULL;
     size_t n = d ? sysfs_disks(d->name, disks, LUN_PATH_MAX) : 0;
-    uint64_t answer_ms = collect(b);
+    struct lun_path_reads found = {0};
 
+    found.answer_ms = collect(b, &found.refused);
     for (size_t i = 0; n > 1 && i < MIN(n, LUN_PATH_MAX); i++)
         start(b, d, disks[i]);
     device_put(d);
-    return answer_ms;
+    for (size_t i = 0; i < b->path_reads.n; i++) {
+        const struct path_read *r = &b->path_reads.of[i];
+
+        if (is_in_use(b, r->disk) &&
+            (!found.pending_ms || r->sent_ms < found.pending_ms))
+            found.pending_ms = r->sent_ms;
+    }
+    return found;
 }
 
 void

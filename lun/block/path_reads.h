@@ -25,7 +25,7 @@ struct path_reads {
 };
 
 /* path_reads_step - as lun_read_paths. */
-uint64_t path_reads_step(void *opaque);
+struct lun_path_reads path_reads_step(void *opaque, bool send);
 
 /* path_reads_fini - abandon the reads in flight. */
 void path_reads_fini(struct block *b);

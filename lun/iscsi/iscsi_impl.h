@@ -460,6 +460,7 @@ struct iscsi_lun {
     uint64_t registration_no;
     uint64_t yield_ms;    /* the next one sends no REGISTER before; or 0 */
     uint64_t retired_no;  /* the last one that a peer was asked to fence */
+    uint64_t retired_before; /* retired_no before that request */
     uint64_t unfenced_no; /* a peer has fenced all registrations before it */
     uint64_t key;         /* the newest */
     bool check_keys;      /* for the keeper */

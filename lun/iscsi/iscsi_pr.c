@@ -579,7 +579,11 @@ iscsi_pr_note_fence(void *b, enum lun_fence_news news)
     struct iscsi_lun *l = b;
 
     if (news == LUN_FENCE_REQUESTED)
-        LOCKED(&l->lock, l->retired_no = l->registration_no);
+        LOCKED(&l->lock, l->retired_before = l->retired_no,
+               l->retired_no = l->registration_no);
+    else if (news == LUN_FENCE_WITHDRAWN)
+        LOCKED(&l->lock, l->retired_no = l->retired_before;
+               pthread_cond_broadcast(&l->changed));
     else
         LOCKED(&l->lock, l->unfenced_no = l->retired_no + 1);
 }

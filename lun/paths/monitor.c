@@ -15,15 +15,17 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/limit.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "common/timers.h"
 #include "lun/paths/prober.h"
+#include "lun/paths/survey.h"
 #include "lun/error.h"
 
 #define CHECK_INTERVAL_MS 1000
-#define EPOCH_INTERVAL_MS 125
+#define EPOCH_INTERVAL_MS 100
 #define EPOCH_AFTER_MS    5000
 #define CHECK_TIMEOUT_MS  500
 /* When something happened while the LUN is not usable, a probe goes out
@@ -34,6 +36,8 @@
 #define RARE_PROBE_MS 30000
 /* A busy or idle LUN is still probed once in so many intervals, for slow.c. */
 #define DEFER_INTERVALS 4
+/* Peers get this many extra probes at once, and then one in each interval. */
+#define EVIDENCE_BURST 6
 
 struct monitor {
     /* fixed after monitor_start */
@@ -42,14 +46,17 @@ struct monitor {
     pthread_t watch_thread, check_thread;
 
     /* any thread */
-    atomic_bool kicked, stopping, keys_wanted;
+    atomic_bool kicked, stopping, keys_wanted, evidence_wanted;
     atomic_int path_error; /* -errno; 0: none since the last judgement */
 
     /* watch thread only */
     struct prober prober;
     struct monitor_requests requests; /* as of this look */
     uint64_t next_probe_ms;
-    uint64_t next_read_ms, path_answer_ms; /* of lun_read_paths */
+    struct survey survey;
+    struct limit evidence_limit;
+    uint64_t gathered_ms;    /* when evidence was last gathered for a peer */
+    unsigned paths_before;   /* good ones, before the recent failures */
     uint64_t path_failed_ms; /* when a path was last seen to fail */
     uint64_t proven_ms;      /* when the last probe left that succeeded */
     bool given_up;           /* lun/ was told that the own paths are */
@@ -98,26 +105,39 @@ judge_pace(struct monitor *m)
     m->now.usual_us = m->slow.usual_us;
 }
 
-/* While a probe is late, each path is asked three times per probe_timeout. */
-static void
-read_paths(struct monitor *m)
+/* Has a peer asked for evidence, and may it have some now? */
+static bool
+evidence_is_due(struct monitor *m)
 {
-    uint64_t sent_ms = prober_oldest_ms(&m->prober), now_ms = clock_ms();
-    unsigned pause_ms = m->opt.probe_timeout_ms / 3;
-    uint64_t answer_ms;
+    uint64_t now_ms = clock_ms();
+    unsigned withheld;
 
-    if (!m->now.lun.path_fence || !sent_ms ||
-        now_ms >= sent_ms + VERDICT_PATIENCE_MS) {
-        m->next_read_ms = 0;
-        return;
-    }
-    m->next_read_ms = MAX(m->next_read_ms, sent_ms + pause_ms);
-    if (now_ms < m->next_read_ms)
-        return;
-    m->next_read_ms = now_ms + pause_ms;
-    answer_ms = lun_read_paths(m->lun);
-    if (answer_ms) /* our own pause is no silence of that path */
-        m->path_answer_ms = MIN(answer_ms + pause_ms, now_ms);
+    if (!atomic_exchange(&m->evidence_wanted, false) ||
+        !verdict_usable(&m->now.verdict) ||
+        now_ms < m->gathered_ms + SOONEST_PROBE_MS ||
+        !limit_allow(&m->evidence_limit, now_ms, &withheld))
+        return false;
+    m->gathered_ms = now_ms;
+    return true;
+}
+
+/* was_lost: until this look. */
+static void
+note_evidence(struct monitor *m, bool was_lost)
+{
+    uint64_t *ms = m->now.evidence_ms, now_ms = clock_ms();
+    unsigned good = m->now.lun.paths_good;
+
+    if (good > m->paths_before ||
+        now_ms >= m->path_failed_ms + VERDICT_PATIENCE_MS)
+        m->paths_before = good;
+    if (good < m->paths_before || m->survey.impaired)
+        ms[EVIDENCE_IMPAIRED] = now_ms;
+    if (was_lost)
+        ms[EVIDENCE_OUTAGE] = now_ms;
+    ms[EVIDENCE_PROBED] = m->now.verdict.probed_ms;
+    ms[EVIDENCE_WHOLE] = m->survey.whole_ms;
+    m->now.one_path = survey_one_path(&m->survey, now_ms);
 }
 
 /* Judges once; done is a probe that finished, or NULL. */
@@ -140,7 +160,7 @@ judge(struct monitor *m, const struct prober_result *done)
         .probe_sent_ms = counts_from_ms(m, prober_oldest_ms(&m->prober)),
         .io_sent_ms = m->requests.oldest_ms,
         .io_done_ms = m->requests.answered_ms,
-        .path_answer_ms = m->path_answer_ms,
+        .path_answer_ms = lun->path_fence ? m->survey.answer_ms : 0,
         .io_path_error = atomic_exchange(&m->path_error, 0) != 0,
     };
     const struct verdict *v = &m->now.verdict;
@@ -330,7 +350,7 @@ next_wake_ms(struct monitor *m)
         return wake_ms;
     }
     earlier(&wake_ms, m->next_probe_ms, now_ms);
-    earlier(&wake_ms, m->next_read_ms, now_ms);
+    earlier(&wake_ms, m->survey.next_ms, now_ms);
     if (m->now.verdict.state == VERDICT_UNKNOWN)
         earlier(&wake_ms, m->now.verdict.since_ms + m->opt.io_timeout_ms,
                 now_ms);
@@ -387,7 +407,9 @@ static void
 look(struct monitor *m, const struct prober_result *done)
 {
     bool was_usable = verdict_usable(&m->now.verdict);
+    bool was_lost = m->now.verdict.state == VERDICT_LOST;
     bool kicked = atomic_exchange(&m->kicked, false);
+    bool asked = evidence_is_due(m);
     struct lun_status before = m->now.lun;
     struct prober_result r;
     bool differs, news;
@@ -413,12 +435,16 @@ look(struct monitor *m, const struct prober_result *done)
         done = prober_collect(&m->prober, &r, 0) ? &r : NULL;
     }
     abandon_stranded_probe(m);
-    read_paths(m);
+    survey_step(&m->survey, m->lun, prober_oldest_ms(&m->prober), asked);
     judge_pace(m);
     news |= judge(m, NULL);
     tell_lun(m);
+    if (asked)
+        m->next_probe_ms = 0;
     send_probe(m, kicked || differs);
-    publish(m, !was_usable && verdict_usable(&m->now.verdict));
+    note_evidence(m, was_lost);
+    publish(m, verdict_usable(&m->now.verdict) &&
+                   (!was_usable || m->now.lun.paths_good > before.paths_good));
     if (news && m->opt.changed)
         m->opt.changed(m->opt.opaque);
 }
@@ -446,12 +472,12 @@ worth_checking(const struct monitor_status *st)
            verdict_usable(&st->verdict);
 }
 
-/* When a fenced path returns, the host's I/O pauses until each of its processes
+/* When a path returns without the key, the host's I/O pauses until each of its processes
  * has noticed that the key is to be replaced. */
 static bool
 path_may_return(const struct monitor_status *st)
 {
-    return st->lun.path_fence && worth_checking(st) &&
+    return worth_checking(st) &&
            (st->verdict.state != VERDICT_GOOD ||
             clock_ms() < st->verdict.since_ms + EPOCH_AFTER_MS);
 }
@@ -574,6 +600,9 @@ monitor_start(struct lun *l, const struct monitor_options *opt)
         return NULL;
     m->lun = l;
     m->opt = *opt;
+    m->survey.timeout_ms = opt->probe_timeout_ms;
+    m->evidence_limit = (struct limit){.burst = EVIDENCE_BURST,
+                                       .every_ms = opt->probe_interval_ms};
     pthread_mutex_init(&m->lock, NULL);
     pthread_cond_init(&m->check_wake, NULL);
     verdict_init(&m->now.verdict, clock_ms());
@@ -609,6 +638,13 @@ monitor_kick(struct monitor *m)
 {
     if (!atomic_exchange(&m->kicked, true))
         lun_queue_interrupt(m->prober.queue);
+}
+
+void
+monitor_gather_evidence(struct monitor *m)
+{
+    atomic_store(&m->evidence_wanted, true);
+    lun_queue_interrupt(m->prober.queue);
 }
 
 void

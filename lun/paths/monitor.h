@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/link/evidence.h"
 #include "lun/paths/slow.h"
 #include "lun/paths/verdict.h"
 #include "lun/lun.h"
@@ -51,6 +52,8 @@ struct monitor_status {
     /* medians of probes: of slow.h's last window, and of its past; 0: none yet
      */
     unsigned recent_us, usual_us;
+    bool one_path; /* one path is silent, and another one works */
+    uint64_t evidence_ms[EVIDENCE_KINDS];
 };
 
 /* monitor_start - watch l until monitor_stop.
@@ -78,6 +81,10 @@ void monitor_stop(struct monitor *m);
 /* monitor_kick - something happened: judge at once.  For lun_options.notify.
  * threads: any */
 void monitor_kick(struct monitor *m);
+
+/* monitor_gather_evidence - a peer has a fault: probe now, and read from each
+ * path.  Frequent calls share that work.  Never blocks.  threads: any */
+void monitor_gather_evidence(struct monitor *m);
 
 /* monitor_path_error - a request came back with a path error (-errno). */
 void monitor_path_error(struct monitor *m, int error);

@@ -129,6 +129,7 @@ note_answer(struct verdict *v, const struct verdict_sample *s, uint64_t now_ms)
     uint64_t took_ms = age_ms(s->done_sent_ms, now_ms);
 
     v->answer_ms = now_ms;
+    v->probed_ms = MAX(v->probed_ms, s->done_sent_ms);
     v->took_ms[v->probes] =
         took_ms < VERDICT_PATIENCE_MS ? (unsigned)took_ms : VERDICT_PATIENCE_MS;
     v->probes = (v->probes + 1) % VERDICT_PROBES;

@@ -73,6 +73,7 @@ struct verdict {
     uint64_t bad_ms;     /* the last time a path failed; 0: never */
     bool proven;         /* a probe that was sent after that has succeeded */
     uint64_t answer_ms;  /* the last time a probe was answered; 0: never */
+    uint64_t probed_ms;  /* when the newest of those probes was sent */
     uint64_t trouble_ms; /* what verdict_wait_ms counts from; 0: no trouble */
     uint64_t pending_ms; /* when the oldest probe in flight was sent, or 0 */
     unsigned failures;   /* probes in a row with a target failure */

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -72,7 +73,7 @@ peers_create(const struct config *cfg, const struct config_lun *lun,
              void (*changed)(void *opaque), void *opaque)
 {
     struct peers *p = calloc(1, sizeof *p);
-    struct export_name name = {.pad = EXPORT_PAD};
+    struct export_name name = {.pad = EXPORT_PAD, .need = EXPORT_NEED_NOTHING};
 
     if (!p)
         return NULL;
@@ -91,6 +92,8 @@ peers_create(const struct config *cfg, const struct config_lun *lun,
         errno = ENAMETOOLONG;
         return NULL;
     }
+    name.need = EXPORT_NEED_EVIDENCE; /* of the same length */
+    export_name_format(&name, p->refresh_name);
     list_peers(p, cfg);
     for (size_t i = 0; lun->fence == CONFIG_FENCE_PR && i < p->npeers; i++)
         p->peers[i].numbers = (struct export_numbers){
@@ -322,9 +325,25 @@ look_locked(struct peers *p, struct peer *peer, const struct peers_lun *want,
     return ready;
 }
 
+/* An older proxy gives no evidence, but it probes in every interval, and its lag
+ * includes a probe that is overdue. */
+static void
+take_evidence(const struct peers *p, struct peer *peer,
+              struct export_info *info, uint64_t asked_ms)
+{
+    if (!info->gives_evidence)
+        info->age_ms[EVIDENCE_PROBED] = info->age_ms[EVIDENCE_WHOLE] =
+            p->lun->timers.probe_interval +
+            MAX(2 * info->lag_ms, EXPORT_LAG_LEAST_MS);
+    for (size_t i = 0; i < EVIDENCE_KINDS; i++)
+        if (info->age_ms[i] && info->age_ms[i] < asked_ms)
+            peer->evidence_ms[i] =
+                MAX(peer->evidence_ms[i], asked_ms - info->age_ms[i]);
+}
+
 /* What its connections show, whether it is ready or not. */
 static void
-listen_locked(const struct peer *peer, struct route_peer *out)
+listen_locked(const struct peers *p, struct peer *peer, struct route_peer *out)
 {
     uint64_t now = clock_ms(), newest = 0;
 
@@ -357,18 +376,20 @@ listen_locked(const struct peer *peer, struct route_peer *out)
             out->lag_ms = info.lag_ms;
             out->readonly = st.flags & NBD_FLAG_READ_ONLY;
             out->fenced_us = info.fenced;
+            take_evidence(p, peer, &info, asked_ms);
         }
     }
+    memcpy(out->evidence_ms, peer->evidence_ms, sizeof out->evidence_ms);
     /* Another connection may not know it yet. */
     out->ready &= !out->stalled && !out->no_paths;
 }
 
 void
-peers_refresh(struct peers *p)
+peers_refresh(struct peers *p, unsigned every_ms)
 {
     uint64_t now = clock_ms();
 
-    if (now < p->refreshed_ms + ROUTE_REFRESH_MS)
+    if (now < p->refreshed_ms + every_ms)
         return;
     p->refreshed_ms = now;
     for (size_t i = 0; i < p->npeers; i++)
@@ -390,7 +411,7 @@ peers_view(struct peers *p, const struct peers_lun *want,
             look_locked(p, &p->peers[i], want, &info, problem, sizeof problem);
 
         out[i] = (struct route_peer){.ready = ready, .slow = info.slow};
-        listen_locked(&p->peers[i], &out[i]);
+        listen_locked(p, &p->peers[i], &out[i]);
         out[i].reservation = !out[i].ready      ? ROUTE_RESERVATION_UNKNOWN
                              : !info.tells_keys ? ROUTE_RESERVATION_NO_KEYS
                              : info.unreserved  ? ROUTE_RESERVATION_LACKING
@@ -445,6 +466,7 @@ make_link(struct peers *p, struct peer *peer, size_t i)
         .port = peer->host->port,
         .tls_dir = p->tls_dir,
         .info_name = p->info_name,
+        .refresh_name = p->refresh_name,
         .link_timeout_ms = t->link_timeout,
         .open_timeout_ms = t->open_timeout,
         .standby_interval_ms = t->standby_interval,

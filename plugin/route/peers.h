@@ -68,9 +68,9 @@ void peers_tend(struct peers *p, const struct peers_lun *want, uint64_t keep);
 void peers_view(struct peers *p, const struct peers_lun *want,
                 struct route_peer *out);
 
-/* peers_refresh - ask the peers now how they are, at most once in
- * ROUTE_REFRESH_MS; changed reports their answers.  threads: the router's */
-void peers_refresh(struct peers *p);
+/* peers_refresh - ask the peers now how they are, and for new evidence, at most
+ * once in every_ms; changed reports their answers.  threads: the router's */
+void peers_refresh(struct peers *p, unsigned every_ms);
 
 /* peers_learn - what a peer says of the LUN, when we could not ask it
  * ourselves: size (and block size) of an export whose identity is want->id.
@@ -127,6 +127,10 @@ int session_answer(struct session *s, char *why, size_t whylen);
 /* session_refusal - why session_answer gave -EACCES.  All zeroes after any other
  * answer, and for NULL. */
 struct export_refusal session_refusal(const struct session *s);
+
+/* session_may_fence - after an error of session_answer: may the peer have begun
+ * the fence, or begin it later? */
+bool session_may_fence(const struct session *s);
 
 /* peers_see_off - end a connection without waiting for its farewell.
  *

@@ -35,6 +35,7 @@ struct peer {
      * does, or says so itself; for people; guarded by lock */
     char refusal[200];
     uint64_t refused_ms;
+    uint64_t evidence_ms[EVIDENCE_KINDS]; /* on our clock; guarded by lock */
 };
 
 struct peers {
@@ -42,7 +43,7 @@ struct peers {
     unsigned cluster, self; /* our numbers */
     const char *tls_dir;
     char client[EXPORT_WORD_MAX];
-    char info_name[EXPORT_NAME_MAX + 1];
+    char info_name[EXPORT_NAME_MAX + 1], refresh_name[EXPORT_NAME_MAX + 1];
     void (*changed)(void *opaque);
     void *opaque;
     /* the router's thread only */
@@ -69,6 +70,7 @@ struct session {
     struct peers_lun want;
     uint64_t deadline_ms;
     bool aside;
+    bool may_fence; /* a GO has ended in another way than an early refusal */
     struct export_name name; /* only the first connection's names suspects */
     struct export_refusal refusal;
     char why[sizeof "refused: " + 256];

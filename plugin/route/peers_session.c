@@ -249,6 +249,7 @@ session_answer(struct session *s, char *why, size_t whylen)
             e = -ESTALE;
         }
         note_answer(s, k, e);
+        s->may_fence |= !s->refusal.early;
         if (e == 0) {
             begin(s);
             break;
@@ -268,6 +269,12 @@ struct export_refusal
 session_refusal(const struct session *s)
 {
     return s ? s->refusal : (struct export_refusal){0};
+}
+
+bool
+session_may_fence(const struct session *s)
+{
+    return s->may_fence;
 }
 
 bool

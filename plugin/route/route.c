@@ -35,6 +35,9 @@
  * may be slow for every host.  route_choice.c compares them.  Flap damping
  * counts only failovers that took place, to a peer that kept its own paths.
  *
+ * After any fault, a peer counts only if it is known not to share it (fault.h).
+ * The event is deferred for the moment that the peers need to show that.
+ *
  * OPENING has the action ROUTE_DO_OPEN, RETURNING ROUTE_DO_HOME.  On a clean
  * move the route that is left may serve until the next one is ready.
  * Whatever is not listed changes nothing: results of actions cannot come in
@@ -100,12 +103,6 @@ const char *
 route_phase_name(enum route_phase p)
 {
     return phase_names[p];
-}
-
-bool
-route_holds(enum route_phase p)
-{
-    return p != ROUTE_LOCAL && p != ROUTE_REDIRECTED;
 }
 
 void
@@ -196,7 +193,7 @@ next_route(struct route *r, const struct scene *s, const char *why,
         return go_home(r, s, why);
     if (peer != ROUTE_SELF)
         return open_peer(r, s, peer, why);
-    if (route_home_possible(r, s))
+    if (route_home_possible(r, s) && !route_awaits_evidence(r, s))
         return go_home(r, s, why);
     /* Not with each tick: under a stream of news the next round would never
      * begin. */
@@ -219,7 +216,8 @@ slow_down(struct route *r, const struct scene *s)
 static void
 damp(struct route *r, const struct scene *s)
 {
-    r->shared = r->troubled_ms[r->peer] != 0 && r->peer != r->fencer;
+    r->shared = fault_is_shared(&r->fault, &r->outages[r->peer]) &&
+                r->peer != r->fencer;
     if (r->home_ms == 0 || r->ordered || r->shared)
         return;
     latch_switched(&r->latch, s->opt->switch_limit, true, s->now_ms);
@@ -229,10 +227,25 @@ damp(struct route *r, const struct scene *s)
         slow_down(r, s);
 }
 
+/* Has the event been deferred?  A tick comes again by itself. */
+static bool
+defers(struct route *r, const struct scene *s)
+{
+    if (!route_awaits_evidence(r, s))
+        return false;
+    r->deferred = s->ev->kind;
+    if (s->ev->why != r->deferred_why)
+        snprintf(r->deferred_why, sizeof r->deferred_why, "%s",
+                 s->ev->why ? s->ev->why : r->reason);
+    return true;
+}
+
 static enum route_do
 leave_local(struct route *r, const struct scene *s)
 {
     begin_round(r);
+    if (defers(r, s))
+        return ROUTE_DO_NOTHING;
     /* That our paths work is older news than this error. */
     r->tried_home = s->view->local_usable;
     r->leave_clean = false;
@@ -285,18 +298,9 @@ leave_peer(struct route *r, const struct scene *s, bool clean)
         r->tried |= route_bit(r->peer);
     else
         spare_lost(&r->spare, s->view->peers[r->peer].silent, s->now_ms);
+    if (defers(r, s))
+        return ROUTE_DO_NOTHING;
     return next_route(r, s, s->ev->why, false);
-}
-
-/* For how long the peer that serves has kept us waiting; 0: it is not late. */
-static uint64_t
-peer_wait_ms(const struct route *r, const struct scene *s)
-{
-    uint64_t ms = MIN(s->view->peers[r->peer].lag_ms, s->view->oldest_ms);
-
-    if (r->stalled_ms)
-        return s->now_ms - r->stalled_ms + s->opt->probe_timeout_ms;
-    return ms >= s->opt->probe_timeout_ms ? ms : 0;
 }
 
 /* As must_leave_late.  What a stalled peer has in flight is not waited for. */
@@ -309,7 +313,7 @@ leave_late_peer(struct route *r, const struct scene *s)
         r->stalled_ms = stalled ? s->now_ms : 0;
     begin_round(r);
     r->ordered = false;
-    r->bar_ms = peer_wait_ms(r, s);
+    r->bar_ms = route_peer_wait_ms(r, s);
     if (r->bar_ms == 0 || s->now_ms < r->retry_at_ms)
         return ROUTE_DO_NOTHING;
     r->tried = route_bit(r->peer);
@@ -564,7 +568,8 @@ arrived(struct route *r, const struct scene *s, int carrier)
     spare_arrived(&r->spare, route_victims(r, s, carrier) != 0, s->now_ms);
     r->left = false;
     begin_round(r);
-    r->stalled_ms = r->retry_at_ms = 0;
+    r->stalled_ms = r->retry_at_ms = r->fencer_ms = 0;
+    r->fault = (struct fault_state){0};
     r->fencer = ROUTE_SELF;
 }
 
@@ -602,19 +607,22 @@ stay(struct route *r, const struct scene *s)
 }
 
 /* A peer whose fence has timed out keeps its progress, while another one would
- * begin again, perhaps with a second LUN RESET.  So it is asked once more, and
- * the others wait as if they had been stalled. */
+ * begin again, perhaps with a second LUN RESET.  So it is asked again, for as
+ * long as an abort may wait for a command, and the others wait. */
 static void
 note_refusal(struct route *r, const struct scene *s)
 {
-    bool again = s->ev->fencing && r->fencer != r->peer;
+    bool again;
 
+    if (r->fencer != r->peer)
+        r->fencing_ms = s->now_ms;
+    again = s->ev->fencing && s->now_ms < r->fencing_ms + ROUTE_FENCE_MS;
     if (again || s->ev->unanswered)
         r->tried &= ~route_bit(r->peer);
     if (!s->ev->unanswered)
         r->fencer = again ? r->peer : ROUTE_SELF;
-    for (size_t i = 0; again && i < s->opt->npeers; i++)
-        r->troubled_ms[i] = s->now_ms;
+    if (again)
+        r->fencer_ms = s->now_ms + ROUTE_FENCER_MS;
 }
 
 static enum route_do
@@ -669,20 +677,6 @@ step_returning(struct route *r, const struct scene *s)
     }
 }
 
-static void
-note_trouble(struct route *r, const struct scene *s)
-{
-    bool served = r->phase == ROUTE_REDIRECTED
-                      ? !s->view->peers[r->peer].stalled
-                      : r->phase == ROUTE_LOCAL && s->view->local_usable;
-
-    for (size_t i = 0; i < s->opt->npeers; i++)
-        if (served)
-            r->troubled_ms[i] = 0;
-        else if (s->view->peers[i].no_paths || s->view->peers[i].stalled)
-            r->troubled_ms[i] = s->now_ms;
-}
-
 enum route_do
 route_step(struct route *r, const struct route_options *opt,
            const struct route_view *view, const struct route_event *ev,
@@ -696,18 +690,22 @@ route_step(struct route *r, const struct route_options *opt,
         [ROUTE_RETURNING] = step_returning,
         [ROUTE_LOCAL] = step_local,
     };
-    const struct scene s = {opt, view, ev, now_ms};
+    const struct route_event deferred = {
+        .kind = r->deferred, .peer = ROUTE_SELF, .why = r->deferred_why};
+    const struct scene s = {
+        opt, view, r->deferred == ROUTE_EV_TICK ? ev : &deferred, now_ms};
     enum route_phase before = r->phase;
     enum route_do act;
 
     if (before != ROUTE_OPENING && before != ROUTE_RETURNING)
         r->ordered =
             ev->kind == ROUTE_EV_REDIRECT || ev->kind == ROUTE_EV_RETURN;
-    note_trouble(r, &s);
+    r->deferred = ROUTE_EV_TICK;
+    route_note_fault(r, &s);
     note_shared_lag(r, &s);
     act = steps[before](r, &s);
     if (r->phase != before)
-        r->entered[r->phase][ev->kind]++;
+        r->entered[r->phase][s.ev->kind]++;
     return act;
 }
 
@@ -721,22 +719,4 @@ void
 route_renumber(struct route *r, uint64_t seen)
 {
     r->generation = MAX(seen, r->generation) + 1;
-}
-
-bool
-route_wants_news(const struct route *r, const struct route_options *opt,
-                 const struct route_view *view, uint64_t now_ms)
-{
-    const struct scene s = {opt, view, NULL, now_ms};
-
-    switch (r->phase) {
-    case ROUTE_LOCAL:
-        return view->local_wait_ms > 0;
-    case ROUTE_REDIRECTED:
-        return view->peers[r->peer].stalled || peer_wait_ms(r, &s) > 0;
-    case ROUTE_QUEUEING:
-        return route_bar_ms(r, &s) > 0 || spare_wants_news(&r->spare, now_ms);
-    default:
-        return false;
-    }
 }

@@ -11,8 +11,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "plugin/route/latch.h"
-#include "plugin/route/spare.h"
+#include "plugin/route/damping/fault.h"
+#include "plugin/route/damping/latch.h"
+#include "plugin/route/damping/spare.h"
 
 #define ROUTE_PEERS_MAX 64
 #define ROUTE_SELF      (-1) /* this host, where a peer's index may stand */
@@ -24,10 +25,11 @@ route_bit(int peer)
     return peer < 0 ? 0 : UINT64_C(1) << peer;
 }
 
-/* After an outage that a peer had too, the last route gets this long to return
- * as well.  Hosts log in again at different times; open-iscsi tries every 2 s.
- */
-#define ROUTE_SHARED_MS 3000
+/* A peer whose fence has timed out gets this long to become ready again. */
+#define ROUTE_FENCER_MS 3000
+/* It is given up this long after its first timeout.  The next peer then still
+ * has time before a Linux guest gives up, at 30 s. */
+#define ROUTE_FENCE_MS 18000
 
 /* Paths that first work this soon after the start were logging in, and have not
  * failed.  A login may take 15 s. */
@@ -39,6 +41,9 @@ struct suspects;
 
 /* While a decision waits for news of the peers, they are asked this often. */
 #define ROUTE_REFRESH_MS 100
+/* The same while a fault is new: one question starts a probe, and the next one
+ * fetches its result. */
+#define ROUTE_HURRY_MS 15
 
 enum route_phase {
     ROUTE_QUEUEING,   /* nowhere to go: requests wait */
@@ -80,6 +85,7 @@ struct route_peer {
     bool fenced_us;    /* it says that its host has fenced ours */
     uint64_t heard_ms; /* when it last said that it would serve; 0: never */
     uint64_t lag_ms;   /* how long its commands took then: verdict_lag_ms */
+    uint64_t evidence_ms[EVIDENCE_KINDS];
     enum route_reservation reservation;
 };
 
@@ -98,6 +104,8 @@ struct route_view {
     bool local_failing;     /* lost, but the target answers: VERDICT_FAILING */
     uint64_t local_wait_ms; /* verdict_wait_ms; 0 with local_lost: gone */
     uint64_t local_lag_ms;  /* verdict_lag_ms */
+    uint64_t local_probe_ms; /* when the oldest probe in flight left, or 0 */
+    bool local_one_path;     /* one path is silent, and another one works */
     uint64_t oldest_ms;     /* age of the oldest request in flight; 0: none */
     bool held; /* somebody met trouble on the route, and will tell of it */
     const struct route_peer *peers; /* options.npeers of them */
@@ -144,7 +152,7 @@ enum route_do {
     ROUTE_DO_HOME,
 };
 
-/* Others may read the fields; only route.c writes them. */
+/* Others may read the fields; only route.c and route_choice.c write them. */
 struct route {
     enum route_phase phase;
     uint64_t since_ms;   /* of the phase */
@@ -169,8 +177,14 @@ struct route {
     uint64_t tried;       /* bit i: peer i was asked in this round */
     bool tried_home;      /* in this round */
     uint64_t retry_at_ms; /* QUEUEING: when the next round begins */
-    /* When peer i last had no access either, while we had none; 0: never. */
-    uint64_t troubled_ms[ROUTE_PEERS_MAX];
+    struct fault_state fault;
+    struct fault_peer outages[ROUTE_PEERS_MAX];
+    /* The route has failed by this event, and the next one depends on evidence
+     * that is on its way.  Only ticks may come until this is ROUTE_EV_TICK. */
+    enum route_event_kind deferred;
+    char deferred_why[192];
+    uint64_t fencing_ms; /* when the fencer first timed out */
+    uint64_t fencer_ms; /* until then, only the fencer is asked */
     int fencer; /* asked again before others: route_event.fencing; or ROUTE_SELF */
     bool shared; /* the last failover followed an outage of that peer too */
     uint64_t hold_down_ms;
@@ -214,9 +228,10 @@ enum route_do route_step(struct route *r, const struct route_options *opt,
 /* route_left - the present route has been left, until the next arrival. */
 void route_left(struct route *r);
 
-/* route_wants_news - does a decision wait for what the peers say now? */
-bool route_wants_news(const struct route *r, const struct route_options *opt,
-                      const struct route_view *view, uint64_t now_ms);
+/* route_news_ms - how often the peers are to be asked; 0: no decision waits for
+ * what they say.  Ticks must come at least as often. */
+unsigned route_news_ms(const struct route *r, const struct route_options *opt,
+                       const struct route_view *view, uint64_t now_ms);
 
 /* route_is_last_resort - the target fails all our probes, and the peers have
  * had time to show that they do better.  Requests may still succeed on local
@@ -230,7 +245,11 @@ uint64_t route_hold_down_ms(const struct route *r,
 
 /* route_holds - do requests wait in this phase, once the route before it was
  * left? */
-bool route_holds(enum route_phase p);
+static inline bool
+route_holds(enum route_phase p)
+{
+    return p != ROUTE_LOCAL && p != ROUTE_REDIRECTED;
+}
 
 /* route_may_enter - can k be what brings the route to p?  To be counted from 0
  * on, before it has happened. */

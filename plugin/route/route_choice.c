@@ -2,7 +2,56 @@
 /* Where the route may go next: no I/O, no clock, no thread. */
 #include "plugin/route/route_choice.h"
 
+#include <sys/param.h>
+
 #include "plugin/route/suspects.h"
+
+uint64_t
+route_peer_wait_ms(const struct route *r, const struct scene *s)
+{
+    uint64_t ms = MIN(s->view->peers[r->peer].lag_ms, s->view->oldest_ms);
+
+    if (r->stalled_ms)
+        return s->now_ms - r->stalled_ms + s->opt->probe_timeout_ms;
+    return ms >= s->opt->probe_timeout_ms ? ms : 0;
+}
+
+void
+route_note_fault(struct route *r, const struct scene *s)
+{
+    const struct route_view *v = s->view;
+    enum route_event_kind ev = s->ev->kind;
+    uint64_t wait_ms = 0, hung_ms = 0;
+    bool gone = r->phase == ROUTE_QUEUEING && r->fault.kind == FAULT_NONE;
+
+    if (r->served_by == ROUTE_SELF) {
+        wait_ms = v->local_wait_ms;
+        hung_ms = v->local_probe_ms;
+        gone |= ev == ROUTE_EV_LOCAL_ERROR || (v->local_lost && !wait_ms);
+    } else if (r->phase == ROUTE_REDIRECTED) {
+        wait_ms = route_peer_wait_ms(r, s);
+        if (v->peers[r->peer].stalled)
+            wait_ms = MAX(wait_ms, s->opt->probe_timeout_ms);
+        gone = ev == ROUTE_EV_PEER_LOST || ev == ROUTE_EV_PEER_ERROR;
+    }
+    if (gone || wait_ms)
+        fault_note(&r->fault, gone ? FAULT_GONE : FAULT_LATE, wait_ms, hung_ms,
+                   s->now_ms);
+    else if (!route_holds(r->phase))
+        r->fault = (struct fault_state){0};
+    /* Some arrays run no other command during a fence. */
+    if (r->fencer != ROUTE_SELF && v->peers[r->fencer].stalled &&
+        s->now_ms < r->fencing_ms + ROUTE_FENCE_MS)
+        r->fencer_ms = s->now_ms + ROUTE_FENCER_MS;
+    for (size_t i = 0; i < s->opt->npeers; i++) {
+        const struct route_peer *p = &v->peers[i];
+        bool out = p->no_paths || p->stalled;
+
+        fault_note_peer(&r->fault, &r->outages[i],
+                        out ? s->now_ms : p->evidence_ms[EVIDENCE_OUTAGE],
+                        p->ready, s->now_ms);
+    }
+}
 
 static bool
 is_allowed(const struct scene *s, int peer)
@@ -61,9 +110,28 @@ is_spared(const struct route *r, const struct scene *s, int peer)
 static bool
 has_just_recovered(const struct route *r, const struct scene *s, int peer)
 {
+    bool recovering = r->served_by == ROUTE_SELF
+                          ? s->view->local_usable || s->view->local_one_path
+                          : s->view->peers[r->served_by].recovering;
+
     return peer != r->served_by && peer != r->fencer && !r->ordered &&
-           r->troubled_ms[peer] != 0 &&
-           s->now_ms < r->troubled_ms[peer] + ROUTE_SHARED_MS;
+           (s->now_ms < r->fencer_ms ||
+            fault_in_grace(&r->fault, &r->outages[peer], recovering,
+                           s->now_ms));
+}
+
+/* A peer that has carried our writes needs none: any other route would fence it.
+ * If it is late, it does not say how many of its paths are silent. */
+static bool
+has_evidence(const struct route *r, const struct scene *s, int peer)
+{
+    bool one_path = route_bar_ms(r, s) > 0 &&
+                    (r->served_by != ROUTE_SELF || s->view->local_one_path);
+
+    return peer == r->served_by || peer == r->fencer || r->ordered ||
+           (suspects_peers(s->view->suspects) & route_bit(peer)) ||
+           fault_spares(&r->fault, s->view->peers[peer].evidence_ms, one_path,
+                        s->now_ms);
 }
 
 static bool
@@ -77,12 +145,13 @@ is_eligible(const struct route *r, const struct scene *s, int peer)
 }
 
 static bool
-may_open(const struct route *r, const struct scene *s, int peer)
+may_open(const struct route *r, const struct scene *s, int peer, bool proven)
 {
     const struct route_peer *p = &s->view->peers[peer];
     uint64_t age_ms = p->heard_ms < s->now_ms ? s->now_ms - p->heard_ms : 0;
 
-    return is_eligible(r, s, peer) && is_better(r, s, p->lag_ms, age_ms);
+    return is_eligible(r, s, peer) && is_better(r, s, p->lag_ms, age_ms) &&
+           (!proven || has_evidence(r, s, peer));
 }
 
 /* Any other peer would find no key of ours to preempt, and reset the LUN.  So
@@ -97,23 +166,24 @@ has_fenced_us(const struct route *r, const struct scene *s, int peer)
            is_eligible(r, s, peer) && (bar == 0 || p->lag_ms < bar);
 }
 
-int
-route_choose_peer(const struct route *r, const struct scene *s)
+/* proven: only peers with evidence count. */
+static int
+choose(const struct route *r, const struct scene *s, bool proven)
 {
     int found[2][ROUTE_PEERS_MAX];
     unsigned n[2] = {0, 0};
     int fenced_us = ROUTE_SELF;
 
-    if (r->wanted != ROUTE_SELF && may_open(r, s, r->wanted))
+    if (r->wanted != ROUTE_SELF && may_open(r, s, r->wanted, proven))
         return r->wanted;
-    if (r->fencer != ROUTE_SELF && may_open(r, s, r->fencer))
+    if (r->fencer != ROUTE_SELF && may_open(r, s, r->fencer, proven))
         return r->fencer;
     for (int i = 0; i < (int)s->opt->npeers; i++) {
         bool slow = s->view->peers[i].slow;
 
         if (has_fenced_us(r, s, i) && (fenced_us == ROUTE_SELF || !slow))
             fenced_us = i;
-        if (!may_open(r, s, i))
+        if (!may_open(r, s, i, proven))
             continue;
         if ((suspects_peers(s->view->suspects) & route_bit(i)) ||
             i == r->served_by)
@@ -126,6 +196,47 @@ route_choose_peer(const struct route *r, const struct scene *s)
         if (n[slow] > 0)
             return found[slow][s->opt->spread % n[slow]];
     return ROUTE_SELF;
+}
+
+/* The first peer to answer is not taken, because all plugins of a LUN must agree.
+ * The preferred one is passed over once its probe takes much longer. */
+bool
+route_awaits_evidence(const struct route *r, const struct scene *s)
+{
+    const struct route_peer *peers = s->view->peers;
+    int preferred = choose(r, s, false), other = choose(r, s, true);
+
+    return fault_is_new(&r->fault, s->now_ms) && preferred != ROUTE_SELF &&
+           !has_evidence(r, s, preferred) &&
+           (other == ROUTE_SELF ||
+            peers[preferred].lag_ms <= 2 * peers[other].lag_ms);
+}
+
+int
+route_choose_peer(const struct route *r, const struct scene *s)
+{
+    int preferred = choose(r, s, false);
+
+    if (preferred == ROUTE_SELF || has_evidence(r, s, preferred))
+        return preferred;
+    return route_awaits_evidence(r, s) ? ROUTE_SELF : choose(r, s, true);
+}
+
+unsigned
+route_news_ms(const struct route *r, const struct route_options *opt,
+              const struct route_view *view, uint64_t now_ms)
+{
+    const struct scene s = {opt, view, NULL, now_ms};
+    bool wanted = r->fault.kind != FAULT_NONE && !route_holds(r->phase);
+
+    if (r->phase == ROUTE_QUEUEING)
+        wanted = route_bar_ms(r, &s) > 0 ||
+                 spare_wants_news(&r->spare, now_ms) ||
+                 choose(r, &s, false) != ROUTE_SELF;
+    if (!wanted)
+        return 0;
+    return now_ms < r->fault.noticed_ms + ROUTE_REFRESH_MS ? ROUTE_HURRY_MS
+                                                           : ROUTE_REFRESH_MS;
 }
 
 bool

@@ -21,6 +21,17 @@ struct scene {
  * second peer would repeat the fence that the first one has done. */
 int route_choose_peer(const struct route *r, const struct scene *s);
 
+/* route_awaits_evidence - has route_choose_peer found no peer only because the
+ * one that it prefers is about to answer? */
+bool route_awaits_evidence(const struct route *r, const struct scene *s);
+
+/* route_note_fault - bring r->fault and r->outages up to date. */
+void route_note_fault(struct route *r, const struct scene *s);
+
+/* route_peer_wait_ms - for how long the peer that serves has kept us waiting;
+ * 0: it is not late. */
+uint64_t route_peer_wait_ms(const struct route *r, const struct scene *s);
+
 /* route_home_possible - may local paths be tried in this round? */
 bool route_home_possible(const struct route *r, const struct scene *s);
 

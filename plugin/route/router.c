@@ -92,6 +92,8 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .local_failing = verdict_is(&m->verdict, VERDICT_FAILING),
         .local_wait_ms = verdict_wait_ms(&m->verdict, clock_ms()),
         .local_lag_ms = verdict_lag_ms(&m->verdict, clock_ms()),
+        .local_probe_ms = m->verdict.pending_ms,
+        .local_one_path = m->one_path,
         .oldest_ms = g.oldest_inside_ms,
         .held = gate_is_held(&r->gate),
         .peers = peers,
@@ -186,8 +188,9 @@ handle(struct router *r, const struct route_event *ev,
     if (before == ROUTE_LOCAL && r->route.phase != before)
         point_pass(POINT_LOST);
     tell_requests(r, view);
-    if (route_wants_news(&r->route, &r->route_opt, view, clock_ms()))
-        peers_refresh(r->peers);
+    r->news_ms = route_news_ms(&r->route, &r->route_opt, view, clock_ms());
+    if (r->news_ms)
+        peers_refresh(r->peers, r->news_ms);
     router_begin_move(r, act);
     publish(r, view);
     if (route_holds(before) && !route_holds(r->route.phase)) {
@@ -247,6 +250,8 @@ rest_ms(struct router *r, const struct route_view *view)
 {
     size_t ready = 0, n = peers_count(r->peers);
 
+    if (r->news_ms)
+        return r->news_ms;
     if (r->route.phase != ROUTE_LOCAL || view->local_wait_ms > 0 ||
         view->local_slow || r->suspects.n > 0 || r->parting)
         return ROUTE_REFRESH_MS;
@@ -268,11 +273,15 @@ next_event(struct router *r, const struct monitor_status *m, bool *ticked,
         return router_move(r, n);
     if (*ticked)
         return false;
-    if (noticed(r, n) || next_posted(r, n))
-        return true;
-    /* Whoever leaves a write unfinished reports it; nothing depends on that. */
-    if (gate_dirty(&r->gate) && router_reopen(r, "a write did not complete"))
-        return next_posted(r, n);
+    if (r->route.deferred == ROUTE_EV_TICK) {
+        if (noticed(r, n) || next_posted(r, n))
+            return true;
+        /* Whoever leaves a write unfinished reports it; nothing depends on
+         * that. */
+        if (gate_dirty(&r->gate) &&
+            router_reopen(r, "a write did not complete"))
+            return next_posted(r, n);
+    }
     *ticked = true;
     n->ev = (struct route_event){.kind = ROUTE_EV_TICK};
     if (m->verdict.state == VERDICT_LOST || m->verdict.state == VERDICT_SLOW ||

@@ -136,6 +136,7 @@ struct router {
     /* router's thread only */
     struct route route;
     struct session *session; /* of the route, if a peer serves */
+    unsigned news_ms;        /* route_news_ms after the last step */
     struct move move;
     struct errand errand;
     uint64_t register_next_ms; /* while redirected: not again before */

@@ -224,6 +224,8 @@ hear_peer(struct router *r, struct news *n)
     if (e == 0 || e == -EINPROGRESS)
         return e;
     refusal = session_refusal(r->move.asked);
+    if (r->move.fences_us && !session_may_fence(r->move.asked))
+        lun_note_fence(r->lun, LUN_FENCE_WITHDRAWN);
     stop_asking(r);
     /* Our state was lost, and the clock was late when we began anew. */
     if (refusal.newest >= r->route.generation && !r->move.renumbered) {
@@ -652,7 +654,8 @@ router_begin_move(struct router *r, enum route_do act)
         .step = prepared ? MOVE_PREPARE : MOVE_LEAVE,
         .prepared = prepared,
     };
-    if (route_holds(r->route.phase) && !prepared)
+    if ((route_holds(r->route.phase) && !prepared) ||
+        r->route.deferred != ROUTE_EV_TICK)
         gate_hold(&r->gate);
     /* Nowhere to go: the route that was lost is left as soon as that can cost
      * nothing, for only then is it known, and told, who may still hold writes.

@@ -23,7 +23,8 @@ lun/paths       lun/
 health/judge    lun/
 health/daemon   lun/ health/
 plugin/incident
-plugin/route    lun/ plugin/incident
+plugin/route/damping
+plugin/route    lun/ plugin/incident plugin/route/damping
 plugin/io       lun/ plugin/route
 plugin          lun/ plugin/
 plugin/vhost    lun/ plugin/

@@ -199,6 +199,23 @@ __wrap_lun_check_registration(struct lun *l, uint64_t deadline_ms)
     return hang < 0 ? -ETIMEDOUT : 0;
 }
 
+void __wrap_lun_check_epoch(struct lun *l);
+struct lun_path_reads __wrap_lun_read_paths(struct lun *l, bool send);
+
+void
+__wrap_lun_check_epoch(struct lun *l)
+{
+    (void)l;
+}
+
+struct lun_path_reads
+__wrap_lun_read_paths(struct lun *l, bool send)
+{
+    (void)l;
+    (void)send;
+    return (struct lun_path_reads){0};
+}
+
 void
 __wrap_lun_fail_queued(struct lun *l, bool fail)
 {

@@ -56,6 +56,9 @@ world_init(struct world *w)
     memset(w, 0, sizeof *w);
     w->opt = normal;
     w->now = START;
+    for (int i = 0; i < PEERS; i++) /* as if they answered at once */
+        w->peers[i].evidence_ms[EVIDENCE_PROBED] =
+            w->peers[i].evidence_ms[EVIDENCE_WHOLE] = UINT64_MAX;
     w->view.peers = w->peers;
     w->view.suspects = &w->suspects;
     suspects_init(&w->suspects, true);

@@ -72,7 +72,8 @@ static struct {
     int register_result;
     bool register_hangs;
     unsigned registers, fenced, releases;
-    unsigned fence_news[2]; /* by enum lun_fence_news */
+    const char *refusal;    /* with open_result; or NULL */
+    unsigned fence_news[3]; /* by enum lun_fence_news */
     unsigned takes_ms;      /* registering, and fencing */
     bool ready[PEERS];
     bool peers_readonly;
@@ -437,6 +438,8 @@ __wrap_link_get_status(struct link *k, struct link_status *st)
         .size = t.peer_size,
         .flags = t.peers_readonly ? NBD_FLAG_READ_ONLY : 0,
     };
+    info.gives_evidence = true;
+    info.age_ms[EVIDENCE_PROBED] = info.age_ms[EVIDENCE_WHOLE] = 1;
     info.tells_keys = t.says[peer] != ROUTE_RESERVATION_NO_KEYS;
     info.unreserved = t.says[peer] == ROUTE_RESERVATION_LACKING;
     memcpy(st->refusal, k->refusal, sizeof st->refusal);
@@ -502,6 +505,8 @@ __wrap_link_go_result(struct link *k)
         e = clock_ms() < k->deadline_ms ? -EINPROGRESS : -ETIMEDOUT;
     } else {
         e = t.open_result;
+        if (t.refusal)
+            snprintf(k->refusal, sizeof k->refusal, "%s", t.refusal);
     }
     k->granted = e == 0;
     if (e != -EINPROGRESS)

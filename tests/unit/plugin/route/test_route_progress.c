@@ -83,7 +83,7 @@ static void
 hear_peers(struct cluster *c)
 {
     struct world *w = &c->w;
-    bool urgent = route_wants_news(&w->r, &w->opt, &w->view, w->now);
+    unsigned urgent_ms = route_news_ms(&w->r, &w->opt, &w->view, w->now);
 
     for (int i = 0; i < PEERS; i++) {
         struct host *h = &c->hosts[i];
@@ -92,7 +92,7 @@ hear_peers(struct cluster *c)
             w->peers[i].ready = false;
             w->peers[i].silent = true;
             h->heard_ms = w->now + draw(c, 0, 1500); /* time to reconnect */
-        } else if (w->now >= h->heard_ms + (urgent ? ROUTE_REFRESH_MS : 1000)) {
+        } else if (w->now >= h->heard_ms + (urgent_ms ? urgent_ms : 1000)) {
             h->heard_ms = w->now;
             w->peers[i] = (struct route_peer){
                 .ready = verdict_usable(&h->verdict),
@@ -100,7 +100,11 @@ hear_peers(struct cluster *c)
                 .no_paths = verdict_is(&h->verdict, VERDICT_GONE),
                 .heard_ms = w->now,
                 .lag_ms = verdict_lag_ms(&h->verdict, w->now),
+                .evidence_ms = {[EVIDENCE_PROBED] = h->verdict.probed_ms,
+                                [EVIDENCE_WHOLE] = h->verdict.probed_ms},
             };
+            if (urgent_ms)
+                h->next_ms = 0;
         }
     }
 }
@@ -363,13 +367,13 @@ test_progress_peer_that_kept_its_paths_is_not_waited_for(void **state)
         begin(&c, seed);
         for (int i = 0; i <= PEERS; i++)
             c.hosts[i].latency_ms = i == (int)(seed % PEERS) ? 1 : GONE;
-        run(&c, STEP_MS);
+        run(&c, 100);
         CHECK(&c, c.w.r.phase == REDIRECTED);
     }
 }
 
 static void
-test_progress_peer_whose_fence_timed_out_is_asked_once_more(void **state)
+test_progress_peer_whose_fence_timed_out_is_asked_again(void **state)
 {
     const struct route_event late = {.kind = ROUTE_EV_REFUSED, .fencing = true};
     struct world *w = *state;
@@ -387,6 +391,9 @@ test_progress_peer_whose_fence_timed_out_is_asked_once_more(void **state)
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
     assert_int_equal(w->r.peer, 0);
     w->now += 5000;
+    assert_int_equal(route_step(&w->r, &w->opt, &w->view, &late, w->now), OPEN);
+    assert_int_equal(w->r.peer, 0);
+    w->now += ROUTE_FENCE_MS - 5000;
     assert_int_equal(route_step(&w->r, &w->opt, &w->view, &late, w->now), OPEN);
     assert_int_equal(w->r.peer, 1);
 }
@@ -597,7 +604,7 @@ main(void)
         ROUTE_TEST(test_progress_outage_of_all_hosts_moves_no_route),
         ROUTE_TEST(test_progress_outages_of_all_hosts_do_not_delay_failback),
         ROUTE_TEST(test_progress_peer_that_kept_its_paths_is_not_waited_for),
-        ROUTE_TEST(test_progress_peer_whose_fence_timed_out_is_asked_once_more),
+        ROUTE_TEST(test_progress_peer_whose_fence_timed_out_is_asked_again),
         ROUTE_TEST(test_progress_changes_stop_when_the_faults_stop_changing),
         ROUTE_TEST(test_progress_flapping_network_fences_no_healthy_peer),
         ROUTE_TEST(test_progress_fences_stop_when_paths_flap_as_well),

@@ -27,8 +27,7 @@ shuffle_world(struct world *w)
     if (dice(8) == 0)
         w->view.local_fenced = dice(2);
     for (int i = 0; i < PEERS; i++)
-        w->peers[i] =
-            (struct route_peer){.ready = w->peers[i].ready, .slow = dice(2)};
+        w->peers[i].slow = dice(2);
     w->view.local_slow = w->view.local_usable && dice(3) == 0;
 }
 

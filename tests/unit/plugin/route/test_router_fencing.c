@@ -117,6 +117,33 @@ test_redirect_without_a_fence_keeps_the_key(void **state)
     assert_int_equal(count(&t.fence_news[LUN_FENCE_CONFIRMED]), 0);
 }
 
+static void
+have_fence_refused(const char *refusal)
+{
+    t.on_disk.local = t.ready[0] = true;
+    t.local_usable = false;
+    t.open_result = -EACCES;
+    t.refusal = refusal;
+    start();
+    eventually(count(&t.fence_news[LUN_FENCE_REQUESTED]) > 1);
+}
+
+static void
+test_refusal_before_the_fence_keeps_the_key(void **state)
+{
+    (void)state;
+    have_fence_refused("[no_paths=early] no path left");
+    assert_true(count(&t.fence_news[LUN_FENCE_WITHDRAWN]) > 0);
+}
+
+static void
+test_any_other_refusal_retires_the_key(void **state)
+{
+    (void)state;
+    have_fence_refused("[no_paths] cannot fence a");
+    assert_int_equal(count(&t.fence_news[LUN_FENCE_WITHDRAWN]), 0);
+}
+
 #define test(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int
@@ -128,6 +155,8 @@ main(void)
         test(test_successor_does_not_fence_such_a_write_either),
         test(test_reserve_never_believes_no_peer),
         test(test_lun_learns_of_a_crash_and_of_a_peers_fence),
+        test(test_refusal_before_the_fence_keeps_the_key),
+        test(test_any_other_refusal_retires_the_key),
         test(test_redirect_without_a_fence_keeps_the_key),
     };
 

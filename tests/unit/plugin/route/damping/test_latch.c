@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "plugin/route/latch.h"
+#include "plugin/route/damping/latch.h"
 
 #define START  50000
 #define MINUTE 60000u

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Counts switches of the route: no I/O, no clock, no thread. */
-#include "plugin/route/latch.h"
+#include "plugin/route/damping/latch.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Damps the fencing of peers: no I/O, no clock, no thread. */
-#include "plugin/route/spare.h"
+#include "plugin/route/damping/spare.h"
 
 #include "common/clock.h"
 #include "common/timers.h"
