@@ -208,7 +208,7 @@ is_local(const struct drill *d)
 /* A process that shows its old key has not noticed the fence yet.  The next
  * peer would find a key missing, and reset the LUN. */
 static char *
-has_recovered(const struct drill *d)
+has_new_keys(const struct drill *d)
 {
     for (size_t i = 0; d->fences && i < d->c->n; i++) {
         const struct ctl_call *p = &d->c->calls[i];
@@ -221,6 +221,12 @@ has_recovered(const struct drill *d)
              field_is(is, "key", field_text(was, "key"))))
             return text_format("this host has not registered a new key");
     }
+    return NULL;
+}
+
+static char *
+has_recovered(const struct drill *d)
+{
     EACH_PLUGIN(p, d)
         if (json_equal(now(p, "incident"), before(d, p, "incident")))
             return text_format("requests still wait: see detourctl status");
@@ -304,9 +310,12 @@ stay(struct drill *d)
 {
     double answered = growth(d, "queue", "answered");
 
-    if (rest(d, STAY_S * 1000) && await(d, peer_serves, 0))
-        step(d, "io", "carried %.0f requests",
-             growth(d, "queue", "answered") - answered);
+    if (!rest(d, STAY_S * 1000) || !await(d, peer_serves, 0))
+        return;
+    step(d, "io", "carried %.0f requests",
+         growth(d, "queue", "answered") - answered);
+    /* A failback that has to wait for the key may fail, and raise the hold-down. */
+    await(d, has_new_keys, in_s(FAILBACK_S));
 }
 
 static bool

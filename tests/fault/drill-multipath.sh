@@ -14,8 +14,15 @@ lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$LAB_TOP/tests/array/san.sh"
 
+# shellcheck disable=SC2120 # check passes them
 drill() { in_host a "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" drill "$LAB_LUN" "$@" </dev/null; }
-resets() { array log | grep -c 'task done'; }
+
+# The array forgets old commands, so they are collected after each drill.
+collect() {
+    array preempts | grep ':[bc]\b' >>"$LAB_DIR/fences"
+    array log | grep 'task done' >>"$LAB_DIR/resets"
+}
+total() { collect; sort -u "$LAB_DIR/$1" | wc -l; }
 
 lab_up
 start_hosts
@@ -27,9 +34,11 @@ for ((i = 1; i <= ${DRILLS-20}; i++)); do
     result=$(drill)
     is "drill $i passes" $? 0
     diag "$result"
+    collect
 done
-is "each peer has fenced each time" "$(array preempts | grep -c ':[bc]\b')" $((2 * ${DRILLS-20}))
-is "the LUN was never reset" "$(resets)" 0
+is "each peer has fenced each time" "$(total fences)" $((2 * ${DRILLS-20}))
+nap 65000 # until Linux would have given up an aborted probe
+is "the LUN was never reset" "$(total resets)" 0
 for h in a b c; do
     expect_no_error $h
     diag "longest wait on $h: $(load_stall $h total) ms"
@@ -38,5 +47,5 @@ done
 array set vendor LIO-ORG
 check_fails "a drill that would reset needs consent" 'add --yes' drill
 check "which --yes gives" drill --yes b
-check "and that one does reset" test "$(resets)" -gt 0
+check "and that one does reset" test "$(total resets)" -gt 0
 lab_end
