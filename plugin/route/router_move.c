@@ -242,6 +242,11 @@ hear_peer(struct router *r, struct news *n)
            why[0] ? why : strerror(-e));
     n->ev.unanswered = e == -EAGAIN;
     n->ev.fencing = refusal.cause == EXPORT_FENCING;
+    /* A new key may need the very PREEMPT that the array refuses.  The peer has
+     * given its fence up, and the old key has no write to be fenced. */
+    if (r->drill.fences && r->suspects.n == 0 && e == -EACCES &&
+        refusal.cause == EXPORT_REFUSES)
+        lun_note_fence(r->lun, LUN_FENCE_WITHDRAWN);
     if (refusal.cause == EXPORT_UNFENCED) /* it is asked again at once */
         n->ev.unanswered = router_fence_failed(r, r->route.peer);
     log_warning("lun %s: route to %s refused (generation %llu): %s",

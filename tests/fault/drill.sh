@@ -60,7 +60,7 @@ eventually is_calm
 array rule op=pr-out sa=5 sense=5/24/00 >&2
 array rule op=pr-out sa=4 sense=5/24/00 >&2
 result=$(drill)
-check "it fails if the array refuses to fence" grep '^1 .*drill failed.*cannot fence a' <<<"$? $result"
+is "it fails if the array refuses to fence" "$? $(grep -c 'failed.*cannot fence a' <<<"$result")" "1 1"
 is "and the host is back" "$(route_of a)" local
 array forget all >&2
 
