@@ -52,7 +52,7 @@ is "its sections come in the house's order" \
 DIAGNOSTICS,SECURITY,BUGS,VERSION,SEE ALSO"
 
 # in_source WORDS: do the plugin's parts say them, with strings joined?
-sources=$(cat {plugin,lun,common}/{,*/}*.c | tr -d '\n' | sed 's/" *"//g')
+sources=$(cat {plugin,lun,common}/{,*/}*.c {plugin,lun}/*/*/*.c | tr -d '\n' | sed 's/" *"//g')
 in_source() {
     [[ $sources == *"$1"* ]]
 }
@@ -92,7 +92,8 @@ missing() {
             if (!found)
                 print name[i]
         }
-    }' {common,ctl,lun,plugin}/{,*/}*.[ch] {device,health/*,proxy}/*.[ch] "$1"
+    }' {common,ctl,lun,plugin}/{,*/}*.[ch] {device,health/*,proxy}/*.[ch] \
+        {lun,plugin}/*/*/*.[ch] "$1"
 }
 
 echo "\`plugin/route/route.c\`, \`plugin/no.c\`: \`route_step()\`, \`no()\`" >"$dir/no.md"
