@@ -28,6 +28,7 @@ struct lun;
 struct lun_queue;
 struct lun_tally;
 struct flushes;
+struct rival;
 
 /* ---- opening ---------------------------------------------------------- */
 
@@ -84,6 +85,8 @@ struct lun_options {
      * whenever lun_get_status might answer something new.  It must not block
      * and must not call lun_destroy. */
     void (*notify)(void *opaque);
+    /* rival_ask of common/link/rival.h, called by lun_fence; or NULL. */
+    void (*ask_rival)(void *opaque, unsigned victim, struct rival *r);
     void *opaque;
 };
 
@@ -576,6 +579,13 @@ int lun_fence_lost_keys(struct lun *l, uint64_t deadline_ms);
  * threads: any
  */
 bool lun_has_fenced(struct lun *l, unsigned host);
+
+/* lun_as_rival - what another host that fences this one may learn from us.
+ *
+ * returns: false: we neither have fenced it nor are doing so
+ * threads: any
+ */
+bool lun_as_rival(struct lun *l, unsigned host, struct rival *r);
 
 /* ---- the last day ------------------------------------------------------ */
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/link/rival.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
@@ -15,6 +16,10 @@
 /* After a command that got no answer, until another path may be there. */
 #define RETRY_MS      20
 #define RETRY_MOST_MS 160
+
+/* Between questions to a rival.  It gets so many to read the same keys as we. */
+#define RIVAL_MS    100
+#define RIVAL_TRIES 12
 
 /* After an outage all hosts may replace their keys between two readings of this
  * process.  That is no loss of keys if another process has followed it. */
@@ -114,6 +119,25 @@ lun_has_fenced(struct lun *l, unsigned host)
            (LOCKED(&l->lock, l->fencing[host]) || is_aborting(l, host) ||
             LOCKED(&l->keys_lock, fence_holds(&l->known_keys, host)) ||
             fence_file_load(l->opt.rundir, l->opt.name).host == host);
+}
+
+/* An old reading proves nothing, as in lun/keys/fence_file.h. */
+bool
+lun_as_rival(struct lun *l, unsigned host, struct rival *r)
+{
+    bool running = LOCKED(&l->lock, l->fencing[host] && !l->yields[host]) ||
+                   is_aborting(l, host);
+    struct fence_result proof;
+
+    SCOPED_LOCK(&l->keys_lock);
+    proof = fence_proof(&l->known_keys, host);
+    *r = (struct rival){.running = proof.host == FENCE_NO_HOST};
+    if (!r->running &&
+        clock_ms() < l->known_keys.keys.asked_ms + FENCE_FILE_MS) {
+        r->generation = proof.generation;
+        r->keys_sum = proof.keys_sum;
+    }
+    return running || !r->running;
 }
 
 bool
@@ -236,12 +260,55 @@ await_aborts(struct lun *l, struct fence *f, const struct lun_keys *keys,
     return waited;
 }
 
+/* Of one call of lun_fence_via. */
+struct progress {
+    unsigned outages; /* of the LUN, at its start */
+    struct rival rival;
+    unsigned rival_tries;
+};
+
+/* The key may be gone because another peer has fenced the same host.  Its result
+ * is as good as if our client had asked that peer, so the fence begins again.
+ *
+ * returns: false: no rival helps */
+static bool
+yield_to_rival(struct lun *l, struct fence *f, struct progress *p,
+               uint64_t deadline_ms)
+{
+    struct fence_memory *m = &l->known_keys;
+    struct fence_result proof = {.host = f->host};
+    uint64_t gone_s = LOCKED(&l->keys_lock, m->missing[f->host].seen_s);
+
+    if (!l->opt.ask_rival || !fence_may_have_rival(f) ||
+        p->rival_tries >= RIVAL_TRIES)
+        return false;
+    LOCKED(&l->lock, l->yields[f->host] = true);
+    l->opt.ask_rival(l->opt.opaque, f->host, &p->rival);
+    if (!p->rival.number) {
+        p->rival_tries = RIVAL_TRIES;
+        return false;
+    }
+    p->rival_tries +=
+        !p->rival.running || clock_ms() > gone_s * 1000 + ABORTS_WAIT_MS;
+    proof.generation = p->rival.generation;
+    proof.keys_sum = p->rival.keys_sum;
+    if (p->rival.running || !LOCKED(&l->keys_lock, fence_adopt(m, &proof))) {
+        pause_for(l, RIVAL_MS, deadline_ms);
+        return true;
+    }
+    log_info("lun %s: host %u has already fenced host %u", l->opt.name,
+             p->rival.number, f->host);
+    *f = (struct fence){.host = proof.host};
+    return true;
+}
+
 /* A host that has lost all its paths meanwhile cannot serve the client that
  * asked.  Its fence would only cost the next peer a LUN RESET.
  *
  * returns: 1 the host is fenced; 0 read the keys again; -errno */
 static int
-take_step(struct lun *l, struct fence *f, struct lun_via *via, unsigned outages)
+take_step(struct lun *l, struct fence *f, struct lun_via *via,
+          struct progress *p)
 {
     struct lun_keys keys;
     enum fence_step step;
@@ -260,9 +327,13 @@ take_step(struct lun *l, struct fence *f, struct lun_via *via, unsigned outages)
         return 1;
     if (step == FENCE_UNREGISTERED)
         return l->backend->unregistered(l->b, via);
+    if ((step == FENCE_RESET || step == FENCE_IMPOSSIBLE) &&
+        yield_to_rival(l, f, p, via->deadline_ms))
+        return 0;
+    LOCKED(&l->lock, l->yields[f->host] = false);
     if (step == FENCE_IMPOSSIBLE)
         return -EIDRM;
-    if (l->outages != outages)
+    if (l->outages != p->outages)
         return -ENOLINK;
     if (step == FENCE_PREEMPT)
         return or_restart(preempt(l, f, via));
@@ -275,11 +346,11 @@ take_step(struct lun *l, struct fence *f, struct lun_via *via, unsigned outages)
 int
 lun_fence_via(struct lun *l, struct fence *f, struct lun_via *via)
 {
-    unsigned outages = l->outages;
+    struct progress p = {.outages = l->outages};
     unsigned restarts = 0;
 
     do {
-        int err = take_step(l, f, via, outages);
+        int err = take_step(l, f, via, &p);
 
         if (err == -ERESTART)
             pause_for(
@@ -329,6 +400,8 @@ try_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
         LOCKED(&l->lock, t->next = l->failed_fences, l->failed_fences = t);
         return err;
     }
+    if (err == -ETIMEDOUT && t->fence.expected.abort_only)
+        err = -EIDRM; /* a rival's abort is late */
     result = LOCKED(&l->keys_lock, fence_result_of(&t->fence, &l->known_keys));
     if (!err && result.host != FENCE_NO_HOST)
         fence_file_save(l->opt.rundir, l->opt.name, &result);

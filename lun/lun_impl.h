@@ -35,6 +35,7 @@ struct lun {
     bool reserve_due;                /* it was due once, and stays so */
     struct reserve_memory memory;    /* of an earlier process */
     bool fencing[KEY_HOST_MAX + 1];  /* a fence of that host is running */
+    bool yields[KEY_HOST_MAX + 1];   /* and it waits for a rival's */
     pthread_cond_t fenced;           /* one has ended */
     struct fence_try *failed_fences; /* a list; at most one for each host */
 

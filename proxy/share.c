@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/link/rival.h"
 #include "common/log.h"
 #include "common/rules.h"
 #include "common/thread.h"
@@ -96,6 +97,14 @@ start_monitor(struct share *s)
     return m ? 0 : -errno;
 }
 
+static void
+ask_rival(void *opaque, unsigned victim, struct rival *r)
+{
+    const struct share *s = opaque;
+
+    rival_ask(s->hosts, s->config, victim, r);
+}
+
 static int
 open_parts(struct share *s)
 {
@@ -106,6 +115,7 @@ open_parts(struct share *s)
     opt.spoiled = s->marked;
     opt.heir = true;
     opt.notify = lun_news;
+    opt.ask_rival = ask_rival;
     opt.opaque = s;
     s->lun = lun_create(&opt);
     return s->lun ? start_monitor(s) : -errno;

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/link/rival.h"
 #include "common/log.h"
 #include "common/timers.h"
 #include "lun/error_text.h"
@@ -217,19 +218,37 @@ age(uint64_t then_ms, uint64_t most_ms)
     return then_ms && ms <= most_ms ? json_real((double)ms / 1000) : NULL;
 }
 
+/* The asker needs the same reading of the keys, and asks again if ours is older.
+ * An abort that this host sent before it lost its paths is not worth a wait. */
 static json_t *
-report_host_locked(struct share *s, int member,
+report_rival_locked(struct share *s, unsigned number)
+{
+    struct rival r;
+
+    if (!s->open || !lun_as_rival(s->lun, number, &r) ||
+        (r.running && s->serve.state != SERVE_SERVING))
+        return NULL;
+    if (!r.running)
+        monitor_read_keys(s->monitor);
+    return json_pack("{s:b, s:I, s:I}", "running", r.running, "generation",
+                     (json_int_t)r.generation, "sum", (json_int_t)r.keys_sum);
+}
+
+static json_t *
+report_host_locked(struct share *s, const struct export_name *e, int member,
                    const _Atomic uint64_t *heard_ms)
 {
     const struct config_host *h = s->config->hosts[member];
     struct lun_keys k;
     bool known = share_find_key_locked(s, &k);
 
-    return json_pack(
-        "{s:b, s:b, s:o*, s:o*}", "key", !known || has_key(s, h->number),
-        "fenced", known && lun_has_fenced(s->lun, h->number), "heard_s",
-        age(heard_ms[h - s->hosts->hosts], CLOCK_NEVER), "unfinished_s",
-        age(s->unfinished_ms[member], SHARE_FENCE_KEPT_MS));
+    return json_pack("{s:o*, s:b, s:b, s:o*, s:o*}", "rival",
+                     e->nfence == 1 ? report_rival_locked(s, h->number) : NULL,
+                     "key", !known || has_key(s, h->number), "fenced",
+                     known && lun_has_fenced(s->lun, h->number), "heard_s",
+                     age(heard_ms[h - s->hosts->hosts], CLOCK_NEVER),
+                     "unfinished_s",
+                     age(s->unfinished_ms[member], SHARE_FENCE_KEPT_MS));
 }
 
 static bool
@@ -286,8 +305,8 @@ share_fence_ask(struct share *s, const struct export_name *e,
             unable = "it is to be fenced itself";
         wanted.hosts |= UINT64_C(1) << member;
         wanted.off |= (uint64_t)(i < e->noff) << member;
-        if (json_array_append_new(hosts,
-                                  report_host_locked(s, member, heard_ms)) < 0)
+        if (json_array_append_new(
+                hosts, report_host_locked(s, e, member, heard_ms)) < 0)
             return NULL;
     }
     if (e->ask == EXPORT_ASK_FENCE && !unable)

@@ -50,7 +50,8 @@ fail(struct attempt *a, const char *why)
 static int
 wait_for_turn(struct attempt *a)
 {
-    uint64_t end_ms = clock_ms() + QUERY_TIMEOUT_MS;
+    unsigned ms = a->query->timeout_ms;
+    uint64_t end_ms = clock_ms() + (ms ? ms : QUERY_TIMEOUT_MS);
 
     while (!nbd_aio_is_negotiating(a->nbd)) {
         if (clock_ms() >= end_ms || a->query->answered)

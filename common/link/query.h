@@ -14,11 +14,12 @@
 /* For the connection with its handshake, and for each answer. */
 #define QUERY_TIMEOUT_MS 3000
 
-/* Starts zeroed, but for the first three fields. */
+/* Starts zeroed, but for the first four fields. */
 struct query {
     const struct config_host *host;
     const struct export_name *names;
-    size_t nnames; /* 0: only the handshake is made */
+    size_t nnames;       /* 0: only the handshake is made */
+    unsigned timeout_ms; /* 0: QUERY_TIMEOUT_MS */
 
     /* For each name its export description, or null if the proxy refused it.
      * NULL: no answer.  The caller releases it. */

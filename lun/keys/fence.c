@@ -388,6 +388,7 @@ fence_preempted(struct fence *f, uint64_t victim, int result)
     if (result < 0) /* the next reading shows whether the key is gone */
         return;
     f->accounted &= result == 0;
+    f->unaborted |= result > 0;
     if (result == 0 && e->abort_only)
         f->accounted = f->aborted = true;
     e->generation++;
@@ -458,12 +459,29 @@ fence_result_of(const struct fence *f, const struct fence_memory *m)
                                  m->keys.generation, keys_sum(m)};
 }
 
-void
+struct fence_result
+fence_proof(const struct fence_memory *m, unsigned host)
+{
+    return (struct fence_result){fence_holds(m, host) ? host : FENCE_NO_HOST,
+                                 m->keys.generation, keys_sum(m)};
+}
+
+bool
+fence_may_have_rival(const struct fence *f)
+{
+    struct key own;
+
+    return !f->accounted && !f->unaborted && key_unpack(f->own, &own) &&
+           own.host != f->host;
+}
+
+bool
 fence_adopt(struct fence_memory *m, const struct fence_result *r)
 {
-    if (r->host != FENCE_NO_HOST && m->keys.reserved &&
-        r->generation == m->keys.generation && r->keys_sum == keys_sum(m)) {
-        put(&m->adopted, r->host, true);
-        m->missing[r->host].n = 0;
-    }
+    if (r->host == FENCE_NO_HOST || !m->keys.reserved ||
+        r->generation != m->keys.generation || r->keys_sum != keys_sum(m))
+        return false;
+    put(&m->adopted, r->host, true);
+    m->missing[r->host].n = 0;
+    return true;
 }

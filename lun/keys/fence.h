@@ -4,7 +4,8 @@
  * A host is fenced when it has no key, and each key that it had was removed by
  * our own PREEMPT AND ABORT or was followed by our own LUN RESET.  A key that
  * is gone for another reason proves nothing, because its abort may not have
- * completed.  "Our own" includes the other processes of this host.
+ * completed.  "Our own" includes the other processes of this host, and a peer
+ * that reports a completed fence for the same reading of the keys.
  * docs/fencing.md has the argument.
  *
  * NVMe has no LUN RESET, but its abort covers all commands of the key's host.
@@ -94,6 +95,7 @@ struct fence {
     unsigned lapses;
     bool begun, resumed, was_reset;
     bool preempted; /* a preemption was sent that did not meet a conflict */
+    bool unaborted; /* we have removed a key without an abort */
     bool aborted;   /* an abort has succeeded, on a target with abort_only */
 };
 
@@ -137,9 +139,18 @@ bool fence_holds(const struct fence_memory *m, unsigned host);
 struct fence_result fence_result_of(const struct fence *f,
                                     const struct fence_memory *m);
 
+/* fence_proof - the same for any host, if fence_holds. */
+struct fence_result fence_proof(const struct fence_memory *m, unsigned host);
+
+/* fence_may_have_rival - could another host's fence explain why the last step
+ * was FENCE_RESET or FENCE_IMPOSSIBLE? */
+bool fence_may_have_rival(const struct fence *f);
+
 /* fence_adopt - another process's recent result counts, if the last reading
  * shows the same keys and PRGENERATION.  A fence that has begun ignores it,
- * because it may have seen a key vanish that the other process never saw. */
-void fence_adopt(struct fence_memory *m, const struct fence_result *r);
+ * because it may have seen a key vanish that the other process never saw.
+ *
+ * returns: whether it counts */
+bool fence_adopt(struct fence_memory *m, const struct fence_result *r);
 
 #endif

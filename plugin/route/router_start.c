@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/link/rival.h"
 #include "common/rules.h"
 #include "common/thread.h"
 #include "common/timers.h"
@@ -49,6 +50,14 @@ kick_on_request(void *opaque)
 
 /* ---- the parts ----------------------------------------------------------- */
 
+static void
+ask_rival(void *opaque, unsigned victim, struct rival *rival)
+{
+    const struct router *r = opaque;
+
+    rival_ask(r->opt.cfg, r->opt.lun, victim, rival);
+}
+
 static struct lun *
 start_lun(struct router *r)
 {
@@ -57,6 +66,7 @@ start_lun(struct router *r)
 
     opt.spoiled = r->state.local;
     opt.notify = lun_news;
+    opt.ask_rival = ask_rival;
     opt.opaque = r;
     opt.expected_id = recorded_expected(&r->recorded);
     return lun_create(&opt);

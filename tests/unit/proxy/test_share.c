@@ -588,6 +588,15 @@ test_share_failed_fence_refuses(void **state)
     assert_fences(s, 0, 1);
 }
 
+bool __wrap_lun_as_rival(struct lun *l, unsigned host, struct rival *r);
+
+bool
+__wrap_lun_as_rival(struct lun *l, unsigned host, struct rival *r)
+{
+    (void)l, (void)host, (void)r;
+    return false;
+}
+
 int __wrap_lun_fence_lost_keys(struct lun *l, uint64_t deadline_ms);
 
 /* As without a registration, until the fence's time is over. */

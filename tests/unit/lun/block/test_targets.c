@@ -3,6 +3,7 @@
 #include "tests/unit/lun/lun_fixture.h"
 
 #include "common/bytes.h"
+#include "common/link/rival.h"
 #include "common/scoped.h"
 #include "lun/disk/pr_wire.h"
 #include "tests/unit/lun/block/fake_pr.h"
@@ -15,6 +16,7 @@ static struct {
     struct lun_array names;
     unsigned not_ready; /* reservation commands that meet IN_TRANSITION */
     bool no_aptpl, abort_fails;
+    bool asks;  /* a fence may ask host a about its own */
     bool rival; /* its abort comes first, and fails */
     unsigned without_aptpl, aborts_sent;
 } target;
@@ -109,6 +111,14 @@ spdk(unsigned nexus, unsigned long request, void *arg)
     return 0;
 }
 
+/* Host a answers for itself. */
+static void
+ask_rival(void *opaque, unsigned victim, struct rival *r)
+{
+    (void)opaque;
+    r->number = target.asks && lun_as_rival(a, victim, r);
+}
+
 static struct lun *
 host(unsigned number)
 {
@@ -122,6 +132,7 @@ host(unsigned number)
     opt.rundir = opt.statedir = dir;
     opt.host_number = number;
     opt.fence = LUN_FENCE_PR;
+    opt.ask_rival = number == 1 ? NULL : ask_rival;
     return fixture_lun(&opt);
 }
 
@@ -208,6 +219,34 @@ test_slow_abort_that_fails_takes_a_reset(void **state)
     start();
     fake.dying = 1;
     fence_with_a_slow_abort(-ETIMEDOUT);
+    assert_int_equal(fake.resets, 1);
+}
+
+static void
+test_second_peer_waits_for_the_first_and_needs_no_reset(void **state)
+{
+    (void)state;
+    start();
+    target.asks = fake.hold_aborts = true;
+    eventually(lun_fence(a, 2, clock_ms() + 100) < 0 &&
+               LOCKED(&fake.lock, fake.aborts));
+    assert_int_equal(lun_fence(c, 2, clock_ms() + 300), -ETIMEDOUT);
+    LOCKED(&fake.lock, fake.hold_aborts = false,
+           pthread_cond_broadcast(&fake.moved));
+    assert_int_equal(lun_fence(a, 2, soon()), 0);
+    assert_int_equal(lun_fence(c, 2, soon()), 0);
+    assert_int_equal(fake.resets, 0);
+}
+
+static void
+test_rivals_fence_does_not_cover_a_later_key(void **state)
+{
+    (void)state;
+    start();
+    target.asks = true;
+    assert_int_equal(lun_fence(a, 2, soon()), 0);
+    fake.generation += 2; /* that key has come and gone */
+    assert_int_equal(lun_fence(c, 2, soon()), 0);
     assert_int_equal(fake.resets, 1);
 }
 
@@ -317,6 +356,8 @@ main(void)
         test(test_port_in_transition_costs_no_reset),
         test(test_nothing_is_added_to_a_slow_abort),
         test(test_slow_abort_that_fails_takes_a_reset),
+        test(test_second_peer_waits_for_the_first_and_needs_no_reset),
+        test(test_rivals_fence_does_not_cover_a_later_key),
         test(test_hosts_register_without_aptpl_if_it_is_refused),
         test(test_passing_error_does_not_turn_aptpl_off),
         test(test_failed_abort_is_no_fence_until_a_new_key_is_aborted),
