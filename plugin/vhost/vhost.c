@@ -104,7 +104,7 @@ close_vm(void)
     suspend_vm();
     if (grant() && has_hung_up()) {
         log_info("%s: the VM has disconnected", vhost.opt.path);
-        vhost_disk_release();
+        vhost_disk_release(kept_grant()->pid);
     }
     kept_end();
 }

@@ -3,7 +3,9 @@
  * never moves or shrinks under a running VM.
  *
  * The range in use is noted with the connection, and in a file beside the
- * socket.  That file is for a VM that has to reconnect, for lack of a keeper. */
+ * socket.  That file is for a VM that has to reconnect, for lack of a keeper.
+ * Other processes may connect first, so it has a grant for each.  The newest
+ * comes first, because earlier releases read only that one. */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -20,6 +22,8 @@
 #define AGAIN_MS 10000 /* after a failed look-up */
 
 #define TABLE_BYTES (32U << 10) /* an MBR, and a GPT with 128 entries */
+
+#define GRANTS_MAX 16 /* then the oldest ones are kept */
 
 #define MOVED "the range has changed since the VM started"
 #define KEEPS "%s: the VM keeps its old range: %s"
@@ -38,38 +42,82 @@ grant_path(void)
     return path;
 }
 
-static void
-save_grant(const struct range_grant *g)
+/* returns: how many are left without those of exited processes and of except */
+static size_t
+load_grants(struct range_grant all[GRANTS_MAX], int64_t except)
 {
+    SCOPED_FD fd = shared_open(grant_path(), O_RDONLY, 0);
+    ssize_t len = fd < 0 ? 0 : read(fd, all, GRANTS_MAX * sizeof *all);
+    size_t n = 0;
+
+    for (ssize_t i = 0; i < len / (ssize_t)sizeof *all; i++)
+        if (all[i].pid > 0 && all[i].pid != except &&
+            (kill((pid_t)all[i].pid, 0) == 0 || errno != ESRCH))
+            all[n++] = all[i];
+    return n;
+}
+
+static void
+save_grants(const struct range_grant *all, size_t n)
+{
+    size_t len = n * sizeof *all;
     struct draft d;
     int e = draft_begin(&d, grant_path(), 0600);
 
-    if (e == 0 && write(d.fd, g, sizeof *g) != sizeof *g)
+    if (e == 0 && write(d.fd, all, len) != (ssize_t)len)
         e = -ENOSPC;
     e = draft_end(&d, e, 0);
     if (e < 0)
         log_warning("%s: cannot write: %s", grant_path(), strerror(-e));
 }
 
-/* returns: all zeroes, unless that VM's process still runs */
-static struct range_grant
-load_grant(void)
+static void
+save_grant(const struct range_grant *g)
 {
-    SCOPED_FD fd = shared_open(grant_path(), O_RDONLY, 0);
-    struct range_grant g;
+    struct range_grant all[1 + GRANTS_MAX];
+    size_t others = load_grants(all + 1, g->pid);
+    size_t first = others == GRANTS_MAX;
 
-    if (fd >= 0 && read(fd, &g, sizeof g) == sizeof g && g.pid > 0 &&
-        (kill((pid_t)g.pid, 0) == 0 || errno != ESRCH))
-        return g;
-    if (fd >= 0)
-        vhost_disk_release();
+    all[first] = *g;
+    save_grants(all + first, 1 + others - first);
+}
+
+/* returns: all zeroes if that process has none */
+static struct range_grant
+load_grant(int64_t pid)
+{
+    struct range_grant all[GRANTS_MAX];
+
+    for (size_t n = load_grants(all, 0); n-- > 0;)
+        if (all[n].pid == pid)
+            return all[n];
     return (struct range_grant){0};
 }
 
-void
-vhost_disk_release(void)
+/* returns: a running process that has a grant, or 0 */
+static int64_t
+find_absent(void)
 {
-    unlink(grant_path());
+    struct range_grant all[GRANTS_MAX];
+
+    all[0].pid = 0;
+    if (load_grants(all, 0) > 0)
+        return all[0].pid;
+    if (all[0].pid) /* it has exited, and its number will be reused */
+        unlink(grant_path());
+    return 0;
+}
+
+void
+vhost_disk_release(int64_t pid)
+{
+    struct range_grant others[GRANTS_MAX];
+    size_t n = load_grants(others, pid);
+
+    if (n > 0)
+        save_grants(others, n);
+    else
+        unlink(grant_path());
 }
 
 /* ---- the look-up --------------------------------------------------------- */
@@ -182,7 +230,8 @@ vhost_disk_locate(void)
 int
 vhost_disk_grant(struct range_grant *g, int64_t pid)
 {
-    struct range_grant before = g->size ? *g : load_grant(), now = {.pid = pid};
+    struct range_grant before = g->size ? *g : load_grant(pid);
+    struct range_grant now = {.pid = pid};
     bool same_vm = before.size && before.pid == pid;
     struct found f;
     int e = look_up(&f);
@@ -218,7 +267,7 @@ vhost_disk_grant(struct range_grant *g, int64_t pid)
 void
 vhost_disk_tend(struct range_grant *g)
 {
-    int64_t absent_pid = g ? 0 : load_grant().pid;
+    int64_t absent_pid = g ? 0 : find_absent();
     uint64_t size;
 
     vhost_lock();

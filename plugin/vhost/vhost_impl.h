@@ -83,8 +83,8 @@ int vhost_disk_locate(void);
  * has a range already, the disk keeps those blocks and can only grow. */
 int vhost_disk_grant(struct range_grant *g, int64_t pid);
 
-/* vhost_disk_release - the VM that had a grant has disconnected. */
-void vhost_disk_release(void);
+/* vhost_disk_release - that process has disconnected, and loses its grant. */
+void vhost_disk_release(int64_t pid);
 
 /* vhost_disk_tend - call it every second, with the VM's grant or NULL. */
 void vhost_disk_tend(struct range_grant *g);

@@ -189,6 +189,7 @@ table 20 30
 kill_plugin a
 serve "vhost-partuuid = $uuid"
 check "a VM that does not reconnect is reported" eventually vhost_is stalled true
+check "another process uses the disk meanwhile" guest 'VM()'
 go_on "a VM that reconnects is refused if its partition has moved"
 stop_plugin a
 
