@@ -220,8 +220,18 @@ is_deep(void)
     return u.device.depth >= UBLK_DEEP;
 }
 
+/* A failure of our own must not reach the VM.  The driver has no answer that
+ * means "send it again", but it resends all requests to the next plugin. */
+static _Noreturn void
+restart(const char *what, int error)
+{
+    log_error("/dev/ublkb%u: %s: %s: exiting, to be restarted", u.device.number,
+              what, strerror(error));
+    _exit(EXIT_FAILURE);
+}
+
 /* A write's data from a deep device, or a read's data to it. */
-static int
+static void
 copy(const struct slot *s)
 {
     const struct request *q = &s->r.r.request;
@@ -229,11 +239,8 @@ copy(const struct slot *s)
                     ? pread(u.fd, q->data, q->count, UBLK_DATA_AT(s->tag))
                     : pwrite(u.fd, q->data, q->count, UBLK_DATA_AT(s->tag));
 
-    if (n == (ssize_t)q->count)
-        return 0;
-    log_error("/dev/ublkb%u: cannot copy the data of a request: %s",
-              u.device.number, strerror(n < 0 ? errno : EFAULT));
-    return -EIO;
+    if (n != (ssize_t)q->count)
+        restart("cannot copy the data of a request", n < 0 ? errno : EFAULT);
 }
 
 /* The buffer is a new one if the request was abandoned on the way.  The driver
@@ -244,14 +251,11 @@ answered(struct front_request *r, int answer)
     struct slot *s = (struct slot *)r;
     struct request *q = &r->r.request;
 
-    if (q->lends && !q->data) { /* the driver resends it to our successor */
-        log_error("/dev/ublkb%u: out of memory: exiting, to be restarted",
-                  u.device.number);
-        _exit(EXIT_FAILURE);
-    }
+    if (q->lends && !q->data)
+        restart("cannot replace a request's buffer", ENOMEM);
     if (s->pool) {
         if (answer == 0 && q->op == LUN_READ && !has_left())
-            answer = copy(s);
+            copy(s);
         ublk_pool_put(s->pool, q->data);
         s->pool = NULL;
         q->data = NULL;
@@ -286,7 +290,7 @@ begin(struct slot *s)
         if (!q->data)
             return false;
         if (q->op == LUN_WRITE)
-            e = copy(s);
+            copy(s);
     }
     q->lends = q->data != NULL;
     if (e < 0)

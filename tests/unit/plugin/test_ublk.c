@@ -8,6 +8,7 @@
 #include <malloc.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
+#include <sys/wait.h>
 
 #include "common/scoped.h"
 #include "plugin/clients.h"
@@ -189,7 +190,7 @@ setup_device(void **state)
     int e = setup(state);
 
     memset(&driver, 0, sizeof driver);
-    driver.file = memfd_create("ublkc3", MFD_CLOEXEC);
+    driver.file = memfd_create("ublkc3", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     available = 60 << 20;
     atomic_store(&saved, 0);
     for (unsigned i = 0; i < DEPTH; i++) {
@@ -424,15 +425,27 @@ test_ublk_zeroes_end_with_the_device(void **state)
     assert_int_equal(t.ncommands, 1);
 }
 
+/* Only half of the data can be copied.  The driver resends the request if the
+ * plugin exits without an answer. */
 static void
-test_ublk_deep_write_without_all_its_data_fails(void **state)
+test_ublk_deep_failed_copy_is_left_to_the_next_plugin(void **state)
 {
     (void)state;
     assert_int_equal(ftruncate(driver.file, UBLK_DATA_AT(1) + 512), 0);
-    assert_int_equal(ublk_serve(&deep), 0);
-    assert_int_equal(answer_to(1, UBLK_WRITE, 0, KiB), -EIO);
-    assert_null(driver.data[1]);
-    assert_int_equal(t.nios, 0);
+    assert_int_equal(fcntl(driver.file, F_ADD_SEALS, F_SEAL_GROW), 0);
+    for (uint32_t op = UBLK_READ; op <= UBLK_WRITE; op++) {
+        pid_t plugin = fork();
+        int status;
+
+        if (plugin == 0) {
+            setenv("CMOCKA_TEST_ABORT", "1", true);
+            assert_int_equal(ublk_serve(&deep), 0);
+            answer_to(1, op, 0, KiB);
+            _exit(EXIT_SUCCESS);
+        }
+        assert_int_equal(waitpid(plugin, &status, 0), plugin);
+        assert_int_equal(status, W_EXITCODE(EXIT_FAILURE, 0));
+    }
 }
 
 /* The gate holds slot 0.  Slot 1 waits for a buffer, to write "x" to sector 0. */
@@ -531,6 +544,8 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_ublk_name_of_export_is_strict),
+        /* It forks, so it comes before any thread. */
+        UBLK(test_ublk_deep_failed_copy_is_left_to_the_next_plugin),
         UBLK(test_ublk_serves_what_the_kernel_asks),
         UBLK(test_ublk_errors_are_the_block_layers),
         UBLK(test_ublk_slot_gets_a_whole_new_buffer_after_a_hang),
@@ -542,7 +557,6 @@ main(void)
         UBLK(test_ublk_driver_that_refuses_is_left),
         UBLK(test_ublk_held_is_dropped_with_the_device),
         UBLK(test_ublk_zeroes_end_with_the_device),
-        UBLK(test_ublk_deep_write_without_all_its_data_fails),
         UBLK(test_ublk_deep_small_write_passes_none_that_it_overlaps),
         UBLK(test_ublk_deep_only_the_sweep_waits_behind_a_large_write),
         cmocka_unit_test(test_ublk_pool_follows_the_memory_and_the_load),
