@@ -83,7 +83,7 @@ DEPS_lun     := liburing $(if $(filter 1,$(ISCSI)),libiscsi) blkid libudev
 DEPS_health  := libmicrohttpd gnutls jansson libcurl
 DEPS_plugin  := nbdkit
 DEPS_proxy   := openssl
-DEPS_device  := libnl-genl-3.0 liburing
+DEPS_device  := libnl-genl-3.0 liburing blkid
 DEPS_tests   := cmocka libiscsi
 DEPS_all     := $(sort $(DEPS_common) $(DEPS_lun) $(DEPS_health) \
                 $(DEPS_plugin) $(DEPS_proxy) $(DEPS_device))

@@ -8,6 +8,7 @@
 #define DETOUR_COMMON_DEVICE_RECORD_H
 
 #include <jansson.h>
+#include <sys/types.h>
 
 /* The device works. */
 #define DEVICE_SERVING "serving"
@@ -20,6 +21,9 @@
 /* The device exists but detour-device does not run.  I/O will block at the next
  * restart of the plugin. */
 #define DEVICE_UNATTENDED "unattended"
+
+/* How the dm UUID of a claim begins (device/claims.h).  It carries no I/O. */
+#define DEVICE_CLAIM_UUID "DETOUR-"
 
 struct device_record {
     const char *name;   /* of /dev/detour/NAME */
@@ -40,6 +44,10 @@ int device_record_write(const char *rundir, const struct device_record *r,
 
 /* device_record_remove - the device no longer exists. */
 void device_record_remove(const char *rundir, const char *name);
+
+/* device_record_writer - the detour-device that runs for name, or 0.  That
+ * process itself must not ask, because it would lose its lock. */
+pid_t device_record_writer(const char *rundir, const char *name);
 
 /* device_record_list - an array with an object for each device, sorted by name.
  * Each object has all fields of struct device_record as strings.

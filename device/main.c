@@ -36,6 +36,7 @@
 #include "device/driver.h"
 #include "device/protection.h"
 #include "device/served.h"
+#include "device/watch.h"
 
 #define RETRY_MS   100   /* between two tries to reach the plugin */
 #define TELL_MS    5000  /* it was not reached for so long */
@@ -169,8 +170,7 @@ create(struct device *d)
     bool automatic = d->wanted == CONFIG_DRIVER_AUTO;
     int n;
 
-    /* ublk shows no partitions for a plugin without privileges. */
-    if (automatic ? d->served.uid == 0 && driver_ublk_is_complete()
+    if (automatic ? driver_ublk_is_complete()
                   : d->wanted == CONFIG_DRIVER_UBLK) {
         d->driver = &driver_ublk;
         n = d->driver->attach(d->mark, &d->served);
@@ -249,6 +249,7 @@ attach(struct device *d)
         if (try_to_attach(d, &serves, why, sizeof why)) {
             if (told)
                 log_info("%s: the device is connected", d->name);
+            watch_device(d->driver, d->number);
             publish(d, NULL);
             return true;
         }
@@ -533,7 +534,7 @@ go_down(struct device *d)
 }
 
 static int
-run(struct device *d)
+run(struct device *d, const char *config)
 {
     struct signalfd_siginfo why;
     sigset_t set;
@@ -551,6 +552,8 @@ run(struct device *d)
         return 1;
     }
     d->number = d->driver->find(d->mark);
+    watch_start(d->name, config, d->by.path);
+    watch_device(d->driver, d->number);
     publish(d,
             d->number < 0 ? "waiting for the plugin to serve the LUN" : NULL);
     while (attach(d) && stay(d)) {
@@ -647,7 +650,7 @@ main(int argc, char **argv)
                        .record_fd = -1,
                        .by.stop = -1,
                        .served = {.fd = -1}};
-    char socket[128];
+    static char socket[128];
     const char *config = NULL;
     bool ends = false, has_driver = false;
     int c;
@@ -693,5 +696,5 @@ main(int argc, char **argv)
     if (!ends)
         configure(&d, config, has_driver);
     d.driver = driver_of(&d);
-    return ends ? end(&d) : run(&d);
+    return ends ? end(&d) : run(&d, config ? config : CONFIG_DEFAULT_FILE);
 }

@@ -284,12 +284,6 @@ start(int n, const char *mark, const struct ublk_info *info, struct served *s)
         e = order(UBLK_START, n, (uint64_t)s->pid, NULL, 0);
     if (e == 0)
         e = driver_write(&driver_ublk, n, "queue/io_timeout", DRIVER_NOTICE_MS);
-    if (e == 0 && s->uid != geteuid())
-        log_warning(
-            "/dev/%s shows no partitions, because its plugin is not root: "
-            "if you need them, set driver = ublk in detour.conf, and "
-            "restart the plugin and then this device",
-            mark);
     if (e == 0) /* 60-detour.rules waits for that */
         e = driver_write(&driver_ublk, n, "uevent", "change");
     return e;

@@ -4,16 +4,17 @@
 
 #include <libgen.h>
 #include <limits.h>
+#include <linux/capability.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
+#include "common/device_record.h"
 #include "common/file/shared.h"
 #include "common/log.h"
+#include "common/scoped.h"
 #include "lun/helper/separate.h"
 #include "plugin/vhost/store.h"
-
-#define AUTO_UBLK_RELEASE "6.16" /* the first with driver_ublk_is_complete */
 
 static bool
 has_ublk_device(const char *lun)
@@ -24,19 +25,32 @@ has_ublk_device(const char *lun)
     return readlink(link, disk, sizeof disk - 1) > 0 && strstr(disk, "ublkb");
 }
 
-/* The driver cannot be asked, because it may be loaded after the plugin starts. */
-static bool
-may_serve_ublk(const struct parameters *p)
+static long
+read_sysctl(const char *path)
 {
-    struct utsname host;
+    SCOPED_FILE *f = fopen(path, "re");
+    char line[32];
 
-    if (p->vhost)
-        return false;
-    if (p->lun->driver == CONFIG_DRIVER_UBLK || has_ublk_device(p->lun_name))
-        return true;
-    return p->lun->driver == CONFIG_DRIVER_AUTO &&
-           (uname(&host) < 0 ||
-            strverscmp(host.release, AUTO_UBLK_RELEASE) >= 0);
+    return f && fgets(line, sizeof line, f) ? strtol(line, NULL, 10) : 0;
+}
+
+/* A ublk device that u cannot serve would freeze its VMs.
+ * returns: the cause and its remedy, or NULL */
+static const char *
+ublk_needs_root(const struct parameters *p, const struct user *u)
+{
+    pid_t device = device_record_writer(p->config->rundir, p->lun_name);
+
+    if (p->vhost ||
+        (p->lun->driver != CONFIG_DRIVER_UBLK && !has_ublk_device(p->lun_name)))
+        return NULL;
+    if (read_sysctl("/proc/sys/kernel/io_uring_disabled") == 1 &&
+        read_sysctl("/proc/sys/kernel/io_uring_group") != (long)u->gid)
+        return "ublk needs io_uring: set kernel.io_uring_group";
+    if (device > 0 && !user_is_capable(device, 1U << CAP_CHOWN))
+        return "detour-device lacks CAP_CHOWN, as in 0.3.0: upgrade and "
+               "restart it";
+    return NULL;
 }
 
 static bool
@@ -56,15 +70,15 @@ reclaim_vhost_sockets(const char *vhost, const struct user *u)
 bool
 privileges_drop(const struct parameters *p, const char *const sockets[2])
 {
+    const char *why;
     struct user u;
 
     if (!separate_is_wanted(p->config, &u))
         return true;
-    /* ublk_ctrl_start_dev() in Linux's drivers/block/ublk_drv.c */
-    if (may_serve_ublk(p)) {
-        log_info("lun %s: running as root, because the ublk driver would "
-                 "otherwise hide the LUN's partitions",
-                 p->lun_name);
+    why = ublk_needs_root(p, &u);
+    if (why) {
+        log_warning("running as root, because %s, then restart this service",
+                    why);
         return true;
     }
     if (p->vhost && !reclaim_vhost_sockets(p->vhost, &u))

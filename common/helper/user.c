@@ -18,14 +18,14 @@
 
 static struct __user_cap_header_struct self = {_LINUX_CAPABILITY_VERSION_3, 0};
 
-/* A drop-in may have replaced the unit's list of capabilities. */
-static bool
-may_change_user(void)
+bool
+user_is_capable(pid_t pid, uint32_t capabilities)
 {
+    struct __user_cap_header_struct process = {self.version, pid};
     struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
 
-    return syscall(SYS_capget, &self, sets) == 0 &&
-           (sets[0].effective & NEEDED) == NEEDED;
+    return syscall(SYS_capget, &process, sets) == 0 &&
+           (sets[0].effective & capabilities) == capabilities;
 }
 
 bool
@@ -43,7 +43,8 @@ user_find(struct user *u)
                     name);
         return false;
     }
-    if (!may_change_user()) {
+    /* A drop-in may have replaced the unit's list of capabilities. */
+    if (!user_is_capable(0, NEEDED)) {
         log_warning("running as root, because changing to the user %s needs "
                     "CAP_SETUID, CAP_SETGID and CAP_CHOWN",
                     name);

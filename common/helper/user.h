@@ -7,6 +7,7 @@
 #define DETOUR_HELPER_USER_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 #define USER_VARIABLE "DETOUR_USER"
@@ -16,6 +17,10 @@ struct user {
     uid_t uid;
     gid_t gid;
 };
+
+/* user_is_capable - does a process (0: this one) have all of these bits
+ * 1 << CAP_*? */
+bool user_is_capable(pid_t pid, uint32_t capabilities);
 
 /* user_find - look up the user that USER_VARIABLE names.
  *

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
+#include "common/device_record.h"
 #include "common/file/shared.h"
 #include "common/scoped.h"
 #include "ctl/system/text.h"
@@ -72,8 +73,10 @@ add_entries(json_t *list, const char *root, const char *name,
 
     TEXT_EACH(path, paths) {
         const char *entry = strrchr(path, '/') + 1;
+        TEXT *uuid = disk_attribute(root, entry, "dm/uuid");
 
-        if ((disk_partition(root, entry) > 0) == partitions)
+        if ((disk_partition(root, entry) > 0) == partitions &&
+            !text_starts(uuid, DEVICE_CLAIM_UUID))
             text_add(list, "%s", entry);
     }
     return list;

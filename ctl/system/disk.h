@@ -26,7 +26,7 @@ unsigned disk_partition(const char *root, const char *name);
 json_t *disk_parts(const char *root, const char *name);
 
 /* disk_holders - a list of the devices built directly on name, other than its
- * partitions. */
+ * partitions and detour-device's claim. */
 json_t *disk_holders(const char *root, const char *name);
 
 /* disk_below - a list of name and all that it is built on, from the top. */

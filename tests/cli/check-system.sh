@@ -226,6 +226,7 @@ process 10 /dev/dm-3 nbdkit --foreground detour lun=vmstore
 process 11 /dev/dm-3 /usr/sbin/detour-proxy
 process 12 /dev/dm-30 /usr/bin/kvm -name other
 mapped dm-4 vmstore-part1 "part1-mpath-$WWID" dm-3
+mapped dm-5 detour_vmstore_busy DETOUR-detour_vmstore_busy dm-3
 expect "detour itself, another disk and an unused partition" ""
 process 12 /dev/dm-4 /usr/bin/qemu-system-x86_64 -name guest=web1,debug-threads=on
 mapped dm-4 vmstore-part1 "part1-mpath-$WWID" dm-3

@@ -3,8 +3,8 @@
 # tier: long; needs: root kernel-hosts
 # The real units, on hosts with systemd and dm-multipath.
 #
-# Goal: whatever holds a peer's or a VM's connection is not root and has no capability,
-# except for a plugin that serves ublk.  VMs get no error.
+# Goal: whatever holds a peer's or a VM's connection is not root and has no capability.
+# VMs get no error.
 # Timeline: a is upgraded from the last release, and fails over while its plugin is
 # still old.  Its helpers are killed, and the LUN grows.  a is rolled back, and fails
 # over while its plugins are still new.
@@ -24,19 +24,10 @@ LAB_HOSTS=(a b)
 LAB_LUN_CONFIG+=$(printf '\n%s' {probe,standby}_interval=2s {probe,io,link}_timeout=5s open_timeout=20s slow_factor=0)
 DEVICE=/dev/detour/$LAB_LUN VHOST='nbd+unix:///?socket=/run/vm.nbd'
 
-# The user detour can own files on a tmpfs.
 server_prepare() {
-    rm "$2/etc/systemd/system/detour-.service.d/root.conf"
-    echo 'state /var/lib/detour tmpfs mode=700' >>"$2/etc/fstab"
+    server_unprivileged "$2"
     install -D /dev/stdin "$2/etc/detour/vhost/vm.conf" <<<"lun = $LAB_LUN"
     cp "$BUILD/tests/vhost/nbdkit-vhost-plugin.so" "$2/opt/vm.so"
-}
-
-# install_on_a TREE BUILD - as the packages do, it restarts only the proxy.
-install_on_a() {
-    MAKELEVEL=1 MAKEFLAGS='' make -s -C "$1" -o all install "BUILD=$2" \
-        "DESTDIR=$(server_root a)" PREFIX=/usr &&
-        server a 'systemctl daemon-reload; systemctl restart detour-proxy'
 }
 
 # works DISK... - a new pattern is written to each, and read back.
@@ -59,19 +50,6 @@ fails_over() {
     check "and a's proxy registers again" eventually proxy_is a serving
 }
 
-# holders HOST - of each thread that has a peer's or a VM's connection: the unit, the
-# four user IDs, and the inheritable, permitted, effective and ambient capabilities.
-holders() {
-    # shellcheck disable=SC2016 # the host's shell expands it
-    server "$1" 'user=$(id -u detour)
-        for pid in $(ss -Hnptx | grep -E ":10810 |/run/detour/.*\.(nbd|fast) |\.control\.new " |
-            grep -o "pid=[0-9]*" | cut -d= -f2 | sort -u); do
-            echo $(basename $(tail -1 /proc/$pid/cgroup) .service) \
-                $(grep -hE "^(Uid|Cap(Inh|Prm|Eff|Amb))" /proc/$pid/task/*/status | cut -f2- |
-                    tr "\t" "\n" | sed -E "s/^0{16}$/none/; s/^.{16}$/some/; s/^$user$/detour/" | sort -u)
-        done | sort'
-}
-
 # writable UNIT [root] - those of FORBIDDEN that open with its user, groups and mounts.
 FORBIDDEN="/dev/sda /dev/other /dev/mapper/control /run/systemd/system/new /var/lib/systemd/new"
 writable() {
@@ -90,26 +68,21 @@ kill_helper() {
         timeout 60 tail --pid=\$pid -f /dev/null"
 }
 
-# map_of HOST LUN
-map_of() {
-    server "$1" "cat /sys/bus/scsi/devices/0:0:0:$2/block/*/holders/*/dm/name"
-}
-
 lab_up
 for h in a b; do
-    { server_booted $h && eventually map_of $h 1; } || lab_failed "$h does not boot"
-    LAB_DEVICE[$h]=/dev/mapper/$(map_of $h 1)
+    { server_booted $h && eventually server_map $h 1; } || lab_failed "$h does not boot"
+    LAB_DEVICE[$h]=/dev/mapper/$(server_map $h 1)
     machine_config $h
     server_forward $h
 done
 sed -i '/^fence/a driver = ublk' "$(server_root b)/etc/detour/detour.conf"
 check "b starts" server b "systemctl start detour-proxy detour-device@$LAB_LUN"
-check "a gets the last release" install_on_a "$RELEASE_TREE" build
+check "a gets the last release" server_install a "$RELEASE_TREE" build
 check "and starts" server a "systemctl start detour-device@$LAB_LUN"
 ((TAP_FAILED == 0)) || lab_failed "the cluster does not start"
 check "the LUN is reserved" eventually is_reserved
 
-check "a is upgraded" install_on_a "$LAB_TOP" "$BUILD"
+check "a is upgraded" server_install a "$LAB_TOP" "$BUILD"
 fails_over "its old plugin" "$DEVICE"
 check "the new plugins start" server a "systemctl restart detour-plugin@$LAB_LUN detour-vhost@vm
     systemd-run --quiet --unit vm --uid nobody --gid kvm -p RuntimeDirectory=vm \
@@ -118,16 +91,16 @@ check "a VM connects" eventually server a "systemd-run --quiet --service-type fo
     qemu-nbd --fork --persistent -f raw -k /run/vm.nbd 'nbd+unix:///?socket=/run/vm/nbd'"
 check "and is served" works "$DEVICE" "$VHOST"
 peers_stand_by b a
-is "no holder of a connection has privileges" "$(holders a)" \
+is "no holder of a connection has privileges" "$(server_holders a)" \
     "$(printf '%s detour none\n' detour-{keeper@vm,plugin@$LAB_LUN,proxy,vhost@vm})"
-is "except with ublk" "$(holders b | xargs)" "detour-plugin@$LAB_LUN 0 none some detour-proxy detour none"
+is "nor with ublk" "$(server_holders b | xargs)" "detour-plugin@$LAB_LUN detour none detour-proxy detour none"
 check "whose device has its name" in_host b test -b "$DEVICE"
 is "the sockets have the groups and modes of earlier releases" \
     "$(server a "cd /run/detour; stat -c %G:%a $LAB_LUN.{nbd,fast} vm.vhost{,-nbd} proxy.sock" | xargs)" \
     "kvm:660 kvm:660 kvm:660 kvm:755 detour:660"
 
 # Another LUN, with the group that libvirt gives to a VM's disk.
-server a "cp -aL /dev/mapper/$(map_of a 2) /dev/other; chgrp kvm /dev/other"
+server a "cp -aL /dev/mapper/$(server_map a 2) /dev/other; chgrp kvm /dev/other"
 for unit in detour-{proxy,plugin@$LAB_LUN,vhost@vm,keeper@vm}; do
     is "$unit can write to no disk, and not to systemd's directories" "$(writable "$unit")" tried
 done
@@ -151,7 +124,7 @@ black_hole a # a failover can end before Linux has given the paths up
 check "a helper has had multipathd stop queueing" eventually logged kernel-a 'disabled queueing on'
 heal_paths a
 
-check "a is rolled back" install_on_a "$RELEASE_TREE" build
+check "a is rolled back" server_install a "$RELEASE_TREE" build
 fails_over "a new plugin" "$DEVICE" "$VHOST"
 check "the old plugins start" server a "systemctl restart detour-plugin@$LAB_LUN detour-vhost@vm"
 check "and serve" works "$DEVICE" "$VHOST"

@@ -114,3 +114,34 @@ server_forward() {
         LAB_PID["forward-$1-${path##*/}"]=$!
     done
 }
+
+# server_unprivileged ROOT - for server_prepare.  The user detour can own files on a tmpfs.
+server_unprivileged() {
+    rm "$1/etc/systemd/system/detour-.service.d/root.conf"
+    echo 'state /var/lib/detour tmpfs mode=700' >>"$1/etc/fstab"
+}
+
+# server_install HOST TREE BUILD - as the packages do, it restarts only the proxy.
+server_install() {
+    MAKELEVEL=1 MAKEFLAGS='' make -s -C "$2" -o all install "BUILD=$3" \
+        "DESTDIR=$(server_root "$1")" PREFIX=/usr &&
+        server "$1" 'systemctl daemon-reload; systemctl restart detour-proxy'
+}
+
+# server_map HOST LUN - the name of its multipath device.
+server_map() {
+    server "$1" "cat /sys/bus/scsi/devices/0:0:0:$2/block/*/holders/*/dm/name"
+}
+
+# server_holders HOST - of each thread that has a peer's or a VM's connection: the unit, the
+# four user IDs, and the inheritable, permitted, effective and ambient capabilities.
+server_holders() {
+    # shellcheck disable=SC2016 # the host's shell expands it
+    server "$1" 'user=$(id -u detour)
+        for pid in $(ss -Hnptx | grep -E ":10810 |/run/detour/.*\.(nbd|fast) |\.control\.new " |
+            grep -o "pid=[0-9]*" | cut -d= -f2 | sort -u); do
+            echo $(basename $(tail -1 /proc/$pid/cgroup) .service) \
+                $(grep -hE "^(Uid|Cap(Inh|Prm|Eff|Amb))" /proc/$pid/task/*/status | cut -f2- |
+                    tr "\t" "\n" | sed -E "s/^0{16}$/none/; s/^.{16}$/some/; s/^$user$/detour/" | sort -u)
+        done | sort'
+}
