@@ -459,9 +459,10 @@ start_some(uint64_t now_us)
 {
     static uint64_t credit_us;
     uint64_t cost_us = w.rate ? 1000000 / w.rate : 0;
+    uint64_t most_us = cost_us > 50000 ? cost_us : 50000; /* to catch up */
 
-    if (credit_us + 50000 < now_us) /* never catch up more than this */
-        credit_us = now_us - 50000;
+    if (credit_us + most_us < now_us)
+        credit_us = now_us - most_us;
     for (unsigned i = 0; i < w.depth; i++) {
         if (w.ops[i].busy)
             continue;
