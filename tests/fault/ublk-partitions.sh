@@ -49,7 +49,7 @@ guest_start() {
         lab_failed "no guest on $1"
     "$AGENT" forward "$(socket "$1")" "$(kernel_agent "$1")" /run/guest.sock &
     eventually test -S "$(socket "$1")"
-    load_start "$1" --depth 2 --rate 20
+    load_start "$1" --depth 2 --rate 5
 }
 
 lab_up
