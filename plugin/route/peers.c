@@ -44,26 +44,35 @@ reversed(size_t n, unsigned bits)
     return r;
 }
 
+static void
+list_peer(struct peers *p, const struct config *cfg, size_t distance)
+{
+    size_t self = (size_t)(cfg->self - cfg->hosts);
+    const struct config_host *h = &cfg->hosts[(self + distance) % cfg->nhosts];
+
+    if (h != cfg->self && config_lun_has(p->lun, h) && !is_listed(p, h) &&
+        p->npeers < ROUTE_PEERS_MAX)
+        p->peers[p->npeers++].host = h;
+}
+
 /* Peers by their distance behind ourselves in the configuration, in this order:
  * a half of the hosts, a quarter, three quarters, an eighth, ...  Hosts that
  * stand together, and lose the SAN together, do not stand by for one another,
- * and lean on different ones; and each host is the nth of exactly one other. */
+ * and lean on different ones; and each host is the nth of exactly one other.
+ * The fourth distance is odd, in case the hosts alternate between two rooms. */
 static void
 list_peers(struct peers *p, const struct config *cfg)
 {
-    size_t self = (size_t)(cfg->self - cfg->hosts);
     unsigned bits = 0;
 
     while ((size_t)1 << bits < cfg->nhosts)
         bits++;
     for (size_t i = 1; i < (size_t)1 << bits; i++) {
         size_t distance = reversed(i, bits) * cfg->nhosts >> bits;
-        const struct config_host *h =
-            &cfg->hosts[(self + distance) % cfg->nhosts];
 
-        if (distance > 0 && config_lun_has(p->lun, h) && !is_listed(p, h) &&
-            p->npeers < ROUTE_PEERS_MAX)
-            p->peers[p->npeers++].host = h;
+        if (i == 4)
+            list_peer(p, cfg, distance | 1);
+        list_peer(p, cfg, distance);
     }
 }
 
@@ -527,6 +536,7 @@ void
 peers_tend(struct peers *p, const struct peers_lun *want, uint64_t keep)
 {
     size_t ready = 0, more = more_peers(p);
+    bool faulty = p->refreshed_ms && clock_ms() < p->refreshed_ms + FRESH_MS;
 
     forget_those_that_left(p);
     for (size_t i = 0; i < p->npeers; i++) {
@@ -549,7 +559,9 @@ peers_tend(struct peers *p, const struct peers_lun *want, uint64_t keep)
             if (peer->links[j])
                 link_set_calm(peer->links[j], want->calm);
         SCOPED_LOCK(&p->lock);
-        ready += look_locked(p, peer, want, &info, problem, sizeof problem);
+        /* During a fault, a peer whose probe hangs probably shares it. */
+        ready += look_locked(p, peer, want, &info, problem, sizeof problem) &&
+                 (!faulty || info.lag_ms < p->lun->timers.probe_interval);
     }
     if (ready >= p->lun->standby_peers)
         p->short_since_ms = 0;

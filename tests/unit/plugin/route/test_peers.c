@@ -43,6 +43,7 @@ test_peers_neighbours_lean_on_different_distant_hosts(void **state)
         assert_int_equal(nth_peer(self, MANY, 0), (self + 8) % MANY);
         assert_int_equal(nth_peer(self, MANY, 1), (self + 4) % MANY);
         assert_int_equal(nth_peer(self, MANY, 2), (self + 12) % MANY);
+        assert_int_equal(nth_peer(self, MANY, 3), (self + 3) % MANY);
     }
 }
 
