@@ -153,10 +153,10 @@ open_lun(struct share *s)
 }
 
 bool
-share_find_key_locked(struct share *s, struct lun_keys *k)
+share_find_key_locked(struct share *s, struct lun_keys *k, unsigned most_ms)
 {
     if (!s->open || s->config->fence != CONFIG_FENCE_PR ||
-        !lun_get_keys(s->lun, k) || clock_ms() > k->asked_ms + EXPORT_KEY_MS)
+        !lun_get_keys(s->lun, k) || clock_ms() > k->asked_ms + most_ms)
         return false;
     for (size_t i = 0; i < k->n; i++)
         if (s->key && k->keys[i] == s->key)
@@ -194,6 +194,18 @@ share_mark_locked(struct share *s)
 
 /* ---- the keeper -------------------------------------------------------- */
 
+/* Only the reservation keeps such a host from writing, and detourctl gone relies
+ * on a recent reading to know that it has not registered since. */
+static bool
+lacks_a_key(const struct share *s, const struct lun_keys *k)
+{
+    for (size_t i = 0; i < s->config->nhosts; i++)
+        if (!key_may_write(k->keys, k->n, s->hosts->cluster_number,
+                           s->config->hosts[i]->number))
+            return true;
+    return false;
+}
+
 /* Gives the lock up for a moment: the monitor has one of its own. */
 static void
 look_locked(struct share *s, struct monitor_status *seen,
@@ -220,7 +232,10 @@ look_locked(struct share *s, struct monitor_status *seen,
     s->pathless = !verdict_usable(&seen->verdict) && !st.wrong_id;
     s->latency_ms = monitor_reserve_ms(seen);
     share_left_tend_locked(s, &st);
-    share_find_key_locked(s, &k); /* so that it is known how long it stands */
+    if ((share_find_key_locked(s, &k, SHARE_CALM_KEY_MS) &&
+         lacks_a_key(s, &k)) ||
+        n.members > 0)
+        monitor_stay_alert(s->monitor);
     *w = (struct serve_sample){
         .usable = verdict_usable(&seen->verdict) && st.known && !st.wrong_id,
         .stalled =

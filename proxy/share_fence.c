@@ -240,7 +240,7 @@ report_host_locked(struct share *s, const struct export_name *e, int member,
 {
     const struct config_host *h = s->config->hosts[member];
     struct lun_keys k;
-    bool known = share_find_key_locked(s, &k);
+    bool known = share_find_key_locked(s, &k, EXPORT_KEY_MS);
 
     return json_pack("{s:o*, s:b, s:b, s:o*, s:o*}", "rival",
                      e->nfence == 1 ? report_rival_locked(s, h->number) : NULL,

@@ -11,6 +11,11 @@
 #include "proxy/share.h"
 #include "proxy/share_fence.h"
 
+/* How old a reading of the keys may be for a description.  A calm LUN's keys are
+ * read every 5 s.  A plugin takes a missing key for another LUN only if it is
+ * still reported after this time (plugin/route/proof.h, PROOF_MISSES). */
+#define SHARE_CALM_KEY_MS (2 * EXPORT_KEY_MS)
+
 struct share {
     /* fixed after share_create */
     const struct config *hosts;
@@ -72,7 +77,8 @@ void share_mark_locked(struct share *s);
 /* share_find_key_locked - renew s->key from the LUN's keys, as last read; *k
  * becomes these.
  *
- * returns: false: there are none, or they are too old to be told */
-bool share_find_key_locked(struct share *s, struct lun_keys *k);
+ * returns: false: there are none, or they are older than most_ms */
+bool share_find_key_locked(struct share *s, struct lun_keys *k,
+                           unsigned most_ms);
 
 #endif

@@ -124,7 +124,7 @@ name_keys_locked(struct share *s, const struct config_host *peer,
     info->tells_keys = s->config->fence == CONFIG_FENCE_PR;
     info->key = info->held_ms = info->yours = 0;
     info->witness = false;
-    if (!share_find_key_locked(s, &k))
+    if (!share_find_key_locked(s, &k, SHARE_CALM_KEY_MS))
         return;
     info->key = s->key;
     info->witness = lun_is_witness(s->lun, s->key);
@@ -161,6 +161,8 @@ share_evidence(struct share *s, const struct export_name *name,
     now_ms = clock_ms();
     info->gives_evidence = true;
     info->lag_ms = lag_ms(s, &seen, name->need, now_ms);
+    if (name->need == EXPORT_NEED_PROBES && name->client[0])
+        monitor_stay_alert(s->monitor);
     if (name->need != EXPORT_NEED_EVIDENCE)
         return;
     for (size_t i = 0; i < EVIDENCE_KINDS; i++)
@@ -381,6 +383,7 @@ join_locked(struct share *s, struct share_request *r, struct refusal *why)
     if (rc)
         return refuse(why, NBD_REP_ERR_UNKNOWN, "out of memory");
     share_mark_locked(s);
+    monitor_stay_alert(s->monitor);
     r->tally = r->member->session->tally;
     return 0;
 }

@@ -22,7 +22,8 @@
 #define EXPORT_PAD 3000
 
 /* A key that is named in a description was there so shortly before.  It is
- * looked for each second (lun/paths/monitor.c), in half a second. */
+ * looked for each second (lun/paths/monitor.c), in half a second.  While the keys
+ * do not change, it may be twice as long: proxy/share_impl.h. */
 #define EXPORT_KEY_MS 3000
 
 /* A proxy probes the client of a quiet session this often. */

@@ -4,7 +4,7 @@
  * One thread.  It looks whenever the kernel tells of something, and below a
  * block device four times a second anyway, since events get lost (once a second
  * while events arrive and all paths are good): sysfs at each look, the map's
- * table once a second, after each event, and while own paths are given up.  An
+ * table once a second (or in five), after each event, and while own paths are given up.  An
  * event itself decides nothing, because those of one moment come in any order.
  *
  * What may hang is kept away from it: ioctls of dm are jobs that are left
@@ -30,6 +30,7 @@
 
 #define LOOK_MS   250   /* sysfs; the map too while it is to queue no more */
 #define MAP_MS    1000  /* the map's table */
+#define QUIET_MS  5000 /* the same while events arrive and all paths are good */
 #define SHOW_MS   10000 /* what multipathd shows; at once when paths change */
 #define STALE_MS  3000  /* what was read of a map that hangs counts so long */
 #define DAEMON_MS 1000  /* for an answer of multipathd */
@@ -198,7 +199,8 @@ look_at_map(struct block *b, struct block_watch *w, const struct subject *s,
     if (err == -EAGAIN)
         err = -ETIMEDOUT;
     w->map_ms = now_ms + MAP_MS;
-    if (err == -ETIMEDOUT && w->have_map && now_ms < w->read_ms + STALE_MS)
+    if (err == -ETIMEDOUT && w->have_map &&
+        now_ms + MAP_MS < w->asked_ms + STALE_MS && w->reading)
         err = 0;
     w->have_map = !err;
     if (err != w->map_error && err)
@@ -457,7 +459,10 @@ look(struct block *b, struct block_watch *w, bool news)
     if (s.generation != w->generation)
         begin_anew(w, s.generation);
     if (find_map(b, &s, &dev)) {
-        if (news || s.fail || now_ms >= w->map_ms)
+        bool rests =
+            w->have_map && now_ms < w->read_ms + QUIET_MS && is_quiet(b, w, &s);
+
+        if (news || s.fail || (now_ms >= w->map_ms && !rests))
             look_at_map(b, w, &s, dev);
         tend_queueing(b, w, &s, dev);
         publish(b, w, &s);

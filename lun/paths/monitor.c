@@ -2,8 +2,8 @@
 /* Gathers samples of one LUN, lets verdict.c judge them, tells the owner.
  *
  * Threads: "watch" sends probes, judges and calls the owner; it waits only for
- * probes, and a kick interrupts that.  "check" looks for our registration about
- * once a second and may hang in there up to CHECK_TIMEOUT_MS.  Any thread may
+ * probes, and a kick interrupts that.  "check" looks for our registration each
+ * second, or less often while all is calm, and may hang in there up to CHECK_TIMEOUT_MS.  Any thread may
  * kick and get.  No callback and no call into lun/ is made under the lock. */
 #include "lun/paths/monitor.h"
 
@@ -36,6 +36,7 @@
 #define RARE_PROBE_MS 30000
 /* A busy or idle LUN is still probed once in so many intervals, for slow.c. */
 #define DEFER_INTERVALS 4
+#define CALM_INTERVALS  8 /* the same while all is calm */
 /* Peers get this many extra probes at once, and then one in each interval. */
 #define EVIDENCE_BURST 6
 
@@ -47,6 +48,7 @@ struct monitor {
 
     /* any thread */
     atomic_bool kicked, stopping, keys_wanted, evidence_wanted;
+    _Atomic uint64_t alert_ms; /* all is calm from then on */
     atomic_int path_error; /* -errno; 0: none since the last judgement */
 
     /* watch thread only */
@@ -229,21 +231,20 @@ is_pathless(const struct lun_status *l)
     return l->no_disks || (l->paths_known > 0 && l->paths_good == 0);
 }
 
-/* The paths have long been good, and no request has used them for an interval. */
+/* Nothing has changed for long, and no request has used them for an interval. */
 static bool
 is_calm(const struct monitor *m, uint64_t now_ms)
 {
-    return m->opt.requests_prove && m->now.verdict.state == VERDICT_GOOD &&
-           m->now.verdict.since_ms + TIMERS_CALM_MS <= now_ms &&
-           !m->requests.oldest_ms &&
+    return m->alert_ms <= now_ms && !m->requests.oldest_ms &&
            m->requests.answered_ms + m->opt.probe_interval_ms <= now_ms;
 }
 
 static uint64_t
 latest_probe_ms(const struct monitor *m)
 {
-    return m->now.probe_ms +
-           (uint64_t)DEFER_INTERVALS * m->opt.probe_interval_ms;
+    uint64_t n = m->alert_ms <= clock_ms() ? CALM_INTERVALS : DEFER_INTERVALS;
+
+    return m->now.probe_ms + n * m->opt.probe_interval_ms;
 }
 
 /* Requests that complete quickly prove the paths as well as a probe does.  The
@@ -258,14 +259,14 @@ defer_probe(struct monitor *m, uint64_t now_ms)
     unsigned interval_ms = m->opt.probe_interval_ms, half_ms = interval_ms / 2;
     uint64_t done_ms = m->requests.answered_ms, sent_ms = m->requests.oldest_ms;
 
-    if (!m->opt.requests_prove || m->now.verdict.state != VERDICT_GOOD ||
-        now_ms >= latest_probe_ms(m))
+    if (m->now.verdict.state != VERDICT_GOOD || now_ms >= latest_probe_ms(m))
         return false;
     if (is_calm(m, now_ms)) {
         m->next_probe_ms = now_ms + interval_ms;
         return true;
     }
-    if (done_ms + half_ms <= now_ms || (sent_ms && sent_ms + half_ms <= now_ms))
+    if (!m->opt.requests_prove || done_ms + half_ms <= now_ms ||
+        (sent_ms && sent_ms + half_ms <= now_ms))
         return false;
     m->next_probe_ms = (done_ms < now_ms ? done_ms : now_ms) + half_ms;
     return true;
@@ -344,7 +345,7 @@ next_wake_ms(struct monitor *m)
     if (probe_is_due(m, now_ms))
         return 0;
     if (!oldest && is_calm(m, now_ms) && wake_ms < latest_probe_ms(m) &&
-        m->opt.kick_on_request(m->opt.opaque)) {
+        (!m->opt.requests_prove || m->opt.kick_on_request(m->opt.opaque))) {
         wake_ms = latest_probe_ms(m);
         earlier(&wake_ms, m->slow.since_ms + m->opt.slow.window_ms, now_ms);
         return wake_ms;
@@ -439,6 +440,10 @@ look(struct monitor *m, const struct prober_result *done)
     judge_pace(m);
     news |= judge(m, NULL);
     tell_lun(m);
+    /* A latency that peers compare must be a recent one. */
+    if (asked || differs || m->now.verdict.state != VERDICT_GOOD ||
+        m->now.verdict.latency_ms >= m->opt.probe_interval_ms)
+        m->alert_ms = clock_ms() + TIMERS_CALM_MS;
     if (asked)
         m->next_probe_ms = 0;
     send_probe(m, kicked || differs);
@@ -486,22 +491,41 @@ path_may_return(const struct monitor_status *st)
 static void
 wait_for_check_locked(struct monitor *m)
 {
-    uint64_t until_ms = clock_ms() + CHECK_INTERVAL_MS;
+    uint64_t began_ms = clock_ms(), until_ms = began_ms + CHECK_INTERVAL_MS;
+    unsigned intervals = 1;
 
-    while (!atomic_load(&m->stopping) && !m->check_now &&
-           clock_ms() < until_ms) {
+    while (!atomic_load(&m->stopping) && !m->check_now) {
         bool often = path_may_return(&m->published);
 
         wait_cond(&m->check_wake, &m->lock,
                   often ? MIN(until_ms, clock_ms() + EPOCH_INTERVAL_MS)
                         : until_ms);
-        if (often) {
+        if (clock_ms() >= until_ms) {
+            if (m->alert_ms > began_ms || m->keys_wanted ||
+                intervals++ == TIMERS_CALM_FACTOR)
+                break;
+            until_ms += CHECK_INTERVAL_MS;
+        }
+        if (worth_checking(&m->published)) {
             pthread_mutex_unlock(&m->lock);
             lun_check_epoch(m->lun);
             pthread_mutex_lock(&m->lock);
         }
     }
     m->check_now = false;
+}
+
+/* Fences compare consecutive readings.  One change of the keys is often followed
+ * by others, so those are seen at the full rate. */
+static bool
+keys_have_changed(struct monitor *m, uint32_t *generation)
+{
+    uint32_t before = *generation;
+    struct lun_keys keys;
+
+    if (lun_get_keys(m->lun, &keys))
+        *generation = keys.generation;
+    return *generation != before;
 }
 
 /* A check reads the keys and the reservation, and a kernel device asks a
@@ -519,6 +543,7 @@ check(void *arg)
 {
     struct monitor *m = arg;
     bool late = false, whole, reserved;
+    uint32_t generation = 0;
     uint64_t began_ms;
     unsigned ms;
     int err;
@@ -537,6 +562,8 @@ check(void *arg)
         err = whole ? lun_check_registration(m->lun, began_ms + ms)
                     : lun_look(m->lun, &reserved, began_ms + ms);
         late = clock_ms() - began_ms >= CHECK_TIMEOUT_MS / 2;
+        if (keys_have_changed(m, &generation) || err < 0)
+            monitor_stay_alert(m);
         if (err < 0) {
             log_debug("lun %s: looking for our registration: %s", m->opt.name,
                       strerror(-err));
@@ -645,6 +672,15 @@ monitor_gather_evidence(struct monitor *m)
 {
     atomic_store(&m->evidence_wanted, true);
     lun_queue_interrupt(m->prober.queue);
+}
+
+void
+monitor_stay_alert(struct monitor *m)
+{
+    uint64_t now_ms = clock_ms();
+
+    if (atomic_exchange(&m->alert_ms, now_ms + TIMERS_CALM_MS) <= now_ms)
+        monitor_kick(m);
 }
 
 void

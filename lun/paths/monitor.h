@@ -29,7 +29,7 @@ struct monitor_options {
     /* Fewer probes while requests complete.  Not for a proxy: its probes are
      * what other hosts compare theirs with. */
     bool requests_prove;
-    bool check_registration; /* look for our key about once a second */
+    bool check_registration; /* look for our key regularly */
     /* Called from the monitor's thread; must not block. */
     struct monitor_requests (*requests)(void *opaque);
     /* Likewise, and needed with requests_prove: have the next request call
@@ -85,6 +85,10 @@ void monitor_kick(struct monitor *m);
 /* monitor_gather_evidence - a peer has a fault: probe now, and read from each
  * path.  Frequent calls share that work.  Never blocks.  threads: any */
 void monitor_gather_evidence(struct monitor *m);
+
+/* monitor_stay_alert - probe and read the keys at the full rate for
+ * TIMERS_CALM_MS, as after any change of the LUN or its keys.  threads: any */
+void monitor_stay_alert(struct monitor *m);
 
 /* monitor_path_error - a request came back with a path error (-errno). */
 void monitor_path_error(struct monitor *m, int error);

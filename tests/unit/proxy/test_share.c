@@ -138,6 +138,14 @@ __wrap_lun_get_keys(struct lun *l, struct lun_keys *k)
     return k->n > 0;
 }
 
+void __wrap_monitor_stay_alert(struct monitor *m);
+
+void
+__wrap_monitor_stay_alert(struct monitor *m)
+{
+    (void)m;
+}
+
 bool
 __wrap_lun_paths_are_down(struct lun *l)
 {
@@ -436,7 +444,7 @@ test_share_names_keys_that_it_has_seen(void **state)
     set_keys(now_ms, ours + 1, ours);
     assert_int_equal(share_info(*state, &hosts[1], "", &st, &info, &why), 0);
     assert_int_equal(info.key, ours);
-    set_keys(now_ms - EXPORT_KEY_MS - 1, ours, theirs);
+    set_keys(now_ms - 2 * EXPORT_KEY_MS - 1, ours, theirs);
     assert_int_equal(share_info(*state, &hosts[1], "", &st, &info, &why), 0);
     assert_true(info.tells_keys);
     assert_int_equal(info.key, 0);

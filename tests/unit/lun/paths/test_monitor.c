@@ -202,6 +202,18 @@ __wrap_lun_check_registration(struct lun *l, uint64_t deadline_ms)
 void __wrap_lun_check_epoch(struct lun *l);
 struct lun_path_reads __wrap_lun_read_paths(struct lun *l, bool send);
 
+bool __wrap_lun_get_keys(struct lun *l, struct lun_keys *k);
+
+static atomic_uint key_changes;
+
+bool
+__wrap_lun_get_keys(struct lun *l, struct lun_keys *k)
+{
+    (void)l;
+    k->generation = key_changes;
+    return true;
+}
+
 void
 __wrap_lun_check_epoch(struct lun *l)
 {
@@ -740,11 +752,11 @@ test_monitor_idle_lun_is_probed_less_until_its_first_request(void **state)
     start_calm();
     sent = counted(&dev.sent);
     time_passes(5000);
-    assert_in_range(counted(&dev.sent) - sent, 4, 6); /* not 20 */
+    assert_in_range(counted(&dev.sent) - sent, 2, 3); /* not 20 */
     sent = counted(&dev.sent);
     atomic_store(&own.answered, clock_ms());
     time_passes(5000);
-    assert_in_range(counted(&dev.sent) - sent, 4, 7);
+    assert_in_range(counted(&dev.sent) - sent, 2, 4);
     for (sent = counted(&dev.sent); counted(&dev.sent) == sent;)
         time_passes(10);
     SET(hang, true);
@@ -764,7 +776,7 @@ test_monitor_calm_lun_wakes_only_for_probes(void **state)
     start_calm();
     looks = counted(&dev.looks);
     time_passes(10000);
-    assert_in_range(counted(&dev.looks) - looks, 18, 24); /* not 50 */
+    assert_in_range(counted(&dev.looks) - looks, 8, 14); /* not 50 */
 }
 
 static void
@@ -777,6 +789,36 @@ test_monitor_request_just_before_its_sleep_keeps_it_awake(void **state)
         time_passes(10);
     time_passes(250 + 750 + 1);
     assert_int_equal(verdict_now(), VERDICT_LOST);
+}
+
+static unsigned
+in_ten_seconds(unsigned *count)
+{
+    unsigned before = counted(count);
+
+    time_passes(10000);
+    return counted(count) - before;
+}
+
+static void
+test_monitor_calm_proxy_works_less_until_something_happens(void **state)
+{
+    unsigned sent;
+
+    (void)state;
+    dev.st.registration = LUN_REGISTERED;
+    start(250, 750, 1000);
+    time_passes(TIMERS_CALM_MS + 2000);
+    assert_in_range(in_ten_seconds(&dev.checks), 1, 3);
+    assert_in_range(in_ten_seconds(&dev.sent), 4, 6);
+    sent = counted(&dev.sent);
+    monitor_gather_evidence(own.m);
+    time_passes(2);
+    assert_true(counted(&dev.sent) > sent);
+    time_passes(TIMERS_CALM_MS + 2000);
+    key_changes++;
+    time_passes(5000);
+    assert_in_range(in_ten_seconds(&dev.checks), 9, 11);
 }
 
 /* One of two paths has fallen silent with a probe; the other takes the next. */
@@ -1020,6 +1062,7 @@ main(void)
         TEST(test_monitor_answered_requests_contradict_a_hung_probe),
         TEST(test_monitor_requests_that_complete_replace_probes),
         TEST(test_monitor_idle_lun_is_probed_less_until_its_first_request),
+        TEST(test_monitor_calm_proxy_works_less_until_something_happens),
         TEST(test_monitor_calm_lun_wakes_only_for_probes),
         TEST(test_monitor_request_just_before_its_sleep_keeps_it_awake),
         TEST(test_monitor_one_silent_path_is_not_the_lun),
