@@ -393,8 +393,8 @@ REPLACE(int, nbd_set_export_name, struct nbd_handle *h, const char *name)
     free(h->name);
     h->name = strdup(name);
     if (pad)
-        strcpy(h->name + (pad - name) + strlen("&pad=x"),
-               strchrnul(pad + 1, '&'));
+        strcpy(h->name + (pad - name) + strlen("&pad="),
+               strchrnul(pad + 1, '&') - 1); /* export_name.need */
     return 0;
 }
 
