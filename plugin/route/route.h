@@ -27,9 +27,9 @@ route_bit(int peer)
 
 /* A peer whose fence has timed out gets this long to become ready again. */
 #define ROUTE_FENCER_MS 3000
-/* It is given up this long after its first timeout.  The next peer then still
- * has time before a Linux guest gives up, at 30 s. */
-#define ROUTE_FENCE_MS 18000
+/* It is given up this long after its first timeout.  Another peer could overlook
+ * an abort that still waits, so this is twice Linux's command timeout. */
+#define ROUTE_FENCE_MS 60000
 
 /* Paths that first work this soon after the start were logging in, and have not
  * failed.  A login may take 15 s. */
