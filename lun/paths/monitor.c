@@ -107,6 +107,19 @@ judge_pace(struct monitor *m)
     m->now.usual_us = m->slow.usual_us;
 }
 
+/* The default path selector avoids a path on which a request hangs, so probes may
+ * never meet it.  With path_fence, such a request waits for Linux anyway. */
+static uint64_t
+oldest_command_ms(const struct monitor *m)
+{
+    uint64_t probe_ms = prober_oldest_ms(&m->prober);
+    uint64_t request_ms = m->requests.oldest_ms;
+
+    if (!request_ms || !m->opt.requests_prove || m->now.lun.path_fence)
+        return probe_ms;
+    return probe_ms ? MIN(probe_ms, request_ms) : request_ms;
+}
+
 /* Has a peer asked for evidence, and may it have some now? */
 static bool
 evidence_is_due(struct monitor *m)
@@ -170,6 +183,8 @@ judge(struct monitor *m, const struct prober_result *done)
     enum verdict_loss loss = v->loss;
     bool trouble = v->trouble_ms != 0;
 
+    if (!lun->path_fence && survey_one_path(&m->survey, clock_ms()))
+        s.path_sent_ms = counts_from_ms(m, m->survey.silent_ms);
     if (m->slow.is) {
         s.slow_us = m->slow.began_us;
         s.usual_us = m->slow.before_us;
@@ -436,7 +451,7 @@ look(struct monitor *m, const struct prober_result *done)
         done = prober_collect(&m->prober, &r, 0) ? &r : NULL;
     }
     abandon_stranded_probe(m);
-    survey_step(&m->survey, m->lun, prober_oldest_ms(&m->prober), asked);
+    survey_step(&m->survey, m->lun, oldest_command_ms(m), asked);
     judge_pace(m);
     news |= judge(m, NULL);
     tell_lun(m);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Reads from each path while a probe is late, or when a peer asks. */
+/* Reads from each path while a command is late, or when a peer asks. */
 #include "lun/paths/survey.h"
 
 #include <sys/param.h>
@@ -16,13 +16,13 @@ pause_ms(const struct survey *s)
     return s->timeout_ms / 3;
 }
 
-/* When the paths are next read because of a late probe; 0: they are not. */
+/* When the paths are next read because of a late command; 0: they are not. */
 static uint64_t
-due_ms(const struct survey *s, uint64_t probe_ms, uint64_t now_ms)
+due_ms(const struct survey *s, uint64_t oldest_ms, uint64_t now_ms)
 {
-    if (!probe_ms || now_ms >= probe_ms + VERDICT_PATIENCE_MS)
+    if (!oldest_ms || now_ms >= oldest_ms + VERDICT_PATIENCE_MS)
         return 0;
-    return MAX(probe_ms, s->sent_ms) + pause_ms(s);
+    return MAX(oldest_ms, s->sent_ms) + pause_ms(s);
 }
 
 static void
@@ -34,6 +34,7 @@ read_paths(struct survey *s, struct lun *l, bool send, uint64_t now_ms)
         s->sent_ms = now_ms;
     if (r.answer_ms) /* our own pause is no silence of that path */
         s->answer_ms = MIN(r.answer_ms + pause_ms(s), now_ms);
+    s->silent_ms = r.pending_ms;
     s->impaired |=
         r.refused || (r.pending_ms && r.pending_ms + s->timeout_ms <= now_ms);
     if (!s->round_ms)
@@ -47,10 +48,10 @@ read_paths(struct survey *s, struct lun *l, bool send, uint64_t now_ms)
 }
 
 void
-survey_step(struct survey *s, struct lun *l, uint64_t probe_ms, bool asked)
+survey_step(struct survey *s, struct lun *l, uint64_t oldest_ms, bool asked)
 {
     uint64_t now_ms = clock_ms();
-    uint64_t due = due_ms(s, probe_ms, now_ms);
+    uint64_t due = due_ms(s, oldest_ms, now_ms);
 
     s->impaired = false;
     if (s->round_ms)
@@ -59,7 +60,7 @@ survey_step(struct survey *s, struct lun *l, uint64_t probe_ms, bool asked)
         s->round_ms = due = now_ms;
     if (due && now_ms >= due)
         read_paths(s, l, true, now_ms);
-    s->next_ms = due_ms(s, probe_ms, now_ms);
+    s->next_ms = due_ms(s, oldest_ms, now_ms);
     if (s->round_ms)
         s->next_ms =
             now_ms + MIN(FIRST_POLL_MS + now_ms - s->round_ms, pause_ms(s));

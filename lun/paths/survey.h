@@ -14,6 +14,7 @@ struct survey {
 
     uint64_t answer_ms; /* a path answered then, while another was silent */
     uint64_t whole_ms;  /* each path in use has completed a read sent since */
+    uint64_t silent_ms; /* when such a path got a read that still hangs; or 0 */
     bool impaired;      /* such a path's read is overdue, or has just failed */
     uint64_t next_ms;   /* when the next step is due; 0: none is */
 
@@ -24,9 +25,9 @@ struct survey {
 
 /* survey_step - collect reads, and send those that are due.  Never blocks.
  *
- * probe_ms: when the oldest probe in flight was sent, or 0
- * asked:    a peer wants evidence */
-void survey_step(struct survey *s, struct lun *l, uint64_t probe_ms,
+ * oldest_ms: when the oldest probe or request in flight was sent, or 0
+ * asked:     a peer wants evidence */
+void survey_step(struct survey *s, struct lun *l, uint64_t oldest_ms,
                  bool asked);
 
 /* survey_one_path - is one path silent, while another one works? */

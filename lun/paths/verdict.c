@@ -156,15 +156,25 @@ is_silent(const struct verdict *v, const struct verdict_options *opt,
            overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms);
 }
 
+static bool
+hangs_on_one_path(const struct verdict_options *opt,
+                  const struct verdict_sample *s, uint64_t now_ms)
+{
+    return overdue(s->path_sent_ms, opt->probe_timeout_ms, now_ms) &&
+           overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms);
+}
+
 /* While other commands complete, one array port may hang for every host.  The
  * wait then counts from one timeout later, by which time the peers' probes have
- * met that port too. */
+ * met that port too.  If the path is known, the peers read each of theirs. */
 static uint64_t
 late_since_ms(const struct verdict *v, const struct verdict_options *opt,
               const struct verdict_sample *s, uint64_t now_ms)
 {
     if (is_silent(v, opt, s, opt->probe_timeout_ms, now_ms))
         return MAX(s->probe_sent_ms, last_answer_ms(v, s));
+    if (hangs_on_one_path(opt, s, now_ms))
+        return MAX(s->path_sent_ms, s->io_sent_ms);
     if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms) &&
         overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms))
         return MAX(MAX(s->probe_sent_ms, s->io_sent_ms), s->path_answer_ms) +
@@ -220,6 +230,11 @@ judge_paths(struct verdict *v, const struct verdict_options *opt,
     if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms)) {
         v->good_ms = 0;
         say(v, "a probe timed out, but other commands complete");
+        return VERDICT_DEGRADED;
+    }
+    if (hangs_on_one_path(opt, s, now_ms)) {
+        v->good_ms = 0;
+        say(v, "one path does not respond, and a request has timed out");
         return VERDICT_DEGRADED;
     }
     if (v->failures > 0) {

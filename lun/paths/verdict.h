@@ -47,6 +47,7 @@ struct verdict_sample {
     uint64_t io_done_ms; /* when a request was last answered, with whatever
                             but a path error; 0: never, or not told */
     uint64_t path_answer_ms; /* the latest of lun_read_paths; 0: none */
+    uint64_t path_sent_ms;   /* a read that left then hangs on one path only */
     bool io_path_error;      /* a request came back with a path error */
     /* by slow.h: how long probes take, and what was usual; 0: not slow */
     unsigned slow_us, usual_us;
@@ -98,6 +99,8 @@ void verdict_init(struct verdict *v, uint64_t now_ms);
  *
  * One path's answer counts too while another is silent, and then no request is
  * late: Linux will give that path up and repeat its requests.
+ *
+ * The paths are late too if a request is overdue, and so is the read of one path.
  *
  * DEGRADED when paths are missing or a probe takes longer than probe_timeout.
  *
