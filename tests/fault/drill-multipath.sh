@@ -17,12 +17,14 @@ lab_enter "$@"
 # shellcheck disable=SC2120 # check passes them
 drill() { in_host a "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" drill "$LAB_LUN" "$@" </dev/null; }
 
-# The array forgets old commands, so they are collected after each drill.
-collect() {
-    array preempts | grep ':[bc]\b' >>"$LAB_DIR/fences"
-    array log | grep 'task done' >>"$LAB_DIR/resets"
+# total fences|resets - the array forgets old commands, so each call collects them.
+total() {
+    case $1 in
+    fences) array preempts | grep ':[bc]\b' ;;
+    resets) array log | grep 'task done' ;;
+    esac >>"$LAB_DIR/$1"
+    sort -u "$LAB_DIR/$1" | wc -l
 }
-total() { collect; sort -u "$LAB_DIR/$1" | wc -l; }
 
 lab_up
 start_hosts
@@ -32,17 +34,16 @@ for h in a b c; do
 done
 for ((i = 1; i <= ${DRILLS-20}; i++)); do
     result=$(drill)
-    is "drill $i passes" $? 0
+    is "drill $i passes, with two fences and no reset" "$? $(total fences) $(total resets)" "0 $((2 * i)) 0"
     diag "$result"
-    collect
 done
-is "each peer has fenced each time" "$(total fences)" $((2 * ${DRILLS-20}))
-nap 65000 # until Linux would have given up an aborted probe
-is "the LUN was never reset" "$(total resets)" 0
+quiet=$((SECONDS + 65)) # by then Linux would have given up an aborted probe
 for h in a b c; do
     expect_no_error $h
     diag "longest wait on $h: $(load_stall $h total) ms"
 done
+((SECONDS >= quiet)) || nap $(((quiet - SECONDS) * 1000))
+is "no reset follows" "$(total resets)" 0
 
 array set vendor LIO-ORG
 check_fails "a drill that would reset needs consent" 'add --yes' drill
