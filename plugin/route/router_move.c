@@ -696,10 +696,12 @@ void
 router_tend_asides(struct router *r, const struct route_view *view)
 {
     /* Over iscsi:// only registering ends the orphans that such a route waits
-     * for. */
+     * for.  On a kernel device, the host's other processes get no new key while
+     * this one keeps a registration that has ended. */
     bool waits = r->route.phase == ROUTE_QUEUEING && r->route.left &&
-                 r->suspects.has_keys && !r->suspects.fences &&
-                 view->local_orphans > 0;
+                 r->suspects.has_keys &&
+                 ((!r->suspects.fences && view->local_orphans > 0) ||
+                  (view->local_fenced && !view->local_logged_in));
     /* not later: at home a registration must not be made anew beneath writes */
     bool wanted = (r->route.phase == ROUTE_REDIRECTED || waits) &&
                   view->local_usable &&
