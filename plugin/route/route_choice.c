@@ -150,6 +150,8 @@ may_open(const struct route *r, const struct scene *s, int peer, bool proven)
     const struct route_peer *p = &s->view->peers[peer];
     uint64_t age_ms = p->heard_ms < s->now_ms ? s->now_ms - p->heard_ms : 0;
 
+    if (!proven && fault_is_new(&r->fault, s->now_ms))
+        age_ms = 0;
     return is_eligible(r, s, peer) && is_better(r, s, p->lag_ms, age_ms) &&
            (!proven || has_evidence(r, s, peer));
 }
@@ -166,7 +168,7 @@ has_fenced_us(const struct route *r, const struct scene *s, int peer)
            is_eligible(r, s, peer) && (bar == 0 || p->lag_ms < bar);
 }
 
-/* proven: only peers with evidence count. */
+/* proven: otherwise as if each peer had just answered with its evidence. */
 static int
 choose(const struct route *r, const struct scene *s, bool proven)
 {
@@ -207,7 +209,7 @@ route_awaits_evidence(const struct route *r, const struct scene *s)
     int preferred = choose(r, s, false), other = choose(r, s, true);
 
     return fault_is_new(&r->fault, s->now_ms) && preferred != ROUTE_SELF &&
-           !has_evidence(r, s, preferred) &&
+           preferred != other && !may_open(r, s, preferred, true) &&
            (other == ROUTE_SELF ||
             peers[preferred].lag_ms <= 2 * peers[other].lag_ms);
 }
@@ -217,7 +219,7 @@ route_choose_peer(const struct route *r, const struct scene *s)
 {
     int preferred = choose(r, s, false);
 
-    if (preferred == ROUTE_SELF || has_evidence(r, s, preferred))
+    if (preferred == ROUTE_SELF || may_open(r, s, preferred, true))
         return preferred;
     return route_awaits_evidence(r, s) ? ROUTE_SELF : choose(r, s, true);
 }
