@@ -39,6 +39,8 @@
 #define CALM_INTERVALS  8 /* the same while all is calm */
 /* Peers get this many extra probes at once, and then one in each interval. */
 #define EVIDENCE_BURST 6
+/* Where paths cannot be read singly, this many probes in a row stand for that. */
+#define SAMPLE_PROBES 4
 
 struct monitor {
     /* fixed after monitor_start */
@@ -56,6 +58,7 @@ struct monitor {
     struct monitor_requests requests; /* as of this look */
     uint64_t next_probe_ms;
     struct survey survey;
+    uint64_t sample_ms[SAMPLE_PROBES]; /* when those were sent, oldest first */
     struct limit evidence_limit;
     uint64_t gathered_ms;    /* when evidence was last gathered for a peer */
     unsigned paths_before;   /* good ones, before the recent failures */
@@ -136,6 +139,16 @@ evidence_is_due(struct monitor *m)
     return true;
 }
 
+/* NVMe's own multipath has no device for a single path. */
+static bool
+hides_paths(const struct monitor *m)
+{
+    struct lun_map map;
+
+    return m->now.lun.paths_known > 1 && !m->now.lun.paths_watched &&
+           !lun_get_map(m->lun, &map);
+}
+
 /* was_lost: until this look. */
 static void
 note_evidence(struct monitor *m, bool was_lost)
@@ -150,9 +163,19 @@ note_evidence(struct monitor *m, bool was_lost)
         ms[EVIDENCE_IMPAIRED] = now_ms;
     if (was_lost)
         ms[EVIDENCE_OUTAGE] = now_ms;
-    ms[EVIDENCE_PROBED] = m->now.verdict.probed_ms;
-    ms[EVIDENCE_WHOLE] = m->survey.whole_ms;
-    m->now.one_path = survey_one_path(&m->survey, now_ms);
+    if (ms[EVIDENCE_PROBED] != m->now.verdict.probed_ms) {
+        memmove(m->sample_ms, m->sample_ms + 1,
+                sizeof m->sample_ms - sizeof *m->sample_ms);
+        ms[EVIDENCE_PROBED] = m->sample_ms[SAMPLE_PROBES - 1] =
+            m->now.verdict.probed_ms;
+    }
+    if (hides_paths(m)) {
+        ms[EVIDENCE_WHOLE] = m->sample_ms[0];
+        m->now.one_path = good > 1 && m->now.verdict.trouble_ms != 0;
+    } else {
+        ms[EVIDENCE_WHOLE] = m->survey.whole_ms;
+        m->now.one_path = survey_one_path(&m->survey, now_ms);
+    }
 }
 
 /* Judges once; done is a probe that finished, or NULL. */

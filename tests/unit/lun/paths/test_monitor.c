@@ -204,6 +204,16 @@ struct lun_path_reads __wrap_lun_read_paths(struct lun *l, bool send);
 
 bool __wrap_lun_get_keys(struct lun *l, struct lun_keys *k);
 
+bool __wrap_lun_get_map(struct lun *l, struct lun_map *map);
+
+bool
+__wrap_lun_get_map(struct lun *l, struct lun_map *map)
+{
+    (void)l;
+    (void)map;
+    return true;
+}
+
 static atomic_uint key_changes;
 
 bool
