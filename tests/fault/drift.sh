@@ -85,7 +85,7 @@ fails_over() {
     tick
     passes
     rm -f "$LAB_DIR/load-a.state"
-    load_start a --depth 2 --rate 10
+    load_start a --depth 2 --rate 20
     black_hole a
     "$@"
     check "$CASE: a fails over" eventually route_is a 'redirected *'
