@@ -333,7 +333,7 @@ firewall '[RULES]\nIN SSH(ACCEPT)\n|IN ACCEPT -p tcp -dport 10810\nOUT ACCEPT
 IN ACCEPT -p udp -dport 10810\nIN ACCEPT -p tcp -dport 1081,80:443 # not -dport 10810
 [group unused]\nIN ACCEPT'
 expect "a firewall without a rule for us" '^problem: .*firewall drops .* port 10810'
-firewall "[RULES]\n$(grep -o 'IN ACCEPT .*' "$TOP/docs/attaching-vms.md")"
+firewall "[RULES]\n$(grep -o 'IN ACCEPT .*' "$TOP/docs/proxmox.md")"
 expect "the manual's rule" ""
 firewall '[group peers]\nIN ACCEPT --proto tcp --dport 22,10810,10811' '[RULES]\nGROUP peers'
 expect "a rule in a group" ""

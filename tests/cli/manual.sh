@@ -64,13 +64,19 @@ is "detour(7) names every manual page" \
 is "the runbook has one entry for each alert" \
     "$(sed -n 's/^### \(Detour\)/\1/p' docs/monitoring.md | sort)" \
     "$(sed -n 's/^ *- alert: //p' deploy/prometheus/detour.rules.yml | sort)"
+is "each allowance of a judge names a limitation" \
+    "$(grep -ohE 'guarantees\.md#[^"]*' tests/sim/judge/allowances.h tests/harm/judge.py |
+        sed "s,.*,[x]($PWD/docs/&)," >"$dir/allowed.md" && faults links "$dir/allowed.md")" ""
+# The adoption labs run the blocks of the libvirt page.
+is "the Proxmox VE page has no other commands than that of libvirt" \
+    "$(sed -n '/^`\{3\}./,/^...$/p' docs/proxmox.md | grep -vxFf docs/libvirt.md)" ""
 # libvirt refuses an error policy on a vhost-user disk.
 is "every libvirt disk example pauses on errors" \
     "$(sed "/<disk type='vhostuser'/,/<\/disk>/d" "${manual[@]}" deploy/examples/*.xml |
         tr '\n' ' ' | grep -o "<driver name=.qemu[^>]*>" |
         grep -v " error_policy='stop'")" ""
 check "the notes on rolling back name the key files that 0.1.0 cannot read" \
-    grep -qF '/var/lib/detour/*.keys' <(sed -n '/^### Roll back/,/^#/p' NEWS.md)
+    grep -qF '/var/lib/detour/*.keys' <(sed -n '/^## Roll back to older/,/^#/p' docs/upgrade.md)
 
 at_most "the README is short" "$(wc -w <README.md)" 900 words
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: root namespaces
-# A running cluster adopts detour as docs/adoption.md says, and gives it up again.
+# A running cluster adopts detour as docs/libvirt.md says, and gives it up again.
 #
 # Goal: no VM sees an error at any step.  The commands, their output and the
 # inventory are read from that page; only the LUN's device is the lab's.

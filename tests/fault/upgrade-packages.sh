@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: deploy; needs: root namespaces
 # Packages from the tarball of "make dist" replace those of the last release under
-# load, and are rolled back, with the commands of docs/operations.md and NEWS.md.  Then
+# load, and are rolled back, with the commands of docs/upgrade.md.  Then
 # one host is upgraded again.
 #
 # Goal: no VM sees an error.  After each host's turn, its processes have the new

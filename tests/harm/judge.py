@@ -31,28 +31,28 @@ class Allowance(Enum):
     """Where detour may do worse than the control.  docs/guarantees.md lists each."""
 
     # The adversary does not try these.
-    NO_RESERVATION = "The reservation is cleared by hand, or lost in an array restart."
-    KILLED_VM = "A killed VM starts elsewhere too early."
-    NOT_NAMED = "nobody has reported that host as off"
-    REMAP = "The array maps another volume to the LUN number."
+    NO_RESERVATION = "guarantees.md#missing-reservation"
+    KILLED_VM = "guarantees.md#killed-vm"
+    NOT_NAMED = "guarantees.md#unfenced-dead-host"
+    REMAP = "guarantees.md#remapped-lun"
     # It does not try these on kernel hosts; over iscsi:// the flush must fail.
-    CACHE = "The array loses its write cache."
+    CACHE = "guarantees.md#lost-write-cache"
     # Nor this with path_fence = no.
-    ONE_PATH = "The kernel retries on another path without a fence"
+    ONE_PATH = "guarantees.md#retry-on-another-path"
     # Errors
-    SHARED_FLUSH = "One failed flush is reported"
+    SHARED_FLUSH = "guarantees.md#shared-flush-error"
     # Waits
-    RESTART = "A crash or upgrade of the plugin pauses its VMs"
-    PROCESS = "It passes through a user-space process."
-    FENCED = "A fence pauses all VMs of the fenced host"
-    RESET = "A fence can pause every host."
-    SLOW_ARRAY = "On a slow array, a failover"
-    MUST_REGISTER = "A host that must register has no local I/O"
-    PEER = "Redirected VMs depend on the peer and the network"
-    BREAKING = "A host whose peer connections keep breaking"
-    BULK = "During a large trim or zero, silent paths are noticed"
-    NO_SPACE = "On vhost-user-blk, a write to a full pool waits, as QEMU would pause the VM."
-    NO_ROUTE = "requests wait until a route returns"
+    RESTART = "guarantees.md#plugin-restart"
+    PROCESS = "guarantees.md#overhead"
+    FENCED = "guarantees.md#fenced-host"
+    RESET = "guarantees.md#lun-reset"
+    SLOW_ARRAY = "guarantees.md#slow-reservation-commands"
+    MUST_REGISTER = "guarantees.md#waiting-for-a-key"
+    PEER = "guarantees.md#dependence-on-a-peer"
+    BREAKING = "guarantees.md#unstable-peer-network"
+    BULK = "guarantees.md#large-trims-and-zeroes"
+    NO_SPACE = "guarantees.md#limits-of-vhost-user-blk"
+    NO_ROUTE = "guarantees.md#no-route"
 
 
 @functools.lru_cache(maxsize=256)

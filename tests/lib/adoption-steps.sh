@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# Follows docs/adoption.md under verifying VMs, in containers or in emulated hosts.
+# Follows docs/{libvirt,adoption}.md under verifying VMs, in containers or in emulated hosts.
 # shellcheck shell=bash
 #
 # The reader defines two functions:
@@ -32,7 +32,7 @@ blocks() {
         /^#+ / { here = substr($0, index($0, " ") + 1) == heading }
         $0 == "```" { inside = 0 }
         inside
-        here && $0 == fence { inside = 1 }' "$LAB_TOP/docs/adoption.md"
+        here && $0 == fence { inside = 1 }' "$LAB_TOP"/docs/{libvirt,adoption}.md
 }
 
 # follow HEADING [SED-SCRIPT] - types each command, and expects each line of output.

@@ -86,7 +86,7 @@ def arguments(program: str, words: list[str]) -> Iterator[str]:
 
 
 def commands(_page: Path, text: str) -> Iterator[str]:
-    makefiles = ["Makefile", "tests/tests.mk", "deploy/install.mk"]
+    makefiles = ["Makefile", "tests/tests.mk", "tests/sim/sim.mk", "deploy/install.mk"]
     rules = re.findall(r"^([a-z][\w -]*):", "".join(Path(m).read_text() for m in makefiles), re.M)
     targets = " ".join(rules).split()
     programs = "|".join(BUILT + SCRIPTS)

@@ -64,10 +64,10 @@ release_tarball() {
         "--add-virtual-file=detour/.version:$version" "$RELEASE"
 }
 
-# upgrade_commands [APT-OPTION] - the first block of "Upgrade" in docs/operations.md, on one
+# upgrade_commands [APT-OPTION] - the first block of "Upgrade a host" in docs/upgrade.md, on one
 # line.  The last command, detourctl status, is left out: it fails until the route is local.
 upgrade_commands() {
-    awk '/^## Upgrade/ { here = 1 } here && sub(/^    /, "") { print; began = 1; next }
-        began { exit }' "$LAB_TOP/docs/operations.md" |
+    awk '/^## Upgrade a host/ { here = 1 } here && sub(/^    /, "") { print; began = 1; next }
+        began { exit }' "$LAB_TOP/docs/upgrade.md" |
         sed "s/^apt install/& --yes --no-install-recommends ${1-}/; \$d" | paste -sd ';'
 }

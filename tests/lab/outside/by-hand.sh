@@ -20,7 +20,7 @@ blocks() {
         /^#+ / { here = substr($0, index($0, " ") + 1) == heading }
         inside && $0 == "```" { inside = 0; print "" }
         inside { printf "%s\t", $0 }
-        here && $0 == "```console" { inside = 1 }' "$LAB_TOP/docs/adoption.md" |
+        here && $0 == "```console" { inside = 1 }' "$LAB_TOP"/docs/{libvirt,adoption}.md |
         sed 's/\bh1\b/a/g; s/\bh2\b/b/g; s/ h3//'
 }
 

@@ -5,7 +5,7 @@
 #
 # Goal: the file systems stay mounted, no writer sees an error or wrong data, and hosts
 # of both versions fail over through each other.  The commands are read from
-# docs/operations.md; the check and the last init are the steps of NEWS.md.
+# docs/upgrade.md, as are the check and the last init.
 #
 # Timeline: adopt with the release.  Upgrade a; each host in turn loses its paths.  Roll
 # a back.  Upgrade both, and run init again.

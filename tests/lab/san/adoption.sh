@@ -10,7 +10,7 @@
 # Install with Ansible, which moves the volumes; reserve.  b loses its paths and gets
 # them back.  a is emptied, reboots and takes its VM back.  Go all the way back.
 #
-# The commands, their output and the inventory are read from docs/adoption.md.  Only
+# The commands, their output and the inventory are read from the manual.  Only
 # names and addresses are replaced.  The inventory also gets longer timeouts, since
 # emulated hosts are slow.
 
