@@ -43,6 +43,8 @@ block_key_start(struct block *b)
     err = ev.causes ? key_of_epoch(b, &ev.key) : 0;
     if (err && err != -EUCLEAN) /* a damaged epoch is never used again */
         return err;
+    ev.exact = ev.causes == KEY_OWES_CRASH &&
+               ev.key == key_record_used(b->lock_of_process.fds[0]);
     key_owner_note(b->key, ev);
     boot_mark_set(b->statedir, b->name, b->opt->process);
     return 0;
@@ -154,6 +156,8 @@ register_pr(struct block *b, uint64_t deadline_ms)
     block_key_tend(b);
     rebooted = owes(b, KEY_OWES_BOOT);
     err = key_owner_ask(b->key, ev);
+    if (!err)
+        key_record_use(b->lock_of_process.fds[0], key_owner_view(b->key).key);
     if (rebooted && !owes(b, KEY_OWES_BOOT))
         boot_mark_clear_old(b->statedir, b->name, NULL);
     return err;

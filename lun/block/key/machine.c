@@ -154,6 +154,7 @@ hear_of_registration(struct key_machine *m, const struct key_event *ev)
     switch (ev->kind) {
     case KEY_EV_WRITE_FAILED:
         m->spent = m->debt.key = m->key;
+        m->debt.exact = true;
         if (rule_kept(RULE_OWN_KEY))
             owe(m, KEY_OWES_WRITE);
         break;
@@ -189,6 +190,7 @@ key_machine_event(struct key_machine *m, const struct key_event *ev)
     case KEY_EV_START:
         m->debt.causes = ev->causes;
         m->debt.key = ev->key;
+        m->debt.exact = ev->exact;
         break;
     case KEY_EV_REGISTER:
         m->wish = KEY_WANTS_REGISTRATION;

@@ -61,7 +61,8 @@ struct key_debt {
 
     /* KEY_OWES_OLD_KEY */
     uint64_t key;
-    size_t disks;                 /* how many may have had that key */
+    bool exact;   /* the writes had that key, and no earlier one */
+    size_t disks; /* how many may have had that key */
     struct key_carriers carriers; /* or exactly which */
     uint64_t begun;               /* the new key of an unfinished fence; or 0 */
 
@@ -181,7 +182,7 @@ struct key_machine {
 };
 
 enum key_event_kind {
-    KEY_EV_START,    /* causes, and the key that they are about */
+    KEY_EV_START,    /* causes, key and exact, as in key_debt */
     KEY_EV_REGISTER, /* now_ms, deadline_ms */
     KEY_EV_RELEASE,
     KEY_EV_STOP, /* deadline_ms */
@@ -204,6 +205,7 @@ struct key_event {
     enum key_event_kind kind;
     uint64_t no, key;
     unsigned causes;
+    bool exact;
     uint64_t now_ms, deadline_ms;
     enum lun_fence_news news;
     const struct key_listing *listing;

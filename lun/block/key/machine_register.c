@@ -89,8 +89,9 @@ dead_paths_are_harmless(const struct key_machine *m)
         return false;
     if (t->n > 0 && paths_up(m) >= MAX(t->n, d->disks))
         return true;
-    return !(d->causes & KEY_OWES_BOOT) &&
+    return d->exact &&
            (key_table_covers(t, &d->carriers, d->key, KEY_LINK_UP) ||
+            key_table_covers(t, &m->record.registered, d->key, KEY_LINK_UP) ||
             key_table_covers(t, &m->record.carriers, d->key, KEY_LINK_UP));
 }
 
@@ -287,7 +288,8 @@ registering(struct key_machine *m, const struct key_step *s)
 /* ---- adopting the key ---------------------------------------------------- */
 
 /* Another process has registered the paths that were up.  If it has missed one,
- * a write will conflict there, unless that path has an older key. */
+ * a write will conflict there, unless that path has an older key.  A port that
+ * refuses is left alone, or the processes would replace each other's keys. */
 static void
 assume_table(struct key_machine *m)
 {
@@ -298,8 +300,9 @@ assume_table(struct key_machine *m)
     for (size_t i = 0; i < m->table.n; i++) {
         struct key_path *p = &m->table.paths[i];
 
-        p->holds = p->link == KEY_LINK_UP && !mixed ? KEY_HOLDS_KEY
-                                                    : KEY_HOLDS_UNKNOWN;
+        if (p->link != KEY_LINK_UP || !mixed || p->holds != KEY_HOLDS_REFUSED)
+            p->holds = p->link == KEY_LINK_UP && !mixed ? KEY_HOLDS_KEY
+                                                        : KEY_HOLDS_UNKNOWN;
     }
 }
 
@@ -323,7 +326,8 @@ adopt(struct key_machine *m)
     else if (m->key != m->listing.key &&
              m->listing.with_key < paths_with_key(m))
         for (size_t i = 0; i < m->table.n; i++)
-            m->table.paths[i].holds = KEY_HOLDS_UNKNOWN;
+            if (m->table.paths[i].holds == KEY_HOLDS_KEY)
+                m->table.paths[i].holds = KEY_HOLDS_UNKNOWN;
     m->no += m->key != m->listing.key;
     m->key = m->listing.key;
     m->registration = LUN_REGISTERED;
@@ -408,9 +412,8 @@ complete(struct key_machine *m, const struct key_step *s)
     m->debt.disks = m->table.n;
     if (dead_paths_have_no_key(m)) {
         m->debt.carriers = key_table_carriers(&m->table);
-        if (m->run.has_turn && m->run.made == m->key &&
-            m->record.carriers.key != m->key)
-            m->record.carriers = m->debt.carriers;
+        if (m->run.has_turn && m->run.made == m->key)
+            m->record.registered = m->debt.carriers;
     }
     finish(m, s, 0);
 }

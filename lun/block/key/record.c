@@ -16,9 +16,20 @@ struct stored {
     uint64_t progress; /* only with COMPLETE are paths the carriers of key */
     struct block_slaves paths;
     uint64_t version;
+    struct key_carriers registered;
 };
 
 _Static_assert(LUN_PATH_MAX == 32 && SYSFS_NAME_MAX == 64, "the file's layout");
+
+static struct block_slaves
+checked(struct block_slaves paths)
+{
+    if (paths.n > LUN_PATH_MAX)
+        paths.n = 0;
+    for (size_t i = 0; i < paths.n; i++)
+        paths.names[i][SYSFS_NAME_MAX - 1] = '\0';
+    return paths;
+}
 
 struct key_record
 key_record_load(int fd)
@@ -33,10 +44,10 @@ key_record_load(int fd)
     r.begun = s.begun;
     r.done = s.done;
     r.carriers.key = s.key;
-    if (s.progress == COMPLETE && s.paths.n <= LUN_PATH_MAX)
-        r.carriers.paths = s.paths;
-    for (size_t i = 0; i < r.carriers.paths.n; i++)
-        r.carriers.paths.names[i][SYSFS_NAME_MAX - 1] = '\0';
+    if (s.progress == COMPLETE)
+        r.carriers.paths = checked(s.paths);
+    r.registered.key = s.registered.key;
+    r.registered.paths = checked(s.registered.paths);
     return r;
 }
 
@@ -50,8 +61,24 @@ key_record_save(int fd, const struct key_record *r)
         .progress = r->carriers.paths.n > 0 ? COMPLETE : 0,
         .paths = r->carriers.paths,
         .version = VERSION,
+        .registered = r->registered,
     };
 
     errno = ENOSPC; /* of a short write */
     return pwrite(fd, &s, sizeof s, 0) == sizeof s ? 0 : -errno;
+}
+
+/* An outdated or missing note only costs a fence. */
+void
+key_record_use(int fd, uint64_t key)
+{
+    (void)!pwrite(fd, &key, sizeof key, 0);
+}
+
+uint64_t
+key_record_used(int fd)
+{
+    uint64_t key;
+
+    return pread(fd, &key, sizeof key, 0) == sizeof key ? key : 0;
 }

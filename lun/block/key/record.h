@@ -17,6 +17,9 @@ struct key_record {
 
     /* A key without any path: a fence of single paths has not completed. */
     struct key_carriers carriers;
+    /* The paths that took a key when it was made.  This says nothing of the
+     * writes of earlier keys. */
+    struct key_carriers registered;
 };
 
 /* key_record_load - an empty file or no file (fd -1) gives an empty record.  One
@@ -25,5 +28,10 @@ struct key_record key_record_load(int fd);
 
 /* key_record_save - errors: -errno. */
 int key_record_save(int fd, const struct key_record *r);
+
+/* key_record_use - note in a process's own lock file that it writes with key.
+ * key_record_used - the key that its predecessor has noted; 0: none. */
+void key_record_use(int fd, uint64_t key);
+uint64_t key_record_used(int fd);
 
 #endif

@@ -23,7 +23,7 @@
 
 /* sdb breaks when a REGISTER is to go over it. */
 static bool sdb_breaks;
-static atomic_bool fenced_before_sdb; /* sda loses its key at that moment */
+static atomic_bool fenced_before_sdb;  /* sda loses its key at that moment */
 static atomic_uint opened_for_writing; /* paths */
 static atomic_int no_lock; /* why the state folder takes none; 0: it does */
 static const char *name_of_map = "dm-0";
@@ -1632,14 +1632,47 @@ static void
 test_path_that_never_had_the_key_costs_a_crash_no_new_key(void **state)
 {
     struct lun *other = registered_without_sdb("transport-offline");
-    struct lun *l = process("crashed", true);
+    struct lun *l = process("crashed", false);
 
     (void)state;
+    assert_int_equal(lun_register(l, soon()), 0);
+    lun_destroy(l, soon());
+    l = process("crashed", true);
     assert_int_equal(lun_register(l, soon()), 0);
     assert_int_equal(lun_check_registration(other, soon()), 0);
     assert_int_equal(fake.resets_sent, 0);
     lun_destroy(l, soon());
     lun_destroy(other, soon());
+}
+
+static void
+test_crash_under_an_earlier_key_is_fenced_on_a_keyless_path(void **state)
+{
+    (void)state;
+    lun_destroy(with_failed_write("crashed"), soon());
+    fake.keys[1] = fake.keys[2] = 0;
+    lun_destroy(registered_without_sdb("transport-offline"), soon());
+    serves_with_new_key(process("crashed", true), fake.keys[1], 0, 1);
+}
+
+static void
+test_refusing_port_does_not_keep_two_processes_taking_keys(void **state)
+{
+    struct lun *l[] = {process("one", false), process("two", false)};
+    unsigned losses = 0;
+
+    (void)state;
+    fake.full = 2;
+    fake.keys[4] = key_pack((struct key){7, 1, 1}); /* of a dead session */
+    for (unsigned i = 0; i < 8; i++) {
+        assert_int_equal(lun_register(l[i % 2], soon()), 0);
+        losses += lun_check_registration(l[i % 2], soon()) == -EBADE;
+        assert_int_equal(lun_register(l[i % 2], soon()), 0);
+        lun_release(l[i % 2]);
+    }
+    assert_in_range(losses, 0, 1);
+    lun_destroy(l[0], soon());
+    lun_destroy(l[1], soon());
 }
 
 /* Another process has taken the new key while sdb was still down. */
@@ -1744,6 +1777,8 @@ main(void)
         test(test_path_that_never_had_the_key_costs_an_outage_no_reset),
         test(test_path_that_never_had_the_key_costs_a_crash_no_new_key),
         test(test_path_that_returns_before_the_fence_is_not_aborted),
+        test(test_crash_under_an_earlier_key_is_fenced_on_a_keyless_path),
+        test(test_refusing_port_does_not_keep_two_processes_taking_keys),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
