@@ -261,6 +261,7 @@ has_all_its_keys(const struct fence *f, const struct fence_memory *m,
                  const struct lun_keys *keys)
 {
     return f->nvictims > 0 && !recently_missed(&m->missing[f->host], keys) &&
+           keys->answered_ms / 1000 >= m->missing[f->host].reset_s &&
            !has_lost_a_key(m, f->host, &m->keys, keys);
 }
 
@@ -295,6 +296,9 @@ reset(struct fence *f, struct fence_memory *m)
     bool reuse = m->reset_counts && m->reset_key == f->own &&
                  (f->accounted || is_in(&m->resetting, f->host));
 
+    if (!f->accounted)
+        m->missing[f->host].reset_s =
+            (uint32_t)((f->expected.answered_ms + FENCE_MISSING_MS) / 1000);
     if (!reuse) {
         m->reset_counts = true;
         memset(&m->resetting, 0xFF, sizeof m->resetting);
@@ -311,7 +315,7 @@ done(const struct fence *f, struct fence_memory *m)
 {
     INVARIANT(f->was_reset || (f->accounted && f->nvictims == 0) ||
               !rule_kept(RULE_ABORT));
-    m->missing[f->host].n = 0;
+    m->missing[f->host] = (struct fence_missing){0};
     return FENCE_DONE;
 }
 
@@ -482,6 +486,6 @@ fence_adopt(struct fence_memory *m, const struct fence_result *r)
         r->generation != m->keys.generation || r->keys_sum != keys_sum(m))
         return false;
     put(&m->adopted, r->host, true);
-    m->missing[r->host].n = 0;
+    m->missing[r->host] = (struct fence_missing){0};
     return true;
 }

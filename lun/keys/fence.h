@@ -39,6 +39,8 @@ struct fence_hosts {
 struct fence_missing {
     uint32_t n;
     uint32_t seen_s; /* when the last was missed */
+    /* Until then no new key makes up for a reset that has not completed. */
+    uint32_t reset_s;
 };
 
 /* What a process knows between its fences.  Starts zeroed, but for cluster and
