@@ -51,7 +51,7 @@ struct monitor {
     /* any thread */
     atomic_bool kicked, stopping, keys_wanted, evidence_wanted;
     _Atomic uint64_t alert_ms; /* all is calm from then on */
-    atomic_int path_error; /* -errno; 0: none since the last judgement */
+    atomic_int path_error;     /* -errno; 0: none since the last judgement */
 
     /* watch thread only */
     struct prober prober;
@@ -418,6 +418,8 @@ publish(struct monitor *m, bool recovered)
     m->now.probes_stuck =
         prober_overdue(&m->prober, m->opt.probe_timeout_ms, clock_ms());
     SCOPED_LOCK(&m->lock);
+    if (m->published.lun.registration != m->now.lun.registration)
+        pthread_cond_signal(&m->check_wake);
     m->published = m->now;
     if (recovered) {
         m->check_now = true;
