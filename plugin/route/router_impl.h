@@ -313,6 +313,9 @@ void router_writes_ended(struct router *r, const char *name, uint64_t serial);
 /* router_fence_failed - suspects_fence_failed, logged and saved. */
 bool router_fence_failed(struct router *r, int to);
 
+/* router_doubt_own_fence - suspects_doubt_self, if the LUN is on NVMe. */
+void router_doubt_own_fence(struct router *r);
+
 /* router_retry_fences - between two moves: try to fence deferred suspects.
  * router_end_retries - stop that. */
 void router_retry_fences(struct router *r, const struct route_view *view);

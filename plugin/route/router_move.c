@@ -226,6 +226,8 @@ hear_peer(struct router *r, struct news *n)
     refusal = session_refusal(r->move.asked);
     if (r->move.fences_us && !session_may_fence(r->move.asked))
         lun_note_fence(r->lun, LUN_FENCE_WITHDRAWN);
+    else if (r->move.fences_us)
+        LOCKED(&r->lock, suspects_self_tried(&r->suspects));
     stop_asking(r);
     /* Our state was lost, and the clock was late when we began anew. */
     if (refusal.newest >= r->route.generation && !r->move.renumbered) {
@@ -637,6 +639,7 @@ arrive_home(struct router *r, struct news *n)
     lun_get_status(r->lun, &st);
     if (st.registration != LUN_REGISTERED)
         return failed(n, ROUTE_EV_HOME_FAILED, "fenced again during failback");
+    router_doubt_own_fence(r);
     if (!r->move.prepared && save_home(r, n) < 0)
         return true;
     point_pass(POINT_HOME_SAVED);

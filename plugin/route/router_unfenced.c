@@ -17,21 +17,36 @@
  * long without one. */
 #define REST_FACTOR 8
 
-bool
-router_fence_failed(struct router *r, int to)
+static void
+defer(struct router *r)
 {
-    bool fewer = LOCKED(&r->lock, suspects_fence_failed(&r->suspects, to));
-
-    router_save_move(r, to);
-    if (!fewer)
-        return false;
     log_warning(
         "lun %s: the target has not confirmed a fence: writes that "
         "overlap abandoned writes wait until it does; see detourctl status",
         router_lun_name(r));
     r->retry.failures = 0;
     r->retry.next_ms = 0;
-    return true;
+}
+
+bool
+router_fence_failed(struct router *r, int to)
+{
+    bool fewer = LOCKED(&r->lock, suspects_fence_failed(&r->suspects, to));
+
+    router_save_move(r, to);
+    if (fewer)
+        defer(r);
+    return fewer;
+}
+
+void
+router_doubt_own_fence(struct router *r)
+{
+    struct lun_keys keys = {0};
+
+    if (r->suspects.n > 0 && lun_get_keys(r->lun, &keys) && keys.abort_only &&
+        LOCKED(&r->lock, suspects_doubt_self(&r->suspects)))
+        defer(r);
 }
 
 static void *

@@ -84,6 +84,24 @@ suspects_fence_failed(struct suspects *s, int to)
     return fewer;
 }
 
+void
+suspects_self_tried(struct suspects *s)
+{
+    for (size_t i = 0; i < s->n; i++)
+        s->list[i].tried |= s->list[i].peer == ROUTE_SELF;
+}
+
+bool
+suspects_doubt_self(struct suspects *s)
+{
+    for (struct suspect *who = s->list; who < s->list + s->n; who++)
+        if (who->tried && !who->unfenced && !who->inherited && !who->unlisted) {
+            who->unfenced = true;
+            return true;
+        }
+    return false;
+}
+
 /* The carrier has waited for its own writes, or has fenced its old key.  A
  * fence has ended all others. */
 void

@@ -53,6 +53,7 @@ struct suspect {
     bool failed;    /* its proxy has lost track of a write, so cannot wait */
     bool unlisted;  /* the gate lacks the range of one of its writes */
     bool unfenced;  /* see above */
+    bool tried;     /* a peer may have begun to fence it */
 };
 
 /* Others may read the fields; only suspects.c writes them. */
@@ -93,6 +94,12 @@ void suspects_ended(struct suspects *s, const char *name, unsigned newer);
  *
  * returns: whether a route through to now needs fewer fences */
 bool suspects_fence_failed(struct suspects *s, int to);
+
+/* suspects_self_tried - a request to fence this host has an unknown result.
+ * suspects_doubt_self - on NVMe, at failback: that counts as a failed abort, if
+ * only overlapping writes would wait.  Returns whether that is news. */
+void suspects_self_tried(struct suspects *s);
+bool suspects_doubt_self(struct suspects *s);
 
 /* suspects_is_deferred - is who unfenced, while routes open without its fence?
  * who may be NULL. */
