@@ -186,7 +186,7 @@ fuzz:
 
 # B="NAME..." runs those whose name holds one of the words.
 .PHONY: bench
-bench: all rules $(TOOLS) $(BENCH)
+bench: all rules simulator $(TOOLS) $(BENCH)
 	@BUILD=$(abspath $(BUILD)) tests/bench/bench $(B)
 
 SANITIZED = check T="$(or $(T),/unit/ $(call tier,quick faults))"

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Builds the simulator, $(BUILD)/sim/sim; tests/tests.mk includes it.
 
-.PHONY: sim simulator
+.PHONY: sim sim-mutants simulator
+sim-mutants: simulator
+	@tests/sim/mutants $(BUILD)/sim/sim $(T)
 sim: simulator
 	@$(BUILD)/sim/sim seed=$(or $(SEED),$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')) \
 	  seeds=$(or $(SEEDS),$(if $(SEED),1,500)) $(SIM)

@@ -70,6 +70,12 @@ site_needs_reset(void)
 }
 
 static inline bool
+site_aborts_cheaply(void)
+{
+    return site.proven && site.aborts == ABORTS_ANSWERED && !site_needs_reset();
+}
+
+static inline bool
 site_fences_paths(void)
 {
     return site.path_fence && site.proven && site.fence == FENCE_PR &&

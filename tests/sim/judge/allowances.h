@@ -14,6 +14,8 @@
     X(DRAIN_RETURNED, "The kernel fails a write that the array still holds") \
     X(NVME_OWN, "An NVMe controller stays unreachable with a write") \
     X(UNRESERVED, "Until detour restores it, a fenced host can write") \
+    X(EARLIER_ABORT, "A host is fenced while an earlier fence's abort still") \
+    X(UNNAMED, "nobody has reported that host as off") \
     X(SHARED_FLUSH, "One failed flush is reported") \
     X(PLUGIN_DOWN, "A crash or upgrade of the plugin pauses its VMs") \
     X(FENCED_HOST, "A fence pauses all VMs of the fenced host") \

@@ -136,8 +136,7 @@ may_fence(const struct host *victim)
         return true;
     if (judge_last(victim, CARRIED) && story_count(ANY_FAULT, ANY_HOST, 0) > 1)
         return allow(ALLOW_FENCED_HOST);
-    return starts && outages &&
-           (outages > 1 || site.aborts == ABORTS_ANSWERED) &&
+    return starts && outages && (outages > 1 || site_aborts_cheaply()) &&
            allow(ALLOW_START_FENCES);
 }
 

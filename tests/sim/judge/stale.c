@@ -62,6 +62,24 @@ outlasts_lease(const struct task *t, const struct host *newer)
             story_count(BIT(LEASE), newer->bit, 0));
 }
 
+static bool
+abort_is_overlooked(const struct task *t)
+{
+    const struct host *h = t->path->host;
+
+    return judge_last(h, WAS_FENCED) > t->aborted &&
+           judge_last(h, CHANGED_KEY) > t->aborted;
+}
+
+static bool
+is_of_unnamed_host(const struct task *t, const struct host *newer)
+{
+    const struct host *h = t->path->host;
+
+    return newer != h && story_count(BIT(VANISH), h->bit, t->command.began) &&
+           (!site_aborts_cheaply() || judge_last(h, WAS_FENCED));
+}
+
 enum allowance
 stale_allowance(const struct task *t, const struct host *newer)
 {
@@ -78,6 +96,10 @@ stale_allowance(const struct task *t, const struct host *newer)
                    : NOT_ALLOWED;
     if (t->unreserved)
         return ALLOW_UNRESERVED;
+    if (t->aborted && site.transport == SCSI && abort_is_overlooked(t))
+        return ALLOW_EARLIER_ABORT;
+    if (given_up && is_of_unnamed_host(t, newer))
+        return ALLOW_UNNAMED;
     if (repeated && !site_fences_paths())
         return ALLOW_ONE_PATH;
     if (repeated && path_fence_may_miss(t))

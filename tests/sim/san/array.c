@@ -55,7 +55,7 @@ hangs(const struct task *t)
 static void
 abort_by(struct task *t, uint64_t time)
 {
-    t->aborted = true;
+
     t->ends = MIN(t->ends, time);
     wake(t);
 }
@@ -102,6 +102,7 @@ array_abort(const struct task *by, const bool *nexuses)
         if (t->ended)
             continue;
         t->silenced = site.aborts == ABORTS_SILENT && t->path != by->path;
+        t->aborted = t->aborted ?: now;
         if (!may_fail || !is_stuck(t))
             array_abort_task(t);
         if (t->command.op != OP_WRITE)

@@ -13,9 +13,10 @@ struct task {
     struct path *path;
     unsigned connection;
     bool arrived;
-    bool admitted;   /* it has passed the reservation, and will take effect */
-    bool unreserved; /* there was none at that time */
-    bool aborted, abort_failed;
+    bool admitted;    /* it has passed the reservation, and will take effect */
+    bool unreserved;  /* there was none at that time */
+    uint64_t aborted; /* when the first abort began; 0: none has */
+    bool abort_failed;
     bool silenced; /* the initiator is not told of the abort */
     bool ended, answered;
     uint64_t ends; /* an abort ends it then */
