@@ -76,6 +76,9 @@ try_ioctl(int fd, unsigned long request, void *arg, int tries)
         if (ret != STATUS_CHECK_CONDITION)
             break;
     }
+    /* An NVMe controller was lost: nvme_execute_rq() in nvme/host/core.c. */
+    if (ret < 0 && errno == EINTR)
+        return -ENOLINK;
     if (ret < 0)
         return errno == ENOTTY || errno == EINVAL ? -EOPNOTSUPP : -errno;
     return ret == 0 ? 0 : judge(ret);

@@ -29,6 +29,8 @@ __wrap_ioctl(int fd, unsigned long request, void *arg)
         bytes_put(h->sbp, 0x72052400, 4);
         return 0;
     }
+    if (answer < 0)
+        errno = EINTR;
     return _IOC_TYPE(request) == 'p' ? answer : -1;
 }
 
@@ -46,11 +48,11 @@ test_illegal_request_is_no_path_failure(void **state)
     }
 }
 
-/* SCSI's "transport disrupted" and NVMe's "ANA inaccessible". */
+/* SCSI's "transport disrupted"; NVMe's "ANA inaccessible", and its EINTR. */
 static void
 test_path_failure_is_no_refusal(void **state)
 {
-    static const int answers[] = {0xe0000, 0x302};
+    static const int answers[] = {0xe0000, 0x302, -1};
 
     (void)state;
     for (size_t i = 0; i < sizeof answers / sizeof *answers; i++) {
