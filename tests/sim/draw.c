@@ -135,7 +135,7 @@ draw_disaster(void)
     uint64_t end = hold->start = away ? 1500 * MS : 0;
 
     if (away || !one_in(4))
-        hold->hosts = away ? peer : focus;
+        hold->hosts = away && hold->kind != CRAWL ? peer : focus;
     for (unsigned n = 1 + dice(3); n > 0; n--) {
         struct fault *f =
             add(one_in(2) ? ANY_FAULT : HOST_FAULTS | NETWORK_FAULTS);

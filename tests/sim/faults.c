@@ -112,7 +112,7 @@ strike(const struct fault *f, struct host *h)
         detourctl(h, "drain --force");
         break;
     case DRILL:
-        detourctl(h, "drill " LUN_NAME);
+        detourctl(h, "drill --yes " LUN_NAME);
         break;
     case START_VM:
         detourctl(h, "gone --any --wait 30s");

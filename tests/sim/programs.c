@@ -20,6 +20,11 @@ int detourctl_main(int argc, char **argv);
 __typeof__(control_start) __wrap_control_start;
 __typeof__(control_stop) __wrap_control_stop;
 
+/* A drill needs the recorder.  Releases without drills have none. */
+__attribute__((weak)) void recorder_init(const struct parameters *p,
+                                         const char *control_path);
+__attribute__((weak)) void recorder_start(void);
+
 static struct config *
 start_daemon(void)
 {
@@ -27,12 +32,8 @@ start_daemon(void)
 
     if (!c)
         abort();
-    for (size_t i = 0; i < story.n; i++)
-        if (story.faults[i].kind == PAUSE_PLUGIN ||
-            story.faults[i].kind == PAUSE_PROXY) {
-            clock_skip_pauses(); /* its thread does nothing otherwise */
-            break;
-        }
+    if (story_has(BIT(PAUSE_PLUGIN) | BIT(PAUSE_PROXY)))
+        clock_skip_pauses(); /* its thread does nothing otherwise */
     return c;
 }
 
@@ -62,7 +63,8 @@ run_plugin(void *arg)
 {
     struct service *s = arg;
     struct config *c = start_daemon();
-    struct parameters parameters = {.config = c, .lun = c->luns};
+    struct parameters parameters = {
+        .config = c, .lun = c->luns, .lun_name = LUN_NAME, .client = s->name};
     struct control *control;
     char text[300];
 
@@ -75,6 +77,10 @@ run_plugin(void *arg)
     }
     snprintf(text, sizeof text, RUNDIR "/plugin-" LUN_NAME "-%s.sock", s->name);
     control = orders_listen(text, &parameters);
+    if (recorder_start && story_has(BIT(DRILL))) {
+        recorder_init(&parameters, text);
+        recorder_start();
+    }
     vm_connect_all(s);
     while (!s->stopping)
         wait_on(s, NEVER);

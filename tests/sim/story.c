@@ -142,6 +142,15 @@ story_print(FILE *f)
         fprintf(f, "%s%s", i ? " " : "", fault_text(&story.faults[i]));
 }
 
+bool
+story_has(uint64_t wanted)
+{
+    for (size_t i = 0; i < story.n; i++)
+        if (BIT(story.faults[i].kind) & wanted)
+            return true;
+    return false;
+}
+
 static bool
 matches(const struct fault *f, uint64_t wanted, uint64_t hosts, uint64_t since)
 {

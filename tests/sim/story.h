@@ -77,6 +77,9 @@ void story_print(FILE *f);
 void story_help(FILE *f);
 const char *fault_text(const struct fault *f);
 
+/* story_has - will a fault of these kinds occur? */
+bool story_has(uint64_t kinds);
+
 /* story_play - returns when every fault has ended. */
 void story_play(void);
 

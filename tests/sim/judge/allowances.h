@@ -16,6 +16,9 @@
     X(UNRESERVED, "Until detour restores it, a fenced host can write") \
     X(EARLIER_ABORT, "A host is fenced while an earlier fence's abort still") \
     X(UNNAMED, "nobody has reported that host as off") \
+    X(BULK, "During a large trim or zero, silent paths are noticed") \
+    X(NVME_ABORT, "After an NVMe abort has failed, writes that overlap") \
+    X(NVME_SWITCH, "A switch that fails for all hosts can cause such a") \
     X(SHARED_FLUSH, "One failed flush is reported") \
     X(PLUGIN_DOWN, "A crash or upgrade of the plugin pauses its VMs") \
     X(FENCED_HOST, "A fence pauses all VMs of the fenced host") \

@@ -67,6 +67,8 @@ enum event_kind {
     CARRIED,
     WAS_FENCED,
     CHANGED_KEY,
+    SENT_BULK,
+    ABORT_WAS_LATE,
     EVENT_KINDS
 };
 

@@ -53,7 +53,10 @@ static bool
 is_hit(const struct host *h)
 {
     return story_count_own(PATH_FAULTS | HOST_FAULTS | ORDERS, h->bit, 0) ||
-           judge_last(h, WAS_FENCED) || result->resets;
+           judge_last(h, WAS_FENCED) || result->resets ||
+           (site.transport == NVME &&
+            story_count(KINDS(CUT, UNPLUG) | BIT(STALL), h->bit, 0) &&
+            site.paths > 1 && allow(ALLOW_NVME_SWITCH));
 }
 
 /* ---- failovers ---- */

@@ -10,6 +10,7 @@
 
 #define TICK          (100 * MS)
 #define CONTROL_DEPTH 8
+#define NVME_RETRY    (60 * SECOND)
 
 #define BYSTANDER_LIMIT (1500 * MS)
 #define FAULT_LIMIT     (4 * SECOND) /* for each fault: notice it, and recover */
@@ -22,8 +23,9 @@ static struct control_host {
 /* What holds in this tick: sets of hosts. */
 struct moment {
     uint64_t control_waits;
-    uint64_t dropped; /* the array has aborted a command silently */
-    bool reserving;   /* it works on a reservation command or a reset */
+    uint64_t dropped;  /* the array has aborted a command silently */
+    uint64_t unfenced; /* an abort was late; detour may not have tried again */
+    bool reserving;    /* it works on a reservation command or a reset */
 };
 
 static void *
@@ -79,6 +81,10 @@ excuse(const struct vm *v, const struct moment *m)
         return ALLOW_MUST_REGISTER;
     if (h->faults[SLOW_DISK] || h->faults[BAD_DISK])
         return ALLOW_STATE_DIRECTORY;
+    if (judge_last(h, SENT_BULK) && now < judge_last(h, SENT_BULK) + 5 * SECOND)
+        return ALLOW_BULK;
+    if (site.transport == NVME && ((m->unfenced & (h->bit | peers))))
+        return ALLOW_NVME_ABORT;
     if (m->control_waits & peers)
         return ALLOW_PEER;
     if (site.fence == FENCE_DRAIN && peers &&
@@ -137,10 +143,15 @@ watch(void *unused)
 
         EACH_HOST(h) {
             m.control_waits |= run_control(h) ? h->bit : 0;
+            if (judge_last(h, ABORT_WAS_LATE) &&
+                story_count(ANY_FAULT, ANY_HOST, now - MIN(now, NVME_RETRY)))
+                m.unfenced |= h->bit;
         }
         TAILQ_FOREACH(t, &tasks, entry) {
             m.reserving |=
                 t->command.op >= OP_PR_OUT && t->admitted && !t->ended;
+            if (t->aborted && !t->ended && now > t->aborted + SECOND)
+                judge_note(t->path->host, ABORT_WAS_LATE);
             if (t->ended && !t->answered && task_is_connected(t))
                 m.dropped |= t->path->host->bit;
         }

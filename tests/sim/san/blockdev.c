@@ -3,6 +3,8 @@
 #include <fcntl.h>
 #include <linux/fs.h>
 
+#include "lun/lun.h"
+#include "tests/sim/judge/judge.h"
 #include "tests/sim/san/device.h"
 
 struct blockdev {
@@ -52,6 +54,8 @@ zero_blocks(uint64_t at, uint64_t size)
 {
     struct command c = {OP_WRITE, .stamp = data_stamp(at, size, NULL)};
 
+    if (size > LUN_BULK_SMALL)
+        judge_note(current->host, SENT_BULK);
     return submit(&c, &current->host->bulk_lock);
 }
 
