@@ -243,6 +243,8 @@ help:
 	@echo 'make fault      every fault scenario in full, with real VMs; a table'
 	@echo 'make lab        a SAN and three hosts with kernel multipath, in guests'
 	@echo '                (T="NAME...", LATE=N, LAB_SLOW=N on a busy machine)'
+	@echo 'make sim        random faults in virtual time (SEED=N, SEEDS=N, SIM="NAME=VALUE...")'
+	@echo 'make sim-mutants  show that it notices each missing safety rule'
 	@echo 'make harm       search for wrong data and stalls (BACKEND=kernel|ublk, SEEDS=N, SEED=N)'
 	@echo 'make harm-mutants  show that the search notices each missing safety rule'
 	@echo 'make fuzz       libFuzzer on our parsers (T=SECONDS, F="NAME...")'

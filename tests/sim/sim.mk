@@ -33,3 +33,8 @@ $(BUILD)/sim: $(SIM_OBJ) $(BUILD)/product.o $(BUILD)/tests/array/reserve.o
 	$(call step,LD) $(LINK) -o $@ $^ \
 	  $(call pkg_libs,$(filter-out nbdkit libnbd,$(DEPS_all)) libiscsi)
 endif
+
+# Only the goals that run one of its tests pay for that build.
+SIM_GOALS := $(foreach g,check check-faults check-all fault,\
+	       $(if $(filter tests/cli/sim% tests/fault/sim%,$(TESTS_$(g))),$(g)))
+$(SIM_GOALS): $(if $(findstring thread,$(SANITIZE)),,simulator)

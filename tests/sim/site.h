@@ -44,7 +44,7 @@ enum {
 };
 
 extern struct site {
-    unsigned hosts, paths, plugins, idle, think_ms;
+    unsigned hosts, paths, plugins, idle, think_ms, bulk;
     unsigned fence, path_fence, proven, connections, failback_s, misnumbered;
     unsigned transport, selector, alua, io_uring, pr_ioctls;
     unsigned noop_s, fast_io_fail_s, dev_loss_s, polling_s;

@@ -87,7 +87,7 @@ draw_request(struct vm *v, struct vm_request *r, bool writes)
         LUN_WRITE, LUN_READ,  LUN_READ,  LUN_FLUSH, LUN_ZERO,  LUN_TRIM};
     enum lun_op op = writes ? LUN_WRITE : ops[dice(COUNT(ops))];
     bool bulk = op == LUN_ZERO || op == LUN_TRIM;
-    unsigned cells = bulk && one_in(8) ? CELLS : NEAR_CELLS;
+    unsigned cells = bulk && one_in(8) && site.bulk ? CELLS : NEAR_CELLS;
     unsigned first = dice(cells),
              last = first + (one_in(2) ? dice(cells - first) : 0);
     struct request *q = &r->request;

@@ -1,0 +1,75 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
+# Fixed seeds of the simulator, and what single faults may cost.  All times are
+# virtual.  SIM_HOSTS="3 16 32" sets the sizes for the faults that hosts share.
+set -u
+
+cd "$(dirname "$0")/../.." || exit 1
+. tests/lib/tap.sh
+
+[[ ${SANITIZE-} != *thread* ]] || skip_all "the simulator has only one thread"
+SIM=${SIM_PROGRAM:-${BUILD:-build}/sim/sim}
+
+# holds CONDITION SETTING... - every seed passes, and its figures meet this
+# condition of awk.
+holds() {
+    local report fields
+    report=$("$SIM" "${@:2}") || { echo "$report" && return 1; }
+    while read -ra fields; do
+        awk "END { exit !($1) }" "${fields[@]}" /dev/null || { echo "${fields[*]}" && return 1; }
+    done <<<"$report"
+}
+
+finds() {
+    "$SIM" "${@:2}" | grep "^FAILED $1"
+}
+
+unquoted_rows() {
+    local name row
+    "$SIM" allowances | while read -r name row; do
+        grep -rqF "$row" docs || echo "$name"
+    done
+}
+
+is "each allowance quotes the manual" "$(unquoted_rows)" ""
+check_fails "a story with an unknown host is refused" "cannot use fault 1" "$SIM" story=cut:4+1
+check "a failover without its fence is found" \
+    finds data without=fence seeds=5 story=cut:1+5
+is "seeds repeat exactly" "$("$SIM" seeds=5 report=1)" "$("$SIM" seeds=5 report=1)"
+
+costly=(aborts=silent pr_ms=100 pr_order=serial)
+unnoticed='failovers + pr_out + resets == 0 && wait <= control + 1'
+for n in ${SIM_HOSTS:-3 16}; do
+    site=("hosts=$n" "seeds=$((n > 3 ? 1 : 4))" "${costly[@]}")
+    check "$n hosts ride out a switch's reboot" holds "$unnoticed" "${site[@]}" story=cut/0+20
+    check "$n hosts ride out a controller's reboot" holds "$unnoticed" "${site[@]}" story=drop/0+10
+    check "$n hosts ride out dropped connections" holds "$unnoticed" "${site[@]}" story=drop+0.1
+    check "$n hosts resume on their own paths after an outage" \
+        holds "failovers + fences + resets == 0 && pr_out <= 5 * $n &&
+               wait <= control + 2 + pr_out / 10" "${site[@]}" story=drop+15
+    check "half of $n hosts lose the SAN, and the others do not notice" \
+        holds 'resets == 0 && wait <= 3 && others < 0.2' \
+        "${site[@]}" bulk=no "story=cut:1-$((n / 2))+20"
+done
+
+site=(seeds=3 "${costly[@]}")
+check "a VM's start does not stall a host that has lost only its network" \
+    holds 'fences == 0 && wait < 1' "${site[@]}" story='isolate:1+15 start-vm:2@3'
+check "a port that is not ready costs no reset" \
+    holds 'fences >= 1 && resets == 0' "${site[@]}" bulk=no story='cut:1+10 busy+3'
+check "a blocked path is not fenced" \
+    holds "$unnoticed" "${site[@]}" path_fence=yes story=drop/0+0.1
+check "a refused fence of a path is repeated" \
+    holds 'own_fences >= 1' "${site[@]}" path_fence=yes story='cut:1/0+45 busy+20'
+check "a failed NVMe abort is no fence" \
+    holds 'fences >= 1' seeds=3 transport=nvme preempt=fails spdk=yes story=cut:1+25
+check "SPDK restarts after every host has been fenced" \
+    holds 'fences >= 3' transport=nvme spdk=yes story='drill:1 drill:2@15 drill:3@30 restart@45+1'
+check "nothing is added to an abort that stops the whole LUN" \
+    holds 'resets == 0' seeds=3 pr_order=exclusive abort_ms=15000 story=cut:1+25
+check "an array without APTPL and aborts can fence" \
+    holds 'resets == 1' preempt=refused aptpl=refused bulk=no story=cut:1+5
+
+check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-150}" failures=3
+tap_end
