@@ -51,22 +51,6 @@ vm_lose_host(struct host *h, enum fault_kind how)
     }
 }
 
-/* A plugin must drop the requests that it has queued for a dead client. */
-static bool
-has_only_queued(struct vm *v)
-{
-    bool any = false;
-
-    EACH_REQUEST(r, v) {
-        if (r->state == REQUEST_FREE)
-            continue;
-        if (now < r->began + SECOND || data_was_sent(&r->stamp))
-            return false;
-        any = true;
-    }
-    return any;
-}
-
 void
 vm_kill(struct host *h)
 {
@@ -76,7 +60,7 @@ vm_kill(struct host *h)
         if (v->plugin->host != h || v->killed)
             continue;
         v->killed = true;
-        if (moves && !has_only_queued(v))
+        if (moves)
             while (detourctl(h, "settled --wait 60s") != 0)
                 sleep_for(SECOND);
         sleep_for(50 * MS);

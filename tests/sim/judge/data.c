@@ -69,27 +69,33 @@ parse(uint64_t offset, uint64_t count, const char *data)
     return s;
 }
 
+/* A plugin must drop the writes that it has queued for a dead client.  A pause
+ * or a unit attention can delay one that has already left the queue. */
+static bool
+must_be_dropped(const struct stamp *s)
+{
+    bool must = vms[s->volume - volumes]->killed && !s->zeroes &&
+                s->versions[s->first] > s->volume->cells[s->first].sent;
+
+    for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
+        must &= now > f->began + 100 * MS;
+    return must && !result->resets &&
+           !story_has(BIT(PAUSE_PLUGIN) | BIT(RESTART));
+}
+
 struct stamp
 data_stamp(uint64_t offset, uint64_t count, const void *data)
 {
     struct stamp s = parse(offset, count, data);
 
+    if (must_be_dropped(&s))
+        judge_fail(WRONG_DATA, "a queued write of vm%d is sent after its death",
+                   number_of(s.volume));
+
     EACH_CELL(i, &s) {
         s.volume->cells[i].sent = MAX(s.volume->cells[i].sent, s.versions[i]);
     }
     return s;
-}
-
-bool
-data_was_sent(const struct stamp *s)
-{
-    EACH_CELL(i, s) {
-        const struct cell *c = &s->volume->cells[i];
-
-        if (c->sent > c->acknowledged)
-            return true;
-    }
-    return s->zeroes; /* they may wait for their turn */
 }
 
 void

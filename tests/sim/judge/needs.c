@@ -137,7 +137,11 @@ may_fence(const struct host *victim)
 
     if (is_hit(victim))
         return true;
-    if (judge_last(victim, CARRIED) && story_count(ANY_FAULT, ANY_HOST, 0) > 1)
+    /* A plugin records its peer before it asks, and a successor fences that. */
+    if ((judge_last(victim, CARRIED) ||
+         story_count(KINDS(KILL_PLUGIN, STOP_PLUGIN) | POWER_FAULTS, ANY_HOST,
+                     0)) &&
+        story_count(ANY_FAULT, ANY_HOST, 0) > 1)
         return allow(ALLOW_FENCED_HOST);
     return starts && outages && (outages > 1 || site_aborts_cheaply()) &&
            allow(ALLOW_START_FENCES);
