@@ -9,8 +9,9 @@
 # lab_signal for SIGSTOP and SIGKILL, because LAB_PID holds a stand-in.
 #
 # A host sees the machine's files, except for /etc, /run, /dev and /var/lib.  It
-# has one processor, and no NVMe.  Starting a program there is slow, so keep loads
-# and judges outside.  KERNEL_UBLK=1 gives it Debian 13's kernel with ublk.
+# has one processor.  Starting a program there is slow, so keep loads and judges
+# outside.  KERNEL_UBLK=1 gives it Debian 13's kernel with ublk.  KERNEL_ARRAYS=1 gives
+# it a current one that also has the ALUA handler and NVMe over TCP.
 
 LAB_BACKEND=${LAB_BACKEND:-iscsi}
 # A host that is the control has no detour: it has LUN 2, open-iscsi's default
@@ -22,7 +23,9 @@ KERNEL_PACKAGES=${KERNEL_PACKAGES:-$LAB_TOP/build/kernel-host}
 KERNEL_LINUX=$KERNEL_PACKAGES # holds the kernel and its modules
 [[ ! ${KERNEL_UBLK-} ]] || KERNEL_LINUX=${KERNEL_PACKAGES%/*}/kernel-ublk
 # A newer User-Mode Linux, laid out like build/kernel-ublk, needs much less CPU time.
-KERNEL_LINUX=${LAB_LINUX:-$KERNEL_LINUX}
+KERNEL_LINUX=${LAB_LINUX:-$KERNEL_LINUX} KERNEL_RECIPE=kernel-ublk
+[[ ! ${KERNEL_ARRAYS-} ]] ||
+    KERNEL_LINUX=${KERNEL_PACKAGES%/*}/kernel-arrays KERNEL_RECIPE=kernel-arrays
 # multipath's default, service-time, avoids a path on which a request hangs.
 KERNEL_SELECTOR=${KERNEL_SELECTOR:-round-robin}
 KERNEL_CABLES=(san1 san2 net1 net2 admin) # admin is the test's, and is never cut
@@ -59,8 +62,8 @@ kernel_possible() {
     [[ -w /dev/net/tun ]] || { echo "hosts with kernels need /dev/net/tun" && return 1; }
     kernel_unpack >/dev/null 2>&1 ||
         { echo "user-mode-linux is not installed, and cannot be downloaded" && return 1; }
-    [[ -d $KERNEL_LINUX ]] || why=$("$LAB_TOP/tests/lib/kernel-ublk" "$KERNEL_LINUX" 2>&1) ||
-        { echo "cannot build the ublk driver: ${why##*$'\n'}" && return 1; }
+    [[ -d $KERNEL_LINUX ]] || why=$("$LAB_TOP/tests/lib/$KERNEL_RECIPE" "$KERNEL_LINUX" 2>&1) ||
+        { echo "cannot build $KERNEL_RECIPE: ${why##*$'\n'}" && return 1; }
     [[ -e $KERNEL_LINUX/starts ]] && return
     # It panics when its first process exits, and signals its process group.
     TMPDIR=/dev/shm timeout -s KILL 120 setsid --wait "$KERNEL_LINUX/usr/bin/linux.uml" \
@@ -106,6 +109,9 @@ kernel_files() {
     printf 'exec 3>>%q\n' "$LAB_DIR/log/init-$1" >>"$dir/settings"
 }
 
+# kernel_adjust HOST DIRECTORY - a script may define it, to change those files.
+kernel_adjust() { :; }
+
 # kernel_system HOST - prints the options for its memory, root and first process.
 kernel_system() {
     printf '%s\n' mem=384M rootflags=/ "init=$LAB_TOP/tests/lib/kernel-init"
@@ -126,6 +132,7 @@ kernel_processor() {
 kernel_boot() {
     local i cable mac system options
     kernel_files "$1"
+    kernel_adjust "$1" "$LAB_DIR/kernel-$1"
     system=$(kernel_system "$1") || return 1
     mapfile -t options <<<"$system"
     for i in "${!KERNEL_CABLES[@]}"; do
