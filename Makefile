@@ -27,7 +27,7 @@ MAKEFLAGS += --no-print-directory
 # pkg-config for those packages, so a second make runs the goals afterwards.  A
 # test whose package cannot be installed is skipped.  Each goal builds in
 # parallel, but the goals run one after the other.
-IN_LAB     := check-faults ghosts harm harm-mutants asan tsan check-valgrind
+IN_LAB     := check-faults ghosts harm harm-mutants tour asan tsan check-valgrind
 INSTALLING := $(IN_LAB) check check-deploy check-all model model-large demo fault lab \
               bench lint fuzz
 ifneq ($(and $(filter 0,$(MAKELEVEL)),$(filter $(INSTALLING),$(GOALS))),)
@@ -36,7 +36,7 @@ NAMED_TIERS = $(shell grep -s '^. tier: ' tests/*/*.sh | sed -E 's/:. tier:|;.*/
 	        grep $(patsubst %,-e '%.* ',$(T)) | cut -d ' ' -f 2)
 PURPOSES   := $(filter check demo model bench lint fuzz,$(GOALS:model-large=model)) \
               $(if $(filter $(IN_LAB) bench,$(GOALS)),check faults) \
-              $(if $(filter harm harm-mutants fault,$(GOALS)),harm) \
+              $(if $(filter harm harm-mutants tour fault,$(GOALS)),harm) \
               $(if $(filter check-deploy check-all fault lab,$(GOALS)),test lint) \
               $(if $(and $(T),$(filter check,$(GOALS))),$(sort \
                 $(subst quick,,$(subst deploy,test,$(subst long,test harm,$(NAMED_TIERS))))))
@@ -247,6 +247,7 @@ help:
 	@echo 'make sim-mutants  show that it notices each missing safety rule'
 	@echo 'make harm       search for wrong data and stalls (BACKEND=kernel|ublk, SEEDS=N, SEED=N)'
 	@echo 'make harm-mutants  show that the search notices each missing safety rule'
+	@echo 'make tour       build what tests/tour/tour needs to test your array'
 	@echo 'make fuzz       libFuzzer on our parsers (T=SECONDS, F="NAME...")'
 	@echo 'make model      the fencing rules, searched by Spin; model-large: more'
 	@echo 'make ghosts     old writes that come out late, 50 rounds of each case'

@@ -177,6 +177,12 @@ harm-mutants: all rules $(TOOLS)
 
 include tests/sim/sim.mk
 
+.PHONY: tour
+tour: all $(TOOLS)
+	@echo 'Building a kernel for the hosts; the first time takes about 15 minutes'
+	@tests/lib/kernel-arrays build/kernel-arrays
+	@tests/tour/tour --help
+
 # Each target for T= seconds, all side by side; F="NAME..." runs only those.
 .PHONY: fuzz
 fuzz:

@@ -95,6 +95,7 @@ lab_enter() {
     fi
     LAB_DIR=$(mktemp -d "${TMPDIR:-/tmp}/detour-lab.XXXXXX") || exit 1
     trap 'rm -rf "$LAB_DIR"' EXIT
+    ${LAB_OUTSIDE-} # a command that starts what must stay in the caller's network
     # We alone hold this open for writing: the lab sees it end when we do.
     mkfifo "$LAB_DIR/life"
     exec {life}<>"$LAB_DIR/life"
