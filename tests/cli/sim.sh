@@ -71,5 +71,14 @@ check "nothing is added to an abort that stops the whole LUN" \
 check "an array without APTPL and aborts can fence" \
     holds 'resets == 1' preempt=refused aptpl=refused bulk=no story=cut:1+5
 
+site=(seeds=2 noop_s=2 fast_io_fail_s=2 polling_s=1 selector=round-robin think_ms=20)
+check "keys that are lost while a plugin is down leave no stale write" \
+    "$SIM" "${site[@]}" story='cut:1/1+20 unplug:1/0+6 kill-plugin:1@0.3+12 forget@1'
+check "nor does a peer that stops during a slow abort" \
+    "$SIM" "${site[@]}" plugins=2 abort_ms=40000 story='cut:1/1+25 cut:1/0+5 pause-proxy:2@2+20'
+check "nor does an NVMe abort whose failure is never reported" \
+    "$SIM" "${site[@]}" transport=nvme preempt=fails abort_ms=40000 \
+    story='cut:1/1+40 cut:1/0+6 isolate:1@1.5+30'
+
 check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-150}" failures=3
 tap_end

@@ -50,7 +50,6 @@ struct stamp data_range(uint64_t offset, uint64_t count);
 struct stamp data_stamp(uint64_t offset, uint64_t count, const void *data);
 void data_fill(const struct stamp *s, uint64_t offset, uint64_t count,
                void *data);
-bool data_was_sent(const struct stamp *s);
 
 /* The array's side. */
 void data_read(struct stamp *s);
