@@ -25,14 +25,6 @@ finds() {
     "$SIM" "${@:2}" | grep "^FAILED $1"
 }
 
-unquoted_rows() {
-    local name row
-    "$SIM" allowances | while read -r name row; do
-        grep -rqF "$row" docs || echo "$name"
-    done
-}
-
-is "each allowance quotes the manual" "$(unquoted_rows)" ""
 check_fails "a story with an unknown host is refused" "cannot use fault 1" "$SIM" story=cut:4+1
 check "a failover without its fence is found" \
     finds data without=fence seeds=5 story=cut:1+5

@@ -1,35 +1,34 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Where detour may do worse than it promises, or than the control.
  *
- * Each text is from a row of the guarantees; tests/cli/sim.sh checks that.
+ * Each links to its limitation in the manual; tests/cli/manual.sh checks that.
  */
 #ifndef DETOUR_TESTS_SIM_JUDGE_ALLOWANCES_H
 #define DETOUR_TESTS_SIM_JUDGE_ALLOWANCES_H
 
 /* clang-format off */
 #define ALLOWANCES(X) \
-    X(EARLY_START, "A dead host's VMs start elsewhere too early") \
-    X(ONE_PATH, "The kernel retries on another path without a fence") \
-    X(PATH_FENCE_MISSED, "The write is acknowledged, as with plain multipath") \
-    X(DRAIN_RETURNED, "The kernel fails a write that the array still holds") \
-    X(NVME_OWN, "An NVMe controller stays unreachable with a write") \
-    X(UNRESERVED, "Until detour restores it, a fenced host can write") \
-    X(EARLIER_ABORT, "A host is fenced while an earlier fence's abort still") \
-    X(UNNAMED, "nobody has reported that host as off") \
-    X(BULK, "During a large trim or zero, silent paths are noticed") \
-    X(NVME_ABORT, "After an NVMe abort has failed, writes that overlap") \
-    X(NVME_SWITCH, "A switch that fails for all hosts can cause such a") \
-    X(SHARED_FLUSH, "One failed flush is reported") \
-    X(PLUGIN_DOWN, "A crash or upgrade of the plugin pauses its VMs") \
-    X(FENCED_HOST, "A fence pauses all VMs of the fenced host") \
-    X(RESET, "A fence can pause every host") \
-    X(SLOW_ARRAY, "On a slow array, a failover") \
-    X(MUST_REGISTER, "A host that must register has no local I/O") \
-    X(PEER, "Redirected VMs depend on the peer and the network") \
-    X(BREAKING, "A host whose peer connections keep breaking") \
-    X(STATE_DIRECTORY, "With a read-only state directory") \
-    X(DRAIN_WAITS, "writes that overlap those of a lost peer wait") \
-    X(START_FENCES, "A VM's start pauses the VMs of a host that is alive")
+    X(EARLY_START, "guarantees.md#early-restart") \
+    X(ONE_PATH, "guarantees.md#retry-on-another-path") \
+    X(PATH_FENCE_MISSED, "guarantees.md#retry-on-another-path") \
+    X(DRAIN_RETURNED, "guarantees.md#stale-writes-with-drain") \
+    X(NVME_OWN, "guarantees.md#lost-nvme-controller") \
+    X(UNRESERVED, "guarantees.md#missing-reservation") \
+    X(EARLIER_ABORT, "guarantees.md#unfinished-abort") \
+    X(UNNAMED, "guarantees.md#unfenced-dead-host") \
+    X(BULK, "guarantees.md#large-trims-and-zeroes") \
+    X(NVME_ABORT, "guarantees.md#overlapping-writes") \
+    X(NVME_SWITCH, "guarantees.md#needless-failover") \
+    X(SHARED_FLUSH, "guarantees.md#shared-flush-error") \
+    X(PLUGIN_DOWN, "guarantees.md#plugin-restart") \
+    X(FENCED_HOST, "guarantees.md#fenced-host") \
+    X(RESET, "guarantees.md#lun-reset") \
+    X(SLOW_ARRAY, "guarantees.md#slow-reservation-commands") \
+    X(MUST_REGISTER, "guarantees.md#waiting-for-a-key") \
+    X(PEER, "guarantees.md#dependence-on-a-peer") \
+    X(STATE_DIRECTORY, "guarantees.md#unwritable-state-directory") \
+    X(DRAIN_WAITS, "guarantees.md#overlapping-writes") \
+    X(START_FENCES, "guarantees.md#fence-at-vm-start")
 /* clang-format on */
 
 #define AS_ENUM(name, row) ALLOW_##name,

@@ -52,6 +52,10 @@ keys_were_lost(void)
 static bool
 is_hit(const struct host *h)
 {
+    /* A peer that has restarted logs in at once, and knows of no outage. */
+    if (story_count(PATH_FAULTS | BIT(RESTART), h->bit, 0) &&
+        story_count(POWER_FAULTS, ANY_HOST, 0))
+        return true;
     return story_count_own(PATH_FAULTS | HOST_FAULTS | ORDERS, h->bit, 0) ||
            judge_last(h, WAS_FENCED) || result->resets ||
            (site.transport == NVME &&
@@ -137,11 +141,7 @@ may_fence(const struct host *victim)
 
     if (is_hit(victim))
         return true;
-    /* A plugin records its peer before it asks, and a successor fences that. */
-    if ((judge_last(victim, CARRIED) ||
-         story_count(KINDS(KILL_PLUGIN, STOP_PLUGIN) | POWER_FAULTS, ANY_HOST,
-                     0)) &&
-        story_count(ANY_FAULT, ANY_HOST, 0) > 1)
+    if (judge_last(victim, CARRIED) && story_count(ANY_FAULT, ANY_HOST, 0) > 1)
         return allow(ALLOW_FENCED_HOST);
     return starts && outages && (outages > 1 || site_aborts_cheaply()) &&
            allow(ALLOW_START_FENCES);
