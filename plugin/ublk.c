@@ -400,6 +400,9 @@ turn(enum front_order order)
         fds[0].fd = u.ring.ring_fd;
     if (order != FRONT_SERVE || take_requests() == 0)
         loop_poll(u.front.loop, fds, 1, is_deep() ? trim_pools() : CLOCK_NEVER);
+    /* The LUN can work on new requests while we copy the data of old ones. */
+    if (order == FRONT_SERVE)
+        take_requests();
     loop_turn(u.front.loop, 0);
     send_answers();
     if (u.lost == u.device.depth)
