@@ -409,7 +409,7 @@ def judge(rows):
     if guest := Bench(rows, "multipath"):
         multipath_goals(goals, guest)
     if guest := Bench(rows, "latency"):
-        for depth, limit in ((1, 0.95), (32, 0.85)):
+        for depth, limit in ((1, 0.95), (32, 0.9)):
             goals.add(f"ublk at 1 ms and depth {depth}: of the multipath device", median(
                 guest.ratios(f"4k-read-qd{depth}", "ublk", "device", "iops")), limit, True)
     if "redirected" in tables:

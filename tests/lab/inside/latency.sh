@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # For make bench: a dm-multipath device whose disk takes 1 ms for each request, read
-# directly, through ublk and through nbd.  Also the memory of a quiet plugin with ublk.
+# directly, through ublk with and without ublk_deep, and through nbd.
+# Also the memory of a quiet plugin with ublk.
 # shellcheck shell=bash disable=SC2034 # what the lab's functions read
 
 # shellcheck source=tests/lab/inside/guest.sh
@@ -8,7 +9,8 @@
 lab_enter "$@"
 # shellcheck source=tests/lab/inside/disk.sh
 . "$(dirname "$0")/disk.sh"
-declare -A DISK=([device]=/dev/mapper/slow [socket]=/dev/detour/nbd [ublk]=$DEVICE)
+declare -A DISK=([device]=/dev/mapper/slow [socket]=/dev/detour/nbd [ublk]=$DEVICE
+    [deep]=/dev/detour/$LAB_LUN)
 
 check "a disk with latency" insmod /modules/null_blk.ko gb=1 irqmode=2 completion_nsec=1000000
 check "a multipath device on it" dmsetup create slow --uuid mpath-slow \
@@ -20,8 +22,14 @@ awk '/^Pss_Anon:/ { print "# measured {\"bench\": \"cost\", " \
     "/proc/${LAB_PID[plugin-a-vm]}/smaps_rollup"
 device_start nbd "$(socket a)"
 check "a second device by nbd" within 20000 test -b "${DISK[socket]}"
+LAB_UBLK_DEEP=1 host_config a
+LAB_SOCKET=both start_plugin a deep
+lab_start device-deep a "$DEVICE_PROGRAM" --config "$LAB_DIR/a/detour.conf" --driver ublk \
+    --socket "$(socket a deep)" "$LAB_LUN"
+check "a deep device" within 20000 test -b "${DISK[deep]}"
+udevadm settle
 
 for depth in 1 32; do
-    measure_reads latency 4 $depth ublk socket device
+    measure_reads latency 4 $depth ublk deep socket device
 done
 lab_end
