@@ -15,6 +15,7 @@ lab_enter "$@"
 . "$LAB_TOP/tests/bench/fio.sh"
 LAB_HOSTS=(a b) LAB_LUN_CONFIG=$'probe_timeout = 20s\nio_timeout = 20s'
 KERNEL_ISCSID=$'node.session.cmds_max = 1024\nnode.session.queue_depth = 512'
+KERNEL_MEMORY=1G # ublk_deep allows 512 buffers only with 512 MiB available
 load=(--name=load --rw=randread --bs=4k "--size=$LAB_LUN_SIZE" --norandommap --numjobs=16
     --iodepth=32 --group_reporting --runtime=30)
 

@@ -114,7 +114,7 @@ kernel_adjust() { :; }
 
 # kernel_system HOST - prints the options for its memory, root and first process.
 kernel_system() {
-    printf '%s\n' mem=384M rootflags=/ "init=$LAB_TOP/tests/lib/kernel-init"
+    printf '%s\n' "mem=${KERNEL_MEMORY:-384M}" rootflags=/ "init=$LAB_TOP/tests/lib/kernel-init"
 }
 
 # kernel_processor - one of those that this test may use.  A host's kernel and its
