@@ -570,6 +570,8 @@ arrived(struct route *r, const struct scene *s, int carrier)
     begin_round(r);
     r->stalled_ms = r->retry_at_ms = r->fencer_ms = 0;
     r->fault = (struct fault_state){0};
+    if (r->home_ms == 0) /* peers that were still starting had no outage */
+        memset(r->outages, 0, sizeof r->outages);
     r->fencer = ROUTE_SELF;
 }
 

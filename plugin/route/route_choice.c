@@ -150,7 +150,8 @@ may_open(const struct route *r, const struct scene *s, int peer, bool proven)
     const struct route_peer *p = &s->view->peers[peer];
     uint64_t age_ms = p->heard_ms < s->now_ms ? s->now_ms - p->heard_ms : 0;
 
-    if (!proven && fault_is_new(&r->fault, s->now_ms))
+    if (!proven && (fault_is_new(&r->fault, s->now_ms) ||
+                    age_ms < 2 * (uint64_t)ROUTE_REFRESH_MS))
         age_ms = 0;
     return is_eligible(r, s, peer) && is_better(r, s, p->lag_ms, age_ms) &&
            (!proven || has_evidence(r, s, peer));
@@ -208,7 +209,9 @@ route_awaits_evidence(const struct route *r, const struct scene *s)
     const struct route_peer *peers = s->view->peers;
     int preferred = choose(r, s, false), other = choose(r, s, true);
 
-    return fault_is_new(&r->fault, s->now_ms) && preferred != ROUTE_SELF &&
+    return preferred != ROUTE_SELF &&
+           (fault_is_new(&r->fault, s->now_ms) ||
+            has_evidence(r, s, preferred)) &&
            preferred != other && !may_open(r, s, preferred, true) &&
            (other == ROUTE_SELF ||
             peers[preferred].lag_ms <= 2 * peers[other].lag_ms);
