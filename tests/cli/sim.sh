@@ -46,6 +46,14 @@ for n in ${SIM_HOSTS:-3 16}; do
 done
 
 site=(seeds=3 "${costly[@]}")
+check "one host's silent cable costs about a second" \
+    holds 'failovers == 1 && wait < 1.3' "${site[@]}" bulk=no story=cut:1/0+8
+check "the plugins of a host choose the same peer" \
+    holds 'fences == 1 && resets == 0' "${site[@]}" seeds=8 bulk=no plugins=3 story=cut:1+4
+check "NVMe hosts ride out a switch's reboot" \
+    holds "$unnoticed" "${site[@]}" hosts=6 transport=nvme selector=round-robin story=cut/0+12
+check "after a minute, a quiet host sends under three commands a second" \
+    holds 'commands < 3 * (65 * 10 + 235 * 3)' idle=100 story=calm+300
 check "a VM's start does not stall a host that has lost only its network" \
     holds 'fences == 0 && wait < 1' "${site[@]}" story='isolate:1+15 start-vm:2@3'
 check "a port that is not ready costs no reset" \
