@@ -143,6 +143,21 @@ host_is_healthy(const struct drill *d)
     return NULL;
 }
 
+/* The fence would fail the writes of a VM that bypasses detour.  With the other
+ * faults of the setup, a drill could pass although a real failover would not. */
+static char *
+setup_is_sound(const struct drill *d)
+{
+    json_auto_t *all = text_need(ctl_diagnose(d->c, d->c->config));
+
+    JSON_EACH(check, json_object_get(all, "checks"))
+        if (field_is(check, "aspect", "setup") &&
+            (!field_has(check, "lun") || field_is(check, "lun", d->lun->name)))
+            return text_format("detourctl status reports a setup fault: %s",
+                               field_text(check, "reason"));
+    return NULL;
+}
+
 /* Without any detour-health, the peers' readiness must do. */
 static char *
 cluster_is_healthy(const struct drill *d)
@@ -166,6 +181,7 @@ may_begin(const struct drill *d)
 {
     char *why = carries_nobody(d);
 
+    why = why ? why : setup_is_sound(d);
     why = why ? why : host_is_healthy(d);
     return why ? why : cluster_is_healthy(d);
 }

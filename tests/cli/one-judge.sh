@@ -142,6 +142,8 @@ is "an outage adds no finding" "$(saved)" ""
 well && save
 check "status reports the device" grep -q "vm1: the LUN's own device: No such file" <(saved)
 check "and a standby peer that refuses new connections" grep -q 'new connection' <(saved)
+change proxy '.luns[0].sessions = []'
+check_fails "a drill is refused" 'refused.*setup fault' "$BUILD/detourctl" --config "$conf" drill vm1
 state_of() { get h1 /status && [[ $(jq .causes "$dir/body") == "$(causes)" ]]; }
 check "detour-health has the same causes" eventually state_of
 before=$(saved)
