@@ -218,6 +218,7 @@ damp(struct route *r, const struct scene *s)
 {
     r->shared = fault_is_shared(&r->fault, &r->outages[r->peer]) &&
                 r->peer != r->fencer;
+    r->sent_away = r->ordered;
     if (r->home_ms == 0 || r->ordered || r->shared)
         return;
     latch_switched(&r->latch, s->opt->switch_limit, true, s->now_ms);
@@ -662,7 +663,7 @@ step_returning(struct route *r, const struct scene *s)
         if (r->served_by != ROUTE_SELF && !r->ordered && !r->shared)
             latch_switched(&r->latch, s->opt->switch_limit, false, s->now_ms);
         latch_home(&r->latch);
-        if (r->served_by != ROUTE_SELF || r->home_ms == 0)
+        if ((r->served_by != ROUTE_SELF && !r->sent_away) || r->home_ms == 0)
             r->home_ms = s->now_ms;
         r->peer = r->served_by = ROUTE_SELF;
         return enter(r, s, ROUTE_LOCAL, NULL, ROUTE_DO_NOTHING);

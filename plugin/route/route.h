@@ -187,6 +187,7 @@ struct route {
     uint64_t fencer_ms; /* until then, only the fencer is asked */
     int fencer; /* asked again before others: route_event.fencing; or ROUTE_SELF */
     bool shared; /* the last failover followed an outage of that peer too */
+    bool sent_away; /* an order caused it, so home_ms ignores its failback */
     uint64_t hold_down_ms;
     /* Since when the local paths have been late but steady, and the serving
      * peer's about as late; or 0. */

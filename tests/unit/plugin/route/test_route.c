@@ -586,6 +586,24 @@ test_route_flapping_paths_are_trusted_less(void **state)
     assert_int_equal(w->r.hold_down_ms, w->opt.failback_after_ms);
 }
 
+static void
+test_route_drill_does_not_raise_the_hold_down(void **state)
+{
+    struct world *w = *state;
+
+    go_local(w);
+    peers_ready(w, 1);
+    w->now += w->opt.failback_max_ms;
+    succeed(w, step(w, ROUTE_EV_REDIRECT, 0), false);
+    succeed(w, step(w, ROUTE_EV_RETURN, SELF), false);
+    w->now += 100;
+    flap(w);
+    assert_int_equal(w->r.hold_down_ms, w->opt.failback_after_ms);
+    w->now += 100;
+    flap(w);
+    assert_int_equal(w->r.hold_down_ms, 2 * w->opt.failback_after_ms);
+}
+
 int
 main(void)
 {
@@ -616,6 +634,7 @@ main(void)
         ROUTE_TEST(test_route_failed_return_waits_longer),
         ROUTE_TEST(test_route_failed_return_stays_with_the_peer),
         ROUTE_TEST(test_route_flapping_paths_are_trusted_less),
+        ROUTE_TEST(test_route_drill_does_not_raise_the_hold_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
