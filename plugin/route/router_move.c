@@ -415,8 +415,9 @@ hear_lun(struct router *r, bool fences, struct news *n)
                r->errand.at->name, lun_error_text(e));
     else
         failed(n, ROUTE_EV_HOME_FAILED, "cannot register on the LUN: %s",
-               e == -EOPNOTSUPP ? "it has no reservations: set fence = drain "
-                                  "on all hosts"
+               e == -EOPNOTSUPP ? "the array refuses a command. Only if it has "
+                                  "no reservations, set fence = drain on all "
+                                  "hosts"
                                 : lun_error_text(e));
     return e;
 }

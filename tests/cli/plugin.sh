@@ -75,5 +75,5 @@ told() {
     "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" status | head -1 | grep "$1"
 }
 check "a LUN that cannot be reserved is told of, with what to do" \
-    eventually told "no reservations: set fence = drain on all hosts"
+    eventually told "Only if it has no reservations, set fence = drain on all hosts"
 lab_end
