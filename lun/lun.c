@@ -15,6 +15,7 @@
 #include "lun/buffers.h"
 #include "lun/error.h"
 #include "lun/disk/identity.h"
+#include "lun/error_text.h"
 #include "lun/keys/reserve_file.h"
 #include "lun/lun_impl.h"
 
@@ -740,9 +741,9 @@ lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
     if (!err && l->opt.reserve == LUN_RESERVE_NEVER) /* nothing restores it */
         err = check_reserved(l, deadline_ms);
     if (err)
-        log_warning("lun %s: host %u could not be fenced: %s", l->opt.name,
-                    host_number,
-                    err == -EPERM ? "the LUN is not reserved" : strerror(-err));
+        log_warning(
+            "lun %s: host %u could not be fenced: %s", l->opt.name, host_number,
+            err == -EPERM ? "the LUN is not reserved" : lun_error_text(err));
     else
         log_info("lun %s: host %u is fenced, in %llu ms", l->opt.name,
                  host_number, (unsigned long long)(clock_ms() - begin_ms));

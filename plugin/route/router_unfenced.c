@@ -143,7 +143,9 @@ router_retry_fences(struct router *r, const struct route_view *view)
 
         if (suspects_is_deferred(who) && by != who->peer &&
             has_paths(view, by)) {
-            t->disturbs = has_paths(view, who->peer);
+            t->disturbs = who->peer == ROUTE_SELF
+                              ? r->route.phase == ROUTE_LOCAL
+                              : has_paths(view, who->peer);
             begin(r, who, by);
             return;
         }
