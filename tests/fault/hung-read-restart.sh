@@ -13,12 +13,15 @@ lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$(dirname "$0")/../array/san.sh"
 LAB_HOSTS=(a)
+KERNEL_HELPERS=1 # as in the units; the read of a single path blocks its thread
+
+blocked_threads() { in_host a sh -c 'ps -eLo stat,comm,wchan:30 | grep ^D'; }
 
 # restart PROGRAM NAME SIGNAL - once the array holds the read.
 restart() {
     eventually array_holds "$rule" 1 || lab_failed "the array holds no read"
     lab_signal "$2" "$3"
-    eventually gone "$2" || lab_failed "$2 does not exit after SIG$3"
+    eventually gone "$2" || lab_failed "$2 does not exit after SIG$3: $(blocked_threads)"
     lab_kill "$2" KILL
     "start_$1" a
 }

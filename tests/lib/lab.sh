@@ -226,7 +226,8 @@ lab_start() {
     shift 2
     [[ $LAB_MODE != namespaces ]] || enter=(nsenter "--net=/run/netns/$host" --)
     ! has_kernel "$host" ||
-        enter=("$AGENT" run "$(kernel_agent "$host")" "DETOUR_LEAVE_OUT=${DETOUR_LEAVE_OUT-}")
+        enter=("$AGENT" run "$(kernel_agent "$host")" "DETOUR_LEAVE_OUT=${DETOUR_LEAVE_OUT-}"
+            ${KERNEL_HELPERS:+DETOUR_USER=root})
     "${enter[@]}" "$@" >>"$LAB_DIR/log/$name" 2>&1 </dev/null &
     LAB_PID[$name]=$!
 }
