@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The whole SAN is gone for every host, and comes back.
 #
 # Goal: I/O waits, nothing fails, all of it goes on without anybody's help.

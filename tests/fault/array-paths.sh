@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # What arrays answer when a path, a controller or a block is not what it was.
 #
 # Goal: the VM gets its data, or the LUN's own error, and soon; a host that can

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # An array that refuses to have its keys removed.
 #
 # Goal: detourctl release says that a LUN was given back only when it was.

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The array restarts, and has forgotten all keys and reservations.
 #
 # Goal: everybody waits, registers anew and goes on; what was acknowledged is

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # An array in trouble that plain multipath rides out: slow logins, slow commands
 # after a login, write protection at start, and a port that only answers pings.
 #

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The array fails single requests: for bad blocks, block 0 among them, and trims.
 #
 # Goal: only those requests fail or wait, local and redirected alike; a trim

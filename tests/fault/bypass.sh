@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The emergency bypass of docs/troubleshooting.md, on iscsi:// or with
 # LAB_BACKEND=kernel on dm-multipath.
 #

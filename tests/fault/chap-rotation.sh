@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The CHAP secret is changed while sessions are open.
 #
 # Goal: when the array's ports restart later, the host logs in with the new one.

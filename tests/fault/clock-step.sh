@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces idle
+# tier: long; needs: namespaces idle
 # The wall clock jumps by an hour, forwards and backwards, everywhere.
 #
 # Goal: no timer of ours follows it: not a connection is lost, no route moves

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # Whole images copied while the routes change.
 #
 # Goal: qemu-img convert and nbdcopy see no error and every bit arrives, through

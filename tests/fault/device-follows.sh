@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: kernel-hosts
+# tier: faults; needs: kernel-hosts
 # The block device is created on a write-protected LUN, and adopted by a second
 # detour-device.  Then the LUN grows and becomes writable, and the plugin restarts.
 #

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # What fence = drain cannot do, shown: an iscsi target that keeps the old
 # session carries out what lay unread in its socket during a LUN RESET.
 #

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces idle
+# tier: long; needs: namespaces idle
 # Paths that come and go every two seconds.
 #
 # Goal: no error, no mismatch; the route does not flap along: each return that

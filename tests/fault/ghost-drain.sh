@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # Without reservations (fence = drain), an iscsi LUN over two paths.
 #
 # Goal: a trim that hangs before the medium takes no effect after a newer

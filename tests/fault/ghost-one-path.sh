@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: kernel-hosts
+# tier: faults; needs: kernel-hosts idle
 # The array holds a write of host a, and the cable to that port goes silent.
 # dm-multipath repeats the write on the other path.  A peer is ready.
 #

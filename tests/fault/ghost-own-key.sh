@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: kernel-hosts
+# tier: faults; needs: kernel-hosts idle
 # The array holds a write of host a on a path that stays dead.  No peer serves,
 # so a goes on over its other path: first after its kernel has failed the write,
 # and then after a power loss.

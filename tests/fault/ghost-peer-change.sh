@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # A write hangs at the peer that serves, and another peer takes over.
 #
 # Goal: the copy that hangs at the first peer takes no effect after a newer

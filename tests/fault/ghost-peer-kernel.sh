@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: kernel-hosts
+# tier: faults; needs: kernel-hosts idle
 # The serving peer's kernel fails a write that the array still holds on a dead
 # path.  The peer's other path returns, and no other route exists.
 #

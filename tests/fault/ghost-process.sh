@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The host that has to be fenced runs several processes, each with keys of its
 # own.
 #

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # A REGISTER hangs on its way to the target.
 #
 # Goal: nothing was sent behind it, so that it does no harm when it arrives

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # A write is late at a peer or on the way to it, the connection is lost, and
 # the same peer is asked again.
 #

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # Two hosts lose the SAN in turn and serve each other.
 #
 # Goal: neither the write that hung at b while it served a, nor the one that

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # What hangs is a zero.
 #
 # Goal, timeline: as in ghost-redirect.sh.  tgtd's reservations guard no UNMAP,

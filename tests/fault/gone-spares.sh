@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: kernel-hosts
+# tier: faults; needs: kernel-hosts idle
 # Hosts lose only their cluster networks, and VMs start on a.
 #
 # Goal: a host that may be well is fenced only if it is said to be off, or if the array

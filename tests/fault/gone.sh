@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # A host dies while a peer carries its writes, and its VM is to start elsewhere.
 #
 # Goal: detourctl gone says no as long as one of the dead host's writes may

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # Paths that come and go until the route has had enough.
 #
 # Goal: after switch_limit switches it stays with the peer although its own

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # A redirected host dies while its peer's write is in the array, and the peer loses
 # its paths.  Nobody runs detourctl gone, as with sanlock or o2cb.
 #

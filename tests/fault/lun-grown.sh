@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The LUN is made larger while a host takes a detour and cannot see it.
 #
 # Goal: a host that knows the old size only goes on through peers that have the

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # A LUN is removed as in the manual, the array restarts, and the LUN is added again.
 #
 # Goal: with reserve = manual it stays unreserved.  A reservation that the array

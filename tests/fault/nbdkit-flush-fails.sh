@@ -1,5 +1,5 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces fuse
+# tier: long; needs: namespaces fuse
 # flush-fails.sh with clients on nbdkit's socket.
 LAB_SOCKET=nbdkit exec bash "$(dirname "$0")/flush-fails.sh"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # A host whose paths are gone when its plugin starts.
 #
 # Goal: its VMs run nevertheless, through a peer, when the LUN's identity is

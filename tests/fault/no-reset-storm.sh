@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # Loaded hosts on an array with TAS = 0, where a LUN RESET silently drops the other
 # hosts' commands.  One host loses its paths once; later all hosts start cold.
 #

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The LUN comes from another cluster, which is long gone and left its reservation.
 #
 # Goal: the log says so, and goes on saying it now and then, not with each try.

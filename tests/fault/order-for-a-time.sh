@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces idle
+# tier: long; needs: namespaces idle
 # A redirection by hand for a time, ended by the plugin itself.
 #
 # Goal: nobody has to be there at its end; status tells how much is left; a

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces idle
+# tier: long; needs: namespaces idle
 # Redirect, return and drain by hand, again and again, under load.
 #
 # Goal: an order costs a pause of a few milliseconds, and nothing else: no error,

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces idle
+# tier: long; needs: namespaces idle
 # A plugin and a proxy that get no file descriptor any more.
 #
 # Goal: what runs goes on; a lost route is moved to the connections that stand

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces idle
+# tier: long; needs: namespaces idle
 # Paths that answer with TCP resets.
 #
 # Goal: no error, no mismatch; I/O goes on within 200 ms of the reset, over the

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # A peer that has lost its own paths is no peer.
 #
 # Goal: never two hops, never a loop: a host is redirected only to one that is

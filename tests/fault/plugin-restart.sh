@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The plugin is killed with writes under way, and started again.
 #
 # Goal: what its predecessor left at a peer is fenced: no older write takes

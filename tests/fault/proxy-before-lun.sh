@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The proxy, and a plugin, start before the LUN exists.
 #
 # Goal: they wait and say so; when the LUN appears they serve, by themselves.

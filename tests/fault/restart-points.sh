@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # Plugin and proxy are killed at every step of a redirect and of a return.
 #
 # Goal: wherever a program dies, its successor serves again, and what blockcheck

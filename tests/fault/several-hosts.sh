@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces idle
+# tier: long; needs: namespaces idle
 # Two hosts lose the SAN at once, and lean on the one that has it; then the SAN
 # is dead for everyone, and back for one host only.
 #

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The array answers one host's reads and writes with HARDWARE ERROR.
 #
 # Goal: no host fails over to that host, and no VM gets an error, not even its

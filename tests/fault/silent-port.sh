@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: kernel-hosts
+# tier: faults; needs: kernel-hosts
 # A port reports a reset, and then refuses INQUIRY.  It passes multipathd's test,
 # so dm-multipath keeps using it.
 #

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # The array needs 1.5 s for each read and write: for all hosts, then for one.
 #
 # Goal: I/O is slow, as without detour.  No route changes and no host is fenced,

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # Paths that are slow, or hang for a moment.
 #
 # Goal: slow is not dead: a path that takes all the time it has is not given up,

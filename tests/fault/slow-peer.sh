@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # A peer whose writes hang reads no more requests, and then loses a network.
 #
 # Goal: it is not given up for being slow; but a network that is lost meanwhile

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces
+# tier: long; needs: namespaces
 # A peer's reads stall while it fences, as its own LUN RESET can make them.
 #
 # Goal: it admits the host all the same.  After a refusal the next attempt finds no

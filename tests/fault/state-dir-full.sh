@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces idle
+# tier: long; needs: namespaces idle
 # No room in the state directory, and a run directory that is read-only.
 #
 # Goal: a full disk takes no host from the SAN and stops no detour, nor its end:

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: kernel-hosts
+# tier: faults; needs: kernel-hosts
 # A port in use answers NOT READY, and catches the probes of plugin and proxy.  multipathd
 # then fails its path, but Linux repeats those reads there for three minutes.
 #

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces idle qemu-system-x86_64
+# tier: long; needs: namespaces idle qemu-system-x86_64
 # What the scripts with virtual machines trust finds what it must find.
 #
 # Goal: a task that hangs, data that are not the VM's, and an I/O error are each
