@@ -10,12 +10,16 @@
 static bool
 submit(struct reader *r, int fd, const struct iovec *v, off_t offset)
 {
+    struct io_uring_sqe *sqe;
+
     block_rings_in_order();
     if (!r->has_ring && io_uring_queue_init(1, &r->ring, 0) < 0)
         return false;
     r->has_ring = true;
-    io_uring_prep_read(io_uring_get_sqe(&r->ring), fd, v->iov_base,
-                       (unsigned)v->iov_len, (uint64_t)offset);
+    sqe = io_uring_get_sqe(&r->ring);
+    io_uring_prep_read(sqe, fd, v->iov_base, (unsigned)v->iov_len,
+                       (uint64_t)offset);
+    sqe->flags = IOSQE_ASYNC; /* dm-multipath refuses REQ_NOWAIT */
     if (io_uring_submit(&r->ring) == 1)
         return true;
     reader_fini(r); /* or the next call would send this request too */

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: kernel-hosts
+# tier: faults; needs: kernel-hosts
 # The array never answers one read, as after a LUN RESET with TAS = 0.  The process
 # that sent it is restarted.  No peer can help.
 #
@@ -13,9 +13,12 @@ lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$(dirname "$0")/../array/san.sh"
 LAB_HOSTS=(a)
-KERNEL_HELPERS=1 # as in the units; the read of a single path blocks its thread
+export KERNEL_HELPERS=1 # as in the units; the read of a single path blocks its thread
 
-blocked_threads() { in_host a sh -c 'ps -eLo stat,comm,wchan:30 | grep ^D'; }
+blocked_threads() {
+    # shellcheck disable=SC2016 # for the host
+    in_host a sh -c 'for t in $(ps -eLo stat,tid | sed -n "s/^D[^ ]*//p"); do cat /proc/$t/stack; done'
+}
 
 # restart PROGRAM NAME SIGNAL - once the array holds the read.
 restart() {
