@@ -366,15 +366,18 @@ static void
 test_export_cause_of_an_older_proxy_is_in_its_phrases(void **state)
 {
     static const struct export_refusal cases[] = {
-        {EXPORT_STALLED, 0, "d: not serving: stalled: no command completes"},
-        {EXPORT_RECOVERING, 0, "d: not registered"},
+        {EXPORT_STALLED, 0, "d: not serving: stalled: no command completes",
+         false},
+        {EXPORT_RECOVERING, 0, "d: not registered", false},
         {EXPORT_RECOVERING, 0,
-         "d: not serving: closing: fenced by another host"},
-        {EXPORT_RECOVERING, 0, "d: not serving: registering: paths are good"},
-        {EXPORT_RECOVERING, 0, "d: not serving: waiting: registration lost"},
-        {EXPORT_RECOVERING, 0, "d: registered anew meanwhile"},
-        {EXPORT_NO_PATHS, 0, "d: not serving: waiting: no path is up"},
-        {EXPORT_REFUSES, 0, "d: draining"},
+         "d: not serving: closing: fenced by another host", false},
+        {EXPORT_RECOVERING, 0, "d: not serving: registering: paths are good",
+         false},
+        {EXPORT_RECOVERING, 0, "d: not serving: waiting: registration lost",
+         false},
+        {EXPORT_RECOVERING, 0, "d: registered anew meanwhile", false},
+        {EXPORT_NO_PATHS, 0, "d: not serving: waiting: no path is up", false},
+        {EXPORT_REFUSES, 0, "d: draining", false},
     };
 
     (void)state;
