@@ -59,7 +59,7 @@ check "a VM's start does not stall a host that has lost only its network" \
 check "a port that is not ready costs no reset" \
     holds 'fences >= 1 && resets == 0' "${site[@]}" bulk=no story='cut:1+10 busy+3'
 check "a blocked path is not fenced" \
-    holds "$unnoticed" "${site[@]}" path_fence=yes story=drop/0+0.1
+    holds "$unnoticed" "${site[@]}" path_fence=yes selector=round-robin story=drop+0.1
 check "a refused fence of a path is repeated" \
     holds 'own_fences >= 1' "${site[@]}" path_fence=yes story='cut:1/0+45 busy+20'
 check "a failed NVMe abort is no fence" \

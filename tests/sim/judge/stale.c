@@ -67,6 +67,11 @@ abort_is_overlooked(const struct task *t)
 {
     const struct host *h = t->path->host;
 
+    /* The proxy that knew of it has restarted. */
+    if (story_count(KINDS(KILL_PROXY, STOP_PROXY) | POWER_FAULTS, ~h->bit,
+                    t->aborted) &&
+        story_count(POWER_FAULTS, h->bit, t->command.began))
+        return true;
     return judge_last(h, WAS_FENCED) > t->aborted &&
            judge_last(h, CHANGED_KEY) > t->aborted;
 }
