@@ -18,7 +18,8 @@ is "the scripts, man pages and debian/changelog have the Makefile's version" \
         sed -sn '/^=head1 VERSION/,/^=/p' ./*/*.pod | grep -oE '[a-z]+ [0-9]+(\.[0-9]+)+'
         sed -n '1s/.*(\(.*\)-.*/changelog \1/p' debian/changelog; } | cut -d' ' -f2 | sort -u)" "$version"
 
-mkdir "$dir/one" && cp -r --parents Makefile deploy debian tests/tests.mk .gitignore "$dir/one" &&
+mkdir "$dir/one" && cp -r --parents Makefile deploy debian tests/tests.mk tests/sim/sim.mk \
+    .gitignore "$dir/one" &&
     cd "$dir/one" && git init -q || exit 1
 commit() {
     git add . && git -c user.name=test -c user.email=test@example.org commit -q --allow-empty -m "$1"
