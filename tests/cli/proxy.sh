@@ -206,9 +206,9 @@ go_refused "a LUN of others" "policy: .*not a member" private c
 check "the same LUN for a member" grep -q granted <(peer b go private)
 peer_is "the old way to be refused" closed c export-name private
 go_refused "a name with rubbish" "invalid: " "disk?frobnicate=1"
-go_refused "a client without generation" "invalid: \[refused\] client needs a generation" "disk?client=vm"
-go_refused "a generation without client" "invalid: \[refused\] generation and fence need a client" "disk?generation=1"
-go_refused "a fence without client" "invalid: \[refused\] generation and fence need a client" "disk?fence=c"
+go_refused "a client without generation" "invalid: \[refused=early\] client needs a generation" "disk?client=vm"
+go_refused "a generation without client" "invalid: \[refused=early\] generation and fence need a client" "disk?generation=1"
+go_refused "a fence without client" "invalid: \[refused=early\] generation and fence need a client" "disk?fence=c"
 go_refused "a fence of this very host" "the proxy's own host" \
     "disk?client=f&generation=1&fence=a"
 go_refused "a fence of nobody" "no such host" \
@@ -220,7 +220,7 @@ go_refused "another LUN of that name" "another LUN" \
 id=$(field proxy-a '.luns[] | select(.lun == "disk") | .lun_status.id')
 check "the right LUN of that name" \
     grep -q granted <(peer b go "disk?client=f&generation=4&id=$id")
-go_refused "a LUN that is not there" "unknown: \[no_paths\] .*not serving" missing
+go_refused "a LUN that is not there" "unknown: \[no_paths=early\] .*not serving" missing
 go_refused "a LUN that cannot be registered" "not serving.*cannot register" \
     unregistered
 check_fails "a write to a read-only LUN" "Operation not permitted|EPERM|read-only" \
@@ -275,7 +275,7 @@ at_most "the descriptors of a connection" $(($(descriptors) - before)) \
     descriptors
 check "drain" post proxy-a /drain '{"lun": "disk"}'
 check "the session ends" eventually grep -q "ended: ESHUTDOWN" "$LAB_DIR/held"
-go_refused "a session on a draining LUN" "unknown: \[refused\] disk: draining" disk
+go_refused "a session on a draining LUN" "unknown: \[refused=early\] disk: draining" disk
 check "it is drained" eventually state_is disk drained
 is "the others are not" "$(state_of private)" serving
 check "undrain" post proxy-a /undrain '{"lun": "disk"}'
