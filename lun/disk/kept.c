@@ -244,6 +244,7 @@ scan(const char *path, const struct lun_array *a, FILE *others)
     struct kept_proof found = {.state = KEPT_NEVER};
     unsigned number = 0;
     size_t size = 0, len;
+    bool own_line = false; /* it wins over the array's other LUNs */
     char *text = NULL;
     SCOPED_FD fd = shared_open(path, O_RDONLY, 0);
     int r = fd < 0 ? -errno : config_text_read(fd, &text, &size);
@@ -266,7 +267,12 @@ scan(const char *path, const struct lun_array *a, FILE *others)
         number++;
         if (kind == LINE_BAD && !found.bad_line)
             found.bad_line = number;
-        learn(kind, &p, &found);
+        own_line |= kind == LINE_SAME_REVISION;
+        if (kind == LINE_OTHER_LUN && own_line)
+            found.partial_abort |= p.partial_abort;
+        else
+            learn(kind, &p, &found);
+        found.path_fence &= !found.partial_abort;
         if (others && kind != LINE_SAME_REVISION)
             fprintf(others, "%.*s\n", (int)len, text + at);
     }

@@ -154,6 +154,9 @@ test_scst_result_covers_other_luns_and_keeps_their_lines(void **state)
     assert_int_equal(kept_read(statedir, &a).state, KEPT_UNFIT);
     assert_int_equal(stat(file(), &after), 0);
     assert_true(after.st_size > before.st_size);
+    put("SCST_BIO\tvm store\t3110\tunfit\t2026-12-29\n"
+        "SCST_BIO\tscratch lun\t3110\tfit\t2026-12-30\n");
+    assert_int_equal(kept_read(statedir, &a).state, KEPT_UNFIT);
     strcpy(a.revision, "3120");
     assert_int_equal(kept_read(statedir, &a).state, KEPT_CHANGED);
     strcpy(a.vendor, "SCST_FIO");
