@@ -261,8 +261,8 @@ ask_others(struct inquiry *q)
 
 /* ---- is it off? ---------------------------------------------------------- */
 
-/* One that answers may have come back, and is no reason to wait for its own
- * writes: a warning.  But what the other dead ones had written it may hold.
+/* One that answers may have come back, which earns a warning.  It is then asked
+ * whether it has fenced its old keys, and holds writes of the other dead ones.
  * Returns whether any is new. */
 static bool
 hear_living(struct inquiry *q)

@@ -111,7 +111,7 @@ asks_about(const struct gone *g, const struct config_lun *l,
         return false;
     if (g->any)
         return !gone_is(g, h) || concerns_but(g, l, h);
-    return (alive || !gone_is(g, h)) && concerns_but(g, l, h);
+    return alive || (!gone_is(g, h) && concerns_but(g, l, h));
 }
 
 bool
@@ -408,7 +408,7 @@ gone_target_of(const struct gone *g, const struct gone_word *w, const char *lun,
     };
     if (w->proxy)
         return is_stuck(share, t->blocks);
-    if (!g->any && gone_is(g, w->peer) && !w->alive) {
+    if (!g->any && gone_is(g, w->peer) && (!w->alive || !line)) {
         t->cause = GONE_OFF;
         return true;
     }
@@ -462,6 +462,10 @@ gone_lines(const struct gone *g, const struct gone_word *words)
             struct finding f;
 
             if (!asks_about(g, l, peer, w->alive))
+                continue;
+            /* A dead host that has booted answers only for its old keys. */
+            if (!g->any && !concerns_but(g, l, peer) &&
+                !field_true(share_of(w->proxy, l->name), "unfenced"))
                 continue;
             f = concerns_but(g, l, peer) ? judge_word(g, w, l->name)
                                          : judge_known(g, w, l->name);

@@ -80,5 +80,8 @@ check "nor does an NVMe abort whose failure is never reported" \
     "$SIM" "${site[@]}" transport=nvme preempt=fails abort_ms=40000 \
     story='cut:1/1+40 cut:1/0+6 isolate:1@1.5+30'
 
+check "gone fences a dead host that has booted without paths" \
+    "$SIM" seeds=4 story='cut:3+25 death:3@0.1+1.1'
+
 check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-150}" failures=3
 tap_end
