@@ -24,15 +24,17 @@
 /* After an outage all hosts may replace their keys between two readings of this
  * process.  That is no loss of keys if another process has followed it. */
 static void
-borrow_witnesses(struct lun *l, const char *dir, const struct lun_keys *keys)
+borrow_witnesses(struct lun *l, const struct lun_keys *keys)
 {
     struct witnesses *ours = &l->known_keys.witnesses;
     struct witnesses saved;
 
-    if (!dir ||
+    if (!l->opt.statedir ||
         !LOCKED(&l->keys_lock, witnesses_gone(ours, keys->keys, keys->n)))
         return;
-    saved = witnesses_load(dir, l->opt.name);
+    saved = witnesses_load(l->opt.statedir, l->opt.name);
+    if (l->opt.rundir && !witnesses_among(&saved, keys->keys, keys->n))
+        saved = witnesses_shared(l->opt.rundir, l->opt.name);
     if (witnesses_among(&saved, keys->keys, keys->n))
         LOCKED(&l->keys_lock, *ours = saved);
 }
@@ -49,7 +51,7 @@ add_witness(struct lun *l, uint64_t key)
     w = l->known_keys.witnesses;
     pthread_mutex_unlock(&l->keys_lock);
     if (l->opt.rundir)
-        (void)witnesses_save(l->opt.rundir, l->opt.name, &w);
+        witnesses_share(l->opt.rundir, l->opt.name, &w);
 }
 
 void
@@ -59,8 +61,7 @@ lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms)
 
     keys->asked_ms = asked_ms;
     keys->answered_ms = clock_ms();
-    borrow_witnesses(l, l->opt.rundir, keys);
-    borrow_witnesses(l, l->opt.statedir, keys);
+    borrow_witnesses(l, keys);
     SCOPED_LOCK(&l->keys_lock);
     fence_follow(&l->known_keys, keys);
     fence_adopt(&l->known_keys, &other);

@@ -80,12 +80,12 @@ witnesses_outdated(const struct witnesses *saved, const struct witnesses *now,
     return missing > 0 && missing >= kept;
 }
 
-struct witnesses
-witnesses_load(const char *statedir, const char *lun)
+static struct witnesses
+load(const char *statedir, const char *lun, const char *suffix)
 {
     struct witnesses w = {.n = 0};
     char path[PATH_MAX];
-    int err = slots_path(path, statedir, lun, "witnesses");
+    int err = slots_path(path, statedir, lun, suffix);
     char *text = err ? NULL : slots_read(path, &kind);
 
     if (err || (!text && errno == ENOENT))
@@ -101,15 +101,40 @@ witnesses_load(const char *statedir, const char *lun)
     return w;
 }
 
-int
-witnesses_save(const char *statedir, const char *lun, const struct witnesses *w)
+static int
+save(const char *statedir, const char *lun, const char *suffix,
+     const struct witnesses *w)
 {
     char path[PATH_MAX];
     char text[WITNESSES_MAX * LINE_LEN + 1] = "";
-    int err = slots_path(path, statedir, lun, "witnesses");
+    int err = slots_path(path, statedir, lun, suffix);
 
     for (size_t i = 0; i < w->n; i++)
         snprintf(text + i * LINE_LEN, LINE_LEN + 1, "%016" PRIx64 "\n",
                  w->keys[i]);
     return err ? err : slots_make(path, statedir, &kind, text, true);
+}
+
+struct witnesses
+witnesses_load(const char *statedir, const char *lun)
+{
+    return load(statedir, lun, "witnesses");
+}
+
+int
+witnesses_save(const char *statedir, const char *lun, const struct witnesses *w)
+{
+    return save(statedir, lun, "witnesses", w);
+}
+
+struct witnesses
+witnesses_shared(const char *rundir, const char *lun)
+{
+    return load(rundir, lun, "new-witnesses");
+}
+
+void
+witnesses_share(const char *rundir, const char *lun, const struct witnesses *w)
+{
+    (void)save(rundir, lun, "new-witnesses", w);
 }

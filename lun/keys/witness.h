@@ -74,4 +74,10 @@ struct witnesses witnesses_load(const char *statedir, const char *lun);
 int witnesses_save(const char *statedir, const char *lun,
                    const struct witnesses *w);
 
+/* witnesses_shared, witnesses_share - the same for RUNDIR/LUN@.new-witnesses, which
+ * only ever adds to what a running process knows. */
+struct witnesses witnesses_shared(const char *rundir, const char *lun);
+void witnesses_share(const char *rundir, const char *lun,
+                     const struct witnesses *w);
+
 #endif
