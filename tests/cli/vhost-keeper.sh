@@ -166,7 +166,7 @@ vm.connect()
 assert vm.read(0, 512)'
 stop_plugin a
 touch "$LAB_RUN/a/hidden" && mv "$LAB_RUN/a/hidden" "$socket-keeper"
-serve "vhost-offset = 32M"
+serve "vhost-partition = 2"
 go_on "the keeper lets the VM reconnect to a plugin that does not use it"
 
 lab_end
