@@ -633,7 +633,7 @@ test_gone_asks_members_of_the_luns_but_not_the_dead(void **state)
     (void)state;
     assert_false(gone_asks(&g, &hosts[0], false));
     assert_false(gone_asks(&g, &hosts[1], false));
-    assert_false(gone_asks(&g, &hosts[1], true)); /* about nobody else */
+    assert_true(gone_asks(&g, &hosts[1], true)); /* about its old keys */
     assert_true(gone_asks(&g, &hosts[2], false));
     assert_false(gone_asks(&g, &hosts[3], false));
 }

@@ -5,6 +5,7 @@
 
 #include "common/timers.h"
 #include "tests/unit/lun/iscsi/array_san.h"
+#include "lun/keys/aborts.h"
 #include "tests/unit/moved_clock.h"
 
 #define ONE_PATH  "iscsi://127.0.0.2/" SAN_IQN "/1"
@@ -277,7 +278,11 @@ test_second_fence_does_not_trust_an_unfinished_first(void **state)
     array_await_held("both", 2);
     array_do("rule op=pr-out sa=5 count=1 abort=none hold=after");
     assert_int_equal(lun_fence(b.lun, 1, clock_ms() + 300), -ETIMEDOUT);
+    assert_int_equal(lun_fence(b.lun, 1, clock_ms() + 300), -ETIMEDOUT);
+    assert_int_equal(resets(), 0); /* while the first abort may still succeed */
+    pass_seconds(ABORTS_WAIT_MS / 1000 + 2);
     assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_true(resets() > 0);
     assert_int_equal(array_do("held both"), 0);
     array_do("forget all");
     array_do("release");
