@@ -7,9 +7,12 @@ TARGET=tgt
 . "$(dirname "$0")/../tour/targets.sh"
 target_up "$@"
 
-check_fails "it has no default address" "give two paths" env -u LAB_DIR "$LAB_TOP/tests/tour/tour"
+check_fails "it has no default address" "give two paths" "$LAB_TOP/tests/tour/tour"
 check_fails "the plain host needs another LUN" "another LUN" tour --plain-lun 1
 check_fails "an unknown step is refused" "no step" tour --steps walk
+check_fails "so is an empty list of steps" "cannot use '--steps" tour --steps ' '
+check_fails "and the same path twice" "different paths" "$LAB_TOP/tests/tour/tour" "${PATHS[0]}" "${PATHS[0]}"
+check_fails "and a file in place of the logs' directory" "cannot write logs" tour --logs "$TARGET_DIR/lun1"
 
 # data_at LUN MIB
 data_at() {
@@ -25,4 +28,5 @@ data_at 2 63
 
 target_off
 check_fails "a target that is down is named" "cannot connect to 10.78.0.1:3260" tour
+check "the caller's LAB_DIR is left alone" test -e "$LAB_DIR/lun1"
 tap_end

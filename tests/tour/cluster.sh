@@ -16,6 +16,7 @@ outside_up() {
         timeout 10 bash -c ": </dev/tcp/${address/://}" 2>/dev/null || refuse "cannot connect to $address"
     done
     setpriv --pdeathsig KILL "$AGENT" serve "$LAB_DIR/outside" </dev/null &
+    export TOUR_OWN_DIR=$LAB_DIR
 }
 
 # outside COMMAND - a shell command, in the caller's network.

@@ -79,7 +79,7 @@ target_up() {
 
 # tour OPTION... - on this target, with the events that were added.
 tour() {
-    env -u LAB_DIR "TMPDIR=$TARGET_DIR" "$LAB_TOP/tests/tour/tour" "${TARGET_EVENTS[@]}" "$@" "${PATHS[@]}"
+    TMPDIR=$TARGET_DIR "$LAB_TOP/tests/tour/tour" "${TARGET_EVENTS[@]}" "$@" "${PATHS[@]}"
 }
 
 # ---- events ----------------------------------------------------------------
