@@ -60,8 +60,8 @@ heal_path a 1
 heal_path a 2
 expect_route a local 30000
 array rule op=reset response=05 optional=yes >/dev/null
-eventually peers_serve $fencer || lab_failed "$fencer has no peer"
+eventually peers_serve "$fencer" || lab_failed "$fencer has no peer"
 nap 6000 # until each host has heard from its standby peers
-fail_over $fencer
+fail_over "$fencer"
 is "and one has served all hosts" "$(resets)" $((before + 1))
 lab_end

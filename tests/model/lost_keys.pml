@@ -57,6 +57,12 @@ short victims;
 bool looked, reset_due, was_reset;
 bool taken; /* by the rival, since B last read the keys */
 
+#ifdef NO_RULE_IN_PLACE
+#define in_place true
+#else
+#define in_place (keys & own)
+#endif
+
 #ifdef NO_RULE_PAIR
 #define has_receipt (keys & RECEIPT)
 #else
@@ -155,12 +161,10 @@ proctype peer()
 end:
     do
 #ifdef REPLACE
-    :: atomic { !replaced && step == IDLE && (witnesses & own)
-#ifndef NO_RULE_IN_PLACE
-                && (keys & own)
-#endif
-           -> replaced = true; keys = (keys & ~own) | unused;
-           own = unused; unused = unused << 1; witnesses = witnesses | own }
+    :: atomic { !replaced && step == IDLE && (witnesses & own) && in_place ->
+           replaced = true; keys = (keys & ~own) | unused;
+           own = unused; unused = unused << 1;
+           witnesses = witnesses | own; saved = witnesses }
 #endif
 #ifdef ORDERLY
     /* all hosts stop, and H starts first; its first key holds the reservation */
