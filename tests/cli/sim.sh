@@ -26,8 +26,14 @@ finds() {
 }
 
 check_fails "a story with an unknown host is refused" "cannot use fault 1" "$SIM" story=cut:4+1
+for bad in seeds=0 failures=0 story= story=cut:1+ ignore=stal ignore=nodata idle=500 connections=0; do
+    check_fails "$bad is refused" "cannot use" "$SIM" "$bad"
+done
+check_fails "a misspelt rule is no mutant" "no rule 'fense'" tests/sim/mutants "$SIM" fense
 check "a failover without its fence is found" \
     finds data without=fence seeds=5 story=cut:1+5
+check "also after the array has lost its keys" \
+    finds data without=fence seeds=3 bulk=no think_ms=20 story='forget cut:1@0.01+5'
 is "seeds repeat exactly" "$("$SIM" seeds=5 report=1)" "$("$SIM" seeds=5 report=1)"
 
 costly=(aborts=silent pr_ms=100 pr_order=serial)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The command line.  Each run is a child process, so it starts from scratch. */
+#include <ctype.h>
 #include <inttypes.h>
 #include <malloc.h>
 #include <sys/mman.h>
@@ -152,18 +153,39 @@ take_text(const char *arg, const char *name, const char **value)
     if (strncmp(arg, name, strlen(name)) != 0)
         return false;
     *value = arg + strlen(name);
-    return true;
+    return strspn(*value, " ") < strlen(*value);
 }
 
 static bool
-take_number(const char *arg, const char *name, uint64_t *value)
+take_number(const char *arg, const char *name, uint64_t least, uint64_t most,
+            uint64_t *value)
 {
     char *end;
 
     if (!take_text(arg, name, &arg))
         return false;
+    errno = 0;
     *value = strtoull(arg, &end, 10);
-    return *arg >= '0' && !*end;
+    return isdigit((unsigned char)*arg) && !*end && !errno && *value >= least &&
+           *value <= most;
+}
+
+static bool
+ignore_findings(const char *list)
+{
+    judge_ignores = 0;
+    do {
+        size_t len = strcspn(list, ",");
+        unsigned f = WRONG_DATA;
+
+        while (strncmp(list, findings[f], len) != 0 ||
+               strlen(findings[f]) != len)
+            if (++f == FINDINGS)
+                return false;
+        judge_ignores |= BIT(f);
+        list += len;
+    } while (*list++);
+    return true;
 }
 
 static void
@@ -181,14 +203,14 @@ take_argument(const char *arg)
             printf("%-18s %s\n", allowances[i].name, allowances[i].row);
         exit(0);
     }
-    if (take_number(arg, "seed=", &seed) ||
-        take_number(arg, "seeds=", &seeds) ||
-        take_number(arg, "trace=", &level) ||
-        take_number(arg, "report=", &reports) ||
-        take_number(arg, "failures=", &most_failures) ||
-        take_number(arg, "shrink=", &shrinks) ||
+    if (take_number(arg, "seed=", 0, UINT64_MAX, &seed) ||
+        take_number(arg, "seeds=", 1, UINT64_MAX, &seeds) ||
+        take_number(arg, "trace=", 0, 2, &level) ||
+        take_number(arg, "report=", 0, 1, &reports) ||
+        take_number(arg, "failures=", 1, UINT64_MAX, &most_failures) ||
+        take_number(arg, "shrink=", 0, 1, &shrinks) ||
         take_text(arg, "story=", &script) ||
-        take_text(arg, "ignore=", &ignored) ||
+        (take_text(arg, "ignore=", &ignored) && ignore_findings(ignored)) ||
         take_text(arg, "without=", &without) || site_pin(arg))
         return;
     fprintf(stderr, "sim: cannot use %s; try --help\n", arg);
@@ -203,8 +225,6 @@ main(int argc, char **argv)
     program = argv[0];
     for (int i = 1; i < argc; i++)
         take_argument(argv[i]);
-    for (unsigned f = 1; ignored && f < FINDINGS; f++)
-        judge_ignores |= strstr(ignored, findings[f]) ? BIT(f) : 0;
     setenv("DETOUR_LEAVE_OUT", without ?: "", 1);
     setenv("TZ", "UTC", 1);
     tzset();

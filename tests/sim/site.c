@@ -2,6 +2,8 @@
 /* Draws, parses and prints the site. */
 #include "tests/sim/site.h"
 
+#define NUMBER_MAX 1000000
+
 struct site site;
 
 /* Each value is drawn as often as its weight says.  The first is the default. */
@@ -79,17 +81,28 @@ static struct setting {
     for (struct setting *s = settings; s < settings + COUNT(settings); s++)
 
 static bool
+is_in_range(const unsigned *value, unsigned long n)
+{
+    static const struct {
+        const unsigned *value;
+        unsigned least, most;
+    } ranges[] = {
+        {&site.hosts, 2, HOSTS_MAX},      {&site.paths, 1, PATHS_MAX},
+        {&site.plugins, 1, PLUGINS_MAX},  {&site.idle, 0, 100},
+        {&site.think_ms, 1, NUMBER_MAX},  {&site.connections, 1, 16},
+        {&site.failback_s, 0, 300},       {&site.noop_s, 1, NUMBER_MAX},
+        {&site.polling_s, 1, NUMBER_MAX},
+    };
+
+    for (size_t i = 0; i < COUNT(ranges); i++)
+        if (ranges[i].value == value)
+            return n >= ranges[i].least && n <= ranges[i].most;
+    return n <= NUMBER_MAX;
+}
+
+static bool
 parse(struct setting *s, const char *text)
 {
-    unsigned most = s->value == &site.hosts     ? HOSTS_MAX
-                    : s->value == &site.paths   ? PATHS_MAX
-                    : s->value == &site.plugins ? PLUGINS_MAX
-                                                : 1000000;
-    unsigned least = s->value == &site.hosts
-                         ? 2
-                         : most < HOSTS_MAX || s->value == &site.noop_s ||
-                               s->value == &site.polling_s ||
-                               s->value == &site.think_ms;
     char *end;
     unsigned long n = strtoul(text, &end, 10);
 
@@ -99,7 +112,7 @@ parse(struct setting *s, const char *text)
             return true;
         }
     *s->value = (unsigned)n;
-    return !s->words[0] && *text && !*end && n >= least && n <= most;
+    return !s->words[0] && *text && !*end && is_in_range(s->value, n);
 }
 
 bool

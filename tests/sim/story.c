@@ -78,6 +78,16 @@ parse_time(char **at)
     return s >= 0 && s < 1e5 ? (uint64_t)(s * 1e6 + 1) / MS * MS : NEVER;
 }
 
+/* strtoul and strtod would accept nothing, a blank or a sign after a mark. */
+static bool
+has_all_numbers(const char *at)
+{
+    for (; *at && *at != ' '; at++)
+        if (strchr(":/@^+,-", *at) && !strspn(at + 1, ".0123456789"))
+            return false;
+    return true;
+}
+
 static bool
 parse_fault(char **at, struct fault *f)
 {
@@ -89,6 +99,8 @@ parse_fault(char **at, struct fault *f)
             kinds[f->kind].name[len]))
         f->kind++;
     *at += len;
+    if (!has_all_numbers(*at))
+        return false;
     f->hosts = **at == ':' ? parse_set(at, 1, site.hosts) : BIT(site.hosts) - 1;
     f->paths = **at == '/' ? parse_set(at, 0, site.paths) : BIT(site.paths) - 1;
     f->start = **at == '@' ? parse_time(at) : 0;

@@ -57,7 +57,8 @@ is_hit(const struct host *h)
         story_count(POWER_FAULTS, ANY_HOST, 0))
         return true;
     return story_count_own(PATH_FAULTS | HOST_FAULTS | ORDERS, h->bit, 0) ||
-           judge_last(h, WAS_FENCED) || result->resets ||
+           judge_last(h, WAS_FENCED) ||
+           (result->resets && site.aborts == ABORTS_SILENT) ||
            (site.transport == NVME &&
             story_count(KINDS(CUT, UNPLUG) | BIT(STALL), h->bit, 0) &&
             site.paths > 1 && allow(ALLOW_NVME_SWITCH));
@@ -160,6 +161,18 @@ judge_fence(struct host *by, struct host *victim)
     judge_note(victim, WAS_FENCED);
 }
 
+/* A fault may cost each plugin that it hits a failover and a failback. */
+static unsigned
+most_resets(void)
+{
+    unsigned hits = 0;
+
+    EACH_HOST(h) {
+        hits += story_count(ANY_FAULT, h->bit, 0);
+    }
+    return 2 * site.plugins * hits;
+}
+
 /* It takes two faults to fence a host that has just lost a key. */
 void
 judge_reset(struct host *by)
@@ -170,8 +183,11 @@ judge_reset(struct host *by)
                     ANY_HOST, 0);
 
     result->resets++;
-    if (site_needs_reset() || site.preempt == PREEMPT_FAILS ||
-        keys_were_lost() || losses > 1)
+    if (now > STORY_START && result->resets > most_resets())
+        judge_object(NEEDLESS, "%u LUN RESETs, the last by %s", result->resets,
+                     by->name);
+    else if (site_needs_reset() || site.preempt == PREEMPT_FAILS ||
+             keys_were_lost() || losses > 1)
         allow(ALLOW_RESET);
     else
         judge_object(NEEDLESS, "LUN RESET by %s", by->name);

@@ -90,16 +90,15 @@ stale_allowance(const struct task *t, const struct host *newer)
 {
     bool given_up = !task_is_connected(t);
     bool repeated = t->returned && !is_path_error(t->error);
+    bool drained = given_up &&
+                   (t->returned || story_count(POWER_FAULTS, t->path->host->bit,
+                                               t->command.began));
 
     if (outlasts_lease(t, newer))
         return ALLOW_EARLY_START;
     if (site.fence == FENCE_DRAIN)
-        return given_up && (t->returned ||
-                            story_count(POWER_FAULTS, t->path->host->bit,
-                                        t->command.began))
-                   ? ALLOW_DRAIN_RETURNED
-                   : NOT_ALLOWED;
-    if (t->unreserved)
+        return drained ? ALLOW_DRAIN_RETURNED : NOT_ALLOWED;
+    if (t->unreserved && (drained || judge_last(t->path->host, WAS_FENCED)))
         return ALLOW_UNRESERVED;
     if (t->aborted && site.transport == SCSI && abort_is_overlooked(t))
         return ALLOW_EARLIER_ABORT;

@@ -65,6 +65,14 @@ run_control(struct host *h)
     return waits;
 }
 
+/* returns: 0 for a bystander */
+static unsigned
+faults_of(const struct host *h)
+{
+    return story_count(ANY_FAULT, h->bit | judge_carriers(h), 0) +
+           (judge_last(h, WAS_FENCED) != 0);
+}
+
 static enum allowance
 excuse(const struct vm *v, const struct moment *m)
 {
@@ -75,7 +83,7 @@ excuse(const struct vm *v, const struct moment *m)
         return ALLOW_PLUGIN_DOWN;
     if (m->dropped & (h->bit | peers))
         return ALLOW_RESET;
-    if (m->reserving)
+    if (m->reserving && (site.pr_order == PR_EXCLUSIVE || faults_of(h)))
         return ALLOW_SLOW_ARRAY;
     if (h->faults[BUSY])
         return ALLOW_MUST_REGISTER;
@@ -96,8 +104,7 @@ excuse(const struct vm *v, const struct moment *m)
 static uint64_t
 limit_of(const struct host *h)
 {
-    unsigned faults = story_count(ANY_FAULT, h->bit | judge_carriers(h), 0) +
-                      (judge_last(h, WAS_FENCED) != 0);
+    unsigned faults = faults_of(h);
 
     return faults ? faults * FAULT_LIMIT : BYSTANDER_LIMIT;
 }
