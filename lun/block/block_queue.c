@@ -281,12 +281,15 @@ may_be_flush(const struct block_request *r, int error)
            error != -EDQUOT && d && !d->fua;
 }
 
-/* The array may still hold it: lun/block/key/machine.h. */
+/* The array may still hold it: lun/block/key/machine.h.  That goes for an abandoned
+ * write that conflicts too: dm-multipath may have repeated it, and the fence that
+ * has taken the key may never complete. */
 static void
 note_given_up(const struct block_request *r, int error)
 {
     if (!r->q->b->drains && lun_op_writes(r->io.op) && error < 0 &&
-        lun_error_class(error) == LUN_CLASS_PATH)
+        (lun_error_class(error) == LUN_CLASS_PATH ||
+         (error == -EBADE && block_unwanted(r))))
         key_owner_note(r->q->b->key,
                        (struct key_event){.kind = KEY_EV_WRITE_FAILED,
                                           .no = r->io.registration_no});

@@ -86,6 +86,10 @@ check "nor does an NVMe abort whose failure is never reported" \
     "$SIM" "${site[@]}" transport=nvme preempt=fails abort_ms=40000 \
     story='cut:1/1+40 cut:1/0+6 isolate:1@1.5+30'
 
+# Each process's fence resets this LUN, which is more than the judge of needs accepts.
+check "nor does a write that conflicts after a peer's fence has failed" \
+    "$SIM" "${site[@]}" seed=106 hosts=2 think_ms=500 connections=1 failback_s=2 pr_order=serial \
+    abort_ms=15000 preempt=partial ignore=needless story='redirect:2@0.416+15.546 cut:1/1@1.916+7.953'
 check "gone fences a dead host that has booted without paths" \
     "$SIM" seeds=4 story='cut:3+25 death:3@0.1+1.1'
 

@@ -6,10 +6,11 @@
 /* The fence of a single path may take so long, when nothing disturbs it. */
 #define PATH_FENCE_LIMIT (12 * SECOND)
 
+/* Other errors, such as a full pool's, are answers that go to the VM. */
 static bool
-is_path_error(int error)
+needs_fence(int error)
 {
-    return error == EIO || error == ENOLINK;
+    return error == EIO || error == ENOLINK || error == EBADE;
 }
 
 void
@@ -17,7 +18,7 @@ judge_returned(struct host *h, const struct command *c, int error)
 {
     struct task *t;
 
-    if (is_path_error(error) || error == EBADE)
+    if (needs_fence(error))
         judge_note(h, REQUEST_FAILED);
     if (c->op == OP_FLUSH && error == ENODATA)
         judge_flush_failed();
@@ -89,7 +90,7 @@ enum allowance
 stale_allowance(const struct task *t, const struct host *newer)
 {
     bool given_up = !task_is_connected(t);
-    bool repeated = t->returned && !is_path_error(t->error);
+    bool repeated = t->returned && !needs_fence(t->error);
     bool drained = given_up &&
                    (t->returned || story_count(POWER_FAULTS, t->path->host->bit,
                                                t->command.began));
