@@ -77,14 +77,14 @@ check_queueing(struct bench *b, const char *lun, const json_t *status)
     bench_add(b, &c);
 }
 
-/* An idle or busy plugin lets up to five intervals pass between two probes. */
+/* A calm process lets up to nine intervals pass between two probes. */
 static double
 probe_limit_s(const struct bench *b, const char *lun)
 {
     const struct config_lun *l = lun ? config_lun(b->p->config, lun) : NULL;
 
     return MAX(JUDGE_PROBE_WARN_S,
-               l ? 6 * (l->timers.probe_interval / 1000.0) : 0);
+               l ? 10 * (l->timers.probe_interval / 1000.0) : 0);
 }
 
 /* Who tells of no probe at all is not waited for. */

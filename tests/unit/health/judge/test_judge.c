@@ -182,7 +182,7 @@ test_judge_lun_status(void **state)
     expect("plugin-vm1-a", "probe", "warn", "no probe has succeeded");
     luns[0].timers.probe_interval = 2000;
     heard("plugin-vm1-a", 100,
-          PLUGIN_OF(LOCAL, QUIET, "{'probe': {'age_s': 10, 'stuck': 0}}"));
+          PLUGIN_OF(LOCAL, QUIET, "{'probe': {'age_s': 18, 'stuck': 0}}"));
     expect("plugin-vm1-a", "probe", "pass", "");
     luns[0].timers.probe_interval = 0;
 }
