@@ -12,7 +12,9 @@
 #define CONFLICT                                                               \
     "reservation conflict (a path lacks its key, or another host fenced this " \
     "host)"
-#define REPLACING "this host is replacing its key"
+#define REPLACING                                                              \
+    "this host is replacing its key (a path has failed or returned, or "       \
+    "another host fenced this host)"
 
 static const char *const names[] = {
     [KEY_IDLE] = "idle",
