@@ -499,6 +499,7 @@ ok "so is more than a day" exits 2
 becomes "$redirected" plugin-vm1-{a,b-c}
 ask --for 10m redirect vm1 h2
 ok "redirect for ten minutes" exits 0
+ok "it says that the redirect ends" grep -q "ends by itself in 600 s" "$dir/out"
 ok "the process is told how long" logged plugin-vm1-a \
     '/redirect {"for_s": 600, "peer": "h2"}'
 ok "every process is" logged plugin-vm1-b-c \

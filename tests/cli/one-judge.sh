@@ -108,6 +108,8 @@ check "with one, it is" grep -q 'Restore the failed path' <(brief)
 VERDICT=lost plugin h1 vm1 a redirected 5 0 cut '"h2"'
 change plugin-vm1-a '.lun_status.registration.state = "unregistered"'
 check "a failover shows no second fault" grep -q '^vm1 .* reserved ' <(brief)
+check "nor does the long form" grep -q 'unregistered.*expected' <("$BUILD/detourctl" --config "$conf" --long status)
+check "a duplicate initiator name is among the causes" grep -q 'initiator name' <(brief)
 plugin h1 vm1 a redirected 5 0 order '"h2"'
 change plugin-vm1-a '.route += {manual: true, manual_left_s: 30}'
 check "a timed redirect says when it ends" grep -q 'by itself in 30 s' <(brief)
@@ -137,6 +139,18 @@ reservation() {
 }
 reservation pending && save
 is "an adoption raises no alarm" "$(saved)" ""
+# A guest that has the LUN's own device open.
+mkdir -p "$dir/root/proc/12/fd"
+ln -s /lun "$dir/root/proc/12/fd/9"
+printf 'guest\0' >"$dir/root/proc/12/cmdline"
+sed 's|/dev/mapper/vm1|/lun|' "$conf" >"$conf.used"
+advice() {
+    "$BUILD/detourctl" --config "$conf.used" --sysroot "$dir/root" check |
+        grep -oE 'In use without|before you reserve' | xargs
+}
+is "a guest is to move before the reservation" "$(advice)" "In use without before you reserve"
+well
+is "unless the LUN is reserved" "$(advice)" "In use without"
 well && VERDICT=lost plugin h1 vm1 a local && save
 is "an outage adds no finding" "$(saved)" ""
 well && save

@@ -97,6 +97,8 @@ check "an unused partition is not" is_free b -part1
 check "a file system is mounted" server b "mke2fs -q $DEVICE-part1; mount $DEVICE-part1 /mnt"
 check "then it is" eventually is_busy b -part1
 check "detour-device restarts" server b "$RESTART_DEVICE"
+check "it logs that the device stays" eventually logged kernel-b 'is in use and was not removed'
+is "and does not advise its removal" "$(grep -ac 'not removed.*--end' "$LAB_DIR/log/kernel-b")" 0
 check "it is busy again" eventually is_busy b -part1
 server b "umount /mnt"
 check "until it is unmounted" eventually is_free b -part1
