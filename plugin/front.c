@@ -7,6 +7,7 @@
 #include <pthread.h>
 #include <string.h>
 
+#include "common/control/watchdog.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
@@ -78,14 +79,18 @@ leave_router(struct front *f)
 static void
 serve_router(struct front *f)
 {
+    struct watchdog_loop w;
+
+    watchdog_join(&w, "an event loop", 0);
     for (;;) {
         enum front_order now = f->stops ? FRONT_STOP : order;
 
         if (now != FRONT_SERVE && f->in_flight == 0)
-            return;
+            break;
+        watchdog_turn(&w);
         f->turn(now);
-        atomic_store_explicit(&f->woken, false, memory_order_relaxed);
     }
+    watchdog_leave(&w);
 }
 
 void
@@ -108,18 +113,6 @@ wake_all_locked(void)
     pthread_cond_broadcast(&moved);
     LIST_FOREACH(f, &joined, entry)
     lun_queue_interrupt(loop_queue(f->loop));
-}
-
-bool
-fronts_have_run(void)
-{
-    bool all = true;
-
-    SCOPED_LOCK(&lock);
-    for (struct front *f = LIST_FIRST(&joined); f; f = LIST_NEXT(f, entry))
-        all &= !atomic_exchange(&f->woken, true);
-    wake_all_locked();
-    return all;
 }
 
 void

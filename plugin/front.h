@@ -34,7 +34,6 @@ struct front {
     unsigned in_flight; /* the router is not left before this is 0 */
 
     atomic_bool stops; /* front_stop was called; cleared by the owner */
-    atomic_bool woken; /* by fronts_have_run, and no turn has ended since */
     LIST_ENTRY(front) entry;
 };
 
@@ -60,9 +59,5 @@ void fronts_join_lun(struct router *r, const struct config_lun *lun);
  *
  * returns: false: some were still in flight after wait_ms */
 bool fronts_leave_lun(unsigned wait_ms);
-
-/* fronts_have_run - has every front end's loop turned since the last call?  Wakes
- * them for the next one.  A loop turns whatever its requests wait for. */
-bool fronts_have_run(void);
 
 #endif

@@ -328,7 +328,7 @@ detour_after_fork(void)
         !privileges_drop(&parameters,
                          (const char *[]){control_path, late_socket}))
         return -1;
-    watchdog_start(fronts_have_run);
+    watchdog_start();
     recorder_init(&parameters, control_path);
     router = router_start(&opt, err, sizeof err);
     if (!router) {

@@ -211,13 +211,16 @@ serve(struct server *s, int signals, const int *listeners)
         {.fd = signals, .events = POLLIN}};
     size_t n = 1 + s->config->self->naddresses;
     uint64_t looked_ms = clock_ms();
+    struct watchdog_loop w;
 
+    watchdog_join(&w, "the main loop", 0);
     for (size_t i = 1; i < n; i++)
         fds[i] = (struct pollfd){.fd = listeners[i - 1], .events = POLLIN};
     for (;;) {
         struct signalfd_siginfo info;
         bool room = true;
 
+        watchdog_turn(&w);
         if (poll(fds, n, LOOK_MS) < 0)
             continue;
         if (clock_ms() - looked_ms >= LOOK_MS) {
@@ -227,7 +230,7 @@ serve(struct server *s, int signals, const int *listeners)
         if (fds[0].revents && read(fds[0].fd, &info, sizeof info) > 0) {
             if (info.ssi_signo != SIGHUP ||
                 !reload(s, info.ssi_code == SI_QUEUE ? info.ssi_int : 0))
-                return;
+                break;
         }
         for (size_t i = 1; i < n && room; i++)
             if (fds[i].revents)
@@ -235,6 +238,7 @@ serve(struct server *s, int signals, const int *listeners)
         if (!room)
             poll(fds, 1, ACCEPT_PAUSE_MS);
     }
+    watchdog_leave(&w);
 }
 
 /* Safe in a signal handler. */
@@ -411,7 +415,7 @@ main(int argc, char **argv)
     } else if (!drop_privileges(c)) {
         status = 1;
     } else {
-        watchdog_start(NULL);
+        watchdog_start();
         signals = block_signals();
         status = 1;
         if (signals < 0)

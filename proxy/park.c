@@ -7,6 +7,7 @@
 #include <sys/epoll.h>
 
 #include "common/clock.h"
+#include "common/control/watchdog.h"
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "proxy/conn.h"
@@ -46,9 +47,13 @@ take_next(void)
 static void *
 run(void *unused)
 {
+    struct watchdog_loop w;
+
+    watchdog_join(&w, "the standby loop", 0);
     for (;;) {
         struct conn *c = take_next();
 
+        watchdog_turn(&w);
         if (c && conn_answer(c)) {
             SCOPED_LOCK(&lock);
             TAILQ_INSERT_TAIL(&parked, c, parking);

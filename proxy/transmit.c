@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 
 #include "common/clock.h"
+#include "common/control/watchdog.h"
 #include "common/link/export.h"
 #include "common/nbd/nbd.h"
 #include "common/point.h"
@@ -196,10 +197,14 @@ send_replies(struct transmit *t)
 static void
 loop(struct transmit *t)
 {
+    struct watchdog_loop w;
+
+    watchdog_join(&w, "a peer connection", 0);
     while (!t->ended) {
         const struct reply *status;
         size_t n;
 
+        watchdog_turn(&w);
         obey(t);
         while ((status = status_take(&t->statuses)))
             transmit_job_answer(t, status->opaque, 0);
@@ -215,6 +220,7 @@ loop(struct transmit *t)
         if (!t->ended && n == 0 && !transmit_can_parse(t))
             sleep_until_news(t);
     }
+    watchdog_leave(&w);
 }
 
 /* ---- the end ----------------------------------------------------------- */

@@ -6,7 +6,8 @@ UNIT_SRC  := $(call below,tests/unit,test_*.c)
 unit      = $(BUILD)/tests/unit/$(basename $(notdir $(1)))
 UNIT      := $(foreach c,$(UNIT_SRC),$(call unit,$(c)))
 LOADED    := tests/tools/liar.c tests/tools/holdwrites.c tests/tools/fastclock.c \
-             tests/tools/slowclock.c tests/tools/steppedclock.c tests/tools/latethreads.c
+             tests/tools/slowclock.c tests/tools/steppedclock.c tests/tools/latethreads.c \
+             tests/tools/deadlock.c
 TOOLS     := $(patsubst %.c,$(BUILD)/%,$(filter-out $(LOADED),\
              $(wildcard tests/tools/*.c))) $(patsubst %.c,$(BUILD)/%.so,$(LOADED))
 TOOLS     += $(BUILD)/tests/vhost/nbdkit-vhost-plugin.so
@@ -55,7 +56,7 @@ $(BUILD)/tests/tools/%.so: $(BUILD)/tests/tools/%.o
 # Into programs that are not ours, or before a sanitizer of theirs: without one.
 $(BUILD)/tests/tools/holdwrites.so $(BUILD)/tests/tools/slowclock.so \
 $(BUILD)/tests/tools/latethreads.so $(BUILD)/tests/tools/fastclock.so \
-$(BUILD)/tests/tools/steppedclock.so: \
+$(BUILD)/tests/tools/steppedclock.so $(BUILD)/tests/tools/deadlock.so: \
 	  $(BUILD)/tests/tools/%.so: tests/tools/%.c
 	@mkdir -p $(@D)
 	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread -shared \

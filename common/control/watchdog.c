@@ -21,7 +21,9 @@
 /* fixed after watchdog_start */
 static unsigned most_looks;
 static pid_t watched;
-static bool (*loops_have_run)(void);
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static LIST_HEAD(, watchdog_loop) loops; /* guarded by lock */
 
 /* The state's letter in /proc/PID/stat, or 0: proc_pid_stat(5). */
 static int
@@ -36,14 +38,38 @@ state_of(int fd)
 
 /* A core dump would delay the restart, and hold VMs' data. */
 static void
-count(unsigned *looks, bool hangs, const char *why)
+kill_service(const char *who, const char *why)
 {
-    *looks = hangs ? *looks + 1 : 0;
-    if (*looks != most_looks)
-        return;
-    log_error("watchdog: %s for %u s: killing the process, to be restarted",
-              why, most_looks - 1);
+    log_error("watchdog: %s%s for %u s: killing the process, to be restarted",
+              who, why, most_looks - 1);
     kill(watched, SIGKILL);
+}
+
+enum activity {
+    RUNS,
+    WAITS_FOR_THREAD,
+    WAITS_FOR_FILE,
+    WAITS_FOR_OTHER
+};
+
+/* task is a thread's directory in /proc.  Waits for FUSE and for a file lock can
+ * be interrupted, so only the kernel function shows them: proc_pid_wchan(5). */
+static enum activity
+activity_of(const char *task)
+{
+    SCOPED_FD dir = open(task, O_PATH | O_CLOEXEC);
+    SCOPED_FD stat_fd = openat(dir, "stat", O_RDONLY | O_CLOEXEC);
+    SCOPED_FD wchan_fd = openat(dir, "wchan", O_RDONLY | O_CLOEXEC);
+    int state = state_of(stat_fd);
+    char in[64] = "";
+
+    (void)!read(wchan_fd, in, sizeof in - 1);
+    if (state == 'D' || strstr(in, "request_wait_answer") ||
+        strstr(in, "fuse") || strstr(in, "lock_inode_wait"))
+        return WAITS_FOR_FILE;
+    if (state == 'R')
+        return RUNS;
+    return strstr(in, "futex") ? WAITS_FOR_THREAD : WAITS_FOR_OTHER;
 }
 
 /* A thread that waits for a disk may hold the lock that a loop needs.  It could
@@ -52,28 +78,87 @@ static bool
 may_wait_for_disk(void)
 {
     glob_t threads = {0};
-    bool waits = glob("/proc/self/task/*/stat", 0, NULL, &threads) != 0;
+    bool waits = glob("/proc/self/task/*", 0, NULL, &threads) != 0;
 
-    for (size_t i = 0; !waits && i < threads.gl_pathc; i++) {
-        SCOPED_FD fd = open(threads.gl_pathv[i], O_RDONLY | O_CLOEXEC);
-
-        waits = fd >= 0 && state_of(fd) == 'D';
-    }
+    for (size_t i = 0; !waits && i < threads.gl_pathc; i++)
+        waits = activity_of(threads.gl_pathv[i]) == WAITS_FOR_FILE;
     globfree(&threads);
     return waits;
 }
 
-/* A healthy disk has a thread wait now and then, so such a look is only skipped. */
+/* The first looks of a turn are only counted, so a healthy loop rarely costs a
+ * system call.  A healthy disk has a thread wait now and then, so such a look is
+ * only skipped: then this returns false. */
+static bool
+look_at(struct watchdog_loop *w)
+{
+    unsigned rest = w->rest_ms / LOOK_MS, looks = w->looks;
+    char task[64];
+
+    if (looks > rest + most_looks / 3) {
+        snprintf(task, sizeof task, "/proc/self/task/%d", (int)w->thread);
+        if (activity_of(task) == WAITS_FOR_OTHER)
+            watchdog_turn(w);
+        else if (may_wait_for_disk())
+            return false;
+    }
+    if (atomic_compare_exchange_strong(&w->looks, &looks, looks + 1) &&
+        looks == rest + most_looks)
+        kill_service(w->name, " has hung");
+    return true;
+}
+
+/* The helper is our child, also after an exec.  It belongs to root, so SIGCONT is
+ * the only signal that we may send: kill(2).  Its callers only saw a slow command. */
+static void
+look_at_helper(unsigned *looks)
+{
+    siginfo_t child = {0};
+
+    waitid(P_ALL, 0, &child, WSTOPPED | WNOHANG | WNOWAIT);
+    *looks = child.si_pid ? *looks + 1 : 0;
+    if (*looks != most_looks)
+        return;
+    *looks = 0;
+    log_warning("watchdog: the privileged helper was stopped by a signal for "
+                "%u s: continuing it",
+                most_looks - 1);
+    kill(child.si_pid, SIGCONT);
+}
+
+/* Loops rest by clock_ms, which skips pauses.  So must the looks. */
 static void *
 watch_loops(void *unused)
 {
-    for (unsigned looks = 0;; poll(NULL, 0, LOOK_MS)) {
-        bool hangs = !loops_have_run();
-
-        if (!hangs || !may_wait_for_disk())
-            count(&looks, hangs, "an event loop has hung");
+    for (unsigned helper_looks = 0;;) {
+        for (uint64_t next_ms = clock_ms() + LOOK_MS; clock_ms() < next_ms;)
+            poll(NULL, 0, LOOK_MS);
+        look_at_helper(&helper_looks);
+        SCOPED_LOCK(&lock);
+        for (struct watchdog_loop *w = LIST_FIRST(&loops); w && look_at(w);)
+            w = LIST_NEXT(w, entry);
     }
     return unused;
+}
+
+void
+watchdog_join(struct watchdog_loop *w, const char *name, unsigned rest_ms)
+{
+    *w = (struct watchdog_loop){.name = name, .rest_ms = rest_ms};
+    if (!watched)
+        return;
+    w->thread = gettid();
+    SCOPED_LOCK(&lock);
+    LIST_INSERT_HEAD(&loops, w, entry);
+}
+
+void
+watchdog_leave(struct watchdog_loop *w)
+{
+    if (!w->thread)
+        return;
+    SCOPED_LOCK(&lock);
+    LIST_REMOVE(w, entry);
 }
 
 /* Until the pipe closes, when the service exits or executes itself again.  A
@@ -101,7 +186,9 @@ watch_for_stop(int pipe_fd, int stat_fd)
     do {
         if (has_timer)
             timer_settime(timer, 0, &soon, NULL);
-        count(&looks, state_of(STDOUT_FILENO) == 'T', "stopped by a signal");
+        looks = state_of(STDOUT_FILENO) == 'T' ? looks + 1 : 0;
+        if (looks == most_looks)
+            kill_service("", "stopped by a signal");
     } while (poll(&service, 1, LOOK_MS) <= 0);
     kill(0, SIGCONT); /* a stopped helper would never exit */
 }
@@ -131,7 +218,7 @@ start_process(void)
 }
 
 void
-watchdog_start(bool (*loops_run)(void))
+watchdog_start(void)
 {
     const char *text = getenv("DETOUR_WATCHDOG");
     uint32_t ms = 0;
@@ -144,8 +231,6 @@ watchdog_start(bool (*loops_run)(void))
         return;
     watched = getpid();
     most_looks = ms / LOOK_MS + 1;
-    loops_have_run = loops_run;
-    if (!start_process() ||
-        (loops_run && thread_start(NULL, watch_loops, NULL) < 0))
+    if (!start_process() || thread_start(NULL, watch_loops, NULL) < 0)
         log_warning("cannot start the watchdog: a hang needs a manual restart");
 }

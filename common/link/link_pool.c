@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/control/watchdog.h"
 #include "common/link/link_impl.h"
 #include "common/thread.h"
 
@@ -49,10 +50,15 @@ static void *
 run_alone(void *opaque)
 {
     struct link *k = opaque;
+    struct watchdog_loop w;
 
     pthread_setname_np(pthread_self(), "link_live");
-    while (link_step(k))
+    watchdog_join(&w, "a peer connection", 0);
+    while (link_step(k)) {
+        watchdog_turn(&w);
         link_conn_poll(k);
+    }
+    watchdog_leave(&w);
     let_go(k);
     return NULL;
 }
@@ -185,8 +191,11 @@ static void *
 run_pool(void *unused)
 {
     struct pool p = {0};
+    struct watchdog_loop w;
 
+    watchdog_join(&w, "the standby loop", 0);
     while (admit(&p)) {
+        watchdog_turn(&w);
         if (!make_room(&p)) {
             poll(NULL, 0, NO_MEMORY_MS);
             continue;
@@ -194,6 +203,7 @@ run_pool(void *unused)
         wait_for_any(&p);
         serve_all(&p);
     }
+    watchdog_leave(&w);
     free(p.fds);
     return unused;
 }

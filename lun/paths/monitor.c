@@ -15,6 +15,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/control/watchdog.h"
 #include "common/limit.h"
 #include "common/log.h"
 #include "common/scoped.h"
@@ -499,12 +500,16 @@ watch(void *arg)
 {
     struct monitor *m = arg;
     struct prober_result r;
+    struct watchdog_loop w;
     bool done = false;
 
+    watchdog_join(&w, "a path monitor", 0);
     while (!atomic_load(&m->stopping)) {
+        watchdog_turn(&w);
         look(m, done ? &r : NULL);
         done = wait_for_probe(m, &r);
     }
+    watchdog_leave(&w);
     return NULL;
 }
 

@@ -7,6 +7,7 @@
  * host's own disk, which must know before anybody acts on it.
  * Workers and the status socket post events and read the copies under lock.
  */
+#include "common/control/watchdog.h"
 #include "plugin/route/router_impl.h"
 
 #include <errno.h>
@@ -297,11 +298,14 @@ router_thread(void *opaque)
     struct route_peer peers[ROUTE_PEERS_MAX];
     struct route_view view;
     struct monitor_status m;
+    struct watchdog_loop w;
     struct news n;
 
+    watchdog_join(&w, "the router", REST_MS);
     do {
         bool moved = r->move.act != ROUTE_DO_NOTHING, ticked = false;
 
+        watchdog_turn(&w);
         if (!moved) {
             look(r, &view, peers, &m);
             router_tend_suspects(r, &view);
@@ -320,6 +324,7 @@ router_thread(void *opaque)
         router_ask_suspects(r, &view);
         router_retry_fences(r, &view);
     } while (wait_for_news(r, clock_ms() + rest_ms(r, &view)));
+    watchdog_leave(&w);
     router_end_moves(r);
     router_end_retries(r);
     return NULL;

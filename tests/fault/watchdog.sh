@@ -3,9 +3,10 @@
 # tier: long; needs: root kernel-hosts mkfs.ext4
 # The watchdog of the real units, on hosts with systemd, dm-multipath and ublk.
 #
-# Goal: a stopped service is restarted, and the VM gets no error.  Nothing else restarts one.
-# Timeline: a's plugin and proxy are stopped.  The whole host pauses for 25 s.  Its state
-# directory is frozen for 60 s during a failover.  It has no route for NO_ROUTE_S.
+# Goal: a stopped or hung service is restarted, and the VM gets no error.  Nothing else restarts one.
+# Timeline: a's plugin and proxy are stopped, and so are b's helpers.  Host a pauses for 25 s.
+# Its state directory is frozen for 60 s during a failover.  It has no route for NO_ROUTE_S.
+# At last its router deadlocks before a failover.
 
 LAB_BACKEND=kernel KERNEL_UBLK=1 LAB_LUN_SIZE=64M PATIENCE_MS=180000
 # shellcheck source=tests/lib/lab.sh
@@ -24,6 +25,7 @@ PLUGIN=detour-plugin@$LAB_LUN
 server_prepare() {
     rm "$2/etc/systemd/system/detour-.service.d/root.conf"
     ln -s /dev/null "$2/etc/systemd/system/detour-check.timer"
+    install -m 755 "$BUILD/tests/tools/deadlock.so" "$2/usr/lib"
     truncate -s 256M "$2/state.img" && mkfs.ext4 -q "$2/state.img"
 }
 
@@ -57,12 +59,15 @@ done
 check "the LUN is reserved" eventually is_reserved
 
 server a "systemctl kill --signal STOP $PLUGIN; systemctl kill --signal STOP --kill-whom main detour-proxy"
+server b "for unit in $PLUGIN detour-proxy; do
+    kill -STOP \$(pgrep --parent \$(systemctl show --value -p MainPID \$unit)); done"
 vm_begins
 check_fails "status names the effect and the unit" 'VMs wait.*detour-plugin@' server a 'detourctl status'
 eventually restarts_are "1 1" || lab_failed "the stopped services are not restarted"
 vm_ends
 is "the journal says why" "$(grep -ac 'watchdog: stopped by a signal' "$LAB_DIR/log/kernel-a")" 2
 check "no process stays stopped" eventually server a '! pgrep --runstates T'
+check "b's helpers are continued" eventually server b '! pgrep --runstates T'
 check "events has the pause" eventually server a \
     "detourctl events | grep -E 'was restarted.*longest wait [1-9][0-9]+\.'"
 
@@ -93,5 +98,13 @@ vm_ends
 expect_route a local
 is "and nothing was restarted" "$(restarts)" "1 1"
 is "or asked for it" "$(cat "$LAB_DIR"/log/kernel-[ab] | grep -ac 'watchdog: .*killing')" 2
+
+server a "systemctl set-environment DEADLOCK=/run LD_PRELOAD=/usr/lib/deadlock.so; systemctl restart $PLUGIN"
+expect_route a local
+server a "touch /run/\$(systemctl show --value -p MainPID $PLUGIN)-router_start"
+black_hole a
+vm_begins
+eventually logged kernel-a 'watchdog: the router has hung' || lab_failed "a deadlocked router is not noticed"
+vm_ends
 diag "$(server a 'detourctl events | grep incident')"
 lab_end
