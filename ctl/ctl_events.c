@@ -83,6 +83,12 @@ add_process(const struct source *s, const json_t *status, const char *lun)
     }
 }
 
+static bool
+is_pattern(const char *name)
+{
+    return name && strpbrk(name, "*?[{/\\");
+}
+
 /* Without a configuration, a process must name the state directory. */
 static void
 add_incidents(const struct ctl *c, json_t *all)
@@ -93,7 +99,7 @@ add_incidents(const struct ctl *c, json_t *all)
     for (size_t i = 0; !*dir && i < c->n; i++)
         dir = field_text(json_object_get(c->calls[i].reply, "configuration"),
                          "statedir");
-    if (*dir)
+    if (*dir && !is_pattern(c->lun) && !is_pattern(c->client))
         files = text_glob(dir, "/" INCIDENT_FILE, c->lun ? c->lun : "*",
                           c->client ? c->client : "*");
     TEXT_EACH(file, files) {

@@ -21,7 +21,7 @@
 #include "plugin/incident/incident.h"
 
 struct stamp {
-    uint64_t ran_ms; /* clock_real_ms */
+    uint64_t ran_ms; /* clock_real_ms; earlier by the wait of a request */
     struct incident incident;
 };
 
@@ -71,14 +71,16 @@ static json_t *
 look_locked(void)
 {
     struct gate *g = router_gate(door_enter());
-    struct stamp s = {.ran_ms = clock_real_ms()};
+    struct stamp s = {0};
+    uint64_t waiting_ms;
     json_t *record = NULL;
     struct gate_stats st;
     SCOPED_FD fd = -1;
 
     gate_get_stats(g, &st);
-    if (incident_poll(gate_take_wait_ms(g),
-                      MAX(st.stalled_ms, st.oldest_held_ms), &s.incident)) {
+    waiting_ms = MAX(st.stalled_ms, st.oldest_held_ms);
+    s.ran_ms = clock_real_ms() - waiting_ms;
+    if (incident_poll(gate_take_wait_ms(g), waiting_ms, &s.incident)) {
         record = report(&s.incident);
         s.incident = (struct incident){0};
     }

@@ -88,5 +88,16 @@ nap 3000 # the pause that is measured
 start_plugin a
 check "a restart keeps them, and adds its own pause" eventually incidents \
     "length == $count + 2 and (last | (.cause | test(\"restart\")) and .longest_wait_ms >= 3000)"
+
+for h in a b c; do black_hole $h; done
+lab_start reader a qemu-io -r -f raw -c 'read 0 4k' "$(uri a)"
+has_waited() { (($(status plugin-a-vm queue.oldest_held_ms) >= 6000)); }
+eventually has_waited
+kill_plugin a
+for h in a b c; do heal_paths $h; done
+nap 3000
+start_plugin a
+check "the waits before and during a restart add up" eventually incidents 'last.longest_wait_ms >= 9000'
+is "a pattern is no LUN's name" "$(in_host a "${CTL[@]}" events '*' 2>&1 | grep -c incident)" 0
 diag "$(in_host a "${CTL[@]}" events | grep incident)"
 lab_end
