@@ -166,6 +166,7 @@ end(void **state)
     kill(service, SIGKILL);
     waitpid(service, NULL, 0);
     ended = __real_poll(&fd, 1, SURE_MS);
+    kill(-service, SIGKILL); /* what a failed test has left */
     close(fd.fd);
     return ended - 1;
 }
