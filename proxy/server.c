@@ -285,6 +285,42 @@ server_drain(struct server *s, const char *name, bool on)
     return 0;
 }
 
+/* The first connection, from c on, with the certificate and chain of like. */
+static struct conn *
+find_alike(struct conn *c, const struct conn *like)
+{
+    int n = sk_X509_num(like->chain);
+
+    for (; c; c = c->next) {
+        bool same = c->peer == like->peer && c->cert &&
+                    X509_cmp(c->cert, like->cert) == 0 &&
+                    sk_X509_num(c->chain) == n;
+
+        for (int i = 0; same && i < n; i++)
+            same = X509_cmp(sk_X509_value(c->chain, i),
+                            sk_X509_value(like->chain, i)) == 0;
+        if (same)
+            break;
+    }
+    return c;
+}
+
+/* Each verification hashes the whole CRL.  One for every connection could hold
+ * the lock until the watchdog kills the proxy. */
+static void
+verify_alike_locked(struct server *s, struct conn *c)
+{
+    char err[512];
+
+    if (tls_check_again(s->tls, c->cert, c->chain, err, sizeof err) == 0)
+        return;
+    for (; c; c = find_alike(c->next, c)) {
+        log_warning("%s: closed, %s is no longer accepted: %s", c->name,
+                    c->peer->name, err);
+        conn_order(c, SESSION_FINISH);
+    }
+}
+
 static void
 reload(struct server *s, const char *told)
 {
@@ -302,14 +338,9 @@ reload(struct server *s, const char *told)
     log_info("certificates reloaded");
     certs_log(s->config);
     SCOPED_LOCK(&s->lock);
-    for (struct conn *c = s->conns; c; c = c->next) {
-        if (!c->cert ||
-            tls_check_again(s->tls, c->cert, c->chain, err, sizeof err) == 0)
-            continue;
-        log_warning("%s: closed, %s is no longer accepted: %s", c->name,
-                    c->peer->name, err);
-        conn_order(c, SESSION_FINISH);
-    }
+    for (struct conn *c = s->conns; c; c = c->next)
+        if (c->cert && find_alike(s->conns, c) == c)
+            verify_alike_locked(s, c);
 }
 
 void

@@ -142,6 +142,81 @@ test_server_is_full_at_its_limit(void **state)
     assert_string_equal(come(s, "10.0.0.2"), "too many connections");
 }
 
+static X509 *revoked;
+static unsigned verified;
+
+int __wrap_tls_reload(struct tls *t, char *err, size_t errlen);
+bool __wrap_certs_log(const struct config *c);
+int __wrap_tls_check_again(struct tls *t, X509 *cert, STACK_OF(X509) * chain,
+                           char *err, size_t errlen);
+
+int
+__wrap_tls_reload(struct tls *t, char *err, size_t errlen)
+{
+    (void)t, (void)err, (void)errlen;
+    return 0;
+}
+
+bool
+__wrap_certs_log(const struct config *c)
+{
+    return c != NULL;
+}
+
+int
+__wrap_tls_check_again(struct tls *t, X509 *cert, STACK_OF(X509) * chain,
+                       char *err, size_t errlen)
+{
+    (void)t;
+    verified++;
+    snprintf(err, errlen, "revoked");
+    return !X509_cmp(cert, revoked) || sk_X509_value(chain, 0) == revoked
+               ? -EACCES
+               : 0;
+}
+
+static X509 *
+make_certificate(void)
+{
+    EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
+    X509 *x = X509_new();
+
+    X509_gmtime_adj(X509_getm_notBefore(x), 0);
+    X509_gmtime_adj(X509_getm_notAfter(x), 0);
+    assert_true(X509_set_pubkey(x, key) && X509_sign(x, key, NULL));
+    EVP_PKEY_free(key);
+    return x;
+}
+
+static void
+test_server_reload_verifies_equal_certificates_once(void **state)
+{
+    struct server *s = *state;
+    X509 *good = make_certificate(), *bad = revoked = make_certificate();
+    STACK_OF(X509) * chains[4] = {[2] = sk_X509_new_null(), sk_X509_new_null()};
+    struct conn *conns[12];
+
+    sk_X509_push(chains[2], good);
+    sk_X509_push(chains[3], bad);
+    for (size_t i = 0; i < 12; i++) {
+        assert_null(come(s, "10.0.0.2"));
+        conns[i] = s->conns;
+        conns[i]->wake_fd = -1;
+        conns[i]->peer = &hosts[1];
+        conns[i]->cert = X509_dup(i % 4 == 1 ? bad : good);
+        conns[i]->chain = chains[i % 4];
+        assert_null(come(s, "10.9.0.1"));
+    }
+    server_reload(s);
+    for (size_t i = 0; i < 12; i++) {
+        assert_int_equal(conns[i]->order, i % 2 ? SESSION_FINISH : SESSION_RUN);
+        X509_free(conns[i]->cert);
+    }
+    assert_int_equal(verified, 4);
+    sk_X509_pop_free(chains[2], X509_free);
+    sk_X509_pop_free(chains[3], X509_free);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int
@@ -152,6 +227,7 @@ main(void)
         TEST(test_server_one_address_has_its_limit),
         TEST(test_server_few_descriptors_are_not_for_strangers_alone),
         TEST(test_server_is_full_at_its_limit),
+        TEST(test_server_reload_verifies_equal_certificates_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
