@@ -133,6 +133,9 @@ skip path-fence skip detour" "set by-hba on"
 lie slow-keys "" "rule op=pr-out sa=6 hold=before for=100"
 lie serial "note power-loss" "set serial on" "set no-aptpl on" "rule op=pr-out sa=6 hold=before for=100"
 lie uncounted "fail generation" "set skips-replace on"
+lie spdk "note power-loss" "set skips-replace on" "set no-aptpl on" "set vendor NVMe" "set product SPDK"
+# Like FreeBSD's second controller, port 3 has the right keys only until a PREEMPT.
+lie wrong-victim "fail keys-everywhere" "rule op=pr-in sa=0 port=3 skip=2 count=1 data=4:00000000"
 
 # A port that carries no data is no fault of the array.
 SLOW=${SLOW/port=1/port=2} lie standby "note paths" "port 1 2"
@@ -173,6 +176,9 @@ check "kept: silent aborts, and no APTPL" grep -q $'aborts-silent\tno-aptpl$' "$
 check "slow reservation commands are timed" \
     grep -Eq '^note: fence-cost: .*REGISTER [0-9]{3}.* continues' "$DIR/slow-keys.said"
 check "and it is noticed if all hosts wait" grep -q '^note: fence-cost: .*all hosts waits' "$DIR/serial.said"
+check "the advice for silent aborts outlasts a reset" grep -q 'sdparm .*--save' "$DIR/many.said"
+check "SPDK's missing setting is named" grep -q ptpl_file "$DIR/spdk.said"
+check "wrong keys after a PREEMPT are named" grep -q 'wrong keys after a PREEMPT' "$DIR/wrong-victim.said"
 check "an incomplete test names its cause" grep -q '^prove: the rule paths was not tested' "$DIR/unavailable.said"
 check "and the next command" grep -q '^prove: next: .*detourctl prove iscsi:' "$DIR/unavailable.said"
 check "nothing is kept of an incomplete test" test ! -e "$DIR/unavailable.state/arrays"
