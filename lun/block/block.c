@@ -577,7 +577,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->topology = b->facts.topology;
     st->max_io = BUFFERS_MAX;
     st->readonly = b->readonly;
-    st->can_trim = b->facts.can_trim;
+    st->can_trim = b->facts.can_trim && !block_bulk_unguarded_locked(b);
     st->can_zero = true;
     st->write_cache = !b->device || b->facts.write_cache;
     st->no_disks = b->device && b->facts.no_disks;

@@ -343,6 +343,10 @@ void block_worker_stop(struct block *b);
 
 /* ---- block_bulk.c ------------------------------------------------ */
 
+/* block_bulk_unguarded_locked - could a fenced host's UNMAP or WRITE SAME still
+ * change data (quirk_plain_only)?  Then neither is sent. */
+bool block_bulk_unguarded_locked(const struct block *b);
+
 /* block_bulk_pieces - how r, a trim or zero, is cut into calls.  No lock. */
 struct lun_pieces block_bulk_pieces(const struct block_request *r);
 

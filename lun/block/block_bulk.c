@@ -17,6 +17,7 @@
 
 #include "common/clock.h"
 #include "lun/block/block.h"
+#include "lun/disk/quirk.h"
 #include "lun/wall_clock.h"
 
 #define COMMANDS    24  /* in one call; open-iscsi queues 32 on a path */
@@ -123,6 +124,22 @@ block_bulk_await_turn(const struct block *b)
     return true;
 }
 
+/* A multipath device that has had no disk yet may turn out to be such a target. */
+bool
+block_bulk_unguarded_locked(const struct block *b)
+{
+    const struct device_facts *f = &b->facts;
+
+    return !b->drains &&
+           (f->array.vendor[0] ? quirk_is_tgt(&f->array) : f->no_disks);
+}
+
+static bool
+is_unguarded(struct block *b)
+{
+    return LOCKED(&b->lock, block_bulk_unguarded_locked(b));
+}
+
 /* Linux lowers the limits when the array refuses a command, without an event.
  */
 static uint64_t
@@ -131,7 +148,7 @@ call_limit(const struct block_request *r)
     const char *name = r->device->name;
     uint64_t command;
 
-    if (r->io.count <= LUN_BULK_SMALL)
+    if (r->io.count <= LUN_BULK_SMALL || is_unguarded(r->q->b))
         return LUN_BULK_SMALL;
     if (r->device->file) /* writes wait for the file's lock meanwhile */
         return BUFFERS_MAX;
@@ -270,6 +287,8 @@ block_bulk_call(const struct block_request *r, uint64_t count, bool blocked)
     int64_t ticket = 0;
     int err;
 
+    if (is_unguarded(b))
+        return trims ? 0 : block_bulk_write_zeroes(r, count);
     if (blocked && trims && discard_without_lock(r, count, &err))
         return err;
     if (blocked && !trims &&

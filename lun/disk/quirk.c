@@ -85,7 +85,16 @@ quirk_nvme_no_abort(const struct lun_array *names)
 }
 
 bool
+quirk_is_tgt(const struct lun_array *names)
+{
+    return strcmp(names->vendor, "IET") == 0 &&
+           strcmp(names->product, "VIRTUAL-DISK") == 0;
+}
+
+bool
 quirk_plain_only(const uint8_t *inquiry, size_t len)
 {
-    return is_named(inquiry, len, "IET     VIRTUAL-DISK    ");
+    struct lun_array a = kept_names(inquiry, len);
+
+    return quirk_is_tgt(&a);
 }

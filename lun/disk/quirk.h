@@ -121,4 +121,7 @@ bool quirk_is_scst(const char *vendor);
  */
 bool quirk_plain_only(const uint8_t *inquiry, size_t len);
 
+/* quirk_is_tgt - the same, by names as kept_names has them. */
+bool quirk_is_tgt(const struct lun_array *names);
+
 #endif

@@ -5,6 +5,7 @@
 #include "common/bytes.h"
 #include "common/link/rival.h"
 #include "common/scoped.h"
+#include "lun/disk/device.h"
 #include "lun/disk/pr_wire.h"
 #include "tests/unit/lun/block/fake_pr.h"
 
@@ -18,7 +19,7 @@ static struct {
     bool no_aptpl, abort_fails;
     bool asks;  /* a fence may ask host a about its own */
     bool rival; /* its abort comes first, and fails */
-    unsigned without_aptpl, aborts_sent;
+    unsigned without_aptpl, aborts_sent, bulk_calls;
 } target;
 
 static _Atomic uint64_t skipped_ms;
@@ -39,6 +40,32 @@ uint64_t
 __wrap_clock_real_ms(void)
 {
     return __real_clock_real_ms() + skipped_ms;
+}
+
+struct device *__real_device_open(const char *path, bool readonly,
+                                  unsigned host);
+struct device *__wrap_device_open(const char *path, bool readonly,
+                                  unsigned host);
+
+struct device *
+__wrap_device_open(const char *path, bool readonly, unsigned host)
+{
+    struct device *d = __real_device_open(path, readonly, host);
+
+    if (d)
+        d->facts.array = target.names;
+    return d;
+}
+
+int __real_fallocate(int fd, int mode, off_t at, off_t count);
+int __wrap_fallocate(int fd, int mode, off_t at, off_t count);
+
+/* On a disk, this sends WRITE SAME. */
+int
+__wrap_fallocate(int fd, int mode, off_t at, off_t count)
+{
+    target.bulk_calls++;
+    return __real_fallocate(fd, mode, at, count);
 }
 
 static int
@@ -259,6 +286,43 @@ test_hosts_register_without_aptpl_if_it_is_refused(void **state)
     assert_int_equal(fake.keys[2], status_of(b).key);
 }
 
+static int
+change(enum lun_op op)
+{
+    struct lun_queue *q = lun_queue_create(c);
+    struct lun_io *io = request(q, op, 0, 4096, 7);
+    int err;
+
+    io->registration_no = status_of(c).registration_no;
+    lun_submit(q, io);
+    assert_int_equal(lun_reap(q, &io, 1, soon()), 1);
+    err = io->error;
+    lun_io_put(io);
+    lun_queue_destroy(q);
+    return err;
+}
+
+static void
+test_tgt_gets_only_writes_that_a_fence_stops(void **state)
+{
+    SCOPED_FD fd = -1;
+    char last;
+
+    (void)state;
+    lun_destroy(c, soon());
+    target.names = (struct lun_array){"IET", "VIRTUAL-DISK", "0001"};
+    c = host(3);
+    start();
+    target.bulk_calls = 0;
+    assert_int_equal(change(LUN_WRITE), 0);
+    assert_int_equal(change(LUN_ZERO), 0);
+    assert_int_equal(target.bulk_calls, 0);
+    fd = open(fixture_path("disk3"), O_RDONLY | O_CLOEXEC);
+    assert_int_equal(pread(fd, &last, 1, 4095), 1);
+    assert_int_equal(last, 0);
+    assert_int_equal(change(LUN_TRIM), -EOPNOTSUPP);
+}
+
 static void
 test_passing_error_does_not_turn_aptpl_off(void **state)
 {
@@ -359,6 +423,7 @@ main(void)
         test(test_second_peer_waits_for_the_first_and_needs_no_reset),
         test(test_rivals_fence_does_not_cover_a_later_key),
         test(test_hosts_register_without_aptpl_if_it_is_refused),
+        test(test_tgt_gets_only_writes_that_a_fence_stops),
         test(test_passing_error_does_not_turn_aptpl_off),
         test(test_failed_abort_is_no_fence_until_a_new_key_is_aborted),
         test(test_slow_abort_counts_on_nvme),
