@@ -77,7 +77,8 @@ static const struct {
 
 static const char *running; /* the rule */
 
-/* An NVMe target completes every command. */
+/* An NVMe target completes every command.  Answers after a LUN RESET alone do not
+ * count, because hosts would take such a fence for cheap. */
 static unsigned
 seen(const struct trial *t)
 {
@@ -85,7 +86,9 @@ seen(const struct trial *t)
 
     if (t->dropped > 0)
         return bits | KEPT_ABORT_SILENT;
-    return t->aborted > 0 || t->nvme ? bits | KEPT_ABORT_ANSWERED : bits;
+    if (t->nvme || (t->aborted > 0 && t->aborts_passed > 0))
+        return bits | KEPT_ABORT_ANSWERED;
+    return bits;
 }
 
 void

@@ -119,6 +119,7 @@ lie abort-none "note abort-holder note abort-other skip path-fence" \
     "rule op=write lba=16512-20607 count=32 hold=before for=1300"
 lie abort-holder "note abort-other skip path-fence" "rule op=pr-out sa=5 abort=holder"
 lie abort-late "note abort-holder note abort-other skip path-fence" "rule op=pr-out sa=5 abort=late"
+lie abort-refused "note abort-holder note abort-other skip path-fence" "rule op=pr-out sa=5 sense=5/24/00"
 lie reset-none "note abort-holder note abort-other fail reset skip path-fence" \
     "rule op=pr-out sa=5 sense=5/24/00" "rule op=reset abort=none"
 # The array ends the working path's writes too.
@@ -172,6 +173,7 @@ is "kept: of one that takes LUN RESETs" "$(kept abort-none)" $'DETOUR\tfit+reset
 is "kept: of one that is not fit" "$(kept reset-none)" $'DETOUR\tunfit'
 is "kept: of one with a standby port" "$(kept standby)" $'DETOUR\tfit\tpath-fence'
 check "kept: that aborts are answered" grep -q 'aborts-answered$' "$DIR/none.state/arrays"
+is "kept: but not if each fence takes a reset" "$(grep -c aborts-answered "$DIR/abort-refused.state/arrays")" 0
 check "kept: silent aborts, and no APTPL" grep -q $'aborts-silent\tno-aptpl$' "$DIR/many.state/arrays"
 check "slow reservation commands are timed" \
     grep -Eq '^note: fence-cost: .*REGISTER [0-9]{3}.* continues' "$DIR/slow-keys.said"
