@@ -5,8 +5,9 @@
 # The hosts live in the lab's namespaces.  Each of the lab's two portals relays its TCP
 # connections to an agent in the caller's network, which connects to the given address.
 
-# The timers of docs/san.md and detour's own defaults, but no flap damping.
-KERNEL_POLLING='' LAB_FAST_IO_FAIL=5 LAB_LUN_CONFIG='switch_limit = 0'
+# The timers of docs/san.md and detour's own defaults, but each fault counts as the first:
+# no flap damping, and a hold-down that does not grow.
+KERNEL_POLLING='' LAB_FAST_IO_FAIL=5 LAB_LUN_CONFIG=$'switch_limit = 0\nfailback_max = 10s'
 PATIENCE_MS=150000 LAB_START_MS=60000
 USED_MIB=32 # nothing is written beyond
 

@@ -38,11 +38,15 @@ step_one_port() {
     heal_path san 1
 }
 
+# On a busy machine, a may be between two peers at any given moment.
 step_all_paths() {
-    local h
+    local h outage
     for h in "${VICTIMS[@]}"; do black_hole "$h"; done
-    nap ${OUTAGE_S}000
-    [[ ${VICTIMS[0]} == plain ]] || check "a has failed over" route_is a 'redirected*'
+    sleep $OUTAGE_S &
+    outage=$!
+    nap $((OUTAGE_S - 5))000
+    [[ ${VICTIMS[0]} == plain ]] || check "a has failed over" within 5000 route_is a 'redirected*'
+    wait $outage
     for h in "${VICTIMS[@]}"; do heal_paths "$h"; done
 }
 
