@@ -305,12 +305,29 @@ struct asked {
     int rc;
 };
 
+/* The keeper asks this whenever it finds a write in flight. */
+static unsigned
+never_silent(const struct session_member *m)
+{
+    (void)m;
+    return 0;
+}
+
+static bool
+never_at_rest(const struct session_member *m)
+{
+    (void)m;
+    return false;
+}
+
 static void *
 ask(void *opaque)
 {
     struct asked *a = opaque;
 
     a->peer->member.order = told;
+    a->peer->member.silent_ms = never_silent;
+    a->peer->member.at_rest = never_at_rest;
     a->request = (struct share_request){
         .peer = &hosts[1],
         .name = &a->name,
