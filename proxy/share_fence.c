@@ -49,13 +49,19 @@ share_fence_host(struct share *s, unsigned number, uint64_t deadline_ms)
 
 /* ---- the thread --------------------------------------------------------- */
 
+/* They have a key, or a fence here may have left their writes running. */
 static uint64_t
-members_with_keys(struct share *s)
+unfenced_members(struct share *s)
 {
     uint64_t set = 0;
 
-    for (size_t i = 0; i < s->config->nhosts; i++)
-        set |= (uint64_t)has_key(s, s->config->hosts[i]->number) << i;
+    for (size_t i = 0; i < s->config->nhosts; i++) {
+        uint64_t began_ms = LOCKED(&s->lock, s->unfinished_ms[i]);
+
+        if (has_key(s, s->config->hosts[i]->number) ||
+            (began_ms && clock_ms() < began_ms + SHARE_FENCE_MS))
+            set |= UINT64_C(1) << i;
+    }
     return set;
 }
 
@@ -76,7 +82,7 @@ try_fence(struct share *s, uint64_t *left, uint64_t *due)
     int err = lun_fence_lost_keys(s->lun, try_deadline_ms(s));
 
     if (!err)
-        *due |= *left & members_with_keys(s);
+        *due |= *left & unfenced_members(s);
     for (size_t i = 0; !err && i < s->config->nhosts; i++) {
         const struct config_host *h = s->config->hosts[i];
 
@@ -116,7 +122,7 @@ run(void *opaque)
     struct share *s = opaque;
     struct share_fence *f = LOCKED(&s->lock, s->fencing);
     uint64_t left = f->hosts;
-    uint64_t due = f->keyless ? left : left & members_with_keys(s);
+    uint64_t due = f->keyless ? left : left & unfenced_members(s);
     int err;
 
     do
