@@ -178,10 +178,10 @@ struct lun_status {
     bool readonly;       /* device or options say so */
     struct topology topology; /* as reported, unchecked */
     bool can_trim, can_zero;
-    bool write_cache;       /* volatile: a write is lost until it is flushed */
-    bool wrong_id;          /* expected_id differs: nothing is served */
+    bool write_cache; /* volatile: a write is lost until it is flushed */
+    bool wrong_id;    /* expected_id differs: nothing is served */
     struct lun_array array;
-    bool logged_in;         /* iscsi: the array has ever accepted a login */
+    bool logged_in; /* iscsi: the array has ever accepted a login */
 
     unsigned paths_good, paths_known;
     bool no_disks;      /* the kernel has removed every path of the device */
@@ -209,6 +209,8 @@ struct lun_status {
      * have delayed other commands.  For one in flight it is LUN_BULK_PATIENCE_MS
      * after its start.  0: never. */
     uint64_t bulk_ms;
+    /* block: when a path last reported a unit attention, as after a LUN RESET */
+    uint64_t attention_ms;
 };
 
 /* lun_has_write_cache - status.write_cache alone, without a lock. */
@@ -540,6 +542,10 @@ struct lun_keys {
  * threads: any
  */
 bool lun_get_keys(struct lun *l, struct lun_keys *k);
+
+/* lun_is_refilling - by those answers, are all hosts registering again after a loss
+ * of the keys? */
+bool lun_is_refilling(struct lun *l);
 
 /* lun_is_witness - does key, while it is on the LUN, prove that no LUN RESET is due
  * for lost keys?  See lun/keys/witness.h.

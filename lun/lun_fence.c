@@ -148,6 +148,13 @@ lun_get_keys(struct lun *l, struct lun_keys *k)
     return k->answered_ms != 0;
 }
 
+bool
+lun_is_refilling(struct lun *l)
+{
+    return LOCKED(&l->keys_lock,
+                  fence_is_refilling(&l->known_keys, clock_ms()));
+}
+
 void
 lun_was_reset(struct lun *l, uint64_t key)
 {

@@ -400,16 +400,21 @@ block_pr_is_lio(struct block *b, const char *path)
     return send_and_wait(b, path, &(struct args){.send = is_lio}) == 1;
 }
 
+/* After a loss of keys, every process of the cluster gets here, for each path. */
 static int
 reserve(const struct disk *disk, struct args *a)
 {
+    if (disk_read_keys(disk, &a->state, false) == 0 && a->state.reserved)
+        return -EBADE;
     return disk_command(disk, DISK_RESERVE, a->own, 0);
 }
 
 int
 block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms)
 {
-    return ask(b, reserve, key, 0, deadline_ms);
+    struct args a = {.send = reserve, .own = key, .patient = true};
+
+    return send_once(b, &a, deadline_ms);
 }
 
 static int

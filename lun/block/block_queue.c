@@ -289,7 +289,7 @@ note_given_up(const struct block_request *r, int error)
 {
     if (!r->q->b->drains && lun_op_writes(r->io.op) && error < 0 &&
         (lun_error_class(error) == LUN_CLASS_PATH ||
-         (error == -EBADE && block_unwanted(r))))
+         (error == -EBADE && (r->has_copy || block_unwanted(r)))))
         key_owner_note(r->q->b->key,
                        (struct key_event){.kind = KEY_EV_WRITE_FAILED,
                                           .no = r->io.registration_no});
@@ -350,7 +350,8 @@ give_locked(struct block_request *r,
 static bool
 hold_locked(struct block_request *r, int error)
 {
-    if (!r->sent_ms || clock_real_ms() < r->sent_ms + PATH_FENCE_SLOW_MS ||
+    if (!r->sent_ms || (error != -EBADE && !r->q->b->path_fence.wanted) ||
+        clock_real_ms() < r->sent_ms + PATH_FENCE_SLOW_MS ||
         lun_error_class(error) == LUN_CLASS_PATH || !rule_kept(RULE_PATH_FENCE))
         return false;
     r->sent_ms = 0;
@@ -598,8 +599,7 @@ block_submit(void *opaque, struct lun_io *io)
     r->q = q;
     r->done = 0;
     r->has_copy = false;
-    r->sent_ms =
-        lun_op_writes(io->op) && q->b->path_fence.wanted ? clock_real_ms() : 0;
+    r->sent_ms = lun_op_writes(io->op) && !q->b->drains ? clock_real_ms() : 0;
     lun_tally_begin(io);
     q->b->inflight++;
     pthread_mutex_lock(&q->lock);

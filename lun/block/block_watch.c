@@ -28,8 +28,8 @@
 #include "lun/disk/multipathd.h"
 #include "lun/disk/uevent.h"
 
-#define LOOK_MS   250   /* sysfs; the map too while it is to queue no more */
-#define MAP_MS    1000  /* the map's table */
+#define LOOK_MS   250  /* sysfs; the map too while it is to queue no more */
+#define MAP_MS    1000 /* the map's table */
 #define QUIET_MS  5000 /* the same while events arrive and all paths are good */
 #define SHOW_MS   10000 /* what multipathd shows; at once when paths change */
 #define STALE_MS  3000  /* what was read of a map that hangs counts so long */
@@ -571,8 +571,11 @@ block_paths_are_down(void *opaque)
             path_set_find(&b->paths, seen.paths[i].name);
 
         if (seen.paths[i].state == LUN_PATH_GOOD &&
-            (!last || last->state != LUN_PATH_FAILED))
+            (!last || !last->given_up)) {
+            if (last && last->state == LUN_PATH_FAILED)
+                block_watch_kick(b);
             return false;
+        }
     }
     block_watch_kick(b);
     return seen.n > 0;

@@ -111,16 +111,14 @@ fence_failed_paths(struct block *b, uint64_t deadline_ms)
     return err;
 }
 
-/* A write that has conflicted is sent again by us, so it cannot pass unfenced. */
+/* A write that has conflicted is sent again by us, so it cannot pass unfenced.  The
+ * fence that has taken its key may not have completed. */
 static void
 release(struct block *b, struct block_list *held, int fence_error)
 {
     for (struct block_request *r; (r = block_list_take(held));) {
-        r->has_copy = fence_error && r->io.error == -EBADE;
-        if (r->has_copy)
-            key_owner_note(b->key,
-                           (struct key_event){.kind = KEY_EV_REPEAT_CONFLICTED,
-                                              .no = r->io.registration_no});
+        r->has_copy = r->io.error == -EBADE &&
+                      (fence_error || key_owner_has_lost_path(b->key));
         block_queue_returned(r, r->io.error);
     }
 }

@@ -4,7 +4,7 @@
  * dm-multipath repeats a failed path's write on another path, and the array may
  * still hold the first copy.  So a write that was slow completes only after the
  * key's owner has fenced the failed paths (lun/block/key/machine_paths.c), or
- * has taken too long. */
+ * has taken too long.  A slow write that conflicts comes here with any setting. */
 #ifndef DETOUR_LUN_BLOCK_PATH_FENCE_H
 #define DETOUR_LUN_BLOCK_PATH_FENCE_H
 

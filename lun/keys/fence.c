@@ -12,6 +12,9 @@
 #define WAIT_MS      20
 #define WAIT_MOST_MS 200
 
+/* The longest gap between two changes of the keys while all hosts register. */
+#define REFILL_MS 4000
+
 /* In place of a host number, for the keys of other clusters and programs. */
 #define FOREIGN (KEY_HOST_MAX + 1)
 
@@ -75,6 +78,24 @@ has_lost_a_key(const struct fence_memory *m, unsigned host,
     return false;
 }
 
+/* The registrations that only one of two readings has. */
+static void
+compare(const struct lun_keys *before, const struct lun_keys *now,
+        struct lun_keys *gone, struct lun_keys *added)
+{
+    gone->n = before->n;
+    memcpy(gone->keys, before->keys, before->n * sizeof *before->keys);
+    added->n = 0;
+    for (size_t i = 0; i < now->n; i++) {
+        size_t at = key_find(gone->keys, gone->n, now->keys[i]);
+
+        if (at < gone->n)
+            gone->keys[at] = gone->keys[--gone->n];
+        else
+            added->keys[added->n++] = now->keys[i];
+    }
+}
+
 /* The fewest commands that lead from one reading to the other: a REGISTER for
  * each new registration, and a PREEMPT for each key that no REGISTER of its
  * host can have replaced. */
@@ -82,18 +103,10 @@ static size_t
 fewest_commands(const struct fence_memory *m, const struct lun_keys *before,
                 const struct lun_keys *now)
 {
-    struct lun_keys gone = *before;
-    struct lun_keys added = {.n = 0};
+    struct lun_keys gone, added;
     size_t preempts = 0, uncounted = 0;
 
-    for (size_t i = 0; i < now->n; i++) {
-        size_t at = key_find(gone.keys, gone.n, now->keys[i]);
-
-        if (at < gone.n)
-            gone.keys[at] = gone.keys[--gone.n];
-        else
-            added.keys[added.n++] = now->keys[i];
-    }
+    compare(before, now, &gone, &added);
     for (size_t i = 0; i < gone.n; i++) {
         if (is_repetition(&gone, i))
             continue;
@@ -153,39 +166,29 @@ recently_missed(const struct fence_missing *x, const struct lun_keys *now)
     return recent ? x->n : 0;
 }
 
+/* A guess keeps resets rare, and docs/guarantees.md lists the gap: each new
+ * registration of a host is taken to replace one that it has lost.  One that was on
+ * a dead path is not replaced, and its abort may still be waiting. */
 static void
-count_lost_keys(struct fence_memory *m, const struct lun_keys *now)
+count_missing(struct fence_memory *m, const struct lun_keys *now)
 {
-    for (size_t i = 0; i < m->keys.n; i++) {
-        unsigned host = host_of(m, m->keys.keys[i]);
+    struct lun_keys gone, added;
 
-        if (host == FOREIGN || !is_only_in(&m->keys, i, now))
+    compare(&m->keys, now, &gone, &added);
+    if (added.n > 0 || now->reserved != m->keys.reserved)
+        m->refill_ms = now->answered_ms + REFILL_MS;
+    for (size_t i = 0; i < gone.n; i++) {
+        unsigned host = host_of(m, gone.keys[i]);
+
+        if (host == FOREIGN)
             continue;
         m->missing[host].n = recently_missed(&m->missing[host], now) + 1;
         m->missing[host].seen_s = (uint32_t)(now->answered_ms / 1000);
     }
-}
+    for (size_t i = 0; i < added.n; i++) {
+        unsigned host = host_of(m, added.keys[i]);
 
-/* A guess keeps resets rare, and docs/guarantees.md lists the gap: each
- * registration of a new key is taken to replace one lost key.
- *
- * A host with fewer registrations than before has not replaced them all.  It may
- * have preempted its own old key on a dead path, and that abort may still wait.
- */
-static void
-count_replaced_keys(struct fence_memory *m, const struct lun_keys *now)
-{
-    const struct lun_keys *before = &m->keys;
-
-    for (size_t i = 0; i < now->n; i++) {
-        unsigned host = host_of(m, now->keys[i]);
-        bool has_fewer;
-
-        if (host == FOREIGN || key_among(before->keys, before->n, now->keys[i]))
-            continue;
-        has_fewer =
-            registrations_of(m, host, now) < registrations_of(m, host, before);
-        if (m->missing[host].n > (has_fewer ? 1 : 0))
+        if (host != FOREIGN && m->missing[host].n > 0)
             m->missing[host].n--;
     }
 }
@@ -200,14 +203,19 @@ is_overtaken(const struct fence_memory *m, const struct lun_keys *keys)
            keys->asked_ms < m->keys.answered_ms;
 }
 
+bool
+fence_is_refilling(const struct fence_memory *m, uint64_t now_ms)
+{
+    return now_ms < m->refill_ms;
+}
+
 void
 fence_follow(struct fence_memory *m, const struct lun_keys *keys)
 {
     if (is_overtaken(m, keys))
         return;
     m->lapses += !keys->reserved || keys->generation < m->keys.generation;
-    count_lost_keys(m, keys);
-    count_replaced_keys(m, keys);
+    count_missing(m, keys);
     if (!keys->reserved || has_gap(m, &m->keys, keys)) {
         forget_own_commands(m);
         m->adopted = nobody;

@@ -34,8 +34,8 @@ struct fence_hosts {
  * other.  The time is Linux's timeout for a disk command. */
 #define FENCE_MISSING_MS 30000
 
-/* Keys that a host has lost and not replaced.  An iscsi:// host has several
- * keys, and preempting one aborts nothing that was sent under another. */
+/* Registrations that a host has lost and not replaced.  Preempting its other ones
+ * aborts nothing that was sent under those. */
 struct fence_missing {
     uint32_t n;
     uint32_t seen_s; /* when the last was missed */
@@ -53,6 +53,7 @@ struct fence_memory {
     struct fence_hosts fenced;    /* and without a key ever since */
     struct fence_hosts adopted;   /* likewise, by another process */
     struct fence_hosts resetting; /* without a key since reset_no was chosen */
+    uint64_t refill_ms;           /* see fence_is_refilling */
     unsigned lapses; /* times that reservation or PRGENERATION were lost */
     unsigned reset_no;
     bool reset_counts;  /* no gap or other nexus since then */
@@ -104,6 +105,10 @@ struct fence {
 /* fence_follow - take note of a reading, whoever asked for it.  One that a
  * newer reading has overtaken is ignored. */
 void fence_follow(struct fence_memory *m, const struct lun_keys *keys);
+
+/* fence_is_refilling - has the LUN just gained a key, or lost or gained its
+ * reservation? */
+bool fence_is_refilling(const struct fence_memory *m, uint64_t now_ms);
 
 /* fence_next - the next step.  Every step but FENCE_DONE is followed by
  * another reading.

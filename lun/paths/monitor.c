@@ -42,6 +42,8 @@
 #define EVIDENCE_BURST 6
 /* Where paths cannot be read singly, this many probes in a row stand for that. */
 #define SAMPLE_PROBES 4
+/* A reset is reported this soon after the commands that it has dropped. */
+#define ATTENTION_MS 2000
 
 struct monitor {
     /* fixed after monitor_start */
@@ -65,6 +67,8 @@ struct monitor {
     unsigned paths_before;   /* good ones, before the recent failures */
     uint64_t path_failed_ms; /* when a path was last seen to fail */
     uint64_t proven_ms;      /* when the last probe left that succeeded */
+    uint64_t dropped_ms;     /* a reset may have dropped older requests */
+    uint64_t resumed_ms;     /* when this process last ended a pause */
     bool given_up;           /* lun/ was told that the own paths are */
     struct slow slow;
     uint64_t unusable_ms;      /* the last time it was found not to be usable */
@@ -73,6 +77,7 @@ struct monitor {
     pthread_mutex_t lock;
     /* guarded by lock */
     struct monitor_status published;
+    uint64_t paused_ms; /* all pauses until then; the watch thread sets it */
     bool check_now;
     pthread_cond_t check_wake;
 };
@@ -197,7 +202,8 @@ judge(struct monitor *m, const struct prober_result *done)
         .wrong_id = lun->wrong_id,
         .probe_done = done != NULL,
         .probe_sent_ms = counts_from_ms(m, prober_oldest_ms(&m->prober)),
-        .io_sent_ms = m->requests.oldest_ms,
+        .io_sent_ms =
+            m->requests.oldest_ms > m->dropped_ms ? m->requests.oldest_ms : 0,
         .io_done_ms = m->requests.answered_ms,
         .path_answer_ms = lun->path_fence ? m->survey.answer_ms : 0,
         .io_path_error = atomic_exchange(&m->path_error, 0) != 0,
@@ -243,14 +249,16 @@ lun_differs(const struct lun_status *a, const struct lun_status *b)
 
 /* How long a probe holds back the next one.  It may be stuck in one of several
  * paths, which is about to fail: then another path answers the next one before
- * this one is overdue, and the LUN is not taken for lost. */
+ * this one is overdue, and the LUN is not taken for lost.  Nor is it because of one
+ * slow command. */
 static unsigned
 patience_ms(const struct monitor *m)
 {
     const struct lun_status *l = &m->now.lun;
 
-    return l->paths_watched && l->paths_good > 1 ? m->opt.probe_timeout_ms / 2
-                                                 : m->opt.probe_timeout_ms;
+    return l->paths_watched && l->paths_good > 1
+               ? m->opt.probe_timeout_ms / 2
+               : m->opt.probe_timeout_ms - m->opt.probe_timeout_ms / 16;
 }
 
 /* A probe goes out at its time, unless one is under way that may still be
@@ -335,6 +343,31 @@ abandon_stranded_probe(struct monitor *m)
         prober_abandon(&m->prober, newest);
 }
 
+static bool
+may_be_dropped(const struct monitor *m, uint64_t sent_ms)
+{
+    uint64_t attention_ms = m->now.lun.attention_ms;
+
+    return sent_ms && sent_ms <= attention_ms &&
+           attention_ms < sent_ms + ATTENTION_MS;
+}
+
+/* With TAS = 0, a LUN RESET drops the commands of every host.  If that caused
+ * failovers, their fences could reset the LUN again. */
+static void
+excuse_dropped_commands(struct monitor *m)
+{
+    uint64_t probe_ms = prober_oldest_ms(&m->prober);
+    uint64_t request_ms = m->requests.oldest_ms;
+
+    if (may_be_dropped(m, request_ms) ||
+        (request_ms && request_ms <= m->dropped_ms))
+        m->dropped_ms = m->now.lun.attention_ms;
+    if (may_be_dropped(m, probe_ms) &&
+        clock_ms() >= probe_ms + m->opt.probe_timeout_ms / 2)
+        prober_abandon(&m->prober, probe_ms);
+}
+
 /* hurry: something happened. */
 static void
 send_probe(struct monitor *m, bool hurry)
@@ -413,6 +446,21 @@ wait_for_probe(struct monitor *m, struct prober_result *r)
     return prober_collect(&m->prober, r, look ? 0 : next_wake_ms(m));
 }
 
+static uint64_t
+total_pauses_ms(void)
+{
+    uint64_t now_ms = clock_ms();
+
+    return clock_real_ms() - now_ms;
+}
+
+/* Our clock skips a pause, so a probe from before it would look recent to a peer. */
+static bool
+has_paused(uint64_t paused_ms)
+{
+    return total_pauses_ms() >= paused_ms + CLOCK_BEAT_MS;
+}
+
 static void
 publish(struct monitor *m, bool recovered)
 {
@@ -422,6 +470,13 @@ publish(struct monitor *m, bool recovered)
     if (m->published.lun.registration != m->now.lun.registration)
         pthread_cond_signal(&m->check_wake);
     m->published = m->now;
+    if (has_paused(m->paused_ms)) {
+        m->paused_ms = total_pauses_ms();
+        m->resumed_ms = clock_ms();
+    }
+    for (size_t i = EVIDENCE_PROBED; i <= EVIDENCE_WHOLE; i++)
+        if (m->now.evidence_ms[i] <= m->resumed_ms)
+            m->published.evidence_ms[i] = 0;
     if (recovered) {
         m->check_now = true;
         pthread_cond_signal(&m->check_wake);
@@ -477,6 +532,7 @@ look(struct monitor *m, const struct prober_result *done)
         done = prober_collect(&m->prober, &r, 0) ? &r : NULL;
     }
     abandon_stranded_probe(m);
+    excuse_dropped_commands(m);
     survey_step(&m->survey, m->lun, oldest_command_ms(m), asked);
     judge_pace(m);
     news |= judge(m, NULL);
@@ -740,6 +796,10 @@ monitor_path_error(struct monitor *m, int error)
 void
 monitor_get(struct monitor *m, struct monitor_status *st)
 {
-    LOCKED(&m->lock, *st = m->published);
+    uint64_t paused_ms;
+
+    LOCKED(&m->lock, *st = m->published, paused_ms = m->paused_ms);
+    if (has_paused(paused_ms))
+        st->evidence_ms[EVIDENCE_PROBED] = 0;
     lun_get_status(m->lun, &st->lun);
 }

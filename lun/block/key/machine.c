@@ -170,9 +170,6 @@ hear_of_registration(struct key_machine *m, const struct key_event *ev)
     case KEY_EV_WRITE_UNFENCED:
         m->debt.path.overdue = m->debt.causes & KEY_OWES_PATH;
         break;
-    case KEY_EV_REPEAT_CONFLICTED:
-        owe(m, KEY_OWES_CONFLICT);
-        break;
     case KEY_EV_REJECTED:
         key_lose(m, CONFLICT);
         break;
@@ -299,6 +296,17 @@ bool
 key_machine_needs_lock(const struct key_machine *m)
 {
     return m->wish != KEY_WANTS_NOTHING || is_registering(m);
+}
+
+bool
+key_machine_has_lost_path(const struct key_machine *m,
+                          const struct key_table *paths)
+{
+    return m->no > m->debt.fenced_no &&
+           key_table_count(paths, KEY_LINK_BLOCKED) <
+               MAX(paths->n, m->debt.disks) &&
+           !key_table_covers(paths, &m->debt.carriers, m->key,
+                             KEY_LINK_BLOCKED);
 }
 
 void

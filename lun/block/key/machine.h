@@ -49,9 +49,6 @@ enum key_cause {
     KEY_OWES_OLD_KEY = KEY_OWES_WRITE | KEY_OWES_CRASH | KEY_OWES_BOOT,
 
     KEY_OWES_PATH = 8, /* dm-multipath may have repeated it on another path */
-    /* That repetition has conflicted.  It is a failed write, unless a fence of
-     * the whole host explains the conflict. */
-    KEY_OWES_CONFLICT = 16,
 };
 
 /* The fence that is owed. */
@@ -191,11 +188,10 @@ enum key_event_kind {
     KEY_EV_WRITE_FAILED,
     KEY_EV_WRITE_CONFLICTED,
     KEY_EV_WRITE_SLOW,
-    KEY_EV_WRITE_UNFENCED,    /* a slow write has stopped waiting */
-    KEY_EV_REPEAT_CONFLICTED, /* and it has ended with a conflict */
-    KEY_EV_REJECTED,          /* a reservation command has conflicted */
-    KEY_EV_EPOCH,             /* key is the last epoch's */
-    KEY_EV_READING,           /* listing, paths */
+    KEY_EV_WRITE_UNFENCED, /* a slow write has stopped waiting */
+    KEY_EV_REJECTED,       /* a reservation command has conflicted */
+    KEY_EV_EPOCH,          /* key is the last epoch's */
+    KEY_EV_READING,        /* listing, paths */
 
     KEY_EV_PEER_FENCE,  /* news */
     KEY_EV_BOOT_FENCED, /* by another process */
@@ -224,6 +220,11 @@ void key_machine_step(struct key_machine *m, const struct key_result *r);
 
 /* key_machine_needs_lock - must the host's lock be left as it is? */
 bool key_machine_needs_lock(const struct key_machine *m);
+
+/* key_machine_has_lost_path - may a path that Linux has given up hold a write of
+ * the last registration?  paths: as they are now. */
+bool key_machine_has_lost_path(const struct key_machine *m,
+                               const struct key_table *paths);
 
 /* key_machine_status - fill the fields of st that are about the key, and count
  * an abandoned REGISTER among its orphans. */

@@ -132,8 +132,10 @@ begin_fence(struct key_machine *m, const struct key_step *s)
                                  KEY_LINK_BLOCKED) &&
                 !m->debt.path.failures;
 
-    if (!s->error)
-        done |= key_table_covers(&m->table, c, m->key, KEY_LINK_BLOCKED);
+    if (!s->error && key_table_covers(&m->table, c, m->key, KEY_LINK_BLOCKED)) {
+        m->debt.carriers = *c;
+        done = true;
+    }
     if (done)
         key_settle(m, KEY_OWES_PATH);
     if (done || s->error == -ETIMEDOUT) {

@@ -32,6 +32,9 @@
 #define SEARCH_AGAIN_MOST_MS 16000
 #define FAIL_AGAIN_MS        30000
 
+/* Then the keys are read again: another host may have been ahead in the queue. */
+#define RESERVE_MS 2000
+
 /* The least time for a new fence, and the most for any reading. */
 #define FIRST_FENCE_MS  3000
 #define READING_MOST_MS 120000
@@ -127,10 +130,6 @@ reading(struct key_machine *m, const struct key_step *s)
         return;
     }
     m->listing = s->r->listing;
-    if ((m->debt.causes & KEY_OWES_CONFLICT) && key_stands(l, m->key))
-        key_machine_event(
-            m, &(struct key_event){.kind = KEY_EV_WRITE_FAILED, .no = m->no});
-    key_settle(m, KEY_OWES_CONFLICT);
     if (l->reserved && !l->usable)
         finish(m, s, -EBUSY);
     else if (is_usable(m))
@@ -174,9 +173,12 @@ reserving(struct key_machine *m, const struct key_step *s)
         m->spent = m->listing.key;
     if (s->done && !s->error && !s->r->unreserved)
         m->listing.reserved = true;
-    if (!s->done)
+    if (!s->done) {
         act(m, KEY_DO_RESERVE, 0);
-    else if (!s->error)
+        m->action.deadline_ms = MIN(m->deadline_ms, s->r->now_ms + RESERVE_MS);
+        return;
+    }
+    if (!s->error)
         key_enter(m, KEY_VERIFYING);
     else if (s->error == -EKEYREJECTED && !m->run.made)
         key_enter(m, KEY_DRAINING);
@@ -287,14 +289,14 @@ registering(struct key_machine *m, const struct key_step *s)
 
 /* ---- adopting the key ---------------------------------------------------- */
 
-/* Another process has registered the paths that were up.  If it has missed one,
- * a write will conflict there, unless that path has an older key.  A port that
- * refuses is left alone, or the processes would replace each other's keys. */
+/* Another process has registered the paths that were up.  If it may have missed
+ * one, the next check asks them all.  A port that refuses is left alone, or the
+ * processes would replace each other's keys. */
 static void
 assume_table(struct key_machine *m)
 {
     const struct key_listing *l = &m->listing;
-    bool mixed = l->with_key < MIN(l->total, paths_up(m));
+    bool mixed = l->with_key < paths_up(m);
 
     m->table.key = l->key;
     for (size_t i = 0; i < m->table.n; i++) {

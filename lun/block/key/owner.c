@@ -252,6 +252,15 @@ key_owner_close(struct key_owner *k)
 
 /* ---- status -------------------------------------------------------------- */
 
+bool
+key_owner_has_lost_path(struct key_owner *k)
+{
+    struct key_table paths;
+
+    key_sample_paths(k->b, &paths);
+    return LOCKED(&k->lock, key_machine_has_lost_path(&k->m, &paths));
+}
+
 struct key_view
 key_owner_view(struct key_owner *k)
 {

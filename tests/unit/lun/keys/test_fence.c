@@ -301,9 +301,26 @@ test_late_older_reading_does_not_hide_a_missing_key(void **state)
     assert_int_equal(next(), FENCE_RESET);
 }
 
-/* A kernel host, which comes back on one of its two paths. */
+/* A kernel host, which comes back on both of its paths, one after the other. */
 static void
 test_key_that_was_replaced_costs_no_reset(void **state)
+{
+    uint64_t key;
+
+    (void)state;
+    register_key(first_of_h);
+    check_keys();
+    remove_key(first_of_h);
+    check_keys();
+    key = new_key(H);
+    check_keys();
+    register_key(key);
+    assert_int_equal(resets_to_fence(H), 0);
+}
+
+/* Another peer's abort may still be waiting for the dead path. */
+static void
+test_key_that_was_replaced_on_one_path_costs_a_reset(void **state)
 {
     (void)state;
     register_key(first_of_h);
@@ -311,7 +328,7 @@ test_key_that_was_replaced_costs_no_reset(void **state)
     remove_key(first_of_h);
     check_keys();
     new_key(H);
-    assert_int_equal(resets_to_fence(H), 0);
+    assert_int_equal(resets_to_fence(H), 1);
 }
 
 /* A kernel host, whose dead path has kept an older key until it returned. */
@@ -828,6 +845,7 @@ main(void)
         test(test_MISSING_one_new_key_does_not_replace_two),
         test(test_late_older_reading_does_not_hide_a_missing_key),
         test(test_key_that_was_replaced_costs_no_reset),
+        test(test_key_that_was_replaced_on_one_path_costs_a_reset),
         test(test_one_key_on_all_paths_replaces_several),
         test(test_key_that_is_long_gone_costs_no_reset),
         test(test_GAP_key_that_comes_and_goes_takes_a_reset),
