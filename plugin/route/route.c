@@ -522,17 +522,31 @@ peers_wait_too(const struct scene *s, uint64_t waited_ms)
     return any;
 }
 
-/* At start our own paths get a little time before a peer is asked, unless a
- * predecessor left orphans at one.  They get more if the array is only slow and
- * that peer would have to fence this host. */
+static bool
+a_suspect_is_ready(const struct scene *s)
+{
+    for (int i = 0; i < (int)s->opt->npeers; i++)
+        if ((suspects_peers(s->view->suspects) & route_bit(i)) &&
+            s->view->peers[i].ready)
+            return true;
+    return false;
+}
+
+/* At start our own paths get a little time before a peer is asked.  They get more
+ * if the array is only slow and that peer would have to fence this host.  If a
+ * predecessor left orphans at a peer, that peer gets the time, because any other
+ * route would fence it. */
 static bool
 still_settling(const struct route *r, const struct scene *s)
 {
     const struct route_view *v = s->view;
     uint64_t age_ms = s->now_ms - r->started_ms;
 
-    if (r->home_ms || r->changes || v->local_usable ||
-        suspects_peers(v->suspects))
+    if (r->home_ms || r->changes)
+        return false;
+    if (suspects_peers(v->suspects))
+        return age_ms < s->opt->settle_ms && !a_suspect_is_ready(s);
+    if (v->local_usable)
         return false;
     if (!v->local_lost && age_ms < s->opt->settle_ms)
         return true;
@@ -557,6 +571,8 @@ step_queueing(struct route *r, const struct scene *s)
         return ROUTE_DO_NOTHING;
     if (s->now_ms >= r->retry_at_ms)
         begin_round(r);
+    if (s->view->local_registered && !r->was_registered)
+        r->tried_home = false; /* a late registration has completed */
     return next_route(
         r, s, r->changes == 0 ? NULL : "a route is available again",
         !r->manual && !r->latch.shut && !spare_is_asking(&r->spare, s->now_ms));
@@ -707,6 +723,7 @@ route_step(struct route *r, const struct route_options *opt,
     route_note_fault(r, &s);
     note_shared_lag(r, &s);
     act = steps[before](r, &s);
+    r->was_registered = view->local_registered;
     if (r->phase != before)
         r->entered[r->phase][s.ev->kind]++;
     return act;

@@ -101,12 +101,14 @@ struct route_view {
     unsigned local_orphans;   /* writes of ours that have not come back */
     bool local_registered;    /* we could write there at once */
     bool local_logged_in;     /* lun_status.logged_in */
-    bool local_failing;     /* lost, but the target answers: VERDICT_FAILING */
-    uint64_t local_wait_ms; /* verdict_wait_ms; 0 with local_lost: gone */
-    uint64_t local_lag_ms;  /* verdict_lag_ms */
+    bool local_failing;      /* lost, but the target answers: VERDICT_FAILING */
+    uint64_t local_wait_ms;  /* verdict_wait_ms; 0 with local_lost: gone */
+    uint64_t local_lag_ms;   /* verdict_lag_ms */
     uint64_t local_probe_ms; /* when the oldest probe in flight left, or 0 */
+    bool local_recovering;   /* damping/recovery.h */
+    bool local_dead_path;    /* Linux has given up a path, or blocks it */
     bool local_one_path;     /* one path is silent, and another one works */
-    uint64_t oldest_ms;     /* age of the oldest request in flight; 0: none */
+    uint64_t oldest_ms;      /* age of the oldest request in flight; 0: none */
     bool held; /* somebody met trouble on the route, and will tell of it */
     const struct route_peer *peers; /* options.npeers of them */
     const struct suspects *suspects;
@@ -175,6 +177,7 @@ struct route {
     uint64_t stalled_ms;  /* since when the route completes nothing; or 0 */
     struct spare spare;   /* may a peer that was lost be fenced yet? */
     uint64_t tried;       /* bit i: peer i was asked in this round */
+    bool was_registered;  /* at the last step */
     bool tried_home;      /* in this round */
     uint64_t retry_at_ms; /* QUEUEING: when the next round begins */
     struct fault_state fault;
@@ -184,9 +187,9 @@ struct route {
     enum route_event_kind deferred;
     char deferred_why[192];
     uint64_t fencing_ms; /* when the fencer first timed out */
-    uint64_t fencer_ms; /* until then, only the fencer is asked */
+    uint64_t fencer_ms;  /* until then, only the fencer is asked */
     int fencer; /* asked again before others: route_event.fencing; or ROUTE_SELF */
-    bool shared; /* the last failover followed an outage of that peer too */
+    bool shared;    /* the last failover followed an outage of that peer too */
     bool sent_away; /* an order caused it, so home_ms ignores its failback */
     uint64_t hold_down_ms;
     /* Since when the local paths have been late but steady, and the serving

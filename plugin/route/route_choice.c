@@ -27,7 +27,8 @@ route_note_fault(struct route *r, const struct scene *s)
     if (r->served_by == ROUTE_SELF) {
         wait_ms = v->local_wait_ms;
         hung_ms = v->local_probe_ms;
-        gone |= ev == ROUTE_EV_LOCAL_ERROR || (v->local_lost && !wait_ms);
+        gone |= ev == ROUTE_EV_LOCAL_ERROR || ev == ROUTE_EV_HOME_FAILED ||
+                (v->local_lost && !wait_ms);
     } else if (r->phase == ROUTE_REDIRECTED) {
         wait_ms = route_peer_wait_ms(r, s);
         if (v->peers[r->peer].stalled)
@@ -113,11 +114,14 @@ has_just_recovered(const struct route *r, const struct scene *s, int peer)
     bool recovering = r->served_by == ROUTE_SELF
                           ? s->view->local_usable || s->view->local_one_path
                           : s->view->peers[r->served_by].recovering;
+    bool needs_peer = s->view->suspects->fences && r->served_by == ROUTE_SELF &&
+                      !is_allowed(s, ROUTE_SELF);
 
     return peer != r->served_by && peer != r->fencer && !r->ordered &&
            (s->now_ms < r->fencer_ms ||
-            fault_in_grace(&r->fault, &r->outages[peer], recovering,
-                           s->now_ms));
+            (!needs_peer && (s->view->local_recovering ||
+                             fault_in_grace(&r->fault, &r->outages[peer],
+                                            recovering, s->now_ms))));
 }
 
 /* A peer that has carried our writes needs none: any other route would fence it.
@@ -251,10 +255,23 @@ route_is_last_resort(const struct route_options *opt,
     return view->local_failing && view->local_wait_ms >= opt->probe_timeout_ms;
 }
 
+/* Without the result of that fence, a dead path would cost a LUN RESET.  The peer is
+ * given up if it stays stalled while our own commands complete. */
+static bool
+awaits_fencer(const struct route *r, const struct scene *s)
+{
+    const struct route_view *v = s->view;
+
+    return r->fencer != ROUTE_SELF && s->now_ms < r->fencer_ms &&
+           v->local_dead_path &&
+           (!v->peers[r->fencer].stalled || !v->local_steady_ms ||
+            s->now_ms < v->local_steady_ms + ROUTE_FENCER_MS);
+}
+
 bool
 route_home_possible(const struct route *r, const struct scene *s)
 {
-    if (r->tried_home ||
+    if (r->tried_home || awaits_fencer(r, s) ||
         !(s->view->local_usable || route_is_last_resort(s->opt, s->view)))
         return false;
     if (r->served_by != ROUTE_SELF &&

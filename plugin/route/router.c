@@ -21,6 +21,7 @@
 #include "common/thread.h"
 #include "lun/paths/configured.h"
 #include "plugin/incident/incident.h"
+#include "plugin/route/damping/recovery.h"
 
 #define REST_MS 5000 /* between two looks without news, when all is well */
 
@@ -59,6 +60,17 @@ quick_ms(const struct verdict *v)
     return v->slow_ms > v->good_ms ? v->slow_ms : v->good_ms;
 }
 
+static bool
+is_recovering(struct router *r, const struct verdict *v)
+{
+    const struct route *t = &r->route;
+
+    return t->served_by == ROUTE_SELF &&
+           (recovery_of_path(r->lun, v, &r->down_ms) ||
+            (t->left && r->suspects.n == 0 && r->errand.in_line_ms &&
+             recovery_of_key(r->lun, r->monitor, r->errand.in_line_ms)));
+}
+
 static void
 look(struct router *r, struct route_view *view, struct route_peer *peers,
      struct monitor_status *m)
@@ -77,8 +89,14 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     peers_tend(r->peers, &want, router_peers_to_keep(r));
     peers_view(r->peers, &want, peers);
     slow = r->opt.lun->redirect_when_slow;
-    if (r->route.phase == ROUTE_REDIRECTED)
+    if (r->route.phase == ROUTE_REDIRECTED || m->one_path)
         gate_get_stats(&r->gate, &g);
+    /* The end of a request does not wake the monitor, so a peer can report the end
+     * of a shared fault first. */
+    if (r->route.phase == ROUTE_LOCAL && m->one_path &&
+        verdict_usable(&m->verdict) &&
+        g.oldest_inside_ms < r->opt.lun->timers.io_timeout / 2)
+        m->verdict.trouble_ms = 0;
     *view = (struct route_view){
         .local_usable =
             verdict_usable(&m->verdict) && m->lun.known && !m->lun.wrong_id,
@@ -94,6 +112,9 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .local_wait_ms = verdict_wait_ms(&m->verdict, clock_ms()),
         .local_lag_ms = verdict_lag_ms(&m->verdict, clock_ms()),
         .local_probe_ms = m->verdict.pending_ms,
+        .local_recovering = is_recovering(r, &m->verdict),
+        .local_dead_path = m->lun.paths_good < m->lun.paths_known ||
+                           m->verdict.paths_removed > 0,
         .local_one_path = m->one_path,
         .oldest_ms = g.oldest_inside_ms,
         .held = gate_is_held(&r->gate),

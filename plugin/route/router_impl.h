@@ -100,9 +100,10 @@ struct errand {
     bool sent; /* until its end was heard of: the rest is the thread's */
     const struct config_host *fence[SUSPECTS_MAX];
     size_t nfence;
-    bool insists;      /* no route serves meanwhile */
-    unsigned least_ms; /* for which it insists */
-    uint64_t due_ms;   /* on a LUN without latency it would be over by then */
+    uint64_t in_line_ms; /* for recovery_of_key; 0: it does not apply */
+    bool insists;        /* no route serves meanwhile */
+    unsigned least_ms;   /* for which it insists */
+    uint64_t due_ms;     /* on a LUN without latency it would be over by then */
     int error;
     const struct config_host *at; /* who could not be fenced */
     unsigned late_registers,
@@ -136,6 +137,7 @@ struct router {
     /* router's thread only */
     struct route route;
     struct session *session; /* of the route, if a peer serves */
+    uint64_t down_ms;        /* of recovery_of_path */
     unsigned news_ms;        /* route_news_ms after the last step */
     struct move move;
     struct errand errand;

@@ -27,6 +27,7 @@
 #include "common/thread.h"
 #include "lun/flushes.h"
 #include "plugin/incident/incident.h"
+#include "plugin/route/damping/recovery.h"
 #include "plugin/route/parting.h"
 #include "plugin/route/router_impl.h"
 #include "lun/error_text.h"
@@ -266,6 +267,13 @@ paths_are_usable(struct router *r)
     return verdict_usable(&m.verdict);
 }
 
+static bool
+waits_in_line(const struct router *r)
+{
+    return r->errand.in_line_ms &&
+           recovery_of_key(r->lun, r->monitor, r->errand.in_line_ms);
+}
+
 /* If this fails a peer is asked, which on a slow array is no faster and has to
  * fence.  So it goes on for as long as the longest registration takes, but in
  * steps: the router cannot leave paths that fail before a step has ended. */
@@ -284,9 +292,26 @@ register_patiently(struct router *r, const struct errand *x)
                                  : lun_register(r->lun, clock_ms() + ms);
         all_ms =
             MAX(all_ms, (uint64_t)TIMERS_REGISTER_COMMANDS * r->reserve_ms);
-    } while (e == -ETIMEDOUT && x->insists &&
-             clock_ms() < began_ms + x->least_ms + all_ms &&
-             paths_are_usable(r));
+    } while (
+        e == -ETIMEDOUT && x->insists &&
+        (waits_in_line(r) || clock_ms() < began_ms + x->least_ms + all_ms) &&
+        paths_are_usable(r));
+    return e;
+}
+
+/* In steps, like a registration.  A peer that took over would find the key gone, and
+ * reset the LUN. */
+static int
+fence_patiently(struct router *r, unsigned host, unsigned step_ms)
+{
+    uint64_t end_ms = clock_ms() + r->opt.lun->timers.open_timeout, due_ms;
+    int e;
+
+    do {
+        due_ms = clock_ms() + step_ms;
+        e = lun_fence(r->lun, host, due_ms);
+    } while (e == -ETIMEDOUT && clock_ms() >= due_ms && clock_ms() < end_ms &&
+             !router_is_closing(r) && paths_are_usable(r));
     return e;
 }
 
@@ -303,7 +328,7 @@ fence_suspects(struct router *r, struct errand *x)
             return -ESHUTDOWN;
         log_warning("lun %s: fencing host %s: it may hold stale writes",
                     router_lun_name(r), x->at->name);
-        e = lun_fence(r->lun, x->at->number, clock_ms() + ms);
+        e = fence_patiently(r, x->at->number, ms);
     }
     x->late_fences = e == -ETIMEDOUT ? x->late_fences + 1 : 0;
     return e;
@@ -354,6 +379,10 @@ send_errand(struct router *r, bool fences)
     x->nfence =
         fences ? suspects_to_fence(&r->suspects, ROUTE_SELF, x->fence) : 0;
     x->insists = r->route.phase == ROUTE_RETURNING && r->route.left;
+    x->in_line_ms =
+        x->insists && r->suspects.has_keys && r->route.served_by == ROUTE_SELF
+            ? r->route.fault.began_ms ?: clock_ms()
+            : 0;
     x->at = NULL;
     x->least_ms =
         only_replaces_key(r) || fences_predecessor(r) ? REPLACE_MS : 0;
@@ -388,7 +417,7 @@ is_overdue(const struct router *r)
     const struct errand *x = &r->errand;
     uint64_t commands = TIMERS_REGISTER_COMMANDS + TIMERS_FENCE_COMMANDS;
 
-    return r->route.left && x->nfence == 0 &&
+    return r->route.left && x->nfence == 0 && !waits_in_line(r) &&
            clock_ms() > x->due_ms + commands * r->reserve_ms;
 }
 
@@ -490,7 +519,7 @@ array_keeps_writes(struct router *r, bool first)
         now_ms >= r->move.drain_ms + STALL_MOST_MS)
         return false;
     if (gate_writes_stall(&r->gate, STALL_MS)) {
-        if (first)
+        if (first && r->route.fault.kind != FAULT_GONE)
             log_warning("lun %s: this host needs a new key, but its writes do "
                         "not complete: all I/O waits for them",
                         router_lun_name(r));

@@ -257,6 +257,8 @@ test_route_start_with_silent_suspect_goes_home(void **state)
     inherit(w, 2);
     peers_ready(w, 3);
     own_paths(w, true);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
+    w->now += w->opt.settle_ms;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
     assert_int_equal(suspects_peers(&w->suspects), 4);
     assert_int_equal(step(w, ROUTE_EV_HOME, SELF), NOTHING);

@@ -197,6 +197,8 @@ test_route_reservations_make_suspects_no_obstacle(void **state)
     w->view.local_orphans = 3;
     own_paths(w, false);
     peers_ready(w, 1);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
+    w->now += w->opt.settle_ms;
     assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
     assert_true(still_right(w));
 }

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Asks the LUN whether a recovery is in progress. */
+#include "plugin/route/damping/recovery.h"
+
+#include "common/clock.h"
+
+#define KEY_MOST_MS 60000
+#define READING_MS  3000
+#define BRIEF_MS    2000 /* every peer notices a longer outage */
+#define PROBE_MS    500  /* for the verdict to follow Linux */
+
+bool
+recovery_of_key(struct lun *l, struct monitor *monitor, uint64_t since_ms)
+{
+    struct monitor_status m;
+    struct lun_keys keys;
+
+    monitor_get(monitor, &m);
+    if (verdict_is(&m.verdict, VERDICT_GONE) || m.lun.logged_in ||
+        m.lun.keyless_path[0] || clock_ms() > since_ms + KEY_MOST_MS)
+        return false;
+    monitor_read_keys(monitor);
+    /* Another process may have held the host's lock since this one began. */
+    return lun_get_keys(l, &keys) ? lun_is_refilling(l)
+                                  : clock_ms() < since_ms + READING_MS;
+}
+
+bool
+recovery_of_path(struct lun *l, const struct verdict *v, uint64_t *down_ms)
+{
+    uint64_t now_ms = clock_ms();
+
+    if (!verdict_is(v, VERDICT_GONE) || now_ms > v->since_ms + BRIEF_MS)
+        return false;
+    if (!lun_paths_are_down(l))
+        return *down_ms && now_ms < *down_ms + PROBE_MS;
+    *down_ms = now_ms;
+    return false;
+}
