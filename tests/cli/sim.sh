@@ -26,7 +26,8 @@ finds() {
 }
 
 check_fails "a story with an unknown host is refused" "cannot use fault 1" "$SIM" story=cut:4+1
-for bad in seeds=0 failures=0 story= story=cut:1+ ignore=stal ignore=nodata idle=500 connections=0; do
+for bad in seeds=0 failures=0 story= story=cut:1+ ignore=stal ignore=nodata idle=500 connections=0 \
+    'match=('; do
     check_fails "$bad is refused" "cannot use" "$SIM" "$bad"
 done
 check_fails "a misspelt rule is no mutant" "no rule 'fense'" tests/sim/mutants "$SIM" fense
@@ -63,7 +64,7 @@ check "after a minute, a quiet host sends under three commands a second" \
 check "a VM's start does not stall a host that has lost only its network" \
     holds 'fences == 0 && wait < 1' "${site[@]}" story='isolate:1+15 start-vm:2@3'
 check "a port that is not ready costs no reset" \
-    holds 'fences >= 1 && resets == 0' "${site[@]}" bulk=no story='cut:1+10 busy+3'
+    holds 'fences >= 1 && resets == 0' "${site[@]}" seeds=6 bulk=no story='cut:1+5 flaky+3'
 check "a blocked path is not fenced" \
     holds "$unnoticed" "${site[@]}" path_fence=yes selector=round-robin story=drop+0.1
 check "a refused fence of a path is repeated" \
@@ -92,6 +93,31 @@ check "nor does a write that conflicts after a peer's fence has failed" \
     abort_ms=15000 preempt=partial ignore=needless story='redirect:2@0.416+15.546 cut:1/1@1.916+7.953'
 check "gone fences a dead host that has booted without paths" \
     "$SIM" seeds=4 story='cut:3+25 death:3@0.1+1.1'
+
+site=(seeds=4 noop_s=2 fast_io_fail_s=2 polling_s=1 selector=round-robin bulk=no)
+check "a host does not resume during a slow abort that it has not asked for" \
+    "$SIM" "${site[@]}" seeds=12 think_ms=500 path_fence=yes abort_ms=15000 \
+    story='unplug:1+2 cut:2/1@1.5+8.4'
+check "the commands that a reset drops cause no further failover" \
+    holds 'failovers == 1 && resets == 1' seeds=3 hosts=6 think_ms=500 io_us=8000 aborts=silent \
+    preempt=refused bulk=no story=drop:2+0.1
+check "a second peer notices that a dead path's registration was not replaced" \
+    holds 'allowed !~ /EARLIER_ABORT/' "${site[@]}" bulk=yes plugins=2 think_ms=20 abort_ms=25000 \
+    story='cut:1/1+25 cut:1/0+5 pause-proxy:2@2+20'
+check "a host with a dead path waits for its peer's slow abort" \
+    holds 'resets == 0' "${site[@]}" pr_order=exclusive abort_ms=15000 story=cut:1/1+20
+check "a restarted plugin returns to its peer without a fence" \
+    holds 'fences == 0' "${site[@]}" story='redirect:1+5 kill-plugin:1@1'
+check "a paused proxy's old probe is no evidence" \
+    holds 'fences == 0' bulk=no story='unplug+4.6 pause-proxy:1@0.06+4'
+check "hosts wait their turn after a loss of keys" \
+    holds 'failovers == 0' hosts=6 paths=4 pr_ms=500 pr_order=serial story=forget
+check "a brief ANA change moves no route" \
+    holds 'failovers == 0' seeds=6 transport=nvme story=transition+0.25
+check "nor does one slow probe" \
+    holds 'failovers == 0' seeds=12 paths=1 idle=100 story=slow+0.13
+check "a rebooted host waits for its slow REGISTER" \
+    holds 'fences == 0' plugins=2 pr_ms=500 aptpl=refused story=reboot:2+6
 
 check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-150}" failures=3
 tap_end

@@ -13,13 +13,12 @@ static const uint8_t weights[FAULT_KINDS] = {
     [REBOOT] = 5,      [DEATH] = 4,       [VANISH] = 4,       [LEASE] = 1,
     [CRAWL] = 5,       [ISOLATE] = 5,     [PARTITION] = 1,    [SPLIT] = 3,
     [RESET_TCP] = 5,   [REDIRECT] = 8,    [DRAIN] = 2,        [DRILL] = 2,
-    [START_VM] = 4,    [KILL_VM] = 4,
+    [START_VM] = 4,    [KILL_VM] = 4,     [FLAKY] = 3,
 };
 
 #define INSTANT (BIT(FORGET) | BIT(RESET_TCP) | KINDS(DRILL, KILL_VM))
 #define RESTARTS                                                               \
     (KINDS(KILL_PLUGIN, STOP_PLUGIN) | KINDS(KILL_PROXY, STOP_PROXY))
-#define PROXY_FAULTS KINDS(KILL_PROXY, PAUSE_PROXY)
 
 #define HOLDS (BIT(CUT) | BIT(HANG))
 
@@ -120,6 +119,12 @@ draw_day(void)
         const struct fault *other = &story.faults[dice(story.n)];
 
         draw_start(add(ANY_FAULT), other);
+    }
+    if (one_in(3)) { /* VMs start at any time */
+        struct fault *f = add(BIT(START_VM));
+
+        f->hosts = BIT(dice(site.hosts));
+        draw_start(f, story.faults);
     }
 }
 

@@ -14,6 +14,7 @@ struct service {
     struct host *host;
     char name[12];
     struct process *process; /* the latest; NULL before the first */
+    uint64_t chose_a_peer;   /* when a plugin last began a failover */
     struct router *router;   /* of that plugin, while it serves VMs */
     bool stopping;           /* SIGTERM */
 };

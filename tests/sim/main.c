@@ -10,14 +10,18 @@
 #include <unistd.h>
 
 #include "tests/sim/judge/judge.h"
+#include "tests/sim/match.h"
 
 #define CPU_LIMIT_S 120 /* a run that takes longer is in an endless loop */
+#define SKIP_LIMIT  1000000
 
 static const char usage[] =
     "Usage: sim [NAME=VALUE]...\n\n"
     " seed=N       the first seed (default: 1)\n"
     " seeds=N      how many to run (default: 1)\n"
     " story=FAULTS play these faults on the default site; draw neither\n"
+    " match=WORDS  skip seeds unless each of these regular expressions\n"
+    "              matches the start of a setting or fault that they draw\n"
     " trace=1|2    print what happens; 2 adds requests and debug messages\n"
     " report=1     print the figures of each seed (default with story=)\n"
     " failures=N   stop after so many (default: 1, and print its trace)\n"
@@ -106,7 +110,7 @@ explain(struct result r)
         printf(" ignore=%s", ignored);
     if (without)
         printf(" without=%s", without);
-    site_print(stdout);
+    site_print(stdout, false);
     printf(" story='");
     story_print(stdout);
     puts("'");
@@ -191,6 +195,8 @@ ignore_findings(const char *list)
 static void
 take_argument(const char *arg)
 {
+    const char *patterns;
+
     if (strcmp(arg, "--help") == 0) {
         fputs(usage, stdout);
         story_help(stdout);
@@ -211,16 +217,31 @@ take_argument(const char *arg)
         take_number(arg, "shrink=", 0, 1, &shrinks) ||
         take_text(arg, "story=", &script) ||
         (take_text(arg, "ignore=", &ignored) && ignore_findings(ignored)) ||
+        (take_text(arg, "match=", &patterns) && match_require(patterns)) ||
         take_text(arg, "without=", &without) || site_pin(arg))
         return;
     fprintf(stderr, "sim: cannot use %s; try --help\n", arg);
     exit(2);
 }
 
+static void
+draw_next_match(void)
+{
+    for (unsigned skipped = 0; skipped < SKIP_LIMIT; skipped++, seed++) {
+        dice_seed(seed);
+        site_draw(script != NULL);
+        story_draw();
+        if (match_holds())
+            return;
+    }
+    fprintf(stderr, "sim: none of %d seeds meets match=\n", SKIP_LIMIT);
+    exit(2);
+}
+
 int
 main(int argc, char **argv)
 {
-    uint64_t failures = 0, done = 0;
+    uint64_t failures = 0, done = 0, first;
 
     program = argv[0];
     for (int i = 1; i < argc; i++)
@@ -234,12 +255,11 @@ main(int argc, char **argv)
                   MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (result == MAP_FAILED)
         abort();
-    for (; done < seeds && failures < most_failures; done++, seed++) {
+    for (first = seed; done < seeds && failures < most_failures;
+         done++, seed++) {
         struct result r;
 
-        dice_seed(seed);
-        site_draw(script != NULL);
-        story_draw();
+        draw_next_match();
         if (script && !story_parse(script)) {
             fprintf(stderr,
                     "sim: cannot use fault %zu of the story; try --help\n",
@@ -256,6 +276,6 @@ main(int argc, char **argv)
     if (!script)
         printf("%" PRIu64 " of %" PRIu64 " seeds from %" PRIu64
                " have failed\n",
-               failures, done, seed - done);
+               failures, done, first);
     return failures > 0;
 }

@@ -3,6 +3,8 @@
 #include "tests/sim/judge/judge.h"
 #include "tests/sim/vm.h"
 
+#define ROUND (2 * SECOND) /* of the questions of gone */
+
 static struct host *
 other_than(const struct host *h)
 {
@@ -16,6 +18,19 @@ restart(const struct vm *old, struct host *h, enum fault_kind cause)
     old->volume->restarts |= BIT(cause);
     vm_start(old->volume,
              h->plugins + (old->plugin - old->plugin->host->plugins));
+}
+
+/* With the dead host back, gone --any may see only one unreachable host. */
+static void
+note_absent_proxies(void)
+{
+    uint64_t kinds = site.fence == FENCE_DRAIN ? PROXY_FAULTS | NETWORK_FAULTS
+                                               : PROXY_FAULTS;
+
+    EACH_HOST(h) {
+        if (now < h->booted + ROUND || story_count(kinds, h->bit, now - ROUND))
+            judge_note(h, RAN_WITHOUT_PROXY);
+    }
 }
 
 static void *
@@ -32,6 +47,8 @@ recover(void *vm)
     } while (v->fate != LEASE &&
              detourctl(h, "gone %s --wait 60s",
                        v->fate == DEATH ? dead->name : "--any") != 0);
+    if (dead->on && v->fate == VANISH)
+        note_absent_proxies();
     restart(v, h, v->fate);
     return NULL;
 }

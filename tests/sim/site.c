@@ -175,10 +175,10 @@ print_setting(FILE *f, const struct setting *s, unsigned value)
 }
 
 void
-site_print(FILE *f)
+site_print(FILE *f, bool with_defaults)
 {
     EACH_SETTING(s) {
-        if (*s->value != s->draws[0].value)
+        if (with_defaults || *s->value != s->draws[0].value)
             print_setting(f, s, *s->value);
     }
 }

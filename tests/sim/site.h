@@ -60,7 +60,7 @@ void site_draw(bool defaults);
 
 /* site_print - the settings that are not the defaults, as site_pin takes them.
  * site_help - all settings. */
-void site_print(FILE *f);
+void site_print(FILE *f, bool with_defaults);
 void site_help(FILE *f);
 
 static inline bool

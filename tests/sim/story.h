@@ -17,6 +17,7 @@ enum fault_kind {
     STALL,
     TRANSITION,
     BUSY,
+    FLAKY,
     SLOW,
     RESTART,
     FORGET,
@@ -55,6 +56,9 @@ enum fault_kind {
 #define ARRAY_FAULTS       KINDS(TRANSITION, BAD_FLUSH)
 #define HOST_FAULTS        KINDS(KILL_PLUGIN, LEASE)
 #define POWER_FAULTS       KINDS(REBOOT, LEASE)
+#define PAUSES             (BIT(PAUSE_PLUGIN) | BIT(PAUSE_PROXY))
+#define CRASHES            (POWER_FAULTS | BIT(KILL_PLUGIN))
+#define PROXY_FAULTS       KINDS(KILL_PROXY, PAUSE_PROXY)
 #define NETWORK_FAULTS     KINDS(ISOLATE, RESET_TCP)
 
 struct fault {

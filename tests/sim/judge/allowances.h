@@ -15,10 +15,12 @@
     X(NVME_OWN, "guarantees.md#lost-nvme-controller") \
     X(UNRESERVED, "guarantees.md#missing-reservation") \
     X(EARLIER_ABORT, "guarantees.md#unfinished-abort") \
+    X(NO_DISK, "guarantees.md#unnoticed-loss-of-keys") \
     X(UNNAMED, "guarantees.md#unfenced-dead-host") \
     X(BULK, "guarantees.md#large-trims-and-zeroes") \
     X(NVME_ABORT, "guarantees.md#overlapping-writes") \
     X(NVME_SWITCH, "guarantees.md#needless-failover") \
+    X(PEER_WAS_AWAY, "guarantees.md#needless-failover") \
     X(SHARED_FLUSH, "guarantees.md#shared-flush-error") \
     X(PLUGIN_DOWN, "guarantees.md#plugin-restart") \
     X(FENCED_HOST, "guarantees.md#fenced-host") \

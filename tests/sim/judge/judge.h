@@ -63,6 +63,10 @@ void judge_flush_failed(void);
 enum event_kind {
     PATH_FAILED,
     REQUEST_FAILED,
+    HAD_NO_PATH,
+    KEY_REFUSED,
+    CHOSE_A_PEER,
+    RAN_WITHOUT_PROXY, /* while gone --any asked about it */
     FAILED_OVER,
     CARRIED,
     WAS_FENCED,
@@ -75,6 +79,12 @@ enum event_kind {
 /* judge_note, judge_last - an event of the host, and its last time or 0. */
 void judge_note(const struct host *h, enum event_kind e);
 uint64_t judge_last(const struct host *h, enum event_kind e);
+
+/* judge_paths - one of the host's paths has changed its state. */
+void judge_paths(struct host *h);
+
+/* judge_may_need_key - has anything happened that can cost the host its key? */
+bool judge_may_need_key(const struct host *h);
 
 void judge_command(const struct command *c);
 void judge_key(struct host *h, uint64_t key);

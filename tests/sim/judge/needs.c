@@ -2,6 +2,7 @@
 /* Counts failovers, fences, new keys and resets, and asks for their causes.
  * A fault that all hosts share is no cause to set one host against another. */
 #include "tests/sim/judge/judge.h"
+#include "tests/sim/san/array.h"
 
 #define ORDERS (BIT(REDIRECT) | BIT(DRILL))
 
@@ -33,6 +34,21 @@ judge_carriers(const struct host *h)
 }
 
 void
+judge_paths(struct host *h)
+{
+    bool any_works = false;
+
+    EACH_PATH(p, h) {
+        if (p->state == PATH_OFFLINE || p->in_map[DETOUR].failed)
+            judge_note(h, PATH_FAILED);
+        else
+            any_works |= p->state == PATH_RUNNING;
+    }
+    if (!any_works)
+        judge_note(h, HAD_NO_PATH);
+}
+
+void
 judge_command(const struct command *c)
 {
     result->commands++;
@@ -48,16 +64,53 @@ keys_were_lost(void)
                        ANY_HOST, 0);
 }
 
+bool
+judge_may_need_key(const struct host *h)
+{
+    return keys_were_lost() || judge_last(h, WAS_FENCED) ||
+           judge_last(h, REQUEST_FAILED) || judge_last(h, CHOSE_A_PEER) ||
+           (site_fences_paths() && judge_last(h, PATH_FAILED));
+}
+
+/* Two shared faults can overlap on one host, and miss each other on another. */
+static bool
+alone_had_no_path(const struct host *h)
+{
+    if (!judge_last(h, HAD_NO_PATH) || story_count(PATH_FAULTS, h->bit, 0) < 2)
+        return false;
+    EACH_HOST(other) {
+        if (!judge_last(other, HAD_NO_PATH))
+            return true;
+    }
+    return false;
+}
+
+/* It has had no local I/O for a long time, since another fault ended its route. */
+static bool
+must_register_on_hung_port(const struct host *h)
+{
+    const struct task *t;
+
+    if (story_count(ANY_FAULT, h->bit, 0) < 2 ||
+        (!judge_last(h, HAD_NO_PATH) && !keys_were_lost()))
+        return false;
+    TAILQ_FOREACH(t, &tasks, entry)
+        if (t->path->host == h && !t->ended && now > t->sent + 4 * SECOND)
+            return true;
+    return false;
+}
+
 /* Has anything happened that sets this host apart from the others? */
 static bool
 is_hit(const struct host *h)
 {
-    /* A peer that has restarted logs in at once, and knows of no outage. */
-    if (story_count(PATH_FAULTS | BIT(RESTART), h->bit, 0) &&
-        story_count(POWER_FAULTS, ANY_HOST, 0))
-        return true;
+    if (story_count(PATH_FAULTS | BIT(RESTART) | BIT(TRANSITION), h->bit, 0) &&
+        story_count(POWER_FAULTS | PROXY_FAULTS, ~h->bit, 0))
+        return allow(ALLOW_PEER_WAS_AWAY);
+    if (judge_last(h, KEY_REFUSED) || must_register_on_hung_port(h))
+        return allow(ALLOW_MUST_REGISTER);
     return story_count_own(PATH_FAULTS | HOST_FAULTS | ORDERS, h->bit, 0) ||
-           judge_last(h, WAS_FENCED) ||
+           judge_last(h, WAS_FENCED) || alone_had_no_path(h) ||
            (result->resets && site.aborts == ABORTS_SILENT) ||
            (site.transport == NVME &&
             story_count(KINDS(CUT, UNPLUG) | BIT(STALL), h->bit, 0) &&
@@ -133,16 +186,32 @@ judge_key(struct host *h, uint64_t key)
                      h->name);
 }
 
+/* A plugin records a peer before it uses it, so its successor suspects that peer. */
+static bool
+crashed_in_a_failover(void)
+{
+    EACH_HOST(h) {
+        if (judge_last(h, CHOSE_A_PEER) && story_count(CRASHES, h->bit, 0))
+            return true;
+    }
+    return false;
+}
+
 static bool
 may_fence(const struct host *victim)
 {
     bool starts =
         story_count(BIT(START_VM) | BIT(DEATH) | BIT(VANISH), ANY_HOST, 0);
-    unsigned outages = story_count(NETWORK_FAULTS | HOST_FAULTS, ANY_HOST, 0);
+    unsigned outages = 0;
 
+    EACH_HOST(h) {
+        outages += story_count(NETWORK_FAULTS | HOST_FAULTS, h->bit, 0);
+    }
+    outages -= story_count(BIT(SPLIT), ANY_HOST, 0); /* each misses one other */
     if (is_hit(victim))
         return true;
-    if (judge_last(victim, CARRIED) && story_count(ANY_FAULT, ANY_HOST, 0) > 1)
+    if ((judge_last(victim, CARRIED) || crashed_in_a_failover()) &&
+        story_count(ANY_FAULT, ANY_HOST, 0) > 1)
         return allow(ALLOW_FENCED_HOST);
     return starts && outages && (outages > 1 || site_aborts_cheaply()) &&
            allow(ALLOW_START_FENCES);
@@ -178,7 +247,7 @@ void
 judge_reset(struct host *by)
 {
     unsigned losses =
-        story_count(ANY_FAULT & ~(BIT(BUSY) | BIT(SLOW) | BIT(FULL) |
+        story_count(ANY_FAULT & ~(KINDS(BUSY, SLOW) | BIT(FULL) |
                                   BIT(BAD_FLUSH) | BIT(TRANSITION)),
                     ANY_HOST, 0);
 

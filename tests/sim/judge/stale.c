@@ -2,6 +2,7 @@
 /* Which stale writes the guarantees allow. */
 #include "tests/sim/judge/judge.h"
 #include "tests/sim/san/array.h"
+#include "tests/sim/vm.h"
 
 /* The fence of a single path may take so long, when nothing disturbs it. */
 #define PATH_FENCE_LIMIT (12 * SECOND)
@@ -64,6 +65,14 @@ outlasts_lease(const struct task *t, const struct host *newer)
 }
 
 static bool
+was_in_absent_proxy(const struct task *t)
+{
+    return (t->command.stamp.volume->restarts & BIT(VANISH)) &&
+           judge_last(t->path->host, CARRIED) &&
+           judge_last(t->path->host, RAN_WITHOUT_PROXY);
+}
+
+static bool
 abort_is_overlooked(const struct task *t)
 {
     const struct host *h = t->path->host;
@@ -74,7 +83,42 @@ abort_is_overlooked(const struct task *t)
         story_count(POWER_FAULTS, h->bit, t->command.began))
         return true;
     return judge_last(h, WAS_FENCED) > t->aborted &&
-           judge_last(h, CHANGED_KEY) > t->aborted;
+           judge_last(h, CHANGED_KEY) > t->aborted &&
+           (now > t->aborted + 30 * SECOND ||
+            story_count(HOST_FAULTS & ~PAUSES, ~h->bit, t->aborted - SECOND));
+}
+
+/* Its writer's successor finds neither a disk nor a key for that path. */
+static bool
+has_left_no_trace(const struct task *t)
+{
+    return (t->path->state == PATH_ABSENT ||
+            now < t->path->disk_changed + MS) &&
+           !keys_of(t->path) &&
+           story_count(CRASHES | BIT(KILL_PROXY), t->path->host->bit,
+                       t->command.began) &&
+           judge_last(t->path->host, CHANGED_KEY) > t->command.began;
+}
+
+/* Linux has repeated the write on another controller, as it does for the control, and
+ * a fence that the VM's plugin has not asked for has rejected it there. */
+static bool
+met_foreign_fence(const struct task *t)
+{
+    const struct vm *v = vms[t->command.stamp.volume - volumes];
+
+    return t->error == EBADE && (v->plugin->chose_a_peer < t->command.began ||
+                                 v->plugin->chose_a_peer > t->returned);
+}
+
+/* And has taken a new key, which is all that it can do on NVMe. */
+static bool
+has_rebooted(const struct task *t)
+{
+    const struct host *h = t->path->host;
+
+    return h->booted > t->command.began &&
+           judge_last(h, CHANGED_KEY) > h->booted;
 }
 
 static bool
@@ -83,7 +127,8 @@ is_of_unnamed_host(const struct task *t, const struct host *newer)
     const struct host *h = t->path->host;
 
     return newer != h && story_count(BIT(VANISH), h->bit, t->command.began) &&
-           (!site_aborts_cheaply() || judge_last(h, WAS_FENCED));
+           (!site_aborts_cheaply() || judge_last(h, WAS_FENCED) ||
+            judge_last(h, RAN_WITHOUT_PROXY));
 }
 
 enum allowance
@@ -95,7 +140,7 @@ stale_allowance(const struct task *t, const struct host *newer)
                    (t->returned || story_count(POWER_FAULTS, t->path->host->bit,
                                                t->command.began));
 
-    if (outlasts_lease(t, newer))
+    if (outlasts_lease(t, newer) || was_in_absent_proxy(t))
         return ALLOW_EARLY_START;
     if (site.fence == FENCE_DRAIN)
         return drained ? ALLOW_DRAIN_RETURNED : NOT_ALLOWED;
@@ -103,14 +148,17 @@ stale_allowance(const struct task *t, const struct host *newer)
         return ALLOW_UNRESERVED;
     if (t->aborted && site.transport == SCSI && abort_is_overlooked(t))
         return ALLOW_EARLIER_ABORT;
+    if (site.transport == SCSI && has_left_no_trace(t))
+        return ALLOW_NO_DISK;
     if (given_up && is_of_unnamed_host(t, newer))
         return ALLOW_UNNAMED;
     if (repeated && !site_fences_paths())
         return ALLOW_ONE_PATH;
     if (repeated && path_fence_may_miss(t))
         return ALLOW_PATH_FENCE_MISSED;
-    if (site.transport == NVME && given_up && newer == t->path->host &&
-        !t->abort_failed)
+    if (site.transport == NVME && given_up &&
+        ((newer == t->path->host && !t->abort_failed) || met_foreign_fence(t) ||
+         has_rebooted(t)))
         return ALLOW_NVME_OWN;
     return NOT_ALLOWED;
 }

@@ -85,7 +85,9 @@ excuse(const struct vm *v, const struct moment *m)
         return ALLOW_RESET;
     if (m->reserving && (site.pr_order == PR_EXCLUSIVE || faults_of(h)))
         return ALLOW_SLOW_ARRAY;
-    if (h->faults[BUSY])
+    if (h->faults[BUSY] || h->faults[FLAKY] ||
+        ((h->faults[PAUSE_PROXY] || h->faults[PAUSE_PLUGIN]) &&
+         judge_may_need_key(h)))
         return ALLOW_MUST_REGISTER;
     if (h->faults[SLOW_DISK] || h->faults[BAD_DISK])
         return ALLOW_STATE_DIRECTORY;
@@ -141,6 +143,19 @@ charge(struct vm *v, const struct moment *m)
     }
 }
 
+/* Its abort was late, or the news of its fence may have been lost. */
+static bool
+may_seem_unfenced(const struct host *h)
+{
+    uint64_t lately = now - MIN(now, NVME_RETRY);
+
+    if (judge_last(h, ABORT_WAS_LATE))
+        return story_count(ANY_FAULT, ANY_HOST, lately);
+    return judge_last(h, WAS_FENCED) &&
+           story_count(NETWORK_FAULTS | PROXY_FAULTS | CRASHES, ~h->bit,
+                       lately);
+}
+
 static void *
 watch(void *unused)
 {
@@ -150,9 +165,7 @@ watch(void *unused)
 
         EACH_HOST(h) {
             m.control_waits |= run_control(h) ? h->bit : 0;
-            if (judge_last(h, ABORT_WAS_LATE) &&
-                story_count(ANY_FAULT, ANY_HOST, now - MIN(now, NVME_RETRY)))
-                m.unfenced |= h->bit;
+            m.unfenced |= may_seem_unfenced(h) ? h->bit : 0;
         }
         TAILQ_FOREACH(t, &tasks, entry) {
             m.reserving |=

@@ -183,8 +183,14 @@ admit(struct task *t)
 
     if (op == OP_INQUIRY || op == OP_RESET)
         return GOOD;
-    if (p->faults[TRANSITION] || (p->faults[BUSY] && op == OP_PR_OUT))
+    if (p->faults[TRANSITION] ||
+        (op == OP_PR_OUT &&
+         (p->faults[BUSY] || (p->faults[FLAKY] && one_in(2))))) {
+        if (op >= OP_PR_IN &&
+            (!keys_of(p) || t->command.order.action == RESERVE_REGISTER_IGNORE))
+            judge_note(p->host, KEY_REFUSED);
         return IN_TRANSITION;
+    }
     if (op <= OP_FLUSH && array_is_standby(p))
         return ON_STANDBY;
     if (t->command.lun == CONTROL)
@@ -304,6 +310,7 @@ array_submit(struct path *p, const struct command *c)
     struct task *t = NEW(struct task);
 
     *t = (struct task){.refs = 2,
+                       .sent = now,
                        .command = *c,
                        .path = p,
                        .connection = p->connection,

@@ -9,6 +9,7 @@
 struct task {
     TAILQ_ENTRY(task) entry;
     unsigned refs;
+    uint64_t sent;
     struct command command;
     struct path *path;
     unsigned connection;

@@ -16,8 +16,7 @@ multipath_set(struct path *p, unsigned lun, bool failed)
     if (lun == CONTROL)
         return;
     trace("dm %s %s", failed ? "fails" : "reinstates", p->name);
-    if (failed)
-        judge_note(p->host, PATH_FAILED);
+    judge_paths(p->host);
     uevent_send(p, failed ? UEVENT_PATH_FAILED : UEVENT_PATH_REINSTATED);
 }
 

@@ -38,7 +38,9 @@ enter(struct path *p, enum path_state state)
     p->state = state;
     if (now > SECOND)
         trace("%s is %s", p->name, names[state]);
+    judge_paths(p->host);
     if (disk_changes) {
+        p->disk_changed = now;
         for (unsigned lun = 0; lun < LUNS; lun++)
             multipath_set(p, lun, state == PATH_ABSENT);
         uevent_send(p, UEVENT_DEVICE);

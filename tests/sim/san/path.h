@@ -19,6 +19,7 @@ struct path {
     unsigned index;
     char name[16];
     int faults[FAULT_KINDS];
+    uint64_t disk_changed; /* when its disk last came or went */
     enum path_state state;
     unsigned connection;   /* counts those that were lost */
     uint64_t heard;        /* the array's last packet */
