@@ -15,7 +15,7 @@ static const struct {
     [STALL] = {"stall", "so do all commands"},
     [TRANSITION] = {"transition", "ALUA transition to the other controller"},
     [BUSY] = {"busy", "PERSISTENT RESERVE OUT gets NOT READY"},
-    [FLAKY] = {"flaky", "it does so half of the time"},
+    [FLAKY] = {"flaky", "it does so most of the time"},
     [SLOW] = {"slow", "each command takes about a second"},
     [RESTART] = {"restart", "the array is off"},
     [FORGET] = {"forget", "the array loses its keys, but not its commands"},

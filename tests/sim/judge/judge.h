@@ -95,6 +95,11 @@ void judge_reset(struct host *by);
 void judge_session_opened(struct host *peer, const char *export_name);
 void judge_session_closed(void);
 
+/* judge_session_asked - the current plugin requests a session.
+ * judge_asked - the set of peers that the host has asked. */
+void judge_session_asked(const struct host *peer);
+uint64_t judge_asked(const struct host *h);
+
 /* judge_is_redirected - has the plugin such a connection?
  * judge_carriers - the set of peers that have carried the host's requests. */
 bool judge_is_redirected(const struct service *plugin);

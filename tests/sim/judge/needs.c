@@ -7,7 +7,7 @@
 #define ORDERS (BIT(REDIRECT) | BIT(DRILL))
 
 static uint64_t events[HOSTS_MAX][EVENT_KINDS];
-static uint64_t carriers[HOSTS_MAX];
+static uint64_t carriers[HOSTS_MAX], asked[HOSTS_MAX];
 
 static struct route_seen {
     const struct process *process;
@@ -100,12 +100,23 @@ must_register_on_hung_port(const struct host *h)
     return false;
 }
 
+static bool
+peer_has_missed_a_fault(const struct host *h)
+{
+    for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
+        if (f->began && (f->hosts & h->bit) &&
+            (BIT(f->kind) & (PATH_FAULTS | BIT(RESTART) | BIT(TRANSITION))) &&
+            story_count(POWER_FAULTS | PROXY_FAULTS, ~h->bit,
+                        f->began - SECOND))
+            return true;
+    return false;
+}
+
 /* Has anything happened that sets this host apart from the others? */
 static bool
 is_hit(const struct host *h)
 {
-    if (story_count(PATH_FAULTS | BIT(RESTART) | BIT(TRANSITION), h->bit, 0) &&
-        story_count(POWER_FAULTS | PROXY_FAULTS, ~h->bit, 0))
+    if (peer_has_missed_a_fault(h))
         return allow(ALLOW_PEER_WAS_AWAY);
     if (judge_last(h, KEY_REFUSED) || must_register_on_hung_port(h))
         return allow(ALLOW_MUST_REGISTER);
@@ -128,6 +139,18 @@ route_of(const struct service *plugin)
     if (r->process != plugin->process)
         *r = (struct route_seen){.process = plugin->process};
     return r;
+}
+
+void
+judge_session_asked(const struct host *peer)
+{
+    asked[current->host->index] |= peer->bit;
+}
+
+uint64_t
+judge_asked(const struct host *h)
+{
+    return asked[h->index];
 }
 
 void

@@ -82,7 +82,7 @@ abort_is_overlooked(const struct task *t)
                     t->aborted) &&
         story_count(POWER_FAULTS, h->bit, t->command.began))
         return true;
-    return judge_last(h, WAS_FENCED) > t->aborted &&
+    return site.transport == SCSI && judge_last(h, WAS_FENCED) > t->aborted &&
            judge_last(h, CHANGED_KEY) > t->aborted &&
            (now > t->aborted + 30 * SECOND ||
             story_count(HOST_FAULTS & ~PAUSES, ~h->bit, t->aborted - SECOND));
@@ -100,15 +100,17 @@ has_left_no_trace(const struct task *t)
            judge_last(t->path->host, CHANGED_KEY) > t->command.began;
 }
 
-/* Linux has repeated the write on another controller, as it does for the control, and
- * a fence that the VM's plugin has not asked for has rejected it there. */
+/* The write has gone on to another controller, as with the control.  Its plugin has
+ * asked for no fence, and so cannot know of this abort. */
 static bool
-met_foreign_fence(const struct task *t)
+met_foreign_fence(const struct task *t, const struct host *newer)
 {
-    const struct vm *v = vms[t->command.stamp.volume - volumes];
+    uint64_t asked =
+        vms[t->command.stamp.volume - volumes]->plugin->chose_a_peer;
 
-    return t->error == EBADE && (v->plugin->chose_a_peer < t->command.began ||
-                                 v->plugin->chose_a_peer > t->returned);
+    if (t->error == EBADE)
+        return asked < t->command.began || asked > t->returned;
+    return asked < t->command.began && newer == t->path->host;
 }
 
 /* And has taken a new key, which is all that it can do on NVMe. */
@@ -146,7 +148,7 @@ stale_allowance(const struct task *t, const struct host *newer)
         return drained ? ALLOW_DRAIN_RETURNED : NOT_ALLOWED;
     if (t->unreserved && (drained || judge_last(t->path->host, WAS_FENCED)))
         return ALLOW_UNRESERVED;
-    if (t->aborted && site.transport == SCSI && abort_is_overlooked(t))
+    if (t->aborted && abort_is_overlooked(t))
         return ALLOW_EARLIER_ABORT;
     if (site.transport == SCSI && has_left_no_trace(t))
         return ALLOW_NO_DISK;
@@ -157,8 +159,8 @@ stale_allowance(const struct task *t, const struct host *newer)
     if (repeated && path_fence_may_miss(t))
         return ALLOW_PATH_FENCE_MISSED;
     if (site.transport == NVME && given_up &&
-        ((newer == t->path->host && !t->abort_failed) || met_foreign_fence(t) ||
-         has_rebooted(t)))
+        ((newer == t->path->host && !t->abort_failed) ||
+         met_foreign_fence(t, newer) || has_rebooted(t)))
         return ALLOW_NVME_OWN;
     return NOT_ALLOWED;
 }

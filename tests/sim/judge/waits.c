@@ -81,7 +81,7 @@ excuse(const struct vm *v, const struct moment *m)
 
     if (!service_runs(v->plugin) || !v->plugin->router)
         return ALLOW_PLUGIN_DOWN;
-    if (m->dropped & (h->bit | peers))
+    if (m->dropped & (h->bit | peers | judge_asked(h)))
         return ALLOW_RESET;
     if (m->reserving && (site.pr_order == PR_EXCLUSIVE || faults_of(h)))
         return ALLOW_SLOW_ARRAY;

@@ -185,7 +185,7 @@ admit(struct task *t)
         return GOOD;
     if (p->faults[TRANSITION] ||
         (op == OP_PR_OUT &&
-         (p->faults[BUSY] || (p->faults[FLAKY] && one_in(2))))) {
+         (p->faults[BUSY] || (p->faults[FLAKY] && !one_in(8))))) {
         if (op >= OP_PR_IN &&
             (!keys_of(p) || t->command.order.action == RESERVE_REGISTER_IGNORE))
             judge_note(p->host, KEY_REFUSED);
