@@ -543,9 +543,9 @@ struct lun_keys {
  */
 bool lun_get_keys(struct lun *l, struct lun_keys *k);
 
-/* lun_is_refilling - by those answers, are all hosts registering again after a loss
- * of the keys? */
-bool lun_is_refilling(struct lun *l);
+/* lun_refill_ms - when one of those answers last showed a new registration, or a
+ * reservation that came or went; 0: never. */
+uint64_t lun_refill_ms(struct lun *l);
 
 /* lun_is_witness - does key, while it is on the LUN, prove that no LUN RESET is due
  * for lost keys?  See lun/keys/witness.h.

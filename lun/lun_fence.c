@@ -148,11 +148,10 @@ lun_get_keys(struct lun *l, struct lun_keys *k)
     return k->answered_ms != 0;
 }
 
-bool
-lun_is_refilling(struct lun *l)
+uint64_t
+lun_refill_ms(struct lun *l)
 {
-    return LOCKED(&l->keys_lock,
-                  fence_is_refilling(&l->known_keys, clock_ms()));
+    return LOCKED(&l->keys_lock, l->known_keys.refill_ms);
 }
 
 void

@@ -85,9 +85,10 @@ struct block {
 
     atomic_uint refs;
     atomic_uint inflight;
-    _Atomic uint64_t attention_ms; /* as in lun_status */
-    _Atomic uint64_t bulk_ms;      /* what this process has announced */
-    atomic_uint generation;        /* of device */
+    _Atomic uint64_t attention_ms;    /* as in lun_status */
+    _Atomic uint64_t path_removed_ms; /* clock_real_ms */
+    _Atomic uint64_t bulk_ms;         /* what this process has announced */
+    atomic_uint generation;           /* of device */
     atomic_uint
         reset_done; /* the number of the last LUN RESET that completed */
     atomic_bool needs_reaper, has_reaper;

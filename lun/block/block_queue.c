@@ -354,7 +354,6 @@ hold_locked(struct block_request *r, int error)
         clock_real_ms() < r->sent_ms + PATH_FENCE_SLOW_MS ||
         lun_error_class(error) == LUN_CLASS_PATH || !rule_kept(RULE_PATH_FENCE))
         return false;
-    r->sent_ms = 0;
     r->io.error = error;
     return give_locked(r, path_fence_give) == 0;
 }

@@ -396,6 +396,8 @@ publish(struct block *b, struct block_watch *w, const struct subject *s)
     }
     before = b->paths;
     news = path_set_carry(&seen, &before, clock_ms());
+    if (seen.n < before.n)
+        b->path_removed_ms = clock_real_ms();
     b->paths = seen;
     queued = b->map.queues;
     fill_map_locked(b, w);

@@ -117,8 +117,10 @@ static void
 release(struct block *b, struct block_list *held, int fence_error)
 {
     for (struct block_request *r; (r = block_list_take(held));) {
-        r->has_copy = r->io.error == -EBADE &&
-                      (fence_error || key_owner_has_lost_path(b->key));
+        r->has_copy =
+            r->io.error == -EBADE &&
+            (fence_error || key_owner_has_lost_path(b->key, r->sent_ms));
+        r->sent_ms = 0; /* it is held only once */
         block_queue_returned(r, r->io.error);
     }
 }

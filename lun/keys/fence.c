@@ -12,9 +12,6 @@
 #define WAIT_MS      20
 #define WAIT_MOST_MS 200
 
-/* The longest gap between two changes of the keys while all hosts register. */
-#define REFILL_MS 4000
-
 /* In place of a host number, for the keys of other clusters and programs. */
 #define FOREIGN (KEY_HOST_MAX + 1)
 
@@ -176,7 +173,7 @@ count_missing(struct fence_memory *m, const struct lun_keys *now)
 
     compare(&m->keys, now, &gone, &added);
     if (added.n > 0 || now->reserved != m->keys.reserved)
-        m->refill_ms = now->answered_ms + REFILL_MS;
+        m->refill_ms = now->answered_ms;
     for (size_t i = 0; i < gone.n; i++) {
         unsigned host = host_of(m, gone.keys[i]);
 
@@ -201,12 +198,6 @@ is_overtaken(const struct fence_memory *m, const struct lun_keys *keys)
 {
     return keys->reserved && keys->generation < m->keys.generation &&
            keys->asked_ms < m->keys.answered_ms;
-}
-
-bool
-fence_is_refilling(const struct fence_memory *m, uint64_t now_ms)
-{
-    return now_ms < m->refill_ms;
 }
 
 void

@@ -53,7 +53,7 @@ struct fence_memory {
     struct fence_hosts fenced;    /* and without a key ever since */
     struct fence_hosts adopted;   /* likewise, by another process */
     struct fence_hosts resetting; /* without a key since reset_no was chosen */
-    uint64_t refill_ms;           /* see fence_is_refilling */
+    uint64_t refill_ms;           /* see lun_refill_ms */
     unsigned lapses; /* times that reservation or PRGENERATION were lost */
     unsigned reset_no;
     bool reset_counts;  /* no gap or other nexus since then */
@@ -105,10 +105,6 @@ struct fence {
 /* fence_follow - take note of a reading, whoever asked for it.  One that a
  * newer reading has overtaken is ignored. */
 void fence_follow(struct fence_memory *m, const struct lun_keys *keys);
-
-/* fence_is_refilling - has the LUN just gained a key, or lost or gained its
- * reservation? */
-bool fence_is_refilling(const struct fence_memory *m, uint64_t now_ms);
 
 /* fence_next - the next step.  Every step but FENCE_DONE is followed by
  * another reading.

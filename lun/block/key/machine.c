@@ -16,6 +16,8 @@
     "this host is replacing its key (a path has failed or returned, or "       \
     "another host fenced this host)"
 
+#define TURN_MS 100 /* whoever has the turn for longer is fencing already */
+
 static const char *const names[] = {
     [KEY_IDLE] = "idle",
     [KEY_READING] = "reading",
@@ -30,6 +32,7 @@ static const char *const names[] = {
     [KEY_ABORTING_KEY] = "aborting key",
     [KEY_FROM_TWIN] = "from twin",
     [KEY_ABORTING_TWIN] = "aborting twin",
+    [KEY_RECORDING] = "recording",
     [KEY_STOPPING] = "stopping",
 };
 
@@ -125,6 +128,7 @@ hear_of_peer(struct key_machine *m, enum lun_fence_news news)
     } else if (news == LUN_FENCE_CONFIRMED) {
         /* No write was sent since the request, whatever has registered. */
         m->debt.fenced_no = MAX(m->debt.fenced_no, m->requested.no);
+        m->confirmed = m->requested.key;
         key_settle(m, ~0U);
     } else {
         m->requested.key = 0;
@@ -220,6 +224,22 @@ key_machine_event(struct key_machine *m, const struct key_event *ev)
 
 /* ---- steps --------------------------------------------------------------- */
 
+/* It ends the same writes as our own fence with the next key would.  Without the
+ * record, a dead path would cost each other process a LUN RESET. */
+static void
+recording(struct key_machine *m, const struct key_step *s)
+{
+    if (!s->done) {
+        m->action = (struct key_action){.what = KEY_DO_TAKE_TURN,
+                                        .deadline_ms = s->r->now_ms + TURN_MS};
+        return;
+    }
+    if (!s->error)
+        m->record.done = MAX(m->record.done, m->confirmed + 1);
+    m->confirmed = 0;
+    key_enter(m, KEY_IDLE);
+}
+
 /* The mark takes one path, and the key must stay on another, because it may hold
  * the reservation. */
 static void
@@ -244,7 +264,9 @@ stopping(struct key_machine *m, const struct key_step *s)
 static void
 idle(struct key_machine *m, const struct key_step *s)
 {
-    if (m->wish == KEY_WANTS_REGISTRATION)
+    if (m->confirmed)
+        key_enter(m, KEY_RECORDING);
+    else if (m->wish == KEY_WANTS_REGISTRATION)
         key_enter(m, KEY_READING);
     else if (m->wish == KEY_WANTS_TO_STOP)
         key_enter(m, KEY_STOPPING);
@@ -258,7 +280,7 @@ bool
 key_machine_has_work(const struct key_machine *m)
 {
     return m->state != KEY_IDLE || m->wish == KEY_WANTS_REGISTRATION ||
-           m->wish == KEY_WANTS_TO_STOP || m->check_due ||
+           m->wish == KEY_WANTS_TO_STOP || m->check_due || m->confirmed ||
            (m->debt.causes & KEY_OWES_PATH);
 }
 
@@ -280,6 +302,8 @@ key_machine_step(struct key_machine *m, const struct key_result *r)
     while (!m->action.what && key_machine_has_work(m)) {
         if (m->state == KEY_IDLE)
             idle(m, &s);
+        else if (m->state == KEY_RECORDING)
+            recording(m, &s);
         else if (m->state == KEY_STOPPING)
             stopping(m, &s);
         else if (is_registering(m))
@@ -300,11 +324,11 @@ key_machine_needs_lock(const struct key_machine *m)
 
 bool
 key_machine_has_lost_path(const struct key_machine *m,
-                          const struct key_table *paths)
+                          const struct key_table *paths, bool removed)
 {
     return m->no > m->debt.fenced_no &&
            key_table_count(paths, KEY_LINK_BLOCKED) <
-               MAX(paths->n, m->debt.disks) &&
+               MAX(paths->n, removed ? m->debt.disks : 0) &&
            !key_table_covers(paths, &m->debt.carriers, m->key,
                              KEY_LINK_BLOCKED);
 }

@@ -37,7 +37,8 @@ enum key_state {
     KEY_FROM_TWIN,     /* each working path takes the key again */
     KEY_ABORTING_TWIN, /* in case a path has failed meanwhile */
 
-    KEY_STOPPING, /* the host's last process marks a clean stop */
+    KEY_RECORDING, /* a peer's fence, for the host's other processes */
+    KEY_STOPPING,  /* the host's last process marks a clean stop */
 };
 
 /* Why the array may hold a write of this host. */
@@ -160,6 +161,7 @@ struct key_machine {
     int result;
     uint64_t deadline_ms, patience_ms;
     bool check_due;
+    uint64_t confirmed; /* a peer has fenced this key; 0: it is recorded */
 
     /* Between two visits of KEY_IDLE. */
     struct key_run {
@@ -222,9 +224,9 @@ void key_machine_step(struct key_machine *m, const struct key_result *r);
 bool key_machine_needs_lock(const struct key_machine *m);
 
 /* key_machine_has_lost_path - may a path that Linux has given up hold a write of
- * the last registration?  paths: as they are now. */
+ * the last registration?  paths: as they are now; removed: missing disks count. */
 bool key_machine_has_lost_path(const struct key_machine *m,
-                               const struct key_table *paths);
+                               const struct key_table *paths, bool removed);
 
 /* key_machine_status - fill the fields of st that are about the key, and count
  * an abandoned REGISTER among its orphans. */

@@ -253,12 +253,25 @@ key_owner_close(struct key_owner *k)
 /* ---- status -------------------------------------------------------------- */
 
 bool
-key_owner_has_lost_path(struct key_owner *k)
+key_owner_has_lost_path(struct key_owner *k, uint64_t sent_ms)
 {
+    struct block *b = k->b;
     struct key_table paths;
+    uint64_t age_ms = clock_real_ms() - sent_ms;
+    bool removed;
 
-    key_sample_paths(k->b, &paths);
-    return LOCKED(&k->lock, key_machine_has_lost_path(&k->m, &paths));
+    key_sample_paths(b, &paths);
+    pthread_mutex_lock(&b->lock);
+    for (struct key_path *p = paths.paths; p < paths.paths + paths.n; p++) {
+        const struct lun_path *seen = path_set_find(&b->paths, p->name);
+
+        if (seen && seen->state == LUN_PATH_FAILED &&
+            seen->since_ms + age_ms < clock_ms())
+            p->link = KEY_LINK_BLOCKED; /* it has not passed the write on */
+    }
+    removed = b->paths.n != paths.n || b->path_removed_ms >= sent_ms;
+    pthread_mutex_unlock(&b->lock);
+    return LOCKED(&k->lock, key_machine_has_lost_path(&k->m, &paths, removed));
 }
 
 struct key_view

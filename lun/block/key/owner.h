@@ -31,8 +31,9 @@ void key_owner_tell(struct key_owner *k, struct key_event ev);
  */
 int key_owner_ask(struct key_owner *k, struct key_event ev);
 
-/* key_owner_has_lost_path - key_machine_has_lost_path, without a lock. */
-bool key_owner_has_lost_path(struct key_owner *k);
+/* key_owner_has_lost_path - key_machine_has_lost_path, unless each such path had
+ * failed before sent_ms, a time of clock_real_ms.  The caller holds no lock. */
+bool key_owner_has_lost_path(struct key_owner *k, uint64_t sent_ms);
 
 /* key_owner_close - begin no more work, and end all waits; NULL is fine. */
 void key_owner_close(struct key_owner *k);
