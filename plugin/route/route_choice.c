@@ -125,12 +125,14 @@ has_just_recovered(const struct route *r, const struct scene *s, int peer)
 }
 
 /* A peer that has carried our writes needs none: any other route would fence it.
- * If it is late, it does not say how many of its paths are silent. */
+ * If it is late, it does not say how many of its paths are silent.  On a kernel device,
+ * one late command among others that complete may be a single path's too. */
 static bool
 has_evidence(const struct route *r, const struct scene *s, int peer)
 {
     bool one_path = route_bar_ms(r, s) > 0 &&
-                    (r->served_by != ROUTE_SELF || s->view->local_one_path);
+                    (r->served_by != ROUTE_SELF || s->view->local_one_path ||
+                     (s->view->local_usable && !s->view->local_logged_in));
 
     return peer == r->served_by || peer == r->fencer || r->ordered ||
            (suspects_peers(s->view->suspects) & route_bit(peer)) ||

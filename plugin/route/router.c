@@ -89,11 +89,13 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     peers_tend(r->peers, &want, router_peers_to_keep(r));
     peers_view(r->peers, &want, peers);
     slow = r->opt.lun->redirect_when_slow;
-    if (r->route.phase == ROUTE_REDIRECTED || m->one_path)
+    if (r->route.phase == ROUTE_REDIRECTED || m->verdict.trouble_ms)
         gate_get_stats(&r->gate, &g);
     /* The end of a request does not wake the monitor, so a peer can report the end
      * of a shared fault first. */
-    if (r->route.phase == ROUTE_LOCAL && m->one_path &&
+    if (r->route.phase == ROUTE_LOCAL &&
+        (m->one_path || verdict_wait_ms(&m->verdict, clock_ms()) >
+                            r->opt.lun->timers.io_timeout) &&
         verdict_usable(&m->verdict) &&
         g.oldest_inside_ms < r->opt.lun->timers.io_timeout / 2)
         m->verdict.trouble_ms = 0;

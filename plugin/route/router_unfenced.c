@@ -4,6 +4,7 @@
  * A try succeeds where the abort has completed after all, or anywhere once the
  * suspect has a new key.  So the ready peers and this host take turns. */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -15,7 +16,8 @@
 #define LOCAL_MS      1000 /* a stop waits for it */
 /* A try pauses the writes of a live host, which then get this many times as
  * long without one. */
-#define REST_FACTOR 8
+#define REST_FACTOR  8
+#define REST_MOST_MS 40000
 
 static void
 defer(struct router *r)
@@ -119,7 +121,9 @@ hear(struct router *r)
         t->next_ms =
             clock_ms() +
             clock_patience_ms(PAUSE_MS, t->failures++, PAUSE_MOST_MS) +
-            (t->disturbs ? REST_FACTOR * (clock_ms() - t->began_ms) : 0);
+            (t->disturbs
+                 ? MIN(REST_FACTOR * (clock_ms() - t->began_ms), REST_MOST_MS)
+                 : 0);
     } else if (suspects_is_deferred(suspects_find(&r->suspects, name))) {
         log_info("lun %s: host %s is fenced now", router_lun_name(r), name);
         router_writes_ended(r, name, t->serial);
@@ -135,6 +139,9 @@ router_retry_fences(struct router *r, const struct route_view *view)
 
     if (t->host)
         hear(r);
+    if (t->dead_path && !view->local_dead_path)
+        t->next_ms = 0; /* the write may have been on that path */
+    t->dead_path = view->local_dead_path;
     if (t->host || clock_ms() < t->next_ms)
         return;
     for (size_t left = s->n * hosts; left > 0; left--) {

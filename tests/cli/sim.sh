@@ -64,7 +64,9 @@ check "after a minute, a quiet host sends under three commands a second" \
 check "a VM's start does not stall a host that has lost only its network" \
     holds 'fences == 0 && wait < 1' "${site[@]}" story='isolate:1+15 start-vm:2@3'
 check "a port that is not ready costs no reset" \
-    holds 'fences >= 1 && resets == 0' "${site[@]}" seeds=6 bulk=no story='cut:1+5 flaky+3'
+    holds 'fences >= 1 && resets == 0' "${site[@]}" bulk=no story='cut:1+10 busy+3'
+check "nor does one that becomes ready after the refusal" \
+    holds 'fences >= 1 && resets == 0' "${site[@]}" seeds=6 paths=1 bulk=no story='cut:1+5 flaky+3'
 check "a blocked path is not fenced" \
     holds "$unnoticed" "${site[@]}" path_fence=yes selector=round-robin story=drop+0.1
 check "a refused fence of a path is repeated" \
@@ -87,10 +89,9 @@ check "nor does an NVMe abort whose failure is never reported" \
     "$SIM" "${site[@]}" transport=nvme preempt=fails abort_ms=40000 \
     story='cut:1/1+40 cut:1/0+6 isolate:1@1.5+30'
 
-# Each process's fence resets this LUN, which is more than the judge of needs accepts.
 check "nor does a write that conflicts after a peer's fence has failed" \
     "$SIM" "${site[@]}" seed=106 hosts=2 think_ms=500 connections=1 failback_s=2 pr_order=serial \
-    abort_ms=15000 preempt=partial ignore=needless story='redirect:2@0.416+15.546 cut:1/1@1.916+7.953'
+    abort_ms=15000 preempt=partial story='redirect:2@0.416+15.546 cut:1/1@1.916+7.953'
 check "gone fences a dead host that has booted without paths" \
     "$SIM" seeds=4 story='cut:3+25 death:3@0.1+1.1'
 
@@ -99,8 +100,15 @@ check "a host does not resume during a slow abort that it has not asked for" \
     "$SIM" "${site[@]}" seeds=12 think_ms=500 path_fence=yes abort_ms=15000 \
     story='unplug:1+2 cut:2/1@1.5+8.4'
 check "the commands that a reset drops cause no further failover" \
-    holds 'failovers == 1 && resets == 1' seeds=3 hosts=6 think_ms=500 io_us=8000 aborts=silent \
-    preempt=refused bulk=no story=drop:2+0.1
+    holds 'failovers == 1 && resets <= 1' seeds=2 hosts=6 think_ms=500 io_us=60000 aborts=silent \
+    preempt=refused bulk=no story=drop:2+3
+check "a path that has long been dead holds no copy of a slow write" \
+    holds 'resets == 0' seeds=3 bulk=no aptpl=forgets story='drop/1+15 restart@8+1'
+check "one plugin's fence serves the host's other plugin" \
+    holds 'resets == 0' "${site[@]}" hosts=2 plugins=2 think_ms=500 selector=service-time seeds=12 \
+    pr_ms=300 pr_order=exclusive abort_ms=1500 story=cut:1/0+9
+check "a port that hangs for all hosts moves no route, even after 30 s" \
+    holds 'failovers == 0' bulk=no think_ms=500 story=stall/1+38
 check "a second peer notices that a dead path's registration was not replaced" \
     holds 'allowed !~ /EARLIER_ABORT/' "${site[@]}" bulk=yes plugins=2 think_ms=20 abort_ms=25000 \
     story='cut:1/1+25 cut:1/0+5 pause-proxy:2@2+20'

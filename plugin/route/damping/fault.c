@@ -59,10 +59,11 @@ fault_spares(const struct fault_state *f,
 {
     if (evidence_ms[EVIDENCE_PROBED] < f->fresh_ms)
         return false;
-    if (!one_path || now_ms >= f->began_ms + FAULT_PATH_MS)
+    if (!one_path)
         return true;
     return evidence_ms[EVIDENCE_WHOLE] >= f->fresh_ms &&
-           evidence_ms[EVIDENCE_IMPAIRED] < f->began_ms;
+           (evidence_ms[EVIDENCE_IMPAIRED] < f->began_ms ||
+            now_ms >= f->began_ms + FAULT_PATH_MS);
 }
 
 bool

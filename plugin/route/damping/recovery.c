@@ -2,10 +2,12 @@
 /* Asks the LUN whether a recovery is in progress. */
 #include "plugin/route/damping/recovery.h"
 
+#include <sys/param.h>
+
 #include "common/clock.h"
 
 #define KEY_MOST_MS 60000
-#define READING_MS  3000
+#define GAP_MS      4000 /* between two new keys */
 #define BRIEF_MS    2000 /* every peer notices a longer outage */
 #define PROBE_MS    500  /* for the verdict to follow Linux */
 
@@ -13,7 +15,7 @@ bool
 recovery_of_key(struct lun *l, struct monitor *monitor, uint64_t since_ms)
 {
     struct monitor_status m;
-    struct lun_keys keys;
+    uint64_t refill_ms;
 
     monitor_get(monitor, &m);
     if (verdict_is(&m.verdict, VERDICT_GONE) || m.lun.logged_in ||
@@ -21,8 +23,10 @@ recovery_of_key(struct lun *l, struct monitor *monitor, uint64_t since_ms)
         return false;
     monitor_read_keys(monitor);
     /* Another process may have held the host's lock since this one began. */
-    return lun_get_keys(l, &keys) ? lun_is_refilling(l)
-                                  : clock_ms() < since_ms + READING_MS;
+    refill_ms = lun_refill_ms(l) ?: since_ms;
+    /* A longer queue has longer gaps. */
+    return clock_ms() <
+           refill_ms + GAP_MS + (refill_ms - MIN(since_ms, refill_ms));
 }
 
 bool
