@@ -103,11 +103,13 @@ disturb(struct walk *w)
                                  .no = w->m.no,
                                  .now_ms = w->r.now_ms,
                                  .deadline_ms = w->r.now_ms + 1000,
-                                 .news = LUN_FENCE_REQUESTED,
+                                 .news = draw(w, 4) ? LUN_FENCE_REQUESTED
+                                                    : LUN_FENCE_CONFIRMED,
                                  .listing = &listing,
                                  .paths = &w->r.paths};
     bool spends =
-        ev.kind == KEY_EV_WRITE_FAILED || ev.kind == KEY_EV_PEER_FENCE;
+        ev.kind == KEY_EV_WRITE_FAILED ||
+        (ev.kind == KEY_EV_PEER_FENCE && ev.news == LUN_FENCE_REQUESTED);
 
     w->r.paths.paths[draw(w, PATHS)].link =
         draw(w, 2) ? KEY_LINK_UP : (enum key_link)draw(w, 2);

@@ -122,7 +122,10 @@ test_late_paths_wait_for_the_preferred_peer(void **state)
 static void
 test_peer_with_a_silent_path_is_no_better(void **state)
 {
-    assert_int_equal(until_failover(one_path_silent(state)), 29000);
+    struct world *w = one_path_silent(state);
+
+    until_failover(w);
+    assert_int_equal(w->r.phase, LOCAL);
 }
 
 static void
@@ -140,7 +143,8 @@ test_impaired_peer_is_better_than_no_path(void **state)
 {
     struct world *w = one_path_silent(state);
 
-    w->view.local_one_path = false;
+    w->view.local_one_path = w->view.local_usable = false;
+    w->view.local_lost = true;
     answer(w, 0, EVIDENCE_IMPAIRED);
     assert_int_equal(until_failover(w), 100);
 }
