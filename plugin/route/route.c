@@ -431,12 +431,13 @@ return_ms(const struct route *r, const struct scene *s)
     return MAX(from, r->home_failed_ms) + route_hold_down_ms(r, s->opt);
 }
 
+/* To abandon a dropped write would take a fence, whose reset could drop the next. */
 static bool
 may_return(const struct route *r, const struct scene *s)
 {
     return !r->manual && !r->latch.shut && may_go_home(s) &&
-           s->view->local_registered && fit_ms(r, s) != 0 &&
-           s->now_ms >= return_ms(r, s);
+           !s->view->dropped && s->view->local_registered &&
+           fit_ms(r, s) != 0 && s->now_ms >= return_ms(r, s);
 }
 
 static enum route_do

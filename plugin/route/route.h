@@ -109,6 +109,7 @@ struct route_view {
     bool local_dead_path;    /* Linux has given up a path, or blocks it */
     bool local_one_path;     /* one path is silent, and another one works */
     uint64_t oldest_ms;      /* age of the oldest request in flight; 0: none */
+    bool dropped;            /* a LUN RESET may have dropped that request */
     bool held; /* somebody met trouble on the route, and will tell of it */
     const struct route_peer *peers; /* options.npeers of them */
     const struct suspects *suspects;

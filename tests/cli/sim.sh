@@ -102,6 +102,9 @@ check "a host does not resume during a slow abort that it has not asked for" \
 check "the commands that a reset drops cause no further failover" \
     holds 'failovers == 1 && resets <= 1' seeds=2 hosts=6 think_ms=500 io_us=60000 aborts=silent \
     preempt=refused bulk=no story=drop:2+3
+check "nor does a failback fence its peer for them" \
+    holds 'resets == 2' seeds=2 hosts=4 think_ms=500 bulk=no aborts=silent preempt=partial \
+    story='unplug:1+2 cut:2@7+3'
 check "a path that has long been dead holds no copy of a slow write" \
     holds 'resets == 0' seeds=3 bulk=no aptpl=forgets story='drop/1+15 restart@8+1'
 check "one plugin's fence serves the host's other plugin" \

@@ -7,9 +7,11 @@
 #include "common/clock.h"
 
 #define KEY_MOST_MS 60000
-#define GAP_MS      4000 /* between two new keys */
-#define BRIEF_MS    2000 /* every peer notices a longer outage */
-#define PROBE_MS    500  /* for the verdict to follow Linux */
+#define GAP_MS      4000  /* between two new keys */
+#define LOGIN_MS    3000  /* a path that returns reports a unit attention too */
+#define REPEAT_MS   65000 /* open-iscsi extends the command timeout once */
+#define BRIEF_MS    2000  /* every peer notices a longer outage */
+#define PROBE_MS    500   /* for the verdict to follow Linux */
 
 bool
 recovery_of_key(struct lun *l, struct monitor *monitor, uint64_t since_ms)
@@ -40,4 +42,13 @@ recovery_of_path(struct lun *l, const struct verdict *v, uint64_t *down_ms)
         return *down_ms && now_ms < *down_ms + PROBE_MS;
     *down_ms = now_ms;
     return false;
+}
+
+bool
+recovery_of_request(const struct monitor_status *m, uint64_t age_ms)
+{
+    uint64_t attention_ms = m->lun.attention_ms, now_ms = clock_ms();
+
+    return age_ms > 0 && attention_ms > m->verdict.bad_ms + LOGIN_MS &&
+           now_ms <= attention_ms + age_ms && age_ms < REPEAT_MS;
 }

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Signs that the local paths are about to serve again, so that no peer is better.
- *
- * They cover two faults that peers share without being able to report it. */
+/* Signs that a fault is ending by itself, so that a move would only cost a fence. */
 #ifndef DETOUR_PLUGIN_RECOVERY_H
 #define DETOUR_PLUGIN_RECOVERY_H
 
@@ -21,5 +19,9 @@ bool recovery_of_key(struct lun *l, struct monitor *monitor, uint64_t since_ms);
  * down_ms: kept by the caller, from 0 */
 bool recovery_of_path(struct lun *l, const struct verdict *v,
                       uint64_t *down_ms);
+
+/* recovery_of_request - may a LUN RESET have dropped a request of this age, which
+ * Linux has yet to repeat? */
+bool recovery_of_request(const struct monitor_status *m, uint64_t age_ms);
 
 #endif
