@@ -15,6 +15,7 @@
 /* Written in this order and read in the other, so the clock never goes back. */
 static _Atomic uint64_t skipped_us;
 static _Atomic uint64_t limit_us = UINT64_MAX;
+static _Atomic uint64_t last_pause_ms, resumed_ms;
 
 /* Sets *lag_us to how far the result is behind CLOCK_MONOTONIC. */
 static uint64_t
@@ -49,6 +50,17 @@ clock_real_ms(void)
     return (now_us + lag_us) / 1000 + 1;
 }
 
+uint64_t
+clock_paused_ms(uint64_t since_ms)
+{
+    uint64_t skipped = skipped_us, lag_us;
+
+    read_us(&lag_us);
+    if (lag_us > skipped) /* it has not ended for the clock */
+        return (lag_us - skipped) / 1000;
+    return resumed_ms >= since_ms ? last_pause_ms : 0;
+}
+
 struct timespec
 clock_deadline(uint64_t deadline_ms)
 {
@@ -65,6 +77,10 @@ clock_beat(void)
     uint64_t now_us = read_us(&lag_us);
     uint64_t pause_ms = (lag_us - skipped_us) / 1000;
 
+    if (pause_ms > 0) {
+        last_pause_ms = pause_ms;
+        resumed_ms = now_us / 1000 + 1;
+    }
     skipped_us = lag_us;
     limit_us = now_us + UINT64_C(1000) * CLOCK_PAUSE_MS;
     if (pause_ms >= REPORT_MS)

@@ -47,6 +47,9 @@ clock_ms(void)
  * those of other processes. */
 uint64_t clock_real_ms(void);
 
+/* clock_paused_ms - the length of the last pause, unless it began before since_ms. */
+uint64_t clock_paused_ms(uint64_t since_ms);
+
 /* clock_deadline - deadline_ms on CLOCK_MONOTONIC, if no pause comes first. */
 struct timespec clock_deadline(uint64_t deadline_ms);
 

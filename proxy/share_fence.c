@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/link/rival.h"
 #include "common/log.h"
@@ -13,6 +14,9 @@
 #include "lun/error_text.h"
 #include "lun/keys/key.h"
 #include "proxy/share_impl.h"
+
+/* After a pause, what has waited in the sockets is read within this time. */
+#define BACKLOG_MS 500
 
 /* Requests that were sent before a fence ended arrive within this time. */
 #define REPEAT_MS 1000
@@ -224,6 +228,18 @@ age(uint64_t then_ms, uint64_t most_ms)
     return then_ms && ms <= most_ms ? json_real((double)ms / 1000) : NULL;
 }
 
+/* One that was read before or just after our own pause is that much older.  Its
+ * host may have died meanwhile. */
+static json_t *
+heartbeat_age(uint64_t heard_ms)
+{
+    uint64_t paused_ms = clock_paused_ms(heard_ms - MIN(heard_ms, BACKLOG_MS));
+
+    return heard_ms
+               ? json_real((double)(clock_ms() - heard_ms + paused_ms) / 1000)
+               : NULL;
+}
+
 /* The asker needs the same reading of the keys, and asks again if ours is older.
  * An abort that this host sent before it lost its paths is not worth a wait. */
 static json_t *
@@ -252,7 +268,7 @@ report_host_locked(struct share *s, const struct export_name *e, int member,
                      e->nfence == 1 ? report_rival_locked(s, h->number) : NULL,
                      "key", !known || has_key(s, h->number), "fenced",
                      known && lun_has_fenced(s->lun, h->number), "heard_s",
-                     age(heard_ms[h - s->hosts->hosts], CLOCK_NEVER),
+                     heartbeat_age(heard_ms[h - s->hosts->hosts]),
                      "unfinished_s",
                      age(s->unfinished_ms[member], SHARE_FENCE_KEPT_MS));
 }

@@ -68,7 +68,6 @@ struct monitor {
     uint64_t path_failed_ms; /* when a path was last seen to fail */
     uint64_t proven_ms;      /* when the last probe left that succeeded */
     uint64_t dropped_ms;     /* a reset may have dropped older requests */
-    uint64_t resumed_ms;     /* when this process last ended a pause */
     bool given_up;           /* lun/ was told that the own paths are */
     struct slow slow;
     uint64_t unusable_ms;      /* the last time it was found not to be usable */
@@ -77,7 +76,6 @@ struct monitor {
     pthread_mutex_t lock;
     /* guarded by lock */
     struct monitor_status published;
-    uint64_t paused_ms; /* all pauses until then; the watch thread sets it */
     bool check_now;
     pthread_cond_t check_wake;
 };
@@ -446,21 +444,6 @@ wait_for_probe(struct monitor *m, struct prober_result *r)
     return prober_collect(&m->prober, r, look ? 0 : next_wake_ms(m));
 }
 
-static uint64_t
-total_pauses_ms(void)
-{
-    uint64_t now_ms = clock_ms();
-
-    return clock_real_ms() - now_ms;
-}
-
-/* Our clock skips a pause, so a probe from before it would look recent to a peer. */
-static bool
-has_paused(uint64_t paused_ms)
-{
-    return total_pauses_ms() >= paused_ms + CLOCK_BEAT_MS;
-}
-
 static void
 publish(struct monitor *m, bool recovered)
 {
@@ -470,13 +453,6 @@ publish(struct monitor *m, bool recovered)
     if (m->published.lun.registration != m->now.lun.registration)
         pthread_cond_signal(&m->check_wake);
     m->published = m->now;
-    if (has_paused(m->paused_ms)) {
-        m->paused_ms = total_pauses_ms();
-        m->resumed_ms = clock_ms();
-    }
-    for (size_t i = EVIDENCE_PROBED; i <= EVIDENCE_WHOLE; i++)
-        if (m->now.evidence_ms[i] <= m->resumed_ms)
-            m->published.evidence_ms[i] = 0;
     if (recovered) {
         m->check_now = true;
         pthread_cond_signal(&m->check_wake);
@@ -796,10 +772,10 @@ monitor_path_error(struct monitor *m, int error)
 void
 monitor_get(struct monitor *m, struct monitor_status *st)
 {
-    uint64_t paused_ms;
-
-    LOCKED(&m->lock, *st = m->published, paused_ms = m->paused_ms);
-    if (has_paused(paused_ms))
-        st->evidence_ms[EVIDENCE_PROBED] = 0;
+    LOCKED(&m->lock, *st = m->published);
+    /* Our clock skips a pause, so older evidence would look recent to a peer. */
+    for (size_t i = EVIDENCE_PROBED; i <= EVIDENCE_WHOLE; i++)
+        if (clock_paused_ms(st->evidence_ms[i]) >= CLOCK_BEAT_MS)
+            st->evidence_ms[i] = 0;
     lun_get_status(m->lun, &st->lun);
 }

@@ -121,6 +121,8 @@ check "a restarted plugin returns to its peer without a fence" \
     holds 'fences == 0' "${site[@]}" story='redirect:1+5 kill-plugin:1@1'
 check "a paused proxy's old probe is no evidence" \
     holds 'fences == 0' bulk=no story='unplug+4.6 pause-proxy:1@0.06+4'
+check "nor is a dead host's heartbeat that it reads late" \
+    holds 'fences == 1' seeds=4 bulk=no story='pause-proxy:2,3+2.7 vanish:1@2+15'
 check "hosts wait their turn after a loss of keys" \
     holds 'failovers == 0' hosts=6 paths=4 pr_ms=500 pr_order=serial story=forget
 check "a brief ANA change moves no route" \
