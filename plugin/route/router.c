@@ -67,7 +67,7 @@ is_recovering(struct router *r, const struct verdict *v)
 
     return t->served_by == ROUTE_SELF &&
            (recovery_of_path(r->lun, v, &r->down_ms) ||
-            (t->left && r->suspects.n == 0 && r->errand.in_line_ms &&
+            (t->left && !suspects_peers(&r->suspects) && r->errand.in_line_ms &&
              recovery_of_key(r->lun, r->monitor, r->errand.in_line_ms)));
 }
 
@@ -219,6 +219,7 @@ handle(struct router *r, const struct route_event *ev,
     router_begin_move(r, act);
     publish(r, view);
     if (route_holds(before) && !route_holds(r->route.phase)) {
+        r->errand.in_line_ms = 0;
         point_pass(POINT_FORGET);
         router_save_carrier(r, false);
         point_pass(POINT_FORGOTTEN);

@@ -101,10 +101,10 @@ struct errand {
     bool sent; /* until its end was heard of: the rest is the thread's */
     const struct config_host *fence[SUSPECTS_MAX];
     size_t nfence;
-    uint64_t in_line_ms; /* for recovery_of_key; 0: it does not apply */
-    bool insists;        /* no route serves meanwhile */
-    unsigned least_ms;   /* for which it insists */
-    uint64_t due_ms;     /* on a LUN without latency it would be over by then */
+    _Atomic uint64_t in_line_ms; /* for recovery_of_key; 0: it does not apply */
+    bool insists;                /* no route serves meanwhile */
+    unsigned least_ms;           /* for which it insists */
+    uint64_t due_ms; /* on a LUN without latency it would be over by then */
     int error;
     const struct config_host *at; /* who could not be fenced */
     unsigned late_registers,

@@ -379,10 +379,9 @@ send_errand(struct router *r, bool fences)
     x->nfence =
         fences ? suspects_to_fence(&r->suspects, ROUTE_SELF, x->fence) : 0;
     x->insists = r->route.phase == ROUTE_RETURNING && r->route.left;
-    x->in_line_ms =
-        x->insists && r->suspects.has_keys && r->route.served_by == ROUTE_SELF
-            ? r->route.fault.began_ms ?: clock_ms()
-            : 0;
+    if (!x->in_line_ms && x->insists && r->suspects.has_keys &&
+        r->route.served_by == ROUTE_SELF)
+        x->in_line_ms = clock_ms();
     x->at = NULL;
     x->least_ms =
         only_replaces_key(r) || fences_predecessor(r) ? REPLACE_MS : 0;
