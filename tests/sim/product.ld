@@ -7,6 +7,7 @@ SECTIONS
     .bss : { *(.bss.zeroes.* .bss.kept_in .bss.*_path) }
     process_data : ALIGN(64)
     {
+        QUAD(0) /* the section has contents, whichever variable comes first */
         EXCLUDE_FILE(*libctl.a:* *libhealth.a:* *detourctl.o *rules.o)
             *(.bss.[a-z]* .data.[a-qs-z]* .data.r[!e]* .data.re[!l]*
               .data.rel.local.[a-z]*)

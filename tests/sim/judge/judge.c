@@ -122,7 +122,10 @@ unrest_of(struct host *h)
     EACH_PATH(p, h) {
         if (p->state != PATH_RUNNING || p->in_map[DETOUR].failed)
             return "a path is down";
-        if (site.fence == FENCE_PR && (!keys_of(p) || !reservations.type))
+        if (site.fence == FENCE_PR &&
+            (!reservations.type ||
+             (!keys_of(p) &&
+              !(judge_last(h, KEY_REFUSED) && allow(ALLOW_MUST_REGISTER)))))
             return "a key or the reservation is missing";
     }
     EACH_PLUGIN(s, h) {

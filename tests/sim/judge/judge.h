@@ -64,6 +64,7 @@ enum event_kind {
     PATH_FAILED,
     REQUEST_FAILED,
     HAD_NO_PATH,
+    COMMAND_HUNG,
     KEY_REFUSED,
     CHOSE_A_PEER,
     RAN_WITHOUT_PROXY, /* while gone --any asked about it */

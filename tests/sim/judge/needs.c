@@ -2,7 +2,6 @@
 /* Counts failovers, fences, new keys and resets, and asks for their causes.
  * A fault that all hosts share is no cause to set one host against another. */
 #include "tests/sim/judge/judge.h"
-#include "tests/sim/san/array.h"
 
 #define ORDERS (BIT(REDIRECT) | BIT(DRILL))
 
@@ -89,15 +88,10 @@ alone_had_no_path(const struct host *h)
 static bool
 must_register_on_hung_port(const struct host *h)
 {
-    const struct task *t;
-
-    if (story_count(ANY_FAULT, h->bit, 0) < 2 ||
-        (!judge_last(h, HAD_NO_PATH) && !keys_were_lost()))
-        return false;
-    TAILQ_FOREACH(t, &tasks, entry)
-        if (t->path->host == h && !t->ended && now > t->sent + 4 * SECOND)
-            return true;
-    return false;
+    return story_count(ANY_FAULT, h->bit, 0) > 1 &&
+           (judge_last(h, HAD_NO_PATH) || keys_were_lost()) &&
+           judge_last(h, COMMAND_HUNG) &&
+           now < judge_last(h, COMMAND_HUNG) + 10 * SECOND;
 }
 
 static bool
@@ -106,8 +100,8 @@ peer_has_missed_a_fault(const struct host *h)
     for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
         if (f->began && (f->hosts & h->bit) &&
             (BIT(f->kind) & (PATH_FAULTS | BIT(RESTART) | BIT(TRANSITION))) &&
-            story_count(POWER_FAULTS | PROXY_FAULTS, ~h->bit,
-                        f->began - SECOND))
+            story_count_own(POWER_FAULTS | PROXY_FAULTS | PATH_FAULTS, ~h->bit,
+                            f->began - SECOND))
             return true;
     return false;
 }

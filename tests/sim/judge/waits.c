@@ -170,6 +170,8 @@ watch(void *unused)
         TAILQ_FOREACH(t, &tasks, entry) {
             m.reserving |=
                 t->command.op >= OP_PR_OUT && t->admitted && !t->ended;
+            if (!t->ended && now > t->sent + 4 * SECOND)
+                judge_note(t->path->host, COMMAND_HUNG);
             if (t->aborted && !t->ended && now > t->aborted + SECOND)
                 judge_note(t->path->host, ABORT_WAS_LATE);
             if (t->ended && !t->answered && task_is_connected(t))
