@@ -1,12 +1,13 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# The CPU time of a host whose LUNs get one request every 5 s, beside release 0.3.0.
+# The CPU time of a host whose LUNs get one request every 5 s, beside the build e087deae.
 #
 # Usage: quiet.sh [files|iscsi|kernel] - by default each in turn
 #
-# Host a runs this build and host b the release, each with a proxy, the health service
-# and a plugin for each of BENCH_LUNS (40) LUNs.  Host c runs only a proxy.
-# a and b are measured over the same BENCH_QUIET_S (30) seconds.  A host on dm-multipath is
+# Hosts a and b each run a proxy, the health service and a plugin for each of BENCH_LUNS (40)
+# LUNs.  Host c runs only a proxy.  The whole cluster runs one version and then the other,
+# because an older peer keeps a proxy at its full rate.
+# The result is the mean of a and b over BENCH_QUIET_S (30) seconds.  A host on dm-multipath is
 # emulated, so it is measured from outside, less what it uses without detour.
 # QUIET_TREE names a tree in which the release is already built.
 
@@ -20,14 +21,13 @@ LAB_BACKEND=${kind/files/iscsi} LAB_SOCKET=loop LAB_LUN_SIZE=16M LAB_LUN_CONFIG=
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 [[ $kind =~ ^(files|iscsi|kernel)$ ]] || bail_out "usage: $0 [files|iscsi|kernel]"
-RELEASE=7092e02c RELEASE_TREE=${QUIET_TREE:-$BUILD/bench/release-7092e02c} RELEASE_CFLAGS=
+RELEASE=e087deae RELEASE_TREE=${QUIET_TREE:-$BUILD/bench/release-e087deae} RELEASE_CFLAGS=
 # shellcheck source=tests/lib/release.sh
 . "$LAB_LIB/release.sh"
 release_needed
 lab_enter "$@"
 LAB_LUN=lun1 LAB_FENCE=pr LAB_TGTD=(tgtd --nr_iothreads 1)
 [[ $kind != files ]] || LAB_FENCE=drain
-declare -A build=([a]=$BUILD [b]=$RELEASE_TREE/build [c]=$BUILD)
 
 case $kind in
 files) lun_device() { echo "$LAB_DIR/lun$1"; } ;;
@@ -57,13 +57,17 @@ attach_lun() {
         [ $# = 2 ] && ln -s "${1##*/}" /dev/lun$0' "$2"
 }
 
-start_host() {
-    local host=$1 BUILD=${build[$1]} n
+add_luns() {
+    local host=$1 n
     for ((n = 1; n <= luns; n++)); do
         ! has_kernel "$host" || eventually attach_lun "$host" $n || lab_failed "$host lacks LUN $n"
         ((n == 1)) || printf '%s\n' "[lun lun$n]" "device = $(lun_device $n)" \
             "fence = $LAB_FENCE" >>"$LAB_DIR/$host/detour.conf"
     done
+}
+
+start_host() {
+    local host=$1
     start_proxy "$host"
     # Two pollers would share an answer, or not, by chance.
     [[ $host != c ]] || return 0
@@ -92,29 +96,19 @@ measure() {
     done
 }
 
+# percent NAME
 percent() {
-    jq -s '.[0].percent_each - (.[1].percent_each // 0) | . * 100 | round / 100' \
-        "$LAB_DIR"/{detour,bare}."$1"
+    jq -s 'map(.percent_each) | (.[0] + .[1] - (.[2:] | add // 0)) * 50 | round / 100' \
+        "$LAB_DIR"/{"$1",bare}.{a,b}
 }
 
 warnings() {
     cat "$LAB_DIR"/log/{plugin,proxy}-* | grep -c warning
 }
 
-lab_up
-for ((n = 2; n <= luns; n++)); do
-    [[ $kind == kernel ]] || san_lun $n || lab_failed "the array lacks LUN $n"
-done
-for host in a b c; do start_host $host; done
-uris=()
-for ((n = 1; n <= luns; n++)); do
-    for host in a b; do
-        BUILD=${build[$host]} LAB_LUN=lun$n start_plugin $host vm$n
-        eventually is_ready $host $n || lab_failed "LUN $n of $host does not become ready"
-        uris+=("$(uri $host vm$n)")
-    done
-done
-nbd_python '
+# start_vms URI... - they end with their plugins.
+start_vms() {
+    nbd_python '
 import nbd, sys, time
 disks = []
 for uri in sys.argv[1:]:
@@ -127,31 +121,53 @@ while True:
             began = time.monotonic()
             request(disk)
             time.sleep(max(0, began + gap - time.monotonic()))
-' "${uris[@]}" >"$LAB_DIR/log/vms" 2>&1 &
-LAB_PID[vms]=$!
+' "$@" >"$LAB_DIR/log/vms" 2>&1 &
+    LAB_PID[vms]=$!
+}
 
-nap 10000
-warned=$(warnings)
-nap 60000 # TIMERS_CALM_MS
-measure detour
-check "the VMs have had no error" running vms
-is "no warning has restarted the fast timers" "$(warnings)" "$warned"
-for name in "${!LAB_PID[@]}"; do
-    [[ ! $name =~ ^(plugin|proxy|health)- ]] || stop "$name"
+# run_cluster NAME BUILD
+run_cluster() {
+    local BUILD=$2 host n name warned uris=()
+    for host in a b c; do start_host $host; done
+    for ((n = 1; n <= luns; n++)); do
+        for host in a b; do
+            LAB_LUN=lun$n start_plugin $host vm$n
+            eventually is_ready $host $n || lab_failed "LUN $n of $host does not become ready"
+            uris+=("$(uri $host vm$n)")
+        done
+    done
+    start_vms "${uris[@]}"
+    nap 10000
+    warned=$(warnings)
+    nap 60000 # TIMERS_CALM_MS
+    measure "$1"
+    check "the VMs have had no error" running vms
+    is "no warning has restarted the fast timers" "$(warnings)" "$warned"
+    for name in "${!LAB_PID[@]}"; do
+        [[ ! $name =~ ^(plugin|proxy|health)- ]] || stop "$name"
+    done
+}
+
+lab_up
+for ((n = 2; n <= luns; n++)); do
+    [[ $kind == kernel ]] || san_lun $n || lab_failed "the array lacks LUN $n"
 done
+for host in a b c; do add_luns $host; done
+run_cluster old "$RELEASE_TREE/build"
+run_cluster new "$BUILD"
 touch "$LAB_DIR"/bare.{a,b}
 if [[ $kind == kernel ]]; then
     nap 10000 # until the helpers and the workers of udev have exited
     measure bare
 else
-    for host in a b; do
-        diag "$(jq -r --arg host $host '.by_name[:12][] | "\($host): \(.name): " +
+    for version in old new; do
+        diag "$(jq -r --arg version $version '.by_name[:12][] | "\($version): \(.name): " +
             "\(.percent * 100 | round / 100) %, \(.wakeups_per_s | round) wake-ups/s"' \
-            "$LAB_DIR/detour.$host")"
+            "$LAB_DIR/$version.a")"
     done
 fi
-ours=$(percent a) old=$(percent b)
-diag "$luns quiet LUNs, $kind: 0.3.0 $old % of a core, this build $ours %, ratio $(
+ours=$(percent new) old=$(percent old)
+diag "$luns quiet LUNs, $kind: $RELEASE $old % of a core, this build $ours %, ratio $(
     jq -n "$ours / $old * 100 | round / 100"
 )"
 lab_end
