@@ -105,7 +105,7 @@ struct route_view {
     uint64_t local_wait_ms;  /* verdict_wait_ms; 0 with local_lost: gone */
     uint64_t local_lag_ms;   /* verdict_lag_ms */
     uint64_t local_probe_ms; /* when the oldest probe in flight left, or 0 */
-    bool local_recovering;   /* damping/recovery.h */
+    bool local_recovering;   /* recovery.h */
     bool local_dead_path;    /* Linux has given up a path, or blocks it */
     bool local_one_path;     /* one path is silent, and another one works */
     uint64_t oldest_ms;      /* age of the oldest request in flight; 0: none */

@@ -21,7 +21,7 @@
 #include "common/thread.h"
 #include "lun/paths/configured.h"
 #include "plugin/incident/incident.h"
-#include "plugin/route/damping/recovery.h"
+#include "plugin/route/recovery.h"
 
 #define REST_MS 5000 /* between two looks without news, when all is well */
 

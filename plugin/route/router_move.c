@@ -27,7 +27,7 @@
 #include "common/thread.h"
 #include "lun/flushes.h"
 #include "plugin/incident/incident.h"
-#include "plugin/route/damping/recovery.h"
+#include "plugin/route/recovery.h"
 #include "plugin/route/parting.h"
 #include "plugin/route/router_impl.h"
 #include "lun/error_text.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Asks the LUN whether a recovery is in progress. */
-#include "plugin/route/damping/recovery.h"
+#include "plugin/route/recovery.h"
 
 #include <sys/param.h>
 
