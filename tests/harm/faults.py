@@ -128,6 +128,29 @@ async def one_path_lost(w: World, v: Host, dice: Random) -> None:
     await trap.spring(WAITS_S)
 
 
+@episode(cards=3 * KERNEL, overlaps=[])
+async def repeat_conflicts(w: World, v: Host, dice: Random) -> None:
+    """dm-multipath repeats the writes on a path that rejects them.  The victim can neither
+    fence the failed path nor register, so a peer must fence it."""
+    if not w.path_fence:  # Allowance.ONE_PATH
+        return await one_path_lost(w, v, dice)
+    path = dice.choice(PATHS)
+    trap = Trap(w, [dice.choice(w.on(v))])
+    trap.kind = "write"
+    await w.park(w.on(v))
+    await w.cut(w.control_host, (path,))
+    await trap.hold(v, port=PATHS.index(path) + 1)
+    w.tell(f"the array rejects those writes of {v.name}, and its reservation commands")
+    w.array.say(f"rule name=reject first=yes op=pr-out {v.initiator} sense=4/44/00",
+                *(f"rule name=reject first=yes op=write {v.initiator} status=conflict "
+                  f"lba={b.lba}-{b.last_lba}"
+                  for b in trap.blocks if w.array.held(f"trap {b.lba}")))
+    w.undo.append(lambda: w.array.say("forget reject"))
+    w.allow(Allowance.MUST_REGISTER, [v], RECOVERY_S + w.registers_in())
+    await w.cut(v, (path,))
+    await trap.spring(30)
+
+
 @episode(cards=2, kernel=False, overlaps=[])
 async def paths_lost_in_turn(w: World, v: Host, dice: Random) -> None:
     """The victim's own abort for the first path has taken the key, and waits for the writes."""
