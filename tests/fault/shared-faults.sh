@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: kernel-hosts
+# tier: long; needs: kernel-hosts idle
 # Faults that hit many of six hosts at once, on dm-multipath.  The array aborts silently,
 # and its reservation commands take 100 ms.
 #
@@ -93,7 +93,7 @@ done
 settle
 patiently none_pending
 array rule op=pr-out hold=before for=100 >&2
-for h in "${LAB_HOSTS[@]}"; do load_start "$h" --depth 1 --rate 20; done
+for h in "${LAB_HOSTS[@]}"; do load_start "$h" --depth 1 --rate 20 --writes 100; done
 
 begin blip
 in_host san ss -K state established >/dev/null 2>&1
