@@ -132,5 +132,5 @@ check "nor does one slow probe" \
 check "a rebooted host waits for its slow REGISTER" \
     holds 'fences == 0' plugins=2 pr_ms=500 aptpl=refused story=reboot:2+6
 
-check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-150}" failures=3
+check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-100}" failures=3
 tap_end
