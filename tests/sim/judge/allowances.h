@@ -27,6 +27,7 @@
     X(RESET, "guarantees.md#lun-reset") \
     X(SLOW_ARRAY, "guarantees.md#slow-reservation-commands") \
     X(MUST_REGISTER, "guarantees.md#waiting-for-a-key") \
+    X(PATH_FENCE, "guarantees.md#cost-of-path-fencing") \
     X(PEER, "guarantees.md#dependence-on-a-peer") \
     X(STATE_DIRECTORY, "guarantees.md#unwritable-state-directory") \
     X(DRAIN_WAITS, "guarantees.md#overlapping-writes") \

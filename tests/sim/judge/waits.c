@@ -108,6 +108,9 @@ limit_of(const struct host *h)
 {
     unsigned faults = faults_of(h);
 
+    /* Another host's reset can cost a bystander a path. */
+    if (!faults && site_fences_paths() && judge_last(h, PATH_FAILED))
+        faults = allow(ALLOW_PATH_FENCE);
     return faults ? faults * FAULT_LIMIT : BYSTANDER_LIMIT;
 }
 
