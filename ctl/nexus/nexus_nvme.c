@@ -286,9 +286,10 @@ static int
 reserve_out(const struct call *x)
 {
     const uint8_t *list = x->c->data;
-    const uint32_t type = (quirk_is_spdk(&x->ns->names) ? NVME_REGISTRANTS_ONLY
-                                                        : NVME_ALL_REGISTRANTS)
-                          << 8;
+    const uint32_t type =
+        (uint32_t)(quirk_is_spdk(&x->ns->names) ? NVME_REGISTRANTS_ONLY
+                                                : NVME_ALL_REGISTRANTS)
+        << 8;
 
     switch (x->c->cdb[1]) {
     case PR_REGISTER_IGNORE:

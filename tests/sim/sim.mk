@@ -20,6 +20,8 @@ ifdef SIMULATED
 SIM_OBJ := $(call obj,$(call src,tests/sim))
 
 $(SIM_OBJ): COMPILE += $(if $(SANITIZE),,-O2)
+# net/tls.c has no directory of certificates, and net/libnbd.c needs none.
+$(BUILD)/common/link/query.o: COMPILE += -fno-sanitize=nonnull-attribute
 
 # Only the product's calls go to the simulator's __wrap_ functions.
 $(BUILD)/product.o: tests/sim/product.ld $(SIM_OBJ) $(BUILD)/ctl/detourctl.o \
