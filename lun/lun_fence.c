@@ -203,6 +203,8 @@ preempt(struct lun *l, struct fence *f, const struct lun_via *via)
     int results[LUN_KEYS_MAX];
     int err = 0;
 
+    if (f->host != l->opt.host_number)
+        fence_file_begin(l->opt.rundir, l->opt.name, f->host);
     l->backend->preempt(l->b, via, f->victims, f->nvictims, results);
     for (size_t i = 0; i < f->nvictims; i++) {
         fence_preempted(f, f->victims[i], results[i]);
@@ -412,6 +414,8 @@ try_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
     result = LOCKED(&l->keys_lock, fence_result_of(&t->fence, &l->known_keys));
     if (!err && result.host != FENCE_NO_HOST)
         fence_file_save(l->opt.rundir, l->opt.name, &result);
+    if (!err && host != FENCE_NO_HOST)
+        fence_file_end(l->opt.rundir, l->opt.name, host);
     free(t);
     return err;
 }

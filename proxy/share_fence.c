@@ -12,6 +12,7 @@
 #include "common/log.h"
 #include "common/timers.h"
 #include "lun/error_text.h"
+#include "lun/keys/fence_file.h"
 #include "lun/keys/key.h"
 #include "proxy/share_impl.h"
 
@@ -51,6 +52,18 @@ share_fence_host(struct share *s, unsigned number, uint64_t deadline_ms)
     return err;
 }
 
+/* A plugin of this host, or our predecessor, can have left one too.
+ * returns: CLOCK_NEVER if no fence of this member is unfinished */
+static uint64_t
+unfinished_age_ms_locked(const struct share *s, size_t member)
+{
+    uint64_t began_ms = s->unfinished_ms[member];
+    uint64_t other_ms = fence_file_unfinished_ms(
+        s->hosts->rundir, s->config->name, s->config->hosts[member]->number);
+
+    return began_ms ? MIN(clock_ms() - began_ms, other_ms) : other_ms;
+}
+
 /* ---- the thread --------------------------------------------------------- */
 
 /* They have a key, or a fence here may have left their writes running. */
@@ -59,13 +72,10 @@ unfenced_members(struct share *s)
 {
     uint64_t set = 0;
 
-    for (size_t i = 0; i < s->config->nhosts; i++) {
-        uint64_t began_ms = LOCKED(&s->lock, s->unfinished_ms[i]);
-
+    for (size_t i = 0; i < s->config->nhosts; i++)
         if (has_key(s, s->config->hosts[i]->number) ||
-            (began_ms && clock_ms() < began_ms + SHARE_FENCE_MS))
+            LOCKED(&s->lock, unfinished_age_ms_locked(s, i)) < SHARE_FENCE_MS)
             set |= UINT64_C(1) << i;
-    }
     return set;
 }
 
@@ -105,13 +115,20 @@ try_fence(struct share *s, uint64_t *left, uint64_t *due)
     return err;
 }
 
+/* A port that is not ready or in transition gives EIO. */
+static bool
+may_pass(int err)
+{
+    return err == -EBADE || err == -ENOLINK || err == -EAGAIN || err == -EIO ||
+           err == -EBUSY || err == -ETIMEDOUT || err == -ENOTRECOVERABLE;
+}
+
 static bool
 pause_for_retry(struct share *s, const struct share_fence *f, int err)
 {
     uint64_t until_ms = clock_ms() + SERVE_RETRY_MS;
 
-    if (err != -EBADE && err != -ENOLINK && err != -EAGAIN &&
-        err != -ETIMEDOUT && err != -ENOTRECOVERABLE)
+    if (!may_pass(err))
         return false;
     SCOPED_LOCK(&s->lock);
     while (!s->stop && wait_cond(&s->changed, &s->lock, until_ms))
@@ -221,11 +238,9 @@ why_unable_locked(const struct share *s, const struct lun_status *st)
 
 /* returns: NULL if it never happened, or too long ago to matter */
 static json_t *
-age(uint64_t then_ms, uint64_t most_ms)
+age(uint64_t ms, uint64_t most_ms)
 {
-    uint64_t ms = clock_ms() - then_ms;
-
-    return then_ms && ms <= most_ms ? json_real((double)ms / 1000) : NULL;
+    return ms <= most_ms ? json_real((double)ms / 1000) : NULL;
 }
 
 /* One that was read before or just after our own pause is that much older.  Its
@@ -264,13 +279,13 @@ report_host_locked(struct share *s, const struct export_name *e, int member,
     struct lun_keys k;
     bool known = share_find_key_locked(s, &k, EXPORT_KEY_MS);
 
-    return json_pack("{s:o*, s:b, s:b, s:o*, s:o*}", "rival",
-                     e->nfence == 1 ? report_rival_locked(s, h->number) : NULL,
-                     "key", !known || has_key(s, h->number), "fenced",
-                     known && lun_has_fenced(s->lun, h->number), "heard_s",
-                     heartbeat_age(heard_ms[h - s->hosts->hosts]),
-                     "unfinished_s",
-                     age(s->unfinished_ms[member], SHARE_FENCE_KEPT_MS));
+    return json_pack(
+        "{s:o*, s:b, s:b, s:o*, s:o*}", "rival",
+        e->nfence == 1 ? report_rival_locked(s, h->number) : NULL, "key",
+        !known || has_key(s, h->number), "fenced",
+        known && lun_has_fenced(s->lun, h->number), "heard_s",
+        heartbeat_age(heard_ms[h - s->hosts->hosts]), "unfinished_s",
+        age(unfinished_age_ms_locked(s, (size_t)member), SHARE_FENCE_KEPT_MS));
 }
 
 static bool
@@ -292,15 +307,15 @@ report_fence(const struct share_fence *f)
 {
     if (!f)
         return NULL;
-    return json_pack("{s:I, s:s, s:o, s:s*}", "repeats", (json_int_t)f->repeats,
-                     "state",
-                     !f->ended_ms ? "running"
-                     : f->error   ? "failed"
-                                  : "done",
-                     "age_s", age(f->began_ms, CLOCK_NEVER), "error",
-                     f->error == -EBADE ? "its own key is not registered"
-                     : f->error         ? lun_error_text(f->error)
-                                        : NULL);
+    return json_pack(
+        "{s:I, s:s, s:o, s:s*}", "repeats", (json_int_t)f->repeats, "state",
+        !f->ended_ms ? "running"
+        : f->error   ? "failed"
+                     : "done",
+        "age_s", age(clock_ms() - f->began_ms, CLOCK_NEVER), "error",
+        f->error == -EBADE ? "its own key is not registered"
+        : f->error         ? lun_error_text(f->error)
+                           : NULL);
 }
 
 json_t *

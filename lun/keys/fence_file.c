@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The file is one line: "1 TIME HOST PRGENERATION SUM", in decimal. */
+/* Each file is one line: "1 TIME HOST PRGENERATION SUM", in decimal. */
 #include "lun/keys/fence_file.h"
 
 #include <fcntl.h>
@@ -14,6 +14,9 @@
 #include "common/file/shared.h"
 #include "common/scoped.h"
 #include "common/slots.h"
+#include "lun/keys/aborts.h"
+
+#define KIND_MAX 24
 
 enum {
     VERSION,
@@ -24,15 +27,15 @@ enum {
     FIELDS
 };
 
-void
-fence_file_save(const char *rundir, const char *lun,
-                const struct fence_result *r)
+static void
+save(const char *rundir, const char *lun, const char *kind,
+     const struct fence_result *r)
 {
     char path[PATH_MAX];
     struct draft d;
     int err;
 
-    if (!rundir || slots_path(path, rundir, lun, "fenced") < 0)
+    if (!rundir || slots_path(path, rundir, lun, kind) < 0)
         return;
     err = draft_begin(&d, path, 0644);
     if (!err &&
@@ -58,18 +61,71 @@ parse(const char *line, uint64_t *fields)
     return fields[VERSION] == 1;
 }
 
-struct fence_result
-fence_file_load(const char *rundir, const char *lun)
+static bool
+load(const char *rundir, const char *lun, const char *kind, uint64_t *fields)
 {
     char path[PATH_MAX], line[96] = "";
-    uint64_t fields[FIELDS];
-    SCOPED_FD fd = !rundir || slots_path(path, rundir, lun, "fenced") < 0
+    SCOPED_FD fd = !rundir || slots_path(path, rundir, lun, kind) < 0
                        ? -1
                        : shared_open(path, O_RDONLY, 0);
 
-    if (fd < 0 || read(fd, line, sizeof line - 1) <= 0 ||
-        !parse(line, fields) || clock_real_ms() - fields[TIME] > FENCE_FILE_MS)
+    return fd >= 0 && read(fd, line, sizeof line - 1) > 0 &&
+           parse(line, fields);
+}
+
+void
+fence_file_save(const char *rundir, const char *lun,
+                const struct fence_result *r)
+{
+    save(rundir, lun, "fenced", r);
+}
+
+struct fence_result
+fence_file_load(const char *rundir, const char *lun)
+{
+    uint64_t fields[FIELDS];
+
+    if (!load(rundir, lun, "fenced", fields) ||
+        clock_real_ms() - fields[TIME] > FENCE_FILE_MS)
         return (struct fence_result){0};
     return (struct fence_result){(unsigned)fields[HOST],
                                  (uint32_t)fields[GENERATION], fields[SUM]};
+}
+
+static const char *
+unfinished_kind(char *kind, unsigned host)
+{
+    snprintf(kind, KIND_MAX, "fencing-%u", host);
+    return kind;
+}
+
+void
+fence_file_begin(const char *rundir, const char *lun, unsigned host)
+{
+    char kind[KIND_MAX];
+
+    save(rundir, lun, unfinished_kind(kind, host),
+         &(struct fence_result){.host = host});
+}
+
+void
+fence_file_end(const char *rundir, const char *lun, unsigned host)
+{
+    char path[PATH_MAX], kind[KIND_MAX];
+
+    if (rundir &&
+        slots_path(path, rundir, lun, unfinished_kind(kind, host)) >= 0)
+        unlink(path);
+}
+
+uint64_t
+fence_file_unfinished_ms(const char *rundir, const char *lun, unsigned host)
+{
+    uint64_t fields[FIELDS], age_ms;
+    char kind[KIND_MAX];
+
+    if (!load(rundir, lun, unfinished_kind(kind, host), fields))
+        return CLOCK_NEVER;
+    age_ms = clock_real_ms() - fields[TIME];
+    return age_ms <= ABORTS_WAIT_MS ? age_ms : CLOCK_NEVER;
 }

@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/clock.h"
+#include "lun/keys/aborts.h"
 #include "lun/keys/fence_file.h"
 
 static const struct fence_result widest = {KEY_HOST_MAX, UINT32_MAX,
@@ -99,6 +101,22 @@ test_damaged_or_newer_file_is_no_result(void **state)
     assert_int_equal(host_in("2 5000 3 7 99\n"), 0);
 }
 
+static void
+test_fence_is_unfinished_until_it_ends_or_expires(void **state)
+{
+    (void)state;
+    fence_file_begin(dir, "disk", 2);
+    fence_file_begin(dir, "disk", 3);
+    now_ms += ABORTS_WAIT_MS;
+    fence_file_end(dir, "disk", 2);
+    assert_int_equal(fence_file_unfinished_ms(dir, "disk", 2), CLOCK_NEVER);
+    assert_int_equal(fence_file_unfinished_ms(dir, "disk", 3), ABORTS_WAIT_MS);
+    assert_int_equal(fence_file_load(dir, "disk").host, 0);
+    now_ms++;
+    assert_int_equal(fence_file_unfinished_ms(dir, "disk", 3), CLOCK_NEVER);
+    fence_file_end(dir, "disk", 3);
+}
+
 #define test(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int
@@ -107,6 +125,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         test(test_result_is_read_as_it_was_saved),
         test(test_old_or_future_result_is_no_result),
+        test(test_fence_is_unfinished_until_it_ends_or_expires),
         test(test_damaged_or_newer_file_is_no_result),
     };
 
