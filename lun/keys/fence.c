@@ -244,11 +244,29 @@ find_victims(struct fence *f, const struct fence_memory *m,
     }
 }
 
+/* Has PRGENERATION counted only a REGISTER for each key that the host has lost?  An
+ * abort of the new key then covers the same sessions. */
+static bool
+has_replaced_its_keys(const struct fence_memory *m, unsigned host,
+                      const struct lun_keys *before, const struct lun_keys *now)
+{
+    struct lun_keys gone, added;
+
+    compare(before, now, &gone, &added);
+    return !now->skips_replace && gone.n == added.n &&
+           registrations_of(m, host, &gone) == gone.n &&
+           registrations_of(m, host, &added) == added.n &&
+           now->generation - before->generation == added.n;
+}
+
 /* May the host have lost a key to something other than our own abort? */
 static bool
 key_was_taken(const struct fence *f, const struct fence_memory *m,
               const struct lun_keys *keys)
 {
+    if (!f->no_new_keys &&
+        has_replaced_its_keys(m, f->host, &f->expected, keys))
+        return false;
     return has_lost_a_key(m, f->host, &f->expected, keys) ||
            (!f->no_new_keys && has_gap(m, &f->expected, keys));
 }

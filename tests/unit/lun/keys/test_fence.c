@@ -318,6 +318,24 @@ test_key_that_was_replaced_costs_no_reset(void **state)
     assert_int_equal(resets_to_fence(H), 0);
 }
 
+/* Only PRGENERATION tells this from a rival's preempt and a new registration. */
+static void
+test_key_that_is_replaced_during_the_fence_costs_no_reset(void **state)
+{
+    (void)state;
+    for (int preempted = 0; preempted < 2; preempted++) {
+        assert_int_equal(begin(H), FENCE_PREEMPT);
+        remove_key(fence.victims[0]);
+        array.generation -= !preempted;
+        new_key(H);
+        preempt(0);
+        assert_int_equal(next(), FENCE_PREEMPT);
+        preempt(0);
+        assert_int_equal(next(), preempted ? FENCE_RESET : FENCE_DONE);
+        new_key(H);
+    }
+}
+
 /* Another peer's abort may still be waiting for the dead path. */
 static void
 test_key_that_was_replaced_on_one_path_costs_a_reset(void **state)
@@ -845,6 +863,7 @@ main(void)
         test(test_MISSING_one_new_key_does_not_replace_two),
         test(test_late_older_reading_does_not_hide_a_missing_key),
         test(test_key_that_was_replaced_costs_no_reset),
+        test(test_key_that_is_replaced_during_the_fence_costs_no_reset),
         test(test_key_that_was_replaced_on_one_path_costs_a_reset),
         test(test_one_key_on_all_paths_replaces_several),
         test(test_key_that_is_long_gone_costs_no_reset),
