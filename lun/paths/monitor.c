@@ -127,6 +127,16 @@ oldest_command_ms(const struct monitor *m)
     return probe_ms ? MIN(probe_ms, request_ms) : request_ms;
 }
 
+/* A working path excuses a silent one for as long as Linux may need to give it up. */
+static uint64_t
+path_answer_ms(const struct monitor *m)
+{
+    uint64_t oldest_ms = oldest_command_ms(m);
+
+    return oldest_ms ? MIN(m->survey.answer_ms, oldest_ms + VERDICT_PATIENCE_MS)
+                     : m->survey.answer_ms;
+}
+
 /* Has a peer asked for evidence, and may it have some now? */
 static bool
 evidence_is_due(struct monitor *m)
@@ -203,7 +213,7 @@ judge(struct monitor *m, const struct prober_result *done)
         .io_sent_ms =
             m->requests.oldest_ms > m->dropped_ms ? m->requests.oldest_ms : 0,
         .io_done_ms = m->requests.answered_ms,
-        .path_answer_ms = lun->path_fence ? m->survey.answer_ms : 0,
+        .path_answer_ms = lun->path_fence ? path_answer_ms(m) : 0,
         .io_path_error = atomic_exchange(&m->path_error, 0) != 0,
     };
     const struct verdict *v = &m->now.verdict;
@@ -306,7 +316,7 @@ defer_probe(struct monitor *m, uint64_t now_ms)
 
     if (m->now.verdict.state != VERDICT_GOOD || now_ms >= latest_probe_ms(m))
         return false;
-    if (is_calm(m, now_ms)) {
+    if (is_calm(m, now_ms) && !prober_oldest_ms(&m->prober)) {
         m->next_probe_ms = now_ms + interval_ms;
         return true;
     }
@@ -364,6 +374,21 @@ excuse_dropped_commands(struct monitor *m)
     if (may_be_dropped(m, probe_ms) &&
         clock_ms() >= probe_ms + m->opt.probe_timeout_ms / 2)
         prober_abandon(&m->prober, probe_ms);
+}
+
+/* A calm peer probes only when it is asked, which is now.  If the array was slow until
+ * a moment ago, only an equally new probe shows that this host is no worse off. */
+static void
+renew_probe(struct monitor *m)
+{
+    uint64_t newest = prober_newest_ms(&m->prober);
+
+    if (!m->opt.requests_prove || m->now.lun.logged_in ||
+        newest == prober_oldest_ms(&m->prober) ||
+        survey_one_path(&m->survey, clock_ms()))
+        return;
+    prober_abandon(&m->prober, newest);
+    m->next_probe_ms = 0;
 }
 
 /* hurry: something happened. */
@@ -519,6 +544,8 @@ look(struct monitor *m, const struct prober_result *done)
         m->alert_ms = clock_ms() + TIMERS_CALM_MS;
     if (asked)
         m->next_probe_ms = 0;
+    if (was_usable && verdict_is(&m->now.verdict, VERDICT_STALLED))
+        renew_probe(m);
     send_probe(m, kicked || differs);
     note_evidence(m, was_lost);
     publish(m, verdict_usable(&m->now.verdict) &&

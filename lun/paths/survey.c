@@ -5,7 +5,6 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "lun/paths/verdict.h"
 
 /* The reads wake nobody, so they are polled at growing intervals. */
 #define FIRST_POLL_MS 4
@@ -18,9 +17,9 @@ pause_ms(const struct survey *s)
 
 /* When the paths are next read because of a late command; 0: they are not. */
 static uint64_t
-due_ms(const struct survey *s, uint64_t oldest_ms, uint64_t now_ms)
+due_ms(const struct survey *s, uint64_t oldest_ms)
 {
-    if (!oldest_ms || now_ms >= oldest_ms + VERDICT_PATIENCE_MS)
+    if (!oldest_ms)
         return 0;
     return MAX(oldest_ms, s->sent_ms) + pause_ms(s);
 }
@@ -51,7 +50,7 @@ void
 survey_step(struct survey *s, struct lun *l, uint64_t oldest_ms, bool asked)
 {
     uint64_t now_ms = clock_ms();
-    uint64_t due = due_ms(s, oldest_ms, now_ms);
+    uint64_t due = due_ms(s, oldest_ms);
 
     s->impaired = false;
     if (s->round_ms)
@@ -60,7 +59,7 @@ survey_step(struct survey *s, struct lun *l, uint64_t oldest_ms, bool asked)
         s->round_ms = due = now_ms;
     if (due && now_ms >= due)
         read_paths(s, l, true, now_ms);
-    s->next_ms = due_ms(s, oldest_ms, now_ms);
+    s->next_ms = due_ms(s, oldest_ms);
     if (s->round_ms)
         s->next_ms =
             now_ms + MIN(FIRST_POLL_MS + now_ms - s->round_ms, pause_ms(s));
