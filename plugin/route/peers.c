@@ -318,6 +318,8 @@ look_locked(struct peers *p, struct peer *peer, const struct peers_lun *want,
             continue;
         link_get_status(peer->links[i], &st);
         why = peers_link_problem(peer, &st, want, &said, now);
+        if (!why && (peer->asked >> i & 1)) /* peers_ask would skip it */
+            why = "is answering another request";
         if (st.state == LINK_PARKED && st.would_serve)
             warn_mismatch(p, peer, &said, &st, want);
         if (said.id[0])

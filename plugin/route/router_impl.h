@@ -155,7 +155,8 @@ struct router {
     /* Peers that were read-only, and those of them that became writable at
      * lifted_ms, with no local probe since. */
     uint64_t were_readonly, lifted, lifted_ms;
-    struct limit tries; /* lines about tries to open a route */
+    struct limit repeats; /* of a request that found no connection */
+    struct limit tries;   /* lines about tries to open a route */
 
     /* suspects_always_fenced: writes need not be tracked */
     atomic_bool always_fences;

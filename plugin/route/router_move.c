@@ -210,6 +210,7 @@ hear_peer(struct router *r, struct news *n)
 {
     char why[256] = "";
     struct export_refusal refusal;
+    unsigned withheld;
     int e = 0;
 
     if (!r->move.asked)
@@ -243,7 +244,8 @@ hear_peer(struct router *r, struct news *n)
     /* If GO was granted and the answer lost, no write follows it. */
     failed(n, ROUTE_EV_REFUSED, "peer %s: %s", asked_host(r),
            why[0] ? why : strerror(-e));
-    n->ev.unanswered = e == -EAGAIN;
+    n->ev.unanswered =
+        e == -EAGAIN && limit_allow(&r->repeats, clock_ms(), &withheld);
     n->ev.fencing = refusal.cause == EXPORT_FENCING;
     /* A new key may need the very PREEMPT that the array refuses.  The peer has
      * given its fence up, and the old key has no write to be fenced. */

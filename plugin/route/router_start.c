@@ -146,6 +146,7 @@ set_options(struct router *r)
         .queue_limit = l->timers.queue_limit,
         .spread = r->opt.cfg->luns ? (unsigned)(l - r->opt.cfg->luns) : 0,
     };
+    r->repeats = (struct limit){.burst = 8, .every_ms = RETRY_MS};
     r->tries = (struct limit){.burst = 6, .every_ms = 10000};
 }
 

@@ -144,6 +144,9 @@ router_retry_fences(struct router *r, const struct route_view *view)
     t->dead_path = view->local_dead_path;
     if (t->host || clock_ms() < t->next_ms)
         return;
+    /* A try would take the connection that the route is about to need. */
+    if (r->route.left && r->news_ms)
+        return;
     for (size_t left = s->n * hosts; left > 0; left--) {
         const struct suspect *who = &s->list[++t->turn % s->n];
         int by = ROUTE_SELF + (int)(t->turn / s->n % hosts);
