@@ -184,6 +184,7 @@ struct lun_status {
     bool logged_in; /* iscsi: the array has ever accepted a login */
 
     unsigned paths_good, paths_known;
+    bool nvme;
     bool no_disks;      /* the kernel has removed every path of the device */
     bool paths_watched; /* one that falls silent fails by itself, within
                            probe_interval and probe_timeout */

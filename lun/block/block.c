@@ -581,6 +581,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->can_zero = true;
     st->write_cache = !b->device || b->facts.write_cache;
     st->no_disks = b->device && b->facts.no_disks;
+    st->nvme = b->device && b->device->nvme;
     st->wrong_id = b->wrong_id;
     st->path_fence = b->path_fence.on;
     st->keys_ms = b->keys_ms;

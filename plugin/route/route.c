@@ -551,8 +551,11 @@ still_settling(const struct route *r, const struct scene *s)
         return false;
     if (!v->local_lost && age_ms < s->opt->settle_ms)
         return true;
-    return v->local_logged_in && v->suspects->n > 0 &&
-           (age_ms < ROUTE_SETUP_MS || peers_wait_too(s, age_ms));
+    if (v->suspects->n == 0)
+        return false;
+    if (v->local_logged_in)
+        return age_ms < ROUTE_SETUP_MS || peers_wait_too(s, age_ms);
+    return v->local_probe_ms && peers_wait_too(s, v->local_lag_ms);
 }
 
 static enum route_do

@@ -101,6 +101,7 @@ struct route_view {
     unsigned local_orphans;   /* writes of ours that have not come back */
     bool local_registered;    /* we could write there at once */
     bool local_logged_in;     /* lun_status.logged_in */
+    bool local_nvme;
     bool local_failing;      /* lost, but the target answers: VERDICT_FAILING */
     uint64_t local_wait_ms;  /* verdict_wait_ms; 0 with local_lost: gone */
     uint64_t local_lag_ms;   /* verdict_lag_ms */

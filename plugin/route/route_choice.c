@@ -116,10 +116,13 @@ has_just_recovered(const struct route *r, const struct scene *s, int peer)
                           : s->view->peers[r->served_by].recovering;
     bool needs_peer = s->view->suspects->fences && r->served_by == ROUTE_SELF &&
                       !is_allowed(s, ROUTE_SELF);
+    bool reconnects =
+        r->served_by == ROUTE_SELF && s->view->local_nvme &&
+        fault_awaits_reconnect(&r->fault, &r->outages[peer], s->now_ms);
 
     return peer != r->served_by && peer != r->fencer && !r->ordered &&
            (s->now_ms < r->fencer_ms ||
-            (!needs_peer && (s->view->local_recovering ||
+            (!needs_peer && (s->view->local_recovering || reconnects ||
                              fault_in_grace(&r->fault, &r->outages[peer],
                                             recovering, s->now_ms))));
 }

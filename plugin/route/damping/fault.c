@@ -74,3 +74,11 @@ fault_in_grace(const struct fault_state *f, const struct fault_peer *p,
         return now_ms < p->grace_ms + (p->grace_ms - p->outage_ms);
     return fault_is_shared(f, p) && now_ms < p->grace_ms;
 }
+
+bool
+fault_awaits_reconnect(const struct fault_state *f, const struct fault_peer *p,
+                       uint64_t now_ms)
+{
+    return f->kind == FAULT_GONE && fault_is_shared(f, p) &&
+           now_ms < p->outage_ms + FAULT_NVME_MS;
+}

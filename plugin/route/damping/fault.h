@@ -32,6 +32,9 @@
  * backed off, and multipathd takes up to 5 s more to reinstate a path. */
 #define FAULT_GRACE_LEAST_MS 3000
 #define FAULT_GRACE_MOST_MS  15000
+/* After any outage, a lost NVMe controller stays away for reconnect_delay: 10 s
+ * (NVMF_DEF_RECONNECT_DELAY in drivers/nvme/host/fabrics.h). */
+#define FAULT_NVME_MS 12000
 
 enum fault_level {
     FAULT_NONE,
@@ -84,5 +87,10 @@ bool fault_spares(const struct fault_state *f,
  *             all hosts queue for the array's reservation commands. */
 bool fault_in_grace(const struct fault_state *f, const struct fault_peer *p,
                     bool recovering, uint64_t now_ms);
+
+/* fault_awaits_reconnect - the same for an NVMe host, which may have lost its
+ * controllers just before the shared outage ended. */
+bool fault_awaits_reconnect(const struct fault_state *f,
+                            const struct fault_peer *p, uint64_t now_ms);
 
 #endif
