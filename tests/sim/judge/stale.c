@@ -133,6 +133,17 @@ is_of_unnamed_host(const struct task *t, const struct host *newer)
             judge_last(h, RAN_WITHOUT_PROXY));
 }
 
+/* NVMe aborts by key only, and a dead host gets no new one. */
+static bool
+cannot_be_aborted(const struct task *t)
+{
+    const struct host *h = t->path->host;
+
+    return site.transport == NVME && !keys_of(t->path) && !t->aborted &&
+           story_count(BIT(FORGET), ANY_HOST, t->command.began) &&
+           story_count(POWER_FAULTS, h->bit, t->command.began);
+}
+
 enum allowance
 stale_allowance(const struct task *t, const struct host *newer)
 {
@@ -152,7 +163,7 @@ stale_allowance(const struct task *t, const struct host *newer)
         return ALLOW_EARLIER_ABORT;
     if (site.transport == SCSI && has_left_no_trace(t))
         return ALLOW_NO_DISK;
-    if (given_up && is_of_unnamed_host(t, newer))
+    if (given_up && (is_of_unnamed_host(t, newer) || cannot_be_aborted(t)))
         return ALLOW_UNNAMED;
     if (repeated && !site_fences_paths())
         return ALLOW_ONE_PATH;

@@ -146,7 +146,7 @@ charge(struct vm *v, const struct moment *m)
     }
 }
 
-/* Its abort was late, or the news of its fence may have been lost. */
+/* Its abort was late, or its request for a fence or the answer may have been lost. */
 static bool
 may_seem_unfenced(const struct host *h)
 {
@@ -154,7 +154,7 @@ may_seem_unfenced(const struct host *h)
 
     if (judge_last(h, ABORT_WAS_LATE))
         return story_count(ANY_FAULT, ANY_HOST, lately);
-    return judge_last(h, WAS_FENCED) &&
+    return (judge_last(h, WAS_FENCED) || judge_last(h, CHOSE_A_PEER)) &&
            story_count(NETWORK_FAULTS | PROXY_FAULTS | CRASHES, ~h->bit,
                        lately);
 }
