@@ -131,6 +131,24 @@ check "nor does one slow probe" \
     holds 'failovers == 0' seeds=12 paths=1 idle=100 story=slow+0.13
 check "a rebooted host waits for its slow REGISTER" \
     holds 'fences == 0' plugins=2 pr_ms=500 aptpl=refused story=reboot:2+6
+check "and for its first probe of a slow array" \
+    holds 'fences == 0' seeds=2 think_ms=500 story='slow+12 reboot:1@4+2'
+check "a calm peer's first probe is no evidence against an older one" \
+    holds 'failovers == 0' seeds=4 hosts=2 paths=1 think_ms=500 story=slow@65.081+0.858
+check "NVMe hosts wait for a controller that was lost at the end of an outage" \
+    holds 'failovers == 0' seeds=3 transport=nvme paths=1 noop_s=2 bulk=no story=unplug+1.95
+
+site=(seeds=3 think_ms=500 connections=1 noop_s=2 polling_s=1 selector=round-robin)
+check "a key that is replaced during its fence costs no reset" \
+    holds 'resets == 0' "${site[@]}" hosts=2 bulk=no story='cut:1/0@0.2+4.46 busy@0.99+5.44'
+check "gone repeats a fence that meets a port in transition" \
+    holds 'fences == 1' "${site[@]}" story='death:2+12 transition@2+3'
+check "gone knows of a plugin's unfinished abort" \
+    holds 'resets == 1' "${site[@]}" think_ms=20 bulk=no abort_ms=40000 \
+    story='redirect:3+2 cut:1@1.3+20 death:1@1.5+20 drain:2+4'
+check "a repeated NVMe fence does not block the only connection" \
+    "$SIM" "${site[@]}" hosts=2 think_ms=100 transport=nvme preempt=fails pr_ms=500 \
+    story='cut:1+16 isolate:1@8.4+2.8'
 
 check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-100}" failures=3
 tap_end
