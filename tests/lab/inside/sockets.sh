@@ -37,6 +37,8 @@ add_release() {
 
 LAB_HOSTS=(a) # the one processor would also pay for standby connections
 lab_up
+# All read the same blocks, so the first one would pay for filling the cache of LIO.
+dd if=/dev/loop0 of=/dev/null bs=1M 2>/dev/null || lab_failed "cannot read the LUN"
 LAB_SOCKET=loop start_plugin a
 declare -A DISK=([device]=$(host_device a) [socket]=$DEVICE)
 device_up
