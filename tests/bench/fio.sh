@@ -3,6 +3,7 @@
 # shellcheck shell=bash
 
 : "${BENCH_ROUNDS=3}"
+command -v fio >/dev/null || bail_out "fio is not installed: run deploy/install-deps bench"
 
 # fio_round NAME OPTION... - runs on host a, and adds a round to the results of NAME.
 fio_round() {
