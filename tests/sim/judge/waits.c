@@ -10,6 +10,7 @@
 
 #define TICK          (100 * MS)
 #define CONTROL_DEPTH 8
+#define HUNG          (4 * SECOND)
 #define NVME_RETRY    (60 * SECOND)
 
 #define BYSTANDER_LIMIT (1500 * MS)
@@ -23,9 +24,10 @@ static struct control_host {
 /* What holds in this tick: sets of hosts. */
 struct moment {
     uint64_t control_waits;
-    uint64_t dropped;  /* the array has aborted a command silently */
-    uint64_t unfenced; /* an abort was late; detour may not have tried again */
-    bool reserving;    /* it works on a reservation command or a reset */
+    uint64_t dropped;   /* the array has aborted a command silently */
+    uint64_t unfenced;  /* an abort was late; detour may not have tried again */
+    uint64_t key_hangs; /* its reservation command waits for one port */
+    bool reserving;     /* it works on a reservation command or a reset */
 };
 
 static void *
@@ -86,7 +88,8 @@ excuse(const struct vm *v, const struct moment *m)
     if (m->reserving && (site.pr_order == PR_EXCLUSIVE || faults_of(h)))
         return ALLOW_SLOW_ARRAY;
     if (h->faults[BUSY] || h->faults[FLAKY] ||
-        ((h->faults[PAUSE_PROXY] || h->faults[PAUSE_PLUGIN]) &&
+        ((h->faults[PAUSE_PROXY] || h->faults[PAUSE_PLUGIN] ||
+          (m->key_hangs & h->bit)) &&
          judge_may_need_key(h)))
         return ALLOW_MUST_REGISTER;
     if (h->faults[SLOW_DISK] || h->faults[BAD_DISK])
@@ -159,6 +162,20 @@ may_seem_unfenced(const struct host *h)
                        lately);
 }
 
+/* The array does not see the commands that wait in the initiator. */
+static void
+note_blocked_paths(struct host *h, struct moment *m)
+{
+    EACH_PATH(p, h) {
+        uint64_t ops = p->state == PATH_BLOCKED ? p->held_ops : 0;
+
+        m->key_hangs |= ops & BIT(OP_PR_OUT) ? h->bit : 0;
+        if ((ops & BIT(OP_PR_OUT)) ||
+            ((ops & BIT(OP_WRITE)) && now > p->blocked + HUNG))
+            judge_note(h, COMMAND_HUNG);
+    }
+}
+
 static void *
 watch(void *unused)
 {
@@ -169,11 +186,16 @@ watch(void *unused)
         EACH_HOST(h) {
             m.control_waits |= run_control(h) ? h->bit : 0;
             m.unfenced |= may_seem_unfenced(h) ? h->bit : 0;
+            note_blocked_paths(h, &m);
         }
         TAILQ_FOREACH(t, &tasks, entry) {
             m.reserving |=
                 t->command.op >= OP_PR_OUT && t->admitted && !t->ended;
-            if (!t->ended && now > t->sent + 4 * SECOND)
+            if (t->command.op == OP_PR_OUT && !t->ended &&
+                task_is_connected(t) &&
+                (t->path->faults[STALL] || t->path->silent_since))
+                m.key_hangs |= t->path->host->bit;
+            if (!t->ended && now > t->sent + HUNG)
                 judge_note(t->path->host, COMMAND_HUNG);
             if (t->aborted && !t->ended && now > t->aborted + SECOND)
                 judge_note(t->path->host, ABORT_WAS_LATE);

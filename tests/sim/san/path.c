@@ -104,6 +104,8 @@ run_session(void *arg)
         while ((!p->broken || p->silent_since) && now < ping_deadline(p))
             wait_on(p, ping_deadline(p));
         lose_connection(p);
+        p->held_ops = 0;
+        p->blocked = now;
         enter(p, PATH_BLOCKED);
         log_in(p, now + dice(300 * MS) +
                       (site.transport == NVME ? NVME_RECONNECT : FIRST_LOGIN));
@@ -172,8 +174,10 @@ send_once(struct path *p, struct command *c)
     enum outcome outcome = DISRUPTED;
     struct task *t;
 
-    while (p->state == PATH_BLOCKED && patient)
+    while (p->state == PATH_BLOCKED && patient) {
+        p->held_ops |= c->lun == DETOUR ? BIT(c->op) : 0;
         wait_on(p, NEVER);
+    }
     if (p->state != PATH_RUNNING)
         return OFFLINE;
     t = array_submit(p, c);
