@@ -10,6 +10,9 @@ fault_note(struct fault_state *f, enum fault_level kind, uint64_t wait_ms,
 {
     uint64_t since_ms = now_ms - MIN(wait_ms, now_ms);
 
+    /* A silent path may be followed by an outage, which older evidence has missed. */
+    if (kind == FAULT_LATE && f->kind == FAULT_LATE)
+        f->fresh_ms = MAX(f->fresh_ms, since_ms + FAULT_SPREAD_MS);
     if (kind <= f->kind)
         return;
     if (f->kind == FAULT_NONE)

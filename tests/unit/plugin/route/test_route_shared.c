@@ -105,6 +105,20 @@ test_own_silent_cable_fails_over(void **state)
     assert_int_equal(until_failover(w), 100);
 }
 
+static void
+test_evidence_from_before_a_second_stall_does_not_count(void **state)
+{
+    struct world *w = one_path_silent(state);
+
+    answer(w, 0, EVIDENCE_PROBED);
+    assert_int_equal(tick(w, 1), NOTHING);
+    w->peers[0].heard_ms = w->now += 1000;
+    w->view.local_wait_ms = 900;
+    w->view.local_one_path = w->view.local_usable = false;
+    assert_int_equal(tick(w, 1), NOTHING);
+    assert_int_equal(until_failover(w), 100);
+}
+
 /* Another plugin of this host may have had the preferred peer fence it. */
 static void
 test_late_paths_wait_for_the_preferred_peer(void **state)
@@ -188,6 +202,7 @@ main(void)
         ROUTE_TEST(test_error_waits_for_the_preferred_peer),
         ROUTE_TEST(test_preferred_peer_whose_probe_hangs_is_passed_over),
         ROUTE_TEST(test_own_silent_cable_fails_over),
+        ROUTE_TEST(test_evidence_from_before_a_second_stall_does_not_count),
         ROUTE_TEST(test_late_paths_wait_for_the_preferred_peer),
         ROUTE_TEST(test_peer_with_a_silent_path_is_no_better),
         ROUTE_TEST(test_peer_that_gave_its_path_up_first_is_no_better),
