@@ -39,7 +39,7 @@ write_proof(struct host *h)
         site.transport == NVME ? "NVMe" : "SIM", site.spdk ? "SPDK" : "ARRAY",
         site.preempt == PREEMPT_PARTIAL ? "fit+reset" : "fit",
         site.transport == SCSI && !site_needs_reset() ? "\tpath-fence" : "",
-        site.aborts == ABORTS_ANSWERED ? "\taborts-answered" : "");
+        site_aborts_cheaply() ? "\taborts-answered" : "");
     fs_put(h, STATEDIR "/arrays", S_IFREG | 0644, text);
 }
 
