@@ -31,6 +31,11 @@ judge_returned(struct host *h, const struct command *c, int error)
                   strerror(error), t->path->name);
             t->returned = now;
             t->error = error;
+        } else if (!error && t->returned && t->path->host == h &&
+                   t->command.stamp.volume == c->stamp.volume &&
+                   memcmp(t->command.stamp.versions, c->stamp.versions,
+                          sizeof c->stamp.versions) == 0) {
+            t->resent = true;
         }
 }
 
@@ -171,7 +176,8 @@ stale_allowance(const struct task *t, const struct host *newer)
         return ALLOW_PATH_FENCE_MISSED;
     if (site.transport == NVME && given_up &&
         ((newer == t->path->host && !t->abort_failed) ||
-         met_foreign_fence(t, newer) || has_rebooted(t)))
+         (t->resent && !t->aborted) || met_foreign_fence(t, newer) ||
+         has_rebooted(t)))
         return ALLOW_NVME_OWN;
     return NOT_ALLOWED;
 }

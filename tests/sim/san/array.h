@@ -26,6 +26,7 @@ struct task {
     /* For the judge: when and how the kernel returned the request. */
     uint64_t returned;
     int error;
+    bool resent; /* its own host has since completed the same write */
 };
 
 /* Those of detour's LUN that the array or the initiator still has. */
