@@ -991,7 +991,7 @@ async def rolling_reboot(w: World, v: Host, dice: Random) -> None:
     day, began = Day(w, v, dice), w.now()
     before = failovers(), w.resets()
     await day.live([life.reboot_ports(w, day, dice, dice.sample([1, 2], 2))], restarts=False)
-    await asyncio.sleep(8 * KEY_CHECK_S)  # until the reset after lost keys would come
+    await asyncio.sleep(8 * KEY_CHECK_S)  # until every process has read the keys
     if (after := (failovers(), w.resets())) != before:
         w.complain("unrest", f"failovers and LUN RESETs went from {before} to {after}")
     ours, plain = longest_wait(False), longest_wait(True)

@@ -414,17 +414,12 @@ class World:
         self.allow(Allowance.FENCED, [host], self.registers_in())
 
     def lose_keys(self) -> None:
-        """The episode lasts until the LUN RESET that follows has come.  Hosts send it only
-        after a few prompt key checks, which a busy machine delays."""
-        async def await_reset() -> None:
-            await asyncio.sleep(due - self.now())
-            await until(lambda: self.resets() > before, 30, 0.5)
-
+        """The episode lasts until every process has read the keys, at worst after 5 s."""
         self.tell("the array forgets its keys")
         self.allow(Allowance.MUST_REGISTER, self.hosts, self.registers_in())
         self.array.say("lose keys")
-        due, before = self.now() + 6, self.resets()
-        self.undo.insert(0, await_reset)
+        due = self.now() + 6
+        self.undo.insert(0, lambda: asyncio.sleep(due - self.now()))
 
 
 class Trap:
