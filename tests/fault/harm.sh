@@ -10,4 +10,5 @@ harm_passes iscsi paths_lost peer_lost peer_lost_failback plugin_dies
 harm_run --without fence --episodes paths_lost peer_lost
 is "without the fence, the judge finds a stale write" \
     "$(harm_says '.failures["wrong data"] | length > 0')" true
+((TAP_FAILED == 0)) || diag "$(harm_says '.story[]?, .failures')"
 tap_end
