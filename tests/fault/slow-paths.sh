@@ -66,11 +66,11 @@ has_past() {
 lab_up
 for h in "${LAB_HOSTS[@]}"; do relay_up "$h"; done
 start_hosts
+load_start a --rate 50 # requests need a past too, or the slow ones become the usual
 for h in "${LAB_HOSTS[@]}"; do
     within 60000 has_past "plugin-$h-vm" || lab_failed "no past on $h"
     within 60000 has_past "proxy-$h" || lab_failed "no past at the proxy of $h"
 done
-load_start a --rate 50
 
 delay a 600
 expect_route a "redirected *"
