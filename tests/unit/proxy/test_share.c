@@ -61,7 +61,9 @@ void __wrap_monitor_get(struct monitor *m, struct monitor_status *st);
 struct lun *
 __wrap_lun_create(const struct lun_options *opt)
 {
+    pthread_mutex_lock(&fake.lock);
     fake.st.spoiled = opt->spoiled;
+    pthread_mutex_unlock(&fake.lock);
     errno = fake.create_error;
     return errno ? NULL : (struct lun *)&fake;
 }
