@@ -138,7 +138,7 @@ endif
 endif
 
 # $(call below,DIRECTORY,PATTERN): the files in it and in two levels below
-below     = $(sort $(wildcard $(1)/$(2) $(1)/*/$(2) $(1)/*/*/$(2)))
+below     = $(sort $(wildcard $(1)/$(2) $(1)/*/$(2) $(1)/*/*/$(2) $(1)/*/*/*/$(2)))
 src       = $(call below,$(1),*.c)
 obj       = $(patsubst %.c,$(BUILD)/%.o,$(1))
 
