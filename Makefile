@@ -137,7 +137,7 @@ $(file >$(BUILD)/version,$(REPORTED))
 endif
 endif
 
-# $(call below,DIRECTORY,PATTERN): the files in it and in two levels below
+# $(call below,DIRECTORY,PATTERN): the files in it and in three levels below
 below     = $(sort $(wildcard $(1)/$(2) $(1)/*/$(2) $(1)/*/*/$(2) $(1)/*/*/*/$(2)))
 src       = $(call below,$(1),*.c)
 obj       = $(patsubst %.c,$(BUILD)/%.o,$(1))
