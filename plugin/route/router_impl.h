@@ -69,6 +69,7 @@ struct retry {
     pthread_t thread;
     atomic_int error; /* of that thread; -EINPROGRESS */
     bool dead_path;   /* at the last look */
+    bool local;       /* the route was, at the last look */
     bool disturbs;    /* the host is alive, so that a fence pauses its VMs */
     uint64_t serial;  /* of the last opening whose writes this try covers */
     uint64_t began_ms, next_ms;

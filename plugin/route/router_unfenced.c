@@ -141,7 +141,10 @@ router_retry_fences(struct router *r, const struct route_view *view)
         hear(r);
     if (t->dead_path && !view->local_dead_path)
         t->next_ms = 0; /* the write may have been on that path */
+    if (!t->local && r->route.phase == ROUTE_LOCAL)
+        t->next_ms = 0; /* this host has a key again */
     t->dead_path = view->local_dead_path;
+    t->local = r->route.phase == ROUTE_LOCAL;
     if (t->host || clock_ms() < t->next_ms)
         return;
     /* A try would take the connection that the route is about to need. */
