@@ -372,7 +372,13 @@ send_and_wait(struct block *b, const char *path, struct args *a)
 static int
 command(const struct disk *disk, struct args *a)
 {
-    return disk_command(disk, a->command, a->own, a->victim);
+    uint64_t sent_ms = clock_ms();
+    int err = disk_command(disk, a->command, a->own, a->victim);
+
+    /* An abort also waits for its victim's writes. */
+    if ((!err || err == -EBADE) && a->command != DISK_PREEMPT_ABORT)
+        LOCKED(&a->b->lock, a->b->change_ms = (unsigned)(clock_ms() - sent_ms));
+    return err;
 }
 
 int

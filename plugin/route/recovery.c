@@ -5,10 +5,12 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/timers.h"
 
 #define KEY_MOST_MS 60000
-#define GAP_MS      4000  /* between two new keys */
-#define LOGIN_MS    3000  /* a path that returns reports a unit attention too */
+#define GAP_MS      4000 /* between two new keys */
+#define CHANGE_MS   800  /* at most, so that a failover precedes guests' 30 s */
+#define LOGIN_MS    3000 /* a path that returns reports a unit attention too */
 #define REPEAT_MS   65000 /* open-iscsi extends the command timeout once */
 #define BRIEF_MS    2000  /* every peer notices a longer outage */
 #define PROBE_MS    500   /* for the verdict to follow Linux */
@@ -24,6 +26,10 @@ recovery_of_key(struct lun *l, struct monitor *monitor, uint64_t since_ms)
         m.lun.keyless_path[0] || clock_ms() > since_ms + KEY_MOST_MS)
         return false;
     monitor_read_keys(monitor);
+    /* Commands that end in a conflict take time too, but change no key. */
+    if (clock_ms() < since_ms + (uint64_t)TIMERS_REGISTER_COMMANDS *
+                                    MIN(m.lun.change_ms, CHANGE_MS))
+        return true;
     /* Another process may have held the host's lock since this one began. */
     refill_ms = lun_refill_ms(l) ?: since_ms;
     /* A longer queue has longer gaps. */

@@ -149,6 +149,12 @@ check "gone knows of a plugin's unfinished abort" \
 check "a repeated NVMe fence does not block the only connection" \
     "$SIM" "${site[@]}" hosts=2 think_ms=100 transport=nvme preempt=fails pr_ms=500 \
     story='cut:1+16 isolate:1@8.4+2.8'
+check "hosts wait for slow commands that change no key" \
+    holds 'failovers == 0' "${site[@]}" path_fence=yes fast_io_fail_s=2 pr_ms=500 pr_order=serial \
+    aptpl=refused story=drop/0+18
+check "a failback repeats a refused NVMe fence at once" \
+    holds 'wait < 25' "${site[@]}" think_ms=100 bulk=no transport=nvme preempt=fails spdk=yes \
+    failback_s=2 fast_io_fail_s=2 story='drop:1+4 busy@6+22 isolate:2@14+3'
 
 check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-100}" failures=3
 tap_end
