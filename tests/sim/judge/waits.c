@@ -75,6 +75,13 @@ faults_of(const struct host *h)
            (judge_last(h, WAS_FENCED) != 0);
 }
 
+/* A drill depends on its peer before that peer carries anything. */
+static uint64_t
+drilled_peers(const struct host *h)
+{
+    return story_count(BIT(DRILL), h->bit, 0) ? judge_asked(h) : 0;
+}
+
 static enum allowance
 excuse(const struct vm *v, const struct moment *m)
 {
@@ -98,7 +105,7 @@ excuse(const struct vm *v, const struct moment *m)
         return ALLOW_BULK;
     if (site.transport == NVME && ((m->unfenced & (h->bit | peers))))
         return ALLOW_NVME_ABORT;
-    if (m->control_waits & peers)
+    if (m->control_waits & (peers | drilled_peers(h)))
         return ALLOW_PEER;
     if (site.fence == FENCE_DRAIN && peers &&
         story_count(ANY_FAULT, peers | h->bit, now))
