@@ -274,7 +274,7 @@ retry(struct iscsi_path *p, struct iscsi_request *r,
     else if (v->action == SENSE_AGAIN && (r->tries == 1 || p->unsure))
         iscsi_command_start(p, r);
     else
-        pause_request(p, r, ISCSI_PAUSE_MS << 2 * (r->tries - 1));
+        pause_request(p, r, (unsigned)ISCSI_PAUSE_MS << 2 * (r->tries - 1));
 }
 
 /* Unless it timed out, it waits for the next round.  There it is dropped if it
