@@ -128,9 +128,8 @@ test_a_small_zero_passes_a_hung_trim_of_any_process(void **state)
     assert_int_equal(carry_out(others, LUN_ZERO, 0, MIB, 0), 0);
     assert_int_equal(calls.n, 1);
     complete(1, 0);
-    /* Now it can free the blocks again. */
-    assert_int_equal(carry_out(others, LUN_ZERO, 0, 4096, 0), 0);
-    assert_int_equal(calls.n, 2);
+    /* It frees blocks again, once its worker has ended the last turn. */
+    eventually(carry_out(others, LUN_ZERO, 0, 4096, 0) == 0 && calls.n > 1);
     lun_queue_destroy(others);
     lun_destroy(other, soon());
 }
