@@ -148,7 +148,9 @@ data_write(const struct task *t)
 
         check_age(t, i);
         if (s->versions[i] < c->acknowledged ||
-            (s->versions[i] < c->stored && !task_is_connected(t)))
+            (s->versions[i] < c->stored &&
+             (!task_is_connected(t) ||
+              stale_allowance(t, c->writer) == ALLOW_EARLY_START)))
             continue;
         c->stored = s->versions[i];
         c->is_zero = s->zeroes;
