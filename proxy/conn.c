@@ -23,7 +23,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <sys/ioctl.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -97,16 +96,6 @@ member_silent_ms(const struct session_member *m)
     if (tcp.tcpi_state != TCP_ESTABLISHED)
         return SESSION_GONE;
     return MIN(tcp.tcpi_last_data_recv, tcp.tcpi_last_ack_recv) + JIFFY_MS;
-}
-
-/* The socket is checked first, since a request moves from it to the thread. */
-static bool
-member_at_rest(const struct session_member *m)
-{
-    int unread = 1;
-
-    ioctl(conn_of(m)->stream.fd, FIONREAD, &unread);
-    return unread == 0 && atomic_load(&m->awaits_request);
 }
 
 static void
@@ -771,7 +760,6 @@ conn_start_take_fd(struct server *s, int fd,
     stream_init_take_fd(&c->stream, fd);
     c->member.order = member_order;
     c->member.silent_ms = member_silent_ms;
-    c->member.at_rest = member_at_rest;
     c->member.address = c->address;
     c->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (c->wake_fd >= 0)

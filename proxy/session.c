@@ -216,15 +216,13 @@ unsigned
 session_silent_ms(const struct session *s)
 {
     unsigned least = SESSION_GONE;
-    bool at_rest = true;
 
     for (const struct session_member *m = s->members; m; m = m->next) {
         unsigned ms = m->silent_ms(m);
 
-        at_rest = at_rest && m->at_rest(m);
         least = ms < least ? ms : least;
     }
-    return at_rest && lun_tally_count(s->tally) == 0 ? 0 : least;
+    return !s->members && lun_tally_count(s->tally) == 0 ? 0 : least;
 }
 
 void

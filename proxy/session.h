@@ -40,9 +40,6 @@ struct session_member {
     /* Time since the client last sent anything; SESSION_GONE once it has closed
      * the connection.  Called like order. */
     unsigned (*silent_ms)(const struct session_member *m);
-    /* Whether everything that the client has sent is answered; likewise. */
-    bool (*at_rest)(const struct session_member *m);
-    atomic_bool awaits_request; /* it has nothing else to do */
     const char *address;
     uint64_t since_ms;
     _Atomic unsigned inflight;    /* requests not answered */
@@ -126,7 +123,9 @@ struct flush_client *session_flushes(const struct session_member *m);
 
 /* session_silent_ms - how long ago the client of s was last known to be alive.
  *
- * returns: 0 if s holds no request; SESSION_GONE if it has no connection left */
+ * That matters for an idle session too: the network may still deliver a write.
+ *
+ * returns: without a connection, SESSION_GONE if s has writes, and otherwise 0 */
 unsigned session_silent_ms(const struct session *s);
 
 /* session_leave - m has submitted its last request. */

@@ -163,9 +163,7 @@ sleep_until_news(struct transmit *t)
         timeout = FLUSHES_SETTLE_MS;
     else if (idle(t))
         timeout = clock_left_ms(leave_ms(t), clock_ms());
-    atomic_store(&t->opt->member->awaits_request, reading && idle(t));
     poll(fds, 3, timeout);
-    atomic_store(&t->opt->member->awaits_request, false);
     if (fds[1].revents)
         clear_wake(t);
     if (fds[0].revents & fds[0].events)

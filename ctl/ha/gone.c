@@ -4,7 +4,8 @@
  * A write that the dead host had sent to a peer is in one of these places, and
  * what the peer's proxy says shows each of them:
  *
- *   unread in the proxy's socket     the session is there, with connections
+ *   delayed in the network           the session is there, with connections
+ *   unread in the proxy's socket     the same
  *   read, not submitted              the same
  *   submitted                        the session is there, unfinished_writes
  *   given up, the same with a        the same, and orphans

@@ -66,7 +66,7 @@ bool gone_needs_health(const struct gone_word *w);
  * nothing, ask again.  reason and advice are null when it is clear.
  *
  * With g->any, a session counts unless its client has shown since the beginning
- * that it is alive, or it holds no request.  Peers that do not answer, and
+ * that it is alive, even if it is idle.  Peers that do not answer, and
  * abandoned writes of unknown origin, count only while another member of the LUN
  * is unreachable.
  *

@@ -155,6 +155,8 @@ check "hosts wait for slow commands that change no key" \
 check "a failback repeats a refused NVMe fence at once" \
     holds 'wait < 25' "${site[@]}" think_ms=100 bulk=no transport=nvme preempt=fails spdk=yes \
     failback_s=2 fast_io_fail_s=2 story='drop:1+4 busy@6+22 isolate:2@14+3'
+check "gone waits for a dead host's write that the network has delayed" \
+    "$SIM" "${site[@]}" seeds=6 think_ms=100 bulk=no story='unplug:1+12 crawl:1@2+8 vanish:1@2.4+20'
 
 check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-100}" failures=3
 tap_end

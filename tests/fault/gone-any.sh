@@ -41,11 +41,7 @@ printf '#!/bin/sh\nexec %s --config %s "$@"\n' "$BUILD/detourctl" \
 chmod +x "$LAB_DIR/bin/detourctl"
 { vm_open a && vm_open b && redirect b c; } || lab_failed "$GHOST_WHY"
 
-silence_at_c() {
-    [[ $(field proxy-c '.luns[0].sessions[0].silent_s == 0') == true ]]
-}
-check "an idle session needs no sign of life" eventually silence_at_c
-check "an idle redirected host delays no start" any_says 0 '^all clear'
+check "an idle redirected host blocks no start" any_says 0 '^all clear'
 hold_write old medium '' max=1
 vm b write old 0 O
 caught old || lab_failed "$GHOST_WHY"

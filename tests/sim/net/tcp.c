@@ -2,7 +2,6 @@
 /* Sockets. */
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
-#include <sys/ioctl.h>
 
 #include "tests/sim/host.h"
 #include "tests/sim/net/tcp.h"
@@ -229,15 +228,6 @@ socket_events(struct file *f)
     }
 }
 
-static int
-socket_ioctl(struct file *f, unsigned long request, void *arg)
-{
-    if (request != FIONREAD)
-        return fail_with(ENOTTY);
-    *(int *)arg = (int)((struct socket *)f)->arrived;
-    return 0;
-}
-
 /* __tcp_close() in net/ipv4/tcp.c */
 static void
 socket_release(struct file *f)
@@ -256,8 +246,8 @@ socket_release(struct file *f)
     }
 }
 
-static const struct file_type type = {
-    .events = socket_events, .ioctl = socket_ioctl, .release = socket_release};
+static const struct file_type type = {.events = socket_events,
+                                      .release = socket_release};
 
 static struct socket *
 socket_of(int fd)

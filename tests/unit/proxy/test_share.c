@@ -315,13 +315,6 @@ never_silent(const struct session_member *m)
     return 0;
 }
 
-static bool
-never_at_rest(const struct session_member *m)
-{
-    (void)m;
-    return false;
-}
-
 static void *
 ask(void *opaque)
 {
@@ -329,7 +322,6 @@ ask(void *opaque)
 
     a->peer->member.order = told;
     a->peer->member.silent_ms = never_silent;
-    a->peer->member.at_rest = never_at_rest;
     a->request = (struct share_request){
         .peer = &hosts[1],
         .name = &a->name,
