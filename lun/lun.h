@@ -198,6 +198,7 @@ struct lun_status {
     uint64_t key;             /* newest key of ours; 0: none */
     unsigned keys_ms;         /* for the two commands of the last reading */
     unsigned change_ms;       /* for the last answer to a change of our key */
+    uint64_t changed_ms;      /* when that came */
     char keyless_path[64];    /* why lun_register gives -ENOKEY; or "" */
     enum lun_reservation reservation;
     uint32_t missing;  /* while pending, bit i: members[i] has no key */

@@ -586,6 +586,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->path_fence = b->path_fence.on;
     st->keys_ms = b->keys_ms;
     st->change_ms = b->change_ms;
+    st->changed_ms = b->changed_ms;
     st->max_trim = st->max_zero = LUN_BULK_MAX;
     st->attention_ms = b->attention_ms;
     st->bulk_ms = block_bulk_ms(b);

@@ -128,7 +128,8 @@ struct block {
                       lock_of_process is not held yet; never set again */
     struct block_queue *handed_over; /* to the reaper */
     unsigned keys_ms;                /* as in lun_status */
-    unsigned change_ms;              /* likewise */
+    atomic_uint change_ms;           /* likewise */
+    _Atomic uint64_t changed_ms;     /* likewise */
     uint64_t keys_sent_ms;           /* of that reading */
     char answered[SYSFS_NAME_MAX];   /* the path that did, last; "": none yet */
 

@@ -376,8 +376,10 @@ command(const struct disk *disk, struct args *a)
     int err = disk_command(disk, a->command, a->own, a->victim);
 
     /* An abort also waits for its victim's writes. */
-    if ((!err || err == -EBADE) && a->command != DISK_PREEMPT_ABORT)
-        LOCKED(&a->b->lock, a->b->change_ms = (unsigned)(clock_ms() - sent_ms));
+    if ((!err || err == -EBADE) && a->command != DISK_PREEMPT_ABORT) {
+        a->b->change_ms = (unsigned)(clock_ms() - sent_ms);
+        a->b->changed_ms = clock_ms();
+    }
     return err;
 }
 

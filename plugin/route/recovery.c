@@ -27,7 +27,8 @@ recovery_of_key(struct lun *l, struct monitor *monitor, uint64_t since_ms)
         return false;
     monitor_read_keys(monitor);
     /* Commands that end in a conflict take time too, but change no key. */
-    if (clock_ms() < since_ms + (uint64_t)TIMERS_REGISTER_COMMANDS *
+    if (m.lun.changed_ms + GAP_MS >= since_ms &&
+        clock_ms() < since_ms + (uint64_t)TIMERS_REGISTER_COMMANDS *
                                     MIN(m.lun.change_ms, CHANGE_MS))
         return true;
     /* Another process may have held the host's lock since this one began. */

@@ -152,6 +152,9 @@ check "a repeated NVMe fence does not block the only connection" \
 check "hosts wait for slow commands that change no key" \
     holds 'failovers == 0' "${site[@]}" path_fence=yes fast_io_fail_s=2 pr_ms=500 pr_order=serial \
     aptpl=refused story=drop/0+18
+check "but not because they were slow earlier" \
+    holds 'wait < 15' think_ms=500 bulk=no noop_s=2 polling_s=1 \
+    story='slow@0+14 forget@1 forget@30 busy:1@30+25'
 check "a failback repeats a refused NVMe fence at once" \
     holds 'wait < 25' "${site[@]}" think_ms=100 bulk=no transport=nvme preempt=fails spdk=yes \
     failback_s=2 fast_io_fail_s=2 story='drop:1+4 busy@6+22 isolate:2@14+3'
