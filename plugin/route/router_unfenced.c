@@ -141,10 +141,10 @@ router_retry_fences(struct router *r, const struct route_view *view)
         hear(r);
     if (t->dead_path && !view->local_dead_path)
         t->next_ms = 0; /* the write may have been on that path */
-    if (!t->local && r->route.phase == ROUTE_LOCAL)
-        t->next_ms = 0; /* this host has a key again */
+    if (!t->local && r->route.served_by == ROUTE_SELF)
+        t->next_ms = 0; /* a failback: the array accepts keys again */
     t->dead_path = view->local_dead_path;
-    t->local = r->route.phase == ROUTE_LOCAL;
+    t->local = r->route.served_by == ROUTE_SELF;
     if (t->host || clock_ms() < t->next_ms)
         return;
     /* A try would take the connection that the route is about to need. */
