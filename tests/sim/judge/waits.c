@@ -11,6 +11,7 @@
 #define TICK          (100 * MS)
 #define CONTROL_DEPTH 8
 #define HUNG          (4 * SECOND)
+#define OPEN_TIMEOUT  (5 * SECOND)
 #define NVME_RETRY    (60 * SECOND)
 
 #define BYSTANDER_LIMIT (1500 * MS)
@@ -79,7 +80,11 @@ faults_of(const struct host *h)
 static uint64_t
 drilled_peers(const struct host *h)
 {
-    return story_count(BIT(DRILL), h->bit, 0) ? judge_asked(h) : 0;
+    for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
+        if (f->kind == DRILL && (f->hosts & h->bit) && f->began &&
+            now < f->began + OPEN_TIMEOUT)
+            return judge_asked(h);
+    return 0;
 }
 
 static enum allowance
