@@ -4,7 +4,7 @@
 # A redirected host is reset while its peer holds a write, and boots again.
 #
 # Goal: the VM hook waits for that write whether or not the host responds.  A
-# live redirected host, and one that booted without paths, delay no start.
+# live redirected host, and one that booted without paths, block no start.
 # Timeline: b is redirected through c; the target holds its write; b loses power
 # and boots without paths; c's proxy is replaced; the write ends; a VM starts.
 

@@ -32,7 +32,7 @@ detour-proxmox enable >/dev/null || lab_failed "the storage is not converted"
 start=(pve-call task start san:vm-100-disk-0)
 
 { vm_open a && vm_open b && redirect b c; } || lab_failed "$GHOST_WHY"
-check "a live redirected node delays no start" in_host a timeout 30 "${start[@]}"
+check "a live redirected node blocks no start" in_host a timeout 30 "${start[@]}"
 hold_write old medium '' max=1
 vm b write old 0 O
 caught old || lab_failed "$GHOST_WHY"
