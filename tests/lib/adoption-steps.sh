@@ -26,13 +26,23 @@ equip_admin() {
 
 # ---- the page ------------------------------------------------------------------
 
+PAGES=("$LAB_TOP"/docs/{libvirt,adoption}.md)
+
 # blocks HEADING LANGUAGE - the code blocks of that section of the page.
 blocks() {
     awk -v heading="$1" -v fence="\`\`\`$2" '
         /^#+ / { here = substr($0, index($0, " ") + 1) == heading }
         $0 == "```" { inside = 0 }
         inside
-        here && $0 == fence { inside = 1 }' "$LAB_TOP"/docs/{libvirt,adoption}.md
+        here && $0 == fence { inside = 1 }' "${PAGES[@]}"
+}
+
+# example FILE PATTERN - the indented blocks that match, of a Markdown or POD file.
+example() {
+    awk -v RS= -v pattern="$2" '/^ / && $0 ~ pattern {
+        match($0, /^ +/)
+        gsub("\n" substr($0, 1, RLENGTH), "\n")
+        print substr($0, RLENGTH + 1) }' "$LAB_TOP/$1" | grep .
 }
 
 # follow HEADING [SED-SCRIPT] - types each command, and expects each line of output.

@@ -23,15 +23,24 @@ address() {
     case $2 in
     san?) echo "10.77.${2#san}.$last" ;;
     net?) echo "10.0.${2#net}.$last" ;;
+    admin) echo "10.77.99.$last" ;;
     esac
 }
 
 # adoption_enter ARGUMENTS... - lab_enter, once the packages and Debian are there.
 adoption_enter() {
+    machines_with_libvirt
+    adoption_enter_with_packages "$@"
+}
+
+machines_with_libvirt() {
     [[ ${LAB_DIR-} ]] || set_up machines_possible
     machines_with libvirt libvirt-daemon-system libvirt-clients qemu-system-x86 \
         qemu-block-extra openssh-server iproute2 python3 ansible-core ||
         bail_out "no Debian with libvirt: see $MACHINE_CACHE/log"
+}
+
+adoption_enter_with_packages() {
     if [[ ! ${LAB_DIR-} ]]; then
         set_up machine_packages
         set_up machines_possible "$BUILD"/deb/*.deb
@@ -43,20 +52,26 @@ root_of() {
     echo "$LAB_DIR/machine-$1/root"
 }
 
+# introduce ROOT - that system knows the others by name, and has no packages of ours.
+introduce() {
+    local h
+    for h in "${LAB_HOSTS[@]}"; do
+        echo "$(address "$h" net1) $h"
+    done >>"$1/etc/hosts"
+    allow_ssh "$1"
+    rm -r "$1/packages"
+}
+
 # adoption_up - root can log in everywhere; the packages are on admin only.
 adoption_up() {
-    local h other root
+    local h root
     { net_up && san_up; } || lab_failed "the SAN does not come up"
     for h in "${LAB_HOSTS[@]}"; do
         mkdir -p "$LAB_RUN/$h"
         machine_boot "$h" || lab_failed "machine $h does not start: $(
             machine "$h" systemctl --failed --plain --no-legend)"
         root=$(root_of "$h")
-        for other in "${LAB_HOSTS[@]}"; do
-            echo "$(address "$other" net1) $other"
-        done >>"$root/etc/hosts"
-        allow_ssh "$root"
-        rm -r "$root/packages"
+        introduce "$root"
         # A container lacks what libvirt confines VMs with.
         printf '%s\n' 'security_driver = "none"' 'cgroup_controllers = []' \
             'namespaces = []' 'remember_owner = 0' >"$root/etc/libvirt/qemu.conf"
@@ -81,6 +96,31 @@ on() {
     SAID=$LAB_DIR/said
     machine "$1" sh -c "cd /root && $2" </dev/null 2>&1 | tee "$SAID"
     return "${PIPESTATUS[0]}"
+}
+
+# step HOST LINE - as "on", for what the rest of the script depends on.
+step() {
+    on "$@" >>"$LAB_DIR/log/typed" || lab_failed "$1: $2"
+}
+
+# validate_array [SED-SCRIPT], run_drills [SED-SCRIPT] - those sections of the page.
+validate_array() {
+    follow "Validate the array" "${1-}"
+    check "h3 has the verdict" on h3 "grep -w fit /var/lib/detour/arrays"
+}
+
+run_drills() {
+    local h
+    for h in "${CLUSTER[@]}"; do
+        eventually cluster_passes "$h"
+        follow "Run a drill" "s/^h1/$h/; ${1-}"
+        is "both peers have fenced $h" "$(grep -c 'fenced this host' "$SAID")" 2
+        check "the drill has passed" grep 'drill passed' "$SAID"
+    done
+}
+
+cluster_passes() {
+    on "$1" "detourctl cluster" | grep -E '^status( +pass)+ *$'
 }
 
 # inventory - from standard input.  A container has neither dm-multipath nor the

@@ -32,6 +32,12 @@ server_root() {
 # server_prepare HOST ROOT - a script's own changes before the first boot.
 server_prepare() { :; }
 
+# server_software ROOT - a script that installs the packages replaces this.
+server_software() {
+    MAKELEVEL=1 MAKEFLAGS='' make -s -C "$LAB_TOP" -o all install "BUILD=$BUILD" \
+        "DESTDIR=$1" PREFIX=/usr && systemd-sysusers "--root=$1"
+}
+
 # The agent outlives all other units.  It does not wait for the login to the array.
 server_units() {
     local units=$1/etc/systemd/system unit
@@ -65,9 +71,7 @@ server_new() (
             -o "upperdir=$dir/upper,workdir=$dir/work" "$root" &&
         mkdir -p "$root/lib/modules" &&
         mount --bind -o ro "$KERNEL_LINUX/lib/modules" "$root/lib/modules" &&
-        MAKELEVEL=1 MAKEFLAGS='' make -s -C "$LAB_TOP" -o all install "BUILD=$BUILD" \
-            "DESTDIR=$root" PREFIX=/usr &&
-        systemd-sysusers "--root=$root" || exit
+        server_software "$root" || exit
     echo "$1" >"$root/etc/hostname"
     systemd-id128 new >"$root/etc/machine-id"
     printf '%s\n' iscsi_tcp sd_mod sg dm-multipath dm-round-robin >"$root/etc/modules"

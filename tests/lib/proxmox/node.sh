@@ -65,12 +65,17 @@ pve_install() {
 
 # pve_stand_ins - for a machine without Proxmox VE.
 pve_stand_ins() {
-    local module
-    cp "$PVE_TOP/tests/lib/proxmox/StandIn.pm" "$PVE_MODULES"
-    for module in Cluster INotify RPCEnvironment SSHInfo Storage Tools; do
-        echo 'require PVE::StandIn;' >"$PVE_MODULES/$module.pm"
-    done
+    pve_modules "$PVE_MODULES"
     ln -sf pve-call /usr/sbin/pvesm
+}
+
+# pve_modules DIRECTORY
+pve_modules() {
+    local module
+    install -D -m 644 -t "$1" "$PVE_TOP/tests/lib/proxmox/StandIn.pm"
+    for module in Cluster INotify RPCEnvironment SSHInfo Storage Tools; do
+        echo 'require PVE::StandIn;' >"$1/$module.pm"
+    done
 }
 
 # pve_reset - the storage san is on the LUN vmstore, and not converted.
