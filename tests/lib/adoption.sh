@@ -147,7 +147,13 @@ fingerprint() {
         machine "$h" sh -c 'find /etc/detour /etc/libvirt/hooks /etc/systemd/system \
             /var/cache/detour /usr/sbin/detour* ! -type d -printf "%p %T@\n"
             systemctl list-units --plain --no-legend "detour-*"' 2>/dev/null
-    done | sort
+    done | without_periodic_check | sort
+}
+
+# Its timer starts it at any moment, which also widens systemctl's columns.
+without_periodic_check() {
+    sed -E 's/ +/ /g; /^detour-check.service loaded (de)?activating/d
+        /^detour-check.timer /s/ running / waiting /'
 }
 
 # ---- verifying VMs -------------------------------------------------------------
