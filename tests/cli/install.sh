@@ -15,7 +15,7 @@ run_make() { env -u MAKEFLAGS -u CFLAGS -u CPPFLAGS -u LDFLAGS MAKELEVEL=1 make 
 
 # compiles ARGUMENT... - how many objects of one make compiles
 compiles() {
-    run_make "BUILD=$dir/build" "$dir/build/common/log.o" V=1 "$@" >"$dir/log" 2>&1 ||
+    run_make "BUILD=$dir/build" "$dir/build/common/log.o" V=1 SANITIZE= "$@" >"$dir/log" 2>&1 ||
         cat "$dir/log" >&2
     grep -c -- ' -c -o ' "$dir/log"
 }
