@@ -137,13 +137,6 @@ check_age(const struct task *t, unsigned cell)
                    t->path->host->name, t->path->name);
 }
 
-static bool
-meets_early_start(const struct task *t, const struct cell *c)
-{
-    return stale_allowance(t, c->writer) == ALLOW_EARLY_START &&
-           allow(ALLOW_EARLY_START);
-}
-
 /* An allowed stale write is dropped, so that it hides no other. */
 void
 data_write(const struct task *t)
@@ -155,8 +148,7 @@ data_write(const struct task *t)
 
         check_age(t, i);
         if (s->versions[i] < c->acknowledged ||
-            (s->versions[i] < c->stored &&
-             (!task_is_connected(t) || meets_early_start(t, c))))
+            (s->versions[i] < c->stored && !task_is_connected(t)))
             continue;
         c->stored = s->versions[i];
         c->is_zero = s->zeroes;
