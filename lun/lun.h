@@ -596,6 +596,12 @@ bool lun_has_fenced(struct lun *l, unsigned host);
  */
 bool lun_as_rival(struct lun *l, unsigned host, struct rival *r);
 
+/* lun_registrations - how many host has had lately; 0 if that is not known.
+ *
+ * threads: any
+ */
+unsigned lun_registrations(struct lun *l, unsigned host);
+
 /* ---- the last day ------------------------------------------------------ */
 
 /* lun_look - read the keys on the LUN, for lun_get_keys, and whether it is

@@ -141,6 +141,13 @@ lun_as_rival(struct lun *l, unsigned host, struct rival *r)
     return running || !r->running;
 }
 
+unsigned
+lun_registrations(struct lun *l, unsigned host)
+{
+    SCOPED_LOCK(&l->keys_lock);
+    return fence_history(&l->known_keys, host, clock_ms());
+}
+
 bool
 lun_get_keys(struct lun *l, struct lun_keys *k)
 {
@@ -311,6 +318,23 @@ yield_to_rival(struct lun *l, struct fence *f, struct progress *p,
     return true;
 }
 
+/* The abort of a key that this process never saw may still be running.
+ *
+ * returns: whether the other proxies were asked, which outdates the reading */
+static bool
+ask_for_history(struct lun *l, const struct fence *f)
+{
+    struct rival r = {.asks_victim = true};
+
+    if (f->begun || !l->opt.ask_rival || f->host == l->opt.host_number ||
+        !LOCKED(&l->keys_lock, fence_lacks_history(&l->known_keys, f->host)))
+        return false;
+    l->opt.ask_rival(l->opt.opaque, f->host, &r);
+    LOCKED(&l->keys_lock,
+           fence_recall(&l->known_keys, f->host, r.registrations));
+    return true;
+}
+
 /* A host that has lost all its paths meanwhile cannot serve the client that
  * asked.  Its fence would only cost the next peer a LUN RESET.
  *
@@ -328,7 +352,7 @@ take_step(struct lun *l, struct fence *f, struct lun_via *via,
         return -ERESTART;
     if (!err)
         err = await_aborts(l, f, &keys, via->deadline_ms);
-    if (err)
+    if (err || ask_for_history(l, f))
         return err < 0 ? err : 0;
     step = LOCKED(&l->keys_lock,
                   fence_next(f, &l->known_keys, &keys, via->nexus, via->key));

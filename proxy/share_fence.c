@@ -280,7 +280,8 @@ report_host_locked(struct share *s, const struct export_name *e, int member,
     bool known = share_find_key_locked(s, &k, EXPORT_KEY_MS);
 
     return json_pack(
-        "{s:o*, s:b, s:b, s:o*, s:o*}", "rival",
+        "{s:i, s:o*, s:b, s:b, s:o*, s:o*}", "registrations",
+        s->open ? (int)lun_registrations(s->lun, h->number) : 0, "rival",
         e->nfence == 1 ? report_rival_locked(s, h->number) : NULL, "key",
         !known || has_key(s, h->number), "fenced",
         known && lun_has_fenced(s->lun, h->number), "heard_s",

@@ -38,6 +38,7 @@ struct share_fence {
  *               "off": it was powered off at a fence of all these hosts,
  *                      and has not been heard since,
  *               "fenced": lun_has_fenced,
+ *               "registrations": lun_registrations,
  *               "rival": {"running", "generation", "sum"} of lun_as_rival;
  *                        or missing,
  *               "heard_s": since its last query; or missing,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Reads "rival" in the answers of proxy/share_fence.h.  Older proxies lack it. */
+/* Reads the answers of proxy/share_fence.h.  Older proxies lack these fields. */
 #include "common/link/rival.h"
 
 #include <stdio.h>
@@ -7,22 +7,29 @@
 
 #include "common/link/query.h"
 
-/* VMs are waiting, and a missed answer only costs the reset. */
+/* VMs are waiting, so a silent host is done without. */
 #define TIMEOUT_MS 500
 
-static struct rival
-parse(const struct query *q)
+/* A completed fence is better than a running one. */
+static void
+add_answer(struct rival *r, const struct query *q)
 {
     json_auto_t *answer = query_json(q, 0);
+    json_t *host = json_array_get(json_object_get(answer, "hosts"), 0);
+    json_int_t had = json_integer_value(json_object_get(host, "registrations"));
     json_int_t generation, sum;
     int running;
 
-    if (json_unpack(answer, "{s:[{s:{s:b, s:I, s:I}}]}", "hosts", "rival",
-                    "running", &running, "generation", &generation, "sum",
-                    &sum) < 0)
-        return (struct rival){0};
-    return (struct rival){q->host->number, running, (uint32_t)generation,
-                          (uint64_t)sum};
+    if (had > r->registrations && had <= UINT16_MAX)
+        r->registrations = (unsigned)had;
+    if ((r->number && !r->running) ||
+        json_unpack(host, "{s:{s:b, s:I, s:I}}", "rival", "running", &running,
+                    "generation", &generation, "sum", &sum) < 0)
+        return;
+    r->number = q->host->number;
+    r->running = running;
+    r->generation = (uint32_t)generation;
+    r->keys_sum = (uint64_t)sum;
 }
 
 void
@@ -40,7 +47,8 @@ rival_ask(const struct config *c, const struct config_lun *l, unsigned victim,
         if (h->number == victim)
             snprintf(name.fence[0], sizeof name.fence[0], "%u:%s", victim,
                      h->name);
-        else if (h != c->self && (!r->number || r->number == h->number))
+        if (h != c->self && (h->number != victim || r->asks_victim) &&
+            (!r->number || r->number == h->number))
             queries[n++] = (struct query){.host = h,
                                           .names = &name,
                                           .nnames = 1,
@@ -51,10 +59,7 @@ rival_ask(const struct config *c, const struct config_lun *l, unsigned victim,
         n = 0; /* it is no member */
     query_ask(c, queries, n);
     for (size_t i = 0; i < n; i++) {
-        struct rival found = parse(&queries[i]);
-
-        if (found.number && (!r->number || r->running))
-            *r = found;
+        add_answer(r, &queries[i]);
         json_decref(queries[i].texts);
     }
     free(queries);

@@ -20,6 +20,9 @@ struct rival {
     /* Otherwise, the reading of the keys at which it held: fence_result. */
     uint32_t generation;
     uint64_t keys_sum;
+
+    bool asks_victim;       /* its own proxy is asked too */
+    unsigned registrations; /* the greatest lun_registrations of all answers */
 };
 
 /* rival_ask - about the host with the number victim.  Asks only r->number if that

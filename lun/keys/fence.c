@@ -179,6 +179,8 @@ count_missing(struct fence_memory *m, const struct lun_keys *now)
 
         if (host == FOREIGN)
             continue;
+        /* A key with fewer paths may have been preempted and registered again. */
+        m->losses[host] += 1 + key_among(now->keys, now->n, gone.keys[i]);
         m->missing[host].n = recently_missed(&m->missing[host], now) + 1;
         m->missing[host].seen_s = (uint32_t)(now->answered_ms / 1000);
     }
@@ -206,14 +208,65 @@ fence_follow(struct fence_memory *m, const struct lun_keys *keys)
     if (is_overtaken(m, keys))
         return;
     m->lapses += !keys->reserved || keys->generation < m->keys.generation;
+    if (!m->first_ms)
+        m->first_ms = keys->answered_ms;
     count_missing(m, keys);
     if (!keys->reserved || has_gap(m, &m->keys, keys)) {
+        m->gaps++;
         forget_own_commands(m);
         m->adopted = nobody;
     }
     m->keys = *keys;
     forget_hosts_with_keys(m);
     witnesses_follow(&m->witnesses, keys->keys, keys->n);
+}
+
+/* ---- what a new process has not seen ------------------------------------- */
+
+/* The most paths on which one key of the cluster is registered. */
+static uint32_t
+most_paths(const struct fence_memory *m, const struct lun_keys *k)
+{
+    uint32_t most = 0;
+
+    for (size_t i = 0; i < k->n; i++) {
+        uint32_t n = 0;
+
+        for (size_t j = i; j < k->n; j++)
+            n += k->keys[j] == k->keys[i];
+        if (n > most && host_of(m, k->keys[i]) != FOREIGN)
+            most = n;
+    }
+    return most;
+}
+
+bool
+fence_lacks_history(const struct fence_memory *m, unsigned host)
+{
+    size_t n = registrations_of(m, host, &m->keys);
+
+    return m->keys.answered_ms < m->first_ms + FENCE_MISSING_MS &&
+           !m->keys.abort_only && !is_in(&m->recalled, host) && n > 0 &&
+           n < most_paths(m, &m->keys);
+}
+
+unsigned
+fence_history(const struct fence_memory *m, unsigned host, uint64_t now_ms)
+{
+    if (now_ms > m->keys.answered_ms + FENCE_MISSING_MS)
+        return 0;
+    return (unsigned)registrations_of(m, host, &m->keys) +
+           recently_missed(&m->missing[host], &m->keys);
+}
+
+void
+fence_recall(struct fence_memory *m, unsigned host, unsigned had)
+{
+    put(&m->recalled, host, true);
+    if (had <= fence_history(m, host, m->keys.answered_ms))
+        return;
+    m->missing[host].n = had - (uint32_t)registrations_of(m, host, &m->keys);
+    m->missing[host].seen_s = (uint32_t)(m->keys.answered_ms / 1000);
 }
 
 /* ---- one fence ----------------------------------------------------------- */
@@ -259,6 +312,16 @@ has_replaced_its_keys(const struct fence_memory *m, unsigned host,
            now->generation - before->generation == added.n;
 }
 
+/* During a slow abort, another host's key can come and go.  Do the readings in
+ * between show every key, and no loss of this host's but by our preemptions? */
+static bool
+was_watched(const struct fence *f, const struct fence_memory *m,
+            const struct lun_keys *keys)
+{
+    return f->followed && keys->generation == m->keys.generation &&
+           f->gaps == m->gaps && f->losses == m->losses[f->host];
+}
+
 /* May the host have lost a key to something other than our own abort? */
 static bool
 key_was_taken(const struct fence *f, const struct fence_memory *m,
@@ -268,7 +331,8 @@ key_was_taken(const struct fence *f, const struct fence_memory *m,
         has_replaced_its_keys(m, f->host, &f->expected, keys))
         return false;
     return has_lost_a_key(m, f->host, &f->expected, keys) ||
-           (!f->no_new_keys && has_gap(m, &f->expected, keys));
+           (!f->no_new_keys && has_gap(m, &f->expected, keys) &&
+            !was_watched(f, m, keys));
 }
 
 /* Will the victims' aborts cover all that the host has sent?  Another thread's
@@ -333,6 +397,7 @@ done(const struct fence *f, struct fence_memory *m)
     INVARIANT(f->was_reset || (f->accounted && f->nvictims == 0) ||
               !rule_kept(RULE_ABORT));
     m->missing[f->host] = (struct fence_missing){0};
+    put(&m->recalled, f->host, true);
     return FENCE_DONE;
 }
 
@@ -378,6 +443,9 @@ fence_next(struct fence *f, struct fence_memory *m, const struct lun_keys *keys,
     f->begun = true;
     f->resumed = false;
     f->lapses = m->lapses;
+    f->gaps = m->gaps;
+    f->losses = m->losses[f->host];
+    f->followed = keys->generation == m->keys.generation;
     f->expected = *keys;
 
     /* A new key is preempted at once, or the host would register once more.
@@ -413,8 +481,10 @@ fence_preempted(struct fence *f, uint64_t victim, int result)
     if (result == 0 && e->abort_only)
         f->accounted = f->aborted = true;
     e->generation++;
-    for (size_t at; (at = key_find(e->keys, e->n, victim)) < e->n;)
+    for (size_t at; (at = key_find(e->keys, e->n, victim)) < e->n;) {
         e->keys[at] = e->keys[--e->n];
+        f->losses++;
+    }
 }
 
 uint64_t
@@ -504,5 +574,6 @@ fence_adopt(struct fence_memory *m, const struct fence_result *r)
         return false;
     put(&m->adopted, r->host, true);
     m->missing[r->host] = (struct fence_missing){0};
+    put(&m->recalled, r->host, true);
     return true;
 }

@@ -53,12 +53,16 @@ struct fence_memory {
     struct fence_hosts fenced;    /* and without a key ever since */
     struct fence_hosts adopted;   /* likewise, by another process */
     struct fence_hosts resetting; /* without a key since reset_no was chosen */
+    struct fence_hosts recalled;  /* what preceded first_ms is accounted for */
+    uint64_t first_ms;            /* of the first reading */
     uint64_t refill_ms;           /* see lun_refill_ms */
     unsigned lapses; /* times that reservation or PRGENERATION were lost */
+    unsigned gaps;   /* times that a key could come and go between readings */
     unsigned reset_no;
     bool reset_counts;  /* no gap or other nexus since then */
     uint64_t reset_key; /* our key then, which counts as no key above */
     struct fence_missing missing[KEY_HOST_MAX + 1]; /* by host number */
+    unsigned losses[KEY_HOST_MAX + 1]; /* registrations, replaced or not */
 };
 
 /* A completed fence, for the host's other processes. */
@@ -95,7 +99,9 @@ struct fence {
     uint64_t nexus, own;
     uint64_t conflict; /* a victim whose PREEMPT met a reservation conflict */
     unsigned repeats;  /* readings in a row with the same victims */
-    unsigned lapses;
+    unsigned lapses, gaps;
+    unsigned losses; /* the memory's, after our own preemptions */
+    bool followed;   /* these counts belong to the last reading */
     bool begun, resumed, was_reset;
     bool preempted; /* a preemption was sent that did not meet a conflict */
     bool unaborted; /* we have removed a key without an abort */
@@ -105,6 +111,15 @@ struct fence {
 /* fence_follow - take note of a reading, whoever asked for it.  One that a
  * newer reading has overtaken is ignored. */
 void fence_follow(struct fence_memory *m, const struct lun_keys *keys);
+
+/* fence_lacks_history - may host have lost a registration just before this
+ * process first read the keys?  The sign is that another host has more paths.
+ * fence_history - how many registrations host has had lately; 0 if unknown.
+ * fence_recall - had is the greatest fence_history of the other proxies. */
+bool fence_lacks_history(const struct fence_memory *m, unsigned host);
+unsigned fence_history(const struct fence_memory *m, unsigned host,
+                       uint64_t now_ms);
+void fence_recall(struct fence_memory *m, unsigned host, unsigned had);
 
 /* fence_next - the next step.  Every step but FENCE_DONE is followed by
  * another reading.

@@ -160,6 +160,18 @@ check "a failback repeats a refused NVMe fence at once" \
     failback_s=2 fast_io_fail_s=2 story='drop:1+4 busy@6+22 isolate:2@14+3'
 check "gone waits for a dead host's write that the network has delayed" \
     "$SIM" "${site[@]}" seeds=6 think_ms=100 bulk=no story='unplug:1+12 crawl:1@2+8 vanish:1@2.4+20'
+check "two slow aborts of one proxy cost each other no reset" \
+    holds 'resets == 0' "${site[@]}" think_ms=100 bulk=no fast_io_fail_s=2 pr_ms=20 abort_ms=15000 \
+    story=cut:2,3/0+8
+check "a rebooted host learns that its peer is still fencing its old key" \
+    holds 'allowed !~ /EARLIER_ABORT/' "${site[@]}" hosts=2 think_ms=20 bulk=no fast_io_fail_s=2 \
+    abort_ms=15000 story='redirect:1+20 cut:2/1@1+30 cut:2/0@1+7 reboot:1@1.3+9'
+check "but a path that was lost long before costs it no reset" \
+    holds 'resets == 0' bulk=no think_ms=500 story='cut:1/1+90 reboot:2@60+5 death:1@80+10'
+
+site=(seeds=5 think_ms=100 bulk=no 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+50')
+check "a peer has a dead client's write fenced" "$SIM" "${site[@]}"
+check "which would otherwise land" finds data without=left-behind shrink=0 "${site[@]}"
 
 check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-100}" failures=3
 tap_end

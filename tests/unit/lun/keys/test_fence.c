@@ -844,6 +844,110 @@ test_host_that_registers_during_the_reset_gives_no_result(void **state)
 
 #define test(f) cmocka_unit_test_setup(f, setup)
 
+/* ---- a new process ------------------------------------------------------ */
+
+static void
+restart_with_two_paths(void)
+{
+    register_key(own);
+    array.answered_ms = 1000;
+    memory = (struct fence_memory){.cluster = CLUSTER};
+    check_keys();
+}
+
+static void
+test_new_process_learns_of_a_lost_registration(void **state)
+{
+    uint64_t old = new_key(H);
+    unsigned had;
+
+    (void)state;
+    check_keys();
+    remove_key(old);
+    check_keys();
+    had = fence_history(&memory, H, 0);
+    assert_int_equal(fence_history(&memory, H, FENCE_MISSING_MS + 1), 0);
+    restart_with_two_paths();
+    assert_true(fence_lacks_history(&memory, H));
+    fence_recall(&memory, H, had);
+    assert_false(fence_lacks_history(&memory, H));
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+static void
+test_host_that_always_had_fewer_paths_costs_no_reset(void **state)
+{
+    unsigned had = fence_history(&memory, H, 0);
+
+    (void)state;
+    restart_with_two_paths();
+    fence_recall(&memory, H, had);
+    assert_int_equal(resets_to_fence(H), 0);
+}
+
+static void
+test_only_a_new_process_asks_and_only_about_fewer_paths(void **state)
+{
+    (void)state;
+    register_key(new_key(C));
+    restart_with_two_paths();
+    assert_false(fence_lacks_history(&memory, C));
+    array.answered_ms += FENCE_MISSING_MS;
+    check_keys();
+    assert_false(fence_lacks_history(&memory, H));
+}
+
+/* ---- readings during a slow abort --------------------------------------- */
+
+static enum fence_step
+after_a_key_came_and_went(unsigned host, bool seen)
+{
+    uint64_t key;
+
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    preempt(0);
+    check_keys();
+    key = new_key(host);
+    if (seen)
+        check_keys();
+    remove_key(key);
+    return next();
+}
+
+static void
+test_passing_key_of_another_host_costs_no_reset(void **state)
+{
+    (void)state;
+    assert_int_equal(after_a_key_came_and_went(C, true), FENCE_DONE);
+}
+
+static void
+test_passing_key_of_the_victim_costs_a_reset(void **state)
+{
+    (void)state;
+    assert_int_equal(after_a_key_came_and_went(H, true), FENCE_RESET);
+}
+
+static void
+test_passing_key_that_nobody_saw_costs_a_reset(void **state)
+{
+    (void)state;
+    assert_int_equal(after_a_key_came_and_went(C, false), FENCE_RESET);
+}
+
+static void
+test_preempted_key_that_returns_on_a_third_path_is_noticed(void **state)
+{
+    (void)state;
+    register_key(first_of_h);
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    preempt(0);
+    register_key(first_of_h);
+    check_keys();
+    remove_key(first_of_h);
+    assert_int_equal(next(), FENCE_RESET);
+}
+
 int
 main(void)
 {
@@ -901,6 +1005,13 @@ main(void)
         test(test_host_that_registers_during_the_reset_gives_no_result),
         test(test_FEWER_host_that_is_fencing_itself_costs_a_reset),
         test(test_hosts_that_fence_themselves_cost_each_other_no_reset),
+        test(test_new_process_learns_of_a_lost_registration),
+        test(test_host_that_always_had_fewer_paths_costs_no_reset),
+        test(test_only_a_new_process_asks_and_only_about_fewer_paths),
+        test(test_preempted_key_that_returns_on_a_third_path_is_noticed),
+        test(test_passing_key_of_another_host_costs_no_reset),
+        test(test_passing_key_of_the_victim_costs_a_reset),
+        test(test_passing_key_that_nobody_saw_costs_a_reset),
     };
 
     return cmocka_run_group_tests_name("fence", tests, NULL, NULL);
