@@ -11,7 +11,7 @@ from typing import AsyncIterator
 
 from judge import Allowance, Grace
 from lab import KERNEL, Host
-from world import PATHS, RECOVERY_S, World
+from world import BULK_S, PATHS, RECOVERY_S, World
 
 Steps = AsyncIterator[None]
 Path = tuple[Host, str]
@@ -36,6 +36,7 @@ class Day:
         self.fences = w.fences()
         self.restarting: asyncio.Task[None] | None = None
         self.outage: Grace | None = None
+        self.bulk_job: asyncio.Task[None] | None = None  # on the victim
 
     def paths(self, host: Host) -> int:
         return sum((host, path) not in self.broken + self.standby for path in PATHS)
@@ -47,6 +48,9 @@ class Day:
         """A path that is back counts only once the hosts were seen to use it."""
         w = self.w
         self.unusable.update(self.broken, self.standby)
+        if self.bulk_job and not self.bulk_job.done() and not self.paths(self.victim):
+            self.bulk_job = None
+            w.allow(Allowance.BULK, [self.victim], BULK_S).end = w.now() + BULK_S
         cut_off = [h for h in w.hosts if all((h, path) in self.unusable for path in PATHS)]
         self.may_fence |= bool(cut_off) or self.moved
         # Without the fence of single paths, one host's silent cable is a reason to fail over.

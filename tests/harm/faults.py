@@ -17,7 +17,7 @@ import weather
 from day import Day
 from judge import CONTROL, Allowance
 from lab import DIR, KERNEL, LUN, RESTART_S, Host, shell, until
-from world import KEY_CHECK_S, NETWORKS, PATHS, RECOVERY_S, Stuck, Trap, World
+from world import BULK_S, KEY_CHECK_S, NETWORKS, PATHS, RECOVERY_S, Stuck, Trap, World
 
 Episode = Callable[[World, Host, Random], Coroutine[Any, Any, None]]
 EPISODES: dict[str, Episode] = {}
@@ -172,7 +172,7 @@ async def bulk_job_interrupted(w: World, v: Host, dice: Random) -> None:
     peer = await served(w, v, dice, by_order=True) if dice.random() < 0.4 else None
     job = w.meanwhile(bulk.untimed(w, dice.choice(w.on(v)), Random(dice.random())))
     await asyncio.sleep(dice.uniform(0.1, 0.6))
-    w.allow(Allowance.BULK, [v], 5)
+    w.allow(Allowance.BULK, [v], BULK_S)
     if peer:
         loses_peer(w, v, peer)
     await w.cut(peer or v, NETWORKS if peer else PATHS)

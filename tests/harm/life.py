@@ -256,7 +256,7 @@ async def bulk_job(w: World, day: Day, dice: Random) -> Steps:
             w.record.jobs.append(job)
 
     alone = dice.random() < 0.6
-    task = w.meanwhile(run())
+    task = day.bulk_job = w.meanwhile(run())
     if alone and day.paths(w.control_host) and not day.stands_still():
         await w.expect("the bulk job ends", task.done)
     yield

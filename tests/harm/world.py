@@ -19,6 +19,7 @@ FRONTS = ["fast", "nbdkit", "vhost"] + ["device"] * KERNEL  # of each host's VMs
 PATIENCE_S = 90  # then the cluster counts as stuck
 # Linux uses a path again after a login timeout and a retry, and multipathd's check.
 RECOVERY_S = 15 if KERNEL else 5
+BULK_S = 5  # during a bulk job, silent paths are noticed so much later
 # Without TAS, Linux learns of an aborted command only by its timeout.
 TIMEOUT_S = 35
 # WRITE SAME has 120 s, and open-iscsi may extend a timeout twice (iscsi_eh_cmd_timed_out).
