@@ -56,7 +56,7 @@ test_router_return_without_paths_waits_for_them(void **state)
     assert_int_equal(redirect(NULL, err, sizeof err), 0);
     eventually(manual() && where() == GATE_PEER);
     LOCKED(t.local_usable = false);
-    news();
+    look_again();
     router_return(router);
     eventually(!manual());
     assert_int_equal(where(), GATE_PEER);
