@@ -83,6 +83,15 @@ ctl() {
     rc=$?
 }
 
+# at_full_speed CHECK NAME ... - it needs all 32 hosts within the product's deadlines.
+at_full_speed() {
+    if [[ ${SANITIZE-} == *thread* ]]; then
+        pass "$2 # SKIP the thread sanitizer is too slow"
+    else
+        "$@"
+    fi
+}
+
 in_time "the summary has one cause for all LUNs" 30000 h1 '/status?summary' \
     '.summary and [.causes[] | [.cause, (.about | length)]] == [["paths_down", 256]]'
 cp "$dir/body" "$dir/summary"
@@ -90,10 +99,10 @@ in_time "all hosts are heard" 30000 h1 /cluster 'all(.hosts[]; .answers)'
 ctl cluster
 is "detourctl cluster has a row for each LUN" "$rc $(grep -c '^vm' "$dir/body")" \
     '1 256'
-is "and in a pipe a line for each LUN and host" \
+at_full_speed is "and in a pipe a line for each LUN and host" \
     "$(grep -cE '^lun vm[0-9]+ on h[0-9]+: ' "$dir/body")" 8192
 ctl --brief cluster
-is "on a terminal, one cause with its next step follows the matrix" \
+at_full_speed is "on a terminal, one cause with its next step follows the matrix" \
     "$(sed '1,/^vm256 /d' "$dir/body" | cut -d: -f1,2 | sed 's/^    .*/step/')" \
     $'host h2 carries the I/O of h1 to h32\nwarn: h1 to h32\nstep'
 ctl --brief status
@@ -106,7 +115,8 @@ done
 folded() {
     served / && (($(grep -o -e '<section' -e '<td data-host' "$dir/body" | wc -l) == 3))
 }
-check "the page has one cause, one row, and a column apart only for the carrier" within 30000 folded
+at_full_speed check "the page has one cause, one row, and a column apart only for the carrier" \
+    within 30000 folded
 
 limit_kb=$(($(sed -n 's/^MemoryMax=\(.*\)M$/\1/p' \
     "$TOP"/deploy/systemd/detour-health.service*) * 1024))
