@@ -193,6 +193,7 @@ struct lun_status {
     bool spoiled;   /* the array may hold a write that the kernel has failed, or
                      one from before a crash; lun_register fences it */
     bool replacing; /* block: the key stands, so a new one needs no fence */
+    bool aborting;  /* block: the old key is gone, but its fence is late */
     enum lun_registration registration;
     uint64_t registration_no; /* of the present or last one; 0: never */
     uint64_t key;             /* newest key of ours; 0: none */

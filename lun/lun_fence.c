@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/link/rival.h"
@@ -11,6 +12,7 @@
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "lun/keys/fence_file.h"
+#include "lun/keys/fence_turn.h"
 #include "lun/lun_impl.h"
 
 /* After a command that got no answer, until another path may be there. */
@@ -20,6 +22,9 @@
 /* Between questions to a rival.  It gets so many to read the same keys as we. */
 #define RIVAL_MS    100
 #define RIVAL_TRIES 12
+
+/* A process whose abort is late keeps its turn for so long, to resume the fence. */
+#define RESUME_MS 2000
 
 /* After an outage all hosts may replace their keys between two readings of this
  * process.  That is no loss of keys if another process has followed it. */
@@ -285,6 +290,8 @@ struct progress {
 
 /* The key may be gone because another peer has fenced the same host.  Its result
  * is as good as if our client had asked that peer, so the fence begins again.
+ * The result of this host's own fence goes to the plugin that has asked for it, which
+ * records it for us.
  *
  * returns: false: no rival helps */
 static bool
@@ -300,6 +307,11 @@ yield_to_rival(struct lun *l, struct fence *f, struct progress *p,
         return false;
     LOCKED(&l->lock, l->yields[f->host] = true);
     l->opt.ask_rival(l->opt.opaque, f->host, &p->rival);
+    if (f->host == l->opt.host_number &&
+        (!p->rival.running || clock_ms() > gone_s * 1000 + ABORTS_WAIT_MS)) {
+        f->unrivalled = true;
+        return true; /* the question has outdated the reading */
+    }
     if (!p->rival.number) {
         p->rival_tries = RIVAL_TRIES;
         return false;
@@ -444,6 +456,36 @@ try_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
     return err;
 }
 
+/* NVMe cannot take back the abort that the other fence may have sent. */
+static int
+missed_turn(struct lun *l)
+{
+    return LOCKED(&l->keys_lock, l->known_keys.keys.abort_only)
+               ? -ENOTRECOVERABLE
+               : -ETIMEDOUT;
+}
+
+/* No rival waits for us meanwhile, because the other process may wait for it. */
+static int
+fence_after_other_processes(struct lun *l, unsigned host, uint64_t deadline_ms)
+{
+    int err;
+
+    while (!fence_turn_take(l->opt.rundir, l->opt.name, host,
+                            deadline_ms - MIN(clock_ms(), deadline_ms) +
+                                RIVAL_MS)) {
+        LOCKED(&l->lock, l->yields[host] = true);
+        pause_for(l, RETRY_MS, deadline_ms);
+        if (clock_ms() >= deadline_ms)
+            return missed_turn(l);
+    }
+    LOCKED(&l->lock, l->yields[host] = false);
+    err = try_fence(l, host, deadline_ms);
+    fence_turn_take(l->opt.rundir, l->opt.name, host,
+                    is_aborting(l, host) ? RESUME_MS : 0);
+    return err;
+}
+
 /* All plugins of a host ask for its fence at the same moment.  Side by side,
  * each fence would see the key vanish and reset the LUN.  In turn, the later
  * ones find the host fenced. */
@@ -460,10 +502,10 @@ lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
     l->fencing[host] = true;
     pthread_mutex_unlock(&l->lock);
     if (busy)
-        return LOCKED(&l->keys_lock, l->known_keys.keys.abort_only)
-                   ? -ENOTRECOVERABLE
-                   : -ETIMEDOUT;
-    err = try_fence(l, host, deadline_ms);
+        return missed_turn(l);
+    err = host == FENCE_NO_HOST
+              ? try_fence(l, host, deadline_ms)
+              : fence_after_other_processes(l, host, deadline_ms);
     LOCKED(&l->lock, l->fencing[host] = false;
            pthread_cond_broadcast(&l->fenced));
     return err;

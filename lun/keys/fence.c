@@ -560,10 +560,7 @@ fence_proof(const struct fence_memory *m, unsigned host)
 bool
 fence_may_have_rival(const struct fence *f)
 {
-    struct key own;
-
-    return !f->accounted && !f->unaborted && key_unpack(f->own, &own) &&
-           own.host != f->host;
+    return !f->accounted && !f->unaborted && !f->unrivalled;
 }
 
 bool

@@ -88,6 +88,9 @@ struct fence {
     bool accounted;   /* every key that the host has lost was aborted by us */
     bool no_new_keys; /* the caller keeps the host from registering */
 
+    bool
+        unrivalled; /* the caller has given up waiting for another host's fence */
+
     /* the arguments of the last step */
     uint64_t victims[LUN_KEYS_MAX];
     size_t nvictims;

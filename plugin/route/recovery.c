@@ -26,6 +26,9 @@ recovery_of_key(struct lun *l, struct monitor *monitor, uint64_t since_ms)
         m.lun.keyless_path[0] || clock_ms() > since_ms + KEY_MOST_MS)
         return false;
     monitor_read_keys(monitor);
+    /* A peer would reset the LUN, and then wait for the same write. */
+    if (m.lun.aborting && verdict_usable(&m.verdict))
+        return true;
     /* Commands that end in a conflict take time too, but change no key. */
     if (m.lun.changed_ms + GAP_MS >= since_ms &&
         clock_ms() < since_ms + (uint64_t)TIMERS_REGISTER_COMMANDS *

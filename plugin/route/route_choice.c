@@ -119,12 +119,16 @@ has_just_recovered(const struct route *r, const struct scene *s, int peer)
     bool reconnects =
         r->served_by == ROUTE_SELF && s->view->local_nvme &&
         fault_awaits_reconnect(&r->fault, &r->outages[peer], s->now_ms);
+    /* Its outage may have been that very fence, for another plugin of this host. */
+    bool took_over = r->served_by == ROUTE_SELF && !recovering &&
+                     s->view->peers[peer].fenced_us;
 
     return peer != r->served_by && peer != r->fencer && !r->ordered &&
            (s->now_ms < r->fencer_ms ||
-            (!needs_peer && (s->view->local_recovering || reconnects ||
-                             fault_in_grace(&r->fault, &r->outages[peer],
-                                            recovering, s->now_ms))));
+            (!needs_peer && !took_over &&
+             (s->view->local_recovering || reconnects ||
+              fault_in_grace(&r->fault, &r->outages[peer], recovering,
+                             s->now_ms))));
 }
 
 /* A peer that has carried our writes needs none: any other route would fence it.
@@ -268,7 +272,7 @@ awaits_fencer(const struct route *r, const struct scene *s)
     const struct route_view *v = s->view;
 
     return r->fencer != ROUTE_SELF && s->now_ms < r->fencer_ms &&
-           v->local_dead_path &&
+           (v->local_dead_path || v->local_orphans > 0) &&
            (!v->peers[r->fencer].stalled || !v->local_steady_ms ||
             s->now_ms < v->local_steady_ms + ROUTE_FENCER_MS);
 }

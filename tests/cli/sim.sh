@@ -169,6 +169,30 @@ check "a rebooted host learns that its peer is still fencing its old key" \
 check "but a path that was lost long before costs it no reset" \
     holds 'resets == 0' bulk=no think_ms=500 story='cut:1/1+90 reboot:2@60+5 death:1@80+10'
 
+site=(seeds=6 plugins=3 think_ms=400 bulk=no connections=1 failback_s=2 noop_s=2 fast_io_fail_s=2
+    polling_s=1 selector=round-robin)
+check "a host's plugins take turns at fencing their dead peer" \
+    holds 'resets == 0' "${site[@]}" hosts=2 pr_ms=20 story='redirect:1+20 death:2@1+8'
+check "so do its plugin and its proxy" \
+    holds 'resets == 0' "${site[@]}" hosts=2 plugins=1 think_ms=100 pr_ms=100 abort_ms=1500 \
+    story='redirect:1+20 cut:2@1+8'
+check "a killed proxy's turn delays no fence" \
+    holds 'wait < 4' "${site[@]}" hosts=2 plugins=1 think_ms=100 abort_ms=2000 \
+    story='cut:2@1+20 kill-proxy:1@2.4+0.5'
+site+=(abort_ms=15000)
+check "plugins wait for another one's slow abort of their old key" \
+    holds 'resets == 0' "${site[@]}" seeds=3 story='cut/0@1+30 cut/1@1+7'
+check "a host does not fail over during that abort" \
+    holds 'failovers + resets == 0' "${site[@]}" plugins=1 think_ms=100 abort_ms=25000 \
+    story='cut:2/0@1+40 cut:2/1@1+7 isolate:2@1+10'
+site+=(pr_order=exclusive pr_ms=100)
+check "plugins wait for the slow fence that another one has asked for" \
+    holds 'resets == 0' "${site[@]}" selector=service-time story=cut:2/0@1+20
+check "which they do not take for an outage of the array" \
+    holds 'wait < others + 3' "${site[@]}" think_ms=1000 story=cut:2@1+20
+check "a host waits for that fence before Linux has noticed the dead path" \
+    holds 'resets == 0' "${site[@]}" plugins=1 think_ms=100 noop_s=20 story=cut:2/0@1+30
+
 site=(seeds=5 think_ms=100 bulk=no 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+50')
 check "a peer has a dead client's write fenced" "$SIM" "${site[@]}"
 check "which would otherwise land" finds data without=left-behind shrink=0 "${site[@]}"

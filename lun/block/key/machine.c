@@ -16,7 +16,7 @@
     "this host is replacing its key (a path has failed or returned, or "       \
     "another host fenced this host)"
 
-#define TURN_MS 100 /* whoever has the turn for longer is fencing already */
+#define TURN_MS 1000 /* whoever has the turn for longer is fencing already */
 
 static const char *const names[] = {
     [KEY_IDLE] = "idle",
@@ -341,6 +341,9 @@ key_machine_status(const struct key_machine *m, struct lun_status *st)
     st->registration_no = m->no;
     st->key = m->key;
     st->replacing = !st->spoiled && key_stands(&m->listing, m->key);
+    st->aborting = st->spoiled && m->result == -ETIMEDOUT &&
+                   m->listing.key != m->debt.key && m->listing.total > 0 &&
+                   m->listing.with_key == m->listing.total;
     st->unfenced_path = m->debt.path.overdue;
     snprintf(st->keyless_path, sizeof st->keyless_path, "%s", m->search.path);
     st->orphans +=

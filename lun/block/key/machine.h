@@ -131,6 +131,7 @@ struct key_result {
     bool path_fence; /* as in lun_status */
     bool unreserved; /* lun_lacks_reservation */
     uint64_t now_ms;
+    uint64_t real_ms; /* clock_real_ms, which all processes share */
 };
 
 /* Starts zeroed. */

@@ -39,6 +39,10 @@
 #define FIRST_FENCE_MS  3000
 #define READING_MOST_MS 120000
 
+/* A process whose fence has timed out gets this long to resume it. */
+#define RESUME_MS      3000
+#define RESUME_LOOK_MS 100
+
 /* If the caller has renewed its deadline, the next run goes on for it. */
 static void
 finish(struct key_machine *m, const struct key_step *s, int error)
@@ -441,6 +445,15 @@ spare_returned_path(struct key_machine *m)
     return p != NULL;
 }
 
+/* Only the sender of an abort learns its result.  Any other process would find the
+ * old key gone, and reset the LUN. */
+static bool
+another_will_resume(const struct key_machine *m, const struct key_step *s)
+{
+    return m->record.begun && m->record.late_ms &&
+           s->r->real_ms - m->record.late_ms < RESUME_MS;
+}
+
 static void
 fence(struct key_machine *m, const struct key_step *s)
 {
@@ -449,6 +462,11 @@ fence(struct key_machine *m, const struct key_step *s)
     INVARIANT(m->key != m->debt.key);
     if (m->debt.begun) {
         act(m, KEY_DO_FENCE, KEY_RESUME);
+    } else if (another_will_resume(m, s)) {
+        m->run.has_turn = false;
+        act(m, KEY_DO_WAIT, 0);
+        m->action.deadline_ms = s->r->now_ms + RESUME_LOOK_MS;
+        return;
     } else if (harmless && m->listing.with_key == m->listing.total) {
         complete(m, s);
         return;
@@ -474,12 +492,14 @@ fencing(struct key_machine *m, const struct key_step *s)
         s->path->holds = KEY_HOLDS_KEY;
         m->listing.with_key++;
     }
+    if (s->done == KEY_DO_FENCE)
+        m->record.late_ms = s->error == -ETIMEDOUT ? s->r->real_ms : 0;
     if (s->done == KEY_DO_FENCE && !s->error) {
         m->listing = s->r->listing;
         m->record.done = m->key;
         key_settle(m, KEY_OWES_PATH);
     }
-    if (!s->done && (owed || has_news)) {
+    if ((!s->done || s->done == KEY_DO_WAIT) && (owed || has_news)) {
         act(m, KEY_DO_TAKE_TURN, 0);
         if (!owed && !m->debt.begun)
             m->action.deadline_ms = 0;

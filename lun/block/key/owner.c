@@ -108,6 +108,7 @@ step_locked(struct key_owner *k, struct key_result *r)
     } while (k->stepped != k->told);
     r->path_fence = k->b->path_fence.on;
     r->now_ms = clock_ms();
+    r->real_ms = clock_real_ms();
     before = outline_of(&k->m);
     key_machine_step(&k->m, r);
     key_actions_record(k->b, &k->actions, &k->m.record, k->m.run.has_turn);

@@ -17,6 +17,7 @@ struct stored {
     struct block_slaves paths;
     uint64_t version;
     struct key_carriers registered;
+    uint64_t late_ms;
 };
 
 _Static_assert(LUN_PATH_MAX == 32 && SYSFS_NAME_MAX == 64, "the file's layout");
@@ -43,6 +44,7 @@ key_record_load(int fd)
         return (struct key_record){.begun = UINT64_MAX};
     r.begun = s.begun;
     r.done = s.done;
+    r.late_ms = s.late_ms;
     r.carriers.key = s.key;
     if (s.progress == COMPLETE)
         r.carriers.paths = checked(s.paths);
@@ -62,6 +64,7 @@ key_record_save(int fd, const struct key_record *r)
         .paths = r->carriers.paths,
         .version = VERSION,
         .registered = r->registered,
+        .late_ms = r->late_ms,
     };
 
     errno = ENOSPC; /* of a short write */

@@ -14,6 +14,7 @@ struct key_record {
     /* fences of old keys, each named by the new key; 0: none */
     uint64_t begun; /* it has not completed */
     uint64_t done;
+    uint64_t late_ms; /* clock_real_ms at which begun has timed out; or 0 */
 
     /* A key without any path: a fence of single paths has not completed. */
     struct key_carriers carriers;

@@ -19,6 +19,11 @@ REPLACE(pid_t, getpid, void)
     return current->pid;
 }
 
+REPLACE(int, kill, pid_t pid, int number)
+{
+    return number == 0 && process_exists(pid) ? 0 : fail_with(ESRCH);
+}
+
 REPLACE(uid_t, geteuid, void)
 {
     return 0;
@@ -73,6 +78,5 @@ STUB(syslog, 0);
 STUB(fork, fail_with(ENOSYS));
 STUB(glob, GLOB_NOMATCH);
 STUB(popen, 0);
-STUB(kill, fail_with(ESRCH));
 STUB(posix_spawnp, ENOSYS);
 STUB(syscall, fail_with(ENOSYS));

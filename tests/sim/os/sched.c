@@ -344,6 +344,15 @@ process_create(struct host *h, const char *name, bool runs_product)
     return p;
 }
 
+bool
+process_exists(int pid)
+{
+    for (const struct thread *t = all; t; t = t->next)
+        if (t->process && t->process->pid == pid)
+            return true;
+    return false;
+}
+
 void
 process_kill(struct process *p)
 {

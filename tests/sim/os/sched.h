@@ -43,6 +43,9 @@ _Noreturn void sched_run(void *(*main)(void *));
 struct process *process_create(struct host *h, const char *name,
                                bool runs_product);
 
+/* process_exists - has it a thread, even one that is stuck in the kernel? */
+bool process_exists(int pid);
+
 /* process_kill - SIGKILL.  Its files close when its last thread has ended. */
 void process_kill(struct process *p);
 _Noreturn void process_exit(int status);
