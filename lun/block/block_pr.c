@@ -7,6 +7,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -540,6 +541,8 @@ preempt_one(struct block *b, const struct lun_via *via, uint64_t victim)
     return err ? err : 1;
 }
 
+/* After a conflict, a later victim may have replaced this one.  A reading shows that
+ * only while the later one is there. */
 void
 block_pr_preempt(void *b, const struct lun_via *via, const uint64_t *victims,
                  size_t n, int *results)
@@ -548,7 +551,7 @@ block_pr_preempt(void *b, const struct lun_via *via, const uint64_t *victims,
 
     for (size_t i = 0; i < n; i++) {
         results[i] = err ? err : preempt_one(b, via, victims[i]);
-        err = results[i] < 0 && results[i] != -EBADE ? results[i] : 0;
+        err = results[i] == -EBADE ? -EAGAIN : MIN(results[i], 0);
     }
 }
 

@@ -3,6 +3,7 @@
 #include "lun/keys/fence.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
@@ -271,6 +272,14 @@ fence_recall(struct fence_memory *m, unsigned host, unsigned had)
 
 /* ---- one fence ----------------------------------------------------------- */
 
+static int
+older_first(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
 static void
 find_victims(struct fence *f, const struct fence_memory *m,
              const struct lun_keys *keys)
@@ -290,6 +299,7 @@ find_victims(struct fence *f, const struct fence_memory *m,
     }
     f->repeats = any_new || n != f->nvictims ? 0 : f->repeats + 1;
     memcpy(f->victims, found, n * sizeof *found);
+    qsort(f->victims, n, sizeof *found, older_first);
     f->nvictims = n;
     if (!rule_kept(RULE_EVERY_KEY) && n > 0) {
         f->victims[0] = found[n - 1];

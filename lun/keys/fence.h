@@ -92,7 +92,7 @@ struct fence {
         unrivalled; /* the caller has given up waiting for another host's fence */
 
     /* the arguments of the last step */
-    uint64_t victims[LUN_KEYS_MAX];
+    uint64_t victims[LUN_KEYS_MAX]; /* the oldest first */
     size_t nvictims;
     unsigned wait_ms;
     unsigned reset_no; /* an earlier reset with this number is good enough */

@@ -185,6 +185,8 @@ check "plugins wait for another one's slow abort of their old key" \
 check "a host does not fail over during that abort" \
     holds 'failovers + resets == 0' "${site[@]}" plugins=1 think_ms=100 abort_ms=25000 \
     story='cut:2/0@1+40 cut:2/1@1+7 isolate:2@1+10'
+check "a key that is half replaced when its fence begins costs no reset" \
+    holds 'resets == 0' "${site[@]}" seeds=20 pr_order=serial pr_ms=300 story=death:2@1+5
 site+=(pr_order=exclusive pr_ms=100)
 check "plugins wait for the slow fence that another one has asked for" \
     holds 'resets == 0' "${site[@]}" selector=service-time story=cut:2/0@1+20
