@@ -264,10 +264,20 @@ tell(const struct ctl *c, json_t *lines)
     return 0;
 }
 
+/* Ages are whole milliseconds, so a request from the last one could look new. */
+static uint64_t
+after_earlier_requests_ms(void)
+{
+    const struct timespec rounding = clock_timespec(3);
+
+    nanosleep(&rounding, NULL);
+    return clock_ms();
+}
+
 int
 ctl_settled(struct ctl *c)
 {
-    struct question q = {.began_ms = clock_ms()};
+    struct question q = {.began_ms = after_earlier_requests_ms()};
     uint64_t wait_s = c->wait_s ? c->wait_s : PATIENCE_S;
     json_auto_t *lines = NULL;
 

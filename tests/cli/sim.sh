@@ -199,5 +199,8 @@ site=(seeds=5 think_ms=100 bulk=no 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+
 check "a peer has a dead client's write fenced" "$SIM" "${site[@]}"
 check "which would otherwise land" finds data without=left-behind shrink=0 "${site[@]}"
 
+# Only this order of threads sends a write in the millisecond of the kill.
+check "settled waits for a write that has just begun" "$SIM" seed=104839871
+
 check "random stories pass" "$SIM" "seeds=${SIM_SEEDS:-100}" failures=3
 tap_end
