@@ -9,6 +9,9 @@
 #include "lun/keys/fence.h"
 #include "lun/lun.h"
 
+/* A result of preempt: the fence reads the keys before it goes on. */
+#define LUN_NOT_SENT 2
+
 /* A nexus for reservation commands, and how long to wait for them. */
 struct lun_via {
     struct iscsi_path *path; /* NULL on a kernel device */
@@ -32,7 +35,7 @@ struct lun_backend {
     void (*destroy)(void *b); /* after close */
     void (*get_status)(void *b, struct lun_status *st);
     size_t (*get_paths)(void *b, struct lun_path *paths, size_t max);
-    bool (*paths_are_down)(void *b);               /* NULL: no kernel paths */
+    bool (*paths_are_down)(void *b); /* NULL: no kernel paths */
     struct lun_path_reads (*read_paths)(void *b, bool send); /* likewise */
     bool (*get_map)(void *b, struct lun_map *map); /* NULL: never one */
     void (*fail_queued)(void *b, bool fail);       /* NULL: nothing queues */
@@ -60,7 +63,8 @@ struct lun_backend {
     /* The commands of a fence.  -ERESTART: read the keys again and go on.
      *
      * read_keys     chooses via, or keeps it, and restores a lost reservation
-     * preempt       gives a result for each victim, as fence_preempted takes it
+     * preempt       gives a result for each victim, as fence_preempted takes it,
+     *               up to the first LUN_NOT_SENT
      * await_abort   aborts_result, after waiting for a running abort
      * reset         waits for an earlier reset of the same number, if there is;
      *               returns 1 if it has only waited for other hosts' aborts

@@ -107,15 +107,20 @@ lun_fences_fini(struct lun *l)
 static bool
 is_aborting(struct lun *l, unsigned host)
 {
-    uint64_t now_ms = clock_ms(), victim;
+    uint64_t since_ms = clock_ms() - FENCE_FILE_MS, victims[LUN_KEYS_MAX];
+    size_t n;
     const struct fence_try *t;
 
     pthread_mutex_lock(&l->lock);
     t = *failed_fence_locked(l, host);
-    victim = t && t->fence.nvictims > 0 ? t->fence.victims[0] : 0;
+    n = t ? t->fence.nvictims : 0;
+    if (n > 0)
+        memcpy(victims, t->fence.victims, n * sizeof *victims);
     pthread_mutex_unlock(&l->lock);
-    return victim && l->backend->await_abort(
-                         l->b, victim, now_ms - FENCE_FILE_MS, 0) != -ENOENT;
+    for (size_t i = 0; i < n; i++)
+        if (l->backend->await_abort(l->b, victims[i], since_ms, 0) != -ENOENT)
+            return true;
+    return false;
 }
 
 bool
@@ -218,7 +223,7 @@ preempt(struct lun *l, struct fence *f, const struct lun_via *via)
     if (f->host != l->opt.host_number)
         fence_file_begin(l->opt.rundir, l->opt.name, f->host);
     l->backend->preempt(l->b, via, f->victims, f->nvictims, results);
-    for (size_t i = 0; i < f->nvictims; i++) {
+    for (size_t i = 0; i < f->nvictims && results[i] != LUN_NOT_SENT; i++) {
         fence_preempted(f, f->victims[i], results[i]);
         if (!err && results[i] < 0 && results[i] != -EBADE)
             err = results[i];

@@ -551,7 +551,7 @@ block_pr_preempt(void *b, const struct lun_via *via, const uint64_t *victims,
 
     for (size_t i = 0; i < n; i++) {
         results[i] = err ? err : preempt_one(b, via, victims[i]);
-        err = results[i] == -EBADE ? -EAGAIN : MIN(results[i], 0);
+        err = results[i] == -EBADE ? LUN_NOT_SENT : err ?: MIN(results[i], 0);
     }
 }
 

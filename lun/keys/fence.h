@@ -88,11 +88,10 @@ struct fence {
     bool accounted;   /* every key that the host has lost was aborted by us */
     bool no_new_keys; /* the caller keeps the host from registering */
 
-    bool
-        unrivalled; /* the caller has given up waiting for another host's fence */
+    bool unrivalled; /* our own host's: it waits for no peer any more */
 
     /* the arguments of the last step */
-    uint64_t victims[LUN_KEYS_MAX]; /* the oldest first */
+    uint64_t victims[LUN_KEYS_MAX]; /* ascending, like epochs */
     size_t nvictims;
     unsigned wait_ms;
     unsigned reset_no; /* an earlier reset with this number is good enough */
