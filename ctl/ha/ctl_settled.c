@@ -26,6 +26,9 @@
 
 #define DEFAULT_STATEDIR "/var/lib/detour"
 
+/* Ages are whole milliseconds, so a request this much newer still counts as old. */
+#define ROUNDING_MS 3
+
 struct question {
     uint64_t began_ms;
     struct sweep *devices; /* those that it is about */
@@ -155,7 +158,8 @@ judge_plugin(const struct ctl *c, const struct question *q,
             old_ms = s->ended_ms;
     }
     return line_of(process,
-                   settled(call->reply, (double)(asked_ms - old_ms), device,
+                   settled(call->reply,
+                           (double)(asked_ms - old_ms) - ROUNDING_MS, device,
                            why, sizeof why),
                    why);
 }
@@ -215,11 +219,13 @@ boot_time(const struct ctl *c)
 static json_t *
 look(struct ctl *c, struct question *q)
 {
+    const struct timespec rounding = clock_timespec(ROUNDING_MS);
     uint64_t asked_ms;
     json_t *lines;
 
     for (size_t i = 0; i < q->ndevices; i++)
         sweep_step(&q->devices[i]);
+    nanosleep(&rounding, NULL);
     asked_ms = clock_ms();
     if (ctl_gather(c, true, false) < 0)
         return NULL;
@@ -264,20 +270,10 @@ tell(const struct ctl *c, json_t *lines)
     return 0;
 }
 
-/* Ages are whole milliseconds, so a request from the last one could look new. */
-static uint64_t
-after_earlier_requests_ms(void)
-{
-    const struct timespec rounding = clock_timespec(3);
-
-    nanosleep(&rounding, NULL);
-    return clock_ms();
-}
-
 int
 ctl_settled(struct ctl *c)
 {
-    struct question q = {.began_ms = after_earlier_requests_ms()};
+    struct question q = {.began_ms = clock_ms()};
     uint64_t wait_s = c->wait_s ? c->wait_s : PATIENCE_S;
     json_auto_t *lines = NULL;
 
