@@ -203,6 +203,7 @@ begin_locked(struct share *s, const struct share_fence *wanted)
     *f = *wanted;
     f->repeats = repeats;
     f->began_ms = clock_ms();
+    f->began_real_ms = clock_real_ms();
     f->error = thread_start(NULL, run, s);
     if (f->error)
         f->ended_ms = f->began_ms;
@@ -313,7 +314,7 @@ report_fence(const struct share_fence *f)
         !f->ended_ms ? "running"
         : f->error   ? "failed"
                      : "done",
-        "age_s", age(clock_ms() - f->began_ms, CLOCK_NEVER), "error",
+        "age_s", age(clock_real_ms() - f->began_real_ms, CLOCK_NEVER), "error",
         f->error == -EBADE ? "its own key is not registered"
         : f->error         ? lun_error_text(f->error)
                            : NULL);

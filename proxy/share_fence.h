@@ -21,9 +21,10 @@
 struct share_fence {
     uint64_t hosts, off;
     uint64_t began_ms;
-    uint64_t ended_ms; /* 0: it is running */
-    bool keyless;      /* as in export_name */
-    bool sent;         /* there was something to fence */
+    uint64_t began_real_ms; /* hosts can register and die while we are paused */
+    uint64_t ended_ms;      /* 0: it is running */
+    bool keyless;           /* as in export_name */
+    bool sent;              /* there was something to fence */
     /* Earlier ones of these hosts, each within SHARE_FENCE_KEPT_MS of the next. */
     unsigned repeats;
     int error;

@@ -199,6 +199,9 @@ site=(seeds=5 think_ms=100 bulk=no 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+
 check "a peer has a dead client's write fenced" "$SIM" "${site[@]}"
 check "which would otherwise land" finds data without=left-behind shrink=0 "${site[@]}"
 
+check "a paused proxy's old fence does not cover a later death" \
+    holds 'fences == 2' seeds=3 bulk=no \
+    story='isolate:2@1+9 start-vm:3@4 pause-proxy:1@7.3+19 cut:2@23.5+25 vanish:2@24+30'
 # Only this order of threads sends a write in the millisecond of the kill.
 check "settled waits for a write that has just begun" "$SIM" seed=104839871
 
