@@ -109,7 +109,7 @@ ctl --brief status
 is "so has status" "$rc $(grep -c '^vm' "$dir/body")" '1 256'
 # On a busy machine the made-up processes miss a poll now and then.
 served() { get h1 "$1" && [[ $status == 200 ]]; }
-for path in /status /health /metrics; do
+for path in /status /health /metrics /; do
     check "$path is served" within 30000 served $path
 done
 folded() {

@@ -48,7 +48,8 @@ class Day:
         """A path that is back counts only once the hosts were seen to use it."""
         w = self.w
         self.unusable.update(self.broken, self.standby)
-        if self.bulk_job and not self.bulk_job.done() and not self.paths(self.victim):
+        if (self.bulk_job and not self.bulk_job.done() and not self.paths(self.victim) and
+                self.paths(w.control_host)):
             self.bulk_job = None
             w.allow(Allowance.BULK, [self.victim], BULK_S).end = w.now() + BULK_S
         cut_off = [h for h in w.hosts if all((h, path) in self.unusable for path in PATHS)]
