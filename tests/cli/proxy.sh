@@ -221,8 +221,11 @@ id=$(field proxy-a '.luns[] | select(.lun == "disk") | .lun_status.id')
 check "the right LUN of that name" \
     grep -q granted <(peer b go "disk?client=f&generation=4&id=$id")
 go_refused "a LUN that is not there" "unknown: \[no_paths=early\] .*not serving" missing
-go_refused "a LUN that cannot be registered" "not serving.*cannot register" \
-    unregistered
+# During each new try, the refusal says "registering" instead.
+cannot_register() {
+    [[ $(peer b go unregistered) == refused:*"not serving"*"cannot register"* ]]
+}
+check "a LUN that cannot be registered" eventually cannot_register
 check_fails "a write to a read-only LUN" "Operation not permitted|EPERM|read-only" \
     "$PYTHON" -c "
 import nbd
