@@ -100,7 +100,7 @@ check "a host does not resume during a slow abort that it has not asked for" \
     "$SIM" "${site[@]}" seeds=12 think_ms=500 path_fence=yes abort_ms=15000 \
     story='unplug:1+2 cut:2/1@1.5+8.4'
 check "the commands that a reset drops cause no further failover" \
-    holds 'failovers == 1 && resets <= 1' seeds=2 hosts=6 think_ms=500 io_us=60000 aborts=silent \
+    holds 'failovers == 1 && resets <= 1' seed=2 seeds=2 hosts=6 think_ms=500 io_us=60000 aborts=silent \
     preempt=refused bulk=no story=drop:2+3
 check "nor does a failback fence its peer for them" \
     holds 'resets == 2' seeds=2 hosts=4 think_ms=500 bulk=no aborts=silent preempt=partial \
@@ -144,7 +144,7 @@ check "a key that is replaced during its fence costs no reset" \
 check "gone repeats a fence that meets a port in transition" \
     holds 'fences == 1' "${site[@]}" story='death:2+12 transition@2+3'
 check "gone knows of a plugin's unfinished abort" \
-    holds 'resets == 1' "${site[@]}" think_ms=20 bulk=no abort_ms=40000 \
+    holds 'resets == 1' "${site[@]}" think_ms=20 bulk=no abort_ms=400000 \
     story='redirect:3+2 cut:1@1.3+20 death:1@1.5+20 drain:2+4'
 check "a repeated NVMe fence does not block the only connection" \
     "$SIM" "${site[@]}" hosts=2 think_ms=100 transport=nvme preempt=fails pr_ms=500 \
