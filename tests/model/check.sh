@@ -153,14 +153,19 @@ missing() {
     fails retries "missing: the next try adopts a blind result" '-DADOPTS -DRETRIES'
 }
 
-# A host's fence of its own old key.
-own_key() {
-    local model=own_key rule
+# No new key before the old writes are over.
+key_order() {
+    local model=key_order rule
 
-    for rule in OWN_KEY OWN_MARK MARK_STAYS OWN_RESET OWN_BOOT BEGUN CONFIRMED; do
-        needs own '' "$rule" 0
+    for rule in MARK BOOT_MARK LEDGER LEDGER_FIRST RESUME TEMPORARY UNSEAL IN_PLACE \
+        ABORT_ENDED LEFTOVERS UNBROKEN ORDINARY COMPLETED NEWEST RECEIPT_KEY \
+        RESET_READING NO_GAP SAME_READING; do
+        needs order "-DWITHOUT=$rule" "$rule" 2
     done
-    needs own '' RETIRE 0 "a needless fence"
+    for rule in LEDGER_CURRENT PROMISE; do
+        needs order "-DRELEASED -DWITHOUT=$rule" "$rule" 1
+    done
+    fails late-register "order: a late REGISTER brings an old key back" -DLATE_REGISTER
 }
 
 # The fence of a single failed path.
@@ -210,7 +215,8 @@ missing-merged|missing|-DMERGES|the same if a kernel host replaces its keys by o
 missing-adopted|missing|-DADOPTS|the same while another process fences too
 missing-own|missing|-DOWN|the same while a host fences its own old key
 path|one_path||no copy survives, and no fence of the host is undone
-own|own_key||no old write survives until the host writes again"
+order|key_order|-DFAULTS=2|no old write survives a fence or a new key
+order-released|key_order|-DFAULTS=1 -DRELEASED|the same beside a process of an older release"
 
 small() {
     local name file defines text level
@@ -233,7 +239,7 @@ small() {
     memory
     starts
     missing
-    own_key
+    key_order
     one_path
     wait
     while IFS='|' read -r name file defines text; do

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A host takes no new key before its old writes are over: lun/block/key/ and
+ * lun/keys/.
+ *
+ * H has two paths.  A path can die while the array holds its write.  Two peers
+ * fence H at any time.  An abort removes a key at once, and ends the writes of
+ * that key's paths only when it completes.  Sets of paths are bit masks. */
+
+#ifndef FAULTS
+#define FAULTS 2
+#endif
+#ifndef EPOCHS
+#define EPOCHS 3
+#endif
+
+/* -DWITHOUT=NAME leaves out one of these rules. */
+mtype = { NOTHING, MARK, BOOT_MARK, LEDGER, LEDGER_FIRST, LEDGER_CURRENT, RESUME,
+          TEMPORARY, UNSEAL, IN_PLACE, ABORT_ENDED, LEFTOVERS, UNBROKEN, ORDINARY,
+          COMPLETED, NEWEST, RECEIPT_KEY, RESET_READING, NO_GAP, SAME_READING, PROMISE };
+#ifndef WITHOUT
+#define WITHOUT NOTHING
+#endif
+#define kept(rule) (WITHOUT != rule)
+
+/* A key is twice its epoch, plus one if it is temporary. */
+#define ordinary(k) ((k) % 2 == 0)
+#define paths_of(k) ((key[0] == (k)) | (key[1] == (k)) << 1)
+#define max(a, b) ((a) > (b) -> (a) : (b))
+#define newest max(key[0], key[1])
+#define has(set, p) ((set) >> (p) & 1)
+#define all_up(set) (((set) & ~up) == 0)
+#define SELF 2
+
+/* The array. */
+byte key[2] = 2;
+byte up = 3;      /* paths that are logged in */
+byte held;        /* paths whose write can still land */
+byte covered[3];  /* writes that a peer's or H's running abort or reset will end */
+
+/* H's files. */
+byte epoch = 1, ledger_key = 2, ledger_paths = 3;
+bool ledger_current = true; /* no older release has taken a key since */
+byte sealed = 2;            /* the key that may carry writes, or 0 */
+bool doubt;
+
+/* The process of H that holds the exclusive lock. */
+mtype = { IDLE, TO_TEMPORARY, ENDING, TO_ORDINARY, SEALING };
+mtype step = IDLE;
+byte todo, given; /* paths that still need the new key, and those that got it */
+byte unreplaced;  /* registrations of the old key */
+bool was_listed;
+
+/* The peers. */
+byte owed[2];    /* writes from before the fence began */
+byte receipt;    /* this key and all earlier ones are over */
+bool proof;      /* a fence has completed, and PRGENERATION has not changed since */
+bool changed[2]; /* H has registered since the peer's abort or reset began */
+
+byte faults = FAULTS;
+
+inline end_writes(paths)
+{
+    held = held & ~(paths);
+    owed[0] = owed[0] & held; owed[1] = owed[1] & held;
+    covered[0] = covered[0] & held; covered[1] = covered[1] & held;
+    covered[SELF] = covered[SELF] & held
+}
+
+inline preempt(k)
+{
+    key[0] = (key[0] == k -> 0 : key[0]); key[1] = (key[1] == k -> 0 : key[1])
+}
+
+inline register(p, k)
+{
+    key[p] = k; changed[0] = true; changed[1] = true;
+    proof = proof && !kept(SAME_READING)
+}
+
+inline unlock()
+{
+    step = IDLE; todo = 0; given = 0; unreplaced = 0; was_listed = false;
+    covered[SELF] = 0
+}
+
+inline end_doubt()
+{
+    assert(!held); doubt = false; unlock()
+}
+
+inline next_key(next_step)
+{
+    step = next_step; epoch++; todo = up; sealed = (kept(UNSEAL) -> 0 : sealed)
+}
+
+/* Linux sends a write on any path, and the array accepts it under any key. */
+inline path_events(p)
+{
+    if
+    :: faults && has(up, p) && step == IDLE && sealed && paths_of(sealed) && key[p] ->
+       faults--; up = up & ~(1 << p); held = held | 1 << p; doubt = true
+    :: faults && has(up, p) -> faults--; up = up & ~(1 << p)
+    /* A login ends the commands of the old session. */
+    :: !has(up, p) -> up = up | 1 << p; end_writes(1 << p)
+#ifdef LATE_REGISTER
+    :: faults && !has(up, p) && epoch > 1 -> faults--; register(p, 2)
+#endif
+    fi
+}
+
+active proctype world()
+{
+end:
+    do
+    :: atomic { path_events(0) }
+    :: atomic { path_events(1) }
+    /* The array loses its keys, or a fencer dies during its abort. */
+    :: atomic { faults && newest -> faults--; key[0] = 0; key[1] = 0 }
+    /* A process of H crashes, or gives up waiting. */
+    :: atomic { faults -> faults--; unlock(); doubt = kept(MARK) }
+    /* H loses power.  After the boot, Linux has no disk for a dead path. */
+    :: atomic { faults ->
+           faults--; unlock(); sealed = 0; doubt = kept(BOOT_MARK);
+           ledger_paths = (kept(LEDGER) -> ledger_paths : up) }
+#ifdef RELEASED
+    /* A process of an older release takes a key without evidence. */
+    :: atomic { step == IDLE && epoch < EPOCHS && up ->
+           epoch++; sealed = 2 * epoch; ledger_current = false;
+           if :: has(up, 0) -> register(0, sealed) :: else fi;
+           if :: has(up, 1) -> register(1, sealed) :: else fi }
+#endif
+    od
+}
+
+#define ledger_valid (ledger_current || !kept(LEDGER_CURRENT))
+#define new_key (2 * epoch + (step == TO_TEMPORARY && kept(TEMPORARY)))
+#define leftover(p) (key[p] && key[p] != new_key && kept(LEFTOVERS))
+
+inline give_key(p)
+{
+    todo = todo & ~(1 << p);
+    if
+    :: has(up, p) ->
+       unreplaced = unreplaced & ~((key[p] == ledger_key) << p);
+       given = given | 1 << p; register(p, new_key)
+    :: else
+    fi
+}
+
+active proctype host()
+{
+end:
+    do
+    /* Evidence that needs no command.  If the key is still sealed, H resumes. */
+    :: atomic { step == IDLE && doubt && ledger_valid &&
+                (all_up(ledger_paths) || (!kept(RESUME) && paths_of(ledger_key))) ->
+           end_doubt() }
+    :: atomic { doubt && ledger_valid && receipt &&
+                (receipt >= ledger_key || !kept(RECEIPT_KEY)) -> end_doubt() }
+
+    :: atomic { step == IDLE && doubt && up && epoch < EPOCHS ->
+           next_key(TO_TEMPORARY);
+           unreplaced = paths_of(ledger_key); was_listed = unreplaced && ledger_valid }
+    :: atomic { has(todo, 0) -> give_key(0) }
+    :: atomic { todo == 2 -> give_key(1) }
+    :: atomic { step == TO_TEMPORARY && !todo ->
+           if
+           :: was_listed && (kept(IN_PLACE) -> !unreplaced : !paths_of(ledger_key)) ->
+              end_doubt()
+           /* PREEMPT AND ABORT */
+           :: ledger_valid && paths_of(ledger_key) && paths_of(new_key) ->
+              covered[SELF] = held & paths_of(ledger_key); preempt(ledger_key);
+              if :: kept(ABORT_ENDED) -> step = ENDING :: else -> end_doubt() fi
+           /* LUN RESET */
+           :: !paths_of(ledger_key) -> covered[SELF] = held; step = ENDING
+           :: else -> unlock()
+           fi }
+    :: atomic { step == ENDING -> end_writes(covered[SELF]); end_doubt() }
+
+    :: atomic { step == IDLE && !doubt && up && epoch < EPOCHS ->
+           assert(!held); next_key(TO_ORDINARY); ledger_current = true;
+           if
+           :: ledger_key = new_key; ledger_paths = todo
+           :: !kept(LEDGER_FIRST) /* a power loss will take the update */
+           fi }
+    :: atomic { step == TO_ORDINARY && !todo ->
+           if
+           :: leftover(0) -> key[0] = 0
+           :: leftover(1) -> key[1] = 0
+           :: else -> step = SEALING
+           fi }
+    :: atomic { step == SEALING ->
+           sealed = (paths_of(new_key) == given || !kept(UNBROKEN) -> new_key : 0);
+           unlock() }
+    od
+}
+
+/* Without a promise, the code falls back on the guesses of missing.pml and
+ * lost_keys.pml.  Here the peer resets instead. */
+#ifdef RELEASED
+#define promised(k) (!kept(PROMISE) || (ledger_current && (k) == ledger_key))
+#else
+#define promised(k) true
+#endif
+
+#define me (_pid - 2)
+
+active [2] proctype peer()
+{
+    byte victim, seen; /* the key to preempt, and the newest key of any reading */
+    byte over;         /* the newest key whose writes this fence has ended */
+
+    owed[me] = held;
+    do
+    /* READ KEYS, and then PREEMPT AND ABORT, which conflicts if the key is gone. */
+    :: atomic { newest ->
+           seen = max(seen, newest);
+           if :: key[0] -> victim = key[0] :: key[1] -> victim = key[1] fi };
+       if
+       :: atomic { !paths_of(victim) -> victim = 0 }
+       :: atomic { paths_of(victim) ->
+              covered[me] = held & paths_of(victim); preempt(victim);
+              changed[me] = changed[me] && !ordinary(victim) || newest > victim;
+              receipt = (kept(COMPLETED) -> receipt : victim) };
+          atomic { end_writes(covered[me]);
+              if
+              :: (ordinary(victim) || !kept(ORDINARY)) && promised(victim) ->
+                 over = max(over, victim)
+              :: else -> changed[me] = true
+              fi;
+              victim = 0 }
+       fi
+    :: atomic { !newest && over ->
+           assert(!owed[me]);
+           receipt = max(receipt, (kept(NEWEST) -> over : seen));
+           proof = proof || !changed[me] || !kept(NO_GAP); break }
+    :: atomic { !newest && proof -> assert(!owed[me]); break }
+    /* LUN RESET */
+    :: atomic { !newest && !over -> covered[me] = held; changed[me] = false };
+       atomic { end_writes(covered[me]); assert(!owed[me]);
+           seen = (kept(RESET_READING) -> seen : max(seen, newest));
+           receipt = max(receipt, seen); proof = proof || !changed[me]; break }
+    od;
+    atomic { seen = 0; over = 0; changed[me] = true }
+}
