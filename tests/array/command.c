@@ -426,6 +426,17 @@ command_abort(struct array *a, const struct command_abort *what)
     }
 }
 
+static bool
+has_task(const struct array *a, const struct nexus *n, uint32_t tag)
+{
+    const struct command *c;
+
+    TAILQ_FOREACH(c, &a->commands, link)
+        if (c->nexus == n && c->tag == tag && c->stage != STAGE_TASK)
+            return true;
+    return false;
+}
+
 /* Sends the response of a task management function, or holds it. */
 static void
 respond(struct array *a, struct talk *t, const uint8_t *header,
@@ -480,6 +491,8 @@ command_task(struct array *a, struct talk *t, const uint8_t *header)
         response = NO_LUN;
     else if (function == CLEAR_ACA || function > RESET || function == 0)
         response = NOT_SUPPORTED;
+    else if (function == ABORT_TASK && !has_task(a, t->nexus, tag))
+        response = NO_TASK;
     if (rule && rule->answer.response >= 0)
         response = (uint8_t)rule->answer.response;
     enter(a, &noted);
