@@ -13,7 +13,8 @@ static const uint8_t weights[FAULT_KINDS] = {
     [REBOOT] = 5,      [DEATH] = 4,       [VANISH] = 4,       [LEASE] = 1,
     [CRAWL] = 5,       [ISOLATE] = 5,     [PARTITION] = 1,    [SPLIT] = 3,
     [RESET_TCP] = 5,   [REDIRECT] = 8,    [DRAIN] = 2,        [DRILL] = 2,
-    [START_VM] = 4,    [KILL_VM] = 4,     [FLAKY] = 3,
+    [START_VM] = 4,    [KILL_VM] = 4,     [FLAKY] = 3,        [LOSE] = 1,
+    [MIGRATE] = 5,
 };
 
 #define INSTANT (BIT(FORGET) | BIT(RESET_TCP) | KINDS(DRILL, KILL_VM))
@@ -21,6 +22,13 @@ static const uint8_t weights[FAULT_KINDS] = {
     (KINDS(KILL_PLUGIN, STOP_PLUGIN) | KINDS(KILL_PROXY, STOP_PROXY))
 
 #define HOLDS (BIT(CUT) | BIT(HANG))
+
+#define AMNESIA                                                                \
+    (KINDS(KILL_PLUGIN, PAUSE_PROXY) | KINDS(REBOOT, VANISH) | BIT(ISOLATE) |  \
+     BIT(UNPLUG) | BIT(MIGRATE))
+
+/* Each may get a straggler, and both a report. */
+#define DRAWN_MAX (STORY_MAX / 4)
 
 static uint64_t focus, peer; /* sets of one host */
 
@@ -160,6 +168,114 @@ draw_disaster(void)
     }
 }
 
+/* A fault whose place and time the caller chooses. */
+static struct fault *
+place(uint64_t among, uint64_t hosts, uint64_t start, uint64_t length)
+{
+    struct fault *f = add(among);
+
+    f->hosts = hosts;
+    f->paths = BIT(site.paths) - 1;
+    f->start = start;
+    f->length = BIT(f->kind) & INSTANT ? 0 : length;
+    return f;
+}
+
+static uint64_t
+between(unsigned least_s, unsigned most_s)
+{
+    return least_s * SECOND + dice((most_s - least_s) * MS) * MS;
+}
+
+/* One path of the peer keeps a write, and site.c makes its abort slow.  Other
+ * faults then destroy what the hosts know about that abort. */
+static void
+draw_hard(void)
+{
+    uint64_t all = BIT(site.hosts) - 1, path = BIT(dice(site.paths));
+    uint64_t start = 2 * SECOND;
+    unsigned span_s = site.abort_ms > 60000 ? 45 : 12;
+
+    if (!one_in(3))
+        place(BIT(UNPLUG) | BIT(REDIRECT), focus, 0, between(4, span_s + 8));
+    place(BIT(CUT), one_in(3) ? all : peer, start, (span_s + 20) * SECOND)
+        ->paths = path;
+    if (!one_in(3) && site.paths > 1)
+        place(BIT(CUT), one_in(2) ? all : peer, start, between(5, 8))->paths &=
+            ~path;
+    for (unsigned n = 2 + dice(3); n > 0; n--) {
+        uint64_t at = start + between(0, one_in(3) ? 2 : span_s);
+
+        if (one_in(10))
+            place(BIT(FORGET), all, at, 0);
+        else
+            place(one_in(5) ? BIT(REBOOT) : AMNESIA, BIT(dice(site.hosts)), at,
+                  between(1, span_s));
+    }
+}
+
+/* Nobody repairs a fault, and others strike when the cluster has settled. */
+static void
+draw_lasting(void)
+{
+    uint64_t among = one_in(2) ? PATH_FAULTS : ANY_FAULT & ~INSTANT;
+    struct fault *lasting = add(one_in(5) ? BIT(LOSE) : among);
+    uint64_t settled = between(20, one_in(4) ? 130 : 70);
+
+    lasting->length = settled;
+    if (lasting->kind == LOSE) {
+        lasting->paths = BIT(dice(site.paths));
+        if (!one_in(3)) /* multipath fails it before a request is lost there */
+            place(BIT(DROP), lasting->hosts, 0,
+                  (site.fast_io_fail_s + site.polling_s) * SECOND)
+                ->paths = lasting->paths;
+    }
+    for (unsigned n = 1 + dice(3); n > 0; n--) {
+        struct fault *f = add(ANY_FAULT);
+
+        f->start = settled + between(0, 5);
+        lasting->length =
+            MAX(lasting->length, f->start + f->length + between(3, 15));
+    }
+}
+
+/* The same faults return, during the recovery or after it. */
+static void
+draw_recurring(void)
+{
+    uint64_t period = 0, shift = 0;
+    size_t n;
+
+    if (one_in(3)) {
+        draw_disaster();
+    } else {
+        add(one_in(2) ? PATH_FAULTS : ANY_FAULT);
+        if (one_in(2))
+            draw_start(add(ANY_FAULT), story.faults);
+    }
+    for (n = 0; n < story.n; n++)
+        period = MAX(period, story.faults[n].start + story.faults[n].length);
+    do {
+        shift += period + between(0, site.failback_s + site.polling_s + 8);
+        for (size_t i = 0; i < n; i++) {
+            story.faults[story.n] = story.faults[i];
+            story.faults[story.n++].start += shift;
+        }
+    } while (shift + period < 50 * SECOND && story.n + n <= DRAWN_MAX);
+}
+
+/* Fibre Channel has no pings, so Linux gives up a path soon only if the fabric
+ * reports its loss. */
+static void
+draw_report(const struct fault *f)
+{
+    uint64_t delay = dice(1500) * MS;
+
+    if (f->kind == CUT && delay < f->length && !one_in(6))
+        place(BIT(UNPLUG), f->hosts, f->start + delay, f->length - delay)
+            ->paths = f->paths;
+}
+
 /* One path of a fault returns later than the others. */
 static void
 draw_straggler(struct fault *f)
@@ -179,6 +295,11 @@ draw_straggler(struct fault *f)
 void
 story_draw(void)
 {
+    static void (*const draws[])(void) = {[STORIES_DAY] = draw_day,
+                                          [STORIES_DISASTER] = draw_disaster,
+                                          [STORIES_HARD] = draw_hard,
+                                          [STORIES_LASTING] = draw_lasting,
+                                          [STORIES_RECURRING] = draw_recurring};
     unsigned host = dice(site.hosts);
     /* A cluster that has been calm for a minute asks less often. */
     uint64_t start = dice(1000) * MS + (one_in(40) ? 65 * SECOND : 0);
@@ -188,13 +309,13 @@ story_draw(void)
     story.n = 0;
     if (site.misnumbered)
         add(BIT(REDIRECT))->hosts = BIT(dice(2));
-    else if (dice(5) < 2)
-        draw_day();
     else
-        draw_disaster();
+        draws[site.stories]();
     for (size_t i = story.n; i-- > 0;) {
         story.faults[i].start += start;
         if (one_in(2))
             draw_straggler(&story.faults[i]);
     }
+    for (size_t i = story.n; i-- > 0 && site_has_fc();)
+        draw_report(&story.faults[i]);
 }

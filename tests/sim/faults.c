@@ -121,6 +121,9 @@ strike(const struct fault *f, struct host *h)
     case START_VM:
         detourctl(h, "gone --any --wait 30s");
         break;
+    case MIGRATE:
+        vm_migrate(h);
+        break;
     case KILL_VM:
         vm_kill(h);
         break;

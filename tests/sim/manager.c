@@ -86,3 +86,30 @@ vm_kill(struct host *h)
         return;
     }
 }
+
+static bool
+has_requests(struct vm *v)
+{
+    EACH_REQUEST(r, v) {
+        if (r->state != REQUEST_FREE)
+            return true;
+    }
+    return false;
+}
+
+void
+vm_migrate(struct host *h)
+{
+    EACH_VM(v) {
+        if (v->plugin->host != h || v->killed || v->paused)
+            continue;
+        v->paused = true;
+        while (has_requests(v) && !v->killed)
+            sleep_for(20 * MS);
+        if (v->killed)
+            return;
+        v->killed = true;
+        restart(v, other_than(h), MIGRATE);
+        return;
+    }
+}

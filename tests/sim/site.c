@@ -3,23 +3,31 @@
 #include "tests/sim/site.h"
 
 #define NUMBER_MAX 1000000
+#define CHANCES    8
 
 struct site site;
 
-/* Each value is drawn as often as its weight says.  The first is the default. */
+/* Each value is drawn as often as its weight says. */
+struct chance {
+    unsigned value, weight;
+};
+
 static struct setting {
     const char *name;
     unsigned *value;
     const char *help;
-    struct {
-        unsigned value, weight;
-    } draws[8];
-    const char *words[4]; /* by value; none for a number */
+    struct chance draws[CHANCES]; /* the first is the default */
+    const char *words[5];         /* by value; none for a number */
     bool pinned;
 } settings[] = {
 #define SETTING(member, text) #member, &site.member, text, .draws =
 #define NO_YES                .words = {"no", "yes"}
     /* clang-format off */
+    {SETTING(stories, "the kind of story to draw")
+     {{0, 34}, {1, 44}, {2, 12}, {3, 4}, {4, 6}},
+     .words = {"day", "disaster", "hard", "lasting", "recurring"}},
+    {SETTING(load, "writes of a few sectors or many pages, or many slow zeroes")
+     {{0, 6}, {1, 2}, {2, 1}}, .words = {"small", "pages", "zeroes"}},
     {SETTING(hosts, "2 to 32")
      {{3, 1400}, {2, 400}, {4, 140}, {6, 45}, {9, 10}, {16, 4}, {32, 1}}},
     {SETTING(paths, "of each host, 1 to 4; the odd ones are controller B's")
@@ -40,8 +48,12 @@ static struct setting {
      {{1, 7}, {0, 1}}, NO_YES},
     {SETTING(misnumbered, "host 2 has another number for itself")
      {{0, 100}, {1, 1}}, NO_YES},
-    {SETTING(transport, "dm-multipath on open-iscsi, or NVMe multipath")
+    {SETTING(transport, "dm-multipath or NVMe multipath")
      {{0, 5}, {1, 1}}, .words = {"scsi", "nvme"}},
+    {SETTING(initiator, "for SCSI: open-iscsi or Fibre Channel")
+     {{0, 4}, {1, 1}}, .words = {"iscsi", "fc"}},
+    {SETTING(adisc, "a Fibre Channel path returns without a new login")
+     {{0, 1}}, NO_YES},
     {SETTING(selector, "for NVMe, service-time stands for numa")
      {{0, 1}, {1, 1}}, .words = {"service-time", "round-robin"}},
     {SETTING(alua, "one controller owns the LUN")
@@ -61,10 +73,14 @@ static struct setting {
      {{0, 1}, {1, 1}}, NO_YES},
     {SETTING(pr_ms, "duration of PERSISTENT RESERVE OUT")
      {{0, 5}, {20, 2}, {100, 3}, {300, 1}, {500, 1}}},
+    {SETTING(pr_in_ms, "duration of PERSISTENT RESERVE IN")
+     {{0, 12}, {20, 2}, {100, 2}, {400, 1}}},
     {SETTING(pr_order, "exclusive: it stops all other commands, as on SCST")
      {{0, 2}, {1, 2}, {2, 1}}, .words = {"parallel", "serial", "exclusive"}},
     {SETTING(aborts, "silent: TAS = 0")
      {{0, 3}, {1, 1}}, .words = {"answered", "silent"}},
+    {SETTING(no_task, "iSCSI: the abort of a dropped command finds no task")
+     {{1, 3}, {0, 1}}, NO_YES},
     {SETTING(abort_ms, "longest time to abort a hung write")
      {{0, 6}, {1500, 2}, {15000, 1}}},
     {SETTING(preempt, "PREEMPT AND ABORT as in SPC, on LIO, on tgt, on SPDK")
@@ -75,6 +91,38 @@ static struct setting {
     {SETTING(spdk, "SPDK's generation count, and its fault at a restart")
      {{0, 2}, {1, 1}}, NO_YES},
     /* clang-format on */
+};
+
+/* Where an earlier setting has this value, a later one has other chances. */
+static const struct leaning {
+    const unsigned *earlier;
+    unsigned value;
+    const unsigned *later;
+    struct chance draws[CHANCES];
+} leanings[] = {
+#define HARD(member) &site.stories, STORIES_HARD, &site.member
+    {HARD(hosts), {{2, 2}, {3, 1}}},
+    {HARD(paths), {{2, 6}, {3, 2}, {4, 1}}},
+    {HARD(plugins), {{1, 2}, {2, 1}}},
+    {HARD(idle), {{0, 1}}},
+    {HARD(think_ms), {{300, 1}}},
+    {HARD(bulk), {{0, 1}}},
+    {HARD(fence), {{FENCE_PR, 1}}},
+    {HARD(failback_s), {{2, 1}}},
+    {HARD(misnumbered), {{0, 1}}},
+    {HARD(transport), {{SCSI, 1}}},
+    {HARD(selector), {{ROUND_ROBIN, 1}}},
+    {HARD(alua), {{ALUA_NONE, 1}}},
+    {HARD(noop_s), {{2, 1}}},
+    {HARD(fast_io_fail_s), {{2, 1}}},
+    {HARD(dev_loss_s), {{0, 2}, {3, 1}}},
+    {HARD(polling_s), {{1, 1}}},
+    {HARD(pr_order), {{PR_PARALLEL, 8}, {PR_SERIAL, 1}, {PR_EXCLUSIVE, 1}}},
+    {HARD(aborts), {{ABORTS_ANSWERED, 9}, {ABORTS_SILENT, 1}}},
+    {HARD(abort_ms), {{1500, 2}, {15000, 4}, {40000, 2}, {120000, 1}}},
+    {&site.stories, STORIES_LASTING, &site.hosts, {{2, 3}, {3, 6}, {4, 1}}},
+    {&site.stories, STORIES_RECURRING, &site.hosts, {{2, 3}, {3, 6}, {4, 1}}},
+    {&site.load, LOAD_ZEROES, &site.plugins, {{1, 1}, {2, 3}, {3, 1}}},
 };
 
 #define EACH_SETTING(s)                                                        \
@@ -127,15 +175,25 @@ site_pin(const char *setting)
     return false;
 }
 
+static const struct chance *
+chances_of(const struct setting *s)
+{
+    for (const struct leaning *l = leanings; l < leanings + COUNT(leanings);
+         l++)
+        if (l->later == s->value && *l->earlier == l->value)
+            return l->draws;
+    return s->draws;
+}
+
 static unsigned
-draw(const struct setting *s)
+draw(const struct chance *chances)
 {
     unsigned total = 0, value = 0;
 
-    for (size_t i = 0; i < COUNT(s->draws); i++) {
-        total += s->draws[i].weight;
-        if (dice(total) < s->draws[i].weight)
-            value = s->draws[i].value;
+    for (const struct chance *c = chances; c < chances + CHANCES; c++) {
+        total += c->weight;
+        if (dice(total) < c->weight)
+            value = c->value;
     }
     return value;
 }
@@ -144,11 +202,14 @@ draw(const struct setting *s)
 static bool
 must_be_default(const unsigned *value, unsigned drawn)
 {
+    if (value == &site.no_task)
+        return site.aborts != ABORTS_SILENT || site_has_fc();
     if (site.transport == NVME)
         return value == &site.pr_ioctls || value == &site.cache ||
+               value == &site.initiator || value == &site.adisc ||
                value == &site.aborts || value == &site.dev_loss_s ||
                (value == &site.preempt && drawn != PREEMPT_FAILS);
-    return value == &site.spdk ||
+    return value == &site.spdk || (value == &site.adisc && !site_has_fc()) ||
            (value == &site.preempt && drawn == PREEMPT_PARTIAL && !site.proven);
 }
 
@@ -156,7 +217,7 @@ void
 site_draw(bool defaults)
 {
     EACH_SETTING(s) {
-        unsigned value = draw(s);
+        unsigned value = draw(chances_of(s));
 
         if (defaults || must_be_default(s->value, value))
             value = s->draws[0].value;

@@ -10,6 +10,22 @@ enum {
     NVME
 };
 enum {
+    INITIATOR_ISCSI,
+    INITIATOR_FC
+};
+enum {
+    STORIES_DAY,
+    STORIES_DISASTER,
+    STORIES_HARD,
+    STORIES_LASTING,
+    STORIES_RECURRING
+};
+enum {
+    LOAD_SMALL,
+    LOAD_PAGES,
+    LOAD_ZEROES
+};
+enum {
     SERVICE_TIME,
     ROUND_ROBIN
 };
@@ -44,12 +60,12 @@ enum {
 };
 
 extern struct site {
-    unsigned hosts, paths, plugins, idle, think_ms, bulk;
+    unsigned stories, load, hosts, paths, plugins, idle, think_ms, bulk;
     unsigned fence, path_fence, proven, connections, failback_s, misnumbered;
-    unsigned transport, selector, alua, io_uring, pr_ioctls;
+    unsigned transport, initiator, adisc, selector, alua, io_uring, pr_ioctls;
     unsigned noop_s, fast_io_fail_s, dev_loss_s, polling_s;
-    unsigned io_us, cache, pr_ms, pr_order, aborts, abort_ms, preempt, aptpl,
-        spdk;
+    unsigned io_us, cache, pr_ms, pr_in_ms, pr_order;
+    unsigned aborts, no_task, abort_ms, preempt, aptpl, spdk;
 } site;
 
 /* site_pin - take a setting, "NAME=VALUE".  false: there is no such. */
@@ -62,6 +78,12 @@ void site_draw(bool defaults);
  * site_help - all settings. */
 void site_print(FILE *f, bool with_defaults);
 void site_help(FILE *f);
+
+static inline bool
+site_has_fc(void)
+{
+    return site.transport == SCSI && site.initiator == INITIATOR_FC;
+}
 
 static inline bool
 site_needs_reset(void)

@@ -9,10 +9,11 @@ static const struct {
     const char *name, *help;
 } kinds[FAULT_KINDS] = {
     [CUT] = {"cut", "paths stop responding, and the array keeps their writes"},
-    [UNPLUG] = {"unplug", "paths carry nothing"},
+    [UNPLUG] = {"unplug", "paths carry nothing; Fibre Channel reports it"},
     [DROP] = {"drop", "the array closes and refuses the paths' connections"},
     [HANG] = {"hang", "writes hang in the array, on paths that respond"},
     [STALL] = {"stall", "so do all commands"},
+    [LOSE] = {"lose", "ports lose commands, but answer logins and aborts"},
     [TRANSITION] = {"transition", "ALUA transition to the other controller"},
     [BUSY] = {"busy", "PERSISTENT RESERVE OUT gets NOT READY"},
     [FLAKY] = {"flaky", "it does so most of the time"},
@@ -42,6 +43,7 @@ static const struct {
     [DRAIN] = {"drain", "detourctl drain, then undrain"},
     [DRILL] = {"drill", "detourctl drill"},
     [START_VM] = {"start-vm", "detourctl gone --any"},
+    [MIGRATE] = {"migrate", "a VM completes its requests, and moves"},
     [KILL_VM] = {"kill-vm", "a VM is killed, and starts again"},
     [CALM] = {"calm", "nothing happens"},
 };

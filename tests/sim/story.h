@@ -6,7 +6,7 @@
 #include "tests/sim/base.h"
 
 #define STORY_START (4 * SECOND) /* the cluster starts before that */
-#define STORY_MAX   32
+#define STORY_MAX   48
 #define LEASE_TIME  (30 * SECOND)
 
 enum fault_kind {
@@ -15,6 +15,7 @@ enum fault_kind {
     DROP,
     HANG,
     STALL,
+    LOSE,
     TRANSITION,
     BUSY,
     FLAKY,
@@ -44,6 +45,7 @@ enum fault_kind {
     DRAIN,
     DRILL,
     START_VM,
+    MIGRATE,
     KILL_VM,
     CALM,
     FAULT_KINDS
@@ -52,7 +54,7 @@ enum fault_kind {
 /* Sets of kinds. */
 #define KINDS(first, last) (BIT((last) + 1) - BIT(first))
 #define ANY_FAULT          KINDS(CUT, KILL_VM)
-#define PATH_FAULTS        KINDS(CUT, STALL)
+#define PATH_FAULTS        KINDS(CUT, LOSE)
 #define ARRAY_FAULTS       KINDS(TRANSITION, BAD_FLUSH)
 #define HOST_FAULTS        KINDS(KILL_PLUGIN, LEASE)
 #define POWER_FAULTS       KINDS(REBOOT, LEASE)

@@ -79,15 +79,25 @@ vm_connect_all(struct service *plugin)
 
 /* ---- the guest ---- */
 
-static void
-draw_request(struct vm *v, struct vm_request *r, bool writes)
+static enum lun_op
+draw_op(bool writes)
 {
     static const enum lun_op ops[] = {
         LUN_WRITE, LUN_WRITE, LUN_WRITE, LUN_WRITE, LUN_WRITE, LUN_WRITE,
         LUN_WRITE, LUN_READ,  LUN_READ,  LUN_FLUSH, LUN_ZERO,  LUN_TRIM};
-    enum lun_op op = writes ? LUN_WRITE : ops[dice(COUNT(ops))];
+
+    if (site.load == LOAD_ZEROES && one_in(2))
+        return one_in(2) ? LUN_ZERO : LUN_TRIM;
+    return writes ? LUN_WRITE : ops[dice(COUNT(ops))];
+}
+
+static void
+draw_request(struct vm *v, struct vm_request *r, bool writes)
+{
+    enum lun_op op = draw_op(writes);
     bool bulk = op == LUN_ZERO || op == LUN_TRIM;
-    unsigned cells = bulk && one_in(8) && site.bulk ? CELLS : NEAR_CELLS;
+    bool large = bulk && site.bulk && one_in(site.load == LOAD_ZEROES ? 2 : 8);
+    unsigned cells = large ? CELLS : NEAR_CELLS;
     unsigned first = dice(cells),
              last = first + (one_in(2) ? dice(cells - first) : 0);
     struct request *q = &r->request;
@@ -114,7 +124,7 @@ run_guest(void *arg)
 
     for (bool hurried = false; !v->killed;) {
         EACH_REQUEST(r, v) {
-            if (r->state == REQUEST_FREE) {
+            if (r->state == REQUEST_FREE && !v->paused) {
                 draw_request(v, r, hurried && !one_in(4));
                 break;
             }
@@ -144,6 +154,9 @@ vm_start(struct volume *volume, struct service *plugin)
 
     v->volume = volume;
     v->plugin = plugin;
+    EACH_REQUEST(r, v) {
+        r->data = resize(NULL, NEAR_CELLS * data_stride());
+    }
     v->idle = now < STORY_START && dice(100) < site.idle;
     spawn(&world, run_guest, v);
     if (plugin->router)

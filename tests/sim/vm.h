@@ -20,7 +20,7 @@ struct vm_request {
     struct stamp stamp; /* what it writes, or the least that it must find */
     uint64_t began;
     uint64_t excess; /* waiting that nothing excuses */
-    char data[NEAR_CELLS * SECTOR];
+    char *data;      /* room for the near cells */
 };
 
 /* One run of a VM, until it is killed.  Never freed. */
@@ -28,6 +28,7 @@ struct vm {
     struct volume *volume;
     struct service *plugin;
     bool idle, killed;
+    bool paused;            /* for a migration: it sends no new request */
     enum fault_kind fate;   /* how its host has lost power */
     struct process *server; /* the process that it is connected to */
     struct file *doorbell;  /* in that process */
@@ -63,5 +64,9 @@ void vm_lose_host(struct host *h, enum fault_kind how);
 
 /* vm_kill - kill one of the host's VMs, and restart it. */
 void vm_kill(struct host *h);
+
+/* vm_migrate - move one of them as a live migration does: after its last
+ * request, and without a question to detour. */
+void vm_migrate(struct host *h);
 
 #endif

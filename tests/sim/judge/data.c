@@ -7,6 +7,7 @@
 
 #define VOLUME_SIZE BIT(28)
 #define FAR_APART   (20 * BIT(20))
+#define PAGES_APART (37 * SECTOR)
 #define EACH_CELL(i, stamp)                                                    \
     for (unsigned i = (stamp)->first; i < (stamp)->end; i++)
 
@@ -24,9 +25,15 @@ number_of(const struct volume *v)
 }
 
 uint64_t
+data_stride(void)
+{
+    return site.load == LOAD_PAGES ? PAGES_APART : SECTOR;
+}
+
+uint64_t
 data_offset(const struct volume *v, unsigned cell)
 {
-    return (uint64_t)number_of(v) * VOLUME_SIZE + (1 + cell) * SECTOR +
+    return (uint64_t)number_of(v) * VOLUME_SIZE + (1 + cell) * data_stride() +
            (cell < NEAR_CELLS ? 0 : (cell - NEAR_CELLS + 1) * FAR_APART);
 }
 
@@ -188,8 +195,8 @@ data_begin(struct vm_request *r)
     }
     if (q->op == LUN_WRITE)
         data_fill(s, q->offset, q->count, q->data);
-    else
-        memset(r->data, 0xFF, sizeof r->data);
+    else if (q->op == LUN_READ)
+        memset(q->data, 0xFF, q->count);
     trace_detail("vm%d: %s of cells %u to %u, version %u", number_of(v),
                  judge_op_name(r), s->first, s->end - 1, v->version);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What each VM has written, and what the LUN has.
  *
- * A volume is followed in a few sectors, its cells.  The first ones adjoin; only
+ * A volume is followed in a few sectors, its cells.  The first ones are near; only
  * large zeroes and trims reach the others.  Each write has a higher version.
  */
 #ifndef DETOUR_TESTS_SIM_JUDGE_DATA_H
@@ -41,6 +41,8 @@ struct stamp {
     uint32_t versions[CELLS];
 };
 
+/* data_stride - the bytes from one near cell to the next. */
+uint64_t data_stride(void);
 uint64_t data_offset(const struct volume *v, unsigned cell);
 
 /* data_range - the cells in a range of the LUN, without versions.

@@ -25,7 +25,7 @@ extern struct result {
     char text[300];
     uint64_t hash, duration;
     uint64_t longest[LUNS][HOSTS_MAX];
-    unsigned failovers, fences, own_fences, new_keys, resets;
+    unsigned failovers, fences, own_fences, new_keys, resets, linux_resets;
     unsigned pr_out, pr_in, commands, requests;
     uint64_t allowances; /* a set */
 } * result;

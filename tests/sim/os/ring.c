@@ -140,7 +140,7 @@ execute(const struct ring_request *q)
     case IORING_OP_POLL_ADD:
         return await_input(q->ring, f);
     case IORING_OP_URING_CMD:
-        return f->type->ioctl(f, BLKDISCARD, (uint64_t[]){s->addr, s->addr3});
+        return f->type->ioctl(f, s->cmd_op, (uint64_t[]){s->addr, s->addr3});
     default:
         return fail_with(EINVAL);
     }

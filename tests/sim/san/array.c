@@ -9,6 +9,7 @@
 #include "tests/sim/vm.h"
 
 #define ABORT_LIMIT (10 * SECOND) /* of preempt=fails */
+#define OUTLIVE     (5 * SECOND)
 
 struct tasks tasks = TAILQ_HEAD_INITIALIZER(tasks);
 
@@ -55,7 +56,6 @@ hangs(const struct task *t)
 static void
 abort_by(struct task *t, uint64_t time)
 {
-
     t->ends = MIN(t->ends, time);
     wake(t);
 }
@@ -80,6 +80,18 @@ array_end_session(const struct path *p)
     TAILQ_FOREACH(t, &tasks, entry)
         if (t->path == p)
             abort_by(t, now);
+}
+
+void
+array_resume_session(const struct path *p)
+{
+    struct task *t;
+
+    TAILQ_FOREACH(t, &tasks, entry)
+        if (t->path == p) {
+            t->outlived = true;
+            abort_by(t, now + dice(OUTLIVE));
+        }
 }
 
 bool
@@ -149,6 +161,16 @@ is_on_cable(const struct task *t)
            (t->path->faults[UNPLUG] || t->command.op != OP_WRITE);
 }
 
+/* Fibre Channel sends no frame again, and carries a reset like a command. */
+static bool
+is_lost(const struct task *t)
+{
+    if (site_has_fc())
+        return t->path->faults[LOSE] || is_on_cable(t) ||
+               (t->path->faults[CUT] && one_in(2));
+    return t->path->faults[LOSE] && t->command.op != OP_RESET;
+}
+
 static bool
 is_queued(const struct task *t)
 {
@@ -212,6 +234,27 @@ array_gather(void)
     sleep_for(MS);
 }
 
+/* The keys of a slow reading are those of some moment during it. */
+static enum outcome
+read_keys(struct task *t)
+{
+    struct command *c = &t->command;
+    uint64_t time = now > STORY_START ? site.pr_in_ms * MS : 0;
+    uint64_t before = dice(time);
+    uint8_t *reply;
+
+    if (time && !spend(t, before))
+        return ABORTED;
+    reply = zalloc(PR_IN_MAX);
+    c->reply_len = reserve_in(&reservations, c->order.action, reply, PR_IN_MAX);
+    if (time && !spend(t, time - before)) {
+        free(reply);
+        return ABORTED;
+    }
+    c->reply = reply;
+    return c->reply_len ? GOOD : INVALID_CDB;
+}
+
 static enum outcome
 execute(struct task *t)
 {
@@ -230,12 +273,10 @@ execute(struct task *t)
         data_flush();
         break;
     case OP_INQUIRY:
+    case OP_TEST:
         break;
     case OP_PR_IN:
-        c->reply = zalloc(PR_IN_MAX);
-        c->reply_len =
-            reserve_in(&reservations, c->order.action, c->reply, PR_IN_MAX);
-        return c->reply_len ? GOOD : INVALID_CDB;
+        return read_keys(t);
     case OP_PR_OUT:
     case OP_RESET:
         if (c->op == OP_RESET || c->order.action == RESERVE_PREEMPT_ABORT)
@@ -248,7 +289,7 @@ execute(struct task *t)
 static uint64_t
 duration_of(const struct task *t)
 {
-    uint64_t time = site.io_us / 2 + dice(site.io_us);
+    uint64_t time = site.io_us / 2 + dice(site.io_us) + t->command.work;
 
     if (t->path->faults[SLOW])
         time += 900 * MS + dice(200 * MS);
@@ -286,11 +327,15 @@ static void *
 run_task(void *arg)
 {
     struct task *t = arg;
+    bool lost = is_lost(t);
 
-    t->outcome = serve(t);
+    t->arrived = lost; /* so that the initiator's reset ends it */
+    t->outcome = lost ? ABORTED : serve(t);
     t->ended = true;
-    t->answered = t->outcome != ABORTED || !t->silenced;
-    if (!t->answered && task_is_connected(t))
+    t->silenced &= t->outcome == ABORTED;
+    lost |= site_has_fc() && t->path->silent_since;
+    t->answered = !lost && !t->silenced;
+    if (t->silenced && task_is_connected(t))
         trace("the array drops a command of %s %s", t->path->host->name,
               t->path->name);
     if (reserving == t)
@@ -317,7 +362,8 @@ array_submit(struct path *p, const struct command *c)
                        .ends = NEVER};
     if (c->lun == DETOUR) {
         TAILQ_INSERT_TAIL(&tasks, t, entry);
-        judge_command(c);
+        if (!c->by_kernel)
+            judge_command(c);
     }
     spawn(&world, run_task, t);
     return t;

@@ -19,6 +19,7 @@ struct task {
     uint64_t aborted; /* when the first abort began; 0: none has */
     bool abort_failed;
     bool silenced; /* the initiator is not told of the abort */
+    bool outlived; /* its path has returned without a new login */
     bool ended, answered;
     uint64_t ends; /* an abort ends it then */
     enum outcome outcome;
@@ -47,6 +48,10 @@ void array_abort_task(struct task *t);
 
 /* array_end_session - end the commands of the path's connections so far. */
 void array_end_session(const struct path *p);
+
+/* array_resume_session - the path is back with its old login.  The commands that
+ * Linux has failed meanwhile end by themselves, some seconds later. */
+void array_resume_session(const struct path *p);
 
 /* array_changed - a fault has begun or ended.
  * array_suffer - carry out what a fault does once. */

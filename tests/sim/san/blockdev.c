@@ -5,7 +5,11 @@
 
 #include "lun/lun.h"
 #include "tests/sim/judge/judge.h"
+#include "tests/sim/san/adapter.h"
 #include "tests/sim/san/device.h"
+
+#define URING_CMD_DISCARD _IO(0x12, 0)
+#define ZEROES_PER_SECOND BIT(27) /* bytes, with load=zeroes */
 
 struct blockdev {
     struct file file;
@@ -50,13 +54,15 @@ write_blocks(struct file *f UNUSED, const void *from, size_t size, off_t at,
 }
 
 static int
-zero_blocks(uint64_t at, uint64_t size)
+zero_blocks(uint64_t at, uint64_t size, int *lock)
 {
     struct command c = {OP_WRITE, .stamp = data_stamp(at, size, NULL)};
 
     if (size > LUN_BULK_SMALL)
         judge_note(current->host, SENT_BULK);
-    return submit(&c, &current->host->bulk_lock);
+    if (site.load == LOAD_ZEROES)
+        c.work = size * SECOND / ZEROES_PER_SECOND;
+    return submit(&c, lock);
 }
 
 static int
@@ -68,6 +74,8 @@ flush_blocks(struct file *f UNUSED)
 static int
 control_blocks(struct file *f, unsigned long request, void *arg)
 {
+    const uint64_t *range = arg;
+
     switch (request) {
     case BLKGETSIZE64:
         *(uint64_t *)arg = LUN_SIZE;
@@ -79,7 +87,9 @@ control_blocks(struct file *f, unsigned long request, void *arg)
         *(int *)arg = 0;
         return 0;
     case BLKDISCARD:
-        return zero_blocks(((uint64_t *)arg)[0], ((uint64_t *)arg)[1]);
+        return zero_blocks(range[0], range[1], &current->host->bulk_lock);
+    case URING_CMD_DISCARD:
+        return zero_blocks(range[0], range[1], NULL);
     default:
         return passthrough_ioctl(((struct blockdev *)f)->path, request, arg);
     }
@@ -102,7 +112,8 @@ static const struct file_type type = {.read = read_blocks,
 
 REPLACE(int, fallocate, int fd, int mode UNUSED, off_t at, off_t size)
 {
-    return file_of(fd, &type) ? zero_blocks((uint64_t)at, (uint64_t)size)
+    return file_of(fd, &type) ? zero_blocks((uint64_t)at, (uint64_t)size,
+                                            &current->host->bulk_lock)
                               : fail_with(EOPNOTSUPP);
 }
 
@@ -131,7 +142,9 @@ blockdev_open(const char *path)
         return file_install(NEW(struct file), &control);
     if (!blockdev_find(path + strlen("/dev/"), &p))
         return fail_with(ENOENT);
-    if (p && p->state == PATH_OFFLINE)
+    if (p)
+        adapter_await(p);
+    if (p && path_is_offline(p, DETOUR))
         return fail_with(ENXIO); /* sd_open() */
     d = NEW(struct blockdev);
     d->path = p;

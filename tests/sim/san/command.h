@@ -18,6 +18,7 @@ enum op {
     OP_WRITE,
     OP_FLUSH,
     OP_INQUIRY,
+    OP_TEST, /* TEST UNIT READY */
     OP_PR_IN,
     OP_PR_OUT,
     OP_RESET
@@ -43,6 +44,12 @@ enum outcome {
     NO_SPACE = 0x072707,
 };
 
+static inline bool
+is_attention(enum outcome o)
+{
+    return (o & 0xFF0000) == ATTENTION;
+}
+
 #define PR_IN_MAX (8 + 8 * HOSTS_MAX * PATHS_MAX)
 
 struct command {
@@ -50,6 +57,8 @@ struct command {
     unsigned lun;
     uint64_t id; /* shared by the copies of one request; 0: passthrough */
     uint64_t began;
+    uint64_t work;  /* the time that it takes beyond the latency */
+    bool by_kernel; /* from error recovery or multipathd, not from detour */
     bool fua;
     struct stamp stamp;         /* what is written, or was read */
     struct reserve_order order; /* of OP_PR_IN only the action */

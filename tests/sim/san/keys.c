@@ -115,7 +115,9 @@ keys_execute(const struct task *t)
     uint64_t began = now;
 
     if (t->command.op == OP_RESET) {
-        trace("ARRAY %s %s: LUN RESET", p->host->name, p->name);
+        trace("ARRAY %s %s: LUN RESET%s", p->host->name, p->name,
+              t->command.by_kernel ? " by Linux" : "");
+        result->linux_resets += t->command.by_kernel;
         judge_reset(p->host);
         report_reset();
         array_abort(t, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* dm-multipath with multipathd, and NVMe's own multipath.  detour's LUN fails
+/* dm-multipath, and NVMe's own multipath.  detour's LUN fails
  * requests when it has no path, and the control's queues them. */
 #include "tests/sim/judge/judge.h"
 #include "tests/sim/san/array.h"
@@ -18,24 +18,6 @@ multipath_set(struct path *p, unsigned lun, bool failed)
     trace("dm %s %s", failed ? "fails" : "reinstates", p->name);
     judge_paths(p->host);
     uevent_send(p, failed ? UEVENT_PATH_FAILED : UEVENT_PATH_REINSTATED);
-}
-
-/* A blocked or silent path stays as it is. */
-void *
-multipath_check(void *path)
-{
-    struct path *p = path;
-
-    sleep_for(dice(site.polling_s) * SECOND + dice(SECOND));
-    for (;;) {
-        bool works = p->state == PATH_RUNNING && !p->silent_since;
-
-        for (unsigned lun = 0; lun < LUNS; lun++)
-            if (works || p->state == PATH_OFFLINE)
-                multipath_set(p, lun, !works);
-        sleep_for(site.polling_s * SECOND);
-    }
-    return NULL;
 }
 
 static bool

@@ -6,6 +6,7 @@
 #include <sys/ioctl.h>
 
 #include "common/bytes.h"
+#include "tests/sim/san/adapter.h"
 #include "tests/sim/san/array.h"
 #include "tests/sim/san/device.h"
 
@@ -38,16 +39,44 @@ enum {
     NVME_PATH_ERROR = 0x370
 };
 
-/* In production the helper sends these commands, and keeps the process's locks
- * during those that change something.  Here the process itself lasts that long. */
+struct call {
+    struct path *path;
+    struct command command;
+    unsigned retries;
+    enum outcome outcome;
+    bool done;
+};
+
+static void *
+run_call(void *arg)
+{
+    struct call *call = arg;
+
+    call->outcome = path_execute(call->path, &call->command, call->retries);
+    call->done = true;
+    wake(call);
+    return NULL;
+}
+
+/* In production the helper sends these commands, so they outlive their process.
+ * It keeps the process's locks during those that change something.  Here the
+ * process itself lasts that long. */
 static enum outcome
 send(struct path *p, struct command *c, unsigned retries)
 {
+    struct call *call = NEW(struct call);
     enum outcome outcome;
 
-    if (c->op >= OP_PR_OUT)
+    *call =
+        (struct call){p, *c, .retries = site.transport == SCSI ? retries : 0};
+    if (c->op == OP_PR_OUT)
         kernel_enter();
-    outcome = path_execute(p, c, site.transport == SCSI ? retries : 0);
+    spawn(p->host->kernel, run_call, call);
+    while (!call->done)
+        wait_on(call, NEVER);
+    *c = call->command;
+    outcome = call->outcome;
+    free(call);
     kernel_leave();
     return outcome;
 }
@@ -181,6 +210,8 @@ static struct command
 decode(const uint8_t *cdb, const uint8_t *data)
 {
     switch (cdb[0]) {
+    case 0x00:
+        return (struct command){.op = OP_TEST};
     case 0x12:
         return (struct command){.op = OP_INQUIRY};
     case 0x5E:
@@ -241,21 +272,27 @@ sg_io(struct path *p, struct sg_io_hdr *h)
 }
 
 static int
+sg_reset(struct path *p, int what)
+{
+    if (adapter_is_stopped(adapter_of(p, DETOUR)))
+        return fail_with(EAGAIN);
+    return what == SG_SCSI_RESET_NOTHING || adapter_reset_lun(p)
+               ? 0
+               : fail_with(EIO);
+}
+
+/* scsi_ioctl_block_when_processing_errors(), for a disk opened with O_NONBLOCK */
+static int
 scsi_ioctl(struct path *p, unsigned long request, void *arg)
 {
-    switch (request) {
-    case SG_IO:
+    if (request == SG_SCSI_RESET)
+        return sg_reset(p, *(int *)arg);
+    adapter_await(p);
+    if (path_is_offline(p, DETOUR))
+        return fail_with(ENODEV);
+    if (request == SG_IO)
         return sg_io(p, arg);
-    case SG_GET_VERSION_NUM:
-        return 0;
-    case SG_SCSI_RESET:
-        return *(int *)arg == SG_SCSI_RESET_NOTHING ||
-                       send(p, &(struct command){.op = OP_RESET}, 0) == GOOD
-                   ? 0
-                   : fail_with(EIO);
-    default:
-        return fail_with(ENOTTY);
-    }
+    return request == SG_GET_VERSION_NUM ? 0 : fail_with(ENOTTY);
 }
 
 int

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The initiator.  README.md lists the sources of these rules. */
+/* The connection of a path: its loss and its return.  README.md has the sources. */
 #include "tests/sim/judge/judge.h"
+#include "tests/sim/san/adapter.h"
 #include "tests/sim/san/array.h"
 #include "tests/sim/san/device.h"
 
-#define COMMAND_TIMEOUT (30 * SECOND)
-#define ABORT_TIMEOUT   (15 * SECOND)
-#define FIRST_LOGIN     (2100 * MS)
-#define NVME_RECONNECT  (10 * SECOND)
+#define FIRST_LOGIN    (2100 * MS)
+#define FC_DISCOVERY   (500 * MS)
+#define NVME_RECONNECT (10 * SECOND)
 
 static bool
 is_refused(const struct path *p)
@@ -23,9 +23,23 @@ path_changed(struct path *p)
     p->silent_since = silent ? p->silent_since ?: now : 0;
     if (is_refused(p)) {
         p->broken = true;
+        p->logged_in = false;
         array_end_session(p);
     }
+    /* The fabric reports a lost link. */
+    p->broken |= site_has_fc() && p->faults[UNPLUG];
     wake(p);
+}
+
+void
+path_break(struct path *p)
+{
+    unsigned connection = p->connection;
+
+    p->broken = true;
+    wake(p);
+    while (p->state == PATH_RUNNING && p->connection == connection)
+        wait_on(p, NEVER);
 }
 
 static void
@@ -51,13 +65,13 @@ enter(struct path *p, enum path_state state)
     wake(p->host);
 }
 
-/* An idle connection is pinged after half of the time. */
+/* An idle connection is pinged after half of the time, but not on Fibre Channel. */
 static uint64_t
 ping_deadline(const struct path *p)
 {
     uint64_t interval = site.noop_s * SECOND / 2;
 
-    if (!p->silent_since)
+    if (!p->silent_since || site_has_fc())
         return NEVER;
     return p->silent_since - (p->silent_since - p->heard) % interval +
            2 * interval;
@@ -87,11 +101,31 @@ log_in(struct path *p, uint64_t attempt)
             now > offline + site.dev_loss_s * SECOND)
             enter(p, PATH_ABSENT);
     }
-    array_end_session(p);
+    if (site_has_fc() && site.adisc && p->logged_in && p->state == PATH_OFFLINE)
+        array_resume_session(p);
+    else
+        array_end_session(p);
+    p->logged_in = true;
     p->broken = false;
     p->heard = now;
     p->host->has_map = true;
     enter(p, PATH_RUNNING);
+}
+
+/* The end of a TCP connection goes unnoticed while the path is silent. */
+static bool
+seems_connected(const struct path *p)
+{
+    return now < ping_deadline(p) &&
+           (!p->broken || (p->silent_since && !site_has_fc()));
+}
+
+static uint64_t
+login_delay(void)
+{
+    if (site.transport == NVME)
+        return NVME_RECONNECT;
+    return site_has_fc() ? FC_DISCOVERY : FIRST_LOGIN;
 }
 
 static void *
@@ -101,14 +135,13 @@ run_session(void *arg)
 
     log_in(p, now);
     for (;;) {
-        while ((!p->broken || p->silent_since) && now < ping_deadline(p))
+        while (seems_connected(p))
             wait_on(p, ping_deadline(p));
         lose_connection(p);
         p->held_ops = 0;
         p->blocked = now;
         enter(p, PATH_BLOCKED);
-        log_in(p, now + dice(300 * MS) +
-                      (site.transport == NVME ? NVME_RECONNECT : FIRST_LOGIN));
+        log_in(p, now + dice(300 * MS) + login_delay());
     }
     return NULL;
 }
@@ -122,9 +155,11 @@ path_boot(struct path *p, struct host *h)
              site.transport == NVME ? "nvme0c%cn1" : "sd%c",
              (site.transport == NVME ? '0' : 'a') + (int)p->index);
     memset(p->in_map, 0, sizeof p->in_map);
+    for (unsigned lun = 0; lun < LUNS; lun++)
+        *adapter_of(p, lun) = (struct adapter){0};
     spawn(h->kernel, run_session, p);
     if (site.transport == SCSI)
-        spawn(h->kernel, multipath_check, p);
+        spawn(h->kernel, checker_run, p);
 }
 
 void
@@ -132,80 +167,4 @@ path_power_off(struct path *p)
 {
     p->state = PATH_ABSENT;
     lose_connection(p);
-}
-
-/* ---- commands ---- */
-
-/* returns: false if the time has come first */
-static bool
-await(struct task *t, const bool *flag, uint64_t until)
-{
-    struct path *p = t->path;
-
-    while (task_is_connected(t) && (!*flag || p->silent_since || p->broken))
-        if (!wait_any((const void *[]){t, p}, 2, until))
-            return false;
-    return true;
-}
-
-static enum outcome
-time_out(struct task *t)
-{
-    struct path *p = t->path;
-
-    trace("a command on %s has timed out", p->name);
-    if (site.transport == SCSI && t->command.op != OP_RESET) {
-        if (!p->silent_since)
-            array_abort_task(t);
-        if (await(t, &t->ended, now + ABORT_TIMEOUT) && task_is_connected(t))
-            return TIMED_OUT;
-    }
-    p->broken |= task_is_connected(t);
-    wake(p);
-    await(t, &(bool){false}, NEVER);
-    return DISRUPTED;
-}
-
-static enum outcome
-send_once(struct path *p, struct command *c)
-{
-    /* open-iscsi extends the timeout once, to ping the target. */
-    bool patient = site.transport == SCSI && c->op != OP_RESET;
-    enum outcome outcome = DISRUPTED;
-    struct task *t;
-
-    while (p->state == PATH_BLOCKED && patient) {
-        p->held_ops |= c->lun == DETOUR ? BIT(c->op) : 0;
-        wait_on(p, NEVER);
-    }
-    if (p->state != PATH_RUNNING)
-        return OFFLINE;
-    t = array_submit(p, c);
-    if (!await(t, &t->answered, now + COMMAND_TIMEOUT * (1 + patient))) {
-        outcome = time_out(t);
-    } else if (task_is_connected(t)) {
-        outcome = t->outcome;
-        *c = t->command;
-        p->heard = now;
-    }
-    task_put(t);
-    if (outcome == WAS_RESET)
-        uevent_send(p, UEVENT_VOLUME);
-    return outcome;
-}
-
-enum outcome
-path_execute(struct path *p, struct command *c, unsigned retries)
-{
-    for (;;) {
-        enum outcome o = send_once(p, c);
-        bool repeats = o == ABORTED ||
-                       (o == DISRUPTED && site.transport == SCSI) ||
-                       (o == TIMED_OUT && c->id) || (o & 0xFF0000) == ATTENTION;
-
-        if (o == IN_TRANSITION && c->id && site.transport == SCSI)
-            sleep_for(SECOND);
-        else if (!repeats || retries-- == 0)
-            return o;
-    }
 }

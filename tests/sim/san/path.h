@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* One path as Linux sees it: an iSCSI session or an NVMe controller. */
+/* One path as Linux sees it: an iSCSI session, a remote Fibre Channel port or an
+ * NVMe controller. */
 #ifndef DETOUR_TESTS_SIM_SAN_PATH_H
 #define DETOUR_TESTS_SIM_SAN_PATH_H
 
@@ -27,8 +28,10 @@ struct path {
     uint64_t blocked;      /* when it was last blocked */
     uint64_t held_ops;     /* a set: what detour has sent to it since */
     bool broken;           /* the connection is to be dropped */
+    bool logged_in;        /* as the array sees it */
     struct {
         bool failed;
+        bool offline; /* error recovery has given the disk up */
         unsigned failures, in_flight;
         uint64_t turn;
     } in_map[LUNS];
@@ -40,8 +43,22 @@ void path_power_off(struct path *p);
 /* path_changed - call it after a change of p->faults. */
 void path_changed(struct path *p);
 
+/* path_break - drop the connection, and wait until that has happened. */
+void path_break(struct path *p);
+
+/* path_is_offline - does the disk fail each command at once? */
+static inline bool
+path_is_offline(const struct path *p, unsigned lun)
+{
+    return p->state == PATH_OFFLINE || p->in_map[lun].offline;
+}
+
+/* path_await - wait until the host learns that the task's flag is set, or loses
+ * the connection.  false: the time has come first. */
+bool path_await(struct task *t, const bool *flag, uint64_t until);
+
 /* path_execute - send a command and wait, with Linux's timeouts and at most so
- * many retries. */
+ * many retries.  No signal may end the calling thread. */
 enum outcome path_execute(struct path *p, struct command *c, unsigned retries);
 
 #define SD_RETRIES 5
@@ -55,7 +72,7 @@ int multipath_execute(struct host *h, struct command *c);
 /* multipath_set - fail or reinstate a path. */
 void multipath_set(struct path *p, unsigned lun, bool failed);
 
-/* multipath_check - multipathd's thread for the path. */
-void *multipath_check(void *path);
+/* checker_run - multipathd's thread for the path. */
+void *checker_run(void *path);
 
 #endif

@@ -46,7 +46,8 @@ of_disk(const struct path *p, const char *name)
                                          "transport-offline"};
     static const char *const numbers[] = {"8:0", "8:16", "8:32", "8:48"};
 
-    ATTRIBUTE("device/state", states[p->state]);
+    ATTRIBUTE("device/state",
+              p->in_map[DETOUR].offline ? "offline" : states[p->state]);
     ATTRIBUTE("device/wwid", "naa." WWID);
     ATTRIBUTE("dev", numbers[p->index]);
     ATTRIBUTE("device/access_state",
