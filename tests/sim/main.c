@@ -20,13 +20,17 @@ static const char usage[] =
     " seed=N       the first seed (default: 1)\n"
     " seeds=N      how many to run (default: 1)\n"
     " story=FAULTS play these faults on the default site; draw neither\n"
+    " defaults=1   draw only the faults, and play them on the default site\n"
     " match=WORDS  skip seeds unless each of these regular expressions\n"
     "              matches the start of a setting or fault that they draw\n"
     " trace=1|2    print what happens; 2 adds requests and debug messages\n"
     " report=1     print the figures of each seed (default with story=)\n"
+    " since_ms=N   measure waits from this time of the story\n"
     " failures=N   stop after so many (default: 1, and print its trace)\n"
     " shrink=0     do not search for the fewest faults\n"
-    " ignore=A,B   of data, error, crash, stuck, stall, needless, status\n"
+    " ignore=A,B   of data, error, crash, stuck, status\n"
+    " keep_going=1 play on after a stale write, to measure the waits\n"
+    " known=1      pass the stale writes that follow an unfinished abort\n"
     " without=RULE leave out a rule of common/rules.h\n"
     " allowances   list them, each with its row in the guarantees\n\n"
     "A fault is KIND[:HOSTS][/PATHS][@START][^STEPS][+LENGTH], in seconds.\n"
@@ -34,8 +38,8 @@ static const char usage[] =
     "for so many steps of a recovery.\n"
     "Example: story='cut:1-3,5/0+20 busy@1+5'\n\n";
 
-static const char *const findings[FINDINGS] = {
-    "ok", "data", "error", "crash", "stuck", "stall", "needless", "status"};
+static const char *const findings[FINDINGS] = {"ok",    "data",  "error",
+                                               "crash", "stuck", "status"};
 
 #define AS_TEXT(name, row) {#name, row},
 static const struct {
@@ -43,7 +47,7 @@ static const struct {
 } allowances[] = {{"", ""}, ALLOWANCES(AS_TEXT)};
 
 static uint64_t seed = 1, seeds = 1, level, reports, most_failures = 1,
-                shrinks = 1;
+                shrinks = 1, defaults;
 static const char *program, *script, *ignored, *without;
 
 static struct result
@@ -108,6 +112,8 @@ explain(struct result r)
            r.text, program, seed);
     if (ignored)
         printf(" ignore=%s", ignored);
+    if (judge_skips_known)
+        printf(" known=1");
     if (without)
         printf(" without=%s", without);
     site_print(stdout, false);
@@ -127,6 +133,25 @@ longest(const uint64_t *waits, uint64_t among)
     return seconds(most);
 }
 
+/* By how much a host has waited longer than its own control, at most. */
+static double
+excess(const struct result *r)
+{
+    double most = 0;
+
+    for (unsigned i = 0; i < site.hosts; i++)
+        most = MAX(most, seconds(r->longest[DETOUR][i]) -
+                             seconds(r->longest[CONTROL][i]));
+    return most;
+}
+
+static void
+print_waits(const char *name, const uint64_t *waits)
+{
+    for (unsigned i = 0; i < site.hosts; i++)
+        printf("%s%.1f", i ? "," : name, seconds(waits[i]));
+}
+
 static void
 report(const struct result *r)
 {
@@ -139,15 +164,20 @@ report(const struct result *r)
            seed, findings[r->finding], longest(r->longest[DETOUR], hit),
            longest(r->longest[CONTROL], hit), longest(r->longest[DETOUR], ~hit),
            longest(r->longest[CONTROL], ~hit));
+    printf(" excess=%.2f", excess(r));
     printf(" failovers=%u fences=%u own_fences=%u new_keys=%u resets=%u",
            r->failovers, r->fences, r->own_fences, r->new_keys, r->resets);
+    printf(" linux_resets=%u stale=%d control_stale=%d", r->linux_resets,
+           r->stale[DETOUR], r->stale[CONTROL]);
     printf(" pr_out=%u pr_in=%u commands=%u requests=%u seconds=%.0f",
            r->pr_out, r->pr_in, r->commands, r->requests, seconds(r->duration));
-    for (unsigned i = 0; i < site.hosts; i++)
-        printf("%s%.1f", i ? "," : " waits=", seconds(r->longest[DETOUR][i]));
+    print_waits(" waits=", r->longest[DETOUR]);
+    print_waits(" controls=", r->longest[CONTROL]);
     for (unsigned a = 1, n = 0; a < ALLOWANCE_COUNT; a++)
         if (r->allowances & BIT(a))
             printf("%s%s", n++ ? "," : " allowed=", allowances[a].name);
+    for (size_t i = 0; i < story.n && !script; i++)
+        printf("%s%s", i ? ";" : " faults=", fault_text(&story.faults[i]));
     printf(" hash=%016" PRIx64 "\n", r->hash);
 }
 
@@ -215,6 +245,10 @@ take_argument(const char *arg)
         take_number(arg, "report=", 0, 1, &reports) ||
         take_number(arg, "failures=", 1, UINT64_MAX, &most_failures) ||
         take_number(arg, "shrink=", 0, 1, &shrinks) ||
+        take_number(arg, "defaults=", 0, 1, &defaults) ||
+        take_number(arg, "keep_going=", 0, 1, &judge_keeps_going) ||
+        take_number(arg, "since_ms=", 0, UINT32_MAX, &waits_since_ms) ||
+        take_number(arg, "known=", 0, 1, &judge_skips_known) ||
         take_text(arg, "story=", &script) ||
         (take_text(arg, "ignore=", &ignored) && ignore_findings(ignored)) ||
         (take_text(arg, "match=", &patterns) && match_require(patterns)) ||
@@ -229,7 +263,7 @@ draw_next_match(void)
 {
     for (unsigned skipped = 0; skipped < SKIP_LIMIT; skipped++, seed++) {
         dice_seed(seed);
-        site_draw(script != NULL);
+        site_draw(script || defaults);
         story_draw();
         if (match_holds())
             return;

@@ -15,7 +15,7 @@ static void
 restart(const struct vm *old, struct host *h, enum fault_kind cause)
 {
     trace("vm%td starts on %s", old->volume - volumes + 1, h->name);
-    old->volume->restarts |= BIT(cause);
+    judge_restart(old, cause);
     vm_start(old->volume,
              h->plugins + (old->plugin - old->plugin->host->plugins));
 }

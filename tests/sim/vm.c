@@ -113,7 +113,6 @@ draw_request(struct vm *v, struct vm_request *r, bool writes)
     r->vm = v;
     r->state = REQUEST_NEW;
     r->began = now;
-    r->excess = 0;
     data_begin(r);
 }
 

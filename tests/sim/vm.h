@@ -19,8 +19,7 @@ struct vm_request {
     struct request request;
     struct stamp stamp; /* what it writes, or the least that it must find */
     uint64_t began;
-    uint64_t excess; /* waiting that nothing excuses */
-    char *data;      /* room for the near cells */
+    char *data; /* room for the near cells */
 };
 
 /* One run of a VM, until it is killed.  Never freed. */
@@ -35,6 +34,7 @@ struct vm {
     struct flush_client client;
     uint64_t owed_error;   /* a flush that begins later must fail; 0: none */
     uint64_t flush_failed; /* its last error */
+    unsigned flush_errors; /* those in flight together count once */
     struct vm_request requests[VM_DEPTH];
 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Where detour may do worse than it promises, or than the control.
+/* The listed gaps in detour's promises.  None concerns a wait.
  *
  * Each links to its limitation in the manual; tests/cli/manual.sh checks that.
  */
@@ -14,24 +14,9 @@
     X(DRAIN_RETURNED, "guarantees.md#stale-writes-with-drain") \
     X(NVME_OWN, "guarantees.md#lost-nvme-controller") \
     X(UNRESERVED, "guarantees.md#missing-reservation") \
-    X(EARLIER_ABORT, "guarantees.md#unfinished-abort") \
-    X(NO_DISK, "guarantees.md#unnoticed-loss-of-keys") \
     X(UNNAMED, "guarantees.md#unfenced-dead-host") \
-    X(BULK, "guarantees.md#large-trims-and-zeroes") \
-    X(NVME_ABORT, "guarantees.md#overlapping-writes") \
-    X(NVME_SWITCH, "guarantees.md#needless-failover") \
-    X(PEER_WAS_AWAY, "guarantees.md#needless-failover") \
     X(SHARED_FLUSH, "guarantees.md#shared-flush-error") \
-    X(PLUGIN_DOWN, "guarantees.md#plugin-restart") \
-    X(FENCED_HOST, "guarantees.md#fenced-host") \
-    X(RESET, "guarantees.md#lun-reset") \
-    X(SLOW_ARRAY, "guarantees.md#slow-reservation-commands") \
-    X(MUST_REGISTER, "guarantees.md#waiting-for-a-key") \
-    X(PATH_FENCE, "guarantees.md#cost-of-path-fencing") \
-    X(PEER, "guarantees.md#dependence-on-a-peer") \
-    X(STATE_DIRECTORY, "guarantees.md#unwritable-state-directory") \
-    X(DRAIN_WAITS, "guarantees.md#overlapping-writes") \
-    X(START_FENCES, "guarantees.md#fence-at-vm-start")
+    X(REFUSED_KEY, "guarantees.md#waiting-for-a-key")
 /* clang-format on */
 
 #define AS_ENUM(name, row) ALLOW_##name,

@@ -29,6 +29,20 @@ judge_flush_failed(void)
     }
 }
 
+/* A VM hears once of each failure on its host or at its peers.  A report is
+ * repeated if a failover or a restart may have lost it. */
+static bool
+is_shared_flush_error(const struct vm_request *r)
+{
+    const struct vm *v = r->vm;
+    const struct host *h = v->plugin->host;
+    unsigned failures = judge_count(h->bit | judge_carriers(h), FLUSH_FAILED);
+    unsigned repeats =
+        judge_count(h->bit, FAILED_OVER) + story_count(HOST_FAULTS, h->bit, 0);
+
+    return failures && v->flush_errors <= failures + repeats;
+}
+
 static bool
 is_true_error(const struct vm_request *r, int error)
 {
@@ -37,8 +51,7 @@ is_true_error(const struct vm_request *r, int error)
     if (error == ENOSPC)
         return q->op == LUN_WRITE && story_count(BIT(FULL), ANY_HOST, r->began);
     if (q->op == LUN_FLUSH)
-        return story_count(BIT(BAD_FLUSH), ANY_HOST, 0) &&
-               allow(ALLOW_SHARED_FLUSH);
+        return is_shared_flush_error(r) && allow(ALLOW_SHARED_FLUSH);
     /* A zero or trim with FUA ends with a flush. */
     return r->stamp.zeroes && story_count(BIT(BAD_FLUSH), ANY_HOST, r->began);
 }
@@ -48,10 +61,11 @@ judge_answer(struct vm_request *r, int error)
 {
     struct vm *v = r->vm;
     const struct host *h = v->plugin->host;
-    uint64_t *longest = &result->longest[DETOUR][h->index];
 
     result->requests++;
-    *longest = MAX(*longest, now - MAX(r->began, h->booted));
+    waits_note(h, DETOUR, r->began);
+    v->flush_errors +=
+        error && r->request.op == LUN_FLUSH && r->began > v->flush_failed;
     if (error || now > r->began + SECOND)
         trace("a %s has taken %.1f s: %s", judge_op_name(r),
               seconds(now - r->began), strerror(error));

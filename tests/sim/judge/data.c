@@ -134,14 +134,8 @@ check_age(const struct task *t, unsigned cell)
     const struct stamp *s = &t->command.stamp;
     const struct cell *c = &s->volume->cells[cell];
 
-    if (s->versions[cell] < c->acknowledged &&
-        !allow(stale_allowance(t, c->writer)))
-        judge_fail(WRONG_DATA,
-                   "stale write: version %u of vm%d is acknowledged, but the "
-                   "array has yet to write version %u, sent at %.3f on %s %s",
-                   c->acknowledged, number_of(s->volume), s->versions[cell],
-                   seconds(t->command.began) - seconds(STORY_START),
-                   t->path->host->name, t->path->name);
+    if (s->versions[cell] < c->acknowledged)
+        judge_stale(t, cell);
 }
 
 /* An allowed stale write is dropped, so that it hides no other. */

@@ -27,7 +27,6 @@ struct cell {
 
 struct volume {
     uint32_t version;
-    uint64_t restarts; /* the kinds of fault after which its VM has restarted */
     struct cell cells[CELLS];
 };
 

@@ -13,8 +13,9 @@
 #define QUIET          (3 * SECOND)
 
 /* After so long, status must not pass. */
-#define FROZEN    (35 * SECOND)
-#define PATH_DOWN (6 * SECOND)
+#define FROZEN      (35 * SECOND)
+#define PATH_DOWN   (6 * SECOND)
+#define ASK_EVERY_S 30
 
 struct result *result;
 uint64_t judge_ignores;
@@ -35,7 +36,7 @@ finish(void)
 static void
 note_finding(enum finding f, const char *format, va_list ap)
 {
-    if ((judge_ignores & BIT(f)) || (result->finding && f > CRASH))
+    if ((judge_ignores & BIT(f)) || (result->finding && f >= result->finding))
         return;
     result->finding = f;
     vsnprintf(result->text, sizeof result->text, format, ap);
@@ -107,8 +108,8 @@ watch_status(void *host)
             trouble_of(h) && !story_count(HOST_FAULTS, h->bit, now - SECOND)
                 ? troubled_s + 1
                 : 0;
-        if (troubled_s == PATH_DOWN / SECOND && detourctl(h, "status") == 0 &&
-            trouble_of(h))
+        if (troubled_s % ASK_EVERY_S == PATH_DOWN / SECOND &&
+            detourctl(h, "status") == 0 && trouble_of(h))
             judge_object(FALSE_STATUS, "status passes on %s, but %s", h->name,
                          trouble_of(h));
     }
@@ -125,7 +126,7 @@ unrest_of(struct host *h)
         if (site.fence == FENCE_PR &&
             (!reservations.type ||
              (!keys_of(p) &&
-              !(judge_last(h, KEY_REFUSED) && allow(ALLOW_MUST_REGISTER)))))
+              !(judge_last(h, KEY_REFUSED) && allow(ALLOW_REFUSED_KEY)))))
             return "a key or the reservation is missing";
     }
     EACH_PLUGIN(s, h) {

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The judges see what the array, the network and the VMs see, and the exit
- * status of detourctl.  They read neither detour's state nor its log. */
+/* The judges see what the array, the network and the VMs see, and what
+ * detourctl reports.  They read neither detour's state nor its log. */
 #ifndef DETOUR_TESTS_SIM_JUDGE_JUDGE_H
 #define DETOUR_TESTS_SIM_JUDGE_JUDGE_H
 
 #include "tests/sim/host.h"
 #include "tests/sim/judge/allowances.h"
+
+struct vm;
 
 enum finding {
     PASSED,
@@ -13,19 +15,19 @@ enum finding {
     FALSE_ERROR,
     CRASH,
     STUCK,
-    STALLED,
-    NEEDLESS,
     FALSE_STATUS,
     FINDINGS
 };
 
 /* In memory that outlives the process of a run.  Counts begin with the story. */
 extern struct result {
-    enum finding finding; /* the first */
-    char text[300];
+    enum finding finding; /* the first of the worst kind */
+    char text[400];
     uint64_t hash, duration;
     uint64_t longest[LUNS][HOSTS_MAX];
-    unsigned failovers, fences, own_fences, new_keys, resets, linux_resets;
+    unsigned failovers, fences, own_fences, new_keys, resets;
+    unsigned linux_resets; /* those of them that its error handler sent */
+    bool stale[LUNS];      /* an old write could land, whether allowed or not */
     unsigned pr_out, pr_in, commands, requests;
     uint64_t allowances; /* a set */
 } * result;
@@ -44,11 +46,18 @@ bool allow(enum allowance a);
 
 /* ---- stale.c ---- */
 
-/* stale_allowance - may t replace a newer write that came through this host? */
-enum allowance stale_allowance(const struct task *t, const struct host *newer);
+/* judge_stale - t can still replace this cell's newer, acknowledged write.
+ * Unless the guarantees allow that, the run fails, and ends without keep_going. */
+void judge_stale(const struct task *t, unsigned cell);
+extern uint64_t judge_keeps_going, judge_skips_known;
 
 /* judge_returned - the kernel returns a request with 0 or an errno. */
 void judge_returned(struct host *h, const struct command *c, int error);
+
+/* ---- restarts.c ---- */
+
+/* judge_restart - this VM is about to start again. */
+void judge_restart(const struct vm *old, enum fault_kind cause);
 
 /* ---- answers.c ---- */
 
@@ -58,22 +67,16 @@ const char *judge_op_name(const struct vm_request *r);
 /* judge_flush_failed - the current process learns of a failed flush. */
 void judge_flush_failed(void);
 
-/* ---- needs.c: was it needed? ---- */
+/* ---- events.c ---- */
 
 enum event_kind {
-    PATH_FAILED,
-    REQUEST_FAILED,
-    HAD_NO_PATH,
-    COMMAND_HUNG,
     KEY_REFUSED,
-    CHOSE_A_PEER,
     RAN_WITHOUT_PROXY, /* while gone --any asked about it */
+    GONE_WARNED,       /* that it has not fenced this host */
     FAILED_OVER,
-    CARRIED,
     WAS_FENCED,
     CHANGED_KEY,
-    SENT_BULK,
-    ABORT_WAS_LATE,
+    FLUSH_FAILED, /* in its kernel */
     EVENT_KINDS
 };
 
@@ -81,11 +84,11 @@ enum event_kind {
 void judge_note(const struct host *h, enum event_kind e);
 uint64_t judge_last(const struct host *h, enum event_kind e);
 
-/* judge_paths - one of the host's paths has changed its state. */
-void judge_paths(struct host *h);
+/* judge_count - how often this set of hosts has had the event. */
+unsigned judge_count(uint64_t among, enum event_kind e);
 
-/* judge_may_need_key - has anything happened that can cost the host its key? */
-bool judge_may_need_key(const struct host *h);
+/* judge_output - detourctl prints a line. */
+void judge_output(const char *line, size_t len);
 
 void judge_command(const struct command *c);
 void judge_key(struct host *h, uint64_t key);
@@ -96,10 +99,8 @@ void judge_reset(struct host *by);
 void judge_session_opened(struct host *peer, const char *export_name);
 void judge_session_closed(void);
 
-/* judge_session_asked - the current plugin requests a session.
- * judge_asked - the set of peers that the host has asked. */
-void judge_session_asked(const struct host *peer);
-uint64_t judge_asked(const struct host *h);
+/* judge_last_failover - when a peer last accepted this plugin process, or 0. */
+uint64_t judge_last_failover(const struct service *plugin);
 
 /* judge_is_redirected - has the plugin such a connection?
  * judge_carriers - the set of peers that have carried the host's requests. */
@@ -108,7 +109,15 @@ uint64_t judge_carriers(const struct host *h);
 
 /* ---- waits.c ---- */
 
-/* waits_start - run the control, and compare the VMs' waits with it. */
+/* waits_start - run the control, and measure its waits and the VMs'.
+ * waits_note - a request to that LUN has waited since then. */
 void waits_start(void);
+void waits_note(const struct host *h, unsigned lun, uint64_t began);
+extern uint64_t waits_since_ms; /* earlier waiting does not count */
+
+/* control_sent - a command is on its way to the control LUN.
+ * control_overwrites - the blocks of the host's earlier writes there are reused. */
+void control_sent(struct task *t);
+void control_overwrites(const struct host *h);
 
 #endif

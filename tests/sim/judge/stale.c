@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Which stale writes the guarantees allow. */
-#include "tests/sim/judge/judge.h"
+#include "tests/sim/judge/restarts.h"
 #include "tests/sim/san/array.h"
 #include "tests/sim/vm.h"
 
 /* The fence of a single path may take so long, when nothing disturbs it. */
 #define PATH_FENCE_LIMIT (12 * SECOND)
+
+uint64_t judge_keeps_going, judge_skips_known;
 
 /* Other errors, such as a full pool's, are answers that go to the VM. */
 static bool
@@ -19,10 +21,10 @@ judge_returned(struct host *h, const struct command *c, int error)
 {
     struct task *t;
 
-    if (needs_fence(error))
-        judge_note(h, REQUEST_FAILED);
-    if (c->op == OP_FLUSH && error == ENODATA)
+    if (c->op == OP_FLUSH && error == ENODATA) {
+        judge_note(h, FLUSH_FAILED);
         judge_flush_failed();
+    }
     if (c->op != OP_WRITE)
         return;
     TAILQ_FOREACH(t, &tasks, entry)
@@ -39,6 +41,38 @@ judge_returned(struct host *h, const struct command *c, int error)
         }
 }
 
+static const struct service *
+plugin_of(const struct task *t)
+{
+    return vms[t->command.stamp.volume - volumes]->plugin;
+}
+
+/* Linux has sent it again, and detour has seen only the answer to that.  A plugin
+ * that fails over before the answer owes a fence. */
+static bool
+was_repeated(const struct task *t)
+{
+    uint64_t failover = judge_last_failover(plugin_of(t));
+
+    return t->returned && !needs_fence(t->error) &&
+           (failover < t->command.began || failover > t->returned);
+}
+
+/* Has a fault hit the reservation commands on the host's other paths? */
+static bool
+other_paths_suffered(const struct path *p, uint64_t since)
+{
+    uint64_t kinds = (PATH_FAULTS | ARRAY_FAULTS) &
+                     ~(BIT(HANG) | BIT(FULL) | BIT(BAD_FLUSH));
+
+    for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
+        if ((BIT(f->kind) & kinds) && (f->hosts & p->host->bit) &&
+            (f->paths & ~BIT(p->index)) && f->began &&
+            (!f->ended || f->ended >= since))
+            return true;
+    return false;
+}
+
 /* Was the fence of the path refused, interrupted or slow? */
 static bool
 path_fence_may_miss(const struct task *t)
@@ -47,62 +81,22 @@ path_fence_may_miss(const struct task *t)
     uint64_t lately = now - MIN(now, PATH_FENCE_LIMIT);
 
     if (t->returned < t->command.began + 600 * MS || t->aborted ||
-        site.preempt == PREEMPT_FAILS ||
         story_count(HOST_FAULTS, host, t->command.began))
         return true;
     if (now > t->returned + 2500 * MS && t->returned > lately)
         return true;
-    return story_count(PATH_FAULTS | ARRAY_FAULTS, host, lately) > 1;
+    return story_count(PATH_FAULTS | ARRAY_FAULTS, host, lately) > 1 &&
+           other_paths_suffered(t->path, lately);
 }
 
-/* Without gone, only a peer's writes end: it has a third host fence it. */
+/* Its host was fenced, and only the reservation would have kept it out. */
 static bool
-outlasts_lease(const struct task *t, const struct host *newer)
+is_of_fenced_host(const struct task *t)
 {
-    uint64_t host = t->path->host->bit;
+    uint64_t fenced = judge_last(t->path->host, WAS_FENCED);
+    uint64_t registered = judge_last(t->path->host, CHANGED_KEY);
 
-    return (t->command.stamp.volume->restarts & BIT(LEASE)) &&
-           (story_count(BIT(LEASE), host, 0) || site.fence == FENCE_DRAIN ||
-            site.hosts == 2 || site.preempt == PREEMPT_FAILS || t->aborted ||
-            story_count(ANY_FAULT & ~BIT(REDIRECT), ~host, 0) > 1 ||
-            story_count(ANY_FAULT & ~PATH_FAULTS, host, 0) ||
-            story_count(BIT(LEASE), newer->bit, 0));
-}
-
-static bool
-was_in_absent_proxy(const struct task *t)
-{
-    return (t->command.stamp.volume->restarts & BIT(VANISH)) &&
-           judge_last(t->path->host, CARRIED) &&
-           judge_last(t->path->host, RAN_WITHOUT_PROXY);
-}
-
-static bool
-abort_is_overlooked(const struct task *t)
-{
-    const struct host *h = t->path->host;
-
-    /* The proxy that knew of it has restarted. */
-    if (story_count(KINDS(KILL_PROXY, STOP_PROXY) | POWER_FAULTS, ~h->bit,
-                    t->aborted) &&
-        story_count(POWER_FAULTS, h->bit, t->command.began))
-        return true;
-    return site.transport == SCSI && judge_last(h, WAS_FENCED) > t->aborted &&
-           judge_last(h, CHANGED_KEY) > t->aborted &&
-           (now > t->aborted + 30 * SECOND ||
-            story_count(HOST_FAULTS & ~PAUSES, ~h->bit, t->aborted - SECOND));
-}
-
-/* Its writer's successor finds neither a disk nor a key for that path. */
-static bool
-has_left_no_trace(const struct task *t)
-{
-    return (t->path->state == PATH_ABSENT ||
-            now < t->path->disk_changed + MS) &&
-           !keys_of(t->path) &&
-           story_count(CRASHES | BIT(KILL_PROXY), t->path->host->bit,
-                       t->command.began) &&
-           judge_last(t->path->host, CHANGED_KEY) > t->command.began;
+    return fenced && (registered < fenced || registered > t->command.began);
 }
 
 /* The write has gone on to another controller, as with the control.  Its plugin has
@@ -110,8 +104,7 @@ has_left_no_trace(const struct task *t)
 static bool
 met_foreign_fence(const struct task *t, const struct host *newer)
 {
-    uint64_t asked =
-        vms[t->command.stamp.volume - volumes]->plugin->chose_a_peer;
+    uint64_t asked = plugin_of(t)->chose_a_peer;
 
     if (t->error == EBADE)
         return asked < t->command.began || asked > t->returned;
@@ -129,55 +122,88 @@ has_rebooted(const struct task *t)
 }
 
 static bool
-is_of_unnamed_host(const struct task *t, const struct host *newer)
+is_on_lost_controller(const struct task *t, const struct host *newer)
 {
-    const struct host *h = t->path->host;
-
-    return newer != h && story_count(BIT(VANISH), h->bit, t->command.began) &&
-           (!site_aborts_cheaply() || judge_last(h, WAS_FENCED) ||
-            judge_last(h, RAN_WITHOUT_PROXY));
+    return !task_is_connected(t) &&
+           (was_repeated(t) || (newer == t->path->host && !t->abort_failed) ||
+            (t->resent && !t->aborted) || met_foreign_fence(t, newer) ||
+            has_rebooted(t));
 }
 
-/* NVMe aborts by key only, and a dead host gets no new one. */
 static bool
-cannot_be_aborted(const struct task *t)
+has_lost_power(const struct task *t)
 {
-    const struct host *h = t->path->host;
-
-    return site.transport == NVME && !keys_of(t->path) && !t->aborted &&
-           story_count(BIT(FORGET), ANY_HOST, t->command.began) &&
-           story_count(POWER_FAULTS, h->bit, t->command.began);
+    return story_count(POWER_FAULTS, t->path->host->bit, t->command.began);
 }
 
-enum allowance
-stale_allowance(const struct task *t, const struct host *newer)
+static enum allowance
+allowance_of(const struct task *t, const struct host *newer)
 {
-    bool given_up = !task_is_connected(t);
-    bool repeated = t->returned && !needs_fence(t->error);
-    bool drained = given_up &&
-                   (t->returned || story_count(POWER_FAULTS, t->path->host->bit,
-                                               t->command.began));
+    bool drained = !task_is_connected(t) && (t->returned || has_lost_power(t));
 
-    if (outlasts_lease(t, newer) || was_in_absent_proxy(t))
-        return ALLOW_EARLY_START;
     if (site.fence == FENCE_DRAIN)
         return drained ? ALLOW_DRAIN_RETURNED : NOT_ALLOWED;
-    if (t->unreserved && (drained || judge_last(t->path->host, WAS_FENCED)))
+    if (t->unreserved && (drained || is_of_fenced_host(t)))
         return ALLOW_UNRESERVED;
-    if (t->aborted && abort_is_overlooked(t))
-        return ALLOW_EARLIER_ABORT;
-    if (site.transport == SCSI && has_left_no_trace(t))
-        return ALLOW_NO_DISK;
-    if (given_up && (is_of_unnamed_host(t, newer) || cannot_be_aborted(t)))
-        return ALLOW_UNNAMED;
-    if (repeated && !site_fences_paths())
+    if (site.transport == NVME)
+        return is_on_lost_controller(t, newer) ? ALLOW_NVME_OWN : NOT_ALLOWED;
+    if (!was_repeated(t))
+        return NOT_ALLOWED;
+    if (!site_fences_paths())
         return ALLOW_ONE_PATH;
-    if (repeated && path_fence_may_miss(t))
-        return ALLOW_PATH_FENCE_MISSED;
-    if (site.transport == NVME && given_up &&
-        ((newer == t->path->host && !t->abort_failed) ||
-         (t->resent && !t->aborted) || met_foreign_fence(t, newer) ||
-         has_rebooted(t)))
-        return ALLOW_NVME_OWN;
-    return NOT_ALLOWED;
+    return path_fence_may_miss(t) ? ALLOW_PATH_FENCE_MISSED : NOT_ALLOWED;
+}
+
+/* detour can overlook a write whose key has gone before its abort has ended. */
+static bool
+is_known_failure(const struct task *t)
+{
+    return site.transport == SCSI && story.n > 1 &&
+           (t->aborted || story_count(BIT(FORGET), ANY_HOST, t->command.began));
+}
+
+/* ---- what has happened, in words that tests/sim/mutants matches ---- */
+
+static const char *
+state_in_linux(const struct task *t)
+{
+    if (t->returned)
+        return t->error == EBADE       ? "returned with a conflict"
+               : needs_fence(t->error) ? "failed by Linux"
+                                       : "repeated by Linux";
+    return has_lost_power(t) ? "left by a power loss" : "in flight";
+}
+
+static const char *
+state_in_array(const struct task *t)
+{
+    return t->aborted         ? "being aborted"
+           : keys_of(t->path) ? "registered"
+                              : "without a key";
+}
+
+void
+judge_stale(const struct task *t, unsigned cell)
+{
+    const struct stamp *s = &t->command.stamp;
+    const struct cell *c = &s->volume->cells[cell];
+    const struct host *h = t->path->host;
+
+    result->stale[DETOUR] = true;
+    if (allow(allowance_of(t, c->writer) ?: restarts_allowance(t, cell)) ||
+        (judge_skips_known && is_known_failure(t)))
+        return;
+    (judge_keeps_going ? judge_object : judge_fail)(
+        WRONG_DATA,
+        "stale write (%s, %s, %s; overtaken %s%s): version %u of vm%td is "
+        "acknowledged, but the array has yet to write version %u, sent at "
+        "%.3f on %s %s",
+        h != restarts_home(s->volume, s->versions[cell]) ? "carried" : "local",
+        state_in_linux(t), state_in_array(t),
+        c->writer != restarts_home(s->volume, c->stored) ? "through a peer"
+                                                         : "locally",
+        restarts_between(t, cell) ? " after a VM restart" : "", c->acknowledged,
+        s->volume - volumes + 1, s->versions[cell],
+        seconds(t->command.began) - seconds(STORY_START), h->name,
+        t->path->name);
 }

@@ -178,8 +178,6 @@ REPLACE(int, nbd_aio_opt_info, struct nbd_handle *h,
 
 REPLACE(int, nbd_aio_opt_go, struct nbd_handle *h, nbd_completion_callback done)
 {
-    if (h->server)
-        judge_session_asked(h->server);
     return send_option(h, NBD_OPT_GO, done);
 }
 

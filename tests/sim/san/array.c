@@ -364,6 +364,8 @@ array_submit(struct path *p, const struct command *c)
         TAILQ_INSERT_TAIL(&tasks, t, entry);
         if (!c->by_kernel)
             judge_command(c);
+    } else {
+        control_sent(t);
     }
     spawn(&world, run_task, t);
     return t;

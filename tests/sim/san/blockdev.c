@@ -58,8 +58,6 @@ zero_blocks(uint64_t at, uint64_t size, int *lock)
 {
     struct command c = {OP_WRITE, .stamp = data_stamp(at, size, NULL)};
 
-    if (size > LUN_BULK_SMALL)
-        judge_note(current->host, SENT_BULK);
     if (site.load == LOAD_ZEROES)
         c.work = size * SECOND / ZEROES_PER_SECOND;
     return submit(&c, lock);

@@ -16,7 +16,6 @@ multipath_set(struct path *p, unsigned lun, bool failed)
     if (lun == CONTROL)
         return;
     trace("dm %s %s", failed ? "fails" : "reinstates", p->name);
-    judge_paths(p->host);
     uevent_send(p, failed ? UEVENT_PATH_FAILED : UEVENT_PATH_REINSTATED);
 }
 

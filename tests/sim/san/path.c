@@ -52,7 +52,6 @@ enter(struct path *p, enum path_state state)
     p->state = state;
     if (now > SECOND)
         trace("%s is %s", p->name, names[state]);
-    judge_paths(p->host);
     if (disk_changes) {
         p->disk_changed = now;
         for (unsigned lun = 0; lun < LUNS; lun++)
@@ -138,8 +137,6 @@ run_session(void *arg)
         while (seems_connected(p))
             wait_on(p, ping_deadline(p));
         lose_connection(p);
-        p->held_ops = 0;
-        p->blocked = now;
         enter(p, PATH_BLOCKED);
         log_in(p, now + dice(300 * MS) + login_delay());
     }

@@ -25,8 +25,6 @@ struct path {
     unsigned connection;   /* counts those that were lost */
     uint64_t heard;        /* the array's last packet */
     uint64_t silent_since; /* 0: it responds */
-    uint64_t blocked;      /* when it was last blocked */
-    uint64_t held_ops;     /* a set: what detour has sent to it since */
     bool broken;           /* the connection is to be dropped */
     bool logged_in;        /* as the array sees it */
     struct {

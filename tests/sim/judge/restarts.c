@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Records each restart of a VM, and what detourctl gone had said before it. */
+#include "tests/sim/judge/restarts.h"
+
+#include "tests/sim/san/array.h"
+#include "tests/sim/vm.h"
+
+#define GONE_PATIENCE (30 * SECOND) /* with a fence that fails */
+#define SILENCE       (5 * SECOND)  /* until peers miss a host's heartbeats */
+
+static struct restart {
+    struct restart *next;
+    const struct volume *volume;
+    uint32_t version; /* the last of the old run */
+    enum fault_kind cause;
+    const struct host *from;
+    uint64_t died, time;
+    uint64_t warned_of, without_proxy; /* sets of hosts */
+} * restarts;
+
+static uint64_t
+hosts_that_just(enum event_kind e)
+{
+    uint64_t set = 0;
+
+    EACH_HOST(h) {
+        set |= now < judge_last(h, e) + 100 * MS ? h->bit : 0;
+    }
+    return set;
+}
+
+void
+judge_restart(const struct vm *old, enum fault_kind cause)
+{
+    struct restart *r = NEW(struct restart);
+
+    *r = (struct restart){.next = restarts,
+                          .volume = old->volume,
+                          .version = old->volume->version,
+                          .cause = cause,
+                          .from = old->plugin->host,
+                          .died = now,
+                          .time = now,
+                          .warned_of = hosts_that_just(GONE_WARNED),
+                          .without_proxy = hosts_that_just(RAN_WITHOUT_PROXY)};
+    for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
+        if (f->kind == cause && (f->hosts & r->from->bit) && f->began)
+            r->died = MIN(r->died, f->began);
+    restarts = r;
+    if (BIT(cause) & POWER_FAULTS & ~BIT(REBOOT))
+        control_overwrites(r->from);
+}
+
+const struct host *
+restarts_home(const struct volume *v, uint32_t version)
+{
+    const struct host *home = vms[v - volumes]->plugin->host;
+
+    for (const struct restart *r = restarts; r; r = r->next)
+        if (r->volume == v && version <= r->version)
+            home = r->from;
+    return home;
+}
+
+static bool
+lies_between(const struct restart *r, const struct task *t, unsigned cell)
+{
+    const struct stamp *s = &t->command.stamp;
+
+    return r->volume == s->volume && s->versions[cell] <= r->version &&
+           r->version < s->volume->cells[cell].acknowledged;
+}
+
+uint64_t
+restarts_between(const struct task *t, unsigned cell)
+{
+    uint64_t causes = 0;
+
+    for (const struct restart *r = restarts; r; r = r->next)
+        causes |= lies_between(r, t, cell) ? BIT(r->cause) : 0;
+    return causes;
+}
+
+/* Without gone, only a peer's writes end: it has a third host fence it. */
+static bool
+outlasts_lease(const struct restart *r, const struct task *t)
+{
+    const struct host *peer = t->path->host;
+
+    if (peer == r->from || site.fence == FENCE_DRAIN || t->aborted ||
+        story_count(HOST_FAULTS, peer->bit, t->command.began) ||
+        story_count(NETWORK_FAULTS, peer->bit | r->from->bit, r->died))
+        return true;
+    EACH_HOST(third) {
+        if (third != peer && !story_count(ANY_FAULT, third->bit, r->died))
+            return false;
+    }
+    return true;
+}
+
+/* gone --any takes a host for alive if only its proxy is down.  Where fences are
+ * costly it also spares a silent one, and says so. */
+static bool
+was_spared(const struct restart *r, const struct host *h)
+{
+    return r->cause == VANISH && ((r->without_proxy & h->bit) ||
+                                  (h == r->from && (r->warned_of & h->bit) &&
+                                   !site_aborts_cheaply()));
+}
+
+/* It was fenced while it was silent, and nobody could see it die. */
+static bool
+died_unnoticed(const struct restart *r)
+{
+    uint64_t fenced = judge_last(r->from, WAS_FENCED);
+
+    return r->cause == VANISH && fenced && fenced < r->died &&
+           story_count(NETWORK_FAULTS, r->from->bit,
+                       r->died - MIN(r->died, SILENCE));
+}
+
+/* NVMe aborts by key only, and a dead host gets no new one. */
+static bool
+has_lost_nvme_key(const struct restart *r, const struct task *t)
+{
+    if (site.transport != NVME)
+        return false;
+    if (!t->aborted)
+        return !keys_of(t->path) &&
+               story_count(BIT(FORGET), ANY_HOST, t->command.began);
+    /* Or the proxy that knew of the abort has restarted. */
+    return (r->warned_of & r->from->bit) ||
+           story_count(KINDS(KILL_PROXY, STOP_PROXY) | POWER_FAULTS,
+                       ~r->from->bit, t->aborted);
+}
+
+static enum allowance
+allowance_of(const struct restart *r, const struct task *t)
+{
+    const struct host *h = t->path->host;
+
+    if (r->cause == LEASE)
+        return outlasts_lease(r, t) ? ALLOW_EARLY_START : NOT_ALLOWED;
+    if (r->cause != DEATH && r->cause != VANISH)
+        return NOT_ALLOWED;
+    if (h != r->from)
+        return was_spared(r, h) ? ALLOW_EARLY_START : NOT_ALLOWED;
+    if (was_spared(r, h) || died_unnoticed(r) || has_lost_nvme_key(r, t) ||
+        ((r->warned_of & h->bit) && r->time > r->died + GONE_PATIENCE))
+        return ALLOW_UNNAMED;
+    return NOT_ALLOWED;
+}
+
+enum allowance
+restarts_allowance(const struct task *t, unsigned cell)
+{
+    for (const struct restart *r = restarts; r; r = r->next)
+        if (lies_between(r, t, cell) && allowance_of(r, t))
+            return allowance_of(r, t);
+    return NOT_ALLOWED;
+}
