@@ -1,12 +1,18 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Builds the simulator, $(BUILD)/sim/sim; tests/tests.mk includes it.
 
-.PHONY: sim sim-mutants simulator
+.PHONY: score sim sim-mutants simulator
+score: $(if $(COMMIT),,simulator)
+	@tests/sim/score/score $(BUILD)/sim/sim $(BUILD)/score \
+	  $(if $(ROWS),--rows $(ROWS)) $(if $(SETS),--sets $(SETS)) \
+	  $(if $(HOSTS),--hosts $(HOSTS)) $(if $(STORY),'--story=$(STORY)') \
+	  $(SEED:%=--seed=%) $(SCALE:%=--scale=%) $(COMMIT:%=--commit=%) $(BASE:%=--base=%) \
+	  $(WORST:%=--worst=%) $(JOBS:%=--jobs=%)
 sim-mutants: simulator
 	@tests/sim/mutants $(BUILD)/sim/sim $(T)
 sim: simulator
 	@$(BUILD)/sim/sim seed=$(or $(SEED),$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')) \
-	  seeds=$(or $(SEEDS),$(if $(SEED),1,500)) $(SIM)
+	  seeds=$(or $(SEEDS),$(if $(SEED),1,500)) known=1 $(SIM)
 
 # The product is compiled once more: with its invariants, with libc's plain
 # function names, and with its variables where os/context.c can switch them.

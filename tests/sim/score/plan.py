@@ -1,0 +1,99 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""The runs of the score: kinds of array, sets of stories and sizes of cluster."""
+import random
+import re
+from typing import Iterator, NamedTuple
+
+ROWS = {
+    "answered": "",
+    "answered-fc": "initiator=fc",
+    "silent": "aborts=silent",
+    "silent-fc": "aborts=silent initiator=fc",
+    "scst": "aborts=silent pr_order=exclusive abort_ms=15000",
+    "lio": "preempt=partial",
+    "nvme": "transport=nvme",
+    "slow-keys": "pr_ms=300 pr_in_ms=20 pr_order=serial",
+    "unproven": "proven=no",
+}
+SETS = {
+    "single": "one event in a healthy cluster",
+    "degraded": "an event during an unrepaired fault",
+    "drawn": "drawn disasters",
+}
+SIZES = (3, 8, 32)
+
+SINGLE = [
+    # all paths of one host
+    "unplug:1+35", "cut:1+35", "drop:1+35", "unplug:1+3", "cut:1+3", "stall:1+3", "hang:1+5",
+    # one cable
+    "unplug:1/0+20", "cut:1/0+20", "stall:1/0+5",
+    # one switch or controller
+    "unplug/0+20", "cut/0+20", "drop/0+20", "lose/0+20",
+    # the whole array
+    "drop+1", "unplug+20", "restart+20", "transition+8", "stall+10", "hang+10", "slow+10",
+    # one host
+    "kill-plugin:1", "kill-proxy:1", "reboot:1+20", "death:1+20", "vanish:1+20", "isolate:1+20",
+    # its administrator
+    "drill:1", "redirect:1+10", "migrate:1",
+]
+SINGLE_ON_32 = ["unplug:1-16+5", "restart+20"]
+
+# The fault, when the event strikes, and the events.  Waits count from the event.
+# PEER is the host that host 1 prefers.
+DEGRADED = [
+    ("unplug:1+65", 25, [
+        "kill-plugin:1", "stop-plugin:1", "kill-proxy:PEER", "stop-proxy:PEER", "death:PEER+20",
+        "death:1+20", "isolate:1+5", "isolate:PEER+40", "isolate+5", "unplug:PEER/0+20",
+        "unplug/0+20", "drop/0+20", "transition+8", "migrate:1"]),
+    ("drop:1/0+60", 25, ["kill-plugin:1", "reboot:1+10", "unplug:1+20", "restart+15"]),
+    ("drop/0+60", 25, ["kill-plugin:1", "unplug:1+20", "death:1+20", "restart+15"]),
+    ("lose/0+260", 200, ["drop/1+8"]),
+    ("cut:2+20", 0.6, ["kill-plugin:3"]),
+    ("forget", 25, ["unplug:1+10"]),
+    ("busy:2,3+50", 1, ["cut:1/1+50"]),
+    ("bad-disk:1+50", 2, ["drop+8"]),
+    ("isolate:2,3+50", 5, ["start-vm:1"]),
+]
+
+# How many runs a row has.  A host costs more CPU time in a large cluster.
+RUNS = {
+    ("single", 3): 60, ("single", 8): 10, ("single", 32): 2,
+    ("degraded", 3): 56, ("degraded", 8): 4,
+    ("drawn", 3): 50, ("drawn", 8): 4,
+}
+
+
+class Run(NamedTuple):
+    row: str
+    set: str
+    hosts: int
+    seed: int
+    story: str  # empty: the seed draws it
+    since: float
+
+    def arguments(self) -> list[str]:
+        story = self.story.replace("PEER", str(1 + self.hosts // 2))
+        return [f"seed={self.seed}", f"hosts={self.hosts}", "think_ms=500", *ROWS[self.row].split(),
+                *([f"since_ms={self.since * 1000:.0f}"] if self.since else []), "keep_going=1",
+                *([f"story={story}"] if story else ["defaults=1", "report=1"])]
+
+
+def stories_of(name: str, hosts: int) -> list[tuple[str, float]]:
+    if name == "single":
+        return [(story, 0) for story in (SINGLE_ON_32 if hosts == 32 else SINGLE)]
+    if name == "degraded":
+        return [(fault + " " + re.sub(r"(?=\+)|$", f"@{at}", event, count=1), at)
+                for fault, at, events in DEGRADED for event in events]
+    return [("", 0)]
+
+
+def all_runs(seed: int, scale: int) -> Iterator[Run]:
+    """Each row plays the same stories.  A larger scale only adds runs."""
+    for (name, hosts), count in RUNS.items():
+        dice = random.Random(f"{seed} {name} {hosts}")
+        stories = stories_of(name, hosts)
+        dice.shuffle(stories)
+        for i in range(count * scale):
+            run_seed = dice.randrange(10**7)
+            for row in ROWS:
+                yield Run(row, name, hosts, run_seed, *stories[i % len(stories)])
