@@ -1,0 +1,33 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
+# Simulated starts of VMs beside dead and silent hosts.
+
+# shellcheck source=tests/lib/sim.sh
+. "$(dirname "$0")/../lib/sim.sh"
+
+check "a VM's start does not stall a host that has lost only its network" \
+    holds "$UNNOTICED" seeds=3 "${COSTLY[@]}" story='isolate:1+15 start-vm:2@3'
+check "gone fences a dead host that has booted without paths" \
+    holds '!stale && others < 0.2' seeds=4 story='cut:3+25 death:3@0.1+1.1'
+check "a dead host's heartbeat that a paused proxy reads late is no evidence" \
+    holds 'fences == 1 && wait < 0.2' seeds=4 bulk=no story='pause-proxy:2,3+2.7 vanish:1@2+15'
+check "a paused proxy's old fence does not cover a later death" \
+    holds '!stale && fences == 2' seeds=3 bulk=no \
+    story='isolate:2@1+9 start-vm:3@4 pause-proxy:1@7.3+19 cut:2@23.5+25 vanish:2@24+30'
+check "settled waits for a write that has just begun" \
+    holds '!stale' seeds=20 think_ms=2000 bulk=no story='hang:1+2 kill-vm:1'
+
+site=(seeds=3 connections=1 noop_s=2 polling_s=1 selector=round-robin)
+check "gone repeats a fence that meets a port in transition" \
+    holds 'fences == 1 && resets == 0' "${site[@]}" think_ms=500 story='death:2+12 transition@2+3'
+check "gone knows of a plugin's unfinished abort" \
+    holds '!stale && resets <= 1' "${site[@]}" think_ms=20 bulk=no abort_ms=400000 \
+    story='redirect:3+2 cut:1@1.3+20 death:1@1.5+20 drain:2+4'
+check "gone waits for a dead host's write that the network has delayed" \
+    holds '!stale && others < 0.2' "${site[@]}" seeds=6 bulk=no story='unplug:1+12 crawl:1@2+8 vanish:1@2.4+20'
+
+site=(seeds=5 bulk=no 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+50')
+check "a peer has a dead client's write fenced" holds '!stale && others < 0.2' "${site[@]}"
+check "which would otherwise land" finds data without=left-behind "${site[@]}"
+tap_end

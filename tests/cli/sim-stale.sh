@@ -1,0 +1,33 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
+# Simulated stories in which the array keeps an old write.
+
+# shellcheck source=tests/lib/sim.sh
+. "$(dirname "$0")/../lib/sim.sh"
+
+check "a refused fence of a path is repeated" \
+    holds 'own_fences >= 1 && excess < 3' seeds=3 "${COSTLY[@]}" path_fence=yes story='cut:1/0+45 busy+20'
+check "a failed NVMe abort is no fence" \
+    holds '!stale && fences >= 1' seeds=3 transport=nvme preempt=fails spdk=yes story=cut:1+25
+
+site=(seeds=2 "${HASTY[@]}" think_ms=20)
+check "keys that are lost while a plugin is down leave no stale write" \
+    holds '!stale && wait < 14' "${site[@]}" story='cut:1/1+20 unplug:1/0+6 kill-plugin:1@0.3+12 forget@1'
+check "nor does a peer that stops during a slow abort" \
+    holds '!stale' "${site[@]}" seeds=6 plugins=2 abort_ms=25000 \
+    story='cut:1/1+25 cut:1/0+5 pause-proxy:2@2+20'
+check "nor does an NVMe abort whose failure is never reported" \
+    holds '!stale' "${site[@]}" transport=nvme preempt=fails abort_ms=40000 bulk=no \
+    story='cut:1/1+40 cut:1/0+6 isolate:1@1.5+30'
+
+site=("${HASTY[@]}" think_ms=500 abort_ms=15000)
+check "a write that conflicts after a peer's fence has failed counts as unfinished" \
+    holds 'wait < 12' "${site[@]}" seeds=10 hosts=2 connections=1 failback_s=2 pr_order=serial \
+    preempt=partial story='redirect:2+15 cut:1/1@1.5+8'
+check "a host does not resume during a slow abort that it has not asked for" \
+    holds 'wait < 12' "${site[@]}" seeds=12 bulk=no path_fence=yes story='unplug:1+2 cut:2/1@1.5+8.4'
+check "a rebooted host learns that its peer is still fencing its old key" \
+    holds '!stale' "${site[@]}" seeds=3 hosts=2 think_ms=20 bulk=no connections=1 \
+    story='redirect:1+20 cut:2/1@1+30 cut:2/0@1+7 reboot:1@1.3+9'
+tap_end
