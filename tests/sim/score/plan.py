@@ -47,13 +47,15 @@ DEGRADED = [
         "unplug/0+20", "drop/0+20", "transition+8", "migrate:1"]),
     ("drop:1/0+60", 25, ["kill-plugin:1", "reboot:1+10", "unplug:1+20", "restart+15"]),
     ("drop/0+60", 25, ["kill-plugin:1", "unplug:1+20", "death:1+20", "restart+15"]),
-    ("lose/0+260", 200, ["drop/1+8"]),
+    ("drop/0+15 lose/0@10+80", 30, ["drop/1+8"]),
     ("cut:2+20", 0.6, ["kill-plugin:3"]),
     ("forget", 25, ["unplug:1+10"]),
     ("busy:2,3+50", 1, ["cut:1/1+50"]),
     ("bad-disk:1+50", 2, ["drop+8"]),
     ("isolate:2,3+50", 5, ["start-vm:1"]),
 ]
+
+DRAWN = ["disaster"] * 4 + ["day"] * 3 + ["hard", "lasting", "recurring"]
 
 # How many runs a row has.  A host costs more CPU time in a large cluster.
 RUNS = {
@@ -68,14 +70,15 @@ class Run(NamedTuple):
     set: str
     hosts: int
     seed: int
-    story: str  # empty: the seed draws it
+    story: str  # or the kind that the seed draws
     since: float
 
     def arguments(self) -> list[str]:
         story = self.story.replace("PEER", str(1 + self.hosts // 2))
         return [f"seed={self.seed}", f"hosts={self.hosts}", "think_ms=500", *ROWS[self.row].split(),
                 *([f"since_ms={self.since * 1000:.0f}"] if self.since else []), "keep_going=1",
-                *([f"story={story}"] if story else ["defaults=1", "report=1"])]
+                *([f"stories={story}", "defaults=1", "report=1"] if self.set == "drawn"
+                  else [f"story={story}"])]
 
 
 def stories_of(name: str, hosts: int) -> list[tuple[str, float]]:
@@ -84,7 +87,7 @@ def stories_of(name: str, hosts: int) -> list[tuple[str, float]]:
     if name == "degraded":
         return [(fault + " " + re.sub(r"(?=\+)|$", f"@{at}", event, count=1), at)
                 for fault, at, events in DEGRADED for event in events]
-    return [("", 0)]
+    return [(kind, 0) for kind in DRAWN]
 
 
 def all_runs(seed: int, scale: int) -> Iterator[Run]:

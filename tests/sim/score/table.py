@@ -102,7 +102,7 @@ def print_table(results: Results, base: Results) -> None:
 def print_stories(results: Results) -> None:
     worst: dict[str, dict[str, str]] = {}
     for run, report in sorted(results.items(), key=lambda item: -excess(item[1])):
-        if run.story and excess(report) > NOTICEABLE_S:
+        if run.set != "drawn" and excess(report) > NOTICEABLE_S:
             ours, plain = worst_pair(report)
             worst.setdefault(run.story, {}).setdefault(run.row, f"{run.row} {ours:.0f}/{plain:.0f}")
     if worst:
