@@ -72,6 +72,7 @@ struct lun_options {
     size_t nmembers;
     bool readonly;
     bool path_fence; /* block: lun/block/path_fence.h is wanted */
+    bool reconnect;  /* block: lun/block/dropped/reconnect.h is wanted */
     bool spoiled;    /* block: as in lun_status, but of a predecessor */
     bool heir;       /* iscsi: it fences for all processes of an unclean boot */
     const char *expected_id; /* or NULL; another identity: never usable */
@@ -208,6 +209,8 @@ struct lun_status {
                           and REGISTERs given up; and one as long as
                           a killed process of our name may have any */
     unsigned orphan_reads;
+    /* block: a fence or reset may have dropped commands, which will be ended soon */
+    bool reconnecting;
     uint32_t max_trim, max_zero; /* bytes that one request should have */
     /* Until then a large trim or zero of this host was in the device, and may
      * have delayed other commands.  For one in flight it is LUN_BULK_PATIENCE_MS

@@ -83,6 +83,7 @@ struct config_lun {
     unsigned slow_factor;  /* 0: never slow */
     bool redirect_when_slow;
     bool path_fence;
+    bool reconnect;
 };
 
 /* Of detour-health, which runs on a host if it has this section. */

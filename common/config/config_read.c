@@ -101,6 +101,7 @@ static const struct config_key lun_keys[] = {
      .choices = &drivers},
     LUN_KEY(ublk_deep, config_value_bool),
     LUN_KEY(path_fence, config_value_bool),
+    LUN_KEY(reconnect, config_value_bool),
     LUN_KEY(readonly, config_value_bool),
     LUN_KEY(chap_user, config_value_word),
     LUN_KEY(chap_secret_file, config_value_path),
@@ -149,6 +150,7 @@ static const struct config_lun lun_defaults = {
     .requests_per_connection = TIMERS_REQUESTS_PER_CONNECTION,
     .switch_limit = TIMERS_SWITCH_LIMIT,
     .slow_factor = TIMERS_SLOW_FACTOR,
+    .reconnect = true,
 };
 
 bool

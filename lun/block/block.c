@@ -109,6 +109,7 @@ block_changed(struct block *b)
 {
     if (!block_enter(b))
         return;
+    reconnect_note_key(b);
     lun_changed(b->lun);
     block_leave(b);
 }
@@ -590,6 +591,7 @@ block_get_status(void *opaque, struct lun_status *st)
     st->max_trim = st->max_zero = LUN_BULK_MAX;
     st->attention_ms = b->attention_ms;
     st->bulk_ms = block_bulk_ms(b);
+    st->reconnecting = b->reconnect.active;
     st->inflight = b->inflight;
     st->orphans = b->orphans + b->preceded;
     key_owner_status(b->key, st);
@@ -621,6 +623,7 @@ block_orphan_end(struct block *b, struct block_request *r)
     bool stop;
 
     lun_tally_end(&r->io);
+    cohort_leave(&b->reconnect.requests, r->cohort);
     pthread_mutex_lock(&b->lock);
     if (b->lun)
         lun_unreaped(b->lun, &r->io);

@@ -6,7 +6,8 @@
  * all are detached and hold a reference on struct block, which lun_destroy
  * leaves to them when they do not end in time:
  *   keeper   opens the device, looks at its size each second (block.c)
- *   watcher  hears of paths, keeps what is known of them (block_watch.c)
+ *   watcher  hears of paths, keeps what is known of them (block_watch.c), and
+ *            ends their dropped commands (dropped/)
  *   reaper   takes abandoned requests out of rings (block_reaper.c)
  *   workers  carry out what io_uring could only do in a kernel thread
  *            (block_worker.c)
@@ -37,6 +38,7 @@
 #include "lun/backend.h"
 #include "lun/block/cap.h"
 #include "lun/block/doubt.h"
+#include "lun/block/dropped/reconnect.h"
 #include "lun/block/job.h"
 #include "lun/block/key/owner.h"
 #include "lun/block/path_fence.h"
@@ -85,6 +87,7 @@ struct block {
 
     atomic_uint refs;
     atomic_uint inflight;
+    struct reconnect_shared reconnect;
     _Atomic uint64_t attention_ms;    /* as in lun_status */
     _Atomic uint64_t path_removed_ms; /* clock_real_ms */
     _Atomic uint64_t bulk_ms;         /* what this process has announced */
@@ -162,6 +165,7 @@ struct block_request {
     bool has_copy;          /* a failed path that is not fenced may hold it */
     struct device *device;  /* while with a worker */
     unsigned shares;        /* of the cap, while it is in the kernel */
+    unsigned cohort;        /* its ticket, while it is in flight */
     enum block_where where; /* guarded by q->lock */
     atomic_bool abandoned;  /* written under q->lock */
 };
@@ -442,6 +446,9 @@ bool block_good_disks(struct block *b, const struct device *d,
                       struct block_slaves *good);
 
 /* ---- block_same.c ------------------------------------------------ */
+
+/* block_all_disks - those below the device, or the one that it is.  No lock. */
+struct block_slaves block_all_disks(struct block *b);
 
 /* block_same_init - errors: -ENOMEM.  After block_same_fini, which also follows
  * a failed init, no question in flight touches b. */

@@ -318,6 +318,7 @@ done_locked(struct block_request *r, int error)
     q->done_end = &r->io.next;
     count_locked(q, &r->io, false);
     q->b->inflight--;
+    cohort_leave(&q->b->reconnect.requests, r->cohort);
     lun_tally_end(&r->io);
     return conflict_of(r, error);
 }
@@ -601,6 +602,7 @@ block_submit(void *opaque, struct lun_io *io)
     r->sent_ms = lun_op_writes(io->op) && !q->b->drains ? clock_real_ms() : 0;
     lun_tally_begin(io);
     q->b->inflight++;
+    r->cohort = cohort_join(&q->b->reconnect.requests);
     pthread_mutex_lock(&q->lock);
     count_locked(q, io, true);
     err = io->error ? io->error : start_locked(q, r);
@@ -746,6 +748,7 @@ unsent_locked(struct block_queue *q, struct lun_io *list)
 
         count_locked(q, io, false);
         q->b->inflight--;
+        cohort_leave(&q->b->reconnect.requests, r->cohort);
         lun_tally_end(io);
         device_put(r->device);
         r->device = NULL;

@@ -75,6 +75,8 @@ block_note_fence(void *opaque, enum lun_fence_news news)
 {
     struct block *b = opaque;
 
+    if (news == LUN_FENCE_CONFIRMED)
+        reconnect_note_fence(b);
     if (news == LUN_FENCE_CONFIRMED && owes(b, KEY_OWES_BOOT))
         boot_mark_clear_old(b->statedir, b->name, NULL);
     key_owner_tell(b->key,

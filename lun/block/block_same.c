@@ -40,29 +40,17 @@ find_disks(const struct device *d, struct block_slaves *disks)
     disks->n = 1;
 }
 
-struct search {
-    const char *address;
-    bool found;
-};
-
-static void
-compare(const char *entry, void *opaque)
+struct block_slaves
+block_all_disks(struct block *b)
 {
-    struct search *s = opaque;
-    size_t n = strlen(s->address);
+    struct block_slaves disks = {.n = 0};
+    struct device *d =
+        LOCKED(&b->lock, b->device ? device_get(b->device) : NULL);
 
-    s->found |= strncmp(entry, s->address, n) == 0 &&
-                (s->address[n - 1] == ':' || entry[n] == '\0');
-}
-
-static bool
-has_address(const char *disk, const char *address)
-{
-    struct search s = {address, !*address};
-
-    if (*address)
-        sysfs_each(disk, "device/scsi_device", compare, &s);
-    return s.found;
+    if (d)
+        find_disks(d, &disks);
+    device_put(d);
+    return disks;
 }
 
 static void
@@ -94,7 +82,7 @@ raise_locked(struct block *b, const struct block_slaves *disks,
 {
     learn_name_locked(b, disks);
     for (size_t i = 0; i < disks->n && b->told[0]; i++) {
-        if (!has_address(disks->names[i], address))
+        if (!sysfs_has_address(disks->names[i], address))
             continue;
         if (*address)
             b->attention_ms = clock_ms();
@@ -107,13 +95,8 @@ raise_locked(struct block *b, const struct block_slaves *disks,
 void
 block_same_doubt(struct block *b, const char *address)
 {
-    struct block_slaves disks = {.n = 0};
-    struct device *d =
-        LOCKED(&b->lock, b->device ? device_get(b->device) : NULL);
+    struct block_slaves disks = block_all_disks(b);
 
-    if (d)
-        find_disks(d, &disks);
-    device_put(d);
     SCOPED_LOCK(&b->lock);
     if (b->device)
         raise_locked(b, &disks, address,

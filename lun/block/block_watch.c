@@ -48,6 +48,8 @@ struct block_watch {
     uint64_t look_ms;       /* when to look next; so below */
     uint64_t map_ms;
     uint64_t show_ms;
+    uint64_t reconnect_ms;
+    struct reconnect *reconnect;
 
     bool have_map; /* map was read, and not too long ago */
     uint64_t read_ms;
@@ -113,6 +115,8 @@ hear(struct block *b, struct block_watch *w)
         }
         if (ev.kind == UEVENT_VOLUME)
             block_same_doubt(b, ev.name);
+        if (ev.kind == UEVENT_VOLUME && !ev.keeps_commands)
+            reconnect_note_reset(w->reconnect, ev.name);
         /* A doubted disk may be in use again, also in a map below ours. */
         if (ev.kind == UEVENT_PATH_REINSTATED || ev.kind == UEVENT_DEVICE)
             look |= LOCKED(&b->lock, b->doubts.n > 0);
@@ -495,7 +499,8 @@ wait_for_news(struct block *b, struct block_watch *w, bool *news)
         {.fd = multipathd_fd(&w->daemon),
          .events = multipathd_events(&w->daemon)},
     };
-    uint64_t now_ms = clock_ms(), until_ms = w->look_ms, n;
+    uint64_t now_ms = clock_ms(), n;
+    uint64_t until_ms = MIN(w->look_ms, w->reconnect_ms);
 
     if (p[2].fd >= 0 && w->daemon.deadline_ms < until_ms)
         until_ms = w->daemon.deadline_ms;
@@ -524,6 +529,7 @@ watch(void *opaque)
                  "four times a second",
                  b->name, strerror(errno));
     do {
+        w->reconnect_ms = reconnect_tend(w->reconnect);
         if (due)
             look(b, w, news);
         due = wait_for_news(b, w, &news);
@@ -532,6 +538,7 @@ watch(void *opaque)
     map_job_finish(&w->reading, &(struct map_job){0});
     multipathd_fini(&w->daemon);
     uevents_close(w->events);
+    reconnect_destroy(w->reconnect);
     free(w);
     block_thread_end(b);
     return NULL;
@@ -548,7 +555,10 @@ block_watch_start(struct block *b)
         err = -errno;
     else {
         multipathd_init(&b->watch->daemon, b->opt->multipathd);
-        err = block_thread(b, watch);
+        b->watch->reconnect = reconnect_create(b);
+        err = b->watch->reconnect ? block_thread(b, watch) : -ENOMEM;
+        if (err)
+            reconnect_destroy(b->watch->reconnect);
     }
     if (err)
         free(b->watch);

@@ -11,6 +11,7 @@
 #include "common/helper/helper.h"
 #include "common/rules.h"
 #include "common/scoped.h"
+#include "lun/disk/connection.h"
 #include "lun/disk/identity.h"
 #include "lun/disk/pr_block.h"
 #include "lun/disk/rescan.h"
@@ -89,6 +90,15 @@ rescan(dev_t dev, char *why)
     return err ? err : rescan_disk(name, why, DISK_WHY_MAX);
 }
 
+static int
+reconnect(dev_t dev, unsigned port)
+{
+    char name[SYSFS_NAME_MAX];
+    int err = sysfs_name(dev, name);
+
+    return err ? err : connection_close(name, port);
+}
+
 int
 disk_run(const struct disk *to, const struct helper_request *r, void *data)
 {
@@ -103,6 +113,8 @@ disk_run(const struct disk *to, const struct helper_request *r, void *data)
         return dm_fail_path(to->dev, r->args[0]);
     case DISK_RESCAN:
         return rescan(to->dev, data);
+    case DISK_RECONNECT:
+        return reconnect(to->dev, (unsigned)r->args[0]);
     case DISK_INQUIRE:
         return sg_inquire(fd, data);
     case DISK_IDENTIFY:

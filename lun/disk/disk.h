@@ -17,6 +17,7 @@ enum disk_command {
     DISK_FAIL_PATH,        /* dm_fail_path */
     DISK_DISABLE_QUEUEING, /* see disk_disable_queueing */
     DISK_RESCAN,           /* rescan_disk */
+    DISK_RECONNECT,        /* connection_close */
 
     DISK_INQUIRE,   /* sg_inquire */
     DISK_IDENTIFY,  /* identity_of_disk */

@@ -105,6 +105,50 @@ sysfs_dev(const char *name)
     return sscanf(text, "%u:%u", &ma, &mi) == 2 ? makedev(ma, mi) : 0;
 }
 
+struct search {
+    const char *address;
+    bool found;
+};
+
+static void
+compare(const char *entry, void *opaque)
+{
+    struct search *s = opaque;
+    size_t n = strlen(s->address);
+
+    s->found |= strncmp(entry, s->address, n) == 0 &&
+                (s->address[n - 1] == ':' || entry[n] == '\0');
+}
+
+bool
+sysfs_has_address(const char *disk, const char *address)
+{
+    struct search s = {address, !*address};
+
+    if (*address)
+        sysfs_each(disk, "device/scsi_device", compare, &s);
+    return s.found;
+}
+
+struct sysfs_load
+sysfs_load(const char *disk)
+{
+    enum {
+        IN_FLIGHT = 8,
+        TIME_IN_QUEUE = 10,
+        FIELDS
+    };
+    uint64_t commands = sysfs_read_number(disk, "device/device_busy");
+    uint64_t fields[FIELDS];
+    char text[512], *rest = text;
+
+    sysfs_read(disk, "stat", text, sizeof text);
+    for (int i = 0; i < FIELDS; i++)
+        fields[i] = strtoull(rest, &rest, 10);
+    return (struct sysfs_load){commands, fields[IN_FLIGHT],
+                               fields[TIME_IN_QUEUE]};
+}
+
 static void
 note_multipath(const char *holder, void *dev)
 {

@@ -51,6 +51,22 @@ sysfs_is_multipath(const char *name)
 /* sysfs_dev - the number of a block device; 0: there is no such device. */
 dev_t sysfs_dev(const char *name);
 
+/* sysfs_has_address - is the SCSI disk at this address ("3:0:0:1"), or at this
+ * target ("3:0:0:")?  Any disk has the address "". */
+bool sysfs_has_address(const char *disk, const char *address);
+
+struct sysfs_load {
+    uint64_t commands; /* in flight, passthrough commands included */
+    uint64_t requests; /* in flight or queued, without those */
+    uint64_t spent_ms; /* the sum of the times of all completed requests */
+};
+
+/* sysfs_load - the counters of a SCSI disk, for all processes; 0 if unknown.
+ *
+ * source:  Documentation/block/stat.rst; scsi_device_busy()
+ */
+struct sysfs_load sysfs_load(const char *disk);
+
 /* sysfs_multipath_of - the number of the map that has disk as a path, or 0. */
 dev_t sysfs_multipath_of(const char *disk);
 

@@ -61,6 +61,7 @@ uevent_read(struct uevent *ev,
     ev->kind =
         kind_of(subsystem, action ? action : "", attention ? attention : "");
     strcpy(ev->name, name + 1);
+    ev->keeps_commands = attention && !strstr(attention, "RESET");
     if (ev->kind == UEVENT_VOLUME && strstr(attention, "LUNS") &&
         strrchr(ev->name, ':'))
         strrchr(ev->name, ':')[1] = '\0';

@@ -26,6 +26,7 @@ struct uevent {
                                   address, "3:0:0:1"; "3:0:0:": all of a target
                                 */
     char path[32];             /* of a dm event: "8:16"; else "" */
+    bool keeps_commands;       /* of UEVENT_VOLUME: it is no reset */
 };
 
 /* uevent_read - an event from its properties; pure.

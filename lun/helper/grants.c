@@ -73,6 +73,8 @@ add_lun(const struct config_lun *l)
         add(GRANT_WRITE, l->device, NULL);
     if (l->fence == CONFIG_FENCE_PR)
         add(GRANT_FENCE, l->device, NULL);
+    if (l->reconnect)
+        add(GRANT_CLOSE, l->device, NULL);
 }
 
 static void

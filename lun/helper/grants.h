@@ -17,6 +17,7 @@ enum grant_kind {
     GRANT_READ,  /* read a LUN, and query and manage its paths */
     GRANT_WRITE, /* write to it */
     GRANT_FENCE, /* change its reservation, and reset it */
+    GRANT_CLOSE, /* close the iSCSI connections of its paths */
     GRANT_GROUP, /* give sockets to a group, whose number is the name */
     GRANT_OPEN,  /* see grants_note_open */
 };

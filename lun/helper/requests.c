@@ -63,13 +63,20 @@ open_lun(const struct helper_request *r, struct answer *a)
     return err;
 }
 
+static enum grant_kind
+grant_for(uint32_t command)
+{
+    if (command == DISK_RECONNECT)
+        return GRANT_CLOSE;
+    return command >= DISK_FIRST_FENCING ? GRANT_FENCE : GRANT_READ;
+}
+
 /* An open device keeps its number, even if its path has been renamed.  Anybody
  * can get a descriptor with O_PATH, and that holds nothing. */
 static bool
 find_lun(const struct helper_request *r, int fd, struct stat *lun)
 {
-    const char *path = grants_find(
-        r->command >= DISK_FIRST_FENCING ? GRANT_FENCE : GRANT_READ, r->name);
+    const char *path = grants_find(grant_for(r->command), r->name);
 
     if (!path)
         return false;

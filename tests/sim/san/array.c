@@ -376,6 +376,7 @@ task_put(struct task *t)
 {
     if (--t->refs > 0)
         return;
+    counters_add(t);
     if (t->command.lun == DETOUR)
         TAILQ_REMOVE(&tasks, t, entry);
     free(t);

@@ -74,6 +74,13 @@ array_is_standby(const struct path *p)
  * for them.  false: the array has given up. */
 bool array_abort(const struct task *by, const bool *nexuses);
 
+/* ---- reconnect.c ---- */
+
+/* counters_add - the task has completed.
+ * counters_read - the disk's attribute of that name, or NULL. */
+void counters_add(const struct task *t);
+const char *counters_read(const struct path *p, const char *name);
+
 /* ---- keys.c ---- */
 
 #define NEXUSES (1 + HOSTS_MAX * PATHS_MAX)

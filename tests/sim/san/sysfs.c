@@ -56,7 +56,7 @@ of_disk(const struct path *p, const char *name)
               : array_is_optimized(p) ? "active/optimized"
               : array_is_standby(p)   ? "standby"
                                       : "active/non-optimized");
-    return NULL;
+    return counters_read(p, name);
 }
 
 static const char *

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Decides whether an iSCSI disk holds a command that the array has dropped.  Pure.
+ *
+ * Linux shows only how many commands a disk has, and closing its connection pauses
+ * every LUN of the session.  So all of these must hold:
+ *
+ * 1. The array has aborted this host's commands, by a fence or a reset.
+ * 2. The disk has not been idle since, and has kept its connection.
+ * 3. It has answered a newer command, so neither the path nor the array hangs.
+ * 4. Well after that answer, a command is still left:
+ *    - a request of this process that is older than the abort, or
+ *    - a request of any process, on a disk that completes too little to explain it, or
+ *    - a passthrough command, such as multipathd's test or a REGISTER.
+ */
+#ifndef DETOUR_LUN_DROPPED_EVIDENCE_H
+#define DETOUR_LUN_DROPPED_EVIDENCE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lun/disk/sysfs.h"
+
+/* t = 0      the abort is noticed; the disk is sampled from now on
+ * t = 0.1 s  it has not been idle, and is asked; a slow answer delays the rest
+ * t = 0.85   a request counts as dropped
+ * t = 4.1    a passthrough command does; reservation commands can be slow
+ * t = 20.1   either does after DROPPED_UNLIKELY, which is still before Linux's timeout
+ * t = 90     Linux has timed it out */
+#define DROPPED_SAMPLE_MS      50ULL
+#define DROPPED_REQUEST_MS     750
+#define DROPPED_PASSTHROUGH_MS 4000
+#define DROPPED_UNLIKELY_MS    20000
+#define DROPPED_LIMIT_MS       90000
+
+/* Why a disk is watched, in rising order. */
+enum dropped_cause {
+    DROPPED_NO_CAUSE,
+    DROPPED_UNKNOWN,  /* the disk's answer may reveal a fence or a reset */
+    DROPPED_UNLIKELY, /* the array answers aborts, or has only greeted a login */
+    DROPPED_ABORT,
+};
+
+/* What to do about a disk, in rising order of urgency. */
+enum dropped_action {
+    DROPPED_WAIT,
+    DROPPED_ASK, /* send a command, in place of any earlier one */
+    DROPPED_CLOSE_FOR_PASSTHROUGH,
+    DROPPED_CLOSE_BUSY, /* the old request may be on another disk */
+    DROPPED_CLOSE_STUCK,
+};
+
+struct dropped_sample {
+    unsigned port; /* connection_port */
+    struct sysfs_load load;
+    bool given_up;     /* by multipath */
+    bool old_requests; /* of this process, on any disk */
+};
+
+/* All zero at first. */
+struct dropped_disk {
+    unsigned port;
+    uint64_t login_ms; /* when that port was first seen */
+
+    enum dropped_cause cause; /* the rest is valid only with a cause */
+    uint64_t cause_ms;
+    uint64_t asked_ms, answered_ms; /* 0: not yet */
+    uint64_t passthrough_ms;      /* when it last had one; 0: all have ended */
+    bool has_request;             /* at each sample */
+    bool stuck;                   /* during the last whole window */
+    uint64_t window_ms, spent_ms; /* its start, and load.spent_ms then */
+};
+
+/* dropped_follow - the disk's connection has this port now; 0: it has none. */
+void dropped_follow(struct dropped_disk *d, unsigned port, uint64_t now_ms);
+
+/* dropped_cause_of_reset - what the unit attention "reset" means on this disk.
+ * Many arrays report it after each login, which a path that multipath has given up
+ * shows only at its next test. */
+enum dropped_cause dropped_cause_of_reset(const struct dropped_disk *d,
+                                          bool given_up, uint64_t now_ms);
+
+/* dropped_suspect - watch the disk from now on, unless it has no connection or is
+ * watched for a stronger cause.  Earlier questions no longer count then. */
+void dropped_suspect(struct dropped_disk *d, enum dropped_cause cause,
+                     uint64_t now_ms);
+
+/* dropped_answered - the array has answered the last DROPPED_ASK.
+ * answers_aborts: detourctl prove has seen it do that. */
+void dropped_answered(struct dropped_disk *d, bool answers_aborts,
+                      uint64_t now_ms);
+
+/* dropped_step - call it every DROPPED_SAMPLE_MS while d has a cause. */
+enum dropped_action dropped_step(struct dropped_disk *d,
+                                 const struct dropped_sample *s,
+                                 uint64_t now_ms);
+
+/* dropped_is_likely - will a request that hangs on this disk be ended soon? */
+bool dropped_is_likely(const struct dropped_disk *d, uint64_t now_ms);
+
+#endif
