@@ -19,10 +19,10 @@ check "nor does one that becomes ready after the refusal" \
 check "an array without APTPL and aborts can fence" \
     holds 'resets == 1 && wait < 1.5 && others < 0.2' preempt=refused aptpl=refused bulk=no story=cut:1+5
 check "the commands that a reset drops cause no chain of failovers" \
-    holds 'failovers <= 2 && resets - linux_resets <= 2' seeds=2 hosts=6 think_ms=500 io_us=60000 \
-    aborts=silent no_task=no preempt=refused bulk=no story=drop:2+3
+    holds 'failovers <= 2 && resets <= 2 && !linux_resets' seeds=2 hosts=6 think_ms=500 io_us=60000 \
+    aborts=silent preempt=refused bulk=no story=drop:2+3
 check "nor does a failback fence its peer for them" \
-    holds 'resets - linux_resets <= 2' seeds=2 hosts=4 think_ms=500 bulk=no aborts=silent no_task=no preempt=partial \
+    holds 'resets <= 2 && !linux_resets' seeds=2 hosts=4 think_ms=500 bulk=no aborts=silent preempt=partial \
     story='unplug:1+2 cut:2@7+3'
 check "a restarted plugin returns to its peer without a fence" \
     holds "$alone && fences == 0 && wait < 1" seeds=4 "${HASTY[@]}" bulk=no \

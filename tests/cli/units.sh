@@ -148,17 +148,19 @@ verify() {
     sed -i -E 's,^(ExecStart|ExecReload)=/usr/sbin/.*,\1=true,' "$units"/*.service # not here yet
     systemd-analyze --man=no verify "$units"/detour-* 2>&1 | grep detour
 }
+# Closing an iSCSI connection needs CAP_NET_ADMIN, which costs 0.2.
 exposed() {
-    local unit
+    local unit most
     for unit in "$units"/detour-*.service debian/*notify.service; do
-        systemd-analyze security --offline=yes --threshold=31 "$unit" >/dev/null 2>&1 ||
+        [[ $unit =~ detour-(proxy|plugin@|vhost@)\.service ]] && most=33 || most=31
+        systemd-analyze security --offline=yes "--threshold=$most" "$unit" >/dev/null 2>&1 ||
             echo "${unit##*/}"
     done
 }
 if command -v systemd-analyze >/dev/null; then
     is "systemd finds no mistake in them" "$(verify)" ""
     systemd-analyze --help | grep -q -- --offline &&
-        is "none is more exposed than 3.1 of 10" "$(exposed)" ""
+        is "none is more exposed than 3.1 of 10, or 3.3 with a helper" "$(exposed)" ""
 fi
 
 tap_end

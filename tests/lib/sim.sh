@@ -17,7 +17,7 @@ SIM=${SIM_PROGRAM:-${BUILD:-build}/sim/sim}
 
 # shellcheck disable=SC2034 # for the stories
 {
-    COSTLY=(aborts=silent no_task=no pr_ms=100 pr_order=serial)
+    COSTLY=(aborts=silent pr_ms=100 pr_order=serial)
     # Linux gives a silent path up after 4 s, and uses every path.
     HASTY=(noop_s=2 fast_io_fail_s=2 polling_s=1 selector=round-robin)
     UNNOTICED='failovers + pr_out + resets == 0 && excess < 1'

@@ -167,6 +167,7 @@ report(const struct result *r)
     printf(" excess=%.2f", excess(r));
     printf(" failovers=%u fences=%u own_fences=%u new_keys=%u resets=%u",
            r->failovers, r->fences, r->own_fences, r->new_keys, r->resets);
+    printf(" reconnects=%u", r->reconnects);
     printf(" linux_resets=%u stale=%d control_stale=%d", r->linux_resets,
            r->stale[DETOUR], r->stale[CONTROL]);
     printf(" pr_out=%u pr_in=%u commands=%u requests=%u seconds=%.0f",

@@ -27,6 +27,7 @@ extern struct result {
     uint64_t longest[LUNS][HOSTS_MAX];
     unsigned failovers, fences, own_fences, new_keys, resets;
     unsigned linux_resets; /* those of them that its error handler sent */
+    unsigned reconnects;   /* connections that detour has closed */
     bool stale[LUNS];      /* an old write could land, whether allowed or not */
     unsigned pr_out, pr_in, commands, requests;
     uint64_t allowances; /* a set */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What a host uses to end its dropped commands: its disks' counters, and the TCP
  * connections of software iSCSI. */
+#include "tests/sim/judge/judge.h"
 #include "tests/sim/san/array.h"
 #include "tests/sim/san/device.h"
 
@@ -57,6 +58,7 @@ REPLACE(int, connection_close, const char *disk, unsigned port)
 
     if (port != __wrap_connection_port(disk) || !blockdev_find(disk, &p))
         return -ESTALE;
+    result->reconnects++;
     p->broken = true;
     wake(p);
     return 0;

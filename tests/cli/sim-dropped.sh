@@ -1,0 +1,39 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
+# A host ends the commands that a fence or a reset has dropped, and closes no
+# connection otherwise.
+
+# shellcheck source=tests/lib/sim.sh
+. "$(dirname "$0")/../lib/sim.sh"
+
+site=(aborts=silent think_ms=500 bulk=no)
+check "a fence starts no chain of resets" \
+    holds 'reconnects >= 1 && resets == 0 && wait < 8 && others < 2' "${site[@]}" \
+    story='stall:1+3 calm@70+1'
+check "a fenced peer without a network resumes within seconds" \
+    holds 'resets == 0 && h[2] < 8' "${site[@]}" story='unplug:1+15 isolate:2@3+10'
+check "so do the hosts that a VM's start has fenced" \
+    holds 'resets == 0 && h[2] < 8 && h[3] < 8' "${site[@]}" hosts=4 \
+    story='isolate:2,3+25 start-vm:1@5'
+check "a reset pauses the other hosts for seconds" \
+    holds 'resets == 1 && failovers == 1 && others < 8' "${site[@]}" preempt=partial story=unplug:1+10
+check "also if their paths are never idle" \
+    holds 'reconnects >= 1 && !linux_resets && others < 8' "${site[@]}" think_ms=5 io_us=60000 plugins=2 \
+    preempt=partial story=unplug:1+10
+check "a host closes its only connection too" \
+    holds 'reconnects >= 1 && resets == 0' "${site[@]}" paths=1 story='stall:1+3 calm@70+1'
+
+busy=(think_ms=5 io_us=60000 bulk=no proven=no)
+check "busy hosts keep their connections if the array answers aborts" \
+    holds 'resets >= 1 && reconnects == 0' "${busy[@]}" preempt=refused story=unplug:1+5
+check "a slow abort on a tested array closes none" \
+    holds 'fences >= 1 && reconnects == 0' think_ms=500 bulk=no abort_ms=15000 story=stall:1+16
+for story in stall+10 slow+10 restart+5 cut/0+15; do
+    check "nor does $story for all hosts" \
+        holds 'reconnects == 0' "${busy[@]}" aborts=silent "story=$story"
+done
+check "nor does a long queue of registrations" \
+    holds 'reconnects == 0' "${site[@]}" hosts=12 pr_ms=500 pr_order=serial story=forget
+
+tap_end
