@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,12 +15,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/file/draft.h"
 #include "common/file/shared.h"
 #include "common/scoped.h"
 
 #define RECORD_PATH "%s/device-%s.json"
 #define RECORD_MAX  4096 /* bytes */
+#define RESTART_MS  5000 /* a new plugin takes a device over sooner */
 
 static json_t *
 to_json(const struct device_record *r)
@@ -43,7 +46,9 @@ device_record_write(const char *rundir, const struct device_record *r,
     json_auto_t *record = to_json(r);
     int e, fd;
 
-    if (!record)
+    if (json_object_update_new(
+            record, json_pack("{si sI}", "server", (int)r->server,
+                              "unserved_ms", (json_int_t)r->unserved_ms)) < 0)
         return -ENOMEM;
     snprintf(path, sizeof path, RECORD_PATH, rundir, r->name);
     e = draft_begin(&d, path, 0644);
@@ -93,7 +98,7 @@ still_exists(const char *sysroot, const struct device_record *r)
     SCOPED_FILE *f = NULL;
 
     snprintf(path, sizeof path, "%s/sys/block/%s", sysroot, r->disk);
-    if (!r->disk[0] || access(path, F_OK) < 0)
+    if (!r->disk[0] || (access(path, F_OK) < 0 && errno == ENOENT))
         return false;
     if (strcmp(r->driver, "nbd") == 0)
         snprintf(path, sizeof path, "%s/sys/block/%s/backend", sysroot,
@@ -101,6 +106,8 @@ still_exists(const char *sysroot, const struct device_record *r)
     else
         snprintf(path, sizeof path, "%s/run/detour/%s", sysroot, r->disk);
     f = shared_fopen(path);
+    if (!f && errno != ENOENT)
+        return true;
     if (f && !fgets(line, sizeof line, f))
         line[0] = '\0';
     line[strcspn(line, "\n")] = '\0';
@@ -119,13 +126,28 @@ has_writer(int fd)
            fstat(fd, &st) < 0 || st.st_nlink == 0;
 }
 
+/* A detour-device that is stopped or hangs cannot record its plugin's exit. */
+static bool
+is_blocked(const json_t *file)
+{
+    json_int_t server = json_integer_value(json_object_get(file, "server"));
+    json_int_t since_ms =
+        json_integer_value(json_object_get(file, "unserved_ms"));
+
+    if (since_ms > 0)
+        return clock_real_ms() > (uint64_t)since_ms + RESTART_MS;
+    return server > 0 && kill((pid_t)server, 0) < 0 && errno == ESRCH;
+}
+
 static json_t *
 read_record(int fd, const char *sysroot)
 {
     char text[RECORD_MAX], advice[200];
     ssize_t n = read(fd, text, sizeof text);
     json_auto_t *file = n > 0 ? json_loadb(text, (size_t)n, 0, NULL) : NULL;
+    bool blocked = is_blocked(file);
     struct device_record r;
+    json_t *listed;
 
     if (json_unpack(file, "{ss ss ss ss ss}", "name", &r.name, "driver",
                     &r.driver, "disk", &r.disk, "state", &r.state, "reason",
@@ -135,15 +157,22 @@ read_record(int fd, const char *sysroot)
         if (!still_exists(sysroot, &r))
             return NULL;
         snprintf(advice, sizeof advice,
-                 "detour-device is not running, so I/O will block when the "
-                 "plugin restarts. Start detour-device@%s.",
+                 "detour-device is not running, so I/O %s. Start "
+                 "detour-device@%s.",
+                 blocked ? "is blocked" : "will block when the plugin restarts",
                  r.name);
         if (strcmp(r.state, DEVICE_DISCONNECTED) != 0) {
             r.state = DEVICE_UNATTENDED;
             r.reason = advice;
         }
     }
-    return to_json(&r);
+    if (blocked && strcmp(r.state, DEVICE_SERVING) == 0) {
+        r.state = DEVICE_WAITING;
+        r.reason = "detour-device has not connected it to a running plugin";
+    }
+    listed = to_json(&r);
+    json_object_set_new(listed, "blocked", json_boolean(blocked));
+    return listed;
 }
 
 static int

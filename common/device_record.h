@@ -8,6 +8,7 @@
 #define DETOUR_COMMON_DEVICE_RECORD_H
 
 #include <jansson.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 /* The device works. */
@@ -18,8 +19,8 @@
 /* The device was disconnected while in use.  Its users get I/O errors until
  * they close it. */
 #define DEVICE_DISCONNECTED "disconnected"
-/* The device exists but detour-device does not run.  I/O will block at the next
- * restart of the plugin. */
+/* The device exists but detour-device does not run, or cannot use the driver.
+ * I/O will block at the next restart of the plugin. */
 #define DEVICE_UNATTENDED "unattended"
 
 /* How the dm UUID of a claim begins (device/claims.h).  It carries no I/O. */
@@ -31,6 +32,9 @@ struct device_record {
     const char *disk;   /* "nbd1000"; "": there is none yet */
     const char *state;  /* DEVICE_* */
     const char *reason; /* what happened and what to do; "" while serving */
+    pid_t server;       /* the plugin that serves the device; or 0 */
+    /* The clock_real_ms since which a device has no known server; or 0. */
+    uint64_t unserved_ms;
 };
 
 /* device_record_write - replace the record atomically.
@@ -50,7 +54,8 @@ void device_record_remove(const char *rundir, const char *name);
 pid_t device_record_writer(const char *rundir, const char *name);
 
 /* device_record_list - an array with an object for each device, sorted by name.
- * Each object has all fields of struct device_record as strings.
+ * Each object has the strings of struct device_record, and "blocked": the device
+ * has had no server for longer than a plugin's restart explains.
  *
  * Unreadable records are left out, and so are those whose process and device
  * are both gone.  sysroot is put before /sys and /run: "" outside of tests.

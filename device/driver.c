@@ -2,6 +2,7 @@
 /* What the kernel tells of any disk, and may be told. */
 #include "device/driver.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,10 +25,40 @@ driver_read(const struct driver *d, int n, const char *file, char *line,
 {
     SCOPED_FILE *f = open_file(d, n, file, "re");
 
-    if (!f || !fgets(line, len, f))
+    if (!f)
+        return false;
+    errno = ENODATA;
+    if (!fgets(line, len, f))
         return false;
     line[strcspn(line, "\n")] = '\0';
     return line[0] != '\0';
+}
+
+int
+driver_search(const char *directory, const char *prefix, const char *mark,
+              int (*has_mark)(int n, const char *mark))
+{
+    struct dirent **entries;
+    int count = scandir(directory, &entries, NULL, NULL), found = -ENOENT;
+
+    if (count < 0)
+        return -errno;
+    for (int i = 0; i < count; i++) {
+        const char *name = entries[i]->d_name;
+
+        if (found < 0 && strncmp(name, prefix, strlen(prefix)) == 0) {
+            int n = (int)strtol(name + strlen(prefix), NULL, 10);
+            int has = has_mark(n, mark);
+
+            if (has > 0)
+                found = n;
+            else if (has < 0)
+                found = has == -ENOENT ? -ENXIO : has;
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return found;
 }
 
 uint64_t

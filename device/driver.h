@@ -24,11 +24,11 @@ struct driver {
 
     /* find - the number N of the device with this mark.
      *
-     * errors:  -ENOENT there is none */
+     * errors:  -ENOENT there is none; after any other, there may be one */
     int (*find)(const char *mark);
 
     /* lingers - does a program still have device n open, for which renew has
-     * returned -ENODEV? */
+     * returned -ENODEV?  true, too, if that is unknown. */
     bool (*lingers)(int n, const char *mark);
 
     /* attach - make a device of s, with a free number.
@@ -78,11 +78,17 @@ bool driver_ublk_is_complete(void);
 /* driver_ublk_set_deep - whether attach creates deep devices: common/ublk.h. */
 void driver_ublk_set_deep(bool wanted);
 
+/* driver_search - find for a driver that lists device N as directory/prefixN.
+ *
+ * has_mark returns 1, 0, or -errno if that is unknown. */
+int driver_search(const char *directory, const char *prefix, const char *mark,
+                  int (*has_mark)(int n, const char *mark));
+
 /* driver_size - what the users of d's device n see, in bytes; 0: not known. */
 uint64_t driver_size(const struct driver *d, int n);
 
-/* driver_read - the first line of a file in /sys/block/diskN; false: it is not
- * there, or empty. */
+/* driver_read - the first line of a file in /sys/block/diskN; false and errno:
+ * it cannot be read, or is empty (ENODATA). */
 bool driver_read(const struct driver *d, int n, const char *file, char *line,
                  int len);
 

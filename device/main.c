@@ -75,12 +75,13 @@ struct device {
     enum config_driver wanted; /* for a new device */
     const struct driver *driver;
     char mark[80]; /* the driver's; udev makes its link of it */
-    int number;    /* the driver's; < 0: there is none yet */
+    int number;    /* the driver's; -ENOENT: none; other -errno: unknown */
     bool told;     /* that the driver cannot tell of growth */
     /* the kernel's socket is served's; not so when another process made the
      * device, until that socket has ended */
     bool knows;
     struct served served;
+    uint64_t unserved_ms; /* since when no plugin is known to serve; or 0 */
     /* A device that was disconnected and is still open somewhere. */
     const struct driver *dead_driver; /* NULL: there is none */
     int dead_number;
@@ -99,16 +100,42 @@ asked_to_stop(const struct device *d, int within_ms)
     return poll(&stop, 1, within_ms) > 0;
 }
 
+/* Sets d->driver and d->number to the existing device of either driver.  A failed
+ * look-up leaves a known device in place.
+ * errors:  as find in driver.h */
+static int
+locate(struct device *d)
+{
+    const struct driver *other =
+        d->driver == &driver_nbd ? &driver_ublk : &driver_nbd;
+    int n = d->driver->find(d->mark);
+    int elsewhere = n >= 0 ? -ENOENT : other->find(d->mark);
+
+    if (n < 0 && n != -ENOENT && d->number >= 0)
+        return n;
+    if (elsewhere >= 0 || (n == -ENOENT && elsewhere != -ENOENT)) {
+        d->driver = other;
+        n = elsewhere;
+    }
+    d->number = n;
+    return n < 0 ? n : 0;
+}
+
 /* ---- the state, for detourctl and detour-health -------------------------- */
 
-/* waiting: why the device is not served; NULL: it is. */
 static void
-publish(struct device *d, const char *waiting)
+publish(struct device *d, const char *state, const char *reason)
 {
     char disk[32] = "", advice[300], all[sizeof d->recorded];
-    struct device_record r = {d->name, d->driver->name, disk,
-                              waiting ? DEVICE_WAITING : DEVICE_SERVING,
-                              waiting ? waiting : ""};
+    struct device_record r = {
+        .name = d->name,
+        .driver = d->driver->name,
+        .disk = disk,
+        .state = state,
+        .reason = reason,
+        .server = d->unserved_ms ? 0 : d->served.pid,
+        .unserved_ms = d->number == -ENOENT ? 0 : d->unserved_ms,
+    };
     int e;
 
     if (d->number >= 0)
@@ -124,7 +151,8 @@ publish(struct device *d, const char *waiting)
         r.state = DEVICE_DISCONNECTED;
         r.reason = advice;
     }
-    snprintf(all, sizeof all, "%s %s %s %s", r.driver, disk, r.state, r.reason);
+    snprintf(all, sizeof all, "%s %s %d %llu %s %s", r.driver, disk, r.server,
+             (unsigned long long)r.unserved_ms, r.state, r.reason);
     if (strcmp(all, d->recorded) == 0)
         return;
     e = device_record_write(d->rundir, &r, &d->record_fd);
@@ -156,8 +184,10 @@ renew(struct device *d)
 }
 
 static const char *
-driver_error(int e)
+driver_error(const struct device *d, int e)
 {
+    if (e == -EPERM && d->driver == &driver_ublk)
+        return "not permitted: set kernel.io_uring_disabled to 0";
     return e == -EUSERS
                ? "too many devices: raise ublks_max of the module ublk_drv"
                : strerror(-e);
@@ -180,7 +210,7 @@ create(struct device *d)
             return n;
         log_info("%s: cannot use the ublk driver with this plugin: %s. Using "
                  "nbd.",
-                 d->name, driver_error(n));
+                 d->name, driver_error(d, n));
     }
     d->driver = &driver_nbd;
     return d->driver->attach(d->mark, &d->served);
@@ -190,11 +220,10 @@ create(struct device *d)
 static int
 hand_over(struct device *d)
 {
-    int n;
+    int n = locate(d);
 
-    d->number = d->driver->find(d->mark);
-    if (d->number >= 0)
-        return renew(d);
+    if (n != -ENOENT)
+        return n < 0 ? n : renew(d);
     n = create(d);
     if (n < 0)
         return n;
@@ -231,7 +260,7 @@ try_to_attach(struct device *d, bool *serves, char *why, size_t len)
                  d->driver->name, d->driver->module);
     else
         snprintf(why, len, "waiting for the kernel's %s driver: %s",
-                 d->driver->name, driver_error(e));
+                 d->driver->name, driver_error(d, e));
     return false;
 }
 
@@ -250,7 +279,8 @@ attach(struct device *d)
             if (told)
                 log_info("%s: the device is connected", d->name);
             watch_device(d->driver, d->number);
-            publish(d, NULL);
+            d->unserved_ms = 0;
+            publish(d, DEVICE_SERVING, "");
             return true;
         }
         if (!told && clock_ms() - begun_ms > TELL_MS) {
@@ -258,7 +288,7 @@ attach(struct device *d)
             told = true;
         }
         if (told || d->dead_driver)
-            publish(d, why);
+            publish(d, DEVICE_WAITING, why);
         /* Each try may be a line in the plugin's log. */
         if (asked_to_stop(d, told && serves ? TELL_MS : RETRY_MS))
             break;
@@ -351,6 +381,29 @@ tend(struct device *d)
     return 0;
 }
 
+/* A driver that cannot be asked keeps its server.
+ * returns: false: the device must be attached again */
+static bool
+is_attached(struct device *d)
+{
+    char why[300];
+    int e;
+
+    if (tend(d) == 0) {
+        publish(d, DEVICE_SERVING, "");
+        return true;
+    }
+    e = d->driver->find(d->mark);
+    if (e >= 0 || e == -ENOENT)
+        return false;
+    snprintf(why, sizeof why,
+             "I/O will block when the plugin restarts, because the kernel's %s "
+             "driver cannot be used: %s",
+             d->driver->name, driver_error(d, e));
+    publish(d, DEVICE_UNATTENDED, why);
+    return true;
+}
+
 /* While the plugin lives: our copy of the kernel's socket tells of its end.
  * false: asked to stop. */
 static bool
@@ -366,9 +419,8 @@ stay(struct device *d)
             continue;
         if (fds[0].revents)
             return false;
-        if (fds[1].revents || tend(d) < 0)
+        if (fds[1].revents || !is_attached(d))
             break;
-        publish(d, NULL);
         if (clock_ms() - looked_ms >=
             (d->served.readonly ? LOOK_RO_MS : LOOK_MS)) {
             look_at_lun(d);
@@ -473,7 +525,7 @@ leave(struct device *d)
         log_error("%s: cannot remove /dev/%s: %s", d->name, d->mark,
                   strerror(-e));
     else if (try_for(LEAVE_MS, open_and_close, d) != -ETIMEDOUT &&
-             d->driver->find(d->mark) < 0)
+             d->driver->find(d->mark) == -ENOENT)
         note_removal(d);
     else
         log_warning("%s: /dev/%s is in use. It will be removed when its last "
@@ -509,8 +561,15 @@ take(struct device *d, int answer)
 static int
 end(struct device *d)
 {
-    d->number = d->driver->find(d->mark);
-    return d->number < 0 ? 0 : take(d, try_for(SYNC_MS, sync_all, d));
+    int e = locate(d);
+
+    if (e == 0)
+        return take(d, try_for(SYNC_MS, sync_all, d));
+    if (e == -ENOENT)
+        return 0;
+    log_error("%s: cannot look for /dev/%s: %s", d->name, d->mark,
+              driver_error(d, e));
+    return 1;
 }
 
 /* Who uses the device may wait for the LUN, and the host for him: systemd ends
@@ -520,14 +579,14 @@ go_down(struct device *d)
 {
     uint64_t heard_ms = clock_ms();
 
-    while ((d->number = d->driver->find(d->mark)) >= 0 &&
+    while (locate(d) != -ENOENT && d->number >= 0 &&
            !asked_to_stop(d, TEND_MS)) {
         if (try_for(SILENT_MS, read_a_block, d) != -ETIMEDOUT) {
             heard_ms = clock_ms();
         } else if (shutdown_phase(d->rundir) != SHUTDOWN_VMS ||
                    clock_ms() - heard_ms >= VMS_SILENT_MS) {
             take(d, -ETIMEDOUT);
-            d->number = -1;
+            d->number = -ENOENT;
             return;
         }
     }
@@ -551,21 +610,26 @@ run(struct device *d, const char *config)
         log_error("signalfd: %s", strerror(errno));
         return 1;
     }
-    d->number = d->driver->find(d->mark);
+    locate(d);
     watch_start(d->name, config, d->by.path);
     watch_device(d->driver, d->number);
-    publish(d,
-            d->number < 0 ? "waiting for the plugin to serve the LUN" : NULL);
+    d->unserved_ms = clock_real_ms();
+    if (d->number < 0)
+        publish(d, DEVICE_WAITING, "waiting for the plugin to serve the LUN");
+    else
+        publish(d, DEVICE_SERVING, "");
     while (attach(d) && stay(d)) {
         served_close(&d->served);
+        d->unserved_ms = clock_real_ms();
         /* At once, because the next attempt may block. */
-        publish(d, "waiting for the plugin to serve the device again");
+        publish(d, DEVICE_WAITING,
+                "waiting for the plugin to serve the device again");
     }
     if (read(d->by.stop, &why, sizeof why) == sizeof why &&
         why.ssi_signo == SIGUSR1)
         go_down(d);
     leave(d);
-    if (d->driver->find(d->mark) < 0)
+    if (d->driver->find(d->mark) == -ENOENT)
         device_record_remove(d->rundir, d->name);
     return 0;
 }
@@ -622,17 +686,6 @@ configure(struct device *d, const char *file, bool has_driver)
     config_destroy(c);
 }
 
-/* The driver of the existing device, or else the one to try first. */
-static const struct driver *
-driver_of(const struct device *d)
-{
-    if (driver_nbd.find(d->mark) >= 0)
-        return &driver_nbd;
-    return driver_ublk.find(d->mark) >= 0 || d->wanted == CONFIG_DRIVER_UBLK
-               ? &driver_ublk
-               : &driver_nbd;
-}
-
 int
 main(int argc, char **argv)
 {
@@ -646,7 +699,7 @@ main(int argc, char **argv)
         {NULL, 0, NULL, 0},
     };
     struct device d = {.wanted = CONFIG_DRIVER_NBD,
-                       .number = -1,
+                       .number = -ENOENT,
                        .record_fd = -1,
                        .by.stop = -1,
                        .served = {.fd = -1}};
@@ -695,6 +748,6 @@ main(int argc, char **argv)
         d.by.path = socket;
     if (!ends)
         configure(&d, config, has_driver);
-    d.driver = driver_of(&d);
+    d.driver = d.wanted == CONFIG_DRIVER_UBLK ? &driver_ublk : &driver_nbd;
     return ends ? end(&d) : run(&d, config ? config : CONFIG_DEFAULT_FILE);
 }

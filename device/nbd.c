@@ -2,7 +2,6 @@
 /* The kernel's nbd driver, over generic netlink. */
 #include "device/driver.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <limits.h>
 #include <linux/nbd-netlink.h>
@@ -183,29 +182,28 @@ end(int n, const struct served_by *by)
 
 /* ---- what sysfs tells ---------------------------------------------------- */
 
+/* The file exists only while the device is configured. */
+static int
+has_mark(int n, const char *mark)
+{
+    char line[128];
+
+    if (driver_read(&driver_nbd, n, "backend", line, sizeof line))
+        return strcmp(line, mark) == 0;
+    return errno == ENOENT || errno == ENODEV || errno == ENODATA ? 0 : -errno;
+}
+
 static int
 find(const char *mark)
 {
-    DIR *disks = opendir("/sys/block");
-    const struct dirent *d;
-    char line[128];
-    int n, found = -ENOENT;
-
-    while (disks && found < 0 && (d = readdir(disks)))
-        if (sscanf(d->d_name, "nbd%d", &n) == 1 &&
-            driver_read(&driver_nbd, n, "backend", line, sizeof line) &&
-            strcmp(line, mark) == 0)
-            found = n;
-    if (disks)
-        closedir(disks);
-    return found;
+    return driver_search("/sys/block", driver_nbd.disk, mark, has_mark);
 }
 
 /* The driver keeps the mark until the last user has closed the device. */
 static bool
 lingers(int n, const char *mark)
 {
-    return find(mark) == n;
+    return has_mark(n, mark) != 0;
 }
 
 static bool
@@ -241,7 +239,7 @@ attach(const char *mark, struct served *s)
     unlimit_buffer(s->fd);
     n = connect_first_free(mark, s);
     e = n < 0 ? n : 0;
-    if (e == 0 && find(mark) != n) {
+    if (e == 0 && has_mark(n, mark) == 0) {
         end(n, &s->by); /* nobody would find it again */
         e = -EOPNOTSUPP;
     }

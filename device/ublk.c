@@ -7,7 +7,6 @@
  * the last one has gone.
  *
  * source: Linux 6.12, drivers/block/ublk_drv.c */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <liburing.h>
@@ -64,6 +63,13 @@ driver_ublk_set_deep(bool wanted)
 
 /* ---- orders -------------------------------------------------------------- */
 
+/* Callers take these two errors for the driver's statement about a device. */
+static int
+unanswered(int e)
+{
+    return e == -ENODEV || e == -EINVAL ? -EIO : e;
+}
+
 /* UBLK_DELETE_WAIT removes the device at once, but returns only when its last
  * user has closed it.  UBLK_END_RECOVERY waits for a server that may have
  * died.  Closing the ring interrupts these waits. */
@@ -80,7 +86,7 @@ talk(int fd, uint32_t what, const struct ublk_order *o)
     int e = io_uring_queue_init(1, &ring, IORING_SETUP_SQE128);
 
     if (e < 0)
-        return e;
+        return unanswered(e);
     sqe = io_uring_get_sqe(&ring);
     io_uring_prep_rw(IORING_OP_URING_CMD, sqe, fd, NULL, 0, 0);
     sqe->cmd_op = what;
@@ -90,8 +96,7 @@ talk(int fd, uint32_t what, const struct ublk_order *o)
     while (e == -EINTR);
     if (e >= 0)
         e = io_uring_wait_cqe_timeout(&ring, &cqe, limited ? &limit : NULL);
-    if (e == 0)
-        e = cqe->res;
+    e = e == 0 ? cqe->res : unanswered(e);
     io_uring_queue_exit(&ring);
     if (limited && e == -ETIME)
         return deletes ? 0 : -ETIMEDOUT;
@@ -113,7 +118,7 @@ order(uint32_t what, int n, uint64_t value, void *addr, size_t len)
     };
     SCOPED_FD fd = open("/dev/ublk-control", O_RDWR | O_CLOEXEC);
 
-    return fd < 0 ? -errno : talk(fd, what, &o);
+    return fd < 0 ? unanswered(-errno) : talk(fd, what, &o);
 }
 
 static int
@@ -154,24 +159,27 @@ number_of(const char *mark)
     return h;
 }
 
+/* EINVAL: the device is another user's, for which the driver wants a path. */
+static int
+read_mark(int n, const char *mark, struct ublk_info *info)
+{
+    int e = get_info(n, info);
+
+    if (e == -ENODEV || e == -EINVAL)
+        return 0;
+    return e < 0 ? e : info->mark == number_of(mark);
+}
+
+static int
+has_mark(int n, const char *mark)
+{
+    return read_mark(n, mark, &(struct ublk_info){0});
+}
+
 static int
 find(const char *mark)
 {
-    DIR *all = opendir("/sys/class/ublk-char");
-    const struct dirent *d;
-    int found = -ENOENT;
-
-    while (all && found < 0 && (d = readdir(all))) {
-        struct ublk_info info = {0};
-        int n;
-
-        if (sscanf(d->d_name, "ublkc%d", &n) == 1 && get_info(n, &info) == 0 &&
-            info.mark == number_of(mark))
-            found = n;
-    }
-    if (all)
-        closedir(all);
-    return found;
+    return driver_search("/sys/class/ublk-char", "ublkc", mark, has_mark);
 }
 
 /* The number of a deleted device stays in use until its last user is gone. */
@@ -179,9 +187,9 @@ static bool
 lingers(int n, const char *mark)
 {
     struct ublk_info info = {0};
+    int has = read_mark(n, mark, &info);
 
-    return get_info(n, &info) == 0 && info.mark == number_of(mark) &&
-           info.state == UBLK_DEAD;
+    return has < 0 || (has && info.state == UBLK_DEAD);
 }
 
 static int
@@ -320,7 +328,8 @@ end(int n, const struct served_by *by)
     if (e == 0)
         e = delete_device(n);
     snprintf(path, sizeof path, NAMES "/ublkb%d", n);
-    unlink(path);
+    if (e == 0 || e == -ENODEV)
+        unlink(path);
     return e;
 }
 

@@ -230,21 +230,27 @@ check_device(struct bench *b, const json_t *device)
 {
     const char *name = field_text(device, "name");
     char source[PATH_MAX];
+    struct check c = {
+        .lun = config_lun(b->p->config, name) ? name : NULL,
+        .aspect = "device",
+        .value = field_value(device, "state"),
+        .reason = field_text(device, "reason"),
+    };
 
+    if (field_is(device, "state", DEVICE_DISCONNECTED)) {
+        c.level = LEVEL_FAIL;
+    } else if (field_true(device, "blocked")) {
+        c.level = LEVEL_FAIL;
+        c.advice =
+            "VMs wait until a plugin serves their device. Check both "
+            "units: systemctl status detour-plugin@LUN detour-device@LUN";
+    } else if (!field_is(device, "state", DEVICE_SERVING)) {
+        c.level = LEVEL_WARN;
+        c.later = field_is(device, "state", DEVICE_UNATTENDED);
+    }
     field_print(source, sizeof source, "/dev/detour/%s", name);
     turn_to(b, source, 0);
-    bench_add(b, &(struct check){
-                     .lun = config_lun(b->p->config, name) ? name : NULL,
-                     .aspect = "device",
-                     .level = field_is(device, "state", DEVICE_SERVING)
-                                  ? LEVEL_PASS
-                              : field_is(device, "state", DEVICE_DISCONNECTED)
-                                  ? LEVEL_FAIL
-                                  : LEVEL_WARN,
-                     .value = field_value(device, "state"),
-                     .reason = field_text(device, "reason"),
-                     .later = field_is(device, "state", DEVICE_UNATTENDED),
-                 });
+    bench_add(b, &c);
     b->source = NULL;
 }
 

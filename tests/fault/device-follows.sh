@@ -80,4 +80,30 @@ check "while a new plugin is silent, the device is reported as waiting" eventual
 lab_signal plugin-a-vm CONT
 check "then it serves again" within 60000 state_is serving
 check "and can be written" write_block 2
+
+fails() {
+    in_host a "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" status --json |
+        jq -e 'any(.causes[]; .cause == "device" and .status == "fail")'
+}
+disks() { in_host a sh -c 'ls /sys/block | grep -E "ublkb|nbd1..."'; }
+disable_io_uring() { in_host a sh -c "echo $1 >/proc/sys/kernel/io_uring_disabled"; }
+before=$(disks)
+if [[ $driver == ublk ]]; then
+    disable_io_uring 2
+    check "without io_uring the device is unattended" eventually state_is unattended
+    check "and can be written" write_block 3
+    lab_signal device-a KILL
+    lab_kill device-a KILL
+    driver=auto start_device
+    check "a new detour-device names the setting" within 60000 logged device-a io_uring_disabled
+    is "and creates no second device" "$(disks)" "$before"
+    disable_io_uring 0
+    check "it takes the device over later" within 60000 state_is serving
+fi
+lab_signal device-a STOP
+stop_plugin a
+start_plugin a
+check "status fails if the new plugin does not get the device" eventually fails
+lab_signal device-a CONT
+check "until it does" write_block 4
 lab_end

@@ -3,6 +3,7 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -14,6 +15,7 @@
 
 #include <cmocka.h>
 
+#include "common/clock.h"
 #include "common/device_record.h"
 
 static char root[256];
@@ -40,7 +42,8 @@ put(const char *name, const char *text)
 static pid_t
 start_writer(const char *driver, const char *disk, const char *state)
 {
-    struct device_record r = {"vmstore", driver, "", DEVICE_WAITING, "\xff"};
+    struct device_record r = {"vmstore", driver, "", DEVICE_WAITING,
+                              "\xff",    0,      0};
     pid_t pid = fork();
     int status, held = -1;
 
@@ -136,10 +139,40 @@ test_damaged_records_are_left_out(void **state)
     expect_state(NULL);
 }
 
+static bool
+is_blocked(pid_t server, uint64_t unserved_ms)
+{
+    const struct device_record r = {
+        "vmstore", "nbd", "nbd1000", DEVICE_SERVING, "", server, unserved_ms};
+    json_auto_t *list = NULL;
+    int held = -1;
+
+    put("sys/block/nbd1000/backend", "detour/vmstore\n");
+    assert_int_equal(device_record_write(root, &r, &held), 0);
+    close(held);
+    list = device_record_list(root, root);
+    return json_is_true(json_object_get(json_array_get(list, 0), "blocked"));
+}
+
+static void
+test_device_without_a_server_is_blocked(void **state)
+{
+    pid_t server = start_writer("nbd", "nbd1000", DEVICE_SERVING);
+
+    (void)state;
+    assert_false(is_blocked(server, 0));
+    kill_writer(server);
+    assert_true(is_blocked(server, 0));
+    assert_false(is_blocked(0, clock_real_ms()));
+    assert_true(is_blocked(0, clock_real_ms() - 6000));
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_device_without_a_server_is_blocked,
+                               make_root),
         cmocka_unit_test_setup(
             test_nbd_device_without_its_process_is_unattended, make_root),
         cmocka_unit_test_setup(test_ublk_device_is_listed_only_while_it_exists,

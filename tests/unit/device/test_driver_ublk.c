@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* device/ublk.c, with a driver of our own behind /dev/ublk-control. */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <liburing.h>
@@ -8,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -28,6 +30,7 @@ static struct {
     struct ublk_params params;
     uint64_t features;
     int add_error, recovery_error, served_error, delete_error;
+    int open_errno;
     bool in_use; /* UBLK_DELETE_WAIT and UBLK_END_RECOVERY do not return */
     bool server_knows;
 } kernel;
@@ -42,6 +45,8 @@ static struct served served = {.fd = -1,
 int __real_open(const char *path, int flags, ...);
 int __wrap_open(const char *path, int flags, ...);
 FILE *__wrap_fopen(const char *path, const char *mode);
+int __wrap_scandir(const char *path, struct dirent ***entries, void *filter,
+                   void *order);
 int __wrap_mkdir(const char *path, mode_t mode);
 int __wrap_unlink(const char *path);
 int __wrap_driver_write(const struct driver *d, int n, const char *file,
@@ -67,8 +72,25 @@ __wrap_open(const char *path, int flags, ...)
         errno = EBUSY;
         return -1;
     }
+    if (kernel.open_errno) {
+        errno = kernel.open_errno;
+        return -1;
+    }
     return __real_open(strncmp(path, "/dev/ublk", 9) ? path : "/dev/null",
                        flags, 0);
+}
+
+int
+__wrap_scandir(const char *path, struct dirent ***entries, void *filter,
+               void *order)
+{
+    (void)filter;
+    (void)order;
+    assert_string_equal(path, "/sys/class/ublk-char");
+    *entries = malloc(sizeof(struct dirent *));
+    **entries = malloc(sizeof(struct dirent));
+    ***entries = (struct dirent){.d_name = "ublkc5"};
+    return 1;
 }
 
 FILE *
@@ -328,10 +350,32 @@ test_ublk_device_limit_is_no_permission_error(void **state)
     assert_int_equal(driver_ublk.attach("detour/vmstore", &s), -EUSERS);
 }
 
+static void
+test_ublk_failed_question_does_not_mean_no_device(void **state)
+{
+    static const int errors[] = {EPERM, ENOMEM, EMFILE, ENOENT, ENODEV, EINVAL};
+    struct served s = served;
+
+    (void)state;
+    assert_int_equal(driver_ublk.attach("detour/vmstore", &s), 5);
+    assert_int_equal(driver_ublk.find("detour/vmstore"), 5);
+    assert_int_equal(driver_ublk.find("detour/other"), -ENOENT);
+    for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
+        kernel.open_errno = errors[i];
+        assert_int_not_equal(driver_ublk.find("detour/vmstore"), -ENOENT);
+        assert_int_not_equal(driver_ublk.renew(5, "detour/vmstore", &s),
+                             -ENODEV);
+        assert_true(driver_ublk.lingers(5, "detour/vmstore"));
+    }
+    kernel.open_errno = 0;
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(
+            test_ublk_failed_question_does_not_mean_no_device, begin),
         cmocka_unit_test_setup(test_ublk_recovery_has_a_deadline, begin),
         cmocka_unit_test_setup(test_ublk_device_limit_is_no_permission_error,
                                begin),
