@@ -3,8 +3,10 @@
 #include "common/interfaces.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <ifaddrs.h>
 #include <limits.h>
+#include <linux/rtnetlink.h>
 #include <netinet/in.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -93,6 +95,47 @@ interfaces_near(const char *address, struct interfaces *found)
         add(found, i->ifa_name);
     }
     freeifaddrs(all);
+}
+
+int
+interfaces_route(const char *address, char name[IF_NAMESIZE])
+{
+    struct address a = parse(address);
+    struct {
+        struct nlmsghdr head;
+        struct rtmsg route;
+        struct rtattr first;
+        uint8_t data[1024];
+    } m = {
+        .head = {.nlmsg_len =
+                     (uint32_t)NLMSG_LENGTH(sizeof m.route + RTA_LENGTH(a.len)),
+                 .nlmsg_type = RTM_GETROUTE,
+                 .nlmsg_flags = NLM_F_REQUEST},
+        .route.rtm_family = (uint8_t)a.family,
+        .first = {(uint16_t)RTA_LENGTH(a.len), RTA_DST},
+    };
+    SCOPED_FD fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK,
+                          NETLINK_ROUTE);
+    ssize_t left;
+
+    if (a.family == AF_UNSPEC)
+        return -EINVAL;
+    memcpy(m.data, a.bytes, a.len);
+    if (fd < 0 || write(fd, &m, m.head.nlmsg_len) < 0 ||
+        (left = read(fd, &m, sizeof m)) < 0)
+        return -errno;
+    if (m.head.nlmsg_type != RTM_NEWROUTE)
+        return -ENETUNREACH;
+    left -= (ssize_t)NLMSG_LENGTH(sizeof m.route);
+    for (struct rtattr *at = &m.first; RTA_OK(at, left);
+         at = RTA_NEXT(at, left))
+        if (at->rta_type == RTA_OIF) {
+            unsigned index;
+
+            memcpy(&index, RTA_DATA(at), sizeof index);
+            return if_indextoname(index, name) ? 0 : -errno;
+        }
+    return -ENETUNREACH;
 }
 
 /* -1: it cannot be read */

@@ -26,6 +26,13 @@ struct interfaces {
  */
 void interfaces_near(const char *address, struct interfaces *found);
 
+/* interfaces_route - the one that the routes choose for such an address.  No
+ * packet is sent.
+ *
+ * errors:  -EINVAL it is no address; -ENETUNREACH; -errno
+ */
+int interfaces_route(const char *address, char name[IF_NAMESIZE]);
+
 /* interfaces_lack - the settings without which a socket that is bound to one of
  * them may get no answer; they stand in /proc/sys below sysroot ("").
  *

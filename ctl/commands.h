@@ -31,6 +31,7 @@ int ctl_accept_paths(struct ctl *c);
  * or a host's detour-health must have noticed that its proxy does not answer. */
 int ctl_gone(struct ctl *c);
 int ctl_settled(struct ctl *c);
+int ctl_accept(struct ctl *c);
 int ctl_init(struct ctl *c);
 
 /* ctl_grow - returns CTL_AS_WANTED if all hosts have the same size of c->lun

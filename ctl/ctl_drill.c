@@ -152,6 +152,7 @@ setup_is_sound(const struct drill *d)
 
     JSON_EACH(check, json_object_get(all, "checks"))
         if (field_is(check, "aspect", "setup") &&
+            !field_is(check, "status", "pass") &&
             (!field_has(check, "lun") || field_is(check, "lun", d->lun->name)))
             return text_format("detourctl status reports a setup fault: %s",
                                field_text(check, "reason"));

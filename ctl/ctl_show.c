@@ -71,6 +71,21 @@ print_long(const struct ctl *c, const json_t *diagnosis)
     print_devices(c, json_object_get(diagnosis, "devices"));
 }
 
+static void
+print_accepted(const json_t *checks)
+{
+    json_auto_t *names = json_array();
+    TEXT *text = NULL;
+
+    JSON_EACH(check, checks)
+        if (field_is(check, "aspect", "setup") &&
+            field_is(check, "status", "pass"))
+            text_add(names, "%s", field_text(check, "value"));
+    text = text_join(names, SIZE_MAX);
+    if (*text)
+        printf("Accepted findings: %s. See detourctl check.\n", text);
+}
+
 /* Prints what was gathered; before is an earlier ctl_brief_sample, or NULL. */
 static int
 show(struct ctl *c, const json_t *before)
@@ -91,6 +106,8 @@ show(struct ctl *c, const json_t *before)
         ctl_brief_print(stdout, c, diagnosis, before);
     else if (!c->json)
         print_long(c, diagnosis);
+    if (!c->json)
+        print_accepted(json_object_get(diagnosis, "checks"));
     return judge_as_wanted(json_object_get(diagnosis, "checks"), c->lun)
                ? CTL_AS_WANTED
                : CTL_NOT_AS_WANTED;

@@ -73,6 +73,8 @@ static const struct command {
     {"peers", ctl_show_peers, 0, 1, PLUGINS, false},
     {"events", ctl_show_events, 0, 1, PLUGINS | FOLLOW, false},
     {"check", ctl_check, 0, 0, JSON | SYSROOT | SAVE, false},
+    {"accept", ctl_accept, 1, INIT_ARGUMENTS_MAX, RUNDIR | SYSROOT | UNDO,
+     false},
     {"report", ctl_report, 0, 1, 0, false},
     {"config", run_config, 0, 0, 0, false},
     {"redirect", ctl_order_redirect, 1, 2, PLUGINS | FOR, false},
@@ -302,8 +304,10 @@ run(struct ctl *c, int argc, char **argv)
     nargs = argc - optind - 1;
     if (nargs < command->min_args && !c->any)
         return misused(command->run == ctl_prove ? "a device must be named for "
-                       : command->host_first     ? "a host must be named for "
-                                                 : "a LUN must be named for ",
+                       : command->run == ctl_accept
+                           ? "a finding must be named for "
+                       : command->host_first ? "a host must be named for "
+                                             : "a LUN must be named for ",
                        c->command);
     if (nargs > (given & command->takes & ANY ? 0 : command->max_args))
         return misused("too many arguments for ", c->command);

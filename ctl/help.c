@@ -53,6 +53,8 @@ static const struct entry {
     {"prove", "DEVICE", "test an unused LUN's array for fence = pr",
      "prove /dev/mapper/scratch", NULL},
     {"check", "", "check the host's setup and suggest fixes", "check", NULL},
+    {"accept", "FINDING...", "end the alarm for a finding of check",
+     "accept peers-on-san", NULL},
     {"config", "", "print the configuration with all defaults",
      "config --config /etc/detour/detour.conf.new", NULL},
     {"grow", "LUN", "rescan a LUN that has grown, on all hosts", "grow vmstore",
@@ -96,11 +98,12 @@ static const char options[] =
     "  --overwrite          prove: allow the LUN's data to be destroyed\n"
     "  --yes                drill, init: do not ask for confirmation\n"
     "  --dry-run            init: only show the changes\n"
-    "  --undo               init: remove the multipath and LVM settings\n"
+    "  --undo               init: remove the multipath and LVM settings;\n"
+    "                       accept: raise the alarm again\n"
     "  --cluster NAME       init: the name of a new cluster\n"
     "  --save               check: save the result for status, and print "
     "nothing\n"
-    "  --sysroot DIR        check, init: use DIR in place of /\n"
+    "  --sysroot DIR        accept, check, init: use DIR in place of /\n"
     "  --help, --version    (-h, -V)\n";
 
 void

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/log.h"
+#include "ctl/check/accepted.h"
 #include "ctl/commands.h"
 #include "ctl/ctl.h"
 #include "ctl/ctl_print.h"
@@ -24,8 +25,8 @@ static const char *const level_names[] = {
 /* ---- findings ------------------------------------------------------------ */
 
 void
-check_add(struct check *k, enum check_level level, const char *about,
-          const char *advice, const char *fmt, ...)
+check_named(struct check *k, const char *name, enum check_level level,
+            const char *about, const char *advice, const char *fmt, ...)
 {
     char text[TEXT_MAX], whole[TEXT_MAX];
     json_auto_t *finding = NULL;
@@ -36,18 +37,45 @@ check_add(struct check *k, enum check_level level, const char *about,
     vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
     field_print(whole, sizeof whole, "%s", text);
-    finding = json_pack("{s:s, s:s, s:s, s:s}", "level", level_names[level],
-                        "about", about, "text", whole, "advice", advice);
+    finding =
+        json_pack("{s:s, s:s, s:s, s:s, s:s*}", "level", level_names[level],
+                  "about", about, "text", whole, "advice", advice, "name",
+                  level == CHECK_NOTE ? NULL : name);
     ctl_scrub(finding);
     key = text_need(json_dumps(finding, JSON_COMPACT));
     if (json_object_get(k->seen, key))
         return;
     json_object_set_new(k->seen, key, json_true());
+    if (level == CHECK_RISK || level == CHECK_BYPASS ||
+        level == CHECK_PROBLEM) {
+        json_t *saved = json_copy(finding);
+
+        json_object_set_new(saved, "part", json_string(k->part));
+        json_array_append_new(k->to_save, json_pack("[io]", level, saved));
+    }
+    if (accepted_mark(k->accepted, finding))
+        json_object_set_new(finding, "level", json_string("note"));
     json_array_append(k->findings, finding);
     k->problems += field_is(finding, "level", "problem");
     k->warnings += field_is(finding, "level", "warning");
-    if (level == CHECK_RISK || level == CHECK_BYPASS || level == CHECK_PROBLEM)
-        json_array_append_new(k->to_save, json_pack("[iO]", level, finding));
+}
+
+void
+check_incomplete(struct check *k)
+{
+    if (k->incomplete)
+        text_add(k->incomplete, "%s", k->part);
+}
+
+bool
+check_has(const json_t *findings, const json_t *finding)
+{
+    JSON_EACH(f, findings)
+        if (field_is(f, "about", field_text(finding, "about")) &&
+            field_is(f, "advice", field_text(finding, "advice")) &&
+            strcmp(field_text(f, "name"), field_text(finding, "name")) == 0)
+            return true;
+    return false;
 }
 
 /* ---- the configuration --------------------------------------------------- */
@@ -90,12 +118,50 @@ load_config(struct check *k, const char *file)
     return c;
 }
 
+static const struct part {
+    const char *name;
+    void (*run)(struct check *k);
+} parts[] = {
+    {"layout", check_layout},       {"timers", check_timers},
+    {"certs", check_certs},         {"multipath", check_multipath},
+    {"host", check_host},           {"parts", check_parts},
+    {"units", check_units},         {"networks", check_networks},
+    {"firewall", check_firewall},   {"devices", check_devices},
+    {"processes", check_processes}, {"lvm", check_lvm},
+    {"users", check_users},         {"disks", check_disks},
+    {"peers", check_peers},
+};
+
+static void
+run_part(struct check *k, const struct part *part)
+{
+    TEXT *name = text_format("%s-unchecked", part->name);
+    TEXT *failure = NULL;
+
+    k->part = part->name;
+    part->run(k);
+    failure = text_take_failure();
+    if (!failure)
+        return;
+    check_incomplete(k);
+    check_named(k, name, CHECK_RISK, "check",
+                "Run the check as root, and make that path readable.",
+                "The check is incomplete: %s.", failure);
+}
+
 /* The caller frees the result, which is k->config, and k->luns. */
 static struct config *
 run_parts(struct check *k, const char *file)
 {
-    struct config *config = load_config(k, file);
+    json_auto_t *accepted = NULL;
+    TEXT *why = NULL;
+    struct config *config;
 
+    k->part = "configuration";
+    config = load_config(k, file);
+    /* /etc/pve is empty while Proxmox VE's cluster file system is stopped. */
+    k->blind = !config || (text_exists(k->sysroot, "/etc/pve") &&
+                           !text_exists(k->sysroot, "/etc/pve/*"));
     log_init("detourctl", LOG_LEVEL_ERROR);
     if (!config)
         return NULL;
@@ -104,22 +170,13 @@ run_parts(struct check *k, const char *file)
     for (size_t i = 0; i < k->config->nluns; i++)
         if (config_lun_has(&k->config->luns[i], k->config->self))
             k->luns[k->nluns++].config = &k->config->luns[i];
-    check_layout(k);
+    k->accepted = accepted = accepted_load(file, &why);
+    if (!accepted)
+        check_add(k, CHECK_RISK, "configuration", ACCEPTED_ADVICE, "%s", why);
     check_reader(k, file);
-    check_timers(k);
-    check_certs(k);
-    check_multipath(k);
-    check_host(k);
-    check_parts(k);
-    check_units(k);
-    check_networks(k);
-    check_firewall(k);
-    check_devices(k);
-    check_processes(k);
-    check_lvm(k);
-    check_users(k);
-    check_disks(k);
-    check_peers(k);
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
+        run_part(k, &parts[i]);
+    k->accepted = NULL;
     return config;
 }
 
@@ -139,10 +196,14 @@ stage_of(const struct check *k, const char *about)
 }
 
 json_t *
-check_once(const char *config_file, const char *sysroot)
+check_once(const char *config_file, const char *sysroot, const json_t *before)
 {
+    json_auto_t *incomplete = json_array();
     json_auto_t *to_save = json_array(), *seen = json_object();
-    struct check k = {.sysroot = sysroot, .seen = seen, .to_save = to_save};
+    struct check k = {.sysroot = sysroot,
+                      .seen = seen,
+                      .to_save = to_save,
+                      .incomplete = incomplete};
     struct config *config = run_parts(&k, config_file);
     json_t *findings = json_array();
 
@@ -154,9 +215,25 @@ check_once(const char *config_file, const char *sysroot)
             (level == CHECK_BYPASS ? CHECK_ADOPTED : CHECK_SERVED))
             json_array_append(findings, finding);
     }
+    JSON_EACH(old, before)
+        if ((k.blind || text_has(incomplete, field_text(old, "part"))) &&
+            !check_has(findings, old))
+            json_array_append(findings, old);
     free(k.luns);
     config_destroy(config);
     return findings;
+}
+
+json_t *
+check_all(const char *config_file, const char *sysroot)
+{
+    json_auto_t *seen = json_object();
+    struct check k = {
+        .sysroot = sysroot, .findings = json_array(), .seen = seen};
+
+    config_destroy(run_parts(&k, config_file));
+    free(k.luns);
+    return k.findings;
 }
 
 int

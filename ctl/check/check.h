@@ -59,20 +59,41 @@ struct check {
     json_t *findings;
     json_t *seen;    /* the findings as keys; NULL: repeats are kept */
     json_t *to_save; /* an array of [level, finding]; or NULL */
+    const json_t *accepted; /* of accepted_load; or NULL */
+    const char *part;       /* the one that runs */
+    json_t *incomplete; /* a list of the parts with a failed look-up; or NULL */
+    bool blind;         /* a look-up has failed that several parts rely on */
     unsigned problems, warnings;
 };
 
-/* check_add - a finding: what it is about, what is wrong (fmt), what to do
- * about it; the same one again is passed over. */
-void check_add(struct check *k, enum check_level level, const char *about,
-               const char *advice, const char *fmt, ...)
-    __attribute__((format(printf, 5, 6)));
+/* check_named - a finding: what it is about, what is wrong (fmt), what to do
+ * about it; the same one again is passed over.  An administrator can accept it
+ * by its name, which must therefore never change. */
+void check_named(struct check *k, const char *name, enum check_level level,
+                 const char *about, const char *advice, const char *fmt, ...)
+    __attribute__((format(printf, 6, 7)));
+
+/* check_add - the same for one that cannot be accepted: it is a note, passes by
+ * itself, or would let a fence or a failover harm a VM. */
+#define check_add(k, ...) check_named(k, NULL, __VA_ARGS__)
+
+/* check_incomplete - a look-up of the running part has failed or timed out, so
+ * that part's saved findings stay. */
+void check_incomplete(struct check *k);
 
 /* check_once - run all parts with that configuration file.
  *
- * returns: a new array of the findings that are to be saved
+ * returns: a new array of the findings that are to be saved, with those of
+ *          before that could not be checked again
  */
-json_t *check_once(const char *config_file, const char *sysroot);
+json_t *check_once(const char *config_file, const char *sysroot,
+                   const json_t *before);
+
+/* check_all - the same for all findings, as "detourctl check" shows them. */
+json_t *check_all(const char *config_file, const char *sysroot);
+
+/* check_has - is finding among findings?  Their texts may quote changing errors. */
+bool check_has(const json_t *findings, const json_t *finding);
 
 /* check_save - "detourctl check --save"; returns the exit status. */
 struct ctl;
@@ -86,6 +107,10 @@ void check_report(const struct check *k, FILE *f);
 /* check_proof - was the LUN's array proven to be fit for fence = pr? */
 void check_proof(struct check *k, const struct config_lun *l,
                  const struct lun_array *a);
+
+/* check_initramfs - does it have lvm's filter? */
+struct lvm;
+void check_initramfs(struct check *k, const struct lvm *lvm);
 
 /* check_lio - the iSCSI sessions below a device ("dm-3") of Linux's target. */
 void check_lio(struct check *k, const char *lun, const char *device);

@@ -13,6 +13,7 @@
 
 #include "common/clock.h"
 #include "ctl/check/check.h"
+#include "ctl/system/text.h"
 #include "ctl/system/tool.h"
 #include "lun/disk/device.h"
 #include "lun/disk/dm.h"
@@ -28,6 +29,7 @@
 #define DEVICE_TIMEOUT_MS 5000
 /* Devices that are inspected at once.  If 256 hang, the check takes 40 s. */
 #define DEVICE_BATCH 32
+#define FOREIGN_MAX  32
 
 /* What the child found out, step by step; small enough for one write. */
 struct found {
@@ -43,7 +45,7 @@ struct found {
     bool resets;     /* each fence takes a LUN RESET */
     bool mute;       /* which tells nobody whose commands it has ended */
     bool cached;     /* it has a volatile write cache */
-    uint64_t foreign_key;
+    uint64_t foreign_keys[FOREIGN_MAX]; /* 0 ends the list */
     struct lun_array array;
 };
 
@@ -72,6 +74,17 @@ look_at_holder(const char *holder, void *opaque)
         strcpy(d->holder, holder);
 }
 
+/* A key is listed once for each of its paths. */
+static void
+note_foreign(struct found *d, uint64_t key)
+{
+    for (size_t i = 0; i < FOREIGN_MAX; i++)
+        if (!d->foreign_keys[i] || d->foreign_keys[i] == key) {
+            d->foreign_keys[i] = key;
+            return;
+        }
+}
+
 static void
 look_at_reservation(struct found *d, int fd, unsigned cluster)
 {
@@ -86,7 +99,7 @@ look_at_reservation(struct found *d, int fd, unsigned cluster)
     d->wrong_type = s.reserved && !s.usable;
     for (size_t i = 0; i < s.n; i++)
         if (!key_unpack(s.keys[i], &key) || key.cluster != cluster)
-            d->foreign_key = s.keys[i];
+            note_foreign(d, s.keys[i]);
 }
 
 /* SPC-4 7.5.8, Control mode page: TAS.  Other devices than SCSI disks have
@@ -197,12 +210,29 @@ finish_child(const struct child *child, struct found *d)
     return reports == 2;
 }
 
+/* Each key has its own name, so that accepting one hides no other. */
+static void
+judge_foreign(struct check *k, const struct config_lun *l,
+              unsigned long long key)
+{
+    TEXT *name = text_format("foreign-key-%016llx", key);
+
+    check_named(k, name, CHECK_PROBLEM, l->name,
+                "Find out what else uses reservations on the LUN, such as "
+                "multipathd or another cluster.",
+                "A key that does not belong to this cluster is registered on "
+                "%s: %016llx",
+                l->device, key);
+}
+
 static void
 judge_reservation(struct check *k, const struct config_lun *l,
                   const struct found *d)
 {
     bool refused = d->pr_error == -EOPNOTSUPP || d->pr_error == -ENOTTY;
 
+    if (d->pr_error && !refused)
+        check_incomplete(k);
     if (refused)
         check_add(
             k, CHECK_PROBLEM, l->name,
@@ -213,6 +243,9 @@ judge_reservation(struct check *k, const struct config_lun *l,
     else if (d->pr_error == -EPERM || d->pr_error == -EACCES)
         check_add(k, CHECK_WARNING, l->name, "Run the check as root.",
                   "Permission to read the reservations was denied.");
+    else if (d->pr_error == -ENOLINK)
+        check_add(k, CHECK_UNSAVED, l->name, "Check the paths and the array.",
+                  "The reservations of %s cannot be read: no path", l->device);
     else if (d->pr_error)
         check_add(k, CHECK_UNSAVED, l->name, "Check the paths and the array.",
                   "The reservations of %s cannot be read: %s", l->device,
@@ -223,13 +256,9 @@ judge_reservation(struct check *k, const struct config_lun *l,
                   "Another cluster may depend on it.",
                   "%s has a reservation of a type that detour cannot use.",
                   l->device);
-    else if (d->foreign_key)
-        check_add(k, CHECK_PROBLEM, l->name,
-                  "Find out what else uses reservations on the LUN, such as "
-                  "multipathd or another cluster.",
-                  "A key that does not belong to this cluster is registered on "
-                  "%s: %016llx",
-                  l->device, (unsigned long long)d->foreign_key);
+    else
+        for (size_t i = 0; i < FOREIGN_MAX && d->foreign_keys[i]; i++)
+            judge_foreign(k, l, d->foreign_keys[i]);
 }
 
 static void
@@ -241,13 +270,13 @@ judge_resets(struct check *k, const struct config_lun *l, const struct found *d)
         "Otherwise lower /sys/block/sd*/device/timeout.";
 
     if (d->resets)
-        check_add(k, d->mute ? CHECK_WARNING : CHECK_NOTE, l->name,
-                  d->mute ? mute_advice : "",
-                  "On this target, each fence needs a LUN RESET. All hosts "
-                  "then retry their commands in flight%s.",
-                  d->mute ? " after 30 s, because the target does not report "
-                            "the abort (TAS is 0)"
-                          : "");
+        check_named(k, "silent-reset", d->mute ? CHECK_WARNING : CHECK_NOTE,
+                    l->name, d->mute ? mute_advice : "",
+                    "On this target, each fence needs a LUN RESET. All hosts "
+                    "then retry their commands in flight%s.",
+                    d->mute ? " after 30 s, because the target does not report "
+                              "the abort (TAS is 0)"
+                            : "");
     else if (d->mute)
         check_add(k, CHECK_NOTE, l->name, mute_advice,
                   "A fence sometimes needs a LUN RESET, which this target does "
@@ -269,12 +298,13 @@ check_proof(struct check *k, const struct config_lun *l,
         return;
     proof = kept_read(k->config->statedir, a);
     if (proof.error && proof.error != EACCES)
-        check_add(k, CHECK_RISK, l->name, copy, "%s/" KEPT_FILE ": %s",
-                  k->config->statedir, strerror(proof.error));
+        check_named(k, "proof-file", CHECK_RISK, l->name, copy,
+                    "%s/" KEPT_FILE ": %s", k->config->statedir,
+                    strerror(proof.error));
     if (proof.bad_line)
-        check_add(k, CHECK_RISK, l->name, copy,
-                  "%s/" KEPT_FILE ":%u: not a result of detourctl prove",
-                  k->config->statedir, proof.bad_line);
+        check_named(k, "proof-file", CHECK_RISK, l->name, copy,
+                    "%s/" KEPT_FILE ":%u: not a result of detourctl prove",
+                    k->config->statedir, proof.bad_line);
     if (proof.state == KEPT_FIT && l->path_fence && !proof.path_fence &&
         !proof.partial_abort && l->device[0] == '/' &&
         strcmp(a->vendor, "NVMe") != 0 && !quirk_is_lio(a->vendor, ""))
@@ -301,10 +331,10 @@ check_proof(struct check *k, const struct config_lun *l,
                   "fence = pr.",
                   a->vendor, a->product);
     else if (proof.state == KEPT_CHANGED)
-        check_add(k, CHECK_WARNING, l->name, advice,
-                  "The firmware of its array, %s %s, has changed to %s since "
-                  "the test.",
-                  a->vendor, a->product, a->revision);
+        check_named(k, "new-firmware", CHECK_WARNING, l->name, advice,
+                    "The firmware of its array, %s %s, has changed to %s since "
+                    "the test.",
+                    a->vendor, a->product, a->revision);
     else
         check_add(k, CHECK_NOTE, l->name, advice,
                   "Fencing has not been tested on its array, %s %s.", a->vendor,
@@ -341,12 +371,13 @@ judge_cache(struct check *k, const struct config_lun *l, const struct found *d)
                   "covers the writes of all hosts, as a failover requires.",
                   l->device);
     else
-        check_add(k, CHECK_WARNING, l->name,
-                  "Disable the cache on the array, or ask the vendor whether a "
-                  "flush covers all controllers.",
-                  "%s has a volatile write cache. A flush after a failover may "
-                  "miss earlier writes.",
-                  l->device);
+        check_named(
+            k, "write-cache", CHECK_WARNING, l->name,
+            "Disable the cache on the array, or ask the vendor whether a "
+            "flush covers all controllers.",
+            "%s has a volatile write cache. A flush after a failover may "
+            "miss earlier writes.",
+            l->device);
 }
 
 static void
@@ -430,6 +461,8 @@ judge_child(struct check *k, struct check_lun *lun, const struct child *child)
                   "%s currently has queue_if_no_path. With all paths down, I/O "
                   "is queued in the kernel, which delays a failover.",
                   l->device);
+    if (!complete || d.open_error)
+        check_incomplete(k);
     if (complete)
         judge_device(k, lun, &d);
     else if (child->pid < 0)

@@ -21,12 +21,13 @@ check_disks(struct check *k)
         if (!name)
             continue;
         if (!sweep_is_in_order(disk))
-            check_add(k, CHECK_WARNING, l->config->name,
-                      "Write mq-deadline (ublk: none) to its queue/scheduler. "
-                      "Find the udev rule or tuned profile that changed it.",
-                      "/dev/detour/%s has an I/O scheduler with which "
-                      "detourctl settled cannot succeed.",
-                      l->config->name);
+            check_named(
+                k, "scheduler", CHECK_WARNING, l->config->name,
+                "Write mq-deadline (ublk: none) to its queue/scheduler. "
+                "Find the udev rule or tuned profile that changed it.",
+                "/dev/detour/%s has an I/O scheduler with which "
+                "detourctl settled cannot succeed.",
+                l->config->name);
         sectors = strtoull(size, NULL, 10);
         if (sectors > 0 && sectors < l->size / 512)
             check_add(

@@ -120,9 +120,10 @@ check_firewall(struct check *k)
 
         if (ports[i] && !accepts(cluster, cluster, ports[i]) &&
             !accepts(host, cluster, ports[i]))
-            check_add(k, CHECK_PROBLEM, "firewall", advice,
-                      "Proxmox VE's firewall drops new connections to port %u, "
-                      "which the peers need.",
-                      ports[i]);
+            check_named(
+                k, "firewall", CHECK_PROBLEM, "firewall", advice,
+                "Proxmox VE's firewall drops new connections to port %u, "
+                "which the peers need.",
+                ports[i]);
     }
 }

@@ -16,45 +16,63 @@
 /* Twice the default.  The limit of device/dirty.h does not apply under LVM. */
 #define HIGH_DIRTY_RATIO 40
 
-static const struct sysctl {
-    const char *name; /* below /proc/sys */
-    const char *bad;
-    enum check_level level;
-    const char *hurts, *advice;
-} sysctls[] = {
-    {"kernel/hung_task_panic", "1", CHECK_PROBLEM,
-     "a task that blocks on a dead path crashes the host and all its VMs",
-     "Set kernel.hung_task_panic=0 with sysctl and in /etc/sysctl.d."},
-    {"kernel/io_uring_disabled", "2", CHECK_WARNING,
-     "io_uring is disabled, so each request costs more CPU time",
-     "Set kernel.io_uring_disabled to 0 or 1 with sysctl and in "
-     "/etc/sysctl.d."},
-    {"kernel/io_uring_disabled", "1", CHECK_NOTE,
-     "only privileged processes may use io_uring. Run detour as root or in "
-     "kernel.io_uring_group, or each request costs more CPU time",
-     ""},
-};
+static bool
+needs_ublk(const struct check *k)
+{
+    for (size_t i = 0; i < k->nluns; i++) {
+        const struct config_lun *l = k->luns[i].config;
+        TEXT *disk = disk_of_detour(k->sysroot, l->name);
+
+        if (l->driver == CONFIG_DRIVER_UBLK ||
+            (disk && text_starts(disk, "ublkb")))
+            return true;
+    }
+    return false;
+}
+
+static void
+check_io_uring(struct check *k)
+{
+    static const char advice[] = "Set kernel.io_uring_disabled to 0 or 1 with "
+                                 "sysctl and in /etc/sysctl.d.";
+    TEXT *value = text_line("%s/proc/sys/kernel/io_uring_disabled", k->sysroot);
+
+    if (*value == '2' && needs_ublk(k))
+        check_named(k, "io-uring", CHECK_PROBLEM, "sysctl", advice,
+                    "kernel/io_uring_disabled is 2: ublk needs io_uring, so "
+                    "VMs freeze when their plugin restarts");
+    else if (*value == '2')
+        check_named(k, "io-uring-speed", CHECK_WARNING, "sysctl", advice,
+                    "kernel/io_uring_disabled is 2: io_uring is disabled, so "
+                    "each request costs more CPU time");
+    else if (*value == '1')
+        check_add(k, CHECK_NOTE, "sysctl", "",
+                  "kernel/io_uring_disabled is 1: only privileged processes "
+                  "may use io_uring. Run detour as root or in "
+                  "kernel.io_uring_group, or each request costs more CPU time");
+}
 
 static void
 check_sysctls(struct check *k)
 {
     TEXT *ratio = text_line("%s/proc/sys/vm/dirty_ratio", k->sysroot);
+    TEXT *panic = text_line("%s/proc/sys/kernel/hung_task_panic", k->sysroot);
 
     if (strtol(ratio, NULL, 10) >= HIGH_DIRTY_RATIO)
-        check_add(k, CHECK_WARNING, "sysctl",
-                  "Set vm.dirty_ratio=20 with sysctl and in /etc/sysctl.d.",
-                  "vm/dirty_ratio is %s: buffered writes to logical volumes on "
-                  "detour's block device can use up the memory that is needed "
-                  "to write them",
-                  ratio);
-    for (size_t i = 0; i < sizeof sysctls / sizeof sysctls[0]; i++) {
-        const struct sysctl *s = &sysctls[i];
-        TEXT *value = text_line("%s/proc/sys/%s", k->sysroot, s->name);
-
-        if (strcmp(value, s->bad) == 0)
-            check_add(k, s->level, "sysctl", s->advice, "%s is %s: %s", s->name,
-                      value, s->hurts);
-    }
+        check_named(
+            k, "dirty-ratio", CHECK_WARNING, "sysctl",
+            "Set vm.dirty_ratio=20 with sysctl and in /etc/sysctl.d.",
+            "vm/dirty_ratio is %s: buffered writes to logical volumes on "
+            "detour's block device can use up the memory that is needed "
+            "to write them",
+            ratio);
+    if (*panic == '1')
+        check_named(
+            k, "hung-task-panic", CHECK_PROBLEM, "sysctl",
+            "Set kernel.hung_task_panic=0 with sysctl and in /etc/sysctl.d.",
+            "kernel/hung_task_panic is 1: a task that blocks on a dead path "
+            "crashes the host and all its VMs");
+    check_io_uring(k);
 }
 
 /* ---- transports ---------------------------------------------------------- */
@@ -75,31 +93,6 @@ static const struct transport {
      0},
 };
 
-/* Adds the names of the devices above a disk in /sys/devices.  Its session,
- * remote port or controller is one of them.  An NVMe multipath device has a
- * hidden disk below each of its controllers instead. */
-static void
-add_parents(json_t *names, const char *root, const char *disk)
-{
-    TEXT *link = text_format("%s/sys/class/block/%s", root, disk);
-    TEXT *real = realpath(link, NULL);
-    json_auto_t *hidden = NULL;
-    char *rest = real;
-    const char *name;
-
-    while ((name = strsep(&rest, "/"))) {
-        text_add(names, "%s", name);
-        if (!hidden && text_matches("^nvme[0-9]+n[0-9]+$", name))
-            hidden = text_glob(root, "/sys/class/nvme/*/%.*sc*%s",
-                               (int)(strrchr(name, 'n') - name), name,
-                               strrchr(name, 'n'));
-    }
-    TEXT_EACH(path, hidden) {
-        name = path + strlen("/sys/class/nvme/");
-        text_add(names, "%.*s", (int)strcspn(name, "/"), name);
-    }
-}
-
 json_t *
 check_parents(const struct check *k)
 {
@@ -107,10 +100,9 @@ check_parents(const struct check *k)
 
     for (size_t i = 0; i < k->nluns; i++) {
         TEXT *top = disk_name(k->sysroot, k->luns[i].config->device);
-        json_auto_t *disks = top ? disk_below(k->sysroot, top) : NULL;
 
-        TEXT_EACH(disk, disks)
-            add_parents(names, k->sysroot, disk);
+        if (top)
+            disk_add_parents(names, k->sysroot, top);
     }
     return names;
 }
@@ -131,11 +123,11 @@ check_transport(struct check *k, const struct transport *t, const json_t *names)
         bool never = strcmp(value, "off") == 0 || value[0] == '-';
 
         if (never || atoi(value) * 1000L > CHECK_GUEST_MS)
-            check_add(k, level, "transport", t->advice,
-                      "%s is %s: I/O on a dead path waits %s%s. A Linux guest "
-                      "times out after 30 s.",
-                      path, value, never ? "indefinitely" : value,
-                      never ? "" : " s");
+            check_named(
+                k, "transport-timeout", level, "transport", t->advice,
+                "%s is %s: I/O on a dead path waits %s%s. A Linux guest "
+                "times out after 30 s.",
+                path, value, never ? "indefinitely" : value, never ? "" : " s");
         else if (*value && t->login_s > 0 && atoi(value) <= t->login_s)
             check_add(k, CHECK_NOTE, "transport", t->advice,
                       "%s is %s: a connection reset fails the path before it "
@@ -156,8 +148,8 @@ check_nbdkit(struct check *k)
     if (f)
         pclose(f);
     if (n != 2)
-        check_add(k, CHECK_WARNING, "nbdkit", "Install nbdkit.",
-                  "nbdkit is not in PATH, so this host cannot serve VMs.");
+        check_named(k, "no-nbdkit", CHECK_WARNING, "nbdkit", "Install nbdkit.",
+                    "nbdkit is not in PATH, so this host cannot serve VMs.");
     else if (major < NBDKIT_MAJOR ||
              (major == NBDKIT_MAJOR && minor < NBDKIT_MINOR))
         check_add(

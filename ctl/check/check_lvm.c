@@ -3,11 +3,14 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "common/iscsi_url.h"
 #include "ctl/check/check.h"
 #include "ctl/system/disk.h"
 #include "ctl/system/lvm.h"
 #include "ctl/system/multipath.h"
+#include "ctl/system/san.h"
 #include "ctl/system/text.h"
+#include "ctl/system/tool.h"
 #include "health/judge/fields.h"
 
 #define INIT_ADVICE "Run detourctl init, and then the commands that it prints."
@@ -46,28 +49,31 @@ judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
     const char *by = lvm->devices ? "devices file" : "filter";
 
     if (direct)
-        check_add(k, CHECK_BYPASS, lun, INIT_ADVICE,
-                  "LVM finds the physical volume of %s on %s%s. Volumes that "
-                  "are activated there have no failover.",
-                  v->detour.path, v->direct.path, detour ? " too" : " only");
+        check_named(k, "lvm-filter", CHECK_BYPASS, lun, INIT_ADVICE,
+                    "LVM finds the physical volume of %s on %s%s. Volumes that "
+                    "are activated there have no failover.",
+                    v->detour.path, v->direct.path, detour ? " too" : " only");
     else if (!detour)
-        check_add(k, is_hidden_on_purpose(lvm) ? CHECK_NOTE : CHECK_BYPASS, lun,
-                  lvm->devices
-                      ? "Unless it belongs to a guest, add it with lvmdevices "
-                        "--adddev."
-                      : "Put \"a|^/dev/detour/|\" first in the filter, and "
-                        "check that scan includes that directory. If the "
-                        "volume group belongs to a guest, reject this device "
-                        "by its name in /dev/detour instead.",
-                  "LVM finds no volume group on %s: its %s excludes both that "
-                  "device and %s.",
-                  v->detour.path, by, v->direct.path);
+        check_named(
+            k, "lvm-hidden",
+            is_hidden_on_purpose(lvm) ? CHECK_NOTE : CHECK_BYPASS, lun,
+            lvm->devices
+                ? "Unless it belongs to a guest, add it with lvmdevices "
+                  "--adddev."
+                : "Put \"a|^/dev/detour/|\" first in the filter, and "
+                  "check that scan includes that directory. If the "
+                  "volume group belongs to a guest, reject this device "
+                  "by its name in /dev/detour instead.",
+            "LVM finds no volume group on %s: its %s excludes both that "
+            "device and %s.",
+            v->detour.path, by, v->direct.path);
     else if (lvm->devices && moves_entries(lvm))
-        check_add(k, CHECK_BYPASS, lun, INIT_ADVICE,
-                  "LVM has %s. An LVM command that runs while detour's device "
-                  "is missing can move the entry in the devices file back to "
-                  "the LUN's own device.",
-                  moves_entries(lvm));
+        check_named(
+            k, "lvm-devices-file", CHECK_BYPASS, lun, INIT_ADVICE,
+            "LVM has %s. An LVM command that runs while detour's device "
+            "is missing can move the entry in the devices file back to "
+            "the LUN's own device.",
+            moves_entries(lvm));
     return detour && !direct;
 }
 
@@ -82,50 +88,20 @@ judge_copies(struct check *k, const char *lun, const struct lvm *lvm,
     json_object_foreach(lvm->scan, name, pv)
         if (field_is(pv, "pv_uuid", v->uuid) &&
             strcmp(name, v->detour.name) != 0)
-            check_add(k, CHECK_PROBLEM, lun,
-                      "If it has the LUN's WWID, reject it in LVM's filter. "
-                      "Only if it is a snapshot or clone, unmap it, or give it "
-                      "new UUIDs with vgimportclone.",
-                      "%s has the same LVM physical volume UUID as %s. LVM "
-                      "can refuse to activate volumes while it sees both.",
-                      field_text(pv, "pv_name"), v->detour.path);
+            check_named(
+                k, "duplicate-pv", CHECK_PROBLEM, lun,
+                "If it has the LUN's WWID, reject it in LVM's filter. "
+                "Only if it is a snapshot or clone, unmap it, or give it "
+                "new UUIDs with vgimportclone.",
+                "%s has the same LVM physical volume UUID as %s. LVM "
+                "can refuse to activate volumes while it sees both.",
+                field_text(pv, "pv_name"), v->detour.path);
     if (rules && !strstr(rules, v->uuid))
-        check_add(k, CHECK_BYPASS, lun, INIT_ADVICE,
-                  "The udev rules lack the physical volume on %s. At boot, LVM "
-                  "could activate its volumes on a snapshot of the LUN.",
-                  v->detour.path);
-}
-
-/* The initramfs has a copy of /etc/lvm, and activates volumes by it. */
-static void
-judge_initramfs(struct check *k, const struct lvm *lvm)
-{
-    const char *const *command = lvm_initramfs_command(k->sysroot);
-    TEXT *release = text_line("%s/proc/sys/kernel/osrelease", k->sysroot);
-    json_auto_t *images = text_glob(
-        k->sysroot, "/boot/{initrd.img-%s,initramfs-%s.img}", release, release);
-    json_auto_t *files = text_glob(k->sysroot, "/etc/lvm/lvm*.conf");
-    TEXT *image = NULL;
-    TEXT *advice = text_format("Run:");
-    struct stat made, changed;
-
-    if (lvm->devices && lvm_initramfs_activates_all(k->sysroot))
-        check_add(k, CHECK_BYPASS, "lvm", LVM_RD_AUTO_ADVICE, LVM_RD_AUTO_RISK);
-    if (json_array_size(images) > 0)
-        image = text_format("%s%s", k->sysroot, text_at(images, 0));
-    if (!command || !image || stat(image, &made) < 0)
-        return;
-    for (; *command; command++)
-        text_append(&advice, " %s", *command);
-    TEXT_EACH(file, files) {
-        TEXT *path = text_format("%s%s", k->sysroot, file);
-
-        if (stat(path, &changed) == 0 && changed.st_mtime > made.st_mtime)
-            check_add(k, CHECK_BYPASS, "lvm", advice,
-                      "%s is newer than the initramfs. At boot, LVM may use "
-                      "the old filter and bypass detour.",
-                      file);
-    }
+        check_named(
+            k, "lvm-udev-rules", CHECK_BYPASS, lun, INIT_ADVICE,
+            "The udev rules lack the physical volume on %s. At boot, LVM "
+            "could activate its volumes on a snapshot of the LUN.",
+            v->detour.path);
 }
 
 static bool
@@ -175,12 +151,34 @@ judge_other_luns(struct check *k, const struct lvm *lvm, json_t *links)
         /* A device in use, such as the boot disk, may have to queue. */
         if (multipath && text_starts(id, "mpath-") && !is_lun(k, disk) &&
             lvm_uses(lvm, &side) && queues(k->sysroot, multipath, path))
-            check_add(k, json_array_size(users) ? CHECK_NOTE : CHECK_WARNING,
-                      "lvm", "Add it to detour, hide it from LVM, or unmap it.",
-                      "LVM reads %s, which queues I/O without paths. Commands "
-                      "such as lvcreate hang while this host has lost the SAN.",
-                      path);
+            check_named(
+                k, "other-lun-queues",
+                json_array_size(users) ? CHECK_NOTE : CHECK_WARNING, "lvm",
+                "Add it to detour, hide it from LVM, or unmap it.",
+                "LVM reads %s, which queues I/O without paths. Commands "
+                "such as lvcreate hang while this host has lost the SAN.",
+                path);
     }
+}
+
+/* A second device with the UUID of ours is reported as a bypass or a copy. */
+static void
+judge_group(struct check *k, const char *lun, const struct lvm *lvm,
+            const json_t *ours)
+{
+    const char *group = field_text(ours, "vg_name"), *disk;
+    json_t *pv;
+
+    json_object_foreach(lvm->scan, disk, pv)
+        if (*group && field_is(pv, "vg_name", group) &&
+            !field_is(pv, "pv_uuid", field_text(ours, "pv_uuid")) &&
+            san_has_disk(k->sysroot, disk))
+            check_named(k, "plain-lun", CHECK_BYPASS, lun,
+                        "Add that LUN to detour, or take it out of the group "
+                        "with pvmove and vgreduce.",
+                        "Volume group %s also uses %s, without detour. Volumes "
+                        "there have no failover.",
+                        group, field_text(pv, "pv_name"));
 }
 
 static void
@@ -207,11 +205,20 @@ ask_lvm(struct check *k, struct lvm *lvm)
     if (*k->sysroot && stat(dir, &st) < 0)
         return -ENOENT;
     err = lvm_init(lvm, dir, &why);
-    if (err == 0 && !*k->sysroot)
-        lvm->scan = lvm_scan(NULL);
-    if (err < 0 && (err != -ENOENT || *k->sysroot))
-        check_add(k, CHECK_BYPASS, "lvm", "Check that lvm config works.",
-                  "The LVM settings were not checked: %s", why);
+    if (err == 0 && !*k->sysroot && !(lvm->scan = lvm_scan(NULL))) {
+        check_incomplete(k);
+        check_named(k, "lvm-unchecked", CHECK_BYPASS, "lvm",
+                    "Check that lvm pvs --all works.",
+                    "The volume groups were not checked: lvm pvs failed or "
+                    "took more than %d s.",
+                    TOOL_TIMEOUT_MS / 1000);
+    }
+    if (err < 0 && (err != -ENOENT || *k->sysroot)) {
+        check_incomplete(k);
+        check_named(k, "lvm-unchecked", CHECK_BYPASS, "lvm",
+                    "Check that lvm config works.",
+                    "The LVM settings were not checked: %s", why);
+    }
     return err < 0 ? err : 1;
 }
 
@@ -226,17 +233,23 @@ check_lvm(struct check *k)
     for (size_t i = 0; i < k->nluns; i++) {
         const struct config_lun *l = k->luns[i].config;
         json_auto_t *groups = json_array();
+        TEXT *disk = disk_of_detour(k->sysroot, l->name);
+        json_auto_t *parts = disk ? disk_parts(k->sysroot, disk) : NULL;
         struct lvm_volumes v = {0};
 
         /* In an outage, each further LUN would take as long. */
         if (err != -ETIMEDOUT &&
             (err = lvm_volumes_init(&v, k->sysroot, links, l)) < 0)
-            check_add(k, CHECK_WARNING, l->name,
-                      "Run this as root, and see detourctl status.",
-                      "LVM was not checked: cannot read /dev/detour/%s: %s",
-                      l->name, strerror(-err));
-        if (v.labelled && asked == 0)
+            check_named(k, "lvm-unchecked", CHECK_BYPASS, l->name,
+                        "Run this as root, and see detourctl status.",
+                        "LVM was not checked: cannot read /dev/detour/%s: %s",
+                        l->name, strerror(-err));
+        if (err < 0)
+            check_incomplete(k);
+        if (asked == 0 && (v.labelled || (disk && iscsi_url_is(l->device))))
             asked = ask_lvm(k, &lvm);
+        TEXT_EACH(part, parts)
+            judge_group(k, l->name, &lvm, json_object_get(lvm.scan, part));
         for (size_t j = 0; j < v.n && v.labelled && asked > 0; j++) {
             if (judge_volume(k, l->name, &lvm, &v.at[j])) {
                 judge_copies(k, l->name, &lvm, &v.at[j]);
@@ -249,7 +262,7 @@ check_lvm(struct check *k)
         lvm_volumes_fini(&v);
     }
     if (in_use) {
-        judge_initramfs(k, &lvm);
+        check_initramfs(k, &lvm);
         judge_other_luns(k, &lvm, links);
     }
     lvm_fini(&lvm);

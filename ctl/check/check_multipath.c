@@ -22,9 +22,12 @@ static void
 report(const struct subject *s, enum check_level level, const char *advice,
        const char *key, struct multipath_setting setting, const char *effect)
 {
-    check_add(s->k, level, s->lun, s->advice ? s->advice : advice,
-              "%s: %s %s in %s. %s", s->source, key, setting.value,
-              setting.section, effect);
+    /* reservation_key undoes a fence, so it cannot be accepted. */
+    const char *name = strcmp(key, "reservation_key") == 0 ? NULL : key;
+
+    check_named(s->k, name, level, s->lun, s->advice ? s->advice : advice,
+                "%s: %s %s in %s. %s", s->source, key, setting.value,
+                setting.section, effect);
 }
 
 static struct multipath_setting
@@ -48,12 +51,12 @@ judge_queueing(const struct subject *s)
     else if (strtol(retry.value, NULL, 10) > 0)
         report(s, CHECK_RISK, QUEUE_ADVICE, "no_path_retry", retry, queues);
     else if (!s->device->vendor && strcmp(retry.section, "defaults") == 0)
-        check_add(s->k, CHECK_WARNING, s->lun,
-                  s->advice ? s->advice : QUEUE_ADVICE,
-                  "%s: neither overrides nor this LUN's section sets "
-                  "no_path_retry. A built-in entry for the array may turn "
-                  "queueing on.",
-                  s->source);
+        check_named(s->k, "multipath-defaults", CHECK_WARNING, s->lun,
+                    s->advice ? s->advice : QUEUE_ADVICE,
+                    "%s: neither overrides nor this LUN's section sets "
+                    "no_path_retry. A built-in entry for the array may turn "
+                    "queueing on.",
+                    s->source);
 }
 
 static void
@@ -78,10 +81,10 @@ judge(const struct subject *s)
                "guest.");
 }
 
-static unsigned
+static size_t
 count(const struct check *k)
 {
-    return k->problems + k->warnings;
+    return json_object_size(k->seen);
 }
 
 void
@@ -95,7 +98,7 @@ check_multipath(struct check *k)
         const struct config_lun *l = k->luns[i].config;
         struct multipath_device d;
         struct subject s = {k, l->name, &d, .source = "multipath.conf"};
-        unsigned before = count(k);
+        size_t before = count(k);
 
         if (!multipath_device_init(&d, k->sysroot, l))
             continue;
@@ -114,15 +117,19 @@ check_multipath(struct check *k)
                                     "reconfigure."});
         multipath_device_fini(&d);
     }
+    if (why || why_not_running)
+        check_incomplete(k);
     if (why)
-        check_add(k, CHECK_RISK, "multipath",
-                  "Run this as root, with multipath-tools installed, and check "
-                  "that multipath -t works.",
-                  "The multipath settings were not checked: %s", why);
+        check_named(
+            k, "multipath-unchecked", CHECK_RISK, "multipath",
+            "Run this as root, with multipath-tools installed, and check "
+            "that multipath -t works.",
+            "The multipath settings were not checked: %s", why);
     if (why_not_running)
-        check_add(k, CHECK_RISK, "multipath",
-                  "Check systemctl status multipathd. Without it, failed paths "
-                  "do not come back.",
-                  "The running multipath settings were not checked: %s",
-                  why_not_running);
+        check_named(
+            k, "multipathd-unchecked", CHECK_RISK, "multipath",
+            "Check systemctl status multipathd. Without it, failed paths "
+            "do not come back.",
+            "The running multipath settings were not checked: %s",
+            why_not_running);
 }

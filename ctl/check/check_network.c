@@ -6,6 +6,7 @@
 #include "common/interfaces.h"
 #include "common/iscsi_url.h"
 #include "ctl/check/check.h"
+#include "ctl/system/cables.h"
 #include "ctl/system/corosync.h"
 #include "ctl/system/text.h"
 
@@ -54,10 +55,11 @@ check_portals(struct check *k, const struct config_lun *l)
              "Run sysctl -w %s, and add that to /etc/sysctl.d. Then restart "
              "detour, so that each path uses its own interface.",
              lack);
-    check_add(k, CHECK_WARNING, l->name, advice,
-              "%s and %s are in the same network as its portals. All paths use "
-              "one interface, and fail with its cable.",
-              near.names[0], near.names[1]);
+    check_named(
+        k, "paths-on-one-cable", CHECK_WARNING, l->name, advice,
+        "%s and %s are in the same network as its portals. All paths use "
+        "one interface, and fail with its cable.",
+        near.names[0], near.names[1]);
 }
 
 /* ---- the kernel's own sessions ------------------------------------------- */
@@ -94,13 +96,14 @@ check_sessions(struct check *k)
 
     TEXT_EACH(connection, connections)
         if (left_to_routes(k, parents, connection, &near))
-            check_add(k, CHECK_WARNING, "transport",
-                      "Create an iface for each with iscsiadm -m iface, and "
-                      "log in through them.",
-                      "%s and %s are in the same network, and iSCSI sessions "
-                      "are bound to neither. All paths use one interface, and "
-                      "fail with its cable.",
-                      near.names[0], near.names[1]);
+            check_named(
+                k, "paths-on-one-cable", CHECK_WARNING, "transport",
+                "Create an iface for each with iscsiadm -m iface, and "
+                "log in through them.",
+                "%s and %s are in the same network, and iSCSI sessions "
+                "are bound to neither. All paths use one interface, and "
+                "fail with its cable.",
+                near.names[0], near.names[1]);
 }
 
 /* ---- between hosts ------------------------------------------------------- */
@@ -113,12 +116,26 @@ check_host_addresses(struct check *k, const struct config_host *h)
 
     if (together((const char *const *)h->addresses, h->naddresses, &near,
                  &first) >= 2)
-        check_add(k, CHECK_WARNING, h->name,
-                  "Put the host's addresses in separate networks, or bond the "
-                  "interfaces.",
-                  "%s and %s are in the same network as its addresses. All "
-                  "connections use one interface, and fail with its cable.",
-                  near.names[0], near.names[1]);
+        check_named(
+            k, "peers-on-one-cable", CHECK_WARNING, h->name,
+            "Put the host's addresses in separate networks, or bond the "
+            "interfaces.",
+            "%s and %s are in the same network as its addresses. All "
+            "connections use one interface, and fail with its cable.",
+            near.names[0], near.names[1]);
+}
+
+static void
+check_cables(struct check *k, const struct config_lun *l)
+{
+    TEXT *ports = NULL;
+    int shared = cables_shared(k->sysroot, k->config, l, &ports);
+
+    if (shared > 0)
+        check_named(k, "peers-on-san", CHECK_RISK, "network", CABLES_ADVICE,
+                    CABLES_RISK, ports);
+    else if (shared < 0) /* status reports the path or peer without a route */
+        check_incomplete(k);
 }
 
 void
@@ -128,10 +145,12 @@ check_networks(struct check *k)
     const char *shared = corosync_shared_address(k->sysroot, c);
 
     if (shared)
-        check_add(k, CHECK_WARNING, "network", COROSYNC_ADVICE, COROSYNC_RISK,
-                  shared);
-    for (size_t i = 0; i < k->nluns; i++)
+        check_named(k, "corosync-network", CHECK_WARNING, "network",
+                    COROSYNC_ADVICE, COROSYNC_RISK, shared);
+    for (size_t i = 0; i < k->nluns; i++) {
         check_portals(k, k->luns[i].config);
+        check_cables(k, k->luns[i].config);
+    }
     check_sessions(k);
     for (size_t i = 0; i < c->nhosts; i++)
         if (&c->hosts[i] != c->self)

@@ -29,8 +29,8 @@ check_links(struct check *k)
         target = to[0] == '/' ? text_format("%s%s", k->sysroot, to) : NULL;
         if (access(target ? target : path, strstr(to, "hook") ? X_OK : F_OK) <
             0)
-            check_add(
-                k, CHECK_PROBLEM, link,
+            check_named(
+                k, "broken-link", CHECK_PROBLEM, link,
                 "Reinstall detour's packages, or correct or remove the link.",
                 "The link's target, %s, is missing or unusable.", to);
     }
@@ -53,8 +53,8 @@ need(struct check *k, const char *unit, const char *lun, const char *path)
         unit, lun);
 
     if (is_enabled(k, unit, lun) && access(path, F_OK) < 0)
-        check_add(k, CHECK_PROBLEM, lun, advice,
-                  "%s is missing, so no VM can start on it.", path);
+        check_named(k, "missing-disk", CHECK_PROBLEM, lun, advice,
+                    "%s is missing, so no VM can start on it.", path);
 }
 
 /* Its socket appears only when the disk was found on the LUN. */
@@ -93,7 +93,7 @@ check_parts(struct check *k)
         plugins |= is_enabled(k, "plugin", lun);
     }
     if (plugins && tool_run(&nbdkit, &said) < 0)
-        check_add(k, CHECK_PROBLEM, "nbdkit",
-                  "Reinstall detour's plugin and its libraries.",
-                  "The plugin could not start again: %s", said);
+        check_named(k, "plugin-cannot-start", CHECK_PROBLEM, "nbdkit",
+                    "Reinstall detour's plugin and its libraries.",
+                    "The plugin could not start again: %s", said);
 }

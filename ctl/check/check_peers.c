@@ -185,11 +185,11 @@ ask_lun(struct check *k, struct questions *q, const struct check_lun *l,
             served |= judge_link(k, &q->all[i], l);
     /* One peer that is down must not raise an alarm on every other host. */
     if (!served && l->has_standby)
-        check_add(k, CHECK_PROBLEM, l->config->name,
-                  "Check firewalls, addresses and certificates. For each "
-                  "peer's error: detourctl check",
-                  "No peer serves a new connection. Failover ends when the "
-                  "present connections close, as at a restart.");
+        check_named(k, "no-new-connection", CHECK_PROBLEM, l->config->name,
+                    "Check firewalls, addresses and certificates. For each "
+                    "peer's error: detourctl check",
+                    "No peer serves a new connection. Failover ends when the "
+                    "present connections close, as at a restart.");
 }
 
 static void
@@ -234,9 +234,10 @@ judge_clock(struct check *k, const char *host, const json_t *status)
         return;
     }
     if (!field_is(status, "version", DETOUR_VERSION))
-        check_add(k, CHECK_WARNING, host, "Upgrade all hosts to one version.",
-                  "The peer runs version %s, and this host %s.",
-                  field_text(status, "version"), DETOUR_VERSION);
+        check_named(k, "mixed-versions", CHECK_WARNING, host,
+                    "Upgrade all hosts to one version.",
+                    "The peer runs version %s, and this host %s.",
+                    field_text(status, "version"), DETOUR_VERSION);
     if (!strptime(field_text(status, "time"), "%Y-%m-%dT%H:%M:%SZ", &tm))
         return;
     off = (long)(timegm(&tm) - time(NULL));
@@ -269,10 +270,10 @@ ask_clocks(struct check *k)
             judge_clock(k, host, calls[i].reply);
         else if (&c->hosts[i] == c->self && c->nhosts > 1 &&
                  calls[i].status != 200)
-            check_add(k, CHECK_WARNING, "detour-health",
-                      "Start it, and see systemctl status detour-health.",
-                      "No response at %s, so this host is not monitored: %s",
-                      calls[i].origin, calls[i].error);
+            check_named(k, "not-monitored", CHECK_WARNING, "detour-health",
+                        "Start it, and see systemctl status detour-health.",
+                        "No response at %s, so this host is not monitored: %s",
+                        calls[i].origin, calls[i].error);
         else if (&c->hosts[i] != c->self)
             check_add(k, CHECK_NOTE, host, "Run detour-health on that host.",
                       "Cannot compare the clocks: detour-health at %s: %s",

@@ -91,11 +91,11 @@ look_at_lun(const struct speaker *s, const json_t *st)
         judge_identity(s, l, st);
         judge_array(s, l, json_object_get(st, "array"));
     } else {
-        check_add(s->k, CHECK_RISK, s->lun,
-                  "Restart the process, or restore the LUN's section.",
-                  "%s serves this LUN, but the configuration no longer lists "
-                  "it for this host.",
-                  s->process);
+        check_named(s->k, "removed-lun", CHECK_RISK, s->lun,
+                    "Restart the process, or restore the LUN's section.",
+                    "%s serves this LUN, but the configuration no longer lists "
+                    "it for this host.",
+                    s->process);
     }
     return l;
 }
@@ -204,11 +204,14 @@ check_processes(struct check *k)
     if (access(c.rundir, F_OK) == 0 && ctl_gather(&c, true, true) == 0)
         diagnosis = ctl_diagnose(&c, k->config);
     add_causes(k, json_object_get(diagnosis, "causes"));
+    k->blind |= !diagnosis;
     for (size_t i = 0; diagnosis && i < c.n; i++) {
         TEXT *name = picture_name(c.calls[i].socket_path);
 
         if (name && c.calls[i].status == 200)
             look_at(k, name, c.calls[i].reply);
+        else
+            k->blind = true;
     }
     ctl_forget(&c);
 }

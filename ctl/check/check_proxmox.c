@@ -78,15 +78,16 @@ judge_former_base(struct check *k, const char *lun, const json_t *storages,
         return;
     former = text_format("%.*s", (int)strcspn(rest, ":"), rest);
     if (!json_object_get(storages, former))
-        check_add(k, CHECK_BYPASS, lun,
-                  "Add that storage again. If the nodes log in without it, run "
-                  "detour-proxmox disable and then enable.",
-                  "Proxmox VE storage %s has lost its former base %s, which "
-                  "logs in to the LUN after a reboot.",
-                  name, former);
+        check_named(
+            k, "proxmox-former-base", CHECK_BYPASS, lun,
+            "Add that storage again. If the nodes log in without it, run "
+            "detour-proxmox disable and then enable.",
+            "Proxmox VE storage %s has lost its former base %s, which "
+            "logs in to the LUN after a reboot.",
+            name, former);
     else if (offers_images(json_object_get(storages, former)))
-        check_add(
-            k, CHECK_WARNING, lun,
+        check_named(
+            k, "proxmox-direct-luns", CHECK_WARNING, lun,
             "Unless a guest uses one of its LUNs, run pvesm set STORAGE "
             "--content none.",
             "Proxmox VE storage %s has \"Use LUNs directly\" on. Commands "
@@ -126,28 +127,33 @@ judge_storage(struct check *k, const char *lun, const json_t *storages,
     if (field_is(below, "type", "detour") && strstr(luns, item)) {
         judge_former_base(k, lun, storages, name, base);
         if (!covers_nodes(below, json_object_get(storages, name)))
-            check_add(k, CHECK_PROBLEM, lun, "Run detour-proxmox enable.",
-                      "Proxmox VE storage %s has nodes that its base %s lacks, "
-                      "so its guests cannot start there.",
-                      name, base_name);
+            check_named(
+                k, "proxmox-nodes", CHECK_PROBLEM, lun,
+                "Run detour-proxmox enable.",
+                "Proxmox VE storage %s has nodes that its base %s lacks, "
+                "so its guests cannot start there.",
+                name, base_name);
         return true;
     }
     if (field_is(below, "type", "detour"))
-        check_add(k, CHECK_BYPASS, lun, "Run detour-proxmox enable.",
-                  "Proxmox VE storage %s does not list this LUN, so its status "
-                  "and the check before a migration ignore it.",
-                  base_name);
+        check_named(
+            k, "proxmox-unlisted-lun", CHECK_BYPASS, lun,
+            "Run detour-proxmox enable.",
+            "Proxmox VE storage %s does not list this LUN, so its status "
+            "and the check before a migration ignore it.",
+            base_name);
     else if (!below && text_starts(base, "detour-"))
-        check_add(k, CHECK_PROBLEM, lun, ENABLE_ADVICE,
-                  "Proxmox VE storage %s has lost its base %s, so its guests "
-                  "cannot start. A node without the plugin deletes it.",
-                  name, base_name);
+        check_named(k, "proxmox-lost-base", CHECK_PROBLEM, lun, ENABLE_ADVICE,
+                    "Proxmox VE storage %s has lost its base %s, so its guests "
+                    "cannot start. A node without the plugin deletes it.",
+                    name, base_name);
     else if (*base)
-        check_add(k, CHECK_WARNING, lun, ENABLE_ADVICE,
-                  "Proxmox VE storage %s has a base volume. Proxmox VE checks "
-                  "the iSCSI portal first, so a redirected host cannot start "
-                  "or receive guests.",
-                  name);
+        check_named(
+            k, "proxmox-base-volume", CHECK_WARNING, lun, ENABLE_ADVICE,
+            "Proxmox VE storage %s has a base volume. Proxmox VE checks "
+            "the iSCSI portal first, so a redirected host cannot start "
+            "or receive guests.",
+            name);
     else
         check_add(k, CHECK_NOTE, lun, ENABLE_ADVICE,
                   "Proxmox VE storage %s does not use detour's plugin, so each "
@@ -165,12 +171,12 @@ judge_listed_luns(struct check *k, const char *name, const json_t *storage)
 
     while ((lun = strsep(&rest, ",")))
         if (*lun && !config_lun(k->config, lun))
-            check_add(k, CHECK_PROBLEM, "proxmox",
-                      "Run detour-proxmox enable, or disable the storage's "
-                      "protection if it has left detour.",
-                      "Proxmox VE storage %s lists LUN %s, which detour.conf "
-                      "lacks, so its guests cannot start.",
-                      name, lun);
+            check_named(k, "proxmox-unknown-lun", CHECK_PROBLEM, "proxmox",
+                        "Run detour-proxmox enable, or disable the storage's "
+                        "protection if it has left detour.",
+                        "Proxmox VE storage %s lists LUN %s, which detour.conf "
+                        "lacks, so its guests cannot start.",
+                        name, lun);
 }
 
 /* For each LVM storage on the LUN: does the storage plugin protect it? */
@@ -276,18 +282,19 @@ judge_guests(struct check *k, const char *lun, const json_t *storages)
     unhooked_ids = text_join(unhooked, CHECK_NAMED_MAX);
     passing_ids = text_join(passing, CHECK_NAMED_MAX);
     if (*unhooked_ids)
-        check_add(k, CHECK_BYPASS, lun,
-                  ENABLE_ADVICE " Only a guest with a disk in /dev/detour then "
-                                "needs the hook script.",
-                  "Proxmox VE guests without detour's hook script: %s. After a "
-                  "host dies, they can start while its writes are in flight.",
-                  unhooked_ids);
+        check_named(
+            k, "proxmox-hook", CHECK_BYPASS, lun,
+            ENABLE_ADVICE " Only a guest with a disk in /dev/detour then "
+                          "needs the hook script.",
+            "Proxmox VE guests without detour's hook script: %s. After a "
+            "host dies, they can start while its writes are in flight.",
+            unhooked_ids);
     if (*passing_ids)
-        check_add(k, CHECK_WARNING, lun,
-                  "Use driver = ublk, or add werror=stop to each disk.",
-                  "Proxmox VE VMs with a disk without werror=stop: %s. When "
-                  "the LUN is full, they get I/O errors instead of pausing.",
-                  passing_ids);
+        check_named(k, "proxmox-werror", CHECK_WARNING, lun,
+                    "Use driver = ublk, or add werror=stop to each disk.",
+                    "Proxmox VE VMs with a disk without werror=stop: %s. When "
+                    "the LUN is full, they get I/O errors instead of pausing.",
+                    passing_ids);
 }
 
 void

@@ -78,10 +78,16 @@ print_group(const struct check *k, FILE *f, const json_t *group)
 
     names_mask(field_text(finding, "text"), name, mask, text, sizeof text);
     mask_device(k, name, text);
-    fprintf(f, "%s: ", ctl_colour(field_text(finding, "level")));
+    fprintf(f, "%s: ",
+            field_true(finding, "accepted")
+                ? "accepted"
+                : ctl_colour(field_text(finding, "level")));
     if (strncmp(text, names, len) != 0 || text[len] != ':')
         fprintf(f, "%s: ", names);
-    fprintf(f, "%s\n", text);
+    fputs(text, f);
+    if (field_has(finding, "name"))
+        fprintf(f, " [%s]", field_text(finding, "name"));
+    fputc('\n', f);
     names_advise(field_text(finding, "advice"), name, text, sizeof text);
     if (*text)
         fprintf(f, "    %s\n", text);

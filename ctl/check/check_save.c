@@ -2,6 +2,7 @@
 /* detourctl check --save: the periodic check, whose result every view reads. */
 #include <unistd.h>
 
+#include "ctl/check/accepted.h"
 #include "ctl/check/check.h"
 #include "ctl/ctl.h"
 #include "health/judge/fields.h"
@@ -27,19 +28,15 @@ is_outage(struct ctl *c)
     return false;
 }
 
-/* The findings that earlier has too.  Their texts may quote changing errors. */
+/* The findings that earlier has too. */
 static json_t *
 repeated(const json_t *findings, const json_t *earlier)
 {
     json_t *both = json_array();
 
     JSON_EACH(f, findings)
-        JSON_EACH(e, earlier)
-            if (field_is(e, "about", field_text(f, "about")) &&
-                field_is(e, "advice", field_text(f, "advice"))) {
-                json_array_append(both, f);
-                break;
-            }
+        if (check_has(earlier, f))
+            json_array_append(both, f);
     return both;
 }
 
@@ -47,13 +44,13 @@ repeated(const json_t *findings, const json_t *earlier)
 static json_t *
 find(const struct ctl *c, const json_t *before)
 {
-    json_auto_t *first = check_once(c->config_file, c->sysroot);
+    json_auto_t *first = check_once(c->config_file, c->sysroot, before);
     json_auto_t *known = repeated(first, before), *second = NULL;
 
     if (json_array_size(known) == json_array_size(first))
         return json_incref(first);
     sleep(CONFIRM_S);
-    second = check_once(c->config_file, c->sysroot);
+    second = check_once(c->config_file, c->sysroot, known);
     return repeated(second, first);
 }
 
@@ -69,7 +66,8 @@ check_save(struct ctl *c)
     if (err == 0 && !is_outage(c))
         found = find(c, before);
     if (err == 0)
-        err = survey_save(c->rundir, found && !is_outage(c) ? found : before);
+        err = accepted_publish(c->config_file, c->rundir,
+                               found && !is_outage(c) ? found : before);
     if (err < 0)
         return ctl_fail(c, "cannot save the result in %s: %s", c->rundir,
                         strerror(-err));

@@ -20,9 +20,9 @@ judge_unit(struct check *k, const json_t *unit)
     if (field_is(unit, "ActiveState", "active") &&
         (masked ||
          (field_is(unit, "UnitFileState", "disabled") && !started_by_other)))
-        check_add(k, CHECK_RISK, id, advice,
-                  "The unit is %s, so it will not run after a reboot.",
-                  field_text(unit, "UnitFileState"));
+        check_named(k, "unit-disabled", CHECK_RISK, id, advice,
+                    "The unit is %s, so it will not run after a reboot.",
+                    field_text(unit, "UnitFileState"));
 }
 
 void
@@ -41,8 +41,10 @@ check_units(struct check *k)
     if (*k->sysroot || !text_exists("", "/run/systemd/system"))
         return;
     if (tool_run(&show, &text) < 0) {
-        check_add(k, CHECK_WARNING, "systemd", "Check that systemctl works.",
-                  "The units were not checked: %s", text);
+        check_incomplete(k);
+        check_named(k, "units-unchecked", CHECK_RISK, "systemd",
+                    "Check that systemctl works.",
+                    "The units were not checked: %s", text);
         return;
     }
     /* KEY=VALUE lines; an empty one ends each unit. */

@@ -6,7 +6,9 @@
 #include <unistd.h>
 
 #include "ctl/commands.h"
+#include "ctl/system/cables.h"
 #include "ctl/system/corosync.h"
+#include "ctl/system/san.h"
 #include "health/judge/fields.h"
 
 /* With --undo the arguments name LUNs, and none means all. */
@@ -52,11 +54,30 @@ note_corosync(struct plan *p, const struct config *config)
 }
 
 static void
+note_san(struct plan *p, const struct config *config)
+{
+    TEXT *disk = san_disk_under(p->root, config->statedir);
+
+    if (disk)
+        text_add(p->notes, SAN_STATE_RISK " " SAN_STATE_ADVICE,
+                 config->statedir, disk);
+    for (size_t i = 0; i < config->nluns; i++) {
+        TEXT *ports = NULL;
+
+        if (config_lun_has(&config->luns[i], config->self) &&
+            cables_shared(p->root, config, &config->luns[i], &ports) > 0)
+            text_add(p->notes, CABLES_RISK " " CABLES_ADVICE, ports);
+    }
+}
+
+static void
 make_plan(struct plan *p, const struct ctl *c)
 {
     TEXT *file =
         text_format("%s%s", c->config_named ? "" : p->root, c->config_file);
     json_auto_t *undone = json_array();
+    TEXT *unread = NULL;
+    TEXT *unread_for_notes = NULL;
     struct config *config =
         c->undo ? load_for_undo(p, c, file, undone) : init_config(p, c, file);
 
@@ -70,10 +91,15 @@ make_plan(struct plan *p, const struct ctl *c)
         init_multipath(p, config, undone);
     if (!p->error)
         init_lvm(p, config, undone);
+    if ((unread = text_take_failure()))
+        plan_fail(p, "%s", unread);
     if (!c->undo) {
         note_certificate(p, config);
         note_corosync(p, config);
+        note_san(p, config);
     }
+    if ((unread_for_notes = text_take_failure()))
+        text_add(p->notes, "Not everything was checked: %s.", unread_for_notes);
     config_destroy(config);
 }
 

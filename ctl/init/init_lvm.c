@@ -120,6 +120,10 @@ rehearse(struct move *m)
     json_auto_t *before = lvm_scan(NULL);
     json_auto_t *after = before ? lvm_scan(m->p->scratch) : NULL;
 
+    if (!after)
+        text_add(m->p->notes,
+                 "lvm pvs failed or timed out, so the new filter is untested. "
+                 "Check that pvs shows the volumes on /dev/detour.");
     JSON_EACH(names, after ? m->moved : NULL)
         if (field_has(before, text_at(names, 0)) &&
             !field_has(after, text_at(names, 1)))

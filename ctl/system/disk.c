@@ -105,13 +105,48 @@ disk_below(const char *root, const char *name)
 
     text_add(below, "%s", name);
     TEXT_EACH(device, below) {
+        /* A partition of an md device lies in that device's directory. */
         json_auto_t *slaves =
-            text_glob(root, "/sys/class/block/%s/slaves/*", device);
+            text_glob(root, "/sys/class/block/%s/{,../}slaves/*", device);
 
         TEXT_EACH(slave, slaves)
             text_add(below, "%s", strrchr(slave, '/') + 1);
     }
     return below;
+}
+
+/* Adds the names of the devices above a disk in /sys/devices.  Its session,
+ * remote port or controller is one of them.  An NVMe multipath device has a
+ * hidden disk below each of its controllers instead. */
+static void
+add_parents(json_t *names, const char *root, const char *disk)
+{
+    TEXT *link = text_format("%s/sys/class/block/%s", root, disk);
+    TEXT *real = realpath(link, NULL);
+    json_auto_t *hidden = NULL;
+    char *rest = real;
+    const char *name;
+
+    while ((name = strsep(&rest, "/"))) {
+        text_add(names, "%s", name);
+        if (!hidden && text_matches("^nvme[0-9]+n[0-9]+$", name))
+            hidden = text_glob(root, "/sys/class/nvme/*/%.*sc*%s",
+                               (int)(strrchr(name, 'n') - name), name,
+                               strrchr(name, 'n'));
+    }
+    TEXT_EACH(path, hidden) {
+        name = path + strlen("/sys/class/nvme/");
+        text_add(names, "%.*s", (int)strcspn(name, "/"), name);
+    }
+}
+
+void
+disk_add_parents(json_t *names, const char *root, const char *name)
+{
+    json_auto_t *disks = disk_below(root, name);
+
+    TEXT_EACH(disk, disks)
+        add_parents(names, root, disk);
 }
 
 json_t *

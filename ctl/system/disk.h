@@ -32,6 +32,10 @@ json_t *disk_holders(const char *root, const char *name);
 /* disk_below - a list of name and all that it is built on, from the top. */
 json_t *disk_below(const char *root, const char *name);
 
+/* disk_add_parents - add to a list the names in the sysfs paths of disk_below,
+ * such as "host3", "session1", "rport-7:0-2" and "nvme2". */
+void disk_add_parents(json_t *names, const char *root, const char *name);
+
 /* disk_links - an object with the list of paths below /dev for each name. */
 json_t *disk_links(const char *root);
 

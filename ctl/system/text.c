@@ -57,6 +57,32 @@ text_append(char **text, const char *fmt, ...)
     free(old);
 }
 
+static char *failure; /* for text_take_failure */
+
+/* Files of the kernel have many ways to say that their object has gone.
+ * returns: 0, with which glob goes on */
+static int
+note_failure(const char *path, int error)
+{
+    bool of_kernel = strstr(path, "/sys/") || strstr(path, "/proc/");
+    bool exhausted = error == ENOMEM || error == EMFILE || error == ENFILE;
+
+    if (!failure && error && error != ENOENT && error != ENOTDIR &&
+        (exhausted || !of_kernel))
+        failure = text_format("cannot read %s: %s", path, strerror(error));
+    errno = error;
+    return 0;
+}
+
+char *
+text_take_failure(void)
+{
+    char *taken = failure;
+
+    failure = NULL;
+    return taken;
+}
+
 /* In small pieces: /proc/sys refuses a read of 4 MiB. */
 static char *
 read_file(const char *path)
@@ -67,15 +93,17 @@ read_file(const char *path)
     ssize_t len;
     int err;
 
-    if (!f)
+    if (!f) {
+        note_failure(path, errno);
         return NULL;
+    }
     len = getdelim(&text, &room, '\0', f);
     err = ferror(f)             ? errno
           : len > TEXT_FILE_MAX ? EFBIG
           : feof(f)             ? 0
                                 : EILSEQ;
     fclose(f);
-    errno = err;
+    note_failure(path, err);
     return err ? NULL : text_format("%s", len < 0 ? "" : text);
 }
 
@@ -117,7 +145,7 @@ text_glob(const char *root, const char *fmt, ...)
     for (const char *c = root; *c; c++)
         text_append(&pattern, "%s%c", strchr("*?[{\\", *c) ? "\\" : "", *c);
     text_append(&pattern, "%s", below);
-    if (glob(pattern, GLOB_BRACE, NULL, &found) == 0) {
+    if (glob(pattern, GLOB_BRACE, note_failure, &found) == 0) {
         for (size_t i = 0; i < found.gl_pathc; i++)
             json_array_append_new(
                 list, json_string_nocheck(found.gl_pathv[i] + strlen(root)));

@@ -75,6 +75,13 @@ char *text_line(const char *fmt, ...) TEXT_FORMAT(1);
  * braces.  root is taken literally and is not part of the results. */
 json_t *text_glob(const char *root, const char *fmt, ...) TEXT_FORMAT(2);
 
+/* text_take_failure - text_read, text_line and text_glob have the same result
+ * for what is missing and what is unreadable.  This tells the two apart.
+ *
+ * returns: a new message about the first unreadable path since the last call;
+ *          NULL if there was none */
+char *text_take_failure(void);
+
 /* text_remove_folder - remove a directory and the files in it. */
 void text_remove_folder(const char *path);
 

@@ -9,20 +9,28 @@
 #define OVERDUE_S 600
 
 static void
-add_finding(struct bench *b, const char *about, const char *text,
-            const char *advice)
+add_finding(struct bench *b, const json_t *finding)
 {
+    const char *about = field_text(finding, "about");
     const struct config_lun *l = config_lun(b->p->config, about);
-    char reason[700];
+    char reason[700], advice[700];
 
     /* Without the device's name, many LUNs have one cause. */
-    names_mask(text, l ? l->device : "", "the LUN's own device", reason,
-               sizeof reason);
+    names_mask(field_text(finding, "text"), l ? l->device : "",
+               "the LUN's own device", reason, sizeof reason);
+    field_print(advice, sizeof advice, "%s", field_text(finding, "advice"));
+    if (field_has(finding, "name"))
+        field_print(advice, sizeof advice,
+                    "%s (To accept the risk: detourctl accept %s)",
+                    field_text(finding, "advice"), field_text(finding, "name"));
     b->source = l ? "detour-check" : about;
     b->heard_ms = 0;
     bench_add(b, &(struct check){.lun = l ? about : NULL,
                                  .aspect = "setup",
-                                 .level = LEVEL_WARN,
+                                 .level = field_true(finding, "accepted")
+                                              ? LEVEL_PASS
+                                              : LEVEL_WARN,
+                                 .value = field_value(finding, "name"),
                                  .reason = reason,
                                  .advice = advice,
                                  .later = true});
@@ -35,16 +43,21 @@ judge_setup(struct bench *b)
     double age_s = field_number(b->p->saved, "age_s", -1);
 
     JSON_EACH(f, json_object_get(b->p->saved, "findings"))
-        add_finding(b, field_text(f, "about"), field_text(f, "text"),
-                    field_text(f, "advice"));
+        add_finding(b, f);
     /* The timer starts with the proxy. */
     if (b->p->saved && (age_s < 0 || age_s > OVERDUE_S) && proxy &&
-        field_number(proxy->answer, "uptime_s", 0) > OVERDUE_S)
-        add_finding(b, "detour-check",
-                    "The periodic check has no recent result, so wrong "
-                    "settings go unnoticed.",
-                    "See why: systemctl status detour-check.timer "
-                    "detour-check.service");
+        field_number(proxy->answer, "uptime_s", 0) > OVERDUE_S) {
+        b->source = "detour-check";
+        b->heard_ms = 0;
+        bench_add(b, &(struct check){
+                         .aspect = "setup",
+                         .level = LEVEL_WARN,
+                         .reason = "The periodic check has no recent result, "
+                                   "so wrong settings go unnoticed.",
+                         .advice = "See why: systemctl status "
+                                   "detour-check.timer detour-check.service",
+                         .later = true});
+    }
 }
 
 void

@@ -20,7 +20,7 @@ expect() {
     local found
     printf '%s\n' '[cluster]' name=c number=1 '[host h1]' number=1 \
         address=127.0.0.1 '[self]' "rundir=$DIR" "statedir=$DIR" \
-        '[lun vmstore]' "device=$device" >"$DIR/conf"
+        "${more-}" '[lun vmstore]' "device=$device" >"$DIR/conf"
     found=$("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check |
         jq -r --arg topic "$topic" \
             '.findings[] | select(.text | test($topic)) | .level + ": " + .text')
@@ -212,6 +212,86 @@ for age in '-1 hour' '+1 hour'; do
     touch -d "$age" "$ROOT/boot/initrd.img-6.1.0"
     expect "an initramfs of $age" "$([[ $age == +* ]] || echo 'newer than the initramfs')"
 done
+
+# edited LINE - the periodic check has seen the initramfs's filter before this edit.
+edited() {
+    lvm_has "global_filter = [ $map ]"
+    put /usr/share/initramfs-tools/hooks/lvm2 ""
+    put /usr/sbin/update-initramfs ""
+    put /proc/sys/kernel/osrelease 6.1.0
+    put /boot/initrd.img-6.1.0 ""
+    touch -d '-1 hour' "$ROOT/boot/initrd.img-6.1.0" "$ROOT"/etc/lvm/*
+    "$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" check --save
+    echo "$1" >>"$ROOT/etc/lvm/lvm.conf"
+}
+edited '# a comment'
+expect "a comment needs no new initramfs" ""
+edited 'devices { filter = [ "r|/dev/zd|" ] }'
+expect "a changed filter does" 'newer than the initramfs'
+
+# ---- what a failover needs besides the LUN -----------------------------------
+
+topic='io_uring'
+put /proc/sys/kernel/io_uring_disabled 2
+detour_device ublkb0
+expect "ublk without io_uring" '^problem: .*freeze'
+put /proc/sys/kernel/io_uring_disabled 2
+detour_device nbd1000
+expect "nbd without it" '^warning: .*CPU time'
+
+topic='is on the SAN'
+# boots_from DIRECTORY MOUNTS - sdc is in that directory of /sys/devices.
+boots_from() {
+    below sdc "$1/block"
+    mapped dm-8 system-root LVM-x sdc
+    put /proc/mounts "${2-/dev/mapper/system-root / ext4 rw 0 0}"
+}
+for transport in host3/session2 host7/rport-7:0-2; do
+    boots_from $transport
+    expect "the state directory behind $transport" '^problem: The state directory .*dm-8'
+done
+boots_from ata1/host0
+expect "on a local disk" ""
+boots_from host3/session2 "/dev/dm-8 / ext4 rw 0 0\n/dev/sdb $DIR ext4 rw 0 0"
+expect "only the root file system" '^warning: The root file system'
+boots_from host3/session2 "/dev/sdb / ext4 rw 0 0\n/dev/dm-8 ${DIR%?} ext4 rw 0 0"
+expect "another mount with a similar name" ""
+boots_from host3/session2 'rpool/ROOT/pve-1 / zfs rw 0 0'
+put /run/udev/data/b8:32 'E:ID_FS_LABEL=rpool\nE:ID_FS_TYPE=zfs_member'
+mkdir -p "$ROOT/sys/dev/block" && ln -s ../../class/block/sdc "$ROOT/sys/dev/block/8:32"
+check "init notes it" grep -q 'is on the SAN' <("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" init --dry-run)
+expect "a member of a ZFS pool" '^problem: The state directory .*sdc'
+
+topic='also carry the SAN'
+install -m 600 /dev/null "$DIR/pem"
+ip link add san0 type veth peer name lan0
+ip address add 10.9.1.1/24 dev san0 && ip link set san0 up
+ip address add 10.9.2.1/24 dev lan0 && ip link set lan0 up
+# Nobody is there, and the check's connections are to fail at once.
+ip rule add ipproto tcp prohibit
+# peer_at ADDRESSES [DRIVER] - beside a session over san0.
+peer_at() {
+    more=$(printf '%s\n' {ca,cert,key}="$DIR/pem" '[host h2]' number=2 "address=$1")
+    iscsi 5
+    put /sys/class/scsi_host/host3/proc_name "${2-iscsi_tcp}"
+    put /sys/class/iscsi_connection/connection1:0/address 10.9.1.9
+}
+peer_at 10.9.1.2
+expect "a peer on the iSCSI interface" '^warning: .*\(san0\)'
+peer_at 10.9.1.2,10.9.2.2
+expect "with a second address elsewhere" ""
+peer_at 10.9.1.2 qla4xxx
+expect "an iSCSI HBA has its own ports" ""
+peer_at 10.9.2.2
+for entry in san0/lower_eth0 lan0/lower_eth0 lan0/lower_tap0 eth0/device; do put "/sys/class/net/$entry" ""; done
+expect "a VLAN and a bridge on one port" '^warning: .*\(eth0\)'
+fabrics 5
+put /sys/class/nvme/nvme2/transport tcp
+put /sys/class/nvme/nvme2/address traddr=10.9.2.9,trsvcid=4420
+expect "NVMe over TCP" '^warning: .*\(lan0\)'
+device=iscsi://10.9.2.9/iqn.2020-01.test:t/1
+expect "iscsi://" '^warning: .*\(lan0\)'
+more=
 
 # ---- what bypasses detour ----------------------------------------------------
 

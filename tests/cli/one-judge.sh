@@ -164,6 +164,30 @@ before=$(saved)
 VERDICT=lost plugin h1 vm1 a local && save
 is "an outage removes no finding" "$(saved)" "$before"
 well
+
+admin() { "$BUILD/detourctl" --config "$conf" "$@"; }
+check_fails "an unknown finding cannot be accepted" 'no finding typo' admin accept no-new-connection typo
+is "and nothing changes" "$(saved)" "$before"
+check "a finding is accepted by its name" admin accept no-new-connection
+is "only its alarm ends" "$(saved)" "$(grep -v 'new connection' <<<"$before")"
+save
+check "status still shows it" grep -q '^Accepted findings: no-new-connection' <(admin status)
+check "so does check" grep -q '^accepted: .*\[no-new-connection\]$' <(admin check)
+admin accept --undo no-new-connection
+is "--undo raises the alarm again" "$(saved)" "$before"
+echo '{"format": 1, "accepted": [' >"$dir/h1/accepted.json"
+check_fails "a damaged list is reported" 'accepted.json: damaged' admin accept no-new-connection
+rm "$dir/h1/accepted.json"
+
+rules=$dir/pve/etc/pve/firewall/cluster.fw
+printf '[OPTIONS]\nenable: 1\n' | install -D /dev/stdin "$rules"
+firewall() { admin --sysroot "$dir/pve" check --save && saved | grep -oE 'firewall drops|incomplete' | sort -u | xargs; }
+is "a firewall is found" "$(firewall)" "firewall drops"
+rm "$rules" && mkdir "$rules"
+is "a failed look-up is reported, and clears no finding" "$(firewall)" "firewall drops incomplete"
+rmdir "$rules"
+is "one that succeeds does" "$(firewall)" ""
+
 for content in '{"monotonic_ms": -600000, "findings": []}' '[{'; do
     echo "$content" >"$dir/h1/run/check.json"
     change proxy '.uptime_s = 5'

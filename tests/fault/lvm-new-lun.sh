@@ -4,7 +4,8 @@
 # init and check, with real LVM on dm-multipath and the nbd driver.
 #
 # Goal: an empty LUN becomes a physical volume only through detour's device.  init
-# refuses if LVM would lose that volume, and check names a snapshot of it.
+# refuses if LVM would lose that volume, and check names a snapshot of it, and a
+# LUN in its group that detour does not serve.
 
 LAB_BACKEND=kernel LAB_LUN_SIZE=64M LAB_SOCKET=both PATIENCE_MS=90000 LAB_START_MS=90000
 # shellcheck source=tests/lib/lab.sh
@@ -49,5 +50,17 @@ dd "if=$LAB_DIR/lun1" "of=$LAB_DIR/lun2" bs=1M count=2 conv=notrunc status=none
 on 'echo 0 0 2 | tee /sys/class/scsi_host/*/scan' >/dev/null
 eventually in_host a test -b /dev/mapper/mpathb || lab_failed "no snapshot"
 check_fails "check names the snapshot" 'mpathb has the same LVM physical volume UUID' detourctl --json check
+
+on "dd if=/dev/zero of=/dev/mapper/mpathb bs=1M count=2 oflag=direct status=none; lvm vgextend san /dev/mapper/mpathb" >&2
+# saved [VARIABLE=VALUE] - the names of LVM's findings after a periodic check.
+saved() {
+    on "${1-} $BUILD/detourctl --config $LAB_DIR/a/detour.conf check --save"
+    detourctl status | grep -oE 'plain-lun|lvm-unchecked' | sort | xargs
+}
+is "status reports a LUN without detour in the group" "$(saved)" plain-lun
+on "mkdir /run/broken; ln -s /bin/false /run/broken/lvm"
+is "also while LVM fails" "$(saved PATH=/run/broken:/usr/bin)" "lvm-unchecked plain-lun"
+on "lvm vgreduce san /dev/mapper/mpathb" >&2
+is "until it has left the group" "$(saved)" ""
 lab_kill device KILL
 lab_end
