@@ -1,11 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: kernel-hosts idle
-# Ten stories, each played by the simulator and by three hosts with real kernels.
+# Twelve stories, each played by the simulator and by three hosts with real kernels.
 # STORIES="3 7" plays only those.
 #
 # Goal: the kernels do what the simulator does with one of its seeds.  They agree on
-# whether there is a failover, a fence and a LUN RESET, and roughly on the longest wait.
+# whether there is a failover, a fence, a LUN RESET or a chain of them, and roughly on
+# the longest wait.
 
 LAB_BACKEND=kernel KERNEL_SELECTOR=service-time LAB_FAST_IO_FAIL=5
 # shellcheck source=tests/lib/lab.sh
@@ -15,7 +16,9 @@ lab_enter "$@"
 . "$(dirname "$0")/../array/san.sh"
 
 LAB_REGION=1
-SITE=(hosts=3 paths=2 noop_s=5 polling_s=1 aborts=answered seeds=8
+LAB_LUN_CONFIG+=$'\nreconnect = no' # or detour would prevent the chain
+CHAIN=5 # so many resets
+SITE=(hosts=3 paths=2 noop_s=5 polling_s=1 aborts=answered reconnect=no seeds=8
     "fast_io_fail_s=$LAB_FAST_IO_FAIL" "selector=$KERNEL_SELECTOR")
 SLACK_MS=1500 # beyond a factor of 1.5
 
@@ -65,14 +68,54 @@ start_beside_isolated_host() {
     each heal_network b '1 2'
 }
 
+is_failed_but_running() {
+    [[ $(in_host "$1" dmsetup status) == *" F "* &&
+        $(in_host "$1" sh -c 'sort -u /sys/block/sd*/device/state') == running ]]
+}
+
+# Port 1 returns from a reboot, but loses commands.  Then port 2 is away for a while.
+sick_port() {
+    local op end=$((SECONDS + 64)) ops=(read write pr-in pr-out)
+    # multipathd would reinstate the path on a result that it had not yet collected.
+    array rule name=lose-test op=00 port=1 hold=before >/dev/null
+    sleep 4
+    drop 'a b c' 1 10 &
+    sleep 5
+    for op in "${ops[@]}"; do
+        array rule "name=lose-$op" "op=$op" port=1 hold=before optional=yes >/dev/null
+    done
+    wait $!
+    sleep 10
+    check "a path stays failed while its disk runs" is_failed_but_running a
+    drop 'a b c' 2 8
+    sleep $((end - SECONDS))
+    for op in test "${ops[@]}"; do array forget "lose-$op" >/dev/null; done
+}
+
+# The fence of a drops its commands.  Slow writes give each reset more to drop.
+drop_silently() {
+    local op
+    array set tas off
+    array rule name=slow op=write hold=before for=100
+    for op in read write; do
+        array rule "name=stall-$op" 'initiator=*:a' "op=$op" hold=before for=3000 first=yes optional=yes
+    done
+    sleep 3
+    for op in read write; do array forget "stall-$op"; done
+    sleep 150
+    array forget slow
+    array set tas on
+} >/dev/null
+
 # ---- the comparison --------------------------------------------------------------
 
-# simulate STORY - "FAILOVER FENCE RESET WAIT-MS" for each seed; the first three are 0 or 1.
+# simulate STORY - "FAILOVER FENCE RESET WAIT-MS" for each seed; the first three are 0 or 1,
+# and RESET is 2 for a chain.
 simulate() {
     "$BUILD/sim/sim" "${SITE[@]}" "story=$1" failures=99 shrink=0 |
-        awk -F '[ =]' '/^seed=.* wait=/ {
+        awk -F '[ =]' -v chain=$CHAIN '/^seed=.* wait=/ {
             for (i = 1; i < NF; i += 2) of[$i] = $(i + 1)
-            print (of["failovers"] > 0), (of["fences"] > 0), (of["resets"] > 0),
+            print (of["failovers"] > 0), (of["fences"] > 0), (of["resets"] > 0) + (of["resets"] >= chain),
                 int(1000 * (of["wait"] > of["others"] ? of["wait"] : of["others"]))
         }'
 }
@@ -101,7 +144,7 @@ calm_down() {
 
 # play WINDOW COMMAND... - sets outcome and wait_ms.
 play() {
-    local host before after log_from
+    local host before after log_from resets
     log_from=$(array log | awk 'END { print $1 + 1 }')
     read -ra before < <(counts)
     each load_mark "${LAB_HOSTS[*]}" "$1"
@@ -109,7 +152,9 @@ play() {
     calm_down
     each load_mark "${LAB_HOSTS[*]}" "after-$1"
     read -ra after < <(counts)
-    outcome="$((after[0] > before[0])) $((after[1] > before[1])) $((after[2] > before[2]))"
+    resets=$((after[2] - before[2]))
+    diag "$resets resets"
+    outcome="$((after[0] > before[0])) $((after[1] > before[1])) $(((resets > 0) + (resets >= CHAIN)))"
     wait_ms=$(for host in "${LAB_HOSTS[@]}"; do load_value "$host" "$1" stall_ms; done |
         sort -n | tail -n 1)
 }
@@ -151,6 +196,9 @@ compare drop+0.1 drop 'a b c' '1 2' 0.1
 compare drop+15 drop 'a b c' '1 2' 15
 compare hang+6 hang 6
 compare 'isolate:2+12 start-vm:1@3' start_beside_isolated_host
+compare 'drop/0+10 lose/0@5+55 drop/1@20+8' sick_port
+SITE+=(aborts=silent io_us=100000 ignore=stuck)
+compare 'stall:1+3 calm+200' drop_silently
 
 for host in "${LAB_HOSTS[@]}"; do expect_no_error "$host"; done
 lab_end

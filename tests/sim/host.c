@@ -21,6 +21,8 @@ write_config(struct host *h)
         "connections = %u\nfailback_after = %us\n",
         h->name, map_name(), site.fence == FENCE_PR ? "pr" : "drain",
         site.path_fence ? "yes" : "no", site.connections, site.failback_s);
+    if (!site.reconnect) /* older releases do not know this key */
+        at = stpcpy(at, "reconnect = no\n");
     for (unsigned i = 1; i <= site.hosts; i++)
         at += sprintf(
             at, "[host h%u]\nnumber = %u\naddress = " ADDRESS_PREFIX "%u\n", i,

@@ -42,6 +42,7 @@ static struct setting {
     {SETTING(fence, "as in detour.conf")
      {{0, 7}, {1, 1}}, .words = {"pr", "drain"}},
     {SETTING(path_fence, "as in detour.conf") {{0, 2}, {1, 1}}, NO_YES},
+    {SETTING(reconnect, "as in detour.conf") {{1, 1}}, NO_YES},
     {SETTING(connections, "as in detour.conf") {{2, 1}, {1, 2}}},
     {SETTING(failback_s, "failback_after") {{10, 1}, {2, 4}}},
     {SETTING(proven, "the hosts have a result of detourctl prove")

@@ -61,7 +61,8 @@ enum {
 
 extern struct site {
     unsigned stories, load, hosts, paths, plugins, idle, think_ms, bulk;
-    unsigned fence, path_fence, proven, connections, failback_s, misnumbered;
+    unsigned fence, path_fence, reconnect, proven, connections, failback_s,
+        misnumbered;
     unsigned transport, initiator, adisc, selector, alua, io_uring, pr_ioctls;
     unsigned noop_s, fast_io_fail_s, dev_loss_s, polling_s;
     unsigned io_us, cache, pr_ms, pr_in_ms, pr_order;
