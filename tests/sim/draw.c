@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Draws a story.  No particular combination of faults is written down here.
+/* Draws a story.  Only the outline of each kind is written down here.
  * Faults tend to hit one host, the focus, and the peer that it prefers. */
 #include "tests/sim/site.h"
 #include "tests/sim/story.h"
@@ -12,14 +12,19 @@ static const uint8_t weights[FAULT_KINDS] = {
     [STOP_PROXY] = 3,  [PAUSE_PROXY] = 5, [SLOW_DISK] = 2,    [BAD_DISK] = 2,
     [REBOOT] = 5,      [DEATH] = 4,       [VANISH] = 4,       [LEASE] = 1,
     [CRAWL] = 5,       [ISOLATE] = 5,     [PARTITION] = 1,    [SPLIT] = 3,
-    [RESET_TCP] = 5,   [REDIRECT] = 8,    [DRAIN] = 2,        [DRILL] = 2,
+    [RESET_TCP] = 5,   [REDIRECT] = 8,    [DRAIN] = 2,        [DRILL] = 4,
     [START_VM] = 4,    [KILL_VM] = 4,     [FLAKY] = 3,        [LOSE] = 1,
-    [MIGRATE] = 5,
+    [MIGRATE] = 5,     [LAG] = 1,         [FOREIGN_KEY] = 2,  [SHUTDOWN] = 3,
+    [REDIRECT_TO] = 3, [RETURN] = 2,
 };
 
-#define INSTANT (BIT(FORGET) | BIT(RESET_TCP) | KINDS(DRILL, KILL_VM))
+#define INSTANT                                                                \
+    (BIT(FORGET) | BIT(RESET_TCP) | BIT(RETURN) | KINDS(DRILL, KILL_VM))
 #define RESTARTS                                                               \
     (KINDS(KILL_PLUGIN, STOP_PLUGIN) | KINDS(KILL_PROXY, STOP_PROXY))
+
+/* Those faults of the array that can also hit single ports or hosts. */
+#define PORT_FAULTS KINDS(BUSY, SLOW)
 
 #define HOLDS (BIT(CUT) | BIT(HANG))
 
@@ -27,8 +32,13 @@ static const uint8_t weights[FAULT_KINDS] = {
     (KINDS(KILL_PLUGIN, PAUSE_PROXY) | KINDS(REBOOT, VANISH) | BIT(ISOLATE) |  \
      BIT(UNPLUG) | BIT(MIGRATE))
 
+#define SILENCES (PROXY_FAULTS | BIT(ISOLATE) | BIT(SHUTDOWN))
+
+/* The time in which the hosts learn the usual latency. */
+#define LEARNING (15 * SECOND)
+
 /* Each may get a straggler, and both a report. */
-#define DRAWN_MAX (STORY_MAX / 4)
+#define DRAWN_MAX (STORY_MAX / 4 - 1)
 
 static uint64_t focus, peer; /* sets of one host */
 
@@ -49,8 +59,8 @@ draw_hosts(enum fault_kind kind)
 {
     uint64_t all = BIT(site.hosts) - 1;
 
-    if ((BIT(kind) & ARRAY_FAULTS) ||
-        ((BIT(kind) & PATH_FAULTS) &&
+    if ((BIT(kind) & ARRAY_FAULTS & ~PORT_FAULTS) ||
+        ((BIT(kind) & (PATH_FAULTS | PORT_FAULTS)) &&
          one_in(kind == CUT || kind == HANG ? 8 : 2)))
         return all;
     if (kind == SPLIT)
@@ -67,7 +77,9 @@ draw_paths(enum fault_kind kind)
 {
     uint64_t all = BIT(site.paths) - 1;
 
-    return (BIT(kind) & PATH_FAULTS) && one_in(2) ? 1 + dice(all) : all;
+    return (BIT(kind) & (PATH_FAULTS | PORT_FAULTS)) && one_in(2)
+               ? 1 + dice(all)
+               : all;
 }
 
 static uint64_t
@@ -141,7 +153,8 @@ draw_day(void)
 static void
 draw_disaster(void)
 {
-    struct fault *away = one_in(2) ? add(BIT(UNPLUG) | BIT(REDIRECT)) : NULL;
+    struct fault *away =
+        one_in(2) ? add(BIT(UNPLUG) | BIT(REDIRECT) | BIT(DRILL)) : NULL;
     struct fault *hold =
         add(HOLDS | (away ? BIT(CRAWL) | BIT(PAUSE_PROXY) : 0));
     uint64_t giving_up = (site.noop_s + site.fast_io_fail_s) * SECOND;
@@ -187,6 +200,13 @@ between(unsigned least_s, unsigned most_s)
     return least_s * SECOND + dice((most_s - least_s) * MS) * MS;
 }
 
+static void
+strike_at_step(struct fault *f, uint64_t start)
+{
+    f->start = start;
+    f->steps = 1 + dice(12);
+}
+
 /* One path of the peer keeps a write, and site.c makes its abort slow.  Other
  * faults then destroy what the hosts know about that abort. */
 static void
@@ -208,6 +228,8 @@ draw_hard(void)
 
         if (one_in(10))
             place(BIT(FORGET), all, at, 0);
+        else if (one_in(6)) /* in the middle of a change of keys */
+            strike_at_step(add(PATH_FAULTS | PORT_FAULTS | HOST_FAULTS), at);
         else
             place(one_in(5) ? BIT(REBOOT) : AMNESIA, BIT(dice(site.hosts)), at,
                   between(1, span_s));
@@ -261,7 +283,30 @@ draw_recurring(void)
             story.faults[story.n] = story.faults[i];
             story.faults[story.n++].start += shift;
         }
-    } while (shift + period < 50 * SECOND && story.n + n <= DRAWN_MAX);
+    } while (shift + period < 50 * SECOND && story.n + n <= DRAWN_MAX - 1);
+    if (!(BIT(story.faults[0].kind) & PATH_FAULTS) && one_in(2))
+        place(BIT(UNPLUG), focus, 0, shift + period);
+}
+
+/* Hosts are out of reach while others start VMs.  One of them may then die. */
+static void
+draw_silence(void)
+{
+    uint64_t silent = one_in(2) ? focus | peer : focus, at = 0;
+    struct fault *silence =
+        place(one_in(2) ? BIT(PARTITION) : SILENCES, silent, 0, 0);
+
+    if (one_in(2))
+        place(BIT(UNPLUG), focus, between(0, 10), between(20, 60));
+    for (unsigned n = 1 + dice(3); n > 0; n--)
+        place(BIT(START_VM), BIT(dice(site.hosts)), at += between(0, 15), 0);
+    at += between(2, 20);
+    if (!one_in(4)) {
+        place(HOLDS, one_in(2) ? focus : peer, at, between(10, 30));
+        place(BIT(DEATH) | BIT(VANISH), focus, at + between(0, 1),
+              between(5, 30));
+    }
+    silence->length = at + between(0, 30);
 }
 
 /* Fibre Channel has no pings, so Linux gives up a path soon only if the fabric
@@ -299,7 +344,8 @@ story_draw(void)
                                           [STORIES_DISASTER] = draw_disaster,
                                           [STORIES_HARD] = draw_hard,
                                           [STORIES_LASTING] = draw_lasting,
-                                          [STORIES_RECURRING] = draw_recurring};
+                                          [STORIES_RECURRING] = draw_recurring,
+                                          [STORIES_SILENCE] = draw_silence};
     unsigned host = dice(site.hosts);
     /* A cluster that has been calm for a minute asks less often. */
     uint64_t start = dice(1000) * MS + (one_in(40) ? 65 * SECOND : 0);
@@ -311,11 +357,15 @@ story_draw(void)
         add(BIT(REDIRECT))->hosts = BIT(dice(2));
     else
         draws[site.stories]();
+    if (site.when_slow)
+        start += LEARNING + between(0, 8);
     for (size_t i = story.n; i-- > 0;) {
         story.faults[i].start += start;
         if (one_in(2))
             draw_straggler(&story.faults[i]);
     }
+    if (site.when_slow)
+        place(BIT(LAG), focus, LEARNING, between(3, 25));
     for (size_t i = story.n; i-- > 0 && site_has_fc();)
         draw_report(&story.faults[i]);
 }

@@ -7,7 +7,8 @@
 #include "tests/sim/san/array.h"
 #include "tests/sim/vm.h"
 
-#define STEP_PATIENCE (12 * SECOND)
+#define STEP_PATIENCE     (12 * SECOND)
+#define SHUTDOWN_PATIENCE (10 * SECOND)
 
 static unsigned steps;
 
@@ -54,6 +55,8 @@ count(const struct fault *f, struct host *h, int change)
     }
     if (BIT(f->kind) & KINDS(ISOLATE, SPLIT))
         block_network(f, h, change);
+    if (f->kind == FOREIGN_KEY && !(f->hosts & (h->bit - 1))) /* only once */
+        keys_set_foreign(h->faults[FOREIGN_KEY] > 0);
     array_changed();
 }
 
@@ -72,6 +75,41 @@ pause_for(struct process *p, uint64_t time)
     sleep_for(time);
     p->pauses--;
     wake(p);
+}
+
+static void
+stop_and_wait(struct service *s, uint64_t until)
+{
+    service_stop(s);
+    while (s->process && s->process->threads && wait_on(s->process, until))
+        ;
+}
+
+/* A VM that cannot migrate in time starts again after the boot. */
+static void
+shut_down(struct host *h)
+{
+    uint64_t until = now + SHUTDOWN_PATIENCE;
+
+    while (vm_migrate(h, until) && now < until)
+        ;
+    until = now + SHUTDOWN_PATIENCE;
+    EACH_PLUGIN(s, h) {
+        stop_and_wait(s, until);
+    }
+    stop_and_wait(&h->proxy, until);
+    host_power_off(h);
+    vm_lose_host(h, REBOOT);
+    sleep_for(SECOND);
+}
+
+static bool
+has_power(const struct host *h)
+{
+    for (unsigned kind = 0; kind < FAULT_KINDS; kind++)
+        if ((BIT(kind) & POWER_FAULTS) && h->faults[kind])
+            return false;
+    return true;
 }
 
 static void
@@ -100,6 +138,9 @@ strike(const struct fault *f, struct host *h)
         host_power_off(h);
         vm_lose_host(h, f->kind);
         break;
+    case SHUTDOWN:
+        shut_down(h);
+        break;
     case CRAWL:
         tcp_delay_all(h, now + f->length);
         break;
@@ -109,6 +150,13 @@ strike(const struct fault *f, struct host *h)
     case REDIRECT:
         detourctl(h, "redirect " LUN_NAME " --for %.0fs",
                   1 + seconds(f->length));
+        break;
+    case REDIRECT_TO:
+        detourctl(h, "redirect " LUN_NAME " %s --for %.0fs",
+                  host_other_than(h)->name, 1 + seconds(f->length));
+        break;
+    case RETURN:
+        detourctl(h, "return " LUN_NAME);
         break;
     case DRAIN:
         detourctl(h, "drain --force");
@@ -120,7 +168,7 @@ strike(const struct fault *f, struct host *h)
         detourctl(h, "gone --any --wait 30s");
         break;
     case MIGRATE:
-        vm_migrate(h);
+        vm_migrate(h, NEVER);
         break;
     case KILL_VM:
         vm_kill(h);
@@ -140,8 +188,7 @@ play_blow(void *arg)
     strike(f, h);
     sleep_for(MAX(f->began + f->length, now + MS) - now);
     count(f, h, -1);
-    if (!h->on && !h->faults[REBOOT] && !h->faults[DEATH] &&
-        !h->faults[VANISH] && !h->faults[LEASE])
+    if (!h->on && has_power(h))
         host_boot(h);
     while (f->kind == DRAIN && detourctl(h, "undrain") != 0)
         sleep_for(SECOND);
@@ -184,6 +231,17 @@ play_fault(void *arg)
     return NULL;
 }
 
+/* Flap damping keeps a route for an hour, unless an administrator ends it. */
+static void *
+end_damping(void *host)
+{
+    for (;;) {
+        sleep_for(20 * SECOND);
+        detourctl(host, "return " LUN_NAME);
+    }
+    return NULL;
+}
+
 void
 story_play(void)
 {
@@ -194,4 +252,8 @@ story_play(void)
         threads[i] = thread_create(&world, play_fault, &story.faults[i]);
     for (size_t i = 0; i < n; i++)
         thread_join(threads[i], NULL, NEVER);
+    EACH_HOST(h) {
+        if (site.damps_soon)
+            spawn(&world, end_damping, h);
+    }
 }

@@ -21,6 +21,10 @@ write_config(struct host *h)
         "connections = %u\nfailback_after = %us\n",
         h->name, map_name(), site.fence == FENCE_PR ? "pr" : "drain",
         site.path_fence ? "yes" : "no", site.connections, site.failback_s);
+    if (site.damps_soon)
+        at = stpcpy(at, "switch_limit = 3\n");
+    if (site.when_slow)
+        at = stpcpy(at, "redirect_when_slow = yes\nslow_window = 1s\n");
     if (!site.reconnect) /* older releases do not know this key */
         at = stpcpy(at, "reconnect = no\n");
     for (unsigned i = 1; i <= site.hosts; i++)
@@ -97,4 +101,10 @@ host_power_off(struct host *h)
     EACH_PATH(p, h) {
         path_power_off(p);
     }
+}
+
+struct host *
+host_other_than(const struct host *h)
+{
+    return &hosts[(h->index + 1 + dice(site.hosts - 1)) % site.hosts];
 }

@@ -47,6 +47,9 @@ void hosts_start(void);
 void host_boot(struct host *h);
 void host_power_off(struct host *h);
 
+/* host_other_than - any other host, at random. */
+struct host *host_other_than(const struct host *h);
+
 /* service_start - run it now and after each exit. */
 void service_start(struct service *s);
 void service_stop(struct service *s);

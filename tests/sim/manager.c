@@ -5,12 +5,6 @@
 
 #define ROUND (2 * SECOND) /* of the questions of gone */
 
-static struct host *
-other_than(const struct host *h)
-{
-    return &hosts[(h->index + 1 + dice(site.hosts - 1)) % site.hosts];
-}
-
 static void
 restart(const struct vm *old, struct host *h, enum fault_kind cause)
 {
@@ -44,7 +38,7 @@ recover(void *vm)
     do {
         sleep_for(v->fate == LEASE ? LEASE_TIME
                                    : dice(one_in(3) ? 6 * SECOND : SECOND));
-        h = other_than(dead);
+        h = host_other_than(dead);
     } while (v->fate != LEASE &&
              detourctl(h, "gone %s --wait 60s",
                        v->fate == DEATH ? dead->name : "--any") != 0);
@@ -82,7 +76,7 @@ vm_kill(struct host *h)
             while (detourctl(h, "settled --wait 60s") != 0)
                 sleep_for(SECOND);
         sleep_for(50 * MS);
-        restart(v, moves ? other_than(h) : h, KILL_VM);
+        restart(v, moves ? host_other_than(h) : h, KILL_VM);
         return;
     }
 }
@@ -97,19 +91,22 @@ has_requests(struct vm *v)
     return false;
 }
 
-void
-vm_migrate(struct host *h)
+bool
+vm_migrate(struct host *h, uint64_t until)
 {
     EACH_VM(v) {
         if (v->plugin->host != h || v->killed || v->paused)
             continue;
         v->paused = true;
-        while (has_requests(v) && !v->killed)
+        do
             sleep_for(20 * MS);
-        if (v->killed)
-            return;
+        while (has_requests(v) && !v->killed && now < until);
+        v->paused = false;
+        if (v->killed || has_requests(v))
+            return false;
         v->killed = true;
-        restart(v, other_than(h), MIGRATE);
-        return;
+        restart(v, host_other_than(h), MIGRATE);
+        return true;
     }
+    return false;
 }

@@ -134,6 +134,8 @@ is_wanted(const struct service *s)
 {
     const struct host *h = s->host;
 
+    if (h->faults[SHUTDOWN])
+        return false;
     if (s == &h->proxy)
         return h->on && !h->faults[KILL_PROXY] && !h->faults[STOP_PROXY];
     return h->on && (s != h->plugins ||

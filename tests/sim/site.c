@@ -17,15 +17,15 @@ static struct setting {
     unsigned *value;
     const char *help;
     struct chance draws[CHANCES]; /* the first is the default */
-    const char *words[5];         /* by value; none for a number */
+    const char *words[6];         /* by value; none for a number */
     bool pinned;
 } settings[] = {
 #define SETTING(member, text) #member, &site.member, text, .draws =
 #define NO_YES                .words = {"no", "yes"}
     /* clang-format off */
     {SETTING(stories, "the kind of story to draw")
-     {{0, 34}, {1, 44}, {2, 12}, {3, 4}, {4, 6}},
-     .words = {"day", "disaster", "hard", "lasting", "recurring"}},
+     {{0, 33}, {1, 43}, {2, 12}, {3, 4}, {4, 6}, {5, 2}},
+     .words = {"day", "disaster", "hard", "lasting", "recurring", "silence"}},
     {SETTING(load, "writes of a few sectors or many pages, or many slow zeroes")
      {{0, 6}, {1, 2}, {2, 1}}, .words = {"small", "pages", "zeroes"}},
     {SETTING(hosts, "2 to 32")
@@ -45,6 +45,10 @@ static struct setting {
     {SETTING(reconnect, "as in detour.conf") {{1, 1}}, NO_YES},
     {SETTING(connections, "as in detour.conf") {{2, 1}, {1, 2}}},
     {SETTING(failback_s, "failback_after") {{10, 1}, {2, 4}}},
+    {SETTING(damps_soon, "switch_limit = 3, and detourctl return at the end")
+     {{0, 1}}, NO_YES},
+    {SETTING(when_slow, "redirect_when_slow, with a slow_window of 1 s")
+     {{0, 40}, {1, 1}}, NO_YES},
     {SETTING(proven, "the hosts have a result of detourctl prove")
      {{1, 7}, {0, 1}}, NO_YES},
     {SETTING(misnumbered, "host 2 has another number for itself")
@@ -54,11 +58,11 @@ static struct setting {
     {SETTING(initiator, "for SCSI: open-iscsi or Fibre Channel")
      {{0, 4}, {1, 1}}, .words = {"iscsi", "fc"}},
     {SETTING(adisc, "a Fibre Channel path returns without a new login")
-     {{0, 1}}, NO_YES},
+     {{0, 2}, {1, 1}}, NO_YES},
     {SETTING(selector, "for NVMe, service-time stands for numa")
      {{0, 1}, {1, 1}}, .words = {"service-time", "round-robin"}},
     {SETTING(alua, "one controller owns the LUN")
-     {{0, 2}, {1, 1}}, .words = {"no", "optimized", "standby"}},
+     {{0, 10}, {1, 4}, {2, 1}}, .words = {"no", "optimized", "standby"}},
     {SETTING(io_uring, "is available") {{1, 3}, {0, 1}}, NO_YES},
     {SETTING(pr_ioctls, "Linux has IOC_PR_READ_KEYS")
      {{1, 1}, {0, 1}}, NO_YES},
@@ -110,6 +114,7 @@ static const struct leaning {
     {HARD(bulk), {{0, 1}}},
     {HARD(fence), {{FENCE_PR, 1}}},
     {HARD(failback_s), {{2, 1}}},
+    {HARD(when_slow), {{0, 1}}},
     {HARD(misnumbered), {{0, 1}}},
     {HARD(transport), {{SCSI, 1}}},
     {HARD(selector), {{ROUND_ROBIN, 1}}},
@@ -123,6 +128,8 @@ static const struct leaning {
     {HARD(abort_ms), {{1500, 2}, {15000, 4}, {40000, 2}, {120000, 1}}},
     {&site.stories, STORIES_LASTING, &site.hosts, {{2, 3}, {3, 6}, {4, 1}}},
     {&site.stories, STORIES_RECURRING, &site.hosts, {{2, 3}, {3, 6}, {4, 1}}},
+    {&site.stories, STORIES_RECURRING, &site.damps_soon, {{0, 2}, {1, 1}}},
+    {&site.stories, STORIES_SILENCE, &site.hosts, {{3, 2}, {4, 2}, {5, 1}}},
     {&site.load, LOAD_ZEROES, &site.plugins, {{1, 1}, {2, 3}, {3, 1}}},
 };
 
@@ -209,6 +216,7 @@ must_be_default(const unsigned *value, unsigned drawn)
         return value == &site.pr_ioctls || value == &site.cache ||
                value == &site.initiator || value == &site.adisc ||
                value == &site.aborts || value == &site.dev_loss_s ||
+               (value == &site.alua && drawn == ALUA_STANDBY) ||
                (value == &site.preempt && drawn != PREEMPT_FAILS);
     return value == &site.spdk || (value == &site.adisc && !site_has_fc()) ||
            (value == &site.preempt && drawn == PREEMPT_PARTIAL && !site.proven);

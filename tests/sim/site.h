@@ -18,7 +18,8 @@ enum {
     STORIES_DISASTER,
     STORIES_HARD,
     STORIES_LASTING,
-    STORIES_RECURRING
+    STORIES_RECURRING,
+    STORIES_SILENCE
 };
 enum {
     LOAD_SMALL,
@@ -63,6 +64,7 @@ extern struct site {
     unsigned stories, load, hosts, paths, plugins, idle, think_ms, bulk;
     unsigned fence, path_fence, reconnect, proven, connections, failback_s,
         misnumbered;
+    unsigned damps_soon, when_slow;
     unsigned transport, initiator, adisc, selector, alua, io_uring, pr_ioctls;
     unsigned noop_s, fast_io_fail_s, dev_loss_s, polling_s;
     unsigned io_us, cache, pr_ms, pr_in_ms, pr_order;

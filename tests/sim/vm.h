@@ -66,7 +66,7 @@ void vm_lose_host(struct host *h, enum fault_kind how);
 void vm_kill(struct host *h);
 
 /* vm_migrate - move one of them as a live migration does: after its last
- * request, and without a question to detour. */
-void vm_migrate(struct host *h);
+ * request, and without a question to detour.  false: none has moved in time. */
+bool vm_migrate(struct host *h, uint64_t until);
 
 #endif

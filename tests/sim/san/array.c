@@ -291,6 +291,8 @@ duration_of(const struct task *t)
 {
     uint64_t time = site.io_us / 2 + dice(site.io_us) + t->command.work;
 
+    if (t->path->faults[LAG])
+        time += 100 * MS + dice(100 * MS);
     if (t->path->faults[SLOW])
         time += 900 * MS + dice(200 * MS);
     if (t->command.op >= OP_PR_OUT && now > STORY_START)

@@ -83,7 +83,8 @@ const char *counters_read(const struct path *p, const char *name);
 
 /* ---- keys.c ---- */
 
-#define NEXUSES (1 + HOSTS_MAX * PATHS_MAX)
+#define FOREIGN_NEXUS (1 + HOSTS_MAX * PATHS_MAX)
+#define NEXUSES       (FOREIGN_NEXUS + 1)
 
 extern struct reserve reservations;
 
@@ -97,5 +98,8 @@ enum outcome keys_execute(const struct task *t);
 /* keys_take_attention - the path's unit attention, or GOOD. */
 enum outcome keys_take_attention(const struct path *p);
 void keys_restart(void);
+
+/* keys_set_foreign - register or unregister an initiator that is no host. */
+void keys_set_foreign(bool registered);
 
 #endif

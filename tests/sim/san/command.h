@@ -50,7 +50,7 @@ is_attention(enum outcome o)
     return (o & 0xFF0000) == ATTENTION;
 }
 
-#define PR_IN_MAX (8 + 8 * HOSTS_MAX * PATHS_MAX)
+#define PR_IN_MAX (8 + 8 * (HOSTS_MAX * PATHS_MAX + 1))
 
 struct command {
     enum op op;

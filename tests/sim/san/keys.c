@@ -60,6 +60,17 @@ keys_restart(void)
     report_reset();
 }
 
+void
+keys_set_foreign(bool registered)
+{
+    static struct reserve_result answer;
+    struct reserve_order o = {.action = RESERVE_REGISTER_IGNORE,
+                              .action_key = registered ? 0xBAC0 : 0,
+                              .aptpl = reservations.aptpl};
+
+    reserve_out(&reservations, FOREIGN_NEXUS, &o, &answer);
+}
+
 static enum outcome
 change(const struct task *t, bool *preempted)
 {
