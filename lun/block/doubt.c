@@ -43,20 +43,44 @@ doubt_raise(struct doubts *all, const char *disk, enum doubt_reason why,
     d->reported |= why == DOUBT_REPORTED;
 }
 
+static uint64_t
+next_question_ms(const struct doubt *d, uint64_t now_ms)
+{
+    bool soon = d->nopen ? d->question != d->serial
+                         : d->holds && now_ms < d->since_ms + DOUBT_AGAIN_MS;
+    uint64_t pause_ms = soon ? DOUBT_SOON_MS : DOUBT_AGAIN_MS;
+
+    if (d->nopen)
+        return d->asked_ms + (pause_ms << d->nopen);
+    return d->ended_ms ? d->ended_ms + pause_ms : 0;
+}
+
 const struct doubt *
 doubt_next_question(struct doubts *all, uint64_t now_ms)
 {
     for (size_t i = 0; i < all->n; i++) {
         struct doubt *d = &all->of[i];
-        bool soon = d->holds && now_ms < d->since_ms + DOUBT_AGAIN_MS;
-        unsigned pause_ms = soon ? DOUBT_SOON_MS : DOUBT_AGAIN_MS;
 
-        if (!d->question &&
-            (!d->ended_ms || now_ms >= d->ended_ms + pause_ms)) {
-            d->question = d->serial;
+        if (d->nopen < DOUBT_OPEN_MAX &&
+            now_ms >= next_question_ms(d, now_ms)) {
+            d->question = d->open[d->nopen++] = d->serial;
+            d->asked_ms = now_ms;
             return d;
         }
     }
+    return NULL;
+}
+
+/* returns: the doubt that had this question in flight, or NULL */
+static struct doubt *
+close_question(struct doubts *all, uint64_t question)
+{
+    for (struct doubt *d = all->of; d < all->of + all->n; d++)
+        for (size_t i = 0; i < d->nopen; i++)
+            if (d->open[i] == question) {
+                d->open[i] = d->open[--d->nopen];
+                return d;
+            }
     return NULL;
 }
 
@@ -64,13 +88,13 @@ void
 doubt_answered(struct doubts *all, uint64_t question, enum doubt_answer answer,
                uint64_t now_ms)
 {
-    struct doubt *d = all->of;
+    struct doubt *d = close_question(all, question);
 
-    while (d < all->of + all->n && d->question != question)
-        d++;
-    if (d == all->of + all->n)
+    if (!d)
         return;
-    d->question = 0;
+    /* An older question must not confirm the LUN after this answer. */
+    if (answer == DOUBT_OTHER && d->nopen > 0)
+        d->serial = ++all->serial;
     d->other |= answer == DOUBT_OTHER;
     if (answer == DOUBT_SAME && question != d->serial)
         return; /* ask again without a pause */
@@ -106,7 +130,7 @@ step_disk(struct doubts *all, struct doubt *d, struct doubt_disk *disk,
         d->holds &= !d->ended_ms && now_ms < d->since_ms + all->patience_ms;
         return;
     }
-    if (!d->holds && !d->question) /* reinstated: it may answer by now */
+    if (!d->holds && !d->nopen) /* reinstated: it may answer by now */
         begin_waiting(d, now_ms);
     d->holds = true;
     /* On a slow array, only a disk that lags behind the others is silent. */

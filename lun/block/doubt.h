@@ -31,6 +31,7 @@
 
 #define DOUBT_SOON_MS  50   /* between questions, and steps, while I/O waits */
 #define DOUBT_AGAIN_MS 1000 /* between questions otherwise */
+#define DOUBT_OPEN_MAX 4    /* questions in flight to one disk */
 /* A silent disk that keeps reporting pauses I/O at most once in this time. */
 #define DOUBT_RENEW_MS 5000
 
@@ -50,9 +51,11 @@ enum doubt_answer {
 
 struct doubt {
     char disk[SYSFS_NAME_MAX];
-    uint64_t serial;   /* of the newest reason */
-    uint64_t question; /* the serial that is being asked about; 0: none */
-    uint64_t since_ms; /* patience counts from then */
+    uint64_t serial;               /* of the newest reason */
+    uint64_t open[DOUBT_OPEN_MAX]; /* the serials that are being asked about */
+    size_t nopen;
+    uint64_t question, asked_ms; /* the newest of them, and its time */
+    uint64_t since_ms;           /* patience counts from then */
     uint64_t ended_ms; /* of the last question; 0: none since since_ms */
     bool reported;     /* DOUBT_REPORTED, and no answer since */
     bool other;        /* the last answer was DOUBT_OTHER */
@@ -93,8 +96,9 @@ struct doubt *doubt_find(struct doubts *all, const char *disk);
 void doubt_raise(struct doubts *all, const char *disk, enum doubt_reason why,
                  uint64_t now_ms);
 
-/* doubt_next_question - a disk to ask now, or NULL.  A disk has one question
- * in flight, which the caller must end with doubt_answered. */
+/* doubt_next_question - a disk to ask now, or NULL.  The caller must end each
+ * question with doubt_answered.  A reset or a fence can drop one, so a disk that
+ * does not answer gets a few more, at growing intervals. */
 const struct doubt *doubt_next_question(struct doubts *all, uint64_t now_ms);
 
 /* doubt_answered - the question with this number has ended. */

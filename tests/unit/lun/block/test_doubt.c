@@ -71,6 +71,39 @@ test_answer_to_an_older_question_confirms_nothing(void **state)
 }
 
 static void
+test_question_that_a_reset_drops_costs_no_path(void **state)
+{
+    (void)state;
+    doubt_raise(&all, "sdb", DOUBT_REPORTED, 1010);
+    doubt_answered(&all, ask(1100), DOUBT_SAME, 1101);
+    assert_false(step(true, 1250));
+    assert_false(view.disks[0].fail);
+}
+
+static void
+test_silent_disk_gets_a_few_more_questions(void **state)
+{
+    unsigned asked = 1;
+
+    (void)state;
+    assert_int_equal(ask(2999), 0);
+    for (uint64_t now_ms = 3000; now_ms < 600000; now_ms += 1000)
+        asked += ask(now_ms) != 0;
+    assert_int_equal(asked, DOUBT_OPEN_MAX);
+    doubt_answered(&all, first, DOUBT_SAME, 600000);
+    assert_null(doubt_find(&all, "sdb"));
+}
+
+static void
+test_late_answer_does_not_hide_another_volume(void **state)
+{
+    (void)state;
+    doubt_answered(&all, ask(3000), DOUBT_OTHER, 3001);
+    doubt_answered(&all, first, DOUBT_SAME, 3002);
+    assert_true(doubt_found_other(&all));
+}
+
+static void
 test_slow_array_loses_no_path(void **state)
 {
     (void)state;
@@ -120,6 +153,9 @@ main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_repeated_reports_do_not_prolong_the_pause),
         TEST(test_answer_to_an_older_question_confirms_nothing),
+        TEST(test_question_that_a_reset_drops_costs_no_path),
+        TEST(test_silent_disk_gets_a_few_more_questions),
+        TEST(test_late_answer_does_not_hide_another_volume),
         TEST(test_slow_array_loses_no_path),
         TEST(test_failed_path_pauses_io_for_one_question),
         TEST(test_reinstated_path_is_asked_before_it_is_failed),
