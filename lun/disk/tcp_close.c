@@ -105,9 +105,12 @@ shut_down_in(long pid, ino_t inode)
     glob(pattern, GLOB_NOSORT, NULL, &fds);
     for (size_t i = 0; i < fds.gl_pathc && !done; i++) {
         long number = strtol(basename(fds.gl_pathv[i]), NULL, 10);
-        SCOPED_FD fd = (int)syscall(SYS_pidfd_getfd, process, number, 0);
+        SCOPED_FD fd = -1;
         struct stat st;
 
+        if (stat(fds.gl_pathv[i], &st) < 0 || st.st_ino != inode)
+            continue;
+        fd = (int)syscall(SYS_pidfd_getfd, process, number, 0);
         done = fd >= 0 && fstat(fd, &st) == 0 && st.st_ino == inode &&
                shutdown(fd, SHUT_RDWR) == 0;
     }

@@ -228,6 +228,22 @@ test_rights_follow_a_reload_and_survive_a_typo_and_a_rename(void **state)
     assert_int_equal(exit_status(start_client(follow_reloads)), 0);
 }
 
+static void
+ask_to_reconnect(struct disk path)
+{
+    EXPECT(disk_command(&path, DISK_RECONNECT, 1, 0) == -ENXIO);
+    configure("fence = pr");
+    EXPECT(disk_command(&path, DISK_RECONNECT, 1, 0) == -ESTALE);
+}
+
+static void
+test_no_connection_is_closed_with_reconnect_off(void **state)
+{
+    (void)state;
+    configure("fence = pr\nreconnect = no");
+    assert_int_equal(exit_status(start_client(ask_to_reconnect)), 0);
+}
+
 /* ---- replies ------------------------------------------------------------- */
 
 static void
@@ -358,6 +374,7 @@ main(void)
         TEST(test_only_the_clients_lun_and_its_paths_get_commands),
         TEST(test_rights_follow_a_reload_and_survive_a_typo_and_a_rename),
         TEST(test_a_lost_write_that_the_helper_hears_of_reaches_the_client),
+        TEST(test_no_connection_is_closed_with_reconnect_off),
         TEST(test_multipathds_reply_reaches_the_client),
         TEST(test_a_hung_command_or_sigterm_does_not_stop_the_helper),
         TEST(test_a_killed_clients_lock_lasts_until_its_helper_has_exited),
