@@ -224,6 +224,7 @@ leave(struct leave *l)
         printf("%s: not released\n", l->lun->name);
         return CTL_NOT_AS_WANTED;
     }
+    opt.brief = true;
     opt.fence = LUN_FENCE_PR; /* there may be keys of an earlier time */
     /* Others may write to a LUN that is not reserved: it must stay so. */
     opt.reserve = LUN_RESERVE_MANUAL;

@@ -252,6 +252,7 @@ run(struct ctl *c, enum lun_reserve mode, int (*act)(struct task *t))
     /* No client's name has an '@'. */
     t.opt = configured_lun(c->config, l, "@reserve");
     t.opt.reserve = mode;
+    t.opt.brief = true;
     t.lun = lun_create(&t.opt);
     if (!t.lun)
         return fail(c, -errno);

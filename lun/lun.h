@@ -73,6 +73,7 @@ struct lun_options {
     bool readonly;
     bool path_fence; /* block: lun/block/path_fence.h is wanted */
     bool reconnect;  /* block: lun/block/dropped/reconnect.h is wanted */
+    bool brief;      /* block: for one command, whose exit nothing may delay */
     bool spoiled;    /* block: as in lun_status, but of a predecessor */
     bool heir;       /* iscsi: it fences for all processes of an unclean boot */
     const char *expected_id; /* or NULL; another identity: never usable */

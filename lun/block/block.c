@@ -395,6 +395,7 @@ prepare(struct block *b, const struct lun_options *opt)
     b->reaper_epoll = b->reaper_wake = -1;
     b->watch_wake = b->claim = -1;
     b->want_readonly = opt->readonly;
+    b->brief = opt->brief;
     b->host_number = opt->host_number;
     b->drains = opt->fence == LUN_FENCE_DRAIN;
     b->path_fence.wanted = opt->path_fence && !b->drains;

@@ -64,6 +64,7 @@ struct block {
     bool drains;                   /* LUN_FENCE_DRAIN */
     char *name, *path, *expected_id;
     bool want_readonly;
+    bool brief; /* as in lun_options */
     unsigned host_number;
     /* none without rundir */
     struct hostlock lock_of_host;    /* shared by the host's processes */

@@ -267,6 +267,15 @@ send_questions(struct block *b)
     }
 }
 
+/* A question that hangs keeps a process without a helper from exiting.  A brief one
+ * therefore reads the table first, and asks only the disks that it will use. */
+static void
+send_questions_early(struct block *b)
+{
+    if (!b->brief)
+        send_questions(b);
+}
+
 /* ---- device mapper ----------------------------------------------- */
 
 /* Without the table, a path that dm has failed would hold all I/O.  So a slow
@@ -283,7 +292,7 @@ read_map(struct block *b, struct map_job *j)
         return err;
     while (job_wait(jobs, &call, 1, clock_ms() + DOUBT_SOON_MS) != 0 &&
            clock_ms() < until_ms && LOCKED(&b->lock, b->doubts.n > 0))
-        send_questions(b);
+        send_questions_early(b);
     return map_job_finish(&call, j);
 }
 
@@ -379,16 +388,22 @@ block_same_tend(struct block *b)
     named = b->told[0] || b->device->file;
     pthread_mutex_unlock(&b->lock);
     if (doubted || !named) {
-        send_questions(b);
+        send_questions_early(b);
         find_disks(b->device, &disks);
         LOCKED(&b->lock, learn_name_locked(b, &disks));
     }
-    for (; doubted && view.n < disks.n; view.n++) {
-        strcpy(view.disks[view.n].name, disks.names[view.n]);
-        describe_disk(b, &view.disks[view.n], &table);
+    for (size_t i = 0; doubted && i < disks.n; i++) {
+        struct doubt_disk disk = {.map = 0};
+
+        strcpy(disk.name, disks.names[i]);
+        describe_disk(b, &disk, &table);
+        if (disk.used || !b->brief)
+            view.disks[view.n++] = disk;
     }
     if (doubted || b->unsure || b->other)
         decide(b, &view);
+    if (doubted && b->brief)
+        send_questions(b);
     for (size_t i = 0; i < view.n; i++)
         if (view.disks[i].overdue)
             handle_silence(b, &view.disks[i]);

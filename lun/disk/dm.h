@@ -45,6 +45,16 @@ int dm_parse_table(const char *text, struct dm_map *m);
  */
 int dm_read(dev_t dev, struct dm_map *m);
 
+/* dm_has_failed - does m list the disk with number path, as not active? */
+static inline bool
+dm_has_failed(const struct dm_map *m, dev_t path)
+{
+    for (size_t i = 0; i < m->npaths; i++)
+        if (m->paths[i].dev == path)
+            return !m->paths[i].active;
+    return false;
+}
+
 /* dm_read_start - where on its disk the partition begins that is map dev, in
  * bytes; kpartx makes such maps.  May block as dm_read does.
  *

@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/scoped.h"
+#include "lun/disk/dm.h"
 #include "lun/disk/multipathd.h"
 #include "lun/disk/sysfs.h"
 
@@ -31,6 +32,33 @@ rescan_path(const char *name, char *why, size_t len)
     err = -errno;
     snprintf(why, len, "cannot rescan %s: %s", name, strerror(-err));
     return err;
+}
+
+/* A rescan can hang for minutes on a path that multipath has given up. */
+static int
+rescan_paths(const char *name, char paths[][SYSFS_NAME_MAX], size_t n,
+             char *why, size_t len)
+{
+    struct dm_map map;
+    const char *failed = NULL, *good = NULL;
+    int err = 0;
+
+    if (dm_read(sysfs_dev(name), &map) < 0)
+        map.npaths = 0;
+    for (size_t i = 0; i < n && !err; i++) {
+        if (dm_has_failed(&map, sysfs_dev(paths[i]))) {
+            failed = paths[i];
+        } else {
+            good = paths[i];
+            err = rescan_path(good, why, len);
+        }
+    }
+    if (err || !failed || !good ||
+        sysfs_read_number(failed, "size") == sysfs_read_number(good, "size"))
+        return err;
+    snprintf(why, len, "path %s has failed: restore or remove it first",
+             failed);
+    return -ERANGE;
 }
 
 /* Returns negative if multipathd has not replied. */
@@ -66,9 +94,9 @@ rescan_disk(const char *name, char *why, size_t len)
         snprintf(why, len, "%s has more than %d paths", name, LUN_PATH_MAX);
         return -E2BIG;
     }
+    if ((err = rescan_paths(name, paths, n, why, len)) < 0)
+        return err;
     for (size_t i = 0; i < n; i++) {
-        if ((err = rescan_path(paths[i], why, len)) < 0)
-            return err;
         sectors = sysfs_read_number(paths[i], "size");
         if (sectors < had || sectors != sysfs_read_number(paths[0], "size")) {
             snprintf(why, len, "path %s reports %s", paths[i],

@@ -437,7 +437,7 @@ struct reconnect *
 reconnect_create(struct block *b)
 {
     const struct lun_options *opt = b->opt;
-    bool wanted = opt->reconnect && opt->rundir;
+    bool wanted = opt->reconnect && !opt->brief && opt->rundir;
     struct reconnect *r = calloc(1, sizeof *r);
 
     if (!r)

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* When a rescan has multipathd resize a device. */
+#include <sys/sysmacros.h>
+
+#include "lun/disk/dm.h"
 #include "lun/disk/multipathd.h"
 #include "lun/disk/rescan.h"
 #include "tests/unit/lun/disk/fake_sysfs.h"
@@ -17,6 +20,17 @@ __wrap_multipathd_ask(struct multipathd *m, const char *command,
     (void)deadline_ms;
     snprintf(asked, sizeof asked, "%s", command);
     return -ECONNREFUSED;
+}
+
+int __wrap_dm_read(dev_t dev, struct dm_map *m);
+
+/* The path 8:16 has failed. */
+int
+__wrap_dm_read(dev_t dev, struct dm_map *m)
+{
+    (void)dev;
+    *m = (struct dm_map){.npaths = 1, .paths = {{.dev = makedev(8, 16)}}};
+    return 0;
 }
 
 /* The multipath device has 100 sectors, and its paths have these. */
@@ -69,6 +83,18 @@ test_missing_multipathd_is_reported(void **state)
     assert_non_null(strstr(why, "multipathd has not resized dm-3"));
 }
 
+static void
+test_failed_path_is_named_and_not_rescanned(void **state)
+{
+    (void)state;
+    fake_sysfs_use();
+    fake_sysfs_put("class/block/sdb/dev", "8:16");
+    assert_int_equal(rescan("100", "100"), 0);
+    assert_int_equal(rescan("200", "100"), -ERANGE);
+    assert_int_equal(sysfs_read_number("sdb", "device/rescan"), 0);
+    assert_non_null(strstr(why, "path sdb has failed"));
+}
+
 #define test(f)                                                                \
     cmocka_unit_test_setup_teardown(f, fixture_setup, fixture_teardown)
 
@@ -79,6 +105,7 @@ main(void)
         test(test_same_size_is_only_rescanned),
         test(test_smaller_lun_is_not_resized),
         test(test_paths_that_disagree_are_not_resized),
+        test(test_failed_path_is_named_and_not_rescanned),
         test(test_missing_multipathd_is_reported),
     };
 
