@@ -15,6 +15,7 @@
 #include "ctl/check/check.h"
 #include "ctl/system/text.h"
 #include "ctl/system/tool.h"
+#include "lun/disk/connection.h"
 #include "lun/disk/device.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/identity.h"
@@ -261,27 +262,45 @@ judge_reservation(struct check *k, const struct config_lun *l,
             judge_foreign(k, l, d->foreign_keys[i]);
 }
 
+static bool
+can_reconnect(const struct config_lun *l, const char *device)
+{
+    char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
+    size_t n = sysfs_disks(device, disks, LUN_PATH_MAX);
+
+    if (n == 0 && !sysfs_whole_disk(device, disks[0]))
+        strcpy(disks[0], device);
+    return l->reconnect && connection_is_tcp(disks[0]);
+}
+
 static void
 judge_resets(struct check *k, const struct config_lun *l, const struct found *d)
 {
-    static const char mute_advice[] =
-        "Set TAS in the Control mode page, on the array or with sdparm --set "
-        "TAS=1 --save. "
-        "Otherwise lower /sys/block/sd*/device/timeout.";
+    bool reconnects = can_reconnect(l, d->name);
+    bool scst = quirk_is_scst(d->array.vendor);
+    struct kept_proof proof = kept_read(k->config->statedir, &d->array);
+    const char *advice =
+        d->mute && !(scst && reconnects)
+            ? "Set TAS = 1 on the array, or with sdparm --set TAS=1 --save, "
+              "and repeat detourctl prove. SCST ignores it over iSCSI."
+            : "";
 
-    if (d->resets)
-        check_named(k, "silent-reset", d->mute ? CHECK_WARNING : CHECK_NOTE,
-                    l->name, d->mute ? mute_advice : "",
-                    "On this target, each fence needs a LUN RESET. All hosts "
-                    "then retry their commands in flight%s.",
-                    d->mute ? " after 30 s, because the target does not report "
-                              "the abort (TAS is 0)"
-                            : "");
-    else if (d->mute)
-        check_add(k, CHECK_NOTE, l->name, mute_advice,
-                  "A fence sometimes needs a LUN RESET, which this target does "
-                  "not report to other hosts (TAS is 0). They retry their "
-                  "commands in flight after 30 s.");
+    if (d->mute || proof.aborts_silent)
+        check_named(k, "silent-reset",
+                    d->resets && !reconnects ? CHECK_WARNING : CHECK_NOTE,
+                    l->name, advice,
+                    "%s a LUN RESET, and this target does not answer the "
+                    "commands that a fence or reset aborts. %s",
+                    d->resets ? "Each fence needs" : "A fence sometimes needs",
+                    reconnects
+                        ? "This host then logs in again, which takes about "
+                          "3 s for each path."
+                        : "Linux retries them after 30 s. Over iSCSI it "
+                          "takes 60 s, and may reset the LUN again.");
+    else if (d->resets)
+        check_add(k, CHECK_NOTE, l->name, "",
+                  "On this target, each fence needs a LUN RESET. All hosts "
+                  "then retry their commands in flight.");
 }
 
 void

@@ -307,7 +307,13 @@ trial_storm(struct trial *t, int (*fence)(void *opaque), void *opaque)
 
 #define SET_TAS                                                                \
     "make it report commands that another host aborts: set TAS = 1 in the "    \
-    "array's host settings, or for each LUN with sdparm --set TAS=1 --save"
+    "array's host settings, or for each LUN with sdparm --set TAS=1 --save; "  \
+    "repeat this test, because some arrays ignore it"
+
+#define SILENCE_COSTS                                                          \
+    "about 3 s for each path with open-iscsi over TCP, which logs in again; "  \
+    "30 s on Fibre Channel; 60 s and a risk of LUN resets with other iSCSI "   \
+    "adapters or reconnect = no"
 
 static const struct advice resets = {
     "sends a LUN RESET after each PREEMPT; every host then retries its "
@@ -477,8 +483,8 @@ void
 rule_abort_told(struct trial *t)
 {
     static const struct advice silent = {
-        "avoids fencing a host that may be healthy, because its VMs could "
-        "stall for a minute",
+        "avoids fencing a host that may be healthy, because its VMs would "
+        "stall: " SILENCE_COSTS,
         SET_TAS};
 
     if (t->dropped > 0)
@@ -501,8 +507,8 @@ void
 rule_reset_told(struct trial *t)
 {
     static const struct advice silent = {
-        "retries after 5 s over iscsi://; kernel devices retry after their "
-        "command timeout of 30 s, when guests time out too",
+        "retries after 5 s over iscsi://; on kernel devices every host "
+        "stalls: " SILENCE_COSTS,
         SET_TAS};
 
     if (t->reset_silent > 0)
