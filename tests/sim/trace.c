@@ -72,7 +72,8 @@ REPLACE(void, log_debug, const char *format, ...)
 REPLACE(void, rule_check, bool holds, const char *file, int line,
         const char *condition)
 {
-    if (!holds)
+    /* Without a rule, the harm itself is to be found. */
+    if (!holds && !*(getenv("DETOUR_LEAVE_OUT") ?: ""))
         judge_fail(CRASH, "INVARIANT at %s:%d: %s", file, line, condition);
 }
 #endif

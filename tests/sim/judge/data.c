@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* No lost and no stale write.  A write counts as stale as soon as the array
  * could still execute it after a newer one was acknowledged. */
-#include "tests/sim/judge/judge.h"
+#include "tests/sim/judge/restarts.h"
 #include "tests/sim/san/array.h"
 #include "tests/sim/vm.h"
 
@@ -149,7 +149,8 @@ data_write(const struct task *t)
 
         check_age(t, i);
         if (s->versions[i] < c->acknowledged ||
-            (s->versions[i] < c->stored && !task_is_connected(t)))
+            (s->versions[i] < c->stored &&
+             (!task_is_connected(t) || allow(restarts_allowance(t, i)))))
             continue;
         c->stored = s->versions[i];
         c->is_zero = s->zeroes;

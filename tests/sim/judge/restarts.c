@@ -68,7 +68,7 @@ lies_between(const struct restart *r, const struct task *t, unsigned cell)
     const struct stamp *s = &t->command.stamp;
 
     return r->volume == s->volume && s->versions[cell] <= r->version &&
-           r->version < s->volume->cells[cell].acknowledged;
+           r->version < s->volume->cells[cell].stored;
 }
 
 uint64_t

@@ -10,7 +10,7 @@
 enum allowance restarts_allowance(const struct task *t, unsigned cell);
 
 /* restarts_between - the kinds of fault that have restarted the VM between t and
- * the cell's acknowledged write. */
+ * the cell's present contents. */
 uint64_t restarts_between(const struct task *t, unsigned cell);
 
 /* restarts_home - where the VM ran when it wrote that version. */
