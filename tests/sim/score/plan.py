@@ -73,12 +73,13 @@ class Run(NamedTuple):
     story: str  # or the kind that the seed draws
     since: float
 
-    def arguments(self) -> list[str]:
-        story = self.story.replace("PEER", str(1 + self.hosts // 2))
+    def arguments(self, faults: str = "") -> list[str]:
+        """faults: what an earlier report says that this run has drawn."""
+        story = faults.replace(";", " ") or self.story.replace("PEER", str(1 + self.hosts // 2))
+        draws = self.set == "drawn" and not faults
         return [f"seed={self.seed}", f"hosts={self.hosts}", "think_ms=500", *ROWS[self.row].split(),
                 *([f"since_ms={self.since * 1000:.0f}"] if self.since else []), "keep_going=1",
-                *([f"stories={story}", "defaults=1", "report=1"] if self.set == "drawn"
-                  else [f"story={story}"])]
+                *([f"stories={story}", "defaults=1", "report=1"] if draws else [f"story={story}"])]
 
 
 def stories_of(name: str, hosts: int) -> list[tuple[str, float]]:

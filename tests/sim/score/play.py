@@ -42,20 +42,22 @@ def results_file(simulator: Path, directory: Path) -> Path:
     return directory / f"{hashlib.sha256(simulator.read_bytes()).hexdigest()[:12]}.json"
 
 
-def play_one(simulator: Path, run: Run) -> Report:
-    done = subprocess.run([simulator.absolute(), *run.arguments(), "shrink=0", "failures=2"],
+def play_one(simulator: Path, run: Run, faults: str) -> Report:
+    done = subprocess.run([simulator.absolute(), *run.arguments(faults), "shrink=0", "failures=2"],
                           capture_output=True, text=True, errors="replace", check=False)
     if done.returncode not in (0, 1) or not done.stdout.startswith("seed="):
         raise Failure(f"{simulator} cannot play {key_of(run)}: {done.stderr.strip()}")
-    return dict(field.split("=", 1) for field in done.stdout.splitlines()[0].split())
+    return {"faults": faults} | dict(field.split("=", 1) for field in done.stdout.splitlines()[0].split())
 
 
-def play(simulator: Path, runs: list[Run], file: Path, jobs: int) -> dict[Run, Report]:
+def play(simulator: Path, runs: dict[Run, str], file: Path, jobs: int) -> dict[Run, Report]:
+    """runs: each with the faults to play, or "" for those that it draws or names."""
     reports = load(file) if file.exists() else {}
-    missing = [run for run in runs if key_of(run) not in reports]
+    missing = [run for run, faults in runs.items()
+               if key_of(run) not in reports or faults not in ("", reports[key_of(run)].get("faults"))]
     pool = ThreadPoolExecutor(jobs)
     try:
-        for run, report in zip(missing, pool.map(lambda run: play_one(simulator, run), missing)):
+        for run, report in zip(missing, pool.map(lambda run: play_one(simulator, run, runs[run]), missing)):
             reports[key_of(run)] = report
     finally:
         pool.shutdown(cancel_futures=True)

@@ -117,7 +117,7 @@ def print_runs(results: Results, base: Results, simulator: str, most: int) -> No
             print(f"\n{title} ({min(most, len(runs))} of {len(runs)}):")
         for run in runs[:most]:
             ours, plain = worst_pair(results[run])
-            print(f"  {shlex.join([simulator, *run.arguments()])}"
+            print(f"  {shlex.join([simulator, *run.arguments(results[run].get('faults', ''))])}"
                   f"  # {results[run]['result']}, {ours:.0f}/{plain:.0f} s")
 
     def ranked(loss: Callable[[Run], float]) -> list[Run]:
