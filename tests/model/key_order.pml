@@ -16,7 +16,7 @@
 /* -DWITHOUT=NAME leaves out one of these rules. */
 mtype = { NOTHING, MARK, BOOT_MARK, LEDGER, LEDGER_FIRST, LEDGER_CURRENT, RESUME,
           TEMPORARY, UNSEAL, IN_PLACE, ABORT_ENDED, LEFTOVERS, UNBROKEN, ORDINARY,
-          COMPLETED, NEWEST, RECEIPT_KEY, RESET_READING, NO_GAP, SAME_READING, PROMISE };
+          COMPLETED, REQUESTED, RECEIPT_KEY, NO_GAP, SAME_READING, PROMISE };
 #ifndef WITHOUT
 #define WITHOUT NOTHING
 #endif
@@ -52,7 +52,7 @@ bool was_listed;
 
 /* The peers. */
 byte owed[2];    /* writes from before the fence began */
-byte receipt;    /* this key and all earlier ones are over */
+byte receipt;    /* H has had this key fenced, and so all earlier ones */
 bool proof;      /* a fence has completed, and PRGENERATION has not changed since */
 bool changed[2]; /* H has registered since the peer's abort or reset began */
 
@@ -157,6 +157,7 @@ end:
            end_doubt() }
     :: atomic { doubt && ledger_valid && receipt &&
                 (receipt >= ledger_key || !kept(RECEIPT_KEY)) -> end_doubt() }
+    :: atomic { doubt && proof -> end_doubt() }
 
     :: atomic { step == IDLE && doubt && up && epoch < EPOCHS ->
            next_key(TO_TEMPORARY);
@@ -205,41 +206,46 @@ end:
 
 #define me (_pid - 2)
 
+inline complete(lasts)
+{
+    assert(!owed[me]); proof = proof || lasts;
+    receipt = max(receipt, (kept(REQUESTED) -> requested : ledger_key));
+    requested = 0; aborted = 0; changed[me] = true; break
+}
+
 active [2] proctype peer()
 {
-    byte victim, seen; /* the key to preempt, and the newest key of any reading */
-    byte over;         /* the newest key whose writes this fence has ended */
+    byte victim;
+    byte requested; /* H's key when it asked for this fence */
+    byte aborted;   /* the newest key whose abort counts */
 
-    owed[me] = held;
+    atomic { owed[me] = held; requested = (me == 0 -> sealed : 0) };
     do
     /* READ KEYS, and then PREEMPT AND ABORT, which conflicts if the key is gone. */
-    :: atomic { newest ->
-           seen = max(seen, newest);
-           if :: key[0] -> victim = key[0] :: key[1] -> victim = key[1] fi };
+    :: if
+       :: atomic { key[0] -> victim = key[0] }
+       :: atomic { key[1] -> victim = key[1] }
+       fi;
        if
        :: atomic { !paths_of(victim) -> victim = 0 }
        :: atomic { paths_of(victim) ->
               covered[me] = held & paths_of(victim); preempt(victim);
-              changed[me] = changed[me] && !ordinary(victim) || newest > victim;
-              receipt = (kept(COMPLETED) -> receipt : victim) };
+              changed[me] = (changed[me] && !ordinary(victim)) || newest > victim;
+              receipt = (kept(COMPLETED) -> receipt : requested) };
           atomic { end_writes(covered[me]);
               if
               :: (ordinary(victim) || !kept(ORDINARY)) && promised(victim) ->
-                 over = max(over, victim)
+                 aborted = max(aborted, victim)
               :: else -> changed[me] = true
               fi;
               victim = 0 }
        fi
-    :: atomic { !newest && over ->
-           assert(!owed[me]);
-           receipt = max(receipt, (kept(NEWEST) -> over : seen));
-           proof = proof || !changed[me] || !kept(NO_GAP); break }
-    :: atomic { !newest && proof -> assert(!owed[me]); break }
+    :: atomic { !newest && aborted ->
+           complete(!changed[me] || !kept(NO_GAP) ||
+                    (ledger_current && aborted == ledger_key)) }
+    :: atomic { !newest && proof -> complete(true) }
     /* LUN RESET */
-    :: atomic { !newest && !over -> covered[me] = held; changed[me] = false };
-       atomic { end_writes(covered[me]); assert(!owed[me]);
-           seen = (kept(RESET_READING) -> seen : max(seen, newest));
-           receipt = max(receipt, seen); proof = proof || !changed[me]; break }
-    od;
-    atomic { seen = 0; over = 0; changed[me] = true }
+    :: atomic { !newest && !aborted -> covered[me] = held; changed[me] = false };
+       atomic { end_writes(covered[me]); complete(!changed[me]) }
+    od
 }
