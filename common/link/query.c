@@ -30,6 +30,7 @@ struct attempt {
     json_t *texts;
     char error[300];
     uint64_t failed_ms;
+    bool port_closed;
 };
 
 static int
@@ -130,6 +131,7 @@ run(void *opaque)
         err = json_array_append_new(texts, ask_info(a, &a->query->names[i]));
     if (err) {
         a->failed_ms = clock_ms();
+        a->port_closed = nbd_get_errno() == ECONNREFUSED;
     } else {
         a->texts = json_incref(texts);
         a->query->answered = true;
@@ -179,6 +181,7 @@ collect(struct attempt *a)
         memcpy(q->error, a->error, sizeof q->error);
     if (!q->failed_ms || a->failed_ms < q->failed_ms)
         q->failed_ms = a->failed_ms;
+    q->port_closed |= a->port_closed;
     json_decref(a->texts);
 }
 

@@ -26,6 +26,7 @@ struct query {
     json_t *texts;
     char error[300];      /* why there is no answer */
     uint64_t failed_ms;   /* and when the first address failed */
+    bool port_closed;     /* the host has refused a connection, so it is up */
     atomic_bool answered; /* private */
 };
 

@@ -29,6 +29,7 @@
 #define ALONE                                                                  \
     "no other host responds: restore this host's network, or name the "        \
     "hosts that are powered off in detourctl gone"
+#define STARTING "a host may be booting: wait for its proxy to start"
 #define SPARED                                                                 \
     "it does not respond and was not fenced, because it may be running VMs: "  \
     "before you restart one of those, power it off and run detourctl gone "
@@ -129,6 +130,9 @@ add_task(struct round *r, const struct config_lun *l)
 
     task->lun = l;
     task->view.quiet_s = (heartbeat_ms + QUIET_SLACK_MS) / 1000.0;
+    task->view.start_s = r->f->start_s;
+    task->view.uptime_s =
+        field_number(r->words[c->self - c->hosts].proxy, "uptime_s", 0);
     task->view.alone = true;
     for (size_t i = 0; i < c->nhosts; i++)
         task->view.alone &= !r->words[i].proxy || &c->hosts[i] == c->self;
@@ -315,7 +319,9 @@ changes(const struct task *task, const struct gone_target *t,
                          "advice",
                          d->step == GONE_SPACED  ? SPACED
                          : d->step == GONE_ALONE ? ALONE
-                                                 : "wait until it is fenced");
+                         : d->step == GONE_STARTING
+                             ? STARTING
+                             : "wait until it is fenced");
     failure = text_format("%s cannot fence it (%s)",
                           task->lun->hosts[d->fencer]->name, d->why);
     if (t->blocks)

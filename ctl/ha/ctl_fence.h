@@ -7,9 +7,11 @@
 
 #include "ctl/ha/gone.h"
 
-/* What one command keeps between its rounds.  Starts zeroed, but for began_ms. */
+/* What one command keeps between its rounds.  The caller sets the first two
+ * fields, and zeroes the rest. */
 struct ctl_fence {
     uint64_t began_ms;
+    double start_s;         /* as in gone_view */
     uint64_t incomplete_ms; /* an answer was missing in each look since; or 0 */
     uint64_t
         since_ms[CONFIG_HOSTS_MAX]; /* a target in each round since; or 0 */

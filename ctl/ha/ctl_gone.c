@@ -7,6 +7,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <syslog.h>
 #include <unistd.h>
 
@@ -248,6 +249,7 @@ ask_others(struct inquiry *q)
         w->proxy = proxies[i].answer;
         w->proxy_error = proxies[i].error;
         w->failed_ms = proxies[i].failed_ms;
+        w->port_closed = proxies[i].port_closed;
         w->timed_out = w->failed_ms >= asked_ms + QUERY_TIMEOUT_MS;
     }
     find_unreachable(q, proxies, n, words);
@@ -481,6 +483,8 @@ ctl_gone(struct ctl *c)
     struct inquiry q = {.ctl = c, .began_ms = clock_ms()};
 
     q.fence.began_ms = q.began_ms;
+    /* This wait alone must not make the command fail. */
+    q.fence.start_s = MIN(GONE_START_S, MAX(c->wait_s, FENCE_MS / 1000.0) / 2);
     /* A mistake in detour-health's files must not keep every VM from starting. */
     c->config = config_last_complete(
         c->any ? config_load_text : config_load_health, c->config_file, stderr);

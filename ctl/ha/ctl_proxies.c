@@ -50,6 +50,7 @@ take_answer(struct ctl_proxy *p, struct query *q, bool legacy)
     if (wrong) {
         field_print(p->error, sizeof p->error, "%s", wrong);
         p->failed_ms = q->failed_ms;
+        p->port_closed = q->port_closed;
     } else {
         p->answer =
             json_pack("{s:b, s:O}", "legacy", (int)legacy, "luns", luns);

@@ -24,6 +24,7 @@ struct ctl_proxy {
     json_t *answer;
     char error[300];    /* why there is no answer */
     uint64_t failed_ms; /* as in struct query */
+    bool port_closed;   /* the same */
 };
 
 /* ctl_proxies_ask - ask n proxies at once, each at all its addresses.

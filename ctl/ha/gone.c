@@ -405,12 +405,17 @@ gone_target_of(const struct gone *g, const struct gone_word *w, const char *lun,
         .blocks =
             line && !field_true(line, "clear") && !field_true(line, "stale"),
         .off = w->off,
+        .port_closed = w->port_closed,
         .idle_s = field_number(share, "idle_s", 0),
     };
     if (w->proxy)
         return is_stuck(share, t->blocks);
     if (!g->any && gone_is(g, w->peer) && (!w->alive || !line)) {
         t->cause = GONE_OFF;
+        return true;
+    }
+    if (g->any && w->port_closed && !w->unreachable && !w->off && !t->blocks) {
+        t->cause = GONE_UNVERIFIED;
         return true;
     }
     t->cause = w->timed_out || w->off ? GONE_SILENT : GONE_REFUSES;

@@ -38,6 +38,7 @@ struct gone_word {
     bool alive;           /* said to be off, and was heard */
     bool unreachable;     /* ctl_unreachable.h */
     bool timed_out;       /* its proxy, at every address */
+    bool port_closed;     /* the host is up, but no proxy listens */
     uint64_t failed_ms;   /* when there was no answer; or 0 */
 };
 

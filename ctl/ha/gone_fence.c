@@ -214,6 +214,10 @@ step_for_targets(const struct gone_view *v, double fence_s,
         struct facts f = facts_of(v, d->fencer, i);
         bool doubt = is_in_doubt(t, &f, fence_s);
 
+        if (t->cause == GONE_UNVERIFIED) {
+            d->spared = i;
+            return GONE_SPARED;
+        }
         need = MAX(need, doubt ? NEED_FENCE : need_of(v, t, &f, fence_s));
         early |= f.key && t->cause != GONE_OFF && t->seen_s < patience_s;
         /* A host that is heard lives, and its proxy may only be busy. */
@@ -233,6 +237,18 @@ step_for_targets(const struct gone_view *v, double fence_s,
         return isinf(fence_s) ? GONE_NOTHING : GONE_FENCED;
     return unless_costly(
         v, need == NEED_UNCLEAR || early ? GONE_WATCH : GONE_ORDER, d);
+}
+
+/* If its plugins are heard, the proxy either follows at once or was stopped. */
+static bool
+may_be_booting(const struct gone_view *v, size_t fencer, size_t target)
+{
+    struct facts f = facts_of(v, fencer, target);
+    double quiet_s = isinf(f.heard_s) ? v->uptime_s : f.heard_s;
+    double limit_s = f.heard_s <= v->after_s ? GONE_PATIENCE_S : v->start_s;
+
+    return v->targets[target].port_closed && f.key && quiet_s < GONE_REBOOT_S &&
+           v->after_s < limit_s;
 }
 
 struct gone_decision
@@ -259,6 +275,9 @@ gone_fence_decide(const struct gone_view *v)
         d.step = GONE_RUNNING;
     } else {
         d.step = step_for_targets(v, fence_s, &d);
+        if ((d.step == GONE_SPARED || d.step == GONE_NOTHING) &&
+            may_be_booting(v, d.fencer, d.spared))
+            d.step = GONE_STARTING;
     }
     return d;
 }

@@ -15,7 +15,10 @@
  * Unless aborts are known to be cheap, a fence can stop a live host's VMs for a
  * minute.  Silence alone then fences no host for its own writes, which leaves the
  * gap of plain multipath.  Nor does a host that reaches nobody fence the rest of
- * the cluster: its starts wait. */
+ * the cluster: its starts wait.
+ *
+ * A host that is not fenced may have just rebooted.  If it is up and its proxy is
+ * not, a start waits a while for that proxy, which fences the old keys itself. */
 #ifndef DETOUR_CTL_HA_GONE_FENCE_H
 #define DETOUR_CTL_HA_GONE_FENCE_H
 
@@ -32,6 +35,10 @@
 #define GONE_ALONE_S 15.0
 /* When answers have been missing for so long, the others must do. */
 #define GONE_ANSWERS_S 20.0
+/* From a booting host's network to its proxy. */
+#define GONE_START_S 30.0
+/* A host that has been quiet for longer is not rebooting after a crash. */
+#define GONE_REBOOT_S 900.0
 /* Between two such fences.  It doubles each time. */
 #define GONE_SPACING_MS      60000
 #define GONE_SPACING_MOST_MS 480000
@@ -41,16 +48,20 @@ enum gone_cause {
     GONE_SILENT,  /* its proxy times out */
     GONE_REFUSES, /* its proxy is stopped, or cannot be connected to */
     GONE_STUCK,   /* its proxy answers, but cannot end its writes */
+    /* Only its detour-health listens, and TLS works with no host.  The
+     * certificates may have expired, so it is never fenced. */
+    GONE_UNVERIFIED,
 };
 
 /* A host that may have writes in the array. */
 struct gone_target {
     const struct config_host *host;
     enum gone_cause cause;
-    bool blocks;   /* it may hold another host's writes, not only its own */
-    bool off;      /* by --off-if */
-    double seen_s; /* how long the command has seen it so */
-    double idle_s; /* GONE_STUCK: since it last had a session */
+    bool blocks;      /* it may hold another host's writes, not only its own */
+    bool off;         /* by --off-if */
+    bool port_closed; /* it is up, but no proxy listens */
+    double seen_s;    /* how long the command has seen it so */
+    double idle_s;    /* GONE_STUCK: since it last had a session */
 };
 
 /* What is known about one LUN. */
@@ -59,12 +70,14 @@ struct gone_view {
     size_t ntargets;
     /* Of each member, about the targets: proxy/share_fence.h.  NULL: none. */
     json_t *answers[LUN_MEMBERS_MAX];
-    size_t self;    /* this host among them; or LUN_MEMBERS_MAX */
-    const char *id; /* the LUN's identity on this host, or "" */
-    double after_s; /* they were asked for this long after the question */
-    double quiet_s; /* a plugin that runs is heard more often than this */
-    bool alone;     /* no other host answers */
-    bool cheap;     /* quirk_cheap_abort */
+    size_t self;     /* this host among them; or LUN_MEMBERS_MAX */
+    const char *id;  /* the LUN's identity on this host, or "" */
+    double after_s;  /* they were asked for this long after the question */
+    double quiet_s;  /* a plugin that runs is heard more often than this */
+    double start_s;  /* the longest wait for a host that may be booting */
+    double uptime_s; /* of this host's proxy */
+    bool alone;      /* no other host answers */
+    bool cheap;      /* quirk_cheap_abort */
     /* A proxy that answered a moment ago has not now.  It may be the fencer, or
      * the only one that hears a target or knows of a fence. */
     bool incomplete;
@@ -72,12 +85,13 @@ struct gone_view {
 };
 
 enum gone_step {
-    GONE_NOTHING, /* no fence is wanted, or no proxy knows the request */
-    GONE_WATCH,   /* ask the targets again first */
-    GONE_SPACED,  /* a fence is needed, but the last one is too recent */
-    GONE_SPARED,  /* one target may be well: go on without it */
-    GONE_ALONE,   /* all may be well, and none is clear */
-    GONE_ORDER,   /* request the fence */
+    GONE_NOTHING,  /* no fence is wanted, or no proxy knows the request */
+    GONE_WATCH,    /* ask the targets again first */
+    GONE_STARTING, /* the same, because one may be booting */
+    GONE_SPACED,   /* a fence is needed, but the last one is too recent */
+    GONE_SPARED,   /* one target may be well: go on without it */
+    GONE_ALONE,    /* all may be well, and none is clear */
+    GONE_ORDER,    /* request the fence */
     GONE_RUNNING,
     GONE_FENCED,
     GONE_FAILED,

@@ -751,9 +751,9 @@ async def local_host_dies(w: World, v: Host, dice: Random) -> None:
 @episode(cards=3, overlaps=HUNG_FENCE)
 async def local_host_reboots(w: World, v: Host, dice: Random) -> None:
     """The same, but it is back before its VMs start."""
-    async def is_offered() -> bool:
-        return any(p["host"] == v.name and p["state"] == "ready"
-                   for p in (await w.others(v)[0].status() or {"peers": []})["peers"])
+    async def start_proxy(delay: float) -> None:
+        await asyncio.sleep(delay)
+        v.start("proxy")
 
     trap = Trap(w, w.on(v))
     await trap.hold(v)
@@ -766,10 +766,10 @@ async def local_host_reboots(w: World, v: Host, dice: Random) -> None:
         v.start()
         w.move(vms, v)
     else:  # the plugin, whose own state would have it fence, is slower to start
-        v.start("proxy")
+        heir = dice.choice(w.others(v))
         w.undo.append(v.start)
-        await w.expect(f"the proxy of {v.name} serves", is_offered, 0.3)
-        await w.start_vms(vms, dice.choice(w.others(v)))
+        # The hook runs before the proxy listens.  A longer delay would have v fenced.
+        await asyncio.gather(start_proxy(dice.uniform(0, 1)), w.start_vms(vms, heir))
     await trap.spring(2 * RECOVERY_S)
 
 

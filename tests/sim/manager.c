@@ -22,8 +22,7 @@ note_absent_proxies(void)
                                                : PROXY_FAULTS;
 
     EACH_HOST(h) {
-        if (now < h->booted + ROUND || (h->on && !service_runs(&h->proxy)) ||
-            story_count(kinds, h->bit, now - ROUND))
+        if (story_count(kinds, h->bit, now - ROUND))
             judge_note(h, RAN_WITHOUT_PROXY);
     }
 }

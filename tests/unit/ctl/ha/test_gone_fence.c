@@ -109,6 +109,61 @@ test_host_that_reaches_nobody_sends_no_costly_fence(void **state)
 }
 
 static void
+up_without_proxy(enum gone_cause cause)
+{
+    v.cheap = false;
+    v.start_s = GONE_START_S;
+    v.targets[0].cause = cause;
+    v.targets[0].port_closed = true;
+}
+
+static void
+test_booting_host_is_awaited_for_a_limited_time(void **state)
+{
+    (void)state;
+    up_without_proxy(GONE_REFUSES);
+    knows(1, "heard_s", json_real(200));
+    assert_step(GONE_STARTING);
+    v.after_s = GONE_START_S;
+    assert_step(GONE_SPARED);
+}
+
+static void
+test_host_that_stopped_long_ago_is_not_awaited(void **state)
+{
+    (void)state;
+    up_without_proxy(GONE_REFUSES);
+    assert_step(GONE_STARTING);
+    v.uptime_s = GONE_REBOOT_S;
+    assert_step(GONE_SPARED);
+    v.uptime_s = 1;
+    knows(1, "heard_s", json_real(GONE_REBOOT_S));
+    assert_step(GONE_SPARED);
+}
+
+static void
+test_host_whose_plugins_run_is_awaited_briefly(void **state)
+{
+    (void)state;
+    up_without_proxy(GONE_REFUSES);
+    knows(1, "heard_s", json_real(0.5));
+    assert_step(GONE_NOTHING);
+    v.after_s = 1;
+    assert_step(GONE_STARTING);
+}
+
+static void
+test_unverified_host_is_awaited_but_never_fenced(void **state)
+{
+    (void)state;
+    up_without_proxy(GONE_UNVERIFIED);
+    v.cheap = true;
+    assert_step(GONE_STARTING);
+    v.after_s = GONE_START_S;
+    assert_step(GONE_SPARED);
+}
+
+static void
 test_brief_silence_costs_no_fence(void **state)
 {
     (void)state;
@@ -306,6 +361,10 @@ main(void)
         T(test_costly_fence_needs_more_than_silence),
         T(test_costly_fence_of_a_stuck_peer_leaves_a_silent_host_out),
         T(test_host_that_reaches_nobody_sends_no_costly_fence),
+        T(test_booting_host_is_awaited_for_a_limited_time),
+        T(test_host_that_stopped_long_ago_is_not_awaited),
+        T(test_host_whose_plugins_run_is_awaited_briefly),
+        T(test_unverified_host_is_awaited_but_never_fenced),
         T(test_brief_silence_costs_no_fence),
         T(test_host_that_is_heard_is_asked_twice),
         T(test_host_that_reaches_nobody_waits_longer),
