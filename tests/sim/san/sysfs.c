@@ -6,6 +6,7 @@
 #include "tests/sim/san/device.h"
 
 #define BLOCK      "/sys/class/block/"
+#define PORTS      "device/../../"
 #define CONTROLLER "device/nvme"
 
 struct attribute {
@@ -50,6 +51,8 @@ of_disk(const struct path *p, const char *name)
               p->in_map[DETOUR].offline ? "offline" : states[p->state]);
     ATTRIBUTE("device/wwid", "naa." WWID);
     ATTRIBUTE("dev", numbers[p->index]);
+    if (strncmp(name, PORTS, strlen(PORTS)) == 0)
+        return p->name; /* any name of its ports */
     ATTRIBUTE("device/access_state",
               site.alua == ALUA_NONE  ? NULL
               : p->faults[TRANSITION] ? "transitioning"
@@ -147,6 +150,10 @@ sysfs_list(const char *path, struct listing *l)
         listing_add(l, "%s", map_name());
     if (disk && strcmp(name, "device/scsi_device") == 0)
         listing_add(l, "%u:0:0:1", disk->index);
+    if (disk &&
+        strstr(name, site.initiator == INITIATOR_FC ? "/../fc_"
+                                                    : "/../iscsi_session"))
+        listing_add(l, "session%u", disk->index);
     EACH_PATH(p, current->host) {
         if (disk || p->state == PATH_ABSENT)
             continue;
