@@ -43,6 +43,17 @@ block_path_good(const char *name)
            (state == LUN_PATH_UNKNOWN && !sysfs_read(name, "size", size, 32));
 }
 
+/* Its disk can be running although its port answers no command. */
+static bool
+is_given_up(struct block *b, const char *disk)
+{
+    const struct lun_path *p;
+
+    SCOPED_LOCK(&b->lock);
+    p = path_set_find(&b->paths, disk);
+    return p && p->given_up;
+}
+
 bool
 block_good_disks(struct block *b, const struct device *d,
                  struct block_slaves *good)
@@ -54,7 +65,8 @@ block_good_disks(struct block *b, const struct device *d,
 
     good->n = 0;
     for (size_t i = 0; i < some; i++)
-        if (block_path_good(disks[i]) && !block_same_avoids(b, disks[i]))
+        if (block_path_good(disks[i]) && !is_given_up(b, disks[i]) &&
+            !block_same_avoids(b, disks[i]))
             strcpy(good->names[good->n++], disks[i]);
     /* a volume on a map that has lost its paths is no disk either */
     return n > 0 || d->multipath ||
