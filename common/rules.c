@@ -31,6 +31,7 @@ static const char *const names[RULE_COUNT] = {
     [RULE_DEPARTED] = "departed",
     [RULE_OWN_KEY] = "own-key",
     [RULE_OWN_BOOT] = "own-boot",
+    [RULE_KEY_ORDER] = "key-order",
     [RULE_GONE_FENCE] = "gone-fence",
     [RULE_LEFT_BEHIND] = "left-behind",
     [RULE_PATH_FENCE] = "path-fence",

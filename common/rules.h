@@ -67,6 +67,8 @@ enum rule {
     RULE_OWN_KEY,
     /* "own-boot": so does a host that has not shut down cleanly */
     RULE_OWN_BOOT,
+    /* "key-order": until then it has a temporary key, whose abort is no fence */
+    RULE_KEY_ORDER,
     /* "gone-fence": before a VM starts, dead and silent hosts are fenced */
     RULE_GONE_FENCE,
     /* "left-behind": a proxy that holds a departed client's writes has its own

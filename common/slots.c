@@ -54,13 +54,10 @@ parse(char *slot, const struct slots_kind *kind, uint64_t *sequence)
 }
 
 char *
-slots_load(int fd, const struct slots_kind *kind, uint64_t *sequence)
+slots_peek(int fd, const struct slots_kind *kind, uint64_t *sequence)
 {
     char *newest = NULL;
 
-    /* what a process wrote that was killed then may not be there yet */
-    if (fdatasync(fd) < 0)
-        return NULL;
     for (int i = 0; i < 2; i++) {
         char *slot = calloc(1, kind->size + 1), *older = slot;
         off_t where = i * (off_t)kind->size;
@@ -81,6 +78,15 @@ slots_load(int fd, const struct slots_kind *kind, uint64_t *sequence)
     if (!newest)
         errno = EUCLEAN;
     return newest;
+}
+
+char *
+slots_load(int fd, const struct slots_kind *kind, uint64_t *sequence)
+{
+    /* what a process wrote that was killed then may not be there yet */
+    if (fdatasync(fd) < 0)
+        return NULL;
+    return slots_peek(fd, kind, sequence);
 }
 
 char *

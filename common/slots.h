@@ -27,6 +27,9 @@ int slots_make(const char *path, const char *folder,
  */
 char *slots_load(int fd, const struct slots_kind *kind, uint64_t *sequence);
 
+/* slots_peek - the same without a sync, so the text may not be on disk yet. */
+char *slots_peek(int fd, const struct slots_kind *kind, uint64_t *sequence);
+
 /* slots_read - slots_load of the file at path; ENOENT: there is none. */
 char *slots_read(const char *path, const struct slots_kind *kind);
 

@@ -105,7 +105,8 @@ void lun_changed(struct lun *l);
  * registered, while the LUN was reserved.
  * lun_key_replaced - the last REGISTER of key has named old, and succeeded.
  * lun_fence_via - carry out f, or go on with it after an error.  With our own
- * number it fences all keys but via's.
+ * number it fences all keys but via's, and gives -EIDRM instead of a LUN RESET that
+ * a peer's fence may make needless.
  *
  * threads: any, holding no lock of its own
  */
@@ -113,6 +114,14 @@ void lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms);
 void lun_was_reset(struct lun *l, uint64_t key);
 void lun_key_replaced(struct lun *l, uint64_t old, uint64_t key);
 int lun_fence_via(struct lun *l, struct fence *f, struct lun_via *via);
+
+/* lun_ask_for_receipt - has a peer fenced host, as of the last reading of the keys?
+ * *r starts zeroed, and keeps which peer to ask again.
+ *
+ * errors:  -EINPROGRESS its fence is running; -EAGAIN it has read other keys;
+ *          -ENOENT no peer reports a fence
+ */
+int lun_ask_for_receipt(struct lun *l, unsigned host, struct rival *r);
 
 /* lun_reservation_check - a registered backend has read these keys.
  * lun_reservation_seen - it has reserved the LUN.

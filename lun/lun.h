@@ -195,7 +195,7 @@ struct lun_status {
     bool spoiled;   /* the array may hold a write that the kernel has failed, or
                      one from before a crash; lun_register fences it */
     bool replacing; /* block: the key stands, so a new one needs no fence */
-    bool aborting;  /* block: the old key is gone, but its fence is late */
+    bool aborting;  /* block: a process is ending this host's old writes */
     enum lun_registration registration;
     uint64_t registration_no; /* of the present or last one; 0: never */
     uint64_t key;             /* newest key of ours; 0: none */
@@ -203,6 +203,7 @@ struct lun_status {
     unsigned change_ms;       /* for the last answer to a change of our key */
     uint64_t changed_ms;      /* when that came */
     char keyless_path[64];    /* why lun_register gives -ENOKEY; or "" */
+    char key_path[64];        /* on which a registration is waiting; or "" */
     enum lun_reservation reservation;
     uint32_t missing;  /* while pending, bit i: members[i] has no key */
     unsigned inflight; /* requests submitted and not come back */
@@ -474,8 +475,7 @@ int lun_extents(struct lun *l, uint64_t offset, uint64_t count,
  * the answers. If the present registration still stands it is kept, number and
  * all.  With LUN_FENCE_DRAIN it waits for the orphans and does nothing else.
  *
- * With status.spoiled it also fences the host's old keys, and may then outlast
- * deadline_ms by 3 s.
+ * With status.spoiled it first makes sure that the old writes are over.
  *
  * errors:  -ETIMEDOUT  deadline_ms came first; what is under way goes on
  *          -ENOLINK    no path
@@ -600,6 +600,19 @@ bool lun_has_fenced(struct lun *l, unsigned host);
  * threads: any
  */
 bool lun_as_rival(struct lun *l, unsigned host, struct rival *r);
+
+/* lun_as_victim - set what a host that fences us may learn: promise and clearing.
+ *
+ * threads: any
+ */
+void lun_as_victim(struct lun *l, struct rival *r);
+
+/* lun_lacks_receipt - is host without a key, although no fence of it has completed
+ * here?  Only on a SCSI kernel device, where a host never removes its own key.
+ *
+ * threads: any
+ */
+bool lun_lacks_receipt(struct lun *l, unsigned host);
 
 /* lun_registrations - how many host has had lately; 0 if that is not known.
  *

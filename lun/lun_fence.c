@@ -13,6 +13,8 @@
 #include "common/thread.h"
 #include "lun/keys/fence_file.h"
 #include "lun/keys/fence_turn.h"
+#include "lun/keys/history.h"
+#include "lun/keys/notice.h"
 #include "lun/lun_impl.h"
 
 /* After a command that got no answer, until another path may be there. */
@@ -59,6 +61,27 @@ add_witness(struct lun *l, uint64_t key)
         witnesses_share(l->opt.rundir, l->opt.name, &w);
 }
 
+/* A new key outdates its host's receipt.  One that an earlier release has made here
+ * outdates our promise. */
+static void
+withdraw_notices_locked(struct lun *l, const struct lun_keys *keys)
+{
+    const struct lun_keys *before = &l->known_keys.keys;
+
+    for (size_t i = 0; i < keys->n; i++) {
+        uint64_t key = keys->keys[i];
+        unsigned host = reading_host_of(l->opt.cluster_number, key);
+
+        if (host == READING_FOREIGN || key_among(before->keys, before->n, key))
+            continue;
+        if (host != l->opt.host_number)
+            notice_post(&l->opt, NOTICE_RECEIPT, host, 0);
+        else if (!key_is_temporary(key) &&
+                 key > (notice_read(&l->opt, NOTICE_PROMISE, host) ?: key))
+            notice_post(&l->opt, NOTICE_PROMISE, host, 0);
+    }
+}
+
 void
 lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms)
 {
@@ -68,6 +91,8 @@ lun_keys_read(struct lun *l, struct lun_keys *keys, uint64_t asked_ms)
     keys->answered_ms = clock_ms();
     borrow_witnesses(l, keys);
     SCOPED_LOCK(&l->keys_lock);
+    if (!fence_is_overtaken(&l->known_keys, keys))
+        withdraw_notices_locked(l, keys);
     fence_follow(&l->known_keys, keys);
     fence_adopt(&l->known_keys, &other);
 }
@@ -151,11 +176,31 @@ lun_as_rival(struct lun *l, unsigned host, struct rival *r)
     return running || !r->running;
 }
 
+void
+lun_as_victim(struct lun *l, struct rival *r)
+{
+    r->promise = notice_read(&l->opt, NOTICE_PROMISE, l->opt.host_number);
+    r->clearing = !l->opt.path_fence && notice_is_clearing(&l->opt);
+}
+
+bool
+lun_lacks_receipt(struct lun *l, unsigned host)
+{
+    struct lun_status st;
+    struct lun_keys k;
+
+    lun_get_status(l, &st);
+    return l->backend == &lun_backend_block && !st.nvme &&
+           lun_get_keys(l, &k) &&
+           reading_count(l->opt.cluster_number, host, &k) == 0 &&
+           !notice_read(&l->opt, NOTICE_RECEIPT, host);
+}
+
 unsigned
 lun_registrations(struct lun *l, unsigned host)
 {
     SCOPED_LOCK(&l->keys_lock);
-    return fence_history(&l->known_keys, host, clock_ms());
+    return history_registrations(&l->known_keys, host, clock_ms());
 }
 
 bool
@@ -290,49 +335,90 @@ await_aborts(struct lun *l, struct fence *f, const struct lun_keys *keys,
 struct progress {
     unsigned outages; /* of the LUN, at its start */
     struct rival rival;
-    unsigned rival_tries;
+    unsigned rival_tries, victim_tries;
 };
+
+int
+lun_ask_for_receipt(struct lun *l, unsigned host, struct rival *r)
+{
+    struct fence_result proof = {.host = host};
+
+    if (l->opt.ask_rival)
+        l->opt.ask_rival(l->opt.opaque, host, r);
+    if (!r->number || r->running)
+        return r->number ? -EINPROGRESS : -ENOENT;
+    proof.generation = r->generation;
+    proof.keys_sum = r->keys_sum;
+    if (!LOCKED(&l->keys_lock, fence_adopt(&l->known_keys, &proof)))
+        return -EAGAIN;
+    log_info("lun %s: host %u has already fenced host %u", l->opt.name,
+             r->number, host);
+    return 0;
+}
+
+/* Has another's abort of that host's last key had all the time that ours would? */
+static bool
+is_overdue(struct lun *l, unsigned host)
+{
+    SCOPED_LOCK(&l->keys_lock);
+    return clock_ms() > MAX(l->known_keys.missing[host].seen_s * UINT64_C(1000),
+                            l->known_keys.first_ms) +
+                            ABORTS_WAIT_MS;
+}
 
 /* The key may be gone because another peer has fenced the same host.  Its result
  * is as good as if our client had asked that peer, so the fence begins again.
- * The result of this host's own fence goes to the plugin that has asked for it, which
- * records it for us.
  *
  * returns: false: no rival helps */
 static bool
 yield_to_rival(struct lun *l, struct fence *f, struct progress *p,
                uint64_t deadline_ms)
 {
-    struct fence_memory *m = &l->known_keys;
-    struct fence_result proof = {.host = f->host};
-    uint64_t gone_s = LOCKED(&l->keys_lock, m->missing[f->host].seen_s);
+    int err;
 
-    if (!l->opt.ask_rival || !fence_may_have_rival(f) ||
-        p->rival_tries >= RIVAL_TRIES)
+    if (!fence_may_have_rival(f) || p->rival_tries >= RIVAL_TRIES)
         return false;
     LOCKED(&l->lock, l->yields[f->host] = true);
-    l->opt.ask_rival(l->opt.opaque, f->host, &p->rival);
-    if (f->host == l->opt.host_number &&
-        (!p->rival.running || clock_ms() > gone_s * 1000 + ABORTS_WAIT_MS)) {
-        f->unrivalled = true;
-        return true; /* the question has outdated the reading */
-    }
-    if (!p->rival.number) {
+    err = lun_ask_for_receipt(l, f->host, &p->rival);
+    if (err == -ENOENT) {
         p->rival_tries = RIVAL_TRIES;
         return false;
     }
-    p->rival_tries +=
-        !p->rival.running || clock_ms() > gone_s * 1000 + ABORTS_WAIT_MS;
-    proof.generation = p->rival.generation;
-    proof.keys_sum = p->rival.keys_sum;
-    if (p->rival.running || !LOCKED(&l->keys_lock, fence_adopt(m, &proof))) {
+    p->rival_tries += err != -EINPROGRESS || is_overdue(l, f->host);
+    if (err)
+        pause_for(l, RIVAL_MS, deadline_ms);
+    else
+        *f = (struct fence){.host = f->host};
+    return true;
+}
+
+/* The host that is being fenced can save a LUN RESET in two ways.  It can promise
+ * that the key which we have aborted was its last.  Or it is ending its old writes
+ * itself, and will then have an ordinary key to abort.
+ *
+ * returns: false: it does not help */
+static bool
+consult_victim(struct lun *l, struct fence *f, struct progress *p,
+               uint64_t deadline_ms)
+{
+    struct rival r = {.number = f->host, .asks_victim = true};
+
+    if (!l->opt.ask_rival || l->backend != &lun_backend_block ||
+        f->no_new_keys || p->victim_tries >= RIVAL_TRIES)
+        return false;
+    l->opt.ask_rival(l->opt.opaque, f->host, &r);
+    if (f->nvictims > 0 && r.clearing && !is_overdue(l, f->host)) {
+        LOCKED(&l->lock, l->yields[f->host] = true);
         pause_for(l, RIVAL_MS, deadline_ms);
         return true;
     }
-    log_info("lun %s: host %u has already fenced host %u", l->opt.name,
-             p->rival.number, f->host);
-    *f = (struct fence){.host = proof.host};
-    return true;
+    if (f->nvictims > 0)
+        return false;
+    p->victim_tries = r.promise ? p->victim_tries + 1 : RIVAL_TRIES;
+    f->promise = r.promise;
+    if (r.promise && r.promise != f->ordinary) /* it is registering that key */
+        pause_for(l, RETRY_MS, deadline_ms);
+    return r.promise != 0;
 }
 
 /* The abort of a key that this process never saw may still be running.
@@ -344,11 +430,11 @@ ask_for_history(struct lun *l, const struct fence *f)
     struct rival r = {.asks_victim = true};
 
     if (f->begun || !l->opt.ask_rival || f->host == l->opt.host_number ||
-        !LOCKED(&l->keys_lock, fence_lacks_history(&l->known_keys, f->host)))
+        !LOCKED(&l->keys_lock, history_is_short(&l->known_keys, f->host)))
         return false;
     l->opt.ask_rival(l->opt.opaque, f->host, &r);
     LOCKED(&l->keys_lock,
-           fence_recall(&l->known_keys, f->host, r.registrations));
+           history_recall(&l->known_keys, f->host, r.registrations));
     return true;
 }
 
@@ -377,6 +463,12 @@ take_step(struct lun *l, struct fence *f, struct lun_via *via,
         return 1;
     if (step == FENCE_UNREGISTERED)
         return l->backend->unregistered(l->b, via);
+    if (step == FENCE_RESET && f->no_new_keys && fence_may_have_rival(f))
+        return -EIDRM;
+    if ((step == FENCE_RESET ? f->ordinary != 0
+                             : fence_meets_temporary_keys(f)) &&
+        consult_victim(l, f, p, via->deadline_ms))
+        return 0;
     if ((step == FENCE_RESET || step == FENCE_IMPOSSIBLE) &&
         yield_to_rival(l, f, p, via->deadline_ms))
         return 0;
@@ -453,8 +545,10 @@ try_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
     if (err == -ETIMEDOUT && t->fence.expected.abort_only)
         err = -EIDRM; /* a rival's abort is late */
     result = LOCKED(&l->keys_lock, fence_result_of(&t->fence, &l->known_keys));
-    if (!err && result.host != FENCE_NO_HOST)
+    if (!err && result.host != FENCE_NO_HOST) {
         fence_file_save(l->opt.rundir, l->opt.name, &result);
+        notice_post(&l->opt, NOTICE_RECEIPT, host, true);
+    }
     if (!err && host != FENCE_NO_HOST)
         fence_file_end(l->opt.rundir, l->opt.name, host);
     free(t);

@@ -66,14 +66,17 @@ unfinished_age_ms_locked(const struct share *s, size_t member)
 
 /* ---- the thread --------------------------------------------------------- */
 
-/* They have a key, or a fence here may have left their writes running. */
+/* They have a key, or a fence here may have left their writes running.  For one
+ * that is powered off, so may a fence of which no host knows any more. */
 static uint64_t
-unfenced_members(struct share *s)
+unfenced_members(struct share *s, uint64_t off)
 {
     uint64_t set = 0;
 
     for (size_t i = 0; i < s->config->nhosts; i++)
         if (has_key(s, s->config->hosts[i]->number) ||
+            ((off >> i & 1) &&
+             lun_lacks_receipt(s->lun, s->config->hosts[i]->number)) ||
             LOCKED(&s->lock, unfinished_age_ms_locked(s, i)) < SHARE_FENCE_MS)
             set |= UINT64_C(1) << i;
     return set;
@@ -91,12 +94,12 @@ try_deadline_ms(struct share *s)
  * lun_fence would reset the LUN for it.  *due collects the other hosts, and
  * those that are fenced leave *left. */
 static int
-try_fence(struct share *s, uint64_t *left, uint64_t *due)
+try_fence(struct share *s, uint64_t off, uint64_t *left, uint64_t *due)
 {
     int err = lun_fence_lost_keys(s->lun, try_deadline_ms(s));
 
     if (!err)
-        *due |= *left & unfenced_members(s);
+        *due |= *left & unfenced_members(s, off);
     for (size_t i = 0; !err && i < s->config->nhosts; i++) {
         const struct config_host *h = s->config->hosts[i];
 
@@ -143,11 +146,11 @@ run(void *opaque)
     struct share *s = opaque;
     struct share_fence *f = LOCKED(&s->lock, s->fencing);
     uint64_t left = f->hosts;
-    uint64_t due = f->keyless ? left : left & unfenced_members(s);
+    uint64_t due = f->keyless ? left : left & unfenced_members(s, 0);
     int err;
 
     do
-        err = try_fence(s, &left, &due);
+        err = try_fence(s, f->off, &left, &due);
     while (pause_for_retry(s, f, err));
     SCOPED_LOCK(&s->lock);
     /* Without a path this host is unregistered, which is no conflict. */
@@ -279,9 +282,14 @@ report_host_locked(struct share *s, const struct export_name *e, int member,
     const struct config_host *h = s->config->hosts[member];
     struct lun_keys k;
     bool known = share_find_key_locked(s, &k, EXPORT_KEY_MS);
+    struct rival own = {0};
 
+    if (s->open && h == s->hosts->self)
+        lun_as_victim(s->lun, &own);
     return json_pack(
-        "{s:i, s:o*, s:b, s:b, s:o*, s:o*}", "registrations",
+        "{s:o*, s:o*, s:i, s:o*, s:b, s:b, s:o*, s:o*}", "promise",
+        own.promise ? json_integer((json_int_t)own.promise) : NULL, "clearing",
+        own.clearing ? json_true() : NULL, "registrations",
         s->open ? (int)lun_registrations(s->lun, h->number) : 0, "rival",
         e->nfence == 1 ? report_rival_locked(s, h->number) : NULL, "key",
         !known || has_key(s, h->number), "fenced",

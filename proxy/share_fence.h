@@ -40,6 +40,7 @@ struct share_fence {
  *                      and has not been heard since,
  *               "fenced": lun_has_fenced,
  *               "registrations": lun_registrations,
+ *               "promise", "clearing": lun_as_victim; only for this host,
  *               "rival": {"running", "generation", "sum"} of lun_as_rival;
  *                        or missing,
  *               "heard_s": since its last query; or missing,

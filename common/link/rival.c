@@ -22,6 +22,9 @@ add_answer(struct rival *r, const struct query *q)
 
     if (had > r->registrations && had <= UINT16_MAX)
         r->registrations = (unsigned)had;
+    r->promise |=
+        (uint64_t)json_integer_value(json_object_get(host, "promise"));
+    r->clearing |= json_is_true(json_object_get(host, "clearing"));
     if ((r->number && !r->running) ||
         json_unpack(host, "{s:{s:b, s:I, s:I}}", "rival", "running", &running,
                     "generation", &generation, "sum", &sum) < 0)

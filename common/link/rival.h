@@ -23,6 +23,9 @@ struct rival {
 
     bool asks_victim;       /* its own proxy is asked too */
     unsigned registrations; /* the greatest lun_registrations of all answers */
+    /* Only from the victim: lun/keys/notice.h. */
+    uint64_t promise;
+    bool clearing;
 };
 
 /* rival_ask - about the host with the number victim.  Asks only r->number if that

@@ -614,6 +614,7 @@ block_drop_lock_locked(struct block *b)
 {
     if (!b->drop_lock || b->orphans > 0 || key_owner_view(b->key).needs_lock)
         return;
+    block_key_mark_locked(b, 0);
     hostlock_drop(&b->lock_of_host);
     b->drop_lock = false;
 }

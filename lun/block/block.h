@@ -126,6 +126,7 @@ struct block {
     bool readonly, wrong_id;
     bool stop;
     bool drop_lock;   /* as soon as nothing of ours may still take effect */
+    bool marked;      /* block_key_mark_locked has written */
     unsigned threads; /* of the backend, all kinds */
     unsigned orphans, orphan_reads;
     bool preceded; /* by a process whose writes may be in the kernel still:
@@ -439,7 +440,8 @@ bool block_slaves_has(const struct block_slaves *s, const char *name);
 bool block_path_good(const char *name);
 
 /* block_good_disks - the disks at the bottom of d that are good: where what is
- * about reservations has to go.  None that block_same_avoids.  No lock.
+ * about reservations has to go.  None that dm-multipath has failed, or that
+ * block_same_avoids.  No lock.
  *
  * returns: false when d is no map, but a disk itself
  */
@@ -503,6 +505,10 @@ int block_key_start(struct block *b);
 
 /* block_key_tend - notice that another process has fenced the earlier boots. */
 void block_key_tend(struct block *b);
+
+/* block_key_mark_locked - bring lun/keys/writer_mark.h up to date.  key: the one that
+ * the process will write with; 0: it has no write in the kernel. */
+void block_key_mark_locked(struct block *b, uint64_t key);
 
 /* block_key_stop - the process ends with no write in the kernel.  Where a fence
  * would cost a LUN RESET, the host's last process registers key_stopped, which

@@ -514,6 +514,13 @@ preempt(const struct disk *disk, struct args *a)
     return remove_victim(disk, DISK_PREEMPT, a);
 }
 
+int
+block_pr_remove(struct block *b, uint64_t own, uint64_t victim,
+                uint64_t deadline_ms)
+{
+    return ask(b, preempt, own, victim, deadline_ms);
+}
+
 static int
 can_reset(const struct disk *disk, struct args *a)
 {

@@ -45,6 +45,10 @@ int block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms);
 /* block_pr_needs_reset - is PREEMPT AND ABORT known to be incomplete here? */
 bool block_pr_needs_reset(struct block *b, uint64_t deadline_ms);
 
+/* block_pr_remove - PREEMPT without an abort. */
+int block_pr_remove(struct block *b, uint64_t own, uint64_t victim,
+                    uint64_t deadline_ms);
+
 /* block_pr_clear - no key and no reservation is left. */
 int block_pr_clear(struct block *b, uint64_t own, uint64_t deadline_ms);
 

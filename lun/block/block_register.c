@@ -25,6 +25,18 @@ owes(struct block *b, unsigned causes)
     return key_owner_view(b->key).causes & causes;
 }
 
+/* A mark is outdated if an earlier release has made a key since. */
+static int
+find_predecessors_key(struct block *b, struct key_event *ev)
+{
+    uint64_t marked = writer_mark_get(b->lock_of_process.fds[0]);
+    struct ledger g;
+    int err = ledger_read(b->opt, &g);
+
+    ev->key = marked && g.used == g.last ? marked : g.used;
+    return err;
+}
+
 int
 block_key_start(struct block *b)
 {
@@ -40,19 +52,31 @@ block_key_start(struct block *b)
         ev.causes |= KEY_OWES_CRASH;
     if (boot_mark_any_old(b->statedir, b->name) && rule_kept(RULE_OWN_BOOT))
         ev.causes |= KEY_OWES_BOOT;
-    err = ev.causes ? key_of_epoch(b, &ev.key) : 0;
+    err = ev.causes ? find_predecessors_key(b, &ev) : 0;
     if (err && err != -EUCLEAN) /* a damaged epoch is never used again */
         return err;
-    ev.exact = ev.causes == KEY_OWES_CRASH &&
-               ev.key == key_record_used(b->lock_of_process.fds[0]);
     key_owner_note(b->key, ev);
     boot_mark_set(b->statedir, b->name, b->opt->process);
     return 0;
 }
 
 void
+block_key_mark_locked(struct block *b, uint64_t key)
+{
+    if (b->drains || b->preceded)
+        return;
+    writer_mark_set(b->lock_of_process.fds[0],
+                    key_owner_view(b->key).doubted ?: key);
+    b->marked = true;
+}
+
+void
 block_key_tend(struct block *b)
 {
+    pthread_mutex_lock(&b->lock);
+    if (!b->marked)
+        block_key_mark_locked(b, 0);
+    pthread_mutex_unlock(&b->lock);
     if (owes(b, KEY_OWES_BOOT) && !boot_mark_any_old(b->statedir, b->name))
         key_owner_note(b->key, (struct key_event){.kind = KEY_EV_BOOT_FENCED});
 }
@@ -65,6 +89,7 @@ block_key_stop(struct block *b)
 
     if (b->drains || owes(b, KEY_OWES_OLD_KEY))
         return;
+    LOCKED(&b->lock, block_key_mark_locked(b, 0));
     boot_mark_clear(b->statedir, b->name, b->opt->process);
     if (LOCKED(&b->lock, b->inflight == b->orphan_reads))
         (void)key_owner_ask(b->key, ev);
@@ -75,8 +100,10 @@ block_note_fence(void *opaque, enum lun_fence_news news)
 {
     struct block *b = opaque;
 
-    if (news == LUN_FENCE_CONFIRMED)
+    if (news == LUN_FENCE_CONFIRMED) {
         reconnect_note_fence(b);
+        key_post_receipt(b, key_owner_view(b->key).requested);
+    }
     if (news == LUN_FENCE_CONFIRMED && owes(b, KEY_OWES_BOOT))
         boot_mark_clear_old(b->statedir, b->name, NULL);
     key_owner_tell(b->key,
@@ -159,7 +186,7 @@ register_pr(struct block *b, uint64_t deadline_ms)
     rebooted = owes(b, KEY_OWES_BOOT);
     err = key_owner_ask(b->key, ev);
     if (!err)
-        key_record_use(b->lock_of_process.fds[0], key_owner_view(b->key).key);
+        LOCKED(&b->lock, block_key_mark_locked(b, key_owner_view(b->key).key));
     if (rebooted && !owes(b, KEY_OWES_BOOT))
         boot_mark_clear_old(b->statedir, b->name, NULL);
     return err;

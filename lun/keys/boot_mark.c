@@ -128,7 +128,7 @@ boot_mark_each_old(const char *statedir, const char *lun,
     int err = 0;
 
     if (read_boot_id(id) < 0)
-        return 0; /* then no process has made a mark either */
+        return boot_mark_any(statedir, lun) ? -ENODATA : 0;
     dir = opendir(statedir);
     if (!dir)
         return errno == ENOENT ? 0 : -errno;

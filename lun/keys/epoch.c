@@ -31,9 +31,6 @@
 
 static const struct slots_kind keys_kind = {"detour-keys", KEYS_SIZE};
 
-/* The first epoch is below this, far from coming round to 1 again. */
-#define FIRST_EPOCH_MAX 0x3FFFFFu
-
 /* Names become file names: one that came from an option must not leave
  * statedir.  A LUN's name may hold dots, a process' may not, so that no two
  * pairs of them share a file. */
@@ -80,7 +77,7 @@ first_epoch(uint32_t *epoch)
 
     if (getrandom(&r, sizeof(r), 0) != (ssize_t)sizeof(r))
         return -errno;
-    *epoch = key_next_epoch(r % FIRST_EPOCH_MAX);
+    *epoch = key_next_epoch(r % KEY_TWIN_BIT);
     return 0;
 }
 

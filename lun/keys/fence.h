@@ -1,77 +1,25 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The rules of a fence: the next step, from a reading of the LUN's keys.
  *
- * A host is fenced when it has no key, and each key that it had was removed by
- * our own PREEMPT AND ABORT or was followed by our own LUN RESET.  A key that
- * is gone for another reason proves nothing, because its abort may not have
- * completed.  "Our own" includes the other processes of this host, and a peer
- * that reports a completed fence for the same reading of the keys.
- * docs/fencing.md has the argument.
+ * A host takes its next ordinary key only when its old writes are over.  Until then
+ * it has a temporary key, and writes nothing (lun/block/key/machine_clear.c).  So a
+ * host is fenced when it has no key, and our PREEMPT AND ABORT has removed an
+ * ordinary one.  A key that is gone for another reason proves nothing, because its
+ * abort may not have completed.  The fence then needs the result of another
+ * process's fence, or a LUN RESET.  docs/fencing.md has the argument.
+ *
+ * A host promises that order for its last key.  Without the promise, a fence also
+ * heeds history_doubts.
  *
  * NVMe has no LUN RESET, but its abort covers all commands of the key's host.
  * One abort of ours is therefore enough there, and nothing else is.
  *
- * Pure functions, shared by both backends.  tests/model/lost_keys.pml and
- * memory.pml are the models.
+ * Pure functions, shared by both backends.  tests/model/key_order.pml is the model.
  */
 #ifndef DETOUR_LUN_FENCE_H
 #define DETOUR_LUN_FENCE_H
 
-#include "lun/keys/key.h"
-#include "lun/keys/witness.h"
-#include "lun/lun.h"
-
-/* Host numbers begin with 1. */
-#define FENCE_NO_HOST 0
-
-/* A bit for each host number. */
-struct fence_hosts {
-    uint64_t bits[(KEY_HOST_MAX + 64) / 64];
-};
-
-/* A fence suspects a key that vanished this long before it began.  Without a
- * limit, each host with one dead path would cost a LUN RESET when it lost the
- * other.  The time is Linux's timeout for a disk command. */
-#define FENCE_MISSING_MS 30000
-
-/* Registrations that a host has lost and not replaced.  Preempting its other ones
- * aborts nothing that was sent under those. */
-struct fence_missing {
-    uint32_t n;
-    uint32_t seen_s; /* when the last was missed */
-    /* Until then no new key makes up for a reset that has not completed. */
-    uint32_t reset_s;
-};
-
-/* What a process knows between its fences.  Starts zeroed, but for cluster and
- * witnesses. */
-struct fence_memory {
-    unsigned cluster;
-    struct witnesses witnesses;
-    struct lun_keys keys;         /* the last reading */
-    uint64_t nexus;               /* that sent the aborts and resets below */
-    struct fence_hosts fenced;    /* and without a key ever since */
-    struct fence_hosts adopted;   /* likewise, by another process */
-    struct fence_hosts resetting; /* without a key since reset_no was chosen */
-    struct fence_hosts recalled;  /* what preceded first_ms is accounted for */
-    uint64_t first_ms;            /* of the first reading */
-    uint64_t refill_ms;           /* see lun_refill_ms */
-    unsigned lapses; /* times that reservation or PRGENERATION were lost */
-    unsigned gaps;   /* times that a key could come and go between readings */
-    unsigned reset_no;
-    bool reset_counts;  /* no gap or other nexus since then */
-    uint64_t reset_key; /* our key then, which counts as no key above */
-    struct fence_missing missing[KEY_HOST_MAX + 1]; /* by host number */
-    unsigned losses[KEY_HOST_MAX + 1]; /* registrations, replaced or not */
-};
-
-/* A completed fence, for the host's other processes. */
-struct fence_result {
-    unsigned host; /* or FENCE_NO_HOST */
-    /* of a reading at which that host was fenced */
-    uint32_t generation;
-    uint64_t keys_sum;
-};
+#include "lun/keys/memory.h"
 
 enum fence_step {
     FENCE_PREEMPT, /* the victims; report each to fence_preempted */
@@ -82,13 +30,18 @@ enum fence_step {
     FENCE_IMPOSSIBLE,   /* it would take a LUN RESET, and there is none */
 };
 
-/* One fence.  Starts zeroed, but for the first three fields. */
+/* One fence.  Starts zeroed, but for the first five fields. */
 struct fence {
-    unsigned host;    /* FENCE_NO_HOST: only the reset after lost keys */
-    bool accounted;   /* every key that the host has lost was aborted by us */
-    bool no_new_keys; /* the caller keeps the host from registering */
+    unsigned host;  /* FENCE_NO_HOST: only the reset after lost keys */
+    bool accounted; /* every key that the host has lost was aborted by us */
 
-    bool unrivalled; /* our own host's: it waits for no peer any more */
+    /* A host's fence of its own old keys, under its exclusive lock. */
+    bool no_new_keys;
+    uint64_t doubted; /* the key whose abort completes it; or 0 */
+    bool unrivalled;  /* no peer's fence is worth waiting for */
+
+    uint64_t ordinary; /* the last ordinary key that we have aborted; or 0 */
+    uint64_t promise;  /* set by the caller: what the host has promised since */
 
     /* the arguments of the last step */
     uint64_t victims[LUN_KEYS_MAX]; /* ascending, like epochs */
@@ -109,19 +62,6 @@ struct fence {
     bool unaborted; /* we have removed a key without an abort */
     bool aborted;   /* an abort has succeeded, on a target with abort_only */
 };
-
-/* fence_follow - take note of a reading, whoever asked for it.  One that a
- * newer reading has overtaken is ignored. */
-void fence_follow(struct fence_memory *m, const struct lun_keys *keys);
-
-/* fence_lacks_history - may host have lost a registration just before this
- * process first read the keys?  The sign is that another host has more paths.
- * fence_history - how many registrations host has had lately; 0 if unknown.
- * fence_recall - had is the greatest fence_history of the other proxies. */
-bool fence_lacks_history(const struct fence_memory *m, unsigned host);
-unsigned fence_history(const struct fence_memory *m, unsigned host,
-                       uint64_t now_ms);
-void fence_recall(struct fence_memory *m, unsigned host, unsigned had);
 
 /* fence_next - the next step.  Every step but FENCE_DONE is followed by
  * another reading.
@@ -152,25 +92,16 @@ void fence_resume(struct fence *f);
 /* fence_was_reset - the LUN RESET of the last step has completed. */
 void fence_was_reset(struct fence *f, struct fence_memory *m);
 
-/* fence_holds - is host fenced, by the last reading? */
-bool fence_holds(const struct fence_memory *m, unsigned host);
-
 /* fence_result_of - what others may learn from a fence that is done. */
 struct fence_result fence_result_of(const struct fence *f,
                                     const struct fence_memory *m);
 
-/* fence_proof - the same for any host, if fence_holds. */
-struct fence_result fence_proof(const struct fence_memory *m, unsigned host);
+/* fence_meets_temporary_keys - would the last step's victims leave the fence in
+ * need of a LUN RESET, because none of them is ordinary? */
+bool fence_meets_temporary_keys(const struct fence *f);
 
 /* fence_may_have_rival - could another host's fence explain why the last step
  * was FENCE_RESET or FENCE_IMPOSSIBLE? */
 bool fence_may_have_rival(const struct fence *f);
-
-/* fence_adopt - another process's recent result counts, if the last reading
- * shows the same keys and PRGENERATION.  A fence that has begun ignores it,
- * because it may have seen a key vanish that the other process never saw.
- *
- * returns: whether it counts */
-bool fence_adopt(struct fence_memory *m, const struct fence_result *r);
 
 #endif

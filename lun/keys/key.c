@@ -67,5 +67,5 @@ key_find(const uint64_t *keys, size_t n, uint64_t key)
 uint32_t
 key_next_epoch(uint32_t epoch)
 {
-    return epoch >= KEY_EPOCH_MAX ? 1 : epoch + 1;
+    return (epoch + 1) % KEY_TWIN_BIT ?: 1;
 }

@@ -11,11 +11,13 @@
 #define KEY_MAGIC     0xDE70u
 #define KEY_EPOCH_MAX 0xFFFFFFu
 #define KEY_HOST_MAX  4095
+/* New epochs stay below this bit.  Those of earlier releases can pass it. */
+#define KEY_TWIN_BIT 0x400000u
 
 struct key {
     unsigned cluster; /* 0 to 4095 */
     unsigned host;    /* 1 to 4095 */
-    uint32_t epoch;   /* 1 to KEY_EPOCH_MAX, then 1 again */
+    uint32_t epoch;   /* 1 to KEY_EPOCH_MAX */
 };
 
 /* key_pack - the key as the LUN stores it (host byte order). */
@@ -38,12 +40,18 @@ key_among(const uint64_t *keys, size_t n, uint64_t key)
     return key != 0 && key_find(keys, n, key) < n;
 }
 
-/* key_twin - the key that stands in for key while its host fences a single path:
- * lun/block/key/machine_paths.c.  Each of the two is the other's twin. */
+/* key_twin - the temporary key that a host has while it aborts its own writes.
+ * Each of the two is the other's twin. */
 static inline uint64_t
 key_twin(uint64_t key)
 {
-    return key ^ 0x400000;
+    return key ^ KEY_TWIN_BIT;
+}
+
+static inline bool
+key_is_temporary(uint64_t key)
+{
+    return (key & KEY_TWIN_BIT) != 0;
 }
 
 /* key_standing - key if it is among n keys, else its twin if that is; else 0. */
@@ -67,7 +75,8 @@ key_stopped(uint64_t key)
 bool key_may_write(const uint64_t *keys, size_t n, unsigned cluster,
                    unsigned host);
 
-/* key_next_epoch - the one after epoch; 0 gives 1; never 0. */
+/* key_next_epoch - the one after epoch; 0 gives 1.  It wraps round to 1 before
+ * KEY_TWIN_BIT. */
 uint32_t key_next_epoch(uint32_t epoch);
 
 #endif

@@ -7,10 +7,13 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rules.h"
 #include "lun/block/block_pr.h"
 #include "lun/block/map_job.h"
+#include "lun/disk/ports.h"
 #include "lun/keys/boot_mark.h"
 #include "lun/keys/epoch.h"
+#include "lun/keys/notice.h"
 
 #define EPOCH_EVERY_MS 40 /* while other processes hold the host's lock */
 
@@ -34,6 +37,8 @@ sample_path(struct block *b, const struct block_slaves *good,
              sysfs_read(p->name, "device/state", state, sizeof state) == 0 &&
              (strcmp(state, "blocked") == 0 || strcmp(state, "running") == 0))
         p->link = KEY_LINK_BLOCKED;
+    p->logged_in = p->link == KEY_LINK_UP ||
+                   (block_path_good(p->name) && !block_same_avoids(b, p->name));
 }
 
 void
@@ -52,31 +57,46 @@ key_sample_paths(struct block *b, struct key_table *t)
             sample_path(b, &good, &t->paths[t->n]);
         }
     } else if (d) {
-        t->paths[t->n++].link = KEY_LINK_UP;
+        t->paths[t->n++] =
+            (struct key_path){.link = KEY_LINK_UP, .logged_in = true};
     }
     device_put(d);
 }
 
-/* epoch: 0 with errno, as epoch.h gives it */
-static int
-pack(const struct block *b, uint32_t epoch, uint64_t *key)
+void
+key_name_ports(struct block *b, struct key_table *t)
 {
-    const struct key k = {b->opt->cluster_number, b->host_number, epoch};
+    struct device *d = block_device(b);
+    char whole[SYSFS_NAME_MAX];
 
-    *key = epoch ? key_pack(k) : 0;
-    return epoch ? 0 : -errno;
+    for (size_t i = 0; i < t->n; i++) {
+        const char *disk = t->paths[i].name;
+
+        if (!*disk && d)
+            disk = sysfs_whole_disk(d->name, whole) ? whole : d->name;
+        t->paths[i].ports = ports_of_disk(disk);
+    }
+    device_put(d);
 }
 
 int
 key_of_epoch(const struct block *b, uint64_t *key)
 {
-    return pack(b, epoch_last(b->opt->statedir, b->name), key);
+    const struct key k = {b->opt->cluster_number, b->host_number,
+                          epoch_last(b->opt->statedir, b->name)};
+
+    *key = k.epoch ? key_pack(k) : 0;
+    return k.epoch ? 0 : -errno;
 }
 
 static int
 next_epoch(const struct block *b, uint64_t *key)
 {
-    return pack(b, epoch_next(b->opt->statedir, b->name), key);
+    struct ledger g = {0};
+    int err = ledger_draw(b->opt, false, &g);
+
+    *key = g.drawn;
+    return err;
 }
 
 static struct key_listing
@@ -86,19 +106,43 @@ listing_of(const struct block *b, const struct lun_keys *keys, uint64_t key)
 }
 
 static int
-read_keys(struct block *b, struct key_actions *x, const struct key_action *a,
-          struct key_listing *listing)
+list_keys(struct block *b, struct key_actions *x, uint64_t key,
+          uint64_t deadline_ms, struct key_listing *listing)
 {
-    uint64_t key;
-    int err = hostlock_shared(&b->lock_of_host, a->deadline_ms);
+    int err = block_pr_look(b, &x->keys, deadline_ms);
 
-    if (!err)
-        err = key_of_epoch(b, &key);
-    if (!err)
-        err = block_pr_look(b, &x->keys, a->deadline_ms);
     if (!err)
         *listing = listing_of(b, &x->keys, key);
     return err;
+}
+
+static int
+read_files(const struct block *b, struct key_result *r)
+{
+    uint64_t receipt = notice_read(b->opt, NOTICE_RECEIPT, b->host_number);
+    int err = ledger_read(b->opt, &r->ledger);
+    struct hostlock record;
+
+    if (receipt && !ledger_is_over(&r->ledger, receipt))
+        r->ledger.over = receipt;
+    (void)hostlock_open(&record, b->opt->rundir, NULL, b->name,
+                        KEY_RECORD_LOCK);
+    r->record = key_record_load(record.fds[0]);
+    hostlock_close(&record);
+    return err;
+}
+
+static int
+read_keys(struct block *b, struct key_actions *x, const struct key_action *a,
+          struct key_result *r)
+{
+    int err = hostlock_shared(&b->lock_of_host, a->deadline_ms);
+
+    if (!err)
+        err = read_files(b, r);
+    if (err || ((a->options & KEY_RESUME) && r->ledger.drawn == a->key))
+        return err;
+    return list_keys(b, x, r->ledger.drawn, a->deadline_ms, &r->listing);
 }
 
 int
@@ -167,16 +211,17 @@ lock_exclusively(struct block *b, const struct key_action *a)
 }
 
 static int
-drain(struct block *b, struct key_actions *x, const struct key_action *a,
-      uint64_t *key)
+drain(struct block *b, struct key_actions *x, const struct key_action *a)
 {
     int err = block_pr_one_lun(b);
 
+    LOCKED(&b->lock, block_key_mark_locked(b, 0));
+    x->rival = (struct rival){0};
     if (!err)
         err = lock_exclusively(b, a);
     if (!err && (a->options & KEY_GIVE_WAY))
         err = block_pr_look(b, &x->keys, a->deadline_ms);
-    return err ? err : next_epoch(b, key);
+    return err;
 }
 
 /* Where rundir takes no file, each process gets its turn and an empty record. */
@@ -210,6 +255,74 @@ key_actions_record(struct block *b, struct key_actions *x,
     x->saved = *record;
     if (!keep_turn)
         hostlock_close(&x->turn);
+}
+
+/* ---- the order of keys --------------------------------------------------- */
+
+static int
+assess(struct block *b, struct key_actions *x, const struct key_action *a,
+       struct key_result *r)
+{
+    struct key_view own = key_owner_view(b->key);
+    const struct ledger *g = &r->ledger;
+    struct writer_doubt *d = &r->doubt;
+    int err = read_files(b, r);
+
+    *d = (struct writer_doubt){0};
+    if (own.causes)
+        writer_doubt_add(d, g, own.doubted);
+    if (boot_mark_any_old(b->statedir, b->name) && rule_kept(RULE_OWN_BOOT))
+        writer_doubt_add(d, g, g->used);
+    if (!err && rule_kept(RULE_OWN_KEY))
+        err = writer_marks_collect(b->opt, g, d);
+    if (err || !d->any)
+        return err;
+    return list_keys(b, x, d->oldest ?: g->drawn, a->deadline_ms, &r->listing);
+}
+
+void
+key_post_receipt(const struct block *b, uint64_t key)
+{
+    if (key)
+        notice_post(b->opt, NOTICE_RECEIPT, b->host_number, key);
+}
+
+/* A fence of single paths aborts the key and uses it again. */
+static void
+promise(const struct block *b, uint64_t key, bool ordered)
+{
+    notice_post(b->opt, NOTICE_PROMISE, b->host_number,
+                ordered && !b->path_fence.wanted ? key : 0);
+}
+
+/* A fence can abort the key before it is sealed, so the promise comes first. */
+static int
+draw(struct block *b, const struct key_action *a, struct ledger *g)
+{
+    int err = ledger_draw(b->opt, a->options & KEY_ALL_OVER, g);
+
+    if (!err && (a->options & KEY_ORDERED))
+        promise(b, g->drawn, true);
+    return err;
+}
+
+/* Marks of earlier boots would be taken for doubts about the new key. */
+static int
+seal(struct block *b, const struct key_action *a, struct ledger *g)
+{
+    boot_mark_clear_old(b->statedir, b->name, NULL);
+    if (!(a->options & KEY_ORDERED))
+        promise(b, a->key, false);
+    return ledger_seal(b->opt, &a->paths, a->options & KEY_ORDERED, g);
+}
+
+static int
+adopt(struct block *b, const struct key_action *a, struct ledger *g)
+{
+    int err = ledger_adopt(b->opt, &a->paths, g);
+
+    promise(b, g->used, g->ordered);
+    return err;
 }
 
 /* ---- commands ------------------------------------------------------------ */
@@ -260,26 +373,33 @@ abort_key(struct block *b, const struct key_action *a)
 }
 
 static int
-fence(struct block *b, struct key_actions *x, const struct key_action *a,
-      struct key_listing *listing)
+remove_keys(struct block *b, const struct key_action *a)
 {
-    struct lun_via via = {.deadline_ms = a->deadline_ms};
-    int err;
+    int err = 0;
+
+    for (size_t i = 0; i < a->nfrom && !err; i++)
+        err = block_pr_remove(b, a->key, a->from[i], a->deadline_ms);
+    return err;
+}
+
+/* No registration has the number of a key. */
+static int
+fence(struct block *b, struct key_actions *x, const struct key_action *a)
+{
+    struct lun_via via = {
+        .nexus = a->key, .key = a->key, .deadline_ms = a->deadline_ms};
 
     if (!(a->options & KEY_RESUME)) {
         x->fence = (struct fence){.host = b->host_number,
-                                  .accounted = a->options & KEY_ACCOUNTED,
-                                  .no_new_keys = true};
+                                  .accounted = a->options & KEY_ALL_OVER,
+                                  .no_new_keys = true,
+                                  .doubted = a->from[0],
+                                  .unrivalled = a->options & KEY_MAY_RESET};
         log_warning("lun %s: fencing this host's old key: a failed path may "
                     "hold stale writes",
                     b->name);
-    } else if (!x->fence.begun) { /* another process may have preempted since */
-        x->fence.accounted = false;
     }
-    err = lun_fence_via(b->lun, &x->fence, &via);
-    lun_get_keys(b->lun, &x->keys);
-    *listing = listing_of(b, &x->keys, a->key);
-    return err;
+    return lun_fence_via(b->lun, &x->fence, &via);
 }
 
 /* Never the path that has just read the keys. */
@@ -338,9 +458,23 @@ key_actions_run(struct block *b, struct key_actions *x,
     case KEY_DO_ABORT:
         return abort_key(b, a);
     case KEY_DO_READ:
-        return read_keys(b, x, a, &r->listing);
+        return read_keys(b, x, a, r);
     case KEY_DO_DRAIN:
-        return drain(b, x, a, &r->listing.key);
+        return drain(b, x, a);
+    case KEY_DO_ASSESS:
+        return assess(b, x, a, r);
+    case KEY_DO_ASK_PEERS:
+        return lun_ask_for_receipt(b->lun, b->host_number, &x->rival);
+    case KEY_DO_DRAW:
+        return draw(b, a, &r->ledger);
+    case KEY_DO_LIST:
+        return list_keys(b, x, a->key, a->deadline_ms, &r->listing);
+    case KEY_DO_REMOVE:
+        return remove_keys(b, a);
+    case KEY_DO_SEAL:
+        return seal(b, a, &r->ledger);
+    case KEY_DO_ADOPT:
+        return adopt(b, a, &r->ledger);
     case KEY_DO_INHERIT:
         lun_key_replaced(b->lun, a->from[0], a->key);
         return 0;
@@ -349,7 +483,7 @@ key_actions_run(struct block *b, struct key_actions *x,
     case KEY_DO_TAKE_TURN:
         return take_turn(b, x, a, &r->record);
     case KEY_DO_FENCE:
-        return fence(b, x, a, &r->listing);
+        return fence(b, x, a);
     case KEY_DO_FAIL_PATH:
         return fail_path(b, a->path);
     case KEY_DO_RETIRE:

@@ -3,6 +3,7 @@
 #ifndef DETOUR_LUN_BLOCK_KEY_ACTIONS_H
 #define DETOUR_LUN_BLOCK_KEY_ACTIONS_H
 
+#include "common/link/rival.h"
 #include "lun/block/key/machine.h"
 #include "lun/keys/fence.h"
 #include "lun/keys/hostlock.h"
@@ -13,6 +14,8 @@ struct block;
 struct key_actions {
     struct lun_keys keys; /* of KEY_DO_READ */
     struct fence fence;
+    struct rival rival;
+    struct hostlock clearing; /* notice_begin_clearing */
     struct hostlock turn;
     struct key_record saved; /* in the turn's file */
 };
@@ -40,6 +43,12 @@ void key_actions_record(struct block *b, struct key_actions *x,
 
 /* key_sample_paths - the paths as Linux has them now. */
 void key_sample_paths(struct block *b, struct key_table *t);
+
+/* key_name_ports - add their ports, which takes longer. */
+void key_name_ports(struct block *b, struct key_table *t);
+
+/* key_post_receipt - a peer has fenced this host after key, which may be 0. */
+void key_post_receipt(const struct block *b, uint64_t key);
 
 /* key_of_epoch - the key that the host's processes agree on; 0: none yet.
  *

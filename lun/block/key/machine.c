@@ -16,8 +16,6 @@
     "this host is replacing its key (a path has failed or returned, or "       \
     "another host fenced this host)"
 
-#define TURN_MS 1000 /* whoever has the turn for longer is fencing already */
-
 static const char *const names[] = {
     [KEY_IDLE] = "idle",
     [KEY_READING] = "reading",
@@ -26,13 +24,15 @@ static const char *const names[] = {
     [KEY_REGISTERING] = "registering",
     [KEY_RESERVING] = "reserving",
     [KEY_VERIFYING] = "verifying",
-    [KEY_FENCING] = "fencing",
+    [KEY_ADOPTING] = "adopting",
+    [KEY_ASSESSING] = "assessing",
+    [KEY_ABORTING] = "aborting",
+    [KEY_SEALING] = "sealing",
     [KEY_CHECKING] = "checking",
     [KEY_TO_TWIN] = "to twin",
     [KEY_ABORTING_KEY] = "aborting key",
     [KEY_FROM_TWIN] = "from twin",
     [KEY_ABORTING_TWIN] = "aborting twin",
-    [KEY_RECORDING] = "recording",
     [KEY_STOPPING] = "stopping",
 };
 
@@ -42,10 +42,10 @@ key_state_name(enum key_state state)
     return names[state];
 }
 
-static bool
-is_registering(const struct key_machine *m)
+bool
+key_machine_is_registering(const struct key_machine *m)
 {
-    return m->state >= KEY_READING && m->state <= KEY_FENCING;
+    return m->state >= KEY_READING && m->state <= KEY_SEALING;
 }
 
 /* ---- for all states ------------------------------------------------------ */
@@ -112,8 +112,18 @@ key_settle(struct key_machine *m, unsigned causes)
 static void
 owe(struct key_machine *m, enum key_cause cause)
 {
-    if (m->no > m->debt.fenced_no)
-        m->debt.causes |= cause;
+    if (m->no <= m->debt.fenced_no)
+        return;
+    m->debt.causes |= cause;
+    m->debt.key = m->key;
+}
+
+void
+key_give_up_path_fence(struct key_machine *m)
+{
+    if (m->debt.causes & KEY_OWES_PATH)
+        owe(m, KEY_OWES_WRITE);
+    key_settle(m, KEY_OWES_PATH);
 }
 
 /* A peer's PREEMPT may arrive at any time after the request. */
@@ -121,14 +131,15 @@ static void
 hear_of_peer(struct key_machine *m, enum lun_fence_news news)
 {
     if (news == LUN_FENCE_REQUESTED) {
-        if (m->key && m->requested.key == m->key)
-            m->spent = m->key; /* only the last request can be withdrawn */
+        uint64_t key = m->key ?: m->debt.key;
+
+        if (key && m->requested.key == key)
+            m->spent = key; /* only the last request can be withdrawn */
         m->requested.no = m->no;
-        m->requested.key = m->key;
+        m->requested.key = key;
     } else if (news == LUN_FENCE_CONFIRMED) {
         /* No write was sent since the request, whatever has registered. */
         m->debt.fenced_no = MAX(m->debt.fenced_no, m->requested.no);
-        m->confirmed = m->requested.key;
         key_settle(m, ~0U);
     } else {
         m->requested.key = 0;
@@ -140,7 +151,7 @@ hear_reading(struct key_machine *m, const struct key_event *ev)
 {
     if (!key_stands(ev->listing, m->key)) {
         key_lose(m, "another host fenced this host, or the array lost its key");
-        key_settle(m, KEY_OWES_PATH);
+        key_give_up_path_fence(m);
         if (m->state == KEY_IDLE)
             m->listing = *ev->listing;
     } else if (ev->listing->key != m->key) {
@@ -148,7 +159,7 @@ hear_reading(struct key_machine *m, const struct key_event *ev)
     } else if (m->state == KEY_IDLE) {
         m->listing = *ev->listing;
         key_table_follow(&m->table, ev->paths);
-        m->debt.disks = MAX(m->debt.disks, m->table.n);
+        m->most_disks = MAX(m->most_disks, m->table.n);
         m->check_due =
             key_path_has_returned(m) || (m->debt.causes & KEY_OWES_PATH);
     }
@@ -159,8 +170,6 @@ hear_of_registration(struct key_machine *m, const struct key_event *ev)
 {
     switch (ev->kind) {
     case KEY_EV_WRITE_FAILED:
-        m->spent = m->debt.key = m->key;
-        m->debt.exact = true;
         if (rule_kept(RULE_OWN_KEY))
             owe(m, KEY_OWES_WRITE);
         break;
@@ -193,7 +202,6 @@ key_machine_event(struct key_machine *m, const struct key_event *ev)
     case KEY_EV_START:
         m->debt.causes = ev->causes;
         m->debt.key = ev->key;
-        m->debt.exact = ev->exact;
         break;
     case KEY_EV_REGISTER:
         m->wish = KEY_WANTS_REGISTRATION;
@@ -224,29 +232,13 @@ key_machine_event(struct key_machine *m, const struct key_event *ev)
 
 /* ---- steps --------------------------------------------------------------- */
 
-/* It ends the same writes as our own fence with the next key would.  Without the
- * record, a dead path would cost each other process a LUN RESET. */
-static void
-recording(struct key_machine *m, const struct key_step *s)
-{
-    if (!s->done) {
-        m->action = (struct key_action){.what = KEY_DO_TAKE_TURN,
-                                        .deadline_ms = s->r->now_ms + TURN_MS};
-        return;
-    }
-    if (!s->error)
-        m->record.done = MAX(m->record.done, m->confirmed + 1);
-    m->confirmed = 0;
-    key_enter(m, KEY_IDLE);
-}
-
 /* The mark takes one path, and the key must stay on another, because it may hold
  * the reservation. */
 static void
 stopping(struct key_machine *m, const struct key_step *s)
 {
     const struct key_table *t = &m->table;
-    bool possible = !s->error && t->n >= MAX(2, m->debt.disks) &&
+    bool possible = !s->error && t->n >= MAX(2, m->most_disks) &&
                     key_table_count(t, KEY_LINK_UP) == t->n;
 
     if (possible && !s->done) {
@@ -264,9 +256,7 @@ stopping(struct key_machine *m, const struct key_step *s)
 static void
 idle(struct key_machine *m, const struct key_step *s)
 {
-    if (m->confirmed)
-        key_enter(m, KEY_RECORDING);
-    else if (m->wish == KEY_WANTS_REGISTRATION)
+    if (m->wish == KEY_WANTS_REGISTRATION)
         key_enter(m, KEY_READING);
     else if (m->wish == KEY_WANTS_TO_STOP)
         key_enter(m, KEY_STOPPING);
@@ -280,7 +270,7 @@ bool
 key_machine_has_work(const struct key_machine *m)
 {
     return m->state != KEY_IDLE || m->wish == KEY_WANTS_REGISTRATION ||
-           m->wish == KEY_WANTS_TO_STOP || m->check_due || m->confirmed ||
+           m->wish == KEY_WANTS_TO_STOP || m->check_due ||
            (m->debt.causes & KEY_OWES_PATH);
 }
 
@@ -298,15 +288,15 @@ key_machine_step(struct key_machine *m, const struct key_result *r)
         m->run.has_turn = true;
         m->record = r->record;
     }
+    if (s.done)
+        m->others_clear = r->clearing && !m->run.clearing;
     m->action.what = KEY_DO_NOTHING;
     while (!m->action.what && key_machine_has_work(m)) {
         if (m->state == KEY_IDLE)
             idle(m, &s);
-        else if (m->state == KEY_RECORDING)
-            recording(m, &s);
         else if (m->state == KEY_STOPPING)
             stopping(m, &s);
-        else if (is_registering(m))
+        else if (key_machine_is_registering(m))
             key_step_register(m, &s);
         else
             key_step_paths(m, &s);
@@ -319,7 +309,7 @@ key_machine_step(struct key_machine *m, const struct key_result *r)
 bool
 key_machine_needs_lock(const struct key_machine *m)
 {
-    return m->wish != KEY_WANTS_NOTHING || is_registering(m);
+    return m->wish != KEY_WANTS_NOTHING || key_machine_is_registering(m);
 }
 
 bool
@@ -327,8 +317,8 @@ key_machine_has_lost_path(const struct key_machine *m,
                           const struct key_table *paths, bool removed)
 {
     return m->no > m->debt.fenced_no &&
-           key_table_count(paths, KEY_LINK_BLOCKED) <
-               MAX(paths->n, removed ? m->debt.disks : 0) &&
+           key_table_unfailed(paths) <
+               MAX(paths->n, removed ? m->most_disks : 0) &&
            !key_table_covers(paths, &m->debt.carriers, m->key,
                              KEY_LINK_BLOCKED);
 }
@@ -341,9 +331,9 @@ key_machine_status(const struct key_machine *m, struct lun_status *st)
     st->registration_no = m->no;
     st->key = m->key;
     st->replacing = !st->spoiled && key_stands(&m->listing, m->key);
-    st->aborting = st->spoiled && m->result == -ETIMEDOUT &&
-                   m->listing.key != m->debt.key && m->listing.total > 0 &&
-                   m->listing.with_key == m->listing.total;
+    st->aborting = m->run.clearing || m->others_clear;
+    if (key_machine_is_registering(m))
+        snprintf(st->key_path, sizeof st->key_path, "%s", m->action.path);
     st->unfenced_path = m->debt.path.overdue;
     snprintf(st->keyless_path, sizeof st->keyless_path, "%s", m->search.path);
     st->orphans +=

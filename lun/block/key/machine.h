@@ -3,32 +3,39 @@
  *
  * All processes of a host share its paths, and so one key: that of the last
  * epoch in statedir.  Each process has one machine, and holds the host's lock
- * shared while it may write.  Two rules keep a fence from being undone:
+ * shared while it may write.  Three rules make a fence complete and lasting:
  *
+ * - The host takes an ordinary key only when its old writes are over.
  * - Only KEY_REGISTERING gives a key to a path that has none.  It needs the
  *   lock exclusively, so no process has a write in the kernel, and the key is
  *   always a new one (NO_RULE_LATE_PATH in tests/model/).
  * - Every other command names the key that its path must have.  However late it
  *   arrives, it cannot register a fenced path.
  *
- * Pure functions.  docs/fencing.md has the state diagram; own_key.pml and
+ * Pure functions.  docs/fencing.md has the state diagram; key_order.pml and
  * one_path.pml in tests/model/ are the models. */
 #ifndef DETOUR_LUN_BLOCK_KEY_MACHINE_H
 #define DETOUR_LUN_BLOCK_KEY_MACHINE_H
 
 #include "lun/block/key/record.h"
+#include "lun/keys/writer_mark.h"
 
 enum key_state {
     KEY_IDLE,
 
     /* a registration: machine_register.c */
-    KEY_READING,     /* is the host's key on the LUN, and still usable? */
-    KEY_REVIEWING,   /* after a crash: is each registration on a live path? */
-    KEY_DRAINING,    /* the host's other processes complete their writes */
-    KEY_REGISTERING, /* each path that is up takes a new key */
+    KEY_READING,   /* is the host's key on the LUN, and still usable? */
+    KEY_REVIEWING, /* after a fault: is each path of that key logged in? */
     KEY_RESERVING,
     KEY_VERIFYING, /* after a conflict: has each path in use the key? */
-    KEY_FENCING,   /* the old keys, which only dead paths have now */
+    KEY_ADOPTING,
+    KEY_DRAINING, /* the host's other processes complete their writes */
+
+    /* under the exclusive lock: machine_clear.c and machine_replace.c */
+    KEY_ASSESSING,   /* are the old writes over? */
+    KEY_ABORTING,    /* the old keys, which only dead paths have now */
+    KEY_REGISTERING, /* each path that is up takes a temporary or a new key */
+    KEY_SEALING,     /* the new key becomes the only one, and usable */
 
     /* while writes continue: machine_paths.c */
     KEY_CHECKING,      /* has a path returned without the key? */
@@ -37,8 +44,7 @@ enum key_state {
     KEY_FROM_TWIN,     /* each working path takes the key again */
     KEY_ABORTING_TWIN, /* in case a path has failed meanwhile */
 
-    KEY_RECORDING, /* a peer's fence, for the host's other processes */
-    KEY_STOPPING,  /* the host's last process marks a clean stop */
+    KEY_STOPPING, /* the host's last process marks a clean stop */
 };
 
 /* Why the array may hold a write of this host. */
@@ -56,15 +62,10 @@ enum key_cause {
 struct key_debt {
     unsigned causes;    /* of enum key_cause */
     uint64_t fenced_no; /* this registration and earlier ones owe nothing */
-
-    /* KEY_OWES_OLD_KEY */
-    uint64_t key;
-    bool exact;   /* the writes had that key, and no earlier one */
-    size_t disks; /* how many may have had that key */
-    struct key_carriers carriers; /* or exactly which */
-    uint64_t begun;               /* the new key of an unfinished fence; or 0 */
+    uint64_t key;       /* of the writes; 0: unknown */
 
     /* KEY_OWES_PATH */
+    struct key_carriers carriers;
     struct key_retry {
         unsigned failures;
         int error; /* of the last one */
@@ -91,13 +92,20 @@ enum key_do {
     KEY_DO_ABORT,    /* PREEMPT AND ABORT of from[0], as key */
 
     /* These end by deadline_ms. */
-    KEY_DO_READ,      /* take the host's lock shared, and give a listing */
-    KEY_DO_DRAIN,     /* take it exclusively, and give a new listing.key; 1 if
-                         the epoch is no longer that of key */
+    KEY_DO_READ, /* take the host's lock shared; give listing, ledger, record */
+    KEY_DO_DRAIN,  /* take it exclusively; 1 if the epoch is not that of key */
+    KEY_DO_ASSESS, /* give ledger, record and doubt; in doubt also a listing of
+                         the oldest doubted key */
+    KEY_DO_ASK_PEERS, /* lun_ask_for_receipt */
+    KEY_DO_DRAW,      /* ledger_draw, giving the ledger */
+    KEY_DO_LIST,      /* give a listing of key */
+    KEY_DO_REMOVE,    /* PREEMPT of each key in from, as key */
+    KEY_DO_SEAL,      /* ledger_seal, with paths */
+    KEY_DO_ADOPT,     /* ledger_adopt, with paths */
     KEY_DO_INHERIT,   /* lun_key_replaced, of from[0] by key */
     KEY_DO_RESERVE,   /* if that is due; -EKEYREJECTED: no path has key */
     KEY_DO_TAKE_TURN, /* and give the record */
-    KEY_DO_FENCE,     /* all keys of this host but key, and give a listing */
+    KEY_DO_FENCE,     /* all keys of this host but key; from[0] is in doubt */
     KEY_DO_FAIL_PATH, /* in the multipath device */
     KEY_DO_RETIRE,    /* if no other process runs, and a fence would take a LUN
                          RESET: end the epoch, and give its listing.key */
@@ -107,8 +115,11 @@ enum key_option {
     KEY_ANNOUNCE = 1, /* DRAIN: raise the epoch, so that the others stop */
     KEY_GIVE_WAY = 2, /* DRAIN: a peer's fence may still be reading the keys */
     KEY_UNBLOCK = 4,  /* REGISTER: writes have conflicted despite a key */
-    KEY_RESUME = 8,   /* FENCE: go on with the last one */
-    KEY_ACCOUNTED = 16, /* FENCE: no path without a key can hold a write */
+    KEY_RESUME =
+        8, /* FENCE: go on with the last one; READ: use the last LIST */
+    KEY_ALL_OVER = 16,  /* FENCE, DRAW: the doubted writes are over */
+    KEY_MAY_RESET = 32, /* FENCE: no peer is fencing this host */
+    KEY_ORDERED = 64,   /* DRAW, SEAL: the key follows the first rule above */
 };
 
 struct key_action {
@@ -118,6 +129,7 @@ struct key_action {
     uint64_t key;
     uint64_t from[LUN_PATH_MAX + 2];
     size_t nfrom;
+    struct ledger_paths paths;
     uint64_t deadline_ms;
 };
 
@@ -126,12 +138,17 @@ struct key_result {
     int error;
     struct key_listing listing;
     struct key_record record;
+    struct ledger ledger;
+    struct writer_doubt doubt;
 
     struct key_table paths;
     bool path_fence; /* as in lun_status */
     bool unreserved; /* lun_lacks_reservation */
+    bool unfenced;   /* LUN_RESERVATION_DISABLED */
+    bool nvme;
+    bool keeps_sessions; /* a new login does not replace the old one */
+    bool clearing;       /* after a timeout: notice_is_clearing */
     uint64_t now_ms;
-    uint64_t real_ms; /* clock_real_ms, which all processes share */
 };
 
 /* Starts zeroed. */
@@ -141,6 +158,7 @@ struct key_machine {
 
     enum lun_registration registration;
     uint64_t no, key; /* of the present or last registration */
+    bool renumber;    /* the next one gets a new no, even with that key */
     const char *lost; /* why it is LUN_FENCED */
     uint64_t spent;   /* a key that is never used again */
     struct {
@@ -149,6 +167,9 @@ struct key_machine {
 
     struct key_table table;
     struct key_listing listing; /* the last one */
+    struct ledger ledger;       /* likewise */
+    size_t most_disks;          /* since the last registration */
+    bool others_clear;          /* the last action waited for such a process */
     struct key_debt debt;
     struct key_search search;
 
@@ -162,7 +183,6 @@ struct key_machine {
     int result;
     uint64_t deadline_ms, patience_ms;
     bool check_due;
-    uint64_t confirmed; /* a peer has fenced this key; 0: it is recorded */
 
     /* Between two visits of KEY_IDLE. */
     struct key_run {
@@ -170,9 +190,23 @@ struct key_machine {
          * ends the turn when has_turn is false. */
         bool has_turn;
         unsigned readings;
-        uint64_t made;             /* the key that this run has registered */
-        char heir[SYSFS_NAME_MAX]; /* a path that had old until then */
-        uint64_t old;
+
+        /* ending the old writes */
+        struct writer_doubt doubt;
+        bool clearing;        /* that takes commands or a peer's fence */
+        uint64_t patience_ms; /* until then, a peer's fence is waited for */
+        unsigned mismatches;  /* of a peer's reading and ours */
+        bool may_reset;
+
+        /* KEY_REGISTERING */
+        bool temporary;
+        bool sealed;                /* and the listing is as it was then */
+        uint64_t made, old;         /* the key, and the one that it replaces */
+        struct ledger_paths tried;  /* these may have made now */
+        size_t taken, replaced;     /* so many have it; so many had old */
+        char first[SYSFS_NAME_MAX]; /* the first that took it */
+        char heir[SYSFS_NAME_MAX];  /* one that had old */
+
         bool failed_a_path;
         size_t victim; /* the next to abort */
         bool in_doubt; /* an abort may have taken a key, and still wait */
@@ -182,7 +216,7 @@ struct key_machine {
 };
 
 enum key_event_kind {
-    KEY_EV_START,    /* causes, key and exact, as in key_debt */
+    KEY_EV_START,    /* causes and key, as in key_debt */
     KEY_EV_REGISTER, /* now_ms, deadline_ms */
     KEY_EV_RELEASE,
     KEY_EV_STOP, /* deadline_ms */
@@ -204,7 +238,6 @@ struct key_event {
     enum key_event_kind kind;
     uint64_t no, key;
     unsigned causes;
-    bool exact;
     uint64_t now_ms, deadline_ms;
     enum lun_fence_news news;
     const struct key_listing *listing;
@@ -223,6 +256,9 @@ void key_machine_step(struct key_machine *m, const struct key_result *r);
 
 /* key_machine_needs_lock - must the host's lock be left as it is? */
 bool key_machine_needs_lock(const struct key_machine *m);
+
+/* key_machine_is_registering - is it in a state that lun_register leads to? */
+bool key_machine_is_registering(const struct key_machine *m);
 
 /* key_machine_has_lost_path - may a path that Linux has given up hold a write of
  * the last registration?  paths: as they are now; removed: missing disks count. */

@@ -72,12 +72,14 @@ key_tend_path_debt(struct key_machine *m, uint64_t now_ms)
 {
     const struct key_listing *l = &m->listing;
     const struct key_retry *retry = &m->debt.path;
-    size_t working = key_table_count(&m->table, KEY_LINK_BLOCKED);
+    size_t working = key_table_unfailed(&m->table);
     bool possible = l->key == m->key &&
                     (!retry->failures ||
                      (m->registration == LUN_REGISTERED && l->total > working));
 
-    if (!l->reserved || l->total == 0 || working >= MAX(m->table.n, l->total))
+    if (l->total == 0)
+        key_give_up_path_fence(m);
+    else if (!l->reserved || working >= MAX(m->table.n, l->total))
         key_settle(m, KEY_OWES_PATH);
     else if (possible && now_ms >= retry->again_ms)
         key_enter(m, KEY_TO_TWIN);
@@ -94,6 +96,8 @@ end_fence(struct key_machine *m, const struct key_step *s, int error)
 {
     struct key_retry *retry = &m->debt.path;
 
+    if (error && m->run.has_turn && !m->run.in_doubt)
+        m->record.carriers.key = 0; /* no abort is unfinished */
     if (!error) {
         m->record.carriers = key_table_carriers(&m->table);
         m->debt.carriers = m->record.carriers;

@@ -10,6 +10,8 @@
 #include "common/thread.h"
 #include "lun/block/block.h"
 #include "lun/block/key/actions.h"
+#include "lun/disk/quirk.h"
+#include "lun/keys/notice.h"
 
 struct key_owner {
     struct block *b;
@@ -32,7 +34,7 @@ key_owner_create(struct block *b)
     if (!k)
         return NULL;
     k->b = b;
-    k->actions.turn = (struct hostlock){{-1, -1}};
+    k->actions.turn = k->actions.clearing = (struct hostlock){{-1, -1}};
     pthread_mutex_init(&k->lock, NULL);
     pthread_cond_init(&k->moved, NULL);
     return k;
@@ -87,7 +89,8 @@ log_changes_locked(const struct key_owner *k, struct outline before)
                   "paths cannot be used: check the array's limit on "
                   "registrations, or run: multipathd del path %s",
                   lun, m->search.path, m->search.path);
-    return changed || (before.state == KEY_REGISTERING && m->state == KEY_IDLE);
+    return changed || (before.state >= KEY_ASSESSING &&
+                       before.state <= KEY_SEALING && m->state != before.state);
 }
 
 /* ---- the thread ---------------------------------------------------------- */
@@ -101,14 +104,17 @@ step_locked(struct key_owner *k, struct key_result *r)
     struct outline before;
 
     do {
+        bool registers = key_machine_is_registering(&k->m);
+
         k->stepped = k->told;
         pthread_mutex_unlock(&k->lock);
         key_sample_paths(k->b, &r->paths);
+        if (registers)
+            key_name_ports(k->b, &r->paths);
         pthread_mutex_lock(&k->lock);
     } while (k->stepped != k->told);
     r->path_fence = k->b->path_fence.on;
     r->now_ms = clock_ms();
-    r->real_ms = clock_real_ms();
     before = outline_of(&k->m);
     key_machine_step(&k->m, r);
     key_actions_record(k->b, &k->actions, &k->m.record, k->m.run.has_turn);
@@ -117,16 +123,32 @@ step_locked(struct key_owner *k, struct key_result *r)
 }
 
 static void
-act(struct key_owner *k, const struct key_action *a, struct key_result *r)
+describe_lun(struct block *b, struct key_result *r)
 {
     struct lun_status st;
 
+    lun_get_status(b->lun, &st);
+    r->unreserved = lun_lacks_reservation(&st);
+    r->unfenced = st.reservation == LUN_RESERVATION_DISABLED;
+    r->nvme = st.nvme;
+    r->keeps_sessions = quirk_is_tgt(&st.array);
+    r->clearing = r->error == -ETIMEDOUT && notice_is_clearing(b->opt);
+}
+
+static void
+act(struct key_owner *k, const struct key_action *a, struct key_result *r)
+{
+    bool clearing = LOCKED(&k->lock, k->m.run.clearing);
+
+    if (!clearing)
+        hostlock_close(&k->actions.clearing);
     if (key_action_is_command(a)) {
         r->error = key_actions_run(k->b, &k->actions, a, r);
     } else if (block_enter(k->b)) {
+        if (clearing)
+            notice_begin_clearing(k->b->opt, &k->actions.clearing);
         r->error = key_actions_run(k->b, &k->actions, a, r);
-        lun_get_status(k->b->lun, &st);
-        r->unreserved = lun_lacks_reservation(&st);
+        describe_lun(k->b, r);
         block_leave(k->b);
     } else {
         r->error = -ESHUTDOWN;
@@ -166,6 +188,7 @@ serve(void *opaque)
             ;
     }
     hostlock_close(&k->actions.turn);
+    hostlock_close(&k->actions.clearing);
     k->running = false;
     pthread_mutex_unlock(&k->lock);
     block_thread_end(b);
@@ -234,12 +257,9 @@ key_owner_ask(struct key_owner *k, struct key_event ev)
     key_owner_tell(k, ev);
     SCOPED_LOCK(&k->lock);
     while ((err = outcome(&k->m, &ev)) == -EINPROGRESS) {
-        bool fences =
-            ev.kind == KEY_EV_REGISTER && k->m.action.what == KEY_DO_FENCE;
-
-        if (k->closed || (!fences && clock_ms() >= ev.deadline_ms))
+        if (k->closed || clock_ms() >= ev.deadline_ms)
             return -ETIMEDOUT;
-        wait_cond(&k->moved, &k->lock, fences ? CLOCK_NEVER : ev.deadline_ms);
+        wait_cond(&k->moved, &k->lock, ev.deadline_ms);
     }
     return err;
 }
@@ -285,6 +305,8 @@ key_owner_view(struct key_owner *k)
         .no = m->no,
         .key = m->registration == LUN_REGISTERED ? m->key : 0,
         .causes = m->debt.causes,
+        .doubted = m->debt.causes ? m->debt.key : 0,
+        .requested = m->requested.key,
         .needs_lock = key_machine_needs_lock(m),
         .registering = m->state == KEY_REGISTERING,
     };

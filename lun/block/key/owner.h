@@ -24,8 +24,7 @@ void key_owner_note(struct key_owner *k, struct key_event ev);
 void key_owner_tell(struct key_owner *k, struct key_event ev);
 
 /* key_owner_ask - tell it KEY_EV_REGISTER, KEY_EV_READING, KEY_EV_WRITE_SLOW or
- * KEY_EV_STOP, and wait until ev.deadline_ms for what follows from that.  A fence
- * of the old keys is waited for until its own deadline.
+ * KEY_EV_STOP, and wait until ev.deadline_ms for what follows from that.
  *
  * errors:  of the registration or of the fence of a path; -ETIMEDOUT
  */
@@ -40,11 +39,13 @@ void key_owner_close(struct key_owner *k);
 
 /* What the backend needs to know beyond lun_status. */
 struct key_view {
-    uint64_t no;      /* of the present or last registration */
-    uint64_t key;     /* 0 unless that stands; a fence may still be owed */
-    unsigned causes;  /* of the fence that is owed */
-    bool needs_lock;  /* key_machine_needs_lock */
-    bool registering; /* a REGISTER may be in flight */
+    uint64_t no;        /* of the present or last registration */
+    uint64_t key;       /* 0 unless that stands; a fence may still be owed */
+    unsigned causes;    /* of the fence that is owed */
+    uint64_t doubted;   /* the key that it is owed for; or 0 */
+    uint64_t requested; /* the key when a peer's fence was last requested */
+    bool needs_lock;    /* key_machine_needs_lock */
+    bool registering;   /* a REGISTER may be in flight */
 };
 
 /* key_owner_view, key_owner_status - any thread, with or without locks. */

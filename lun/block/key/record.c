@@ -9,7 +9,8 @@
 #define COMPLETE UINT64_MAX
 
 /* In the host's byte order.  Version 1 ends before its version, or earlier.
- * Processes that know only version 1 rewrite their fields in place. */
+ * Processes that know only version 1 rewrite their fields in place.  Only earlier
+ * releases use done, registered and late_ms. */
 struct stored {
     uint64_t begun, done;
     uint64_t key;
@@ -43,45 +44,23 @@ key_record_load(int fd)
     if (s.version > VERSION)
         return (struct key_record){.begun = UINT64_MAX};
     r.begun = s.begun;
-    r.done = s.done;
-    r.late_ms = s.late_ms;
     r.carriers.key = s.key;
     if (s.progress == COMPLETE)
         r.carriers.paths = checked(s.paths);
-    r.registered.key = s.registered.key;
-    r.registered.paths = checked(s.registered.paths);
     return r;
 }
 
 int
 key_record_save(int fd, const struct key_record *r)
 {
-    const struct stored s = {
-        .begun = r->begun,
-        .done = r->done,
-        .key = r->carriers.key,
-        .progress = r->carriers.paths.n > 0 ? COMPLETE : 0,
-        .paths = r->carriers.paths,
-        .version = VERSION,
-        .registered = r->registered,
-        .late_ms = r->late_ms,
-    };
+    struct stored s = {0};
 
+    if (pread(fd, &s, sizeof s, 0) < 0)
+        return -errno;
+    s.key = r->carriers.key;
+    s.progress = r->carriers.paths.n > 0 ? COMPLETE : 0;
+    s.paths = r->carriers.paths;
+    s.version = VERSION;
     errno = ENOSPC; /* of a short write */
     return pwrite(fd, &s, sizeof s, 0) == sizeof s ? 0 : -errno;
-}
-
-/* An outdated or missing note only costs a fence. */
-void
-key_record_use(int fd, uint64_t key)
-{
-    (void)!pwrite(fd, &key, sizeof key, 0);
-}
-
-uint64_t
-key_record_used(int fd)
-{
-    uint64_t key;
-
-    return pread(fd, &key, sizeof key, 0) == sizeof key ? key : 0;
 }

@@ -51,6 +51,42 @@ key_table_count(const struct key_table *t, enum key_link link)
     return n;
 }
 
+size_t
+key_table_unfailed(const struct key_table *t)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < t->n; i++)
+        n += t->paths[i].logged_in || t->paths[i].link != KEY_LINK_DOWN;
+    return n;
+}
+
+struct ledger_paths
+key_table_ports(const struct key_table *t)
+{
+    struct ledger_paths paths = {.n = t->n};
+
+    for (size_t i = 0; i < t->n; i++)
+        paths.ports[i] = t->paths[i].ports;
+    return paths;
+}
+
+bool
+key_table_has_logins(const struct key_table *t,
+                     const struct ledger_paths *paths)
+{
+    for (size_t i = 0; i < paths->n; i++) {
+        bool found = false;
+
+        for (size_t j = 0; j < t->n; j++)
+            found |=
+                t->paths[j].logged_in && t->paths[j].ports == paths->ports[i];
+        if (!found)
+            return false;
+    }
+    return paths->n > 0;
+}
+
 struct key_carriers
 key_table_carriers(const struct key_table *t)
 {

@@ -4,6 +4,7 @@
 #define DETOUR_LUN_BLOCK_KEY_TABLE_H
 
 #include "lun/block/path_set.h"
+#include "lun/keys/ledger.h"
 
 enum key_link {
     KEY_LINK_DOWN,
@@ -28,6 +29,10 @@ struct key_path {
     enum key_link link;
     bool in_use;   /* dm-multipath sends writes there */
     bool given_up; /* dm-multipath has failed it */
+    /* Its disk is running, so the initiator has ended each command that Linux has
+     * returned.  That holds even if it is given up. */
+    bool logged_in;
+    uint64_t ports; /* ports_of_disk; only during a registration */
 
     /* from the array's answers */
     enum key_holding holds;
@@ -65,6 +70,17 @@ struct key_path *key_table_find(struct key_table *t, const char *name);
 
 /* key_table_count - the paths whose link is at least that good. */
 size_t key_table_count(const struct key_table *t, enum key_link link);
+
+/* key_table_unfailed - the paths that are logged in or blocked.  None of them holds a
+ * write that Linux has returned. */
+size_t key_table_unfailed(const struct key_table *t);
+
+/* key_table_ports - of all paths. */
+struct ledger_paths key_table_ports(const struct key_table *t);
+
+/* key_table_has_logins - are there paths, and is each of them logged in? */
+bool key_table_has_logins(const struct key_table *t,
+                          const struct ledger_paths *paths);
 
 /* key_table_carriers - the paths that are not down, or have the key. */
 struct key_carriers key_table_carriers(const struct key_table *t);

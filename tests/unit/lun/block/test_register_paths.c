@@ -6,6 +6,7 @@
 
 #include "tests/unit/lun/disk/fake_sysfs.h"
 
+#include "common/link/rival.h"
 #include "common/scoped.h"
 #include "lun/block/reset.h"
 #include "lun/disk/device.h"
@@ -160,14 +161,12 @@ test_path_that_still_has_the_key_ends_no_registration(void **state)
 }
 
 static void
-test_fence_between_two_registers_is_noticed(void **state)
+test_key_that_is_fenced_between_two_registers_is_never_used(void **state)
 {
     struct lun *l = map();
 
     (void)state;
     fenced_before_sdb = true;
-    assert_int_equal(lun_register(l, soon()), 0);
-    assert_int_equal(lun_check_registration(l, soon()), -EBADE);
     assert_int_equal(lun_register(l, soon()), 0);
     assert_int_equal(fake.keys[1], status_of(l).key);
     lun_destroy(l, soon());
@@ -706,6 +705,19 @@ serves_with_new_key(struct lun *l, uint64_t old, unsigned aborts,
 }
 
 static void
+resumes_without_a_command(struct lun *l)
+{
+    uint32_t generation = fake.generation;
+
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(status_of(l).registration, LUN_REGISTERED);
+    assert_int_equal(status_of(l).registration_no, 2);
+    assert_int_equal(fake.generation, generation);
+    assert_int_equal(fake.resets_sent, 0);
+    lun_destroy(l, soon());
+}
+
+static void
 test_proxy_fences_its_old_key_after_a_failed_write(void **state)
 {
     struct lun *l = proxy_with_failed_write("transport-offline");
@@ -715,12 +727,12 @@ test_proxy_fences_its_old_key_after_a_failed_write(void **state)
 }
 
 static void
-test_proxy_whose_paths_all_work_only_takes_a_new_key(void **state)
+test_proxy_whose_paths_all_work_resumes_with_its_key(void **state)
 {
     struct lun *l = proxy_with_failed_write("running");
 
     (void)state;
-    serves_with_new_key(l, fake.keys[1], 0, 0);
+    resumes_without_a_command(l);
 }
 
 /* That host's abort may still be waiting for the write. */
@@ -751,7 +763,7 @@ test_proxy_resets_if_linux_has_removed_that_path_too(void **state)
     serves_with_new_key(l, old, 0, 1);
 }
 
-/* The reset waits for the write.  The host's plugin can register meanwhile. */
+/* The reset waits for the write.  No process of the host writes meanwhile. */
 static void
 test_proxy_waits_for_its_own_fence_over_several_tries(void **state)
 {
@@ -767,7 +779,9 @@ test_proxy_waits_for_its_own_fence_over_several_tries(void **state)
     fake_sysfs_remove("class/block/dm-0/slaves/sdb");
     assert_int_equal(lun_register(l, clock_ms() + 100), -ETIMEDOUT);
     assert_int_equal(hostlock_open(&plugin, fixture_dir, NULL, "vm1", NULL), 0);
-    assert_int_equal(hostlock_exclusive(&plugin, soon()), 0);
+    assert_int_equal(hostlock_shared(&plugin, 0), -ETIMEDOUT);
+    assert_true(key_is_temporary(LOCKED(&fake.lock, fake.keys[1])));
+    assert_true(status_of(l).aborting);
     hostlock_close(&plugin);
     end_reset(0);
     serves_with_new_key(l, old, 0, 1);
@@ -1532,7 +1546,7 @@ test_fenced_path_costs_the_fence_of_the_old_key_no_reset(void **state)
     (void)state;
     succeeds(start_write(l, 1000));
     fail_a_write(l, EIO);
-    serves_with_new_key(l, fake.keys[1], 1, 0);
+    resumes_without_a_command(l);
 }
 
 static void
@@ -1593,6 +1607,7 @@ all_hosts_take_new_keys(unsigned keyless)
 
     assert_int_equal(lun_check_registration(other, soon()), 0);
     lun_release(other);
+    lun_note_fence(l, LUN_FENCE_REQUESTED);
     fake.keys[keyless] = 0;
     fake.keys[3]++;
     assert_int_equal(lun_register(l, clock_ms() + 60000), 0);
@@ -1625,7 +1640,9 @@ test_path_that_never_had_the_key_costs_an_outage_no_reset(void **state)
 
     (void)state;
     fail_a_write(l, EIO);
-    serves_with_new_key(l, fake.keys[1], 0, 0);
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_int_equal(fake.aborts + fake.resets_sent, 0);
+    lun_destroy(l, soon());
 }
 
 static void
@@ -1648,11 +1665,15 @@ test_path_that_never_had_the_key_costs_a_crash_no_new_key(void **state)
 static void
 test_crash_under_an_earlier_key_is_fenced_on_a_keyless_path(void **state)
 {
+    uint64_t old;
+
     (void)state;
     lun_destroy(with_failed_write("crashed"), soon());
+    old = fake.keys[1];
     fake.keys[1] = fake.keys[2] = 0;
-    lun_destroy(registered_without_sdb("transport-offline"), soon());
-    serves_with_new_key(process("crashed", true), fake.keys[1], 0, 1);
+    fake_sysfs_put("class/block/sdb/device/state", "transport-offline");
+    serves_with_new_key(map(), old, 0, 1);
+    serves_with_new_key(process("crashed", true), old, 0, 1);
 }
 
 static void
@@ -1675,9 +1696,8 @@ test_refusing_port_does_not_keep_two_processes_taking_keys(void **state)
     lun_destroy(l[1], soon());
 }
 
-/* Another process has taken the new key while sdb was still down. */
 static void
-test_path_that_returns_before_the_fence_is_not_aborted(void **state)
+test_new_key_waits_for_the_failed_write_of_another_process(void **state)
 {
     struct lun *other = beside_another_host();
     struct lun *l = proxy_with_failed_write("transport-offline");
@@ -1686,10 +1706,138 @@ test_path_that_returns_before_the_fence_is_not_aborted(void **state)
     (void)state;
     lun_note_fence(other, LUN_FENCE_REQUESTED);
     assert_int_equal(lun_register(other, soon()), 0);
-    fake_sysfs_put("class/block/sdb/device/state", "running");
-    serves_with_new_key(l, old, 0, 0);
-    assert_int_equal(fake.keys[2], fake.keys[1]);
+    assert_int_equal(fake.aborts, 1);
+    serves_with_new_key(l, old, 1, 0);
     lun_destroy(other, soon());
+}
+
+/* ---- the order of keys -------------------------------------------- */
+
+static void
+boots_without_keys(unsigned resets)
+{
+    uint64_t old = fake.keys[1];
+
+    fake.keys[1] = fake.keys[2] = 0;
+    serves_with_new_key(map(), old, 0, resets);
+}
+
+static uint64_t
+promise_of(struct lun *l)
+{
+    struct rival r = {0};
+
+    lun_as_victim(l, &r);
+    return r.promise;
+}
+
+static void
+takes_a_new_key(struct lun *l)
+{
+    lun_note_fence(l, LUN_FENCE_REQUESTED);
+    assert_int_equal(lun_register(l, soon()), 0);
+}
+
+static void
+test_boot_without_a_disk_or_key_for_a_path_takes_a_reset(void **state)
+{
+
+    (void)state;
+    reboot_after(with_failed_write("gone"));
+    boots_without_keys(1);
+}
+
+static void
+test_boot_with_all_paths_of_the_ledger_takes_no_reset(void **state)
+{
+
+    (void)state;
+    reboot_after(with_failed_write("gone"));
+    fake_sysfs_put("class/block/dm-0/slaves/sdb", "");
+    boots_without_keys(0);
+}
+
+static void
+test_another_path_under_the_old_name_is_no_evidence(void **state)
+{
+
+    (void)state;
+    reboot_after(with_failed_write("gone"));
+    fake_sysfs_put("class/block/dm-0/slaves/sdb", "");
+    fake_sysfs_put("class/block/sdb/diskseq", "9");
+    boots_without_keys(1);
+}
+
+static void
+test_damaged_ledger_is_no_evidence(void **state)
+{
+
+    (void)state;
+    reboot_after(with_failed_write("gone"));
+    fake_sysfs_put("class/block/dm-0/slaves/sdb", "");
+    assert_int_equal(truncate(fixture_path("vm1@.ledger"), 60), 0);
+    boots_without_keys(1);
+}
+
+static void
+test_ledger_says_nothing_of_a_key_made_after_a_rollback(void **state)
+{
+
+    (void)state;
+    reboot_after(with_failed_write("gone"));
+    fake_sysfs_put("class/block/dm-0/slaves/sdb", "");
+    assert_int_not_equal(epoch_next(fixture_dir, "vm1"), 0);
+    boots_without_keys(1);
+}
+
+static void
+test_old_key_of_a_dead_path_is_removed_without_an_abort(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    fake_sysfs_put("class/block/sdb/device/state", "transport-offline");
+    takes_a_new_key(l);
+    assert_int_equal(fake.keys[2], 0);
+    assert_int_equal(fake.aborts + fake.resets_sent, 0);
+    assert_int_equal(promise_of(l), fake.keys[1]);
+    lun_destroy(l, soon());
+}
+
+static void
+test_host_promises_nothing_while_an_earlier_release_runs(void **state)
+{
+    struct lun *l = beside_another_host();
+    struct hostlock old;
+
+    (void)state;
+    assert_int_equal(hostlock_open(&old, fixture_dir, NULL, "vm1", "old"), 0);
+    assert_int_equal(hostlock_exclusive(&old, 0), 0);
+    takes_a_new_key(l);
+    assert_int_equal(promise_of(l), 0);
+    hostlock_close(&old);
+    takes_a_new_key(l);
+    assert_int_equal(promise_of(l), fake.keys[1]);
+    lun_destroy(l, soon());
+}
+
+static void
+test_receipt_lasts_until_its_host_has_a_key_again(void **state)
+{
+    struct lun *l = beside_another_host();
+
+    (void)state;
+    assert_int_equal(lun_fence(l, 2, soon()), 0);
+    lun_destroy(l, soon());
+    l = map();
+    assert_int_equal(lun_register(l, soon()), 0);
+    assert_false(lun_lacks_receipt(l, 2));
+    fake.keys[3] = key_pack((struct key){7, 2, 2});
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    fake.keys[3] = 0;
+    assert_int_equal(lun_check_registration(l, soon()), 0);
+    assert_true(lun_lacks_receipt(l, 2));
+    lun_destroy(l, soon());
 }
 
 int
@@ -1698,10 +1846,10 @@ main(void)
     const struct CMUnitTest tests[] = {
         test(test_path_that_broke_is_registered_when_it_is_back),
         test(test_path_that_still_has_the_key_ends_no_registration),
-        test(test_fence_between_two_registers_is_noticed),
+        test(test_key_that_is_fenced_between_two_registers_is_never_used),
         test(test_paths_are_not_opened_for_writing),
         test(test_proxy_fences_its_old_key_after_a_failed_write),
-        test(test_proxy_whose_paths_all_work_only_takes_a_new_key),
+        test(test_proxy_whose_paths_all_work_resumes_with_its_key),
         test(test_proxy_resets_if_another_host_took_the_dead_paths_key),
         test(test_proxy_resets_if_linux_has_removed_that_path_too),
         test(test_proxy_waits_for_its_own_fence_over_several_tries),
@@ -1776,9 +1924,17 @@ main(void)
         test(test_new_keys_are_no_loss_if_the_last_path_had_none),
         test(test_path_that_never_had_the_key_costs_an_outage_no_reset),
         test(test_path_that_never_had_the_key_costs_a_crash_no_new_key),
-        test(test_path_that_returns_before_the_fence_is_not_aborted),
+        test(test_new_key_waits_for_the_failed_write_of_another_process),
         test(test_crash_under_an_earlier_key_is_fenced_on_a_keyless_path),
         test(test_refusing_port_does_not_keep_two_processes_taking_keys),
+        test(test_boot_without_a_disk_or_key_for_a_path_takes_a_reset),
+        test(test_boot_with_all_paths_of_the_ledger_takes_no_reset),
+        test(test_another_path_under_the_old_name_is_no_evidence),
+        test(test_damaged_ledger_is_no_evidence),
+        test(test_ledger_says_nothing_of_a_key_made_after_a_rollback),
+        test(test_old_key_of_a_dead_path_is_removed_without_an_abort),
+        test(test_host_promises_nothing_while_an_earlier_release_runs),
+        test(test_receipt_lasts_until_its_host_has_a_key_again),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -156,8 +156,11 @@ static void
 test_epoch_goes_round_after_the_largest(void **state)
 {
     (void)state;
-    put_file("v.epoch", "16777214\n");
-    assert_int_equal(epoch_next(dir, "v"), KEY_EPOCH_MAX);
+    put_file("v.epoch", "04194302\n");
+    assert_int_equal(epoch_next(dir, "v"), KEY_TWIN_BIT - 1);
+    assert_int_equal(epoch_next(dir, "v"), 1);
+    put_file("v.epoch", "16777215\n"); /* of an earlier release */
+    assert_int_equal(epoch_last(dir, "v"), KEY_EPOCH_MAX);
     assert_int_equal(epoch_next(dir, "v"), 1);
 }
 

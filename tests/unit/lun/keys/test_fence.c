@@ -10,6 +10,7 @@
 #include <errno.h>
 
 #include "lun/keys/fence.h"
+#include "lun/keys/history.h"
 
 enum {
     CLUSTER = 7,
@@ -381,8 +382,8 @@ static void
 test_hosts_that_fence_themselves_cost_each_other_no_reset(void **state)
 {
     (void)state;
+    fence = (struct fence){.host = B, .no_new_keys = true, .doubted = own};
     own = new_key(B);
-    fence = (struct fence){.host = B, .no_new_keys = true};
     assert_int_equal(next(), FENCE_PREEMPT);
     preempt(0);
     remove_key(new_key(C));
@@ -865,23 +866,24 @@ test_new_process_learns_of_a_lost_registration(void **state)
     check_keys();
     remove_key(old);
     check_keys();
-    had = fence_history(&memory, H, 0);
-    assert_int_equal(fence_history(&memory, H, FENCE_MISSING_MS + 1), 0);
+    had = history_registrations(&memory, H, 0);
+    assert_int_equal(history_registrations(&memory, H, FENCE_MISSING_MS + 1),
+                     0);
     restart_with_two_paths();
-    assert_true(fence_lacks_history(&memory, H));
-    fence_recall(&memory, H, had);
-    assert_false(fence_lacks_history(&memory, H));
+    assert_true(history_is_short(&memory, H));
+    history_recall(&memory, H, had);
+    assert_false(history_is_short(&memory, H));
     assert_int_equal(resets_to_fence(H), 1);
 }
 
 static void
 test_host_that_always_had_fewer_paths_costs_no_reset(void **state)
 {
-    unsigned had = fence_history(&memory, H, 0);
+    unsigned had = history_registrations(&memory, H, 0);
 
     (void)state;
     restart_with_two_paths();
-    fence_recall(&memory, H, had);
+    history_recall(&memory, H, had);
     assert_int_equal(resets_to_fence(H), 0);
 }
 
@@ -891,10 +893,10 @@ test_only_a_new_process_asks_and_only_about_fewer_paths(void **state)
     (void)state;
     register_key(new_key(C));
     restart_with_two_paths();
-    assert_false(fence_lacks_history(&memory, C));
+    assert_false(history_is_short(&memory, C));
     array.answered_ms += FENCE_MISSING_MS;
     check_keys();
-    assert_false(fence_lacks_history(&memory, H));
+    assert_false(history_is_short(&memory, H));
 }
 
 /* ---- readings during a slow abort --------------------------------------- */
@@ -945,6 +947,49 @@ test_preempted_key_that_returns_on_a_third_path_is_noticed(void **state)
     register_key(first_of_h);
     check_keys();
     remove_key(first_of_h);
+    assert_int_equal(next(), FENCE_RESET);
+}
+
+/* ---- the order of keys --------------------------------------------------- */
+
+static void
+test_abort_of_a_temporary_key_is_no_fence(void **state)
+{
+
+    (void)state;
+    remove_key(first_of_h);
+    register_key(key_twin(first_of_h + 1));
+    memory = (struct fence_memory){.cluster = CLUSTER};
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+static void
+test_only_the_promise_of_the_aborted_key_saves_a_reset(void **state)
+{
+    uint64_t key;
+
+    (void)state;
+    lose_keys();
+    key = new_key(H);
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    preempt(0);
+    fence.promise = key + 1;
+    assert_int_equal(next(), FENCE_RESET);
+    fence.promise = key;
+    fence_resume(&fence);
+    assert_int_equal(next(), FENCE_RESET);
+    fence.promise = key;
+    assert_int_equal(next(), FENCE_DONE);
+}
+
+static void
+test_promise_does_not_make_up_for_a_missing_abort(void **state)
+{
+
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    preempt(1);
+    fence.promise = first_of_h;
     assert_int_equal(next(), FENCE_RESET);
 }
 
@@ -1012,6 +1057,9 @@ main(void)
         test(test_passing_key_of_another_host_costs_no_reset),
         test(test_passing_key_of_the_victim_costs_a_reset),
         test(test_passing_key_that_nobody_saw_costs_a_reset),
+        test(test_abort_of_a_temporary_key_is_no_fence),
+        test(test_only_the_promise_of_the_aborted_key_saves_a_reset),
+        test(test_promise_does_not_make_up_for_a_missing_abort),
     };
 
     return cmocka_run_group_tests_name("fence", tests, NULL, NULL);

@@ -71,7 +71,8 @@ test_key_epochs_go_round_without_zero(void **state)
     (void)state;
     assert_int_equal(key_next_epoch(0), 1);
     assert_int_equal(key_next_epoch(1), 2);
-    assert_int_equal(key_next_epoch(KEY_EPOCH_MAX - 1), KEY_EPOCH_MAX);
+    assert_int_equal(key_next_epoch(KEY_TWIN_BIT - 1), 1);
+    assert_int_equal(key_next_epoch(KEY_TWIN_BIT + 5), 6);
     assert_int_equal(key_next_epoch(KEY_EPOCH_MAX), 1);
     assert_int_equal(key_next_epoch(UINT32_MAX), 1);
 }

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* What a host's processes report to each other about old writes, in rundir.  The proxy
+ * passes some of it on to peers.  A lost notice costs at most a LUN RESET.
+ *
+ * Each file has format version 1.  Any thread; no call waits for a disk. */
+#ifndef DETOUR_LUN_KEYS_NOTICE_H
+#define DETOUR_LUN_KEYS_NOTICE_H
+
+#include "lun/keys/hostlock.h"
+#include "lun/lun.h"
+
+enum notice {
+    /* LUN@.receipt-HOST: a fence of that host has completed.  For this host, the
+     * value is the newest key that it covers.  Another host's receipt is withdrawn
+     * when a reading shows that host with a key again. */
+    NOTICE_RECEIPT,
+    /* LUN@.promise-HOST: the abort of this key is a complete fence of this host. */
+    NOTICE_PROMISE,
+};
+
+/* notice_post - a value of 0 withdraws the notice.
+ * notice_read - returns: 0 if there is none */
+void notice_post(const struct lun_options *opt, enum notice what, unsigned host,
+                 uint64_t value);
+uint64_t notice_read(const struct lun_options *opt, enum notice what,
+                     unsigned host);
+
+/* notice_begin_clearing - this process is ending the host's old writes, until
+ * hostlock_close.  Does nothing if lock is open.
+ * notice_is_clearing - is any process doing so? */
+void notice_begin_clearing(const struct lun_options *opt,
+                           struct hostlock *lock);
+bool notice_is_clearing(const struct lun_options *opt);
+
+#endif

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The content of RUNDIR/LUN@PROCESS.lock: may the array hold a write of that process?
+ *
+ * A process sets its mark before it writes, and clears it before it releases the
+ * host's lock.  So a mark that is set while another process has that lock
+ * exclusively shows a crash, or a write that Linux has failed. */
+#ifndef DETOUR_LUN_KEYS_WRITER_MARK_H
+#define DETOUR_LUN_KEYS_WRITER_MARK_H
+
+#include "lun/keys/ledger.h"
+
+/* Which keys of a host may have writes in the array.  Starts zeroed. */
+struct writer_doubt {
+    bool any;
+    uint64_t oldest, newest; /* 0: the epoch was lost */
+    bool unmarked;           /* a process of an earlier release is running */
+};
+
+/* writer_mark_set - key may have such writes; 0 clears the mark.
+ * writer_mark_get - that key, or 0.
+ *
+ * shapes:  fd is that of the lock file; to set a mark, the caller holds the lock
+ */
+void writer_mark_set(int fd, uint64_t key);
+uint64_t writer_mark_get(int fd);
+
+/* writer_doubt_add - add key, unless g shows that its writes are over. */
+void writer_doubt_add(struct writer_doubt *d, const struct ledger *g,
+                      uint64_t key);
+
+/* writer_marks_collect - add the marks of the host's other processes, running or not.
+ *
+ * errors:  -errno
+ */
+int writer_marks_collect(const struct lun_options *opt, const struct ledger *g,
+                         struct writer_doubt *d);
+
+#endif
