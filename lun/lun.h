@@ -218,8 +218,6 @@ struct lun_status {
      * have delayed other commands.  For one in flight it is LUN_BULK_PATIENCE_MS
      * after its start.  0: never. */
     uint64_t bulk_ms;
-    /* block: when a path last reported a unit attention, as after a LUN RESET */
-    uint64_t attention_ms;
 };
 
 /* lun_has_write_cache - status.write_cache alone, without a lock. */

@@ -52,18 +52,20 @@ report(const struct incident *i)
     if (gmtime_r(&(time_t){(time_t)began_s}, &tm))
         strftime(start, sizeof start, "%FT%TZ", &tm);
     snprintf(text, sizeof text,
-             "%s; peer %s; fenced %s; longest wait %.2f s; lasted %.1f s%s",
+             "%s; peer %s; fenced %s; longest wait %.2f s; lasted %.1f s%s%s%s",
              i->cause, i->peers[0] ? i->peers : "none",
              i->fenced[0] ? i->fenced : "none", (double)i->wait_ms / 1000,
-             lasted_s, i->ended_ms ? "" : ", until the plugin stopped");
+             lasted_s, i->ended_ms ? "" : ", until the plugin stopped",
+             i->reason[0] ? "; waited for " : "", i->reason);
     log_info("lun %s: incident at %s: %s", parameters->lun_name, start, text);
     return json_pack(
-        "{sf so ss ss ss so so so so sI sf}", "time", began_s, "process",
+        "{sf so ss ss ss so so so so sI sf so}", "time", began_s, "process",
         json_sprintf("plugin-%s-%s", parameters->lun_name, parameters->client),
         "lun", parameters->lun_name, "what", "incident", "state", "ended",
         "reason", report_text(text), "cause", report_text(i->cause), "peers",
         report_text(i->peers), "fenced", report_text(i->fenced),
-        "longest_wait_ms", (json_int_t)i->wait_ms, "duration_s", lasted_s);
+        "longest_wait_ms", (json_int_t)i->wait_ms, "duration_s", lasted_s,
+        "wait", report_text(i->reason));
 }
 
 /* returns: the record of an incident that has just ended, or NULL */
@@ -113,7 +115,7 @@ void
 recorder_init(const struct parameters *p, const char *control_path)
 {
     struct stat control, stamped;
-    struct stamp s;
+    struct stamp s = {0};
     SCOPED_FD fd = -1;
 
     parameters = p;
@@ -125,8 +127,11 @@ recorder_init(const struct parameters *p, const char *control_path)
     /* A newer socket is that of a release which writes no stamps. */
     if (fd >= 0 && fstat(fd, &stamped) == 0 &&
         lstat(control_path, &control) == 0 &&
-        control.st_mtime <= stamped.st_mtime && stamped.st_size == sizeof s &&
-        read(fd, &s, sizeof s) == sizeof s && s.ran_ms <= clock_real_ms())
+        control.st_mtime <= stamped.st_mtime &&
+        (stamped.st_size == sizeof s ||
+         stamped.st_size == offsetof(struct stamp, incident.reason_ms)) &&
+        read(fd, &s, sizeof s) == stamped.st_size &&
+        s.ran_ms <= clock_real_ms())
         incident_inherit(&s.incident, s.ran_ms);
 }
 

@@ -21,14 +21,14 @@ static const struct {
     [OUTLOOK_NO_ROUTE] =
         {"no_route",
          "All paths down for {what}, and no peer has taken over ({obstacle}). "
-         "I/O is stalled{stall}.",
+         "I/O is stalled{stall}.{wait}",
          "Restore this host's paths (detourctl paths) or a peer (detourctl "
          "peers)."},
     [OUTLOOK_NEVER_OPENED] =
         {"never_opened",
          "Cannot open {what} ({path_error}). I/O is stalled{stall}.",
          "Correct device in detour.conf, or bring the device online."},
-    [OUTLOOK_HUNG] = {"hung", "I/O to {what} does not complete{stall}.",
+    [OUTLOOK_HUNG] = {"hung", "I/O to {what} does not complete{stall}.{wait}",
                       "Check the array and the SAN switches."},
     [OUTLOOK_UNFENCED] =
         {"queued",
@@ -37,10 +37,10 @@ static const struct {
          "Restore that host's paths; the fence is then repeated. Or make sure "
          "on the target that its commands have ended, and run: detourctl "
          "confirm-dead {unfenced} {lun}"},
-    [OUTLOOK_QUEUED] =
-        {"queued",
-         "I/O to {what} is stalled{stall} although local paths work: {reason}.",
-         "Look for hosts that must be fenced first: detourctl status --long"},
+    [OUTLOOK_QUEUED] = {"queued",
+                        "I/O to {what} is stalled{stall} although local paths "
+                        "work{reason}.{wait}",
+                        "{look}: detourctl status --long"},
     [OUTLOOK_PATHS_DOWN] =
         {"paths_down",
          "All paths down for {what} ({since}). I/O is redirected through "
@@ -174,7 +174,8 @@ outlook_kind(const json_t *plugin)
     if (field_number(queue, "oldest_held_ms", 0) >= JUDGE_HELD_WARN_MS ||
         field_is(route, "phase", "queueing") || judge_is_stuck(plugin))
         return kind_of_stall(plugin);
-    if (field_number(queue, "oldest_inflight_ms", 0) >= JUDGE_SLOW_WARN_MS)
+    if (field_number(queue, "oldest_inflight_ms", 0) >=
+        (field_has(route, "wait") ? JUDGE_HELD_WARN_MS : JUDGE_SLOW_WARN_MS))
         return OUTLOOK_HUNG;
     if (field_is(route, "phase", "redirected"))
         return kind_of_redirect(plugin, route);
@@ -283,6 +284,29 @@ expiry(const json_t *plugins)
                 "The redirect ends by itself in ", ". ");
 }
 
+/* An older plugin does not name its wait. */
+static void
+add_wait(json_t *to, const json_t *route)
+{
+    const json_t *wait = json_object_get(route, "wait");
+    const char *name = field_text(wait, "name");
+    const char *detail = field_text(wait, "detail");
+    const char *look = !*name || strcmp(name, "old-writes") == 0
+                           ? "Look for hosts that must be fenced first"
+                           : "If this lasts, check the paths and the peers";
+
+    json_object_set_new(to, "look", json_string(look));
+    if (*detail || !*name)
+        json_object_set_new(
+            to, "reason",
+            json_sprintf(": %s", *name ? detail : field_text(route, "reason")));
+    if (*name)
+        json_object_set_new(to, "wait",
+                            json_sprintf(" Waiting for %s (%s), until %s.",
+                                         field_text(wait, "for"), name,
+                                         field_text(wait, "until")));
+}
+
 /* Durations are the longest of the group; reasons are those of its first. */
 static json_t *
 facts(const json_t *plugins, const json_t *luns)
@@ -296,10 +320,9 @@ facts(const json_t *plugins, const json_t *luns)
 
     names_count(luns, "LUNs", what);
     return json_pack(
-        "{s:o, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:s}",
-        "expiry", expiry(plugins), "what", what, "lun",
-        json_string_value(json_array_get(luns, 0)), "reason",
-        field_text(json_object_get(first, "route"), "reason"), "since",
+        "{s:o, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:s}", "expiry",
+        expiry(plugins), "what", what, "lun",
+        json_string_value(json_array_get(luns, 0)), "since",
         span(largest(plugins, "route", "since_s", 0), "", ""), "hold_down",
         hold_down(plugins), "stall",
         stall_ms > 0 ? span(stall_ms / 1000, " (", ")") : json_string(""),
@@ -338,6 +361,7 @@ outlook_describe(enum outlook_kind kind, const json_t *plugins,
     json_auto_t *o = facts(plugins, luns);
     char advice[sizeof w->advice];
 
+    add_wait(o, json_object_get(json_array_get(plugins, 0), "route"));
     fill(w->text, sizeof w->text, o, messages[kind].text);
     fill(advice, sizeof advice, o, messages[kind].advice);
     names_advise(advice, json_array_size(luns) > 1 ? field_text(o, "lun") : "",

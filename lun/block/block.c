@@ -590,7 +590,6 @@ block_get_status(void *opaque, struct lun_status *st)
     st->change_ms = b->change_ms;
     st->changed_ms = b->changed_ms;
     st->max_trim = st->max_zero = LUN_BULK_MAX;
-    st->attention_ms = b->attention_ms;
     st->bulk_ms = block_bulk_ms(b);
     st->reconnecting = b->reconnect.active;
     st->inflight = b->inflight;

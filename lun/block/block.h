@@ -89,7 +89,6 @@ struct block {
     atomic_uint refs;
     atomic_uint inflight;
     struct reconnect_shared reconnect;
-    _Atomic uint64_t attention_ms;    /* as in lun_status */
     _Atomic uint64_t path_removed_ms; /* clock_real_ms */
     _Atomic uint64_t bulk_ms;         /* what this process has announced */
     atomic_uint generation;           /* of device */

@@ -84,8 +84,6 @@ raise_locked(struct block *b, const struct block_slaves *disks,
     for (size_t i = 0; i < disks->n && b->told[0]; i++) {
         if (!sysfs_has_address(disks->names[i], address))
             continue;
-        if (*address)
-            b->attention_ms = clock_ms();
         doubt_raise(&b->doubts, disks->names[i], why, clock_ms());
         b->unsure |= !b->other && doubt_holds_io(&b->doubts);
         wake_keeper_locked(b);

@@ -42,8 +42,6 @@
 #define EVIDENCE_BURST 6
 /* Where paths cannot be read singly, this many probes in a row stand for that. */
 #define SAMPLE_PROBES 4
-/* A reset is reported this soon after the commands that it has dropped. */
-#define ATTENTION_MS 2000
 
 struct monitor {
     /* fixed after monitor_start */
@@ -67,7 +65,6 @@ struct monitor {
     unsigned paths_before;   /* good ones, before the recent failures */
     uint64_t path_failed_ms; /* when a path was last seen to fail */
     uint64_t proven_ms;      /* when the last probe left that succeeded */
-    uint64_t dropped_ms;     /* a reset may have dropped older requests */
     bool given_up;           /* lun/ was told that the own paths are */
     struct slow slow;
     uint64_t unusable_ms;      /* the last time it was found not to be usable */
@@ -115,26 +112,16 @@ judge_pace(struct monitor *m)
 }
 
 /* The default path selector avoids a path on which a request hangs, so probes may
- * never meet it.  With path_fence, such a request waits for Linux anyway. */
+ * never meet it. */
 static uint64_t
 oldest_command_ms(const struct monitor *m)
 {
     uint64_t probe_ms = prober_oldest_ms(&m->prober);
     uint64_t request_ms = m->requests.oldest_ms;
 
-    if (!request_ms || !m->opt.requests_prove || m->now.lun.path_fence)
+    if (!request_ms || !m->opt.requests_prove)
         return probe_ms;
     return probe_ms ? MIN(probe_ms, request_ms) : request_ms;
-}
-
-/* A working path excuses a silent one for as long as Linux may need to give it up. */
-static uint64_t
-path_answer_ms(const struct monitor *m)
-{
-    uint64_t oldest_ms = oldest_command_ms(m);
-
-    return oldest_ms ? MIN(m->survey.answer_ms, oldest_ms + VERDICT_PATIENCE_MS)
-                     : m->survey.answer_ms;
 }
 
 /* Has a peer asked for evidence, and may it have some now? */
@@ -210,10 +197,9 @@ judge(struct monitor *m, const struct prober_result *done)
         .wrong_id = lun->wrong_id,
         .probe_done = done != NULL,
         .probe_sent_ms = counts_from_ms(m, prober_oldest_ms(&m->prober)),
-        .io_sent_ms =
-            m->requests.oldest_ms > m->dropped_ms ? m->requests.oldest_ms : 0,
+        .io_sent_ms = m->requests.oldest_ms,
         .io_done_ms = m->requests.answered_ms,
-        .path_answer_ms = lun->path_fence ? path_answer_ms(m) : 0,
+        .path_answer_ms = m->survey.answer_ms,
         .io_path_error = atomic_exchange(&m->path_error, 0) != 0,
     };
     const struct verdict *v = &m->now.verdict;
@@ -221,7 +207,7 @@ judge(struct monitor *m, const struct prober_result *done)
     enum verdict_loss loss = v->loss;
     bool trouble = v->trouble_ms != 0;
 
-    if (!lun->path_fence && survey_one_path(&m->survey, clock_ms()))
+    if (survey_one_path(&m->survey, clock_ms()))
         s.path_sent_ms = counts_from_ms(m, m->survey.silent_ms);
     if (m->slow.is) {
         s.slow_us = m->slow.began_us;
@@ -349,31 +335,6 @@ abandon_stranded_probe(struct monitor *m)
         prober_abandon(&m->prober, oldest);
     else if (newest != oldest && newest <= m->path_failed_ms)
         prober_abandon(&m->prober, newest);
-}
-
-static bool
-may_be_dropped(const struct monitor *m, uint64_t sent_ms)
-{
-    uint64_t attention_ms = m->now.lun.attention_ms;
-
-    return sent_ms && sent_ms <= attention_ms &&
-           attention_ms < sent_ms + ATTENTION_MS;
-}
-
-/* With TAS = 0, a LUN RESET drops the commands of every host.  If that caused
- * failovers, their fences could reset the LUN again. */
-static void
-excuse_dropped_commands(struct monitor *m)
-{
-    uint64_t probe_ms = prober_oldest_ms(&m->prober);
-    uint64_t request_ms = m->requests.oldest_ms;
-
-    if (may_be_dropped(m, request_ms) ||
-        (request_ms && request_ms <= m->dropped_ms))
-        m->dropped_ms = m->now.lun.attention_ms;
-    if (may_be_dropped(m, probe_ms) &&
-        clock_ms() >= probe_ms + m->opt.probe_timeout_ms / 2)
-        prober_abandon(&m->prober, probe_ms);
 }
 
 /* A calm peer probes only when it is asked, which is now.  If the array was slow until
@@ -533,7 +494,6 @@ look(struct monitor *m, const struct prober_result *done)
         done = prober_collect(&m->prober, &r, 0) ? &r : NULL;
     }
     abandon_stranded_probe(m);
-    excuse_dropped_commands(m);
     survey_step(&m->survey, m->lun, oldest_command_ms(m), asked);
     judge_pace(m);
     news |= judge(m, NULL);

@@ -35,7 +35,9 @@ read_paths(struct survey *s, struct lun *l, bool send, uint64_t now_ms)
         s->answer_ms = MIN(r.answer_ms + pause_ms(s), now_ms);
     s->silent_ms = r.pending_ms;
     s->impaired |=
-        r.refused || (r.pending_ms && r.pending_ms + s->timeout_ms <= now_ms);
+        r.refused ||
+        (r.pending_ms &&
+         r.pending_ms + (r.answer_ms ? pause_ms(s) : s->timeout_ms) <= now_ms);
     if (!s->round_ms)
         return;
     if (r.pending_ms && r.pending_ms < s->round_ms)

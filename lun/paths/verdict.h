@@ -97,10 +97,8 @@ void verdict_init(struct verdict *v, uint64_t now_ms);
  * answers are not told (io_done_ms 0), a request that is not overdue yet counts
  * as one.
  *
- * One path's answer counts too while another is silent, and then no request is
- * late: Linux will give that path up and repeat its requests.
- *
- * The paths are late too if a request is overdue, and so is the read of one path.
+ * One path's answer counts too while another is silent.  The paths are then late
+ * if a request is overdue, and so is the read of that path.
  *
  * DEGRADED when paths are missing or a probe takes longer than probe_timeout.
  *

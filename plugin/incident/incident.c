@@ -60,6 +60,16 @@ incident_note_route(const struct incident_route *r)
 }
 
 void
+incident_note_wait(const char *name, uint64_t ms)
+{
+    SCOPED_LOCK(&lock);
+    if (!present.began_ms || ms < present.reason_ms)
+        return;
+    present.reason_ms = ms;
+    snprintf(present.reason, sizeof present.reason, "%s", name);
+}
+
+void
 incident_note_fence(const char *host)
 {
     SCOPED_LOCK(&lock);
@@ -74,6 +84,7 @@ incident_inherit(const struct incident *old, uint64_t ran_ms)
     present = *old;
     present.cause[sizeof present.cause - 1] = '\0';
     present.peers[sizeof present.peers - 1] = '\0';
+    present.reason[sizeof present.reason - 1] = '\0';
     present.fenced[sizeof present.fenced - 1] = '\0';
     present.ended_ms = 0;
     if (!present.absent_ms)

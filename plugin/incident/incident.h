@@ -21,6 +21,9 @@ struct incident {
     uint64_t absent_ms; /* since when no plugin has served; 0: one does */
     char cause[192];
     char peers[128], fenced[128]; /* names of hosts, joined by commas */
+    /* Older releases end here. */
+    uint64_t reason_ms; /* how long the longest reason to wait lasted */
+    char reason[32];    /* its name; or "" */
 };
 
 struct incident_route {
@@ -33,6 +36,9 @@ struct incident_route {
 
 /* incident_note_route - the route has taken a step. */
 void incident_note_route(const struct incident_route *r);
+
+/* incident_note_wait - the route has had this reason to wait for ms. */
+void incident_note_wait(const char *name, uint64_t ms);
 
 /* incident_note_fence - host was fenced for the route that opens now. */
 void incident_note_fence(const char *host);

@@ -25,6 +25,7 @@
  *                                                     next round
  *              tick                 paths are gone    the same
  *              tick, paths are late a better peer     OPENING
+ *              tick, all blocked    a peer            OPENING
  *              tick, fenced         fenced            RETURNING
  *              tick                 slow, for long    as refused, home in the
  *                                   enough at home,   same round, and only by
@@ -262,7 +263,7 @@ stall_must_queue(const struct route *r, const struct scene *s)
            s->now_ms >= r->stalled_ms + s->opt->queue_limit;
 }
 
-/* Local paths are late or failing: requests stay until a peer is better. */
+/* Local paths are late, blocked or failing: requests stay until a peer is better. */
 static bool
 must_leave_late(struct route *r, const struct scene *s)
 {
@@ -319,7 +320,8 @@ leave_late_peer(struct route *r, const struct scene *s)
         return ROUTE_DO_NOTHING;
     r->tried = route_bit(r->peer);
     r->tried_home = !s->view->local_usable || s->view->local_orphans > 0;
-    if (route_choose_peer(r, s) == ROUTE_SELF && !route_home_possible(r, s) &&
+    if (route_choose_peer(r, s) == ROUTE_SELF &&
+        (!route_home_possible(r, s) || route_awaits_evidence(r, s)) &&
         !stall_must_queue(r, s))
         return ROUTE_DO_NOTHING;
     r->retry_at_ms = s->now_ms + s->opt->retry_ms;
@@ -431,13 +433,15 @@ return_ms(const struct route *r, const struct scene *s)
     return MAX(from, r->home_failed_ms) + route_hold_down_ms(r, s->opt);
 }
 
-/* To abandon a dropped write would take a fence, whose reset could drop the next. */
+/* To abandon a write at the peer would take a fence, whose reset could drop the
+ * next one. */
 static bool
 may_return(const struct route *r, const struct scene *s)
 {
     return !r->manual && !r->latch.shut && may_go_home(s) &&
-           !s->view->dropped && s->view->local_registered &&
-           fit_ms(r, s) != 0 && s->now_ms >= return_ms(r, s);
+           !(s->view->hung && s->view->fence_costly) &&
+           s->view->local_registered && fit_ms(r, s) != 0 &&
+           s->now_ms >= return_ms(r, s);
 }
 
 static enum route_do
@@ -454,8 +458,11 @@ step_local(struct route *r, const struct scene *s)
         r->stalled_ms = s->view->local_lost && !s->view->local_failing
                             ? s->now_ms - s->view->local_wait_ms
                             : 0;
-        if (s->view->local_wait_ms ? must_leave_late(r, s)
-                                   : s->view->local_lost)
+        if (s->view->local_blocked)
+            r->stalled_ms = r->fault.began_ms;
+        if (s->view->local_wait_ms || s->view->local_blocked
+                ? must_leave_late(r, s)
+                : s->view->local_lost)
             return leave_local(r, s);
         if (s->view->local_fenced)
             return come_home(r, s, fenced);
@@ -507,57 +514,6 @@ step_redirected(struct route *r, const struct scene *s)
     }
 }
 
-/* Are there ready peers, and do all of them wait for the array as we do? */
-static bool
-peers_wait_too(const struct scene *s, uint64_t waited_ms)
-{
-    bool any = false;
-
-    for (size_t i = 0; i < s->opt->npeers; i++) {
-        const struct route_peer *p = &s->view->peers[i];
-
-        if (p->ready && p->lag_ms <= waited_ms / 2)
-            return false;
-        any |= p->ready;
-    }
-    return any;
-}
-
-static bool
-a_suspect_is_ready(const struct scene *s)
-{
-    for (int i = 0; i < (int)s->opt->npeers; i++)
-        if ((suspects_peers(s->view->suspects) & route_bit(i)) &&
-            s->view->peers[i].ready)
-            return true;
-    return false;
-}
-
-/* At start our own paths get a little time before a peer is asked.  They get more
- * if the array is only slow and that peer would have to fence this host.  If a
- * predecessor left orphans at a peer, that peer gets the time, because any other
- * route would fence it. */
-static bool
-still_settling(const struct route *r, const struct scene *s)
-{
-    const struct route_view *v = s->view;
-    uint64_t age_ms = s->now_ms - r->started_ms;
-
-    if (r->home_ms || r->changes)
-        return false;
-    if (suspects_peers(v->suspects))
-        return age_ms < s->opt->settle_ms && !a_suspect_is_ready(s);
-    if (v->local_usable)
-        return false;
-    if (!v->local_lost && age_ms < s->opt->settle_ms)
-        return true;
-    if (v->suspects->n == 0)
-        return false;
-    if (v->local_logged_in)
-        return age_ms < ROUTE_SETUP_MS || peers_wait_too(s, age_ms);
-    return v->local_probe_ms && peers_wait_too(s, v->local_lag_ms);
-}
-
 static enum route_do
 step_queueing(struct route *r, const struct scene *s)
 {
@@ -571,7 +527,7 @@ step_queueing(struct route *r, const struct scene *s)
         drop_order(r);
     if (r->changes == 0)
         r->starting = suspects_peers(s->view->suspects) == 0;
-    if (still_settling(r, s))
+    if (route_is_starting(r, s))
         return ROUTE_DO_NOTHING;
     if (s->now_ms >= r->retry_at_ms)
         begin_round(r);
@@ -587,7 +543,7 @@ static void
 arrived(struct route *r, const struct scene *s, int carrier)
 {
     spare_arrived(&r->spare, route_victims(r, s, carrier) != 0, s->now_ms);
-    r->left = false;
+    r->left = r->called_off = false;
     begin_round(r);
     r->stalled_ms = r->retry_at_ms = r->fencer_ms = 0;
     r->fault = (struct fault_state){0};
@@ -637,6 +593,11 @@ note_refusal(struct route *r, const struct scene *s)
 {
     bool again;
 
+    if (s->ev->called_off) {
+        r->called_off = true;
+        r->tried_home = false;
+        r->fencer_ms = 0;
+    }
     if (r->fencer != r->peer)
         r->fencing_ms = s->now_ms;
     again = s->ev->fencing && s->now_ms < r->fencing_ms + ROUTE_FENCE_MS;
@@ -662,6 +623,8 @@ step_opening(struct route *r, const struct scene *s)
         return enter(r, s, ROUTE_REDIRECTED, NULL, ROUTE_DO_NOTHING);
     case ROUTE_EV_REFUSED:
         note_refusal(r, s);
+        if (s->ev->called_off && !r->left)
+            return stay(r, s);
         if (!still_served(r, s))
             return next_route(r, s, s->ev->why, false);
         if (r->served_by == ROUTE_SELF && !s->view->held && !s->ev->drill)
@@ -725,8 +688,14 @@ route_step(struct route *r, const struct route_options *opt,
             ev->kind == ROUTE_EV_REDIRECT || ev->kind == ROUTE_EV_RETURN;
     r->deferred = ROUTE_EV_TICK;
     route_note_fault(r, &s);
+    route_spend(r, &s);
     note_shared_lag(r, &s);
     act = steps[before](r, &s);
+    if (!route_holds(r->phase))
+        r->failure[0] = '\0';
+    else if (ev->why &&
+             (ev->kind == ROUTE_EV_REFUSED || ev->kind == ROUTE_EV_HOME_FAILED))
+        snprintf(r->failure, sizeof r->failure, "%s", ev->why);
     r->was_registered = view->local_registered;
     if (r->phase != before)
         r->entered[r->phase][s.ev->kind]++;

@@ -14,6 +14,7 @@
 #include "plugin/route/damping/fault.h"
 #include "plugin/route/damping/latch.h"
 #include "plugin/route/damping/spare.h"
+#include "plugin/route/wait.h"
 
 #define ROUTE_PEERS_MAX 64
 #define ROUTE_SELF      (-1) /* this host, where a peer's index may stand */
@@ -106,11 +107,22 @@ struct route_view {
     uint64_t local_wait_ms;  /* verdict_wait_ms; 0 with local_lost: gone */
     uint64_t local_lag_ms;   /* verdict_lag_ms */
     uint64_t local_probe_ms; /* when the oldest probe in flight left, or 0 */
-    bool local_recovering;   /* recovery.h */
+    bool local_blocked;      /* lost, but dm-multipath still waits for a path */
+    bool local_returning;    /* lost, but Linux has just regained a path */
+    bool local_responds; /* a kernel device has a path that responds promptly */
+    bool local_reconnects; /* lun_status.reconnecting */
+    bool local_aborting; /* the fence of this host's old key is late */
+    /* Since when requests wait for a kernel device's key, or 0; and when the
+     * array last worked on any key. */
+    uint64_t key_asked_ms, key_changed_ms;
+    bool fence_costly; /* a failover fences, and that is not proven cheap */
+    bool path_fence;   /* lun_status.path_fence */
+    bool unsaved;      /* the state directory is not writable */
     bool local_dead_path;    /* Linux has given up a path, or blocks it */
     bool local_one_path;     /* one path is silent, and another one works */
     uint64_t oldest_ms;      /* age of the oldest request in flight; 0: none */
-    bool dropped;            /* a LUN RESET may have dropped that request */
+    uint64_t waited_ms; /* the same with queued ones, and earlier attempts */
+    bool hung;          /* a request is older than a drain would allow */
     bool held; /* somebody met trouble on the route, and will tell of it */
     const struct route_peer *peers; /* options.npeers of them */
     const struct suspects *suspects;
@@ -142,6 +154,15 @@ struct route_event {
     bool unanswered; /* the peer has not said no, and may be asked again */
     bool fencing;    /* its fence has timed out, and may still complete */
     bool stopped;    /* requests were stopped for the move: none can stay */
+    bool called_off; /* no fence has begun, and a local path works */
+};
+
+/* All that a decision looks at beside the route itself. */
+struct scene {
+    const struct route_options *opt;
+    const struct route_view *view;
+    const struct route_event *ev; /* NULL outside route_step */
+    uint64_t now_ms;
 };
 
 enum route_do {
@@ -156,11 +177,12 @@ enum route_do {
     ROUTE_DO_HOME,
 };
 
-/* Others may read the fields; only route.c and route_choice.c write them. */
+/* Others may read the fields; only route.c, route_choice.c and wait.c write them. */
 struct route {
     enum route_phase phase;
     uint64_t since_ms;   /* of the phase */
     char reason[192];    /* of the last change, for people */
+    char failure[192]; /* of the last try to open a route; "": one has opened */
     int peer;            /* OPENING, REDIRECTED: index; else ROUTE_SELF */
     int served_by;       /* who carried the I/O last; ROUTE_SELF: us */
     uint64_t generation; /* the last one used */
@@ -182,6 +204,9 @@ struct route {
     bool was_registered;  /* at the last step */
     bool tried_home;      /* in this round */
     uint64_t retry_at_ms; /* QUEUEING: when the next round begins */
+    uint64_t spent_ms, counted_ms; /* of WAIT_BUDGET_MS, and until when */
+    bool had_choice;               /* a peer could have served then */
+    bool called_off;               /* a failover was, during this fault */
     struct fault_state fault;
     struct fault_peer outages[ROUTE_PEERS_MAX];
     /* The route has failed by this event, and the next one depends on evidence
@@ -230,6 +255,14 @@ void route_renumber(struct route *r, uint64_t seen);
 enum route_do route_step(struct route *r, const struct route_options *opt,
                          const struct route_view *view,
                          const struct route_event *ev, uint64_t now_ms);
+
+/* route_wait - why requests wait now. */
+enum wait_reason route_wait(const struct route *r, const struct scene *s);
+
+/* route_spend - charge the time since the last call or step to the budget.
+ * route_may_wait - does the budget still allow this wait? */
+void route_spend(struct route *r, const struct scene *s);
+bool route_may_wait(const struct route *r, enum wait_reason why);
 
 /* route_left - the present route has been left, until the next arrival. */
 void route_left(struct route *r);

@@ -40,6 +40,8 @@ route_note_fault(struct route *r, const struct scene *s)
                    s->now_ms);
     else if (!route_holds(r->phase))
         r->fault = (struct fault_state){0};
+    r->called_off &= r->fault.kind != FAULT_NONE;
+    r->fault.nvme = r->served_by == ROUTE_SELF && v->local_nvme;
     /* Some arrays run no other command during a fence. */
     if (r->fencer != ROUTE_SELF && v->peers[r->fencer].stalled &&
         s->now_ms < r->fencing_ms + ROUTE_FENCE_MS)
@@ -52,20 +54,6 @@ route_note_fault(struct route *r, const struct scene *s)
                         out ? s->now_ms : p->evidence_ms[EVIDENCE_OUTAGE],
                         p->ready, s->now_ms);
     }
-}
-
-static bool
-is_allowed(const struct scene *s, int peer)
-{
-    return !suspects_obstacle(s->view->suspects, peer, s->view->local_orphans);
-}
-
-uint64_t
-route_bar_ms(const struct route *r, const struct scene *s)
-{
-    if (r->left || r->ordered)
-        return 0;
-    return r->served_by == ROUTE_SELF ? s->view->local_wait_ms : r->bar_ms;
 }
 
 /* A route is better if it is known to complete commands in half the time that
@@ -81,70 +69,17 @@ is_better(const struct route *r, const struct scene *s, uint64_t lag_ms,
     return bar == 0 || 2 * (lag_ms + age_ms + s->opt->probe_interval_ms) <= bar;
 }
 
-uint64_t
-route_victims(const struct route *r, const struct scene *s, int peer)
-{
-    uint64_t all = suspects_peers(s->view->suspects) |
-                   (r->left ? 0 : route_bit(r->served_by));
-
-    return s->view->suspects->fences ? all & ~route_bit(peer) : 0;
-}
-
-static bool
-is_spared(const struct route *r, const struct scene *s, int peer)
-{
-    uint64_t all = route_victims(r, s, peer);
-    struct spare_move move = {.home = peer == ROUTE_SELF,
-                              .damped = s->opt->switch_limit > 0};
-
-    if (!move.home) {
-        move.heard_ms = s->view->peers[peer].heard_ms;
-        move.lag_ms = s->view->peers[peer].lag_ms;
-    }
-    for (int i = 0; i < (int)s->opt->npeers; i++)
-        move.recovering |= (all & route_bit(i)) && s->view->peers[i].recovering;
-    return all && !r->ordered && spare_holds(&r->spare, &move, s->now_ms);
-}
-
-/* A peer that has only just regained its access is no better than the host that
- * served last, which may be about to, or than one whose fence is running. */
-static bool
-has_just_recovered(const struct route *r, const struct scene *s, int peer)
-{
-    bool recovering = r->served_by == ROUTE_SELF
-                          ? s->view->local_usable || s->view->local_one_path
-                          : s->view->peers[r->served_by].recovering;
-    bool needs_peer = s->view->suspects->fences && r->served_by == ROUTE_SELF &&
-                      !is_allowed(s, ROUTE_SELF);
-    bool reconnects =
-        r->served_by == ROUTE_SELF && s->view->local_nvme &&
-        fault_awaits_reconnect(&r->fault, &r->outages[peer], s->now_ms);
-    /* Its outage may have been that very fence, for another plugin of this host. */
-    bool took_over = r->served_by == ROUTE_SELF && !recovering &&
-                     s->view->peers[peer].fenced_us;
-
-    return peer != r->served_by && peer != r->fencer && !r->ordered &&
-           (s->now_ms < r->fencer_ms ||
-            (!needs_peer && !took_over &&
-             (s->view->local_recovering || reconnects ||
-              fault_in_grace(&r->fault, &r->outages[peer], recovering,
-                             s->now_ms))));
-}
-
-/* A peer that has carried our writes needs none: any other route would fence it.
- * If it is late, it does not say how many of its paths are silent.  On a kernel device,
- * one late command among others that complete may be a single path's too. */
+/* A peer that has carried our writes needs none: any other route would fence it. */
 static bool
 has_evidence(const struct route *r, const struct scene *s, int peer)
 {
-    bool one_path = route_bar_ms(r, s) > 0 &&
-                    (r->served_by != ROUTE_SELF || s->view->local_one_path ||
-                     (s->view->local_usable && !s->view->local_logged_in));
+    const uint64_t *ms = s->view->peers[peer].evidence_ms;
 
     return peer == r->served_by || peer == r->fencer || r->ordered ||
            (suspects_peers(s->view->suspects) & route_bit(peer)) ||
-           fault_spares(&r->fault, s->view->peers[peer].evidence_ms, one_path,
-                        s->now_ms);
+           (ms[EVIDENCE_PROBED] >= r->fault.fresh_ms &&
+            (ms[EVIDENCE_WHOLE] >= r->fault.fresh_ms ||
+             !route_may_be_one_path(r, s)));
 }
 
 static bool
@@ -153,8 +88,7 @@ is_eligible(const struct route *r, const struct scene *s, int peer)
     const struct route_peer *p = &s->view->peers[peer];
 
     return p->ready && !(r->tried & route_bit(peer)) && !(r->pace && p->slow) &&
-           is_allowed(s, peer) && !is_spared(r, s, peer) &&
-           !has_just_recovered(r, s, peer);
+           route_wait_for(r, s, peer) == WAIT_NONE;
 }
 
 static bool
@@ -248,9 +182,10 @@ route_news_ms(const struct route *r, const struct route_options *opt,
     bool wanted = r->fault.kind != FAULT_NONE && !route_holds(r->phase);
 
     if (r->phase == ROUTE_QUEUEING)
-        wanted = route_bar_ms(r, &s) > 0 ||
-                 spare_wants_news(&r->spare, now_ms) ||
-                 choose(r, &s, false) != ROUTE_SELF;
+        wanted =
+            route_bar_ms(r, &s) > 0 || route_wait(r, &s) == WAIT_SAME_PEER ||
+            (r->spare.lost_ms && now_ms < r->spare.lost_ms + WAIT_BUDGET_MS) ||
+            choose(r, &s, false) != ROUTE_SELF;
     if (!wanted)
         return 0;
     return now_ms < r->fault.noticed_ms + ROUTE_REFRESH_MS ? ROUTE_HURRY_MS
@@ -264,29 +199,16 @@ route_is_last_resort(const struct route_options *opt,
     return view->local_failing && view->local_wait_ms >= opt->probe_timeout_ms;
 }
 
-/* Without the result of that fence, a dead path would cost a LUN RESET.  The peer is
- * given up if it stays stalled while our own commands complete. */
-static bool
-awaits_fencer(const struct route *r, const struct scene *s)
-{
-    const struct route_view *v = s->view;
-
-    return r->fencer != ROUTE_SELF && s->now_ms < r->fencer_ms &&
-           (v->local_dead_path || v->local_orphans > 0) &&
-           (!v->peers[r->fencer].stalled || !v->local_steady_ms ||
-            s->now_ms < v->local_steady_ms + ROUTE_FENCER_MS);
-}
-
 bool
 route_home_possible(const struct route *r, const struct scene *s)
 {
-    if (r->tried_home || awaits_fencer(r, s) ||
+    if (r->tried_home ||
         !(s->view->local_usable || route_is_last_resort(s->opt, s->view)))
         return false;
     if (r->served_by != ROUTE_SELF &&
         !is_better(r, s, s->view->local_lag_ms, 0))
         return false;
-    return is_allowed(s, ROUTE_SELF) && !is_spared(r, s, ROUTE_SELF);
+    return route_wait_for(r, s, ROUTE_SELF) == WAIT_NONE;
 }
 
 bool

@@ -1,17 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Where the route may go next; for route.c only. */
+/* Where the route may go next; for route.c and wait.c only. */
 #ifndef DETOUR_PLUGIN_ROUTE_CHOICE_H
 #define DETOUR_PLUGIN_ROUTE_CHOICE_H
 
 #include "plugin/route/route.h"
-
-/* All that a step looks at beside the route itself. */
-struct scene {
-    const struct route_options *opt;
-    const struct route_view *view;
-    const struct route_event *ev;
-    uint64_t now_ms;
-};
 
 /* route_choose_peer - the peer to ask next, or ROUTE_SELF: the one that was
  * ordered; one that may hold orphans of ours, since opening there fences
@@ -35,6 +27,11 @@ uint64_t route_peer_wait_ms(const struct route *r, const struct scene *s);
 /* route_home_possible - may local paths be tried in this round? */
 bool route_home_possible(const struct route *r, const struct scene *s);
 
+/* route_others_are_ready - is any peer ready but the one that served last? */
+bool route_others_are_ready(const struct route *r, const struct scene *s);
+
+/* ---- wait.c -------------------------------------------------------------- */
+
 /* route_bar_ms - for how long the route that is to be left has kept us waiting;
  * 0: it is gone, or has been left, so that any route is better. */
 uint64_t route_bar_ms(const struct route *r, const struct scene *s);
@@ -42,7 +39,14 @@ uint64_t route_bar_ms(const struct route *r, const struct scene *s);
 /* route_victims - the peers that a move to peer (or ROUTE_SELF) would fence. */
 uint64_t route_victims(const struct route *r, const struct scene *s, int peer);
 
-/* route_others_are_ready - is any peer ready but the one that served last? */
-bool route_others_are_ready(const struct route *r, const struct scene *s);
+/* route_may_be_one_path - could a single silent path explain the late route? */
+bool route_may_be_one_path(const struct route *r, const struct scene *s);
+
+/* route_wait_for - what rules out a move to this peer or ROUTE_SELF for now. */
+enum wait_reason route_wait_for(const struct route *r, const struct scene *s,
+                                int to);
+
+/* route_is_starting - does WAIT_START rule out every move? */
+bool route_is_starting(const struct route *r, const struct scene *s);
 
 #endif

@@ -14,14 +14,15 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/point.h"
 #include "common/thread.h"
+#include "lun/disk/quirk.h"
 #include "lun/paths/configured.h"
 #include "plugin/incident/incident.h"
-#include "plugin/route/recovery.h"
 
 #define REST_MS 5000 /* between two looks without news, when all is well */
 
@@ -60,15 +61,74 @@ quick_ms(const struct verdict *v)
     return v->slow_ms > v->good_ms ? v->slow_ms : v->good_ms;
 }
 
+/* Linux keeps the requests of a blocked path, and sends them after its login. */
 static bool
-is_recovering(struct router *r, const struct verdict *v)
+is_blocked(struct router *r, const struct monitor_status *m)
 {
-    const struct route *t = &r->route;
+    struct lun_path paths[LUN_PATH_MAX];
+    struct lun_map map;
+    size_t n;
 
-    return t->served_by == ROUTE_SELF &&
-           (recovery_of_path(r->lun, v, &r->down_ms) ||
-            (t->left && !suspects_peers(&r->suspects) && r->errand.in_line_ms &&
-             recovery_of_key(r->lun, r->monitor, r->errand.in_line_ms)));
+    if (!verdict_is(&m->verdict, VERDICT_GONE) || m->lun.wrong_id ||
+        m->lun.paths_known == 0 || m->lun.registration != LUN_REGISTERED ||
+        !lun_get_map(r->lun, &map))
+        return false;
+    n = lun_get_paths(r->lun, paths, LUN_PATH_MAX);
+    for (size_t i = 0; i < MIN(n, LUN_PATH_MAX); i++)
+        if (!paths[i].given_up)
+            return true;
+    return false;
+}
+
+/* An outage can begin and end between two looks of a peer. */
+static bool
+is_returning(struct router *r, const struct monitor_status *m)
+{
+    if (!verdict_is(&m->verdict, VERDICT_GONE) || m->lun.paths_known == 0 ||
+        r->route.served_by != ROUTE_SELF)
+        return false;
+    if (!lun_paths_are_down(r->lun))
+        return clock_ms() < r->down_ms + r->opt.lun->timers.probe_timeout;
+    r->down_ms = clock_ms();
+    return false;
+}
+
+/* The result of prove is read once for each fault, so a new one needs no reload. */
+static bool
+is_fence_costly(struct router *r, const struct monitor_status *m, bool hung)
+{
+    bool fences = r->suspects.fences && !m->lun.logged_in;
+
+    if (r->route.fault.kind != FAULT_LATE && !hung) {
+        r->cost_known = r->fence_cheap = false;
+    } else if (fences && !r->cost_known &&
+               (r->session || verdict_usable(&m->verdict))) {
+        r->fence_cheap =
+            quirk_cheap_abort(&m->lun.array, m->lun.id, r->opt.cfg->statedir);
+        r->cost_known = true;
+    }
+    return fences && !r->fence_cheap;
+}
+
+/* The keys show whether a registration or a peer's fence makes progress. */
+static void
+look_at_keys(struct router *r, const struct monitor_status *m,
+             struct route_view *view)
+{
+    if (!r->route.left || !r->suspects.has_keys || m->lun.logged_in ||
+        verdict_is(&m->verdict, VERDICT_GONE))
+        return;
+    if (r->key_asked_ms || (r->move.fences_us && view->local_usable))
+        monitor_read_keys(r->monitor);
+    if (!r->key_asked_ms || m->lun.keyless_path[0] ||
+        suspects_peers(&r->suspects))
+        return;
+    view->key_asked_ms = r->key_asked_ms;
+    /* Commands that end in a conflict take time too, but change no key. */
+    view->key_changed_ms = MAX(
+        lun_refill_ms(r->lun),
+        m->lun.changed_ms + (uint64_t)TIMERS_FENCE_COMMANDS * m->lun.change_ms);
+    view->local_aborting = m->lun.aborting && view->local_usable;
 }
 
 static void
@@ -77,20 +137,22 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
 {
     struct peers_lun want;
     struct lun_keys keys;
-    struct gate_stats g = {0};
-    bool slow;
+    struct gate_stats g;
+    bool slow, moving = r->move.act != ROUTE_DO_NOTHING;
 
     monitor_get(r->monitor, m);
-    router_learn(r, &m->lun);
+    if (!moving)
+        router_learn(r, &m->lun);
     router_want(r, m, &keys, &want);
     want.calm =
         r->route.phase == ROUTE_LOCAL && m->verdict.state == VERDICT_GOOD;
-    tlsdir_mend(r->tls_dir); /* else a new connection says what is wrong */
-    peers_tend(r->peers, &want, router_peers_to_keep(r));
+    if (!moving) {
+        tlsdir_mend(r->tls_dir); /* else a new connection says what is wrong */
+        peers_tend(r->peers, &want, router_peers_to_keep(r));
+    }
     peers_view(r->peers, &want, peers);
     slow = r->opt.lun->redirect_when_slow;
-    if (r->route.phase == ROUTE_REDIRECTED || m->verdict.trouble_ms)
-        gate_get_stats(&r->gate, &g);
+    gate_get_stats(&r->gate, &g);
     /* The end of a request does not wake the monitor, so a peer can report the end
      * of a shared fault first. */
     if (r->route.phase == ROUTE_LOCAL &&
@@ -115,19 +177,32 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .local_wait_ms = verdict_wait_ms(&m->verdict, clock_ms()),
         .local_lag_ms = verdict_lag_ms(&m->verdict, clock_ms()),
         .local_probe_ms = m->verdict.pending_ms,
-        .local_recovering = is_recovering(r, &m->verdict),
+        .local_blocked = is_blocked(r, m),
+        .local_responds = verdict_usable(&m->verdict) && !m->lun.logged_in &&
+                          (m->one_path || m->verdict.latency_ms <
+                                              r->opt.lun->timers.probe_timeout),
+        .local_returning = is_returning(r, m),
+        .local_reconnects = m->lun.reconnecting,
+        .path_fence = m->lun.path_fence,
+        .unsaved = r->save_error != 0,
         .local_dead_path = m->lun.paths_good < m->lun.paths_known ||
                            m->verdict.paths_removed > 0,
         .local_one_path = m->one_path,
         .oldest_ms = g.oldest_inside_ms,
-        .dropped = recovery_of_request(m, g.oldest_inside_ms),
+        .waited_ms = MAX(g.stalled_ms, g.oldest_held_ms),
+        .hung = r->session &&
+                g.oldest_inside_ms > r->opt.lun->timers.io_timeout +
+                                         2 * gate_latency_ms(&r->gate),
         .held = gate_is_held(&r->gate),
         .peers = peers,
         .suspects = &r->suspects,
     };
     r->latency_ms = m->verdict.latency_ms;
     r->reserve_ms = monitor_reserve_ms(m);
-    router_learn_protection(r, view, &m->verdict);
+    view->fence_costly = is_fence_costly(r, m, view->hung);
+    look_at_keys(r, m, view);
+    if (!moving)
+        router_learn_protection(r, view, &m->verdict);
 }
 
 static void
@@ -177,13 +252,29 @@ record(struct router *r, const struct route_event *ev)
 
     if (t->phase == ROUTE_REDIRECTED)
         now.peer = peers_host(r->peers, t->peer)->name;
-    if (t->phase == ROUTE_LOCAL && t->stalled_ms)
+    if (t->phase == ROUTE_LOCAL &&
+        (t->stalled_ms || (t->fault.kind && (r->wait == WAIT_MULTIPATH ||
+                                             r->wait == WAIT_PATH_RETRY))))
         now.cause = ev->why ? ev->why : "the local paths are stalled";
     else if (t->phase != ROUTE_LOCAL && t->home_ms)
         now.cause = t->reason;
     else if (t->peer != ROUTE_SELF)
         now.cause = "the plugin started without usable local paths";
     incident_note_route(&now);
+}
+
+static void
+note_wait(struct router *r, const struct route_view *view)
+{
+    const struct scene s = {&r->route_opt, view, NULL, clock_ms()};
+    enum wait_reason before = r->wait;
+
+    route_spend(&r->route, &s);
+    r->wait = route_wait(&r->route, &s);
+    if (before != WAIT_NONE)
+        incident_note_wait(wait_table[before].name, s.now_ms - r->wait_ms);
+    if (r->wait != before)
+        r->wait_ms = s.now_ms;
 }
 
 static void
@@ -220,7 +311,7 @@ handle(struct router *r, const struct route_event *ev,
     router_begin_move(r, act);
     publish(r, view);
     if (route_holds(before) && !route_holds(r->route.phase)) {
-        r->errand.in_line_ms = 0;
+        r->key_asked_ms = 0;
         point_pass(POINT_FORGET);
         router_save_carrier(r, false);
         point_pass(POINT_FORGOTTEN);
@@ -332,8 +423,8 @@ router_thread(void *opaque)
         bool moved = r->move.act != ROUTE_DO_NOTHING, ticked = false;
 
         watchdog_turn(&w);
+        look(r, &view, peers, &m);
         if (!moved) {
-            look(r, &view, peers, &m);
             router_tend_suspects(r, &view);
             router_tend_asides(r, &view);
         }
@@ -344,6 +435,7 @@ router_thread(void *opaque)
                 handle(r, &n.ev, &view);
             moved = r->move.act != ROUTE_DO_NOTHING;
         }
+        note_wait(r, &view);
         if (r->move.act != ROUTE_DO_NOTHING)
             continue;
         router_keep_proofs(r);

@@ -102,7 +102,6 @@ struct errand {
     bool sent; /* until its end was heard of: the rest is the thread's */
     const struct config_host *fence[SUSPECTS_MAX];
     size_t nfence;
-    _Atomic uint64_t in_line_ms; /* for recovery_of_key; 0: it does not apply */
     bool insists;                /* no route serves meanwhile */
     unsigned least_ms;           /* for which it insists */
     uint64_t due_ms; /* on a LUN without latency it would be over by then */
@@ -139,7 +138,10 @@ struct router {
     /* router's thread only */
     struct route route;
     struct session *session; /* of the route, if a peer serves */
-    uint64_t down_ms;        /* of recovery_of_path */
+    uint64_t key_asked_ms;   /* since when requests wait for a key; or 0 */
+    uint64_t down_ms;        /* when Linux was last seen without a path */
+    uint64_t wait_ms;        /* since when wait has had its value */
+    bool cost_known, fence_cheap; /* quirk_cheap_abort, during this fault */
     unsigned news_ms;        /* route_news_ms after the last step */
     struct move move;
     struct errand errand;
@@ -161,6 +163,7 @@ struct router {
 
     /* suspects_always_fenced: writes need not be tracked */
     atomic_bool always_fences;
+    _Atomic enum wait_reason wait;
     _Atomic unsigned latency_ms; /* of local probes */
     _Atomic unsigned reserve_ms; /* monitor_reserve_ms */
     _Atomic uint32_t block_size; /* of the LUN; 0: nobody was told yet */

@@ -93,7 +93,8 @@ void
 router_keep_proofs(struct router *r)
 {
     lun_adopt_witness(r->lun, peers_witness(r->peers));
-    if (peers_note(r->peers, &r->state) && r->save_error == 0)
+    if (r->route.fault.kind == FAULT_NONE && peers_note(r->peers, &r->state) &&
+        r->save_error == 0)
         state_save(r->state_file, &r->state);
 }
 

@@ -26,8 +26,8 @@
 #include "common/rules.h"
 #include "common/thread.h"
 #include "lun/flushes.h"
+#include "lun/keys/key.h"
 #include "plugin/incident/incident.h"
-#include "plugin/route/recovery.h"
 #include "plugin/route/parting.h"
 #include "plugin/route/router_impl.h"
 #include "lun/error_text.h"
@@ -40,10 +40,8 @@
 /* A fence cannot go on where the last try ended, so its time keeps doubling. */
 #define FENCE_MOST_MS 32000
 #define CLOSING_MS    1000 /* for what is under way, once we are told to end */
-/* After so long without a completed write, the array counts as paused.  A host
- * that needs a new key waits this long for the pause to end. */
-#define STALL_MS      500
-#define STALL_MOST_MS 60000
+/* After so long without a completed write, the array counts as paused. */
+#define STALL_MS 500
 
 /* The time for a registration or a fence, after late timeouts in a row. */
 static unsigned
@@ -204,6 +202,30 @@ asked_host(struct router *r)
     return peers_host(r->peers, r->route.peer)->name;
 }
 
+static bool
+paths_are_usable(struct router *r)
+{
+    struct monitor_status m;
+
+    monitor_get(r->monitor, &m);
+    return verdict_usable(&m.verdict);
+}
+
+/* Did this host still have its key late in the peer's attempt to fence it?  That
+ * only chooses the next route: the request has spent the key in any case. */
+static bool
+fence_has_not_begun(struct router *r)
+{
+    struct lun_status st;
+    struct lun_keys keys;
+
+    lun_get_status(r->lun, &st);
+    return r->move.fences_us && !st.logged_in && paths_are_usable(r) &&
+           lun_get_keys(r->lun, &keys) &&
+           key_among(keys.keys, keys.n, st.key) &&
+           clock_ms() < keys.asked_ms + r->opt.lun->timers.open_timeout / 2;
+}
+
 /* 0: it serves us; -EINPROGRESS; or -errno and *n. */
 static int
 hear_peer(struct router *r, struct news *n)
@@ -246,7 +268,9 @@ hear_peer(struct router *r, struct news *n)
            why[0] ? why : strerror(-e));
     n->ev.unanswered =
         e == -EAGAIN && limit_allow(&r->repeats, clock_ms(), &withheld);
-    n->ev.fencing = refusal.cause == EXPORT_FENCING;
+    n->ev.called_off =
+        refusal.cause == EXPORT_FENCING && fence_has_not_begun(r);
+    n->ev.fencing = refusal.cause == EXPORT_FENCING && !n->ev.called_off;
     /* A new key may need the very PREEMPT that the array refuses.  The peer has
      * given its fence up, and the old key has no write to be fenced. */
     if (r->drill.fences && r->suspects.n == 0 && e == -EACCES &&
@@ -261,19 +285,10 @@ hear_peer(struct router *r, struct news *n)
 }
 
 static bool
-paths_are_usable(struct router *r)
-{
-    struct monitor_status m;
-
-    monitor_get(r->monitor, &m);
-    return verdict_usable(&m.verdict);
-}
-
-static bool
 waits_in_line(const struct router *r)
 {
-    return r->errand.in_line_ms &&
-           recovery_of_key(r->lun, r->monitor, r->errand.in_line_ms);
+    return r->wait == WAIT_KEY_QUEUE ||
+           (r->wait == WAIT_FENCE && r->errand.nfence == 0);
 }
 
 /* If this fails a peer is asked, which on a slow array is no faster and has to
@@ -381,9 +396,9 @@ send_errand(struct router *r, bool fences)
     x->nfence =
         fences ? suspects_to_fence(&r->suspects, ROUTE_SELF, x->fence) : 0;
     x->insists = r->route.phase == ROUTE_RETURNING && r->route.left;
-    if (!x->in_line_ms && x->insists && r->suspects.has_keys &&
+    if (!r->key_asked_ms && x->insists && r->suspects.has_keys &&
         r->route.served_by == ROUTE_SELF)
-        x->in_line_ms = clock_ms();
+        r->key_asked_ms = clock_ms();
     x->at = NULL;
     x->least_ms =
         only_replaces_key(r) || fences_predecessor(r) ? REPLACE_MS : 0;
@@ -457,7 +472,8 @@ hear_lun(struct router *r, bool fences, struct news *n)
 static int
 save_home(struct router *r, struct news *n)
 {
-    int e = router_save_move(r, ROUTE_SELF);
+    bool resumes = r->local_on_disk && r->route.served_by == ROUTE_SELF;
+    int e = resumes ? 0 : router_save_move(r, ROUTE_SELF);
 
     if (r->local_on_disk)
         return 0;
@@ -516,8 +532,7 @@ array_keeps_writes(struct router *r, bool first)
     uint64_t now_ms = clock_ms();
 
     if ((!first && !r->move.stalled_ms) || r->move.act != ROUTE_DO_HOME ||
-        t->queue_limit || !only_replaces_key(r) || router_has_order(r) ||
-        now_ms >= r->move.drain_ms + STALL_MOST_MS)
+        t->queue_limit || !only_replaces_key(r) || router_has_order(r))
         return false;
     if (gate_writes_stall(&r->gate, STALL_MS)) {
         if (first && r->route.fault.kind != FAULT_GONE)
@@ -546,6 +561,9 @@ may_still_drain(struct router *r)
         latency_ms = r->latency_ms;
     if (flushes_in_flight(lun_flushes(r->lun)))
         latency_ms = FLUSHES_END_MS / 2;
+    else if (!route_may_wait(&r->route, WAIT_DRAIN) &&
+             clock_ms() >= r->move.drain_ms)
+        return false;
     return (array_keeps_writes(r, first) ||
             clock_ms() <
                 r->move.drain_ms + MIN(2 * latency_ms, VERDICT_PATIENCE_MS)) &&
@@ -574,7 +592,8 @@ leave(struct router *r, struct news *n)
         router_save_move(r, r->route.peer) < 0) {
         failed(n, ROUTE_EV_REFUSED, "cannot save state: %s",
                strerror(-r->save_error));
-        n->ev.stopped = true;
+        n->ev.called_off = !is_lost(r) && gate_resume(&r->gate);
+        n->ev.stopped = !n->ev.called_off;
         return true;
     }
     leave_now(r, r->route.leave_clean);
@@ -707,13 +726,9 @@ router_begin_move(struct router *r, enum route_do act)
 bool
 router_move(struct router *r, struct news *n)
 {
-    struct monitor_status m;
     enum move_step before;
     bool over;
 
-    monitor_get(r->monitor, &m);
-    r->latency_ms = m.verdict.latency_ms;
-    r->reserve_ms = monitor_reserve_ms(&m);
     do {
         before = r->move.step;
         over = before == MOVE_PREPARE         ? prepare(r, n)

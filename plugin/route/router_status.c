@@ -29,7 +29,7 @@ unfenced(struct router *r)
 }
 
 static json_t *
-reason(struct router *r, const struct route *t)
+reason(struct router *r, const char *otherwise)
 {
     const struct suspects *s = &r->suspects;
 
@@ -40,7 +40,7 @@ reason(struct router *r, const struct route *t)
                 "host %s may hold stale writes and is no longer "
                 "a peer: see confirm-dead in detourctl(8)",
                 s->list[i].name);
-    return json_string(t->reason);
+    return report_text(otherwise);
 }
 
 /* How often each phase was entered, by what. */
@@ -85,6 +85,24 @@ manual_left_s(const struct route *t)
 }
 
 static json_t *
+report_wait(struct router *r, const struct route *t)
+{
+    enum wait_reason why = r->wait;
+    const struct wait_row *w = &wait_table[why];
+    struct lun_status st;
+
+    if (why == WAIT_NONE)
+        return json_null();
+    lun_get_status(r->lun, &st);
+    return json_pack(
+        "{ss ss ss sb so}", "name", w->name, "for", w->what, "until", w->until,
+        "safety", w->kind == WAIT_SAFETY, "detail",
+        st.key_path[0] && route_holds(t->phase)
+            ? json_sprintf("the registration waits on path %s", st.key_path)
+            : reason(r, t->failure));
+}
+
+static json_t *
 report_route(struct router *r, const struct route *t)
 {
     int e = r->save_error;
@@ -92,17 +110,19 @@ report_route(struct router *r, const struct route *t)
                        ? json_null()
                        : json_string(peers_host(r->peers, t->peer)->name);
 
-    return json_pack(
-        "{ss sf so so sI sb so sb sI so sI so sf sf ss? so}", "phase",
-        route_phase_name(t->phase), "since_s",
-        (double)(clock_ms() - t->since_ms) / 1000, "reason", reason(r, t),
-        "peer", peer, "generation", (json_int_t)t->generation, "manual",
-        t->manual, "manual_left_s", manual_left_s(t), "latched", t->latch.shut,
-        "hour_switches", (json_int_t)latch_count(&t->latch, clock_ms()),
-        "suspects", suspects(r), "changes", (json_int_t)t->changes, "entered",
-        entered(t), "redirected_s", redirected_s(t), "hold_down_s",
-        (double)route_hold_down_ms(t, &r->route_opt) / 1000, "save_error",
-        e ? strerror(-e) : NULL, "unfenced", unfenced(r));
+    return json_pack("{ss sf so so sI sb so sb sI so sI so sf sf ss? so so}",
+                     "phase", route_phase_name(t->phase), "since_s",
+                     (double)(clock_ms() - t->since_ms) / 1000, "reason",
+                     reason(r, t->reason), "peer", peer, "generation",
+                     (json_int_t)t->generation, "manual", t->manual,
+                     "manual_left_s", manual_left_s(t), "latched",
+                     t->latch.shut, "hour_switches",
+                     (json_int_t)latch_count(&t->latch, clock_ms()), "suspects",
+                     suspects(r), "changes", (json_int_t)t->changes, "entered",
+                     entered(t), "redirected_s", redirected_s(t), "hold_down_s",
+                     (double)route_hold_down_ms(t, &r->route_opt) / 1000,
+                     "save_error", e ? strerror(-e) : NULL, "unfenced",
+                     unfenced(r), "wait", report_wait(r, t));
 }
 
 json_t *

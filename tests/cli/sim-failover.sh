@@ -8,8 +8,8 @@
 
 site=(seeds=3 "${COSTLY[@]}" bulk=no)
 alone='resets == 0 && others < 0.2'
-check "one host's silent cable costs about a second" \
-    holds "$alone && failovers == 1 && wait < 1.3" "${site[@]}" story=cut:1/0+8
+check "one host's silent cable costs about a second, where fences are cheap" \
+    holds "$alone && failovers == 1 && wait < 1.3" "${site[@]}" aborts=answered story=cut:1/0+8
 check "the plugins of a host choose the same peer" \
     holds "$alone && fences == 1 && wait < 1.5" "${site[@]}" seeds=8 plugins=3 story=cut:1+4
 check "a port that is not ready costs no reset" \

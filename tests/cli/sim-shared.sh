@@ -27,7 +27,7 @@ check "a blocked path is not fenced" \
 check "after a minute, a quiet host sends under three commands a second" \
     holds "$UNNOTICED && commands < 3 * (65 * 10 + 235 * 3)" idle=100 story=calm+300
 check "a port that hangs for all hosts moves no route" \
-    holds "$UNNOTICED" bulk=no think_ms=500 story=stall/1+28
+    holds "$UNNOTICED" bulk=no think_ms=500 story=stall/1+38
 check "nor does a brief ANA change" holds "$UNNOTICED" seeds=6 transport=nvme story=transition+0.25
 check "a paused proxy's old probe is no evidence" \
     holds "$UNNOTICED" bulk=no story='unplug+4.6 pause-proxy:1@0.06+4'

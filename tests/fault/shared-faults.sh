@@ -131,10 +131,9 @@ path=$(array log | awk '$2 ~ /:h4/ && $5 ~ /^[28]a/ { n[i++ % 20] = $3 }
     END { for (i in n) ones += n[i] == 1; print (ones > 10 ? 1 : 2) }')
 cut_path h4 "$path"
 nap 5000
-check "one host's silent cable causes its failover" route_is h4 'redirected *'
-waited 2000 h4
+check "one host's silent cable causes no fence on this array" route_is h4 local
 heal_path h4 "$path"
-finish 1
+finish 0
 
 for h in "${LAB_HOSTS[@]}"; do expect_no_error "$h"; done
 lab_end

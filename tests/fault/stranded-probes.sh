@@ -22,14 +22,21 @@ both_say() {
     done
 }
 
+no_probe_hangs() {
+    local name
+    for name in plugin-a-vm proxy-a; do
+        [[ $(field $name tojson) == *'"1 of 2 paths work"'* ]] || return 1
+    done
+}
+
 lab_up
 start_proxy a
 start_plugin a
 expect_route a local 60000
 array rule port=2 op=read sense=2/04/01 >/dev/null
-check "all probes hang" within 60000 both_say "no other command completes"
+check "probes hang" within 60000 both_say "a probe timed out"
 array rule port=2 op=ready sense=2/04/01 >/dev/null
-check "the other path counts again" within 60000 both_say "-> degraded"
+check "the other path counts again" within 60000 no_probe_hangs
 check "the proxy serves" eventually proxy_is a serving
 is "I/O works" "$(vm "$(writes 1 7); h.flush()") $(on_lun 7)" "ok 1"
 array forget all >/dev/null

@@ -56,32 +56,13 @@ fault_is_new(const struct fault_state *f, uint64_t now_ms)
 }
 
 bool
-fault_spares(const struct fault_state *f,
-             const uint64_t evidence_ms[EVIDENCE_KINDS], bool one_path,
-             uint64_t now_ms)
-{
-    if (evidence_ms[EVIDENCE_PROBED] < f->fresh_ms)
-        return false;
-    if (!one_path)
-        return true;
-    return evidence_ms[EVIDENCE_WHOLE] >= f->fresh_ms &&
-           (evidence_ms[EVIDENCE_IMPAIRED] < f->began_ms ||
-            now_ms >= f->began_ms + FAULT_PATH_MS);
-}
-
-bool
 fault_in_grace(const struct fault_state *f, const struct fault_peer *p,
                bool recovering, uint64_t now_ms)
 {
+    if (f->nvme && f->kind == FAULT_GONE && fault_is_shared(f, p) &&
+        now_ms < p->outage_ms + FAULT_GRACE_MOST_MS)
+        return true;
     if (recovering)
         return now_ms < p->grace_ms + (p->grace_ms - p->outage_ms);
     return fault_is_shared(f, p) && now_ms < p->grace_ms;
-}
-
-bool
-fault_awaits_reconnect(const struct fault_state *f, const struct fault_peer *p,
-                       uint64_t now_ms)
-{
-    return f->kind == FAULT_GONE && fault_is_shared(f, p) &&
-           now_ms < p->outage_ms + FAULT_NVME_MS;
 }

@@ -24,17 +24,14 @@
 #define FAULT_SPREAD_MS 10
 /* The peers' evidence is expected this soon after the first question. */
 #define FAULT_ASK_MS 500
-/* Linux gives up a silent path within its command timeout. */
-#define FAULT_PATH_MS 30000
 
 /* After a shared outage the old route gets twice the outage's length, within
  * these limits.  open-iscsi logs in every 2 s.  After a longer outage TCP has
- * backed off, and multipathd takes up to 5 s more to reinstate a path. */
+ * backed off, and multipathd takes up to 5 s more to reinstate a path.  A lost NVMe
+ * controller gets the most, because it stays away for 10 s after any outage
+ * (NVMF_DEF_RECONNECT_DELAY in drivers/nvme/host/fabrics.h). */
 #define FAULT_GRACE_LEAST_MS 3000
 #define FAULT_GRACE_MOST_MS  15000
-/* After any outage, a lost NVMe controller stays away for reconnect_delay: 10 s
- * (NVMF_DEF_RECONNECT_DELAY in drivers/nvme/host/fabrics.h). */
-#define FAULT_NVME_MS 12000
 
 enum fault_level {
     FAULT_NONE,
@@ -48,6 +45,7 @@ struct fault_state {
     uint64_t began_ms;
     uint64_t noticed_ms; /* when it became of this kind */
     uint64_t fresh_ms;   /* older evidence does not count */
+    bool nvme;           /* the route is a local NVMe device */
 };
 
 /* The last outage that a peer shared.  All zeroes: there was none. */
@@ -73,13 +71,6 @@ bool fault_is_shared(const struct fault_state *f, const struct fault_peer *p);
 /* fault_is_new - may the peers' first evidence still be on its way? */
 bool fault_is_new(const struct fault_state *f, uint64_t now_ms);
 
-/* fault_spares - does a peer's evidence meet the first two rows of the table?
- *
- * one_path: the fault may be a single path's */
-bool fault_spares(const struct fault_state *f,
-                  const uint64_t evidence_ms[EVIDENCE_KINDS], bool one_path,
-                  uint64_t now_ms);
-
 /* fault_in_grace - does the last row still rule the peer out?
  *
  * recovering: a path of the old route is back.  It then gets twice the time,
@@ -87,10 +78,5 @@ bool fault_spares(const struct fault_state *f,
  *             all hosts queue for the array's reservation commands. */
 bool fault_in_grace(const struct fault_state *f, const struct fault_peer *p,
                     bool recovering, uint64_t now_ms);
-
-/* fault_awaits_reconnect - the same for an NVMe host, which may have lost its
- * controllers just before the shared outage ended. */
-bool fault_awaits_reconnect(const struct fault_state *f,
-                            const struct fault_peer *p, uint64_t now_ms);
 
 #endif

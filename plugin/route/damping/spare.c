@@ -26,8 +26,6 @@ spare_look(struct spare *s, bool others_ready, uint64_t now_ms)
         s->ready_ms = 0;
     } else if (!s->ready_ms) {
         s->ready_ms = now_ms;
-        if (s->isolated && !s->first_ms)
-            s->first_ms = now_ms;
     }
 }
 
@@ -55,7 +53,7 @@ spare_holds(const struct spare *s, const struct spare_move *move,
     if (!s->lost_ms)
         return false;
     if (!s->silent)
-        return move->recovering && waited_ms < SPARE_MOST_MS &&
+        return move->recovering &&
                waited_ms <
                    SPARE_RECOVERY_MS + TIMERS_FENCE_COMMANDS * move->lag_ms;
     if (move->damped && waited_ms < backoff_ms(s))
@@ -63,15 +61,7 @@ spare_holds(const struct spare *s, const struct spare_move *move,
     if (move->home)
         return spare_is_asking(s, now_ms);
     return move->heard_ms < s->lost_ms ||
-           (s->isolated && now_ms < s->ready_ms + SPARE_ISOLATED_MS &&
-            now_ms < s->first_ms + SPARE_MOST_MS);
-}
-
-bool
-spare_wants_news(const struct spare *s, uint64_t now_ms)
-{
-    return s->lost_ms && (now_ms < s->lost_ms + SPARE_MOST_MS ||
-                          now_ms < s->first_ms + SPARE_MOST_MS);
+           (s->isolated && now_ms < s->ready_ms + SPARE_ISOLATED_MS);
 }
 
 void

@@ -26,8 +26,6 @@
 #define SPARE_RECOVERY_MS 2000
 #define SPARE_ISOLATED_MS 3000
 #define SPARE_FREE        2
-/* The longest wait while another route is available.  Linux guests give up on a
- * SCSI command after 30 s. */
 #define SPARE_MOST_MS 16000
 /* Such losses are forgotten after so long without one. */
 #define SPARE_FORGET_MS 300000
@@ -38,7 +36,6 @@ struct spare {
     bool silent;        /* the last one that broke fell silent */
     bool isolated;      /* since then, no other peer was ready at some time */
     uint64_t ready_ms;  /* since when another peer has been ready; 0: none is */
-    uint64_t first_ms;  /* when one was first ready after the isolation */
     unsigned strikes;   /* silent losses with a fence, or with an isolation */
     uint64_t strike_ms; /* the last of them */
 };
@@ -65,9 +62,6 @@ bool spare_is_asking(const struct spare *s, uint64_t now_ms);
 /* spare_holds - must the move wait? */
 bool spare_holds(const struct spare *s, const struct spare_move *move,
                  uint64_t now_ms);
-
-/* spare_wants_news - may spare_holds change with what the peers say now? */
-bool spare_wants_news(const struct spare *s, uint64_t now_ms);
 
 /* spare_arrived - a route serves again; fenced: a peer was, on the way. */
 void spare_arrived(struct spare *s, bool fenced, uint64_t now_ms);

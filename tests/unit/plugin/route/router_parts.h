@@ -284,6 +284,22 @@ __wrap_lun_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
     return in_time ? 0 : -ETIMEDOUT;
 }
 
+uint64_t __wrap_lun_refill_ms(struct lun *l);
+void __wrap_monitor_read_keys(struct monitor *m);
+
+uint64_t
+__wrap_lun_refill_ms(struct lun *l)
+{
+    (void)l;
+    return 0;
+}
+
+void
+__wrap_monitor_read_keys(struct monitor *m)
+{
+    (void)m;
+}
+
 void __wrap_lun_adopt_witness(struct lun *l, uint64_t key);
 
 void

@@ -149,7 +149,7 @@ test_peer_that_gave_its_path_up_first_is_no_better(void **state)
 
     answer(w, 0, EVIDENCE_WHOLE);
     answer(w, 0, EVIDENCE_IMPAIRED);
-    assert_int_equal(until_failover(w), 29000);
+    assert_in_range(until_failover(w), 19000, 20100);
 }
 
 static void
@@ -194,6 +194,60 @@ test_earlier_outage_delays_no_failover(void **state)
     assert_in_range(until_failover(w), 100, 300);
 }
 
+static const char *
+wait_name(const struct world *w)
+{
+    const struct scene s = {&w->opt, &w->view, NULL, w->now};
+
+    return wait_table[route_wait(&w->r, &s)].name;
+}
+
+static void
+test_costly_fence_waits_for_linux_while_a_path_works(void **state)
+{
+    struct world *w = one_path_silent(state);
+
+    w->view.local_responds = w->view.fence_costly = true;
+    answer(w, 0, EVIDENCE_WHOLE);
+    until_failover(w);
+    assert_int_equal(w->r.phase, LOCAL);
+    assert_string_equal(wait_name(w), "multipath");
+    w->view.local_responds = false;
+    assert_int_equal(until_failover(w), 100);
+}
+
+static void
+test_optional_waits_share_one_budget(void **state)
+{
+    struct world *w = healthy(state);
+
+    own_paths(w, false);
+    for (int i = 0; i < 30; i++) {
+        answer(w, 0, EVIDENCE_PROBED);
+        answer(w, 0, EVIDENCE_OUTAGE);
+        assert_int_equal(tick(w, i ? 500 : 0), NOTHING);
+    }
+    assert_string_equal(wait_name(w), "recovery");
+    w->view.key_asked_ms = w->now;
+    w->view.key_changed_ms = w->now + 60000;
+    assert_string_equal(wait_name(w), "key-queue");
+    assert_in_range(until_failover(w), 5000, 6000);
+}
+
+static void
+test_blocked_paths_are_left_only_for_a_peer(void **state)
+{
+    struct world *w = healthy(state);
+
+    own_paths(w, false);
+    w->view.local_blocked = true;
+    tick(w, 1);
+    tick(w, 3000);
+    assert_int_equal(w->r.phase, LOCAL);
+    assert_string_equal(wait_name(w), "route");
+    assert_int_equal(until_failover(w), 100);
+}
+
 int
 main(void)
 {
@@ -209,6 +263,9 @@ main(void)
         ROUTE_TEST(test_impaired_peer_is_better_than_no_path),
         ROUTE_TEST(test_time_to_recover_grows_with_the_outage),
         ROUTE_TEST(test_earlier_outage_delays_no_failover),
+        ROUTE_TEST(test_costly_fence_waits_for_linux_while_a_path_works),
+        ROUTE_TEST(test_optional_waits_share_one_budget),
+        ROUTE_TEST(test_blocked_paths_are_left_only_for_a_peer),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

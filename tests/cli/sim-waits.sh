@@ -1,0 +1,31 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
+# Stories in which a host waits for Linux instead of changing its route.
+
+# shellcheck source=tests/lib/sim.sh
+. "$(dirname "$0")/../lib/sim.sh"
+
+site=(think_ms=500 bulk=no selector=round-robin)
+unnoticed='failovers + pr_out == 0 && excess < 1'
+for array in aborts=silent preempt=partial proven=no; do
+    check "with $array, one silent path causes no failover" \
+        holds "$unnoticed" "${site[@]}" $array story=cut:1/0+20
+    check "but the loss of all paths does" \
+        holds 'failovers >= 1 && h[1] < 5' "${site[@]}" $array story=unplug:1+8
+done
+check "Fibre Channel's longer timeout is waited for too" \
+    holds 'failovers == 0 && excess < 1' "${site[@]}" aborts=silent initiator=fc story=stall:1/0+25
+check "a peer is not fenced for one silent path" \
+    holds 'fences == 0' "${site[@]}" aborts=silent story='redirect:1+25 cut:2/0@2+20'
+check "the loss of the last path ends the wait" \
+    holds 'failovers == 1 && h[1] < 6' "${site[@]}" proven=no story='cut:1/0+15 cut:1/1@4+11'
+check "a failover whose fence cannot begin is called off" \
+    holds 'excess < 5' "${site[@]}" think_ms=50 story='cut:1/1+30 busy:2,3+28'
+check "so is one that cannot be recorded" \
+    holds "$unnoticed" "${site[@]}" story='bad-disk:1+25 cut:1/0@1+20'
+check "hosts keep their routes while their paths log in again" \
+    holds "$unnoticed" "${site[@]}" think_ms=100 pr_in_ms=600 story='drop+0.1 drop@3+0.1 drop@6+0.1'
+check "a long outage does not use up the budget" \
+    holds 'failovers == 0' "${site[@]}" hosts=6 story=unplug+40
+tap_end
