@@ -72,7 +72,7 @@ static const struct command {
     {"paths", ctl_show_paths, 0, 1, PLUGINS, false},
     {"peers", ctl_show_peers, 0, 1, PLUGINS, false},
     {"events", ctl_show_events, 0, 1, PLUGINS | FOLLOW, false},
-    {"check", ctl_check, 0, 0, JSON | SYSROOT | SAVE, false},
+    {"check", ctl_check, 0, 0, JSON | SYSROOT | SAVE | DRY_RUN, false},
     {"accept", ctl_accept, 1, INIT_ARGUMENTS_MAX, RUNDIR | SYSROOT | UNDO,
      false},
     {"report", ctl_report, 0, 1, 0, false},

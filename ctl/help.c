@@ -97,7 +97,7 @@ static const char options[] =
     "                       gone: let VMs start although peers are not clear\n"
     "  --overwrite          prove: allow the LUN's data to be destroyed\n"
     "  --yes                drill, init: do not ask for confirmation\n"
-    "  --dry-run            init: only show the changes\n"
+    "  --dry-run            check: before the setup; init: only show changes\n"
     "  --undo               init: remove the multipath and LVM settings;\n"
     "                       accept: raise the alarm again\n"
     "  --cluster NAME       init: the name of a new cluster\n"

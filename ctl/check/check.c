@@ -12,6 +12,7 @@
 #include "ctl/ctl.h"
 #include "ctl/ctl_print.h"
 #include "ctl/system/text.h"
+#include "ctl/system/users.h"
 #include "health/judge/fields.h"
 
 #define TEXT_MAX 700
@@ -50,6 +51,7 @@ check_named(struct check *k, const char *name, enum check_level level,
         level == CHECK_PROBLEM) {
         json_t *saved = json_copy(finding);
 
+        json_object_set_new(finding, "fault", json_true());
         json_object_set_new(saved, "part", json_string(k->part));
         json_array_append_new(k->to_save, json_pack("[io]", level, saved));
     }
@@ -121,15 +123,23 @@ load_config(struct check *k, const char *file)
 static const struct part {
     const char *name;
     void (*run)(struct check *k);
+    bool before_start; /* it needs no service, certificate or setting of init */
 } parts[] = {
-    {"layout", check_layout},       {"timers", check_timers},
-    {"certs", check_certs},         {"multipath", check_multipath},
-    {"host", check_host},           {"parts", check_parts},
-    {"units", check_units},         {"networks", check_networks},
-    {"firewall", check_firewall},   {"devices", check_devices},
-    {"processes", check_processes}, {"lvm", check_lvm},
-    {"users", check_users},         {"disks", check_disks},
-    {"peers", check_peers},
+    {"layout", check_layout, true},
+    {"timers", check_timers, true},
+    {"certs", check_certs, false},
+    {"multipath", check_multipath, false},
+    {"host", check_host, true},
+    {"parts", check_parts, false},
+    {"units", check_units, false},
+    {"networks", check_networks, true},
+    {"firewall", check_firewall, false},
+    {"devices", check_devices, true},
+    {"processes", check_processes, false},
+    {"lvm", check_lvm, false},
+    {"users", check_users, false},
+    {"disks", check_disks, false},
+    {"peers", check_peers, false},
 };
 
 static void
@@ -158,7 +168,8 @@ run_parts(struct check *k, const char *file)
     struct config *config;
 
     k->part = "configuration";
-    config = load_config(k, file);
+    config = k->dry_run ? load_with(k, config_load_text, file)
+                        : load_config(k, file);
     /* /etc/pve is empty while Proxmox VE's cluster file system is stopped. */
     k->blind = !config || (text_exists(k->sysroot, "/etc/pve") &&
                            !text_exists(k->sysroot, "/etc/pve/*"));
@@ -173,9 +184,11 @@ run_parts(struct check *k, const char *file)
     k->accepted = accepted = accepted_load(file, &why);
     if (!accepted)
         check_add(k, CHECK_RISK, "configuration", ACCEPTED_ADVICE, "%s", why);
-    check_reader(k, file);
+    if (!k->dry_run)
+        check_reader(k, file);
     for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
-        run_part(k, &parts[i]);
+        if (!k->dry_run || parts[i].before_start)
+            run_part(k, &parts[i]);
     k->accepted = NULL;
     return config;
 }
@@ -236,20 +249,46 @@ check_all(const char *config_file, const char *sysroot)
     return k.findings;
 }
 
+/* What a set-up has yet to do for each LUN. */
+static void
+describe_luns(struct check *k)
+{
+    static const char *const proofs[] = {[KEPT_NEVER] = "untested",
+                                         [KEPT_CHANGED] = "changed",
+                                         [KEPT_FIT] = "fit",
+                                         [KEPT_UNFIT] = "unfit"};
+    struct users *users = users_create(k->sysroot);
+
+    k->described = json_array();
+    for (const struct check_lun *l = k->luns; l < k->luns + k->nluns; l++)
+        json_array_append_new(k->described,
+                              json_pack("{ss ss so}", "lun", l->config->name,
+                                        "array", proofs[l->proof], "users",
+                                        users_of(users, l->config->device)));
+    users_destroy(users);
+}
+
 int
 ctl_check(struct ctl *c)
 {
     json_auto_t *findings = json_array(), *seen = json_object();
-    struct check k = {
-        .sysroot = c->sysroot, .findings = findings, .seen = seen};
+    struct check k = {.sysroot = c->sysroot,
+                      .dry_run = c->dry_run,
+                      .findings = findings,
+                      .seen = seen};
 
+    if (c->save && c->dry_run)
+        return ctl_fail(c, "--save and --dry-run exclude each other");
     if (c->save)
         return check_save(c);
     c->config = run_parts(&k, c->config_file);
+    if (c->dry_run && c->json)
+        run_part(&k, &(struct part){"users", describe_luns, true});
     if (c->json)
         ctl_dump(stdout,
-                 json_pack("{s:O, s:i, s:i}", "findings", findings, "problems",
-                           (int)k.problems, "warnings", (int)k.warnings),
+                 json_pack("{s:O, s:i, s:i, s:o*}", "findings", findings,
+                           "problems", (int)k.problems, "warnings",
+                           (int)k.warnings, "luns", k.described),
                  JSON_INDENT(2));
     else
         check_report(&k, stdout);

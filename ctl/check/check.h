@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "common/config/config.h"
+#include "lun/disk/kept.h"
 #include "lun/lun.h"
 
 /* What a Linux guest's SCSI disk forgives, then it gives up; Windows: 60 s. */
@@ -43,6 +44,7 @@ struct check_lun {
     char id[LUN_ID_MAX];          /* "": not known */
     char reserved_as[LUN_ID_MAX]; /* the LUN that its keys go to; or "" */
     uint64_t size;                /* 0: not known */
+    enum kept_state proof;        /* of its array; only with dry_run */
     /* known after check_processes */
     enum check_stage stage;
     bool has_standby; /* a plugin reports a ready peer */
@@ -63,6 +65,8 @@ struct check {
     const char *part;       /* the one that runs */
     json_t *incomplete; /* a list of the parts with a failed look-up; or NULL */
     bool blind;         /* a look-up has failed that several parts rely on */
+    bool dry_run; /* detour is not set up on this host yet */
+    json_t *described; /* with dry_run: "luns" of the JSON output */
     unsigned problems, warnings;
 };
 

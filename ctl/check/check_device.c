@@ -374,7 +374,8 @@ judge_fence(struct check *k, const struct config_lun *l, const struct found *d)
     judge_resets(k, l, d);
     if (quirk_is_lio(d->array.vendor, d->id))
         check_lio(k, l->name, d->name);
-    check_proof(k, l, &d->array);
+    if (!k->dry_run)
+        check_proof(k, l, &d->array);
 }
 
 /* Linux's target and SPDK always report a cache, and flush the whole device below
@@ -413,6 +414,8 @@ judge_device(struct check *k, struct check_lun *lun, const struct found *d)
     memcpy(lun->id, d->id, sizeof lun->id);
     memcpy(lun->reserved_as, d->lun, sizeof lun->reserved_as);
     lun->size = d->size;
+    if (k->dry_run && d->array.vendor[0])
+        lun->proof = kept_read(k->config->statedir, &d->array).state;
     if (l->wwid && !identity_is(l->wwid, d->id))
         check_add(k, CHECK_PROBLEM, l->name,
                   "Correct device or wwid. Until then, detour does not use the "
@@ -473,7 +476,7 @@ judge_child(struct check *k, struct check_lun *lun, const struct child *child)
 
     if (l->device[0] != '/')
         return; /* iscsi: those who are logged in tell */
-    if (d.queues)
+    if (d.queues && !k->dry_run)
         check_add(k, CHECK_UNSAVED, l->name,
                   "Set no_path_retry fail in multipath.conf. For now, run "
                   "multipathd disablequeueing map NAME.",

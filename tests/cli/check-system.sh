@@ -426,4 +426,17 @@ expect "a firewall that is off on this node" ""
 put /etc/pve/firewall/cluster.fw '[OPTIONS]\nenable: 0'
 expect "or in the cluster" ""
 
+# ---- before the set-up ---------------------------------------------------------
+
+put /proc/sys/kernel/hung_task_panic 1
+put /proc/sys/vm/dirty_ratio 60
+put /etc/multipath.conf 'defaults {\nno_path_retry queue\n}'
+mapped dm-7 vg-disk LVM-x dm-3
+result=$("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check --dry-run)
+is "--dry-run tells faults from warnings, and leaves out what the set-up will change" \
+    "$(jq -c '[.findings[] | select(.text | test("panic|dirty|no_path_retry|In use")) | [.name, .fault]]' <<<"$result")" \
+    '[["dirty-ratio",null],["hung-task-panic",true]]'
+is "it lists each LUN's array and users" "$(jq -c .luns <<<"$result")" \
+    '[{"lun":"vmstore","array":"untested","users":["volume vg-disk"]}]'
+
 tap_end
