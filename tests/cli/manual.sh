@@ -67,9 +67,9 @@ is "the runbook has one entry for each alert" \
 is "each allowance of a judge names a limitation" \
     "$(grep -ohE 'guarantees\.md#[^"]*' tests/sim/judge/allowances.h tests/harm/judge.py |
         sed "s,.*,[x]($PWD/docs/&)," >"$dir/allowed.md" && faults links "$dir/allowed.md")" ""
-# The adoption labs run the blocks of the libvirt page.
-is "the Proxmox VE page has no other commands than that of libvirt" \
-    "$(sed -n '/^`\{3\}./,/^...$/p' docs/proxmox.md | grep -vxFf docs/libvirt.md)" ""
+# tests/fault/proxmox-setup.sh runs the command of the Proxmox VE page.
+check "the README has the same command for the set-up" \
+    grep -xF "$(sed -n 's/^ *\(h1# detour-proxmox setup\) STORAGE/\1 san/p' README.md | grep . || echo none)" docs/proxmox.md
 # libvirt refuses an error policy on a vhost-user disk.
 is "every libvirt disk example pauses on errors" \
     "$(sed "/<disk type='vhostuser'/,/<\/disk>/d" "${manual[@]}" deploy/examples/*.xml |

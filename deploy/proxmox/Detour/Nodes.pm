@@ -6,34 +6,67 @@ use strict;
 use warnings;
 
 use Exporter 'import';
+use Fcntl ':flock';
+use File::Temp;
 use JSON::PP;
 use List::Util qw(uniq);
 
-our @EXPORT_OK = qw(ask_node ask_nodes is_on_node online_nodes read_file run run_on ssh_to);
+our @EXPORT_OK = qw(all_nodes ask_node ask_nodes attempt call copy detourctl has_file is_on_node
+    lock_cluster online_nodes read_file run run_on ssh_to wait_until write_on);
 
-# The time limit of run_on, for callers that no administrator can interrupt.
+# The time limit of a command on a node.  With a limit, the command also has a process group
+# of its own, so Ctrl-C does not reach it.
 our $LIMIT_S;
 my $TIMED_OUT = 124;    # the exit status of timeout(1)
 
+# read_file PATH - undef only if the file does not exist.
 sub read_file {
-    open my $file, '<', $_[0] // '' or return undef;
+    my ($path) = @_;
+
+    open my $file, '<', $path // '' or return $!{ENOENT} ? undef : die "cannot read $path: $!\n";
     local $/;
-    return scalar <$file>;
+    return scalar(<$file>) // die "cannot read $path: $!\n";
+}
+
+# attempt COMMAND... - its exit status, its output, and why it failed.
+sub attempt {
+    my ($output, $error) = ('');
+    my $status = PVE::Tools::run_command(
+        [@_],
+        outfunc => sub { $output .= "$_[0]\n" },
+        errfunc => sub { $error = $_[0] =~ s/^(detour-proxmox|detourctl): |^\s+//r if $_[0] =~ /\S/ },
+        noerr => 1,
+    );
+
+    $error //= join('; ', split /\n/, $output) || "exit status $status";
+    return ($status, $output, $status == $TIMED_OUT ? 'timed out' : $error);
 }
 
 # run WHAT COMMAND... - its output; if it fails, WHAT begins the message.
 sub run {
     my ($what, @command) = @_;
-    my ($output, $error) = ('');
-    my $status = PVE::Tools::run_command(
-        \@command,
-        outfunc => sub { $output .= "$_[0]\n" },
-        errfunc => sub { $error = $_[0] =~ s/^detour-proxmox: //r },
-        noerr => 1,
-    );
+    my ($status, $output, $error) = attempt(@command);
 
-    die "$what: " . ($status == $TIMED_OUT ? 'timed out' : $error // "exit status $status") . "\n" if $status;
+    die "$what: $error\n" if $status;
     return $output;
+}
+
+# detourctl ARGUMENT... - its JSON result on this node, whether that is good or bad.
+sub detourctl {
+    my (undef, $output, $error) = attempt(qw(detourctl --json), @_);
+
+    return eval { JSON::PP->new->decode($output) } // die "$error\n";
+}
+
+# wait_until SECONDS CODE - CODE dies while it is too early.  Its last message is passed on.
+sub wait_until {
+    my ($seconds, $condition) = @_;
+    my $end = time + $seconds;
+
+    until (eval { $condition->(); 1 }) {
+        die $@ if time >= $end;
+        sleep 2;
+    }
 }
 
 # is_on_node STORAGE NODE
@@ -53,13 +86,20 @@ sub ssh_to {
     return PVE::SSHInfo::ssh_info_to_command(PVE::SSHInfo::get_ssh_info($node))->@*;
 }
 
+sub command_for {
+    my ($node, @command) = @_;
+    my @ssh = ssh_to($node);
+
+    return @ssh ? (@ssh, map { PVE::Tools::shellquote($_) } @command) : @command;
+}
+
+sub time_limit { return $LIMIT_S ? ('timeout', $LIMIT_S) : () }
+
 # run_on NODE WHAT COMMAND... - like run.
 sub run_on {
     my ($node, $what, @command) = @_;
-    my @ssh = ssh_to($node);
 
-    @command = (@ssh, map { PVE::Tools::shellquote($_) } @command) if @ssh;
-    return run("node $node: $what", $LIMIT_S ? ('timeout', $LIMIT_S) : (), @command);
+    return run("node $node: $what", time_limit(), command_for($node, @command));
 }
 
 # ask_node NODE QUESTION - the answer of "detour-proxmox report" there.
@@ -73,9 +113,8 @@ sub ask_node {
         // die "node $node: detour-proxmox gave no report\n";
 }
 
-# ask_nodes QUESTION - the answer of each node.  Only a node with the plugin answers.
-sub ask_nodes {
-    my ($question) = @_;
+# All nodes of the cluster, which must be online.
+sub all_nodes {
     my $members = PVE::Cluster::get_members() // {};
     my @nodes = sort(uniq(PVE::INotify::nodename(), keys %$members));
 
@@ -83,7 +122,61 @@ sub ask_nodes {
         die "node $node is offline: start it, or remove it from the cluster\n"
             if @nodes > 1 && !$members->{$node}{online};
     }
-    return { map { $_ => ask_node($_, $question) } @nodes };
+    return @nodes;
+}
+
+# ask_nodes QUESTION - the answer of each node.  Only a node with the plugin answers.
+sub ask_nodes { return { map { $_ => ask_node($_, $_[0]) } all_nodes() } }
+
+# call NODE STEP ARGUMENT... - the result of that function of Detour::Steps there.
+sub call {
+    my ($node, $step, @arguments) = @_;
+    my $output = run("node $node", time_limit(),
+        command_for($node, qw(detour-proxmox step), $step, JSON::PP->new->ascii->encode(\@arguments)));
+
+    return (eval { decode_json(($output =~ /(.*)$/)[0]) }
+        // die "node $node: the step $step gave no result\n")->[0];
+}
+
+# Excludes other commands until this process exits.  A lock in /etc/pve would expire after
+# two minutes.  So each command locks its own node, and then looks at all the others.
+sub lock_cluster {
+    my $here = PVE::INotify::nodename();
+    my $busy = 'another detour-proxmox command is running';
+
+    open our $LOCK, '>>', "/run/detour-proxmox.$here.lock" or die "cannot create a lock in /run: $!\n";
+    flock $LOCK, LOCK_EX | LOCK_NB or die "node $here: $busy\n";
+    for my $node (grep { $_ ne $here } all_nodes()) {
+        run_on($node, 'ssh failed', qw(sh -c), 'flock --shared --nonblock "$0" echo free || [ $? = 1 ]',
+            "/run/detour-proxmox.$node.lock") =~ /^free$/m or die "node $node: $busy\n";
+    }
+}
+
+sub has_file {
+    my ($node, $path) = @_;
+
+    return run_on($node, 'ssh failed', qw(sh -c), '[ ! -e "$0" ] || echo found', $path) =~ /^found$/m;
+}
+
+# copy NODE FROM [TO] - the file appears complete and with its mode, or not at all.
+sub copy {
+    my ($node, $from, $to) = @_;
+    my $mode = (stat $from)[2] // die "$from: $!\n";
+    my $write = 'mkdir -p "${0%/*}" && new=$(mktemp "$0.XXXXXX") && cat >"$new" &&'
+        . ' [ "$(wc -c <"$new")" = "$2" ] && chmod "$1" "$new" && sync "$new" && mv -T "$new" "$0"';
+
+    $to //= $from;
+    run("node $node: $to was not written", time_limit(), qw(sh -c), 'exec "$@" <"$0"', $from,
+        command_for($node, qw(sh -c), $write, $to, sprintf('%o', $mode & 0777), (stat $from)[7]));
+}
+
+# write_on NODE PATH TEXT - like copy, for a file that everyone may read.
+sub write_on {
+    my ($node, $path, $text) = @_;
+    my $file = File::Temp->new;
+
+    print $file $text and close $file and chmod 0644, "$file" or die "cannot write $file: $!\n";
+    copy($node, "$file", $path);
 }
 
 1;

@@ -163,6 +163,31 @@ sub update_storages {
     });
 }
 
+# protect_group GROUP - protects all shared storages on that volume group.
+sub protect_group {
+    my ($group) = @_;
+    my $groups = ask_nodes('groups');
+
+    edit_config(sub {
+        my ($now) = @_;
+
+        return map { enable_one($now, $_, $groups) }
+            grep { $now->{$_}{vgname} eq $group && $now->{$_}{shared} } lvm_storages($now);
+    });
+}
+
+# protected_on STORAGES LUN... - the protected storages that use one of these LUNs.
+sub protected_on {
+    my ($storages, @luns) = @_;
+    my %named = map { $_ => 1 } @luns;
+
+    return grep {
+        my $base = former_base($storages, $_) && $storages->{ $storages->{$_}{base} =~ s/:.*//r };
+
+        $base && grep { $named{$_} } split /,/, $base->{'detour-luns'};
+    } lvm_storages($storages);
+}
+
 # ---- disable -------------------------------------------------------------------
 
 sub is_base {
@@ -201,11 +226,8 @@ sub disable_all {
     return @lines;
 }
 
-sub disable {
-    my @names = uniq @_;
-
-    return edit_config(sub { map { disable_one($_[0], $_) } @names }) if @names;
-
+# Restores all storages and removes the hookscripts.  Returns the number of changes.
+sub disable_everything {
     read_config();
     my $hooks = ask_nodes('hooks');
     my $changes = edit_config(\&disable_all);
@@ -225,7 +247,14 @@ sub disable {
             $changes++;
         }
     }
-    print "nothing to do: no storage or guest refers to detour\n" if !$changes;
+    return $changes;
+}
+
+sub disable {
+    my @names = uniq @_;
+
+    return edit_config(sub { map { disable_one($_[0], $_) } @names }) if @names;
+    disable_everything() or print "nothing to do: no storage or guest refers to detour\n";
 }
 
 1;

@@ -10,6 +10,9 @@ package PVE::INotify {
 
 package PVE::Cluster {
     sub cfs_update { }
+    sub get_clinfo { return { cluster => { name => 'production' } } }
+    sub check_cfs_quorum { die "cluster not ready - no quorum?\n" if -e '/run/no-quorum' }
+    sub cfs_lock_firewall { eval { $_[2]->() } }
     sub get_config { open my $file, '<', "/etc/pve/$_[0]" or return undef; return join '', <$file> }
 
     sub log_msg {
@@ -60,6 +63,7 @@ package PVE::Tools {
         my $pid = open3(my $in, my $out, '>&' . fileno $errors, @$command);
 
         local $_;
+        close $in;
         $option{outfunc}->(s/\n//r) while <$out>;
         waitpid $pid, 0;
         my $status = $? & 127 ? -1 : $? >> 8;

@@ -1,0 +1,243 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# The steps that setup and remove run on one node.  Each can be repeated, and completes
+# even if its caller has gone.
+package Detour::Steps;
+
+use strict;
+use warnings;
+
+use Fcntl ':flock';
+use JSON::PP;
+
+use Detour::Config qw($CONFIG as_file config_of hosts_of names_in);
+use Detour::Network;
+use Detour::Nodes qw(attempt detourctl read_file run wait_until write_on);
+use Detour::Survey;
+
+my $STATE = $Detour::Survey::STATE;
+my $WAIT_S = $ENV{DETOUR_PROXMOX_WAIT_S} // 180;
+
+sub here { return PVE::INotify::nodename() }
+sub systemctl { return run("systemctl @_", 'systemctl', @_) }
+sub remove_files { unlink $_ or $!{ENOENT} or die "cannot remove $_: $!\n" for @_ }
+
+# With such a record, the services would reserve the LUN as soon as they start.
+sub forget_luns {
+    my ($config, @luns) = @_;
+
+    remove_files("$config->{self}{statedir}/$_\@.reserved", "$STATE/$_.drilled") for @luns;
+}
+
+# init ARGUMENT... - detourctl init, and the commands that it prints.  Returns its notes.
+sub init {
+    my $plan = decode_json(run('detourctl failed', qw(detourctl --json init --yes), @_));
+    my $undo = grep { $_ eq '--undo' } @_;
+    my @commands = grep { $_->[0] ne 'update-initramfs' } $plan->{next}->@*;
+    my $due = "$STATE/initramfs.due";
+
+    # init prints the other commands until they have had their effect, but this one only once.
+    write_on(here(), $due, '') if @commands < $plan->{next}->@*;
+    # multipath must queue for as long as volumes use it directly.
+    @commands = ((grep { $_->[0] ne 'multipathd' } @commands), grep { $_->[0] eq 'multipathd' } @commands)
+        if !$undo;
+    run("$_->[0] failed", @$_) for @commands;
+    run('update-initramfs failed', qw(update-initramfs -u -k all)) if -e $due;
+    remove_files($due);
+    return $plan->{notes};
+}
+
+# local_plugin LUN - its status; it dies unless the route is local.
+sub local_plugin {
+    my ($lun) = @_;
+    my ($plugin) = grep { $_->{client} eq 'main' } Detour::Survey::plugins($lun)
+        or die "detour-plugin\@$lun does not run: see its journal\n";
+
+    die "the route of LUN $lun is $plugin->{route}{phase}: see detourctl status\n"
+        if $plugin->{route}{phase} ne 'local';
+    return $plugin;
+}
+
+# ---- setup ---------------------------------------------------------------------
+
+# start TEXT LUNS FINDINGS - writes detour.conf and starts the services.  Guests are not affected.
+sub start {
+    my ($text, $luns, $accepted) = @_;
+    my $old = Detour::Config::owner() ? config_of(here()) : {};
+
+    forget_luns(Detour::Config::parse($text), grep { !$old->{"lun $_"} } @$luns);
+    write_on(here(), $CONFIG, $text) if $text ne (read_file($CONFIG) // '');
+    run('detourctl accept failed', qw(detourctl accept), @$accepted) if @$accepted;
+    systemctl(qw(try-reload-or-restart detour-proxy detour-health));
+    systemctl(qw(enable --now detour-proxy detour-health), map { ("detour-plugin\@$_", "detour-device\@$_") } @$luns);
+}
+
+sub await_peers {
+    for my $lun (@_) {
+        wait_until($WAIT_S, sub {
+            grep { $_->{state} eq 'ready' } local_plugin($lun)->{peers}->@*
+                or die "no peer is ready for LUN $lun: see detourctl peers, and check the firewall\n";
+            -e "/dev/detour/$lun" or die "/dev/detour/$lun is missing: see the journal of detour-device\@$lun\n";
+        });
+    }
+}
+
+sub move {
+    await_peers(@_);
+    return [grep { /fstab/ } init()->@*];
+}
+
+sub is_reserved { return (local_plugin(@_)->{lun_status}{reservation}{state} // '') eq 'reserved' }
+
+# The nodes may still be registering.
+sub reserve {
+    my ($lun) = @_;
+
+    wait_until($WAIT_S, sub { run('detourctl reserve failed', qw(detourctl reserve), $lun) });
+}
+
+# drill LUN MAY-RESET - the drill's result, or "earlier", or "resets" if it needs consent.  A
+# refused drill is repeated, because the last node's failback takes time.  A failed one never is.
+sub drill {
+    my ($lun, $may_reset) = @_;
+    my $drill;
+
+    return { result => 'earlier' } if -e "$STATE/$lun.drilled";
+    wait_until($WAIT_S, sub {
+        systemctl(qw(start detour-check));
+        $drill = eval { detourctl('drill', $lun, $may_reset ? '--yes' : ()) }
+            // { result => 'failed', reason => $@ =~ s/\n//r };
+        return if $drill->{result} ne 'refused';
+        die "the drill of $lun was refused: $drill->{reason}\n" if $drill->{reason} !~ /LUN RESET was not confirmed/;
+        $drill->{result} = 'resets';
+    });
+    die "the drill of $lun failed: $drill->{reason}\n" if $drill->{result} !~ /^(passed|resets)$/;
+    write_on(here(), "$STATE/$lun.drilled", '') if $drill->{result} eq 'passed';
+    return $drill;
+}
+
+# ---- remove --------------------------------------------------------------------
+
+sub stop_reserving {
+    my $config = config_of(here());
+    my @luns = grep { $config->{"lun $_"}{fence} eq 'pr' } @_;
+    my $text = read_file($CONFIG);
+
+    $text = Detour::Config::with_lun_key($text, $_, reserve => 'never') for @luns;
+    Detour::Config::parse($text);
+    write_on(here(), $CONFIG, $text);
+    systemctl(qw(try-reload-or-restart detour-proxy detour-health));
+    for my $lun (@luns) {
+        next if eval { systemctl('try-reload-or-restart', "detour-plugin\@$lun"); 1 };
+        # A plugin that has never opened its LUN refuses a reload.
+        die $@ if Detour::Survey::volumes_on("/dev/detour/$lun");
+        systemctl('try-restart', "detour-plugin\@$lun");
+    }
+}
+
+# The reloaded services may still be registering.  No other failure is repeated, because
+# each attempt would remove all keys again.
+sub unreserve {
+    my ($lun) = @_;
+    my ($status, $error);
+
+    wait_until($WAIT_S, sub {
+        ($status, undef, $error) = attempt(qw(detourctl unreserve), $lun);
+        die "$error\n" if $status && $error =~ /hosts have no key/;
+    });
+    die "detourctl unreserve failed: $error\n" if $status;
+}
+
+sub settle {
+    run("writes to LUN $_[0] are still in flight", qw(detourctl --client main settled), @_, '--wait', $WAIT_S);
+}
+
+# A device that is in use outlives its service, and would hang without its plugin.
+sub stop_device {
+    my ($lun) = @_;
+
+    systemctl(qw(disable --now), "detour-device\@$lun");
+    return if eval { wait_until($WAIT_S / 10, sub { die if -e "/dev/detour/$lun" }); 1 };
+    systemctl(qw(enable --now), "detour-device\@$lun");
+    die "/dev/detour/$lun is still in use: stop the program that has it open\n";
+}
+
+# All nodes register again after the reservation is removed, which can redirect one briefly.
+sub move_back {
+    my @luns = @_ or return;
+
+    for my $lun (grep { Detour::Survey::volumes_on("/dev/detour/$_") } @luns) {
+        wait_until($WAIT_S, sub { local_plugin($lun) });
+        settle($lun);
+    }
+    init('--undo', @luns);
+    for my $lun (@luns) {
+        stop_device($lun);
+        settle($lun) if Detour::Survey::plugins($lun);
+        systemctl(qw(disable --now), "detour-plugin\@$lun");
+    }
+}
+
+# retire LUN... - takes them out of detour.conf.  The record keeps the old file for release.
+sub retire {
+    my @luns = @_;
+    my $text = read_file($CONFIG) // return;
+    my $config = config_of(here());
+
+    write_on(here(), $Detour::Survey::REMOVAL, encode_json({ luns => \@luns, text => $text, config => $config }))
+        if !defined read_file($Detour::Survey::REMOVAL);
+    $text = Detour::Config::without_lun($text, $_) for grep { delete $config->{"lun $_"} } @luns;
+    if (names_in($config, 'lun')) {
+        Detour::Config::parse($text);
+        write_on(here(), $CONFIG, $text);
+        systemctl(qw(try-restart detour-proxy detour-health));
+    } else {
+        systemctl(qw(disable --now detour-proxy detour-health detour-evacuate));
+        systemctl(qw(stop detour-check));
+        remove_files("$config->{self}{rundir}/check.json", $Detour::Survey::ACCEPTED, $CONFIG);
+    }
+}
+
+# The caller has seen the LUN's writes complete and its services stop on every node.  So
+# those nodes are named, like powered-off ones, and need no detour-health.
+sub release {
+    my ($lun) = @_;
+    my $record = decode_json(read_file($Detour::Survey::REMOVAL));
+    my $file = as_file($record->{text});
+
+    run('detourctl release failed', qw(detourctl release --config), "$file", $lun,
+        grep { $_ ne here() } hosts_of($record->{config}, $lun));
+}
+
+# The other files in detour's state directory stay: they number this node's keys.
+sub end_removal {
+    my $record = decode_json(read_file($Detour::Survey::REMOVAL) // return);
+
+    forget_luns($record->{config}, $record->{luns}->@*);
+    remove_files($Detour::Survey::REMOVAL);
+}
+
+# The CA's certificate goes last, because it tells whose files these are.
+sub remove_certificates { remove_files(map { "/etc/detour/$_.pem" } qw(cert key ca-crl ca-cert)) }
+
+# ---- the command "step" --------------------------------------------------------
+
+my %STEPS = (
+    (map { $_ => Detour::Survey->can($_) } qw(survey rehearse inspect check_spare check_removable)),
+    (map { $_ => __PACKAGE__->can($_) } qw(start await_peers move is_reserved reserve drill
+        stop_reserving unreserve move_back retire release end_removal remove_certificates)),
+    networks => \&Detour::Network::candidates,
+    check => sub { systemctl(qw(start detour-check)); detourctl('check') },
+);
+
+# serve STEP JSON - the other end of Detour::Nodes::call.  It waits for the step that an
+# interrupted command has left running.
+sub serve {
+    my ($name, $arguments) = @_;
+    my $step = $STEPS{$name} // die "this node has another version of detour-proxmox\n";
+
+    open my $lock, '>>', '/run/detour-proxmox.step' or die "cannot create a lock in /run: $!\n";
+    wait_until($WAIT_S, sub { flock $lock, LOCK_EX | LOCK_NB or die "an earlier step is still running\n" });
+    print JSON::PP->new->ascii->encode([scalar $step->(decode_json($arguments)->@*)]), "\n";
+}
+
+1;

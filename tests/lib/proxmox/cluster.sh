@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# A made-up cluster for detour-proxmox setup.  Reading this file enters its namespaces.
+# shellcheck shell=bash disable=SC2034 # the variables are for the reader
+#
+# Each node is a root of sysroot.sh in /run/cluster.  detour-pki and detourctl's init and
+# config are real.  The other programs are tests/lib/proxmox/machine.
+
+# shellcheck source=tests/lib/sysroot.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../sysroot.sh"
+# shellcheck source=tests/lib/proxmox/node.sh
+. "$TOP/tests/lib/proxmox/node.sh"
+pve_enter "$@"
+pve_install
+pve_stand_ins
+
+export BUILD CLUSTER=/run/cluster DETOUR_PROXMOX_WAIT_S=0
+SETUP=(setup san --spare /dev/mapper/scratch)
+ip route add local 10.0.0.0/16 dev lo
+mkdir -p /var/lib/detour{,-proxmox} /run/detour /etc/corosync
+echo 'ring0_addr: 10.0.0.1' >/etc/corosync/corosync.conf
+install -t /usr/sbin "$TOP/deploy/detour-pki"
+for program in on-node detourctl detour-{proxy,health} nbdkit ip systemctl multipathd \
+    pvs lvs vgchange update-initramfs; do
+    ln -sf "$TOP/tests/lib/proxmox/machine" "/usr/sbin/$program"
+done
+
+# node_new NAME - with the group vg on vmstore, cold on mpathc, and the empty LUN scratch.
+node_new() {
+    ROOT=$CLUSTER/$1
+    sysroot_new
+    mapped dm-4 scratch mpath-3600b sdc
+    mapped dm-5 mpathc mpath-3600c sdd
+    put /sys/class/iscsi_connection/connection1:0/persistent_address 10.0.9.254
+    mv "$ROOT"/etc/{lvm,detour}
+    mkdir -p "$ROOT"/{var/lib/detour{,-proxmox},{run,dev}/detour,moved,units}
+    cp -a /dev/{null,zero,urandom,fd,stdin} "$ROOT/dev"
+    echo "$1 1" >>/run/members
+}
+
+# cluster_new NODE...
+cluster_new() {
+    local node
+    rm -rf $CLUSTER /run/members
+    mkdir -p $CLUSTER/{reserved,keys,pve/{priv,firewall,qemu-server}}
+    for node; do node_new "$node"; done
+    printf '%b\n' 'lvm: cold\n\tshared 1\n\tvgname cold\n' 'dir: local\n\tpath /var/lib/vz\n' \
+        'lvm: san\n\tshared 1\n\tvgname vg\n' >$CLUSTER/pve/storage.cfg
+    printf '%s\n' '[OPTIONS]' 'enable: 1' '[RULES]' 'IN DROP' >$CLUSTER/pve/firewall/cluster.fw
+}
+
+# at NODE ARGUMENT... - detour-proxmox there.
+at() { on-node "$1" exec detour-proxmox "$(printf '%q ' "${@:2}")"; }
+
+# cluster_state - all but the result of prove.  Of keys and certificates, only the names.
+cluster_state() {
+    find $CLUSTER -name sys -prune -o \( -name '*.pem' -o -name '*.gz' -o -type l \) -print -o \
+        -type f ! -name arrays -exec md5sum {} + | sort
+}
+
+# cluster_save NAME, cluster_restore NAME
+cluster_save() { rm -rf "/run/saved-$1" && cp -a $CLUSTER "/run/saved-$1"; }
+cluster_restore() { rm -rf $CLUSTER && cp -a "/run/saved-$1" $CLUSTER; }
