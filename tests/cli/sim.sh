@@ -27,6 +27,8 @@ check "since_ms= leaves out earlier waiting" \
     holds 'wait > 3.9 && wait < 4.5 && control < 4.5' since_ms=6000 story=stall+10
 check "Linux's retry is a possible stale write on both sides" \
     holds 'stale && control_stale && allowed == "ONE_PATH"' "${HASTY[@]}" hosts=6 think_ms=20 story=cut/0+8
+check "also on Fibre Channel, where only a write in flight is at risk" \
+    holds 'control_stale' initiator=fc hosts=2 paths=2 alua=optimized story=unplug/0+8
 check "but not if the array has ended the first copy" \
     holds '!stale && !control_stale' "${HASTY[@]}" story=drop/0+8
 

@@ -211,6 +211,7 @@ play_fault(void *arg)
              steps < wanted && wait_on(&steps, until);)
             ;
     } else {
+        control_hurry(f);
         array_gather();
     }
     trace("FAULT %s", fault_text(f));

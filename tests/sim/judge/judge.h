@@ -116,9 +116,9 @@ void waits_start(void);
 void waits_note(const struct host *h, unsigned lun, uint64_t began);
 extern uint64_t waits_since_ms; /* earlier waiting does not count */
 
-/* control_sent - a command is on its way to the control LUN.
+/* control_hurry - like the VMs, it sends a write just before this fault.
  * control_overwrites - the blocks of the host's earlier writes there are reused. */
-void control_sent(struct task *t);
+void control_hurry(const struct fault *f);
 void control_overwrites(const struct host *h);
 
 #endif

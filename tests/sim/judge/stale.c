@@ -147,7 +147,7 @@ allowance_of(const struct task *t, const struct host *newer)
         return ALLOW_UNRESERVED;
     if (site.transport == NVME)
         return is_on_lost_controller(t, newer) ? ALLOW_NVME_OWN : NOT_ALLOWED;
-    if (t->outlived && drained && !t->aborted)
+    if (t->outlived && drained)
         return ALLOW_NO_LOGIN;
     if (!was_repeated(t))
         return NOT_ALLOWED;

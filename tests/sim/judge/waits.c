@@ -15,9 +15,6 @@ static struct control_host {
     uint64_t began[CONTROL_DEPTH]; /* 0: free */
 } controls[HOSTS_MAX];
 
-/* For each path, the control's oldest write that may not have ended. */
-static struct task *oldest[HOSTS_MAX][PATHS_MAX];
-
 void
 waits_note(const struct host *h, unsigned lun, uint64_t began)
 {
@@ -29,27 +26,14 @@ waits_note(const struct host *h, unsigned lun, uint64_t began)
 }
 
 void
-control_sent(struct task *t)
-{
-    struct task **kept = &oldest[t->path->host->index][t->path->index];
-
-    if (t->command.op != OP_WRITE || (*kept && !(*kept)->ended))
-        return;
-    if (*kept)
-        task_put(*kept);
-    t->refs++;
-    *kept = t;
-}
-
-void
 control_overwrites(const struct host *h)
 {
-    for (unsigned i = 0; i < site.paths; i++) {
-        const struct task *t = oldest[h->index][i];
+    const struct task *t;
 
+    TAILQ_FOREACH(t, &control_tasks, entry)
         result->stale[CONTROL] |=
-            t && t->admitted && !t->ended && !task_is_connected(t);
-    }
+            t->path->host == h && t->command.op == OP_WRITE && t->admitted &&
+            !t->ended && now < t->ends && !task_is_connected(t);
 }
 
 static void *
@@ -80,10 +64,19 @@ run_control(struct host *h)
             waits_note(h, CONTROL, c->began[i]);
         else
             free_slot = &c->began[i];
-    /* Without a fault of its SAN, plain multipath does not wait. */
-    if (free_slot && story_count(PATH_FAULTS | ARRAY_FAULTS, h->bit, 0)) {
+    if (free_slot) {
         *free_slot = now;
         spawn(h->kernel, write_control, free_slot);
+    }
+}
+
+void
+control_hurry(const struct fault *f)
+{
+    EACH_HOST(h) {
+        if (h->on && (f->hosts & h->bit) &&
+            (BIT(f->kind) & (PATH_FAULTS | ARRAY_FAULTS | POWER_FAULTS)))
+            run_control(h);
     }
 }
 
@@ -93,7 +86,8 @@ watch(void *unused)
 {
     for (;; sleep_for(TICK)) {
         EACH_HOST(h) {
-            if (h->on)
+            /* Without a fault of its SAN, plain multipath does not wait. */
+            if (h->on && story_count(PATH_FAULTS | ARRAY_FAULTS, h->bit, 0))
                 run_control(h);
         }
         EACH_VM(v) {

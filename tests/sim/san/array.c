@@ -12,6 +12,7 @@
 #define OUTLIVE     (5 * SECOND)
 
 struct tasks tasks = TAILQ_HEAD_INITIALIZER(tasks);
+struct tasks control_tasks = TAILQ_HEAD_INITIALIZER(control_tasks);
 
 static unsigned owner;               /* the controller */
 static const struct task *reserving; /* the one PERSISTENT RESERVE OUT */
@@ -47,8 +48,7 @@ hangs(const struct task *t)
 
     return faults[STALL] ||
            (t->command.op == OP_WRITE &&
-            (faults[CUT] || faults[HANG] ||
-             (!task_is_connected(t) && t->command.lun == DETOUR)));
+            (faults[CUT] || faults[HANG] || !task_is_connected(t)));
 }
 
 /* ---- aborts ---- */
@@ -80,6 +80,9 @@ array_end_session(const struct path *p)
     TAILQ_FOREACH(t, &tasks, entry)
         if (t->path == p)
             abort_by(t, now);
+    TAILQ_FOREACH(t, &control_tasks, entry)
+        if (t->path == p)
+            abort_by(t, now);
 }
 
 void
@@ -92,6 +95,9 @@ array_resume_session(const struct path *p)
             t->outlived = true;
             abort_by(t, now + dice(OUTLIVE));
         }
+    TAILQ_FOREACH(t, &control_tasks, entry)
+        if (t->path == p)
+            abort_by(t, now + dice(OUTLIVE));
 }
 
 bool
@@ -367,7 +373,7 @@ array_submit(struct path *p, const struct command *c)
         if (!c->by_kernel)
             judge_command(c);
     } else {
-        control_sent(t);
+        TAILQ_INSERT_TAIL(&control_tasks, t, entry);
     }
     spawn(&world, run_task, t);
     return t;
@@ -381,5 +387,7 @@ task_put(struct task *t)
     counters_add(t);
     if (t->command.lun == DETOUR)
         TAILQ_REMOVE(&tasks, t, entry);
+    else
+        TAILQ_REMOVE(&control_tasks, t, entry);
     free(t);
 }

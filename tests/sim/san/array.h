@@ -32,6 +32,7 @@ struct task {
 
 /* Those of detour's LUN that the array or the initiator still has. */
 extern TAILQ_HEAD(tasks, task) tasks;
+extern struct tasks control_tasks; /* the same for the control LUN */
 
 /* array_submit - send a copy of c.  task_put must follow. */
 struct task *array_submit(struct path *p, const struct command *c);
