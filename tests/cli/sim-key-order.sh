@@ -45,6 +45,8 @@ check "a bystander's restart during a slow abort costs no reset" \
 check "nor does a failover after the array has lost its keys" \
     holds 'resets == 0 && excess < 5' "${site[@]}" aborts=silent aptpl=forgets \
     'story=restart+15 unplug:1@35+10'
+check "nor do paths that log in one after the other" \
+    holds 'resets == 0' "${site[@]}" hosts=8 polling_s=1 aptpl=forgets story=restart+20
 check "after a shared outage, a host resumes without its local disk" \
     holds 'excess < 5' "${site[@]}" 'story=bad-disk:1+90 drop@2+8'
 check "and 16 hosts do not queue for new keys" \

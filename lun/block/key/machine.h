@@ -195,6 +195,7 @@ struct key_machine {
         struct writer_doubt doubt;
         bool clearing;        /* that takes commands or a peer's fence */
         uint64_t patience_ms; /* until then, a peer's fence is waited for */
+        uint64_t login_ms;    /* and a path, before a LUN RESET; 0: not yet */
         unsigned mismatches;  /* of a peer's reading and ours */
         bool may_reset;
 

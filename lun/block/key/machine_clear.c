@@ -11,7 +11,7 @@
  * - A LUN RESET has completed that began after the key was gone.
  *
  * For the last two, the working paths first take a temporary key.  Time ends only the
- * wait for a peer. */
+ * waits for a peer and for a login. */
 #include <errno.h>
 #include <sys/param.h>
 
@@ -21,6 +21,9 @@
 /* Between questions to a peer.  It gets so many to read the same keys as we. */
 #define ASK_AGAIN_MS   100
 #define MISMATCHES_MAX 12
+
+/* An array that has restarted lets its paths log in at about the same time. */
+#define LOGIN_MS 2000
 
 /* ---- evidence ------------------------------------------------------------ */
 
@@ -78,6 +81,13 @@ doubted_paths_are_logged_in(const struct key_machine *m,
            key_paths_are_logged_in(m, s, m->run.doubt.newest);
 }
 
+static void
+pause_briefly(struct key_machine *m, const struct key_step *s)
+{
+    m->action = (struct key_action){.what = KEY_DO_WAIT,
+                                    .deadline_ms = s->r->now_ms + ASK_AGAIN_MS};
+}
+
 /* ---- ASSESSING ----------------------------------------------------------- */
 
 /* The key that the paths most likely have; or 0. */
@@ -129,8 +139,11 @@ hear_peers(struct key_machine *m, const struct key_step *s)
         key_replace_by(m, KEY_ORDINARY, 0);
     } else if (s->error != -ENOENT && m->run.mismatches < MISMATCHES_MAX &&
                s->r->now_ms < m->run.patience_ms) {
-        m->action = (struct key_action){
-            .what = KEY_DO_WAIT, .deadline_ms = s->r->now_ms + ASK_AGAIN_MS};
+        pause_briefly(m, s);
+    } else if (!m->run.login_ms && m->listing.total == 0 &&
+               !all_disks_are_logged_in(m)) {
+        m->run.login_ms = s->r->now_ms + LOGIN_MS;
+        pause_briefly(m, s);
     } else {
         m->run.may_reset = true;
         key_replace_by(m, KEY_TEMPORARY, predecessor(m));
@@ -142,6 +155,9 @@ key_assessing(struct key_machine *m, const struct key_step *s)
 {
     if (s->done == KEY_DO_ASK_PEERS) {
         hear_peers(m, s);
+    } else if (s->done == KEY_DO_WAIT && s->r->now_ms < m->run.login_ms &&
+               !doubted_paths_are_logged_in(m, s)) {
+        pause_briefly(m, s);
     } else if (s->done != KEY_DO_ASSESS) {
         m->run.may_reset = false;
         key_act(m, s, KEY_DO_ASSESS, 0);
@@ -175,7 +191,8 @@ begin_abort(struct key_machine *m, const struct key_step *s)
         (over ? KEY_ALL_OVER : 0) | (run->may_reset ? KEY_MAY_RESET : 0);
 }
 
-/* -EIDRM: something else has taken the old key, so the peers are asked. */
+/* -EIDRM: something else has taken the old key, so the peers are asked.
+ * -EAGAIN: readings have piled up behind our reset, whose result must not be lost. */
 void
 key_aborting(struct key_machine *m, const struct key_step *s)
 {
@@ -184,12 +201,13 @@ key_aborting(struct key_machine *m, const struct key_step *s)
     if (!s->done) {
         m->run.patience_ms = s->r->now_ms + 2 * (uint64_t)ABORTS_WAIT_MS;
         begin_abort(m, s);
-    } else if (!s->error || (s->error == -ETIMEDOUT && !s->r->keeps_sessions &&
-                             doubted_paths_are_logged_in(m, s))) {
-        key_replace_by(m, KEY_ORDINARY, m->run.made);
-    } else if (s->error == -ETIMEDOUT && patient) {
+    } else if (s->done == KEY_DO_WAIT || (s->error == -ETIMEDOUT && patient)) {
         key_act(m, s, KEY_DO_FENCE, m->run.made);
         m->action.options = KEY_RESUME;
+    } else if (!s->error) {
+        key_replace_by(m, KEY_ORDINARY, m->run.made);
+    } else if (s->error == -EAGAIN && patient) {
+        pause_briefly(m, s);
     } else if (s->error == -EIDRM && !m->run.may_reset &&
                m->run.mismatches++ < MISMATCHES_MAX) {
         key_enter(m, KEY_ASSESSING);
