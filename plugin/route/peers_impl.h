@@ -35,6 +35,9 @@ struct peer {
      * does, or says so itself; for people; guarded by lock */
     char refusal[200];
     uint64_t refused_ms;
+    /* router only: how often sessions have lately regained connections, and when */
+    unsigned regains;
+    uint64_t regained_ms;
     uint64_t evidence_ms[EVIDENCE_KINDS]; /* on our clock; guarded by lock */
 };
 
@@ -79,9 +82,11 @@ struct session {
     struct link *links[LINKS_MAX]; /* the first nlinks; those are fixed */
     atomic_size_t nlinks;          /* at least 1, and grows */
     struct session_limits limits;  /* fixed while open */
-    /* router only: asked for GO and not answered when it was opened */
-    struct link *joining[LINKS_MAX];
-    size_t njoining;
+    /* router only, by their places in peer->links, which decide the address */
+    struct link
+        *joining[LINKS_MAX]; /* asked for GO, and not answered; or NULL */
+    uint32_t places;         /* bits: those, and the ones in links */
+    uint64_t ready_ms; /* since when another place has been ready; 0: none is */
     atomic_uint turn;
     struct lanes lanes;
 };

@@ -14,6 +14,11 @@
  * constraints". */
 #define MAX_IO_UNTOLD (32u << 20)
 
+/* The loss of any connection pauses the whole session.  So a network must work for
+ * this long before it is used again, and twice as long after each recent return. */
+#define REGAIN_MS      10000
+#define REGAIN_MOST_MS 640000
+
 static void
 name_export(const struct peers *p, const struct peers_request *rq,
             struct export_name *name)
@@ -87,19 +92,16 @@ fits(const struct session *s, const struct link_status *st)
            its.can_zero >= s->limits.can_zero;
 }
 
-void
-session_grow(struct session *s)
+static void
+take_in_joined(struct session *s)
 {
-    size_t left = 0;
-
-    for (size_t i = 0; i < s->njoining; i++) {
+    for (size_t i = 0; i < LINKS_MAX; i++) {
         struct link *k = s->joining[i];
         struct link_status st;
 
-        if (link_go_result(k) == -EINPROGRESS) {
-            s->joining[left++] = k;
+        if (!k || link_go_result(k) == -EINPROGRESS)
             continue;
-        }
+        s->joining[i] = NULL;
         link_get_status(k, &st);
         if (fits(s, &st)) {
             s->links[s->nlinks] = k;
@@ -112,9 +114,9 @@ session_grow(struct session *s)
                          ? st.refusal
                          : "the peer serves a different export on it");
             peers_see_off(s->peers, k);
+            s->places &= ~(UINT32_C(1) << i);
         }
     }
-    s->njoining = left;
 }
 
 /* Set s->at to the next connection that is there and ready, and have nobody
@@ -131,7 +133,7 @@ find_ready(struct session *s)
         struct export_info info;
         struct link_status st;
 
-        if (!k || (peer->asked >> s->at & 1))
+        if (!k || ((peer->asked | s->places) >> s->at & 1))
             continue;
         link_get_status(k, &st);
         found = !peers_link_problem(peer, &st, &s->want, &info, clock_ms());
@@ -155,8 +157,10 @@ end_asking(struct session *s, bool take)
 
     SCOPED_LOCK(&s->peers->lock);
     peer->asked &= ~(UINT32_C(1) << s->at);
-    if (take)
+    if (take) {
         peer->links[s->at] = NULL;
+        s->places |= UINT32_C(1) << s->at;
+    }
     return k;
 }
 
@@ -202,12 +206,29 @@ peers_ask(struct peers *p, const struct peers_request *rq)
     return s;
 }
 
+static bool
+is_complete(const struct session *s)
+{
+    return s->aside || (unsigned)__builtin_popcount(s->places) >=
+                           s->peers->lun->connections;
+}
+
+static void
+ask_to_join(struct session *s)
+{
+    for (; !is_complete(s) && find_ready(s); s->at++) {
+        if (go(s) == 0)
+            s->joining[s->at] = end_asking(s, true);
+        else
+            end_asking(s, false);
+    }
+}
+
 /* The first connection has said yes; as many as there shall be are asked now.
  */
 static void
 begin(struct session *s)
 {
-    size_t most = s->aside ? 1 : s->peers->lun->connections;
     struct link_status st;
 
     s->links[0] = end_asking(s, true);
@@ -216,13 +237,33 @@ begin(struct session *s)
     s->nlinks = 1;
     s->name.nfence = 0;
     LOCKED(&s->peers->lock, s->peer->serves++);
-    while (s->nlinks + s->njoining < most && find_ready(s)) {
-        if (go(s) == 0)
-            s->joining[s->njoining++] = end_asking(s, true);
-        else
-            end_asking(s, false);
-        s->at++;
+    ask_to_join(s);
+}
+
+void
+session_grow(struct session *s)
+{
+    struct peer *peer = s->peer;
+    uint64_t now_ms = clock_ms();
+
+    take_in_joined(s);
+    s->at = 0;
+    if (is_complete(s) || !find_ready(s)) {
+        s->ready_ms = 0;
+        return;
     }
+    end_asking(s, false);
+    s->ready_ms = s->ready_ms ?: now_ms;
+    if (s->ready_ms > peer->regained_ms + REGAIN_MOST_MS)
+        peer->regains = 0;
+    if (now_ms < s->ready_ms + clock_patience_ms(REGAIN_MS, peer->regains,
+                                                 REGAIN_MOST_MS))
+        return;
+    peer->regains++;
+    peer->regained_ms = now_ms;
+    s->ready_ms = 0;
+    s->deadline_ms = now_ms + s->peers->lun->timers.open_timeout;
+    ask_to_join(s);
 }
 
 static void
@@ -422,7 +463,7 @@ session_close(struct session *s)
     LOCKED(&s->peers->lock, s->peer->serves -= s->nlinks > 0);
     for (size_t i = 0; i < s->nlinks; i++)
         peers_see_off(s->peers, s->links[i]);
-    for (size_t i = 0; i < s->njoining; i++)
+    for (size_t i = 0; i < LINKS_MAX; i++)
         peers_see_off(s->peers, s->joining[i]);
     free(s);
 }

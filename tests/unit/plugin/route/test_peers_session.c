@@ -125,6 +125,44 @@ test_peers_who_cannot_join_does_no_harm(void **state)
     session_close(s);
 }
 
+/* returns: after how many seconds a session uses a network that it began without */
+static unsigned
+time_to_regain(const char *address)
+{
+    struct session *s;
+    unsigned seconds = 0;
+
+    peers_tend(peers, &want, 0);
+    t.refuses_at = address;
+    t.refusal = "not now";
+    assert_int_equal(open_first(&s), 0);
+    peers_tend(peers, &want, 0);
+    for (int i = 0; i < 30; i++, t.later_ms += 1000) {
+        t.refuses_at = i % 5 == 4 ? address : NULL; /* it flaps */
+        session_grow(s);
+    }
+    t.refuses_at = NULL;
+    for (; used_by(s) == 1 && seconds < 100; seconds++, t.later_ms += 1000)
+        session_grow(s);
+    assert_ptr_not_equal(t.used[0]->address, t.used[1]->address);
+    session_close(s);
+    return seconds;
+}
+
+static void
+test_peers_session_regains_a_network_once_it_is_stable(void **state)
+{
+    static char *two[] = {(char *)"127.0.0.1", (char *)"127.0.0.2"};
+
+    (void)state;
+    hosts[2].addresses = two;
+    hosts[2].naddresses = 2;
+    assert_in_range(time_to_regain(two[0]), 10, 12);
+    assert_in_range(time_to_regain(two[1]), 20, 22);
+    t.later_ms += 3600000;
+    assert_in_range(time_to_regain(two[1]), 10, 12);
+}
+
 static void
 test_peers_a_smaller_size_does_not_join(void **state)
 {
@@ -398,6 +436,7 @@ main(void)
         TEST(test_peers_session_serves_before_all_have_joined),
         TEST(test_peers_session_closes_with_those_that_join),
         TEST(test_peers_who_cannot_join_does_no_harm),
+        TEST(test_peers_session_regains_a_network_once_it_is_stable),
         TEST(test_peers_a_smaller_size_does_not_join),
         TEST(test_peers_a_refusal_is_not_asked_for_twice),
         TEST(test_peers_who_has_refused_is_not_told_as_ready),
