@@ -138,6 +138,7 @@ sysfs_load(const char *disk)
         TIME_IN_QUEUE = 10,
         FIELDS
     };
+    uint64_t depth = sysfs_read_number(disk, "device/queue_depth");
     uint64_t commands = sysfs_read_number(disk, "device/device_busy");
     uint64_t fields[FIELDS];
     char text[512], *rest = text;
@@ -145,8 +146,15 @@ sysfs_load(const char *disk)
     sysfs_read(disk, "stat", text, sizeof text);
     for (int i = 0; i < FIELDS; i++)
         fields[i] = strtoull(rest, &rest, 10);
-    return (struct sysfs_load){commands, fields[IN_FLIGHT],
-                               fields[TIME_IN_QUEUE]};
+    sysfs_read(disk, "device/iodone_cnt", text, sizeof text);
+    return (struct sysfs_load){
+        .commands = commands,
+        .requests = fields[IN_FLIGHT],
+        .spent_ms = fields[TIME_IN_QUEUE],
+        .answers = strtoull(text, NULL, 16),
+        .full = depth > 0 && commands >= depth,
+        .refused = commands > 0 &&
+                   sysfs_read_number(disk, "device/device_blocked") > 0};
 }
 
 static void

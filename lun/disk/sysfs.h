@@ -59,11 +59,15 @@ struct sysfs_load {
     uint64_t commands; /* in flight, passthrough commands included */
     uint64_t requests; /* in flight or queued, without those */
     uint64_t spent_ms; /* the sum of the times of all completed requests */
+    uint64_t answers;  /* counts all that the array has given */
+    /* Linux sends nothing more until a command completes: */
+    bool full;    /* the queue has no room */
+    bool refused; /* the array has sent one back, as with a unit attention */
 };
 
 /* sysfs_load - the counters of a SCSI disk, for all processes; 0 if unknown.
  *
- * source:  Documentation/block/stat.rst; scsi_device_busy()
+ * source:  Documentation/block/stat.rst; scsi_dev_queue_ready()
  */
 struct sysfs_load sysfs_load(const char *disk);
 

@@ -155,7 +155,7 @@ struct session_limits {
 const struct session_limits *session_limits(const struct session *s);
 
 /* session_grow - take in the connections that have answered GO by now, and ask
- * missing ones that have been ready for a while.  Call it at least each second.
+ * missing ones that have been ready for a while.
  * threads: the router's */
 void session_grow(struct session *s);
 

@@ -13,6 +13,9 @@ check "a fence starts no chain of resets" \
     story='stall:1+3 calm@70+1'
 check "a fenced peer without a network resumes within seconds" \
     holds 'resets == 0 && h[2] < 8' "${site[@]}" story='unplug:1+15 isolate:2@3+10'
+check "also under a load whose unit attentions jam its disks" \
+    holds 'reconnects >= 1 && resets == 0 && h[2] < 8' "${site[@]}" think_ms=5 io_us=60000 plugins=2 \
+    selector=round-robin story='unplug:1+15 isolate:2@3+10'
 check "so do the hosts that a VM's start has fenced" \
     holds 'resets == 0 && h[2] < 8 && h[3] < 8' "${site[@]}" hosts=4 \
     story='isolate:2,3+25 start-vm:1@5'

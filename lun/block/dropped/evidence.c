@@ -33,6 +33,8 @@ dropped_suspect(struct dropped_disk *d, enum dropped_cause cause,
     if (d->port && cause >= d->cause)
         *d = (struct dropped_disk){.port = d->port,
                                    .login_ms = d->login_ms,
+                                   .jam_ms = d->jam_ms,
+                                   .answers = d->answers,
                                    .cause = cause,
                                    .cause_ms = now_ms,
                                    .passthrough_ms = now_ms,
@@ -45,6 +47,7 @@ dropped_answered(struct dropped_disk *d, bool answers_aborts, uint64_t now_ms)
     if (!d->asked_ms)
         return;
     d->answered_ms = now_ms;
+    d->answers_aborts = answers_aborts;
     if (answers_aborts)
         d->cause = MIN(d->cause, DROPPED_UNLIKELY);
 }
@@ -99,9 +102,49 @@ note_what_has_ended(struct dropped_disk *d, const struct sysfs_load *load,
         d->passthrough_ms = now_ms;
     if (now_ms >= d->passthrough_ms + MISSED_SAMPLES * DROPPED_SAMPLE_MS)
         d->passthrough_ms = 0;
-    if (load->commands == 0 || (!d->has_request && !d->passthrough_ms) ||
+    if (load->commands == 0 ||
+        (!d->has_request && !d->passthrough_ms && !load->refused) ||
         now_ms >= d->cause_ms + DROPPED_LIMIT_MS)
         d->cause = DROPPED_NO_CAUSE;
+}
+
+static void
+follow_jam(struct dropped_disk *d, const struct sysfs_load *load,
+           uint64_t now_ms)
+{
+    bool jammed = (load->full || load->refused) && load->answers == d->answers;
+
+    d->answers = load->answers;
+    if (!jammed) {
+        d->jam_ms = 0;
+    } else if (!d->jam_ms) {
+        d->jam_ms = now_ms;
+        if (!d->answered_ms && load->refused)
+            d->asked_ms = 0; /* that question is in the jam */
+    }
+}
+
+static unsigned
+jam_patience_ms(const struct dropped_disk *d, const struct dropped_sample *s)
+{
+    if (d->cause == DROPPED_ABORT)
+        return s->load.refused ? DROPPED_REQUEST_MS : DROPPED_FULL_MS;
+    if (s->load.refused && s->blind && !d->answers_aborts)
+        return 2 * DROPPED_REQUEST_MS;
+    return d->cause == DROPPED_UNLIKELY ? DROPPED_UNLIKELY_MS
+                                        : DROPPED_LAST_RESORT_MS;
+}
+
+static enum dropped_action
+step_jammed(struct dropped_disk *d, const struct dropped_sample *s,
+            uint64_t now_ms)
+{
+    if (d->answered_ms &&
+        has_waited(d, d->jam_ms, jam_patience_ms(d, s), now_ms))
+        return DROPPED_CLOSE_STUCK;
+    return d->answered_ms && d->cause != DROPPED_UNKNOWN
+               ? DROPPED_WAIT
+               : ask_if_due(d, s, now_ms);
 }
 
 enum dropped_action
@@ -112,11 +155,14 @@ dropped_step(struct dropped_disk *d, const struct dropped_sample *s,
         d->cause == DROPPED_UNLIKELY ? DROPPED_UNLIKELY_MS : DROPPED_REQUEST_MS;
 
     dropped_follow(d, s->port, now_ms);
+    follow_jam(d, &s->load, now_ms);
     if (d->answered_ms)
         measure_progress(d, s, now_ms);
     note_what_has_ended(d, &s->load, now_ms);
     if (!d->cause)
         return DROPPED_WAIT;
+    if (d->jam_ms)
+        return step_jammed(d, s, now_ms);
     if (d->answered_ms && !has_waited(d, d->answered_ms, least_ms, now_ms))
         return DROPPED_WAIT;
     if (!d->answered_ms || d->cause == DROPPED_UNKNOWN)

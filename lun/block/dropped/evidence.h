@@ -11,6 +11,11 @@
  *    - a request of this process that is older than the abort, or
  *    - a request of any process, on a disk that completes too little to explain it, or
  *    - a passthrough command, such as multipathd's test or a REGISTER.
+ *
+ * Dropped commands can also jam a disk, so that Linux sends it nothing more: see
+ * sysfs_load.  Another disk is then asked, and a lasting jam stands for 3 and 4.  If
+ * every disk is jammed, only a new login can reveal a fence.  A refusal then has to
+ * stand for 1, and one connection is closed.
  */
 #ifndef DETOUR_LUN_DROPPED_EVIDENCE_H
 #define DETOUR_LUN_DROPPED_EVIDENCE_H
@@ -32,6 +37,11 @@
 #define DROPPED_UNLIKELY_MS    20000
 #define DROPPED_LIMIT_MS       90000
 
+/* A silent cable fills a queue too, until open-iscsi's pings fail.  So does an array
+ * that pauses; without a known abort, Linux's timeout is only just forestalled. */
+#define DROPPED_FULL_MS        12000
+#define DROPPED_LAST_RESORT_MS 40000
+
 /* Why a disk is watched, in rising order. */
 enum dropped_cause {
     DROPPED_NO_CAUSE,
@@ -52,7 +62,8 @@ enum dropped_action {
 struct dropped_sample {
     unsigned port; /* connection_port */
     struct sysfs_load load;
-    bool given_up;     /* by multipath */
+    bool given_up; /* by multipath */
+    bool blind; /* no disk can be asked, and none has lately logged in again */
     bool old_requests; /* of this process, on any disk */
 };
 
@@ -60,10 +71,13 @@ struct dropped_sample {
 struct dropped_disk {
     unsigned port;
     uint64_t login_ms; /* when that port was first seen */
+    uint64_t jam_ms;   /* since when it is jammed; 0: it is not */
+    uint64_t answers;  /* load.answers at the last sample */
 
     enum dropped_cause cause; /* the rest is valid only with a cause */
     uint64_t cause_ms;
     uint64_t asked_ms, answered_ms; /* 0: not yet */
+    bool answers_aborts;
     uint64_t passthrough_ms;      /* when it last had one; 0: all have ended */
     bool has_request;             /* at each sample */
     bool stuck;                   /* during the last whole window */
@@ -84,7 +98,8 @@ enum dropped_cause dropped_cause_of_reset(const struct dropped_disk *d,
 void dropped_suspect(struct dropped_disk *d, enum dropped_cause cause,
                      uint64_t now_ms);
 
-/* dropped_answered - the array has answered the last DROPPED_ASK.
+/* dropped_answered - the array has answered the last DROPPED_ASK, or no disk
+ * could be asked.
  * answers_aborts: detourctl prove has seen it do that. */
 void dropped_answered(struct dropped_disk *d, bool answers_aborts,
                       uint64_t now_ms);

@@ -17,6 +17,7 @@
 #include "lun/keys/key.h"
 
 #define SURVEY_MS 3000 /* between looks for new connections and hung requests */
+#define JAM_MS    250 /* between looks for a jam, while requests are in flight */
 /* After a login, the resent commands get this long to complete. */
 #define SETTLE_MS (5 * DROPPED_SAMPLE_MS)
 #define STUCK_MAX (4 * LUN_PATH_MAX)
@@ -33,7 +34,10 @@ struct reconnect {
     char statedir[PATH_MAX];
     struct job_group *jobs;
     uint64_t survey_ms; /* of the next one */
-    uint64_t key;       /* whose absence shows a fence; 0: none */
+    uint64_t cut_ms;    /* of the survey's last cohort_cut */
+    uint64_t blind_ms,
+        retry_ms; /* no blind closing, and none at all, before then */
+    uint64_t key; /* whose absence shows a fence; 0: none */
     size_t n;
     struct watched disks[LUN_PATH_MAX];
 
@@ -41,6 +45,7 @@ struct reconnect {
     struct hostlock turn;
     char closed[SYSFS_NAME_MAX]; /* "": it has no turn */
     unsigned closed_port;
+    bool was_given_up;
     uint64_t closed_ms;
     struct job_call *closing;
 };
@@ -60,13 +65,13 @@ struct args {
 };
 
 /* READ KEYS shows a fence, collects a reset's unit attention, and works on a
- * standby port. */
+ * standby port.  Without a disk, only the result of detourctl prove is read. */
 static int
 ask(void *arg)
 {
     struct args *a = arg;
     SCOPED_DISK disk = disk_at(a->device, 0);
-    int err = disk_open(&disk, a->disk, O_RDONLY);
+    int err = a->disk[0] ? disk_open(&disk, a->disk, O_RDONLY) : -EOPNOTSUPP;
 
     if (!err)
         err = disk_read_keys(&disk, &a->keys, false);
@@ -173,6 +178,20 @@ is_given_up(struct block *b, const char *disk)
     return p && p->given_up;
 }
 
+/* returns: a disk that can send the question about w; one without a name if none can */
+static const struct watched *
+disk_to_ask(struct reconnect *r, const struct watched *w)
+{
+    static const struct watched none;
+
+    if (!w->state.jam_ms)
+        return w;
+    for (w = r->disks; w < r->disks + r->n; w++)
+        if (w->state.port && !w->state.jam_ms && !is_given_up(r->b, w->name))
+            return w;
+    return &none;
+}
+
 static bool
 is_watching(const struct reconnect *r)
 {
@@ -227,7 +246,7 @@ find_by_address(struct reconnect *r, const char *address)
 }
 
 /* A disk reports the reset with its next command, which multipath may never send
- * while one hangs there.  So the other disks are asked. */
+ * while one hangs there.  So the other disks are asked, unless their queues are full. */
 void
 reconnect_note_reset(struct reconnect *r, const char *address)
 {
@@ -244,7 +263,19 @@ reconnect_note_reset(struct reconnect *r, const char *address)
                                    clock_ms());
     if (cause == DROPPED_ABORT)
         cohort_cut(&r->b->reconnect.requests);
-    dropped_suspect(&w->state, cause, clock_ms());
+    for (struct watched *each = r->disks; each < r->disks + r->n; each++)
+        if (each == w ||
+            (cause == DROPPED_ABORT && sysfs_load(each->name).full))
+            dropped_suspect(&each->state, cause, clock_ms());
+}
+
+static bool
+has_refusal(const struct reconnect *r)
+{
+    for (size_t i = 0; i < r->n; i++)
+        if (r->disks[i].state.port && sysfs_load(r->disks[i].name).refused)
+            return true;
+    return false;
 }
 
 /* A process whose probes all hang reads no keys, and would not notice its fence. */
@@ -252,13 +283,19 @@ static void
 survey(struct reconnect *r)
 {
     struct cohort *requests = &r->b->reconnect.requests;
+    uint64_t now_ms = clock_ms();
 
-    if (cohort_has_older(requests))
-        suspect_all(r, DROPPED_UNKNOWN);
-    else
+    if (now_ms >= r->survey_ms || r->n == 0) {
         follow_disks(r);
+        r->survey_ms = now_ms + SURVEY_MS;
+    }
+    if (cohort_has_older(requests)) {
+        if (now_ms < r->cut_ms + SURVEY_MS && !has_refusal(r))
+            return;
+        suspect_all(r, DROPPED_UNKNOWN);
+    }
     cohort_cut(requests);
-    r->survey_ms = r->n ? clock_ms() + SURVEY_MS : 0;
+    r->cut_ms = now_ms;
 }
 
 static void
@@ -325,6 +362,7 @@ begin_turn(struct reconnect *r, const struct watched *w)
     }
     strcpy(r->closed, w->name);
     r->closed_port = w->state.port;
+    r->was_given_up = is_given_up(r->b, w->name);
     r->closed_ms = clock_ms();
 }
 
@@ -351,11 +389,13 @@ tend_turn(struct reconnect *r)
     int err = collect(r, &r->closing, &(struct args){.port = 0});
     bool failed = err && err != -EINPROGRESS;
     bool back = !r->closing && w && w->state.port &&
-                w->state.port != r->closed_port && !is_given_up(r->b, w->name);
+                w->state.port != r->closed_port &&
+                (r->was_given_up || !is_given_up(r->b, w->name));
 
     log_closing(r, err);
-    if (failed && w)
-        w->state.cause = DROPPED_NO_CAUSE;
+    if (failed)
+        r->retry_ms =
+            clock_ms() + (err == -ESTALE ? SETTLE_MS : DROPPED_LIMIT_MS);
     if (!failed && !back && clock_ms() < r->closed_ms + DROPPED_LIMIT_MS)
         return;
     abandon(&r->closing);
@@ -372,12 +412,18 @@ step(struct reconnect *r, struct watched *w)
         .port = connection_port(w->name),
         .load = sysfs_load(w->name),
         .given_up = is_given_up(r->b, w->name),
+        .blind = !disk_to_ask(r, w)->name[0] && clock_ms() >= r->blind_ms,
         .old_requests = cohort_has_older(&r->b->reconnect.requests)};
-    enum dropped_action action = dropped_step(&w->state, &s, clock_ms());
+    enum dropped_action action;
 
+    if (s.port != w->state.port)
+        r->blind_ms = clock_ms() + DROPPED_UNLIKELY_MS;
+    if (s.load.refused && w->state.jam_ms && !w->state.cause)
+        dropped_suspect(&w->state, DROPPED_UNKNOWN, clock_ms());
+    action = dropped_step(&w->state, &s, clock_ms());
     if (action == DROPPED_ASK) {
         abandon(&w->question);
-        w->question = start(r, w, ask);
+        w->question = start(r, disk_to_ask(r, w), ask);
     }
     return action;
 }
@@ -398,9 +444,9 @@ step_all(struct reconnect *r)
     }
     if (r->closed[0])
         tend_turn(r);
-    else if (first)
+    else if (first && clock_ms() >= r->retry_ms)
         begin_turn(r, first);
-    r->survey_ms = clock_ms() + SURVEY_MS;
+    r->cut_ms = clock_ms();
 }
 
 static void
@@ -410,7 +456,8 @@ publish(struct reconnect *r)
     bool active = r->b->reconnect.active && is_any_recovering(r);
 
     for (size_t i = 0; i < r->n; i++)
-        active |= dropped_is_likely(&r->disks[i].state, now_ms);
+        active |= now_ms + SETTLE_MS >= r->retry_ms &&
+                  dropped_is_likely(&r->disks[i].state, now_ms);
     if (atomic_exchange(&r->b->reconnect.active, active) != active)
         block_changed(r->b);
 }
@@ -423,12 +470,12 @@ reconnect_tend(struct reconnect *r)
     take_news(r);
     if (is_watching(r) || r->b->reconnect.active)
         step_all(r);
-    else if (clock_ms() >= r->survey_ms)
+    else
         survey(r);
     publish(r);
-    return is_watching(r) || r->b->reconnect.active
-               ? clock_ms() + DROPPED_SAMPLE_MS
-               : CLOCK_NEVER;
+    if (is_watching(r) || r->b->reconnect.active)
+        return clock_ms() + DROPPED_SAMPLE_MS;
+    return r->n > 0 && r->b->inflight > 0 ? clock_ms() + JAM_MS : CLOCK_NEVER;
 }
 
 /* ---- life -------------------------------------------------------- */

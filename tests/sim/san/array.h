@@ -82,6 +82,10 @@ bool array_abort(const struct task *by, const bool *nexuses);
 void counters_add(const struct task *t);
 const char *counters_read(const struct path *p, const char *name);
 
+/* counters_hold_back - has a request got a unit attention, while the disk has other
+ * commands of which none has completed since?  p is woken when one does. */
+bool counters_hold_back(const struct path *p, unsigned lun);
+
 /* ---- keys.c ---- */
 
 #define FOREIGN_NEXUS (1 + HOSTS_MAX * PATHS_MAX)

@@ -9,36 +9,71 @@
 unsigned connection_port(const char *disk);
 int connection_close(const char *disk, unsigned port);
 
-static uint64_t spent[HOSTS_MAX][PATHS_MAX];
+static struct counters {
+    uint64_t spent;
+    unsigned answers;
+    bool refused;
+    char texts[3][64]; /* one for each attribute, while its file is open */
+} counters[HOSTS_MAX][PATHS_MAX];
 
-void
-counters_add(const struct task *t)
+static struct counters *
+counters_of(const struct path *p)
 {
-    if (t->command.lun == DETOUR && t->command.id && task_is_connected(t))
-        spent[t->path->host->index][t->path->index] += now - t->sent;
+    return &counters[p->host->index][p->index];
 }
 
 /* sdev_show_device_busy() counts all commands; part_stat_show() leaves out those of
  * ioctls.  A task management function is neither. */
-const char *
-counters_read(const struct path *p, const char *name)
+static unsigned
+in_flight(const struct path *p, bool only_requests)
 {
-    static char texts[HOSTS_MAX][PATHS_MAX][2][64];
-    bool is_stat = strcmp(name, "stat") == 0;
-    char *text = texts[p->host->index][p->index][is_stat];
     unsigned n = 0;
     struct task *t;
 
-    if (!is_stat && strcmp(name, "device/device_busy") != 0)
-        return NULL;
     TAILQ_FOREACH(t, &tasks, entry)
         n += t->path == p && task_is_connected(t) &&
-             (is_stat ? t->command.id != 0 : t->command.op != OP_RESET);
-    if (is_stat)
-        sprintf(text, "0 0 0 0 0 0 0 0 %u 0 %u", n,
-                (unsigned)(spent[p->host->index][p->index] / MS));
-    else
-        sprintf(text, "%u", n);
+             (only_requests ? t->command.id != 0 : t->command.op != OP_RESET);
+    return n;
+}
+
+void
+counters_add(const struct task *t)
+{
+    struct counters *c = counters_of(t->path);
+
+    if (t->command.lun != DETOUR || !task_is_connected(t))
+        return;
+    c->answers++;
+    c->spent += t->command.id ? now - t->sent : 0;
+    if (c->refused)
+        wake(t->path);
+    c->refused = t->command.id && is_attention(t->outcome);
+}
+
+bool
+counters_hold_back(const struct path *p, unsigned lun)
+{
+    struct counters *c = counters_of(p);
+
+    c->refused = c->refused && in_flight(p, false) > 0;
+    return lun == DETOUR && c->refused;
+}
+
+const char *
+counters_read(const struct path *p, const char *name)
+{
+    struct counters *c = counters_of(p);
+    char *text = NULL;
+
+    if (strcmp(name, "device/device_blocked") == 0)
+        return c->refused ? "3" : "0";
+    if (strcmp(name, "stat") == 0)
+        sprintf(text = c->texts[0], "0 0 0 0 0 0 0 0 %u 0 %u",
+                in_flight(p, true), (unsigned)(c->spent / MS));
+    if (strcmp(name, "device/device_busy") == 0)
+        sprintf(text = c->texts[1], "%u", in_flight(p, false));
+    if (strcmp(name, "device/iodone_cnt") == 0)
+        sprintf(text = c->texts[2], "%#x", c->answers);
     return text;
 }
 

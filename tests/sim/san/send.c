@@ -72,7 +72,8 @@ send_once(struct path *p, struct command *c, bool has_timed_out)
     struct task *t;
 
     while (site.transport == SCSI && !path_is_offline(p, c->lun) &&
-           (p->state == PATH_BLOCKED || adapter_is_stopped(a)))
+           (p->state == PATH_BLOCKED || adapter_is_stopped(a) ||
+            counters_hold_back(p, c->lun)))
         wait_any((const void *[]){p, a}, 2, NEVER);
     if (p->state != PATH_RUNNING || path_is_offline(p, c->lun))
         return OFFLINE;

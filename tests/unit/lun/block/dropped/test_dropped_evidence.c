@@ -26,7 +26,8 @@ static int
 setup(void **state)
 {
     (void)state;
-    scene = (struct scene){.sample = {.port = 40000, .load = {1, 1, 0}}};
+    scene = (struct scene){
+        .sample = {.port = 40000, .load = {.commands = 1, .requests = 1}}};
     dropped_follow(&scene.disk, scene.sample.port, 1);
     return 0;
 }
@@ -42,7 +43,7 @@ play(enum dropped_cause cause)
         struct dropped_sample s = scene.sample;
         enum dropped_action action;
 
-        s.load.spent_ms = scene.completes ? ms : 0;
+        s.load.spent_ms = s.load.answers = scene.completes ? ms : 0;
         s.load.commands *= ms != scene.idle_ms;
         s.port += ms == scene.login_ms;
         action = dropped_step(&scene.disk, &s, START_MS + ms);
@@ -144,6 +145,41 @@ test_array_that_answers_aborts_gets_most_of_linuxs_timeout(void **state)
 }
 
 static void
+test_jam_is_ended_as_soon_as_its_evidence_allows(void **state)
+{
+    static const struct {
+        enum dropped_cause cause;
+        bool refused, blind, answers_aborts;
+        unsigned ms;
+    } rows[] = {
+        {DROPPED_ABORT, .refused = true, .ms = 750},
+        {DROPPED_ABORT, .blind = true, .ms = 12000},
+        {DROPPED_UNKNOWN, .refused = true, .blind = true, .ms = 1500},
+        {DROPPED_UNKNOWN, .refused = true, .ms = 40000},
+        {DROPPED_UNKNOWN, .blind = true, .ms = 40000},
+        {DROPPED_UNKNOWN, .refused = true, .blind = true,
+         .answers_aborts = true, .ms = 40000},
+    };
+
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        setup(state);
+        scene.sample.load.refused = rows[i].refused;
+        scene.sample.load.full = !rows[i].refused;
+        scene.sample.blind = rows[i].blind;
+        scene.answers_aborts = rows[i].answers_aborts;
+        assert_in_range(play(rows[i].cause), rows[i].ms, rows[i].ms + 200);
+    }
+}
+
+static void
+test_full_queue_that_moves_is_no_jam(void **state)
+{
+    (void)state;
+    scene.sample.load.full = scene.completes = true;
+    assert_int_equal(play(DROPPED_ABORT), NEVER);
+}
+
+static void
 test_greeting_after_a_login_is_no_reset(void **state)
 {
     const struct dropped_disk *d = &scene.disk;
@@ -187,6 +223,8 @@ main(void)
         TEST(test_dropped_question_is_repeated),
         TEST(test_slow_array_gets_more_time),
         TEST(test_array_that_answers_aborts_gets_most_of_linuxs_timeout),
+        TEST(test_jam_is_ended_as_soon_as_its_evidence_allows),
+        TEST(test_full_queue_that_moves_is_no_jam),
         TEST(test_greeting_after_a_login_is_no_reset),
         TEST(test_request_stays_old_through_cuts_and_their_wrap),
     };
