@@ -105,12 +105,15 @@ listing_of(const struct block *b, const struct lun_keys *keys, uint64_t key)
     return key_listing_of(keys, b->opt->cluster_number, b->host_number, key);
 }
 
+/* A reservation that vanishes during the registration was lost, and not released. */
 static int
 list_keys(struct block *b, struct key_actions *x, uint64_t key,
           uint64_t deadline_ms, struct key_listing *listing)
 {
     int err = block_pr_look(b, &x->keys, deadline_ms);
 
+    if (!err && x->keys.usable)
+        lun_reservation_seen(b->lun);
     if (!err)
         *listing = listing_of(b, &x->keys, key);
     return err;

@@ -1840,6 +1840,21 @@ test_receipt_lasts_until_its_host_has_a_key_again(void **state)
     lun_destroy(l, soon());
 }
 
+static void
+test_reservation_counts_as_seen_before_the_host_has_a_key(void **state)
+{
+    struct lun *l;
+
+    (void)state;
+    reboot_after(with_failed_write("gone"));
+    fake.keys[1] = 0;
+    fake.full = 1;
+    l = map();
+    assert_int_not_equal(lun_register(l, soon()), 0);
+    assert_int_equal(status_of(l).reservation, LUN_RESERVATION_MADE);
+    lun_destroy(l, soon());
+}
+
 int
 main(void)
 {
@@ -1935,6 +1950,7 @@ main(void)
         test(test_old_key_of_a_dead_path_is_removed_without_an_abort),
         test(test_host_promises_nothing_while_an_earlier_release_runs),
         test(test_receipt_lasts_until_its_host_has_a_key_again),
+        test(test_reservation_counts_as_seen_before_the_host_has_a_key),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
