@@ -309,6 +309,7 @@ handle(struct router *r, const struct route_event *ev,
     if (r->news_ms)
         peers_refresh(r->peers, r->news_ms);
     router_begin_move(r, act);
+    note_wait(r, view);
     publish(r, view);
     if (route_holds(before) && !route_holds(r->route.phase)) {
         r->key_asked_ms = 0;

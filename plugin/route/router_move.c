@@ -570,6 +570,24 @@ may_still_drain(struct router *r)
            !is_lost(r) && !(r->session && session_is_silent(r->session));
 }
 
+/* Nothing in flight is abandoned for a peer that cannot be recorded.  The gate
+ * stays open meanwhile, because Linux may recover before a hung disk does. */
+static bool
+record_failover(struct router *r, struct news *n)
+{
+    uint64_t late_ms = clock_ms() + r->opt.lun->timers.io_timeout;
+    int e = router_save_move(r, r->route.peer);
+    bool serves = !gate_is_held(&r->gate) && !is_lost(r);
+
+    if (e == 0 && (!serves || clock_ms() < late_ms || r->route.called_off))
+        return true;
+    failed(n, ROUTE_EV_REFUSED, "cannot save state: %s",
+           strerror(e ? -e : ETIMEDOUT));
+    n->ev.called_off = serves;
+    n->ev.stopped = !serves;
+    return false;
+}
+
 static bool
 leave(struct router *r, struct news *n)
 {
@@ -587,15 +605,9 @@ leave(struct router *r, struct news *n)
                           "requests in flight did not complete in time");
         }
     }
-    /* Nothing in flight is abandoned for a peer that cannot be recorded. */
     if (!home && !r->route.left && !r->session && !r->move.asked &&
-        router_save_move(r, r->route.peer) < 0) {
-        failed(n, ROUTE_EV_REFUSED, "cannot save state: %s",
-               strerror(-r->save_error));
-        n->ev.called_off = !is_lost(r) && gate_resume(&r->gate);
-        n->ev.stopped = !n->ev.called_off;
+        !record_failover(r, n))
         return true;
-    }
     leave_now(r, r->route.leave_clean);
     lun_get_status(r->lun, &st);
     obstacle = suspects_obstacle(&r->suspects,
@@ -712,7 +724,8 @@ router_begin_move(struct router *r, enum route_do act)
         .step = prepared ? MOVE_PREPARE : MOVE_LEAVE,
         .prepared = prepared,
     };
-    if ((route_holds(r->route.phase) && !prepared) ||
+    if ((route_holds(r->route.phase) && !prepared &&
+         (act != ROUTE_DO_OPEN || r->session)) ||
         r->route.deferred != ROUTE_EV_TICK)
         gate_hold(&r->gate);
     /* Nowhere to go: the route that was lost is left as soon as that can cost

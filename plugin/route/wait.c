@@ -38,7 +38,7 @@ const struct wait_row wait_table[WAIT_REASONS] = {
         {"old-writes", WAIT_SAFETY, "abandoned writes that could not be fenced",
          "they complete, or their host is fenced or confirmed dead"},
     [WAIT_STATE] = {"state-directory", WAIT_SAFETY, "the state directory",
-                    "it is writable or the local paths work"},
+                    "its disk completes a write"},
     [WAIT_ROUTE] = {"route", WAIT_PLAIN, "a route that works",
                     "the paths respond or a better peer accepts"},
 };
@@ -256,6 +256,7 @@ route_wait_for(const struct route *r, const struct scene *s, int to)
         [WAIT_SAME_PEER] = is_spared(r, s, to),
         [WAIT_OLD_WRITES] =
             suspects_obstacle(v->suspects, to, v->local_orphans) != NULL,
+        [WAIT_STATE] = late && v->unsaved && r->called_off && v->local_usable,
     };
 
     for (enum wait_reason why = WAIT_NONE; why < WAIT_REASONS; why++)
@@ -269,6 +270,8 @@ wait_of_move(const struct route *r, const struct scene *s)
 {
     const struct route_view *v = s->view;
 
+    if (!r->left && !r->leave_clean)
+        return WAIT_STATE; /* the move is being recorded */
     if (!r->left)
         return v->held ? WAIT_DRAIN : WAIT_NONE;
     if (r->phase == ROUTE_OPENING)

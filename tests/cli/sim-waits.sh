@@ -24,6 +24,8 @@ check "a failover whose fence cannot begin is called off" \
     holds 'excess < 5' "${site[@]}" think_ms=50 story='cut:1/1+30 busy:2,3+28'
 check "so is one that cannot be recorded" \
     holds "$unnoticed" "${site[@]}" story='bad-disk:1+25 cut:1/0@1+20'
+check "a hung local disk does not hold up the working path" \
+    holds "$unnoticed" "${site[@]}" story='slow-disk:1+40 cut:1/0@1+20'
 check "hosts keep their routes while their paths log in again" \
     holds "$unnoticed" "${site[@]}" think_ms=100 pr_in_ms=600 story='drop+0.1 drop@3+0.1 drop@6+0.1'
 check "a long outage does not use up the budget" \
