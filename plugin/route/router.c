@@ -153,14 +153,6 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     peers_view(r->peers, &want, peers);
     slow = r->opt.lun->redirect_when_slow;
     gate_get_stats(&r->gate, &g);
-    /* The end of a request does not wake the monitor, so a peer can report the end
-     * of a shared fault first. */
-    if (r->route.phase == ROUTE_LOCAL &&
-        (m->one_path || verdict_wait_ms(&m->verdict, clock_ms()) >
-                            r->opt.lun->timers.io_timeout) &&
-        verdict_usable(&m->verdict) &&
-        g.oldest_inside_ms < r->opt.lun->timers.io_timeout / 2)
-        m->verdict.trouble_ms = 0;
     *view = (struct route_view){
         .local_usable =
             verdict_usable(&m->verdict) && m->lun.known && !m->lun.wrong_id,

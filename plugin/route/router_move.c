@@ -34,9 +34,7 @@
 
 /* the first try to register or fence; a stop waits for it */
 #define REGISTER_MS 1000
-/* The host's other processes notice within a second that it replaces its key,
- * and then drain. */
-#define REPLACE_MS 4000
+#define PREDECESSOR_MS 4000 /* more for fences_predecessor */
 /* A fence cannot go on where the last try ended, so its time keeps doubling. */
 #define FENCE_MOST_MS 32000
 #define CLOSING_MS    1000 /* for what is under way, once we are told to end */
@@ -400,8 +398,7 @@ send_errand(struct router *r, bool fences)
         r->route.served_by == ROUTE_SELF)
         r->key_asked_ms = clock_ms();
     x->at = NULL;
-    x->least_ms =
-        only_replaces_key(r) || fences_predecessor(r) ? REPLACE_MS : 0;
+    x->least_ms = fences_predecessor(r) ? PREDECESSOR_MS : 0;
     x->due_ms = clock_ms() + x->least_ms + REGISTER_MS +
                 clock_patience_ms(REGISTER_MS, x->late_registers,
                                   r->opt.lun->timers.open_timeout);

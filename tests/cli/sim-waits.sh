@@ -18,6 +18,9 @@ check "Fibre Channel's longer timeout is waited for too" \
     holds 'failovers == 0 && excess < 1' "${site[@]}" aborts=silent initiator=fc story=stall:1/0+25
 check "a peer is not fenced for one silent path" \
     holds 'fences == 0' "${site[@]}" aborts=silent story='redirect:1+25 cut:2/0@2+20'
+check "nor at failback for a command that a reset has dropped" \
+    holds 'resets <= 2' think_ms=500 bulk=no hosts=4 initiator=fc aborts=silent preempt=partial \
+    story='unplug:1+2 cut:2@7+3'
 check "the loss of the last path ends the wait" \
     holds 'failovers == 1 && h[1] < 6' "${site[@]}" proven=no story='cut:1/0+15 cut:1/1@4+11'
 check "a failover whose fence cannot begin is called off" \

@@ -14,7 +14,7 @@ lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$(dirname "$0")/../array/san.sh"
 LAB_HOSTS=(a b) LAB_LUN_CONFIG='path_fence = yes'
-PAUSE_S=20 # longer than a drain and a registration together
+PAUSE_S=12 # longer than a drain and a registration together, and within the budget
 
 logged() { grep -c -- "$1" "$LAB_DIR/log/plugin-a-vm"; }
 has_logged() { (($(logged "$1") >= $2)); }
