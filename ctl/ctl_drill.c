@@ -4,6 +4,7 @@
  * A fence hits every process of the host.  So the LUN's plugins leave the local
  * paths one by one, and only the last one asks for the fence.  Each order
  * expires, so the host fails back even if this command is killed. */
+#include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
 #include <sys/param.h>
@@ -13,6 +14,7 @@
 #include "common/scoped.h"
 #include "ctl/commands.h"
 #include "ctl/ctl_cluster.h"
+#include "ctl/drill_peers.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
@@ -33,6 +35,9 @@ struct drill {
     json_t *steps;
     char error[1200]; /* the first one; or "" */
     double wait_ms;   /* the longest of all rounds */
+    double writes;    /* of VMs, in all rounds */
+    json_t *unwritten; /* the peers that have carried none */
+    int lock;          /* of drill_peers_take_turn */
 
     /* of the present round */
     const char *peer;
@@ -70,6 +75,16 @@ growth(const struct drill *d, const char *key, const char *counter)
         sum += field_number(now(p, key), counter, 0) -
                field_number(before(d, p, key), counter, 0);
     return sum;
+}
+
+static double
+redirected_writes(const json_t *latency)
+{
+    JSON_EACH(one, latency)
+        if (field_is(one, "route", "redirected") &&
+            field_is(one, "operation", "write"))
+            return field_number(one, "count", 0);
+    return 0;
 }
 
 /* A part of the LUN's lun_status, in the status of a plugin or the proxy. */
@@ -205,6 +220,9 @@ peer_serves(const struct drill *d)
     EACH_PLUGIN(p, d) {
         const json_t *route = now(p, "route");
 
+        if (field_has(now(p, "drill"), "error"))
+            return text_format("I/O through %s failed: %s", d->peer,
+                               field_text(now(p, "drill"), "error"));
         if (!field_is(route, "phase", "redirected") ||
             !field_is(route, "reason", "drill"))
             return text_format("the route through %s did not last: %s", d->peer,
@@ -325,14 +343,33 @@ fail_over(struct drill *d, const json_t *plugins)
 static void
 stay(struct drill *d)
 {
-    double answered = growth(d, "queue", "answered");
+    double answered = growth(d, "queue", "answered"), writes = 0;
 
     if (!rest(d, STAY_S * 1000) || !await(d, peer_serves, 0))
         return;
+    EACH_PLUGIN(p, d)
+        writes += redirected_writes(now(p, "latency")) -
+                  redirected_writes(before(d, p, "latency"));
+    d->writes += writes;
+    if (writes == 0)
+        text_add(d->unwritten, "%s", d->peer);
     step(d, "io", "carried %.0f requests",
          growth(d, "queue", "answered") - answered);
     /* A failback that has to wait for the key may fail, and raise the hold-down. */
     await(d, has_new_keys, in_s(FAILBACK_S));
+}
+
+/* Quiet VMs would not show this fault, and busy ones need not meet it. */
+static bool
+peer_may_write(struct drill *d)
+{
+    TEXT *why = text_format(
+        "the array refuses the writes of %s: check that host's mapping",
+        d->peer);
+
+    return d->lun->readonly ||
+           drill_peers_test_write(d->c->config, d->lun, d->peer) != -EROFS ||
+           fail(d, why);
 }
 
 static bool
@@ -353,6 +390,9 @@ run_round(struct drill *d)
     if (!await(d, is_local, in_s(FAILBACK_S)) || d->error[0] ||
         !await(d, has_recovered, in_s(FAILBACK_S)))
         return false;
+    EACH_PLUGIN(p, d)
+        if (field_has(now(p, "drill"), "error"))
+            return fail(d, field_text(now(p, "drill"), "error"));
     EACH_PLUGIN(p, d)
         wait_ms = MAX(wait_ms,
                       field_number(now(p, "incident"), "longest_wait_ms", 0));
@@ -392,6 +432,7 @@ plan(struct drill *d, json_t *peers)
 {
     const json_t *plugin = NULL, *reservation;
     const char *named = d->c->host;
+    TEXT *rival = NULL;
 
     if (!await(d, may_begin, 0))
         return false;
@@ -411,6 +452,8 @@ plan(struct drill *d, json_t *peers)
     reservation = of_lun(d, plugin, "reservation");
     if (field_is(reservation, "state", "pending"))
         return fail(d, "the LUN is not reserved yet");
+    if ((rival = drill_peers_take_turn(d->c->config, d->lun, &d->lock)))
+        return fail(d, rival);
     d->fences = field_is(reservation, "state", "reserved");
     if (!d->fences || !fence_resets(d, plugin))
         return true;
@@ -421,6 +464,19 @@ plan(struct drill *d, json_t *peers)
            fail(d, "the LUN RESET was not confirmed");
 }
 
+static void
+print_pass(const struct drill *d)
+{
+    TEXT *peers = text_join(d->unwritten, SIZE_MAX);
+
+    printf("%s: drill passed; the VMs' longest wait was %.2f s", d->lun->name,
+           d->wait_ms / 1000);
+    if (*peers)
+        printf("; not tested: writing data through %s, because no VM wrote",
+               peers);
+    putchar('\n');
+}
+
 int
 ctl_drill(struct ctl *c)
 {
@@ -428,8 +484,12 @@ ctl_drill(struct ctl *c)
                                           [CTL_NOT_AS_WANTED] = "failed",
                                           [CTL_CANNOT] = "refused"};
     json_auto_t *steps = json_array(), *peers = json_array();
-    json_auto_t *statuses = json_object();
-    struct drill d = {.c = c, .steps = steps, .before = statuses};
+    json_auto_t *statuses = json_object(), *unwritten = json_array();
+    struct drill d = {.c = c,
+                      .steps = steps,
+                      .before = statuses,
+                      .unwritten = unwritten,
+                      .lock = -1};
     int result = CTL_CANNOT;
 
     c->config = config_load_text(c->config_file, stderr);
@@ -441,24 +501,25 @@ ctl_drill(struct ctl *c)
         return ctl_fail(c, "%s has no LUN %s", c->config_file, c->lun);
     if (plan(&d, peers)) {
         for (size_t i = 0; (d.peer = text_at(peers, i)); i++)
-            if (!rest(&d, 0) || !await(&d, may_begin, in_s(NEWS_S)) ||
-                !run_round(&d))
+            if (!rest(&d, 0) || !peer_may_write(&d) ||
+                !await(&d, may_begin, in_s(NEWS_S)) || !run_round(&d))
                 break;
         result = d.error[0] ? CTL_NOT_AS_WANTED : CTL_AS_WANTED;
     }
+    scoped_fd_end(&d.lock);
     if (c->json)
         ctl_dump(
             stdout,
-            json_pack("{ss ss ss? sb so? sO}", "lun", c->lun, "result",
+            json_pack("{ss ss ss? sb so? sO sI sO}", "lun", c->lun, "result",
                       results[result], "reason", d.error[0] ? d.error : NULL,
                       "fence", d.fences, "longest_wait_ms",
                       d.error[0] ? NULL : json_integer((json_int_t)d.wait_ms),
-                      "steps", steps),
+                      "steps", steps, "writes", (json_int_t)d.writes,
+                      "peers_without_writes", unwritten),
             JSON_INDENT(2));
     else if (d.error[0])
         printf("%s: drill %s: %s\n", c->lun, results[result], d.error);
     else
-        printf("%s: drill passed; the VMs' longest wait was %.2f s\n", c->lun,
-               d.wait_ms / 1000);
+        print_pass(&d);
     return result;
 }

@@ -58,6 +58,7 @@ struct lun_backend {
     int (*check_registration)(void *b, uint64_t deadline_ms);
     void (*check_epoch)(void *b); /* NULL: processes share no key */
     int (*look)(void *b, struct lun_keys *keys, uint64_t deadline_ms);
+    int (*test_write)(void *b, uint64_t deadline_ms);
     int (*clear)(void *b, uint64_t deadline_ms); /* lun.c checks the result */
 
     /* The commands of a fence.  -ERESTART: read the keys again and go on.

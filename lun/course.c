@@ -16,6 +16,9 @@
  * takes no room in a proxy.  A write leaves its route dirty unless it has
  * provably ended.
  *
+ * In a drill, a peer's final answer only ends the drill, because the local paths
+ * may do better.  A failed flush counts even then: it is reported only once.
+ *
  * A proxy leaves the waiting to its client.  It closes the connection in place
  * of leaving the route.
  */
@@ -281,6 +284,10 @@ judge_peer(struct course *c, struct course_step *s, int e, bool sent)
         s->came_back = true;
         if (c->lost || c->breaks++ > 0)
             course_answer(c, e);
+    } else if (c->route.drill && course_flush_lost(e) && !c->lost &&
+               c->op != LUN_TRIM) {
+        leave(c, s, false);
+        report(s, COURSE_PEER_ERROR, e);
     } else if (e == -EIO && !c->lost) {
         repeat_once(c, s);
     } else if (e == -ENOMEM && sent && c->route.waits) {

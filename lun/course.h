@@ -31,6 +31,7 @@ struct course_route {
     bool can_trim, can_zero; /* of a peer */
     bool final_errors;       /* of a peer: as in export_info */
     bool waits;              /* likewise */
+    bool drill;              /* a peer, while the local paths would work */
     bool failing;            /* it fails every probe, and none is better */
     uint64_t serial;         /* of its opening; 0: not known */
 };

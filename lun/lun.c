@@ -772,6 +772,12 @@ lun_look(struct lun *l, bool *reserved, uint64_t deadline_ms)
 }
 
 int
+lun_test_write(struct lun *l, uint64_t deadline_ms)
+{
+    return l->backend->test_write(l->b, deadline_ms);
+}
+
+int
 lun_clear(struct lun *l, uint64_t deadline_ms)
 {
     struct lun_keys keys;

@@ -618,6 +618,14 @@ bool lun_lacks_receipt(struct lun *l, unsigned host);
  */
 unsigned lun_registrations(struct lun *l, unsigned host);
 
+/* lun_test_write - send a SCSI WRITE of no blocks.  An array may accept that and
+ * still refuse data.
+ *
+ * errors:  -EROFS the array refuses this host's writes; any other: unknown
+ * threads: any
+ */
+int lun_test_write(struct lun *l, uint64_t deadline_ms);
+
 /* ---- the last day ------------------------------------------------------ */
 
 /* lun_look - read the keys on the LUN, for lun_get_keys, and whether it is

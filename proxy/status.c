@@ -17,6 +17,7 @@
 #include "common/log.h"
 #include "common/control/shutdown.h"
 #include "lun/paths/report.h"
+#include "proxy/share_drill.h"
 #include "proxy/share_fence.h"
 #include "proxy/share_size.h"
 
@@ -207,6 +208,10 @@ ask_share(struct server *s, const struct config_host *asker,
 
     if (!found || !config_lun_has(share_config(found), asker))
         return json_pack("{s:s}", "unable", "only a member of the LUN may ask");
+    if (name->ask == EXPORT_ASK_DRILL)
+        return share_drill_running(found, s->config->rundir);
+    if (name->ask == EXPORT_ASK_WRITABLE)
+        return share_drill_writable(found);
     if (name->ask == EXPORT_ASK_SIZE || name->ask == EXPORT_ASK_RESCAN)
         return share_size_ask(found, name->ask == EXPORT_ASK_RESCAN);
     return share_fence_ask(found, name, s->heard_ms);

@@ -37,7 +37,12 @@ enum export_ask {
     EXPORT_ASK_FENCE,  /* "fence": the same, and fence those hosts */
     EXPORT_ASK_SIZE,   /* "size": proxy/share_size.h */
     EXPORT_ASK_RESCAN, /* "rescan": the same, and start a rescan */
+    EXPORT_ASK_DRILL,  /* "drill": proxy/share_drill.h */
+    EXPORT_ASK_WRITABLE, /* "writable": likewise */
 };
+
+/* detourctl drill locks this file, given rundir and the LUN, while it runs. */
+#define EXPORT_DRILL_LOCK "%s/%s@.drill"
 
 /* What a heartbeat needs.  It is the last digit of the filler, because an older
  * proxy refuses a parameter that it does not know. */

@@ -670,6 +670,7 @@ const struct lun_backend lun_backend_block = {
     .check_registration = block_check_registration,
     .check_epoch = block_check_epoch,
     .look = block_look,
+    .test_write = block_pr_test_write,
     .clear = block_clear,
     .read_keys = block_read_keys,
     .preempt = block_pr_preempt,

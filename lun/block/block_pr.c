@@ -287,6 +287,19 @@ block_pr_look(void *opaque, struct lun_keys *keys, uint64_t deadline_ms)
 }
 
 static int
+write_nothing(const struct disk *disk, struct args *a)
+{
+    (void)a;
+    return disk_command(disk, DISK_EMPTY_WRITE, 0, 0);
+}
+
+int
+block_pr_test_write(void *b, uint64_t deadline_ms)
+{
+    return send_once(b, &(struct args){.send = write_nothing}, deadline_ms);
+}
+
+static int
 inquire(const struct disk *disk, struct args *a)
 {
     uint8_t data[SG_INQUIRY_LEN];

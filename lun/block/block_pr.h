@@ -25,6 +25,9 @@
 /* block_pr_look - the keys and the reservation. */
 int block_pr_look(void *b, struct lun_keys *keys, uint64_t deadline_ms);
 
+/* block_pr_test_write - as lun_test_write. */
+int block_pr_test_write(void *b, uint64_t deadline_ms);
+
 /* block_pr_one_lun - errors: -EOPNOTSUPP the device spans several LUNs. */
 int block_pr_one_lun(struct block *b);
 

@@ -121,6 +121,8 @@ disk_run(const struct disk *to, const struct helper_request *r, void *data)
         return identity_of_disk(fd, data);
     case DISK_PROBE:
         return probe(fd);
+    case DISK_EMPTY_WRITE:
+        return sg_empty_write(fd);
     case DISK_IS_SCSI:
         return sg_is_scsi(fd);
     case DISK_READ_KEYS:

@@ -111,6 +111,16 @@ sg_write(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf, unsigned len)
     return v.error == -EINVAL || v.error == -EUSERS ? v.error : -EOPNOTSUPP;
 }
 
+int
+sg_empty_write(int fd)
+{
+    static const uint8_t write_10[10] = {0x2a};
+    struct sense_verdict v = {0};
+    int n = run(fd, SG_DXFER_NONE, write_10, sizeof write_10, NULL, 0, &v);
+
+    return n < 0 && v.error == -EROFS ? -EROFS : n;
+}
+
 bool
 sg_take_lost_write(void)
 {

@@ -30,6 +30,11 @@ int sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
 int sg_write(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
              unsigned len);
 
+/* sg_empty_write - a WRITE of no blocks, which changes nothing.
+ *
+ * errors:  -EROFS the array refuses this host's writes; others as sg_read */
+int sg_empty_write(int fd);
+
 /* sg_take_lost_write - has a command of this thread met a deferred error since
  * the last call?  It says that an acknowledged write was lost, and the array
  * reports it once. */

@@ -419,6 +419,7 @@ const struct lun_backend lun_backend_iscsi = {
     .note_fence = iscsi_pr_note_fence,
     .check_registration = iscsi_keeper_check,
     .look = iscsi_look,
+    .test_write = iscsi_test_write,
     .clear = iscsi_clear,
     .read_keys = iscsi_fence_read_keys,
     .preempt = iscsi_reserve_preempt_abort,

@@ -309,6 +309,27 @@ iscsi_look(void *b, struct lun_keys *keys, uint64_t deadline_ms)
     return found ? iscsi_reserve_look(&via, keys) : -ENOLINK;
 }
 
+int
+iscsi_test_write(void *b, uint64_t deadline_ms)
+{
+    static const uint8_t cdb[10] = {SCSI_OPCODE_WRITE10};
+    struct iscsi_lun *l = b;
+    struct iscsi_control *c;
+    struct lun_via via;
+    int err;
+
+    if (!LOCKED(&l->lock,
+                iscsi_pr_via_locked(l, ISCSI_MEMBER, deadline_ms, &via)))
+        return -ENOLINK;
+    c = iscsi_control_create("WRITE of no blocks", cdb, sizeof(cdb), 0);
+    if (!c)
+        return -ENOMEM;
+    c->optional = true;
+    err = iscsi_control_run(via.path, via.nexus, c, deadline_ms);
+    iscsi_control_put(l, c);
+    return err;
+}
+
 /* In one's turn: a path that joins at this moment would leave its key.  CLEAR
  * aborts nothing, so this host's other processes are fenced first. */
 int

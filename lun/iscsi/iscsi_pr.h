@@ -124,6 +124,7 @@ void iscsi_inherit_leave(struct iscsi_lun *l, bool clean);
 
 int iscsi_fence_read_keys(void *b, struct lun_via *via, struct lun_keys *keys);
 int iscsi_fence_unregistered(void *b, const struct lun_via *via);
+int iscsi_test_write(void *b, uint64_t deadline_ms);
 int iscsi_look(void *b, struct lun_keys *keys, uint64_t deadline_ms);
 int iscsi_clear(void *b, uint64_t deadline_ms);
 /* iscsi_fence_graves_due_locked - is there anything to bury? */

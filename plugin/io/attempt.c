@@ -94,6 +94,7 @@ describe(const struct attempt *a)
                                  .can_zero = most->can_zero,
                                  .final_errors = most->final_errors,
                                  .waits = most->waits,
+                                 .drill = router_in_drill(a->router),
                                  .serial = a->rq.route.serial};
 }
 

@@ -502,6 +502,8 @@ step_redirected(struct route *r, const struct scene *s)
         return leave_peer(r, s, false);
     case ROUTE_EV_PEER_ERROR:
     case ROUTE_EV_PEER_DRAINS:
+        if (s->ev->drill && may_go_home(s))
+            return order_return(r, s);
         return leave_peer(r, s, true);
     case ROUTE_EV_REDIRECT:
         return order_redirect(r, s);

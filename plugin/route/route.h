@@ -149,7 +149,7 @@ struct route_event {
     int peer;          /* ROUTE_EV_REDIRECT */
     const char *why;   /* for people, or NULL */
     uint64_t for_ms;   /* ROUTE_EV_REDIRECT: ends by itself; 0: never */
-    bool drill, fence; /* router_order; drill: also the end of its move */
+    bool drill, fence; /* router_order; drill: also the failure of one */
     /* ROUTE_EV_REFUSED: */
     bool unanswered; /* the peer has not said no, and may be asked again */
     bool fencing;    /* its fence has timed out, and may still complete */

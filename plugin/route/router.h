@@ -81,6 +81,8 @@ struct latency *router_latency(struct router *r);
 struct lun *router_own_lun(struct router *r);
 /* do writes wait for orphans by range? (fence = drain) */
 bool router_by_range(const struct router *r);
+/* has only a drill taken the I/O off the local paths? */
+bool router_in_drill(const struct router *r);
 
 /* router_report_error - a request inside the route of serial met this.
  *

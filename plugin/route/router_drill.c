@@ -6,8 +6,12 @@
  * this host is no suspect, and any route may follow a fence that has failed. */
 #include <stdio.h>
 
+#include "common/clock.h"
 #include "lun/paths/report.h"
 #include "plugin/route/router_impl.h"
+
+/* If no failback succeeds for this long, the peer is all that the VMs have. */
+#define FAILBACK_MS 60000
 
 static void
 conclude(struct router *r, const char *error)
@@ -36,12 +40,32 @@ obstacle(struct router *r, const struct route_event *ev,
     return NULL;
 }
 
+static void
+follow(struct router *r, struct route_event *ev)
+{
+    if (r->route.phase == ROUTE_LOCAL || ev->kind == ROUTE_EV_REDIRECT ||
+        clock_ms() >= r->drill.end_ms)
+        r->drill.running = false;
+    if (!r->drill.running || ev->kind != ROUTE_EV_PEER_ERROR)
+        return;
+    ev->drill = true;
+    SCOPED_LOCK(&r->lock);
+    snprintf(r->drill.error, sizeof r->drill.error, "%s", ev->why);
+}
+
+bool
+router_in_drill(const struct router *r)
+{
+    return r->drill.running;
+}
+
 bool
 router_drill_note(struct router *r, struct route_event *ev,
                   const struct route_view *view)
 {
     const char *why;
 
+    follow(r, ev);
     if (r->drill.moving && ev->kind == ROUTE_EV_REFUSED) {
         ev->drill = true;
         conclude(r, ev->why);
@@ -58,7 +82,8 @@ router_drill_note(struct router *r, struct route_event *ev,
         conclude(r, why);
         return false;
     }
-    r->drill.moving = true;
+    r->drill.moving = r->drill.running = true;
+    r->drill.end_ms = clock_ms() + ev->for_ms + FAILBACK_MS;
     r->drill.fences = ev->fence;
     r->drill.peer = ev->peer;
     ev->why = "drill";

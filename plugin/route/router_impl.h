@@ -116,6 +116,8 @@ struct drill {
     /* router's thread only */
     bool moving, fences; /* the present move is a drill's; with a fence */
     int peer;
+    uint64_t end_ms;     /* of running, at the latest */
+    atomic_bool running; /* router_in_drill; any thread reads */
     /* guarded by router.lock */
     unsigned count;  /* of orders that have ended */
     char error[320]; /* of the last one; "": it passed */

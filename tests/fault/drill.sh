@@ -65,14 +65,37 @@ is "and the host is back" "$(route_of a)" local
 array forget all >&2
 
 eventually is_calm
+count=$(preempts)
+array rule op=write 'initiator=*:b' sense=7/27/00 >&2
+check_fails "it fails if the peer cannot write" 'failed.*refuses the writes of b' drill b
+is "before any fence" "$(preempts)" "$count"
+array forget all >&2
+
+eventually is_calm
 lab_start drill a "${CTL[@]}" drill "$LAB_LUN" b
 expect_route a "redirected b"
 lab_kill drill KILL
 expect_route a local 60000
 check "the host has recovered from a killed drill" eventually is_calm
 is "still no flapping" "$(field plugin-a-vm .route.hour_switches)" 0
-
 eventually incidents 'last.duration_s > 20' >&2
+
+array rule op=write 'initiator=*:b' sense=7/27/07 >&2
+check_fails "a peer's first error ends the drill" 'failed.*the peer reported an error' drill b
+is "on the local paths, and the VM has not got it" "$(route_of a) $(load_errors a)" "local 0"
+array forget all >&2
+
+eventually is_calm
+drill_b() { in_host b "$BUILD/detourctl" --config "$LAB_DIR/b/detour.conf" drill "$LAB_LUN" a; }
+check "without a VM's write, a drill says what it has not tested" \
+    grep 'passed.*not tested: writing data through a' <(drill_b)
+eventually is_calm
+array rule op=pr-out sa=5 hold=before for=300 >&2
+is "of two drills at once, one is refused" \
+    "$({ drill b & drill_b; wait $!; } | grep -oE 'drill (passed|failed|refused)' | sort | xargs)" "drill passed drill refused"
+array forget all >&2
+
+eventually is_calm
 count=$(incidents length)
 black_hole a
 expect_route a "redirected *"

@@ -426,10 +426,30 @@ test_course_one_failover_costs_no_pause(void **state)
     assert_int_equal(c.resume_ms, 0);
 }
 
+static void
+test_course_drill_repeats_all_but_a_failed_flush(void **state)
+{
+    static const struct course_route drill = {.waits = true, .drill = true};
+    static const int errors[] = {-EPERM, -EIO, -ENOSPC};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
+        struct course c = inside(LUN_WRITE, 0, &drill);
+
+        assert_int_equal(came(&c, errors[i], false, true).report,
+                         COURSE_PEER_ERROR);
+        assert_int_equal(c.state, COURSE_ENTER);
+        c = inside(LUN_FLUSH, 0, &drill);
+        came(&c, errors[i], false, true);
+        assert_int_equal(c.answer, errors[i]);
+    }
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_course_drill_repeats_all_but_a_failed_flush),
         cmocka_unit_test(test_course_an_answer_leads_to_one_step),
         cmocka_unit_test(test_course_only_what_was_sent_is_dirty),
         cmocka_unit_test(test_course_pieces_follow_one_another),

@@ -97,6 +97,7 @@ struct lun_queue {
 /* ---- the router --------------------------------------------------------- */
 
 bool __wrap_router_by_range(const struct router *r);
+bool __wrap_router_in_drill(const struct router *r);
 struct latency *__wrap_router_latency(struct router *r);
 struct gate *__wrap_router_gate(struct router *r);
 struct lun *__wrap_router_own_lun(struct router *r);
@@ -116,6 +117,13 @@ __wrap_router_by_range(const struct router *r)
 {
     assert_ptr_equal(r, router);
     return t.by_range;
+}
+
+bool
+__wrap_router_in_drill(const struct router *r)
+{
+    assert_ptr_equal(r, router);
+    return false;
 }
 
 struct latency *
