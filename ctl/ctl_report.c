@@ -26,9 +26,16 @@
 #define REPORT_MS 60000
 
 /* No section reads a secret, but an error message can quote one that was pasted
- * into detour.conf: as a value, in a URL, or as lines of a PEM file. */
+ * into detour.conf: as a value, in a URL, or as lines of a PEM file.  The kernel
+ * logs its command line, with dracut's iscsi:USER:SECRET@ or an NVMe key. */
 #define MAY_BE_SECRET                                                          \
-    "chap_secret|passw|PRIVATE KEY|(%|://)[^ ]*@|[/A-Za-z0-9+]{64}"
+    "secret|passw|PRIVATE KEY|(%|://)[^ ]*@|=\"?iscsi:.*@|DHHC-1:|NVMeTLSkey|" \
+    "[/A-Za-z0-9+]{64}"
+
+/* Other vendors' storage types keep credentials under keys of their own. */
+#define STORAGES                                                               \
+    "[ ! -d /etc/pve ] || sed -nE '/^(lvm|iscsi|detour):/,/^$/p' "             \
+    "/etc/pve/storage.cfg"
 
 /* For sh. */
 static const char *const commands[] = {
@@ -47,6 +54,11 @@ static const char *const commands[] = {
     "journalctl -o short-iso-precise -n 5000 -u 'detour-*'",
     "journalctl -o short-iso-precise -n 1000 -u multipathd -u iscsid",
     "journalctl -o short-iso-precise -n 2000 -k",
+    "journalctl -o short-iso-precise -n 2000 -k -b -1",
+    "journalctl -o short-iso-precise -n 2000 -u 'detour-*' -b -1",
+    "journalctl --list-boots | tail",
+    "[ ! -d /etc/pve ] || pveversion -v",
+    (STORAGES),
     "detourctl cluster --json",
 };
 #define COMMANDS (sizeof commands / sizeof *commands)

@@ -17,11 +17,13 @@ printf '%s\n' '[lun chap]' "device = iscsi://$net.9/iqn.2020-01.test:t/1" 'chap_
 { echo opensesame12 && cat "$key"; } >"$dir/secrets"
 plugin h1 vm1 a local
 start h1 plugin-vm1-a
+printf '%s\n' "netroot=iscsi:node:Boot0Value@$net.9::::iqn.2020-01.test:t" \
+    'root="iscsi:node:two words:array:Reverse0Value@san::::iqn.2020-01.test:t"' 'key DHHC-1:00:c2hvcnQ=:' >"$dir/boot"
 
 # The system's tools are stand-ins that quote the secrets.
 mkdir "$dir/bin"
 for tool in journalctl systemctl multipath multipathd dmsetup lvm; do
-    printf '#!/bin/sh\necho said by %s; sed "s/^/log: /" %s\n' $tool "$dir/secrets" >"$dir/bin/$tool"
+    printf '#!/bin/sh\necho said by %s "$@"; sed "s/^/log: /" %s\n' $tool "$dir/secrets $dir/boot" >"$dir/bin/$tool"
     chmod +x "$dir/bin/$tool"
 done
 report() { PATH=$dir/bin:$PATH "$BUILD/detourctl" --config "$conf" report "$@"; }
@@ -32,6 +34,8 @@ for fact in "detourctl $version" '[lun chap]' 'plugin lun vm1 client a: local' '
     check "with \"$fact\"" grep -qF "$fact" "$dir/first"
 done
 is "without a secret" "$(grep -Ff "$dir/secrets" "$dir/first")" ""
+is "or one from the kernel's command line" "$(grep -Ff "$dir/boot" "$dir/first")" ""
+check "with the kernel's log of the previous boot" grep -q '^said by journalctl.* -k -b -1' "$dir/first"
 is "for its owner only" "$(stat -c %a "$dir/first")" 600
 check_fails "no file is overwritten" 'File exists' report "$dir/first"
 
