@@ -175,6 +175,21 @@ read_record(int fd, const char *sysroot)
     return listed;
 }
 
+static json_t *
+unreadable(char *file, int error)
+{
+    char reason[100];
+
+    *strrchr(file, '.') = '\0';
+    snprintf(reason, sizeof reason, "its state is unknown: %s",
+             strerror(error));
+    return to_json(&(struct device_record){.name = strchr(file, '-') + 1,
+                                           .driver = "",
+                                           .disk = "",
+                                           .state = DEVICE_UNATTENDED,
+                                           .reason = reason});
+}
+
 static int
 is_record(const struct dirent *entry)
 {
@@ -193,10 +208,12 @@ device_record_list(const char *rundir, const char *sysroot)
         SCOPED_FD fd = -1;
 
         snprintf(path, sizeof path, "%s/%s", rundir, entries[i]->d_name);
-        free(entries[i]);
         fd = shared_open_trusted(path);
         if (fd >= 0) /* a NULL is not appended */
             json_array_append_new(list, read_record(fd, sysroot));
+        else if (errno != ENOENT && errno != EPERM && errno != ELOOP)
+            json_array_append_new(list, unreadable(entries[i]->d_name, errno));
+        free(entries[i]);
     }
     free(entries);
     return list;

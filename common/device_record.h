@@ -57,7 +57,7 @@ pid_t device_record_writer(const char *rundir, const char *name);
  * Each object has the strings of struct device_record, and "blocked": the device
  * has had no server for longer than a plugin's restart explains.
  *
- * Unreadable records are left out, and so are those whose process and device
+ * Untrusted records are left out, and so are those whose process and device
  * are both gone.  sysroot is put before /sys and /run: "" outside of tests.
  *
  * errors:  NULL without memory

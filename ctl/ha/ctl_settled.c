@@ -102,8 +102,12 @@ static bool
 find_devices(struct ctl *c, struct question *q)
 {
     glob_t all;
-    int found = glob(SWEEP_FOLDER "*", 0, NULL, &all);
+    int found = glob(SWEEP_FOLDER "*", GLOB_ERR, NULL, &all);
 
+    if (found == GLOB_ABORTED && errno == ENOENT)
+        return true;
+    if (found != 0 && found != GLOB_NOMATCH)
+        ctl_fail(c, "cannot list " SWEEP_FOLDER ": %s", strerror(errno));
     if (found != 0)
         return found == GLOB_NOMATCH;
     if (ctl_gather(c, true, false) == 0)

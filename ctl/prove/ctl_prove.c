@@ -3,6 +3,7 @@
 #include "ctl/commands.h"
 
 #include <inttypes.h>
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/signalfd.h>
@@ -149,7 +150,8 @@ log_in_as(struct ctl *c, struct lun_options *opt)
 {
     const struct config_lun *l = NULL;
 
-    if (c->config_named || c->lun || access(c->config_file, F_OK) == 0) {
+    if (c->config_named || c->lun || access(c->config_file, F_OK) == 0 ||
+        errno != ENOENT) {
         c->config = config_load_text(c->config_file, stderr);
         if (!c->config)
             return false;

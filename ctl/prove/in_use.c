@@ -73,11 +73,15 @@ used_by_detour(const struct ctl *c, const char *device, const char *id,
     if (served)
         snprintf(why, PROVE_TEXT,
                  "this host serves the LUN as %s; use a spare LUN", served);
-    else if (lun && (c->overwrite || err < 0))
+    else if (lun && c->overwrite)
         snprintf(why, PROVE_TEXT,
                  "the LUN is %s in %s, so hosts may be using it; use a spare "
                  "LUN",
                  lun, c->config_file);
+    else if (err < 0)
+        snprintf(why, PROVE_TEXT,
+                 "cannot ask whether this host serves the LUN: %s",
+                 strerror(-err));
     else
         used = false;
     ctl_forget(&ask);

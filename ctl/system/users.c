@@ -2,6 +2,7 @@
 /* What writes to a LUN on this host without going through detour. */
 #include "ctl/system/users.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -18,6 +19,7 @@ struct users {
     json_t *writers; /* path: list of the PIDs that have it open for writing */
     json_t *mounts;  /* kernel name: list of what is mounted from it */
     json_t *links;   /* as disk_links */
+    char *failure;   /* what could not be read; or NULL */
 };
 
 /* ---- processes ----------------------------------------------------------- */
@@ -222,6 +224,8 @@ users_of(const struct users *u, const char *device)
         TEXT_EACH(part, parts)
             add_users(list, u, part);
     }
+    if (u->failure)
+        text_add(list, "unknown users (%s)", u->failure);
     return list;
 }
 
@@ -229,8 +233,15 @@ struct users *
 users_create(const char *root)
 {
     struct users *u = text_need(malloc(sizeof *u));
+    TEXT *mounts = text_read("%s/proc/mounts", root);
+    /* A made-up root need not have /proc. */
+    char *failure =
+        mounts || *root
+            ? NULL
+            : text_format("cannot read /proc/mounts: %s", strerror(errno));
 
-    *u = (struct users){root, json_object(), json_object(), disk_links(root)};
+    *u = (struct users){root, json_object(), json_object(), disk_links(root),
+                        failure};
     find_writers(u);
     find_mounts(u, "mounts", false);
     find_mounts(u, "swaps", true);
@@ -245,5 +256,6 @@ users_destroy(struct users *u)
     json_decref(u->writers);
     json_decref(u->mounts);
     json_decref(u->links);
+    free(u->failure);
     free(u);
 }

@@ -20,7 +20,8 @@ void users_destroy(struct users *u);
 /* users_of - a list such as "VM web1 (PID 812)", "volume vg-db".
  *
  * device is the value of a [lun]'s key.  Its partitions are included.  Readers
- * are left out: udev and LVM open every device for a moment.
+ * are left out: udev and LVM open every device for a moment.  If /proc is
+ * unreadable, the list says so, and is not empty.
  */
 json_t *users_of(const struct users *u, const char *device);
 

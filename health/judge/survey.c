@@ -45,7 +45,7 @@ survey_saved(const char *rundir)
     snprintf(path, sizeof path, SAVED_PATH, rundir);
     f = shared_fopen(path);
     if (!f)
-        return NULL;
+        return errno == ENOENT ? NULL : json_object();
     /* Root follows the advice, so the user detour must not be its author. */
     if (fstat(fileno(f), &st) == 0 && shared_is_trusted(&st))
         saved = json_loadf(f, 0, NULL);

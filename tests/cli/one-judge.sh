@@ -195,6 +195,8 @@ for content in '{"monotonic_ms": -600000, "findings": []}' '[{'; do
     change proxy '.uptime_s = 700'
     check "but later" grep -q 'no recent result' <(saved)
 done
+ln -sf nowhere "$dir/h1/run/check.json"
+check "as is one that cannot be opened" grep -q 'no recent result' <(saved)
 rm "$dir/h1/run/check.json"
 
 # files DETOUR-PKI-ARGUMENT... - others, which detour-health reads as it begins
