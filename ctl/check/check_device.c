@@ -149,7 +149,10 @@ look(int to, const struct config_lun *l, const struct config *c)
         if (!d.file && l->fence == CONFIG_FENCE_PR) {
             if (!sysfs_lun_of(d.name, d.lun, sizeof d.lun))
                 d.lun[0] = '\0';
-            look_at_reservation(&d, device->fd, c->cluster_number);
+            if (device->multipath && d.paths == 0)
+                d.pr_error = -ENOLINK;
+            else
+                look_at_reservation(&d, device->fd, c->cluster_number);
             look_at_resets(&d, device->fd, c->statedir);
         }
     }

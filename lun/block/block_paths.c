@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The paths below a block device, put together from all who know of them. */
 #include <errno.h>
+#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -149,18 +150,30 @@ fill_slave(struct lun_path *p, const char *name, const struct dm_path *dm,
             daemon->state);
 }
 
+/* A removed disk stays a slave until the map is reloaded. */
+static bool
+is_removed(const char *name)
+{
+    char text[64];
+
+    return path_state(name, text, sizeof text) == LUN_PATH_UNKNOWN &&
+           sysfs_read(name, "size", text, sizeof text) == -ENOENT;
+}
+
 static size_t
 gather_slaves(const struct device *d, const struct dm_map *map,
               const struct multipathd_map *daemon, struct lun_path *paths)
 {
     char slaves[LUN_PATH_MAX][SYSFS_NAME_MAX];
-    size_t n = sysfs_slaves(d->name, slaves, LUN_PATH_MAX);
+    size_t n = sysfs_slaves(d->name, slaves, LUN_PATH_MAX), found = 0;
 
     n = MIN(n, LUN_PATH_MAX); /* the keeper reports more (block.c) */
-    for (size_t i = 0; i < n; i++)
-        fill_slave(&paths[i], slaves[i], find_in_map(map, slaves[i]),
+    for (size_t i = 0; i < n; i++) {
+        fill_slave(&paths[found], slaves[i], find_in_map(map, slaves[i]),
                    find_in_daemon(daemon, slaves[i]));
-    return n;
+        found += !is_removed(slaves[i]);
+    }
+    return found;
 }
 
 /* ---- NVMe -------------------------------------------------------- */

@@ -149,6 +149,9 @@ ask_kernel(int fd, struct lun_keys *s, uint32_t room)
 
     if (err)
         return err;
+    /* A map without disks succeeds, and leaves the list as it was allocated. */
+    if (in.num_keys == room && s->keys[0] == 0)
+        return -ENOLINK;
     if (in.num_keys >= room) /* see ask_twice */
         return -E2BIG;
     s->n = in.num_keys;
