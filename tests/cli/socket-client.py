@@ -189,7 +189,8 @@ def waiting() -> None:
     for i, other in enumerate(others):
         other.setblocking(False)
         other.send(request(WRITE, (100 + i) * MIB, MIB) + bytes(MIB))
-    read(connect(), 4 * MIB, 4 * MIB)
+    # Without memory, a read runs in small pieces, each behind the writes' retries.
+    read(connect(), 4 * MIB, MIB // 4)
 
 
 def newstyle() -> None:
