@@ -12,7 +12,7 @@
 #include "lun/disk/kept.h"
 #include "lun/lun.h"
 
-/* What a Linux guest's SCSI disk forgives, then it gives up; Windows: 60 s. */
+/* The shortest timeout of a guest's disk: docs/attaching-vms.md. */
 #define CHECK_GUEST_MS 30000
 
 /* VMs or volumes that one finding names; the rest are counted. */

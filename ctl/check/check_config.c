@@ -32,18 +32,17 @@ check_timers(struct check *k)
         unsigned ms = longest_switch_ms(&l->timers);
 
         if (ms > CHECK_GUEST_MS)
-            check_named(
-                k, "long-timers", CHECK_UNSAVED, l->name,
-                "Lower open_timeout, io_timeout or probe_timeout. The "
-                "defaults give 11 s.",
-                "Failover to a second peer may take %u s. A Linux guest "
-                "fails its disk after 30 s.",
-                ms / 1000);
+            check_named(k, "long-timers", CHECK_UNSAVED, l->name,
+                        "Lower open_timeout, io_timeout or probe_timeout. The "
+                        "defaults give 11 s.",
+                        "Failover to a second peer may take %u s. Some guests "
+                        "time out after 30 s.",
+                        ms / 1000);
         if (l->timers.link_timeout > CHECK_GUEST_MS)
             check_named(
                 k, "long-timers", CHECK_UNSAVED, l->name, "Lower link_timeout.",
-                "A dead peer is detected after %u s. A Linux guest fails "
-                "its disk after 30 s.",
+                "A dead peer is detected after %u s. Some guests time out "
+                "after 30 s.",
                 l->timers.link_timeout / 1000);
         if (l->timers.queue_limit && l->timers.queue_limit < CHECK_GUEST_MS)
             check_named(

@@ -123,11 +123,11 @@ check_transport(struct check *k, const struct transport *t, const json_t *names)
         bool never = strcmp(value, "off") == 0 || value[0] == '-';
 
         if (never || atoi(value) * 1000L > CHECK_GUEST_MS)
-            check_named(
-                k, "transport-timeout", level, "transport", t->advice,
-                "%s is %s: I/O on a dead path waits %s%s. A Linux guest "
-                "times out after 30 s.",
-                path, value, never ? "indefinitely" : value, never ? "" : " s");
+            check_named(k, "transport-timeout", level, "transport", t->advice,
+                        "%s is %s: I/O on a dead path waits %s%s. Some guests "
+                        "time out after 30 s.",
+                        path, value, never ? "indefinitely" : value,
+                        never ? "" : " s");
         else if (*value && t->login_s > 0 && atoi(value) <= t->login_s)
             check_add(k, CHECK_NOTE, "transport", t->advice,
                       "%s is %s: a connection reset fails the path before it "

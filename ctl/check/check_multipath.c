@@ -77,8 +77,8 @@ judge(const struct subject *s)
         strtol(tmo.value, NULL, 10) > CHECK_GUEST_MS / 1000)
         report(s, CHECK_WARNING, "Set fast_io_fail_tmo to 5 or less.",
                "fast_io_fail_tmo", tmo,
-               "I/O on a dead path outlasts the 30 s timeout of a Linux "
-               "guest.");
+               "I/O on a dead path outlasts the 30 s timeout of some "
+               "guests.");
 }
 
 static size_t
