@@ -452,8 +452,8 @@ check_saving(struct bench *b, const char *lun, const json_t *route)
                                  .aspect = "statedir",
                                  .level = LEVEL_WARN,
                                  .reason = text,
-                                 .advice = "Free space on the file system of "
-                                           "statedir, or make it writable."});
+                                 .advice = "Keep statedir on a local disk that "
+                                           "is writable and has free space."});
 }
 
 void

@@ -24,6 +24,11 @@ static const struct {
          "I/O is stalled{stall}.{wait}",
          "Restore this host's paths (detourctl paths) or a peer (detourctl "
          "peers)."},
+    [OUTLOOK_UNSAVED] =
+        {"no_route",
+         "All paths down for {what}, and this host cannot save its route: "
+         "{obstacle}. I/O is stalled{stall}.",
+         "Restore this host's paths (detourctl paths) or its state directory."},
     [OUTLOOK_NEVER_OPENED] =
         {"never_opened",
          "Cannot open {what} ({path_error}). I/O is stalled{stall}.",
@@ -135,6 +140,12 @@ never_reached(const json_t *plugin)
     return !field_has(lun, "id") && field_has(path, "error") ? path : NULL;
 }
 
+static const char *
+save_error(const json_t *plugin)
+{
+    return field_text(json_object_get(plugin, "route"), "save_error");
+}
+
 static enum outlook_kind
 kind_of_stall(const json_t *plugin)
 {
@@ -147,6 +158,8 @@ kind_of_stall(const json_t *plugin)
         return OUTLOOK_QUEUED;
     if (never_reached(plugin))
         return OUTLOOK_NEVER_OPENED;
+    if (o.ready > 0 && *save_error(plugin))
+        return OUTLOOK_UNSAVED;
     return o.n > 0 && o.down == o.n ? OUTLOOK_ARRAY_DOWN : OUTLOOK_NO_ROUTE;
 }
 
@@ -244,6 +257,8 @@ obstacle(const json_t *plugin)
 {
     const struct peers o = count_peers(plugin);
 
+    if (o.ready > 0 && *save_error(plugin))
+        return json_string(save_error(plugin));
     if (o.n == 0)
         return json_string("no other host is configured");
     if (o.down == o.n)

@@ -20,6 +20,7 @@
 enum outlook_kind {
     OUTLOOK_ARRAY_DOWN,   /* stalled: no host has a path */
     OUTLOOK_NO_ROUTE,     /* stalled: no path, and no peer takes over */
+    OUTLOOK_UNSAVED,      /* the same, because of the state directory */
     OUTLOOK_NEVER_OPENED, /* stalled: the device was never reached */
     OUTLOOK_HUNG,         /* stalled: requests were sent and do not complete */
     OUTLOOK_UNFENCED,     /* stalled: the target has not completed a fence */

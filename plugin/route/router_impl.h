@@ -153,6 +153,7 @@ struct router {
     struct state state;
     struct recorded recorded;
     bool local_on_disk;    /* whatever a successor finds, it has local set */
+    _Atomic uint64_t saving_ms; /* since when a save is running; or 0 */
     atomic_int save_error; /* of the last try to save state; any thread reads */
     uint64_t save_ms;      /* of that try */
     struct drain drain;
@@ -286,6 +287,9 @@ void router_want(struct router *r, const struct monitor_status *m,
 /* router_keep_proofs - have on disk what was found out of the peers' LUNs.  The
  * router's thread only, while it has time. */
 void router_keep_proofs(struct router *r);
+
+/* router_write_state - state_save of r->state; status shows if it hangs. */
+int router_write_state(struct router *r);
 
 /* ---- router_suspects.c; the router's thread only, or before it is ------- */
 

@@ -87,6 +87,17 @@ router_want(struct router *r, const struct monitor_status *m,
         verdict_usable(&m->verdict) && m->lun.registration == LUN_REGISTERED;
 }
 
+int
+router_write_state(struct router *r)
+{
+    int e;
+
+    r->saving_ms = clock_ms();
+    e = state_save(r->state_file, &r->state);
+    r->saving_ms = 0;
+    return e;
+}
+
 /* One that is lost is found again, or the identity decides: nothing waits for
  * it.  A state that could not be saved may be incomplete, and goes first. */
 void
@@ -95,7 +106,7 @@ router_keep_proofs(struct router *r)
     lun_adopt_witness(r->lun, peers_witness(r->peers));
     if (r->route.fault.kind == FAULT_NONE && peers_note(r->peers, &r->state) &&
         r->save_error == 0)
-        state_save(r->state_file, &r->state);
+        router_write_state(r);
 }
 
 static void

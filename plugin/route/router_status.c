@@ -84,6 +84,20 @@ manual_left_s(const struct route *t)
                          : 0);
 }
 
+#define SAVE_HANGS_MS 5000
+
+/* returns: NULL if the state directory works */
+static json_t *
+save_error(struct router *r)
+{
+    uint64_t since_ms = r->saving_ms;
+    int e = r->save_error;
+
+    if (since_ms && clock_ms() > since_ms + SAVE_HANGS_MS)
+        return json_sprintf("%s does not respond", r->opt.cfg->statedir);
+    return e ? json_string(strerror(-e)) : NULL;
+}
+
 static json_t *
 report_wait(struct router *r, const struct route *t)
 {
@@ -105,12 +119,11 @@ report_wait(struct router *r, const struct route *t)
 static json_t *
 report_route(struct router *r, const struct route *t)
 {
-    int e = r->save_error;
     json_t *peer = t->peer == ROUTE_SELF
                        ? json_null()
                        : json_string(peers_host(r->peers, t->peer)->name);
 
-    return json_pack("{ss sf so so sI sb so sb sI so sI so sf sf ss? so so}",
+    return json_pack("{ss sf so so sI sb so sb sI so sI so sf sf so? so so}",
                      "phase", route_phase_name(t->phase), "since_s",
                      (double)(clock_ms() - t->since_ms) / 1000, "reason",
                      reason(r, t->reason), "peer", peer, "generation",
@@ -121,7 +134,7 @@ report_route(struct router *r, const struct route *t)
                      suspects(r), "changes", (json_int_t)t->changes, "entered",
                      entered(t), "redirected_s", redirected_s(t), "hold_down_s",
                      (double)route_hold_down_ms(t, &r->route_opt) / 1000,
-                     "save_error", e ? strerror(-e) : NULL, "unfenced",
+                     "save_error", save_error(r), "unfenced",
                      unfenced(r), "wait", report_wait(r, t));
 }
 

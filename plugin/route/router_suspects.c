@@ -52,7 +52,7 @@ save(struct router *r, bool local, const int *to)
     s->generation = r->route.generation;
     e = suspects_record(&r->suspects, used, n, s);
     if (e == 0)
-        e = state_save(r->state_file, s);
+        e = router_write_state(r);
     /* After a failure a successor finds either this state or an older one. */
     r->local_on_disk = s->local && (e == 0 || r->local_on_disk);
     /* tried with each peer, again and again */
