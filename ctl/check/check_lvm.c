@@ -49,10 +49,10 @@ judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
     const char *by = lvm->devices ? "devices file" : "filter";
 
     if (direct)
-        check_named(k, "lvm-filter", CHECK_BYPASS, lun, INIT_ADVICE,
-                    "LVM finds the physical volume of %s on %s%s. Volumes that "
-                    "are activated there have no failover.",
-                    v->detour.path, v->direct.path, detour ? " too" : " only");
+        check_add(k, CHECK_BYPASS, lun, INIT_ADVICE,
+                  "LVM finds the physical volume of %s on %s%s. Volumes that "
+                  "are activated there have no failover.",
+                  v->detour.path, v->direct.path, detour ? " too" : " only");
     else if (!detour)
         check_named(
             k, "lvm-hidden",
@@ -77,6 +77,13 @@ judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
     return detour && !direct;
 }
 
+/* Accepting the finding for one device must not hide the next device. */
+static char *
+name_for(const char *kind, const json_t *pv)
+{
+    return text_format("%s-%s", kind, basename(field_text(pv, "pv_name")));
+}
+
 static void
 judge_copies(struct check *k, const char *lun, const struct lvm *lvm,
              const struct lvm_volume *v)
@@ -85,23 +92,25 @@ judge_copies(struct check *k, const char *lun, const struct lvm *lvm,
     const char *name;
     json_t *pv;
 
-    json_object_foreach(lvm->scan, name, pv)
+    json_object_foreach(lvm->scan, name, pv) {
+        TEXT *finding = name_for("duplicate-pv", pv);
+
         if (field_is(pv, "pv_uuid", v->uuid) &&
             strcmp(name, v->detour.name) != 0)
             check_named(
-                k, "duplicate-pv", CHECK_PROBLEM, lun,
+                k, finding, CHECK_PROBLEM, lun,
                 "If it has the LUN's WWID, reject it in LVM's filter. "
                 "Only if it is a snapshot or clone, unmap it, or give it "
                 "new UUIDs with vgimportclone.",
                 "%s has the same LVM physical volume UUID as %s. LVM "
                 "can refuse to activate volumes while it sees both.",
                 field_text(pv, "pv_name"), v->detour.path);
+    }
     if (rules && !strstr(rules, v->uuid))
-        check_named(
-            k, "lvm-udev-rules", CHECK_BYPASS, lun, INIT_ADVICE,
-            "The udev rules lack the physical volume on %s. At boot, LVM "
-            "could activate its volumes on a snapshot of the LUN.",
-            v->detour.path);
+        check_add(k, CHECK_BYPASS, lun, INIT_ADVICE,
+                  "The udev rules lack the physical volume on %s. At boot, LVM "
+                  "could activate its volumes on a snapshot of the LUN.",
+                  v->detour.path);
 }
 
 static bool
@@ -169,16 +178,19 @@ judge_group(struct check *k, const char *lun, const struct lvm *lvm,
     const char *group = field_text(ours, "vg_name"), *disk;
     json_t *pv;
 
-    json_object_foreach(lvm->scan, disk, pv)
+    json_object_foreach(lvm->scan, disk, pv) {
+        TEXT *finding = name_for("plain-lun", pv);
+
         if (*group && field_is(pv, "vg_name", group) &&
             !field_is(pv, "pv_uuid", field_text(ours, "pv_uuid")) &&
             san_has_disk(k->sysroot, disk))
-            check_named(k, "plain-lun", CHECK_BYPASS, lun,
+            check_named(k, finding, CHECK_BYPASS, lun,
                         "Add that LUN to detour, or take it out of the group "
                         "with pvmove and vgreduce.",
                         "Volume group %s also uses %s, without detour. Volumes "
                         "there have no failover.",
                         group, field_text(pv, "pv_name"));
+    }
 }
 
 static void

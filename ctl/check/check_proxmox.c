@@ -282,13 +282,12 @@ judge_guests(struct check *k, const char *lun, const json_t *storages)
     unhooked_ids = text_join(unhooked, CHECK_NAMED_MAX);
     passing_ids = text_join(passing, CHECK_NAMED_MAX);
     if (*unhooked_ids)
-        check_named(
-            k, "proxmox-hook", CHECK_BYPASS, lun,
-            ENABLE_ADVICE " Only a guest with a disk in /dev/detour then "
-                          "needs the hook script.",
-            "Proxmox VE guests without detour's hook script: %s. After a "
-            "host dies, they can start while its writes are in flight.",
-            unhooked_ids);
+        check_add(k, CHECK_BYPASS, lun,
+                  ENABLE_ADVICE " Only a guest with a disk in /dev/detour then "
+                                "needs the hook script.",
+                  "Proxmox VE guests without detour's hook script: %s. After a "
+                  "host dies, they can start while its writes are in flight.",
+                  unhooked_ids);
     if (*passing_ids)
         check_named(k, "proxmox-werror", CHECK_WARNING, lun,
                     "Use driver = ublk, or add werror=stop to each disk.",

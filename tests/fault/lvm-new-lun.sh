@@ -55,11 +55,11 @@ on "dd if=/dev/zero of=/dev/mapper/mpathb bs=1M count=2 oflag=direct status=none
 # saved [VARIABLE=VALUE] - the names of LVM's findings after a periodic check.
 saved() {
     on "${1-} $BUILD/detourctl --config $LAB_DIR/a/detour.conf check --save"
-    detourctl status | grep -oE 'plain-lun|lvm-unchecked' | sort | xargs
+    detourctl status | grep -oE 'plain-lun-mpathb|lvm-unchecked' | sort | xargs
 }
-is "status reports a LUN without detour in the group" "$(saved)" plain-lun
+is "status reports a LUN without detour in the group" "$(saved)" plain-lun-mpathb
 on "mkdir /run/broken; ln -s /bin/false /run/broken/lvm"
-is "also while LVM fails" "$(saved PATH=/run/broken:/usr/bin)" "lvm-unchecked plain-lun"
+is "also while LVM fails" "$(saved PATH=/run/broken:/usr/bin)" "lvm-unchecked plain-lun-mpathb"
 on "lvm vgreduce san /dev/mapper/mpathb" >&2
 is "until it has left the group" "$(saved)" ""
 lab_kill device KILL
