@@ -90,10 +90,8 @@ drill_b() { in_host b "$BUILD/detourctl" --config "$LAB_DIR/b/detour.conf" drill
 check "without a VM's write, a drill says what it has not tested" \
     grep 'passed.*not tested: writing data through a' <(drill_b)
 eventually is_calm
-array rule op=pr-out sa=5 hold=before for=300 >&2
 is "of two drills at once, one is refused" \
     "$({ drill b & drill_b; wait $!; } | grep -oE 'drill (passed|failed|refused)' | sort | xargs)" "drill passed drill refused"
-array forget all >&2
 
 eventually is_calm
 count=$(incidents length)

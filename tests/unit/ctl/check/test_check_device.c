@@ -449,6 +449,7 @@ test_map_itself_is_not_looked_for(void **state)
     (void)state;
     holder_uuid = "mpath-36001";
     device.multipath = true;
+    paths = 2;
     check_devices(&k);
     assert_int_equal(json_array_size(k.findings), 0);
 }
@@ -461,6 +462,14 @@ test_map_of_as_many_paths_as_can_be_used(void **state)
     paths = LUN_PATH_MAX;
     check_devices(&k);
     assert_int_equal(json_array_size(k.findings), 0);
+}
+
+static void
+test_map_without_disks_has_no_path(void **state)
+{
+    (void)state;
+    device.multipath = true;
+    assert_problem("cannot be read: no path");
 }
 
 static void
@@ -531,6 +540,7 @@ main(void)
         T(test_map_itself_is_not_looked_for),
         T(test_map_of_as_many_paths_as_can_be_used),
         T(test_map_of_too_many_paths),
+        T(test_map_without_disks_has_no_path),
         T(test_device_that_hangs_is_left_alone),
         T(test_child_that_hangs_after_its_report_is_left_behind),
         T(test_many_devices_that_hang_are_awaited_together),
