@@ -2,7 +2,8 @@
 # Builds and runs the tests; the Makefile includes it.  Each test_*.c below
 # tests/unit becomes a program in $(BUILD)/tests/unit, so their names differ.
 
-UNIT_SRC  := $(call below,tests/unit,test_*.c)
+# The largest come first, so that no long test runs alone at the end.
+UNIT_SRC  := $(shell ls -dS $(call below,tests/unit,test_*.c) | grep /test_)
 unit      = $(BUILD)/tests/unit/$(basename $(notdir $(1)))
 UNIT      := $(foreach c,$(UNIT_SRC),$(call unit,$(c)))
 LOADED    := tests/tools/liar.c tests/tools/holdwrites.c tests/tools/fastclock.c \
@@ -29,6 +30,8 @@ wraps = $(patsubst __wrap_%,-Wl$(comma)--wrap=%,$(sort \
 	  $(shell grep -oh '__wrap_[A-Za-z0-9_]*' $(1) $(call fixtures,$(1)))))
 comma := ,
 
+# Optimising the tests themselves would triple their time to compile.
+$(call obj,$(UNIT_SRC)): COMPILE += -O0 -U_FORTIFY_SOURCE
 $(foreach c,$(UNIT_SRC),$(eval $(call unit,$(c)): $(call obj,$(c))))
 $(UNIT): $(LIBS) $(TOOL_LIBS)
 	$(call step,LD) $(LINK) $(call wraps,$(filter %/$(@F).c,$(UNIT_SRC))) \
@@ -128,7 +131,7 @@ RUN       = BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/run
 .PHONY: check check-faults check-deploy check-all
 check: all $(TOOLS) $(filter $(UNIT),$(CHECKED)) \
        $(if $(filter-out $(QUICK),$(CHECKED)),rules $(SMALL_VM))
-	@$(RUN) $(CHECKED)
+	@$(if $(T),,JOBS=$${JOBS:-$$((3 * $$(nproc)))}) $(RUN) $(CHECKED)
 check-faults check-deploy: all rules $(TOOLS) $(SMALL_VM)
 	@$(RUN) $(TESTS_$@)
 check-all: tests rules

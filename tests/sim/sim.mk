@@ -12,7 +12,7 @@ sim-mutants: simulator
 	@tests/sim/mutants $(BUILD)/sim/sim $(T)
 sim: simulator
 	@$(BUILD)/sim/sim seed=$(or $(SEED),$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')) \
-	  seeds=$(or $(SEEDS),$(if $(SEED),1,500)) known=1 $(SIM)
+	  seeds=$(or $(SEEDS),$(if $(SEED),1,500)) $(SIM)
 
 # The product is compiled once more: with its invariants, with libc's plain
 # function names, and with its variables where os/context.c can switch them.
@@ -42,7 +42,11 @@ $(BUILD)/sim: $(SIM_OBJ) $(BUILD)/product.o $(BUILD)/tests/array/reserve.o
 	  $(call pkg_libs,$(filter-out nbdkit libnbd,$(DEPS_all)) libiscsi)
 endif
 
-# Only the goals that run one of its tests pay for that build.
+# Only the goals that run one of its tests pay for that build.  For the written
+# stories, tests/run builds it while other tests wait.
+ifeq ($(findstring thread,$(SANITIZE)),)
 SIM_GOALS := $(foreach g,check check-faults check-all fault,\
-	       $(if $(filter tests/cli/sim% tests/fault/sim%,$(TESTS_$(g))),$(g)))
-$(SIM_GOALS): $(if $(findstring thread,$(SANITIZE)),,simulator)
+	       $(if $(filter tests/fault/sim%,$(TESTS_$(g))),$(g)))
+$(SIM_GOALS): simulator
+check check-all: export MAKE_SIMULATOR := $(MAKE) --silent simulator
+endif
