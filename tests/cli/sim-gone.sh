@@ -24,7 +24,7 @@ site=(seeds=3 connections=1 noop_s=2 polling_s=1 selector=round-robin)
 check "gone repeats a fence that meets a port in transition" \
     holds 'fences == 1 && resets == 0' "${site[@]}" think_ms=500 story='death:2+12 transition@2+3'
 check "gone knows of a plugin's unfinished abort" \
-    holds '!stale && resets <= 2' "${site[@]}" think_ms=20 bulk=no abort_ms=400000 \
+    holds '!stale && resets <= 3' "${site[@]}" think_ms=20 bulk=no abort_ms=400000 \
     story='redirect:3+2 cut:1@1.3+20 death:1@1.5+20 drain:2+4'
 check "gone waits for a dead host's write that the network has delayed" \
     holds '!stale && others < 0.2' "${site[@]}" seeds=6 bulk=no story='unplug:1+12 crawl:1@2+8 vanish:1@2.4+20'

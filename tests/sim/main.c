@@ -30,7 +30,6 @@ static const char usage[] =
     " shrink=0     do not search for the fewest faults\n"
     " ignore=A,B   of data, error, crash, stuck, status\n"
     " keep_going=1 play on after a stale write, to measure the waits\n"
-    " known=1      pass the stale writes that follow an unfinished abort\n"
     " without=RULE leave out a rule of common/rules.h\n"
     " allowances   list them, each with its row in the guarantees\n\n"
     "A fault is KIND[:HOSTS][/PATHS][@START][^STEPS][+LENGTH], in seconds.\n"
@@ -112,8 +111,6 @@ explain(struct result r)
            r.text, program, seed);
     if (ignored)
         printf(" ignore=%s", ignored);
-    if (judge_skips_known)
-        printf(" known=1");
     if (without)
         printf(" without=%s", without);
     site_print(stdout, false);
@@ -249,7 +246,6 @@ take_argument(const char *arg)
         take_number(arg, "defaults=", 0, 1, &defaults) ||
         take_number(arg, "keep_going=", 0, 1, &judge_keeps_going) ||
         take_number(arg, "since_ms=", 0, UINT32_MAX, &waits_since_ms) ||
-        take_number(arg, "known=", 0, 1, &judge_skips_known) ||
         take_text(arg, "story=", &script) ||
         (take_text(arg, "ignore=", &ignored) && ignore_findings(ignored)) ||
         (take_text(arg, "match=", &patterns) && match_require(patterns)) ||

@@ -47,13 +47,16 @@ static bool
 is_true_error(const struct vm_request *r, int error)
 {
     const struct request *q = &r->request;
+    const struct host *h = r->vm->plugin->host;
 
     if (error == ENOSPC)
         return q->op == LUN_WRITE && story_count(BIT(FULL), ANY_HOST, r->began);
     if (q->op == LUN_FLUSH)
         return is_shared_flush_error(r) && allow(ALLOW_SHARED_FLUSH);
-    /* A zero or trim with FUA ends with a flush. */
-    return r->stamp.zeroes && story_count(BIT(BAD_FLUSH), ANY_HOST, r->began);
+    /* A zero or trim with FUA ends with a flush, and a proxy adds FUA. */
+    return r->stamp.zeroes && ((q->flags & LUN_FUA) || judge_carriers(h)) &&
+           judge_count(h->bit | judge_carriers(h), FLUSH_FAILED) &&
+           story_count(BIT(BAD_FLUSH), ANY_HOST, r->began);
 }
 
 void

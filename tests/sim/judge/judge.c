@@ -17,6 +17,10 @@
 #define PATH_DOWN   (6 * SECOND)
 #define ASK_EVERY_S 30
 
+/* A plugin that has not run knows nothing of that time. */
+#define PLUGIN_AWAY                                                            \
+    (HOST_FAULTS & ~(PROXY_FAULTS | BIT(SLOW_DISK) | BIT(BAD_DISK)))
+
 struct result *result;
 uint64_t judge_ignores;
 
@@ -93,7 +97,7 @@ trouble_of(struct host *h)
             return "a path is down";
     }
     return has_waited(h, FROZEN) &&
-                   !story_count(HOST_FAULTS, h->bit, now - FROZEN)
+                   !story_count(PLUGIN_AWAY, h->bit, now - FROZEN)
                ? "a VM is frozen"
                : NULL;
 }
@@ -105,7 +109,7 @@ watch_status(void *host)
 
     for (unsigned troubled_s = 0;; sleep_for(SECOND)) {
         troubled_s =
-            trouble_of(h) && !story_count(HOST_FAULTS, h->bit, now - SECOND)
+            trouble_of(h) && !story_count(PLUGIN_AWAY, h->bit, now - SECOND)
                 ? troubled_s + 1
                 : 0;
         if (troubled_s % ASK_EVERY_S == PATH_DOWN / SECOND &&

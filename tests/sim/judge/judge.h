@@ -50,7 +50,7 @@ bool allow(enum allowance a);
 /* judge_stale - t can still replace this cell's newer, acknowledged write.
  * Unless the guarantees allow that, the run fails, and ends without keep_going. */
 void judge_stale(const struct task *t, unsigned cell);
-extern uint64_t judge_keeps_going, judge_skips_known;
+extern uint64_t judge_keeps_going;
 
 /* judge_returned - the kernel returns a request with 0 or an errno. */
 void judge_returned(struct host *h, const struct command *c, int error);
@@ -120,5 +120,9 @@ extern uint64_t waits_since_ms; /* earlier waiting does not count */
  * control_overwrites - the blocks of the host's earlier writes there are reused. */
 void control_hurry(const struct fault *f);
 void control_overwrites(const struct host *h);
+
+/* control_disturb - detour closes this connection, which the control shares.
+ * The new login does not count as a wait of plain multipath. */
+void control_disturb(const struct path *p);
 
 #endif

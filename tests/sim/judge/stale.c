@@ -7,7 +7,7 @@
 /* The fence of a single path may take so long, when nothing disturbs it. */
 #define PATH_FENCE_LIMIT (12 * SECOND)
 
-uint64_t judge_keeps_going, judge_skips_known;
+uint64_t judge_keeps_going;
 
 /* Other errors, such as a full pool's, are answers that go to the VM. */
 static bool
@@ -136,6 +136,17 @@ has_lost_power(const struct task *t)
     return story_count(POWER_FAULTS, t->path->host->bit, t->command.began);
 }
 
+/* A peer has fenced its host, and has then overwritten it. */
+static bool
+escaped_a_failover(const struct task *t, const struct host *newer)
+{
+    uint64_t fenced = judge_last(t->path->host, WAS_FENCED);
+
+    return newer != t->path->host && !t->resent && !was_repeated(t) &&
+           !has_lost_power(t) && fenced > t->command.began &&
+           judge_last_failover(plugin_of(t)) > fenced;
+}
+
 static enum allowance
 allowance_of(const struct task *t, const struct host *newer)
 {
@@ -147,21 +158,13 @@ allowance_of(const struct task *t, const struct host *newer)
         return ALLOW_UNRESERVED;
     if (site.transport == NVME)
         return is_on_lost_controller(t, newer) ? ALLOW_NVME_OWN : NOT_ALLOWED;
-    if (t->outlived && drained)
+    if (t->outlived && drained && !escaped_a_failover(t, newer))
         return ALLOW_NO_LOGIN;
     if (!was_repeated(t))
         return NOT_ALLOWED;
     if (!site_fences_paths())
         return ALLOW_ONE_PATH;
     return path_fence_may_miss(t) ? ALLOW_PATH_FENCE_MISSED : NOT_ALLOWED;
-}
-
-/* detour can overlook a write whose key has gone before its abort has ended. */
-static bool
-is_known_failure(const struct task *t)
-{
-    return site.transport == SCSI && story.n > 1 &&
-           (t->aborted || story_count(BIT(FORGET), ANY_HOST, t->command.began));
 }
 
 /* ---- what has happened, in words that tests/sim/mutants matches ---- */
@@ -192,8 +195,7 @@ judge_stale(const struct task *t, unsigned cell)
     const struct host *h = t->path->host;
 
     result->stale[DETOUR] = true;
-    if (allow(allowance_of(t, c->writer) ?: restarts_allowance(t, cell)) ||
-        (judge_skips_known && is_known_failure(t)))
+    if (allow(allowance_of(t, c->writer) ?: restarts_allowance(t, cell)))
         return;
     (judge_keeps_going ? judge_object : judge_fail)(
         WRONG_DATA,

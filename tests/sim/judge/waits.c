@@ -13,6 +13,8 @@ uint64_t waits_since_ms;
 static struct control_host {
     const struct process *kernel;
     uint64_t began[CONTROL_DEPTH]; /* 0: free */
+    unsigned
+        reopened[PATHS_MAX]; /* the connection after one that detour closed */
 } controls[HOSTS_MAX];
 
 void
@@ -58,7 +60,8 @@ run_control(struct host *h)
     uint64_t *free_slot = NULL;
 
     if (c->kernel != h->kernel)
-        *c = (struct control_host){.kernel = h->kernel};
+        memset(c->began, 0, sizeof c->began);
+    c->kernel = h->kernel;
     for (size_t i = 0; i < CONTROL_DEPTH; i++)
         if (c->began[i])
             waits_note(h, CONTROL, c->began[i]);
@@ -80,12 +83,36 @@ control_hurry(const struct fault *f)
     }
 }
 
+void
+control_disturb(const struct path *p)
+{
+    controls[p->host->index].reopened[p->index] = p->connection + 1;
+}
+
+/* Stops the clock of the writes that no fault had held up before. */
+static void
+discount_new_login(struct host *h)
+{
+    struct control_host *c = &controls[h->index];
+    bool disturbed = false;
+
+    EACH_PATH(p, h) {
+        disturbed |= p->state == PATH_BLOCKED &&
+                     p->connection == c->reopened[p->index] &&
+                     !p->silent_since && !p->faults[DROP];
+    }
+    for (size_t i = 0; i < CONTROL_DEPTH && disturbed; i++)
+        if (c->began[i] && now < c->began[i] + SECOND)
+            c->began[i] = MIN(now, c->began[i] + TICK);
+}
+
 /* A request counts even if it never completes. */
 static void *
 watch(void *unused)
 {
     for (;; sleep_for(TICK)) {
         EACH_HOST(h) {
+            discount_new_login(h);
             /* Without a fault of its SAN, plain multipath does not wait. */
             if (h->on && story_count(PATH_FAULTS | ARRAY_FAULTS, h->bit, 0))
                 run_control(h);

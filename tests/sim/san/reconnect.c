@@ -94,6 +94,7 @@ REPLACE(int, connection_close, const char *disk, unsigned port)
     if (port != __wrap_connection_port(disk) || !blockdev_find(disk, &p))
         return -ESTALE;
     result->reconnects++;
+    control_disturb(p);
     p->broken = true;
     wake(p);
     return 0;
