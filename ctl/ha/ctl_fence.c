@@ -100,6 +100,8 @@ add_targets(struct round *r, bool off)
         r->is_target[at] = true;
         t.seen_s = w->off ? GONE_ALONE_S
                           : (double)(seen_ms - r->f->since_ms[at]) / 1000;
+        if (r->f->runs_ms[at])
+            t.runs_s = (double)(r->asked_ms - r->f->runs_ms[at]) / 1000;
         task->view.targets[task->view.ntargets++] = t;
         snprintf(name->fence[name->nfence++], EXPORT_WORD_MAX, "%u:%s",
                  h->number, h->name);
@@ -167,6 +169,19 @@ drop_spared(struct round *r, size_t i)
     v->targets[at] = v->targets[--v->ntargets];
     memmove(name->fence[at], name->fence[--name->nfence], EXPORT_WORD_MAX);
     return true;
+}
+
+static void
+note_plugins(const struct round *r, const struct task *task)
+{
+    const struct gone_target *t = &task->view.targets[task->decision.spared];
+    uint64_t *runs_ms;
+
+    if (!task->decision.plugins_run)
+        return;
+    runs_ms = &r->f->runs_ms[t->host - r->g->config->hosts];
+    if (!*runs_ms)
+        *runs_ms = r->asked_ms;
 }
 
 /* ---- asking -------------------------------------------------------------- */
@@ -366,10 +381,11 @@ ctl_fence(struct ctl_fence *f, const struct gone *g,
             add_task(&r, &c->luns[i]);
     for (size_t i = 0; i < c->nhosts; i++)
         if (!r.is_target[i])
-            f->since_ms[i] = 0;
+            f->since_ms[i] = f->runs_ms[i] = 0;
     if (r.n > 0)
         run_tasks(&r);
     for (size_t i = 0; i < r.n; i++) {
+        note_plugins(&r, &tasks[i]);
         if (tasks[i].decision.step != GONE_NOTHING)
             pending += report(&tasks[i], lines);
         for (size_t m = 0; m < LUN_MEMBERS_MAX; m++)

@@ -14,7 +14,8 @@ struct ctl_fence {
     double start_s;         /* as in gone_view */
     uint64_t incomplete_ms; /* an answer was missing in each look since; or 0 */
     uint64_t
-        since_ms[CONFIG_HOSTS_MAX]; /* a target in each round since; or 0 */
+        since_ms[CONFIG_HOSTS_MAX];     /* a target in each round since; or 0 */
+    uint64_t runs_ms[CONFIG_HOSTS_MAX]; /* its plugins were first heard; or 0 */
 };
 
 /* ctl_fence - request the fences that gone_fence.h calls for, and wait a moment

@@ -245,10 +245,10 @@ may_be_booting(const struct gone_view *v, size_t fencer, size_t target)
 {
     struct facts f = facts_of(v, fencer, target);
     double quiet_s = isinf(f.heard_s) ? v->uptime_s : f.heard_s;
-    double limit_s = f.heard_s <= v->after_s ? GONE_PATIENCE_S : v->start_s;
 
     return v->targets[target].port_closed && f.key && quiet_s < GONE_REBOOT_S &&
-           v->after_s < limit_s;
+           v->after_s < v->start_s &&
+           v->targets[target].runs_s < GONE_PATIENCE_S;
 }
 
 struct gone_decision
@@ -276,8 +276,11 @@ gone_fence_decide(const struct gone_view *v)
     } else {
         d.step = step_for_targets(v, fence_s, &d);
         if ((d.step == GONE_SPARED || d.step == GONE_NOTHING) &&
-            may_be_booting(v, d.fencer, d.spared))
+            may_be_booting(v, d.fencer, d.spared)) {
             d.step = GONE_STARTING;
+            d.plugins_run =
+                facts_of(v, d.fencer, d.spared).heard_s <= v->after_s;
+        }
     }
     return d;
 }

@@ -61,6 +61,7 @@ struct gone_target {
     bool off;         /* by --off-if */
     bool port_closed; /* it is up, but no proxy listens */
     double seen_s;    /* how long the command has seen it so */
+    double runs_s;    /* since a decision first had plugins_run; or 0 */
     double idle_s;    /* GONE_STUCK: since it last had a session */
 };
 
@@ -99,10 +100,11 @@ enum gone_step {
 
 struct gone_decision {
     enum gone_step step;
-    size_t fencer;   /* the member that orders go to, or that has failed */
-    size_t spared;   /* GONE_SPARED: that target */
-    bool keyless;    /* GONE_ORDER: as in export_name */
-    const char *why; /* GONE_FAILED; lent from the answers */
+    size_t fencer;    /* the member that orders go to, or that has failed */
+    size_t spared;    /* GONE_SPARED, GONE_STARTING: that target */
+    bool plugins_run; /* GONE_STARTING: they have been heard */
+    bool keyless;     /* GONE_ORDER: as in export_name */
+    const char *why;  /* GONE_FAILED; lent from the answers */
 };
 
 /* gone_fence_decide - the next step for one LUN. */

@@ -17,6 +17,8 @@ check "a paused proxy's old fence does not cover a later death" \
     story='isolate:2@1+9 start-vm:3@4 pause-proxy:1@7.3+19 cut:2@23.5+25 vanish:2@24+30'
 check "gone waits for the proxy of a host that is booting" \
     holds '!stale' seeds=10 aborts=silent story='cut:1+7 vanish:1@0.4+1.8'
+check "also if its plugin starts first, after a longer wait" \
+    holds '!stale' seeds=8 aborts=silent story='cut:1+15 vanish:1@0.4+1.8 kill-plugin:1@0.5+7 kill-proxy:1@0.5+8.5'
 check "settled waits for a write that has just begun" \
     holds '!stale' seeds=20 think_ms=2000 bulk=no story='hang:1+2 kill-vm:1'
 

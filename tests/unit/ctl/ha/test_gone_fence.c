@@ -147,9 +147,10 @@ test_host_whose_plugins_run_is_awaited_briefly(void **state)
     (void)state;
     up_without_proxy(GONE_REFUSES);
     knows(1, "heard_s", json_real(0.5));
-    assert_step(GONE_NOTHING);
-    v.after_s = 1;
     assert_step(GONE_STARTING);
+    assert_true(gone_fence_decide(&v).plugins_run);
+    v.targets[0].runs_s = GONE_PATIENCE_S;
+    assert_step(GONE_NOTHING);
 }
 
 static void
