@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: kernel-hosts idle
-# A rolling upgrade from the last release on dm-multipath, with faults between its steps.
+# A rolling upgrade from the last release on dm-multipath and a rollback, with faults between
+# their steps.
 #
 # Goal: no error, and no lost or stale write, while the versions share a LUN or a host's key.
 # Timeline, for each host under load: its proxy is upgraded, and it loses the SAN; its plugin
@@ -64,14 +65,14 @@ has_failed() {
     (($(status "plugin-$1-vm" 'lun_status.paths.*.state' | grep -o failed | wc -l) == $2))
 }
 
-# upgrade HOST PEER PORT...
-upgrade() {
+# change_version HOST PEER PORT... - to the build in $version.
+change_version() {
     stop_proxy "$1"
-    start_proxy "$1"
+    BUILD=$version start_proxy "$1"
     recover
     lose_san "$1" "$1"
     stop_plugin "$1"
-    start_plugin "$1"
+    BUILD=$version start_plugin "$1"
     recover
     outage "${@:3}"
     check "$1 carries $2" eventually ctl "$2" redirect "$LAB_LUN" "$1"
@@ -88,9 +89,11 @@ for host in "${LAB_HOSTS[@]}"; do
 done
 
 block=0
-upgrade a b 1
-upgrade b a 1 2
-upgrade c a 2
+for version in "$BUILD" "$RELEASE_TREE/build"; do
+    change_version a b 1
+    change_version b a 1 2
+    change_version c a 2
+done
 
 for host in "${LAB_HOSTS[@]}"; do blockcheck_ok "$host"; done
 diag "$(array preempts | wc -l) fences, $(array log | grep -c 'task done') LUN RESETs"
