@@ -50,7 +50,7 @@ in_host a sh -c 'udevadm control --stop-exec-queue; echo offline | tee /sys/bloc
 check "both paths fail" eventually paths_are "lost 2 0"
 count=$(grep -c 'good after' "$LAB_DIR/log/plugin-a-vm")
 in_host a sh -c 'echo 1 | tee /sys/block/sd*/device/delete' >/dev/null
-check "their disks are removed" eventually paths_are "lost 0 2"
+check "their disks are removed" eventually paths_are "lost 0 0"
 is "and neither was logged as good" "$(grep -c 'good after' "$LAB_DIR/log/plugin-a-vm")" "$count"
 in_host a udevadm control --start-exec-queue
 eventually in_host a sh -c '! ls /sys/block/dm-0/slaves | grep .'
