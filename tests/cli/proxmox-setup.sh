@@ -57,7 +57,8 @@ echo '{"result": "failed", "reason": "n1 cannot fence"}' >"$CLUSTER/n2/drill"
 DETOUR_PROXMOX_WAIT_S=5 check_fails "it asks before a LUN RESET, and reports a failed drill" \
     'Run the drills.*n2: .*cannot fence' answering y Yes y
 rm "$CLUSTER"/{resets,n2/drill}
-check "the next run completes it" at n1 "${SETUP[@]}" --yes
+is "the next run completes it, and names what a drill has not tested" \
+    "$(at n1 "${SETUP[@]}" --yes | grep -cE 'write through n9|^Storage san is set up')" 2
 is "no validation or drill was repeated unasked" \
     "$(calls ' prove ') $(calls 'n1 detourctl.* drill.*yes') $(calls 'n2 detourctl.* drill')" "1 1 2"
 

@@ -93,7 +93,7 @@ check_fails "and h3 on multipath" '' is_on_detour h3 vg-h3
 check "which still queues" on h3 "dmsetup table vmstore | grep queue_if_no_path"
 guests_run
 succeeds h1 "$setup --yes"
-is "each node has passed a drill with writes" "$(grep -c 'drill of vmstore passed; longest' "$SAID")" 3
+is "each node has passed a drill with writes" "$(grep -c 'drill of vmstore passed; longest wait [0-9.]* s$' "$SAID")" 3
 
 succeeds h3 renew
 spare=$(on h2 "dmsetup info -c --noheadings -o uuid scratch")

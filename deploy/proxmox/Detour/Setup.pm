@@ -100,9 +100,10 @@ sub drill {
                 $drill = call(@_, 'drill', $lun, $may_reset = 1);
             }
             return "the drill of $lun has passed before" if $drill->{result} eq 'earlier';
-            return sprintf 'the drill of %s passed; %s', $lun, $drill->{writes}
-                ? sprintf('longest wait %.2f s', $drill->{longest_wait_ms} / 1000)
-                : 'no guest wrote, so writes through a peer are untested';
+            my $untested = join ', ', ($drill->{peers_without_writes} // [])->@*;
+
+            return sprintf "the drill of $lun passed; longest wait %.2f s%s", $drill->{longest_wait_ms} / 1000,
+                $untested && "; no guest's write through $untested was tested";
         });
     }
 }
