@@ -20,7 +20,7 @@ pve_program on-node 'NODE=$1 exec unshare --uts sh -c "hostname $1; ${*:2}"'
 pve_program detourctl "exec $BUILD/detourctl"' --sysroot "/run/$(hostname)" "$@"'
 pve_program multipathd
 pve_program systemctl '[[ $1 != enable ]] || { touch /dev/nbd8 && ln -sf ../nbd8 /dev/detour/data; }'
-pve_program pvs 'cat /run/pvs; [[ $1 != --all || -e /run/hides-$(hostname) ]] || echo /dev/nbd8'
+pve_program pvs 'cat /run/pvs; [[ $* != --all*vg_name || -e /run/hides-$(hostname) ]] || echo /dev/nbd8'
 pve_program vgextend 'echo "locked $LOCKED" >>/run/calls; echo "$3 $2" >>/run/pvs'
 for node in n1 n2; do
     ROOT=/run/$node
