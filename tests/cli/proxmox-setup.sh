@@ -34,12 +34,14 @@ is "a dry run changes nothing" "$(cluster_state) $(calls ' prove ')" "$before 0"
 
 echo unreachable >"$CLUSTER/n2/peers"
 check_fails "a node without a peer stops the set-up" 'n2: .*no peer is ready' at n1 "${SETUP[@]}" --yes
-is "before any volume has moved" "$(moved)" ""
+is "before any volume has moved, or LVM sees a duplicate" "$(moved)$(find "$CLUSTER"/n?/dev/detour -type f)" ""
 rm "$CLUSTER/n2/peers"
 is "the firewall's rules come first" "$(grep -A1 RULES "$CLUSTER/pve/firewall/cluster.fw" | tail -1)" \
     "IN ACCEPT -source 10.0.1.0/24 -p tcp -dport 10810,10811 # detour-proxmox"
 check_fails "other networks are refused now" 'already uses' at n1 "${SETUP[@]}" --network 10.0.0.0/24
 
+FAIL='n1 detourctl.* init --yes' check_fails "init can fail" 'n1: .*it broke' at n1 "${SETUP[@]}" --yes
+is "which leaves no duplicate either" "$(ls "$CLUSTER/n1/dev/detour")" ""
 FAIL='n1 vgchange' check_fails "a failed move is named" 'n1: .*vgchange failed' at n1 "${SETUP[@]}" --yes
 is "and multipath still queues" "$(calls 'multipathd') $(calls update-initramfs)" "0 0"
 FAIL='n1 vgchange' SIGNAL=INT check_fails "Ctrl-C stops it" 'repeat this command.*remove san' \
@@ -71,7 +73,11 @@ joined=$(cluster_state)
 check "a second storage needs no spare" at n3 setup cold --yes
 is "it is on its own nodes only" "$(moved | tr ' ' '\n' | grep cold | xargs)" "n1/moved/cold n3/moved/cold reserved/cold"
 is "all nodes have one configuration" "$(md5sum "$CLUSTER"/n?/etc/detour/detour.conf | uniq -w 32 | wc -l)" 1
+sed -i 's/nodes n1,n3/nodes n1,n2,n3/' "$CLUSTER/pve/storage.cfg"
+check "join gives it to a further node" at n1 join n2
+is "in every file" "$(cat "$CLUSTER"/n?/etc/detour/detour.conf | grep -cx 'hosts = n1, n3, n2')" 3
 check "it can be removed alone" at n2 remove cold --yes
+sed -i 's/nodes n1,n2,n3/nodes n1,n3/' "$CLUSTER/pve/storage.cfg"
 is "which restores the state before it" "$(cluster_state)" "$joined"
 
 # The CA has one day left, and a certificate of a former node.

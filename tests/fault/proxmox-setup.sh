@@ -91,6 +91,7 @@ diag "$(<"$SAID")"
 check "a killed setup leaves h1 on detour" is_on_detour h1 vg-h1
 check_fails "and h3 on multipath" '' is_on_detour h3 vg-h3
 check "which still queues" on h3 "dmsetup table vmstore | grep queue_if_no_path"
+check "and activates new volumes" on h3 "lvcreate -n new -L 4M vg; lvremove -y vg/new"
 guests_run
 succeeds h1 "$setup --yes"
 is "each node has passed a drill with writes" "$(grep -c 'drill of vmstore passed; longest wait [0-9.]* s$' "$SAID")" 3

@@ -27,7 +27,7 @@ sub open_ca {
     return $_[0] if defined $_[0];
     my $dir = new_directory();
 
-    run("$ARCHIVE is damaged", qw(tar -xzf), $ARCHIVE, '-C', "$dir");
+    run("$ARCHIVE is damaged, so restore or delete it", qw(tar -xzf), $ARCHIVE, '-C', "$dir");
     return $dir;
 }
 

@@ -6,11 +6,12 @@ use strict;
 use warnings;
 
 use Detour::CA;
-use Detour::Config qw($CONFIG addresses_of config_of hosts_of luns_of names_in numbers_of);
+use Detour::Config qw($CONFIG addresses_of config_of luns_of names_in numbers_of);
 use Detour::Firewall;
 use Detour::Network;
-use Detour::Nodes qw(ask_nodes copy has_file read_file run_on write_on);
+use Detour::Nodes qw(ask_nodes call copy has_file is_on_node read_file run_on write_on);
 use Detour::Proof;
+use Detour::Storage;
 
 sub check_numbers {
     my ($leave_out, @nodes) = @_;
@@ -22,12 +23,28 @@ sub check_numbers {
     }
 }
 
-# A node that cannot use the LUNs must not become a peer.
+# The LUNs that the node will have: those for all hosts, and those with a list of hosts that
+# hold one of its storages.
+sub luns_for {
+    my ($node, $config) = @_;
+    my $storages = Detour::Storage::read_config()->{ids};
+    my $text = read_file($CONFIG);
+    my (@unlisted, @listed);
+
+    for my $lun (names_in($config, 'lun')) {
+        if (Detour::Config::lun_section($text, $lun) !~ /^\h*hosts\h*=/mi) {
+            push @unlisted, $lun;
+        } elsif (grep { is_on_node($storages->{$_}, $node) } Detour::Storage::protected_on($storages, $lun)) {
+            push @listed, $lun;
+        }
+    }
+    return (\@unlisted, \@listed);
+}
+
+# A node that cannot use its LUNs must not become a peer.
 sub check_luns {
-    my ($node, $argument, $config) = @_;
-    my $hosts = () = names_in($config, 'host');
-    my @luns = grep { m{=/dev/} } map { "$_=" . $config->{"lun $_"}{device} }
-        grep { hosts_of($config, $_) == $hosts } names_in($config, 'lun');
+    my ($node, $argument, $config, @names) = @_;
+    my @luns = grep { m{=/dev/} } map { "$_=" . $config->{"lun $_"}{device} } @names;
 
     run_on($node, 'it cannot use the LUNs', qw(detourctl init --dry-run), $argument, @luns) if @luns;
 }
@@ -51,6 +68,7 @@ sub start_node {
     push @units, 'detour-evacuate' if system(qw(systemctl --quiet is-enabled detour-evacuate)) == 0;
     push @units, map { ("detour-plugin\@$_", "detour-device\@$_") } luns_of(config_of($node), $node);
     run_on($node, 'multipath was not set up', qw(detour-proxmox init));
+    run_on($node, 'the reload failed', qw(systemctl try-reload-or-restart detour-proxy detour-health));
     run_on($node, 'detour does not start', qw(systemctl enable --now), @units);
     run_on($node, 'LVM was not set up', qw(detour-proxmox init));
     print "node $node: detour is set up\n";
@@ -81,8 +99,9 @@ sub add_node {
     my @networks = map {
         (Detour::Network::networks_on($new, $_))[0] // die "node $new does not have the address $_\n"
     } split /,/, $addresses;
+    my ($unlisted, $listed) = luns_for($new, $config);
 
-    check_luns($new, $argument, $config) if !$owners->{$new};
+    check_luns($new, $argument, $config, @$unlisted, @$listed);
     if (!has_file($new, $files->{cert})) {
         die "node $new has no $files->{cert}: create it, or name the CA's directory\n"
             if !defined $ca && !Detour::CA::certificate();
@@ -92,12 +111,14 @@ sub add_node {
     # The peers must know the node before its keys appear on a LUN.
     for my $node (@old) {
         run_on($node, "$new was not added", qw(detour-proxmox init), $argument);
+        call($node, 'admit', $new, @$listed) if @$listed;
         run_on($node, 'the reload failed; it needs local routes', qw(systemctl try-reload-or-restart),
             qw(detour-proxy detour-health detour-plugin@* detour-vhost@*));
         print "node $node: $new is a peer\n";
     }
     copy($new, $_) for grep { $_ && -f && !has_file($new, $_) } $files->@{qw(ca crl)};
     write_on($new, $CONFIG, Detour::Config::for_any_host(read_file($CONFIG))) if !$owners->{$new};
+    call($new, 'admit', $new, @$listed) if @$listed;
     Detour::Proof::share($config, $new);
     check_numbers('', @old, $new);
     start_node($new);

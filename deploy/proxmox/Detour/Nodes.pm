@@ -34,7 +34,7 @@ sub attempt {
     my $status = PVE::Tools::run_command(
         [@_],
         outfunc => sub { $output .= "$_[0]\n" },
-        errfunc => sub { $error = $_[0] =~ s/^(detour-proxmox|detourctl): |^\s+//r if $_[0] =~ /\S/ },
+        errfunc => sub { $error = $_[0] =~ s/^(detour-proxmox|detourctl): (node \S+: )?|^\s+//r if $_[0] =~ /\S/ },
         noerr => 1,
     );
 

@@ -153,7 +153,7 @@ sub plan_config {
     for my $lun (@new) {
         $text = Detour::Config::with_lun_key($text, $lun, reserve => 'manual');
         $text = Detour::Config::with_lun_key($text, $lun, hosts => join ', ', $plan->{nodes}->@*)
-            if names_in($old, 'host') > $plan->{nodes}->@*;
+            if all_nodes() > $plan->{nodes}->@*;
     }
     $plan->@{qw(luns links config)} = (\@luns, $links, Detour::Config::parse($text));
     for my $host (names_in($plan->{config}, 'host')) {
@@ -171,7 +171,7 @@ sub check_luns {
     for my $lun ($plan->{luns}->@*) {
         my %is_host = map { $_ => 1 } hosts_of($plan->{config}, $lun);
 
-        $is_host{$_} or die "LUN $lun lacks $_ in its hosts: add it in every $CONFIG\n" for $plan->{nodes}->@*;
+        $is_host{$_} or die "LUN $lun lacks $_ in its hosts: run detour-proxmox join $_\n" for $plan->{nodes}->@*;
         for my $section (map { $_->{config} && $_->{config}{"lun $lun"} || () } values $plan->{surveys}->%*) {
             die "LUN $lun has fence = $section->{fence} in $CONFIG, but setup needs pr\n" if $section->{fence} ne 'pr';
             die "LUN $lun has reserve = never, as during a removal: complete detour-proxmox remove first\n"
@@ -247,7 +247,8 @@ sub rehearse {
     }
     $_->{advice} .= " To proceed anyway, add --accept $_->{name}." for grep { $_->{name} } @faults;
     die join("\n  ", 'this cluster would not survive the loss of its paths:', describe(@faults)) . "\n" if @faults;
-    $_ ne '' && $found{$_} or die "no node has a finding named '$_': leave out that --accept\n" for @accepted;
+    $_ ne '' && $found{$_} or die "no node has a finding named '$_' in the first check: leave out that "
+        . "--accept. For a finding of a later step, run detourctl accept on its node\n" for @accepted;
 }
 
 # Adds "spares".  A validated array needs none, so its spare may be gone by the next run.

@@ -8,6 +8,7 @@ use warnings;
 
 use Fcntl ':flock';
 use JSON::PP;
+use List::Util qw(uniq);
 
 use Detour::Config qw($CONFIG as_file config_of hosts_of names_in);
 use Detour::Network;
@@ -15,6 +16,8 @@ use Detour::Nodes qw(attempt detourctl read_file run wait_until write_on);
 use Detour::Survey;
 
 my $STATE = $Detour::Survey::STATE;
+my $INITRAMFS_DUE = "$STATE/initramfs.due";
+my $LVM_RULES = '/etc/udev/rules.d/68-detour-lvm.rules';
 my $WAIT_S = $ENV{DETOUR_PROXMOX_WAIT_S} // 180;
 
 sub here { return PVE::INotify::nodename() }
@@ -28,22 +31,32 @@ sub forget_luns {
     remove_files("$config->{self}{statedir}/$_\@.reserved", "$STATE/$_.drilled") for @luns;
 }
 
-# init ARGUMENT... - detourctl init, and the commands that it prints.  Returns its notes.
-sub init {
+# configure ARGUMENT... - like init, but the initramfs is left for update_initramfs.
+sub configure {
     my $plan = decode_json(run('detourctl failed', qw(detourctl --json init --yes), @_));
     my $undo = grep { $_ eq '--undo' } @_;
     my @commands = grep { $_->[0] ne 'update-initramfs' } $plan->{next}->@*;
-    my $due = "$STATE/initramfs.due";
 
     # init prints the other commands until they have had their effect, but this one only once.
-    write_on(here(), $due, '') if @commands < $plan->{next}->@*;
+    write_on(here(), $INITRAMFS_DUE, '') if @commands < $plan->{next}->@*;
     # multipath must queue for as long as volumes use it directly.
     @commands = ((grep { $_->[0] ne 'multipathd' } @commands), grep { $_->[0] eq 'multipathd' } @commands)
         if !$undo;
     run("$_->[0] failed", @$_) for @commands;
-    run('update-initramfs failed', qw(update-initramfs -u -k all)) if -e $due;
-    remove_files($due);
     return $plan->{notes};
+}
+
+sub update_initramfs {
+    run('update-initramfs failed', qw(update-initramfs -u -k all)) if -e $INITRAMFS_DUE;
+    remove_files($INITRAMFS_DUE);
+}
+
+# init ARGUMENT... - detourctl init, and the commands that it prints.  Returns its notes.
+sub init {
+    my $notes = configure(@_);
+
+    update_initramfs();
+    return $notes;
 }
 
 # local_plugin LUN - its status; it dies unless the route is local.
@@ -68,7 +81,7 @@ sub start {
     write_on(here(), $CONFIG, $text) if $text ne (read_file($CONFIG) // '');
     run('detourctl accept failed', qw(detourctl accept), @$accepted) if @$accepted;
     systemctl(qw(try-reload-or-restart detour-proxy detour-health));
-    systemctl(qw(enable --now detour-proxy detour-health), map { ("detour-plugin\@$_", "detour-device\@$_") } @$luns);
+    systemctl(qw(enable --now detour-proxy detour-health), map { "detour-plugin\@$_" } @$luns);
 }
 
 sub await_peers {
@@ -76,14 +89,28 @@ sub await_peers {
         wait_until($WAIT_S, sub {
             grep { $_->{state} eq 'ready' } local_plugin($lun)->{peers}->@*
                 or die "no peer is ready for LUN $lun: see detourctl peers, and check the firewall\n";
-            -e "/dev/detour/$lun" or die "/dev/detour/$lun is missing: see the journal of detour-device\@$lun\n";
         });
     }
 }
 
+# While a device exists without its filter, LVM sees each physical volume twice and activates
+# nothing.  So the devices start only now, and stop again if LVM was not pointed to them.
 sub move {
-    await_peers(@_);
-    return [grep { /fstab/ } init()->@*];
+    my @luns = @_;
+
+    await_peers(@luns);
+    my $notes = eval {
+        systemctl(qw(enable --now), map { "detour-device\@$_" } @luns);
+        -e "/dev/detour/$_" or die "/dev/detour/$_ is missing: see the journal of detour-device\@$_\n" for @luns;
+        init();
+    };
+    return [grep { /fstab/ } @$notes] if $notes;
+
+    my $error = $@;
+    my $rules = read_file($LVM_RULES) // '';
+
+    stop_device($_) for grep { $rules !~ m{"detour/\Q$_\E"} && !Detour::Survey::volumes_on("/dev/detour/$_") } @luns;
+    die $error;
 }
 
 sub is_reserved { return (local_plugin(@_)->{lun_status}{reservation}{state} // '') eq 'reserved' }
@@ -113,6 +140,17 @@ sub drill {
     die "the drill of $lun failed: $drill->{reason}\n" if $drill->{result} !~ /^(passed|resets)$/;
     write_on(here(), "$STATE/$lun.drilled", '') if $drill->{result} eq 'passed';
     return $drill;
+}
+
+# admit NODE LUN... - adds the node to the hosts of these LUNs, for join.
+sub admit {
+    my ($node, @luns) = @_;
+    my $config = config_of(here());
+    my $text = read_file($CONFIG);
+
+    $text = Detour::Config::with_lun_key($text, $_, hosts => join ', ', uniq(hosts_of($config, $_), $node)) for @luns;
+    Detour::Config::parse($text);
+    write_on(here(), $CONFIG, $text);
 }
 
 # ---- remove --------------------------------------------------------------------
@@ -169,9 +207,10 @@ sub move_back {
         wait_until($WAIT_S, sub { local_plugin($lun) });
         settle($lun);
     }
-    init('--undo', @luns);
+    configure('--undo', @luns);
+    stop_device($_) for @luns;    # at once: see move
+    update_initramfs();
     for my $lun (@luns) {
-        stop_device($lun);
         settle($lun) if Detour::Survey::plugins($lun);
         systemctl(qw(disable --now), "detour-plugin\@$lun");
     }
@@ -223,7 +262,7 @@ sub remove_certificates { remove_files(map { "/etc/detour/$_.pem" } qw(cert key 
 
 my %STEPS = (
     (map { $_ => Detour::Survey->can($_) } qw(survey rehearse inspect check_spare check_removable)),
-    (map { $_ => __PACKAGE__->can($_) } qw(start await_peers move is_reserved reserve drill
+    (map { $_ => __PACKAGE__->can($_) } qw(start await_peers move is_reserved reserve drill admit
         stop_reserving unreserve move_back retire release end_removal remove_certificates)),
     networks => \&Detour::Network::candidates,
     check => sub { systemctl(qw(start detour-check)); detourctl('check') },
