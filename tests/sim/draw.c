@@ -128,6 +128,25 @@ add(uint64_t among)
     return f;
 }
 
+/* A fault whose place and time the caller chooses. */
+static struct fault *
+place(uint64_t among, uint64_t hosts, uint64_t start, uint64_t length)
+{
+    struct fault *f = add(among);
+
+    f->hosts = hosts;
+    f->paths = BIT(site.paths) - 1;
+    f->start = start;
+    f->length = BIT(f->kind) & INSTANT ? 0 : length;
+    return f;
+}
+
+static uint64_t
+between(unsigned least_s, unsigned most_s)
+{
+    return least_s * SECOND + dice((most_s - least_s) * MS) * MS;
+}
+
 /* Any faults, each during or right after another. */
 static void
 draw_day(void)
@@ -146,6 +165,11 @@ draw_day(void)
         f->hosts = BIT(dice(site.hosts));
         draw_start(f, story.faults);
     }
+    if (site.cache && one_in(6)) /* only such an array gets flushes */
+        place(BIT(BAD_FLUSH), BIT(site.hosts) - 1, between(0, 3),
+              between(5, 15));
+    if (one_in(6)) /* the focus is redirected meanwhile */
+        place(BIT(UNPLUG), focus, 0, between(5, 20));
 }
 
 /* Something holds the focus's writes, at home or at its peer.  Other faults
@@ -162,6 +186,11 @@ draw_disaster(void)
 
     if (away || !one_in(4))
         hold->hosts = away && hold->kind != CRAWL ? peer : focus;
+    if (one_in(6)) { /* the focus crashes while the array delays the fence */
+        end += between(3, 7);
+        place(BIT(BUSY), BIT(site.hosts) - 1, hold->start, end - hold->start);
+        place(CRASHES, focus, hold->start + between(1, 3), SECOND);
+    }
     for (unsigned n = 1 + dice(3); n > 0; n--) {
         struct fault *f =
             add(one_in(2) ? ANY_FAULT : HOST_FAULTS | NETWORK_FAULTS);
@@ -179,25 +208,6 @@ draw_disaster(void)
         away->paths = BIT(site.paths) - 1;
         away->length = hold->start + dice(2 * hold->length / MS) * MS;
     }
-}
-
-/* A fault whose place and time the caller chooses. */
-static struct fault *
-place(uint64_t among, uint64_t hosts, uint64_t start, uint64_t length)
-{
-    struct fault *f = add(among);
-
-    f->hosts = hosts;
-    f->paths = BIT(site.paths) - 1;
-    f->start = start;
-    f->length = BIT(f->kind) & INSTANT ? 0 : length;
-    return f;
-}
-
-static uint64_t
-between(unsigned least_s, unsigned most_s)
-{
-    return least_s * SECOND + dice((most_s - least_s) * MS) * MS;
 }
 
 static void
@@ -298,8 +308,13 @@ draw_silence(void)
 
     if (one_in(2))
         place(BIT(UNPLUG), focus, between(0, 10), between(20, 60));
-    for (unsigned n = 1 + dice(3); n > 0; n--)
-        place(BIT(START_VM), BIT(dice(site.hosts)), at += between(0, 15), 0);
+    for (unsigned n = 1 + dice(3); n > 0; n--) {
+        uint64_t host = BIT(dice(site.hosts));
+
+        while ((host & silent) && !one_in(8))
+            host = BIT(dice(site.hosts));
+        place(BIT(START_VM), host, at += between(2, 15), 0);
+    }
     at += between(2, 20);
     if (!one_in(4)) {
         place(HOLDS, one_in(2) ? focus : peer, at, between(10, 30));
