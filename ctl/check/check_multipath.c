@@ -75,10 +75,15 @@ judge(const struct subject *s)
                "fenced host can write again.");
     if (strcmp(tmo.value, "off") == 0 ||
         strtol(tmo.value, NULL, 10) > CHECK_GUEST_MS / 1000)
-        report(s, CHECK_WARNING, "Set fast_io_fail_tmo to 5 or less.",
+        report(s, CHECK_WARNING, "Set fast_io_fail_tmo to 5.",
                "fast_io_fail_tmo", tmo,
                "I/O on a dead path outlasts the 30 s timeout of some "
                "guests.");
+    else if (strlen(tmo.value) == 1 && strchr("0123", *tmo.value))
+        report(s, CHECK_NOTE, "With iSCSI, set fast_io_fail_tmo to 5.",
+               "fast_io_fail_tmo", tmo,
+               "An iSCSI path can fail for all its LUNs while detour has it "
+               "log in again.");
 }
 
 static size_t
