@@ -52,10 +52,11 @@ static enum export_cause
 why_not_serving_locked(const struct share *s, const struct lun_status *st)
 {
     if (s->pathless)
-        return EXPORT_NO_PATHS;
+        return st->reconnecting ? EXPORT_RECOVERING : EXPORT_NO_PATHS;
     if (!st->known || st->wrong_id || s->drain)
         return EXPORT_REFUSES;
-    return s->serve.state == SERVE_REGISTERING || !s->register_error
+    return s->serve.state == SERVE_REGISTERING || !s->register_error ||
+                   st->reconnecting
                ? EXPORT_RECOVERING
                : EXPORT_REFUSES;
 }
@@ -63,7 +64,8 @@ why_not_serving_locked(const struct share *s, const struct lun_status *st)
 /* Step 1: may anybody be let in?
  *
  * After a fence a stall is no reason to refuse.  The fence's own LUN RESET may
- * have caused it, and the next peer would find no key and reset again. */
+ * have caused it, and the next peer would find no key and reset again.  Nor is a
+ * stall that this host is ending by a new login: its clients would fence it. */
 static int
 check_locked(struct share *s, const char *id, bool fenced,
              struct lun_status *st, struct refusal *why)
@@ -84,7 +86,7 @@ check_locked(struct share *s, const char *id, bool fenced,
             why, why_not_serving_locked(s, st),
             refuse(why, NBD_REP_ERR_UNKNOWN, "%s: not serving: %s: %s", name,
                    serve_state_name(s->serve.state), s->serve.reason));
-    if (s->stalled && !fenced)
+    if (s->stalled && !fenced && !st->reconnecting)
         return because(why, EXPORT_STALLED,
                        refuse(why, NBD_REP_ERR_UNKNOWN,
                               "%s: not serving: stalled: no command completes",

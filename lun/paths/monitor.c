@@ -160,7 +160,7 @@ note_evidence(struct monitor *m, bool was_lost)
     if (good > m->paths_before ||
         now_ms >= m->path_failed_ms + VERDICT_PATIENCE_MS)
         m->paths_before = good;
-    if (good < m->paths_before || m->survey.impaired)
+    if (good < m->paths_before || m->survey.impaired || m->now.lun.reconnecting)
         ms[EVIDENCE_IMPAIRED] = now_ms;
     if (was_lost)
         ms[EVIDENCE_OUTAGE] = now_ms;

@@ -23,7 +23,7 @@
 #include <stdint.h>
 
 #define SPARE_ASK_MS      500
-#define SPARE_RECOVERY_MS 2000
+#define SPARE_RECOVERY_MS 3000 /* open-iscsi logs in again after 2 s */
 #define SPARE_ISOLATED_MS 3000
 #define SPARE_FREE        2
 #define SPARE_MOST_MS 16000
