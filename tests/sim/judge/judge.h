@@ -78,6 +78,7 @@ enum event_kind {
     WAS_FENCED,
     CHANGED_KEY,
     FLUSH_FAILED, /* in its kernel */
+    KEYS_WERE_SLOW, /* the array has kept its reservation command waiting */
     EVENT_KINDS
 };
 

@@ -33,11 +33,12 @@ judge_returned(struct host *h, const struct command *c, int error)
                   strerror(error), t->path->name);
             t->returned = now;
             t->error = error;
-        } else if (!error && t->returned && t->path->host == h &&
+        } else if (!error && t->command.op == OP_WRITE &&
                    t->command.stamp.volume == c->stamp.volume &&
                    memcmp(t->command.stamp.versions, c->stamp.versions,
                           sizeof c->stamp.versions) == 0) {
-            t->resent = true;
+            t->resent |= t->returned && t->path->host == h;
+            t->abandoned |= !t->returned && t->path->host != h;
         }
 }
 
@@ -48,14 +49,11 @@ plugin_of(const struct task *t)
 }
 
 /* Linux has sent it again, and detour has seen only the answer to that.  A plugin
- * that fails over before the answer owes a fence. */
+ * that resends it before the answer owes a fence. */
 static bool
 was_repeated(const struct task *t)
 {
-    uint64_t failover = judge_last_failover(plugin_of(t));
-
-    return t->returned && !needs_fence(t->error) &&
-           (failover < t->command.began || failover > t->returned);
+    return t->returned && !needs_fence(t->error) && !t->abandoned;
 }
 
 /* Has a fault hit the reservation commands on the host's other paths? */
@@ -81,6 +79,7 @@ path_fence_may_miss(const struct task *t)
     uint64_t lately = now - MIN(now, PATH_FENCE_LIMIT);
 
     if (t->returned < t->command.began + 600 * MS || t->aborted ||
+        judge_last(t->path->host, KEYS_WERE_SLOW) > lately ||
         story_count(HOST_FAULTS, host, t->command.began))
         return true;
     if (now > t->returned + 2500 * MS && t->returned > lately)

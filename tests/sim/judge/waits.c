@@ -106,11 +106,24 @@ discount_new_login(struct host *h)
             c->began[i] = MIN(now, c->began[i] + TICK);
 }
 
+static void
+note_slow_keys(void)
+{
+    const struct task *t;
+
+    TAILQ_FOREACH(t, &tasks, entry)
+        if ((t->command.op == OP_PR_OUT || t->command.op == OP_PR_IN) &&
+            t->arrived && !t->ended && task_is_connected(t) &&
+            now > t->sent + 2500 * MS)
+            judge_note(t->path->host, KEYS_WERE_SLOW);
+}
+
 /* A request counts even if it never completes. */
 static void *
 watch(void *unused)
 {
     for (;; sleep_for(TICK)) {
+        note_slow_keys();
         EACH_HOST(h) {
             discount_new_login(h);
             /* Without a fault of its SAN, plain multipath does not wait. */

@@ -27,6 +27,7 @@ struct task {
     /* For the judge: when and how the kernel returned the request. */
     uint64_t returned;
     int error;
+    bool abandoned; /* another host had completed the same write by then */
     bool resent; /* its own host has since completed the same write */
 };
 
