@@ -107,6 +107,7 @@ FAIL='n2 vgchange' check_fails "a removal can fail" 'repeat this command' at n1 
 check_fails "setup does not reserve then" 'complete detour-proxmox remove' at n1 "${SETUP[@]}" --yes
 check "another node completes it" at n3 remove --yes
 is "the cluster is as before" "$(cluster_state)" "$before"
-is "and stays so" "$(at n1 remove)" "nothing to do: detour is not set up"
+is "each node queues again" "$(calls 'multipathd restorequeueing map vmstore')" 3
+is "a second removal does nothing" "$(at n1 remove)" "nothing to do: detour is not set up"
 check_fails "no guest was harmed" 'No such file' cat /run/harm
 tap_end

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The command setup: moves a shared LVM storage onto detour while its guests run.
 #
-# The guests are safe wherever it stops.  No volume moves before every node has a peer, and
+# The guests keep running wherever it stops.  No volume moves before every node has a peer, and
 # no LUN is reserved while any node uses it without detour.
 package Detour::Setup;
 

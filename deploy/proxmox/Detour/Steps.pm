@@ -72,7 +72,7 @@ sub local_plugin {
 
 # ---- setup ---------------------------------------------------------------------
 
-# start TEXT LUNS FINDINGS - writes detour.conf and starts the services.  Guests are not affected.
+# start TEXT LUNS FINDINGS - writes detour.conf and starts the services.
 sub start {
     my ($text, $luns, $accepted) = @_;
     my $old = Detour::Config::owner() ? config_of(here()) : {};
@@ -247,10 +247,20 @@ sub release {
         grep { $_ ne here() } hosts_of($record->{config}, $lun));
 }
 
+# A proxy turns queueing off when it finds the paths down, also after the volumes have moved back.
+sub restore_queueing {
+    my ($device) = @_;
+    my $disk = -e $device && Detour::Survey::disk($device) or return;
+
+    run('multipathd failed', qw(multipathd restorequeueing map), Detour::Survey::attribute($disk, 'dm/name'))
+        if Detour::Survey::attribute($disk, 'dm/uuid') =~ /^mpath-/;
+}
+
 # The other files in detour's state directory stay: they number this node's keys.
 sub end_removal {
     my $record = decode_json(read_file($Detour::Survey::REMOVAL) // return);
 
+    restore_queueing($_->{device}) for map { $record->{config}{"lun $_"} // () } $record->{luns}->@*;
     forget_luns($record->{config}, $record->{luns}->@*);
     remove_files($Detour::Survey::REMOVAL);
 }
