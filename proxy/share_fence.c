@@ -66,16 +66,16 @@ unfinished_age_ms_locked(const struct share *s, size_t member)
 
 /* ---- the thread --------------------------------------------------------- */
 
-/* They have a key, or a fence here may have left their writes running.  For one
- * that is powered off, so may a fence of which no host knows any more. */
+/* They have a key, or a fence here may have left their writes running.  For the
+ * wanted ones, so may a fence whose sender has died, unless there is a receipt. */
 static uint64_t
-unfenced_members(struct share *s, uint64_t off)
+unfenced_members(struct share *s, uint64_t wanted)
 {
     uint64_t set = 0;
 
     for (size_t i = 0; i < s->config->nhosts; i++)
         if (has_key(s, s->config->hosts[i]->number) ||
-            ((off >> i & 1) &&
+            ((wanted >> i & 1) &&
              lun_lacks_receipt(s->lun, s->config->hosts[i]->number)) ||
             LOCKED(&s->lock, unfinished_age_ms_locked(s, i)) < SHARE_FENCE_MS)
             set |= UINT64_C(1) << i;
@@ -94,12 +94,12 @@ try_deadline_ms(struct share *s)
  * lun_fence would reset the LUN for it.  *due collects the other hosts, and
  * those that are fenced leave *left. */
 static int
-try_fence(struct share *s, uint64_t off, uint64_t *left, uint64_t *due)
+try_fence(struct share *s, uint64_t *left, uint64_t *due)
 {
     int err = lun_fence_lost_keys(s->lun, try_deadline_ms(s));
 
     if (!err)
-        *due |= *left & unfenced_members(s, off);
+        *due |= *left & unfenced_members(s, *left);
     for (size_t i = 0; !err && i < s->config->nhosts; i++) {
         const struct config_host *h = s->config->hosts[i];
 
@@ -150,7 +150,7 @@ run(void *opaque)
     int err;
 
     do
-        err = try_fence(s, f->off, &left, &due);
+        err = try_fence(s, &left, &due);
     while (pause_for_retry(s, f, err));
     SCOPED_LOCK(&s->lock);
     /* Without a path this host is unregistered, which is no conflict. */

@@ -31,6 +31,8 @@ keeps_data "a plugin is down during a very slow abort" abort_ms=120000 \
     'story=cut:1/1+70 kill-plugin:1@1.5+35'
 keeps_data "the fencing host reboots before gone runs" hosts=2 abort_ms=40000 \
     'story=cut:2+40 reboot:1@1.5+2 death:2@2+40'
+keeps_data "a client dies while it fences its silent peer" abort_ms=120000 \
+    'story=redirect:3+2 drain:2+6 cut:1@1.3+30 reboot:1@1.5+30 death:3@5.5+25'
 keeps_data "the array loses its keys during a path fence" hosts=2 abort_ms=0 path_fence=yes pr_ms=300 \
     'story=unplug:1+7 cut/1@2+35 forget@4.2 unplug:1@11.8+5 forget@12.5'
 keeps_data "a dead path has missed a new key" 'story=unplug:1/0+18 cut:1/1@17+30 kill-proxy:2@18.5'
