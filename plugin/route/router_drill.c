@@ -82,7 +82,8 @@ router_drill_note(struct router *r, struct route_event *ev,
         conclude(r, why);
         return false;
     }
-    r->drill.moving = r->drill.running = true;
+    r->drill.running = true;
+    r->drill.moving = true;
     r->drill.end_ms = clock_ms() + ev->for_ms + FAILBACK_MS;
     r->drill.fences = ev->fence;
     r->drill.peer = ev->peer;
