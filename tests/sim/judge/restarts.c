@@ -119,6 +119,15 @@ died_unnoticed(const struct restart *r)
                        r->died - MIN(r->died, SILENCE));
 }
 
+/* It has booted, and its heartbeats show that only one link is down. */
+static bool
+was_heard_elsewhere(const struct restart *r)
+{
+    return r->cause == VANISH && r->from->booted > r->died &&
+           r->from->booted < r->time &&
+           story_count(BIT(SPLIT), r->from->bit, r->from->booted);
+}
+
 /* NVMe aborts by key only, and a dead host gets no new one. */
 static bool
 has_lost_nvme_key(const struct restart *r, const struct task *t)
@@ -145,7 +154,8 @@ allowance_of(const struct restart *r, const struct task *t)
         return NOT_ALLOWED;
     if (h != r->from)
         return was_spared(r, h) ? ALLOW_EARLY_START : NOT_ALLOWED;
-    if (was_spared(r, h) || died_unnoticed(r) || has_lost_nvme_key(r, t) ||
+    if (was_spared(r, h) || died_unnoticed(r) || was_heard_elsewhere(r) ||
+        has_lost_nvme_key(r, t) ||
         ((r->warned_of & h->bit) && r->time > r->died + GONE_PATIENCE))
         return ALLOW_UNNAMED;
     return NOT_ALLOWED;
