@@ -105,6 +105,7 @@ drop_silently() {
     sleep 150
     array forget slow
     array set tas on
+    drop 'a b c' '1 2' 0.1 # or the commands that are already dropped take minutes
 } >/dev/null
 
 # ---- the comparison --------------------------------------------------------------
