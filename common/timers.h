@@ -11,7 +11,7 @@
  *             peer one PERSISTENT RESERVE OUT (and one LUN RESET on targets
  *             without PREEMPT AND ABORT)
  *   t<=6000   a peer that has not answered GO is given up     open_timeout
- *   t<=30000  a Linux guest's SCSI disk gives up (60000 for Windows)
+ *   t<=30000  the first kinds of guest disk time out: docs/attaching-vms.md
  *
  * The serving peer's host loses power at t=0:
  *
