@@ -51,6 +51,8 @@ check "nor do paths that log in one after the other" \
     holds 'resets == 0' "${site[@]}" hosts=8 polling_s=1 aptpl=forgets story=restart+20
 check "after a shared outage, a host resumes without its local disk" \
     holds 'excess < 5' "${site[@]}" 'story=bad-disk:1+90 drop@2+8'
+check "also on NVMe" \
+    holds 'excess < 5 && new_keys == 0' "${site[@]}" transport=nvme 'story=bad-disk:1+90 drop@2+8'
 check "and 16 hosts do not queue for new keys" \
     holds 'excess < 5' "${site[@]}" seeds=1 hosts=16 pr_ms=300 pr_order=serial story=restart+20
 check "a path that multipath has given up delays no new key" \

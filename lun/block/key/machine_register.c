@@ -95,12 +95,10 @@ is_usable(const struct key_machine *m)
 
 /* After a boot, the writes of all processes are in doubt. */
 static bool
-may_keep_key(const struct key_machine *m, const struct key_step *s)
+may_keep_key(const struct key_machine *m)
 {
-    unsigned excluded = KEY_OWES_BOOT | (s->r->nvme ? KEY_OWES_WRITE : 0);
-
     return is_current(m) && m->listing.key == m->debt.key &&
-           !(m->debt.causes & excluded);
+           !(m->debt.causes & KEY_OWES_BOOT);
 }
 
 /* ---- keeping the key ----------------------------------------------------- */
@@ -152,7 +150,7 @@ reading(struct key_machine *m, const struct key_step *s)
         key_finish(m, s, -EBUSY);
     else if (is_usable(m))
         key_enter(m, KEY_RESERVING);
-    else if (may_keep_key(m, s))
+    else if (may_keep_key(m))
         key_enter(m, KEY_REVIEWING);
     else
         key_enter(m, KEY_DRAINING);
