@@ -437,6 +437,9 @@ size_t block_get_paths(void *b, struct lun_path *paths, size_t max);
 bool block_slaves_has(const struct block_slaves *s, const char *name);
 /* block_path_good - does sysfs say so? */
 bool block_path_good(const char *name);
+/* block_has_given_up - has dm-multipath failed this path?  Its disk can still be
+ * running, although its port answers no command.  Takes the lock. */
+bool block_has_given_up(struct block *b, const char *disk);
 
 /* block_good_disks - the disks at the bottom of d that are good: where what is
  * about reservations has to go.  None that dm-multipath has failed, or that

@@ -44,9 +44,8 @@ block_path_good(const char *name)
            (state == LUN_PATH_UNKNOWN && !sysfs_read(name, "size", size, 32));
 }
 
-/* Its disk can be running although its port answers no command. */
-static bool
-is_given_up(struct block *b, const char *disk)
+bool
+block_has_given_up(struct block *b, const char *disk)
 {
     const struct lun_path *p;
 
@@ -66,7 +65,7 @@ block_good_disks(struct block *b, const struct device *d,
 
     good->n = 0;
     for (size_t i = 0; i < some; i++)
-        if (block_path_good(disks[i]) && !is_given_up(b, disks[i]) &&
+        if (block_path_good(disks[i]) && !block_has_given_up(b, disks[i]) &&
             !block_same_avoids(b, disks[i]))
             strcpy(good->names[good->n++], disks[i]);
     /* a volume on a map that has lost its paths is no disk either */

@@ -168,16 +168,6 @@ follow_disks(struct reconnect *r)
     }
 }
 
-static bool
-is_given_up(struct block *b, const char *disk)
-{
-    const struct lun_path *p;
-
-    SCOPED_LOCK(&b->lock);
-    p = path_set_find(&b->paths, disk);
-    return p && p->given_up;
-}
-
 /* returns: a disk that can send the question about w; one without a name if none can */
 static const struct watched *
 disk_to_ask(struct reconnect *r, const struct watched *w)
@@ -187,7 +177,8 @@ disk_to_ask(struct reconnect *r, const struct watched *w)
     if (!w->state.jam_ms)
         return w;
     for (w = r->disks; w < r->disks + r->n; w++)
-        if (w->state.port && !w->state.jam_ms && !is_given_up(r->b, w->name))
+        if (w->state.port && !w->state.jam_ms &&
+            !block_has_given_up(r->b, w->name))
             return w;
     return &none;
 }
@@ -259,7 +250,7 @@ reconnect_note_reset(struct reconnect *r, const char *address)
     w = find_by_address(r, address);
     if (!w)
         return;
-    cause = dropped_cause_of_reset(&w->state, is_given_up(r->b, w->name),
+    cause = dropped_cause_of_reset(&w->state, block_has_given_up(r->b, w->name),
                                    clock_ms());
     if (cause == DROPPED_ABORT)
         cohort_cut(&r->b->reconnect.requests);
@@ -362,7 +353,7 @@ begin_turn(struct reconnect *r, const struct watched *w)
     }
     strcpy(r->closed, w->name);
     r->closed_port = w->state.port;
-    r->was_given_up = is_given_up(r->b, w->name);
+    r->was_given_up = block_has_given_up(r->b, w->name);
     r->closed_ms = clock_ms();
 }
 
@@ -390,7 +381,7 @@ tend_turn(struct reconnect *r)
     bool failed = err && err != -EINPROGRESS;
     bool back = !r->closing && w && w->state.port &&
                 w->state.port != r->closed_port &&
-                (r->was_given_up || !is_given_up(r->b, w->name));
+                (r->was_given_up || !block_has_given_up(r->b, w->name));
 
     log_closing(r, err);
     if (failed)
@@ -411,7 +402,7 @@ step(struct reconnect *r, struct watched *w)
     const struct dropped_sample s = {
         .port = connection_port(w->name),
         .load = sysfs_load(w->name),
-        .given_up = is_given_up(r->b, w->name),
+        .given_up = block_has_given_up(r->b, w->name),
         .blind = !disk_to_ask(r, w)->name[0] && clock_ms() >= r->blind_ms,
         .old_requests = cohort_has_older(&r->b->reconnect.requests)};
     enum dropped_action action;
