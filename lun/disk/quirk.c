@@ -44,6 +44,16 @@ quirk_cheap_abort(const struct lun_array *names, const char *id,
 }
 
 bool
+quirk_fence_stalls_all(const struct lun_array *names, const char *id,
+                       const char *statedir)
+{
+    struct kept_proof proof = kept_read(statedir, names);
+
+    return proof.state != KEPT_NEVER && !proof.aborts_answered &&
+           (proof.partial_abort || is_known_partial(names, id));
+}
+
+bool
 quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
                     const char *statedir)
 {

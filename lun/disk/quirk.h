@@ -44,6 +44,11 @@ bool quirk_partial_abort(const uint8_t *inquiry, size_t len, const char *id,
 bool quirk_cheap_abort(const struct lun_array *names, const char *id,
                        const char *statedir);
 
+/* quirk_fence_stalls_all - is a fence known to drop the commands of every host?  It
+ * needs a LUN RESET, and the array has not answered aborted commands in a proof. */
+bool quirk_fence_stalls_all(const struct lun_array *names, const char *id,
+                            const char *statedir);
+
 /* quirk_is_lio - is it Linux's target, by the signs above?
  *
  * That is unfit for LUN_FENCE_PR over iscsi://.  It has a key for each session,

@@ -433,13 +433,11 @@ return_ms(const struct route *r, const struct scene *s)
     return MAX(from, r->home_failed_ms) + route_hold_down_ms(r, s->opt);
 }
 
-/* To abandon a write at the peer would take a fence, whose reset could drop the
- * next one. */
 static bool
 may_return(const struct route *r, const struct scene *s)
 {
     return !r->manual && !r->latch.shut && may_go_home(s) &&
-           !(s->view->hung && s->view->fence_costly) &&
+           !(s->view->hung && route_wait_for_peer(r, s)) &&
            s->view->local_registered && fit_ms(r, s) != 0 &&
            s->now_ms >= return_ms(r, s);
 }

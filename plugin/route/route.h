@@ -116,6 +116,7 @@ struct route_view {
      * array last worked on any key. */
     uint64_t key_asked_ms, key_changed_ms;
     bool fence_costly; /* a failover fences, and that is not proven cheap */
+    bool fence_stalls_all; /* and it drops the commands of every host */
     bool path_fence;   /* lun_status.path_fence */
     bool unsaved;      /* the state directory is not writable */
     bool local_dead_path;    /* Linux has given up a path, or blocks it */

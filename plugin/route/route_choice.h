@@ -49,4 +49,9 @@ enum wait_reason route_wait_for(const struct route *r, const struct scene *s,
 /* route_is_starting - does WAIT_START rule out every move? */
 bool route_is_starting(const struct route *r, const struct scene *s);
 
+/* route_wait_for_peer - why a request that hangs at the peer puts the failback off;
+ * WAIT_NONE if it may be abandoned, which takes a fence. */
+enum wait_reason route_wait_for_peer(const struct route *r,
+                                     const struct scene *s);
+
 #endif

@@ -105,6 +105,8 @@ is_fence_costly(struct router *r, const struct monitor_status *m, bool hung)
                (r->session || verdict_usable(&m->verdict))) {
         r->fence_cheap =
             quirk_cheap_abort(&m->lun.array, m->lun.id, r->opt.cfg->statedir);
+        r->fence_stalls_all = quirk_fence_stalls_all(&m->lun.array, m->lun.id,
+                                                     r->opt.cfg->statedir);
         r->cost_known = true;
     }
     return fences && !r->fence_cheap;
@@ -192,6 +194,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     r->latency_ms = m->verdict.latency_ms;
     r->reserve_ms = monitor_reserve_ms(m);
     view->fence_costly = is_fence_costly(r, m, view->hung);
+    view->fence_stalls_all = r->fence_stalls_all;
     look_at_keys(r, m, view);
     if (!moving)
         router_learn_protection(r, view, &m->verdict);

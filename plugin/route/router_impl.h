@@ -143,7 +143,8 @@ struct router {
     uint64_t key_asked_ms;   /* since when requests wait for a key; or 0 */
     uint64_t down_ms;        /* when Linux was last seen without a path */
     uint64_t wait_ms;        /* since when wait has had its value */
-    bool cost_known, fence_cheap; /* quirk_cheap_abort, during this fault */
+    bool cost_known, fence_cheap,
+        fence_stalls_all;    /* quirk.h, during this fault */
     unsigned news_ms;        /* route_news_ms after the last step */
     struct move move;
     struct errand errand;

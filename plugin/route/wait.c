@@ -15,6 +15,9 @@ const struct wait_row wait_table[WAIT_REASONS] = {
     [WAIT_RECONNECT] = {"reconnect", WAIT_OPTIONAL,
                         "commands that the array has dropped",
                         "their iSCSI sessions have logged in again"},
+    [WAIT_PEER_RETRY] = {"peer-retry", WAIT_OPTIONAL,
+                         "the peer's Linux to retry a command",
+                         "that command completes"},
     [WAIT_MULTIPATH] = {"multipath", WAIT_PLAIN,
                         "Linux to retry on a working path",
                         "Linux times out the path or the command"},
@@ -43,8 +46,8 @@ const struct wait_row wait_table[WAIT_REASONS] = {
                     "the paths respond or a better peer accepts"},
 };
 
-/* While no peer could serve, waiting saves nothing.  If that time counted, all
- * hosts would fail over to the first one that recovers from a long outage. */
+/* While no other route could serve, waiting saves nothing.  If that time counted,
+ * all hosts would fail over to the first one that recovers from a long outage. */
 void
 route_spend(struct route *r, const struct scene *s)
 {
@@ -54,7 +57,7 @@ route_spend(struct route *r, const struct scene *s)
         r->spent_ms += s->now_ms - r->counted_ms;
     if (!r->left)
         r->spent_ms = MIN(r->spent_ms, MAX(s->view->waited_ms, fault_ms));
-    r->had_choice = false;
+    r->had_choice = r->served_by != ROUTE_SELF && s->view->local_usable;
     for (size_t i = 0; i < s->opt->npeers; i++)
         r->had_choice |=
             s->view->peers[i].ready &&
@@ -168,17 +171,20 @@ keys_change(const struct scene *s)
     return asked_ms && s->now_ms < last_ms + KEY_GAP_MS + (last_ms - asked_ms);
 }
 
-/* Does the route that is late still have a path that responds promptly? */
+/* Does the route that is late still have a path that responds promptly?
+ * A peer first needs a moment to find out. */
 static bool
 has_working_path(const struct route *r, const struct scene *s)
 {
     const struct route_peer *p;
+    uint64_t heard_ms;
 
     if (r->served_by == ROUTE_SELF)
         return s->view->local_responds;
     p = &s->view->peers[r->served_by];
-    return p->ready && s->now_ms < MAX(p->evidence_ms[EVIDENCE_IMPAIRED],
-                                       p->evidence_ms[EVIDENCE_PROBED]) +
+    heard_ms =
+        MAX(p->evidence_ms[EVIDENCE_IMPAIRED], p->evidence_ms[EVIDENCE_PROBED]);
+    return p->ready && s->now_ms < MAX(heard_ms, r->fault.noticed_ms) +
                                        s->opt->probe_timeout_ms;
 }
 
@@ -228,6 +234,17 @@ awaits_fencer(const struct route *r, const struct scene *s)
             s->now_ms < v->local_steady_ms + ROUTE_FENCER_MS);
 }
 
+/* A host whose own paths work waits for its peer's Linux within the budget.  Where
+ * its fence would make every host wait as long, it waits to the end. */
+enum wait_reason
+route_wait_for_peer(const struct route *r, const struct scene *s)
+{
+    enum wait_reason why =
+        s->view->fence_stalls_all ? WAIT_MULTIPATH : WAIT_PEER_RETRY;
+
+    return s->view->fence_costly && route_may_wait(r, why) ? why : WAIT_NONE;
+}
+
 enum wait_reason
 route_wait_for(const struct route *r, const struct scene *s, int to)
 {
@@ -243,12 +260,16 @@ route_wait_for(const struct route *r, const struct scene *s, int to)
     bool shared =
         new_peer && route_may_be_one_path(r, s) &&
         v->peers[to].evidence_ms[EVIDENCE_IMPAIRED] >= r->fault.began_ms;
+    enum wait_reason retry =
+        to == ROUTE_SELF ? route_wait_for_peer(r, s) : WAIT_MULTIPATH;
     const bool applies[WAIT_REASONS] = {
         [WAIT_FENCE] = to == ROUTE_SELF ? awaits_fencer(r, s)
                                         : new_peer && abort_runs(r, s),
         [WAIT_RECONNECT] =
             avoidable && r->phase == ROUTE_LOCAL && v->local_reconnects,
-        [WAIT_MULTIPATH] = late && works && (v->fence_costly || shared),
+        [WAIT_PEER_RETRY] = late && works && retry == WAIT_PEER_RETRY,
+        [WAIT_MULTIPATH] = late && works && retry == WAIT_MULTIPATH &&
+                           (v->fence_costly || shared),
         [WAIT_PATH_RETRY] = (avoidable && works && r->called_off) ||
                             (late && works && local && v->path_fence) || shared,
         [WAIT_KEY_QUEUE] = avoidable && keys_change(s),
@@ -293,6 +314,8 @@ route_wait(const struct route *r, const struct scene *s)
 
     if (r->phase == ROUTE_OPENING || r->phase == ROUTE_RETURNING)
         return wait_of_move(r, s);
+    if (v->local_usable && v->hung && route_wait_for_peer(r, s))
+        return route_wait_for_peer(r, s);
     if (r->phase != ROUTE_QUEUEING && r->fault.kind == FAULT_NONE)
         return v->suspects->n > 0 ? WAIT_OLD_WRITES : WAIT_NONE;
     if (route_is_starting(r, s))

@@ -13,6 +13,7 @@ enum wait_reason {
     WAIT_START,
     WAIT_FENCE,
     WAIT_RECONNECT,
+    WAIT_PEER_RETRY,
     WAIT_MULTIPATH,
     WAIT_PATH_RETRY,
     WAIT_KEY_QUEUE,

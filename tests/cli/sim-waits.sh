@@ -21,6 +21,10 @@ check "a peer is not fenced for one silent path" \
 check "nor at failback for a command that a reset has dropped" \
     holds 'resets <= 2' think_ms=500 bulk=no hosts=4 initiator=fc aborts=silent preempt=partial \
     story='unplug:1+2 cut:2@7+3'
+check "a host whose paths are back waits for its peer only within the budget" \
+    holds 'h[1] < 28' "${site[@]}" proven=no story='unplug:1+5 hang:2@4+60'
+check "also if one port loses the peer's commands" \
+    holds 'h[1] < 28' "${site[@]}" proven=no initiator=fc story='unplug:1+5 lose:2/0@4+100'
 check "the loss of the last path ends the wait" \
     holds 'failovers == 1 && h[1] < 6' "${site[@]}" proven=no story='cut:1/0+15 cut:1/1@4+11'
 check "a failover whose fence cannot begin is called off" \
