@@ -129,7 +129,8 @@ jam_patience_ms(const struct dropped_disk *d, const struct dropped_sample *s)
 {
     if (d->cause == DROPPED_ABORT)
         return s->load.refused ? DROPPED_REQUEST_MS : DROPPED_FULL_MS;
-    if (s->load.refused && s->blind && !d->answers_aborts)
+    /* A busy controller jams a disk too, as while its partner reboots. */
+    if (s->load.refused && s->blind && !s->last && !d->answers_aborts)
         return 2 * DROPPED_REQUEST_MS;
     return d->cause == DROPPED_UNLIKELY ? DROPPED_UNLIKELY_MS
                                         : DROPPED_LAST_RESORT_MS;

@@ -63,6 +63,7 @@ struct dropped_sample {
     unsigned port; /* connection_port */
     struct sysfs_load load;
     bool given_up; /* by multipath */
+    bool last;     /* no other path is logged in and in use */
     bool blind; /* no disk can be asked, and none has lately logged in again */
     bool old_requests; /* of this process, on any disk */
 };

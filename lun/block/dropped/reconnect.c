@@ -184,6 +184,16 @@ disk_to_ask(struct reconnect *r, const struct watched *w)
 }
 
 static bool
+is_last_path(struct reconnect *r, const struct watched *w)
+{
+    for (const struct watched *each = r->disks; each < r->disks + r->n; each++)
+        if (each != w && each->state.port &&
+            !block_has_given_up(r->b, each->name))
+            return false;
+    return true;
+}
+
+static bool
 is_watching(const struct reconnect *r)
 {
     for (size_t i = 0; i < r->n; i++)
@@ -362,7 +372,7 @@ log_closing(const struct reconnect *r, int err)
 {
     if (!err)
         log_warning("lun %s: path %s has commands that a fence or reset has "
-                    "dropped: closed its iSCSI connection to end them",
+                    "probably dropped: closed its iSCSI connection to end them",
                     r->b->name, r->closed);
     else if (err != -EINPROGRESS && err != -ESTALE)
         log_warning("lun %s: path %s has commands that a fence or reset has "
@@ -403,6 +413,7 @@ step(struct reconnect *r, struct watched *w)
         .port = connection_port(w->name),
         .load = sysfs_load(w->name),
         .given_up = block_has_given_up(r->b, w->name),
+        .last = is_last_path(r, w),
         .blind = !disk_to_ask(r, w)->name[0] && clock_ms() >= r->blind_ms,
         .old_requests = cohort_has_older(&r->b->reconnect.requests)};
     enum dropped_action action;

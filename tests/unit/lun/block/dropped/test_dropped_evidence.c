@@ -149,13 +149,15 @@ test_jam_is_ended_as_soon_as_its_evidence_allows(void **state)
 {
     static const struct {
         enum dropped_cause cause;
-        bool refused, blind, answers_aborts;
+        bool refused, blind, last, answers_aborts;
         unsigned ms;
     } rows[] = {
         {DROPPED_ABORT, .refused = true, .ms = 750},
         {DROPPED_ABORT, .blind = true, .ms = 12000},
         {DROPPED_UNKNOWN, .refused = true, .blind = true, .ms = 1500},
         {DROPPED_UNKNOWN, .refused = true, .ms = 40000},
+        {DROPPED_UNKNOWN, .refused = true, .blind = true, .last = true,
+         .ms = 40000},
         {DROPPED_UNKNOWN, .blind = true, .ms = 40000},
         {DROPPED_UNKNOWN, .refused = true, .blind = true,
          .answers_aborts = true, .ms = 40000},
@@ -166,6 +168,7 @@ test_jam_is_ended_as_soon_as_its_evidence_allows(void **state)
         scene.sample.load.refused = rows[i].refused;
         scene.sample.load.full = !rows[i].refused;
         scene.sample.blind = rows[i].blind;
+        scene.sample.last = rows[i].last;
         scene.answers_aborts = rows[i].answers_aborts;
         assert_in_range(play(rows[i].cause), rows[i].ms, rows[i].ms + 200);
     }
