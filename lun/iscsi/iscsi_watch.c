@@ -5,11 +5,12 @@
  * A path is quiet while it has work and completes nothing.  With the default
  * timers, from the start of the quiet:
  *
- *    62 ms   All paths ping at the full rate again.  They ping less often after
- *            a minute without such a delay and without a login.
+ *    62 ms   All paths ping at the full rate again.  A healthy array has such
+ *            delays too, so that ends soon after the delay.
  *   250 ms   It sends a TEST UNIT READY, and more at growing intervals.  That
  *            command depends on no block.  It also collects the unit attention
- *            of a reset that has dropped the other commands (TAS = 0).
+ *            of a reset that has dropped the other commands (TAS = 0).  The full
+ *            rate of pings now stays for a minute, as after a login.
  *   500 ms   The other paths are asked to send one as well.
  *   750 ms   If another path has completed a later command meanwhile, this one
  *            is stalled: its commands are aborted and its requests move.  The
@@ -38,15 +39,27 @@ iscsi_watch_completed(struct iscsi_path *p, const struct iscsi_task *t)
 
 /* ---- testing ------------------------------------------------------------ */
 
-void
-iscsi_watch_alert(struct iscsi_lun *l, uint64_t now_ms)
+static void
+alert_for(struct iscsi_lun *l, uint64_t now_ms, uint64_t duration_ms)
 {
-    if (atomic_exchange(&l->calm_ms, now_ms + TIMERS_CALM_MS) > now_ms)
-        return;
+    bool wake;
+
     SCOPED_LOCK(&l->lock);
+    /* A path takes its long rest up to an interval before the calm begins. */
+    wake =
+        l->calm_ms <= now_ms + MIN(l->opt->probe_interval_ms, duration_ms / 2);
+    l->calm_ms = MAX(l->calm_ms, now_ms + duration_ms);
+    if (!wake)
+        return;
     for (size_t i = 0; i < l->npaths; i++)
         if (l->paths[i].nexus)
             iscsi_path_wake(&l->paths[i]);
+}
+
+void
+iscsi_watch_alert(struct iscsi_lun *l, uint64_t now_ms)
+{
+    alert_for(l, now_ms, TIMERS_CALM_MS);
 }
 
 static void
@@ -89,6 +102,7 @@ has_work(const struct iscsi_path *p)
 void
 iscsi_watch_tend(struct iscsi_path *p, uint64_t now_ms)
 {
+    const struct lun_options *opt = p->lun->opt;
     struct iscsi_watch *w = &p->watch;
     bool work = has_work(p);
     bool due;
@@ -97,8 +111,10 @@ iscsi_watch_tend(struct iscsi_path *p, uint64_t now_ms)
         w->quiet_ms = w->first_test_ms = w->overtaken_ms = 0;
     else if (w->quiet_ms == 0)
         w->quiet_ms = now_ms;
-    if (work && now_ms - w->quiet_ms >= p->lun->opt->probe_interval_ms / 4)
+    if (work && now_ms - w->quiet_ms >= opt->probe_interval_ms)
         iscsi_watch_alert(p->lun, now_ms);
+    else if (work && now_ms - w->quiet_ms >= opt->probe_interval_ms / 4)
+        alert_for(p->lun, now_ms, opt->probe_timeout_ms);
     if (work && now_ms - w->quiet_ms >= ISCSI_COMMAND_MS) {
         iscsi_path_trouble(p, "answers pings, but completed no command in %u s",
                            ISCSI_COMMAND_MS / 1000);
