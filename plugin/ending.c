@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/control/tick.h"
 #include "common/log.h"
 #include "lun/flushes.h"
 #include "plugin/clients.h"
@@ -71,7 +72,7 @@ wait_until_asked(void)
         struct timespec next;
 
         clock_beat();
-        next = clock_deadline(clock_ms() + CLOCK_BEAT_MS);
+        next = clock_deadline(clock_ms() + tick_left_ms(CLOCK_BEAT_MS));
         asked = sem_clockwait(&end_asked, CLOCK_MONOTONIC, &next) == 0;
     } while (!asked && nbdkit_nanosleep(0, 0) == 0);
     clock_skip_pauses(); /* what follows can block */

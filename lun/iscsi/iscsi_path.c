@@ -26,6 +26,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/control/tick.h"
 #include "common/log.h"
 #include "common/thread.h"
 #include "common/timers.h"
@@ -202,6 +203,8 @@ probe(struct iscsi_path *p, uint64_t now_ms)
     }
     p->nop_sent_ms = now_ms;
     p->next_nop_ms = now_ms + opt->probe_interval_ms;
+    if (now_ms >= p->lun->calm_ms)
+        p->next_nop_ms = now_ms + tick_left_ms(opt->probe_interval_ms);
 }
 
 void
