@@ -20,6 +20,7 @@
 #include "common/file/shared.h"
 #include "common/log.h"
 #include "common/scoped.h"
+#include "common/control/compact.h"
 #include "common/control/http.h"
 #include "common/control/unix_socket.h"
 
@@ -28,6 +29,9 @@
 #define CLIENT_MS 10000
 #define NO_GROUP  ((gid_t)-1)
 #define GROUP_MAX (16u << 20) /* bytes of an entry in /etc/group */
+
+/* For headers.  libmicrohttpd would map more than this afresh for each client. */
+#define CLIENT_MEMORY (32 * 1024)
 
 /* libmicrohttpd has no name for this status that all versions accept. */
 #define HTTP_TOO_LARGE 413
@@ -67,8 +71,7 @@ answer(struct MHD_Connection *conn, unsigned status, json_t *body)
 {
     struct MHD_Response *r = NULL;
     enum MHD_Result result = MHD_NO;
-    char *text =
-        body ? json_dumps(body, JSON_COMPACT | JSON_REAL_PRECISION(12)) : NULL;
+    char *text = compact_json(body);
 
     json_decref(body);
     if (text)
@@ -164,6 +167,8 @@ static enum MHD_Result
 begin_request(struct control *c, struct MHD_Connection *conn,
               const char *method, void **slot)
 {
+    struct request *r;
+
     if (!peer_allowed(c, conn, method))
         return answer(
             conn, MHD_HTTP_FORBIDDEN,
@@ -175,8 +180,11 @@ begin_request(struct control *c, struct MHD_Connection *conn,
     if (announces_too_much(conn))
         return answer(conn, HTTP_TOO_LARGE,
                       error_object("the body is larger than 64 KiB"));
-    *slot = calloc(1, sizeof(struct request));
-    return *slot ? MHD_YES : MHD_NO;
+    *slot = r = malloc(sizeof *r); /* few requests touch the body's pages */
+    if (!r)
+        return MHD_NO;
+    r->len = 0;
+    return MHD_YES;
 }
 
 /* An answer cannot be queued while a body comes in: who sends more without
@@ -283,7 +291,7 @@ control_start(const char *socket_path, control_handler handler, void *opaque)
     struct http_options http = {
         .clients = CLIENTS,
         .client_ms = CLIENT_MS,
-        .memory = BODY_MAX,
+        .memory = CLIENT_MEMORY,
         .is_guest = is_guest,
         .handle = on_request,
         .completed = on_completed,

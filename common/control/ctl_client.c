@@ -184,11 +184,13 @@ static bool
 has_too_many_values(const struct exchange *x)
 {
     const char *text = x->text;
-    size_t n = 0;
+    size_t n = 0, most = x->max_bytes / BYTES_PER_VALUE;
 
+    if (x->len <= most)
+        return false;
     for (size_t i = 0; i < x->len; i++)
         n += text[i] == ',' || text[i] == '{' || text[i] == '[';
-    return n > x->max_bytes / BYTES_PER_VALUE;
+    return n > most;
 }
 
 static void

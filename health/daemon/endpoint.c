@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/control/compact.h"
 #include "common/control/ctl_client.h"
 #include "common/listen.h"
 #include "common/log.h"
@@ -27,7 +28,6 @@
 #define CLIENTS_PER_IP 16u /* or one machine could keep all others waiting */
 #define CLIENT_MS      10000
 #define CLIENT_MEMORY  (32 * 1024)
-#define JSON_AS_SERVED (JSON_COMPACT | JSON_REAL_PRECISION(12))
 #define PAGES          6
 /* Every host polls the summary, and none needs it fresher than this. */
 #define SUMMARY_SHARED_MS 500
@@ -117,7 +117,7 @@ struct view {
 static void
 json_body(struct answer *a, const json_t *j)
 {
-    a->body = json_dumps(j, JSON_AS_SERVED);
+    a->body = compact_json(j);
     a->len = a->body ? strlen(a->body) : 0;
 }
 
@@ -205,17 +205,27 @@ static const struct {
     {"/", "text/html; charset=utf-8", make_page, .hosts = true},
 };
 
+/* A new summary would have no news before the processes are asked again. */
+static bool
+is_outdated(const struct endpoint *e, size_t i, uint64_t now_ms)
+{
+    uint64_t made_ms = e->last[i].made_ms;
+
+    if (!pages[i].summary)
+        return now_ms >= made_ms + ENDPOINT_SHARED_MS;
+    return now_ms >= made_ms + SUMMARY_SHARED_MS &&
+           !gather_rests_since(e->gather, made_ms);
+}
+
 /* The page as it is now, or was a moment ago, with a reference for the caller;
  * NULL: no memory. */
 static struct body *
 get_page(struct endpoint *e, size_t i, const struct moment *now)
 {
     const struct picture *p = gather_lock(e->gather);
-    unsigned shared_ms =
-        pages[i].summary ? SUMMARY_SHARED_MS : ENDPOINT_SHARED_MS;
     struct body *b = e->last[i].body;
 
-    if (!b || now->ms >= e->last[i].made_ms + shared_ms) {
+    if (!b || is_outdated(e, i, now->ms)) {
         struct answer a = {.status = MHD_HTTP_OK, .type = pages[i].type};
         json_t *status;
 

@@ -43,6 +43,8 @@ struct gather {
     size_t address[CONFIG_HOSTS_MAX]; /* the one that it is asked at */
     struct ctl_call calls[CONFIG_HOSTS_MAX];
 
+    _Atomic uint64_t rest_ms; /* when the last round ended; 0: one is running */
+
     pthread_mutex_t lock;
     /* guarded by lock */
     pthread_cond_t stop_cond; /* stop was set */
@@ -236,7 +238,9 @@ ask_processes(void *arg)
     uint64_t interval_ms = PICTURE_ASK_INTERVAL_MS, trouble_ms = clock_ms();
 
     while (pause_until(g, clock_ms() + interval_ms)) {
+        g->rest_ms = 0;
         look_around(g);
+        g->rest_ms = clock_ms();
         if (!LOCKED(&g->lock, picture_is_calm(&g->picture)))
             trouble_ms = clock_ms();
         interval_ms = PICTURE_ASK_INTERVAL_MS;
@@ -244,6 +248,14 @@ ask_processes(void *arg)
             interval_ms *= TIMERS_CALM_FACTOR;
     }
     return NULL;
+}
+
+bool
+gather_rests_since(const struct gather *g, uint64_t since_ms)
+{
+    uint64_t rest_ms = g->rest_ms;
+
+    return rest_ms != 0 && rest_ms < since_ms;
 }
 
 /* ---- the other hosts --------------------------------------------------- */

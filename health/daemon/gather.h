@@ -36,4 +36,11 @@ void gather_unlock(struct gather *g);
  */
 void gather_read_hosts(struct gather *g);
 
+/* gather_rests_since - has no process been asked since since_ms?  A rest lasts
+ * one interval of health/judge/picture.h.
+ *
+ * threads: any
+ */
+bool gather_rests_since(const struct gather *g, uint64_t since_ms);
+
 #endif
