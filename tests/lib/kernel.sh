@@ -11,7 +11,7 @@
 # A host sees the machine's files, except for /etc, /run, /dev and /var/lib.  It
 # has one processor.  Starting a program there is slow, so keep loads and judges
 # outside.  KERNEL_UBLK=1 gives it Debian 13's kernel with ublk.  KERNEL_ARRAYS=1 gives
-# it a current one that also has the ALUA handler and NVMe over TCP.
+# it a current one that also has the ALUA handler, NVMe over TCP and Fibre Channel (fc.sh).
 
 LAB_BACKEND=${LAB_BACKEND:-iscsi}
 # A host that is the control has no detour: it has LUN 2, open-iscsi's default
@@ -99,6 +99,7 @@ kernel_files() {
         echo "link set lo up"
         for i in "${!KERNEL_CABLES[@]}"; do
             echo "link set vec$i name ${KERNEL_CABLES[i]} up"
+            [[ ${KERNEL_CABLES[i]} != fc-* ]] || continue
             echo "addr add $(address "$1" "${KERNEL_CABLES[i]}")/24 dev ${KERNEL_CABLES[i]}"
         done
     } >"$dir/network"
@@ -111,6 +112,16 @@ kernel_files() {
 
 # kernel_adjust HOST DIRECTORY - a script may define it, to change those files.
 kernel_adjust() { :; }
+
+# kernel_plug HOST, kernel_unplug HOST - another kind of SAN defines them.  They run just
+# before the power goes on or off, while the host's cables exist.
+kernel_plug() { :; }
+kernel_unplug() { :; }
+
+# kernel_mac HOST INDEX - of that one of KERNEL_CABLES.
+kernel_mac() {
+    printf '02:00:00:00:%02x:%02x\n' "$2" "$(host_number "$1")"
+}
 
 # kernel_system HOST - prints the options for its memory, root and first process.
 kernel_system() {
@@ -137,11 +148,12 @@ kernel_boot() {
     mapfile -t options <<<"$system"
     for i in "${!KERNEL_CABLES[@]}"; do
         cable=$1-${KERNEL_CABLES[i]}
-        printf -v mac '02:00:00:00:%02x:%02x' "$i" "$(host_number "$1")"
+        mac=$(kernel_mac "$1" "$i")
         options+=("vec$i:transport=tap,ifname=$cable,depth=128,gro=1,mac=$mac")
         printf '%s\n' "tuntap add $cable mode tap" \
             "link set $cable master ${KERNEL_CABLES[i]} up" | ip -batch - || return 1
     done
+    kernel_plug "$1" || return 1
     KERNEL_TURN=$((KERNEL_TURN + 1))
     TMPDIR=/dev/shm taskset --cpu-list "$(kernel_processor)" \
         setsid "$KERNEL_LINUX/usr/bin/linux.uml" rootfstype=hostfs rw \
@@ -163,6 +175,7 @@ kernel_wait() {
 # kernel_off HOST - power off.  The cables go too.
 kernel_off() {
     local cable
+    kernel_unplug "$1"
     kill -KILL -- "-${LAB_PID["kernel-$1"]}"
     lab_kill "kernel-$1" KILL
     for cable in "${KERNEL_CABLES[@]}"; do

@@ -266,6 +266,7 @@ host_number() {
     a) echo 1 ;;
     b) echo 2 ;;
     c) echo 3 ;;
+    gw) echo 98 ;; # the gateway of fc.sh
     plain) echo 99 ;;
     h[1-9]*) echo "${1#h}" ;; # many of them: LAB_HOSTS=(h1 h2 ...)
     *) return 1 ;;
