@@ -203,6 +203,9 @@ device_record_list(const char *rundir, const char *sysroot)
     struct dirent **entries = NULL;
     int n = list ? scandir(rundir, &entries, is_record, alphasort) : 0;
 
+    if (n < 0 && errno != ENOENT)
+        json_array_append_new(list,
+                              unreadable((char[]){"device-*.json"}, errno));
     for (int i = 0; i < n; i++) {
         char path[PATH_MAX];
         SCOPED_FD fd = -1;

@@ -125,6 +125,7 @@ static int
 look_for_units(struct picture *p, const struct ctl *c, uint64_t now_ms)
 {
     static char names[UNITS_MAX][UNIT_NAME_MAX];
+    int enabled = units_enabled(c->sysroot, names);
     size_t n = 0;
     int err;
 
@@ -133,7 +134,8 @@ look_for_units(struct picture *p, const struct ctl *c, uint64_t now_ms)
     err = picture_processes(p, c->sockets, n, now_ms);
     if (err < 0)
         return err;
-    return picture_units(p, names, units_enabled(c->sysroot, names),
+    p->units_unknown = enabled < 0;
+    return picture_units(p, names, enabled < 0 ? 0 : (size_t)enabled,
                          now_ms - JUDGE_UNIT_MISSING_MS);
 }
 
@@ -200,6 +202,7 @@ ctl_diagnose(const struct ctl *c, const struct config *config)
     if (config) {
         p.ncerts = certs_read(config, p.certs);
         p.bypass = survey_bypass(config);
+        p.bypass_unknown = !p.bypass;
     }
     checks = judge(&p, &now);
     all = json_pack("{s:o, s:o, s:O}", "checks", checks, "causes",

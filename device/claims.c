@@ -36,6 +36,16 @@ static struct claim {
 
 /* ---- what is in use ------------------------------------------------------ */
 
+static bool incomplete; /* a look-up of this update has failed */
+
+static int
+note_failure(const char *path, int error)
+{
+    (void)path;
+    incomplete |= error != ENOENT && error != ENOTDIR;
+    return 0;
+}
+
 static dev_t
 dev_of(const char *path)
 {
@@ -53,7 +63,8 @@ find_in_sysfs(dev_t dev, const char *pattern)
 
     snprintf(path, sizeof path, "/sys/dev/block/%u:%u/%s", major(dev),
              minor(dev), pattern);
-    glob(path, GLOB_BRACE, NULL, &found);
+    if (glob(path, GLOB_BRACE, note_failure, &found) == GLOB_NOSPACE)
+        incomplete = true;
     return found;
 }
 
@@ -66,6 +77,8 @@ read_number(const char *directory, const char *file, const char *prefix)
 
     snprintf(path, sizeof path, "%s/%s", directory, file);
     f = fopen(path, "re");
+    if (!f)
+        note_failure(path, errno);
     if (!f || !fgets(line, sizeof line, f) ||
         strncmp(line, prefix, strlen(prefix)) != 0)
         return 0;
@@ -100,6 +113,7 @@ find_used(const dev_t parts[PARTITIONS_MAX], bool used[PARTITIONS_MAX])
     SCOPED_FILE *mounts = fopen(CLAIMS_MOUNTS, "re");
     const struct mntent *m;
 
+    incomplete |= !mounts;
     for (size_t n = 0; n < PARTITIONS_MAX; n++) {
         glob_t holders;
 
@@ -194,6 +208,7 @@ claims_update(const char *lun, const char *path, const char *disk)
     char node[64];
 
     snprintf(node, sizeof node, "/dev/%s", disk);
+    incomplete = false;
     list_parts(dev_of(node), ours);
     list_parts(dev_of(path), own);
     find_used(ours, used);
@@ -204,7 +219,7 @@ claims_update(const char *lun, const char *path, const char *disk)
         struct claim *c = &claims[n];
         dev_t wanted = used[n] ? own[n] : 0;
 
-        if (c->dev && c->dev != wanted) {
+        if (c->dev && c->dev != wanted && !incomplete) {
             close(c->fd);
             c->dev = 0;
         }

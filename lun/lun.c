@@ -116,6 +116,21 @@ remembers(const struct lun *l)
 }
 
 static void
+load_memory(struct lun *l)
+{
+    struct reserve_memory memory;
+    int err = reserve_file_load(l->opt.statedir, l->opt.name, &memory);
+
+    SCOPED_LOCK(&l->lock);
+    if (err && err != l->memory_error)
+        log_warning("lun %s: cannot read the record of its reservation in %s: "
+                    "%s; a lost reservation is restored once that works",
+                    l->opt.name, l->opt.statedir, strerror(-err));
+    l->memory = memory;
+    l->memory_error = err;
+}
+
+static void
 recall_reservation(struct lun *l)
 {
     bool pr = l->opt.fence == LUN_FENCE_PR;
@@ -123,7 +138,7 @@ recall_reservation(struct lun *l)
     if (pr && l->opt.reserve == LUN_RESERVE_NEVER)
         l->reservation = LUN_RESERVATION_DISABLED;
     if (pr && remembers(l))
-        l->memory = reserve_file_load(l->opt.statedir, l->opt.name);
+        load_memory(l);
     else if (l->reservation == LUN_RESERVATION_DISABLED && l->opt.statedir)
         (void)reserve_file_remove(l->opt.statedir, l->opt.name);
 }
@@ -643,6 +658,8 @@ lun_reservation_check(struct lun *l, const struct lun_keys *keys)
         return keys->usable ? 0 : -EBUSY;
     lun_get_status(l, &st);
     missing = reserve_rule_missing(&l->opt, keys);
+    if (LOCKED(&l->lock, l->memory_error && !l->reserve_due))
+        load_memory(l);
     pthread_mutex_lock(&l->lock);
     lost = l->reservation == LUN_RESERVATION_MADE ||
            reserve_rule_lost(&l->memory, st.id, keys);

@@ -123,8 +123,9 @@ note_change(void)
     clients_save();
 }
 
-void
-clients_init(struct flushes *f, const char *file)
+/* Returns whether file was read to its end. */
+static bool
+load(struct flushes *f, const char *file)
 {
     SCOPED_FILE *in = shared_fopen(file);
     int64_t pid;
@@ -142,6 +143,20 @@ clients_init(struct flushes *f, const char *file)
             flushes_owe(f, &c->flushes);
     }
     load_connected_locked();
+    return in && feof(in);
+}
+
+/* The file exists only after a failure, so without its names all are told. */
+void
+clients_init(struct flushes *f, const char *file)
+{
+    struct stat st;
+
+    if (load(f, file) || lstat(file, &st) < 0)
+        return;
+    log_warning("%s: cannot read which clients have missed a failed flush",
+                file);
+    flushes_lose(f, -EIO);
 }
 
 /* A copy lasts only as long as its connection.  The original stays owed even

@@ -14,6 +14,7 @@
 #include "ctl/system/text.h"
 #include "ctl/system/users.h"
 #include "health/judge/fields.h"
+#include "lun/disk/sysfs.h"
 
 #define TEXT_MAX 700
 
@@ -147,10 +148,13 @@ run_part(struct check *k, const struct part *part)
 {
     TEXT *name = text_format("%s-unchecked", part->name);
     TEXT *failure = NULL;
+    unsigned failures = sysfs_failures();
 
     k->part = part->name;
     part->run(k);
     failure = text_take_failure();
+    if (!failure && sysfs_failures() != failures)
+        failure = text_format("cannot read the block devices in /sys");
     if (!failure)
         return;
     check_incomplete(k);

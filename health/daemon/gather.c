@@ -120,9 +120,12 @@ tell_blind(struct gather *g, int err)
 static void
 units_round(struct gather *g)
 {
-    size_t n = units_enabled("", g->units);
+    int n = units_enabled("", g->units);
 
-    LOCKED(&g->lock, picture_units(&g->picture, g->units, n, clock_ms()));
+    SCOPED_LOCK(&g->lock);
+    g->picture.units_unknown =
+        n < 0 ||
+        picture_units(&g->picture, g->units, (size_t)n, clock_ms()) < 0;
 }
 
 static void
@@ -179,13 +182,16 @@ locks_round(struct gather *g)
     size_t n = g->config->nluns;
     const char **luns = calloc(n + 1, sizeof *luns);
     bool *held = calloc(n + 1, sizeof *held);
+    bool known;
 
     for (size_t i = 0; luns && i < n; i++)
         luns[i] = g->config->luns[i].name;
-    if (luns && held) {
-        hostlock_held(g->config->rundir, luns, n, held);
-        LOCKED(&g->lock, memcpy(g->picture.held, held, n * sizeof *held));
-    }
+    known =
+        luns && held && hostlock_held(g->config->rundir, luns, n, held) == 0;
+    SCOPED_LOCK(&g->lock);
+    g->picture.held_unknown = !known;
+    if (known)
+        memcpy(g->picture.held, held, n * sizeof *held);
     free(luns);
     free(held);
 }
@@ -211,8 +217,11 @@ read_setup(struct gather *g)
     json_t *bypass = survey_bypass(g->config);
 
     SCOPED_LOCK(&g->lock);
-    json_decref(g->picture.bypass);
-    g->picture.bypass = bypass;
+    g->picture.bypass_unknown = !bypass;
+    if (bypass) {
+        json_decref(g->picture.bypass);
+        g->picture.bypass = bypass;
+    }
     memcpy(g->picture.certs, certs, n * sizeof certs[0]);
     g->picture.ncerts = n;
 }

@@ -36,6 +36,20 @@ add_finding(struct bench *b, const json_t *finding)
                                  .later = true});
 }
 
+static void
+add_unknown(struct bench *b, const char *source, const char *reason)
+{
+    b->source = source;
+    b->heard_ms = 0;
+    bench_add(b,
+              &(struct check){.aspect = "setup",
+                              .level = LEVEL_WARN,
+                              .reason = reason,
+                              .advice = "Check the permissions, the free "
+                                        "memory and the limit of open files.",
+                              .later = true});
+}
+
 void
 judge_setup(struct bench *b)
 {
@@ -44,6 +58,18 @@ judge_setup(struct bench *b)
 
     JSON_EACH(f, json_object_get(b->p->saved, "findings"))
         add_finding(b, f);
+    if (b->p->units_unknown)
+        add_unknown(b, "units",
+                    "Cannot list the enabled units in /etc/systemd/system, so "
+                    "a stopped plugin goes unnoticed.");
+    if (b->p->bypass_unknown)
+        add_unknown(b, "volumes",
+                    "Cannot look up the LUNs in /dev and /sys, so volumes "
+                    "without detour go unnoticed.");
+    if (b->p->held_unknown)
+        add_unknown(b, "locks",
+                    "Cannot read /proc/locks or the run directory, so the "
+                    "writes of a dead process go unnoticed.");
     /* The timer starts with the proxy. */
     if (b->p->saved && (age_s < 0 || age_s > OVERDUE_S) && proxy &&
         field_number(proxy->answer, "uptime_s", 0) > OVERDUE_S) {

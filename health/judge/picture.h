@@ -76,6 +76,8 @@ struct picture {
     size_t ncerts;
     bool *held; /* as the LUNs in config: a process, or the kernel for one that
                    has ended, may have writes under way: hostlock_held */
+    /* The last look-up has failed, so that field has an earlier result. */
+    bool units_unknown, bypass_unknown, held_unknown;
 };
 
 /* picture_init - nobody was heard yet; ended with picture_fini in any case.

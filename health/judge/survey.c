@@ -58,49 +58,29 @@ survey_saved(const char *rundir)
 }
 
 static void
-add_holder(const char *holder, void *volumes)
+add_volume(const char *volume, void *volumes)
 {
-    char text[160];
-
-    sysfs_read(holder, "dm/uuid", text, sizeof text);
-    if (strncmp(text, "part", 4) == 0) /* of kpartx */
-        sysfs_each(holder, "holders", add_holder, volumes);
-    else if (strncmp(text, "LVM-", 4) == 0 &&
-             sysfs_read(holder, "dm/name", text, sizeof text) == 0)
-        names_add(volumes, text);
-}
-
-struct walk {
-    char disk[SYSFS_NAME_MAX];
-    json_t *volumes;
-};
-
-static void
-add_partition(const char *entry, void *opaque)
-{
-    const struct walk *w = opaque;
-
-    if (strncmp(entry, w->disk, strlen(w->disk)) == 0)
-        sysfs_each(entry, "holders", add_holder, w->volumes);
+    names_add(volumes, volume);
 }
 
 json_t *
 survey_bypass(const struct config *c)
 {
-    json_t *all = json_object();
+    json_auto_t *all = json_object();
+    unsigned failures = sysfs_failures();
 
     for (size_t i = 0; i < c->nluns; i++) {
         const struct config_lun *l = &c->luns[i];
-        struct walk w;
-        struct stat st;
+        char disk[SYSFS_NAME_MAX];
+        struct stat st = {0};
 
         /* A file may be on a file system that hangs. */
-        if (strncmp(l->device, "/dev/", 5) != 0 || stat(l->device, &st) < 0 ||
-            !S_ISBLK(st.st_mode) || sysfs_name(st.st_rdev, w.disk) < 0)
+        if (strncmp(l->device, "/dev/", 5) != 0)
             continue;
-        w.volumes = field_list(all, l->name);
-        sysfs_each(w.disk, "holders", add_holder, w.volumes);
-        sysfs_each(w.disk, ".", add_partition, &w);
+        if (stat(l->device, &st) < 0 && errno != ENOENT)
+            return NULL;
+        if (S_ISBLK(st.st_mode) && sysfs_name(st.st_rdev, disk) == 0)
+            sysfs_each_volume(disk, add_volume, field_list(all, l->name));
     }
-    return all;
+    return sysfs_failures() == failures ? json_incref(all) : NULL;
 }

@@ -23,7 +23,10 @@ int survey_save(const char *rundir, json_t *findings);
 json_t *survey_saved(const char *rundir);
 
 /* survey_bypass - a new object: for each LUN, the names of the LVM volumes that
- * are active on its own device or on a partition of it.  NULL without memory. */
+ * are active on its own device or on a partition of it.  NULL without memory.
+ *
+ * returns: NULL if a look-up has failed
+ */
 json_t *survey_bypass(const struct config *c);
 
 #endif

@@ -3,6 +3,7 @@
 #include "health/judge/units.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -10,18 +11,20 @@
 #define VHOST  "detour-vhost@"
 #define SUFFIX ".service"
 
-size_t
+int
 units_enabled(const char *sysroot, char (*names)[UNIT_NAME_MAX])
 {
     char path[4096];
     struct dirent *e;
-    size_t n = 0;
+    int n = 0;
     DIR *dir;
 
     snprintf(path, sizeof path, "%s/etc/systemd/system/multi-user.target.wants",
              sysroot);
     dir = opendir(path);
-    while (dir && n < UNITS_MAX && (e = readdir(dir))) {
+    if (!dir)
+        return errno == ENOENT ? 0 : -errno;
+    while (n < UNITS_MAX && (e = readdir(dir))) {
         bool vhost = strncmp(e->d_name, VHOST, strlen(VHOST)) == 0;
         size_t len = strlen(e->d_name), skip = vhost ? 0 : strlen(PREFIX);
         size_t cut = skip + strlen(SUFFIX);
@@ -33,8 +36,7 @@ units_enabled(const char *sysroot, char (*names)[UNIT_NAME_MAX])
         snprintf(names[n++], UNIT_NAME_MAX, "%.*s", (int)(len - cut),
                  e->d_name + skip);
     }
-    if (dir)
-        closedir(dir);
+    closedir(dir);
     return n;
 }
 

@@ -14,8 +14,9 @@
  * prefix.  sysroot stands before /etc, or is "".
  *
  * returns: how many of names are filled, at most UNITS_MAX
+ * errors:  -errno
  */
-size_t units_enabled(const char *sysroot, char (*names)[UNIT_NAME_MAX]);
+int units_enabled(const char *sysroot, char (*names)[UNIT_NAME_MAX]);
 
 /* units_is - can this process ("plugin-LUN-CLIENT") be that instance?  It names
  * the LUN, or with a drop-in of its own the client. */

@@ -116,6 +116,7 @@ struct block {
     struct doubts doubts;  /* disks that are to tell it again */
     struct lun_path path_state; /* of the device as a whole */
     struct path_set paths;      /* below it; n 0: not looked at yet */
+    struct block_slaves disks;  /* their last complete listing */
     struct lun_map map;         /* name "": there is none, or not read yet */
     bool fail_queued;           /* the own paths are given up */
     bool look_now;              /* at the device, before its time */

@@ -37,11 +37,13 @@ bool
 block_path_good(const char *name)
 {
     char why[64], size[32];
+    unsigned failures = sysfs_failures();
     enum lun_path_state state = path_state(name, why, sizeof why);
 
     /* NVMe's own multipath tells none, as long as there is a device */
     return state == LUN_PATH_GOOD ||
-           (state == LUN_PATH_UNKNOWN && !sysfs_read(name, "size", size, 32));
+           (state == LUN_PATH_UNKNOWN && sysfs_failures() == failures &&
+            !sysfs_read(name, "size", size, 32));
 }
 
 bool
@@ -59,6 +61,7 @@ block_good_disks(struct block *b, const struct device *d,
                  struct block_slaves *good)
 {
     char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
+    unsigned failures = sysfs_failures();
     size_t n = sysfs_disks(d->name, disks, LUN_PATH_MAX);
     size_t some = n < LUN_PATH_MAX ? n : LUN_PATH_MAX;
     char uuid[160];
@@ -70,7 +73,8 @@ block_good_disks(struct block *b, const struct device *d,
             strcpy(good->names[good->n++], disks[i]);
     /* a volume on a map that has lost its paths is no disk either */
     return n > 0 || d->multipath ||
-           sysfs_read(d->name, "dm/uuid", uuid, sizeof uuid) == 0;
+           sysfs_read(d->name, "dm/uuid", uuid, sizeof uuid) == 0 ||
+           sysfs_failures() != failures;
 }
 
 /* ---- words ------------------------------------------------------- */

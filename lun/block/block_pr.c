@@ -362,10 +362,11 @@ int
 block_pr_one_lun(struct block *b)
 {
     struct device *d = block_device(b);
+    unsigned failures = sysfs_failures();
     int err = !d ? -ENOLINK : !d->name[0] || one_lun(d) ? 0 : -EOPNOTSUPP;
 
     device_put(d);
-    return err;
+    return sysfs_failures() == failures ? err : -ENOLINK;
 }
 
 static int

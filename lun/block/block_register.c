@@ -178,10 +178,13 @@ register_pr(struct block *b, uint64_t deadline_ms)
 {
     const struct key_event ev = {.kind = KEY_EV_REGISTER,
                                  .deadline_ms = deadline_ms};
+    unsigned failures = sysfs_failures();
     bool rebooted;
     int err;
 
     look_at_target(b);
+    if (sysfs_failures() != failures)
+        return -EAGAIN;
     block_key_tend(b);
     rebooted = owes(b, KEY_OWES_BOOT);
     err = key_owner_ask(b->key, ev);

@@ -44,13 +44,17 @@ struct block_slaves
 block_all_disks(struct block *b)
 {
     struct block_slaves disks = {.n = 0};
+    unsigned failures = sysfs_failures();
     struct device *d =
         LOCKED(&b->lock, b->device ? device_get(b->device) : NULL);
 
     if (d)
         find_disks(d, &disks);
     device_put(d);
-    return disks;
+    SCOPED_LOCK(&b->lock);
+    if (sysfs_failures() == failures)
+        b->disks = disks;
+    return b->disks;
 }
 
 static void
@@ -82,7 +86,10 @@ raise_locked(struct block *b, const struct block_slaves *disks,
 {
     learn_name_locked(b, disks);
     for (size_t i = 0; i < disks->n && b->told[0]; i++) {
-        if (!sysfs_has_address(disks->names[i], address))
+        unsigned failures = sysfs_failures();
+
+        if (!sysfs_has_address(disks->names[i], address) &&
+            sysfs_failures() == failures)
             continue;
         doubt_raise(&b->doubts, disks->names[i], why, clock_ms());
         b->unsure |= !b->other && doubt_holds_io(&b->doubts);
@@ -104,10 +111,8 @@ block_same_doubt(struct block *b, const char *address)
 void
 block_same_open_locked(struct block *b)
 {
-    struct block_slaves disks;
-
-    find_disks(b->device, &disks);
-    raise_locked(b, &disks, "", b->other ? DOUBT_REPORTED : DOUBT_OPENED);
+    find_disks(b->device, &b->disks);
+    raise_locked(b, &b->disks, "", b->other ? DOUBT_REPORTED : DOUBT_OPENED);
 }
 
 void
@@ -378,6 +383,7 @@ block_same_tend(struct block *b)
     struct doubt_view view = {.n = 0};
     struct map_job table = {.device = b->device, .to = disk_at(b->device, 0)};
     struct block_slaves disks = {.n = 0};
+    unsigned failures = sysfs_failures();
     bool doubted, named;
 
     pthread_mutex_lock(&b->lock);
@@ -398,6 +404,9 @@ block_same_tend(struct block *b)
         if (disk.used || !b->brief)
             view.disks[view.n++] = disk;
     }
+    /* A disk that is missing from the view would no longer be doubted. */
+    if (doubted && sysfs_failures() != failures)
+        return;
     if (doubted || b->unsure || b->other)
         decide(b, &view);
     if (doubted && b->brief)

@@ -58,6 +58,7 @@ struct block_watch {
     uint64_t asked_ms;
     int map_error; /* of that try; logged when it changes */
     struct queueing queueing;
+    bool unlisted; /* the last look could not read the paths */
 
     struct multipathd daemon;
     enum asked asked;
@@ -268,7 +269,9 @@ tend_queueing(struct block *b, struct block_watch *w, const struct subject *s,
               dev_t dev)
 {
     const struct queueing_sample sample = {
-        .known = w->have_map, .queues = w->map.queues, .fail = s->fail};
+        .known = w->have_map,
+        .queues = w->map.queues,
+        .fail = s->fail};
     unsigned todo = queueing_step(&w->queueing, &sample, clock_ms());
 
     if (todo & QUEUEING_WARN)
@@ -389,6 +392,8 @@ static void
 publish(struct block *b, struct block_watch *w, const struct subject *s)
 {
     struct path_set seen, before;
+    unsigned failures = sysfs_failures();
+    bool was_unlisted = w->unlisted;
     bool news, queued;
 
     block_paths_gather(s->device, &s->whole, w->have_map ? &w->map : NULL,
@@ -399,8 +404,12 @@ publish(struct block *b, struct block_watch *w, const struct subject *s)
         return;
     }
     before = b->paths;
+    w->unlisted = sysfs_failures() != failures;
+    if (w->unlisted)
+        seen = before;
     news = path_set_carry(&seen, &before, clock_ms());
-    if (seen.n < before.n)
+    /* During a longer failure, a path may have gone and returned. */
+    if (seen.n < before.n || (w->unlisted && was_unlisted))
         b->path_removed_ms = clock_real_ms();
     b->paths = seen;
     queued = b->map.queues;
@@ -572,6 +581,7 @@ block_paths_are_down(void *opaque)
 {
     struct block *b = opaque;
     struct subject s = choose_subject(b);
+    unsigned failures = sysfs_failures();
     struct path_set seen;
 
     block_paths_gather(s.device, &s.whole, NULL, NULL, &seen);
@@ -590,7 +600,7 @@ block_paths_are_down(void *opaque)
         }
     }
     block_watch_kick(b);
-    return seen.n > 0;
+    return seen.n > 0 && sysfs_failures() == failures;
 }
 
 bool

@@ -135,11 +135,11 @@ read_size(const char *name, const char *attribute)
 static bool
 has_no_disks(const struct device *d, const char *name)
 {
+    unsigned failures = sysfs_failures();
+
     if (!d->multipath && sysfs_slaves(name, NULL, 0) == 0)
         return false;
-    errno = 0;
-    return sysfs_disks(name, NULL, 0) == 0 && errno != EMFILE &&
-           errno != ENFILE && errno != ENOMEM;
+    return sysfs_disks(name, NULL, 0) == 0 && sysfs_failures() == failures;
 }
 
 static struct lun_array
@@ -191,6 +191,7 @@ read_disk_facts(struct device *d)
 static int
 measure_disk(struct device *d, const struct stat *st)
 {
+    unsigned failures = sysfs_failures();
     int logical = 0, readonly = 0;
     uint64_t size = 0;
 
@@ -210,7 +211,7 @@ measure_disk(struct device *d, const struct stat *st)
         return -ENODEV;
     d->multipath = sysfs_is_multipath(d->name);
     d->nvme = nvme_is_head(d->name);
-    return 0;
+    return sysfs_failures() == failures ? 0 : -EAGAIN;
 }
 
 static int

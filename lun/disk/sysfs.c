@@ -16,6 +16,22 @@
 
 const char *sysfs_root = "/sys";
 
+static _Thread_local unsigned failures;
+
+unsigned
+sysfs_failures(void)
+{
+    return failures;
+}
+
+/* A driver may answer with any other error, as when its device is offline. */
+static int
+note_error(int error)
+{
+    failures += error == EMFILE || error == ENFILE || error == ENOMEM;
+    return -error;
+}
+
 int
 sysfs_name(dev_t dev, char name[SYSFS_NAME_MAX])
 {
@@ -26,7 +42,7 @@ sysfs_name(dev_t dev, char name[SYSFS_NAME_MAX])
              minor(dev));
     n = readlink(link, target, sizeof target - 1);
     if (n < 0)
-        return -errno;
+        return note_error(errno);
     target[n] = '\0';
     if (strlen(basename(target)) >= SYSFS_NAME_MAX)
         return -ENAMETOOLONG;
@@ -45,7 +61,7 @@ sysfs_read_bytes(const char *name, const char *attribute, void *buf, size_t len)
              attribute);
     fd = open(path, O_RDONLY | O_CLOEXEC);
     n = fd < 0 ? -1 : read(fd, buf, len);
-    return n < 0 ? -errno : (int)n;
+    return n < 0 ? note_error(errno) : (int)n;
 }
 
 int
@@ -85,6 +101,7 @@ sysfs_each(const char *name, const char *folder,
              folder);
     /* sorted, so that the order of a LUN's paths is the same everywhere */
     n = scandir(path, &entries, NULL, versionsort);
+    failures += n < 0 && errno != ENOENT && errno != ENOTDIR && errno != ENODEV;
     for (int i = 0; i < n; i++) {
         const char *entry = entries[i]->d_name;
 
@@ -171,6 +188,45 @@ sysfs_multipath_of(const char *disk)
 
     sysfs_each(disk, "holders", note_multipath, &dev);
     return dev;
+}
+
+struct volumes {
+    const char *disk;
+    void (*visit)(const char *volume, void *opaque);
+    void *opaque;
+};
+
+static void
+visit_holder(const char *holder, void *opaque)
+{
+    struct volumes *v = opaque;
+    char text[160];
+
+    sysfs_read(holder, "dm/uuid", text, sizeof text);
+    if (strncmp(text, "part", 4) == 0) /* of kpartx */
+        sysfs_each(holder, "holders", visit_holder, v);
+    else if (strncmp(text, "LVM-", 4) == 0 &&
+             sysfs_read(holder, "dm/name", text, sizeof text) == 0)
+        v->visit(text, v->opaque);
+}
+
+static void
+visit_partition(const char *entry, void *opaque)
+{
+    struct volumes *v = opaque;
+
+    if (strncmp(entry, v->disk, strlen(v->disk)) == 0)
+        sysfs_each(entry, "holders", visit_holder, v);
+}
+
+void
+sysfs_each_volume(const char *name,
+                  void (*visit)(const char *volume, void *opaque), void *opaque)
+{
+    struct volumes v = {name, visit, opaque};
+
+    sysfs_each(name, "holders", visit_holder, &v);
+    sysfs_each(name, ".", visit_partition, &v);
 }
 
 struct names {

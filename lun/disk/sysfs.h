@@ -15,6 +15,14 @@
  * second thread. */
 extern const char *sysfs_root;
 
+/* sysfs_failures - how many of this thread's look-ups have failed, as for lack
+ * of memory or descriptors.  Something that does not exist is no failure.
+ *
+ * The functions below leave out what they cannot read.  If this number changes
+ * while they run, their answer means "unknown".
+ */
+unsigned sysfs_failures(void);
+
 /* sysfs_name - the kernel's name ("dm-3") of a block device number.
  *
  * errors:  -errno; -ENOENT: no such device
@@ -102,6 +110,12 @@ bool sysfs_rests_on(const char *name, const char *below);
  * returns: false: no disk at the bottom has one
  */
 bool sysfs_lun_of(const char *name, char *wwid, size_t len);
+
+/* sysfs_each_volume - call visit with the device-mapper name of each LVM volume
+ * that is directly on a device, or on one of its partitions. */
+void sysfs_each_volume(const char *name,
+                       void (*visit)(const char *volume, void *opaque),
+                       void *opaque);
 
 /* sysfs_each - call visit with the name of each thing in a folder of a device
  * ("device" of "nvme0n1"); shorter than SYSFS_NAME_MAX, sorted. */

@@ -121,10 +121,11 @@ hostlock_drop(const struct hostlock *l)
             flock(l->fds[i], LOCK_UN);
 }
 
-void
+int
 hostlock_held(const char *rundir, const char *const *luns, size_t n, bool *held)
 {
     SCOPED_FILE *f = fopen("/proc/locks", "re");
+    int err = f ? 0 : -errno;
     struct stat *files = calloc(n + 1, sizeof *files);
     unsigned major, minor;
     char path[PATH_MAX], line[200];
@@ -133,8 +134,8 @@ hostlock_held(const char *rundir, const char *const *luns, size_t n, bool *held)
     memset(held, 0, n * sizeof *held);
     for (size_t i = 0; files && i < n; i++) {
         snprintf(path, sizeof path, "%s/%s.lock", rundir, luns[i]);
-        if (lstat(path, &files[i]) < 0)
-            files[i].st_ino = 0;
+        if (lstat(path, &files[i]) < 0 && errno != ENOENT)
+            err = -errno;
     }
     while (f && files && fgets(line, sizeof line, f)) {
         if (sscanf(line, "%*u: FLOCK %*s %*s %*d %x:%x:%lu", &major, &minor,
@@ -144,5 +145,8 @@ hostlock_held(const char *rundir, const char *const *luns, size_t n, bool *held)
             held[i] |= files[i].st_ino == inode &&
                        files[i].st_dev == makedev(major, minor);
     }
+    if (!files || (f && ferror(f)))
+        err = files ? -EIO : -ENOMEM;
     free(files);
+    return err;
 }

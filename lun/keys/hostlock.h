@@ -46,8 +46,10 @@ void hostlock_drop(const struct hostlock *l);
  * Also one that has died, as long as I/O of it is in the kernel; these are not
  * seen from within a PID namespace: locks_show() in fs/locks.c.  Who asks needs
  * no right to open the files.
+ *
+ * errors:  -errno: held is incomplete
  */
-void hostlock_held(const char *rundir, const char *const *luns, size_t n,
-                   bool *held);
+int hostlock_held(const char *rundir, const char *const *luns, size_t n,
+                  bool *held);
 
 #endif

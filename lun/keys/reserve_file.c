@@ -16,23 +16,26 @@
 
 static const struct slots_kind kind = {"detour-reserved", 4096};
 
-struct reserve_memory
-reserve_file_load(const char *statedir, const char *lun)
+int
+reserve_file_load(const char *statedir, const char *lun,
+                  struct reserve_memory *memory)
 {
-    struct reserve_memory memory = {.id = ""};
     char path[PATH_MAX];
     int err = slots_path(path, statedir, lun, "reserved");
     char *text = err ? NULL : slots_read(path, &kind);
     char *at;
 
+    *memory = (struct reserve_memory){.id = ""};
+    if (err)
+        return err;
     if (!text)
-        return memory;
-    memory.generation = (uint32_t)strtoul(text, &at, 10);
-    memory.keys = (uint32_t)strtoul(at, &at, 10);
+        return errno == ENOENT || errno == EUCLEAN ? 0 : -errno;
+    memory->generation = (uint32_t)strtoul(text, &at, 10);
+    memory->keys = (uint32_t)strtoul(at, &at, 10);
     if (*at == ' ')
-        snprintf(memory.id, sizeof(memory.id), "%s", at + 1);
+        snprintf(memory->id, sizeof(memory->id), "%s", at + 1);
     free(text);
-    return memory;
+    return 0;
 }
 
 int

@@ -9,8 +9,12 @@
 #include "common/config/config.h"
 #include "lun/keys/reserve_rule.h"
 
-/* reserve_file_load - an empty memory if the file is missing or damaged. */
-struct reserve_memory reserve_file_load(const char *statedir, const char *lun);
+/* reserve_file_load - memory is empty if the file is missing or damaged.
+ *
+ * errors:  -errno: the file cannot be read now; memory is empty
+ */
+int reserve_file_load(const char *statedir, const char *lun,
+                      struct reserve_memory *memory);
 
 /* reserve_file_save - replace the file atomically; errors: -errno. */
 int reserve_file_save(const char *statedir, const char *lun,

@@ -15,6 +15,8 @@
 #include "lun/keys/epoch.h"
 #include "lun/keys/notice.h"
 
+#define SYSFS_TRIES    4
+#define SYSFS_PAUSE_MS 5
 #define EPOCH_EVERY_MS 40 /* while other processes hold the host's lock */
 
 /* ---- looking ------------------------------------------------------------- */
@@ -41,8 +43,8 @@ sample_path(struct block *b, const struct block_slaves *good,
                    (block_path_good(p->name) && !block_same_avoids(b, p->name));
 }
 
-void
-key_sample_paths(struct block *b, struct key_table *t)
+static void
+sample_paths(struct block *b, struct key_table *t)
 {
     char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
     struct device *d = block_device(b);
@@ -63,8 +65,8 @@ key_sample_paths(struct block *b, struct key_table *t)
     device_put(d);
 }
 
-void
-key_name_ports(struct block *b, struct key_table *t)
+static void
+name_ports(struct block *b, struct key_table *t)
 {
     struct device *d = block_device(b);
     char whole[SYSFS_NAME_MAX];
@@ -77,6 +79,37 @@ key_name_ports(struct block *b, struct key_table *t)
         t->paths[i].ports = ports_of_disk(disk);
     }
     device_put(d);
+}
+
+/* A partial table could pass for all paths, while an empty one proves nothing.
+ * That can cost a fence, so a brief shortage is waited for. */
+static void
+read_completely(struct block *b, struct key_table *t,
+                void (*fill)(struct block *b, struct key_table *t))
+{
+    const struct timespec pause = {.tv_nsec = SYSFS_PAUSE_MS * 1000000L};
+
+    for (int i = 0; i < SYSFS_TRIES; i++) {
+        unsigned failures = sysfs_failures();
+
+        fill(b, t);
+        if (sysfs_failures() == failures)
+            return;
+        nanosleep(&pause, NULL);
+    }
+    t->n = 0;
+}
+
+void
+key_sample_paths(struct block *b, struct key_table *t)
+{
+    read_completely(b, t, sample_paths);
+}
+
+void
+key_name_ports(struct block *b, struct key_table *t)
+{
+    read_completely(b, t, name_ports);
 }
 
 int

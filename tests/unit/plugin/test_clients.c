@@ -321,6 +321,31 @@ test_clients_lost_error_is_repeated_during_the_hand_over(void **state)
     unlink(path);
 }
 
+static void
+test_clients_hear_of_a_failure_whose_file_is_unreadable(void **state)
+{
+    struct flushes before, after;
+    struct flush_client *vm;
+    char path[256];
+
+    (void)state;
+    vm = first_vm(&before, path, sizeof path, "unreadable");
+    clients_hand_over();
+    clients_leave(vm);
+    clients_fini();
+    assert_int_equal(symlink("nowhere", path), 0);
+
+    vm = first_vm(&after, path, sizeof path, "unreadable");
+    assert_int_equal(flush(&after, vm), -EIO);
+    assert_int_equal(flush(&after, vm), 0);
+
+    clients_leave(vm);
+    clients_fini();
+    flushes_fini(&after);
+    flushes_fini(&before);
+    unlink(path);
+}
+
 int
 main(void)
 {
@@ -338,6 +363,8 @@ main(void)
             test_clients_doubt_hides_no_debt_of_another_connection),
         cmocka_unit_test(
             test_clients_are_counted_whether_their_process_lives_or_not),
+        cmocka_unit_test(
+            test_clients_hear_of_a_failure_whose_file_is_unreadable),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

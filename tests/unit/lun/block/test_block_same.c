@@ -486,6 +486,19 @@ test_map_that_was_opened_without_disks_is_checked(void **state)
     eventually(status_of(l).wrong_id);
 }
 
+static void
+test_remap_is_noticed_while_the_disks_cannot_be_listed(void **state)
+{
+    (void)state;
+    fake_sysfs_toggle("class/block/dm-3/slaves");
+    fake_sysfs_toggle("class/block/sdb/device/scsi_device");
+    set_id(0, OTHER);
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) > 0);
+    fake_sysfs_toggle("class/block/dm-3/slaves");
+    eventually(status_of(l).wrong_id);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int
@@ -509,6 +522,7 @@ main(void)
         TEST(test_late_answer_counts_and_a_standby_path_is_no_substitute),
         TEST(test_remap_before_the_start_is_noticed),
         TEST(test_map_that_was_opened_without_disks_is_checked),
+        TEST(test_remap_is_noticed_while_the_disks_cannot_be_listed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

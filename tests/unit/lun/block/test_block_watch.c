@@ -15,9 +15,12 @@
 #include <stdatomic.h>
 #include <sys/sysmacros.h>
 
+#include "lun/block/block.h"
+#include "lun/block/key/actions.h"
 #include "lun/disk/device.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/uevent.h"
+#include "lun/lun_impl.h"
 #include "tests/unit/skip.h"
 
 /* ---- device mapper ----------------------------------------------- */
@@ -30,6 +33,7 @@ static struct {
     int error;
     bool hangs, slow;
     unsigned reads, orders, inside;
+    uint64_t ordered_ms;
     dev_t dev; /* that was asked last */
 } dm = {.lock = PTHREAD_MUTEX_INITIALIZER, .moved = PTHREAD_COND_INITIALIZER};
 
@@ -69,6 +73,7 @@ __wrap_dm_fail_queued(dev_t dev)
 {
     pthread_mutex_lock(&dm.lock);
     dm.orders++;
+    dm.ordered_ms = clock_ms();
     enter_locked(dev);
     dm.map.queues = false;
     pthread_mutex_unlock(&dm.lock);
@@ -915,6 +920,40 @@ test_nvme_head_with_too_many_paths_is_refused(void **state)
     assert_false(status_of(l).known);
 }
 
+/* ---- other users, and failed look-ups ---------------------------- */
+
+static void
+await_looks(void)
+{
+    unsigned reads = dm_count(&dm.reads);
+
+    eventually(dm_count(&dm.reads) > reads + 2);
+}
+
+static void
+test_paths_that_cannot_be_listed_are_not_gone(void **state)
+{
+    (void)state;
+    start_map();
+    fake_sysfs_toggle("class/block/dm-3/slaves");
+    await_looks();
+    assert_int_equal(status_of(l).paths_good, 2);
+}
+
+static void
+test_failed_listing_proves_no_login(void **state)
+{
+    struct key_table table;
+
+    (void)state;
+    kind = A_DISK;
+    fake_sysfs_put("class/block/sdb/slaves/sdc", "");
+    start();
+    fake_sysfs_toggle("class/block/sdb/slaves");
+    key_sample_paths(l->b, &table);
+    assert_int_equal(table.n, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 #define TEST_DAEMON(name)                                                      \
     cmocka_unit_test_setup_teardown(name, setup_daemon, teardown)
@@ -955,6 +994,8 @@ main(void)
         TEST(test_map_with_too_many_paths_is_refused_once_told),
         TEST(test_map_that_grows_beyond_is_told_each_time_it_does),
         TEST(test_nvme_head_with_too_many_paths_is_refused),
+        TEST(test_paths_that_cannot_be_listed_are_not_gone),
+        TEST(test_failed_listing_proves_no_login),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -80,4 +80,17 @@ fake_sysfs_remove(const char *attribute)
     assert_int_equal(remove(path), 0);
 }
 
+/* Listing that directory fails with ELOOP, until the next call. */
+static inline void
+fake_sysfs_toggle(const char *directory)
+{
+    char path[512], aside[528];
+
+    snprintf(path, sizeof path, "%s/%s", sysfs_root, directory);
+    snprintf(aside, sizeof aside, "%s.aside", path);
+    assert_true(symlink(path, aside) == 0 || errno == EEXIST);
+    assert_int_equal(
+        renameat2(AT_FDCWD, path, AT_FDCWD, aside, RENAME_EXCHANGE), 0);
+}
+
 #endif

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What lies below a device, as /sys tells. */
+#include <sys/resource.h>
+
 #include "tests/unit/lun/disk/fake_sysfs.h"
 
 static int
@@ -84,6 +86,24 @@ test_map_without_paths_is_no_disk(void **state)
     assert_int_equal(sysfs_disks("dm-1", disks, 4), 0);
 }
 
+static void
+test_lack_of_descriptors_is_a_failure_and_absence_is_none(void **state)
+{
+    unsigned before = sysfs_failures();
+    struct rlimit limit;
+
+    (void)state;
+    slave("dm-0", "sda");
+    assert_int_equal(sysfs_slaves("dm-9", NULL, 0) + sysfs_dev("dm-9"), 0);
+    assert_int_equal(sysfs_failures(), before);
+    getrlimit(RLIMIT_NOFILE, &limit);
+    setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, limit.rlim_max});
+    sysfs_slaves("dm-0", NULL, 0);
+    sysfs_read_number("dm-0", "slaves/sda");
+    setrlimit(RLIMIT_NOFILE, &limit);
+    assert_int_equal(sysfs_failures(), before + 2);
+}
+
 #define test(f) cmocka_unit_test_setup_teardown(f, setup, fixture_teardown)
 
 int
@@ -94,6 +114,7 @@ main(void)
         test(test_disks_below_maps_are_told_once),
         test(test_partition_below_a_volume_is_its_disk),
         test(test_map_without_paths_is_no_disk),
+        test(test_lack_of_descriptors_is_a_failure_and_absence_is_none),
     };
 
     return cmocka_run_group_tests_name("sysfs", tests, NULL, NULL);

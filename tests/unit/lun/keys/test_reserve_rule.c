@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* When a LUN without a reservation is reserved, and what a host remembers. */
+#include "lun/backend.h"
 #include "lun/keys/key.h"
 #include "lun/keys/reserve_file.h"
 #include "tests/unit/lun/lun_fixture.h"
@@ -61,6 +62,15 @@ test_loss_is_told_from_release(void **state)
     assert_false(lost_at("naa.2", 1));  /* another LUN */
 }
 
+static struct reserve_memory
+load(const char *lun)
+{
+    struct reserve_memory memory;
+
+    assert_int_equal(reserve_file_load(fixture_dir, lun, &memory), 0);
+    return memory;
+}
+
 static void
 test_memory_outlives_the_process(void **state)
 {
@@ -68,14 +78,14 @@ test_memory_outlives_the_process(void **state)
     struct reserve_memory got;
 
     (void)state;
-    assert_string_equal(reserve_file_load(fixture_dir, "vm").id, "");
+    assert_string_equal(load("vm").id, "");
     assert_int_equal(reserve_file_save(fixture_dir, "vm", &saved), 0);
-    got = reserve_file_load(fixture_dir, "vm");
+    got = load("vm");
     assert_memory_equal(&got, &saved, sizeof(got));
-    assert_string_equal(reserve_file_load(fixture_dir, "vm2").id, "");
+    assert_string_equal(load("vm2").id, "");
     assert_int_equal(reserve_file_remove(fixture_dir, "vm"), 0);
     assert_int_equal(reserve_file_remove(fixture_dir, "vm"), 0);
-    assert_string_equal(reserve_file_load(fixture_dir, "vm").id, "");
+    assert_string_equal(load("vm").id, "");
 }
 
 static void
@@ -83,7 +93,27 @@ test_damaged_file_is_no_memory(void **state)
 {
     (void)state;
     fixture_file("vm@.reserved", 8192);
-    assert_string_equal(reserve_file_load(fixture_dir, "vm").id, "");
+    assert_string_equal(load("vm").id, "");
+}
+
+static void
+test_unreadable_file_is_read_again(void **state)
+{
+    struct lun_options opt = fixture_options(fixture_file("disk", 1 << 20));
+    const struct lun_keys none = {.n = 0};
+    struct reserve_memory memory;
+    struct lun *l;
+
+    (void)state;
+    opt.fence = LUN_FENCE_PR;
+    opt.reserve = LUN_RESERVE_MANUAL;
+    assert_int_equal(symlink("nowhere", fixture_path("vm1@.reserved")), 0);
+    l = fixture_lun(&opt);
+    assert_int_equal(lun_reservation_check(l, &none), 0);
+    memory = reserve_rule_remember(status_of(l).id, &none);
+    assert_int_equal(reserve_file_save(fixture_dir, "vm1", &memory), 0);
+    assert_int_equal(lun_reservation_check(l, &none), 1);
+    lun_destroy(l, soon());
 }
 
 int
@@ -95,6 +125,7 @@ main(void)
         cmocka_unit_test(test_loss_is_told_from_release),
         cmocka_unit_test(test_memory_outlives_the_process),
         cmocka_unit_test(test_damaged_file_is_no_memory),
+        cmocka_unit_test(test_unreadable_file_is_read_again),
     };
 
     return cmocka_run_group_tests_name("reserve_rule", tests, fixture_setup,
