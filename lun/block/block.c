@@ -17,6 +17,7 @@
 #define PRECEDED_INTERVAL_MS 50   /* try the predecessor's lock again */
 #define SUCCEED_AGAIN_MS     20   /* the same while somebody waits for it */
 #define JOBS_STUCK_MAX       8
+#define ORPHAN_GRACE_MS      2000 /* on a good path, before queueing is ended */
 #define ORPHAN_FLOOR_MS      500 /* lun_destroy waits so long for its threads */
 
 /* ---- life -------------------------------------------------------- */
@@ -528,9 +529,14 @@ block_close(void *opaque, uint64_t deadline_ms)
 {
     struct block *b = opaque;
     uint64_t floor_ms = clock_ms() + ORPHAN_FLOOR_MS;
+    uint64_t grace_ms = MIN(clock_ms() + ORPHAN_GRACE_MS, deadline_ms);
     unsigned lost;
 
     pthread_mutex_lock(&b->lock);
+    /* A probe that happens to be in flight is no reason to change the map. */
+    while (worth_waiting_locked(b) && path_set_good(&b->paths) > 0 &&
+           wait_cond(&b->moved, &b->lock, grace_ms))
+        ;
     if (b->orphans + b->orphan_reads > 0)
         b->fail_queued = true;
     pthread_mutex_unlock(&b->lock);

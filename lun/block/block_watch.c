@@ -265,13 +265,32 @@ ask(struct block_watch *w, enum asked what, struct disk map)
 }
 
 static void
+note_volume(const char *volume, void *found)
+{
+    (void)volume;
+    *(bool *)found = true;
+}
+
+static bool
+may_have_volumes(dev_t map)
+{
+    unsigned failures = sysfs_failures();
+    char name[SYSFS_NAME_MAX];
+    bool found = false;
+
+    if (sysfs_name(map, name) == 0)
+        sysfs_each_volume(name, note_volume, &found);
+    return found || sysfs_failures() != failures;
+}
+
+static void
 tend_queueing(struct block *b, struct block_watch *w, const struct subject *s,
               dev_t dev)
 {
     const struct queueing_sample sample = {
         .known = w->have_map,
         .queues = w->map.queues,
-        .fail = s->fail};
+        .fail = s->fail && !(w->map.queues && may_have_volumes(dev))};
     unsigned todo = queueing_step(&w->queueing, &sample, clock_ms());
 
     if (todo & QUEUEING_WARN)

@@ -16,6 +16,9 @@
  * Queueing that ended and is back was put back by multipathd: it is asked at
  * once.
  *
+ * A map with LVM volumes directly on it keeps queueing, as while a host is
+ * being moved onto detour.  Those volumes have no failover, and would get errors.
+ *
  * Nothing puts queueing back when the paths are: the next outage would only
  * take longer.  multipathd does so itself when it is started or configured
  * anew. */
@@ -40,7 +43,7 @@ struct queueing {
 struct queueing_sample {
     bool known;  /* the map could be read */
     bool queues; /* and it queues */
-    bool fail;   /* the own paths are given up */
+    bool fail;   /* the own paths are given up, and no volume needs the queue */
 };
 
 enum queueing_do {

@@ -931,6 +931,43 @@ await_looks(void)
 }
 
 static void
+test_map_queues_while_volumes_may_use_it_directly(void **state)
+{
+    (void)state;
+    fake_sysfs_put("class/block/dm-3/holders/dm-4", "");
+    fake_sysfs_put("class/block/dm-4/dm/uuid", "LVM-abc");
+    fake_sysfs_put("class/block/dm-4/dm/name", "vg-disk");
+    dm.map.queues = true;
+    start_map();
+    lun_fail_queued(l, true);
+    await_looks();
+    fake_sysfs_toggle("class/block/dm-3/holders");
+    await_looks();
+    assert_int_equal(dm_count(&dm.orders), 0);
+    fake_sysfs_toggle("class/block/dm-3/holders");
+    fake_sysfs_remove("class/block/dm-3/holders/dm-4");
+    eventually(dm_count(&dm.orders) > 0);
+}
+
+static void
+test_read_on_good_paths_gets_time_before_the_map_fails(void **state)
+{
+    uint64_t closed_ms;
+    struct block *b;
+
+    (void)state;
+    dm.map.queues = true;
+    start_map();
+    b = l->b;
+    LOCKED(&b->lock, b->orphan_reads = 1);
+    closed_ms = clock_ms();
+    lun_destroy(l, closed_ms + 3000);
+    l = NULL;
+    eventually(dm_count(&dm.orders) > 0);
+    assert_true(LOCKED(&dm.lock, dm.ordered_ms) >= closed_ms + 2000);
+}
+
+static void
 test_paths_that_cannot_be_listed_are_not_gone(void **state)
 {
     (void)state;
@@ -994,6 +1031,8 @@ main(void)
         TEST(test_map_with_too_many_paths_is_refused_once_told),
         TEST(test_map_that_grows_beyond_is_told_each_time_it_does),
         TEST(test_nvme_head_with_too_many_paths_is_refused),
+        TEST(test_map_queues_while_volumes_may_use_it_directly),
+        TEST(test_read_on_good_paths_gets_time_before_the_map_fails),
         TEST(test_paths_that_cannot_be_listed_are_not_gone),
         TEST(test_failed_listing_proves_no_login),
     };
