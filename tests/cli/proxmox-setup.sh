@@ -48,6 +48,10 @@ FAIL='n1 vgchange' SIGNAL=INT check_fails "Ctrl-C stops it" 'repeat this command
     setsid --wait on-node n1 exec detour-proxmox "${SETUP[@]}" --yes
 is "after the node's step, with the initramfs that was due" \
     "$(moved) $(calls update-initramfs)" "n1/moved/vmstore 1"
+check_fails "no node joins meanwhile, which would end n2's queueing" 'n2: LUN vmstore is only partly' at n1 join n2
+sed -i 's/nodes n1,n3/nodes n1,n2/' "$CLUSTER/pve/storage.cfg"
+check_fails "nor does a second storage" 'n2: LUN vmstore is only partly' at n1 setup cold --yes
+sed -i 's/nodes n1,n2/nodes n1,n3/' "$CLUSTER/pve/storage.cfg"
 check_fails "it asks before it reserves" 'Reserve vmstore.*at your request' answering y n
 echo '"volume vg-disk"' >"$CLUSTER/n2/users"
 check_fails "and looks for direct users on all nodes" 'n2: .*in use without detour' at n1 "${SETUP[@]}" --yes

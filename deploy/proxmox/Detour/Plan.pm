@@ -289,6 +289,7 @@ sub make {
         if grep { $_->{removal} } values $plan->{surveys}->%*;
     plan_config($plan, @networks);
     check_luns($plan);
+    Detour::Survey::check_moved($plan->{luns}->@*);
     plan_certificates($plan);
     rehearse($plan, $list->('accept'));
     plan_proof($plan, ($options->{spare} // [])->@*);

@@ -17,6 +17,7 @@ use Detour::Firewall;
 use Detour::Nodes qw(call);
 use Detour::Plan;
 use Detour::Storage qw(disable lvm_storage read_config);
+use Detour::Survey;
 
 # served PLAN NODE - the plan's LUNs that the node has, or had before this removal.
 sub served {
@@ -113,6 +114,7 @@ sub make_plan {
         die "storage $other is on the same LUN: run detour-proxmox disable $other first\n"
             if $storages->{$other}{vgname} ne $storages->{$name}{vgname};
     }
+    Detour::Survey::check_moved(keys %goes) if %goes && !$plan->{is_last};
     call($_, 'check_removable', served($plan, $_)) for $record ? () : $plan->{nodes}->@*;
     return $plan;
 }

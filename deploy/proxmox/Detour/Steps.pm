@@ -24,11 +24,15 @@ sub here { return PVE::INotify::nodename() }
 sub systemctl { return run("systemctl @_", 'systemctl', @_) }
 sub remove_files { unlink $_ or $!{ENOENT} or die "cannot remove $_: $!\n" for @_ }
 
+sub mark_unmoved { write_on(here(), Detour::Survey::unmoved_mark($_), '') for @_ }
+sub mark_moved { remove_files(map { Detour::Survey::unmoved_mark($_) } @_) }
+
 # With such a record, the services would reserve the LUN as soon as they start.
 sub forget_luns {
     my ($config, @luns) = @_;
 
     remove_files("$config->{self}{statedir}/$_\@.reserved", "$STATE/$_.drilled") for @luns;
+    mark_moved(@luns);
 }
 
 # configure ARGUMENT... - like init, but the initramfs is left for update_initramfs.
@@ -79,6 +83,7 @@ sub start {
 
     forget_luns(Detour::Config::parse($text), grep { !$old->{"lun $_"} } @$luns);
     write_on(here(), $CONFIG, $text) if $text ne (read_file($CONFIG) // '');
+    mark_unmoved(grep { !-e "/dev/detour/$_" } @$luns);
     run('detourctl accept failed', qw(detourctl accept), @$accepted) if @$accepted;
     systemctl(qw(try-reload-or-restart detour-proxy detour-health));
     systemctl(qw(enable --now detour-proxy detour-health), map { "detour-plugin\@$_" } @$luns);
@@ -104,7 +109,10 @@ sub move {
         -e "/dev/detour/$_" or die "/dev/detour/$_ is missing: see the journal of detour-device\@$_\n" for @luns;
         init();
     };
-    return [grep { /fstab/ } @$notes] if $notes;
+    if ($notes) {
+        mark_moved(@luns);
+        return [grep { /fstab/ } @$notes];
+    }
 
     my $error = $@;
     my $rules = read_file($LVM_RULES) // '';
@@ -207,6 +215,7 @@ sub move_back {
         wait_until($WAIT_S, sub { local_plugin($lun) });
         settle($lun);
     }
+    mark_unmoved(@luns);
     configure('--undo', @luns);
     stop_device($_) for @luns;    # at once: see move
     update_initramfs();
@@ -247,7 +256,7 @@ sub release {
         grep { $_ ne here() } hosts_of($record->{config}, $lun));
 }
 
-# A proxy turns queueing off when it finds the paths down, also after the volumes have moved back.
+# A proxy turns queueing off when it finds the paths down while no volume is active.
 sub restore_queueing {
     my ($device) = @_;
     my $disk = -e $device && Detour::Survey::disk($device) or return;

@@ -15,7 +15,7 @@ use List::Util qw(first);
 use Detour::Config qw($CONFIG addresses_of as_file config_of names_in);
 use Detour::Firewall;
 use Detour::Network;
-use Detour::Nodes qw(detourctl read_file run);
+use Detour::Nodes qw(all_nodes detourctl read_file run run_on);
 
 our $ACCEPTED = '/etc/detour/accepted.json';
 our $STATE = '/var/lib/detour-proxmox';
@@ -112,6 +112,22 @@ sub plugins {
     return if !grep { -e } glob "/run/detour/plugin-$lun-*.sock";
     return map { $_->{answer} // die "a plugin of LUN $lun does not respond: see detourctl status\n" }
         grep { $_->{socket} =~ /\bplugin-/ } detourctl('status', $lun)->{processes}->@*;
+}
+
+# unmoved_mark LUN - a file that exists while detour.conf has the LUN, but LVM uses it directly.
+sub unmoved_mark { return "$STATE/$_[0].unmoved" }
+
+# check_moved [LUN...] - no node is halfway with any other LUN.  detourctl init would turn its
+# queueing off, so its guests would get errors without paths.
+sub check_moved {
+    my %is_exempt = map { $_ => 1 } @_;
+
+    for my $node (all_nodes()) {
+        my $marks = run_on($node, 'ssh failed', qw(sh -c), 'echo ' . unmoved_mark('*'));
+
+        die "node $node: LUN $_ is only partly set up: repeat the interrupted setup or remove "
+            . "first\n" for grep { !$is_exempt{$_} } $marks =~ m{/([\w.-]+)\.unmoved}g;
+    }
 }
 
 # survey [GROUP] - with the LUNs of that volume group.
