@@ -5,8 +5,9 @@
 #
 # Goal: no guest sees an error, and remove leaves the nodes' files as they were.
 # Timeline: each node has a verifying guest on a volume.  setup refuses the SAN's network.
-# It is killed when h1 has moved, and continued.  renew; extend; h2 loses its paths and gets
-# them back; a second storage comes and goes; remove.
+# It is killed when h1 has moved, and continued after an outage of h3's paths.  The manual's
+# commands for a running node; renew; extend; h2 loses its paths and gets them back; a second
+# storage comes and goes; remove.
 
 LAB_BACKEND=kernel KERNEL_UBLK=1 LAB_LUN_SIZE=64M PATIENCE_MS=300000 ARRAY_VOLUMES=3
 # shellcheck source=tests/lib/lab.sh
@@ -90,11 +91,28 @@ step h1 "detour-proxmox $setup --yes >/run/setup 2>&1 &
 diag "$(<"$SAID")"
 check "a killed setup leaves h1 on detour" is_on_detour h1 vg-h1
 check_fails "and h3 on multipath" '' is_on_detour h3 vg-h3
-check "which still queues" on h3 "dmsetup table vmstore | grep queue_if_no_path"
+black_hole h3
+check "which still queues, also without paths" on h3 "
+    while dmsetup status vmstore | grep -qE ':[0-9]+ A '; do sleep 2; done
+    sleep 10; dmsetup table vmstore | grep queue_if_no_path"
+heal_paths h3
+expect_route h3 local
 check "and activates new volumes" on h3 "lvcreate -n new -L 4M vg; lvremove -y vg/new"
 guests_run
 succeeds h1 "$setup --yes"
 is "each node has passed a drill with writes" "$(grep -c 'drill of vmstore passed; longest wait [0-9.]* s$' "$SAID")" 3
+
+device_pid() { on h2 "systemctl show -P MainPID detour-device@vmstore"; }
+pid=$(device_pid)
+step h2 "$(example docs/troubleshooting.md 'h2# systemctl restart detour-plugin' | sed 's/^h2# //')"
+check "the manual's cure for frozen guests also restarts detour-device" test "$(device_pid)" -gt "$pid"
+expect_io h2
+check "its command changes an existing iSCSI node record" on h2 "
+    $(example docs/san.md 'iscsiadm.*-o update' | sed "s/IQN/$LAB_IQN/; s/-v 2/-v 7/")
+    iscsiadm -m node -T $LAB_IQN | grep 'noop_out_interval = 7'"
+check "a report has the storages and the version of Proxmox VE" on h2 "
+    echo 'echo proxmox-ve: 9' >/usr/bin/pveversion; chmod +x /usr/bin/pveversion
+    detourctl report /run/report; grep 'vgname vg' /run/report; grep 'proxmox-ve: 9' /run/report"
 
 succeeds h3 renew
 spare=$(on h2 "dmsetup info -c --noheadings -o uuid scratch")

@@ -12,7 +12,7 @@ LAB_BACKEND=kernel LAB_LUN_SIZE=64M PATIENCE_MS=90000 LAB_START_MS=90000
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$LAB_TOP/tests/array/san.sh"
-LAB_HOSTS=(a b) LAB_LUN_CONFIG=$'probe_timeout = 4s\nio_timeout = 4s'
+LAB_HOSTS=(a b) LAB_REGION=2 LAB_LUN_CONFIG=$'probe_timeout = 4s\nio_timeout = 4s'
 lab_up
 
 admin() { in_host a "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" "$@"; }
