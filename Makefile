@@ -23,11 +23,17 @@ SANITIZE ?=
 GOALS    := $(or $(MAKECMDGOALS),all)
 MAKEFLAGS += --no-print-directory
 
+ifneq ($(and $(filter soak,$(GOALS)),$(T)),)
+ifeq ($(shell echo '$(subst ',?,$(T))' | grep -Ex '[1-9][0-9]{0,5}'),)
+$(error T=$(T) is not a number of minutes, as in make soak T=60)
+endif
+endif
+
 # These goals install the packages that they need.  The rest of this file asks
 # pkg-config for those packages, so a second make runs the goals afterwards.  A
 # test whose package cannot be installed is skipped.  Each goal builds in
 # parallel, but the goals run one after the other.
-IN_LAB     := check-faults ghosts harm harm-mutants tour asan tsan check-valgrind
+IN_LAB     := check-faults ghosts harm harm-mutants soak tour asan tsan check-valgrind
 INSTALLING := $(IN_LAB) check check-deploy check-all model model-large demo fault lab \
               bench lint fuzz
 ifneq ($(and $(filter 0,$(MAKELEVEL)),$(filter $(INSTALLING),$(GOALS))),)
@@ -36,7 +42,8 @@ NAMED_TIERS = $(shell grep -s '^. tier: ' tests/*/*.sh | sed -E 's/:. tier:|;.*/
 	        grep $(patsubst %,-e '%.* ',$(T)) | cut -d ' ' -f 2)
 PURPOSES   := $(filter check demo model bench lint fuzz,$(GOALS:model-large=model)) \
               $(if $(filter $(IN_LAB) bench,$(GOALS)),check faults) \
-              $(if $(filter harm harm-mutants tour fault,$(GOALS)),harm) \
+              $(if $(filter harm harm-mutants soak tour fault,$(GOALS)),harm) \
+              $(if $(filter soak fault,$(GOALS))$(findstring soak,$(T)),soak) \
               $(if $(filter check-deploy check-all fault lab,$(GOALS)),test lint) \
               $(if $(and $(T),$(filter check,$(GOALS))),$(sort \
                 $(subst quick,,$(subst deploy,test,$(subst long,test harm,$(NAMED_TIERS))))))
@@ -248,6 +255,7 @@ help:
 	@echo 'make score      its pauses beside plain multipath (BASE=COMMIT, ROWS=, SETS=)'
 	@echo 'make harm       search for wrong data and stalls (BACKEND=kernel|ublk, SEEDS=N, SEED=N)'
 	@echo 'make harm-mutants  show that the search notices each missing safety rule'
+	@echo 'make soak       PostgreSQL through random faults (T=MINUTES, SEED=N, TRANSPORT=fc)'
 	@echo 'make tour       build what tests/tour/tour needs to test your array'
 	@echo 'make fuzz       libFuzzer on our parsers (T=SECONDS, F="NAME...")'
 	@echo 'make model      the fencing rules, searched by Spin; model-large: more'

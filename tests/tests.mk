@@ -179,6 +179,12 @@ harm: all rules $(TOOLS)
 harm-mutants: all rules $(TOOLS)
 	@$(HARM) --mutants $(T)
 
+.PHONY: soak
+soak: all $(addprefix $(BUILD)/tests/tools/,agent array ask)
+	@BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/soak/soak \
+	  $(if $(T),--minutes=$(T)) $(if $(SEED),--seed="$$SEED") \
+	  $(if $(TRANSPORT),--transport="$$TRANSPORT") --events="$$EVENTS"
+
 include tests/sim/sim.mk
 
 .PHONY: tour
