@@ -48,6 +48,10 @@ kernel_adjust() {
         NVME_OPTIONS "$nvme" >>"$2/settings"
 }
 
+keep_logs() {
+    [[ ! ${LOGS-} ]] || cp -- "$LAB_DIR"/log/* "$LOGS"
+}
+
 # admin HOST ARGUMENTS... - detourctl with that host's configuration.
 admin() {
     in_host "$1" "$BUILD/detourctl" --config "$LAB_DIR/$1/detour.conf" "${@:2}"
@@ -67,7 +71,7 @@ require_empty() {
 # prove_array - the tour ends here unless each run says fit.  All hosts get the result.
 prove_array() {
     local h run status
-    [[ $TRANSPORT == iscsi ]] || in_host a "$TOUR/../lib/kernel-nvme" connect prove
+    [[ $TRANSPORT != nvme ]] || in_host a "$TOUR/../lib/kernel-nvme" connect prove
     for ((run = 1; run <= PROOFS; run++)); do
         admin a prove "$KERNEL_DEVICE" >"$LAB_DIR/log/prove-$run" 2>&1
         status=$?
@@ -75,7 +79,7 @@ prove_array() {
         ((run > 1 && status == 0)) || diag "$(<"$LAB_DIR/log/prove-$run")"
     done
     ((TAP_FAILED == 0)) || { tap_end || exit $((status == 2 ? 2 : 1)); }
-    [[ $TRANSPORT == iscsi ]] || in_host a "$TOUR/../lib/kernel-nvme" disconnect prove
+    [[ $TRANSPORT != nvme ]] || in_host a "$TOUR/../lib/kernel-nvme" disconnect prove
     for h in "${LAB_HOSTS[@]:1}"; do
         in_host "$h" cp "$LAB_DIR/a/state/arrays" "$LAB_DIR/$h/state/"
     done

@@ -7,6 +7,7 @@
 
 OUTAGE_S=18
 STEPS=(quiet one_path one_port all_paths trims plugin_restart dead_host reboot)
+DETOUR_STEPS=(trims plugin_restart dead_host reboot) # the plain host takes no part
 declare -A TITLE=(
     [quiet]="none"
     [one_path]="one path of one host is silent for $OUTAGE_S s"
@@ -141,17 +142,19 @@ under_load() {
     for h in "${LOADED[@]}"; do judge_load "$1" "$h"; done
 }
 
-# take_steps HOST...
+# take_steps HOST... - before_STEP and after_STEP run without load, if they exist.
 take_steps() {
     local step event
     LOADED=("$@")
     mapfile -t VICTIMS < <(printf '%s\n' "$@" | grep -xE 'a|plain')
     for step in "${STEPS[@]}"; do
-        case $step in
-        quiet | one_* | all_paths) LOADED=("$@") ;;
-        *) mapfile -t LOADED < <(printf '%s\n' "$@" | grep -vx plain) ;;
-        esac
-        ((${#LOADED[@]} == 0)) || under_load "${TITLE[$step]}" "step_$step"
+        LOADED=("$@")
+        [[ " ${DETOUR_STEPS[*]} " != *" $step "* ]] ||
+            mapfile -t LOADED < <(printf '%s\n' "$@" | grep -vx plain)
+        ((${#LOADED[@]} > 0)) || continue
+        ! declare -F "before_$step" >/dev/null || "before_$step"
+        under_load "${TITLE[$step]}" "step_$step"
+        ! declare -F "after_$step" >/dev/null || "after_$step"
     done
     LOADED=("$@")
     for event in "${EVENTS[@]}"; do
