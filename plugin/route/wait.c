@@ -190,7 +190,8 @@ has_working_path(const struct route *r, const struct scene *s)
 
 /* A peer that has only just regained its access is no better than the host that
  * served last, which may be about to.  But the peer's outage may have been its
- * fence of this host, for another plugin. */
+ * fence of this host, for another plugin.  If the array keeps dropping connections,
+ * the hosts' logins get out of step, so a blocked path counts as recovering. */
 static bool
 may_recover(const struct route *r, const struct scene *s, int peer)
 {
@@ -202,7 +203,8 @@ may_recover(const struct route *r, const struct scene *s, int peer)
     if (local && v->local_returning)
         return true;
     return (!local || recovering || !v->peers[peer].fenced_us) &&
-           fault_in_grace(&r->fault, &r->outages[peer], recovering, s->now_ms);
+           fault_in_grace(&r->fault, &r->outages[peer],
+                          recovering || (local && v->local_blocked), s->now_ms);
 }
 
 static bool

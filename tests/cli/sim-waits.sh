@@ -35,6 +35,9 @@ check "a hung local disk does not hold up the working path" \
     holds "$unnoticed" "${site[@]}" story='slow-disk:1+40 cut:1/0@1+20'
 check "hosts keep their routes while their paths log in again" \
     holds "$unnoticed" "${site[@]}" think_ms=100 pr_in_ms=600 story='drop+0.1 drop@3+0.1 drop@6+0.1'
+check "also if the next drop finds their logins out of step" \
+    holds 'failovers == 0' "${site[@]}" seeds=3 think_ms=100 io_us=60000 proven=no \
+    story="$(echo drop@{0,2.3,4.6,6.9,9.2,11.5}+0.01)"
 check "a long outage does not use up the budget" \
     holds 'failovers == 0' "${site[@]}" hosts=6 story=unplug+40
 tap_end
