@@ -26,10 +26,12 @@ static bool
 path_of(char *path, const struct lun_options *opt, enum notice what,
         unsigned host)
 {
+    static const char *const names[] = {[NOTICE_RECEIPT] = "receipt",
+                                        [NOTICE_PROMISE] = "promise",
+                                        [NOTICE_PATH] = "path"};
     char suffix[24];
 
-    snprintf(suffix, sizeof suffix, "%s-%u",
-             what == NOTICE_RECEIPT ? "receipt" : "promise", host);
+    snprintf(suffix, sizeof suffix, "%s-%u", names[what], host);
     return opt->rundir && slots_path(path, opt->rundir, opt->name, suffix) == 0;
 }
 

@@ -16,6 +16,8 @@ enum notice {
     NOTICE_RECEIPT,
     /* LUN@.promise-HOST: the abort of this key is a complete fence of this host. */
     NOTICE_PROMISE,
+    /* LUN@.path-HOST, for status: the dev_t of the disk with a REGISTER in flight. */
+    NOTICE_PATH,
 };
 
 /* notice_post - a value of 0 withdraws the notice.

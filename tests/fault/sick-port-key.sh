@@ -4,7 +4,8 @@
 # Port 1 answers pings and aborts, but completes no command, and multipath has failed its
 # paths.  The array then loses its keys, so each host needs a new one.
 #
-# Goal: a path that multipath has given up does not delay that key.
+# Goal: a path that multipath has given up does not delay that key.  If a path in use
+# does, status names it.
 # Timeline: a command on that port would time out after 30 s.
 
 LAB_BACKEND=kernel LAB_FAST_IO_FAIL=5
@@ -26,6 +27,14 @@ fail_port_1() {
 
 lab_up
 start_hosts
+
+names_path() { [[ $(ctl a status 2>&1) == *"the registration waits on path sd"* ]]; }
+array rule name=slow op=pr-out hold=before >/dev/null
+array lose keys >/dev/null
+check "status names the path on which a registration waits" within 20000 names_path
+{ array forget slow && array release; } >/dev/null
+recover
+
 fail_port_1 a
 fail_port_1 b
 for op in 00 read write pr-in pr-out; do

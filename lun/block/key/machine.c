@@ -332,7 +332,7 @@ key_machine_status(const struct key_machine *m, struct lun_status *st)
     st->key = m->key;
     st->replacing = !st->spoiled && key_stands(&m->listing, m->key);
     st->aborting = m->run.clearing || m->others_clear;
-    if (key_machine_is_registering(m))
+    if (key_machine_is_registering(m) && m->action.path[0])
         snprintf(st->key_path, sizeof st->key_path, "%s", m->action.path);
     st->unfenced_path = m->debt.path.overdue;
     snprintf(st->keyless_path, sizeof st->keyless_path, "%s", m->search.path);

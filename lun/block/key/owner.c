@@ -3,6 +3,7 @@
 #include "lun/block/key/owner.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -24,6 +25,7 @@ struct key_owner {
     unsigned told, stepped; /* events so far, and until the last step */
     bool running;           /* the thread */
     bool closed;
+    char others_path[SYSFS_NAME_MAX]; /* on which another process registers */
 };
 
 struct key_owner *
@@ -136,6 +138,31 @@ describe_lun(struct block *b, struct key_result *r)
 }
 
 static void
+post_path(struct block *b, const struct key_action *a, bool in_flight)
+{
+    if (a->what != KEY_DO_REGISTER || !a->path[0] || !block_enter(b))
+        return;
+    notice_post(b->opt, NOTICE_PATH, b->host_number,
+                in_flight ? sysfs_dev(a->path) : 0);
+    block_leave(b);
+}
+
+/* After a timeout, this process may be waiting for another one's REGISTER. */
+static void
+find_others_path(struct key_owner *k, const struct key_result *r)
+{
+    const char *name = "";
+    uint64_t dev = r->error == -ETIMEDOUT
+                       ? notice_read(k->b->opt, NOTICE_PATH, k->b->host_number)
+                       : 0;
+
+    for (size_t i = 0; dev && i < r->paths.n; i++)
+        if (sysfs_dev(r->paths.paths[i].name) == dev)
+            name = r->paths.paths[i].name;
+    LOCKED(&k->lock, strcpy(k->others_path, name));
+}
+
+static void
 act(struct key_owner *k, const struct key_action *a, struct key_result *r)
 {
     bool clearing = LOCKED(&k->lock, k->m.run.clearing);
@@ -143,12 +170,15 @@ act(struct key_owner *k, const struct key_action *a, struct key_result *r)
     if (!clearing)
         hostlock_close(&k->actions.clearing);
     if (key_action_is_command(a)) {
+        post_path(k->b, a, true);
         r->error = key_actions_run(k->b, &k->actions, a, r);
+        post_path(k->b, a, false);
     } else if (block_enter(k->b)) {
         if (clearing)
             notice_begin_clearing(k->b->opt, &k->actions.clearing);
         r->error = key_actions_run(k->b, &k->actions, a, r);
         describe_lun(k->b, r);
+        find_others_path(k, r);
         block_leave(k->b);
     } else {
         r->error = -ESHUTDOWN;
@@ -315,5 +345,7 @@ key_owner_view(struct key_owner *k)
 void
 key_owner_status(struct key_owner *k, struct lun_status *st)
 {
-    LOCKED(&k->lock, key_machine_status(&k->m, st));
+    SCOPED_LOCK(&k->lock);
+    snprintf(st->key_path, sizeof st->key_path, "%s", k->others_path);
+    key_machine_status(&k->m, st);
 }
