@@ -21,14 +21,20 @@ holds_writes() {
     (($(array held trap) > 0))
 }
 
-# hold_writes HOST [MS] - the array keeps that host's next writes, unexecuted.
-hold_writes() {
-    local ms=${2-$HOLD_LIMIT_MS}
-    rule name=trap op=write "initiator=*:$1" hold=before ${ms:+"for=$ms"}
-    eventually holds_writes || lab_failed "$1 sends no write"
+# catches_writes MS - a condition.  On a busy machine, the route can change at any time.
+catches_writes() {
+    local held
+    if route_is "$PRIMARY" local; then SENDER=$PRIMARY; else is_redirected || return; fi
+    array rule name=trap op=write "initiator=*:$SENDER" hold=before ${1:+"for=$1"}
+    within 10000 holds_writes
     nap 500 # so that a commit is among them
-    array forget trap >/dev/null
-    HELD=$((HELD + $(array held trap)))
+    array forget trap
+    held=$(array held trap) && ((held > 0)) && HELD=$((HELD + held))
+}
+
+# hold_writes [MS] - the array keeps the database's next writes, unexecuted.  Sets SENDER.
+hold_writes() {
+    await "the array holds no write" catches_writes "${1-$HOLD_LIMIT_MS}"
 }
 
 # release_late - a held write that no fence has aborted lands on newer data.
@@ -50,12 +56,11 @@ fail_over() {
 }
 
 maybe_fail_over() {
-    SENDER=$PRIMARY
     ((RANDOM % 2)) || fail_over
 }
 
 paths_fail() {
-    hold_writes "$PRIMARY"
+    hold_writes
     fail_over
     release_late
     heal_paths "$PRIMARY"
@@ -63,7 +68,7 @@ paths_fail() {
 
 peer_loses_paths() {
     fail_over
-    hold_writes "$SENDER"
+    hold_writes
     black_hole "$SENDER"
     release_late
     heal_paths "$SENDER"
@@ -72,7 +77,7 @@ peer_loses_paths() {
 
 proxy_crashes() {
     fail_over
-    hold_writes "$SENDER"
+    hold_writes
     kill_proxy "$SENDER"
     release_late
     start_proxy "$SENDER"
@@ -96,7 +101,7 @@ proxy_restarts() {
 # The new plugin may wait for the held writes, so the array releases them by itself.
 plugin_crashes() {
     maybe_fail_over
-    hold_writes "$SENDER" $((3000 + RANDOM % 5000))
+    hold_writes $((3000 + RANDOM % 5000))
     kill_plugin "$PRIMARY"
     start_plugin "$PRIMARY"
     release_late
@@ -132,7 +137,7 @@ network_fails() {
 # All hosts lose all paths.  A single path of one host returns first.
 san_fails() {
     local host
-    hold_writes "$PRIMARY"
+    hold_writes
     for host in "${LAB_HOSTS[@]}"; do black_hole "$host"; done
     nap $((8000 + RANDOM % 15000))
     heal_path "${LAB_HOSTS[RANDOM % ${#LAB_HOSTS[@]}]}" $((1 + RANDOM % 2))
@@ -147,9 +152,14 @@ array_stalls() {
     array release stall >/dev/null
 }
 
+# A drill is refused or fails if a peer is slow for a moment, so it may be repeated.
+passes_drill() {
+    admin "$PRIMARY" drill "$LAB_LUN" --yes &>>"$LAB_DIR/log/drills"
+}
+
 drill() {
     must "the reload fails" admin "$PRIMARY" reload
-    must "the drill fails" admin "$PRIMARY" drill "$LAB_LUN" --yes
+    await "no drill passes" passes_drill
 }
 
 database_moves() {
@@ -164,7 +174,7 @@ host_dies() {
         rule name=defect op=write status=good do=no
         await "the database makes no progress" commits_reach $(($(commits) + 5))
     else
-        hold_writes "$SENDER"
+        hold_writes
     fi
     power_off "$dead" 2>>"$LAB_DIR/log/steps"
     clients_stop
