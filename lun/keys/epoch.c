@@ -121,6 +121,7 @@ epoch_next(const char *statedir, const char *lun)
     uint32_t epoch = 0;
     int fd = open_epoch(statedir, lun, O_RDWR | O_CREAT, &epoch);
     int r = fd < 0 ? fd : 0;
+    uint32_t last = epoch;
 
     if (r == 0 && epoch == 0)
         r = first_epoch(&epoch);
@@ -130,6 +131,9 @@ epoch_next(const char *statedir, const char *lun)
         r = write_epoch(fd, statedir, epoch);
         if (ballast_make_room(fd, r))
             r = write_epoch(fd, statedir, epoch);
+        /* Readers of an unsynced epoch would give up a key that still works. */
+        if (r < 0 && last != 0)
+            write_epoch(fd, statedir, last);
     }
     if (fd >= 0)
         close(fd);

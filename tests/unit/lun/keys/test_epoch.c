@@ -192,6 +192,19 @@ test_epoch_that_did_not_reach_the_disk_is_not_given_out(void **state)
 }
 
 static void
+test_epoch_failed_draw_leaves_the_last_one(void **state)
+{
+    uint32_t last = epoch_next(dir, "v");
+
+    (void)state;
+    for (int call = 0; call < 3; call++) { /* write, sync, sync */
+        calls_left = call;
+        assert_int_equal(epoch_next(dir, "v"), 0);
+        assert_int_equal(epoch_last(dir, "v"), last);
+    }
+}
+
+static void
 test_epoch_empty_file_is_a_crash_before_the_first(void **state)
 {
     (void)state;
@@ -428,6 +441,7 @@ main(void)
         TEST(test_epoch_goes_round_after_the_largest),
         TEST(test_epoch_is_on_disk_before_it_is_given_out),
         TEST(test_epoch_that_did_not_reach_the_disk_is_not_given_out),
+        TEST(test_epoch_failed_draw_leaves_the_last_one),
         TEST(test_epoch_empty_file_is_a_crash_before_the_first),
         TEST(test_epoch_damaged_file_is_told),
         TEST(test_epoch_names_stay_in_their_folder),
