@@ -79,18 +79,24 @@ after_reboot() {
 
 # ---- faults ------------------------------------------------------------------
 
-step_held_write() {
+# cut_under_write N... - these links of a fail briefly, while the array holds its write.
+cut_under_write() {
     local writer
     array rule name=old op=write lba=56 count=1 hold=before for=9000 >/dev/null
     vm_io a 'write -P 1 28k 4k' 'write -P 2 28k 4k' >/dev/null &
     writer=$!
     check "the array holds a write" eventually array_holds old 1
-    black_hole a
+    cut_path a "$@"
     wait $writer
     is "that write and the next one complete through a peer" $? 0
     check "the array has no old write left" array_holds old 0
-    heal_paths a
+    array forget old
+    heal_path a "$@"
     is "the block has the newer data" "$(on_lun 7)" 2
+}
+
+step_held_write() {
+    cut_under_write 1 2
 }
 
 step_lip() {
@@ -122,11 +128,14 @@ before_sick_port() {
     is "both disks of a are still running" "$(fc_guest a disks | grep -c running)" 2
 }
 
+# The keys survive the shared outage.  So a is then fenced, and needs a new one to fail back.
 step_sick_port() {
     cut_path san 2
     nap 8000
     heal_path san 2
     nap 35000 # a host that waits for port 1 exceeds the limit
+    cut_under_write 2
+    expect_route a local 45000
     fc_each pass_commands san 1
 }
 
