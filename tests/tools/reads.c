@@ -45,7 +45,7 @@ ask(struct io_uring *ring, int fd, long blocks, void *buffer)
 int
 main(int argc, char **argv)
 {
-    static _Alignas(4096) char buffers[1 << 20];
+    static _Alignas(4096) char buffers[16 << 20];
     long blocks, depth = argc == 5 ? strtol(argv[3], NULL, 10) : 0;
     uint64_t began_us, until_ms;
     struct io_uring ring;

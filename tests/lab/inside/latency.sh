@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # For make bench: a dm-multipath device whose disk takes 1 ms for each request, read
 # directly, through ublk with and without ublk_deep, and through nbd.
-# Also the memory of a quiet plugin with ublk.
+# Also the highest rate through ublk, and the memory of a quiet plugin with ublk.
 # shellcheck shell=bash disable=SC2034 # what the lab's functions read
 
 # shellcheck source=tests/lab/inside/guest.sh
@@ -32,4 +32,8 @@ udevadm settle
 for depth in 1 32; do
     measure_reads latency 4 $depth ublk deep socket device
 done
+# The ceiling of one processor: the disk would allow twice as much or more.
+measure_reads latency 4 64 ublk deep
+measure_reads latency 128 64 ublk deep
+measure_reads latency 1024 16 ublk deep
 lab_end
