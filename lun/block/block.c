@@ -529,7 +529,9 @@ block_close(void *opaque, uint64_t deadline_ms)
 {
     struct block *b = opaque;
     uint64_t floor_ms = clock_ms() + ORPHAN_FLOOR_MS;
-    uint64_t grace_ms = MIN(clock_ms() + ORPHAN_GRACE_MS, deadline_ms);
+    /* The watcher needs the other half, to end the queueing. */
+    uint64_t grace_ms =
+        MIN(clock_ms() + ORPHAN_GRACE_MS, clock_ms() / 2 + deadline_ms / 2);
     unsigned lost;
 
     pthread_mutex_lock(&b->lock);
