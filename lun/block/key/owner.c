@@ -178,6 +178,9 @@ act(struct key_owner *k, const struct key_action *a, struct key_result *r)
             notice_begin_clearing(k->b->opt, &k->actions.clearing);
         r->error = key_actions_run(k->b, &k->actions, a, r);
         describe_lun(k->b, r);
+        /* With the host's lock in hand, a notice is that of a dead process. */
+        if (a->what == KEY_DO_READ && !r->error)
+            notice_post(k->b->opt, NOTICE_PATH, k->b->host_number, 0);
         find_others_path(k, r);
         block_leave(k->b);
     } else {
