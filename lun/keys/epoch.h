@@ -12,7 +12,8 @@
  * flock, on disk (fsync) before it returns.  Without that file the first one
  * is random, since what was given out before is forgotten.
  *
- * errors:  0 and errno, and the last epoch stays; EUCLEAN: the file is damaged
+ * errors:  0 and errno; EUCLEAN: the file is damaged.  After a failed sync,
+ *          the last epoch is written back.
  */
 uint32_t epoch_next(const char *statedir, const char *lun);
 

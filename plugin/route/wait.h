@@ -4,7 +4,7 @@
 #define DETOUR_PLUGIN_WAIT_H
 
 /* For all optional waits together.  A failover must fit between this and the
- * 30 s after which a Linux guest gives up. */
+ * 30 s after which some guests give up. */
 #define WAIT_BUDGET_MS 20000
 
 /* If peers are ruled out for different reasons, the first one is reported. */
