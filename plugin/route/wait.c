@@ -197,7 +197,11 @@ may_recover(const struct route *r, const struct scene *s, int peer)
 {
     const struct route_view *v = s->view;
     bool local = r->served_by == ROUTE_SELF;
-    bool recovering = local ? v->local_usable || v->local_one_path
+    /* On NVMe any delay looks like one silent path, also that of a new fault. */
+    bool one_path =
+        v->local_one_path &&
+        (!v->local_nvme || fault_is_shared(&r->fault, &r->outages[peer]));
+    bool recovering = local ? v->local_usable || one_path
                             : v->peers[r->served_by].recovering;
 
     if (local && v->local_returning)

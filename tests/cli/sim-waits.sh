@@ -38,6 +38,9 @@ check "hosts keep their routes while their paths log in again" \
 check "also if the next drop finds their logins out of step" \
     holds 'failovers == 0' "${site[@]}" seeds=3 think_ms=100 io_us=60000 proven=no \
     story="$(echo drop@{0,2.3,4.6,6.9,9.2,11.5}+0.01)"
+check "on NVMe, an earlier shared fault does not delay a failover" \
+    holds 'failovers == 1 && h[1] < 2' "${site[@]}" transport=nvme think_ms=30 since_ms=32000 \
+    story='cut/0+18 cut:1@32+10'
 check "a long outage does not use up the budget" \
     holds 'failovers == 0' "${site[@]}" hosts=6 story=unplug+40
 tap_end
