@@ -90,14 +90,16 @@ add_targets(struct round *r, bool off)
         const struct gone_word *w = &r->words[at];
         uint64_t seen_ms = MAX(r->asked_ms, w->failed_ms);
         struct gone_target t;
+        bool is_target = gone_target_of(r->g, w, task->lun->name,
+                                        find_line(r->lines, task->lun, h), &t);
 
-        if (!gone_target_of(r->g, w, task->lun->name,
-                            find_line(r->lines, task->lun, h), &t) ||
-            (t.cause == GONE_OFF || w->off) != off)
+        if (task->view.returned)
+            is_target = r->f->fencing[at];
+        if (!is_target || (t.cause == GONE_OFF || w->off) != off)
             continue;
         if (!r->f->since_ms[at])
             r->f->since_ms[at] = r->asked_ms;
-        r->is_target[at] = true;
+        r->is_target[at] |= !task->view.returned;
         t.seen_s = w->off ? GONE_ALONE_S
                           : (double)(seen_ms - r->f->since_ms[at]) / 1000;
         if (r->f->runs_ms[at])
@@ -135,6 +137,7 @@ add_task(struct round *r, const struct config_lun *l)
     task->view.start_s = r->f->start_s;
     task->view.uptime_s =
         field_number(r->words[c->self - c->hosts].proxy, "uptime_s", 0);
+    task->view.returned = false;
     task->view.alone = true;
     for (size_t i = 0; i < c->nhosts; i++)
         task->view.alone &= !r->words[i].proxy || &c->hosts[i] == c->self;
@@ -142,6 +145,10 @@ add_task(struct round *r, const struct config_lun *l)
     r->names[r->n].ask = EXPORT_ASK_FENCED;
     add_targets(r, true);
     add_targets(r, false);
+    if (task->view.ntargets == 0) {
+        task->view.returned = true;
+        add_targets(r, false);
+    }
     if (task->view.ntargets == 0)
         return;
     task->view.cheap = aborts_are_cheap(r, l);
@@ -182,6 +189,16 @@ note_plugins(const struct round *r, const struct task *task)
     runs_ms = &r->f->runs_ms[t->host - r->g->config->hosts];
     if (!*runs_ms)
         *runs_ms = r->asked_ms;
+}
+
+static void
+note_fences(const struct round *r)
+{
+    memset(r->f->fencing, 0, sizeof r->f->fencing);
+    for (const struct task *task = r->tasks; task < r->tasks + r->n; task++)
+        for (size_t i = 0; i < task->view.ntargets; i++)
+            r->f->fencing[task->view.targets[i].host - r->g->config->hosts] |=
+                task->decision.step == GONE_RUNNING;
 }
 
 /* ---- asking -------------------------------------------------------------- */
@@ -384,6 +401,7 @@ ctl_fence(struct ctl_fence *f, const struct gone *g,
             f->since_ms[i] = f->runs_ms[i] = 0;
     if (r.n > 0)
         run_tasks(&r);
+    note_fences(&r);
     for (size_t i = 0; i < r.n; i++) {
         note_plugins(&r, &tasks[i]);
         if (tasks[i].decision.step != GONE_NOTHING)

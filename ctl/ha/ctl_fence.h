@@ -16,6 +16,8 @@ struct ctl_fence {
     uint64_t
         since_ms[CONFIG_HOSTS_MAX];     /* a target in each round since; or 0 */
     uint64_t runs_ms[CONFIG_HOSTS_MAX]; /* its plugins were first heard; or 0 */
+    bool
+        fencing[CONFIG_HOSTS_MAX]; /* its fence was running in the last round */
 };
 
 /* ctl_fence - request the fences that gone_fence.h calls for, and wait a moment

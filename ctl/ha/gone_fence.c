@@ -258,8 +258,10 @@ gone_fence_decide(const struct gone_view *v)
     const json_t *answer = answer_of(v, d.fencer);
     double fence_s = fence_age_s(last_fence(v));
 
-    if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
-        v->after_s < fence_s) {
+    if (v->returned) {
+        d.step = fence_is(answer, "running") ? GONE_RUNNING : GONE_NOTHING;
+    } else if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
+               v->after_s < fence_s) {
         d.step = GONE_WATCH;
     } else if (v->ntargets == 0 || fitness(answer) == 0) {
         d.step = GONE_NOTHING;

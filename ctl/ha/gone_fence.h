@@ -18,7 +18,8 @@
  * the cluster: its starts wait.
  *
  * A host that is not fenced may have just rebooted.  If it is up and its proxy is
- * not, a start waits a while for that proxy, which fences the old keys itself. */
+ * not, a start waits a while for that proxy, which fences the old keys itself.  On
+ * NVMe it cannot, so a fence that is running is waited for even after that boot. */
 #ifndef DETOUR_CTL_HA_GONE_FENCE_H
 #define DETOUR_CTL_HA_GONE_FENCE_H
 
@@ -78,6 +79,7 @@ struct gone_view {
     double start_s;  /* the longest wait for a host that may be booting */
     double uptime_s; /* of this host's proxy */
     bool alone;      /* no other host answers */
+    bool returned;   /* all targets answer again: no new fence is wanted */
     bool cheap;      /* quirk_cheap_abort */
     /* A proxy that answered a moment ago has not now.  It may be the fencer, or
      * the only one that hears a target or knows of a fence. */

@@ -19,6 +19,9 @@ check "gone waits for the proxy of a host that is booting" \
     holds '!stale' seeds=10 aborts=silent story='cut:1+7 vanish:1@0.4+1.8'
 check "also if its plugin starts first, after a longer wait" \
     holds '!stale' seeds=8 aborts=silent story='cut:1+15 vanish:1@0.4+1.8 kill-plugin:1@0.5+7 kill-proxy:1@0.5+8.5'
+check "gone waits for its fence although that NVMe host has booted" \
+    holds '!(stale && fences)' seeds=8 transport=nvme think_ms=500 bulk=no selector=round-robin abort_ms=15000 \
+    story='cut:2/1+20 vanish:2@0.5+5.5'
 check "settled waits for a write that has just begun" \
     holds '!stale' seeds=20 think_ms=2000 bulk=no story='hang:1+2 kill-vm:1'
 
