@@ -179,6 +179,7 @@ register_pr(struct block *b, uint64_t deadline_ms)
     const struct key_event ev = {.kind = KEY_EV_REGISTER,
                                  .deadline_ms = deadline_ms};
     unsigned failures = sysfs_failures();
+    struct lun_status st;
     bool rebooted;
     int err;
 
@@ -190,7 +191,11 @@ register_pr(struct block *b, uint64_t deadline_ms)
     err = key_owner_ask(b->key, ev);
     if (!err)
         LOCKED(&b->lock, block_key_mark_locked(b, key_owner_view(b->key).key));
-    if (rebooted && !owes(b, KEY_OWES_BOOT))
+    /* On NVMe a failed attempt ends the debt too, although it has fenced nothing.
+     * The marks keep detourctl gone waiting, and then make it fence this host. */
+    lun_get_status(b->lun, &st);
+    if (st.nvme ? !err && boot_mark_any_old(b->statedir, b->name)
+                : rebooted && !owes(b, KEY_OWES_BOOT))
         boot_mark_clear_old(b->statedir, b->name, NULL);
     return err;
 }

@@ -22,6 +22,9 @@ check "also if its plugin starts first, after a longer wait" \
 check "gone waits for its fence although that NVMe host has booted" \
     holds '!(stale && fences)' seeds=8 transport=nvme think_ms=500 bulk=no selector=round-robin abort_ms=15000 \
     story='cut:2/1+20 vanish:2@0.5+5.5'
+check "and for such a host that cannot register" \
+    holds '!stale' seeds=8 transport=nvme think_ms=500 bulk=no selector=round-robin proven=no \
+    story='cut:1/0+12 busy+20 death:1@0.5+1'
 check "settled waits for a write that has just begun" \
     holds '!stale' seeds=20 think_ms=2000 bulk=no story='hang:1+2 kill-vm:1'
 
