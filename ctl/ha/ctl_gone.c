@@ -250,7 +250,8 @@ ask_others(struct inquiry *q)
         w->proxy_error = proxies[i].error;
         w->failed_ms = proxies[i].failed_ms;
         w->port_closed = proxies[i].port_closed;
-        w->timed_out = w->failed_ms >= asked_ms + QUERY_TIMEOUT_MS;
+        w->timed_out = proxies[i].timed_out =
+            w->failed_ms >= asked_ms + QUERY_TIMEOUT_MS;
     }
     find_unreachable(q, proxies, n, words);
     lines = judge_answers(q, words);

@@ -25,6 +25,7 @@ struct ctl_proxy {
     char error[300];    /* why there is no answer */
     uint64_t failed_ms; /* as in struct query */
     bool port_closed;   /* the same */
+    bool timed_out;     /* at every address; set by the caller */
 };
 
 /* ctl_proxies_ask - ask n proxies at once, each at all its addresses.

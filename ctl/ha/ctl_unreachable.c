@@ -5,7 +5,9 @@
  * to answer for itself: no detour-health reports on its behalf. */
 #include "ctl/ha/ctl_unreachable.h"
 
+#include "common/clock.h"
 #include "common/config/config_last.h"
+#include "common/link/query.h"
 #include "ctl/ha/ctl_off.h"
 
 static bool
@@ -27,22 +29,27 @@ ctl_unreachable_accepts(const struct config *c, const struct config_host *h)
 }
 
 /* An expired certificate or CRL disables failover.  It must not also keep VMs
- * from starting in a cluster whose hosts are all up. */
+ * from starting in a cluster whose hosts are all up.  A single timeout is no sign of
+ * that: the host may have booted between the question and the test of its port. */
 size_t
 ctl_unreachable_hosts(const struct config *c, const struct ctl_proxy *proxies,
                       size_t n, const struct config_host **hosts)
 {
     bool tls_works = false;
-    size_t found = 0;
+    size_t found = 0, timeouts = 0;
 
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < n; i++) {
         tls_works |= proxies[i].answer && proxies[i].host != c->self;
+        timeouts += !proxies[i].answer && proxies[i].timed_out;
+    }
     for (size_t i = 0; i < n; i++) {
         const struct config_host *h = proxies[i].host;
 
         if (proxies[i].answer)
             continue;
-        if (tls_works || h == c->self || !ctl_unreachable_accepts(c, h))
+        if (tls_works || h == c->self ||
+            (proxies[i].timed_out && timeouts == 1) ||
+            !ctl_unreachable_accepts(c, h))
             hosts[found++] = h;
         else
             fprintf(stderr,
@@ -59,6 +66,7 @@ ctl_unreachable(struct ctl *c)
     const struct config_host *hosts[CONFIG_HOSTS_MAX];
     struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {0};
     size_t n = 0, found;
+    uint64_t late_ms;
 
     c->config = config_last_complete(config_load_text, c->config_file, stderr);
     if (!c->config)
@@ -69,7 +77,10 @@ ctl_unreachable(struct ctl *c)
         if (h != c->config->self && has_lun(c->config, h))
             proxies[n++].host = h;
     }
+    late_ms = clock_ms() + QUERY_TIMEOUT_MS;
     ctl_proxies_ask(c->config, NULL, 0, proxies, n);
+    for (size_t i = 0; i < n; i++)
+        proxies[i].timed_out = proxies[i].failed_ms >= late_ms;
     found = ctl_unreachable_hosts(c->config, proxies, n, hosts);
     for (size_t i = 0; i < found; i++)
         puts(hosts[i]->name);
