@@ -15,6 +15,7 @@ static struct restart {
     enum fault_kind cause;
     const struct host *from;
     uint64_t died, time;
+    uint64_t fenced;                   /* last before the restart, or 0 */
     uint64_t warned_of, without_proxy; /* sets of hosts */
 } * restarts;
 
@@ -41,6 +42,7 @@ judge_restart(const struct vm *old, enum fault_kind cause)
                           .from = old->plugin->host,
                           .died = now,
                           .time = now,
+                          .fenced = judge_last(old->plugin->host, WAS_FENCED),
                           .warned_of = hosts_that_just(GONE_WARNED),
                           .without_proxy = hosts_that_just(RAN_WITHOUT_PROXY)};
     for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
@@ -112,9 +114,7 @@ was_spared(const struct restart *r, const struct host *h)
 static bool
 died_unnoticed(const struct restart *r)
 {
-    uint64_t fenced = judge_last(r->from, WAS_FENCED);
-
-    return r->cause == VANISH && fenced && fenced < r->died &&
+    return r->cause == VANISH && r->fenced && r->fenced < r->died &&
            story_count(NETWORK_FAULTS, r->from->bit,
                        r->died - MIN(r->died, SILENCE));
 }
