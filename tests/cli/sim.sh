@@ -21,6 +21,8 @@ is "seeds repeat exactly" "$("$SIM" seeds=5 report=1)" "$("$SIM" seeds=5 report=
 check "a failover without its fence is found" finds data without=fence story=cut:1+5
 check "also after the array has lost its keys" \
     finds data without=fence bulk=no think_ms=20 story='forget cut:1@0.01+5'
+check "many hosts that zero large ranges are not stuck" \
+    holds 'failovers == 0' hosts=16 plugins=2 load=zeroes io_us=8000 story=calm+1
 check "a request that never completes counts as a wait" \
     holds 'h[1] > 9 && h[1] < 10.1' story='stall+12 reboot:1@10+5'
 check "since_ms= leaves out earlier waiting" \

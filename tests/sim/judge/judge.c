@@ -143,19 +143,35 @@ unrest_of(struct host *h)
     }
     if (now < judge_last(h, CHANGED_KEY) + QUIET)
         return "its key keeps changing";
-    return has_waited(h, 200 * MS) ? "a request waits" : NULL;
+    return NULL;
 }
 
 static bool
+is_calm(struct host *h, const char *unrest, bool must)
+{
+    if (unrest && must) {
+        detourctl(h, "status --long");
+        judge_fail(STUCK, "%s does not recover: %s", h->name, unrest);
+    }
+    return !unrest;
+}
+
+/* After all other unrest, each host must be seen without a waiting request.
+ * Many hosts that zero large ranges never are at the same moment. */
+static bool
 has_recovered(bool must)
 {
+    static uint64_t prompt; /* the set of those hosts */
+
     EACH_HOST(h) {
-        if (unrest_of(h) && must) {
-            detourctl(h, "status --long");
-            judge_fail(STUCK, "%s does not recover: %s", h->name,
-                       unrest_of(h) ?: "");
+        if (!is_calm(h, unrest_of(h), must)) {
+            prompt = 0;
+            return false;
         }
-        if (unrest_of(h))
+        prompt |= has_waited(h, 200 * MS) ? 0 : h->bit;
+    }
+    EACH_HOST(h) {
+        if (!is_calm(h, prompt & h->bit ? NULL : "a request waits", must))
             return false;
     }
     EACH_HOST(h) {
