@@ -52,9 +52,19 @@ data_range(uint64_t offset, uint64_t count)
     return s;
 }
 
-/* Zeroes have no label, so they count as the newest that were asked for. */
+/* to: NULL for any */
+static uint32_t *
+last_zero(struct cell *c, const struct service *to)
+{
+    return to ? &c->zeroed_at[to->host->index][to == &to->host->proxy]
+              : &c->zeroed;
+}
+
+/* Zeroes have no label, so they count as the newest that their sender was asked
+ * for.  The sender is NULL for io_uring, and for a read's data. */
 static struct stamp
-parse(uint64_t offset, uint64_t count, const char *data)
+parse(uint64_t offset, uint64_t count, const char *data,
+      const struct service *sender)
 {
     struct stamp s = data_range(offset, count);
 
@@ -71,7 +81,8 @@ parse(uint64_t offset, uint64_t count, const char *data)
             judge_fail(WRONG_DATA, "cell %u of vm%d gets foreign data", i,
                        number_of(s.volume));
         s.zeroes &= !label.version;
-        s.versions[i] = (uint32_t)label.version ?: s.volume->cells[i].zeroed;
+        s.versions[i] =
+            (uint32_t)label.version ?: *last_zero(&s.volume->cells[i], sender);
     }
     return s;
 }
@@ -93,7 +104,7 @@ must_be_dropped(const struct stamp *s)
 struct stamp
 data_stamp(uint64_t offset, uint64_t count, const void *data)
 {
-    struct stamp s = parse(offset, count, data);
+    struct stamp s = parse(offset, count, data, current->service);
 
     if (must_be_dropped(&s))
         judge_fail(WRONG_DATA, "a queued write of vm%d is sent after its death",
@@ -103,6 +114,20 @@ data_stamp(uint64_t offset, uint64_t count, const void *data)
         s.volume->cells[i].sent = MAX(s.volume->cells[i].sent, s.versions[i]);
     }
     return s;
+}
+
+void
+data_forward(const struct service *proxy, uint64_t offset, uint64_t count,
+             const void *data)
+{
+    struct stamp s = data_stamp(offset, count, data);
+
+    EACH_CELL(i, &s) {
+        uint32_t *last = last_zero(&s.volume->cells[i], proxy);
+
+        if (s.zeroes)
+            *last = MAX(*last, s.versions[i]);
+    }
 }
 
 void
@@ -185,8 +210,10 @@ data_begin(struct vm_request *r)
     EACH_CELL(i, s) {
         s->versions[i] =
             lun_op_writes(q->op) ? v->version : v->cells[i].acknowledged;
-        if (s->zeroes)
+        if (s->zeroes) {
             v->cells[i].zeroed = v->version;
+            *last_zero(&v->cells[i], r->vm->plugin) = v->version;
+        }
     }
     if (q->op == LUN_WRITE)
         data_fill(s, q->offset, q->count, q->data);
@@ -223,7 +250,7 @@ data_end(const struct vm_request *r)
         require(r, i, "in the array", c->stored);
         if (q->op == LUN_READ)
             require(r, i, "in the buffer",
-                    parse(q->offset, q->count, q->data).versions[i]);
+                    parse(q->offset, q->count, q->data, NULL).versions[i]);
         if (q->op == LUN_FLUSH || (q->flags & LUN_FUA))
             require(r, i, "on the medium", c->durable);
         c->acknowledged = MAX(c->acknowledged, s->versions[i]);

@@ -8,11 +8,13 @@
 #define DETOUR_TESTS_SIM_JUDGE_DATA_H
 
 #include "tests/sim/base.h"
+#include "tests/sim/site.h"
 
 #define SECTOR     512UL
 #define NEAR_CELLS 5
 #define CELLS      8
 
+struct service;
 struct task;
 struct vm_request;
 
@@ -21,6 +23,8 @@ struct cell {
     uint32_t zeroed;       /* the last zero or trim that the VM has asked for */
     uint32_t sent;         /* the highest that has left the plugin */
     uint32_t stored, durable;
+    /* The last zero or trim that each host's plugin and proxy have been sent. */
+    uint32_t zeroed_at[HOSTS_MAX][2];
     bool is_zero;
     const struct host *writer; /* whose path has carried `stored` */
 };
@@ -51,6 +55,10 @@ struct stamp data_range(uint64_t offset, uint64_t count);
 struct stamp data_stamp(uint64_t offset, uint64_t count, const void *data);
 void data_fill(const struct stamp *s, uint64_t offset, uint64_t count,
                void *data);
+
+/* data_forward - the current plugin sends such a write to this proxy. */
+void data_forward(const struct service *proxy, uint64_t offset, uint64_t count,
+                  const void *data);
 
 /* The array's side. */
 void data_read(struct stamp *s);

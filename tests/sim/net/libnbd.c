@@ -206,7 +206,7 @@ issue(struct nbd_handle *h, struct call c, uint32_t flags)
     if (c.type == NBD_CMD_WRITE)
         tcp_send(h->fd, c.data, c.count);
     if (c.count && c.type != NBD_CMD_READ)
-        data_stamp(c.offset, c.count, c.data);
+        data_forward(&h->server->proxy, c.offset, c.count, c.data);
     kept = memcpy(NEW(struct call), &c, sizeof c);
     TAILQ_INSERT_TAIL(&h->calls, kept, entry);
     return (int64_t)c.cookie;
