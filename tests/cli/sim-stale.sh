@@ -20,6 +20,9 @@ check "nor does a peer that stops during a slow abort" \
 check "nor does an NVMe abort whose failure is never reported" \
     holds '!stale' "${site[@]}" transport=nvme preempt=fails abort_ms=40000 bulk=no \
     story='cut:1/1+40 cut:1/0+6 isolate:1@1.5+30'
+check "nor does a plugin's restart after a peer has reported that abort as unfinished" \
+    holds '!stale && fences >= 1' "${site[@]}" seeds=3 transport=nvme preempt=fails bulk=no \
+    story='cut:1/1+20 cut:1/0+3 isolate:1@6.5+10 kill-plugin:1@9'
 
 site=("${HASTY[@]}" think_ms=500 abort_ms=15000)
 check "a write that conflicts after a peer's fence has failed counts as unfinished" \

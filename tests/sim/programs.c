@@ -10,6 +10,7 @@
 #include "plugin/orders.h"
 #include "proxy/conn.h"
 #include "proxy/status.h"
+#include "tests/sim/judge/judge.h"
 #include "tests/sim/net/tcp.h"
 #include "tests/sim/os/fs.h"
 #include "tests/sim/vm.h"
@@ -159,6 +160,7 @@ supervise(void *arg)
         while (s->process->state == PROCESS_ALIVE)
             wait_on(s->process, NEVER);
         s->router = NULL;
+        judge_exit(s);
         trace("%s has exited", s->process->name);
     }
     return NULL;

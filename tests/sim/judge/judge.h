@@ -55,6 +55,9 @@ extern uint64_t judge_keeps_going;
 /* judge_returned - the kernel returns a request with 0 or an errno. */
 void judge_returned(struct host *h, const struct command *c, int error);
 
+/* judge_exit - the service's process has exited. */
+void judge_exit(const struct service *s);
+
 /* ---- restarts.c ---- */
 
 /* judge_restart - this VM is about to start again. */
@@ -77,7 +80,7 @@ enum event_kind {
     FAILED_OVER,
     WAS_FENCED,
     CHANGED_KEY,
-    FLUSH_FAILED, /* in its kernel */
+    FLUSH_FAILED,   /* in its kernel */
     KEYS_WERE_SLOW, /* the array has kept its reservation command waiting */
     EVENT_KINDS
 };

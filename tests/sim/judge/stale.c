@@ -48,6 +48,17 @@ plugin_of(const struct task *t)
     return vms[t->command.stamp.volume - volumes]->plugin;
 }
 
+void
+judge_exit(const struct service *s)
+{
+    struct task *t;
+
+    TAILQ_FOREACH(t, &tasks, entry)
+        if (t->command.op == OP_WRITE && plugin_of(t) == s &&
+            s->chose_a_peer > t->command.began && !t->abort_failed)
+            t->asker_exited = true;
+}
+
 /* Linux has sent it again, and detour has seen only the answer to that.  A plugin
  * that resends it before the answer owes a fence. */
 static bool
@@ -124,7 +135,8 @@ static bool
 is_on_lost_controller(const struct task *t, const struct host *newer)
 {
     return !task_is_connected(t) &&
-           (was_repeated(t) || (newer == t->path->host && !t->abort_failed) ||
+           (was_repeated(t) ||
+            (newer == t->path->host && (!t->abort_failed || t->asker_exited)) ||
             (t->resent && !t->aborted) || met_foreign_fence(t, newer) ||
             has_rebooted(t));
 }

@@ -27,8 +27,9 @@ struct task {
     /* For the judge: when and how the kernel returned the request. */
     uint64_t returned;
     int error;
-    bool abandoned; /* another host had completed the same write by then */
-    bool resent; /* its own host has since completed the same write */
+    bool abandoned;    /* another host had completed the same write by then */
+    bool resent;       /* its own host has since completed the same write */
+    bool asker_exited; /* its plugin, while the abort had no result yet */
 };
 
 /* Those of detour's LUN that the array or the initiator still has. */
