@@ -99,6 +99,31 @@ async def array_lost(w: World, v: Host, dice: Random) -> None:
     await trap.spring(2 * RECOVERY_S)
 
 
+@episode(cards=KERNEL, overlaps=[])
+async def own_abort_waits(w: World, v: Host, dice: Random) -> None:
+    """The victim fails over while it has only a temporary key, and the abort of its old key
+    waits for the writes.  All proxies have just started, so they know nothing of it."""
+    dead, returning = dice.sample(PATHS, 2)
+    trap = Trap(w, w.on(v))
+    w.hit(w.hosts)
+    w.allow(Allowance.RESET, w.hosts, 4 + w.registers_in())
+    w.allow(Allowance.NO_ROUTE, [v], whole=True)
+    w.tell("all proxies stop")
+    await asyncio.gather(*(host.stop("proxy", SIGTERM) for host in w.hosts))
+    await trap.hold(v, port=PATHS.index(dead) + 1)
+    await w.cut(v, PATHS)
+    await asyncio.sleep(dice.uniform(8, 10))
+    w.array.say(f"rule name=abort first=yes op=pr-out sa=5 {v.initiator} abort=none hold=after")
+    await w.mend(v, (returning,))
+    await until(lambda: w.array.held("abort"), 2 * RECOVERY_S)
+    await w.cut(v, (returning,))
+    w.tell("all proxies start")
+    for host in w.hosts:
+        host.start("proxy")
+    await trap.spring(2 * RECOVERY_S)
+    w.array.say("forget abort", "release abort")
+
+
 @episode()
 async def logins_refused(w: World, v: Host, dice: Random) -> None:
     trap = Trap(w, w.on(v))
