@@ -15,6 +15,7 @@ struct service {
     char name[12];
     struct process *process; /* the latest; NULL before the first */
     uint64_t chose_a_peer;   /* when a plugin last began a failover */
+    uint64_t heard_unfenced; /* when a peer last reported an unfinished abort */
     struct router *router;   /* of that plugin, while it serves VMs */
     bool stopping;           /* SIGTERM */
 };

@@ -55,7 +55,8 @@ judge_exit(const struct service *s)
 
     TAILQ_FOREACH(t, &tasks, entry)
         if (t->command.op == OP_WRITE && plugin_of(t) == s &&
-            s->chose_a_peer > t->command.began && !t->abort_failed)
+            s->chose_a_peer > t->command.began &&
+            s->heard_unfenced < t->command.began && !t->abort_failed)
             t->asker_exited = true;
 }
 

@@ -29,7 +29,7 @@ struct task {
     int error;
     bool abandoned;    /* another host had completed the same write by then */
     bool resent;       /* its own host has since completed the same write */
-    bool asker_exited; /* its plugin, while the abort had no result yet */
+    bool asker_exited; /* its plugin, before any answer about the abort */
 };
 
 /* Those of detour's LUN that the array or the initiator still has. */
