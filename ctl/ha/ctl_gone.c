@@ -13,7 +13,6 @@
 
 #include "common/clock.h"
 #include "common/config/config_last.h"
-#include "common/link/query.h"
 #include "ctl/ctl_print.h"
 #include "ctl/ha/ctl_blocked.h"
 #include "ctl/ha/ctl_fence.h"
@@ -179,7 +178,7 @@ ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies)
         if (&c->hosts[i] != c->self && !q->off[i] &&
             (q->alive[i] || is_asked(q, &c->hosts[i])))
             proxies[n++].host = &c->hosts[i];
-    ctl_proxies_ask(c, luns, nluns, proxies, n);
+    ctl_unreachable_ask(c, luns, nluns, proxies, n);
     if (is_asked(q, c->self)) {
         proxies[n].host = c->self;
         ask_own_proxy(c, &proxies[n++]);
@@ -215,7 +214,7 @@ find_unreachable(struct inquiry *q, const struct ctl_proxy *proxies, size_t n,
 {
     const struct config *c = q->gone.config;
     const struct config_host *found[CONFIG_HOSTS_MAX];
-    size_t nfound = ctl_unreachable_hosts(c, proxies, n, found);
+    size_t nfound = ctl_unreachable_hosts(proxies, n, found);
 
     for (size_t i = 0; i < nfound; i++)
         words[found[i] - c->hosts].unreachable = true;
@@ -250,8 +249,7 @@ ask_others(struct inquiry *q)
         w->proxy_error = proxies[i].error;
         w->failed_ms = proxies[i].failed_ms;
         w->port_closed = proxies[i].port_closed;
-        w->timed_out = proxies[i].timed_out =
-            w->failed_ms >= asked_ms + QUERY_TIMEOUT_MS;
+        w->timed_out = proxies[i].timed_out;
     }
     find_unreachable(q, proxies, n, words);
     lines = judge_answers(q, words);

@@ -47,14 +47,12 @@ take_answer(struct ctl_proxy *p, struct query *q, bool legacy)
             add_legacy(luns, q, i);
         else
             wrong = add_writes(luns, q, i);
-    if (wrong) {
-        field_print(p->error, sizeof p->error, "%s", wrong);
-        p->failed_ms = q->failed_ms;
-        p->port_closed = q->port_closed;
-    } else {
+    field_print(p->error, sizeof p->error, "%s", wrong ? wrong : "");
+    p->failed_ms = wrong ? q->failed_ms : 0;
+    p->port_closed = wrong && q->port_closed;
+    if (!wrong)
         p->answer =
             json_pack("{s:b, s:O}", "legacy", (int)legacy, "luns", luns);
-    }
     json_decref(q->texts);
 }
 

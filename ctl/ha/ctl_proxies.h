@@ -25,7 +25,10 @@ struct ctl_proxy {
     char error[300];    /* why there is no answer */
     uint64_t failed_ms; /* as in struct query */
     bool port_closed;   /* the same */
-    bool timed_out;     /* at every address; set by the caller */
+
+    /* Set by ctl_unreachable_ask. */
+    bool timed_out;    /* at every address */
+    bool only_accepts; /* its host is up, and TLS works with no host */
 };
 
 /* ctl_proxies_ask - ask n proxies at once, each at all its addresses.

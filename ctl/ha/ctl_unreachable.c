@@ -28,28 +28,59 @@ ctl_unreachable_accepts(const struct config *c, const struct config_host *h)
     return ctl_off_listens(h) || ctl_off_listens(&health);
 }
 
-/* An expired certificate or CRL disables failover.  It must not also keep VMs
- * from starting in a cluster whose hosts are all up.  A single timeout is no sign of
- * that: the host may have booted between the question and the test of its port. */
-size_t
-ctl_unreachable_hosts(const struct config *c, const struct ctl_proxy *proxies,
-                      size_t n, const struct config_host **hosts)
+/* A single timeout is no sign of a fault of TLS: that proxy may be starting.
+ *
+ * returns: whether a host accepts connections that did not before */
+static bool
+test_ports(const struct config *c, struct ctl_proxy *proxies, size_t n)
 {
-    bool tls_works = false;
-    size_t found = 0, timeouts = 0;
+    bool tls_works = false, news = false;
+    size_t timeouts = 0;
 
     for (size_t i = 0; i < n; i++) {
-        tls_works |= proxies[i].answer && proxies[i].host != c->self;
-        timeouts += !proxies[i].answer && proxies[i].timed_out;
+        tls_works |= proxies[i].answer != NULL;
+        timeouts += proxies[i].timed_out;
     }
+    for (size_t i = 0; i < n; i++) {
+        bool accepts = !tls_works && !(proxies[i].timed_out && timeouts == 1) &&
+                       ctl_unreachable_accepts(c, proxies[i].host);
+
+        news |= accepts && !proxies[i].only_accepts;
+        proxies[i].only_accepts = accepts;
+    }
+    return news;
+}
+
+/* An expired certificate or CRL disables failover.  It must not also keep VMs
+ * from starting in a cluster whose hosts are all up.  A host that boots between
+ * the question and the test of its port looks the same, so it is asked again. */
+void
+ctl_unreachable_ask(const struct config *c, const char *const *luns,
+                    size_t nluns, struct ctl_proxy *proxies, size_t n)
+{
+    size_t repeats = 0;
+
+    do {
+        uint64_t late_ms = clock_ms() + QUERY_TIMEOUT_MS;
+
+        ctl_proxies_ask(c, luns, nluns, proxies, n);
+        for (size_t i = 0; i < n; i++)
+            proxies[i].timed_out = proxies[i].failed_ms >= late_ms;
+    } while (test_ports(c, proxies, n) && repeats++ < n);
+}
+
+size_t
+ctl_unreachable_hosts(const struct ctl_proxy *proxies, size_t n,
+                      const struct config_host **hosts)
+{
+    size_t found = 0;
+
     for (size_t i = 0; i < n; i++) {
         const struct config_host *h = proxies[i].host;
 
         if (proxies[i].answer)
             continue;
-        if (tls_works || h == c->self ||
-            (proxies[i].timed_out && timeouts == 1) ||
-            !ctl_unreachable_accepts(c, h))
+        if (!proxies[i].only_accepts)
             hosts[found++] = h;
         else
             fprintf(stderr,
@@ -66,7 +97,6 @@ ctl_unreachable(struct ctl *c)
     const struct config_host *hosts[CONFIG_HOSTS_MAX];
     struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {0};
     size_t n = 0, found;
-    uint64_t late_ms;
 
     c->config = config_last_complete(config_load_text, c->config_file, stderr);
     if (!c->config)
@@ -77,11 +107,8 @@ ctl_unreachable(struct ctl *c)
         if (h != c->config->self && has_lun(c->config, h))
             proxies[n++].host = h;
     }
-    late_ms = clock_ms() + QUERY_TIMEOUT_MS;
-    ctl_proxies_ask(c->config, NULL, 0, proxies, n);
-    for (size_t i = 0; i < n; i++)
-        proxies[i].timed_out = proxies[i].failed_ms >= late_ms;
-    found = ctl_unreachable_hosts(c->config, proxies, n, hosts);
+    ctl_unreachable_ask(c->config, NULL, 0, proxies, n);
+    found = ctl_unreachable_hosts(proxies, n, hosts);
     for (size_t i = 0; i < found; i++)
         puts(hosts[i]->name);
     for (size_t i = 0; i < n; i++)

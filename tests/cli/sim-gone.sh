@@ -27,6 +27,8 @@ check "and for such a host that cannot register" \
     story='cut:1/0+12 busy+20 death:1@0.5+1'
 check "of two hosts, one that boots slowly is not taken for a TLS fault" \
     holds '!stale' seeds=8 hosts=2 think_ms=500 bulk=no story='cut:1+15 slow-disk:1@0.3+12 vanish:1@0.4+1'
+check "nor are two of three hosts that boot during the question" \
+    holds '!stale' seeds=12 think_ms=500 bulk=no story='cut:1-2+15 vanish:1-2@0.4+4'
 check "settled waits for a write that has just begun" \
     holds '!stale' seeds=20 think_ms=2000 bulk=no story='hang:1+2 kill-vm:1'
 
