@@ -27,7 +27,9 @@ PER_SEED = 4
 RECURRING = {"one_path_lost"}  # as with a bad cable: twice, unless it has an ingredient
 HUNG_FENCE: list[weather.Weather] = [weather.hung_fence]
 WAITS_S = 3  # how long the array holds writes for which detour may have to wait
-LEASE_S = 60  # the shortest of o2cb, sanlock and Proxmox VE
+# Real leases take 60 s or more.  But iscsi:// aborts and resends a held write at that very
+# time, which would hide it.
+LEASE_S = 45
 MISSING_KEY_S = 30  # FENCE_MISSING_MS: how long a fencer remembers a key that has gone
 
 
