@@ -73,6 +73,7 @@ async def play_episode(w: World, episode: str, seed: str) -> None:
     for steps in ingredients:  # a disaster's last until the cluster has recovered
         async for _ in steps:
             pass
+    await day.control_has_its_paths()  # or the next fault would spare it
 
 
 async def play(w: World, seed: int, episodes: list[str]) -> None:
