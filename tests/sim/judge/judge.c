@@ -146,34 +146,39 @@ unrest_of(struct host *h)
     return NULL;
 }
 
-static bool
-is_calm(struct host *h, const char *unrest, bool must)
+static const char *
+waiting_of(struct host *h)
 {
-    if (unrest && must) {
-        detourctl(h, "status --long");
-        judge_fail(STUCK, "%s does not recover: %s", h->name, unrest);
-    }
-    return !unrest;
+    return has_waited(h, 200 * MS) ? "a request waits" : NULL;
 }
 
-/* After all other unrest, each host must be seen without a waiting request.
- * Many hosts that zero large ranges never are at the same moment. */
+static bool
+no_host_has(const char *(*symptom_of)(struct host *), bool must)
+{
+    EACH_HOST(h) {
+        const char *symptom = symptom_of(h);
+
+        if (symptom && must) {
+            detourctl(h, "status --long");
+            judge_fail(STUCK, "%s does not recover: %s", h->name, symptom);
+        }
+        if (symptom)
+            return false;
+    }
+    return true;
+}
+
+/* Routes and keys must recover under the full load.  The wiping then ends,
+ * because it can keep requests waiting without any fault. */
 static bool
 has_recovered(bool must)
 {
-    static uint64_t prompt; /* the set of those hosts */
-
-    EACH_HOST(h) {
-        if (!is_calm(h, unrest_of(h), must)) {
-            prompt = 0;
-            return false;
-        }
-        prompt |= has_waited(h, 200 * MS) ? 0 : h->bit;
-    }
-    EACH_HOST(h) {
-        if (!is_calm(h, prompt & h->bit ? NULL : "a request waits", must))
-            return false;
-    }
+    if (!no_host_has(unrest_of, must))
+        return false;
+    if (site.load == LOAD_ZEROES)
+        site.load = LOAD_SMALL;
+    if (!no_host_has(waiting_of, must))
+        return false;
     EACH_HOST(h) {
         if (site.misnumbered ||
             detourctl(h, must ? "status --long" : "status") == 0)
