@@ -77,8 +77,10 @@ static struct {
 static inline void
 fake_reset(void)
 {
+    pthread_mutex_lock(&fake.lock);
     memset((char *)&fake + offsetof(__typeof__(fake), none), 0,
            sizeof fake - offsetof(__typeof__(fake), none));
+    pthread_mutex_unlock(&fake.lock);
 }
 
 static inline const char *

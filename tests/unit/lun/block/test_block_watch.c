@@ -959,10 +959,13 @@ test_read_on_good_paths_gets_time_before_the_map_fails(void **state)
     dm.map.queues = true;
     start_map();
     b = l->b;
+    block_get(b);
     LOCKED(&b->lock, b->orphan_reads = 1);
     closed_ms = clock_ms();
     lun_destroy(l, closed_ms + 3000);
     l = NULL;
+    eventually(LOCKED(&b->lock, b->threads) == 0);
+    block_put(b);
     eventually(dm_count(&dm.orders) > 0);
     assert_true(LOCKED(&dm.lock, dm.ordered_ms) >= closed_ms + 2000);
 }
