@@ -11,6 +11,7 @@
 #include "common/link/rival.h"
 #include "common/log.h"
 #include "common/timers.h"
+#include "lun/error.h"
 #include "lun/error_text.h"
 #include "lun/keys/fence_file.h"
 #include "lun/keys/key.h"
@@ -118,12 +119,12 @@ try_fence(struct share *s, uint64_t *left, uint64_t *due)
     return err;
 }
 
-/* A port that is not ready or in transition gives EIO. */
+/* A VM may start unfenced after a failure, so only a refusal is final. */
 static bool
 may_pass(int err)
 {
-    return err == -EBADE || err == -ENOLINK || err == -EAGAIN || err == -EIO ||
-           err == -EBUSY || err == -ETIMEDOUT || err == -ENOTRECOVERABLE;
+    return err == -EBADE ||
+           (lun_error_class(err) == LUN_CLASS_PATH && err != -EIDRM);
 }
 
 static bool

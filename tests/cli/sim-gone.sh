@@ -29,6 +29,9 @@ check "of two hosts, one that boots slowly is not taken for a TLS fault" \
     holds '!stale' seeds=8 hosts=2 think_ms=500 bulk=no story='cut:1+15 slow-disk:1@0.3+12 vanish:1@0.4+1'
 check "nor are two of three hosts that boot during the question" \
     holds '!stale' seeds=12 think_ms=500 bulk=no story='cut:1-2+15 vanish:1-2@0.4+4'
+check "gone's fence is repeated if the fencer's own disks go offline" \
+    holds 'allowed !~ /UNNAMED/' seeds=20 "${HASTY[@]}" hosts=2 plugins=2 think_ms=300 bulk=no connections=1 \
+    abort_ms=40000 story='cut:2/1@2+32 vanish:2@6.7+4.6 unplug:1@8.1+10'
 check "settled waits for a write that has just begun" \
     holds '!stale' seeds=20 think_ms=2000 bulk=no story='hang:1+2 kill-vm:1'
 
