@@ -271,8 +271,8 @@ route_wait_for(const struct route *r, const struct scene *s, int to)
     const bool applies[WAIT_REASONS] = {
         [WAIT_FENCE] = to == ROUTE_SELF ? awaits_fencer(r, s)
                                         : new_peer && abort_runs(r, s),
-        [WAIT_RECONNECT] =
-            avoidable && r->phase == ROUTE_LOCAL && v->local_reconnects,
+        [WAIT_RECONNECT] = avoidable && local && v->local_reconnects &&
+                           (r->phase == ROUTE_LOCAL || !v->local_usable),
         [WAIT_PEER_RETRY] = late && works && retry == WAIT_PEER_RETRY,
         [WAIT_MULTIPATH] = late && works && retry == WAIT_MULTIPATH &&
                            (v->fence_costly || shared),

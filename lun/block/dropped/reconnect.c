@@ -20,6 +20,7 @@
 #define JAM_MS    250 /* between looks for a jam, while requests are in flight */
 /* After a login, the resent commands get this long to complete. */
 #define SETTLE_MS (5 * DROPPED_SAMPLE_MS)
+#define LOGIN_MS  4000 /* from a closing to the next login */
 #define STUCK_MAX (4 * LUN_PATH_MAX)
 
 struct watched {
@@ -36,8 +37,9 @@ struct reconnect {
     uint64_t survey_ms; /* of the next one */
     uint64_t cut_ms;    /* of the survey's last cohort_cut */
     uint64_t blind_ms,
-        retry_ms; /* no blind closing, and none at all, before then */
-    uint64_t key; /* whose absence shows a fence; 0: none */
+        retry_ms;       /* no blind closing, and none at all, before then */
+    uint64_t likely_ms; /* when dropped commands were last likely */
+    uint64_t key;       /* whose absence shows a fence; 0: none */
     size_t n;
     struct watched disks[LUN_PATH_MAX];
 
@@ -451,15 +453,27 @@ step_all(struct reconnect *r)
     r->cut_ms = clock_ms();
 }
 
+/* With a short fast_io_fail_tmo, Linux gives the last path up before its login.  A
+ * failover could then cost another reset, which drops the other hosts' commands. */
+static bool
+awaits_login(struct reconnect *r)
+{
+    return is_any_recovering(r) ||
+           (clock_ms() < r->likely_ms + LOGIN_MS && is_last_path(r, NULL));
+}
+
 static void
 publish(struct reconnect *r)
 {
     uint64_t now_ms = clock_ms();
-    bool active = r->b->reconnect.active && is_any_recovering(r);
+    bool active = false;
 
     for (size_t i = 0; i < r->n; i++)
         active |= now_ms + SETTLE_MS >= r->retry_ms &&
                   dropped_is_likely(&r->disks[i].state, now_ms);
+    if (active)
+        r->likely_ms = now_ms;
+    active |= r->b->reconnect.active && awaits_login(r);
     if (atomic_exchange(&r->b->reconnect.active, active) != active)
         block_changed(r->b);
 }
