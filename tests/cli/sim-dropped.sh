@@ -26,9 +26,11 @@ check "also if their paths are never idle" \
     preempt=partial story=unplug:1+10
 check "a host closes its only connection too" \
     holds 'reconnects >= 1 && resets == 0' "${site[@]}" paths=1 story='stall:1+3 calm@70+1'
-check "and does not fail over if Linux gives that path up before the login" \
-    holds 'resets == 1 && failovers == 1 && others < 6' seeds=4 "${HASTY[@]}" aborts=silent hosts=8 paths=1 \
-    connections=1 think_ms=50 io_us=8000 pr_ms=300 preempt=refused story=cut:1+10
+for paths in paths=1 alua=standby; do
+    check "and does not fail over if Linux gives that path up before the login ($paths)" \
+        holds 'resets == 1 && failovers == 1 && others < 6' seeds=3 "${HASTY[@]}" aborts=silent hosts=8 "$paths" \
+        connections=1 think_ms=50 io_us=8000 pr_ms=300 preempt=refused story=cut:1+10
+done
 
 busy=(think_ms=5 io_us=60000 bulk=no proven=no)
 check "busy hosts keep their connections if the array answers aborts" \

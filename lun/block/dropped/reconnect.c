@@ -461,13 +461,18 @@ step_all(struct reconnect *r)
     r->cut_ms = clock_ms();
 }
 
-/* With a short fast_io_fail_tmo, Linux gives the last path up before its login.  A
+/* With a short fast_io_fail_tmo, Linux gives the path up before its login.  A
  * failover could then cost another reset, which drops the other hosts' commands. */
 static bool
 awaits_login(struct reconnect *r)
 {
-    return is_any_recovering(r) ||
-           (clock_ms() < r->likely_ms + LOGIN_MS && is_last_path(r, NULL));
+    if (is_any_recovering(r))
+        return true;
+    for (size_t i = 0; i < r->n; i++)
+        if (!r->disks[i].state.port ||
+            block_has_given_up(r->b, r->disks[i].name))
+            return clock_ms() < r->likely_ms + LOGIN_MS;
+    return false;
 }
 
 static void
