@@ -68,7 +68,7 @@ check_settings(struct check *k, const char *lun, const struct session *session)
     }
 }
 
-/* Does a REGISTER of one session let the other write?  docs/fencing.md, "LIO
+/* Does a REGISTER of one session let the other write?  fencing.md, "LIO
  * grants write access per initiator". */
 static bool
 share_right(const struct session *a, const struct session *b)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* An array proves on a scratch LUN that it does what docs/fencing.md asks. */
+/* An array proves on a scratch LUN that it does what fencing.md asks. */
 #ifndef DETOUR_PROVE_PROVE_H
 #define DETOUR_PROVE_PROVE_H
 

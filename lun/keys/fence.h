@@ -6,7 +6,7 @@
  * host is fenced when it has no key, and our PREEMPT AND ABORT has removed an
  * ordinary one.  A key that is gone for another reason proves nothing, because its
  * abort may not have completed.  The fence then needs the result of another
- * process's fence, or a LUN RESET.  docs/fencing.md has the argument.
+ * process's fence, or a LUN RESET.  docs/internals/fencing.md has the argument.
  *
  * A host promises that order for its last key.  Without the promise, a fence also
  * heeds history_doubts.

@@ -54,7 +54,7 @@ struct news {
 
 /* Without reservations: a suspect is asked, aside from the route, whether what
  * we sent it has come back.  Its proxy answers a GO under a higher generation
- * only then (docs/design.md section 5, "Sessions", step 3). */
+ * only then (docs/internals/design.md section 5, "Sessions", step 3). */
 struct drain {
     struct session *asked; /* NULL: nobody is */
     int peer;

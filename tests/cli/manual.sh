@@ -14,7 +14,7 @@ dir=$(mktemp -d "${TMPDIR:-/tmp}/manual.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT
 
 mapfile -t pods < <(find common ctl deploy device docs health plugin proxy -name '*.pod')
-manual=(README.md NEWS.md CONTRIBUTING.md docs/*.md "${pods[@]}")
+manual=(README.md NEWS.md CONTRIBUTING.md docs/{,internals/}*.md "${pods[@]}")
 
 # faults CHECK FILE... - one line for each fault
 faults() {
@@ -47,17 +47,17 @@ is "links and anchors exist" \
     "$(faults links "${manual[@]}" tests/README.md tests/model/*.md)" ""
 deploy/install-manual "$dir/installed"
 is "so do those of the installed copy" \
-    "$(faults links "$dir"/installed/*.md "$dir"/installed/docs/*.md)" ""
+    "$(faults links "$dir"/installed/*.md "$dir"/installed/docs/{,internals/}*.md)" ""
 is "commands and options exist" "$(faults commands "${manual[@]}")" ""
 is "keys, fields and metrics exist" "$(faults names "${manual[@]}")" ""
 check "the manual pages are valid POD" podchecker -warnings "${pods[@]}"
 
 is "sources and scripts name only pages that exist" \
-    "$(grep -rIohE '\bdocs/[a-z-]+\.md' --exclude=manual.sh common ctl debian \
+    "$(grep -rIohE '\bdocs/[a-z/-]+\.md' --exclude=manual.sh common ctl debian \
         deploy device health lun plugin proxy tests | sort -u |
         xargs ls 2>&1 >/dev/null)" ""
 is "the README links to every page" \
-    "$(for page in docs/*.md; do grep -qF "($page)" README.md || echo "$page"; done)" ""
+    "$(for page in docs/{,internals/}*.md; do grep -qF "($page)" README.md || echo "$page"; done)" ""
 is "detour(7) names every manual page" \
     "$(basename -s .pod "${pods[@]}" | sed -E 's/\.(.)$/(\1)/' | grep -vxF 'detour(7)' |
         while read -r name; do grep -qF "L<$name>" docs/detour.7.pod || echo "$name"; done)" ""

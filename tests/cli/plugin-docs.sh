@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: quick
 # The plugin's parameters: what --help, the manual page and the program say
-# of them is the same.  And what docs/code.md names is in the source.
+# of them is the same.  And what docs/internals/code.md names is in the source.
 #
 # Needs $BUILD with the plugin.
 set -u
@@ -68,7 +68,7 @@ done < <(sed -n '/^=head1 DIAGNOSTICS/,/^=head1 SEC/s/^=item B<\(.*\)>$/\1/p' \
         print best
     }')
 
-# ---- docs/code.md -----------------------------------------------------------
+# ---- docs/internals/code.md -------------------------------------------------
 
 # missing FILE: what it names and nobody has: a source file; a function, a struct
 # or an enum that is in none of the files named on the same line.
@@ -99,9 +99,9 @@ missing() {
 echo "\`plugin/route/route.c\`, \`plugin/no.c\`: \`route_step()\`, \`no()\`" >"$dir/no.md"
 is "a name that is none would be found" "$(missing "$dir/no.md" | paste -sd,)" \
     "plugin/no.c,no()"
-is "docs/code.md names only what there is" "$(missing docs/code.md)" ""
+is "docs/internals/code.md names only what there is" "$(missing docs/internals/code.md)" ""
 is "no page names a source file that is gone" \
-    "$(grep -ohE '([a-z]+/)+[a-z_]+\.[ch]\b' docs/*.md | sort -u | xargs ls 2>&1 >/dev/null)" ""
+    "$(grep -ohE '([a-z]+/)+[a-z_]+\.[ch]\b' docs/{,internals/}*.md | sort -u | xargs ls 2>&1 >/dev/null)" ""
 
 # ---- --dump-plugin ----------------------------------------------------------
 

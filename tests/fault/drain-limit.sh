@@ -4,11 +4,11 @@
 # What fence = drain cannot do, shown: an iscsi target that keeps the old
 # session carries out what lay unread in its socket during a LUN RESET.
 #
-# Goal: the limit is real, and no larger than docs/fencing.md says: old data on
+# Goal: the limit is real, and no larger than docs/internals/fencing.md says: old data on
 # top, or new, and never anything else.  The same story with reservations is in
 # ghost-paths.sh, and clean.
 # Timeline: as there.  If this fails since only new data is found, the limit is
-# gone: say so in docs/fencing.md and make it a case of ghost-drain.sh.
+# gone: say so in docs/internals/fencing.md and make it a case of ghost-drain.sh.
 
 # shellcheck source=tests/lib/ghost.sh
 . "$(dirname "$0")/../lib/ghost.sh"

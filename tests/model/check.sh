@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: model; needs: spin
-# The fencing rules of docs/design.md section 5, searched by Spin: no ghost and
+# The fencing rules of docs/internals/design.md section 5, searched by Spin: no ghost and
 # no client left waiting with all of them, a ghost without any one.
 #
 #   check.sh        full searches of a small bound: with MODEL_FAULTS faults, 2

@@ -150,7 +150,7 @@ end:
            faults--; forced = true; reserved = true; remembered = true }
     :: atomic { faults > 0 && mode[B] == PR && remembered && route != B ->
            faults--; mode[B] = DOWN }
-    /* with writes in flight no rule helps: docs/fencing.md */
+    /* with writes in flight no rule helps: docs/internals/fencing.md */
     :: atomic { faults > 0 && reserved && all_quiet && !suspects ->
            faults--; reserved = false; route = NOBODY;
            key[H] = false; key[A] = false; key[B] = false; sibling[A] = false }

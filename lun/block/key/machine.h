@@ -12,7 +12,7 @@
  * - Every other command names the key that its path must have.  However late it
  *   arrives, it cannot register a fenced path.
  *
- * Pure functions.  docs/fencing.md has the state diagram; key_order.pml and
+ * Pure functions.  fencing.md has the state diagram; key_order.pml and
  * one_path.pml in tests/model/ are the models. */
 #ifndef DETOUR_LUN_BLOCK_KEY_MACHINE_H
 #define DETOUR_LUN_BLOCK_KEY_MACHINE_H
