@@ -6,7 +6,9 @@ SBINDIR  ?= $(PREFIX)/sbin
 SHARE     = $(DESTDIR)$(PREFIX)/share
 # Installed paths keep working: OLD:NEW, for pages of earlier releases.
 MOVED     = arrays:san multipath:san devices:attaching-vms status:api \
-            failures:guarantees scale:performance \
+            failures:guarantees scale:operations performance:operations \
+            comparison:overview high-availability:troubleshooting \
+            adoption:libvirt install:libvirt pacemaker:libvirt \
             design:internals/design fencing:internals/fencing code:internals/code
 # Scripts that print the version: installed, they report the commit as well.
 STAMPED   = $(SBINDIR)/detour-pki $(SBINDIR)/detour-move-vm \

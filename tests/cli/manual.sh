@@ -14,7 +14,7 @@ dir=$(mktemp -d "${TMPDIR:-/tmp}/manual.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT
 
 mapfile -t pods < <(find common ctl deploy device docs health plugin proxy -name '*.pod')
-manual=(README.md NEWS.md CONTRIBUTING.md docs/{,internals/}*.md "${pods[@]}")
+manual=(README.md NEWS.md CONTRIBUTING.md docs/{,internals/}*.md tests/bench/README.md "${pods[@]}")
 
 # faults CHECK FILE... - one line for each fault
 faults() {
@@ -44,7 +44,7 @@ is "bad names are found" "$(found names)" "frob,frobs,detour_frob_total,probe_fr
 # ---- the manual -----------------------------------------------------------------
 
 is "links and anchors exist" \
-    "$(faults links "${manual[@]}" tests/README.md tests/model/*.md)" ""
+    "$(faults links "${manual[@]}" tests/README.md tests/*/*.md)" ""
 deploy/install-manual "$dir/installed"
 is "so do those of the installed copy" \
     "$(faults links "$dir"/installed/*.md "$dir"/installed/docs/{,internals/}*.md)" ""
@@ -67,6 +67,10 @@ is "the runbook has one entry for each alert" \
 is "each allowance of a judge names a limitation" \
     "$(grep -ohE 'guarantees\.md#[^"]*' tests/sim/judge/allowances.h tests/harm/judge.py |
         sed "s,.*,[x]($PWD/docs/&)," >"$dir/allowed.md" && faults links "$dir/allowed.md")" ""
+is "each gap in the internals has an entry in the guarantees" \
+    "$(grep '^### ' docs/internals/gaps.md | grep -vxFf docs/guarantees.md)" ""
+is "a user's page links to the internals at most once" \
+    "$(grep -oF '](internals/' docs/*.md | uniq -d)" ""
 # tests/fault/proxmox-setup.sh runs the command of the Proxmox VE page.
 check "the README has the same command for the set-up" \
     grep -xF "$(sed -n 's/^ *\(h1# detour-proxmox setup\) STORAGE/\1 san/p' README.md | grep . || echo none)" docs/proxmox.md
@@ -76,7 +80,7 @@ is "every libvirt disk example pauses on errors" \
         tr '\n' ' ' | grep -o "<driver name=.qemu[^>]*>" |
         grep -v " error_policy='stop'")" ""
 check "the notes on rolling back name the key files that 0.1.0 cannot read" \
-    grep -qF '/var/lib/detour/*.keys' <(sed -n '/^## Roll back to older/,/^#/p' docs/upgrade.md)
+    grep -qF '/var/lib/detour/*.keys' <(sed -n '/^### Roll back to older/,/^#/p' NEWS.md)
 
 at_most "the README is short" "$(wc -w <README.md)" 900 words
 

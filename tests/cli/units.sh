@@ -127,7 +127,7 @@ for unit in libvirt-guests pacemaker pve-guests pve-ha-lrm; do
     check "and the devices are patient until then" grep -q "list-jobs .*$unit.service" "$units/detour-down.service"
 done
 
-# ---- the commands of docs/install.md, "Uninstall" -----------------------------
+# ---- the commands of docs/libvirt.md, "Go back without Ansible" ---------------
 
 enabled() {
     (cd "$root" && find etc/systemd -name 'detour-*' -printf '%f ')
@@ -136,7 +136,7 @@ if command -v systemctl >/dev/null; then
     systemctl --root="$root" --quiet enable detour-{proxy,health} \
         detour-plugin@{vms,vm7}
     is "all are enabled" "$(enabled | wc -w)" 4
-    sed -n 's/^    systemctl disable //p' docs/install.md |
+    sed -En 's/^(   |host#) systemctl disable //p' docs/libvirt.md |
         sed 's/#.*//; s/--now//' |
         xargs -L1 systemctl --root="$root" --quiet disable
     is "none is once a host has left" "$(enabled)" ""

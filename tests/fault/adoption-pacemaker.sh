@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: root namespaces
-# The commands of docs/pacemaker.md and fence_detour(8), unchanged, on a cluster that
-# was set up as docs/libvirt.md says.  Only the power switches are stand-ins.
+# Pacemaker's commands in docs/libvirt.md and fence_detour(8), unchanged, on a cluster that
+# was set up as that page says.  Only the power switches are stand-ins.
 #
 # Goal: with pcs and with crm, Pacemaker runs a verifying VM, and migrates it off a node
 # that has one route left.  It restarts the VM when its node dies.
@@ -36,7 +36,7 @@ node_up() {
     root=$(root_of "$1")
     corosync_conf >"$root/etc/corosync/corosync.conf"
     sed 's|@SWITCH@|/switch|' "$LAB_LIB/fence_lab" | install /dev/stdin "$root/usr/sbin/fence_lab"
-    example docs/pacemaker.md crm_attribute | install /dev/stdin "$root/etc/detour/is-off"
+    example docs/libvirt.md crm_attribute | install /dev/stdin "$root/etc/detour/is-off"
     guest_install "$root"
     guest_domain vm7 network "<source protocol='nbd'>
         <host transport='unix' socket='/run/detour/vmstore.fast'/></source>
@@ -116,14 +116,14 @@ power_switches
 step h1 "cibadmin --query --scope configuration >before.xml"
 
 run_example "sh -e" deploy/fence_detour.8.pod 'pcs stonith'
-run_example "sh -e" docs/pacemaker.md 'pcs resource'
+run_example "sh -e" docs/libvirt.md 'pcs resource'
 works pcs
 
 step h1 "pcs resource disable vm7 vmstore --wait && pcs stonith disable gone --wait &&
     cibadmin --replace --scope configuration --xml-file before.xml && crm_resource --refresh"
 forget_rounds
 run_example "crm configure" deploy/fence_detour.8.pod 'crm configure'
-run_example "crm configure" docs/pacemaker.md 'primitive vmstore'
+run_example "crm configure" docs/libvirt.md 'primitive vmstore'
 works crm
 
 step h1 "pcs resource defaults update resource-stickiness=100 && crm_resource --wait"

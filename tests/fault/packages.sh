@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: deploy; needs: root namespaces
-# Three bare Debian hosts, and what docs/install.md has an administrator do there.
+# Three bare Debian hosts, and what docs/libvirt.md has an administrator do there.
 #
 # Goal: apt installs the packages, and nothing runs before it is configured; the
 # hosts then run from what was installed: a loses the SAN, its VM sees a pause,

@@ -3,7 +3,7 @@
 # tier: deploy; needs: root namespaces
 # Hosts with the last release, of "make install", get the packages under load.
 #
-# Goal: a has it in /usr, b in /usr/local; each is upgraded as docs/install.md
+# Goal: a has it in /usr, b in /usr/local; each is upgraded as docs/upgrade.md
 # says while its VM writes, and beside a host of the other version.  No error, and
 # afterwards every process is of this version, and starts with the machine.
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# Follows docs/{libvirt,adoption}.md under verifying VMs, in containers or in emulated hosts.
+# Follows docs/libvirt.md under verifying VMs, in containers or in emulated hosts.
 # shellcheck shell=bash
 #
 # The reader defines two functions:
@@ -26,7 +26,7 @@ equip_admin() {
 
 # ---- the page ------------------------------------------------------------------
 
-PAGES=("$LAB_TOP"/docs/{libvirt,adoption}.md)
+PAGES=("$LAB_TOP"/docs/libvirt.md)
 
 # blocks HEADING LANGUAGE - the code blocks of that section of the page.
 blocks() {

@@ -172,7 +172,7 @@ machine() {
         DEBIAN_FRONTEND=noninteractive "$@"
 }
 
-# machine_config HOST - its certificate and detour.conf, as in docs/install.md.
+# machine_config HOST - its certificate and detour.conf, as in docs/libvirt.md.
 machine_config() {
     local etc=$LAB_DIR/machine-$1/root/etc/detour
     LAB_RUN=$LAB_DIR/unused LAB_CA=/etc/detour/ca-cert.pem LAB_CRL=/etc/detour/ca-crl.pem \

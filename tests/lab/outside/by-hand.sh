@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Two hosts of lvm-cluster.sh adopt detour with the commands of "Without Ansible" in
-# docs/adoption.md.  Read it after debian.sh.
+# docs/libvirt.md.  Read it after debian.sh.
 # shellcheck shell=bash disable=SC2034 # what the lab reads
 #
 # The certificates come from the lab.  After the first init, TIMERS are appended to
@@ -20,7 +20,7 @@ blocks() {
         /^#+ / { here = substr($0, index($0, " ") + 1) == heading }
         inside && $0 == "```" { inside = 0; print "" }
         inside { printf "%s\t", $0 }
-        here && $0 == "```console" { inside = 1 }' "$LAB_TOP"/docs/{libvirt,adoption}.md |
+        here && $0 == "```console" { inside = 1 }' "$LAB_TOP"/docs/libvirt.md |
         sed 's/\bh1\b/a/g; s/\bh2\b/b/g; s/ h3//'
 }
 
@@ -68,7 +68,7 @@ installed() {
 
 adopt() {
     local h
-    follow "Without Ansible"
+    follow "Start detour"
     expect_volumes "$DEVICE" "moved onto detour"
     check_fails "the LUN is not reserved yet" "" reserved
     for h in "${LAB_HOSTS[@]}"; do

@@ -10,7 +10,7 @@
 # by host; reserve.  Each host in turn loses its paths, gets them back and reboots.
 # Go all the way back.
 #
-# The commands and their output are read from "Without Ansible" in docs/adoption.md.
+# The commands and their output are read from "Without Ansible" in docs/libvirt.md.
 # The programs come from make install.  The writers are processes on ext4.
 
 # shellcheck source=tests/lab/outside/debian.sh

@@ -20,7 +20,7 @@
 OUTAGES=${OUTAGES:-*}
 OUTAGE=18000 # ms; longer than what Debian's timers take to fail a path
 FREEZE=8000
-PAUSE=2000   # ms, with detour: docs/performance.md; LAB_SLACK is the machine's
+PAUSE=2000   # ms, with detour: docs/overview.md; LAB_SLACK is the machine's
 rows=()
 
 # The plain one is a load like a host's.
