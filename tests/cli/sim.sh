@@ -11,7 +11,7 @@ trap 'rm -rf "$dir"' EXIT
 
 check_fails "a story with an unknown host is refused" "cannot use fault 1" "$SIM" story=cut:4+1
 for bad in seeds=0 failures=0 story= story=cut:1+ ignore=stuc ignore=nodata idle=500 connections=0 \
-    'match=('; do
+    luns=6 story=stall%2 story=cut%1 'match=('; do
     check_fails "$bad is refused" "cannot use" "$SIM" "$bad"
 done
 check_fails "a misspelt rule is no mutant" "no rule 'fense'" tests/sim/mutants "$SIM" fense
@@ -21,6 +21,13 @@ is "seeds repeat exactly" "$("$SIM" seeds=5 report=1)" "$("$SIM" seeds=5 report=
 check "a failover without its fence is found" finds data without=fence story=cut:1+5
 check "also after the array has lost its keys" \
     finds data without=fence bulk=no think_ms=20 story='forget cut:1@0.01+5'
+check "and on another LUN" finds data without=fence luns=2 story=stall:1%2+5
+check "a stall of one LUN leaves the others alone" \
+    holds 'failovers == 1 && spared_failovers == 0 && spared_wait < 0.1' luns=3 story=stall:1%2+3
+check "200 writes pass two disks of depth 32 in four rounds" \
+    holds 'wait >= 0.4 && wait < 0.5 && control >= 0.4 && control < 0.5' slow_ms=100 story=burst:1
+check "five LUNs share a controller's tags" \
+    holds 'wait >= 0.4 && wait < 0.5 && excess < 0.1' transport=nvme luns=5 slow_ms=50 story=burst:1%1
 check "many hosts that zero large ranges are not stuck" \
     holds 'failovers == 0' hosts=16 plugins=2 load=zeroes io_us=8000 story=calm+1
 check "a request that never completes counts as a wait" \

@@ -121,7 +121,7 @@ add(uint64_t among)
 {
     struct fault *f = &story.faults[story.n++];
 
-    *f = (struct fault){.kind = draw_kind(among)};
+    *f = (struct fault){.kind = draw_kind(among), .luns = BIT(site.luns) - 1};
     f->hosts = draw_hosts(f->kind);
     f->paths = draw_paths(f->kind);
     f->length = draw_length(f->kind);

@@ -43,6 +43,17 @@ block_network(const struct fault *f, const struct host *h, int change)
     }
 }
 
+/* The control suffers whatever hits any LUN. */
+static void
+count_on_path(const struct fault *f, struct path *p, int change)
+{
+    p->faults[f->kind] += change;
+    EACH_LUN_AND_CONTROL(lun) {
+        if (lun == CONTROL || (f->luns & BIT(lun)))
+            p->lun_faults[lun][f->kind] += change;
+    }
+}
+
 static void
 count(const struct fault *f, struct host *h, int change)
 {
@@ -50,7 +61,7 @@ count(const struct fault *f, struct host *h, int change)
     wake(h);
     EACH_PATH(p, h) {
         if (f->paths & BIT(p->index))
-            p->faults[f->kind] += change;
+            count_on_path(f, p, change);
         path_changed(p);
     }
     if (BIT(f->kind) & KINDS(ISOLATE, SPLIT))
@@ -170,6 +181,10 @@ strike(const struct fault *f, struct host *h)
     case MIGRATE:
         vm_migrate(h, NEVER);
         break;
+    case BURST:
+        control_burst(h, now + f->length);
+        vm_burst(h, f->luns, now + f->length);
+        break;
     case KILL_VM:
         vm_kill(h);
         break;
@@ -238,7 +253,9 @@ end_damping(void *host)
 {
     for (;;) {
         sleep_for(20 * SECOND);
-        detourctl(host, "return " LUN_NAME);
+        EACH_LUN(lun) {
+            detourctl(host, "return %s", lun_name(lun));
+        }
     }
     return NULL;
 }

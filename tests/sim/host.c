@@ -7,6 +7,24 @@
 
 struct host hosts[HOSTS_MAX];
 
+static char *
+print_lun(char *at, unsigned lun)
+{
+    at += sprintf(
+        at,
+        "[lun %s]\ndevice = /dev/%s\nfence = %s\npath_fence = %s\n"
+        "connections = %u\nfailback_after = %us\n",
+        lun_name(lun), map_name(lun), site.fence == FENCE_PR ? "pr" : "drain",
+        site.path_fence ? "yes" : "no", site.connections, site.failback_s);
+    if (site.damps_soon)
+        at = stpcpy(at, "switch_limit = 3\n");
+    if (site.when_slow)
+        at = stpcpy(at, "redirect_when_slow = yes\nslow_window = 1s\n");
+    if (!site.reconnect) /* older releases do not know this key */
+        at = stpcpy(at, "reconnect = no\n");
+    return at;
+}
+
 static void
 write_config(struct host *h)
 {
@@ -16,17 +34,11 @@ write_config(struct host *h)
         at,
         "[cluster]\nname = sim\nnumber = 1\n"
         "[self]\nhost = %s\nrundir = " RUNDIR "\nstatedir = " STATEDIR "\n"
-        "ca = /simulated/tls\ncert = /simulated/tls\nkey = /simulated/tls\n"
-        "[lun " LUN_NAME "]\ndevice = /dev/%s\nfence = %s\npath_fence = %s\n"
-        "connections = %u\nfailback_after = %us\n",
-        h->name, map_name(), site.fence == FENCE_PR ? "pr" : "drain",
-        site.path_fence ? "yes" : "no", site.connections, site.failback_s);
-    if (site.damps_soon)
-        at = stpcpy(at, "switch_limit = 3\n");
-    if (site.when_slow)
-        at = stpcpy(at, "redirect_when_slow = yes\nslow_window = 1s\n");
-    if (!site.reconnect) /* older releases do not know this key */
-        at = stpcpy(at, "reconnect = no\n");
+        "ca = /simulated/tls\ncert = /simulated/tls\nkey = /simulated/tls\n",
+        h->name);
+    EACH_LUN(lun) {
+        at = print_lun(at, lun);
+    }
     for (unsigned i = 1; i <= site.hosts; i++)
         at += sprintf(
             at, "[host h%u]\nnumber = %u\naddress = " ADDRESS_PREFIX "%u\n", i,
@@ -65,9 +77,11 @@ hosts_start(void)
         h->proxy = (struct service){h, .name = "proxy"};
         service_start(&h->proxy);
         EACH_PLUGIN(s, h) {
+            unsigned number = (unsigned)(s - h->plugins + 1);
+
             s->host = h;
-            snprintf(s->name, sizeof s->name, "plugin%hhu",
-                     (unsigned)(s - h->plugins + 1));
+            s->lun = number - MIN(number, site.plugins);
+            snprintf(s->name, sizeof s->name, "plugin%hhu", number);
             service_start(s);
         }
     }
@@ -81,7 +95,8 @@ host_boot(struct host *h)
     h->on = true;
     h->booted = now;
     h->has_map = false;
-    h->bulk_lock = 0;
+    memset(h->bulk_locks, 0, sizeof h->bulk_locks);
+    multipath_boot(h);
     h->kernel = process_create(h, "kernel", false);
     snprintf(id, sizeof id, "%036d\n", h->kernel->pid);
     fs_put(h, "/proc/sys/kernel/random/boot_id", S_IFREG | 0444, id);

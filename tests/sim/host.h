@@ -7,12 +7,22 @@
 #include "tests/sim/san/path.h"
 #include "tests/sim/site.h"
 
-#define LUN_NAME "lun"
+#define LUN_NAME "lun" /* the first, which the stories' commands name */
+
+static inline const char *
+lun_name(unsigned lun)
+{
+    static const char *const names[LUNS] = {LUN_NAME, "lun2", "lun3",
+                                            "lun4",   "lun5", "control"};
+
+    return names[lun];
+}
 
 /* A plugin or the proxy, which is restarted as by systemd. */
 struct service {
     struct host *host;
     char name[12];
+    unsigned lun;            /* of a plugin */
     struct process *process; /* the latest; NULL before the first */
     uint64_t chose_a_peer;   /* when a plugin last began a failover */
     uint64_t heard_unfenced; /* when a peer last reported an unfinished abort */
@@ -32,7 +42,7 @@ struct host {
     struct service proxy, plugins[PLUGINS_MAX];
     struct path paths[PATHS_MAX];
     bool has_map; /* a disk has appeared since the boot */
-    int bulk_lock;
+    int bulk_locks[LUNS];
 };
 
 extern struct host hosts[HOSTS_MAX];
@@ -41,7 +51,8 @@ extern struct host hosts[HOSTS_MAX];
 #define EACH_PATH(p, h)                                                        \
     for (struct path *p = (h)->paths; p < (h)->paths + site.paths; p++)
 #define EACH_PLUGIN(s, h)                                                      \
-    for (struct service *s = (h)->plugins; s < (h)->plugins + site.plugins; s++)
+    for (struct service *s = (h)->plugins;                                     \
+         s < (h)->plugins + site.plugins + site.luns - 1; s++)
 
 /* hosts_start - install and boot them all. */
 void hosts_start(void);

@@ -32,9 +32,13 @@ static const char usage[] =
     " keep_going=1 play on after a stale write, to measure the waits\n"
     " without=RULE leave out a rule of common/rules.h\n"
     " allowances   list them, each with its row in the guarantees\n\n"
-    "A fault is KIND[:HOSTS][/PATHS][@START][^STEPS][+LENGTH], in seconds.\n"
-    "Hosts count from 1, paths from 0; the default is all.  ^STEPS delays it\n"
-    "for so many steps of a recovery.\n"
+    "A fault is KIND[:HOSTS][/PATHS][%LUNS][@START][^STEPS][+LENGTH], in "
+    "seconds.\n"
+    "Hosts and LUNs count from 1, paths from 0; the default is all.  %LUNS is "
+    "for\n"
+    "hang, stall, lag, slow, and burst to lossy.  ^STEPS delays a fault for so "
+    "many\n"
+    "steps of a recovery.\n"
     "Example: story='cut:1-3,5/0+20 busy@1+5'\n\n";
 
 static const char *const findings[FINDINGS] = {"ok",    "data",  "error",
@@ -165,6 +169,8 @@ report(const struct result *r)
     printf(" failovers=%u fences=%u own_fences=%u new_keys=%u resets=%u",
            r->failovers, r->fences, r->own_fences, r->new_keys, r->resets);
     printf(" reconnects=%u", r->reconnects);
+    printf(" spared_wait=%.2f spared_failovers=%u aborted=%u",
+           seconds(r->spared_wait), r->spared_failovers, r->most_aborted);
     printf(" linux_resets=%u stale=%d control_stale=%d", r->linux_resets,
            r->stale[DETOUR], r->stale[CONTROL]);
     printf(" pr_out=%u pr_in=%u commands=%u requests=%u seconds=%.0f",

@@ -16,14 +16,14 @@ restart(const struct vm *old, struct host *h, enum fault_kind cause)
 
 /* With the dead host back, gone --any may see only one unreachable host. */
 static void
-note_absent_proxies(void)
+note_absent_proxies(unsigned lun)
 {
     uint64_t kinds = site.fence == FENCE_DRAIN ? PROXY_FAULTS | NETWORK_FAULTS
                                                : PROXY_FAULTS;
 
     EACH_HOST(h) {
         if (story_count(kinds, h->bit, now - ROUND))
-            judge_note(h, RAN_WITHOUT_PROXY);
+            judge_note(h, lun, RAN_WITHOUT_PROXY);
     }
 }
 
@@ -42,7 +42,7 @@ recover(void *vm)
              detourctl(h, "gone %s --wait 60s",
                        v->fate == DEATH ? dead->name : "--any") != 0);
     if (dead->on && v->fate == VANISH)
-        note_absent_proxies();
+        note_absent_proxies(v->volume->lun);
     restart(v, h, v->fate);
     return NULL;
 }

@@ -64,19 +64,23 @@ run_plugin(void *arg)
 {
     struct service *s = arg;
     struct config *c = start_daemon();
-    struct parameters parameters = {
-        .config = c, .lun = c->luns, .lun_name = LUN_NAME, .client = s->name};
+    struct parameters parameters = {.config = c,
+                                    .lun = &c->luns[s->lun],
+                                    .lun_name = strdup(lun_name(s->lun)),
+                                    .client = s->name};
     struct control *control;
     char text[300];
 
-    s->router = router_start(
-        &(struct router_options){.cfg = c, .lun = c->luns, .client = s->name},
-        text, sizeof text);
+    s->router = router_start(&(struct router_options){.cfg = c,
+                                                      .lun = &c->luns[s->lun],
+                                                      .client = s->name},
+                             text, sizeof text);
     if (!s->router) {
         trace("%s", text);
         process_exit(1);
     }
-    snprintf(text, sizeof text, RUNDIR "/plugin-" LUN_NAME "-%s.sock", s->name);
+    snprintf(text, sizeof text, RUNDIR "/plugin-%s-%s.sock", lun_name(s->lun),
+             s->name);
     control = orders_listen(text, &parameters);
     if (recorder_start && story_has(BIT(DRILL))) {
         recorder_init(&parameters, text);
@@ -93,6 +97,16 @@ run_plugin(void *arg)
 }
 
 /* ---- proxy ---- */
+
+static bool
+is_flushing(const struct server *server)
+{
+    EACH_LUN(lun) {
+        if (share_is_flushing(server->shares[lun]))
+            return true;
+    }
+    return false;
+}
 
 static void *
 run_proxy(void *arg)
@@ -117,8 +131,7 @@ run_proxy(void *arg)
     file_close(listener);
     __wrap_control_stop(control);
     server_drain(server, NULL, true);
-    for (int ms = 0;
-         ms < FLUSHES_END_MS && share_is_flushing(server->shares[0]); ms += 10)
+    for (int ms = 0; ms < FLUSHES_END_MS && is_flushing(server); ms += 10)
         sleep_for(10 * MS);
     spawn(current, exit_in_time, NULL);
     if (server_stop(server, clock_ms() + 1500))

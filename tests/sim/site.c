@@ -7,7 +7,8 @@
 
 struct site site;
 
-/* Each value is drawn as often as its weight says. */
+/* Each value is drawn as often as its weight says.  Without weights, there is
+ * no draw. */
 struct chance {
     unsigned value, weight;
 };
@@ -32,7 +33,7 @@ static struct setting {
      {{3, 1400}, {2, 400}, {4, 140}, {6, 45}, {9, 10}, {16, 4}, {32, 1}}},
     {SETTING(paths, "of each host, 1 to 4; the odd ones are controller B's")
      {{2, 12}, {1, 2}, {3, 1}, {4, 3}}},
-    {SETTING(plugins, "of each host, 1 to 3, with one VM each")
+    {SETTING(plugins, "of each host's first LUN, 1 to 3, with one VM each")
      {{1, 16}, {2, 3}, {3, 1}}},
     {SETTING(idle, "percentage of VMs that send a request only every 10 s")
      {{0, 3}, {40, 1}}},
@@ -95,6 +96,17 @@ static struct setting {
      {{0, 6}, {1, 1}, {2, 1}}, .words = {"keeps", "forgets", "refused"}},
     {SETTING(spdk, "SPDK's generation count, and its fault at a restart")
      {{0, 2}, {1, 1}}, NO_YES},
+    {SETTING(luns, "1 to 5 on the same sessions; each further one has one plugin")
+     {{1}}},
+    {SETTING(depth, "a VM's requests in flight, 1 to 64") {{4}}},
+    {SETTING(queue_depth, "of a SCSI disk") {{32}}},
+    {SETTING(window, "the commands that the array allows an iSCSI session")
+     {{128}}},
+    {SETTING(slow_ms, "a slow command of burst, heavy, overload or tail")
+     {{2500}}},
+    {SETTING(capacity, "in an overload, a LUN's commands, times the hosts")
+     {{3}}},
+    {SETTING(iops, "the limit of throttle") {{20}}},
     /* clang-format on */
 };
 
@@ -143,11 +155,21 @@ is_in_range(const unsigned *value, unsigned long n)
         const unsigned *value;
         unsigned least, most;
     } ranges[] = {
-        {&site.hosts, 2, HOSTS_MAX},      {&site.paths, 1, PATHS_MAX},
-        {&site.plugins, 1, PLUGINS_MAX},  {&site.idle, 0, 100},
-        {&site.think_ms, 1, NUMBER_MAX},  {&site.connections, 1, 16},
-        {&site.failback_s, 0, 300},       {&site.noop_s, 1, NUMBER_MAX},
+        {&site.hosts, 2, HOSTS_MAX},
+        {&site.paths, 1, PATHS_MAX},
+        {&site.plugins, 1, PLUGINS_MAX - LUNS_MAX + 1},
+        {&site.idle, 0, 100},
+        {&site.think_ms, 1, NUMBER_MAX},
+        {&site.connections, 1, 16},
+        {&site.failback_s, 0, 300},
+        {&site.noop_s, 1, NUMBER_MAX},
         {&site.polling_s, 1, NUMBER_MAX},
+        {&site.luns, 1, LUNS_MAX},
+        {&site.depth, 1, DEPTH_MAX},
+        {&site.queue_depth, 1, NUMBER_MAX},
+        {&site.window, 1, NUMBER_MAX},
+        {&site.capacity, 1, NUMBER_MAX},
+        {&site.iops, 1, NUMBER_MAX},
     };
 
     for (size_t i = 0; i < COUNT(ranges); i++)
@@ -198,6 +220,8 @@ draw(const struct chance *chances)
 {
     unsigned total = 0, value = 0;
 
+    if (!chances->weight)
+        return chances->value;
     for (const struct chance *c = chances; c < chances + CHANCES; c++) {
         total += c->weight;
         if (dice(total) < c->weight)

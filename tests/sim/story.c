@@ -50,6 +50,13 @@ static const struct {
     [START_VM] = {"start-vm", "detourctl gone --any"},
     [MIGRATE] = {"migrate", "a VM completes its requests, and moves"},
     [KILL_VM] = {"kill-vm", "a VM is killed, and starts again"},
+    [BURST] = {"burst", "a VM keeps 200 writes in flight, slow on any host"},
+    [HEAVY] = {"heavy", "all writes are slow"},
+    [OVERLOAD] = {"overload", "the same, with TASK SET FULL beyond capacity="},
+    [TAIL] = {"tail", "one read or write in 30 is slow, as in a RAID rebuild"},
+    [THROTTLE] = {"throttle", "QoS: a host's reads and writes queue for iops="},
+    [REJECT] = {"reject", "they all get BUSY; NVMe holds them"},
+    [LOSSY] = {"lossy", "one in ten of them is lost"},
     [CALM] = {"calm", "nothing happens"},
 };
 
@@ -91,7 +98,7 @@ static bool
 has_all_numbers(const char *at)
 {
     for (; *at && *at != ' '; at++)
-        if (strchr(":/@^+,-", *at) && !strspn(at + 1, ".0123456789"))
+        if (strchr(":/%@^+,-", *at) && !strspn(at + 1, ".0123456789"))
             return false;
     return true;
 }
@@ -99,7 +106,7 @@ has_all_numbers(const char *at)
 static bool
 parse_fault(char **at, struct fault *f)
 {
-    size_t len = strcspn(*at, ":/@^+ ");
+    size_t len = strcspn(*at, ":/%@^+ ");
 
     *f = (struct fault){0};
     while (f->kind < FAULT_KINDS &&
@@ -111,11 +118,14 @@ parse_fault(char **at, struct fault *f)
         return false;
     f->hosts = **at == ':' ? parse_set(at, 1, site.hosts) : BIT(site.hosts) - 1;
     f->paths = **at == '/' ? parse_set(at, 0, site.paths) : BIT(site.paths) - 1;
+    if (**at == '%' && !(BIT(f->kind) & LUN_FAULTS))
+        return false;
+    f->luns = **at == '%' ? parse_set(at, 1, site.luns) : BIT(site.luns) - 1;
     f->start = **at == '@' ? parse_time(at) : 0;
     f->steps = **at == '^' ? (unsigned)strtoul(*at + 1, at, 10) : 0;
     f->length = **at == '+' ? parse_time(at) : 0;
-    return f->kind < FAULT_KINDS && f->hosts && f->paths && f->start != NEVER &&
-           f->length != NEVER && (**at == ' ' || !**at);
+    return f->kind < FAULT_KINDS && f->hosts && f->paths && f->luns &&
+           f->start != NEVER && f->length != NEVER && (**at == ' ' || !**at);
 }
 
 bool
@@ -147,6 +157,7 @@ fault_text(const struct fault *f)
 
     at = print_set(at, ':', f->hosts, 1, site.hosts);
     at = print_set(at, '/', f->paths, 0, site.paths);
+    at = print_set(at, '%', f->luns, 1, site.luns);
     at += sprintf(at, "@%.8g", seconds(f->start));
     if (f->steps)
         at += sprintf(at, "^%u", f->steps);
@@ -169,6 +180,22 @@ story_has(uint64_t wanted)
         if (BIT(story.faults[i].kind) & wanted)
             return true;
     return false;
+}
+
+bool
+story_spares(unsigned lun)
+{
+    bool any = false;
+
+    for (const struct fault *f = story.faults; f < story.faults + story.n;
+         f++) {
+        if (f->luns == BIT(site.luns) - 1)
+            continue;
+        if (f->luns & BIT(lun))
+            return false;
+        any = true;
+    }
+    return any;
 }
 
 static bool
@@ -195,7 +222,6 @@ story_count_own(uint64_t wanted, uint64_t hosts, uint64_t since)
 
     for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
         n += matches(f, wanted, hosts, since) &&
-             (f->hosts != BIT(site.hosts) - 1 ||
-              !(BIT(f->kind) & (PATH_FAULTS | ARRAY_FAULTS)));
+             (f->hosts != BIT(site.hosts) - 1 || !(BIT(f->kind) & SAN_FAULTS));
     return n;
 }

@@ -52,6 +52,13 @@ enum fault_kind {
     START_VM,
     MIGRATE,
     KILL_VM,
+    BURST,
+    HEAVY,
+    OVERLOAD,
+    TAIL,
+    THROTTLE,
+    REJECT,
+    LOSSY,
     CALM,
     FAULT_KINDS
 };
@@ -66,14 +73,18 @@ enum fault_kind {
 #define PAUSES             (BIT(PAUSE_PLUGIN) | BIT(PAUSE_PROXY))
 #define CRASHES            (POWER_FAULTS | BIT(KILL_PLUGIN))
 #define PROXY_FAULTS       KINDS(KILL_PROXY, PAUSE_PROXY)
-#define NETWORK_FAULTS     KINDS(ISOLATE, RESET_TCP)
+#define LOADS              KINDS(BURST, THROTTLE)
+#define SAN_FAULTS         (PATH_FAULTS | ARRAY_FAULTS | KINDS(BURST, LOSSY))
+/* Those that can hit single LUNs. */
+#define LUN_FAULTS     (KINDS(HANG, STALL) | KINDS(LAG, SLOW) | KINDS(BURST, LOSSY))
+#define NETWORK_FAULTS KINDS(ISOLATE, RESET_TCP)
 
 struct fault {
     enum fault_kind kind;
-    uint64_t hosts, paths;  /* sets */
-    uint64_t start, length; /* start counts from STORY_START */
-    unsigned steps;         /* after start, wait for so many of fault_step() */
-    uint64_t began, ended;  /* 0: not yet */
+    uint64_t hosts, paths, luns; /* sets */
+    uint64_t start, length;      /* start counts from STORY_START */
+    unsigned steps;        /* after start, wait for so many of fault_step() */
+    uint64_t began, ended; /* 0: not yet */
 };
 
 extern struct story {
@@ -90,6 +101,9 @@ const char *fault_text(const struct fault *f);
 
 /* story_has - will a fault of these kinds occur? */
 bool story_has(uint64_t kinds);
+
+/* story_spares - do faults name single LUNs, but none this one? */
+bool story_spares(unsigned lun);
 
 /* story_play - returns when every fault has ended. */
 void story_play(void);

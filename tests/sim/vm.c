@@ -6,6 +6,28 @@
 
 struct vm *vms[HOSTS_MAX * PLUGINS_MAX];
 
+static bool
+is_for_bursts(const struct vm_request *r)
+{
+    return r >= r->vm->requests + site.depth;
+}
+
+static void
+ring(struct vm *v)
+{
+    if (v->server && v->server->state == PROCESS_ALIVE)
+        event_set(v->doorbell, true);
+}
+
+static void
+begin(struct vm_request *r)
+{
+    r->state = REQUEST_NEW;
+    r->began = now;
+    r->aborted = 0;
+    data_begin(r);
+}
+
 /* ---- the front end ---- */
 
 static bool
@@ -22,6 +44,10 @@ completed(struct loop_request *done, int answer)
     r->state = REQUEST_FREE;
     if (!r->vm->killed)
         judge_answer(r, -answer);
+    if (is_for_bursts(r) && now < r->vm->burst_until && !r->vm->paused) {
+        begin(r);
+        ring(r->vm);
+    }
 }
 
 static struct vm_request *
@@ -110,10 +136,7 @@ draw_request(struct vm *v, struct vm_request *r, bool writes)
         q->flags = op != LUN_READ && one_in(6) ? LUN_FUA : 0;
         q->data = bulk ? NULL : r->data;
     }
-    r->vm = v;
-    r->state = REQUEST_NEW;
-    r->began = now;
-    data_begin(r);
+    begin(r);
 }
 
 static void *
@@ -123,13 +146,12 @@ run_guest(void *arg)
 
     for (bool hurried = false; !v->killed;) {
         EACH_REQUEST(r, v) {
-            if (r->state == REQUEST_FREE && !v->paused) {
+            if (r->state == REQUEST_FREE && !v->paused && !is_for_bursts(r)) {
                 draw_request(v, r, hurried && !one_in(4));
                 break;
             }
         }
-        if (v->server && v->server->state == PROCESS_ALIVE)
-            event_set(v->doorbell, true);
+        ring(v);
         if (v->idle)
             sleep_for(dice(20 * SECOND));
         else
@@ -147,14 +169,46 @@ vm_hurry(void)
 }
 
 void
+vm_burst(const struct host *h, uint64_t luns, uint64_t until)
+{
+    EACH_VM(v) {
+        if (v->plugin->host != h || v->killed || v->paused ||
+            !(luns & BIT(v->volume->lun)))
+            continue;
+        luns &= ~BIT(v->volume->lun);
+        v->burst_until = until;
+        for (unsigned i = 0; i < BURST_WRITES; i++) {
+            struct vm_request *r = &v->requests[site.depth + i];
+
+            if (r->state != REQUEST_FREE)
+                continue;
+            r->request =
+                (struct request){.op = LUN_WRITE,
+                                 .offset = data_slow_offset(v->volume, i),
+                                 .count = SECTOR,
+                                 .data = r->data,
+                                 .client_gone = client_gone};
+            begin(r);
+        }
+        ring(v);
+    }
+}
+
+void
 vm_start(struct volume *volume, struct service *plugin)
 {
-    struct vm *v = vms[volume - volumes] = NEW(struct vm);
+    unsigned n = site.depth + (story_has(BIT(BURST)) ? BURST_WRITES : 0);
+    struct vm *v = zalloc(sizeof *v + n * sizeof *v->requests);
 
+    vms[volume - volumes] = v;
+    volume->lun = plugin->lun;
+    v->nrequests = n;
     v->volume = volume;
     v->plugin = plugin;
     EACH_REQUEST(r, v) {
-        r->data = resize(NULL, NEAR_CELLS * data_stride());
+        r->vm = v;
+        r->data = resize(NULL, is_for_bursts(r) ? SECTOR
+                                                : NEAR_CELLS * data_stride());
     }
     v->idle = now < STORY_START && dice(100) < site.idle;
     spawn(&world, run_guest, v);

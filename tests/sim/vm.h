@@ -6,7 +6,7 @@
 #include "plugin/io/loop.h"
 #include "tests/sim/host.h"
 
-#define VM_DEPTH 4
+#define BURST_WRITES 200
 
 struct vm_request {
     struct loop_request loop;
@@ -19,7 +19,8 @@ struct vm_request {
     struct request request;
     struct stamp stamp; /* what it writes, or the least that it must find */
     uint64_t began;
-    char *data; /* room for the near cells */
+    unsigned aborted; /* by fences, although the array was working on it */
+    char *data;       /* room for the near cells */
 };
 
 /* One run of a VM, until it is killed.  Never freed. */
@@ -35,7 +36,9 @@ struct vm {
     uint64_t owed_error;   /* a flush that begins later must fail; 0: none */
     uint64_t flush_failed; /* its last error */
     unsigned flush_errors; /* those in flight together count once */
-    struct vm_request requests[VM_DEPTH];
+    uint64_t burst_until;
+    unsigned nrequests; /* site.depth, and then those for bursts */
+    struct vm_request requests[];
 };
 
 /* The latest run of each. */
@@ -44,8 +47,8 @@ extern struct vm *vms[HOSTS_MAX * PLUGINS_MAX];
 #define EACH_VM(v)                                                             \
     for (struct vm **at_ = vms, *v; at_ < vms + COUNT(vms) && (v = *at_); at_++)
 #define EACH_REQUEST(r, v)                                                     \
-    for (struct vm_request *r = (v)->requests; r < (v)->requests + VM_DEPTH;   \
-         r++)
+    for (struct vm_request *r = (v)->requests;                                 \
+         r < (v)->requests + (v)->nrequests; r++)
 
 /* vm_start - run a VM on this volume. */
 void vm_start(struct volume *volume, struct service *plugin);
@@ -56,6 +59,10 @@ void vm_connect_all(struct service *plugin);
 
 /* vm_hurry - every busy VM sends a request now. */
 void vm_hurry(void);
+
+/* vm_burst - on each of this set of LUNs, one VM of the host sends BURST_WRITES
+ * slow writes, and replaces those that complete before that time. */
+void vm_burst(const struct host *h, uint64_t luns, uint64_t until);
 
 /* ---- manager.c ---- */
 

@@ -36,9 +36,10 @@ is_shared_flush_error(const struct vm_request *r)
 {
     const struct vm *v = r->vm;
     const struct host *h = v->plugin->host;
-    unsigned failures = judge_count(h->bit | judge_carriers(h), FLUSH_FAILED);
-    unsigned repeats =
-        judge_count(h->bit, FAILED_OVER) + story_count(HOST_FAULTS, h->bit, 0);
+    unsigned failures = judge_count(h->bit | judge_carriers(h),
+                                    r->vm->volume->lun, FLUSH_FAILED);
+    unsigned repeats = judge_count(h->bit, r->vm->volume->lun, FAILED_OVER) +
+                       story_count(HOST_FAULTS, h->bit, 0);
 
     return failures && v->flush_errors <= failures + repeats;
 }
@@ -55,7 +56,8 @@ is_true_error(const struct vm_request *r, int error)
         return is_shared_flush_error(r) && allow(ALLOW_SHARED_FLUSH);
     /* A zero or trim with FUA ends with a flush, and a proxy adds FUA. */
     return r->stamp.zeroes && ((q->flags & LUN_FUA) || judge_carriers(h)) &&
-           judge_count(h->bit | judge_carriers(h), FLUSH_FAILED) &&
+           judge_count(h->bit | judge_carriers(h), r->vm->volume->lun,
+                       FLUSH_FAILED) &&
            story_count(BIT(BAD_FLUSH), ANY_HOST, r->began);
 }
 
@@ -66,7 +68,7 @@ judge_answer(struct vm_request *r, int error)
     const struct host *h = v->plugin->host;
 
     result->requests++;
-    waits_note(h, DETOUR, r->began);
+    waits_note(h, v->volume->lun, r->began);
     v->flush_errors +=
         error && r->request.op == LUN_FLUSH && r->began > v->flush_failed;
     if (error || now > r->began + SECOND)

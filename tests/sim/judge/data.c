@@ -37,10 +37,16 @@ data_offset(const struct volume *v, unsigned cell)
            (cell < NEAR_CELLS ? 0 : (cell - NEAR_CELLS + 1) * FAR_APART);
 }
 
+uint64_t
+data_slow_offset(const struct volume *v, unsigned n)
+{
+    return data_offset(v, CELLS) + 16 * SECTOR * n;
+}
+
 struct stamp
 data_range(uint64_t offset, uint64_t count)
 {
-    struct stamp s = {0};
+    struct stamp s = {.offset = offset};
 
     if (offset / VOLUME_SIZE - 1 >= COUNT(volumes))
         return s;
@@ -169,6 +175,9 @@ data_write(const struct task *t)
 {
     const struct stamp *s = &t->command.stamp;
 
+    if (s->volume && s->volume->lun != t->command.lun)
+        judge_fail(WRONG_DATA, "a write of vm%d reaches another LUN",
+                   number_of(s->volume));
     EACH_CELL(i, s) {
         struct cell *c = &s->volume->cells[i];
 
@@ -186,10 +195,10 @@ data_write(const struct task *t)
 }
 
 void
-data_flush(void)
+data_flush(unsigned lun)
 {
     EACH_VM(v) {
-        for (size_t i = 0; i < CELLS; i++)
+        for (size_t i = 0; i < CELLS && v->volume->lun == lun; i++)
             v->volume->cells[i].durable = v->volume->cells[i].stored;
     }
 }

@@ -30,6 +30,7 @@ struct cell {
 };
 
 struct volume {
+    unsigned lun;
     uint32_t version;
     struct cell cells[CELLS];
 };
@@ -39,6 +40,7 @@ extern struct volume volumes[HOSTS_MAX * PLUGINS_MAX];
 /* The cells of one request.  A read gets version 0 for zeroes. */
 struct stamp {
     struct volume *volume;
+    uint64_t offset;
     unsigned first, end;
     bool zeroes;
     uint32_t versions[CELLS];
@@ -47,6 +49,16 @@ struct stamp {
 /* data_stride - the bytes from one near cell to the next. */
 uint64_t data_stride(void);
 uint64_t data_offset(const struct volume *v, unsigned cell);
+
+/* data_slow_offset - beyond the cells are the sectors that a burst writes.
+ * data_is_slow - is it one of them? */
+uint64_t data_slow_offset(const struct volume *v, unsigned n);
+
+static inline bool
+data_is_slow(const struct stamp *s)
+{
+    return s->first == CELLS;
+}
 
 /* data_range - the cells in a range of the LUN, without versions.
  * data_stamp - those of a write that leaves a process; no data: zeroes.
@@ -63,7 +75,7 @@ void data_forward(const struct service *proxy, uint64_t offset, uint64_t count,
 /* The array's side. */
 void data_read(struct stamp *s);
 void data_write(const struct task *t);
-void data_flush(void);
+void data_flush(unsigned lun);
 
 /* The VM's side: a request begins, and has succeeded. */
 void data_begin(struct vm_request *r);

@@ -3,8 +3,8 @@
  * last had an event that the judges ask about. */
 #include "tests/sim/judge/judge.h"
 
-static uint64_t events[HOSTS_MAX][EVENT_KINDS];
-static unsigned counts[HOSTS_MAX][EVENT_KINDS];
+static uint64_t events[HOSTS_MAX][LUNS][EVENT_KINDS];
+static unsigned counts[HOSTS_MAX][LUNS][EVENT_KINDS];
 static uint64_t carriers[HOSTS_MAX];
 
 static struct route_seen {
@@ -15,27 +15,27 @@ static struct route_seen {
 } routes[HOSTS_MAX][PLUGINS_MAX];
 
 void
-judge_note(const struct host *h, enum event_kind e)
+judge_note(const struct host *h, unsigned lun, enum event_kind e)
 {
-    events[h->index][e] = now > STORY_START ? now : 0;
-    counts[h->index][e]++;
+    events[h->index][lun][e] = now > STORY_START ? now : 0;
+    counts[h->index][lun][e]++;
 }
 
 unsigned
-judge_count(uint64_t among, enum event_kind e)
+judge_count(uint64_t among, unsigned lun, enum event_kind e)
 {
     unsigned n = 0;
 
     EACH_HOST(h) {
-        n += among & h->bit ? counts[h->index][e] : 0;
+        n += among & h->bit ? counts[h->index][lun][e] : 0;
     }
     return n;
 }
 
 uint64_t
-judge_last(const struct host *h, enum event_kind e)
+judge_last(const struct host *h, unsigned lun, enum event_kind e)
 {
-    return events[h->index][e];
+    return events[h->index][lun][e];
 }
 
 uint64_t
@@ -48,12 +48,15 @@ void
 judge_output(const char *line, size_t len)
 {
     EACH_HOST(h) {
-        char warning[60];
-        int n = snprintf(warning, sizeof warning,
-                         "peer %s, lun " LUN_NAME ": clear, but", h->name);
+        EACH_LUN(lun) {
+            char warning[60];
+            int n =
+                snprintf(warning, sizeof warning, "peer %s, lun %s: clear, but",
+                         h->name, lun_name(lun));
 
-        if (memmem(line, len, warning, (size_t)n))
-            judge_note(h, GONE_WARNED);
+            if (memmem(line, len, warning, (size_t)n))
+                judge_note(h, lun, GONE_WARNED);
+        }
     }
 }
 
@@ -98,8 +101,9 @@ judge_session_opened(struct host *peer, const char *export_name)
     r->generation = generation;
     r->failed_over = now;
     result->failovers++;
+    result->spared_failovers += story_spares(current->service->lun);
     carriers[h->index] |= peer->bit;
-    judge_note(h, FAILED_OVER);
+    judge_note(h, current->service->lun, FAILED_OVER);
 }
 
 void
@@ -123,24 +127,25 @@ judge_last_failover(const struct service *plugin)
 /* ---- keys ---- */
 
 void
-judge_key(struct host *h, uint64_t key)
+judge_key(struct host *h, unsigned lun, uint64_t key)
 {
-    static uint64_t latest[HOSTS_MAX];
+    static uint64_t latest[HOSTS_MAX][LUNS];
 
-    result->new_keys += key != latest[h->index];
-    latest[h->index] = key;
-    judge_note(h, CHANGED_KEY);
+    result->new_keys += key != latest[h->index][lun];
+    latest[h->index][lun] = key;
+    judge_note(h, lun, CHANGED_KEY);
 }
 
 void
-judge_fence(struct host *by, struct host *victim)
+judge_fence(struct host *by, struct host *victim, unsigned lun)
 {
     if (by == victim) {
         result->own_fences++;
         return;
     }
     result->fences++;
-    judge_note(victim, WAS_FENCED);
+    judge_note(victim, lun, WAS_FENCED);
+    judge_progress(victim, lun);
 }
 
 void

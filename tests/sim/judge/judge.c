@@ -120,18 +120,32 @@ watch_status(void *host)
     return NULL;
 }
 
+static const char *
+unrest_of_paths(struct host *h, unsigned lun)
+{
+    EACH_PATH(p, h) {
+        if (p->state != PATH_RUNNING || p->in_map[lun].failed)
+            return "a path is down";
+        if (site.fence == FENCE_PR &&
+            (!reservations[lun].type ||
+             (!keys_of(p, lun) &&
+              !(judge_last(h, lun, KEY_REFUSED) && allow(ALLOW_REFUSED_KEY)))))
+            return "a key or the reservation is missing";
+    }
+    if (now < judge_last(h, lun, CHANGED_KEY) + QUIET)
+        return "its key keeps changing";
+    return NULL;
+}
+
 /* returns: why the host has not recovered, or NULL */
 static const char *
 unrest_of(struct host *h)
 {
-    EACH_PATH(p, h) {
-        if (p->state != PATH_RUNNING || p->in_map[DETOUR].failed)
-            return "a path is down";
-        if (site.fence == FENCE_PR &&
-            (!reservations.type ||
-             (!keys_of(p) &&
-              !(judge_last(h, KEY_REFUSED) && allow(ALLOW_REFUSED_KEY)))))
-            return "a key or the reservation is missing";
+    EACH_LUN(lun) {
+        const char *unrest = unrest_of_paths(h, lun);
+
+        if (unrest)
+            return unrest;
     }
     EACH_PLUGIN(s, h) {
         if (!s->router || judge_is_redirected(s))
@@ -141,8 +155,6 @@ unrest_of(struct host *h)
         if (v->killed && v->plugin->host == h)
             return "a VM cannot be restarted";
     }
-    if (now < judge_last(h, CHANGED_KEY) + QUIET)
-        return "its key keeps changing";
     return NULL;
 }
 

@@ -24,7 +24,10 @@ extern struct result {
     enum finding finding; /* the first of the worst kind */
     char text[400];
     uint64_t hash, duration;
-    uint64_t longest[LUNS][HOSTS_MAX];
+    uint64_t longest[LUNS][HOSTS_MAX]; /* DETOUR stands for all of its LUNs */
+    uint64_t spared_wait;              /* on the LUNs that no fault names */
+    unsigned spared_failovers;
+    unsigned most_aborted; /* how often fences have aborted one write */
     unsigned failovers, fences, own_fences, new_keys, resets;
     unsigned linux_resets; /* those of them that its error handler sent */
     unsigned reconnects;   /* connections that detour has closed */
@@ -71,6 +74,11 @@ const char *judge_op_name(const struct vm_request *r);
 /* judge_flush_failed - the current process learns of a failed flush. */
 void judge_flush_failed(void);
 
+/* ---- progress.c ---- */
+
+/* judge_progress - the host is fenced, which ends its writes to that LUN. */
+void judge_progress(const struct host *victim, unsigned lun);
+
 /* ---- events.c ---- */
 
 enum event_kind {
@@ -85,19 +93,20 @@ enum event_kind {
     EVENT_KINDS
 };
 
-/* judge_note, judge_last - an event of the host, and its last time or 0. */
-void judge_note(const struct host *h, enum event_kind e);
-uint64_t judge_last(const struct host *h, enum event_kind e);
+/* judge_note, judge_last - an event of the host on that LUN, and its last time
+ * or 0. */
+void judge_note(const struct host *h, unsigned lun, enum event_kind e);
+uint64_t judge_last(const struct host *h, unsigned lun, enum event_kind e);
 
 /* judge_count - how often this set of hosts has had the event. */
-unsigned judge_count(uint64_t among, enum event_kind e);
+unsigned judge_count(uint64_t among, unsigned lun, enum event_kind e);
 
 /* judge_output - detourctl prints a line. */
 void judge_output(const char *line, size_t len);
 
 void judge_command(const struct command *c);
-void judge_key(struct host *h, uint64_t key);
-void judge_fence(struct host *by, struct host *victim);
+void judge_key(struct host *h, unsigned lun, uint64_t key);
+void judge_fence(struct host *by, struct host *victim, unsigned lun);
 void judge_reset(struct host *by);
 
 /* The current plugin's connections that carry requests. */
@@ -124,6 +133,9 @@ extern uint64_t waits_since_ms; /* earlier waiting does not count */
  * control_overwrites - the blocks of the host's earlier writes there are reused. */
 void control_hurry(const struct fault *f);
 void control_overwrites(const struct host *h);
+
+/* control_burst - as vm_burst. */
+void control_burst(struct host *h, uint64_t until);
 
 /* control_disturb - detour closes this connection, which the control shares.
  * The new login does not count as a wait of plain multipath. */

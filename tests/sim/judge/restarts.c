@@ -20,12 +20,12 @@ static struct restart {
 } * restarts;
 
 static uint64_t
-hosts_that_just(enum event_kind e)
+hosts_that_just(unsigned lun, enum event_kind e)
 {
     uint64_t set = 0;
 
     EACH_HOST(h) {
-        set |= now < judge_last(h, e) + 100 * MS ? h->bit : 0;
+        set |= now < judge_last(h, lun, e) + 100 * MS ? h->bit : 0;
     }
     return set;
 }
@@ -35,16 +35,17 @@ judge_restart(const struct vm *old, enum fault_kind cause)
 {
     struct restart *r = NEW(struct restart);
 
-    *r = (struct restart){.next = restarts,
-                          .volume = old->volume,
-                          .version = old->volume->version,
-                          .cause = cause,
-                          .from = old->plugin->host,
-                          .died = now,
-                          .time = now,
-                          .fenced = judge_last(old->plugin->host, WAS_FENCED),
-                          .warned_of = hosts_that_just(GONE_WARNED),
-                          .without_proxy = hosts_that_just(RAN_WITHOUT_PROXY)};
+    *r = (struct restart){
+        .next = restarts,
+        .volume = old->volume,
+        .version = old->volume->version,
+        .cause = cause,
+        .from = old->plugin->host,
+        .died = now,
+        .time = now,
+        .fenced = judge_last(old->plugin->host, old->volume->lun, WAS_FENCED),
+        .warned_of = hosts_that_just(old->volume->lun, GONE_WARNED),
+        .without_proxy = hosts_that_just(old->volume->lun, RAN_WITHOUT_PROXY)};
     for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
         if (f->kind == cause && (f->hosts & r->from->bit) && f->began)
             r->died = MIN(r->died, f->began);
@@ -135,7 +136,7 @@ has_lost_nvme_key(const struct restart *r, const struct task *t)
     if (site.transport != NVME)
         return false;
     if (!t->aborted)
-        return !keys_of(t->path) &&
+        return !keys_of(t->path, t->command.lun) &&
                story_count(BIT(FORGET), ANY_HOST, t->command.began);
     /* Or the proxy that knew of the abort has restarted. */
     return (r->warned_of & r->from->bit) ||

@@ -22,7 +22,7 @@ judge_returned(struct host *h, const struct command *c, int error)
     struct task *t;
 
     if (c->op == OP_FLUSH && error == ENODATA) {
-        judge_note(h, FLUSH_FAILED);
+        judge_note(h, c->lun, FLUSH_FAILED);
         judge_flush_failed();
     }
     if (c->op != OP_WRITE)
@@ -30,7 +30,7 @@ judge_returned(struct host *h, const struct command *c, int error)
     TAILQ_FOREACH(t, &tasks, entry)
         if (t->command.id == c->id && !t->ended) {
             trace("a write returns (%s), but the array holds its copy from %s",
-                  strerror(error), t->path->name);
+                  strerror(error), task_disk(t));
             t->returned = now;
             t->error = error;
         } else if (!error && t->command.op == OP_WRITE &&
@@ -72,8 +72,7 @@ was_repeated(const struct task *t)
 static bool
 other_paths_suffered(const struct path *p, uint64_t since)
 {
-    uint64_t kinds = (PATH_FAULTS | ARRAY_FAULTS) &
-                     ~(BIT(HANG) | BIT(FULL) | BIT(BAD_FLUSH));
+    uint64_t kinds = SAN_FAULTS & ~(BIT(HANG) | BIT(FULL) | BIT(BAD_FLUSH));
 
     for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
         if ((BIT(f->kind) & kinds) && (f->hosts & p->host->bit) &&
@@ -91,12 +90,12 @@ path_fence_may_miss(const struct task *t)
     uint64_t lately = now - MIN(now, PATH_FENCE_LIMIT);
 
     if (t->returned < t->command.began + 600 * MS || t->aborted ||
-        judge_last(t->path->host, KEYS_WERE_SLOW) > lately ||
+        judge_last(t->path->host, t->command.lun, KEYS_WERE_SLOW) > lately ||
         story_count(HOST_FAULTS, host, t->command.began))
         return true;
     if (now > t->returned + 2500 * MS && t->returned > lately)
         return true;
-    return story_count(PATH_FAULTS | ARRAY_FAULTS, host, lately) > 1 &&
+    return story_count(SAN_FAULTS, host, lately) > 1 &&
            other_paths_suffered(t->path, lately);
 }
 
@@ -104,8 +103,9 @@ path_fence_may_miss(const struct task *t)
 static bool
 is_of_fenced_host(const struct task *t)
 {
-    uint64_t fenced = judge_last(t->path->host, WAS_FENCED);
-    uint64_t registered = judge_last(t->path->host, CHANGED_KEY);
+    uint64_t fenced = judge_last(t->path->host, t->command.lun, WAS_FENCED);
+    uint64_t registered =
+        judge_last(t->path->host, t->command.lun, CHANGED_KEY);
 
     return fenced && (registered < fenced || registered > t->command.began);
 }
@@ -129,7 +129,7 @@ has_rebooted(const struct task *t)
     const struct host *h = t->path->host;
 
     return h->booted > t->command.began &&
-           judge_last(h, CHANGED_KEY) > h->booted;
+           judge_last(h, t->command.lun, CHANGED_KEY) > h->booted;
 }
 
 static bool
@@ -152,7 +152,7 @@ has_lost_power(const struct task *t)
 static bool
 escaped_a_failover(const struct task *t, const struct host *newer)
 {
-    uint64_t fenced = judge_last(t->path->host, WAS_FENCED);
+    uint64_t fenced = judge_last(t->path->host, t->command.lun, WAS_FENCED);
 
     return newer != t->path->host && !t->resent && !was_repeated(t) &&
            !has_lost_power(t) && fenced > t->command.began &&
@@ -194,9 +194,9 @@ state_in_linux(const struct task *t)
 static const char *
 state_in_array(const struct task *t)
 {
-    return t->aborted         ? "being aborted"
-           : keys_of(t->path) ? "registered"
-                              : "without a key";
+    return t->aborted                         ? "being aborted"
+           : keys_of(t->path, t->command.lun) ? "registered"
+                                              : "without a key";
 }
 
 void
@@ -221,5 +221,5 @@ judge_stale(const struct task *t, unsigned cell)
         restarts_between(t, cell) ? " after a VM restart" : "", c->acknowledged,
         s->volume - volumes + 1, s->versions[cell],
         seconds(t->command.began) - seconds(STORY_START), h->name,
-        t->path->name);
+        task_disk(t));
 }

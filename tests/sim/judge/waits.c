@@ -12,6 +12,7 @@ uint64_t waits_since_ms;
 
 static struct control_host {
     const struct process *kernel;
+    uint64_t burst_until;
     uint64_t began[CONTROL_DEPTH]; /* 0: free */
     unsigned
         reopened[PATHS_MAX]; /* the connection after one that detour closed */
@@ -20,11 +21,14 @@ static struct control_host {
 void
 waits_note(const struct host *h, unsigned lun, uint64_t began)
 {
-    uint64_t *longest = &result->longest[lun][h->index];
+    uint64_t *longest =
+        &result->longest[lun == CONTROL ? CONTROL : DETOUR][h->index];
 
     began = MAX(MAX(began, h->booted), STORY_START + waits_since_ms * MS);
     if (now > began)
         *longest = MAX(*longest, now - began);
+    if (now > began && lun != CONTROL && story_spares(lun))
+        result->spared_wait = MAX(result->spared_wait, now - began);
 }
 
 void
@@ -78,9 +82,31 @@ control_hurry(const struct fault *f)
 {
     EACH_HOST(h) {
         if (h->on && (f->hosts & h->bit) &&
-            (BIT(f->kind) & (PATH_FAULTS | ARRAY_FAULTS | POWER_FAULTS)))
+            (BIT(f->kind) & (SAN_FAULTS | POWER_FAULTS)))
             run_control(h);
     }
+}
+
+static void *
+write_slowly(void *unused)
+{
+    struct host *h = current->host;
+
+    do {
+        struct command c = {OP_WRITE, CONTROL, .work = site.slow_ms * MS};
+
+        multipath_execute(h, &c);
+        waits_note(h, CONTROL, c.began);
+    } while (now < controls[h->index].burst_until);
+    return unused;
+}
+
+void
+control_burst(struct host *h, uint64_t until)
+{
+    controls[h->index].burst_until = until;
+    for (unsigned i = 0; i < BURST_WRITES && h->on; i++)
+        spawn(h->kernel, write_slowly, NULL);
 }
 
 void
@@ -115,7 +141,7 @@ note_slow_keys(void)
         if ((t->command.op == OP_PR_OUT || t->command.op == OP_PR_IN) &&
             t->arrived && !t->ended && task_is_connected(t) &&
             now > t->sent + 2500 * MS)
-            judge_note(t->path->host, KEYS_WERE_SLOW);
+            judge_note(t->path->host, t->command.lun, KEYS_WERE_SLOW);
 }
 
 /* A request counts even if it never completes. */
@@ -127,14 +153,14 @@ watch(void *unused)
         EACH_HOST(h) {
             discount_new_login(h);
             /* Without a fault of its SAN, plain multipath does not wait. */
-            if (h->on && story_count(PATH_FAULTS | ARRAY_FAULTS, h->bit, 0))
+            if (h->on && story_count(SAN_FAULTS, h->bit, 0))
                 run_control(h);
         }
         EACH_VM(v) {
             EACH_REQUEST(r, v) {
                 if (r->state != REQUEST_FREE && !v->killed &&
                     v->plugin->host->on)
-                    waits_note(v->plugin->host, DETOUR, r->began);
+                    waits_note(v->plugin->host, v->volume->lun, r->began);
             }
         }
     }

@@ -13,10 +13,10 @@
 struct adapter *
 adapter_of(const struct path *p, unsigned lun)
 {
-    static struct adapter adapters[HOSTS_MAX][PATHS_MAX][LUNS];
+    static struct adapter adapters[HOSTS_MAX][PATHS_MAX][2];
     unsigned number = site_has_fc() && site.paths > 2 ? p->index / 2 : p->index;
 
-    return &adapters[p->host->index][number][lun];
+    return &adapters[p->host->index][number][lun == CONTROL];
 }
 
 void
@@ -62,14 +62,14 @@ reset(struct path *p, const struct command *c)
 }
 
 bool
-adapter_reset_lun(struct path *p)
+adapter_reset_lun(struct path *p, unsigned lun)
 {
     struct adapter *a = adapter_of(p, DETOUR);
     bool done;
 
     kernel_enter();
     a->resetting = true;
-    done = reset(p, &(struct command){.op = OP_RESET});
+    done = reset(p, &(struct command){.op = OP_RESET, .lun = lun});
     a->resetting = false;
     wake(a);
     kernel_leave();
@@ -105,7 +105,17 @@ reset_hba(const struct path *failed)
     sleep_for(HOST_RESET_SETTLE);
 }
 
-/* With one LUN, the reset of the target is a second LUN RESET. */
+/* It counts as a LUN RESET of each LUN. */
+static bool
+reset_target(struct path *p)
+{
+    EACH_LUN(lun) {
+        if (!reset(p, &(struct command){OP_RESET, lun, .by_kernel = true}))
+            return false;
+    }
+    return true;
+}
+
 static void
 recover_disk(struct path *p, unsigned lun)
 {
@@ -113,7 +123,8 @@ recover_disk(struct path *p, unsigned lun)
     bool was_reset = false;
 
     for (unsigned step = 0; step < 2; step++) {
-        was_reset = reset(p, &c);
+        was_reset =
+            step == 0 || lun == CONTROL ? reset(p, &c) : reset_target(p);
         if (was_reset && is_settled(p, lun))
             return;
     }
@@ -121,8 +132,8 @@ recover_disk(struct path *p, unsigned lun)
         reset_hba(p);
     if ((site_has_fc() || !was_reset) && is_settled(p, lun))
         return;
-    if (lun == DETOUR)
-        trace("error recovery takes %s offline", p->name);
+    if (lun != CONTROL)
+        trace("error recovery takes %s offline", p->names[lun]);
     p->in_map[lun].offline = true;
 }
 
@@ -132,23 +143,25 @@ adapter_recover(struct path *p, unsigned lun)
 {
     struct adapter *a = adapter_of(p, lun);
 
-    a->failed_paths |= BIT(p->index);
+    a->failed_paths[lun] |= BIT(p->index);
     if (a->failed++) {
         wake(&a->busy);
         for (unsigned before = a->recoveries; a->recoveries == before;)
             wait_on(a, NEVER);
         return;
     }
-    if (lun == DETOUR)
-        trace("error recovery stops the adapter of %s", p->name);
+    if (lun != CONTROL)
+        trace("error recovery stops the adapter of %s", p->names[lun]);
     while (a->failed < a->busy)
         wait_on(&a->busy, NEVER);
     EACH_PATH(each, p->host) {
-        if (a->failed_paths & BIT(each->index))
-            recover_disk(each, lun);
+        EACH_LUN_AND_CONTROL(n) {
+            if (a->failed_paths[n] & BIT(each->index))
+                recover_disk(each, n);
+        }
     }
     a->failed = 0;
-    a->failed_paths = 0;
+    memset(a->failed_paths, 0, sizeof a->failed_paths);
     a->recoveries++;
     wake(a);
 }

@@ -11,11 +11,11 @@
 
 /* Its address is woken when it may accept commands again. */
 struct adapter {
-    unsigned busy;         /* commands that have been sent */
-    unsigned failed;       /* those of them that wait for error recovery */
-    uint64_t failed_paths; /* a set */
-    unsigned recoveries;   /* counts those that have ended */
-    bool resetting;        /* for SG_SCSI_RESET */
+    unsigned busy;   /* commands that have been sent */
+    unsigned failed; /* those of them that wait for error recovery */
+    uint64_t failed_paths[LUNS]; /* sets */
+    unsigned recoveries;         /* counts those that have ended */
+    bool resetting;              /* for SG_SCSI_RESET */
 };
 
 /* adapter_of - the one that carries the path's commands to that LUN. */
@@ -35,6 +35,6 @@ void adapter_await(const struct path *p);
 void adapter_recover(struct path *p, unsigned lun);
 
 /* adapter_reset_lun - SG_SCSI_RESET.  false: it has failed. */
-bool adapter_reset_lun(struct path *p);
+bool adapter_reset_lun(struct path *p, unsigned lun);
 
 #endif

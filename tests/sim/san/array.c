@@ -6,6 +6,7 @@
  */
 #include "tests/sim/judge/judge.h"
 #include "tests/sim/san/array.h"
+#include "tests/sim/san/queue.h"
 #include "tests/sim/vm.h"
 
 #define ABORT_LIMIT (10 * SECOND) /* of preempt=fails */
@@ -14,8 +15,8 @@
 struct tasks tasks = TAILQ_HEAD_INITIALIZER(tasks);
 struct tasks control_tasks = TAILQ_HEAD_INITIALIZER(control_tasks);
 
-static unsigned owner;               /* the controller */
-static const struct task *reserving; /* the one PERSISTENT RESERVE OUT */
+static unsigned owner;                     /* the controller */
+static const struct task *reserving[LUNS]; /* the one PERSISTENT RESERVE OUT */
 static uint64_t gathering_until;
 
 void
@@ -35,16 +36,18 @@ array_suffer(enum fault_kind kind)
 {
     if (kind == TRANSITION)
         owner = !owner;
-    if (kind == RESTART)
-        keys_restart();
-    if (kind == FORGET)
-        reserve_forget(&reservations, 0);
+    EACH_LUN(lun) {
+        if (kind == RESTART)
+            keys_restart(lun);
+        if (kind == FORGET)
+            reserve_forget(&reservations[lun], 0);
+    }
 }
 
-static bool
-hangs(const struct task *t)
+bool
+task_hangs(const struct task *t)
 {
-    const int *faults = t->path->faults;
+    const int *faults = t->path->lun_faults[t->command.lun];
 
     return faults[STALL] ||
            (t->command.op == OP_WRITE &&
@@ -63,7 +66,7 @@ abort_by(struct task *t, uint64_t time)
 static bool
 is_stuck(const struct task *t)
 {
-    return t->admitted && t->command.op == OP_WRITE && hangs(t);
+    return t->admitted && t->command.op == OP_WRITE && task_hangs(t);
 }
 
 void
@@ -109,7 +112,8 @@ array_abort(const struct task *by, const bool *nexuses)
     size_t n = 0;
 
     TAILQ_FOREACH(t, &tasks, entry) {
-        if (t == by || !t->arrived || t->command.op == OP_RESET ||
+        if (t == by || t->command.lun != by->command.lun || !t->arrived ||
+            t->command.op == OP_RESET ||
             (nexuses && !nexuses[keys_nexus(t->path)]))
             continue;
         /* The initiator fails its own commands after its reset. */
@@ -171,6 +175,8 @@ is_on_cable(const struct task *t)
 static bool
 is_lost(const struct task *t)
 {
+    if (task_suffers(t, LOSSY) && t->command.op <= OP_WRITE && one_in(10))
+        return true;
     if (site_has_fc())
         return t->path->faults[LOSE] || is_on_cable(t) ||
                (t->path->faults[CUT] && one_in(2));
@@ -185,21 +191,22 @@ is_queued(const struct task *t)
     if (t->command.lun == CONTROL || t->command.op == OP_RESET)
         return false;
     if (t->command.op != OP_PR_OUT)
-        return reserving && site.pr_order == PR_EXCLUSIVE &&
+        return reserving[t->command.lun] && site.pr_order == PR_EXCLUSIVE &&
                t->command.op != OP_INQUIRY;
     for (other = TAILQ_FIRST(&tasks); other != t;
          other = TAILQ_NEXT(other, entry))
-        if (other->command.op == OP_PR_OUT && other->arrived && !other->ended &&
-            !hangs(other))
+        if (other->command.op == OP_PR_OUT &&
+            other->command.lun == t->command.lun && other->arrived &&
+            !other->ended && !task_hangs(other))
             break;
-    return hangs(t) ||
-           (site.pr_order != PR_PARALLEL && (reserving || other != t));
+    return task_hangs(t) || (site.pr_order != PR_PARALLEL &&
+                             (reserving[t->command.lun] || other != t));
 }
 
 static bool
 is_held(const struct task *t)
 {
-    return t->command.op != OP_PR_OUT && hangs(t);
+    return t->command.op != OP_PR_OUT && task_hangs(t);
 }
 
 static enum outcome
@@ -208,28 +215,31 @@ admit(struct task *t)
     static const uint8_t write_10[10] = {0x2A};
     const struct path *p = t->path;
     enum op op = t->command.op;
+    unsigned lun = t->command.lun;
 
     if (op == OP_INQUIRY || op == OP_RESET)
         return GOOD;
     if (p->faults[TRANSITION] ||
         (op == OP_PR_OUT &&
          (p->faults[BUSY] || (p->faults[FLAKY] && !one_in(8))))) {
-        if (op >= OP_PR_IN &&
-            (!keys_of(p) || t->command.order.action == RESERVE_REGISTER_IGNORE))
-            judge_note(p->host, KEY_REFUSED);
+        if (op >= OP_PR_IN && (!keys_of(p, lun) || t->command.order.action ==
+                                                       RESERVE_REGISTER_IGNORE))
+            judge_note(p->host, lun, KEY_REFUSED);
         return IN_TRANSITION;
     }
     if (op <= OP_FLUSH && array_is_standby(p))
         return ON_STANDBY;
-    if (t->command.lun == CONTROL)
+    if (site.transport == SCSI && load_refusal(t) != GOOD)
+        return load_refusal(t);
+    if (lun == CONTROL)
         return GOOD;
-    t->unreserved = reservations.type == RESERVE_NONE;
+    t->unreserved = reservations[lun].type == RESERVE_NONE;
     if ((op == OP_WRITE || op == OP_FLUSH) &&
-        !reserve_allows(&reservations, keys_nexus(p), write_10))
+        !reserve_allows(&reservations[lun], keys_nexus(p), write_10))
         return CONFLICT;
     if (op == OP_WRITE && p->faults[FULL] && !t->command.stamp.zeroes)
         return NO_SPACE;
-    return keys_take_attention(p);
+    return keys_take_attention(p, lun);
 }
 
 void
@@ -252,7 +262,8 @@ read_keys(struct task *t)
     if (time && !spend(t, before))
         return ABORTED;
     reply = zalloc(PR_IN_MAX);
-    c->reply_len = reserve_in(&reservations, c->order.action, reply, PR_IN_MAX);
+    c->reply_len =
+        reserve_in(&reservations[c->lun], c->order.action, reply, PR_IN_MAX);
     if (time && !spend(t, time - before)) {
         free(reply);
         return ABORTED;
@@ -276,7 +287,7 @@ execute(struct task *t)
     case OP_FLUSH:
         if (t->path->faults[BAD_FLUSH] && one_in(3))
             return WRITE_ERROR;
-        data_flush();
+        data_flush(c->lun);
         break;
     case OP_INQUIRY:
     case OP_TEST:
@@ -297,12 +308,13 @@ duration_of(const struct task *t)
 {
     uint64_t time = site.io_us / 2 + dice(site.io_us) + t->command.work;
 
-    if (t->path->faults[LAG])
+    if (task_suffers(t, LAG))
         time += 100 * MS + dice(100 * MS);
-    if (t->path->faults[SLOW])
+    if (task_suffers(t, SLOW))
         time += 900 * MS + dice(200 * MS);
     if (t->command.op >= OP_PR_OUT && now > STORY_START)
         time += site.pr_ms * MS;
+    time += load_delay(t);
     return MAX(now + time, gathering_until) - now;
 }
 
@@ -314,21 +326,21 @@ serve(struct task *t)
     if (!wait_while(t, is_on_cable) || !task_is_connected(t) || t->path->broken)
         return ABORTED;
     t->arrived = true;
-    if (!wait_while(t, is_queued))
+    if (!wait_while(t, load_holds) || !wait_while(t, is_queued))
         return ABORTED;
     refusal = admit(t);
     if (refusal != GOOD)
         return spend(t, 200) ? refusal : ABORTED;
     t->admitted = true;
     if (t->command.op == OP_PR_OUT)
-        reserving = t;
+        reserving[t->command.lun] = t;
     if (!spend(t, duration_of(t)) || !wait_while(t, is_held)) {
         /* An aborted write may have reached the medium. */
         if (t->command.op == OP_WRITE && one_in(2))
             data_write(t);
         return ABORTED;
     }
-    return t->command.lun == DETOUR ? execute(t) : GOOD;
+    return t->command.lun != CONTROL ? execute(t) : GOOD;
 }
 
 static void *
@@ -345,9 +357,11 @@ run_task(void *arg)
     t->answered = !lost && !t->silenced;
     if (t->silenced && task_is_connected(t))
         trace("the array drops a command of %s %s", t->path->host->name,
-              t->path->name);
-    if (reserving == t)
-        reserving = NULL;
+              task_disk(t));
+    if (reserving[t->command.lun] == t)
+        reserving[t->command.lun] = NULL;
+    if (site.transport == NVME && task_suffers(t, OVERLOAD))
+        array_changed();
     if (t->command.op >= OP_PR_OUT) {
         array_changed();
         fault_step();
@@ -368,7 +382,7 @@ array_submit(struct path *p, const struct command *c)
                        .path = p,
                        .connection = p->connection,
                        .ends = NEVER};
-    if (c->lun == DETOUR) {
+    if (c->lun != CONTROL) {
         TAILQ_INSERT_TAIL(&tasks, t, entry);
         if (!c->by_kernel)
             judge_command(c);
@@ -385,7 +399,7 @@ task_put(struct task *t)
     if (--t->refs > 0)
         return;
     counters_add(t);
-    if (t->command.lun == DETOUR)
+    if (t->command.lun != CONTROL)
         TAILQ_REMOVE(&tasks, t, entry);
     else
         TAILQ_REMOVE(&control_tasks, t, entry);

@@ -32,7 +32,7 @@ struct task {
     bool asker_exited; /* its plugin, before any answer about the abort */
 };
 
-/* Those of detour's LUN that the array or the initiator still has. */
+/* Those of detour's LUNs that the array or the initiator still has. */
 extern TAILQ_HEAD(tasks, task) tasks;
 extern struct tasks control_tasks; /* the same for the control LUN */
 
@@ -45,6 +45,22 @@ task_is_connected(const struct task *t)
 {
     return t->connection == t->path->connection;
 }
+
+static inline const char *
+task_disk(const struct task *t)
+{
+    return t->path->names[t->command.lun];
+}
+
+/* task_suffers - is this fault in force on its path and LUN? */
+static inline bool
+task_suffers(const struct task *t, enum fault_kind kind)
+{
+    return t->path->lun_faults[t->command.lun][kind] > 0;
+}
+
+/* task_hangs - does a fault keep it from completing? */
+bool task_hangs(const struct task *t);
 
 /* array_abort_task - ABORT TASK. */
 void array_abort_task(struct task *t);
@@ -73,38 +89,37 @@ array_is_standby(const struct path *p)
     return site.alua == ALUA_STANDBY && !array_is_optimized(p);
 }
 
-/* array_abort - abort the other tasks of these nexuses (NULL: of all), and wait
+/* array_abort - abort the LUN's other tasks of these nexuses (NULL: of all), and wait
  * for them.  false: the array has given up. */
 bool array_abort(const struct task *by, const bool *nexuses);
 
-/* ---- reconnect.c ---- */
+/* ---- load.c ---- */
 
-/* counters_add - the task has completed.
- * counters_read - the disk's attribute of that name, or NULL. */
-void counters_add(const struct task *t);
-const char *counters_read(const struct path *p, const char *name);
+/* load_refusal - TASK_SET_FULL, TARGET_BUSY or GOOD, for a task that arrives.
+ * load_holds - must it wait instead?  NVMe has no such status. */
+enum outcome load_refusal(const struct task *t);
+bool load_holds(const struct task *t);
 
-/* counters_hold_back - has a request got a unit attention, while the disk has other
- * commands of which none has completed since?  p is woken when one does. */
-bool counters_hold_back(const struct path *p, unsigned lun);
+/* load_delay - the time that the load adds to it.  Call it once. */
+uint64_t load_delay(const struct task *t);
 
 /* ---- keys.c ---- */
 
 #define FOREIGN_NEXUS (1 + HOSTS_MAX * PATHS_MAX)
 #define NEXUSES       (FOREIGN_NEXUS + 1)
 
-extern struct reserve reservations;
+extern struct reserve reservations[LUNS];
 
 /* keys_nexus - who registers: a SCSI path, or an NVMe host. */
 uint32_t keys_nexus(const struct path *p);
-uint64_t keys_of(const struct path *p);
+uint64_t keys_of(const struct path *p, unsigned lun);
 
 /* keys_execute - PERSISTENT RESERVE OUT or LUN RESET. */
 enum outcome keys_execute(const struct task *t);
 
 /* keys_take_attention - the path's unit attention, or GOOD. */
-enum outcome keys_take_attention(const struct path *p);
-void keys_restart(void);
+enum outcome keys_take_attention(const struct path *p, unsigned lun);
+void keys_restart(unsigned lun);
 
 /* keys_set_foreign - register or unregister an initiator that is no host. */
 void keys_set_foreign(bool registered);

@@ -13,15 +13,28 @@
 
 struct blockdev {
     struct file file;
-    struct path *path; /* NULL: the multipath device */
+    struct node node;
 };
+
+static struct node
+node_of(const struct file *f)
+{
+    return ((const struct blockdev *)f)->node;
+}
+
+static int *
+bulk_lock_of(const struct file *f)
+{
+    return &current->host->bulk_locks[node_of(f).lun];
+}
 
 /* A signal does not end a request. */
 static int
-submit(struct command *c, int *lock)
+submit(const struct file *f, struct command *c, int *lock)
 {
     int error;
 
+    c->lun = node_of(f).lun;
     kernel_enter();
     if (lock)
         lock_take(lock);
@@ -33,40 +46,41 @@ submit(struct command *c, int *lock)
 }
 
 static ssize_t
-read_blocks(struct file *f UNUSED, void *to, size_t size, off_t at)
+read_blocks(struct file *f, void *to, size_t size, off_t at)
 {
     struct command c = {OP_READ, .stamp = data_range((uint64_t)at, size)};
 
-    if (submit(&c, NULL) < 0)
+    if (submit(f, &c, NULL) < 0)
         return -1;
     data_fill(&c.stamp, (uint64_t)at, size, to);
     return (ssize_t)size;
 }
 
 static ssize_t
-write_blocks(struct file *f UNUSED, const void *from, size_t size, off_t at,
-             int flags)
+write_blocks(struct file *f, const void *from, size_t size, off_t at, int flags)
 {
     struct command c = {OP_WRITE, .fua = flags & RWF_DSYNC,
                         .stamp = data_stamp((uint64_t)at, size, from)};
 
-    return submit(&c, NULL) < 0 ? -1 : (ssize_t)size;
+    if (data_is_slow(&c.stamp))
+        c.work = site.slow_ms * MS;
+    return submit(f, &c, NULL) < 0 ? -1 : (ssize_t)size;
 }
 
 static int
-zero_blocks(uint64_t at, uint64_t size, int *lock)
+zero_blocks(const struct file *f, uint64_t at, uint64_t size, int *lock)
 {
     struct command c = {OP_WRITE, .stamp = data_stamp(at, size, NULL)};
 
     if (site.load == LOAD_ZEROES)
         c.work = size * SECOND / ZEROES_PER_SECOND;
-    return submit(&c, lock);
+    return submit(f, &c, lock);
 }
 
 static int
-flush_blocks(struct file *f UNUSED)
+flush_blocks(struct file *f)
 {
-    return site.cache ? submit(&(struct command){.op = OP_FLUSH}, NULL) : 0;
+    return site.cache ? submit(f, &(struct command){.op = OP_FLUSH}, NULL) : 0;
 }
 
 static int
@@ -85,21 +99,21 @@ control_blocks(struct file *f, unsigned long request, void *arg)
         *(int *)arg = 0;
         return 0;
     case BLKDISCARD:
-        return zero_blocks(range[0], range[1], &current->host->bulk_lock);
+        return zero_blocks(f, range[0], range[1], bulk_lock_of(f));
     case URING_CMD_DISCARD:
-        return zero_blocks(range[0], range[1], NULL);
+        return zero_blocks(f, range[0], range[1], NULL);
     default:
-        return passthrough_ioctl(((struct blockdev *)f)->path, request, arg);
+        return passthrough_ioctl(node_of(f), request, arg);
     }
 }
 
 static void
 stat_blocks(struct file *f, struct stat *st)
 {
-    const struct path *p = ((struct blockdev *)f)->path;
+    struct node d = node_of(f);
 
     st->st_mode = S_IFBLK | 0600;
-    st->st_rdev = p ? path_dev(p) : MAP_DEV;
+    st->st_rdev = d.path ? path_dev(d.path, d.lun) : makedev(MAP_MAJOR, d.lun);
 }
 
 static const struct file_type type = {.read = read_blocks,
@@ -110,23 +124,27 @@ static const struct file_type type = {.read = read_blocks,
 
 REPLACE(int, fallocate, int fd, int mode UNUSED, off_t at, off_t size)
 {
-    return file_of(fd, &type) ? zero_blocks((uint64_t)at, (uint64_t)size,
-                                            &current->host->bulk_lock)
-                              : fail_with(EOPNOTSUPP);
+    const struct file *f = file_of(fd, &type);
+
+    return f ? zero_blocks(f, (uint64_t)at, (uint64_t)size, bulk_lock_of(f))
+             : fail_with(EOPNOTSUPP);
 }
 
 bool
-blockdev_find(const char *text, struct path **path)
+blockdev_find(const char *text, struct node *found)
 {
-    *path = NULL;
-    if (strncmp(text, map_name(), strlen(map_name())) == 0)
-        return current->host->has_map;
-    EACH_PATH(p, current->host) {
-        if (site.transport == SCSI && p->state != PATH_ABSENT &&
-            strncmp(text, p->name, 3) == 0)
-            *path = p;
+    EACH_LUN(lun) {
+        *found = (struct node){.lun = lun};
+        if (strncmp(text, map_name(lun), strlen(map_name(lun))) == 0)
+            return current->host->has_map;
+        EACH_PATH(p, current->host) {
+            found->path = p;
+            if (site.transport == SCSI && p->state != PATH_ABSENT &&
+                strncmp(text, p->names[lun], 3) == 0)
+                return true;
+        }
     }
-    return *path != NULL;
+    return false;
 }
 
 int
@@ -134,17 +152,17 @@ blockdev_open(const char *path)
 {
     static const struct file_type control = {.ioctl = dm_ioctl};
     struct blockdev *d;
-    struct path *p;
+    struct node n;
 
     if (strcmp(path, "/dev/mapper/control") == 0)
         return file_install(NEW(struct file), &control);
-    if (!blockdev_find(path + strlen("/dev/"), &p))
+    if (!blockdev_find(path + strlen("/dev/"), &n))
         return fail_with(ENOENT);
-    if (p)
-        adapter_await(p);
-    if (p && path_is_offline(p, DETOUR))
+    if (n.path)
+        adapter_await(n.path);
+    if (n.path && path_is_offline(n.path, n.lun))
         return fail_with(ENXIO); /* sd_open() */
     d = NEW(struct blockdev);
-    d->path = p;
+    d->node = n;
     return file_install(&d->file, &type);
 }

@@ -60,12 +60,14 @@ checker_run(void *path)
     struct path *p = path;
     struct checker *c = checkers[p->host->index][p->index];
 
-    for (unsigned lun = 0; lun < LUNS; lun++)
+    EACH_LUN_AND_CONTROL(lun) {
         c[lun] = (struct checker){.path = p, .lun = lun};
+    }
     sleep_for(dice(site.polling_s) * SECOND + dice(SECOND));
     for (unsigned round = dice(MAX_POLLING);; round++) {
-        for (unsigned lun = 0; lun < LUNS; lun++)
+        EACH_LUN_AND_CONTROL(lun) {
             check(&c[lun], round % MAX_POLLING == 0);
+        }
         sleep_for(site.polling_s * SECOND);
     }
     return NULL;

@@ -6,12 +6,17 @@
 #include "tests/array/reserve.h"
 #include "tests/sim/judge/data.h"
 
-/* The control is a second LUN behind the same sessions, without detour. */
+/* detour's LUNs count from 0.  The control is one more behind the same sessions,
+ * without detour. */
 enum {
     DETOUR,
-    CONTROL,
+    CONTROL = LUNS_MAX,
     LUNS
 };
+
+#define EACH_LUN(n) for (unsigned n = 0; n < site.luns; n++)
+#define EACH_LUN_AND_CONTROL(n)                                                \
+    for (unsigned n = 0; n < LUNS; n = n + 1 == site.luns ? CONTROL : n + 1)
 
 enum op {
     OP_READ,
@@ -32,6 +37,8 @@ enum outcome {
     DISRUPTED, /* the connection was lost */
     OFFLINE,   /* the kernel has given the path up */
     TIMED_OUT,
+    TASK_SET_FULL,
+    TARGET_BUSY,
     SENSE = 0x010000,
     IN_TRANSITION = 0x02040A,
     ON_STANDBY = 0x02040B,
@@ -48,6 +55,12 @@ static inline bool
 is_attention(enum outcome o)
 {
     return (o & 0xFF0000) == ATTENTION;
+}
+
+static inline bool
+is_pushback(enum outcome o)
+{
+    return o == TASK_SET_FULL || o == TARGET_BUSY;
 }
 
 #define PR_IN_MAX (8 + 8 * (HOSTS_MAX * PATHS_MAX + 1))

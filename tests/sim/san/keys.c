@@ -7,10 +7,10 @@
 
 #define STATUS_CONFLICT 0x18
 
-struct reserve reservations;
+struct reserve reservations[LUNS];
 
-static enum outcome attentions[NEXUSES];
-static uint64_t reserving_key;
+static enum outcome attentions[LUNS][NEXUSES];
+static uint64_t reserving_keys[LUNS];
 
 uint32_t
 keys_nexus(const struct path *p)
@@ -20,44 +20,44 @@ keys_nexus(const struct path *p)
 }
 
 uint64_t
-keys_of(const struct path *p)
+keys_of(const struct path *p, unsigned lun)
 {
-    for (size_t i = 0; i < reservations.n; i++)
-        if (reservations.entries[i].who == keys_nexus(p))
-            return reservations.entries[i].key;
+    for (size_t i = 0; i < reservations[lun].n; i++)
+        if (reservations[lun].entries[i].who == keys_nexus(p))
+            return reservations[lun].entries[i].key;
     return 0;
 }
 
 enum outcome
-keys_take_attention(const struct path *p)
+keys_take_attention(const struct path *p, unsigned lun)
 {
-    enum outcome attention = attentions[keys_nexus(p)];
+    enum outcome attention = attentions[lun][keys_nexus(p)];
 
-    attentions[keys_nexus(p)] = GOOD;
+    attentions[lun][keys_nexus(p)] = GOOD;
     return site.transport == SCSI ? attention : GOOD;
 }
 
 static void
-report_reset(void)
+report_reset(unsigned lun)
 {
     for (size_t i = 0; i < NEXUSES; i++)
-        attentions[i] = WAS_RESET;
+        attentions[lun][i] = WAS_RESET;
 }
 
 void
-keys_restart(void)
+keys_restart(unsigned lun)
 {
-    bool restorable = !site.spdk || reservations.type != RESERVE_WRITE_ALL;
+    bool restorable = !site.spdk || reservations[lun].type != RESERVE_WRITE_ALL;
 
-    for (size_t i = 0; i < reservations.n; i++)
-        restorable |= reservations.entries[i].key == reserving_key;
+    for (size_t i = 0; i < reservations[lun].n; i++)
+        restorable |= reservations[lun].entries[i].key == reserving_keys[lun];
     if (!restorable)
         judge_fail(STUCK,
                    "SPDK cannot restore a reservation whose key is gone");
-    if (site.aptpl != APTPL_KEEPS || !reservations.aptpl)
-        reserve_forget(&reservations, 0);
-    reservations.generation = 0;
-    report_reset();
+    if (site.aptpl != APTPL_KEEPS || !reservations[lun].aptpl)
+        reserve_forget(&reservations[lun], 0);
+    reservations[lun].generation = 0;
+    report_reset(lun);
 }
 
 void
@@ -66,9 +66,9 @@ keys_set_foreign(bool registered)
     static struct reserve_result answer;
     struct reserve_order o = {.action = RESERVE_REGISTER_IGNORE,
                               .action_key = registered ? 0xBAC0 : 0,
-                              .aptpl = reservations.aptpl};
+                              .aptpl = reservations[DETOUR].aptpl};
 
-    reserve_out(&reservations, FOREIGN_NEXUS, &o, &answer);
+    reserve_out(&reservations[DETOUR], FOREIGN_NEXUS, &o, &answer);
 }
 
 static enum outcome
@@ -76,7 +76,8 @@ change(const struct task *t, bool *preempted)
 {
     static struct reserve_result answer;
     const struct reserve_order *o = &t->command.order;
-    uint64_t old_key = keys_of(t->path), victims = 0;
+    unsigned lun = t->command.lun;
+    uint64_t old_key = keys_of(t->path, lun), victims = 0;
 
     if (o->aptpl && site.aptpl == APTPL_REFUSED)
         return INVALID_PARAMETER;
@@ -86,24 +87,25 @@ change(const struct task *t, bool *preempted)
     if (site.transport == NVME && o->action == RESERVE_REGISTER_IGNORE &&
         !o->key && old_key && old_key != o->action_key)
         return CONFLICT;
-    reserve_out(&reservations, keys_nexus(t->path), o, &answer);
+    reserve_out(&reservations[lun], keys_nexus(t->path), o, &answer);
     if (answer.status)
         return answer.status == STATUS_CONFLICT ? CONFLICT : INVALID_PARAMETER;
     for (const struct reserve_news *n = answer.news; n < answer.news + answer.n;
          n++) {
-        attentions[n->who] = attentions[n->who] ?: ATTENTION | n->code;
+        attentions[lun][n->who] =
+            attentions[lun][n->who] ?: ATTENTION | n->code;
         preempted[n->who] |= n->preempted;
         victims |= n->preempted ? BIT((n->who - 1) / PATHS_MAX) : 0;
     }
     if (o->action == RESERVE_RESERVE)
-        reserving_key = o->key;
-    if (keys_of(t->path) && keys_of(t->path) != old_key) {
-        reservations.generation -= site.spdk && old_key;
-        judge_key(t->path->host, keys_of(t->path));
+        reserving_keys[lun] = o->key;
+    if (keys_of(t->path, lun) && keys_of(t->path, lun) != old_key) {
+        reservations[lun].generation -= site.spdk && old_key;
+        judge_key(t->path->host, lun, keys_of(t->path, lun));
     }
     EACH_HOST(h) {
         if (victims & h->bit)
-            judge_fence(t->path->host, h);
+            judge_fence(t->path->host, h, lun);
     }
     return GOOD;
 }
@@ -120,28 +122,30 @@ keys_execute(const struct task *t)
                                         "REGISTER AND IGNORE",
                                         "MOVE"};
     const struct reserve_order *o = &t->command.order;
+    unsigned lun = t->command.lun;
     const struct path *p = t->path;
     bool preempted[NEXUSES] = {false};
     enum outcome outcome = GOOD;
     uint64_t began = now;
 
     if (t->command.op == OP_RESET) {
-        trace("ARRAY %s %s: LUN RESET%s", p->host->name, p->name,
+        trace("ARRAY %s %s: LUN RESET%s", p->host->name, task_disk(t),
               t->command.by_kernel ? " by Linux" : "");
         result->linux_resets += t->command.by_kernel;
         judge_reset(p->host);
-        report_reset();
+        report_reset(lun);
         array_abort(t, NULL);
     } else {
-        trace("ARRAY %s %s: %s %" PRIx64 " %" PRIx64, p->host->name, p->name,
-              names[o->action % COUNT(names)], o->key, o->action_key);
+        trace("ARRAY %s %s: %s %" PRIx64 " %" PRIx64, p->host->name,
+              task_disk(t), names[o->action % COUNT(names)], o->key,
+              o->action_key);
         outcome = change(t, preempted);
         if (outcome == GOOD && o->action == RESERVE_PREEMPT_ABORT &&
             site.preempt != PREEMPT_PARTIAL && !array_abort(t, preempted))
             outcome = INTERNAL_ERROR;
     }
     if (outcome != GOOD || now > began + MS)
-        trace("ARRAY %s %s: that has %s", p->host->name, p->name,
+        trace("ARRAY %s %s: that has %s", p->host->name, task_disk(t),
               outcome == GOOD       ? "completed"
               : outcome == CONFLICT ? "met a conflict"
                                     : "failed");

@@ -4,6 +4,21 @@
 #include "tests/sim/judge/judge.h"
 #include "tests/sim/san/array.h"
 #include "tests/sim/san/device.h"
+#include "tests/sim/san/queue.h"
+
+#define REQUEUE_DELAY (100 * MS)
+
+/* The requests that wait in a dm-multipath device, in order. */
+static struct line {
+    unsigned first, next;
+    char places[256]; /* addresses to wait on */
+} lines[HOSTS_MAX][LUNS];
+
+void
+multipath_boot(const struct host *h)
+{
+    memset(lines[h->index], 0, sizeof lines[h->index]);
+}
 
 void
 multipath_set(struct path *p, unsigned lun, bool failed)
@@ -15,8 +30,8 @@ multipath_set(struct path *p, unsigned lun, bool failed)
     wake(p->host);
     if (lun == CONTROL)
         return;
-    trace("dm %s %s", failed ? "fails" : "reinstates", p->name);
-    uevent_send(p, failed ? UEVENT_PATH_FAILED : UEVENT_PATH_REINSTATED);
+    trace("dm %s %s", failed ? "fails" : "reinstates", p->names[lun]);
+    uevent_send(p, lun, failed ? UEVENT_PATH_FAILED : UEVENT_PATH_REINSTATED);
 }
 
 static bool
@@ -67,11 +82,29 @@ queues(struct host *h, unsigned lun)
     return lun == CONTROL;
 }
 
+/* dm takes a request back from a disk without room, and chooses again. */
+static struct path *
+await_room(struct host *h, unsigned lun)
+{
+    struct line *l = &lines[h->index][lun];
+    unsigned number = l->next++, tries = 0;
+    struct path *p;
+
+    while (l->first != number)
+        wait_on(&l->places[number % sizeof l->places], NEVER);
+    while ((p = multipath_choose(h, lun)) && !queue_has_room(p, lun))
+        if (++tries % site.paths == 0)
+            wait_on(queue_news(h, lun), now + REQUEUE_DELAY);
+    wake(&l->places[++l->first % sizeof l->places]);
+    return p;
+}
+
 static int
 try_paths(struct host *h, struct command *c)
 {
     for (int error = EIO;;) {
-        struct path *p = multipath_choose(h, c->lun);
+        struct path *p = site.transport == SCSI ? await_room(h, c->lun)
+                                                : multipath_choose(h, c->lun);
         enum outcome outcome;
 
         if (!p && !queues(h, c->lun))
@@ -109,7 +142,7 @@ multipath_execute(struct host *h, struct command *c)
     c->id = ++id;
     c->began = now;
     error = try_paths(h, c);
-    if (c->lun == DETOUR)
+    if (c->lun != CONTROL)
         judge_returned(h, c, error);
     return error;
 }

@@ -62,16 +62,17 @@ run_call(void *arg)
  * It keeps the process's locks during those that change something.  Here the
  * process itself lasts that long. */
 static enum outcome
-send(struct path *p, struct command *c, unsigned retries)
+send(struct node d, struct command *c, unsigned retries)
 {
     struct call *call = NEW(struct call);
     enum outcome outcome;
 
-    *call =
-        (struct call){p, *c, .retries = site.transport == SCSI ? retries : 0};
+    c->lun = d.lun;
+    *call = (struct call){d.path, *c,
+                          .retries = site.transport == SCSI ? retries : 0};
     if (c->op == OP_PR_OUT)
         kernel_enter();
-    spawn(p->host->kernel, run_call, call);
+    spawn(d.path->host->kernel, run_call, call);
     while (!call->done)
         wait_on(call, NEVER);
     *c = call->command;
@@ -107,7 +108,7 @@ pr_result(enum outcome outcome)
 }
 
 static int
-pr_out(struct path *p, uint8_t action, uint64_t key, uint64_t other,
+pr_out(struct node d, uint8_t action, uint64_t key, uint64_t other,
        uint32_t type)
 {
     struct command c = {OP_PR_OUT,
@@ -120,15 +121,15 @@ pr_out(struct path *p, uint8_t action, uint64_t key, uint64_t other,
                                   .aptpl = action == RESERVE_REGISTER ||
                                            action == RESERVE_REGISTER_IGNORE}};
 
-    return pr_result(send(p, &c, SD_RETRIES));
+    return pr_result(send(d, &c, SD_RETRIES));
 }
 
 static int
-pr_in(struct path *p, struct keys_in *keys, struct reservation_in *reservation)
+pr_in(struct node d, struct keys_in *keys, struct reservation_in *reservation)
 {
     struct command c = {OP_PR_IN, .order.action = !keys};
     int result =
-        site.pr_ioctls ? pr_result(send(p, &c, SD_RETRIES)) : fail_with(ENOTTY);
+        site.pr_ioctls ? pr_result(send(d, &c, SD_RETRIES)) : fail_with(ENOTTY);
 
     if (!c.reply)
         return result;
@@ -151,7 +152,7 @@ pr_in(struct path *p, struct keys_in *keys, struct reservation_in *reservation)
 }
 
 static int
-pr_ioctl(struct path *p, unsigned long request, void *arg)
+pr_ioctl(struct node d, unsigned long request, void *arg)
 {
     const struct pr_registration *registration = arg;
     const struct pr_reservation *reservation = arg;
@@ -160,21 +161,21 @@ pr_ioctl(struct path *p, unsigned long request, void *arg)
     switch (request) {
     case IOC_PR_REGISTER:
         return pr_out(
-            p, registration->flags ? RESERVE_REGISTER_IGNORE : RESERVE_REGISTER,
+            d, registration->flags ? RESERVE_REGISTER_IGNORE : RESERVE_REGISTER,
             registration->old_key, registration->new_key, 0);
     case IOC_PR_RESERVE:
-        return pr_out(p, RESERVE_RESERVE, reservation->key, 0,
+        return pr_out(d, RESERVE_RESERVE, reservation->key, 0,
                       reservation->type);
     case IOC_PR_PREEMPT:
     case IOC_PR_PREEMPT_ABORT:
         return pr_out(
-            p,
+            d,
             request == IOC_PR_PREEMPT ? RESERVE_PREEMPT : RESERVE_PREEMPT_ABORT,
             preemption->old_key, preemption->new_key, preemption->type);
     case READ_KEYS:
-        return pr_in(p, arg, NULL);
+        return pr_in(d, arg, NULL);
     case READ_RESERVATION:
-        return pr_in(p, NULL, arg);
+        return pr_in(d, NULL, arg);
     default:
         return fail_with(ENOTTY);
     }
@@ -182,7 +183,7 @@ pr_ioctl(struct path *p, unsigned long request, void *arg)
 
 /* Of NVMe's own commands only Reservation Register, which leaves PTPL alone. */
 static int
-nvme_register(struct path *p, const struct nvme_passthru_cmd *n)
+nvme_register(struct node d, const struct nvme_passthru_cmd *n)
 {
     const uint64_t *keys = (const uint64_t *)(uintptr_t)n->addr;
     struct command c = {.op = OP_PR_OUT};
@@ -193,8 +194,8 @@ nvme_register(struct path *p, const struct nvme_passthru_cmd *n)
         .action = n->cdw10 & 8 ? RESERVE_REGISTER_IGNORE : RESERVE_REGISTER,
         .key = le64toh(keys[0]),
         .action_key = le64toh(keys[1]),
-        .aptpl = reservations.aptpl};
-    switch (send(p, &c, 0)) {
+        .aptpl = reservations[d.lun].aptpl};
+    switch (send(d, &c, 0)) {
     case GOOD:
         return 0;
     case CONFLICT:
@@ -238,10 +239,11 @@ give(struct sg_io_hdr *h, const void *data, size_t size)
 
 /* sg_io() in drivers/scsi/scsi_ioctl.c allows no retry. */
 static int
-sg_io(struct path *p, struct sg_io_hdr *h)
+sg_io(struct node d, struct sg_io_hdr *h)
 {
     struct command c = decode(h->cmdp, h->dxferp);
-    enum outcome o = send(p, &c, 0);
+    struct vpd_83 page = vpd_83_of(d.lun);
+    enum outcome o = send(d, &c, 0);
 
     h->status = o >= SENSE      ? STATUS_CHECK
                 : o == CONFLICT ? STATUS_CONFLICT
@@ -264,7 +266,7 @@ sg_io(struct path *p, struct sg_io_hdr *h)
     if (c.reply)
         give(h, c.reply, c.reply_len);
     else if (o == GOOD && c.op == OP_INQUIRY && h->cmdp[1])
-        give(h, VPD_83, sizeof VPD_83 - 1);
+        give(h, &page, sizeof page);
     else if (o == GOOD && c.op == OP_INQUIRY)
         give(h, INQUIRY_DATA, sizeof INQUIRY_DATA - 1);
     free(c.reply);
@@ -272,42 +274,42 @@ sg_io(struct path *p, struct sg_io_hdr *h)
 }
 
 static int
-sg_reset(struct path *p, int what)
+sg_reset(struct node d, int what)
 {
-    if (adapter_is_stopped(adapter_of(p, DETOUR)))
+    if (adapter_is_stopped(adapter_of(d.path, d.lun)))
         return fail_with(EAGAIN);
-    return what == SG_SCSI_RESET_NOTHING || adapter_reset_lun(p)
+    return what == SG_SCSI_RESET_NOTHING || adapter_reset_lun(d.path, d.lun)
                ? 0
                : fail_with(EIO);
 }
 
 /* scsi_ioctl_block_when_processing_errors(), for a disk opened with O_NONBLOCK */
 static int
-scsi_ioctl(struct path *p, unsigned long request, void *arg)
+scsi_ioctl(struct node d, unsigned long request, void *arg)
 {
     if (request == SG_SCSI_RESET)
-        return sg_reset(p, *(int *)arg);
-    adapter_await(p);
-    if (path_is_offline(p, DETOUR))
+        return sg_reset(d, *(int *)arg);
+    adapter_await(d.path);
+    if (path_is_offline(d.path, d.lun))
         return fail_with(ENODEV);
     if (request == SG_IO)
-        return sg_io(p, arg);
+        return sg_io(d, arg);
     return request == SG_GET_VERSION_NUM ? 0 : fail_with(ENOTTY);
 }
 
 int
-passthrough_ioctl(struct path *path, unsigned long request, void *arg)
+passthrough_ioctl(struct node d, unsigned long request, void *arg)
 {
     bool nvme = site.transport == NVME;
-    struct path *p = path ?: multipath_choose(current->host, DETOUR);
 
-    if (!p)
+    d.path = d.path ?: multipath_choose(current->host, d.lun);
+    if (!d.path)
         return fail_with(nvme ? EWOULDBLOCK : EIO);
     if (_IOC_TYPE(request) == 'p')
-        return pr_ioctl(p, request, arg);
+        return pr_ioctl(d, request, arg);
     if (nvme && request == NVME_IOCTL_IO_CMD)
-        return nvme_register(p, arg);
+        return nvme_register(d, arg);
     if (nvme)
-        return request == NVME_IOCTL_ID ? 1 : fail_with(ENOTTY);
-    return scsi_ioctl(p, request, arg);
+        return request == NVME_IOCTL_ID ? (int)d.lun + 1 : fail_with(ENOTTY);
+    return scsi_ioctl(d, request, arg);
 }

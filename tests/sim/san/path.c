@@ -4,6 +4,7 @@
 #include "tests/sim/san/adapter.h"
 #include "tests/sim/san/array.h"
 #include "tests/sim/san/device.h"
+#include "tests/sim/san/queue.h"
 
 #define FIRST_LOGIN    (2100 * MS)
 #define FC_DISCOVERY   (500 * MS)
@@ -51,15 +52,18 @@ enter(struct path *p, enum path_state state)
 
     p->state = state;
     if (now > SECOND)
-        trace("%s is %s", p->name, names[state]);
+        trace("%s is %s", p->names[DETOUR], names[state]);
     if (disk_changes) {
         p->disk_changed = now;
-        for (unsigned lun = 0; lun < LUNS; lun++)
+        EACH_LUN_AND_CONTROL(lun) {
             multipath_set(p, lun, state == PATH_ABSENT);
-        uevent_send(p, UEVENT_DEVICE);
+        }
+        EACH_LUN(lun) {
+            uevent_send(p, lun, UEVENT_DEVICE);
+        }
     }
     if (site.transport == NVME && state == PATH_RUNNING)
-        uevent_send(p, UEVENT_NVME);
+        uevent_send(p, DETOUR, UEVENT_NVME);
     wake(p);
     wake(p->host);
 }
@@ -148,12 +152,17 @@ path_boot(struct path *p, struct host *h)
 {
     p->host = h;
     p->index = (unsigned)(p - h->paths);
-    snprintf(p->name, sizeof p->name,
-             site.transport == NVME ? "nvme0c%cn1" : "sd%c",
-             (site.transport == NVME ? '0' : 'a') + (int)p->index);
+    EACH_LUN(lun) {
+        if (site.transport == NVME)
+            sprintf(p->names[lun], "nvme0c%hhun%hhu", p->index, lun + 1);
+        else
+            sprintf(p->names[lun], "sd%c", 'a' + lun * PATHS_MAX + p->index);
+    }
+    queue_boot(p);
     memset(p->in_map, 0, sizeof p->in_map);
-    for (unsigned lun = 0; lun < LUNS; lun++)
+    EACH_LUN_AND_CONTROL(lun) {
         *adapter_of(p, lun) = (struct adapter){0};
+    }
     spawn(h->kernel, run_session, p);
     if (site.transport == SCSI)
         spawn(h->kernel, checker_run, p);

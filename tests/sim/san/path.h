@@ -18,9 +18,10 @@ enum path_state {
 struct path {
     struct host *host;
     unsigned index;
-    char name[16];
+    char names[LUNS][16]; /* of its disks; the first also names the path */
     int faults[FAULT_KINDS];
-    uint64_t disk_changed; /* when its disk last came or went */
+    int lun_faults[LUNS][FAULT_KINDS]; /* for LUN_FAULTS */
+    uint64_t disk_changed;             /* when its disk last came or went */
     enum path_state state;
     unsigned connection;   /* counts those that were lost */
     uint64_t heard;        /* the array's last packet */
@@ -60,6 +61,9 @@ bool path_await(struct task *t, const bool *flag, uint64_t until);
 enum outcome path_execute(struct path *p, struct command *c, unsigned retries);
 
 #define SD_RETRIES 5
+
+/* multipath_boot - no request waits in the host's devices. */
+void multipath_boot(const struct host *h);
 
 /* multipath_choose - the path for the next request; NULL: there is none. */
 struct path *multipath_choose(struct host *h, unsigned lun);

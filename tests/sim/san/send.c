@@ -3,8 +3,10 @@
 #include "tests/sim/san/adapter.h"
 #include "tests/sim/san/array.h"
 #include "tests/sim/san/device.h"
+#include "tests/sim/san/queue.h"
 
 #define COMMAND_TIMEOUT (30 * SECOND)
+#define UNBLOCKING      (9 * MS) /* of an empty disk, after a refusal */
 #define ABORT_TIMEOUT   (15 * SECOND)
 
 bool
@@ -52,8 +54,8 @@ time_out(struct task *t, bool again)
 {
     struct path *p = t->path;
 
-    if (t->command.lun == DETOUR)
-        trace("a command on %s has timed out", p->name);
+    if (t->command.lun != CONTROL)
+        trace("a command on %s has timed out", task_disk(t));
     if (site.transport == NVME) {
         path_break(p);
     } else if (again || !try_abort(t)) {
@@ -64,6 +66,23 @@ time_out(struct task *t, bool again)
     return task_is_connected(t) ? TIMED_OUT : DISRUPTED;
 }
 
+static void
+await_dispatch(struct path *p, unsigned lun)
+{
+    const struct adapter *a = adapter_of(p, lun);
+
+    while (!path_is_offline(p, lun)) {
+        if (site.transport == SCSI &&
+            (p->state == PATH_BLOCKED || adapter_is_stopped(a) ||
+             counters_hold_back(p, lun)))
+            wait_any((const void *[]){p, a}, 2, NEVER);
+        else if (!queue_has_room(p, lun))
+            wait_any((const void *[]){p, queue_news(p->host, lun)}, 2, NEVER);
+        else
+            return;
+    }
+}
+
 static enum outcome
 send_once(struct path *p, struct command *c, bool has_timed_out)
 {
@@ -71,13 +90,11 @@ send_once(struct path *p, struct command *c, bool has_timed_out)
     enum outcome outcome = DISRUPTED;
     struct task *t;
 
-    while (site.transport == SCSI && !path_is_offline(p, c->lun) &&
-           (p->state == PATH_BLOCKED || adapter_is_stopped(a) ||
-            counters_hold_back(p, c->lun)))
-        wait_any((const void *[]){p, a}, 2, NEVER);
+    await_dispatch(p, c->lun);
     if (p->state != PATH_RUNNING || path_is_offline(p, c->lun))
         return OFFLINE;
     a->busy++;
+    queue_enter(p, c->lun);
     t = array_submit(p, c);
     if (!path_await(t, &t->answered, now + command_timeout())) {
         outcome = time_out(t, has_timed_out);
@@ -87,16 +104,19 @@ send_once(struct path *p, struct command *c, bool has_timed_out)
         p->heard = now;
     }
     task_put(t);
+    queue_leave(p, c, outcome);
     if (--a->busy == a->failed && a->failed)
         wake(&a->busy);
     if (outcome == WAS_RESET)
-        uevent_send(p, UEVENT_VOLUME);
+        uevent_send(p, c->lun, UEVENT_VOLUME);
     return outcome;
 }
 
 enum outcome
 path_execute(struct path *p, struct command *c, unsigned retries)
 {
+    uint64_t too_old = now + (retries + 1) * COMMAND_TIMEOUT;
+
     for (bool has_timed_out = false;;) {
         enum outcome o = send_once(p, c, has_timed_out);
         bool repeats = o == ABORTED ||
@@ -104,7 +124,11 @@ path_execute(struct path *p, struct command *c, unsigned retries)
                        (o == TIMED_OUT && c->id) || is_attention(o);
 
         has_timed_out |= o == TIMED_OUT;
-        if (o == IN_TRANSITION && c->id && site.transport == SCSI)
+        if (is_pushback(o) && now >= too_old)
+            return TIMED_OUT;
+        if (is_pushback(o))
+            sleep_for(UNBLOCKING);
+        else if (o == IN_TRANSITION && c->id && site.transport == SCSI)
             sleep_for(SECOND);
         else if (!repeats || retries-- == 0)
             return o;

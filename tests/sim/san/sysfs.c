@@ -4,6 +4,7 @@
 
 #include "tests/sim/san/array.h"
 #include "tests/sim/san/device.h"
+#include "tests/sim/san/queue.h"
 
 #define BLOCK      "/sys/class/block/"
 #define PORTS      "device/../../"
@@ -11,8 +12,8 @@
 
 struct attribute {
     struct file file;
-    const char *text;
     size_t size;
+    char text[];
 };
 
 static ssize_t
@@ -29,11 +30,23 @@ static int
 open_bytes(const char *text, size_t size)
 {
     static const struct file_type type = {.read = read_attribute};
-    struct attribute *a = NEW(struct attribute);
+    struct attribute *a = zalloc(sizeof *a + size);
 
-    a->text = text;
+    memcpy(a->text, text, size);
     a->size = size;
     return file_install(&a->file, &type);
+}
+
+/* The text lasts until the next call. */
+PRINTF(1) static const char *print(const char *format, ...)
+{
+    static char text[80];
+    va_list ap;
+
+    va_start(ap, format);
+    vsnprintf(text, sizeof text, format, ap);
+    va_end(ap);
+    return text;
 }
 
 #define ATTRIBUTE(wanted, value)                                               \
@@ -41,32 +54,33 @@ open_bytes(const char *text, size_t size)
     return value
 
 static const char *
-of_disk(const struct path *p, const char *name)
+of_disk(const struct path *p, unsigned lun, const char *name)
 {
     static const char *const states[] = {"", "running", "blocked",
                                          "transport-offline"};
-    static const char *const numbers[] = {"8:0", "8:16", "8:32", "8:48"};
 
     ATTRIBUTE("device/state",
-              p->in_map[DETOUR].offline ? "offline" : states[p->state]);
-    ATTRIBUTE("device/wwid", "naa." WWID);
-    ATTRIBUTE("dev", numbers[p->index]);
+              p->in_map[lun].offline ? "offline" : states[p->state]);
+    ATTRIBUTE("device/wwid", print("naa." WWID_START "%u", lun + 1));
+    ATTRIBUTE("dev", print("8:%u", minor(path_dev(p, lun))));
     if (strncmp(name, PORTS, strlen(PORTS)) == 0)
-        return p->name; /* any name of its ports */
+        return p->names[DETOUR]; /* any name of its ports */
     ATTRIBUTE("device/access_state",
               site.alua == ALUA_NONE  ? NULL
               : p->faults[TRANSITION] ? "transitioning"
               : array_is_optimized(p) ? "active/optimized"
               : array_is_standby(p)   ? "standby"
                                       : "active/non-optimized");
-    return counters_read(p, name);
+    return counters_read(p, lun, name);
 }
 
 static const char *
-of_controller(const struct path *p, const char *name)
+of_controller(const struct path *p, unsigned lun, const char *name)
 {
     ATTRIBUTE("state", p->state == PATH_RUNNING ? "live" : "connecting");
     ATTRIBUTE("transport", "tcp");
+    ATTRIBUTE("sqsize", print("%u", NVME_TAGS));
+    ATTRIBUTE("stat", counters_read(p, lun, name));
     ATTRIBUTE("ana_state", p->faults[TRANSITION]   ? "change"
                            : array_is_optimized(p) ? "optimized"
                            : array_is_standby(p)   ? "inaccessible"
@@ -83,9 +97,9 @@ controller_in(const char *name)
 }
 
 static const char *
-of_map(const char *name)
+of_map(unsigned lun, const char *name)
 {
-    ATTRIBUTE("dev", "254:0");
+    ATTRIBUTE("dev", print("%u:%u", MAP_MAJOR, lun));
     ATTRIBUTE("size", "134217728");
     ATTRIBUTE("queue/physical_block_size", "512");
     ATTRIBUTE("queue/discard_granularity", "512");
@@ -95,27 +109,27 @@ of_map(const char *name)
     ATTRIBUTE("queue/fua", "1");
     ATTRIBUTE("queue/nr_requests", "256");
     if (site.transport == SCSI) {
-        ATTRIBUTE("dm/uuid", "mpath-3" WWID);
-        ATTRIBUTE("dm/name", "mpatha");
+        ATTRIBUTE("dm/uuid", print("mpath-3" WWID_START "%u", lun + 1));
+        ATTRIBUTE("dm/name", print("mpath%c", 'a' + lun));
         return NULL;
     }
-    ATTRIBUTE("wwid", "eui." WWID);
-    ATTRIBUTE("nsid", "1");
+    ATTRIBUTE("wwid", print("eui." WWID_START "%u", lun + 1));
+    ATTRIBUTE("nsid", print("%u", lun + 1));
     ATTRIBUTE("device/iopolicy",
               site.selector == ROUND_ROBIN ? "round-robin" : "numa");
     ATTRIBUTE("device/model", site.spdk ? "SPDK" : "ARRAY");
     ATTRIBUTE("device/firmware_rev", "0001");
     return controller_in(name)
-               ? of_controller(controller_in(name), strrchr(name, '/') + 1)
+               ? of_controller(controller_in(name), lun, strrchr(name, '/') + 1)
                : NULL;
 }
 
 /* returns: the part after the device's directory, or NULL */
 static const char *
-below_device(const char *path, struct path **p)
+below_device(const char *path, struct node *d)
 {
     if (strncmp(path, BLOCK, strlen(BLOCK)) != 0 ||
-        !blockdev_find(path + strlen(BLOCK), p))
+        !blockdev_find(path + strlen(BLOCK), d))
         return NULL;
     path = strchr(path + strlen(BLOCK), '/');
     return path ? path + 1 : NULL;
@@ -124,42 +138,47 @@ below_device(const char *path, struct path **p)
 int
 sysfs_open(const char *path)
 {
-    struct path *p;
-    const char *name = below_device(path, &p), *text;
+    struct node d;
+    const char *name = below_device(path, &d), *text;
 
     if (!name)
         return fail_with(ENOENT);
-    if (p) {
-        ATTRIBUTE("device/vpd_pg83", open_bytes(VPD_83, sizeof VPD_83 - 1));
+    if (d.path) {
+        struct vpd_83 page = vpd_83_of(d.lun);
+
+        ATTRIBUTE("device/vpd_pg83", open_bytes(page.bytes, sizeof page));
         ATTRIBUTE("device/inquiry",
                   open_bytes(INQUIRY_DATA, sizeof INQUIRY_DATA - 1));
     }
-    text = p ? of_disk(p, name) : of_map(name);
+    text = d.path ? of_disk(d.path, d.lun, name) : of_map(d.lun, name);
     return text ? open_bytes(text, strlen(text)) : fail_with(ENOENT);
 }
 
 void
 sysfs_list(const char *path, struct listing *l)
 {
-    struct path *disk;
-    const char *name = below_device(path, &disk);
+    struct node d;
+    const char *name = below_device(path, &d);
 
     if (!name)
         return;
-    if (disk && strcmp(name, "holders") == 0)
-        listing_add(l, "%s", map_name());
-    if (disk && strcmp(name, "device/scsi_device") == 0)
-        listing_add(l, "%u:0:0:1", disk->index);
-    if (disk &&
+    if (d.path && strcmp(name, "holders") == 0)
+        listing_add(l, "%s", map_name(d.lun));
+    if (d.path && strcmp(name, "device/scsi_device") == 0)
+        listing_add(l, "%u:0:0:%u", d.path->index, d.lun + 1);
+    if (d.path &&
         strstr(name, site.initiator == INITIATOR_FC ? "/../fc_"
                                                     : "/../iscsi_session"))
-        listing_add(l, "session%u", disk->index);
+        listing_add(l, "session%u", d.path->index);
     EACH_PATH(p, current->host) {
-        if (disk || p->state == PATH_ABSENT)
+        if (d.path || p->state == PATH_ABSENT)
             continue;
-        if (site.transport == SCSI ? strcmp(name, "slaves") == 0
-                                   : controller_in(name) == p)
-            listing_add(l, "%s", p->name);
+        EACH_LUN(lun) {
+            if (site.transport == SCSI
+                    ? lun == d.lun && strcmp(name, "slaves") == 0
+                    : controller_in(name) == p)
+                listing_add(l, "%s", p->names[lun]);
+        }
         if (site.transport == NVME && strcmp(name, "device") == 0)
             listing_add(l, "nvme%u", p->index);
     }
@@ -167,13 +186,15 @@ sysfs_list(const char *path, struct listing *l)
 
 REPLACE(ssize_t, readlink, const char *path, char *to, size_t size UNUSED)
 {
-    static const char disks[] = "/sys/dev/block/8:";
     const char *name = "";
-    struct path *p;
+    unsigned minor;
+    struct node d;
 
-    if (strcmp(path, "/sys/dev/block/254:0") == 0)
-        name = map_name();
-    if (strncmp(path, disks, strlen(disks)) == 0)
-        name = current->host->paths[atoi(path + strlen(disks)) / 16].name;
-    return blockdev_find(name, &p) ? stpcpy(to, name) - to : fail_with(ENOENT);
+    if (sscanf(path, "/sys/dev/block/254:%u", &minor) == 1)
+        name = map_name(minor);
+    if (sscanf(path, "/sys/dev/block/8:%u", &minor) == 1) {
+        d = node_of_disk(minor);
+        name = d.path->names[d.lun];
+    }
+    return blockdev_find(name, &d) ? stpcpy(to, name) - to : fail_with(ENOENT);
 }

@@ -13,15 +13,15 @@ struct uevents {
 static LIST_HEAD(, uevents) listeners[HOSTS_MAX];
 
 void
-uevent_send(const struct path *p, enum uevent_kind kind)
+uevent_send(const struct path *p, unsigned lun, enum uevent_kind kind)
 {
     struct uevent e = {.kind = kind};
     struct uevents *u;
 
-    snprintf(e.name, sizeof e.name, "%s", map_name());
+    snprintf(e.name, sizeof e.name, "%s", map_name(lun));
     if (kind == UEVENT_VOLUME)
-        snprintf(e.name, sizeof e.name, "%u:0:0:1", p->index);
-    snprintf(e.path, sizeof e.path, "8:%u", minor(path_dev(p)));
+        snprintf(e.name, sizeof e.name, "%u:0:0:%u", p->index, lun + 1);
+    snprintf(e.path, sizeof e.path, "8:%u", minor(path_dev(p, lun)));
     LIST_FOREACH(u, &listeners[p->host->index], entry) {
         u->events[u->sent++ % COUNT(u->events)] = e;
         file_changed(&u->file);

@@ -19,6 +19,7 @@ SETS = {
     "single": "one event in a healthy cluster",
     "degraded": "an event during an unrepaired fault",
     "drawn": "drawn disasters",
+    "busy": "load alone, and one event under load",
 }
 SIZES = (3, 8, 32)
 
@@ -55,6 +56,16 @@ DEGRADED = [
     ("isolate:2,3+50", 5, ["start-vm:1"]),
 ]
 
+# Load without a fault.  Words with "=" are settings.
+LOADS = [
+    "burst:1+1", "luns=4 burst:1%1+1", "luns=2 window=32 burst:1%2+1", "luns=2 heavy+20",
+    "overload+20", "luns=3 overload+20", "depth=16 tail+30", "luns=3 tail+30",
+    "slow_ms=1 throttle:1+15 burst:1+5",
+]
+# Each event strikes 5 s into one of these.
+BACKGROUNDS = ["luns=2 tail+20", "luns=2 overload+20", "luns=2 burst:1%1@4+1"]
+UNDER_LOAD = [*SINGLE, "stall:1%1+3", "reject:1+15", "lossy:1+15"]
+
 DRAWN = ["disaster"] * 4 + ["day"] * 3 + ["hard", "lasting", "recurring"]
 
 # How many runs a row has.  A host costs more CPU time in a large cluster.
@@ -62,6 +73,7 @@ RUNS = {
     ("single", 3): 60, ("single", 8): 10, ("single", 32): 2,
     ("degraded", 3): 56, ("degraded", 8): 4,
     ("drawn", 3): 50, ("drawn", 8): 4,
+    ("busy", 3): len(LOADS) + len(UNDER_LOAD),
 }
 
 
@@ -76,18 +88,27 @@ class Run(NamedTuple):
     def arguments(self, faults: str = "") -> list[str]:
         """faults: what an earlier report says that this run has drawn."""
         story = faults.replace(";", " ") or self.story.replace("PEER", str(1 + self.hosts // 2))
+        settings = [word for word in story.split() if "=" in word]
+        story = " ".join(word for word in story.split() if "=" not in word)
         draws = self.set == "drawn" and not faults
-        return [f"seed={self.seed}", f"hosts={self.hosts}", "think_ms=500", *ROWS[self.row].split(),
+        return [f"seed={self.seed}", f"hosts={self.hosts}", "think_ms=500", *ROWS[self.row].split(), *settings,
                 *([f"since_ms={self.since * 1000:.0f}"] if self.since else []), "keep_going=1",
                 *([f"stories={story}", "defaults=1", "report=1"] if draws else [f"story={story}"])]
+
+
+def delayed(event: str, at: float) -> str:
+    return re.sub(r"(?=\+)|$", f"@{at}", event, count=1)
 
 
 def stories_of(name: str, hosts: int) -> list[tuple[str, float]]:
     if name == "single":
         return [(story, 0) for story in (SINGLE_ON_32 if hosts == 32 else SINGLE)]
     if name == "degraded":
-        return [(fault + " " + re.sub(r"(?=\+)|$", f"@{at}", event, count=1), at)
+        return [(fault + " " + delayed(event, at), at)
                 for fault, at, events in DEGRADED for event in events]
+    if name == "busy":
+        events = [BACKGROUNDS[i % len(BACKGROUNDS)] + " " + delayed(event, 5) for i, event in enumerate(UNDER_LOAD)]
+        return [(story, 0) for story in LOADS + events]
     return [(kind, 0) for kind in DRAWN]
 
 

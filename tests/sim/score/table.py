@@ -3,7 +3,7 @@
 import shlex
 from typing import Callable
 
-from plan import ROWS, SETS, SIZES, Run
+from plan import LOADS, ROWS, SETS, SIZES, Run
 from play import Report
 
 Results = dict[Run, Report]
@@ -18,7 +18,9 @@ Each host's longest wait is compared with its own control, plain multipath.  Num
   over 30 s    some host waits that long on this side only, and over 1 s longer
   bystander    a host that no fault names waits that long
   stale        an old write could land, in a listed gap or not
-The mean is that of each run's longest wait, in seconds.  Failovers, fences and resets are sums."""
+  spared       a LUN that the faults of single LUNs leave out waits that long
+  moved        there is a failover or a closed connection
+The mean is that of each run's longest wait, in seconds.  Failovers, fences, closed connections and resets are sums."""
 
 
 def pairs(report: Report) -> list[tuple[float, float]]:
@@ -53,10 +55,13 @@ COLUMNS: list[tuple[str, str, Callable[[Report], float]]] = [
     ("mean", "plain", lambda r: max(plain for _, plain in pairs(r))),
     ("", "failovers", lambda r: int(r["failovers"])),
     ("", "fences", lambda r: int(r["fences"])),
+    ("", "closed", lambda r: int(r["reconnects"])),
     ("resets by", "detour", lambda r: int(r["resets"]) - int(r["linux_resets"])),
     ("resets by", "Linux", lambda r: int(r["linux_resets"])),
     ("stale", "detour", lambda r: int(r["stale"])),
     ("stale", "plain", lambda r: int(r["control_stale"])),
+    ("spared", ">5s", lambda r: float(r.get("spared_wait", 0)) > NOTICEABLE_S),
+    ("", "moved", lambda r: int(r["failovers"]) + int(r["reconnects"]) > 0),
 ]
 
 
@@ -92,6 +97,7 @@ def print_table(results: Results, base: Results) -> None:
             print(f"{name}: {meaning}")
         for row in ROWS:
             print_row(row, [run for run in runs if run.row == row])
+        print_row("load alone", [run for run in runs if run.story in LOADS])
         print_row("all", runs)
     print("all sets")
     for hosts in SIZES:

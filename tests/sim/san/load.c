@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* An array under load.  Each LUN has a task set and a QoS limit of its own, so
+ * that the control takes nothing from detour's LUNs. */
+#include "tests/sim/san/array.h"
+
+#define TAIL_ONE_IN 30
+
+/* A path that has no command in the task set is granted one. */
+static bool
+is_task_set_full(const struct task *t)
+{
+    const struct tasks *list =
+        t->command.lun == CONTROL ? &control_tasks : &tasks;
+    const struct task *other;
+    unsigned all = 0, own = 0;
+
+    TAILQ_FOREACH(other, list, entry)
+        if (other->command.lun == t->command.lun && other->admitted &&
+            !other->ended) {
+            all++;
+            own += other->path == t->path;
+        }
+    return own > 0 && all >= site.capacity * site.hosts;
+}
+
+enum outcome
+load_refusal(const struct task *t)
+{
+    if (t->command.op > OP_WRITE)
+        return GOOD;
+    if (task_suffers(t, REJECT))
+        return TARGET_BUSY;
+    return task_suffers(t, OVERLOAD) && is_task_set_full(t) ? TASK_SET_FULL
+                                                            : GOOD;
+}
+
+bool
+load_holds(const struct task *t)
+{
+    return site.transport == NVME && load_refusal(t) != GOOD;
+}
+
+static uint64_t
+time_until_turn(const struct task *t)
+{
+    static uint64_t turns[HOSTS_MAX][LUNS];
+    uint64_t *turn = &turns[t->path->host->index][t->command.lun];
+
+    *turn = MAX(now, *turn + SECOND / site.iops);
+    return *turn - now;
+}
+
+uint64_t
+load_delay(const struct task *t)
+{
+    bool heavy = task_suffers(t, HEAVY) || task_suffers(t, OVERLOAD);
+    uint64_t time = 0;
+
+    if (t->command.op > OP_WRITE)
+        return 0;
+    if ((heavy && t->command.op == OP_WRITE) ||
+        (task_suffers(t, TAIL) && one_in(TAIL_ONE_IN)))
+        time += site.slow_ms * MS;
+    if (task_suffers(t, THROTTLE))
+        time += time_until_turn(t);
+    return time;
+}
