@@ -252,6 +252,7 @@ help:
 	@echo '                (T="NAME...", LATE=N, LAB_SLOW=N on a busy machine)'
 	@echo 'make sim        random faults in virtual time (SEED=N, SEEDS=N, SIM="NAME=VALUE...")'
 	@echo 'make sim-mutants  show that it notices each missing safety rule'
+	@echo 'make sim-same BASE=COMMIT  show that a change leaves its traces as they were'
 	@echo 'make score      its pauses beside plain multipath (BASE=COMMIT, ROWS=, SETS=)'
 	@echo 'make harm       search for wrong data and stalls (BACKEND=kernel|ublk, SEEDS=N, SEED=N)'
 	@echo 'make harm-mutants  show that the search notices each missing safety rule'

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Builds the simulator, $(BUILD)/sim/sim; tests/tests.mk includes it.
 
-.PHONY: score sim sim-mutants simulator
+.PHONY: score sim sim-mutants sim-same simulator
 score: $(if $(COMMIT),,simulator)
 	@tests/sim/score/score $(BUILD)/sim/sim $(BUILD)/score \
 	  $(if $(ROWS),--rows $(ROWS)) $(if $(SETS),--sets $(SETS)) \
@@ -10,6 +10,8 @@ score: $(if $(COMMIT),,simulator)
 	  $(WORST:%=--worst=%) $(JOBS:%=--jobs=%)
 sim-mutants: simulator
 	@tests/sim/mutants $(BUILD)/sim/sim $(T)
+sim-same: simulator
+	@tests/sim/same $(BUILD)/sim/sim $(BUILD)/same '$(BASE)' '$(or $(SEEDS),500)'
 sim: simulator
 	@$(BUILD)/sim/sim seed=$(or $(SEED),$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')) \
 	  seeds=$(or $(SEEDS),$(if $(SEED),1,500)) $(SIM)
