@@ -25,7 +25,7 @@
 #include "device/users.h"
 
 /* One queue: with two, 6.12 may fail when the next server comes.  It is as
- * deep as what a multipath LUN admits at once (lun/block/block_async.c). */
+ * deep as what a multipath LUN admits at once (lun/block/io/block_async.c). */
 #define DEPTH  128
 #define MAX_IO (256u * 1024)
 

@@ -71,8 +71,8 @@ struct lun_options {
     struct lun_member members[LUN_MEMBERS_MAX]; /* this host included */
     size_t nmembers;
     bool readonly;
-    bool path_fence; /* block: lun/block/path_fence.h is wanted */
-    bool reconnect;  /* block: lun/block/dropped/reconnect.h is wanted */
+    bool path_fence; /* block: lun/block/io/path_fence.h is wanted */
+    bool reconnect;  /* block: lun/block/watch/reconnect.h is wanted */
     bool brief;      /* block: for one command, whose exit nothing may delay */
     bool spoiled;    /* block: as in lun_status, but of a predecessor */
     bool heir;       /* iscsi: it fences for all processes of an unclean boot */
@@ -276,7 +276,7 @@ bool lun_get_map(struct lun *l, struct lun_map *map);
  *
  * While they are given up, a multipath map that queues I/O without a path is
  * made to fail it, so that what was abandoned there comes back and shutting
- * down does not hang.  It stays so when fail ends: lun/block/queueing.h.
+ * down does not hang.  It stays so when fail ends: lun/block/watch/queueing.h.
  * Returns at once.
  *
  * threads: any

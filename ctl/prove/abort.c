@@ -77,7 +77,7 @@ wait_until(struct trial *t, const struct nexus_command *c, uint64_t until_ms)
         trial_poll(t, until_ms);
 }
 
-/* Step 1 of lun/block/path_fence.h, with writes in flight. */
+/* Step 1 of lun/block/io/path_fence.h, with writes in flight. */
 static int
 take_twin(struct trial *t, struct storm *s)
 {

@@ -2,7 +2,7 @@
 /* The rules of a fence: the next step, from a reading of the LUN's keys.
  *
  * A host takes its next ordinary key only when its old writes are over.  Until then
- * it has a temporary key, and writes nothing (lun/block/key/machine_clear.c).  So a
+ * it has a temporary key, and writes nothing (lun/block/machine/machine_clear.c).  So a
  * host is fenced when it has no key, and our PREEMPT AND ABORT has removed an
  * ordinary one.  A key that is gone for another reason proves nothing, because its
  * abort may not have completed.  The fence then needs the result of another

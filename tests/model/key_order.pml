@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* A host takes no new key before its old writes are over: lun/block/key/ and
+/* A host takes no new key before its old writes are over: lun/block/machine/ and
  * lun/keys/.
  *
  * H has two paths.  A path can die while the array holds its write.  Two peers

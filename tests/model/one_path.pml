@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The fence of a single failed path: lun/block/key/machine_paths.c.
+/* The fence of a single failed path: lun/block/machine/machine_paths.c.
  *
  * H has sent w1 on a path that has died, and the array holds it.  dm-multipath
  * has repeated it on a live path.  Two of those carry other writes all the time.

@@ -4,7 +4,7 @@
 #define DETOUR_LUN_BLOCK_KEY_ACTIONS_H
 
 #include "common/link/rival.h"
-#include "lun/block/key/machine.h"
+#include "lun/block/machine/machine.h"
 #include "lun/keys/fence.h"
 #include "lun/keys/hostlock.h"
 

@@ -7,7 +7,7 @@
 #ifndef DETOUR_LUN_BLOCK_KEY_OWNER_H
 #define DETOUR_LUN_BLOCK_KEY_OWNER_H
 
-#include "lun/block/key/machine.h"
+#include "lun/block/machine/machine.h"
 
 struct block;
 struct key_owner;

@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Reads one block from each disk of a multipath device, each in its own job. */
+#include "lun/block/disks/path_reads.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "lun/block/block.h"
+#include "lun/disk/disk.h"
+
+/* An older result is left over from an earlier fault. */
+#define RECENT_MS 1000
+
+struct args {
+    struct device *device; /* a reference */
+    char disk[SYSFS_NAME_MAX];
+    uint64_t done_ms;
+};
+
+static int
+read_disk(void *arg)
+{
+    struct args *a = arg;
+    SCOPED_DISK disk = disk_at(a->device, 0);
+    int err = disk_open(&disk, a->disk, O_RDONLY);
+
+    if (!err)
+        err = disk_command(&disk, DISK_PROBE, 0, 0);
+    a->done_ms = clock_ms();
+    return err;
+}
+
+static void
+end(void *arg)
+{
+    device_put(((struct args *)arg)->device);
+}
+
+static int
+finish(struct path_reads *all, size_t i, struct args *a)
+{
+    int err =
+        job_finish(all->of[i].call, &(struct job){.arg = a, .size = sizeof *a});
+
+    all->of[i] = all->of[--all->n];
+    return err;
+}
+
+static bool
+is_in_use(struct block *b, const char *disk)
+{
+    const struct lun_path *p;
+
+    SCOPED_LOCK(&b->lock);
+    p = path_set_find(&b->paths, disk);
+    return p && p->state != LUN_PATH_FAILED && !p->spare;
+}
+
+/* A path that is merely as slow as the others is not silent.  One that refuses
+ * the read is, because Linux repeats its requests there. */
+static uint64_t
+collect(struct block *b, bool *refused)
+{
+    struct path_reads *all = &b->path_reads;
+    uint64_t answer_ms = 0, took_ms = 0, silent_ms = 0;
+
+    for (size_t i = all->n; i-- > 0;) {
+        uint64_t sent_ms = all->of[i].sent_ms;
+        struct args a = {.done_ms = 0};
+        bool in_use = is_in_use(b, all->of[i].disk);
+        bool done = job_wait(b->read_jobs, &all->of[i].call, 1, 0) == 0;
+        int err = done ? finish(all, i, &a) : -EINPROGRESS;
+
+        *refused |= in_use && (err == -EIO || err == -ENOLINK) &&
+                    clock_ms() < a.done_ms + RECENT_MS;
+        if (err == -EINPROGRESS || err == -EIO) {
+            silent_ms = MAX(silent_ms, clock_ms() - sent_ms);
+        } else if (!err && (!answer_ms || a.done_ms - sent_ms < took_ms)) {
+            answer_ms = a.done_ms;
+            took_ms = a.done_ms - sent_ms;
+        }
+    }
+    return silent_ms > 2 * took_ms ? answer_ms : 0;
+}
+
+/* A read makes some arrays move the LUN to a passive port. */
+static bool
+is_passive(const char *disk)
+{
+    char state[32];
+
+    return sysfs_read(disk, "device/access_state", state, sizeof state) == 0 &&
+           strncmp(state, "active", 6) != 0;
+}
+
+static void
+start(struct block *b, struct device *d, const char *disk)
+{
+    struct path_reads *all = &b->path_reads;
+    struct path_read r = {.sent_ms = clock_ms()};
+    struct args a = {.device = d};
+    const struct job j = {read_disk, end, &a, sizeof a};
+
+    for (size_t i = 0; i < all->n; i++)
+        if (strcmp(all->of[i].disk, disk) == 0)
+            return;
+    strcpy(r.disk, disk);
+    strcpy(a.disk, disk);
+    if (all->n == LUN_PATH_MAX || is_passive(disk))
+        return;
+    device_get(d);
+    if (job_start(b->read_jobs, &j, &r.call) == 0)
+        all->of[all->n++] = r;
+}
+
+struct lun_path_reads
+path_reads_step(void *opaque, bool send)
+{
+    struct block *b = opaque;
+    char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
+    struct device *d = send ? block_device(b) : NULL;
+    size_t n = d ? sysfs_disks(d->name, disks, LUN_PATH_MAX) : 0;
+    struct lun_path_reads found = {0};
+
+    found.answer_ms = collect(b, &found.refused);
+    for (size_t i = 0; n > 1 && i < MIN(n, LUN_PATH_MAX); i++)
+        start(b, d, disks[i]);
+    device_put(d);
+    for (size_t i = 0; i < b->path_reads.n; i++) {
+        const struct path_read *r = &b->path_reads.of[i];
+
+        if (is_in_use(b, r->disk) &&
+            (!found.pending_ms || r->sent_ms < found.pending_ms))
+            found.pending_ms = r->sent_ms;
+    }
+    return found;
+}
+
+void
+path_reads_fini(struct block *b)
+{
+    while (b->path_reads.n > 0)
+        finish(&b->path_reads, 0, &(struct args){.done_ms = 0});
+}

@@ -1,0 +1,341 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The key's state machine: its events, and what it does next when idle. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/rules.h"
+#include "lun/block/machine/machine_impl.h"
+
+#define CONFLICT                                                               \
+    "reservation conflict (a path lacks its key, or another host fenced this " \
+    "host)"
+#define REPLACING                                                              \
+    "this host is replacing its key (a path has failed or returned, or "       \
+    "another host fenced this host)"
+
+static const char *const names[] = {
+    [KEY_IDLE] = "idle",
+    [KEY_READING] = "reading",
+    [KEY_REVIEWING] = "reviewing",
+    [KEY_DRAINING] = "draining",
+    [KEY_REGISTERING] = "registering",
+    [KEY_RESERVING] = "reserving",
+    [KEY_VERIFYING] = "verifying",
+    [KEY_ADOPTING] = "adopting",
+    [KEY_ASSESSING] = "assessing",
+    [KEY_ABORTING] = "aborting",
+    [KEY_SEALING] = "sealing",
+    [KEY_CHECKING] = "checking",
+    [KEY_TO_TWIN] = "to twin",
+    [KEY_ABORTING_KEY] = "aborting key",
+    [KEY_FROM_TWIN] = "from twin",
+    [KEY_ABORTING_TWIN] = "aborting twin",
+    [KEY_STOPPING] = "stopping",
+};
+
+const char *
+key_state_name(enum key_state state)
+{
+    return names[state];
+}
+
+bool
+key_machine_is_registering(const struct key_machine *m)
+{
+    return m->state >= KEY_READING && m->state <= KEY_SEALING;
+}
+
+/* ---- for all states ------------------------------------------------------ */
+
+void
+key_enter(struct key_machine *m, enum key_state next)
+{
+    m->state = next;
+    for (size_t i = 0; i < m->table.n; i++)
+        m->table.paths[i].visited = false;
+    if (next == KEY_IDLE)
+        m->run = (struct key_run){0};
+}
+
+struct key_path *
+key_visit(struct key_machine *m, enum key_link link, unsigned holdings)
+{
+    for (size_t i = 0; i < m->table.n; i++) {
+        struct key_path *p = &m->table.paths[i];
+
+        if (!p->visited && p->link >= link && (holdings & KEY_BIT(p->holds))) {
+            p->visited = true;
+            return p;
+        }
+    }
+    return NULL;
+}
+
+void
+key_command(struct key_machine *m, enum key_do what, const char *path,
+            uint64_t from, uint64_t key)
+{
+    m->action = (struct key_action){
+        .what = what, .key = key, .from = {from}, .nfrom = from != 0};
+    strcpy(m->action.path, path);
+}
+
+void
+key_ask(struct key_machine *m, const char *path, uint64_t key)
+{
+    key_command(m, KEY_DO_CHANGE, path, key, key);
+}
+
+void
+key_lose(struct key_machine *m, const char *why)
+{
+    if (m->registration != LUN_REGISTERED)
+        return;
+    m->registration = LUN_FENCED;
+    m->spent = m->key;
+    m->lost = why;
+}
+
+void
+key_settle(struct key_machine *m, unsigned causes)
+{
+    m->debt.causes &= ~causes;
+    if (causes & KEY_OWES_PATH)
+        m->debt.path = (struct key_retry){0};
+}
+
+/* ---- events -------------------------------------------------------------- */
+
+static void
+owe(struct key_machine *m, enum key_cause cause)
+{
+    if (m->no <= m->debt.fenced_no)
+        return;
+    m->debt.causes |= cause;
+    m->debt.key = m->key;
+}
+
+void
+key_give_up_path_fence(struct key_machine *m)
+{
+    if (m->debt.causes & KEY_OWES_PATH)
+        owe(m, KEY_OWES_WRITE);
+    key_settle(m, KEY_OWES_PATH);
+}
+
+/* A peer's PREEMPT may arrive at any time after the request. */
+static void
+hear_of_peer(struct key_machine *m, enum lun_fence_news news)
+{
+    if (news == LUN_FENCE_REQUESTED) {
+        uint64_t key = m->key ?: m->debt.key;
+
+        if (key && m->requested.key == key)
+            m->spent = key; /* only the last request can be withdrawn */
+        m->requested.no = m->no;
+        m->requested.key = key;
+    } else if (news == LUN_FENCE_CONFIRMED) {
+        /* No write was sent since the request, whatever has registered. */
+        m->debt.fenced_no = MAX(m->debt.fenced_no, m->requested.no);
+        key_settle(m, ~0U);
+    } else {
+        m->requested.key = 0;
+    }
+}
+
+static void
+hear_reading(struct key_machine *m, const struct key_event *ev)
+{
+    if (!key_stands(ev->listing, m->key)) {
+        key_lose(m, "another host fenced this host, or the array lost its key");
+        key_give_up_path_fence(m);
+        if (m->state == KEY_IDLE)
+            m->listing = *ev->listing;
+    } else if (ev->listing->key != m->key) {
+        key_lose(m, REPLACING);
+    } else if (m->state == KEY_IDLE) {
+        m->listing = *ev->listing;
+        key_table_follow(&m->table, ev->paths);
+        m->most_disks = MAX(m->most_disks, m->table.n);
+        m->check_due =
+            key_path_has_returned(m) || (m->debt.causes & KEY_OWES_PATH);
+    }
+}
+
+static void
+hear_of_registration(struct key_machine *m, const struct key_event *ev)
+{
+    switch (ev->kind) {
+    case KEY_EV_WRITE_FAILED:
+        if (rule_kept(RULE_OWN_KEY))
+            owe(m, KEY_OWES_WRITE);
+        break;
+    case KEY_EV_WRITE_CONFLICTED:
+        m->search.round = MAX(m->search.round, 1);
+        key_lose(m, CONFLICT);
+        break;
+    case KEY_EV_WRITE_SLOW:
+        owe(m, KEY_OWES_PATH);
+        break;
+    case KEY_EV_WRITE_UNFENCED:
+        m->debt.path.overdue = m->debt.causes & KEY_OWES_PATH;
+        break;
+    case KEY_EV_REJECTED:
+        key_lose(m, CONFLICT);
+        break;
+    case KEY_EV_EPOCH:
+        if (ev->key != m->key)
+            key_lose(m, REPLACING);
+        break;
+    default:
+        hear_reading(m, ev);
+    }
+}
+
+void
+key_machine_event(struct key_machine *m, const struct key_event *ev)
+{
+    switch (ev->kind) {
+    case KEY_EV_START:
+        m->debt.causes = ev->causes;
+        m->debt.key = ev->key;
+        break;
+    case KEY_EV_REGISTER:
+        m->wish = KEY_WANTS_REGISTRATION;
+        m->result = -ETIMEDOUT;
+        m->deadline_ms = ev->deadline_ms;
+        m->patience_ms = ev->deadline_ms - MIN(ev->now_ms, ev->deadline_ms);
+        break;
+    case KEY_EV_RELEASE:
+        m->wish = KEY_WANTS_NOTHING;
+        if (m->registration == LUN_REGISTERED)
+            m->registration = LUN_UNREGISTERED;
+        break;
+    case KEY_EV_STOP:
+        m->wish = KEY_WANTS_TO_STOP;
+        m->deadline_ms = ev->deadline_ms;
+        break;
+    case KEY_EV_PEER_FENCE:
+        hear_of_peer(m, ev->news);
+        break;
+    case KEY_EV_BOOT_FENCED:
+        key_settle(m, KEY_OWES_BOOT);
+        break;
+    default:
+        if (ev->no != 0 && ev->no == m->no)
+            hear_of_registration(m, ev);
+    }
+}
+
+/* ---- steps --------------------------------------------------------------- */
+
+/* The mark takes one path, and the key must stay on another, because it may hold
+ * the reservation. */
+static void
+stopping(struct key_machine *m, const struct key_step *s)
+{
+    const struct key_table *t = &m->table;
+    bool possible = !s->error && t->n >= MAX(2, m->most_disks) &&
+                    key_table_count(t, KEY_LINK_UP) == t->n;
+
+    if (possible && !s->done) {
+        m->action = (struct key_action){.what = KEY_DO_RETIRE,
+                                        .deadline_ms = m->deadline_ms};
+    } else if (possible && s->done == KEY_DO_RETIRE) {
+        key_command(m, KEY_DO_CHANGE, t->paths[0].name, s->r->listing.key,
+                    key_stopped(s->r->listing.key));
+    } else {
+        m->wish = KEY_WANTS_NOTHING;
+        key_enter(m, KEY_IDLE);
+    }
+}
+
+static void
+idle(struct key_machine *m, const struct key_step *s)
+{
+    if (m->wish == KEY_WANTS_REGISTRATION)
+        key_enter(m, KEY_READING);
+    else if (m->wish == KEY_WANTS_TO_STOP)
+        key_enter(m, KEY_STOPPING);
+    else if (m->check_due)
+        key_enter(m, KEY_CHECKING);
+    else if (m->debt.causes & KEY_OWES_PATH)
+        key_tend_path_debt(m, s->r->now_ms);
+}
+
+bool
+key_machine_has_work(const struct key_machine *m)
+{
+    return m->state != KEY_IDLE || m->wish == KEY_WANTS_REGISTRATION ||
+           m->wish == KEY_WANTS_TO_STOP || m->check_due ||
+           (m->debt.causes & KEY_OWES_PATH);
+}
+
+void
+key_machine_step(struct key_machine *m, const struct key_result *r)
+{
+    struct key_step s = {.r = r, .done = m->action.what, .error = r->error};
+    struct key_path removed = {.link = KEY_LINK_DOWN};
+
+    key_table_follow(&m->table, &r->paths);
+    s.path = key_table_find(&m->table, m->action.path);
+    if (!s.path)
+        s.path = &removed;
+    if (s.done == KEY_DO_TAKE_TURN && !s.error) {
+        m->run.has_turn = true;
+        m->record = r->record;
+    }
+    if (s.done)
+        m->others_clear = r->clearing && !m->run.clearing;
+    m->action.what = KEY_DO_NOTHING;
+    while (!m->action.what && key_machine_has_work(m)) {
+        if (m->state == KEY_IDLE)
+            idle(m, &s);
+        else if (m->state == KEY_STOPPING)
+            stopping(m, &s);
+        else if (key_machine_is_registering(m))
+            key_step_register(m, &s);
+        else
+            key_step_paths(m, &s);
+        s = (struct key_step){.r = r, .path = &removed};
+    }
+}
+
+/* ---- what others see ----------------------------------------------------- */
+
+bool
+key_machine_needs_lock(const struct key_machine *m)
+{
+    return m->wish != KEY_WANTS_NOTHING || key_machine_is_registering(m);
+}
+
+bool
+key_machine_has_lost_path(const struct key_machine *m,
+                          const struct key_table *paths, bool removed)
+{
+    return m->no > m->debt.fenced_no &&
+           key_table_unfailed(paths) <
+               MAX(paths->n, removed ? m->most_disks : 0) &&
+           !key_table_covers(paths, &m->debt.carriers, m->key,
+                             KEY_LINK_BLOCKED);
+}
+
+void
+key_machine_status(const struct key_machine *m, struct lun_status *st)
+{
+    st->spoiled = m->debt.causes & KEY_OWES_OLD_KEY;
+    st->registration = st->spoiled ? LUN_UNREGISTERED : m->registration;
+    st->registration_no = m->no;
+    st->key = m->key;
+    st->replacing = !st->spoiled && key_stands(&m->listing, m->key);
+    st->aborting = m->run.clearing || m->others_clear;
+    if (key_machine_is_registering(m) && m->action.path[0])
+        snprintf(st->key_path, sizeof st->key_path, "%s", m->action.path);
+    st->unfenced_path = m->debt.path.overdue;
+    snprintf(st->keyless_path, sizeof st->keyless_path, "%s", m->search.path);
+    st->orphans +=
+        m->state == KEY_REGISTERING && m->wish != KEY_WANTS_REGISTRATION;
+}

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The key's state machine: no ordinary key before the old writes are over.
+ *
+ * The process has the host's lock exclusively, so Linux has returned every write.
+ * One that has failed, or whose process or boot has ended, is in doubt.  Only
+ * these findings end the doubt:
+ *
+ * - Each path that had the key is logged in.
+ * - A peer has completed a fence of this host.
+ * - Our abort of the key has ended with GOOD.
+ * - A LUN RESET has completed that began after the key was gone.
+ *
+ * For the last two, the working paths first take a temporary key.  Time ends only the
+ * waits for a peer and for a login. */
+#include <errno.h>
+#include <sys/param.h>
+
+#include "lun/block/machine/machine_impl.h"
+#include "lun/keys/aborts.h"
+
+/* Between questions to a peer.  It gets so many to read the same keys as we. */
+#define ASK_AGAIN_MS   100
+#define MISMATCHES_MAX 12
+
+/* An array that has restarted lets its paths log in at about the same time. */
+#define LOGIN_MS 2000
+
+/* ---- evidence ------------------------------------------------------------ */
+
+static bool
+all_disks_are_logged_in(const struct key_machine *m)
+{
+    struct ledger_paths all = key_table_ports(&m->table);
+
+    return key_table_has_logins(&m->table, &all);
+}
+
+static bool
+earlier_release_was_aborting(const struct key_machine *m)
+{
+    return m->record.begun && !ledger_is_over(&m->ledger, m->record.begun);
+}
+
+/* May an abort have taken key, or an older one, from a path, and not have ended? */
+static bool
+has_unfinished_abort(const struct key_machine *m, uint64_t key)
+{
+    const struct key_carriers *c = &m->record.carriers;
+
+    return earlier_release_was_aborting(m) ||
+           (c->key == key && c->paths.n == 0);
+}
+
+/* NVMe has one registration for all paths, so a host can do no more there. */
+bool
+key_paths_are_logged_in(const struct key_machine *m, const struct key_step *s,
+                        uint64_t key)
+{
+    if (s->r->nvme || !key)
+        return all_disks_are_logged_in(m);
+    if (earlier_release_was_aborting(m))
+        return false;
+    return (ledger_has_paths_of(&m->ledger, key) &&
+            key_table_has_logins(&m->table, &m->ledger.paths)) ||
+           key_table_covers(&m->table, &m->record.carriers, key, KEY_LINK_UP);
+}
+
+/* An abort takes a key from all paths at once. */
+bool
+key_is_whole(const struct key_machine *m, uint64_t key)
+{
+    return !has_unfinished_abort(m, key) &&
+           (ledger_has_paths_of(&m->ledger, key) || all_disks_are_logged_in(m));
+}
+
+static bool
+doubted_paths_are_logged_in(const struct key_machine *m,
+                            const struct key_step *s)
+{
+    return key_paths_are_logged_in(m, s, m->run.doubt.oldest) &&
+           key_paths_are_logged_in(m, s, m->run.doubt.newest);
+}
+
+static void
+pause_briefly(struct key_machine *m, const struct key_step *s)
+{
+    m->action = (struct key_action){.what = KEY_DO_WAIT,
+                                    .deadline_ms = s->r->now_ms + ASK_AGAIN_MS};
+}
+
+/* ---- ASSESSING ----------------------------------------------------------- */
+
+/* The key that the paths most likely have; or 0. */
+static uint64_t
+predecessor(const struct key_machine *m)
+{
+    const struct key_listing *l = &m->listing;
+    uint64_t key = 0;
+
+    for (size_t i = 0; i < l->n; i++)
+        if (l->keys[i] <= l->key)
+            key = MAX(key, l->keys[i]);
+    return key || l->n == 0 ? key : l->keys[0];
+}
+
+static void
+judge_doubt(struct key_machine *m, const struct key_step *s)
+{
+    const struct writer_doubt *d = &m->run.doubt;
+    bool logged_in;
+
+    m->run.doubt = s->r->doubt;
+    m->ledger = s->r->ledger;
+    m->record = s->r->record;
+    if (d->any)
+        m->listing = s->r->listing;
+    logged_in = doubted_paths_are_logged_in(m, s);
+    if (!d->any || s->r->unfenced ||
+        (logged_in && (m->listing.total == 0 || s->r->nvme))) {
+        key_replace_by(m, KEY_ORDINARY, predecessor(m));
+        return;
+    }
+    if (!m->run.clearing)
+        m->run.patience_ms = s->r->now_ms + ABORTS_WAIT_MS;
+    m->run.clearing = true;
+    if (logged_in || (key_is_listed(&m->listing, d->oldest) &&
+                      key_is_listed(&m->listing, d->newest) &&
+                      !has_unfinished_abort(m, d->oldest)))
+        key_replace_by(m, KEY_TEMPORARY, predecessor(m));
+    else
+        key_act(m, s, KEY_DO_ASK_PEERS, 0);
+}
+
+static void
+hear_peers(struct key_machine *m, const struct key_step *s)
+{
+    m->run.mismatches += s->error == -EAGAIN;
+    if (!s->error) {
+        key_replace_by(m, KEY_ORDINARY, 0);
+    } else if (s->error != -ENOENT && m->run.mismatches < MISMATCHES_MAX &&
+               s->r->now_ms < m->run.patience_ms) {
+        pause_briefly(m, s);
+    } else if (!m->run.login_ms && m->listing.total == 0 &&
+               !all_disks_are_logged_in(m)) {
+        m->run.login_ms = s->r->now_ms + LOGIN_MS;
+        pause_briefly(m, s);
+    } else {
+        m->run.may_reset = true;
+        key_replace_by(m, KEY_TEMPORARY, predecessor(m));
+    }
+}
+
+void
+key_assessing(struct key_machine *m, const struct key_step *s)
+{
+    if (s->done == KEY_DO_ASK_PEERS) {
+        hear_peers(m, s);
+    } else if (s->done == KEY_DO_WAIT && s->r->now_ms < m->run.login_ms &&
+               !doubted_paths_are_logged_in(m, s)) {
+        pause_briefly(m, s);
+    } else if (s->done != KEY_DO_ASSESS) {
+        m->run.may_reset = false;
+        key_act(m, s, KEY_DO_ASSESS, 0);
+    } else if (s->error) {
+        key_finish(m, s, s->error);
+    } else {
+        judge_doubt(m, s);
+    }
+}
+
+/* ---- ABORTING ------------------------------------------------------------ */
+
+/* A path that has replaced the key is logged in. */
+static void
+begin_abort(struct key_machine *m, const struct key_step *s)
+{
+    const struct key_run *run = &m->run;
+    uint64_t key = run->doubt.oldest;
+    bool listed = key_is_listed(&m->listing, run->doubt.newest);
+    bool over = doubted_paths_are_logged_in(m, s) ||
+                (listed && run->old == key && key_is_whole(m, key) &&
+                 run->replaced == m->listing.with_key);
+
+    if (over && run->replaced == m->listing.total) {
+        key_replace_by(m, KEY_ORDINARY, run->made);
+        return;
+    }
+    key_act(m, s, KEY_DO_FENCE, run->made);
+    m->action.from[0] = listed && !has_unfinished_abort(m, key) ? key : 0;
+    m->action.options =
+        (over ? KEY_ALL_OVER : 0) | (run->may_reset ? KEY_MAY_RESET : 0);
+}
+
+/* -EIDRM: something else has taken the old key, so the peers are asked.
+ * -EAGAIN: readings have piled up behind our reset, whose result must not be lost. */
+void
+key_aborting(struct key_machine *m, const struct key_step *s)
+{
+    bool patient = s->r->now_ms < m->run.patience_ms;
+
+    if (!s->done) {
+        m->run.patience_ms = s->r->now_ms + 2 * (uint64_t)ABORTS_WAIT_MS;
+        begin_abort(m, s);
+    } else if (s->done == KEY_DO_WAIT || (s->error == -ETIMEDOUT && patient)) {
+        key_act(m, s, KEY_DO_FENCE, m->run.made);
+        m->action.options = KEY_RESUME;
+    } else if (!s->error) {
+        key_replace_by(m, KEY_ORDINARY, m->run.made);
+    } else if (s->error == -EAGAIN && patient) {
+        pause_briefly(m, s);
+    } else if (s->error == -EIDRM && !m->run.may_reset &&
+               m->run.mismatches++ < MISMATCHES_MAX) {
+        key_enter(m, KEY_ASSESSING);
+    } else {
+        key_finish(m, s, s->error);
+    }
+}
