@@ -15,7 +15,7 @@
 
 #define STATE_PROOFS_MAX 32
 
-/* What was found out of a peer's LUN: plugin/route/proof.h. */
+/* What was found out of a peer's LUN: plugin/route/peers/proof.h. */
 struct state_proof {
     uint32_t host; /* slots_sum of its name */
     uint64_t key;  /* as it told; 0: none yet */

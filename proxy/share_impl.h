@@ -13,7 +13,7 @@
 
 /* How old a reading of the keys may be for a description.  A calm LUN's keys are
  * read every 5 s.  A plugin takes a missing key for another LUN only if it is
- * still reported after this time (plugin/route/proof.h, PROOF_MISSES). */
+ * still reported after this time (plugin/route/peers/proof.h, PROOF_MISSES). */
 #define SHARE_CALM_KEY_MS (2 * EXPORT_KEY_MS)
 
 struct share {

@@ -116,7 +116,7 @@ round_age(uint64_t ms)
 }
 
 /* By these keys the peer sees whether its LUN is this one:
- * plugin/route/proof.h. */
+ * plugin/route/peers/proof.h. */
 static void
 name_keys_locked(struct share *s, const struct config_host *peer,
                  struct export_info *info)

@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "common/rules.h"
 #include "lun/buffers.h"
-#include "plugin/route/peers.h"
+#include "plugin/route/peers/peers.h"
 
 static int
 check(struct router *r, struct request *q)

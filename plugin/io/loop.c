@@ -17,7 +17,7 @@
 
 #include "common/clock.h"
 #include "common/scoped.h"
-#include "plugin/route/peers.h"
+#include "plugin/route/peers/peers.h"
 #include "plugin/io/failures.h"
 
 #define REAP_MAX 64 /* at once */

@@ -11,7 +11,7 @@
 
 #include "common/link/link.h"
 #include "plugin/io/attempt.h"
-#include "plugin/route/peers.h"
+#include "plugin/route/peers/peers.h"
 
 struct loop;
 

@@ -9,9 +9,9 @@
 
 #include "common/config/config.h"
 #include "lun/lun.h"
-#include "plugin/route/gate.h"
+#include "plugin/route/gate/gate.h"
 #include "plugin/route/latency.h"
-#include "plugin/route/route.h"
+#include "plugin/route/decide/route.h"
 
 struct router;
 

@@ -31,10 +31,10 @@
 #include "common/timers.h"
 #include "lun/paths/monitor.h"
 #include "lun/paths/recorded.h"
-#include "plugin/route/peers.h"
+#include "plugin/route/peers/peers.h"
 #include "plugin/route/router.h"
 #include "lun/state.h"
-#include "plugin/route/suspects.h"
+#include "plugin/route/decide/suspects.h"
 #include "common/link/tlsdir.h"
 
 /* a peer that was ordered stays connected this long */

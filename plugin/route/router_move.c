@@ -28,7 +28,7 @@
 #include "lun/flushes.h"
 #include "lun/keys/key.h"
 #include "plugin/incident/incident.h"
-#include "plugin/route/parting.h"
+#include "plugin/route/peers/parting.h"
 #include "plugin/route/router_impl.h"
 #include "lun/error_text.h"
 

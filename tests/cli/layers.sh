@@ -23,9 +23,8 @@ lun/paths       lun/
 health/judge    lun/
 health/daemon   lun/ health/
 plugin/incident
-plugin/route/damping
-plugin/route    lun/ plugin/incident plugin/route/damping
-plugin/io       lun/ plugin/route
+plugin/route/   lun/ plugin/incident plugin/route/
+plugin/io       lun/ plugin/route/
 plugin          lun/ plugin/
 plugin/vhost    lun/ plugin/
 proxy           lun/
@@ -73,7 +72,7 @@ is "no directory has more than 40 files" \
 # calls DIRECTORY - a line "CALLER CALLEE" for each call between its .c files
 calls() {
     local file
-    for file in "$1"/*.c; do
+    for file in "$1"/*.c "$1"/*/*.c; do
         nm -gA "${BUILD:-build}/${file%.c}.o"
     done | awk '
         { file = $1; sub(/:.*/, "", file) }

@@ -96,7 +96,7 @@ missing() {
         {lun,plugin}/*/*/*.[ch] "$1"
 }
 
-echo "\`plugin/route/route.c\`, \`plugin/no.c\`: \`route_step()\`, \`no()\`" >"$dir/no.md"
+echo "\`plugin/route/decide/route.c\`, \`plugin/no.c\`: \`route_step()\`, \`no()\`" >"$dir/no.md"
 is "a name that is none would be found" "$(missing "$dir/no.md" | paste -sd,)" \
     "plugin/no.c,no()"
 is "docs/internals/code.md names only what there is" "$(missing docs/internals/code.md)" ""

@@ -25,7 +25,7 @@
 #include "common/clock.h"
 #include "lun/backend.h"
 #include "plugin/io/request.h"
-#include "plugin/route/peers.h"
+#include "plugin/route/peers/peers.h"
 
 #define KiB  1024u
 #define DISK (256 * KiB)

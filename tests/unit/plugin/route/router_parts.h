@@ -32,7 +32,7 @@
 #include "lun/state.h"
 #define PATIENCE_MS 10000
 #include "tests/unit/eventually.h"
-#include "tests/unit/plugin/route/gate_enter.h"
+#include "tests/unit/plugin/route/gate/gate_enter.h"
 
 void __wrap_lun_queue_interrupt(struct lun_queue *q); /* in gate_enter.h */
 
