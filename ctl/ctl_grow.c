@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* detourctl grow: has every host rescan a LUN, and waits for the new size.
  *
- * Answers are those of proxy/share_size.h, in an object by host name. */
+ * Answers are those of proxy/share/share_size.h, in an object by host name. */
 #include <sys/param.h>
 #include <unistd.h>
 

@@ -32,7 +32,7 @@
 #include "common/point.h"
 #include "proxy/park.h"
 #include "proxy/status.h"
-#include "proxy/transmit.h"
+#include "proxy/transmit/transmit.h"
 
 #define STACK_SIZE (512 * 1024)
 #define JIFFY_MS   10 /* the coarsest resolution of TCP_INFO's ages */

@@ -10,8 +10,8 @@
 
 #include "common/nbd/negotiate.h"
 #include "proxy/server.h"
-#include "proxy/session.h"
-#include "proxy/stream.h"
+#include "proxy/share/session.h"
+#include "proxy/transmit/stream.h"
 
 /* From accept until the certificate is known. */
 #define CONN_HANDSHAKE_MS 10000

@@ -12,7 +12,7 @@
 
 #include "common/config/config.h"
 #include "common/limit.h"
-#include "proxy/share.h"
+#include "proxy/share/share.h"
 #include "proxy/tls.h"
 
 struct conn;

@@ -17,9 +17,9 @@
 #include "common/log.h"
 #include "common/control/shutdown.h"
 #include "lun/paths/report.h"
-#include "proxy/share_drill.h"
-#include "proxy/share_fence.h"
-#include "proxy/share_size.h"
+#include "proxy/share/share_drill.h"
+#include "proxy/share/share_fence.h"
+#include "proxy/share/share_size.h"
 
 static json_t *
 member(const struct session_member *m, uint64_t now_ms)

@@ -23,7 +23,7 @@
 
 /* A key that is named in a description was there so shortly before.  It is
  * looked for each second (lun/paths/monitor.c), in half a second.  While the keys
- * do not change, it may be twice as long: proxy/share_impl.h. */
+ * do not change, it may be twice as long: proxy/share/share_impl.h. */
 #define EXPORT_KEY_MS 3000
 
 /* A proxy probes the client of a quiet session this often. */
@@ -33,11 +33,11 @@
 enum export_ask {
     EXPORT_ASK_NOTHING,
     EXPORT_ASK_WRITES, /* "writes": proxy/status.h */
-    EXPORT_ASK_FENCED, /* "fenced": proxy/share_fence.h */
+    EXPORT_ASK_FENCED, /* "fenced": proxy/share/share_fence.h */
     EXPORT_ASK_FENCE,  /* "fence": the same, and fence those hosts */
-    EXPORT_ASK_SIZE,   /* "size": proxy/share_size.h */
+    EXPORT_ASK_SIZE,   /* "size": proxy/share/share_size.h */
     EXPORT_ASK_RESCAN, /* "rescan": the same, and start a rescan */
-    EXPORT_ASK_DRILL,  /* "drill": proxy/share_drill.h */
+    EXPORT_ASK_DRILL,  /* "drill": proxy/share/share_drill.h */
     EXPORT_ASK_WRITABLE, /* "writable": likewise */
 };
 

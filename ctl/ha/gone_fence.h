@@ -70,7 +70,7 @@ struct gone_target {
 struct gone_view {
     struct gone_target targets[LUN_MEMBERS_MAX];
     size_t ntargets;
-    /* Of each member, about the targets: proxy/share_fence.h.  NULL: none. */
+    /* Of each member, about the targets: proxy/share/share_fence.h.  NULL: none. */
     json_t *answers[LUN_MEMBERS_MAX];
     size_t self;     /* this host among them; or LUN_MEMBERS_MAX */
     const char *id;  /* the LUN's identity on this host, or "" */

@@ -27,7 +27,7 @@ plugin/route/   lun/ plugin/incident plugin/route/
 plugin/io       lun/ plugin/route/
 plugin          lun/ plugin/
 plugin/vhost    lun/ plugin/
-proxy           lun/
+proxy/          lun/ proxy/
 device
 ctl/            lun/ health/ ctl/
 '

@@ -92,7 +92,7 @@ missing() {
             if (!found)
                 print name[i]
         }
-    }' {common,ctl,lun,plugin}/{,*/}*.[ch] {device,health/*,proxy}/*.[ch] \
+    }' {common,ctl,lun,plugin,proxy}/{,*/}*.[ch] {device,health/*}/*.[ch] \
         {lun,plugin}/*/*/*.[ch] "$1"
 }
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Starts of a dead host's VM: ctl/ha/gone_fence.c and proxy/share_fence.c.
+/* Starts of a dead host's VM: ctl/ha/gone_fence.c and proxy/share/share_fence.c.
  *
  * H runs the VM, and writes on its local paths or through X.  X may be silent
  * and alive.  Other VMs start at any time, and their fences are remembered.
  *
  * With LEASE the VM starts without a question, once the proxy's timer has run
- * out (proxy/share_left.c).  H may fall silent before it dies.  Its own writes
+ * out (proxy/share/share_left.c).  H may fall silent before it dies.  Its own writes
  * can then outlast a start, as with plain multipath, and UNHEARD shows that. */
 
 #define H 0

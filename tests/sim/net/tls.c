@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* No TLS: every handshake succeeds, and a peer is known by its address. */
 #include "common/link/tlsdir.h"
-#include "proxy/stream.h"
+#include "proxy/transmit/stream.h"
 #include "proxy/tls.h"
 #include "tests/sim/host.h"
 #include "tests/sim/net/tcp.h"

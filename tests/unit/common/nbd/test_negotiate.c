@@ -13,7 +13,7 @@
 #include "common/nbd/nbd.h"
 #include "common/nbd/negotiate.h"
 #include "common/nbd/request.h"
-#include "proxy/transmit.h"
+#include "proxy/transmit/transmit.h"
 
 #define NAME "vm1"
 

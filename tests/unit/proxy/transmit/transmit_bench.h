@@ -23,7 +23,7 @@
 
 #include "common/clock.h"
 #include "common/nbd/nbd.h"
-#include "proxy/transmit.h"
+#include "proxy/transmit/transmit.h"
 #include "tests/unit/eventually.h"
 
 #define SIZE     (1u << 20)

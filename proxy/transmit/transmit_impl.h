@@ -18,7 +18,7 @@
 #include "common/nbd/status.h"
 #include "lun/course.h"
 #include "lun/lun.h"
-#include "proxy/transmit.h"
+#include "proxy/transmit/transmit.h"
 
 struct job {
     struct nbd_request r;

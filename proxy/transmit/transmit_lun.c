@@ -14,7 +14,7 @@
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "common/point.h"
-#include "proxy/transmit_impl.h"
+#include "proxy/transmit/transmit_impl.h"
 
 #define REAP_AT_ONCE 64
 

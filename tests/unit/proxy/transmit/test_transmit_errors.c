@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The data path of one connection: what is refused, and what fails. */
 #include "lun/error.h"
-#include "tests/unit/proxy/transmit_bench.h"
+#include "tests/unit/proxy/transmit/transmit_bench.h"
 
 static void
 test_transmit_refused_write_skips_its_payload(void **state)

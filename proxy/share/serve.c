@@ -34,7 +34,7 @@
  * Orphans are waited for by lun_register itself (on iscsi it is what proves
  * them dead), so CLOSING must not wait for them.
  */
-#include "proxy/serve.h"
+#include "proxy/share/serve.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -25,7 +25,7 @@
 #include "common/timers.h"
 #include "lun/paths/configured.h"
 #include "lun/keys/key.h"
-#include "proxy/share_impl.h"
+#include "proxy/share/share_impl.h"
 #include "lun/error_text.h"
 
 static int __attribute__((format(printf, 3, 4)))

@@ -3,7 +3,7 @@
  *
  * A rescan can hang in the kernel.  So each has a thread that nobody joins, and
  * a record that lives as long as the process. */
-#include "proxy/share_size.h"
+#include "proxy/share/share_size.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "proxy/serve.h"
+#include "proxy/share/serve.h"
 
 /* A LUN that is usable and registered, with two connections. */
 static struct serve_sample

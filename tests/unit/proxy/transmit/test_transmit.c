@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The data path of one connection: requests and their answers. */
-#include "tests/unit/proxy/transmit_bench.h"
+#include "tests/unit/proxy/transmit/transmit_bench.h"
 
 static void
 test_transmit_read_brings_the_data(void **state)

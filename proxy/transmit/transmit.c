@@ -15,7 +15,7 @@
 #include "common/link/export.h"
 #include "common/nbd/nbd.h"
 #include "common/point.h"
-#include "proxy/transmit_impl.h"
+#include "proxy/transmit/transmit_impl.h"
 
 /* A client that says nothing this long in a drain is let go, and one that goes
  * on asking after so long. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Fences hosts on request.  One such fence runs at a time, in a thread of its
  * own, which the keeper waits for before it closes the LUN. */
-#include "proxy/share_fence.h"
+#include "proxy/share/share_fence.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -15,7 +15,7 @@
 #include "lun/error_text.h"
 #include "lun/keys/fence_file.h"
 #include "lun/keys/key.h"
-#include "proxy/share_impl.h"
+#include "proxy/share/share_impl.h"
 
 /* After a pause, what has waited in the sockets is read within this time. */
 #define BACKLOG_MS 500

@@ -17,7 +17,7 @@
 #include <openssl/evp.h>
 #include <openssl/x509.h>
 
-#include "proxy/stream.h"
+#include "proxy/transmit/stream.h"
 
 #define RECORD          16384
 #define KEY_RECORDS_MAX 23726566 /* RFC 8446, 5.5 */

@@ -15,7 +15,7 @@
 #include "common/link/query.h"
 #include "common/log.h"
 #include "common/rules.h"
-#include "proxy/share_impl.h"
+#include "proxy/share/share_impl.h"
 
 #define SILENT_MS    5000
 #define PATIENCE_MS  10000

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The data path of one connection: every way it ends. */
-#include "tests/unit/proxy/transmit_bench.h"
+#include "tests/unit/proxy/transmit/transmit_bench.h"
 
 static void
 test_transmit_disconnect_waits_for_answers(void **state)

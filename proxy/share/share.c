@@ -5,7 +5,7 @@
  * what it says; the monitor's and the LUN's threads kick it; connections come
  * through share_open.c; the control socket's thread reads and drains.
  */
-#include "proxy/share.h"
+#include "proxy/share/share.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -25,7 +25,7 @@
 #include "lun/paths/configured.h"
 #include "lun/keys/boot_mark.h"
 #include "lun/keys/key.h"
-#include "proxy/share_impl.h"
+#include "proxy/share/share_impl.h"
 
 /* The first call of lun_register.  Short, so that the process can end in time;
  * but with too little time for a LUN RESET, which ends when the array's disks

@@ -20,8 +20,8 @@
 #include "common/thread.h"
 #include "lun/backend.h"
 #include "lun/keys/key.h"
-#include "proxy/share.h"
-#include "proxy/share_fence.h"
+#include "proxy/share/share.h"
+#include "proxy/share/share_fence.h"
 #include "tests/unit/moved_clock.h"
 
 #define PATIENCE_MS 25000 /* the share's own timers run out after 30 s */

@@ -4,7 +4,7 @@
 
 #include "common/clock.h"
 #include "common/nbd/nbd.h"
-#include "proxy/transmit_impl.h"
+#include "proxy/transmit/transmit_impl.h"
 
 uint32_t
 transmit_payload(const struct nbd_request *r)

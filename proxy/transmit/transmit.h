@@ -10,8 +10,8 @@
 
 #include "common/nbd/inbox.h"
 #include "lun/lun.h"
-#include "proxy/session.h"
-#include "proxy/stream.h"
+#include "proxy/share/session.h"
+#include "proxy/transmit/stream.h"
 
 struct transmit_options {
     const char *id; /* for log lines */

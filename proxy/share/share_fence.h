@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "proxy/share.h"
+#include "proxy/share/share.h"
 
 /* A requested fence is tried for this long, and a failure is reported for as
  * long again.  It is Linux's timeout for a disk command. */

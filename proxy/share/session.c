@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Sessions and their generations. */
-#include "proxy/session.h"
+#include "proxy/share/session.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -3,7 +3,7 @@
  *
  * One thread at a time uses a stream: the one of its connection.
  */
-#include "proxy/stream.h"
+#include "proxy/transmit/stream.h"
 
 #include <errno.h>
 #include <poll.h>

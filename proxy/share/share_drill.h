@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "proxy/share.h"
+#include "proxy/share/share.h"
 
 /* share_drill_running - {"drill": whether this host drills the LUN}; without
  * that field if it is unknown. */

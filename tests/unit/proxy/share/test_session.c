@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "lun/backend.h"
-#include "proxy/session.h"
+#include "proxy/share/session.h"
 
 struct peer {
     struct session_member member; /* first: order() casts */

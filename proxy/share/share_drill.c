@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Answers the questions of another host's detourctl drill. */
-#include "proxy/share_drill.h"
+#include "proxy/share/share_drill.h"
 
 #include <errno.h>
 #include <limits.h>

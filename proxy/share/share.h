@@ -11,8 +11,8 @@
 #include "common/link/export.h"
 #include "lun/paths/monitor.h"
 #include "lun/lun.h"
-#include "proxy/serve.h"
-#include "proxy/session.h"
+#include "proxy/share/serve.h"
+#include "proxy/share/session.h"
 
 struct share;
 

@@ -8,8 +8,8 @@
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "lun/paths/recorded.h"
-#include "proxy/share.h"
-#include "proxy/share_fence.h"
+#include "proxy/share/share.h"
+#include "proxy/share/share_fence.h"
 
 /* How old a reading of the keys may be for a description.  A calm LUN's keys are
  * read every 5 s.  A plugin takes a missing key for another LUN only if it is

@@ -4,7 +4,7 @@
 
 #include "common/clock.h"
 #include "common/nbd/nbd.h"
-#include "proxy/transmit_impl.h"
+#include "proxy/transmit/transmit_impl.h"
 
 /* Payloads of one connection, besides one request more.  A plugin's own socket
  * holds less, so its requests that hang here never keep its others out. */

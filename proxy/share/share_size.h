@@ -6,7 +6,7 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#include "proxy/share.h"
+#include "proxy/share/share.h"
 
 /* share_size_ask - with rescan, start one unless "unable".  Never blocks on the
  * device.
