@@ -4,7 +4,7 @@
 
 #include "common/rules.h"
 #include "common/thread.h"
-#include "lun/block/block.h"
+#include "lun/block/base/base.h"
 
 #define SUCCEED_AGAIN_MS 20 /* between tries of the predecessor's lock */
 

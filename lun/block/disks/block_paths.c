@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lun/block/block.h"
+#include "lun/block/disks/disks_impl.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/multipathd.h"
 #include "lun/disk/nvme.h"
@@ -62,7 +62,7 @@ block_same_avoids(struct block *b, const char *disk)
     const struct doubt *d;
 
     SCOPED_LOCK(&b->lock);
-    d = doubt_find(&b->doubts, disk);
+    d = doubt_find(&b->disks->doubts, disk);
     return d && (d->other || (d->reported && !d->holds));
 }
 

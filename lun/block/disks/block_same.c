@@ -18,8 +18,8 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread.h"
-#include "lun/block/block.h"
 #include "lun/block/base/map_job.h"
+#include "lun/block/disks/disks_impl.h"
 #include "lun/disk/identity.h"
 
 #define PATIENCE_MIN_MS 250
@@ -53,8 +53,8 @@ block_all_disks(struct block *b)
     device_put(d);
     SCOPED_LOCK(&b->lock);
     if (sysfs_failures() == failures)
-        b->disks = disks;
-    return b->disks;
+        b->disks->listed = disks;
+    return b->disks->listed;
 }
 
 static void
@@ -70,12 +70,12 @@ learn_name_locked(struct block *b, const struct block_slaves *disks)
 {
     uint8_t page[4096];
 
-    for (size_t i = 0; i < disks->n && !b->told[0]; i++) {
+    for (size_t i = 0; i < disks->n && !b->disks->told[0]; i++) {
         int n = sysfs_read_bytes(disks->names[i], "device/vpd_pg83", page,
                                  sizeof page);
 
-        if (n < 0 || identity_from_vpd83(page, (size_t)n, b->told) < 0)
-            b->told[0] = '\0';
+        if (n < 0 || identity_from_vpd83(page, (size_t)n, b->disks->told) < 0)
+            b->disks->told[0] = '\0';
     }
 }
 
@@ -85,14 +85,14 @@ raise_locked(struct block *b, const struct block_slaves *disks,
              const char *address, enum doubt_reason why)
 {
     learn_name_locked(b, disks);
-    for (size_t i = 0; i < disks->n && b->told[0]; i++) {
+    for (size_t i = 0; i < disks->n && b->disks->told[0]; i++) {
         unsigned failures = sysfs_failures();
 
         if (!sysfs_has_address(disks->names[i], address) &&
             sysfs_failures() == failures)
             continue;
-        doubt_raise(&b->doubts, disks->names[i], why, clock_ms());
-        b->unsure |= !b->other && doubt_holds_io(&b->doubts);
+        doubt_raise(&b->disks->doubts, disks->names[i], why, clock_ms());
+        b->unsure |= !b->other && doubt_holds_io(&b->disks->doubts);
         wake_keeper_locked(b);
     }
 }
@@ -108,11 +108,18 @@ block_same_doubt(struct block *b, const char *address)
                      *address ? DOUBT_REPORTED : DOUBT_EVENTS_LOST);
 }
 
+bool
+block_same_has_doubts(struct block *b)
+{
+    return LOCKED(&b->lock, b->disks->doubts.n > 0);
+}
+
 void
 block_same_open_locked(struct block *b)
 {
-    find_disks(b->device, &b->disks);
-    raise_locked(b, &b->disks, "", b->other ? DOUBT_REPORTED : DOUBT_OPENED);
+    find_disks(b->device, &b->disks->listed);
+    raise_locked(b, &b->disks->listed, "",
+                 b->other ? DOUBT_REPORTED : DOUBT_OPENED);
 }
 
 void
@@ -120,7 +127,7 @@ block_same_lose_locked(struct block *b)
 {
     b->other |= b->unsure;
     b->unsure = false;
-    b->doubts.n = 0;
+    b->disks->doubts.n = 0;
 }
 
 /* ---- questions --------------------------------------------------- */
@@ -154,22 +161,22 @@ int
 block_same_init(struct block *b, unsigned probe_timeout_ms)
 {
     /* The pause ends before a probe that waits in it times out. */
-    b->doubts.patience_ms = MAX(probe_timeout_ms / 2, PATIENCE_MIN_MS);
-    b->answers = malloc(sizeof *b->answers);
-    if (!b->answers)
+    b->disks->doubts.patience_ms = MAX(probe_timeout_ms / 2, PATIENCE_MIN_MS);
+    b->disks->answers = malloc(sizeof *b->disks->answers);
+    if (!b->disks->answers)
         return -ENOMEM;
-    *b->answers = (struct block_answers){.refs = 1, .b = b};
-    pthread_mutex_init(&b->answers->lock, NULL);
+    *b->disks->answers = (struct block_answers){.refs = 1, .b = b};
+    pthread_mutex_init(&b->disks->answers->lock, NULL);
     return 0;
 }
 
 void
 block_same_fini(struct block *b)
 {
-    if (!b->answers)
+    if (!b->disks->answers)
         return;
-    LOCKED(&b->answers->lock, b->answers->b = NULL);
-    put_answers(b->answers);
+    LOCKED(&b->disks->answers->lock, b->disks->answers->b = NULL);
+    put_answers(b->disks->answers);
 }
 
 static enum doubt_answer
@@ -182,11 +189,11 @@ judge_locked(const struct block *b, const struct question *q, int err)
     if (err)
         return DOUBT_NO_ANSWER;
     /* The kernel's scan may be older than our opening. */
-    if (strcmp(q->id, b->told) == 0 || strcmp(q->id, q->device->id) == 0)
+    if (strcmp(q->id, b->disks->told) == 0 || strcmp(q->id, q->device->id) == 0)
         return DOUBT_SAME;
     if (!b->other)
         log_error("lun %s: disk %s is %s now, not %s: not used", b->name,
-                  q->disk, q->id, b->told);
+                  q->disk, q->id, b->disks->told);
     return DOUBT_OTHER;
 }
 
@@ -194,7 +201,8 @@ static void
 deliver(struct block *b, const struct question *q, int err)
 {
     SCOPED_LOCK(&b->lock);
-    doubt_answered(&b->doubts, q->number, judge_locked(b, q, err), clock_ms());
+    doubt_answered(&b->disks->doubts, q->number, judge_locked(b, q, err),
+                   clock_ms());
     wake_keeper_locked(b);
 }
 
@@ -234,7 +242,7 @@ take_question(struct block *b, struct question *q)
     const struct doubt *d;
 
     SCOPED_LOCK(&b->lock);
-    d = doubt_next_question(&b->doubts, clock_ms());
+    d = doubt_next_question(&b->disks->doubts, clock_ms());
     if (d) {
         q->number = d->question;
         strcpy(q->disk, d->disk);
@@ -253,7 +261,7 @@ send_questions(struct block *b)
             return;
         }
         q->device = device_get(b->device);
-        q->answers = b->answers;
+        q->answers = b->disks->answers;
         LOCKED(&q->answers->lock, q->answers->refs++);
         if (thread_start(NULL, ask, q) < 0)
             finish(q, -EAGAIN);
@@ -284,7 +292,7 @@ read_map(struct block *b, struct map_job *j)
     if (err)
         return err;
     while (job_wait(jobs, &call, 1, clock_ms() + DOUBT_SOON_MS) != 0 &&
-           clock_ms() < until_ms && LOCKED(&b->lock, b->doubts.n > 0))
+           clock_ms() < until_ms && block_same_has_doubts(b))
         send_questions_early(b);
     return map_job_finish(&call, j);
 }
@@ -328,7 +336,7 @@ handle_silence(struct block *b, struct doubt_disk *disk)
 
     SCOPED_LOCK(&b->lock);
     b->look_now |= failed;
-    d = doubt_find(&b->doubts, disk->name);
+    d = doubt_find(&b->disks->doubts, disk->name);
     if (!d || d->logged)
         return;
     d->logged = true;
@@ -347,10 +355,10 @@ decide(struct block *b, struct doubt_view *view)
     bool holds, other, news, resume;
 
     pthread_mutex_lock(&b->lock);
-    doubt_step(&b->doubts, view, clock_ms());
-    holds = doubt_holds_io(&b->doubts);
+    doubt_step(&b->disks->doubts, view, clock_ms());
+    holds = doubt_holds_io(&b->disks->doubts);
     /* Once it was another volume, silence is no proof that it is not. */
-    other = doubt_found_other(&b->doubts) || (b->other && holds);
+    other = doubt_found_other(&b->disks->doubts) || (b->other && holds);
     news = b->other != other;
     resume = b->unsure && (other || !holds);
     b->other = other;
@@ -377,9 +385,9 @@ block_same_tend(struct block *b)
     bool doubted, named;
 
     pthread_mutex_lock(&b->lock);
-    view.serial = b->doubts.serial;
-    doubted = b->doubts.n > 0;
-    named = b->told[0] || b->device->file;
+    view.serial = b->disks->doubts.serial;
+    doubted = b->disks->doubts.n > 0;
+    named = b->disks->told[0] || b->device->file;
     pthread_mutex_unlock(&b->lock);
     if (doubted || !named) {
         send_questions_early(b);

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "lun/block/block.h"
+#include "lun/block/disks/disks_impl.h"
 #include "lun/disk/disk.h"
 
 /* An older result is left over from an earlier fault. */
@@ -63,14 +63,14 @@ is_in_use(struct block *b, const char *disk)
 static uint64_t
 collect(struct block *b, bool *refused)
 {
-    struct path_reads *all = &b->path_reads;
+    struct path_reads *all = &b->disks->path_reads;
     uint64_t answer_ms = 0, took_ms = 0, silent_ms = 0;
 
     for (size_t i = all->n; i-- > 0;) {
         uint64_t sent_ms = all->of[i].sent_ms;
         struct args a = {.done_ms = 0};
         bool in_use = is_in_use(b, all->of[i].disk);
-        bool done = job_wait(b->read_jobs, &all->of[i].call, 1, 0) == 0;
+        bool done = job_wait(b->disks->read_jobs, &all->of[i].call, 1, 0) == 0;
         int err = done ? finish(all, i, &a) : -EINPROGRESS;
 
         *refused |= in_use && (err == -EIO || err == -ENOLINK) &&
@@ -98,7 +98,7 @@ is_passive(const char *disk)
 static void
 start(struct block *b, struct device *d, const char *disk)
 {
-    struct path_reads *all = &b->path_reads;
+    struct path_reads *all = &b->disks->path_reads;
     struct path_read r = {.sent_ms = clock_ms()};
     struct args a = {.device = d};
     const struct job j = {read_disk, end, &a, sizeof a};
@@ -111,7 +111,7 @@ start(struct block *b, struct device *d, const char *disk)
     if (all->n == LUN_PATH_MAX || is_passive(disk))
         return;
     device_get(d);
-    if (job_start(b->read_jobs, &j, &r.call) == 0)
+    if (job_start(b->disks->read_jobs, &j, &r.call) == 0)
         all->of[all->n++] = r;
 }
 
@@ -128,8 +128,8 @@ path_reads_step(void *opaque, bool send)
     for (size_t i = 0; n > 1 && i < MIN(n, LUN_PATH_MAX); i++)
         start(b, d, disks[i]);
     device_put(d);
-    for (size_t i = 0; i < b->path_reads.n; i++) {
-        const struct path_read *r = &b->path_reads.of[i];
+    for (size_t i = 0; i < b->disks->path_reads.n; i++) {
+        const struct path_read *r = &b->disks->path_reads.of[i];
 
         if (is_in_use(b, r->disk) &&
             (!found.pending_ms || r->sent_ms < found.pending_ms))
@@ -141,6 +141,6 @@ path_reads_step(void *opaque, bool send)
 void
 path_reads_fini(struct block *b)
 {
-    while (b->path_reads.n > 0)
-        finish(&b->path_reads, 0, &(struct args){.done_ms = 0});
+    while (b->disks->path_reads.n > 0)
+        finish(&b->disks->path_reads, 0, &(struct args){.done_ms = 0});
 }

@@ -24,9 +24,6 @@ struct path_reads {
     struct path_read of[LUN_PATH_MAX];
 };
 
-/* path_reads_step - as lun_read_paths. */
-struct lun_path_reads path_reads_step(void *opaque, bool send);
-
 /* path_reads_fini - abandon the reads in flight. */
 void path_reads_fini(struct block *b);
 

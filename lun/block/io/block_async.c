@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 #include "common/memory.h"
-#include "lun/block/block.h"
+#include "lun/block/io/io_impl.h"
 
 #define AIO_DEPTH 128U /* of fs.aio-max-nr, which QEMU needs too */
 #define BATCH     32
@@ -49,31 +49,31 @@ block_async_measure(struct block *b, const struct device *d)
     }
     if (f.nr_requests / 2 > CAP_USUAL_SHARES)
         f.path_depths = path_depths(d);
-    SCOPED_LOCK(&b->worker_lock);
-    b->cap = cap_for(f);
-    if (b->capped.first)
-        pthread_cond_signal(&b->submitter_wanted);
+    SCOPED_LOCK(&b->io->worker_lock);
+    b->io->cap = cap_for(f);
+    if (b->io->capped.first)
+        pthread_cond_signal(&b->io->submitter_wanted);
 }
 
 static bool
 fits_locked(const struct block *b, const struct lun_io *io)
 {
-    return cap_admits(b->cap, b->charged, io->count);
+    return cap_admits(b->io->cap, b->io->charged, io->count);
 }
 
 static void
 charge_locked(struct block *b, struct block_request *r)
 {
     r->shares = cap_shares(r->io.count);
-    b->charged.shares += r->shares;
-    b->charged.bytes += r->io.count;
+    b->io->charged.shares += r->shares;
+    b->io->charged.bytes += r->io.count;
 }
 
 bool
 block_async_admit(struct block *b, struct block_request *r, bool charge)
 {
-    SCOPED_LOCK(&b->worker_lock);
-    if (b->capped.first || !fits_locked(b, &r->io))
+    SCOPED_LOCK(&b->io->worker_lock);
+    if (b->io->capped.first || !fits_locked(b, &r->io))
         return false;
     if (charge)
         charge_locked(b, r);
@@ -85,12 +85,12 @@ block_async_release(struct block *b, struct block_request *r)
 {
     if (r->shares == 0)
         return;
-    SCOPED_LOCK(&b->worker_lock);
-    b->charged.shares -= r->shares;
-    b->charged.bytes -= r->io.count;
+    SCOPED_LOCK(&b->io->worker_lock);
+    b->io->charged.shares -= r->shares;
+    b->io->charged.bytes -= r->io.count;
     r->shares = 0;
-    if (b->capped.first)
-        pthread_cond_signal(&b->submitter_wanted);
+    if (b->io->capped.first)
+        pthread_cond_signal(&b->io->submitter_wanted);
 }
 
 /* A worker repeats the whole request, and finds out what is wrong with it. */
@@ -118,7 +118,7 @@ describe(const struct block *b, struct block_request *r)
         .aio_nbytes = io->count,
         .aio_offset = (int64_t)io->offset,
         .aio_flags = IOCB_FLAG_RESFD,
-        .aio_resfd = (uint32_t)b->reaper_wake,
+        .aio_resfd = (uint32_t)b->io->reaper_wake,
     };
 }
 
@@ -139,9 +139,9 @@ submit(struct block *b, struct block_request **batch, long n)
         list[reads] = &blocks[reads];
         reads++;
     }
-    b->aio_order++;
-    if (reads > 0 && b->aio && b->has_reaper && !b->unsure && !b->other)
-        sent = syscall(SYS_io_submit, (aio_context_t)b->aio, reads, list);
+    b->io->aio_order++;
+    if (reads > 0 && b->io->aio && b->io->has_reaper && !b->unsure && !b->other)
+        sent = syscall(SYS_io_submit, (aio_context_t)b->io->aio, reads, list);
     for (long i = sent < 0 ? 0 : sent; i < reads; i++)
         pass_to_worker(b, batch[i]);
 }
@@ -152,16 +152,16 @@ take_batch(struct block *b, struct block_request **batch)
 {
     long n = 0;
 
-    SCOPED_LOCK(&b->worker_lock);
+    SCOPED_LOCK(&b->io->worker_lock);
     for (;;) {
-        while (n < BATCH && b->capped.first &&
-               fits_locked(b, b->capped.first)) {
-            batch[n] = block_list_take(&b->capped);
+        while (n < BATCH && b->io->capped.first &&
+               fits_locked(b, b->io->capped.first)) {
+            batch[n] = block_list_take(&b->io->capped);
             charge_locked(b, batch[n++]);
         }
-        if (n > 0 || b->worker_stop)
+        if (n > 0 || b->io->worker_stop)
             return n;
-        pthread_cond_wait(&b->submitter_wanted, &b->worker_lock);
+        pthread_cond_wait(&b->io->submitter_wanted, &b->io->worker_lock);
     }
 }
 
@@ -175,7 +175,7 @@ run_submitter(void *opaque)
 
     block_reaper_need(b);
     if (syscall(SYS_io_setup, AIO_DEPTH, &context) == 0)
-        b->aio = context;
+        b->io->aio = context;
     while ((n = take_batch(b, batch)) > 0)
         submit(b, batch, n);
     block_thread_end(b);
@@ -185,12 +185,12 @@ run_submitter(void *opaque)
 int
 block_async_give(struct block *b, struct block_request *r)
 {
-    SCOPED_LOCK(&b->worker_lock);
-    if (!b->has_submitter && block_thread(b, run_submitter) < 0)
+    SCOPED_LOCK(&b->io->worker_lock);
+    if (!b->io->has_submitter && block_thread(b, run_submitter) < 0)
         return -EAGAIN;
-    b->has_submitter = true;
-    block_list_enqueue(&b->capped, r);
-    pthread_cond_signal(&b->submitter_wanted);
+    b->io->has_submitter = true;
+    block_list_enqueue(&b->io->capped, r);
+    pthread_cond_signal(&b->io->submitter_wanted);
     return 0;
 }
 
@@ -216,12 +216,12 @@ block_async_collect(struct block *b)
     struct timespec now = {0};
     long n = BATCH;
 
-    while (b->aio && n == BATCH) {
-        n = syscall(SYS_io_getevents, (aio_context_t)b->aio, 0L, (long)BATCH,
-                    events, &now);
+    while (b->io->aio && n == BATCH) {
+        n = syscall(SYS_io_getevents, (aio_context_t)b->io->aio, 0L,
+                    (long)BATCH, events, &now);
         /* The thread sanitizer does not see the kernel's ordering. */
         if (n > 0)
-            b->aio_order++;
+            b->io->aio_order++;
         for (long i = 0; i < n; i++)
             complete(b, &events[i]);
     }
@@ -230,7 +230,6 @@ block_async_collect(struct block *b)
 void
 block_async_fini(struct block *b)
 {
-    if (b->aio)
-        syscall(SYS_io_destroy, (aio_context_t)b->aio);
-    pthread_cond_destroy(&b->submitter_wanted);
+    if (b->io->aio)
+        syscall(SYS_io_destroy, (aio_context_t)b->io->aio);
 }

@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "lun/block/block.h"
+#include "lun/block/io/io_impl.h"
 #include "lun/disk/quirk.h"
 #include "lun/wall_clock.h"
 
@@ -54,7 +54,7 @@ block_bulk_announce(struct block *b)
 
     if (until_ms == published_ms(b)) /* tickets must differ */
         until_ms--;
-    b->bulk_ms = clock_ms() + LUN_BULK_PATIENCE_MS;
+    b->io->bulk_ms = clock_ms() + LUN_BULK_PATIENCE_MS;
     publish(b, until_ms);
     return until_ms;
 }
@@ -63,7 +63,7 @@ block_bulk_announce(struct block *b)
 void
 block_bulk_withdraw(struct block *b, int64_t ticket)
 {
-    b->bulk_ms = clock_ms();
+    b->io->bulk_ms = clock_ms();
     if (published_ms(b) == ticket)
         publish(b, wall_ms());
 }
@@ -72,7 +72,7 @@ uint64_t
 block_bulk_ms(const struct block *b)
 {
     int64_t now_ms = (int64_t)clock_ms();
-    uint64_t own_ms = b->bulk_ms;
+    uint64_t own_ms = b->io->bulk_ms;
     int64_t until_ms = published_ms(b);
     int64_t ahead_ms = until_ms - wall_ms();
 

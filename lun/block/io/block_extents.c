@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "lun/block/block.h"
+#include "lun/block/io/io.h"
 
 #define EXTENTS_MAX 64 /* in one answer */
 

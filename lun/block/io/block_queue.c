@@ -17,7 +17,8 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rules.h"
-#include "lun/block/block.h"
+#include "lun/block/io/io_impl.h"
+#include "lun/block/key/key.h"
 #include "lun/disk/quirk.h"
 #include "lun/error.h"
 
@@ -103,7 +104,7 @@ make_ring(struct block_queue *q)
 static void
 warn_of_no_ring(struct block_queue *q, int why)
 {
-    if (!atomic_exchange(&q->b->warned_ring, true))
+    if (!atomic_exchange(&q->b->io->warned_ring, true))
         log_warning(
             "lun %s: io_uring is not available (%s): using threads, which "
             "costs more CPU time: check %s",
@@ -318,7 +319,7 @@ done_locked(struct block_request *r, int error)
     q->done_end = &r->io.next;
     count_locked(q, &r->io, false);
     q->b->inflight--;
-    cohort_leave(&q->b->reconnect.requests, r->cohort);
+    cohort_leave(&q->b->requests, r->cohort);
     lun_tally_end(&r->io);
     return conflict_of(r, error);
 }
@@ -351,7 +352,7 @@ give_locked(struct block_request *r,
 static bool
 hold_locked(struct block_request *r, int error)
 {
-    if (!r->sent_ms || (error != -EBADE && !r->q->b->path_fence.wanted) ||
+    if (!r->sent_ms || (error != -EBADE && !r->q->b->wants_path_fence) ||
         clock_real_ms() < r->sent_ms + PATH_FENCE_SLOW_MS ||
         lun_error_class(error) == LUN_CLASS_PATH || !rule_kept(RULE_PATH_FENCE))
         return false;
@@ -602,7 +603,7 @@ block_submit(void *opaque, struct lun_io *io)
     r->sent_ms = lun_op_writes(io->op) && !q->b->drains ? clock_real_ms() : 0;
     lun_tally_begin(io);
     q->b->inflight++;
-    r->cohort = cohort_join(&q->b->reconnect.requests);
+    r->cohort = cohort_join(&q->b->requests);
     pthread_mutex_lock(&q->lock);
     count_locked(q, io, true);
     err = io->error ? io->error : start_locked(q, r);
@@ -748,7 +749,7 @@ unsent_locked(struct block_queue *q, struct lun_io *list)
 
         count_locked(q, io, false);
         q->b->inflight--;
-        cohort_leave(&q->b->reconnect.requests, r->cohort);
+        cohort_leave(&q->b->requests, r->cohort);
         lun_tally_end(io);
         device_put(r->device);
         r->device = NULL;

@@ -7,7 +7,8 @@
 #include <sys/eventfd.h>
 
 #include "common/log.h"
-#include "lun/block/block.h"
+#include "lun/block/io/io_impl.h"
+#include "lun/block/key/key.h"
 
 /* One thread, started when it is first needed.  It watches, edge by edge, the
  * rings that hold something abandoned.  An owner that waits in the kernel reaps
@@ -26,7 +27,7 @@ block_reaper_watch_locked(struct block_queue *q)
 
     if (q->watched)
         return;
-    if (epoll_ctl(q->b->reaper_epoll, EPOLL_CTL_ADD, q->ring.ring_fd, &ev) <
+    if (epoll_ctl(q->b->io->reaper_epoll, EPOLL_CTL_ADD, q->ring.ring_fd, &ev) <
         0) {
         log_error("lun %s: cannot watch abandoned requests: %s", q->b->name,
                   strerror(errno));
@@ -40,7 +41,7 @@ block_reaper_watch_locked(struct block_queue *q)
 void
 block_reaper_kick(struct block *b)
 {
-    eventfd_write(b->reaper_wake, 1);
+    eventfd_write(b->io->reaper_wake, 1);
 }
 
 void
@@ -49,8 +50,8 @@ block_reaper_take(struct block_queue *q)
     struct block *b = q->b;
 
     pthread_mutex_lock(&b->lock);
-    q->next = b->handed_over;
-    b->handed_over = q;
+    q->next = b->io->handed_over;
+    b->io->handed_over = q;
     pthread_mutex_unlock(&b->lock);
     block_reaper_need(b);
     block_reaper_kick(b);
@@ -72,7 +73,7 @@ look(struct block *b, struct block_queue *q)
     over = q->dead ? q->in_ring == 0 : q->given_up == 0;
     if (over && q->watched) {
         q->watched = false;
-        epoll_ctl(b->reaper_epoll, EPOLL_CTL_DEL, q->ring.ring_fd, NULL);
+        epoll_ctl(b->io->reaper_epoll, EPOLL_CTL_DEL, q->ring.ring_fd, NULL);
     } else {
         over = false;
     }
@@ -89,9 +90,9 @@ take_over(struct block *b)
     uint64_t n;
     bool lost;
 
-    eventfd_read(b->reaper_wake, &n);
+    eventfd_read(b->io->reaper_wake, &n);
     block_async_collect(b);
-    for (q = EXCHANGED(&b->lock, b->handed_over, NULL); q; q = next) {
+    for (q = EXCHANGED(&b->lock, b->io->handed_over, NULL); q; q = next) {
         next = q->next;
         pthread_mutex_lock(&q->lock);
         block_reaper_watch_locked(q);
@@ -108,7 +109,7 @@ static bool
 wanted(struct block *b)
 {
     SCOPED_LOCK(&b->lock);
-    return !b->stop || b->handed_over || b->orphans + b->orphan_reads > 0;
+    return !b->stop || b->io->handed_over || b->orphans + b->orphan_reads > 0;
 }
 
 static void *
@@ -118,7 +119,7 @@ reap(void *opaque)
     struct epoll_event events[EVENTS];
 
     while (wanted(b)) {
-        int n = epoll_wait(b->reaper_epoll, events, EVENTS, -1);
+        int n = epoll_wait(b->io->reaper_epoll, events, EVENTS, -1);
         bool kicked = false;
 
         for (int i = 0; i < n; i++) {
@@ -138,15 +139,15 @@ reap(void *opaque)
 void
 block_reaper_retry(struct block *b)
 {
-    if (b->needs_reaper && !atomic_exchange(&b->has_reaper, true) &&
+    if (b->io->needs_reaper && !atomic_exchange(&b->io->has_reaper, true) &&
         block_thread(b, reap) < 0)
-        b->has_reaper = false;
+        b->io->has_reaper = false;
 }
 
 void
 block_reaper_need(struct block *b)
 {
-    b->needs_reaper = true;
+    b->io->needs_reaper = true;
     block_reaper_retry(b);
 }
 
@@ -155,10 +156,11 @@ block_reaper_init(struct block *b)
 {
     struct epoll_event ev = {.events = EPOLLIN, .data.ptr = NULL};
 
-    b->reaper_epoll = epoll_create1(EPOLL_CLOEXEC);
-    b->reaper_wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (b->reaper_epoll < 0 || b->reaper_wake < 0 ||
-        epoll_ctl(b->reaper_epoll, EPOLL_CTL_ADD, b->reaper_wake, &ev) < 0)
+    b->io->reaper_epoll = epoll_create1(EPOLL_CLOEXEC);
+    b->io->reaper_wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (b->io->reaper_epoll < 0 || b->io->reaper_wake < 0 ||
+        epoll_ctl(b->io->reaper_epoll, EPOLL_CTL_ADD, b->io->reaper_wake, &ev) <
+            0)
         return -errno;
     return 0;
 }
@@ -177,7 +179,7 @@ block_orphan_end(struct block *b, struct block_request *r)
     bool stop;
 
     lun_tally_end(&r->io);
-    cohort_leave(&b->reconnect.requests, r->cohort);
+    cohort_leave(&b->requests, r->cohort);
     pthread_mutex_lock(&b->lock);
     if (b->lun)
         lun_unreaped(b->lun, &r->io);

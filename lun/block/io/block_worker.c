@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "common/thread.h"
-#include "lun/block/block.h"
+#include "lun/block/io/io_impl.h"
 #include "lun/block/io/reader.h"
 #include "lun/error.h"
 
@@ -104,12 +104,12 @@ join_trims(struct block *b, const struct block_request **lowest, uint64_t most,
     uint64_t count = (*lowest)->io.count, before;
     struct block_request *next;
 
-    SCOPED_LOCK(&b->worker_lock);
+    SCOPED_LOCK(&b->io->worker_lock);
     do {
         struct block_list kept = {0};
 
         before = count;
-        while ((next = block_list_take(&b->bulk))) {
+        while ((next = block_list_take(&b->io->bulk))) {
             const struct block_request *r = *lowest;
             bool precedes = next->io.offset + next->io.count == r->io.offset;
             bool joins =
@@ -122,7 +122,7 @@ join_trims(struct block *b, const struct block_request **lowest, uint64_t most,
             if (joins && precedes)
                 *lowest = next;
         }
-        b->bulk = kept;
+        b->io->bulk = kept;
     } while (count > before);
     return count;
 }
@@ -167,7 +167,7 @@ takes_turns_locked(const struct block *b, const struct lun_io *io)
     if (io->op != LUN_ZERO)
         return io->op == LUN_TRIM;
     return io->count > BLOCK_ZEROES ||
-           !(b->bulk_busy || b->bulk.first || block_bulk_elsewhere(b));
+           !(b->io->bulk_busy || b->io->bulk.first || block_bulk_elsewhere(b));
 }
 
 /* ---- the workers ------------------------------------------------- */
@@ -175,14 +175,14 @@ takes_turns_locked(const struct block *b, const struct lun_io *io)
 static bool
 bulk_is_due_locked(const struct block *b)
 {
-    return b->bulk.first && !b->bulk_busy;
+    return b->io->bulk.first && !b->io->bulk_busy;
 }
 
 /* Requests that a worker could take now. */
 static unsigned
 due_locked(const struct block *b)
 {
-    return b->waiting.n + bulk_is_due_locked(b);
+    return b->io->waiting.n + bulk_is_due_locked(b);
 }
 
 /* returns: false: the worker is to end */
@@ -192,11 +192,11 @@ await_work_locked(struct block *b)
     uint64_t deadline_ms = clock_ms() + IDLE_MS;
     bool more = true;
 
-    b->workers_idle++;
-    while (!b->worker_stop && (b->unsure || (due_locked(b) == 0 && more)))
-        more = wait_cond(&b->worker_wanted, &b->worker_lock,
+    b->io->workers_idle++;
+    while (!b->io->worker_stop && (b->unsure || (due_locked(b) == 0 && more)))
+        more = wait_cond(&b->io->worker_wanted, &b->io->worker_lock,
                          b->unsure ? CLOCK_NEVER : deadline_ms);
-    b->workers_idle--;
+    b->io->workers_idle--;
     return due_locked(b) > 0;
 }
 
@@ -219,22 +219,22 @@ work(void *opaque)
     struct block *b = opaque;
     struct reader reader = {0};
 
-    pthread_mutex_lock(&b->worker_lock);
+    pthread_mutex_lock(&b->io->worker_lock);
     while (await_work_locked(b)) {
         bool bulk = bulk_is_due_locked(b), again;
         struct block_request *r =
-            block_list_take(bulk ? &b->bulk : &b->waiting);
+            block_list_take(bulk ? &b->io->bulk : &b->io->waiting);
 
-        b->bulk_busy |= bulk;
-        pthread_mutex_unlock(&b->worker_lock);
+        b->io->bulk_busy |= bulk;
+        pthread_mutex_unlock(&b->io->worker_lock);
         again = bulk ? take_turn(b, r) : serve(b, r, &reader);
-        pthread_mutex_lock(&b->worker_lock);
-        b->bulk_busy &= !bulk;
+        pthread_mutex_lock(&b->io->worker_lock);
+        b->io->bulk_busy &= !bulk;
         if (again)
-            block_list_add(&b->bulk, r);
+            block_list_add(&b->io->bulk, r);
     }
-    b->workers--;
-    pthread_mutex_unlock(&b->worker_lock);
+    b->io->workers--;
+    pthread_mutex_unlock(&b->io->worker_lock);
     reader_fini(&reader);
     block_thread_end(b);
     return NULL;
@@ -244,13 +244,13 @@ work(void *opaque)
 static bool
 provide_worker_locked(struct block *b)
 {
-    if (b->workers_idle > due_locked(b)) { /* not all of them spoken for */
-        pthread_cond_signal(&b->worker_wanted);
+    if (b->io->workers_idle > due_locked(b)) { /* not all of them spoken for */
+        pthread_cond_signal(&b->io->worker_wanted);
         return true;
     }
-    if (b->workers < BLOCK_WORKERS_MAX && block_thread(b, work) == 0)
-        b->workers++;
-    return b->workers > 0;
+    if (b->io->workers < BLOCK_WORKERS_MAX && block_thread(b, work) == 0)
+        b->io->workers++;
+    return b->io->workers > 0;
 }
 
 int
@@ -258,12 +258,12 @@ block_worker_give(struct block *b, struct block_request *r)
 {
     bool bulk, provided;
 
-    SCOPED_LOCK(&b->worker_lock);
+    SCOPED_LOCK(&b->io->worker_lock);
     bulk = takes_turns_locked(b, &r->io);
-    provided = bulk && (b->bulk_busy || b->bulk.first);
+    provided = bulk && (b->io->bulk_busy || b->io->bulk.first);
     if (!provided && !provide_worker_locked(b))
         return -EAGAIN;
-    block_list_enqueue(bulk ? &b->bulk : &b->waiting, r);
+    block_list_enqueue(bulk ? &b->io->bulk : &b->io->waiting, r);
     return 0;
 }
 
@@ -285,27 +285,27 @@ block_worker_take_back(struct block *b, struct block_queue *q,
 {
     struct block_list taken = {0};
 
-    SCOPED_LOCK(&b->worker_lock);
-    take_back_from(&b->waiting, q, r, &taken);
-    take_back_from(&b->bulk, q, r, &taken);
-    take_back_from(&b->capped, q, r, &taken);
-    if (b->capped.first) /* a smaller request may be the first now */
-        pthread_cond_signal(&b->submitter_wanted);
+    SCOPED_LOCK(&b->io->worker_lock);
+    take_back_from(&b->io->waiting, q, r, &taken);
+    take_back_from(&b->io->bulk, q, r, &taken);
+    take_back_from(&b->io->capped, q, r, &taken);
+    if (b->io->capped.first) /* a smaller request may be the first now */
+        pthread_cond_signal(&b->io->submitter_wanted);
     return taken.first;
 }
 
 void
 block_worker_resume(struct block *b)
 {
-    SCOPED_LOCK(&b->worker_lock);
-    pthread_cond_broadcast(&b->worker_wanted);
+    SCOPED_LOCK(&b->io->worker_lock);
+    pthread_cond_broadcast(&b->io->worker_wanted);
 }
 
 void
 block_worker_stop(struct block *b)
 {
-    SCOPED_LOCK(&b->worker_lock);
-    b->worker_stop = true;
-    pthread_cond_signal(&b->submitter_wanted);
-    pthread_cond_broadcast(&b->worker_wanted);
+    SCOPED_LOCK(&b->io->worker_lock);
+    b->io->worker_stop = true;
+    pthread_cond_signal(&b->io->submitter_wanted);
+    pthread_cond_broadcast(&b->io->worker_wanted);
 }

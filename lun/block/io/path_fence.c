@@ -12,7 +12,8 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "lun/block/key/block_pr.h"
+#include "lun/block/io/io_impl.h"
+#include "lun/block/key/key.h"
 #include "lun/disk/kept.h"
 #include "lun/error_text.h"
 
@@ -22,14 +23,14 @@
 void
 path_fence_review(struct block *b, uint64_t deadline_ms)
 {
-    struct path_fence *p = &b->path_fence;
+    struct path_fence *p = &b->io->path_fence;
     struct lun_array array = {.vendor = ""};
     struct stat st = {0};
     char path[PATH_MAX];
     struct kept_proof proof = {0};
     bool exists, same, due;
 
-    if (!p->wanted)
+    if (!b->wants_path_fence)
         return;
     snprintf(path, sizeof path, "%s/" KEPT_FILE, b->opt->statedir);
     exists = stat(path, &st) == 0;
@@ -49,7 +50,7 @@ path_fence_review(struct block *b, uint64_t deadline_ms)
     /* After an error, the next review reads the file again. */
     p->array = proof.error ? (struct lun_array){.vendor = ""} : array;
     if (proof.error ||
-        atomic_exchange(&p->on, proof.path_fence) == proof.path_fence)
+        atomic_exchange(&b->path_fence, proof.path_fence) == proof.path_fence)
         return;
     if (proof.path_fence)
         log_info("lun %s: single failed paths are fenced", b->name);
@@ -80,8 +81,8 @@ give_up(struct block *b, uint64_t no, int error)
     if (is_unfenced(b))
         return;
     if (block_enter(b)) {
-        (void)block_look(
-            b, &keys, clock_ms() + READING_MS + LOCKED(&b->lock, b->keys_ms));
+        (void)block_look(b, &keys,
+                         clock_ms() + READING_MS + block_pr_keys_ms(b));
         block_leave(b);
     }
     key_owner_note(b->key,
@@ -101,11 +102,11 @@ fence_failed_paths(struct block *b, uint64_t deadline_ms)
                                  .deadline_ms = deadline_ms};
     int err;
 
-    if (!b->path_fence.on && block_enter(b)) { /* before the first key check */
+    if (!b->path_fence && block_enter(b)) { /* before the first key check */
         path_fence_review(b, deadline_ms);
         block_leave(b);
     }
-    err = b->path_fence.on ? key_owner_ask(b->key, ev) : 0;
+    err = b->path_fence ? key_owner_ask(b->key, ev) : 0;
     if (err)
         give_up(b, ev.no, err);
     return err;
@@ -130,19 +131,19 @@ serve(void *opaque)
 {
     struct block *b = opaque;
 
-    pthread_mutex_lock(&b->worker_lock);
-    while (b->slow.first) {
-        struct block_list held = b->slow;
-        unsigned ms = MIN(PATH_FENCE_WAIT_MS + 2 * LOCKED(&b->lock, b->keys_ms),
+    pthread_mutex_lock(&b->io->worker_lock);
+    while (b->io->slow.first) {
+        struct block_list held = b->io->slow;
+        unsigned ms = MIN(PATH_FENCE_WAIT_MS + 2 * block_pr_keys_ms(b),
                           PATH_FENCE_WAIT_MOST_MS);
 
-        b->slow = (struct block_list){0};
-        pthread_mutex_unlock(&b->worker_lock);
+        b->io->slow = (struct block_list){0};
+        pthread_mutex_unlock(&b->io->worker_lock);
         release(b, &held, fence_failed_paths(b, clock_ms() + ms));
-        pthread_mutex_lock(&b->worker_lock);
+        pthread_mutex_lock(&b->io->worker_lock);
     }
-    b->path_fence.running = false;
-    pthread_mutex_unlock(&b->worker_lock);
+    b->io->path_fence.running = false;
+    pthread_mutex_unlock(&b->io->worker_lock);
     block_thread_end(b);
     return NULL;
 }
@@ -150,10 +151,10 @@ serve(void *opaque)
 int
 path_fence_give(struct block *b, struct block_request *r)
 {
-    SCOPED_LOCK(&b->worker_lock);
-    if (!b->path_fence.running && block_thread(b, serve) < 0)
+    SCOPED_LOCK(&b->io->worker_lock);
+    if (!b->io->path_fence.running && block_thread(b, serve) < 0)
         return -EAGAIN;
-    b->path_fence.running = true;
-    block_list_add(&b->slow, r);
+    b->io->path_fence.running = true;
+    block_list_add(&b->io->slow, r);
     return 0;
 }

@@ -24,21 +24,13 @@ struct block;
 struct block_request;
 
 struct path_fence {
-    bool wanted;    /* by the options; fixed */
-    atomic_bool on; /* and prove has recorded that it works */
-    bool running;   /* a thread serves block.slow; guarded by worker_lock */
+    bool running; /* a thread serves block_io.slow; guarded by worker_lock */
 
     pthread_mutex_t lock;     /* guards the rest */
     struct timespec recorded; /* when prove's file was changed */
     struct lun_array array;
     uint64_t review_ms; /* when the array's revision is read again */
 };
-
-/* path_fence_review - follow prove's record and the array's revision.
- *
- * threads: any that keeps b->opt
- */
-void path_fence_review(struct block *b, uint64_t deadline_ms);
 
 /* path_fence_give - as block_worker_give, for a slow write that the kernel has
  * completed with r->io.error.  It is returned with that result. */

@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <poll.h>
 
-#include "lun/block/block.h"
+#include "lun/block/io/io_impl.h"
 
 static bool
 submit(struct reader *r, int fd, const struct iovec *v, off_t offset)

@@ -8,8 +8,9 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rules.h"
-#include "lun/block/key/block_pr.h"
 #include "lun/block/base/map_job.h"
+#include "lun/block/disks/disks.h"
+#include "lun/block/key/key.h"
 #include "lun/disk/ports.h"
 #include "lun/keys/boot_mark.h"
 #include "lun/keys/epoch.h"
@@ -328,7 +329,7 @@ static void
 promise(const struct block *b, uint64_t key, bool ordered)
 {
     notice_post(b->opt, NOTICE_PROMISE, b->host_number,
-                ordered && !b->path_fence.wanted ? key : 0);
+                ordered && !b->wants_path_fence ? key : 0);
 }
 
 /* A fence can abort the key before it is sealed, so the promise comes first. */
@@ -446,7 +447,7 @@ fail_path(struct block *b, const char *name)
     dev_t map = sysfs_multipath_of(name);
     int err = -EBUSY;
 
-    if (j.device && map && LOCKED(&b->lock, strcmp(name, b->answered) != 0)) {
+    if (j.device && map && !block_pr_answered_last(b, name)) {
         j.to = disk_at(j.device, map);
         err = map_job_run(b->identity_jobs, &j, DISK_FAIL_PATH,
                           MAP_JOB_PATIENT_MS);

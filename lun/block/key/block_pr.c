@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -13,6 +14,7 @@
 #include "common/log.h"
 #include "common/rules.h"
 #include "common/thread.h"
+#include "lun/block/disks/disks.h"
 #include "lun/block/key/reset.h"
 #include "lun/disk/disk.h"
 #include "lun/disk/kept.h"
@@ -24,6 +26,46 @@
 /* VMs wait for several readings of the keys during a registration or a fence. */
 #define SLOW_READING_MS 20
 #define IDENTITY_MS     5000 /* for a check of the LUN's identity in progress */
+
+struct block_pr {
+    atomic_uint reset_done;   /* the number of the last completed LUN RESET */
+    atomic_bool warned_reset; /* that each fence takes a LUN RESET */
+    atomic_bool warned_denied;
+    atomic_uint change_ms;       /* as in lun_status */
+    _Atomic uint64_t changed_ms; /* likewise */
+
+    /* guarded by block.lock */
+    struct aborts aborts;
+    unsigned keys_ms;              /* as in lun_status */
+    uint64_t keys_sent_ms;         /* of that reading */
+    char answered[SYSFS_NAME_MAX]; /* the path that did, last; "": none yet */
+};
+
+struct block_pr *
+block_pr_create(void)
+{
+    return calloc(1, sizeof(struct block_pr));
+}
+
+void
+block_pr_status_locked(const struct block *b, struct lun_status *st)
+{
+    st->keys_ms = b->pr->keys_ms;
+    st->change_ms = b->pr->change_ms;
+    st->changed_ms = b->pr->changed_ms;
+}
+
+unsigned
+block_pr_keys_ms(struct block *b)
+{
+    return LOCKED(&b->lock, b->pr->keys_ms);
+}
+
+bool
+block_pr_answered_last(struct block *b, const char *path)
+{
+    return LOCKED(&b->lock, strcmp(path, b->pr->answered) == 0);
+}
 
 /* What a job is given and gives back; the device is a reference, let go of
  * when the command has come back, however late. */
@@ -116,9 +158,9 @@ order_paths(struct block *b, struct block_slaves *paths)
 {
     SCOPED_LOCK(&b->lock);
     for (size_t i = 1; i < paths->n; i++)
-        if (strcmp(paths->names[i], b->answered) == 0) {
+        if (strcmp(paths->names[i], b->pr->answered) == 0) {
             strcpy(paths->names[i], paths->names[0]);
-            strcpy(paths->names[0], b->answered);
+            strcpy(paths->names[0], b->pr->answered);
         }
 }
 
@@ -198,7 +240,7 @@ try_paths(struct block *b, struct args *a, struct block_slaves *paths,
     while (r.n > 0)
         finish_call(&r, 0, a);
     if (!r.error)
-        LOCKED(&b->lock, strcpy(b->answered, a->path));
+        LOCKED(&b->lock, strcpy(b->pr->answered, a->path));
     return r.error;
 }
 
@@ -208,7 +250,7 @@ explain_denial(struct block *b, int err)
 {
     if (err != -EPERM && err != -EACCES)
         return err;
-    if (!b->drains && !atomic_exchange(&b->warned_denied, true))
+    if (!b->drains && !atomic_exchange(&b->pr->warned_denied, true))
         log_error("lun %s: this process may not send reservation commands: it "
                   "needs CAP_SYS_RAWIO, CAP_SYS_ADMIN and access to the disks "
                   "of %s",
@@ -258,14 +300,16 @@ static int
 look(const struct disk *disk, struct args *a)
 {
     uint64_t sent_ms = clock_ms();
-    bool at_once = LOCKED(&a->b->lock, a->b->keys_sent_ms == 0 ||
-                                           a->b->keys_ms >= SLOW_READING_MS);
+    bool at_once =
+        LOCKED(&a->b->lock, a->b->pr->keys_sent_ms == 0 ||
+                                a->b->pr->keys_ms >= SLOW_READING_MS);
     int err = disk_read_keys(disk, &a->state, at_once);
 
     SCOPED_LOCK(&a->b->lock);
-    if (!err && sent_ms >= a->b->keys_sent_ms) {
-        a->b->keys_sent_ms = sent_ms;
-        a->b->keys_ms = (unsigned)(clock_ms() - sent_ms) * (at_once ? 2 : 1);
+    if (!err && sent_ms >= a->b->pr->keys_sent_ms) {
+        a->b->pr->keys_sent_ms = sent_ms;
+        a->b->pr->keys_ms =
+            (unsigned)(clock_ms() - sent_ms) * (at_once ? 2 : 1);
     }
     return err;
 }
@@ -392,8 +436,8 @@ command(const struct disk *disk, struct args *a)
 
     /* An abort also waits for its victim's writes. */
     if ((!err || err == -EBADE) && a->command != DISK_PREEMPT_ABORT) {
-        a->b->change_ms = (unsigned)(clock_ms() - sent_ms);
-        a->b->changed_ms = clock_ms();
+        a->b->pr->change_ms = (unsigned)(clock_ms() - sent_ms);
+        a->b->pr->changed_ms = clock_ms();
     }
     return err;
 }
@@ -482,7 +526,7 @@ remove_victim(const struct disk *disk, enum disk_command how,
     int err = disk_command(disk, how, a->own, a->victim);
     uint64_t twin = key_twin(a->own);
 
-    return err == -EBADE && a->b->path_fence.on && twin != a->victim
+    return err == -EBADE && a->b->path_fence && twin != a->victim
                ? disk_command(disk, how, twin, a->victim)
                : err;
 }
@@ -514,10 +558,10 @@ preempt_abort(const struct disk *disk, struct args *a)
         err = check_earlier_abort(disk, a);
     if (err)
         return err < 0 ? err : -EOPNOTSUPP;
-    LOCKED(&b->lock, aborts_sent(&b->aborts, a->victim, clock_ms()));
+    LOCKED(&b->lock, aborts_sent(&b->pr->aborts, a->victim, clock_ms()));
     err = remove_victim(disk, DISK_PREEMPT_ABORT, a);
     SCOPED_LOCK(&b->lock);
-    aborts_ended(&b->aborts, a->victim, err, clock_ms());
+    aborts_ended(&b->pr->aborts, a->victim, err, clock_ms());
     pthread_cond_broadcast(&b->moved);
     return err;
 }
@@ -554,7 +598,7 @@ preempt_one(struct block *b, const struct lun_via *via, uint64_t victim)
     err = ask(b, can_reset, 0, 0, via->deadline_ms);
     if (err)
         return err;
-    if (!atomic_exchange(&b->warned_reset, true))
+    if (!atomic_exchange(&b->pr->warned_reset, true))
         log_warning("lun %s: the target has no reliable PREEMPT AND ABORT: "
                     "fencing with LUN RESET, which disturbs every host",
                     b->name);
@@ -585,7 +629,7 @@ block_pr_await_abort(void *opaque, uint64_t victim, uint64_t seen_ms,
 
     SCOPED_LOCK(&b->lock);
     do
-        err = aborts_result(&b->aborts, victim, seen_ms, clock_ms());
+        err = aborts_result(&b->pr->aborts, victim, seen_ms, clock_ms());
     while (err == -EINPROGRESS && wait_cond(&b->moved, &b->lock, deadline_ms));
     return err;
 }
@@ -603,7 +647,7 @@ aborts_fully(const struct disk *disk, struct args *a)
 bool
 block_pr_needs_reset(struct block *b, uint64_t deadline_ms)
 {
-    return b->warned_reset ||
+    return b->pr->warned_reset ||
            ask(b, aborts_fully, 0, 0, deadline_ms) == -EOPNOTSUPP;
 }
 
@@ -615,7 +659,7 @@ reset(const struct disk *disk, struct args *a)
         .lun = a->b->name,
         .may_wait = aborts_partly(disk, NULL) != 0, /* or it does not say */
         .number = a->reset_no,
-        .done = &a->b->reset_done,
+        .done = &a->b->pr->reset_done,
     };
 
     return reset_in_turn(*disk, &order, a->deadline_ms);

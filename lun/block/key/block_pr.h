@@ -10,11 +10,22 @@
 #ifndef DETOUR_LUN_BLOCK_PR_H
 #define DETOUR_LUN_BLOCK_PR_H
 
-#include "lun/block/block.h"
+#include "lun/block/base/base.h"
 #include "lun/disk/disk.h"
 #include "lun/disk/pr_block.h"
 
-/* All return 0 or -errno: those of pr_block.h, -ENOLINK without a device or a
+/* block_pr_create - for b->pr; NULL: no memory.  The caller frees it. */
+struct block_pr *block_pr_create(void);
+
+/* block_pr_status_locked - add how long reservation commands take.
+ * block_pr_keys_ms - only lun_status.keys_ms.  No lock. */
+void block_pr_status_locked(const struct block *b, struct lun_status *st);
+unsigned block_pr_keys_ms(struct block *b);
+
+/* block_pr_answered_last - did this path complete the last command?  No lock. */
+bool block_pr_answered_last(struct block *b, const char *path);
+
+/* The rest return 0 or -errno: those of pr_block.h, -ENOLINK without a device or a
  * path, -ETIMEDOUT when the last job was left behind.
  *
  * Where a path was lost in the middle, what it had been sent may have happened:

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Shows the host's other processes whether this one may still write. */
-#include "lun/block/block.h"
+#include "lun/block/key/key.h"
 #include "lun/keys/writer_mark.h"
 
 void

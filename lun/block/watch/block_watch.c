@@ -20,9 +20,10 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "lun/block/block.h"
 #include "lun/block/base/map_job.h"
+#include "lun/block/disks/disks.h"
 #include "lun/block/watch/queueing.h"
+#include "lun/block/watch/reconnect.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/identity.h"
 #include "lun/disk/multipathd.h"
@@ -41,11 +42,16 @@ enum asked {
     ASKED_DISABLE,
 };
 
-/* The thread's own, but for what block_watch_start sets. */
 struct block_watch {
-    struct uevents *events; /* NULL: they are not to be had */
-    unsigned generation;    /* of the device that the rest is about */
-    uint64_t look_ms;       /* when to look next; so below */
+    /* any thread */
+    int wake; /* eventfd */
+    struct reconnect_shared shared;
+
+    /* the thread's own, once it runs */
+    struct job_group *map_jobs, *order_jobs; /* one may be stuck in each */
+    struct uevents *events;                  /* NULL: they are not to be had */
+    unsigned generation; /* of the device that the rest is about */
+    uint64_t look_ms;    /* when to look next; so below */
     uint64_t map_ms;
     uint64_t show_ms;
     uint64_t reconnect_ms;
@@ -81,7 +87,7 @@ struct subject {
 void
 block_watch_kick(struct block *b)
 {
-    eventfd_write(b->watch_wake, 1);
+    eventfd_write(b->watch->wake, 1);
 }
 
 /* ---- events ------------------------------------------------------ */
@@ -120,7 +126,7 @@ hear(struct block *b, struct block_watch *w)
             reconnect_note_reset(w->reconnect, ev.name);
         /* A doubted disk may be in use again, also in a map below ours. */
         if (ev.kind == UEVENT_PATH_REINSTATED || ev.kind == UEVENT_DEVICE)
-            look |= LOCKED(&b->lock, b->doubts.n > 0);
+            look |= block_same_has_doubts(b);
         if (!concerns(b, &ev, &device))
             continue;
         log_debug("lun %s: event %s of %s %s", b->name,
@@ -164,12 +170,12 @@ find_map(struct block *b, const struct subject *s, dev_t *dev)
 
 /* errors:  -ETIMEDOUT w->reading is still in flight, and counts when it ends */
 static int
-collect_map(struct block *b, struct block_watch *w, uint64_t deadline_ms)
+collect_map(struct block_watch *w, uint64_t deadline_ms)
 {
     struct map_job args = {0};
     int err;
 
-    if (job_wait(b->map_jobs, &w->reading, 1, deadline_ms) != 0)
+    if (job_wait(w->map_jobs, &w->reading, 1, deadline_ms) != 0)
         return -ETIMEDOUT;
     err = map_job_finish(&w->reading, &args);
     if (!err) {
@@ -181,15 +187,15 @@ collect_map(struct block *b, struct block_watch *w, uint64_t deadline_ms)
 }
 
 static int
-read_map(struct block *b, struct block_watch *w, struct map_job *args)
+read_map(struct block_watch *w, struct map_job *args)
 {
     int err;
 
-    if (w->reading && collect_map(b, w, 0) == -ETIMEDOUT)
+    if (w->reading && collect_map(w, 0) == -ETIMEDOUT)
         return -ETIMEDOUT;
     w->asked_ms = clock_ms();
-    err = map_job_start(b->map_jobs, args, DISK_READ_MAP, &w->reading);
-    return err ? err : collect_map(b, w, w->asked_ms + MAP_JOB_MS);
+    err = map_job_start(w->map_jobs, args, DISK_READ_MAP, &w->reading);
+    return err ? err : collect_map(w, w->asked_ms + MAP_JOB_MS);
 }
 
 static void
@@ -198,7 +204,7 @@ look_at_map(struct block *b, struct block_watch *w, const struct subject *s,
 {
     struct map_job args = {.device = s->device, .to = map_of(b, s, dev)};
     uint64_t now_ms = clock_ms();
-    int err = read_map(b, w, &args);
+    int err = read_map(w, &args);
 
     /* one left behind is followed by -EAGAIN until it comes back */
     if (err == -EAGAIN)
@@ -223,7 +229,7 @@ order(struct block *b, struct block_watch *w, const struct subject *s,
       dev_t dev)
 {
     struct map_job args = {.device = s->device, .to = map_of(b, s, dev)};
-    int err = map_job_run(b->order_jobs, &args, DISK_FAIL_QUEUED, MAP_JOB_MS);
+    int err = map_job_run(w->order_jobs, &args, DISK_FAIL_QUEUED, MAP_JOB_MS);
 
     if (!w->ordered && err)
         log_warning("lun %s: cannot disable queueing on %s: %s; retrying",
@@ -522,7 +528,7 @@ static bool
 wait_for_news(struct block *b, struct block_watch *w, bool *news)
 {
     struct pollfd p[3] = {
-        {.fd = b->watch_wake, .events = POLLIN},
+        {.fd = w->wake, .events = POLLIN},
         {.fd = w->events ? uevents_fd(w->events) : -1, .events = POLLIN},
         {.fd = multipathd_fd(&w->daemon),
          .events = multipathd_events(&w->daemon)},
@@ -535,7 +541,7 @@ wait_for_news(struct block *b, struct block_watch *w, bool *news)
     poll(p, 3, clock_left_ms(until_ms, now_ms));
     *news = false;
     if (p[0].revents) {
-        eventfd_read(b->watch_wake, &n);
+        eventfd_read(w->wake, &n);
         *news = true;
     }
     if (p[1].revents)
@@ -567,7 +573,6 @@ watch(void *opaque)
     multipathd_fini(&w->daemon);
     uevents_close(w->events);
     reconnect_destroy(w->reconnect);
-    free(w);
     block_thread_end(b);
     return NULL;
 }
@@ -575,22 +580,46 @@ watch(void *opaque)
 int
 block_watch_start(struct block *b)
 {
+    struct block_watch *w = b->watch;
     int err;
 
-    b->watch = calloc(1, sizeof *b->watch);
-    b->watch_wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (!b->watch || b->watch_wake < 0)
-        err = -errno;
-    else {
-        multipathd_init(&b->watch->daemon, b->opt->multipathd);
-        b->watch->reconnect = reconnect_create(b);
-        err = b->watch->reconnect ? block_thread(b, watch) : -ENOMEM;
-        if (err)
-            reconnect_destroy(b->watch->reconnect);
-    }
+    multipathd_init(&w->daemon, b->opt->multipathd);
+    w->reconnect = reconnect_create(b);
+    err = w->reconnect ? block_thread(b, watch) : -ENOMEM;
     if (err)
-        free(b->watch);
+        reconnect_destroy(w->reconnect);
     return err;
+}
+
+int
+block_watch_init(struct block *b)
+{
+    struct block_watch *w = calloc(1, sizeof *w);
+
+    if (!w)
+        return -ENOMEM;
+    b->watch = w;
+    b->reconnect = &w->shared;
+    w->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (w->wake < 0)
+        return -errno;
+    w->map_jobs = job_group_create(1);
+    w->order_jobs = job_group_create(1);
+    return w->map_jobs && w->order_jobs ? 0 : -ENOMEM;
+}
+
+void
+block_watch_fini(struct block *b)
+{
+    struct block_watch *w = b->watch;
+
+    if (!w)
+        return;
+    job_group_destroy(w->map_jobs);
+    job_group_destroy(w->order_jobs);
+    if (w->wake >= 0)
+        close(w->wake);
+    free(w);
 }
 
 /* ---- from outside ------------------------------------------------ */

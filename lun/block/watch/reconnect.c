@@ -8,7 +8,8 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "lun/block/block.h"
+#include "lun/block/disks/disks.h"
+#include "lun/block/key/key.h"
 #include "lun/block/watch/evidence.h"
 #include "lun/disk/connection.h"
 #include "lun/disk/disk.h"
@@ -211,10 +212,10 @@ void
 reconnect_note_key(struct block *b)
 {
     uint64_t key = key_owner_view(b->key).key;
-    uint64_t before = atomic_exchange(&b->reconnect.key, key);
+    uint64_t before = atomic_exchange(&b->reconnect->key, key);
 
     if (before && before != key) {
-        b->reconnect.lost_key = before;
+        b->reconnect->lost_key = before;
         block_watch_kick(b);
     }
 }
@@ -222,19 +223,25 @@ reconnect_note_key(struct block *b)
 void
 reconnect_note_fence(struct block *b)
 {
-    b->reconnect.fenced = true;
+    b->reconnect->fenced = true;
     block_watch_kick(b);
+}
+
+bool
+reconnect_is_active(const struct block *b)
+{
+    return b->reconnect->active;
 }
 
 static void
 suspect_all(struct reconnect *r, enum dropped_cause cause)
 {
     if (!is_watching(r))
-        r->key = r->b->reconnect.key;
+        r->key = r->b->reconnect->key;
     if (cause == DROPPED_ABORT)
         r->key = 0;
     if (cause == DROPPED_ABORT || !is_watching(r))
-        cohort_cut(&r->b->reconnect.requests);
+        cohort_cut(&r->b->requests);
     follow_disks(r);
     for (size_t i = 0; i < r->n; i++)
         dropped_suspect(&r->disks[i].state, cause, clock_ms());
@@ -266,7 +273,7 @@ reconnect_note_reset(struct reconnect *r, const char *address)
     cause = dropped_cause_of_reset(&w->state, block_has_given_up(r->b, w->name),
                                    clock_ms());
     if (cause == DROPPED_ABORT) {
-        cohort_cut(&r->b->reconnect.requests);
+        cohort_cut(&r->b->requests);
         r->reset_ms = clock_ms();
     }
     for (struct watched *each = r->disks; each < r->disks + r->n; each++)
@@ -288,7 +295,7 @@ has_refusal(const struct reconnect *r)
 static void
 survey(struct reconnect *r)
 {
-    struct cohort *requests = &r->b->reconnect.requests;
+    struct cohort *requests = &r->b->requests;
     uint64_t now_ms = clock_ms();
 
     if (now_ms >= r->survey_ms || r->n == 0) {
@@ -323,13 +330,13 @@ take_answer(struct reconnect *r, struct watched *w)
 static void
 take_news(struct reconnect *r)
 {
-    uint64_t lost_key = atomic_exchange(&r->b->reconnect.lost_key, 0);
+    uint64_t lost_key = atomic_exchange(&r->b->reconnect->lost_key, 0);
 
     if (lost_key) {
         suspect_all(r, DROPPED_UNKNOWN);
         r->key = lost_key;
     }
-    if (atomic_exchange(&r->b->reconnect.fenced, false))
+    if (atomic_exchange(&r->b->reconnect->fenced, false))
         suspect_all(r, DROPPED_ABORT);
     for (size_t i = 0; i < r->n; i++)
         take_answer(r, &r->disks[i]);
@@ -420,7 +427,7 @@ step(struct reconnect *r, struct watched *w)
         .given_up = block_has_given_up(r->b, w->name),
         .last = is_last_path(r, w),
         .blind = !disk_to_ask(r, w)->name[0] && clock_ms() >= r->blind_ms,
-        .old_requests = cohort_has_older(&r->b->reconnect.requests)};
+        .old_requests = cohort_has_older(&r->b->requests)};
     enum dropped_action action;
 
     if (s.port != w->state.port)
@@ -486,8 +493,8 @@ publish(struct reconnect *r)
                   dropped_is_likely(&r->disks[i].state, now_ms);
     if (active)
         r->likely_ms = now_ms;
-    active |= r->b->reconnect.active && awaits_login(r);
-    if (atomic_exchange(&r->b->reconnect.active, active) != active)
+    active |= r->b->reconnect->active && awaits_login(r);
+    if (atomic_exchange(&r->b->reconnect->active, active) != active)
         block_changed(r->b);
 }
 
@@ -497,12 +504,12 @@ reconnect_tend(struct reconnect *r)
     if (!r->rundir)
         return CLOCK_NEVER;
     take_news(r);
-    if (is_watching(r) || r->b->reconnect.active)
+    if (is_watching(r) || r->b->reconnect->active)
         step_all(r);
     else
         survey(r);
     publish(r);
-    if (is_watching(r) || r->b->reconnect.active)
+    if (is_watching(r) || r->b->reconnect->active)
         return clock_ms() + DROPPED_SAMPLE_MS;
     return r->n > 0 && r->b->inflight > 0 ? clock_ms() + JAM_MS : CLOCK_NEVER;
 }

@@ -12,29 +12,22 @@
  *
  * The processes of a host close one connection at a time, whatever their LUNs.
  *
- * threads: the watcher, unless stated
+ * threads: the watcher
  */
 #ifndef DETOUR_LUN_DROPPED_RECONNECT_H
 #define DETOUR_LUN_DROPPED_RECONNECT_H
 
-#include "lun/block/base/cohort.h"
+#include "lun/block/watch/watch.h"
 
-struct block;
 struct reconnect;
 
-/* The part of struct block that any thread may use. */
+/* What other threads reach through watch.h. */
 struct reconnect_shared {
-    struct cohort requests;
     _Atomic uint64_t key,
         lost_key;       /* of the present and an ended registration */
     atomic_bool fenced; /* by a peer's word */
     atomic_bool active; /* lun_status.reconnecting */
 };
-
-/* reconnect_note_key - the registration may have ended.  Any thread.
- * reconnect_note_fence - a peer has confirmed this host's fence.  Any thread. */
-void reconnect_note_key(struct block *b);
-void reconnect_note_fence(struct block *b);
 
 /* reconnect_create - NULL: no memory.  b->opt must be set.
  * reconnect_destroy - NULL is fine. */

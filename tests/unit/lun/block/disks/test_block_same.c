@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 #include <sys/sysmacros.h>
 
-#include "lun/block/block.h"
+#include "lun/block/disks/disks.h"
 #include "lun/disk/device.h"
 #include "lun/block/base/map_job.h"
 #include "lun/disk/dm.h"

@@ -4,7 +4,7 @@
 
 #include <stdatomic.h>
 
-#include "lun/block/block.h"
+#include "lun/block/io/io_impl.h"
 
 #define MIB   (UINT64_C(1) << 20)
 #define CALLS 256
@@ -156,8 +156,9 @@ static void
 test_the_end_of_a_trim_keeps_another_process_s_announcement(void **state)
 {
     SCOPED_FD fd = open(fixture_path("disk"), O_RDONLY | O_CLOEXEC);
-    struct block first = {.lock_of_host.fds = {fd, -1}};
-    struct block second = {.lock_of_host.fds = {fd, -1}};
+    struct block_io io[2] = {0};
+    struct block first = {.io = &io[0], .lock_of_host.fds = {fd, -1}};
+    struct block second = {.io = &io[1], .lock_of_host.fds = {fd, -1}};
     int64_t running = block_bulk_announce(&first);
     int64_t waiting = block_bulk_announce(&second);
     uint64_t ms;

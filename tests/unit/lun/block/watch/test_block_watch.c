@@ -15,7 +15,7 @@
 #include <stdatomic.h>
 #include <sys/sysmacros.h>
 
-#include "lun/block/block.h"
+#include "lun/block/base/base.h"
 #include "lun/block/key/actions.h"
 #include "lun/disk/device.h"
 #include "lun/disk/dm.h"

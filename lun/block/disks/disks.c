@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Creates and frees the state of this directory. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "lun/block/disks/disks_impl.h"
+
+int
+block_disks_init(struct block *b, unsigned probe_timeout_ms)
+{
+    b->disks = calloc(1, sizeof *b->disks);
+    if (!b->disks)
+        return -ENOMEM;
+    b->disks->read_jobs = job_group_create(1);
+    if (!b->disks->read_jobs)
+        return -ENOMEM;
+    return block_same_init(b, probe_timeout_ms);
+}
+
+void
+block_disks_fini(struct block *b)
+{
+    if (!b->disks)
+        return;
+    block_same_fini(b);
+    path_reads_fini(b);
+    job_group_destroy(b->disks->read_jobs);
+    free(b->disks);
+}

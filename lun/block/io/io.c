@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Creates and frees the state of this directory. */
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "lun/block/io/io_impl.h"
+
+int
+block_io_init(struct block *b)
+{
+    struct block_io *io = calloc(1, sizeof *io);
+
+    if (!io)
+        return -ENOMEM;
+    pthread_mutex_init(&io->worker_lock, NULL);
+    pthread_mutex_init(&io->path_fence.lock, NULL);
+    pthread_cond_init(&io->worker_wanted, NULL);
+    pthread_cond_init(&io->submitter_wanted, NULL);
+    b->io = io;
+    return block_reaper_init(b);
+}
+
+void
+block_io_stop(struct block *b)
+{
+    block_worker_stop(b);
+    block_reaper_kick(b);
+}
+
+void
+block_io_fini(struct block *b)
+{
+    struct block_io *io = b->io;
+
+    if (!io)
+        return;
+    if (io->reaper_epoll >= 0)
+        close(io->reaper_epoll);
+    if (io->reaper_wake >= 0)
+        close(io->reaper_wake);
+    block_async_fini(b);
+    pthread_cond_destroy(&io->submitter_wanted);
+    pthread_cond_destroy(&io->worker_wanted);
+    pthread_mutex_destroy(&io->path_fence.lock);
+    pthread_mutex_destroy(&io->worker_lock);
+    free(io);
+}
