@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The router: performs what route.c decides for one LUN. */
+/* The router: performs what route.c decides for one LUN.
+ *
+ * threads: its own thread changes the route; others send it events and commands.
+ */
 #ifndef DETOUR_PLUGIN_ROUTER_H
 #define DETOUR_PLUGIN_ROUTER_H
 

@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* One LUN as this host shares it with peers: the LUN itself, its monitor, the
- * sessions on it, and the thread that keeps its registration. */
+ * sessions on it, and the thread that keeps its registration.
+ *
+ *   serve.h    decides whether the LUN may be served
+ *   session.h  records who has it open
+ *   share_fence.h, share_size.h, share_drill.h  answer other hosts' requests
+ *
+ * threads: that one, one for each requested fence, and those of the connections
+ * and of the control socket.
+ */
 #ifndef DETOUR_PROXY_SHARE_H
 #define DETOUR_PROXY_SHARE_H
 

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The data path: requests in, replies out, on one granted connection. */
+/* The data path: requests in, replies out, on one granted connection.
+ *
+ * stream.h has the socket and its TLS.
+ *
+ * threads: the connection's own.
+ */
 #ifndef DETOUR_PROXY_TRANSMIT_H
 #define DETOUR_PROXY_TRANSMIT_H
 

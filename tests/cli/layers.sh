@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: quick
-# The directories are the architecture: no include runs against the table below,
-# no directory of the product has more than 40 files, and the router is layered.
+# The directories are the architecture: no include or call runs against the tables
+# below, and no directory of the product has more than 40 files.
 set -u
 
 cd "$(dirname "$0")/../.." || exit 1
@@ -69,20 +69,66 @@ is "no directory has more than 40 files" \
     "$(find "${product[@]}" -type f -printf '%h\n' | sort | uniq -c |
         awk '$1 > 40')" ""
 
-# calls DIRECTORY - a line "CALLER CALLEE" for each call between its .c files
+# Each row is a stack of layers, from the top.  A file belongs to the layer that
+# names it, or else to that of its directory.  It may use only later layers.
+stacks='
+lun/paths lun/open lun/block lun/block/io lun/block/watch lun/block/key \
+    lun/block/disks lun/block/machine lun/block/base lun/iscsi lun/registration \
+    lun/lun_fence lun/reservation lun lun/keys lun/helper lun/disk
+plugin/route plugin/route/peers plugin/route/gate plugin/route/decide
+proxy proxy/transmit proxy/share
+'
+
+# upward - the lines "USER USED" on standard input that run against the stacks
+upward() {
+    awk -v stacks="${stacks//\\$'\n'/}" '
+        function layer(path) {
+            sub(/\.[cho]$/, "", path)
+            if (!(path in depth))
+                sub(/\/[^\/]*$/, "", path)
+            return path
+        }
+        BEGIN {
+            n = split(stacks, names, " ")
+            for (i = 1; i <= n; i++)
+                depth[names[i]] = i
+        }
+        !(layer($1) in depth) || !(layer($2) in depth) ||
+            depth[layer($1)] > depth[layer($2)]'
+}
+
+# calls DIRECTORY - a line "CALLER CALLEE" for each object below it that uses a
+# function or variable of another
 calls() {
-    local file
-    for file in "$1"/*.c "$1"/*/*.c; do
-        nm -gA "${BUILD:-build}/${file%.c}.o"
-    done | awk '
+    find "$1" -name '*.c' | sed 's/c$/o/' |
+        (cd "${BUILD:-build}" && xargs nm -gA) | awk '
         { file = $1; sub(/:.*/, "", file) }
-        $(NF - 1) == "U" { used[file, $NF] } $(NF - 1) == "T" { home[$NF] = file }
+        $(NF - 1) == "U" { used[file, $NF] }
+        $(NF - 1) ~ /[TDRB]/ { home[$NF] = file }
         END {
             for (pair in used)
                 if (split(pair, p, SUBSEP) && p[2] in home)
                     print p[1], home[p[2]]
         }' | sort -u
 }
+
+# includes DIRECTORY - a line "FILE HEADER" for each include within it
+includes() {
+    grep -r --include='*.[ch]' "^#include \"$1/" "$1" | awk -F'[:"]' '{ print $1, $3 }'
+}
+
+for directory in lun plugin/route proxy; do
+    found=$(calls $directory)
+    is "no call in $directory runs against the order" "$(upward <<<"$found")" ""
+    check "the same calls are found if they are reversed" \
+        test -n "$(awk 'NF { print $2, $1 }' <<<"$found" | upward)"
+done
+for directory in lun/block plugin/route proxy; do
+    is "no include in $directory runs against the order" \
+        "$(includes $directory | upward)" ""
+    is "and none reaches the state of another directory" \
+        "$(includes $directory | grep '_impl\.h$' | grep -Ev '^(.*)/[^/]* \1/[^/]*$')" ""
+done
 
 router=$(calls plugin/route)
 is "the calls between the router's files are found" \

@@ -13,7 +13,17 @@
  *   arrives, it cannot register a fenced path.
  *
  * Pure functions.  fencing.md has the state diagram; key_order.pml and
- * one_path.pml in tests/model/ are the models. */
+ * one_path.pml in tests/model/ are the models.
+ *
+ *   machine_register.c  keeps the key, or stops the host's writes
+ *   machine_clear.c     ends the old writes
+ *   machine_replace.c   takes a temporary or new key
+ *   machine_paths.c     checks a returned path, and fences a failed one
+ *   table.h             which key each path has
+ *   record.h            a file that the host's processes share; the only I/O here
+ *
+ * threads: any, under the lock of lun/block/key/owner.c.
+ */
 #ifndef DETOUR_LUN_BLOCK_KEY_MACHINE_H
 #define DETOUR_LUN_BLOCK_KEY_MACHINE_H
 

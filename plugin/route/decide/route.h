@@ -3,6 +3,13 @@
  *
  * A pure function of (state, event, view, time), design.md section 4.  The
  * router (router_move.c) performs what is decided here and tells how it ended.
+ *
+ *   route_choice.h             chooses the next route
+ *   wait.h                     the reasons to wait instead
+ *   fault.h, latch.h, spare.h  what those reasons remember
+ *   suspects.h                 the hosts that may hold stale writes
+ *
+ * threads: none.  Nothing in this directory locks, waits or reads a clock.
  */
 #ifndef DETOUR_PLUGIN_ROUTE_H
 #define DETOUR_PLUGIN_ROUTE_H

@@ -16,6 +16,8 @@
  *
  * Trims and zeroes wait here for their turn (pace.h), where they hold nothing
  * that other requests need, on this host or at a peer.
+ *
+ * threads: those of the requests enter and leave; the router opens and closes.
  */
 #ifndef DETOUR_PLUGIN_GATE_H
 #define DETOUR_PLUGIN_GATE_H

@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The peers of a LUN: parked connections to the best of them, and sessions
- * made from these when the route opens. */
+ * made from these when the route opens.
+ *
+ *   proof.h    decides whether a peer has the same LUN
+ *   lanes.h    chooses the connection for a command
+ *   parting.h  sends the last flush of a session
+ *
+ * threads: the router opens and closes sessions, the threads of the requests use
+ * them, and those of common/link/ report on the connections.
+ */
 #ifndef DETOUR_PLUGIN_PEERS_H
 #define DETOUR_PLUGIN_PEERS_H
 
