@@ -108,7 +108,7 @@ ghosts: all rules $(TOOLS)
 
 # $(call tier,TIER...): the scripts whose "# tier:" line names one of them.
 # $(call named,TEST...): those whose file name contains a word of T.
-SCRIPTS  := $(sort $(wildcard $(patsubst %,tests/%/*.sh,cli fault lab model)))
+SCRIPTS  := $(sort $(wildcard $(patsubst %,tests/%/*.sh,cli fault lab model sim/stories)))
 tier      = $(shell grep -lw $(patsubst %,-e '^. tier: %',$(1)) $(SCRIPTS) </dev/null)
 named     = $(if $(T),$(sort $(foreach w,$(T),$(foreach t,$(1),\
 	      $(if $(findstring $(w),$(t)),$(t))))),$(1))
@@ -223,7 +223,7 @@ lint:
 format:
 	clang-format -i $(foreach d,$(PARTS) tests,$(call below,$(d),*.[ch]))
 shellcheck:
-	shellcheck $(wildcard tests/*/*.sh tests/lab/*/*.sh) tests/run-one \
+	shellcheck $(wildcard tests/*/*.sh tests/lab/*/*.sh tests/sim/*/*.sh) tests/run-one \
 	  tests/lab/lab $(addprefix tests/lab/machine/,init obey start files array paths ocfs2) \
 	  tests/run-faults tests/lib/vm-init tests/demo/demo \
 	  tests/bench/bench deploy/install-deps deploy/install-units \

@@ -11,7 +11,7 @@ trap 'rm -rf "$dir"' EXIT
 
 line='^# tier: (quick|faults|deploy|model|long)(; needs:( [a-z0-9_.-]+)+)?$'
 is "every script names its tier in its first three lines" "$(
-    for script in tests/{cli,fault,lab,model}/*.sh; do
+    for script in tests/{cli,fault,lab,model,sim/stories}/*.sh; do
         head -n 3 "$script" | grep -qE "$line" || echo "$script"
     done
 )" ""
@@ -36,12 +36,12 @@ check_fails "the end names the failed check" 'bad.sh: not ok 1 - bad$' \
     tests/run "$dir/bad.sh"
 check_fails "a failure in a later group counts" '^1 passed, 1 failed' \
     tests/run "$dir"/{good,bad}.sh
-mkdir "$dir/cli" && script cli/sim-story bash "check built test -e $dir/built"
-check_fails "so does a failed story of the simulator" '^0 passed, 1 failed' tests/run "$dir/cli/sim-story.sh"
+script sim-story bash "check built test -e $dir/built"
+check_fails "so does a failed story of the simulator" '^0 passed, 1 failed' tests/run "$dir/sim-story.sh"
 check "the simulator is built before its stories" \
-    env "MAKE_SIMULATOR=touch $dir/built" tests/run "$dir/cli/sim-story.sh"
+    env "MAKE_SIMULATOR=touch $dir/built" tests/run "$dir/sim-story.sh"
 check_fails "and a failed build counts" '^FAILED: .*simulator' \
-    env MAKE_SIMULATOR=false tests/run "$dir/cli/sim-story.sh"
+    env MAKE_SIMULATOR=false tests/run "$dir/sim-story.sh"
 check_fails "a name that matches nothing is an error" 'no test matches' tests/run
 
 tap_end

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# For the simulator's written stories, tests/cli/sim-*.sh.  All times are virtual.
+# For the simulator's written stories, tests/sim/stories/sim-*.sh.  All times are virtual.
 #
 # A story must hold for any seed, so it names none.
 #

@@ -5,7 +5,7 @@
 # connection otherwise.
 
 # shellcheck source=tests/lib/sim.sh
-. "$(dirname "$0")/../lib/sim.sh"
+. "$(dirname "$0")/../../lib/sim.sh"
 
 site=(aborts=silent think_ms=500 bulk=no)
 check "a fence starts no chain of resets" \

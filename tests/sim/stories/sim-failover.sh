@@ -4,7 +4,7 @@
 # What one host's simulated fault may cost.
 
 # shellcheck source=tests/lib/sim.sh
-. "$(dirname "$0")/../lib/sim.sh"
+. "$(dirname "$0")/../../lib/sim.sh"
 
 site=(seeds=3 "${COSTLY[@]}" bulk=no)
 alone='resets == 0 && others < 0.2'

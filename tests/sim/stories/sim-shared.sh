@@ -4,7 +4,7 @@
 # Simulated faults that hosts share.  SIM_HOSTS="3 16 32" sets the sizes.
 
 # shellcheck source=tests/lib/sim.sh
-. "$(dirname "$0")/../lib/sim.sh"
+. "$(dirname "$0")/../../lib/sim.sh"
 
 for n in ${SIM_HOSTS:-3 16}; do
     site=("hosts=$n" "seeds=$((n > 3 ? 1 : 4))" "${COSTLY[@]}")

@@ -4,7 +4,7 @@
 # Stories in which a host waits for Linux instead of changing its route.
 
 # shellcheck source=tests/lib/sim.sh
-. "$(dirname "$0")/../lib/sim.sh"
+. "$(dirname "$0")/../../lib/sim.sh"
 
 site=(think_ms=500 bulk=no selector=round-robin)
 unnoticed='failovers + pr_out == 0 && excess < 1'

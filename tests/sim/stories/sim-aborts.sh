@@ -4,7 +4,7 @@
 # Simulated fences that are slow or concurrent cost no LUN RESET.
 
 # shellcheck source=tests/lib/sim.sh
-. "$(dirname "$0")/../lib/sim.sh"
+. "$(dirname "$0")/../../lib/sim.sh"
 
 check "nothing is added to an abort that stops the whole LUN" \
     holds 'resets == 0 && others < 15.2' seeds=3 pr_order=exclusive abort_ms=15000 story=cut:1+25

@@ -4,7 +4,7 @@
 # Simulated stories in which the array keeps an old write.
 
 # shellcheck source=tests/lib/sim.sh
-. "$(dirname "$0")/../lib/sim.sh"
+. "$(dirname "$0")/../../lib/sim.sh"
 
 check "a refused fence of a path is repeated" \
     holds 'own_fences >= 1 && excess < 3' seeds=3 "${COSTLY[@]}" path_fence=yes story='cut:1/0+45 busy+20'

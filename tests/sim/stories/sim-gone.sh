@@ -4,7 +4,7 @@
 # Simulated starts of VMs beside dead and silent hosts.
 
 # shellcheck source=tests/lib/sim.sh
-. "$(dirname "$0")/../lib/sim.sh"
+. "$(dirname "$0")/../../lib/sim.sh"
 
 check "a VM's start does not stall a host that has lost only its network" \
     holds "$UNNOTICED" seeds=3 "${COSTLY[@]}" story='isolate:1+15 start-vm:2@3'

@@ -4,7 +4,7 @@
 # A host takes no ordinary key before its old writes are over, and resumes cheaply.
 
 # shellcheck source=tests/lib/sim.sh
-. "$(dirname "$0")/../lib/sim.sh"
+. "$(dirname "$0")/../../lib/sim.sh"
 
 site=("${HASTY[@]}" bulk=no abort_ms=15000)
 reboot=(hosts=2 'story=redirect:1+20 cut:2/1@1+30 cut:2/0@1+7 reboot:1@1.3+9 isolate:2@8+10')
