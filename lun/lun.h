@@ -183,7 +183,8 @@ struct lun_status {
     bool write_cache; /* volatile: a write is lost until it is flushed */
     bool wrong_id;    /* expected_id differs: nothing is served */
     struct lun_array array;
-    bool logged_in; /* iscsi: the array has ever accepted a login */
+    bool own_initiator; /* iscsi://: the sessions and keys are this process's */
+    bool logged_in;     /* iscsi: the array has ever accepted a login */
 
     unsigned paths_good, paths_known;
     bool nvme;

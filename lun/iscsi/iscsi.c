@@ -293,6 +293,7 @@ get_status(void *b, struct lun_status *st)
     st->max_zero = ISCSI_MAX_ASKED;
     st->paths_known = (unsigned)l->npaths;
     st->paths_watched = true;
+    st->own_initiator = true;
     st->logged_in = l->logged_in;
     st->paths_good = shut_out_locked(l) ? 0 : iscsi_route_good_locked(l);
     st->registration = l->registration;

@@ -344,7 +344,7 @@ renew_probe(struct monitor *m)
 {
     uint64_t newest = prober_newest_ms(&m->prober);
 
-    if (!m->opt.requests_prove || m->now.lun.logged_in ||
+    if (!m->opt.requests_prove || m->now.lun.own_initiator ||
         newest == prober_oldest_ms(&m->prober) ||
         survey_one_path(&m->survey, clock_ms()))
         return;

@@ -97,7 +97,7 @@ is_returning(struct router *r, const struct monitor_status *m)
 static bool
 is_fence_costly(struct router *r, const struct monitor_status *m, bool hung)
 {
-    bool fences = r->suspects.fences && !m->lun.logged_in;
+    bool fences = r->suspects.fences && !m->lun.own_initiator;
 
     if (r->route.fault.kind != FAULT_LATE && !hung) {
         r->cost_known = r->fence_cheap = false;
@@ -117,7 +117,7 @@ static void
 look_at_keys(struct router *r, const struct monitor_status *m,
              struct route_view *view)
 {
-    if (!r->route.left || !r->suspects.has_keys || m->lun.logged_in ||
+    if (!r->route.left || !r->suspects.has_keys || m->lun.own_initiator ||
         verdict_is(&m->verdict, VERDICT_GONE))
         return;
     if (r->key_asked_ms || (r->move.fences_us && view->local_usable))
@@ -165,6 +165,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .local_steady_ms = m->verdict.steady_ms,
         .local_orphans = m->lun.orphans,
         .local_registered = m->lun.registration == LUN_REGISTERED,
+        .own_initiator = m->lun.own_initiator,
         .local_logged_in = m->lun.logged_in,
         .local_nvme = m->lun.nvme,
         .local_failing = verdict_is(&m->verdict, VERDICT_FAILING),
@@ -172,7 +173,8 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .local_lag_ms = verdict_lag_ms(&m->verdict, clock_ms()),
         .local_probe_ms = m->verdict.pending_ms,
         .local_blocked = is_blocked(r, m),
-        .local_responds = verdict_usable(&m->verdict) && !m->lun.logged_in &&
+        .local_responds = verdict_usable(&m->verdict) &&
+                          !m->lun.own_initiator &&
                           (m->one_path || m->verdict.latency_ms <
                                               r->opt.lun->timers.probe_timeout),
         .local_returning = is_returning(r, m),

@@ -33,7 +33,7 @@
 #include "lun/error_text.h"
 
 /* the first try to register or fence; a stop waits for it */
-#define REGISTER_MS 1000
+#define REGISTER_MS    1000
 #define PREDECESSOR_MS 4000 /* more for fences_predecessor */
 /* A fence cannot go on where the last try ended, so its time keeps doubling. */
 #define FENCE_MOST_MS 32000
@@ -218,7 +218,7 @@ fence_has_not_begun(struct router *r)
     struct lun_keys keys;
 
     lun_get_status(r->lun, &st);
-    return r->move.fences_us && !st.logged_in && paths_are_usable(r) &&
+    return r->move.fences_us && !st.own_initiator && paths_are_usable(r) &&
            lun_get_keys(r->lun, &keys) &&
            key_among(keys.keys, keys.n, st.key) &&
            clock_ms() < keys.asked_ms + r->opt.lun->timers.open_timeout / 2;
@@ -760,7 +760,7 @@ router_tend_asides(struct router *r, const struct route_view *view)
     bool waits = r->route.phase == ROUTE_QUEUEING && r->route.left &&
                  r->suspects.has_keys &&
                  ((!r->suspects.fences && view->local_orphans > 0) ||
-                  (view->local_fenced && !view->local_logged_in));
+                  (view->local_fenced && !view->own_initiator));
     /* not later: at home a registration must not be made anew beneath writes */
     bool wanted = (r->route.phase == ROUTE_REDIRECTED || waits) &&
                   view->local_usable &&

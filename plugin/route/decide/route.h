@@ -108,6 +108,7 @@ struct route_view {
     uint64_t local_steady_ms; /* the same at any constant latency */
     unsigned local_orphans;   /* writes of ours that have not come back */
     bool local_registered;    /* we could write there at once */
+    bool own_initiator;       /* lun_status.own_initiator */
     bool local_logged_in;     /* lun_status.logged_in */
     bool local_nvme;
     bool local_failing;      /* lost, but the target answers: VERDICT_FAILING */
@@ -118,19 +119,19 @@ struct route_view {
     bool local_returning;    /* lost, but Linux has just regained a path */
     bool local_responds; /* a kernel device has a path that responds promptly */
     bool local_reconnects; /* lun_status.reconnecting */
-    bool local_aborting; /* the fence of this host's old key is late */
+    bool local_aborting;   /* the fence of this host's old key is late */
     /* Since when requests wait for a kernel device's key, or 0; and when the
      * array last worked on any key. */
     uint64_t key_asked_ms, key_changed_ms;
-    bool fence_costly; /* a failover fences, and that is not proven cheap */
+    bool fence_costly;     /* a failover fences, and that is not proven cheap */
     bool fence_stalls_all; /* and it drops the commands of every host */
-    bool path_fence;   /* lun_status.path_fence */
-    bool unsaved;      /* the state directory is not writable */
-    bool local_dead_path;    /* Linux has given up a path, or blocks it */
-    bool local_one_path;     /* one path is silent, and another one works */
-    uint64_t oldest_ms;      /* age of the oldest request in flight; 0: none */
-    uint64_t waited_ms; /* the same with queued ones, and earlier attempts */
-    bool hung;          /* a request is older than a drain would allow */
+    bool path_fence;       /* lun_status.path_fence */
+    bool unsaved;          /* the state directory is not writable */
+    bool local_dead_path;  /* Linux has given up a path, or blocks it */
+    bool local_one_path;   /* one path is silent, and another one works */
+    uint64_t oldest_ms;    /* age of the oldest request in flight; 0: none */
+    uint64_t waited_ms;    /* the same with queued ones, and earlier attempts */
+    bool hung;             /* a request is older than a drain would allow */
     bool held; /* somebody met trouble on the route, and will tell of it */
     const struct route_peer *peers; /* options.npeers of them */
     const struct suspects *suspects;
@@ -188,11 +189,11 @@ enum route_do {
 /* Others may read the fields; only route.c, route_choice.c and wait.c write them. */
 struct route {
     enum route_phase phase;
-    uint64_t since_ms;   /* of the phase */
-    char reason[192];    /* of the last change, for people */
+    uint64_t since_ms; /* of the phase */
+    char reason[192];  /* of the last change, for people */
     char failure[192]; /* of the last try to open a route; "": one has opened */
-    int peer;            /* OPENING, REDIRECTED: index; else ROUTE_SELF */
-    int served_by;       /* who carried the I/O last; ROUTE_SELF: us */
+    int peer;          /* OPENING, REDIRECTED: index; else ROUTE_SELF */
+    int served_by;     /* who carried the I/O last; ROUTE_SELF: us */
     uint64_t generation; /* the last one used */
     bool left;           /* the last route was: nobody carries the I/O */
     /* since_ms and redirected_ms as they were before the move */

@@ -96,7 +96,7 @@ route_may_be_one_path(const struct route *r, const struct scene *s)
 {
     return route_bar_ms(r, s) > 0 &&
            (r->served_by != ROUTE_SELF || s->view->local_one_path ||
-            (s->view->local_usable && !s->view->local_logged_in));
+            (s->view->local_usable && !s->view->own_initiator));
 }
 
 /* Are there ready peers, and do all of them wait for the array as we do? */
@@ -201,8 +201,8 @@ may_recover(const struct route *r, const struct scene *s, int peer)
     bool one_path =
         v->local_one_path &&
         (!v->local_nvme || fault_is_shared(&r->fault, &r->outages[peer]));
-    bool recovering = local ? v->local_usable || one_path
-                            : v->peers[r->served_by].recovering;
+    bool recovering =
+        local ? v->local_usable || one_path : v->peers[r->served_by].recovering;
 
     if (local && v->local_returning)
         return true;
