@@ -33,9 +33,9 @@ struct drill {
     const struct config_lun *lun;
     bool fences, interrupted;
     json_t *steps;
-    char error[1200]; /* the first one; or "" */
-    double wait_ms;   /* the longest of all rounds */
-    double writes;    /* of VMs, in all rounds */
+    char error[1200];  /* the first one; or "" */
+    double wait_ms;    /* the longest of all rounds */
+    double writes;     /* of VMs, in all rounds */
     json_t *unwritten; /* the peers that have carried none */
     int lock;          /* of drill_peers_take_turn */
 
@@ -416,7 +416,7 @@ fence_resets(const struct drill *d, const json_t *plugin)
     snprintf((char *)inquiry, sizeof inquiry, "%8s%-8.8s%-16.16s%-4.4s", "",
              field_text(a, "vendor"), field_text(a, "product"),
              field_text(a, "revision"));
-    if (d->lun->device[0] == '/') {
+    if (config_lun_is_kernel(d->lun)) {
         SCOPED_FD fd = open(d->lun->device, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 
         if (fd >= 0)

@@ -160,6 +160,14 @@ const struct config_host *config_host(const struct config *c, const char *name);
 /* config_driver_parse - "nbd", "ublk" or "auto", in any case; false: none. */
 bool config_driver_parse(const char *name, enum config_driver *driver);
 
+/* config_lun_is_kernel - is its device a block device or a file, and not
+ * iscsi://?  l must have a device on this host. */
+static inline bool
+config_lun_is_kernel(const struct config_lun *l)
+{
+    return l->device[0] == '/';
+}
+
 /* config_lun_has - is h one of the hosts of l? */
 bool config_lun_has(const struct config_lun *l, const struct config_host *h);
 

@@ -175,7 +175,7 @@ start_child(const struct config_lun *l, const struct config *c)
     int fds[2], error;
     pid_t pid;
 
-    if (l->device[0] != '/' || pipe2(fds, O_CLOEXEC) < 0)
+    if (!config_lun_is_kernel(l) || pipe2(fds, O_CLOEXEC) < 0)
         return (struct child){.pid = -1, .error = errno};
     pid = fork();
     error = errno;
@@ -328,7 +328,7 @@ check_proof(struct check *k, const struct config_lun *l,
                     "%s/" KEPT_FILE ":%u: not a result of detourctl prove",
                     k->config->statedir, proof.bad_line);
     if (proof.state == KEPT_FIT && l->path_fence && !proof.path_fence &&
-        !proof.partial_abort && l->device[0] == '/' &&
+        !proof.partial_abort && config_lun_is_kernel(l) &&
         strcmp(a->vendor, "NVMe") != 0 && !quirk_is_lio(a->vendor, ""))
         check_add(k, CHECK_NOTE, l->name,
                   "Repeat detourctl prove, or set path_fence = no.",
@@ -477,7 +477,7 @@ judge_child(struct check *k, struct check_lun *lun, const struct child *child)
     struct found d = {.queues = false};
     bool complete = finish_child(child, &d);
 
-    if (l->device[0] != '/')
+    if (!config_lun_is_kernel(l))
         return; /* iscsi: those who are logged in tell */
     if (d.queues && !k->dry_run)
         check_add(k, CHECK_UNSAVED, l->name,

@@ -73,7 +73,7 @@ judge_array(const struct speaker *s, const struct check_lun *l,
 {
     struct lun_array a = report_read_array(array);
 
-    if (l->config->device[0] == '/' || l->config->fence != CONFIG_FENCE_PR)
+    if (config_lun_is_kernel(l->config) || l->config->fence != CONFIG_FENCE_PR)
         return;
     if (quirk_is_lio(a.vendor, l->id))
         check_add(s->k, CHECK_PROBLEM, s->lun, QUIRK_LIO_ADVICE,

@@ -66,7 +66,8 @@ static void
 add_lun(const struct config_lun *l)
 {
     add(GRANT_FILE, l->chap_secret_file, NULL); /* a reload checks them all */
-    if (l->device[0] != '/' || (only_lun && strcmp(l->name, only_lun) != 0))
+    if (!config_lun_is_kernel(l) ||
+        (only_lun && strcmp(l->name, only_lun) != 0))
         return;
     add(GRANT_READ, l->device, NULL);
     if (!l->readonly)

@@ -244,7 +244,7 @@ look_locked(struct share *s, struct monitor_status *seen,
         .why = st.wrong_id ? "the device is another LUN" : seen->verdict.reason,
         .drain = s->drain,
         .arbiter = s->config->fence == CONFIG_FENCE_PR,
-        .gentle = (s->config->device[0] == '/' || n.pending == 0) &&
+        .gentle = (config_lun_is_kernel(s->config) || n.pending == 0) &&
                   rule_kept(RULE_CLOSE),
         .registration = st.registration,
         .registration_no = st.registration_no,
@@ -420,7 +420,7 @@ share_hangs(struct share *s)
     struct monitor_status seen;
     struct lun_status st;
 
-    if (!LOCKED(&s->lock, s->open) || s->config->device[0] != '/')
+    if (!LOCKED(&s->lock, s->open) || !config_lun_is_kernel(s->config))
         return false;
     monitor_get(s->monitor, &seen);
     lun_get_status(s->lun, &st);
