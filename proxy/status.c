@@ -79,7 +79,7 @@ share(struct share *s)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
         "{s:s, s:s, s:s, s:o, s:b, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o,"
-        " s:f, s:o*}",
+        " s:f, s:o*, s:b}",
         "lun", share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", st.serve.reason, "since_s",
         report_age(st.serve.since_ms, clock_ms()), "draining", (int)st.drain,
@@ -89,7 +89,8 @@ share(struct share *s)
         st.open ? report_lun(share_lun(s), &st.monitor) : json_null(),
         "sessions", sessions, "clients", clients, "idle_s",
         (double)st.idle_ms / 1000, "start_waits_for",
-        st.blocked[0] ? report_text(st.blocked) : NULL);
+        st.blocked[0] ? report_text(st.blocked) : NULL, "register_failed",
+        (int)st.serve.register_failed);
 }
 
 static unsigned
@@ -171,14 +172,15 @@ share_writes(struct share *s)
     if (st.open)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
-        "{s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o*, s:f}", "lun",
+        "{s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o*, s:f, s:b}", "lun",
         share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", report_text(st.serve.reason), "settled",
         (int)st.serve.settled, "inherited", (int)st.inherited, "unfenced",
         lun.spoiled || st.rebooted, "lun_status",
         st.open ? json_pack("{s:I}", "orphans", (json_int_t)lun.orphans)
                 : json_null(),
-        "sessions", hosts, "idle_s", (double)st.idle_ms / 1000);
+        "sessions", hosts, "idle_s", (double)st.idle_ms / 1000,
+        "register_failed", (int)st.serve.register_failed);
 }
 
 void

@@ -35,7 +35,7 @@ unsigned status_handle(void *opaque, const char *method, const char *path,
 /* status_writes - the part of /status that says which writes a LUN may still
  * hold, for a peer that asks over TLS (detourctl gone):
  *
- *   {"host", "luns": [{"lun", "state", "reason", "settled",
+ *   {"host", "luns": [{"lun", "state", "reason", "settled", "register_failed",
  *                      "lun_status": {"orphans"} or null,
  *                      "sessions": [{"host", "unfinished_writes",
  *                                    "connections": a count}]}]}

@@ -44,23 +44,47 @@
  * two hosts' clocks do not run quite alike. */
 #define SLACK_S (2 * ENDPOINT_SHARED_MS / 1000.0)
 
-#define WAIT_OR_OFF   "wait, or power that peer off and add it to the command"
-#define WAIT_OR_CHECK "wait, or restore that peer's paths"
-#define COMPARE       "compare the configurations"
-#define OTHER_RELEASE "compare the releases"
-#define START_OR_OFF                                                           \
-    "start its proxy, or power it off and add it to the command"
-#define RESTORE_OR_FORCE                                                       \
-    "restore that peer, or power it off and run detourctl gone --any --force"
-
 #define REASON_MAX 512
 /* A host that has rebooted gets this long to fence its old keys itself. */
 #define OWN_FENCE_S 30
 
+enum advice {
+    NO_ADVICE,
+    WAIT_OR_OFF,
+    WAIT_OR_CHECK,
+    COMPARE,
+    OTHER_RELEASE,
+    START_OR_OFF,
+    WAIT_OR_UNDRAIN,
+    ASK_AGAIN,
+    CHECK_PORT,
+    START_HEALTH_OR_OFF,
+    RESTORE_OR_FORCE,
+};
+
+static const char *const advice_texts[] = {
+    [WAIT_OR_OFF] = "wait, or power that peer off and add it to the command",
+    [WAIT_OR_CHECK] = "wait, or restore that peer's paths",
+    [COMPARE] = "compare the configurations",
+    [OTHER_RELEASE] = "compare the releases",
+    [START_OR_OFF] =
+        "start its proxy, or power it off and add it to the command",
+    [WAIT_OR_UNDRAIN] =
+        "wait, or restore that peer's paths; undrain it if it is drained",
+    [ASK_AGAIN] = "ask again",
+    [CHECK_PORT] = "ask again, and check what listens on the port of its "
+                   "detour-health",
+    [START_HEALTH_OR_OFF] =
+        "start its detour-health, or power it off and add it "
+        "to the command",
+    [RESTORE_OR_FORCE] = "restore that peer, or power it off and run detourctl "
+                         "gone --any --force",
+};
+
 struct finding {
     bool clear, stale, off, unverified;
     char reason[REASON_MAX]; /* why not */
-    const char *advice;
+    enum advice advice;
 };
 
 bool
@@ -128,7 +152,7 @@ gone_asks(const struct gone *g, const struct config_host *h, bool alive)
 /* ---- one peer, one LUN --------------------------------------------------- */
 
 static struct finding __attribute__((format(printf, 2, 3)))
-not_clear(const char *advice, const char *fmt, ...)
+not_clear(enum advice advice, const char *fmt, ...)
 {
     struct finding f = {.advice = advice};
     va_list ap;
@@ -269,7 +293,7 @@ judge_share(const struct gone *g, const json_t *share, double after_s)
             "writes of its predecessor may still reach the LUN",
             field_text(share, "state"), field_text(share, "reason"));
     if (field_true(share, "unfenced"))
-        return not_clear(WAIT_OR_CHECK "; undrain it if it is drained",
+        return not_clear(WAIT_OR_UNDRAIN,
                          "its kernel failed redirected writes that the array "
                          "may still hold");
     return f;
@@ -305,7 +329,7 @@ judge_proxy(const struct gone *g, const struct gone_word *w,
         !field_is(answer, "host", w->peer->name))
         return not_clear(COMPARE, "its proxy has another host name");
     if (asked_s + SLACK_S > w->after_s) {
-        f = not_clear("ask again",
+        f = not_clear(ASK_AGAIN,
                       "its proxy's answer is older than the question");
         f.stale = true;
         return f;
@@ -313,9 +337,7 @@ judge_proxy(const struct gone *g, const struct gone_word *w,
     f = judge_share(g, share, w->after_s - asked_s - SLACK_S);
     f.unverified = f.clear && w->plain;
     if (f.unverified && !legacy_agrees(share_of(w->proxy, lun), share)) {
-        f = not_clear("ask again, and check what listens on the port of its "
-                      "detour-health",
-                      "its proxy contradicts its detour-health");
+        f = not_clear(CHECK_PORT, "its proxy contradicts its detour-health");
         f.stale = true;
     }
     return f;
@@ -340,8 +362,7 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
         return not_clear(START_OR_OFF, "its proxy does not answer: %s",
                          w->proxy_error);
     if (!w->status || !gone_needs_health(w))
-        return not_clear("start its detour-health, or power it off and add it "
-                         "to the command",
+        return not_clear(START_HEALTH_OR_OFF,
                          "its detour-health does not answer: %s", w->error);
     if (!field_is(w->status, "cluster", g->config->cluster_name) ||
         !field_is(w->status, "host", w->peer->name))
@@ -373,6 +394,15 @@ judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
 
 /* ---- whom to fence ------------------------------------------------------- */
 
+/* Proxies up to 0.4.0 say so only in words. */
+static bool
+retries_registration(const json_t *share)
+{
+    if (field_has(share, "register_failed"))
+        return field_true(share, "register_failed");
+    return strstr(field_text(share, "reason"), "cannot register");
+}
+
 /* A proxy that tries to register is fencing its own keys.  A second fence could
  * miss a key whose abort is still waiting. */
 static bool
@@ -382,8 +412,7 @@ is_stuck(const json_t *share, bool blocks)
         return true;
     if (field_is(share, "state", "drained"))
         return blocks && field_has(share, "idle_s");
-    if (!field_is(share, "state", "waiting") ||
-        strstr(field_text(share, "reason"), "cannot register"))
+    if (!field_is(share, "state", "waiting") || retries_registration(share))
         return false;
     /* A host that has booted without paths cannot fence its old keys.  Over
      * iSCSI they count as orphans.  A proxy without idle_s is too old to tell. */
@@ -444,7 +473,7 @@ line_of(const char *peer, const char *lun, const struct finding *f)
                      "lun", lun, "clear", (int)f->clear, "off", (int)f->off,
                      "stale", (int)f->stale, "reason",
                      text_or_null(f->clear ? NULL : f->reason), "advice",
-                     text_or_null(f->advice), "unverified",
+                     text_or_null(advice_texts[f->advice]), "unverified",
                      f->unverified ? json_true() : NULL);
 }
 
@@ -475,7 +504,10 @@ gone_lines(const struct gone *g, const struct gone_word *words)
                 continue;
             f = concerns_but(g, l, peer) ? judge_word(g, w, l->name)
                                          : judge_known(g, w, l->name);
-            if (g->any && f.advice && strstr(f.advice, "add it to the command"))
+            /* With --any, no host can be added to the command. */
+            if (g->any &&
+                (f.advice == WAIT_OR_OFF || f.advice == START_OR_OFF ||
+                 f.advice == START_HEALTH_OR_OFF))
                 f.advice = RESTORE_OR_FORCE;
             field_append(&lines, line_of(peer->name, l->name, &f));
         }

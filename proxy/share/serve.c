@@ -67,6 +67,7 @@ because(struct serve *s, const char *reason)
 {
     if (reason == s->reason)
         return;
+    s->register_failed = false;
     snprintf(s->reason, sizeof s->reason, "%s", reason);
 }
 
@@ -134,9 +135,12 @@ registering(struct serve *s, const struct serve_sample *w, uint64_t now_ms)
         return 0;
     if (w->register_error) {
         s->retry_ms = now_ms + SERVE_RETRY_MS;
+        /* detourctl gone of 0.4.0 and earlier searches for these words. */
         snprintf(text, sizeof text, "cannot register: %s",
                  lun_error_text(w->register_error));
-        return enter(s, SERVE_WAITING, text, now_ms, 0);
+        because(s, text);
+        s->register_failed = true;
+        return enter(s, SERVE_WAITING, s->reason, now_ms, 0);
     }
     s->held = true;
     s->settled = true;

@@ -61,6 +61,7 @@ struct serve {
     uint64_t cut_ms;   /* CLOSING: when to cut what is left; 0: it was cut */
     uint64_t retry_ms; /* no register before */
     char reason[200];  /* for people; never empty */
+    bool register_failed; /* WAITING only to try lun_register again */
 };
 
 /* serve_init - SERVE_WAITING since now_ms. */

@@ -707,6 +707,10 @@ test_gone_fences_a_peer_that_answers_only_if_it_is_stuck(void **state)
     assert_false(is_target(DIRECT(SERVING), holds));
     assert_false(is_target(
         DIRECT("'state': 'waiting', 'reason': 'cannot register: x'"), holds));
+    assert_false(is_target(DIRECT(PATHLESS "'register_failed': true"), holds));
+    assert_true(is_target(DIRECT("'state': 'waiting', 'register_failed': "
+                                 "false, 'reason': 'cannot register: x'"),
+                          holds));
 }
 
 #define REBOOTED(s)                                                            \

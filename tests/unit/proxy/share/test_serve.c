@@ -101,12 +101,14 @@ test_serve_failed_register_is_tried_again_later(void **state)
     assert_int_equal(serve_step(&s, &w, 100), SERVE_CHANGED);
     assert_int_equal(s.state, SERVE_WAITING);
     assert_non_null(strstr(s.reason, "cannot register"));
+    assert_true(s.register_failed);
     assert_false(s.settled);
     assert_int_equal(serve_due_ms(&s, 100), 100 + SERVE_RETRY_MS);
     w.register_done = false;
     assert_int_equal(serve_step(&s, &w, 100 + SERVE_RETRY_MS - 1), 0);
     assert_int_equal(serve_step(&s, &w, 100 + SERVE_RETRY_MS),
                      SERVE_REGISTER | SERVE_CHANGED);
+    assert_false(s.register_failed);
 }
 
 static void
