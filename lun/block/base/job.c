@@ -181,12 +181,3 @@ job_group_stuck(struct job_group *g)
     SCOPED_LOCK(&g->lock);
     return g->stuck;
 }
-
-bool
-job_group_wait(struct job_group *g, uint64_t deadline_ms)
-{
-    SCOPED_LOCK(&g->lock);
-    while (g->stuck > 0 && wait_cond(&g->moved, &g->lock, deadline_ms))
-        ;
-    return g->stuck == 0;
-}

@@ -57,7 +57,4 @@ int job_finish(struct job_call *call, const struct job *j);
 /* job_group_stuck - how many were left behind and have not come back. */
 unsigned job_group_stuck(struct job_group *g);
 
-/* job_group_wait - wait until none is; false when deadline_ms came first. */
-bool job_group_wait(struct job_group *g, uint64_t deadline_ms);
-
 #endif

@@ -12,6 +12,7 @@
 
 #include "common/clock.h"
 #include "lun/block/base/job.h"
+#include "tests/unit/eventually.h"
 
 #define SOON (clock_ms() + 10000)
 
@@ -90,9 +91,8 @@ test_hung_job_is_left_behind(void **state)
     assert_int_equal(a.out, 0);
     assert_int_equal(ended, 0);
     assert_int_equal(job_group_stuck(*state), 1);
-    assert_false(job_group_wait(*state, clock_ms() + 20));
     assert_int_equal(write(p[1], "x", 1), 1);
-    assert_true(job_group_wait(*state, SOON));
+    eventually(job_group_stuck(*state) == 0);
     assert_int_equal(ended, 1);
     assert_int_equal(a.out, 0); /* never touched after the return */
     close(p[0]);
@@ -113,7 +113,7 @@ test_too_many_stuck_jobs_are_refused(void **state)
     assert_int_equal(job_run(*state, &j, SOON), -EAGAIN);
     assert_int_equal(ended, 1); /* the refused one's */
     assert_int_equal(write(p[1], "xx", 2), 2);
-    assert_true(job_group_wait(*state, SOON));
+    eventually(job_group_stuck(*state) == 0);
     assert_int_equal(worked, 2);
     assert_int_equal(ended, 3);
     close(p[0]);
