@@ -3,12 +3,21 @@
 #ifndef DETOUR_CTL_HELP_H
 #define DETOUR_CTL_HELP_H
 
-/* help_all - print all commands, by task, and all options. */
-void help_all(void);
+/* What the help says about one command. */
+struct help {
+    const char *arguments, *summary, *example;
+    const char *task; /* of the group that begins here, or NULL */
+};
+
+/* These print the parts of the overview: its first lines, the line of each
+ * command, and all options. */
+void help_usage(void);
+void help_summary(const char *name, const struct help *h);
+void help_options(void);
 
 /* help_command - print a command's usage and example, and the heading for its
  * options. */
-void help_command(const char *name);
+void help_command(const char *name, const struct help *h);
 
 /* help_option - print the line of the option with this long name. */
 void help_option(const char *name);
