@@ -21,6 +21,7 @@
 #include "lun/disk/nvme.h"
 #include "lun/disk/pr_block.h"
 #include "lun/disk/pr_wire.h"
+#include "lun/disk/sense.h"
 #include "lun/disk/sg.h"
 #include "lun/disk/sysfs.h"
 #include "ctl/nexus/nexus_impl.h"
@@ -217,19 +218,6 @@ free_order(struct order *o)
     free(o);
 }
 
-/* Fixed and descriptor format: SPC-4 4.5. */
-static void
-read_sense(const uint8_t *sense, unsigned len, struct nexus_command *c)
-{
-    bool descriptor = (sense[0] & 0x7E) == 0x72;
-
-    if (len < 8 || (sense[0] & 0x7C) != 0x70)
-        return;
-    c->key = sense[descriptor ? 1 : 2] & 0x0F;
-    c->code = (uint16_t)(sense[descriptor ? 2 : 12] << 8 |
-                         sense[descriptor ? 3 : 13]);
-}
-
 static int
 reserve_as_detour(int fd, const struct nexus_command *c)
 {
@@ -253,6 +241,7 @@ reserve_as_detour(int fd, const struct nexus_command *c)
 static int
 carry_out(int fd, struct nexus_command *c)
 {
+    struct sense_codes codes;
     uint8_t sense[64] = {0};
     struct sg_io_hdr h = {
         .interface_id = 'S',
@@ -285,7 +274,9 @@ carry_out(int fd, struct nexus_command *c)
     if (h.host_status != 0)
         return -ENOLINK;
     c->status = h.status;
-    read_sense(sense, h.sb_len_wr, c);
+    codes = sense_parse(sense, h.sb_len_wr);
+    c->key = codes.key;
+    c->code = (uint16_t)(codes.asc << 8 | codes.ascq);
     c->got = h.resid > 0 && (size_t)h.resid <= c->len ? c->len - (size_t)h.resid
                                                       : c->len;
     return 0;

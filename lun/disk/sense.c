@@ -171,20 +171,31 @@ byte_at(const uint8_t *data, size_t len, size_t at)
     return at < len ? data[at] : 0;
 }
 
+struct sense_codes
+sense_parse(const uint8_t *data, size_t len)
+{
+    uint8_t code = byte_at(data, len, 0) & 0x7F;
+    bool fixed = code < 0x72; /* else the descriptor format */
+    size_t asc_at = fixed ? 12 : 2;
+
+    if (code < 0x70 || code > 0x73)
+        return (struct sense_codes){0};
+    return (struct sense_codes){.key = byte_at(data, len, fixed ? 2 : 1) & 0xF,
+                                .asc = byte_at(data, len, asc_at),
+                                .ascq = byte_at(data, len, asc_at + 1)};
+}
+
 struct sense_verdict
 sense_judge_data(const uint8_t *data, size_t len)
 {
     uint8_t code = byte_at(data, len, 0) & 0x7F;
-    bool fixed = code < 0x72; /* else the descriptor format */
-    uint8_t key = byte_at(data, len, fixed ? 2 : 1) & 0xF;
-    size_t asc_at = fixed ? 12 : 2;
+    struct sense_codes s = sense_parse(data, len);
 
     if (code < 0x70 || code > 0x73)
         return (struct sense_verdict)RETRY(EIO, "an error without sense data");
     if (code == 0x71 || code == 0x73)
-        return judge_deferred(key);
-    return sense_judge(key, byte_at(data, len, asc_at),
-                       byte_at(data, len, asc_at + 1));
+        return judge_deferred(s.key);
+    return sense_judge(s.key, s.asc, s.ascq);
 }
 
 struct sense_verdict

@@ -46,6 +46,13 @@ struct sense_verdict {
     const char *text; /* for people */
 };
 
+struct sense_codes {
+    uint8_t key, asc, ascq;
+};
+
+/* sense_parse - fixed or descriptor sense data (SPC-4 4.5).  What is missing is 0. */
+struct sense_codes sense_parse(const uint8_t *data, size_t len);
+
 /* sense_judge_data - judge a CHECK CONDITION by its sense data.
  *
  * A deferred error (response codes 71h and 73h) is about an earlier command:

@@ -25,18 +25,6 @@
 
 static _Thread_local bool lost_write;
 
-/* Key of fixed (0x70, 0x71) or descriptor (0x72, 0x73) sense data: SPC-4 4.5.
- */
-static unsigned
-sense_key(const uint8_t *sense, unsigned len)
-{
-    if (len >= 3 && (sense[0] & 0x7e) == 0x70)
-        return sense[2] & 0x0f;
-    if (len >= 2 && (sense[0] & 0x7e) == 0x72)
-        return sense[1] & 0x0f;
-    return 0;
-}
-
 static int
 judge(const struct sg_io_hdr *h, unsigned *key)
 {
@@ -44,7 +32,7 @@ judge(const struct sg_io_hdr *h, unsigned *key)
     if (h->status == STATUS_RESERVATION_CONFLICT)
         return -EBADE;
     if (h->status == STATUS_CHECK_CONDITION) {
-        *key = sense_key(h->sbp, h->sb_len_wr);
+        *key = sense_parse(h->sbp, h->sb_len_wr).key;
         return *key == SENSE_ILLEGAL_REQUEST ? -EOPNOTSUPP : -EIO;
     }
     if (h->host_status)
