@@ -13,6 +13,7 @@
 #include "common/printable.h"
 #include "common/scoped.h"
 #include "ctl/commands.h"
+#include "ctl/check/check.h"
 #include "ctl/ctl_cluster.h"
 #include "ctl/drill_peers.h"
 #include "ctl/system/text.h"
@@ -168,6 +169,7 @@ setup_is_sound(const struct drill *d)
     JSON_EACH(check, json_object_get(all, "checks"))
         if (field_is(check, "aspect", "setup") &&
             !field_is(check, "status", "pass") &&
+            !field_is(check, "value", CHECK_OTHER_LUN) &&
             (!field_has(check, "lun") || field_is(check, "lun", d->lun->name)))
             return text_format("detourctl status reports a setup fault: %s",
                                field_text(check, "reason"));

@@ -137,7 +137,7 @@ static const struct part {
     {"firewall", check_firewall, false},
     {"devices", check_devices, true},
     {"processes", check_processes, false},
-    {"lvm", check_lvm, false},
+    {"lvm", check_lvm, true},
     {"users", check_users, false},
     {"disks", check_disks, false},
     {"peers", check_peers, false},

@@ -18,6 +18,9 @@
 /* VMs or volumes that one finding names; the rest are counted. */
 #define CHECK_NAMED_MAX 8
 
+/* The name of the only saved finding that leaves a failover intact. */
+#define CHECK_OTHER_LUN "other-lun-queues"
+
 /* A saved finding becomes a cause in status and in every other view.  Save what
  * would make a failover fail or lets a guest bypass detour.  Do not save what
  * judge() sees by itself, what passes by itself, or what the administrator chose

@@ -84,6 +84,24 @@ name_for(const char *kind, const json_t *pv)
     return text_format("%s-%s", kind, basename(field_text(pv, "pv_name")));
 }
 
+/* A name such as mpathb or sdc can mean another LUN on another host. */
+static char *
+identify(const struct check *k, const char *path, const char *disk)
+{
+    json_auto_t *below = disk_below(k->sysroot, disk);
+
+    TEXT_EACH(name, below) {
+        TEXT *map = disk_wwid(k->sysroot, name);
+        TEXT *own =
+            disk_attribute(k->sysroot, name,
+                           text_starts(name, "nvme") ? "wwid" : "device/wwid");
+
+        if (map || *own)
+            return text_format("%s (WWID %s)", path, map ? map : own);
+    }
+    return text_format("%s", path);
+}
+
 static void
 judge_copies(struct check *k, const char *lun, const struct lvm *lvm,
              const struct lvm_volume *v)
@@ -94,17 +112,19 @@ judge_copies(struct check *k, const char *lun, const struct lvm *lvm,
 
     json_object_foreach(lvm->scan, name, pv) {
         TEXT *finding = name_for("duplicate-pv", pv);
+        TEXT *device = NULL;
 
-        if (field_is(pv, "pv_uuid", v->uuid) &&
-            strcmp(name, v->detour.name) != 0)
-            check_named(
-                k, finding, CHECK_PROBLEM, lun,
-                "If it has the LUN's WWID, reject it in LVM's filter. "
-                "Only if it is a snapshot or clone, unmap it, or give it "
-                "new UUIDs with vgimportclone.",
-                "%s has the same LVM physical volume UUID as %s. LVM "
-                "can refuse to activate volumes while it sees both.",
-                field_text(pv, "pv_name"), v->detour.path);
+        if (!field_is(pv, "pv_uuid", v->uuid) ||
+            strcmp(name, v->detour.name) == 0)
+            continue;
+        device = identify(k, field_text(pv, "pv_name"), name);
+        check_named(k, finding, CHECK_PROBLEM, lun,
+                    "If it has the LUN's WWID, reject it in LVM's filter. "
+                    "Only if it is a snapshot or clone, unmap it, or give it "
+                    "new UUIDs with vgimportclone.",
+                    "%s has the same LVM physical volume UUID as %s. LVM "
+                    "can refuse to activate volumes while it sees both.",
+                    device, v->detour.path);
     }
     if (rules && !strstr(rules, v->uuid))
         check_add(k, CHECK_BYPASS, lun, INIT_ADVICE,
@@ -140,6 +160,28 @@ queues(const char *root, const json_t *multipath, char *path)
                   : strstr(features, "queue_if_no_path") != NULL;
 }
 
+static bool
+is_proxmox(const struct check *k)
+{
+    return text_exists(k->sysroot, "/etc/pve");
+}
+
+/* Proxmox VE runs vgs before each start.  Elsewhere a device in use, such as
+ * the boot disk, may have to queue.  An empty LUN is usually there briefly. */
+static enum check_level
+level_of_other_lun(const struct check *k, const struct lvm *lvm,
+                   const char *disk)
+{
+    json_auto_t *users =
+        text_glob(k->sysroot, "/sys/class/block/%s/holders/*", disk);
+    const char *group = field_text(json_object_get(lvm->scan, disk), "vg_name");
+    bool in_use = json_array_size(users) > 0;
+
+    if (is_proxmox(k) && (in_use || *group))
+        return CHECK_RISK;
+    return in_use ? CHECK_NOTE : CHECK_WARNING;
+}
+
 /* LVM's commands read every device that they accept, whatever their group. */
 static void
 judge_other_luns(struct check *k, const struct lvm *lvm, json_t *links)
@@ -153,20 +195,18 @@ judge_other_luns(struct check *k, const struct lvm *lvm, json_t *links)
         TEXT *id = disk_attribute(k->sysroot, disk, "dm/uuid");
         TEXT *alias = disk_attribute(k->sysroot, disk, "dm/name");
         TEXT *path = text_format("/dev/mapper/%s", alias);
-        json_auto_t *users =
-            text_glob(k->sysroot, "/sys/class/block/%s/holders/*", disk);
         const struct lvm_side side = {.path = path, .paths = paths, .id = id};
 
-        /* A device in use, such as the boot disk, may have to queue. */
         if (multipath && text_starts(id, "mpath-") && !is_lun(k, disk) &&
             lvm_uses(lvm, &side) && queues(k->sysroot, multipath, path))
             check_named(
-                k, "other-lun-queues",
-                json_array_size(users) ? CHECK_NOTE : CHECK_WARNING, "lvm",
-                "Add it to detour, hide it from LVM, or unmap it.",
-                "LVM reads %s, which queues I/O without paths. Commands "
-                "such as lvcreate hang while this host has lost the SAN.",
-                path);
+                k, CHECK_OTHER_LUN, level_of_other_lun(k, lvm, disk), "lvm",
+                "Add the LUN with that WWID to detour, or hide it from LVM. If "
+                "nothing uses it, unmap it.",
+                "LVM reads %s (WWID %s), which queues I/O without paths. While "
+                "this host has lost the SAN, LVM's commands hang%s.",
+                path, id + strlen("mpath-"),
+                is_proxmox(k) ? ", and no guest starts" : "");
     }
 }
 
@@ -183,13 +223,16 @@ judge_group(struct check *k, const char *lun, const struct lvm *lvm,
 
         if (*group && field_is(pv, "vg_name", group) &&
             !field_is(pv, "pv_uuid", field_text(ours, "pv_uuid")) &&
-            san_has_disk(k->sysroot, disk))
+            san_has_disk(k->sysroot, disk)) {
+            TEXT *device = identify(k, field_text(pv, "pv_name"), disk);
+
             check_named(k, finding, CHECK_BYPASS, lun,
                         "Add that LUN to detour, or take it out of the group "
                         "with pvmove and vgreduce.",
                         "Volume group %s also uses %s, without detour. Volumes "
                         "there have no failover.",
-                        group, field_text(pv, "pv_name"));
+                        group, device);
+        }
     }
 }
 
@@ -234,8 +277,8 @@ ask_lvm(struct check *k, struct lvm *lvm)
     return err < 0 ? err : 1;
 }
 
-void
-check_lvm(struct check *k)
+static void
+check_volumes(struct check *k)
 {
     json_auto_t *links = disk_links(k->sysroot);
     struct lvm lvm = {0};
@@ -278,4 +321,25 @@ check_lvm(struct check *k)
         judge_other_luns(k, &lvm, links);
     }
     lvm_fini(&lvm);
+}
+
+/* Before the set-up, only Proxmox VE is known to use its LUNs with LVM. */
+static void
+check_planned(struct check *k)
+{
+    json_auto_t *links = disk_links(k->sysroot);
+    struct lvm lvm = {0};
+
+    if (is_proxmox(k) && ask_lvm(k, &lvm) > 0)
+        judge_other_luns(k, &lvm, links);
+    lvm_fini(&lvm);
+}
+
+void
+check_lvm(struct check *k)
+{
+    if (k->dry_run)
+        check_planned(k);
+    else
+        check_volumes(k);
 }

@@ -131,9 +131,12 @@ check_cables(struct check *k, const struct config_lun *l)
     TEXT *ports = NULL;
     int shared = cables_shared(k->sysroot, k->config, l, &ports);
 
-    if (shared > 0)
+    if (shared == CABLES_SHARED)
         check_named(k, "peers-on-san", CHECK_RISK, "network", CABLES_ADVICE,
                     CABLES_RISK, ports);
+    else if (shared == CABLES_UNKNOWN)
+        check_named(k, "ports-unknown", CHECK_WARNING, "network",
+                    CABLES_UNKNOWN_ADVICE, CABLES_UNKNOWN_RISK, ports);
     else if (shared < 0) /* status reports the path or peer without a route */
         check_incomplete(k);
 }

@@ -63,10 +63,16 @@ note_san(struct plan *p, const struct config *config)
                  config->statedir, disk);
     for (size_t i = 0; i < config->nluns; i++) {
         TEXT *ports = NULL;
+        int shared;
 
-        if (config_lun_has(&config->luns[i], config->self) &&
-            cables_shared(p->root, config, &config->luns[i], &ports) > 0)
+        if (!config_lun_has(&config->luns[i], config->self))
+            continue;
+        shared = cables_shared(p->root, config, &config->luns[i], &ports);
+        if (shared == CABLES_SHARED)
             text_add(p->notes, CABLES_RISK " " CABLES_ADVICE, ports);
+        else if (shared == CABLES_UNKNOWN)
+            text_add(p->notes, CABLES_UNKNOWN_RISK " " CABLES_UNKNOWN_ADVICE,
+                     ports);
     }
 }
 

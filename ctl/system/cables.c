@@ -10,8 +10,20 @@
 struct ports {
     const char *root;
     json_t *names;
-    int error; /* of a route that is unknown; or 0 */
+    json_t *opaque; /* the interfaces whose hardware is not visible */
+    int error;      /* of a route that is unknown; or 0 */
 };
+
+/* An interface without a port below it, such as one of Open vSwitch or a
+ * tunnel, can use any of the host's ports.  A container has none to share. */
+static bool
+hides_hardware(const char *root, const char *name)
+{
+    TEXT *path = text_format("/sys/class/net/%s", name);
+
+    return text_exists(root, path) &&
+           text_exists(root, "/sys/class/net/*/device");
+}
 
 /* A bridge also has the VMs' interfaces below it, which have no device.  An
  * interface without any hardware below it stands for itself. */
@@ -34,8 +46,11 @@ add_interface(struct ports *p, const char *name)
             found = true;
         }
     }
-    if (!found)
-        text_add(p->names, "%s", name);
+    if (found)
+        return;
+    text_add(p->names, "%s", name);
+    if (hides_hardware(p->root, name))
+        text_add(p->opaque, "%s", name);
 }
 
 static void
@@ -130,28 +145,45 @@ add_paths(struct ports *p, const char *device)
     }
 }
 
+static bool
+has_other_port(const struct ports *peers, const struct ports *san,
+               const json_t *leave_out)
+{
+    TEXT_EACH(port, peers->names)
+        if (!text_has(san->names, port) && !text_has(leave_out, port))
+            return true;
+    return false;
+}
+
 int
 cables_shared(const char *root, const struct config *c,
               const struct config_lun *l, char **names)
 {
     json_auto_t *to_san = json_array(), *to_peers = json_array();
-    struct ports san = {root, to_san, 0}, peers = {root, to_peers, 0};
+    json_auto_t *opaque = json_array();
+    struct ports san = {root, to_san, opaque, 0};
+    struct ports peers = {root, to_peers, opaque, 0};
+    bool san_is_known;
 
     add_paths(&san, l->device);
     if (json_array_size(to_san) == 0)
         return san.error;
+    san_is_known = json_array_size(opaque) == 0;
     for (const struct config_host *h = c->hosts; h < c->hosts + c->nhosts;
          h++) {
         if (h == c->self || !config_lun_has(l, h))
             continue;
         for (size_t i = 0; i < h->naddresses; i++)
             add_route(&peers, h->addresses[i]);
-        TEXT_EACH(port, to_peers)
-            if (!text_has(to_san, port))
-                return san.error;
+        if (san_is_known && has_other_port(&peers, &san, opaque))
+            return san.error;
     }
     if (json_array_size(to_peers) == 0)
         return peers.error;
+    if (has_other_port(&peers, &san, NULL)) {
+        *names = text_join(opaque, INTERFACES_MAX);
+        return CABLES_UNKNOWN;
+    }
     *names = text_join(to_peers, INTERFACES_MAX);
-    return 1;
+    return CABLES_SHARED;
 }

@@ -5,10 +5,14 @@
 
 #include "common/config/config.h"
 
+enum { CABLES_SHARED = 1, CABLES_UNKNOWN };
+
 /* cables_shared - VLANs, bonds and bridges count as the ports below them.
  *
  * returns: 0 some peer is reachable without those ports, or the LUN uses none;
- *          1 no peer is, and *names lists the ports; the caller frees it
+ *          CABLES_SHARED no peer is, and *names lists the ports;
+ *          CABLES_UNKNOWN *names lists interfaces whose ports are not visible
+ * owns:    the caller frees *names
  * errors:  -errno a route is unknown
  */
 int cables_shared(const char *root, const struct config *c,
@@ -18,5 +22,10 @@ int cables_shared(const char *root, const struct config *c,
     "Every peer is reached over ports that also carry the SAN (%s). If these " \
     "fail, VMs freeze."
 #define CABLES_ADVICE "Give the hosts an address on another network adapter."
+#define CABLES_UNKNOWN_RISK                                                    \
+    "It is unknown whether the peers and the SAN share a network port: Linux " \
+    "shows no hardware below %s. If a shared port fails, VMs freeze."
+#define CABLES_UNKNOWN_ADVICE                                                  \
+    "Check that they use different adapters, for example with ovs-vsctl show."
 
 #endif

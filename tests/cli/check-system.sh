@@ -21,7 +21,7 @@ expect() {
     printf '%s\n' '[cluster]' name=c number=1 '[host h1]' number=1 \
         address=127.0.0.1 '[self]' "rundir=$DIR" "statedir=$DIR" \
         "${more-}" '[lun vmstore]' "device=$device" >"$DIR/conf"
-    found=$("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check |
+    found=$("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check "${@:3}" |
         jq -r --arg topic "$topic" \
             '.findings[] | select(.text | test($topic)) | .level + ": " + .text')
     if [[ $2 && $found =~ $2 || ! $2$found ]]; then
@@ -195,10 +195,19 @@ spare() {
     put /etc/multipath.conf "defaults {\n no_path_retry $1\n}"
 }
 spare queue
-expect "a spare LUN that queues" '^warning: LVM reads /dev/mapper/spare[^:]*$'
+expect "a spare LUN that queues" '^warning: LVM reads /dev/mapper/spare \(WWID 3600b\)[^:]*$'
 spare 12
 mapped dm-6 system-root LVM-x dm-5
 expect "one that is in use" '^note: LVM reads /dev/mapper/spare'
+for option in '' --dry-run; do
+    spare queue
+    mapped dm-6 cold-disk LVM-x dm-5
+    put /etc/pve/storage.cfg ""
+    check "on Proxmox VE, check $option takes it for a fault" \
+        jq -en 'input.findings[] | select(.name == "other-lun-queues").fault' \
+        <("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check $option)
+    expect "because no guest would start" 'warning: LVM reads .*no guest starts' $option
+done
 spare fail
 expect "one that does not queue" ""
 spare queue 'r|spare|'
@@ -291,6 +300,22 @@ put /sys/class/nvme/nvme2/address traddr=10.9.2.9,trsvcid=4420
 expect "NVMe over TCP" '^warning: .*\(lan0\)'
 device=iscsi://10.9.2.9/iqn.2020-01.test:t/1
 expect "iscsi://" '^warning: .*\(lan0\)'
+topic='share a network port|also carry the SAN'
+# ports ADDRESS ENTRY... - a peer's address, and files in /sys/class/net.
+ports() {
+    peer_at "$1"
+    for entry in "${@:2}"; do put "/sys/class/net/$entry" ""; done
+}
+ports 10.9.2.2 {san0,lan0}/mtu eth0/device
+expect "internal ports of Open vSwitch" '^warning: It is unknown .* below san0, lan0\.'
+ports 10.9.2.2 san0/device lan0/mtu
+expect "a tunnel to the peers" '^warning: It is unknown .* below lan0\.'
+ports 10.9.2.2 san0/mtu lan0/device
+expect "or to the SAN" '^warning: It is unknown .* below san0\.'
+ports 10.9.1.2 san0/mtu eth0/device
+expect "one internal port for both" '^warning: Every peer .*\(san0\)'
+ports 10.9.2.2 {san0,lan0}/device
+expect "two adapters" ""
 more=
 
 # ---- what bypasses detour ----------------------------------------------------

@@ -49,7 +49,7 @@ check "the udev rules have LVM's UUID" on \
 dd "if=$LAB_DIR/lun1" "of=$LAB_DIR/lun2" bs=1M count=2 conv=notrunc status=none
 on 'echo 0 0 2 | tee /sys/class/scsi_host/*/scan' >/dev/null
 eventually in_host a test -b /dev/mapper/mpathb || lab_failed "no snapshot"
-check_fails "check names the snapshot" 'mpathb has the same LVM physical volume UUID' detourctl --json check
+check_fails "check names the snapshot" 'mpathb \(WWID [0-9a-f]+\) has the same LVM physical volume UUID' detourctl --json check
 
 on "dd if=/dev/zero of=/dev/mapper/mpathb bs=1M count=2 oflag=direct status=none; lvm vgextend san /dev/mapper/mpathb" >&2
 # saved [VARIABLE=VALUE] - the names of LVM's findings after a periodic check.
