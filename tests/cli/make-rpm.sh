@@ -48,6 +48,9 @@ is "an upgrade restarts what VMs do not notice" \
     done | xargs)" "restart detour-health.service restart detour-proxy.service"
 is "nothing ends the plugin of a VM" \
     "$(query nbdkit-detour-plugin --scripts | grep -E '^[^#]*(stop|restart|--now)')" ""
+is "each package checks before its removal" "$(for p in nbdkit-detour-plugin detour-{proxy,health,tools}; do
+    query "$p" --queryformat '%{PREUN}' | head -n 1 | grep -c check-removal
+done | xargs)" "1 1 1 1"
 
 mkdir "$dir/root"
 check "rpm installs them" rpm --root "$dir/root" --install --nodeps --noscripts \
