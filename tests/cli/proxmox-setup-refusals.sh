@@ -7,23 +7,7 @@ set -u
 # shellcheck source=tests/lib/proxmox/cluster.sh
 . "$(dirname "$0")/../lib/proxmox/cluster.sh"
 cluster_new n1 n2
-cluster_save new
-
-# refuses NAME REGEX [ARGUMENT...] - afterwards the cluster is new again.
-refuses() {
-    local before said status
-    before=$(cluster_state)
-    (($# > 2)) || set -- "$@" "${SETUP[@]}" --yes
-    said=$(at n1 "${@:3}" 2>&1 >/dev/null)
-    status=$?
-    if [[ $status == "${STATUS-1}" && $said =~ ^detour-proxmox:\ .*$2 && $said != *' line '[0-9]* &&
-        $(cluster_state) == "$before" ]]; then
-        pass "refused: $1"
-    else
-        fail "refused: $1" "status $status: $said" "$(diff <(echo "$before") <(cluster_state))"
-    fi
-    cluster_restore new
-}
+cluster_save start
 
 STATUS=2 refuses "an unknown option" 'unknown option: force' "${SETUP[@]}" --force
 STATUS=2 refuses "an option without its value" 'requires an argument' setup san --spare
@@ -67,11 +51,16 @@ for case in '/dev/sdb vg:neither a multipath' '[unknown] vg:lacks a physical vol
 done
 echo '"volume vg-deleted"' >"$CLUSTER/n2/users"
 refuses "a volume that LVM no longer knows" 'n2: .*cannot move: volume vg-deleted'
+ROOT=$CLUSTER/n2 put /sys/class/block/dm-6/dm/uuid LVM-GroupFormer
+refuses "or whose name a new one has" 'n2: .*dmsetup remove vg-disk'
 printf 'defaults {\nreservation_key 0x1\n}\n' >"$CLUSTER/n2/etc/multipath.conf"
 refuses "what init would refuse on the last node" 'n2: .*reservation_key'
 echo '{"level": "warning", "fault": true, "name": "state-on-san", "about": "statedir", "text": "SAN.", "advice": "Move it."}' \
     >"$CLUSTER/n2/findings"
 refuses "a set-up fault" 'would not survive.*on n2: .*--accept state-on-san'
+echo '{"level": "problem", "about": "vmstore", "text": "No reservations.", "advice": "Set fence = drain."}' \
+    >"$CLUSTER/n2/findings"
+refuses "an array without reservations, with the way for it" 'docs/proxmox.md'
 echo certificate >"$CLUSTER/n2/etc/detour/cert.pem"
 refuses "another CA on one node" 'n2 has certificates of another CA'
 /usr/bin/ip route add unreachable 10.0.2.2 table local
@@ -82,7 +71,7 @@ grep '^# Written by' "$TOP/deploy/ansible/roles/detour/templates/detour.conf.j2"
 refuses "Ansible's cluster" 'Ansible writes'
 is "none of these has overwritten the spare" "$(grep -c ' prove ' /run/calls)" 0
 
-for case in 'unfit:is unfit' 'unknown:a path is down' 'other:no result for the array of LUN vmstore'; do
+for case in 'unfit:is unfit.*docs/proxmox.md' 'unknown:a path is down' 'other:no result for the array of LUN vmstore'; do
     echo "${case%:*}" >"$CLUSTER/verdict"
     refuses "the array '${case%:*}'" "${case#*:}.*No setting was changed"
 done

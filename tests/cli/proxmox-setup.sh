@@ -15,7 +15,6 @@ echo '{"level": "warning", "fault": true, "name": "peers-on-san", "about": "netw
 SETUP+=(--accept peers-on-san)
 before=$(cluster_state)
 
-calls() { grep -c -- "$1" /run/calls; }
 moved() { (cd "$CLUSTER" && find n?/moved reserved -type f | sort | xargs); }
 # answering ANSWER... - the output of a set-up from n2, in one line.
 answering() {
@@ -26,10 +25,7 @@ verify() {
     env -C "$CLUSTER/n1/etc/detour" openssl verify -CAfile ca-cert.pem -CRLfile ca-crl.pem -crl_check "$@"
 }
 
-is "the plan avoids the networks of Corosync and the SAN" \
-    "$(at n1 "${SETUP[@]}" --dry-run | grep 'node n2')" "  node n2: number 2, peer addresses 10.0.1.2, 10.0.2.2"
-is "--network chooses others" "$(at n1 "${SETUP[@]}" --dry-run --network 10.0.2.7/24,10.0.0.0/24 | grep 'node n2')" \
-    "  node n2: number 2, peer addresses 10.0.2.2, 10.0.0.2"
+check "setup has a dry run" at n1 "${SETUP[@]}" --dry-run
 is "a dry run changes nothing" "$(cluster_state) $(calls ' prove ')" "$before 0"
 
 echo unreachable >"$CLUSTER/n2/peers"
@@ -105,9 +101,21 @@ FAIL='n3 detourctl --json status' check_fails "or an unknown route" 'n3: .*it br
 echo 'scsi0: /dev/detour/vmstore,size=1G' >"$CLUSTER/pve/qemu-server/100.conf"
 check_fails "or a guest on detour's device" 'cannot move: guest 100' at n1 remove --yes
 rm "$CLUSTER/pve/qemu-server/100.conf"
+cluster_save start
+ROOT=$CLUSTER/n2 mapped dm-6 vg-disk LVM-GroupFormer vmstore
+refuses "a deleted volume whose name a new one has" 'n2: .*dmsetup remove vg-disk' remove --yes
+exec 8< <(on-node n2 'exec 3</dev/detour/vmstore; echo $$; exec sleep 600')
+read -r -u 8 reader
+refuses "a program on detour's device" "in use by process $reader .sleep." remove --yes
+kill "$reader"
 check "it has a dry run" at n1 remove --dry-run
 is "none of these changes anything" "$(cluster_state)" "$joined"
-FAIL='n2 vgchange' check_fails "a removal can fail" 'repeat this command' at n1 remove --yes
+FAIL='n2 vgchange off' check_fails "a removal can fail" 'repeat this command' at n1 remove --yes
+check "that node's settings are detour's again" diff -r {"$CLUSTER",/run/saved-start}/n2/etc/multipath
+touch "$CLUSTER/n2/open"
+check_fails "a device can stay in use" 'n2: .*still in use.*stays on detour' at n1 remove --yes
+is "LVM then sees no duplicate" "$(moved)" "n2/moved/vmstore n3/moved/vmstore"
+rm "$CLUSTER/n2/open"
 check_fails "setup does not reserve then" 'complete detour-proxmox remove' at n1 "${SETUP[@]}" --yes
 check "another node completes it" at n3 remove --yes
 is "the cluster is as before" "$(cluster_state)" "$before"

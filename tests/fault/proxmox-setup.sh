@@ -16,20 +16,11 @@ LAB_BACKEND=kernel KERNEL_UBLK=1 LAB_LUN_SIZE=64M PATIENCE_MS=300000 ARRAY_VOLUM
 . "$LAB_LIB/proxmox/servers.sh"
 LAB_HOSTS=("${CLUSTER[@]}") PAGES=("$LAB_TOP/docs/proxmox.md")
 
-# join_cluster NODE - the stand-ins learn their names, and reach each other over ssh.
-join_cluster() {
-    sed -i "s/'n1'/'$1'/" "$(root_of "$1")$PVE_MODULES/StandIn.pm"
-    step "$1" "printf '%s 1\n' ${CLUSTER[*]} >/run/members; ln -s /usr/bin/ssh /usr/sbin/on-node
-        mkdir /etc/corosync; echo 'ring0_addr: $(address "$1" admin)' >/etc/corosync/corosync.conf"
-}
-
 new_node() {
     server_booted "$1" || lab_failed "$1 does not boot"
     name_lun "$1" 1 vmstore
     name_lun "$1" 2 scratch
     name_lun "$1" 3 archive
-    printf '%s\n' 'ControlMaster auto' 'ControlPath /run/ssh-%h' 'ControlPersist 1h' \
-        >>"$(root_of "$1")/root/.ssh/config"
     cp "$BUILD"/deb/*.deb "$(root_of "$1")/root"
     step "$1" "dpkg --install ./*detour*.deb"
     join_cluster "$1"
@@ -45,20 +36,6 @@ settings() {
             grep -c detour /etc/pve/storage.cfg || :
             dmsetup table vg-$h; dmsetup table | grep -c queue_if_no_path"
     done
-}
-
-# succeeds NODE ARGUMENTS - a command of detour-proxmox that the rest depends on.
-succeeds() {
-    step "$1" "detour-proxmox $2"
-    pass "$1: detour-proxmox $2"
-    diag "$(<"$SAID")"
-}
-
-is_on_detour() { on "$1" "dmsetup deps -o blkdevname $2" | grep -E 'ublkb|nbd'; }
-
-guests_run() {
-    local h
-    for h in "${CLUSTER[@]}"; do expect_io "$h"; done
 }
 
 { net_up && san_up && kernels_up; } || lab_failed "a node does not boot"

@@ -42,8 +42,6 @@ packages_from() {
 # release_packages - of the release, and of the tarball of make dist.  For set_up.
 release_packages() {
     local tarball
-    git -C "$LAB_TOP" cat-file -e "$RELEASE^{commit}" 2>/dev/null ||
-        { echo "release $RELEASE is not in this tree's git history" && return 1; }
     git -C "$LAB_TOP" diff --quiet HEAD ||
         { echo "make dist needs a committed tree" && return 1; }
     tarball=$(make -s -C "$LAB_TOP" dist) || { echo "make dist fails" && return 2; }
@@ -52,6 +50,13 @@ release_packages() {
         packages_from "$DIST_PACKAGES" < <(zcat "$tarball") || return
         cp "$tarball" "$DIST_PACKAGES/tarball"
     fi
+    release_old_packages
+}
+
+# release_old_packages - those of the release alone.
+release_old_packages() {
+    git -C "$LAB_TOP" cat-file -e "$RELEASE^{commit}" 2>/dev/null ||
+        { echo "release $RELEASE is not in this tree's git history" && return 1; }
     compgen -G "$RELEASE_PACKAGES/build/deb/*.deb" >/dev/null ||
         packages_from "$RELEASE_PACKAGES" < <(release_tarball)
 }

@@ -110,6 +110,27 @@ sub certify {
     sign($dir, $node, $files, @addresses);
 }
 
+# hosts_with DIRECTORY valid|revoked - the hosts with such a certificate, as keys.
+sub hosts_with { return { pki($_[0], 'show') =~ /^(\S+) +($_[1]) /mg } }
+
+# is_revoked HOST - the cluster's CA has revoked all of its certificates.
+sub is_revoked {
+    my ($host) = @_;
+    my $dir = certificate() && open_ca() or return 0;
+
+    return hosts_with($dir, 'revoked')->{$host} && !hosts_with($dir, 'valid')->{$host};
+}
+
+# revoke HOST FILES-BY-NODE - with the cluster's CA.  Those nodes get the new CRL.
+sub revoke {
+    my ($host, $files) = @_;
+    my $dir = open_ca();
+
+    pki($dir, 'revoke', $host) if hosts_with($dir, 'valid')->{$host};
+    save($dir);
+    copy($_, "$dir/ca-crl.pem", $files->{$_}{crl}) for grep { $files->{$_}{crl} } sort keys %$files;
+}
+
 # renew [DIRECTORY] - the command.  The services load the new files by themselves.
 sub renew {
     my ($named) = @_;
@@ -125,9 +146,7 @@ sub renew {
         my ($expires) = attempt(qw(openssl x509 -checkend), $CERTIFICATE_S, '-in', "$dir/ca-cert.pem");
 
         pki($dir, 'renew') if $expires;
-        my %valid = pki($dir, 'show') =~ /^(\S+) +(valid) /mg;
-
-        for my $host (grep { !defined $owners->{$_} } sort keys %valid) {
+        for my $host (grep { !defined $owners->{$_} } sort keys hosts_with($dir, 'valid')->%*) {
             next if grep { $_->{"host $host"} } values %config;
             pki($dir, 'revoke', $host);
             print "$host has left the cluster: its certificates are revoked\n";

@@ -11,7 +11,7 @@ use File::Temp;
 
 use Detour::Nodes qw(read_file run run_on);
 
-our @EXPORT_OK = qw($CONFIG addresses_of as_file config_of hosts_of luns_of names_in numbers_of);
+our @EXPORT_OK = qw($CONFIG addresses_of as_file config_of hosts_of luns_of names_in numbers_of proxies_of);
 our $CONFIG = '/etc/detour/detour.conf';
 
 # Who writes this node's detour.conf: "ansible" or "root"; false if there is none.
@@ -62,6 +62,9 @@ sub list_in {
 sub addresses_of { return list_in($_[0], "host $_[1]", 'address') }
 sub hosts_of { return list_in($_[0], "lun $_[1]", 'hosts') }
 
+# proxies_of CONFIG HOST - [ADDRESS, PORT, HOST] for each of its addresses.
+sub proxies_of { return map { [$_, $_[0]{"host $_[1]"}{port}, $_[1]] } addresses_of(@_) }
+
 sub luns_of {
     my ($config, $node) = @_;
 
@@ -78,21 +81,40 @@ sub numbers_of {
 
 # ---- edits ---------------------------------------------------------------------
 
-# Matches a LUN's heading, and the lines up to its last key.
-sub lun_pattern { return qr/^\h*\[\h*(?i:lun)\h+"?\Q$_[0]\E"?\h*\].*\n(?:(?:\h*(?:[#;].*)?\r?\n)*\h*\w.*\n?)*/m }
+# section TEXT host|lun NAME - its heading, and the lines up to its last key.
+sub section {
+    my ($text, $kind, $name) = @_;
+    my $heading = qr/^\h*\[\h*(?i:$kind)\h+"?\Q$name\E"?\h*\].*\n/m;
 
-sub lun_section {
-    my ($text, $lun) = @_;
-    my $pattern = lun_pattern($lun);
-
-    return ($text =~ /($pattern)/)[0] // die "cannot find [lun $lun] in $CONFIG\n";
+    return ($text =~ /($heading(?:(?:\h*(?:[#;].*)?\r?\n)*\h*\w.*\n?)*)/)[0]
+        // die "cannot find [$kind $name] in $CONFIG\n";
 }
 
-sub without_lun {
-    my ($text, $lun) = @_;
-    my $section = lun_section($text, $lun);
+sub without_section {
+    my $section = section(@_);
 
-    return $text =~ s/^\n?\Q$section\E//mr;
+    return $_[0] =~ s/^\n?\Q$section\E//mr;
+}
+
+sub lun_section { return section($_[0], lun => $_[1]) }
+sub lists_hosts { return scalar(lun_section(@_) =~ /^\h*hosts\h*=/mi) }
+
+# without_host TEXT HOST - also in the LUNs' lists.  It dies unless the result is valid.
+sub without_host {
+    my ($text, $host) = @_;
+    my $config = parse($text);
+
+    return $text if !$config->{"host $host"};
+    for my $lun (grep { lists_hosts($text, $_) } luns_of($config, $host)) {
+        my @others = grep { $_ ne $host } hosts_of($config, $lun)
+            or die "$host is the last host of LUN $lun: remove its storage first, or, if $host is dead, "
+            . "delete [lun $lun] from each $CONFIG\n";
+
+        $text = with_lun_key($text, $lun, hosts => join ', ', @others);
+    }
+    $text = without_section($text, host => $host);
+    parse($text);
+    return $text;
 }
 
 sub with_lun_key {

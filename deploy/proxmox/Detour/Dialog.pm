@@ -7,24 +7,35 @@ use warnings;
 
 use Exporter 'import';
 
-our @EXPORT_OK = qw(confirm each_node follow_plan);
+our @EXPORT_OK = qw(ask confirm each_node follow_plan);
 
 my @SIGNALS = qw(INT TERM HUP PIPE);
+my $STOPPED = "stopped at your request\n";
 my $interrupted;
+
+# ask QUESTION [UNATTENDED] - the answer in lower case, with "y" for yes.  It dies if that is no.
+# UNATTENDED is the answer of a script without input.
+sub ask {
+    my ($question, $unattended) = @_;
+
+    local @SIG{@SIGNALS} = (sub { print "\n"; die "interrupted\n" }) x @SIGNALS;
+    die "interrupted\n" if $interrupted;
+    print "$question ";
+    my $answer = <STDIN>;
+
+    print "\n" if !-t STDIN || !defined $answer;
+    $answer //= $unattended if !-t STDIN;
+    die "there was no answer: use a terminal, or add --yes\n" if !defined $answer;
+    $answer = lc $answer =~ s/^\s+|\s+\z//gr;
+    die $STOPPED if $answer =~ /^no?$/;
+    return $answer eq 'yes' ? 'y' : $answer;
+}
 
 # confirm OPTIONS QUESTION - dies unless the answer is yes.
 sub confirm {
     my ($options, $question) = @_;
 
-    return if $options->{yes};
-    local @SIG{@SIGNALS} = (sub { print "\n"; die "interrupted\n" }) x @SIGNALS;
-    die "interrupted\n" if $interrupted;
-    print "$question [y/N] ";
-    my $answer = <STDIN>;
-
-    print "\n" if !-t STDIN || !defined $answer;
-    die "there was no answer: use a terminal, or add --yes\n" if !defined $answer;
-    die "stopped at your request\n" if $answer !~ /^\s*y(es)?\s*$/i;
+    die $STOPPED if !$options->{yes} && ask("$question [y/N]", $options->{unattended}) ne 'y';
 }
 
 # each_node NODES CODE - one at a time.  CODE gets the node, and returns lines to print.

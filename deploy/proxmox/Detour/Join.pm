@@ -5,13 +5,17 @@ package Detour::Join;
 use strict;
 use warnings;
 
+use List::Util qw(uniq);
+
 use Detour::CA;
-use Detour::Config qw($CONFIG addresses_of config_of luns_of names_in numbers_of);
+use Detour::Config qw($CONFIG addresses_of config_of hosts_of luns_of names_in numbers_of);
 use Detour::Firewall;
 use Detour::Network;
 use Detour::Nodes qw(ask_nodes call copy has_file is_on_node read_file run_on write_on);
+use Detour::Plan;
 use Detour::Proof;
 use Detour::Storage;
+use Detour::Survey;
 
 sub check_numbers {
     my ($leave_out, @nodes) = @_;
@@ -32,7 +36,7 @@ sub luns_for {
     my (@unlisted, @listed);
 
     for my $lun (names_in($config, 'lun')) {
-        if (Detour::Config::lun_section($text, $lun) !~ /^\h*hosts\h*=/mi) {
+        if (!Detour::Config::lists_hosts($text, $lun)) {
             push @unlisted, $lun;
         } elsif (grep { is_on_node($storages->{$_}, $node) } Detour::Storage::protected_on($storages, $lun)) {
             push @listed, $lun;
@@ -47,6 +51,22 @@ sub check_luns {
     my @luns = grep { m{=/dev/} } map { "$_=" . $config->{"lun $_"}{device} } @names;
 
     run_on($node, 'it cannot use the LUNs', qw(detourctl init --dry-run), $argument, @luns) if @luns;
+}
+
+# rehearse NODE ARGUMENT HAS-CONFIG LISTED-LUN... - the checks of setup, with the planned detour.conf.
+sub rehearse {
+    my ($node, $argument, $has_config, @listed) = @_;
+    my $text = Detour::Config::for_any_host(Detour::Plan::draft(read_file($CONFIG), $argument));
+    my $config = Detour::Config::parse($text);
+
+    die "node $node has a $CONFIG with other hosts or numbers: run detour-proxmox leave $node first\n"
+        if $has_config && numbers_of(config_of($node), '') ne numbers_of($config, '');
+    $text = Detour::Config::with_lun_key($text, $_, hosts => join ', ', uniq(hosts_of($config, $_), $node)) for @listed;
+    my $result = call($node, 'rehearse', $text);
+
+    Detour::Plan::check_movable($node, $result->{luns}->@*);
+    print "Warning $_\n" for Detour::Plan::describe(
+        map { +{ %$_, node => $node } } grep { $_->{level} ne 'note' } $result->{findings}->@*);
 }
 
 # The node's addresses in the networks that this node uses for its peers.
@@ -64,13 +84,13 @@ sub find_addresses {
 sub start_node {
     my ($node) = @_;
     my @units = qw(detour-proxy detour-health);
+    my @luns = luns_of(config_of($node), $node);
 
     push @units, 'detour-evacuate' if system(qw(systemctl --quiet is-enabled detour-evacuate)) == 0;
-    push @units, map { ("detour-plugin\@$_", "detour-device\@$_") } luns_of(config_of($node), $node);
-    run_on($node, 'multipath was not set up', qw(detour-proxmox init));
+    push @units, map { "detour-plugin\@$_" } @luns;
     run_on($node, 'the reload failed', qw(systemctl try-reload-or-restart detour-proxy detour-health));
     run_on($node, 'detour does not start', qw(systemctl enable --now), @units);
-    run_on($node, 'LVM was not set up', qw(detour-proxmox init));
+    print "node $node: $_\n" for @luns ? call($node, 'move', @luns)->@* : ();
     print "node $node: detour is set up\n";
 }
 
@@ -102,7 +122,9 @@ sub add_node {
     my ($unlisted, $listed) = luns_for($new, $config);
 
     check_luns($new, $argument, $config, @$unlisted, @$listed);
-    if (!has_file($new, $files->{cert})) {
+    rehearse($new, $argument, $owners->{$new}, @$listed);
+    call($_, 'check_local') for @old;
+    if (!has_file($new, $files->{cert}) || Detour::CA::is_revoked($new)) {
         die "node $new has no $files->{cert}: create it, or name the CA's directory\n"
             if !defined $ca && !Detour::CA::certificate();
         Detour::CA::certify($ca, $new, $files, split /,/, $addresses);
@@ -116,7 +138,7 @@ sub add_node {
             qw(detour-proxy detour-health detour-plugin@* detour-vhost@*));
         print "node $node: $new is a peer\n";
     }
-    copy($new, $_) for grep { $_ && -f && !has_file($new, $_) } $files->@{qw(ca crl)};
+    copy($new, $_) for grep { $_ && -f && !has_file($new, $_) } $files->@{qw(ca crl)}, $Detour::Survey::ACCEPTED;
     write_on($new, $CONFIG, Detour::Config::for_any_host(read_file($CONFIG))) if !$owners->{$new};
     call($new, 'admit', $new, @$listed) if @$listed;
     Detour::Proof::share($config, $new);

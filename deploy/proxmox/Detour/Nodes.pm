@@ -10,13 +10,15 @@ use Fcntl ':flock';
 use File::Temp;
 use JSON::PP;
 use List::Util qw(uniq);
+use POSIX ();
 
-our @EXPORT_OK = qw(all_nodes ask_node ask_nodes attempt call copy detourctl has_file is_on_node
-    lock_cluster online_nodes read_file run run_on ssh_to wait_until write_on);
+our @EXPORT_OK = qw(all_nodes ask_node ask_nodes attempt call copy detourctl has_file in_parallel
+    is_on_node lock_cluster online_nodes read_file run run_on ssh_to wait_until write_on);
 
 # The time limit of a command on a node.  With a limit, the command also has a process group
 # of its own, so Ctrl-C does not reach it.
 our $LIMIT_S;
+our $MAY_BE_OFF = '';    # the node that leaves
 my $TIMED_OUT = 124;    # the exit status of timeout(1)
 
 # read_file PATH - undef only if the file does not exist.
@@ -113,10 +115,11 @@ sub ask_node {
         // die "node $node: detour-proxmox gave no report\n";
 }
 
-# All nodes of the cluster, which must be online.
+# All nodes of the cluster, which must be online.  $MAY_BE_OFF is left out while it is offline.
 sub all_nodes {
     my $members = PVE::Cluster::get_members() // {};
-    my @nodes = sort(uniq(PVE::INotify::nodename(), keys %$members));
+    my @nodes = sort(uniq(PVE::INotify::nodename(),
+        grep { $_ ne $MAY_BE_OFF || $members->{$_}{online} } keys %$members));
 
     for my $node (@nodes) {
         die "node $node is offline: start it, or remove it from the cluster\n"
@@ -136,6 +139,30 @@ sub call {
 
     return (eval { decode_json(($output =~ /(.*)$/)[0]) }
         // die "node $node: the step $step gave no result\n")->[0];
+}
+
+# in_parallel NODES CODE - the result of CODE by node.  CODE runs in a process of its own.
+# When all have ended, it dies with the first node's error.
+sub in_parallel {
+    my ($nodes, $action) = @_;
+    my $json = JSON::PP->new->ascii;
+    my (%pid, %file);
+
+    for my $node (@$nodes) {
+        $file{$node} = File::Temp->new;
+        $pid{$node} = fork // die "cannot fork: $!\n";
+        next if $pid{$node};
+        my $outcome = eval { +{ result => scalar $action->($node) } } // { error => "$@" };
+
+        syswrite $file{$node}, $json->encode($outcome);
+        POSIX::_exit(0);
+    }
+    waitpid $_, 0 for values %pid;
+    return { map {
+        my $outcome = eval { $json->decode(read_file("$file{$_}")) } // die "node $_: its check gave no result\n";
+
+        ($_ => exists $outcome->{error} ? die $outcome->{error} : $outcome->{result});
+    } @$nodes };
 }
 
 # Excludes other commands until this process exits.  A lock in /etc/pve would expire after

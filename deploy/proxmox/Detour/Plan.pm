@@ -10,8 +10,10 @@ use List::Util qw(first uniq);
 
 use Detour::CA;
 use Detour::Config qw($CONFIG addresses_of as_file hosts_of names_in numbers_of);
+use Detour::Device qw(lun_link wwid_of);
 use Detour::Network;
-use Detour::Nodes qw(all_nodes call detourctl is_on_node run_on);
+use Detour::Nodes qw(all_nodes call detourctl in_parallel is_on_node run_on);
+use Detour::Proof;
 use Detour::Storage qw(lvm_storage read_config);
 use Detour::Survey;
 
@@ -21,19 +23,28 @@ my $CLOCK_SLACK_S = 30;
 # survey_nodes [STORAGE] - the survey of each node, with the LUNs of that storage.
 sub survey_nodes {
     my ($storage) = @_;
-    my %surveys;
 
     local $Detour::Nodes::LIMIT_S = $LOOK_S;
-    for my $node (all_nodes()) {
+    return in_parallel([all_nodes()], sub {
+        my ($node) = @_;
+
         run_on($node, "install detour's packages there", qw(detour-proxmox --help)) =~ / setup /
             or die "node $node has an older detour-proxmox: upgrade it\n";
         my $survey = call($node, 'survey', $storage && is_on_node($storage, $node) ? $storage->{vgname} : ());
 
         die "Ansible writes detour.conf on node $node: change the inventory, and run the playbook\n"
             if $survey->{owner} eq 'ansible';
-        $surveys{$node} = { %$survey, clock_offset_s => $survey->{time} - time };
+        return { %$survey, clock_offset_s => $survey->{time} - time };
+    });
+}
+
+# check_members SURVEYS CONFIG... - all of their hosts are nodes.
+sub check_members {
+    my ($surveys, @configs) = @_;
+
+    for my $host (grep { !$surveys->{$_} } map { names_in($_, 'host') } @configs) {
+        die "$CONFIG has the host $host, which is not a node of this cluster: run detour-proxmox leave $host first\n";
     }
-    return \%surveys;
 }
 
 # The storage, with the nodes of all shared storages on its volume group.
@@ -94,9 +105,10 @@ sub name_luns {
 
 # The hosts as arguments for detourctl init.
 sub new_hosts {
-    my ($nodes, @networks) = @_;
+    my ($plan, @networks) = @_;
+    my $nodes = $plan->{nodes};
 
-    @networks = Detour::Network::choose(map { call($_, 'networks') } @$nodes) if !@networks;
+    @networks = Detour::Network::choose($plan->{options}, map { call($_, 'networks') } @$nodes) if !@networks;
     return map {
         my ($node, $all) = ($_, Detour::Network::addresses_on($_));
 
@@ -118,9 +130,7 @@ sub check_old_hosts {
                 or die "node $node already uses @addresses: leave out --network, or run detour-proxmox remove first\n";
         }
     }
-    for my $host (grep { !$plan->{surveys}{$_} } names_in($config, 'host')) {
-        die "$CONFIG has the host $host, which is not a node of this cluster: remove it first\n";
-    }
+    check_members($plan->{surveys}, $config);
 }
 
 # draft TEXT ARGUMENT... - with the sections that detourctl init would append.
@@ -147,7 +157,7 @@ sub plan_config {
 
     check_old_hosts($plan, $old, @networks) if $base;
     my $text = draft(
-        $base ? Detour::Config::for_any_host($base->{text}) : ('', @cluster, new_hosts($plan->{nodes}, @networks)),
+        $base ? Detour::Config::for_any_host($base->{text}) : ('', @cluster, new_hosts($plan, @networks)),
         map { "$_=$links->{$_}" } @new);
 
     for my $lun (@new) {
@@ -173,7 +183,8 @@ sub check_luns {
 
         $is_host{$_} or die "LUN $lun lacks $_ in its hosts: run detour-proxmox join $_\n" for $plan->{nodes}->@*;
         for my $section (map { $_->{config} && $_->{config}{"lun $lun"} || () } values $plan->{surveys}->%*) {
-            die "LUN $lun has fence = $section->{fence} in $CONFIG, but setup needs pr\n" if $section->{fence} ne 'pr';
+            die "LUN $lun has fence = $section->{fence} in $CONFIG, but setup needs pr. "
+                . "$Detour::Proof::WITHOUT_RESERVATIONS\n" if $section->{fence} ne 'pr';
             die "LUN $lun has reserve = never, as during a removal: complete detour-proxmox remove first\n"
                 if $section->{reserve} eq 'never';
         }
@@ -210,8 +221,22 @@ sub luns_in {
     return map { $entry{$_} // die "detourctl check has not examined LUN $_\n" } $plan->{luns}->@*;
 }
 
-# is_fault FINDING - a failover would not work, and nobody has accepted that.
-sub is_fault { return $_[0]{level} eq 'problem' || ($_[0]{fault} && !$_[0]{accepted}) }
+# is_fault FINDING - a failover would not work, and nobody has accepted that.  A second storage
+# only gets a warning, because storages move onto detour one at a time.
+sub is_fault {
+    my ($finding) = @_;
+
+    return 0 if ($finding->{name} // '') eq 'other-lun-queues';
+    return $finding->{level} eq 'problem' || ($finding->{fault} && !$finding->{accepted});
+}
+
+# check_movable NODE LUN... - each is an entry in the result of the step rehearse.
+sub check_movable {
+    my ($node, @luns) = @_;
+
+    die "node $node: LUN $_->{lun} has users that LVM cannot move: " . join(', ', $_->{immovable}->@*) . "\n"
+        for grep { $_->{immovable}->@* } @luns;
+}
 
 # describe FINDING... - each has a "node".  Equal findings of several nodes share a line.
 sub describe {
@@ -226,9 +251,15 @@ sub rehearse {
     my ($plan, @accepted) = @_;
     my %is_accepted = map { $_ => 1 } @accepted;
     my (@faults, %found);
+    my $results = in_parallel($plan->{nodes}, sub {
+        my $result = call(@_, 'rehearse', $plan->{texts}{ $_[0] });
+
+        print "node $_[0]: checked\n";
+        return $result;
+    });
 
     for my $node ($plan->{nodes}->@*) {
-        my $result = call($node, 'rehearse', $plan->{texts}{$node});
+        my $result = $results->{$node};
 
         for my $finding (map { +{ %$_, node => $node } } $result->{findings}->@*) {
             my $name = $finding->{name} // '';
@@ -239,19 +270,20 @@ sub rehearse {
             push @{ is_fault($finding) && !$is_accepted{$name} ? \@faults : $plan->{warnings} }, $finding;
         }
         for my $lun (luns_in($plan, $result)) {
-            die "node $node: LUN $lun->{lun} has users that LVM cannot move: " . join(', ', $lun->{immovable}->@*)
-                . ". Stop them. For a deleted volume, run dmsetup remove\n" if $lun->{immovable}->@*;
+            check_movable($node, $lun);
             $plan->{unproven}{ $lun->{lun} } = 1
                 if $lun->{array} eq 'unfit' || ($node eq PVE::INotify::nodename() && $lun->{array} ne 'fit');
         }
     }
     $_->{advice} .= " To proceed anyway, add --accept $_->{name}." for grep { $_->{name} } @faults;
+    $_->{advice} .= " $Detour::Proof::WITHOUT_RESERVATIONS." for grep { $_->{advice} =~ /fence = drain/ } @faults;
     die join("\n  ", 'this cluster would not survive the loss of its paths:', describe(@faults)) . "\n" if @faults;
     $_ ne '' && $found{$_} or die "no node has a finding named '$_' in the first check: leave out that "
         . "--accept. For a finding of a later step, run detourctl accept on its node\n" for @accepted;
 }
 
-# Adds "spares".  A validated array needs none, so its spare may be gone by the next run.
+# Adds "spares" and their "wwids".
+# A validated array needs none, so its spare may be gone by the next run.
 sub plan_proof {
     my ($plan, @spares) = @_;
     my ($unproven) = sort keys $plan->{unproven}->%* or return;
@@ -260,12 +292,13 @@ sub plan_proof {
         . "that array\n" if !@spares;
     for my $spare (grep { !m{^iscsi://} } @spares) {
         die "the spare LUN '$spare' does not exist on this node\n" if !-e $spare;
-        my $link = Detour::Survey::lun_link($spare)
+        my $link = lun_link($spare)
             // die "the spare $spare is neither a multipath device nor an NVMe namespace\n";
 
         die "the spare $spare holds storage $plan->{storage}: use an empty LUN\n"
             if grep { $_ eq $link } values $plan->{links}->%*;
         call($_, 'check_spare', $link) for all_nodes();
+        $plan->{wwids}{$spare} = wwid_of($link);
     }
     $plan->{spares} = [uniq @spares];
 }
@@ -273,13 +306,11 @@ sub plan_proof {
 # make OPTIONS STORAGE - the plan; or it dies with the reason against it.
 sub make {
     my ($options, $name) = @_;
-    my $list = sub { map { split /\s*,\s*/, $_ || ',', -1 } ($options->{ $_[0] } // [])->@* };
-    my @networks = map { Detour::Network::network($_) // die "'$_' is not a network: write it like 10.0.1.0/24\n" }
-        $list->('network');
+    my @networks = Detour::Network::networks(($options->{network} // [])->@*);
     my $storage = find_storage($name);
     my $plan = {
         storage => $name, group => $storage->{vgname}, nodes => [sort keys $storage->{nodes}->%*],
-        warnings => [], spares => [], unproven => {},
+        options => $options, warnings => [], spares => [], unproven => {},
     };
 
     local $Detour::Nodes::LIMIT_S = $LOOK_S;
@@ -287,11 +318,13 @@ sub make {
     $plan->{surveys} = survey_nodes($storage);
     die "a removal was interrupted: complete detour-proxmox remove first\n"
         if grep { $_->{removal} } values $plan->{surveys}->%*;
+    die "$_ has only partly left: repeat detour-proxmox leave $_ first\n"
+        for map { keys(($_->{leaving} // {})->%*) } values $plan->{surveys}->%*;
     plan_config($plan, @networks);
     check_luns($plan);
     Detour::Survey::check_moved($plan->{luns}->@*);
     plan_certificates($plan);
-    rehearse($plan, $list->('accept'));
+    rehearse($plan, map { split /\s*,\s*/, $_ || ',', -1 } ($options->{accept} // [])->@*);
     plan_proof($plan, ($options->{spare} // [])->@*);
     $plan->{networks} = [uniq map { Detour::Network::networks_on($_, addresses_of($plan->{config}, $_)) }
         sort keys $plan->{texts}->%*];

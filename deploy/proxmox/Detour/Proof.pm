@@ -8,6 +8,9 @@ use warnings;
 use Detour::Config qw(as_file);
 use Detour::Nodes qw(detourctl has_file run_on write_on);
 
+our $WITHOUT_RESERVATIONS = 'An array that cannot fence needs fence = drain, which setup does not configure: '
+    . 'see "Arrays without reservations" in docs/proxmox.md';
+
 # prove TEXT SPARE - with the planned detour.conf.  It dies unless the array is fit.
 sub prove {
     my ($text, $spare) = @_;
@@ -16,7 +19,7 @@ sub prove {
     my ($failed) = grep { $_->{result} eq 'fail' } $result->{rules}->@*;
 
     die "the array of $spare is unfit, because it cannot fence ($failed->{rule}: $failed->{text}). "
-        . "For the details, run detourctl prove $spare\n" if $failed;
+        . "For the details, run detourctl prove $spare. $WITHOUT_RESERVATIONS\n" if $failed;
     # That option belongs to detourctl.
     die "the array was not validated on $spare: " . ($result->{reason} =~ s/--overwrite.*/use an empty LUN/r) . "\n"
         if $result->{verdict} ne 'fit';

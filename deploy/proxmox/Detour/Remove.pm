@@ -11,7 +11,7 @@ use warnings;
 use List::Util qw(first uniq);
 
 use Detour::CA;
-use Detour::Config qw($CONFIG luns_of names_in);
+use Detour::Config qw(luns_of names_in);
 use Detour::Dialog qw(each_node follow_plan);
 use Detour::Firewall;
 use Detour::Nodes qw(call);
@@ -107,9 +107,7 @@ sub make_plan {
         is_last => !grep({ !$goes{$_} } @all), has_more => !!grep({ !$goes{$_} } @asked),
     };
 
-    for my $host (grep { !$surveys->{$_} } map { names_in($_, 'host') } @configs) {
-        die "$CONFIG has the host $host, which is not a node of this cluster: remove it first\n";
-    }
+    Detour::Plan::check_members($surveys, @configs) if !$record;
     for my $other (defined $name ? Detour::Storage::protected_on($storages, keys %goes) : ()) {
         die "storage $other is on the same LUN: run detour-proxmox disable $other first\n"
             if $storages->{$other}{vgname} ne $storages->{$name}{vgname};

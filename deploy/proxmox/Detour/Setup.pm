@@ -14,6 +14,7 @@ use Detour::CA;
 use Detour::Config qw(addresses_of luns_of);
 use Detour::Dialog qw(confirm each_node follow_plan);
 use Detour::Firewall;
+use Detour::Network;
 use Detour::Nodes qw(call);
 use Detour::Plan;
 use Detour::Proof;
@@ -128,8 +129,12 @@ sub show {
 
     print "\nStorage $plan->{storage}, volume group $plan->{group}:\n";
     print "  LUN $_: $plan->{links}{$_}\n" for $plan->{luns}->@*;
-    printf "  node %s: number %d, peer addresses %s\n", $_, $config->{"host $_"}{number},
-        join ', ', addresses_of($config, $_) for $plan->{nodes}->@*;
+    for my $node ($plan->{nodes}->@*) {
+        printf "  node %s: number %d, peer addresses %s\n", $node, $config->{"host $node"}{number}, join ', ',
+            map { Detour::Network::describe($_, $plan->{surveys}{$node}{addresses} // []) } addresses_of($config, $node);
+    }
+    printf "  spare LUN: %s on %s, WWID %s\n", $_, PVE::INotify::nodename(), $plan->{wwids}{$_}
+        for grep { $plan->{wwids}{$_} } $plan->{spares}->@*;
     print "Warning $_\n" for Detour::Plan::describe($plan->{warnings}->@*);
 }
 

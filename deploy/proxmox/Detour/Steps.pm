@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# The steps that setup and remove run on one node.  Each can be repeated, and completes
+# The steps that the commands run on one node.  Each can be repeated, and completes
 # even if its caller has gone.
 package Detour::Steps;
 
@@ -11,6 +11,7 @@ use JSON::PP;
 use List::Util qw(uniq);
 
 use Detour::Config qw($CONFIG as_file config_of hosts_of names_in);
+use Detour::Device qw(attribute disk volumes_on);
 use Detour::Network;
 use Detour::Nodes qw(attempt detourctl read_file run wait_until write_on);
 use Detour::Survey;
@@ -18,10 +19,11 @@ use Detour::Survey;
 my $STATE = $Detour::Survey::STATE;
 my $INITRAMFS_DUE = "$STATE/initramfs.due";
 my $LVM_RULES = '/etc/udev/rules.d/68-detour-lvm.rules';
-my $WAIT_S = $ENV{DETOUR_PROXMOX_WAIT_S} // 180;
+my $WAIT_S = $Detour::Survey::WAIT_S;
 
 sub here { return PVE::INotify::nodename() }
 sub systemctl { return run("systemctl @_", 'systemctl', @_) }
+sub is_active { return system(qw(systemctl --quiet is-active), @_) == 0 }
 sub remove_files { unlink $_ or $!{ENOENT} or die "cannot remove $_: $!\n" for @_ }
 
 sub mark_unmoved { write_on(here(), Detour::Survey::unmoved_mark($_), '') for @_ }
@@ -117,7 +119,7 @@ sub move {
     my $error = $@;
     my $rules = read_file($LVM_RULES) // '';
 
-    stop_device($_) for grep { $rules !~ m{"detour/\Q$_\E"} && !Detour::Survey::volumes_on("/dev/detour/$_") } @luns;
+    stop_device($_) for grep { $rules !~ m{"detour/\Q$_\E"} && !volumes_on("/dev/detour/$_") } @luns;
     die $error;
 }
 
@@ -175,7 +177,7 @@ sub stop_reserving {
     for my $lun (@luns) {
         next if eval { systemctl('try-reload-or-restart', "detour-plugin\@$lun"); 1 };
         # A plugin that has never opened its LUN refuses a reload.
-        die $@ if Detour::Survey::volumes_on("/dev/detour/$lun");
+        die $@ if volumes_on("/dev/detour/$lun");
         systemctl('try-restart', "detour-plugin\@$lun");
     }
 }
@@ -207,22 +209,50 @@ sub stop_device {
     die "/dev/detour/$lun is still in use: stop the program that has it open\n";
 }
 
+# Points LVM to the LUNs' own devices.  Halfway it sees duplicates, as in move.  So after a
+# failure, the LUNs that were on detour return to it.
+sub leave_devices {
+    my @luns = @_;
+    my @moved = grep { -e "/dev/detour/$_" } @luns;
+    my @unmoved = grep { !-e "/dev/detour/$_" } @luns;
+
+    mark_unmoved(@luns);
+    return if eval { configure('--undo', @luns); stop_device($_) for @luns; 1 };
+    my $error = $@ =~ s/\n\z//r;
+
+    die "$error\n" if !@moved;
+    eval {
+        systemctl(qw(enable --now), map { "detour-device\@$_" } @moved);
+        configure(@unmoved ? ('--undo', @unmoved) : ());
+        mark_moved(@moved);
+        1;
+    } or die "$error. This node may start no guest, because its return to detour failed too: $@";
+    die "$error. This node stays on detour\n";
+}
+
 # All nodes register again after the reservation is removed, which can redirect one briefly.
 sub move_back {
     my @luns = @_ or return;
 
-    for my $lun (grep { Detour::Survey::volumes_on("/dev/detour/$_") } @luns) {
+    for my $lun (grep { volumes_on("/dev/detour/$_") } @luns) {
         wait_until($WAIT_S, sub { local_plugin($lun) });
         settle($lun);
     }
-    mark_unmoved(@luns);
-    configure('--undo', @luns);
-    stop_device($_) for @luns;    # at once: see move
+    leave_devices(@luns);
     update_initramfs();
     for my $lun (@luns) {
         settle($lun) if Detour::Survey::plugins($lun);
         systemctl(qw(disable --now), "detour-plugin\@$lun");
     }
+}
+
+sub stop_services {
+    systemctl(qw(disable --now detour-proxy detour-health detour-evacuate));
+    systemctl(qw(stop detour-check));
+}
+
+sub remove_config {
+    remove_files("$_[0]{self}{rundir}/check.json", $Detour::Survey::ACCEPTED, glob(Detour::Survey::leaving_mark('*')), $CONFIG);
 }
 
 # retire LUN... - takes them out of detour.conf.  The record keeps the old file for release.
@@ -233,15 +263,14 @@ sub retire {
 
     write_on(here(), $Detour::Survey::REMOVAL, encode_json({ luns => \@luns, text => $text, config => $config }))
         if !defined read_file($Detour::Survey::REMOVAL);
-    $text = Detour::Config::without_lun($text, $_) for grep { delete $config->{"lun $_"} } @luns;
+    $text = Detour::Config::without_section($text, lun => $_) for grep { delete $config->{"lun $_"} } @luns;
     if (names_in($config, 'lun')) {
         Detour::Config::parse($text);
         write_on(here(), $CONFIG, $text);
         systemctl(qw(try-restart detour-proxy detour-health));
     } else {
-        systemctl(qw(disable --now detour-proxy detour-health detour-evacuate));
-        systemctl(qw(stop detour-check));
-        remove_files("$config->{self}{rundir}/check.json", $Detour::Survey::ACCEPTED, $CONFIG);
+        stop_services();
+        remove_config($config);
     }
 }
 
@@ -259,10 +288,10 @@ sub release {
 # A proxy turns queueing off when it finds the paths down while no volume is active.
 sub restore_queueing {
     my ($device) = @_;
-    my $disk = -e $device && Detour::Survey::disk($device) or return;
+    my $disk = -e $device && disk($device) or return;
 
-    run('multipathd failed', qw(multipathd restorequeueing map), Detour::Survey::attribute($disk, 'dm/name'))
-        if Detour::Survey::attribute($disk, 'dm/uuid') =~ /^mpath-/;
+    run('multipathd failed', qw(multipathd restorequeueing map), attribute($disk, 'dm/name'))
+        if attribute($disk, 'dm/uuid') =~ /^mpath-/;
 }
 
 # The other files in detour's state directory stay: they number this node's keys.
@@ -277,12 +306,71 @@ sub end_removal {
 # The CA's certificate goes last, because it tells whose files these are.
 sub remove_certificates { remove_files(map { "/etc/detour/$_.pem" } qw(cert key ca-crl ca-cert)) }
 
+# ---- leave ---------------------------------------------------------------------
+
+# withdraw - takes this node off detour.  Its volumes are deactivated first: on the LUN's own
+# device, a guest would get errors from the reservation.  detour.conf goes last.
+sub withdraw {
+    my $config = config_of(here());
+    my @luns = Detour::Survey::own_luns();
+
+    for my $lun (@luns) {
+        run("volume $_ is in use", qw(dmsetup remove --retry), $_) for volumes_on("/dev/detour/$lun");
+    }
+    move_back(@luns);
+    run('detourctl drain failed', qw(detourctl drain --wait), $WAIT_S) if is_active('detour-proxy');
+    stop_services();
+    restore_queueing($config->{"lun $_"}{device}) for @luns;
+    forget_luns($config, @luns);
+    remove_config($config);
+}
+
+# await_gone LUN HOST... - no write of these hosts, which run no detour, can reach the LUN any more.
+sub await_gone {
+    my ($lun, @hosts) = @_;
+
+    run("writes to LUN $lun may still be in flight", qw(detourctl gone), @hosts, '--lun', $lun, '--wait', $WAIT_S,
+        qw(--off-if /usr/libexec/detour/node-is-off));
+}
+
+# dismiss HOST - takes it out of detour.conf.  A reload cannot remove a host.
+sub dismiss {
+    my ($host) = @_;
+    my @luns = grep { Detour::Survey::plugins($_) } Detour::Survey::own_luns();
+
+    wait_until($WAIT_S, \&Detour::Survey::check_local);
+    # That host may have carried this node's writes.
+    run("writes to LUN $_ are still in flight", qw(detourctl settled), $_, '--wait', $WAIT_S) for @luns;
+    write_on(here(), Detour::Survey::leaving_mark($host), '');
+    write_on(here(), $CONFIG, Detour::Config::without_host(read_file($CONFIG), $host));
+    systemctl(qw(try-restart detour-proxy detour-health));
+    systemctl(qw(try-restart detour-plugin@* detour-vhost@*));
+    wait_until($WAIT_S, sub {
+        Detour::Survey::plugins($_) or die "no plugin of LUN $_ runs: see its journal\n" for @luns;
+        Detour::Survey::check_local();
+    });
+}
+
+# prune LUN - false if it is not reserved, as during setup and remove.  No key can be removed then.
+sub prune {
+    my ($lun) = @_;
+    my $config = config_of(here());
+
+    return 0 if $config->{"lun $lun"}{reserve} eq 'never' || !-e "$config->{self}{statedir}/$lun\@.reserved";
+    run('detourctl prune failed', qw(detourctl prune), $lun);
+    return 1;
+}
+
+sub end_leave { remove_files(Detour::Survey::leaving_mark(@_)) }
+
 # ---- the command "step" --------------------------------------------------------
 
 my %STEPS = (
-    (map { $_ => Detour::Survey->can($_) } qw(survey rehearse inspect check_spare check_removable)),
+    (map { $_ => Detour::Survey->can($_) } qw(survey rehearse inspect check_spare check_empty
+        check_local check_removable check_dismissable check_vacant)),
     (map { $_ => __PACKAGE__->can($_) } qw(start await_peers move is_reserved reserve drill admit
-        stop_reserving unreserve move_back retire release end_removal remove_certificates)),
+        stop_reserving unreserve move_back retire release end_removal remove_certificates
+        withdraw await_gone dismiss prune end_leave)),
     networks => \&Detour::Network::candidates,
     check => sub { systemctl(qw(start detour-check)); detourctl('check') },
 );
@@ -291,9 +379,9 @@ my %STEPS = (
 # interrupted command has left running.
 sub serve {
     my ($name, $arguments) = @_;
-    my $step = $STEPS{$name} // die "this node has another version of detour-proxmox\n";
+    my $step = $STEPS{$name} // die "this node has another version of detour-proxmox: install the same one on all nodes\n";
 
-    open my $lock, '>>', '/run/detour-proxmox.step' or die "cannot create a lock in /run: $!\n";
+    open my $lock, '>>', '/run/detour-proxmox.' . here() . '.step' or die "cannot create a lock in /run: $!\n";
     wait_until($WAIT_S, sub { flock $lock, LOCK_EX | LOCK_NB or die "an earlier step is still running\n" });
     print JSON::PP->new->ascii->encode([scalar $step->(decode_json($arguments)->@*)]), "\n";
 }

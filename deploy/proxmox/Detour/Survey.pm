@@ -1,49 +1,27 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# What setup and remove need to know about this node.  Nothing here changes it.  A look-up
+# What the commands need to know about this node.  Nothing here changes it.  A look-up
 # that fails is an error, and never an empty answer.
 package Detour::Survey;
 
 use strict;
 use warnings;
 
-use Cwd qw(realpath);
-use File::Basename;
 use File::Temp;
 use JSON::PP;
-use List::Util qw(first);
+use List::Util qw(first uniq);
 
-use Detour::Config qw($CONFIG addresses_of as_file config_of names_in);
+use Detour::Config qw($CONFIG as_file config_of luns_of names_in proxies_of);
+use Detour::Device qw(attribute disk guests_naming lun_link volumes_on wwid_of);
 use Detour::Firewall;
 use Detour::Network;
-use Detour::Nodes qw(all_nodes detourctl read_file run run_on);
+use Detour::Nodes qw(all_nodes detourctl read_file run run_on wait_until);
 
 our $ACCEPTED = '/etc/detour/accepted.json';
 our $STATE = '/var/lib/detour-proxmox';
 our $REMOVAL = "$STATE/removal-v1.json";
+our $WAIT_S = $ENV{DETOUR_PROXMOX_WAIT_S} // 180;
 
 # ---- devices -------------------------------------------------------------------
-
-# disk PATH - the kernel's name for that device.
-sub disk { return -e $_[0] ? basename(realpath($_[0])) : die "$_[0]: $!\n" }
-
-sub attribute { return (read_file("/sys/class/block/$_[0]/$_[1]") // '') =~ s/\s+\z//r }
-
-# volumes_on PATH - the device-mapper devices on it or its partitions, if it exists.
-sub volumes_on {
-    return if !-e $_[0];
-    my $disk = disk(@_);
-
-    return map { attribute(basename($_), 'dm/name') } glob "/sys/class/block/$disk/{,${disk}p*/}holders/*";
-}
-
-# lun_link PATH - the link that means the whole LUN on every node; undef for other devices.
-sub lun_link {
-    my $disk = disk(@_);
-
-    return "/dev/disk/by-id/dm-uuid-$1" if attribute($disk, 'dm/uuid') =~ /^(?:part\d+-)?(mpath-.+)/;
-    return '/dev/disk/by-id/nvme-' . attribute("$1", 'wwid') if $disk =~ /^(nvme\d+n\d+)(p\d+)?$/;
-    return undef;
-}
 
 # The LUNs of a volume group by their links, each with its "name" in CONFIG and its "alias".
 sub group_luns {
@@ -72,35 +50,40 @@ sub group_luns {
     return \%luns;
 }
 
-# The device-mapper names of the volumes that LVM knows, and can therefore move.
-sub known_volumes {
-    return { map { basename($_) => 1 } split ' ', run('lvs failed', qw(lvs --all --noheadings --options lv_dm_path)) };
-}
-
-# immovable USER... - those that are no such volume.  A volume that another node has deleted
-# stays mapped here.  Snapshots and pools have layers with a suffix.
-sub immovable {
-    my $known = known_volumes();
-
-    return grep { !(/^volume (.*)/ && ($known->{$1} || $known->{ "$1" =~ s/(?<!-)-[a-z]+$//r })) } @_;
-}
-
-# guests_naming PATTERN - this node's guests with a matching line in their settings.
-sub guests_naming {
-    my ($pattern) = @_;
-
-    return map { 'guest ' . basename($_, '.conf') }
-        grep { (read_file($_) // '') =~ /^\w+:.*$pattern/m } glob '/etc/pve/{qemu-server,lxc}/*.conf';
-}
-
 # An empty LUN can still be a guest's disk, which detourctl prove cannot see from another node.
 sub check_spare {
     my ($link) = @_;
-    my $wwid = $link =~ s{.*/(dm-uuid-mpath|nvme)-}{}r;
-    my $alias = -e $link && attribute(disk($link), 'dm/name') || $wwid;
-    my @users = (volumes_on($link), guests_naming(qr{(\Q$wwid\E|/dev/mapper/\Q$alias\E)(,|$)}m));
+    my @users = Detour::Device::users_of($link);
 
-    die "the spare LUN is in use by @{[ join ', ', @users ]}: use an empty LUN\n" if @users;
+    die "the LUN with the WWID @{[ wwid_of($link) ]} is in use by @{[ join ', ', @users ]}: use an empty LUN\n" if @users;
+}
+
+# check_empty LUN LINK - vgextend can take it, and destroys nothing.  After an interrupted
+# extend, it may be on detour, and a physical volume without a group.
+sub check_empty {
+    my ($lun, $link) = @_;
+    my $which = 'the LUN with the WWID ' . wwid_of($link);
+    my %is_it = map { disk($_) => 1 } grep { -e } $link, "/dev/detour/$lun";
+    my ($seen) = grep { $_->[0] && -e $_->[0] && $is_it{ disk($_->[0]) } } map { [split] }
+        split /\n/, run('pvs failed', qw(pvs --all --noheadings --options), 'pv_name,pv_fmt,vg_name');
+    my (undef, $format, $group) = @{ $seen // [] };
+
+    die "$which belongs to volume group $group: use an empty LUN\n" if $group;
+    die "$which holds data: use an empty LUN. If nobody needs that data, erase it with "
+        . "blkdiscard --zeroout $link\n" if !$format && !Detour::Device::is_blank($link);
+    die "$which is hidden from LVM: unless it belongs to a guest, add it to LVM's filter or devices file\n" if !$seen;
+    check_unused($which, sub { (direct_guests($lun), map { Detour::Device::openers($_) } $link, "/dev/detour/$lun") });
+}
+
+# check_unused WHAT CODE - CODE lists no user.  udev and LVM open every device briefly.
+sub check_unused {
+    my ($what, $users) = @_;
+
+    wait_until($WAIT_S / 20, sub {
+        my @users = $users->();
+
+        die "$what is in use by @{[ join ', ', @users ]}\n" if @users;
+    });
 }
 
 # ---- detour --------------------------------------------------------------------
@@ -114,18 +97,36 @@ sub plugins {
         grep { $_->{socket} =~ /\bplugin-/ } detourctl('status', $lun)->{processes}->@*;
 }
 
+# direct_guests LUN - those that use detour without LVM.
+sub direct_guests { return guests_naming(qr{/(dev|run)/detour/\Q$_[0]\E(-part\d+|\.nbd|\.fast)?(?![\w.-])}) }
+
+sub own_luns { return map { luns_of(config_of($_), $_) } PVE::INotify::nodename() }
+
+# check_local - the plugins that run can be reloaded or restarted.
+sub check_local {
+    for my $lun (own_luns()) {
+        my $route = first { $_ ne 'local' } map { $_->{route}{phase} } plugins($lun);
+
+        die "the route of LUN $lun is $route: wait until detourctl status shows local\n" if $route;
+    }
+}
+
+# leaving_mark HOST - a file that exists from the host's removal from detour.conf until leave is complete.
+sub leaving_mark { return "$STATE/$_[0].leaving" }
+
 # unmoved_mark LUN - a file that exists while detour.conf has the LUN, but LVM uses it directly.
 sub unmoved_mark { return "$STATE/$_[0].unmoved" }
 
 # check_moved [LUN...] - no node is halfway with any other LUN.  detourctl init would turn its
-# queueing off, so its guests would get errors without paths.
+# queueing off, so its guests would get errors without paths.  Nor is a node halfway out.
 sub check_moved {
     my %is_exempt = map { $_ => 1 } @_;
 
     for my $node (all_nodes()) {
-        my $marks = run_on($node, 'ssh failed', qw(sh -c), 'echo ' . unmoved_mark('*'));
+        my $marks = run_on($node, 'ssh failed', qw(sh -c), join ' ', 'echo', unmoved_mark('*'), leaving_mark('*'));
 
-        die "node $node: LUN $_ is only partly set up: repeat the interrupted setup or remove "
+        die "$1 has only partly left: repeat detour-proxmox leave $1 first\n" if $marks =~ m{/([\w.-]+)\.leaving};
+        die "node $node: LUN $_ is only partly set up: repeat the interrupted setup, remove or leave "
             . "first\n" for grep { !$is_exempt{$_} } $marks =~ m{/([\w.-]+)\.unmoved}g;
     }
 }
@@ -143,6 +144,8 @@ sub survey {
         ca => read_file($files->{ca}), has_certificate => defined read_file($files->{cert}),
         removal => defined $removal ? eval { decode_json($removal) } // die "$REMOVAL is damaged\n" : undef,
         luns => defined $group ? group_luns($group, $config // {}) : undef,
+        addresses => Detour::Network::own_addresses(),
+        leaving => { map { m{([^/]+)\.leaving$} ? ($1 => 1) : () } glob leaving_mark('*') },
         time => time,
     };
 }
@@ -173,11 +176,8 @@ sub rehearse {
     detourctl(qw(init --dry-run --config), "$file");
     my $result = inspect($text);
 
-    $_->{immovable} = [immovable($_->{users}->@*)] for $result->{luns}->@*;
-    for my $peer (names_in($config, 'host')) {
-        Detour::Network::check_reachable($peer, $_, $config->{"host $peer"}{port}, Detour::Firewall::is_enabled())
-            for addresses_of($config, $peer);
-    }
+    $_->{immovable} = [Detour::Device::immovable($_->{users}->@*)] for $result->{luns}->@*;
+    Detour::Network::check_reachable(Detour::Firewall::is_enabled(), map { proxies_of($config, $_) } names_in($config, 'host'));
     return $result;
 }
 
@@ -194,14 +194,37 @@ sub check_removable {
             if $route eq 'redirected' || (@volumes && $route ne 'local');
         my $disk = -e $device ? disk($device) : "detour/$lun";
         my @users = (
-            immovable(@volumes), guests_naming(qr{/(dev|run)/detour/\Q$lun\E(-part\d+|\.nbd|\.fast)?(?![\w.-])}),
+            Detour::Device::immovable(@volumes), direct_guests($lun),
             (map { "the plugin $_" } grep { $_ ne 'main' } map { $_->{client} } @plugins),
             (map { "file system $_" } read_file('/proc/mounts') =~ m{^/dev/\Q$disk\E(?:p\d+)? (\S+)}mg),
         );
 
         die "LUN $lun has users that LVM cannot move: @{[ join ', ', @users ]}\n" if @users;
+        check_unused($device, sub { Detour::Device::openers($device) });
     }
     detourctl(qw(init --dry-run --undo), @_) if @_;
+}
+
+# check_dismissable HOST - this node can restart detour without that host.  A guest on a socket
+# gets errors from that, unless it reconnects.
+sub check_dismissable {
+    my @guests = guests_naming(qr{^(?!.*reconnect).*/run/detour/});
+
+    die "@{[ join ', ', @guests ]} would not survive a plugin's restart: give it a reconnect delay\n" if @guests;
+    Detour::Config::without_host(read_file($CONFIG), @_);
+    check_local();
+}
+
+# check_vacant STORAGE... - this node can do without detour's LUNs, which hold these storages.
+sub check_vacant {
+    my @luns = own_luns();
+    my @guests = uniq map { guests_naming(qr/(^|[\s=])\Q$_\E:/) } @_;
+
+    die "it has @{[ join ', ', @guests ]} on detour's storages: migrate its guests first\n" if @guests;
+    check_removable(@luns);
+    for my $lun (@luns) {
+        check_unused("LUN $lun", sub { map { "volume $_" } Detour::Device::open_volumes("/dev/detour/$lun") });
+    }
 }
 
 1;

@@ -15,12 +15,13 @@ pve_stand_ins
 
 export BUILD CLUSTER=/run/cluster DETOUR_PROXMOX_WAIT_S=0
 SETUP=(setup san --spare /dev/mapper/scratch)
+COMMAND=("${SETUP[@]}")
 ip route add local 10.0.0.0/16 dev lo
 mkdir -p /var/lib/detour{,-proxmox} /run/detour /etc/corosync
 echo 'ring0_addr: 10.0.0.1' >/etc/corosync/corosync.conf
 install -t /usr/sbin "$TOP/deploy/detour-pki"
 for program in on-node detourctl detour-{proxy,health} nbdkit ip systemctl multipathd \
-    pvs lvs vgchange update-initramfs; do
+    pvs lvs dmsetup vgchange vgextend update-initramfs; do
     ln -sf "$TOP/tests/lib/proxmox/machine" "/usr/sbin/$program"
 done
 
@@ -30,6 +31,8 @@ node_new() {
     sysroot_new
     mapped dm-4 scratch mpath-3600b sdc
     mapped dm-5 mpathc mpath-3600c sdd
+    mapped dm-6 vg-disk LVM-GroupDisk nothing
+    head -c 4096 /dev/zero >"$ROOT/dev/dm-4"
     put /sys/class/iscsi_connection/connection1:0/persistent_address 10.0.9.254
     mv "$ROOT"/etc/{lvm,detour}
     mkdir -p "$ROOT"/{var/lib/detour{,-proxmox},{run,dev}/detour,moved,units}
@@ -55,6 +58,32 @@ at() { on-node "$1" exec detour-proxmox "$(printf '%q ' "${@:2}")"; }
 cluster_state() {
     find $CLUSTER -name sys -prune -o \( -name '*.pem' -o -name '*.gz' -o -type l \) -print -o \
         -type f ! -name arrays -exec md5sum {} + | sort
+}
+
+calls() { grep -c -- "$1" /run/calls; }
+
+# refuses NAME REGEX [ARGUMENT...] - on n1, with one message and without a change.  The default
+# is COMMAND with --yes.  Afterwards the cluster is as it was saved under the name "start".
+refuses() {
+    local before said status
+    before=$(cluster_state)
+    (($# > 2)) || set -- "$@" "${COMMAND[@]}" --yes
+    said=$(at n1 "${@:3}" 2>&1 >/dev/null)
+    status=$?
+    if [[ $status == "${STATUS-1}" && $said =~ ^detour-proxmox:\ .*$2 && $said != *' line '[0-9]* &&
+        $(cluster_state) == "$before" ]]; then
+        pass "refused: $1"
+    else
+        fail "refused: $1" "status $status: $said" "$(diff <(echo "$before") <(cluster_state))"
+    fi
+    cluster_restore start
+}
+
+# cluster_set_up - the storage san is on detour, which is saved as "start".
+cluster_set_up() {
+    at n1 "${SETUP[@]}" --yes >/dev/null || bail_out "the set-up fails"
+    cluster_save start
+    : >/run/calls
 }
 
 # cluster_save NAME, cluster_restore NAME

@@ -59,13 +59,42 @@ remove_spare() {
     step "$1" "multipath -f $(server_map "$1" 2); echo 1 | tee /sys/bus/scsi/devices/*:2/delete"
 }
 
+# join_cluster NODE - the stand-ins learn their names, and reach each other over ssh.
+join_cluster() {
+    sed -i "s/'n1'/'$1'/" "$(root_of "$1")$PVE_MODULES/StandIn.pm"
+    printf '%s\n' 'ControlMaster auto' 'ControlPath /run/ssh-%h' 'ControlPersist 1h' \
+        >>"$(root_of "$1")/root/.ssh/config"
+    step "$1" "printf '%s 1\n' ${CLUSTER[*]} >/run/members; ln -s /usr/bin/ssh /usr/sbin/on-node
+        mkdir /etc/corosync; echo 'ring0_addr: $(address "$1" admin)' >/etc/corosync/corosync.conf"
+}
+
+# succeeds NODE ARGUMENTS - a command of detour-proxmox that the rest depends on.
+succeeds() {
+    step "$1" "detour-proxmox $2"
+    pass "$1: detour-proxmox $2"
+    diag "$(<"$SAID")"
+}
+
+is_on_detour() { on "$1" "dmsetup deps -o blkdevname $2" | grep -E 'ublkb|nbd'; }
+
+guests_run() {
+    local h
+    for h in "${CLUSTER[@]}"; do expect_io "$h"; done
+}
+
+# guest_serve NODE - QEMU opens that node's volume.
+guest_serve() {
+    step "$1" "systemd-run -u guest -p Type=forking \
+        qemu-nbd --fork -t -e 8 --cache=none -f raw -k /run/guest.nbd /dev/vg/$1"
+}
+
 # guests_start - the volume group vg on vmstore, and a verifying guest on each node.
 guests_start() {
     local h
     step h1 "vgcreate vg /dev/mapper/vmstore"
     for h in "${CLUSTER[@]}"; do
-        step "$h" "lvcreate -n $h -L 8M vg
-            systemd-run -p Type=forking qemu-nbd --fork -t -e 8 --cache=none -f raw -k /run/guest.nbd /dev/vg/$h"
+        step "$h" "lvcreate -n $h -L 8M vg"
+        guest_serve "$h"
         mkdir -p "$LAB_RUN/$h"
         "$AGENT" forward "$(socket "$h")" "$(kernel_agent "$h")" /run/guest.nbd &
         server_forward "$h"
