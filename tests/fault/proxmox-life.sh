@@ -40,7 +40,7 @@ all_ready() { for h in "$@"; do eventually is_ready "$h" || lab_failed "$h is no
 # turn NODE old|new APT-COMMAND - with the restarts of docs/upgrade.md.
 turn() {
     local restarts version
-    restarts=$(upgrade_commands)
+    restarts=$(upgrade_commands "")
     check "$1: $3" on "$1" "$3"
     is "all its packages are $2" "$(on "$1" "dpkg-query --show '*detour*' | cut -f 2 | uniq -c | xargs")" \
         "5 $(dpkg-deb --field "$LAB_DIR/$2"/detour-tools_*.deb Version)"
