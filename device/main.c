@@ -572,19 +572,48 @@ end(struct device *d)
     return 1;
 }
 
-/* Who uses the device may wait for the LUN, and the host for him: systemd ends
- * him first, and us after him. */
+/* Of the fields in Documentation/block/stat.rst, the fifth. */
+static unsigned long long
+completed_writes(const struct device *d)
+{
+    unsigned long long value = 0;
+    char line[256] = "", *rest = line;
+
+    driver_read(d->driver, d->number, "stat", line, sizeof line);
+    for (int field = 0; field < 5; field++)
+        value = strtoull(rest, &rest, 10);
+    return value;
+}
+
+/* Our read can wait behind a long writeback, so completed writes count too. */
+static bool
+responds(const struct device *d)
+{
+    unsigned long long before = completed_writes(d);
+
+    return try_for(SILENT_MS, read_a_block, d) != -ETIMEDOUT ||
+           completed_writes(d) != before;
+}
+
+/* The shutdown waits for the device's users, which may wait for the LUN.  A LUN
+ * that stops responding only now gets the time for a failover. */
 static void
 go_down(struct device *d)
 {
     uint64_t heard_ms = clock_ms();
+    bool heard = false;
 
     while (locate(d) != -ENOENT && d->number >= 0 &&
            !asked_to_stop(d, TEND_MS)) {
-        if (try_for(SILENT_MS, read_a_block, d) != -ETIMEDOUT) {
+        bool patient;
+
+        if (responds(d)) {
             heard_ms = clock_ms();
-        } else if (shutdown_phase(d->rundir) != SHUTDOWN_VMS ||
-                   clock_ms() - heard_ms >= VMS_SILENT_MS) {
+            heard = true;
+            continue;
+        }
+        patient = heard || shutdown_phase(d->rundir) == SHUTDOWN_VMS;
+        if (!patient || clock_ms() - heard_ms >= VMS_SILENT_MS) {
             take(d, -ETIMEDOUT);
             d->number = -ENOENT;
             return;

@@ -5,7 +5,7 @@
 
 enum shutdown_phase {
     SHUTDOWN_NONE,
-    SHUTDOWN_VMS,      /* VMs are stopping or migrating */
+    SHUTDOWN_VMS,      /* units that may run VMs are stopping */
     SHUTDOWN_SERVICES, /* they are gone */
 };
 

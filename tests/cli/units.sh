@@ -16,7 +16,7 @@ units=$root/usr/lib/systemd/system
 
 # without LINE - the units that have no such line; those that run once are left out
 without() {
-    (cd "$units" && grep -Lx -- "$1" detour-*.service | grep -vE 'detour-(down|check)')
+    (cd "$units" && grep -Lx -- "$1" detour-*.service | grep -vE 'detour-(down|hold|check)')
 }
 
 is "each is started again for as long as it takes" \
@@ -124,8 +124,11 @@ check "LVM volumes are deactivated before their device goes" \
 
 for unit in libvirt-guests pacemaker pve-guests pve-ha-lrm; do
     check "the proxy stops after $unit" grep -q "^Before=.*\b$unit.service" "$units/detour-proxy.service"
-    check "and the devices are patient until then" grep -q "list-jobs .*$unit.service" "$units/detour-down.service"
 done
+is "every front end and the proxy start detour-hold" "$(without Wants=detour-hold.service | xargs)" \
+    "detour-health.service detour-keeper@.service"
+is "and stop after it; the keeper stops after its plugin" "$(without Before=detour-hold.service)" \
+    detour-keeper@.service
 
 # ---- the commands of docs/libvirt.md, "Go back without Ansible" ---------------
 
@@ -145,7 +148,7 @@ fi
 # ---- systemd's own opinion ---------------------------------------------------
 
 verify() {
-    sed -i -E 's,^(ExecStart|ExecReload)=/usr/sbin/.*,\1=true,' "$units"/*.service # not here yet
+    sed -i -E 's,^(ExecStart|ExecReload|ExecStop)=-?/usr/(sbin|libexec)/.*,\1=true,' "$units"/*.service # not here yet
     systemd-analyze --man=no verify "$units"/detour-* 2>&1 | grep detour
 }
 # Closing an iSCSI connection needs CAP_NET_ADMIN, which costs 0.2.

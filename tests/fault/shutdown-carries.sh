@@ -22,7 +22,7 @@ lab_up
 # machine's files.
 units=$LAB_DIR/units/usr/lib/systemd/system
 SELINUX=0 "$LAB_TOP/deploy/install-units" "$LAB_DIR/units" /usr /run/build
-rm -r "$units/shutdown.target.d"
+rm -r "$units"/{shutdown.target.d,detour-hold.service}
 unit() { printf '%s\n' '[Unit]' "${@:2}" >>"$units/$1"; }
 for target in sysinit basic shutdown; do unit $target.target DefaultDependencies=no; done
 unit node.target 'Wants=detour-proxy.service pve-guests.service'

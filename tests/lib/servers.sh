@@ -149,3 +149,18 @@ server_holders() {
                     tr "\t" "\n" | sed -E "s/^0{16}$/none/; s/^.{16}$/some/; s/^$user$/detour/" | sort -u)
         done | sort'
 }
+
+# server_shutdown HOST SECONDS - an ordinary shutdown; fails if it takes longer.
+server_shutdown() {
+    local status
+    in_host "$1" timeout 60 systemctl start --no-block --job-mode=replace-irreversibly poweroff.target
+    within $(($2 * 1000)) server_is_off "$1"
+    status=$?
+    power_off "$1" 2>/dev/null
+    return $status
+}
+
+server_is_off() {
+    nap 500
+    tail -n 5 "$LAB_DIR/log/kernel-$1" | grep -aqE 'reboot: (Power|System halted)'
+}
