@@ -105,7 +105,7 @@ check_fails "but not for an nbdkit that has died" '' after_start "$nbdkit"
 # after_device PID - what the device's unit runs then, with a file for the device
 after_device() {
     local command
-    command=$(sed -n "s|/dev/detour/%i|$dir/device|; s/[\$][\$]/$/g; s/^ExecStartPost=//p" \
+    command=$(sed -n "s|/dev/detour/%i|$dir/device|; s|^ExecStartPost=-|$root|p" \
         "$units/detour-device@.service")
     MAINPID=$1 timeout 20 bash -c "$command"
 }
