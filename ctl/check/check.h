@@ -119,6 +119,20 @@ void check_proof(struct check *k, const struct config_lun *l,
 struct lvm;
 void check_initramfs(struct check *k, const struct lvm *lvm);
 
+/* check_pools - libvirt's pools that name own, a device that LVM has left. */
+struct lvm_side;
+void check_pools(struct check *k, const char *lun, const struct lvm_side *own);
+
+/* check_hidden - what the host ignores on l's own device, but not on detour's.
+ *
+ * lvm may be NULL.  links is the result of disk_links.
+ *
+ * returns: a new list of the paths in /dev/detour that LVM is not to move to */
+struct lvm_volumes;
+json_t *check_hidden(struct check *k, const struct config_lun *l,
+                     const struct lvm *lvm, const struct lvm_volumes *v,
+                     const json_t *links);
+
 /* check_lio - the iSCSI sessions below a device ("dm-3") of Linux's target. */
 void check_lio(struct check *k, const char *lun, const char *device);
 

@@ -6,6 +6,7 @@
 #include "common/iscsi_url.h"
 #include "ctl/check/check.h"
 #include "ctl/system/disk.h"
+#include "ctl/system/hidden.h"
 #include "ctl/system/lvm.h"
 #include "ctl/system/multipath.h"
 #include "ctl/system/san.h"
@@ -24,7 +25,8 @@ is_hidden_on_purpose(const struct lvm *lvm)
 
     json_array_extend(patterns, more);
     TEXT_EACH(pattern, patterns)
-        if (pattern[0] == 'r' && strstr(pattern, "/dev/detour"))
+        if (pattern[0] == 'r' && strstr(pattern, "/dev/detour") &&
+            !text_starts(pattern, HIDDEN_PATTERN))
             return true;
     return lvm->devices != NULL;
 }
@@ -290,6 +292,7 @@ check_volumes(struct check *k)
         json_auto_t *groups = json_array();
         TEXT *disk = disk_of_detour(k->sysroot, l->name);
         json_auto_t *parts = disk ? disk_parts(k->sysroot, disk) : NULL;
+        json_auto_t *hidden = NULL;
         struct lvm_volumes v = {0};
 
         /* In an outage, each further LUN would take as long. */
@@ -305,9 +308,13 @@ check_volumes(struct check *k)
             asked = ask_lvm(k, &lvm);
         TEXT_EACH(part, parts)
             judge_group(k, l->name, &lvm, json_object_get(lvm.scan, part));
+        hidden = check_hidden(k, l, asked > 0 ? &lvm : NULL, &v, links);
         for (size_t j = 0; j < v.n && v.labelled && asked > 0; j++) {
+            if (text_has(hidden, v.at[j].detour.path))
+                continue;
             if (judge_volume(k, l->name, &lvm, &v.at[j])) {
                 judge_copies(k, l->name, &lvm, &v.at[j]);
+                check_pools(k, l->name, &v.at[j].direct);
                 in_use = true;
             }
             add_groups(groups, &lvm, &v.at[j].direct);

@@ -112,8 +112,10 @@ make_plan(struct plan *p, const struct ctl *c)
 static int
 print_json(struct plan *p, bool applied)
 {
-    JSON_EACH(file, p->files)
+    JSON_EACH(file, p->files) {
         json_object_del(file, "text");
+        json_object_del(file, "old");
+    }
     return ctl_dump(stdout,
                     json_pack("{sb sb sO sO sO sO}", "changes", plan_changes(p),
                               "applied", applied, "files", p->files, "commands",
@@ -132,9 +134,11 @@ verify(struct plan *p, const struct ctl *c)
         make_plan(&again, c);
     if (again.error)
         plan_fail(p, "the changes were applied, but %s", again.error);
+    else if (json_array_size(again.files) > 0)
+        plan_fail(p, "the changes were applied, but %s needs further ones",
+                  field_text(json_array_get(again.files, 0), "path"));
     else if (plan_changes(&again))
-        plan_fail(p, "the changes were applied, but some had no effect: run "
-                     "this command with --dry-run to see which");
+        plan_fail(p, "the changes were applied, but lvmdevices had no effect");
     plan_fini(&again);
     return !p->error;
 }
@@ -146,9 +150,14 @@ carry_out(struct plan *p, const struct ctl *c)
 
     if (!c->json)
         plan_show(p, stdout);
+    if (wanted && !c->json && !c->yes)
+        TEXT_EACH(note, p->notes)
+            puts(note);
     fflush(stdout);
     applied = wanted && ctl_confirm(c, "Apply these changes?", "apply") &&
               plan_apply(p) && verify(p, c);
+    if (p->error)
+        plan_revert(p);
     if (p->error || (c->json && print_json(p, applied) < 0))
         return CTL_CANNOT;
     if (wanted && !applied)

@@ -7,6 +7,7 @@
 #include "common/config/config.h"
 #include "ctl/ctl.h"
 #include "ctl/init/plan.h"
+#include "ctl/system/lvm.h"
 
 /* init_config - plan file, with sections for those hosts and devices among the
  * arguments of c that it lacks.  What it has is never changed.
@@ -60,6 +61,18 @@ void init_udev_add(const struct plan *p, char **rules,
 /* init_udev_plan - plan the file with those rules; NULL plans its removal.
  * Returns whether the file changes. */
 bool init_udev_plan(struct plan *p, const char *rules);
+
+/* init_udev_plan_hidden - the same for HIDDEN_RULES_FILE. */
+void init_udev_plan_hidden(struct plan *p, const char *rules);
+
+/* init_check_return - can LVM use the physical volume v without detour?
+ *
+ * lvm has the settings as they will be.
+ *
+ * errors:  plan_fail if it cannot and has active volumes; else only a note
+ */
+void init_check_return(struct plan *p, const struct lvm *lvm,
+                       const struct lvm_volume *v);
 
 /* init_check_direct - may active volumes move from detour to lun's own device?
  *

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "ctl/init/init.h"
+#include "ctl/system/disk.h"
 #include "health/judge/fields.h"
 
 static void
@@ -47,4 +48,48 @@ init_check_direct(struct plan *p, const struct config *c, const char *lun)
                  "peer still has its writes in flight.",
                  lun);
     ctl_forget(&plugins);
+}
+
+static unsigned long long
+sectors_of(const char *root, const char *disk)
+{
+    TEXT *size = disk_attribute(root, disk, "size");
+
+    return strtoull(size, NULL, 10);
+}
+
+/* Why the LUN's own device cannot take over, or NULL. */
+static const char *
+obstacle(const char *root, const struct lvm *lvm, const struct lvm_volume *v)
+{
+    const char *own = v->direct.name;
+    TEXT *node = own ? text_format("%s/dev/%s", root, own) : NULL;
+    char uuid[LVM_UUID_SIZE];
+
+    if (!own || lvm_label_read(node, uuid) < 0)
+        return "cannot be read: check its paths";
+    if (strcmp(uuid, v->uuid) != 0)
+        return "does not hold that physical volume: check the device in "
+               "detour.conf, and map its partitions with kpartx";
+    if (sectors_of(root, own) < sectors_of(root, v->detour.name))
+        return "is smaller: resize it with multipathd or kpartx -u";
+    if (!lvm->devices && !lvm_accepts(lvm, v->direct.paths))
+        return "is rejected by LVM's filter: accept it there";
+    return NULL;
+}
+
+void
+init_check_return(struct plan *p, const struct lvm *lvm,
+                  const struct lvm_volume *v)
+{
+    const char *why = *v->uuid && !p->error ? obstacle(p->root, lvm, v) : NULL;
+
+    if (why && json_array_size(v->detour.active) > 0)
+        plan_fail(p, "the active volumes on %s cannot move, because %s %s",
+                  v->detour.path, v->direct.path, why);
+    else if (why)
+        text_add(p->notes,
+                 "Without detour, LVM will not find the volumes of %s. That is "
+                 "right for a guest's disk. %s %s if the host needs them.",
+                 v->detour.path, v->direct.path, why);
 }

@@ -10,6 +10,9 @@
 #include "ctl/init/init.h"
 #include "ctl/init/lvm_edit.h"
 #include "ctl/system/disk.h"
+#include "ctl/system/hidden.h"
+#include "ctl/system/multipath.h"
+#include "ctl/system/pools.h"
 #include "ctl/system/tool.h"
 #include "health/judge/fields.h"
 
@@ -19,11 +22,14 @@ struct move {
     struct lvm_edit edit; /* begins without the lines of an earlier run */
     json_t *patterns;     /* for the filter */
     char *rules;          /* for udev; or NULL */
-    json_t *wanted;       /* the paths of each device that must pass it */
-    json_t *unwanted;     /* and of each that must not */
-    json_t *moved;        /* kernel names of physical volumes: [own, ours] */
-    bool both;            /* the patterns go into both filters */
-    bool listed;          /* the devices file names a device of detour */
+    char *hiding_rules;   /* the same for HIDDEN_RULES_FILE */
+    struct hidden_host host;
+    json_t *pools;    /* of libvirt, which name a device that LVM leaves */
+    json_t *wanted;   /* the paths of each device that must pass it */
+    json_t *unwanted; /* and of each that must not */
+    json_t *moved;    /* kernel names of physical volumes: [own, ours] */
+    bool both;        /* the patterns go into both filters */
+    bool listed;      /* the devices file names a device of detour */
 };
 
 /* ---- filters ------------------------------------------------------------- */
@@ -126,7 +132,9 @@ rehearse(struct move *m)
                  "Check that pvs shows the volumes on /dev/detour.");
     JSON_EACH(names, after ? m->moved : NULL)
         if (field_has(before, text_at(names, 0)) &&
-            !field_has(after, text_at(names, 1)))
+            !field_is(json_object_get(after, text_at(names, 1)), "pv_uuid",
+                      field_text(json_object_get(before, text_at(names, 0)),
+                                 "pv_uuid")))
             plan_fail(m->p,
                       "LVM would not find the physical volume of /dev/%s on "
                       "/dev/%s: check its link in /dev/detour, and the devices "
@@ -136,6 +144,8 @@ rehearse(struct move *m)
 
 /* ---- one physical volume ------------------------------------------------- */
 
+#define LVMDEVICES(...) TOOL_ARGV("lvm", "lvmdevices", "--yes", __VA_ARGS__)
+
 /* Adding comes first, so that a failure never hides the volume group.  Debian
  * 12 has no link named lvmdevices. */
 static void
@@ -143,11 +153,11 @@ swap_entry(struct move *m, const struct lvm_side *from,
            const struct lvm_side *to)
 {
     if (!lvm_uses(&m->edit.lvm, to))
-        plan_command(m->p->commands, TOOL_ARGV("lvm", "lvmdevices", "--yes",
-                                               "--adddev", to->path));
+        plan_step(m->p, LVMDEVICES("--adddev", to->path),
+                  LVMDEVICES("--deldev", to->path));
     if (lvm_uses(&m->edit.lvm, from))
-        plan_command(m->p->commands, TOOL_ARGV("lvm", "lvmdevices", "--yes",
-                                               "--deldev", from->path));
+        plan_step(m->p, LVMDEVICES("--deldev", from->path),
+                  LVMDEVICES("--adddev", from->path));
 }
 
 static bool
@@ -175,12 +185,25 @@ check_mounts(struct plan *p, const struct lvm_side *direct)
                  mount);
 }
 
+static void
+note_pools(struct move *m, const struct lvm_side *left)
+{
+    json_auto_t *pools = pools_naming(m->p->root, left->name);
+
+    TEXT_EACH(pool, pools) {
+        text_add(m->pools, "%s", pool);
+        text_add(m->p->notes, POOLS_RISK " " POOLS_REMEDY " corrects that.",
+                 pool, left->path);
+    }
+}
+
 /* A refresh reloads the active volumes' tables, which moves them while they are
  * in use. */
 static void
 adopt(struct move *m, const struct lvm_volume *v)
 {
     check_searched(m, v->detour.path);
+    note_pools(m, &v->direct);
     if (*v->uuid && v->direct.name)
         json_array_append_new(
             m->moved, json_pack("[ss]", v->direct.name, v->detour.name));
@@ -207,6 +230,8 @@ give_back(struct move *m, const struct lvm_volume *v, const char *reject)
 {
     TEXT *hide = text_format("devices { filter = [ %s ] }", reject);
 
+    init_check_return(m->p, &m->edit.lvm, v);
+    note_pools(m, &v->detour);
     if (m->edit.lvm.devices)
         swap_entry(m, &v->detour, &v->direct);
     TEXT_EACH(group, v->detour.active)
@@ -216,13 +241,70 @@ give_back(struct move *m, const struct lvm_volume *v, const char *reject)
                                                  "--config", hide, group));
 }
 
+/* ---- guests' disks ------------------------------------------------------- */
+
+/* accepted: a pattern will follow that accepts the whole LUN. */
+static void
+hide(struct move *m, const struct hidden *h, bool accepted)
+{
+    for (size_t i = 0; i < h->n; i++) {
+        const struct hidden_part *part = &h->at[i];
+
+        if (part->doubtful)
+            continue;
+        if (part->escapes)
+            json_array_append(m->unwanted, part->escapes);
+        if (part->escapes || accepted)
+            text_add(m->patterns, "r|%s|", part->regex);
+        if (part->escapes || accepted || part->unmapped)
+            text_append(&m->hiding_rules, "%s", part->rule);
+    }
+}
+
+/* Whether v moves.  In doubt it stays as an earlier run has left it. */
+static bool
+may_move(struct move *m, const char *lun, const struct hidden *h,
+         const struct lvm_volume *v, bool adopted)
+{
+    const struct hidden_part *part = hidden_find(h, v->detour.path);
+
+    if (!part)
+        return true;
+    if (!part->doubtful && *v->uuid && part->escapes && !part->has_rule)
+        text_add(m->p->notes,
+                 "LVM will ignore %s, as it does on the LUN's own "
+                 "device. " HIDDEN_ADVICE_HOST,
+                 v->detour.path, lun);
+    if (!part->doubtful)
+        return false;
+    text_add(m->p->notes,
+             "This host uses %s, but ignores it on the LUN's own "
+             "device. " HIDDEN_ADVICE,
+             v->detour.path, lun, lun);
+    return adopted;
+}
+
+static void
+hide_without_lvm(struct move *m, const json_t *undone)
+{
+    for (size_t i = 0; i < m->config->nluns; i++) {
+        const struct config_lun *l = &m->config->luns[i];
+        struct hidden h;
+
+        if (!config_lun_has(l, m->config->self) || text_has(undone, l->name))
+            continue;
+        hidden_init(&h, &m->host, l, &(struct lvm_volumes){0}, false);
+        hide(m, &h, false);
+        hidden_fini(&h);
+    }
+}
+
 /* ---- all LUNs ------------------------------------------------------------ */
 
 /* reject: the patterns that hide all undone LUNs; NULL: l is not one of them.
  */
 static void
-move_lun(struct move *m, const struct config_lun *l, const json_t *links,
-         const char *reject)
+move_lun(struct move *m, const struct config_lun *l, const char *reject)
 {
     TEXT *accept = pattern_for('a', "/dev/detour/", l->name, PARTITIONS);
     TEXT *disk = disk_of_detour(m->p->root, l->name);
@@ -230,26 +312,35 @@ move_lun(struct move *m, const struct config_lun *l, const json_t *links,
     bool ours = had != NULL, active = false;
     json_auto_t *uuids = disk ? json_array() : NULL;
     struct lvm_volumes v;
-    int err = lvm_volumes_init(&v, m->p->root, links, l);
+    struct hidden h;
+    bool adopted = had || lvm_rules_have(m->p->root, l->name);
+    int err = lvm_volumes_init(&v, m->p->root, m->host.links, l);
 
     if (err < 0 && !reject)
         plan_fail(m->p, "cannot read /dev/detour/%s: %s; see detourctl status",
                   l->name, strerror(-err));
+    for (size_t i = 0; reject && i < v.n; i++)
+        active |= json_array_size(v.at[i].detour.active) > 0;
+    if (active)
+        init_check_direct(m->p, m->config, l->name);
+    hidden_init(&h, &m->host, l, &v, adopted);
     for (size_t i = 0; i < v.n; i++) {
+        if (!reject && !may_move(m, l->name, &h, &v.at[i], adopted))
+            continue;
         if (!had && !is_the_hosts(m, &v.at[i]))
             continue;
         ours = true;
         if (v.labelled)
             text_add(uuids, "%s", v.at[i].uuid);
-        active |= json_array_size(v.at[i].detour.active) > 0;
         if (reject)
             give_back(m, &v.at[i], reject);
         else
             adopt(m, &v.at[i]);
     }
     lvm_volumes_fini(&v);
-    if (reject && active)
-        init_check_direct(m->p, m->config, l->name);
+    if (!reject)
+        hide(m, &h, ours && !m->edit.lvm.devices);
+    hidden_fini(&h);
     if (reject && !disk && m->edit.lvm.devices)
         text_add(m->p->notes,
                  "/dev/detour/%s is missing, so LVM's devices file stays as it "
@@ -276,7 +367,6 @@ move_lun(struct move *m, const struct config_lun *l, const json_t *links,
 static void
 move_luns(struct move *m, const struct config *c, const json_t *undone)
 {
-    json_auto_t *links = disk_links(m->p->root);
     TEXT *reject = NULL;
 
     TEXT_EACH(name, undone) {
@@ -288,7 +378,7 @@ move_luns(struct move *m, const struct config *c, const json_t *undone)
         const struct config_lun *l = &c->luns[i];
 
         if (config_lun_has(l, c->self) && text_starts(l->device, "/dev/"))
-            move_lun(m, l, links, text_has(undone, l->name) ? reject : NULL);
+            move_lun(m, l, text_has(undone, l->name) ? reject : NULL);
     }
     if (json_array_size(m->patterns) > 0)
         write_filters(m);
@@ -299,6 +389,35 @@ move_luns(struct move *m, const struct config *c, const json_t *undone)
         lvm_edit_set(&m->edit, "device_ids_refresh", "0");
 }
 
+static void
+plan_lvm(struct move *m, const json_t *undone)
+{
+    struct plan *p = m->p;
+    bool changes = false;
+
+    if (lvm_edit_init(&m->edit, p)) {
+        /* An entry by device name is out of date until LVM has looked. */
+        if (m->edit.lvm.devices && !*p->root)
+            m->edit.lvm.scan = lvm_scan(NULL);
+        m->host.lvm = &m->edit.lvm;
+        move_luns(m, m->config, undone);
+        changes = init_udev_plan(p, m->rules);
+    }
+    if (!p->error && lvm_edit_plan(&m->edit)) {
+        changes = true;
+        if (!*p->root && !m->edit.lvm.devices && json_array_size(m->moved) > 0)
+            rehearse(m);
+    }
+    if (!p->error && (changes || json_array_size(p->commands) > 0) &&
+        lvm_initramfs_command(p->root))
+        plan_command(p->next, lvm_initramfs_command(p->root));
+    TEXT_EACH(pool, m->pools)
+        plan_command(p->next, TOOL_ARGV(POOLS_REMEDY, pool));
+    if (m->listed && lvm_initramfs_activates_all(p->root))
+        text_add(p->notes, LVM_RD_AUTO_RISK " " LVM_RD_AUTO_ADVICE);
+    lvm_edit_fini(&m->edit);
+}
+
 void
 init_lvm(struct plan *p, const struct config *c, const json_t *undone)
 {
@@ -306,34 +425,26 @@ init_lvm(struct plan *p, const struct config *c, const json_t *undone)
     json_auto_t *wanted = json_array();
     json_auto_t *unwanted = json_array();
     json_auto_t *moved = json_array();
+    json_auto_t *pools = json_array();
+    json_auto_t *links = disk_links(p->root);
+    TEXT *why = NULL; /* init_multipath reports it */
+    json_auto_t *multipath = multipath_files(p->root, &why);
     struct move m = {p,
                      c,
                      .patterns = patterns,
+                     .host = {p->root, links, multipath, NULL},
+                     .pools = pools,
                      .wanted = wanted,
                      .unwanted = unwanted,
                      .moved = moved};
-    bool changes = false;
 
     /* Debian keeps /etc/lvm when the package is removed. */
-    if (!text_exists(p->root, *p->root ? "/etc/lvm" : "{/usr,}/{s,}bin/lvm"))
-        return;
-    if (lvm_edit_init(&m.edit, p)) {
-        /* An entry by device name is out of date until LVM has looked. */
-        if (m.edit.lvm.devices && !*p->root)
-            m.edit.lvm.scan = lvm_scan(NULL);
-        move_luns(&m, c, undone);
-        changes = init_udev_plan(p, m.rules);
-    }
-    if (!p->error && lvm_edit_plan(&m.edit)) {
-        changes = true;
-        if (!*p->root && !m.edit.lvm.devices && json_array_size(moved) > 0)
-            rehearse(&m);
-    }
-    if (!p->error && (changes || json_array_size(p->commands) > 0) &&
-        lvm_initramfs_command(p->root))
-        plan_command(p->next, lvm_initramfs_command(p->root));
-    if (m.listed && lvm_initramfs_activates_all(p->root))
-        text_add(p->notes, LVM_RD_AUTO_RISK " " LVM_RD_AUTO_ADVICE);
-    lvm_edit_fini(&m.edit);
+    if (text_exists(p->root, *p->root ? "/etc/lvm" : "{/usr,}/{s,}bin/lvm"))
+        plan_lvm(&m, undone);
+    else
+        hide_without_lvm(&m, undone);
+    if (!p->error)
+        init_udev_plan_hidden(p, m.hiding_rules);
     free(m.rules);
+    free(m.hiding_rules);
 }

@@ -12,10 +12,9 @@
 
 #include "ctl/init/init.h"
 #include "ctl/system/disk.h"
+#include "ctl/system/hidden.h"
 #include "ctl/system/lvm.h"
-
-#define IS_PV "ENV{ID_FS_TYPE}==\"LVM2_member\", "
-#define HIDE  IS_PV "ENV{ID_FS_TYPE}=\"detour_member\"\n"
+#include "ctl/system/tool.h"
 
 /* "?" stands for whatever could be special to udev's patterns or strings. */
 static char *
@@ -41,7 +40,8 @@ hide_copies(const struct plan *p, char **rules, const char *lun,
     const char *line;
 
     TEXT_EACH(uuid, uuids)
-        text_append(rules, "%sENV{ID_FS_UUID}==\"%s\", " HIDE, other, uuid);
+        text_append(rules, "%sENV{ID_FS_UUID}==\"%s\", " LVM_RULE_HIDE, other,
+                    uuid);
     while ((line = strsep(&rest, "\n")))
         if (text_starts(line, other))
             text_append(rules, "%s\n", line);
@@ -56,19 +56,22 @@ init_udev_add(const struct plan *p, char **rules, const struct config_lun *l,
     TEXT *own = glob_for(wwid ? wwid : l->device + strlen("/dev/"));
 
     if (wwid)
-        text_append(rules, "ENV{DM_UUID}==\"mpath-%s|part*-mpath-%s\", " HIDE,
+        text_append(rules,
+                    "ENV{DM_UUID}==\"mpath-%s|part*-mpath-%s\", " LVM_RULE_HIDE,
                     own, own);
     else
-        text_append(rules, "SYMLINK==\"%s|%s-part*\", " HIDE, own, own);
+        text_append(rules, "SYMLINK==\"%s|%s-part*\", " LVM_RULE_HIDE, own,
+                    own);
     hide_copies(p, rules, l->name, uuids);
     /* This runs when the device's links exist. */
-    text_append(rules,
-                "ACTION==\"add\", ENV{DETOUR_DEVICE}==\"detour/%s\", " IS_PV
-                "RUN+=\"/usr/bin/systemd-run --no-block --collect --property "
-                "DefaultDependencies=no /sbin/lvm vgchange -aay "
-                "--activationmode complete --select "
-                "pv_uuid=$env{ID_FS_UUID}\"\n",
-                l->name);
+    text_append(
+        rules,
+        "ACTION==\"add\", ENV{DETOUR_DEVICE}==\"detour/%s\", " LVM_RULE_IS_PV
+        "RUN+=\"/usr/bin/systemd-run --no-block --collect --property "
+        "DefaultDependencies=no /sbin/lvm vgchange -aay "
+        "--activationmode complete --select "
+        "pv_uuid=$env{ID_FS_UUID}\"\n",
+        l->name);
 }
 
 bool
@@ -80,4 +83,20 @@ init_udev_plan(struct plan *p, const char *rules)
         rules ? rules : "");
 
     return plan_own_file(p, path, rules ? text : NULL);
+}
+
+void
+init_udev_plan_hidden(struct plan *p, const char *rules)
+{
+    TEXT *path = text_format("%s" HIDDEN_RULES_FILE, p->root);
+    TEXT *text = text_format("# What this host ignores on a LUN's own device, "
+                             "it ignores on detour's.\n%s",
+                             rules ? rules : "");
+
+    if (!plan_own_file(p, path, rules ? text : NULL) || !rules)
+        return;
+    plan_command(p->next, TOOL_ARGV("udevadm", "control", "--reload"));
+    plan_command(p->next,
+                 TOOL_ARGV("udevadm", "trigger", "--subsystem-match=block",
+                           "--property-match=DETOUR_DEVICE=detour/*"));
 }

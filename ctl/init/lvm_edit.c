@@ -10,9 +10,10 @@
 /* The first line of a file that did not exist, which is removed again. */
 #define CREATED "# Created by" MARK "\n"
 
-/* One LUN's patterns, as add_patterns in init_lvm.c makes them. */
+/* One LUN's patterns, as add_patterns and hide in init_lvm.c make them. */
 #define PARTS "\\(-part\\[0-9]\\+\\)\\?\\$\\|\""
 #define PATTERNS                                                               \
+    " ?\"r\\|\\^\\(/dev/detour/[^\"()|]+\\)\\$\\|\",?|"                        \
     " ?\"a\\|\\^/dev/detour/[^\"(]+" PARTS "(, *\"r\\|\\^[^\"(]+" PARTS ")?"   \
     "(, *\"r\\|\\^/dev/disk/by-id/dm-uuid-\\(part[^\"]+\")?,?"
 

@@ -30,6 +30,7 @@ plan_init(struct plan *p, const char *root)
             text_format("%s/detourctl.XXXXXX", tmp && *tmp ? tmp : P_tmpdir),
         .files = json_array(),
         .commands = json_array(),
+        .reversals = json_array(),
         .next = json_array(),
         .notes = json_array(),
     };
@@ -50,6 +51,7 @@ plan_fini(struct plan *p)
     free(p->error);
     json_decref(p->files);
     json_decref(p->commands);
+    json_decref(p->reversals);
     json_decref(p->next);
     json_decref(p->notes);
 }
@@ -141,10 +143,11 @@ plan_file(struct plan *p, const char *path, const char *text)
                  &diff) < 0)
         return plan_fail(p, "%s", diff);
     json_array_append_new(
-        p->files,
-        text_need(json_pack("{so so* so}", "path", json_string_nocheck(path),
-                            "text", text ? json_string_nocheck(text) : NULL,
-                            "diff", printable(diff))));
+        p->files, text_need(json_pack(
+                      "{so so* so* so}", "path", json_string_nocheck(path),
+                      "text", text ? json_string_nocheck(text) : NULL, "old",
+                      access(path, F_OK) == 0 ? json_string_nocheck(old) : NULL,
+                      "diff", printable(diff))));
     return true;
 }
 
@@ -181,6 +184,13 @@ plan_command(json_t *list, const char *const *argv)
     json_array_append(list, words);
 }
 
+void
+plan_step(struct plan *p, const char *const *argv, const char *const *reversal)
+{
+    plan_command(p->commands, argv);
+    plan_command(p->reversals, reversal);
+}
+
 bool
 plan_changes(const struct plan *p)
 {
@@ -195,7 +205,7 @@ show_commands(const char *heading, const json_t *list, FILE *f)
     JSON_EACH(words, list) {
         fprintf(f, "%s   ", words_i == 0 ? heading : "");
         TEXT_EACH(word, words)
-            fprintf(f, strchr(word, ' ') ? " '%s'" : " %s", word);
+            fprintf(f, strpbrk(word, " *") ? " '%s'" : " %s", word);
         fputc('\n', f);
     }
 }
@@ -243,8 +253,11 @@ stage(struct plan *p, const json_t *file)
 {
     TEXT *path = target_of(file);
     TEXT *staged = text_format("%s" STAGED, path);
+    TEXT *now = plan_read(p, path);
     struct stat st;
 
+    if (now && strcmp(now, field_text(file, "old")) != 0)
+        plan_fail(p, "%s has changed meanwhile: run this command again", path);
     make_parents(staged);
     write_file(p, staged, field_text(file, "text"),
                stat(path, &st) == 0 ? &st : NULL);
@@ -259,6 +272,7 @@ commit(struct plan *p, const json_t *file)
     if (!p->error &&
         (field_has(file, "text") ? rename(staged, path) : unlink(path)) < 0)
         plan_fail(p, "cannot replace %s: %s", path, strerror(errno));
+    p->files_done += !p->error;
     unlink(staged);
 }
 
@@ -273,6 +287,8 @@ run(struct plan *p, const json_t *words)
         argv[i] = text_at(words, i);
     if (tool_run(&(struct tool){argv, .lvm_dir = lvm_dir}, &why) < 0)
         plan_fail(p, "%s. Correct the cause and run this command again", why);
+    else
+        p->commands_done++;
 }
 
 bool
@@ -286,4 +302,32 @@ plan_apply(struct plan *p)
         if (!p->error)
             run(p, item);
     return !p->error;
+}
+
+/* Commands go first, while the files that they ran with are in place. */
+void
+plan_revert(struct plan *p)
+{
+    json_auto_t *files = json_array();
+    struct plan back = {.root = p->root, .files = files};
+
+    if (p->files_done + p->commands_done == 0)
+        return;
+    while (p->commands_done > 0 && !back.error)
+        run(&back, json_array_get(p->reversals, --p->commands_done));
+    while (p->files_done > 0) {
+        const json_t *file = json_array_get(p->files, --p->files_done);
+
+        json_array_append_new(files,
+                              json_pack("{sO sO* sO*}", "path",
+                                        json_object_get(file, "path"), "text",
+                                        json_object_get(file, "old"), "old",
+                                        json_object_get(file, "text")));
+    }
+    if (plan_apply(&back))
+        text_append(&p->error, ". All changes were reverted");
+    else
+        text_append(&p->error, ". Some changes could not be reverted: %s",
+                    back.error);
+    free(back.error);
 }

@@ -10,11 +10,13 @@
 #include "ctl/system/text.h"
 
 struct plan {
-    const char *root; /* stands for "/"; or "" */
-    char *scratch;    /* a private directory, removed by plan_fini */
-    json_t *files;    /* {path, text, diff}; without text it is removed */
-    json_t *commands; /* run after the files are written; each is a list */
-    json_t *next;     /* commands that are left to the administrator */
+    const char *root;  /* stands for "/"; or "" */
+    char *scratch;     /* a private directory, removed by plan_fini */
+    json_t *files;     /* {path, text, old, diff}; without text it is removed */
+    json_t *commands;  /* run after the files are written; each is a list */
+    json_t *reversals; /* the opposite of each command */
+    size_t files_done, commands_done;
+    json_t *next; /* commands that are left to the administrator */
     json_t *notes;
     char *error; /* the first; then nothing more is planned or applied */
 };
@@ -55,8 +57,12 @@ bool plan_owns(const char *path);
  */
 bool plan_own_file(struct plan *p, const char *path, const char *text);
 
-/* plan_command - add argv, which ends with NULL, to commands or next, once. */
+/* plan_command - add argv, which ends with NULL, to a list, once. */
 void plan_command(json_t *list, const char *const *argv);
+
+/* plan_step - add a command for plan_apply, and its opposite for plan_revert. */
+void plan_step(struct plan *p, const char *const *argv,
+               const char *const *reversal);
 
 /* plan_changes - is there anything to write or to run? */
 bool plan_changes(const struct plan *p);
@@ -68,10 +74,15 @@ void plan_show_rest(const struct plan *p, FILE *f);
 
 /* plan_apply - write the files and run the commands.
  *
- * No file is replaced until all new ones are on disk.
+ * No file is replaced until all new ones are on disk, or if one has changed
+ * since it was planned.
  *
  * errors:  false after plan_fail
  */
 bool plan_apply(struct plan *p);
+
+/* plan_revert - after plan_fail, take back what plan_apply has done.  p->error
+ * then also says whether that has worked. */
+void plan_revert(struct plan *p);
 
 #endif

@@ -14,6 +14,17 @@
 
 /* ---- the configuration --------------------------------------------------- */
 
+/* A filter with one pattern is printed as a string. */
+static json_t *
+parse_value(const char *key, const char *text)
+{
+    json_t *value = json_loads(text, JSON_DECODE_ANY, NULL);
+
+    if (json_is_string(value) && text_ends(key, "filter"))
+        return json_pack("[o]", value);
+    return value;
+}
+
 /* "lvm config" prints a setting as KEY=VALUE on one line, and quotes strings
  * and lists as JSON does. */
 static int
@@ -32,9 +43,8 @@ ask(json_t *settings, const struct tool *t, char **why)
             inside = strcmp(line, "devices {") == 0;
         key = strsep(&line, "=");
         if (inside && line)
-            json_object_set_new_nocheck(
-                settings, key + strspn(key, "\t"),
-                json_loads(line, JSON_DECODE_ANY, NULL));
+            json_object_set_new_nocheck(settings, key + strspn(key, "\t"),
+                                        parse_value(key, line));
     }
     free(*why);
     *why = NULL;

@@ -16,6 +16,10 @@
  * 69-lvm.rules. */
 #define LVM_RULES_FILE "/etc/udev/rules.d/68-detour-lvm.rules"
 
+/* The end of a udev rule that keeps a device from LVM's autoactivation. */
+#define LVM_RULE_IS_PV "ENV{ID_FS_TYPE}==\"LVM2_member\", "
+#define LVM_RULE_HIDE  LVM_RULE_IS_PV "ENV{ID_FS_TYPE}=\"detour_member\"\n"
+
 struct lvm {
     json_t *settings; /* those of devices { } that the files set, merged */
     json_t *all;      /* the same with LVM's defaults */

@@ -228,6 +228,7 @@ chmod +x "$DIR/bin/multipath"
 sysroot_new
 PATH=$DIR/bin:$PATH check_fails "a setting without effect is no success" \
     'applied, but .*does not show no_path_retry fail' init --yes "${HOSTS[@]}"
+is "and leaves no file behind" "$(files)" ""
 
 # ---- LVM filters -------------------------------------------------------------
 
@@ -318,6 +319,16 @@ route_is() {
     done
     return 1
 }
+label dm-4 "${PV_UUID//[-Q]/}x"
+refused "moving volumes to another physical volume" 'does not hold that physical volume' --undo
+label dm-4 "${PV_UUID//-/}"
+put /sys/class/block/ublkb0p2/size 2048
+refused "or to a partition that has not grown" 'is smaller' --undo
+put /sys/class/block/dm-4/size 2048
+cp "$ROOT/etc/lvm/lvm.conf" "$DIR/kept"
+put /etc/lvm/lvm.conf 'devices { global_filter = [ "r|/dev/mapper/|" ] }'
+refused "or to a device that the site's filter rejects" 'is rejected' --undo
+cp "$DIR/kept" "$ROOT/etc/lvm/lvm.conf"
 is "--undo warns without a plugin" "$(planned '.notes | length' --undo)" 1
 sed "s,/tmp/detour-try,$ROOT/run/detour,; s/lun disk/lun vmstore/" \
     "$TOP/deploy/examples/try.conf" >"$DIR/plugin.conf"
@@ -377,6 +388,18 @@ put /etc/lvm/lvm.conf 'devices { use_devicesfile = 1 search_for_devnames = "all"
 put /etc/lvm/devices/system.devices "IDTYPE=mpath_uuid IDNAME=mpath-$WWID"
 is "the new entry is added before the old one goes" \
     "$(planned '[.commands[] | .[0], .[3]]' "${HOSTS[@]}")" '["lvm","--adddev","lvm","--deldev"]'
+mkdir "$DIR/failing"
+install /dev/stdin "$DIR/failing/lvm" <<END
+#!/bin/sh
+[ \$1 = lvmdevices ] || exec $(command -v lvm) "\$@"
+echo \$3 \$4 >>$DIR/entries
+[ \$4 = /dev/detour/vmstore ]
+END
+before=$(files)
+PATH=$DIR/failing:$PATH check_fails "the second command fails" 'All changes were reverted' init --yes
+is "the files are as they were" "$(files)" "$before"
+is "the entry that was added is removed again" "$(grep /dev/detour "$DIR/entries" | xargs)" \
+    "--adddev /dev/detour/vmstore --deldev /dev/detour/vmstore"
 put /etc/lvm/devices/system.devices "IDTYPE=devname IDNAME=/dev/nbd1000"
 apply "${HOSTS[@]}"
 check "udev keeps the multipath device from autoactivation" \
@@ -397,5 +420,71 @@ done
 rm -r "$ROOT/sys/block"
 is "also while the device is missing" "$(planned .changes)" false
 check "--undo then names the entry to add" grep -q "yes --adddev .*$WWID" <(planned .notes --undo)
+
+# ---- guests' disks -----------------------------------------------------------
+
+hiding=$ROOT/etc/udev/rules.d/61-detour-hidden.rules
+SKIP='defaults {\n skip_kpartx yes\n}'
+exposed() { findings 'hides the contents' | grep -o '/dev/detour/[^ ]*'; }
+
+# stays_hidden NAME MULTIPATH.CONF FILTER [PARTITION]
+stays_hidden() {
+    local before
+    sysroot_new
+    put /etc/multipath.conf "$2"
+    put /etc/lvm/lvm.conf "devices { global_filter = [ $3 ] }"
+    before=$(files)
+    apply "${HOSTS[@]}"
+    check "$1: udev has its rule before the device exists" grep detour/vmstore "$hiding"
+    detour_device nbd1000 "${4-}"
+    link /dev/detour/vmstore nbd1000
+    is "$1: LVM ignores the guest's volumes" "$(findings 'LVM|hides')" ""
+    is "$1: the next run does not adopt them" "$(planned .changes)" false
+    apply --undo
+    is "$1: --undo restores the files" "$(files | grep -v detour/)" "$before"
+    put /etc/multipath/conf.d/zz-detour.conf '# Written by detourctl init, which replaces this file.'
+    is "$1: check reports what 0.4.0 has left" "$(exposed)" "/dev/detour/vmstore${4:+-part$4}"
+}
+stays_hidden "a rejected LUN" '' '"r|/dev/mapper/vmstore|"'
+stays_hidden "skip_kpartx and accept all" "$SKIP" '"a|.*|"' 1
+stays_hidden skip_kpartx "$SKIP" '"r|zd|"' 1
+
+mapped dm-9 guest-root LVM-x nbd1000p1
+is "volumes that are already active are neither hidden nor adopted" \
+    "$(planned '[any(.files[]; .path | test("lvm|hidden")), any(.notes[]; test("vgchange -an"))]')" '[false,true]'
+rm -r "$ROOT/sys/class/block/nbd1000p1/holders"
+put /etc/multipath.conf ''
+apply
+put /etc/multipath.conf "$SKIP"
+is "a group that an earlier init has adopted stays" "$(planned .changes)" false
+is "and check reports it" "$(exposed)" /dev/detour/vmstore-part1
+apply --undo vmstore
+apply
+is "its advice for a guest's disk works" "$(exposed)$(grep -c vmstore "$hiding")" 1
+sed -i 's,"r|zd|",&\, "a|^/dev/detour/vmstore|",' "$ROOT/etc/lvm/lvm.conf"
+apply
+is "so does that for the host's" "$(findings 'LVM|hides')$(ls "${rules%/*}")" "${rules##*/}"
+
+sysroot_new
+for n in 1 2; do
+    mapped dm-1$n vmstore-part$n "part$n-mpath-$WWID" dm-3
+    detour_device ublkb0 $n
+done
+put /etc/lvm/lvm.conf 'devices { global_filter = [ "r|/dev/mapper/vmstore-part2|" ] }'
+apply "${HOSTS[@]}"
+is "one partition is the host's, and one a guest's" "$(findings 'LVM|hides')$(grep -o 'KERNEL[^,]*' "$hiding")" \
+    'KERNEL=="*p2"'
+
+# ---- libvirt's pools ---------------------------------------------------------
+
+pool() { put "/$1/libvirt/storage/$2.xml" "<pool type='logical'>\n<device path='$3'/>\n</pool>"; }
+fixed() { planned '[.next[] | select(.[0] == "detour-fix-pool")[1]]' "$@"; }
+pool etc defined /dev/mapper/vmstore-part1
+pool run running /dev/dm-11
+pool etc local /dev/sdb
+pool etc new /dev/detour/vmstore-part1
+is "init names the pools on the LUN's own device" "$(fixed)" '["defined","running"]'
+is "so does check" "$(findings 'libvirt pool' | cut -d ' ' -f 4 | xargs)" "defined running"
+is "--undo names those on detour's" "$(fixed --undo)" '["new"]'
 
 tap_end
