@@ -251,10 +251,18 @@ shift_of(uint32_t size)
     return (uint8_t)__builtin_ctz(size);
 }
 
+/* ublk takes only powers of two.  A fraction of a stripe is no optimal size. */
+static uint32_t
+power_of_two_or(uint32_t size, uint32_t fallback)
+{
+    return __builtin_popcount(size) == 1 ? size : fallback;
+}
+
 static int
 set_params(int n, const struct served *s)
 {
     struct topology t = topology_checked(s->topology, s->block_size);
+    uint32_t minimum = power_of_two_or(t.minimum, t.physical);
     struct ublk_params p = {
         .len = sizeof p,
         .types = s->flags & NBD_FLAG_SEND_TRIM ? 3 : 1,
@@ -262,8 +270,8 @@ set_params(int n, const struct served *s)
                       (s->flags & NBD_FLAG_READ_ONLY ? UBLK_READ_ONLY : 0),
         .logical_shift = shift_of(s->block_size),
         .physical_shift = shift_of(t.physical),
-        .minimal_shift = shift_of(t.physical),
-        .optimal_shift = shift_of(t.optimal ? t.optimal : t.physical),
+        .minimal_shift = shift_of(minimum),
+        .optimal_shift = shift_of(power_of_two_or(t.optimal, minimum)),
         .max_sectors = MAX_IO / 512,
         .sectors = s->size / 512,
         .discard_granularity = t.discard,

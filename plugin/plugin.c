@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/iscsi_url.h"
 #include "common/log.h"
 #include "common/memory.h"
 #include "common/control/watchdog.h"
@@ -133,7 +134,7 @@ detour_dump_plugin(void)
 {
     printf("detour_version=%s\n", DETOUR_VERSION);
     printf("detour_default_config=%s\n", CONFIG_DEFAULT_FILE);
-    printf("detour_backends=block,iscsi\n");
+    printf("detour_backends=block%s\n", DETOUR_ISCSI ? ",iscsi" : "");
     printf("detour_fence=pr,drain\n");
 }
 

@@ -83,10 +83,11 @@ socket_follow_lun(struct connection *c)
 static void
 grant(struct connection *c, struct buffer *out, const struct router_lun *l)
 {
-    char description[80];
+    char description[96];
 
     snprintf(description, sizeof description, TOPOLOGY_DESCRIPTION,
-             l->topology.physical, l->topology.optimal, l->topology.discard);
+             l->topology.physical, l->topology.optimal, l->topology.discard,
+             l->topology.minimum);
     c->export = (struct request_export){
         .size = l->size,
         .block_size = l->block_size,

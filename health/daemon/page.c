@@ -12,6 +12,7 @@
 
 /* page.html lies in the program; the assembler puts it there. */
 __asm__(".pushsection .rodata\n"
+        ".balign 2\n" /* s390x can address only even symbols */
         ".global detour_page_begin\n"
         "detour_page_begin:\n"
         ".incbin \"health/daemon/page.html\"\n"

@@ -174,9 +174,9 @@ read_disk_facts(struct device *d)
         f->array = read_names(disk);
     t.optimal = read_size(disk, "queue/optimal_io_size");
     t.discard = read_size(disk, "queue/discard_granularity");
+    t.minimum = read_size(disk, "queue/minimum_io_size");
     f->topology = t;
-    f->preferred = read_size(disk, "queue/minimum_io_size");
-    f->preferred = MAX(MAX(t.physical, f->preferred), 4096);
+    f->preferred = MAX(MAX(t.physical, t.minimum), 4096);
     /* Some arrays tell an optimal size that is no power of two; NBD's block
      * size constraints know only those. */
     if (t.optimal > f->preferred && !(t.optimal & (t.optimal - 1)))

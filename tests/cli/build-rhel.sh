@@ -30,6 +30,7 @@ check "it builds" build all
 is "no program needs libiscsi" "$(ldd "$dir"/build/{detour*,*.so} | grep -c libiscsi)" 0
 
 plugin=$dir/build/nbdkit-detour-plugin.so
+check "the plugin lists only its backend" grep -x detour_backends=block <(nbdkit "$plugin" --dump-plugin)
 url=iscsi://127.0.0.1/iqn.2026-01.org.example:san/1
 truncate -s 8M "$dir/disk"
 config() {

@@ -224,7 +224,7 @@ test_ublk_starts_when_the_server_has_taken_it(void **state)
     struct served s = served;
 
     (void)state;
-    s.topology = (struct topology){8192, 3 << 16, 1 << 20};
+    s.topology = (struct topology){8192, 3 << 16, 1 << 20, 1 << 15};
     assert_int_equal(driver_ublk.attach("detour/vmstore", &s), 5);
     assert_string_equal(kernel.told, "add params ublk/5/128/262144 start");
     assert_int_equal(kernel.pid, 77);
@@ -232,7 +232,8 @@ test_ublk_starts_when_the_server_has_taken_it(void **state)
     assert_int_equal(kernel.info.queues, 1);
     assert_int_equal(kernel.params.logical_shift, 12);
     assert_int_equal(kernel.params.physical_shift, 13);
-    assert_int_equal(kernel.params.optimal_shift, 16);
+    assert_int_equal(kernel.params.minimal_shift, 15);
+    assert_int_equal(kernel.params.optimal_shift, 15);
     assert_int_equal(kernel.params.discard_granularity, 1 << 20);
     assert_int_equal(kernel.params.sectors, 2048);
 }

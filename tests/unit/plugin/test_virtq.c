@@ -33,6 +33,14 @@ static struct virtq_chain chain = {.parts = parts};
 static struct vblk_disk disk;
 static struct lun_command command;
 
+/* Everything in a guest's ring is little-endian. */
+static struct vring_desc
+descriptor(uint64_t address, uint32_t length, uint16_t flags, uint16_t next)
+{
+    return (struct vring_desc){htole64(address), htole32(length),
+                               htole16(flags), htole16(next)};
+}
+
 /* As a new process finds it. */
 static void
 restart(void)
@@ -56,7 +64,7 @@ setup(void **state)
     disk = (struct vblk_disk){.offset = 8192, .size = 8192, .block_size = 4096};
     vring_init(&ring, SIZE, ram, 4096);
     for (size_t i = 0; i < SIZE; i++)
-        ring.desc[i] = (struct vring_desc){DATA, 1, WRITABLE, 0};
+        ring.desc[i] = descriptor(DATA, 1, WRITABLE, 0);
     restart();
     return 0;
 }
@@ -64,7 +72,10 @@ setup(void **state)
 static void
 offer(uint16_t head)
 {
-    ring.avail->ring[ring.avail->idx++ % SIZE] = head;
+    uint16_t index = le16toh(ring.avail->idx);
+
+    ring.avail->ring[index % SIZE] = htole16(head);
+    ring.avail->idx = htole16((uint16_t)(index + 1));
 }
 
 /* returns: its head, or -1 */
@@ -81,17 +92,16 @@ take(void)
 static int
 parse(uint32_t type, uint64_t sector, uint32_t bytes, uint64_t features)
 {
-    const struct virtio_blk_outhdr header = {type, 0, sector};
+    const struct virtio_blk_outhdr header = {htole32(type), 0, htole64(sector)};
     bool reads = type == VIRTIO_BLK_T_IN;
     const struct vring_desc table[] = {
-        {HEADER, 4, NEXT, 1},
-        {HEADER + 4, 12 + (reads ? 0 : bytes), NEXT, 2},
-        {DATA, 1 + (reads ? bytes : 0), WRITABLE, 0}};
+        descriptor(HEADER, 4, NEXT, 1),
+        descriptor(HEADER + 4, 12 + (reads ? 0 : bytes), NEXT, 2),
+        descriptor(DATA, 1 + (reads ? bytes : 0), WRITABLE, 0)};
 
     memcpy(ram + HEADER, &header, sizeof header);
     memcpy(ram + TABLE, table, sizeof table);
-    ring.desc[0] =
-        (struct vring_desc){TABLE, sizeof table, VRING_DESC_F_INDIRECT, 0};
+    ring.desc[0] = descriptor(TABLE, sizeof table, VRING_DESC_F_INDIRECT, 0);
     offer(0);
     assert_int_equal(take(), 0);
     return vblk_parse(&disk, features, &guest, &chain, &command);
@@ -146,7 +156,7 @@ test_indices_wrap_and_events_are_kept(void **state)
     assert_int_equal(take(), 1);
     assert_int_equal(take(), 2);
     assert_int_equal(take(), -1);
-    assert_memory_equal(&ring.used->ring[SIZE], &(uint16_t){1}, 2);
+    assert_memory_equal(&ring.used->ring[SIZE], &(uint16_t){htole16(1)}, 2);
     virtq_complete(&q, 1, 1); /* the guest waits for entry 0 */
     assert_false(virtq_wants_interrupt(&q));
     virtq_complete(&q, 2, 1);
@@ -156,13 +166,13 @@ test_indices_wrap_and_events_are_kept(void **state)
 static void
 test_malformed_chain_stops_the_queue(void **state)
 {
-    static const struct vring_desc bad[] = {
-        {DATA, 1, WRITABLE | NEXT, 0},
-        {DATA, 1, NEXT, SIZE},
-        {DATA, 16, 0, 0},
-        {0, 16, VRING_DESC_F_INDIRECT, 0},
-        {sizeof ram - 8, 16, VRING_DESC_F_INDIRECT, 0},
-        {16, 15, VRING_DESC_F_INDIRECT, 0},
+    const struct vring_desc bad[] = {
+        descriptor(DATA, 1, WRITABLE | NEXT, 0),
+        descriptor(DATA, 1, NEXT, SIZE),
+        descriptor(DATA, 16, 0, 0),
+        descriptor(0, 16, VRING_DESC_F_INDIRECT, 0),
+        descriptor(sizeof ram - 8, 16, VRING_DESC_F_INDIRECT, 0),
+        descriptor(16, 15, VRING_DESC_F_INDIRECT, 0),
     };
 
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
@@ -211,7 +221,7 @@ static void
 test_request_without_a_status_is_not_given_back(void **state)
 {
     (void)state;
-    ring.desc[0].addr = sizeof ram;
+    ring.desc[0].addr = htole64(sizeof ram);
     offer(0);
     take();
     vblk_complete(&q, &chain, VIRTIO_BLK_S_IOERR, 0);
@@ -247,8 +257,9 @@ test_guest_memory_is_neither_locked_nor_dumped(void **state)
 static void
 test_guest_sees_the_request_sizes_of_the_lun(void **state)
 {
-    struct vblk_disk d = {
-        .offset = 512, .block_size = 512, .topology = {4096, 1 << 20, 65536}};
+    struct vblk_disk d = {.offset = 512,
+                          .block_size = 512,
+                          .topology = {4096, 1 << 20, 65536, 0}};
     struct virtio_blk_config c = vblk_config(&d, 1);
 
     (void)state;
