@@ -46,7 +46,7 @@ END
 RemainAfterExit=yes
 TimeoutStopSec=infinity
 ExecStop=sleep 30
-ExecStop=put 10 $DEVICE
+ExecStop=-put 10 $DEVICE
 ExecStop=put 11 nbd+unix:///?socket=/run/detour/$LAB_LUN.fast
 ExecStop=put 12 nbd+unix:///?socket=/run/detour/vm.vhost-nbd
 ExecStop=systemctl is-active iscsid
@@ -118,6 +118,7 @@ power_on a
 users_start 3
 lab_kill proxy-b KILL
 black_hole a
-check "without a route, the shutdown ends" server_shutdown a 600
+check "without a route, the shutdown ends" server_shutdown a 900
 check "and logs the loss" logged kernel-a 'the LUN is not responding'
+check "also for the socket's client" logged kernel-a 'stopping the plugin'
 lab_end

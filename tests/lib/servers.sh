@@ -156,9 +156,9 @@ server_shutdown() {
     in_host "$1" timeout 60 systemctl start --no-block --job-mode=replace-irreversibly poweroff.target
     within $(($2 * 1000)) server_is_off "$1"
     status=$?
-    power_off "$1" 2>/dev/null
+    power_off "$1"
     return $status
-}
+} 2>/dev/null
 
 server_is_off() {
     nap 500
