@@ -11,7 +11,7 @@ MOVED     = arrays:san multipath:san devices:attaching-vms status:api \
             adoption:libvirt install:libvirt pacemaker:libvirt \
             design:internals/design fencing:internals/fencing code:internals/code
 # Scripts that print the version: installed, they report the commit as well.
-STAMPED   = $(SBINDIR)/detour-pki $(SBINDIR)/detour-move-vm \
+STAMPED   = $(SBINDIR)/detour-pki $(SBINDIR)/detour-move-vm $(SBINDIR)/detour-fix-pool \
             $(PREFIX)/lib/nagios/plugins/check_detour $(PREFIX)/share/detour/vm-hook \
             $(addprefix $(or $(filter /usr/bin,$(SBINDIR)),/usr/sbin)/,\
               detour-vm-hook fence_detour)

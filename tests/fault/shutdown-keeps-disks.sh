@@ -93,7 +93,7 @@ loses_nothing() {
     is "$1: and was unmounted" "$(dumpe2fs -h "$system" 2>&1 | grep -c needs_recovery)" 0
 }
 
-truncate -s $LAB_LUN_SIZE "$LAB_DIR/lun1"
+truncate -s "$LAB_LUN_SIZE" "$LAB_DIR/lun1"
 sfdisk --quiet "$LAB_DIR/lun1" <<<2048,16MiB
 mke2fs -qF -t ext4 -E offset=1048576,nodiscard "$LAB_DIR/lun1" 16M >/dev/null
 lab_up

@@ -13,6 +13,7 @@
 . "$LAB_LIB/machines.sh"
 
 SERVER_MEMORY=512M
+SERVER_KIND='' SERVER_ALSO=() # a script's further packages, and a name for their cache
 SERVER_PACKAGES=(lvm2 multipath-tools open-iscsi iproute2 kmod openssl perl qemu-utils nbdkit libnbd0
     libjansson4 liburing2 libiscsi7 libmicrohttpd12 libcurl4 libcurl3-gnutls libnl-genl-3-200)
 
@@ -21,6 +22,8 @@ servers_enter() {
     [[ ${LAB_DIR-} ]] || set_up machines_possible
     machines_with server "${SERVER_PACKAGES[@]}" ||
         bail_out "no Debian for servers: see $MACHINE_CACHE/log"
+    [[ ! ${SERVER_KIND-} ]] || machines_with "$SERVER_KIND" "${SERVER_ALSO[@]}" ||
+        bail_out "no Debian with $SERVER_KIND: see $MACHINE_CACHE/log"
     lab_enter "$@"
 }
 
