@@ -7,7 +7,8 @@
 . "$(dirname "$0")/../../lib/sim.sh"
 
 check "a refused fence of a path is repeated" \
-    holds 'own_fences >= 1 && excess < 3' seeds=3 "${COSTLY[@]}" path_fence=yes story='cut:1/0+45 busy+20'
+    holds 'own_fences >= 1 && excess < 3' seeds=3 "${COSTLY[@]}" path_fence=yes \
+    selector=round-robin depth=16 story='cut:1/0+45 busy+20'
 check "a failed NVMe abort is no fence" \
     holds '!stale && fences >= 1' seeds=3 transport=nvme preempt=fails spdk=yes story=cut:1+25
 
