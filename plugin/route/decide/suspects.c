@@ -221,13 +221,25 @@ size_t
 suspects_to_fence(const struct suspects *s, int to,
                   const struct config_host **hosts)
 {
+    const struct config_host *self = NULL;
     size_t n = 0;
 
     if (!s->fences || (to == ROUTE_SELF && !rule_kept(RULE_HOME_FENCE)))
         return 0;
-    for (size_t i = 0; i < s->n; i++)
-        if (s->list[i].peer != to && !suspects_is_deferred(&s->list[i]))
-            hosts[n++] = s->list[i].host;
+    for (size_t i = 0; i < s->n; i++) {
+        const struct suspect *who = &s->list[i];
+
+        if (who->peer == to || suspects_is_deferred(who))
+            continue;
+        if (who->peer == ROUTE_SELF && who->unfenced)
+            self = who->host;
+        else
+            hosts[n++] = who->host;
+    }
+    /* The first failure ends a try.  This host comes last in the later tries, so
+     * that it does not lose its key in each one. */
+    if (self)
+        hosts[n++] = self;
     return n;
 }
 

@@ -84,6 +84,14 @@ restarts_between(const struct task *t, unsigned cell)
     return causes;
 }
 
+/* NVMe aborts by key only, and a host without paths gets no new one. */
+static bool
+target_forgot_sender(const struct task *t)
+{
+    return site.transport == NVME && !keys_of(t->path, t->command.lun) &&
+           story_count(BIT(FORGET), ANY_HOST, t->command.began);
+}
+
 /* Without gone, only a peer's writes end: it has a third host fence it. */
 static bool
 outlasts_lease(const struct restart *r, const struct task *t)
@@ -91,6 +99,7 @@ outlasts_lease(const struct restart *r, const struct task *t)
     const struct host *peer = t->path->host;
 
     if (peer == r->from || site.fence == FENCE_DRAIN || t->aborted ||
+        target_forgot_sender(t) ||
         story_count(HOST_FAULTS, peer->bit, t->command.began) ||
         story_count(NETWORK_FAULTS, peer->bit | r->from->bit, r->died))
         return true;
@@ -136,8 +145,7 @@ has_lost_nvme_key(const struct restart *r, const struct task *t)
     if (site.transport != NVME)
         return false;
     if (!t->aborted)
-        return !keys_of(t->path, t->command.lun) &&
-               story_count(BIT(FORGET), ANY_HOST, t->command.began);
+        return target_forgot_sender(t);
     /* Or the proxy that knew of the abort has restarted. */
     return (r->warned_of & r->from->bit) ||
            story_count(KINDS(KILL_PROXY, STOP_PROXY) | POWER_FAULTS,
