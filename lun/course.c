@@ -159,7 +159,8 @@ enter(struct course *c, struct course_step *s, const struct course_route *route)
 }
 
 /* An EIO on a route that works is believed the second time.  The first may be
- * that of paths that have returned since. */
+ * that of paths that have returned since.  A zero is repeated as data, because an
+ * older peer reports EIO if its kernel uses a command that the array refuses. */
 static void
 repeat_once(struct course *c, struct course_step *s)
 {
@@ -168,6 +169,7 @@ repeat_once(struct course *c, struct course_step *s)
     else
         back_off(c, s);
     c->repeated = true;
+    c->writes_zeroes |= c->op == LUN_ZERO && !c->route.local;
 }
 
 /* ---- on our own paths -------------------------------------------------- */
