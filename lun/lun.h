@@ -23,6 +23,7 @@
 
 #include "common/topology.h"
 #include "common/command.h"
+#include "lun/durable.h"
 
 struct lun;
 struct lun_queue;
@@ -180,7 +181,7 @@ struct lun_status {
     bool readonly;       /* device or options say so */
     struct topology topology; /* as reported, unchecked */
     bool can_trim, can_zero;
-    bool write_cache; /* volatile: a write is lost until it is flushed */
+    struct lun_view view;
     bool wrong_id;    /* expected_id differs: nothing is served */
     struct lun_array array;
     bool own_initiator; /* iscsi://: the sessions and keys are this process's */
@@ -221,8 +222,8 @@ struct lun_status {
     uint64_t bulk_ms;
 };
 
-/* lun_has_write_cache - status.write_cache alone, without a lock. */
-bool lun_has_write_cache(struct lun *l);
+/* lun_cache - what this host may assume (durable_learn); takes no lock. */
+enum view_cache lun_cache(struct lun *l);
 
 /* lun_get_status - what is known now; never blocks on the device. */
 void lun_get_status(struct lun *l, struct lun_status *st);
@@ -309,8 +310,10 @@ struct lun_io {
     /* It waits only for the first request in each queue of ours.  So it hangs if
      * that queue hangs, but does not measure its length. */
     bool probe;
+    struct durable_origin origin;
 
     /* set by the library */
+    enum view_cache cache; /* durable_need */
     char *data; /* count bytes of LUN_BUFFER_ALIGN-aligned memory */
     int error;  /* valid when it was reaped: 0 or -errno */
     /* With an error: it is that of a flush, or may be; what others have written

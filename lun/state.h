@@ -37,6 +37,7 @@ struct state {
     size_t nproofs;
     uint64_t own_key; /* of our host on the LUN; 0: none known */
     bool keyless; /* local or peers may have sent those writes without a key */
+    bool found_protected; /* as in struct protection of the router */
     uint32_t device; /* slots_sum of the device that they are about */
 };
 

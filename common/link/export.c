@@ -172,6 +172,35 @@ parse_ask(struct span value, struct export_name *e)
     return e->ask ? NULL : "is not known";
 }
 
+static enum view_cache
+parse_cache(struct span value)
+{
+    if (span_is(value, view_cache_name(VIEW_CACHE_NONE)))
+        return VIEW_CACHE_NONE;
+    if (span_is(value, view_cache_name(VIEW_CACHE_VOLATILE)))
+        return VIEW_CACHE_VOLATILE;
+    return VIEW_CACHE_UNKNOWN;
+}
+
+static enum view_access
+parse_access(struct span value)
+{
+    if (span_is(value, view_access_name(VIEW_ACCESS_WRITABLE)))
+        return VIEW_ACCESS_WRITABLE;
+    if (span_is(value, view_access_name(VIEW_ACCESS_PROTECTED)))
+        return VIEW_ACCESS_PROTECTED;
+    return VIEW_ACCESS_UNKNOWN;
+}
+
+static enum view_flush
+parse_flush(struct span value)
+{
+    for (enum view_flush f = VIEW_FLUSH_NATIVE; f <= VIEW_FLUSH_NEVER; f++)
+        if (span_is(value, view_flush_name(f)))
+            return f;
+    return VIEW_FLUSH_UNKNOWN;
+}
+
 /* One "key=value".  Emptiness tells whether a key was there before, since no
  * value may be empty or zero. */
 static int
@@ -199,6 +228,10 @@ parse_part(struct span part, struct export_name *e, char *err, size_t errlen)
     } else if (span_is(key, "pad")) {
         twice = e->pad;
         wrong = parse_pad(value, e);
+    } else if (span_is(key, "cache")) {
+        twice = e->cache;
+        e->cache = parse_cache(value);
+        wrong = e->cache ? NULL : "is not known";
     } else if (span_is(key, "ask")) {
         twice = e->ask;
         wrong = parse_ask(value, e);
@@ -350,6 +383,7 @@ export_name_format(const struct export_name *e, char *buf)
         put(&w, "&conflicts=1");
     if (e->waits)
         put(&w, "&waits=1");
+    put_part(&w, "&cache=", view_cache_name(e->cache));
     put_pad(&w, "&", e->pad, (int)e->need);
     if (*first_part == '&')
         *first_part = '?';
@@ -441,6 +475,14 @@ parse_fact(struct span word, struct export_info *i)
     }
     if (span_is(key, "witness"))
         i->witness = span_is(value, "1");
+    if (span_is(key, "cache"))
+        i->view.cache = parse_cache(value);
+    if (span_is(key, "access"))
+        i->view.access = parse_access(value);
+    if (span_is(key, "flush"))
+        i->view.flush = parse_flush(value);
+    if (span_is(key, "oversized"))
+        i->view.oversized = span_is(value, "1");
     if (span_is(key, "yours"))
         i->yours = registration_key(value);
     if (span_is(key, "held") &&
@@ -501,6 +543,11 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
     if (i->numbers.proxy)
         put(&w, " cluster=%" PRIu64 " me=%" PRIu64 " you=%" PRIu64,
             i->numbers.cluster, i->numbers.proxy, i->numbers.client);
+    put_part(&w, " access=", view_access_name(i->view.access));
+    put_part(&w, " cache=", view_cache_name(i->view.cache));
+    put_part(&w, " flush=", view_flush_name(i->view.flush));
+    if (i->view.oversized)
+        put(&w, " oversized=1");
     put_pad(&w, " ", i->pad, 0);
     return w.full ? -ENAMETOOLONG : 0;
 }

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "common/link/evidence.h"
+#include "common/link/view.h"
 
 #define EXPORT_NAME_MAX  4096 /* NBD proto.md, string length limit */
 #define EXPORT_WORD_MAX  128  /* a LUN's, client's or host's name, an id */
@@ -84,6 +85,9 @@ struct export_name {
      * answer, and the client sends the request again later.  A proxy that
      * offers this answers no write that may still land. */
     bool waits;
+    /* "cache=WORD": lun_cache of the client's host.  Only for a proxy whose
+     * description has "flush=". */
+    enum view_cache cache;
 };
 
 /* export_name_parse - take apart a name of len bytes (not NUL-terminated).
@@ -113,7 +117,8 @@ struct export_numbers {
  * " probed=<ms>", " whole=<ms>", " impaired=<ms>" and " outage=<ms>",
  * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
  * " witness=1", " unreserved=1" and " fenced=1",
- * then " cluster=<n> me=<n> you=<n>", and
+ * then " cluster=<n> me=<n> you=<n>", " access=<word> cache=<word> flush=<word>",
+ * perhaps " oversized=1", and
  * " pad=<filler>": as much filler as the name that asked had, at the end, so that
  * whoever has no room for it cuts nothing else off */
 struct export_info {
@@ -138,6 +143,7 @@ struct export_info {
         unreserved; /* with tells_keys: it cannot fence without a reservation */
     bool fenced;    /* its host has fenced the one that asks: lun_has_fenced */
     struct export_numbers numbers;
+    struct lun_view view;
     unsigned pad; /* characters of filler; not parsed */
 };
 

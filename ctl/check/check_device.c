@@ -142,7 +142,7 @@ look(int to, const struct config_lun *l, const struct config *c)
         d.paths = device_count_paths(device);
         memcpy(d.name, device->name, sizeof d.name);
         memcpy(d.id, device->id, sizeof d.id);
-        d.cached = device->facts.write_cache;
+        d.cached = device->facts.view.cache == VIEW_CACHE_VOLATILE;
         d.array = nvme_names(d.name);
         if (!d.file && !device->multipath)
             sysfs_each(d.name, "holders", look_at_holder, &d);

@@ -154,6 +154,7 @@ title(const json_t *check)
         {"reservation", "No reservation on "},
         {"orphans", "Abandoned writes on "},
         {"peers", "Peer fault on "},
+        {"view", "Hosts disagree about "},
         {"proxy", "The proxy does not serve "},
         {"starts", "VM starts are blocked on "},
         {"configuration", "Outdated configuration for "},

@@ -6,6 +6,7 @@
 
 #include "health/judge/fields.h"
 #include "health/judge/judge_setup.h"
+#include "health/judge/judge_views.h"
 #include "health/judge/names.h"
 #include "health/judge/outlook.h"
 
@@ -468,6 +469,8 @@ judge_answer_plugin(struct bench *b, const json_t *answer)
     check_listeners(b, lun, json_object_get(answer, "lost_sockets"));
     check_lun_status(b, lun, json_object_get(answer, "lun_status"));
     check_peers(b, lun, json_object_get(answer, "peers"));
+    judge_views(b, lun, json_object_get(answer, "lun_status"),
+                json_object_get(answer, "peers"));
 }
 
 /* ---- the proxy --------------------------------------------------------- */
@@ -532,5 +535,6 @@ judge_answer_proxy(struct bench *b, const json_t *answer)
         bench_add(b, &c);
         check_starts(b, lun, field_text(one, "start_waits_for"));
         check_lun_status(b, lun, json_object_get(one, "lun_status"));
+        judge_views(b, lun, json_object_get(one, "lun_status"), NULL);
     }
 }

@@ -280,6 +280,9 @@ hold_down(const json_t *plugins)
             field_number(json_object_get(plugin, "route"), "hold_down_s", 0) -
             field_number(judge_verdict(plugin), "since_s", 0);
 
+        if (field_true(json_object_get(plugin, "route"), "local_protected"))
+            return json_string("The local device is write-protected, so there "
+                               "is no failback while a peer can write.");
         left_s = s > left_s ? s : left_s;
     }
     if (left_s <= 0)

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -18,6 +19,7 @@
 #include "lun/disk/identity.h"
 #include "lun/disk/kept.h"
 #include "lun/disk/nvme.h"
+#include "lun/disk/stack.h"
 
 #define LARGEST_ALIGN 4096
 
@@ -108,21 +110,72 @@ measure_file(struct device *d, const struct stat *st)
     d->dev = st->st_dev;
     d->inode = st->st_ino;
     d->own_log = has_own_log(d->fd);
+    d->facts.view.cache = VIEW_CACHE_VOLATILE;
+    d->facts.view.flush = VIEW_FLUSH_NATIVE;
     d->size = whole_blocks(d, st);
     return 0;
 }
 
 /* ---- block devices ----------------------------------------------- */
 
-/* Without a cache, FUA takes no flush: blk_flush_policy() in Linux'
- * block/blk-flush.c. */
-static bool
-writes_through(const char *name)
+/* returns: a number above 0 that changes with each uevent.  It is constant for a
+ *          device without a table, and where the kernel's count is hidden. */
+static uint64_t
+count_uevents(const struct device *d)
 {
-    char cache[32];
+    char text[32] = "";
 
-    return sysfs_read(name, "queue/write_cache", cache, sizeof cache) == 0 &&
-           strncmp(cache, "write through", 13) == 0;
+    if (d->uevents_fd < 0 || pread(d->uevents_fd, text, sizeof text - 1, 0) < 0)
+        return 1;
+    return strtoull(text, NULL, 10) + 2;
+}
+
+static int
+open_uevents(struct device *d)
+{
+    char path[PATH_MAX];
+
+    if (!d->multipath && sysfs_slaves(d->name, NULL, 0) == 0)
+        return 0;
+    snprintf(path, sizeof path, "%s/kernel/uevent_seqnum", sysfs_root);
+    d->uevents_fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (d->uevents_fd < 0 && errno != ENOENT && errno != EACCES)
+        return -errno;
+    return 0;
+}
+
+uint64_t
+device_check_flushes(struct device *d)
+{
+    uint64_t ticket = count_uevents(d);
+
+    if (!d->file && !stack_passes_flushes(d->name))
+        ticket = 0;
+    d->flush_ticket = ticket;
+    return ticket;
+}
+
+bool
+device_ticket_holds(const struct device *d, uint64_t ticket)
+{
+    return ticket != 0 && ticket == count_uevents(d);
+}
+
+static void
+read_view(struct device *d, const char *disk)
+{
+    unsigned failures = sysfs_failures();
+    struct stack_limits limits;
+    struct lun_view view = stack_read(disk, &limits);
+
+    /* Disks that are being removed have no attributes. */
+    if (sysfs_failures() != failures || view.flush == VIEW_FLUSH_UNKNOWN)
+        return;
+    d->facts.view = view;
+    d->max_transfer = limits.transfer;
+    d->no_commands = !limits.commands;
+    d->no_discard = !d->facts.can_trim || limits.lower_discard;
+    d->no_punch = d->no_zero_range = limits.lower_zeroes;
 }
 
 static uint32_t
@@ -140,6 +193,12 @@ has_no_disks(const struct device *d, const char *name)
     if (!d->multipath && sysfs_slaves(name, NULL, 0) == 0)
         return false;
     return sysfs_disks(name, NULL, 0) == 0 && sysfs_failures() == failures;
+}
+
+bool
+device_has_no_disks(const struct device *d)
+{
+    return has_no_disks(d, d->name);
 }
 
 static struct lun_array
@@ -181,11 +240,12 @@ read_disk_facts(struct device *d)
      * size constraints know only those. */
     if (t.optimal > f->preferred && !(t.optimal & (t.optimal - 1)))
         f->preferred = t.optimal;
-    f->write_cache = !writes_through(disk);
     f->can_trim = sysfs_read_number(disk, "queue/discard_max_bytes") > 0;
-    d->fua = !f->write_cache || sysfs_read_number(disk, "queue/fua") == 1;
-    d->no_discard = !f->can_trim;
-    d->no_punch = d->no_zero_range = false;
+    read_view(d, disk);
+    /* Without a cache, FUA takes no flush: blk_flush_policy() in Linux'
+     * block/blk-flush.c. */
+    d->fua = f->view.flush != VIEW_FLUSH_NATIVE ||
+             sysfs_read_number(disk, "queue/fua") == 1;
 }
 
 static int
@@ -211,6 +271,8 @@ measure_disk(struct device *d, const struct stat *st)
         return -ENODEV;
     d->multipath = sysfs_is_multipath(d->name);
     d->nvme = nvme_is_head(d->name);
+    if (open_uevents(d) < 0)
+        return -EAGAIN;
     return sysfs_failures() == failures ? 0 : -EAGAIN;
 }
 
@@ -225,7 +287,7 @@ measure(struct device *d, unsigned host)
     d->file = S_ISREG(st.st_mode);
     if (!d->file && !S_ISBLK(st.st_mode))
         return -ENOTBLK;
-    d->facts = (struct device_facts){.preferred = 4096, .write_cache = true};
+    d->facts = (struct device_facts){.preferred = 4096};
     err = d->file ? measure_file(d, &st) : measure_disk(d, &st);
     if (err)
         return err;
@@ -273,6 +335,7 @@ device_open(const char *path, bool readonly, unsigned host)
     if (!d)
         return NULL;
     d->refs = 1;
+    d->uevents_fd = -1;
     d->readonly = readonly;
     d->helper_name = helper_name(path);
     d->fd =
@@ -299,6 +362,8 @@ device_put(struct device *d)
         return;
     if (d->fd >= 0)
         close(d->fd);
+    if (d->uevents_fd >= 0)
+        close(d->uevents_fd);
     free(d);
 }
 
@@ -357,8 +422,11 @@ device_read_facts(struct device *d)
         d->facts.can_trim = !d->no_punch;
     else
         read_disk_facts(d);
+    device_check_flushes(d);
     return old.preferred != now->preferred ||
            memcmp(&old.topology, &now->topology, sizeof old.topology) != 0 ||
-           old.write_cache != now->write_cache ||
+           old.view.cache != now->view.cache ||
+           old.view.flush != now->view.flush ||
+           old.view.oversized != now->view.oversized ||
            old.can_trim != now->can_trim || old.no_disks != now->no_disks;
 }

@@ -16,7 +16,7 @@ struct device_facts {
     uint32_t preferred; /* bytes; as in struct lun_status */
     struct topology topology;
     struct lun_array array;
-    bool write_cache; /* volatile; true while that is not known */
+    struct lun_view view;
     bool can_trim;
     bool no_disks; /* a map that has none; the rest is from earlier disks */
 };
@@ -37,9 +37,14 @@ struct device {
     char name[SYSFS_NAME_MAX]; /* kernel device; "" for a file */
     char id[LUN_ID_MAX];
     uint32_t block_size;
+    int uevents_fd; /* the kernel's count of its uevents; or -1 */
 
     struct device_facts facts; /* for the thread that calls device_read_facts */
     atomic_bool fua;           /* a write with RWF_DSYNC ends without a flush */
+
+    _Atomic uint64_t flush_ticket; /* of the last device_check_flushes */
+    atomic_bool no_commands;       /* its disks lack stack_limits.commands */
+    _Atomic uint64_t max_transfer; /* stack_limits.transfer */
 
     _Atomic uint64_t size;
     /* Learned from -EOPNOTSUPP, then not tried again.  On a disk,
@@ -78,6 +83,23 @@ int device_refresh(struct device *d, const char *path, bool *grown);
  * returns: whether they have changed
  */
 bool device_read_facts(struct device *d);
+
+/* Linux discards flushes and FUA while a device says "write through", and reports
+ * success.  Linux 6.1 says so of a multipath device without disks.  A ticket shows
+ * that no such time lay between a request's start and its end: each new table
+ * sends a uevent.
+ *
+ * device_check_flushes - read sysfs, and renew d->flush_ticket.  May block.
+ *
+ * returns: that ticket; 0 if Linux discards flushes
+ *
+ * device_ticket_holds - is a ticket still valid?  Never blocks.
+ */
+uint64_t device_check_flushes(struct device *d);
+bool device_ticket_holds(const struct device *d, uint64_t ticket);
+
+/* device_has_no_disks - facts.no_disks at this moment.  Reads sysfs only. */
+bool device_has_no_disks(const struct device *d);
 
 /* device_protection_changed - has the kernel set or lifted write protection
  * since device_open?  It learns that from the LUN at each rescan. */

@@ -13,6 +13,7 @@
 #include "common/scoped.h"
 #include "lun/disk/connection.h"
 #include "lun/disk/identity.h"
+#include "lun/disk/nvme_command.h"
 #include "lun/disk/pr_block.h"
 #include "lun/disk/rescan.h"
 
@@ -82,6 +83,14 @@ probe(int fd)
 }
 
 static int
+flush(int fd)
+{
+    uint32_t nsid = nvme_command_namespace(fd);
+
+    return nsid ? nvme_command_flush(fd, nsid) : sg_flush(fd);
+}
+
+static int
 rescan(dev_t dev, char *why)
 {
     char name[SYSFS_NAME_MAX];
@@ -123,6 +132,8 @@ disk_run(const struct disk *to, const struct helper_request *r, void *data)
         return probe(fd);
     case DISK_EMPTY_WRITE:
         return sg_empty_write(fd);
+    case DISK_FLUSH:
+        return flush(fd);
     case DISK_IS_SCSI:
         return sg_is_scsi(fd);
     case DISK_READ_KEYS:

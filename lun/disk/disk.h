@@ -26,6 +26,7 @@ enum disk_command {
     DISK_READ_KEYS, /* pr_block_read_both */
     DISK_CAN_RESET, /* sg_reset_lun, dry */
     DISK_EMPTY_WRITE, /* sg_empty_write */
+    DISK_FLUSH,       /* sg_flush or nvme_command_flush */
 
     DISK_REGISTER,      /* pr_block_register */
     DISK_REPLACE,       /* pr_block_replace */

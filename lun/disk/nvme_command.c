@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define FLUSH                0x00
 #define RESERVATION_REGISTER 0x0D
 #define REGISTER_REPLACE     2
 #define REGISTER_IGNORE_KEY  8
@@ -19,7 +20,10 @@ enum {
     STATUS_INVALID_FIELD = 0x02,
     STATUS_HOST_ID_FORMAT = 0x18,
     STATUS_CONFLICT = 0x83,
+    STATUS_INTERNAL_ERROR = 0x06,
+    STATUS_TYPE_MEDIA = 2,
     STATUS_TYPE_PATH = 3,
+    STATUS_DO_NOT_RETRY = 0x4000,
 };
 
 /* A report has a header, and an entry of the same size for each registrant. */
@@ -66,6 +70,28 @@ nvme_command_run(int fd, unsigned long request, struct nvme_passthru_cmd *c)
         return (status & STATUS_MASK) >> 8 == STATUS_TYPE_PATH ? -ENOLINK
                                                                : -EIO;
     }
+}
+
+int
+nvme_command_flush(int fd, uint32_t nsid)
+{
+    struct nvme_passthru_cmd c = {.opcode = FLUSH, .nsid = nsid};
+    int status = ioctl(fd, NVME_IOCTL_IO_CMD, &c);
+    int code = status & STATUS_MASK;
+
+    if (status < 0 || code >> 8 == STATUS_TYPE_PATH)
+        return -ENOLINK;
+    if (code == 0)
+        return 0;
+    if (code == STATUS_CONFLICT)
+        return -EBADE;
+    if (code == STATUS_INVALID_OPCODE)
+        return -EOPNOTSUPP;
+    if (code >> 8 == STATUS_TYPE_MEDIA)
+        return -ENODATA;
+    if (code == STATUS_INTERNAL_ERROR || (status & STATUS_DO_NOT_RETRY))
+        return -EIO;
+    return -ENOLINK;
 }
 
 int

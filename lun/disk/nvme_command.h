@@ -28,6 +28,12 @@ uint32_t nvme_command_namespace(int fd);
 int nvme_command_run(int fd, unsigned long request,
                      struct nvme_passthru_cmd *c);
 
+/* nvme_command_flush - a Flush, with the errors of sg_flush.
+ *
+ * source:  NVMe Base Specification 2.0, 7.1
+ */
+int nvme_command_flush(int fd, uint32_t nsid);
+
 /* nvme_command_report - all of s, from a Reservation Report.
  *
  * errors:  as nvme_command_run; -E2BIG more than LUN_KEYS_MAX keys;

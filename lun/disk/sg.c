@@ -21,6 +21,7 @@
 #endif
 
 #define COMMAND_TIMEOUT_MS 30000 /* the kernel's own for SCSI disks */
+#define SYNCHRONIZE_CACHE_10 0x35
 #define UNIT_ATTENTIONS    5     /* one for each event; they come once each */
 
 static _Thread_local bool lost_write;
@@ -59,7 +60,9 @@ run(int fd, int direction, const uint8_t *cdb, uint8_t cdb_len, void *buf,
             .dxferp = buf,
             .mx_sb_len = sizeof sense,
             .sbp = sense,
-            .timeout = COMMAND_TIMEOUT_MS,
+            /* SD_FLUSH_TIMEOUT_MULTIPLIER */
+            .timeout = cdb[0] == SYNCHRONIZE_CACHE_10 ? 2 * COMMAND_TIMEOUT_MS
+                                                      : COMMAND_TIMEOUT_MS,
         };
 
         if (direction == SG_DXFER_FROM_DEV)
@@ -107,6 +110,25 @@ sg_empty_write(int fd)
     int n = run(fd, SG_DXFER_NONE, write_10, sizeof write_10, NULL, 0, &v);
 
     return n < 0 && v.error == -EROFS ? -EROFS : n;
+}
+
+int
+sg_flush(int fd)
+{
+    static const uint8_t cdb[10] = {SYNCHRONIZE_CACHE_10};
+    struct sense_verdict v = {.action = SENSE_PATH};
+    int n = run(fd, SG_DXFER_NONE, cdb, sizeof cdb, NULL, 0, &v);
+
+    if (n >= 0 || v.action == SENSE_DONE)
+        return 0;
+    if (n == -EBADE)
+        return n;
+    if (v.action == SENSE_FAIL &&
+        ((v.news & SENSE_REFUSED) || v.error == -EROFS))
+        return -EOPNOTSUPP;
+    if (v.action == SENSE_FAIL || v.error == -ENODATA)
+        return v.error;
+    return -ENOLINK;
 }
 
 bool

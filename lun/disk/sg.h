@@ -35,6 +35,16 @@ int sg_write(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
  * errors:  -EROFS the array refuses this host's writes; others as sg_read */
 int sg_empty_write(int fd);
 
+/* sg_flush - SYNCHRONIZE CACHE for the whole LUN.
+ *
+ * errors:  -EBADE reservation conflict
+ *          -EOPNOTSUPP the LUN refuses the command
+ *          -EREMOTEIO, -ENODATA, -ENOSPC and the like: the LUN has failed it
+ *          -EIO     the LUN or this path has failed it
+ *          -ENOLINK there was no final answer on this path
+ */
+int sg_flush(int fd);
+
 /* sg_take_lost_write - has a command of this thread met a deferred error since
  * the last call?  It says that an acknowledged write was lost, and the array
  * reports it once. */

@@ -232,8 +232,8 @@ lun_differs(const struct lun_status *a, const struct lun_status *b)
 {
     return a->known != b->known || a->wrong_id != b->wrong_id ||
            a->no_disks != b->no_disks || a->size != b->size ||
-           a->readonly != b->readonly || a->paths_good != b->paths_good ||
-           a->paths_known != b->paths_known ||
+           a->view.cache != b->view.cache || a->readonly != b->readonly ||
+           a->paths_good != b->paths_good || a->paths_known != b->paths_known ||
            a->registration != b->registration ||
            a->registration_no != b->registration_no || a->key != b->key ||
            a->orphans != b->orphans || strcmp(a->id, b->id) != 0;

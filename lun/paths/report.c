@@ -173,13 +173,24 @@ report_read_array(const json_t *array)
 }
 
 json_t *
+report_view(const struct lun_view *view, uint64_t size)
+{
+    return json_pack("{s:o, s:o, s:o, s:b, s:I}", "access",
+                     text_or_null(view_access_name(view->access)), "cache",
+                     text_or_null(view_cache_name(view->cache)), "flush",
+                     text_or_null(view_flush_name(view->flush)), "oversized",
+                     view->oversized, "size", (json_int_t)size);
+}
+
+json_t *
 report_lun(struct lun *l, const struct monitor_status *st)
 {
     const struct lun_status *lun = &st->lun;
     uint64_t now_ms = clock_ms();
 
     return json_pack(
-        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:I, s:I, s:I}",
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:I, s:I, s:I, "
+        "s:o}",
         "id", lun->id[0] ? report_text(lun->id) : json_null(), "array",
         report_array(&lun->array), "size",
         lun->known ? json_integer((json_int_t)lun->size) : json_null(),
@@ -189,7 +200,8 @@ report_lun(struct lun *l, const struct monitor_status *st)
         report_probe(st, now_ms), "registration", report_registration(lun),
         "reservation", report_reservation(l, lun), "inflight",
         (json_int_t)lun->inflight, "orphans", (json_int_t)lun->orphans,
-        "orphan_reads", (json_int_t)lun->orphan_reads);
+        "orphan_reads", (json_int_t)lun->orphan_reads, "view",
+        lun->known ? report_view(&lun->view, lun->size) : json_null());
 }
 
 json_t *

@@ -8,6 +8,9 @@
 #include "common/config/config.h"
 #include "lun/paths/monitor.h"
 
+/* report_view - a host's view of a LUN of size bytes; NULL: out of memory. */
+json_t *report_view(const struct lun_view *view, uint64_t size);
+
 /* report_lun - what is known of a LUN's own paths, as a JSON object:
  *
  *   {"id", "array": {"vendor", "product", "revision"}, "size", "block_size",

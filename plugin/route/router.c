@@ -143,6 +143,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     bool slow, moving = r->move.act != ROUTE_DO_NOTHING;
 
     monitor_get(r->monitor, m);
+    router_weigh_protection(r, &m->lun);
     if (!moving)
         router_learn(r, &m->lun);
     router_want(r, m, &keys, &want);
@@ -193,6 +194,10 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .peers = peers,
         .suspects = &r->suspects,
     };
+    if (r->protection.avoids_local) {
+        view->local_usable = view->local_failing = false;
+        view->local_lost = true;
+    }
     r->latency_ms = m->verdict.latency_ms;
     r->reserve_ms = monitor_reserve_ms(m);
     view->fence_costly = is_fence_costly(r, m, view->hung);
@@ -316,9 +321,20 @@ handle(struct router *r, const struct route_event *ev,
     }
 }
 
+/* Has the serving peer become read-only, while another route can write? */
+static bool
+peer_lost_writes(struct router *r, const struct route_view *view)
+{
+    bool other = view->local_usable;
+
+    for (size_t i = 0; i < peers_count(r->peers); i++)
+        other |= view->peers[i].ready && !view->peers[i].readonly;
+    return other && view->peers[r->route.peer].readonly && !r->want.readonly;
+}
+
 /* What the router's thread sees for itself. */
 static bool
-noticed(struct router *r, struct news *n)
+noticed(struct router *r, const struct route_view *view, struct news *n)
 {
     if (r->route.phase != ROUTE_REDIRECTED)
         return false;
@@ -327,7 +343,13 @@ noticed(struct router *r, struct news *n)
     if (session_broken(r->session, n->why, sizeof n->why))
         return true;
     /* A session keeps the flags that it was opened with. */
+    if (session_limits(r->session)->skips_flushes &&
+        lun_cache(r->lun) != VIEW_CACHE_NONE)
+        router_reopen(r, "the LUN has a write cache now");
     n->ev.kind = ROUTE_EV_PEER_DRAINS;
+    snprintf(n->why, sizeof n->why, "the LUN is write-protected on the peer");
+    if (peer_lost_writes(r, view))
+        return true;
     snprintf(n->why, sizeof n->why, "the LUN is no longer write-protected");
     return session_limits(r->session)->readonly && !r->want.readonly;
 }
@@ -382,15 +404,15 @@ rest_ms(struct router *r, const struct route_view *view)
 /* The next event: how a move ended, what was noticed or posted, and at last
  * that time has passed.  false: nothing more can be done now. */
 static bool
-next_event(struct router *r, const struct monitor_status *m, bool *ticked,
-           struct news *n)
+next_event(struct router *r, const struct monitor_status *m,
+           const struct route_view *view, bool *ticked, struct news *n)
 {
     if (r->move.act != ROUTE_DO_NOTHING)
         return router_move(r, n);
     if (*ticked)
         return false;
     if (r->route.deferred == ROUTE_EV_TICK) {
-        if (noticed(r, n) || next_posted(r, n))
+        if (noticed(r, view, n) || next_posted(r, n))
             return true;
         /* Whoever leaves a write unfinished reports it; nothing depends on
          * that. */
@@ -403,6 +425,8 @@ next_event(struct router *r, const struct monitor_status *m, bool *ticked,
     if (m->verdict.state == VERDICT_LOST || m->verdict.state == VERDICT_SLOW ||
         m->verdict.trouble_ms)
         n->ev.why = m->verdict.reason;
+    else if (r->protection.avoids_local)
+        n->ev.why = "the local device is write-protected";
     return true;
 }
 
@@ -426,7 +450,7 @@ router_thread(void *opaque)
             router_tend_suspects(r, &view);
             router_tend_asides(r, &view);
         }
-        while (!router_is_closing(r) && next_event(r, &m, &ticked, &n)) {
+        while (!router_is_closing(r) && next_event(r, &m, &view, &ticked, &n)) {
             if (moved)
                 look(r, &view, peers, &m);
             if (router_drill_note(r, &n.ev, &view))

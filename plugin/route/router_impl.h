@@ -32,6 +32,7 @@
 #include "lun/paths/monitor.h"
 #include "lun/paths/recorded.h"
 #include "plugin/route/peers/peers.h"
+#include "plugin/route/decide/protection.h"
 #include "plugin/route/router.h"
 #include "lun/state.h"
 #include "plugin/route/decide/suspects.h"
@@ -162,6 +163,7 @@ struct router {
     /* Peers that were read-only, and those of them that became writable at
      * lifted_ms, with no local probe since. */
     uint64_t were_readonly, lifted, lifted_ms;
+    struct protection protection; /* written under lock */
     struct limit repeats; /* of a request that found no connection */
     struct limit tries;   /* lines about tries to open a route */
 
@@ -272,6 +274,9 @@ json_t *router_drill_status(struct router *r);
 /* router_learn - size and identity, from our own paths first; what they say is
  * kept for the successor.  The router's thread only. */
 void router_learn(struct router *r, const struct lun_status *st);
+
+/* router_weigh_protection - step r->protection; before router_learn. */
+void router_weigh_protection(struct router *r, const struct lun_status *st);
 
 /* router_learn_protection - without local paths, only peers can tell that the
  * array has changed a write protection.  It is lifted if a read-only peer

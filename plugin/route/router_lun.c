@@ -15,7 +15,8 @@ static bool
 is_readonly(const struct router *r, const struct lun_status *st)
 {
     return r->opt.lun->readonly || r->readonly_at_peers ||
-           (st->known && st->readonly && !r->writable_at_peers);
+           (st->known && st->readonly && !r->writable_at_peers &&
+            !r->protection.avoids_local);
 }
 
 void
@@ -42,6 +43,25 @@ router_learn(struct router *r, const struct lun_status *st)
         r->state.block_size = want.block_size;
     }
     LOCKED(&r->lock, r->want = want, pthread_cond_broadcast(&r->known));
+}
+
+void
+router_weigh_protection(struct router *r, const struct lun_status *st)
+{
+    size_t n = peers_count(r->peers), protected_peers = 0;
+    struct protection_sample s = {.local = st->view.access,
+                                  .writes_at_peer =
+                                      r->route.served_by != ROUTE_SELF &&
+                                      !r->want.readonly};
+
+    for (size_t i = 0; i < n; i++) {
+        const struct route_peer *p = &r->shown_peers[i];
+
+        s.a_peer_can_write |= p->ready && !p->readonly;
+        protected_peers += p->readonly;
+    }
+    s.all_peers_protected = protected_peers == n;
+    LOCKED(&r->lock, protection_step(&r->protection, &s, clock_ms()));
 }
 
 void
@@ -81,6 +101,7 @@ router_want(struct router *r, const struct monitor_status *m,
             struct lun_keys *keys, struct peers_lun *want)
 {
     LOCKED(&r->lock, *want = r->want);
+    want->cache = lun_cache(r->lun);
     if (lun_get_keys(r->lun, keys))
         want->keys = keys;
     want->keys_soon =
@@ -103,9 +124,14 @@ router_write_state(struct router *r)
 void
 router_keep_proofs(struct router *r)
 {
+    bool changed = r->state.found_protected != r->protection.found_protected;
+
     lun_adopt_witness(r->lun, peers_witness(r->peers));
-    if (r->route.fault.kind == FAULT_NONE && peers_note(r->peers, &r->state) &&
-        r->save_error == 0)
+    if (r->route.fault.kind != FAULT_NONE)
+        return;
+    r->state.found_protected = r->protection.found_protected;
+    changed |= peers_note(r->peers, &r->state);
+    if (changed && r->save_error == 0)
         router_write_state(r);
 }
 

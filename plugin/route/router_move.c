@@ -161,6 +161,7 @@ ask(struct router *r)
         .generation = r->route.generation,
         .id = r->want.id, /* these are written by this thread only */
         .size = r->want.size,
+        .cache = lun_cache(r->lun),
         .deadline_ms = clock_ms() + r->opt.lun->timers.open_timeout +
                        TIMERS_FENCE_COMMANDS * peer_reserve_ms(r),
     };

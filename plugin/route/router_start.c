@@ -121,6 +121,8 @@ inherit(struct router *r)
     r->want.size = r->state.size;
     r->want.readonly = r->opt.lun->readonly;
     r->want.block_size = r->state.block_size;
+    r->protection = (struct protection){
+        .found_protected = r->state.found_protected, .peer_ms = clock_ms()};
     /* VMs that stay connected (reload.c) were told, and do not ask again. */
     r->block_size = r->state.block_size;
     r->shown = r->route;

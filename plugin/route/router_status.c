@@ -123,19 +123,19 @@ report_route(struct router *r, const struct route *t)
                        ? json_null()
                        : json_string(peers_host(r->peers, t->peer)->name);
 
-    return json_pack("{ss sf so so sI sb so sb sI so sI so sf sf so? so so}",
-                     "phase", route_phase_name(t->phase), "since_s",
-                     (double)(clock_ms() - t->since_ms) / 1000, "reason",
-                     reason(r, t->reason), "peer", peer, "generation",
-                     (json_int_t)t->generation, "manual", t->manual,
-                     "manual_left_s", manual_left_s(t), "latched",
-                     t->latch.shut, "hour_switches",
-                     (json_int_t)latch_count(&t->latch, clock_ms()), "suspects",
-                     suspects(r), "changes", (json_int_t)t->changes, "entered",
-                     entered(t), "redirected_s", redirected_s(t), "hold_down_s",
-                     (double)route_hold_down_ms(t, &r->route_opt) / 1000,
-                     "save_error", save_error(r), "unfenced",
-                     unfenced(r), "wait", report_wait(r, t));
+    return json_pack(
+        "{ss sf so so sI sb so sb sI so sI so sf sf so? so so sb}", "phase",
+        route_phase_name(t->phase), "since_s",
+        (double)(clock_ms() - t->since_ms) / 1000, "reason",
+        reason(r, t->reason), "peer", peer, "generation",
+        (json_int_t)t->generation, "manual", t->manual, "manual_left_s",
+        manual_left_s(t), "latched", t->latch.shut, "hour_switches",
+        (json_int_t)latch_count(&t->latch, clock_ms()), "suspects", suspects(r),
+        "changes", (json_int_t)t->changes, "entered", entered(t),
+        "redirected_s", redirected_s(t), "hold_down_s",
+        (double)route_hold_down_ms(t, &r->route_opt) / 1000, "save_error",
+        save_error(r), "unfenced", unfenced(r), "wait", report_wait(r, t),
+        "local_protected", LOCKED(&r->lock, r->protection.avoids_local));
 }
 
 json_t *

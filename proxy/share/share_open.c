@@ -190,6 +190,7 @@ share_info(struct share *s, const struct config_host *peer, const char *id,
     info->load = n.inflight;
     info->sessions = n.sessions;
     info->slow = s->slow;
+    info->view = st->view;
     info->unreserved = lun_lacks_reservation(st);
     info->fenced = s->open && lun_has_fenced(s->lun, peer->number);
     snprintf(info->id, sizeof info->id, "%s", st->id);

@@ -27,7 +27,7 @@ struct transmit_options {
     unsigned status_ms; /* for block status; then a range is allocated */
     struct request_export export;
     bool conflicts, waits; /* as in the export name */
-    bool durable;          /* writes get LUN_FUA while the LUN has a cache */
+    struct durable_origin origin;
     uint64_t registration_no;
     struct lun_tally *tally;
     struct session_load *load;

@@ -54,6 +54,7 @@ struct transmit {
     bool blocked;         /* the stream takes no more now */
     bool quitting;        /* DISC came: answer what is left, then go */
     uint64_t drain_ms;    /* since when we drain; 0: we do not */
+    uint64_t protected_ms; /* since when this host refuses writes; or 0 */
     uint64_t received_ms; /* last request */
     struct job *writing;  /* takes its payload, or discards it ... */
     int refusal;          /* ... and is then answered with this; or 0 */

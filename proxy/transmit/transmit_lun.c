@@ -18,6 +18,10 @@
 
 #define REAP_AT_ONCE 64
 
+/* A client learns of a new write protection from its next heartbeat, within a
+ * second, and then needs a moment to move. */
+#define PROTECTED_MS 3000
+
 static void
 tell_oldest(struct transmit *t)
 {
@@ -33,6 +37,7 @@ submit(struct transmit *t, struct job *j)
 
     lun_io_set(j->io, &c, t->opt->registration_no);
     j->io->tally = t->opt->tally;
+    j->io->origin = t->opt->origin;
     j->io->opaque = j;
     j->running = true;
     j->sent_ms = clock_ms();
@@ -68,11 +73,6 @@ transmit_lun_run(struct transmit *t, struct job *j)
                                        .max_io = x->max_io,
                                        .bulk = lun_pieces(t->opt->lun, c.op)};
 
-    /* Nothing that we have carried depends on a later flush, whose error could
-     * be lost with this process or connection. */
-    if (t->opt->durable && (c.op == LUN_WRITE || c.op == LUN_ZERO) &&
-        lun_has_write_cache(t->opt->lun))
-        c.flags |= LUN_FUA;
     course_begin(&j->course, c.op, c.flags, c.offset, c.count);
     step(t, j, (struct course_event){.kind = COURSE_ENTERED, .route = route});
     submit(t, j);
@@ -140,6 +140,26 @@ back_off(struct transmit *t, struct job *j, bool looked)
     submit(t, j);
 }
 
+/* Only this host may take the LUN for write-protected.  So the client first gets
+ * time to find a route that can write. */
+static bool
+defers_refusal(struct transmit *t, const struct job *j)
+{
+    int error = j->course.answer;
+    struct lun_status st;
+
+    if (j->r.type == NBD_CMD_WRITE && !error)
+        t->protected_ms = 0;
+    if ((error != -EROFS && error != -EPERM) || !t->opt->waits)
+        return false;
+    lun_get_status(t->opt->lun, &st);
+    if (error == -EROFS && !st.readonly) /* the array has refused it */
+        return false;
+    if (!t->protected_ms)
+        t->protected_ms = clock_ms();
+    return clock_ms() < t->protected_ms + PROTECTED_MS;
+}
+
 static void
 came_back(struct transmit *t, struct job *j)
 {
@@ -170,6 +190,8 @@ came_back(struct transmit *t, struct job *j)
         device_failed(t, j, s.error);
     else if (j->course.state == COURSE_SEND)
         submit(t, j);
+    else if (defers_refusal(t, j))
+        answer(t, j, -EBUSY);
     else
         answer(t, j, j->course.answer);
 }

@@ -324,6 +324,63 @@ draw_silence(void)
     silence->length = at + between(0, 30);
 }
 
+/* A fault without a weight, which no other kind of story draws. */
+static void
+put(enum fault_kind kind, uint64_t hosts, uint64_t start, uint64_t length)
+{
+    story.faults[story.n++] = (struct fault){.kind = kind,
+                                             .hosts = hosts,
+                                             .paths = BIT(site.paths) - 1,
+                                             .luns = BIT(site.luns) - 1,
+                                             .start = start,
+                                             .length = length};
+}
+
+/* The array's cache is turned on, and only the focus boots.  Then it fails over,
+ * and any other faults strike. */
+static void
+draw_new_cache(void)
+{
+    struct fault *away = place(BIT(UNPLUG) | BIT(REDIRECT) | BIT(CUT), focus,
+                               between(2, 12), between(5, 20));
+
+    put(CACHE, BIT(site.hosts) - 1, 0, 45 * SECOND);
+    place(BIT(REBOOT), focus, SECOND, SECOND);
+    if (one_in(3))
+        put(RESCAN, BIT(dice(site.hosts)), between(0, 15), 0);
+    for (unsigned n = dice(3); n > 0; n--)
+        draw_start(add(ANY_FAULT), away);
+}
+
+/* The focus is redirected.  It or its peer looks at the LUN during a short write
+ * protection, and services restart afterwards. */
+static void
+draw_protection(void)
+{
+    uint64_t all = BIT(site.hosts) - 1, at = between(12, 16);
+
+    if (one_in(2)) {
+        place(BIT(UNPLUG), focus, 0, at);
+        place(BIT(REBOOT), focus, SECOND, SECOND);
+    } else {
+        place(BIT(REDIRECT), focus, 0, at + between(3, 15));
+        put(RESCAN, one_in(2) ? focus : peer, at + SECOND, 0);
+    }
+    put(PROTECT, all, at, between(2, 4));
+    if (one_in(2))
+        place(RESTARTS, one_in(2) ? focus : peer, at + between(5, 20), 0);
+    put(CALM, all, at, (site.failback_s + 25) * SECOND);
+}
+
+static void
+draw_views(void)
+{
+    if (one_in(2))
+        draw_new_cache();
+    else
+        draw_protection();
+}
+
 /* Fibre Channel has no pings, so Linux gives up a path soon only if the fabric
  * reports its loss. */
 static void
@@ -360,7 +417,8 @@ story_draw(void)
                                           [STORIES_HARD] = draw_hard,
                                           [STORIES_LASTING] = draw_lasting,
                                           [STORIES_RECURRING] = draw_recurring,
-                                          [STORIES_SILENCE] = draw_silence};
+                                          [STORIES_SILENCE] = draw_silence,
+                                          [STORIES_VIEWS] = draw_views};
     unsigned host = dice(site.hosts);
     /* A cluster that has been calm for a minute asks less often. */
     uint64_t start = dice(1000) * MS + (one_in(40) ? 65 * SECOND : 0);

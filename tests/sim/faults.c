@@ -68,6 +68,9 @@ count(const struct fault *f, struct host *h, int change)
         block_network(f, h, change);
     if (f->kind == FOREIGN_KEY && !(f->hosts & (h->bit - 1))) /* only once */
         keys_set_foreign(h->faults[FOREIGN_KEY] > 0);
+    if (f->kind == CACHE && change < 0) /* the array empties it */
+        for (unsigned lun = 0; lun < site.luns; lun++)
+            data_flush(lun);
     array_changed();
 }
 
@@ -157,6 +160,9 @@ strike(const struct fault *f, struct host *h)
         break;
     case RESET_TCP:
         tcp_reset_all(h);
+        break;
+    case RESCAN:
+        view_rescan(h);
         break;
     case REDIRECT:
         detourctl(h, "redirect " LUN_NAME " --for %.0fs",
@@ -271,6 +277,7 @@ story_play(void)
     for (size_t i = 0; i < n; i++)
         thread_join(threads[i], NULL, NEVER);
     EACH_HOST(h) {
+        view_repair(h);
         if (site.damps_soon)
             spawn(&world, end_damping, h);
     }

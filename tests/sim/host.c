@@ -95,6 +95,7 @@ host_boot(struct host *h)
     h->on = true;
     h->booted = now;
     h->has_map = false;
+    h->view = (struct view){0};
     memset(h->bulk_locks, 0, sizeof h->bulk_locks);
     multipath_boot(h);
     h->kernel = process_create(h, "kernel", false);

@@ -5,6 +5,7 @@
 
 #include "tests/sim/os/file.h"
 #include "tests/sim/san/path.h"
+#include "tests/sim/san/view.h"
 #include "tests/sim/site.h"
 
 #define LUN_NAME "lun" /* the first, which the stories' commands name */
@@ -42,6 +43,7 @@ struct host {
     struct service proxy, plugins[PLUGINS_MAX];
     struct path paths[PATHS_MAX];
     bool has_map; /* a disk has appeared since the boot */
+    struct view view;
     int bulk_locks[LUNS];
 };
 

@@ -18,15 +18,16 @@ static struct setting {
     unsigned *value;
     const char *help;
     struct chance draws[CHANCES]; /* the first is the default */
-    const char *words[6];         /* by value; none for a number */
+    const char *words[8];         /* by value; none for a number */
     bool pinned;
 } settings[] = {
 #define SETTING(member, text) #member, &site.member, text, .draws =
 #define NO_YES                .words = {"no", "yes"}
     /* clang-format off */
     {SETTING(stories, "the kind of story to draw")
-     {{0, 33}, {1, 43}, {2, 12}, {3, 4}, {4, 6}, {5, 2}},
-     .words = {"day", "disaster", "hard", "lasting", "recurring", "silence"}},
+     {{0, 33}, {1, 43}, {2, 12}, {3, 4}, {4, 6}, {5, 2}, {6, 6}},
+     .words = {"day", "disaster", "hard", "lasting", "recurring", "silence",
+               "views"}},
     {SETTING(load, "writes of a few sectors or many pages, or many slow zeroes")
      {{0, 6}, {1, 2}, {2, 1}}, .words = {"small", "pages", "zeroes"}},
     {SETTING(hosts, "2 to 32")
@@ -141,6 +142,7 @@ static const struct leaning {
     {&site.stories, STORIES_LASTING, &site.hosts, {{2, 3}, {3, 6}, {4, 1}}},
     {&site.stories, STORIES_RECURRING, &site.hosts, {{2, 3}, {3, 6}, {4, 1}}},
     {&site.stories, STORIES_RECURRING, &site.damps_soon, {{0, 2}, {1, 1}}},
+    {&site.stories, STORIES_VIEWS, &site.cache, {{0, 1}}},
     {&site.stories, STORIES_SILENCE, &site.hosts, {{3, 2}, {4, 2}, {5, 1}}},
     {&site.load, LOAD_ZEROES, &site.plugins, {{1, 1}, {2, 3}, {3, 1}}},
 };

@@ -34,6 +34,7 @@ struct vm {
     struct file *doorbell;  /* in that process */
     struct flush_client client;
     uint64_t owed_error;   /* a flush that begins later must fail; 0: none */
+    uint64_t wrote;        /* when its last successful write began */
     uint64_t flush_failed; /* its last error */
     unsigned flush_errors; /* those in flight together count once */
     uint64_t burst_until;

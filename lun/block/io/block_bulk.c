@@ -247,10 +247,12 @@ block_bulk_write_zeroes(const struct block_request *r, uint64_t count)
         __attribute__((aligned(LUN_BUFFER_ALIGN)));
     uint64_t at = r->io.offset + r->done;
     uint64_t end = at + count;
+    uint64_t limit = r->device->max_transfer;
+    uint64_t most = limit ? MIN(limit, sizeof zeroes) : sizeof zeroes;
 
     while (at < end && !block_unwanted(r)) {
-        ssize_t n = pwrite(r->device->fd, zeroes, MIN(end - at, sizeof zeroes),
-                           (off_t)at);
+        ssize_t n =
+            pwrite(r->device->fd, zeroes, MIN(end - at, most), (off_t)at);
 
         if (n < 0 && errno == EINTR)
             continue;
@@ -259,6 +261,14 @@ block_bulk_write_zeroes(const struct block_request *r, uint64_t count)
         at += (uint64_t)n;
     }
     return 0;
+}
+
+/* Linux goes on using a command that the array no longer accepts, and reports each
+ * ILLEGAL REQUEST as a target failure: scsi_check_sense(). */
+static bool
+may_be_refusal(int err)
+{
+    return err == -EOPNOTSUPP || err == -EREMOTEIO;
 }
 
 /* On a block device PUNCH_HOLE means "zero it, unmapping where that leaves
@@ -272,9 +282,9 @@ zero(const struct block_request *r, uint64_t count)
 
     if (!(r->io.flags & LUN_NO_HOLE))
         err = try_range(r, count, FALLOC_FL_PUNCH_HOLE, &d->no_punch);
-    if (err == -EOPNOTSUPP)
+    if (may_be_refusal(err))
         err = try_range(r, count, FALLOC_FL_ZERO_RANGE, &d->no_zero_range);
-    if (err == -EOPNOTSUPP)
+    if (may_be_refusal(err))
         err = block_bulk_write_zeroes(r, count);
     return err;
 }

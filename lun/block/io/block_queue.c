@@ -382,7 +382,7 @@ answer_locked(struct block_request *r, int res)
         if (r->io.op == LUN_READ && r->done < r->io.count && q->device)
             r->done = device_pad(q->device, r->io.data, r->io.offset,
                                  r->io.count, r->done);
-        again = r->done < r->io.count;
+        again = r->done < r->io.count || block_flush_is_due(r, q->device);
         err = 0;
     } else if (res == 0) { /* a file that shrank, a full one */
         err = r->io.op == LUN_READ ? -EIO : -ENOSPC;
@@ -577,7 +577,9 @@ start_locked(struct block_queue *q, struct block_request *r)
         return err;
     if (d->own_log && lun_op_writes(r->io.op))
         r->io.flags |= LUN_FUA;
-    if (!moves || q->b->unsure)
+    r->flush_ticket = d->flush_ticket;
+    if (!moves || q->b->unsure ||
+        (d->max_transfer && r->io.count > d->max_transfer))
         return give_locked(r, block_worker_give);
     /* File systems that refuse it (FUSE, tmpfs) complete no I/O in the
      * background: they need a thread for each request. */

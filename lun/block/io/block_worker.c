@@ -7,7 +7,6 @@
 #include "common/thread.h"
 #include "lun/block/io/io_impl.h"
 #include "lun/block/io/reader.h"
-#include "lun/error.h"
 
 /* Any thread gives work; workers take it.  There are as many as were needed
  * at once lately, BLOCK_WORKERS_MAX at most; when so many are stuck, further
@@ -40,7 +39,8 @@ transfer(struct block_request *r, struct reader *reader)
     int flags = io->op == LUN_WRITE && (io->flags & LUN_FUA) ? RWF_DSYNC : 0;
 
     while (r->done < io->count && !block_unwanted(r)) {
-        struct iovec v = {io->data + r->done, io->count - r->done};
+        uint64_t most = r->device->max_transfer ?: io->count;
+        struct iovec v = {io->data + r->done, MIN(io->count - r->done, most)};
         off_t at = (off_t)(io->offset + r->done);
         ssize_t n = io->op == LUN_READ
                         ? read_some(r, reader, &v, at)
@@ -60,30 +60,25 @@ transfer(struct block_request *r, struct reader *reader)
     return 0;
 }
 
-/* What a file system says of a flush has no path in it: whatever the errno,
- * pages are lost. */
-static int
-flush(struct block_request *r)
-{
-    int err = fdatasync(r->device->fd) < 0 ? -errno : 0;
-
-    r->io.flush_failed = err != 0;
-    return r->device->file && lun_error_class(err) == LUN_CLASS_PATH ? -EIO
-                                                                     : err;
-}
-
 static int
 flush_if_asked(struct block_request *r, int err)
 {
-    return !err && (r->io.flags & LUN_FUA) ? flush(r) : err;
+    return !err && (r->io.flags & LUN_FUA) ? block_flush(r) : err;
 }
 
 static int
 carry_out(struct block_request *r, struct reader *reader)
 {
+    int err;
+
     if (r->io.op == LUN_ZERO)
         return flush_if_asked(r, block_bulk_write_zeroes(r, r->io.count));
-    return r->io.op == LUN_FLUSH ? flush(r) : transfer(r, reader);
+    if (r->io.op == LUN_FLUSH)
+        return block_flush(r);
+    err = transfer(r, reader);
+    if (!err && !block_unwanted(r) && block_flush_is_due(r, r->device))
+        return block_flush(r);
+    return err;
 }
 
 /* ---- trims and zeroes -------------------------------------------- */
@@ -267,6 +262,13 @@ block_worker_give(struct block *b, struct block_request *r)
     return 0;
 }
 
+/* A write that only lacks its flush has been sent, and may need a path's fence. */
+static bool
+is_written(const struct block_request *r)
+{
+    return r->io.op == LUN_WRITE && r->done == r->io.count;
+}
+
 static void
 take_back_from(struct block_list *list, const struct block_queue *q,
                const struct block_request *r, struct block_list *taken)
@@ -274,8 +276,11 @@ take_back_from(struct block_list *list, const struct block_queue *q,
     struct block_list kept = {0};
     struct block_request *each;
 
-    while ((each = block_list_take(list)))
-        block_list_add(each->q == q && (!r || each == r) ? taken : &kept, each);
+    while ((each = block_list_take(list))) {
+        bool takes = each->q == q && (!r || each == r) && !is_written(each);
+
+        block_list_add(takes ? taken : &kept, each);
+    }
     *list = kept;
 }
 

@@ -14,6 +14,8 @@ block_io_init(struct block *b)
     if (!io)
         return -ENOMEM;
     pthread_mutex_init(&io->worker_lock, NULL);
+    pthread_mutex_init(&io->direct.lock, NULL);
+    pthread_cond_init(&io->direct.ended, NULL);
     pthread_mutex_init(&io->path_fence.lock, NULL);
     pthread_cond_init(&io->worker_wanted, NULL);
     pthread_cond_init(&io->submitter_wanted, NULL);
@@ -44,5 +46,7 @@ block_io_fini(struct block *b)
     pthread_cond_destroy(&io->worker_wanted);
     pthread_mutex_destroy(&io->path_fence.lock);
     pthread_mutex_destroy(&io->worker_lock);
+    pthread_cond_destroy(&io->direct.ended);
+    pthread_mutex_destroy(&io->direct.lock);
     free(io);
 }

@@ -31,6 +31,7 @@ struct block_request {
     struct block_queue *q;
     uint64_t done;          /* bytes read or written so far */
     uint64_t sent_ms;       /* clock_real_ms; 0: it needs no path fence */
+    uint64_t flush_ticket;  /* the device's, when it was submitted */
     bool has_copy;          /* a failed path that is not fenced may hold it */
     struct device *device;  /* while with a worker */
     unsigned shares;        /* of the cap, while it is in the kernel */

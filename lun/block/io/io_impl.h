@@ -6,6 +6,7 @@
 #include <liburing.h>
 
 #include "lun/block/io/cap.h"
+#include "lun/block/io/flush.h"
 #include "lun/block/io/io.h"
 #include "lun/block/io/path_fence.h"
 #include "lun/buffers.h"
@@ -23,6 +24,7 @@ struct block_list {
 struct block_io {
     int reaper_epoll, reaper_wake; /* fixed */
     struct path_fence path_fence;
+    struct direct_flushes direct;
 
     _Atomic uint64_t bulk_ms; /* what this process has announced */
     atomic_bool needs_reaper, has_reaper;

@@ -13,6 +13,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "lun/paths/report.h"
 #include "common/rules.h"
 #include "common/scoped.h"
 #include "lun/keys/key.h"
@@ -274,6 +275,9 @@ peers_link_problem(const struct peer *peer, const struct link_status *st,
         return "its block size is larger than the one reported to VMs";
     if ((st->flags & NBD_FLAG_READ_ONLY) && !want->readonly)
         return "serves the LUN read-only";
+    if (want->cache == VIEW_CACHE_VOLATILE &&
+        info->view.flush == VIEW_FLUSH_NEVER)
+        return "its kernel discards flushes, but the LUN has a write cache";
     return proof_problem(&peer->proof);
 }
 
@@ -421,7 +425,8 @@ peers_view(struct peers *p, const struct peers_lun *want,
         bool ready =
             look_locked(p, &p->peers[i], want, &info, problem, sizeof problem);
 
-        out[i] = (struct route_peer){.ready = ready, .slow = info.slow};
+        out[i] = (struct route_peer){.ready = ready,
+                                     .slow = info.slow || info.view.oversized};
         listen_locked(p, &p->peers[i], &out[i]);
         out[i].reservation = !out[i].ready      ? ROUTE_RESERVATION_UNKNOWN
                              : !info.tells_keys ? ROUTE_RESERVATION_NO_KEYS
@@ -587,6 +592,19 @@ report_failures(struct link_failures *f)
     return o;
 }
 
+/* returns: NULL unless the peer has described the same LUN on this link */
+static json_t *
+report_peer_view(const struct link_status *st, const struct peers_lun *want)
+{
+    struct export_info info;
+
+    if (st->state != LINK_PARKED || !st->would_serve ||
+        export_info_parse(st->description, &info) < 0 ||
+        strcmp(info.id, want->id) != 0)
+        return NULL;
+    return report_view(&info.view, st->size);
+}
+
 static json_t *
 report_peer(struct peers *p, struct peer *peer, const struct peers_lun *want)
 {
@@ -597,6 +615,7 @@ report_peer(struct peers *p, struct peer *peer, const struct peers_lun *want)
     const char *cause =
         strcmp(problem, peer->misnumbered) == 0 ? "numbers" : "other";
     json_t *links = json_array();
+    json_t *view = NULL;
 
     /* its connection may be as good as before it was asked */
     if (ready && peer->refusal[0] &&
@@ -617,6 +636,8 @@ report_peer(struct peers *p, struct peer *peer, const struct peers_lun *want)
         if (!peer->links[i])
             continue;
         link_get_status(peer->links[i], &st);
+        if (!view)
+            view = report_peer_view(&st, want);
         if (!st.would_serve && st.refusal[0])
             cause = export_cause_name(export_refusal_parse(st.refusal).cause);
         json_array_append_new(
@@ -625,14 +646,14 @@ report_peer(struct peers *p, struct peer *peer, const struct peers_lun *want)
                              "state", names[st.state], "error", st.error,
                              "rtt_us", (json_int_t)st.rtt_us));
     }
-    return json_pack("{ss ss ss ss ss sb sb sI so so}", "host",
-                     peer->host->name, "state", ready ? "ready" : "not ready",
-                     "reason", problem, "cause", ready ? "" : cause, "same_lun",
-                     peer->foreign ? "other identity"
-                                   : proof_name(peer->proof.state),
-                     "serving", peer->serves > 0, "slow", info.slow, "load",
-                     (json_int_t)info.load, "failed",
-                     report_failures(&peer->failures), "links", links);
+    return json_pack(
+        "{ss ss ss ss ss sb sb sI so so so*}", "host", peer->host->name,
+        "state", ready ? "ready" : "not ready", "reason", problem, "cause",
+        ready ? "" : cause, "same_lun",
+        peer->foreign ? "other identity" : proof_name(peer->proof.state),
+        "serving", peer->serves > 0, "slow", info.slow, "load",
+        (json_int_t)info.load, "failed", report_failures(&peer->failures),
+        "links", links, "view", view);
 }
 
 json_t *

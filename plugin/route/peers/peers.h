@@ -34,6 +34,7 @@ struct peers_lun {
                             grow since; 0: not known */
     uint32_t block_size; /* bytes, as the VMs were told; 0: not yet */
     bool readonly;       /* reading is enough */
+    enum view_cache cache; /* lun_cache */
     bool calm;           /* all local paths work and are in use */
     /* For proof.h, of this moment; peers_ask goes by what was found before. */
     const struct lun_keys *keys; /* on our LUN; NULL: not known */
@@ -99,6 +100,7 @@ bool peers_note(struct peers *p, struct state *s);
 uint64_t peers_witness(struct peers *p);
 
 struct peers_request {
+    enum view_cache cache; /* lun_cache */
     int peer;
     uint64_t generation;
     const char *id;
@@ -155,6 +157,7 @@ struct session_limits {
     uint64_t size;   /* bytes; what is behind them is refused */
     uint32_t max_io; /* bytes of a READ or WRITE */
     bool readonly, can_trim, can_zero;
+    bool skips_flushes; /* it was opened for a LUN without a cache */
     bool final_errors; /* a write that it fails is not in flight any more */
     bool waits;        /* export_name.waits */
 };

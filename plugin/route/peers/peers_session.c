@@ -139,6 +139,9 @@ find_ready(struct session *s)
         found = !peers_link_problem(peer, &st, &s->want, &info, clock_ms());
         s->name.conflicts = info.conflicts;
         s->name.waits = info.waits;
+        s->name.cache = info.view.flush == VIEW_FLUSH_UNKNOWN
+                            ? VIEW_CACHE_UNKNOWN
+                            : s->want.cache;
         if (found)
             break;
     }
@@ -190,7 +193,8 @@ peers_ask(struct peers *p, const struct peers_request *rq)
         return NULL;
     s->peers = p;
     s->peer = &p->peers[rq->peer];
-    s->want = (struct peers_lun){.size = rq->size, .readonly = true};
+    s->want = (struct peers_lun){
+        .size = rq->size, .readonly = true, .cache = rq->cache};
     snprintf(s->want.id, sizeof s->want.id, "%s", rq->id);
     s->deadline_ms = rq->deadline_ms;
     s->aside = rq->aside;
@@ -234,6 +238,7 @@ begin(struct session *s)
     s->links[0] = end_asking(s, true);
     link_get_status(s->links[0], &st);
     s->limits = limits_of(&st);
+    s->limits.skips_flushes = s->name.cache == VIEW_CACHE_NONE;
     s->nlinks = 1;
     s->name.nfence = 0;
     LOCKED(&s->peers->lock, s->peer->serves++);

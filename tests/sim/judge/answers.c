@@ -6,6 +6,9 @@
 /* For a process to act on a failure that it has received. */
 #define NOTICE (50 * MS)
 
+/* For the hosts to learn that a kernel has lifted its write protection. */
+#define LIFTING (3 * SECOND)
+
 const char *
 judge_op_name(const struct vm_request *r)
 {
@@ -44,16 +47,67 @@ is_shared_flush_error(const struct vm_request *r)
     return failures && v->flush_errors <= failures + repeats;
 }
 
+/* A write with FUA ends with a flush if Linux may have removed that flag. */
+static bool
+has_met_failed_flush(const struct vm_request *r)
+{
+    const struct host *own = r->vm->plugin->host;
+    uint64_t senders = judge_carriers(own);
+
+    if (r->request.flags & LUN_FUA)
+        senders |= own->bit;
+    EACH_HOST(h) {
+        if ((senders & h->bit) &&
+            judge_last(h, r->vm->volume->lun, FLUSH_FAILED) >= r->began)
+            return true;
+    }
+    return false;
+}
+
+static bool
+looks_protected(const struct host *h, uint64_t time)
+{
+    return h->view.readonly || (h->view.protection_changed &&
+                                time < h->view.protection_changed + LIFTING);
+}
+
+/* A kernel's outdated write protection fails writes with plain multipath too.
+ * But it must not fail those of a VM that has written through a peer since, nor
+ * those of another host's VM, while any peer can write. */
+static bool
+is_protected(const struct vm_request *r)
+{
+    const struct vm *v = r->vm;
+    const struct host *own = v->plugin->host;
+
+    if (story_count(BIT(PROTECT), ANY_HOST, r->began))
+        return true;
+    if (looks_protected(own, r->began) &&
+        story_count(BIT(PROTECT), ANY_HOST, v->wrote))
+        return true;
+    EACH_HOST(peer) {
+        if (peer != own && !looks_protected(peer, r->began))
+            return false;
+    }
+    return true;
+}
+
 static bool
 is_true_error(const struct vm_request *r, int error)
 {
     const struct request *q = &r->request;
     const struct host *h = r->vm->plugin->host;
 
+    if (lun_op_writes(q->op) && is_protected(r) &&
+        (error == EPERM || error == EROFS || error == EREMOTEIO ||
+         error == EIO))
+        return true;
     if (error == ENOSPC)
         return q->op == LUN_WRITE && story_count(BIT(FULL), ANY_HOST, r->began);
     if (q->op == LUN_FLUSH)
         return is_shared_flush_error(r) && allow(ALLOW_SHARED_FLUSH);
+    if (q->op == LUN_WRITE)
+        return has_met_failed_flush(r);
     /* A zero or trim with FUA ends with a flush, and a proxy adds FUA. */
     return r->stamp.zeroes && ((q->flags & LUN_FUA) || judge_carriers(h)) &&
            judge_count(h->bit | judge_carriers(h), r->vm->volume->lun,
@@ -79,6 +133,8 @@ judge_answer(struct vm_request *r, int error)
                    h->name, strerror(error));
     if (!error)
         data_end(r);
+    if (!error && r->request.op == LUN_WRITE)
+        v->wrote = MAX(v->wrote, r->began);
     if (r->request.op != LUN_FLUSH)
         return;
     if (error) {

@@ -189,7 +189,7 @@ data_write(const struct task *t)
         c->stored = s->versions[i];
         c->is_zero = s->zeroes;
         c->writer = t->path->host;
-        if (t->command.fua || !site.cache)
+        if (t->command.fua || !view_array_has_cache())
             c->durable = c->stored;
     }
 }
@@ -244,6 +244,17 @@ require(const struct vm_request *r, unsigned cell, const char *where,
                    where, r->stamp.versions[cell]);
 }
 
+/* With plain multipath too, a host that knows of no cache sends no flush. */
+static bool
+must_be_durable(const struct vm_request *r)
+{
+    const struct request *q = &r->request;
+    const struct host *h = r->vm->plugin->host;
+    bool sees_no_cache = h->has_map && !h->view.map_has_cache;
+
+    return (q->op == LUN_FLUSH || (q->flags & LUN_FUA)) && !sees_no_cache;
+}
+
 void
 data_end(const struct vm_request *r)
 {
@@ -260,7 +271,7 @@ data_end(const struct vm_request *r)
         if (q->op == LUN_READ)
             require(r, i, "in the buffer",
                     parse(q->offset, q->count, q->data, NULL).versions[i]);
-        if (q->op == LUN_FLUSH || (q->flags & LUN_FUA))
+        if (must_be_durable(r))
             require(r, i, "on the medium", c->durable);
         c->acknowledged = MAX(c->acknowledged, s->versions[i]);
     }

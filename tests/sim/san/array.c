@@ -237,6 +237,8 @@ admit(struct task *t)
     if ((op == OP_WRITE || op == OP_FLUSH) &&
         !reserve_allows(&reservations[lun], keys_nexus(p), write_10))
         return CONFLICT;
+    if (op == OP_WRITE && p->faults[PROTECT])
+        return WRITE_PROTECTED;
     if (op == OP_WRITE && p->faults[FULL] && !t->command.stamp.zeroes)
         return NO_SPACE;
     return keys_take_attention(p, lun);

@@ -35,6 +35,14 @@ submit(const struct file *f, struct command *c, int *lock)
     int error;
 
     c->lun = node_of(f).lun;
+    if (c->op == OP_WRITE && current->host->view.readonly)
+        return fail_with(EPERM);
+    /* submit_bio_noacct() */
+    if (!view_sends_flushes(current->host)) {
+        c->fua = false;
+        if (c->op == OP_FLUSH)
+            return 0;
+    }
     kernel_enter();
     if (lock)
         lock_take(lock);
@@ -80,7 +88,7 @@ zero_blocks(const struct file *f, uint64_t at, uint64_t size, int *lock)
 static int
 flush_blocks(struct file *f)
 {
-    return site.cache ? submit(f, &(struct command){.op = OP_FLUSH}, NULL) : 0;
+    return submit(f, &(struct command){.op = OP_FLUSH}, NULL);
 }
 
 static int
@@ -96,7 +104,7 @@ control_blocks(struct file *f, unsigned long request, void *arg)
         *(int *)arg = SECTOR;
         return 0;
     case BLKROGET:
-        *(int *)arg = 0;
+        *(int *)arg = current->host->view.readonly;
         return 0;
     case BLKDISCARD:
         return zero_blocks(f, range[0], range[1], bulk_lock_of(f));

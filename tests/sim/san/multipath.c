@@ -123,6 +123,8 @@ try_paths(struct host *h, struct command *c)
             return EBADE;
         case NO_SPACE:
             return ENOSPC;
+        case WRITE_PROTECTED:
+            return EREMOTEIO;
         case WRITE_ERROR:
             return ENODATA;
         default:

@@ -6,6 +6,7 @@
 #include <sys/ioctl.h>
 
 #include "common/bytes.h"
+#include "tests/sim/judge/judge.h"
 #include "tests/sim/san/adapter.h"
 #include "tests/sim/san/array.h"
 #include "tests/sim/san/device.h"
@@ -36,6 +37,7 @@ enum {
 enum {
     NVME_INVALID_OPCODE = 1,
     NVME_CONFLICT = 0x83,
+    NVME_WRITE_FAULT = 0x280,
     NVME_PATH_ERROR = 0x370
 };
 
@@ -78,6 +80,8 @@ send(struct node d, struct command *c, unsigned retries)
     *c = call->command;
     outcome = call->outcome;
     free(call);
+    if (outcome == WRITE_ERROR)
+        judge_returned(d.path->host, c, ENODATA);
     kernel_leave();
     return outcome;
 }
@@ -128,11 +132,11 @@ static int
 pr_in(struct node d, struct keys_in *keys, struct reservation_in *reservation)
 {
     struct command c = {OP_PR_IN, .order.action = !keys};
-    int result =
+    int status =
         site.pr_ioctls ? pr_result(send(d, &c, SD_RETRIES)) : fail_with(ENOTTY);
 
     if (!c.reply)
-        return result;
+        return status;
     if (keys) {
         uint32_t room = keys->n;
 
@@ -148,7 +152,7 @@ pr_in(struct node d, struct keys_in *keys, struct reservation_in *reservation)
                                              : PR_WRITE_EXCLUSIVE_REG_ONLY};
     }
     free(c.reply);
-    return result;
+    return status;
 }
 
 static int
@@ -181,13 +185,30 @@ pr_ioctl(struct node d, unsigned long request, void *arg)
     }
 }
 
-/* Of NVMe's own commands only Reservation Register, which leaves PTPL alone. */
 static int
-nvme_register(struct node d, const struct nvme_passthru_cmd *n)
+nvme_status(enum outcome outcome)
+{
+    switch (outcome) {
+    case GOOD:
+        return 0;
+    case CONFLICT:
+        return NVME_CONFLICT;
+    case WRITE_ERROR:
+        return NVME_WRITE_FAULT;
+    default:
+        return NVME_PATH_ERROR;
+    }
+}
+
+/* Only Flush, and Reservation Register, which leaves PTPL alone. */
+static int
+nvme_command(struct node d, const struct nvme_passthru_cmd *n)
 {
     const uint64_t *keys = (const uint64_t *)(uintptr_t)n->addr;
     struct command c = {.op = OP_PR_OUT};
 
+    if (n->opcode == 0x00)
+        return nvme_status(send(d, &(struct command){.op = OP_FLUSH}, 0));
     if (n->opcode != 0x0D)
         return NVME_INVALID_OPCODE;
     c.order = (struct reserve_order){
@@ -195,14 +216,7 @@ nvme_register(struct node d, const struct nvme_passthru_cmd *n)
         .key = le64toh(keys[0]),
         .action_key = le64toh(keys[1]),
         .aptpl = reservations[d.lun].aptpl};
-    switch (send(d, &c, 0)) {
-    case GOOD:
-        return 0;
-    case CONFLICT:
-        return NVME_CONFLICT;
-    default:
-        return NVME_PATH_ERROR;
-    }
+    return nvme_status(send(d, &c, 0));
 }
 
 /* ---- scsi/sg.h ---- */
@@ -215,6 +229,8 @@ decode(const uint8_t *cdb, const uint8_t *data)
         return (struct command){.op = OP_TEST};
     case 0x12:
         return (struct command){.op = OP_INQUIRY};
+    case 0x35:
+        return (struct command){.op = OP_FLUSH};
     case 0x5E:
         return (struct command){OP_PR_IN, .order.action = cdb[1]};
     case 0x5F:
@@ -308,7 +324,7 @@ passthrough_ioctl(struct node d, unsigned long request, void *arg)
     if (_IOC_TYPE(request) == 'p')
         return pr_ioctl(d, request, arg);
     if (nvme && request == NVME_IOCTL_IO_CMD)
-        return nvme_register(d, arg);
+        return nvme_command(d, arg);
     if (nvme)
         return request == NVME_IOCTL_ID ? (int)d.lun + 1 : fail_with(ENOTTY);
     return scsi_ioctl(d, request, arg);

@@ -111,6 +111,7 @@ log_in(struct path *p, uint64_t attempt)
     p->logged_in = true;
     p->broken = false;
     p->heard = now;
+    view_add_disk(p->host);
     p->host->has_map = true;
     enter(p, PATH_RUNNING);
 }

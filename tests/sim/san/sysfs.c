@@ -54,6 +54,12 @@ PRINTF(1) static const char *print(const char *format, ...)
     return value
 
 static const char *
+cache_mode(bool has_cache)
+{
+    return has_cache ? "write back" : "write through";
+}
+
+static const char *
 of_disk(const struct path *p, unsigned lun, const char *name)
 {
     static const char *const states[] = {"", "running", "blocked",
@@ -63,6 +69,9 @@ of_disk(const struct path *p, unsigned lun, const char *name)
               p->in_map[lun].offline ? "offline" : states[p->state]);
     ATTRIBUTE("device/wwid", print("naa." WWID_START "%u", lun + 1));
     ATTRIBUTE("dev", print("8:%u", minor(path_dev(p, lun))));
+    ATTRIBUTE("device/type", "0");
+    ATTRIBUTE("size", "134217728");
+    ATTRIBUTE("queue/write_cache", cache_mode(p->host->view.disks_have_cache));
     if (strncmp(name, PORTS, strlen(PORTS)) == 0)
         return p->names[DETOUR]; /* any name of its ports */
     ATTRIBUTE("device/access_state",
@@ -105,7 +114,8 @@ of_map(unsigned lun, const char *name)
     ATTRIBUTE("queue/discard_granularity", "512");
     ATTRIBUTE("queue/discard_max_bytes", "1048576");
     ATTRIBUTE("queue/write_zeroes_max_bytes", "1048576");
-    ATTRIBUTE("queue/write_cache", site.cache ? "write back" : "write through");
+    ATTRIBUTE("queue/write_cache",
+              cache_mode(view_sends_flushes(current->host)));
     ATTRIBUTE("queue/fua", "1");
     ATTRIBUTE("queue/nr_requests", "256");
     if (site.transport == SCSI) {
@@ -135,12 +145,21 @@ below_device(const char *path, struct node *d)
     return path ? path + 1 : NULL;
 }
 
+static ssize_t
+read_uevents(struct file *f UNUSED, void *to, size_t size, off_t at UNUSED)
+{
+    return snprintf(to, size, "%u\n", current->host->view.uevents);
+}
+
 int
 sysfs_open(const char *path)
 {
+    static const struct file_type uevents = {.read = read_uevents};
     struct node d;
     const char *name = below_device(path, &d), *text;
 
+    if (strcmp(path, "/sys/kernel/uevent_seqnum") == 0)
+        return file_install(NEW(struct file), &uevents);
     if (!name)
         return fail_with(ENOENT);
     if (d.path) {

@@ -22,6 +22,7 @@ uevent_send(const struct path *p, unsigned lun, enum uevent_kind kind)
     if (kind == UEVENT_VOLUME)
         snprintf(e.name, sizeof e.name, "%u:0:0:%u", p->index, lun + 1);
     snprintf(e.path, sizeof e.path, "8:%u", minor(path_dev(p, lun)));
+    p->host->view.uevents++;
     LIST_FOREACH(u, &listeners[p->host->index], entry) {
         u->events[u->sent++ % COUNT(u->events)] = e;
         file_changed(&u->file);

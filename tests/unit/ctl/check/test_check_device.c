@@ -327,7 +327,7 @@ test_write_cache_on_nvme_is_reported(void **state)
 {
     (void)state;
     lun.fence = CONFIG_FENCE_DRAIN;
-    device.facts.write_cache = true;
+    device.facts.view.cache = VIEW_CACHE_VOLATILE;
     namespace = (struct lun_array){"NVMe", "OTHER", "1"};
     assert_resets("warning", "volatile write cache");
     strcpy(namespace.product, "Linux");

@@ -1,0 +1,36 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: quick
+# Simulated kernels that disagree about the LUN.  The judges require durable flushes
+# and forbid false errors.
+
+# shellcheck source=tests/lib/sim.sh
+. "$(dirname "$0")/../../lib/sim.sh"
+
+site=(seeds=2 bulk=no failback_s=2)
+new_cache='cache+30 reboot:1@1+1'
+for transport in scsi nvme; do
+    check "a peer that knows of no cache flushes, on $transport" \
+        holds 'failovers == 1 && wait < 0.5' "${site[@]}" transport=$transport since_ms=8000 \
+        story="$new_cache redirect:1@9+8"
+    check "it passes a failed flush on" \
+        holds 'failovers == 1' "${site[@]}" transport=$transport \
+        story="$new_cache redirect:1@9+8 bad-flush@11+4"
+done
+check "so it does for a host that has never seen the LUN" \
+    holds 'failovers >= 1' "${site[@]}" story="$new_cache unplug:1@1+15"
+check "and beside a standby path, through a transition" \
+    holds 'failovers == 1 && excess < 1.5' "${site[@]}" alua=standby since_ms=8000 \
+    story="$new_cache redirect:1@9+18 transition@12+0.5"
+
+protected='redirect:1+4 protect@1+2 rescan:1@2 calm+20'
+check "a host does not fail back to a read-only device" \
+    holds 'failovers == 1 && fences == 0 && wait < 0.5' "${site[@]}" story="$protected"
+check "nor does its next plugin" \
+    holds 'fences == 0 && wait < 2' "${site[@]}" story="$protected stop-plugin:1@10"
+check "it waits for its only peer's restart" \
+    holds 'wait < 6' "${site[@]}" hosts=2 story="$protected stop-proxy:2@10+3"
+check "it leaves a peer that has become read-only" \
+    holds 'failovers == 2 && fences == 0 && wait < 3' "${site[@]}" \
+    story='redirect:1+12 protect@1+2 rescan:2@2'
+tap_end
