@@ -100,6 +100,8 @@ full_status(void)
                 .array = {"ACME", "DISK", "1.0"},
                 .size = 1ULL << 40,
                 .block_size = 512,
+                .view = {VIEW_ACCESS_WRITABLE, VIEW_CACHE_VOLATILE,
+                         VIEW_FLUSH_DIRECT, false},
                 .registration = LUN_REGISTERED,
                 .registration_no = 3,
                 .reservation = LUN_RESERVATION_PENDING,
@@ -184,7 +186,10 @@ test_report_tells_what_is_known(void **state)
                 "  'held': false},"
                 " 'registration': {'state': 'registered', 'number': 3,"
                 "  'key': 'de70001000000003'},"
-                " 'inflight': 7, 'orphans': 1, 'orphan_reads': 2}");
+                " 'inflight': 7, 'orphans': 1, 'orphan_reads': 2,"
+                " 'view': {'access': 'writable', 'cache': 'volatile',"
+                "  'flush': 'direct', 'oversized': false,"
+                "  'size': 1099511627776}}");
 }
 
 static void
@@ -204,7 +209,8 @@ test_report_is_null_where_nothing_is_known(void **state)
                 " 'reservation': {'state': null, 'missing': [], 'held': null},"
                 " 'registration': {'state': 'unregistered', 'number': null,"
                 "  'key': null},"
-                " 'inflight': 0, 'orphans': 0, 'orphan_reads': 0}");
+                " 'inflight': 0, 'orphans': 0, 'orphan_reads': 0,"
+                " 'view': null}");
 }
 
 /* That it does not queue is not said before it was read. */

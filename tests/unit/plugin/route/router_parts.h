@@ -199,6 +199,7 @@ __wrap_tlsdir_destroy(struct tlsdir *d)
 struct lun *__wrap_lun_create(const struct lun_options *opt);
 unsigned __wrap_lun_destroy(struct lun *l, uint64_t deadline_ms);
 void __wrap_lun_get_status(struct lun *l, struct lun_status *st);
+enum view_cache __wrap_lun_cache(struct lun *l);
 int __wrap_lun_register(struct lun *l, uint64_t deadline_ms);
 void __wrap_lun_release(struct lun *l);
 int __wrap_lun_fence(struct lun *l, unsigned host, uint64_t deadline_ms);
@@ -232,6 +233,13 @@ __wrap_lun_get_status(struct lun *l, struct lun_status *st)
 {
     (void)l;
     LOCKED(*st = t.lun);
+}
+
+enum view_cache
+__wrap_lun_cache(struct lun *l)
+{
+    (void)l;
+    return VIEW_CACHE_UNKNOWN;
 }
 
 int
