@@ -49,7 +49,6 @@ check_hidden(struct check *k, const struct config_lun *l, const struct lvm *lvm,
     TEXT *why = NULL; /* check_multipath reports it */
     json_auto_t *multipath =
         json_array_size(paths) > 1 ? multipath_files(k->sysroot, &why) : NULL;
-    TEXT *advice = text_format(HIDDEN_ADVICE, l->name, l->name);
     json_t *judged = json_array();
     struct hidden h;
 
@@ -57,6 +56,7 @@ check_hidden(struct check *k, const struct config_lun *l, const struct lvm *lvm,
                 v, adopted);
     TEXT_EACH(path, paths) {
         const struct hidden_part *part = hidden_find(&h, path);
+        TEXT *advice = hidden_advice(l->name, path);
         bool exposed = part && is_exposed(k, part, lvm_sees(lvm, v, path));
 
         if (exposed)

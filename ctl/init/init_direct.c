@@ -64,8 +64,11 @@ obstacle(const char *root, const struct lvm *lvm, const struct lvm_volume *v)
 {
     const char *own = v->direct.name;
     TEXT *node = own ? text_format("%s/dev/%s", root, own) : NULL;
+    json_auto_t *paths = json_copy(v->direct.paths);
     char uuid[LVM_UUID_SIZE];
 
+    /* This link returns to the LUN's own device. */
+    text_add(paths, "/dev/disk/by-id/lvm-pv-uuid-%s", v->uuid);
     if (!own || lvm_label_read(node, uuid) < 0)
         return "cannot be read: check its paths";
     if (strcmp(uuid, v->uuid) != 0)
@@ -73,7 +76,7 @@ obstacle(const char *root, const struct lvm *lvm, const struct lvm_volume *v)
                "detour.conf, and map its partitions with kpartx";
     if (sectors_of(root, own) < sectors_of(root, v->detour.name))
         return "is smaller: resize it with multipathd or kpartx -u";
-    if (!lvm->devices && !lvm_accepts(lvm, v->direct.paths))
+    if (!lvm->devices && !lvm_accepts(lvm, paths))
         return "is rejected by LVM's filter: accept it there";
     return NULL;
 }

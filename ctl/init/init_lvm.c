@@ -185,15 +185,20 @@ check_mounts(struct plan *p, const struct lvm_side *direct)
                  mount);
 }
 
+/* After an undo, LVM starts no pool until detour's duplicate is gone. */
 static void
-note_pools(struct move *m, const struct lvm_side *left)
+note_pools(struct move *m, const struct lvm_side *left, bool undoing)
 {
     json_auto_t *pools = pools_naming(m->p->root, left->name);
 
     TEXT_EACH(pool, pools) {
-        text_add(m->pools, "%s", pool);
-        text_add(m->p->notes, POOLS_RISK " " POOLS_REMEDY " corrects that.",
-                 pool, left->path);
+        if (!undoing)
+            text_add(m->pools, "%s", pool);
+        text_add(m->p->notes, POOLS_RISK " When %s, run: " POOLS_REMEDY " '%s'",
+                 pool, left->path,
+                 undoing ? "detour-device has stopped"
+                         : "the volumes have moved",
+                 pool);
     }
 }
 
@@ -203,7 +208,7 @@ static void
 adopt(struct move *m, const struct lvm_volume *v)
 {
     check_searched(m, v->detour.path);
-    note_pools(m, &v->direct);
+    note_pools(m, &v->direct, false);
     if (*v->uuid && v->direct.name)
         json_array_append_new(
             m->moved, json_pack("[ss]", v->direct.name, v->detour.name));
@@ -231,7 +236,7 @@ give_back(struct move *m, const struct lvm_volume *v, const char *reject)
     TEXT *hide = text_format("devices { filter = [ %s ] }", reject);
 
     init_check_return(m->p, &m->edit.lvm, v);
-    note_pools(m, &v->detour);
+    note_pools(m, &v->detour, true);
     if (m->edit.lvm.devices)
         swap_entry(m, &v->detour, &v->direct);
     TEXT_EACH(group, v->detour.active)
@@ -267,21 +272,20 @@ may_move(struct move *m, const char *lun, const struct hidden *h,
          const struct lvm_volume *v, bool adopted)
 {
     const struct hidden_part *part = hidden_find(h, v->detour.path);
+    TEXT *advice = hidden_advice(lun, v->detour.path);
 
     if (!part)
         return true;
-    if (!part->doubtful && *v->uuid && part->escapes && !part->has_rule)
+    if (part->doubtful)
         text_add(m->p->notes,
-                 "LVM will ignore %s, as it does on the LUN's own "
-                 "device. " HIDDEN_ADVICE_HOST,
-                 v->detour.path, lun);
-    if (!part->doubtful)
-        return false;
-    text_add(m->p->notes,
-             "This host uses %s, but ignores it on the LUN's own "
-             "device. " HIDDEN_ADVICE,
-             v->detour.path, lun, lun);
-    return adopted;
+                 "This host sees the contents of %s, but ignores them on the "
+                 "LUN's own device. %s",
+                 v->detour.path, advice);
+    else if (*v->uuid && part->escapes && !part->has_rule)
+        text_add(m->p->notes,
+                 "LVM will ignore %s, as it does on the LUN's own device.",
+                 v->detour.path);
+    return part->doubtful && adopted;
 }
 
 static void

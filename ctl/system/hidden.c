@@ -60,10 +60,29 @@ site_rejects(const struct survey *s, const char *disk)
     return uses_filter(s) && !lvm_accepts(&s->site, paths);
 }
 
-/* Does a pattern accept one of these paths on purpose, unlike "a|.*|"? */
+/* The same for a partition that a guest will create on that multipath device. */
 static bool
-site_names(const struct survey *s, const json_t *paths)
+site_rejects_new_partition(const struct survey *s, const char *disk)
 {
+    TEXT *name = disk_attribute(s->host->root, disk, "dm/name");
+    TEXT *uuid = disk_attribute(s->host->root, disk, "dm/uuid");
+    json_auto_t *paths = json_array();
+
+    text_add(paths, "/dev/mapper/%s1", name);
+    text_add(paths, "/dev/mapper/%sp1", name);
+    text_add(paths, "/dev/disk/by-id/dm-uuid-part1-%s", uuid);
+    TEXT_EACH(link, json_object_get(s->host->links, disk))
+        text_add(paths, "%s-part1", link);
+    return *name && uses_filter(s) && !lvm_accepts(&s->site, paths);
+}
+
+/* Does a pattern accept one of these paths on purpose, unlike "a|.*|"?  One
+ * for all of detour's devices says nothing about an unmapped partition. */
+static bool
+site_names(const struct survey *s, const json_t *paths, bool unmapped)
+{
+    const char *purpose = unmapped ? "^a.*(detour.*part|pv-uuid)"
+                                   : "^a.*(detour|nbd|ublk|pv-uuid)";
     json_auto_t *patterns = lvm_filter(&s->site, "global_filter");
     json_auto_t *more = lvm_filter(&s->site, "filter");
 
@@ -71,8 +90,7 @@ site_names(const struct survey *s, const json_t *paths)
     TEXT_EACH(pattern, patterns) {
         json_auto_t *only = json_pack("[ss]", pattern, "r|.*|");
 
-        if (text_matches("^a.*(detour|nbd|ublk|pv-uuid)", pattern) &&
-            lvm_passes(only, paths))
+        if (text_matches(purpose, pattern) && lvm_passes(only, paths))
             return true;
     }
     return false;
@@ -96,21 +114,38 @@ enum use {
     USE_INTENDED,
 };
 
+/* A filter that rejects only the LUN's own device also moves LVM to detour. */
+static bool
+may_be_moved_by_hand(const struct survey *s, const struct lvm_side *side,
+                     bool unmapped)
+{
+    if (!uses_filter(s))
+        return s->host->lvm && lvm_uses(s->host->lvm, side);
+    return lvm_accepts(&s->site, side->paths) &&
+           (!unmapped || site_names(s, side->paths, false));
+}
+
 static enum use
 use_by_lvm(const struct survey *s, const struct hidden_part *part)
 {
     const struct lvm_volumes *v = s->volumes;
-    enum use use = s->adopted && v->n == 0 ? USE_DOUBTFUL : USE_NONE;
+    TEXT *enabled = text_format(
+        "/etc/systemd/system/*.wants/detour-device@%s.service", s->lun->name);
+    enum use use = USE_NONE;
 
+    /* The device is stopped, but may have been in use. */
+    if (s->host->lvm && v->n == 0 &&
+        (s->adopted || text_exists(s->host->root, enabled)))
+        return USE_DOUBTFUL;
     for (size_t i = 0; v->labelled && i < v->n; i++) {
         const struct lvm_side *side = &v->at[i].detour;
 
         if (!text_matches(part->regex, side->path))
             continue;
-        if (site_names(s, side->paths))
+        if (site_names(s, side->paths, part->unmapped) ||
+            json_array_size(v->at[i].direct.active) > 0)
             return USE_INTENDED;
-        if (s->adopted || (s->host->lvm && s->host->lvm->devices &&
-                           lvm_uses(s->host->lvm, side)))
+        if (s->adopted || may_be_moved_by_hand(s, side, part->unmapped))
             use = USE_DOUBTFUL;
     }
     return use;
@@ -191,7 +226,7 @@ add_part(struct hidden *h, const struct survey *s, unsigned number,
     part.doubtful =
         !part.has_rule && (by_lvm == USE_DOUBTFUL || by_kernel == USE_DOUBTFUL);
     if (by_lvm == USE_INTENDED || by_kernel == USE_INTENDED ||
-        site_names(s, nbd) || site_names(s, ublk)) {
+        site_names(s, nbd, unmapped) || site_names(s, ublk, unmapped)) {
         free(part.regex);
         free(part.rule);
         return;
@@ -227,7 +262,9 @@ add_parts(struct hidden *h, const struct survey *s, const json_t *own)
     TEXT_EACH(disk, own)
         if (site_rejects(s, disk))
             text_add(rejected, "%s", disk);
-    all = unmapped || json_equal(rejected, own);
+    all = unmapped || json_equal(rejected, own) ||
+          (json_array_size(own) == 1 &&
+           site_rejects_new_partition(s, text_at(own, 0)));
     TEXT_EACH(disk, rejected) {
         if (strcmp(disk, text_at(own, 0)) == 0)
             add_part(h, s, WHOLE, false);
@@ -279,4 +316,16 @@ hidden_find(const struct hidden *h, const char *path)
         if (text_matches(h->at[i].regex, path))
             return &h->at[i];
     return NULL;
+}
+
+char *
+hidden_advice(const char *lun, const char *path)
+{
+    return text_format(
+        "If the host needs it, put \"a|^%s$|\" first in your own LVM filter, "
+        "not in a line that init has marked, and "
+        "run detourctl init. If it is a guest's, run vgchange -an GROUP for "
+        "its volumes, put \"r|^%s$|\" there instead if you have a filter, and "
+        "run: detourctl init --undo %s; detourctl init",
+        path, path, lun);
 }

@@ -15,15 +15,6 @@
 /* How init's patterns for such parts begin in LVM's filter. */
 #define HIDDEN_PATTERN "r|^(/dev/detour/"
 
-/* Each %s is the LUN's name. */
-#define HIDDEN_ADVICE_HOST                                                     \
-    "If the host needs it, add \"a|^/dev/detour/%s|\" to LVM's "               \
-    "global_filter, and run detourctl init."
-#define HIDDEN_ADVICE                                                          \
-    "If it is a guest's disk, deactivate its volumes on this host with "       \
-    "vgchange -an GROUP, and run: detourctl init --undo %s; detourctl "        \
-    "init. " HIDDEN_ADVICE_HOST
-
 struct hidden_part {
     char *regex;     /* matches its links in /dev/detour */
     char *rule;      /* the line for HIDDEN_RULES_FILE */
@@ -61,5 +52,9 @@ void hidden_fini(struct hidden *h);
 
 /* hidden_find - the part with that link in /dev/detour, or NULL. */
 const struct hidden_part *hidden_find(const struct hidden *h, const char *path);
+
+/* hidden_advice - how to settle whose that link of lun is; the caller frees it.
+ */
+char *hidden_advice(const char *lun, const char *path);
 
 #endif

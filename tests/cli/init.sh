@@ -328,6 +328,8 @@ put /sys/class/block/dm-4/size 2048
 cp "$ROOT/etc/lvm/lvm.conf" "$DIR/kept"
 put /etc/lvm/lvm.conf 'devices { global_filter = [ "r|/dev/mapper/|" ] }'
 refused "or to a device that the site's filter rejects" 'is rejected' --undo
+put /etc/lvm/lvm.conf "devices { global_filter = [ \"a|lvm-pv-uuid-$PV_UUID|\", \"r|.*|\" ] }"
+check "a filter by the physical volume's UUID is no obstacle" init --dry-run --undo
 cp "$DIR/kept" "$ROOT/etc/lvm/lvm.conf"
 is "--undo warns without a plugin" "$(planned '.notes | length' --undo)" 1
 sed "s,/tmp/detour-try,$ROOT/run/detour,; s/lun disk/lun vmstore/" \
@@ -446,6 +448,10 @@ stays_hidden() {
     is "$1: check reports what 0.4.0 has left" "$(exposed)" "/dev/detour/vmstore${4:+-part$4}"
 }
 stays_hidden "a rejected LUN" '' '"r|/dev/mapper/vmstore|"'
+is "init does not hide a group that may have been moved by hand" \
+    "$(planned '[any(.files[]; .diff | contains("vmstore)$")), any(.notes[]; test("host needs"))]')" '[false,true]'
+stays_hidden "rejected partitions that do not exist yet" '' '"r|/dev/mapper/vmstore-part|"' 1
+stays_hidden "skip_kpartx and an accept for detour" "$SKIP" '"a|^/dev/detour/|"' 1
 stays_hidden "skip_kpartx and accept all" "$SKIP" '"a|.*|"' 1
 stays_hidden skip_kpartx "$SKIP" '"r|zd|"' 1
 
@@ -461,17 +467,18 @@ is "and check reports it" "$(exposed)" /dev/detour/vmstore-part1
 apply --undo vmstore
 apply
 is "its advice for a guest's disk works" "$(exposed)$(grep -c vmstore "$hiding")" 1
-sed -i 's,"r|zd|",&\, "a|^/dev/detour/vmstore|",' "$ROOT/etc/lvm/lvm.conf"
+sed -i 's,"r|zd|",&\, "a|^/dev/detour/vmstore-part1$|",' "$ROOT/etc/lvm/lvm.conf"
 apply
 is "so does that for the host's" "$(findings 'LVM|hides')$(ls "${rules%/*}")" "${rules##*/}"
 
 sysroot_new
 for n in 1 2; do
     mapped dm-1$n vmstore-part$n "part$n-mpath-$WWID" dm-3
-    detour_device ublkb0 $n
 done
 put /etc/lvm/lvm.conf 'devices { global_filter = [ "r|/dev/mapper/vmstore-part2|" ] }'
 apply "${HOSTS[@]}"
+for n in 1 2; do detour_device ublkb0 $n; done
+apply
 is "one partition is the host's, and one a guest's" "$(findings 'LVM|hides')$(grep -o 'KERNEL[^,]*' "$hiding")" \
     'KERNEL=="*p2"'
 
@@ -485,6 +492,6 @@ pool etc local /dev/sdb
 pool etc new /dev/detour/vmstore-part1
 is "init names the pools on the LUN's own device" "$(fixed)" '["defined","running"]'
 is "so does check" "$(findings 'libvirt pool' | cut -d ' ' -f 4 | xargs)" "defined running"
-is "--undo names those on detour's" "$(fixed --undo)" '["new"]'
+check "--undo names those on detour's" grep "detour-fix-pool 'new'" <(planned .notes --undo)
 
 tap_end

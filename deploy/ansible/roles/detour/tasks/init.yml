@@ -31,3 +31,6 @@
     argv: "{{ item }}"
   loop: "{{ (detour_init.stdout | default('{}') | from_json).next | default([]) }}"
   changed_when: true
+  register: detour_init_command
+  # libvirt may be stopped.  detourctl check then reports the pool.
+  failed_when: detour_init_command.rc | default(0) != 0 and item[0] != 'detour-fix-pool'
