@@ -13,6 +13,7 @@
 . "$LAB_LIB/machines.sh"
 
 SERVER_MEMORY=512M
+SERVER_OPTIONS=()             # for the kernel
 SERVER_KIND='' SERVER_ALSO=() # a script's further packages, and a name for their cache
 SERVER_PACKAGES=(lvm2 multipath-tools open-iscsi iproute2 kmod openssl perl qemu-utils nbdkit libnbd0
     libjansson4 liburing2 libiscsi7 libmicrohttpd12 libcurl4 libcurl3-gnutls libnl-genl-3-200)
@@ -96,7 +97,7 @@ server_new() (
 kernel_system() {
     [[ -e $LAB_DIR/machine-$1 ]] || server_new "$1" >>"$LAB_DIR/log/init-$1" 2>&1 || return 1
     printf '%s\n' "mem=$SERVER_MEMORY" "rootflags=$LAB_RUN/root-$1" init=/lib/systemd/systemd \
-        systemd.show_status=no systemd.default_timeout_start_sec=300 net.ifnames=0
+        systemd.show_status=no systemd.default_timeout_start_sec=300 net.ifnames=0 "${SERVER_OPTIONS[@]}"
 }
 
 # server HOST LINE - root types it there; it stops at the first error.
