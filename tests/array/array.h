@@ -214,7 +214,8 @@ struct command_abort {
     unsigned lun;
     const uint32_t *tag; /* NULL: all of them */
     enum rule_abort how;
-    bool wire; /* also those of STAGE_WIRE: their connection is closed */
+    bool wire;  /* also those of STAGE_WIRE: their connection is closed */
+    bool reset; /* by a LUN RESET */
 };
 void command_abort(struct array *a, const struct command_abort *what);
 

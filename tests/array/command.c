@@ -382,13 +382,13 @@ is_meant(const struct command *c, const struct command_abort *what)
 }
 
 /* SAM-5 5.6: with TAS the others are told by TASK ABORTED, else by a unit
- * attention. */
+ * attention.  A reset raises only its own. */
 static void
 abort_one(struct array *a, struct command *c, const struct command_abort *what)
 {
     bool other = c->nexus != what->by;
 
-    if (other && !a->tas)
+    if (other && !a->tas && !what->reset)
         command_attention(a, c->nexus, c->lun, COMMANDS_CLEARED);
     if (other && a->tas && c->talk) {
         struct command told = *c;
@@ -507,6 +507,7 @@ command_task(struct array *a, struct talk *t, const uint8_t *header)
     if (function == ABORT_TASK)
         what.tag = &tag;
     if (response == COMPLETE && !(rule && rule->answer.carry_out == 0)) {
+        what.reset = function == RESET;
         command_abort(a, &what);
         if (function == RESET)
             command_attention(a, NULL, e.lun, RESET_OCCURRED);

@@ -39,7 +39,6 @@ struct reconnect {
     uint64_t cut_ms;    /* of the survey's last cohort_cut */
     uint64_t blind_ms,
         retry_ms;       /* no blind closing, and none at all, before then */
-    uint64_t reset_ms;  /* when a disk last reported a LUN RESET */
     uint64_t likely_ms; /* when dropped commands were last likely */
     uint64_t key;       /* whose absence shows a fence; 0: none */
     size_t n;
@@ -272,10 +271,8 @@ reconnect_note_reset(struct reconnect *r, const char *address)
         return;
     cause = dropped_cause_of_reset(&w->state, block_has_given_up(r->b, w->name),
                                    clock_ms());
-    if (cause == DROPPED_ABORT) {
+    if (cause == DROPPED_ABORT)
         cohort_cut(&r->b->requests);
-        r->reset_ms = clock_ms();
-    }
     for (struct watched *each = r->disks; each < r->disks + r->n; each++)
         if (each == w ||
             (cause == DROPPED_ABORT && sysfs_load(each->name).full))
@@ -434,11 +431,6 @@ step(struct reconnect *r, struct watched *w)
         r->blind_ms = clock_ms() + DROPPED_UNLIKELY_MS;
     if (s.load.refused && w->state.jam_ms && !w->state.cause)
         dropped_suspect(&w->state, DROPPED_UNKNOWN, clock_ms());
-    /* COMMANDS CLEARED BY ANOTHER INITIATOR can come first, and jam the disk.
-     * Linux sends no event for that, so another disk's report must do. */
-    if (s.load.refused && w->state.cause == DROPPED_UNKNOWN &&
-        clock_ms() < r->reset_ms + DROPPED_REQUEST_MS)
-        dropped_suspect(&w->state, DROPPED_ABORT, clock_ms());
     action = dropped_step(&w->state, &s, clock_ms());
     if (action == DROPPED_ASK) {
         abandon(&w->question);
