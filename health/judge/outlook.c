@@ -302,19 +302,28 @@ expiry(const json_t *plugins)
                 "The redirect ends by itself in ", ". ");
 }
 
-/* An older plugin does not name its wait. */
+/* An older plugin has no "wait".  If it is null, the route holds nothing up, and
+ * requests wait only for other requests. */
+static const char *
+where_to_look(const json_t *wait)
+{
+    if (json_is_null(wait))
+        return "Requests wait behind slower ones, such as large trims or "
+               "zeroes. If this lasts, check the array's load";
+    if (!wait || field_is(wait, "name", "old-writes"))
+        return "Look for hosts that must be fenced first";
+    return "If this lasts, check the paths and the peers";
+}
+
 static void
 add_wait(json_t *to, const json_t *route)
 {
     const json_t *wait = json_object_get(route, "wait");
     const char *name = field_text(wait, "name");
     const char *detail = field_text(wait, "detail");
-    const char *look = !*name || strcmp(name, "old-writes") == 0
-                           ? "Look for hosts that must be fenced first"
-                           : "If this lasts, check the paths and the peers";
 
-    json_object_set_new(to, "look", json_string(look));
-    if (*detail || !*name)
+    json_object_set_new(to, "look", json_string(where_to_look(wait)));
+    if (*detail || !wait)
         json_object_set_new(
             to, "reason",
             json_sprintf(": %s", *name ? detail : field_text(route, "reason")));

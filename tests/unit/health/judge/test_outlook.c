@@ -62,6 +62,11 @@ test_outlook_of_vms_that_wait(void **state)
     expect("'route': {'phase': 'queueing', 'reason': 'starting'}, " GOOD,
            "I/O to vmstore is stalled although local paths work: starting. "
            "Look for hosts that must be fenced first: detourctl status --long");
+    expect("'route': {'phase': 'local', 'reason': 'failback', 'wait': null}, "
+           "'queue': {'oldest_held_ms': 9000}, " GOOD,
+           "I/O to vmstore is stalled (9.0 s) although local paths work. "
+           "Requests wait behind slower ones, such as large trims or zeroes. "
+           "If this lasts, check the array's load: detourctl status --long");
     expect("'route': {'phase': 'local'}, 'queue': {'oldest_inflight_ms': "
            "35000}, " READY ", " GOOD,
            "I/O to vmstore does not complete (35 s). Check the array and the "
