@@ -276,18 +276,38 @@ can_reconnect(const struct config_lun *l, const char *device)
     return l->reconnect && connection_is_tcp(disks[0]);
 }
 
+static const char *
+cost_of_drops(bool reconnects, enum quirk_aborts aborts)
+{
+    if (!reconnects || aborts == QUIRK_ABORTS_ANSWERED)
+        return "Linux retries them after 30 s. Over iSCSI it takes 60 s, and "
+               "may reset the LUN again.";
+    if (aborts == QUIRK_ABORTS_UNKNOWN)
+        return "Until detourctl prove has confirmed that, this host waits 20 s "
+               "before it logs in again.";
+    return "This host then logs in again, which takes about 3 s for each path.";
+}
+
 static void
 judge_resets(struct check *k, const struct config_lun *l, const struct found *d)
 {
     bool reconnects = can_reconnect(l, d->name);
     bool scst = quirk_is_scst(d->array.vendor);
     struct kept_proof proof = kept_read(k->config->statedir, &d->array);
+    enum quirk_aborts aborts = quirk_aborts(&d->array, &proof);
     const char *advice =
         d->mute && !(scst && reconnects)
             ? "Set TAS = 1 on the array, or with sdparm --set TAS=1 --save, "
               "and repeat detourctl prove. SCST ignores it over iSCSI."
             : "";
 
+    /* check_proof advises the test if this revision has had none. */
+    if (reconnects && aborts == QUIRK_ABORTS_UNKNOWN && proof.state == KEPT_FIT)
+        check_add(
+            k, CHECK_NOTE, l->name,
+            "Repeat detourctl prove, best while the array is busy.",
+            "It is not known whether its array drops aborted commands. If it "
+            "does, a fence or reset pauses this host for over 20 s.");
     if (d->mute || proof.aborts_silent)
         check_named(k, "silent-reset",
                     d->resets && !reconnects ? CHECK_WARNING : CHECK_NOTE,
@@ -295,11 +315,7 @@ judge_resets(struct check *k, const struct config_lun *l, const struct found *d)
                     "%s a LUN RESET, and this target does not answer the "
                     "commands that a fence or reset aborts. %s",
                     d->resets ? "Each fence needs" : "A fence sometimes needs",
-                    reconnects
-                        ? "This host then logs in again, which takes about "
-                          "3 s for each path."
-                        : "Linux retries them after 30 s. Over iSCSI it "
-                          "takes 60 s, and may reset the LUN again.");
+                    cost_of_drops(reconnects, aborts));
     else if (d->resets)
         check_add(k, CHECK_NOTE, l->name, "",
                   "On this target, each fence needs a LUN RESET. All hosts "

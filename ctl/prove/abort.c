@@ -498,7 +498,9 @@ rule_abort_told(struct trial *t)
     else
         trial_say(
             t, PROVE_PASS,
-            (struct advice){"assumes that aborts may be silent", NULL},
+            (struct advice){"assumes that aborts may be silent, and ends a "
+                            "dropped command only after 20 s",
+                            "repeat this test while the array is busy"},
             "a fenced host got an answer to each write, but none was aborted");
 }
 

@@ -77,8 +77,8 @@ static const struct {
 
 static const char *running; /* the rule */
 
-/* An NVMe target completes every command.  Answers after a LUN RESET alone do not
- * count, because hosts would take such a fence for cheap. */
+/* An NVMe target completes every command.  Answers after a LUN RESET alone get a
+ * word of their own, or hosts would take such a fence for cheap. */
 static unsigned
 seen(const struct trial *t)
 {
@@ -88,6 +88,8 @@ seen(const struct trial *t)
         return bits | KEPT_ABORT_SILENT;
     if (t->nvme || (t->aborted > 0 && t->aborts_passed > 0))
         return bits | KEPT_ABORT_ANSWERED;
+    if (t->aborted > 0)
+        return bits | KEPT_DROPS_NOTHING;
     return bits;
 }
 

@@ -26,6 +26,7 @@
 #define PATH_FENCE "path-fence"
 #define ANSWERED   "aborts-answered"
 #define SILENT     "aborts-silent"
+#define NO_DROPS   "drops-nothing"
 #define NO_APTPL   "no-aptpl"
 #define HEAD       "# Results of detourctl prove. Copy this file to every host.\n"
 
@@ -105,6 +106,8 @@ parse_verdict(const char *word, struct kept_proof *p)
                 p->path_fence = fit && strstr(word, " " PATH_FENCE " ");
                 p->aborts_answered = fit && strstr(word, " " ANSWERED " ");
                 p->aborts_silent = strstr(word, " " SILENT " ");
+                p->drops_nothing = p->aborts_answered ||
+                                   (fit && strstr(word, " " NO_DROPS " "));
                 p->no_aptpl = strstr(word, " " NO_APTPL " ");
                 return isdigit((unsigned char)word[len + 1]);
             }
@@ -195,7 +198,7 @@ learn(enum line_kind kind, const struct kept_proof *p, struct kept_proof *found)
         found->state = p->state;
         found->path_fence = p->path_fence && !found->partial_abort;
         found->aborts_answered = p->aborts_answered;
-        found->aborts_silent = p->aborts_silent;
+        found->drops_nothing = p->drops_nothing;
         found->no_aptpl = p->no_aptpl;
     } else if (kind == LINE_OTHER_REVISION && !is_proven(found)) {
         /* so far it is as bad as the worst one */
@@ -267,6 +270,8 @@ scan(const char *path, const struct lun_array *a, FILE *others)
         number++;
         if (kind == LINE_BAD && !found.bad_line)
             found.bad_line = number;
+        if (kind != LINE_BAD && kind != LINE_UNRELATED)
+            found.aborts_silent |= p.aborts_silent;
         own_line |= kind == LINE_SAME_REVISION;
         if (kind == LINE_OTHER_LUN && own_line)
             found.partial_abort |= p.partial_abort;
@@ -276,6 +281,7 @@ scan(const char *path, const struct lun_array *a, FILE *others)
         if (others && kind != LINE_SAME_REVISION)
             fprintf(others, "%.*s\n", (int)len, text + at);
     }
+    found.aborts_silent &= !found.drops_nothing;
     free(text);
     return found;
 }
@@ -333,10 +339,14 @@ kept_write(const char *statedir, const struct lun_array *a, bool fit,
     old = scan(path, a, f);
     partial =
         (aborts & KEPT_ABORT_PARTIAL) || (is_proven(&old) && old.partial_abort);
-    fprintf(f, "%s\t%s\t%s\t%s\t%s%s%s%s%s\n", a->vendor, a->product,
+    if (old.aborts_silent &&
+        !(aborts & (KEPT_ABORT_ANSWERED | KEPT_DROPS_NOTHING)))
+        aborts |= KEPT_ABORT_SILENT;
+    fprintf(f, "%s\t%s\t%s\t%s\t%s%s%s%s%s%s\n", a->vendor, a->product,
             a->revision, verdicts[fit][partial], day,
             aborts & KEPT_ABORT_PATH_FENCE ? "\t" PATH_FENCE : "",
             aborts & KEPT_ABORT_ANSWERED ? "\t" ANSWERED : "",
+            aborts & KEPT_DROPS_NOTHING ? "\t" NO_DROPS : "",
             aborts & KEPT_ABORT_SILENT ? "\t" SILENT : "",
             aborts & KEPT_NO_APTPL ? "\t" NO_APTPL : "");
     err = draft_end(&d, fflush(f) != 0 ? -errno : -old.error,

@@ -20,13 +20,15 @@ struct kept_proof {
     bool partial_abort; /* PREEMPT AND ABORT was seen to leave writes under way:
                            with this revision or, with KEPT_CHANGED, another */
     bool path_fence;    /* it is fit, and has passed the rule of that name */
-    /* It is fit, and was seen to answer the commands that another host aborts.
-     * Otherwise a fence may stall a live host until its commands time out. */
+    /* It is fit, and was seen to answer the commands that another host aborts. */
+    bool drops_nothing;
+    /* The same, and it has PREEMPT AND ABORT, so a fence can be cheap. */
     bool aborts_answered;
-    bool aborts_silent; /* it was seen to drop them without an answer */
-    bool no_aptpl;      /* its keys do not survive a power loss */
-    int error;          /* errno if the file exists but cannot be read, or 0 */
-    unsigned bad_line;  /* the first line that was not understood, or 0 */
+    /* Some revision was seen to drop them, and this one has not disproved that. */
+    bool aborts_silent;
+    bool no_aptpl;     /* its keys do not survive a power loss */
+    int error;         /* errno if the file exists but cannot be read, or 0 */
+    unsigned bad_line; /* the first line that was not understood, or 0 */
 };
 
 /* What a proof has seen of aborts and keys: bits. */
@@ -37,10 +39,12 @@ enum kept_abort {
     KEPT_ABORT_ANSWERED = 4,   /* kept_proof.aborts_answered */
     KEPT_ABORT_SILENT = 8,     /* kept_proof.aborts_silent */
     KEPT_NO_APTPL = 16,        /* kept_proof.no_aptpl */
+    KEPT_DROPS_NOTHING = 32,   /* KEPT_ABORT_ANSWERED implies it */
 };
 
 /* kept_write - what a proof of the array found, in place of an older one with
- * the same revision; but a partial abort that was seen once stays.
+ * the same revision; but a partial abort that was seen once stays.  Silent aborts
+ * stay until a proof sees answers.
  *
  * errors:  -errno, and the file is as it was
  */

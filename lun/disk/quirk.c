@@ -76,6 +76,16 @@ quirk_is_scst(const char *vendor)
     return strcmp(vendor, "SCST_FIO") == 0 || strcmp(vendor, "SCST_BIO") == 0;
 }
 
+enum quirk_aborts
+quirk_aborts(const struct lun_array *names, const struct kept_proof *proof)
+{
+    if (proof->drops_nothing)
+        return QUIRK_ABORTS_ANSWERED;
+    if (proof->aborts_silent || quirk_is_scst(names->vendor))
+        return QUIRK_ABORTS_DROPPED;
+    return QUIRK_ABORTS_UNKNOWN;
+}
+
 bool
 quirk_is_spdk(const struct lun_array *names)
 {

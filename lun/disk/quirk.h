@@ -106,6 +106,18 @@ bool quirk_is_spdk(const struct lun_array *names);
 
 #define QUIRK_SPDK_ABORT_MS 10000
 
+enum quirk_aborts {
+    QUIRK_ABORTS_UNKNOWN,
+    QUIRK_ABORTS_DROPPED,
+    QUIRK_ABORTS_ANSWERED,
+};
+
+/* quirk_aborts - what an iSCSI array does with the commands that another host
+ * aborts.  SCST needs no proof: it drops them whatever TAS says. */
+struct kept_proof;
+enum quirk_aborts quirk_aborts(const struct lun_array *names,
+                               const struct kept_proof *proof);
+
 /* quirk_is_scst - by its default vendor names.
  *
  * Its product name is that of the LUN, unless one was set.  It runs no other

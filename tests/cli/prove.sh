@@ -165,7 +165,7 @@ done
 
 # kept NAME - what hosts are told of the array.
 kept() {
-    sed '/^#/d' "$DIR/$1.state/arrays" | cut -f 1,4,6- | sed 's/\taborts-answered//'
+    sed '/^#/d' "$DIR/$1.state/arrays" | cut -f 1,4,6- | sed 's/\taborts-answered//; s/\tdrops-nothing//'
 }
 is "kept: of a good array" "$(kept none)" $'DETOUR\tfit\tpath-fence'
 is "kept: of one that cannot fence a single path" "$(kept path-hurts)" $'DETOUR\tfit'
@@ -174,6 +174,7 @@ is "kept: of one that is not fit" "$(kept reset-none)" $'DETOUR\tunfit'
 is "kept: of one with a standby port" "$(kept standby)" $'DETOUR\tfit\tpath-fence'
 check "kept: that aborts are answered" grep -q 'aborts-answered$' "$DIR/none.state/arrays"
 is "kept: but not if each fence takes a reset" "$(grep -c aborts-answered "$DIR/abort-refused.state/arrays")" 0
+check "kept: that such an array drops nothing" grep -q 'drops-nothing$' "$DIR/abort-refused.state/arrays"
 check "kept: silent aborts, and no APTPL" grep -q $'aborts-silent\tno-aptpl$' "$DIR/many.state/arrays"
 check "slow reservation commands are timed" \
     grep -Eq '^note: fence-cost: .*REGISTER [0-9]{3}.* continues' "$DIR/slow-keys.said"

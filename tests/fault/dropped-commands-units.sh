@@ -38,6 +38,9 @@ lab_up
 LAB_DEVICE[a]=/dev/mapper/$(server_map a 1)
 machine_config a
 server a "systemctl start detour-device@$LAB_LUN" || lab_failed "the units do not start"
+mkdir -p "$LAB_DIR/a/state"
+array_is_proven a aborts-silent
+server a "echo '$(<"$LAB_DIR/a/state/arrays")' >/var/lib/detour/arrays"
 check "a write completes" write_block 1
 check "the plugin is not root" server a "pgrep -u detour nbdkit"
 nap 2000 # a report of a reset just after a start is only a greeting

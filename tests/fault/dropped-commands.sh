@@ -42,6 +42,7 @@ written() {
 # No failover rescues a write unless the test causes it.
 LAB_LUN_CONFIG+=$'\nio_timeout = 120s'
 lab_up
+array_is_proven a aborts-silent
 start_hosts
 check "the LUN is reserved" within 30000 none_pending
 nap 2000 # until every process has seen the others' keys

@@ -198,6 +198,7 @@ compare drop+15 drop 'a b c' '1 2' 15
 compare hang+6 hang 6
 compare 'isolate:2+12 start-vm:1@3' start_beside_isolated_host
 compare 'drop/0+10 lose/0@5+55 drop/1@20+8' sick_port
+each array_is_proven "${LAB_HOSTS[*]}" aborts-silent
 SITE+=(aborts=silent io_us=100000 ignore=stuck)
 compare 'stall:1+3 calm+200' drop_silently
 

@@ -155,7 +155,7 @@ class World:
                                        "-mindepth", "1", "-delete").wait() for h in self.hosts))
         for host in self.hosts:
             with open(f"{DIR}/{host.name}/state/arrays", "w") as f:
-                print(PROVEN + "\taborts-answered" * self.tas, file=f)
+                print(PROVEN + ("\taborts-answered" if self.tas else "\taborts-silent"), file=f)
             host.start()
         self.control.start(self.control_host, CONTROL)
         for n, vm in enumerate(self.vms):

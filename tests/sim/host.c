@@ -47,6 +47,14 @@ write_config(struct host *h)
     fs_put(h, "/simulated/tls", S_IFREG | 0600, "none");
 }
 
+static const char *
+word_for_aborts(void)
+{
+    if (site.aborts == ABORTS_SILENT)
+        return "\taborts-silent";
+    return site_aborts_cheaply() ? "\taborts-answered" : "\tdrops-nothing";
+}
+
 static void
 write_proof(struct host *h)
 {
@@ -57,7 +65,7 @@ write_proof(struct host *h)
         site.transport == NVME ? "NVMe" : "SIM", site.spdk ? "SPDK" : "ARRAY",
         site.preempt == PREEMPT_PARTIAL ? "fit+reset" : "fit",
         site.transport == SCSI && !site_needs_reset() ? "\tpath-fence" : "",
-        site_aborts_cheaply() ? "\taborts-answered" : "");
+        word_for_aborts());
     fs_put(h, STATEDIR "/arrays", S_IFREG | 0644, text);
 }
 

@@ -30,6 +30,9 @@ void
 dropped_suspect(struct dropped_disk *d, enum dropped_cause cause,
                 uint64_t now_ms)
 {
+    /* Further resets must not put the closing off until Linux's timeout. */
+    uint64_t first_ms = d->cause > DROPPED_UNKNOWN ? d->first_ms : now_ms;
+
     if (d->port && cause >= d->cause)
         *d = (struct dropped_disk){.port = d->port,
                                    .login_ms = d->login_ms,
@@ -37,18 +40,20 @@ dropped_suspect(struct dropped_disk *d, enum dropped_cause cause,
                                    .answers = d->answers,
                                    .cause = cause,
                                    .cause_ms = now_ms,
+                                   .first_ms = first_ms,
                                    .passthrough_ms = now_ms,
                                    .has_request = true};
 }
 
 void
-dropped_answered(struct dropped_disk *d, bool answers_aborts, uint64_t now_ms)
+dropped_answered(struct dropped_disk *d, enum quirk_aborts aborts,
+                 uint64_t now_ms)
 {
     if (!d->asked_ms)
         return;
     d->answered_ms = now_ms;
-    d->answers_aborts = answers_aborts;
-    if (answers_aborts)
+    d->aborts = aborts;
+    if (aborts != QUIRK_ABORTS_DROPPED)
         d->cause = MIN(d->cause, DROPPED_UNLIKELY);
 }
 
@@ -87,6 +92,7 @@ measure_progress(struct dropped_disk *d, const struct dropped_sample *s,
         if (!has_waited(d, d->window_ms, DROPPED_REQUEST_MS, now_ms))
             return;
         d->stuck = s->load.spent_ms - d->spent_ms < (now_ms - d->window_ms) / 2;
+        d->works = !d->stuck;
         d->has_request &= d->stuck || s->old_requests;
     }
     d->window_ms = now_ms;
@@ -130,7 +136,8 @@ jam_patience_ms(const struct dropped_disk *d, const struct dropped_sample *s)
     if (d->cause == DROPPED_ABORT)
         return s->load.refused ? DROPPED_REQUEST_MS : DROPPED_FULL_MS;
     /* A busy controller jams a disk too, as while its partner reboots. */
-    if (s->load.refused && s->blind && !s->last && !d->answers_aborts)
+    if (s->load.refused && s->blind && !s->last &&
+        d->aborts == QUIRK_ABORTS_DROPPED)
         return 2 * DROPPED_REQUEST_MS;
     return d->cause == DROPPED_UNLIKELY ? DROPPED_UNLIKELY_MS
                                         : DROPPED_LAST_RESORT_MS;
@@ -152,28 +159,37 @@ enum dropped_action
 dropped_step(struct dropped_disk *d, const struct dropped_sample *s,
              uint64_t now_ms)
 {
-    unsigned least_ms =
-        d->cause == DROPPED_UNLIKELY ? DROPPED_UNLIKELY_MS : DROPPED_REQUEST_MS;
-
     dropped_follow(d, s->port, now_ms);
     follow_jam(d, &s->load, now_ms);
     if (d->answered_ms)
         measure_progress(d, s, now_ms);
     note_what_has_ended(d, &s->load, now_ms);
-    if (!d->cause)
+    if (!d->cause || d->aborts == QUIRK_ABORTS_ANSWERED)
         return DROPPED_WAIT;
     if (d->jam_ms)
         return step_jammed(d, s, now_ms);
-    if (d->answered_ms && !has_waited(d, d->answered_ms, least_ms, now_ms))
+    if (d->answered_ms &&
+        !has_waited(d, d->answered_ms, DROPPED_REQUEST_MS, now_ms))
         return DROPPED_WAIT;
     if (!d->answered_ms || d->cause == DROPPED_UNKNOWN)
         return ask_if_due(d, s, now_ms);
-    if (d->has_request && (d->stuck || s->old_requests))
-        return d->stuck ? DROPPED_CLOSE_STUCK : DROPPED_CLOSE_BUSY;
+    if (d->cause == DROPPED_UNLIKELY &&
+        !has_waited(d, d->first_ms, DROPPED_UNLIKELY_MS, now_ms))
+        return DROPPED_WAIT;
+    if (d->has_request && d->stuck)
+        return DROPPED_CLOSE_STUCK;
+    if (d->has_request && s->old_requests && !s->hangs_elsewhere)
+        return DROPPED_CLOSE_BUSY;
     if (d->passthrough_ms == now_ms &&
         has_waited(d, d->answered_ms, DROPPED_PASSTHROUGH_MS, now_ms))
         return DROPPED_CLOSE_FOR_PASSTHROUGH;
     return DROPPED_WAIT;
+}
+
+bool
+dropped_may_hang(const struct dropped_disk *d)
+{
+    return d->cause && d->has_request && (!d->works || d->jam_ms);
 }
 
 bool

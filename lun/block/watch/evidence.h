@@ -8,9 +8,13 @@
  * 2. The disk has not been idle since, and has kept its connection.
  * 3. It has answered a newer command, so neither the path nor the array hangs.
  * 4. Well after that answer, a command is still left:
- *    - a request of this process that is older than the abort, or
+ *    - a request of this process that is older than the abort, unless it may
+ *      hang on another disk, or
  *    - a request of any process, on a disk that completes too little to explain it, or
  *    - a passthrough command, such as multipathd's test or a REGISTER.
+ *
+ * That suffices on an array that is known to drop commands.  One that is known to
+ * answer them keeps its connections.  Any other gets DROPPED_UNLIKELY_MS first.
  *
  * Dropped commands can also jam a disk, so that Linux sends it nothing more: see
  * sysfs_load.  Another disk is then asked, and a lasting jam stands for 3 and 4.  If
@@ -23,6 +27,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "lun/disk/quirk.h"
 #include "lun/disk/sysfs.h"
 
 /* t = 0      the abort is noticed; the disk is sampled from now on
@@ -45,8 +50,8 @@
 /* Why a disk is watched, in rising order. */
 enum dropped_cause {
     DROPPED_NO_CAUSE,
-    DROPPED_UNKNOWN,  /* the disk's answer may reveal a fence or a reset */
-    DROPPED_UNLIKELY, /* the array answers aborts, or has only greeted a login */
+    DROPPED_UNKNOWN, /* the disk's answer may reveal a fence or a reset */
+    DROPPED_UNLIKELY, /* the array may drop nothing, or has only greeted a login */
     DROPPED_ABORT,
 };
 
@@ -55,7 +60,7 @@ enum dropped_action {
     DROPPED_WAIT,
     DROPPED_ASK, /* send a command, in place of any earlier one */
     DROPPED_CLOSE_FOR_PASSTHROUGH,
-    DROPPED_CLOSE_BUSY, /* the old request may be on another disk */
+    DROPPED_CLOSE_BUSY, /* it also completes other requests */
     DROPPED_CLOSE_STUCK,
 };
 
@@ -65,7 +70,8 @@ struct dropped_sample {
     bool given_up; /* by multipath */
     bool last;     /* no other path is logged in and in use */
     bool blind; /* no disk can be asked, and none has lately logged in again */
-    bool old_requests; /* of this process, on any disk */
+    bool old_requests;    /* of this process, on any disk */
+    bool hangs_elsewhere; /* dropped_may_hang, for another disk */
 };
 
 /* All zero at first. */
@@ -77,11 +83,12 @@ struct dropped_disk {
 
     enum dropped_cause cause; /* the rest is valid only with a cause */
     uint64_t cause_ms;
+    uint64_t first_ms; /* of the first cause above DROPPED_UNKNOWN */
     uint64_t asked_ms, answered_ms; /* 0: not yet */
-    bool answers_aborts;
+    enum quirk_aborts aborts;       /* as of that answer */
     uint64_t passthrough_ms;      /* when it last had one; 0: all have ended */
     bool has_request;             /* at each sample */
-    bool stuck;                   /* during the last whole window */
+    bool stuck, works;            /* during the last whole window */
     uint64_t window_ms, spent_ms; /* its start, and load.spent_ms then */
 };
 
@@ -100,15 +107,17 @@ void dropped_suspect(struct dropped_disk *d, enum dropped_cause cause,
                      uint64_t now_ms);
 
 /* dropped_answered - the array has answered the last DROPPED_ASK, or no disk
- * could be asked.
- * answers_aborts: detourctl prove has seen it do that. */
-void dropped_answered(struct dropped_disk *d, bool answers_aborts,
+ * could be asked. */
+void dropped_answered(struct dropped_disk *d, enum quirk_aborts aborts,
                       uint64_t now_ms);
 
 /* dropped_step - call it every DROPPED_SAMPLE_MS while d has a cause. */
 enum dropped_action dropped_step(struct dropped_disk *d,
                                  const struct dropped_sample *s,
                                  uint64_t now_ms);
+
+/* dropped_may_hang - does it have a request, and has not shown that it works? */
+bool dropped_may_hang(const struct dropped_disk *d);
 
 /* dropped_is_likely - will a request that hangs on this disk be ended soon? */
 bool dropped_is_likely(const struct dropped_disk *d, uint64_t now_ms);

@@ -63,7 +63,8 @@ struct args {
     struct lun_array array;
 
     struct lun_keys keys;
-    bool lost_write, answers_aborts;
+    bool lost_write;
+    enum quirk_aborts aborts;
     uint64_t answered_ms;
 };
 
@@ -73,6 +74,7 @@ static int
 ask(void *arg)
 {
     struct args *a = arg;
+    struct kept_proof proof = {0};
     SCOPED_DISK disk = disk_at(a->device, 0);
     int err = a->disk[0] ? disk_open(&disk, a->disk, O_RDONLY) : -EOPNOTSUPP;
 
@@ -80,8 +82,9 @@ ask(void *arg)
         err = disk_read_keys(&disk, &a->keys, false);
     a->answered_ms = clock_ms();
     a->lost_write = sg_take_lost_write();
-    a->answers_aborts =
-        a->statedir[0] && kept_read(a->statedir, &a->array).aborts_answered;
+    if (a->statedir[0])
+        proof = kept_read(a->statedir, &a->array);
+    a->aborts = quirk_aborts(&a->array, &proof);
     return err;
 }
 
@@ -194,6 +197,15 @@ is_last_path(struct reconnect *r, const struct watched *w)
             !block_has_given_up(r->b, each->name))
             return false;
     return true;
+}
+
+static bool
+hangs_elsewhere(const struct reconnect *r, const struct watched *w)
+{
+    for (const struct watched *each = r->disks; each < r->disks + r->n; each++)
+        if (each != w && dropped_may_hang(&each->state))
+            return true;
+    return false;
 }
 
 static bool
@@ -321,7 +333,7 @@ take_answer(struct reconnect *r, struct watched *w)
     if (!err && r->key && !key_standing(a.keys.keys, a.keys.n, r->key))
         suspect_all(r, DROPPED_ABORT);
     else if (!err || err == -EOPNOTSUPP)
-        dropped_answered(&w->state, a.answers_aborts, a.answered_ms);
+        dropped_answered(&w->state, a.aborts, a.answered_ms);
 }
 
 static void
@@ -424,6 +436,7 @@ step(struct reconnect *r, struct watched *w)
         .given_up = block_has_given_up(r->b, w->name),
         .last = is_last_path(r, w),
         .blind = !disk_to_ask(r, w)->name[0] && clock_ms() >= r->blind_ms,
+        .hangs_elsewhere = hangs_elsewhere(r, w),
         .old_requests = cohort_has_older(&r->b->requests)};
     enum dropped_action action;
 

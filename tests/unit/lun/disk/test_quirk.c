@@ -138,6 +138,46 @@ forget(void **state)
     return remove(file());
 }
 
+static enum quirk_aborts
+aborts_of(const struct lun_array *a)
+{
+    struct kept_proof proof = kept_read(statedir, a);
+
+    return quirk_aborts(a, &proof);
+}
+
+static void
+test_dropping_is_remembered_until_a_proof_sees_answers(void **state)
+{
+    struct lun_array a = {"ACME", "DISK", "1"};
+
+    (void)state;
+    assert_int_equal(aborts_of(&a), QUIRK_ABORTS_UNKNOWN);
+    assert_int_equal(kept_write(statedir, &a, true, KEPT_ABORT_SILENT), 0);
+    assert_int_equal(kept_write(statedir, &a, true, KEPT_ABORT_USUAL), 0);
+    assert_int_equal(aborts_of(&a), QUIRK_ABORTS_DROPPED);
+    strcpy(a.revision, "2");
+    assert_int_equal(aborts_of(&a), QUIRK_ABORTS_DROPPED);
+    assert_int_equal(kept_write(statedir, &a, true, KEPT_DROPS_NOTHING), 0);
+    assert_int_equal(aborts_of(&a), QUIRK_ABORTS_ANSWERED);
+    assert_false(quirk_cheap_abort(&a, "", statedir));
+}
+
+static void
+test_answers_count_only_for_their_revision(void **state)
+{
+    struct lun_array a = {"ACME", "DISK", "1"};
+
+    (void)state;
+    put("ACME\tDISK\t1\tfit\t2026-12-30\taborts-answered\n"
+        "OTHER\tDISK\t1\tfit\t2026-12-30\taborts-silent\n");
+    assert_int_equal(aborts_of(&a), QUIRK_ABORTS_ANSWERED);
+    strcpy(a.revision, "2");
+    assert_int_equal(aborts_of(&a), QUIRK_ABORTS_UNKNOWN);
+    strcpy(a.vendor, "SCST_BIO");
+    assert_int_equal(aborts_of(&a), QUIRK_ABORTS_DROPPED);
+}
+
 /* Earlier releases find a result only by the LUN's own name. */
 static void
 test_scst_result_covers_other_luns_and_keeps_their_lines(void **state)
@@ -337,6 +377,10 @@ main(void)
                                   forget),
         cmocka_unit_test_teardown(test_utf16_file_with_spaces_in_names, forget),
         cmocka_unit_test_teardown(test_bad_line_is_named, forget),
+        cmocka_unit_test_teardown(
+            test_dropping_is_remembered_until_a_proof_sees_answers, forget),
+        cmocka_unit_test_teardown(test_answers_count_only_for_their_revision,
+                                  forget),
         cmocka_unit_test_teardown(test_file_that_cannot_be_read, forget),
         cmocka_unit_test_teardown(
             test_process_without_descriptors_still_distrusts_the_array, forget),

@@ -17,7 +17,9 @@
 static struct scene {
     struct dropped_disk disk;
     struct dropped_sample sample;
-    bool completes, answers_aborts;
+    bool completes;
+    enum quirk_aborts aborts;
+    unsigned repeat_ms; /* between further causes; 0: there are none */
     unsigned latency_ms, lost_questions, questions;
     unsigned idle_ms, login_ms; /* of one such sample; 0: there is none */
 } scene;
@@ -27,6 +29,7 @@ setup(void **state)
 {
     (void)state;
     scene = (struct scene){
+        .aborts = QUIRK_ABORTS_DROPPED,
         .sample = {.port = 40000, .load = {.commands = 1, .requests = 1}}};
     dropped_follow(&scene.disk, scene.sample.port, 1);
     return 0;
@@ -46,13 +49,15 @@ play(enum dropped_cause cause)
         s.load.spent_ms = s.load.answers = scene.completes ? ms : 0;
         s.load.commands *= ms != scene.idle_ms;
         s.port += ms == scene.login_ms;
+        if (scene.repeat_ms && ms % scene.repeat_ms == 0)
+            dropped_suspect(&scene.disk, cause, START_MS + ms);
         action = dropped_step(&scene.disk, &s, START_MS + ms);
         if (action > DROPPED_ASK)
             return ms;
         if (action == DROPPED_ASK && ++scene.questions > scene.lost_questions)
             answer_ms = ms + scene.latency_ms;
         if (ms == answer_ms)
-            dropped_answered(&scene.disk, scene.answers_aborts, START_MS + ms);
+            dropped_answered(&scene.disk, scene.aborts, START_MS + ms);
     }
     assert_int_equal(scene.disk.cause, DROPPED_NO_CAUSE);
     return NEVER;
@@ -103,6 +108,18 @@ test_busy_disk_is_closed_only_for_an_old_request(void **state)
 }
 
 static void
+test_working_disk_is_not_closed_for_what_hangs_on_another(void **state)
+{
+    (void)state;
+    scene.completes = scene.sample.old_requests = true;
+    scene.sample.hangs_elsewhere = true;
+    assert_int_equal(play(DROPPED_ABORT), NEVER);
+    scene.completes = false;
+    assert_in_range(play(DROPPED_ABORT), DROPPED_REQUEST_MS, 1000);
+    assert_true(dropped_may_hang(&scene.disk));
+}
+
+static void
 test_passthrough_command_is_found_under_load(void **state)
 {
     (void)state;
@@ -137,11 +154,31 @@ test_slow_array_gets_more_time(void **state)
 }
 
 static void
-test_array_that_answers_aborts_gets_most_of_linuxs_timeout(void **state)
+test_unknown_array_gets_most_of_linuxs_timeout(void **state)
 {
     (void)state;
-    scene.answers_aborts = true;
+    scene.aborts = QUIRK_ABORTS_UNKNOWN;
     assert_in_range(play(DROPPED_ABORT), DROPPED_UNLIKELY_MS, 25000);
+}
+
+static void
+test_further_resets_do_not_put_a_late_closing_off(void **state)
+{
+    (void)state;
+    scene.aborts = QUIRK_ABORTS_UNKNOWN;
+    scene.repeat_ms = 8000;
+    assert_in_range(play(DROPPED_ABORT), DROPPED_UNLIKELY_MS, 25000);
+}
+
+static void
+test_array_that_answers_aborts_keeps_its_connections(void **state)
+{
+    (void)state;
+    scene.aborts = QUIRK_ABORTS_ANSWERED;
+    assert_int_equal(play(DROPPED_ABORT), NEVER);
+    scene.sample.load.refused = scene.sample.blind = true;
+    assert_int_equal(play(DROPPED_ABORT), NEVER);
+    assert_int_equal(play(DROPPED_UNKNOWN), NEVER);
 }
 
 static void
@@ -149,7 +186,7 @@ test_jam_is_ended_as_soon_as_its_evidence_allows(void **state)
 {
     static const struct {
         enum dropped_cause cause;
-        bool refused, blind, last, answers_aborts;
+        bool refused, blind, last, unknown;
         unsigned ms;
     } rows[] = {
         {DROPPED_ABORT, .refused = true, .ms = 750},
@@ -159,8 +196,8 @@ test_jam_is_ended_as_soon_as_its_evidence_allows(void **state)
         {DROPPED_UNKNOWN, .refused = true, .blind = true, .last = true,
          .ms = 40000},
         {DROPPED_UNKNOWN, .blind = true, .ms = 40000},
-        {DROPPED_UNKNOWN, .refused = true, .blind = true,
-         .answers_aborts = true, .ms = 40000},
+        {DROPPED_UNKNOWN, .refused = true, .blind = true, .unknown = true,
+         .ms = 40000},
     };
 
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
@@ -169,7 +206,8 @@ test_jam_is_ended_as_soon_as_its_evidence_allows(void **state)
         scene.sample.load.full = !rows[i].refused;
         scene.sample.blind = rows[i].blind;
         scene.sample.last = rows[i].last;
-        scene.answers_aborts = rows[i].answers_aborts;
+        if (rows[i].unknown)
+            scene.aborts = QUIRK_ABORTS_UNKNOWN;
         assert_in_range(play(rows[i].cause), rows[i].ms, rows[i].ms + 200);
     }
 }
@@ -216,6 +254,9 @@ int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_working_disk_is_not_closed_for_what_hangs_on_another),
+        TEST(test_array_that_answers_aborts_keeps_its_connections),
+        TEST(test_further_resets_do_not_put_a_late_closing_off),
         TEST(test_stuck_request_is_ended_within_a_second),
         TEST(test_without_an_abort_the_disk_is_only_asked),
         TEST(test_failed_path_is_not_asked_without_an_abort),
@@ -225,7 +266,7 @@ main(void)
         TEST(test_silent_disk_keeps_its_connection),
         TEST(test_dropped_question_is_repeated),
         TEST(test_slow_array_gets_more_time),
-        TEST(test_array_that_answers_aborts_gets_most_of_linuxs_timeout),
+        TEST(test_unknown_array_gets_most_of_linuxs_timeout),
         TEST(test_jam_is_ended_as_soon_as_its_evidence_allows),
         TEST(test_full_queue_that_moves_is_no_jam),
         TEST(test_greeting_after_a_login_is_no_reset),
