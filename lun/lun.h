@@ -213,7 +213,7 @@ struct lun_status {
                           and REGISTERs given up; and one as long as
                           a killed process of our name may have any */
     unsigned orphan_reads;
-    /* block: a fence or reset may have dropped commands, which will be ended soon */
+    /* block: this host is about to log in again, or waits for its own login or reset */
     bool reconnecting;
     uint32_t max_trim, max_zero; /* bytes that one request should have */
     /* Until then a large trim or zero of this host was in the device, and may

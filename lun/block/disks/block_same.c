@@ -23,6 +23,7 @@
 #include "lun/disk/identity.h"
 
 #define PATIENCE_MIN_MS 250
+#define RESUME_MS       1000 /* after a pause, for the commands that it has held */
 
 /* ---- which disks ------------------------------------------------- */
 
@@ -55,6 +56,26 @@ block_all_disks(struct block *b)
     if (sysfs_failures() == failures)
         b->disks->listed = disks;
     return b->disks->listed;
+}
+
+bool
+block_disk_is_paused(const struct block *b, const char *disk)
+{
+    return pause_stops(&b->disks->pauses, disk);
+}
+
+bool
+block_is_paused_locked(struct block *b)
+{
+    if (b->device && pause_stops_any(&b->disks->pauses)) {
+        struct block_slaves disks;
+
+        find_disks(b->device, &disks);
+        for (size_t i = 0; i < disks.n; i++)
+            if (block_disk_is_paused(b, disks.names[i]))
+                b->disks->resumed_ms = clock_ms() + RESUME_MS;
+    }
+    return clock_ms() < b->disks->resumed_ms;
 }
 
 static void
@@ -307,6 +328,7 @@ describe_disk(struct block *b, struct doubt_disk *disk, struct map_job *last)
 
     disk->dev = sysfs_dev(disk->name);
     disk->used = block_path_good(disk->name);
+    disk->paused = block_disk_is_paused(b, disk->name);
     disk->standby = sysfs_read(disk->name, "device/access_state", access,
                                sizeof access) == 0 &&
                     strncmp(access, "active", 6) != 0;

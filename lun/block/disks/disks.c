@@ -6,15 +6,16 @@
 #include "lun/block/disks/disks_impl.h"
 
 int
-block_disks_init(struct block *b, unsigned probe_timeout_ms)
+block_disks_init(struct block *b, const struct lun_options *opt)
 {
     b->disks = calloc(1, sizeof *b->disks);
     if (!b->disks)
         return -ENOMEM;
+    b->disks->pauses = pause_open(opt->rundir);
     b->disks->read_jobs = job_group_create(1);
     if (!b->disks->read_jobs)
         return -ENOMEM;
-    return block_same_init(b, probe_timeout_ms);
+    return block_same_init(b, opt->probe_timeout_ms);
 }
 
 void
@@ -25,5 +26,6 @@ block_disks_fini(struct block *b)
     block_same_fini(b);
     path_reads_fini(b);
     job_group_destroy(b->disks->read_jobs);
+    hostlock_close(&b->disks->pauses);
     free(b->disks);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The disks below a device: which exist, which work, and whether they still lead
  * to the same LUN.  doubt.h has the pure decisions about the last question.
+ * pause.h announces when this host stops one of them itself.
  *
  * threads: any, unless stated.  Each command to a disk has a thread of its own.
  */
@@ -8,11 +9,12 @@
 #define DETOUR_LUN_BLOCK_DISKS_H
 
 #include "lun/block/base/base.h"
+#include "lun/block/disks/pause.h"
 
 /* block_disks_init - set b->disks; errors: -ENOMEM.
  * block_disks_fini - also after a failed init.  Afterwards no command in flight
  * touches b. */
-int block_disks_init(struct block *b, unsigned probe_timeout_ms);
+int block_disks_init(struct block *b, const struct lun_options *opt);
 void block_disks_fini(struct block *b);
 
 /* path_reads_step - as lun_read_paths.  The monitor only. */
@@ -60,6 +62,12 @@ bool block_same_avoids(struct block *b, const char *disk);
 
 /* block_all_disks - those below the device, or the one that it is.  No lock. */
 struct block_slaves block_all_disks(struct block *b);
+
+/* block_disk_is_paused - pause_stops.
+ * block_is_paused_locked - the same for any disk of the device, now or so recently
+ * that its commands may still be late. */
+bool block_disk_is_paused(const struct block *b, const char *disk);
+bool block_is_paused_locked(struct block *b);
 
 /* block_same_has_doubts - has any disk yet to confirm the LUN?  No lock. */
 bool block_same_has_doubts(struct block *b);

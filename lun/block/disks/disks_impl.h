@@ -11,6 +11,7 @@ struct block_disks {
     /* fixed */
     struct block_answers *answers;
     struct job_group *read_jobs;
+    struct hostlock pauses; /* pause_open */
 
     /* the monitor's own */
     struct path_reads path_reads;
@@ -19,6 +20,7 @@ struct block_disks {
     char told[LUN_ID_MAX]; /* the name of the first disks; "": none so far */
     struct doubts doubts;  /* disks that must confirm that name */
     struct block_slaves listed; /* the last complete listing */
+    uint64_t resumed_ms; /* when the last pause has surely been made up for */
 };
 
 /* block_same_init - errors: -ENOMEM.  After block_same_fini, which also follows

@@ -133,6 +133,8 @@ step_disk(struct doubts *all, struct doubt *d, struct doubt_disk *disk,
     if (!d->holds && !d->nopen) /* reinstated: it may answer by now */
         begin_waiting(d, now_ms);
     d->holds = true;
+    if (disk->paused)
+        d->since_ms = now_ms;
     /* On a slow array, only a disk that lags behind the others is silent. */
     disk->overdue =
         now_ms >= MAX(d->since_ms, all->confirmed_ms) + all->patience_ms;

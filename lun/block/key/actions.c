@@ -439,7 +439,7 @@ fence(struct block *b, struct key_actions *x, const struct key_action *a)
     return lun_fence_via(b->lun, &x->fence, &via);
 }
 
-/* Never the path that has just read the keys. */
+/* Never the path that has just read the keys, or one that this host has paused. */
 static int
 fail_path(struct block *b, const char *name)
 {
@@ -447,7 +447,8 @@ fail_path(struct block *b, const char *name)
     dev_t map = sysfs_multipath_of(name);
     int err = -EBUSY;
 
-    if (j.device && map && !block_pr_answered_last(b, name)) {
+    if (j.device && map && !block_pr_answered_last(b, name) &&
+        !block_disk_is_paused(b, name)) {
         j.to = disk_at(j.device, map);
         err = map_job_run(b->identity_jobs, &j, DISK_FAIL_PATH,
                           MAP_JOB_PATIENT_MS);

@@ -657,6 +657,7 @@ reset(const struct disk *disk, struct args *a)
     const struct reset_order order = {
         .rundir = a->rundir,
         .lun = a->b->name,
+        .disk = a->path[0] ? a->path : a->device->name,
         .may_wait = aborts_partly(disk, NULL) != 0, /* or it does not say */
         .number = a->reset_no,
         .done = &a->b->pr->reset_done,

@@ -6,7 +6,7 @@
 #include <poll.h>
 
 #include "common/clock.h"
-#include "lun/keys/hostlock.h"
+#include "lun/block/disks/disks.h"
 
 #define ASK_EVERY_MS 500
 
@@ -22,6 +22,16 @@ wait_for_path(const struct disk *disk)
         poll(NULL, 0, ASK_EVERY_MS);
 }
 
+static int
+send_reset(const struct disk *disk, const struct reset_order *o)
+{
+    struct hostlock pause = pause_begin(o->rundir, o->disk);
+    int err = disk_command(disk, DISK_RESET, 0, 0);
+
+    hostlock_close(&pause);
+    return err;
+}
+
 int
 reset_in_turn(struct disk disk, const struct reset_order *o,
               uint64_t deadline_ms)
@@ -31,7 +41,7 @@ reset_in_turn(struct disk disk, const struct reset_order *o,
 
     /* no process has an @ in its name */
     if (hostlock_open(&turn, o->rundir, NULL, o->lun, "@reset") < 0)
-        return disk_command(&disk, DISK_RESET, 0, 0);
+        return send_reset(&disk, o);
     (void)hostlock_exclusive(&turn, deadline_ms);
     disk_hold(&disk, turn.fds[0]);
     if (*o->done == o->number) {
@@ -39,7 +49,7 @@ reset_in_turn(struct disk disk, const struct reset_order *o,
     } else if (clock_ms() < deadline_ms) {
         uint64_t sent_ms = clock_ms();
 
-        err = disk_command(&disk, DISK_RESET, 0, 0);
+        err = send_reset(&disk, o);
         if (!err)
             *o->done = o->number;
         else if (o->may_wait && clock_ms() - sent_ms > RESET_SLOW_MS)

@@ -23,6 +23,7 @@
 
 struct reset_order {
     const char *rundir, *lun;
+    const char *disk;  /* its name in sysfs */
     bool may_wait;     /* the target is known to keep resets waiting */
     unsigned number;   /* not 0; nothing is sent if *done has it */
     atomic_uint *done; /* set to number when the reset has completed */

@@ -166,6 +166,11 @@ dropped_step(struct dropped_disk *d, const struct dropped_sample *s,
     note_what_has_ended(d, &s->load, now_ms);
     if (!d->cause || d->aborts == QUIRK_ABORTS_ANSWERED)
         return DROPPED_WAIT;
+    if (s->paused) {
+        d->jam_ms = 0;
+        dropped_suspect(d, d->cause, now_ms);
+        return DROPPED_WAIT;
+    }
     if (d->jam_ms)
         return step_jammed(d, s, now_ms);
     if (d->answered_ms &&

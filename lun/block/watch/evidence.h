@@ -67,6 +67,7 @@ enum dropped_action {
 struct dropped_sample {
     unsigned port; /* connection_port */
     struct sysfs_load load;
+    bool paused;   /* by this host, so its silence proves nothing */
     bool given_up; /* by multipath */
     bool last;     /* no other path is logged in and in use */
     bool blind; /* no disk can be asked, and none has lately logged in again */

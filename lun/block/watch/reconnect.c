@@ -21,7 +21,7 @@
 #define JAM_MS    250 /* between looks for a jam, while requests are in flight */
 /* After a login, the resent commands get this long to complete. */
 #define SETTLE_MS (5 * DROPPED_SAMPLE_MS)
-#define LOGIN_MS  4000 /* from a closing to the next login */
+#define PAUSE_MS  5000 /* a path that is not back by then has a fault */
 #define STUCK_MAX (4 * LUN_PATH_MAX)
 
 struct watched {
@@ -38,14 +38,13 @@ struct reconnect {
     uint64_t survey_ms; /* of the next one */
     uint64_t cut_ms;    /* of the survey's last cohort_cut */
     uint64_t blind_ms,
-        retry_ms;       /* no blind closing, and none at all, before then */
-    uint64_t likely_ms; /* when dropped commands were last likely */
-    uint64_t key;       /* whose absence shows a fence; 0: none */
+        retry_ms; /* no blind closing, and none at all, before then */
+    uint64_t key; /* whose absence shows a fence; 0: none */
     size_t n;
     struct watched disks[LUN_PATH_MAX];
 
     /* This process's turn, which lasts until the path is back. */
-    struct hostlock turn;
+    struct hostlock turn, pause;
     char closed[SYSFS_NAME_MAX]; /* "": it has no turn */
     unsigned closed_port;
     bool was_given_up;
@@ -370,16 +369,27 @@ is_any_recovering(const struct reconnect *r)
 }
 
 static void
+end_turn(struct reconnect *r)
+{
+    abandon(&r->closing);
+    hostlock_close(&r->pause);
+    hostlock_close(&r->turn);
+    r->closed[0] = '\0';
+}
+
+static void
 begin_turn(struct reconnect *r, const struct watched *w)
 {
     /* no LUN has an empty name */
     if (is_any_recovering(r) ||
         hostlock_open(&r->turn, r->rundir, NULL, "", "@reconnect") < 0)
         return;
-    if (hostlock_exclusive(&r->turn, 0) == 0)
+    if (hostlock_exclusive(&r->turn, 0) == 0) {
+        r->pause = pause_begin(r->rundir, w->name);
         r->closing = start(r, w, close_connection);
+    }
     if (!r->closing) {
-        hostlock_close(&r->turn);
+        end_turn(r);
         return;
     }
     strcpy(r->closed, w->name);
@@ -418,11 +428,10 @@ tend_turn(struct reconnect *r)
     if (failed)
         r->retry_ms =
             clock_ms() + (err == -ESTALE ? SETTLE_MS : DROPPED_LIMIT_MS);
-    if (!failed && !back && clock_ms() < r->closed_ms + DROPPED_LIMIT_MS)
-        return;
-    abandon(&r->closing);
-    hostlock_close(&r->turn);
-    r->closed[0] = '\0';
+    if (clock_ms() >= r->closed_ms + PAUSE_MS)
+        hostlock_close(&r->pause);
+    if (failed || back || clock_ms() >= r->closed_ms + DROPPED_LIMIT_MS)
+        end_turn(r);
 }
 
 /* ---- each sample ------------------------------------------------- */
@@ -436,6 +445,7 @@ step(struct reconnect *r, struct watched *w)
         .given_up = block_has_given_up(r->b, w->name),
         .last = is_last_path(r, w),
         .blind = !disk_to_ask(r, w)->name[0] && clock_ms() >= r->blind_ms,
+        .paused = block_disk_is_paused(r->b, w->name),
         .hangs_elsewhere = hangs_elsewhere(r, w),
         .old_requests = cohort_has_older(&r->b->requests)};
     enum dropped_action action;
@@ -473,20 +483,6 @@ step_all(struct reconnect *r)
     r->cut_ms = clock_ms();
 }
 
-/* With a short fast_io_fail_tmo, Linux gives the path up before its login.  A
- * failover could then cost another reset, which drops the other hosts' commands. */
-static bool
-awaits_login(struct reconnect *r)
-{
-    if (is_any_recovering(r))
-        return true;
-    for (size_t i = 0; i < r->n; i++)
-        if (!r->disks[i].state.port ||
-            block_has_given_up(r->b, r->disks[i].name))
-            return clock_ms() < r->likely_ms + LOGIN_MS;
-    return false;
-}
-
 static void
 publish(struct reconnect *r)
 {
@@ -496,9 +492,6 @@ publish(struct reconnect *r)
     for (size_t i = 0; i < r->n; i++)
         active |= now_ms + SETTLE_MS >= r->retry_ms &&
                   dropped_is_likely(&r->disks[i].state, now_ms);
-    if (active)
-        r->likely_ms = now_ms;
-    active |= r->b->reconnect->active && awaits_login(r);
     if (atomic_exchange(&r->b->reconnect->active, active) != active)
         block_changed(r->b);
 }
@@ -531,7 +524,7 @@ reconnect_create(struct block *b)
     if (!r)
         return NULL;
     r->b = b;
-    r->turn = (struct hostlock){{-1, -1}};
+    r->turn = r->pause = (struct hostlock){{-1, -1}};
     r->rundir = wanted ? strdup(opt->rundir) : NULL;
     snprintf(r->statedir, sizeof r->statedir, "%s", opt->statedir ?: "");
     r->jobs = job_group_create(STUCK_MAX);
@@ -548,8 +541,7 @@ reconnect_destroy(struct reconnect *r)
         return;
     for (size_t i = 0; i < r->n; i++)
         abandon(&r->disks[i].question);
-    abandon(&r->closing);
-    hostlock_close(&r->turn);
+    end_turn(r);
     job_group_destroy(r->jobs);
     free(r->rundir);
     free(r);

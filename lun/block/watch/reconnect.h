@@ -11,6 +11,7 @@
  * the array rejects the copy of a fenced host.
  *
  * The processes of a host close one connection at a time, whatever their LUNs.
+ * All LUNs of that session wait for its login: lun/block/disks/pause.h.
  *
  * threads: the watcher
  */
@@ -26,7 +27,7 @@ struct reconnect_shared {
     _Atomic uint64_t key,
         lost_key;       /* of the present and an ended registration */
     atomic_bool fenced; /* by a peer's word */
-    atomic_bool active; /* lun_status.reconnecting */
+    atomic_bool active; /* reconnect_is_active */
 };
 
 /* reconnect_create - NULL: no memory.  b->opt must be set.

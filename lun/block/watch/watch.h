@@ -33,7 +33,7 @@ void block_fail_queued(void *b, bool fail);
 void reconnect_note_key(struct block *b);
 void reconnect_note_fence(struct block *b);
 
-/* reconnect_is_active - lun_status.reconnecting. */
+/* reconnect_is_active - will a connection probably be closed soon? */
 bool reconnect_is_active(const struct block *b);
 
 #endif

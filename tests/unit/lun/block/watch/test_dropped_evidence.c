@@ -19,6 +19,7 @@ static struct scene {
     struct dropped_sample sample;
     bool completes;
     enum quirk_aborts aborts;
+    unsigned paused_ms; /* at the start */
     unsigned repeat_ms; /* between further causes; 0: there are none */
     unsigned latency_ms, lost_questions, questions;
     unsigned idle_ms, login_ms; /* of one such sample; 0: there is none */
@@ -48,6 +49,7 @@ play(enum dropped_cause cause)
 
         s.load.spent_ms = s.load.answers = scene.completes ? ms : 0;
         s.load.commands *= ms != scene.idle_ms;
+        s.paused = ms <= scene.paused_ms;
         s.port += ms == scene.login_ms;
         if (scene.repeat_ms && ms % scene.repeat_ms == 0)
             dropped_suspect(&scene.disk, cause, START_MS + ms);
@@ -117,6 +119,14 @@ test_working_disk_is_not_closed_for_what_hangs_on_another(void **state)
     scene.completes = false;
     assert_in_range(play(DROPPED_ABORT), DROPPED_REQUEST_MS, 1000);
     assert_true(dropped_may_hang(&scene.disk));
+}
+
+static void
+test_time_in_the_hosts_own_reset_does_not_count(void **state)
+{
+    (void)state;
+    scene.paused_ms = 4000;
+    assert_in_range(play(DROPPED_ABORT), 4000 + DROPPED_REQUEST_MS, 5000);
 }
 
 static void
@@ -254,6 +264,7 @@ int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_time_in_the_hosts_own_reset_does_not_count),
         TEST(test_working_disk_is_not_closed_for_what_hangs_on_another),
         TEST(test_array_that_answers_aborts_keeps_its_connections),
         TEST(test_further_resets_do_not_put_a_late_closing_off),
